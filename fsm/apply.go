@@ -131,6 +131,9 @@ func (m *Machine) endEntry() {
 	m.KeyLoans.endBorrowing()
 	m.endStep()
 	m.Leases().endEntry()
+	if m.captures.inUse() {
+		m.Captures().endEntry()
+	}
 	Region{m}.makePieces()
 	m.Waiting.review()
 	m.Scripting.countFunctions()
@@ -178,23 +181,20 @@ func (m *Machine) dispatch(op *Op, reply *resp.Writer, w *Waiter, seed *Rand, la
 
 // runServed runs a command whose slots the shard serves.
 func (m *Machine) runServed(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) {
+	refusal := ""
+	switch {
 	// Other replicas run a cross-shard command as a transaction, and must make the same decision.
-	if m.deny > 0 && (m.refuses(op) || op.Borrowed != nil && m.refusesTx([]Op{*op})) {
-		reply.Error(errOOM)
-		if w != nil {
-			w.found = true
-		}
-		return
+	case m.deny > 0 && (m.refuses(op) || op.Borrowed != nil && m.refusesTx([]Op{*op})):
+		refusal = errOOM
+	case m.writeRefusal != NoRefusal && m.refusesWrite(op):
+		refusal = m.writeRefusal.replyTo(op)
+	case m.region.state.Merges() && (Region{m}).refuses(op):
+		refusal = errOtherHome
+	case m.captures.congested():
+		refusal = m.Captures().backlogRefusal([]Op{*op})
 	}
-	if m.writeRefusal != NoRefusal && m.refusesWrite(op) {
-		reply.Error(m.writeRefusal.replyTo(op))
-		if w != nil {
-			w.found = true
-		}
-		return
-	}
-	if m.region.state.Merges() && (Region{m}).refuses(op) {
-		reply.Error(errOtherHome)
+	if refusal != "" {
+		reply.Error(refusal)
 		if w != nil {
 			w.found = true
 		}
@@ -244,6 +244,10 @@ func (m *Machine) runTx(tx []Op, unserved int, reply *resp.Writer, seed *Rand) {
 		reply.Error(errExecRefused + errOtherHome)
 		return
 	}
+	if refusal := m.Captures().backlogRefusal(tx); refusal != "" {
+		reply.Error(refusal)
+		return
+	}
 	if m.mayRollBack(tx) {
 		m.runWithRollback(reply, func() { m.runSteps(tx, reply, seed) })
 		return
@@ -276,6 +280,9 @@ func (m *Machine) runSteps(tx []Op, reply *resp.Writer, seed *Rand) {
 			reply.Error(errOOM)
 		default:
 			m.runCmd(&tx[i], reply, nil, seed)
+			if planted.On(planted.TransactionSplit) {
+				m.Captures().record()
+			}
 		}
 	}
 }
@@ -300,7 +307,7 @@ func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) {
 		if planted.On(planted.ReadDrawsForWrites) {
 			c.Random = *NewRand(seed.Uint64())
 		}
-		op.Cmd.Read(&c.ReadCall)
+		c.readIfAllowed(op.Cmd)
 	} else {
 		m.step++
 		c.Random = *NewRand(seed.Uint64())

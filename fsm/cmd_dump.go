@@ -17,7 +17,7 @@ const restoreSyntax = "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME sec
 
 // dumpCommands transfer serialized values between servers.
 var dumpCommands = []*Command{
-	{Read: onRead(dumpKey), Needs: call.CopyNeeds, Spec: command.Spec{
+	{Read: onRead(dumpKey), Capture: call.ReadsEntries, Needs: call.CopyNeeds, Spec: command.Spec{
 		Name: "DUMP", Arity: 2, Flags: command.ReadOnly, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "generic", Since: "2.6.0", Complexity: "O(N) where N is the size of the value",

@@ -189,7 +189,7 @@ func (a *attachment) finish(l Leases) {
 	for _, name := range a.changed {
 		k, key := lease.Key{DB: a.lease.DB, Name: name}, []byte(name)
 		if k != a.lease && l.entry(k) != nil && l.mark(k.DB, key) != mark {
-			l.store(markName(k.DB, key), mark.Append(nil))
+			hiddenKeys{l.m}.set(markName(k.DB, key), mark.Append(nil))
 		}
 	}
 }

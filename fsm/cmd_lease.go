@@ -76,9 +76,6 @@ const (
 	errLeaseToken  = "ERR invalid lease token: use the integer that LEASE ACQUIRE returned"
 	errLeaseWait   = "ERR invalid WAIT timeout: use a number of milliseconds, or 0 to wait without limit"
 	errLeaseShared = "ERR all regions write this key, but a lease and its attached keys need one primary region: assign it with REGIONS HOME"
-
-	// ErrSwapLeases is the reply to SWAPDB while there are leases.
-	ErrSwapLeases = "ERR SWAPDB is not allowed while leases exist: release them first"
 )
 
 // AcquiresLease reports whether the operation is LEASE ACQUIRE.
@@ -140,7 +137,7 @@ func acquireLease(c *frame) {
 	c.PutString(key, c.Args[3], false)
 	c.Changed('$', "set", key)
 	mark := lease.Mark{Kind: lease.Held, Token: l.nextToken(slot), TTL: ttl} // See Leases.endEntry.
-	l.store(markName(c.DB, key), mark.Append(nil))
+	hiddenKeys{l.m}.set(markName(c.DB, key), mark.Append(nil))
 	c.Propagate(wordSet, key, c.Args[3])
 	c.m.Stats.LeasesGranted.Add(1)
 	c.Int(mark.Token)
@@ -163,11 +160,11 @@ func (l Leases) nextToken(slot uint16) int64 {
 			token = max(token, last+1)
 		}
 	}
-	l.store(lease.TokenName(slot, own), strconv.AppendInt(nil, token, 10))
+	hiddenKeys{l.m}.set(lease.TokenName(slot, own), strconv.AppendInt(nil, token, 10))
 	return token
 }
 
-// Occupied reports whether a slot holds anything but the last tokens of its leases.
+// Occupied reports whether a slot holds anything but the last tokens of its leases and the catalog.
 func (tr *Transfer) Occupied(slot uint16) bool {
 	ks := tr.m.ks
 	if ks.HeldInSlot(slot) == 0 {
@@ -175,7 +172,7 @@ func (tr *Transfer) Occupied(slot uint16) bool {
 	}
 	hidden := ks.DB(keyspace.Aside).Slot(slot)
 	for i := range hidden.Len() {
-		if !lease.IsTokenName([]byte(hidden.At(i).Key())) {
+		if name := hidden.At(i).Key(); !lease.IsTokenName([]byte(name)) && name != string(catalogKey) {
 			return true
 		}
 	}
@@ -255,17 +252,6 @@ func leaseHelp(c *ReadCall) {
 		c.Simple(strings.TrimSpace(sub.Name + " " + sub.Syntax))
 		c.Simple("    " + sub.Summary)
 	}
-}
-
-var leaseCountCommand = &Command{
-	Read: onRead(func(c *frame) { c.Int(int64(c.m.Leases().servedKeys())) }), Level: rules.Leases, Forwardable: true,
-	Spec: command.Spec{Name: "#LEASES", Arity: 1},
-}
-
-// LeaseCount returns an operation that replies with the number of leases and attached keys that a
-// shard serves.
-func LeaseCount() Op {
-	return Op{Cmd: leaseCountCommand, Args: [][]byte{[]byte(leaseCountCommand.Name)}, Slot: -1}
 }
 
 func (l Leases) servedKeys() (n int) {

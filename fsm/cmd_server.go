@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -46,7 +47,7 @@ var serverCommands = []*Command{
 		Group: "server", Since: "4.0.0", Complexity: "O(N) where N is the number of keys with an expiry, plus a constant for every hash slot",
 		Syntax:  "index1 index2",
 		Summary: "Exchanges the contents of two databases.",
-		Differs: "The command invalidates all keys that clients are tracking. It is refused while [leases](leases.md) exist.",
+		Differs: "The command invalidates all keys that clients are tracking. It is refused while [leases](leases.md) or [captures](changes.md) exist.",
 	}},
 }
 
@@ -109,6 +110,13 @@ func (c *frame) flush(db int) {
 		c.m.Stats.LazyFreed.Add(int64(old.Len()))
 	}
 	c.m.mix(strconv.AppendInt([]byte("flush "), int64(db)<<32|int64(old.Len()), 10))
+	captureStreams{c.m.Captures()}.survive(db, func() { c.deleteKeys(db) })
+	c.m.Leases().flushed(db, c.m.Transfer.coming())
+	c.m.Waiting.touchDB(db, c.m.ks.DB(db))
+}
+
+// deleteKeys deletes the keys of a database, except those that are migrating to this shard.
+func (c *frame) deleteKeys(db int) {
 	if coming := c.m.Transfer.coming(); coming == nil {
 		c.m.ks.Flush(db)
 	} else { // their keys are still another group's
@@ -119,8 +127,6 @@ func (c *frame) flush(db int) {
 		}
 		c.m.Transfer.deleteIn(db, &others, math.MaxInt)
 	}
-	c.m.Leases().flushed(db, c.m.Transfer.coming())
-	c.m.Waiting.touchDB(db, c.m.ks.DB(db))
 }
 
 // swapdb implements SWAPDB index1 index2.
@@ -133,8 +139,8 @@ func swapdb(c *frame) {
 		return
 	}
 	a, b, problem := SwapArgs(c.Args, c.m.Databases.number())
-	if problem == "" && a != b && c.m.Leases().servedKeys() > 0 {
-		problem = ErrSwapLeases
+	if problem == "" && a != b && swapObstacles(c.m) > 0 {
+		problem = ErrSwapRefused
 	}
 	if problem != "" {
 		c.Error(problem)
@@ -143,6 +149,22 @@ func swapdb(c *frame) {
 	c.swap(a, b)
 	c.m.changed++
 	c.OK()
+}
+
+// ErrSwapRefused is the reply to SWAPDB while there are leases or captures.
+const ErrSwapRefused = "ERR SWAPDB is not allowed while leases or captures exist: release or drop them first"
+
+func swapObstacles(m *Machine) int { return m.Leases().servedKeys() + len(m.captures.all) }
+
+var swapObstaclesCommand = &Command{
+	Read: onRead(func(c *frame) { c.Int(int64(swapObstacles(c.m))) }), Level: rules.Leases, Forwardable: true,
+	Spec: command.Spec{Name: "#NOSWAP", Arity: 1},
+}
+
+// SwapObstacles returns an operation that replies with a shard's number of leases, attached keys and
+// captures.
+func SwapObstacles() Op {
+	return Op{Cmd: swapObstaclesCommand, Args: [][]byte{[]byte(swapObstaclesCommand.Name)}, Slot: -1}
 }
 
 // SwapArgs returns the databases that SWAPDB names, or its error.
@@ -168,8 +190,10 @@ func (c *frame) swap(a, b int) {
 	if a != b {
 		// Marks cannot follow their keys. There are some only if they belong to other shards, or if an
 		// interrupted swap of several shards is being completed.
-		c.m.Leases().deleteIn(a)
-		c.m.Leases().deleteIn(b)
+		for _, db := range []int{a, b} {
+			c.m.Leases().deleteIn(db)
+			captureStreams{c.m.Captures()}.swapping(db)
+		}
 		dbA, dbB := c.m.ks.DB(a), c.m.ks.DB(b)
 		c.m.Waiting.watches.touchDB(a, dbA, dbB, c.Time)
 		c.m.Waiting.watches.touchDB(b, dbB, dbA, c.Time)

@@ -21,7 +21,7 @@
 // [Scripting] runs Lua scripts and functions. [WaitingClients] tracks blocked clients and WATCH.
 // [Transfer] is this shard's side of slot migration. [KeyLoans] is its side of cross-shard
 // transactions, which the code calls lending. [Region] is the machine's API for replication between
-// regions, and [Leases] that for leases.
+// regions, [Leases] that for leases, and [Captures] that for change capture.
 // A [Snapshot] writes the state as an RDB file while entries continue to be applied.
 //
 // These parts own their state, but keep a pointer to the machine. Separate packages behind interfaces

@@ -29,7 +29,10 @@ func evicted(c *frame) {
 		if c.Rules().Has(rules.OwnerExpires) && !c.m.serves(int(hashslot.Of(key))) {
 			continue
 		}
-		if (Region{c.m}).evicts(c.DB, key) && !c.m.Leases().protects(c.DB, key) && c.Remove(key) {
+		if !(Region{c.m}).evicts(c.DB, key) || exempt(c.m, c.DB, key) {
+			continue
+		}
+		if c.m.Captures().removing('e', c.DB, key); c.Remove(key) {
 			c.m.Stats.Evicted.Add(1)
 			c.Changed('e', "evicted", key)
 			c.Propagate(wordDel, key)
@@ -83,7 +86,7 @@ func (m *Machine) candidates(p Policy) int {
 	case p.volatile():
 		return max(m.ks.Volatile()-m.Leases().protected(p), 0)
 	}
-	return max(m.ks.Len()-m.KeyLoans.there-m.Leases().protected(p), 0)
+	return max(m.ks.Len()-m.KeyLoans.there-m.Leases().protected(p)-len(m.captures.streams), 0)
 }
 
 // Evictor chooses the keys to evict. It approximates a policy as Redis 7.0 does:
@@ -252,7 +255,7 @@ func (v *Evictor) draw(m *Machine, l *MemoryLimit, chosen map[*keyspace.Entry]st
 		}
 	}
 	aside := m.ks.VolatileAll() - m.ks.Volatile()
-	tries := 2*(len(chosen)+m.KeyLoans.there) + aside + m.Leases().protected(l.Policy) + 1
+	tries := 2*(len(chosen)+m.KeyLoans.there) + aside + m.Leases().protected(l.Policy) + len(m.captures.streams) + 1
 	if m.Transfer.strangers.Load() {
 		tries += migratingTries
 	}
@@ -272,7 +275,12 @@ const migratingTries = 1024
 // the shard that serves it.
 func evictable(m *Machine, db int, k *keyspace.Entry) bool {
 	return db != keyspace.Aside && !m.KeyLoans.lentEntry(db, k.Key()) && m.Transfer.shows(k) &&
-		!m.Leases().protects(db, []byte(k.Key()))
+		!exempt(m, db, []byte(k.Key()))
+}
+
+// exempt reports whether a key is a lease, an attached key or the stream of a capture.
+func exempt(m *Machine, db int, key []byte) bool {
+	return m.Leases().protects(db, key) || m.Captures().StreamAt(db, key) != nil
 }
 
 // anyKey returns the i-th key of all databases.

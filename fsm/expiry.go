@@ -103,7 +103,7 @@ func (m *Machine) expireDue(budget int) {
 		if !ok || at > m.now {
 			return
 		}
-		if foreign(slot) {
+		if foreign(slot) || m.Captures().defersFieldExpiry(db, key) {
 			m.ks.ParkTimed()
 			continue
 		}
@@ -127,6 +127,7 @@ func (m *Machine) expire(db int, slot uint16, key []byte) {
 		Region{m}.recordExpiry(db, key)
 		defer Region{m}.suppressMutations()()
 	}
+	m.Captures().removing('x', db, key)
 	m.ks.Delete(db, slot, key)
 	if db == keyspace.Aside { // Hidden metadata raises no events and is not in the feed.
 		m.mix(key)

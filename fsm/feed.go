@@ -38,9 +38,9 @@ type feed struct {
 	ends func()                      // Called at the end of each operation; may be nil.
 	mute bool                        // Only tap consumes the effects.
 
-	// These are set unless mute is. See lease_export.go.
-	leases   *leaseState
-	withhold func(db int, args [][]byte) bool
+	// These are set unless mute is. See feed_withheld.go.
+	restricted func() bool
+	withhold   func(db int, args [][]byte) bool
 }
 
 // Record turns the recording of effects on or off for subsequent entries. db is the database that
@@ -50,7 +50,7 @@ func (m *Machine) Record(on bool, db int) {
 	case !on:
 		m.feed = nil
 	case m.feed == nil || m.feed.mute:
-		m.feed = &feed{db: db, leases: &m.leases, withhold: m.Leases().withhold}
+		m.feed = &feed{db: db, restricted: exports{m}.restricted, withhold: exports{m}.withhold}
 	default:
 		m.feed.db = db
 	}
@@ -94,7 +94,7 @@ func (f *feed) add(db int, args ...[]byte) {
 	if f.tap != nil {
 		f.tap(db, slices.Clone(args)) // Without the copy, every caller's args escape to the heap.
 	}
-	if f.mute || f.leases.inUse() && f.withhold(db, slices.Clone(args)) {
+	if f.mute || f.restricted() && f.withhold(db, slices.Clone(args)) {
 		return
 	}
 	f.export(db, args...)
@@ -144,12 +144,18 @@ func (f *feed) back(old *feed) {
 	f.effects, f.db, f.moved, f.whole, f.timed = old.effects, old.db, old.moved, old.whole, old.timed
 }
 
-// endStep completes the running operation for leases and for the feed.
+// endStep completes the running operation for leases, captures and the feed.
 func (m *Machine) endStep() {
 	if m.leases.inUse() {
 		m.Leases().settle()
 	}
+	if m.captures.inUse() {
+		m.Captures().settle()
+	}
 	if m.feed != nil {
+		if len(m.withheld.order) > 0 {
+			exports{m}.settle()
+		}
 		m.feed.end()
 	}
 }
@@ -170,6 +176,9 @@ var (
 func (m *Machine) runWrite(c *frame, cmd *Command) {
 	if cmd.Options != nil && cmd.LaterOption(c.Args, m.runs) != nil {
 		c.Error(call.ErrSyntax)
+		return
+	}
+	if !c.mayRun(cmd) {
 		return
 	}
 	if m.feed == nil {

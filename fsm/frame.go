@@ -25,6 +25,7 @@ type frame struct {
 	aged     bool
 	sweep    bool // Unit.Sweep
 	readonly bool // Unit.ReadOnly
+	lagging  bool // The read may miss acknowledged writes.
 	patient  bool // The read is not stale, so it ignores scripts that were loaded only on this replica.
 
 	attempt *attempt          // Set while a script is tried as a read.
@@ -48,7 +49,7 @@ func (f *frame) bind(m *Machine, now int64, reply *resp.Writer) {
 // bindWithin prepares a zero frame for a command that runs inside another one.
 func (f *frame) bindWithin(outer *frame, db int, args [][]byte, reply *resp.Writer) {
 	f.bind(outer.m, outer.Time, reply)
-	f.DB, f.Args, f.Access, f.as = db, args, outer.Access, outer.as
+	f.DB, f.Args, f.Access, f.as, f.lagging = db, args, outer.Access, outer.as, outer.lagging
 	f.Random = *NewRand(outer.Random.Uint64())
 }
 

@@ -97,6 +97,13 @@ func (h callHost) Visible(e *keyspace.Entry) bool { return h.f.m.Transfer.shows(
 
 func (h callHost) Transferred(key []byte) bool { return h.f.m.KeyLoans.step.has(h.f.DB, key) }
 
+func (h callHost) IsCapture(key []byte) bool { return h.f.m.Captures().StreamAt(h.f.DB, key) != nil }
+
+func (h callHost) Lagging() bool {
+	m := h.f.m
+	return h.f.lagging || m.region.state.IsCopy() || m.scratch != nil && m.scratch.secondary
+}
+
 func (h callHost) MayReadAllKeys() bool {
 	f := h.f
 	if f.as == nil {

@@ -38,6 +38,8 @@ var internalCommands = []*Command{
 	seenCommand,
 	clockCommand,
 	leaseClockCommand,
+	capturesCommand,
+	deliverCommand,
 	cacheCommand,
 	orderedCommand,
 	awaitedCommand,
@@ -48,7 +50,7 @@ var internalCommands = []*Command{
 
 	// These are reads, which other nodes send and no entry contains.
 	servedCommand, flushedCommand, scriptCommand, publishCommand, peekCommand, readAnswerCommand,
-	leaseCountCommand,
+	swapObstaclesCommand,
 }
 
 // Own returns the unit that hands the group its slots as of an epoch of the
@@ -136,6 +138,7 @@ func own(c *frame) {
 	if coming := m.Transfer.coming(); coming != nil && coming.meets(gained) {
 		Region{m}.gained(first)
 	}
+	m.Captures().gained(gained, &before)
 	m.Transfer.settleTaken()
 	if now := m.Transfer.held(); now != before {
 		m.Transfer.strangers.Store(true)

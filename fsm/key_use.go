@@ -141,10 +141,10 @@ func (s *WriteSet) AddDeclared(u *Unit) {
 	}
 }
 
-// MayBreak reports whether the set contains a key of w, or a lease to which one is attached in m.
+// MayBreak reports whether the set contains a key of w, or one that may change such a key in m.
 func (s *WriteSet) MayBreak(m *Machine, w *Watch) bool {
 	for k := range w.keys {
-		if lease, attached := m.Leases().leaseOf(k); s.all || s.keys[k] || attached && s.keys[lease] {
+		if lease, attached := m.Leases().leaseOf(k); s.all || s.keys[k] || attached && s.keys[lease] || m.captures.streams[k] != nil && len(s.keys) > 0 {
 			return true
 		}
 	}

@@ -52,7 +52,6 @@ type leaseState struct {
 	written   []lease.Key // Attached keys that may have been deleted.
 	sweep     bool        // Attached keys may have become deletable.
 	authority authority   // As of the last settle.
-	withheld  withheldKeys
 
 	// These hold work for endEntry.
 	arrived   []*lease.Record // New leases.
@@ -127,25 +126,7 @@ func (l Leases) mark(db int, key []byte) lease.Mark {
 
 func markName(db int, key []byte) []byte { return lease.AppendMarkName(nil, db, hashslot.Of(key), key) }
 
-// store sets a hidden key, or deletes it if value is nil.
-func (l Leases) store(name, value []byte) {
-	m, slot := l.m, hashslot.Of(name)
-	if m.savepoint != nil {
-		m.savepoint.keys.Save(m.ks, keyspace.Aside, slot, name)
-	}
-	m.ks.Delete(keyspace.Aside, slot, name)
-	if value != nil {
-		m.ks.AddString(keyspace.Aside, slot, name, value)
-	}
-	m.mix(name)
-	m.Transfer.copyAgain(keyspace.Aside, name)
-	said := m.region.said // A command's own mutation records do not cover the mark.
-	m.region.said = false
-	Region{m}.noteAside(name)
-	m.region.said = said
-}
-
-func (l Leases) unmark(db int, key []byte) { l.store(markName(db, key), nil) }
+func (l Leases) unmark(db int, key []byte) { hiddenKeys{l.m}.set(markName(db, key), nil) }
 
 // maintains reports whether a change to a key must update its mark here. Keys that arrive from
 // another shard or region bring their marks along.
@@ -247,7 +228,7 @@ func (l Leases) settle() {
 	if now := l.currentAuthority(); now != l.authority {
 		l.authority, l.sweep, l.reviewAll = now, true, true
 	}
-	if len(l.stale)+len(l.written)+len(l.withheld.order) == 0 && !l.sweep {
+	if len(l.stale)+len(l.written) == 0 && !l.sweep {
 		return
 	}
 	if m.KeyLoans.step != nil || m.savepoint != nil || m.streaming || m.Transfer.bringing {
@@ -270,7 +251,6 @@ func (l Leases) settle() {
 		l.reindex()
 	}
 	l.sweep = false
-	l.exportWithheld()
 }
 
 // reindex copies the changed marks to the index.
@@ -287,7 +267,7 @@ func (l Leases) reindex() {
 			continue
 		}
 		l.sweep = true
-		l.markChanged(k, old != nil)
+		exports{l.m}.markChanged(watchedKey{k.DB, k.Name}, old != nil)
 		if r := l.index.Set(k, mark); mark.IsLease() {
 			l.arrived = append(l.arrived, r)
 		} else if e := l.entry(k); r != nil && e != nil {

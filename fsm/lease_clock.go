@@ -133,6 +133,7 @@ func (l Leases) review(r *lease.Record) {
 }
 
 func (l Leases) expire(r *lease.Record) {
+	l.m.Captures().removing('x', r.DB, []byte(r.Name))
 	l.delete(r.Key, 'x', "expired")
 	l.m.Stats.LeasesExpired.Add(1)
 }

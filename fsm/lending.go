@@ -183,6 +183,9 @@ func (l *KeyLoans) Loan(id string, asked []NeededKey) (lent Loan, ok bool) {
 	for i := range asked {
 		l.m.accessedAt(&asked[i], l.m.now)
 	}
+	if l.m.captures.inUse() {
+		l.m.Captures().annotate(&lent, noValue)
+	}
 	return lent, true
 }
 
@@ -303,6 +306,9 @@ func (l *KeyLoans) takeBack(tx []Op, seed *Rand) bool {
 	if lo == nil {
 		return true
 	}
+	if l.m.captures.inUse() {
+		l.m.Captures().unlocking(lo)
+	}
 	back := map[*lentKey]bool{}
 	var bundled [][]byte
 	if number == lo.number || number != 0 && planted.On(planted.OtherLoanReturned) {
@@ -320,6 +326,7 @@ func (l *KeyLoans) takeBack(tx []Op, seed *Rand) bool {
 			return false
 		}
 		bundled = notesIn(changed, bundleName)
+		l.m.Captures().hearNotes(changed)
 		l.putAll(lo, changed, back)
 		l.m.Leases().detachRecreated(changed)
 	}

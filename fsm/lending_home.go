@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/capture"
+	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/planted"
@@ -114,8 +116,9 @@ type borrowing struct {
 	joiners int // so many steps of the entry are yet to have the keys: see Together
 	effects int // how many the entry had for other regions before it
 
-	pipeline  pipelineState
-	recreated []*borrowedKey // see lease_lending.go
+	pipeline   pipelineState
+	recreated  []*borrowedKey // see lease_lending.go
+	hasStreams bool           // see capture_transfer.go
 
 	keys   map[watchedKey]*borrowedKey
 	order  []*borrowedKey
@@ -128,6 +131,10 @@ type borrowedKey struct {
 	lender  int // of the loans
 	value   keyspace.Value
 	changed bool
+
+	// See Captures.annotate.
+	stream   *catalog.Capture
+	original *capture.State
 
 	// What the group itself has under that name: the key's slot may be on its way here.
 	below   *keyspace.Value
@@ -196,6 +203,7 @@ func (l *KeyLoans) run(tx *Across, loans []Loan, joiners int, slots []uint16, un
 		return TxOver // store.Do has looked
 	}
 	b.tx, b.loans, b.joiners, b.effects, l.step = *tx, loans, joiners, len(l.m.region.effects.all), b
+	l.m.Captures().borrowed(b)
 	commands()
 	if joiners == 0 {
 		l.endBorrowing()
@@ -212,8 +220,12 @@ func (l *KeyLoans) endBorrowing() {
 	if l.m.savepoint != nil {
 		l.m.rollBack()
 	}
+	if l.m.captures.inUse() {
+		l.m.Captures().returning(b)
+	}
 	l.step = nil
 	back := l.giveUp(b, len(b.loans))
+	l.m.Captures().appendVectors(b, back)
 	if l.m.region.state.Merges() {
 		Region{l.m}.attachMutations(b, back)
 	}
@@ -293,7 +305,7 @@ func (l *KeyLoans) giveUp(b *borrowing, loans int) [][]HeldKey {
 		if e != nil {
 			now.ExpireAt = e.ExpireAt()
 		}
-		if now.ExpireAt != 0 && now.ExpireAt <= m.now && m.standing() == NoRefusal {
+		if l.expiresHere(now.ExpireAt) {
 			e, now.ExpireAt, k.changed = nil, 0, true
 			if k.DB != keyspace.Aside {
 				m.Stats.Expired.Add(1)
@@ -323,6 +335,11 @@ func (l *KeyLoans) giveUp(b *borrowing, loans int) [][]HeldKey {
 		}
 	}
 	return changed
+}
+
+// expiresHere reports whether the coordinating shard deletes a transferred key with this expiry.
+func (l *KeyLoans) expiresHere(at int64) bool {
+	return at != 0 && at <= l.m.now && l.m.standing() == NoRefusal
 }
 
 // quietName names the note that tells a participant which of its streams changed in a way that

@@ -69,6 +69,9 @@ func (m *Machine) Load(r io.Reader, now int64, merge bool, o Options) (n Loaded,
 		switch {
 		case errors.Is(err, io.EOF):
 			m.endReserving()
+			if m.captures.inUse() {
+				m.Captures().loaded()
+			}
 			n.Bytes = d.Offset()
 			return n, nil
 		case errors.Is(err, rdb.ErrEmptyKey):
@@ -107,6 +110,9 @@ func (m *Machine) Load(r io.Reader, now int64, merge bool, o Options) (n Loaded,
 			}
 			if err := m.selectable(rec.DB); err != nil {
 				return n, err
+			}
+			if m.catalog.ByName(rec.DB, string(rec.Key)) != nil {
+				return n, fmt.Errorf("key %.80q has the name of a capture: drop the capture first", rec.Key)
 			}
 			if merge {
 				m.ks.Delete(rec.DB, slot, rec.Key)

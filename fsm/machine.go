@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/fsm/script"
@@ -34,6 +35,7 @@ type Machine struct {
 	Scripting Scripting
 	KeyLoans  KeyLoans
 	leases    leaseState
+	captures  captureState
 	region    regionPart
 
 	// These are fixed when the machine is created.
@@ -56,6 +58,7 @@ type Machine struct {
 type replicatedState struct {
 	ks        *keyspace.Keyspace
 	libraries libraries
+	catalog   catalogState
 
 	index uint64      // The Raft index of the last applied entry.
 	now   int64       // The latest time of any applied entry, in Unix milliseconds.
@@ -95,6 +98,7 @@ type entryState struct {
 	flushed   *bool // Unit.Flushed; may be nil.
 	ordering  ordering
 	savepoint *savepoint // Set if the operation may have to be rolled back.
+	withheld  withheldKeys
 	inTx      bool
 	tx        txScope
 	streaming bool // The commands come from a followed server or from another region.
@@ -222,6 +226,9 @@ type Options struct {
 	// AnyKey reports whether scripts in a cluster may use undeclared keys of other shards. If it is
 	// nil, they may not.
 	AnyKey func() bool
+	// CaptureAt asks a key's shard for the capture whose stream it is, and whether that shard is in a
+	// secondary region. Only a ScratchPool uses it. It may be nil.
+	CaptureAt func(db int, key []byte) (def *catalog.Capture, secondary bool, err error)
 	// Names holds the renamed commands of this node, for clients and scripts. It may be nil.
 	Names command.Names
 }
@@ -234,6 +241,7 @@ func New(o Options) *Machine {
 	m.Transfer.m, m.Waiting.m, m.Scripting.m, m.KeyLoans.m = m, m, m, m
 	m.Waiting.waiters = &Waiters{}
 	m.Leases().init()
+	captureStreams{m.Captures()}.observe()
 	if m.Databases.own, m.Databases.early = o.Databases, o.Databases; o.Cluster {
 		m.Databases.early = 1
 	}
@@ -319,6 +327,9 @@ func (m *Machine) modified(db int, key []byte) {
 	if m.leases.inUse() {
 		m.Leases().changed(db, key)
 	}
+	if len(m.captures.all) > 0 {
+		m.Captures().changed(db, key)
+	}
 	if m.KeyLoans.step != nil && m.KeyLoans.step.note(db, key) {
 		return
 	}
@@ -337,6 +348,9 @@ func (m *Machine) modified(db int, key []byte) {
 }
 
 func (m *Machine) notify(class byte, event string, db int, key []byte) {
+	if len(m.captures.all) > 0 {
+		m.Captures().event(class, event, db, key)
+	}
 	switch {
 	case !m.heard:
 	case m.savepoint != nil:

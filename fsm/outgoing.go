@@ -149,7 +149,7 @@ func (o *Outgoing) Again(dst []byte, bytes int) (_ []byte, keys int, more bool, 
 	if o.lost {
 		return dst, 0, false, ErrOutgoingLost
 	}
-	dst = o.appendScriptTime(o.appendStanding(dst))
+	dst = o.appendCaptures(o.appendScriptTime(o.appendStanding(dst)))
 	if o.parts != nil {
 		if !o.partsLeft() {
 			return dst, 1, true, nil // it has changed meanwhile: others get their turn first
@@ -196,6 +196,9 @@ const (
 
 // scriptTimeKind is followed by the source shard's script time instead of a key: see script_time.go.
 const scriptTimeKind byte = 8
+
+// capturesKind is followed by a CaptureMessage instead of a key.
+const capturesKind byte = 10
 
 // appendScriptTime appends the shard's script time once no script can use the slots any more.
 func (o *Outgoing) appendScriptTime(dst []byte) []byte {
@@ -280,6 +283,10 @@ func Incoming(b []byte) (ops []Op, err error) {
 		b = b[1:]
 		if kind == scriptTimeKind {
 			ops = append(ops, ScriptTime(int64(number())))
+			continue
+		}
+		if kind == capturesKind {
+			ops = append(ops, CaptureMessage(piece()).Op())
 			continue
 		}
 		if kind == movedScriptKind {

@@ -179,6 +179,10 @@ func compareState(t testing.TB, a, b *Machine) {
 				one, other = a.region.state, b.region.state
 			case name == "leases":
 				one, other = describeLeases(a), describeLeases(b)
+			case name == "captures":
+				one, other = []any{a.Captures().format(), a.captures.streams}, []any{b.Captures().format(), b.captures.streams}
+			case name == "catalog": // Captures.format includes it.
+				continue
 			case name == "KeyLoans":
 				one, other = a.KeyLoans.format(), b.KeyLoans.format()
 			case name == "scripts":

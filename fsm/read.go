@@ -46,6 +46,7 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 	c.bind(m, max(now, m.now), u.Reply)
 	c.Random, c.patient, c.attempt, c.readonly = *NewRand(seed), !u.Stale, a, u.ReadOnly
 	c.Access, c.sweep, c.held = accessAt(c.Time, m.memory.Load()), u.Sweep, &u.held
+	c.lagging = u.Stale && now == 0
 	holder := c.holder()
 	m.warmOps(u.Ops)
 	took, ran, failed := m.startStopwatch(), 0, u.Reply.Errors
@@ -124,7 +125,7 @@ func (m *Machine) readOne(c *frame, op *Op, u *Unit) {
 	mark, errors := c.Mark(), c.Errors
 	switch {
 	case op.Cmd.Read != nil:
-		op.Cmd.Read(&c.ReadCall)
+		c.readIfAllowed(op.Cmd)
 	case u.ReadOnly:
 		c.readOnly(op.Cmd, u)
 	default:
@@ -156,7 +157,7 @@ func (m *Machine) readTx(c *frame, op *Op, u *Unit) {
 			if o.Cmd.Read == nil {
 				c.readOnly(o.Cmd, u)
 			} else {
-				o.Cmd.Read(&c.ReadCall)
+				c.readIfAllowed(o.Cmd)
 			}
 			if c.wanted.any() {
 				c.wanted.answer(&c.Request, mark, errors) // This replaces the reply of EXEC.

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/capture"
 	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/pieces"
@@ -221,6 +222,9 @@ func (r Region) become(next *RegionState) {
 	m, before := r.m, r.State()
 	r.makePieces()
 	m.region.state = next
+	if before.IsCopy() != next.IsCopy() && !planted.On(planted.RegionKeepsEpoch) {
+		m.Captures().restartAll(capture.Region)
+	}
 	anew := !before.Has() || !next.Has() || before.Since != next.Since
 	if anew || before.Merges() != next.Merges() || next.Merges() && before.Life != next.Life {
 		m.region.recent.Reset(m.index)

@@ -340,7 +340,7 @@ func (a *arriving) runAll(slot uint16, commands []Op) bool {
 		switch op := &commands[i]; {
 		case op.Internal():
 			db, _ := strconv.Atoi(string(op.Args[len(op.Args)-1])) // appendBody has written it
-			a.empty(slot, func(k watchedKey) bool { return k.db == db })
+			a.empty(slot, func(k watchedKey) bool { return k.db == db && m.Captures().StreamAt(db, []byte(k.key)) == nil })
 		case op.DB == keyspace.Aside: // nobody hears of it
 			feed, heard, tracker := m.feed, m.heard, m.tracker
 			m.feed, m.heard, m.tracker = nil, false, nil

@@ -224,6 +224,10 @@ func (m *Machine) restoreState(own map[string]string, cluster bool) (err error) 
 		}
 		delete(own, auxScriptTime)
 	}
+	if err := m.Captures().restore(own[auxCaptures]); err != nil {
+		return err
+	}
+	delete(own, auxCaptures)
 	leaseClock := own[auxLeaseClock]
 	delete(own, auxLeaseClock)
 	// A field too many is a part of the state that would be lost.

@@ -138,6 +138,9 @@ func (m *Machine) rollBack() {
 	if m.feed != nil {
 		m.feed.back(&s.feed)
 	}
+	if !planted.On(planted.RollbackRecorded) {
+		m.captures.step.clear()
+	}
 	m.region.effects.back(s.pieces.effects, s.pieces.bytes)
 	if b := m.KeyLoans.step; b != nil {
 		for i, k := range b.order {

@@ -3,6 +3,8 @@ package fsm
 import (
 	"slices"
 
+	"github.com/quorate/quorate/fsm/catalog"
+	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -39,6 +41,8 @@ type scratch struct {
 	given  map[watchedKey]struct{}
 	keys   []HeldKey
 	limits *Memory // see ScratchPool
+
+	secondary bool // It has a capture's stream from a secondary region.
 }
 
 func (p *ScratchPool) take() *scratch {
@@ -63,7 +67,7 @@ func (p *ScratchPool) give(s *scratch) {
 }
 
 // fill puts the values in place.
-func (s *scratch) fill(level rules.Level, values []HeldKey) error {
+func (p *ScratchPool) fill(s *scratch, level rules.Level, values []HeldKey) error {
 	s.level, s.runs = level, level
 	for i := range values {
 		h := &values[i]
@@ -76,6 +80,9 @@ func (s *scratch) fill(level rules.Level, values []HeldKey) error {
 		if err != nil {
 			return err
 		}
+		if err := p.identify(s, h, &v); err != nil {
+			return err
+		}
 		s.ks.Add(h.DB, slot, h.Key, v)
 		if h.ExpireAt != 0 {
 			s.ks.SetExpire(h.DB, slot, h.Key, h.ExpireAt)
@@ -85,6 +92,26 @@ func (s *scratch) fill(level rules.Level, values []HeldKey) error {
 	return nil
 }
 
+// identify finds out whether a value is the stream of a capture. It asks the key's shard only if the
+// last ID counts the entries, which is never so with the IDs that XADD generates.
+func (p *ScratchPool) identify(s *scratch, h *HeldKey, v *keyspace.Value) error {
+	if v.Kind() != keyspace.KindStream || p.opt.CaptureAt == nil || !s.level.Has(rules.Captures) {
+		return nil
+	}
+	if added := v.Stream().Added(); added == 0 || v.Stream().LastID().Seq != uint64(added) {
+		return nil
+	}
+	def, secondary, err := p.opt.CaptureAt(h.DB, h.Key)
+	if def != nil {
+		if s.secondary = secondary; s.captures.streams == nil {
+			s.captures.streams = map[watchedKey]*catalog.Capture{}
+		}
+		s.captures.streams[watchedKey{h.DB, string(h.Key)}] = def
+		captureStreams{s.Captures()}.listNames()
+	}
+	return err
+}
+
 func (s *scratch) clear() {
 	for i := range s.keys {
 		k := &s.keys[i]
@@ -92,6 +119,7 @@ func (s *scratch) clear() {
 	}
 	s.ks.Settle()
 	clear(s.keys)
+	s.captures, s.secondary = captureState{}, false
 	s.keys, s.given, s.now, s.frame = s.keys[:0], nil, 0, frame{}
 }
 
@@ -153,7 +181,7 @@ func (o *Op) Movable() bool {
 func (p *ScratchPool) Read(u *Unit, values []HeldKey, level rules.Level, now int64, seed uint64) (report func(), ok bool, err error) {
 	s := p.take()
 	defer p.give(s)
-	if err := s.fill(level, values); err != nil {
+	if err := p.fill(s, level, values); err != nil {
 		return nil, false, err
 	}
 	a := &attempt{}
@@ -192,7 +220,7 @@ func (p *ScratchPool) Wait(o *Op, waited *Blocked, values []HeldKey, level rules
 		}
 		p.give(s)
 	}()
-	if err := s.fill(level, values); err != nil {
+	if err := p.fill(s, level, values); err != nil {
 		return nil, nil, err
 	}
 	reply := &resp.Writer{Proto: 2}
@@ -208,6 +236,9 @@ func (p *ScratchPool) Wait(o *Op, waited *Blocked, values []HeldKey, level rules
 	s.setClock()
 	w := &Waiter{}
 	step := Op{Cmd: o.Cmd, Args: o.Args, DB: o.DB, Slot: -1}
+	if o.RunAs != nil {
+		step.RunAs = &RunAs{Rules: o.RunAs.Rules} // The real run reports a denial.
+	}
 	s.runCmd(&step, reply, w, NewRand(1))
 	if w.found {
 		return nil, nil, nil

@@ -229,6 +229,10 @@ func (h *scriptHost) dispatch(args [][]byte, proto int) (reply []byte, refused s
 		return nil, "-" + h.read.m.writeRefusal.Reply()
 	case h.full && !h.wrote && cmd.Flags.Has(command.DenyOOM):
 		return nil, "-" + errOOM
+	case h.write != nil && !h.wrote && h.read.m.captures.congested():
+		if refusal := h.read.m.Captures().backlogRefusal([]Op{{Cmd: cmd, Args: args, DB: h.db}}); refusal != "" {
+			return nil, "-" + refusal
+		}
 	}
 	if h.read.attempt != nil && !h.read.readonly && h.mustLog(args) {
 		h.read.attempt.wrote = !h.read.wanted.any() // else it runs again anyway
@@ -273,7 +277,7 @@ func (h *scriptHost) run(args [][]byte) bool {
 	if cmd.Reach == SeesAll && c.m.owned != nil && !c.m.slotted && !c.m.owned.All() {
 		h.runAll(inner)
 	} else if cmd.Write == nil {
-		cmd.Read(&inner.ReadCall)
+		inner.readIfAllowed(cmd)
 		c.aged = c.aged || inner.aged
 		if c.m.Scripting.verbatim() && sortedForScripts[cmd.Name] {
 			sortReply(&h.reply)

@@ -65,7 +65,7 @@ type Snapshot struct {
 	first  string               // the key whose field expires first
 	lent   map[watchedKey]int64 // expiries of lent keys, which the keyspace doesn't have; nil: there are none
 
-	omitted map[watchedKey]bool // see lease_export.go
+	omitted map[watchedKey]bool // see feed_withheld.go
 }
 
 // BeginSnapshot opens a snapshot of the state as it is now. It needs the
@@ -410,6 +410,8 @@ const (
 	auxScriptTime = "quorate-script-time"
 	// Only if there have been leases: see lease_clock.go.
 	auxLeaseClock = "quorate-lease-clock"
+	// Only if there have been captures: see capture.go.
+	auxCaptures = "quorate-captures"
 
 	snapshotFormat = "1"
 	ownsAll        = "all"
@@ -481,6 +483,9 @@ func (m *Machine) appendState(e *rdb.Encoder) {
 	}
 	if m.leases.clock != (leaseClock{}) {
 		e.Aux(auxLeaseClock, m.leases.clock.format())
+	}
+	if m.catalog.Version > 0 {
+		e.Aux(auxCaptures, m.Captures().format())
 	}
 	if m.Scripting.lastMicros > 0 {
 		e.Aux(auxScriptTime, strconv.FormatInt(m.Scripting.lastMicros, 10))

@@ -83,7 +83,7 @@ func (m *Machine) BeginFile(f File) *Snapshot {
 			s.sizes[k.db].expires++
 		}
 	}
-	m.Leases().omitFrom(s)
+	exports{m}.omitFrom(s)
 	if m.owned != nil {
 		all, owned := SlotSet{}, *m.owned
 		all.Add(0, hashslot.Count-1)

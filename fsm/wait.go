@@ -66,6 +66,7 @@ type Waiter struct {
 
 	set   *Waiters // nil: never waited
 	cmd   *Command
+	as    *RunAs
 	db    int
 	slot  int
 	slots []uint16 // of all keys of the command if they are several
@@ -267,7 +268,7 @@ func (s *Waiters) all() []*Waiter {
 func (s *Waiters) add(w *Waiter, c *frame, cmd *Command, wait *Wait) {
 	w.cmd, w.db, w.wait, w.set, w.at = cmd, c.DB, *wait, s, c.Time
 	w.slot, w.slots = int(hashslot.Of(wait.Keys[0])), slices.Clone(c.across)
-	w.after = c.m.index
+	w.after, w.as = c.m.index, c.as
 	w.reply = resp.Writer{Proto: c.Proto, TLS: c.TLS}
 	args := wait.Args
 	if args == nil {

@@ -291,7 +291,7 @@ func supply(e *keyspace.Entry) int {
 
 // unit returns a batch that retries the waiter's command on the key from which it is served.
 func (w *Waiter) unit() *Unit {
-	op := Op{Cmd: w.cmd, Args: w.argsFor(w.on), DB: w.db, Slot: w.slot, Across: w.slots, Before: w.Before}
+	op := Op{Cmd: w.cmd, Args: w.argsFor(w.on), DB: w.db, Slot: w.slot, Across: w.slots, Before: w.Before, RunAs: w.as}
 	if w.wait.Only != nil {
 		// This is now the first key, from which the other replicas derive the slot.
 		op.Slot = int(hashslot.Of([]byte(w.on.key)))

@@ -130,7 +130,7 @@ func runCarried(c *frame, args [][]byte, reply *resp.Writer) {
 		if !reply.Discard { // Only the replica that answers needs to run a fenced read.
 			inTx := c.m.inTx
 			c.m.inTx = inTx || c.Rules().Has(rules.WrappedReads) // It cannot request keys; see lacking.
-			cmd.Read(&inner.ReadCall)
+			inner.readIfAllowed(cmd)
 			c.m.inTx = inTx
 		}
 	} else {

@@ -267,6 +267,9 @@ const (
 	// Leases adds LEASE and FENCE, and the clock by which leases expire.
 	Leases Level = 7
 
+	// Captures adds the catalog, and the outboxes and streams of CHANGES.
+	Captures Level = 7
+
 	// ErrorCodes adds codes to the errors that the members of a cluster send each other. Before,
 	// errors were recognized only by their text.
 	ErrorCodes Level = 7

@@ -59,8 +59,9 @@ type Command struct {
 
 	// Use of keys, beyond what Spec.Keys says. Cross-shard transactions and rollback rely on these.
 
-	Reach Reach
-	Touch Touch
+	Reach   Reach
+	Touch   Touch
+	Capture CaptureUse
 	// Bound means that a read must run at the shard of its keys, not on copies of their values. It
 	// reports how a value is stored, for example, or needs a cached script.
 	Bound bool

@@ -68,6 +68,8 @@ type Host interface {
 
 	Visible(e *keyspace.Entry) bool
 	Transferred(key []byte) bool
+	IsCapture(key []byte) bool
+	Lagging() bool
 	MayReadAllKeys() bool
 	KeyRequester(logged bool) func(key []byte) bool
 }

@@ -31,9 +31,8 @@ type DB struct {
 	used    int64            // bytes, by Entry.MemUsage, of all entries but those that are open
 	owners  map[uint64]int64 // bytes of used by whom they are for; nil: nobody has a share
 
-	observed uint64 // see Keyspace.ObserveOwner
-	observe  func(name []byte)
-	tree     []int32 // Fenwick tree over the slots' key counts, for random keys
+	observers []observer // see Keyspace.ObserveOwner
+	tree      []int32    // Fenwick tree over the slots' key counts, for random keys
 }
 
 func newDB() *DB { return &DB{mem: slab.NewArena()} }

@@ -25,10 +25,14 @@ func ownerOf(key []byte) uint64 {
 func (db *DB) UsedBy(owner uint64) int64 { return db.owners[owner] }
 
 // ObserveOwner makes the keyspace call changed whenever one of an owner's keys in Aside is added,
-// modified or deleted, until Aside is flushed. changed must not keep name or use the keyspace. It
-// replaces any earlier observer.
+// modified or deleted, until Aside is flushed. changed must not keep name or use the keyspace.
 func (ks *Keyspace) ObserveOwner(owner uint64, changed func(name []byte)) {
-	ks.aside.observed, ks.aside.observe = owner, changed
+	ks.aside.observers = append(ks.aside.observers, observer{owner, changed})
+}
+
+type observer struct {
+	owner   uint64
+	changed func(name []byte)
 }
 
 // charge counts a change of the memory that an entry takes.
@@ -38,8 +42,10 @@ func (db *DB) charge(e *Entry, bytes int) {
 		return
 	}
 	owner := ownerOf(keyBytes(e.Key()))
-	if db.observe != nil && owner == db.observed {
-		db.observe(keyBytes(e.Key()))
+	for _, o := range db.observers {
+		if o.owner == owner {
+			o.changed(keyBytes(e.Key()))
+		}
 	}
 	if db.owners[owner] += int64(bytes); db.owners[owner] == 0 {
 		delete(db.owners, owner)

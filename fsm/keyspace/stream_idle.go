@@ -36,7 +36,12 @@ func (h *idleHeap) Pop() any {
 
 // Idle returns the pending entries of a group that are still in the stream and were delivered by the time until (Unix ms), the earliest
 // first: up to count, 0 for all. The caller delivers them at the time now.
-func (s *Stream) Idle(g *StreamGroup, until, now, count int64) (ids []StreamID) {
+func (s *Stream) Idle(g *StreamGroup, until, now, count int64) []StreamID {
+	return g.Idle(until, now, count, s.Has)
+}
+
+// Idle is like Stream.Idle, for the entries that are deliverable.
+func (g *StreamGroup) Idle(until, now, count int64, deliverable func(StreamID) bool) (ids []StreamID) {
 	if until < g.earliest {
 		return nil
 	}
@@ -50,7 +55,7 @@ func (s *Stream) Idle(g *StreamGroup, until, now, count int64) (ids []StreamID) 
 			earliest = min(earliest, one.time)
 			continue
 		}
-		if !s.Has(one.id) {
+		if !deliverable(one.id) {
 			continue
 		}
 		heap.Push(&found, one)

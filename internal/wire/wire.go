@@ -58,3 +58,25 @@ func (r *Reader) Bytes() []byte {
 func AppendBytes[T ~string | ~[]byte](dst []byte, b T) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(b))), b...)
 }
+
+// AppendNumbers appends numbers for Reader.Number.
+func AppendNumbers(dst []byte, numbers ...uint64) []byte {
+	for _, n := range numbers {
+		dst = binary.AppendUvarint(dst, n)
+	}
+	return dst
+}
+
+// AppendBool appends a byte for Reader.Bool.
+func AppendBool(dst []byte, b bool) []byte {
+	if b {
+		return append(dst, 1)
+	}
+	return append(dst, 0)
+}
+
+// Bool reads the result of AppendBool.
+func (r *Reader) Bool() bool { return r.Byte() == 1 }
+
+// Done reports whether the whole message was read without an error.
+func (r *Reader) Done() bool { return !r.Bad && len(r.Rest) == 0 }

@@ -103,7 +103,7 @@ var keyCommands = []*call.Command{
 		Syntax:  "key newkey",
 		Summary: "Renames a key unless the destination exists.",
 	}},
-	{Write: copyKey, Needs: call.CopyNeeds, TargetDB: copyTargetDB, Spec: command.Spec{
+	{Write: copyKey, Capture: call.ReadsEntries, Needs: call.CopyNeeds, TargetDB: copyTargetDB, Spec: command.Spec{
 		Name: "COPY", Arity: -3, Flags: command.Write | command.DenyOOM, ACL: command.Keyspace,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyRO | command.KeyAccess, Pos: 1, Step: 1},

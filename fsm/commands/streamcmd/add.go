@@ -302,6 +302,13 @@ func xtrim(c *call.WriteCall) {
 	if shared, is := sharedStreamAt(c, c.Args[1]); is {
 		o.trim.Gone = shared.removed
 	}
+	if s != nil && c.IsCapture(c.Args[1]) {
+		if o.trim.References != keyspace.KeepReferences {
+			c.Error(errCaptureTrim)
+			return
+		}
+		o.trim.Gone = s.SetMaxDeletedID
+	}
 	removed := int64(0)
 	switch {
 	case s == nil:

@@ -184,8 +184,8 @@ func (cl *claim) propagateNew(c *call.WriteCall, claimed int) {
 // claimOne transfers one entry to the consumer and adds it to the reply. It returns false if the
 // entry cannot be claimed.
 func claimOne(c *call.WriteCall, cl *claim, id keyspace.StreamID) bool {
-	p := cl.g.Find(id)
-	if !cl.s.Has(id) {
+	p, holder := cl.g.Find(id), holderOf(&c.ReadCall, c.Args[1], cl.s, id)
+	if !holder.Has(id) {
 		if p != nil {
 			propagateClaim(c, c.Args[1], cl.g, cl.g.Owner(p).Name(), id, p)
 			cl.g.Ack(id)
@@ -219,7 +219,7 @@ func claimOne(c *call.WriteCall, cl *claim, id keyspace.StreamID) bool {
 	if cl.justID {
 		replyID(&c.Request, id)
 	} else {
-		replyOne(&c.Request, cl.s, id)
+		replyOne(&c.Request, holder, id)
 	}
 	propagateClaim(c, c.Args[1], cl.g, cl.consumer.Name(), id, p)
 	changedQuietly(c, c.Args[1])
@@ -282,7 +282,7 @@ func xautoclaim(c *call.WriteCall) {
 	id, p, more := cl.g.Next(start)
 	for attempts := count * attemptsEach; more && attempts > 0 && count > 0; attempts-- {
 		switch {
-		case !cl.s.Has(id):
+		case !holderOf(&c.ReadCall, c.Args[1], cl.s, id).Has(id):
 			propagateClaim(c, c.Args[1], cl.g, cl.g.Owner(p).Name(), id, p)
 			cl.g.Ack(id)
 			changedQuietly(c, c.Args[1])

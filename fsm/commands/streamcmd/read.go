@@ -220,6 +220,14 @@ func replyStreams(c *call.ReadCall, r *streamRead) bool {
 			replyEntries(&c.Request, s, s.TopID(), keyspace.MaxStreamID, false, 1)
 			continue
 		}
+		if !r.last[i] {
+			if reset := findGap(c, r.keys[i], s, &r.after[i]); reset != nil {
+				served++
+				streamHead(&c.Request, r.keys[i])
+				replyAfterGap(&c.Request, reset, s, r.count)
+				continue
+			}
+		}
 		if s == nil || r.last[i] || !addedWhileBlocked(c, s, r.after[i]) && (s.Len() == 0 || !r.after[i].Less(s.TopID())) {
 			continue
 		}

@@ -39,7 +39,7 @@ func (c delivery) streams() bool {
 	mark, served := c.Mark(), 0
 	for i, s := range r.streams {
 		g, after := r.groups[i], r.after[i]
-		history, fresh := after != newEntries, c.fresh(s, g)
+		history, fresh := after != newEntries, c.fresh(r.keys[i], s, g)
 		var consumer *keyspace.StreamConsumer
 		// From rules.StreamConsumers on, the consumer is registered even if it receives nothing.
 		if history || fresh || c.Rules().Has(rules.StreamConsumers) {
@@ -65,7 +65,7 @@ func (c delivery) streams() bool {
 		streamHead(&c.Request, r.keys[i])
 		if history {
 			start, _ := after.Next()
-			c.history(s, g, consumer, start)
+			c.history(r.keys[i], s, g, consumer, start)
 		} else {
 			mark := c.Mark()
 			c.InsertArray(mark, int(c.entries(r.keys[i], s, g, consumer, 0)))
@@ -81,8 +81,12 @@ func (c delivery) streams() bool {
 }
 
 // fresh reports whether a group has entries to read.
-func (c delivery) fresh(s *keyspace.Stream, g *keyspace.StreamGroup) bool {
-	return s.Len() > 0 && g.LastID.Less(s.TopID()) || hasUnread(c.Regions(), s, g)
+func (c delivery) fresh(key []byte, s *keyspace.Stream, g *keyspace.StreamGroup) bool {
+	if s.Len() > 0 && g.LastID.Less(s.TopID()) || hasUnread(c.Regions(), s, g) {
+		return true
+	}
+	_, gap := captureGap(&c.ReadCall, key, s, g.LastID)
+	return gap && s.Added() > 0
 }
 
 // ensureConsumer returns a consumer and updates its seen time, creating it if necessary. propagate
@@ -128,8 +132,13 @@ func createConsumer(c *call.WriteCall, g *keyspace.StreamGroup, name []byte) *ke
 func (c delivery) claimed(i int, consumer *keyspace.StreamConsumer) bool {
 	r := c.r
 	key, s, g := r.keys[i], r.streams[i], r.groups[i]
-	idle := s.Idle(g, c.Now()-r.minIdle, c.Now(), r.count)
-	fresh := c.fresh(s, g)
+	var idle []keyspace.StreamID
+	if c.IsCapture(key) { // A trimmed entry is delivered as a reset.
+		idle = g.Idle(c.Now()-r.minIdle, c.Now(), r.count, func(keyspace.StreamID) bool { return true })
+	} else {
+		idle = s.Idle(g, c.Now()-r.minIdle, c.Now(), r.count)
+	}
+	fresh := c.fresh(key, s, g)
 	if len(idle) == 0 && !fresh {
 		return false
 	}
@@ -137,7 +146,7 @@ func (c delivery) claimed(i int, consumer *keyspace.StreamConsumer) bool {
 	mark, n := c.Mark(), int64(len(idle))
 	for _, id := range idle {
 		p := g.Assign(id, consumer)
-		s.Walk(id, id, false, func(e *keyspace.StreamEntry) bool {
+		holderOf(&c.ReadCall, key, s, id).Walk(id, id, false, func(e *keyspace.StreamEntry) bool {
 			replyDelivered(&c.Request, e, max(c.Now()-p.Time, 0), p.Count)
 			return false
 		})
@@ -160,6 +169,9 @@ func (c delivery) entries(key []byte, s *keyspace.Stream, g *keyspace.StreamGrou
 	r, advance := c.r, s.Advance70
 	if c.Rules().Has(rules.StreamConsumers) {
 		advance = s.Advance
+	}
+	if n += c.gap(key, s, g, consumer); n > 0 && n == r.count {
+		return n
 	}
 	start, more := g.LastID.Next()
 	if n = c.unread(key, s, g, consumer, n); !more || n > 0 && n == r.count {
@@ -194,10 +206,10 @@ func (c delivery) deliver(key []byte, g *keyspace.StreamGroup, consumer *keyspac
 
 // history redelivers the consumer's pending entries, beginning at start. A deleted entry has null
 // in place of its fields.
-func (c delivery) history(s *keyspace.Stream, g *keyspace.StreamGroup, consumer *keyspace.StreamConsumer, start keyspace.StreamID) {
+func (c delivery) history(key []byte, s *keyspace.Stream, g *keyspace.StreamGroup, consumer *keyspace.StreamConsumer, start keyspace.StreamID) {
 	mark, n := c.Mark(), int64(0)
 	consumer.Each(start, func(id keyspace.StreamID) bool {
-		if replyOne(&c.Request, s, id) {
+		if replyOne(&c.Request, holderOf(&c.ReadCall, key, s, id), id) {
 			p := g.Assign(id, consumer)
 			p.Time = c.Now()
 			p.Count++

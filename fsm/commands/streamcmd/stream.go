@@ -25,7 +25,7 @@ var streamCommands = []*call.Command{
 			"`DUMP` payloads, or in files written for other servers.",
 		Tips: []string{"nondeterministic_output"},
 	}},
-	{Write: xtrim, Options: referenceOptions(nil), Spec: command.Spec{
+	{Write: xtrim, Capture: call.Consumes, Options: referenceOptions(nil), Spec: command.Spec{
 		Name: "XTRIM", Arity: -4, Flags: command.Write, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRW|command.KeyDelete, ""),
 		Group: "stream", Since: "5.0.0", Complexity: "O(N) where N is the number of entries removed",
@@ -68,7 +68,7 @@ var streamCommands = []*call.Command{
 		Syntax:  "key pid iid stream-id",
 		Summary: "Records a producer's idempotent ID for an existing entry. Redis writes it to append-only files.",
 	}},
-	{Write: xnack, Level: rules.Redis88Streams, Spec: command.Spec{
+	{Write: xnack, Capture: call.Consumes, Level: rules.Redis88Streams, Spec: command.Spec{
 		Name: "XNACK", Arity: -7, Flags: command.Write | command.Fast, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRW|command.KeyUpdate, ""),
 		Group: "stream", Since: "8.8.0", Complexity: "O(1) for each ID",
@@ -83,21 +83,21 @@ var streamCommands = []*call.Command{
 		Syntax:  "key",
 		Summary: "Counts the entries of a stream.",
 	}},
-	{Read: xrange, Spec: command.Spec{
+	{Read: xrange, Capture: call.ReadsEntries, Spec: command.Spec{
 		Name: "XRANGE", Arity: -4, Flags: command.ReadOnly, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRO|command.KeyAccess, ""),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N + M) where N is the number of entries and M how many are returned",
 		Syntax:  "key start end [COUNT count]",
 		Summary: "Returns the entries of a stream between two IDs.",
 	}},
-	{Read: xrevrange, Spec: command.Spec{
+	{Read: xrevrange, Capture: call.ReadsEntries, Spec: command.Spec{
 		Name: "XREVRANGE", Arity: -4, Flags: command.ReadOnly, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRO|command.KeyAccess, ""),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N + M) where N is the number of entries and M how many are returned",
 		Syntax:  "key end start [COUNT count]",
 		Summary: "Returns the entries of a stream between two IDs, in reverse order.",
 	}},
-	{Read: xread, Blocks: xreadBlocks, Spec: command.Spec{
+	{Read: xread, Capture: call.ReadsEntries, Blocks: xreadBlocks, Spec: command.Spec{
 		Name: "XREAD", Arity: -4, Flags: command.ReadOnly | command.Blocking | command.MovableKeys, ACL: command.Stream,
 		Keys:  streamsKeys(1),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N + M) for each stream where N is the number of its entries and M how many are returned",
@@ -105,7 +105,7 @@ var streamCommands = []*call.Command{
 		Summary: "Returns the entries of streams after the given IDs.",
 		Differs: "Replicas in cluster mode do not support `BLOCK`. A missing stream causes one `keymiss` event, where Redis sends two.",
 	}},
-	{Write: xreadgroup, Blocks: xreadgroupBlocks, Options: []call.Option{{Word: "CLAIM", From: 1, Level: rules.LaterCommands, End: claimOptionEnd}}, ChangesReadKeys: true, Spec: command.Spec{
+	{Write: xreadgroup, Capture: call.ReadsEntries | call.Consumes, Blocks: xreadgroupBlocks, Options: []call.Option{{Word: "CLAIM", From: 1, Level: rules.LaterCommands, End: claimOptionEnd}}, ChangesReadKeys: true, Spec: command.Spec{
 		Name: "XREADGROUP", Arity: -7, Flags: command.Write | command.Blocking | command.MovableKeys, ACL: command.Stream,
 		Keys:  streamsKeys(4),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N + M) for each stream where N is the number of its entries and M how many are returned",
@@ -114,7 +114,7 @@ var streamCommands = []*call.Command{
 		Differs: "With `BLOCK` and `CLAIM`, an entry that reaches the minimum idle time " +
 			"during the wait may be delivered a second late.",
 	}},
-	{Write: xack, Mutations: xackMutations, Spec: command.Spec{
+	{Write: xack, Capture: call.Consumes, Mutations: xackMutations, Spec: command.Spec{
 		Name: "XACK", Arity: -4, Flags: command.Write | command.Fast, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRW|command.KeyUpdate, ""),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N) for each ID where N is the number of pending entries",
@@ -128,7 +128,7 @@ var streamCommands = []*call.Command{
 		Syntax:  "key group [KEEPREF | DELREF | ACKED] IDS numids id [id ...]",
 		Summary: "Acknowledges and deletes entries that were delivered to a consumer group, and returns the result for each.",
 	}},
-	{Write: xclaim, Spec: command.Spec{
+	{Write: xclaim, Capture: call.ReadsEntries | call.Consumes, Spec: command.Spec{
 		Name: "XCLAIM", Arity: -6, Flags: command.Write | command.Fast, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRW|command.KeyUpdate, ""),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N) for each ID where N is the number of pending entries",
@@ -136,7 +136,7 @@ var streamCommands = []*call.Command{
 		Summary: "Transfers pending entries to another consumer.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Write: xautoclaim, Spec: command.Spec{
+	{Write: xautoclaim, Capture: call.ReadsEntries | call.Consumes, Spec: command.Spec{
 		Name: "XAUTOCLAIM", Arity: -6, Flags: command.Write | command.Fast, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRW|command.KeyDelete, ""),
 		Group: "stream", Since: "6.2.0", Complexity: "O(log N) for each entry looked at where N is the number of pending entries",
@@ -170,35 +170,35 @@ var streamCommands = []*call.Command{
 }
 
 var xgroupCommands = []*call.Command{
-	{Write: xgroupCreate, Mutations: xgroupCreateMutations, Spec: command.Spec{
+	{Write: xgroupCreate, Capture: call.Consumes, Mutations: xgroupCreateMutations, Spec: command.Spec{
 		Name: "CREATE", Arity: -5, Flags: command.Write | command.DenyOOM, ACL: command.Stream,
 		Keys:  streamSubKey(command.KeyRW | command.KeyInsert),
 		Group: "stream", Since: "5.0.0", Complexity: "O(1)",
 		Syntax:  "key groupname <id | $> [MKSTREAM] [ENTRIESREAD entries_read]",
 		Summary: "Makes a consumer group.",
 	}},
-	{Write: xgroupCreateConsumer, Spec: command.Spec{
+	{Write: xgroupCreateConsumer, Capture: call.Consumes, Spec: command.Spec{
 		Name: "CREATECONSUMER", Arity: 5, Flags: command.Write | command.DenyOOM, ACL: command.Stream,
 		Keys:  streamSubKey(command.KeyRW | command.KeyInsert),
 		Group: "stream", Since: "6.2.0", Complexity: "O(1)",
 		Syntax:  "key groupname consumername",
 		Summary: "Makes a consumer of a group.",
 	}},
-	{Write: xgroupDelConsumer, Spec: command.Spec{
+	{Write: xgroupDelConsumer, Capture: call.Consumes, Spec: command.Spec{
 		Name: "DELCONSUMER", Arity: 5, Flags: command.Write, ACL: command.Stream,
 		Keys:  streamSubKey(command.KeyRW | command.KeyDelete),
 		Group: "stream", Since: "5.0.0", Complexity: "O(N) where N is the number of the consumer's pending entries",
 		Syntax:  "key groupname consumername",
 		Summary: "Removes a consumer of a group and returns how many entries were pending for it.",
 	}},
-	{Write: xgroupDestroy, Mutations: xgroupDestroyMutations, Spec: command.Spec{
+	{Write: xgroupDestroy, Capture: call.Consumes, Mutations: xgroupDestroyMutations, Spec: command.Spec{
 		Name: "DESTROY", Arity: 4, Flags: command.Write, ACL: command.Stream,
 		Keys:  streamSubKey(command.KeyRW | command.KeyDelete),
 		Group: "stream", Since: "5.0.0", Complexity: "O(1)",
 		Syntax:  "key groupname",
 		Summary: "Removes a consumer group.",
 	}},
-	{Write: xgroupSetID, Spec: command.Spec{
+	{Write: xgroupSetID, Capture: call.Consumes, Spec: command.Spec{
 		Name: "SETID", Arity: -5, Flags: command.Write, ACL: command.Stream,
 		Keys:  streamSubKey(command.KeyRW | command.KeyUpdate),
 		Group: "stream", Since: "5.0.0", Complexity: "O(1)",
@@ -228,7 +228,7 @@ var xinfoCommands = []*call.Command{
 		Syntax:  "key",
 		Summary: "Lists the consumer groups of a stream.",
 	}},
-	{Read: xinfoStream, Spec: command.Spec{
+	{Read: xinfoStream, Capture: call.ReadsEntries, Spec: command.Spec{
 		Name: "STREAM", Arity: -3, Flags: command.ReadOnly, ACL: command.Stream,
 		Keys:  streamSubKey(command.KeyRO | command.KeyAccess),
 		Group: "stream", Since: "5.0.0", Complexity: "O(N) where N is the number of the stream's nodes, or with FULL of what is returned",

@@ -18,6 +18,9 @@ type Stats struct {
 	// FenceRejections counts the FENCE commands whose token was not valid.
 	LeasesGranted, LeasesExpired, FenceRejections atomic.Int64
 
+	// CaptureRejections counts the operations that were refused because of a backlog.
+	CaptureEntries, CaptureResets, CaptureRejections atomic.Int64
+
 	// Libraries and Functions count the loaded libraries and functions, so that FUNCTION STATS can
 	// report them while a script holds the lock.
 	Libraries, Functions atomic.Int64

@@ -1,0 +1,203 @@
+package fsm
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"slices"
+
+	"github.com/quorate/quorate/fsm/capture"
+	"github.com/quorate/quorate/fsm/catalog"
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// A capture's stream is an ordinary key with two hidden keys in its slot: a mark that holds the
+// definition, and its capture.Position. The mark decides whether a key is such a stream, because the
+// shard's copy of the catalog may be ahead of its keys or behind them.
+
+// positionOwner owns the positions in keyspace.Aside.
+const positionOwner = 0x637572736f7273 // "cursors"
+
+// streamMetadata returns the name of a stream's mark (catalogOwner) or position (positionOwner).
+func streamMetadata(owner uint64, db int, key []byte) []byte {
+	name := append(binary.BigEndian.AppendUint32(nil, uint32(db)), key...)
+	return keyspace.AsideKey(hashslot.Tag(hashslot.Of(key)), owner, name)
+}
+
+// parseStreamMark returns the stream of a mark, or false for another name.
+func parseStreamMark(name []byte) (watchedKey, bool) {
+	const owner, db = 8, 4 // Their lengths.
+	_, rest, _ := bytes.Cut(name, []byte("}"))
+	if len(rest) < owner+db {
+		return watchedKey{}, false
+	}
+	return watchedKey{int(binary.BigEndian.Uint32(rest[owner:])), string(rest[owner+db:])}, true
+}
+
+// StreamAt returns the capture whose stream has the given key, or nil.
+func (c Captures) StreamAt(db int, key []byte) *catalog.Capture {
+	switch b := c.m.KeyLoans.step; {
+	case b.has(db, key):
+		return b.keys[watchedKey{db, string(key)}].stream
+	case len(c.stale) > 0:
+		return captureStreams{c}.mark(db, key)
+	}
+	return c.streams[watchedKey{db, string(key)}]
+}
+
+// captureStreams creates, fills and deletes the streams of a shard.
+type captureStreams struct{ Captures }
+
+func (s captureStreams) observe() {
+	s.m.ks.ObserveOwner(catalogOwner, func(name []byte) { s.stale = append(s.stale, string(name)) })
+}
+
+func (s captureStreams) mark(db int, key []byte) *catalog.Capture {
+	r := wire.Reader{Rest: hiddenKeys{s.m}.get(streamMetadata(catalogOwner, db, key))}
+	if len(r.Rest) == 0 {
+		return nil
+	}
+	if def := catalog.ReadCapture(&r); r.Done() && def.DB == db && def.Name == string(key) {
+		return &def
+	}
+	return nil
+}
+
+// reindex brings captureState.streams up to date.
+func (s captureStreams) reindex() {
+	if len(s.stale) == 0 {
+		return
+	}
+	if s.m.ks.Settle(); s.streams == nil {
+		s.streams = map[watchedKey]*catalog.Capture{}
+	}
+	for _, name := range s.stale {
+		k, ok := parseStreamMark([]byte(name))
+		if !ok {
+			continue
+		}
+		old := s.streams[k]
+		if s.streams[k] = s.mark(k.db, []byte(k.key)); s.streams[k] == nil {
+			delete(s.streams, k)
+		} else if old == nil && !s.Records() {
+			exports{s.m}.markChanged(k, false) // The stream may have arrived before its mark.
+		}
+	}
+	s.listNames()
+	s.stale = nil // An empty map stays until the end of the entry, which must review the catalog.
+}
+
+func (s captureStreams) listNames() {
+	s.streamNames = nil
+	for k := range s.streams {
+		s.streamNames = append(s.streamNames, k.key)
+	}
+}
+
+// release ends the cost of captures once there are no streams.
+func (s captureStreams) release() {
+	if len(s.streams) == 0 {
+		s.streams = nil
+	}
+}
+
+// where returns the streams that satisfy a condition, in a deterministic order.
+func (s captureStreams) where(match func(*catalog.Capture) bool) (found []*catalog.Capture) {
+	for _, def := range s.streams {
+		if match(def) {
+			found = append(found, def)
+		}
+	}
+	slices.SortFunc(found, func(a, b *catalog.Capture) int { return cmp.Or(a.DB-b.DB, cmp.Compare(a.Name, b.Name)) })
+	return found
+}
+
+// writable reports whether the shard may change a stream. While a cross-shard transaction has locked
+// it, the write-back would erase the change.
+func (s captureStreams) writable(def *catalog.Capture, slot uint16) bool {
+	return s.m.serves(int(slot)) && s.Records() &&
+		(!s.m.KeyLoans.lentEntry(def.DB, def.Name) || planted.On(planted.LockedStreamFilled))
+}
+
+// entry returns the stream of a capture, or nil if the shard does not have it.
+func (s captureStreams) entry(sc *shardCapture) *keyspace.Entry {
+	e, mark := s.m.ks.DB(sc.DB).Find(sc.slot, sc.key), s.StreamAt(sc.DB, sc.key)
+	if e == nil || e.Kind() != keyspace.KindStream || mark == nil || mark.ID != sc.ID {
+		return nil
+	}
+	return e
+}
+
+func (s captureStreams) position(sc *shardCapture) capture.Position {
+	return capture.ReadPosition(&wire.Reader{Rest: hiddenKeys{s.m}.get(sc.positionKey)})
+}
+
+// create adds an empty stream unless its key exists.
+func (s captureStreams) create(sc *shardCapture) {
+	m := s.m
+	if m.ks.DB(sc.DB).Find(sc.slot, sc.key) != nil {
+		return
+	}
+	hiddenKeys{m}.set(streamMetadata(catalogOwner, sc.DB, sc.key), sc.Append(nil))
+	hiddenKeys{m}.set(sc.positionKey, nil)
+	m.ks.Add(sc.DB, sc.slot, sc.key, keyspace.NewStreamValue(&keyspace.Stream{}))
+	s.announce('n', "new", sc.DB, sc.key)
+	Region{m}.noteWhole(sc.DB, sc.key)
+}
+
+// deleteDropped deletes the streams of captures that no longer exist.
+func (s captureStreams) deleteDropped() {
+	s.delete(func(def *catalog.Capture) bool { return s.byID(def.ID) == nil && s.writable(def, def.Slot()) })
+}
+
+func (s captureStreams) delete(match func(*catalog.Capture) bool) {
+	for _, def := range s.where(match) {
+		m, key := s.m, []byte(def.Name)
+		m.ks.Delete(def.DB, def.Slot(), key)
+		s.announce('g', "del", def.DB, key)
+		Region{m}.note(def.DB, key, wordDel, key)
+		hiddenKeys{m}.set(streamMetadata(catalogOwner, def.DB, key), nil)
+		hiddenKeys{m}.set(streamMetadata(positionOwner, def.DB, key), nil)
+	}
+}
+
+// announce reports a change that no client has made to a stream. The stream must have its mark.
+func (s captureStreams) announce(class byte, event string, db int, key []byte) {
+	m, client := s.m, s.m.client
+	m.ks.Settle()
+	m.client = 0
+	m.modified(db, key)
+	m.client = client
+	m.changed-- // Files do not contain the stream.
+	m.notify(class, event, db, key)
+}
+
+// survive keeps the streams of a database while flush empties it.
+func (s captureStreams) survive(db int, flush func()) {
+	ks, streams := s.m.ks, s.where(func(def *catalog.Capture) bool { return def.DB == db })
+	values := make([]*keyspace.Value, len(streams))
+	for i, def := range streams {
+		if e := ks.DB(db).Find(def.Slot(), []byte(def.Name)); e != nil {
+			v := e.Clone()
+			values[i] = &v
+		}
+	}
+	flush()
+	for i, def := range streams {
+		if key := []byte(def.Name); values[i] != nil && ks.DB(db).Find(def.Slot(), key) == nil {
+			ks.Add(db, def.Slot(), key, *values[i])
+			ks.Settle()
+		}
+	}
+	s.replaced(db)
+}
+
+// swapping prepares a database for SWAPDB, which can only meet a capture that was created after its
+// check. The stream is created again.
+func (s captureStreams) swapping(db int) {
+	s.delete(func(def *catalog.Capture) bool { return def.DB == db })
+	s.replaced(db)
+}

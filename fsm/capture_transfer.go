@@ -1,0 +1,160 @@
+package fsm
+
+import (
+	"github.com/quorate/quorate/fsm/capture"
+	"github.com/quorate/quorate/fsm/catalog"
+	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// This file has what captures add to keys that pass between shards. The coordinating shard records a
+// whole cross-shard transaction, and its participants record nothing.
+
+// These name the notes that accompany locked keys. Write-backs have only the first.
+const (
+	vectorsName = "vectors"
+	factsName   = "captured"
+)
+
+// vectors encodes the vector of each capture. It returns nil if all are empty.
+func (c Captures) vectors() (b []byte) {
+	for _, sc := range c.all {
+		if !sc.outbox.Idle() {
+			b = sc.outbox.Vector().Append(wire.AppendNumbers(b, sc.ID, uint64(sc.outbox.Epoch)))
+		}
+	}
+	return b
+}
+
+// hearVectors merges the result of another shard's vectors.
+func (c Captures) hearVectors(b []byte) {
+	for r := (wire.Reader{Rest: b}); len(r.Rest) > 0; {
+		sc, epoch, v := c.byID(r.Number()), capture.Epoch(r.Number()), capture.ReadVector(&r)
+		if sc != nil && !r.Bad && c.enter(sc, epoch) && !sc.outbox.Hear(v) {
+			c.restart(sc, capture.Recovery)
+		}
+	}
+}
+
+// hearNotes merges the vectors that have arrived with keys.
+func (c Captures) hearNotes(keys []HeldKey) {
+	for _, text := range notesIn(keys, vectorsName) {
+		c.hearVectors(text)
+	}
+}
+
+// annotate adds the notes to locked keys. withoutValue has the keys that were sent as stand-ins.
+//
+// The facts are the definition of each capture stream, and the state of each stand-in that might
+// expire at the coordinating shard.
+func (c Captures) annotate(lent *Loan, withoutValue map[watchedKey]bool) {
+	var facts []byte
+	for _, h := range lent.Keys {
+		head := func(isStream bool) []byte {
+			return wire.AppendBool(wire.AppendBytes(wire.AppendNumbers(facts, uint64(h.DB)), h.Key), isStream)
+		}
+		if def := c.StreamAt(h.DB, h.Key); def != nil {
+			facts = def.Append(head(true))
+		} else if h.ExpireAt != 0 && withoutValue[watchedKey{h.DB, string(h.Key)}] {
+			e, set := c.m.ks.DB(h.DB).Find(hashslot.Of(h.Key), h.Key), c.matching(h.DB, h.Key)
+			if e != nil && set != 0 {
+				state := capture.Describe(e, min(c.valueLimit(set), max(maxItemBytes-len(facts), 0)))
+				state.Expires = h.ExpireAt
+				facts = state.Append(head(false))
+			}
+		}
+	}
+	if facts != nil {
+		lent.Keys = append(lent.Keys, noteFor(lent, factsName, facts))
+	}
+	if v := c.vectors(); v != nil && len(lent.Keys) > 0 {
+		lent.Keys = append(lent.Keys, noteFor(lent, vectorsName, v))
+	}
+}
+
+// borrowed reads the notes of all participants, before their transaction runs.
+func (c Captures) borrowed(b *borrowing) {
+	for i := range b.loans {
+		c.hearNotes(b.loans[i].Keys)
+		for _, facts := range notesIn(b.loans[i].Keys, factsName) {
+			b.readFacts(wire.Reader{Rest: facts})
+		}
+	}
+}
+
+func (b *borrowing) readFacts(r wire.Reader) {
+	for len(r.Rest) > 0 {
+		switch k := b.keys[watchedKey{int(r.Number()), string(r.Bytes())}]; {
+		case k == nil:
+			return
+		case r.Bool():
+			def := catalog.ReadCapture(&r)
+			k.stream, b.hasStreams = &def, true
+		default:
+			state := capture.ReadState(&r)
+			k.original = &state
+		}
+	}
+}
+
+// original returns the real state of a key that is still a stand-in, or nil. b may be nil.
+func (b *borrowing) original(db int, key []byte) *capture.State {
+	if b == nil {
+		return nil
+	}
+	if k := b.keys[watchedKey{db, string(key)}]; k != nil && !k.changed {
+		return k.original
+	}
+	return nil
+}
+
+// returning records a transaction while its keys are still here, including those that giveUp is about
+// to expire.
+func (c Captures) returning(b *borrowing) {
+	m := c.m
+	for _, k := range b.order {
+		if e := m.ks.DB(k.DB).Find(hashslot.Of(k.Key), k.Key); e != nil && m.KeyLoans.expiresHere(e.ExpireAt()) {
+			c.removing('x', k.DB, k.Key)
+			if changed := c.step.find(k.DB, k.Key); changed != nil {
+				changed.event, changed.gone = "expired", true
+			}
+		}
+	}
+	c.record()
+}
+
+// appendVectors adds the note to each write-back that changes a key.
+func (c Captures) appendVectors(b *borrowing, back [][]HeldKey) {
+	v := c.vectors()
+	for i := range back {
+		if v != nil && len(back[i]) > 0 && !planted.On(planted.WriteBackWithoutVector) {
+			back[i] = append(back[i], noteFor(&b.loans[i], vectorsName, v))
+		}
+	}
+}
+
+// defersFieldExpiry reports whether a hash keeps its expired fields until it is unlocked. Their
+// deletion could not be ordered against the item of the coordinating shard.
+func (c Captures) defersFieldExpiry(db int, key []byte) bool {
+	return c.m.KeyLoans.lentEntry(db, string(key)) && c.matching(db, key) != 0
+}
+
+// unlocking resumes the expiry of such fields.
+func (c Captures) unlocking(lo *loan) {
+	for _, k := range lo.keys {
+		key := []byte(k.key)
+		e := c.m.ks.DB(k.db).Find(hashslot.Of(key), key)
+		if e != nil && e.NextFieldExpiry() != 0 && e.NextFieldExpiry() <= c.m.now {
+			c.m.ks.Unpark()
+		}
+	}
+}
+
+// appendCaptures adds the catalog and the vectors to the last batches of a migration.
+func (o *Outgoing) appendCaptures(dst []byte) []byte {
+	if !o.sealed || o.m.catalog.Version == 0 || planted.On(planted.MigrationWithoutCatalog) {
+		return dst
+	}
+	return appendPiece(append(dst, capturesKind), append(HearCatalog(o.m.Catalog()), o.m.Captures().vectors()...))
+}

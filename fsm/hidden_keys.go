@@ -1,0 +1,37 @@
+package fsm
+
+import (
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// hiddenKeys accesses strings in the hidden metadata database, which follow their slots through
+// rollback, snapshots, migration and regions.
+type hiddenKeys struct{ m *Machine }
+
+// get returns a value, which is valid until the keyspace changes, or nil.
+func (h hiddenKeys) get(name []byte) []byte {
+	e := h.m.ks.DB(keyspace.Aside).Find(hashslot.Of(name), name)
+	if e == nil || e.Kind() != keyspace.KindString {
+		return nil
+	}
+	return e.Str(nil)
+}
+
+// set stores a value, or deletes the key if value is nil.
+func (h hiddenKeys) set(name, value []byte) {
+	m, slot := h.m, hashslot.Of(name)
+	if m.savepoint != nil {
+		m.savepoint.keys.Save(m.ks, keyspace.Aside, slot, name)
+	}
+	m.ks.Delete(keyspace.Aside, slot, name)
+	if value != nil {
+		m.ks.AddString(keyspace.Aside, slot, name, value)
+	}
+	m.mix(name)
+	m.Transfer.copyAgain(keyspace.Aside, name)
+	said := m.region.said // A command's own mutation records do not cover hidden keys.
+	m.region.said = false
+	Region(h).noteAside(name)
+	m.region.said = said
+}

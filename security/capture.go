@@ -1,0 +1,39 @@
+package security
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/command"
+)
+
+// LimitsReads reports whether any selector is unable to read all keys.
+func (r *Rules) LimitsReads() bool {
+	return !r.root.readsAll() || slices.ContainsFunc(r.others, func(s *selector) bool { return !s.readsAll() })
+}
+
+// ReadsCapture reports whether one selector allows a command, and may read both the stream of a
+// change capture and every key with one of its prefixes. Without prefixes, it must read all keys.
+func (r *Rules) ReadsCapture(spec *command.Spec, args [][]byte, db int, stream string, prefixes []string) bool {
+	number := r.set.number(spec)
+	var uses keyUses
+	for i := -1; i < len(r.others); i++ {
+		s := r.selector(i)
+		if reason, _ := s.check(spec, number, args, db, &uses); reason != Allowed {
+			continue
+		}
+		if s.readsAll() || len(prefixes) > 0 && s.touches([]byte(stream), command.KeyAccess) && !slices.ContainsFunc(prefixes, s.missesPrefix) {
+			return true
+		}
+	}
+	return false
+}
+
+// missesPrefix reports whether no single pattern is known to match all keys with a prefix. A pattern
+// does if it matches the prefix and ends in a wildcard, which an escape or a class could disguise.
+func (s *selector) missesPrefix(prefix string) bool {
+	return !slices.ContainsFunc(s.keys, func(p keyPattern) bool {
+		open := strings.HasSuffix(p.text, "*") && !strings.HasSuffix(p.text, `\*`) && !strings.Contains(p.text, "[")
+		return open && p.may&reading != 0 && match(p.text, []byte(prefix))
+	})
+}
