@@ -70,7 +70,7 @@ func (a *Admin) Commands() []*transport.Command {
 		a.saveCommand(), a.bgsaveCommand(), a.lastsaveCommand(), a.shutdownCommand(),
 		lolwutCommand(a.Config), a.pfselftestCommand(),
 		a.slowlogCommand(), a.Large().commandlogCommand(), a.latencyCommand(), a.memoryCommand(), a.moduleCommand(), a.ACL().aclCommand(), a.bgrewriteaofCommand(),
-		regions.Command(func() *regions.Regions { return a.Regions }))
+		changesCommands{a}.command(), regions.Command(func() *regions.Regions { return a.Regions }))
 	if a.Config != nil && !a.Config.Current().ClusterEnabled {
 		command := a.SentinelCommand() // on the port of the pages as soon as the node is one of several
 		if a.OneServer() {

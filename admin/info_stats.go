@@ -93,6 +93,12 @@ func infoStats(a *Admin, s *transport.Session, f *fields) {
 	f.add("quorate_leases_granted", leases.Granted)           // successful LEASE ACQUIRE commands
 	f.add("quorate_leases_expired", leases.Expired)           // leases that were not renewed in time
 	f.add("quorate_fence_rejections", leases.FenceRejections) // FENCE commands whose token was not valid
+	captures := a.captureFigures()
+	f.add("quorate_captures", captures.Defined)              // change captures that are defined
+	f.add("quorate_capture_backlog_bytes", captures.Backlog) // the largest backlog of one capture in a shard that has a replica on this node
+	f.add("quorate_capture_entries", captures.Entries)       // entries written to the streams of captures
+	f.add("quorate_capture_resets", captures.Resets)         // resets among those entries
+	f.add("quorate_capture_rejections", captures.Rejections) // writes refused because of a capture's backlog
 	log := &s.Server().Users().Log
 	f.add("acl_access_denied_auth", log.Refused(security.Auth))       // failed authentication attempts
 	f.add("acl_access_denied_cmd", log.Refused(security.Command))     // commands denied by command permissions

@@ -50,6 +50,7 @@ type ServerFigures struct {
 	// Named as the fields of INFO.
 	BlockedClients, MaxClients, ConnectedReplicas float64
 	Leases                                        LeaseFigures
+	Captures                                      CaptureFigures
 	UsedMemory, MaxMemory, EvictedKeys            float64
 	ErrorReplies, RDBChanges                      float64
 	RDBLastSave                                   time.Time
@@ -158,4 +159,10 @@ func (m *Metrics) Snapshot(took time.Duration, _ int64, err error) {
 type LeaseFigures struct {
 	Held, AttachedKeys                int64
 	Granted, Expired, FenceRejections int64
+}
+
+// CaptureFigures describes the change captures in the shards that have a replica on a node.
+type CaptureFigures struct {
+	Defined, Backlog            int64
+	Entries, Resets, Rejections int64
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/internal/captures"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/node/internal/membership"
 	"github.com/quorate/quorate/node/internal/migration"
@@ -101,6 +102,12 @@ type (
 	MoveProgress = migration.MoveProgress
 	Moves        = migration.Moves
 	Slots        = migration.Slots
+)
+
+// Types of package captures.
+type (
+	CaptureInfo = captures.Info
+	Captures    = captures.Captures
 )
 
 // Types of package routing.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"github.com/quorate/quorate/node/internal/captures"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/node/internal/membership"
 	"github.com/quorate/quorate/node/internal/migration"
@@ -27,6 +28,7 @@ func newNode(o Options) *Node {
 	n.Moves = migration.NewMoves(w, n.leaders, steps)
 	n.swaps = migration.NewSwaps(w, n.leaders)
 
+	n.Captures = captures.New(w, n.leaders)
 	n.delivery = newDelivery(n)
 	n.Lending = newLending(n)
 	n.Forwarder = newForwarder(n)

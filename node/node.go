@@ -48,6 +48,7 @@ type Node struct {
 	Messages    Messages
 	Forwarder   *forward.Forwarder
 	Lending     *lending.Coordinator
+	Captures    *Captures
 	Addresses   Addresses
 	Security    LinkSecurity
 	Bootstrap   Bootstrap

@@ -87,6 +87,9 @@ func (n *Node) openGroup(group uint32, life int, members []raft.Server) error {
 			"Restore the files, or wipe the whole data directory to start as a new node", n.ID(), datadir.IdentityPath(n.core.Options.Dir), n.core.Options.Dir)
 	}
 	core.CampaignIfSoleVoter(t, g.Members(), g.Self())
+	if g.LossNoted() {
+		n.core.Spawn(func() { n.Captures.ReportLoss(g) }) // Exits at the latest when g is closed.
+	}
 	if n.core.Clustered() {
 		// The goroutine exits when the log is replayed or the node stops.
 		loading = !n.core.Spawn(func() { n.Startup.AwaitReplay(group, g) })
@@ -134,6 +137,7 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 				// Exits when leadership is lost.
 				n.core.Spawn(func() { n.Repair.CompareLoop(ctx, g) })
 			}
+			n.core.Spawn(func() { n.Captures.Lead(ctx, g) }) // Exits when leadership is lost.
 			n.Lending.Recover(group)
 			n.core.Wake() // Record the new leader in the slot map.
 			if !n.core.ClusterMode() && n.core.Options.Tracker != nil {

@@ -107,7 +107,7 @@ var _ = map[byte]struct{}{
 	forward.SvcWaitEnded: {}, forward.SvcWatch: {}, forward.SvcUnwatch: {},
 	forward.SvcAcked: {}, forward.SvcReadIndex: {}, forward.SvcServer: {},
 	forward.SvcRest: {}, forward.SvcSubscribe: {}, forward.SvcChanged: {},
-	forward.SvcRoom: {},
+	forward.SvcRoom: {}, core.SvcCaptureStatus: {}, core.SvcCaptureItems: {},
 	// Package lending.
 	210: {}, 211: {}, 212: {}, 213: {}, 214: {}, 215: {}, 216: {}, 217: {}, 218: {}, 219: {},
 }

@@ -23,6 +23,7 @@ func newLending(n *Node) *lending.Coordinator {
 			}
 		}
 	}
+	o.Machine.CaptureAt = n.Captures.StreamAt
 	o.Machine.ScriptLog = n.core.LogScript
 	o.Machine.Micros = func() int64 { return time.Now().UnixMicro() }
 	n.deliverMessages(0, &o)

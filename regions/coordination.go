@@ -1,6 +1,7 @@
 package regions
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/quorate/quorate/fsm"
@@ -15,24 +16,33 @@ func acquiresLease(op fsm.Op) bool { return op.AcquiresLease() }
 // that region became the primary region, the lease would not expire until it was upgraded. A region
 // that has not answered yet does not count, so that its outage cannot block all leases.
 func (ss *sessions) lacksLeases(s *state, u *fsm.Unit) bool {
-	if !slices.ContainsFunc(u.Ops, acquiresLease) {
-		return false
-	}
+	return slices.ContainsFunc(u.Ops, acquiresLease) && ss.home.greeter.anyLacks(s, rules.Leases)
+}
+
+// AnyLacks reports whether another region is known to be below a feature level.
+func (r *Regions) AnyLacks(level rules.Level) bool {
+	s := r.ledger.now()
+	return s.has() && r.greeter.anyLacks(s, level)
+}
+
+func (g *greeter) anyLacks(s *state, level rules.Level) bool {
 	for _, m := range s.Members {
-		if a := ss.home.greeter.of(m.ID); m.ID != s.ID && !a.heard.IsZero() && !a.level.Has(rules.Leases) {
+		if a := g.of(m.ID); m.ID != s.ID && !a.heard.IsZero() && !a.level.Has(level) {
 			return true
 		}
 	}
 	return false
 }
 
-// hasLeases reports whether a shard with a replica on this node has leases.
-func (r *Regions) hasLeases() (found bool) {
+// coordination reports whether a shard with a replica on this node has leases or captures.
+func (r *Regions) coordination() (leases, captures bool) {
 	for _, g := range r.opt.Server.Replicas() {
 		g.View(func(m *fsm.Machine) {
-			leases, _ := m.Leases().Counts()
-			found = found || leases > 0
+			held, _ := m.Leases().Counts()
+			leases, captures = leases || held > 0, captures || len(m.Captures().Definitions()) > 0
 		})
 	}
-	return found
+	return leases, captures
 }
+
+var errActiveCaptures = errors.New("only one region can write while captures exist: remove them with CHANGES DROP first")

@@ -172,6 +172,9 @@ func (r *Regions) moveHome(ctx context.Context, pattern, name string) error {
 	if err != nil {
 		return err
 	}
+	if _, captures := r.coordination(); captures && (pattern != "*" || name == roster.All) {
+		return errActiveCaptures
+	}
 	to := stamp.Life(0)
 	if name != roster.All {
 		m, err := named(&s.Region, name)

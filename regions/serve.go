@@ -168,8 +168,8 @@ func (r *Regions) serveJoin(who *joinRequest) (*joinAnswer, error) {
 	if own := r.opt.Config.Current().DatabaseCount(); who.Databases != own {
 		return nil, fmt.Errorf("the regions have %d databases, but the new region has %d", own, who.Databases)
 	}
-	if !who.Level.Has(rules.Leases) && r.hasLeases() {
-		return nil, fmt.Errorf("the database has leases, which need feature level %d: upgrade the new region first", rules.Leases)
+	if leases, captures := r.coordination(); !who.Level.Has(rules.Leases) && (leases || captures) {
+		return nil, fmt.Errorf("the database has leases or captures, which need feature level %d: upgrade the new region first", rules.Leases)
 	}
 	a := &joinAnswer{}
 	s, err := r.ledger.change(func(region *roster.Region) (err error) {

@@ -51,6 +51,9 @@ func (g *Group) applyEntry(l *raft.Log) any {
 	g.noteRegion(g.machine)
 	g.expiry.note(g.machine)
 	g.leaseClock.note(g.machine)
+	if g.machine.Captures().TakeNews() {
+		wakeUp(g.captureNews)
+	}
 	sealed, _ := g.machine.Transfer.Sealed()
 	g.gate.seal(sealed)
 	if owned, _ := g.machine.Owned(); owned != nil && !g.gate.needed.Load() {

@@ -165,6 +165,7 @@ type Group struct {
 	Participant
 	expiry       expiry
 	leaseClock   leaseClock
+	captureNews  chan struct{}
 	marks        rounds[Mark] // see FetchMark
 	queue        queue
 	flight       flight
@@ -304,6 +305,10 @@ func (g *Group) Propose(u *fsm.Unit) error {
 // changes when the replica is reopened.
 func (g *Group) Origin() uint64 { return g.origin }
 
+// CaptureNews signals, to one receiver, that the catalog has changed or captured changes await
+// delivery.
+func (g *Group) CaptureNews() <-chan struct{} { return g.captureNews }
+
 // Watch adds keys to a session's watch. The keys' state is confirmed first, so
 // that the session watches what its next reads will show.
 func (g *Group) Watch(w *fsm.Watch, db int, keys [][]byte) error {
@@ -350,6 +355,9 @@ func (g *Group) ResetStats() {
 		m.Stats.LeasesGranted.Store(0)
 		m.Stats.LeasesExpired.Store(0)
 		m.Stats.FenceRejections.Store(0)
+		m.Stats.CaptureEntries.Store(0)
+		m.Stats.CaptureResets.Store(0)
+		m.Stats.CaptureRejections.Store(0)
 		m.Stats.Evicted.Store(0)
 		m.Stats.LazyFreed.Store(0)
 	})

@@ -24,10 +24,11 @@ import (
 // Invariants:
 //
 //   - Either all entries in flight are independent, or there is only one.
-//   - An independent entry has no watched transaction and no internal operation of a request. Key
-//     locks and slot ownership therefore cannot change while one is in flight.
+//   - An independent entry has no watched transaction and no internal operation of a request, except
+//     those of captures. Key locks and slot ownership therefore cannot change while one is in flight.
 //   - No entry is built while one in flight may unblock a waiter. An independent entry neither
-//     blocks a client nor unblocks one that was waiting when the entry was built.
+//     blocks a client nor unblocks one that was waiting when the entry was built. Readers of
+//     captures are exempt: they are served after any entry that has added to their stream.
 //   - The estimated growth of all independent entries in flight fits below the memory limit.
 //   - Entries enter the log in the order in which they were built. Otherwise an entry could run at
 //     a later time than the one from which its expiry times were computed.
@@ -62,7 +63,7 @@ func anyNeedsState(ops []fsm.Op) bool {
 	for i := range ops {
 		op := &ops[i]
 		if op.Watch != nil && !planted.On(planted.WatchOverlaps) || op.Borrowed != nil ||
-			op.Internal() && !planted.On(planted.LockOverlaps) || anyNeedsState(op.Tx) {
+			op.Internal() && !op.DrivesCaptures() && !planted.On(planted.LockOverlaps) || anyNeedsState(op.Tx) {
 			return true
 		}
 	}

@@ -20,7 +20,7 @@ type proposer interface {
 func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 	g := &Group{
 		opt: o, log: o.Replica.Logger, latency: o.Latency,
-		origin: newOrigin(), stopped: make(chan struct{}),
+		origin: newOrigin(), stopped: make(chan struct{}), captureNews: wakeChannel(),
 	}
 	g.shardState = shardState{
 		machine: machine, machineOptions: o.Machine, stats: machine.Stats,

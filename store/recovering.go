@@ -41,7 +41,10 @@ var errRecovering = errors.New("this replica's log was damaged: it does not vote
 
 // SetRecovering has the replica in dir, which isn't open, recover from its next start on, or with an
 // empty reason no longer.
-func SetRecovering(dir, reason string) error {
+func SetRecovering(dir, reason string) error { return setStable(dir, keyRecovering, reason) }
+
+// setStable changes the stable store of a replica that is not open.
+func setStable(dir, key, value string) error {
 	if _, err := os.Stat(filepath.Join(dir, "raft.db")); err != nil { // it would be made
 		return fmt.Errorf("open the vote: %w", err)
 	}
@@ -49,7 +52,7 @@ func SetRecovering(dir, reason string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.Stable.Set([]byte(keyRecovering), []byte(reason)), f.Close())
+	return errors.Join(f.Stable.Set([]byte(key), []byte(value)), f.Close())
 }
 
 // Voters returns who votes in the group of a replica that isn't open, as far as its files say; none: they

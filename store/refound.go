@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 )
@@ -17,7 +18,7 @@ func (f *Files) Refound(id, addr string, term uint64) error {
 			return fmt.Errorf("write the term: %w", err)
 		}
 	}
-	if err := f.Stable.Set([]byte(keyRecovering), nil); err != nil {
+	if err := errors.Join(f.NoteLoss(), f.Stable.Set([]byte(keyRecovering), nil)); err != nil {
 		return err
 	}
 	return f.MakeSole(id, addr)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/security"
@@ -122,21 +123,24 @@ func (s *Session) checkRulesLevel(node *Node) string {
 	return "ERR " + (&rules.NeededError{What: "a script of a user who may not use all databases", Level: rules.DatabaseRules, Now: s.srv.opts.Router.Level()}).Error()
 }
 
-// runAs returns the permissions for a command that finds further commands or keys while it runs. It
-// returns nil for other commands and for unrestricted users.
+// runAs returns the permissions for a command that finds further commands or keys while it runs, or
+// that may read the stream of a capture. It returns nil for other commands and for unrestricted users.
 func (s *Session) runAs(u *security.User, node *Node) *fsm.RunAs {
-	spec := node.Spec
-	if spec.Group != "scripting" && spec.Name != "SORT" && spec.Name != "SORT_RO" && spec.Name != "ONCE" && spec.Name != "FENCE" {
+	spec, may, context := node.Spec, u.Rules(), security.InScript
+	switch {
+	case may.Unlimited():
 		return nil
-	}
-	may := u.Rules()
-	if may.Unlimited() {
+	case spec.Group == "scripting", spec.Name == "SORT", spec.Name == "SORT_RO", spec.Name == "ONCE", spec.Name == "FENCE":
+	case node.Item.Data != nil && node.Item.Data.Capture&call.ReadsEntries != 0 && may.LimitsReads() &&
+		s.srv.opts.Router.Level().Has(rules.DatabaseRules): // A reader may block until captures exist.
+		context = s.aclContext()
+	default:
 		return nil
 	}
 	// Capture this now: the session may read further commands before this one runs.
 	client := s.currentInfo()
 	return &fsm.RunAs{Rules: may.Permissions(), Denied: func(r security.Reason, object string) {
-		s.logDenied(r, security.InScript, object, u.Name, client)
+		s.logDenied(r, context, object, u.Name, client)
 	}}
 }
 

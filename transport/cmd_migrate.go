@@ -351,8 +351,9 @@ func (m *migration) read(key []byte) (restore [][]byte, problem string) {
 
 // op returns a command of this server's own about keys.
 func (m *migration) op(name string, keys ...[]byte) fsm.Op {
-	return fsm.Op{Cmd: m.s.srv.opts.Table.Find([]byte(name)).Item.Data, Args: append([][]byte{[]byte(name)}, keys...),
-		DB: m.s.db, Slot: m.slot}
+	node := m.s.srv.opts.Table.Find([]byte(name))
+	return fsm.Op{Cmd: node.Item.Data, Args: append([][]byte{[]byte(name)}, keys...),
+		DB: m.s.db, Slot: m.slot, RunAs: m.s.runAs(m.s.User(), node)}
 }
 
 // do runs steps and returns their replies in RESP2, or the error.

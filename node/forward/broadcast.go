@@ -286,12 +286,12 @@ func runningness(reply []byte) int {
 
 func hasPrefix(b []byte, s string) bool { return len(b) >= len(s) && string(b[:len(s)]) == s }
 
-// hasLeases reports whether any shard has a lease.
-func (e *allGroups) hasLeases() (bool, error) {
+// refusesSwap reports whether any shard has a lease or a capture.
+func (e *allGroups) refusesSwap() (bool, error) {
 	if !e.s.fw.n.Map().Level.Has(rules.Leases) {
 		return false, nil
 	}
-	counts, err := e.each(e.groups(), fsm.LeaseCount())
+	counts, err := e.each(e.groups(), fsm.SwapObstacles())
 	return slices.ContainsFunc(counts, func(n []byte) bool { return string(n) != ":0\r\n" }), err
 }
 
@@ -304,8 +304,8 @@ func (e *allGroups) swap(op *fsm.Op) ([]byte, error) {
 		w.Error(problem)
 		return w.Buf, nil
 	case a != b:
-		if found, err := e.hasLeases(); err != nil || found {
-			return errorReply(fsm.ErrSwapLeases), err
+		if found, err := e.refusesSwap(); err != nil || found {
+			return errorReply(fsm.ErrSwapRefused), err
 		}
 		if err := e.s.fw.opt.Swap(a, b); err != nil {
 			return nil, err

@@ -123,7 +123,7 @@ func (r *Recovery) copyReplica(g *RecoveredGroup, dir string, w *wal.WAL) (err e
 		err = copyBehind(a, f.Log)
 	}
 	if err == nil {
-		err = f.MakeSole(r.Node.ID, r.Node.PeerAddr())
+		err = errors.Join(f.NoteLoss(), f.MakeSole(r.Node.ID, r.Node.PeerAddr()))
 	}
 	if err := errors.Join(err, a.Close(), f.Close()); err != nil {
 		return err

@@ -94,7 +94,7 @@ func RepairLog(dir string, vote bool, out io.Writer) error {
 	}
 	if vote {
 		for _, g := range r.groups() {
-			if err := store.SetRecovering(datadir.GroupDir(dir, g), ""); err != nil {
+			if err := errors.Join(store.NoteLoss(datadir.GroupDir(dir, g)), store.SetRecovering(datadir.GroupDir(dir, g), "")); err != nil {
 				return fmt.Errorf("group %d: %w", g, err)
 			}
 		}
@@ -141,6 +141,10 @@ func (r *logRepair) prepare(w *wal.WAL) error {
 			return fmt.Errorf("nothing would be left of shard %d: restore a backup, or wipe the data directory to start empty", g)
 		case !alone && !r.vote:
 			ask = append(ask, g)
+		default:
+			if err := store.NoteLoss(datadir.GroupDir(r.dir, g)); err != nil {
+				return fmt.Errorf("group %d: %w", g, err)
+			}
 		}
 		if r.out != nil {
 			last, err := l.LastIndex()

@@ -135,3 +135,11 @@ const (
 	// SvcYield asks a node to dissolve its cluster if it has no keys: Invitation -> nothing.
 	SvcYield byte = 205
 )
+
+// Services of package captures.
+const (
+	// SvcCaptureStatus changes or reports a shard's captures: request -> status.
+	SvcCaptureStatus byte = 208
+	// SvcCaptureItems delivers changes: shard, capture ID and capture.Batch -> capture.Position.
+	SvcCaptureItems byte = 209
+)

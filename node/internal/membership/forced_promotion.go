@@ -113,7 +113,7 @@ func (r *Replication) FinishAlone() error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(files.MakeSole(r.n.ID(), id.Founding.Founded[r.n.ID()]), files.Close()); err != nil {
+	if err := errors.Join(files.NoteLoss(), files.MakeSole(r.n.ID(), id.Founding.Founded[r.n.ID()]), files.Close()); err != nil {
 		return err
 	}
 	if err := r.replicas.SyncLog(); err != nil {

@@ -147,8 +147,8 @@ func (mvs *Moves) dissolve(ctx context.Context, m *slots.Map, g *store.Group) (l
 	if idle := needless(g.ID()); mvs.settledGroups.idleFor(g.ID(), idle) < dissolveAfter || !idle {
 		return idle
 	}
-	// Other shards would never learn the outcome of their transactions.
-	if len(g.Participant.Debts())+len(g.Participant.Loans()) > 0 {
+	// Other shards would never learn the outcome of their transactions, or get its captured changes.
+	if len(g.Participant.Debts())+len(g.Participant.Loans())+len(undelivered(g)) > 0 {
 		return true
 	}
 	mvs.n.Log.Info("removing a shard that has no slots", "group", g.ID())

@@ -191,6 +191,9 @@ func (s *migrationStep) run(ctx context.Context) error {
 	if err := s.sendScripts(ctx); err != nil {
 		return err
 	}
+	if err := s.drainOutboxes(ctx); err != nil { // Do not hold clients if delivery is stalled.
+		return err
+	}
 	began := time.Now()
 	open, err := s.g.Hold(ctx, DrainTimeout, &s.set)
 	if err != nil {
@@ -202,6 +205,9 @@ func (s *migrationStep) run(ctx context.Context) error {
 		release()
 		s.held = time.Since(began)
 	}()
+	if err := s.drainOutboxes(ctx); err != nil {
+		return err
+	}
 	hold, cancel := context.WithTimeout(ctx, holdFor+time.Duration(hotBytes/hotRate)*time.Second)
 	defer cancel()
 	if err = s.handOver(hold); err == nil {
