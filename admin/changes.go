@@ -145,10 +145,6 @@ func (c changesCommands) head(s *transport.Session, args [][]byte) {
 }
 
 func (c changesCommands) list(s *transport.Session, _ [][]byte) {
-	if !s.Router().Level().Has(rules.Captures) {
-		s.Array(0)
-		return
-	}
 	if all, err := c.a.Node.Captures.List(s.Context()); !c.failed(s, err) {
 		s.Array(len(all))
 		for i := range all {

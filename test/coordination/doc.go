@@ -1,5 +1,5 @@
 // Package coordination exhaustively searches small models of leases, captures and the catalog. It
-// imports no server code. The server has no captures or catalog; their models specify a design.
+// imports no server code.
 //
 // A shard is modelled as a log, and each transition is atomic. Each case is searched with all
 // rules, and again without each rule that it tests. That search must violate the guarantee that the
@@ -92,6 +92,16 @@
 //     slot fetches the master after the assignment, and before it serves the slot.
 //  4. A change is acknowledged once each assigned slot was served by a shard whose copy had the
 //     master's version and content. A sealed slot is not served.
+//
+// # Differences from the server
+//
+// The models do not cover these choices, which the tests in fsm and test/sim check instead:
+//
+//   - Shards send their items, instead of having them fetched.
+//   - An outbox that discards items for a new epoch records another reset.
+//   - A shard that has lost log entries may serve briefly before it begins an epoch.
+//   - A shard that is given an unassigned slot serves it at once, and records a reset as soon as it
+//     knows the capture.
 //
 // # Bounds
 //

@@ -150,6 +150,9 @@ type Info struct {
 
 // List describes all captures, as far as their shards answer.
 func (c *Captures) List(ctx context.Context) (list []Info, err error) {
+	if m, err := c.slotMap(); err == nil && !c.supported(m) {
+		return nil, nil
+	}
 	var s survey
 	incomplete := persist(ctx, requestTimeout, "TRYAGAIN cannot list the captures", func(ctx context.Context) error {
 		next, err := c.surveyAll(ctx, catalog.Catalog{})

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/fsm/capture"
 	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 )
 
@@ -22,6 +23,9 @@ func (c *Captures) slotMap() (*slots.Map, error) {
 	}
 	return m, nil
 }
+
+// supported reports whether all nodes answer requests about captures.
+func (c *Captures) supported(m *slots.Map) bool { return max(c.n.Level(), m.Level).Has(rules.Captures) }
 
 func (c *Captures) oneShard(m *slots.Map) bool { return !c.n.ClusterMode() && !m.Sharded() }
 

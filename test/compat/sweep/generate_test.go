@@ -19,7 +19,8 @@ type generator struct {
 	tag      string   // prefix of all keys
 	payloads []string // replies to DUMP and FUNCTION DUMP
 	data     []command
-	brief    bool // fewer requests for each command
+	fixed    map[string]string // valid values that depend on the server, by the name of the argument
+	brief    bool              // fewer requests for each command
 
 	// State of the request that is being built.
 	cmd      command
@@ -107,6 +108,9 @@ func (g *generator) value(a argument, beforePort bool) string {
 			return pick(g, integers)
 		}
 		return pick(g, oddWords)
+	}
+	if value, ok := g.fixed[a.name]; ok {
+		return value
 	}
 	for _, name := range []string{g.cmd.group + " " + a.name, a.name} {
 		if values := validValues[name]; values != nil {

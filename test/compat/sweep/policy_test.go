@@ -33,6 +33,7 @@ var dataCommands = func() map[string]bool {
 // localCommands are the other commands that take no address to connect to and no path.
 var localCommands = strings.Fields(`
 	acl|cat acl|deluser acl|dryrun acl|genpass acl|getuser acl|log acl|setuser auth bgsave
+	changes|create changes|drop changes|head
 	client|caching client|capa client|import-source client|kill client|list client|maint_notifications
 	client|no-evict client|no-touch client|operator-log client|operator-term client|reply
 	client|setinfo client|setname client|tracking client|unblock

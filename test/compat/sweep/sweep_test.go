@@ -125,6 +125,7 @@ func (s *sweeper) run() {
 			}
 		}
 		if s.pending.Wait(); !s.reconfiguring {
+			s.sweepCoordination()
 			s.sweepSettings()
 			s.checkWrites()
 		}
@@ -145,12 +146,19 @@ var contexts = []struct{ before, after string }{
 	{"CLIENT REPLY SKIP", "PING"},
 }
 
-// sweep sends all requests for one command. Each has its own connection, so that none depends on
-// the state that another leaves behind. The first is sent alone and the second inside MULTI.
+// sweep sends all requests for one command to the ordinary fixtures.
 func (s *sweeper) sweep(c command) {
 	if dataCommands[c.name] || c.name == "migrate" {
 		s.resetData()
 	}
+	if s.send(c); c.name == "changes|create" {
+		s.dropCaptures()
+	}
+}
+
+// send sends all requests for one command. Each has its own connection, so that none depends on
+// the state that another leaves behind. The first is sent alone and the second inside MULTI.
+func (s *sweeper) send(c command) {
 	for i, request := range s.g.requests(c) {
 		in := contexts[0]
 		switch {

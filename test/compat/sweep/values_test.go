@@ -51,6 +51,7 @@ var validValues = map[string][]string{
 	"stream id":      {"1-1", "0", "5-5"},
 	"stream start":   {"-"},
 	"stream end":     {"+"},
+	"stream bytes":   {"4kb", "1mb"},
 	"last-id":        {"9-9"},
 	"sorted-set min": {"0", "-inf", "[a", "-"},
 	"sorted-set max": {"2", "+inf", "[b", "+"},
