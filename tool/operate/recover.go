@@ -98,7 +98,7 @@ func (c *Cluster) lostGroups(ctx context.Context, o RecoverOptions) (lost []node
 		if err := json.Unmarshal([]byte(text), &lost); err != nil {
 			return nil, fmt.Errorf("%s: invalid reply to CLUSTER RECOVER: %w", c.known[0], err)
 		}
-		if o.Groups != nil {
+		if len(o.Groups) > 0 {
 			lost = slices.DeleteFunc(lost, func(l node.LostGroup) bool { return !slices.Contains(o.Groups, strconv.Itoa(int(l.Group))) })
 		}
 		unclear := slices.IndexFunc(lost, func(l node.LostGroup) bool { return l.Reason != "" })

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -23,5 +24,20 @@ func TestMayRecover(t *testing.T) {
 		if err := mayRecover(x.lost, x.empty); (err == nil) != (x.want == "") || err != nil && !strings.Contains(err.Error(), x.want) {
 			t.Errorf("%+v, %v: %v", x.lost, x.empty, err)
 		}
+	}
+}
+
+// TestRecoverAll uses the empty list of shards that the command line passes for --all.
+func TestRecoverAll(t *testing.T) {
+	c, _ := (&stating{}).cluster(t)
+	c.known = []string{serving(t, func(request string) string {
+		text := "{}"
+		if strings.Contains(request, "RECOVER") {
+			text = `[{"group":2}]`
+		}
+		return fmt.Sprintf("$%d\r\n%s\r\n", len(text), text)
+	})}
+	if lost, err := c.lostGroups(t.Context(), RecoverOptions{Groups: []string{}}); err != nil || len(lost) != 1 {
+		t.Errorf("selected %v, %v", lost, err)
 	}
 }
