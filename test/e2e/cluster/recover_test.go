@@ -25,6 +25,7 @@ func TestRecover(t *testing.T) {
 			for i := range keys {
 				e2e.OnCluster(t, c.Addr(last), "SET", fmt.Sprint("key:", i), fmt.Sprint("value:", i))
 			}
+			e2e.OnCluster(t, c.Addr(last), "CHANGES", "CREATE", "changes")
 			complete := func(addr string) {
 				e2e.Eventually(t, "the cluster is complete", func() error {
 					info, err := e2e.AskWithRetry(addr, "INFO", "quorate")
@@ -62,6 +63,12 @@ func TestRecover(t *testing.T) {
 				}
 			}
 			all()
+			e2e.Eventually(t, "the capture has a reset", func() error {
+				if entries := e2e.OnCluster(t, c.Addr(last), "XRANGE", "changes", "-", "+"); !strings.Contains(string(entries.Raw), "recovery") {
+					return fmt.Errorf("%q", entries.Raw)
+				}
+				return nil
+			})
 			for i := range last {
 				e2e.Must(t, c.Restart(i))
 			}
