@@ -81,6 +81,16 @@ func (a *accessFlags) addDatabase(db *int) {
 	a.set.markConnection("db")
 }
 
+// addFallbacks adds --fallback, for tools that switch to another node after a failure.
+func (a *accessFlags) addFallbacks(addrs *[]string) {
+	a.set.Func("fallback", "Also try the node at `HOST:PORT`, which must belong to the same server or cluster. Can be repeated", func(addr string) error {
+		*addrs = append(*addrs, addr)
+		_, _, err := net.SplitHostPort(addr)
+		return err
+	})
+	a.set.markConnection("fallback")
+}
+
 // readURL parses a server's URL, and stores its database unless --db overrides it.
 func (a *accessFlags) readURL(text string) (server, error) {
 	if a.db == nil {
@@ -102,6 +112,9 @@ func (a *accessFlags) named() bool { return given(a.set, a.name, "url", "host", 
 
 // access returns what the flags say, and asks for the password if they say so.
 func (a *accessFlags) access(ctx context.Context) (to backup.Access, err error) {
+	if given(a.set, "socket") && given(a.set, "fallback") {
+		return to, misused(a.set, "--fallback cannot be combined with -s")
+	}
 	// What is hidden below is the memory of the arguments: everything that is used is a copy.
 	typed := []string{a.password, a.url}
 	if strings.Contains(a.addr, "://") {

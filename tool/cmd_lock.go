@@ -3,7 +3,6 @@ package tool
 import (
 	"context"
 	"io"
-	"net"
 	"os"
 	"time"
 
@@ -46,12 +45,7 @@ func runLocked(c *call) action {
 	c.BoolVar(&o.NoWait, "no-wait", false, "Do not wait if the key is taken")
 	server := access(c, "server")
 	server.addDatabase(&o.DB)
-	c.Func("fallback", "Also try the node at `HOST:PORT`, which must belong to the same server or cluster. Can be repeated", func(addr string) error {
-		o.Fallbacks = append(o.Fallbacks, addr)
-		_, _, err := net.SplitHostPort(addr)
-		return err
-	})
-	c.markConnection("fallback")
+	server.addFallbacks(&o.Fallbacks)
 	return func(ctx context.Context, words []string, _, progress io.Writer) (err error) {
 		if !given(c, "grace") {
 			o.Grace = o.TTL / 10
@@ -65,8 +59,6 @@ func runLocked(c *call) action {
 			return misused(c, "--wait cannot be combined with --no-wait")
 		case given(c, "wait") && o.Wait <= 0:
 			return misused(c, "--wait must be greater than 0: omit it to wait without limit, or use --no-wait")
-		case given(c, "socket") && len(o.Fallbacks) > 0:
-			return misused(c, "--fallback cannot be combined with -s")
 		}
 		if o.Access, err = server.access(ctx); err != nil {
 			return err

@@ -6,24 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strconv"
 	"sync"
 	"time"
 
 	"github.com/quorate/quorate/internal/respclient"
 	"github.com/quorate/quorate/internal/retry"
-	"github.com/quorate/quorate/tool/backup"
+	"github.com/quorate/quorate/tool/internal/nodes"
 )
 
 // cleanupTimeout is how long the exit may be delayed to release the lease.
 const cleanupTimeout = 5 * time.Second
-
-// A server executes commands, and is safe for concurrent use. An error reply is a *backup.Refusal.
-type server interface {
-	// do sends a command once. A timeout of zero means no limit.
-	do(ctx context.Context, timeout time.Duration, args ...string) (respclient.Reply, error)
-}
 
 // A lease is this process's claim to a key.
 type lease struct {
@@ -71,7 +64,7 @@ func (l *lease) acquire(ctx context.Context) (time.Time, error) {
 			// The time of the grant is unknown, so only a renewal yields a deadline.
 			var deadline time.Time
 			switch deadline, err = l.renew(ctx); {
-			case hasCode(err, "LEASELOST"):
+			case nodes.HasCode(err, "LEASELOST"):
 				l.token = ""
 			case err == nil && time.Until(deadline) > l.Grace:
 				return deadline, nil
@@ -184,18 +177,6 @@ func (l *lease) abandon(ctx context.Context) {
 	if l.token != "" {
 		_ = l.release(ctx) // Otherwise it expires.
 	}
-}
-
-// retryable reports whether another attempt may succeed.
-func retryable(err error) bool {
-	r, ok := errors.AsType[*backup.Refusal](err)
-	return !ok || r.Passing() || hasCode(err, "MOVED", "UNBLOCKED", "LEASELOST")
-}
-
-// hasCode reports whether err is an error reply that starts with one of the codes.
-func hasCode(err error, codes ...string) bool {
-	r, ok := errors.AsType[*backup.Refusal](err)
-	return ok && slices.Contains(codes, r.Code())
 }
 
 // milliseconds formats d for a command, rounding up.

@@ -41,7 +41,7 @@ func Run(ctx context.Context, o Options, warnings io.Writer) error {
 	if err != nil {
 		return err
 	}
-	defer servers.close()
+	defer servers.Close()
 	return run(ctx, newLease(servers, o), newProcess(path, o.Program, dog), warnings)
 }
 

@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quorate/quorate/tool/internal/nodes"
+
 	"github.com/quorate/quorate/internal/retry"
 )
 
@@ -54,7 +56,7 @@ func supervise(ctx context.Context, l *lease, p program, deadline time.Time) (ti
 			}
 		case r := <-renewals:
 			switch {
-			case hasCode(r.err, "LEASELOST"): // The next holder may be running already.
+			case nodes.HasCode(r.err, "LEASELOST"): // The next holder may be running already.
 				return time.Now(), failure{fmt.Errorf("the lease %q has ended, so the program was killed", l.Key), statusLost}
 			case r.err != nil:
 				cause = r.err

@@ -55,6 +55,6 @@ func TestAcquiresOnlyAtMembers(t *testing.T) {
 		if granted := err == nil; granted != want {
 			t.Errorf("%s: granted is %v (%v), want %v", cluster, granted, err, want)
 		}
-		n.close()
+		n.Close()
 	}
 }

@@ -1,4 +1,6 @@
-package lock
+// Package nodes connects a long-running tool to a server or cluster, and follows failovers and
+// redirects.
+package nodes
 
 import (
 	"context"
@@ -21,9 +23,10 @@ import (
 // discoveryTimeout allows for CLUSTER STATE waiting for nodes that do not respond.
 const discoveryTimeout = 10 * time.Second
 
-// nodes is the real server. It sends all commands to one node, and moves on when that node fails
-// or redirects. It learns the other nodes from CLUSTER STATE, which also works in plain mode.
-type nodes struct {
+// A Client sends all commands to one node, and moves on when that node fails or redirects. It
+// learns the other nodes from CLUSTER STATE, which also works in plain mode. It is safe for
+// concurrent use.
+type Client struct {
 	access    backup.Access
 	db        int
 	seeds     []string // The addresses on the command line.
@@ -39,10 +42,11 @@ type nodes struct {
 	idle    *backup.Session // A connection to current, or nil.
 }
 
-// connect finds a seed that responds. It does not retry, because the address may be mistyped.
-func connect(ctx context.Context, o Options) (*nodes, error) {
-	seeds := append([]string{o.Access.Addr}, o.Fallbacks...)
-	n := &nodes{access: o.Access, db: o.DB, seeds: seeds, known: seeds}
+// Connect finds a node that responds, among access.Addr and the fallbacks. It does not retry,
+// because the address may be mistyped.
+func Connect(ctx context.Context, access backup.Access, fallbacks []string, db int) (*Client, error) {
+	seeds := append([]string{access.Addr}, fallbacks...)
+	n := &Client{access: access, db: db, seeds: seeds, known: seeds}
 	var failures error
 	for n.turn, n.current = range seeds {
 		// A user who may not run CLUSTER STATE can still use the seeds.
@@ -64,13 +68,14 @@ func connect(ctx context.Context, o Options) (*nodes, error) {
 
 // discoveryDelay returns the time until the next discovery, given the result of the last.
 func discoveryDelay(err error) time.Duration {
-	if err != nil && retryable(err) {
+	if err != nil && Retryable(err) {
 		return 2 * time.Second
 	}
 	return time.Minute
 }
 
-func (n *nodes) close() {
+// Close stops the discovery and closes the idle connection.
+func (n *Client) Close() {
 	n.stop()
 	n.discovery.Wait()
 	n.mu.Lock()
@@ -78,10 +83,22 @@ func (n *nodes) close() {
 	n.switchTo("")
 }
 
-func (n *nodes) do(ctx context.Context, timeout time.Duration, args ...string) (r respclient.Reply, err error) {
+// Do sends a command once, to a node that belongs to the cluster. A timeout of zero means no limit.
+// An error reply is a *backup.Refusal.
+func (n *Client) Do(ctx context.Context, timeout time.Duration, args ...string) (respclient.Reply, error) {
+	return n.send(ctx, timeout, true, args)
+}
+
+// DoUnchecked is like Do, but takes no time to check that a new node belongs to the cluster. Use it
+// for urgent commands that do no harm at an unrelated server.
+func (n *Client) DoUnchecked(ctx context.Context, timeout time.Duration, args ...string) (respclient.Reply, error) {
+	return n.send(ctx, timeout, false, args)
+}
+
+func (n *Client) send(ctx context.Context, timeout time.Duration, check bool, args []string) (r respclient.Reply, err error) {
 	addr, session := n.borrow()
 	defer func() { n.settle(addr, session, err) }()
-	if args[1] == "ACQUIRE" {
+	if check {
 		if err := n.checkMember(ctx, addr); err != nil {
 			return r, err
 		}
@@ -100,7 +117,7 @@ func (n *nodes) do(ctx context.Context, timeout time.Duration, args ...string) (
 }
 
 // borrow returns the current node, and the idle connection to it if there is one.
-func (n *nodes) borrow() (addr string, session *backup.Session) {
+func (n *Client) borrow() (addr string, session *backup.Session) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	session, n.idle = n.idle, nil
@@ -108,7 +125,7 @@ func (n *nodes) borrow() (addr string, session *backup.Session) {
 }
 
 // settle keeps or closes the connection of a finished command, and chooses the node for the next.
-func (n *nodes) settle(addr string, session *backup.Session, err error) {
+func (n *Client) settle(addr string, session *backup.Session, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if err == nil && addr == n.current && n.idle == nil {
@@ -116,7 +133,7 @@ func (n *nodes) settle(addr string, session *backup.Session, err error) {
 	} else if session != nil {
 		session.Close()
 	}
-	if err == nil || addr != n.current || errors.Is(err, context.Canceled) || hasCode(err, "LEASELOST") {
+	if err == nil || addr != n.current || errors.Is(err, context.Canceled) || HasCode(err, "LEASELOST") {
 		return
 	}
 	if refused, ok := errors.AsType[*backup.Refusal](err); ok {
@@ -132,7 +149,7 @@ func (n *nodes) settle(addr string, session *backup.Session, err error) {
 }
 
 // switchTo changes the current node. The caller holds n.mu.
-func (n *nodes) switchTo(addr string) {
+func (n *Client) switchTo(addr string) {
 	if n.idle != nil {
 		n.idle.Close()
 	}
@@ -140,9 +157,8 @@ func (n *nodes) switchTo(addr string) {
 }
 
 // checkMember returns an error if a discovered address leads to an unrelated server, as it can
-// behind a tunnel or NAT. That server would grant a lease that excludes nobody. Commands with a
-// token need no check, because they fail there.
-func (n *nodes) checkMember(ctx context.Context, addr string) error {
+// behind a tunnel or NAT.
+func (n *Client) checkMember(ctx context.Context, addr string) error {
 	n.mu.Lock()
 	cluster, checked := n.cluster, n.checked
 	n.mu.Unlock()
@@ -163,7 +179,7 @@ func (n *nodes) checkMember(ctx context.Context, addr string) error {
 }
 
 // discover asks the current node for the addresses of the others.
-func (n *nodes) discover(ctx context.Context) error {
+func (n *Client) discover(ctx context.Context) error {
 	n.mu.Lock()
 	addr := n.current
 	n.mu.Unlock()
@@ -189,7 +205,7 @@ func (n *nodes) discover(ctx context.Context) error {
 	return nil
 }
 
-func (n *nodes) state(ctx context.Context, addr string) (s node.State, err error) {
+func (n *Client) state(ctx context.Context, addr string) (s node.State, err error) {
 	access := n.access
 	access.Timeout = min(access.Timeout, discoveryTimeout)
 	text, err := access.Ask(ctx, addr, "CLUSTER", "STATE")
