@@ -123,7 +123,7 @@ func (b *bringing) write(s *moment.State) error {
 	if s.Sealed != nil {
 		s.Sealed.Ranges(func(first, last uint16) {
 			for slot := int(first); slot <= int(last); slot++ {
-				p.sealed[uint16(slot)] = countSlot(s.Machine.Keyspace(), uint16(slot))
+				p.sealed[uint16(slot)] = sealedSlot{}
 				p.serves.Remove(uint16(slot))
 			}
 		})
@@ -144,19 +144,38 @@ func (b *bringing) write(s *moment.State) error {
 	}
 	p.Bytes, p.SHA256 = size.n, sumText(sum)
 	b.parts = append(b.parts, p)
-	return nil
+	return p.countSealed(f.Name())
 }
 
-func countSlot(ks *keyspace.Keyspace, slot uint16) (n sealedSlot) {
-	for db := range ks.Databases() {
-		keys := ks.DB(db).Slot(slot)
-		for i := range keys.Len() {
-			if n.keys++; keys.At(i).ExpireAt() != 0 {
+// countSealed counts the keys of the sealed slots in the shard's file. The keyspace has more,
+// because files omit leases, attached keys and the streams of captures.
+func (p *broughtPart) countSealed(path string) error {
+	if len(p.sealed) == 0 {
+		return nil
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	d := rdb.NewDecoder(bufio.NewReaderSize(f, 1<<20))
+	d.Newer = true
+	for {
+		rec, err := d.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("shard %d: %w", p.Group, err)
+		}
+		slot := hashslot.Of(rec.Key)
+		if n, sealed := p.sealed[slot]; sealed && rec.Kind == rdb.KeyValue {
+			if n.keys++; rec.ExpireAt != 0 {
 				n.expires++
 			}
+			p.sealed[slot] = n
 		}
 	}
-	return n
 }
 
 // share settles which group counts for each slot.
