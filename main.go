@@ -98,7 +98,7 @@ func names(word string) bool {
 }
 
 // yielding are the tools whose names were valid names of configuration files in earlier releases.
-var yielding = []string{"completion", "demo", "help", "lock", "lock-watchdog", "version"}
+var yielding = []string{"changes", "completion", "demo", "help", "lock", "lock-watchdog", "version"}
 
 // theTool returns the tool that the first argument names. Such a word is not taken for the path of
 // a configuration file, unless it is in yielding, the file exists and no subcommand or

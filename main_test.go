@@ -28,7 +28,7 @@ func TestInWords(t *testing.T) {
 // TestFirstWord checks whether the first argument is a tool, a mistyped tool or a file.
 func TestFirstWord(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for _, name := range []string{"backups", "backup", "completion", "lock"} {
+	for _, name := range []string{"backups", "backup", "changes", "completion", "lock"} {
 		if err := os.WriteFile(name, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -40,6 +40,7 @@ func TestFirstWord(t *testing.T) {
 		"--help": "server", "--version": "server", "--hz 10": "server",
 		"": "server", "--port 1": "server", "-": "server", "backups": "server", "completion --port 1": "server",
 		"lock": "server", "lock --port 1": "server", "lock --port 1 key -- true": "tool",
+		"changes": "server", "changes --port 1": "server", "changes orders --port 1": "tool",
 		"missing.conf": "server", "log.conf": "server", "foo": "server",
 	} {
 		args, got := strings.Fields("quorate "+line), "server"

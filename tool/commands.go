@@ -52,7 +52,7 @@ quorate manager status`,
 		Use: "help [COMMAND...]", Short: "Show help for a command",
 		Example: "quorate help manager database create", ValidArgsFunction: completeTopic,
 	})
-	section(root, "Basic commands", demoCommand(), clientCommand(), lockCommand())
+	section(root, "Basic commands", demoCommand(), clientCommand(), lockCommand(), changesCommand())
 	section(root, "Cluster commands", clusterCommand(), managerCommand())
 	section(root, "Backup commands", backupCommands()...)
 	section(root, "Troubleshooting commands", recoverCommand(), logCommand(), ldapCommand())

@@ -55,3 +55,14 @@ type ProtocolError struct {
 func (e *ProtocolError) Error() string { return fmt.Sprintf("invalid reply %.80q", e.Line) }
 
 func invalid(line []byte) error { return &ProtocolError{Line: string(line)} }
+
+// Field returns the value for name in a map, or in an array of alternating names and values. It
+// returns the zero Reply if there is none.
+func (r Reply) Field(name string) Reply {
+	for i := 0; i+1 < len(r.Elems); i += 2 {
+		if string(r.Elems[i].Text) == name {
+			return r.Elems[i+1]
+		}
+	}
+	return Reply{}
+}

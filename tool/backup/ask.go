@@ -47,3 +47,6 @@ func (r *Refusal) Code() string { return refusal{r.Addr, r.Text}.code() }
 
 // Moved returns the address in a MOVED redirect.
 func (r *Refusal) Moved() (addr string, ok bool) { return moved(refusal{r.Addr, r.Text}) }
+
+// UnknownCommand reports whether the server does not have the command.
+func (r *Refusal) UnknownCommand() bool { return refusal{r.Addr, r.Text}.unknownCommand() }

@@ -108,11 +108,13 @@ type refusal struct{ addr, text string }
 
 func (r refusal) Error() string {
 	text := r.addr + ": " + r.text
-	if strings.HasPrefix(r.text, "ERR unknown command") {
+	if r.unknownCommand() {
 		text += " (backup, restore and verify call commands by their own names: look for rename-command in the server's configuration)"
 	}
 	return text
 }
+
+func (r refusal) unknownCommand() bool { return strings.HasPrefix(r.text, "ERR unknown command") }
 
 // code returns the first word of the reply.
 func (r refusal) code() string {

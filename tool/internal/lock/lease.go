@@ -143,11 +143,7 @@ func (l *lease) info(ctx context.Context) (holder, token string, err error) {
 	if err != nil {
 		return "", "", err
 	}
-	fields := map[string]string{}
-	for i := 0; i+1 < len(r.Elems); i += 2 {
-		fields[string(r.Elems[i].Text)] = string(r.Elems[i+1].Text)
-	}
-	return fields["holder"], fields["token"], nil
+	return string(r.Field("holder").Text), string(r.Field("token").Text), nil
 }
 
 // renew sends one renewal, and returns the deadline that applies if it succeeded.
