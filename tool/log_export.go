@@ -232,13 +232,17 @@ func (e *export) writeEffects(ctx context.Context, w io.Writer) error {
 	return nil
 }
 
+// exportedKeys counts the keys that a file of the current state has. Files omit leases, attached
+// keys and the streams of captures.
+func (p *part) exportedKeys() int64 {
+	file := fsm.SnapshotPart{Snapshot: p.machine.BeginFile(fsm.File{Now: p.machine.Now()})}
+	defer file.Release()
+	return file.Origin().Keys
+}
+
 func (e *export) report(out io.Writer, to string) {
 	for _, p := range e.parts {
-		keys := 0
-		for db := range p.machine.Keyspace().Databases() {
-			keys += p.machine.Keyspace().DB(db).Len()
-		}
-		fmt.Fprintf(out, "group %d: %d keys, up to entry %d\n", p.group, keys, p.last)
+		fmt.Fprintf(out, "group %d: %d keys, up to entry %d\n", p.group, p.exportedKeys(), p.last)
 		if p.left > 0 {
 			fmt.Fprintf(out, "group %d: the last %d entries are not known to be committed and were left out (--uncertain includes them)\n", p.group, p.left)
 		}

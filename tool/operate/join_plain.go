@@ -72,7 +72,8 @@ func (c *Cluster) joinAsReplica(ctx context.Context, addr string) (added *node.N
 		return nil, err
 	}
 	if strings.Contains(keys, "keys=") {
-		return nil, fmt.Errorf("%s has keys that it would lose by joining: run FLUSHALL on it if you do not need them", addr)
+		return nil, fmt.Errorf("%s has keys that it would lose by joining: run FLUSHALL on it if you do not need them, "+
+			"and CHANGES DROP for any captures", addr)
 	}
 	ip, port, err := resolve(ctx, c.known[0])
 	if err != nil {
