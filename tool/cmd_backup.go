@@ -130,6 +130,12 @@ func printUsers(out io.Writer, m *backup.Manifest) {
 	}
 }
 
+func printCaptures(out io.Writer, n int) {
+	if n > 0 {
+		fmt.Fprintf(out, "captures: %d\n", n)
+	}
+}
+
 func printGroups(out io.Writer, m *backup.Manifest) {
 	for _, g := range m.Groups {
 		fmt.Fprintf(out, "shard %d: slots %s at index %d of term %d, keys: %d, size: %s\n", g.Group, g.Slots, g.Index, g.Term, g.Keys, bytesText(g.Bytes))
@@ -140,10 +146,11 @@ func restoreBackup(f *call) action {
 	from := sourcesOf(f)
 	to := access(f, "to")
 	series := f.String("series", "", seriesUsage)
-	replace := f.Bool("replace", false, "Overwrite existing keys, function libraries and users")
+	replace := f.Bool("replace", false, "Overwrite existing keys, function libraries, captures and users")
 	flush := f.Bool("flush", false, "Delete all keys and function libraries before restoring")
 	db := f.Int("db", -1, "Restore only the keys of database `NUMBER`")
 	users := f.Bool("users", false, "Also restore the ACL users")
+	noCaptures := f.Bool("no-captures", false, "Do not create the backup's captures")
 	verify := f.Bool("verify", false, "Compare all keys with the backup afterwards")
 	at := momentOf(f)
 	var keys []string
@@ -173,7 +180,7 @@ func restoreBackup(f *call) action {
 		}
 		defer func() { err = errors.Join(err, done()) }()
 		r, err := backup.Restore(ctx, backup.RestoreOptions{From: source, More: from.more, To: a, Replace: *replace, Flush: *flush, Compare: *verify, Users: *users, DB: *db,
-			Identities: identities, Progress: progress})
+			NoCaptures: *noCaptures, Identities: identities, Progress: progress})
 		if err != nil {
 			if r != nil && r.Written > 0 {
 				err = fmt.Errorf("%w (%d keys were already restored: pass --replace when you retry)", err, r.Written)
@@ -184,6 +191,7 @@ func restoreBackup(f *call) action {
 		if r.Pieces > 0 {
 			fmt.Fprintf(out, "large keys restored in parts: %d\n", r.Pieces)
 		}
+		printCaptures(out, r.Captures)
 		printBackupTook(out, r.Manifest)
 		fmt.Fprintf(out, "restore took: %s\nsize: %s\n", millis(r.Took.Milliseconds()), bytesText(r.Bytes))
 		failed := busy(r)
@@ -309,6 +317,7 @@ func printVerified(out io.Writer, source string, v *backup.Verified) error {
 		fmt.Fprintf(out, "databases: %s\n  the numbers of those that have keys\n", strings.Trim(fmt.Sprint(c.Databases), "[]"))
 	}
 	fmt.Fprintf(out, "function libraries: %d\n", len(c.Libraries))
+	printCaptures(out, len(c.Captures))
 	printBackupTook(out, v.Manifest)
 	fmt.Fprintf(out, "size: %s\nverify took: %s\n", bytesText(v.Bytes), millis(v.Took.Milliseconds()))
 	if v.Compared == nil {

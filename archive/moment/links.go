@@ -4,6 +4,9 @@ import "github.com/quorate/quorate/fsm"
 
 // Links returns what entries of groups need of each other, by the steps of each in the order of its log. It is enough to have the steps around a cut:
 // of what came long before the links hold anyway.
+//
+// The messages of captures need no links: a restore omits their streams, and takes all definitions
+// from one shard.
 func Links(steps map[uint32][]Step) (all []Link) {
 	return append(append(loans(steps), together(steps)...), owners(steps)...)
 }

@@ -90,6 +90,9 @@ func (t *taking) take(ctx context.Context, o TakeOptions) (m *Manifest, err erro
 	if m.Server, m.Cluster, err = about(ctx, o.From); err != nil {
 		return nil, err
 	}
+	if err := t.fetchCaptures(ctx); err != nil {
+		return nil, err
+	}
 	if o.Users {
 		users, err := t.top.users(ctx)
 		if err == nil {
@@ -155,6 +158,7 @@ type taking struct {
 	show   *progress
 
 	recipients []age.Recipient
+	captures   []byte // see encodeCaptures
 
 	mu       sync.Mutex
 	parts    []*fetched

@@ -48,7 +48,7 @@ type Comparison struct {
 	Expired   int64 // missing because their time has come
 	Different int64 // another value
 	Times     int64 // the same value with another expiry
-	Extra     int64 // keys of the server that the source doesn't have
+	Extra     int64 // keys of the server that the source doesn't have, except captures' streams
 	// Libraries counts function libraries that a server lacks or has otherwise.
 	Libraries int64
 	// Examples are some of the keys that are not equal.
@@ -128,7 +128,11 @@ func compare(ctx context.Context, s *source, o VerifyOptions, show *progress) (*
 	if err != nil {
 		return nil, nil, err
 	}
-	c.found.Extra = max(0, total-c.found.Equal-c.found.Different-c.found.Times)
+	streams, err := top.countStreams(ctx, o.DB)
+	if err != nil {
+		return nil, nil, err
+	}
+	c.found.Extra = max(0, total-streams-c.found.Equal-c.found.Different-c.found.Times)
 	return contents, &c.found, nil
 }
 

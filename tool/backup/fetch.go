@@ -84,10 +84,18 @@ func (p *fetched) receive(r io.Reader, size int64, got *tally, t *taking) (err e
 	if err != nil {
 		return err
 	}
-	err = store.begin(w)
-	if err == nil {
-		_, err = io.Copy(io.Discard, in)
+	var captures []byte
+	if !t.single && p.slots.Has(0) {
+		captures = t.captures
 	}
+	p.Bytes += int64(len(captures))
+	err = appendFields(w, captures, func(w io.Writer) error {
+		if err := store.begin(w); err != nil {
+			return err
+		}
+		_, err := io.Copy(io.Discard, in)
+		return err
+	})
 	if err == nil && got.n != size {
 		err = fmt.Errorf("%w: received %d of %d bytes", errLost, got.n, size)
 	}

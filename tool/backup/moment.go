@@ -139,7 +139,10 @@ func (b *bringing) write(s *moment.State) error {
 	defer snapshot.Release()
 	part := fsm.SnapshotPart{Snapshot: snapshot, Lock: &sync.Mutex{}, Group: s.Group}
 	p.Origin = part.Origin()
-	if err := errors.Join(fsm.WriteFile(w, file, []fsm.SnapshotPart{part}), w.Flush(), f.Close()); err != nil {
+	err = appendFields(w, encodeCaptures(capturesOf(s.Machine)), func(w io.Writer) error {
+		return fsm.WriteFile(w, file, []fsm.SnapshotPart{part})
+	})
+	if err := errors.Join(err, w.Flush(), f.Close()); err != nil {
 		return fmt.Errorf("shard %d: %w", s.Group, err)
 	}
 	p.Bytes, p.SHA256 = size.n, sumText(sum)
@@ -213,6 +216,9 @@ var errShared = errors.New("slots were moving between shards at that time, and t
 
 // bring makes a record what it is to be, and reports whether the group counts for it.
 func (m *Moment) bring(p *Part, rec *rdb.Record) bool {
+	if rec.Kind == rdb.AuxField && string(rec.Name) == auxCapture {
+		return p.has(fsm.CatalogSlot) // Other shards may have outdated definitions.
+	}
 	if rec.Kind != rdb.KeyValue {
 		return true
 	}

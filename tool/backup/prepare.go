@@ -34,7 +34,12 @@ func (r *restoring) measure(rec *rdb.Record, size int64) error {
 	if rec.Kind != rdb.KeyValue {
 		return nil
 	}
-	if _, wanted := target(r.top, rec.DB, r.o.DB); !wanted || rec.ExpireAt != 0 && rec.ExpireAt <= time.Now().UnixMilli() {
+	db, wanted := target(r.top, rec.DB, r.o.DB)
+	if !wanted {
+		return nil
+	}
+	r.captures.noteKey(db, rec.Key)
+	if rec.ExpireAt != 0 && rec.ExpireAt <= time.Now().UnixMilli() {
 		return nil
 	}
 	r.needs.memory[hashslot.Of(rec.Key)] += int64(keyspace.KeyCost(len(rec.Key)) + rec.Value.MemUsage())
@@ -66,7 +71,10 @@ func (r *restoring) noteRebuild(v *keyspace.Value) {
 
 // prepare returns what would stop the restore.
 func (r *restoring) prepare(ctx context.Context) error {
-	err := r.top.everywhere(ctx, func() {}, r.ready)
+	err := r.planCaptures(ctx)
+	if err == nil {
+		err = r.top.everywhere(ctx, func() {}, r.ready)
+	}
 	if err == nil && r.done.Contents.Keys > 0 {
 		err = r.mayWrite(ctx)
 	}

@@ -63,7 +63,13 @@ func (r *restoring) enoughMemory(c *conn) error {
 		}
 	}
 	free := max(0, m.limit-m.used)
-	if m.limit == 0 || need <= free {
+	if m.limit == 0 {
+		return nil
+	}
+	if need <= free {
+		if streams := r.captures.retainedBytes(); need+streams > free {
+			r.show.say("warning: %s: the keys may not fit below maxmemory, because the server's captures record the restore and keep up to %s", c.addr, Size(streams))
+		}
 		return nil
 	}
 	short := fmt.Sprintf("%s: the keys need about %s of memory, but only %s is free below maxmemory", c.addr, Size(need), Size(free))

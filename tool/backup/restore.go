@@ -36,6 +36,8 @@ type RestoreOptions struct {
 	// LargeFrom is the size in bytes from which a value isn't sent by one RESTORE, which is one
 	// entry of the log that everybody waits for; 0: 32 MiB.
 	LargeFrom int64
+	// NoCaptures skips the captures of the backup.
+	NoCaptures bool
 }
 
 // Restored is what Restore has done.
@@ -48,12 +50,13 @@ type Restored struct {
 	Pieces   int64 // of them in pieces
 	Busy     int64 // that stayed what they were, as Replace was not set
 	BusyLibs int   // function libraries likewise
+	Captures int   // that were created, or existed with the same definition
 	Took     time.Duration
 
 	users *restoringUsers // nil: they weren't asked for
 }
 
-// Restore puts the keys and function libraries of a backup or RDB file into a running
+// Restore puts the keys, function libraries and captures of a backup or RDB file into a running
 // server or cluster, whatever slots its servers have. Before anything is changed
 // there, the source is read to its end and checked.
 func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
@@ -84,6 +87,9 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 	if r.o.LargeFrom, err = r.largest(ctx); err != nil {
 		return nil, err
 	}
+	if r.captures.existing, err = r.top.visibleCaptures(ctx, "they are not checked against the backup"); err != nil {
+		return nil, err
+	}
 	show.begin("check", s.size)
 	if r.done.Contents, err = s.read(ctx, show, r.measure); err != nil {
 		return nil, err
@@ -103,6 +109,9 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 			return nil, err
 		}
 	}
+	if err := r.dropConflicting(ctx); err != nil {
+		return nil, err
+	}
 	if o.Flush {
 		if err := r.top.everywhere(ctx, func() {}, func(c *conn) error {
 			if _, err := c.do("FLUSHALL"); err != nil {
@@ -121,6 +130,9 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 	err = r.keys(ctx)
 	if err == nil {
 		err = r.functions(ctx) // a group may have got another leader meanwhile
+	}
+	if err == nil {
+		err = r.createCaptures(ctx)
 	}
 	r.done.Written, r.done.Busy, r.done.Pieces = r.written.Load(), r.busy.Load(), r.large.Load()
 	r.done.Took = time.Since(began)
@@ -184,7 +196,8 @@ type restoring struct {
 	show *progress
 	done *Restored
 
-	needs needs
+	needs    needs
+	captures capturePlan
 
 	written, busy, large atomic.Int64
 }

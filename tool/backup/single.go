@@ -42,13 +42,15 @@ func (t *taking) writeGroups(m *Manifest, libraries []string, out *rdb.Writer) e
 		return err
 	}
 	chunk := make([]byte, 256<<10)
-	const end = 1 + 8
 	for i, p := range t.parts {
-		keys := io.NewSectionReader(p.spool, p.head, p.Bytes-p.head-end)
+		keys := io.NewSectionReader(p.spool, p.head, p.Bytes-p.head-rdbTrailer)
 		m.Groups[i].Bytes = keys.Size()
 		if _, err := io.CopyBuffer(onlyWriter{out}, keys, chunk); err != nil {
 			return err
 		}
+	}
+	if _, err := out.Write(t.captures); err != nil {
+		return err
 	}
 	m.Bytes = out.Written()
 	m.TookMs = time.Since(m.Began).Milliseconds()

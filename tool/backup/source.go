@@ -173,6 +173,7 @@ type Contents struct {
 	ByType        map[string]int64
 	Databases     []int // that have keys, in their order
 	Libraries     []string
+	Captures      []Capture
 }
 
 // read passes on every record of the source, each with its value decoded and checked.
@@ -287,6 +288,8 @@ func (s *source) record(rec *rdb.Record, p *Part, c *Contents) (err error) {
 	case rdb.AuxField:
 		if p == nil && string(rec.Name) == auxManifest {
 			s.manifest, err = parseManifest(rec.Text)
+		} else if string(rec.Name) == auxCapture {
+			err = c.addCapture(rec.Text)
 		}
 	case rdb.FunctionLibrary:
 		name := libraryName(string(rec.Text))
