@@ -18,6 +18,7 @@ import (
 )
 
 // TestCoordinationExamples lets all languages compete for the same lock and the same leadership.
+// The readers of a capture go through the same failover.
 func TestCoordinationExamples(t *testing.T) {
 	src, err := filepath.Abs("../../docs/examples")
 	must(t, err)
@@ -35,10 +36,11 @@ func TestCoordinationExamples(t *testing.T) {
 	sentinels := strings.Join([]string{c.PagesAddr(0), c.PagesAddr(1), c.PagesAddr(2)}, ",")
 	var lockers, candidates, services []program
 	for name, command := range commands {
-		lockers = append(lockers, start(t, name, sentinels, command("lock")))
-		candidates = append(candidates, start(t, name, sentinels, command("elect")))
-		services = append(services, start(t, name, sentinels, command("register")))
+		lockers = append(lockers, start(t, name, sentinels, command("lock"), name))
+		candidates = append(candidates, start(t, name, sentinels, command("elect"), name))
+		services = append(services, start(t, name, sentinels, command("register"), name))
 	}
+	readers := startReaders(t, c.Addr(0), sentinels, commands)
 	for i := range lockers {
 		lockers[i].await("invoice", 1)
 		services[i].await("registered", 1)
@@ -61,6 +63,7 @@ func TestCoordinationExamples(t *testing.T) {
 		t.Errorf("got leaders with the tokens %v, want one", tokens)
 	}
 
+	readers.check(db)
 	checkRegistrations(t, db, services)
 	// Each candidate leads once. The key stays occupied until the deposed leader is gone.
 	for range candidates {
@@ -72,6 +75,7 @@ func TestCoordinationExamples(t *testing.T) {
 	}
 	checkSequence(t, lockers, "invoice")
 	checkSequence(t, candidates, "job")
+	readers.checkReset(db)
 }
 
 // killPrimary kills the primary and returns a client of another node.

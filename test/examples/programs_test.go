@@ -17,7 +17,7 @@ import (
 
 const timeout = 40 * time.Second
 
-// A commandLine returns the command that runs an example.
+// A commandLine returns the command that runs an example, or nil if it is not available.
 type commandLine func(example string) []string
 
 // libraries prepares each library's examples from src in the empty directory dir, or skips t.
@@ -27,7 +27,14 @@ var libraries = map[string]func(t *testing.T, src, dir string) commandLine{
 		if out, err := exec.Command("go", "build", "-o", binary, src+"/go").CombinedOutput(); err != nil {
 			t.Fatalf("go build: %v\n%s", err, out)
 		}
-		return func(example string) []string { return []string{binary, example} }
+		var mirror []string
+		t.Run("sqlite", func(t *testing.T) { mirror = buildMirror(t, src, dir) })
+		return func(example string) []string {
+			if example == "mirror" {
+				return mirror
+			}
+			return []string{binary, example}
+		}
 	},
 	"redis-py": func(t *testing.T, src, _ string) commandLine {
 		for _, python := range []string{"/usr/bin/python3", "python3"} {
@@ -39,16 +46,42 @@ var libraries = map[string]func(t *testing.T, src, dir string) commandLine{
 		return nil
 	},
 	"ioredis": func(t *testing.T, src, dir string) commandLine {
+		requireProgram(t, "npm")
 		must(t, os.CopyFS(dir, os.DirFS(src+"/node")))
-		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
 		defer cancel()
-		install := exec.CommandContext(ctx, "npm", "install", "--no-audit", "--no-fund", "--prefer-offline", "--fetch-retries=0")
+		install := exec.CommandContext(ctx, "npm", "install", "--no-audit", "--no-fund", "--prefer-offline")
 		install.Dir = dir
 		if out, err := install.CombinedOutput(); err != nil {
-			t.Skipf("cannot install ioredis: %v\n%s", err, out)
+			t.Fatalf("npm install: %v\n%s", err, out)
 		}
 		return func(example string) []string { return []string{"node", filepath.Join(dir, example+".mjs")} }
 	},
+}
+
+// buildMirror builds the Go example that needs cgo. To save time, it links the system's SQLite if
+// there is one, and does not optimize go-redis, which cgo causes to be compiled again.
+func buildMirror(t *testing.T, src, dir string) []string {
+	requireProgram(t, "gcc")
+	binary, tags := filepath.Join(dir, "mirror"), "netgo"
+	env := append(os.Environ(), "CGO_ENABLED=1")
+	if _, err := os.Stat("/usr/include/sqlite3.h"); err == nil {
+		tags += ",libsqlite3"
+	} else {
+		env = append(env, "CGO_CFLAGS=-O0")
+	}
+	build := exec.Command("go", "build", "-tags", tags, "-gcflags=github.com/...=-N -l -dwarf=false", "-ldflags=-s", "-o", binary)
+	build.Dir, build.Env = src+"/go-sqlite", env
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	return []string{binary}
+}
+
+func requireProgram(t *testing.T, name string) {
+	if _, err := exec.LookPath(name); err != nil {
+		t.Skip(err)
+	}
 }
 
 // A program is a running example.
@@ -57,8 +90,8 @@ type program struct {
 	t *testing.T
 }
 
-func start(t *testing.T, name, sentinels string, command []string) program {
-	p := harness.NewProcess(name, filepath.Join(t.TempDir(), name), command[0], append(command[1:], name)...)
+func start(t *testing.T, name, sentinels string, command []string, arg string) program {
+	p := harness.NewProcess(name, filepath.Join(t.TempDir(), name), command[0], append(command[1:], arg)...)
 	p.SetEnv("SENTINELS=" + sentinels)
 	must(t, p.Start())
 	t.Cleanup(func() {

@@ -4,9 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"log"
-	"regexp"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -15,21 +12,6 @@ const (
 	ttlMillis  = 10000
 	waitMillis = 2000 // Must be shorter than the client's read timeout.
 )
-
-var transient = regexp.MustCompile(`^(UNCERTAIN|TRYAGAIN|CLUSTERDOWN|MASTERDOWN|LOADING|READONLY|UNBLOCKED)`)
-
-// call sends a command until it gets a definite reply. The command must be safe to repeat.
-func call(ctx context.Context, args ...any) *redis.Cmd {
-	for {
-		cmd := db.Do(ctx, args...)
-		reply, isReply := errors.AsType[redis.Error](cmd.Err())
-		if cmd.Err() == nil || ctx.Err() != nil || isReply && !transient.MatchString(reply.Error()) {
-			return cmd
-		}
-		log.Print("retrying: ", cmd.Err())
-		time.Sleep(100 * time.Millisecond)
-	}
-}
 
 // acquire waits for a lease and returns its token.
 func acquire(ctx context.Context, key, name string) (int64, error) {

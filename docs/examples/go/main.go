@@ -2,30 +2,20 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log"
 	"os"
-	"strings"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 )
 
-var db = redis.NewFailoverClient(&redis.FailoverOptions{
-	MasterName:    "mymaster",
-	SentinelAddrs: strings.Split(cmp.Or(os.Getenv("SENTINELS"), "127.0.0.1:26379"), ","),
-	DialTimeout:   3 * time.Second,
-	ReadTimeout:   3 * time.Second,
-})
-
 func main() {
 	examples := map[string]func(context.Context, string) error{
-		"lock": lock, "elect": elect, "register": register,
+		"lock": lock, "elect": elect, "register": register, "cache": showCached,
 	}
 	if len(os.Args) != 3 || examples[os.Args[1]] == nil {
-		log.Fatal("expected the arguments lock|elect|register NAME")
+		log.Fatal("expected the arguments lock|elect|register NAME, or cache KEY")
 	}
 	for {
 		err := examples[os.Args[1]](context.Background(), os.Args[2])

@@ -1,7 +1,8 @@
 // Waits to become the leader, and then schedules jobs until the lease is lost.
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import { acquire, call, repeat } from "./lease.mjs";
+import { call } from "./connection.mjs";
+import { acquire, repeat } from "./lease.mjs";
 
 await repeat(async (name) => {
   const key = "{scheduler}:leader";

@@ -1,6 +1,7 @@
 // Issues invoice numbers, with a read and a write under a lock.
 import { setTimeout as sleep } from "node:timers/promises";
-import { acquire, call, repeat } from "./lease.mjs";
+import { call } from "./connection.mjs";
+import { acquire, repeat } from "./lease.mjs";
 
 await repeat(async (name) => {
   const key = "{invoice}:lock";

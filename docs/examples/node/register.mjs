@@ -1,6 +1,7 @@
 // Publishes a record that exists only while this instance renews its lease.
 import { setTimeout as sleep } from "node:timers/promises";
-import { acquire, call, repeat } from "./lease.mjs";
+import { call } from "./connection.mjs";
+import { acquire, repeat } from "./lease.mjs";
 
 await repeat(async (address) => {
   const key = `lease:web:{${address}}`;

@@ -3,7 +3,8 @@
 import time
 import uuid
 
-from lease import acquire, call, repeat
+from connection import call
+from lease import acquire, repeat
 
 
 def elect(name):

@@ -1,40 +1,14 @@
-"""The connection and helpers that the Python examples share."""
+"""The helpers that the lease examples share."""
 
-import os
-import re
 import sys
-import time
 import uuid
 
 import redis
-from redis.sentinel import Sentinel
+
+from connection import call
 
 TTL_MS = 10000
 WAIT_MS = 2000  # Must be shorter than socket_timeout.
-TRANSIENT = re.compile("UNCERTAIN|TRYAGAIN|CLUSTERDOWN|MASTERDOWN|UNBLOCKED")
-# For some errors, redis-py removes the code from the message and raises a class of its own.
-TRANSIENT_CLASSES = (
-    redis.ConnectionError,
-    redis.TimeoutError,
-    redis.exceptions.ClusterDownError,
-    redis.exceptions.TryAgainError,
-)
-
-addresses = [a.rsplit(":", 1) for a in os.environ.get("SENTINELS", "127.0.0.1:26379").split(",")]
-sentinel = Sentinel([(host, int(port)) for host, port in addresses], socket_timeout=3)
-db = sentinel.master_for("mymaster", decode_responses=True)
-
-
-def call(*args):
-    """Send a command until it gets a definite reply. The command must be safe to repeat."""
-    while True:
-        try:
-            return db.execute_command(*args)
-        except redis.RedisError as error:
-            if not isinstance(error, TRANSIENT_CLASSES) and not TRANSIENT.match(str(error)):
-                raise
-            print("retrying:", error, file=sys.stderr)
-            time.sleep(0.1)
 
 
 def acquire(key, name):

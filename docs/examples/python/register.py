@@ -2,7 +2,8 @@
 
 import time
 
-from lease import acquire, call, repeat
+from connection import call
+from lease import acquire, repeat
 
 
 def register(address):
