@@ -106,11 +106,11 @@ func (r *restoring) mayCreate(c *conn, captures []Capture) error {
 // limitKeep lowers KEEP to what the server accepts. The data of a large server may well fit a small
 // one, such as that of a restore test.
 func (r *restoring) limitKeep(c *conn, captures []Capture) error {
-	info, err := c.do("INFO", "memory")
-	if isPassing(err) {
+	maxMemory, err := c.maxMemory()
+	if err != nil {
 		return err
 	}
-	limit := parseMemory(string(info.Text)).limit / 2 // Zero if the user may not ask.
+	limit := maxMemory / 2
 	for i, capture := range captures {
 		if limit > 0 && capture.Keep > limit {
 			r.show.say("warning: KEEP of the capture %v is lowered from %s to %s, half of the server's maxmemory", capture, Size(capture.Keep), Size(limit))

@@ -41,6 +41,19 @@ func parseMemory(info string) memoryInfo {
 	return m
 }
 
+// maxMemory returns the directive maxmemory, or 0 if the user may not ask. It prefers CONFIG GET,
+// because INFO shows a multiple if the directive limits each shard.
+func (c *conn) maxMemory() (int64, error) {
+	if config, err := c.do("CONFIG", "GET", "maxmemory"); err == nil && len(config.Elems) == 2 {
+		return strconv.ParseInt(string(config.Elems[1].Text), 10, 64)
+	}
+	info, err := c.do("INFO", "memory")
+	if isPassing(err) {
+		return 0, err
+	}
+	return parseMemory(string(info.Text)).limit, nil
+}
+
 // enoughMemory compares what the keys need, which is an estimate, with what a server may use. Where
 // keys are there that the source may have, too, that doesn't show whether there is enough.
 func (r *restoring) enoughMemory(c *conn) error {
