@@ -113,13 +113,7 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 		return nil, err
 	}
 	if o.Flush {
-		if err := r.top.everywhere(ctx, func() {}, func(c *conn) error {
-			if _, err := c.do("FLUSHALL"); err != nil {
-				return err
-			}
-			_, err := c.do("FUNCTION", "FLUSH")
-			return err
-		}); err != nil {
+		if err := r.top.flush(ctx); err != nil {
 			return nil, err
 		}
 	}

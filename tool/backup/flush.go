@@ -1,0 +1,39 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+)
+
+// flush deletes all keys and function libraries. In a cluster, a node flushes only the shards that
+// it leads, so a round can miss a shard whose primary changes. Such a round is repeated.
+func (t *topology) flush(ctx context.Context) error {
+	for since := time.Now(); ; {
+		var before []string
+		err := t.everywhere(ctx, func() { before = t.owners() }, func(c *conn) error {
+			if _, err := c.do("FLUSHALL"); err != nil {
+				return err
+			}
+			_, err := c.do("FUNCTION", "FLUSH")
+			return err
+		})
+		if err != nil || !t.isCluster() {
+			return err
+		}
+		if err = t.refresh(ctx); err == nil && slices.Equal(before, t.owners()) {
+			return nil
+		}
+		if !again(ctx, since, patience) {
+			return errors.Join(errors.New("cannot confirm that all shards were flushed: retry when no slots or primaries are moving"), err)
+		}
+	}
+}
+
+// owners returns the address of each slot's primary.
+func (t *topology) owners() []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Clone(t.owner[:])
+}
