@@ -7,6 +7,8 @@ import (
 
 // actor paces the operations of one client.
 type actor struct {
+	id     int
+	plan   *Plan
 	client *resident
 	r      *rand.Rand
 	pause  time.Duration   // the longest wait between two operations
@@ -30,6 +32,15 @@ func (a *actor) turn(w *Workload) {
 func (a *actor) do(steps ...Step) Op {
 	o := a.client.do(steps)
 	a.pauseAfter(o)
+	return o
+}
+
+// record adds a step to the history without sending it.
+func (a *actor) record(s Step) Op {
+	history := a.client.w.history
+	now := history.Now()
+	o := Op{Client: a.id, Call: now, Return: now, Outcome: OK, Steps: []Step{s}}
+	history.Add(o)
 	return o
 }
 

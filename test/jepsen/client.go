@@ -247,6 +247,9 @@ func (c *Client) send(steps []Step) int {
 		if command == nil {
 			command = leaseCommands[s.Do]
 		}
+		if command == nil {
+			command = captureCommands[s.Do]
+		}
 		args := command(s.Key, s.Value)
 		if len(steps) == 1 {
 			args = fence.wrap(args...)

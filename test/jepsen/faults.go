@@ -28,6 +28,8 @@ type fault struct {
 	loses    bool                          // a node loses data: the next fault waits until all is whole again
 	clusters bool                          // it exists in cluster mode only
 	shards   bool                          // it exists in plain mode with several groups only
+	captures bool                          // it needs a capture and several shards
+	recovers bool                          // it needs a workload that allows lost writes
 }
 
 // faults are those that happen within a cluster.
@@ -56,6 +58,9 @@ type fault struct {
 //	moving                  plain mode with several groups: slots move all the time, from the beginning to the end of the run, and the number of
 //	                        groups changes. Other faults come meanwhile
 //	slow-sync, failed-sync  each sync of a node takes 0.1 s more; one of them fails, and the node must end itself
+//	capture-slots           the slot of a capture's stream migrates, or slot 0, or both
+//	recover                 "quorate recover" rebuilds the cluster from outdated replicas. Without
+//	                        -faults, about half of the runs of the workload mirror have it
 var faults = map[string]fault{
 	"kill":      {begin: func(n *Nodes, e Event) error { return n.nodes[e.Node].Kill() }},
 	"kill-all":  {begin: func(n *Nodes, _ Event) error { return n.kill() }},
@@ -72,6 +77,9 @@ var faults = map[string]fault{
 	"upgrade":   {begin: upgrade, clusters: true, released: true, loses: true},
 	"overload":  {begin: overload},
 	"moving":    {shards: true}, // Plan.draw sees to it
+
+	"capture-slots": {begin: moveCaptureSlots, captures: true},
+	"recover":       {begin: recoverFromStale, recovers: true, loses: true},
 
 	"clock":       {build: true, begin: stepClock},
 	"strobe":      {build: true, begin: strobeClock},
@@ -109,9 +117,9 @@ func faultNamed(kind string) fault {
 }
 
 // allowed is what a mode and a machine allow.
-type allowed struct{ cluster, shards, links, build, released, regions, forgets bool }
+type allowed struct{ cluster, shards, links, build, released, regions, forgets, captures, recovers bool }
 
-var allAllowed = allowed{true, true, true, true, true, true, true}
+var allAllowed = allowed{true, true, true, true, true, true, true, true, true}
 
 // here returns what this machine allows.
 func here(cluster, shards bool) allowed {
@@ -123,7 +131,7 @@ func faultNames(a allowed) []string {
 	var out []string
 	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(faults)), maps.Keys(regionFaults)) {
 		f := faultNamed(name)
-		if f.between != nil && !a.regions || f.forgets && !a.forgets {
+		if f.between != nil && !a.regions || f.forgets && !a.forgets || f.captures && !a.captures || f.recovers && !a.recovers {
 			continue
 		}
 		if (!f.links || a.links) && (!f.clusters || a.cluster) && (!f.shards || a.shards) && (!f.build || a.build) && (!f.released || a.released) {

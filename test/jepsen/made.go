@@ -35,9 +35,10 @@ func ways(cluster, machines bool) []string {
 }
 
 // choose sets how the nodes become one: as asked for, or drawn. The first release knows one way only.
+// After a recovery, the wiped nodes must find the survivor in their configuration.
 func (p *Plan) choose(made string, faults []string) error {
 	possible := ways(p.Cluster, canHarmLinks())
-	if slices.Contains(faults, "upgrade") {
+	if slices.Contains(faults, "upgrade") || slices.Contains(faults, "recover") {
 		possible = []string{madeInitial}
 	}
 	switch {

@@ -88,6 +88,9 @@ func startNodes(network Network, dir, binary string, plan *Plan) (*Nodes, error)
 		} else if !n.old {
 			args = append(args, "--loglevel", "verbose") // has the elections: see leaders.go
 		}
+		if plan.CrossSlot {
+			args = append(args, "--quorate-cross-slot", "yes")
+		}
 		if plan.Regions > 1 {
 			args = append(args, "--quorate-region-secret", regionSecret)
 		}

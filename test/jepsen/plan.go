@@ -31,6 +31,8 @@ type Plan struct {
 	Stale    bool          `json:"stale,omitempty"` // clients say READONLY: the run must find an anomaly
 	Time     time.Duration `json:"time"`            // of the clients' work
 	Faults   []Fault       `json:"faults"`
+
+	CrossSlot bool `json:"cross_slot,omitempty"` // cluster mode: operations span shards
 }
 
 // Fault is one or two events at once.
@@ -117,6 +119,9 @@ func (p *Plan) place(events []Event, kinds []string, r *rand.Rand) {
 // survives reports whether a cluster survives two events at once. Nothing survives the loss of a majority's disks. And who begins
 // without files, and hears nobody whom its configuration doesn't name, can't know that it belongs to others.
 func (p *Plan) survives(a, b Event) bool {
+	if a.Kind == "recover" || b.Kind == "recover" {
+		return false
+	}
 	// What loses writes begins when all is well, and is announced by clocks. A region that is put back has to hear the others.
 	if first := faultNamed(a.Kind); faultNamed(b.Kind).forgets || first.forgets && (a.Kind == "restored" || b.Kind == "home" || faultNamed(b.Kind).build) {
 		return false
@@ -164,6 +169,9 @@ func (p *Plan) String() string {
 	extras := ""
 	if p.Delay != 0 {
 		extras = fmt.Sprintf(", %v delay", p.Delay)
+	}
+	if p.CrossSlot {
+		extras += ", cross-slot"
 	}
 	if p.Moving {
 		extras += ", and slots that move all the time"

@@ -113,7 +113,7 @@ func execute(plan Plan, dir string) (Result, error) {
 func (w *World) client(plan *Plan, region, id int) *Client {
 	nodes, r := w.regions[region], rand.New(rand.NewPCG(plan.Seed, uint64(id)+100))
 	return &Client{id: id, region: region, addrs: nodes.addrs, member: nodes.member, timeout: clientTimeout, stale: plan.Stale, history: w.history, r: r,
-		asks: !plan.Cluster && plan.Made != madeReplicaOf && id%3 == 2, spreads: (plan.Shards > 1 || plan.Regions > 1) && !plan.Together, at: max(id, 0) % len(nodes.addrs)}
+		asks: !plan.Cluster && plan.Made != madeReplicaOf && id%3 == 2, spreads: (plan.Shards > 1 || plan.Regions > 1 || plan.CrossSlot) && !plan.Together, at: max(id, 0) % len(nodes.addrs)}
 }
 
 // work has clients work while faults come and go, and returns these with their times.
@@ -127,16 +127,18 @@ func work(plan Plan, world *World) ([]span, error) {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	var clients sync.WaitGroup
+	var actors []*actor
 	for id := range plan.Clients {
 		c := &resident{w: world, own: id % len(world.regions)}
 		for region := range world.regions {
 			c.clients = append(c.clients, world.client(&plan, region, id))
 			c.clients[region].timeout = cmp.Or(w.Timeout, clientTimeout)
 		}
+		a := &actor{id: id, plan: &plan, client: c, r: c.clients[c.own].r, pause: cmp.Or(plan.Pause, usualPause), done: ctx.Done()}
+		actors = append(actors, a)
 		// Ends with ctx; waited for below.
 		clients.Go(func() {
 			defer c.close()
-			a := &actor{client: c, r: c.clients[c.own].r, pause: cmp.Or(plan.Pause, usualPause), done: ctx.Done()}
 			for a.running() {
 				a.turn(&w)
 			}
@@ -156,7 +158,15 @@ func work(plan Plan, world *World) ([]span, error) {
 			world.history.Add(o)
 		}
 	}
-	if err = errors.Join(err, world.heal()); err == nil {
+	if err = errors.Join(err, world.heal()); err == nil && w.Finish != nil {
+		if err = world.complete(); err == nil {
+			err = w.Finish(actors)
+		}
+		for _, a := range actors {
+			a.client.close()
+		}
+	}
+	if err == nil {
 		err = conclude(&plan, world, w.Last(world.history.Ops()), w.Settled)
 	}
 	if n := count(world.history.Ops(), OK); err == nil && float64(n) < leastInAll*plan.Time.Seconds() {
@@ -187,7 +197,7 @@ func conclude(plan *Plan, w *World, last [][]Step, settled func(Op) error) error
 			}
 		}
 	}
-	if err == nil && (plan.Shards > 1 || plan.Regions > 1) {
+	if err == nil && (plan.Shards > 1 || plan.Regions > 1 || plan.CrossSlot) {
 		err = w.each(func(n *Nodes) error { return n.until(lentTime, n.nothingLent) })
 	}
 	if err == nil {

@@ -22,6 +22,8 @@ type Workload struct {
 	// Turn replaces Next and Done if a client's operations depend on its earlier replies. Every
 	// client calls it repeatedly.
 	Turn func(a *actor)
+	// Finish, if set, continues with the clients once the cluster has recovered from all faults.
+	Finish func(actors []*actor) error
 	// Last returns reads that are made at every node at the end, when all faults are over.
 	Last func(ops []Op) [][]Step
 	// Settled, if set, returns an error if one of the last reads must be repeated.
@@ -37,6 +39,10 @@ type Workload struct {
 	Favors []string
 	// NoUpgrade is set if the first release cannot run the workload.
 	NoUpgrade bool
+	// Captures is set if the workload reads a capture. It cannot run with regions.
+	Captures bool
+	// AllowsLoss is set if the workload can run with the fault "recover".
+	AllowsLoss bool
 	// Timeout is how long clients wait for a reply; 0: clientTimeout.
 	Timeout time.Duration
 }
@@ -60,6 +66,9 @@ var workloads = map[string]func() Workload{
 	"fenced":     fencedSets,
 	"lease-time": leaseTimes,
 	"attached":   attachedKeys,
+
+	"capture": capturedWrites,
+	"mirror":  mirrors,
 
 	"own-writes": ownWrites,
 	"renewals":   renewals,

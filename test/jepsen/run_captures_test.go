@@ -1,0 +1,40 @@
+package main
+
+import (
+	"errors"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/test/harness"
+)
+
+// TestCaptureRuns runs each capture workload briefly. They cannot share a run, because mirror
+// flushes the data.
+func TestCaptureRuns(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it starts servers")
+	}
+	for _, p := range []Plan{{Seed: 9, Workload: "capture", Shards: 3}, {Seed: 10, Workload: "mirror", Cluster: true}} {
+		t.Run(p.Workload, func(t *testing.T) {
+			p.Made, p.Nodes, p.Clients, p.Time = madeInitial, 3, 8, 3*time.Second
+			p.Faults = []Fault{
+				{After: time.Second, Events: []Event{{Kind: "capture-slots"}}},
+				{After: time.Second, For: 300 * time.Millisecond, Events: []Event{{Kind: "kill", Node: 1}}},
+			}
+			dir := filepath.Join(t.ArtifactDir(), "run")
+			r, err := execute(p, dir)
+			if errors.Is(err, harness.ErrNoBinary) {
+				t.Skip(err)
+			}
+			t.Logf("%d acknowledged, %d not executed, %d unknown; %q", r.OK, r.Failed, r.Unknown, r.Notes)
+			// How much so short a run covers depends on the speed of the machine.
+			if r.Invalid {
+				t.Skip(err)
+			}
+			if err != nil {
+				t.Fatalf("%v\nplan, history and logs are in %s; -artifacts keeps them", err, dir)
+			}
+		})
+	}
+}
