@@ -29,6 +29,7 @@ type fault struct {
 	clusters bool                          // it exists in cluster mode only
 	shards   bool                          // it exists in plain mode with several groups only
 	captures bool                          // it needs a capture and several shards
+	sparse   bool                          // it needs five nodes and several shards
 	recovers bool                          // it needs a workload that allows lost writes
 }
 
@@ -59,8 +60,8 @@ type fault struct {
 //	                        groups changes. Other faults come meanwhile
 //	slow-sync, failed-sync  each sync of a node takes 0.1 s more; one of them fails, and the node must end itself
 //	capture-slots           the slot of a capture's stream migrates, or slot 0, or both
-//	recover                 "quorate recover" rebuilds the cluster from outdated replicas. Without
-//	                        -faults, about half of the runs of the workload mirror have it
+//	recover, recover-shard  the cluster, or a shard, is recovered from outdated replicas. Without
+//	                        -faults, about half of the runs of the workload mirror have them
 var faults = map[string]fault{
 	"kill":      {begin: func(n *Nodes, e Event) error { return n.nodes[e.Node].Kill() }},
 	"kill-all":  {begin: func(n *Nodes, _ Event) error { return n.kill() }},
@@ -79,7 +80,8 @@ var faults = map[string]fault{
 	"moving":    {shards: true}, // Plan.draw sees to it
 
 	"capture-slots": {begin: moveCaptureSlots, captures: true},
-	"recover":       {begin: recoverFromStale, recovers: true, loses: true},
+	"recover":       {begin: recoverCluster, recovers: true, loses: true},
+	"recover-shard": {begin: recoverShard, sparse: true, recovers: true, loses: true},
 
 	"clock":       {build: true, begin: stepClock},
 	"strobe":      {build: true, begin: strobeClock},
@@ -117,9 +119,9 @@ func faultNamed(kind string) fault {
 }
 
 // allowed is what a mode and a machine allow.
-type allowed struct{ cluster, shards, links, build, released, regions, forgets, captures, recovers bool }
+type allowed struct{ cluster, shards, links, build, released, regions, forgets, captures, sparse, recovers bool }
 
-var allAllowed = allowed{true, true, true, true, true, true, true, true, true}
+var allAllowed = allowed{true, true, true, true, true, true, true, true, true, true}
 
 // here returns what this machine allows.
 func here(cluster, shards bool) allowed {
@@ -131,7 +133,7 @@ func faultNames(a allowed) []string {
 	var out []string
 	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(faults)), maps.Keys(regionFaults)) {
 		f := faultNamed(name)
-		if f.between != nil && !a.regions || f.forgets && !a.forgets || f.captures && !a.captures || f.recovers && !a.recovers {
+		if f.between != nil && !a.regions || f.forgets && !a.forgets || f.captures && !a.captures || f.sparse && !a.sparse || f.recovers && !a.recovers {
 			continue
 		}
 		if (!f.links || a.links) && (!f.clusters || a.cluster) && (!f.shards || a.shards) && (!f.build || a.build) && (!f.released || a.released) {

@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os/exec"
 	"strconv"
 	"time"
 
@@ -12,12 +10,8 @@ import (
 	"github.com/quorate/quorate/test/poll"
 )
 
-const (
-	// importTime is how long moveCaptureSlots waits for other migrations to end.
-	importTime = 3 * time.Second
-	// lossTime is how long the other nodes continue after each survivor of a recovery has stopped.
-	lossTime = 700 * time.Millisecond
-)
+// importTime is how long moveCaptureSlots waits for other migrations to end.
+const importTime = 3 * time.Second
 
 // moveCaptureSlots migrates the stream's slot, slot 0 with the definitions, or both.
 func moveCaptureSlots(n *Nodes, e Event) error {
@@ -36,41 +30,4 @@ func moveCaptureSlots(n *Nodes, e Event) error {
 		n.notes = append(n.notes, fmt.Sprintf("began to import slot ranges %v", ranges))
 	}
 	return nil
-}
-
-// recoverFromStale rebuilds the cluster with "quorate recover" after two nodes have lost their
-// disks. Every shard has a third replica, but those stop earlier and so miss acknowledged writes.
-func recoverFromStale(n *Nodes, e Event) error {
-	if err := n.complete(healTime); err != nil {
-		return err
-	}
-	var members []int // beginning with e.Node
-	for i := range n.nodes {
-		if node := (e.Node + i) % len(n.nodes); n.member[node].Load() {
-			members = append(members, node)
-		}
-	}
-	args, flag := []string{"recover", "--yes"}, "--dir"
-	for _, survivor := range members[:max(len(members)-2, 1)] {
-		if err := n.nodes[survivor].Kill(); err != nil {
-			return err
-		}
-		args, flag = append(args, flag, n.disks[survivor]), "--add"
-		time.Sleep(lossTime)
-	}
-	if err := n.kill(); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), healTime)
-	defer cancel()
-	path, args := n.net.Command(e.Node, n.binary, args)
-	out, err := exec.CommandContext(ctx, path, args...).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("quorate recover: %w: %s", err, out)
-	}
-	err = n.nodes[e.Node].Note(string(out))
-	for _, other := range members[1:] {
-		err = errors.Join(err, n.wipe(other))
-	}
-	return errors.Join(err, n.nodes[e.Node].Start()) // heal starts the others
 }

@@ -180,6 +180,7 @@ func command() error {
 		p.CrossSlot = variant.IntN(3) > 0 && w.Captures && p.Cluster && !*together
 		can := here(p.Cluster, p.Shards > 1)
 		can.captures = w.Captures && (p.Cluster || p.Shards > 1)
+		can.sparse = p.Nodes >= 5 && (p.Cluster || p.Shards > 1)
 		can.recovers = w.AllowsLoss && (*kinds != "all" || variant.IntN(2) == 0 && cmp.Or(*made, madeInitial) == madeInitial)
 		can.regions, can.forgets = p.Regions > 1, p.Workload == "places" || p.Workload == "shared"
 		can.build = can.build && (p.Active == "" || p.Workload != "lock") // a region whose clock was ahead hides keys that the others show, for as long

@@ -119,7 +119,7 @@ func (p *Plan) place(events []Event, kinds []string, r *rand.Rand) {
 // survives reports whether a cluster survives two events at once. Nothing survives the loss of a majority's disks. And who begins
 // without files, and hears nobody whom its configuration doesn't name, can't know that it belongs to others.
 func (p *Plan) survives(a, b Event) bool {
-	if a.Kind == "recover" || b.Kind == "recover" {
+	if isRecovery(a.Kind) || isRecovery(b.Kind) {
 		return false
 	}
 	// What loses writes begins when all is well, and is announced by clocks. A region that is put back has to hear the others.

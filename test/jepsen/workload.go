@@ -41,7 +41,7 @@ type Workload struct {
 	NoUpgrade bool
 	// Captures is set if the workload reads a capture. It cannot run with regions.
 	Captures bool
-	// AllowsLoss is set if the workload can run with the fault "recover".
+	// AllowsLoss is set if the workload can run with the faults in faults_recovery.go.
 	AllowsLoss bool
 	// Timeout is how long clients wait for a reply; 0: clientTimeout.
 	Timeout time.Duration

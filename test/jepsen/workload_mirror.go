@@ -35,7 +35,7 @@ func mirrors() Workload {
 		Annotate:   faultRecords,
 		Check:      func(ops []Op) error { return second(checkMirrors(ops)) },
 		Coverage:   mirrorCoverage,
-		Favors:     []string{"recover", "capture-slots", "slots", "kill", "lead"},
+		Favors:     []string{"recover", "recover-shard", "capture-slots", "slots", "kill", "lead"},
 		NoUpgrade:  true,
 		Captures:   true,
 		AllowsLoss: true,
@@ -200,7 +200,7 @@ func (r *mirrorReader) audit(a *actor) error {
 func faultRecords(_ *Plan, faults []span) (records []Op) {
 	for _, f := range faults {
 		s := Step{Do: "fault", Value: f.name}
-		if f.name == "recover" {
+		if isRecovery(f.name) {
 			s.Do = "recovery"
 		}
 		records = append(records, Op{Client: -1, Call: f.from, Return: cmp.Or(f.to, forever), Outcome: Failed, Steps: []Step{s}})
