@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -11,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/test/harness"
@@ -84,10 +84,11 @@ func recoverShard(n *Nodes, e Event) error {
 	if err := errors.Join(host(1).Kill(), host(2).Kill(), host(0).Start()); err != nil {
 		return err
 	}
+	id := strings.TrimPrefix(shard, "group")
 	// The tool does nothing until the cluster has noticed the loss.
 	err = n.until(healTime, func() error {
 		r, err := n.ask(hosts[shard][e.Node%3], "CLUSTER", "RECOVER")
-		if err == nil && !bytes.HasPrefix(r.Str, []byte("[{")) {
+		if err == nil && !strings.Contains(string(r.Str), `"group":`+id+",") {
 			err = fmt.Errorf("%s has lost two replicas, but CLUSTER RECOVER replies %s", shard, r.Str)
 		}
 		return err
@@ -98,7 +99,7 @@ func recoverShard(n *Nodes, e Event) error {
 	n.notes = append(n.notes, fmt.Sprintf("recovering %s from %s", shard, host(0).Name()))
 	ctx, cancel := context.WithTimeout(context.Background(), healTime)
 	defer cancel()
-	return n.operate(ctx, -1, "recover", []string{"--all", "--yes"})
+	return n.operate(ctx, -1, "recover", []string{id, "--yes"})
 }
 
 // threeReplicaShards returns the nodes of each shard that has three replicas.
