@@ -18,7 +18,8 @@ const (
 	listGeneration = 200
 	// New expiring keys are used after this many writes, so that the old ones can expire.
 	expiringGeneration = 40
-	evictionsPerRun    = 5
+	// Evictions divide a run into this many parts. Each one refuses or delays writes for a while.
+	evictionPeriods = 4
 )
 
 type captureWorkload struct{ versions unique }
@@ -69,7 +70,7 @@ func followChanges(a *actor, delay time.Duration) {
 
 // operate calls HEAD for a while, and then lowers maxmemory briefly to evict the expiring keys.
 func (w *captureWorkload) operate(a *actor) {
-	for began := time.Now(); a.running() && time.Since(began) < a.plan.Time/evictionsPerRun; {
+	for began := time.Now(); a.running() && time.Since(began) < a.plan.Time/evictionPeriods; {
 		a.do(streamStep("changes-head"))
 		if a.do(w.write(a)...).outOfMemory() {
 			a.do(maxmemory(0)) // a request with an unknown outcome has left the limit in place

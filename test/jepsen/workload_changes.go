@@ -60,10 +60,15 @@ var captureCommands = map[string]func(key, value string) []string{
 	"maxmemory": template("CONFIG SET maxmemory-policy volatile-random maxmemory $0"),
 	"scan":      template("$0 $1 MATCH " + capturedPrefix + "* COUNT 1000"),
 
-	"credit":        template("HINCRBY $key balance $0"),
-	"set-version":   template("HSET $key version $0"),
-	"get-version":   template("HGET $key version"),
-	"swap-expiring": func(k, v string) []string { return append(commands["expiring"](k, v), "GET") },
+	"credit":      template("HINCRBY $key balance $0"),
+	"set-version": template("HSET $key version $0"),
+	"get-version": template("HGET $key version"),
+	"swap-expiring": func(k, v string) []string {
+		if integer(v)%5 == 0 { // these remain until they are evicted
+			return []string{"SET", k, v, "EX", "86400", "GET"}
+		}
+		return append(commands["expiring"](k, v), "GET")
+	},
 	// The key is "payer payee", and the value is "version amount".
 	"pay": func(k, v string) []string {
 		return slices.Concat([]string{"EVAL", payScript, "2"}, strings.Fields(k), strings.Fields(v))
