@@ -79,9 +79,9 @@ var faults = map[string]fault{
 	"overload":  {begin: overload},
 	"moving":    {shards: true}, // Plan.draw sees to it
 
-	"capture-slots": {begin: moveCaptureSlots, captures: true},
-	"recover":       {begin: recoverCluster, recovers: true, loses: true},
-	"recover-shard": {begin: recoverShard, sparse: true, recovers: true, loses: true},
+	"capture-slots": {begin: (*Nodes).moveCaptureSlots, captures: true},
+	"recover":       {begin: (*Nodes).recoverCluster, recovers: true, loses: true},
+	"recover-shard": {begin: (*Nodes).recoverShard, sparse: true, recovers: true, loses: true},
 
 	"clock":       {build: true, begin: stepClock},
 	"strobe":      {build: true, begin: strobeClock},

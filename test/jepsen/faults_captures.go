@@ -14,7 +14,7 @@ import (
 const importTime = 3 * time.Second
 
 // moveCaptureSlots migrates the stream's slot, slot 0 with the definitions, or both.
-func moveCaptureSlots(n *Nodes, e Event) error {
+func (n *Nodes) moveCaptureSlots(e Event) error {
 	stream := strconv.Itoa(int(hashslot.Of([]byte(captureStream))))
 	ranges := [][]string{{stream, stream}, {"0", "0"}, {"0", "0", stream, stream}}[e.Draw%3]
 	n.moving.Lock()

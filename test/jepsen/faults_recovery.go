@@ -25,7 +25,7 @@ const lossTime = 700 * time.Millisecond
 func isRecovery(kind string) bool { return faultNamed(kind).recovers }
 
 // recoverCluster rebuilds the cluster with "quorate recover" from all but two of its nodes.
-func recoverCluster(n *Nodes, e Event) error {
+func (n *Nodes) recoverCluster(e Event) error {
 	if err := n.complete(healTime); err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func recoverCluster(n *Nodes, e Event) error {
 
 // recoverShard runs "quorate cluster recover" while the other shards keep their writes. It needs
 // five nodes, so that the slot map keeps its majority. The two lost nodes return afterwards.
-func recoverShard(n *Nodes, e Event) error {
+func (n *Nodes) recoverShard(e Event) error {
 	n.moving.Lock() // the replicas must stay where they are
 	defer n.moving.Unlock()
 	if err := n.until(healTime, func() error { return cmp.Or(n.movesOver(), n.incomplete()) }); err != nil {
