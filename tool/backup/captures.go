@@ -122,8 +122,7 @@ func (t *topology) visibleCaptures(ctx context.Context, consequence string) ([]C
 // fetchCaptures reads the definitions for a backup, except those whose creation is unfinished.
 func (t *taking) fetchCaptures(ctx context.Context) error {
 	captures, err := t.top.visibleCaptures(ctx, "the backup omits them")
-	// An established capture is also listed as "creating" while a new shard does not know it yet.
-	t.captures = encodeCaptures(slices.DeleteFunc(captures, func(c Capture) bool { return c.creating && !c.hasStream }))
+	t.captures = encodeCaptures(slices.DeleteFunc(captures, func(c Capture) bool { return c.creating }))
 	return err
 }
 

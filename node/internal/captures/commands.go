@@ -171,10 +171,13 @@ func (c *Captures) List(ctx context.Context) (list []Info, err error) {
 }
 
 func (s survey) describe(def catalog.Capture, complete bool) Info {
-	info, largest, started := Info{Capture: def}, 0, true
+	info, largest := Info{Capture: def}, 0
 	for _, shard := range s {
-		bytes, known := shard.Outboxes[def.ID].Bytes, shard.Catalog.ByID(def.ID)
-		info.Backlog, largest, started = info.Backlog+bytes, max(largest, bytes), started && known != nil && known.Active
+		o, known := shard.Outboxes[def.ID]
+		info.Backlog, largest = info.Backlog+o.Bytes, max(largest, o.Bytes)
+		if def.Active && !known && (shard.Slots == nil || *shard.Slots != fsm.SlotSet{}) {
+			complete = false // The shard is missing changes.
+		}
 	}
 	stream, _ := s.stream(def.ID)
 	if stream != nil {
@@ -185,7 +188,7 @@ func (s survey) describe(def catalog.Capture, complete bool) Info {
 		info.State = "blocked"
 	case !complete:
 		info.State = "unavailable"
-	case !started:
+	case !def.Active:
 		info.State = "creating"
 	case stream == nil:
 		info.State = "no-stream"
