@@ -36,7 +36,7 @@ func (o *options) applyDelay(fs *flag.FlagSet) error {
 	if o.delay < 0 || o.delay > machines.MaxDelay {
 		return fmt.Errorf("invalid -delay %v: use a duration between 0 and %v", o.delay, machines.MaxDelay)
 	}
-	if err := allowOnly(fs, "delay", cellFlags); err != nil && !o.leases {
+	if err := allowOnly(fs, "delay", cellFlags); err != nil && !o.leases && !o.changes {
 		return err
 	}
 	for _, t := range o.targets {

@@ -27,6 +27,7 @@ type grpcConn struct {
 	sendLeft int64               // what the server still allows us to send
 	unacked  uint32              // received since the last window update
 	reply    []byte
+	unread   []byte // the end of reply that follows the message that receive returned
 }
 
 const (
@@ -39,6 +40,7 @@ const (
 	methodRevoke
 	methodLock
 	methodUnlock
+	methodWatch
 	methodCount
 )
 
@@ -46,6 +48,7 @@ var methodPaths = [methodCount]string{
 	"/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range", "/etcdserverpb.Maintenance/Status",
 	"/etcdserverpb.KV/Txn", "/etcdserverpb.Lease/LeaseGrant", "/etcdserverpb.Lease/LeaseKeepAlive",
 	"/etcdserverpb.Lease/LeaseRevoke", "/v3lockpb.Lock/Lock", "/v3lockpb.Lock/Unlock",
+	"/etcdserverpb.Watch/Watch",
 }
 
 const (
@@ -160,7 +163,12 @@ func (c *grpcConn) exchange(id uint32, msg []byte) ([]byte, error) {
 	if err := c.send(id, 0, msg); err != nil {
 		return nil, err
 	}
-	c.reply = c.reply[:0]
+	return c.receive(id)
+}
+
+// receive returns the next message of a stream, which is valid until the next call.
+func (c *grpcConn) receive(id uint32) ([]byte, error) {
+	c.reply, c.unread = append(c.reply[:0], c.unread...), nil
 	for len(c.reply) < grpcHeadBytes || len(c.reply) < grpcHeadBytes+int(binary.BigEndian.Uint32(c.reply[1:])) {
 		ended, err := c.readFrame(id)
 		if err != nil {
@@ -170,7 +178,9 @@ func (c *grpcConn) exchange(id uint32, msg []byte) ([]byte, error) {
 			return nil, errRPC
 		}
 	}
-	return c.reply[grpcHeadBytes:], nil
+	end := grpcHeadBytes + int(binary.BigEndian.Uint32(c.reply[1:]))
+	c.unread = c.reply[end:]
+	return c.reply[grpcHeadBytes:end], nil
 }
 
 // readFrame reads and handles one frame, adding DATA of the stream to reply.

@@ -114,13 +114,22 @@ func dialLeader(ctx context.Context, t leaseTarget) (leaseClient, error) {
 	if err != nil {
 		return nil, err
 	}
-	conn, err := t.nodes().DialLocal(ctx, leader.addr)
+	conn, err := dialUntilDone(ctx, t.nodes(), leader.addr)
+	if err != nil {
+		return nil, err
+	}
+	return t.leaseClient(conn, leader.addr)
+}
+
+// dialUntilDone returns a connection that is closed when ctx ends.
+func dialUntilDone(ctx context.Context, c *harness.Cluster, addr string) (net.Conn, error) {
+	conn, err := c.DialLocal(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
 	conn = nonblock.Conn(conn)
 	context.AfterFunc(ctx, func() { conn.Close() })
-	return t.leaseClient(conn, leader.addr)
+	return conn, nil
 }
 
 // inParallel runs n calls concurrently. If one fails, it calls cancel, which must stop the others.

@@ -18,6 +18,7 @@
 //	go run ./test/bench -queue [-seconds N] [-rounds N]
 //	go run ./test/bench -scripts [-seconds N] [-rounds N]
 //	go run ./test/bench -leases [-only speed|failover] [-lease-count N] [-delay DURATION]
+//	go run ./test/bench -changes [-only latency|fanout|throughput] [-readers N] [-delay DURATION]
 //	go run ./test/bench -lua [-only NAME] [-seconds N] [-rounds N]
 //	go run ./test/bench -stall [-stall-keys N] [-stall-collections] [-stall-rate N] [-seconds N]
 //
@@ -71,6 +72,8 @@ type options struct {
 	leases      bool
 	leaseCount  int
 	leaseTTL    time.Duration
+	changes     bool
+	readers     int
 	moves       bool
 	moveKeys    int
 	moveSize    int
@@ -144,6 +147,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) (err error
 	if o.leases {
 		return runLeases(ctx, o, out, progress)
 	}
+	if o.changes {
+		return runChanges(ctx, o, out, progress)
+	}
 	if o.lua {
 		return runLua(ctx, o, out, progress)
 	}
@@ -194,7 +200,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
 	fs.SetOutput(usage)
 	cells := fs.String("cells", defaultCells, "comma-separated cells: KIND:CLIENTSxPIPELINE[:SIZE]; KIND is set, get or mixed, and SIZE is the value size, such as 64kb (100 bytes if omitted)")
-	targets := fs.String("targets", defaultTargets, "comma-separated targets; also quorate-one (one group, as redis-repl has one primary), etcd-leader (all clients on the leader), "+
+	targets := fs.String("targets", defaultTargets, "comma-separated targets; also quorate-one (one group, as redis-repl has one primary), quorate-four (four shards in cluster mode), etcd-leader (all clients on the leader), "+
 		"quorate-lease (quorate-one whose leader answers reads alone for a second at a time), quorate-replicas (quorate-one whose clients read at all three nodes, and see every acknowledged write), "+
 		"quorate-follower (quorate-replicas with all reads at the followers), "+
 		"quorate-node (one in plain mode), quorate-plain and quorate-forwarded (three in plain mode, with all clients at the one that leads or at another), quorate-node-tls, redis-aof-tls, redis-mem-tls (clients speak TLS), "+
@@ -215,7 +221,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	memory := fs.Bool("memory", false, "measure memory with data of several shapes instead of speed")
 	regions := fs.Bool("regions", false, "measure writes and memory with regions and without, and how late a copy is")
 	families := fs.Bool("families", false, "measure commands of every family on one node without persistence")
-	only := fs.String("only", "", "with -families: those whose family or command contains one of these words, separated by |; with -memory: shapes whose name contains this; with -stall or -failover: such servers; with -leases: speed or failover")
+	only := fs.String("only", "", "with -families: those whose family or command contains one of these words, separated by |; with -memory: shapes whose name contains this; with -stall or -failover: such servers; with -leases: speed or failover; with -changes: latency, fanout or throughput")
 	peer := fs.String("peer", "redis-server", "with -families: the program to compare with, such as valkey-server")
 	memoryKeys := fs.Int("memory-keys", 1_000_000, "the size of a shape with -memory; a list has ten times as many elements")
 	restart := fs.Bool("restart", false, "measure how long a start with data takes instead of speed")
@@ -234,6 +240,8 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	leases := fs.Bool("leases", false, "measure lock handovers, renewals and a failover with many leases, beside etcd; changes the default of -seconds to 0.8")
 	leaseCount := fs.Int("lease-count", 100_000, "with -leases: number of leases during the failover")
 	leaseTTL := fs.Duration("lease-ttl", 30*time.Second, "with -leases: their time to live, in whole seconds")
+	changes := fs.Bool("changes", false, "measure the latency and cost of change capture, beside etcd's watches; changes the default of -seconds to 1")
+	readers := fs.Int("readers", 1000, "with -changes: number of blocked readers in the fanout part")
 	moves := fs.Bool("moves", false, "measure what clients notice while slots move, -rounds times")
 	moveKeys := fs.Int("move-keys", 100_000, "with -moves: keys in these slots")
 	moveSize := fs.Int("move-size", 1000, "with -moves: bytes of each")
@@ -246,7 +254,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 		return options{}, err
 	}
 	o := options{window: time.Duration(*seconds * float64(time.Second)), rounds: *rounds, settle: *settle, dir: *dir,
-		delay: *delay, plot: *plot, plotFrom: *plotFrom, leases: *leases, leaseCount: *leaseCount, leaseTTL: *leaseTTL,
+		delay: *delay, plot: *plot, plotFrom: *plotFrom, leases: *leases, leaseCount: *leaseCount, leaseTTL: *leaseTTL, changes: *changes, readers: *readers,
 		portBase: *portBase, json: *asJSON, memory: *memory, regions: *regions, memoryKeys: *memoryKeys,
 		families: *families, only: *only, peer: *peer, restart: *restart, backups: *backups, backupBytes: *backupBytes,
 		stall: *stall, stallKeys: *stallKeys, stallInFour: *stallInFour, stallRate: *stallRate, failover: *failover,
@@ -290,6 +298,15 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	}
 	if o.leases && !given["seconds"] {
 		o.window = defaultLeaseWindow
+	}
+	if err := o.checkChangeFlags(fs, given); err != nil {
+		return o, err
+	}
+	if o.changes && !given["targets"] {
+		*targets = defaultChangeTargets
+	}
+	if o.changes && !given["seconds"] {
+		o.window = defaultChangeWindow
 	}
 	o.warmup = min(500*time.Millisecond, o.window/2)
 	o.profile = newProfiler(*profile)

@@ -95,6 +95,9 @@ func newTarget(name, dir string, portBase int, profile *profiler) (target, error
 			t.options.Args = append(t.options.Args, strings.Fields(os.Getenv("QUORATE_OTHER_ARGS"))...)
 		}
 		return t, nil
+	case "quorate-four":
+		c.options.Args = []string{"--appendfsync", "always", "--save", "", "--quorate-initial-groups", "4"}
+		return &quorateTarget{clustered: c}, nil
 	case "quorate-plain", "quorate-forwarded", "quorate-relayed":
 		c.options.Kind, c.options.Args = harness.Quorate{Plain: true}, []string{"--appendfsync", "always", "--save", ""}
 		if name == "quorate-relayed" {
@@ -134,7 +137,7 @@ func newTarget(name, dir string, portBase int, profile *profiler) (target, error
 		c.options.Kind = etcdKind{}
 		return &etcdTarget{clustered: c, leaderOnly: name == "etcd-leader"}, nil
 	}
-	return nil, fmt.Errorf("unknown target %q; known: %s,valkey-repl,redis8-repl,valkey-aof,redis8-aof,etcd-leader,quorate-relayed,quorate-lease,quorate-replicas,quorate-follower,quorate-node,quorate-plain,quorate-forwarded, and with clients that speak TLS quorate-node-tls,redis-aof-tls,redis-mem-tls", name, defaultTargets)
+	return nil, fmt.Errorf("unknown target %q; known: %s,valkey-repl,redis8-repl,valkey-aof,redis8-aof,etcd-leader,quorate-four,quorate-relayed,quorate-lease,quorate-replicas,quorate-follower,quorate-node,quorate-plain,quorate-forwarded, and with clients that speak TLS quorate-node-tls,redis-aof-tls,redis-mem-tls", name, defaultTargets)
 }
 
 // clustered is what all targets share: a harness cluster.

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
 	"net"
 	"os/exec"
 	"strconv"
@@ -206,35 +207,45 @@ func appendProtoVarint(dst []byte, field byte, v uint64) []byte {
 // protoField returns the first field of that number: the bytes of a
 // length-delimited one, or the number of a varint. Absent or malformed: nil, 0.
 func protoField(msg []byte, field uint64) ([]byte, uint64) {
-	for len(msg) > 0 {
-		tag, n := binary.Uvarint(msg)
-		if n <= 0 {
-			return nil, 0
-		}
-		msg = msg[n:]
-		v, n := binary.Uvarint(msg)
-		if n <= 0 {
-			return nil, 0
-		}
-		msg = msg[n:]
-		switch tag & 7 {
-		case 0:
-			if tag>>3 == field {
-				return nil, v
-			}
-		case 2:
-			if v > uint64(len(msg)) {
-				return nil, 0
-			}
-			if tag>>3 == field {
-				return msg[:v:v], 0
-			}
-			msg = msg[v:]
-		default:
-			return nil, 0 // etcd's replies have no fixed-width fields
+	for number, v := range protoFields(msg) {
+		if number == field {
+			return v.bytes, v.varint
 		}
 	}
 	return nil, 0
+}
+
+type protoValue struct {
+	bytes  []byte
+	varint uint64
+}
+
+// protoFields yields the fields of a message with their numbers, up to the first malformed one.
+func protoFields(msg []byte) iter.Seq2[uint64, protoValue] {
+	return func(yield func(uint64, protoValue) bool) {
+		for rest := msg; len(rest) > 0; {
+			tag, n := binary.Uvarint(rest)
+			if n <= 0 {
+				return
+			}
+			v, m := binary.Uvarint(rest[n:])
+			if m <= 0 {
+				return
+			}
+			var value protoValue
+			switch rest = rest[n+m:]; {
+			case tag&7 == 0:
+				value.varint = v
+			case tag&7 == 2 && v <= uint64(len(rest)):
+				value.bytes, rest = rest[:v:v], rest[v:]
+			default:
+				return // etcd's replies have no fixed-width fields
+			}
+			if !yield(tag>>3, value) {
+				return
+			}
+		}
+	}
 }
 
 var errRPC = fmt.Errorf("the call was refused")
