@@ -28,6 +28,9 @@ groups:
       - alert: QuorateDatabaseFullSoon
         expr: min without (instance) (predict_linear(bdb_used_memory[1h], 4 * 3600) > (bdb_memory_limit > 0))
         for: 15m
+      - alert: QuorateDatabaseCaptureBacklog # at 16 MB, a shard refuses writes to the captured keys: see CHANGES LIST
+        expr: max without (instance) (quorate_database_capture_backlog_bytes > 4 * 1024 * 1024)
+        for: 30s
       - alert: QuorateSlow # average latency, in seconds
         expr: min without (instance) (bdb_avg_latency > 0.05)
         for: 5m

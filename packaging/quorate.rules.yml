@@ -42,6 +42,9 @@ groups:
         for: 30m
       - alert: QuorateArchiveDamaged # files of the log archive were missing or damaged: earlier restore points may be lost
         expr: increase(quorate_archive_damage_found[1h]) > 0
+      - alert: QuorateCaptureBacklog # at 16 MB, a shard refuses writes to the captured keys: see CHANGES LIST
+        expr: quorate_capture_backlog_bytes > 4 * 1024 * 1024
+        for: 30s
       - alert: QuorateMemory # three quarters of a machine with 16 GB
         expr: process_resident_memory_bytes{job="quorate"} > 12e9
         for: 10m

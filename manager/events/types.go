@@ -137,6 +137,7 @@ var (
 	BackupDelayed       = alert("bdb_backup_delayed")
 	ArchiveFailing      = alert("bdb_log_archive_failing")
 	RestoreTestFailed   = alert("bdb_restore_test_failing")
+	CaptureBacklog      = alert("bdb_capture_backlog")
 	RegionLate          = alert("bdb_replica_src_high_syncer_lag")
 	RegionAway          = alert("bdb_replica_src_syncer_connection_error")
 	RegionStuck         = alert("bdb_replica_src_syncer_general_error")

@@ -81,7 +81,7 @@ func label(m *dto.Metric, name string) string {
 // TestFromTheFirstSecond: all that a dashboard asks for is there before anybody was measured.
 func TestFromTheFirstSecond(t *testing.T) {
 	all := get(t, newFake(t, "db-1"), "/metrics")
-	for _, name := range []string{"bdb_up", "bdb_total_req", "bdb_total_req_max", "bdb_used_memory", "bdb_conns", "listener_conns", "redis_up", "redis_maxclients", "node_up", "cluster_shards_limit"} {
+	for _, name := range []string{"bdb_up", "bdb_total_req", "bdb_total_req_max", "bdb_used_memory", "bdb_conns", "listener_conns", "redis_up", "redis_maxclients", "node_up", "cluster_shards_limit", "quorate_database_capture_backlog_bytes", "quorate_database_leases_expired_per_second"} {
 		if all[name] == nil {
 			t.Errorf("there is no %s", name)
 		}

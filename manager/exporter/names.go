@@ -55,6 +55,9 @@ var explained = map[string]string{
 	"quorate_restore_test_files_only":                     "1 if the last successful restore test checked only the files, without restoring them.",
 	"quorate_restore_test_failures":                       "Restore tests that have failed since the last successful one.",
 
+	"quorate_database_leases":                "Leases that are held.",
+	"quorate_database_capture_backlog_bytes": "Largest backlog of one capture in one shard. At 16 MB, the shard refuses writes to the captured keys.",
+
 	"quorate_region_reached":          "1 if this region can reach the region named in the label.",
 	"quorate_region_late_seconds":     "Replication lag of the region. It has all writes that were acknowledged at least this long ago.",
 	"quorate_region_lacking_writes":   "Writes that have not been replicated to the region yet.",

@@ -80,6 +80,7 @@ func (s *scrape) bdb(d *state.Database, shards int) {
 	s.saved(d)
 	s.inRegions(d)
 	s.percentiles(d)
+	s.coordination(d)
 	s.gauge("bdb_shards_used", float64(shards), append(of, "shard_type", "ram"))
 	for _, name := range bdbStates {
 		s.gauge("bdb_"+name, n.Now[name], of)

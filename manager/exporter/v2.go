@@ -52,6 +52,7 @@ func (s *scrape) second(machine int) {
 			s.saved(d)
 			s.inRegions(d)
 			s.percentiles(d)
+			s.coordination(d)
 			s.gauge("db_memory_limit_bytes", float64(d.Wanted.Size), of)
 			s.gauge("db_replication_factor", copies, of)
 			s.gauge("db_status", statuses[d.Status], of)

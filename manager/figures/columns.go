@@ -54,7 +54,19 @@ const (
 	countsByShard // 1 if the server reports the next two columns
 	shardCalls    // requests for this shard that this member received
 	shardTime     // microseconds
-	latencies     // requests in the first bucket of package histogram; the other buckets follow
+
+	leases            // held
+	leaseAttachedKeys // keys
+	captures          // defined
+	captureBacklog    // bytes, of the capture with the largest backlog
+	leasesGranted
+	leasesExpired
+	fenceRejections
+	captureEntries
+	captureResets
+	captureRejections
+
+	latencies // requests in the first bucket of package histogram; the other buckets follow
 )
 
 // Columns of machines and the whole cluster.
@@ -103,10 +115,10 @@ var latencyBounds = func() (names []string) {
 }()
 
 var dataKind = &kind{
-	columns: append([]string{"clients", "connected", "refused", "reads", "writes", "others", "read_us", "write_us", "other_us", "received", "sent", "cpu_user", "cpu_system", "child_user", "child_system",
+	columns: slices.Concat([]string{"clients", "connected", "refused", "reads", "writes", "others", "read_us", "write_us", "other_us", "received", "sent", "cpu_user", "cpu_system", "child_user", "child_system",
 		"resident", "blocked", "monitors", "channels", "patterns", "full_syncs", "changes", "rewriting", "last_save", "last_used", "keys", "expires", "ttl_ms", "data", "data_peak", "scripts", "hits", "misses", "expired",
-		"evicted", "copied", "used", "leads", "logged_hits", "logged_misses", "counts_by_shard", "shard_calls", "shard_us"}, latencyBounds...),
-	most: []int{lastSave, lastUsed, dataPeak, fullSyncs},
+		"evicted", "copied", "used", "leads", "logged_hits", "logged_misses", "counts_by_shard", "shard_calls", "shard_us"}, coordinationColumns, latencyBounds),
+	most: []int{lastSave, lastUsed, dataPeak, fullSyncs, captureBacklog},
 }
 
 var machineKind = &kind{columns: []string{"machines", "user", "nice", "system", "irq", "iowait", "steal", "idle", "memory", "free_memory", "usable_memory", "promisable", "disk", "disk_free",

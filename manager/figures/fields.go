@@ -1,6 +1,7 @@
 package figures
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
@@ -62,13 +63,13 @@ var trafficFields = []field{
 	{name: "last_req_time", of: column(lastUsed), time: true}, {name: "last_res_time", of: column(lastUsed), time: true},
 }
 
-var databaseFields = append([]field{
+var databaseFields = slices.Concat([]field{
 	plain("max_connections_exceeded", refused), plain("used_memory_per_copy", data),
 	{name: "p50_latency", of: quantile(0.5)}, {name: "p99_latency", of: quantile(0.99)},
 	plain("read_req", reads), plain("read_res", reads), plain("write_req", writes), plain("write_res", writes), plain("other_req", others), plain("other_res", others),
 	{name: "avg_read_latency", of: ratio([]int{readTime}, []int{reads})}, {name: "avg_write_latency", of: ratio([]int{writeTime}, []int{writes})},
 	{name: "avg_other_latency", of: ratio([]int{otherTime}, []int{others})},
-}, trafficFields...)
+}, trafficFields, coordinationFields())
 
 var shardFields = append([]field{
 	plain("used_memory_peak", dataPeak), plain("used_memory_rss", resident), plain("connected_clients", clients), plain("blocked_clients", blocked), plain("avg_ttl", averageTTL),

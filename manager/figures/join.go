@@ -31,6 +31,9 @@ func (all snapshot) database(d *state.Database, start int64) (row, bool) {
 			for i := keys; i < copied; i++ {
 				group[i] = max(group[i], r.values[replicated(i)])
 			}
+			for i := leases; i <= captureRejections; i++ {
+				group[i] = max(group[i], r.values[i])
+			}
 		}
 	}
 	for _, r := range shards {
@@ -55,6 +58,7 @@ func (all snapshot) database(d *state.Database, start int64) (row, bool) {
 	}
 	withTTL := 0.0
 	for _, values := range groups {
+		addCoordination(sum.values, values)
 		for i := keys; i < copied; i++ {
 			if i == averageTTL {
 				withTTL += values[averageTTL] * values[expires]

@@ -50,6 +50,9 @@ type Database struct {
 	SentPerSec     float64 // bytes to them
 	EvictedPerSec  float64 // keys deleted for want of memory
 	RejectedPerSec float64 // connections refused, as there were too many
+	// CaptureBacklogBytes is the largest backlog of one capture in one shard. It covers only the
+	// machines that still report, so it is current even if Measured is old.
+	CaptureBacklogBytes int64
 }
 
 // Last returns how machines and databases were lately. It asks nobody.
@@ -98,5 +101,5 @@ func (r row) typed(at time.Time) *Database {
 	all := v[reads] + v[writes] + v[others]
 	return &Database{Measured: at, DataBytes: int64(v[data]), Keys: int64(v[keys]), Clients: int(v[clients]), CommandsPerSec: all,
 		Latency: took(v[readTime]+v[writeTime]+v[otherTime], all), ReadLatency: took(v[readTime], v[reads]), WriteLatency: took(v[writeTime], v[writes]),
-		ReceivedPerSec: v[received], SentPerSec: v[sent], EvictedPerSec: v[evicted], RejectedPerSec: v[refused]}
+		ReceivedPerSec: v[received], SentPerSec: v[sent], EvictedPerSec: v[evicted], RejectedPerSec: v[refused], CaptureBacklogBytes: int64(v[captureBacklog])}
 }

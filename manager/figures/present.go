@@ -87,7 +87,8 @@ func (k *Keeper) present(ctx context.Context) *Present {
 
 // states are columns of which the last value counts, and not a mean.
 var states = map[*kind][]int{
-	dataKind:    {clients, resident, blocked, monitors, channels, patterns, fullSyncs, changes, rewriting, lastSave, lastUsed, keys, expires, averageTTL, data, dataPeak, scripts, copied, used, leads},
+	dataKind: {clients, resident, blocked, monitors, channels, patterns, fullSyncs, changes, rewriting, lastSave, lastUsed, keys, expires, averageTTL, data, dataPeak, scripts, copied, used, leads,
+		leases, leaseAttachedKeys, captures, captureBacklog},
 	machineKind: {machines, memory, freeMemory, usableMemory, promisable, diskSize, diskFree, diskAvailable, tempSize, tempFree, tempAvailable, machineClients, machineResident, rewrites},
 }
 

@@ -156,6 +156,7 @@ func (r *reading) rows(before *reading) map[int][]float64 {
 				v[column] = since(was, now, name, seconds)
 			}
 		}
+		readCoordination(v, was, now, seconds)
 		all[id] = v
 	}
 	first := r.first()

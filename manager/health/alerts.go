@@ -75,6 +75,7 @@ var Alerts = []*Alert{
 	{Name: events.BackupDelayed, Scope: OfDatabase, Threshold: 60, Units: "minutes", Measured: "minutes"},
 	{Name: events.ArchiveFailing, Scope: OfDatabase, After: 5 * time.Minute}, // servers retry, and repair damage
 	{Name: events.RestoreTestFailed, Scope: OfDatabase},
+	{Name: events.CaptureBacklog, Scope: OfDatabase, Threshold: 4, Units: "MB", Measured: "backlog", After: moment},
 	{Name: events.RegionLate, Scope: OfDatabase, Threshold: 60, Units: "seconds", Measured: "lag", After: moment},
 	{Name: events.RegionAway, Scope: OfDatabase, After: moment},
 	{Name: events.RegionStuck, Scope: OfDatabase, After: moment},

@@ -61,6 +61,9 @@ var provoked = map[string]struct {
 	events.RegionLate:          {func(c *Cluster) { inRegions(c).Regions[1].Late = 90_400 }, "orders has a replication lag of 1m30s in region us, which is missing 5 writes."},
 	events.RegionAway:          {func(c *Cluster) { inRegions(c).Regions[1].Reached = false }, "orders cannot reach region us."},
 	events.RegionStuck:         {func(c *Cluster) { inRegions(c).Regions[0].Problem = "no such\ncommand" }, "orders is not receiving writes from other regions: no such\\ncommand."},
+	events.CaptureBacklog: {func(c *Cluster) { // one of its machines has stopped reporting
+		c.Databases[0].Now.CaptureBacklogBytes, c.Databases[0].Now.Measured = 5<<20, now.Add(-time.Hour)
+	}, "orders has a capture backlog of 5MB in one shard. At 16MB, the shard refuses writes to the captured keys."},
 	events.BackupDelayed: {func(c *Cluster) {
 		c.Databases[0].Backup = Backup{Age: 26 * time.Hour, Late: 2 * time.Hour, Reason: "s3://b/orders: access is denied."}
 	}, "orders has had no successful backup for 26 hours: s3://b/orders: access is denied."},

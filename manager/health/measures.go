@@ -82,6 +82,10 @@ func (c *Cluster) trafficOf(d *Database) (all []Finding) {
 			add(events.DatabaseSlow, float64(now.Latency)/float64(time.Microsecond), "has a command latency of %s.", now.Latency.Round(time.Microsecond))
 		}
 	}
+	if now := d.Now; now != nil { // also while a machine is down, which can cause a backlog
+		add(events.CaptureBacklog, float64(now.CaptureBacklogBytes)/(1<<20),
+			"has a capture backlog of %s in one shard. At 16MB, the shard refuses writes to the captured keys.", bytesize.Text(now.CaptureBacklogBytes))
+	}
 	if !d.BusySince.IsZero() {
 		long := c.Now.Sub(d.BusySince)
 		add(events.DatabaseLongAction, long.Hours(), "has been running the action %s for %s.", d.BusyWith, long.Round(time.Minute))

@@ -69,3 +69,24 @@ tests:
         alertname: QuorateMajorityLost
         exp_alerts:
           - exp_labels: {job: quorate-manager, installation: a, cluster: cluster.local}
+  - name: a capture backlog peaks briefly, then grows, and is finally delivered
+    interval: 1m
+    input_series:
+      - series: 'quorate_database_capture_backlog_bytes{job="quorate-manager",instance="a1",bdb="1"}'
+        values: 0 9000000 0+1000000x6 0
+      - series: 'quorate_database_capture_backlog_bytes{job="quorate-manager",instance="a2",bdb="1"}'
+        values: 0 9000000 0+1000000x6 0
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: QuorateDatabaseCaptureBacklog
+        exp_alerts: []
+      - eval_time: 6m
+        alertname: QuorateDatabaseCaptureBacklog
+        exp_alerts: []
+      - eval_time: 8m
+        alertname: QuorateDatabaseCaptureBacklog
+        exp_alerts:
+          - exp_labels: {job: quorate-manager, bdb: "1"}
+      - eval_time: 9m
+        alertname: QuorateDatabaseCaptureBacklog
+        exp_alerts: []

@@ -129,3 +129,22 @@ tests:
       - eval_time: 75m
         alertname: QuorateArchiveDamaged
         exp_alerts: []
+  - name: a capture backlog peaks briefly, then grows, and is finally delivered
+    interval: 1m
+    input_series:
+      - series: 'quorate_capture_backlog_bytes{job="quorate",instance="a1"}'
+        values: 0 9000000 0+1000000x6 0
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: QuorateCaptureBacklog
+        exp_alerts: []
+      - eval_time: 6m
+        alertname: QuorateCaptureBacklog
+        exp_alerts: []
+      - eval_time: 8m
+        alertname: QuorateCaptureBacklog
+        exp_alerts:
+          - exp_labels: {job: quorate, instance: a1}
+      - eval_time: 9m
+        alertname: QuorateCaptureBacklog
+        exp_alerts: []

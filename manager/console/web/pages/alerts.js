@@ -16,7 +16,7 @@ const words = {
 	cluster_certs_about_to_expire: 'CA expires within (days)',
 	bdb_not_served: 'Database unavailable', bdb_full: 'Memory limit reached', bdb_size: 'Dataset size above (% of the limit)', bdb_high_throughput: 'Throughput higher than (ops/sec)', bdb_low_throughput: 'Throughput lower than (ops/sec)',
 	bdb_high_latency: 'Latency higher than (µs)', bdb_long_running_action: 'Action running longer than (hours)', bdb_backup_delayed: 'Periodic backup delayed by (minutes)', bdb_proxy_cert_expiring_soon: 'Certificate expires within (days)',
-	bdb_log_archive_failing: 'Log archive failing', bdb_restore_test_failing: 'Restore test failed or overdue',
+	bdb_log_archive_failing: 'Log archive failing', bdb_restore_test_failing: 'Restore test failed or overdue', bdb_capture_backlog: 'Capture backlog above (MB)',
 	bdb_replica_src_high_syncer_lag: 'Region replication lag above (seconds)', bdb_replica_src_syncer_connection_error: 'Region unreachable', bdb_replica_src_syncer_general_error: 'Region removed or out of sync',
 }
 
