@@ -11,13 +11,19 @@ func (a *Admin) captureFigures() (f metrics.CaptureFigures) {
 		g.View(func(m *fsm.Machine) {
 			c := m.Captures()
 			f.Defined = max(f.Defined, int64(len(c.Definitions())))
-			for _, def := range c.Definitions() {
-				f.Backlog = max(f.Backlog, int64(c.Outbox(def.ID).Bytes()))
-			}
+			f.Backlog = max(f.Backlog, largestBacklog(m))
 			f.Entries += m.Stats.CaptureEntries.Load()
 			f.Resets += m.Stats.CaptureResets.Load()
 			f.Rejections += m.Stats.CaptureRejections.Load()
 		})
 	}
 	return f
+}
+
+// largestBacklog returns the size of a replica's largest outbox.
+func largestBacklog(m *fsm.Machine) (bytes int64) {
+	for _, def := range m.Captures().Definitions() {
+		bytes = max(bytes, int64(m.Captures().Outbox(def.ID).Bytes()))
+	}
+	return bytes
 }

@@ -62,12 +62,21 @@ func infoTotals(a *Admin, s *transport.Session, f *fields) {
 			// Key statistics of this node's replica of shard N, including hits, misses, expirations
 			// and evictions since startup. `logged_hits` and `logged_misses` are the lookups that other
 			// replicas may count too. `calls` and `usec` cover the commands for this shard that clients
-			// sent to this node.
-			f.add("shard"+fmt.Sprint(id), fmt.Sprintf("leads=%t,keys=%d,expires=%d,avg_ttl=%.0f,used_memory=%d,scripts=%d,hits=%d,misses=%d,expired=%d,evicted=%d,logged_hits=%d,logged_misses=%d,%s",
+			// sent to this node. The remaining values describe leases and captures, as in `INFO stats`.
+			f.add("shard"+fmt.Sprint(id), fmt.Sprintf("leads=%t,keys=%d,expires=%d,avg_ttl=%.0f,used_memory=%d,scripts=%d,hits=%d,misses=%d,expired=%d,evicted=%d,logged_hits=%d,logged_misses=%d,%s,%s",
 				g.Replica.Leading(), all.Keys, all.Expires, ttl, m.Used()-fsm.StartupMemory, scripts+m.Scripting.FunctionBytes(), m.Stats.Hits.Load(), m.Stats.Misses.Load(), m.Stats.Expired.Load(), m.Stats.Evicted.Load(),
-				m.Stats.LoggedHits.Load(), m.Stats.LoggedMisses.Load(), a.Counters.shards.info(id)))
+				m.Stats.LoggedHits.Load(), m.Stats.LoggedMisses.Load(), a.Counters.shards.info(id), coordinationTotals(m)))
 		})
 	}
+}
+
+// coordinationTotals formats the lease and capture statistics of one replica.
+func coordinationTotals(m *fsm.Machine) string {
+	held, attached := m.Leases().Counts()
+	return fmt.Sprintf("leases=%d,lease_attached_keys=%d,leases_granted=%d,leases_expired=%d,fence_rejections=%d,"+
+		"captures=%d,capture_backlog_bytes=%d,capture_entries=%d,capture_resets=%d,capture_rejections=%d",
+		held, attached, m.Stats.LeasesGranted.Load(), m.Stats.LeasesExpired.Load(), m.Stats.FenceRejections.Load(),
+		len(m.Captures().Definitions()), largestBacklog(m), m.Stats.CaptureEntries.Load(), m.Stats.CaptureResets.Load(), m.Stats.CaptureRejections.Load())
 }
 
 // latencyBuckets formats the latency histogram of all commands.
