@@ -51,7 +51,9 @@ func (c changesCommands) command() *transport.Command {
 		Spec: command.Spec{
 			Name: "CHANGES", Arity: -2, Group: "stream", Since: since, Complexity: "Depends on subcommand.",
 			Summary: "A container for change capture commands.",
-			Differs: "This command is specific to Quorate. See [Change capture](changes.md).",
+			Differs: "This command is specific to Quorate. See [Change capture](changes.md).\n" +
+				"An ACL selector with the channel `quorate:changes|create` or `quorate:changes|drop` " +
+				"allows that subcommand for the selector's keys. The manager uses such selectors.",
 		},
 		Sub: append(subs, &transport.Command{
 			Run:  func(s *transport.Session, _ [][]byte) { help(s, "CHANGES", lines...) },

@@ -262,7 +262,7 @@ func (r *Rules) Check(spec *command.Spec, args [][]byte, db int) Denial {
 			worst = Denial{reason, at}
 		}
 	}
-	if r.allowsLimitedConfig(spec, args) {
+	if r.allowsLimitedConfig(spec, args) || r.managesCaptures(spec, args, db) {
 		return Denial{}
 	}
 	return worst

@@ -25,6 +25,10 @@ func few() *Commands {
 	config := add("CONFIG", 0, 0, nil)
 	config.AddSub(&command.Spec{Name: "GET", Arity: -3, Flags: command.Admin}, 0)
 	config.AddSub(&command.Spec{Name: "SET", Arity: -4, Flags: command.Admin}, 0)
+	changes := add("CHANGES", 0, 0, nil)
+	for _, name := range []string{"CREATE", "DROP"} {
+		changes.AddSub(&command.Spec{Name: name, Arity: -3, Flags: command.Admin, Keys: []command.KeySpec{{Flags: command.KeyRW | command.KeyInsert, Pos: 2, Step: 1}}}, 0)
+	}
 	var top []*command.Spec
 	for _, n := range t.All() {
 		top = append(top, n.Spec)
@@ -51,6 +55,12 @@ func TestCheck(t *testing.T) {
 		{LimitedConfigSet, "config set notify-keyspace-events KEA dir /", "This user has no permissions to run the 'config|set' command"},
 		{LimitedConfigSet, "config set", "This user has no permissions to run the 'config|set' command"},
 		{"+@all &* -config|set (&*)", "config set notify-keyspace-events KEA", "This user has no permissions to run the 'config|set' command"},
+		{"(~a " + CreateCaptures + ")", "changes create a", "OK"},
+		{"(~a " + DropCaptures + ")", "changes drop a", "OK"},
+		{"(~a " + CreateCaptures + ")", "changes drop a", "This user has no permissions to run the 'changes|drop' command"},
+		{"~* (~a " + CreateCaptures + ")", "changes create b", "This user has no permissions to run the 'changes|create' command"},
+		{"(~a db=1 " + CreateCaptures + ")", "changes create a", "This user has no permissions to run the 'changes|create' command"},
+		{"(~* &*)", "changes create a", "This user has no permissions to run the 'changes|create' command"},
 		{"+select|0", "select 0", "OK"},
 		{"+select|0", "select 1", "This user has no permissions to run the 'select' command"},
 		{"+select|0 -select", "select 0", "This user has no permissions to run the 'select' command"},
