@@ -38,6 +38,7 @@ func defaultUser(w *state.Wanted) []string {
 	for _, command := range users.Shown {
 		rules = append(rules, users.GrantOf(command))
 	}
+	rules = append(rules, users.CaptureSelector("+@all", "~*")...)
 	return append(rules, security.LimitedConfigSet)
 }
 

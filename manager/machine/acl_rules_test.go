@@ -14,7 +14,8 @@ import (
 func TestDefaultUser(t *testing.T) {
 	got := strings.Join(defaultUser(&state.Wanted{Passwords: []string{"ab"}}), " ")
 	const want = "reset on #ab ~* &* +@all -@admin -migrate +client|list +client|kill +client|no-evict +config|get +lastsave " +
-		"+latency|latest +latency|history +latency|graph +latency|doctor +latency|reset +latency|histogram +monitor +slowlog|get +slowlog|len +slowlog|reset (&quorate:config-set)"
+		"+latency|latest +latency|history +latency|graph +latency|doctor +latency|reset +latency|histogram +monitor +slowlog|get +slowlog|len +slowlog|reset " +
+		"(+@all ~* -@all resetchannels &quorate:changes|create &quorate:changes|drop) (&quorate:config-set)"
 	if got != want {
 		t.Errorf("the default user has\n%s, want\n%s", got, want)
 	}

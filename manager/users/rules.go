@@ -27,7 +27,7 @@ func GrantOf(command []string) string { return "+" + strings.Join(command[:min(2
 // categories are those that all of them have, and beside them others.
 var categories = []string{"admin", "dangerous"}
 
-var otherCategories = map[string][]string{"client": {"slow", "connection"}, "lastsave": {"fast"}, "config": {"slow"}, "latency": {"slow"}, "monitor": {"slow"}, "slowlog": {"slow"}}
+var otherCategories = map[string][]string{"changes": {"slow", "write"}, "client": {"slow", "connection"}, "lastsave": {"fast"}, "config": {"slow"}, "latency": {"slow"}, "monitor": {"slow"}, "slowlog": {"slow"}}
 
 // allows reports whether the words of a rule allow a command that names no keys.
 func allows(words, command []string) bool {
@@ -95,6 +95,24 @@ func limited(words []string) []string {
 	return all
 }
 
+// CaptureSelector returns a selector that restores CHANGES CREATE and CHANGES DROP, which Withheld
+// revokes, for the same keys and databases as words. It returns nil if words allow neither.
+func CaptureSelector(words ...string) []string {
+	var grants []string
+	if allows(words, []string{"changes", "create"}) {
+		grants = append(grants, security.CreateCaptures)
+	}
+	if allows(words, []string{"changes", "drop"}) {
+		grants = append(grants, security.DropCaptures)
+	}
+	if grants == nil {
+		return nil
+	}
+	// Of the rules that an ACL may contain, only this one is invalid in a selector.
+	words = slices.DeleteFunc(slices.Clone(words), func(w string) bool { return strings.EqualFold(w, "clearselectors") })
+	return []string{"(" + strings.Join(slices.Concat(words, []string{"-@all", "resetchannels"}, grants), " ") + ")"}
+}
+
 // Allowed returns what a user of a database may do who has one rule.
 func Allowed(rule string) []string { return permissions([]string{rule}) }
 
@@ -106,12 +124,13 @@ func permissions(rules []string) (all []string) {
 		words, selectors := parts(rule)
 		mayConfigure = mayConfigure || configures(words) || slices.ContainsFunc(selectors, configures)
 		if i == 0 {
-			all = limited(words)
+			all = append(limited(words), CaptureSelector(words...)...)
 		} else {
 			selectors = append([][]string{words}, selectors...)
 		}
 		for _, one := range selectors {
 			all = append(all, "("+strings.Join(limited(one), " ")+")")
+			all = append(all, CaptureSelector(one...)...)
 		}
 	}
 	if mayConfigure {

@@ -23,7 +23,8 @@ func TestPermissions(t *testing.T) {
 		rules []string
 		want  string
 	}{
-		{[]string{"+@all ~*"}, "+@all ~* &*" + all + " (&quorate:config-set)"},
+		{[]string{"+@all ~*"}, "+@all ~* &*" + all + " (+@all ~* -@all resetchannels &quorate:changes|create &quorate:changes|drop) (&quorate:config-set)"},
+		{[]string{"+get (+changes|drop ~a)"}, "+get" + short + " (+changes|drop ~a" + short + ") (+changes|drop ~a -@all resetchannels &quorate:changes|drop)"},
 		{[]string{"+get", "+config|set"}, "+get" + short + " (+config|set" + short + ") (&quorate:config-set)"},
 		{[]string{"+@all -@dangerous ~*"}, "+@all -@dangerous ~* &*" + short},
 		{[]string{"~* +@geo"}, "~* +@geo &*" + short},
