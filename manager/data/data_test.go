@@ -70,10 +70,12 @@ func TestLimitTimeout(t *testing.T) {
 		"XREAD STREAMS block 0":                    "XREAD STREAMS block 0",
 		"XREADGROUP GROUP block 0 STREAMS a 0":     "XREADGROUP GROUP block 0 STREAMS a 0",
 		"XREADGROUP GROUP streams c BLOCK 0 NOACK": "XREADGROUP GROUP streams c BLOCK 5000 NOACK",
+		"LEASE ACQUIRE a me 9000":                  "LEASE ACQUIRE a me 9000",
+		"LEASE ACQUIRE a me 9000 WAIT 0":           "LEASE ACQUIRE a me 9000 WAIT 5000",
 		"SET a 0":                                  "SET a 0",
 	} {
 		args := strings.Fields(line)
-		limited := (&command{name: args[0], args: args}).limitTimeout()
+		limited := (&command{name: strings.Replace(args[0], "LEASE", "LEASE ACQUIRE", 1), args: args}).limitTimeout()
 		if got := strings.Join(args, " "); got != want || limited != (want != line) {
 			t.Errorf("%s becomes %s, limited: %t", line, got, limited)
 		}

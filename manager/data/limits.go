@@ -32,6 +32,7 @@ var (
 		"SWAPDB":         "exchanges all keys of two logical databases",
 		"FUNCTION FLUSH": "deletes all function libraries",
 		"SCRIPT FLUSH":   "deletes all cached scripts",
+		"CHANGES DROP":   "deletes a capture with its entries and consumer groups permanently",
 		"KEYS":           "examines all keys at once, which delays other clients of a large database",
 	}
 )
@@ -58,6 +59,11 @@ func (c *command) limitTimeout() bool {
 	case "BLMPOP", "BZMPOP":
 		at = min(at, 1)
 	case "WAIT", "WAITAOF":
+		limit *= 1000
+	case "LEASE ACQUIRE":
+		if at != 6 { // the argument of WAIT
+			return false
+		}
 		limit *= 1000
 	case "XREAD", "XREADGROUP":
 		at, limit = blockArgument(c.args), limit*1000

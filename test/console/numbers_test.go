@@ -54,6 +54,7 @@ func TestOperations(t *testing.T) {
 		run  func(*browser, []*machine)
 	}{
 		{"numbers", (*browser).numbers}, {"settings", (*browser).courseSettings}, {"data", (*browser).data},
+		{"captures", (*browser).captures},
 		{"data rights", (*browser).dataRights}, {"exports", (*browser).exports}, {"outage", (*browser).outage},
 	} {
 		t.Run(step.name, func(t *testing.T) {

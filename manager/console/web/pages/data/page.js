@@ -1,15 +1,17 @@
-// The Data tab of a database: logging in, and its four tools.
+// The Data tab of a database: logging in, and its tools.
 
 import {get} from '../../api.js'
 import {may} from '../../data.js'
 import {act, field, form, h, named, replace, tabs} from '../../dom.js'
 import {analysis} from './analysis.js'
+import {captures} from './captures.js'
 import {connections} from './connections.js'
 import {keys} from './keys.js'
 import {prompt} from './prompt.js'
 import {Session} from './session.js'
 
-const tools = {keys: ['Keys', keys], prompt: ['Command prompt', prompt], clients: ['Clients', connections], memory: ['Memory analysis', analysis]}
+const tools = {keys: ['Keys', keys], prompt: ['Command prompt', prompt], clients: ['Clients', connections], memory: ['Memory analysis', analysis],
+	captures: ['Captures and leases', captures]}
 
 /** @type {Map<number, Session>} */
 const sessions = new Map()
