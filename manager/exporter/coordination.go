@@ -6,13 +6,24 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// coordinationMetrics has each metric's field in the statistics API, and its help text.
+var coordinationMetrics = map[string]struct{ field, help string }{
+	"quorate_database_leases":                        {"leases", "Leases that are held."},
+	"quorate_database_lease_attached_keys":           {"lease_attached_keys", "Keys attached to leases."},
+	"quorate_database_leases_granted_per_second":     {"leases_granted", "Lease acquisitions per second."},
+	"quorate_database_leases_expired_per_second":     {"leases_expired", "Expired leases per second."},
+	"quorate_database_fence_rejections_per_second":   {"fence_rejections", "Rejected FENCE commands per second."},
+	"quorate_database_captures":                      {"captures", "Defined captures."},
+	"quorate_database_capture_backlog_bytes":         {"capture_backlog_bytes", "Largest backlog of one capture in one shard."},
+	"quorate_database_capture_entries_per_second":    {"capture_entries", "Capture entries written per second."},
+	"quorate_database_capture_resets_per_second":     {"capture_resets", "Capture resets written per second."},
+	"quorate_database_capture_rejections_per_second": {"capture_rejections", "Writes refused per second because of a backlog."},
+}
+
 // coordination exports a database's leases and captures, with each shard counted once.
 func (s *scrape) coordination(d *state.Database) {
 	now := cmp.Or(s.present.Databases[d.ID], nothing).Now
-	for _, name := range []string{"leases", "lease_attached_keys", "captures", "capture_backlog_bytes"} {
-		s.gauge("quorate_database_"+name, now[name], s.database(d))
-	}
-	for _, name := range []string{"leases_granted", "leases_expired", "fence_rejections", "capture_entries", "capture_resets", "capture_rejections"} {
-		s.gauge("quorate_database_"+name+"_per_second", now[name], s.database(d))
+	for name, m := range coordinationMetrics {
+		s.gauge(name, now[m.field], s.database(d))
 	}
 }

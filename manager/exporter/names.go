@@ -1,6 +1,7 @@
 package exporter
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 )
@@ -55,9 +56,6 @@ var explained = map[string]string{
 	"quorate_restore_test_files_only":                     "1 if the last successful restore test checked only the files, without restoring them.",
 	"quorate_restore_test_failures":                       "Restore tests that have failed since the last successful one.",
 
-	"quorate_database_leases":                "Leases that are held.",
-	"quorate_database_capture_backlog_bytes": "Largest backlog of one capture in one shard. At 16 MB, the shard refuses writes to the captured keys.",
-
 	"quorate_region_reached":          "1 if this region can reach the region named in the label.",
 	"quorate_region_late_seconds":     "Replication lag of the region. It has all writes that were acknowledged at least this long ago.",
 	"quorate_region_lacking_writes":   "Writes that have not been replicated to the region yet.",
@@ -70,7 +68,7 @@ var explained = map[string]string{
 
 // help returns the line above a metric.
 func help(name string) string {
-	if text := explained[name]; text != "" {
+	if text := cmp.Or(explained[name], coordinationMetrics[name].help); text != "" {
 		return text
 	}
 	switch base := strings.TrimSuffix(name, "_max"); {
