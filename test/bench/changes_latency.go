@@ -32,6 +32,12 @@ func (d *deliveries) received(changes int) {
 	d.missing -= changes
 }
 
+func (d *deliveries) resetTimes() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.times = histogram{}
+}
+
 // write changes a random key, and waits for all readers. Each writer has the keys of one node.
 func (d *deliveries) write(ctx context.Context, writers []client, readers int) error {
 	key := rand.IntN(poolKeys)
@@ -74,9 +80,7 @@ func measureDelivery(ctx context.Context, o options, t changeTarget, readers int
 			writers = append(writers, c)
 		}
 		for _, phase := range []time.Duration{o.warmup, o.window} {
-			d.mu.Lock()
-			d.times = histogram{}
-			d.mu.Unlock()
+			d.resetTimes()
 			for began, first := time.Now(), true; first || time.Since(began) < phase; first = false {
 				retry.Sleep(ctx, pause)
 				if err := d.write(ctx, writers, readers); err != nil {
