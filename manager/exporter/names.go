@@ -1,6 +1,7 @@
 package exporter
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 )
@@ -67,7 +68,7 @@ var explained = map[string]string{
 
 // help returns the line above a metric.
 func help(name string) string {
-	if text := explained[name]; text != "" {
+	if text := cmp.Or(explained[name], coordinationMetrics[name].help); text != "" {
 		return text
 	}
 	switch base := strings.TrimSuffix(name, "_max"); {
