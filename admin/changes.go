@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -105,25 +104,14 @@ func parseCapture(db int, args [][]byte) (*catalog.Capture, error) {
 	return def, def.Check()
 }
 
-// check returns why this server cannot have a capture.
-func (c changesCommands) check(def *catalog.Capture) error {
-	if limit := c.a.Config.Current().MaxMemory; limit > 0 && def.Keep > limit/2 {
-		return fmt.Errorf("KEEP is %d bytes, more than half of maxmemory: use at most KEEP %d", def.Keep, limit/2)
-	}
-	if c.a.Regions != nil && c.a.Regions.AnyLacks(rules.Captures) {
-		return errors.New("CHANGES CREATE needs feature level 7 in all regions: upgrade the other regions first")
-	}
-	return nil
-}
-
 func (c changesCommands) create(s *transport.Session, args [][]byte) {
-	def, err := parseCapture(s.DB(), args)
-	if err == nil {
-		err = c.check(def)
-	}
-	if err != nil {
+	switch def, err := parseCapture(s.DB(), args); {
+	case err != nil:
 		s.Error("ERR " + err.Error())
-	} else if hasCaptureLevel(s) && !c.failed(s, c.a.Node.Captures.Create(s.Context(), def)) {
+	case !hasCaptureLevel(s):
+	case c.a.Regions != nil && c.a.Regions.AnyLacks(rules.Captures):
+		s.Error("ERR CHANGES CREATE needs feature level 7 in all regions: upgrade the other regions first")
+	case !c.failed(s, c.a.Node.Captures.Create(s.Context(), def, c.a.Config.Current().MaxMemory)):
 		s.OK()
 	}
 }

@@ -201,6 +201,9 @@ func (rp *Replication) followServer(host string, port int) error {
 	if follow.Refused(err) {
 		return errors.New("Can't join " + host + ":" + strconv.Itoa(port) + ": " + err.Error())
 	}
+	if cluster == "" && rp.a.captureFigures().Defined > 0 { // Another Quorate server brings its own.
+		return errors.New("replicating this server would remove all captures: drop them with CHANGES DROP first")
+	}
 	// Once this node has joined the other one, the log is that one's, too: the step there would have it follow itself.
 	return rp.a.Node.Replication.Outside(cluster, func() error { return rp.follow(step) })
 }

@@ -28,7 +28,7 @@ func (c *frame) readIfAllowed(cmd *Command) {
 
 func (c *frame) checkStreams(cmd *Command) bool {
 	m := c.m
-	if m.Transfer.bringing || m.streaming && m.following == nil || isInternal(cmd) || cmd.RunsScript() || Wraps(cmd) {
+	if m.Transfer.bringing || m.streaming || isInternal(cmd) || cmd.RunsScript() || Wraps(cmd) {
 		return true
 	}
 	if !cmd.ArityOK(len(c.Args)) || !m.Captures().namesStream(c.Args[1:]) {

@@ -161,6 +161,11 @@ func (c Captures) valueLimit(set captureSet) (limit int) {
 
 // replaced notes that all keys of a database are gone.
 func (c Captures) replaced(db int) {
+	for i := range c.step.keys {
+		if k := &c.step.keys[i]; k.db == db && k.before == nil {
+			k.event = "del"
+		}
+	}
 	for i, sc := range c.all {
 		if sc.DB == db && c.Records() && !planted.On(planted.FlushUnannounced) {
 			c.step.flushed |= 1 << i

@@ -195,6 +195,22 @@ func (s captureStreams) survive(db int, flush func()) {
 	s.replaced(db)
 }
 
+// copyTo copies the streams and their hidden keys to an empty machine.
+func (s captureStreams) copyTo(next *Machine) {
+	for _, def := range s.where(func(*catalog.Capture) bool { return true }) {
+		clone := func(db int, key []byte) {
+			if e := s.m.ks.DB(db).Find(def.Slot(), key); e != nil {
+				next.ks.Add(db, def.Slot(), key, e.Clone())
+				next.ks.Settle()
+			}
+		}
+		key := []byte(def.Name)
+		clone(def.DB, key)
+		clone(keyspace.Aside, streamMetadata(catalogOwner, def.DB, key))
+		clone(keyspace.Aside, streamMetadata(positionOwner, def.DB, key))
+	}
+}
+
 // swapping prepares a database for SWAPDB, which can only meet a capture that was created after its
 // check. The stream is created again.
 func (s captureStreams) swapping(db int) {

@@ -61,7 +61,8 @@ func TestCapturedEntries(t *testing.T) {
 	expect("put k1 expire string 0 2", opOf("PEXPIRE k1 1", 0))
 	expect("del k1 expired string 0 2")
 	expect("put kx xgroup-create stream 0", opOf("XGROUP CREATE kx g 0 MKSTREAM", 0), opOf("XGROUP CREATE kx h 0", 0), opOf("XGROUP DESTROY kx g", 0))
-	expect("reset flush none 1, put k set string 0 v", Op{Slot: -1, Tx: []Op{opOf("FLUSHALL", 0), opOf("SET k v", 0)}})
+	expect("reset flush none 2, del k1 del none 1, put k set string 0 v", Op{Slot: -1, Tx: []Op{
+		opOf("SET k1 v", 0), opOf("FLUSHALL", 0), opOf("SET k v", 0)}})
 	limit := &MemoryLimit{Max: 2, Policy: AllKeysRandom, Samples: 5, Tenacity: 10}
 	expect("del k evicted string 0", NewEvictor(1).Evict(p.leader, limit, 0, p.now).Ops...)
 	if p.leader.CanEvict(limit) {
@@ -154,10 +155,23 @@ func TestCaptureInNewPrimaryRegion(t *testing.T) {
 	x.copy.wantEntries("XREAD STREAMS s 0", "1 reset created, 2 put k1 set, 3 reset region, 4 put k2 set")
 }
 
+// TestCaptureExcludesFollowing covers an external primary, whose writes could not be refused.
+func TestCaptureExcludesFollowing(t *testing.T) {
+	p := newPair(t, Options{})
+	def := p.capture(smallCapture)
+	follow, _ := Follow("localhost", 1)
+	p.apply(0, follow)
+	p.apply(0, Streamed(p.leader.following, p.leader.following, []Op{opOf("SET s v", 0), opOf("SWAPDB 0 1", 0)}))
+	if got := string(p.apply(0, opOf("GET s", 1), AddCapture(def).Op())); !strings.HasPrefix(got, "$1\r\nv\r\n-ERR a server that replicates") {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestCaptureAfterLoad(t *testing.T) {
 	p := newPair(t, Options{})
 	def := p.capture(smallCapture)
-	for merge, want := range map[bool]string{false: "reset load none 0", true: "reset created none 0, reset load none 0"} {
+	const want = "reset created none 0, reset load none 0"
+	for _, merge := range []bool{false, true} {
 		next, err := p.leader.Successor(Options{Databases: 16}, merge)
 		if err == nil {
 			_, err = next.Load(bytes.NewReader(fileOf(t, p.leader, File{})), p.now, merge, Options{})

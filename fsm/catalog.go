@@ -100,6 +100,8 @@ func (k catalogKeeper) refusal() string {
 		return Strayed
 	case m.region.state.Merges():
 		return errCaptureMerges
+	case m.following != nil:
+		return "ERR a server that replicates another server cannot have captures: run REPLICAOF NO ONE first"
 	case m.region.state.IsCopy():
 		return ErrCaptureSecondary
 	}

@@ -187,6 +187,10 @@ func (m *Machine) runStream(tx []Op, reply *resp.Writer, seed *Rand) {
 		return
 	}
 	next.Host, next.Port, next.Step = m.following.Host, m.following.Port, next.Step+1
+	if len(m.captures.all) > 0 { // They would have to refuse some of the other server's writes.
+		catalogKeeper{m}.commit(nil)
+		m.Captures().endEntry()
+	}
 	refusal, deny := m.writeRefusal, m.deny
 	m.streaming, m.writeRefusal, m.deny = true, NoRefusal, 0
 	reply.Array(len(tx))

@@ -13,7 +13,7 @@ import (
 )
 
 // Successor returns a machine that can take m's place with other data: it has
-// m's index, time, slots, thresholds and script cache, and with data m's keys and
+// m's index, time, slots, thresholds, script cache and captures, and with data m's keys and
 // functions, too, and what is known about the accesses to them. It needs m alone.
 func (m *Machine) Successor(o Options, data bool) (*Machine, error) {
 	var own bytes.Buffer
@@ -33,7 +33,11 @@ func (m *Machine) Successor(o Options, data bool) (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	return Restore(&own, o)
+	next, err := Restore(&own, o)
+	if err == nil {
+		captureStreams{m.Captures()}.copyTo(next)
+	}
+	return next, err
 }
 
 // alone is the lock for a caller that has kept everybody out already.

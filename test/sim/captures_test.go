@@ -20,7 +20,7 @@ import (
 func (c *cluster) createCapture() {
 	c.t.Helper()
 	def := &catalog.Capture{Name: "s", Values: 100, Keep: catalog.DefaultKeep}
-	if err := c.nodeAt(0).Captures.Create(c.t.Context(), def); err != nil {
+	if err := c.nodeAt(0).Captures.Create(c.t.Context(), def, 0); err != nil {
 		c.t.Fatal(err)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/quorate/quorate/fsm/catalog"
 )
 
 // A restore creates the backup's captures last, so that their streams do not fill up with the
@@ -110,10 +112,15 @@ func (r *restoring) limitKeep(c *conn, captures []Capture) error {
 	if err != nil {
 		return err
 	}
-	limit := maxMemory / 2
+	others := capturePlan{existing: r.captures.existing, conflicting: slices.Concat(r.captures.conflicting, captures)}
+	available, needed := maxMemory/2-others.retainedBytes(), (&capturePlan{existing: captures}).retainedBytes()
+	if maxMemory == 0 || needed <= available {
+		return nil
+	}
+	limit := max(available/int64(len(captures)), catalog.MinKeep)
 	for i, capture := range captures {
-		if limit > 0 && capture.Keep > limit {
-			r.show.say("warning: KEEP of the capture %v is lowered from %s to %s, half of the server's maxmemory", capture, Size(capture.Keep), Size(limit))
+		if capture.Keep > limit {
+			r.show.say("warning: KEEP of the capture %v is lowered from %s to %s, so that all captures fit into half of the server's maxmemory", capture, Size(capture.Keep), Size(limit))
 			captures[i].Keep = limit
 		}
 	}

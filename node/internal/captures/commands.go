@@ -40,12 +40,29 @@ func persist(ctx context.Context, limit time.Duration, failure string, try func(
 	}
 }
 
+// checkMemory refuses a new capture if the streams could crowd out the data, as they are never evicted.
+func checkMemory(current catalog.Catalog, def *catalog.Capture, maxMemory int64) error {
+	left := maxMemory / 2
+	for _, other := range current.Captures {
+		left = max(left-other.Keep, 0)
+	}
+	if maxMemory == 0 || def.Keep <= left || current.ByName(def.DB, def.Name) != nil {
+		return nil
+	}
+	advice := fmt.Sprintf("use at most KEEP %d", left)
+	if left < catalog.MinKeep {
+		advice = "drop another capture or raise maxmemory"
+	}
+	return RefusedError(fmt.Sprintf("ERR KEEP is %d bytes, so all captures would exceed half of maxmemory: %s", def.Keep, advice))
+}
+
 // Create defines a capture, and returns once all shards record for it and its stream has started.
-func (c *Captures) Create(ctx context.Context, def *catalog.Capture) error {
+// maxMemory is the server's limit, or zero.
+func (c *Captures) Create(ctx context.Context, def *catalog.Capture, maxMemory int64) error {
 	err := persist(ctx, commandTimeout, "TRYAGAIN the capture was not created", func(ctx context.Context) error {
 		_, unassigned := c.shardOf(def.Slot())
-		_, err := c.surveyAll(ctx, catalog.Catalog{})
-		return cmp.Or(unassigned, err)
+		s, err := c.surveyAll(ctx, catalog.Catalog{})
+		return cmp.Or(unassigned, err, checkMemory(s.newest().Catalog, def, maxMemory))
 	})
 	if err != nil {
 		return err

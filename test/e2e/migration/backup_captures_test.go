@@ -80,9 +80,9 @@ func TestBackupCaptures(t *testing.T) {
 		expectCaptures(t, addr)
 		e2e.Text(t, addr, wordsf("ACL SETUSER u +changes|create")...)
 		e2e.MustRun(t, restore(addr, "--user u -a p --replace"))
-		expectCaptures(t, addr, feed+"1", "2 \xfe [] 0 100000000 1")
+		expectCaptures(t, addr, feed+"1", "2 \xfe [] 0 50000000 1")
 		e2e.MustRun(t, restore(addr, "--replace"))
-		expectCaptures(t, addr, feed+"2", "2 \xfe [] 0 100000000 1")
+		expectCaptures(t, addr, feed+"2", "2 \xfe [] 0 50000000 1")
 	})
 	t.Run("user without CHANGES", func(t *testing.T) {
 		e2e.Text(t, source, wordsf("ACL SETUSER u on >p +sync +replconf +info +cluster|slots")...)

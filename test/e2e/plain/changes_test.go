@@ -21,6 +21,8 @@ var captureSteps = [][2]string{
 	{"GETDEL taken", "^1$"},
 	{"CHANGES HEAD taken", "-ERR no such capture"},
 	{"CHANGES CREATE {c}s PREFIX a PREFIX b VALUES 1kb", "OK"},
+	{"CONFIG SET maxmemory 100mb", "OK"},
+	{"CHANGES CREATE second KEEP 1mb", "-ERR .* half of maxmemory"},
 	{"CHANGES CREATE {c}s PREFIX b PREFIX a VALUES 1024", "OK"},
 	{"CHANGES CREATE {c}s", "-ERR capture .* another definition"},
 	{"XGROUP CREATE {c}s g $", "OK"},
