@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
 )
@@ -32,6 +33,21 @@ func (g *Group) CatchUp(limit time.Duration) {
 			return
 		}
 	}
+}
+
+// AwaitWriteBacks waits until the keys that are locked now have been written back, and reports whether
+// that happened within the limit. A file needs this after CatchUp, because a cross-shard transaction is
+// acknowledged before its participants have the new values.
+func (g *Group) AwaitWriteBacks(limit time.Duration) bool {
+	var upTo uint64
+	g.View(func(m *fsm.Machine) { upTo = m.Index() })
+	pending := func(m *fsm.Machine) bool { return m.KeyLoans.HiddenUntil(upTo) }
+	for deadline := time.Now().Add(limit); g.usable(pending); {
+		if time.Now().After(deadline) || !retry.SleepOrStop(context.Background(), g.stopped, time.Millisecond) {
+			return false
+		}
+	}
+	return true
 }
 
 // lacks reports whether something up to an index is still to be applied. The library counts

@@ -18,6 +18,9 @@ func (fl *Files) Backup(slot int, kind fsm.File) (file io.ReadCloser, size int64
 	if errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum) {
 		return nil, 0, fl.router.Redirect(slot), nil
 	}
+	if errors.Is(err, store.ErrLent) {
+		return nil, 0, "TRYAGAIN " + err.Error(), nil
+	}
 	if err != nil || redirect != "" {
 		return nil, 0, redirect, err
 	}
@@ -52,6 +55,9 @@ func (fl *Files) backupPart(slot int, kind fsm.File) (part fsm.SnapshotPart, don
 	g, redirect := fl.router.Route(slot)
 	if g == nil {
 		return part, nil, redirect, nil
+	}
+	if !g.AwaitWriteBacks(writeBackTimeout) {
+		return part, nil, "", store.ErrLent
 	}
 	var term uint64
 	part, done, err = g.Follow(kind, func() { term = g.Serving() })

@@ -131,12 +131,18 @@ type LogPosition struct {
 	Changes int64
 }
 
+// writeBackTimeout is how long a file waits for the results of cross-shard transactions.
+const writeBackTimeout = 2 * time.Second
+
 // catchUp waits until the replicas have caught up with those leaders that respond.
 func catchUp(groups []*store.Group) {
 	var wg sync.WaitGroup
 	for _, g := range groups {
 		// Bounded by the timeout and awaited below.
-		wg.Go(func() { g.CatchUp(time.Second) })
+		wg.Go(func() {
+			g.CatchUp(time.Second)
+			g.AwaitWriteBacks(writeBackTimeout)
+		})
 	}
 	wg.Wait()
 }

@@ -150,6 +150,9 @@ func (fl *Files) partOf(group uint32, kind fsm.File) (part fsm.SnapshotPart, don
 	if err := fl.forwarder.Of(group).CatchUp(); err != nil {
 		return part, nil, err
 	}
+	if !g.AwaitWriteBacks(writeBackTimeout) {
+		return part, nil, store.ErrLent
+	}
 	if part, done, err = g.FollowHere(kind, func() {}); err != nil {
 		return part, nil, err
 	}

@@ -99,10 +99,12 @@ func (fl *Files) snapshotFile(kind fsm.File, parts []fsm.SnapshotPart) (file io.
 // provide it after catching up.
 func (fl *Files) followGroup(g *store.Group, file fsm.File, begin func()) (fsm.SnapshotPart, func(), error) {
 	if !fl.n.PlainCluster() {
+		g.AwaitWriteBacks(writeBackTimeout)
 		return g.Follow(file, begin)
 	}
 	if err := fl.forwarder.Of(g.ID()).CatchUp(); err != nil {
 		return fsm.SnapshotPart{}, nil, err
 	}
+	g.AwaitWriteBacks(writeBackTimeout) // Later ones reach a replica through the feed.
 	return g.FollowHere(file, begin)
 }
