@@ -29,6 +29,7 @@ type sender struct {
 
 	position      capture.Position // The latest that the stream is known to have reached.
 	sent, dropped time.Time
+	failed        bool   // The last request got no position.
 	mapEpoch      uint64 // At the last delivery. After an election, even an empty batch checks for losses.
 
 	goal      capture.Position // What was undelivered at goalSince.
@@ -120,8 +121,23 @@ func (s *sender) send(ctx context.Context, b *capture.Batch) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*requestTimeout)
 	defer cancel()
-	answer, err := s.c.leaders.SendToLeader(ctx, shard, core.SvcCaptureItems, b.Append(wire.AppendNumbers(nil, uint64(shard), s.def.ID)))
-	if err != nil {
+	err = s.offer(wire.AppendNumbers(nil, uint64(shard), s.def.ID), *b, func(body []byte) ([]byte, error) {
+		return s.c.leaders.SendToLeader(ctx, shard, core.SvcCaptureItems, body)
+	})
+	if !s.failed {
+		s.sent, s.mapEpoch = time.Now(), mapEpoch
+	}
+	return err
+}
+
+// offer passes head and a batch to call, and reads the answer. After a failure it omits the items until
+// the stream answers again, so that retries cost no bandwidth.
+func (s *sender) offer(head []byte, b capture.Batch, call func([]byte) ([]byte, error)) error {
+	if s.failed {
+		b.Items = nil
+	}
+	answer, err := call(b.Append(head))
+	if s.failed = err != nil; s.failed {
 		return err
 	}
 	r := wire.Reader{Rest: answer}
@@ -133,7 +149,6 @@ func (s *sender) send(ctx context.Context, b *capture.Batch) error {
 	case p.Epoch == s.position.Epoch: // A deposed primary may answer with an older position.
 		s.position.Cursors = s.position.Cursors.Max(p.Cursors)
 	}
-	s.sent, s.mapEpoch = time.Now(), mapEpoch
 	if len(b.Items) > 0 && s.position.Cursors.Of(b.Base.Source) != b.Last() {
 		return errNotDelivered
 	}
