@@ -55,7 +55,8 @@ type streamWriter struct {
 
 func (w *streamWriter) beginEpoch(epoch capture.Epoch) {
 	w.position.Epoch, w.position.Cursors = epoch, nil
-	w.ms = w.entry.Stream().LastID().MS + 1 // Do not reuse a lost ID, even if the clock is behind.
+	// Do not reuse a lost or retired ID, even if the clock is behind.
+	w.ms = max(w.entry.Stream().LastID().MS+1, captureStreams{w.Captures}.unusedTime(w.sc.slot))
 	w.write(&capture.Item{Changes: capture.ResetItem(epoch.Reason())})
 }
 

@@ -116,7 +116,9 @@ func (c *captureShards) migrate(key string, to *lendingGroup) {
 		to.apply(c.now, Into("t", piece, ops))
 	}
 	send(out.Next)
-	c.deliver(c.batchOf(to))
+	if to.lead.Captures().Outbox(c.def.ID) != nil {
+		c.deliver(c.batchOf(to))
+	}
 	from.apply(c.now, Seal(slots)...)
 	out.Seal()
 	send(out.Again)
@@ -299,5 +301,30 @@ func TestCatalogAfterLostEntries(t *testing.T) {
 		if m := g.lead; m.captures.inUse() || m.ks.Len()+m.ks.DB(keyspace.Aside).Len() > 0 {
 			t.Errorf("shard %d has remains of the capture", g.id)
 		}
+	}
+}
+
+// TestRecreatedCaptureHasNewIDs stops the shards' time, as happens after a clock has jumped ahead
+// and back. If an ID were used again, a reader of the old stream would miss the reset.
+func TestRecreatedCaptureHasNewIDs(t *testing.T) {
+	c := newCaptureShards(t)
+	spread := func(ops ...Op) {
+		for _, op := range ops {
+			c.shards[0].run(c.now, op)
+			for _, g := range c.shards[1:] {
+				g.run(c.now, HearCatalog(c.shards[0].lead.Catalog()).Op())
+			}
+		}
+	}
+	for round := range 3 {
+		spread(DropCapture(c.def.ID).Op())
+		if round == 1 {
+			c.migrate(c.def.Name, c.shards[2])
+		}
+		spread(defineCapture(c.shards[0].lead, c.now, c.def)...)
+		if got := entriesIn(c.owner(c.def.Name).apply(c.now, opOf("XREAD STREAMS "+c.def.Name+" "+string(c.after.Append(nil)), 0))); got != "1 reset created" {
+			t.Errorf("round %d: a reader of the old stream got %q", round, got)
+		}
+		c.expect("reset created none 0") // This reads only higher IDs.
 	}
 }

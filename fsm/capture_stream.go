@@ -156,12 +156,28 @@ func (s captureStreams) deleteDropped() {
 func (s captureStreams) delete(match func(*catalog.Capture) bool) {
 	for _, def := range s.where(match) {
 		m, key := s.m, []byte(def.Name)
+		s.retireIDs(def)
 		m.ks.Delete(def.DB, def.Slot(), key)
 		s.announce('g', "del", def.DB, key)
 		Region{m}.note(def.DB, key, wordDel, key)
 		hiddenKeys{m}.set(streamMetadata(catalogOwner, def.DB, key), nil)
 		hiddenKeys{m}.set(streamMetadata(positionOwner, def.DB, key), nil)
 	}
+}
+
+// retireIDs keeps later streams from using the IDs of one that is about to be deleted. The log's time
+// cannot ensure that: it stands still after a clock has jumped back, and differs between shards. The
+// slot's last fencing token can, because it only rises and follows the slot everywhere.
+func (s captureStreams) retireIDs(def *catalog.Capture) {
+	e := s.m.ks.DB(def.DB).Find(def.Slot(), []byte(def.Name))
+	if e != nil && e.Kind() == keyspace.KindStream && s.Records() {
+		s.m.Leases().takeToken(def.Slot(), int64(e.Stream().LastID().MS)+1)
+	}
+}
+
+// unusedTime returns a time above those in the retired IDs of a slot.
+func (s captureStreams) unusedTime(slot uint16) uint64 {
+	return uint64(s.m.Leases().lastToken(slot) / tokensPerMillisecond)
 }
 
 // announce reports a change that no client has made to a stream. The stream must have its mark.

@@ -145,22 +145,34 @@ func acquireLease(c *frame) {
 
 // nextToken returns a token above all earlier ones of a slot. It is at least ten times the log's
 // time, so that tokens normally keep rising even after a restore has lost the last one.
-//
-// If several regions write, each stores its own last token, because the latest write need not be the
-// highest.
-func (l Leases) nextToken(slot uint16) int64 {
-	own, writers, token := 0, 1, 10*l.m.now
+func (l Leases) nextToken(slot uint16) int64 { return l.takeToken(slot, l.m.now) }
+
+const tokensPerMillisecond = 10
+
+// takeToken uses up a token that stands for the given time or a later one. If several regions write,
+// each stores its own last token, because the latest write need not be the highest.
+func (l Leases) takeToken(slot uint16, ms int64) int64 {
+	own, token := 0, max(l.lastToken(slot)+1, tokensPerMillisecond*ms)
 	if s := l.m.region.state; s != nil {
-		own, writers = s.Life.Region(), stamp.Regions
+		own = s.Life.Region()
+	}
+	hiddenKeys{l.m}.set(lease.TokenName(slot, own), strconv.AppendInt(nil, token, 10))
+	return token
+}
+
+// lastToken returns the highest token of a slot, or zero.
+func (l Leases) lastToken(slot uint16) (token int64) {
+	writers := 1
+	if l.m.region.state != nil {
+		writers = stamp.Regions
 	}
 	for writer := range writers {
 		e := l.m.ks.DB(keyspace.Aside).Find(slot, lease.TokenName(slot, writer))
 		if e != nil && e.Kind() == keyspace.KindString && !planted.On(planted.LastTokenIgnored) {
 			last, _ := keyspace.ParseInt(e.Str(nil))
-			token = max(token, last+1)
+			token = max(token, last)
 		}
 	}
-	hiddenKeys{l.m}.set(lease.TokenName(slot, own), strconv.AppendInt(nil, token, 10))
 	return token
 }
 
