@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 	"strconv"
@@ -173,8 +174,14 @@ func (s *Session) fanOut(name string, node *Node, args [][]byte, led []Part, wal
 
 // askEachPart asks all shards and stops at the first error, which is then the reply.
 func (s *Session) askEachPart(led []Part, node *Node, args [][]byte, take func(reply []byte) bool) bool {
-	for _, g := range led {
-		reply, ok := s.askPart(g, node, args)
+	for i, g := range led {
+		reply, err := s.runOnPart(g, node, args)
+		if i > 0 && node.Spec.Flags.Has(command.Write) && (err != nil || bytes.HasPrefix(reply, []byte("-TRYAGAIN"))) {
+			// The shard's own error would claim that nothing was executed.
+			s.Error("UNCERTAIN the command was executed on some shards of this node, but another is unavailable: repeat it")
+			return false
+		}
+		reply, ok := s.partReply(reply, err)
 		if !ok {
 			return false
 		}
