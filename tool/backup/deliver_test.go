@@ -24,6 +24,8 @@ import (
 
 // fakeServer takes RESTORE, DUMP and what else the tools send, and does what a test says.
 type fakeServer struct {
+	elections int // how many of the first flush commands each raise the cluster's epoch
+
 	addr string
 	mu   sync.Mutex
 	has  map[string][]byte // payloads
@@ -103,6 +105,10 @@ func (f *fakeServer) answer(args []string, slot *int) (reply string, hangUp bool
 	defer f.mu.Unlock()
 	switch args[0] {
 	case "CLUSTER":
+		if args[1] == "INFO" {
+			text := fmt.Sprintf("cluster_current_epoch:%d\r\n", min(f.flushed, f.elections))
+			return fmt.Sprintf("$%d\r\n%s\r\n", len(text), text), false
+		}
 		return f.slots(), false
 	case "RESTORE":
 		if args[2] == "1" { // ms since 1970: the value has expired

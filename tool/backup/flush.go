@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -12,7 +13,7 @@ import (
 func (t *topology) flush(ctx context.Context) error {
 	for since := time.Now(); ; {
 		var before []string
-		err := t.everywhere(ctx, func() { before = t.owners() }, func(c *conn) error {
+		err := t.everywhere(ctx, func() { before = t.leadership(ctx) }, func(c *conn) error {
 			if _, err := c.do("FLUSHALL"); err != nil {
 				return err
 			}
@@ -22,13 +23,29 @@ func (t *topology) flush(ctx context.Context) error {
 		if err != nil || !t.isCluster() {
 			return err
 		}
-		if err = t.refresh(ctx); err == nil && slices.Equal(before, t.owners()) {
+		if err = t.refresh(ctx); err == nil && slices.Equal(before, t.leadership(ctx)) {
 			return nil
 		}
 		if !again(ctx, since, patience) {
 			return errors.Join(errors.New("cannot confirm that all shards were flushed: retry when no slots or primaries are moving"), err)
 		}
 	}
+}
+
+// leadership returns a value that changes when a shard changes its primary. It includes each node's
+// epoch, because a primary may move away and back.
+func (t *topology) leadership(ctx context.Context) []string {
+	if !t.isCluster() {
+		return nil
+	}
+	state := t.owners()
+	for _, addr := range t.servers() {
+		info, _ := t.access.ask(ctx, addr, []string{"CLUSTER", "INFO"}) // The user may lack the permission.
+		_, rest, _ := strings.Cut(info, "cluster_current_epoch:")
+		epoch, _, _ := strings.Cut(rest, "\n")
+		state = append(state, epoch)
+	}
+	return state
 }
 
 // owners returns the address of each slot's primary.

@@ -20,3 +20,14 @@ func TestFlushFollowsPrimary(t *testing.T) {
 		t.Errorf("got %d flush commands (%v), want two rounds of two", a.flushed, err)
 	}
 }
+
+// TestFlushNoticesReturnedPrimary moves a shard away and back, which only the epoch shows.
+func TestFlushNoticesReturnedPrimary(t *testing.T) {
+	a := newFakeServer(t)
+	a.elections, a.slots = 2, func() string { return "*1\r\n" + a.row(0, 16383) }
+	to := Access{Addr: a.addr, Timeout: time.Minute}
+	_, err := Restore(t.Context(), RestoreOptions{From: writeRDB(t, 1), To: to, Flush: true, DB: -1})
+	if err != nil || a.flushed != 4 {
+		t.Errorf("got %d flush commands (%v), want two rounds of two", a.flushed, err)
+	}
+}
