@@ -80,13 +80,20 @@ func (l *Leaders) SendToLeader(ctx context.Context, group uint32, svc byte, body
 		if time.Now().After(deadline) {
 			return nil, err
 		}
-		if !l.n.Sleep(ctx, LeaderPoll) {
+		if !l.n.Sleep(ctx, resendPause(len(body))) {
 			if l.n.Stopping() {
 				return nil, errors.New("the node is stopping")
 			}
 			return nil, errors.Join(ctx.Err(), err)
 		}
 	}
+}
+
+// resendPause grows with the size of a request, so that retries do not saturate the network that the
+// election needs.
+func resendPause(bytes int) time.Duration {
+	const bytesPerPoll, maxPolls = 16 << 10, 100
+	return LeaderPoll * time.Duration(min(1+bytes/bytesPerPoll, maxPolls))
 }
 
 // replaced reports whether a local or remote error means that the group's leader has changed or is
