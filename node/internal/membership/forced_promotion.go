@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 
 	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/node/internal/core"
@@ -41,7 +43,7 @@ func (r *Replication) goAlone(ctx context.Context, entrusted bool) error {
 		return ErrPrimaryThere
 	case r.waitsForSuccessor(): // This node was the primary.
 	case g == nil || !g.Startup.Complete():
-		return fmt.Errorf("this server has never completed a sync with the primary. Its previous data is kept in %s until it does", datadir.ReplacedDir)
+		return r.notSynced()
 	}
 	if r.hasShards() {
 		if entrusted {
@@ -75,6 +77,16 @@ func (r *Replication) goAlone(ctx context.Context, entrusted bool) error {
 		return errors.New("this is taking longer than expected: the server is still switching to run alone")
 	}
 	return nil
+}
+
+// notSynced explains why a replica that has not caught up since it started cannot be promoted. After
+// a restart it has not applied its logs, because only a primary can say which entries are committed.
+func (r *Replication) notSynced() error {
+	if _, err := os.Stat(filepath.Join(r.n.Options.Dir, datadir.ReplacedDir)); err == nil {
+		return fmt.Errorf("this server has never completed a sync with the primary. Its previous data is kept in %s until it does", datadir.ReplacedDir)
+	}
+	return errors.New("this server has not completed a sync with the primary since it started. If the primary is " +
+		`permanently lost, stop this server and run "quorate recover" to continue with the data that it has`)
 }
 
 // hasShards reports whether the server has several shards, as far as this node knows.

@@ -1,6 +1,7 @@
 package plain
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"strings"
@@ -41,6 +42,37 @@ func TestPairStopped(t *testing.T) {
 	e2e.Must(t, c.Kill(1))
 	if r, err := e2e.Ask(first, "REPLICAOF", "NO", "ONE"); err == nil || !strings.Contains(err.Error(), "FORCE") {
 		t.Errorf("REPLICAOF NO ONE after a crash: %q %v", r.Raw, err)
+	}
+}
+
+// TestRestartedReplicaIsRecovered follows the advice of a replica that has restarted without its
+// primary.
+func TestRestartedReplicaIsRecovered(t *testing.T) {
+	t.Parallel()
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 2})
+	first, second := c.Addr(0), c.Addr(1)
+	e2e.Text(t, first, "SET", "k", "v")
+	e2e.ReplicaOf(t, second, first)
+	awaitVoters(t, 1, first, second)
+	e2e.Eventually(t, "the replica has synced", func() error {
+		if !strings.Contains(c.LogTails(1000), "sync: Finished with success") {
+			return errors.New("no such log line")
+		}
+		return nil
+	})
+	e2e.Must(t, c.Kill(0))
+	e2e.Must(t, c.Kill(1))
+	e2e.Must(t, c.Restart(1))
+	e2e.Eventually(t, "the replica has started", e2e.ReplicationFieldIs(second, "quorate_role", e2e.Contains("follower")))
+	if _, err := e2e.Ask(second, "REPLICAOF", "NO", "ONE", "FORCE"); err == nil || !strings.Contains(err.Error(), "quorate recover") {
+		t.Fatalf("REPLICAOF NO ONE FORCE: %v", err)
+	}
+	e2e.Must(t, c.Terminate(1))
+	e2e.MustRun(t, []string{"recover", "--dir", c.Node(1).Dir(), "--yes"})
+	e2e.Must(t, c.Restart(1))
+	e2e.Eventually(t, "the replica is the primary", e2e.ReplicationFieldIs(second, "quorate_role", e2e.Contains("leader")))
+	if got := e2e.Text(t, second, "SET", "k", "after", "GET"); got != "v" {
+		t.Errorf("the new primary has %q", got)
 	}
 }
 
