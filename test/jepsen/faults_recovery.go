@@ -24,7 +24,7 @@ const lossTime = 700 * time.Millisecond
 
 func isRecovery(kind string) bool { return faultNamed(kind).recovers }
 
-// recoverCluster rebuilds the cluster with "quorate recover" from all but two of its nodes.
+// recoverCluster rebuilds the cluster with "quorate recover" from the nodes that survivors selects.
 func (n *Nodes) recoverCluster(e Event) error {
 	if err := n.complete(healTime); err != nil {
 		return err
@@ -35,8 +35,12 @@ func (n *Nodes) recoverCluster(e Event) error {
 			members = append(members, node)
 		}
 	}
+	survivors, err := n.survivors(members)
+	if err != nil {
+		return err
+	}
 	args, flag := []string{"recover", "--yes"}, "--dir"
-	for _, survivor := range members[:max(len(members)-2, 1)] {
+	for _, survivor := range survivors {
 		if err := n.nodes[survivor].Kill(); err != nil {
 			return err
 		}
@@ -61,6 +65,24 @@ func (n *Nodes) recoverCluster(e Event) error {
 		err = errors.Join(err, n.wipe(other))
 	}
 	return errors.Join(err, n.nodes[e.Node].Start()) // heal starts the others
+}
+
+// survivors returns the shortest prefix of members that has a replica of every shard. Its last node
+// is then the only survivor of some shard, which has therefore lost its majority.
+func (n *Nodes) survivors(members []int) ([]int, error) {
+	seen, needed := map[string]bool{}, 1
+	for i, node := range members {
+		groups, err := n.groups(node)
+		if err != nil {
+			return nil, err
+		}
+		for name := range groups {
+			if !seen[name] {
+				seen[name], needed = true, i+1
+			}
+		}
+	}
+	return members[:needed], nil
 }
 
 // recoverShard runs "quorate cluster recover" while the other shards keep their writes. It needs
