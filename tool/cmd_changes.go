@@ -16,7 +16,7 @@ func changesCommand() *cobra.Command {
 	return leaf(printChanges, &cobra.Command{
 		Use:   "changes STREAM",
 		Short: "Print the entries of a capture as JSON lines",
-		Long: `It prints the stored entries of the capture STREAM, and then waits for more. It continues through failovers, restarts and slot migrations. It fails if the capture is dropped, or if no node can serve it for --timeout seconds.
+		Long: `It prints the stored entries of the capture STREAM, and then waits for more. It continues through failovers, restarts and slot migrations. It fails if the capture is dropped, or if no node can serve it for --timeout seconds. If the capture is created again before it notices the drop, it prints a reset and follows the new one.
 
 Each line has the fields id, op, key, event, type, expires, left, form and value, which docs/changes.md describes. A value of the form json is embedded as JSON. If a key or value is not valid UTF-8, the line has key_base64 or value_base64 instead. A line whose op is reset means that changes may be missing.
 

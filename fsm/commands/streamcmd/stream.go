@@ -112,7 +112,9 @@ var streamCommands = []*call.Command{
 		Syntax:  "GROUP group consumer [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time] [NOACK] STREAMS key [key ...] id [id ...]",
 		Summary: "Delivers new entries of streams to a consumer of a group, or returns those that it has not acknowledged.",
 		Differs: "With `BLOCK` and `CLAIM`, an entry that reaches the minimum idle time " +
-			"during the wait may be delivered a second late.",
+			"during the wait may be delivered a second late.\n" +
+			"If the stream is deleted during the wait, the error is `NOGROUP`, as in Valkey 9.1. " +
+			"Redis 7.0 replies `UNBLOCKED`.",
 	}},
 	{Write: xack, Capture: call.Consumes, Mutations: xackMutations, Spec: command.Spec{
 		Name: "XACK", Arity: -4, Flags: command.Write | command.Fast, ACL: command.Stream,
