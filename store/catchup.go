@@ -11,28 +11,40 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
-// CatchUp waits, up to a limit, until this replica has what its leader has applied, and so
-// what was acknowledged before: for a file of what this node has. The leader isn't asked
-// whether it still is one.
+// CatchUp waits, up to a limit, until this replica has applied its leader's log, and so every write
+// that was acknowledged before. It waits for an election, but no majority confirms the leader.
 func (g *Group) CatchUp(limit time.Duration) {
-	deadline := time.Now().Add(limit)
-	addr, id := g.leader()
-	if id == "" || g.Leading() {
-		return
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	const askAgain = 10 * time.Millisecond
+	want, known := g.leaderLogEnd(ctx, limit)
+	for !known && retry.SleepOrStop(ctx, g.stopped, askAgain) {
+		want, known = g.leaderLogEnd(ctx, limit)
 	}
-	answers := make(chan uint64, 1)
-	g.trans.AskStatus(id, addr, limit, func(st Status, _ error) { answers <- st.Applied })
-	var want uint64
-	select {
-	case want = <-answers:
-	case <-time.After(limit):
-	case <-g.stopped:
-	}
-	for g.lacks(want) && time.Now().Before(deadline) {
-		if !retry.SleepOrStop(context.Background(), g.stopped, time.Millisecond) {
+	for g.lacks(want) {
+		if !retry.SleepOrStop(ctx, g.stopped, time.Millisecond) {
 			return
 		}
 	}
+}
+
+// leaderLogEnd returns the index up to which CatchUp must wait, or false if no leader answers. The
+// leader's applied index would not do: a new leader has not yet applied all acknowledged entries.
+func (g *Group) leaderLogEnd(ctx context.Context, limit time.Duration) (uint64, bool) {
+	term := g.raft.CurrentTerm()
+	addr, id := g.leader()
+	if id == "" || g.Leading() {
+		return 0, g.Serving() != 0
+	}
+	answers := make(chan Status, 1)
+	g.trans.AskStatus(id, addr, limit, func(st Status, _ error) { answers <- st })
+	select {
+	case st := <-answers:
+		return st.LastIndex, st.Term == term // After an error, the term is zero.
+	case <-ctx.Done():
+	case <-g.stopped:
+	}
+	return 0, false
 }
 
 // AwaitWriteBacks waits until the keys that are locked now have been written back, and reports whether
