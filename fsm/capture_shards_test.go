@@ -298,7 +298,8 @@ func TestCatalogAfterLostEntries(t *testing.T) {
 	master.run(c.now, DropCapture(c.def.ID).Op())
 	for _, g := range c.shards {
 		g.run(c.now, HearCatalog(master.lead.Catalog()).Op())
-		if m := g.lead; m.captures.inUse() || m.ks.Len()+m.ks.DB(keyspace.Aside).Len() > 0 {
+		tokens := int(min(g.lead.Leases().lastToken(c.def.Slot()), 1)) // See retireIDs.
+		if m := g.lead; m.captures.inUse() || m.ks.Len()+m.ks.DB(keyspace.Aside).Len() != tokens {
 			t.Errorf("shard %d has remains of the capture", g.id)
 		}
 	}
