@@ -10,6 +10,6 @@
 //   - Any number of searches scan the pending vectors and traverse the graph.
 //
 // Links are atomic words, so searches traverse the graph without a lock. A read-write lock would
-// let one paused search block the worker, and every other search behind it. The only mutex guards
-// constant-time bookkeeping and is never held during a distance computation or a callback.
+// let one paused search block the worker, and every other search behind it. Mutexes guard only
+// constant-time bookkeeping and are never held during a distance computation or a callback.
 package vector

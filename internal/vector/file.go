@@ -117,7 +117,7 @@ type savedNode struct {
 	layers [][]uint32 // positions of the neighbours
 }
 
-// A decoder reads and hashes a file. After an error, it returns zeros.
+// A decoder reads the fields of a file. After an error, it returns zeros.
 type decoder struct {
 	r   io.Reader
 	buf []byte

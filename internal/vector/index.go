@@ -29,6 +29,11 @@ type Index struct {
 	calls   int   // running calls that need the memory
 	removed queue // claimed slots whose removal the worker has not seen yet
 	reclaimer
+
+	// pagesMu also guards the segments' page counts. It is held across system calls, and never
+	// together with mu.
+	pagesMu sync.Mutex
+	trimmed queue // free slots that have released their pages
 }
 
 // New returns an empty index.

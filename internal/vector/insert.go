@@ -41,7 +41,8 @@ func (g *graph) findNeighbours(id ID, layer int) []Hit {
 	// The limit keeps the step short after a mass removal. The entry point is a seed so that the
 	// walk finds a member even then.
 	tombstonesLeft := 4 * ef
-	w.start(w.descend(g, p, entry, layer, always), entry, id)
+	w.descend(g, p, entry, layer, ef, always)
+	w.seed(id)
 	w.run(g, p, layer, ef, func(hit Hit) verdict {
 		switch {
 		case hit.ID == id:

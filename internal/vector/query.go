@@ -115,7 +115,7 @@ func (s *search) searchGraph() bool {
 	if entry == none {
 		return false
 	}
-	w.start(w.descend(g, s.point, entry, 0, s.proceed), entry)
+	w.descend(g, s.point, entry, 0, s.width, s.proceed)
 	w.run(g, s.point, 0, s.width, s.offerWithDuplicates, s.proceed)
 	return len(w.beam) == s.width && len(s.results) == s.width
 }

@@ -45,7 +45,6 @@ type reclaimer struct {
 	readers [2]int
 	retired [2]queue
 	free    queue
-	trimmed queue // free slots that have released their pages
 }
 
 // pin prevents the reuse of every slot that is in use, until unpin is called with the result.
@@ -77,14 +76,24 @@ func (x *Index) advanceLocked() {
 	}
 }
 
-// allocate returns an unused slot, preferring one whose pages are resident.
-func (x *Index) allocate() ID {
+// takeFree returns a free slot if there are more than reserve, and otherwise none.
+func (x *Index) takeFree(reserve int) ID {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.advanceLocked()
-	if x.free.len > 0 {
-		return x.free.pop(x.store)
+	if x.free.len <= reserve {
+		return none
 	}
+	return x.free.pop(x.store)
+}
+
+// allocate returns an unused slot, preferring one whose pages are resident.
+func (x *Index) allocate() ID {
+	if id := x.takeFree(0); id != none {
+		return id
+	}
+	x.pagesMu.Lock()
+	defer x.pagesMu.Unlock()
 	id := x.trimmed.pop(x.store)
 	if id == none {
 		id = x.store.grow()
@@ -94,15 +103,14 @@ func (x *Index) allocate() ID {
 }
 
 // trim releases the pages of one free slot and reports whether it did. It leaves a reserve, so
-// that steady churn causes no page faults.
+// that steady churn causes no page faults and allocate rarely needs pagesMu at the same time.
 func (x *Index) trim() bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.advanceLocked()
-	if x.free.len <= 8+x.Len()/16 {
+	id := x.takeFree(8 + x.Len()/16)
+	if id == none {
 		return false
 	}
-	id := x.free.pop(x.store)
+	x.pagesMu.Lock()
+	defer x.pagesMu.Unlock()
 	x.store.releasePagesLocked(id)
 	x.trimmed.push(x.store, id)
 	return true

@@ -2,13 +2,14 @@ package vector
 
 // A node that loses a few neighbours picks replacements among their neighbours, which costs a small
 // fraction of a search. A node that loses half or more searches the layer again, because its
-// surroundings may have become disconnected.
+// surroundings may have become disconnected. So does any node in an upper layer, where a lost link
+// may be the only route to a distant cluster.
 
 // repair replaces the lost links of a member and drops its links to tombstones. The candidates are
 // the neighbours of the lost nodes, and may include repetitions, tombstones and none.
 func (g *graph) repair(id ID, layer, lost int, candidates []ID) {
 	var replacements []Hit
-	if remaining := g.measureNeighbours(nil, id, layer); lost < len(remaining) {
+	if remaining := g.measureNeighbours(nil, id, layer); layer == 0 && lost < len(remaining) {
 		replacements = g.pickReplacements(id, remaining, lost, candidates)
 	} else {
 		replacements = g.findNeighbours(id, layer)

@@ -36,9 +36,8 @@ type node struct {
 	role          role
 	level         uint8 // the highest layer that contains this node
 
-	// Guarded by Index.mu.
-	claimed   bool // the worker uses the slot, so only the worker may retire it
-	queueNext ID
+	claimed   bool // only the worker may retire the slot; guarded by Index.mu
+	queueNext ID   // guarded by the lock of the queue
 }
 
 const nodeBytes = int(unsafe.Sizeof(node{}))

@@ -18,14 +18,20 @@ type walk struct {
 	batch    []ID // seen, but not yet measured
 }
 
-// start resets the walk and sets the nodes at which it begins.
-func (w *walk) start(seeds ...ID) {
-	w.beam, w.frontier, w.batch = w.beam[:0], w.frontier[:0], w.batch[:0]
+// restart begins a new layer at the nodes of the beam.
+func (w *walk) restart() {
+	w.frontier, w.batch = w.frontier[:0], w.batch[:0]
 	w.seen.reset()
-	for _, id := range seeds {
-		if w.seen.add(id) {
-			w.batch = append(w.batch, id)
-		}
+	for _, hit := range w.beam {
+		w.seed(hit.ID)
+	}
+	w.beam = w.beam[:0]
+}
+
+// seed adds a node at which the next run begins.
+func (w *walk) seed(id ID) {
+	if w.seen.add(id) {
+		w.batch = append(w.batch, id)
 	}
 }
 
@@ -71,16 +77,18 @@ func (w *walk) expand(g *graph, links []link) {
 	}
 }
 
-// descend moves greedily from entry toward p through the layers above the given one.
-func (w *walk) descend(g *graph, p point, entry ID, layer int, step func() bool) ID {
+// descend prepares a run in the given layer by moving from entry toward p in the layers above it.
+//
+// The paper descends with a beam of one node. Among well-separated clusters, that often ends in
+// the wrong one, and no ef smaller than the cluster helps. Here the beam grows with ef.
+func (w *walk) descend(g *graph, p point, entry ID, layer, ef int, step func() bool) {
+	w.beam = append(w.beam[:0], Hit{ID: entry})
 	for l := g.level(entry); l > layer; l-- {
-		w.start(entry)
-		w.run(g, p, l, 1, func(Hit) verdict { return collect }, step)
-		if len(w.beam) > 0 {
-			entry = w.beam[0].ID
-		}
+		w.restart()
+		w.run(g, p, l, 1+ef/6, func(Hit) verdict { return collect }, step)
 	}
-	return entry
+	w.restart()
+	w.seed(entry)
 }
 
 func always() bool { return true }
