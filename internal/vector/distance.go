@@ -32,14 +32,17 @@ func newSpace(p Params) space {
 
 func (s *space) newPoint(blob []byte) point {
 	if s.Metric == Cosine {
-		return point{blob, s.sum(blob, blob)}
+		return point{blob, s.sum(blob, blob, &blob[0])}
 	}
 	return point{blob: blob}
 }
 
 // distance never returns NaN. Only Float64 vectors can be at an infinite distance.
-func (s *space) distance(a, b point) float64 {
-	sum := s.sum(a.blob, b.blob)
+func (s *space) distance(a, b point) float64 { return s.distanceAndPrefetch(a, b, &a.blob[0]) }
+
+// distanceAndPrefetch also starts loading the vector at next into the cache.
+func (s *space) distanceAndPrefetch(a, b point, next *byte) float64 {
+	sum := s.sum(a.blob, b.blob, next)
 	switch {
 	case s.Metric == Cosine:
 		if safeNorm(a.norm) && safeNorm(b.norm) {
@@ -61,9 +64,9 @@ func cosineDistance(dot, normA, normB float64) float64 {
 }
 
 // sum returns the squared Euclidean distance for L2, and otherwise the dot product.
-func (s *space) sum(a, b []byte) (sum float64) {
+func (s *space) sum(a, b []byte, next *byte) (sum float64) {
 	if s.blockBytes > 0 {
-		sum = s.kernel(a[:s.blockBytes], b[:s.blockBytes])
+		sum = s.kernel(a[:s.blockBytes], b[:s.blockBytes], next)
 	}
 	if s.blockBytes < len(a) {
 		sum += s.sumFrom(s.Dim&^(lanes-1), a, b)

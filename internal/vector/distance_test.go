@@ -44,7 +44,7 @@ func TestKernelsAgreeBitForBit(t *testing.T) {
 			a, b := moderateBlob(rng, typ, dim), moderateBlob(rng, typ, dim)
 			a = append([]byte{0}, a...)[1:] // unaligned
 			for _, pair := range [][2]kernel{{fast.dot, portable.dot}, {fast.l2, portable.l2}} {
-				if got, want := pair[0](a, b), pair[1](a, b); math.Float64bits(got) != math.Float64bits(want) {
+				if got, want := pair[0](a, b, nil), pair[1](a, b, nil); math.Float64bits(got) != math.Float64bits(want) {
 					t.Fatalf("%v, %d elements: got %x, want %x", typ, dim, got, want)
 				}
 			}

@@ -11,7 +11,8 @@ package vector
 const lanes = 32
 
 // A kernel sums one term per element over two vectors of the same positive number of blocks.
-type kernel func(a, b []byte) float64
+// Meanwhile it may prefetch as many bytes at next, so that memory stays busy between two vectors.
+type kernel func(a, b []byte, next *byte) float64
 
 // kernels holds the dot product and the squared Euclidean distance for one element type.
 type kernels struct{ dot, l2 kernel }
@@ -31,7 +32,7 @@ func portableKernels(t Type) kernels {
 
 type block [lanes]float32
 
-func (t Type) dotBlocks(a, b []byte) float64 {
+func (t Type) dotBlocks(a, b []byte, _ *byte) float64 {
 	var sums, x, y block
 	for len(a) > 0 {
 		a, b = x.decode(t, a), y.decode(t, b)
@@ -42,7 +43,7 @@ func (t Type) dotBlocks(a, b []byte) float64 {
 	return sums.reduce()
 }
 
-func (t Type) l2Blocks(a, b []byte) float64 {
+func (t Type) l2Blocks(a, b []byte, _ *byte) float64 {
 	var sums, x, y block
 	for len(a) > 0 {
 		a, b = x.decode(t, a), y.decode(t, b)
@@ -82,7 +83,7 @@ func (v *block) reduce() float64 {
 	return float64((v[0] + v[1]) + (v[2] + v[3]))
 }
 
-func dotFloat64(a, b []byte) float64 {
+func dotFloat64(a, b []byte, _ *byte) float64 {
 	var s0, s1, s2, s3 float64
 	for ; len(a) >= 32 && len(b) >= 32; a, b = a[32:], b[32:] {
 		s0 += float64(float64At(a, 0) * float64At(b, 0))
@@ -93,7 +94,7 @@ func dotFloat64(a, b []byte) float64 {
 	return (s0 + s1) + (s2 + s3)
 }
 
-func l2Float64(a, b []byte) float64 {
+func l2Float64(a, b []byte, _ *byte) float64 {
 	var s0, s1, s2, s3 float64
 	for ; len(a) >= 32 && len(b) >= 32; a, b = a[32:], b[32:] {
 		s0 += square(float64At(a, 0) - float64At(b, 0))
@@ -107,7 +108,7 @@ func l2Float64(a, b []byte) float64 {
 func square(x float64) float64 { return float64(x * x) }
 
 // dotInteger is exact, as is l2Integer: 32768 terms of at most 255*255 fit into an int32.
-func dotInteger[T int8 | uint8](a, b []byte) float64 {
+func dotInteger[T int8 | uint8](a, b []byte, _ *byte) float64 {
 	var sum int32
 	for i, y := range b[:len(a)] {
 		sum += int32(T(a[i])) * int32(T(y))
@@ -115,7 +116,7 @@ func dotInteger[T int8 | uint8](a, b []byte) float64 {
 	return float64(sum)
 }
 
-func l2Integer[T int8 | uint8](a, b []byte) float64 {
+func l2Integer[T int8 | uint8](a, b []byte, _ *byte) float64 {
 	var sum int32
 	for i, y := range b[:len(a)] {
 		d := int32(T(a[i])) - int32(T(y))

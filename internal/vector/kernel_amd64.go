@@ -22,16 +22,16 @@ func fastestKernels(t Type) kernels {
 	return portableKernels(t)
 }
 
-func dotFloat32AVX2(a, b []byte) float64
-func l2Float32AVX2(a, b []byte) float64
-func dotFloat16AVX2(a, b []byte) float64
-func l2Float16AVX2(a, b []byte) float64
-func dotBFloat16AVX2(a, b []byte) float64
-func l2BFloat16AVX2(a, b []byte) float64
-func dotInt8AVX2(a, b []byte) float64
-func l2Int8AVX2(a, b []byte) float64
-func dotUint8AVX2(a, b []byte) float64
-func l2Uint8AVX2(a, b []byte) float64
+func dotFloat32AVX2(a, b []byte, next *byte) float64
+func l2Float32AVX2(a, b []byte, next *byte) float64
+func dotFloat16AVX2(a, b []byte, next *byte) float64
+func l2Float16AVX2(a, b []byte, next *byte) float64
+func dotBFloat16AVX2(a, b []byte, next *byte) float64
+func l2BFloat16AVX2(a, b []byte, next *byte) float64
+func dotInt8AVX2(a, b []byte, next *byte) float64
+func l2Int8AVX2(a, b []byte, next *byte) float64
+func dotUint8AVX2(a, b []byte, next *byte) float64
+func l2Uint8AVX2(a, b []byte, next *byte) float64
 
 // prefetch starts loading the 128 bytes at p into the cache. It never faults.
 //

@@ -1,5 +1,5 @@
 // AVX2 kernels. kernel.go defines the order of the additions.
-// SI and DI point into the vectors, CX counts the remaining bytes, and Y0 to Y3 hold the sums.
+// SI, DI and DX point into the vectors, CX counts the remaining bytes, and Y0 to Y3 hold the sums.
 
 #include "textflag.h"
 
@@ -25,6 +25,9 @@ loop: \
 	LOAD((8*size)(SI), Y4); LOAD((8*size)(DI), Y5); TERM; VADDPS Y4, Y1, Y1; \
 	LOAD((16*size)(SI), Y4); LOAD((16*size)(DI), Y5); TERM; VADDPS Y4, Y2, Y2; \
 	LOAD((24*size)(SI), Y4); LOAD((24*size)(DI), Y5); TERM; VADDPS Y4, Y3, Y3; \
+	PREFETCHT0 (DX); \
+	PREFETCHT0 (16*size)(DX); \
+	ADDQ $(32*size), DX; \
 	ADDQ $(32*size), SI; \
 	ADDQ $(32*size), DI; \
 	SUBQ $(32*size), CX; \
@@ -45,6 +48,8 @@ loop: \
 loop: \
 	WIDEN (SI), Y4; WIDEN (DI), Y5; TERM; VPADDD Y4, Y0, Y0; \
 	WIDEN 16(SI), Y4; WIDEN 16(DI), Y5; TERM; VPADDD Y4, Y0, Y0; \
+	PREFETCHT0 (DX); \
+	ADDQ $32, DX; \
 	ADDQ $32, SI; \
 	ADDQ $32, DI; \
 	SUBQ $32, CX; \
@@ -56,84 +61,94 @@ loop: \
 	VCVTDQ2PD X0, X0; \
 	VZEROUPPER
 
-TEXT ·dotFloat32AVX2(SB), NOSPLIT, $0-56
+TEXT ·dotFloat32AVX2(SB), NOSPLIT, $0-64
 	MOVQ a_base+0(FP), SI
 	MOVQ a_len+8(FP), CX
 	MOVQ b_base+24(FP), DI
+	MOVQ next+48(FP), DX
 	SUM_FLOATS(FLOAT32, FLOAT_DOT, 4)
-	MOVSD X0, ret+48(FP)
+	MOVSD X0, ret+56(FP)
 	RET
 
-TEXT ·l2Float32AVX2(SB), NOSPLIT, $0-56
+TEXT ·l2Float32AVX2(SB), NOSPLIT, $0-64
 	MOVQ a_base+0(FP), SI
 	MOVQ a_len+8(FP), CX
 	MOVQ b_base+24(FP), DI
+	MOVQ next+48(FP), DX
 	SUM_FLOATS(FLOAT32, FLOAT_L2, 4)
-	MOVSD X0, ret+48(FP)
+	MOVSD X0, ret+56(FP)
 	RET
 
-TEXT ·dotFloat16AVX2(SB), NOSPLIT, $0-56
+TEXT ·dotFloat16AVX2(SB), NOSPLIT, $0-64
 	MOVQ a_base+0(FP), SI
 	MOVQ a_len+8(FP), CX
 	MOVQ b_base+24(FP), DI
+	MOVQ next+48(FP), DX
 	SUM_FLOATS(FLOAT16, FLOAT_DOT, 2)
-	MOVSD X0, ret+48(FP)
+	MOVSD X0, ret+56(FP)
 	RET
 
-TEXT ·l2Float16AVX2(SB), NOSPLIT, $0-56
+TEXT ·l2Float16AVX2(SB), NOSPLIT, $0-64
 	MOVQ a_base+0(FP), SI
 	MOVQ a_len+8(FP), CX
 	MOVQ b_base+24(FP), DI
+	MOVQ next+48(FP), DX
 	SUM_FLOATS(FLOAT16, FLOAT_L2, 2)
-	MOVSD X0, ret+48(FP)
+	MOVSD X0, ret+56(FP)
 	RET
 
-TEXT ·dotBFloat16AVX2(SB), NOSPLIT, $0-56
+TEXT ·dotBFloat16AVX2(SB), NOSPLIT, $0-64
 	MOVQ a_base+0(FP), SI
 	MOVQ a_len+8(FP), CX
 	MOVQ b_base+24(FP), DI
+	MOVQ next+48(FP), DX
 	SUM_FLOATS(BFLOAT16, FLOAT_DOT, 2)
-	MOVSD X0, ret+48(FP)
+	MOVSD X0, ret+56(FP)
 	RET
 
-TEXT ·l2BFloat16AVX2(SB), NOSPLIT, $0-56
+TEXT ·l2BFloat16AVX2(SB), NOSPLIT, $0-64
 	MOVQ a_base+0(FP), SI
 	MOVQ a_len+8(FP), CX
 	MOVQ b_base+24(FP), DI
+	MOVQ next+48(FP), DX
 	SUM_FLOATS(BFLOAT16, FLOAT_L2, 2)
-	MOVSD X0, ret+48(FP)
+	MOVSD X0, ret+56(FP)
 	RET
 
-TEXT ·dotInt8AVX2(SB), NOSPLIT, $0-56
+TEXT ·dotInt8AVX2(SB), NOSPLIT, $0-64
 	MOVQ a_base+0(FP), SI
 	MOVQ a_len+8(FP), CX
 	MOVQ b_base+24(FP), DI
+	MOVQ next+48(FP), DX
 	SUM_INTEGERS(VPMOVSXBW, INTEGER_DOT)
-	MOVSD X0, ret+48(FP)
+	MOVSD X0, ret+56(FP)
 	RET
 
-TEXT ·l2Int8AVX2(SB), NOSPLIT, $0-56
+TEXT ·l2Int8AVX2(SB), NOSPLIT, $0-64
 	MOVQ a_base+0(FP), SI
 	MOVQ a_len+8(FP), CX
 	MOVQ b_base+24(FP), DI
+	MOVQ next+48(FP), DX
 	SUM_INTEGERS(VPMOVSXBW, INTEGER_L2)
-	MOVSD X0, ret+48(FP)
+	MOVSD X0, ret+56(FP)
 	RET
 
-TEXT ·dotUint8AVX2(SB), NOSPLIT, $0-56
+TEXT ·dotUint8AVX2(SB), NOSPLIT, $0-64
 	MOVQ a_base+0(FP), SI
 	MOVQ a_len+8(FP), CX
 	MOVQ b_base+24(FP), DI
+	MOVQ next+48(FP), DX
 	SUM_INTEGERS(VPMOVZXBW, INTEGER_DOT)
-	MOVSD X0, ret+48(FP)
+	MOVSD X0, ret+56(FP)
 	RET
 
-TEXT ·l2Uint8AVX2(SB), NOSPLIT, $0-56
+TEXT ·l2Uint8AVX2(SB), NOSPLIT, $0-64
 	MOVQ a_base+0(FP), SI
 	MOVQ a_len+8(FP), CX
 	MOVQ b_base+24(FP), DI
+	MOVQ next+48(FP), DX
 	SUM_INTEGERS(VPMOVZXBW, INTEGER_L2)
-	MOVSD X0, ret+48(FP)
+	MOVSD X0, ret+56(FP)
 	RET
 
 TEXT ·prefetch(SB), NOSPLIT, $0-8

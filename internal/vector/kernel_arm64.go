@@ -8,8 +8,8 @@ func fastestKernels(t Type) kernels {
 	return portableKernels(t)
 }
 
-func dotFloat32NEON(a, b []byte) float64
-func l2Float32NEON(a, b []byte) float64
+func dotFloat32NEON(a, b []byte, next *byte) float64
+func l2Float32NEON(a, b []byte, next *byte) float64
 
 // prefetch starts loading the 128 bytes at p into the cache. It never faults.
 //

@@ -1,5 +1,5 @@
 // NEON kernels. kernel.go defines the order of the additions.
-// R0 and R1 point into the vectors, R2 counts the remaining bytes, and V0 to V7 hold the sums.
+// R0, R1 and R3 point into the vectors, R2 counts the remaining bytes, and V0 to V7 hold the sums.
 
 #include "textflag.h"
 
@@ -23,6 +23,9 @@ loop: \
 	VLD1.P 64(R0), [V12.S4, V13.S4, V14.S4, V15.S4]; \
 	VLD1.P 64(R1), [V20.S4, V21.S4, V22.S4, V23.S4]; \
 	TERM(0); TERM(1); TERM(2); TERM(3); TERM(4); TERM(5); TERM(6); TERM(7); \
+	PRFM (R3), PLDL2KEEP; \
+	PRFM 64(R3), PLDL2KEEP; \
+	ADD $128, R3; \
 	SUBS $128, R2; \
 	BGT loop; \
 	FADD4(0, 0, 4); FADD4(1, 1, 5); FADD4(2, 2, 6); FADD4(3, 3, 7); \
@@ -32,20 +35,22 @@ loop: \
 	FADDP4(0, 0, 0); \
 	FCVTSD F0, F0
 
-TEXT ·dotFloat32NEON(SB), NOSPLIT, $0-56
+TEXT ·dotFloat32NEON(SB), NOSPLIT, $0-64
 	MOVD a_base+0(FP), R0
 	MOVD a_len+8(FP), R2
 	MOVD b_base+24(FP), R1
+	MOVD next+48(FP), R3
 	SUM(DOT)
-	FMOVD F0, ret+48(FP)
+	FMOVD F0, ret+56(FP)
 	RET
 
-TEXT ·l2Float32NEON(SB), NOSPLIT, $0-56
+TEXT ·l2Float32NEON(SB), NOSPLIT, $0-64
 	MOVD a_base+0(FP), R0
 	MOVD a_len+8(FP), R2
 	MOVD b_base+24(FP), R1
+	MOVD next+48(FP), R3
 	SUM(L2)
-	FMOVD F0, ret+48(FP)
+	FMOVD F0, ret+56(FP)
 	RET
 
 TEXT ·prefetch(SB), NOSPLIT, $0-8

@@ -1,5 +1,7 @@
 package vector
 
+import "unsafe"
+
 // A verdict tells a walk what to do with a node that is near enough to matter.
 type verdict uint8
 
@@ -38,11 +40,15 @@ func (w *walk) seed(id ID) {
 // run fills the beam with up to ef nodes near p. It stops early if step returns false.
 func (w *walk) run(g *graph, p point, layer, ef int, judge func(Hit) verdict, step func() bool) {
 	for {
-		for _, id := range w.batch {
+		for i, id := range w.batch {
 			if !step() {
 				return
 			}
-			hit := g.measure(p, id)
+			next := &p.blob[0]
+			if i+1 < len(w.batch) {
+				next = &g.blob(w.batch[i+1])[0]
+			}
+			hit := Hit{id, g.distanceAndPrefetch(p, g.point(id), next)}
 			if !w.beam.admits(hit.Distance, ef) {
 				continue
 			}
@@ -73,6 +79,9 @@ func (w *walk) expand(g *graph, links []link) {
 		if id := links[i].get(); id != none && w.seen.add(id) {
 			w.batch = append(w.batch, id)
 			prefetch(&g.blob(id)[0])
+			if g.Metric == Cosine {
+				prefetch((*byte)(unsafe.Pointer(&g.node(id).norm)))
+			}
 		}
 	}
 }
