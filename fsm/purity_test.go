@@ -24,7 +24,7 @@ var impure = map[string][]string{
 	"syscall":      nil,
 	"runtime":      nil,
 	"sync":         {"snapshot.go", "wait.go", "forward_notification.go", "script_brought.go", "read_steps.go"},
-	"hash/maphash": {"keyspace/dense.go"},
+	"hash/maphash": {"keyspace/dense.go", "jsondoc/names.go", "jsondoc/parse.go"},
 }
 
 // TestPurity holds the machine to what it promises: it and everything under it

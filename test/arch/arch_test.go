@@ -74,6 +74,8 @@ var layers = [][]string{
 	{"fsm/stamp"},
 	{"fsm/rdb", "fsm/capture", "fsm/catalog"},
 	{"fsm/keyspace"},
+	{"fsm/jsonpath"},
+	{"fsm/jsondoc"},
 	{"fsm/listpack", "fsm/crc64", "fsm/geo", "fsm/xxh3", "fsm/hyperloglog", "slots/hashslot"},
 	{"security", "aof"},
 	{"internal/process", "internal/respclient"},

@@ -1,0 +1,96 @@
+package jsondoc
+
+import (
+	"strconv"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// A Key is the canonical text of a member's name, with its quotes.
+type Key string
+
+// KeyOf returns the key for a name, which must be valid UTF-8.
+func KeyOf(name string) Key { return Key(NewString(name).text) }
+
+// Name returns the unescaped name.
+func (k Key) Name() string { return Value{text: string(k)}.Str() }
+
+// NewString returns a String. It replaces invalid UTF-8 with U+FFFD.
+func NewString(s string) Value {
+	if skipPlain(s, 0) == len(s) {
+		return Value{text: `"` + s + `"`}
+	}
+	text := append(make([]byte, 0, len(s)+8), '"')
+	for _, r := range s {
+		text = appendRune(text, r)
+	}
+	return Value{text: string(append(text, '"'))}
+}
+
+// Str returns the unescaped content of a String, and "" for any other kind.
+func (v Value) Str() string {
+	if v.first() != '"' {
+		return ""
+	}
+	s := v.inner()
+	i := strings.IndexByte(s, '\\')
+	if i < 0 {
+		return s
+	}
+	var b strings.Builder
+	for b.Grow(len(s)); i >= 0; i = strings.IndexByte(s, '\\') {
+		r, size := Unescape(s[i:])
+		b.WriteString(s[:i])
+		b.WriteRune(r)
+		s = s[i+size:]
+	}
+	b.WriteString(s)
+	return b.String()
+}
+
+// Concat returns the String v followed by the String tail.
+func (v Value) Concat(tail Value) Value { return Value{text: v.text[:len(v.text)-1] + tail.text[1:]} }
+
+// The characters that have a short escape sequence in canonical text, and the letters for them.
+const escaped, escapeLetters = "\"\\\b\f\n\r\t", `"\bfnrt`
+
+// Unescape decodes the JSON escape sequence at the start of s, and returns its length. The length
+// is 0 if the sequence is invalid, which includes half of a surrogate pair.
+func Unescape(s string) (r rune, size int) {
+	if len(s) < 2 {
+		return 0, 0
+	}
+	if i := strings.IndexByte(escapeLetters+"/", s[1]); i >= 0 {
+		return rune((escaped + "/")[i]), 2
+	}
+	if r = codeUnit(s); r < 0 {
+		return 0, 0
+	}
+	if !utf16.IsSurrogate(r) {
+		return r, 6
+	}
+	if r = utf16.DecodeRune(r, codeUnit(s[6:])); r == utf8.RuneError {
+		return 0, 0
+	}
+	return r, 12
+}
+
+func codeUnit(s string) rune {
+	if len(s) >= 6 && s[:2] == `\u` {
+		if n, err := strconv.ParseUint(s[2:6], 16, 16); err == nil {
+			return rune(n)
+		}
+	}
+	return -1
+}
+
+func appendRune(dst []byte, r rune) []byte {
+	if r >= ' ' && r != '"' && r != '\\' {
+		return utf8.AppendRune(dst, r)
+	}
+	if i := strings.IndexByte(escaped, byte(r)); i >= 0 {
+		return append(dst, '\\', escapeLetters[i])
+	}
+	return append(dst, '\\', 'u', '0', '0', '0'+byte(r>>4), "0123456789abcdef"[r&15])
+}

@@ -1,0 +1,65 @@
+package jsonpath
+
+import (
+	"errors"
+
+	"github.com/quorate/quorate/fsm/jsondoc"
+)
+
+// The prices in this package decide whether a logged write succeeds. Once they are released, a
+// change to them needs a feature level.
+const (
+	maxSteps     = 10_000_000
+	bytesPerStep = 32
+	matchSteps   = 8  // Keeping a match.
+	changeSteps  = 24 // Sorting and replacing a match.
+	treeSteps    = 48 // Finding a child in a container above jsondoc.FlatSize.
+)
+
+// ErrBudget is returned when a Budget is exhausted.
+var ErrBudget = errors.New("JSON operation exceeds the limit of 10000000 steps: use a more specific path, or split the operation")
+
+// A Budget limits the work of one command. What is charged depends only on the paths and on the
+// content of the documents. The zero value is a full budget.
+type Budget struct {
+	spent    int64
+	err      error
+	patterns map[string]pattern
+}
+
+// Err returns the error that has stopped the work, if any.
+func (b *Budget) Err() error { return b.err }
+
+// Fail stops the work with err, unless it has already failed.
+func (b *Budget) Fail(err error) {
+	if b.err == nil {
+		b.err = err
+	}
+}
+
+// Spent returns the number of steps charged so far.
+func (b *Budget) Spent() int64 { return min(b.spent, maxSteps) }
+
+// Spend charges steps, and reports whether the work may continue.
+func (b *Budget) Spend(steps int64) bool {
+	if b.spent += steps; b.spent > maxSteps {
+		b.Fail(ErrBudget)
+	}
+	return b.err == nil
+}
+
+// Scan charges for reading n bytes of text.
+func (b *Budget) Scan(n int) bool { return b.Spend(1 + int64(n/bytesPerStep)) }
+
+// Visit charges for passing a member while iterating over its container.
+func (b *Budget) Visit(m jsondoc.Member) bool {
+	return b.Scan(len(m.Key) + min(m.Value.Size(), jsondoc.FlatSize))
+}
+
+// Search charges for finding one child of v, or for counting its children.
+func (b *Budget) Search(v jsondoc.Value, key jsondoc.Key) bool {
+	if v.Size() > jsondoc.FlatSize {
+		return b.Scan(treeSteps*bytesPerStep + len(key))
+	}
+	return b.Scan(v.Size())
+}
