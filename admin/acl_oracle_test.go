@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/security"
 	"github.com/quorate/quorate/transport"
 )
@@ -109,6 +110,9 @@ func TestRulesAsRedis(t *testing.T) {
 	ask := askRedis(t)
 	table := transport.NewTable((&Admin{}).Commands()...)
 	later := map[string]bool{}
+	for _, m := range rules.Modules {
+		later["@"+m.Category] = true
+	}
 	for _, n := range table.All() {
 		if n.Spec.Name == "WAIT" { // it came into that category with 7.2
 			n.Spec.Flags &^= command.Blocking

@@ -66,7 +66,7 @@ var sections = []section{
 	{name: "Stats", write: infoStats},
 	{name: "Replication", write: infoReplication},
 	{name: "CPU", write: infoCPU},
-	{name: "Modules", write: func(*Admin, *transport.Session, *fields) {}},
+	{name: "Modules", write: infoModules},
 	{name: "Commandstats", write: infoCommandstats, extra: true},
 	{name: "Errorstats", write: infoErrorstats},
 	{name: "Latencystats", write: infoLatencystats, extra: true},

@@ -1,12 +1,15 @@
 package admin
 
 import (
+	"fmt"
+
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/transport"
 )
 
-// moduleCommand is MODULE. There are no modules: they are machine code that
-// works on the insides of redis-server.
+// moduleCommand is MODULE. It lists the built-in modules. Others cannot be loaded, because they are
+// machine code that depends on the internals of redis-server.
 func (a *Admin) moduleCommand() *transport.Command {
 	const flags = command.Admin | command.NoScript
 	load := func(name string, arity int, since, syntax, summary string) *transport.Command {
@@ -17,11 +20,11 @@ func (a *Admin) moduleCommand() *transport.Command {
 		Spec: command.Spec{Name: "MODULE", Arity: -2, Group: "server", Since: "4.0.0", Complexity: "That of the subcommand.",
 			Summary: "Provides the module subcommands. Modules cannot be loaded."},
 		Sub: []*transport.Command{
-			{Run: func(s *transport.Session, _ [][]byte) { s.Array(0) }, Spec: command.Spec{Name: "LIST", Arity: 2, Flags: flags, Group: "server",
-				Since: "4.0.0", Complexity: "O(N), N: modules", Summary: "Returns an empty list, because modules are not supported.", Tips: []string{"nondeterministic_output_order"}}},
-			load("LOAD", -3, "4.0.0", "path [arg [arg ...]]", "Refused: there are no modules."),
-			load("LOADEX", -3, "7.0.0", "path [CONFIG name value [CONFIG name value ...]] [ARGS arg [arg ...]]", "Refused: there are no modules."),
-			load("UNLOAD", 3, "4.0.0", "name", "Refused: there are no modules."),
+			{Run: func(s *transport.Session, _ [][]byte) { transport.ReplyModules(s) }, Spec: command.Spec{Name: "LIST", Arity: 2, Flags: flags, Group: "server",
+				Since: "4.0.0", Complexity: "O(N), N: modules", Summary: "Returns the built-in modules.", Tips: []string{"nondeterministic_output_order"}}},
+			load("LOAD", -3, "4.0.0", "path [arg [arg ...]]", "Refused: modules are built in."),
+			load("LOADEX", -3, "7.0.0", "path [CONFIG name value [CONFIG name value ...]] [ARGS arg [arg ...]]", "Refused: modules are built in."),
+			load("UNLOAD", 3, "4.0.0", "name", "Refused: modules are built in."),
 			{Run: moduleHelp, Spec: helpSpec("server", "5.0.0", command.Loading|command.Stale)},
 		},
 	}
@@ -35,6 +38,8 @@ func (a *Admin) moduleLoad(s *transport.Session, args [][]byte) {
 	case allowed == "no" || allowed == "local" && !isLocal(s):
 		s.Error("ERR MODULE command not allowed. If the enable-module-command option is set to \"local\", you can run it from a local connection, " +
 			"otherwise you need to set this option in the configuration file, and then restart the server.")
+	case word(args[1], "UNLOAD") && rules.ModuleNamed(string(args[2])) != nil:
+		s.Error("ERR Error unloading module: the module is built in")
 	case word(args[1], "UNLOAD"):
 		s.Error("ERR Error unloading module: no such module with that name")
 	default:
@@ -43,9 +48,15 @@ func (a *Admin) moduleLoad(s *transport.Session, args [][]byte) {
 	}
 }
 
+func infoModules(_ *Admin, _ *transport.Session, f *fields) {
+	for _, m := range rules.Modules {
+		f.add("module", fmt.Sprintf("name=%s,ver=%d,api=1,filters=0,usedby=[],using=[],options=[]", m.Name, m.Version))
+	}
+}
+
 func moduleHelp(s *transport.Session, _ [][]byte) {
 	help(s, "MODULE",
-		"LIST", "    Return an empty list, because modules are not supported.",
+		"LIST", "    Return the built-in modules.",
 		"LOAD <path> [<arg> ...]", "    Not supported.",
 		"LOADEX <path> [[CONFIG NAME VALUE] [CONFIG NAME VALUE]] [ARGS ...]", "    Not supported.",
 		"UNLOAD <name>", "    Not supported.")

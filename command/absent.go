@@ -16,7 +16,6 @@ const (
 
 // Absent are the families that clients may ask for.
 var Absent = []Family{
-	{[]string{"JSON."}, "JSON documents", ofModule},
 	{[]string{"FT."}, "search indexes", ofModule},
 	{[]string{"TS."}, "time series", ofModule},
 	{[]string{"BF.", "CF.", "CMS.", "TOPK.", "TDIGEST."}, "Bloom filters and other sketches", ofModule},

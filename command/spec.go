@@ -46,7 +46,7 @@ func (f Flags) Names() []string { return names(uint32(f&^MayReplicate), flagName
 // Has reports whether all flags of g are set in f.
 func (f Flags) Has(g Flags) bool { return f&g == g }
 
-// Categories are the ACL categories of Redis 7.0.
+// Categories are the ACL categories of Redis 7.0, and those of the built-in modules.
 type Categories uint32
 
 // The categories, in the order of ACL CAT.
@@ -72,11 +72,12 @@ const (
 	Connection
 	Transaction
 	Scripting
+	JSON
 )
 
 var categoryNames = []string{"keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap",
 	"hyperloglog", "geo", "stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection",
-	"transaction", "scripting"}
+	"transaction", "scripting", "json"}
 
 // Names returns the categories' names without the "@".
 func (c Categories) Names() []string { return names(uint32(c), categoryNames) }

@@ -198,11 +198,11 @@ var ownTable = []directive{
 			"`quorate-slow-disk` and `quorate-pipeline-order`, although they also change on all " +
 			"nodes. Any other directive changes only on the node that receives the command."},
 	{name: "quorate-redis-version", def: version.Redis, flags: immutable,
-		value: enum(func(s *Settings) *string { return &s.RedisVersion }, version.Redis, "7.0.15"),
-		doc: "The Redis version that the server reports in `INFO`, `HELLO` and `LOLWUT`: either the " +
-			"default or `7.0.15`. Clients use the version to decide which commands to send. Set " +
-			"`7.0.15` for programs that require that version. The available commands are the same " +
-			"with both values."},
+		value: enum(func(s *Settings) *string { return &s.RedisVersion }, version.Redis, "7.0.15", "8.8.0"),
+		doc: "The Redis version that the server reports in `INFO`, `HELLO` and `LOLWUT`: the default, " +
+			"`7.0.15` or `8.8.0`. Clients use the version to decide which commands to send. Set " +
+			"another value for programs that require it. The available commands are the same " +
+			"with all values."},
 	{name: "quorate-feature-level", def: "0",
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.FeatureLevel }),
 		doc: "The highest [feature level](../UPGRADING.md) that this node allows to be activated. With " +

@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/quorate/quorate/fsm/catalog"
+	"github.com/quorate/quorate/fsm/jsondoc"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -58,6 +59,10 @@ func expectedState(e *keyspace.Entry) string {
 	switch kind := e.Kind(); {
 	case kind == keyspace.KindString:
 		value = parts[0]
+	case kind == keyspace.KindObject:
+		if d, ok := e.Object().(jsondoc.Holder); ok {
+			value = d.Root().String()
+		}
 	case kind == keyspace.KindStream, slices.ContainsFunc(parts, func(s string) bool { return !utf8.ValidString(s) }):
 	case kind == keyspace.KindList, kind == keyspace.KindSet:
 		value = parts
@@ -76,7 +81,7 @@ func expectedState(e *keyspace.Entry) string {
 
 func capturedState(t testing.TB, entry map[string]string) string {
 	var value any
-	if entry["form"] == "raw" {
+	if entry["form"] == "raw" || entry["form"] == "json" && entry["type"] == "ReJSON-RL" {
 		value = entry["value"]
 	} else if err := json.Unmarshal([]byte(entry["value"]), &value); entry["form"] == "json" && err != nil {
 		t.Fatalf("%v: %v", entry, err)

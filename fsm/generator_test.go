@@ -37,7 +37,7 @@ type generator struct {
 var weights = map[string]int{
 	"flushall": 1, "flushdb": 1, "swapdb": 2, "del": 5, "unlink": 3, "ltrim": 5, "keys": 2, "randomkey": 2, "scan": 4,
 	"expire": 4, "pexpire": 4, "expireat": 4, "pexpireat": 4, "rename": 4, "renamenx": 4, "move": 5, "lcs": 4,
-	"script|flush": 1, "function|flush": 1, "function|delete": 2, "eval": 30, "fcall": 20,
+	"script|flush": 1, "function|flush": 1, "function|delete": 2, "eval": 30, "fcall": 20, "json.set": 80,
 }
 
 func newGenerator(r *rand.Rand) *generator {
@@ -182,6 +182,9 @@ func (g *generator) argument(c *Command, word, name string) []byte {
 			word = strings.ToLower(word)
 		}
 		return []byte(word)
+	}
+	if b := g.jsonArgument(c, name); b != nil {
+		return b
 	}
 	if b := g.ownWord(c, name); b != nil {
 		return b

@@ -29,6 +29,7 @@ type scriptHost struct {
 	reply     resp.Writer
 	call      frame // of the command that runs
 	left      int64 // bytes that the script may still allocate
+	owed      int64 // the call.Env.Work of the previous command
 	micros    int64 // what TIME replies; 0 until the script calls it
 	script    script.Call
 
@@ -102,10 +103,16 @@ func (h *scriptHost) databases() int {
 	return h.read.m.Databases.number()
 }
 
-// Cost implements script.Host: commands that aren't fast are taken to look at all
-// of their keys, or at all keys.
+// Cost implements script.Host. It includes the work that the previous command has reported.
 func (h *scriptHost) Cost(args [][]byte) int64 {
 	h.resolve(args)
+	steps := h.owed + h.estimate(args)
+	h.owed = 0
+	return steps
+}
+
+// estimate assumes that a command that is not fast reads all of its keys, or all keys if it has none.
+func (h *scriptHost) estimate(args [][]byte) int64 {
 	if h.cmd == nil || h.cmd.Flags.Has(command.Fast) || h.wrongArity(&h.cmd.Spec, args) {
 		return 0
 	}
@@ -290,6 +297,7 @@ func (h *scriptHost) run(args [][]byte) bool {
 		c.m.ks.Settle()
 	}
 	c.Hits, c.Misses = c.Hits+inner.Hits, c.Misses+inner.Misses
+	h.owed = inner.Work
 	return c.attempt == nil || c.readonly || !inner.NeedsLog
 }
 

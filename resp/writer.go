@@ -7,6 +7,7 @@
 package resp
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/tidwall/redcon"
@@ -150,6 +151,18 @@ func (w *Writer) BulkString(s string) {
 	}
 	if len(s) < cap(w.Buf)-len(w.Buf)-32 || w.grows(len(s)) {
 		w.Buf = redcon.AppendBulkString(w.Buf, s)
+	}
+}
+
+// BulkFrom is like Bulk for a string that is not stored in one piece. fill must append n bytes.
+func (w *Writer) BulkFrom(n int, fill func(dst []byte) []byte) {
+	switch {
+	case w.Discard:
+	case w.Most > 0 && max(n, len(w.Buf)-w.From) > w.Most:
+		w.Missing += n
+	case w.grows(n):
+		w.Buf = strconv.AppendInt(append(slices.Grow(w.Buf, n+32), '$'), int64(n), 10)
+		w.Buf = append(fill(append(w.Buf, '\r', '\n')), '\r', '\n')
 	}
 }
 

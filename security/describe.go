@@ -4,6 +4,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"github.com/quorate/quorate/rules"
 )
 
 // Rules are shown in a normal form that gives the same rules when it is read.
@@ -173,7 +175,23 @@ func (s *selector) commandWords() []string {
 		left.permitCategory(1<<best, s.future)
 		words = append(words, sign+"@"+categoryNames[best])
 	}
+	for _, m := range rules.Modules { // The loop above does not count their commands.
+		if i := slices.Index(categoryNames, m.Category); s.overridesAll(i) && !so.overridesAll(i) {
+			so.permitCategory(1<<i, !s.future)
+			words = append(words, sign+"@"+m.Category)
+		}
+	}
 	return append(words, s.singleWords(so)...)
+}
+
+// overridesAll reports whether every command of a category is an exception to +@all or -@all.
+func (s *selector) overridesAll(category int) bool {
+	for n, spec := range s.set.specs {
+		if spec.Categories()&(1<<category) != 0 && s.commands.has(n) == s.future {
+			return false
+		}
+	}
+	return true
 }
 
 // count returns how many commands of a category are allowed and how many not. Those that Redis doesn't have would lead to other words

@@ -90,7 +90,7 @@ func (c *crdbCall) settings(create bool) *crdbWish {
 		return w.read(text)
 	})
 	if !create {
-		refused("there are no modules", "update-module", "update-db-config-modules")
+		refused("there are no modules to choose, because every database has the built-in ones", "update-module", "update-db-config-modules")
 		refused("instances negotiate their features automatically", "featureset-version")
 		return w
 	}
@@ -101,7 +101,7 @@ func (c *crdbCall) settings(create bool) *crdbWish {
 	field(w.config, "oss-sharding", "Accepted for compatibility (`boolean`); keys are always divided by hash slot", asTruth)
 	field(w.config, "proxy-policy", "Accepted for compatibility; with any `policy`, every machine accepts clients", asText)
 	field(w.config, "bigstore", "Accepted for compatibility; the `value` must be false", asTruth)
-	refused("there are no modules", "with-module")
+	refused("there are no modules to choose, because every database has the built-in ones", "with-module")
 	refused("keys are divided by their hash slots, with {tags}", "shard-key-regex")
 	c.option("password", "The `password` that clients must use", func(text string) error {
 		w.config["authentication_redis_pass"] = text

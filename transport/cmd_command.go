@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/glob"
+	"github.com/quorate/quorate/rules"
 )
 
 func commandCommand() *Command {
@@ -197,7 +198,8 @@ func commandList(s *Session, args [][]byte) {
 		arg := string(args[4])
 		switch strings.ToUpper(string(args[3])) {
 		case "MODULE":
-			keep = func(*Node) bool { return false }
+			m := rules.ModuleNamed(arg)
+			keep = func(n *Node) bool { return m != nil && m.Provides(n.Spec.FullName()) }
 		case "ACLCAT":
 			keep = func(n *Node) bool {
 				for _, c := range n.Spec.Categories().Names() {

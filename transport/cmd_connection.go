@@ -180,5 +180,5 @@ func hello(s *Session, args [][]byte) {
 		}
 	}
 	s.BulkString("modules")
-	s.Array(0)
+	ReplyModules(s)
 }

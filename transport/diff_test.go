@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/test/oracle"
 	"github.com/quorate/quorate/test/ports"
 )
 
@@ -119,7 +120,7 @@ func TestSameAsRedis(t *testing.T) {
 		if out := everything(t, redis, "flushall\r\n"); out != "+OK\r\n" {
 			t.Fatalf("flushall: %q", out)
 		}
-		want := volatile.ReplaceAllString(everything(t, redis, input), "$1:N")
+		want := volatile.ReplaceAllString(oracle.HelloWithModules(everything(t, redis, input)), "$1:N")
 		got := volatile.ReplaceAllString(everything(t, addr, input), "$1:N")
 		if got != want {
 			t.Errorf("conversation %d %.200q\n got %.1500q\nwant %.1500q", i, input, got, want)
@@ -150,7 +151,7 @@ func TestSameAsRedisCluster(t *testing.T) {
 	for i, input := range clusterInputs {
 		_, addr := startServer(t, Options{Router: &slotRouter{groups: []Group{newFakeGroup(fsm.Options{})}}})
 		everything(t, redis, "flushall\r\n")
-		want := volatile.ReplaceAllString(everything(t, redis, input), "$1:N")
+		want := volatile.ReplaceAllString(oracle.HelloWithModules(everything(t, redis, input)), "$1:N")
 		got := volatile.ReplaceAllString(everything(t, addr, input), "$1:N")
 		if got != want {
 			t.Errorf("conversation %d %.200q\n got %.1500q\nwant %.1500q", i, input, got, want)

@@ -28,6 +28,7 @@ type Env struct {
 	NeedsLog     bool // See ReadCall.RequireLog.
 	Propagated   bool // The handler has specified its effects, so the command itself is not one.
 	Hits, Misses int64
+	Work         int64 // See ReadCall.AddWork.
 }
 
 // Bind makes c run in env. It is for the machine, not for handlers.

@@ -50,6 +50,10 @@ func (c *ReadCall) Clustered() bool {
 // then runs Command.Logged through the log instead, where it can.
 func (c *ReadCall) RequireLog() { c.env.NeedsLog = true }
 
+// AddWork charges the calling script, if any, for work that the size of the keys does not predict.
+// The number of steps must be the same on all replicas.
+func (c *ReadCall) AddWork(steps int64) { c.env.Work += steps }
+
 // SlotOf returns the hash slot of a key.
 func (c *ReadCall) SlotOf(key []byte) uint16 {
 	if len(key) > 0 && &key[0] == c.env.KnownKey {

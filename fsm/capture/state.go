@@ -3,6 +3,7 @@ package capture
 import (
 	"unicode/utf8"
 
+	"github.com/quorate/quorate/fsm/jsondoc"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/resp"
@@ -35,6 +36,10 @@ func Describe(e *keyspace.Entry, limit int) State {
 	s := State{Type: e.TypeName(), Expires: e.ExpireAt()}
 	switch {
 	case limit == 0:
+	case e.Kind() == keyspace.KindObject:
+		if d, ok := e.Object().(jsondoc.Holder); ok && d.Root().Size() <= limit {
+			s.Form, s.Value = JSON, d.Root().AppendText(nil)
+		}
 	case e.Kind() != keyspace.KindString:
 		if w := (jsonWriter{limit: limit}); w.collection(&e.Value) {
 			s.Form, s.Value = JSON, w.buf

@@ -4,6 +4,7 @@ import (
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/commands/hashcmd"
 	"github.com/quorate/quorate/fsm/commands/hllcmd"
+	"github.com/quorate/quorate/fsm/commands/jsoncmd"
 	"github.com/quorate/quorate/fsm/commands/keycmd"
 	"github.com/quorate/quorate/fsm/commands/listcmd"
 	"github.com/quorate/quorate/fsm/commands/setcmd"
@@ -25,5 +26,6 @@ func Families() []call.Family {
 		streamcmd.Family,
 		sortcmd.Family,
 		keycmd.Family,
+		jsoncmd.Family,
 	}
 }

@@ -71,7 +71,7 @@ func updateRun(text string, margin int, r run, limit, base int, positions []int,
 		end := start + old.size() - 1
 		return text[:end-old.Value.Size()] + first.text + text[end:], nil
 	}
-	var members []Member
+	members := make([]Member, 0, 8)
 	for i := 0; r.more(); base++ {
 		m := r.next()
 		if i == 0 && positions[0] == base {

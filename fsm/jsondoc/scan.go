@@ -1,6 +1,7 @@
 package jsondoc
 
 import (
+	"iter"
 	"math/bits"
 	"strings"
 )
@@ -111,3 +112,22 @@ func skipPlain(s string, i int) int {
 }
 
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }
+
+// Tokens yields the scalars and punctuation characters of a piece of canonical text.
+func Tokens(s string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for start, end := 0, 0; start < len(s); start = end {
+			switch c := s[start]; {
+			case c == '"':
+				end = skipString(s, start)
+			case c == ':' || structural[c]:
+				end++
+			default:
+				end = skipValue(s, start)
+			}
+			if !yield(s[start:end]) {
+				return
+			}
+		}
+	}
+}

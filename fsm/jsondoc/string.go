@@ -94,3 +94,17 @@ func appendRune(dst []byte, r rune) []byte {
 	}
 	return append(dst, '\\', 'u', '0', '0', '0'+byte(r>>4), "0123456789abcdef"[r&15])
 }
+
+// StrLen returns len(v.Str()) for a String, without allocating.
+func (v Value) StrLen() int {
+	s := v.inner()
+	n := len(s)
+	for i := strings.IndexByte(s, '\\'); i >= 0; i = strings.IndexByte(s, '\\') {
+		size := 2 // In canonical text, each escape sequence stands for one byte.
+		if s[i+1] == 'u' {
+			size = 6
+		}
+		n, s = n-size+1, s[i+size:]
+	}
+	return n
+}

@@ -7,8 +7,8 @@ import "slices"
 // would have to update the name index for each member that moves.
 
 const (
-	leafSize    = 1024 // The size to which new leaves are filled.
-	maxLeafSize = 1536 // The size above which a leaf with several members splits.
+	leafSize    = 1280 // The size to which new leaves are filled.
+	maxLeafSize = 2048 // The size above which a leaf with several members splits.
 	fanout      = 16
 	maxFanout   = 24
 )

@@ -65,7 +65,7 @@ func (p *Path) updateDefinite(v jsondoc.Value, depth int, b *Budget, change func
 	if !b.Search(v, s.key) || changed == child {
 		return v
 	}
-	return v.Update([]int{at}, func(int, jsondoc.Value) jsondoc.Value { return changed })
+	return replace(v, []int{at}, func(int, jsondoc.Value) jsondoc.Value { return changed })
 }
 
 // updateTargets changes the sorted targets, whose first depth positions lead to v.
@@ -85,7 +85,7 @@ func updateTargets(v jsondoc.Value, depth int, targets []target, b *Budget, over
 			}
 		}
 		starts = append(starts, len(targets))
-		v = v.Update(positions, func(i int, child jsondoc.Value) jsondoc.Value {
+		v = replace(v, positions, func(i int, child jsondoc.Value) jsondoc.Value {
 			return updateTargets(child, depth+1, targets[starts[i]:starts[i+1]], b, overlap, change)
 		})
 	}
@@ -93,4 +93,33 @@ func updateTargets(v jsondoc.Value, depth int, targets []target, b *Budget, over
 		v = change(Match{v, targets[i].index, depth})
 	}
 	return v
+}
+
+// replace is Value.Update with the order that Redis leaves behind, which client libraries test for:
+// the last member of an object takes the place of a deleted one. Larger objects keep their order,
+// because their name index depends on it.
+func replace(v jsondoc.Value, positions []int, change func(int, jsondoc.Value) jsondoc.Value) jsondoc.Value {
+	if v.Kind() != jsondoc.Object || v.Size() > jsondoc.FlatSize {
+		return v.Update(positions, change)
+	}
+	var gaps []int
+	v = v.Update(positions, func(i int, child jsondoc.Value) jsondoc.Value {
+		if child = change(i, child); !child.Exists() {
+			gaps = append(gaps, positions[i])
+		}
+		return child
+	})
+	if gaps == nil {
+		return v
+	}
+	members := make([]jsondoc.Member, 0, 16)
+	for _, m := range v.Members(0) {
+		members = append(members, m)
+	}
+	for _, gap := range gaps {
+		if last := len(members) - 1; gap < last {
+			members = slices.Insert(members[:last], gap, members[last])
+		}
+	}
+	return jsondoc.Empty(jsondoc.Object).Append(members...)
 }

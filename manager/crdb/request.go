@@ -93,7 +93,7 @@ func (v *Service) edit(t *task, in *crdbObject) error {
 	case in.Causal:
 		return unsupported("causal_consistency is not supported: use REGIONS TOKEN and REGIONS AWAIT to make a client wait for what it has seen in another region")
 	case len(in.Modules) > 0:
-		return unsupported("modules are not supported")
+		return unsupported("modules are not supported as a setting: every database has the built-in modules")
 	case len(in.Volatile) > 0:
 		return unsupported("volatile_config_fields is not supported: force_update sets all fields again")
 	}

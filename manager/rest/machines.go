@@ -147,7 +147,7 @@ func (a *api) machines() {
 		}
 		return all, nil
 	})
-	a.handle("GET /v1/modules", access.ViewModules, func(*request) (any, error) { return []any{}, nil }) // some clients look there before they create a database
+	a.handle("GET /v1/modules", access.ViewModules, listModules) // some clients look there before they create a database
 	// There is no licence. Agents read when it ends, and one of them can't do without a date.
 	a.handle("GET /v1/license", access.ViewLicense, func(r *request) (any, error) {
 		return map[string]any{"license": "", "key": "", "expired": false, "activation_date": stamp(r.s.Cluster.Created), "expiration_date": "2999-12-31T00:00:00Z",

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/oracle"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -173,7 +174,9 @@ func shape(r wire.Reply, formOnly bool) string {
 		}
 		return string(r.Kind)
 	}
-	return shorten(strings.TrimSuffix(strings.ReplaceAll(escaped(string(r.Raw)), `\r\n`, " "), ` "`) + `"`)
+	// The replies were recorded from a server without modules.
+	raw := strings.NewReplacer(oracle.ModuleList(false), "*0\r\n", oracle.ModuleList(true), "*0\r\n").Replace(string(r.Raw))
+	return shorten(strings.TrimSuffix(strings.ReplaceAll(escaped(raw), `\r\n`, " "), ` "`) + `"`)
 }
 
 // logged writes an entry of ACL LOG, but for times and addresses.

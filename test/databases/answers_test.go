@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorate/quorate/rules"
 )
 
 // TestAnswers: nothing else is made than was asked for. What can't be had is refused, and what people may not expect is said in the answer.
@@ -93,7 +95,9 @@ func TestAnswers(t *testing.T) {
 	expect("POST", "/v1/bdbs", `{"name":"`+strings.Repeat("c", 2<<20)+`"}`, 413, "request_too_large")
 	expect("PUT", "/v1/cluster", `{"replace_after":60,"login_lockout_threshold":-1}`, 406, "login_lockout_threshold")
 	expect("PUT", "/v1/cluster", `{"replace_after":null,"login_lockout_threshold":null}`, 200, `"replace_after":300`)
-	expect("GET", "/v1/modules", "", 200, "[]")
+	for _, m := range rules.Modules {
+		expect("GET", "/v1/modules", "", 200, `"`+m.Name+`"`)
+	}
 
 	// Less memory than the data has is refused, unless all of it may go.
 	c := redis.NewClient(&redis.Options{Addr: w.machines[0].address + ":12000", Password: "first"})

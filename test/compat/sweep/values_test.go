@@ -22,12 +22,13 @@ var fixtures = [][]string{
 	{"HSET", "hash", "a", "1", "b", "x"},
 	{"GEOADD", "geo", "1", "1", "a", "2", "2", "b"},
 	{"PFADD", "hyperloglog", "a", "b"},
+	{"JSON.SET", "module", "$", `{"a":[1,2.5,"x"],"b":true,"o":{"a":1}}`},
 	{"XADD", "stream", "1-1", "a", "1"},
 	{"XGROUP", "CREATE", "stream", "a", "0"},
 	{"XREADGROUP", "GROUP", "a", "a", "STREAMS", "stream", ">"},
 }
 
-var keyNames = strings.Fields("string bitmap list set sorted-set hash geo hyperloglog stream missing")
+var keyNames = strings.Fields("string bitmap list set sorted-set hash geo hyperloglog stream module missing")
 
 // integers are at the limits of the types and ranges that commands use.
 var integers = strings.Fields(`0 1 -1 2 -2 15 16 255 16383 16384 65536 2147483647 2147483648
@@ -52,6 +53,8 @@ var validValues = map[string][]string{
 	"stream start":   {"-"},
 	"stream end":     {"+"},
 	"stream bytes":   {"4kb", "1mb"},
+	"module path":    {"$", ".", "$..*", ".a", "$.o.a", "$.new", "$.a[?(@>1)]"},
+	"module value":   {"2", `"x"`, `{"a":[0.5,true],"b":null}`},
 	"last-id":        {"9-9"},
 	"sorted-set min": {"0", "-inf", "[a", "-"},
 	"sorted-set max": {"2", "+inf", "[b", "+"},

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/oracle"
 )
 
 // leftOut lists the INFO fields of redis-server 7.0.15 that Quorate omits, with reasons. Of the
@@ -190,7 +191,7 @@ func TestInfoAsRedis(t *testing.T) {
 				"Keyspace nosuch", "modules", "nosuch", "default commandstats"} {
 				t.Run(sections, func(t *testing.T) {
 					args := append([]string{"INFO"}, strings.Fields(sections)...)
-					compareInfo(t, parseInfo(t, us(args...)), parseInfo(t, them(args...)))
+					compareInfo(t, parseInfo(t, us(args...)), parseInfo(t, oracle.InfoWithModules(them(args...))))
 				})
 			}
 		})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/oracle"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -65,6 +66,10 @@ func TestTypesInRESP3(t *testing.T) {
 		for i, conn := range conns {
 			r, err := conn.Do(strings.Fields(strings.Replace(command, " id", " "+ids[i], 1))...)
 			e2e.Must(t, err)
+			if i == 0 {
+				r, err = wire.Parse([]byte(oracle.HelloWithModules(string(r.Raw))))
+				e2e.Must(t, err)
+			}
 			shapes = append(shapes, shapeOf(r))
 		}
 		if shapes[0] != shapes[1] {

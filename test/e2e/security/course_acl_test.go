@@ -1,12 +1,14 @@
 package security
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 )
 
@@ -52,6 +54,14 @@ func TestCourseACL(t *testing.T) {
 			}
 		}
 	}
+}
+
+// moduleCategories returns the lines that the built-in modules add to ACL CAT.
+func moduleCategories(first int) (lines string) {
+	for i, m := range rules.Modules {
+		lines += fmt.Sprintf("\n%d) %q", first+i, m.Category)
+	}
+	return lines
 }
 
 // withoutBlanks removes empty lines and trailing spaces.
@@ -164,7 +174,7 @@ OK
 18) "dangerous"
 19) "connection"
 20) "transaction"
-21) "scripting"`},
+21) "scripting"` + moduleCategories(22)},
 	{"S22", `acl cat nosuch`, `
 (error) ERR Unknown category 'nosuch'`},
 	{"S24", `ACL SAVE

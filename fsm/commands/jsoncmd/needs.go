@@ -1,0 +1,53 @@
+package jsoncmd
+
+import (
+	"bytes"
+
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/jsonpath"
+)
+
+// A write to many matches allocates a multiple of its arguments. Counting the matches costs an extra
+// evaluation of the path, so that is skipped for short values, which the step budget bounds.
+const shortValue = 32
+
+func mayNeed(args [][]byte) bool { return len(args) > 3 && mayMultiply(args[2], args[3:]) }
+
+func mayMultiply(path []byte, values [][]byte) bool {
+	return (bytes.ContainsAny(path, "*?,:") || bytes.Contains(path, []byte(".."))) && totalSize(values) > shortValue
+}
+
+func totalSize(values [][]byte) (size int64) {
+	for _, v := range values {
+		size += int64(len(v)) + 1
+	}
+	return size
+}
+
+func needs(c *call.ReadCall, _ *call.Command) int64 {
+	return copiedBytes(c, c.Args[1], c.Args[2], c.Args[3:], new(jsonpath.Budget))
+}
+
+func msetNeeds(c *call.ReadCall, _ *call.Command) (size int64) {
+	var b jsonpath.Budget
+	for i := 1; i+2 < len(c.Args); i += 3 {
+		size += copiedBytes(c, c.Args[i], c.Args[i+1], c.Args[i+2:i+3], &b)
+	}
+	return size
+}
+
+// copiedBytes estimates how much is written to the matches after the first, until b is exhausted.
+func copiedBytes(c *call.ReadCall, key, path []byte, values [][]byte, b *jsonpath.Budget) int64 {
+	if !mayMultiply(path, values) {
+		return 0
+	}
+	p, err := jsonpath.Parse(string(path))
+	e := c.Peek(key)
+	if err != nil || e == nil || e.ObjectType() != objectType {
+		return 0
+	}
+	found, _ := p.AppendValues(nil, e.Object().(*document).root, b)
+	before := b.Spent()
+	b.Spend(int64(max(len(found)-1, 0)) * totalSize(values) / copiedBytesPerStep)
+	return (b.Spent() - before) * copiedBytesPerStep
+}

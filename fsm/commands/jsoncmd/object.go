@@ -1,0 +1,110 @@
+package jsoncmd
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+
+	"github.com/quorate/quorate/fsm/jsondoc"
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/rules"
+)
+
+const (
+	typeName    = "ReJSON-RL"
+	treeVersion = 0 // See decode_tree.go.
+	textVersion = 3 // One string item with the JSON text.
+)
+
+var objectType = &keyspace.ObjectType{
+	Name: typeName, ID: rdb.ModuleID(typeName, textVersion), Level: int(rules.JSON),
+	Merges: true, Decode: decode, Rebuild: rebuild,
+}
+
+// A document is the keyspace.Object of a JSON key.
+type document struct{ root jsondoc.Value }
+
+// Root implements jsondoc.Holder. A nil document, which is a missing key, has the zero Value.
+func (d *document) Root() jsondoc.Value {
+	if d == nil {
+		return jsondoc.Value{}
+	}
+	return d.root
+}
+
+// Type implements keyspace.Object.
+func (d *document) Type() *keyspace.ObjectType { return objectType }
+
+// Clone implements keyspace.Object.
+func (d *document) Clone() keyspace.Object { return &document{d.root} }
+
+// MemUsage implements keyspace.Object.
+func (d *document) MemUsage() int { return memUsage(d.root) }
+
+// memUsage estimates from the text alone, because the number of nodes differs between replicas.
+func memUsage(v jsondoc.Value) int {
+	const header = 40
+	if v.Size() > jsondoc.FlatSize {
+		return header + v.Size() + v.Size()/6
+	}
+	return header + v.Size() + v.Size()/16
+}
+
+// Encode implements keyspace.Object.
+func (d *document) Encode(size int) iter.Seq[[]byte] {
+	root, size := d.root, max(size, 16)
+	return func(yield func([]byte) bool) {
+		chunk := rdb.AppendStringHeader(make([]byte, 0, min(size, root.Size()+16)), root.Size())
+		for piece := range root.Pieces() {
+			for len(chunk)+len(piece) > size {
+				n := size - len(chunk)
+				if !yield(append(chunk, piece[:n]...)) {
+					return
+				}
+				chunk, piece = chunk[:0], piece[n:]
+			}
+			chunk = append(chunk, piece...)
+		}
+		yield(chunk)
+	}
+}
+
+var errItems = errors.New("the items are not a JSON document")
+
+// A decoder is a document that is being loaded.
+type decoder struct {
+	document
+	items rdb.Items
+	tree  treeDecoder
+}
+
+func decode(version int, partial keyspace.Object, chunk []byte) (keyspace.Object, error) {
+	if version != textVersion && version != treeVersion {
+		return nil, fmt.Errorf("unsupported encoding version %d", version)
+	}
+	d, _ := partial.(*decoder)
+	if d == nil {
+		d = new(decoder)
+	}
+	err := d.items.Add(chunk, func(item rdb.Item) (err error) {
+		switch {
+		case d.root.Exists(), version == textVersion && item.Tag != rdb.StringItem:
+			return errItems
+		case version == textVersion:
+			d.root, err = jsondoc.Parse(item.Bytes)
+		default:
+			d.root, err = d.tree.add(item)
+		}
+		return err
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case chunk != nil:
+		return d, nil
+	case !d.root.Exists():
+		return nil, errItems
+	}
+	return &document{d.root}, nil
+}
