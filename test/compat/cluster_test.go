@@ -381,6 +381,7 @@ func (p *clusterPair) sameFiles(t *testing.T, node int) {
 	t.Helper()
 	var ours, theirs string
 	if !poll.Holds(t.Context(), 10*time.Second, func() bool {
+		p.theirs.do(t, node, "CLUSTER SAVECONFIG") // Redis does not rewrite the file after every change.
 		ours, theirs = sortedLines(p.ours.nodesFile(t, node)), sortedLines(p.theirs.nodesFile(t, node))
 		return ours == theirs
 	}) {
