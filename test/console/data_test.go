@@ -92,6 +92,7 @@ func (b *browser) data(all []*machine) {
 		b.until("the client is gone", "quorate.says('Refresh') && !quorate.says('worker')")
 	}
 	b.textAndDeletedKeys(b.connect(all[1], len(topologies)))
+	b.documents(b.connect(all[1], len(topologies)))
 	b.promptKeys()
 	log, err := os.ReadFile(filepath.Join(all[0].Dir(), "audit.log"))
 	if text := string(log); err != nil || !strings.Contains(text, `"command":"SET","keys":["audited"],"outcome":"ok"`) || strings.Contains(text, "secret") {
@@ -141,6 +142,23 @@ func (b *browser) values(c redis.UniversalClient) {
 	b.says("f: v")
 	b.edit("Delete key", "Delete key")
 	b.says("6 keys.", "The key does not exist.")
+}
+
+// documents shows JSON documents of three sizes, and edits the smallest.
+func (b *browser) documents(c redis.UniversalClient) {
+	b.replies(c, "OK", "JSON.SET", "doc small", "$", `{"id":9007199254740993}`)
+	b.replies(c, "OK", "JSON.SET", "doc long", "$", `"`+strings.Repeat("€", 30000)+`"`)
+	b.replies(c, "OK", "JSON.SET", "doc huge", "$", `"`+strings.Repeat("x", 4<<20)+`"`)
+	b.press("Scan", "doc small")
+	b.says(`"id": 9007199254740993`)
+	b.edit("Edit document", "Save document", "Document", `{"text": "a\nb"}`)
+	b.replies(c, `{"text":"a\nb"}`, "JSON.GET", "doc small")
+	b.press("doc long")
+	b.says("Only the first 64 KB are shown.")
+	b.until("the text is cut", `document.querySelector('.value pre').textContent === '"' + '€'.repeat(21845)`)
+	b.press("doc huge")
+	b.says("This document is too large to show.")
+	b.replies(c, "1", "DEL", "doc huge")
 }
 
 // textAndDeletedKeys checks text that could be mistaken for binary data, and that adding an element

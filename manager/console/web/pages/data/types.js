@@ -5,8 +5,8 @@ import {deleted} from './session.js'
 /**
  * @typedef {object} Type
  * @property {string} label
- * @property {string} length the command that returns the number of elements
- * @property {string} unit
+ * @property {string} [length] the command that returns the number of elements
+ * @property {string} [unit]
  * @property {string[]} [columns]
  * @property {(s: Session, key: string, at: any) => Promise<{rows: Reply[][], next: any}>} [page] next is null on the last page
  * @property {(s: Session, key: string, row: string[], value: string) => Promise} [set] changes the last column
@@ -86,4 +86,5 @@ export const types = {
 			if (await s.read('XADD', key, 'NOMKSTREAM', '*', name, value) === null) throw deleted()
 		},
 	},
+	'ReJSON-RL': {label: 'JSON'},
 }

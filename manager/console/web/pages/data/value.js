@@ -3,13 +3,13 @@
 import {act, choice, field, h, replace, sentence, table} from '../../dom.js'
 import {bytes, count, plural} from '../../format.js'
 import {confirmAction} from '../../writes.js'
-import {valueOf} from './session.js'
+import {deleted, valueOf} from './session.js'
 import {bytesOf, escape, hexDump, line, literal, plainText, ttlText, wholeCharacters} from './text.js'
 import {types} from './types.js'
 
 /** @typedef {import('./session.js').Session} Session @typedef {import('./session.js').KeyInfo} KeyInfo */
 
-const stringPage = 64 << 10, small = {kind: '.small'}
+const stringPage = 64 << 10, largestDocument = 4 << 20, small = {kind: '.small'}
 const deletes = what => ['This permanently deletes ', what, '.']
 
 /** describe returns null if the key does not exist. @param {Session} session @param {string} key @returns {Promise<?KeyInfo>} */
@@ -48,11 +48,11 @@ export async function showValue(place, session, key, changed) {
 	}
 
 	async function content(info) {
-		const type = types[info.type], length = type && +await session.read(type.length, key)
+		const type = types[info.type], length = type?.length && +await session.read(type.length, key)
 		const {shown, next = null} = !type ? {shown: h('p', 'Use the command prompt to read this type.')}
-			: await (type.page ? elements(view, type, pages.at(-1)) : string(view, length, pages.at(-1)))
+			: await (type.page ? elements(view, type, pages.at(-1)) : type.length ? string(view, length, pages.at(-1)) : json(view, info))
 		const turn = (label, disabled, move) => act(label, () => { move(); return load() }, {...small, disabled})
-		return [h('p.quiet', [type?.label ?? info.type, type && plural(length, type.unit), info.bytes != null && bytes(info.bytes) + ' of memory',
+		return [h('p.quiet', [type?.label ?? info.type, type?.unit && plural(length, type.unit), info.bytes != null && bytes(info.bytes) + ' of memory',
 			info.ttl_ms > 0 ? `TTL ${count(info.ttl_ms / 1000)} s` : ttlText(info.ttl_ms)].filter(Boolean).join(' · ')),
 		info.type === 'string' && await leaseNote(session, key),
 		h('div.tools', act('Reload', () => load(true), small), keyActions(view, info, type)), shown,
@@ -114,6 +114,21 @@ async function string(view, length, at = 0) {
 				: change('Edit value', 'Save value', () => [['This replaces the value of ', literal(key), ', and keeps its TTL.'], editor('Value', text)],
 					value => session.edit([['SET', key, value, 'KEEPTTL']], ['GET', key], text))),
 		pre]}
+}
+
+// json lets the server indent the document, because JSON.parse would round large integers.
+async function json({session, key, change}, info) {
+	const advice = 'Use JSON.GET and JSON.SET with a path in the command prompt.'
+	if (info.bytes > largestDocument) return {shown: h('p', 'This document is too large to show. ', advice)}
+	const read = ['JSON.GET', key, 'INDENT', '  ', 'NEWLINE', '\\n', 'SPACE', ' ']
+	const {replies: [reply]} = await session.post('commands', {commands: [line(...read)]}), text = valueOf(reply)
+	if (text === null) throw deleted()
+	const all = bytesOf(text), cut = reply.omitted > 0 || all.length > stringPage
+	return {shown: [
+		h('div.head', cut ? h('span.help', 'Only the first 64 KB are shown. ', advice)
+			: change('Edit document', 'Save document', () => [['This replaces the document ', literal(key), ', and keeps its TTL.'], editor('Document', text)],
+				value => session.edit([['JSON.SET', key, '$', value]], read, text))),
+		h('pre.wrapped', {tabindex: 0, dir: 'ltr'}, new TextDecoder().decode(all.slice(0, stringPage), {stream: true}))]}
 }
 
 async function elements(view, type, at) {
