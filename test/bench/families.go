@@ -285,7 +285,12 @@ func runFamily(ctx context.Context, cluster *harness.Cluster, c familyCase, wind
 			}
 		}
 	}
-	t := newTemplate(c.command)
+	return measureCommand(ctx, cluster, c.command, window)
+}
+
+// measureCommand measures a command whose keys are prepared, or returns the first error reply.
+func measureCommand(ctx context.Context, cluster *harness.Cluster, command string, window time.Duration) (s familySample, problem string, err error) {
+	addr, t := cluster.Addr(0), newTemplate(command)
 	if _, problem, err := familyLoad(ctx, addr, t, window/2); err != nil || problem != "" { // a server may need a moment to get used to it
 		return s, problem, err
 	}

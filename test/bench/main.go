@@ -19,6 +19,7 @@
 //	go run ./test/bench -scripts [-seconds N] [-rounds N]
 //	go run ./test/bench -leases [-only speed|failover] [-lease-count N] [-delay DURATION]
 //	go run ./test/bench -changes [-only latency|fanout|throughput] [-readers N] [-delay DURATION]
+//	go run ./test/bench -documents [-only speed|memory] [-seconds N] [-rounds N]
 //	go run ./test/bench -lua [-only NAME] [-seconds N] [-rounds N]
 //	go run ./test/bench -stall [-stall-keys N] [-stall-collections] [-stall-rate N] [-seconds N]
 //
@@ -68,6 +69,7 @@ type options struct {
 	transfers   bool
 	queue       bool
 	scripts     bool
+	documents   bool
 	lua         bool
 	leases      bool
 	leaseCount  int
@@ -149,6 +151,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) (err error
 	}
 	if o.changes {
 		return runChanges(ctx, o, out, progress)
+	}
+	if o.documents {
+		return runDocuments(ctx, o, out, progress)
 	}
 	if o.lua {
 		return runLua(ctx, o, out, progress)
@@ -236,6 +241,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	transfers := fs.Bool("transfers", false, "measure transactions over two groups of a server in plain mode, and what other clients notice")
 	queue := fs.Bool("queue", false, "measure transactions over four groups that want the same keys, or one large value")
 	scripts := fs.Bool("scripts", false, "measure scripts that declare their keys or make them up, with one shard and with four")
+	documents := fs.Bool("documents", false, "measure JSON documents beside strings; -only selects speed or memory")
 	lua := fs.Bool("lua", false, "measure the Lua engine beside the peer's")
 	leases := fs.Bool("leases", false, "measure lock handovers, renewals and a failover with many leases, beside etcd; changes the default of -seconds to 0.8")
 	leaseCount := fs.Int("lease-count", 100_000, "with -leases: number of leases during the failover")
@@ -298,6 +304,11 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	}
 	if o.leases && !given["seconds"] {
 		o.window = defaultLeaseWindow
+	}
+	if o.documents = *documents; o.documents {
+		if err := allowOnly(fs, "documents", documentFlags); err != nil {
+			return o, err
+		}
 	}
 	if err := o.checkChangeFlags(fs, given); err != nil {
 		return o, err
