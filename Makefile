@@ -184,6 +184,7 @@ suites: build ## run Redis's TCL suite from the source tree REDIS_SUITE against 
 
 client-suites: ## run the test suite of go-redis against Quorate and a reference server; set REDISPY_SUITE, BULLMQ_SUITE or RQ_SUITE to a checkout to add that library
 	test/suites/clients.sh go-redis
+	test/suites/clients.sh go-redis-json
 	[ -z "$$REDISPY_SUITE" ] || test/suites/clients.sh redis-py
 	[ -z "$$REDISPY_SUITE" ] || test/suites/clients.sh redis-py-cluster
 	[ -z "$$RQ_SUITE" ] || { test/suites/clients.sh rq && test/suites/clients.sh -g 4 rq; }

@@ -20,6 +20,9 @@
 #   go-redis-cluster, redis-py-cluster, ioredis-cluster
 #                     three masters with a replica each, made by redis-cli --cluster create.
 #                     IOREDIS_SUITE is a checkout of ioredis v5.9.3, after npm ci
+#   go-redis-json, redis-py-json
+#                     the JSON tests, without a reference server: every test that runs must pass.
+#                     REDISPY_SUITE is a checkout of redis-py v8.1.0, which also needs ujson
 #   bullmq            one server; BULLMQ_SUITE is a checkout of BullMQ v6.2.0, after
 #                     npm install --ignore-scripts --legacy-peer-deps
 #   rq                one server; RQ_SUITE is a checkout of RQ v2.10. Needs python3
@@ -54,6 +57,7 @@ start() {
     mkdir -p "$data"
     set -- --port "$port" --dir "$data" --enable-debug-command yes --enable-module-command yes --enable-protected-configs yes "$@"
     if [ "$kind" != quorate ]; then bin=$kind-server; set -- "$@" --save ''; else set -- "$@" --quorate-metrics-port 0; fi
+    [[ $what != *-json ]] || set -- "$@" --quorate-redis-version 8.8.0
     "$bin" "$@" >"$data/output" 2>&1 &
     servers+=($!)
 }
@@ -155,6 +159,21 @@ run_redis_py() {
         -m "not redismod and not ssl and not graph and not replica and not cp_integration and not experimental and not $marker" "$@" tests)
 }
 
+# run_go_redis_module NAME [argument ...]
+run_go_redis_module() {
+    start_one
+    (cd "$suite" && RE_CLUSTER=true REDIS_VERSION=8.8 ./goredis.test -test.run TestGinkgoSuite -ginkgo.no-color -ginkgo.seed=1 \
+        -ginkgo.focus-file="$1_test.go" -ginkgo.junit-report="$out/$kind.xml" "${@:2}")
+}
+
+# run_redis_py_module NAME [argument ...]
+run_redis_py_module() {
+    start_one
+    local url=redis://127.0.0.1:6379/0
+    (cd "$suite" && "${PYTHON:-python3}" -m pytest -q -p no:cacheprovider --timeout 120 --redis-url $url --redis-mod-url $url -rfEs \
+        -m "not onlycluster" --junitxml="$out/$kind.xml" "${@:2}" "tests/test_$1.py" "tests/test_asyncio/test_$1.py")
+}
+
 # run_bullmq leaves out connection.test.ts, which names outside addresses.
 run_bullmq() {
     start_one
@@ -185,6 +204,8 @@ run_one() {
             run_redis_py redis://127.0.0.1:16379/0 onlynoncluster "" --redis-cluster-nodes 6 "$@" ;;
         go-redis-cluster) run_go_redis_cluster "$@" ;;
         ioredis-cluster) run_ioredis_cluster "$@" ;;
+        go-redis-json) run_go_redis_module json "$@" ;;
+        redis-py-json) run_redis_py_module json "$@" ;;
         bullmq) run_bullmq "$@" ;;
         rq) run_rq "$@" ;;
     esac
@@ -216,6 +237,8 @@ case $what in
     go-redis | go-redis-cluster) suite=${GOREDIS_SUITE-} ;;
     redis-py | redis-py-cluster) suite=${REDISPY_SUITE-} ;;
     ioredis-cluster) suite=${IOREDIS_SUITE-} ;;
+    go-redis-json) suite=${GOREDIS_SUITE-} reference='' ;;
+    redis-py-json) suite=${REDISPY_SUITE-} reference='' ;;
     bullmq) suite=${BULLMQ_SUITE-} reference=valkey ;;
     rq) suite=${RQ_SUITE-} reference=valkey ;;
     *) usage >&2; exit 2 ;;
@@ -244,14 +267,14 @@ if [ "$what" = bullmq ] && [ ! -d "$suite/src/scripts" ]; then
     (cd "$suite" && "${unshare[@]}" sh -c 'npm run generate:raw:scripts && npm run transform:commands') || exit 2
 fi
 for kind in $reference quorate; do
-    if [ $kind = $reference ] && [ -n "$quick" ]; then continue; fi
+    if [ $kind = "$reference" ] && [ -n "$quick" ]; then continue; fi
     rm -rf "${out:?}/$kind-data" "$out/$kind.xml"
     echo "$what on $kind ..."
     "${unshare[@]}" "$0" --inside "$out" "$suite" "$what" $kind "$@" >"$out/$kind.txt" 2>&1
     [ -s "$out/$kind.xml" ] || die "no report; see $out/$kind.txt"
 done
 
-python3 - "$out" "$here/outside-clients.txt" $reference <<'END'
+python3 - "$out" "$here/outside-clients.txt" "$reference" <<'END'
 import re, sys
 import xml.etree.ElementTree as xml
 
@@ -266,6 +289,15 @@ def results(kind):
             good = case.find("failure") is None and case.find("error") is None
             passed[name] = passed.get(name, True) and good
     return passed
+
+if not reference:
+    ran = results("quorate")
+    # Ginkgo reports tests outside the focus as skipped too, but without a reason.
+    skipped = sum(s.get("message") != "skipped" for s in xml.parse(f"{out}/quorate.xml").iter("skipped"))
+    print(f"quorate: {sum(ran.values())} of {len(ran)} distinct tests passed, and {skipped} were skipped")
+    for n in (n for n, ok in ran.items() if not ok):
+        print("  failed:", n)
+    sys.exit(0 if ran and all(ran.values()) else 1)
 
 outside = [re.compile(line.rstrip("\n")) for line in open(list_file) if line.strip() and not line.startswith("#")]
 redis, quorate = results(reference), results("quorate")
