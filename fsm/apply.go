@@ -131,7 +131,7 @@ func (m *Machine) endEntry() {
 	m.KeyLoans.endBorrowing()
 	m.endStep()
 	m.Leases().endEntry()
-	if m.captures.inUse() {
+	if m.captures.inUse() || len(m.catalog.Indexes) > 0 {
 		m.Captures().endEntry()
 	}
 	Region{m}.makePieces()

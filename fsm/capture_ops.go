@@ -35,6 +35,7 @@ const (
 	acknowledgeMessage = 'p'
 	restartMessage     = 'r'
 	lossMessage        = 'l'
+	indexesMessage     = 'i'
 )
 
 // AddCapture adds an inactive capture to the catalog's master.
@@ -89,6 +90,8 @@ func applyCaptureMessage(c *frame) {
 	switch kind := r.Byte(); kind {
 	case addMessage, activateMessage, dropMessage, cancelMessage:
 		refusal = catalogKeeper{c.m}.apply(kind, r)
+	case indexesMessage:
+		refusal = catalogKeeper{c.m}.setIndexes(r)
 	default:
 		c.m.Captures().apply(kind, r)
 	}

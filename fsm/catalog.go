@@ -49,9 +49,18 @@ func (k catalogKeeper) install(next catalog.Catalog) {
 	k.m.Captures().redefine()
 }
 
-// commit changes the master and this copy.
-func (k catalogKeeper) commit(captures []catalog.Capture) {
-	k.install(catalog.Catalog{Version: k.nextVersion(), Captures: captures})
+// decides reports whether this region changes the master, as opposed to receiving it.
+func (k catalogKeeper) decides() bool {
+	state := k.m.region.state
+	return !state.IsCopy() && (!state.Merges() || state.Homes.Steward)
+}
+
+// commit is like commitAll, and keeps the indexes.
+func (k catalogKeeper) commit(captures []catalog.Capture) { k.commitAll(captures, k.m.catalog.Indexes) }
+
+// commitAll changes the master and this copy.
+func (k catalogKeeper) commitAll(captures []catalog.Capture, indexes []catalog.Index) {
+	k.install(catalog.Catalog{Version: k.nextVersion(), Captures: captures, Indexes: indexes})
 	hiddenKeys(k).set(catalogKey, k.m.catalog.content)
 }
 
@@ -74,16 +83,17 @@ func (k catalogKeeper) review() {
 		return
 	}
 	switch master := hiddenKeys(k).get(catalogKey); {
-	case m.region.state.Merges() && len(master)+len(m.catalog.content) > 0:
-		k.commit(nil) // A capture was created just as the database became active-active.
 	case bytes.Equal(master, m.catalog.content):
-	case master == nil && !m.region.state.IsCopy():
+	case master == nil && k.decides():
 		k.commit(m.catalog.Captures) // The slot was reassigned, or a file replaced all keys.
 	default: // The primary region has changed it.
 		if next, err := catalog.ParseContent(master); err == nil {
 			next.Version = k.nextVersion()
 			k.install(next)
 		}
+	}
+	if m.region.state.Merges() && len(m.catalog.Captures) > 0 {
+		k.commit(nil) // A capture was created just as the database became active-active.
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -47,7 +48,7 @@ var serverCommands = []*Command{
 		Group: "server", Since: "4.0.0", Complexity: "O(N) where N is the number of keys with an expiry, plus a constant for every hash slot",
 		Syntax:  "index1 index2",
 		Summary: "Exchanges the contents of two databases.",
-		Differs: "The command invalidates all keys that clients are tracking. It is refused while [leases](leases.md) or [captures](changes.md) exist.",
+		Differs: "The command invalidates all keys that clients are tracking. It is refused while [leases](leases.md), [captures](changes.md) or [search indexes](search.md) exist.",
 	}},
 }
 
@@ -62,6 +63,7 @@ func dbsize(c *frame) { c.Int(int64(c.Database().Len() - c.m.Transfer.foreignKey
 func flushdb(c *frame) {
 	if c.flushMode() {
 		c.flush(c.DB)
+		catalogKeeper{c.m}.dropIndexes(func(x catalog.Index) bool { return x.DB == c.DB })
 		c.m.notifyReplaced()
 		c.PropagateAlways()
 		c.OK()
@@ -76,6 +78,7 @@ func flushall(c *frame) {
 	for db := range c.m.ks.Databases() {
 		c.flush(db)
 	}
+	catalogKeeper{c.m}.dropIndexes(func(catalog.Index) bool { return true })
 	if c.m.flushed != nil {
 		*c.m.flushed = true
 	}
@@ -151,18 +154,20 @@ func swapdb(c *frame) {
 	c.OK()
 }
 
-// ErrSwapRefused is the reply to SWAPDB while there are leases or captures.
-const ErrSwapRefused = "ERR SWAPDB is not allowed while leases or captures exist: release or drop them first"
+// ErrSwapRefused is the reply to SWAPDB while there are leases, captures or indexes.
+const ErrSwapRefused = "ERR SWAPDB is not allowed while leases, captures or indexes exist: release or drop them first"
 
-func swapObstacles(m *Machine) int { return m.Leases().servedKeys() + len(m.captures.all) }
+func swapObstacles(m *Machine) int {
+	return m.Leases().servedKeys() + len(m.captures.all) + len(m.catalog.Indexes)
+}
 
 var swapObstaclesCommand = &Command{
 	Read: onRead(func(c *frame) { c.Int(int64(swapObstacles(c.m))) }), Level: rules.Leases, Forwardable: true,
 	Spec: command.Spec{Name: "#NOSWAP", Arity: 1},
 }
 
-// SwapObstacles returns an operation that replies with a shard's number of leases, attached keys and
-// captures.
+// SwapObstacles returns an operation that replies with a shard's number of leases, attached keys,
+// captures and indexes.
 func SwapObstacles() Op {
 	return Op{Cmd: swapObstaclesCommand, Args: [][]byte{[]byte(swapObstaclesCommand.Name)}, Slot: -1}
 }

@@ -141,7 +141,7 @@ func (v *Evictor) Evict(m *Machine, l *MemoryLimit, growth, now int64) (e Evicti
 	take := func(db int, k *keyspace.Entry) {
 		chosen[k] = struct{}{}
 		byDB[db] = append(byDB[db], []byte(k.Key()))
-		need -= k.Cost()
+		need -= k.Cost() + m.indexes.Cost(db, k.Key())
 	}
 	// Tenacity is the time that Redis spends at once; 10 is half a millisecond.
 	for most := 1 + 100*l.Tenacity; need > 0 && len(chosen) < min(candidates, most); {
@@ -170,7 +170,8 @@ func (v *Evictor) Evict(m *Machine, l *MemoryLimit, growth, now int64) (e Evicti
 	e.Short = need > 0 && e.Keys < candidates && !e.Left
 	e.Left = e.Left || l.Others > 0
 	if !e.Short && need > 0 && !l.Elsewhere {
-		e.Ops = append(e.Ops, denyAbove(l.Max))
+		// Replicas compare only their keys with the limit, because their indexes may differ.
+		e.Ops = append(e.Ops, denyAbove(min(l.Max, max(l.Max-m.indexes.MemUsage(), noMemory+1))))
 	}
 	return e
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // Successor returns a machine that can take m's place with other data: it has
-// m's index, time, slots, thresholds, script cache and captures, and with data m's keys and
+// m's index, time, slots, thresholds, script cache and catalog, and with data m's keys and
 // functions, too, and what is known about the accesses to them. It needs m alone.
 func (m *Machine) Successor(o Options, data bool) (*Machine, error) {
 	var own bytes.Buffer
@@ -73,7 +73,7 @@ func (m *Machine) Load(r io.Reader, now int64, merge bool, o Options) (n Loaded,
 		switch {
 		case errors.Is(err, io.EOF):
 			m.endReserving()
-			if m.captures.inUse() {
+			if m.captures.inUse() || len(m.catalog.Indexes) > 0 {
 				m.Captures().loaded()
 			}
 			n.Bytes = d.Offset()

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/fsm/script"
+	"github.com/quorate/quorate/fsm/search"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -37,6 +38,7 @@ type Machine struct {
 	leases    leaseState
 	captures  captureState
 	region    regionPart
+	indexes   search.Indexes
 
 	// These are fixed when the machine is created.
 	slotted bool            // Clients see hash slots; Options.Cluster.
@@ -280,6 +282,7 @@ func (m *Machine) Owned() (*SlotSet, uint64) { return m.owned, m.epoch }
 // blocked clients, hooks and counters.
 func (m *Machine) TakeOver(old *Machine) {
 	m.processState = old.processState
+	old.indexes.Close()
 	m.Waiting.watches, m.Waiting.waiters = old.Waiting.watches, old.Waiting.waiters
 	m.Scripting.countFunctions()
 	m.region.recent.Reset(m.index)
@@ -293,7 +296,10 @@ func (m *Machine) TakeOver(old *Machine) {
 
 // Drop frees the memory of keys and values. The machine must not be used afterwards, except by
 // snapshots that are already open. If there are any, the garbage collector frees the memory later.
-func (m *Machine) Drop() { m.ks.Drop() }
+func (m *Machine) Drop() {
+	m.indexes.Close()
+	m.ks.Drop()
+}
 
 // serves reports whether the shard serves the slot.
 func (m *Machine) serves(slot int) bool {

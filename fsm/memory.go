@@ -101,9 +101,9 @@ func (m *Memory) Store(l MemoryLimit) { m.limit.Store(&l) }
 // dictionaries. Redis counts a similar overhead.
 const StartupMemory = 1 << 20
 
-// Used estimates the size of the shard's data in bytes. It is equal on replicas that have applied
-// the same entries.
-func (m *Machine) Used() int64 { return StartupMemory + m.ks.Used() }
+// Used estimates the size of the shard's data and search indexes in bytes. Without indexes, it is
+// equal on replicas that have applied the same entries. Apply must not depend on it.
+func (m *Machine) Used() int64 { return StartupMemory + m.ks.Used() + m.indexes.MemUsage() }
 
 func accessAt(now int64, l *MemoryLimit) call.Access {
 	if l.Policy.lfu() {
@@ -124,7 +124,7 @@ func (c *frame) accessed(key []byte, idleSeconds, frequency int64) {
 
 // Full reports whether the running entry refuses commands that may need memory, because the primary
 // found nothing to evict and usage exceeds the limit.
-func (m *Machine) Full() bool { return m.deny > 0 && m.Used() > m.deny }
+func (m *Machine) Full() bool { return m.deny > 0 && StartupMemory+m.ks.Used() > m.deny }
 
 // refuses reports whether op must be refused for lack of memory.
 func (m *Machine) refuses(op *Op) bool { return m.Full() && m.needsMemory(op) && !m.inPlace(op) }

@@ -14,7 +14,7 @@ import (
 // impure are packages that would let replicas differ, and the files that may
 // import one all the same, with the reason in a comment there.
 var impure = map[string][]string{
-	"time":         nil,
+	"time":         {"search/expr/calendar.go"},
 	"math/rand":    nil,
 	"math/rand/v2": nil,
 	"crypto/rand":  nil,
@@ -23,7 +23,7 @@ var impure = map[string][]string{
 	"os/signal":    nil,
 	"syscall":      nil,
 	"runtime":      nil,
-	"sync":         {"snapshot.go", "wait.go", "forward_notification.go", "script_brought.go", "read_steps.go"},
+	"sync":         {"snapshot.go", "wait.go", "forward_notification.go", "script_brought.go", "read_steps.go", "search/reader.go"},
 	"hash/maphash": {"keyspace/dense.go", "jsondoc/names.go", "jsondoc/parse.go"},
 }
 

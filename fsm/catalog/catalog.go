@@ -1,4 +1,4 @@
-// Package catalog holds the definitions that all shards of a server share: its change captures.
+// Package catalog holds the definitions that all shards of a server share: captures and indexes.
 //
 // The package has only the data and its encoding. fsm/catalog.go explains how shards agree on it.
 package catalog
@@ -18,18 +18,25 @@ import (
 type Catalog struct {
 	Version  uint64 // Only versions within one region are comparable.
 	Captures []Capture
+	Indexes  []Index
 }
+
+// Empty reports whether there are no definitions.
+func (c Catalog) Empty() bool { return len(c.Captures)+len(c.Indexes) == 0 }
 
 // ErrMalformed means that bytes are not an encoded catalog.
 var ErrMalformed = errors.New("malformed catalog")
 
-// captureTag precedes each capture, so that other kinds of definition can be added.
-const captureTag = 'c'
+// One of these tags precedes each definition.
+const captureTag, indexTag = 'c', 'i'
 
 // Content encodes the definitions without the version. It returns nil if there are none.
 func (c Catalog) Content() (b []byte) {
 	for i := range c.Captures {
 		b = c.Captures[i].Append(append(b, captureTag))
+	}
+	for _, x := range c.Indexes {
+		b = x.append(append(b, indexTag))
 	}
 	return b
 }
@@ -37,7 +44,14 @@ func (c Catalog) Content() (b []byte) {
 // ParseContent decodes the result of Content.
 func ParseContent(b []byte) (c Catalog, err error) {
 	for r := (wire.Reader{Rest: b}); len(r.Rest) > 0; {
-		tag, def := r.Byte(), ReadCapture(&r)
+		tag := r.Byte()
+		if tag == indexTag {
+			if c.Indexes = append(c.Indexes, readIndex(&r)); r.Bad || len(c.Indexes) > MaxIndexes {
+				return Catalog{}, ErrMalformed
+			}
+			continue
+		}
+		def := ReadCapture(&r)
 		duplicate := c.ByID(def.ID) != nil || c.ByName(def.DB, def.Name) != nil
 		if r.Bad || tag != captureTag || duplicate || len(c.Captures) == MaxCaptures {
 			return Catalog{}, ErrMalformed

@@ -1,6 +1,7 @@
 package keyspace
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"unsafe"
@@ -20,6 +21,7 @@ type Keyspace struct {
 	timed     timedHashes
 	parked    bool // see parked.go
 	hooks     []*beforeWrite
+	observer  Observer // may be nil
 	opened    []opened
 	freed     []freed       // in the order in which it was
 	flushed   []*slab.Arena // of databases that are gone
@@ -118,8 +120,17 @@ func (ks *Keyspace) BeforeWrite(hook func(db *DB, slot uint16, w Written)) (remo
 	}
 }
 
-// touch calls the hooks.
+// touch calls the hooks, and tells the observer about an existing key.
 func (ks *Keyspace) touch(db int, slot uint16, w Written) {
+	if ks.observer != nil || len(ks.hooks) > 0 {
+		ks.announce(db, slot, w)
+	}
+}
+
+func (ks *Keyspace) announce(db int, slot uint16, w Written) {
+	if e := cmp.Or(w.Value, w.Entry); e != nil && ks.observer != nil {
+		ks.observer.Changing(db, e.Key(), e)
+	}
 	for _, h := range ks.hooks {
 		h.call(ks.DB(db), slot, w)
 	}
@@ -194,6 +205,9 @@ func (ks *Keyspace) add(db int, slot uint16, key []byte) (*DB, *Entry) {
 	i := d.slots[slot].Add(Entry{Name: d.newName(key), Value: Value{access: ks.Fresh & accessMask}})
 	d.count(slot, 1)
 	ks.moves++
+	if ks.observer != nil {
+		ks.observer.Changing(db, d.slots[slot].At(i).Key(), nil)
+	}
 	return d, d.slots[slot].At(i)
 }
 
@@ -320,6 +334,7 @@ func (ks *Keyspace) ExpirySum(db int) (sum float64) {
 // Flush empties a database. The old content is returned: it no longer belongs
 // to the keyspace, but can be read until Settle, and while somebody has a hook.
 func (ks *Keyspace) Flush(db int) *DB {
+	ks.replacing(db)
 	place := ks.place(db)
 	old := *place
 	if *place = newDB(); db == Aside {
@@ -344,6 +359,8 @@ func (ks *Keyspace) Swap(a, b int) {
 	if a == b {
 		return
 	}
+	ks.replacing(a)
+	ks.replacing(b)
 	other := map[uint16]uint16{short(a): short(b), short(b): short(a)}
 	if len(ks.timed.heap) > 0 {
 		ks.sortTimed(func(n *timedHash) {

@@ -52,6 +52,18 @@ const (
 	LeaseEvicted          Bug = "leases and attached keys can be evicted"
 	LeaseExported         Bug = "files and Redis replicas get leases"
 
+	DeletedKeyFound     Bug = "a deleted key stays in its indexes"
+	ForeignSlotFound    Bug = "a query returns keys of slots that the shard does not serve"
+	QuerySeesLaterValue Bug = "a query returns a value that was written after it had matched the key"
+	CatalogUpdateLost   Bug = "concurrent changes to indexes overwrite each other"
+	QueryUnconfirmed    Bug = "a primary answers a query without confirming its leadership"
+	QueryIgnoresLocks   Bug = "a query does not wait for acknowledged cross-shard transactions"
+	QueryWhileBuilding  Bug = "a query runs on an incomplete index"
+	ExpiredKeyFound     Bug = "a query returns keys that have expired"
+	QueryMissesSlots    Bug = "a query does not check that every slot was read once"
+	QueryMixesSchemas   Bug = "shards answer a query with different definitions of the index"
+	QueriesNotIsolated  Bug = "writes continue during a transaction with queries"
+
 	ChangeDeliveredTwice    Bug = "a capture's stream takes an item twice"
 	ArrivalRecorded         Bug = "migrating keys and write-backs are captured again"
 	RollbackRecorded        Bug = "changes that were rolled back are captured"

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/internal/slab"
 	"github.com/quorate/quorate/internal/ticks"
+	"github.com/quorate/quorate/internal/vector"
 )
 
 // The collector lets garbage grow to the size of the live heap before it runs, which
@@ -65,7 +66,7 @@ func easeLoading(l loader, stop <-chan struct{}) {
 	}
 	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(samples)
-	debug.SetGCPercent(collectAt(samples[0].Value.Uint64(), uint64(slab.Held())))
+	debug.SetGCPercent(collectAt(samples[0].Value.Uint64(), uint64(slab.Held()+vector.Held())))
 }
 
 // tuned reports whether it is up to this process when it collects garbage.
@@ -85,7 +86,7 @@ func ReturnMemory(l loader, stop <-chan struct{}) {
 		case <-ticks.After(time.Second):
 		}
 		metrics.Read(samples)
-		if p := collectAt(samples[1].Value.Uint64(), uint64(slab.Held())); tune && (p > percent+percent/8 || p < percent-percent/8) {
+		if p := collectAt(samples[1].Value.Uint64(), uint64(slab.Held()+vector.Held())); tune && (p > percent+percent/8 || p < percent-percent/8) {
 			debug.SetGCPercent(p)
 			percent = p
 		}

@@ -80,3 +80,20 @@ func (r *Reader) Bool() bool { return r.Byte() == 1 }
 
 // Done reports whether the whole message was read without an error.
 func (r *Reader) Done() bool { return !r.Bad && len(r.Rest) == 0 }
+
+// AppendStrings appends a list for Reader.Strings.
+func AppendStrings(dst []byte, list []string) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(list)))
+	for _, s := range list {
+		dst = AppendBytes(dst, s)
+	}
+	return dst
+}
+
+// Strings reads the result of AppendStrings. The strings are copies.
+func (r *Reader) Strings() (list []string) {
+	for n := r.Count(); n > 0 && !r.Bad; n-- {
+		list = append(list, string(r.Bytes()))
+	}
+	return list
+}

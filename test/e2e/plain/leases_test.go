@@ -22,7 +22,7 @@ var fenceSteps = [][2]string{
 	{"FENCE a TOKEN ZUNIONSTORE c 3 d", "-ERR syntax error"},
 	{"FENCE a TOKEN EXEC", "-ERR FENCE accepts only"},
 	{"ONCE id LEASE RELEASE a TOKEN", "-ERR ONCE does not accept LEASE"},
-	{"SWAPDB 0 1", "-ERR SWAPDB is not allowed while leases or captures exist"},
+	{"SWAPDB 0 1", "-ERR SWAPDB is not allowed while leases, captures or indexes exist"},
 
 	{"ONCE id FENCE a TOKEN MULTI", "+OK"}, {"INCR b", "+QUEUED"}, {"INCR c", "+QUEUED"}, {"EXEC", "*2\r\n:3\r\n:1"},
 	{"ONCE id FENCE a 1 MULTI", "+OK"}, {"INCR b", "+QUEUED"}, {"INCR c", "+QUEUED"}, {"EXEC", "*2\r\n:3\r\n:1"},

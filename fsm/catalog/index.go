@@ -1,0 +1,57 @@
+package catalog
+
+import (
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/internal/wire"
+)
+
+// These limits apply to all indexes of a server together.
+const (
+	MaxIndexes    = 1024
+	MaxIndexBytes = 1 << 20 // As encoded.
+)
+
+// Index is the definition of a search index.
+//
+// It keeps the client's arguments instead of a parsed schema. A new option then needs no new encoding,
+// and applying a log entry does not depend on the parser.
+type Index struct {
+	ID      uint64 // Distinguishes indexes that have had the same name.
+	DB      int
+	Name    string
+	Args    []string // Those of FT.CREATE after the name, followed by the fields that FT.ALTER has added.
+	Aliases []string
+}
+
+func (x Index) append(dst []byte) []byte {
+	dst = wire.AppendBytes(wire.AppendNumbers(dst, x.ID, uint64(x.DB)), x.Name)
+	return wire.AppendStrings(wire.AppendStrings(dst, x.Args), x.Aliases)
+}
+
+func readIndex(r *wire.Reader) Index {
+	id, db := r.Number(), r.Number()
+	if db >= keyspace.MostDatabases {
+		r.Fail()
+	}
+	return Index{ID: id, DB: int(db), Name: string(r.Bytes()), Args: r.Strings(), Aliases: r.Strings()}
+}
+
+// Fingerprint identifies the definition, apart from its aliases.
+func (x Index) Fingerprint() uint64 {
+	x.Aliases = nil
+	return xxhash.Sum64(x.append(nil))
+}
+
+// FindIndex returns the position of the index with the given name or alias, or -1.
+func FindIndex(indexes []Index, db int, name string) int {
+	for i := range indexes {
+		if x := &indexes[i]; x.DB == db && (x.Name == name || slices.Contains(x.Aliases, name)) {
+			return i
+		}
+	}
+	return -1
+}

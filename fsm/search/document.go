@@ -1,0 +1,176 @@
+package search
+
+import (
+	"math"
+	"slices"
+
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/search/schema"
+	"github.com/quorate/quorate/fsm/search/text"
+	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// A document is one version of an indexed key.
+type document struct {
+	key string
+	// cells starts with the offset of each field's cells, and the end of the last. It is nil if the
+	// document does not fit the schema.
+	cells  []uint32
+	score  float64
+	length uint32 // The number of words, multiplied by the weights of their fields.
+	number uint32
+
+	expires    int64           // When the key or its next field expires, or zero.
+	born, died uint64          // Values of Index.version.
+	value      *keyspace.Value // Set once the keyspace no longer has this version.
+	slot       uint16
+}
+
+// field returns the cells of a field. d may be nil.
+func (d *document) field(i int) []uint32 {
+	if d == nil || d.cells == nil {
+		return nil
+	}
+	return d.cells[d.cells[i]:d.cells[i+1]]
+}
+
+// A fieldIndex finds documents by the values of one field.
+type fieldIndex interface {
+	// encode appends the cells for some values. old has those of the previous version. The new cells
+	// must then be passed to replace, unless they equal the old ones of the same document number.
+	encode(dst []uint32, v *fieldValues, old []uint32, language text.Language) []uint32
+	// replace changes the cells under which a document is found.
+	replace(doc uint32, old, next []uint32)
+	// cellBytes estimates the memory that the index needs for each cell.
+	cellBytes() int
+}
+
+// cost estimates the memory of a document in bytes, without the words that it shares with others.
+func (x *Index) cost(d *document) int64 {
+	const documentBytes = 96 + 8 + 48 // The structure, and its entries in docs and byKey.
+	bytes := int64(documentBytes + len(d.key) + 4*cap(d.cells))
+	if d.expires != 0 {
+		bytes += int64(cellsPerNumber * x.expiry.cellBytes())
+	}
+	for i, f := range x.fields {
+		bytes += int64(len(d.field(i))) * int64(f.cellBytes())
+	}
+	return bytes
+}
+
+// reindex makes the index reflect the entry of a key, which may be nil. It retains key.
+func (x *Index) reindex(key string, e *keyspace.Entry) {
+	old := x.byKey[key]
+	if e == nil && planted.On(planted.DeletedKeyFound) {
+		return
+	}
+	if old != nil {
+		x.withdraw(old)
+	}
+	read := old != nil && x.readers.canSee(old)
+	if x.version++; read {
+		old.died, x.retired = x.version, append(x.retired, old)
+	}
+	defer x.extractor.reset()
+	if !x.extractor.extract(key, e, x.now) {
+		if old != nil && !read {
+			x.purge(old)
+		}
+		return
+	}
+	d := x.newDocument(key, old)
+	if old == nil || read {
+		d.number, old = x.docs.add(), nil
+	} else {
+		d.number = old.number
+	}
+	*x.docs.at(d.number) = d
+	x.post(d.number, old, d)
+	x.publish(d)
+}
+
+// newDocument encodes what the extractor has found.
+func (x *Index) newDocument(key string, old *document) *document {
+	found := &x.extractor
+	d := &document{key: key, slot: hashslot.Of([]byte(key)), score: found.score, expires: found.expires, born: x.version}
+	if found.err != nil || found.filtered {
+		return d
+	}
+	cells, length := append(x.cells[:0], make([]uint32, len(x.fields)+1)...), 0.0
+	for i, f := range x.Schema.Fields {
+		cells[i] = uint32(len(cells))
+		if !f.NoIndex {
+			cells = x.fields[i].encode(cells, &found.fields[i], old.field(i), found.language)
+		}
+		if words := len(cells) - int(cells[i]); f.Type == schema.Text && words > 0 {
+			length += f.Weight * float64(words-(len(found.fields[i].texts)-1)) // Without the gaps.
+		}
+	}
+	cells[len(x.fields)] = uint32(len(cells))
+	d.cells, d.length = slices.Clone(cells), uint32(min(math.Ceil(length), math.MaxUint32))
+	if cap(cells) <= largestBuffer {
+		x.cells = cells
+	}
+	return d
+}
+
+// post updates the fields that differ between two versions with one number. Either may be nil.
+func (x *Index) post(number uint32, old, next *document) {
+	for i, f := range x.fields {
+		if before, after := old.field(i), next.field(i); !slices.Equal(before, after) {
+			f.replace(number, before, after)
+		}
+		switch missing := x.missing[i]; {
+		case missing == nil:
+		case next != nil && next.cells != nil && !x.extractor.fields[i].present:
+			missing.Add(number)
+		default:
+			missing.Remove(number)
+		}
+	}
+}
+
+// publish makes d the current version of its key.
+func (x *Index) publish(d *document) {
+	x.byKey[d.key] = d
+	if d.expires != 0 {
+		x.expiry.tree.Set(numberEntry{float64(d.expires), d.number})
+	}
+	if d.cells != nil {
+		x.live.Add(d.number)
+	} else if x.extractor.err != nil {
+		x.failed.Add(d.number)
+	}
+	x.count(d, 1)
+}
+
+// withdraw undoes publish.
+func (x *Index) withdraw(d *document) {
+	delete(x.byKey, d.key)
+	if d.expires != 0 {
+		x.expiry.tree.Delete(numberEntry{float64(d.expires), d.number})
+	}
+	x.live.Remove(d.number)
+	x.failed.Remove(d.number)
+	x.count(d, -1)
+}
+
+func (x *Index) count(d *document, sign int64) {
+	if x.bytes += sign * x.cost(d); d.cells == nil {
+		return
+	}
+	change := totals{sign, sign * int64(d.length)}
+	x.totals = x.totals.plus(change)
+	if sum := x.bySlot[d.slot].plus(change); sum.docs > 0 {
+		x.bySlot[d.slot] = sum
+	} else {
+		delete(x.bySlot, d.slot)
+	}
+}
+
+// purge removes a withdrawn version that no Reader can see.
+func (x *Index) purge(d *document) {
+	x.post(d.number, d, nil)
+	x.docs.remove(d.number)
+}

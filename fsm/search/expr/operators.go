@@ -1,0 +1,93 @@
+package expr
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/quorate/quorate/fsm/search/meter"
+)
+
+const powerPrecedence = 6
+
+var subtract = arithmetic(func(a, b float64) float64 { return a - b })
+
+// operators lists the binary operators. A token precedes those that are its prefixes.
+var operators = []struct {
+	token      string
+	precedence int
+	combine    func(a, b Expr) Expr
+}{
+	{"||", 1, func(a, b Expr) Expr {
+		return func(m *meter.Meter, row []Value) Value { return Bool(a(m, row).True() || b(m, row).True()) }
+	}},
+	{"&&", 2, func(a, b Expr) Expr {
+		return func(m *meter.Meter, row []Value) Value { return Bool(a(m, row).True() && b(m, row).True()) }
+	}},
+	{"==", 3, equality(true)},
+	{"!=", 3, equality(false)},
+	{"<=", 3, ordering(func(c int) bool { return c <= 0 })},
+	{">=", 3, ordering(func(c int) bool { return c >= 0 })},
+	{"<", 3, ordering(func(c int) bool { return c < 0 })},
+	{">", 3, ordering(func(c int) bool { return c > 0 })},
+	{"+", 4, arithmetic(func(a, b float64) float64 { return a + b })},
+	{"-", 4, subtract},
+	{"*", 5, arithmetic(func(a, b float64) float64 { return a * b })},
+	{"/", 5, arithmetic(divide)},
+	{"%", 5, arithmetic(math.Mod)},
+	{"^", powerPrecedence, arithmetic(math.Pow)},
+}
+
+// numberOf converts a value to a number, or fails the query.
+func numberOf(m *meter.Meter, v Value) float64 {
+	x, ok := v.Float()
+	if !ok {
+		m.Fail(fmt.Errorf("Could not convert value %.40q to a number", v.Text()))
+	}
+	return x
+}
+
+func arithmetic(f func(a, b float64) float64) func(a, b Expr) Expr {
+	return func(a, b Expr) Expr {
+		return func(m *meter.Meter, row []Value) Value {
+			m.Work(1)
+			return Num(f(numberOf(m, a(m, row)), numberOf(m, b(m, row))))
+		}
+	}
+}
+
+// numeric reports whether two values are compared as numbers.
+func numeric(a, b Value) bool { return min(a.Kind, b.Kind) == Number }
+
+func equality(want bool) func(a, b Expr) Expr {
+	return func(left, right Expr) Expr {
+		return func(m *meter.Meter, row []Value) Value {
+			a, b := left(m, row), right(m, row)
+			if m.Scanned(a.Size()); !numeric(a, b) {
+				return Bool((Compare(a, b) == 0) == want)
+			}
+			x, xOK := a.Float()
+			y, yOK := b.Float()
+			return Bool((xOK && yOK && x == y) == want)
+		}
+	}
+}
+
+func ordering(holds func(int) bool) func(a, b Expr) Expr {
+	return func(left, right Expr) Expr {
+		return func(m *meter.Meter, row []Value) Value {
+			a, b := left(m, row), right(m, row)
+			if m.Scanned(a.Size()); numeric(a, b) {
+				a, b = Num(numberOf(m, a)), Num(numberOf(m, b))
+			}
+			return Bool(!math.IsNaN(a.Num) && !math.IsNaN(b.Num) && holds(Compare(a, b)))
+		}
+	}
+}
+
+// divide returns NaN for a division by zero, as Redis does.
+func divide(a, b float64) float64 {
+	if b == 0 {
+		return math.NaN()
+	}
+	return a / b
+}

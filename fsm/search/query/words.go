@@ -1,0 +1,197 @@
+package query
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/fsm/search/schema"
+	"github.com/quorate/quorate/fsm/search/text"
+)
+
+// This file parses the conditions on TEXT and TAG fields.
+
+var errEmpty = errors.New("Use `INDEXEMPTY` in field creation in order to index and query for empty strings")
+
+// atNegativeNumber reports whether a "-" is a sign, and so part of a word.
+func (p *parser) atNegativeNumber() bool {
+	return len(p.rest) > 1 && p.rest[0] == '-' && '0' <= p.rest[1] && p.rest[1] <= '9'
+}
+
+func (p *parser) atWildcard() bool {
+	after, found := strings.CutPrefix(p.rest, "w")
+	return found && p.Dialect > 1 && (&scanner{rest: after}).atQuoted("'")
+}
+
+func (p *parser) wildcard() Pattern {
+	p.expect("w")
+	raw := p.quoted()
+	if name, found := strings.CutPrefix(raw, "$"); found && p.Params[name] != "" {
+		raw = p.Params[name]
+	}
+	return Pattern{Match: Wildcard, Text: raw}
+}
+
+// affix returns the kind of a pattern that has a "*" before it, after it, both or neither.
+func affix(before, after bool) Match {
+	switch {
+	case before && after:
+		return Infix
+	case before:
+		return Suffix
+	case after:
+		return Prefix
+	}
+	return Exact
+}
+
+// checkPattern refuses patterns that are too short or too long.
+func (p *parser) checkPattern(pattern Pattern) {
+	switch m := pattern.Match; {
+	case (m == Prefix || m == Suffix || m == Infix) && len(pattern.Text) < p.MinPrefix:
+		p.syntax("%q is too short for a pattern: search-min-prefix is %d", pattern.Text, p.MinPrefix)
+	case (m == Wildcard || m == Fuzzy) && len(pattern.Text) > text.MaxPattern:
+		p.syntax("a wildcard pattern or fuzzy word can have %d bytes", text.MaxPattern)
+	}
+}
+
+// textOperand parses a term. In dialect 1, consecutive words are one operand.
+func (p *parser) textOperand() *Node {
+	plain := p.atWord()
+	terms := []*Node{p.term()}
+	for p.Dialect == 1 && plain && !p.atEnd() && p.atWord() {
+		terms = append(terms, p.term())
+	}
+	return p.join(And, terms...)
+}
+
+func (p *parser) wordOrParam() string {
+	switch {
+	case p.attached("$"):
+		return p.param()
+	case p.atNegativeNumber() && p.attached("-"):
+		return "-" + p.word()
+	}
+	return p.word()
+}
+
+func (p *parser) term() *Node {
+	switch {
+	case p.atWildcard():
+		return p.wordNode(p.wildcard())
+	case p.at("%"):
+		return p.fuzzy()
+	}
+	before := p.attached("*")
+	switch {
+	case p.atPhrase():
+		raw := p.quoted()
+		if match := affix(before, p.attached("*")); match != Exact {
+			return p.wordNode(Pattern{Match: match, Text: text.Unescape(raw)})
+		}
+		return p.phrase(raw)
+	case before && !p.atWord() && !strings.HasPrefix(p.rest, "$"):
+		if p.inField {
+			p.syntax(`expected a word after "*"`)
+		} else if p.depth > 1 {
+			p.needDialect2(`a nested "*"`)
+		}
+		return p.node(Everything)
+	}
+	pattern := Pattern{Text: p.wordOrParam()}
+	if pattern.Match = affix(before, p.attached("*")); pattern.Match == Exact && !p.Verbatim {
+		pattern.Match = Stemmed
+	}
+	return p.wordNode(pattern)
+}
+
+func (p *parser) fuzzy() *Node {
+	const maxDistance = 3
+	pattern := Pattern{Match: Fuzzy}
+	for pattern.Distance < maxDistance && p.accept("%") {
+		pattern.Distance++
+	}
+	p.skipPunctuation()
+	pattern.Text = p.wordOrParam()
+	for range pattern.Distance {
+		p.expect("%")
+	}
+	return p.wordNode(pattern)
+}
+
+func (p *parser) phrase(raw string) *Node {
+	if raw == "" {
+		return p.wordNode(Pattern{})
+	}
+	var words []*Node
+	for word := range text.Words(raw) {
+		if words = append(words, p.wordNode(Pattern{Text: word})); p.err != nil {
+			break
+		}
+	}
+	n := p.join(And, words...)
+	if n != nil {
+		n.Slop, n.InOrder = 0, true
+	}
+	return n
+}
+
+func (p *parser) wordNode(pattern Pattern) *Node {
+	pattern.Text = text.Fold(pattern.Text)
+	switch p.checkPattern(pattern); {
+	case pattern.Match > Stemmed:
+	case p.schema.StopWords[pattern.Text] && !p.NoStopWords:
+		return nil
+	case pattern.Text == "" && !slices.ContainsFunc(p.fields, func(f *schema.Field) bool { return f.IndexEmpty }):
+		p.fail(errEmpty)
+	case pattern.Match == Stemmed:
+		pattern.Stem = p.Language.Stem(pattern.Text)
+	}
+	n := p.node(Word)
+	n.Fields, n.Patterns = p.fields, []Pattern{pattern}
+	return n
+}
+
+// tags parses "tag | ... }".
+func (p *parser) tags(f *schema.Field) *Node {
+	n := p.node(Tags)
+	for more := true; more; more = p.accept("|") {
+		pattern := p.tag()
+		if !f.CaseSensitive {
+			pattern.Text = text.Fold(pattern.Text)
+		}
+		if p.checkPattern(pattern); pattern.Text == "" && !f.IndexEmpty {
+			p.fail(errEmpty)
+		}
+		n.Patterns = append(n.Patterns, pattern)
+	}
+	p.expect("}")
+	return n
+}
+
+func (p *parser) tag() (pattern Pattern) {
+	before := p.accept("*")
+	switch {
+	case !before && p.atWildcard():
+		return p.wildcard()
+	case p.atPhrase():
+		pattern.Text = text.Unescape(p.quoted())
+	case p.attached("$"):
+		pattern.Text = p.param()
+	default:
+		start, length := p.rest, 0 // The length excludes spaces at the end, unless they are escaped.
+		for p.at("") && p.until(spaces+"*|{}") != "" {
+			length = len(start) - len(p.rest)
+		}
+		if pattern.Text = text.Unescape(start[:length]); length == 0 {
+			p.syntax("expected a tag")
+		}
+	}
+	if pattern.Match = affix(before, p.attached("*")); pattern.Match == Exact {
+		pattern.Text = TrimTag(pattern.Text)
+	}
+	return pattern
+}
+
+// TrimTag removes the spaces around a tag, which are not indexed.
+func TrimTag(tag string) string { return strings.Trim(tag, spaces) }

@@ -1,0 +1,107 @@
+package search
+
+import (
+	"github.com/quorate/quorate/fsm/search/expr"
+	"github.com/quorate/quorate/fsm/search/options"
+	"github.com/quorate/quorate/fsm/search/pipeline"
+	"github.com/quorate/quorate/fsm/search/request"
+	"github.com/quorate/quorate/fsm/search/schema"
+	"github.com/quorate/quorate/fsm/search/text"
+)
+
+// Run returns the shard's part of a query. stats is the sum over all shards, or nil if there is only one.
+func (r *Reader) Run(req *request.Request, stats Statistics) *pipeline.Collector {
+	e := newEvaluation(r, req)
+	matches, rows := e.matchAll(), pipeline.NewCollector(&req.Plan, &r.m)
+	if rows.CountOnly(matches.GetCardinality()) {
+		return rows
+	}
+	l := loader{newScorer(e, stats)}
+	early, late := l.columns(true), l.columns(false)
+	row := &pipeline.Row{Values: make([]expr.Value, len(req.Plan.Columns))}
+	for d := range r.documents(matches) {
+		row.Key, row.Doc = d.key, d.number
+		if r.m.Keep(-l.fill(row, d, early)) {
+			rows.Add(row)
+		}
+	}
+	for _, row := range rows.Rows() {
+		if r.m.Work(1) {
+			l.fill(row, *r.x.docs.at(row.Doc), late)
+		}
+	}
+	return rows
+}
+
+// A loader sets the columns that come from documents.
+type loader struct{ *scorer }
+
+func (l loader) columns(early bool) (columns []int) {
+	for i, c := range l.request.Plan.Columns {
+		if c.Source != pipeline.Computed && c.Early == early {
+			columns = append(columns, i)
+		}
+	}
+	return columns
+}
+
+// fill returns the bytes for which it has charged the query.
+func (l loader) fill(row *pipeline.Row, d *document, columns []int) (bytes int) {
+	for _, i := range columns {
+		v := &row.Values[i]
+		switch c := &l.request.Plan.Columns[i]; {
+		case c.Source == pipeline.Key:
+			*v = expr.Str(d.key)
+		case c.Source == pipeline.Score:
+			*v = expr.Num(l.score(d))
+		case c.Source == pipeline.Distance:
+			*v = l.distance(c, d)
+		case c.Source == pipeline.SortKey && c.Field.Type == schema.Numeric && !c.Field.NoIndex:
+			if *v = (expr.Value{}); len(d.field(c.Field.Number)) > 0 {
+				*v = expr.Num(numberAt(d.field(c.Field.Number)))
+			}
+		default:
+			*v = l.stored(c, d)
+			size := v.Size()
+			bytes += size
+			l.m.Keep(size)
+			l.m.Scanned(size)
+		}
+	}
+	return bytes
+}
+
+func (l loader) distance(c *pipeline.Column, d *document) (v expr.Value) {
+	if s := l.vectors[c.Vector]; s.matches != nil && s.matches.Contains(d.number) {
+		distance, _ := s.distance(d)
+		v = expr.Num(distance)
+	}
+	return v
+}
+
+func (l loader) stored(c *pipeline.Column, d *document) (v expr.Value) {
+	const lookupWork, arrayDialect = 4, 3
+	doc, ok := l.content(d)
+	if !ok {
+		return v
+	}
+	var err error
+	if arrays := l.request.Dialect >= arrayDialect; c.Source == pipeline.Document {
+		v, err = doc.whole(l.x.Schema, arrays)
+	} else {
+		v, err = doc.load(c.Location, arrays && c.Source == pipeline.Stored && !c.Operand)
+	}
+	if l.m.Fail(err); l.m.Work(lookupWork) && doc.hash == nil {
+		l.m.Scanned(doc.root.Size())
+	}
+	switch {
+	case v.Kind != expr.String || c.Field == nil:
+	case c.Field.Type == schema.Numeric:
+		if v.Num, ok = options.ParseNumber(v.Str); ok {
+			v.Kind = expr.Number
+		}
+	case c.Source == pipeline.SortKey && c.Field.SortsFolded():
+		v.Str = text.Fold(v.Str)
+	}
+	return v
+}
