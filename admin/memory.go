@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/slab"
+	"github.com/quorate/quorate/internal/vector"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/transport"
 )
@@ -45,8 +46,8 @@ type allocatorFigures struct {
 // allocator returns them.
 func (a *Admin) allocator() (f allocatorFigures) {
 	runtime.ReadMemStats(&f.heap)
-	held := uint64(slab.Held())
-	f.allocated, f.active, f.resident = f.heap.HeapAlloc, f.heap.HeapInuse+held, f.heap.HeapSys-f.heap.HeapReleased+held
+	held := uint64(slab.Held() + vector.Held())
+	f.allocated, f.active, f.resident = f.heap.HeapAlloc+uint64(vector.Held()), f.heap.HeapInuse+held, f.heap.HeapSys-f.heap.HeapReleased+held
 	for _, g := range a.Node.Groups() {
 		g.View(func(m *fsm.Machine) { f.allocated += uint64(m.Keyspace().InSlabs()) })
 	}
@@ -64,7 +65,7 @@ func (a *Admin) memoryMallocStats(s *transport.Session, _ [][]byte) {
 	s.Verbatim("txt", fmt.Sprintf("Go %s: %d bytes in %d objects, %d allocated and %d freed in all; %d from the system, %d of them idle, %d given back; %d collections\n"+
 		"Slabs: %d bytes of keys and strings, %d from the system\n",
 		runtime.Version(), m.HeapAlloc, m.HeapObjects, m.Mallocs, m.Frees, m.HeapSys, m.HeapIdle, m.HeapReleased, m.NumGC,
-		f.allocated-m.HeapAlloc, slab.Held()))
+		f.allocated-m.HeapAlloc, slab.Held()+vector.Held()))
 }
 
 func (a *Admin) memoryDoctor(s *transport.Session, _ [][]byte) {

@@ -11,12 +11,16 @@ type Family struct {
 
 const (
 	ofModule = "Provided by a Redis module, which is a native library with its own data types and file formats."
+	ofSearch = "This part of Redis's query engine is not implemented."
 	ofRedis8 = "This data type exists only in Redis 8. Valkey and earlier file formats do not support it."
 )
 
 // Absent are the families that clients may ask for.
 var Absent = []Family{
-	{[]string{"FT."}, "search indexes", ofModule},
+	{[]string{"FT.HYBRID", "FT.PROFILE"}, "rank fusion or query profiles", ofSearch},
+	{[]string{"FT.SUGADD", "FT.SUGDEL", "FT.SUGGET", "FT.SUGLEN", "FT.SYNDUMP", "FT.SYNUPDATE", "FT.SPELLCHECK", "FT.DICTADD", "FT.DICTDEL", "FT.DICTDUMP"},
+		"suggestions, synonyms or spelling", ofSearch},
+	{[]string{"FT.ADD", "FT.DEL", "FT.GET", "FT.MGET"}, "documents of RediSearch 1", "Redis has deprecated these commands. Use those for hashes."},
 	{[]string{"TS."}, "time series", ofModule},
 	{[]string{"BF.", "CF.", "CMS.", "TOPK.", "TDIGEST."}, "Bloom filters and other sketches", ofModule},
 	{[]string{"GRAPH."}, "graphs", ofModule},

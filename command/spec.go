@@ -73,11 +73,12 @@ const (
 	Transaction
 	Scripting
 	JSON
+	Search
 )
 
 var categoryNames = []string{"keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap",
 	"hyperloglog", "geo", "stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection",
-	"transaction", "scripting", "json"}
+	"transaction", "scripting", "json", "search"}
 
 // Names returns the categories' names without the "@".
 func (c Categories) Names() []string { return names(uint32(c), categoryNames) }

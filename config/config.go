@@ -118,7 +118,7 @@ var allDirectives, byName, byOtherName = index()
 
 func index() (all []*directive, names, others map[string]*directive) {
 	names, others = make(map[string]*directive), make(map[string]*directive)
-	for _, part := range [][]directive{table, ownTable, ldapTable, archiveTable, regionsTable, linksTable, replicaTable, inertTable, redisTable, otherTable} {
+	for _, part := range [][]directive{table, ownTable, searchTable, ldapTable, archiveTable, regionsTable, linksTable, replicaTable, inertTable, redisTable, otherTable} {
 		for i := range part {
 			d := &part[i]
 			all = append(all, d)

@@ -17,6 +17,8 @@ import (
 // new one. So it may be read by any number of goroutines without a lock, and
 // must not be written to. Call Current again to see later values.
 type Settings struct {
+	Search SearchSettings
+
 	// Where the server listens and what it writes.
 	Port             int64
 	Bind             []string // a leading "-" marks an address that may be missing; "*" and "::*" mean all

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/internal/membership"
 	"github.com/quorate/quorate/node/internal/migration"
 	"github.com/quorate/quorate/node/internal/placement"
+	"github.com/quorate/quorate/node/internal/queries"
 	"github.com/quorate/quorate/node/internal/routing"
 	"github.com/quorate/quorate/node/internal/settings"
 	"github.com/quorate/quorate/node/internal/storage"
@@ -183,3 +184,24 @@ var (
 func Unsettled(s *placement.State, removed string) string {
 	return membership.Unsettled(s, removed)
 }
+
+// Types of package queries.
+type (
+	Queries     = queries.Queries
+	IndexTarget = queries.Target
+	CursorPage  = queries.Page
+	CursorRead  = queries.CursorRead
+)
+
+// Constants of package queries.
+const (
+	SearchQuery    = queries.Search
+	AggregateQuery = queries.Aggregate
+	MaxCursors     = queries.MaxCursors
+)
+
+// Errors of package queries.
+var (
+	ErrNoIndex  = queries.ErrNoIndex
+	ErrNoCursor = queries.ErrNoCursor
+)

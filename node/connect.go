@@ -6,6 +6,7 @@ import (
 	"github.com/quorate/quorate/node/internal/membership"
 	"github.com/quorate/quorate/node/internal/migration"
 	"github.com/quorate/quorate/node/internal/placement"
+	"github.com/quorate/quorate/node/internal/queries"
 	"github.com/quorate/quorate/node/internal/routing"
 	"github.com/quorate/quorate/node/internal/settings"
 	"github.com/quorate/quorate/node/internal/storage"
@@ -29,6 +30,7 @@ func newNode(o Options) *Node {
 	n.swaps = migration.NewSwaps(w, n.leaders)
 
 	n.Captures = captures.New(w, n.leaders)
+	n.Queries = queries.New(w, n.leaders, n.Captures)
 	n.delivery = newDelivery(n)
 	n.Lending = newLending(n)
 	n.Forwarder = newForwarder(n)

@@ -17,6 +17,7 @@ type Module struct {
 // Modules lists the built-in modules.
 var Modules = []Module{
 	{Name: "ReJSON", Title: "JSON", Version: 80800, Prefix: "JSON.", Category: "json"},
+	{Name: "search", Title: "Search and query", Version: 21020, Prefix: "FT.", Category: "search"},
 }
 
 // ModuleNamed returns the built-in module with this name, ignoring case, or nil.

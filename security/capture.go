@@ -2,7 +2,6 @@ package security
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/quorate/quorate/command"
 )
@@ -27,13 +26,4 @@ func (r *Rules) ReadsCapture(spec *command.Spec, args [][]byte, db int, stream s
 		}
 	}
 	return false
-}
-
-// missesPrefix reports whether no single pattern is known to match all keys with a prefix. A pattern
-// does if it matches the prefix and ends in a wildcard, which an escape or a class could disguise.
-func (s *selector) missesPrefix(prefix string) bool {
-	return !slices.ContainsFunc(s.keys, func(p keyPattern) bool {
-		open := strings.HasSuffix(p.text, "*") && !strings.HasSuffix(p.text, `\*`) && !strings.Contains(p.text, "[")
-		return open && p.may&reading != 0 && match(p.text, []byte(prefix))
-	})
 }

@@ -46,6 +46,7 @@ func (g *Group) applyEntry(l *raft.Log) any {
 		return err
 	}
 	defer g.applyWaiters.notify()
+	g.Search.applied(g.machine)
 	g.Comparison.sumAfter(l.Index, l.Data)
 	g.noteFollowing(g.machine)
 	g.noteRegion(g.machine)
@@ -56,9 +57,7 @@ func (g *Group) applyEntry(l *raft.Log) any {
 	}
 	sealed, _ := g.machine.Transfer.Sealed()
 	g.gate.seal(sealed)
-	if owned, _ := g.machine.Owned(); owned != nil && !g.gate.needed.Load() {
-		g.gate.needed.Store(true)
-	}
+	g.gate.note(g.machine)
 	g.publish()
 	g.Eviction.account(g.machine)
 	g.Participant.applied(g.machine)
@@ -187,6 +186,8 @@ func (g *Group) install(m *fsm.Machine) {
 	sealed, _ := m.Transfer.Sealed()
 	g.gate.seal(sealed)
 	g.machine, g.unusable = m, nil
+	g.Search.applied(m)
+	g.gate.note(m)
 	g.noteFollowing(m)
 	g.noteRegion(m)
 	g.expiry.note(m)

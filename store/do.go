@@ -20,6 +20,11 @@ func (g *Group) Do(u *fsm.Unit) error {
 		return g.Participant.run(u)
 	}
 	g.awaitPieces(u)
+	if g.Search.graphs.congested.Load() != nil && u.Held == 0 {
+		if g.Search.graphs.delay(u) && u.Abandoned != nil && u.Abandoned() {
+			return ErrAbandoned
+		}
+	}
 	if g.gate.needed.Load() && u.Held == 0 {
 		phase, waited := g.gate.enter(u, g.stopped)
 		defer g.gate.leave(phase)

@@ -29,6 +29,9 @@ type Files struct {
 	// Temp opens a file without a name, which is gone when it is closed; nil: there is
 	// nowhere to have one.
 	Temp func() (*os.File, error)
+
+	// GraphDir is the directory for the graphs of vector indexes. If it is empty, they are not saved.
+	GraphDir string
 }
 
 // OpenFiles opens or creates the files of a replica in dir. sync reports whether
@@ -61,7 +64,8 @@ func OpenFiles(dir string, sync bool, log hclog.Logger) (*Files, error) {
 		return nil, errors.Join(fmt.Errorf("sync replica directory: %w", err), bolt.Close())
 	}
 	fault.Point("replica: after its files are made")
-	return &Files{Log: bolt, Stable: bolt, Snapshots: snaps, Close: bolt.Close, Temp: func() (*os.File, error) { return nameless(dir) }}, nil
+	return &Files{Log: bolt, Stable: bolt, Snapshots: snaps, Close: bolt.Close, Temp: func() (*os.File, error) { return nameless(dir) },
+		GraphDir: filepath.Join(dir, graphDir)}, nil
 }
 
 // createBolt makes an empty bolt file, which has its name only when it is complete: one that a power

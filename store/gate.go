@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/slots/hashslot"
 )
 
 // gate holds back clients' commands for slots that are changing their group. They would be refused otherwise, in the middle
@@ -19,7 +20,7 @@ import (
 //
 // Slots that the group has sealed without knowing who has them now are held back, too, but not for long: a new leader finds out.
 type gate struct {
-	needed atomic.Bool // slots can change their group: not so in the only one of a server in plain mode
+	needed atomic.Bool // false for the only shard of a server in plain mode, unless it has indexes
 	phase  atomic.Uint32
 	inside [2]atomic.Int64
 	turn   chan struct{}              // whoever closes it has put something there
@@ -30,11 +31,15 @@ type gate struct {
 type closedGate struct {
 	slots  fsm.SlotSet
 	held   uint64 // fsm.Unit.Held of those who pass; 0: nobody does
+	reads  bool   // reads pass
 	opened chan struct{}
 }
 
 // holds reports whether a unit has to wait. What may be about any slot does.
 func (c *closedGate) holds(u *fsm.Unit) bool {
+	if c.reads && !u.Writes() {
+		return false
+	}
 	for i := range u.Ops {
 		if op := &u.Ops[i]; op.Raw == nil && !op.Internal() && (op.Slot <= 0 && op.Across == nil || c.has(op)) {
 			return true
@@ -118,6 +123,13 @@ func (g *gate) seal(slots *fsm.SlotSet) {
 	}
 }
 
+// note starts to count commands once the state can require the gate to close.
+func (g *gate) note(m *fsm.Machine) {
+	if owned, _ := m.Owned(); (owned != nil || len(m.Search().All()) > 0) && !g.needed.Load() {
+		g.needed.Store(true)
+	}
+}
+
 func (g *gate) leave(phase uint32) { g.inside[phase].Add(-1) }
 
 // gatePoll is how often who has closed the gate looks whether the others are out.
@@ -131,6 +143,17 @@ func (g *Group) Hold(ctx context.Context, limit time.Duration, slots *fsm.SlotSe
 
 // HoldFor is Hold for units that belong together, and pass (fsm.Unit.Held).
 func (g *Group) HoldFor(ctx context.Context, limit time.Duration, slots *fsm.SlotSet, held uint64) (open func(), err error) {
+	return g.closeGate(ctx, limit, &closedGate{slots: *slots, held: held})
+}
+
+// HoldWrites is like Hold for all slots, but lets reads pass.
+func (g *Group) HoldWrites(ctx context.Context, limit time.Duration) (open func(), err error) {
+	c := &closedGate{reads: true}
+	c.slots.Add(0, hashslot.Count-1)
+	return g.closeGate(ctx, limit, c)
+}
+
+func (g *Group) closeGate(ctx context.Context, limit time.Duration, c *closedGate) (open func(), err error) {
 	select {
 	case g.gate.turn <- struct{}{}:
 	case <-ctx.Done():
@@ -138,7 +161,7 @@ func (g *Group) HoldFor(ctx context.Context, limit time.Duration, slots *fsm.Slo
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	c := &closedGate{slots: *slots, held: held, opened: make(chan struct{})}
+	c.opened = make(chan struct{})
 	g.gate.closed.Store(c)
 	open = func() {
 		if g.gate.closed.CompareAndSwap(c, nil) {
@@ -159,7 +182,7 @@ func (g *Group) HoldFor(ctx context.Context, limit time.Duration, slots *fsm.Slo
 		g.gate.phase.Add(1)
 		err = out(now)
 	}
-	for err == nil && g.lentIn(slots) { // and no new loans begin
+	for err == nil && g.lentIn(&c.slots) { // and no new loans begin
 		if !retry.Sleep(ctx, 10*gatePoll) {
 			err = ctx.Err()
 		}

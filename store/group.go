@@ -162,6 +162,7 @@ type Group struct {
 	Startup    Startup
 	Blocked    Blocked
 	Comparison Comparison
+	Search     Search
 	Participant
 	expiry       expiry
 	leaseClock   leaseClock
@@ -204,6 +205,8 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 	if err := g.Startup.noteFiles(o.Replica.Files); err != nil {
 		return nil, err
 	}
+	g.Search.applied(machine)
+	g.gate.note(machine)
 	g.Eviction.account(machine)
 	g.sizeEstimate.noteSnapshot(g.newestSnapshotSize(), machine.Used()) // of o.Begun, if it was set
 	if preloaded != nil {
@@ -236,6 +239,8 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 	g.wg.Go(func() { g.expiry.run(g.stopped) })
 	g.wg.Go(func() { g.leaseClock.run(g.stopped) })
 	g.wg.Go(g.Snapshots.snapshotLoop)
+	g.wg.Go(func() { g.Search.maintain(g.stopped) })
+	g.wg.Go(func() { g.Search.graphs.run(g.stopped) })
 	if o.MinReplicas != nil {
 		g.wg.Add(1)
 		go g.replicaLoop()

@@ -68,6 +68,17 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 	g.Comparison = Comparison{
 		state: state, propose: g.propose, pace: pace, spawn: g.wg.Go, stopped: g.stopped,
 	}
+	g.Search = Search{
+		state: state, primary: g, confirm: func() error { return g.Confirm() }, account: g.Eviction.account, wake: wakeChannel(),
+		graphs: graphs{
+			state: state, replayed: func() bool {
+				_, through := g.Startup.Replaying()
+				return through
+			},
+			wake:  wakeChannel(),
+			files: graphFiles{dir: o.Replica.Files.GraphDir, disk: o.Replica.Disk, log: g.log},
+		},
+	}
 	return g
 }
 

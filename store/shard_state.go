@@ -126,3 +126,20 @@ func (s *shardState) emptyLocked() {
 	// Collect now, or the new state would grow while the old one still occupies memory.
 	runtime.GC()
 }
+
+// exclusively calls f under the exclusive lock, unless the machine is unusable. f may change only what
+// is not replicated.
+func (s *shardState) exclusively(f func(*fsm.Machine)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.unusable == nil {
+		f(s.machine)
+	}
+}
+
+// withoutReadLock releases the caller's read lock while f runs.
+func (s *shardState) withoutReadLock(f func()) {
+	s.mu.RUnlock()
+	defer s.mu.RLock()
+	f()
+}

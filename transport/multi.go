@@ -261,6 +261,10 @@ func execTx(s *Session, args [][]byte) {
 		s.executeWrapped(&tx)
 		return
 	}
+	if tx.isolator() != nil {
+		s.executeIsolated(tx)
+		return
+	}
 	s.executeTx(tx)
 }
 

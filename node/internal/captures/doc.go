@@ -8,5 +8,5 @@
 // shard for every capture, even when idle. It collects the batches in memory, and logs only the items
 // that are ready, so that items which depend on each other share one entry.
 //
-// Without captures, the package sends no messages and sets no timers.
+// Without captures or indexes, the package sends no messages and sets no timers.
 package captures

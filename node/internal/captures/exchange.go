@@ -38,7 +38,7 @@ func (c *Captures) exchangeLoop(ctx context.Context, g *store.Group, wake <-chan
 	for b := backoff(); ctx.Err() == nil; {
 		role, own := roleOf(g)
 		var wait time.Duration
-		if len(own.Captures) > 0 {
+		if !own.Empty() {
 			role.mapEpoch, wait = c.n.Map().Epoch, checkInterval
 		}
 		var err error
@@ -46,7 +46,7 @@ func (c *Captures) exchangeLoop(ctx context.Context, g *store.Group, wake <-chan
 		case role == done || role.version == 0:
 		case role.master:
 			_, err = c.spread(ctx)
-		case len(own.Captures) > 0:
+		case !own.Empty():
 			err = c.compare(ctx, g.ID(), own)
 		}
 		if err != nil {

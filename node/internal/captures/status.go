@@ -37,6 +37,8 @@ type status struct {
 	Catalog   catalog.Catalog
 	Outboxes  map[uint64]outboxStatus // By the ID of the capture.
 	Marked    catalog.Catalog         // The capture whose stream is request.Key, if there is one.
+
+	IndexRefusal string // See fsm.Search.Refusal.
 }
 
 // outboxStatus describes one capture in one shard.
@@ -66,6 +68,8 @@ func (c *Captures) ask(ctx context.Context, req request) (*status, error) {
 		return nil, fmt.Errorf("shard %d is unavailable: %w", req.Shard, err)
 	case strings.HasPrefix(s.Refusal, "ERR "):
 		return nil, RefusedError(s.Refusal)
+	case s.Refusal == fsm.ErrCatalogChanged:
+		return nil, errors.New("other clients keep changing the definitions")
 	case s.Refusal != "":
 		return nil, errMigrating
 	}
@@ -124,6 +128,7 @@ func (c *Captures) serveStatus(_ context.Context, _ string, body []byte) ([]byte
 
 func (s *status) read(m *fsm.Machine, key *streamKey) {
 	s.Slots, _ = m.Owned()
+	s.IndexRefusal = m.Search().Refusal()
 	s.Secondary, s.Catalog, s.Outboxes = !m.Captures().Records(), m.Catalog(), map[uint64]outboxStatus{}
 	for _, def := range s.Catalog.Captures {
 		o := m.Captures().Outbox(def.ID)

@@ -143,3 +143,14 @@ const (
 	// SvcCaptureItems delivers changes: shard, capture ID and capture.Batch -> capture.Position.
 	SvcCaptureItems byte = 209
 )
+
+// Services of package queries.
+const (
+	// SvcQuery reads a shard's index: shard and question -> outcome, served slots and result.
+	SvcQuery byte = 210
+	// SvcPauseWrites begins or ends a pause: shard, token and whether to begin -> served slots, or
+	// nothing. Ending fails unless the pause has lasted.
+	SvcPauseWrites byte = 211
+	// SvcCursor reads a cursor: CursorRead -> next ID, total and rows, or nothing if it does not exist.
+	SvcCursor byte = 212
+)

@@ -1,0 +1,55 @@
+package searchapi
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// directives translates the options of FT.CONFIG.
+var directives = map[string]string{
+	"CURSOR_MAX_IDLE":     "search-cursor-max-idle",
+	"DEFAULT_DIALECT":     "search-default-dialect",
+	"MAXEXPANSIONS":       "search-max-prefix-expansions",
+	"MAXPREFIXEXPANSIONS": "search-max-prefix-expansions",
+	"MAXSEARCHRESULTS":    "search-max-search-results",
+	"MINPREFIX":           "search-min-prefix",
+	"ON_TIMEOUT":          "search-on-timeout",
+	"TIMEOUT":             "search-timeout",
+}
+
+// configure implements FT.CONFIG.
+func configure(c *call) error {
+	action, option, value := c.args.Keyword(), c.args.Keyword(), ""
+	if action == "SET" {
+		value = c.args.Text()
+	}
+	switch err := c.end(); {
+	case err != nil:
+		return err
+	case action == "GET":
+		c.writeOptions(option)
+		return nil
+	case action != "SET":
+		return fmt.Errorf("Unknown subcommand %.40q: use GET or SET", action)
+	case directives[option] == "":
+		return fmt.Errorf("Invalid option: %.40s is not supported by this server", option)
+	}
+	return c.done(c.server.SetConfig(c.Session, []string{directives[option], value}))
+}
+
+func (c *call) writeOptions(wanted string) {
+	var flat pairs
+	var nested []any
+	for _, option := range slices.Sorted(maps.Keys(directives)) {
+		if wanted == "*" || wanted == option {
+			value := c.server.Config.Get(directives[option])[0].Value
+			flat, nested = append(flat, option, value), append(nested, []string{option, value})
+		}
+	}
+	if c.Proto == 2 {
+		c.write(nested)
+	} else {
+		c.write(flat)
+	}
+}

@@ -1,0 +1,108 @@
+package searchapi
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/quorate/quorate/fsm/search"
+	"github.com/quorate/quorate/fsm/search/schema"
+	"github.com/quorate/quorate/node"
+)
+
+// info implements FT.INFO. Clients read the nested lists by position.
+func info(c *call) error {
+	t := c.target()
+	x, state, err := c.server.Queries.Info(c.ctx, t)
+	if err != nil {
+		return err
+	}
+	var attributes []any
+	for _, f := range x.Schema.Fields {
+		attributes = append(attributes, attribute(f, c.Proto))
+	}
+	all, own := c.server.Queries.Cursors(t.Name)
+	reply := slices.Concat(
+		pairs{"index_name", x.Name, "index_options", x.Schema.Options, "index_definition", definition(x.Schema), "attributes", attributes},
+		sizes(&state), progress(&state),
+		pairs{"cursor_stats", pairs{"global_idle", all, "global_total", all, "index_capacity", node.MaxCursors, "index_total", own}},
+	)
+	if x.Schema.CustomStopWords {
+		reply = append(reply, "stopwords_list", slices.Sorted(maps.Keys(x.Schema.StopWords)))
+	}
+	c.write(reply)
+	return nil
+}
+
+func definition(s *schema.Schema) pairs {
+	p := pairs{"key_type", "HASH", "prefixes", s.Prefixes}
+	if s.JSON {
+		p[1] = "JSON"
+	}
+	optional := func(name, value string) {
+		if value != "" {
+			p = append(p, name, value)
+		}
+	}
+	if optional("filter", s.FilterText); s.Language != 0 {
+		optional("default_language", s.Language.String())
+	}
+	optional("language_field", s.LanguageField.Identifier)
+	p = append(p, "default_score", s.Score)
+	optional("score_field", s.ScoreField.Identifier)
+	optional("payload_field", s.PayloadField.Identifier)
+	return p
+}
+
+func attribute(f *schema.Field, proto int) any {
+	p := pairs{"identifier", f.Identifier, "attribute", f.Name, "type", f.Type.String()}
+	v := f.Vector
+	shape := func() pairs {
+		return pairs{"data_type", v.Type.String(), "dim", v.Dim, "distance_metric", v.Metric.String()}
+	}
+	switch {
+	case f.Type == schema.Text:
+		p = append(p, "WEIGHT", f.Weight)
+	case f.Type == schema.Tag:
+		p = append(p, "SEPARATOR", f.Separator)
+	case v.Graph:
+		p = slices.Concat(p, pairs{"algorithm", "HNSW"}, shape(), pairs{"M", v.M, "ef_construction", v.EFConstruction})
+	case f.Type == schema.Vector:
+		p = slices.Concat(p, pairs{"algorithm", "FLAT"}, shape())
+	}
+	if proto > 2 {
+		return append(p, "flags", f.Flags())
+	}
+	for _, flag := range f.Flags() {
+		p = append(p, flag)
+	}
+	return []any(p)
+}
+
+// sizes reports zero for Redis's structures that have no counterpart. inverted_sz_mb has all memory
+// except that of vectors.
+func sizes(s *search.Info) pairs {
+	const megabyte = 1 << 20
+	inverted := float64(s.Bytes - min(s.VectorBytes, s.Bytes))
+	return pairs{
+		"num_docs", s.Docs, "max_doc_id", s.Docs, "num_terms", s.Terms, "num_records", s.Words,
+		"inverted_sz_mb", inverted / megabyte, "vector_index_sz_mb", float64(s.VectorBytes) / megabyte,
+		"total_inverted_index_blocks", 0, "offset_vectors_sz_mb", 0.0, "doc_table_size_mb", 0.0,
+		"sortable_values_size_mb", 0.0, "key_table_size_mb", 0.0, "total_index_memory_sz_mb", float64(s.Bytes) / megabyte,
+		"records_per_doc_avg", float64(s.Words) / float64(max(s.Docs, 1)), "bytes_per_record_avg", inverted / float64(max(s.Words, 1)),
+		"offsets_per_term_avg", 0.0, "offset_bits_per_record_avg", 0.0,
+	}
+}
+
+func progress(s *search.Info) pairs {
+	indexing, done, failure, key := 0, 1.0, "N/A", "N/A"
+	if s.Building {
+		indexing, done = 1, float64(s.Scanned)/float64(s.Keys)
+	}
+	if s.Failure != "" {
+		failure, key = s.Failure, string(s.FailedKey)
+	}
+	return pairs{
+		"hash_indexing_failures", s.Failures, "indexing", indexing, "percent_indexed", done, "pending_vectors", s.PendingVectors,
+		"Index Errors", pairs{"indexing failures", s.Failures, "last indexing error", failure, "last indexing error key", key},
+	}
+}

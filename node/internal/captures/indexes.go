@@ -1,0 +1,71 @@
+package captures
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/catalog"
+)
+
+// This file gives package queries access to the catalog.
+
+// Master returns a linearizable read of the catalog, and the error reply if indexes cannot be changed in
+// this region.
+func (c *Captures) Master(ctx context.Context) (_ catalog.Catalog, refusal string, err error) {
+	master := &status{}
+	err = persist(ctx, commandTimeout, "TRYAGAIN cannot read the definitions of the indexes", func(ctx context.Context) error {
+		s, err := c.askAt(ctx, fsm.CatalogSlot, request{})
+		if err == nil {
+			master = s
+		}
+		return err
+	})
+	return master.Catalog, master.IndexRefusal, err
+}
+
+// Spread offers the catalog to all shards once. exchangeLoop later reaches those that it misses.
+func (c *Captures) Spread(ctx context.Context) { _, _ = c.spread(ctx) }
+
+// EditIndexes changes the definitions of indexes with compare-and-swap. edit gets a copy of the list, and
+// may be called several times. If repeated is set, an earlier result of it may have been stored.
+//
+// The change takes effect when the master has it, because every query checks its definition with all
+// shards, including the master's.
+func (c *Captures) EditIndexes(ctx context.Context, edit func(all []catalog.Index, repeated bool) ([]catalog.Index, error)) error {
+	master, refusal, err := c.Master(ctx)
+	if err != nil {
+		return err
+	}
+	if refusal != "" {
+		return RefusedError(refusal)
+	}
+	repeated := false
+	const uncertain = "UNCERTAIN the definition may or may not have changed, so check it with FT.INFO"
+	err = persist(ctx, commandTimeout, uncertain, func(ctx context.Context) error {
+		if repeated {
+			s, err := c.askAt(ctx, fsm.CatalogSlot, request{})
+			if err != nil {
+				return err
+			}
+			master = s.Catalog
+		}
+		next, err := edit(slices.Clone(master.Indexes), repeated)
+		if err != nil {
+			return RefusedError(err.Error())
+		}
+		msg := fsm.SetIndexes(master.Version, next)
+		if len(next) > catalog.MaxIndexes || len(msg) > catalog.MaxIndexBytes {
+			return RefusedError(fmt.Sprintf("ERR too many indexes: a server can have %d, with definitions of %d bytes in total",
+				catalog.MaxIndexes, catalog.MaxIndexBytes))
+		}
+		repeated = true
+		_, err = c.askAt(ctx, fsm.CatalogSlot, request{Message: msg})
+		return err
+	})
+	if err == nil {
+		c.Spread(ctx)
+	}
+	return err
+}

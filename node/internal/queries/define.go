@@ -1,0 +1,186 @@
+package queries
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/quorate/quorate/fsm/catalog"
+	"github.com/quorate/quorate/fsm/search/schema"
+)
+
+// This file changes definitions. An edit may run again after it has taken effect, so each one recognizes
+// its own result.
+
+// These texts are Redis's. Client libraries match them.
+var (
+	errIndexExists = errors.New("Index already exists")
+	errAliasExists = errors.New("Alias already exists")
+	errNoAlias     = errors.New("Alias does not exist")
+)
+
+func (q *Queries) edit(ctx context.Context, edit func([]catalog.Index, bool) ([]catalog.Index, error)) (err error) {
+	// This fails in time if the catalog is unavailable, instead of after all changes that are ahead.
+	if _, _, err := q.catalog.Master(ctx); err != nil {
+		return err
+	}
+	q.editing <- struct{}{}
+	defer func() { <-q.editing }()
+	var refusal error // Keeps its identity, unlike the result of EditIndexes.
+	err = q.catalog.EditIndexes(ctx, func(all []catalog.Index, repeated bool) ([]catalog.Index, error) {
+		all, refusal = edit(all, repeated)
+		return all, refusal
+	})
+	if refusal != nil {
+		return refusal
+	}
+	return err
+}
+
+// check parses a definition, and authorizes the client for it.
+func (t Target) check(args []string) error {
+	s, err := schema.Parse(args)
+	if err != nil {
+		return err
+	}
+	return t.Authorize(s)
+}
+
+// find returns the index with a name or alias, if the client may use it.
+func (t Target) find(all []catalog.Index, name string) (*catalog.Index, error) {
+	i := catalog.FindIndex(all, t.DB, name)
+	if i < 0 {
+		return nil, ErrNoIndex
+	}
+	return &all[i], t.check(all[i].Args)
+}
+
+func withID(id uint64) func(catalog.Index) bool {
+	return func(x catalog.Index) bool { return x.ID == id }
+}
+
+// Create implements FT.CREATE. args follow the name.
+func (q *Queries) Create(ctx context.Context, t Target, args []string) error {
+	if err := t.check(args); err != nil {
+		return err
+	}
+	def := catalog.Index{ID: rand.Uint64(), DB: t.DB, Name: t.Name, Args: args}
+	return q.edit(ctx, func(all []catalog.Index, _ bool) ([]catalog.Index, error) {
+		switch {
+		case slices.ContainsFunc(all, withID(def.ID)):
+			return all, nil
+		case catalog.FindIndex(all, t.DB, t.Name) >= 0:
+			return nil, errIndexExists
+		}
+		return append(all, def), nil
+	})
+}
+
+// Alter implements FT.ALTER. fields follow SCHEMA ADD.
+func (q *Queries) Alter(ctx context.Context, t Target, fields []string) error {
+	var proposed []string
+	return q.edit(ctx, func(all []catalog.Index, repeated bool) ([]catalog.Index, error) {
+		x, err := t.find(all, t.Name)
+		if err != nil || repeated && slices.Equal(x.Args[:min(len(x.Args), len(proposed))], proposed) {
+			return all, err
+		}
+		proposed, err = schema.Extend(x.Args, fields)
+		x.Args = proposed
+		return all, err
+	})
+}
+
+// Drop implements FT.DROPINDEX. It deletes the documents first, so that it can be repeated after a
+// failure.
+func (q *Queries) Drop(ctx context.Context, t Target, documents bool) error {
+	master, refusal, err := q.catalog.Master(ctx)
+	if err != nil {
+		return err
+	}
+	if refusal != "" {
+		return errors.New(refusal)
+	}
+	x, err := t.find(master.Indexes, t.Name)
+	if err == nil && documents {
+		err = q.deleteDocuments(ctx, t, x)
+	}
+	if err != nil {
+		return err
+	}
+	return q.edit(ctx, func(all []catalog.Index, repeated bool) ([]catalog.Index, error) {
+		if !repeated && !slices.ContainsFunc(all, withID(x.ID)) {
+			return nil, ErrNoIndex
+		}
+		return slices.DeleteFunc(all, withID(x.ID)), nil
+	})
+}
+
+func (q *Queries) deleteDocuments(ctx context.Context, t Target, x *catalog.Index) error {
+	more := true
+	t.Name = x.Name // An alias could be moved meanwhile.
+	j := &job{
+		Target: t, question: question{kind: deleteAll},
+		prepare: func(a *attempt) (int, error) {
+			if a.ID != x.ID {
+				return 0, ErrNoIndex
+			}
+			return ownSettings.TimeoutMs, nil
+		},
+		run: func(ctx context.Context, a *attempt) error {
+			parts, err := a.ask(ctx)
+			more = slices.ContainsFunc(parts, func(part []byte) bool { return len(part) > 0 })
+			return err
+		},
+	}
+	for more {
+		if err := q.repeat(ctx, j); err != nil {
+			return fmt.Errorf("UNCERTAIN some documents may have been deleted, but not the index, so repeat the command: %w", err)
+		}
+	}
+	return nil
+}
+
+// removeAlias reports whether an alias has existed.
+func (t Target) removeAlias(all []catalog.Index, alias string) (bool, error) {
+	x, err := t.find(all, alias)
+	if x == nil || x.Name == alias {
+		return false, nil
+	}
+	x.Aliases = slices.DeleteFunc(slices.Clone(x.Aliases), func(a string) bool { return a == alias })
+	return true, err
+}
+
+// SetAlias implements FT.ALIASADD, and with replace FT.ALIASUPDATE.
+func (q *Queries) SetAlias(ctx context.Context, t Target, alias string, replace bool) error {
+	return q.edit(ctx, func(all []catalog.Index, repeated bool) ([]catalog.Index, error) {
+		x, err := t.find(all, t.Name)
+		switch {
+		case err != nil || repeated && slices.Contains(x.Aliases, alias):
+			return all, err
+		case x.Name != t.Name:
+			return nil, ErrNoIndex
+		}
+		existed, err := t.removeAlias(all, alias)
+		switch {
+		case existed && !replace:
+			return nil, errAliasExists
+		case catalog.FindIndex(all, t.DB, alias) >= 0:
+			return nil, errors.New("Alias conflicts with an existing index name")
+		}
+		x.Aliases = append(slices.Clip(x.Aliases), alias)
+		return all, err
+	})
+}
+
+// DeleteAlias implements FT.ALIASDEL. The target names the alias.
+func (q *Queries) DeleteAlias(ctx context.Context, t Target) error {
+	return q.edit(ctx, func(all []catalog.Index, repeated bool) ([]catalog.Index, error) {
+		existed, err := t.removeAlias(all, t.Name)
+		if !existed && !repeated {
+			err = errNoAlias
+		}
+		return all, err
+	})
+}

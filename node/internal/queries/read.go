@@ -1,0 +1,100 @@
+package queries
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/quorate/quorate/fsm/search"
+	"github.com/quorate/quorate/fsm/search/meter"
+	"github.com/quorate/quorate/fsm/search/pipeline"
+	"github.com/quorate/quorate/fsm/search/request"
+	"github.com/quorate/quorate/internal/wire"
+)
+
+// A Result is the outcome of FT.SEARCH or FT.AGGREGATE.
+type Result struct {
+	*request.Request
+	pipeline.Result
+}
+
+// Query runs a command of the kind Search or Aggregate. args follow the name of the index.
+func (q *Queries) Query(ctx context.Context, t Target, kind Kind, args []string, settings request.Settings) (*Result, error) {
+	r := &Result{}
+	return r, q.do(ctx, &job{
+		Target: t, question: question{kind: kind, args: args, settings: settings}, run: r.collect,
+		prepare: func(a *attempt) (timeoutMs int, err error) {
+			r.Request, err = a.parse(a.Schema)
+			return r.TimeoutMs, err
+		},
+	})
+}
+
+func (r *Result) collect(ctx context.Context, a *attempt) error {
+	if a.wantsStatistics = len(a.shards) > 1 && r.NeedsStatistics(); a.wantsStatistics {
+		parts, err := a.ask(ctx)
+		if err != nil {
+			return err
+		}
+		var sum search.Statistics
+		for _, part := range parts {
+			sum.Add(part)
+		}
+		a.wantsStatistics, a.statistics = false, sum.Append(nil)
+	}
+	parts, err := a.ask(ctx)
+	if err != nil {
+		return err
+	}
+	merger := pipeline.NewMerger(&r.Plan, &meter.Meter{Pause: func() error {
+		if err := ctx.Err(); err != nil {
+			return transient{err}
+		}
+		return nil
+	}})
+	for i := range parts {
+		merger.Add(parts[i])
+		parts[i] = nil
+	}
+	r.Result, err = merger.Finish()
+	return err
+}
+
+// gather asks all shards a question that needs no parsing.
+func (q *Queries) gather(ctx context.Context, t Target, asked question) (x *Index, parts [][]byte, err error) {
+	err = q.do(ctx, &job{Target: t, question: asked, run: func(ctx context.Context, a *attempt) (err error) {
+		x = a.Index
+		parts, err = a.ask(ctx)
+		return err
+	}})
+	if err != nil {
+		return nil, nil, err
+	}
+	return x, parts, nil
+}
+
+// ownSettings apply to the commands that search-timeout does not limit.
+var ownSettings = request.Settings{TimeoutMs: 5000}
+
+// Info implements FT.INFO.
+func (q *Queries) Info(ctx context.Context, t Target) (_ *Index, sum search.Info, _ error) {
+	x, parts, err := q.gather(ctx, t, question{kind: info, settings: ownSettings})
+	for _, part := range parts {
+		var one search.Info
+		if json.Unmarshal(part, &one) != nil {
+			err = errMalformed
+		}
+		sum.Add(one)
+	}
+	return x, sum, err
+}
+
+// TagValues implements FT.TAGVALS.
+func (q *Queries) TagValues(ctx context.Context, t Target, field string, settings request.Settings) (tags []string, _ error) {
+	_, parts, err := q.gather(ctx, t, question{kind: tagValues, args: []string{field}, settings: settings})
+	for _, part := range parts {
+		tags = append(tags, (&wire.Reader{Rest: part}).Strings()...)
+	}
+	slices.Sort(tags)
+	return slices.Compact(tags), err
+}

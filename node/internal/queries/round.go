@@ -1,0 +1,161 @@
+package queries
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/store"
+)
+
+// This file asks all shards, and repeats that until their answers fit together.
+
+const (
+	// longestTimeout applies to TIMEOUT 0, because a shard on another node does not learn that the
+	// client has left.
+	longestTimeout = 10 * time.Minute
+	// shardWait is how long a shard waits for its index to become readable, before it reports the cause.
+	shardWait = 200 * time.Millisecond
+)
+
+// A transient error may go away on another attempt.
+type transient struct{ error }
+
+func (t transient) Unwrap() error { return t.error }
+
+var (
+	errMigrating = transient{errors.New("slots are migrating")}
+	errTimeout   = errors.New("Timeout limit was reached")
+)
+
+func backoff() retry.Backoff {
+	return retry.Backoff{Min: time.Millisecond, Max: 50 * time.Millisecond, Factor: 2}
+}
+
+// An attempt is one try of a command with one definition.
+type attempt struct {
+	*Index
+	question
+	q      *Queries
+	shards []uint32
+}
+
+// ask returns the bodies of all shards' answers to the question.
+func (a *attempt) ask(ctx context.Context) ([][]byte, error) {
+	deadline, _ := ctx.Deadline()
+	a.waitMs = int(max(min(shardWait, time.Until(deadline)/2), 0).Milliseconds())
+	answers, errs := make([][]byte, len(a.shards)), make([]error, len(a.shards))
+	send := func(i int) {
+		body := a.append(wire.AppendNumbers(nil, uint64(a.shards[i])))
+		answers[i], errs[i] = a.q.leaders.SendToLeader(ctx, a.shards[i], core.SvcQuery, body)
+	}
+	var wg sync.WaitGroup
+	for i := 1; i < len(a.shards); i++ {
+		wg.Go(func() { send(i) }) // Awaited below.
+	}
+	send(0)
+	wg.Wait()
+	var covered coverage
+	for i, err := range errs {
+		if err != nil {
+			errs[i] = transient{fmt.Errorf("shard %d did not answer: %w", a.shards[i], err)}
+		} else if answers[i], errs[i] = covered.read(answers[i]); errors.Is(errs[i], store.ErrOtherIndex) {
+			return nil, errs[i] // Any other error may be due to that.
+		}
+	}
+	if !covered.exact() && !planted.On(planted.QueryMissesSlots) {
+		errs = append(errs, errMigrating)
+	}
+	return answers, cmp.Or(errs...)
+}
+
+// A job is a command that reads an index.
+type job struct {
+	Target
+	question
+	// prepare checks the command against a definition, and returns its timeout in milliseconds. If it is
+	// nil, that of the settings applies.
+	prepare func(*attempt) (int, error)
+	run     func(context.Context, *attempt) error
+}
+
+// do repeats a job until it succeeds, fails permanently, or runs out of time.
+func (q *Queries) do(ctx context.Context, j *job) error {
+	err := q.repeat(ctx, j)
+	if q.Total.Add(1); err != nil {
+		q.Failed.Add(1)
+	}
+	if errors.Is(err, errTimeout) {
+		q.TimedOut.Add(1)
+	}
+	return err
+}
+
+func (q *Queries) repeat(ctx context.Context, j *job) error {
+	known, fresh, start := q.known.Load(), false, time.Now()
+	var cause error // Why the previous attempt has failed.
+	for b := backoff(); ; {
+		a, timeout, err := q.prepare(j, known)
+		if err != nil && fresh {
+			return err
+		}
+		outdated := err != nil
+		if !outdated {
+			err = runUntil(ctx, start.Add(timeout), j, a)
+			switch _, again := errors.AsType[transient](err); {
+			case !again:
+				return err
+			case time.Since(start) >= timeout || ctx.Err() != nil:
+				return outOfTime(cause, timeout)
+			case j.Isolated && errors.Is(err, store.ErrIndexBuilding), q.n.Stopping():
+				return outOfTime(err, timeout)
+			}
+			if outdated = errors.Is(err, store.ErrOtherIndex); outdated && fresh {
+				q.catalog.Spread(ctx)
+			}
+			if !outdated || fresh {
+				cause = err
+				b.Sleep(ctx)
+			}
+		}
+		if outdated {
+			if known, err = q.refresh(ctx); err != nil {
+				return err
+			}
+			fresh = true
+		}
+	}
+}
+
+func outOfTime(cause error, timeout time.Duration) error {
+	if cause != nil {
+		return fmt.Errorf("TRYAGAIN the query cannot see all data now: %w", cause)
+	}
+	return fmt.Errorf("%w: not all shards answered within %d ms. Narrow the query, or raise its TIMEOUT", errTimeout, timeout.Milliseconds())
+}
+
+func (q *Queries) prepare(j *job, known *definitions) (a *attempt, timeout time.Duration, err error) {
+	a = &attempt{question: j.question, q: q}
+	if a.Index, err = j.in(known); err != nil {
+		return nil, 0, err
+	}
+	a.IndexRef = store.IndexRef{DB: j.Target.DB, Name: j.Target.Name, Fingerprint: a.fingerprint}
+	ms := j.settings.TimeoutMs
+	if a.shards, err = q.shards(); err == nil && j.prepare != nil {
+		ms, err = j.prepare(a)
+	}
+	return a, min(cmp.Or(time.Duration(ms)*time.Millisecond, longestTimeout), longestTimeout), err
+}
+
+func runUntil(ctx context.Context, deadline time.Time, j *job, a *attempt) error {
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	return j.run(ctx, a)
+}

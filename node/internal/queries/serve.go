@@ -1,0 +1,155 @@
+package queries
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/search"
+	"github.com/quorate/quorate/fsm/search/pipeline"
+	"github.com/quorate/quorate/fsm/search/request"
+	"github.com/quorate/quorate/fsm/search/schema"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/slots/hashslot"
+	"github.com/quorate/quorate/store"
+)
+
+// This file answers a question as the primary of one shard.
+
+const (
+	maxAnswerBytes = 240 << 20 // Just below the largest frame between nodes.
+	deleteBatch    = 1000
+)
+
+func refuse(reply string) ([]byte, error) { return append([]byte{refused}, reply...), nil }
+
+// serveQuery implements core.SvcQuery. It returns an error if another attempt may succeed.
+func (q *Queries) serveQuery(ctx context.Context, _ string, body []byte) ([]byte, error) {
+	r := &wire.Reader{Rest: body}
+	shard, asked := uint32(r.Number()), readQuestion(r)
+	if r.Bad {
+		return nil, errMalformed
+	}
+	g, err := q.leaders.LedGroup(shard)
+	if err != nil {
+		return nil, err
+	}
+	answer, err := shardQuery{asked, g}.answer(ctx)
+	switch _, final := errors.AsType[store.QueryError](err); {
+	case errors.Is(err, store.ErrOtherIndex):
+		return []byte{otherIndex}, nil
+	case errors.Is(err, store.ErrIndexBuilding):
+		return []byte{building}, nil
+	case errors.Is(err, store.ErrNoMemory):
+		return refuse("OOM the server has too little memory left for this query")
+	case final:
+		return refuse(err.Error())
+	case len(answer) > maxAnswerBytes:
+		return refuse("The result of one shard is larger than 240 MiB: add a LIMIT, or load fewer fields")
+	}
+	return answer, err
+}
+
+type shardQuery struct {
+	*question
+	g *store.Group
+}
+
+// read runs on the index, and starts the answer.
+func (s shardQuery) read(ctx context.Context, run func(*search.Reader)) ([]byte, error) {
+	wait := time.Duration(s.waitMs) * time.Millisecond
+	served, err := s.g.Search.Read(ctx, store.IndexRead{IndexRef: s.IndexRef, Wait: wait, Incomplete: s.kind == info, Run: run})
+	return appendServed(served), err
+}
+
+func (s shardQuery) answer(ctx context.Context) ([]byte, error) {
+	switch x, err := s.g.Search.Find(s.IndexRef); {
+	case err != nil:
+		return nil, err
+	case s.kind == Search || s.kind == Aggregate:
+		return s.rows(ctx, x.Schema)
+	case s.kind == tagValues && len(s.args) == 1:
+		return s.tags(ctx, x.Schema.Field(s.args[0]))
+	case s.kind == deleteAll:
+		return s.delete(ctx)
+	case s.kind == info:
+		var found search.Info
+		answer, err := s.read(ctx, func(r *search.Reader) { found = r.Info() })
+		body, _ := json.Marshal(found) // Numbers and strings cannot fail.
+		return append(answer, body...), err
+	}
+	return nil, errMalformed
+}
+
+func (q *question) parse(s *schema.Schema) (*request.Request, error) {
+	if q.kind == Aggregate {
+		return request.Aggregate(s, q.args, q.settings)
+	}
+	return request.Search(s, q.args, q.settings)
+}
+
+func (s shardQuery) rows(ctx context.Context, of *schema.Schema) ([]byte, error) {
+	req, err := s.parse(of)
+	if err != nil {
+		return refuse(err.Error())
+	}
+	var stats search.Statistics
+	if s.wantsStatistics {
+		answer, err := s.read(ctx, func(r *search.Reader) { stats = r.Statistics(req) })
+		return stats.Append(answer), err
+	}
+	stats.Add(s.statistics)
+	var rows *pipeline.Collector
+	answer, err := s.read(ctx, func(r *search.Reader) { rows = r.Run(req, stats) })
+	if err != nil {
+		return nil, err
+	}
+	return rows.Append(answer), nil
+}
+
+func (s shardQuery) tags(ctx context.Context, f *schema.Field) ([]byte, error) {
+	switch {
+	case f == nil:
+		return refuse("No such field")
+	case f.Type != schema.Tag:
+		return refuse("Not a tag field")
+	}
+	var tags []string
+	answer, err := s.read(ctx, func(r *search.Reader) { tags = r.TagValues(f) })
+	return wire.AppendStrings(answer, tags), err
+}
+
+// delete deletes one batch of documents, as a client's DEL commands would.
+func (s shardQuery) delete(ctx context.Context) ([]byte, error) {
+	var keys []string
+	answer, err := s.read(ctx, func(r *search.Reader) { keys = r.Keys(deleteBatch) })
+	if err != nil || len(keys) == 0 {
+		return answer, err
+	}
+	u, del := &fsm.Unit{Reply: &resp.Writer{Proto: 2}}, fsm.CommandOf("DEL")
+	for _, key := range keys {
+		args := [][]byte{[]byte("DEL"), []byte(key)}
+		u.Ops = append(u.Ops, fsm.Op{Cmd: del, Args: args, DB: s.DB, Slot: int(hashslot.Of(args[1]))})
+	}
+	if err := s.g.Do(u); err != nil {
+		return nil, err
+	}
+	more := len(keys) == deleteBatch || u.Ran > 0
+	for reply := range bytes.Lines(u.Reply.Buf) {
+		switch {
+		case reply[0] != '-':
+		case fsm.HasStrayed(reply) || bytes.HasPrefix(reply, []byte("-MOVED")) || bytes.HasPrefix(reply, []byte("-TRYAGAIN")):
+			return nil, errMigrating
+		default:
+			return refuse(string(bytes.TrimSpace(reply[1:])))
+		}
+	}
+	if more {
+		answer = append(answer, 1)
+	}
+	return answer, nil
+}

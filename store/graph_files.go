@@ -1,0 +1,99 @@
+package store
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/quorate/quorate/internal/fsutil"
+	"github.com/quorate/quorate/internal/vector"
+)
+
+// graphFiles keeps HNSW graphs across restarts. The files are a local cache: one that is missing,
+// outdated or damaged only leaves more vectors to be linked again. In snapshots, graphs would make
+// replicas differ, and would be rewritten whether or not they had changed.
+type graphFiles struct {
+	dir  string // If it is empty, nothing is saved.
+	disk *Disk  // May be nil.
+	log  hclog.Logger
+
+	kept   []string
+	pruned bool
+}
+
+const (
+	graphDir      = "graphs"
+	saveInterval  = 10 * time.Second
+	smallestSaved = 1000 // Fewer vectors are linked within a second.
+)
+
+func (f *graphFiles) load(g *graph) {
+	if g.nextSave = time.Now().Add(saveInterval); f.dir == "" || g.file == "" {
+		return
+	}
+	file, err := os.Open(filepath.Join(f.dir, g.file))
+	if err == nil {
+		err = errors.Join(g.Load(file), file.Close())
+	}
+	switch {
+	case err == nil:
+		g.saved = g.Changes()
+		f.log.Info("loaded vector graph", "index", g.owner.Def.Name, "vectors", g.Len(), "pending", g.Pending())
+	case !errors.Is(err, os.ErrNotExist) && !errors.Is(err, vector.ErrClosed):
+		f.log.Warn("cannot load vector graph, so it is being rebuilt", "index", g.owner.Def.Name, "error", err)
+	}
+}
+
+// save writes a graph if it has changed. Unless the replica is closing, at least 1% must have changed,
+// and saving takes at most 5% of the time.
+func (f *graphFiles) save(g *graph, closing bool) {
+	changes, start := g.Changes(), time.Now()
+	if f.dir == "" || g.file == "" || g.Len() < smallestSaved || changes == g.saved ||
+		!closing && (changes-g.saved < uint64(g.Len()/100) || start.Before(g.nextSave)) {
+		return
+	}
+	if err := f.write(g); err == nil {
+		g.saved = changes
+	} else if !errors.Is(err, vector.ErrClosed) {
+		f.log.Warn("cannot save vector graph", "index", g.owner.Def.Name, "error", err)
+	}
+	g.nextSave = time.Now().Add(max(saveInterval, 20*time.Since(start)))
+}
+
+func (f *graphFiles) write(g *graph) error {
+	if f.disk != nil && (f.disk.Full() || f.disk.Free()-f.disk.minFree.Load() < g.MemUsage()) { // That is more than the file needs.
+		return errors.New("too little disk space is left")
+	}
+	if err := os.Mkdir(f.dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
+		return err
+	}
+	file, err := fsutil.Create(filepath.Join(f.dir, g.file), fsutil.Options{Durability: fsutil.SyncContent})
+	if err != nil {
+		return err
+	}
+	if err := g.Save(file); err != nil {
+		return errors.Join(err, file.Abort())
+	}
+	return file.Commit()
+}
+
+// keepOnly deletes the files of dropped indexes, and those that a crash has left unfinished.
+func (f *graphFiles) keepOnly(names []string) {
+	if f.dir == "" || f.pruned && slices.Equal(names, f.kept) {
+		return
+	}
+	f.kept, f.pruned = names, true
+	entries, _ := os.ReadDir(f.dir) // It exists only once a graph has been saved.
+	for _, e := range entries {
+		if slices.Contains(names, e.Name()) {
+			continue
+		}
+		if err := os.Remove(filepath.Join(f.dir, e.Name())); err != nil {
+			f.log.Warn("cannot delete unused vector graph", "error", err)
+		}
+	}
+}

@@ -1,0 +1,173 @@
+package store
+
+import (
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/search"
+	"github.com/quorate/quorate/internal/vector"
+)
+
+// graphs links the pending vectors of a replica's indexes into their HNSW graphs. It does not need the
+// shard's lock for that, so applying an entry never waits for a graph. Instead, the primary delays
+// writes to an index whose backlog keeps growing.
+type graphs struct {
+	state    *shardState
+	replayed func() bool // Before the log has been replayed, a graph's file would match too few vectors.
+	files    graphFiles
+	wake     chan struct{}
+
+	all       []*graph                        // Owned by run.
+	any       atomic.Bool                     // An index has a vector field.
+	congested atomic.Pointer[[]*search.Index] // Nil if no index is.
+}
+
+// A graph is the state of one vector field.
+type graph struct {
+	*vector.Index
+	owner *search.Index
+	file  string // Empty for a FLAT field.
+
+	lowestBacklog int    // A rebuild's backlog does not delay writes.
+	saved         uint64 // Changes at the time of the file.
+	nextSave      time.Time
+}
+
+const (
+	maxBacklog    = 10_000 // Every query scans the pending vectors.
+	maxWriteDelay = time.Second
+	graphInterval = 100 * time.Millisecond // Between checks for new graphs while there is work.
+)
+
+func (gs *graphs) run(stop <-chan struct{}) {
+	defer func() {
+		for _, g := range gs.all {
+			gs.files.save(g, true)
+		}
+	}()
+	for {
+		var again <-chan time.Time
+		if !gs.refresh() {
+			again = time.After(graphInterval)
+		} else if len(gs.all) > 0 {
+			again = time.After(saveInterval)
+		}
+		if gs.work(stop) {
+			wakeUp(gs.wake)
+		}
+		for _, g := range gs.all {
+			gs.files.save(g, false)
+		}
+		select {
+		case <-gs.wake:
+		case <-again:
+		case <-stop:
+			return
+		}
+	}
+}
+
+// refresh updates the list of graphs and their files. It returns false if that is not possible yet.
+func (gs *graphs) refresh() bool {
+	var found []*graph
+	var files []string
+	if !gs.replayed() || !gs.state.usable(func(m *fsm.Machine) bool {
+		found, files = graphsOf(m)
+		gs.any.Store(m.Search().HasVectors())
+		return true
+	}) {
+		gs.all = nil
+		return false
+	}
+	for i, g := range found {
+		if known := slices.IndexFunc(gs.all, func(old *graph) bool { return old.Index == g.Index }); known >= 0 {
+			found[i] = gs.all[known]
+		} else {
+			gs.files.load(g)
+			g.lowestBacklog = g.Pending()
+		}
+	}
+	gs.all = found
+	gs.files.keepOnly(files)
+	return true
+}
+
+// graphsOf returns the vector fields of the complete indexes, and the file names of all.
+func graphsOf(m *fsm.Machine) (found []*graph, files []string) {
+	for _, x := range m.Search().All() {
+		for field, vectors := range x.Vectors() {
+			g := &graph{Index: vectors, owner: x}
+			if field.Vector.Graph {
+				g.file = fmt.Sprintf("%016x-%d.hnsw", x.Def.ID, field.Number) // FT.ALTER keeps both.
+				files = append(files, g.file)
+			}
+			if x.Built() {
+				found = append(found, g)
+			}
+		}
+	}
+	return found, files
+}
+
+// work serves the graphs in turn for a while, and reports whether more remains to be done.
+func (gs *graphs) work(stop <-chan struct{}) bool {
+	busy := slices.Clone(gs.all)
+	defer gs.measure()
+	for end := time.Now().Add(graphInterval); len(busy) > 0 && time.Now().Before(end); gs.measure() {
+		busy = slices.DeleteFunc(busy, func(g *graph) bool {
+			if !takeTurn(stop) {
+				return true
+			}
+			defer giveTurn()
+			for start := time.Now(); time.Since(start) < timeSlice; {
+				if !g.Work() {
+					return true
+				}
+			}
+			return false
+		})
+	}
+	return len(busy) > 0
+}
+
+func (gs *graphs) measure() {
+	var congested []*search.Index
+	for _, g := range gs.all {
+		backlog := g.Pending()
+		if g.lowestBacklog = min(g.lowestBacklog, backlog); backlog > g.lowestBacklog+maxBacklog {
+			congested = append(congested, g.owner)
+		}
+	}
+	if congested == nil {
+		gs.congested.Store(nil)
+	} else {
+		gs.congested.Store(&congested)
+	}
+}
+
+// delay holds back a batch while it would add to a congested index, but not beyond maxWriteDelay.
+func (gs *graphs) delay(u *fsm.Unit) (waited bool) {
+	const poll = 2 * time.Millisecond
+	for end := time.Now().Add(maxWriteDelay); gs.affects(u) && time.Now().Before(end); waited = true {
+		time.Sleep(poll)
+	}
+	return waited
+}
+
+func (gs *graphs) affects(u *fsm.Unit) (found bool) {
+	congested := gs.congested.Load()
+	for i := 0; congested != nil && i < len(u.Ops) && !found; i++ {
+		if u.Ops[i].Growth() == 0 {
+			continue
+		}
+		u.Ops[i].Uses(func(db int, key []byte, use fsm.Use) {
+			found = found || use.Writes && slices.ContainsFunc(*congested, func(x *search.Index) bool {
+				return x.Def.DB == db && x.Schema.Covers(string(key))
+			})
+		})
+	}
+	return found
+}

@@ -1,0 +1,215 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"runtime"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/search"
+	"github.com/quorate/quorate/internal/headroom"
+	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/retry"
+)
+
+// Search runs queries on a shard's indexes, and does their background work.
+//
+// Both hold the shard's lock for one time slice at most. After its first slice, such work also needs one
+// of the process's turns. There are fewer turns than processors, because Go polls the network only
+// every 10 ms while all processors are busy, which would delay every other command.
+type Search struct {
+	state   *shardState
+	primary proposer
+	confirm func() error
+	account func(*fsm.Machine) // Notes a change in memory usage.
+	wake    chan struct{}
+	graphs  graphs
+}
+
+const timeSlice = 500 * time.Microsecond
+
+var searchTurns = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)-1))
+
+// takeTurn returns false if stop is closed first. Otherwise, giveTurn must follow.
+func takeTurn(stop <-chan struct{}) bool {
+	select {
+	case searchTurns <- struct{}{}:
+		return true
+	case <-stop:
+		return false
+	}
+}
+
+func giveTurn() {
+	<-searchTurns
+	runtime.Gosched()
+}
+
+var (
+	// ErrOtherIndex means that the shard lacks an index, or has another definition of it.
+	ErrOtherIndex = errors.New("the shards do not agree on the definition of the index yet")
+	// ErrIndexBuilding means that the index does not have all keys yet.
+	ErrIndexBuilding = errors.New("the index is still being built: FT.INFO shows the progress")
+
+	errExpiring   = errors.New("expired keys are still being removed from the index")
+	errKeysLocked = errors.New("a cross-shard transaction has not finished")
+	errTimeAhead  = errors.New("keys have expired, and the time is not committed yet")
+)
+
+// A QueryError is caused by the query or the index, so another attempt would fail too.
+type QueryError struct{ error }
+
+// IndexRef identifies an index and its expected definition.
+type IndexRef struct {
+	DB          int
+	Name        string // It may be an alias.
+	Fingerprint uint64
+}
+
+func (s *Search) findLocked(ref IndexRef) (*search.Index, error) {
+	switch x := s.state.machine.Search().Find(ref.DB, ref.Name); {
+	case s.state.unusable != nil || s.state.copying() != nil:
+		return nil, cmp.Or(s.state.unusable, ErrLoading)
+	case x == nil || x.Fingerprint != ref.Fingerprint && !planted.On(planted.QueryMixesSchemas):
+		return nil, ErrOtherIndex
+	case x.Err() != nil:
+		return nil, QueryError{x.Err()}
+	default:
+		return x, nil
+	}
+}
+
+// Find returns an index, of which the caller may use only the exported fields.
+func (s *Search) Find(ref IndexRef) (x *search.Index, err error) {
+	s.state.View(func(*fsm.Machine) { x, err = s.findLocked(ref) })
+	return x, err
+}
+
+// An IndexRead is one linearizable use of an index.
+type IndexRead struct {
+	IndexRef
+	Wait time.Duration // For the index to become readable.
+	// Incomplete lets Run proceed after that time, even if the index is still being built.
+	Incomplete bool
+	Run        func(*search.Reader)
+}
+
+// Read runs on the primary, and returns the slots that it has covered. Nil means all of them.
+func (s *Search) Read(ctx context.Context, read IndexRead) (served *fsm.SlotSet, err error) {
+	if !planted.On(planted.QueryUnconfirmed) {
+		if err := s.confirm(); err != nil {
+			return nil, err
+		}
+	}
+	now, deadline, arrival := s.state.now(), time.Now().Add(read.Wait), uint64(0)
+	for b := (retry.Backoff{Min: 100 * time.Microsecond, Max: 10 * time.Millisecond, Factor: 2}); ; {
+		var obstacle error
+		late := time.Now().After(deadline)
+		s.state.View(func(m *fsm.Machine) {
+			var x *search.Index
+			if x, err = s.findLocked(read.IndexRef); err != nil {
+				return
+			}
+			arrival = cmp.Or(arrival, m.Index())
+			if obstacle = readObstacle(m, x, now, arrival, late && read.Incomplete); obstacle == nil {
+				served, _ = m.Owned()
+				err = s.runLocked(ctx, x, read.Run)
+			}
+		})
+		switch {
+		case obstacle == nil:
+			return served, err
+		case errors.Is(obstacle, errTimeAhead) && ctx.Err() == nil: // See Group.commitFirst.
+			if err := s.primary.propose(&fsm.Unit{}); err != nil {
+				return nil, err
+			}
+		case late || !b.Sleep(ctx):
+			return nil, obstacle
+		}
+	}
+}
+
+// readObstacle returns what a query must wait for. It arrived at the given time and log index. A
+// transaction that held key locks then may be acknowledged already. Later locks could starve the query,
+// and do not matter.
+func readObstacle(m *fsm.Machine, x *search.Index, now int64, arrival uint64, incomplete bool) error {
+	switch {
+	case !x.Built() && !incomplete && !planted.On(planted.QueryWhileBuilding):
+		return ErrIndexBuilding
+	case m.KeyLoans.HiddenUntil(arrival) && !planted.On(planted.QueryIgnoresLocks):
+		return errKeysLocked
+	case planted.On(planted.ExpiredKeyFound):
+	case x.NextExpiry() <= m.Now():
+		return errExpiring
+	case x.NextExpiry() <= now:
+		return errTimeAhead
+	}
+	return nil
+}
+
+// runLocked needs the read lock, and releases it between time slices.
+func (s *Search) runLocked(ctx context.Context, x *search.Index, run func(*search.Reader)) error {
+	start, hasTurn, paused := time.Now(), false, false
+	var interruption error
+	reader := s.state.machine.Search().Open(x, func() error {
+		if time.Since(start) < timeSlice {
+			return nil
+		}
+		s.state.withoutReadLock(func() {
+			if hasTurn {
+				giveTurn()
+			}
+			if hasTurn = takeTurn(ctx.Done()); headroom.Low(0) {
+				interruption = ErrNoMemory
+			}
+		})
+		start, paused, interruption = time.Now(), true, cmp.Or(interruption, ctx.Err(), s.state.unusable)
+		return interruption
+	})
+	err := reader.Use(run)
+	if hasTurn {
+		<-searchTurns
+	}
+	if paused {
+		wakeUp(s.wake) // Old versions of documents may now be unused.
+	}
+	if err == nil || interruption != nil || errors.Is(err, search.ErrReplaced) {
+		return err
+	}
+	return QueryError{err}
+}
+
+// applied updates the indexes after the state has changed. The caller holds the shard's lock.
+func (s *Search) applied(m *fsm.Machine) {
+	if !m.Search().Update() {
+		return
+	}
+	if m.Search().HasWork() {
+		wakeUp(s.wake)
+	}
+	if m.Search().HasVectors() || s.graphs.any.Load() {
+		wakeUp(s.graphs.wake)
+	}
+}
+
+// maintain builds and cleans up the indexes, until stop is closed.
+func (s *Search) maintain(stop <-chan struct{}) {
+	for {
+		for s.state.usable(func(m *fsm.Machine) bool { return m.Search().HasWork() }) && takeTurn(stop) {
+			s.state.exclusively(func(m *fsm.Machine) {
+				start := time.Now()
+				m.Search().Work(func() bool { return time.Since(start) < timeSlice })
+				s.account(m)
+			})
+			giveTurn()
+			wakeUp(s.graphs.wake)
+		}
+		select {
+		case <-s.wake:
+		case <-stop:
+			return
+		}
+	}
+}

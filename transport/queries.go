@@ -1,0 +1,71 @@
+package transport
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/command"
+)
+
+// This file has what search commands need from a session.
+
+const errQueryWithWrites = "EXECABORT Transaction discarded because a search query cannot be combined with " +
+	"writes or scripts. Send them in a pipeline without MULTI"
+
+// isolator returns the Isolate function of a queued command, or nil if none has one.
+func (t *transaction) isolator() func(*Session) (func() error, error) {
+	for i := range t.queue {
+		if c := t.queue[i].node.Item.Conn; c != nil && c.Isolate != nil {
+			return c.Isolate
+		}
+	}
+	return nil
+}
+
+// executeIsolated runs a transaction with queries. They run after its data commands, like all server
+// commands, so nothing may change the data in between.
+func (s *Session) executeIsolated(tx transaction) {
+	s.settle()
+	defer s.watch.clear()
+	if slices.ContainsFunc(tx.queue, func(q queuedCommand) bool {
+		return q.node.Spec.Access() == command.AccessWrites || q.node.Item.Data != nil && q.node.Spec.Categories()&command.Scripting != 0
+	}) {
+		s.Error(errQueryWithWrites)
+		return
+	}
+	end, err := tx.isolator()(s)
+	if err == nil {
+		mark := len(s.out.Buf)
+		s.executeTx(tx)
+		if err = end(); err != nil {
+			s.out.Buf = s.out.Buf[:min(mark, len(s.out.Buf))]
+		}
+	}
+	if err != nil {
+		s.Error(err.Error())
+	}
+}
+
+// InTransaction reports whether the running command is part of EXEC.
+func (s *Session) InTransaction() bool { return s.executing }
+
+// MayUsePrefixes reports whether the user may run the current command on all keys with the prefixes,
+// for reading and optionally for writing.
+func (s *Session) MayUsePrefixes(args [][]byte, prefixes []string, writes bool) bool {
+	rules := s.User().Rules()
+	return rules.Unlimited() || rules.CoversPrefixes(s.last, args, s.db, prefixes, writes)
+}
+
+var moduleErrorCodes = []string{"TRYAGAIN", "UNCERTAIN", "CLUSTERDOWN", "NOPERM", "OOM", "STALETERM"}
+
+// ModuleError is like Error, for a reply that may lack a code, as those of Redis's modules do. The
+// statistics then count it as ERR, because its first word may be the client's own text.
+func (s *Session) ModuleError(msg string) {
+	if code, _, _ := strings.Cut(msg, " "); slices.Contains(moduleErrorCodes, code) {
+		s.Error(msg)
+		return
+	}
+	s.errors++
+	s.counts.countError(errorCode([]byte("ERR ")))
+	s.Writer.Error(msg)
+}
