@@ -147,10 +147,10 @@ const (
 // Services of package queries.
 const (
 	// SvcQuery reads a shard's index: shard and question -> outcome, served slots and result.
-	SvcQuery byte = 210
+	SvcQuery byte = 230
 	// SvcPauseWrites begins or ends a pause: shard, token and whether to begin -> served slots, or
 	// nothing. Ending fails unless the pause has lasted.
-	SvcPauseWrites byte = 211
+	SvcPauseWrites byte = 231
 	// SvcCursor reads a cursor: CursorRead -> next ID, total and rows, or nothing if it does not exist.
-	SvcCursor byte = 212
+	SvcCursor byte = 232
 )
