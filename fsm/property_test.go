@@ -342,7 +342,7 @@ func (x *trio) replies(u *Unit) {
 	rest := u.Reply.Buf
 	for i := range u.Ops {
 		op := &u.Ops[i]
-		if op.Cmd == evictCommand || op.Cmd != nil && op.Args[0][0] == '#' {
+		if op.Cmd == evictCommand || op.Cmd != nil && op.Args[0][0] == '#' && !op.DrivesCaptures() {
 			continue // the group's own, without a reply
 		}
 		if len(rest) == 0 {
