@@ -19,6 +19,7 @@
 //	go run ./test/bench -scripts [-seconds N] [-rounds N]
 //	go run ./test/bench -leases [-only speed|failover] [-lease-count N] [-delay DURATION]
 //	go run ./test/bench -changes [-only latency|fanout|throughput] [-readers N] [-delay DURATION]
+//	go run ./test/bench -search [-memory-keys N] [-seconds N]
 //	go run ./test/bench -documents [-only speed|memory] [-seconds N] [-rounds N]
 //	go run ./test/bench -lua [-only NAME] [-seconds N] [-rounds N]
 //	go run ./test/bench -stall [-stall-keys N] [-stall-collections] [-stall-rate N] [-seconds N]
@@ -70,6 +71,7 @@ type options struct {
 	queue       bool
 	scripts     bool
 	documents   bool
+	search      bool
 	lua         bool
 	leases      bool
 	leaseCount  int
@@ -151,6 +153,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) (err error
 	}
 	if o.changes {
 		return runChanges(ctx, o, out, progress)
+	}
+	if o.search {
+		return runSearch(ctx, o, out, progress)
 	}
 	if o.documents {
 		return runDocuments(ctx, o, out, progress)
@@ -241,6 +246,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	transfers := fs.Bool("transfers", false, "measure transactions over two groups of a server in plain mode, and what other clients notice")
 	queue := fs.Bool("queue", false, "measure transactions over four groups that want the same keys, or one large value")
 	scripts := fs.Bool("scripts", false, "measure scripts that declare their keys or make them up, with one shard and with four")
+	search := fs.Bool("search", false, "measure search queries on -memory-keys documents, and on a tenth as many")
 	documents := fs.Bool("documents", false, "measure JSON documents beside strings; -only selects speed or memory")
 	lua := fs.Bool("lua", false, "measure the Lua engine beside the peer's")
 	leases := fs.Bool("leases", false, "measure lock handovers, renewals and a failover with many leases, beside etcd; changes the default of -seconds to 0.8")
@@ -304,6 +310,11 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	}
 	if o.leases && !given["seconds"] {
 		o.window = defaultLeaseWindow
+	}
+	if o.search = *search; o.search {
+		if err := allowOnly(fs, "search", searchFlags); err != nil {
+			return o, err
+		}
 	}
 	if o.documents = *documents; o.documents {
 		if err := allowOnly(fs, "documents", documentFlags); err != nil {
