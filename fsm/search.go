@@ -37,7 +37,7 @@ func (s Search) Refusal() string {
 	case s.m.region.state.IsCopy():
 		return "ERR this is not the primary region: change indexes in the primary region"
 	case !(catalogKeeper{s.m}).decides():
-		return "ERR another region manages indexes: change them in the region that writes functions"
+		return "ERR another region manages indexes: change them in the region that REGIONS shows as home"
 	}
 	return ""
 }

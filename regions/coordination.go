@@ -45,4 +45,12 @@ func (r *Regions) coordination() (leases, captures bool) {
 	return leases, captures
 }
 
+// hasIndexes reports whether a shard with a replica on this node has search indexes.
+func (r *Regions) hasIndexes() (found bool) {
+	for _, g := range r.opt.Server.Replicas() {
+		g.View(func(m *fsm.Machine) { found = found || len(m.Catalog().Indexes) > 0 })
+	}
+	return found
+}
+
 var errActiveCaptures = errors.New("only one region can write while captures exist: remove them with CHANGES DROP first")

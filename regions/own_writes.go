@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/resp"
 )
 
 // A read that depends on a pending write (pending.go) is sent to the primary region if possible.
@@ -106,4 +107,25 @@ func (ss *sessions) missesPendingWrite(s *state, u *fsm.Unit) bool {
 		need, _ := ss.neededBy(s, u, &op)
 		return !need.empty()
 	})
+}
+
+// AwaitAllKeys prepares for a read of all keys that can run only in this region, and that does not go
+// through Sessions. It returns the error reply, or "" if the read may proceed.
+func (r *Regions) AwaitAllKeys(client int64, nearby bool) string {
+	ss := r.sessions
+	if r.Sessions() == nil {
+		return ""
+	}
+	if ss.asleep() && ss.awaitWaking() != nil || ss.loads(ss.ledger.now()) {
+		return "LOADING This region does not have all data yet"
+	}
+	s, scan := ss.ledger.now(), fsm.Op{Cmd: fsm.CommandOf("SCAN"), Args: [][]byte{[]byte("SCAN"), []byte("0")}, Slot: -1}
+	u := &fsm.Unit{Ops: []fsm.Op{scan}, Reply: &resp.Writer{Proto: 2}, Client: client, Nearby: nearby}
+	if !s.has() || !s.Merges && ss.writesHere(s) {
+		return ""
+	}
+	if ss.afterOwnWrites(s, u, func(*fsm.Unit) error { return nil }) != nil || u.Reply.Errors > 0 {
+		return errWritePending
+	}
+	return ""
 }

@@ -171,6 +171,9 @@ func (r *Regions) serveJoin(who *joinRequest) (*joinAnswer, error) {
 	if leases, captures := r.coordination(); !who.Level.Has(rules.Leases) && (leases || captures) {
 		return nil, fmt.Errorf("the database has leases or captures, which need feature level %d: upgrade the new region first", rules.Leases)
 	}
+	if !who.Level.Has(rules.Search) && r.hasIndexes() {
+		return nil, fmt.Errorf("the database has search indexes, which need feature level %d: upgrade the new region first", rules.Search)
+	}
 	a := &joinAnswer{}
 	s, err := r.ledger.change(func(region *roster.Region) (err error) {
 		if err := region.Admission.Check(who.Name); err != nil {

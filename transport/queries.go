@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm"
 )
 
 // This file has what search commands need from a session.
@@ -33,6 +34,11 @@ func (s *Session) executeIsolated(tx transaction) {
 		s.Error(errQueryWithWrites)
 		return
 	}
+	for i, q := range tx.queue {
+		if data := q.node.Item.Data; data != nil && data.Reach == fsm.SeesAll && !s.srv.opts.Router.Cluster() {
+			tx.queue[i].node = separately(q.node)
+		}
+	}
 	end, err := tx.isolator()(s)
 	if err == nil {
 		mark := len(s.out.Buf)
@@ -45,6 +51,25 @@ func (s *Session) executeIsolated(tx transaction) {
 		s.Error(err.Error())
 	}
 }
+
+// separately makes a read of all keys, such as KEYS, run outside the transaction's batch. Inside it, the
+// read would try to hold all shards, and wait for the transaction's own pause to end.
+func separately(node *Node) *Node {
+	return &Node{Spec: node.Spec, Item: Handler{Conn: &Command{Run: func(s *Session, args [][]byte) {
+		g, problem := s.srv.opts.Router.Route(0)
+		if g == nil {
+			s.Error(problem)
+			return
+		}
+		u := fsm.Unit{Ops: []fsm.Op{{Cmd: node.Item.Data.For(args), Args: args, DB: s.db, Slot: -1}}, Reply: s.Writer, Client: s.id}
+		if err := g.Do(&u); err != nil {
+			s.Error(replyFor(err, false, func() string { return s.srv.opts.Router.Redirect(0) }))
+		}
+	}}}}
+}
+
+// ReadOnly reports whether the client has sent READONLY.
+func (s *Session) ReadOnly() bool { return s.readonly }
 
 // InTransaction reports whether the running command is part of EXEC.
 func (s *Session) InTransaction() bool { return s.executing }

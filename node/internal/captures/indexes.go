@@ -34,12 +34,9 @@ func (c *Captures) Spread(ctx context.Context) { _, _ = c.spread(ctx) }
 // The change takes effect when the master has it, because every query checks its definition with all
 // shards, including the master's.
 func (c *Captures) EditIndexes(ctx context.Context, edit func(all []catalog.Index, repeated bool) ([]catalog.Index, error)) error {
-	master, refusal, err := c.Master(ctx)
+	master, _, err := c.Master(ctx)
 	if err != nil {
 		return err
-	}
-	if refusal != "" {
-		return RefusedError(refusal)
 	}
 	repeated := false
 	const uncertain = "UNCERTAIN the definition may or may not have changed, so check it with FT.INFO"

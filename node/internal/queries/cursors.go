@@ -28,7 +28,7 @@ const (
 	maxPageBytes   = 64 << 20
 )
 
-// An ID has 53 bits, so that it is exact in JavaScript.
+// nodeBits and randomBits add up to 53, so that an ID is exact in JavaScript.
 const nodeBits, randomBits = 18, 35
 
 func nodeTag(id string) uint64 { return xxhash.Sum64String(id) >> (64 - nodeBits) }
