@@ -15,12 +15,13 @@ import (
 // shard's lock for that, so applying an entry never waits for a graph. Instead, the primary delays
 // writes to an index whose backlog keeps growing.
 type graphs struct {
-	state    *shardState
-	replayed func() bool // Before the log has been replayed, a graph's file would match too few vectors.
-	files    graphFiles
-	wake     chan struct{}
+	state   *shardState
+	startup *Startup
+	files   graphFiles
+	wake    chan struct{}
 
 	all       []*graph                        // Owned by run.
+	replayEnd time.Time                       // Likewise; see replayed.
 	any       atomic.Bool                     // An index has a vector field.
 	congested atomic.Pointer[[]*search.Index] // Nil if no index is.
 }
@@ -42,15 +43,28 @@ const (
 	graphInterval = 100 * time.Millisecond // Between checks for new graphs while there is work.
 )
 
+// note is called under the shard's lock after the indexes have changed.
+func (gs *graphs) note(m *fsm.Machine) {
+	if m.Search().HasVectors() || gs.any.Load() {
+		wakeUp(gs.wake)
+	}
+}
+
 func (gs *graphs) run(stop <-chan struct{}) {
 	defer func() {
 		for _, g := range gs.all {
 			gs.files.save(g, true)
 		}
 	}()
+	var again <-chan time.Time
 	for {
-		var again <-chan time.Time
-		if !gs.refresh() {
+		select {
+		case <-gs.wake:
+		case <-again:
+		case <-stop:
+			return
+		}
+		if again = nil; !gs.refresh() {
 			again = time.After(graphInterval)
 		} else if len(gs.all) > 0 {
 			again = time.After(saveInterval)
@@ -61,13 +75,22 @@ func (gs *graphs) run(stop <-chan struct{}) {
 		for _, g := range gs.all {
 			gs.files.save(g, false)
 		}
-		select {
-		case <-gs.wake:
-		case <-again:
-		case <-stop:
-			return
-		}
 	}
+}
+
+// replayed reports whether the log has been applied. Before that, a graph's file would match too few
+// vectors. Startup.Replaying reports the end while the last entries are still being applied, but it is
+// the only sign on a follower whose log ends with an entry of Raft's own.
+func (gs *graphs) replayed() bool {
+	const margin = 5 * time.Second
+	su := gs.startup
+	if su.replica.Serving() != 0 || gs.state.usable(func(m *fsm.Machine) bool { return m.Index() >= su.replayTo }) {
+		return true
+	}
+	if _, through := su.Replaying(); !through || gs.replayEnd.IsZero() {
+		gs.replayEnd = time.Now()
+	}
+	return time.Since(gs.replayEnd) > margin
 }
 
 // refresh updates the list of graphs and their files. It returns false if that is not possible yet.

@@ -71,11 +71,7 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 	g.Search = Search{
 		state: state, primary: g, confirm: func() error { return g.Confirm() }, account: g.Eviction.account, wake: wakeChannel(),
 		graphs: graphs{
-			state: state, replayed: func() bool {
-				_, through := g.Startup.Replaying()
-				return through
-			},
-			wake:  wakeChannel(),
+			state: state, startup: &g.Startup, wake: wakeChannel(),
 			files: graphFiles{dir: o.Replica.Files.GraphDir, disk: o.Replica.Disk, log: g.log},
 		},
 	}

@@ -189,9 +189,7 @@ func (s *Search) applied(m *fsm.Machine) {
 	if m.Search().HasWork() {
 		wakeUp(s.wake)
 	}
-	if m.Search().HasVectors() || s.graphs.any.Load() {
-		wakeUp(s.graphs.wake)
-	}
+	s.graphs.note(m)
 }
 
 // maintain builds and cleans up the indexes, until stop is closed.
@@ -202,9 +200,9 @@ func (s *Search) maintain(stop <-chan struct{}) {
 				start := time.Now()
 				m.Search().Work(func() bool { return time.Since(start) < timeSlice })
 				s.account(m)
+				s.graphs.note(m)
 			})
 			giveTurn()
-			wakeUp(s.graphs.wake)
 		}
 		select {
 		case <-s.wake:
