@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -92,6 +93,9 @@ func (h *scriptHost) resolve(args [][]byte) {
 	} else if h.cmd == nil {
 		var buf [64]byte
 		h.session = sessionCommands[string(appendUpper(buf[:0], args[0]))]
+		if h.session == nil && h.rules().Has(rules.Search) && bytes.HasPrefix(buf[:], []byte("FT.")) {
+			h.session = &sessionCommand{arity: -1}
+		}
 	}
 }
 

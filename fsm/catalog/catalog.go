@@ -27,7 +27,7 @@ func (c Catalog) Empty() bool { return len(c.Captures)+len(c.Indexes) == 0 }
 // ErrMalformed means that bytes are not an encoded catalog.
 var ErrMalformed = errors.New("malformed catalog")
 
-// One of these tags precedes each definition.
+// captureTag or indexTag precedes each definition.
 const captureTag, indexTag = 'c', 'i'
 
 // Content encodes the definitions without the version. It returns nil if there are none.

@@ -5,7 +5,8 @@ package vector
 
 import "math"
 
-// Between these squared norms, a float32 dot product neither overflows nor noticeably underflows.
+// minSafeNorm and maxSafeNorm bound the squared norms for which a float32 dot product neither
+// overflows nor noticeably underflows.
 const minSafeNorm, maxSafeNorm = 1e-30, 1e30
 
 // A point is an operand of a distance computation.

@@ -5,7 +5,7 @@ package vector
 // Unlinking each node at once would need lists of inbound links, which double the graph's memory
 // and have no bound on their length.
 
-// A sweep starts when at least one node in sweepRatio is a tombstone.
+// sweepRatio starts a sweep when at least one in that many nodes is a tombstone.
 const sweepRatio = 32
 
 // sweep is the state of the running sweep.

@@ -19,7 +19,7 @@ type function struct {
 	run         func(m *meter.Meter, args []Value) Value
 }
 
-// Source: Redis's page "Aggregations".
+// functions lists the functions by name. Source: Redis's page "Aggregations".
 var functions = map[string]function{
 	"abs": mathFunction(math.Abs), "ceil": mathFunction(math.Ceil), "floor": mathFunction(math.Floor),
 	"exp": mathFunction(math.Exp), "log": mathFunction(math.Log), "log2": mathFunction(math.Log2),

@@ -37,7 +37,7 @@ type accumulator interface {
 	result() expr.Value
 }
 
-// Source: Redis's page "Aggregations". COUNT_DISTINCTISH and QUANTILE are exact here.
+// reducers follows Redis's page "Aggregations". COUNT_DISTINCTISH and QUANTILE are exact here.
 var reducers = map[string]func(*Reducer) accumulator{
 	"COUNT":  moment(func(a *moments) float64 { return a.n }),
 	"SUM":    moment((*moments).total),

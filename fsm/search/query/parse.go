@@ -25,7 +25,7 @@ type Options struct {
 // maxParamBytes bounds the total size of all uses of parameters.
 const maxParamBytes = 16 << 20
 
-// The methods of a parser return nil for a part of the query that has only stop words.
+// A parser returns a nil node for a part of the query that has only stop words.
 type parser struct {
 	scanner
 	Options
@@ -88,7 +88,11 @@ func (p *parser) needDialect2(feature string) {
 	}
 }
 
-func (p *parser) atPhrase() bool { return p.atQuoted(`"`) || p.Dialect > 1 && p.atQuoted("'") }
+// atPhrase does not mistake the apostrophes of two words for quotes.
+func (p *parser) atPhrase() bool {
+	afterWord := p.offset() > 0 && !text.IsSeparator(p.source[p.offset()-1])
+	return p.atQuoted(`"`) || p.Dialect > 1 && !afterWord && p.atQuoted("'")
+}
 
 // skipPunctuation skips the characters that only separate words.
 func (p *parser) skipPunctuation() {

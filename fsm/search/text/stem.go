@@ -65,7 +65,7 @@ func ParseLanguage(name string) (Language, bool) {
 // String returns the language's name.
 func (l Language) String() string { return languages[l].name }
 
-// Only words whose length in bytes is within these bounds are stemmed.
+// minStemmed and maxStemmed bound the length in bytes of the words that are stemmed.
 const minStemmed, maxStemmed = 4, 128
 
 // Stem returns the stem of a word in lower case.
