@@ -103,8 +103,19 @@ func (m *Machine) inPlace(op *Op) bool {
 }
 
 // standIn returns the DUMP payload that is sent instead of v to a cross-shard transaction that does
-// not need the value. It is a string that holds the size of v in bytes.
+// not need the value. It is a string that holds the size of v in bytes. If v is a hash whose fields all
+// expire, it is instead a hash with one field, so that the key disappears at the same time.
 func standIn(v *keyspace.Value) []byte {
+	if v.Kind() == keyspace.KindHash && v.Hash().Volatile() == v.Hash().Len() {
+		var last int64
+		v.Hash().Each(func(field, _ []byte) bool {
+			last = max(last, v.Hash().ExpireAt(field))
+			return true
+		})
+		h, limits := keyspace.NewHashValue(keyspace.NewHashTable(1)), keyspace.DefaultLimits()
+		h.Hash().SetExpiring([]byte("f"), nil, last, &limits)
+		return rdb.AppendWholeDump(nil, &h)
+	}
 	n := v.MemUsage()
 	if v.Kind() == keyspace.KindString {
 		n = v.StrLen()

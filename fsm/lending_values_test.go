@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/rules"
 )
 
 // TestNoValue: of which keys a transaction doesn't need the value.
@@ -57,4 +59,21 @@ func TestNoValue(t *testing.T) {
 	check("watched a l", "DEL a", "SORT l BY w*")
 	check("watched a b", "DEL a", "EVAL x 1 b")
 	check("watched a b", "DEL a", "EXISTS b", "RANDOMKEY")
+}
+
+// TestStandInExpiresWithFields checks that another shard sees a hash until its last field expires,
+// even if it does not need the value.
+func TestStandInExpiresWithFields(t *testing.T) {
+	p := newPair(t, Options{})
+	p.level = rules.Newest
+	p.doWords("HSETEX h PX 100 FIELDS 1 a 1")
+	p.doWords("HSETEX h PX 200 FIELDS 1 b 1")
+	held := p.leader.KeyLoans.Look(&NeededKey{Key: []byte("h"), NoValue: true}, p.now)
+	p.do(0, append(arguments("RESTORE copy 0"), held.Value))
+	for _, want := range []string{":2\r\n", ":0\r\n"} {
+		p.now += 150
+		if got := p.doWords("EXISTS h copy"); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
 }
