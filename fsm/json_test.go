@@ -3,11 +3,14 @@ package fsm
 import (
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/rules"
 )
 
 // TestJSONLimits checks that each limit yields its error, and leaves the documents unchanged.
 func TestJSONLimits(t *testing.T) {
 	p := newPair(t, Options{})
+	p.level = rules.Newest
 	nested := func(depth int, inner string) string {
 		return strings.Repeat("[", depth) + inner + strings.Repeat("]", depth)
 	}
@@ -45,12 +48,15 @@ func TestJSONLimits(t *testing.T) {
 // for the price of a cheap one.
 func TestScriptPaysForJSONPaths(t *testing.T) {
 	p := newPair(t, Options{})
+	p.level = rules.Newest
 	p.doWords(`JSON.SET k $ ["` + strings.Repeat("a", 20000) + `"]`)
-	const loop = "EVAL for\ti=1,1000\tdo\tredis.pcall('JSON.DEL',KEYS[1],ARGV[1])end\treturn(1) 1 k "
-	if got := p.doWords(loop + "$.x"); got != ":1\r\n" {
+	loop := func(path string) string {
+		return string(p.apply(0, p.op("EVAL", "for i = 1, 1000 do redis.pcall('JSON.DEL', KEYS[1], ARGV[1]) end return 1", "1", "k", path)))
+	}
+	if got := loop("$.x"); got != ":1\r\n" {
 		t.Errorf("a cheap path: %q", got)
 	}
-	if got := p.doWords(loop + `$[?@=~"(a?){1000}b"]`); !strings.HasPrefix(got, "-") {
+	if got := loop(`$[?@=~"(a?){1000}b"]`); !strings.Contains(got, "more steps") {
 		t.Errorf("an expensive path: %q", got)
 	}
 }

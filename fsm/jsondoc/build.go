@@ -70,14 +70,14 @@ func (p *packer) add(m Member) {
 	if !p.fits(m) {
 		p.flush()
 	}
-	if p.text == nil {
+	if p.text == nil && p.fits(m) {
 		p.text = make([]byte, 0, p.limit)
 	}
 	if p.open.count > 0 {
 		p.text = append(p.text, ',')
 	}
 	p.text = appendMember(p.text, m)
-	p.open = node{size: p.open.size + int32(m.size()), count: p.open.count + 1, group: p.group, child: m.Value.tree}
+	p.open = node{size: p.open.size + int32(m.size()), count: p.open.count + 1, group: p.group, child: m.Value.subtree()}
 }
 
 // addNew appends a member that has no group yet.
@@ -124,26 +124,4 @@ func repack(members []Member, group uint32) []*node {
 		p.add(m)
 	}
 	return p.flush()
-}
-
-// load returns the first value of the canonical text s. Unless it is a tree, it refers to s.
-func load(s string) Value {
-	if s[0] != '[' && s[0] != '{' {
-		return Value{text: s[:skipValue(s, 0)]}
-	}
-	if end := skipValue(s[:min(len(s), FlatSize+1)], 0); end <= FlatSize {
-		return Value{text: s[:end]}
-	}
-	b := Builder{object: s[0] == '{', packer: packer{limit: leafSize}}
-	for i := 0; i == 0 || s[i] == ','; {
-		var m Member
-		if b.object {
-			m.Key = Key(s[i+1 : skipString(s, i+1)])
-			i += len(m.Key) + 1
-		}
-		m.Value = load(s[i+1:])
-		i += m.Value.Size() + 1
-		b.Add(m)
-	}
-	return b.Value()
 }

@@ -21,8 +21,9 @@ func (v Value) Len() (n int) {
 	if v.tree != nil {
 		return int(v.tree.root.count)
 	}
-	for range v.Members(0) {
-		n++
+	if v.IsContainer() {
+		r := run{text: v.inner()}
+		n = r.skip(FlatSize)
 	}
 	return n
 }

@@ -47,7 +47,7 @@ func (n *node) withOnly(m Member) *node {
 	if !m.Value.Exists() {
 		return nil
 	}
-	out := &node{size: int32(m.size()), count: 1, group: n.group, child: m.Value.tree}
+	out := &node{size: int32(m.size()), count: 1, group: n.group, child: m.Value.subtree()}
 	switch {
 	case out.child != nil && n.child != nil:
 		out.text = n.text

@@ -15,6 +15,8 @@ var (
 	ErrSize  = errors.New("document too large: the limit is 512 MiB of JSON text")
 )
 
+var errDuplicates = errors.New("too many nested objects repeat a member name: remove the duplicates")
+
 // Parse validates text according to RFC 8259, and returns its value. It does not retain text. If an
 // object repeats a name, the last value takes the place of the first.
 func Parse(text []byte) (Value, error) {
@@ -46,6 +48,7 @@ type parser struct {
 	in         string
 	out        []byte
 	at, copied int
+	rewritten  int64 // Bytes that deduplicate has read, which it does again at each level.
 	err        error
 }
 
@@ -168,10 +171,7 @@ func (p *parser) object(depth int) bool {
 	if !p.accept('}') {
 		return p.fail("expected `,` or `}`")
 	}
-	if hasDuplicate(hashes) {
-		p.deduplicate(start)
-	}
-	return true
+	return !hasDuplicate(hashes) || p.deduplicate(start)
 }
 
 const fewNames = 64
@@ -193,8 +193,12 @@ func hasDuplicate(hashes []uint64) bool {
 }
 
 // deduplicate rewrites the object that has just ended, and that begins at out[start].
-func (p *parser) deduplicate(start int) {
+func (p *parser) deduplicate(start int) bool {
 	p.omit(p.at)
+	if p.rewritten += int64(len(p.out) - start); p.rewritten > 8*int64(len(p.in))+1<<20 {
+		p.err = errDuplicates
+		return false
+	}
 	var members []Member
 	positions := map[Key]int{}
 	for r := (run{text: string(p.out[start+1 : len(p.out)-1]), object: true}); r.more(); {
@@ -211,4 +215,5 @@ func (p *parser) deduplicate(start int) {
 		p.out = append(appendMember(p.out, m), ',')
 	}
 	p.out[len(p.out)-1] = '}'
+	return true
 }

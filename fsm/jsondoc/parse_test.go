@@ -57,6 +57,13 @@ func TestParse(t *testing.T) {
 	}
 }
 
+func TestNestedDuplicates(t *testing.T) {
+	text := strings.Repeat(`{"a":1,"a":`, 100) + `"` + strings.Repeat("x", 1<<20) + `"` + strings.Repeat("}", 100)
+	if _, err := Parse([]byte(text)); !errors.Is(err, errDuplicates) {
+		t.Errorf("got %v, want %v", err, errDuplicates)
+	}
+}
+
 // TestFloatSpelling checks that the parser keeps a number's text only if it is canonical.
 func TestFloatSpelling(t *testing.T) {
 	r := rand.New(rand.NewPCG(seeds.New(t), 0))

@@ -11,7 +11,7 @@ import (
 // A run reads members that are separated by commas.
 type run struct {
 	text   string
-	child  *tree // The value of the only member, whose text is then just its key.
+	child  subtree // The value of the only member, whose text is then just its key.
 	object bool
 	single bool // There is one member, so its end is known without scanning.
 }
@@ -35,10 +35,14 @@ func (r *run) next() (m Member) {
 	return m
 }
 
-func (r *run) skip(n int) {
-	for ; n > 0 && r.more(); n-- {
-		r.next()
+// skip passes up to n members, and returns how many there were. It cannot pass a subtree.
+func (r *run) skip(n int) (skipped int) {
+	i := 0
+	for ; skipped < n && i < len(r.text); skipped++ {
+		i = skipValue(r.text, i) + 1
 	}
+	r.text = r.text[min(i, len(r.text)):]
+	return skipped
 }
 
 func (r run) find(key Key) (Value, int) {
@@ -49,12 +53,12 @@ func (r run) find(key Key) (Value, int) {
 		if r.single {
 			break
 		}
-		r.next()
+		r.skip(1)
 	}
 	return Value{}, 0
 }
 
-// skipString returns the end of the string that starts at s[i], or len(s) if it is incomplete.
+// skipString returns the end of the string that starts at s[i].
 func skipString(s string, i int) int {
 	for i = skipPlain(s, i+1); i < len(s); i = skipPlain(s, i+1) {
 		switch s[i] {
@@ -67,7 +71,7 @@ func skipString(s string, i int) int {
 	return len(s)
 }
 
-// skipValue returns the end of the value that starts at s[i], or len(s) if it is incomplete.
+// skipValue returns the end of the value or member that starts at s[i].
 func skipValue(s string, i int) int {
 	for depth := 0; i < len(s); i++ {
 		if !structural[s[i]] {

@@ -52,7 +52,7 @@ func (v Value) Str() string {
 // Concat returns the String v followed by the String tail.
 func (v Value) Concat(tail Value) Value { return Value{text: v.text[:len(v.text)-1] + tail.text[1:]} }
 
-// The characters that have a short escape sequence in canonical text, and the letters for them.
+// escaped lists the characters that canonical text writes as a backslash and one of escapeLetters.
 const escaped, escapeLetters = "\"\\\b\f\n\r\t", `"\bfnrt`
 
 // Unescape decodes the JSON escape sequence at the start of s, and returns its length. The length

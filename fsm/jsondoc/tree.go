@@ -31,7 +31,18 @@ type node struct {
 	group uint32 // The group of the last leaf. See names.go.
 	kids  []*node
 	text  string
-	child *tree // See run.
+	child subtree // See run.
+}
+
+// A subtree is a large container inside a leaf.
+type subtree interface{ value() Value }
+
+// subtree returns nil if v is plain text.
+func (v Value) subtree() subtree {
+	if v.tree == nil {
+		return nil
+	}
+	return v.tree
 }
 
 func (t *tree) value() Value {

@@ -58,8 +58,12 @@ func (b *Budget) Visit(m jsondoc.Member) bool {
 
 // Search charges for finding one child of v, or for counting its children.
 func (b *Budget) Search(v jsondoc.Value, key jsondoc.Key) bool {
-	if v.Size() > jsondoc.FlatSize {
-		return b.Scan(treeSteps*bytesPerStep + len(key))
+	size := v.Size()
+	if size > jsondoc.FlatSize {
+		size = treeSteps*bytesPerStep + len(key)
 	}
-	return b.Scan(v.Size())
+	if key == "" { // Elements can be much shorter than members, so there are more to pass.
+		size *= 4
+	}
+	return b.Scan(size)
 }

@@ -21,6 +21,11 @@ type operand struct {
 	absolute bool
 }
 
+func (f *filter) holds(root, child jsondoc.Value, b *Budget) bool {
+	w := walker{root: root, budget: b}
+	return w.test(f, child)
+}
+
 func (w *walker) test(f *filter, current jsondoc.Value) bool {
 	if !w.budget.Spend(1) {
 		return false
@@ -53,13 +58,10 @@ func (w *walker) resolve(o *operand, current jsondoc.Value) (found jsondoc.Value
 	if o.absolute {
 		current = w.root
 	}
-	trail := w.trail
-	w.trail = nil
 	w.walk(current, o.segments, 0, func(v jsondoc.Value, _ int) bool {
 		found, n = v, n+1
 		return n < 2
 	})
-	w.trail = trail
 	return found, n
 }
 
@@ -108,12 +110,23 @@ func (b *Budget) Equal(x, y jsondoc.Value, strict bool) bool {
 	case !b.Search(x, "") || !b.Search(y, "") || x.Len() != y.Len():
 		return false
 	}
-	for at, m := range x.Members(0) {
-		s := selector{kind: byName, key: m.Key}
-		if m.Key == "" {
-			s = selector{kind: byIndex, index: int32(at)}
+	var elements []jsondoc.Value
+	for _, m := range y.Members(0) {
+		if m.Key != "" {
+			break
 		}
-		if other, _ := s.child(y, b); !b.Visit(m) || !b.Equal(m.Value, other, strict) {
+		if elements = append(elements, m.Value); !b.Visit(m) || !b.Spend(matchSteps) {
+			return false
+		}
+	}
+	for at, m := range x.Members(0) {
+		var other jsondoc.Value
+		if m.Key == "" {
+			other = elements[at]
+		} else if b.Search(y, m.Key) {
+			other, _ = y.Lookup(m.Key)
+		}
+		if !b.Visit(m) || !b.Equal(m.Value, other, strict) {
 			return false
 		}
 	}

@@ -43,7 +43,7 @@ func Parse(text string) (*Path, error) {
 	return path, nil
 }
 
-// After its first error, a parser behaves as if the input had ended.
+// A parser reads a path. After its first error, it behaves as if the input had ended.
 type parser struct {
 	in             string
 	at             int

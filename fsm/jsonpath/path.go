@@ -34,7 +34,12 @@ type selector struct {
 	index  int32
 	key    jsondoc.Key
 	slice  *slice
-	filter *filter
+	filter predicate
+}
+
+// A predicate decides whether a filter selects a child.
+type predicate interface {
+	holds(root, child jsondoc.Value, b *Budget) bool
 }
 
 type slice struct {

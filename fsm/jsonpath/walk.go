@@ -84,7 +84,7 @@ func (w *walker) children(v jsondoc.Value, s *selector, yield func(int, jsondoc.
 		}
 	case byFilter:
 		for at, m := range v.Members(0) {
-			if !w.budget.Visit(m) || (s.filter == nil || w.test(s.filter, m.Value)) && !yield(at, m.Value) {
+			if !w.budget.Visit(m) || (s.filter == nil || s.filter.holds(w.root, m.Value, w.budget)) && !yield(at, m.Value) {
 				return false
 			}
 		}

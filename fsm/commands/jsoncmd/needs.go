@@ -9,6 +9,7 @@ import (
 
 // A write to many matches allocates a multiple of its arguments. Counting the matches costs an extra
 // evaluation of the path, so that is skipped for short values, which the step budget bounds.
+
 const shortValue = 32
 
 func mayNeed(args [][]byte) bool { return len(args) > 3 && mayMultiply(args[2], args[3:]) }

@@ -6,7 +6,7 @@ import (
 	"github.com/quorate/quorate/fsm/jsonpath"
 )
 
-// Matches can overlap, so a short path can select a document many times over.
+// replySlack bounds overlapping matches, with which a short path can select a document many times.
 const replySlack = 64 << 20
 
 // replyLimit returns how many bytes of text a command may return from a document.

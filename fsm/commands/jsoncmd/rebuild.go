@@ -14,7 +14,7 @@ import (
 
 const (
 	rebuildBytes    = 512 << 10
-	rebuildMembers  = 128 // Few enough for the step budget at any depth.
+	rebuildMembers  = 64 // Few enough for the step budget at any depth.
 	rebuildElements = 16 << 10
 )
 
