@@ -23,7 +23,7 @@ type ruleMaker struct {
 func (m *ruleMaker) pick(words ...string) string { return words[m.IntN(len(words))] }
 
 func (m *ruleMaker) permission() string {
-	all := ^command.Categories(0)
+	all := command.Scripting<<1 - 1 // The oracle lacks the categories of modules.
 	switch m.IntN(12) {
 	case 0, 1:
 		return m.pick("+@", "-@") + m.pick(all.Names()...)

@@ -50,6 +50,7 @@ func (a *Admin) moduleLoad(s *transport.Session, args [][]byte) {
 
 func infoModules(_ *Admin, _ *transport.Session, f *fields) {
 	for _, m := range rules.Modules {
+		// The name and version of a built-in module.
 		f.add("module", fmt.Sprintf("name=%s,ver=%d,api=1,filters=0,usedby=[],using=[],options=[]", m.Name, m.Version))
 	}
 }

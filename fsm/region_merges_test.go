@@ -169,7 +169,8 @@ func TestWritersConverge(t *testing.T) {
 		g := newGenerator(r)
 		ops := func(n int) (ops []Op) {
 			for len(ops) < n {
-				if op := g.op(); op.Cmd.Name != "SWAPDB" {
+				// A region deliberately refuses values of a type above its level. See test/types.
+				if op := g.op(); op.Cmd.Name != "SWAPDB" && !needsLaterType(op, slices.Min(levels)) {
 					ops = append(ops, op)
 				}
 			}
@@ -205,6 +206,14 @@ func TestWritersConverge(t *testing.T) {
 			}
 		}
 	}
+}
+
+// needsLaterType reports whether op is, or wraps, a module's command from after the given level.
+func needsLaterType(op Op, level rules.Level) bool {
+	return slices.ContainsFunc(op.Args, func(arg []byte) bool {
+		c := lookupCommand([][]byte{arg})
+		return c != nil && c.Group == "module" && c.Level > level
+	})
 }
 
 // agreeOnTime gives all the latest clock, and so much more, and has them delete what is over.
