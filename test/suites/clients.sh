@@ -11,7 +11,7 @@
 #   -g N     divide the keys of a plain server among N shards
 #
 # Arguments go to the suite: -ginkgo.focus=REGEX to go-redis, -k EXPR to pytest,
-# -g REGEX to ioredis, -t REGEX or file names to BullMQ, file names to RQ.
+# -g REGEX to ioredis and node-redis, -t REGEX or file names to BullMQ, file names to RQ.
 #
 #   go-redis          the module that go.mod names, copied from the module cache;
 #                     GOREDIS_SUITE, a directory, takes its place
@@ -20,15 +20,23 @@
 #   go-redis-cluster, redis-py-cluster, ioredis-cluster
 #                     three masters with a replica each, made by redis-cli --cluster create.
 #                     IOREDIS_SUITE is a checkout of ioredis v5.9.3, after npm ci
-#   go-redis-json, redis-py-json
-#                     the JSON tests, without a reference server: every test that runs must pass.
+#   go-redis-json, go-redis-search, redis-py-json, redis-py-search, node-redis-json, node-redis-search
+#                     the JSON or search tests, without a reference server: a test must fail if
+#                     outside-modules.txt lists it, and pass otherwise.
+#                     NODEREDIS_SUITE is a checkout of node-redis at redis@6.2.1, after
+#                     npm ci --ignore-scripts && npx tsc --build packages/{client,test-utils}
 #                     REDISPY_SUITE is a checkout of redis-py v8.1.0, which also needs ujson
+#   redisvl           our scenarios for RedisVL, with the default configuration and without a
+#                     reference server. Needs python3 with libraries/requirements.txt
+#   node-libraries    the same for LangChain, LangGraph and Redis OM, which npm installs in DIR.
+#                     With -f, the last scenario kills the primary
 #   bullmq            one server; BULLMQ_SUITE is a checkout of BullMQ v6.2.0, after
 #                     npm install --ignore-scripts --legacy-peer-deps
 #   rq                one server; RQ_SUITE is a checkout of RQ v2.10. Needs python3
 #                     with redis, click, croniter, psutil, pytest and pytest-timeout
 #
-# PYTHON names another interpreter than python3.
+# PYTHON names another interpreter than python3. QUORATE_BIN names a server to test instead of
+# building one.
 #
 # Each run has network and PID namespaces of its own, so the suites' fixed ports
 # are free, and they can reach no other host or process; that needs root, or
@@ -50,16 +58,20 @@ usage() { sed -n '2,/^set -u/{/^set -u/d;s/^# \{0,1\}//;p}' "$0"; }
 servers=()
 stop() { [ ${#servers[@]} = 0 ] || { kill "${servers[@]}"; wait "${servers[@]}"; } 2>/dev/null; }
 
+uses_defaults() { [[ $what = redisvl || $what = node-libraries ]]; }
+
 # start KIND PORT [argument ...]
 start() {
     local kind=$1 port=$2; shift 2
-    local data=$files/$port bin=$root/bin/quorate
+    local data=$files/$port bin=$QUORATE_BIN
     mkdir -p "$data"
-    set -- --port "$port" --dir "$data" --enable-debug-command yes --enable-module-command yes --enable-protected-configs yes "$@"
+    set -- --port "$port" --dir "$data" "$@"
+    uses_defaults || set -- --enable-debug-command yes --enable-module-command yes --enable-protected-configs yes "$@"
     if [ "$kind" != quorate ]; then bin=$kind-server; set -- "$@" --save ''; else set -- "$@" --quorate-metrics-port 0; fi
-    [[ $what != *-json ]] || set -- "$@" --quorate-redis-version 8.8.0
+    [[ $what != *-json && $what != *-search ]] || set -- "$@" --quorate-redis-version 8.8.0
     "$bin" "$@" >"$data/output" 2>&1 &
     servers+=($!)
+    export "NODE_PID_$port=$!"
 }
 
 # await PORT COMMAND PATTERN: until the answer has the pattern
@@ -93,8 +105,9 @@ start_nodes() {
         await 6379 PING PONG
         return
     fi
-    local p nodes=(127.0.0.1:6379 127.0.0.1:6401 127.0.0.1:6402)
-    for p in "${nodes[@]}"; do start quorate "${p#*:}" --cluster-node-timeout 60000 --quorate-initial-nodes "${nodes[@]}"; done
+    local p nodes=(127.0.0.1:6379 127.0.0.1:6401 127.0.0.1:6402) timeout=()
+    uses_defaults || timeout=(--cluster-node-timeout 60000)
+    for p in "${nodes[@]}"; do start quorate "${p#*:}" "${timeout[@]}" --quorate-initial-nodes "${nodes[@]}"; done
     for p in "${nodes[@]}"; do await "${p#*:}" "INFO quorate" cluster_complete:yes; done
     redis-cli -p 6379 ROLE | grep -q slave || redis-cli -p 6379 FAILOVER
     await 6379 ROLE slave
@@ -104,9 +117,14 @@ start_nodes() {
 
 # start_cluster PORT ...: six nodes, of which the first three are masters. Another server is at 6379, where some tests want one in any case.
 start_cluster() {
+    start "$kind" 6379
+    add_cluster "$@"
+}
+
+# add_cluster PORT ...: the same, if the server at 6379 has already been started.
+add_cluster() {
     local p timeout=5000
     [ "$kind" = redis ] || timeout=60000
-    start "$kind" 6379
     for p; do start "$kind" "$p" --cluster-enabled yes --cluster-node-timeout $timeout; done
     for p in 6379 "$@"; do await "$p" PING PONG; done
     redis-cli --cluster create "${@/#/127.0.0.1:}" --cluster-replicas 1 --cluster-yes >"$files/create" || die "no cluster; see $files/create"
@@ -163,15 +181,34 @@ run_redis_py() {
 run_go_redis_module() {
     start_one
     (cd "$suite" && RE_CLUSTER=true REDIS_VERSION=8.8 ./goredis.test -test.run TestGinkgoSuite -ginkgo.no-color -ginkgo.seed=1 \
-        -ginkgo.focus-file="$1_test.go" -ginkgo.junit-report="$out/$kind.xml" "${@:2}")
+        -ginkgo.focus-file="/$1[a-z_]*_test.go" -ginkgo.junit-report="$out/$kind.xml" "${@:2}")
 }
 
 # run_redis_py_module NAME [argument ...]
 run_redis_py_module() {
     start_one
     local url=redis://127.0.0.1:6379/0
-    (cd "$suite" && "${PYTHON:-python3}" -m pytest -q -p no:cacheprovider --timeout 120 --redis-url $url --redis-mod-url $url -rfEs \
+    (cd "$suite" && "${PYTHON:-python3}" -m pytest -q -p no:cacheprovider --timeout 120 --redis-url $url --redis-mod-url $url -rfEs --tb=native \
         -m "not onlycluster" --junitxml="$out/$kind.xml" "${@:2}" "tests/test_$1.py" "tests/test_asyncio/test_$1.py")
+}
+
+# run_node_redis_module NAME [argument ...]
+run_node_redis_module() {
+    start_one
+    [ "$1" != search ] || add_cluster 16379 16380 16381 16382 16383 16384
+    (cd "$suite" && node_modules/.bin/mocha -r tsx -r "$here/node-redis.cjs" --exit --timeout 20000 --redis-version=8.8 \
+        --reporter xunit --reporter-option output="$out/$kind.xml" "${@:2}" "packages/$1/lib/**/*.spec.ts")
+}
+
+run_redisvl() {
+    start_one
+    (cd "$suite" && "${PYTHON:-python3}" -B -m pytest -q -p no:cacheprovider --timeout 120 --junitxml="$out/$kind.xml" "$@")
+}
+
+run_node_libraries() {
+    start_one
+    (cd "$suite" && node --test-reporter=spec --test-reporter-destination=stdout \
+        --test-reporter=junit --test-reporter-destination="$out/$kind.xml" "$@" index.js)
 }
 
 # run_bullmq leaves out connection.test.ts, which names outside addresses.
@@ -204,8 +241,11 @@ run_one() {
             run_redis_py redis://127.0.0.1:16379/0 onlynoncluster "" --redis-cluster-nodes 6 "$@" ;;
         go-redis-cluster) run_go_redis_cluster "$@" ;;
         ioredis-cluster) run_ioredis_cluster "$@" ;;
-        go-redis-json) run_go_redis_module json "$@" ;;
-        redis-py-json) run_redis_py_module json "$@" ;;
+        go-redis-json | go-redis-search) run_go_redis_module "${what##*-}" "$@" ;;
+        redis-py-json | redis-py-search) run_redis_py_module "${what##*-}" "$@" ;;
+        node-redis-json | node-redis-search) run_node_redis_module "${what##*-}" "$@" ;;
+        redisvl) run_redisvl "$@" ;;
+        node-libraries) run_node_libraries "$@" ;;
         bullmq) run_bullmq "$@" ;;
         rq) run_rq "$@" ;;
     esac
@@ -237,8 +277,10 @@ case $what in
     go-redis | go-redis-cluster) suite=${GOREDIS_SUITE-} ;;
     redis-py | redis-py-cluster) suite=${REDISPY_SUITE-} ;;
     ioredis-cluster) suite=${IOREDIS_SUITE-} ;;
-    go-redis-json) suite=${GOREDIS_SUITE-} reference='' ;;
-    redis-py-json) suite=${REDISPY_SUITE-} reference='' ;;
+    go-redis-json | go-redis-search) suite=${GOREDIS_SUITE-} reference='' ;;
+    redis-py-json | redis-py-search) suite=${REDISPY_SUITE-} reference='' ;;
+    node-redis-json | node-redis-search) suite=${NODEREDIS_SUITE-} reference='' ;;
+    redisvl | node-libraries) suite=$here/libraries reference='' ;;
     bullmq) suite=${BULLMQ_SUITE-} reference=valkey ;;
     rq) suite=${RQ_SUITE-} reference=valkey ;;
     *) usage >&2; exit 2 ;;
@@ -246,7 +288,8 @@ esac
 shift
 [ -n "$out" ] || out=$(mktemp -d "${TMPDIR:-/tmp}/clients.XXXXXX")
 mkdir -p "$out" && out=$(realpath -- "$out") || exit 2
-(cd "$root" && go build -o bin/quorate .) || exit 2
+[ -n "${QUORATE_BIN-}" ] || (cd "$root" && go build -o bin/quorate .) || exit 2
+QUORATE_BIN=$(realpath -e -- "${QUORATE_BIN:-$root/bin/quorate}") && export QUORATE_BIN || exit 2
 
 if [[ $what = go-redis* ]]; then
     if [ -z "$suite" ]; then
@@ -258,7 +301,11 @@ if [[ $what = go-redis* ]]; then
     fi
     (cd "$suite" && go test -c -o goredis.test .) || exit 2
 fi
-[ -d "$suite" ] || die "no directory ${suite:-named: set REDISPY_SUITE, IOREDIS_SUITE, BULLMQ_SUITE or RQ_SUITE}"
+if [ "$what" = node-libraries ]; then
+    cp -r "$suite" "$out" && suite=$out/libraries || exit 2
+    (cd "$suite" && npm install --prefer-offline --ignore-scripts --no-package-lock --no-audit --no-fund --loglevel=error) || exit 2
+fi
+[ -d "$suite" ] || die "no directory ${suite:-named: set REDISPY_SUITE, NODEREDIS_SUITE, IOREDIS_SUITE, BULLMQ_SUITE or RQ_SUITE}"
 suite=$(realpath -- "$suite")
 
 unshare=(unshare -n -p -f --mount-proc --kill-child)
@@ -274,7 +321,9 @@ for kind in $reference quorate; do
     [ -s "$out/$kind.xml" ] || die "no report; see $out/$kind.txt"
 done
 
-python3 - "$out" "$here/outside-clients.txt" "$reference" <<'END'
+list=outside-clients.txt
+[ -n "$reference" ] || list=outside-modules.txt
+python3 - "$out" "$here/$list" "$reference" <<'END'
 import re, sys
 import xml.etree.ElementTree as xml
 
@@ -290,16 +339,20 @@ def results(kind):
             passed[name] = passed.get(name, True) and good
     return passed
 
+outside = [re.compile(line.rstrip("\n")) for line in open(list_file) if line.strip() and not line.startswith("#")]
+
 if not reference:
     ran = results("quorate")
     # Ginkgo reports tests outside the focus as skipped too, but without a reason.
     skipped = sum(s.get("message") != "skipped" for s in xml.parse(f"{out}/quorate.xml").iter("skipped"))
     print(f"quorate: {sum(ran.values())} of {len(ran)} distinct tests passed, and {skipped} were skipped")
-    for n in (n for n, ok in ran.items() if not ok):
-        print("  failed:", n)
-    sys.exit(0 if ran and all(ran.values()) else 1)
+    listed = {n for n in ran if any(p.search(n) for p in outside)}
+    failed = {n for n, ok in ran.items() if not ok}
+    print(f"{len(failed)} failed, {len(failed & listed)} of them listed in outside-modules.txt")
+    for n in sorted(failed ^ listed):
+        print("  not listed:" if n in failed else "  listed, but passed:", n)
+    sys.exit(0 if ran and failed == listed else 1)
 
-outside = [re.compile(line.rstrip("\n")) for line in open(list_file) if line.strip() and not line.startswith("#")]
 redis, quorate = results(reference), results("quorate")
 for kind, r in (reference, redis), ("quorate", quorate):
     print(f"{kind}: {sum(r.values())} of {len(r)} passed")
