@@ -182,9 +182,12 @@ SUITE_MODE ?= A
 suites: build ## run Redis's TCL suite from the source tree REDIS_SUITE against SUITE_ADDRESS; SUITE_MODE is A (plain) or D (cluster), and SUITE_ARGS is passed to test/suites/run.sh
 	test/suites/run.sh -m $(SUITE_MODE) $(SUITE_ARGS) $(SUITE_ADDRESS)
 
-client-suites: ## run the test suite of go-redis against Quorate and a reference server; set REDISPY_SUITE, BULLMQ_SUITE or RQ_SUITE to a checkout to add that library
+client-suites: ## run the test suite of go-redis against Quorate and a reference server; set REDISPY_SUITE, NODEREDIS_SUITE, BULLMQ_SUITE or RQ_SUITE to a checkout to add that library, and SCENARIOS to "redisvl node-libraries" to add those
 	test/suites/clients.sh go-redis
 	test/suites/clients.sh go-redis-json
+	test/suites/clients.sh go-redis-search
+	[ -z "$$NODEREDIS_SUITE" ] || { test/suites/clients.sh node-redis-json && test/suites/clients.sh node-redis-search; }
+	for s in $$SCENARIOS; do test/suites/clients.sh $$s && test/suites/clients.sh -f -g 4 $$s || exit; done
 	[ -z "$$REDISPY_SUITE" ] || test/suites/clients.sh redis-py
 	[ -z "$$REDISPY_SUITE" ] || test/suites/clients.sh redis-py-cluster
 	[ -z "$$RQ_SUITE" ] || { test/suites/clients.sh rq && test/suites/clients.sh -g 4 rq; }

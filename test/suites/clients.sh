@@ -24,7 +24,7 @@
 #                     the JSON or search tests, without a reference server: a test must fail if
 #                     outside-modules.txt lists it, and pass otherwise.
 #                     NODEREDIS_SUITE is a checkout of node-redis at redis@6.2.1, after
-#                     npm ci --ignore-scripts && npx tsc --build packages/{client,test-utils}
+#                     npm ci --ignore-scripts
 #                     REDISPY_SUITE is a checkout of redis-py v8.1.0, which also needs ujson
 #   redisvl           our scenarios for RedisVL, with the default configuration and without a
 #                     reference server. Needs python3 with libraries/requirements.txt
