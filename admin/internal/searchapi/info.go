@@ -2,6 +2,7 @@ package searchapi
 
 import (
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/quorate/quorate/fsm/search"
@@ -25,6 +26,7 @@ func info(c *call) error {
 		pairs{"index_name", x.Name, "index_options", x.Schema.Options, "index_definition", definition(x.Schema), "attributes", attributes},
 		sizes(&state), progress(&state),
 		pairs{"cursor_stats", pairs{"global_idle", all, "global_total", all, "index_capacity", node.MaxCursors, "index_total", own}},
+		placeholders, pairs{"field statistics", fieldStatistics(x.Schema, &state)},
 	)
 	if x.Schema.CustomStopWords {
 		reply = append(reply, "stopwords_list", slices.Sorted(maps.Keys(x.Schema.StopWords)))
@@ -88,21 +90,60 @@ func sizes(s *search.Info) pairs {
 		"inverted_sz_mb", inverted / megabyte, "vector_index_sz_mb", float64(s.VectorBytes) / megabyte,
 		"total_inverted_index_blocks", 0, "offset_vectors_sz_mb", 0.0, "doc_table_size_mb", 0.0,
 		"sortable_values_size_mb", 0.0, "key_table_size_mb", 0.0, "total_index_memory_sz_mb", float64(s.Bytes) / megabyte,
-		"records_per_doc_avg", float64(s.Words) / float64(max(s.Docs, 1)), "bytes_per_record_avg", inverted / float64(max(s.Words, 1)),
-		"offsets_per_term_avg", 0.0, "offset_bits_per_record_avg", 0.0,
+		"records_per_doc_avg", average(float64(s.Words), float64(s.Docs)),
+		"bytes_per_record_avg", average(inverted, float64(s.Words)),
+		"offsets_per_term_avg", average(0, float64(s.Words)),
+		"offset_bits_per_record_avg", average(0, float64(s.Words)),
 	}
 }
 
+// average returns NaN if the count is zero, as Redis does.
+func average(sum, count float64) float64 {
+	if count == 0 {
+		return math.NaN()
+	}
+	return sum / count
+}
+
+// placeholders are statistics that client libraries expect, but that this server does not keep.
+// They have the values of an unused index in Redis.
+var placeholders = pairs{
+	"tag_overhead_sz_mb", 0.0, "text_overhead_sz_mb", 0.0, "geoshapes_sz_mb", 0.0,
+	"total_indexing_time", 0.0, "number_of_uses", 0, "cleaning", 0,
+	"gc_stats", pairs{
+		"bytes_collected", 0.0, "total_ms_run", 0.0, "total_cycles", 0.0, "average_cycle_time_ms", math.NaN(),
+		"last_run_time_ms", 0.0, "gc_numeric_trees_missed", 0.0, "gc_blocks_denied", 0.0,
+	},
+	"dialect_stats", pairs{"dialect_1", 0, "dialect_2", 0, "dialect_3", 0, "dialect_4", 0},
+}
+
 func progress(s *search.Info) pairs {
-	indexing, done, failure, key := 0, 1.0, "N/A", "N/A"
+	indexing, done := 0, 1.0
 	if s.Building {
 		indexing, done = 1, float64(s.Scanned)/float64(s.Keys)
 	}
+	return pairs{
+		"hash_indexing_failures", s.Failures, "indexing", indexing, "percent_indexed", done, "pending_vectors", s.PendingVectors,
+		"Index Errors", indexErrors(s),
+	}
+}
+
+func indexErrors(s *search.Info) pairs {
+	failure, key := "N/A", "N/A"
 	if s.Failure != "" {
 		failure, key = s.Failure, string(s.FailedKey)
 	}
-	return pairs{
-		"hash_indexing_failures", s.Failures, "indexing", indexing, "percent_indexed", done, "pending_vectors", s.PendingVectors,
-		"Index Errors", pairs{"indexing failures", s.Failures, "last indexing error", failure, "last indexing error key", key},
+	return pairs{"indexing failures", s.Failures, "last indexing error", failure, "last indexing error key", key}
+}
+
+// fieldStatistics omits the errors if the index has any, because they are not counted by field.
+func fieldStatistics(s *schema.Schema, state *search.Info) (list []any) {
+	for _, f := range s.Fields {
+		p := pairs{"identifier", f.Identifier, "attribute", f.Name}
+		if state.Failures == 0 {
+			p = append(p, "Index Errors", indexErrors(&search.Info{}))
+		}
+		list = append(list, p)
 	}
+	return list
 }
