@@ -242,6 +242,7 @@ func New(o Options) *Machine {
 	m.level, m.runs = rules.First, rules.First
 	m.Transfer.m, m.Waiting.m, m.Scripting.m, m.KeyLoans.m = m, m, m, m
 	m.Waiting.waiters = &Waiters{}
+	m.indexes.Clock = o.Clock
 	m.Leases().init()
 	captureStreams{m.Captures()}.observe()
 	if m.Databases.own, m.Databases.early = o.Databases, o.Databases; o.Cluster {

@@ -41,6 +41,7 @@ type Index struct {
 	totals  totals
 	bySlot  map[uint16]totals
 	bytes   int64
+	nanos   int64 // Spent on indexing.
 
 	version uint64 // Counts the versions of documents.
 	readers readers
@@ -158,11 +159,8 @@ func (x *Index) preserve(key string, e *keyspace.Entry) {
 	}
 }
 
-// update reindexes the changed keys, and reports whether the index had anything to do.
-func (x *Index) update(now int64) bool {
-	if x.now = now; x.err != nil || len(x.dirty) == 0 && !x.hasWork() {
-		return false
-	}
+// update reindexes the changed keys.
+func (x *Index) update() {
 	defer x.contain()
 	const spareSteps, largestReused = 64, 256
 	for key := range x.dirty {
@@ -175,7 +173,6 @@ func (x *Index) update(now int64) bool {
 		x.dirty = map[string]struct{}{}
 	}
 	clear(x.dirty)
-	return true
 }
 
 func (x *Index) canPurge() bool { return len(x.retired) > 0 && x.retired[0].died <= x.readers.oldest() }

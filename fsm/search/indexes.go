@@ -9,6 +9,9 @@ import (
 
 // Indexes holds all indexes of a replica. The zero value has none.
 type Indexes struct {
+	// Clock returns nanoseconds, for Info.IndexingNanos. If it is nil, nothing is measured.
+	Clock func() int64
+
 	all     []*Index
 	defined []catalog.Index
 	bytes   int64
@@ -51,10 +54,21 @@ func (s *Indexes) Update(ks *keyspace.Keyspace, defined []catalog.Index, now int
 	}
 	s.bytes = 0
 	for _, x := range s.all {
-		active = x.update(now) || active
+		if x.now = now; x.err == nil && len(x.dirty) > 0 || x.hasWork() {
+			s.timed(x, x.update)
+			active = true
+		}
 		s.bytes += x.MemUsage()
 	}
 	return active
+}
+
+func (s *Indexes) timed(x *Index, work func()) {
+	if s.Clock != nil {
+		start := s.Clock()
+		defer func() { x.nanos += s.Clock() - start }()
+	}
+	work()
 }
 
 // redefine keeps the indexes whose definitions are unchanged, and replaces the others.
@@ -121,7 +135,7 @@ func (s *Indexes) Work(proceed func() bool) {
 		busy = slices.DeleteFunc(busy, func(x *Index) bool { return !x.hasWork() })
 		for i := 0; more && i < len(busy); i++ {
 			s.bytes -= busy[i].MemUsage()
-			busy[i].work()
+			s.timed(busy[i], busy[i].work)
 			s.bytes += busy[i].MemUsage()
 			more = proceed()
 		}

@@ -12,6 +12,7 @@ type Info struct {
 	Bytes          int64
 	VectorBytes    int64 // Part of Bytes.
 	PendingVectors int64 // Not yet in their graph.
+	IndexingNanos  int64 // Without the linking of vectors.
 
 	Building      bool
 	Scanned, Keys int64 // The progress of building.
@@ -26,6 +27,7 @@ func (i *Info) Add(o Info) {
 	i.Docs, i.Words, i.Terms, i.Failures = i.Docs+o.Docs, i.Words+o.Words, i.Terms+o.Terms, i.Failures+o.Failures
 	i.Bytes, i.VectorBytes, i.PendingVectors = i.Bytes+o.Bytes, i.VectorBytes+o.VectorBytes, i.PendingVectors+o.PendingVectors
 	i.Building, i.Scanned, i.Keys = i.Building || o.Building, i.Scanned+o.Scanned, i.Keys+o.Keys
+	i.IndexingNanos += o.IndexingNanos
 	if i.Failure == "" {
 		i.FailedKey, i.Failure = o.FailedKey, o.Failure
 	}
@@ -37,7 +39,7 @@ func (x *Index) Summary() Info {
 	keys := int64(x.ks.DB(x.Def.DB).Len())
 	info := Info{
 		Docs: x.totals.docs, Words: x.totals.length, Bytes: x.MemUsage(), Failures: int64(x.failed.GetCardinality()),
-		Building: !x.built, Scanned: keys, Keys: keys,
+		Building: !x.built, Scanned: keys, Keys: keys, IndexingNanos: x.nanos,
 	}
 	if !x.built {
 		info.Scanned, info.Keys = min(int64(x.scanned), keys), keys+1

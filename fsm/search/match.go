@@ -44,6 +44,7 @@ func newEvaluation(r *Reader, req *request.Request) *evaluation {
 	for _, v := range req.Query.Vectors {
 		e.vectors[v] = newVectorSearch(r, v)
 	}
+	e.words.schema = r.x.Schema
 	e.root = e.prepare(req.Query.Root)
 	return e
 }

@@ -9,13 +9,14 @@ import (
 	"github.com/quorate/quorate/fsm/search/schema"
 )
 
-// gapPositions lie between fields, and between the strings of a JSON array. This is the default of
-// Redis's MULTI_TEXT_SLOP.
+// gapPositions lie between the strings of a JSON array. This is the default of Redis's MULTI_TEXT_SLOP.
+// As in Redis, none lie between fields.
 const gapPositions = 100
 
 // A wordScanner finds all words of a query in one pass over a document.
 type wordScanner struct {
-	fields  []*watchedField // In the order of the schema.
+	schema  *schema.Schema
+	fields  []*watchedField // By number. Nil unless the field has a word of the query.
 	touched []*clause
 }
 
@@ -28,11 +29,13 @@ type watchedField struct {
 // watch makes occurrences of a term count for a clause.
 func (s *wordScanner) watch(m *meter.Meter, f *schema.Field, term uint32, c *clause) {
 	const entryBytes = 64
-	i, found := slices.BinarySearchFunc(s.fields, f.Number, func(w *watchedField, number int) int { return w.Number - number })
-	if !found {
-		s.fields = slices.Insert(s.fields, i, &watchedField{Field: f, clauses: map[uint32][]*clause{}})
+	for len(s.fields) <= f.Number {
+		s.fields = append(s.fields, nil)
 	}
-	w := s.fields[i]
+	if s.fields[f.Number] == nil {
+		s.fields[f.Number] = &watchedField{Field: f, clauses: map[uint32][]*clause{}}
+	}
+	w := s.fields[f.Number]
 	w.clauses[term], w.maybe[term%uint32(len(w.maybe))] = append(w.clauses[term], c), true
 	m.Keep(entryBytes)
 }
@@ -43,13 +46,16 @@ func (s *wordScanner) scan(m *meter.Meter, d *document) {
 		c.frequency, c.positions = 0, c.positions[:0]
 	}
 	s.touched = s.touched[:0]
-	for _, w := range s.fields {
-		// A position must not depend on which other fields are watched, as that varies between shards.
-		cells, position := d.field(w.Number), int(d.cells[w.Number])*gapPositions+w.Number*gapPositions
+	position := 0
+	for i, w := range s.fields {
+		if s.schema.Fields[i].Type != schema.Text || w == nil && len(s.touched) == 0 {
+			continue // Only the distances between the query's words matter.
+		}
+		cells := d.field(i)
 		for _, cell := range cells {
 			if position++; cell == gap {
 				position += gapPositions - 1
-			} else if w.maybe[cell%uint32(len(w.maybe))] && !s.note(m, w, cell, position) {
+			} else if w != nil && w.maybe[cell%uint32(len(w.maybe))] && !s.note(m, w, cell, position) {
 				return
 			}
 		}

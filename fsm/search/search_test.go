@@ -29,7 +29,8 @@ func sample(t testing.TB) *fixture {
 var queryCases = [][3]string{
 	{"", "", "0"}, {"the", "", "0"}, {"the fox", "", "2 a b"}, {"fox", "VERBATIM", "1 a"}, {"jump", "", "0"},
 	{"üBER", "", "1 b"}, {`dog\-house`, "", "1 c"}, {"dog", "", "0"}, {"don't brown don't", "", "1 b"},
-	{`"quick brown"`, "", "1 a"}, {`'brown quick'`, "", "0"}, {`"fox jumps"`, "", "0"},
+	{`"quick brown"`, "", "1 a"}, {`'brown quick'`, "", "0"}, {`"fox jumps"`, "", "1 a"}, {`@t:"fox jumps"`, "", "0"},
+	{"@tag:({wild}|{tame})", "", "2 a b"},
 	{"fox quick", "SLOP 0", "0"}, {"fox quick", "SLOP 1", "1 a"}, {"fox quick", "SLOP 1 INORDER", "0"},
 	{"(quick (dog|fox))=>{$slop:1;$inorder:true}", "", "1 a"},
 	{"%uber%", "", "1 b"}, {"%%lzay%%", "", "1 c"}, {"%lzay%", "", "0"}, {"w'?b*r'", "", "1 b"}, {"*ump*", "", "1 a"},

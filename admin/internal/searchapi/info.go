@@ -1,9 +1,12 @@
 package searchapi
 
 import (
+	"fmt"
 	"maps"
 	"math"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"github.com/quorate/quorate/fsm/search"
 	"github.com/quorate/quorate/fsm/search/schema"
@@ -26,7 +29,7 @@ func info(c *call) error {
 		pairs{"index_name", x.Name, "index_options", x.Schema.Options, "index_definition", definition(x.Schema), "attributes", attributes},
 		sizes(&state), progress(&state),
 		pairs{"cursor_stats", pairs{"global_idle", all, "global_total", all, "index_capacity", node.MaxCursors, "index_total", own}},
-		placeholders, pairs{"field statistics", fieldStatistics(x.Schema, &state)},
+		absentParts, usage(x.Uses[:]), pairs{"field statistics", fieldStatistics(x.Schema, &state)},
 	)
 	if x.Schema.CustomStopWords {
 		reply = append(reply, "stopwords_list", slices.Sorted(maps.Keys(x.Schema.StopWords)))
@@ -105,16 +108,24 @@ func average(sum, count float64) float64 {
 	return sum / count
 }
 
-// placeholders are statistics that client libraries expect, but that this server does not keep.
-// They have the values of an unused index in Redis.
-var placeholders = pairs{
+func usage(byDialect []atomic.Int64) pairs {
+	var total int64
+	var dialects pairs
+	for i := range byDialect {
+		n := byDialect[i].Load()
+		total, dialects = total+n, append(dialects, fmt.Sprint("dialect_", i+1), min(n, 1))
+	}
+	return pairs{"number_of_uses", total, "dialect_stats", dialects}
+}
+
+// absentParts describes structures and a garbage collector that only Redis has. Clients expect the fields.
+var absentParts = pairs{
 	"tag_overhead_sz_mb", 0.0, "text_overhead_sz_mb", 0.0, "geoshapes_sz_mb", 0.0,
-	"total_indexing_time", 0.0, "number_of_uses", 0, "cleaning", 0,
+	"cleaning", 0,
 	"gc_stats", pairs{
 		"bytes_collected", 0.0, "total_ms_run", 0.0, "total_cycles", 0.0, "average_cycle_time_ms", math.NaN(),
 		"last_run_time_ms", 0.0, "gc_numeric_trees_missed", 0.0, "gc_blocks_denied", 0.0,
 	},
-	"dialect_stats", pairs{"dialect_1", 0, "dialect_2", 0, "dialect_3", 0, "dialect_4", 0},
 }
 
 func progress(s *search.Info) pairs {
@@ -124,7 +135,7 @@ func progress(s *search.Info) pairs {
 	}
 	return pairs{
 		"hash_indexing_failures", s.Failures, "indexing", indexing, "percent_indexed", done, "pending_vectors", s.PendingVectors,
-		"Index Errors", indexErrors(s),
+		"total_indexing_time", float64(s.IndexingNanos) / float64(time.Millisecond), "Index Errors", indexErrors(s),
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 // field parses the name of a field. As in Redis, dialect 1 tolerates an unknown one, which matches
 // nothing. Its Number is then -1.
 func (p *parser) field() *schema.Field {
-	offset, name := p.offset()-1, p.word()
+	offset, name := p.offset()-1, p.fieldName()
 	if f := p.schema.Field(name); f != nil {
 		return f
 	}
@@ -24,6 +24,15 @@ func (p *parser) field() *schema.Field {
 		p.fail(fmt.Errorf("Unknown field at offset %d near %.80s", offset, name))
 	}
 	return &schema.Field{Name: name, Number: -1}
+}
+
+// fieldName allows dots without an escape, because LangChain sends names such as "metadata.price".
+func (p *parser) fieldName() string {
+	parts := []string{p.word()}
+	for p.attached(".") {
+		parts = append(parts, p.word())
+	}
+	return strings.Join(parts, ".")
 }
 
 // on applies a condition to a field, which must have the given type.
@@ -50,6 +59,13 @@ func (p *parser) fieldCondition() *Node {
 	switch {
 	case p.acceptAll(":", "{"):
 		return p.on(f, schema.Tag, p.tags(f))
+	case p.acceptAll(":", "(", "{"): // LangChain sends "@field:({a}|{b})".
+		n := p.tags(f)
+		for p.acceptAll("|", "{") {
+			n.Patterns = append(n.Patterns, p.tags(f).Patterns...)
+		}
+		p.expect(")")
+		return p.on(f, schema.Tag, n)
 	case p.acceptAll(":", "[", "VECTOR_RANGE"):
 		return p.vectorRange(f)
 	case p.acceptAll(":", "["):
@@ -72,7 +88,10 @@ func (p *parser) inFields(fields []*schema.Field) *Node {
 	defer func() { p.fields, p.inField = outer, nested }()
 	p.fields, p.inField = nil, true
 	for _, f := range fields {
-		if p.on(f, schema.Text, &Node{}); slices.Contains(outer, f) {
+		if p.Dialect > 1 { // As in Redis, dialect 1 tolerates other types, in which no word matches.
+			p.on(f, schema.Text, &Node{})
+		}
+		if slices.Contains(outer, f) {
 			p.fields = append(p.fields, f)
 		}
 	}

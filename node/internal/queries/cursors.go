@@ -65,7 +65,8 @@ func (q *Queries) FirstPage(r *Result, user, index string, maxIdle time.Duration
 	for _, row := range r.Rows[:n] {
 		p.Rows = append(p.Rows, r.Plan.Fields(row))
 	}
-	if p.Total = r.Total; n == len(r.Rows) {
+	// As in Redis, a full page is never the last one.
+	if p.Total = r.Total; r.CursorCount == 0 || n < r.CursorCount {
 		return p, nil
 	}
 	c := &cursor{user: user, index: index, total: r.Total, count: r.CursorCount}
@@ -116,12 +117,15 @@ func (cs *cursors) read(req CursorRead) []byte {
 	if c.count = cmp.Or(req.Count, c.count); req.Delete {
 		c.rows = nil
 	}
-	r := wire.Reader{Rest: c.rows}
-	for n := 0; n < c.count && len(r.Rest) > 0 && len(c.rows)-len(r.Rest) < maxPageBytes; n++ {
+	r, n := wire.Reader{Rest: c.rows}, 0
+	for ; n < c.count && len(r.Rest) > 0 && len(c.rows)-len(r.Rest) < maxPageBytes; n++ {
 		r.Bytes()
 	}
 	page := c.rows[:len(c.rows)-len(r.Rest)]
-	if c.rows = r.Rest; len(c.rows) > 0 {
+	if n == 0 {
+		c.total = 0
+	}
+	if c.rows = r.Rest; len(c.rows) > 0 || n == c.count {
 		c.expiry.Reset(c.idle)
 	} else {
 		c.expiry.Stop()

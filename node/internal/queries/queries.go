@@ -52,12 +52,13 @@ var ErrNoIndex = errors.New("no such index")
 type Index struct {
 	catalog.Index
 	Schema      *schema.Schema
+	Uses        [4]atomic.Int64 // The queries through this node, for each dialect.
 	fingerprint uint64
 }
 
 func parseIndex(def catalog.Index) (*Index, error) {
 	s, err := schema.Parse(def.Args)
-	return &Index{def, s, def.Fingerprint()}, err
+	return &Index{Index: def, Schema: s, fingerprint: def.Fingerprint()}, err
 }
 
 // definitions is one version of the catalog, whose indexes are parsed on demand.
@@ -81,12 +82,26 @@ func (d *definitions) find(db int, name string) (*Index, error) {
 	return x, err
 }
 
+// successor keeps the parsed indexes that are unchanged in another version.
+func (d *definitions) successor(c catalog.Catalog) *definitions {
+	next := &definitions{c, make([]atomic.Pointer[Index], len(c.Indexes))}
+	for i := range d.parsed {
+		if x := d.parsed[i].Load(); x != nil {
+			j := slices.IndexFunc(c.Indexes, withID(x.ID))
+			if j >= 0 && slices.Equal(x.Args, c.Indexes[j].Args) && slices.Equal(x.Aliases, c.Indexes[j].Aliases) {
+				next.parsed[j].Store(x)
+			}
+		}
+	}
+	return next
+}
+
 // refresh returns the current definitions.
 func (q *Queries) refresh(ctx context.Context) (*definitions, error) {
 	master, _, err := q.catalog.Master(ctx)
 	d := q.known.Load()
 	if err == nil && !master.SameContent(d.Catalog) {
-		d = &definitions{master, make([]atomic.Pointer[Index], len(master.Indexes))}
+		d = d.successor(master)
 		q.known.Store(d)
 	}
 	return d, err

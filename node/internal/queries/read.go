@@ -56,6 +56,7 @@ func (r *Result) collect(ctx context.Context, a *attempt) error {
 		merger.Add(parts[i])
 		parts[i] = nil
 	}
+	a.Uses[r.Dialect-1].Add(1)
 	r.Result, err = merger.Finish()
 	return err
 }
