@@ -198,7 +198,7 @@ func (c *Client) ask(ctx context.Context, steps []Step) (Outcome, string) {
 		}
 		last = r
 	}
-	if last.IsError() {
+	if last.IsError() && !describesDefinition(steps[0], string(last.Str)) {
 		outcome, text := outcomeOf(last)
 		if outcome == Failed && moved != "" { // and so EXEC says EXECABORT
 			text = moved
@@ -213,7 +213,7 @@ func (c *Client) ask(ctx context.Context, steps []Step) (Outcome, string) {
 		return Unknown, "EXEC replied " + string(last.Raw)
 	}
 	for i, r := range last.Elems {
-		if r.IsError() {
+		if r.IsError() && !describesDefinition(steps[i], string(r.Str)) {
 			return Unknown, "in EXEC: " + string(r.Str)
 		}
 		steps[i].Got = values(r)
@@ -249,6 +249,9 @@ func (c *Client) send(steps []Step) int {
 		}
 		if command == nil {
 			command = captureCommands[s.Do]
+		}
+		if command == nil {
+			command = searchCommands[s.Do]
 		}
 		args := command(s.Key, s.Value)
 		if len(steps) == 1 {

@@ -28,7 +28,7 @@ type fault struct {
 	loses    bool                          // a node loses data: the next fault waits until all is whole again
 	clusters bool                          // it exists in cluster mode only
 	shards   bool                          // it exists in plain mode with several groups only
-	captures bool                          // it needs a capture and several shards
+	captures bool                          // it needs a capture or an index, and several shards
 	sparse   bool                          // it needs five nodes and several shards
 	recovers bool                          // it needs a workload that allows lost writes
 }

@@ -20,6 +20,10 @@
 //
 //	make jepsen JEPSEN_ARGS='-workload capture,mirror'
 //
+// To test search:
+//
+//	make jepsen JEPSEN_ARGS='-workload search'
+//
 // To run six clusters concurrently and summarize all runs:
 //
 //	make jepsen JEPSEN_TIME=5h JEPSEN_ARGS='-clusters 6'
@@ -78,7 +82,7 @@ func command() error {
 		shards   = flag.Int("shards", 0, "plain mode: number of groups between which the keys are divided; 0 takes one and three in turn")
 		regions  = flag.Int("regions", 0, "number of regions, each in plain mode with three nodes; 0: none, -1: two and three in turn")
 		active   = flag.Bool("active", false, "with -regions: all of them write, and the seed chooses the workload")
-		together = flag.Bool("together", false, "with -shards, or a capture in cluster mode: the keys of a transaction have one slot, and not several groups")
+		together = flag.Bool("together", false, "with -shards, or a capture or search in cluster mode: the keys of a transaction have one slot, and not several groups")
 		work     = flag.String("workload", strings.Join(workloadNames(), ","), "workloads, one a run, in turn")
 		kinds    = flag.String("faults", "all", "kinds of faults, or none; of "+strings.Join(faultNames(allAllowed), ","))
 		clients  = flag.Int("clients", 8, "number of clients")
@@ -135,7 +139,7 @@ func command() error {
 	if *regions != 0 {
 		*mode, *nodes, *made = "plain", 3, madeInitial
 		if len(list) == len(workloadNames()) { // each second run may lose writes
-			list = slices.DeleteFunc(list, func(name string) bool { return workloads[name] != nil && workloads[name]().Captures })
+			list = slices.DeleteFunc(list, func(name string) bool { return workloads[name] != nil && workloads[name]().UsesCatalog })
 			list = strings.Split(strings.Join(list, ",places,")+",places,own-writes,places,own-writes,places", ",")
 		}
 	}
@@ -173,13 +177,13 @@ func command() error {
 			return fmt.Errorf("no workload %q: there are %s", p.Workload, strings.Join(workloadNames(), ", "))
 		}
 		w := workloads[p.Workload]()
-		if w.Captures && p.Regions > 1 {
+		if w.UsesCatalog && p.Regions > 1 {
 			return fmt.Errorf("the workload %s cannot run with -regions", p.Workload)
 		}
 		variant := rand.New(rand.NewPCG(p.Seed, 6))
-		p.CrossSlot = variant.IntN(3) > 0 && w.Captures && p.Cluster && !*together
+		p.CrossSlot = variant.IntN(3) > 0 && w.UsesCatalog && p.Cluster && !*together
 		can := here(p.Cluster, p.Shards > 1)
-		can.captures = w.Captures && (p.Cluster || p.Shards > 1)
+		can.captures = w.UsesCatalog && (p.Cluster || p.Shards > 1)
 		can.sparse = p.Nodes >= 5 && (p.Cluster || p.Shards > 1)
 		can.recovers = w.AllowsLoss && (*kinds != "all" || variant.IntN(2) == 0 && cmp.Or(*made, madeInitial) == madeInitial)
 		can.regions, can.forgets = p.Regions > 1, p.Workload == "places" || p.Workload == "shared"

@@ -39,8 +39,8 @@ type Workload struct {
 	Favors []string
 	// NoUpgrade is set if the first release cannot run the workload.
 	NoUpgrade bool
-	// Captures is set if the workload reads a capture. It cannot run with regions.
-	Captures bool
+	// UsesCatalog is set if the workload defines captures or indexes. It cannot run with regions.
+	UsesCatalog bool
 	// AllowsLoss is set if the workload can run with the faults in faults_recovery.go.
 	AllowsLoss bool
 	// Timeout is how long clients wait for a reply; 0: clientTimeout.
@@ -69,6 +69,8 @@ var workloads = map[string]func() Workload{
 
 	"capture": capturedWrites,
 	"mirror":  mirrors,
+
+	"search": searches,
 
 	"own-writes": ownWrites,
 	"renewals":   renewals,

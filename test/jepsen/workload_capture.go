@@ -30,14 +30,14 @@ func capturedWrites() Workload {
 		First: func() [][]Step {
 			return [][]Step{{streamStep("changes-create", "1gb")}, {streamStep("group")}}
 		},
-		Turn:      w.turn,
-		Finish:    func(actors []*actor) error { return finishCapture(actors[0]) },
-		Last:      readHead,
-		Check:     checkCapture,
-		Coverage:  captureCoverage,
-		Favors:    []string{"capture-slots", "slots", "member", "kill", "lead"},
-		NoUpgrade: true,
-		Captures:  true,
+		Turn:        w.turn,
+		Finish:      func(actors []*actor) error { return finishCapture(actors[0]) },
+		Last:        readHead,
+		Check:       checkCapture,
+		Coverage:    captureCoverage,
+		Favors:      []string{"capture-slots", "slots", "member", "kill", "lead"},
+		NoUpgrade:   true,
+		UsesCatalog: true,
 	}
 }
 

@@ -28,17 +28,17 @@ type mirrorWorkload struct {
 func mirrors() Workload {
 	w := &mirrorWorkload{readers: map[int]*mirrorReader{readerClient: {}, groupClient: {}, slowClient: {}}}
 	return Workload{
-		First:      func() [][]Step { return [][]Step{{streamStep("changes-create", mirrorKeep)}} },
-		Turn:       w.turn,
-		Finish:     w.finish,
-		Last:       readHead,
-		Annotate:   faultRecords,
-		Check:      func(ops []Op) error { return second(checkMirrors(ops)) },
-		Coverage:   mirrorCoverage,
-		Favors:     []string{"recover", "recover-shard", "capture-slots", "slots", "kill", "lead"},
-		NoUpgrade:  true,
-		Captures:   true,
-		AllowsLoss: true,
+		First:       func() [][]Step { return [][]Step{{streamStep("changes-create", mirrorKeep)}} },
+		Turn:        w.turn,
+		Finish:      w.finish,
+		Last:        readHead,
+		Annotate:    faultRecords,
+		Check:       func(ops []Op) error { return second(checkMirrors(ops)) },
+		Coverage:    mirrorCoverage,
+		Favors:      []string{"recover", "recover-shard", "capture-slots", "slots", "kill", "lead"},
+		NoUpgrade:   true,
+		UsesCatalog: true,
+		AllowsLoss:  true,
 	}
 }
 

@@ -12,10 +12,17 @@ import (
 // TestCaptureRuns runs each capture workload briefly. They cannot share a run, because mirror
 // flushes the data.
 func TestCaptureRuns(t *testing.T) {
+	runBriefly(t, Plan{Seed: 9, Workload: "capture", Shards: 3}, Plan{Seed: 10, Workload: "mirror", Cluster: true})
+}
+
+func TestSearchRun(t *testing.T) { runBriefly(t, Plan{Seed: 11, Workload: "search", Shards: 3}) }
+
+// runBriefly runs each plan for a few seconds, with a slot migration and a crash.
+func runBriefly(t *testing.T, plans ...Plan) {
 	if testing.Short() {
 		t.Skip("it starts servers")
 	}
-	for _, p := range []Plan{{Seed: 9, Workload: "capture", Shards: 3}, {Seed: 10, Workload: "mirror", Cluster: true}} {
+	for _, p := range plans {
 		t.Run(p.Workload, func(t *testing.T) {
 			p.Made, p.Nodes, p.Clients, p.Time = madeInitial, 3, 8, 3*time.Second
 			p.Faults = []Fault{
