@@ -194,4 +194,16 @@ var bugs = []entry{
 	{planted.TokenOfOneShard, []tests{{"test/regions", "TestTokenOfAllShards"}}},
 	{planted.HomeBeginsAtOnce, []tests{{"test/regions", "TestKeysWithHome"}}},
 	{planted.RestoredWritesAtOnce, []tests{{"test/regions", "TestRestoredWriterWaits"}}},
+
+	{planted.DeletedKeyFound, []tests{{"fsm/search", "TestQueriesMatchModel"}}},
+	{planted.ForeignSlotFound, []tests{{"fsm/search", "TestQueriesMatchModel"}}},
+	{planted.QuerySeesLaterValue, []tests{{"fsm/search", "TestQueriesMatchModel"}}},
+	{planted.CatalogUpdateLost, []tests{sim("TestConcurrentIndexesAllCreated")}},
+	{planted.QueryUnconfirmed, []tests{sim("TestQueryAtDeposedPrimary")}},
+	{planted.QueryIgnoresLocks, []tests{sim("TestQuerySeesCrossShardTransaction")}},
+	{planted.QueryWhileBuilding, []tests{sim("TestQueryWaitsForBuild")}},
+	{planted.ExpiredKeyFound, []tests{sim("TestQueryOmitsExpiredKey")}},
+	{planted.QueryMissesSlots, []tests{sim("TestQueryDuringMigration")}},
+	{planted.QueryMixesSchemas, []tests{sim("TestQueryUsesCurrentDefinition")}},
+	{planted.QueriesNotIsolated, []tests{sim("TestQueriesIsolated")}},
 }
