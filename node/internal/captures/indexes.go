@@ -2,11 +2,15 @@ package captures
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/catalog"
+	"github.com/quorate/quorate/node/internal/core"
 )
 
 // This file gives package queries access to the catalog.
@@ -34,7 +38,7 @@ func (c *Captures) Spread(ctx context.Context) { _, _ = c.spread(ctx) }
 // The change takes effect when the master has it, because every query checks its definition with all
 // shards, including the master's.
 func (c *Captures) EditIndexes(ctx context.Context, edit func(all []catalog.Index, repeated bool) ([]catalog.Index, error)) error {
-	master, refusal, err := c.Master(ctx)
+	_, refusal, err := c.Master(ctx)
 	if err != nil {
 		return err
 	}
@@ -44,13 +48,11 @@ func (c *Captures) EditIndexes(ctx context.Context, edit func(all []catalog.Inde
 	repeated := false
 	const uncertain = "UNCERTAIN the definition may or may not have changed, so check it with FT.INFO"
 	err = persist(ctx, commandTimeout, uncertain, func(ctx context.Context) error {
-		if repeated {
-			s, err := c.askAt(ctx, fsm.CatalogSlot, request{})
-			if err != nil {
-				return err
-			}
-			master = s.Catalog
+		s, err := c.askAt(ctx, fsm.CatalogSlot, request{})
+		if err != nil {
+			return err
 		}
+		master := s.Catalog
 		next, err := edit(slices.Clone(master.Indexes), repeated)
 		if err != nil {
 			return RefusedError(err.Error())
@@ -60,12 +62,48 @@ func (c *Captures) EditIndexes(ctx context.Context, edit func(all []catalog.Inde
 			return RefusedError(fmt.Sprintf("ERR too many indexes: a server can have %d, with definitions of %d bytes in total",
 				catalog.MaxIndexes, catalog.MaxIndexBytes))
 		}
-		repeated = true
-		_, err = c.askAt(ctx, fsm.CatalogSlot, request{Message: msg})
-		return err
+		switch refusal, err := c.sendOnce(ctx, s.Primary, msg); {
+		case err != nil:
+			repeated = true
+			return fmt.Errorf("the shard with the definitions is unavailable: %w", err)
+		case strings.HasPrefix(refusal, "ERR "):
+			return RefusedError(refusal)
+		case refusal == fsm.ErrCatalogChanged:
+			return errors.New("other clients keep changing the definitions")
+		case refusal != "":
+			return errMigrating
+		}
+		return nil
 	})
 	if err == nil {
 		c.Spread(ctx)
 	}
 	return err
+}
+
+// sendOnce sends a message to the given primary of the master's shard. Unlike ask, it never
+// resends, so a refusal proves that the message had no effect.
+func (c *Captures) sendOnce(ctx context.Context, primary string, msg fsm.CaptureMessage) (refusal string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	shard, err := c.shardOf(fsm.CatalogSlot)
+	if err != nil {
+		return "", err
+	}
+	body, err := json.Marshal(request{Shard: shard, Message: msg})
+	if err != nil {
+		return "", err
+	}
+	if primary == c.n.ID() {
+		body, err = c.serveStatus(ctx, primary, body)
+	} else if node := c.n.Map().Nodes[primary]; node != nil {
+		body, err = c.n.Mux.Call(ctx, primary, node.PeerAddr(), core.SvcCaptureStatus, body)
+	} else {
+		err = fmt.Errorf("node %q is not in the slot map", primary)
+	}
+	var s status
+	if err == nil {
+		err = json.Unmarshal(body, &s)
+	}
+	return s.Refusal, err
 }

@@ -39,6 +39,7 @@ type status struct {
 	Marked    catalog.Catalog         // The capture whose stream is request.Key, if there is one.
 
 	IndexRefusal string // See fsm.Search.Refusal.
+	Primary      string // The ID of the node that answered.
 }
 
 // outboxStatus describes one capture in one shard.
@@ -68,8 +69,6 @@ func (c *Captures) ask(ctx context.Context, req request) (*status, error) {
 		return nil, fmt.Errorf("shard %d is unavailable: %w", req.Shard, err)
 	case strings.HasPrefix(s.Refusal, "ERR "):
 		return nil, RefusedError(s.Refusal)
-	case s.Refusal == fsm.ErrCatalogChanged:
-		return nil, errors.New("other clients keep changing the definitions")
 	case s.Refusal != "":
 		return nil, errMigrating
 	}
@@ -111,7 +110,7 @@ func (c *Captures) serveStatus(_ context.Context, _ string, body []byte) ([]byte
 	if _, own := roleOf(g); req.Message == nil && req.Catalog.Contradicts(own) {
 		req.Message = fsm.HearCatalog(req.Catalog)
 	}
-	var s status
+	s := status{Primary: c.n.ID()}
 	if req.Message != nil {
 		s.Refusal, err = propose(g, req.Message.Op())
 	} else {
