@@ -33,7 +33,7 @@ func (q *Queries) edit(ctx context.Context, edit func([]catalog.Index, bool) ([]
 		all, refusal = edit(all, repeated)
 		return all, refusal
 	})
-	if refusal != nil {
+	if refusal != nil && err != nil && err.Error() == refusal.Error() {
 		return refusal
 	}
 	return err
