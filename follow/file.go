@@ -115,11 +115,11 @@ const (
 
 // check reads the file and finds out whether all of it has a place here.
 func (s *session) check(ctx context.Context, f *file) error {
-	var modules rdb.Modules
+	var skipped fsm.Loaded
 	err := f.read(ctx, func(rec *rdb.Record, size int64) error {
 		switch rec.Kind {
-		case rdb.ModuleAux:
-			modules.Note(rec)
+		case rdb.ModuleAux, rdb.AuxField:
+			skipped.NoteSkipped(rec)
 		case rdb.FunctionLibrary:
 			f.codes = append(f.codes, string(rec.Text))
 		case rdb.KeyValue:
@@ -150,9 +150,7 @@ func (s *session) check(ctx context.Context, f *file) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUseless, err)
 	}
-	if modules != "" {
-		s.f.log.Warn(rdb.ModulesWarning, "modules", modules)
-	}
+	skipped.WarnSkipped(s.f.log.Warn)
 	s.f.update(func(st *Status) { st.Keys = f.keys })
 	return nil
 }

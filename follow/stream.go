@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/aof"
+	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
 )
 
@@ -163,6 +164,7 @@ func (s *session) parse(g *gatherer, start int64, db int) error {
 	in := bufio.NewReaderSize(s.wait, 64<<10)
 	r := aof.NewReader(in)
 	open := false
+	warnOfSearch := sync.OnceFunc(func() { s.f.log.Warn(command.SearchSkipped) })
 	b := &batch{db: db}
 	for {
 		args, err := r.Next()
@@ -187,7 +189,9 @@ func (s *session) parse(g *gatherer, start int64, db int) error {
 		default:
 			word := string(args[0][:min(len(args[0]), 64)])
 			op, known := fsm.StreamStep(args, b.db, s.f.o.Names)
-			switch {
+			switch search, changesKeys := command.InSearchModule(args); {
+			case search && !changesKeys:
+				warnOfSearch()
 			case !known:
 				b.foreign = append(b.foreign, word)
 			case op.Cmd != nil:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/rules"
@@ -51,6 +52,7 @@ func (alone) Unlock() {}
 type Loaded struct {
 	Keys, Expired, Bytes int64
 	Modules              rdb.Modules // whose auxiliary data was skipped
+	SkippedIndexes       int         // search indexes of the file that the server does not have
 }
 
 // Load adds the keys and functions of an RDB file, whoever has written it, to a
@@ -59,6 +61,7 @@ type Loaded struct {
 // as in Redis, those that have expired by now. With merge the file's
 // keys and functions take the place of those that are there; else there must be none
 // of the same name. After an error the machine is good for nothing.
+// For search indexes, see loadIndexes.
 func (m *Machine) Load(r io.Reader, now int64, merge bool, o Options) (n Loaded, err error) {
 	m.now = max(m.now, now)
 	m.Scripting.raiseLevel(o.Level) // what the file has is kept as servers of that level keep it
@@ -68,11 +71,13 @@ func (m *Machine) Load(r io.Reader, now int64, merge bool, o Options) (n Loaded,
 	d.Limits, d.Tail, d.Borrow, d.Lenient = &m.ks.Limits, o.Tail, true, true
 	records, done := o.records(d)
 	defer done()
+	var indexes []catalog.Index
 	for {
 		rec, err := records.Next()
 		switch {
 		case errors.Is(err, io.EOF):
 			m.endReserving()
+			n.SkippedIndexes = catalogKeeper{m}.loadIndexes(indexes, &o)
 			if m.captures.inUse() || len(m.catalog.Indexes) > 0 {
 				m.Captures().loaded()
 			}
@@ -92,6 +97,9 @@ func (m *Machine) Load(r io.Reader, now int64, merge bool, o Options) (n Loaded,
 			n.Modules.Note(&rec)
 		case rdb.AuxField:
 			l.aux(rec.Name, rec.Text)
+			if indexes, err = catalog.CollectIndex(indexes, &rec); err != nil {
+				return n, fmt.Errorf("%w: %w", ErrSnapshot, err)
+			}
 		case rdb.FunctionLibrary:
 			if _, err := m.libraries.load(m, string(rec.Text), fileLoad(o.Level, merge)); err != nil {
 				return n, fmt.Errorf("%w: a function library: %w", ErrSnapshot, err)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/planted"
@@ -66,6 +67,7 @@ type Snapshot struct {
 	lent   map[watchedKey]int64 // expiries of lent keys, which the keyspace doesn't have; nil: there are none
 
 	omitted map[watchedKey]bool // see feed_withheld.go
+	indexes []catalog.Index     // written only if the file has CatalogSlot
 }
 
 // BeginSnapshot opens a snapshot of the state as it is now. It needs the

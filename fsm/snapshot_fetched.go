@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
@@ -12,6 +13,7 @@ import (
 type FetchedPart struct {
 	Slots     SlotSet // whose keys are there
 	functions []string
+	indexes   []catalog.Index
 	timed     bool // fields of hashes expire
 	form      rdb.Form
 	keys      *io.SectionReader
@@ -41,6 +43,10 @@ func ReadPart(f io.ReaderAt, size int64) (*FetchedPart, error) {
 			p.keys = io.NewSectionReader(f, head, max(0, size-fileEnd-head))
 			p.form, p.timed = d.Timed()
 			return p, nil
+		case catalog.IsIndexRecord(&rec):
+			if p.indexes, err = catalog.CollectIndex(p.indexes, &rec); err != nil {
+				return nil, err
+			}
 		case rec.Kind == rdb.FunctionLibrary:
 			p.functions = append(p.functions, string(rec.Text))
 		case rec.Kind == rdb.AuxField && string(rec.Name) == AuxOrigin:

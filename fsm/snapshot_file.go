@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -83,6 +84,7 @@ func (m *Machine) BeginFile(f File) *Snapshot {
 			s.sizes[k.db].expires++
 		}
 	}
+	s.indexes = m.catalog.Indexes
 	exports{m}.omitFrom(s)
 	if m.owned != nil {
 		all, owned := SlotSet{}, *m.owned
@@ -250,6 +252,9 @@ func fileHead(file File, timed bool, parts []SnapshotPart, fetched []*FetchedPar
 			e.Aux(AuxOrigin, o.Text())
 		}
 	}
+	if !file.NoKeys {
+		catalog.WriteIndexes(&e, fileIndexes(parts, fetched))
+	}
 	written := map[string]bool{}
 	libraries := func(codes []string) {
 		for _, code := range codes {
@@ -274,6 +279,21 @@ func fileHead(file File, timed bool, parts []SnapshotPart, fetched []*FetchedPar
 		}
 	}
 	return e.Bytes()
+}
+
+// fileIndexes returns the search indexes of the part that has the catalog's master, if any.
+func fileIndexes(parts []SnapshotPart, fetched []*FetchedPart) []catalog.Index {
+	for _, p := range parts {
+		if p.has(CatalogSlot) {
+			return p.indexes
+		}
+	}
+	for _, p := range fetched {
+		if p.Slots.Has(CatalogSlot) {
+			return p.indexes
+		}
+	}
+	return nil
 }
 
 // selectedByHead returns the database that fileHead leaves selected.

@@ -130,9 +130,9 @@ func printUsers(out io.Writer, m *backup.Manifest) {
 	}
 }
 
-func printCaptures(out io.Writer, n int) {
+func printIfAny(out io.Writer, what string, n int) {
 	if n > 0 {
-		fmt.Fprintf(out, "captures: %d\n", n)
+		fmt.Fprintf(out, "%s: %d\n", what, n)
 	}
 }
 
@@ -146,11 +146,12 @@ func restoreBackup(f *call) action {
 	from := sourcesOf(f)
 	to := access(f, "to")
 	series := f.String("series", "", seriesUsage)
-	replace := f.Bool("replace", false, "Overwrite existing keys, function libraries, captures and users")
-	flush := f.Bool("flush", false, "Delete all keys and function libraries before restoring")
+	replace := f.Bool("replace", false, "Overwrite existing keys, function libraries, captures, search indexes and users")
+	flush := f.Bool("flush", false, "Delete all keys, function libraries and search indexes before restoring")
 	db := f.Int("db", -1, "Restore only the keys of database `NUMBER`")
 	users := f.Bool("users", false, "Also restore the ACL users")
 	noCaptures := f.Bool("no-captures", false, "Do not create the backup's captures")
+	noIndexes := f.Bool("no-indexes", false, "Do not create the backup's search indexes")
 	verify := f.Bool("verify", false, "Compare all keys with the backup afterwards")
 	at := momentOf(f)
 	var keys []string
@@ -180,7 +181,7 @@ func restoreBackup(f *call) action {
 		}
 		defer func() { err = errors.Join(err, done()) }()
 		r, err := backup.Restore(ctx, backup.RestoreOptions{From: source, More: from.more, To: a, Replace: *replace, Flush: *flush, Compare: *verify, Users: *users, DB: *db,
-			NoCaptures: *noCaptures, Identities: identities, Progress: progress})
+			NoCaptures: *noCaptures, NoIndexes: *noIndexes, Identities: identities, Progress: progress})
 		if err != nil {
 			if r != nil && r.Written > 0 {
 				err = fmt.Errorf("%w (%d keys were already restored: pass --replace when you retry)", err, r.Written)
@@ -191,7 +192,8 @@ func restoreBackup(f *call) action {
 		if r.Pieces > 0 {
 			fmt.Fprintf(out, "large keys restored in parts: %d\n", r.Pieces)
 		}
-		printCaptures(out, r.Captures)
+		printIfAny(out, "captures", r.Captures)
+		printIfAny(out, "search indexes", r.Indexes)
 		printBackupTook(out, r.Manifest)
 		fmt.Fprintf(out, "restore took: %s\nsize: %s\n", millis(r.Took.Milliseconds()), bytesText(r.Bytes))
 		failed := busy(r)
@@ -317,7 +319,8 @@ func printVerified(out io.Writer, source string, v *backup.Verified) error {
 		fmt.Fprintf(out, "databases: %s\n  the numbers of those that have keys\n", strings.Trim(fmt.Sprint(c.Databases), "[]"))
 	}
 	fmt.Fprintf(out, "function libraries: %d\n", len(c.Libraries))
-	printCaptures(out, len(c.Captures))
+	printIfAny(out, "captures", len(c.Captures))
+	printIfAny(out, "search indexes", len(c.Indexes))
 	printBackupTook(out, v.Manifest)
 	fmt.Fprintf(out, "size: %s\nverify took: %s\n", bytesText(v.Bytes), millis(v.Took.Milliseconds()))
 	if v.Compared == nil {

@@ -34,7 +34,7 @@ const dumpUnit = 1 << 20
 func (k *Keeper) importByWrites(front *forward.Shards, f *os.File, merge bool) (n fsm.Loaded, err error) {
 	var codes []string
 	err = eachRecord(f, func(rec *rdb.Record) error {
-		switch n.Modules.Note(rec); {
+		switch n.NoteSkipped(rec); {
 		case rec.Kind == rdb.FunctionLibrary:
 			codes = append(codes, string(rec.Text))
 		case rec.Kind == rdb.KeyValue && rec.DB >= k.Config.Current().DatabaseCount():
@@ -159,9 +159,7 @@ func (k *Keeper) Load(merge bool) error {
 	if err != nil {
 		return err
 	}
-	if loaded.Modules != "" {
-		k.Node.Log().Warn(rdb.ModulesWarning, "modules", loaded.Modules)
-	}
+	loaded.WarnSkipped(k.Node.Log().Warn)
 	k.mu.Lock()
 	k.reloaded = &loaded
 	k.mu.Unlock()

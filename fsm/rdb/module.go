@@ -78,11 +78,19 @@ func (d *Decoder) moduleAux() (Record, error) {
 	}
 }
 
-// ModulesWarning is what to tell the user beside the Modules of a file.
-const ModulesWarning = "skipped the auxiliary data of modules in the RDB file, such as search index definitions: modules are not supported"
-
 // Modules lists the modules whose auxiliary data was skipped, separated by commas.
 type Modules string
+
+// Warning returns the message that accompanies the list.
+func (m Modules) Warning() string {
+	const skipped = "skipped the auxiliary data of modules in the RDB file"
+	for _, search := range []string{"ft_index0", "scdtype00", "Vk-Search"} {
+		if strings.Contains(string(m), search) {
+			return skipped + "; if the other server has search indexes, create them again with FT.CREATE"
+		}
+	}
+	return skipped
+}
 
 // longestModules bounds the list for a file that names ever more modules.
 const longestModules = 1000

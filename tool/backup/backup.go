@@ -16,6 +16,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/respclient"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -171,6 +172,7 @@ type fetched struct {
 	slots     fsm.SlotSet
 	head      int64 // bytes in front of the keys
 	libraries []string
+	indexes   []catalog.Index
 	timed     bool     // fields of hashes expire
 	form      rdb.Form // which they have then
 	spool     *os.File // of a backup in one file

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
@@ -133,6 +134,10 @@ func (p *fetched) readHead(in io.Reader) error {
 			}
 			p.form, p.timed = d.Timed()
 			return nil
+		case catalog.IsIndexRecord(&rec):
+			if p.indexes, err = catalog.CollectIndex(p.indexes, &rec); err != nil {
+				return err
+			}
 		case rec.Kind == rdb.FunctionLibrary:
 			p.libraries = append(p.libraries, string(rec.Text))
 		case rec.Kind == rdb.AuxField && string(rec.Name) == fsm.AuxOrigin:

@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorate/quorate/archive/moment"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/retry"
@@ -216,7 +217,7 @@ var errShared = errors.New("slots were moving between shards at that time, and t
 
 // bring makes a record what it is to be, and reports whether the group counts for it.
 func (m *Moment) bring(p *Part, rec *rdb.Record) bool {
-	if rec.Kind == rdb.AuxField && string(rec.Name) == auxCapture {
+	if rec.Kind == rdb.AuxField && string(rec.Name) == auxCapture || catalog.IsIndexRecord(rec) {
 		return p.has(fsm.CatalogSlot) // Other shards may have outdated definitions.
 	}
 	if rec.Kind != rdb.KeyValue {

@@ -73,6 +73,9 @@ func (r *restoring) noteRebuild(v *keyspace.Value) {
 func (r *restoring) prepare(ctx context.Context) error {
 	err := r.planCaptures(ctx)
 	if err == nil {
+		err = r.planIndexes(ctx)
+	}
+	if err == nil {
 		err = r.top.everywhere(ctx, func() {}, r.ready)
 	}
 	if err == nil && r.done.Contents.Keys > 0 {

@@ -38,6 +38,8 @@ type RestoreOptions struct {
 	LargeFrom int64
 	// NoCaptures skips the captures of the backup.
 	NoCaptures bool
+	// NoIndexes skips the search indexes of the backup.
+	NoIndexes bool
 }
 
 // Restored is what Restore has done.
@@ -51,13 +53,14 @@ type Restored struct {
 	Busy     int64 // that stayed what they were, as Replace was not set
 	BusyLibs int   // function libraries likewise
 	Captures int   // that were created, or existed with the same definition
+	Indexes  int   // search indexes likewise
 	Took     time.Duration
 
 	users *restoringUsers // nil: they weren't asked for
 }
 
-// Restore puts the keys, function libraries and captures of a backup or RDB file into a running
-// server or cluster, whatever slots its servers have. Before anything is changed
+// Restore puts the keys, function libraries, captures and indexes of a backup or RDB file into a
+// running server or cluster, whatever slots its servers have. Before anything is changed
 // there, the source is read to its end and checked.
 func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 	show := newProgress(o.Progress)
@@ -113,6 +116,7 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 		return nil, err
 	}
 	if o.Flush {
+		r.warnOfFlushedIndexes(ctx)
 		if err := r.top.flush(ctx); err != nil {
 			return nil, err
 		}
@@ -126,7 +130,7 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 		err = r.functions(ctx) // a group may have got another leader meanwhile
 	}
 	if err == nil {
-		err = r.createCaptures(ctx)
+		err = errors.Join(r.createCaptures(ctx), r.restoreIndexes(ctx))
 	}
 	r.done.Written, r.done.Busy, r.done.Pieces = r.written.Load(), r.busy.Load(), r.large.Load()
 	r.done.Took = time.Since(began)
@@ -192,6 +196,7 @@ type restoring struct {
 
 	needs    needs
 	captures capturePlan
+	indexes  indexPlan
 
 	written, busy, large atomic.Int64
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
@@ -35,6 +36,9 @@ func (t *taking) writeGroups(m *Manifest, libraries []string, out *rdb.Writer) e
 	e.Aux("redis-ver", "7.0.15")
 	e.Aux("redis-bits", strconv.Itoa(strconv.IntSize))
 	e.Aux("ctime", strconv.FormatInt(m.Began.Unix(), 10))
+	for _, p := range t.parts {
+		catalog.WriteIndexes(&e, p.indexes)
+	}
 	for _, code := range libraries {
 		e.Function(code)
 	}

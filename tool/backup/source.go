@@ -15,6 +15,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/tool/backup/place"
@@ -174,6 +175,7 @@ type Contents struct {
 	Databases     []int // that have keys, in their order
 	Libraries     []string
 	Captures      []Capture
+	Indexes       []catalog.Index
 }
 
 // read passes on every record of the source, each with its value decoded and checked.
@@ -253,7 +255,7 @@ func (s *source) readFile(ctx context.Context, name string, p *Part, show *progr
 			}
 			if modules != "" && !s.warnedModules {
 				s.warnedModules = true
-				show.say("warning: %s: %s", rdb.ModulesWarning, modules)
+				show.say("warning: %s (modules: %s)", modules.Warning(), modules)
 			}
 			return nil
 		case errors.Is(err, io.ErrUnexpectedEOF) && !errors.As(err, new(*fs.PathError)):
@@ -290,6 +292,8 @@ func (s *source) record(rec *rdb.Record, p *Part, c *Contents) (err error) {
 			s.manifest, err = parseManifest(rec.Text)
 		} else if string(rec.Name) == auxCapture {
 			err = c.addCapture(rec.Text)
+		} else {
+			c.Indexes, err = catalog.CollectIndex(c.Indexes, rec)
 		}
 	case rdb.FunctionLibrary:
 		name := libraryName(string(rec.Text))

@@ -15,8 +15,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/aof"
+	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/store"
@@ -88,9 +88,7 @@ func (fl *Files) CountLoaded(g *store.Group) {
 // note records the statistics of the initial data, and whether append-only files were loaded
 // completely.
 func (fl *Files) note(loaded fsm.Loaded, seeded bool) {
-	if loaded.Modules != "" {
-		fl.n.Log.Warn(rdb.ModulesWarning, "modules", loaded.Modules)
-	}
+	loaded.WarnSkipped(fl.n.Log.Warn)
 	fl.mu.Lock()
 	defer fl.mu.Unlock()
 	fl.loaded, fl.seeded = loaded, seeded
@@ -197,6 +195,8 @@ type loader struct {
 	loaded   fsm.Loaded // Statistics of the base file.
 	failures int        // Commands that were answered with an error.
 	err      error
+
+	searchWarning sync.Once
 }
 
 // logFailures is the number of failed commands that are logged individually.
@@ -222,7 +222,13 @@ func (l *loader) RDB(r io.Reader) (int64, error) {
 
 // Command implements aof.Loader.
 func (l *loader) Command(args [][]byte) error {
-	if l.err == nil {
+	switch search, changesKeys := command.InSearchModule(args); {
+	case l.err != nil:
+	case changesKeys:
+		l.failed(string(args[0]), "ERR this search command cannot be replayed, so its changes to keys are missing")
+	case search:
+		l.searchWarning.Do(func() { l.log.Warn(command.SearchSkipped) })
+	default:
 		l.err = l.replay.Command(args)
 	}
 	return l.err

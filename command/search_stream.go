@@ -1,0 +1,36 @@
+package command
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+)
+
+// SearchSkipped is the warning for search commands in another server's replication stream or
+// append-only files. They cannot be replayed, because they are not commands of one shard's log.
+const SearchSkipped = "skipping the other server's FT.* commands: create your search indexes again with FT.CREATE"
+
+// InSearchModule reports whether a command that another server has logged belongs to its search
+// module, and if so, whether skipping it can leave keys different. It also recognizes the module's
+// internal forms, such as _FT.CREATE and FT._CREATEIFNX.
+func InSearchModule(args [][]byte) (is, changesKeys bool) {
+	const prefix = "FT."
+	name := bytes.TrimPrefix(args[0], []byte("_"))
+	if len(name) <= len(prefix) || !bytes.EqualFold(name[:len(prefix)], []byte(prefix)) {
+		return false, false
+	}
+	has := func(option string) bool {
+		return slices.ContainsFunc(args[min(2, len(args)):], func(arg []byte) bool {
+			return strings.EqualFold(string(arg), option)
+		})
+	}
+	switch upperText(string(name[len(prefix):])) {
+	case "ADD", "SAFEADD", "DEL", "SUGADD", "SUGDEL":
+		return true, true
+	case "DROPINDEX", "_DROPINDEXIFX":
+		return true, has("DD")
+	case "DROP", "_DROPIFX":
+		return true, !has("KEEPDOCS") && !has("_FORCEKEEPDOCS")
+	}
+	return true, false
+}

@@ -1,0 +1,242 @@
+package backup
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/fsm/catalog"
+)
+
+// Servers write the definitions of search indexes into their RDB files, so taking a backup needs no
+// further command. A restore creates the indexes after the keys, so that indexing neither slows the
+// writes nor takes the memory that they need.
+
+func describeIndex(x catalog.Index) string { return fmt.Sprintf("%.80q in database %d", x.Name, x.DB) }
+
+// sameIndex returns a function that compares a definition with x, apart from the aliases.
+func sameIndex(x catalog.Index) func(catalog.Index) bool {
+	return func(y catalog.Index) bool { return x.DB == y.DB && x.Name == y.Name && slices.Equal(x.Args, y.Args) }
+}
+
+// listIndexes returns the server's indexes. Only Quorate has the command.
+func (t *topology) listIndexes(ctx context.Context) (indexes []catalog.Index, err error) {
+	var list reply
+	err = t.anywhere(ctx, func(c *conn) (err error) {
+		list, err = c.do("FT._DEFINITIONS")
+		return err
+	})
+	texts := func(r reply) (all []string) {
+		for _, e := range r.Elems {
+			all = append(all, string(e.Text))
+		}
+		return all
+	}
+	for _, r := range list.Elems {
+		indexes = append(indexes, catalog.Index{DB: int(r.Field("db").Int), Name: string(r.Field("name").Text),
+			Args: texts(r.Field("arguments")), Aliases: texts(r.Field("aliases"))})
+	}
+	return indexes, err
+}
+
+// refusedWith reports whether err is an error reply that starts with one of the prefixes.
+func refusedWith(err error, prefixes ...string) bool {
+	refused, ok := errors.AsType[refusal](err)
+	return ok && slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(refused.text, p) })
+}
+
+// searchUnavailable reports whether err means that no user can run the command on this server.
+func searchUnavailable(err error) bool {
+	return refusedWith(err, "ERR unknown command", "ERR another region manages indexes") ||
+		refusedWith(err, "ERR ") && strings.Contains(err.Error(), "feature level")
+}
+
+// An indexConflict is an index or alias of the server whose name the backup uses for something else.
+type indexConflict struct {
+	kind, name string
+	db         int
+	remove     string // The command that removes it.
+}
+
+// String identifies the index or alias in messages.
+func (c indexConflict) String() string {
+	return fmt.Sprintf("%s %.80q in database %d", c.kind, c.name, c.db)
+}
+
+func indexConflicts(existing, wanted []catalog.Index) (conflicts []indexConflict) {
+	for _, x := range existing {
+		if i := catalog.FindIndex(wanted, x.DB, x.Name); i >= 0 && !sameIndex(x)(wanted[i]) {
+			conflicts = append(conflicts, indexConflict{"search index", x.Name, x.DB, "FT.DROPINDEX"})
+			continue // Its aliases are dropped with it.
+		}
+		for _, alias := range x.Aliases {
+			if i := catalog.FindIndex(wanted, x.DB, alias); i >= 0 && wanted[i].Name != x.Name {
+				conflicts = append(conflicts, indexConflict{"index alias", alias, x.DB, "FT.ALIASDEL"})
+			}
+		}
+	}
+	return conflicts
+}
+
+// An indexPlan is what a restore will do about search indexes.
+type indexPlan struct {
+	create    []catalog.Index // From the backup, with the server's database numbers.
+	existing  []catalog.Index // On the server.
+	unlisted  error           // Why existing is unknown.
+	conflicts []indexConflict
+}
+
+// planIndexes fills r.indexes and checks it against the server. It changes nothing there.
+func (r *restoring) planIndexes(ctx context.Context) error {
+	const hint = "(--no-indexes skips the backup's search indexes)"
+	p := &r.indexes
+	for _, x := range r.done.Contents.Indexes {
+		db, ok := target(r.top, x.DB, r.o.DB)
+		if !ok || r.o.NoIndexes {
+			continue
+		}
+		if db != x.DB && r.o.DB < 0 {
+			return fmt.Errorf("the backup has the search index %s, but the cluster has only database 0: "+
+				"use --db N to restore one database %s", describeIndex(x), hint)
+		}
+		x.DB = db
+		p.create = append(p.create, x)
+	}
+	if len(p.create) == 0 && !r.o.Flush {
+		return nil
+	}
+	p.existing, p.unlisted = r.top.listIndexes(ctx)
+	if len(p.create) == 0 || searchUnavailable(p.unlisted) { // Redis may still have FT.CREATE.
+		return nil
+	}
+	if p.unlisted != nil {
+		return fmt.Errorf("cannot list the server's search indexes: %w %s", p.unlisted, hint)
+	}
+	if !r.o.Flush {
+		p.conflicts = indexConflicts(p.existing, p.create)
+	}
+	if len(p.conflicts) > 0 && !r.o.Replace {
+		return fmt.Errorf("the server has the %v, but the backup defines that name differently: "+
+			"pass --replace to use the backup's definition %s", p.conflicts[0], hint)
+	}
+	if err := r.top.anywhere(ctx, p.checkAccess); err != nil {
+		return fmt.Errorf("cannot create search indexes: %w %s", err, hint)
+	}
+	return nil
+}
+
+// checkAccess checks the plan's databases and the user's permissions. Its commands have no effect,
+// because they name no existing index and have no schema.
+func (p *indexPlan) checkAccess(c *conn) error {
+	unused := rand.Text()
+	try := func(db int, args ...string) error {
+		if err := c.enter(db); err != nil {
+			return err
+		}
+		if _, err := c.do(args...); !isRefusal(err) || refusedWith(err, "NOPERM") {
+			return err
+		}
+		return nil
+	}
+	for _, x := range p.create {
+		err := try(x.DB, "FT.CREATE", unused)
+		if err == nil && len(x.Aliases) > 0 {
+			err = try(x.DB, "FT.ALIASADD", unused, unused)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for _, conflict := range p.conflicts {
+		if err := try(conflict.db, conflict.remove, unused); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// warnOfFlushedIndexes names the indexes and aliases that --flush will remove permanently. It
+// prints the definitions, because they may exist nowhere else.
+func (r *restoring) warnOfFlushedIndexes(ctx context.Context) {
+	p := &r.indexes
+	if p.unlisted != nil {
+		info, _ := r.top.access.Ask(ctx, r.top.of(0), "INFO", "search") // The user may lack the permission.
+		_, count, known := strings.Cut(info, "search_number_of_indexes:")
+		if known && !strings.HasPrefix(count, "0") || !known && !searchUnavailable(p.unlisted) {
+			r.show.say("warning: --flush drops any search indexes on the server, and they cannot be listed: %v", p.unlisted)
+		}
+	}
+	for _, x := range p.existing {
+		if !slices.ContainsFunc(p.create, sameIndex(x)) {
+			r.show.say("warning: --flush drops the search index %s, and this restore does not bring it back; "+
+				"its arguments to FT.CREATE were %q", describeIndex(x), x.Args)
+		}
+		for _, alias := range x.Aliases {
+			if catalog.FindIndex(p.create, x.DB, alias) < 0 {
+				r.show.say("warning: --flush drops the alias %.80q of the search index %s", alias, describeIndex(x))
+			}
+		}
+	}
+}
+
+// restoreIndexes carries out as much of the plan as it can.
+func (r *restoring) restoreIndexes(ctx context.Context) (failures error) {
+	skips := func(err error) bool {
+		if searchUnavailable(err) {
+			r.show.say("warning: the backup's search indexes are skipped, because this server cannot create them: %v", err)
+		}
+		return searchUnavailable(err)
+	}
+	for _, c := range r.indexes.conflicts {
+		err := r.top.inDatabase(ctx, c.db, c.remove, c.name)
+		if skips(err) {
+			return nil
+		}
+		// The command may have been repeated after it had taken effect.
+		if err != nil && !refusedWith(err, "Unknown Index name", "Alias does not exist") {
+			return fmt.Errorf("the data was restored, but the server's %v cannot be replaced: %w", c, err)
+		}
+		r.show.say("dropped the server's %v, whose name the backup uses", c)
+	}
+	for _, x := range r.indexes.create {
+		err := r.createIndex(ctx, x)
+		if err == nil {
+			r.done.Indexes++
+			continue
+		}
+		if skips(err) {
+			break
+		}
+		failures = errors.Join(failures,
+			fmt.Errorf("the data was restored, but the search index %s cannot be created: %w", describeIndex(x), err))
+		if isPassing(err) { // The others would time out too.
+			break
+		}
+	}
+	return failures
+}
+
+// createIndex creates an index and its aliases. A name may already exist with the same meaning.
+func (r *restoring) createIndex(ctx context.Context, x catalog.Index) error {
+	for i, name := range x.Names() {
+		command := []string{"FT.ALIASADD", name, x.Name}
+		if i == 0 {
+			command = append([]string{"FT.CREATE", name}, x.Args...)
+		}
+		err := r.top.inDatabase(ctx, x.DB, command...)
+		if err == nil {
+			continue
+		}
+		if !isRefusal(err) || isPassing(err) {
+			return err
+		}
+		now, _ := r.top.listIndexes(ctx) // Without a list, the refusal stands.
+		if at := catalog.FindIndex(now, x.DB, name); at < 0 || !sameIndex(x)(now[at]) {
+			return err
+		}
+	}
+	return nil
+}
