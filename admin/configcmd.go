@@ -89,6 +89,7 @@ func (a *Admin) configResetstat(s *transport.Session, _ [][]byte) {
 	s.Server().ResetStats()
 	a.Counters.Reset()
 	a.RDB.ResetStats()
+	resetSearchStats(a)
 	for _, g := range a.Node.Groups() {
 		g.ResetStats()
 	}

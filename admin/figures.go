@@ -79,7 +79,7 @@ func (a *Admin) ServerFigures(srv *transport.Server) metrics.ServerFigures {
 			f.EvictedKeys += float64(m.Stats.Evicted.Load())
 		})
 	}
-	f.Leases, f.Captures = a.leaseFigures(), a.captureFigures()
+	f.Leases, f.Captures, f.Search = a.leaseFigures(), a.captureFigures(), searchFigures(a)
 	if a.Node.Router.Clustered() {
 		c := a.Node.Repair.Compared()
 		f.Compared, f.ReplicasDiffered, f.ReplicasRenewed = float64(c.Done), float64(c.Differed), float64(c.Renewed)

@@ -31,6 +31,7 @@ func (a *Admin) infoCommand() *transport.Command {
 			"[Additional fields](#fields-of-info) describe the shards, the disk and the Go " +
 			"runtime.\n" +
 			"`INFO metrics` returns the contents of `/metrics` in the Prometheus text format. " +
+			"`INFO search` describes the [search indexes](search.md#monitoring), and is part of `INFO everything`. " +
 			"`INFO totals` returns values that are cheap enough to poll every second.\n" +
 			"`rdb_last_load_keys_loaded` is the number of keys that a plain node had after " +
 			"loading its own snapshot and log, and `rdb_last_load_keys_expired` is the number " +
@@ -55,7 +56,7 @@ type section struct {
 	name  string
 	write func(a *Admin, s *transport.Session, f *fields)
 	extra bool // only with "all", "everything" or by name
-	named bool // only by name: it has another form, or repeats others
+	named bool // only by name: it has another form, repeats others, or belongs to a module
 }
 
 var sections = []section{
@@ -73,6 +74,7 @@ var sections = []section{
 	{name: "Cluster", write: infoCluster},
 	{name: "Keyspace", write: infoKeyspace},
 	{name: "Quorate", write: infoQuorate},
+	{name: "Search", write: infoSearch, named: true},
 	{name: "Metrics", write: infoMetrics, named: true},
 	{name: "Totals", write: infoTotals, named: true},
 }
@@ -97,7 +99,9 @@ func (a *Admin) info(s *transport.Session, args [][]byte) {
 	all, usual := false, len(args) == 1
 	for _, arg := range args[1:] {
 		switch name := strings.ToLower(string(arg)); name {
-		case "all", "everything":
+		case "everything": // As in Redis, this adds the sections of modules.
+			all, want["search"] = true, true
+		case "all":
 			all = true
 		case "default":
 			usual = true

@@ -51,6 +51,7 @@ type ServerFigures struct {
 	BlockedClients, MaxClients, ConnectedReplicas float64
 	Leases                                        LeaseFigures
 	Captures                                      CaptureFigures
+	Search                                        SearchFigures
 	UsedMemory, MaxMemory, EvictedKeys            float64
 	ErrorReplies, RDBChanges                      float64
 	RDBLastSave                                   time.Time

@@ -128,6 +128,7 @@ func (s *scrape) Collect(out chan<- prometheus.Metric) {
 	counter(descCaptured, float64(f.Captures.Entries))
 	counter(descResets, float64(f.Captures.Resets))
 	counter(descBacklogged, float64(f.Captures.Rejections))
+	f.Search.collect(out)
 	counter(descErrors, f.ErrorReplies)
 	gauge(descLoading, truth(f.Loading))
 	gauge(descSaved, float64(f.RDBLastSave.Unix()))

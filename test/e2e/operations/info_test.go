@@ -191,7 +191,11 @@ func TestInfoAsRedis(t *testing.T) {
 				"Keyspace nosuch", "modules", "nosuch", "default commandstats"} {
 				t.Run(sections, func(t *testing.T) {
 					args := append([]string{"INFO"}, strings.Fields(sections)...)
-					compareInfo(t, parseInfo(t, us(args...)), parseInfo(t, oracle.InfoWithModules(them(args...))))
+					ours := us(args...)
+					if sections == "everything" { // The oracle has no search module. See TestInfoSearch.
+						ours, _, _ = strings.Cut(ours, "\r\n# Search\r\n")
+					}
+					compareInfo(t, parseInfo(t, ours), parseInfo(t, oracle.InfoWithModules(them(args...))))
 				})
 			}
 		})
