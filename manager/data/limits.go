@@ -27,12 +27,14 @@ var (
 	queries = []string{"PING", "ECHO", "INFO", "TIME", "CLIENT LIST", "CLIENT INFO", "CONFIG GET", "ACL WHOAMI", "SLOWLOG GET"}
 	// dangerous commands need a confirmation. The values describe their effects.
 	dangerous = map[string]string{
-		"FLUSHALL":       "deletes all keys permanently",
-		"FLUSHDB":        "deletes all keys of the selected logical database permanently",
+		"FLUSHALL":       "deletes all keys and search indexes permanently",
+		"FLUSHDB":        "deletes all keys and search indexes of the selected logical database permanently",
 		"SWAPDB":         "exchanges all keys of two logical databases",
 		"FUNCTION FLUSH": "deletes all function libraries",
 		"SCRIPT FLUSH":   "deletes all cached scripts",
 		"CHANGES DROP":   "deletes a capture with its entries and consumer groups permanently",
+		"FT.DROPINDEX":   "deletes a search index permanently, and with DD also its documents",
+		"FT.DROP":        "deletes a search index permanently, and without KEEPDOCS also its documents",
 		"KEYS":           "examines all keys at once, which delays other clients of a large database",
 	}
 )

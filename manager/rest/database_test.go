@@ -68,6 +68,7 @@ func TestReadWanted(t *testing.T) {
 		`{"name":"a","shard_key_regex":[{"regex":"x"}]}`:             "must contain a group (?<tag>...)",
 		`{"name":"a","module_list":[ ]}`:                             "",
 		`{"name":"a","module_list":[{"module_name":"rejson"}]}`:      "",
+		`{"name":"a","module_list":[{"module_name":"search"}]}`:      "",
 		`{"name":"a","module_list":[{"module_name":"graph"}]}`:       `"graph" is not supported`,
 		`{"module_list":[{"module_id":"ReJSON","module_args":"x"}]}`: "module_args",
 		`{"name":"a","memory_size":1048576,"replication":true}`:      "2MB",

@@ -54,7 +54,7 @@ func TestOperations(t *testing.T) {
 		run  func(*browser, []*machine)
 	}{
 		{"numbers", (*browser).numbers}, {"settings", (*browser).courseSettings}, {"data", (*browser).data},
-		{"captures", (*browser).captures},
+		{"captures", (*browser).captures}, {"indexes", (*browser).indexes},
 		{"data rights", (*browser).dataRights}, {"exports", (*browser).exports}, {"outage", (*browser).outage},
 	} {
 		t.Run(step.name, func(t *testing.T) {

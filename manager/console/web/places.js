@@ -32,6 +32,7 @@ const databasePages = [
 	['Command prompt', 'data/prompt', 'redis-cli terminal workbench flush'],
 	['Clients', 'data/clients', 'connections disconnect kill'],
 	['Memory analysis', 'data/memory', 'largest big keys bigkeys memkeys prefix'],
+	['Search indexes', 'data/indexes', 'FT.SEARCH query schema vector full-text'],
 	['Captures and leases', 'data/captures', 'CDC changes backlog locks'],
 	['Configuration', 'settings', 'settings edit delete upgrade'],
 	['Password', 'settings/password', 'requirepass AUTH', 'update_bdb'],

@@ -1,21 +1,15 @@
 // The captures of a database with their entries, and its lease counts.
 
 import {get} from '../../api.js'
-import {act, facts, field, h, replace, sentence, table} from '../../dom.js'
+import {act, facts, field, h, replace, table} from '../../dom.js'
 import {bytes, count} from '../../format.js'
 import {confirmAction} from '../../writes.js'
-import {valueOf} from './session.js'
+import {record, show, valueOf} from './session.js'
 import {line, literal} from './text.js'
 
 const pageSize = 20
 const states = {active: ['', 'Active'], creating: ['.state.busy', 'Creating'], blocked: ['.state.down', 'Refusing writes'],
 	unavailable: ['.state.down', 'Shard unavailable'], 'no-stream': ['.state.warn', 'No stream']}
-
-// record converts a reply of alternating names and values to an object.
-const record = ({value: all}) => Object.fromEntries(all.flatMap((name, i) => i % 2 ? [] : [[name.value, all[i + 1].value]]))
-
-// show fills place with the result of load, or with its error.
-const show = (place, load) => load().catch(error => h('p.refused', {role: 'alert'}, sentence(error))).then(content => replace(place, content))
 
 /** captures returns the tool. @param {import('./session.js').Session} session */
 export function captures(session) {

@@ -6,12 +6,13 @@ import {act, field, form, h, named, replace, tabs} from '../../dom.js'
 import {analysis} from './analysis.js'
 import {captures} from './captures.js'
 import {connections} from './connections.js'
+import {indexes} from './indexes.js'
 import {keys} from './keys.js'
 import {prompt} from './prompt.js'
 import {Session} from './session.js'
 
 const tools = {keys: ['Keys', keys], prompt: ['Command prompt', prompt], clients: ['Clients', connections], memory: ['Memory analysis', analysis],
-	captures: ['Captures and leases', captures]}
+	indexes: ['Search indexes', indexes], captures: ['Captures and leases', captures]}
 
 /** @type {Map<number, Session>} */
 const sessions = new Map()

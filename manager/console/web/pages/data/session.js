@@ -2,6 +2,7 @@
 
 import {ask} from '../../api.js'
 import {databaseBy} from '../../data.js'
+import {h, replace, sentence} from '../../dom.js'
 import {areDown, failedMachines} from '../../health.js'
 import {line} from './text.js'
 
@@ -14,6 +15,12 @@ export function valueOf(reply) {
 	throw new Error(/^(TRYAGAIN The leader|CLUSTERDOWN)/.test(reply.value)
 		? 'the database is unavailable because a shard has no primary: restart any machines that are down, and try again' : reply.value)
 }
+
+/** record converts a reply of alternating names and values to an object. @param {{value: Reply[]}} reply */
+export const record = ({value: all}) => Object.fromEntries(all.flatMap((name, i) => i % 2 ? [] : [[name.value, all[i + 1].value]]))
+
+/** show fills place with the result of load, or with its error. @param {Element} place @param {() => Promise<any>} load */
+export const show = (place, load) => load().catch(error => h('p.refused', {role: 'alert'}, sentence(error))).then(content => replace(place, content))
 
 /** deleted returns the error for an addition to a key that no longer exists. */
 export const deleted = () => new Error('the key was deleted in the meantime, so nothing was saved')
