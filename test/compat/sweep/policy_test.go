@@ -34,6 +34,8 @@ var dataCommands = func() map[string]bool {
 var localCommands = strings.Fields(`
 	acl|cat acl|deluser acl|dryrun acl|genpass acl|getuser acl|log acl|setuser auth bgsave
 	changes|create changes|drop changes|head
+	ft.aggregate ft.aliasadd ft.aliasdel ft.aliaslist ft.aliasupdate ft.alter ft.create ft.cursor
+	ft.drop ft.dropindex ft.explain ft.explaincli ft.info ft.search ft.tagvals
 	client|caching client|capa client|import-source client|kill client|list client|maint_notifications
 	client|no-evict client|no-touch client|operator-log client|operator-term client|reply
 	client|setinfo client|setname client|tracking client|unblock

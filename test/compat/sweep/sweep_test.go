@@ -151,6 +151,11 @@ func (s *sweeper) sweep(c command) {
 	if dataCommands[c.name] || c.name == "migrate" {
 		s.resetData()
 	}
+	if strings.HasPrefix(c.name, "ft.") {
+		s.resetData()
+		s.talk(s.writer, strings.Fields("FT.CREATE idx SCHEMA a NUMERIC b TAG"))
+		defer s.talk(s.writer, []string{"FT.DROPINDEX", "idx"}) // An index would prevent SWAPDB.
+	}
 	if s.send(c); c.name == "changes|create" {
 		s.dropCaptures()
 	}
