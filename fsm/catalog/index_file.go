@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
-// An RDB file has one auxiliary field for each index, which Redis and earlier releases ignore. Only
+// auxIndex is the auxiliary RDB field for one index. Redis and earlier releases ignore it. Only
 // the file that contains slot 0 has these fields, because other shards may have outdated copies.
 const auxIndex = "quorate-search-index"
 
