@@ -79,7 +79,7 @@ export function prompt(session) {
 		} catch (error) {
 			if (body.transaction && rejections.includes(error.code)) return `(error) ${sentence(error)}\n(The transaction was discarded, and nothing was executed.)`
 			if (error.code !== 'confirmation_required') throw error
-			await confirm('Run ' + /^[A-Z ]+/.exec(error.message)[0].trim(), ['In ', named(session.db.name), ', ', sentence(error)])
+			await confirm('Run ' + /^[A-Z. ]+/.exec(error.message)[0].trim(), ['In ', named(session.db.name), ', ', sentence(error)])
 			return send(Object.assign(body, {confirmed: true}), name)
 		}
 	}
