@@ -41,5 +41,5 @@ func (b *browser) indexes(all []*machine) {
 		b.replies(c, "[]", "FT._LIST")
 		b.replies(c, "<nil>", "DEL", prefix+"bad")
 	}
-	b.clean()
+	b.clean("status of 406") // The API asks for the confirmation with this status.
 }
