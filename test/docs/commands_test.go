@@ -139,7 +139,7 @@ func renderGroup(b *bytes.Buffer, group string, rows []row) {
 		}
 		description := cell(r.spec.Summary)
 		if notes != "" {
-			description += fmt.Sprintf(" See the [notes](#notes-on-%s).", strings.ToLower(r.spec.Name))
+			description += fmt.Sprintf(" See the [notes](#notes-on-%s).", strings.ReplaceAll(strings.ToLower(r.spec.Name), ".", ""))
 			fmt.Fprintf(&sections, "\n### Notes on %s\n\n%s", r.spec.Name, notes)
 		}
 		fmt.Fprintf(b, "| %s | %s | %s |\n", name, r.spec.Since, description)

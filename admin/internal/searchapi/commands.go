@@ -79,7 +79,7 @@ var entries = []entry{
 	{run: list, Spec: command.Spec{Name: "FT._LIST", Arity: 1, Flags: reads, Summary: "Returns the names of the database's indexes."}},
 	{run: definitions, Spec: command.Spec{
 		Name: "FT._DEFINITIONS", Arity: 1, Flags: reads, Summary: "Returns the arguments and aliases of all indexes of all databases.",
-		Differs: "This command is specific to Quorate. Backups use it.",
+		Differs: "This command is specific to Quorate. `quorate restore` uses it.",
 	}},
 	{run: info, noIndex: unknownName, Spec: command.Spec{
 		Name: "FT.INFO", Arity: 2, Flags: reads, Syntax: "index", Summary: "Returns the definition and state of an index.",
