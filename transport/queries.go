@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/security"
 )
 
 // This file has what search commands need from a session.
@@ -79,6 +80,11 @@ func (s *Session) InTransaction() bool { return s.executing }
 func (s *Session) MayUsePrefixes(args [][]byte, prefixes []string, writes bool) bool {
 	rules := s.User().Rules()
 	return rules.Unlimited() || rules.CoversPrefixes(s.last, args, s.db, prefixes, writes)
+}
+
+// LogDeniedPrefixes records in ACL LOG that MayUsePrefixes has caused a command to fail.
+func (s *Session) LogDeniedPrefixes(prefixes []string) {
+	s.logDenied(security.Key, s.aclContext(), strings.Join(prefixes, "* ")+"*", s.User().Name, s.currentInfo())
 }
 
 var moduleErrorCodes = []string{"TRYAGAIN", "UNCERTAIN", "CLUSTERDOWN", "NOPERM", "OOM", "STALETERM"}

@@ -22,6 +22,9 @@ var ErrBudget = errors.New("JSON operation exceeds the limit of 10000000 steps: 
 // A Budget limits the work of one command. What is charged depends only on the paths and on the
 // content of the documents. The zero value is a full budget.
 type Budget struct {
+	// Progress, if set, is told about all steps. It stops the work by returning an error.
+	Progress func(steps int64) error
+
 	spent    int64
 	err      error
 	patterns map[string]pattern
@@ -44,6 +47,8 @@ func (b *Budget) Spent() int64 { return min(b.spent, maxSteps) }
 func (b *Budget) Spend(steps int64) bool {
 	if b.spent += steps; b.spent > maxSteps {
 		b.Fail(ErrBudget)
+	} else if b.Progress != nil {
+		b.Fail(b.Progress(steps))
 	}
 	return b.err == nil
 }

@@ -2,6 +2,7 @@ package search
 
 import (
 	"github.com/quorate/quorate/fsm/jsondoc"
+	"github.com/quorate/quorate/fsm/jsonpath"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/listpack"
 	"github.com/quorate/quorate/fsm/search/expr"
@@ -9,12 +10,13 @@ import (
 	"github.com/quorate/quorate/fsm/search/schema"
 )
 
-// content reads a hash or a JSON document. It is valid until the keyspace changes, so its user must
-// not pause.
+// content reads a hash or a JSON document. A hash is valid only until the keyspace changes, so its user
+// must not pause. JSON is immutable.
 type content struct {
-	hash *keyspace.Hash // Nil for JSON.
-	root jsondoc.Value
-	now  int64 // Hash fields that have expired by this time are hidden.
+	hash   *keyspace.Hash // Nil for JSON.
+	root   jsondoc.Value
+	budget *jsonpath.Budget // For all paths. The user of JSON must set it.
+	now    int64            // Hash fields that have expired by this time are hidden.
 }
 
 // contentOf returns false if a value does not have the type that the schema indexes.
@@ -80,9 +82,9 @@ func (c *content) load(l schema.Location, all bool) (v expr.Value, err error) {
 	if l.Path == nil {
 		return v, nil
 	}
-	matches, err := l.Path.Values(c.root)
+	matches, err := l.Path.AppendValues(nil, c.root, c.budget)
 	switch {
-	case len(matches) == 0:
+	case len(matches) == 0 || err != nil:
 		return v, err
 	case all:
 		return arrayOf(matches...)

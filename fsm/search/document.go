@@ -17,6 +17,7 @@ type document struct {
 	// cells starts with the offset of each field's cells, and the end of the last. It is nil if the
 	// document does not fit the schema.
 	cells  []uint32
+	text   uint64 // A digest, which spares splitting unchanged text into words again.
 	score  float64
 	length uint32 // The number of words, multiplied by the weights of their fields.
 	number uint32
@@ -48,7 +49,7 @@ type fieldIndex interface {
 
 // cost estimates the memory of a document in bytes, without the words that it shares with others.
 func (x *Index) cost(d *document) int64 {
-	const documentBytes = 96 + 8 + 48 // The structure, and its entries in docs and byKey.
+	const documentBytes = 112 + 8 + 48 // The structure, and its entries in docs and byKey.
 	bytes := int64(documentBytes + len(d.key) + 4*cap(d.cells))
 	if d.expires != 0 {
 		bytes += int64(cellsPerNumber * x.expiry.cellBytes())
@@ -97,10 +98,14 @@ func (x *Index) newDocument(key string, old *document) *document {
 	if found.err != nil || found.filtered {
 		return d
 	}
+	d.text = found.textDigest()
+	sameText := old != nil && old.cells != nil && old.text == d.text
 	cells, length := append(x.cells[:0], make([]uint32, len(x.fields)+1)...), 0.0
 	for i, f := range x.Schema.Fields {
 		cells[i] = uint32(len(cells))
-		if !f.NoIndex {
+		if f.Type == schema.Text && sameText {
+			cells = append(cells, old.field(i)...)
+		} else if !f.NoIndex {
 			cells = x.fields[i].encode(cells, &found.fields[i], old.field(i), found.language)
 		}
 		if words := len(cells) - int(cells[i]); f.Type == schema.Text && words > 0 {

@@ -3,9 +3,11 @@ package search
 import (
 	"errors"
 	"fmt"
+	"hash/maphash" // Only to recognize unchanged text.
 	"strconv"
 
 	"github.com/quorate/quorate/fsm/jsondoc"
+	"github.com/quorate/quorate/fsm/jsonpath"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/search/expr"
 	"github.com/quorate/quorate/fsm/search/meter"
@@ -23,6 +25,7 @@ const (
 
 var (
 	errTooLarge   = errors.New("the indexed values of a document can add up to 8 MiB")
+	errSlowPaths  = errors.New("the paths of the index need too many steps for this document")
 	errSlowFilter = errors.New("the FILTER of the index needs too many steps for this document")
 )
 
@@ -75,7 +78,39 @@ func (x *extractor) extract(key string, e *keyspace.Entry, now int64) bool {
 	return alive && (!x.filtered || fieldExpiry != 0)
 }
 
+// pathBudget lets all paths together do work in proportion to the document and the schema.
+func (x *extractor) pathBudget(root jsondoc.Value) *jsonpath.Budget {
+	const baseSteps, stepsPerField, stepsPerByte = 100_000, 1000, 16
+	left := baseSteps + stepsPerField*int64(len(x.schema.Fields)) + stepsPerByte*int64(root.Size())
+	return &jsonpath.Budget{Progress: func(steps int64) error {
+		if left -= steps; left < 0 {
+			return errSlowPaths
+		}
+		return nil
+	}}
+}
+
+// textDigest identifies the content of all text fields. The seed is secret, so clients cannot provoke
+// a collision.
+func (x *extractor) textDigest() uint64 {
+	var h maphash.Hash
+	h.SetSeed(digestSeed)
+	for i, f := range x.schema.Fields {
+		for j := 0; f.Type == schema.Text && j < len(x.fields[i].texts); j++ {
+			s := x.fields[i].texts[j]
+			maphash.WriteComparable(&h, [...]int{i, len(s), int(x.language)})
+			h.WriteString(s)
+		}
+	}
+	return h.Sum64()
+}
+
+var digestSeed = maphash.MakeSeed()
+
 func (x *extractor) read(key string, c *content) {
+	if c.hash == nil {
+		c.budget = x.pathBudget(c.root)
+	}
 	if x.filter(key, c); x.filtered || x.err != nil {
 		return
 	}
@@ -151,7 +186,7 @@ func (x *extractor) readField(c *content, f *schema.Field, v *fieldValues) error
 		}
 		return v.addString(f, s)
 	}
-	matches, err := f.Path.Values(c.root)
+	matches, err := f.Path.AppendValues(nil, c.root, c.budget)
 	for i := 0; i < len(matches) && err == nil; i++ {
 		if err = x.count(matches[i].Size()); err == nil {
 			err = v.addJSON(f, matches[i], false)
@@ -174,7 +209,7 @@ func (v *fieldValues) addString(f *schema.Field, s string) error {
 		if !ok {
 			return fmt.Errorf("Invalid geo string: %.40q is not longitude,latitude", s)
 		}
-		v.numbers = append(v.numbers, p.Score())
+		v.numbers = append(v.numbers, withinGrid(p).Score())
 	case schema.Vector:
 		v.vectors = append(v.vectors, s...)
 		return f.Vector.Check(v.vectors)

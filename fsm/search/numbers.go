@@ -53,12 +53,18 @@ func (r *Reader) inRange(n *query.Node, within *roaring.Bitmap) *roaring.Bitmap 
 	return r.withNumber(n.Field, spans, within, func(x float64) bool { return n.Min <= x && x <= n.Max })
 }
 
+// withinGrid moves a point off the eastern and northern edges, where its geohash would overflow.
+func withinGrid(p geo.Point) geo.Point {
+	const margin = 1e-9
+	return geo.Point{Longitude: min(p.Longitude, geo.MaxLongitude-margin), Latitude: min(p.Latitude, geo.MaxLatitude-margin)}
+}
+
 func (r *Reader) inCircle(n *query.Node, within *roaring.Bitmap) *roaring.Bitmap {
 	// GEOSEARCH's cells can miss points of a circle that is very large or near a pole.
 	const largestRadius, highestLatitude = 200_000, 70
 	spans := []geo.Span{{From: 0, To: math.Inf(1)}}
 	if wider := *n.Circle; wider.Radius <= largestRadius && math.Abs(wider.Center.Latitude) <= highestLatitude {
-		wider.Radius *= 1.2
+		wider.Center, wider.Radius = withinGrid(wider.Center), 1.2*wider.Radius
 		spans = wider.Spans(nil)
 	}
 	finder := geo.NewFinder(n.Circle)

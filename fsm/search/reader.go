@@ -10,6 +10,7 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2"
 
+	"github.com/quorate/quorate/fsm/jsonpath"
 	"github.com/quorate/quorate/fsm/search/meter"
 	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/internal/planted"
@@ -126,11 +127,20 @@ func (r *Reader) content(d *document) (content, bool) {
 	if r.m.Err() != nil {
 		return content{}, false
 	}
-	if d.value != nil {
-		return contentOf(r.x.Schema, d.value, r.now)
+	v := d.value
+	if v == nil {
+		e := r.x.ks.DB(r.x.Def.DB).Find(d.slot, []byte(d.key))
+		if e == nil {
+			return content{}, false
+		}
+		v = &e.Value
 	}
-	if e := r.x.ks.DB(r.x.Def.DB).Find(d.slot, []byte(d.key)); e != nil {
-		return contentOf(r.x.Schema, &e.Value, r.now)
+	c, ok := contentOf(r.x.Schema, v, r.now)
+	if c.hash == nil {
+		c.budget = &jsonpath.Budget{Progress: func(steps int64) error {
+			r.m.Work(int(steps))
+			return r.m.Err()
+		}}
 	}
-	return content{}, false
+	return c, ok
 }

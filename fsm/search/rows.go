@@ -91,9 +91,8 @@ func (l loader) stored(c *pipeline.Column, d *document) (v expr.Value) {
 	} else {
 		v, err = doc.load(c.Location, arrays && c.Source == pipeline.Stored && !c.Operand)
 	}
-	if l.m.Fail(err); l.m.Work(lookupWork) && doc.hash == nil {
-		l.m.Scanned(doc.root.Size())
-	}
+	l.m.Fail(err)
+	l.m.Work(lookupWork)
 	switch {
 	case v.Kind != expr.String || c.Field == nil:
 	case c.Field.Type == schema.Numeric:

@@ -43,7 +43,7 @@ var queryCases = [][3]string{
 	{"@n!=1", "", "2 b c"}, {"@n>$x", "PARAMS 2 x 1", "1 b"}, {"@n:[-$x (2.5]", "PARAMS 2 x -1", "1 a"},
 	{"*", "FILTER n 2 +inf", "1 b"}, {"*", "GEOFILTER p 13 52 50 mi", "1 a"}, {"ismissing(@n)", "", "1 c"},
 	{"*=>[KNN 9 @v $q]", "PARAMS 2 q \x00\x00\x00\x00", "2 a b"}, {"*=>[KNN 0 @v $q]", "PARAMS 2 q abcd", "0"},
-	{"@none:x", "DIALECT 1", "0"},
+	{"@none:x", "DIALECT 1", "0"}, {"@t:$x @n:[1 1]", "PARAMS 2 x will", "0"}, {"w'f?x'", "DIALECT 1", "error: needs DIALECT 2"},
 
 	{"@none:x", "", "error: Unknown field"}, {"@n:{x}", "", "error: Expected a TAG field"}, {"(fox", "", "error: Syntax error"},
 	{"f*", "", "error: search-min-prefix"}, {"$x", "", "error: No such parameter"}, {`@t:""`, "", "error: INDEXEMPTY"},
@@ -148,6 +148,36 @@ func TestFailuresAreReported(t *testing.T) {
 		if err != nil || !strings.Contains(info.Failure, want) || (info.Failures == 0) != (want == "") {
 			t.Errorf("%.40s: %+v, %v", text, info, err)
 		}
+	}
+}
+
+func TestCircleAcrossTheDateLine(t *testing.T) {
+	f := newFixture(t, "SCHEMA p GEO")
+	longitudes := []string{"179.99", "180", "-180", "-179.99"}
+	for _, longitude := range longitudes {
+		f.hset(longitude, "p", longitude+",0")
+	}
+	for i := range 100 { // With so many candidates, the query uses the tree.
+		f.hset(fmt.Sprint(i), "p", "0,0")
+	}
+	for _, longitude := range longitudes {
+		f.expect(longitude, f.search("@p:["+longitude+" 0 10 km]", "LIMIT 0 0"), "4")
+	}
+}
+
+// A quadratic path must fail in an index, and must pause for writers in a query.
+func TestExpensivePaths(t *testing.T) {
+	const path = "$.a[?($.a[?(@==1)])]"
+	f := newFixture(t, "ON JSON SCHEMA "+path+" NUMERIC")
+	f.setJSON("k", `{"a":[`+strings.Repeat("0,", 500)+`0]}`)
+	if failures := f.index().Summary().Failures; failures != 1 {
+		t.Errorf("%d failures", failures)
+	}
+	f.define("ON JSON SCHEMA $.n NUMERIC")
+	pauses := 0
+	f.pause = func() error { pauses++; return nil }
+	if got := f.search("*", "RETURN 1", path); got != "1 k" || pauses < 500 {
+		t.Errorf("got %s after %d pauses", got, pauses)
 	}
 }
 

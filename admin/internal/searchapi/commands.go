@@ -142,6 +142,7 @@ type call struct {
 	ctx    context.Context
 	raw    [][]byte
 	args   options.Reader // After the name of the command.
+	denied []string       // The prefixes for which the last permission check has failed.
 }
 
 func checkLevel(s *transport.Session, name string) error {
@@ -166,6 +167,9 @@ func (e *entry) serve(server Server, s *transport.Session, args [][]byte) {
 	case errors.Is(err, node.ErrNoIndex):
 		s.ModuleError(strings.Replace(e.noIndex, "NAME", fmt.Sprintf("%.256s", args[1]), 1))
 	case err != nil:
+		if c.denied != nil {
+			s.LogDeniedPrefixes(c.denied)
+		}
 		s.ModuleError(strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 }
@@ -212,8 +216,9 @@ func (c *call) target() node.IndexTarget {
 
 func (c *call) authorizer(deletes bool) func(*schema.Schema) error {
 	return func(s *schema.Schema) error {
-		switch {
+		switch c.denied = s.Prefixes; {
 		case c.MayUsePrefixes(c.raw, s.Prefixes, deletes):
+			c.denied = nil
 			return nil
 		case deletes:
 			return errors.New("NOPERM User does not have the required permissions to delete all keys with the prefixes of the index")

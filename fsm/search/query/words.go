@@ -20,11 +20,12 @@ func (p *parser) atNegativeNumber() bool {
 
 func (p *parser) atWildcard() bool {
 	after, found := strings.CutPrefix(p.rest, "w")
-	return found && p.Dialect > 1 && (&scanner{rest: after}).atQuoted("'")
+	return found && (&scanner{rest: after}).atQuoted("'")
 }
 
 func (p *parser) wildcard() Pattern {
 	p.expect("w")
+	defer p.needDialect2("a wildcard pattern")
 	raw := p.quoted()
 	if name, found := strings.CutPrefix(raw, "$"); found && p.Params[name] != "" {
 		raw = p.Params[name]
@@ -98,11 +99,16 @@ func (p *parser) term() *Node {
 		}
 		return p.node(Everything)
 	}
+	isParam := strings.HasPrefix(p.rest, "$")
 	pattern := Pattern{Text: p.wordOrParam()}
 	if pattern.Match = affix(before, p.attached("*")); pattern.Match == Exact && !p.Verbatim {
 		pattern.Match = Stemmed
 	}
-	return p.wordNode(pattern)
+	n := p.wordNode(pattern)
+	if n == nil && isParam { // A stop word must not let a parameter remove its condition.
+		return p.node(Nothing)
+	}
+	return n
 }
 
 func (p *parser) fuzzy() *Node {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/nodeerr"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/wire"
@@ -113,6 +114,9 @@ func (q *Queries) repeat(ctx context.Context, j *job) error {
 			case !again:
 				return err
 			case time.Since(start) >= timeout || ctx.Err() != nil:
+				if core.MatchesAny(err, core.NoLeaderErrors...) || core.MatchesAny(err, nodeerr.ErrNoGroupLeader, nodeerr.ErrNotGroupLeader) {
+					cause = err
+				}
 				return outOfTime(cause, timeout)
 			case j.Isolated && errors.Is(err, store.ErrIndexBuilding), q.n.Stopping():
 				return outOfTime(err, timeout)
@@ -138,7 +142,7 @@ func outOfTime(cause error, timeout time.Duration) error {
 	if cause != nil {
 		return fmt.Errorf("TRYAGAIN the query cannot see all data now: %w", cause)
 	}
-	return fmt.Errorf("%w: not all shards answered within %d ms. Narrow the query, or raise its TIMEOUT", errTimeout, timeout.Milliseconds())
+	return fmt.Errorf("%w: not all shards answered within %d ms. Unless a node has just failed, narrow the query or raise its TIMEOUT", errTimeout, timeout.Milliseconds())
 }
 
 func (q *Queries) prepare(j *job, known *definitions) (a *attempt, timeout time.Duration, err error) {

@@ -69,7 +69,7 @@ var searchSteps = [][2]string{
 	{"AUTH reader password", "OK"}, {"FT.SEARCH i * LIMIT 0 0", "[3]"}, {"FT.DROPINDEX i DD", "NOPERM"},
 	{"FT.CREATE all SCHEMA t TAG", "NOPERM"}, {"FT._DEFINITIONS", "NOPERM"},
 	{"AUTH narrow password", "OK"}, {"FT.SEARCH live *", "NOPERM"}, {"FT.INFO i", "NOPERM"}, {"FT.ALIASDEL live", "NOPERM"},
-	{"RESET", "RESET"},
+	{"RESET", "RESET"}, {"ACL LOG 1", "[[count 3 reason key context toplevel object k* username narrow"},
 }
 
 func TestSearchSessions(t *testing.T) {
