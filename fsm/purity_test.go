@@ -24,7 +24,7 @@ var impure = map[string][]string{
 	"syscall":      nil,
 	"runtime":      nil,
 	"sync":         {"snapshot.go", "wait.go", "forward_notification.go", "script_brought.go", "read_steps.go", "search/reader.go"},
-	"hash/maphash": {"keyspace/dense.go", "jsondoc/names.go", "jsondoc/parse.go"},
+	"hash/maphash": {"keyspace/dense.go", "jsondoc/names.go", "jsondoc/parse.go", "search/extract.go"},
 }
 
 // TestPurity holds the machine to what it promises: it and everything under it
