@@ -213,8 +213,9 @@ func (x *trio) apply(data []byte, units []*Unit) {
 		if m.Chain() != x.leader.Chain() {
 			x.t.Fatalf("replica %d: the digest differs after %q", i+1, x.last)
 		}
-		if m.Used() != x.leader.Used() { // which was counted anew
-			x.t.Fatalf("replica %d: %d bytes are used, the leader has %d after %q", i+1, m.Used(), x.leader.Used(), x.last)
+		// The leader's usage was counted anew. Only it can have the contents of search indexes.
+		if want := x.leader.Used() - x.leader.Search().MemUsage(); m.Used() != want {
+			x.t.Fatalf("replica %d: %d bytes are used, the leader has %d after %q", i+1, m.Used(), want, x.last)
 		}
 		if !slices.Equal(x.events[0], x.events[i+1]) {
 			x.t.Fatalf("replica %d: events differ after %q:\n%s\n%s", i+1, x.last, x.events[0], x.events[i+1])

@@ -107,7 +107,8 @@ func (p *parser) atSegment() bool {
 
 func (p *parser) segments(dst []segment) []segment {
 	for p.atSegment() {
-		s := segment{descend: p.accept(".") && p.accept(".")}
+		dot := p.accept(".")
+		s := segment{descend: dot && p.accept(".")}
 		if p.accept("[") {
 			for s.selector = p.selector(); p.token(","); {
 				s.others = append(s.others, p.selector())
