@@ -251,7 +251,7 @@ func database(s *state.State, d *state.Database) map[string]any {
 		"oss_cluster": w.Cluster, "data_persistence": persistence, "aof_policy": policy, "snapshot_policy": orEmpty(w.Save),
 		"eviction_policy": w.Eviction, "default_user": !w.Closed, "max_connections": w.Clients, "tags": orEmpty(w.Tags), grantsField: orEmpty(w.Grants),
 		"crdt": guid != "", "crdt_guid": guid, "crdt_replica_id": instance,
-		"bigstore": false, "internal": false, "tls_mode": tls, "enforce_client_authentication": enforced, "authentication_ssl_client_certs": certificates, "module_list": databaseModules(), "redis_version": redisVersion, "version": version.Redis,
+		"bigstore": false, "internal": false, "tls_mode": tls, "enforce_client_authentication": enforced, "authentication_ssl_client_certs": certificates, "module_list": []string{}, "redis_version": redisVersion, "version": version.Redis,
 		"created_time": stamp(d.Created), "last_changed_time": stamp(d.Changed), "action_uid": d.Action, "durability": durability(s, d), "release": d.Release,
 		"tls_certificate": shownCertificate(w), "tls_certificate_ends": shownUntil(w),
 		"db_conns_auditing": w.AuditLogins,

@@ -9,8 +9,9 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// Every database has all built-in modules, so module_list is validated but not stored. A module's
-// name is also its ID, which therefore stays valid across upgrades.
+// Every database has all built-in modules, so module_list is validated but not stored. It reads
+// back empty, as in earlier releases. A module's name is also its ID, which therefore stays valid
+// across upgrades.
 
 // databaseModule is an element of module_list.
 type databaseModule struct {
@@ -33,13 +34,6 @@ func listModules(*request) (any, error) {
 		})
 	}
 	return all, nil
-}
-
-func databaseModules() (all []databaseModule) {
-	for _, m := range rules.Modules {
-		all = append(all, databaseModule{Name: m.Name, ID: m.Name, Version: semanticVersion(m)})
-	}
-	return all
 }
 
 func readModules(_ *draft, text json.RawMessage) error {
