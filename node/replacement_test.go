@@ -286,8 +286,14 @@ func TestCallsThatMakeNoSense(t *testing.T) {
 func TestPlainMembersAreCalled(t *testing.T) {
 	t.Parallel()
 	var called sync.Map
-	c := startClusterWith(t, 3, func(_ int, o *Options) {
-		o.Plain = true
+	c := startClusterWith(t, 3, func(i int, o *Options) {
+		// The node assumes that all members have the same offset between their ports. Peer ports are not
+		// consecutive if other tests allocate ports at the same time.
+		o.InitialNodes = slices.Clone(o.InitialNodes)
+		for j := range o.InitialNodes {
+			o.InitialNodes[j].Port = o.InitialNodes[j].PeerPort - 1000
+		}
+		o.Self, o.Plain = o.InitialNodes[i], true
 		o.CallMissed = func(_ context.Context, member, _ slots.Node) error {
 			called.Store(member.Addr(), true)
 			return nil
