@@ -2,13 +2,16 @@ package rdbfile
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/forward"
@@ -32,9 +35,16 @@ const dumpUnit = 1 << 20
 
 // importByWrites puts the file in the place of the data, or with merge beside it, by writes to the group.
 func (k *Keeper) importByWrites(front *forward.Shards, f *os.File, merge bool) (n fsm.Loaded, err error) {
+	indexes, err := k.Node.Queries.List(context.Background())
+	if err != nil {
+		return n, err
+	}
 	var codes []string
 	err = eachRecord(f, func(rec *rdb.Record) error {
-		switch n.NoteSkipped(rec); {
+		n.Modules.Note(rec)
+		switch all, err := catalog.CollectIndex(slices.Clip(indexes), rec); {
+		case err != nil || len(all) > len(indexes):
+			n.SkippedIndexes++
 		case rec.Kind == rdb.FunctionLibrary:
 			codes = append(codes, string(rec.Text))
 		case rec.Kind == rdb.KeyValue && rec.DB >= k.Config.Current().DatabaseCount():
@@ -53,7 +63,9 @@ func (k *Keeper) importByWrites(front *forward.Shards, f *os.File, merge bool) (
 		w.groups = append(w.groups, k.Node.Forwarder.Of(id))
 	}
 	if !merge {
-		err = errors.Join(w.everywhere("FLUSHALL"), w.everywhere("FUNCTION", "FLUSH"))
+		err = k.Node.Queries.Preserve(context.Background(), func() error {
+			return errors.Join(w.everywhere("FLUSHALL"), w.everywhere("FUNCTION", "FLUSH"))
+		})
 	}
 	for _, code := range codes {
 		err = errors.Join(err, w.everywhere("FUNCTION", "LOAD", "REPLACE", code))

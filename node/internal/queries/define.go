@@ -78,6 +78,27 @@ func (q *Queries) Create(ctx context.Context, t Target, args []string) error {
 	})
 }
 
+// Preserve runs flush, and then defines the indexes again that it has dropped.
+func (q *Queries) Preserve(ctx context.Context, flush func() error) error {
+	before, err := q.List(ctx)
+	if err != nil {
+		return err
+	}
+	if err = flush(); len(before) == 0 {
+		return err
+	}
+	return errors.Join(err, q.edit(ctx, func(all []catalog.Index, _ bool) ([]catalog.Index, error) {
+		for _, x := range before {
+			taken := func(name string) bool { return catalog.FindIndex(all, x.DB, name) >= 0 }
+			if !taken(x.Name) {
+				x.ID, x.Aliases = rand.Uint64(), slices.DeleteFunc(slices.Clone(x.Aliases), taken)
+				all = append(all, x)
+			}
+		}
+		return all, nil
+	}))
+}
+
 // Alter implements FT.ALTER. fields follow SCHEMA ADD.
 func (q *Queries) Alter(ctx context.Context, t Target, fields []string) error {
 	var proposed []string

@@ -88,6 +88,16 @@ func TestSearchSessions(t *testing.T) {
 	})
 }
 
+func TestIndexesSurviveReload(t *testing.T) {
+	onPlainTopologies(t, func(t *testing.T, c *harness.Cluster, node, _ int) {
+		expectSteps(t, e2e.DialNode(t, c, node), [][2]string{
+			{"FT.CREATE i SCHEMA t TAG", "OK"}, {"FT.ALIASADD live i", "OK"}, {"HSET k t red", "1"},
+			{"DEBUG RELOAD", "OK"}, {"FT.SEARCH live @t:{red} NOCONTENT", "[1 k]"},
+			{"DEBUG RELOAD NOSAVE", "OK"}, {"FT.SEARCH live @t:{red} NOCONTENT", "[1 k]"},
+		})
+	})
+}
+
 func TestIndexesCountTowardMaxMemory(t *testing.T) {
 	const limit, keys = 6 << 20, 1000
 	c := e2e.StartStandalone(t, "--maxmemory", fmt.Sprint(limit))
