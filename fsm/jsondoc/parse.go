@@ -21,7 +21,9 @@ var errDuplicates = errors.New("too many nested objects repeat a member name: re
 // object repeats a name, the last value takes the place of the first.
 func Parse(text []byte) (Value, error) {
 	p := parser{in: view(text)}
-	if p.value(0) {
+	if isPlainCanonical(p.in) {
+		p.at = len(p.in)
+	} else if p.value(0) {
 		if p.peek(); p.at < len(p.in) {
 			p.fail("trailing characters")
 		}

@@ -45,12 +45,25 @@ func (p *parser) string() bool {
 }
 
 func (p *parser) digits() string {
-	start, end := p.at, p.at
-	for end < len(p.in) && isDigit(p.in[end]) {
-		end++
+	start := p.at
+	p.at = digitsEnd(p.in, start)
+	return p.in[start:p.at]
+}
+
+func digitsEnd(s string, i int) int {
+	for i < len(s) && isDigit(s[i]) {
+		i++
 	}
-	p.at = end
-	return p.in[start:end]
+	return i
+}
+
+// exactDigits is how many decimal digits a float64 always preserves.
+const exactDigits = 15
+
+// isCanonicalDecimal reports whether a number with so many whole digits is certain to keep its spelling.
+func isCanonicalDecimal(whole int, fraction string) bool {
+	return whole+len(fraction) <= exactDigits && !strings.HasPrefix(fraction, "00000") &&
+		(fraction == "0" || fraction[len(fraction)-1] != '0')
 }
 
 func (p *parser) number() bool {
@@ -69,9 +82,7 @@ func (p *parser) number() bool {
 		if fraction == "" {
 			return p.fail("invalid number")
 		}
-		// A float64 preserves any 15 digits.
-		canonical = len(whole)+len(fraction) <= 15 && !strings.HasPrefix(fraction, "00000") &&
-			(fraction == "0" || fraction[len(fraction)-1] != '0')
+		canonical = isCanonicalDecimal(len(whole), fraction)
 	}
 	if p.current()|0x20 == 'e' {
 		if p.at++; p.current() == '+' || p.current() == '-' {

@@ -76,6 +76,33 @@ func TestFloatSpelling(t *testing.T) {
 	}
 }
 
+// checkFastPath reports whether the fast path accepts text, which the parser must then leave unchanged.
+func checkFastPath(t *testing.T, text string) bool {
+	t.Helper()
+	p, fast := parser{in: text}, isPlainCanonical(text)
+	if fast && (!p.value(0) || p.since(0, 0) != text) {
+		t.Fatalf("%q is not canonical: %v", text, p.err)
+	}
+	return fast
+}
+
+func TestFastPath(t *testing.T) {
+	const valid = `{"a":[0,-1,-0.5,10.0,true,false,null,"",[]],"b":{"a":{},"":[{"b":1}]},"c":"x"}`
+	if !checkFastPath(t, valid) {
+		t.Fatal("the fast path does not accept its example")
+	}
+	r := rand.New(rand.NewPCG(seeds.New(t), 0))
+	for range 200_000 {
+		text := valid
+		for range 1 + r.IntN(3) {
+			at, from := r.IntN(len(text)-1), r.IntN(len(valid))
+			text = text[:at] + (valid + " \\")[from:from+r.IntN(4)] + text[at+r.IntN(3):]
+		}
+		checkFastPath(t, text)
+		checkFastPath(t, text[:r.IntN(len(text))])
+	}
+}
+
 // native converts v to the types of encoding/json.
 func native(v Value) any {
 	array, object := []any{}, map[string]any{}
@@ -93,6 +120,7 @@ func FuzzParse(f *testing.F) {
 		f.Add(input)
 	}
 	f.Fuzz(func(t *testing.T, input string) {
+		checkFastPath(t, input)
 		padded := `{"a":[` + input + `,"` + strings.Repeat("x", FlatSize-20) + `"],"b":` + input + "}"
 		for _, text := range []string{input, padded} {
 			var want any
