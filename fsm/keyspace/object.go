@@ -24,8 +24,8 @@ type Object interface {
 	// rollback clone objects while clients wait, so the clone of a large object must share at least
 	// three quarters of its storage.
 	Clone() Object
-	// Encode yields the content as RDB module items, in chunks of about size bytes. A chunk may end
-	// inside an item, and is valid until the next one. See rdb.AppendUnsignedItem and its siblings.
+	// Encode yields the content as RDB module items, in chunks of up to about size bytes. A chunk may
+	// end inside an item. It is read-only, and valid until the next one. See rdb.AppendUnsignedItem.
 	Encode(size int) iter.Seq[[]byte]
 }
 

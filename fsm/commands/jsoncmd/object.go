@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
+	"unsafe"
 
 	"github.com/quorate/quorate/fsm/jsondoc"
 	"github.com/quorate/quorate/fsm/keyspace"
@@ -51,22 +53,21 @@ func memUsage(v jsondoc.Value) int {
 	return header + v.Size() + v.Size()/16
 }
 
-// Encode implements keyspace.Object.
+// Encode implements keyspace.Object. It yields the document's own memory, because copies would leave as
+// much garbage after a snapshot as there is text.
 func (d *document) Encode(size int) iter.Seq[[]byte] {
-	root, size := d.root, max(size, 16)
+	root := d.root
 	return func(yield func([]byte) bool) {
-		chunk := rdb.AppendStringHeader(make([]byte, 0, min(size, root.Size()+16)), root.Size())
+		if !yield(rdb.AppendStringHeader(nil, root.Size())) {
+			return
+		}
 		for piece := range root.Pieces() {
-			for len(chunk)+len(piece) > size {
-				n := size - len(chunk)
-				if !yield(append(chunk, piece[:n]...)) {
+			for chunk := range slices.Chunk(unsafe.Slice(unsafe.StringData(piece), len(piece)), max(size, 1)) {
+				if !yield(chunk) {
 					return
 				}
-				chunk, piece = chunk[:0], piece[n:]
 			}
-			chunk = append(chunk, piece...)
 		}
-		yield(chunk)
 	}
 }
 
