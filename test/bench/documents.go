@@ -1,7 +1,7 @@
 package main
 
 // -documents compares JSON documents with strings, and large documents with small ones. Like
-// -families, it uses one node without persistence, because waiting for a disk would hide the cost.
+// -families, it uses one node. Most cases run without fsync, because waiting for a disk hides the cost.
 
 import (
 	"context"
@@ -21,6 +21,7 @@ var documentFlags = []string{"only", "seconds", "rounds", "dir", "memory-keys"}
 type documentCase struct {
 	name     string
 	baseline bool
+	durable  bool // Each write is synced, as it is by default.
 	setup    []string
 	large    int // The size of the document at the key "large", if there is one.
 	command  string
@@ -48,6 +49,8 @@ func documentCases() []documentCase {
 		{name: "JSON.GET, 1 KB", setup: []string{setJSON}, command: "JSON.GET k:{k} $"},
 		{name: "SET, 1 KB", baseline: true, command: set},
 		{name: "JSON.SET, 1 KB", command: setJSON},
+		{name: "SET, 1 KB, with fsync", baseline: true, durable: true, command: set},
+		{name: "JSON.SET, 1 KB, with fsync", durable: true, command: setJSON},
 		{name: "set a field in 1 KB", baseline: true, setup: []string{setJSON}, command: "JSON.SET k:{k} $.r5.n {n}"},
 		{name: "set a field in 10 MB", large: 10e6, command: "JSON.SET large $.r{k}.n {n}"},
 		{name: "set a field in 100 MB", large: 100e6, command: "JSON.SET large $.r{k}.n {n}"},
@@ -93,7 +96,11 @@ func documentSpeed(ctx context.Context, o options, out, progress io.Writer) erro
 
 // measure uses a new node, so that no case pays for the snapshots or the garbage of another.
 func (c documentCase) measure(ctx context.Context, o options) (s familySample, err error) {
-	node, err := harness.Start(ctx, harness.Options{Kind: harness.Quorate{}, Nodes: 1, Dir: o.dir, Args: []string{"--appendfsync", "no", "--save", ""}})
+	args := []string{"--save", ""}
+	if !c.durable {
+		args = append(args, "--appendfsync", "no")
+	}
+	node, err := harness.Start(ctx, harness.Options{Kind: harness.Quorate{}, Nodes: 1, Dir: o.dir, Args: args})
 	if err != nil {
 		return s, err
 	}
