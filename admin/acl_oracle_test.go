@@ -110,8 +110,8 @@ func TestRulesAsRedis(t *testing.T) {
 	ask := askRedis(t)
 	table := transport.NewTable((&Admin{}).Commands()...)
 	later := map[string]bool{}
-	for _, m := range rules.Modules {
-		later["@"+m.Category] = true
+	for _, category := range rules.ModuleCategories() {
+		later["@"+category] = true
 	}
 	for _, n := range table.All() {
 		if n.Spec.Name == "WAIT" { // it came into that category with 7.2

@@ -17,15 +17,11 @@ const (
 
 // Absent are the families that clients may ask for.
 var Absent = []Family{
-	{[]string{"FT.HYBRID", "FT.PROFILE"}, "rank fusion or query profiles", ofSearch},
-	{[]string{"FT.SUGADD", "FT.SUGDEL", "FT.SUGGET", "FT.SUGLEN", "FT.SYNDUMP", "FT.SYNUPDATE", "FT.SPELLCHECK", "FT.DICTADD", "FT.DICTDEL", "FT.DICTDUMP"},
-		"suggestions, synonyms or spelling", ofSearch},
+	{[]string{"FT.PROFILE"}, "query profiles", ofSearch},
+	{[]string{"FT.SPELLCHECK", "FT.DICTADD", "FT.DICTDEL", "FT.DICTDUMP"}, "spell checking", ofSearch},
 	{[]string{"FT.ADD", "FT.DEL", "FT.GET", "FT.MGET"}, "documents of RediSearch 1", "Redis has deprecated these commands. Use those for hashes."},
-	{[]string{"TS."}, "time series", ofModule},
-	{[]string{"BF.", "CF.", "CMS.", "TOPK.", "TDIGEST."}, "Bloom filters and other sketches", ofModule},
 	{[]string{"GRAPH."}, "graphs", ofModule},
 	{[]string{"AI.", "RG.", "TFCALL", "TFCALLASYNC", "TFUNCTION"}, "programs inside the server, other than scripts and functions in Lua", ofModule},
-	{[]string{"VADD", "VCARD", "VDIM", "VEMB", "VGETATTR", "VINFO", "VISMEMBER", "VLINKS", "VRANDMEMBER", "VRANGE", "VREM", "VSETATTR", "VSIM"}, "vector sets", ofRedis8},
 	{[]string{"ARCOUNT", "ARDEL", "ARDELRANGE", "ARGET", "ARGETRANGE", "ARGREP", "ARINFO", "ARINSERT", "ARLASTITEMS", "ARLEN", "ARMGET", "ARMSET", "ARNEXT",
 		"AROP", "ARRING", "ARSCAN", "ARSEEK", "ARSET"}, "arrays", ofRedis8},
 }

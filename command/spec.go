@@ -74,11 +74,17 @@ const (
 	Scripting
 	JSON
 	Search
+	Bloom
+	Cuckoo
+	CMS
+	TopK
+	TDigest
+	TimeSeries
 )
 
 var categoryNames = []string{"keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap",
 	"hyperloglog", "geo", "stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection",
-	"transaction", "scripting", "json", "search"}
+	"transaction", "scripting", "json", "search", "bloom", "cuckoo", "cms", "topk", "tdigest", "timeseries"}
 
 // Names returns the categories' names without the "@".
 func (c Categories) Names() []string { return names(uint32(c), categoryNames) }

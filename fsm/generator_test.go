@@ -61,9 +61,9 @@ func newGenerator(r *rand.Rand) *generator {
 		}
 		g.syntax[c] = parseSyntax(c.Syntax)
 		g.literals[c] = strings.FieldsFunc(c.Syntax, func(c rune) bool { return c < 'A' || c > 'Z' })
-		if !groups[c.Group] {
-			groups[c.Group] = true
-			g.groups = append(g.groups, c.Group)
+		if group := keyGroup(c); !groups[group] {
+			groups[group] = true
+			g.groups = append(g.groups, group)
 		}
 	})
 	return g
@@ -108,6 +108,9 @@ func named(c *Command) [][]byte {
 func (g *generator) sentence(c *Command) [][]byte {
 	if c.Name == "XREAD" || c.Name == "XREADGROUP" {
 		return g.streamRead(c)
+	}
+	if templates()[c.Name] != nil {
+		return g.fromTemplate(c)
 	}
 	if c.Name == "ONCE" {
 		return g.carried()
@@ -282,7 +285,7 @@ func (g *generator) word() []byte {
 // key returns a key for a command: there are four to a type, in two slots, and
 // one in eight is of another type.
 func (g *generator) key(c *Command, tag int) []byte {
-	group := c.Group
+	group := keyGroup(c)
 	if group == "generic" || group == "server" || g.r.IntN(8) == 0 {
 		group = g.groups[g.r.IntN(len(g.groups))]
 	}

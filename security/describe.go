@@ -175,10 +175,10 @@ func (s *selector) commandWords() []string {
 		left.permitCategory(1<<best, s.future)
 		words = append(words, sign+"@"+categoryNames[best])
 	}
-	for _, m := range rules.Modules { // The loop above does not count their commands.
-		if i := slices.Index(categoryNames, m.Category); s.overridesAll(i) && !so.overridesAll(i) {
+	for _, category := range rules.ModuleCategories() { // The loop above does not count their commands.
+		if i := slices.Index(categoryNames, category); s.overridesAll(i) && !so.overridesAll(i) {
 			so.permitCategory(1<<i, !s.future)
-			words = append(words, sign+"@"+m.Category)
+			words = append(words, sign+"@"+category)
 		}
 	}
 	return append(words, s.singleWords(so)...)

@@ -8,9 +8,13 @@ import (
 	"github.com/quorate/quorate/fsm/commands/keycmd"
 	"github.com/quorate/quorate/fsm/commands/listcmd"
 	"github.com/quorate/quorate/fsm/commands/setcmd"
+	"github.com/quorate/quorate/fsm/commands/sketchcmd"
 	"github.com/quorate/quorate/fsm/commands/sortcmd"
 	"github.com/quorate/quorate/fsm/commands/streamcmd"
 	"github.com/quorate/quorate/fsm/commands/stringcmd"
+	"github.com/quorate/quorate/fsm/commands/suggestcmd"
+	"github.com/quorate/quorate/fsm/commands/tscmd"
+	"github.com/quorate/quorate/fsm/commands/vsetcmd"
 	"github.com/quorate/quorate/fsm/commands/zsetcmd"
 )
 
@@ -27,5 +31,9 @@ func Families() []call.Family {
 		sortcmd.Family,
 		keycmd.Family,
 		jsoncmd.Family,
+		sketchcmd.Family,
+		tscmd.Family,
+		vsetcmd.Family,
+		suggestcmd.Family,
 	}
 }

@@ -20,9 +20,9 @@
 #   go-redis-cluster, redis-py-cluster, ioredis-cluster
 #                     three masters with a replica each, made by redis-cli --cluster create.
 #                     IOREDIS_SUITE is a checkout of ioredis v5.9.3, after npm ci
-#   go-redis-json, go-redis-search, redis-py-json, redis-py-search, node-redis-json, node-redis-search
-#                     the JSON or search tests, without a reference server: a test must fail if
-#                     outside-modules.txt lists it, and pass otherwise.
+#   go-redis-MODULE, redis-py-MODULE, node-redis-MODULE
+#                     the tests for json, search, bloom, timeseries or vectorset, without a reference
+#                     server: a test must fail if outside-modules.txt lists it, and pass otherwise.
 #                     NODEREDIS_SUITE is a checkout of node-redis at redis@6.2.1, after
 #                     npm ci --ignore-scripts
 #                     REDISPY_SUITE is a checkout of redis-py v8.1.0, which also needs ujson
@@ -47,7 +47,9 @@
 # Exit status: 0 if every other test that passes on the reference passes here, 1
 # if not, 2 if it could not be run.
 set -u
+shopt -s extglob
 
+modules='@(json|search|bloom|timeseries|vectorset)'
 here=$(dirname -- "$(realpath -- "$0")")
 root=$(realpath -- "$here/../..")
 die() { echo "clients.sh: $*" >&2; exit 2; }
@@ -68,7 +70,7 @@ start() {
     set -- --port "$port" --dir "$data" "$@"
     uses_defaults || set -- --enable-debug-command yes --enable-module-command yes --enable-protected-configs yes "$@"
     if [ "$kind" != quorate ]; then bin=$kind-server; set -- "$@" --save ''; else set -- "$@" --quorate-metrics-port 0; fi
-    [[ $what != *-json && $what != *-search ]] || set -- "$@" --quorate-redis-version 8.8.0
+    [[ $what != *-$modules ]] || set -- "$@" --quorate-redis-version 8.8.0
     "$bin" "$@" >"$data/output" 2>&1 &
     servers+=($!)
     export "NODE_PID_$port=$!"
@@ -181,23 +183,25 @@ run_redis_py() {
 run_go_redis_module() {
     start_one
     (cd "$suite" && RE_CLUSTER=true REDIS_VERSION=8.8 ./goredis.test -test.run TestGinkgoSuite -ginkgo.no-color -ginkgo.seed=1 \
-        -ginkgo.focus-file="/$1[a-z_]*_test.go" -ginkgo.junit-report="$out/$kind.xml" "${@:2}")
+        -ginkgo.focus-file="/${1/bloom/probabilistic}[a-z_]*_test.go" -ginkgo.junit-report="$out/$kind.xml" "${@:2}")
 }
 
 # run_redis_py_module NAME [argument ...]
 run_redis_py_module() {
     start_one
-    local url=redis://127.0.0.1:6379/0
+    local url=redis://127.0.0.1:6379/0 file=test_${1/vectorset/vsets}.py
     (cd "$suite" && "${PYTHON:-python3}" -m pytest -q -p no:cacheprovider --timeout 120 --redis-url $url --redis-mod-url $url -rfEs --tb=native \
-        -m "not onlycluster" --junitxml="$out/$kind.xml" "${@:2}" "tests/test_$1.py" "tests/test_asyncio/test_$1.py")
+        -m "not onlycluster" --junitxml="$out/$kind.xml" "${@:2}" "tests/$file" "tests/test_asyncio/$file")
 }
 
 # run_node_redis_module NAME [argument ...]
 run_node_redis_module() {
     start_one
-    [ "$1" != search ] || add_cluster 16379 16380 16381 16382 16383 16384
+    local specs="packages/${1/timeseries/time-series}/lib/**/*.spec.ts"
+    [ "$1" != vectorset ] || specs='packages/client/lib/commands/V*.spec.ts'
+    [[ $1 != @(search|vectorset) ]] || add_cluster 16379 16380 16381 16382 16383 16384
     (cd "$suite" && node_modules/.bin/mocha -r tsx -r "$here/node-redis.cjs" --exit --timeout 20000 --redis-version=8.8 \
-        --reporter xunit --reporter-option output="$out/$kind.xml" "${@:2}" "packages/$1/lib/**/*.spec.ts")
+        --reporter xunit --reporter-option output="$out/$kind.xml" "${@:2}" "$specs")
 }
 
 run_redisvl() {
@@ -241,9 +245,9 @@ run_one() {
             run_redis_py redis://127.0.0.1:16379/0 onlynoncluster "" --redis-cluster-nodes 6 "$@" ;;
         go-redis-cluster) run_go_redis_cluster "$@" ;;
         ioredis-cluster) run_ioredis_cluster "$@" ;;
-        go-redis-json | go-redis-search) run_go_redis_module "${what##*-}" "$@" ;;
-        redis-py-json | redis-py-search) run_redis_py_module "${what##*-}" "$@" ;;
-        node-redis-json | node-redis-search) run_node_redis_module "${what##*-}" "$@" ;;
+        go-redis-$modules) run_go_redis_module "${what##*-}" "$@" ;;
+        redis-py-$modules) run_redis_py_module "${what##*-}" "$@" ;;
+        node-redis-$modules) run_node_redis_module "${what##*-}" "$@" ;;
         redisvl) run_redisvl "$@" ;;
         node-libraries) run_node_libraries "$@" ;;
         bullmq) run_bullmq "$@" ;;
@@ -277,9 +281,9 @@ case $what in
     go-redis | go-redis-cluster) suite=${GOREDIS_SUITE-} ;;
     redis-py | redis-py-cluster) suite=${REDISPY_SUITE-} ;;
     ioredis-cluster) suite=${IOREDIS_SUITE-} ;;
-    go-redis-json | go-redis-search) suite=${GOREDIS_SUITE-} reference='' ;;
-    redis-py-json | redis-py-search) suite=${REDISPY_SUITE-} reference='' ;;
-    node-redis-json | node-redis-search) suite=${NODEREDIS_SUITE-} reference='' ;;
+    go-redis-$modules) suite=${GOREDIS_SUITE-} reference='' ;;
+    redis-py-$modules) suite=${REDISPY_SUITE-} reference='' ;;
+    node-redis-$modules) suite=${NODEREDIS_SUITE-} reference='' ;;
     redisvl | node-libraries) suite=$here/libraries reference='' ;;
     bullmq) suite=${BULLMQ_SUITE-} reference=valkey ;;
     rq) suite=${RQ_SUITE-} reference=valkey ;;

@@ -58,8 +58,8 @@ func TestCourseACL(t *testing.T) {
 
 // moduleCategories returns the lines that the built-in modules add to ACL CAT.
 func moduleCategories(first int) (lines string) {
-	for i, m := range rules.Modules {
-		lines += fmt.Sprintf("\n%d) %q", first+i, m.Category)
+	for i, category := range rules.ModuleCategories() {
+		lines += fmt.Sprintf("\n%d) %q", first+i, category)
 	}
 	return lines
 }
