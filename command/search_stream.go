@@ -25,7 +25,9 @@ func InSearchModule(args [][]byte) (is, changesKeys bool) {
 		})
 	}
 	switch upperText(string(name[len(prefix):])) {
-	case "ADD", "SAFEADD", "DEL", "SUGADD", "SUGDEL":
+	case "SUGADD", "SUGDEL": // These are data commands, which can be replayed.
+		return false, false
+	case "ADD", "SAFEADD", "DEL":
 		return true, true
 	case "DROPINDEX", "_DROPINDEXIFX":
 		return true, has("DD")

@@ -1,7 +1,17 @@
-// Package suggestcmd implements suggestions.
+// Package suggestcmd implements suggestion dictionaries for autocompletion: FT.SUGADD and its family.
+// A dictionary is the value of a key, and is unrelated to search indexes.
+//
+// It is an immutable AVL tree, sorted without regard to case. Each node knows the highest score and the
+// shortest string below it, so a lookup skips most of the strings that have a prefix. A trie would
+// store common prefixes once, but its depth and width depend on the strings that clients choose.
+//
+// The shape of the tree differs between replicas. No result depends on it.
 package suggestcmd
 
-import "github.com/quorate/quorate/fsm/call"
+import (
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/keyspace"
+)
 
-// Family lists the commands and types.
-var Family = call.Family{}
+// Family has the commands and the type.
+var Family = call.Family{Commands: commands(), Types: []*keyspace.ObjectType{objectType}}

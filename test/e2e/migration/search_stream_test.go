@@ -71,13 +71,16 @@ func TestSearchCommandsOfOtherServers(t *testing.T) {
 	const file = "REDIS0010\xf7\x81\x7e\xdf\xe2\x9d\xd7\xb1\xd0\x18\x02\x01\x00\xff\x00\x00\x00\x00\x00\x00\x00\x00"
 	var stream []byte
 	for _, line := range []string{"FT.CREATE i SCHEMA t TAG", "MULTI", "FT._ALIASADDIFNX a i", "HSET k t road", "EXEC",
-		"MULTI", "_FT.DROPINDEX i", "EXEC", "FT.SUGADD words bike 1", "SET done yes"} {
+		"MULTI", "_FT.DROPINDEX i", "EXEC", "FT.SUGADD words bike 1", "FT.DEL i old", "SET done yes"} {
 		stream = wire.AppendCommand(stream, strings.Fields(line)...)
 	}
 	check := func(t *testing.T, addr string, p *harness.Process, failure string) {
 		poll.True(t, e2e.Timeout, "the last command has run", func() bool { return e2e.AwaitText(t, addr, "GET", "done") == "yes" })
 		if got := e2e.Text(t, addr, "HGET", "k", "t"); got != "road" {
 			t.Errorf("the transaction has written %q", got)
+		}
+		if got := e2e.Text(t, addr, "FT.SUGLEN", "words"); got != "1" {
+			t.Errorf("there are %s suggestions", got)
 		}
 		for _, text := range []string{"if the other server has search indexes", "skipping the other server's FT.* commands", failure} {
 			expectLogged(t, p, text, 1)

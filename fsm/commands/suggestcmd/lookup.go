@@ -1,0 +1,109 @@
+package suggestcmd
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/quorate/quorate/fsm/search/pipeline"
+)
+
+const (
+	exactRank   = 1 << 31 // Of a string that equals the prefix.
+	fuzzyFactor = 1 / (math.E * math.E)
+)
+
+type match struct {
+	*entry
+	rank float64
+}
+
+func compareMatches(a, b match) int {
+	if a.rank != b.rank {
+		return cmp.Compare(b.rank, a.rank)
+	}
+	return a.compare(b.entry)
+}
+
+// A lookup finds the best completions of a prefix in lower case.
+type lookup struct {
+	prefix string
+	best   pipeline.Top[match]
+	fuzzy  bool // The exact matches are done.
+}
+
+func (n *node) complete(prefix string, fuzzy bool, limit int) []match {
+	l := lookup{prefix: prefix, best: pipeline.Top[match]{Limit: limit, Compare: compareMatches}}
+	l.scan(n, prefix, &entry{})
+	if l.fuzzy = fuzzy; fuzzy {
+		for _, variant := range n.variants(prefix) {
+			l.scan(n, variant, &entry{})
+		}
+	}
+	slices.SortFunc(l.best.Items, compareMatches)
+	return l.best.Items
+}
+
+// weigh lowers a score by the number of bytes that a completion adds.
+func (l *lookup) weigh(score float64, length int) float64 {
+	added := max(length-len(l.prefix), 0)
+	if l.fuzzy {
+		score *= fuzzyFactor
+	} else if added == 0 {
+		return max(score, exactRank)
+	}
+	return score / math.Sqrt(float64(1+added))
+}
+
+// scan offers the entries that begin with start. All entries of n follow low.
+func (l *lookup) scan(n *node, start string, low *entry) {
+	if n == nil || !l.best.Admits(match{low, l.weigh(max(n.best, 0), int(n.shortest))}) {
+		return
+	}
+	if n.folded >= start {
+		if l.scan(n.left, start, low); !strings.HasPrefix(n.folded, start) {
+			return
+		}
+		m := match{n.entry, l.weigh(n.score, len(n.folded))}
+		if l.fuzzy != strings.HasPrefix(n.folded, l.prefix) && l.best.Admits(m) {
+			l.best.Add(m)
+		}
+	}
+	l.scan(n.right, start, n.entry)
+}
+
+// variants returns the prefixes of entries that differ from prefix by one character. None of them
+// begins with another.
+func (n *node) variants(prefix string) (distinct []string) {
+	var all []string
+	consider := func(s string) {
+		if e := n.first(func(e *entry) bool { return e.folded >= s }); e != nil && strings.HasPrefix(e.folded, s) {
+			all = append(all, e.folded[:len(s)])
+		}
+	}
+	for i := range prefix {
+		head, tail := prefix[:i], prefix[characterEnd(prefix, i):]
+		consider(head + tail)
+		e := n.first(func(e *entry) bool { return e.folded > head })
+		for tail != "" && e != nil && strings.HasPrefix(e.folded, head) {
+			longer := e.folded[:characterEnd(e.folded, i)]
+			consider(longer + tail)
+			consider(longer + prefix[i:])
+			e = n.first(func(e *entry) bool { return e.folded > longer && !strings.HasPrefix(e.folded, longer) })
+		}
+	}
+	slices.Sort(all)
+	for _, s := range all {
+		if distinct == nil || !strings.HasPrefix(s, distinct[len(distinct)-1]) {
+			distinct = append(distinct, s)
+		}
+	}
+	return distinct
+}
+
+func characterEnd(s string, i int) int {
+	_, size := utf8.DecodeRuneInString(s[i:])
+	return i + size
+}

@@ -1,0 +1,56 @@
+package suggestcmd
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/fsm/search/text"
+	"github.com/quorate/quorate/test/seeds"
+)
+
+// completeByScan is the model: it compares the prefix with each prefix of each entry.
+func completeByScan(all map[string]*entry, prefix string, fuzzy bool, limit int) (found []match) {
+	for _, e := range all {
+		l, near := lookup{prefix: prefix, fuzzy: !strings.HasPrefix(e.folded, prefix)}, false
+		for i := range e.folded + " " {
+			near = near || text.WithinDistance([]rune(prefix), e.folded[:i], 1)
+		}
+		if !l.fuzzy || fuzzy && near {
+			found = append(found, match{e, l.weigh(e.score, len(e.folded))})
+		}
+	}
+	slices.SortFunc(found, compareMatches)
+	return found[:min(limit, len(found))]
+}
+
+func (n *node) isBalanced() bool {
+	return n == nil || n.levels-min(n.left.height(), n.right.height()) <= 2 && n.left.isBalanced() && n.right.isBalanced()
+}
+
+func TestLookupAgainstModel(t *testing.T) {
+	r := rand.New(rand.NewPCG(seeds.New(t), 0))
+	word := func(length int) (s string) {
+		for range length {
+			s += string([]rune("abAéÉc")[r.IntN(6)])
+		}
+		return s
+	}
+	var root *node
+	all := map[string]*entry{}
+	for range 1500 {
+		e := newEntry([]byte(word(1 + r.IntN(5))))
+		if e.score = float64(r.IntN(5) - 1); all[e.text] != nil && r.IntN(2) == 0 {
+			root = root.without(e)
+			delete(all, e.text)
+		} else {
+			root, all[e.text] = root.with(e), e
+		}
+		prefix, fuzzy, limit := text.Fold(word(r.IntN(5))), r.IntN(2) == 0, 1<<r.IntN(8)
+		got, want := root.complete(prefix, fuzzy, limit), completeByScan(all, prefix, fuzzy, limit)
+		if !slices.Equal(got, want) || !root.isBalanced() {
+			t.Fatalf("prefix %q, fuzzy %v, balanced %v: got %v, want %v", prefix, fuzzy, root.isBalanced(), got, want)
+		}
+	}
+}
