@@ -3,27 +3,31 @@
 import {h, replace} from './dom.js'
 import {clock, count, date, second, zone} from './format.js'
 
-const left = 44, right = 8, top = 8, bottom = 22
+const right = 8, top = 8, bottom = 22
 const shown = new Set()
 const steps = [2, 3, 5, 30, 60, 120, 300, 600, 900, 1200, 1800, ...[1, 2, 3, 4, 6, 8, 12].map(n => n * 3600), ...[1, 2, 3, 7, 14, 28, 56, 91].map(n => n * 86400)]
 
 // graph shows series of {name, samples: [{time, value}]} with the same times. Values are in the unit that stands in the title.
-export function graph({title, unit, series, digits = 0, most = 0, marks = [], height = 132}) {
+// With raw, the times may be irregular, and values are not rounded.
+export function graph({title, unit, series, raw = false, digits = 0, most = 0, marks = [], height = 132}) {
 	if (!series.some(one => one.samples.some(s => s.value != null))) return none(title, unit, height)
 	const times = series[0].samples.map(s => s.time), last = times.length - 1
-	const number = v => v == null ? '–' : digits ? v.toFixed(digits) : count(v)
+	const number = v => v == null ? '–' : raw ? String(v) : digits ? v.toFixed(digits) : count(v)
 	const now = h('output.now'),
 		plot = h('svg', {height, tabindex: 0, role: 'slider', 'aria-label': `${title}, ${unit}`, 'aria-valuemin': 0, 'aria-valuemax': last})
 	const cross = h('line.cross'), when = h('text.when')
 	let width = 0, at = null
 
-	const high = nice(Math.max(most, digits ? 0 : 2, ...series.flatMap(s => s.samples.map(p => p.value ?? 0))) || 1)
-	const x = i => left + i / last * (width - left - right)
-	const y = v => top + (1 - v / high.max) * (height - top - bottom)
+	const values = series.flatMap(s => s.samples.flatMap(p => p.value ?? []))
+	const high = raw ? fitted(Math.min(...values), Math.max(...values)) : nice(Math.max(most, digits ? 0 : 2, ...values) || 1)
+	const left = raw ? 16 + 7 * Math.max(4, ...high.ticks.map(v => String(v).length)) : 44, low = high.ticks[0]
+	const timeAt = i => (times[Math.floor(i)] + times[Math.ceil(i)]) / 2
+	const x = i => left + (raw ? (timeAt(i) - times[0]) / (times[last] - times[0]) : i / last) * (width - left - right)
+	const y = v => top + (1 - (v - low) / (high.max - low)) * (height - top - bottom)
 
 	function draw() {
 		const lines = high.ticks.map(v => [h('line.rule', {x1: left, x2: width - right, y1: y(v), y2: y(v)}),
-			h('text.y', {x: left - 8, y: y(v) + 4}, v < 1e4 ? +v.toPrecision(3) : v < 1e6 ? v / 1e3 + 'k' : v / 1e6 + 'M')])
+			h('text.y', {x: left - 8, y: y(v) + 4}, raw ? v : v < 1e4 ? +v.toPrecision(3) : v < 1e6 ? v / 1e3 + 'k' : v / 1e6 + 'M')])
 		replace(plot, lines, timeTicks(), gaps(), marks.map(mark), series.map((s, n) => h('path.line.n' + n, {d: path(s.samples, x, y)})), cross,
 			when)
 		point(at)
@@ -42,7 +46,7 @@ export function graph({title, unit, series, digits = 0, most = 0, marks = [], he
 
 	function timeTicks() {
 		const range = (times[last] - times[0]) / 1000, room = Math.max(3, Math.floor((width - left) / (range < 60 ? 72 : 56)))
-		const step = (steps.find(s => range / s <= room && (range < 60 || s >= 60)) ?? steps.at(-1)) * 1000, shift = zone.utc ? 0 : new Date(times[0]).getTimezoneOffset() * 60000
+		const step = (steps.find(s => range / s <= room && (range < 60 || s >= 60)) ?? steps.at(-1) * Math.max(1, Math.floor(range / room / steps.at(-1)))) * 1000, shift = zone.utc ? 0 : new Date(times[0]).getTimezoneOffset() * 60000
 		const label = step >= 86400000 ? date : step < 60000 ? second : clock, found = []
 		for (let t = Math.ceil((times[0] - shift) / step) * step + shift; t <= times[last]; t += step) {
 			const at = left + (t - times[0]) / (times[last] - times[0]) * (width - left - right)
@@ -77,8 +81,8 @@ export function graph({title, unit, series, digits = 0, most = 0, marks = [], he
 
 	const all = i => { for (const g of shown) if (g.plot.isConnected) g.point(i); else shown.delete(g) }
 	plot.addEventListener('pointermove', e => {
-		const i = Math.round((e.clientX - plot.getBoundingClientRect().left - left) / (width - left - right) * last)
-		all(Math.min(Math.max(i, 0), last))
+		const pointer = e.clientX - plot.getBoundingClientRect().left
+		all(times.findIndex((_, i) => i === last || x(i + .5) > pointer))
 	})
 	plot.addEventListener('pointerleave', () => all(null))
 	plot.addEventListener('blur', () => all(null))
@@ -107,6 +111,14 @@ const none = (title, unit, height) => h('figure.graph', h('figcaption', h('span'
 function nice(value) {
 	const power = 10 ** Math.floor(Math.log10(value)), max = [1, 2, 4, 6, 8, 10].find(m => m * power >= value * (1 - 1e-6)) * power
 	return {max, ticks: [0, max / 2, max]}
+}
+
+// fitted is a scale between round numbers that need not include zero.
+function fitted(low, high) {
+	const step = nice(Math.max(high - low || Math.abs(high) || 1, Math.abs(high) / 1e9, 1e-300) / 3).max
+	const first = Math.floor(low / step), length = Math.max(Math.ceil(high / step) - first, 1) + 1
+	const ticks = Array.from({length}, (_, i) => +((first + i) * step).toPrecision(12))
+	return {max: ticks.at(-1), ticks}
 }
 
 // path lifts the pen where there is no data. A single value between gaps becomes a dot.

@@ -1,5 +1,6 @@
 // How each data type is read page by page, and how its elements are changed.
 
+import {moduleTypes} from './module_types.js'
 import {deleted} from './session.js'
 
 /**
@@ -13,6 +14,7 @@ import {deleted} from './session.js'
  * @property {(s: Session, key: string, row: string[]) => Promise} [remove]
  * @property {(s: Session, key: string, row: string[]) => Promise} [add] takes the columns in inputs
  * @property {string[]} [inputs]
+ * @property {import('./module_types.js').Viewer} [show] takes the place of columns and page
  * @typedef {import('./session.js').Session} Session
  * @typedef {import('./session.js').Reply} Reply
  */
@@ -87,4 +89,5 @@ export const types = {
 		},
 	},
 	'ReJSON-RL': {label: 'JSON'},
+	...moduleTypes,
 }

@@ -50,7 +50,8 @@ export async function showValue(place, session, key, changed) {
 	async function content(info) {
 		const type = types[info.type], length = type?.length && +await session.read(type.length, key)
 		const {shown, next = null} = !type ? {shown: h('p', 'Use the command prompt to read this type.')}
-			: await (type.page ? elements(view, type, pages.at(-1)) : type.length ? string(view, length, pages.at(-1)) : json(view, info))
+			: await (type.show ? type.show(session, key, pages.at(-1))
+				: type.page ? elements(view, type, pages.at(-1)) : type.length ? string(view, length, pages.at(-1)) : json(view, info))
 		const turn = (label, disabled, move) => act(label, () => { move(); return load() }, {...small, disabled})
 		return [h('p.quiet', [type?.label ?? info.type, type?.unit && plural(length, type.unit), info.bytes != null && bytes(info.bytes) + ' of memory',
 			info.ttl_ms > 0 ? `TTL ${count(info.ttl_ms / 1000)} s` : ttlText(info.ttl_ms)].filter(Boolean).join(' · ')),
