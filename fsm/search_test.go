@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/search"
+	"github.com/quorate/quorate/fsm/search/pipeline"
 	"github.com/quorate/quorate/fsm/search/request"
 	"github.com/quorate/quorate/test/seeds"
 )
@@ -50,7 +51,7 @@ func openIndexes(t *testing.T, m *Machine) func() (string, int) {
 			if err == nil {
 				err = readers[i].Use(func(r *search.Reader) {
 					rows := r.Run(req, nil)
-					text, docs = text+fmt.Sprintf("%q", rows.Append(nil)), docs+len(rows.Rows())
+					text, docs = text+fmt.Sprintf("%q", rows.Append(nil)), docs+len(rows.(*pipeline.Collector).Rows())
 					for _, f := range x.Schema.Fields {
 						text += fmt.Sprintf("%q", r.TagValues(f))
 					}

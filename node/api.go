@@ -197,6 +197,7 @@ type (
 const (
 	SearchQuery    = queries.Search
 	AggregateQuery = queries.Aggregate
+	HybridQuery    = queries.Hybrid
 	MaxCursors     = queries.MaxCursors
 )
 

@@ -25,19 +25,36 @@ type Index struct {
 	Name    string
 	Args    []string // Those of FT.CREATE after the name, followed by the fields that FT.ALTER has added.
 	Aliases []string
+	// Synonyms alternates between the name of a group and one of its words.
+	Synonyms []string
 }
 
+// hasSynonyms is a flag in the encoded number of the database.
+const hasSynonyms = 1 << 32
+
 func (x Index) append(dst []byte) []byte {
-	dst = wire.AppendBytes(wire.AppendNumbers(dst, x.ID, uint64(x.DB)), x.Name)
-	return wire.AppendStrings(wire.AppendStrings(dst, x.Args), x.Aliases)
+	db := uint64(x.DB)
+	if len(x.Synonyms) > 0 {
+		db |= hasSynonyms
+	}
+	dst = wire.AppendBytes(wire.AppendNumbers(dst, x.ID, db), x.Name)
+	dst = wire.AppendStrings(wire.AppendStrings(dst, x.Args), x.Aliases)
+	if len(x.Synonyms) > 0 {
+		dst = wire.AppendStrings(dst, x.Synonyms)
+	}
+	return dst
 }
 
 func readIndex(r *wire.Reader) Index {
 	id, db := r.Number(), r.Number()
-	if db >= keyspace.MostDatabases {
+	if db&^hasSynonyms >= keyspace.MostDatabases {
 		r.Fail()
 	}
-	return Index{ID: id, DB: int(db), Name: string(r.Bytes()), Args: r.Strings(), Aliases: r.Strings()}
+	x := Index{ID: id, DB: int(db &^ hasSynonyms), Name: string(r.Bytes()), Args: r.Strings(), Aliases: r.Strings()}
+	if db&hasSynonyms != 0 {
+		x.Synonyms = r.Strings()
+	}
+	return x
 }
 
 // Fingerprint identifies the definition, apart from its aliases.

@@ -108,7 +108,7 @@ func (f *fixture) run(req *request.Request) (pipeline.Result, error) {
 		m.Fail(r.Use(func(r *Reader) { stats.Add(r.Statistics(req).Append(nil)) }))
 	}
 	for _, r := range reading {
-		var part *pipeline.Collector
+		var part pipeline.Part
 		if m.Fail(r.Use(func(r *Reader) { part = r.Run(req, stats) })); m.Err() == nil {
 			merger.Add(part.Append(nil))
 		}
@@ -118,11 +118,11 @@ func (f *fixture) run(req *request.Request) (pipeline.Result, error) {
 
 // search and aggregate return the total and the rows in one line, or the error.
 func (f *fixture) search(query, options string, more ...string) string {
-	return f.describe(request.Search(f.index().Schema, arguments(query, options, more), testSettings))
+	return f.describe(request.Search(f.index().QuerySchema(), arguments(query, options, more), testSettings))
 }
 
 func (f *fixture) aggregate(query, options string, more ...string) string {
-	return f.describe(request.Aggregate(f.index().Schema, arguments(query, options, more), testSettings))
+	return f.describe(request.Aggregate(f.index().QuerySchema(), arguments(query, options, more), testSettings))
 }
 
 func arguments(query, options string, more []string) []string {

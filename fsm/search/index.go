@@ -6,6 +6,7 @@ import (
 	"iter"
 	"math"
 	"strings"
+	"sync/atomic"
 
 	"github.com/RoaringBitmap/roaring/v2"
 
@@ -24,7 +25,9 @@ var ErrReplaced = errors.New("the index was replaced during the query")
 // An Index is one replica's content of a search index. Its exported fields never change.
 type Index struct {
 	Def         catalog.Index // Its aliases may be outdated.
-	Fingerprint uint64
+	Fingerprint uint64        // It changes with the synonyms, so reading it needs the lock.
+
+	querySchema atomic.Pointer[schema.Schema]
 	Schema      *schema.Schema
 
 	ks  *keyspace.Keyspace
@@ -63,11 +66,12 @@ func (t totals) plus(o totals) totals { return totals{t.docs + o.docs, t.length 
 
 func newIndex(ks *keyspace.Keyspace, def catalog.Index) *Index {
 	x := &Index{
-		Def: def, Fingerprint: def.Fingerprint(), ks: ks, live: roaring.New(), failed: roaring.New(),
+		Def: def, ks: ks, live: roaring.New(), failed: roaring.New(),
 		byKey: map[string]*document{}, bySlot: map[uint16]totals{}, dirty: map[string]struct{}{},
 	}
 	x.expiry = newNumberIndex()
-	if x.Schema, x.err = schema.Parse(def.Args); x.err != nil {
+	x.Schema, x.err = schema.Parse(def.Args)
+	if x.adopt(def); x.err != nil {
 		return x
 	}
 	x.extractor.schema, x.missing = x.Schema, make([]*roaring.Bitmap, len(x.Schema.Fields))
@@ -213,3 +217,14 @@ func (x *Index) work() {
 	})
 	x.built = x.cursor == 0
 }
+
+// adopt takes the synonyms of a definition that is otherwise the same.
+func (x *Index) adopt(def catalog.Index) {
+	if fingerprint := def.Fingerprint(); fingerprint != x.Fingerprint || x.QuerySchema() == nil {
+		x.Fingerprint = fingerprint
+		x.querySchema.Store(x.Schema.WithSynonyms(def.Synonyms))
+	}
+}
+
+// QuerySchema returns Schema with the current synonyms. It needs no lock.
+func (x *Index) QuerySchema() *schema.Schema { return x.querySchema.Load() }

@@ -71,19 +71,21 @@ func (s *Indexes) timed(x *Index, work func()) {
 	work()
 }
 
-// redefine keeps the indexes whose definitions are unchanged, and replaces the others.
+// redefine keeps the indexes whose contents remain valid, and replaces the others.
 func (s *Indexes) redefine(ks *keyspace.Keyspace, defined []catalog.Index) {
 	old := make(map[uint64]*Index, len(s.all))
 	for _, x := range s.all {
-		old[x.Fingerprint] = x
+		old[contentKey(x.Def)] = x
 	}
 	s.all, s.defined, s.vectors = nil, defined, false
 	for _, def := range defined {
-		x := old[def.Fingerprint()]
+		key := contentKey(def)
+		x := old[key]
 		if x == nil {
 			x = newIndex(ks, def)
 		}
-		delete(old, x.Fingerprint)
+		x.adopt(def)
+		delete(old, key)
 		s.all = append(s.all, x)
 		for range x.Vectors() {
 			s.vectors = true
@@ -95,6 +97,12 @@ func (s *Indexes) redefine(ks *keyspace.Keyspace, defined []catalog.Index) {
 	if ks.Observe(nil); len(defined) > 0 {
 		ks.Observe(s)
 	}
+}
+
+// contentKey identifies the parts of a definition on which the contents depend.
+func contentKey(def catalog.Index) uint64 {
+	def.Synonyms = nil
+	return def.Fingerprint()
 }
 
 // Close frees the indexes, and ends their Readers.
@@ -119,7 +127,7 @@ func (s *Indexes) Replacing(db int) {
 	for i, x := range s.all {
 		if x.Def.DB == db {
 			x.close(ErrReplaced)
-			s.all[i] = newIndex(x.ks, x.Def)
+			s.all[i] = newIndex(x.ks, s.defined[i])
 		}
 	}
 }

@@ -36,6 +36,9 @@ func (s *wordScanner) watch(m *meter.Meter, f *schema.Field, term uint32, c *cla
 		s.fields[f.Number] = &watchedField{Field: f, clauses: map[uint32][]*clause{}}
 	}
 	w := s.fields[f.Number]
+	if known := w.clauses[term]; len(known) > 0 && known[len(known)-1] == c {
+		return // The term is both a form of the word and its synonym.
+	}
 	w.clauses[term], w.maybe[term%uint32(len(w.maybe))] = append(w.clauses[term], c), true
 	m.Keep(entryBytes)
 }

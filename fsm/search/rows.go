@@ -10,7 +10,10 @@ import (
 )
 
 // Run returns the shard's part of a query. stats is the sum over all shards, or nil if there is only one.
-func (r *Reader) Run(req *request.Request, stats Statistics) *pipeline.Collector {
+func (r *Reader) Run(req *request.Request, stats Statistics) pipeline.Part {
+	if req.Rankings != nil {
+		return pipeline.FusionPart{r.Run(req.Rankings[0], stats), r.Run(req.Rankings[1], nil)}
+	}
 	e := newEvaluation(r, req)
 	matches, rows := e.matchAll(), pipeline.NewCollector(&req.Plan, &r.m)
 	if rows.CountOnly(matches.GetCardinality()) {
@@ -29,6 +32,9 @@ func (r *Reader) Run(req *request.Request, stats Statistics) *pipeline.Collector
 		if r.m.Work(1) {
 			l.fill(row, *r.x.docs.at(row.Doc), late)
 		}
+	}
+	if req.Excerpts != nil {
+		e.highlight(rows.Rows())
 	}
 	return rows
 }

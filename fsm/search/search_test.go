@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -47,7 +48,7 @@ var queryCases = [][3]string{
 
 	{"@none:x", "", "error: Unknown field"}, {"@n:{x}", "", "error: Expected a TAG field"}, {"(fox", "", "error: Syntax error"},
 	{"f*", "", "error: search-min-prefix"}, {"$x", "", "error: No such parameter"}, {`@t:""`, "", "error: INDEXEMPTY"},
-	{"@n:[nan 1]", "", "error: not a number"}, {"@p:[0 90 1 m]", "", "error: lat/lon"}, {"fox", "HIGHLIGHT", "error: HIGHLIGHT is not supported"},
+	{"@n:[nan 1]", "", "error: not a number"}, {"@p:[0 90 1 m]", "", "error: lat/lon"}, {"fox", "EXPLAINSCORE", "error: EXPLAINSCORE is not supported"},
 	{"*=>[KNN 1 @v $q]", "PARAMS 2 q abc", "error: blob size (3)"}, {"*=>[KNN 1 @v $q]", "DIALECT 1", "error: needs DIALECT 2"},
 }
 
@@ -250,9 +251,9 @@ func TestFlushEndsQuery(t *testing.T) {
 	}
 }
 
-// FuzzQuery parses and runs both commands. Results must not depend on the number of shards.
+// FuzzQuery parses and runs all three commands. Results must not depend on the number of shards.
 func FuzzQuery(f *testing.F) {
-	for _, c := range queryCases {
+	for _, c := range slices.Concat(queryCases, hybridCases, highlightCases) {
 		f.Add(c[0], c[1])
 	}
 	for _, c := range aggregationCases {
@@ -266,7 +267,7 @@ func FuzzQuery(f *testing.F) {
 		if req, err := request.Search(x.index().Schema, arguments(query, options, nil), testSettings); err == nil {
 			req.Query.Explain(x.index().Schema)
 		}
-		for _, run := range []func(string, string, ...string) string{x.search, x.aggregate} {
+		for _, run := range []func(string, string, ...string) string{x.search, x.aggregate, x.hybrid} {
 			x.shards = 1
 			one := run(query, options)
 			x.shards = 3

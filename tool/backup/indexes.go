@@ -146,6 +146,9 @@ func (p *indexPlan) checkAccess(c *conn) error {
 		if err == nil && len(x.Aliases) > 0 {
 			err = try(x.DB, "FT.ALIASADD", unused, unused)
 		}
+		if err == nil && len(x.Synonyms) > 0 {
+			err = try(x.DB, "FT.SYNUPDATE", unused, unused, unused)
+		}
 		if err != nil {
 			return err
 		}
@@ -238,5 +241,22 @@ func (r *restoring) createIndex(ctx context.Context, x catalog.Index) error {
 			return err
 		}
 	}
-	return nil
+	return r.addSynonyms(ctx, x)
+}
+
+// addSynonyms sends one command for consecutive words of a group.
+func (r *restoring) addSynonyms(ctx context.Context, x catalog.Index) (err error) {
+	const maxArguments = 1000
+	for pairs := x.Synonyms; len(pairs) >= 2 && err == nil; {
+		group := pairs[0]
+		command := []string{"FT.SYNUPDATE", x.Name, group}
+		if strings.EqualFold(pairs[1], "SKIPINITIALSCAN") { // The word would be read as the option.
+			command = append(command, pairs[1])
+		}
+		for ; len(pairs) >= 2 && pairs[0] == group && len(command) < maxArguments; pairs = pairs[2:] {
+			command = append(command, pairs[1])
+		}
+		err = r.top.inDatabase(ctx, x.DB, command...)
+	}
+	return err
 }

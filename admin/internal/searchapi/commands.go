@@ -92,6 +92,17 @@ var entries = []entry{
 		Name: "FT.AGGREGATE", Arity: -3, Flags: reads, Syntax: "index query [option [option ...]]",
 		Summary: "Groups, transforms and sorts the documents that match a query.",
 	}},
+	{run: hybrid, noIndex: noSuchIndex, isolated: true, Spec: command.Spec{
+		Name: "FT.HYBRID", Arity: -7, Flags: reads, Syntax: "index SEARCH query VSIM field vector [option [option ...]]",
+		Summary: "Ranks documents by both text relevance and vector similarity.",
+	}},
+	{run: synUpdate, noIndex: unknownName, Spec: command.Spec{
+		Name: "FT.SYNUPDATE", Arity: -4, Flags: writes, Syntax: "index group [SKIPINITIALSCAN] term [term ...]",
+		Summary: "Adds words to a group of synonyms.",
+	}},
+	{run: synDump, noIndex: unknownName, Spec: command.Spec{
+		Name: "FT.SYNDUMP", Arity: 2, Flags: reads, Syntax: "index", Summary: "Returns the synonym groups of each word.",
+	}},
 	{run: tagVals, noIndex: unknownName, isolated: true, Spec: command.Spec{
 		Name: "FT.TAGVALS", Arity: 3, Flags: reads, ACL: command.Dangerous, Syntax: "index field",
 		Summary: "Returns the distinct values of a tag field.",

@@ -67,6 +67,21 @@ func aggregate(c *call) error {
 	return err
 }
 
+func hybrid(c *call) error {
+	t, start := c.target(), time.Now()
+	r, err := c.server.Queries.Query(c.ctx, t, node.HybridQuery, c.args.Rest, c.settings())
+	if err != nil {
+		return err
+	}
+	rows := make([]any, len(r.Rows))
+	for i, row := range r.Rows {
+		rows[i] = fields(r.Plan.Fields(row))
+	}
+	ms := float64(time.Since(start)) / float64(time.Millisecond)
+	c.write(pairs{"total_results", r.Total, "results", rows, "warnings", []any{}, "execution_time", ms})
+	return nil
+}
+
 func (c *call) writePage(page node.CursorPage, withCursor bool) {
 	if withCursor {
 		c.Array(2)

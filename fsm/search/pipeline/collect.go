@@ -64,7 +64,7 @@ func (c *Collector) Add(row *Row) {
 // Rows returns the documents that the shard will send, so that their other columns can be set.
 func (c *Collector) Rows() []*Row { return c.best.Items }
 
-// Append encodes the shard's part for Merger.Add. It does not use the index.
+// Append implements Part.
 func (c *Collector) Append(dst []byte) []byte {
 	if dst = wire.AppendNumbers(dst, c.count); c.groups != nil {
 		return c.groups.append(dst)

@@ -24,6 +24,8 @@ type Merger struct {
 	plan   *Plan
 	m      *meter.Meter
 	groups *groups // Nil if the shards send documents.
+
+	rankings []*Merger // For a Fusion.
 }
 
 // NewMerger returns an empty merger.
@@ -32,12 +34,20 @@ func NewMerger(p *Plan, m *meter.Meter) *Merger {
 	if _, partial, _ := p.split(); partial.Group != nil {
 		merger.groups = newGroups(partial.Group, m)
 	}
+	if f := p.Fusion; f != nil {
+		merger.rankings = []*Merger{NewMerger(f.Rankings[0].Plan, m), NewMerger(f.Rankings[1].Plan, m)}
+	}
 	return merger
 }
 
-// Add adds the result of Collector.Append.
+// Add adds the result of Part.Append.
 func (g *Merger) Add(part []byte) {
 	r := &wire.Reader{Rest: part}
+	if g.rankings != nil {
+		g.rankings[0].Add(r.Bytes())
+		g.rankings[1].Add(r.Rest)
+		return
+	}
 	for g.Total += int64(r.Number()); len(r.Rest) > 0 && g.m.Work(len(g.plan.Columns)+1); {
 		if g.groups != nil {
 			g.groups.merge(r)
@@ -57,6 +67,9 @@ func (g *Merger) Add(part []byte) {
 // Finish runs the remaining steps.
 func (g *Merger) Finish() (Result, error) {
 	_, partial, rest := g.plan.split()
+	if g.rankings != nil {
+		g.setRows(g.fuse(g.plan.Fusion))
+	}
 	switch {
 	case g.m.Err() != nil:
 	case g.groups != nil:

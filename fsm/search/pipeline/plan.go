@@ -31,7 +31,15 @@ const (
 	Stored                 // Column.Location, as the document has it.
 	SortKey                // Column.Field, normalized for sorting.
 	Document               // A list of the names and values of the whole document.
+
+	// A Fusion sets these. The first two are in the order of its rankings.
+	TextScore
+	VectorScore
+	FusedScore
 )
+
+// IsScore reports whether the values say how well a document matches.
+func (s Source) IsScore() bool { return s == Score || s == Distance || s >= TextScore }
 
 // A Column is one position in all rows.
 type Column struct {
@@ -125,7 +133,8 @@ func (a *Arrange) compare(x, y *Row) int {
 type Plan struct {
 	Columns []Column
 	Steps   []Step
-	Output  []int // The columns that the reply shows.
+	Output  []int   // The columns that the reply shows.
+	Fusion  *Fusion // If it is set, shards run its rankings instead of the steps.
 }
 
 // Distributed reports whether a step that is added now would run in the shards.

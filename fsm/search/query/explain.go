@@ -65,7 +65,11 @@ func (e *explainer) node(n *Node) {
 	case Everything:
 		e.line("<WILDCARD>")
 	case Word:
-		e.pattern(e.modifier(n.Fields), n.Patterns[0])
+		if len(n.Patterns) == 1 {
+			e.pattern(e.modifier(n.Fields), n.Patterns[0])
+		} else {
+			e.block(e.modifier(n.Fields)+"SYNONYMS", parts)
+		}
 	case Tags:
 		e.block("TAG:@"+n.Field.Name, parts)
 	case Range:

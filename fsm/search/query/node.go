@@ -28,7 +28,7 @@ const (
 	Or             // Children.
 	Not            // One child.
 	Optional       // One child, which affects only the score.
-	Word           // Fields, and one of Patterns.
+	Word           // Fields; Patterns has the word, and then its synonyms.
 	Tags           // Field, Patterns.
 	Range          // Field, Min, Max.
 	Radius         // Field, Circle.

@@ -16,7 +16,8 @@ type Options struct {
 	Params                map[string]string
 	Language              text.Language
 	Verbatim, NoStopWords bool
-	Slop                  int // -1 for none.
+	NoStems               bool // Words are expanded only to their synonyms.
+	Slop                  int  // -1 for none.
 	InOrder               bool
 	InFields              []string // Empty for all text fields.
 	MinPrefix             int      // In bytes.
@@ -196,7 +197,7 @@ func (n *Node) readAttribute(r *options.Reader) {
 			r.Unsupported("Phonetic matching")
 		}
 	case n.Op == VectorRange:
-		n.Vector.readOption(r)
+		n.Vector.ReadOption(r)
 	default:
 		r.Failf("Invalid attribute %.80s", r.Text())
 	}

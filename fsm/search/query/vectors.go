@@ -21,10 +21,10 @@ func (p *parser) knn() {
 	p.vector(v, p.field())
 	v.Name, p.query.KNN = "__"+v.Field.Name+"_score", v
 	for p.err == nil && !p.accept("]") {
-		p.option(p.word(), v.readOption)
+		p.option(p.word(), v.ReadOption)
 	}
 	if p.acceptAll("=>", "{") {
-		p.attributes(v.readOption)
+		p.attributes(v.ReadOption)
 	}
 }
 
@@ -46,20 +46,30 @@ func (p *parser) vectorRange(f *schema.Field) *Node {
 func (p *parser) vector(v *Vector, f *schema.Field) {
 	p.on(f, schema.Vector, &Node{})
 	p.expect("$")
-	v.Field, v.Blob, v.EF, v.Epsilon = f, p.param(), f.EFRuntime, f.Epsilon
-	p.query.Vectors = append(p.query.Vectors, v)
-	if p.err != nil {
+	blob := p.param()
+	if v.Field, p.query.Vectors = f, append(p.query.Vectors, v); p.err != nil {
 		return
 	}
-	const prefix = "Error parsing vector similarity query: "
-	if want := f.Vector.Dim * f.Vector.Type.Size(); len(v.Blob) != want {
-		p.fail(fmt.Errorf(prefix+"query vector blob size (%d) does not match index's expected size (%d)", len(v.Blob), want))
-	} else if err := f.Vector.Check([]byte(v.Blob)); err != nil {
-		p.fail(fmt.Errorf(prefix+"%w", err))
+	if err := v.Bind(f, blob); err != nil {
+		p.fail(err)
 	}
 }
 
-func (v *Vector) readOption(r *options.Reader) {
+// Bind sets the field, its defaults and the query vector, which it validates.
+func (v *Vector) Bind(f *schema.Field, blob string) error {
+	const prefix = "Error parsing vector similarity query: "
+	v.Field, v.Blob, v.EF, v.Epsilon = f, blob, f.EFRuntime, f.Epsilon
+	if want := f.Vector.Dim * f.Vector.Type.Size(); len(blob) != want {
+		return fmt.Errorf(prefix+"query vector blob size (%d) does not match index's expected size (%d)", len(blob), want)
+	}
+	if err := f.Vector.Check([]byte(blob)); err != nil {
+		return fmt.Errorf(prefix+"%w", err)
+	}
+	return nil
+}
+
+// ReadOption reads one option and its value.
+func (v *Vector) ReadOption(r *options.Reader) {
 	switch r.Keyword() {
 	case "AS", "YIELD_DISTANCE_AS":
 		v.Name = r.Text()

@@ -101,14 +101,34 @@ func (p *parser) term() *Node {
 	}
 	isParam := strings.HasPrefix(p.rest, "$")
 	pattern := Pattern{Text: p.wordOrParam()}
-	if pattern.Match = affix(before, p.attached("*")); pattern.Match == Exact && !p.Verbatim {
+	pattern.Match = affix(before, p.attached("*"))
+	expands := pattern.Match == Exact && !p.Verbatim
+	if expands && !p.NoStems {
 		pattern.Match = Stemmed
 	}
 	n := p.wordNode(pattern)
 	if n == nil && isParam { // A stop word must not let a parameter remove its condition.
 		return p.node(Nothing)
 	}
+	if n != nil && expands {
+		p.addSynonyms(n)
+	}
 	return n
+}
+
+func (p *parser) addSynonyms(n *Node) {
+	synonyms, word := p.schema.Synonyms, n.Patterns[0].Text
+	for _, group := range synonyms.Groups[word] {
+		if p.nodes += len(synonyms.Words[group]); p.nodes > MaxNodes {
+			p.syntax("a query can have %d terms, including synonyms", MaxNodes)
+			return
+		}
+		for _, other := range synonyms.Words[group] {
+			if other != word {
+				n.Patterns = append(n.Patterns, Pattern{Text: other})
+			}
+		}
+	}
 }
 
 func (p *parser) fuzzy() *Node {

@@ -11,6 +11,8 @@ import (
 	"github.com/quorate/quorate/fsm/search/schema"
 )
 
+const scoreProperty = "__score"
+
 type aggregateParser struct {
 	parser
 	addScores bool
@@ -30,15 +32,19 @@ func Aggregate(s *schema.Schema, args []string, settings Settings) (*Request, er
 	}
 	b := p.parseQuery()
 	if b != nil && p.addScores {
-		b.show(pipeline.Column{Name: "__score", Source: pipeline.Score})
+		b.show(pipeline.Column{Name: scoreProperty, Source: pipeline.Score})
 	}
-	for i := 0; i < len(p.steps) && p.Err == nil; i++ {
-		p.steps[i](b)
-	}
+	p.runSteps(b)
 	if p.Err == nil && p.needed && p.CursorCount == 0 {
 		p.limit(b, 0, defaultRows)
 	}
 	return p.Request, p.Err
+}
+
+func (p *aggregateParser) runSteps(b *builder) {
+	for i := 0; i < len(p.steps) && p.Err == nil; i++ {
+		p.steps[i](b)
+	}
 }
 
 func (p *aggregateParser) later(step func(*builder)) {

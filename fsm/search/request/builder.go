@@ -80,7 +80,7 @@ func (b *builder) addDistances(q *query.Query) {
 // stored describes an item of RETURN or LOAD.
 func (b *builder) stored(s selection) (c pipeline.Column) {
 	switch old, ok := b.names[s.name]; {
-	case ok && (b.Columns[old].Source == pipeline.Distance || b.Columns[old].Source == pipeline.Score):
+	case ok && b.Columns[old].Source.IsScore():
 		c = b.Columns[old]
 	case s.name == schema.KeyProperty:
 		c.Source = pipeline.Key

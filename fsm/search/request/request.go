@@ -1,4 +1,4 @@
-// Package request parses the arguments of FT.SEARCH and FT.AGGREGATE into a query and a plan.
+// Package request parses the arguments of FT.SEARCH, FT.AGGREGATE and FT.HYBRID into queries and plans.
 //
 // The client's node and every shard parse the same arguments, which spares a wire format for plans.
 // Nodes of different releases must therefore derive the same columns and steps from them: a change to
@@ -8,6 +8,7 @@ package request
 import (
 	"slices"
 
+	"github.com/quorate/quorate/fsm/search/excerpt"
 	"github.com/quorate/quorate/fsm/search/options"
 	"github.com/quorate/quorate/fsm/search/pipeline"
 	"github.com/quorate/quorate/fsm/search/query"
@@ -57,14 +58,18 @@ type Request struct {
 	// These are for FT.SEARCH. A column is -1 if the reply does not have it.
 	NoContent                                 bool
 	ScoreColumn, PayloadColumn, SortKeyColumn int
+	Excerpts                                  map[*schema.Field]*excerpt.Style
 
 	// These are for FT.AGGREGATE. CursorCount is zero without WITHCURSOR.
 	CursorCount, CursorIdleMs int
+
+	// Rankings has the text and vector requests of FT.HYBRID. Query is that of the first.
+	Rankings []*Request
 }
 
 // Scores reports whether the plan uses the relevance of documents.
 func (r *Request) Scores() bool {
-	return slices.ContainsFunc(r.Plan.Columns, func(c pipeline.Column) bool { return c.Source == pipeline.Score })
+	return r.Rankings != nil || slices.ContainsFunc(r.Plan.Columns, func(c pipeline.Column) bool { return c.Source == pipeline.Score })
 }
 
 // NeedsStatistics reports whether scores depend on the other documents of the index.
@@ -72,7 +77,7 @@ func (r *Request) NeedsStatistics() bool {
 	return r.Scores() && slices.Contains(statisticalScorers, r.Scorer) && len(r.Query.Root.Words()) > 0
 }
 
-// parser has what both commands share. Options come in any order, so it reads all of them before it
+// parser has what all commands share. Options come in any order, so it reads all of them before it
 // parses the query and builds the plan.
 type parser struct {
 	*Request
@@ -123,7 +128,13 @@ func (p *parser) readOption(option string) {
 		if !p.Accept("STRING") {
 			p.Unsupported("FORMAT " + p.Keyword())
 		}
-	case "HIGHLIGHT", "SUMMARIZE", "EXPANDER", "EXPLAINSCORE":
+	case "EXPANDER":
+		if p.query.NoStems = p.Accept("SYNONYM"); !p.query.NoStems {
+			p.Unsupported("EXPANDER " + p.Keyword())
+		}
+	case "HIGHLIGHT", "SUMMARIZE":
+		p.Failf("%s is supported only by FT.SEARCH", option)
+	case "EXPLAINSCORE":
 		p.Unsupported(option)
 	default:
 		p.Unknown()

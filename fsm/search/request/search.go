@@ -18,6 +18,7 @@ type searchParser struct {
 	returned []selection
 	page     pipeline.Arrange
 
+	excerptClauses                                     int
 	sortBy                                             string
 	descending, withScores, withPayloads, withSortKeys bool
 }
@@ -28,6 +29,7 @@ func Search(s *schema.Schema, args []string, settings Settings) (*Request, error
 	for p.More() {
 		p.readOption(p.Keyword())
 	}
+	p.checkExcerpts()
 	if b := p.parseQuery(); b != nil {
 		p.Query.Restrict(p.filters...)
 		p.planOrder(b)
@@ -46,6 +48,10 @@ func (p *searchParser) readOption(option string) {
 		p.withPayloads = true
 	case "WITHSORTKEYS":
 		p.withSortKeys = true
+	case "HIGHLIGHT":
+		p.readHighlight()
+	case "SUMMARIZE":
+		p.readSummarize()
 	case "FILTER":
 		p.restrict(query.ReadFilter(p.Reader, p.schema, schema.Numeric))
 	case "GEOFILTER":

@@ -41,6 +41,7 @@ type Schema struct {
 
 	StopWords       map[string]bool
 	CustomStopWords bool
+	Synonyms        Synonyms
 
 	byName map[string]*Field
 }

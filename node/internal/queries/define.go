@@ -113,6 +113,17 @@ func (q *Queries) Alter(ctx context.Context, t Target, fields []string) error {
 	})
 }
 
+// AddSynonyms implements FT.SYNUPDATE.
+func (q *Queries) AddSynonyms(ctx context.Context, t Target, group string, words []string) error {
+	return q.edit(ctx, func(all []catalog.Index, _ bool) ([]catalog.Index, error) {
+		x, err := t.find(all, t.Name)
+		if err == nil {
+			x.Synonyms = schema.AddSynonyms(x.Synonyms, group, words)
+		}
+		return all, err
+	})
+}
+
 // Drop implements FT.DROPINDEX. It deletes the documents first, so that it can be repeated after a
 // failure.
 func (q *Queries) Drop(ctx context.Context, t Target, documents bool) error {

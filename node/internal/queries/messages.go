@@ -20,6 +20,7 @@ type Kind byte
 const (
 	Search    Kind = 's' // A part for pipeline.Merger.
 	Aggregate Kind = 'a' // Likewise.
+	Hybrid    Kind = 'h' // Likewise.
 	info      Kind = 'i' // search.Info as JSON.
 	tagValues Kind = 't' // A list of strings.
 	deleteAll Kind = 'd' // One byte if documents may be left.

@@ -58,7 +58,7 @@ type Index struct {
 
 func parseIndex(def catalog.Index) (*Index, error) {
 	s, err := schema.Parse(def.Args)
-	return &Index{Index: def, Schema: s, fingerprint: def.Fingerprint()}, err
+	return &Index{Index: def, Schema: s.WithSynonyms(def.Synonyms), fingerprint: def.Fingerprint()}, err
 }
 
 // definitions is one version of the catalog, whose indexes are parsed on demand.
@@ -88,7 +88,7 @@ func (d *definitions) successor(c catalog.Catalog) *definitions {
 	for i := range d.parsed {
 		if x := d.parsed[i].Load(); x != nil {
 			j := slices.IndexFunc(c.Indexes, withID(x.ID))
-			if j >= 0 && slices.Equal(x.Args, c.Indexes[j].Args) && slices.Equal(x.Aliases, c.Indexes[j].Aliases) {
+			if j >= 0 && x.fingerprint == c.Indexes[j].Fingerprint() && slices.Equal(x.Aliases, c.Indexes[j].Aliases) {
 				next.parsed[j].Store(x)
 			}
 		}

@@ -12,13 +12,13 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
-// A Result is the outcome of FT.SEARCH or FT.AGGREGATE.
+// A Result is the outcome of a query.
 type Result struct {
 	*request.Request
 	pipeline.Result
 }
 
-// Query runs a command of the kind Search or Aggregate. args follow the name of the index.
+// Query runs a command of the kind Search, Aggregate or Hybrid. args follow the name of the index.
 func (q *Queries) Query(ctx context.Context, t Target, kind Kind, args []string, settings request.Settings) (*Result, error) {
 	r := &Result{}
 	return r, q.do(ctx, &job{

@@ -70,8 +70,8 @@ func (s shardQuery) answer(ctx context.Context) ([]byte, error) {
 	switch x, err := s.g.Search.Find(s.IndexRef); {
 	case err != nil:
 		return nil, err
-	case s.kind == Search || s.kind == Aggregate:
-		return s.rows(ctx, x.Schema)
+	case s.kind == Search || s.kind == Aggregate || s.kind == Hybrid:
+		return s.rows(ctx, x.QuerySchema())
 	case s.kind == tagValues && len(s.args) == 1:
 		return s.tags(ctx, x.Schema.Field(s.args[0]))
 	case s.kind == deleteAll:
@@ -86,10 +86,14 @@ func (s shardQuery) answer(ctx context.Context) ([]byte, error) {
 }
 
 func (q *question) parse(s *schema.Schema) (*request.Request, error) {
-	if q.kind == Aggregate {
+	switch q.kind {
+	case Aggregate:
 		return request.Aggregate(s, q.args, q.settings)
+	case Hybrid:
+		return request.Hybrid(s, q.args, q.settings)
+	default:
+		return request.Search(s, q.args, q.settings)
 	}
-	return request.Search(s, q.args, q.settings)
 }
 
 func (s shardQuery) rows(ctx context.Context, of *schema.Schema) ([]byte, error) {
@@ -103,7 +107,7 @@ func (s shardQuery) rows(ctx context.Context, of *schema.Schema) ([]byte, error)
 		return stats.Append(answer), err
 	}
 	stats.Add(s.statistics)
-	var rows *pipeline.Collector
+	var rows pipeline.Part
 	answer, err := s.read(ctx, func(r *search.Reader) { rows = r.Run(req, stats) })
 	if err != nil {
 		return nil, err

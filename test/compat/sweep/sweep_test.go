@@ -156,6 +156,11 @@ func (s *sweeper) sweep(c command) {
 		s.talk(s.writer, strings.Fields("FT.CREATE idx SCHEMA a NUMERIC b TAG"))
 		defer s.talk(s.writer, []string{"FT.DROPINDEX", "idx"}) // An index would prevent SWAPDB.
 	}
+	for prefix, lines := range moduleFixtures {
+		if strings.HasPrefix(c.name, prefix) {
+			s.talk(s.writer, s.expand(strings.ReplaceAll("DEL $k;"+lines, "$k", s.tag+"module"))...)
+		}
+	}
 	if s.send(c); c.name == "changes|create" {
 		s.dropCaptures()
 	}

@@ -28,6 +28,18 @@ var fixtures = [][]string{
 	{"XREADGROUP", "GROUP", "a", "a", "STREAMS", "stream", ">"},
 }
 
+// moduleFixtures replace the key "module" for the commands that start with a prefix.
+var moduleFixtures = map[string]string{
+	"bf.":      "BF.ADD $k a",
+	"cf.":      "CF.ADD $k a",
+	"cms.":     "CMS.INITBYDIM $k 8 2;CMS.INCRBY $k a 1",
+	"topk.":    "TOPK.RESERVE $k 2;TOPK.ADD $k a b",
+	"tdigest.": "TDIGEST.CREATE $k;TDIGEST.ADD $k 1 2",
+	"ts.":      "TS.ADD $k 1 1 LABELS a b;TS.ADD $k 2 2",
+	"v":        "VADD $k VALUES 1 1 a;VADD $k VALUES 1 -1 b",
+	"ft.sug":   "FT.SUGADD $k a 1",
+}
+
 var keyNames = strings.Fields("string bitmap list set sorted-set hash geo hyperloglog stream module missing")
 
 // integers are at the limits of the types and ranges that commands use.

@@ -36,6 +36,7 @@ func mustSucceed(t *testing.T, addr string, lines ...string) {
 func startWithIndexes(t *testing.T) (addr, dir string) {
 	c := e2e.StartStandalone(t)
 	mustSucceed(t, c.Addr(0), "FT.CREATE bikes PREFIX 1 k SCHEMA t TAG", "FT.ALTER bikes SCHEMA ADD n NUMERIC",
+		"FT.SYNUPDATE bikes g bike cycle", "FT.SYNUPDATE bikes h cycle",
 		"FT.ALIASADD current bikes", "HSET k t road n 1", "SELECT 2", "FT.CREATE \xfe SCHEMA \xff TEXT")
 	return c.Addr(0), c.Node(0).Dir()
 }
@@ -60,6 +61,9 @@ func expectIndexes(t *testing.T, addr string, want ...string) {
 	if slices.Contains(want, bikesIndex) {
 		if r := e2e.Reply(t, addr, "FT.SEARCH", "current", "@t:{road} @n:[1 1]", "NOCONTENT"); !slices.Contains(texts(r), "k") {
 			t.Errorf("the query returned %q", r.Raw)
+		}
+		if r := e2e.Reply(t, addr, "FT.SYNDUMP", "current"); len(r.Elems) != 4 || !slices.Equal(texts(r.Elems[3]), []string{"g", "h"}) {
+			t.Errorf("the synonyms are %q", r.Raw)
 		}
 	}
 }

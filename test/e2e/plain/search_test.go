@@ -88,6 +88,23 @@ func TestSearchSessions(t *testing.T) {
 	})
 }
 
+func TestHybridHighlightAndSynonyms(t *testing.T) {
+	onPlainTopologies(t, func(t *testing.T, c *harness.Cluster, node, other int) {
+		conn := e2e.DialNode(t, c, node)
+		expectSteps(t, conn, [][2]string{
+			{"FT.CREATE i SCHEMA t TEXT v VECTOR FLAT 6 TYPE UINT8 DIM 1 DISTANCE_METRIC L2", "OK"},
+			{"HSET a t red-bike v 1", "2"}, {"HSET b t bell v 2", "2"}, {"HSET c t bike v 4", "2"}, {"FT.SEARCH i cycle", "[0]"},
+		})
+		expectSteps(t, e2e.DialNode(t, c, other), [][2]string{{"FT.SYNUPDATE i g Cycle bike", "OK"}})
+		expectSteps(t, conn, [][2]string{
+			{"FT.SEARCH i cycle RETURN 1 t HIGHLIGHT", "[2 c [t <b>bike</b>] a [t red-<b>bike</b>]]"},
+			{"DEBUG RELOAD", "OK"}, {"FT.SYNDUMP i", "[bike [g] cycle [g]]"},
+			{"FT.HYBRID i SEARCH cycle VSIM @v $q KNN 2 K 2 COMBINE RRF 2 CONSTANT 0 PARAMS 2 q 0",
+				"[total_results 3 results [[__key a __score 1.5] [__key c __score 1] [__key b __score 0.5]] warnings []"},
+		})
+	})
+}
+
 func TestIndexesSurviveReload(t *testing.T) {
 	onPlainTopologies(t, func(t *testing.T, c *harness.Cluster, node, _ int) {
 		expectSteps(t, e2e.DialNode(t, c, node), [][2]string{

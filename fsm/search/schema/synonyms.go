@@ -1,0 +1,45 @@
+package schema
+
+import (
+	"slices"
+
+	"github.com/quorate/quorate/fsm/search/text"
+)
+
+// Queries expand synonyms. Indexing each word under its groups would make queries a little faster, but
+// every change to a group would then rebuild the index.
+
+// Synonyms relates words and their groups.
+type Synonyms struct {
+	Groups map[string][]string // By word.
+	Words  map[string][]string // By group.
+}
+
+// WithSynonyms returns a schema with the same fields. In pairs, groups and words alternate.
+func (s *Schema) WithSynonyms(pairs []string) *Schema {
+	groups, words := map[string][]string{}, map[string][]string{}
+	for ; len(pairs) >= 2; pairs = pairs[2:] {
+		group, word := pairs[0], pairs[1]
+		groups[word], words[group] = append(groups[word], group), append(words[group], word)
+	}
+	with := *s
+	with.Synonyms = Synonyms{groups, words}
+	return &with
+}
+
+// AddSynonyms returns pairs with the words that a group still lacks. It does not change pairs.
+func AddSynonyms(pairs []string, group string, words []string) []string {
+	known := map[string]bool{}
+	for i := 0; i+1 < len(pairs); i += 2 {
+		if pairs[i] == group {
+			known[pairs[i+1]] = true
+		}
+	}
+	pairs = slices.Clip(pairs)
+	for _, word := range words {
+		if word = text.Fold(word); !known[word] {
+			known[word], pairs = true, append(pairs, group, word)
+		}
+	}
+	return pairs
+}
