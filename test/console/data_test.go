@@ -93,6 +93,7 @@ func (b *browser) data(all []*machine) {
 	}
 	b.textAndDeletedKeys(b.connect(all[1], len(topologies)))
 	b.documents(b.connect(all[1], len(topologies)))
+	b.moduleTypes(b.connect(all[1], len(topologies)))
 	b.promptKeys()
 	log, err := os.ReadFile(filepath.Join(all[0].Dir(), "audit.log"))
 	if text := string(log); err != nil || !strings.Contains(text, `"command":"SET","keys":["audited"],"outcome":"ok"`) || strings.Contains(text, "secret") {
