@@ -20,6 +20,7 @@
 //	go run ./test/bench -leases [-only speed|failover] [-lease-count N] [-delay DURATION]
 //	go run ./test/bench -changes [-only latency|fanout|throughput] [-readers N] [-delay DURATION]
 //	go run ./test/bench -search [-memory-keys N] [-seconds N]
+//	go run ./test/bench -types [-memory-keys N] [-seconds N]
 //	go run ./test/bench -documents [-only speed|memory] [-seconds N] [-rounds N]
 //	go run ./test/bench -lua [-only NAME] [-seconds N] [-rounds N]
 //	go run ./test/bench -stall [-stall-keys N] [-stall-collections] [-stall-rate N] [-seconds N]
@@ -71,6 +72,7 @@ type options struct {
 	queue       bool
 	scripts     bool
 	documents   bool
+	types       bool
 	search      bool
 	lua         bool
 	leases      bool
@@ -156,6 +158,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) (err error
 	}
 	if o.search {
 		return runSearch(ctx, o, out, progress)
+	}
+	if o.types {
+		return runTypes(ctx, o, out, progress)
 	}
 	if o.documents {
 		return runDocuments(ctx, o, out, progress)
@@ -247,6 +252,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	queue := fs.Bool("queue", false, "measure transactions over four groups that want the same keys, or one large value")
 	scripts := fs.Bool("scripts", false, "measure scripts that declare their keys or make them up, with one shard and with four")
 	search := fs.Bool("search", false, "measure search queries on -memory-keys documents, and on a tenth as many")
+	types := fs.Bool("types", false, "measure probabilistic types, time series and suggestions with -memory-keys items, and with a tenth as many")
 	documents := fs.Bool("documents", false, "measure JSON documents beside strings; -only selects speed or memory")
 	lua := fs.Bool("lua", false, "measure the Lua engine beside the peer's")
 	leases := fs.Bool("leases", false, "measure lock handovers, renewals and a failover with many leases, beside etcd; changes the default of -seconds to 0.8")
@@ -313,6 +319,11 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	}
 	if o.search = *search; o.search {
 		if err := allowOnly(fs, "search", searchFlags); err != nil {
+			return o, err
+		}
+	}
+	if o.types = *types; o.types {
+		if err := allowOnly(fs, "types", searchFlags); err != nil {
 			return o, err
 		}
 	}
