@@ -43,6 +43,11 @@ func (o *Op) NeededKeys(databases int, others ...NeededKey) []NeededKey {
 			n.keys[i].NoValue = false
 		}
 	}
+	if o.writesLinks() { // Any of the keys may also be a linked one.
+		for i := range n.keys {
+			n.keys[i].NoValue, n.keys[i].Writes = false, true
+		}
+	}
 	return n.keys
 }
 

@@ -102,10 +102,10 @@ func (o *Op) ReadsByScript() bool {
 }
 
 // StopsUnit reports whether all replicas skip the rest of an ordered unit if the step must run
-// again. That is true of scripts that may write, and of transactions with one.
+// again. That is true of scripts that may write, of writes to linked keys, and of transactions with one.
 func (o *Op) StopsUnit() bool {
 	if o.Cmd != nil {
-		return o.Cmd.RunsScript()
+		return o.Cmd.RunsScript() || o.writesLinks()
 	}
 	return slices.ContainsFunc(o.Tx, func(step Op) bool { return step.StopsUnit() })
 }

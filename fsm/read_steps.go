@@ -30,7 +30,7 @@ const gathered = 16
 // original is reused as soon as the handler returns.
 func (h callHost) InSteps(e *keyspace.Entry, begin func(*ReadCall, *keyspace.Frozen) call.Steps) bool {
 	c := h.f
-	if c.later == nil || c.Scripted || !e.Large() {
+	if c.later == nil || c.Scripted || c.wanted.any() || !e.Large() {
 		return false
 	}
 	f, begun := freezeValue(e), false

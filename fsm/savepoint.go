@@ -48,7 +48,7 @@ func (s *savepoint) modified(m *Machine, db int, key []byte) {
 
 // reaches reports whether the operation is a write that may use keys that it does not name.
 func (o *Op) reaches() bool {
-	return o.runsScript() || o.Cmd != nil && o.looksUp() && o.storesResult()
+	return o.runsScript() || o.writesLinks() || o.Cmd != nil && o.looksUp() && o.storesResult()
 }
 
 // mayRollBack reports whether the operations need a savepoint, because they may use unavailable
@@ -62,7 +62,7 @@ func (m *Machine) mayRollBack(steps []Op) bool {
 		if steps[i].Cmd == everywhereCommand && m.runs.Has(rules.WholeFlushes) {
 			return false // A flush cannot be undone, so keys of other shards are refused.
 		}
-		if steps[i].reaches() && (sc.spread(true) || sc.mayQuery(&steps[i])) {
+		if steps[i].reaches() && (sc.spread(true) || sc.mayQuery(&steps[i]) || m.mayLackLinks() && steps[i].writesLinks()) {
 			return true
 		}
 	}

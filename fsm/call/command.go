@@ -73,6 +73,9 @@ type Command struct {
 	Overwrites func(args [][]byte) bool
 	// ByPattern reports whether the command may read keys that it derives from a pattern.
 	ByPattern func(args [][]byte) bool
+	// WritesLinks means that the command may change keys that its values name. Each of its effects must
+	// name the keys that it changes. See WriteCall.AcquireLinked.
+	WritesLinks bool
 	// TargetDB returns the database of the destination key if the arguments name one, or -1.
 	TargetDB func(args [][]byte) int
 

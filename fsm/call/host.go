@@ -72,6 +72,7 @@ type Host interface {
 	IsCapture(key []byte) bool
 	Lagging() bool
 	MayReadAllKeys() bool
+	AcquireLinked(key []byte) bool
 	KeyRequester(logged bool) func(key []byte) bool
 }
 
@@ -79,6 +80,7 @@ type Host interface {
 type Shard struct {
 	Databases int  // The number of databases.
 	Cluster   bool // Clients see hash slots.
+	Partial   bool // Other shards serve some of the slots.
 	// Replaying means that another server has already executed the command. It comes from a server
 	// that is being followed, from an append-only file, or from another region.
 	Replaying bool

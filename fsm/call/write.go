@@ -50,6 +50,11 @@ func (c *WriteCall) ModifyIn(db int, slot uint16, key []byte) *keyspace.Entry {
 	return e
 }
 
+// AcquireLinked must precede the lookup of a key that a value names, in a command with WritesLinks. If
+// it returns false, the key is locked or in another shard, and the handler must reply with an error.
+// Where it can, the machine then discards this run and repeats it with the key.
+func (c *WriteCall) AcquireLinked(key []byte) bool { return c.env.Host.AcquireLinked(key) }
+
 // ModifyKind is like Modify, with the type check of FindKind.
 func (c *WriteCall) ModifyKind(key []byte, kind keyspace.Kind) (*keyspace.Entry, bool) {
 	return c.checkKind(c.Modify(key), kind)

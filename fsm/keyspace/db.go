@@ -30,6 +30,7 @@ type DB struct {
 	expect  int              // keys that a loader expects in a slot; 0: it doesn't know
 	used    int64            // bytes, by Entry.MemUsage, of all entries but those that are open
 	owners  map[uint64]int64 // bytes of used by whom they are for; nil: nobody has a share
+	labels  *labelIndex      // nil while no key has a label
 
 	observers []observer // see Keyspace.ObserveOwner
 	tree      []int32    // Fenwick tree over the slots' key counts, for random keys

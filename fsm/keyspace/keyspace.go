@@ -189,6 +189,7 @@ func (ks *Keyspace) AddCopy(db int, slot uint16, key []byte, v *Value) {
 		e.moveTo(p, v.bytes())
 	} else {
 		e.become(v.Clone())
+		d.noteLabels(e)
 		ks.noteTimed(d, slot, e)
 	}
 	d.charge(e, e.MemUsage())

@@ -29,6 +29,12 @@ type Object interface {
 	Encode(size int) iter.Seq[[]byte]
 }
 
+// Pinned is an Object to which other keys may refer by its key.
+type Pinned interface {
+	// RefuseMove returns the error reply if the object must keep its key and database, or "".
+	RefuseMove(key []byte) string
+}
+
 // An ObjectType describes a type of Object.
 type ObjectType struct {
 	Name  string // The reply of TYPE.

@@ -98,6 +98,7 @@ func (ks *Keyspace) Overwrite(db int, slot uint16, e *Entry, b []byte) {
 	before := e.MemUsage()
 	ks.setString(d, e, b)
 	d.charge(e, e.MemUsage()-before)
+	d.noteLabels(e)
 }
 
 // open takes an entry out of the sum until Settle.
@@ -136,6 +137,7 @@ func (ks *Keyspace) settle() {
 		e.access &^= openBit
 		ks.bring(o.db, e, o.piece)
 		o.db.charge(e, e.MemUsage())
+		o.db.noteLabels(e)
 		ks.noteTimed(o.db, o.slot, e)
 	}
 	if cap(ks.opened) > keepOpened {
@@ -149,8 +151,11 @@ func (ks *Keyspace) settle() {
 // keepOpened is the number of entries above which room for them isn't kept.
 const keepOpened = 1024
 
-// forget takes an entry that is about to be deleted out of the sum.
+// forget takes an entry that is about to be deleted out of the sum and the label index.
 func (d *DB) forget(e *Entry) {
+	if d.labels != nil {
+		d.unindex(e.Key())
+	}
 	if e.access&openBit == 0 {
 		d.charge(e, -e.MemUsage())
 	}

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -39,6 +40,8 @@ func renameKey(c *call.WriteCall, keep bool) bool {
 		return false
 	case bytes.Equal(from, to):
 		return true
+	case pinned(c, from, e):
+		return false
 	}
 	v, at := e.Value, e.ExpireAt()
 	if old := c.Modify(to); old != nil {
@@ -56,6 +59,20 @@ func renameKey(c *call.WriteCall, keep bool) bool {
 	c.Notify('g', "rename_from", from)
 	c.Notify('g', "rename_to", to)
 	return true
+}
+
+// pinned reports whether a value must stay at its key. If so, it writes the error.
+func pinned(c *call.WriteCall, key []byte, e *keyspace.Entry) bool {
+	if e.Kind() != keyspace.KindObject {
+		return false
+	}
+	if p, ok := e.Object().(keyspace.Pinned); ok {
+		if refusal := p.RefuseMove(key); refusal != "" {
+			c.Error(refusal)
+			return true
+		}
+	}
+	return false
 }
 
 // copyKey implements COPY source destination [DB destination-db] [REPLACE].
@@ -132,6 +149,9 @@ func move(c *call.WriteCall) {
 	e := c.Modify(key)
 	if e == nil {
 		c.Int(0)
+		return
+	}
+	if pinned(c, key, e) {
 		return
 	}
 	v, at := e.Value, e.ExpireAt()
