@@ -9,9 +9,11 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/timeseries"
 	"github.com/quorate/quorate/internal/slab"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -65,6 +67,7 @@ func TestKeysUsed(t *testing.T) {
 		for _, k := range named {
 			op.RunAs.Rules += " ~" + k
 		}
+		linked := linkedKeys(m, &op)
 		var used []string
 		changed = changed[:0]
 		keyspace.LookedUp = func(key []byte) { used = append(used, string(key)) }
@@ -80,7 +83,7 @@ func TestKeysUsed(t *testing.T) {
 		}
 		bad := ""
 		for _, k := range used {
-			if !slices.Contains(named, k) && !keptBy(&op, k) {
+			if !slices.Contains(named, k) && !keptBy(&op, k) && !slices.Contains(linked, k) {
 				bad = "looks up " + quote([]byte(k))
 			}
 		}
@@ -127,6 +130,26 @@ func changesOnly(changed func(db int, key string)) func(byte, string, int, []byt
 // keptBy reports whether a key is that under which a ONCE keeps its reply.
 func keptBy(op *Op, key string) bool {
 	return op.Cmd.Name == "ONCE" && strings.HasPrefix(key, "{") && strings.HasSuffix(key, string(op.Args[1])) && strings.Index(key, "}")+1+onceOwner+len(op.Args[1]) == len(key)
+}
+
+// linkedKeys returns the other keys in the compaction rules of a time series command's keys.
+func linkedKeys(m *Machine, op *Op) (all []string) {
+	steps, _ := op.Wrapped()
+	for _, step := range append(steps, *op) {
+		if !step.Cmd.WritesLinks && !step.looksUp() {
+			continue
+		}
+		step.Uses(func(db int, key []byte, _ Use) {
+			links := timeseries.Of(m.ks.DB(db).Find(hashslot.Of(key), key)).LinksAt(key)
+			if links.Source != nil {
+				all = append(all, string(links.Source))
+			}
+			for _, r := range links.Rules {
+				all = append(all, string(r.Destination))
+			}
+		})
+	}
+	return all
 }
 
 // keysNamed returns the keys that the check of a user's permissions finds.

@@ -48,6 +48,9 @@ func TestNeededKeys(t *testing.T) {
 	reported := map[string]bool{}
 	randomSteps(t, 40_000, func(m *Machine, op Op, apply func() *resp.Writer) {
 		needed := op.NeededKeys(m.ks.Databases())
+		for _, key := range linkedKeys(m, &op) {
+			needed = append(needed, NeededKey{DB: op.DB, Key: []byte(key), Writes: op.writesLinks()})
+		}
 		var used, changed []string
 		keyspace.LookedUp = func(key []byte) { used = append(used, string(key)) }
 		m.Events = changesOnly(func(db int, key string) { changed = append(changed, fmt.Sprint(db, " ", key)) })

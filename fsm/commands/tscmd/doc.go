@@ -1,7 +1,14 @@
-// Package tscmd implements time series.
+// Package tscmd implements the time series commands that name their keys.
+//
+// Package timeseries has the data structure. Queries by label involve all shards, so they are server
+// commands in package admin.
 package tscmd
 
-import "github.com/quorate/quorate/fsm/call"
+import (
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/timeseries"
+)
 
 // Family lists the commands and types.
-var Family = call.Family{}
+var Family = call.Family{Commands: commands(), Types: []*keyspace.ObjectType{timeseries.Type}}

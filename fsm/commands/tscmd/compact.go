@@ -1,0 +1,69 @@
+package tscmd
+
+import (
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/timeseries"
+)
+
+// A write obtains all destinations before it changes the source, so it updates all of them or fails.
+// It does not check the user's permissions for them: whoever created the rule could write both keys.
+
+// chunkWork is what a script is charged for decoding and rewriting a chunk.
+const chunkWork = 2000
+
+// A target is a rule with its destination.
+type target struct {
+	timeseries.Rule
+	series *timeseries.Series
+}
+
+func anyRule(timeseries.Rule) bool { return true }
+
+// linked returns the series at a key that a rule names, or nil. If ok is false, it has written an error.
+func linked(c *call.WriteCall, key []byte) (_ *timeseries.Series, ok bool) {
+	if !c.AcquireLinked(key) {
+		c.Error(errUnavailable)
+		return nil, false
+	}
+	return timeseries.Of(c.Visit(c.DB, c.SlotOf(key), key)), true
+}
+
+// destinations returns the wanted rules of a series that still apply. If ok is false, it has written
+// an error.
+func destinations(c *call.WriteCall, key []byte, s *timeseries.Series, wanted func(timeseries.Rule) bool) (all []target, ok bool) {
+	ok = true
+	for _, r := range s.LinksAt(key).Rules {
+		switch {
+		case !wanted(r):
+		case !ok:
+			c.AcquireLinked(r.Destination) // The next run then has all of them.
+		default:
+			var d *timeseries.Series
+			if d, ok = linked(c, r.Destination); d.LinksAt(r.Destination).HasSource(key) {
+				all = append(all, target{r, d})
+			}
+		}
+	}
+	return all, ok
+}
+
+func (t target) update(c *call.WriteCall, changes []timeseries.Change) {
+	if c.AddWork(chunkWork); len(changes) == 0 {
+		return
+	}
+	s := timeseries.Of(c.Modify(t.Destination))
+	for _, change := range changes {
+		// The shard that owns a transferred key propagates its new value.
+		if s.Apply(change); c.Propagating() && !c.Transferred(t.Destination) {
+			c.Propagate(change.Command(t.Destination)...)
+		}
+	}
+	c.Changed('d', "ts.add:dest", t.Destination)
+}
+
+// propagateSource replaces the effect of a write to a series with rules by one that does not run them.
+func propagateSource(c *call.WriteCall, key []byte, s *timeseries.Series, change timeseries.Change) {
+	if c.Propagating() && len(s.LinksAt(key).Rules) > 0 {
+		c.Propagate(change.Command(key)...)
+	}
+}

@@ -1,0 +1,72 @@
+package tscmd
+
+import (
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/timeseries"
+)
+
+// modify returns the series at key, or nil if it is missing. If ok is false, it has written an error.
+func modify(c *call.WriteCall, key []byte) (_ *timeseries.Series, ok bool) {
+	return call.ModifyObject[*timeseries.Series](c, key, timeseries.Type)
+}
+
+// modifyExisting returns the series at key, or writes an error and returns nil.
+func modifyExisting(c *call.WriteCall, key []byte) *timeseries.Series {
+	s, ok := modify(c, key)
+	if ok && s == nil {
+		c.Error(timeseries.ErrNoKey.Error())
+	}
+	return s
+}
+
+// create implements TS.CREATE.
+func create(c *call.WriteCall) {
+	key := c.Args[1]
+	config, err := timeseries.ParseConfig(timeseries.Defaults(), c.Args[2:])
+	switch {
+	case failed(&c.Request, err), !c.Accepts(timeseries.Type):
+	case c.Visit(c.DB, c.SlotOf(key), key) != nil:
+		c.Error(errExists.Error())
+	default:
+		c.Put(key, keyspace.NewObjectValue(timeseries.New(config)))
+		c.Changed('d', "ts.create", key)
+		c.OK()
+	}
+}
+
+// alter implements TS.ALTER.
+func alter(c *call.WriteCall) {
+	s := modifyExisting(c, c.Args[1])
+	if s == nil {
+		return
+	}
+	switch config, err := timeseries.ParseConfig(s.Config(), c.Args[2:]); {
+	case failed(&c.Request, err):
+	case config.Uncompressed != s.Config().Uncompressed:
+		c.Error(errEncoding.Error())
+	default:
+		s.Configure(config)
+		s.Trim()
+		c.Changed('d', "ts.alter", c.Args[1])
+		c.OK()
+	}
+}
+
+// apply implements TS._APPLY.
+func apply(c *call.WriteCall) {
+	key := c.Args[1]
+	old, ok := modify(c, key)
+	if !ok {
+		return
+	}
+	s, err := timeseries.Replay(old, c.Args[2:])
+	if failed(&c.Request, err) {
+		return
+	}
+	if old == nil {
+		c.Put(key, keyspace.NewObjectValue(s))
+	}
+	c.Changed('d', "ts.apply", key)
+	c.OK()
+}

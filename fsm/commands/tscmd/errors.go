@@ -1,0 +1,39 @@
+package tscmd
+
+import (
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/timeseries"
+)
+
+// These texts follow those of Redis.
+const (
+	errExists           timeseries.Error = "key already exists"
+	errNotSeries        timeseries.Error = "the key is not a TSDB key"
+	errNotNewest        timeseries.Error = "timestamp must be equal to or higher than the maximum existing timestamp"
+	errNaN              timeseries.Error = "cannot increment/decrement NaN value"
+	errSameKey          timeseries.Error = "the source key and destination key should be different"
+	errSourceFed        timeseries.Error = "the source key already has a source rule"
+	errDestinationFed   timeseries.Error = "the destination key already has a src rule"
+	errDestinationFeeds timeseries.Error = "the destination key already has a dst rule"
+	errNoRule           timeseries.Error = "compaction rule does not exist"
+	errArgument         timeseries.Error = "wrong 3rd argument"
+)
+
+// These errors are specific to Quorate.
+const (
+	errEncoding timeseries.Error = "the ENCODING of a series cannot be changed"
+	errBatch    timeseries.Error = "TS.MADD can add 100000 samples at once"
+
+	errCrossSlot = "CROSSSLOT the source and destination of a compaction rule must hash to the same slot: " +
+		"give them the same hash tag"
+	errUnavailable = "TRYAGAIN the other key of a compaction rule is locked or in another shard: " +
+		"send the command again, outside a transaction or script"
+)
+
+// failed reports whether there is an error, and if so, writes it.
+func failed(c *call.Request, err error) bool {
+	if err != nil {
+		c.Error(err.Error())
+	}
+	return err != nil
+}

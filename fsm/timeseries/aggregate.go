@@ -1,0 +1,123 @@
+package timeseries
+
+import "math"
+
+// An Aggregator reduces the samples of a bucket to one value. Its values are stored.
+type Aggregator uint8
+
+const (
+	aggAvg Aggregator = iota
+	aggSum
+	aggMin
+	aggMax
+	aggRange
+	aggCount
+	aggCountNaN
+	aggCountAll
+	aggStdP
+	aggStdS
+	aggVarP
+	aggVarS
+	aggFirst // The aggregators from here on depend on time, so they cannot reduce a group.
+	aggLast
+	aggTWA
+)
+
+var aggregatorNames = []string{
+	"avg", "sum", "min", "max", "range", "count", "countnan", "countall",
+	"std.p", "std.s", "var.p", "var.s", "first", "last", "twa",
+}
+
+// String returns the name in lower case.
+func (a Aggregator) String() string { return aggregatorNames[a] }
+
+// A summary describes consecutive samples. All fields but nans ignore NaN values.
+//
+// It keeps squared deviations, because a sum of squares loses the variance of large values. The
+// conversions to float64 keep the compiler from fusing operations on some processors.
+type summary struct {
+	count, nans   int
+	first, last   Sample
+	sum, min, max float64
+	deviations    float64
+	area          float64 // Under the line through the samples.
+}
+
+func (s *summary) add(x Sample) {
+	if math.IsNaN(x.Value) {
+		s.nans++
+		return
+	}
+	s.merge(&summary{count: 1, first: x, last: x, sum: x.Value, min: x.Value, max: x.Value})
+}
+
+// merge adds later samples.
+func (s *summary) merge(o *summary) {
+	nans := s.nans + o.nans
+	if s.count == 0 {
+		*s = *o
+	} else if o.count > 0 {
+		n, m := float64(s.count), float64(o.count)
+		d := float64(o.sum/m) - float64(s.sum/n)
+		s.deviations += o.deviations + float64(d*d*n*m/(n+m))
+		s.area += o.area + trapezoid(s.last, o.first)
+		s.count, s.last, s.sum = s.count+o.count, o.last, s.sum+o.sum
+		s.min, s.max = min(s.min, o.min), max(s.max, o.max)
+	}
+	s.nans = nans
+}
+
+func trapezoid(a, b Sample) float64 { return float64((a.Value + b.Value) * float64(b.Time-a.Time) / 2) }
+
+// feeds reports whether any of the samples counts for an aggregator.
+func (s *summary) feeds(a Aggregator) bool {
+	return s.count > 0 || s.nans > 0 && (a == aggCountNaN || a == aggCountAll)
+}
+
+// value computes an aggregator from these samples alone.
+func (s *summary) value(a Aggregator) float64 {
+	n := float64(s.count)
+	if s.count == 0 && a != aggSum && (a < aggCount || a > aggCountAll) {
+		return math.NaN()
+	}
+	switch a {
+	case aggAvg:
+		return s.sum / n
+	case aggSum:
+		return s.sum
+	case aggMin:
+		return s.min
+	case aggMax:
+		return s.max
+	case aggRange:
+		return s.max - s.min
+	case aggCount:
+		return n
+	case aggCountNaN:
+		return float64(s.nans)
+	case aggCountAll:
+		return float64(s.count + s.nans)
+	case aggStdP:
+		return math.Sqrt(s.value(aggVarP))
+	case aggStdS:
+		return math.Sqrt(s.value(aggVarS))
+	case aggVarP:
+		return s.deviations / n
+	case aggVarS:
+		return s.deviations / max(n-1, 1)
+	case aggFirst:
+		return s.first.Value
+	case aggTWA:
+		if s.last.Time > s.first.Time {
+			return s.area / float64(s.last.Time-s.first.Time)
+		}
+	case aggLast:
+	}
+	return s.last.Value
+}
+
+// Buckets divides time into intervals, one of which starts at Align.
+type Buckets struct{ Duration, Align int64 }
+
+// start returns the start of the bucket that contains t. It may be negative.
+func (b Buckets) start(t int64) int64 { return t - ((t-b.Align)%b.Duration+b.Duration)%b.Duration }

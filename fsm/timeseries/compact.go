@@ -1,0 +1,116 @@
+package timeseries
+
+import (
+	"math"
+	"slices"
+)
+
+// A rule has no state: a bucket is computed from the source when it closes or changes. A running
+// aggregate would let retention free samples sooner, but a late sample would then replace its bucket
+// with the aggregate of only the samples that are left.
+
+// A Change deletes the samples from Time to Until, or else puts its sample.
+type Change struct {
+	Sample
+	Deletes bool
+	Until   int64
+}
+
+// Apply makes a change, regardless of duplicate policies and rules.
+func (s *Series) Apply(c Change) {
+	if c.Deletes {
+		s.Delete(c.Time, c.Until)
+	} else if c.Time >= s.cutoff() {
+		s.Put(c.Sample)
+		s.Trim()
+	}
+}
+
+// Affected reports whether a sample at t, which is about to be put, may change the destination.
+func (r Rule) Affected(source *Series, t int64) bool {
+	last, exists := source.Last()
+	if !exists || r.start(t) != r.start(last.Time) {
+		return exists
+	}
+	// The first number of a bucket also determines the end of the line in the previous one.
+	return r.Aggregator == aggTWA && (t <= last.Time || math.IsNaN(last.Value))
+}
+
+// AfterPut returns the changes to the destination after a sample was put at t. previous is the time
+// that was the newest before.
+func (r Rule) AfterPut(source, destination *Series, t, previous int64) []Change {
+	c := compaction{Rule: r, reader: reader{series: source}, destination: destination}
+	return c.recompute(nil, append(c.neighbors(t, t), min(t, previous)))
+}
+
+// AfterDelete returns the changes to the destination after the samples from first to last were
+// deleted.
+func (r Rule) AfterDelete(source, destination *Series, first, last int64) []Change {
+	c := compaction{Rule: r, reader: reader{series: source}, destination: destination}
+	from := first
+	if newest, exists := source.Last(); exists {
+		from = min(from, newest.Time) // Its bucket is open again.
+	}
+	emptied := Change{Sample{Time: max(r.start(from), source.intact)}, true, max(r.start(last), 0)}
+	return c.recompute([]Change{emptied}, append(c.neighbors(first, last), first, last))
+}
+
+type compaction struct {
+	Rule
+	reader
+	destination *Series
+}
+
+// neighbors returns the times of the samples outside a range whose buckets depend on it.
+func (c *compaction) neighbors(from, to int64) (times []int64) {
+	if c.Aggregator == aggTWA {
+		for _, s := range []Sample{c.around(from).before, c.around(to + 1).after} {
+			if !math.IsNaN(s.Value) {
+				times = append(times, s.Time)
+			}
+		}
+	}
+	return times
+}
+
+// recompute appends the changes for the closed buckets that contain the times.
+func (c *compaction) recompute(changes []Change, times []int64) []Change {
+	for i, t := range times {
+		times[i] = c.start(t)
+	}
+	slices.Sort(times)
+	for _, start := range slices.Compact(times) {
+		if start >= c.start(c.series.tail.last.Time) {
+			break
+		}
+		s, filled := c.sample(start)
+		// A bucket that has lost samples to retention never replaces an earlier result.
+		if _, exists := c.destination.at(s.Time); exists && s.Time >= c.series.intact || !exists && filled {
+			changes = append(changes, Change{s, !filled, s.Time})
+		}
+	}
+	return changes
+}
+
+func (c *compaction) sample(start int64) (Sample, bool) {
+	b := c.bucket(start, c.Duration, 0, MaxTime)
+	return Sample{b.from, c.aggregate(&b, c.Aggregator)}, b.feeds(c.Aggregator)
+}
+
+// WithLatest returns the series at key as it would be if the open bucket of its source closed now.
+// source is the series at the recorded key, or nil.
+func (s *Series) WithLatest(key []byte, source *Series) *Series {
+	links := source.LinksAt(s.LinksAt(key).Source)
+	i := links.RuleFor(key)
+	if i < 0 {
+		return s
+	}
+	c := compaction{Rule: links.Rules[i], reader: reader{series: source}}
+	open, filled := c.sample(c.start(source.tail.last.Time))
+	if last, exists := s.Last(); !filled || exists && open.Time <= last.Time {
+		return s
+	}
+	extended := s.clone()
+	extended.Put(open)
+	return extended
+}

@@ -1,0 +1,107 @@
+package timeseries
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/fsm/keyspace"
+)
+
+// Config is everything about a series except its samples.
+type Config struct {
+	Retention    int64 // In milliseconds. Zero keeps all samples.
+	ChunkSize    int64 // It is only reported. See chunkSamples.
+	Uncompressed bool
+	Policy       Policy
+	IgnoreTime   int64
+	IgnoreValue  float64
+	Labels       []keyspace.Label
+	Links        Links
+}
+
+// Defaults returns the settings of a series that is created without options.
+func Defaults() Config { return Config{ChunkSize: 4096, Policy: block} }
+
+const (
+	maxLabels     = 256
+	maxLabelBytes = 256 << 10 // Of all labels of a series.
+	maxRules      = 32
+	maxLinkBytes  = 16 << 10 // Of each key in a rule.
+)
+
+func (c *Config) size() int {
+	const configCost, labelCost, ruleCost = 192, 96, 48 // A label's cost includes the index.
+	n := configCost + len(c.Links.Self) + len(c.Links.Source)
+	for _, l := range c.Labels {
+		n += labelCost + len(l.Name) + len(l.Value)
+	}
+	for _, r := range c.Links.Rules {
+		n += ruleCost + len(r.Destination)
+	}
+	return n
+}
+
+// Check returns an error unless the settings are valid.
+func (c *Config) Check() error {
+	switch {
+	case c.ChunkSize < 48 || c.ChunkSize > 1<<20 || c.ChunkSize%8 != 0:
+		return errChunkSize
+	case c.Policy < block || c.Policy > keepSum:
+		return errPolicy
+	case c.IgnoreValue < 0 || math.IsNaN(c.IgnoreValue):
+		return errIgnore
+	}
+	size := 0
+	for i, l := range c.Labels {
+		if size += len(l.Name) + len(l.Value); i == maxLabels || size > maxLabelBytes {
+			return errLabelLimit
+		}
+		if l.Name == "" || l.Value == "" || strings.ContainsAny(l.Value, "(),") || valueOf(c.Labels[:i], l.Name) != "" {
+			return errLabels
+		}
+	}
+	return c.Links.Check()
+}
+
+// valueOf returns the value of a label, or "" if it is missing.
+func valueOf(labels []keyspace.Label, name string) string {
+	if i := slices.IndexFunc(labels, func(l keyspace.Label) bool { return l.Name == name }); i >= 0 {
+		return labels[i].Value
+	}
+	return ""
+}
+
+// A Policy decides between two samples with the same time. Its values are stored.
+type Policy uint8
+
+const (
+	block Policy = iota + 1
+	keepFirst
+	// KeepLast overwrites the existing sample.
+	KeepLast
+	keepMin
+	keepMax
+	keepSum
+)
+
+var policyNames = []string{"block", "first", "last", "min", "max", "sum"}
+
+// String returns the name in lower case.
+func (p Policy) String() string { return policyNames[p-block] }
+
+func (p Policy) merge(old, in float64) (float64, error) {
+	switch {
+	case p == block, p > KeepLast && math.IsNaN(old) != math.IsNaN(in):
+		return 0, errDuplicate
+	case p == keepFirst:
+		return old, nil
+	case p == keepMin:
+		return min(old, in), nil
+	case p == keepMax:
+		return max(old, in), nil
+	case p == keepSum:
+		return old + in, nil
+	}
+	return in, nil
+}

@@ -1,0 +1,118 @@
+package timeseries
+
+import (
+	"slices"
+	"strings"
+)
+
+// A Kind is a command that selects series by label. The values are part of the wire format.
+type Kind byte
+
+// The values of Kind.
+const (
+	QueryIndex Kind = iota
+	MGet
+	MRange
+	MRevRange
+)
+
+// A Query is a parsed command that selects series by label.
+type Query struct {
+	span         Range
+	kind         Kind
+	filters      []filter
+	withLabels   bool
+	selected     []string
+	excludeEmpty bool
+	groupBy      string // Empty without GROUPBY.
+	reducer      Aggregator
+}
+
+// A filter compares a label with values. The empty value stands for a missing label.
+type filter struct {
+	name    string
+	values  []string // Sorted, without duplicates.
+	negated bool
+}
+
+// indexed reports whether all series that pass the filter have one of its values.
+func (f filter) indexed() bool { return !f.negated && f.values[0] != "" }
+
+var queryKeywords = []string{
+	"FILTER", "GROUPBY", "WITHLABELS", "SELECTED_LABELS", "EXCLUDEEMPTY", "LATEST", "COUNT", "FILTER_BY_TS",
+	"FILTER_BY_VALUE", "AGGREGATION", "ALIGN", "BUCKETTIMESTAMP", "EMPTY",
+}
+
+// ParseQuery parses the arguments that follow the command's name.
+func ParseQuery(kind Kind, args [][]byte) (*Query, error) {
+	q := &Query{kind: kind, span: Range{reverse: kind == MRevRange}}
+	p := &rangeParser{parser: parser{rest: args}, q: &q.span}
+	if kind == QueryIndex {
+		q.filters = p.filters()
+	} else {
+		q.parseOptions(p)
+	}
+	if err := p.finish(); err != nil {
+		return nil, err
+	}
+	p.require(q.filters != nil, errNoFilter)
+	p.require(slices.ContainsFunc(q.filters, filter.indexed), errNoMatcher)
+	p.require(!q.withLabels || q.selected == nil, errBothLabels)
+	p.require(q.groupBy == "" || len(q.span.aggregators) < 2 && !q.excludeEmpty, errGroup)
+	return q, p.err
+}
+
+func (q *Query) parseOptions(p *rangeParser) {
+	ranged := q.kind != MGet
+	if ranged {
+		p.bounds()
+	}
+	for {
+		if ranged {
+			p.options()
+		}
+		switch {
+		case p.accept("LATEST"):
+			q.span.Latest = true
+		case p.accept("WITHLABELS"):
+			q.withLabels = true
+		case p.accept("SELECTED_LABELS"):
+			q.selected = p.list()
+			p.require(q.selected != nil, errSelected)
+		case q.filters == nil && p.accept("FILTER"):
+			q.filters = p.filters()
+		case ranged && p.accept("EXCLUDEEMPTY"):
+			q.excludeEmpty = true
+		case ranged && p.accept("GROUPBY"):
+			q.groupBy = string(p.next())
+			p.require(q.groupBy != "" && p.accept("REDUCE"), errReducer)
+			q.reducer = Aggregator(p.choice(errReducer, aggregatorNames[:aggFirst]...))
+		default:
+			return
+		}
+	}
+}
+
+// list reads arguments up to the next keyword.
+func (p *parser) list() (all []string) {
+	for p.more() && indexOf(p.rest[0], queryKeywords...) < 0 {
+		all = append(all, string(p.next()))
+		p.require(len(all) <= maxLabels, errQueryLimit)
+	}
+	return all
+}
+
+func (p *parser) filters() (all []filter) {
+	for _, text := range p.list() {
+		name, value, found := strings.Cut(text, "=")
+		f := filter{values: []string{value}}
+		f.name, f.negated = strings.CutSuffix(name, "!")
+		if list, open := strings.CutPrefix(value, "("); open {
+			list, found = strings.CutSuffix(list, ")")
+			f.values = slices.Compact(slices.Sorted(strings.SplitSeq(list, ",")))
+		}
+		p.require(found && f.name != "", errFilter)
+		all = append(all, f)
+	}
+	return all
+}

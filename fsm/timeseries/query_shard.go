@@ -1,0 +1,144 @@
+package timeseries
+
+import (
+	"math"
+	"slices"
+
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// A shard clones the matching series under its lock, and reads their samples without it. Releasing
+// the lock between series would shorten the pause, but could miss a series that is renamed meanwhile.
+
+// maxPartBytes is below the largest frame between nodes.
+const maxPartBytes = 128 << 20
+
+// A Shard is the data from which a query selects.
+type Shard struct {
+	DB      *keyspace.DB
+	Serves  func(slot uint16) bool
+	Expired func(*keyspace.Entry) bool
+}
+
+// find returns the series at key or nil, and whether the shard serves that key.
+func (s Shard) find(key []byte) (_ *Series, served bool) {
+	slot := hashslot.Of(key)
+	if !s.Serves(slot) {
+		return nil, false
+	}
+	if e := s.DB.Find(slot, key); e != nil && !s.Expired(e) {
+		return Of(e), true
+	}
+	return nil, true
+}
+
+// A Match is a selected series. It does not refer to the keyspace.
+type Match struct {
+	key            string
+	series, source *Series // Nil unless the query needs them.
+}
+
+// Select returns the series that pass all filters. The caller holds the shard's read lock.
+func (q *Query) Select(shard Shard) (matches []Match, err error) {
+	f := q.narrowest(shard.DB)
+	var name []byte
+	for _, value := range f.values {
+		keys, n := shard.DB.WithLabel(keyspace.Label{Name: f.name, Value: value})
+		matches = slices.Grow(matches, n)
+		for key := range keys {
+			name = append(name[:0], key...)
+			s, _ := shard.find(name)
+			if s == nil || !q.passes(s.Labels()) {
+				continue
+			}
+			m := Match{key: key}
+			if q.kind != QueryIndex {
+				m.series = s.clone()
+			}
+			if m.source, err = q.cloneSource(shard, s.LinksAt(name).Source); err != nil {
+				return nil, err
+			}
+			matches = append(matches, m)
+		}
+	}
+	return matches, nil
+}
+
+func (q *Query) cloneSource(shard Shard, key []byte) (clone *Series, err error) {
+	if q.span.Latest && key != nil {
+		if s, served := shard.find(key); !served {
+			err = ErrSourceElsewhere
+		} else if s != nil {
+			clone = s.clone()
+		}
+	}
+	return clone, err
+}
+
+// narrowest returns the indexed filter with the fewest keys.
+func (q *Query) narrowest(db *keyspace.DB) (best filter) {
+	fewest := math.MaxInt
+	for _, f := range q.filters {
+		total := 0
+		for _, value := range f.values {
+			_, n := db.WithLabel(keyspace.Label{Name: f.name, Value: value})
+			total += n
+		}
+		if f.indexed() && total < fewest {
+			best, fewest = f, total
+		}
+	}
+	return best
+}
+
+func (q *Query) passes(labels []keyspace.Label) bool {
+	return !slices.ContainsFunc(q.filters, func(f filter) bool {
+		_, found := slices.BinarySearch(f.values, valueOf(labels, f.name))
+		return found == f.negated
+	})
+}
+
+// Part evaluates the matches, and returns the shard's input for Merge. It calls pause before
+// each series, and stops if that returns an error.
+func (q *Query) Part(matches []Match, pause func() error) (b []byte, _ error) {
+	budget := FullBudget
+	for _, m := range matches {
+		if err := pause(); err != nil {
+			return nil, err
+		}
+		r, err := q.evaluate(m, &budget)
+		if err != nil {
+			return nil, err
+		}
+		if b = r.appendTo(b); len(b) > maxPartBytes {
+			return nil, errTooLarge
+		}
+	}
+	return b, nil
+}
+
+func (q *Query) evaluate(m Match, budget *Budget) (r Result, err error) {
+	if r.Key = m.key; q.kind == QueryIndex {
+		return r, nil
+	}
+	s := m.series.WithLatest([]byte(m.key), m.source)
+	r.labels, r.group = q.shown(s.Labels()), valueOf(s.Labels(), q.groupBy)
+	if q.kind != MGet {
+		r.rows, err = q.span.Evaluate(s, budget)
+	} else if last, exists := s.Last(); exists {
+		r.rows.add(last)
+	}
+	return r, err
+}
+
+// shown returns the labels for the reply.
+func (q *Query) shown(labels []keyspace.Label) (shown []keyspace.Label) {
+	if q.withLabels {
+		return labels
+	}
+	for _, name := range q.selected {
+		shown = append(shown, keyspace.Label{Name: name, Value: valueOf(labels, name)})
+	}
+	return shown
+}

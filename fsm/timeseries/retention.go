@@ -1,0 +1,43 @@
+package timeseries
+
+// Reads hide a sample as soon as it has expired, but writes free only whole chunks. Removing each
+// sample at once would rewrite the first chunk on every write.
+
+// cutoff returns the earliest time that has not expired.
+func (s *Series) cutoff() int64 {
+	if s.config.Retention == 0 {
+		return 0
+	}
+	return max(s.tail.last.Time-s.config.Retention, 0)
+}
+
+// needed returns the earliest time that reads or rules need. A rule needs the whole of each bucket
+// that can still change.
+func (s *Series) needed() int64 {
+	cutoff := s.cutoff()
+	t := cutoff
+	for _, r := range s.config.Links.Rules {
+		t = min(t, r.start(cutoff))
+	}
+	return t
+}
+
+// Trim frees the chunks that have expired. It keeps one earlier sample for time-weighted averages.
+func (s *Series) Trim() {
+	n := 0
+	for t := s.needed(); n < len(s.sealed) && s.chunk(n+1).start < t; {
+		n++
+	}
+	if n > 0 {
+		s.intact = max(s.intact, s.sealed[n-1].last.Time+1)
+		s.replace(0, n, nil)
+	}
+}
+
+// purge removes the expired samples that no rule needs, before the cutoff may move backwards.
+func (s *Series) purge() {
+	if newest, found := (&reader{series: s}).seek(0, s.needed()-1, true); found {
+		s.intact = max(s.intact, newest.Time+1)
+		s.remove(0, newest.Time)
+	}
+}
