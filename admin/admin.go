@@ -72,6 +72,7 @@ func (a *Admin) Commands() []*transport.Command {
 		a.slowlogCommand(), a.Large().commandlogCommand(), a.latencyCommand(), a.memoryCommand(), a.moduleCommand(), a.ACL().aclCommand(), a.bgrewriteaofCommand(),
 		changesCommands{a}.command(), regions.Command(func() *regions.Regions { return a.Regions }))
 	all = append(all, searchCommands(a)...)
+	all = append(all, seriesCommands(a)...)
 	if a.Config != nil && !a.Config.Current().ClusterEnabled {
 		command := a.SentinelCommand() // on the port of the pages as soon as the node is one of several
 		if a.OneServer() {

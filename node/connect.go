@@ -31,6 +31,7 @@ func newNode(o Options) *Node {
 
 	n.Captures = captures.New(w, n.leaders)
 	n.Queries = queries.New(w, n.leaders, n.Captures)
+	n.leaders.AddService(core.SvcSeries, n.Queries.ServeSeries)
 	n.delivery = newDelivery(n)
 	n.Lending = newLending(n)
 	n.Forwarder = newForwarder(n)

@@ -98,35 +98,49 @@ type IndexRead struct {
 
 // Read runs on the primary, and returns the slots that it has covered. Nil means all of them.
 func (s *Search) Read(ctx context.Context, read IndexRead) (served *fsm.SlotSet, err error) {
+	failure := s.whenReadable(ctx, read.Wait, func(m *fsm.Machine, at readAttempt) (obstacle error) {
+		var x *search.Index
+		if x, err = s.findLocked(read.IndexRef); err != nil {
+			return nil
+		}
+		if obstacle = readObstacle(m, x, at.now, at.arrival, at.late && read.Incomplete); obstacle == nil {
+			served, _ = m.Owned()
+			err = s.runLocked(ctx, x, read.Run)
+		}
+		return obstacle
+	})
+	return served, cmp.Or(failure, err)
+}
+
+// A readAttempt is one try of a query.
+type readAttempt struct {
+	now     int64  // The time at which the query arrived.
+	arrival uint64 // The log index at that time.
+	late    bool   // The query cannot wait any longer.
+}
+
+// whenReadable confirms the leadership, and calls try under the read lock until it returns no obstacle.
+func (s *Search) whenReadable(ctx context.Context, wait time.Duration, try func(*fsm.Machine, readAttempt) error) error {
 	if !planted.On(planted.QueryUnconfirmed) {
 		if err := s.confirm(); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	now, deadline, arrival := s.state.now(), time.Now().Add(read.Wait), uint64(0)
+	at, deadline := readAttempt{now: s.state.now()}, time.Now().Add(wait)
 	for b := (retry.Backoff{Min: 100 * time.Microsecond, Max: 10 * time.Millisecond, Factor: 2}); ; {
 		var obstacle error
-		late := time.Now().After(deadline)
+		at.late = time.Now().After(deadline)
 		s.state.View(func(m *fsm.Machine) {
-			var x *search.Index
-			if x, err = s.findLocked(read.IndexRef); err != nil {
-				return
-			}
-			arrival = cmp.Or(arrival, m.Index())
-			if obstacle = readObstacle(m, x, now, arrival, late && read.Incomplete); obstacle == nil {
-				served, _ = m.Owned()
-				err = s.runLocked(ctx, x, read.Run)
-			}
+			at.arrival = cmp.Or(at.arrival, m.Index())
+			obstacle = try(m, at)
 		})
 		switch {
-		case obstacle == nil:
-			return served, err
 		case errors.Is(obstacle, errTimeAhead) && ctx.Err() == nil: // See Group.commitFirst.
 			if err := s.primary.propose(&fsm.Unit{}); err != nil {
-				return nil, err
+				return err
 			}
-		case late || !b.Sleep(ctx):
-			return nil, obstacle
+		case obstacle == nil || at.late || !b.Sleep(ctx):
+			return obstacle
 		}
 	}
 }

@@ -84,7 +84,18 @@ func (s *Session) MayUsePrefixes(args [][]byte, prefixes []string, writes bool) 
 
 // LogDeniedPrefixes records in ACL LOG that MayUsePrefixes has caused a command to fail.
 func (s *Session) LogDeniedPrefixes(prefixes []string) {
-	s.logDenied(security.Key, s.aclContext(), strings.Join(prefixes, "* ")+"*", s.User().Name, s.currentInfo())
+	s.LogDeniedKey(strings.Join(prefixes, "* ") + "*")
+}
+
+// MayReadKey reports whether the user may read a key that the current command has found.
+func (s *Session) MayReadKey(args [][]byte, key string) bool {
+	rules := s.User().Rules()
+	return rules.Unlimited() || rules.ReadsKey(s.last, args, s.db, []byte(key))
+}
+
+// LogDeniedKey records in ACL LOG that MayReadKey has caused a command to fail.
+func (s *Session) LogDeniedKey(key string) {
+	s.logDenied(security.Key, s.aclContext(), key, s.User().Name, s.currentInfo())
 }
 
 var moduleErrorCodes = []string{"TRYAGAIN", "UNCERTAIN", "CLUSTERDOWN", "NOPERM", "OOM", "STALETERM"}

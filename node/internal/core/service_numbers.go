@@ -153,4 +153,7 @@ const (
 	SvcPauseWrites byte = 231
 	// SvcCursor reads a cursor: CursorRead -> next ID, total and rows, or nothing if it does not exist.
 	SvcCursor byte = 232
+	// SvcSeries queries time series by label: shard, database, kind and arguments -> served slots and
+	// the part for timeseries.Merge.
+	SvcSeries byte = 233
 )

@@ -52,13 +52,18 @@ type attempt struct {
 func (a *attempt) ask(ctx context.Context) ([][]byte, error) {
 	deadline, _ := ctx.Deadline()
 	a.waitMs = int(max(min(shardWait, time.Until(deadline)/2), 0).Milliseconds())
-	answers, errs := make([][]byte, len(a.shards)), make([]error, len(a.shards))
+	return a.q.askAll(ctx, a.shards, core.SvcQuery, a.append)
+}
+
+// askAll returns the bodies of the shards' answers, and an error unless they cover each slot once.
+func (q *Queries) askAll(ctx context.Context, shards []uint32, service byte, appendRequest func([]byte) []byte) ([][]byte, error) {
+	answers, errs := make([][]byte, len(shards)), make([]error, len(shards))
 	send := func(i int) {
-		body := a.append(wire.AppendNumbers(nil, uint64(a.shards[i])))
-		answers[i], errs[i] = a.q.leaders.SendToLeader(ctx, a.shards[i], core.SvcQuery, body)
+		body := appendRequest(wire.AppendNumbers(nil, uint64(shards[i])))
+		answers[i], errs[i] = q.leaders.SendToLeader(ctx, shards[i], service, body)
 	}
 	var wg sync.WaitGroup
-	for i := 1; i < len(a.shards); i++ {
+	for i := 1; i < len(shards); i++ {
 		wg.Go(func() { send(i) }) // Awaited below.
 	}
 	send(0)
@@ -66,7 +71,7 @@ func (a *attempt) ask(ctx context.Context) ([][]byte, error) {
 	var covered coverage
 	for i, err := range errs {
 		if err != nil {
-			errs[i] = transient{fmt.Errorf("shard %d did not answer: %w", a.shards[i], err)}
+			errs[i] = transient{fmt.Errorf("shard %d did not answer: %w", shards[i], err)}
 		} else if answers[i], errs[i] = covered.read(answers[i]); errors.Is(errs[i], store.ErrOtherIndex) {
 			return nil, errs[i] // Any other error may be due to that.
 		}

@@ -1,0 +1,72 @@
+package queries
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/timeseries"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/store"
+)
+
+// Queries for time series by label use the same rounds as search, but need no catalog.
+
+const seriesTimeout = 10 * time.Second
+
+// Series returns the time series that a query selects, sorted by key.
+func (q *Queries) Series(ctx context.Context, db int, kind timeseries.Kind, args [][]byte) ([]timeseries.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, seriesTimeout)
+	defer cancel()
+	request := append(wire.AppendNumbers(nil, uint64(db)), byte(kind))
+	for _, arg := range args {
+		request = wire.AppendBytes(request, arg)
+	}
+	for b := backoff(); ; {
+		shards, err := q.shards()
+		if err != nil {
+			return nil, err
+		}
+		parts, err := q.askAll(ctx, shards, core.SvcSeries, func(b []byte) []byte { return append(b, request...) })
+		switch _, again := errors.AsType[transient](err); {
+		case err == nil:
+			return timeseries.Merge(parts)
+		case !again:
+			return nil, err
+		case q.n.Stopping() || !b.Sleep(ctx):
+			return nil, outOfTime(err, seriesTimeout)
+		}
+	}
+}
+
+// ServeSeries implements core.SvcSeries. It returns an error if another attempt may succeed.
+func (q *Queries) ServeSeries(ctx context.Context, _ string, body []byte) ([]byte, error) {
+	r := wire.Reader{Rest: body}
+	shard, db, kind := uint32(r.Number()), r.Number(), timeseries.Kind(r.Byte())
+	var args [][]byte
+	for len(r.Rest) > 0 {
+		args = append(args, r.Bytes())
+	}
+	query, err := timeseries.ParseQuery(kind, args)
+	if r.Bad || err != nil || db >= fsm.MostDatabases {
+		return nil, errMalformed
+	}
+	g, err := q.leaders.LedGroup(shard)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, seriesTimeout)
+	defer cancel()
+	part, served, err := g.Search.Series(ctx, int(db), query, shardWait)
+	switch _, final := errors.AsType[timeseries.Error](err); {
+	case final:
+		return refuse(err.Error())
+	case errors.Is(err, store.ErrNoMemory):
+		return refuse("OOM the server has too little memory left for this query")
+	case err != nil:
+		return nil, err
+	}
+	return append(appendServed(served), part...), nil
+}

@@ -1,0 +1,118 @@
+package plain
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
+)
+
+// With four shards, the tags a, b, c and d are in different ones.
+var seriesSetup = [][2]string{
+	{"TS.CREATE k{a} LABELS t raw room x", "OK"}, {"TS.CREATE k{b} LABELS t raw room y", "OK"},
+	{"TS.CREATE sum{a} LABELS t sum", "OK"}, {"TS.CREATE sum{b} LABELS t sum", "OK"},
+	{"TS.CREATERULE k{a} sum{a} AGGREGATION sum 10", "OK"}, {"TS.CREATERULE k{b} sum{b} AGGREGATION sum 10", "OK"},
+	{"TS.MADD k{a} 1 1 k{b} 1 2 k{a} 11 3 k{b} 11 4", "[1 1 11 11]"},
+}
+
+var seriesQueries = [][2]string{
+	{"TS.QUERYINDEX t=(raw,sum) room!=y", "[k{a} sum{a} sum{b}]"}, {"TS.QUERYINDEX t!=raw", "ERR TSDB: please provide"},
+	{"TS.MGET FILTER t=sum", "[[sum{a} [] [0 1]] [sum{b} [] [0 2]]]"},
+	{"TS.MGET LATEST SELECTED_LABELS room FILTER t=sum", "[[sum{a} [[room nil]] [10 3]] [sum{b} [[room nil]] [10 4]]]"},
+	{"TS.MREVRANGE - + COUNT 1 FILTER room=x", "[[k{a} [] [[11 3]]]]"},
+	{
+		"TS.MRANGE 0 99 AGGREGATION avg 10 WITHLABELS FILTER t=raw GROUPBY t REDUCE sum",
+		"[[t=raw [[t raw] [__reducer__ sum] [__source__ k{a},k{b}]] [[0 3] [10 7]]]]",
+	},
+}
+
+var seriesChanges = [][2]string{
+	// A transaction that lacks a destination is rolled back, and then takes effect once.
+	{"MULTI", "OK"}, {"INCR n{c}", "QUEUED"}, {"TS.INCRBY k{a} 1 TIMESTAMP 21", "QUEUED"},
+	{"TS.INCRBY k{b} 1 TIMESTAMP 21", "QUEUED"}, {"EXEC", "[1 21 21]"},
+	// EXISTS alone would not transfer the values of the destinations.
+	{"MULTI", "OK"}, {"EXISTS sum{a} sum{b}", "QUEUED"}, {"TS.MADD k{a} 31 1 k{b} 31 1", "QUEUED"}, {"EXEC", "[2 [31 31]]"},
+	{"EVAL return(redis.call('ts.madd','k{a}',41,2,'k{b}',41,2)) 1 n{c}", "[41 41]"},
+	{"ONCE id TS.MADD k{a} 51 7 k{b} 51 8", "[51 51]"},
+	{"TS.RANGE sum{a} - +", "[[0 1] [10 3] [20 4] [30 1] [40 2]]"}, {"TS.RANGE sum{b} - +", "[[0 2] [10 4] [20 5] [30 1] [40 2]]"},
+	{"MULTI", "OK"}, {"TS.GET sum{a} LATEST", "QUEUED"}, {"TS.GET sum{b} LATEST", "QUEUED"}, {"EXEC", "[[50 7] [50 8]]"},
+	{"WATCH sum{a}", "OK"}, {"TS.ADD k{a} 61 1", "61"}, {"MULTI", "OK"}, {"INCR n{c}", "QUEUED"}, {"EXEC", "nil"},
+
+	{"RENAME k{a} k{c}", "ERR TSDB: a series with a compaction rule"}, {"COPY k{a} k{c}", "1"}, {"RENAME k{c} k{d}", "OK"},
+	{"TS.QUERYINDEX room=x", "[k{a} k{d}]"}, {"PEXPIRE k{d} 1", "1"}, {"DEBUG SLEEP 0.01", "OK"},
+	{"TS.QUERYINDEX room=x", "[k{a}]"}, {"SELECT 1", "OK"}, {"TS.QUERYINDEX room=x", "[]"}, {"SELECT 0", "OK"},
+	{"MULTI", "OK"}, {"TS.QUERYINDEX room=y", "QUEUED"}, {"TS.GET k{a}", "QUEUED"}, {"EXEC", "[[k{b}] [61 1]]"},
+	{"MULTI", "OK"}, {"TS.QUERYINDEX room=y", "QUEUED"}, {"TS.GET sum{a} LATEST", "QUEUED"},
+	{"TS.GET sum{b} LATEST", "QUEUED"}, {"EXEC", "[[k{b}] [60 1] [50 8]]"},
+	{"MULTI", "OK"}, {"TS.QUERYINDEX room=y", "QUEUED"}, {"DEL k{a}", "QUEUED"}, {"EXEC", "EXECABORT"},
+
+	{"ACL SETUSER narrow on >password +@timeseries ~k{a} %W~k{b}", "OK"}, {"AUTH narrow password", "OK"},
+	{"TS.QUERYINDEX t=raw", "[k{a}]"}, {"TS.MGET FILTER t=raw", "NOPERM"}, {"TS.MGET FILTER room=x", "[[k{a}"},
+	{"TS.DELETERULE k{a} sum{a}", "NOPERM"}, {"TS.MADD k{a} 71 1 k{b} 71 1", "[71 71]"}, {"RESET", "RESET"},
+	{"TS.MGET FILTER t=sum", "[[sum{a} [] [60 1]] [sum{b} [] [50 8]]]"}, {"FLUSHALL", "OK"}, {"TS.QUERYINDEX t=raw", "[]"},
+}
+
+func TestTimeSeriesSessions(t *testing.T) {
+	onPlainTopologies(t, func(t *testing.T, c *harness.Cluster, node, other int) {
+		conn := e2e.DialNode(t, c, node)
+		expectSteps(t, conn, seriesSetup)
+		expectSteps(t, e2e.DialNode(t, c, other), seriesQueries)
+		expectSteps(t, conn, seriesChanges)
+	})
+}
+
+func TestTimeSeriesSurviveReload(t *testing.T) {
+	conn := e2e.DialNode(t, e2e.StartStandalone(t, "--enable-debug-command", "yes"), 0)
+	expectSteps(t, conn, seriesSetup)
+	expectSteps(t, conn, [][2]string{{"DEBUG RELOAD", "OK"}})
+	expectSteps(t, conn, seriesQueries)
+}
+
+func TestTimeSeriesInClusterMode(t *testing.T) {
+	c := e2e.StartCluster(t, "--quorate-cross-slot", "yes")
+	for _, step := range seriesSetup {
+		if got := oneLine(e2e.OnCluster(t, c.Addr(0), strings.Fields(step[0])...)); got != step[1] {
+			t.Fatalf("%s: got %q, want %q", step[0], got, step[1])
+		}
+	}
+	for _, conn := range e2e.DialAll(t, c) {
+		expectSteps(t, conn, seriesQueries)
+	}
+}
+
+// TestTimeSeriesDuringMigration also separates sources from their destinations.
+func TestTimeSeriesDuringMigration(t *testing.T) {
+	c := startPlainShards(t, 1)
+	conn, tags := e2e.DialNode(t, c, 1), []string{"{a}", "{b}", "{c}", "{d}"}
+	for _, tag := range tags {
+		expectSteps(t, conn, [][2]string{
+			{"TS.ADD k" + tag + " 0 1 LABELS t raw", "0"}, {"TS.CREATE {a}sum" + tag + " LABELS t sum", "OK"},
+			{"TS.CREATERULE k" + tag + " {a}sum" + tag + " AGGREGATION count 2", "OK"},
+		})
+	}
+	divided := make(chan error, 1)
+	go func() { divided <- c.Divide(t.Context(), 4) }()
+	const total = "TS.MRANGE - + AGGREGATION %s 1000000000 FILTER t=%s GROUPBY t REDUCE sum"
+	n := 0
+	for after := 0; after < 3 && !t.Failed(); after += len(divided) {
+		var steps [][2]string
+		for range 4 {
+			n++
+			for _, tag := range tags { // TS.INCRBY fails if the pipeline is reordered.
+				steps = append(steps, [2]string{fmt.Sprint("TS.INCRBY k", tag, " 1 TIMESTAMP ", n), fmt.Sprint(n)})
+			}
+		}
+		expectSteps(t, conn, append(steps,
+			[2]string{fmt.Sprintf(total, "last", "raw"), fmt.Sprintf("[[t=raw [] [[0 %d]]]]", 4*(n+1))},
+			[2]string{fmt.Sprintf(total, "sum", "sum"), fmt.Sprintf("[[t=sum [] [[0 %d]]]]", 4*n)}))
+	}
+	e2e.Must(t, <-divided)
+	expectSteps(t, conn, [][2]string{
+		{"TS.GET {a}sum{b} LATEST", fmt.Sprintf("[%d 1]", n)}, {"TS.INFO k{b}", fmt.Sprint("[totalSamples ", n+1)},
+		{"TS.MGET LATEST FILTER t=sum", "ERR TSDB: LATEST needs"}, {"TS.DELETERULE k{b} {a}sum{b}", "OK"},
+		{"TS.CREATERULE k{b} {a}sum{b} AGGREGATION count 2", "CROSSSLOT"},
+	})
+	e2e.AwaitEqualReplicas(t, c)
+}
