@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/security"
+	"github.com/quorate/quorate/slots/hashslot"
 )
 
 // This file has what search commands need from a session.
@@ -36,8 +37,12 @@ func (s *Session) executeIsolated(tx transaction) {
 		return
 	}
 	for i, q := range tx.queue {
-		if data := q.node.Item.Data; data != nil && data.Reach == fsm.SeesAll && !s.srv.opts.Router.Cluster() {
-			tx.queue[i].node = separately(q.node)
+		switch data := q.node.Item.Data; {
+		case data == nil, s.srv.opts.Router.Cluster():
+		case data.Reach == fsm.SeesAll:
+			tx.queue[i].node = separately(q.node, -1)
+		case data.ACL&command.TimeSeries != 0 && data.ByPattern != nil && data.ByPattern(q.args):
+			tx.queue[i].node = separately(q.node, int(hashslot.Of(q.args[1])))
 		}
 	}
 	end, err := tx.isolator()(s)
@@ -53,16 +58,17 @@ func (s *Session) executeIsolated(tx transaction) {
 	}
 }
 
-// separately makes a read of all keys, such as KEYS, run outside the transaction's batch. Inside it, the
-// read would try to hold all shards, and wait for the transaction's own pause to end.
-func separately(node *Node) *Node {
+// separately makes a read of keys that it does not name, such as KEYS, run outside the transaction's
+// batch. Inside it, the read would try to lock shards or keys, and wait for the transaction's own pause
+// to end. slot is that of the named key, or -1.
+func separately(node *Node, slot int) *Node {
 	return &Node{Spec: node.Spec, Item: Handler{Conn: &Command{Run: func(s *Session, args [][]byte) {
 		g, problem := s.srv.opts.Router.Route(0)
 		if g == nil {
 			s.Error(problem)
 			return
 		}
-		u := fsm.Unit{Ops: []fsm.Op{{Cmd: node.Item.Data.For(args), Args: args, DB: s.db, Slot: -1}}, Reply: s.Writer, Client: s.id}
+		u := fsm.Unit{Ops: []fsm.Op{{Cmd: node.Item.Data.For(args), Args: args, DB: s.db, Slot: slot}}, Reply: s.Writer, Client: s.id}
 		if err := g.Do(&u); err != nil {
 			s.Error(replyFor(err, false, func() string { return s.srv.opts.Router.Redirect(0) }))
 		}

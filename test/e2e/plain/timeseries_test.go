@@ -93,7 +93,7 @@ func TestTimeSeriesDuringMigration(t *testing.T) {
 		})
 	}
 	divided := make(chan error, 1)
-	go func() { divided <- c.Divide(t.Context(), 4) }()
+	go func() { divided <- c.Divide(t.Context(), 3) }()
 	const total = "TS.MRANGE - + AGGREGATION %s 1000000000 FILTER t=%s GROUPBY t REDUCE sum"
 	n := 0
 	for after := 0; after < 3 && !t.Failed(); after += len(divided) {
