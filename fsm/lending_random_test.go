@@ -51,6 +51,9 @@ func borrowedOrNot(t *testing.T, r *rand.Rand) (compared int) {
 			ops := make([]Op, 1+r.IntN(3))
 			for i := range ops {
 				ops[i] = drawComparable(x)
+				for _, key := range linkedKeys(whole.lead, &ops[i]) { // A first run would request them.
+					keys = append(keys, NeededKey{DB: ops[i].DB, Key: []byte(key), Writes: true})
+				}
 			}
 			op := Op{Tx: ops, Slot: -1}
 			if len(ops) == 1 {
@@ -126,6 +129,9 @@ func drawComparable(x *generator) Op {
 		reach := op.Uses(func(int, []byte, Use) { named++ })
 		about := []string{"OBJECT", "DUMP", "DEBUG", "MEMORY", "ONCE"}
 		c := op.Cmd
+		if c.Name == "TS.CREATERULE" && hashslot.Of(op.Args[1]) != hashslot.Of(op.Args[2]) {
+			continue // Only a shard that has all slots accepts it.
+		}
 		if named > 0 && reach == NamedKeys && c.ACL&command.Scripting == 0 && !hasTip(c, "nondeterministic_output") && !slices.Contains(about, c.Name) &&
 			(c.Parent() == nil || !slices.Contains(about, fmt.Sprint(c.Parent().Name))) {
 			return op
