@@ -199,11 +199,11 @@ func checkBackup(t *testing.T, vs values) {
 		c.fill(t, values{v})
 		must(t, c, "PEXPIREAT", v.key, expiry)
 		path := filepath.Join(t.TempDir(), "backup")
-		_, err := backup.Take(t.Context(), backup.TakeOptions{From: access, To: path})
+		_, err := backup.Take(t.Context(), backup.TakeOptions{From: access, To: path, Progress: io.Discard})
 		noError(t, err)
 		verify := func(different int64) {
 			t.Helper()
-			got, err := backup.Verify(t.Context(), backup.VerifyOptions{From: path, Against: &access, DB: -1})
+			got, err := backup.Verify(t.Context(), backup.VerifyOptions{From: path, Against: &access, DB: -1, Progress: io.Discard})
 			noError(t, err)
 			if got.Compared.Different != different || got.Compared.Equal != 1-different || got.Contents.ByType[v.typeName] != 1 {
 				t.Errorf("Verify finds %v and %+v, want %d different", got.Contents.ByType, got.Compared, different)
@@ -213,7 +213,7 @@ func checkBackup(t *testing.T, vs values) {
 		verify(1)
 		for rebuilt, largeFrom := range []int64{1 << 30, 1} {
 			done, err := backup.Restore(t.Context(), backup.RestoreOptions{
-				From: path, To: access, Flush: true, DB: -1, LargeFrom: largeFrom,
+				From: path, To: access, Flush: true, DB: -1, LargeFrom: largeFrom, Progress: io.Discard,
 			})
 			noError(t, err)
 			if done.Pieces != int64(rebuilt) {

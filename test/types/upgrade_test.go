@@ -1,6 +1,7 @@
 package types
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -33,7 +34,7 @@ func checkOlderServer(t *testing.T, vs values) {
 		noError(t, os.WriteFile(path, file, 0o600))
 		for largeFrom, want := range map[int64]string{0: "of type " + v.typeName, 1: "needs feature level"} {
 			_, err := backup.Restore(t.Context(), backup.RestoreOptions{
-				From: path, To: c.access(), Flush: true, DB: -1, LargeFrom: largeFrom,
+				From: path, To: c.access(), Flush: true, DB: -1, LargeFrom: largeFrom, Progress: io.Discard,
 			})
 			if err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("Restore with LargeFrom %d: got %v, want an error with %q", largeFrom, err, want)
