@@ -115,6 +115,13 @@ func (s *Series) seal() {
 
 // replace puts samples in place of the chunks from i up to j. They must fit into two chunks.
 func (s *Series) replace(i, j int, samples []Sample) {
+	if i == len(s.sealed) && len(samples) > 0 { // Most late samples land here, and need no new list.
+		s.tail = chunk{raw: s.tail.raw}
+		for _, in := range samples {
+			s.Put(in)
+		}
+		return
+	}
 	var made []*chunk
 	size := chunkSamples
 	if len(samples) > size {
