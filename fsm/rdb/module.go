@@ -29,7 +29,12 @@ func (d *Decoder) moduleValue() error {
 }
 
 func (d *Decoder) unknownModule(id uint64) error {
-	return d.unsupported("The RDB file contains module data I can't load: no matching module type '%s'", moduleName(id))
+	const text = "The RDB file contains module data I can't load: no matching module type '%s'"
+	name := moduleName(id)
+	if foreign := foreignTypes[name]; foreign != nil {
+		return d.unsupported(text+": %w; load the other keys from a file without this key", name, foreign)
+	}
+	return d.unsupported(text, name)
 }
 
 // Each item of a module's data begins with one of these.
