@@ -1,0 +1,54 @@
+package sketch
+
+import (
+	"math"
+
+	"github.com/quorate/quorate/fsm/luavm/fmath"
+)
+
+// A filter's false positive rate is at most the sum of its layers' rates. The usual series, 1/2 +
+// 1/4 + 1/8 and so on, approaches the configured rate, so that chance pushes many filters above it.
+// It also makes every layer cost one more hash than the one before. Here, the first layer gets 1/2
+// and layer i gets 1/(4i(i+1)), which add up to 3/4.
+
+const (
+	// Rates outside this range are rounded to it.
+	minErrorRate, maxErrorRate = 1e-24, 0.25
+
+	maxHashes = 128 // More than the last layer needs at minErrorRate.
+)
+
+// BloomOptions are the parameters of a Bloom filter.
+type BloomOptions struct {
+	ErrorRate float64
+	Capacity  int64 // Of the first layer.
+	Expansion int64 // The factor between the capacities of layers, or 0 for a single layer.
+}
+
+// Bytes returns the size of a new filter, or some number above MaxBytes if it is too large.
+func (o BloomOptions) Bytes() int64 {
+	bytes, _ := bloomSize(o.Capacity, o.LayerRate(0))
+	return bytes
+}
+
+// LayerRate returns the false positive rate for which layer i is sized.
+func (o BloomOptions) LayerRate(i int) float64 {
+	rate := min(max(o.ErrorRate, minErrorRate), maxErrorRate)
+	switch {
+	case o.Expansion == 0:
+		return float64(rate * 0.75)
+	case i == 0:
+		return float64(rate / 2)
+	}
+	return rate / float64(4*i*(i+1))
+}
+
+// bloomSize solves rate = (1 - e^(-hashes*items/bits))^hashes for a whole number of hashes.
+func bloomSize(capacity int64, rate float64) (bytes, hashes int64) {
+	k := math.Round(-fmath.Log(rate) / math.Ln2)
+	// False positives do not count toward the capacity, so a full layer has seen more items. The half
+	// item and the extra bit make the formula an upper bound for small layers (Goel and Gupta, 2010).
+	items := float64(float64(capacity)*(1+rate)) + 0.5
+	bits := -k*items/fmath.Log(1-fmath.Pow(rate, 1/k)) + 1
+	return 8 * int64(min(math.Ceil(bits/64), MaxBytes)), int64(k)
+}

@@ -1,0 +1,142 @@
+package sketch
+
+import (
+	"encoding/binary"
+	"math"
+
+	"github.com/quorate/quorate/fsm/commands/sketchcmd/paged"
+)
+
+// An increment raises the item's counter in every row. Raising only the smallest ones (conservative
+// update) would lower the error, but a merge could then not subtract one sketch from another.
+
+const counterBytes = 4
+
+// CountMinOptions are the dimensions of a count-min sketch.
+type CountMinOptions struct{ Width, Depth int64 }
+
+// CountMinFor returns the dimensions at which an estimate exceeds the true count by more than
+// errorRate times the total with at most the given probability. Both must be between 0 and 1.
+func CountMinFor(errorRate, probability float64) CountMinOptions {
+	_, exponent := math.Frexp(probability)
+	return CountMinOptions{Width: int64(min(math.Ceil(2/errorRate), MaxBytes)), Depth: min(int64(1-exponent), MaxDepth)}
+}
+
+// Bytes returns the size of a sketch, or some number above MaxBytes if it is too large.
+func (o CountMinOptions) Bytes() int64 { return min(o.Width, MaxBytes) * o.Depth * counterBytes }
+
+// CountMin is a count-min sketch (Cormode and Muthukrishnan, 2005) with 32-bit counters.
+type CountMin struct {
+	CountMinOptions
+	counters *paged.Array
+	total    int64
+}
+
+// NewCountMin returns an empty sketch. o.Bytes must not exceed MaxBytes.
+func NewCountMin(o CountMinOptions) *CountMin {
+	return &CountMin{CountMinOptions: o, counters: paged.New(o.Bytes())}
+}
+
+// Total returns the sum of all increments.
+func (s *CountMin) Total() int64 { return s.total }
+
+// Cost returns the number of counters that a lookup reads.
+func (s *CountMin) Cost() int64 { return s.Depth }
+
+// Count returns an upper bound on the sum of an item's increments.
+func (s *CountMin) Count(item []byte) int64 { return s.count(hashItem(item)) }
+
+func (s *CountMin) count(h generator) int64 {
+	least := uint32(math.MaxUint32)
+	for row := range s.Depth {
+		least = min(least, s.counters.Uint32(row*s.Width+h.below(s.Width)))
+	}
+	return int64(least)
+}
+
+// Add increases an item's count by n, which must not be negative, and returns the new estimate.
+func (s *CountMin) Add(item []byte, n int64) (int64, error) {
+	h := hashItem(item)
+	count := s.count(h)
+	if n > math.MaxUint32-count || n > math.MaxInt64-s.total {
+		return 0, ErrOverflow
+	}
+	for row := range s.Depth {
+		i := row*s.Width + h.below(s.Width)
+		s.counters.SetUint32(i, uint32(min(int64(s.counters.Uint32(i))+n, math.MaxUint32)))
+	}
+	s.total += n
+	return count + n, nil
+}
+
+// Merge replaces the counts with the weighted sum of the sources, which must have the dimensions of
+// s and may include it.
+func (s *CountMin) Merge(sources []*CountMin, weights []int64) error {
+	total, ok := mergedTotal(sources, weights)
+	if !ok {
+		return ErrOverflow
+	}
+	counters := paged.New(s.Bytes())
+	for offset := int64(0); offset < counters.Len(); offset += paged.PageSize {
+		if !mergePage(counters.Edit(offset), offset, sources, weights) {
+			return ErrOverflow
+		}
+	}
+	s.counters, s.total = counters, total
+	return nil
+}
+
+// mergedTotal also checks that the weights are so small that no sum of counters exceeds 64 bits.
+func mergedTotal(sources []*CountMin, weights []int64) (total int64, ok bool) {
+	weightLeft, totalLeft := int64(math.MaxInt32), int64(math.MaxInt64)
+	for i, w := range weights {
+		size := max(w, -w)
+		if w < -weightLeft || w > weightLeft || w != 0 && sources[i].total > totalLeft/size {
+			return 0, false
+		}
+		weightLeft -= size
+		totalLeft -= size * sources[i].total
+		total += w * sources[i].total
+	}
+	return total, total >= 0
+}
+
+func mergePage(dst []byte, offset int64, sources []*CountMin, weights []int64) bool {
+	var buf [paged.PageSize / counterBytes]int64
+	sums := buf[:len(dst)/counterBytes]
+	for i, w := range weights {
+		page := sources[i].counters.View(offset)
+		for j := range sums {
+			sums[j] += w * int64(binary.LittleEndian.Uint32(page[j*counterBytes:]))
+		}
+	}
+	for j, sum := range sums {
+		if sum < 0 || sum > math.MaxUint32 {
+			return false
+		}
+		binary.LittleEndian.PutUint32(dst[j*counterBytes:], uint32(sum))
+	}
+	return true
+}
+
+// Clone implements Sketch.
+func (s *CountMin) Clone() Sketch { return &CountMin{s.CountMinOptions, s.counters.Clone(), s.total} }
+
+// MemUsage implements Sketch.
+func (s *CountMin) MemUsage() int64 { return baseCost + paged.MemUsage(s.Bytes()) }
+
+// Image implements Sketch.
+func (s *CountMin) Image() Image {
+	return Image{[]uint64{uint64(s.Width), uint64(s.Depth), uint64(s.total)}, []Section{s.counters}}
+}
+
+// OpenCountMin reverses CountMin.Image.
+func OpenCountMin(fields []uint64, sections []*paged.Array) (Sketch, error) {
+	r, s := fieldReader{rest: fields}, &CountMin{}
+	s.Width, s.Depth, s.total = r.integer(1, MaxBytes), r.integer(1, MaxDepth), r.integer(0, math.MaxInt64)
+	if !r.valid() || len(sections) != 1 || sections[0].Len() != s.Bytes() {
+		return nil, ErrInvalid
+	}
+	s.counters = sections[0]
+	return s, nil
+}

@@ -1,0 +1,165 @@
+package sketch
+
+import (
+	"math"
+	"slices"
+
+	"github.com/quorate/quorate/fsm/commands/sketchcmd/paged"
+)
+
+// Limits of a t-digest.
+const (
+	MaxCompression = 25_000
+
+	maxWeight = 1 << 52 // Up to here, a float64 holds every half rank exactly.
+)
+
+const centroidBytes = 16
+
+// TDigestOptions are the parameters of a t-digest.
+type TDigestOptions struct{ Compression int64 }
+
+// Capacity returns how many centroids and unmerged observations fit, as Redis reports it.
+func (o TDigestOptions) Capacity() int64 { return 6*o.Compression + 10 }
+
+// Bytes returns the size of a digest.
+func (o TDigestOptions) Bytes() int64 { return o.Capacity() * centroidBytes }
+
+// TDigest is a merging t-digest (Dunning and Ertl, 2019). Its exported fields are read-only.
+type TDigest struct {
+	TDigestOptions
+	Merged, Unmerged int64 // The numbers of centroids, and of observations that follow them in nodes.
+	Weight           int64 // The number of all observations.
+	Compressions     int64
+
+	lowest, highest float64
+	nodes           *paged.Array
+}
+
+// NewTDigest returns an empty digest.
+func NewTDigest(o TDigestOptions) *TDigest {
+	return &TDigest{TDigestOptions: o, nodes: paged.New(o.Bytes())}
+}
+
+// Reset removes all observations.
+func (t *TDigest) Reset() { *t = *NewTDigest(t.TDigestOptions) }
+
+// Cost estimates the steps of sorting and merging the nodes.
+func (t *TDigest) Cost() int64 { return 32 * (t.Merged + t.Unmerged) }
+
+// Range returns the smallest and the largest observation, which are NaN if there is none.
+func (t *TDigest) Range() (lowest, highest float64) {
+	if t.Weight == 0 {
+		return math.NaN(), math.NaN()
+	}
+	return t.lowest, t.highest
+}
+
+// Add records observations, which must be finite.
+func (t *TDigest) Add(values ...float64) error {
+	if t.Weight+int64(len(values)) > maxWeight {
+		return ErrOverflow
+	}
+	for _, v := range values {
+		if t.Merged+t.Unmerged == t.Capacity() {
+			t.store(t.appendNodes(nil))
+		}
+		v = positiveZero(v)
+		t.setNode(t.Merged+t.Unmerged, centroid{v, 1})
+		t.Unmerged++
+		t.include(v, v, 1)
+	}
+	return nil
+}
+
+// MergeTDigests returns a new digest with the observations of all sources.
+func MergeTDigests(o TDigestOptions, sources []*TDigest) (*TDigest, error) {
+	t := NewTDigest(o)
+	var nodes []centroid
+	for _, s := range sources {
+		if s.Weight == 0 {
+			continue
+		}
+		if t.include(s.lowest, s.highest, s.Weight); t.Weight > maxWeight {
+			return nil, ErrOverflow
+		}
+		nodes = s.appendNodes(nodes)
+	}
+	if t.Weight > 0 {
+		t.store(nodes)
+	}
+	return t, nil
+}
+
+func (t *TDigest) include(lowest, highest float64, weight int64) {
+	if t.Weight > 0 {
+		lowest, highest = min(lowest, t.lowest), max(highest, t.highest)
+	}
+	t.lowest, t.highest, t.Weight = lowest, highest, t.Weight+weight
+}
+
+// store compresses nodes, and makes the result the digest's content.
+func (t *TDigest) store(nodes []centroid) {
+	nodes = t.compress(nodes)
+	for i, c := range nodes {
+		t.setNode(int64(i), c)
+	}
+	t.Merged, t.Unmerged, t.Compressions = int64(len(nodes)), 0, increment(t.Compressions)
+}
+
+func (t *TDigest) node(i int64) centroid {
+	return centroid{positiveZero(math.Float64frombits(t.nodes.Uint64(2 * i))), int64(t.nodes.Uint64(2*i + 1))}
+}
+
+func (t *TDigest) setNode(i int64, c centroid) {
+	t.nodes.SetUint64(2*i, math.Float64bits(c.mean))
+	t.nodes.SetUint64(2*i+1, uint64(c.weight))
+}
+
+func (t *TDigest) appendNodes(dst []centroid) []centroid {
+	dst = slices.Grow(dst, int(t.Merged+t.Unmerged))
+	for i := range t.Merged + t.Unmerged {
+		dst = append(dst, t.node(i))
+	}
+	return dst
+}
+
+// Clone implements Sketch.
+func (t *TDigest) Clone() Sketch {
+	clone := *t
+	clone.nodes = t.nodes.Clone()
+	return &clone
+}
+
+// MemUsage implements Sketch.
+func (t *TDigest) MemUsage() int64 { return baseCost + paged.MemUsage(t.Bytes()) }
+
+// Image implements Sketch.
+func (t *TDigest) Image() Image {
+	return Image{[]uint64{
+		uint64(t.Compression), uint64(t.Merged), uint64(t.Unmerged), uint64(t.Compressions),
+		math.Float64bits(t.lowest), math.Float64bits(t.highest),
+	}, []Section{t.nodes}}
+}
+
+// OpenTDigest reverses TDigest.Image.
+func OpenTDigest(fields []uint64, sections []*paged.Array) (Sketch, error) {
+	r, t := fieldReader{rest: fields}, &TDigest{}
+	t.Compression = r.integer(1, MaxCompression)
+	t.Merged = r.integer(0, t.Capacity())
+	t.Unmerged, t.Compressions = r.integer(0, t.Capacity()-t.Merged), r.integer(0, math.MaxInt64)
+	t.lowest = r.float(-math.MaxFloat64, math.MaxFloat64)
+	t.highest = r.float(t.lowest, math.MaxFloat64)
+	if !r.valid() || len(sections) != 1 || sections[0].Len() != t.Bytes() {
+		return nil, ErrInvalid
+	}
+	t.nodes = sections[0]
+	for i := range t.Merged + t.Unmerged {
+		c := t.node(i)
+		if inRange := t.lowest <= c.mean && c.mean <= t.highest; !inRange || c.weight < 1 || c.weight > maxWeight-t.Weight {
+			return nil, ErrInvalid
+		}
+		t.Weight += c.weight
+	}
+	return t, nil
+}
