@@ -1,0 +1,92 @@
+package sketchcmd
+
+import (
+	"math"
+	"slices"
+
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/commands/sketchcmd/sketch"
+)
+
+func parseDimensions(p *parser) sketch.CountMinOptions {
+	return sketch.CountMinOptions{
+		Width: p.integer(1, math.MaxInt64, "CMS: invalid width", ""),
+		Depth: p.integer(1, sketch.MaxDepth, "CMS: invalid depth", ""),
+	}
+}
+
+func parseTolerances(p *parser) sketch.CountMinOptions {
+	return sketch.CountMinFor(p.fraction("CMS: invalid overestimation value", ""), p.fraction("CMS: invalid prob value", ""))
+}
+
+func countMinIncrBy(c *call.WriteCall) {
+	if len(c.Args)%2 != 0 {
+		c.Error(call.ErrArity("cms.incrby"))
+		return
+	}
+	p := newParser(c.Args)
+	all := parseAll(p, func(p *parser) increment {
+		return increment{p.next(), p.integer(0, math.MaxInt64, "CMS: Cannot parse number", "CMS: Number cannot be negative")}
+	})
+	s, ok := modify[*sketch.CountMin](c, countMin, required)
+	if !ok || p.failed(&c.Request) || !charge(&c.ReadCall, 2*int64(len(all))*s.Cost()) {
+		return
+	}
+	var effect itemEffect
+	before := s.Total()
+	c.Array(len(all))
+	for i, in := range all {
+		count, err := s.Add(in.item, in.n)
+		if effect.note(c.Args, 2+2*i, 4+2*i, err); err != nil {
+			c.Error("CMS: INCRBY overflow")
+		} else {
+			c.Int(count)
+		}
+	}
+	if s.Total() != before {
+		effect.announce(c, "cms.incrby")
+	}
+}
+
+func parseCountMinMerge(p *parser) (keys [][]byte, weights []int64) {
+	n := p.integer(1, math.MaxInt64, "CMS: invalid numkeys", "CMS: Number of keys must be positive")
+	keys = p.take(n, "CMS: wrong number of keys")
+	if !p.more() {
+		return keys, slices.Repeat([]int64{1}, len(keys))
+	}
+	p.require(p.word("WEIGHTS"), "CMS: wrong number of keys")
+	p.require(int64(len(p.rest)) == n, "CMS: wrong number of keys/weights")
+	return keys, parseAll(p, func(p *parser) int64 { return p.integer(math.MinInt64, math.MaxInt64, "CMS: invalid weight value", "") })
+}
+
+func countMinMerge(c *call.WriteCall) {
+	p := newParser(c.Args)
+	keys, weights := parseCountMinMerge(p)
+	if p.failed(&c.Request) {
+		return
+	}
+	s, ok := modify[*sketch.CountMin](c, countMin, required)
+	if !ok {
+		return
+	}
+	differs := func(source *sketch.CountMin) bool { return source.CountMinOptions != s.CountMinOptions }
+	switch sources, ok := findSources[*sketch.CountMin](c, countMin, keys); {
+	case slices.ContainsFunc(sources, differs):
+		c.Error("CMS: width/depth is not equal")
+	case !ok || !charge(&c.ReadCall, int64(len(sources))*s.Width*s.Depth):
+	case s.Merge(sources, weights) != nil:
+		c.Error("CMS: MERGE overflow")
+	default:
+		changed(c, "cms.merge")
+		c.OK()
+	}
+}
+
+func countMinInfo(c *call.ReadCall) {
+	if s, ok := find[*sketch.CountMin](c, countMin, required); ok {
+		c.Map(3)
+		replyField(c, "width", s.Width)
+		replyField(c, "depth", s.Depth)
+		replyField(c, "count", s.Total())
+	}
+}

@@ -1,0 +1,66 @@
+package sketchcmd
+
+import (
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/commands/sketchcmd/paged"
+	"github.com/quorate/quorate/fsm/commands/sketchcmd/sketch"
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/rules"
+)
+
+// A kind describes one of the five types.
+type kind struct {
+	prefix                string // Of its commands.
+	acl                   command.Categories
+	open                  func(fields []uint64, sections []*paged.Array) (sketch.Sketch, error)
+	errMissing, errExists string
+
+	typ *keyspace.ObjectType
+}
+
+var (
+	bloom = newKind("MBbloom--", "quor-blom", kind{
+		prefix: "BF.", acl: command.Bloom, open: sketch.OpenBloom,
+		errMissing: "ERR not found", errExists: "ERR item exists",
+	})
+	cuckoo = newKind("MBbloomCF", "quor-cuck", kind{
+		prefix: "CF.", acl: command.Cuckoo, open: sketch.OpenCuckoo,
+		errMissing: "ERR not found", errExists: "ERR item exists",
+	})
+	countMin = newKind("CMSk-TYPE", "quor-cmsk", kind{
+		prefix: "CMS.", acl: command.CMS, open: sketch.OpenCountMin,
+		errMissing: "CMS: key does not exist", errExists: "CMS: key already exists",
+	})
+	topK = newKind("TopK-TYPE", "quor-topk", kind{
+		prefix: "TOPK.", acl: command.TopK, open: sketch.OpenTopK,
+		errMissing: "TopK: key does not exist", errExists: "TopK: key already exists",
+	})
+	tdigest = newKind("TDIS-TYPE", "quor-tdig", kind{
+		prefix: "TDIGEST.", acl: command.TDigest, open: sketch.OpenTDigest,
+		errMissing: "ERR T-Digest: key does not exist", errExists: "ERR T-Digest: key already exists",
+	})
+)
+
+func newKind(name, id string, k kind) *kind {
+	k.typ = &keyspace.ObjectType{
+		Name: name, ID: rdb.ModuleID(id, encodingVersion), Level: int(rules.Sketches),
+		Decode: k.decode, Rebuild: k.rebuild,
+	}
+	return &k
+}
+
+// object is the value of a key. Its content is a sketch of its type, or a *partial.
+type object struct {
+	typ     *keyspace.ObjectType
+	content sketch.Sketch
+}
+
+// Type implements keyspace.Object.
+func (o *object) Type() *keyspace.ObjectType { return o.typ }
+
+// MemUsage implements keyspace.Object.
+func (o *object) MemUsage() int { return int(o.content.MemUsage()) }
+
+// Clone implements keyspace.Object.
+func (o *object) Clone() keyspace.Object { return &object{o.typ, o.content.Clone()} }
