@@ -1,8 +1,9 @@
 package rdb
 
-// Quorate has the commands of several module types, but not their encodings, which are undocumented.
-// Skipping such a key would lose data silently, and a filter that is loaded with a different hash
-// function would report false negatives. So the value is refused, with advice on how to move it.
+// Quorate has the commands of several module types, but not their encodings, which are
+// undocumented. Skipping such a key would lose data silently, and a filter that is loaded with a
+// different hash function would report false negatives. So the value is refused, with advice on how
+// to move it.
 
 // A ForeignTypeError reports a value whose type Quorate supports only in an encoding of its own.
 type ForeignTypeError struct {

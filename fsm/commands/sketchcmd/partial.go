@@ -8,7 +8,8 @@ import (
 )
 
 // Commands refuse a value until LOADCHUNK has delivered all of it. Creating an empty filter and
-// filling it in would be simpler, but a lost chunk would then cause false negatives without an error.
+// filling it in would be simpler, but a lost chunk would then cause false negatives without an
+// error.
 
 // partial is a sketch of which the header and the beginning of the body have arrived. It allocates
 // only what has arrived, whatever the header claims.

@@ -20,7 +20,8 @@ type counter interface {
 	Count(item []byte) int64
 }
 
-// shape says whether a command replies with one result, or with an array that has one for each item.
+// shape says whether a command replies with one result, or with an array that has one for each
+// item.
 type shape bool
 
 const single, multiple shape = false, true

@@ -9,7 +9,8 @@ import (
 )
 
 // Files and chunks both carry a sketch as a header and a body. The header is a sequence of varints:
-// the number of fields, the fields, and the size of each section. The body is all sections in order.
+// the number of fields, the fields, and the size of each section. The body is all sections in
+// order.
 
 const maxHeaderBytes = 32 << 10 // More than a Bloom filter with the most layers needs.
 

@@ -35,7 +35,8 @@ type group struct {
 	owned uint64 // A bit for each page that no clone uses. If none is set, a clone may use pages.
 }
 
-// New returns an array of size zero bytes. Pages are allocated separately, so that each can be freed.
+// New returns an array of size zero bytes. Pages are allocated separately, so that each can be
+// freed.
 func New(size int64) *Array {
 	a := &Array{}
 	for a.size < size {

@@ -2,8 +2,8 @@ package sketch
 
 import "slices"
 
-// Compaction runs only on request. Running it after some share of deletions, without a request, would
-// let a single deletion stall the shard for as long as it takes to scan the filter.
+// Compaction runs only on request. Running it after some share of deletions, without a request,
+// would let a single deletion stall the shard for as long as it takes to scan the filter.
 
 // CompactionCost returns an upper bound on the steps of Compact.
 func (f *Cuckoo) CompactionCost() int64 {
@@ -11,8 +11,8 @@ func (f *Cuckoo) CompactionCost() int64 {
 	return slots + slots*f.Cost()
 }
 
-// Compact moves fingerprints from the newest layer to free slots of older ones, and removes the layer
-// if it becomes empty, until one does not. It reports whether it has changed anything.
+// Compact moves fingerprints from the newest layer to free slots of older ones, and removes the
+// layer if it becomes empty, until one does not. It reports whether it has changed anything.
 func (f *Cuckoo) Compact() (changed bool) {
 	for len(f.layers) > 1 {
 		last := len(f.layers) - 1

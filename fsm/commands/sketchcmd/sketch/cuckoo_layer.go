@@ -67,8 +67,8 @@ func (l cuckooLayer) swap(slot int64, fingerprint byte) (old byte) {
 	return old
 }
 
-// displace inserts e, whose buckets are full, by moving other entries to their alternate buckets. If
-// that fails, it moves them all back.
+// displace inserts e, whose buckets are full, by moving other entries to their alternate buckets.
+// If that fails, it moves them all back.
 func (l cuckooLayer) displace(e cuckooEntry, iterations int64, budget Budget) bool {
 	random, path := generator{e.bucket, goldenStep}, make([]int64, 0, 32)
 	for range iterations {

@@ -6,9 +6,10 @@ import (
 	"slices"
 )
 
-// The paper limits centroids with scale functions: the arcsine (k1) is accurate near the median, and
-// the logarithm (k3) in the tails. We apply the limits of both, in the form of their derivatives.
-// These need only basic arithmetic, which is faster and gives the same result on all architectures.
+// The paper limits centroids with scale functions: the arcsine (k1) is accurate near the median,
+// and the logarithm (k3) in the tails. We apply the limits of both, in the form of their
+// derivatives. These need only basic arithmetic, which is faster and gives the same result on all
+// architectures.
 
 // tailFactor, divided by the compression, limits a centroid relative to the weight beyond it.
 const tailFactor = 32
@@ -62,8 +63,8 @@ func interpolate(a, b, fraction float64) float64 {
 	return min(a+float64((b-a)*fraction), b)
 }
 
-// positiveZero replaces -0 with 0. Nodes that compare as equal are then identical, so that the state
-// does not depend on the sorting algorithm.
+// positiveZero replaces -0 with 0. Nodes that compare as equal are then identical, so that the
+// state does not depend on the sorting algorithm.
 func positiveZero(f float64) float64 {
 	if f == 0 {
 		return 0

@@ -38,8 +38,8 @@ func (t *TDigest) Distribution() *Distribution {
 // Quantile estimates the value below which a fraction q of the observations lie.
 func (d *Distribution) Quantile(q float64) float64 { return d.valueAt(float64(q * float64(d.weight))) }
 
-// ByRank estimates the observation with a rank, where 0 is the smallest, or the largest if reverse is
-// set. Beyond the last observation, it returns an infinity.
+// ByRank estimates the observation with a rank, where 0 is the smallest, or the largest if reverse
+// is set. Beyond the last observation, it returns an infinity.
 func (d *Distribution) ByRank(rank int64, reverse bool) float64 {
 	if reverse {
 		rank = d.weight - 1 - rank

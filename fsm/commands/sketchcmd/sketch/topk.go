@@ -65,8 +65,8 @@ func (t *TopK) Count(item []byte) (count int64) {
 // Fits reports whether the sketch stays within MaxBytes if it lists items of this total length.
 func (t *TopK) Fits(bytes int64) bool { return t.buckets.Len()+t.ranking.Len()+bytes <= MaxBytes }
 
-// Add counts n occurrences of an item that Fits, in up to n*Cost steps. It returns the item that this
-// expels from the list, whose count is zero if there is none.
+// Add counts n occurrences of an item that Fits, in up to n*Cost steps. It returns the item that
+// this expels from the list, whose count is zero if there is none.
 func (t *TopK) Add(item []byte, n int64) (expelled Ranked) {
 	h := hashItem(item)
 	fingerprint, count := uint32(h.next()), int64(0)
@@ -95,8 +95,8 @@ func (t *TopK) addToBucket(i int64, fingerprint uint32, n int64) int64 {
 	return count
 }
 
-// decay applies n collisions to a count. If the count reaches zero, that collision and the later ones
-// are left for the new item.
+// decay applies n collisions to a count. If the count reaches zero, that collision and the later
+// ones are left for the new item.
 func (t *TopK) decay(count, n int64) (newCount, left int64) {
 	if count == 0 {
 		return 0, n

@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/paged"
 )
 
-// The first write after a clone copies the whole heap and its index, but not the items. A persistent
-// tree would avoid that, but it would slow down every write, and k is usually small.
+// The first write after a clone copies the whole heap and its index, but not the items. A
+// persistent tree would avoid that, but it would slow down every write, and k is usually small.
 
 const (
 	rankingCost = 256 // Bytes of a ranking and its smallest index.
@@ -50,7 +50,8 @@ func (r *ranking) memUsage() int64 {
 	return rankingCost + int64(len(r.heap))*rankedCost + int64(len(r.index))*indexCost + r.bytes
 }
 
-// offer lists an item whose count is at least the smallest, and returns the element that it replaces.
+// offer lists an item whose count is at least the smallest, and returns the element that it
+// replaces.
 func (r *ranking) offer(item []byte, count int64) (expelled Ranked) {
 	if i, ok := r.index[string(item)]; ok {
 		r.sink(i, Ranked{r.heap[i].Item, max(count, r.heap[i].Count)})
