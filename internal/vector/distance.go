@@ -25,8 +25,12 @@ type space struct {
 func newSpace(p Params) space {
 	k := fastestKernels(p.Type)
 	s := space{Params: p, kernel: k.dot, blockBytes: p.Dim / lanes * lanes * p.Type.Size()}
-	if p.Metric == L2 {
+	switch p.Metric {
+	case L2:
 		s.kernel = k.l2
+	case Hamming:
+		s.kernel = differingBits
+	case IP, Cosine:
 	}
 	return s
 }

@@ -7,6 +7,8 @@ package vector
 // missing, and memory bandwidth limits a search anyway. The explicit conversions around products
 // keep the compiler from fusing.
 
+import "math/bits"
+
 // lanes is the number of elements in a block.
 const lanes = 32
 
@@ -103,6 +105,14 @@ func l2Float64(a, b []byte, _ *byte) float64 {
 		s3 += square(float64At(a, 3) - float64At(b, 3))
 	}
 	return (s0 + s1) + (s2 + s3)
+}
+
+func differingBits(a, b []byte, _ *byte) float64 {
+	sum := 0
+	for ; len(a) >= 16 && len(b) >= 16; a, b = a[16:], b[16:] {
+		sum += bits.OnesCount64(le.Uint64(a)^le.Uint64(b)) + bits.OnesCount64(le.Uint64(a[8:])^le.Uint64(b[8:]))
+	}
+	return float64(sum)
 }
 
 func square(x float64) float64 { return float64(x * x) }

@@ -13,15 +13,18 @@ const (
 	L2     Metric = iota // squared Euclidean distance
 	IP                   // 1 minus the dot product
 	Cosine               // 1 minus the cosine of the angle, or 1 if either vector is zero
+
+	// Hamming counts differing bits. It needs Uint8 and a PaddedDim. ParseMetric does not accept it.
+	Hamming
 )
 
-var metricNames = []string{"L2", "IP", "COSINE"}
+var metricNames = []string{"L2", "IP", "COSINE", "HAMMING"}
 
 // String returns the name of the metric in upper case.
 func (m Metric) String() string { return metricNames[m] }
 
 // ParseMetric returns the metric with the given name, ignoring case.
-func ParseMetric(name string) (Metric, bool) { return parseName[Metric](metricNames, name) }
+func ParseMetric(name string) (Metric, bool) { return parseName[Metric](metricNames[:Hamming], name) }
 
 func parseName[T ~uint8](names []string, name string) (T, bool) {
 	for i, known := range names {
@@ -35,7 +38,7 @@ func parseName[T ~uint8](names []string, name string) (T, bool) {
 // Params describes an index. The caller validates the ranges.
 type Params struct {
 	Type   Type
-	Dim    int // elements per vector, 1 to 32768
+	Dim    int // elements per vector, 1 to 32768; up to 65536 for Cosine, except with Uint8
 	Metric Metric
 	Graph  bool // maintain an HNSW graph; if false, M and EFConstruction are ignored
 

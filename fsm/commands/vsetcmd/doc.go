@@ -1,7 +1,5 @@
-// Package vsetcmd implements vector sets.
+// Package vsetcmd implements the vector sets of Redis 8: VADD, VSIM and their family.
+//
+// This package has the commands, the quantization and the encoding. Package vectorset stores and
+// searches the elements, and package filter evaluates FILTER expressions.
 package vsetcmd
-
-import "github.com/quorate/quorate/fsm/call"
-
-// Family lists the commands and types.
-var Family = call.Family{}

@@ -1,0 +1,89 @@
+package vsetcmd
+
+import (
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/vector"
+	"github.com/quorate/quorate/internal/vector/vectorset"
+	"github.com/quorate/quorate/rules"
+)
+
+var objectType = &keyspace.ObjectType{
+	Name: "vectorset", ID: rdb.ModuleID("QuorateVS", ownVersion), Level: int(rules.VectorSets),
+	Decode: decode, Rebuild: rebuild,
+}
+
+// These limits and defaults are those of Redis.
+const (
+	maxDim         = 1 << 16
+	minM, maxM     = 4, 4096
+	maxEF          = 1_000_000
+	defaultM       = 16
+	defaultBuildEF = 200
+)
+
+// settings are fixed by the VADD that creates a set.
+type settings struct {
+	quantization quantization
+	dim          int
+	inputDim     int // The dimension before REDUCE, or 0 without it.
+	m, ef        int
+}
+
+func (s *settings) valid() bool {
+	return s.quantization <= oneBit && s.dim >= 1 && s.dim <= maxDim &&
+		(s.inputDim == 0 || s.inputDim >= s.dim && s.inputDim <= maxDim) &&
+		s.m >= minM && s.m <= maxM && s.ef >= 1 && s.ef <= maxEF
+}
+
+func (s *settings) newSpace() *vector.Space {
+	p := vector.Params{Type: vector.Float32, Metric: vector.Cosine, Dim: vector.PaddedDim(s.dim)}
+	switch s.quantization {
+	case eightBits:
+		p.Type = vector.Int8
+	case oneBit:
+		p.Type, p.Metric, p.Dim = vector.Uint8, vector.Hamming, vector.PaddedDim(s.rawBytes())
+	case unquantized:
+	}
+	return vector.NewSpace(p)
+}
+
+// A set is the value of a key. It is never empty there.
+type set struct {
+	*vectorset.Set
+	settings
+}
+
+func newSet(s settings) *set { return &set{vectorset.New(s.newSpace()), s} }
+
+// Type implements keyspace.Object.
+func (s *set) Type() *keyspace.ObjectType { return objectType }
+
+// Clone implements keyspace.Object.
+func (s *set) Clone() keyspace.Object { return &set{s.Set.Clone(), s.settings} }
+
+// element returns nil if the element or the set is missing.
+func (s *set) element(name []byte) *vectorset.Element {
+	if s == nil {
+		return nil
+	}
+	return s.Get(string(name))
+}
+
+func find(c *call.ReadCall) (*set, bool) { return call.FindObject[*set](c, c.Args[1], objectType) }
+
+func modify(c *call.WriteCall) (*set, bool) { return call.ModifyObject[*set](c, c.Args[1], objectType) }
+
+// unlocked arranges for finish to complete a read on a clone, without the shard's lock. It returns
+// false if the caller must reply at once: for a small set, and in a script, MULTI or log entry.
+func unlocked(c *call.ReadCall, finish func(*call.ReadCall, *set)) bool {
+	return c.InSteps(c.Peek(c.Args[1]), func(c *call.ReadCall, f *keyspace.Frozen) call.Steps {
+		clone := f.Object().(*set)
+		return call.Steps{
+			Gather: func(from int) int { return from + 1 },
+			Keep:   func() {},
+			Finish: func() { finish(c, clone) },
+		}
+	})
+}
