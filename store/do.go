@@ -20,7 +20,7 @@ func (g *Group) Do(u *fsm.Unit) error {
 		return g.Participant.run(u)
 	}
 	g.awaitPieces(u)
-	if g.Search.graphs.congested.Load() != nil && u.Held == 0 {
+	if g.Search.graphs.anyCongested() && u.Held == 0 {
 		if g.Search.graphs.delay(u) && u.Abandoned != nil && u.Abandoned() {
 			return ErrAbandoned
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/search"
 	"github.com/quorate/quorate/internal/vector"
+	"github.com/quorate/quorate/internal/vector/vectorset"
 )
 
 // graphs links the pending vectors of a replica's indexes into their HNSW graphs. It does not need the
@@ -140,20 +141,23 @@ func (gs *graphs) work(stop <-chan struct{}) bool {
 	busy := slices.Clone(gs.all)
 	defer gs.measure()
 	for end := time.Now().Add(graphInterval); len(busy) > 0 && time.Now().Before(end); gs.measure() {
-		busy = slices.DeleteFunc(busy, func(g *graph) bool {
-			if !takeTurn(stop) {
-				return true
-			}
-			defer giveTurn()
-			for start := time.Now(); time.Since(start) < timeSlice; {
-				if !g.Work() {
-					return true
-				}
-			}
-			return false
-		})
+		busy = slices.DeleteFunc(busy, func(g *graph) bool { return !workOneTurn(stop, g.Work) })
 	}
 	return len(busy) > 0
+}
+
+// workOneTurn repeats step for one time slice. It returns false if step did, or if stop is closed.
+func workOneTurn(stop <-chan struct{}, step func() bool) bool {
+	if !takeTurn(stop) {
+		return false
+	}
+	defer giveTurn()
+	for start := time.Now(); time.Since(start) < timeSlice; {
+		if !step() {
+			return false
+		}
+	}
+	return true
 }
 
 func (gs *graphs) measure() {
@@ -171,7 +175,9 @@ func (gs *graphs) measure() {
 	}
 }
 
-// delay holds back a batch while it would add to a congested index, but not beyond maxWriteDelay.
+func (gs *graphs) anyCongested() bool { return gs.congested.Load() != nil || vectorset.AnyCongested() }
+
+// delay holds back a batch while it would add to a congested graph, but not beyond maxWriteDelay.
 func (gs *graphs) delay(u *fsm.Unit) (waited bool) {
 	const poll = 2 * time.Millisecond
 	for end := time.Now().Add(maxWriteDelay); gs.affects(u) && time.Now().Before(end); waited = true {
@@ -181,6 +187,9 @@ func (gs *graphs) delay(u *fsm.Unit) (waited bool) {
 }
 
 func (gs *graphs) affects(u *fsm.Unit) (found bool) {
+	if growsCongestedSet(u) {
+		return true
+	}
 	congested := gs.congested.Load()
 	for i := 0; congested != nil && i < len(u.Ops) && !found; i++ {
 		if u.Ops[i].Growth() == 0 {

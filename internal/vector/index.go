@@ -40,6 +40,9 @@ type Index struct {
 func New(p Params) *Index {
 	s := &store{space: newSpace(p), vectorBytes: p.blobBytes(), memory: new(memory)}
 	x := &Index{store: s}
+	if p.Shared {
+		s.blank = make([]byte, s.vectorBytes)
+	}
 	if p.Graph {
 		s.bottomLinks = 2 * p.M
 		x.graph = &graph{store: s, byHash: map[uint64]ID{}}
@@ -50,14 +53,14 @@ func New(p Params) *Index {
 	return x
 }
 
-// Add stores a copy of blob, which must have passed Params.Check. Searches find it immediately.
+// Add stores blob, which must have passed Params.Check. Searches find it immediately.
 // After Close, Add does nothing and returns 0.
 func (x *Index) Add(blob []byte) ID {
 	if x.closed.Load() {
 		return 0
 	}
 	s, id := x.store, x.allocate()
-	copy(s.blob(id), blob)
+	s.setBlob(id, blob)
 	*s.node(id) = node{norm: s.newPoint(s.blob(id)).norm}
 
 	x.mu.Lock()

@@ -41,6 +41,7 @@ type Params struct {
 	Dim    int // elements per vector, 1 to 32768; up to 65536 for Cosine, except with Uint8
 	Metric Metric
 	Graph  bool // maintain an HNSW graph; if false, M and EFConstruction are ignored
+	Shared bool // Add retains its argument, which must never change, instead of copying it
 
 	M              int // links per node and layer, 2 to 512; the bottom layer has twice as many
 	EFConstruction int // candidates considered when linking a vector, 1 to 4096

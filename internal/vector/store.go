@@ -44,7 +44,9 @@ const nodeBytes = int(unsafe.Sizeof(node{}))
 
 type segment struct {
 	first     ID
+	mapped    bool
 	vectors   []byte
+	shared    []*byte // replaces vectors with Params.Shared
 	nodes     []node
 	links     []link
 	flags     [flagCount][]atomic.Uint32
@@ -57,6 +59,7 @@ type store struct {
 	vectorBytes int
 	bottomLinks int // per slot
 	memory      *memory
+	blank       []byte // what trimmed slots refer to with Params.Shared
 
 	slots    atomic.Uint32 // storing it publishes a new segment
 	segments [120]*segment // enough for 32-bit IDs
@@ -81,12 +84,27 @@ func (s *store) node(id ID) *node {
 
 func (s *store) blob(id ID) []byte {
 	seg, i := s.locate(id)
-	return seg.vectors[i*s.vectorBytes:][:s.vectorBytes]
+	return seg.blob(i, s.vectorBytes)
+}
+
+func (seg *segment) blob(i, size int) []byte {
+	if seg.shared != nil {
+		return unsafe.Slice(seg.shared[i], size)
+	}
+	return seg.vectors[i*size:][:size]
+}
+
+func (s *store) setBlob(id ID, blob []byte) {
+	if seg, i := s.locate(id); s.Shared {
+		seg.shared[i] = &blob[:s.vectorBytes][0]
+	} else {
+		copy(s.blob(id), blob)
+	}
 }
 
 func (s *store) point(id ID) point {
 	seg, i := s.locate(id)
-	p := point{blob: seg.vectors[i*s.vectorBytes:][:s.vectorBytes]}
+	p := point{blob: seg.blob(i, s.vectorBytes)}
 	if s.Metric == Cosine {
 		p.norm = seg.nodes[i].norm
 	}
@@ -106,7 +124,7 @@ func (s *store) grow() ID {
 	if offset == 0 {
 		s.segments[number] = s.newSegment(id, capacity)
 	}
-	if s.segments[number].pageUsers != nil {
+	if s.segments[number].mapped {
 		s.memory.account(s.recordBytes())
 	}
 	s.slots.Add(1)
@@ -115,10 +133,14 @@ func (s *store) grow() ID {
 
 func (s *store) newSegment(first ID, capacity int) *segment {
 	vectorBytes, words := (capacity*s.vectorBytes+7)&^7, (capacity+31)/32
+	seg := &segment{first: first}
+	if s.Shared {
+		seg.shared, vectorBytes = make([]*byte, capacity), 0
+	}
 	pages := (vectorBytes + pageBytes - 1) / pageBytes
 	size := vectorBytes + capacity*s.recordBytes() + 4*(int(flagCount)*words+pages)
 	b, mapped := s.memory.allocate(size)
-	seg := &segment{first: first}
+	seg.mapped = mapped
 	seg.vectors = carve[byte](&b, vectorBytes)
 	seg.nodes = carve[node](&b, capacity)
 	seg.links = carve[link](&b, capacity*s.bottomLinks)
@@ -152,6 +174,10 @@ func (s *store) usePagesLocked(id ID) {
 
 // releasePagesLocked undoes usePagesLocked and returns unused pages to the system.
 func (s *store) releasePagesLocked(id ID) {
+	if s.Shared {
+		s.setBlob(id, s.blank)
+		return
+	}
 	seg, start, end := s.pages(id)
 	from, to := end, start
 	for page := start; page < end; page++ {

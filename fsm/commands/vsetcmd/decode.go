@@ -82,6 +82,7 @@ func decode(version int, partial keyspace.Object, chunk []byte) (keyspace.Object
 	if !ok {
 		return nil, errors.New("duplicate element in a vector set")
 	}
+	elements.Track(vectorset.Key{DB: -1}) // Start linking now. The first command supplies the key.
 	return &set{elements, d.settings}, nil
 }
 

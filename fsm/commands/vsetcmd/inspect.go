@@ -108,8 +108,15 @@ func info(c *call.ReadCall) {
 	case s == nil:
 		c.NullArray()
 	default:
-		replyInfo(c, s)
+		if s.track(c); s.Len() < vectorset.MinGraphLen || !unlocked(c, replyLocalInfo) {
+			replyInfo(c, s)
+		}
 	}
+}
+
+// replyLocalInfo adds the progress of this replica's graph.
+func replyLocalInfo(c *call.ReadCall, s *set) {
+	replyInfo(c, s, infoField{"hnsw-pending", s.Pending()})
 }
 
 // replyInfo derives Redis's fields about the graph from the content, so that all replicas agree.

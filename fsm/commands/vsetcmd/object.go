@@ -23,6 +23,9 @@ const (
 	defaultBuildEF = 200
 )
 
+// The graph treats larger settings like these, so that linking one element remains a short step.
+const maxGraphM, maxGraphEF = 128, 2048
+
 // settings are fixed by the VADD that creates a set.
 type settings struct {
 	quantization quantization
@@ -39,6 +42,7 @@ func (s *settings) valid() bool {
 
 func (s *settings) newSpace() *vector.Space {
 	p := vector.Params{Type: vector.Float32, Metric: vector.Cosine, Dim: vector.PaddedDim(s.dim)}
+	p.M, p.EFConstruction = min(s.m, maxGraphM), min(s.ef, maxGraphEF)
 	switch s.quantization {
 	case eightBits:
 		p.Type = vector.Int8
@@ -69,6 +73,11 @@ func (s *set) element(name []byte) *vectorset.Element {
 		return nil
 	}
 	return s.Get(string(name))
+}
+
+// track lets the graph follow the set, which is the current value of the command's key.
+func (s *set) track(c *call.ReadCall) {
+	s.Track(vectorset.Key{DB: c.DB, Name: string(c.Args[1])})
 }
 
 func find(c *call.ReadCall) (*set, bool) { return call.FindObject[*set](c, c.Args[1], objectType) }

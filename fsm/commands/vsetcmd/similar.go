@@ -116,9 +116,18 @@ func (q *search) parseOption(p *parser, s *set) {
 	}
 }
 
+// start uses the graph only where the reply cannot influence replicated state.
 func (q *search) start(c *call.ReadCall, s *set) {
-	if !unlocked(c, func(c *call.ReadCall, s *set) { q.run(c, s, s.Scan) }) {
+	if s.track(c); !unlocked(c, q.runLocally) {
 		q.run(c, s, s.Scan)
+	}
+}
+
+func (q *search) runLocally(c *call.ReadCall, s *set) {
+	if q.exact {
+		q.run(c, s, s.Scan)
+	} else {
+		q.run(c, s, func(query vectorset.Query) []vectorset.Match { return s.Search(query, q.ef) })
 	}
 }
 

@@ -154,5 +154,6 @@ func setAttributes(c *call.WriteCall) {
 
 // changed announces a write, and deletes the key if the set is empty.
 func changed(c *call.WriteCall, s *set, event string) {
+	s.track(&c.ReadCall)
 	c.Shrunk('d', event, c.Args[1], s.Len())
 }

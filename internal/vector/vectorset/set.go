@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/vector"
 )
@@ -26,6 +27,8 @@ func (e *Element) sameVector(other *Element) bool {
 // may run concurrently.
 type Set struct {
 	content
+	id     uint64                 // Distinguishes a set from its clones.
+	handle atomic.Pointer[handle] // Nil without a graph.
 }
 
 type content struct {
@@ -38,10 +41,12 @@ type content struct {
 // These are the sizes of a set and of an element with its tree node, without strings and vectors.
 const setBytes, elementBytes = 192, 120
 
-// New returns an empty set.
+// New returns an empty set. The space's M and EFConstruction apply to its graph.
 func New(space *vector.Space) *Set { return newSet(content{space: space}) }
 
-func newSet(c content) *Set { return &Set{content: c} }
+var lastSetID atomic.Uint64
+
+func newSet(c content) *Set { return &Set{content: c, id: lastSetID.Add(1)} }
 
 // Of returns the set of the elements, which it sorts. It returns false if a name occurs twice.
 func Of(space *vector.Space, elements []*Element) (*Set, bool) {
@@ -57,7 +62,11 @@ func Of(space *vector.Space, elements []*Element) (*Set, bool) {
 }
 
 // Clone returns an independent copy in constant time.
-func (s *Set) Clone() *Set { return newSet(s.content) }
+func (s *Set) Clone() *Set {
+	clone := newSet(s.content)
+	clone.handle.Store(s.handle.Load())
+	return clone
+}
 
 // Space returns the space of the set's points.
 func (s *Set) Space() *vector.Space { return s.space }
@@ -68,8 +77,13 @@ func (s *Set) Len() int { return s.root.len() }
 // Attributed returns the number of elements that have attributes.
 func (s *Set) Attributed() int { return s.attributed }
 
-// MemUsage estimates the set's size in bytes. It depends only on the content.
-func (s *Set) MemUsage() int { return setBytes + s.bytes }
+// MemUsage estimates the set's size in bytes, with a complete graph. It depends only on the content.
+func (s *Set) MemUsage() int {
+	if s.Len() < MinGraphLen {
+		return setBytes + s.bytes
+	}
+	return setBytes + s.bytes + s.Len()*(nodeBytes+s.space.M*bytesPerM)
+}
 
 // Get returns the element with the given name, or nil.
 func (s *Set) Get(name string) *Element { return s.root.get(name) }

@@ -1,0 +1,113 @@
+package vectorset
+
+// All graphs of the process share one queue, because a set that is being decoded belongs to no
+// shard yet. A program that runs no worker, such as a tool that replays a log, builds no graphs.
+
+import (
+	"sync"
+	"sync/atomic"
+	"weak"
+)
+
+// maxBacklog is the growth of a backlog from which writers should wait. Every search scans it.
+const maxBacklog = 10_000
+
+type scheduler struct {
+	ready        chan struct{}
+	anyCongested atomic.Bool
+
+	mu        sync.Mutex
+	queue     []weak.Pointer[graph]
+	congested map[*graph]Key
+}
+
+var workers = scheduler{ready: make(chan struct{}, 1), congested: map[*graph]Key{}}
+
+// Work serves the graphs in rotation until stop is closed. For each, it calls turn, which should
+// call step for a short time or until it returns false. Any number of workers may run.
+func Work(stop <-chan struct{}, turn func(step func() bool)) {
+	for {
+		select {
+		case <-stop:
+			return
+		case <-workers.ready:
+		}
+		if g := workers.dequeue(); g != nil {
+			g.serve(turn)
+		}
+	}
+}
+
+func (g *graph) serve(turn func(step func() bool)) {
+	if g.abandoned.Load() {
+		g.index.Close()
+		workers.setCongested(g, Key{}, false)
+		return
+	}
+	more := true
+	turn(func() bool {
+		more = g.step()
+		return more
+	})
+	backlog := g.backlog()
+	g.lowestBacklog = min(g.lowestBacklog, backlog) // The backlog of a rebuild does not delay writes.
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	workers.setCongested(g, g.key, backlog > g.lowestBacklog+maxBacklog)
+	if g.scheduled = more || g.target.Load() != g.upcoming; g.scheduled {
+		workers.enqueue(g)
+	}
+}
+
+func (s *scheduler) enqueue(g *graph) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.queue = append(s.queue, weak.Make(g))
+	s.wake()
+}
+
+func (s *scheduler) dequeue() (g *graph) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for g == nil && len(s.queue) > 0 {
+		g, s.queue = s.queue[0].Value(), s.queue[1:]
+	}
+	if len(s.queue) > 0 {
+		s.wake()
+	}
+	return g
+}
+
+func (s *scheduler) wake() {
+	select {
+	case s.ready <- struct{}{}:
+	default:
+	}
+}
+
+func (s *scheduler) setCongested(g *graph, key Key, congested bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if congested {
+		s.congested[g] = key
+	} else {
+		delete(s.congested, g)
+	}
+	s.anyCongested.Store(len(s.congested) > 0)
+}
+
+// AnyCongested reports whether Congested is true for any key. It takes no lock.
+func AnyCongested() bool { return workers.anyCongested.Load() }
+
+// Congested reports whether the set at key receives vectors faster than they are linked.
+func Congested(key Key) bool {
+	workers.mu.Lock()
+	defer workers.mu.Unlock()
+	for _, congested := range workers.congested {
+		if congested == key {
+			return true
+		}
+	}
+	return false
+}

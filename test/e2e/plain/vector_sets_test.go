@@ -1,0 +1,59 @@
+package plain
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/wire"
+)
+
+// With four shards, the tags a, b and c are in different ones. The set v{a} starts with the element
+// "x,y" at (x, y, 30) for all x below 40 and y below 50.
+var vectorSetSteps = [][2]string{
+	{"TYPE v{a}", "vectorset"}, {"VCARD v{a}", "2000"}, {"VSIM v{a} VALUES 3 7 9 30 COUNT 1", "[7,9]"},
+	{`VADD v{a} VALUES 3 7.1 9 30 new NOQUANT SETATTR {"year":1999}`, "1"},
+	{"VSIM v{a} ELE new COUNT 2", "[new 7,9]"}, {"VSIM v{a} ELE 39,49 FILTER .year<2000", "[new]"},
+	{"COPY v{a} copy{a}", "1"}, {"VREM v{a} 7,9", "1"}, {"VSIM v{a} ELE new COUNT 2", "[new 8,9]"},
+	{"VSIM copy{a} ELE new COUNT 2", "[new 7,9]"},
+	{"RENAME copy{a} v{b}", "OK"}, {"VSIM v{b} ELE new COUNT 2", "[new 7,9]"}, {"VSIM copy{a} ELE new", "[]"},
+	{"MULTI", "OK"}, {"VREM v{a} 8,9", "QUEUED"}, {"VSIM v{a} VALUES 3 7.8 9 30 COUNT 1 EF 1", "QUEUED"}, {"EXEC", "[1 [new]]"},
+	{"MULTI", "OK"}, {"VSIM v{a} ELE new COUNT 1", "QUEUED"}, {"EXEC", "[[new]]"},
+	// The undeclared key makes a shard roll the script back and run it again.
+	{"EVAL return{redis.call('VREM',KEYS[1],'1,1'),redis.call('INCR','n{c}')} 1 v{a}", "[1 1]"},
+	{"EVAL return(redis.call('SET','n{a}',#redis.call('VINFO',KEYS[1]))) 1 v{a}", "OK"}, {"GET n{a}", "18"},
+	{"PEXPIREAT v{a} 1", "1"}, {"VADD v{a} VALUES 2 1 1 only", "1"}, {"VSIM v{a} VALUES 2 7 9", "[only]"},
+}
+
+func TestVectorSets(t *testing.T) {
+	onPlainTopologies(t, func(t *testing.T, c *harness.Cluster, node, other int) {
+		conn := e2e.DialNode(t, c, node)
+		e2e.Pipelined(t, c.Addr(node), 2000, func(i int) []string {
+			return strings.Fields(fmt.Sprintf("VADD v{a} VALUES 3 %d %d 30 %[1]d,%[2]d NOQUANT EF 40", i/50, i%50))
+		})
+		awaitLinked(t, conn, "v{a}")
+		for i := range vectorSetSteps {
+			expectSteps(t, conn, vectorSetSteps[i:i+1])
+		}
+
+		conn = e2e.DialNode(t, c, other)
+		expectRaw(t, conn, "+OK\r\n", "RESTORE", "v{c}", "0", string(e2e.Do(t, conn, "DUMP", "v{b}").Str))
+		awaitLinked(t, conn, "v{c}")
+		expectSteps(t, conn, [][2]string{
+			{"VSIM v{c} ELE new COUNT 2", "[new 7,9]"}, {"VSIM v{b} ELE 3,4 COUNT 1", "[3,4]"}, {"VLINKS v{c} new", "[[7,9 8,9 "},
+			{"VREM v{c} 7,9", "1"}, {"VSIM v{c} ELE new COUNT 2", "[new 8,9]"}, {"DEL v{c}", "1"}, {"VSIM v{c} ELE new", "[]"},
+		})
+	})
+}
+
+func awaitLinked(t *testing.T, conn *wire.Conn, key string) {
+	t.Helper()
+	e2e.Eventually(t, "all vectors are linked", func() error {
+		if info := oneLine(e2e.Do(t, conn, "VINFO", key)); !strings.HasSuffix(info, "hnsw-pending 0]") {
+			return fmt.Errorf("VINFO replies %s", info)
+		}
+		return nil
+	})
+}
