@@ -94,7 +94,10 @@ func packScale(e *vectorset.Element) uint64 {
 
 // restore validates the results of raw and packScale, and returns an unnamed element for them.
 func (s *set) restore(raw []byte, scale uint64) (e vectorset.Element, ok bool) {
-	e.Norm, e.Range = math.Float32frombits(uint32(scale)), math.Float32frombits(uint32(scale>>32))
+	e.Norm = math.Float32frombits(uint32(scale))
+	if s.quantization == eightBits { // Otherwise, Redis writes arbitrary bits.
+		e.Range = math.Float32frombits(uint32(scale >> 32))
+	}
 	if len(raw) != s.rawBytes() || e.Norm <= 0 || !fitsFloat32(float64(e.Norm)) || !fitsFloat32(float64(e.Range)) {
 		return e, false
 	}
