@@ -155,6 +155,11 @@ func (g *Group) AwaitApplied(index uint64, limit time.Duration) error {
 // there is something to store, or keys are lent and come back with new values.
 func (g *Group) ReadHere(u *fsm.Unit, now int64) bool {
 	defer g.awaitDelivery()
+	u.InSteps = true
+	defer func() { // after the lock is released
+		u.Finish(g.mu.RLocker())
+		u.InSteps = false
+	}()
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	if g.hides(u) && !planted.On(planted.LentKeyShown) {
