@@ -3,6 +3,7 @@ package fsm
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"math"
 	"strconv"
 
@@ -188,6 +189,10 @@ func restoreValue(c *frame) {
 	v, err := d.Dump(c.Args[3])
 	if errors.Is(err, rdb.ErrDump) {
 		c.Error(errDumpFooter)
+		return
+	}
+	if foreign, ok := errors.AsType[*rdb.ForeignTypeError](err); ok && c.Rules().Has(rules.Sketches) {
+		c.Error(fmt.Sprintf("%s: key %+.200q: %v", errDumpFormat, key, foreign))
 		return
 	}
 	if err != nil {
