@@ -63,14 +63,16 @@ func (u *Unit) Unaffordable(i int) {
 	u.Ops[i] = Op{Raw: w.Buf, Slot: -1}
 }
 
+// largeAllocation is the size in bytes from which the process is asked for memory in advance.
+const largeAllocation = 4 << 20
+
 // lacksRoom reports whether the process lacks the memory that a read needs.
 func (m *Machine) lacksRoom(op *Op) bool {
-	const asking = 4 << 20
 	if m.room == nil {
 		return false
 	}
 	n := m.Needs(op)
-	return n >= asking && !m.room(n)
+	return n >= largeAllocation && !m.room(n)
 }
 
 // prepare asks the process to free the memory that a command needs. It ignores the result, because

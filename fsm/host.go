@@ -100,6 +100,8 @@ func (h callHost) Transferred(key []byte) bool { return h.f.m.KeyLoans.step.has(
 
 func (h callHost) IsCapture(key []byte) bool { return h.f.m.Captures().StreamAt(h.f.DB, key) != nil }
 
+func (h callHost) Reserve(bytes int64) bool { return h.f.m.mayReserve(bytes) }
+
 func (h callHost) Lagging() bool {
 	m := h.f.m
 	return h.f.lagging || m.region.state.IsCopy() || m.scratch != nil && m.scratch.secondary

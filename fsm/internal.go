@@ -36,6 +36,7 @@ var internalCommands = []*Command{
 	{Write: onWrite(anyKey), Level: rules.ScriptKeys, Spec: command.Spec{Name: "#ANYKEY", Arity: 1}},
 	everywhereCommand,
 	seenCommand,
+	ceilingCommand,
 	clockCommand,
 	leaseClockCommand,
 	capturesCommand,

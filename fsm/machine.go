@@ -87,6 +87,7 @@ type entryState struct {
 	deny           int64         // If not zero, commands that need memory fail above this usage.
 	writeRefusal   WriteRefusal  // Why writes are refused.
 	entryNames     command.Names // The primary's renamed commands.
+	ceiling        int64         // If not zero, reservations fail above this size of the keys.
 	budget         scriptBudget  // The steps and memory that a script may use.
 	awaited        awaitedKeys   // The keys on which clients are blocked.
 	letScripts     bool          // Scripts may call commands that are flagged noscript.

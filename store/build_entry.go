@@ -169,6 +169,9 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	if headroom.Low(copies * requestBytes(reqs)) {
 		s.limits = append(s.limits, fsm.DenyMemory())
 	}
+	if slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.Reserves() }) {
+		s.limits = append(s.limits, fsm.Known(g.machine.Ceiling(reservableMemory()), level)...)
+	}
 	s.paid = g.Participant.payments(g.machine)
 	s.databases = fsm.Known(g.machine.Databases.Say(), level)
 	if slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.RunsScript() }) {

@@ -57,6 +57,15 @@ func requestBytes(reqs []*request) (n int64) {
 	return n
 }
 
+// reservableMemory returns how much memory the commands of the next entry may reserve. It is half of
+// what is left, because writes during a snapshot may copy all of it.
+func reservableMemory() int64 {
+	if !headroom.Limited() {
+		return math.MaxInt64
+	}
+	return headroom.Left() / 2
+}
+
 // scriptMemory returns how much memory a script in the next entry may allocate. Garbage counts
 // toward the limit, and the collector needs the same amount again.
 func scriptMemory() int64 {

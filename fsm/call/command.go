@@ -41,6 +41,8 @@ type Command struct {
 	// MayNeed reports whether Needs can be above zero with these arguments. Nil means always. Set it
 	// for a frequent command, because each call of Needs allocates.
 	MayNeed func(args [][]byte) bool
+	// Reserves means that the handler calls WriteCall.Reserve.
+	Reserves bool
 	// InPlace reports whether a write is certain not to grow the data. Such a write runs even if the
 	// process is out of memory. It does not affect maxmemory.
 	InPlace func(*ReadCall) bool

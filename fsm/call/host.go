@@ -59,6 +59,8 @@ type Host interface {
 	Missed(key []byte)
 	Notify(class byte, event string, db int, key []byte)
 
+	Reserve(bytes int64) bool
+
 	Propagating() bool
 	Propagate(args [][]byte)
 

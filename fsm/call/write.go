@@ -21,6 +21,14 @@ func (c *WriteCall) Rules() rules.Level { return c.env.EntryLevel }
 // first look up each key with Modify or ModifyIn.
 func (c *WriteCall) Keyspace() *keyspace.Keyspace { return c.env.Data }
 
+// Reserve reports whether the primary's memory limits allow the values that the command has created
+// or looked up with Modify to take this many bytes in total. All replicas get the same answer. The
+// command must set Command.Reserves, and must leave what was refused out of its effects, because
+// effects are replayed without a limit.
+func (c *WriteCall) Reserve(bytes int64) bool {
+	return c.Shard().Replaying || c.env.Host.Reserve(bytes)
+}
+
 // Visit returns the entry of a key that will not be changed, or nil. Like all lookups of a write, it
 // first deletes the key or its fields if they have expired.
 func (c *WriteCall) Visit(db int, slot uint16, key []byte) *keyspace.Entry {

@@ -30,7 +30,7 @@ func creator[O options, T sketch.Sketch](k *kind, parse func(*parser) O, build f
 		}
 	}
 	spec.Flags, spec.Complexity = fastWrite, bySize
-	return &call.Command{Write: write, Needs: creationNeeds(parse), Spec: spec}
+	return &call.Command{Write: write, Needs: creationNeeds(parse), Reserves: true, Spec: spec}
 }
 
 // creationNeeds returns the Needs function of a command that creates its key if it is missing.

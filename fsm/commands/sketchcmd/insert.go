@@ -38,7 +38,7 @@ type inserter[O options, T filter] struct {
 // entry returns the command's table entry.
 func (r *inserter[O, T]) entry(spec command.Spec) *call.Command {
 	r.event, r.shape, spec.Flags = strings.ToLower(spec.Name), spec.Arity < 0, fastWrite
-	return &call.Command{Write: r.write, Needs: creationNeeds(r.parse), MayNeed: hasCapacity, Spec: spec}
+	return &call.Command{Write: r.write, Needs: creationNeeds(r.parse), MayNeed: hasCapacity, Reserves: true, Spec: spec}
 }
 
 // hasCapacity reports whether the arguments may create a large filter.

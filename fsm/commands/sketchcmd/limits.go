@@ -58,6 +58,9 @@ func (b *budget) Reserve(bytes int64) error {
 	if bytes > sketch.MaxBytes {
 		return sketch.ErrTooLarge
 	}
+	if !b.c.Reserve(b.bytes + bytes) {
+		return errMemory
+	}
 	b.bytes += bytes
 	b.Spend(bytes / bytesPerStep)
 	return nil

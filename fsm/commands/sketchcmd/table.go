@@ -49,7 +49,7 @@ func (k *kind) complete(all []*call.Command) []*call.Command {
 
 // loader returns the table entry of the type's LOADCHUNK.
 func (k *kind) loader(differs string) *call.Command {
-	return &call.Command{Write: k.loadChunk, Spec: command.Spec{
+	return &call.Command{Write: k.loadChunk, Reserves: true, Spec: command.Spec{
 		Name: k.prefix + "LOADCHUNK", Arity: 4, Flags: slowWrite, Complexity: bySize,
 		Syntax:  "key iterator data",
 		Summary: "Loads the next chunk of a serialized value.",
@@ -278,7 +278,7 @@ func tdigestCommands() []*call.Command {
 			Syntax:  "key",
 			Summary: "Removes all observations from a t-digest.",
 		}},
-		{Write: tdigestMerge, Needs: call.CopyNeeds, Spec: command.Spec{
+		{Write: tdigestMerge, Needs: call.CopyNeeds, Reserves: true, Spec: command.Spec{
 			Name: "TDIGEST.MERGE", Arity: -4, Flags: slowWrite, Keys: mergeKeys, Complexity: bySize,
 			Syntax:  "destination numkeys source [source ...] [COMPRESSION compression] [OVERRIDE]",
 			Summary: "Adds the observations of several t-digests to another.",

@@ -1,0 +1,66 @@
+package fsm
+
+import (
+	"math"
+	"strconv"
+
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/rules"
+)
+
+// Some allocations cannot be predicted when a command is proposed: whether BF.ADD doubles a filter
+// depends on the commands that are logged before it. Command.Needs would miss those in a pipeline.
+// Instead, the primary starts an entry that may reserve memory with the line
+//
+//	#ceiling <bytes>
+//
+// and every replica refuses a reservation that would make the shard's keys exceed that size.
+
+var ceilingCommand = &Command{Write: onWrite(setCeiling), Level: rules.Sketches, Spec: command.Spec{Name: "#CEILING", Arity: 2}}
+
+// Reserves reports whether an operation of the batch may call WriteCall.Reserve.
+func (u *Unit) Reserves() bool { return anyReserves(u.Ops) }
+
+func anyReserves(ops []Op) bool {
+	for i := range ops {
+		cmd := ops[i].Cmd
+		if cmd != nil && (cmd.Reserves || cmd.RunsScript() || Wraps(cmd)) || len(ops[i].Tx) > 0 && anyReserves(ops[i].Tx) {
+			return true
+		}
+	}
+	return false
+}
+
+// Ceiling returns the operation that limits the reservations of the next entry to what maxmemory
+// allows, and to free bytes. It returns nil if there is no maxmemory and free is math.MaxInt64.
+func (m *Machine) Ceiling(free int64) []Op {
+	switch l := m.Limit(0); {
+	case l.Max == 0:
+	case l.Elsewhere || m.CanEvict(&l): // As after any write, eviction then restores the limit.
+		free = min(free, m.memory.Load().Max-StartupMemory)
+	default:
+		free = min(free, l.Max-m.Used())
+	}
+	if free >= math.MaxInt64-m.ks.Used() {
+		return nil
+	}
+	bytes := strconv.AppendInt(nil, max(m.ks.Used()+free, 1), 10)
+	return []Op{{Cmd: ceilingCommand, Slot: -1, Args: [][]byte{[]byte("#ceiling"), bytes}}}
+}
+
+func setCeiling(c *frame) {
+	if n, err := strconv.ParseInt(string(c.Args[1]), 10, 64); err == nil {
+		c.m.ceiling = n
+	}
+}
+
+// mayReserve serves WriteCall.Reserve. Keyspace.Used omits the keys that are being modified.
+func (m *Machine) mayReserve(bytes int64) bool {
+	if m.ceiling > 0 && m.ks.Used()+bytes > m.ceiling {
+		return false
+	}
+	if m.room != nil && bytes >= largeAllocation {
+		m.room(bytes) // See prepare.
+	}
+	return true
+}
