@@ -94,7 +94,7 @@ func (d *draft) add(u *fsm.Unit) {
 // addOrdered adds u, a part of the batch whole, so that the operations after a script are skipped
 // if the script must run again.
 func (d *draft) addOrdered(u, whole *fsm.Unit) {
-	if !d.ordered || whole.Order == fsm.Unordered || len(whole.Ops) == 1 || !u.RunsScript() {
+	if !d.ordered || whole.Order == fsm.Unordered || len(whole.Ops) == 1 || !u.RunsScript() && !u.WritesLinks() {
 		d.add(u)
 		return
 	}

@@ -17,6 +17,7 @@ type batch struct {
 	perOp int   // estimated reply size per operation, based on earlier batches
 
 	logged       bool // it contains operations that go through the log
+	avoidsLog    bool // it contains reads that should stay out of the log
 	triedScripts bool // it contains scripts that are first tried as reads
 	// readOnlyScripts is set if it contains read-only scripts. These cannot prevent later writes in
 	// the batch from running; see fsm.Order.
@@ -50,7 +51,7 @@ func (b *batch) conflicts(op *fsm.Op, logged bool, largeSeen *atomic.Bool) bool 
 		return false
 	case b.triedScripts && logged, b.logged && op.Try:
 		return true // the scripts would be logged too
-	case b.readOnlyScripts && op.Writes():
+	case b.readOnlyScripts && op.Writes(), b.avoidsLog && logged, b.logged && avoidsLog(op):
 		return true
 	}
 	// Reads and writes do not mix if the replies may be large (see largeReplies). That is the case
@@ -58,9 +59,12 @@ func (b *batch) conflicts(op *fsm.Op, logged bool, largeSeen *atomic.Bool) bool 
 	return b.logged != logged && b.perOp >= unitReply/firstUnit && largeSeen.Load()
 }
 
+func avoidsLog(op *fsm.Op) bool { return op.Cmd != nil && op.Cmd.AvoidsLog }
+
 // noteKind records what conflicts needs to know about an operation that is about to be added.
 func (b *batch) noteKind(op *fsm.Op, logged bool) {
 	b.triedScripts, b.logged = b.triedScripts || op.Try, b.logged || logged
+	b.avoidsLog = b.avoidsLog || avoidsLog(op)
 	b.readOnlyScripts = b.readOnlyScripts || !op.Writes() && op.ReadsByScript()
 }
 
@@ -89,6 +93,6 @@ func (b *batch) drop(n int) {
 	b.unit.Waiter = nil
 	b.side.Buf = b.side.Buf[:0]
 	b.bytes = 0
-	b.triedScripts, b.logged, b.readOnlyScripts = false, false, false
+	b.triedScripts, b.logged, b.readOnlyScripts, b.avoidsLog = false, false, false, false
 	b.group = nil
 }

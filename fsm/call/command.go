@@ -32,6 +32,8 @@ type Command struct {
 	// Logged is the write that replaces this read inside a log entry. It is for a read that may store
 	// something, as PFCOUNT does. See ReadCall.RequireLog.
 	Logged *Command
+	// AvoidsLog keeps a read out of the log entries of pipelined writes, where it would be slow.
+	AvoidsLog bool
 
 	// Memory and cost.
 

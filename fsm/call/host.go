@@ -23,6 +23,7 @@ type Env struct {
 	KnownSlot uint16
 
 	Scripted bool // A script runs the command.
+	Unlogged bool // The command runs on one replica only, outside any log entry.
 
 	// The call reports these to the machine.
 	NeedsLog     bool // See ReadCall.RequireLog.

@@ -41,6 +41,10 @@ type ObjectType struct {
 	ID    uint64 // The RDB module ID, with the version that Encode writes. See rdb.ModuleID.
 	Level int    // The feature level from which RESTORE and loading accept the type.
 
+	// ForeignID, if not zero, is a module ID that Decode reads but Encode cannot write. Decode tells
+	// the two layouts apart by their versions.
+	ForeignID uint64
+
 	// Merges allows writes in active-active databases, where the latest whole value wins. Leave it
 	// false if losing a concurrent write would break the type's guarantees.
 	Merges bool
@@ -80,7 +84,7 @@ func ObjectTypes() []*ObjectType { return slices.Clone(objectTypes) }
 // ObjectTypeByID returns the type with the given module ID, whatever its version, or nil.
 func ObjectTypeByID(id uint64) *ObjectType {
 	for _, t := range objectTypes {
-		if t.ID>>VersionBits == id>>VersionBits {
+		if t.ID>>VersionBits == id>>VersionBits || t.ForeignID == id && id != 0 {
 			return t
 		}
 	}

@@ -69,7 +69,7 @@ var layers = [][]string{
 	{"fsm/luavm/syntax"},
 	{"fsm/luavm/number"},
 	{"fsm/luavm/fmath"},
-	{"fsm/converge", "fsm/search"},
+	{"fsm/converge", "fsm/search", "fsm/timeseries"},
 	{"fsm/pieces", "fsm/cells"},
 	{"fsm/stamp"},
 	{"fsm/capture", "fsm/catalog"},

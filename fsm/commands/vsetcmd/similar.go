@@ -118,8 +118,10 @@ func (q *search) parseOption(p *parser, s *set) {
 
 // start uses the graph only where the reply cannot influence replicated state.
 func (q *search) start(c *call.ReadCall, s *set) {
-	if s.track(c); !unlocked(c, q.runLocally) {
+	if s.track(c); !c.MayDiffer() {
 		q.run(c, s, s.Scan)
+	} else if !unlocked(c, q.runLocally) {
+		q.runLocally(c, s)
 	}
 }
 

@@ -33,7 +33,7 @@ var Family = call.Family{Types: []*keyspace.ObjectType{objectType}, Commands: co
 		Summary:    "Sets or removes the JSON attributes of an element.",
 		Differs:    "It is refused when memory is full.",
 	}},
-	{Read: similar, Spec: command.Spec{
+	{Read: similar, AvoidsLog: true, Spec: command.Spec{
 		Name: "VSIM", Arity: -4, Flags: command.ReadOnly,
 		Complexity: "O(log N) with the graph, and O(N) for an exact search",
 		Syntax: "key <ELE element | FP32 blob | VALUES num value [value ...]> [WITHSCORES] [WITHATTRIBS] " +
@@ -41,7 +41,7 @@ var Family = call.Family{Types: []*keyspace.ObjectType{objectType}, Commands: co
 		Summary: "Returns the elements that are most similar to a vector or an element.",
 		Differs: "Ties are ordered by name. Scores may differ in their last digits.",
 	}},
-	{Read: links, Spec: command.Spec{
+	{Read: links, AvoidsLog: true, Spec: command.Spec{
 		Name: "VLINKS", Arity: -3, Flags: command.ReadOnly,
 		Complexity: "O(log N) with the graph, and O(N) for an exact search",
 		Syntax:     "key element [WITHSCORES]",
