@@ -23,6 +23,9 @@ type progress struct {
 }
 
 func newProgress(w io.Writer) *progress {
+	if w == nil {
+		w = io.Discard
+	}
 	p := &progress{w: w}
 	if f, ok := w.(*os.File); ok {
 		info, err := f.Stat()
