@@ -17,9 +17,25 @@ func (s *Series) needed() int64 {
 	cutoff := s.cutoff()
 	t := cutoff
 	for _, r := range s.config.Links.Rules {
-		t = min(t, r.start(cutoff))
+		if r.Aggregator == aggTWA { // A late sample also changes the bucket of its predecessor.
+			t = min(t, s.precede(r.start(s.precede(cutoff))))
+		} else {
+			t = min(t, r.start(cutoff))
+		}
 	}
 	return t
+}
+
+// precede returns a time that is not after the last sample before t. It decodes no chunk.
+func (s *Series) precede(t int64) int64 {
+	switch _, n := s.overlapping(0, t-1); {
+	case n == 0:
+		return t
+	case s.chunk(n-1).last.Time < t:
+		return s.chunk(n - 1).last.Time
+	default:
+		return s.chunk(n - 1).start
+	}
 }
 
 // Trim frees the chunks that have expired. It keeps one earlier sample for time-weighted averages.
@@ -34,7 +50,7 @@ func (s *Series) Trim() {
 	}
 }
 
-// purge removes the expired samples that no rule needs, before the cutoff may move backwards.
+// purge removes the expired samples that no rule needs, before a change could reveal them.
 func (s *Series) purge() {
 	if newest, found := (&reader{series: s}).seek(0, s.needed()-1, true); found {
 		s.intact = max(s.intact, newest.Time+1)

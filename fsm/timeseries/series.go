@@ -49,7 +49,8 @@ func (s *Series) Config() Config { return *s.config }
 
 // Configure replaces the settings, except for the encoding.
 func (s *Series) Configure(c Config) {
-	if c.Uncompressed = s.config.Uncompressed; c.Retention != s.config.Retention {
+	c.Uncompressed = s.config.Uncompressed
+	if c.Retention != s.config.Retention || len(c.Links.Rules) > len(s.config.Links.Rules) {
 		s.purge()
 	}
 	s.bytes += c.size() - s.config.size()

@@ -204,3 +204,37 @@ func TestRetentionFreesMemory(t *testing.T) {
 		t.Errorf("%d samples from %d on, in %d chunks", n, first, s.chunkCount())
 	}
 }
+
+// TestLateSampleAfterGap changes the line from an expired bucket, which spans two chunks.
+func TestLateSampleAfterGap(t *testing.T) {
+	rule := Rule{Buckets: Buckets{Duration: 100}, Aggregator: aggTWA}
+	source, destination, m := New(Config{Retention: 20, Links: Links{Rules: []Rule{rule}}}), New(Defaults()), model{}
+	put := func(in Sample) {
+		previous, _ := source.Last()
+		source.Put(in)
+		for _, change := range rule.AfterPut(source, destination, in.Time, previous.Time) {
+			destination.Apply(change)
+		}
+		source.Trim()
+		m[in.Time] = in.Value
+	}
+	for i := range int64(chunkSamples + 1) {
+		put(Sample{i, 0})
+	}
+	put(Sample{2000, 0})
+	put(Sample{1995, 100})
+	want := modelBuckets(m.between(0, MaxTime), aggTWA, rule.Buckets, 0, MaxTime)
+	expect(t, destination, "- +", want[:len(want)-1])
+}
+
+func TestNewRuleIgnoresExpiredSamples(t *testing.T) {
+	s, rule := New(Config{Retention: 10}), Rule{Buckets: Buckets{Duration: 1000}, Aggregator: aggSum}
+	for i := range int64(100) {
+		s.Apply(Change{Sample: Sample{i, 1}})
+	}
+	s.Configure(Config{Retention: 10, Links: Links{Rules: []Rule{rule}}})
+	s.Put(Sample{1000, 1})
+	if got := rule.AfterPut(s, New(Defaults()), 1000, 99); len(got) != 1 || got[0].Value != 11 {
+		t.Errorf("got %v, want a sum of 11", got)
+	}
+}
