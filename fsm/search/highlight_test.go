@@ -14,6 +14,7 @@ var highlightCases = [][3]string{
 	{`dog\-house`, "HIGHLIGHT", `1 c[t lazy <b>dog\-house</b> tag ]`},
 	{"high", "RETURN 2 t u SUMMARIZE LEN 2 SEPARATOR |", "1 a[t The quick| u high|]"},
 	{"fox", "HIGHLIGHT FIELDS 1 n", "error: not a TEXT field"}, {"fox", "SUMMARIZE FRAGS 0", "error: FRAGS"},
+	{"fox", "HIGHLIGHT TAGS x " + strings.Repeat("x", 257), "error: the limit is 256"},
 }
 
 func TestHighlight(t *testing.T) {

@@ -13,14 +13,24 @@ import (
 const (
 	maxFragments, maxFragmentWords = 1000, 10_000
 	maxExcerptClauses              = 16
+	maxMarkerBytes                 = 256
 )
+
+// readMarker reads a tag or separator, which a result may repeat for each word.
+func (p *searchParser) readMarker() string {
+	marker := p.Text()
+	if len(marker) > maxMarkerBytes {
+		p.Failf("A tag or separator has %d bytes, and the limit is %d", len(marker), maxMarkerBytes)
+	}
+	return marker
+}
 
 func (p *searchParser) readHighlight() {
 	open, closing := "<b>", "</b>"
 	for _, s := range p.readExcerptClause(func() bool {
 		found := p.Accept("TAGS")
 		if found {
-			open, closing = p.Text(), p.Text()
+			open, closing = p.readMarker(), p.readMarker()
 		}
 		return found
 	}) {
@@ -37,7 +47,7 @@ func (p *searchParser) readSummarize() {
 		case p.Accept("LEN"):
 			summary.Words = p.Int(1, maxFragmentWords)
 		case p.Accept("SEPARATOR"):
-			summary.Separator = p.Text()
+			summary.Separator = p.readMarker()
 		default:
 			return false
 		}
