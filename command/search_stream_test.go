@@ -17,7 +17,8 @@ func TestInSearchModule(t *testing.T) {
 		"FT._DROPIFX i _FORCEKEEPDOCS":   {true, false},
 		"FT.DROP i KEEPDOCS":             {true, false},
 		"FT.DROP i":                      {true, true},
-		"ft.sugadd k word 1":             {true, true},
+		"ft.sugadd k word 1":             {},
+		"ft.del i k":                     {true, true},
 	} {
 		if is, changes := InSearchModule(bytes.Fields([]byte(line))); [2]bool{is, changes} != want {
 			t.Errorf("%s: got %v and %v, want %v", line, is, changes, want)
