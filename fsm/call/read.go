@@ -57,6 +57,9 @@ func (c *ReadCall) RequireLog() { c.env.NeedsLog = true }
 // The number of steps must be the same on all replicas.
 func (c *ReadCall) AddWork(steps int64) { c.env.Work += steps }
 
+// WorkDone returns a counter that AddWork raises. Only differences within one command are meaningful.
+func (c *ReadCall) WorkDone() int64 { return c.env.Work }
+
 // SlotOf returns the hash slot of a key.
 func (c *ReadCall) SlotOf(key []byte) uint16 {
 	if len(key) > 0 && &key[0] == c.env.KnownKey {

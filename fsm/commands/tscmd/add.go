@@ -10,8 +10,11 @@ import (
 	"github.com/quorate/quorate/fsm/timeseries"
 )
 
-// maxBatch bounds the time of TS.MADD, in which each late sample rewrites a chunk.
-const maxBatch = 100_000
+// These limits bound the time of TS.MADD. Each late sample and each compaction passes over a chunk.
+const (
+	maxBatch     = 100_000
+	maxBatchWork = 10_000 * chunkWork
+)
 
 // add implements TS.ADD. Reply: the sample's timestamp, or the newest one if it was ignored.
 func add(c *call.WriteCall) {
@@ -33,8 +36,13 @@ func madd(c *call.WriteCall) {
 		c.Error(errBatch.Error())
 	case c.Accepts(timeseries.Type):
 		c.Array(n)
+		limit := c.WorkDone() + maxBatchWork
 		for args := range slices.Chunk(c.Args[1:], 3) {
-			addToExisting(c, args)
+			if c.WorkDone() < limit || c.Shard().Replaying {
+				addToExisting(c, args)
+			} else {
+				c.Error(errBatchWork.Error())
+			}
 		}
 	}
 }
@@ -79,6 +87,10 @@ func put(c *call.WriteCall, key []byte, s *timeseries.Series, w *timeseries.Writ
 		s = timeseries.New(w.Config)
 		c.Put(key, keyspace.NewObjectValue(s))
 	}
+	previous, _ := s.Last()
+	if w.Time < previous.Time { // Even a refused duplicate needs its chunk to be decoded.
+		c.AddWork(chunkWork)
+	}
 	sample, changes, err := s.Resolve(w.Sample, w.Override)
 	if failed(&c.Request, err) {
 		return false
@@ -90,10 +102,6 @@ func put(c *call.WriteCall, key []byte, s *timeseries.Series, w *timeseries.Writ
 	targets, ok := destinations(c, key, s, func(r timeseries.Rule) bool { return r.Affected(s, sample.Time) })
 	if !ok {
 		return false
-	}
-	previous, _ := s.Last()
-	if sample.Time < previous.Time {
-		c.AddWork(chunkWork)
 	}
 	s.Put(sample)
 	propagateSource(c, key, s, timeseries.Change{Sample: sample})

@@ -9,7 +9,7 @@ import (
 // It does not check the user's permissions for them: whoever created the rule could write both keys.
 
 // chunkWork is what a script is charged for decoding and rewriting a chunk.
-const chunkWork = 2000
+const chunkWork = 10_000
 
 // A target is a rule with its destination.
 type target struct {

@@ -21,8 +21,9 @@ const (
 
 // These errors are specific to Quorate.
 const (
-	errEncoding timeseries.Error = "the ENCODING of a series cannot be changed"
-	errBatch    timeseries.Error = "TS.MADD can add 100000 samples at once"
+	errEncoding  timeseries.Error = "the ENCODING of a series cannot be changed"
+	errBatch     timeseries.Error = "TS.MADD can add 100000 samples at once"
+	errBatchWork timeseries.Error = "one TS.MADD can handle 10000 late samples and compactions: send this sample again"
 
 	errCrossSlot = "CROSSSLOT the source and destination of a compaction rule must hash to the same slot: " +
 		"give them the same hash tag"
