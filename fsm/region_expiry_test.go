@@ -135,3 +135,13 @@ func TestHorizons(t *testing.T) {
 		}
 	}
 }
+
+// TestHighestExpiryConverges uses the time that deltas reserve for keys without an expiry.
+func TestHighestExpiryConverges(t *testing.T) {
+	w := newWriters(t, 2)
+	for _, line := range []string{"SET a 1 PXAT 9223372036854775807", "SADD b 1", "PEXPIREAT b 9223372036854775807"} {
+		w.all[0].doWords(line)
+	}
+	w.sync(false)
+	w.mustBeEqual("with the highest expiry")
+}

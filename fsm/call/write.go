@@ -1,6 +1,8 @@
 package call
 
 import (
+	"math"
+
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -110,7 +112,7 @@ func (c *WriteCall) Store(db int, key []byte, v keyspace.Value, keepTTL bool) *k
 func (c *WriteCall) Create(db int, key []byte, v keyspace.Value, at int64) {
 	c.Store(db, key, v, false)
 	if at != 0 {
-		c.env.Data.SetExpire(db, hashslot.Of(key), key, at)
+		c.env.Data.SetExpire(db, hashslot.Of(key), key, c.replicable(at))
 	}
 }
 
@@ -137,7 +139,15 @@ func (c *WriteCall) Remove(key []byte) bool {
 
 // ExpireAt sets the expiry of an existing key, in Unix milliseconds.
 func (c *WriteCall) ExpireAt(key []byte, at int64) {
-	c.env.Data.SetExpire(c.DB, c.SlotOf(key), key, at)
+	c.env.Data.SetExpire(c.DB, c.SlotOf(key), key, c.replicable(at))
+}
+
+// replicable lowers the highest expiry by a millisecond where other regions would read it as none.
+func (c *WriteCall) replicable(at int64) int64 {
+	if at == math.MaxInt64 && c.Rules().Has(rules.LatestExpiry) && c.Regions().ActiveActive() {
+		return at - 1
+	}
+	return at
 }
 
 // Persist removes the expiry of key, and reports whether it had one.
