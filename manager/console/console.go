@@ -32,10 +32,9 @@ type file struct {
 
 var kinds = map[string]string{".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}
 
-// commentLine matches the indentation of a script's line, and the rest if it is only a comment other
-// than the heading. Browsers get neither, which shortens the download and keeps line numbers. No
-// string may span lines.
-var commentLine = regexp.MustCompile(`(?m)\n\t*(//.*$|/\*\* .*\*/$|/\*\*$| \* .*$| \*/$)?`)
+// commentLine matches the indentation of a script's line, and the rest if it is only a comment.
+// Browsers get neither, which shortens the download and keeps line numbers. No string may span lines.
+var commentLine = regexp.MustCompile(`(?m)^\t*(//.*$|/\*\* .*\*/$|/\*\*$| \* .*$| \*/$)?`)
 
 // files returns those of the page by their paths. They are packed once, when the first browser asks.
 var files = sync.OnceValue(func() map[string]*file {
@@ -49,7 +48,7 @@ var files = sync.OnceValue(func() map[string]*file {
 			return err
 		}
 		if path.Ext(name) == ".js" {
-			text = commentLine.ReplaceAll(text, []byte("\n"))
+			text = commentLine.ReplaceAll(text, nil)
 		}
 		var packed bytes.Buffer
 		z, err := gzip.NewWriterLevel(&packed, gzip.BestCompression)

@@ -141,7 +141,7 @@ func TestDoorway(t *testing.T) {
 		{8443, "https://a.example:9443/", "text/html", 307, "https://a.example:8443/"},
 		{8443, "https://[fd00::1]:9443/", "text/html", 307, "https://[fd00::1]:8443/"},
 		{8443, "https://localhost:19443/", "text/html", 200, "<!doctype html>"},
-		{8443, "https://localhost:19443/app.js", "*/*", 200, "Frame of the console"},
+		{8443, "https://localhost:19443/app.js", "*/*", 200, "import {get, onStranger} from './api.js'"},
 		{0, "https://a.example:9443/", "text/html", 200, "<!doctype html>"},
 		{0, "https://a.example:9443/v1/bdbs", "*/*", 401, "api /v1/bdbs"},
 		{8443, "https://a.example:9443/", "*/*", 401, "api /"},
