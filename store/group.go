@@ -241,7 +241,6 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 	g.wg.Go(g.Snapshots.snapshotLoop)
 	g.wg.Go(func() { g.Search.maintain(g.stopped) })
 	g.wg.Go(func() { g.Search.graphs.run(g.stopped) })
-	g.wg.Go(func() { linkVectorSets(g.stopped) })
 	if o.MinReplicas != nil {
 		g.wg.Add(1)
 		go g.replicaLoop()

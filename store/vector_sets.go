@@ -1,14 +1,20 @@
 package store
 
 import (
+	"sync"
+
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/vector/vectorset"
 )
 
-// linkVectorSets maintains the graphs of vector sets until stop is closed. Each replica contributes
-// one such worker to the process. They share their turns with the search indexes.
-func linkVectorSets(stop <-chan struct{}) {
-	vectorset.Work(stop, func(step func() bool) { workOneTurn(stop, step) })
+// LinkVectorSets maintains the graphs of all vector sets of the process until stop is closed. It shares
+// its turns with the search indexes. Without it, vector sets are searched exactly.
+func LinkVectorSets(stop <-chan struct{}) {
+	var workers sync.WaitGroup
+	for range cap(searchTurns) {
+		workers.Go(func() { vectorset.Work(stop, func(step func() bool) { workOneTurn(stop, step) }) })
+	}
+	workers.Wait()
 }
 
 // growsCongestedSet reports whether a batch may add to a vector set whose graph is falling behind.
