@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// These limits apply to one FT.SYNUPDATE. The catalog's size limits the total.
+// maxGroupBytes and maxSynonyms apply to one FT.SYNUPDATE. The catalog limits the total.
 const maxGroupBytes, maxSynonyms = 128, 10_000
 
 func synUpdate(c *call) error {

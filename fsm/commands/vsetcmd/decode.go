@@ -20,10 +20,10 @@ import (
 	"github.com/quorate/quorate/internal/vector/vectorset"
 )
 
-// Decode is not told the module ID, so ownVersion is far from the versions that Redis may use.
+// redisVersion and ownVersion are far apart, because Decode is not told the module ID.
 const redisVersion, ownVersion = 0, 512
 
-// These are the flags of Redis's header.
+// hasProjection and hasAttributes are the flags of Redis's header.
 const hasProjection, hasAttributes = 1, 2
 
 var errMalformed = errors.New("malformed vector set")

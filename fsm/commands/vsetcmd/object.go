@@ -23,7 +23,7 @@ const (
 	defaultBuildEF = 200
 )
 
-// The graph treats larger settings like these, so that linking one element remains a short step.
+// maxGraphM and maxGraphEF cap the settings, so that linking one element remains a short step.
 const maxGraphM, maxGraphEF = 128, 2048
 
 // settings are fixed by the VADD that creates a set.

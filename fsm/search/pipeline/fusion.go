@@ -19,9 +19,9 @@ type Fusion struct {
 	Constant float64 // It is added to each rank.
 }
 
-// A Ranking has the same number of columns as the plan of its Fusion.
+// A Ranking is one input of a Fusion. Its rows have the columns of the plan.
 type Ranking struct {
-	Plan   *Plan
+	Steps  []Step
 	Score  func(float64) float64 // Converts RankColumn.
 	Weight float64
 }

@@ -34,8 +34,10 @@ func NewMerger(p *Plan, m *meter.Meter) *Merger {
 	if _, partial, _ := p.split(); partial.Group != nil {
 		merger.groups = newGroups(partial.Group, m)
 	}
-	if f := p.Fusion; f != nil {
-		merger.rankings = []*Merger{NewMerger(f.Rankings[0].Plan, m), NewMerger(f.Rankings[1].Plan, m)}
+	if p.Fusion != nil {
+		for _, r := range p.Fusion.Rankings {
+			merger.rankings = append(merger.rankings, NewMerger(&Plan{Columns: p.Columns, Steps: r.Steps}, m))
+		}
 	}
 	return merger
 }

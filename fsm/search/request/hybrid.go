@@ -227,11 +227,11 @@ func (p *hybridParser) planRankings(nearby *query.Query, v *query.Vector) {
 		p.ranking(nearby, pipeline.Column{Source: pipeline.Distance, Vector: v}),
 	}
 	byText, byVector := &p.fusion.Rankings[0], &p.fusion.Rankings[1]
-	byText.Plan, byText.Score = &p.Rankings[0].Plan, func(score float64) float64 { return score }
+	byText.Steps, byText.Score = p.Rankings[0].Plan.Steps, func(score float64) float64 { return score }
 	if len(p.Query.Root.Words()) == 0 && p.Scorer != DocScore && p.Scorer != Hamming {
 		byText.Score = func(float64) float64 { return 0 } // A constant would outweigh the similarity.
 	}
-	byVector.Plan, byVector.Score = &p.Rankings[1].Plan, func(distance float64) float64 { return 1 - distance/2 }
+	byVector.Steps, byVector.Score = p.Rankings[1].Plan.Steps, func(distance float64) float64 { return 1 - distance/2 }
 	if v.Field.Vector.Metric == vector.L2 {
 		byVector.Score = func(distance float64) float64 { return 1 / (1 + distance) }
 	}

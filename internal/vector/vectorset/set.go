@@ -38,7 +38,7 @@ type content struct {
 	attributed int
 }
 
-// These are the sizes of a set and of an element with its tree node, without strings and vectors.
+// setBytes and elementBytes include the tree nodes, but not strings and vectors.
 const setBytes, elementBytes = 192, 120
 
 // New returns an empty set. The space's M and EFConstruction apply to its graph.

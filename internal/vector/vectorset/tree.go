@@ -13,8 +13,8 @@ type tree struct {
 	size        int
 }
 
-// These are the only integers that keep the tree balanced (Hirai and Yamamoto, "Balancing
-// weight-balanced trees").
+// maxImbalance and doubleRotationRatio are the only integers that keep the tree balanced (Hirai and
+// Yamamoto, "Balancing weight-balanced trees").
 const maxImbalance, doubleRotationRatio = 3, 2
 
 func join(left *tree, e *Element, right *tree) *tree {

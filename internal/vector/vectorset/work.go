@@ -101,10 +101,12 @@ func (s *scheduler) setCongested(g *graph, key Key, congested bool) {
 func AnyCongested() bool { return workers.anyCongested.Load() }
 
 // Congested reports whether the set at key receives vectors faster than they are linked.
-func Congested(key Key) bool {
-	workers.mu.Lock()
-	defer workers.mu.Unlock()
-	for _, congested := range workers.congested {
+func Congested(key Key) bool { return workers.isCongested(key) }
+
+func (s *scheduler) isCongested(key Key) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, congested := range s.congested {
 		if congested == key {
 			return true
 		}

@@ -75,7 +75,7 @@ func boolean(b bool) value {
 
 func (v value) isTrue() bool { return v.number != 0 || v.text != "" || v.kind == listKind }
 
-// A step is about one simple operation. These are the costs of the others.
+// bytesPerStep and the other costs are relative to a step, which is about one simple operation.
 const bytesPerStep, stepsPerConversion, stepsPerPower = 4, 8, 32
 
 // Spent returns the number of steps that all calls of Matches have taken.

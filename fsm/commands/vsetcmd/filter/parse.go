@@ -28,7 +28,7 @@ type operator struct {
 	precedence int
 }
 
-// An operator precedes those that are prefixes of it.
+// binaryOperators lists each operator before those that are prefixes of it.
 var binaryOperators = []operator{
 	{"or", opOr, disjunction}, {"||", opOr, disjunction},
 	{"and", opAnd, conjunction}, {"&&", opAnd, conjunction},
