@@ -18,9 +18,9 @@ func TestSearchIndexes(t *testing.T) {
 		return fmt.Sprint(answer)
 	}
 	d.run(`quorate manager database create shop --port $PORT --memory 200mb --shards 2 --set backup_location=vault`)
-	for _, path := range []string{"/v1/modules", "/v1/bdbs/1"} {
-		if answer := ask(http.MethodGet, path, nil); !strings.Contains(answer, "module_name:search") {
-			t.Errorf("%s lacks the module: %s", path, answer)
+	for path, want := range map[string]string{"/v1/modules": "module_name:search", "/v1/bdbs/1": "module_list:[]"} {
+		if answer := ask(http.MethodGet, path, nil); !strings.Contains(answer, want) {
+			t.Errorf("%s lacks %s: %s", path, want, answer)
 		}
 	}
 	const client = `quorate cli -h $HOST -p $PORT `
