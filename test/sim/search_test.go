@@ -168,8 +168,26 @@ func TestQueryUsesCurrentDefinition(t *testing.T) {
 	})
 }
 
+// allNodesLead reports whether each node is a primary, and only of shards that prefer it.
+func (c *cluster) allNodesLead() bool {
+	for i := range c.members {
+		n, leads := c.nodeAt(i), false
+		for id, g := range n.Groups() {
+			if (g.Serving() != 0) != (n.Map().Groups[id].Preferred == n.ID()) {
+				return false
+			}
+			leads = leads || g.Serving() != 0
+		}
+		if !leads {
+			return false
+		}
+	}
+	return true
+}
+
 func TestQueriesIsolated(t *testing.T) {
 	onShards(t, 4, rules.Newest, func(t *testing.T, c *cluster) {
+		c.wait("the primaries are spread", time.Minute, c.allNodesLead) // A change of primary ends a pause.
 		c.createIndex()
 		c.setDocuments(0, 1)
 		end, err := c.nodeAt(0).Queries.Isolate(t.Context())
