@@ -14,7 +14,7 @@ type Module struct {
 	Title    string
 	Version  int      // The release whose commands are implemented, as 10000*major + 100*minor + patch.
 	Prefixes []string // Of its commands.
-	// Categories has the ACL category for each prefix, or is empty if the module has none.
+	// Categories lists the ACL category for each prefix, or is empty if the module has none.
 	Categories []string
 }
 

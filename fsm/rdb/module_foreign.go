@@ -1,6 +1,6 @@
 package rdb
 
-// Quorate has the commands of several module types, but not their encodings, which are
+// Quorate implements the commands of several module types, but not their encodings, which are
 // undocumented. Skipping such a key would lose data silently, and a filter that is loaded with a
 // different hash function would report false negatives. So the value is refused, with advice on how
 // to move it.
@@ -10,7 +10,7 @@ type ForeignTypeError struct {
 	what, advice string
 }
 
-// Error says what the value is, and how to move it.
+// Error names the value's type, and explains how to move it.
 func (e *ForeignTypeError) Error() string {
 	return "Quorate cannot read the encoding of " + e.what + "; to move it, " + e.advice
 }

@@ -5,7 +5,7 @@
 // can be computed. Wide buckets and compaction rules therefore decode only the chunks at their edges.
 //
 // A [Range] reads one series. A [Query] selects series by label: each shard evaluates its own, and the
-// client's node merges the parts. Package tscmd has the commands that name their keys.
+// client's node merges the parts. Package tscmd implements the commands that take key arguments.
 //
 // The text of each returned error is the reply to the client.
 package timeseries

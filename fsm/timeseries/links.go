@@ -7,7 +7,7 @@ import (
 )
 
 // Both series record a compaction rule, and it applies only while they agree. So deleting, replacing
-// or expiring either key ends the rule, and nobody can direct a rule at a key without writing that
+// or expiring either key ends the rule, and no user can target a key without writing that
 // key. Redis instead updates the other series, which here may be locked or in another shard.
 
 // Links is one series' record of its compaction rules.

@@ -10,7 +10,7 @@ import (
 // would round sums differently in each direction.
 type reader struct {
 	series  *Series
-	oldest  int64             // Earlier samples are nobody's neighbors.
+	oldest  int64             // Earlier samples are ignored when looking for a preceding sample.
 	rejects func(Sample) bool // It may be nil.
 
 	cache [2]decodedChunk

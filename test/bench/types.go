@@ -20,7 +20,7 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// A typeCase has commands in which {size} is the number of items, {i} one of them, {x} a value that
+// A typeCase lists commands in which {size} is the number of items, {i} one of them, {x} a value that
 // changes slowly, and {r} a random one.
 type typeCase struct{ create, write, read string }
 

@@ -103,7 +103,7 @@ func replyCuckooInsert(c *call.WriteCall, added bool, err error) {
 	}
 }
 
-// replyCuckooInsertNX has three results, so it replies with integers even in RESP3.
+// replyCuckooInsertNX replies with integers even in RESP3, because three results are possible.
 func replyCuckooInsertNX(c *call.WriteCall, added bool, err error) {
 	if isFull(err) {
 		c.Int(-1)

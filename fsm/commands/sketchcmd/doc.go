@@ -1,7 +1,7 @@
 // Package sketchcmd implements the BF, CF, CMS, TOPK and TDIGEST commands.
 //
-// Package sketch has the data structures. This package parses arguments, enforces the limits on
-// memory and work, and stores all five types in one format.
+// Package sketch implements the data structures. This package parses arguments, enforces the
+// limits on memory and work, and stores all five types in one format.
 //
 // Every write is deterministic and serves as its own effect. The defaults are constants, so they
 // need not be logged. The types have Redis's names but RDB IDs of their own, because their hash

@@ -20,7 +20,7 @@ type counter interface {
 	Count(item []byte) int64
 }
 
-// shape says whether a command replies with one result, or with an array that has one for each
+// shape selects whether a command replies with one result, or with an array of one result for each
 // item.
 type shape bool
 

@@ -13,5 +13,5 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// Family has the commands and the type.
+// Family lists the suggestion commands and their value type.
 var Family = call.Family{Commands: commands(), Types: []*keyspace.ObjectType{objectType}}

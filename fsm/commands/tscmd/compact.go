@@ -6,7 +6,7 @@ import (
 )
 
 // A write obtains all destinations before it changes the source, so it updates all of them or fails.
-// It does not check the user's permissions for them: whoever created the rule could write both keys.
+// It does not check the user's permissions for them, because TS.CREATERULE checked both keys.
 
 // chunkWork is what a script is charged for decoding and rewriting a chunk.
 const chunkWork = 10_000

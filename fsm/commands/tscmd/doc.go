@@ -1,7 +1,7 @@
 // Package tscmd implements the time series commands that name their keys.
 //
-// Package timeseries has the data structure. Queries by label involve all shards, so they are server
-// commands in package admin.
+// Package timeseries implements the data structure. Queries by label involve all shards, so they
+// are server commands in package admin.
 package tscmd
 
 import (

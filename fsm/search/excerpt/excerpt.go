@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/fsm/search/text"
 )
 
-// A Style says how to present one field.
+// A Style defines the highlighting and summary of one field.
 type Style struct {
 	Open, Close string // They surround each matching word.
 	Summary

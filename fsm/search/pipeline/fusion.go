@@ -32,7 +32,7 @@ type Part interface {
 	Append(dst []byte) []byte
 }
 
-// FusionPart has a shard's part of each ranking.
+// FusionPart holds a shard's results for each ranking.
 type FusionPart [2]Part
 
 // Append implements Part.

@@ -63,7 +63,7 @@ type Request struct {
 	// These are for FT.AGGREGATE. CursorCount is zero without WITHCURSOR.
 	CursorCount, CursorIdleMs int
 
-	// Rankings has the text and vector requests of FT.HYBRID. Query is that of the first.
+	// Rankings holds the text and vector requests of FT.HYBRID. Query is then the text query.
 	Rankings []*Request
 }
 
@@ -77,8 +77,8 @@ func (r *Request) NeedsStatistics() bool {
 	return r.Scores() && slices.Contains(statisticalScorers, r.Scorer) && len(r.Query.Root.Words()) > 0
 }
 
-// parser has what all commands share. Options come in any order, so it reads all of them before it
-// parses the query and builds the plan.
+// parser handles the options that all query commands share. They come in any order, so it reads
+// all of them before it parses the query and builds the plan.
 type parser struct {
 	*Request
 	*options.Reader

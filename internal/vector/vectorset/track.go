@@ -13,7 +13,7 @@ const (
 	maxShrinkage = 8
 )
 
-// A Key says where a set is stored. It affects only which clone a graph follows, and Congested.
+// A Key identifies a stored set. It affects only which clone a graph follows, and Congested.
 type Key struct {
 	DB   int
 	Name string
