@@ -1,6 +1,9 @@
 package timeseries
 
-import "math/bits"
+import (
+	"encoding/binary"
+	"math/bits"
+)
 
 // A bitWriter appends bits, starting with the highest of each byte. It keeps the incomplete byte
 // outside data, so that it never changes a byte that a clone may share.
@@ -12,15 +15,15 @@ type bitWriter struct {
 
 // write appends the lowest n bits of v.
 func (w *bitWriter) write(v uint64, n int) {
-	for n > 0 {
-		free := 8 - int(w.used)
-		take := min(n, free)
-		n -= take
-		w.pending |= byte(v >> n & (1<<take - 1) << (free - take))
-		if w.used += uint8(take); w.used == 8 {
-			w.data, w.pending, w.used = append(w.data, w.pending), 0, 0
-		}
+	if n > peekBits {
+		w.write(v>>32, n-32)
+		n = 32
 	}
+	word := uint64(w.pending)<<56 | v<<(64-n)>>w.used
+	for n += int(w.used); n >= 8; n, word = n-8, word<<8 {
+		w.data = append(w.data, byte(word>>56))
+	}
+	w.pending, w.used = byte(word>>56), uint8(n)
 }
 
 // signed appends the Elias delta code of v in zigzag form, plus one. Zero takes one bit. v must not
@@ -32,32 +35,52 @@ func (w *bitWriter) signed(v int64) {
 	w.write(u, n-1)
 }
 
-// A bitReader reads what a bitWriter has written. Past the end, it repeats the incomplete byte.
+// A bitReader reads what a bitWriter has written. Past the end, it returns arbitrary bits.
 type bitReader struct {
 	data    []byte
 	pending byte
 	at      int
 }
 
-func (r *bitReader) read(n int) (v uint64) {
-	for n > 0 {
-		b, left := r.pending, 8-r.at&7
-		if r.at>>3 < len(r.data) {
-			b = r.data[r.at>>3]
-		}
-		take := min(n, left)
-		v = v<<take | uint64(b)>>(left-take)&(1<<take-1)
-		r.at, n = r.at+take, n-take
+// peekBits is the number of bits that one load provides at any position within a byte.
+const peekBits = 57
+
+// peek returns a word whose highest peekBits bits are the next ones.
+func (r *bitReader) peek() uint64 {
+	i := r.at >> 3
+	if i+8 <= len(r.data) {
+		return binary.BigEndian.Uint64(r.data[i:]) << (r.at & 7)
 	}
+	var end [8]byte
+	end[copy(end[:], r.data[min(i, len(r.data)):])] = r.pending
+	return binary.BigEndian.Uint64(end[:]) << (r.at & 7)
+}
+
+func (r *bitReader) read(n int) (v uint64) {
+	if n > peekBits {
+		v, n = r.read(n-32)<<32, 32
+	}
+	v |= r.peek() >> (64 - n)
+	r.at += n
 	return v
 }
 
+// ones counts and consumes the set bits up to a clear one, but no more than limit bits.
+func (r *bitReader) ones(limit int) int {
+	n := min(bits.LeadingZeros64(^r.peek()), limit)
+	r.at += min(n+1, limit)
+	return n
+}
+
 func (r *bitReader) signed() int64 {
-	zeros := 0
-	for r.read(1) == 0 && zeros < 6 {
-		zeros++
+	word := r.peek()
+	if word>>63 == 1 {
+		r.at++
+		return 0
 	}
-	n := min(int(1<<zeros|r.read(zeros)), 64) - 1
+	head := 2*min(bits.LeadingZeros64(word), 6) + 1
+	n := min(max(int(word>>(64-head)), 1), 64) - 1
+	r.at += head
 	u := (1<<n | r.read(n)) - 1
 	return int64(u>>1) ^ -int64(u&1)
 }

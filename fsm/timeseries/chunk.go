@@ -34,7 +34,7 @@ type chunk struct {
 }
 
 func newChunk(samples []Sample, raw bool) *chunk {
-	c := &chunk{raw: raw}
+	c := &chunk{raw: raw, bitWriter: bitWriter{data: make([]byte, 0, 2*len(samples))}}
 	for _, s := range samples {
 		c.append(s)
 	}
@@ -64,15 +64,27 @@ func (c *chunk) setLast(s Sample) {
 // samples decodes the chunk, reusing the memory of buf.
 func (c *chunk) samples(buf []Sample) []Sample {
 	buf = slices.Grow(buf[:0], c.count+1)
+	for s := range c.all {
+		buf = append(buf, s)
+	}
+	return buf
+}
+
+// all yields the samples, oldest first. The chunk must not be empty.
+func (c *chunk) all(yield func(Sample) bool) {
 	r, p := bitReader{data: c.data, pending: c.pending}, predictor{}
 	for range c.count - 1 {
+		var s Sample
 		if c.raw {
-			buf = append(buf, Sample{int64(r.read(64)), math.Float64frombits(r.read(64))})
+			s = Sample{int64(r.read(64)), math.Float64frombits(r.read(64))}
 		} else {
-			buf = append(buf, p.decode(&r))
+			s = p.decode(&r)
+		}
+		if !yield(s) {
+			return
 		}
 	}
-	return append(buf, c.last)
+	yield(c.last)
 }
 
 func (c *chunk) size() int { return chunkCost + len(c.data) }

@@ -75,11 +75,7 @@ func (p *predictor) encodeDecimal(w *bitWriter, v float64) bool {
 func (p *predictor) decode(r *bitReader) Sample {
 	p.interval += r.signed()
 	p.time += p.interval
-	ones := 0
-	for ones < 3 && r.read(1) == 1 {
-		ones++
-	}
-	switch ones {
+	switch r.ones(3) {
 	case 1:
 		p.digits += r.signed()
 		p.value = decimalBits(p.digits, p.scale)

@@ -52,13 +52,17 @@ func (q *Range) Evaluate(s *Series, budget *Budget) (rows Rows, err error) {
 	if q.byValue || q.times != nil {
 		r.rejects = q.rejects
 	}
-	if from := max(q.from, r.oldest); q.aggregators != nil {
+	add := func(s Sample) bool {
+		rows.add(s)
+		return budget.spend(1) && int64(len(rows.times)) < q.count
+	}
+	switch from := max(q.from, r.oldest); {
+	case q.aggregators != nil:
 		rows = q.aggregate(r, from, budget)
-	} else {
-		r.walk(from, q.to, q.reverse, false, func(s Sample) bool {
-			rows.add(s)
-			return budget.spend(1) && int64(len(rows.times)) < q.count
-		})
+	case q.reverse || r.rejects != nil:
+		r.walk(from, q.to, q.reverse, false, add)
+	default:
+		s.scan(from, q.to, add)
 	}
 	if *budget < 0 {
 		return Rows{}, errTooLarge

@@ -105,6 +105,18 @@ func (s *Series) overlapping(from, to int64) (i, j int) {
 		sort.Search(n, func(i int) bool { return s.chunk(i).start > to })
 }
 
+// scan visits the samples in a range, oldest first, until visit returns false. Unlike a reader, it
+// allocates nothing, and does not decode the rest of the last chunk.
+func (s *Series) scan(from, to int64, visit func(Sample) bool) {
+	for i, j := s.overlapping(from, to); i < j; i++ {
+		for x := range s.chunk(i).all {
+			if x.Time > to || x.Time >= from && !visit(x) {
+				return
+			}
+		}
+	}
+}
+
 // seal moves the tail to the immutable chunks. The caller must provide a new one.
 func (s *Series) seal() {
 	if s.tail.count > 0 {

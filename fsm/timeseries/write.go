@@ -30,11 +30,15 @@ func (c *Config) ignores(last, in Sample) bool {
 		in.Time >= last.Time && in.Time-last.Time <= c.IgnoreTime && math.Abs(in.Value-last.Value) <= c.IgnoreValue
 }
 
-func (s *Series) at(t int64) (Sample, bool) {
+func (s *Series) at(t int64) (sample Sample, found bool) {
 	if last, exists := s.Last(); t >= last.Time {
 		return last, exists && t == last.Time
 	}
-	return (&reader{series: s}).seek(t, t, false)
+	s.scan(t, t, func(x Sample) bool {
+		sample, found = x, true
+		return false
+	})
+	return sample, found
 }
 
 // Put inserts or overwrites a sample. Trim must follow, after any compaction.

@@ -5,9 +5,10 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/fsm/call"
-	"github.com/quorate/quorate/fsm/timeseries" // createRule implements TS.CREATERULE.
+	"github.com/quorate/quorate/fsm/timeseries"
 )
 
+// createRule implements TS.CREATERULE.
 func createRule(c *call.WriteCall) {
 	from, to := c.Args[1], c.Args[2]
 	rule, err := timeseries.ParseRule(c.Args[2:])
