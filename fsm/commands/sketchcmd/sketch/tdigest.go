@@ -34,11 +34,12 @@ type TDigest struct {
 
 	lowest, highest float64
 	nodes           *paged.Array
+	cache           *distributionCache
 }
 
 // NewTDigest returns an empty digest.
 func NewTDigest(o TDigestOptions) *TDigest {
-	return &TDigest{TDigestOptions: o, nodes: paged.New(o.Bytes())}
+	return &TDigest{TDigestOptions: o, nodes: paged.New(o.Bytes()), cache: new(distributionCache)}
 }
 
 // Reset removes all observations.
@@ -60,6 +61,7 @@ func (t *TDigest) Add(values ...float64) error {
 	if t.Weight+int64(len(values)) > maxWeight {
 		return ErrOverflow
 	}
+	t.cache.Store(nil)
 	for _, v := range values {
 		if t.Merged+t.Unmerged == t.Capacity() {
 			t.store(t.appendNodes(nil))
@@ -127,7 +129,7 @@ func (t *TDigest) appendNodes(dst []centroid) []centroid {
 // Clone implements Sketch.
 func (t *TDigest) Clone() Sketch {
 	clone := *t
-	clone.nodes = t.nodes.Clone()
+	clone.nodes, clone.cache = t.nodes.Clone(), new(distributionCache)
 	return &clone
 }
 
@@ -144,7 +146,7 @@ func (t *TDigest) Image() Image {
 
 // OpenTDigest reverses TDigest.Image.
 func OpenTDigest(fields []uint64, sections []*paged.Array) (Sketch, error) {
-	r, t := fieldReader{rest: fields}, &TDigest{}
+	r, t := fieldReader{rest: fields}, &TDigest{cache: new(distributionCache)}
 	t.Compression = r.integer(1, MaxCompression)
 	t.Merged = r.integer(0, t.Capacity())
 	t.Unmerged, t.Compressions = r.integer(0, t.Capacity()-t.Merged), r.integer(0, math.MaxInt64)

@@ -3,10 +3,15 @@ package sketch
 import (
 	"math"
 	"sort"
+	"sync/atomic"
+	"weak"
 )
 
 // Queries compress a copy of the nodes. Compressing in place would speed up the next query, but a
-// read runs on only one replica, and must not change the value.
+// read runs on only one replica, and must not change the value. Instead, the copy is cached until
+// the next write. The cache is a weak pointer, because MemUsage must not depend on reads.
+
+type distributionCache = atomic.Pointer[weak.Pointer[Distribution]]
 
 // A Distribution answers queries about a t-digest. Without observations, all estimates are NaN.
 type Distribution struct {
@@ -17,8 +22,19 @@ type Distribution struct {
 
 type point struct{ rank, value float64 }
 
-// Distribution returns the current estimates, in about Cost steps.
-func (t *TDigest) Distribution() *Distribution {
+// Distribution returns the current estimates, in up to about Cost steps.
+func (t *TDigest) Distribution() (d *Distribution) {
+	if cached := t.cache.Load(); cached != nil {
+		d = cached.Value()
+	}
+	if d == nil {
+		d = t.estimate()
+		t.cache.Store(new(weak.Make(d)))
+	}
+	return d
+}
+
+func (t *TDigest) estimate() *Distribution {
 	if t.Weight == 0 {
 		return &Distribution{}
 	}

@@ -85,3 +85,22 @@ func TestTDigestExtremes(t *testing.T) {
 		}
 	}
 }
+
+func TestDistributionFollowsWrites(t *testing.T) {
+	digest := NewTDigest(TDigestOptions{Compression: 100})
+	for i := range 5 {
+		cached, clone := digest.Distribution(), digest.Clone().(*TDigest)
+		if digest.Distribution() != cached {
+			t.Error("a repeated query compresses the digest again")
+		}
+		if err := errors.Join(digest.Add(float64(i)), clone.Add(100)); err != nil {
+			t.Fatal(err)
+		}
+		if own, other := digest.Distribution().Quantile(1), clone.Distribution().Quantile(1); own != float64(i) || other != 100 {
+			t.Errorf("the maxima are %v and %v, want %d and 100", own, other, i)
+		}
+	}
+	if digest.Reset(); !math.IsNaN(digest.Distribution().Quantile(1)) {
+		t.Error("the estimates survive a reset")
+	}
+}
