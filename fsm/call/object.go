@@ -7,6 +7,16 @@ func FindObject[T keyspace.Object](c *ReadCall, key []byte, t *keyspace.ObjectTy
 	return objectOf[T](c, c.Find(key), t)
 }
 
+// FinishUnlocked arranges for finish to complete a read on a clone of o, without the shard's lock.
+// key names the value from which o stems. It returns false if the handler must reply at once: for a
+// small value, and in a script, MULTI or log entry.
+func FinishUnlocked[T keyspace.Object](c *ReadCall, key []byte, o T, finish func(*ReadCall, T)) bool {
+	return c.InSteps(c.Peek(key), func(c *ReadCall, _ *keyspace.Frozen) Steps {
+		clone := o.Clone().(T)
+		return Steps{Gather: func(from int) int { return from + 1 }, Keep: func() {}, Finish: func() { finish(c, clone) }}
+	})
+}
+
 // ModifyObject is ModifyKind for an object of type t. It returns the zero T for a missing key, which
 // the handler can then create with Put and keyspace.NewObjectValue. It includes the check of
 // WriteCall.Accepts.

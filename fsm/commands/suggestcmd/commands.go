@@ -156,14 +156,18 @@ func get(c *call.ReadCall) {
 	if !ok {
 		return
 	}
-	d, ok := call.FindObject[*dictionary](c, c.Args[1], objectType)
-	if !ok {
-		return
+	const shortReply = 100 // It is not worth releasing the shard's lock for.
+	switch d, ok := call.FindObject[*dictionary](c, c.Args[1], objectType); {
+	case !ok:
+	case d == nil:
+		c.Array(0)
+	case o.limit <= shortReply && !o.fuzzy || !call.FinishUnlocked(c, c.Args[1], d, o.reply):
+		o.reply(c, d)
 	}
-	var found []match
-	if d != nil {
-		found = d.root.complete(text.Fold(string(c.Args[2])), o.fuzzy, int(o.limit))
-	}
+}
+
+func (o getOptions) reply(c *call.ReadCall, d *dictionary) {
+	found := d.root.complete(text.Fold(string(c.Args[2])), o.fuzzy, int(o.limit))
 	width := 1
 	for _, extra := range [...]bool{o.scores, o.payloads} {
 		if extra {

@@ -57,21 +57,41 @@ func (l *lookup) weigh(score float64, length int) float64 {
 	return score / math.Sqrt(float64(1+added))
 }
 
+// bound returns a rank that no entry of n exceeds.
+func (l *lookup) bound(n *node) float64 {
+	if n == nil {
+		return 0
+	}
+	return max(l.weigh(n.bestShort, int(n.shortest)), l.weigh(n.bestLong, int(n.shortest)+1))
+}
+
 // scan offers the entries that begin with start. All entries of n follow low.
 func (l *lookup) scan(n *node, start string, low *entry) {
-	if n == nil || !l.best.Admits(match{low, l.weigh(max(n.best, 0), int(n.shortest))}) {
-		return
+	switch {
+	case n == nil || !l.best.Admits(match{low, l.bound(n)}):
+	case strings.HasPrefix(n.folded, start):
+		l.scanAround(n, start, low)
+	case n.folded < start:
+		l.scan(n.right, start, n.entry)
+	default:
+		l.scan(n.left, start, low)
 	}
-	if n.folded >= start {
-		if l.scan(n.left, start, low); !strings.HasPrefix(n.folded, start) {
-			return
-		}
-		m := match{n.entry, l.weigh(n.score, len(n.folded))}
-		if l.fuzzy != strings.HasPrefix(n.folded, l.prefix) && l.best.Admits(m) {
-			l.best.Add(m)
-		}
+}
+
+// scanAround is scan for a tree whose root matches. It visits the more promising child first, so
+// that it can usually skip the other one.
+func (l *lookup) scanAround(n *node, start string, low *entry) {
+	m := match{n.entry, l.weigh(n.score, len(n.folded))}
+	if l.best.Admits(m) && l.fuzzy != strings.HasPrefix(n.folded, l.prefix) {
+		l.best.Add(m)
 	}
-	l.scan(n.right, start, n.entry)
+	if l.bound(n.right) > l.bound(n.left) {
+		l.scan(n.right, start, n.entry)
+		l.scan(n.left, start, low)
+	} else {
+		l.scan(n.left, start, low)
+		l.scan(n.right, start, n.entry)
+	}
 }
 
 // variants returns the prefixes of entries that differ from prefix by one character. None of them

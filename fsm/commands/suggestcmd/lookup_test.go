@@ -1,11 +1,14 @@
 package suggestcmd
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/fsm/search/pipeline"
 	"github.com/quorate/quorate/fsm/search/text"
 	"github.com/quorate/quorate/test/seeds"
 )
@@ -52,5 +55,43 @@ func TestLookupAgainstModel(t *testing.T) {
 		if !slices.Equal(got, want) || !root.isBalanced() {
 			t.Fatalf("prefix %q, fuzzy %v, balanced %v: got %v, want %v", prefix, fuzzy, root.isBalanced(), got, want)
 		}
+	}
+}
+
+func numbered(size int, score func(i int) int) *node {
+	all := make([]*entry, size)
+	for i := range all {
+		all[i] = newEntry(fmt.Append(nil, "item", i))
+	}
+	slices.SortFunc(all, (*entry).compare)
+	for i, e := range all {
+		e.score = float64(score(i))
+	}
+	return build(all)
+}
+
+func TestLookupSkipsMostEntries(t *testing.T) {
+	for _, slope := range []int{-1, 0, 1} {
+		root, comparisons := numbered(50_000, func(i int) int { return 50_000 + slope*i }), 0
+		l := lookup{prefix: "i", best: pipeline.Top[match]{Limit: 5, Compare: func(a, b match) int {
+			comparisons++
+			return compareMatches(a, b)
+		}}}
+		if l.scan(root, l.prefix, &entry{}); comparisons > 2000 {
+			t.Errorf("slope %d: %d comparisons", slope, comparisons)
+		}
+	}
+}
+
+func BenchmarkComplete(b *testing.B) {
+	r := rand.New(rand.NewPCG(1, 0))
+	skewed := func(int) int { return r.IntN(1 + r.IntN(1000)) }
+	for _, size := range []int{100_000, 1_000_000} {
+		b.Run(strconv.Itoa(size), func(b *testing.B) {
+			root := numbered(size, skewed)
+			for b.Loop() {
+				root.complete("item"+strconv.Itoa(skewed(0)), false, 5)
+			}
+		})
 	}
 }

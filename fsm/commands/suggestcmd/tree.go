@@ -29,7 +29,8 @@ func (e *entry) compare(other *entry) int {
 type node struct {
 	*entry
 	left, right *node
-	best        float64 // The highest score.
+	bestShort   float64 // The highest score of the shortest strings, but at least 0.
+	bestLong    float64 // Likewise, of all other strings.
 	shortest    int32   // The length of the shortest folded string.
 	levels      int32
 }
@@ -42,10 +43,17 @@ func (n *node) height() int32 {
 }
 
 func newNode(left *node, e *entry, right *node) *node {
-	n := &node{e, left, right, e.score, int32(len(e.folded)), 1 + max(left.height(), right.height())}
+	n := &node{e, left, right, max(e.score, 0), 0, int32(len(e.folded)), 1 + max(left.height(), right.height())}
 	for _, child := range [...]*node{left, right} {
-		if child != nil {
-			n.best, n.shortest = max(n.best, child.best), min(n.shortest, child.shortest)
+		switch {
+		case child == nil:
+		case child.shortest < n.shortest:
+			n.bestLong = max(n.bestLong, n.bestShort, child.bestLong)
+			n.bestShort, n.shortest = child.bestShort, child.shortest
+		case child.shortest > n.shortest:
+			n.bestLong = max(n.bestLong, child.bestShort, child.bestLong)
+		default:
+			n.bestShort, n.bestLong = max(n.bestShort, child.bestShort), max(n.bestLong, child.bestLong)
 		}
 	}
 	return n

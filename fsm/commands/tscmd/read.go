@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/fsm/call"
-	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/timeseries"
 )
 
@@ -74,15 +73,9 @@ func readRange(c *call.ReadCall, reverse bool) {
 		return
 	}
 	s := findLatest(c, q.Latest)
-	if s == nil {
-		return
-	}
-	later := func(c *call.ReadCall, _ *keyspace.Frozen) call.Steps {
-		clone := s.Clone().(*timeseries.Series)
-		return call.Steps{Gather: func(int) int { return 1 }, Keep: func() {}, Finish: func() { replyRange(c, q, clone) }}
-	}
-	if !c.InSteps(c.Peek(c.Args[1]), later) {
-		replyRange(c, q, s)
+	reply := func(c *call.ReadCall, s *timeseries.Series) { replyRange(c, q, s) }
+	if s != nil && !call.FinishUnlocked(c, c.Args[1], s, reply) {
+		reply(c, s)
 	}
 }
 

@@ -108,7 +108,7 @@ func info(c *call.ReadCall) {
 	case s == nil:
 		c.NullArray()
 	default:
-		if s.track(c); s.Len() < vectorset.MinGraphLen || !unlocked(c, replyLocalInfo) {
+		if s.track(c); s.Len() < vectorset.MinGraphLen || !call.FinishUnlocked(c, c.Args[1], s, replyLocalInfo) {
 			replyInfo(c, s)
 		}
 	}

@@ -49,7 +49,7 @@ func randomMembers(c *call.ReadCall) {
 		c.Array(0)
 	case count < 0:
 		c.ReplyRepeated(-max(count, -math.MaxInt64), 1, func() { replyRandom(c, s) })
-	case count <= shortReply || !unlocked(c, distinct):
+	case count <= shortReply || !call.FinishUnlocked(c, c.Args[1], s, distinct):
 		distinct(c, s)
 	}
 }
@@ -103,7 +103,7 @@ func listRange(c *call.ReadCall) {
 	case !ok:
 	case s == nil:
 		c.Array(0)
-	case r.count >= 0 && r.count <= shortReply || !unlocked(c, r.reply):
+	case r.count >= 0 && r.count <= shortReply || !call.FinishUnlocked(c, c.Args[1], s, r.reply):
 		r.reply(c, s)
 	}
 }

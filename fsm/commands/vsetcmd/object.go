@@ -83,16 +83,3 @@ func (s *set) track(c *call.ReadCall) {
 func find(c *call.ReadCall) (*set, bool) { return call.FindObject[*set](c, c.Args[1], objectType) }
 
 func modify(c *call.WriteCall) (*set, bool) { return call.ModifyObject[*set](c, c.Args[1], objectType) }
-
-// unlocked arranges for finish to complete a read on a clone, without the shard's lock. It returns
-// false if the caller must reply at once: for a small set, and in a script, MULTI or log entry.
-func unlocked(c *call.ReadCall, finish func(*call.ReadCall, *set)) bool {
-	return c.InSteps(c.Peek(c.Args[1]), func(c *call.ReadCall, f *keyspace.Frozen) call.Steps {
-		clone := f.Object().(*set)
-		return call.Steps{
-			Gather: func(from int) int { return from + 1 },
-			Keep:   func() {},
-			Finish: func() { finish(c, clone) },
-		}
-	})
-}

@@ -120,7 +120,7 @@ func (q *search) parseOption(p *parser, s *set) {
 func (q *search) start(c *call.ReadCall, s *set) {
 	if s.track(c); !c.MayDiffer() {
 		q.run(c, s, s.Scan)
-	} else if !unlocked(c, q.runLocally) {
+	} else if !call.FinishUnlocked(c, c.Args[1], s, q.runLocally) {
 		q.runLocally(c, s)
 	}
 }
