@@ -240,7 +240,7 @@ func (s *server) run(ctx context.Context) error {
 	s.wg.Go(func() { adm.Sample(clients, s.over) })
 	s.wg.Go(func() { process.ReturnMemory(&n.Startup, s.over) })
 	s.wg.Go(func() { process.ShareProcessors(s.over) })
-	s.wg.Go(func() { store.LinkVectorSets(s.over) })
+	s.wg.Go(func() { store.LinkVectorSets(n, s.start.DataPath(), n.Startup.Loading, s.over) })
 	s.wg.Go(func() { adm.RDB.SavePoints(s.over) })
 	s.wg.Go(func() { s.secure.Watch(s.over) })
 	s.wg.Go(func() { adm.WatchNodes(clients, s.over) })

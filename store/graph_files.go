@@ -42,24 +42,30 @@ func (f *graphFiles) load(g *graph) {
 	switch {
 	case err == nil:
 		g.saved = g.Changes()
-		f.log.Info("loaded vector graph", "index", g.owner.Def.Name, "vectors", g.Len(), "pending", g.Pending())
+		f.log.Info("loaded vector graph", g.kind, g.name, "vectors", g.Len(), "pending", g.Pending())
 	case !errors.Is(err, os.ErrNotExist) && !errors.Is(err, vector.ErrClosed):
-		f.log.Warn("cannot load vector graph, so it is being rebuilt", "index", g.owner.Def.Name, "error", err)
+		f.log.Warn("cannot load vector graph, so it is being rebuilt", g.kind, g.name, "error", err)
 	}
 }
 
-// save writes a graph if it has changed. Unless the replica is closing, at least 1% must have changed,
-// and saving takes at most 5% of the time.
+// saveDue reports whether a graph should be saved. Unless the replica is closing, at least 1% must
+// have changed, and saving takes at most 5% of the time.
+func (g *graph) saveDue(closing bool) bool {
+	unsaved := g.Changes() - g.saved
+	return g.Len() >= smallestSaved && unsaved > 0 &&
+		(closing || unsaved >= uint64(g.Len()/100) && !time.Now().Before(g.nextSave))
+}
+
+// save writes a graph if that is due.
 func (f *graphFiles) save(g *graph, closing bool) {
 	changes, start := g.Changes(), time.Now()
-	if f.dir == "" || g.file == "" || g.Len() < smallestSaved || changes == g.saved ||
-		!closing && (changes-g.saved < uint64(g.Len()/100) || start.Before(g.nextSave)) {
+	if f.dir == "" || g.file == "" || !g.saveDue(closing) {
 		return
 	}
 	if err := f.write(g); err == nil {
 		g.saved = changes
 	} else if !errors.Is(err, vector.ErrClosed) {
-		f.log.Warn("cannot save vector graph", "index", g.owner.Def.Name, "error", err)
+		f.log.Warn("cannot save vector graph", g.kind, g.name, "error", err)
 	}
 	g.nextSave = time.Now().Add(max(saveInterval, 20*time.Since(start)))
 }
@@ -89,11 +95,14 @@ func (f *graphFiles) keepOnly(names []string) {
 	f.kept, f.pruned = names, true
 	entries, _ := os.ReadDir(f.dir) // It exists only once a graph has been saved.
 	for _, e := range entries {
-		if slices.Contains(names, e.Name()) {
-			continue
+		if !slices.Contains(names, e.Name()) {
+			f.remove(e.Name())
 		}
-		if err := os.Remove(filepath.Join(f.dir, e.Name())); err != nil {
-			f.log.Warn("cannot delete unused vector graph", "error", err)
-		}
+	}
+}
+
+func (f *graphFiles) remove(name string) {
+	if err := os.Remove(filepath.Join(f.dir, name)); err != nil {
+		f.log.Warn("cannot delete unused vector graph", "error", err)
 	}
 }

@@ -22,16 +22,17 @@ type graphs struct {
 	wake    chan struct{}
 
 	all       []*graph                        // Owned by run.
-	replayEnd time.Time                       // Likewise; see replayed.
+	replayEnd time.Time                       // Likewise; see Startup.applied.
 	any       atomic.Bool                     // An index has a vector field.
 	congested atomic.Pointer[[]*search.Index] // Nil if no index is.
 }
 
-// A graph is the state of one vector field.
+// A graph is the state of one vector field, or of a vector set.
 type graph struct {
 	*vector.Index
-	owner *search.Index
-	file  string // Empty for a FLAT field.
+	owner      *search.Index // Nil for a vector set.
+	kind, name string        // The key and value that identify it in log messages.
+	file       string        // Empty for a FLAT field.
 
 	lowestBacklog int    // A rebuild's backlog does not delay writes.
 	saved         uint64 // Changes at the time of the file.
@@ -79,26 +80,26 @@ func (gs *graphs) run(stop <-chan struct{}) {
 	}
 }
 
-// replayed reports whether the log has been applied. Before that, a graph's file would match too few
+// applied reports whether the log has been applied. Before that, a graph's file would match too few
 // vectors. Startup.Replaying reports the end while the last entries are still being applied, but it is
-// the only sign on a follower whose log ends with an entry of Raft's own.
-func (gs *graphs) replayed() bool {
+// the only sign on a follower whose log ends with an entry of Raft's own. end keeps the time of
+// that sign between calls.
+func (su *Startup) applied(end *time.Time) bool {
 	const margin = 5 * time.Second
-	su := gs.startup
-	if su.replica.Serving() != 0 || gs.state.usable(func(m *fsm.Machine) bool { return m.Index() >= su.replayTo }) {
+	if su.replica.Serving() != 0 || su.state.usable(func(m *fsm.Machine) bool { return m.Index() >= su.replayTo }) {
 		return true
 	}
-	if _, through := su.Replaying(); !through || gs.replayEnd.IsZero() {
-		gs.replayEnd = time.Now()
+	if _, through := su.Replaying(); !through || end.IsZero() {
+		*end = time.Now()
 	}
-	return time.Since(gs.replayEnd) > margin
+	return time.Since(*end) > margin
 }
 
 // refresh updates the list of graphs and their files. It returns false if that is not possible yet.
 func (gs *graphs) refresh() bool {
 	var found []*graph
 	var files []string
-	if !gs.replayed() || !gs.state.usable(func(m *fsm.Machine) bool {
+	if !gs.startup.applied(&gs.replayEnd) || !gs.state.usable(func(m *fsm.Machine) bool {
 		found, files = graphsOf(m)
 		gs.any.Store(m.Search().HasVectors())
 		return true
@@ -123,7 +124,7 @@ func (gs *graphs) refresh() bool {
 func graphsOf(m *fsm.Machine) (found []*graph, files []string) {
 	for _, x := range m.Search().All() {
 		for field, vectors := range x.Vectors() {
-			g := &graph{Index: vectors, owner: x}
+			g := &graph{Index: vectors, owner: x, kind: "index", name: x.Def.Name}
 			if field.Vector.Graph {
 				g.file = fmt.Sprintf("%016x-%d.hnsw", x.Def.ID, field.Number) // FT.ALTER keeps both.
 				files = append(files, g.file)

@@ -1,20 +1,68 @@
 package store
 
 import (
+	"context"
+	"path/filepath"
 	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/vector/vectorset"
 )
 
-// LinkVectorSets maintains the graphs of all vector sets of the process until stop is closed. It shares
-// its turns with the search indexes. Without it, vector sets are searched exactly.
-func LinkVectorSets(stop <-chan struct{}) {
+// A VectorSetHost is the node on which LinkVectorSets runs.
+type VectorSetHost interface {
+	Groups() map[uint32]*Group
+	Disk() *Disk
+	Log() hclog.Logger
+}
+
+// LinkVectorSets maintains the graphs of all vector sets of the process until stop is closed, and
+// saves them below dir. It waits while loading returns true at startup, and shares its turns with
+// the search indexes. Without it, vector sets are searched exactly.
+func LinkVectorSets(n VectorSetHost, dir string, loading func() bool, stop <-chan struct{}) {
+	if !awaitReplay(n, loading, stop) {
+		return
+	}
+	files := openSetFiles(graphFiles{dir: filepath.Join(dir, setGraphDir), disk: n.Disk(), log: n.Log()})
 	var workers sync.WaitGroup
 	for range cap(searchTurns) {
-		workers.Go(func() { vectorset.Work(stop, func(step func() bool) { workOneTurn(stop, step) }) })
+		workers.Go(func() { vectorset.Work(stop, files.load, func(step func() bool) { workOneTurn(stop, step) }) })
+	}
+	for retry.SleepOrStop(context.Background(), stop, saveInterval) {
+		files.saveAll(false)
+		if !loading() {
+			files.prune(time.Now().Add(-unusedFileLife))
+		}
 	}
 	workers.Wait()
+	files.saveAll(true)
+}
+
+// awaitReplay waits until the sets are complete, so that they match their files. It gives up on a
+// shard that stays without a primary, and returns false if stop is closed.
+func awaitReplay(n VectorSetHost, loading func() bool, stop <-chan struct{}) bool {
+	const primaryTimeout = time.Minute
+	ends, lastLoading := map[uint32]time.Time{}, time.Now()
+	for retry.SleepOrStop(context.Background(), stop, graphInterval) {
+		if loading() {
+			lastLoading = time.Now()
+			continue
+		}
+		all := true
+		for id, g := range n.Groups() {
+			end := ends[id]
+			all = g.Startup.applied(&end) && all
+			ends[id] = end
+		}
+		if all || time.Since(lastLoading) > primaryTimeout {
+			return true
+		}
+	}
+	return false
 }
 
 // growsCongestedSet reports whether a batch may add to a vector set whose graph is falling behind.

@@ -10,7 +10,7 @@
 // the last set that refers to it.
 //
 // The alternative was a table of graphs by key in each shard, fed by a keyspace observer, as for
-// search indexes. It could free a graph at once and save it in a file. But an observer learns only
+// search indexes. It could free a graph at once, and name its file by the key. But it learns only
 // which key has changed, so sets would also need a journal of elements that survives rollback,
 // RENAME and SWAPDB, and searches would need the shard's lock to resolve the graph's results.
 package vectorset

@@ -6,6 +6,7 @@ package vectorset
 // one slow search would then block the worker, and every other search behind it.
 
 import (
+	"math"
 	"sync"
 	"sync/atomic"
 
@@ -25,6 +26,8 @@ type version struct {
 }
 
 type graph struct {
+	id        uint64
+	params    vector.Params
 	index     *vector.Index
 	target    atomic.Pointer[tree]
 	published atomic.Pointer[version]
@@ -39,7 +42,9 @@ type graph struct {
 	namesMu sync.RWMutex
 	names   []string // By vector ID.
 
-	// The rest belongs to the worker.
+	// workMu guards the rest, and the index's methods for workers.
+	workMu        sync.Mutex
+	linking       bool // The first version is complete, and has been offered to the worker's load function.
 	ids           map[string]vector.ID
 	upcoming      *tree // The version that changes leads to.
 	changes       diff
@@ -51,8 +56,8 @@ func newGraph(s *Set) *graph {
 	p := s.space.Params
 	p.Graph, p.Shared = true, true
 	g := &graph{
-		index: vector.New(p), abandoned: new(atomic.Bool), owner: s.id,
-		ids: map[string]vector.ID{}, lowestBacklog: s.Len(),
+		id: lastID.Add(1), params: p, index: vector.New(p), abandoned: new(atomic.Bool), owner: s.id,
+		ids: map[string]vector.ID{}, lowestBacklog: math.MaxInt,
 	}
 	g.published.Store(new(version))
 	return g
@@ -66,7 +71,7 @@ func (g *graph) step() bool {
 	for changes < changesPerStep && g.advance() {
 		changes++
 	}
-	return g.index.Work() || changes > 0
+	return g.linking && g.index.Work() || changes > 0
 }
 
 // advance moves the index toward the target, and returns false if it is there.

@@ -44,9 +44,9 @@ const setBytes, elementBytes = 192, 120
 // New returns an empty set. The space's M and EFConstruction apply to its graph.
 func New(space *vector.Space) *Set { return newSet(content{space: space}) }
 
-var lastSetID atomic.Uint64
+var lastID atomic.Uint64
 
-func newSet(c content) *Set { return &Set{content: c, id: lastSetID.Add(1)} }
+func newSet(c content) *Set { return &Set{content: c, id: lastID.Add(1)} }
 
 // Of returns the set of the elements, which it sorts. It returns false if a name occurs twice.
 func Of(space *vector.Space, elements []*Element) (*Set, bool) {

@@ -59,12 +59,16 @@ func (f fixture) remove(name string) {
 
 // link does a worker's job. No worker may be running.
 func (f fixture) link() {
-	f.handle.Load().serve(func(step func() bool) {
-		for more := true; more; {
-			more = step()
-		}
-	})
+	for g := f.handle.Load(); g.scheduled; {
+		g.serve(noFile, func(step func() bool) {
+			for more := true; more; {
+				more = step()
+			}
+		})
+	}
 }
+
+func noFile(Graph) {}
 
 func sameMatch(a, b Match) bool { return compareMatches(a, b) == 0 }
 
@@ -111,7 +115,7 @@ func TestRandomHistory(t *testing.T) {
 	defer running.Wait()
 	defer close(stop)
 	for range 2 {
-		running.Go(func() { Work(stop, func(step func() bool) { step() }) })
+		running.Go(func() { Work(stop, noFile, func(step func() bool) { step() }) })
 	}
 	saved := f.clone()
 	for range rounds {
@@ -220,9 +224,13 @@ func TestMemoryIsCounted(t *testing.T) {
 
 func TestCongestedGraphIsFreed(t *testing.T) {
 	g := func() weak.Pointer[graph] {
-		f := newFixture(t, 2*maxBacklog)
+		f := newFixture(t, MinGraphLen)
+		f.link()
+		for i := range 2 * maxBacklog {
+			f.put(strconv.Itoa(-i))
+		}
 		defer runtime.KeepAlive(f.Set)
-		f.handle.Load().serve(func(step func() bool) {
+		f.handle.Load().serve(noFile, func(step func() bool) {
 			for range 200 {
 				step()
 			}
@@ -234,10 +242,36 @@ func TestCongestedGraphIsFreed(t *testing.T) {
 	}()
 	for end := time.Now().Add(time.Minute); g.Value() != nil || vector.Held() > 0 || AnyCongested(); runtime.GC() {
 		if busy := workers.dequeue(); busy != nil {
-			busy.serve(func(func() bool) {})
+			busy.serve(noFile, func(func() bool) {})
 		}
 		if time.Now().After(end) {
 			t.Fatalf("the graph outlives its set, with %d mapped bytes", vector.Held())
 		}
+	}
+}
+
+// TestReplayedSetIsNotCongested grows a set before any worker runs, as after a restart.
+func TestReplayedSetIsNotCongested(t *testing.T) {
+	f := newFixture(t, 2*maxBacklog)
+	if f.handle.Load().serve(noFile, func(step func() bool) { step() }); Congested(testKey) {
+		t.Error("the backlog of a rebuild delays writes")
+	}
+}
+
+func TestSignature(t *testing.T) {
+	f := newFixture(t, 2000)
+	signature := func() Signature { return f.handle.Load().describe().Signature() }
+	before := signature()
+	for i := range 100 {
+		f.put(strconv.Itoa(i))
+	}
+	if before.Overlap(signature()) == 0 {
+		t.Error("a few changes make the set unrecognizable")
+	}
+	for i := range f.Len() {
+		f.put(strconv.Itoa(i))
+	}
+	if before.Overlap(signature())+before.Overlap("other") > 0 {
+		t.Error("a set with other vectors is recognized")
 	}
 }

@@ -37,6 +37,7 @@ func (s *Set) Track(key Key) {
 	if h := (&handle{newGraph(s)}); s.handle.CompareAndSwap(old, h) {
 		runtime.AddCleanup(h, func(abandoned *atomic.Bool) { abandoned.Store(true) }, h.abandoned)
 		h.follow(s, key)
+		register(h.graph)
 	}
 }
 

@@ -25,7 +25,9 @@ var workers = scheduler{ready: make(chan struct{}, 1), congested: map[*graph]Key
 
 // Work serves the graphs in rotation until stop is closed. For each, it calls turn, which should
 // call step for a short time or until it returns false. Any number of workers may run.
-func Work(stop <-chan struct{}, turn func(step func() bool)) {
+//
+// It calls load once for each graph, when its index holds the vectors but no links.
+func Work(stop <-chan struct{}, load func(Graph), turn func(step func() bool)) {
 	for {
 		select {
 		case <-stop:
@@ -33,12 +35,14 @@ func Work(stop <-chan struct{}, turn func(step func() bool)) {
 		case <-workers.ready:
 		}
 		if g := workers.dequeue(); g != nil {
-			g.serve(turn)
+			g.serve(load, turn)
 		}
 	}
 }
 
-func (g *graph) serve(turn func(step func() bool)) {
+func (g *graph) serve(load func(Graph), turn func(step func() bool)) {
+	g.workMu.Lock()
+	defer g.workMu.Unlock()
 	if g.abandoned.Load() {
 		g.index.Close()
 		workers.setCongested(g, Key{}, false)
@@ -49,6 +53,10 @@ func (g *graph) serve(turn func(step func() bool)) {
 		more = g.step()
 		return more
 	})
+	if !g.linking && g.published.Load().root != nil {
+		load(g.describe())
+		g.linking, more = true, true
+	}
 	backlog := g.backlog()
 	g.lowestBacklog = min(g.lowestBacklog, backlog) // The backlog of a rebuild does not delay writes.
 

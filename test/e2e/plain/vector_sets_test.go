@@ -1,7 +1,11 @@
 package plain
 
 import (
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -56,4 +60,41 @@ func awaitLinked(t *testing.T, conn *wire.Conn, key string) {
 		}
 		return nil
 	})
+}
+
+func TestVectorSetGraphSurvivesRestart(t *testing.T) {
+	c := e2e.StartStandalone(t)
+	e2e.Pipelined(t, c.Addr(0), 3000, func(i int) []string {
+		return strings.Fields(fmt.Sprintf("VADD v VALUES 3 %d %d 30 %[1]d,%[2]d NOQUANT EF 40", i/50, i%50))
+	})
+	expectLinked := func(key, logged string) {
+		t.Helper()
+		e2e.Eventually(t, logged, func() error {
+			if !regexp.MustCompile(logged).MatchString(c.LogTails(30)) {
+				return errors.New(c.LogTails(30))
+			}
+			return nil
+		})
+		conn := e2e.DialNode(t, c, 0)
+		awaitLinked(t, conn, key)
+		expectSteps(t, conn, [][2]string{{"VSIM " + key + " VALUES 3 7 9 30 COUNT 1", "[7,9]"}})
+	}
+	expectLinked("v", "")
+	e2e.Must(t, c.Terminate(0))
+	e2e.Must(t, c.Restart(0))
+	expectLinked("v", "loaded vector graph.*vectors=3000 pending=0")
+
+	expectSteps(t, e2e.DialNode(t, c, 0), [][2]string{{"RENAME v w", "OK"}, {"VADD w VALUES 3 1 1 0 new NOQUANT", "1"}, {"SAVE", "OK"}})
+	e2e.Must(t, c.Kill(0))
+	e2e.Must(t, c.Restart(0))
+	expectLinked("w", "loaded vector graph.*vectors=3001 pending=[01]\\b")
+
+	e2e.Must(t, c.Terminate(0))
+	files, err := filepath.Glob(filepath.Join(c.Node(0).Dir(), "*", "vector-sets", "*"))
+	if err != nil || len(files) != 1 {
+		t.Fatalf("got %v, %v, want one file", files, err)
+	}
+	e2e.Must(t, os.Truncate(files[0], 1000))
+	e2e.Must(t, c.Restart(0))
+	expectLinked("w", "cannot load vector graph")
 }
