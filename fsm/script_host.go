@@ -92,11 +92,22 @@ func (h *scriptHost) resolve(args [][]byte) {
 		h.cmd = nil
 	} else if h.cmd == nil {
 		var buf [64]byte
-		h.session = sessionCommands[string(appendUpper(buf[:0], args[0]))]
-		if h.session == nil && h.rules().Has(rules.Search) && bytes.HasPrefix(buf[:], []byte("FT.")) {
+		name := appendUpper(buf[:0], args[0])
+		h.session = sessionCommands[string(name)]
+		if h.session == nil && h.rules().Has(rules.Search) && isQuery(name) {
 			h.session = &sessionCommand{arity: -1}
 		}
 	}
+}
+
+// isQuery reports whether a name in upper case is that of a command that uses the indexes of all
+// shards.
+func isQuery(name []byte) bool {
+	switch string(name) {
+	case "TS.QUERYINDEX", "TS.MGET", "TS.MRANGE", "TS.MREVRANGE":
+		return true
+	}
+	return bytes.HasPrefix(name, []byte("FT."))
 }
 
 // databases returns how many there are: on the read path those of this node.

@@ -80,6 +80,10 @@ type Command struct {
 	// WritesLinks means that the command may change keys that its values name. Each of its effects must
 	// name the keys that it changes. See WriteCall.AcquireLinked.
 	WritesLinks bool
+	// Divisible, if not zero, means that the arguments are independent groups of this length. Each
+	// starts with a key, and has one element in the reply. In plain mode, outside a transaction,
+	// every shard then runs its own groups, so the command is atomic only within a shard.
+	Divisible int
 	// TargetDB returns the database of the destination key if the arguments name one, or -1.
 	TargetDB func(args [][]byte) int
 

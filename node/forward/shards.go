@@ -94,6 +94,8 @@ func (s *Shards) onceAt(u *fsm.Unit, places []uint32, do func(*Group, *fsm.Unit)
 		return nil
 	case places[0] != several:
 		return s.divide(u, places, writes, do)
+	case !s.fw.opt.Cluster && isDivisible(&u.Ops[0]):
+		return s.runDivided(u, do)
 	case s.watchLost(u):
 		return nil
 	case s.fw.opt.Across == nil:

@@ -1,6 +1,8 @@
 package tscmd
 
 import (
+	"fmt"
+
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/timeseries"
 )
@@ -19,13 +21,18 @@ type target struct {
 
 func anyRule(timeseries.Rule) bool { return true }
 
-// linked returns the series at a key that a rule names, or nil. If ok is false, it has written an error.
-func linked(c *call.WriteCall, key []byte) (_ *timeseries.Series, ok bool) {
-	if !c.AcquireLinked(key) {
+// linked returns the series at a key that a rule of the key own names, or nil. If ok is false, it has
+// written an error.
+func linked(c *call.WriteCall, own, key []byte) (_ *timeseries.Series, ok bool) {
+	switch {
+	case c.AcquireLinked(key):
+		return timeseries.Of(c.Visit(c.DB, c.SlotOf(key), key)), true
+	case c.Shard().Cluster && c.SlotOf(own) != c.SlotOf(key): // The rule stems from a plain server.
+		c.Error(fmt.Sprintf(errSeparated, key))
+	default:
 		c.Error(errUnavailable)
-		return nil, false
 	}
-	return timeseries.Of(c.Visit(c.DB, c.SlotOf(key), key)), true
+	return nil, false
 }
 
 // destinations returns the wanted rules of a series that still apply. If ok is false, it has written
@@ -39,7 +46,7 @@ func destinations(c *call.WriteCall, key []byte, s *timeseries.Series, wanted fu
 			c.AcquireLinked(r.Destination) // The next run then has all of them.
 		default:
 			var d *timeseries.Series
-			if d, ok = linked(c, r.Destination); d.LinksAt(r.Destination).HasSource(key) {
+			if d, ok = linked(c, key, r.Destination); d.LinksAt(r.Destination).HasSource(key) {
 				all = append(all, target{r, d})
 			}
 		}

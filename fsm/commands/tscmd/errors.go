@@ -27,6 +27,8 @@ const (
 
 	errCrossSlot = "CROSSSLOT the source and destination of a compaction rule must hash to the same slot: " +
 		"give them the same hash tag"
+	errSeparated = "ERR TSDB: a compaction rule links this series to %.128q, which is in another hash slot: " +
+		"set quorate-cross-slot to yes, and run TS.DELETERULE"
 	errUnavailable = "TRYAGAIN the other key of a compaction rule is locked or in another shard: " +
 		"send the command again, outside a transaction or script"
 )

@@ -41,7 +41,7 @@ var table = []*call.Command{
 		Syntax:  "key timestamp value [ON_DUPLICATE " + policySyntax + "] " + createSyntax,
 		Summary: "Adds a sample to a time series, which is created if it is missing.",
 	}},
-	{Write: madd, WritesLinks: true, Spec: command.Spec{
+	{Write: madd, WritesLinks: true, Divisible: 3, Spec: command.Spec{
 		Name: "TS.MADD", Arity: -4, Flags: grows, Keys: []command.KeySpec{{Flags: updates, Pos: 1, Last: -1, Step: 3}},
 		Syntax: "key timestamp value [key timestamp value ...]", Complexity: perRule,
 		Summary: "Adds samples to existing time series.",

@@ -1,7 +1,9 @@
 package plain
 
 import (
+	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -35,6 +37,7 @@ var seriesChanges = [][2]string{
 	// EXISTS alone would not transfer the values of the destinations.
 	{"MULTI", "OK"}, {"EXISTS sum{a} sum{b}", "QUEUED"}, {"TS.MADD k{a} 31 1 k{b} 31 1", "QUEUED"}, {"EXEC", "[2 [31 31]]"},
 	{"EVAL return(redis.call('ts.madd','k{a}',41,2,'k{b}',41,2)) 1 n{c}", "[41 41]"},
+	{"EVAL return(redis.call('ts.mget','FILTER','t=raw')) 0", "ERR This Redis command is not allowed from script"},
 	{"ONCE id TS.MADD k{a} 51 7 k{b} 51 8", "[51 51]"},
 	{"TS.RANGE sum{a} - +", "[[0 1] [10 3] [20 4] [30 1] [40 2]]"}, {"TS.RANGE sum{b} - +", "[[0 2] [10 4] [20 5] [30 1] [40 2]]"},
 	{"MULTI", "OK"}, {"TS.GET sum{a} LATEST", "QUEUED"}, {"TS.GET sum{b} LATEST", "QUEUED"}, {"EXEC", "[[50 7] [50 8]]"},
@@ -90,6 +93,8 @@ func TestTimeSeriesDuringMigration(t *testing.T) {
 		expectSteps(t, conn, [][2]string{
 			{"TS.ADD k" + tag + " 0 1 LABELS t raw", "0"}, {"TS.CREATE {a}sum" + tag + " LABELS t sum", "OK"},
 			{"TS.CREATERULE k" + tag + " {a}sum" + tag + " AGGREGATION count 2", "OK"},
+			{"TS.CREATE m" + tag + " LABELS t batch", "OK"}, {"TS.CREATE {b}all" + tag, "OK"},
+			{"TS.CREATERULE m" + tag + " {b}all" + tag + " AGGREGATION count 1", "OK"},
 		})
 	}
 	divided := make(chan error, 1)
@@ -104,15 +109,78 @@ func TestTimeSeriesDuringMigration(t *testing.T) {
 				steps = append(steps, [2]string{fmt.Sprint("TS.INCRBY k", tag, " 1 TIMESTAMP ", n), fmt.Sprint(n)})
 			}
 		}
-		expectSteps(t, conn, append(steps,
+		expectSteps(t, conn, append(steps, // A repeated sample would be refused as a duplicate.
+			[2]string{fmt.Sprintf("TS.MADD m{a} %[1]d 1 m{b} %[1]d 1 m{c} %[1]d 1 m{d} %[1]d 1", n), fmt.Sprint([]int{n, n, n, n})},
+			[2]string{fmt.Sprintf(total, "sum", "batch"), fmt.Sprintf("[[t=batch [] [[0 %d]]]]", n)},
 			[2]string{fmt.Sprintf(total, "last", "raw"), fmt.Sprintf("[[t=raw [] [[0 %d]]]]", 4*(n+1))},
 			[2]string{fmt.Sprintf(total, "sum", "sum"), fmt.Sprintf("[[t=sum [] [[0 %d]]]]", 4*n)}))
 	}
 	e2e.Must(t, <-divided)
 	expectSteps(t, conn, [][2]string{
 		{"TS.GET {a}sum{b} LATEST", fmt.Sprintf("[%d 1]", n)}, {"TS.INFO k{b}", fmt.Sprint("[totalSamples ", n+1)},
+		{"TS.INFO {b}all{a}", fmt.Sprint("[totalSamples ", n/4-1, " ")},
 		{"TS.MGET LATEST FILTER t=sum", "ERR TSDB: LATEST needs"}, {"TS.DELETERULE k{b} {a}sum{b}", "OK"},
 		{"TS.CREATERULE k{b} {a}sum{b} AGGREGATION count 2", "CROSSSLOT"},
 	})
 	e2e.AwaitEqualReplicas(t, c)
+}
+
+func TestBatchAcrossShardsTransfersNoSeries(t *testing.T) {
+	const samples = 10_000
+	c := startPlainShards(t, 3)
+	conn := e2e.DialNode(t, c, 1)
+	for _, key := range []string{"a", "b", "c"} {
+		e2e.Pipelined(t, c.Addr(1), samples, func(i int) []string {
+			return []string{"TS.ADD", key, strconv.Itoa(i), "1", "ENCODING", "UNCOMPRESSED"}
+		})
+	}
+	logBytes := func() (total int) {
+		e2e.AwaitEqualReplicas(t, c)
+		groups, err := e2e.GroupInfo(c.Addr(1))
+		e2e.Must(t, err)
+		for _, g := range groups {
+			n, err := strconv.Atoi(g["log_bytes"])
+			e2e.Must(t, err)
+			total += n
+		}
+		return total
+	}
+	before := logBytes()
+	expectSteps(t, conn, [][2]string{
+		{"TS.MADD a 50000 1 b 50001 2 c 50002 3 a 50003 4", "[50000 50001 50002 50003]"},
+		{"TS.GET a", "[50003 4]"}, {"TS.GET b", "[50001 2]"},
+		{"TS.MADD a 60000 1 {b}missing 1 1 a 60001 1", "[60000 ERR TSDB: the key is not a TSDB key 60001]"},
+	})
+	if grown := logBytes() - before; grown <= 0 || grown > samples {
+		t.Errorf("the logs have grown by %d bytes", grown)
+	}
+	expectSteps(t, conn, [][2]string{{"TS.MADD a 1 1 b 1", "ERR wrong number of arguments"}})
+}
+
+func TestCrossSlotRuleRestoredIntoCluster(t *testing.T) {
+	source, c := e2e.DialNode(t, e2e.StartStandalone(t), 0), e2e.StartCluster(t)
+	expectSteps(t, source, [][2]string{{"TS.ADD a 1 1", "1"}, {"TS.CREATE b", "OK"}, {"TS.CREATERULE a b AGGREGATION sum 10", "OK"}})
+	expect := func(want string, args ...string) {
+		t.Helper()
+		if got := oneLine(e2e.OnCluster(t, c.Addr(0), args...)); !strings.HasPrefix(got, want) {
+			t.Fatalf("%s: got %q, want %q", args[0], got, want)
+		}
+	}
+	for _, key := range []string{"a", "b"} {
+		expect("OK", "RESTORE", key, "0", string(e2e.Do(t, source, "DUMP", key).Str))
+	}
+	e2e.Eventually(t, "the primary explains the failure", func() error {
+		var replies []string
+		for node := range 3 {
+			reply, err := e2e.Ask(c.Addr(node), "TS.ADD", "a", "11", "1")
+			replies = append(replies, fmt.Sprint(oneLine(reply), err))
+		}
+		if all := strings.Join(replies, "\n"); !strings.Contains(all, `a compaction rule links this series to "b"`) {
+			return errors.New(all)
+		}
+		return nil
+	})
+	expect("OK", "CONFIG", "SET", "quorate-cross-slot", "yes")
+	expect("OK", "TS.DELETERULE", "a", "b")
+	expect("11", "TS.ADD", "a", "11", "1")
 }

@@ -1,0 +1,90 @@
+package forward
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// A divisible command, such as TS.MADD, runs as a pipeline with one command for each shard. A
+// cross-shard transaction would make it atomic, but transfers whole values: adding a sample would
+// take time in proportion to the size of all the series, and keep them locked meanwhile. A client
+// that needs atomicity can use MULTI. In cluster mode, quorate-cross-slot already asks for it.
+
+func isDivisible(op *fsm.Op) bool {
+	return op.Cmd != nil && op.Cmd.Divisible > 0 && (len(op.Args)-1)%op.Cmd.Divisible == 0 && op.Also == nil
+}
+
+// divideCommand returns a command for each shard, and which of them got each group of arguments.
+func divideCommand(m *slots.Map, op *fsm.Op) (parts []fsm.Op, owners []int) {
+	var shards []uint32
+	for args := range slices.Chunk(op.Args[1:], op.Cmd.Divisible) {
+		shard := m.Slots[hashslot.Of(args[0])]
+		i := slices.Index(shards, shard)
+		if i < 0 {
+			part := fsm.Op{Cmd: op.Cmd, Args: op.Args[:1:1], DB: op.DB, Slot: -1, NoTouch: op.NoTouch, RunAs: op.RunAs}
+			i, shards, parts = len(shards), append(shards, shard), append(parts, part)
+		}
+		parts[i].Args, owners = append(parts[i].Args, args...), append(owners, i)
+	}
+	return parts, owners
+}
+
+// runDivided runs a batch that consists of one divisible command.
+func (s *Shards) runDivided(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
+	parts, owners := divideCommand(s.fw.n.Map(), &u.Ops[0])
+	replies := &resp.Writer{Proto: u.Reply.Proto, TLS: u.Reply.TLS}
+	for len(parts) > 0 {
+		batch := fsm.Unit{Ops: parts, Reply: replies, Client: u.Client, ReadOnly: u.ReadOnly, Abandoned: u.Abandoned}
+		mark := len(replies.Buf)
+		if err := s.runSegment(&batch, do); err != nil {
+			if replies.Buf = replies.Buf[:mark]; mark == 0 {
+				return err
+			}
+			replies.Error(s.fw.opt.Refusal(err))
+			break
+		}
+		parts, u.Index = parts[cmp.Or(batch.Ran, len(parts)):], cmp.Or(batch.Index, u.Index)
+	}
+	joinReplies(u.Reply, resp.Split(replies.Buf), owners)
+	return nil
+}
+
+// joinReplies writes the elements of the parts' replies in their original order. If a part has failed
+// as a whole, so does the command, because many clients ignore errors inside an array.
+func joinReplies(w *resp.Writer, replies [][]byte, owners []int) {
+	if failure := commonFailure(replies); failure != "" {
+		w.Error(failure)
+		return
+	}
+	for i, r := range replies {
+		replies[i] = r[resp.HeadLen(r):]
+	}
+	w.Array(len(owners))
+	for _, i := range owners {
+		n := resp.Len(replies[i])
+		w.Raw(replies[i][:n])
+		replies[i] = replies[i][n:]
+	}
+}
+
+// commonFailure returns the error of the whole command, or "" if no part has failed. It never
+// invites a retry if a part may have run.
+func commonFailure(replies [][]byte) (failure string) {
+	mayHaveRun := false
+	for _, r := range replies {
+		if r[0] == '-' {
+			failure = string(bytes.TrimSpace(r[1:]))
+		}
+		mayHaveRun = mayHaveRun || r[0] != '-' || bytes.HasPrefix(r, []byte("-UNCERTAIN"))
+	}
+	if failure != "" && mayHaveRun {
+		return "UNCERTAIN the command may have been applied in only some of its shards: " + failure
+	}
+	return failure
+}
