@@ -204,7 +204,7 @@ func restoreValue(c *frame) {
 			c.Error(errDumpFormat) // This is the reply of a node that does not know the type.
 			return
 		}
-		if !c.Accepts(t) {
+		if !c.Accepts(t, key) {
 			return
 		}
 	}

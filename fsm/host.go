@@ -145,6 +145,10 @@ func (r callRegions) Number() int { return int(r.m.region.state.Life.Region()) }
 
 func (r callRegions) Shares(key []byte) bool { return Region(r).shares(key) }
 
+func (r callRegions) WritesAlone(key []byte) bool {
+	return !r.ActiveActive() || r.m.region.state.Homes.writer(key) == ThisRegion
+}
+
 func (r callRegions) ClaimMutations() bool {
 	if !r.ActiveActive() {
 		return false

@@ -81,6 +81,8 @@ func (e *effect) Send(args ...[]byte) { e.region.note(e.db, args[1], args...) }
 func (e *effect) recordMutations(key []byte) {
 	stream := writesStream(e.cmd)
 	switch {
+	case e.cmd.Patches && e.Find(key) == nil: // It has removed the last element of an object.
+		e.Record(key, converge.Replace())
 	case e.cmd.Patches, stream && !e.region.shares(key):
 		e.Record(key, converge.Patch(e.args))
 	case e.cmd.Mutations != nil:
@@ -140,13 +142,22 @@ func (r Region) acceptMutations(lo *loan, changed []HeldKey) {
 	}
 	for _, h := range changed {
 		switch _, note := ownName(&h); {
-		case note, !isLent(h.DB, h.Key), told[watchedKey{h.DB, string(h.Key)}]:
+		case note, !isLent(h.DB, h.Key):
+		case r.holdsOwnObject(&h): // A change through a link has left no record.
+			r.record(h.DB, h.Key, converge.Replace())
+		case told[watchedKey{h.DB, string(h.Key)}]:
 		case h.Value == nil && h.Aside == nil:
 			r.recordExpiry(h.DB, h.Key)
 		case !r.wasRead(&h):
 			r.record(h.DB, h.Key, converge.Replace())
 		}
 	}
+}
+
+// holdsOwnObject reports whether a key that returns held an object that only this region writes.
+func (r Region) holdsOwnObject(h *HeldKey) bool {
+	e := r.m.ks.DB(h.DB).Find(hashslot.Of(h.Key), h.Key)
+	return e != nil && e.Kind() == keyspace.KindObject && r.State().Homes.writer(h.Key) == ThisRegion
 }
 
 // wasRead reports whether a key that returns changed, but without a mutation record, is a shared

@@ -128,7 +128,7 @@ func (h *scriptHost) Cost(args [][]byte) int64 {
 
 // estimate assumes that a command that is not fast reads all of its keys, or all keys if it has none.
 func (h *scriptHost) estimate(args [][]byte) int64 {
-	if h.cmd == nil || h.cmd.Flags.Has(command.Fast) || h.wrongArity(&h.cmd.Spec, args) {
+	if h.cmd == nil || h.cmd.Flags.Has(command.Fast) || h.cmd.Metered || h.wrongArity(&h.cmd.Spec, args) {
 		return 0
 	}
 	if h.rules().Has(rules.ScriptCostIfAllowed) && !h.Permitted(args) {

@@ -48,6 +48,9 @@ type Command struct {
 	// InPlace reports whether a write is certain not to grow the data. Such a write runs even if the
 	// process is out of memory. It does not affect maxmemory.
 	InPlace func(*ReadCall) bool
+	// Metered means that a script is not charged for the size of the values, although the command is
+	// not flagged as fast. The handler reports any longer work with AddWork.
+	Metered bool
 	// Quadratic means that a script is charged for the product of the values' sizes, not their sum.
 	Quadratic bool
 

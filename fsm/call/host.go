@@ -100,6 +100,8 @@ type Regions interface {
 	Number() int
 	// Shares reports whether all regions may write a stream, and the command is this region's own.
 	Shares(key []byte) bool
+	// WritesAlone reports whether no other region may write a key, or the command is another region's.
+	WritesAlone(key []byte) bool
 	// ClaimMutations serves WriteCall.RecordsMutations.
 	ClaimMutations() bool
 	// Record adds an encoded mutation record for a key. writes is the record's Writes.

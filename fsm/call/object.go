@@ -1,6 +1,10 @@
 package call
 
-import "github.com/quorate/quorate/fsm/keyspace"
+import (
+	"fmt"
+
+	"github.com/quorate/quorate/fsm/keyspace"
+)
 
 // FindObject is FindKind for an object of type t. It returns the zero T for a missing key.
 func FindObject[T keyspace.Object](c *ReadCall, key []byte, t *keyspace.ObjectType) (T, bool) {
@@ -21,16 +25,17 @@ func FinishUnlocked[T keyspace.Object](c *ReadCall, key []byte, o T, finish func
 // the handler can then create with Put and keyspace.NewObjectValue. It includes the check of
 // WriteCall.Accepts.
 func ModifyObject[T keyspace.Object](c *WriteCall, key []byte, t *keyspace.ObjectType) (o T, ok bool) {
-	if !c.Accepts(t) {
+	if !c.Accepts(t, key) {
 		return o, false
 	}
 	return objectOf[T](&c.ReadCall, c.Modify(key), t)
 }
 
-// Accepts reports whether the database accepts writes of type t. If not, it writes the error.
-func (c *WriteCall) Accepts(t *keyspace.ObjectType) bool {
-	if !t.Merges && c.Regions().ActiveActive() {
-		c.Error("ERR values of type " + t.Name + " cannot be written in an active-active database")
+// Accepts reports whether the database accepts writes of type t to a key. If not, it writes the error.
+func (c *WriteCall) Accepts(t *keyspace.ObjectType, key []byte) bool {
+	if !t.Merges && !c.Regions().WritesAlone(key) {
+		c.Error(fmt.Sprintf("ERR values of type %s cannot be written in an active-active database, except by "+
+			"their primary region: assign one to the key %.128q with REGIONS HOME", t.Name, key))
 		return false
 	}
 	return true

@@ -25,7 +25,7 @@ const (
 	didSee                     // a: the length of a list before a command, which may do nothing
 	didSplice                  // a, b: words stand in the place of b elements from index a on
 	didThin                    // words: the indexes of elements that were removed
-	didPatch                   // words: a command that has changed a string or stream
+	didPatch                   // words: a command that has changed a string, stream or object
 	didRead                    // words: a group of a stream, and the cells of entries that it is done with; none: the stream's counters were set
 	didTidy                    // nothing has happened, but there may be something to end
 	didExpire                  // a: a deadline that has passed; words: a hash field and its value
@@ -108,7 +108,7 @@ func indexOf(word []byte) int {
 	return int(n)
 }
 
-// Patch says that a command has changed a string or a stream, and would do the same to the same value elsewhere.
+// Patch says that a command has changed a string, stream or object, and would do the same to the same value elsewhere.
 func Patch(args [][]byte) Deed { return Deed{deed{kind: didPatch, words: args}} }
 
 // Done says that a group of a stream is done with an entry.

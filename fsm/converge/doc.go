@@ -19,11 +19,11 @@
 // # Objects
 //
 // A [keyspace.Object] is a single element whose value is its DUMP payload. The latest write wins as
-// a whole, also against an object of another type, and a merge applies it with RESTORE. Every write
-// therefore encodes and sends the whole object. Package call refuses writes to types that do not set
-// ObjectType.Merges, but their existing values are replicated in the same way. A region that does
-// not know a type, or has not reached its feature level, rejects the delta. The slot then lags until
-// the region is upgraded.
+// a whole, also against an object of another type, and a merge applies it with RESTORE. A write
+// therefore sends the whole object, unless its command can be repeated as a [Patch]. That suits types
+// without ObjectType.Merges, which only a key's primary region may write. A region that does not know
+// a type, or has not reached its feature level, rejects the delta. The slot then lags until the
+// region is upgraded.
 //
 // # Invariants
 //

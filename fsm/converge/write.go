@@ -111,7 +111,7 @@ func (k *key) write(d *draft, at stamp.Stamp, out *bodyWriter) {
 	if !d.replaced && k.patch(d, at, out) {
 		return
 	}
-	if len(d.patches) > 0 && k.shows(keyspace.KindStream) {
+	if len(d.patches) > 0 && (k.shows(keyspace.KindStream) || k.shows(keyspace.KindObject)) {
 		d.replaced = true
 	} else if len(d.patches) > 0 && k.value != nil {
 		*d.touch(k.value.Kind(), nil) = touch{kind: k.value.Kind(), put: true}
@@ -165,7 +165,7 @@ func (k *key) timesBehind(d *draft, at stamp.Stamp) cells.Times {
 	}
 }
 
-// patch stamps a stream or a long string that only commands have changed which can run elsewhere, without a look at its value. False: it is no such.
+// patch stamps a stream, an object or a long string that only commands have changed which can run elsewhere, without a look at its value. False: it is no such.
 func (k *key) patch(d *draft, at stamp.Stamp, out *bodyWriter) bool {
 	if !k.isPatchable() || len(d.touched)+len(d.edits)+len(d.reads) > 0 || !k.known || k.shows(keyspace.KindString) && k.value.StrLen() < patchesFrom {
 		return false
@@ -179,9 +179,10 @@ func (k *key) patch(d *draft, at stamp.Stamp, out *bodyWriter) bool {
 	return true
 }
 
-// isPatchable reports whether the key is a string or a stream, all of which has the stamps of its head.
+// isPatchable reports whether the key is a string, stream or object, all of which has the stamps of its head.
 func (k *key) isPatchable() bool {
-	return (k.shows(keyspace.KindStream) || k.shows(keyspace.KindString)) && k.head.flags == 0 && len(k.head.text) == 0
+	return (k.shows(keyspace.KindStream) || k.shows(keyspace.KindString) || k.shows(keyspace.KindObject)) &&
+		k.head.flags == 0 && len(k.head.text) == 0
 }
 
 // writeCells returns the cells that a draft has touched, in their order.

@@ -45,8 +45,9 @@ type ObjectType struct {
 	// the two layouts apart by their versions.
 	ForeignID uint64
 
-	// Merges allows writes in active-active databases, where the latest whole value wins. Leave it
-	// false if losing a concurrent write would break the type's guarantees.
+	// Merges allows several regions to write a key, where the latest whole value wins. Leave it false
+	// if losing a concurrent write would break the type's guarantees. Keys then need a primary region,
+	// and the commands should set Patches.
 	Merges bool
 
 	// Decode adds a chunk of items to partial, which is nil at first, and returns the result. A chunk

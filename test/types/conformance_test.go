@@ -81,6 +81,7 @@ func TestConformance(t *testing.T) {
 	onServers("CrossShard", served, checkCrossShard)
 	onServers("SecondaryRegion", served, checkSecondaryRegion)
 	onServers("ActiveActive", objects, checkActiveActive)
+	onServers("PrimaryRegions", objects, checkPrimaryRegions)
 	onServers("Backup", served, checkBackup)
 	onServers("Follow", objects, checkFollow)
 	onServers("OlderServer", smallObjects, checkOlderServer)

@@ -17,6 +17,7 @@ import (
 type regions struct {
 	eu, us *cluster
 	link   sync.RWMutex // Nothing passes while it is locked for writing.
+	bytes  atomic.Int64 // What has passed.
 }
 
 // startRegions stores the values in the primary region eu, and then adds the secondary region us.
@@ -56,6 +57,7 @@ func (r *regions) relay(to io.WriteCloser, from io.Reader) {
 		if err != nil {
 			return
 		}
+		r.bytes.Add(int64(n))
 		r.link.RLock()
 		_, err = to.Write(buf[:n])
 		r.link.RUnlock()
@@ -184,4 +186,30 @@ func checkRefusal(t *testing.T, r *regions, v *value) {
 	expect(t, r.eu, "1", "COPY", v.key, other)
 	catchUp(t, r.eu, r.us)
 	r.want(t, v, other, v.after[1], "a copy of the value after refused writes")
+}
+
+// checkPrimaryRegions writes keys that have a primary region, in a database where all regions write
+// the other keys.
+func checkPrimaryRegions(t *testing.T, vs values) {
+	r := startRegions(t, vs)
+	r.eu.await(t, "OK", "REGIONS", "HOME", "*/*", "eu")
+	r.activate(t)
+	must(t, r.eu, "READONLY")
+	must(t, r.us, "READONLY")
+	vs.each(t, func(t *testing.T, v *value) {
+		run(t, r.eu, v.changes(v.key, 2))
+		catchUp(t, r.eu, r.us)
+		r.want(t, v, v.key, v.after[2], "a value from before the pattern existed")
+	})
+	r.eu.await(t, "OK", "REGIONS", "HOME", "*/*", "us")
+	vs.each(t, func(t *testing.T, v *value) {
+		run(t, r.eu, v.changes(v.key, 3))
+		catchUp(t, r.us, r.eu)
+		r.want(t, v, v.key, v.after[3], "a change that was forwarded to the new primary region")
+
+		key := v.key + "/new"
+		run(t, r.us, slices.Concat(v.commands("create", key, 0), v.changes(key, 1), v.commands("random", key, 0)))
+		catchUp(t, r.us, r.eu)
+		r.want(t, v, key, v.stateAt(t, r.us, key), "a new value")
+	})
 }

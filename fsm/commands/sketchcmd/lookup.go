@@ -25,7 +25,7 @@ func find[T sketch.Sketch](c *call.ReadCall, k *kind, p presence) (T, bool) {
 
 // modify returns the sketch at the command's first key, for writing.
 func modify[T sketch.Sketch](c *call.WriteCall, k *kind, p presence) (s T, ok bool) {
-	if !c.Accepts(k.typ) {
+	if !c.Accepts(k.typ, c.Args[1]) {
 		return s, false
 	}
 	return contentOf[T](&c.ReadCall, k, c.Modify(c.Args[1]), p)

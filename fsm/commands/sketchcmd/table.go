@@ -39,7 +39,7 @@ func (k *kind) complete(all []*call.Command) []*call.Command {
 		switch {
 		case c.Keys != nil:
 		case c.Write != nil:
-			c.Keys = command.FirstArg(updates)
+			c.Keys, c.Patches = command.FirstArg(updates), true
 		default:
 			c.Keys = command.FirstArg(reads)
 		}

@@ -14,13 +14,13 @@ import (
 
 func commands() []*call.Command {
 	all := []*call.Command{
-		{Write: add, Spec: command.Spec{
+		{Write: add, Patches: true, Metered: true, Spec: command.Spec{
 			Name: "FT.SUGADD", Arity: -4, Flags: command.Write | command.DenyOOM, Complexity: "O(log N)",
 			Keys:    command.FirstArg(command.KeyRW | command.KeyUpdate),
 			Syntax:  "key string score [INCR] [PAYLOAD payload]",
 			Summary: "Adds a string to a suggestion dictionary, or changes its score.",
 		}},
-		{Write: del, Spec: command.Spec{
+		{Write: del, Patches: true, Metered: true, Spec: command.Spec{
 			Name: "FT.SUGDEL", Arity: 3, Flags: command.Write, Complexity: "O(log N)",
 			Keys:    command.FirstArg(command.KeyRW | command.KeyDelete),
 			Syntax:  "key string",
@@ -32,7 +32,7 @@ func commands() []*call.Command {
 			Syntax:  "key prefix [FUZZY] [WITHSCORES] [WITHPAYLOADS] [MAX count]",
 			Summary: "Returns the best completions of a prefix.",
 		}},
-		{Read: length, Spec: command.Spec{
+		{Read: length, Metered: true, Spec: command.Spec{
 			Name: "FT.SUGLEN", Arity: 2, Flags: command.ReadOnly, Complexity: "O(1)",
 			Keys:    command.FirstArg(command.KeyRO),
 			Syntax:  "key",

@@ -34,7 +34,7 @@ func madd(c *call.WriteCall) {
 		c.Error(call.ErrArity("ts.madd"))
 	case n > maxBatch:
 		c.Error(errBatch.Error())
-	case c.Accepts(timeseries.Type):
+	case acceptsBatch(c):
 		c.Array(n)
 		limit := c.WorkDone() + maxBatchWork
 		for args := range slices.Chunk(c.Args[1:], 3) {
@@ -45,6 +45,15 @@ func madd(c *call.WriteCall) {
 			}
 		}
 	}
+}
+
+func acceptsBatch(c *call.WriteCall) bool {
+	for args := range slices.Chunk(c.Args[1:], 3) {
+		if !c.Accepts(timeseries.Type, args[0]) {
+			return false
+		}
+	}
+	return true
 }
 
 func addToExisting(c *call.WriteCall, args [][]byte) {

@@ -47,7 +47,7 @@ func destinations(c *call.WriteCall, key []byte, s *timeseries.Series, wanted fu
 		default:
 			var d *timeseries.Series
 			if d, ok = linked(c, key, r.Destination); d.LinksAt(r.Destination).HasSource(key) {
-				all = append(all, target{r, d})
+				all, ok = append(all, target{r, d}), c.Accepts(timeseries.Type, r.Destination)
 			}
 		}
 	}

@@ -25,7 +25,7 @@ func create(c *call.WriteCall) {
 	key := c.Args[1]
 	config, err := timeseries.ParseConfig(timeseries.Defaults(), c.Args[2:])
 	switch {
-	case failed(&c.Request, err), !c.Accepts(timeseries.Type):
+	case failed(&c.Request, err), !c.Accepts(timeseries.Type, key):
 	case c.Visit(c.DB, c.SlotOf(key), key) != nil:
 		c.Error(errExists.Error())
 	default:

@@ -67,10 +67,10 @@ func modifyLinked(c *call.WriteCall, key []byte) (*timeseries.Series, timeseries
 
 // deleteRule implements TS.DELETERULE. It also removes the record of a rule whose other key is gone.
 func deleteRule(c *call.WriteCall) {
-	if !c.Accepts(timeseries.Type) {
+	from, to := c.Args[1], c.Args[2]
+	if !c.Accepts(timeseries.Type, from) || !c.Accepts(timeseries.Type, to) {
 		return
 	}
-	from, to := c.Args[1], c.Args[2]
 	source, destination := timeseries.Of(c.Modify(from)), timeseries.Of(c.Modify(to))
 	out, in := source.LinksAt(from), destination.LinksAt(to)
 	i := out.RuleFor(to)

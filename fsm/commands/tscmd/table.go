@@ -27,28 +27,28 @@ const (
 var bothKeys = []command.KeySpec{{Flags: updates | command.KeyAccess, Pos: 1, Last: 1, Step: 1}}
 
 var table = []*call.Command{
-	{Write: create, Spec: command.Spec{
+	{Write: create, Patches: true, Spec: command.Spec{
 		Name: "TS.CREATE", Arity: -2, Flags: grows, Keys: command.FirstArg(command.KeyRW | command.KeyInsert),
 		Syntax: "key " + createSyntax, Summary: "Creates a time series.",
 		Differs: "See [Time series](timeseries.md#differences-from-redis) for all `TS.*` commands.",
 	}},
-	{Write: alter, Spec: command.Spec{
+	{Write: alter, Patches: true, Spec: command.Spec{
 		Name: "TS.ALTER", Arity: -2, Flags: grows, Keys: command.FirstArg(updates),
 		Syntax: "key " + alterSyntax, Summary: "Changes the settings or labels of a time series.",
 	}},
-	{Write: add, Log: logAdd, WritesLinks: true, Spec: command.Spec{
+	{Write: add, Log: logAdd, Patches: true, Metered: true, WritesLinks: true, Spec: command.Spec{
 		Name: "TS.ADD", Arity: -4, Flags: grows, Keys: command.FirstArg(updates), Complexity: perRule,
 		Syntax:  "key timestamp value [ON_DUPLICATE " + policySyntax + "] " + createSyntax,
 		Summary: "Adds a sample to a time series, which is created if it is missing.",
 	}},
-	{Write: madd, WritesLinks: true, Divisible: 3, Spec: command.Spec{
+	{Write: madd, Metered: true, WritesLinks: true, Divisible: 3, Spec: command.Spec{
 		Name: "TS.MADD", Arity: -4, Flags: grows, Keys: []command.KeySpec{{Flags: updates, Pos: 1, Last: -1, Step: 3}},
 		Syntax: "key timestamp value [key timestamp value ...]", Complexity: perRule,
 		Summary: "Adds samples to existing time series.",
 	}},
 	incrementCommand("TS.INCRBY", 1, "Adds a sample that is higher than the newest one by a given amount."),
 	incrementCommand("TS.DECRBY", -1, "Adds a sample that is lower than the newest one by a given amount."),
-	{Write: del, WritesLinks: true, Spec: command.Spec{
+	{Write: del, Patches: true, WritesLinks: true, Spec: command.Spec{
 		Name: "TS.DEL", Arity: 4, Flags: command.Write, Keys: command.FirstArg(command.KeyRW | command.KeyDelete),
 		Syntax: "key from to", Complexity: perChunk, Summary: "Deletes the samples between two timestamps.",
 	}},
@@ -60,13 +60,13 @@ var table = []*call.Command{
 		Name: "TS.DELETERULE", Arity: 3, Flags: command.Write, Keys: bothKeys,
 		Syntax: "source destination", Summary: "Deletes a compaction rule.",
 	}},
-	{Write: apply, Spec: command.Spec{
+	{Write: apply, Patches: true, Spec: command.Spec{
 		Name: "TS._APPLY", Arity: -4, Flags: grows, Keys: command.FirstArg(updates | command.KeyAccess),
 		Syntax: "key <PUT | DEL | HEADER | CHUNKS> data [data ...]", Complexity: perChunk,
 		Summary: "Changes one time series without running its compaction rules.",
 		Differs: "This command is specific to Quorate. Replication and `quorate restore` use it.",
 	}},
-	{Read: get, ByPattern: hasLatest, Spec: command.Spec{
+	{Read: get, Metered: true, ByPattern: hasLatest, Spec: command.Spec{
 		Name: "TS.GET", Arity: -2, Flags: command.ReadOnly, Keys: command.FirstArg(reads),
 		Syntax: "key [LATEST]", Summary: "Returns the newest sample of a time series.",
 	}},
@@ -80,7 +80,7 @@ var table = []*call.Command{
 
 func incrementCommand(name string, sign float64, summary string) *call.Command {
 	write := func(c *call.WriteCall) { increment(c, sign, strings.ToLower(name)) }
-	return &call.Command{Write: write, Log: logIncrement, WritesLinks: true, Spec: command.Spec{
+	return &call.Command{Write: write, Log: logIncrement, Patches: true, Metered: true, WritesLinks: true, Spec: command.Spec{
 		Name: name, Arity: -3, Flags: grows, Keys: command.FirstArg(updates), Complexity: perRule,
 		Syntax: "key amount [TIMESTAMP timestamp] " + createSyntax, Summary: summary,
 	}}

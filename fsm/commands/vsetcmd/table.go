@@ -106,6 +106,7 @@ func complete(all []*call.Command) []*call.Command {
 		c.Keys = command.FirstArg(command.KeyRO | command.KeyAccess)
 		if c.Write != nil {
 			c.Keys = command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyUpdate)
+			c.Patches = true
 		}
 	}
 	return all

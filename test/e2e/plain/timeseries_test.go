@@ -184,3 +184,8 @@ func TestCrossSlotRuleRestoredIntoCluster(t *testing.T) {
 	expect("OK", "TS.DELETERULE", "a", "b")
 	expect("11", "TS.ADD", "a", "11", "1")
 }
+
+func TestScriptAppendsToLargeSeries(t *testing.T) {
+	const script = "for i = 1, 100000 do redis.call('TS.ADD', KEYS[1], i, 1, 'ENCODING', 'UNCOMPRESSED') end return 1"
+	expectRaw(t, e2e.DialNode(t, e2e.StartStandalone(t), 0), ":1\r\n", "EVAL", script, "1", "k")
+}
