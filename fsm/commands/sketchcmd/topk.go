@@ -57,10 +57,10 @@ func addToTopK(c *call.WriteCall, event string, parse func(*parser) increment) {
 
 // admitIncrements checks the limits for the worst case, or writes the error.
 func admitIncrements(c *call.WriteCall, t *sketch.TopK, all []increment) bool {
-	const bucketSteps = 4 // For computing the probability of decay.
+	const bucketSteps = 3 // For computing the probability of decay.
 	var steps, bytes int64
 	for _, in := range all {
-		steps, bytes = steps+(bucketSteps+in.n)*t.Cost(), bytes+int64(len(in.item))
+		steps, bytes = steps+t.Cost()+(bucketSteps+in.n)*t.Depth, bytes+int64(len(in.item))
 	}
 	if !t.Fits(bytes) {
 		c.Error(errorText(sketch.ErrTooLarge))

@@ -40,8 +40,8 @@ func NewCountMin(o CountMinOptions) *CountMin {
 // Total returns the sum of all increments.
 func (s *CountMin) Total() int64 { return s.total }
 
-// Cost returns the number of counters that a lookup reads.
-func (s *CountMin) Cost() int64 { return s.Depth }
+// Cost returns the steps of a lookup.
+func (s *CountMin) Cost() int64 { return s.Depth * randomAccessCost(s.Bytes()) }
 
 // Count returns an upper bound on the sum of an item's increments.
 func (s *CountMin) Count(item []byte) int64 { return s.count(hashItem(item)) }

@@ -102,5 +102,14 @@ func (r *fieldReader) float(lo, hi float64) float64 {
 
 func (r *fieldReader) valid() bool { return !r.invalid && len(r.rest) == 0 }
 
+// randomAccessCost returns the steps of reading one position in a table of the given size.
+func randomAccessCost(bytes int64) int64 {
+	const cachedBytes, cacheMissCost = 1 << 20, 16
+	if bytes > cachedBytes {
+		return cacheMissCost
+	}
+	return 1
+}
+
 // increment returns n+1 for a statistic, unless that overflows.
 func increment(n int64) int64 { return min(n, math.MaxInt64-1) + 1 }

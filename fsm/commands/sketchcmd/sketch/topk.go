@@ -38,8 +38,8 @@ func NewTopK(o TopKOptions) *TopK {
 	return &TopK{o, paged.New(o.tableBytes()), generator{step: goldenStep}, newRanking(o.K)}
 }
 
-// Cost returns the number of buckets that a lookup reads.
-func (t *TopK) Cost() int64 { return t.Depth }
+// Cost returns the steps of a lookup.
+func (t *TopK) Cost() int64 { return t.Depth * randomAccessCost(t.tableBytes()) }
 
 // Contains reports whether the item is listed.
 func (t *TopK) Contains(item []byte) bool {
@@ -65,8 +65,8 @@ func (t *TopK) Count(item []byte) (count int64) {
 // Fits reports whether the sketch stays within MaxBytes if it lists items of this total length.
 func (t *TopK) Fits(bytes int64) bool { return t.buckets.Len()+t.ranking.Len()+bytes <= MaxBytes }
 
-// Add counts n occurrences of an item that Fits, in up to n*Cost steps. It returns the item that
-// this expels from the list, whose count is zero if there is none.
+// Add counts n occurrences of an item that Fits, in up to Cost + n*Depth steps. It returns the item
+// that this expels from the list, whose count is zero if there is none.
 func (t *TopK) Add(item []byte, n int64) (expelled Ranked) {
 	h := hashItem(item)
 	fingerprint, count := uint32(h.next()), int64(0)
