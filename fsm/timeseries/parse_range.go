@@ -63,8 +63,12 @@ func (p *rangeParser) options() {
 	}
 }
 
+func (p *parser) atNumber() bool {
+	return p.more() && len(bytes.TrimLeft(p.rest[0], "0123456789")) == 0
+}
+
 func (p *rangeParser) times() (all []int64) {
-	for p.more() && len(bytes.TrimLeft(p.rest[0], "0123456789")) == 0 {
+	for p.atNumber() {
 		all = append(all, p.natural(errTimes))
 	}
 	p.require(all != nil, errTimes)

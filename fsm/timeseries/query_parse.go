@@ -66,6 +66,10 @@ func (q *Query) parseOptions(p *rangeParser) {
 	ranged := q.kind != MGet
 	if ranged {
 		p.bounds()
+		// Without an aggregator, Grafana's Redis data source sends its bucket size here. Redis ignores it.
+		if p.atNumber() {
+			p.next()
+		}
 	}
 	for {
 		if ranged {

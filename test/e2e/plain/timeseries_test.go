@@ -23,6 +23,8 @@ var seriesQueries = [][2]string{
 	{"TS.QUERYINDEX t=(raw,sum) room!=y", "[k{a} sum{a} sum{b}]"}, {"TS.QUERYINDEX t!=raw", "ERR TSDB: please provide"},
 	{"TS.MGET FILTER t=sum", "[[sum{a} [] [0 1]] [sum{b} [] [0 2]]]"},
 	{"TS.MGET LATEST SELECTED_LABELS room FILTER t=sum", "[[sum{a} [[room nil]] [10 3]] [sum{b} [[room nil]] [10 4]]]"},
+	// Grafana sends a bucket size even without AGGREGATION.
+	{"TS.MRANGE 0 5 0 WITHLABELS FILTER room=x", "[[k{a} [[t raw] [room x]] [[1 1]]]]"},
 	{"TS.MREVRANGE - + COUNT 1 FILTER room=x", "[[k{a} [] [[11 3]]]]"},
 	{
 		"TS.MRANGE 0 99 AGGREGATION avg 10 WITHLABELS FILTER t=raw GROUPBY t REDUCE sum",
