@@ -27,7 +27,7 @@ func synDump(c *call) error {
 	if err != nil {
 		return err
 	}
-	groups := x.Schema.Synonyms.Groups
+	groups := x.Schema.Synonyms().Groups
 	c.Map(len(groups))
 	for _, word := range slices.Sorted(maps.Keys(groups)) {
 		c.write(word)

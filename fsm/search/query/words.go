@@ -117,7 +117,7 @@ func (p *parser) term() *Node {
 }
 
 func (p *parser) addSynonyms(n *Node) {
-	synonyms, word := p.schema.Synonyms, n.Patterns[0].Text
+	synonyms, word := p.schema.Synonyms(), n.Patterns[0].Text
 	for _, group := range synonyms.Groups[word] {
 		if p.nodes += len(synonyms.Words[group]); p.nodes > MaxNodes {
 			p.syntax("a query can have %d terms, including synonyms", MaxNodes)

@@ -41,7 +41,7 @@ type Schema struct {
 
 	StopWords       map[string]bool
 	CustomStopWords bool
-	Synonyms        Synonyms
+	synonyms        func() Synonyms
 
 	byName map[string]*Field
 }

@@ -2,6 +2,7 @@ package schema
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/quorate/quorate/fsm/search/text"
 )
@@ -17,14 +18,26 @@ type Synonyms struct {
 
 // WithSynonyms returns a schema with the same fields. In pairs, groups and words alternate.
 func (s *Schema) WithSynonyms(pairs []string) *Schema {
+	with := *s
+	with.synonyms = sync.OnceValue(func() Synonyms { return relate(pairs) })
+	return &with
+}
+
+// Synonyms builds the tables on first use, so that loading groups one by one does not rebuild them.
+func (s *Schema) Synonyms() Synonyms {
+	if s.synonyms == nil {
+		return Synonyms{}
+	}
+	return s.synonyms()
+}
+
+func relate(pairs []string) Synonyms {
 	groups, words := map[string][]string{}, map[string][]string{}
 	for ; len(pairs) >= 2; pairs = pairs[2:] {
 		group, word := pairs[0], pairs[1]
 		groups[word], words[group] = append(groups[word], group), append(words[group], word)
 	}
-	with := *s
-	with.Synonyms = Synonyms{groups, words}
-	return &with
+	return Synonyms{groups, words}
 }
 
 // AddSynonyms returns pairs with the words that a group still lacks. It does not change pairs.

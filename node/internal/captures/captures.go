@@ -3,6 +3,7 @@ package captures
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
@@ -22,6 +23,8 @@ type Captures struct {
 	n       core.MapWriter
 	leaders *core.Leaders
 	inboxes inboxes
+
+	lastCatalog atomic.Pointer[knownCatalog]
 }
 
 // New returns the part, and adds the requests that it answers as the primary of a shard.

@@ -2,11 +2,14 @@ package captures
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/zeebo/xxh3"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/capture"
@@ -22,6 +25,7 @@ type request struct {
 	Catalog catalog.Catalog    // Applied only if it tells the shard something new.
 	Message fsm.CaptureMessage // May be nil.
 	Key     *streamKey         // Asks for status.Marked.
+	Known   uint64             // The digest of a catalog that the reply may omit.
 }
 
 type streamKey struct {
@@ -38,6 +42,7 @@ type status struct {
 	Outboxes  map[uint64]outboxStatus // By the ID of the capture.
 	Marked    catalog.Catalog         // The capture whose stream is request.Key, if there is one.
 
+	Digest       uint64 // Of the catalog, which is omitted if this equals request.Known.
 	IndexRefusal string // See fsm.Search.Refusal.
 	Primary      string // The ID of the node that answered.
 }
@@ -59,11 +64,20 @@ type RefusedError string
 
 func (e RefusedError) Error() string { return string(e) }
 
+// knownCatalog is the last catalog that a shard has reported. With synonyms, it can take a megabyte,
+// which every request would otherwise receive and decode again.
+type knownCatalog struct {
+	catalog.Catalog
+	digest uint64
+}
+
 // ask sends a request to a shard's primary.
 func (c *Captures) ask(ctx context.Context, req request) (*status, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	var s status
+	known := cmp.Or(c.lastCatalog.Load(), &knownCatalog{})
+	req.Known = known.digest
 	switch err := c.leaders.CallLeader(ctx, req.Shard, core.SvcCaptureStatus, req, &s); {
 	case err != nil:
 		return nil, fmt.Errorf("shard %d is unavailable: %w", req.Shard, err)
@@ -71,6 +85,10 @@ func (c *Captures) ask(ctx context.Context, req request) (*status, error) {
 		return nil, RefusedError(s.Refusal)
 	case s.Refusal != "":
 		return nil, errMigrating
+	case s.Digest == known.digest:
+		s.Catalog = known.Catalog
+	default:
+		c.lastCatalog.Store(&knownCatalog{s.Catalog, s.Digest})
 	}
 	return &s, nil
 }
@@ -121,6 +139,9 @@ func (c *Captures) serveStatus(_ context.Context, _ string, body []byte) ([]byte
 	}
 	if g.View(func(m *fsm.Machine) { s.read(m, req.Key) }); g.Serving() == 0 {
 		return nil, store.ErrNotLeader // The state may have been dropped for a snapshot.
+	}
+	if s.Digest = xxh3.Hash(s.Catalog.Append(nil)); s.Digest == req.Known {
+		s.Catalog = catalog.Catalog{}
 	}
 	return json.Marshal(&s)
 }
