@@ -41,7 +41,7 @@ type Schema struct {
 
 	StopWords       map[string]bool
 	CustomStopWords bool
-	synonyms        func() Synonyms
+	synonyms        *lazySynonyms
 
 	byName map[string]*Field
 }

@@ -2,7 +2,7 @@ package schema
 
 import (
 	"slices"
-	"sync"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/fsm/search/text"
 )
@@ -16,10 +16,15 @@ type Synonyms struct {
 	Words  map[string][]string // By group.
 }
 
+type lazySynonyms struct {
+	pairs  []string
+	tables atomic.Pointer[Synonyms]
+}
+
 // WithSynonyms returns a schema with the same fields. In pairs, groups and words alternate.
 func (s *Schema) WithSynonyms(pairs []string) *Schema {
 	with := *s
-	with.synonyms = sync.OnceValue(func() Synonyms { return relate(pairs) })
+	with.synonyms = &lazySynonyms{pairs: pairs}
 	return &with
 }
 
@@ -28,7 +33,10 @@ func (s *Schema) Synonyms() Synonyms {
 	if s.synonyms == nil {
 		return Synonyms{}
 	}
-	return s.synonyms()
+	if s.synonyms.tables.Load() == nil { // Concurrent queries build equal tables.
+		s.synonyms.tables.Store(new(relate(s.synonyms.pairs)))
+	}
+	return *s.synonyms.tables.Load()
 }
 
 func relate(pairs []string) Synonyms {
