@@ -13,6 +13,14 @@ type Point struct{ point }
 // Blob returns the vector, which must not be changed.
 func (p Point) Blob() []byte { return p.blob }
 
+// Prefetch starts loading the beginning of the vector into the cache.
+func (p Point) Prefetch() {
+	const step, limit = 128, 512 // The processor continues a longer sequential read by itself.
+	for i := 0; i < min(len(p.blob), limit); i += step {
+		prefetch(&p.blob[i])
+	}
+}
+
 // Point prepares blob, which must have passed Params.Check. It does not copy it.
 func (s *Space) Point(blob []byte) Point { return Point{s.newPoint(blob)} }
 

@@ -34,9 +34,14 @@ func compareMatches(a, b Match) int {
 // of calls to Accept depend only on the content.
 func (s *Set) Scan(q Query) []Match {
 	r := ranking{Query: q, space: s.space}
+	batch := make([]*Element, 0, 64)
 	for e := range s.From("") {
-		r.offer(e)
+		if batch = append(batch, e); len(batch) == cap(batch) {
+			r.offerAll(batch)
+			batch = batch[:0]
+		}
 	}
+	r.offerAll(batch)
 	return r.cut()
 }
 
@@ -46,6 +51,16 @@ type ranking struct {
 	space   *vector.Space
 	matches []Match
 	worst   Match // The last that was kept, if any have been dropped.
+}
+
+// offerAll overlaps the cache misses of the elements, which are scattered in memory.
+func (r *ranking) offerAll(batch []*Element) {
+	for _, e := range batch {
+		e.Point.Prefetch()
+	}
+	for _, e := range batch {
+		r.offer(e)
+	}
 }
 
 func (r *ranking) offer(e *Element) {

@@ -275,3 +275,16 @@ func TestSignature(t *testing.T) {
 		t.Error("a set with other vectors is recognized")
 	}
 }
+
+func BenchmarkScan(b *testing.B) {
+	const size, dim = 200_000, 320
+	s, random := New(vector.NewSpace(vector.Params{Type: vector.Int8, Dim: dim, Metric: vector.Cosine})), rand.NewChaCha8([32]byte{})
+	for _, i := range rand.New(random).Perm(size) {
+		blob := make([]byte, dim)
+		_, _ = random.Read(blob) // It never fails.
+		s.Put(Element{Name: strconv.Itoa(i), Point: s.space.Point(blob)})
+	}
+	for b.Loop() {
+		s.Scan(Query{Point: s.At(0).Point, Count: 10})
+	}
+}
