@@ -51,6 +51,9 @@ func (lr *largeReplies) awaitRoom(u *fsm.Unit, out *resp.Writer, mark int) (agai
 	n := int64(len(out.Buf) - mark + u.Missing)
 	measured := u.Missing > 0
 	u.Measure = 0
+	if measured { // The next run writes all replies again.
+		out.Buf, out.Errors = out.Buf[:mark], 0
+	}
 	if n <= lr.charged || out.Discard {
 		return measured
 	}
@@ -70,7 +73,6 @@ func (lr *largeReplies) awaitRoom(u *fsm.Unit, out *resp.Writer, mark int) (agai
 		lr.charged = n
 	}
 	if measured {
-		out.Buf, out.Errors = out.Buf[:mark], 0
 		// Allocate once, because a growing buffer needs twice the memory. If there is not enough,
 		// the writer reports that itself.
 		if headroom.Fits(n) {

@@ -1,0 +1,51 @@
+package plain
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/seeds"
+	"github.com/quorate/quorate/test/wire"
+)
+
+// TestPipelineWithLargeReplies mixes small replies with those that are first measured and then
+// produced again. Each command must get exactly its own.
+func TestPipelineWithLargeReplies(t *testing.T) {
+	onPlainTopologies(t, func(t *testing.T, c *harness.Cluster, node, _ int) {
+		random, conn := rand.New(rand.NewPCG(seeds.New(t), 0)), e2e.DialNode(t, c, node)
+		values := map[string]string{}
+		for key, size := range map[string]int{"a": 1, "b": 300_000, "c": 1_200_000, "d": 2_000_000} {
+			values[key] = strings.Repeat(key, size)
+			expectRaw(t, conn, "+OK\r\n", "SET", key, values[key])
+		}
+		keys := strings.Split(strings.Repeat("a", 77)+"cc"+strings.Repeat("a", 20)+"c", "")
+		for range e2e.Scaled(300, 30) {
+			conn := e2e.DialNode(t, c, node)
+			expectValues(t, conn, []string{"a"}, values)
+			expectValues(t, conn, keys, values)
+			e2e.Must(t, conn.Close())
+			keys = slices.Repeat([]string{"a"}, 1+random.IntN(130))
+			for range 5 {
+				keys[random.IntN(len(keys))] = []string{"b", "c", "d"}[random.IntN(3)]
+			}
+		}
+	})
+}
+
+func expectValues(t *testing.T, conn *wire.Conn, keys []string, values map[string]string) {
+	t.Helper()
+	for _, key := range keys {
+		conn.Send("GET", key)
+	}
+	e2e.Must(t, conn.Flush())
+	for i, key := range keys {
+		if r, err := conn.Receive(); err != nil || string(r.Str) != values[key] {
+			t.Fatalf("reply %d to %s: got %.20q, %v", i, strings.Join(keys, ""), r.Str, err)
+		}
+	}
+	expectRaw(t, conn, "+PONG\r\n", "PING")
+}
