@@ -32,7 +32,9 @@ func openSetFiles(files graphFiles) *setFiles {
 	f := &setFiles{files: files, graphs: map[uint64]graph{}, used: map[string]time.Time{}}
 	entries, _ := os.ReadDir(files.dir) // It exists only once a graph has been saved.
 	for _, e := range entries {
-		f.used[e.Name()] = time.Now()
+		if strings.Contains(e.Name(), graphSuffix) { // This includes files that a crash left unfinished.
+			f.used[e.Name()] = time.Now()
+		}
 	}
 	return f
 }

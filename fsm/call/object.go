@@ -35,7 +35,7 @@ func ModifyObject[T keyspace.Object](c *WriteCall, key []byte, t *keyspace.Objec
 func (c *WriteCall) Accepts(t *keyspace.ObjectType, key []byte) bool {
 	if !t.Merges && !c.Regions().WritesAlone(key) {
 		c.Error(fmt.Sprintf("ERR values of type %s cannot be written in an active-active database, except by "+
-			"their primary region: assign one to the key %.128q with REGIONS HOME", t.Name, key))
+			"their primary region: assign the key %.128q to this region with REGIONS HOME", t.Name, key))
 		return false
 	}
 	return true
