@@ -159,7 +159,8 @@ func (s *Session) runUnit() {
 		if s.attached.value != nil {
 			s.attached.settle(&s.out, mark, err)
 		}
-		again = err == nil && len(s.out.Buf)-mark+b.unit.Missing > largeData && s.large.awaitRoom(&b.unit, &s.out, mark)
+		large := b.unit.Missing > 0 || len(s.out.Buf)-mark > largeData
+		again = err == nil && large && s.large.awaitRoom(&b.unit, &s.out, mark)
 	}
 	if err == nil && s.out.Errors > 0 {
 		s.answerQueries(mark)

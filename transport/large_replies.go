@@ -50,7 +50,7 @@ func (lr *largeReplies) claimRoom(b *batch, out *resp.Writer) {
 func (lr *largeReplies) awaitRoom(u *fsm.Unit, out *resp.Writer, mark int) (again bool) {
 	n := int64(len(out.Buf) - mark + u.Missing)
 	measured := u.Missing > 0
-	u.Measure = 0
+	u.Measure, u.Missing = 0, 0
 	if measured { // The next run writes all replies again.
 		out.Buf, out.Errors = out.Buf[:mark], 0
 	}

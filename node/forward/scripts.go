@@ -27,6 +27,7 @@ func (s *Shards) scriptAgain(m *slots.Map, u *fsm.Unit, i int, reply []byte) {
 	}
 	one := *u
 	one.Ops, one.Waiter, one.Held = u.Ops[i:i+1:i+1], nil, 0
+	one.Measure = 0 // The session would not learn that this reply is incomplete.
 	reply, err := s.untilItRuns(&one, reply)
 	if one.Index > 0 {
 		u.Index = one.Index

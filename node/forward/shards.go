@@ -290,6 +290,9 @@ func (s *Shards) join(u *fsm.Unit, portions []*portion, writes bool) error {
 			n := resp.Len(rest) // 0 for a command that waits
 			replies[step], rest = rest[:n:n], rest[n:]
 		}
+		if p.unit.Missing > 0 {
+			u.Missing += len(rest) // An incomplete reply, which the next run needs memory for.
+		}
 		if p.unit.Index > 0 {
 			u.Index = positionOf(p.f.id, p.unit.Index)
 		}

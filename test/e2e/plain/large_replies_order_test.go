@@ -1,6 +1,7 @@
 package plain
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -48,4 +49,34 @@ func expectValues(t *testing.T, conn *wire.Conn, keys []string, values map[strin
 		}
 	}
 	expectRaw(t, conn, "+PONG\r\n", "PING")
+}
+
+// TestLargeRepliesAcrossShards covers replies that are joined with those of another shard, and reads
+// that run again with more keys. With four shards, a, b and c are in different ones.
+func TestLargeRepliesAcrossShards(t *testing.T) {
+	onPlainTopologies(t, func(t *testing.T, c *harness.Cluster, node, _ int) {
+		conn, item := e2e.DialNode(t, c, node), strings.Repeat("x", 15_000)
+		value, list := strings.Repeat(item, 100), slices.Repeat([]string{item}, 100)
+		e2e.Do(t, conn, append([]string{"RPUSH", "list{b}"}, list...)...)
+		e2e.Do(t, conn, "RPUSH", "names{b}", "c")
+		e2e.Do(t, conn, "SET", "c", value)
+		for command, want := range map[string]string{
+			"LRANGE list{b} 0 -1":                       fmt.Sprint(list),
+			"SORT_RO names{b} ALPHA GET *":              "[" + value + "]",
+			"EVAL_RO return(redis.call('get','c')) 1 b": value,
+		} {
+			conn := e2e.DialNode(t, c, node)
+			expectRaw(t, conn, ":0\r\n", "EXISTS", "a")
+			for _, line := range []string{"EXISTS a", command, "EXISTS c"} {
+				conn.Send(strings.Fields(line)...)
+			}
+			e2e.Must(t, conn.Flush())
+			for _, want := range []string{"0", want, "1"} {
+				if r, err := conn.Receive(); err != nil || oneLine(r) != want {
+					t.Errorf("%s: got %.20q, %v, want %.20q", command, oneLine(r), err, want)
+					break
+				}
+			}
+		}
+	})
 }
