@@ -62,8 +62,14 @@ func (g *Group) applied() uint64 {
 	return g.machine.Index()
 }
 
-// Learn has this replica apply what a leader has said to be committed.
+// Learn has this replica apply what a leader has said to be committed. The notification can overtake
+// its entry on a follower outside the majority, so the latest one waits briefly for that entry.
 func (g *Group) Learn(m Mark) {
+	const poll, maxPolls = time.Millisecond, 10
+	g.notified.Store(m.Index)
+	for i := 0; i < maxPolls && g.raft.LastIndex() < m.Index && g.notified.Load() == m.Index; i++ {
+		time.Sleep(poll)
+	}
 	if g.raft.CommitIndex() < m.Index {
 		g.learn(m)
 	}

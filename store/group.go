@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -172,6 +173,7 @@ type Group struct {
 	flight       flight
 	gate         gate // holds back commands for slots that are being migrated
 	applyWaiters applyWaiters
+	notified     atomic.Uint64 // the index in the last call of Learn
 	sizeEstimate sizeEstimate
 	lastContacts lastContacts
 }
