@@ -9,7 +9,7 @@ import (
 )
 
 // Number is the version of this program.
-const Number = "0.7.0"
+const Number = "0.8.0"
 
 // Redis is the version of Redis whose commands this program answers. As Valkey, it says no later one: clients would expect what only Redis 8 has.
 const Redis = "7.2.4"

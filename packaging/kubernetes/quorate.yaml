@@ -117,7 +117,7 @@ spec:
               app.kubernetes.io/instance: "quorate"
       containers:
         - name: quorate
-          image: "ghcr.io/quorate/quorate:0.7.0"
+          image: "ghcr.io/quorate/quorate:0.8.0"
           imagePullPolicy: IfNotPresent
           args:
             - redis-server
