@@ -346,9 +346,6 @@ type watchedLog struct {
 
 func (w watchedLog) StoreLog(l *raft.Log) error { return w.StoreLogs([]*raft.Log{l}) }
 
-// roomToReplace is more than a leader sends at once, unless one of its entries is larger.
-const roomToReplace = 4 << 20
-
 // room returns how much the log takes in any case; where it doesn't say, what is free on the disk.
 func (w watchedLog) room() int64 { return w.disk.roomFor(w.LogStore) }
 
@@ -364,12 +361,8 @@ func (w watchedLog) StoreLogs(logs []*raft.Log) error {
 	return w.disk.do("write of the log", func() error { return w.LogStore.StoreLogs(logs) })
 }
 
-// DeleteRange implements raft.LogStore. A follower whose log has another end than its leader's deletes that and then appends
-// what the leader has. If the latter failed alone the library would believe in the end that is gone.
+// DeleteRange implements raft.LogStore.
 func (w watchedLog) DeleteRange(min, max uint64) error {
-	if first, err := w.FirstIndex(); err == nil && min > first && w.room() < roomToReplace {
-		return wal.ErrNoRoom
-	}
 	return w.disk.do("truncation of the log", func() error { return w.LogStore.DeleteRange(min, max) })
 }
 

@@ -100,7 +100,7 @@ func (o *overlapLog) StoreLogs(logs []*raft.Log) error {
 // hasRoom reports whether the log certainly has room for an entry. One that others have and this replica can't store would end it.
 func (o *overlapLog) hasRoom() bool {
 	w, ok := o.LogStore.(watchedLog)
-	return !ok || w.disk.Free() > 1<<30 || w.room() > roomToReplace
+	return !ok || w.disk.Free() > 1<<30 || w.room() > 4*overlapBytes
 }
 
 // note notes which commands a leader is about to have others store. Only the library's main loop calls it.
@@ -250,8 +250,8 @@ func (t overlapTransport) AppendEntries(id raft.ServerID, target raft.ServerAddr
 	return t.Transport.AppendEntries(id, target, args, resp)
 }
 
-// limitCommit lowers a request's commit index to what the follower may learn. That is never beyond
-// the entries that the request compares: the follower would take its own for the leader's.
+// limitCommit lowers a request's commit index to what the follower may learn. Followers of releases
+// up to 0.7.0 have no receiver, and rely on the sender to stay within the matched entries.
 func (t overlapTransport) limitCommit(args *raft.AppendEntriesRequest) {
-	args.LeaderCommitIndex = min(t.log.committed(args.LeaderCommitIndex), args.PrevLogEntry+uint64(len(args.Entries)))
+	args.LeaderCommitIndex = min(t.log.committed(args.LeaderCommitIndex), lastMatched(args))
 }

@@ -110,6 +110,7 @@ type Replica struct {
 	logs    *overlapLog
 	gap     atomic.Bool // an entry was kept from the state machine
 
+	incoming receiver
 	reads    confirmations
 	far      cachedDistance
 	contacts contacts
@@ -178,7 +179,10 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	var err error
 	out := overlapTransport{retryingTransport{recoveringTransport{boundTransport{signedTransport{o.Transport}, r}, r}, r}, r.logs}
 	r.votes = out
-	r.raft, err = raft.NewRaft(c, gatedFSM{o.FSM, r}, r.logs, boundVotes{recoveringVotes{&voteStore{StableStore: stable}, r}, r}, o.Files.Snapshots, pipeliningTransport{out, r})
+	r.incoming = receiver{r: r, checked: make(chan raft.RPC), stop: make(chan struct{})}
+	r.raft, err = raft.NewRaft(c, gatedFSM{o.FSM, r}, endTrackingLog{r.logs, r},
+		boundVotes{recoveringVotes{&voteStore{StableStore: stable}, r}, r}, o.Files.Snapshots,
+		receivingTransport{pipeliningTransport{out, r}, r.incoming.checked})
 	if err != nil {
 		return nil, fmt.Errorf("start raft of group %d: %w", o.Group, err)
 	}
@@ -194,6 +198,7 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	if t, ok := o.Transport.(balloted); ok {
 		t.SetBallots(Ballots(r.raft))
 	}
+	r.wg.Go(r.incoming.run) // Close stops it after the library, and waits.
 	// All owned by Replica. They stop when r.stop closes; Close waits.
 	r.wg.Add(1)
 	go r.watchLeadership()
@@ -222,6 +227,7 @@ func (r *Replica) Close() error {
 	// Then the entries in flight. Those that a majority has are applied; the others ended with the leadership.
 	r.asking.wait()
 	err := r.raft.Shutdown().Error()
+	close(r.incoming.stop)
 	r.wg.Wait()
 	werr := r.logs.wait()
 	return errors.Join(terr, err, werr, r.files.Close())

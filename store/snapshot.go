@@ -41,6 +41,9 @@ type Snapshots struct {
 	p       Persistence
 	changes int64     // Stats.Changes at the last snapshot
 	again   time.Time // earliest time for the next snapshot; snapshotDue has exceptions
+
+	// superseded carries errSnapshotSuperseded to Save, because the library keeps only its text.
+	superseded atomic.Bool
 }
 
 // Persistence describes a shard's snapshots for INFO.
@@ -200,7 +203,7 @@ func (sn *Snapshots) Save() error {
 	sn.giveSpares()
 	err := sn.replica.takeSnapshot()
 	sn.trimSpares() // compacting the log leaves spare files
-	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
+	if sn.superseded.Swap(false) || errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		err = nil
 	}
 	sn.mu.Lock()
@@ -273,6 +276,7 @@ func (sn *Snapshots) persist(s *groupSnapshot, sink raft.SnapshotSink) error {
 	size, err := s.s.WriteTo(sn.pace(snapshotWriter{sink, sn}), sn.state.mu.RLocker())
 	if err == nil {
 		err = sink.Close()
+		sn.superseded.Store(errors.Is(err, errSnapshotSuperseded))
 	} else {
 		err = errors.Join(err, sink.Cancel())
 	}

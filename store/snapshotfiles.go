@@ -326,8 +326,17 @@ func (k *snapshotSink) Close() error {
 		return err
 	}
 	fault.Point("snapshot: after it is in place")
-	return k.store.deleteOlder()
+	if err := k.store.deleteOlder(); err != nil {
+		return err
+	}
+	if _, err := os.Stat(filepath.Join(k.store.dir, k.meta.ID)); errors.Is(err, os.ErrNotExist) {
+		return errSnapshotSuperseded
+	}
+	return nil
 }
+
+// errSnapshotSuperseded keeps the library from recording a deleted snapshot as its newest one.
+var errSnapshotSuperseded = errors.New("a newer snapshot was installed while this one was written")
 
 // complete writes the description and brings all to the disk.
 func (k *snapshotSink) complete() error {

@@ -3,8 +3,8 @@ package raftaccess
 import (
 	"fmt"
 	"reflect"
+	"sync"
 	"sync/atomic"
-	"unsafe"
 
 	"github.com/hashicorp/raft"
 )
@@ -15,6 +15,10 @@ type Fields struct {
 	conf             *atomic.Value // holds a raft.Config
 	followerNotifyCh chan struct{}
 	leaderNotifyCh   chan struct{}
+
+	lastLock                            *sync.Mutex // guards the following fields
+	lastLogIndex, lastLogTerm           *uint64
+	lastSnapshotIndex, lastSnapshotTerm *uint64
 }
 
 // FieldsOf looks up the fields of r. It panics if one is missing or has a different type, so an
@@ -24,6 +28,12 @@ func FieldsOf(r *raft.Raft) Fields {
 		conf:             field[atomic.Value](r, "conf"),
 		followerNotifyCh: *field[chan struct{}](r, "followerNotifyCh"),
 		leaderNotifyCh:   *field[chan struct{}](r, "leaderNotifyCh"),
+
+		lastLock:          field[sync.Mutex](r, "lastLock"),
+		lastLogIndex:      field[uint64](r, "lastLogIndex"),
+		lastLogTerm:       field[uint64](r, "lastLogTerm"),
+		lastSnapshotIndex: field[uint64](r, "lastSnapshotIndex"),
+		lastSnapshotTerm:  field[uint64](r, "lastSnapshotTerm"),
 	}
 }
 
@@ -51,6 +61,21 @@ func (f Fields) WakeFollower() { signal(f.followerNotifyCh) }
 // library's randomized timers prevent. The library sends this signal only from ReloadConfig.
 func (f Fields) SendHeartbeats() { signal(f.leaderNotifyCh) }
 
+// ForgetEntries tells the library that the entries first to last have been deleted. If they include
+// its cached last entry, the log now ends with the preceding entry, whose term is previousTerm. If
+// that is 0, the log is empty, and ends where the snapshot does.
+func (f Fields) ForgetEntries(first, last, previousTerm uint64) {
+	f.lastLock.Lock()
+	defer f.lastLock.Unlock()
+	switch {
+	case *f.lastLogIndex < first || *f.lastLogIndex > last:
+	case previousTerm == 0:
+		*f.lastLogIndex, *f.lastLogTerm = *f.lastSnapshotIndex, *f.lastSnapshotTerm
+	default:
+		*f.lastLogIndex, *f.lastLogTerm = first-1, previousTerm
+	}
+}
+
 // signal relies on the channel's buffer to keep the signal while the library's main loop is busy.
 func signal(c chan<- struct{}) {
 	select {
@@ -65,5 +90,5 @@ func field[T any](r *raft.Raft, name string) *T {
 	if !ok || f.Type != want {
 		panic(fmt.Sprintf("this version of hashicorp/raft has no field %s of type %v", name, want))
 	}
-	return (*T)(unsafe.Add(unsafe.Pointer(r), f.Offset))
+	return (*T)(reflect.ValueOf(r).Elem().FieldByIndex(f.Index).Addr().UnsafePointer())
 }

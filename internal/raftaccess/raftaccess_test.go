@@ -209,3 +209,25 @@ func TestIncompatibleField(t *testing.T) {
 		})
 	}
 }
+
+func TestForgetEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := startLeader(t)
+		must(t, r.Apply(nil, 0).Error())
+		must(t, r.Snapshot().Error())
+		snapshot := r.LastIndex()
+		for range 5 {
+			must(t, r.Apply(nil, 0).Error())
+		}
+		for _, c := range []struct{ first, last, previousTerm, wantIndex, wantTerm uint64 }{
+			{1, snapshot, 0, snapshot + 5, r.CurrentTerm()},
+			{snapshot + 3, snapshot + 5, 77, snapshot + 2, 77},
+			{snapshot + 1, snapshot + 2, 0, snapshot, r.CurrentTerm()},
+		} {
+			FieldsOf(r).ForgetEntries(c.first, c.last, c.previousTerm)
+			if term := r.Stats()["last_log_term"]; r.LastIndex() != c.wantIndex || term != fmt.Sprint(c.wantTerm) {
+				t.Errorf("%+v: the log ends at %d in term %s", c, r.LastIndex(), term)
+			}
+		}
+	})
+}

@@ -183,6 +183,8 @@ func (g *GroupTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 	part := *args
 	for {
 		part.Entries = rest[:n]
+		// Followers of releases up to 0.7.0 would commit entries that this part has not matched.
+		part.LeaderCommitIndex = min(args.LeaderCommitIndex, rest[n-1].Index)
 		if err := g.appendOnce(id, target, &part, resp); err != nil {
 			return err
 		}

@@ -257,7 +257,7 @@ func TestLargeAppendIsSplit(t *testing.T) {
 			got = append(got, *rpc.Command.(*raft.AppendEntriesRequest))
 			rpc.Respond(&raft.AppendEntriesResponse{Success: len(got) != failAt, LastLog: uint64(len(got))}, nil)
 		})()
-		req := raft.AppendEntriesRequest{RPCHeader: header("a"), Term: 9, PrevLogEntry: 100, PrevLogTerm: 8, LeaderCommitIndex: 50}
+		req := raft.AppendEntriesRequest{RPCHeader: header("a"), Term: 9, PrevLogEntry: 100, PrevLogTerm: 8, LeaderCommitIndex: 105}
 		for i := range uint64(10) {
 			req.Entries = append(req.Entries, &raft.Log{Index: 101 + i, Term: 9, Data: make([]byte, 900<<10)})
 		}
@@ -269,7 +269,8 @@ func TestLargeAppendIsSplit(t *testing.T) {
 		}
 		next, prevTerm := uint64(101), uint64(8)
 		for _, part := range got {
-			if part.PrevLogEntry != next-1 || part.PrevLogTerm != prevTerm || part.LeaderCommitIndex != 50 || len(part.Entries) == 0 {
+			commit := min(105, part.PrevLogEntry+uint64(len(part.Entries)))
+			if part.PrevLogEntry != next-1 || part.PrevLogTerm != prevTerm || part.LeaderCommitIndex != commit || len(part.Entries) == 0 {
 				t.Fatalf("part %+v does not follow %d", part, next-1)
 			}
 			for _, e := range part.Entries {
