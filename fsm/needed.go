@@ -38,12 +38,14 @@ func (o *Op) NeededKeys(databases int, others ...NeededKey) []NeededKey {
 			add(k.DB, k.Key, Use{Writes: k.Writes})
 		}
 	}
-	if reach != NamedKeys || o.runsScript() { // which may look at keys that others of its steps name
+	if reach != NamedKeys { // which may look at keys that others of its steps name
 		for i := range n.keys {
 			n.keys[i].NoValue = false
 		}
 	}
-	if o.writesLinks() { // Any of the keys may also be a linked one.
+	// The coordinating shard lets such an operation write any transferred key. If one were locked
+	// only for reading, its shard would serve the old value after the write was acknowledged.
+	if o.runsScript() || o.writesLinks() {
 		for i := range n.keys {
 			n.keys[i].NoValue, n.keys[i].Writes = false, true
 		}

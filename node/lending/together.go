@@ -292,10 +292,10 @@ func (l *Coordinator) partsOfAll(members []*member) ([]part, error) {
 // keysOfAll returns the keys that several transactions need, each once.
 func keysOfAll(units []*fsm.Unit) []fsm.NeededKey {
 	places, all, scripts := map[string]int{}, []fsm.NeededKey(nil), false
-	links := false
+	writesAny := false // One of them may write keys that only the others name.
 	for _, u := range units {
-		links = links || u.WritesLinks()
-		scripts = scripts || links || u.Ops[0].Reaches()
+		writesAny = writesAny || u.RunsScript() || u.WritesLinks()
+		scripts = scripts || writesAny || u.Ops[0].Reaches()
 		for _, k := range u.Ops[0].NeededKeys(fsm.MostDatabases) {
 			name := nameOf(&k)
 			if i, there := places[name]; there {
@@ -309,7 +309,7 @@ func keysOfAll(units []*fsm.Unit) []fsm.NeededKey {
 	}
 	for i := range all {
 		all[i].NoValue = all[i].NoValue && !scripts // which may look at keys that others name
-		all[i].Writes = all[i].Writes || links
+		all[i].Writes = all[i].Writes || writesAny
 	}
 	return all
 }
