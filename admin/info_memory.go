@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/process"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/transport"
 )
@@ -81,8 +82,8 @@ func infoMemory(a *Admin, s *transport.Session, f *fields) {
 	f.add("allocator_allocated", m.allocated)
 	f.add("allocator_active", m.active)
 	f.add("allocator_resident", m.resident)
-	f.add("total_system_memory", totalMemory())
-	f.add("total_system_memory_human", human(totalMemory()))
+	f.add("total_system_memory", process.MachineMemory())
+	f.add("total_system_memory_human", human(process.MachineMemory()))
 	// Interpreters come and go with the scripts that run: no memory is theirs.
 	f.add("used_memory_lua", 0)
 	f.add("used_memory_vm_eval", 0)

@@ -21,6 +21,9 @@ func TestRequestMemory(t *testing.T) {
 		if got := l.QueryBuffer.Load(); got != want {
 			t.Errorf("with %d bytes left a request may take %d, want %d", left, got, want)
 		}
+		if got, want := l.QueuedInput.Load(), min(want, int64(process.MachineMemory()/8)); got != want {
+			t.Errorf("with %d bytes left all clients may queue %d, want %d", left, got, want)
+		}
 		if got, want := l.TotalInput.Load(), transport.NewLimits().TotalInput.Load(); got != want {
 			t.Errorf("with %d bytes left all clients may send %d, want %d", left, got, want)
 		}

@@ -139,7 +139,7 @@ func (s *Session) runUnit() {
 	s.admitted.forget()
 	if !b.stale && b.group.Short() && !b.unit.Writes() {
 		b.group.MakeRoom()
-		s.pushes.drain(&s.out) // notifications of evictions precede the replies
+		s.drainPushes() // notifications of evictions precede the replies
 	}
 	mark := len(s.out.Buf)
 	s.out.Errors = 0

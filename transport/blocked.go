@@ -180,11 +180,11 @@ func (s *Session) block(b blockage, timeout int64) bool {
 // maxTimeout is longer than any process runs, and fits into a time.Duration.
 const maxTimeout = int64(100*365*24*time.Hour) / int64(time.Millisecond)
 
-// blockedRead reads input until b has ended. Whatever ends b, including the deadline, interrupts
+// blockedRead queues input until b has ended. Whatever ends b, including the deadline, interrupts
 // the read.
 func (s *Session) blockedRead(b blockage, deadline time.Time) (alive bool) {
-	lim := s.srv.opts.Limits
 	s.in.pooled = nil // the waiting command's arguments point into it, so no other session may get it
+	s.in.compact()
 	for {
 		// Set the deadline before the checks, so that it cannot overwrite a later interruption.
 		s.conn.SetReadDeadline(deadline)
@@ -201,21 +201,7 @@ func (s *Session) blockedRead(b blockage, deadline time.Time) (alive bool) {
 			deadline = time.Time{} // it is being served
 			continue
 		}
-		s.in.hurry = true // a wait for the memory budget would not notice the end of b
-		n, err := s.in.fill(s.conn, true, lim.QueryBuffer.Load(), lim.TotalInput.Load())
-		s.in.hurry = false
-		if n > 0 {
-			s.sum.received += int64(n)
-			s.counts.input.Add(int64(n))
-			s.counts.reads.Add(1)
-		}
-		switch {
-		case n > 0, err == nil, errors.Is(err, os.ErrDeadlineExceeded):
-		case errors.Is(err, errInputLimit), errors.Is(err, errTotalInput), errors.Is(err, errNoTurn):
-			s.srv.log.Warn("closing client", "client", s.addr, "reason", err)
-			s.counts.limited[overInput].Add(1)
-			return false
-		default:
+		if err := s.queueInput(); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return false
 		}
 	}

@@ -145,6 +145,9 @@ func (s *Session) describeAt(dst []byte, i *info) []byte {
 	field("ssub", int(s.subs.counts[shardChannels].Load()))
 	field("multi", i.multi)
 	field("watch", i.watched)
+	if queued := int(s.in.queue.held.Load()); queued > firstInputChunk {
+		i.qbuf += queued
+	}
 	field("qbuf", i.qbuf)
 	field("qbuf-free", i.qbufFree)
 	field("argv-mem", i.argvMem)

@@ -69,7 +69,7 @@ func reset(s *Session, args [][]byte) {
 	s.watch.clear()
 	s.dropTx()
 	s.leaveAll()
-	s.pushes.drain(&s.out)
+	s.drainPushes()
 	s.settings = settings{noEvict: s.noEvict}
 	s.setProto(2)
 	s.discard(false)

@@ -150,7 +150,7 @@ func spublish(s *Session, args [][]byte) {
 // command, unless that would tear the reply of EXEC apart: then they follow it.
 func (s *Session) drainOwn() {
 	if !s.executing {
-		s.pushes.drain(&s.out)
+		s.drainPushes()
 	}
 }
 

@@ -53,9 +53,12 @@ func (s *Server) tidy(now time.Time) {
 		c.pushes.checkPushes(now)
 		if since := c.writing.Load(); since != 0 {
 			blocked := now.Sub(time.Unix(0, since))
+			if blocked >= readAheadDelay {
+				c.startReadAhead()
+			}
 			pending := c.pending.Load()
 			_, soft, softTime := c.outputLimits()
-			still := now.Sub(time.Unix(0, max(since, c.large.moved.Load())))
+			still := now.Sub(time.Unix(0, max(since, c.large.moved.Load(), c.in.queue.grown.Load())))
 			switch {
 			case stall > 0 && still >= stall:
 				c.evict(overOutput, "client is not reading its replies")

@@ -55,7 +55,7 @@ func (s *Session) relay() {
 	chunk := make([]byte, 64<<10)
 	for err == nil {
 		var n int
-		n, err = s.conn.Read(chunk)
+		n, err = s.in.read(s.conn, chunk, true)
 		if n > 0 {
 			_, err = to.Write(chunk[:n])
 		}

@@ -198,6 +198,7 @@ type Limits struct {
 	WriteStall       atomic.Int64 // not in Redis: seconds that a client may leave replies unread before it is closed, default 300; 0: for ever
 	TotalInput       atomic.Int64 // not in Redis: input buffers and MULTI queues of all clients together, default 4 GiB; who asks for more is closed; 0: unlimited
 	TotalOutput      atomic.Int64 // not in Redis: unread replies of all clients together, default 1 GiB; the largest are closed; 0: unlimited
+	QueuedInput      atomic.Int64 // not in Redis: input of all clients whose command or output is blocked, default 1 GiB; the largest are closed; 0: unlimited
 	LargeRequests    atomic.Int64 // not in Redis: requests above 1 MiB of all clients together, default 1 GiB; others wait; 0: unlimited
 	LargeReplies     atomic.Int64 // not in Redis: the same for replies, default 256 MiB
 	OnceTTL          atomic.Int64 // not in Redis: milliseconds for which the reply to a ONCE is kept, default an hour
@@ -227,6 +228,7 @@ func NewLimits() *Limits {
 	l.WriteStall.Store(300)
 	l.TotalInput.Store(4 << 30)
 	l.TotalOutput.Store(1 << 30)
+	l.QueuedInput.Store(1 << 30)
 	l.LargeRequests.Store(1 << 30)
 	l.LargeReplies.Store(256 << 20)
 	l.UnauthenticatedQ.Store(1 << 20)

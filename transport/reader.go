@@ -22,7 +22,7 @@ const (
 )
 
 var (
-	errInputLimit = errors.New("client reached max query buffer length")
+	errInputLimit = errors.New("client reached max query buffer length (client-query-buffer-limit)")
 	errTotalInput = errors.New("input buffers of all clients reached their limit")
 	errNoTurn     = errors.New("other clients' large requests are using the memory for input buffers")
 )
@@ -36,6 +36,8 @@ type input struct {
 	frame framer
 	full  bool // the last read filled the buffer
 	much  bool // it brought so much that there may be more
+
+	queue inputQueue // arrived after buf
 
 	pooled []byte // the buffer from scratch.Get that buf is a prefix of, or nil
 	proven int    // size of the last buffer above keepInput that the client has needed
@@ -67,11 +69,7 @@ func (in *input) fill(conn net.Conn, wait bool, limit, totalLimit int64) (n int,
 	if in.large > 0 {
 		in.share.await()
 	}
-	if room := in.buf[len(in.buf):cap(in.buf)]; wait {
-		n, err = conn.Read(room)
-	} else {
-		n, err = nonblock.TryRead(conn, room)
-	}
+	n, err = in.read(conn, in.buf[len(in.buf):cap(in.buf)], wait)
 	if in.large > 0 {
 		in.share.progress(n)
 	}
@@ -79,6 +77,17 @@ func (in *input) fill(conn net.Conn, wait bool, limit, totalLimit int64) (n int,
 	in.full = len(in.buf) == cap(in.buf)
 	in.much = in.full || n >= muchInput
 	return n, err
+}
+
+// read reads from the queue, or from the connection if the queue is empty.
+func (in *input) read(conn net.Conn, dst []byte, wait bool) (int, error) {
+	if n := in.queue.take(dst); n > 0 {
+		return n, nil
+	}
+	if wait {
+		return conn.Read(dst)
+	}
+	return nonblock.TryRead(conn, dst)
 }
 
 // grow doubles the buffer, or makes it as large as the arriving argument needs
@@ -162,6 +171,7 @@ func (in *input) shrink() {
 
 // release gives everything back.
 func (in *input) release() {
+	in.queue.release()
 	in.total.Add(-int64(cap(in.buf)))
 	if in.large > 0 {
 		in.giveBack()

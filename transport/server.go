@@ -38,6 +38,8 @@ type Server struct {
 	hold        hold
 	paused      atomic.Int64 // sessions that wait for a pause to end
 	inputBytes  atomic.Int64 // capacity of all input buffers, and MULTI queues
+	queuedBytes atomic.Int64 // capacity of all input queues
+	evicting    sync.Mutex   // held while limitQueuedInput chooses a client
 	outputBytes atomic.Int64 // bytes in running writes
 
 	largeRequests, largeReplies budget

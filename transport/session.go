@@ -37,6 +37,7 @@ type Session struct {
 
 	// The parts. initParts shows what each one depends on.
 	in     input
+	ahead  readAhead
 	auth   identity
 	batch  batch
 	large  largeReplies
@@ -136,6 +137,7 @@ func newSession(srv *Server, conn net.Conn, id int64) *Session {
 func (s *Session) initParts() {
 	srv := s.srv
 	s.in.total, s.in.largeSeen = &srv.inputBytes, &srv.largeSeen
+	s.in.queue.total, s.ahead.ended = &srv.queuedBytes, make(chan struct{})
 	s.in.share = share{b: &srv.largeRequests, client: s}
 	s.large.replies = share{b: &srv.largeReplies, client: s}
 	s.auth = identity{users: srv.users}
@@ -189,15 +191,31 @@ func (s *Session) inputLimit() int64 {
 	return s.srv.opts.Limits.QueryBuffer.Load() - s.tx.bytes
 }
 
+// fill adds input to the buffer. Without wait, it takes only what has already arrived.
+func (s *Session) fill(wait bool) (int, error) {
+	counted := s.in.queue.size > 0
+	n, err := s.in.fill(s.conn, wait, s.inputLimit(), s.srv.opts.Limits.TotalInput.Load())
+	if !counted {
+		s.countInput(n)
+	}
+	return n, err
+}
+
+// countInput adds a read of n bytes from the connection to the statistics.
+func (s *Session) countInput(n int) {
+	if n > 0 {
+		s.sum.received += int64(n)
+		s.counts.input.Add(int64(n))
+		s.counts.reads.Add(1)
+	}
+}
+
 // read waits for input. If none came, the connection has ended or is idle.
 func (s *Session) read() (came, idle bool) {
 	for {
 		gone := s.gone.Load()
-		n, err := s.in.fill(s.conn, !gone, s.inputLimit(), s.srv.opts.Limits.TotalInput.Load())
+		n, err := s.fill(!gone)
 		if n > 0 {
-			s.sum.received += int64(n)
-			s.counts.input.Add(int64(n))
-			s.counts.reads.Add(1)
 			if s.quiet.Load() {
 				s.quiet.Store(false)
 			}
@@ -246,11 +264,8 @@ func (s *Session) more(left *int) bool {
 		return false
 	}
 	s.in.hurry = true
-	n, err := s.in.fill(s.conn, false, s.inputLimit(), s.srv.opts.Limits.TotalInput.Load())
+	n, err := s.fill(false)
 	s.in.hurry = false
-	s.sum.received += int64(n)
-	s.counts.input.Add(int64(n))
-	s.counts.reads.Add(1)
 	*left -= n
 	s.pushes.precede(&s.out)
 	return n > 0 && err == nil
@@ -306,10 +321,10 @@ func (s *Session) round() bool {
 var unprovenPatience = 10 * time.Second
 
 // write sends the replies, and returns false if the session must end. It blocks while the client
-// does not read, until the janitor enforces the limits in options.go.
+// does not read, until the janitor enforces the limits in options.go. Input is queued meanwhile.
 func (s *Session) write() bool {
 	s.account()
-	s.pushes.drain(&s.out)
+	s.drainPushes()
 	s.buffer.peak = max(s.buffer.peak, len(s.out.Buf))
 	n := len(s.out.Buf) + len(s.attached.value)
 	if n == 0 {
@@ -333,7 +348,9 @@ func (s *Session) write() bool {
 		s.conn.SetWriteDeadline(time.Now().Add(unprovenPatience))
 		defer s.conn.SetWriteDeadline(time.Time{})
 	}
+	s.allowReadAhead(n)
 	s.transmitParts(s.out.Buf[:s.attached.at], s.attached.value, s.out.Buf[s.attached.at:])
+	s.stopReadAhead()
 	s.out.Buf = s.out.Buf[:0]
 	if s.gone.Load() && s.auth.mustAuth() {
 		return false // none of its remaining commands would run
@@ -455,6 +472,7 @@ func (s *Session) close() {
 	s.leaveAll()
 	s.conn.Close()
 	s.pushes.endPushes()
+	s.stopReadAhead() // A panic may have ended a write.
 	s.in.release()
 	s.attached.release()
 	s.large.charge(0)

@@ -101,6 +101,7 @@ func Limits(cfg *config.Config) *transport.Limits {
 		output.Store(maxOutputBytes)
 	}
 	l.TotalInput.Store(maxTotalBytes)
+	l.QueuedInput.Store(maxTotalBytes)
 	l.TotalOutput.Store(maxTotalBytes)
 	follow := func(s *config.Settings) {
 		l.MaxClients.Store(s.MaxClients)

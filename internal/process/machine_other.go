@@ -1,11 +1,11 @@
 //go:build !linux
 
-package admin
+package process
 
 import "golang.org/x/sys/unix"
 
-// totalMemory returns the machine's memory in bytes.
-func totalMemory() uint64 {
+// MachineMemory returns the machine's memory in bytes.
+func MachineMemory() uint64 {
 	n, err := unix.SysctlUint64("hw.memsize")
 	if err != nil {
 		return 0

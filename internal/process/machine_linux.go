@@ -1,9 +1,9 @@
-package admin
+package process
 
 import "golang.org/x/sys/unix"
 
-// totalMemory returns the machine's memory in bytes.
-func totalMemory() uint64 {
+// MachineMemory returns the machine's memory in bytes.
+func MachineMemory() uint64 {
 	var s unix.Sysinfo_t
 	if unix.Sysinfo(&s) != nil {
 		return 0

@@ -1,0 +1,132 @@
+package transport
+
+import (
+	"fmt"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/internal/headroom"
+)
+
+// Chunks start small, because most blocked clients send nothing.
+const (
+	firstInputChunk = 128
+	maxInputChunk   = 64 << 10
+)
+
+// inputQueue holds what a client sends while its session cannot run commands, because a command or
+// the output is blocked. It is separate from the input buffer, into which the arguments of running
+// commands point, and consists of chunks so that it never has to be copied. Only its atomic fields
+// are safe for concurrent use.
+type inputQueue struct {
+	chunks [][]byte
+	start  int // The consumed bytes of chunks[0].
+	size   int // The bytes that have not been consumed.
+
+	held  atomic.Int64  // The capacity of all chunks.
+	grown atomic.Int64  // When the last chunk was added, in Unix ns.
+	total *atomic.Int64 // The sum of held over all sessions.
+}
+
+// full reports whether more input needs another chunk.
+func (q *inputQueue) full() bool {
+	last := len(q.chunks) - 1
+	return last < 0 || len(q.chunks[last]) == cap(q.chunks[last])
+}
+
+// grow adds a chunk of at most limit bytes.
+func (q *inputQueue) grow(limit int64) {
+	n := min(max(q.held.Load(), firstInputChunk), maxInputChunk, limit)
+	q.chunks = append(q.chunks, make([]byte, 0, n))
+	q.held.Add(n)
+	q.total.Add(n)
+	q.grown.Store(time.Now().UnixNano())
+}
+
+// receive waits for input and appends it. The queue must not be full.
+func (q *inputQueue) receive(conn net.Conn) (int, error) {
+	last := &q.chunks[len(q.chunks)-1]
+	n, err := conn.Read((*last)[len(*last):cap(*last)])
+	*last = (*last)[:len(*last)+n]
+	q.size += n
+	return n, err
+}
+
+// take moves the oldest input to dst, and returns its length.
+func (q *inputQueue) take(dst []byte) (n int) {
+	for len(q.chunks) > 0 {
+		first := q.chunks[0]
+		copied := copy(dst[n:], first[q.start:])
+		n, q.start, q.size = n+copied, q.start+copied, q.size-copied
+		if q.start < len(first) {
+			return n
+		}
+		q.held.Add(-int64(cap(first)))
+		q.total.Add(-int64(cap(first)))
+		q.chunks[0], q.chunks, q.start = nil, q.chunks[1:], 0
+	}
+	q.chunks = nil
+	return n
+}
+
+// release discards the queue.
+func (q *inputQueue) release() {
+	if n := q.held.Swap(0); n > 0 {
+		q.total.Add(-n)
+	}
+	q.chunks, q.start, q.size = nil, 0, 0
+}
+
+// queueInput waits for input and appends it to the session's queue. It closes the connection if the
+// client has exceeded a limit.
+func (s *Session) queueInput() error {
+	q := &s.in.queue
+	if q.full() {
+		left := s.inputLimit() - int64(len(s.in.buf)-s.in.start+q.size)
+		if left < 0 {
+			s.evict(overInput, errInputLimit.Error())
+			return errInputLimit
+		}
+		q.grow(left + 1) // One more byte shows that the limit is exceeded.
+		s.srv.limitQueuedInput()
+	}
+	n, err := q.receive(s.conn)
+	s.countInput(n)
+	return err
+}
+
+// limitQueuedInput enforces Limits.QueuedInput. It closes the client that holds the most, so that
+// clients that never read cannot deny the budget to others. When the process is about to run out of
+// memory, unread replies count too.
+func (s *Server) limitQueuedInput() {
+	limit, queued := s.opts.Limits.QueuedInput.Load(), s.queuedBytes.Load()
+	if limit == 0 || queued+s.outputBytes.Load() <= limit {
+		return
+	}
+	withReplies := headroom.Low(largeData)
+	if queued <= limit && !withReplies {
+		return
+	}
+	s.evicting.Lock()
+	defer s.evicting.Unlock()
+	var largest *Session
+	var most, sum int64
+	for _, c := range s.sessions.all() {
+		if c.killed.Load() {
+			continue // It is about to release its memory.
+		}
+		n := c.in.queue.held.Load()
+		if withReplies {
+			n += c.pending.Load()
+		}
+		if sum += n; n > most {
+			largest, most = c, n
+		}
+	}
+	if sum > limit {
+		largest.evict(overInput, fmt.Sprintf("the node's budget for queued input (%d bytes) is used up, "+
+			"and this client holds the most (%d bytes): send smaller pipelines, or read replies while sending",
+			limit, most))
+	}
+}

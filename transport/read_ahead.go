@@ -1,0 +1,108 @@
+package transport
+
+import (
+	"errors"
+	"os"
+	"sync/atomic"
+	"time"
+)
+
+// Many clients send a whole pipeline before they read a reply. If a session stopped reading while
+// its output is blocked, both sides would wait for each other. A temporary goroutine therefore moves
+// the input into the session's queue (input_queue.go) while the session waits in a write.
+//
+// Redis runs the commands instead, and buffers their replies. That lets a few bytes of input occupy
+// any amount of memory, whereas queued input costs only what the client has sent.
+//
+// The queue grows in proportion to the time for which the output has been stalled. A client that
+// does read, but more slowly than it sends, thus still gets back-pressure, and can stream any amount.
+
+const (
+	// readAheadDelay is the interval at which a stalled session's queue may grow by readAheadStep.
+	readAheadDelay = 10 * time.Millisecond
+	readAheadStep  = 2 << 20
+)
+
+// The states of a readAhead.
+const (
+	readAheadOff     int32 = iota // The session's goroutine owns the input.
+	readAheadAllowed              // That goroutine is writing, and the reader may start.
+	readAheadRunning              // The reader owns the input.
+)
+
+// readAhead lends a session's input to a reader goroutine while the session's own is writing.
+type readAhead struct {
+	state atomic.Int32
+	timer *time.Timer   // Starts the reader; nil until it is first needed.
+	armed bool          // The timer was set for the current write.
+	ended chan struct{} // The reader's last action is to receive from it.
+}
+
+// allowReadAhead precedes a write of n bytes. The caller must not use the input or change the
+// session's identity until it has called stopReadAhead.
+func (s *Session) allowReadAhead(n int) {
+	a := &s.ahead
+	a.state.Store(readAheadAllowed)
+	// A small exchange rarely blocks and is not worth a timer. The janitor starts its reader.
+	if a.armed = s.in.much || n >= muchInput; !a.armed {
+		return
+	}
+	if a.timer == nil {
+		a.timer = time.AfterFunc(readAheadDelay, s.startReadAhead)
+	} else {
+		a.timer.Reset(readAheadDelay)
+	}
+}
+
+// startReadAhead starts the reader if that is allowed. It is safe for concurrent use.
+func (s *Session) startReadAhead() {
+	if s.ahead.state.CompareAndSwap(readAheadAllowed, readAheadRunning) {
+		go s.runReadAhead() // Owned by the session. stopReadAhead stops it and waits for it.
+	}
+}
+
+// stopReadAhead returns the input to the session's goroutine.
+func (s *Session) stopReadAhead() {
+	a := &s.ahead
+	if a.armed {
+		a.timer.Stop()
+	}
+	if a.state.Swap(readAheadOff) == readAheadRunning {
+		s.interrupt()
+		a.ended <- struct{}{}
+		s.interrupt() // The reader may have consumed an interruption that was meant for the session.
+	}
+}
+
+// runReadAhead queues input until stopReadAhead is called.
+func (s *Session) runReadAhead() {
+	began := time.Now().UnixNano()
+	for {
+		// Clear the deadline before the check, so that a later interruption is not lost.
+		s.conn.SetReadDeadline(time.Time{})
+		if s.ahead.state.Load() != readAheadRunning {
+			break
+		}
+		stalled := time.Duration(time.Now().UnixNano() - max(began, s.large.moved.Load()))
+		if s.in.queue.held.Load() >= int64(1+stalled/readAheadDelay)*readAheadStep {
+			select {
+			case <-s.ahead.ended:
+				return
+			case <-time.After(readAheadDelay):
+			}
+		} else if err := s.queueInput(); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+			break // The session finds the end of the connection after it has run the queued commands.
+		}
+	}
+	<-s.ahead.ended
+}
+
+// drainPushes appends the queued push messages to the replies. It first waits for the messages that
+// are being written, which the client may not be reading yet.
+func (s *Session) drainPushes() {
+	if s.pushes.push.Load() != nil {
+		s.allowReadAhead(0)
+		defer s.stopReadAhead()
+		s.pushes.drain(&s.out)
+	}
+}
