@@ -67,13 +67,14 @@ func crossGroups(n *node.Node, cfg *config.Config) func() transport.Group {
 func clientLimits(cfg *config.Config, request int64) *transport.Limits {
 	l := transport.NewLimits()
 	limitLargeData(l, request)
-	leastQueued, mostQueued := l.QueuedInput.Load(), request
+	// Clients that do not read may hold half of the memory: an eighth for input, and three for replies.
+	leastQueued, eighth := l.QueuedInput.Load(), request
 	if machine := int64(process.MachineMemory()); machine > 0 {
-		mostQueued = min(mostQueued, process.RequestMemory(machine))
-		l.TotalOutput.Store(min(l.TotalOutput.Load(), machine/4))
+		eighth = min(eighth, process.RequestMemory(machine))
 	}
+	l.ReplyBuffers.Store(3 * eighth)
 	set := func(s *config.Settings) {
-		l.QueuedInput.Store(min(max(s.ClientQueryBufferLimit, leastQueued), mostQueued))
+		l.QueuedInput.Store(min(max(s.ClientQueryBufferLimit, leastQueued), eighth))
 		l.MaxClients.Store(s.MaxClients)
 		l.ProtoMaxBulkLen.Store(s.ProtoMaxBulkLen)
 		l.QueryBuffer.Store(min(s.ClientQueryBufferLimit, request))

@@ -76,6 +76,5 @@ func (s *Session) finishRound() bool {
 	s.out.Attacher = nil
 	ok := s.write()
 	s.attached.release()
-	s.buffer.recycle(&s.out)
 	return ok
 }

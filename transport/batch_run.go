@@ -160,7 +160,7 @@ func (s *Session) runUnit() {
 			s.attached.settle(&s.out, mark, err)
 		}
 		large := b.unit.Missing > 0 || len(s.out.Buf)-mark > largeData
-		again = err == nil && large && s.large.awaitRoom(&b.unit, &s.out, mark)
+		again = err == nil && large && s.large.awaitRoom(&b.unit, &s.out, &s.buffer, mark)
 	}
 	if err == nil && s.out.Errors > 0 {
 		s.answerQueries(mark)

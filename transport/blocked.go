@@ -149,7 +149,6 @@ func (s *Session) block(b blockage, timeout int64) bool {
 		s.killed.Store(true)
 		return false
 	}
-	s.buffer.recycle(&s.out)
 	var deadline time.Time
 	if timeout > 0 {
 		s.srv.timed.Add(1)

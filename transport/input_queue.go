@@ -5,8 +5,6 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
-
-	"github.com/quorate/quorate/internal/headroom"
 )
 
 // Chunks start small, because most blocked clients send nothing.
@@ -96,37 +94,13 @@ func (s *Session) queueInput() error {
 	return err
 }
 
-// limitQueuedInput enforces Limits.QueuedInput. It closes the client that holds the most, so that
-// clients that never read cannot deny the budget to others. When the process is about to run out of
-// memory, unread replies count too.
+// limitQueuedInput enforces Limits.QueuedInput. It closes the clients that hold the most, so that
+// clients that never read cannot deny the budget to others.
 func (s *Server) limitQueuedInput() {
-	limit, queued := s.opts.Limits.QueuedInput.Load(), s.queuedBytes.Load()
-	if limit == 0 || queued+s.outputBytes.Load() <= limit {
-		return
-	}
-	withReplies := headroom.Low(largeData)
-	if queued <= limit && !withReplies {
-		return
-	}
-	s.evicting.Lock()
-	defer s.evicting.Unlock()
-	var largest *Session
-	var most, sum int64
-	for _, c := range s.sessions.all() {
-		if c.killed.Load() {
-			continue // It is about to release its memory.
-		}
-		n := c.in.queue.held.Load()
-		if withReplies {
-			n += c.pending.Load()
-		}
-		if sum += n; n > most {
-			largest, most = c, n
-		}
-	}
-	if sum > limit {
-		largest.evict(overInput, fmt.Sprintf("the node's budget for queued input (%d bytes) is used up, "+
-			"and this client holds the most (%d bytes): send smaller pipelines, or read replies while sending",
-			limit, most))
+	if limit := s.opts.Limits.QueuedInput.Load(); limit > 0 && s.queuedBytes.Load() > limit {
+		reason := fmt.Sprintf("the node's budget for queued input (%d bytes) is used up, and this client "+
+			"holds the most: send smaller pipelines, or read replies while sending", limit)
+		s.dropLargest(s.sessions.all(), limit, overInput, reason,
+			func(c *Session) int64 { return c.in.queue.held.Load() })
 	}
 }

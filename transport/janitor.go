@@ -1,6 +1,8 @@
 package transport
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -48,7 +50,7 @@ func (s *Server) tidy(now time.Time) {
 	lim := s.opts.Limits
 	idle := time.Duration(lim.IdleTimeout.Load()) * time.Second
 	stall := time.Duration(lim.WriteStall.Load()) * time.Second
-	var unread []*Session
+	var unread, stalled []*Session
 	for _, c := range s.sessions.all() {
 		c.pushes.checkPushes(now)
 		if since := c.writing.Load(); since != 0 {
@@ -59,6 +61,9 @@ func (s *Server) tidy(now time.Time) {
 			pending := c.pending.Load()
 			_, soft, softTime := c.outputLimits()
 			still := now.Sub(time.Unix(0, max(since, c.large.moved.Load(), c.in.queue.grown.Load())))
+			if blocked >= janitorEvery {
+				stalled = append(stalled, c)
+			}
 			switch {
 			case stall > 0 && still >= stall:
 				c.evict(overOutput, "client is not reading its replies")
@@ -88,29 +93,36 @@ func (s *Server) tidy(now time.Time) {
 		c.evict(overOutput, "other clients are waiting for the memory used by its unread replies")
 	}
 	if total := lim.TotalOutput.Load(); total > 0 {
-		s.dropLargest(unread, total)
+		s.dropLargest(unread, total, overOutput, "unread replies of all clients reached their limit",
+			func(c *Session) int64 { return c.pending.Load() + c.pushes.backlog.Load() })
+	}
+	if total := lim.ReplyBuffers.Load(); total > 0 && s.replyBytes.Load() > total/2 {
+		s.dropLargest(stalled, total/2, overOutput, replyBuffersExhausted(total),
+			func(c *Session) int64 { return c.buffer.held.Load() })
 	}
 }
 
-// dropLargest closes the sessions with the most unread bytes until the sum is
-// below total.
-func (s *Server) dropLargest(unread []*Session, total int64) {
+// dropLargest closes the sessions that hold the most bytes until the others hold at most total. It
+// is safe for concurrent use.
+func (s *Server) dropLargest(sessions []*Session, total int64, of limit, reason string, held func(*Session) int64) {
+	s.evicting.Lock()
+	defer s.evicting.Unlock()
 	var sum int64
-	size := make(map[*Session]int64, len(unread))
-	for _, c := range unread {
-		size[c] = c.pending.Load() + c.pushes.backlog.Load()
-		sum += size[c]
+	size := map[*Session]int64{}
+	for _, c := range sessions {
+		if n := held(c); n > 0 && !c.killed.Load() { // A killed session is about to release its memory.
+			size[c] = n
+			sum += n
+		}
 	}
 	if sum <= total {
 		return
 	}
-	slices.SortFunc(unread, func(a, b *Session) int { return int(min(max(size[b]-size[a], -1), 1)) })
-	for _, c := range unread {
-		if sum <= total {
+	for _, c := range slices.SortedFunc(maps.Keys(size), func(a, b *Session) int { return cmp.Compare(size[b], size[a]) }) {
+		c.evict(of, reason)
+		if sum -= size[c]; sum <= total {
 			return
 		}
-		sum -= size[c]
-		c.evict(overOutput, "unread replies of all clients reached their limit")
 	}
 }
 

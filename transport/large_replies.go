@@ -47,7 +47,7 @@ func (lr *largeReplies) claimRoom(b *batch, out *resp.Writer) {
 
 // awaitRoom takes a share for the replies after mark, including those that were only measured. It
 // returns true if the batch must run again.
-func (lr *largeReplies) awaitRoom(u *fsm.Unit, out *resp.Writer, mark int) (again bool) {
+func (lr *largeReplies) awaitRoom(u *fsm.Unit, out *resp.Writer, buffer *replyBuffer, mark int) (again bool) {
 	n := int64(len(out.Buf) - mark + u.Missing)
 	measured := u.Missing > 0
 	u.Measure, u.Missing = 0, 0
@@ -63,6 +63,7 @@ func (lr *largeReplies) awaitRoom(u *fsm.Unit, out *resp.Writer, mark int) (agai
 		if lr.charged == 0 && rerun {
 			out.Buf = append(make([]byte, 0, mark), out.Buf[:mark]...)
 			out.Errors = 0
+			buffer.hold(0)
 			if lr.replies.take(n, true) {
 				lr.charged = n
 			}

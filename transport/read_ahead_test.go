@@ -131,6 +131,32 @@ func TestQueuedInputBudget(t *testing.T) {
 	waitFor(t, "the memory is released", func() bool { return s.queuedBytes.Load() == 0 })
 }
 
+// TestReplyBuffersBudget uses replies that are just too small for the budget of large replies.
+func TestReplyBuffersBudget(t *testing.T) {
+	s := newSecureServer(t, certs.Policy{AuthClients: "no"}, false)
+	s.PauseJanitor(true)
+	s.Limits().ReplyBuffers.Store(4 << 20)
+	value, reader := strings.Repeat("v", 1_000_000), dial(t, s.plain)
+	reader.args("SET", "k", value)
+	reader.want("+OK\r\n")
+	for i := range 6 {
+		c := dial(t, s.plain)
+		session := narrow(t, s.Server, c)
+		c.send("MGET k")
+		if i < 4 {
+			waitFor(t, "the reply is being written", func() bool { return session.pending.Load() > socketBuffer })
+		} else {
+			c.closed()
+		}
+	}
+	if log := s.log.String(); !strings.Contains(log, "budget for reply buffers (4194304 bytes)") {
+		t.Errorf("the log does not name the limit: %s", log)
+	}
+	s.tidy(time.Now().Add(janitorEvery))
+	waitFor(t, "half of the budget is free", func() bool { return s.replyBytes.Load() <= 2<<20 })
+	reader.do("MGET k", "*1\r\n$1000000\r\n"+value+"\r\n")
+}
+
 func TestInputQueueKeepsOrder(t *testing.T) {
 	r := rand.New(rand.NewPCG(seeds.New(t), 0))
 	q := inputQueue{total: new(atomic.Int64)}

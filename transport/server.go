@@ -39,7 +39,8 @@ type Server struct {
 	paused      atomic.Int64 // sessions that wait for a pause to end
 	inputBytes  atomic.Int64 // capacity of all input buffers, and MULTI queues
 	queuedBytes atomic.Int64 // capacity of all input queues
-	evicting    sync.Mutex   // held while limitQueuedInput chooses a client
+	evicting    sync.Mutex   // held by dropLargest
+	replyBytes  atomic.Int64 // capacity of all pooled reply buffers
 	outputBytes atomic.Int64 // bytes in running writes
 
 	largeRequests, largeReplies budget

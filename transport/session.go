@@ -18,7 +18,7 @@ import (
 
 const (
 	flushAt    = 64 << 10 // replies are written once they reach this many bytes
-	keepOutput = 64 << 10 // a larger reply buffer is released after the round
+	keepOutput = 64 << 10 // a larger reply buffer is released after the write
 )
 
 // Session is one client connection. Its goroutine owns all fields that are not marked otherwise.
@@ -122,7 +122,7 @@ func newSession(srv *Server, conn net.Conn, id int64) *Session {
 		addr: address(conn.RemoteAddr(), conn.LocalAddr()), laddr: address(conn.LocalAddr(), conn.LocalAddr())}
 	s.initParts()
 	s.out.Proto, s.batch.side.Proto = 2, 2
-	s.out.TLS, s.out.Room, s.out.Enlarge = s.TLS(), headroom.Fits, s.buffer.grow
+	s.out.TLS, s.out.Room, s.out.Enlarge = s.TLS(), headroom.Fits, s.growReplies
 	s.Writer = &s.out
 	s.batch.unit.Abandoned, s.batch.unit.Order = s.abandoned, fsm.StopOnWants
 	s.tx.slot = -1
@@ -140,6 +140,7 @@ func (s *Session) initParts() {
 	s.in.queue.total, s.ahead.ended = &srv.queuedBytes, make(chan struct{})
 	s.in.share = share{b: &srv.largeRequests, client: s}
 	s.large.replies = share{b: &srv.largeReplies, client: s}
+	s.buffer.total = &srv.replyBytes
 	s.auth = identity{users: srv.users}
 	s.pushes = pushWriter{client: s, pending: &s.pending}
 	s.report = reporter{observer: srv.opts.Observer, counts: s.counts, specs: &srv.specs, disconnect: s.kill}
@@ -325,7 +326,7 @@ var unprovenPatience = 10 * time.Second
 func (s *Session) write() bool {
 	s.account()
 	s.drainPushes()
-	s.buffer.peak = max(s.buffer.peak, len(s.out.Buf))
+	defer s.buffer.recycle(&s.out)
 	n := len(s.out.Buf) + len(s.attached.value)
 	if n == 0 {
 		return true
@@ -336,7 +337,6 @@ func (s *Session) write() bool {
 		s.srv.largeSeen.Store(true)
 	}
 	if s.gone.Load() {
-		s.out.Buf = s.out.Buf[:0]
 		return true
 	}
 	if hard, _, _ := s.outputLimits(); hard > 0 && int64(n) > hard {
@@ -351,7 +351,6 @@ func (s *Session) write() bool {
 	s.allowReadAhead(n)
 	s.transmitParts(s.out.Buf[:s.attached.at], s.attached.value, s.out.Buf[s.attached.at:])
 	s.stopReadAhead()
-	s.out.Buf = s.out.Buf[:0]
 	if s.gone.Load() && s.auth.mustAuth() {
 		return false // none of its remaining commands would run
 	}
@@ -475,6 +474,7 @@ func (s *Session) close() {
 	s.stopReadAhead() // A panic may have ended a write.
 	s.in.release()
 	s.attached.release()
+	s.buffer.hold(0)
 	s.large.charge(0)
 }
 
