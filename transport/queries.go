@@ -88,6 +88,17 @@ func (s *Session) MayUsePrefixes(args [][]byte, prefixes []string, writes bool) 
 	return rules.Unlimited() || rules.CoversPrefixes(s.last, args, s.db, prefixes, writes)
 }
 
+// PrefixRecheck returns a function that repeats MayUsePrefixes for reading, with the rules that the
+// user has by then. It is safe for concurrent use, even after the session has ended.
+func (s *Session) PrefixRecheck(args [][]byte) func(prefixes []string) (exists, allowed bool) {
+	user, spec, db := s.User(), s.last, s.db
+	head := [][]byte{slices.Clone(args[0]), slices.Clone(args[1])} // A rule can name the index.
+	return func(prefixes []string) (bool, bool) {
+		rules := user.Rules()
+		return !user.Gone(), rules.Unlimited() || rules.CoversPrefixes(spec, head, db, prefixes, false)
+	}
+}
+
 // LogDeniedPrefixes records in ACL LOG that MayUsePrefixes has caused a command to fail.
 func (s *Session) LogDeniedPrefixes(prefixes []string) {
 	s.LogDeniedKey(strings.Join(prefixes, "* ") + "*")

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/fsm/search/pipeline"
 	"github.com/quorate/quorate/fsm/search/request"
 	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/security"
 )
 
 // This file has the commands that read an index.
@@ -60,7 +61,8 @@ func aggregate(c *call) error {
 		return err
 	}
 	maxIdle := time.Duration(c.server.Config.Current().Search.CursorMaxIdle) * time.Millisecond
-	page, err := c.server.Queries.FirstPage(r, c.User().Name, t.Name, maxIdle)
+	r.Recheck = c.PrefixRecheck(c.raw)
+	page, err := c.server.Queries.FirstPage(r, cursorOwner(c.User()), t.Name, maxIdle)
 	if err == nil {
 		c.writePage(page, r.CursorCount > 0)
 	}
@@ -94,8 +96,17 @@ func (c *call) writePage(page node.CursorPage, withCursor bool) {
 	c.writeRows(page.Total, rows)
 }
 
+// cursorOwner identifies the user of a cursor on all nodes. A directory user's groups can differ
+// from one login to the next, so only logins with the same rules share cursors.
+func cursorOwner(u *security.User) string {
+	if u.IsMember() {
+		return u.Name + " " + u.Rules().String()
+	}
+	return u.Name
+}
+
 func cursor(c *call) (err error) {
-	read := node.CursorRead{User: c.User().Name, Delete: c.args.Accept("DEL")}
+	read := node.CursorRead{User: cursorOwner(c.User()), Delete: c.args.Accept("DEL")}
 	if !read.Delete && !c.args.Accept("READ") {
 		return fmt.Errorf("Unknown subcommand %.40q: use READ or DEL", c.args.Text())
 	}
@@ -109,7 +120,11 @@ func cursor(c *call) (err error) {
 	if err := c.end(); err != nil {
 		return err
 	}
-	switch page, err := c.server.Queries.ReadCursor(c.ctx, read); {
+	page, err := c.server.Queries.ReadCursor(c.ctx, read)
+	if keys, denied := c.server.Queries.DeniedKeys(err); denied {
+		c.LogDeniedKey(keys)
+	}
+	switch {
 	case errors.Is(err, node.ErrNoCursor) && read.Delete:
 		return errors.New("Cursor does not exist")
 	case errors.Is(err, node.ErrNoCursor):

@@ -30,6 +30,9 @@ type Schema struct {
 	Fields   []*Field
 	Options  []string // Flags that save memory in Redis. They are only reported.
 
+	// SkipInitialScan records the option of that name. The index has the older keys anyway.
+	SkipInitialScan bool
+
 	Filter       expr.Expr // Nil if there is none.
 	FilterText   string
 	FilterInputs []Location // The row of Filter.
@@ -108,6 +111,7 @@ func (s *Schema) readOption(r *options.Reader) {
 	case "MAXTEXTFIELDS", "NOOFFSETS", "NOHL", "NOFIELDS", "NOFREQS":
 		s.Options = append(s.Options, option)
 	case "SKIPINITIALSCAN": // The contents of an index must not depend on its history.
+		s.SkipInitialScan = true
 	case "INDEXALL": // Every index has the set of all its documents.
 		if !r.Accept("ENABLE") && !r.Accept("DISABLE") {
 			r.Failf("Bad arguments for INDEXALL: use ENABLE or DISABLE")

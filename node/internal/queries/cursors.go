@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,11 +16,15 @@ import (
 	"github.com/quorate/quorate/fsm/search/expr"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/transport/peer"
 )
 
 // A cursor is a finished result in the memory of the node that ran the query. Keeping the query open in
 // the shards would need less memory at first, but would retain old versions of documents for as long as
 // a client likes. The ID names the node, so that any other one can forward a read.
+//
+// That node also checks the user's permissions at each use, against the prefixes that the index had.
+// The index name in FT.CURSOR cannot decide this: the client chooses it, and an alias can move.
 
 // These limits apply to each node.
 const (
@@ -36,6 +41,10 @@ func nodeTag(id string) uint64 { return xxhash.Sum64String(id) >> (64 - nodeBits
 // ErrNoCursor means that a cursor is exhausted, deleted, expired or another user's.
 var ErrNoCursor = errors.New("Cursor not found")
 
+// cursorDenied starts the reply to a user who has lost access. The key patterns follow it.
+const cursorDenied = "NOPERM User does not have the required permissions to use the cursor: " +
+	"it must be able to run FT.AGGREGATE on the keys "
+
 // A Page is one reply of a cursor.
 type Page struct {
 	Total  int64
@@ -45,6 +54,8 @@ type Page struct {
 
 type cursor struct {
 	user, index string
+	prefixes    []string
+	recheck     func(prefixes []string) (exists, allowed bool) // See Result.Recheck.
 	total       int64
 	rows        []byte // Each is an encoded list, after its length.
 	count       int
@@ -70,6 +81,7 @@ func (q *Queries) FirstPage(r *Result, user, index string, maxIdle time.Duration
 		return p, nil
 	}
 	c := &cursor{user: user, index: index, total: r.Total, count: r.CursorCount}
+	c.prefixes, c.recheck = r.prefixes, r.Recheck
 	var encoded []byte
 	for i := n; i < len(r.Rows) && len(c.rows) <= maxCursorBytes; i++ {
 		encoded = expr.ListOf(r.Plan.Fields(r.Rows[i])...).Append(encoded[:0])
@@ -104,6 +116,30 @@ type CursorRead struct {
 	User   string
 	Count  int // Zero keeps the previous count.
 	Delete bool
+}
+
+// use is read for a client, whose permissions it checks first. A denial leaves the cursor unchanged.
+func (cs *cursors) use(req CursorRead) ([]byte, error) {
+	cs.mu.Lock()
+	c := cs.open[req.ID]
+	cs.mu.Unlock()
+	if c != nil && c.user == req.User && c.recheck != nil {
+		switch exists, allowed := c.recheck(c.prefixes); {
+		case !exists: // The request is from a new user with the same name.
+			cs.read(CursorRead{ID: req.ID, User: c.user, Delete: true})
+		case !allowed:
+			return nil, errors.New(cursorDenied + strings.Join(c.prefixes, "* ") + "*")
+		}
+	}
+	return cs.read(req), nil
+}
+
+// DeniedKeys returns the key patterns for ACL LOG, if an error of ReadCursor is a denial.
+func (q *Queries) DeniedKeys(err error) (patterns string, denied bool) {
+	if err == nil {
+		return "", false
+	}
+	return strings.CutPrefix(err.Error(), cursorDenied)
 }
 
 // read returns an encoded page, or nil if the cursor does not exist.
@@ -151,13 +187,19 @@ func (q *Queries) Cursors(index string) (all, ofIndex int) { return q.cursors.co
 
 // ReadCursor returns the next page of a cursor on any node.
 func (q *Queries) ReadCursor(ctx context.Context, req CursorRead) (p Page, err error) {
-	page := q.cursors.read(req)
+	page, err := q.cursors.use(req)
+	if err != nil {
+		return p, err
+	}
 	for id, node := range q.n.Map().Nodes {
 		if len(page) > 0 || id == q.n.ID() || nodeTag(id) != req.ID>>randomBits {
 			continue
 		}
 		body := wire.AppendBool(wire.AppendBytes(wire.AppendNumbers(nil, req.ID, uint64(req.Count)), req.User), req.Delete)
 		if page, err = q.n.Mux.Call(ctx, id, node.PeerAddr(), core.SvcCursor, body); err != nil {
+			if remote, ok := errors.AsType[*peer.RemoteError](err); ok && strings.HasPrefix(remote.Msg, cursorDenied) {
+				return p, errors.New(remote.Msg)
+			}
 			// This is not TRYAGAIN, because another read could silently skip a page.
 			return p, fmt.Errorf("Cursor not found: its node did not answer, so run the query again: %w", err)
 		}
@@ -179,5 +221,5 @@ func (q *Queries) serveCursor(_ context.Context, _ string, body []byte) ([]byte,
 	if r.Bad {
 		return nil, errMalformed
 	}
-	return q.cursors.read(req), nil
+	return q.cursors.use(req)
 }

@@ -1,6 +1,7 @@
 package queries
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,12 @@ var (
 	errAliasExists = errors.New("Alias already exists")
 	errNoAlias     = errors.New("Alias does not exist")
 )
+
+// errSkippedKeys protects the keys that Redis would not have indexed, and so would not delete.
+// Nothing records which keys are older than an index.
+var errSkippedKeys = errors.New("ERR cannot delete the documents of an index that was created " +
+	"with SKIPINITIALSCAN, because it also contains the keys that existed before it. " +
+	"Run FT.DROPINDEX without DD, and delete the keys with DEL")
 
 func (q *Queries) edit(ctx context.Context, edit func([]catalog.Index, bool) ([]catalog.Index, error)) (err error) {
 	// This fails in time if the catalog is unavailable, instead of after all changes that are ahead.
@@ -150,6 +157,9 @@ func (q *Queries) Drop(ctx context.Context, t Target, documents bool) error {
 }
 
 func (q *Queries) deleteDocuments(ctx context.Context, t Target, x *catalog.Index) error {
+	if s, err := schema.Parse(x.Args); err != nil || s.SkipInitialScan {
+		return cmp.Or(err, errSkippedKeys)
+	}
 	more := true
 	t.Name = x.Name // An alias could be moved meanwhile.
 	j := &job{

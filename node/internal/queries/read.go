@@ -16,6 +16,12 @@ import (
 type Result struct {
 	*request.Request
 	pipeline.Result
+
+	// Recheck, if set, is called before each use of the result's cursor, from any goroutine. It
+	// reports whether the user still exists, and may still read the keys with the given prefixes.
+	Recheck func(prefixes []string) (exists, allowed bool)
+
+	prefixes []string // Of the index that has answered.
 }
 
 // Query runs a command of the kind Search, Aggregate or Hybrid. args follow the name of the index.
@@ -24,6 +30,7 @@ func (q *Queries) Query(ctx context.Context, t Target, kind Kind, args []string,
 	return r, q.do(ctx, &job{
 		Target: t, question: question{kind: kind, args: args, settings: settings}, run: r.collect,
 		prepare: func(a *attempt) (timeoutMs int, err error) {
+			r.prefixes = a.Schema.Prefixes
 			r.Request, err = a.parse(a.Schema)
 			return r.TimeoutMs, err
 		},

@@ -74,6 +74,8 @@ func (s shardQuery) answer(ctx context.Context) ([]byte, error) {
 		return s.rows(ctx, x.QuerySchema())
 	case s.kind == tagValues && len(s.args) == 1:
 		return s.tags(ctx, x.Schema.Field(s.args[0]))
+	case s.kind == deleteAll && x.Schema.SkipInitialScan: // A node of release 0.7.0 may ask.
+		return refuse(errSkippedKeys.Error())
 	case s.kind == deleteAll:
 		return s.delete(ctx)
 	case s.kind == info:

@@ -85,6 +85,8 @@ func TestSearchSessions(t *testing.T) {
 			{read, "[[3 [__key k{b}] [__key k{d}]] 0]"}, {read, "Cursor not found"},
 		})
 		expectSteps(t, conn, [][2]string{{"FT.SEARCH i *", "i: no such index"}})
+		checkDropKeepsKeys(t, conn)
+		checkCursorPermissions(t, conn, e2e.DialNode(t, c, other))
 	})
 }
 
