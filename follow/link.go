@@ -165,7 +165,8 @@ func (f *Follower) dial(ctx context.Context, at *fsm.Following) (*link, error) {
 	}
 	defer context.AfterFunc(ctx, l.close)()
 	f.update(func(s *Status) { s.State, s.LastIO = Handshake, time.Now() })
-	about := [][]string{{"listening-port", strconv.Itoa(a.Port)}, {"capa", "eof", "capa", "psync2"}, {"version", likeValkey}}
+	// The capability "quorate" makes Quorate send all types. Other servers ignore it.
+	about := [][]string{{"listening-port", strconv.Itoa(a.Port)}, {"capa", "eof", "capa", "psync2", "capa", "quorate"}, {"version", likeValkey}}
 	if a.IP != "" {
 		about = append(about, []string{"ip-address", a.IP})
 	}

@@ -21,7 +21,7 @@ import (
 // several effects, they are wrapped in MULTI and EXEC, as in Redis 7.0.
 //
 // Commands that other servers may not understand are propagated as commands of Redis 7.0. Field
-// expiry uses those of Redis 7.4, which Valkey also has.
+// expiry uses those of Redis 7.4, which Valkey also has. For all others, see requirement.go.
 //
 // The feed exists only while this node has a consumer for it. It is not replicated, and does not
 // change what a command does.
@@ -32,7 +32,9 @@ type feed struct {
 	db      int    // The database selected at the end of step, or -1 for none.
 	moved   bool   // Slots were added or removed, which no command expresses.
 	whole   bool   // Effects.Whole
-	timed   []byte // Effects.Timed
+
+	required requirements // Effects.Required
+	args     [][]byte     // A reused copy of an effect, which keeps the caller's slice on its stack.
 
 	tap  func(db int, args [][]byte) // Receives each effect for other regions; may be nil.
 	ends func()                      // Called at the end of each operation; may be nil.
@@ -62,7 +64,10 @@ type Effects struct {
 	DB       int    // The database selected at the end of Commands.
 	Moved    bool   // The state changed in a way that commands cannot express.
 	Whole    bool   // A command without keys, such as FLUSHALL, ran. It covers only this shard.
-	Timed    []byte // The key of an HPEXPIREAT, which older servers do not know, or nil.
+	Timed    []byte // The key of the requirement for field expiry, or nil.
+
+	// Required has one example of each kind of support that Commands need beyond Redis 7.0.
+	Required []Requirement
 }
 
 // Behind returns the commands for a consumer that has selected db, without a redundant first
@@ -77,8 +82,13 @@ func (e *Effects) Behind(db int) []byte {
 // TakeEffects returns the effects since the last call. They are empty if recording is off.
 func (m *Machine) TakeEffects() (e Effects) {
 	if f := m.feed; f != nil && !f.mute {
-		e = Effects{Commands: f.out, DB: f.db, Moved: f.moved, Whole: f.whole, Timed: f.timed}
-		f.out, f.moved, f.whole, f.timed = f.out[:0], false, false, nil
+		e = Effects{Commands: f.out, DB: f.db, Moved: f.moved, Whole: f.whole, Required: f.required}
+		for _, r := range e.Required {
+			if r.FieldExpiry {
+				e.Timed = []byte(r.Key)
+			}
+		}
+		f.out, f.moved, f.whole, f.required = f.out[:0], false, false, nil
 		if cap(f.out) > keepFeed {
 			f.out = nil
 		}
@@ -102,6 +112,13 @@ func (f *feed) add(db int, args ...[]byte) {
 
 // export records an effect for all consumers except other regions.
 func (f *feed) export(db int, args ...[]byte) {
+	if !f.exportConverted(db, args) {
+		f.write(db, args...)
+	}
+}
+
+// write appends an effect to the running operation, and records what it requires of a replica.
+func (f *feed) write(db int, args ...[]byte) {
 	if db != f.db {
 		if f.effects == 0 {
 			f.out = appendSelect(f.out, db) // The SELECT precedes the operation's MULTI.
@@ -110,9 +127,9 @@ func (f *feed) export(db int, args ...[]byte) {
 		}
 		f.db = db
 	}
-	if string(args[0]) == "HPEXPIREAT" {
-		f.timed = append([]byte{}, args[1]...)
-	}
+	f.args = append(f.args[:0], args...)
+	f.required.addEffect(f.args)
+	clear(f.args)
 	f.step = redcon.AppendArray(f.step, len(args))
 	for _, a := range args {
 		f.step = redcon.AppendBulk(f.step, a)
@@ -134,14 +151,14 @@ func (f *feed) end() {
 	}
 	f.step, f.effects = f.step[:0], 0
 	if cap(f.step) > keepFeed {
-		f.step = nil
+		f.step, f.args = nil, nil
 	}
 }
 
 // back discards the effects that the running operation has added since the copy old was made.
 func (f *feed) back(old *feed) {
 	f.out, f.step = f.out[:len(old.out)], f.step[:len(old.step)]
-	f.effects, f.db, f.moved, f.whole, f.timed = old.effects, old.db, old.moved, old.whole, old.timed
+	f.effects, f.db, f.moved, f.whole, f.required = old.effects, old.db, old.moved, old.whole, old.required
 }
 
 // endStep completes the running operation for leases, captures and the feed.

@@ -28,6 +28,10 @@ type File struct {
 	Form   rdb.Form
 	Notice func(key string) error
 
+	// Admit, if set, gets the requirements of this node's parts before anything is written. If it
+	// returns an error, no file is written.
+	Admit func(Requirement) error
+
 	// Node is the ID of the node whose file it is, for AuxNode; "": it doesn't say.
 	Node string
 
@@ -184,6 +188,13 @@ func (m *Machine) usageAt(now int64, always bool) func(*keyspace.Entry) rdb.Usag
 // if it fails, what is left to do is Release.
 func WriteFile(w io.Writer, file File, parts []SnapshotPart, fetched ...*FetchedPart) error {
 	apart(parts)
+	if file.Admit != nil && !file.NoKeys {
+		for _, p := range parts {
+			if err := p.admit(file.Admit); err != nil {
+				return err
+			}
+		}
+	}
 	key, timed, err := timedKey(file.Form, parts, fetched)
 	timed = timed && !file.NoKeys
 	if err == nil && timed && file.Notice != nil {

@@ -52,7 +52,7 @@ func (s *Session) follow(partial bool) {
 		s.srv.feeds.feedSeveral(len(s.srv.fed()) > 1)
 	}
 	only := s.rdb.alone
-	content := s.rdbContent()
+	content := s.rdbContent(partial)
 	done := s.keepWaiting()
 	rdb, size, err := s.srv.opts.Source.Follow(content, func(g Group) {
 		if !only {
@@ -61,36 +61,33 @@ func (s *Session) follow(partial bool) {
 	})
 	done()
 	if err != nil {
-		if s.srv.feeds.mention(hostOf(s.addr), err) {
-			s.srv.log.Warn("cannot create a snapshot for a replica", "client", s.addr, "reason", err)
-		}
-		s.stopFollowing()
-		reply := "ERR Unable to perform background save"
-		switch { // after these errors, replicas keep their data and retry
-		case errors.As(err, new(unreadableError)):
-			// After any other error, redis-server would retry without a delay.
-			reply = "NOMASTERLINK " + err.Error()
-		case errors.Is(err, store.ErrLoading):
-			reply = errLoading
-		case errors.Is(err, store.ErrNotLeader):
-			reply = errNoSource
-		}
-		s.Error(reply)
-		s.ending = true
+		s.refuseReplica(err)
 		return
 	}
 	defer rdb.Close()
-	var head []byte
-	offset := int64(0)
+	var (
+		head   []byte
+		offset int64
+		unmet  error
+	)
 	if only {
 		offset = s.srv.Replication().Offset
-	} else {
-		offset = s.srv.feeds.begin(s)
+	} else if offset, unmet, err = s.srv.feeds.begin(s); err != nil {
+		s.refuseReplica(err)
+		return
 	}
 	if partial {
 		head = append(head, "+FULLRESYNC "+s.srv.opts.ReplID+" "...)
 		head = strconv.AppendInt(head, offset, 10)
 		head = append(head, "\r\n"...)
+	}
+	if unmet != nil {
+		if s.srv.feeds.mention(hostOf(s.addr), unmet) {
+			s.srv.log.Warn("this replica can synchronize only if it is Quorate, not Valkey 9.0.0",
+				"client", s.addr, "reason", unmet)
+		}
+		time.Sleep(quorateOnlyDelay)
+		head = append(head, quorateOnlyLine...)
 	}
 	head = append(head, '$')
 	head = strconv.AppendInt(head, size, 10)
@@ -99,6 +96,26 @@ func (s *Session) follow(partial bool) {
 		s.kill()
 	}
 	s.publish(false)
+}
+
+// refuseReplica replies why there is no file, and ends the session.
+func (s *Session) refuseReplica(err error) {
+	if s.srv.feeds.mention(hostOf(s.addr), err) {
+		s.srv.log.Warn("cannot create a snapshot for a replica", "client", s.addr, "reason", err)
+	}
+	s.stopFollowing()
+	reply := "ERR Unable to perform background save"
+	switch { // after these errors, replicas keep their data and retry
+	case errors.As(err, new(unreadableError)):
+		// After any other error, redis-server would retry without a delay.
+		reply = "NOMASTERLINK " + err.Error()
+	case errors.Is(err, store.ErrLoading):
+		reply = errLoading
+	case errors.Is(err, store.ErrNotLeader):
+		reply = errNoSource
+	}
+	s.Error(reply)
+	s.ending = true
 }
 
 // sendBackup replies to SYNC with the file of one shard, and nothing follows it.
@@ -218,8 +235,10 @@ func ReplConf(s *Session, args [][]byte) {
 			// Every replica gets the file in a form that it understands.
 			s.rdb.patient = s.rdb.patient || string(value) == capaNewlines
 			s.rdb.reader.redis8 = s.rdb.reader.redis8 || string(value) == capaRedis8
+			s.rdb.reader.quorate = s.rdb.reader.quorate || string(value) == capaQuorate
 		case "version":
 			s.rdb.reader.valkey = valkeyRelease(value)
+			s.rdb.reader.maybeQuorate = string(value) == sharedVersion
 		case "ip-address":
 			// INFO shows where the connection comes from.
 		case "ack":
@@ -308,6 +327,9 @@ func (f *feeds) setPort(c *feed, port int) {
 func (f *feeds) acknowledge(c *feed, offset, synced int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if c.can.maybeQuorate && offset == 0 && c.acked > 0 {
+		c.can.allTypes = true // Valkey starts at the offset of its file. See replica_guard.go.
+	}
 	c.acked, c.synced = max(c.acked, offset), max(c.synced, synced)
 	c.heard = time.Now()
 }

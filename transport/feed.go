@@ -49,7 +49,8 @@ type feed struct {
 	queued int64          // bytes of them before it went online
 	online bool
 	port   int
-	old    bool // it knows no fields of hashes that expire
+	can    abilities
+	unmet  error // The first requirement that it does not meet, or nil.
 	acked  int64
 	synced int64     // of what it has in synced append-only files; -1: it has none, or doesn't say
 	heard  time.Time // when acked came
@@ -74,14 +75,22 @@ func (f *feeds) join(s *Session, g Group) {
 
 // begin has the session online: it gets everything from now on. It returns the
 // offset at which what it gets begins.
-func (f *feeds) begin(s *Session) (offset int64) {
+// unmet is a requirement that only Quorate would meet. If the session cannot be Quorate, that
+// requirement is returned as err instead, and the session does not go online.
+func (f *feeds) begin(s *Session) (offset int64, unmet, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if unmet = s.feed.unmet; unmet != nil {
+		if !s.feed.can.maybeQuorate {
+			return 0, nil, unmet
+		}
+		s.feed.unmet, s.feed.can.allTypes = nil, true // Only Quorate gets past quorateOnlyLine.
+	}
 	f.synced++
 	f.pinged = time.Now()
 	s.feed.online, s.feed.heard = true, f.pinged
 	s.feed.acked, s.feed.synced = f.offset-s.feed.queued, -1
-	return s.feed.acked
+	return s.feed.acked, unmet, nil
 }
 
 func (f *feeds) leave(s *Session) {
@@ -105,7 +114,7 @@ func (f *feeds) sendLocked(g Group, b []byte) {
 	f.offset += int64(len(b))
 	msg := &message{write: func(w *resp.Writer) { w.Raw(b) }}
 	for _, c := range f.list {
-		if g == nil || c.groups[g] {
+		if (g == nil || c.groups[g]) && (c.unmet == nil || !c.online && c.can.maybeQuorate) {
 			if !c.online {
 				c.queued += int64(len(b))
 			}
@@ -137,9 +146,8 @@ func (s *Server) Effects(g Group, e fsm.Effects) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, c := range f.list {
-		if e.Timed != nil && c.old && c.groups[g] {
-			s.log.Warn("disconnecting a replica: it does not support expiring hash fields, and one now exists", "client", c.s.addr, "key", string(e.Timed))
-			c.s.kill()
+		if c.groups[g] {
+			c.admitEffectsLocked(e.Required)
 		}
 		// To a replica it would be about the other groups, too: also about those that are
 		// still to come into its file.

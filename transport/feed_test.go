@@ -37,8 +37,8 @@ func (s *fakeSource) Follow(c fsm.File, begin func(Group)) (io.ReadCloser, int64
 	s.mu.Lock()
 	s.content = c
 	file, between, err := s.file, s.between, s.err
-	if err == nil && s.timed != "" && c.Notice != nil {
-		err = c.Notice(s.timed)
+	if err == nil && s.timed != "" && c.Admit != nil {
+		err = c.Admit(fsm.Requirement{FieldExpiry: true, Key: s.timed})
 	}
 	s.mu.Unlock()
 	if err != nil {

@@ -121,6 +121,9 @@ type Options struct {
 	// FileForm returns how files have hashes whose fields expire, and whether the operator has named a server that knows such fields; nil:
 	// replicas that don't say what they can read are taken for such.
 	FileForm func() (form rdb.Form, named bool)
+	// ReplicaModules returns the modules that the operator has declared for Redis and Valkey
+	// replicas, in lower case. It may be nil.
+	ReplicaModules func() []string
 
 	// Admit makes this server one of several, if it isn't yet, for a node that wants to belong to it, and returns its
 	// port for other nodes and the cluster's ID; nil: other nodes come in no such way.

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"bytes"
-	"fmt"
 	"strconv"
 	"time"
 
@@ -13,13 +12,15 @@ import (
 // Redis and Valkey use incompatible RDB formats for hashes with expiring fields, and older servers
 // support neither. A replica gets the format that it can read, if it identifies itself. Valkey 8.0
 // and later send REPLCONF version, and Redis 8.0 and later announce a unique capability. Redis 7.4
-// looks like 7.0. A replica that cannot read the data gets an error instead of a file, because
-// redis-server would drop its data, fail to load the file, and retry forever.
+// looks like 7.0. replica_guard.go handles replicas that cannot read the data.
 
 // reader is what a replica has revealed about its software.
 type reader struct {
 	valkey int  // major version of Valkey, or 0 if it sent none
 	redis8 bool // Redis 8.0 or later
+
+	quorate      bool // It has announced capaQuorate.
+	maybeQuorate bool // It has announced sharedVersion.
 }
 
 // capaRedis8 is a capability that replicas have from Redis 8.0 on.
@@ -54,27 +55,28 @@ func (r reader) form(configured func() (rdb.Form, bool)) (form rdb.Form, known b
 	return configured()
 }
 
-// unreadableError means that the replica could not read a key in the RDB file.
-type unreadableError struct{ key string }
-
-// Error implements error.
-func (e unreadableError) Error() string {
-	return fmt.Sprintf("key %.200q has an expiring field, which servers before Redis 7.4 and Valkey "+
-		"9.0 do not support. For Redis 7.4, set quorate-rdb-format redis-7.4", e.key)
-}
-
-// rdbContent returns the content and format of the session's RDB file.
-func (s *Session) rdbContent() fsm.File {
-	c := s.rdb.content
-	form, known := s.rdb.reader.form(s.srv.opts.FileForm)
+// rdbContent returns the content and format of the session's RDB file, and records what the replica
+// understands. psync says whether it has sent PSYNC instead of SYNC.
+func (s *Session) rdbContent(psync bool) fsm.File {
+	c, who := s.rdb.content, s.rdb.reader
+	form, known := who.form(s.srv.opts.FileForm)
 	c.Form = form
-	switch {
-	case known:
-		c.Notice = func(string) error { return nil }
-	case !s.rdb.alone:
-		c.Notice = func(key string) error { return unreadableError{key} }
+	if known || !s.rdb.alone {
+		c.Notice = func(string) error { return nil } // Otherwise, Source uses the configured form.
 	}
-	s.feed.old = !known
+	if s.rdb.alone {
+		return c
+	}
+	// Servers announce a port and try PSYNC. A client that does neither, such as redis-cli
+	// --replica, has no data to lose.
+	tool := !psync && s.feed.port == 0
+	s.feed.can = abilities{
+		fieldExpiry: known, allTypes: who.quorate || tool, maybeQuorate: who.maybeQuorate,
+	}
+	if modules := s.srv.opts.ReplicaModules; modules != nil {
+		s.feed.can.modules = modules()
+	}
+	c.Admit = func(r fsm.Requirement) error { return s.srv.feeds.admitFile(s.feed, r) }
 	return c
 }
 

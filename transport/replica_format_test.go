@@ -47,7 +47,7 @@ func TestReplicaForms(t *testing.T) {
 			t.Errorf("%s: form %d, want %d", c.says, source.content.Form, c.gets)
 		}
 		source.mu.Unlock()
-		s.Effects(source.router.groups[0], fsm.Effects{Commands: []byte("timed"), Timed: []byte("h")})
+		s.Effects(source.router.groups[0], fsm.Effects{Commands: []byte("timed"), Required: []fsm.Requirement{{FieldExpiry: true, Key: "h"}}})
 		conn.want("timed")
 		conn.Close()
 	}
@@ -64,14 +64,14 @@ func TestReplicaForms(t *testing.T) {
 	old.do("sync", "$8\r\nthe-file")
 	s.Effects(source.router.groups[0], effect("x"))
 	old.want("x")
-	s.Effects(source.router.groups[0], fsm.Effects{Commands: []byte("timed"), Timed: []byte("h")})
+	s.Effects(source.router.groups[0], fsm.Effects{Commands: []byte("timed"), Required: []fsm.Requirement{{FieldExpiry: true, Key: "h"}}})
 	old.closed()
 }
 
 // TestMention: the log says once a minute why a replica gets no file, however often it asks.
 func TestMention(t *testing.T) {
 	f := &feeds{}
-	why := unreadableError{"h"}
+	why := unreadableError{Key: "h"}
 	if !f.mention("10.0.0.1", why) || f.mention("10.0.0.1", why) || !f.mention("10.0.0.2", why) {
 		t.Error("it is said again, or not at all")
 	}

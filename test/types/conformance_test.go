@@ -61,6 +61,7 @@ func TestConformance(t *testing.T) {
 	inProcess("Heap", objects, checkHeap)
 	inProcess("Rebuild", objects, checkRebuild)
 	inProcess("Level", objects, checkLevel)
+	inProcess("Requirements", objects, checkRequirements)
 	inProcess("Clone", all, checkClone)
 	inProcess("Memory", all, checkMemory)
 	inProcess("KeyCommands", all, checkKeyCommands)

@@ -1,0 +1,139 @@
+package fsm
+
+import (
+	"encoding/binary"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// This file finds what a replica must support, beyond Redis 7.0, to load a file or apply an effect.
+//
+// The answer follows from the type registry and the command table: only Quorate understands a
+// registered type, or a command or option with a feature level, unless this file makes an
+// exception. A list of what Redis lacks would let each new type through until someone extended it.
+
+// A Requirement describes a value or an effect that Redis 7.0 does not understand. If neither
+// FieldExpiry nor Module is set, only Quorate understands it.
+type Requirement struct {
+	FieldExpiry bool   // Servers with expiring hash fields understand it.
+	Module      string // Servers with this module understand it. See rules.Modules.
+
+	Key  string // An affected key, if there is one.
+	What string // For messages, as in "the command BF.ADD".
+}
+
+// JSON is the only type whose encoding and effects are exactly those of a Redis module.
+var (
+	jsonModule = rules.ModuleNamed("ReJSON")
+	jsonTypeID = rdb.ModuleID("ReJSON-RL", 3)
+)
+
+// requirements holds the first example of each kind of requirement.
+type requirements []Requirement
+
+func (rs requirements) has(r Requirement) bool {
+	return slices.ContainsFunc(rs, func(other Requirement) bool {
+		return other.FieldExpiry == r.FieldExpiry && other.Module == r.Module
+	})
+}
+
+// addType records a value of a registered type.
+func (rs *requirements) addType(key string, t *keyspace.ObjectType) {
+	var r Requirement
+	if t.ID == jsonTypeID {
+		r.Module = jsonModule.Name
+	}
+	if !rs.has(r) {
+		r.Key, r.What = strings.Clone(key), "the type "+t.Name
+		*rs = append(*rs, r)
+	}
+}
+
+// addEffect records what an effect requires, if anything.
+func (rs *requirements) addEffect(args [][]byte) {
+	var r Requirement
+	cmd := table.find(args)
+	switch {
+	case cmd == nil || isInternal(cmd) || cmd.LaterOption(args, rules.First) != nil:
+	case cmd.Name == "HPEXPIREAT" || cmd.Name == "HPERSIST":
+		r.FieldExpiry = true
+	case cmd.Level == rules.JSON && jsonModule.Provides(cmd.Name):
+		r.Module = jsonModule.Name
+	case cmd.Level > rules.First || cmd.Newer():
+	case !strings.HasPrefix(nameOf(cmd), "RESTORE"): // Includes RESTORE-ASKING, not FUNCTION RESTORE.
+		return
+	default:
+		t, isObject := dumpedType(args[3])
+		if t != nil {
+			rs.addType(string(args[1]), t)
+		}
+		if t != nil || !isObject && rdb.Readable70(args[3]) {
+			return
+		}
+	}
+	if rs.has(r) {
+		return
+	}
+	r.What = "the command " + strings.ToUpper(string(args[0]))
+	if cmd != nil {
+		if keys, _ := cmd.AppendKeys(nil, args); len(keys) > 0 {
+			r.Key = string(args[keys[0]])
+		}
+	}
+	*rs = append(*rs, r)
+}
+
+// dumpedType reports whether a valid DUMP payload holds an object, and returns its type if known.
+func dumpedType(payload []byte) (t *keyspace.ObjectType, isObject bool) {
+	const moduleValue, in64Bits = 7, 0x81
+	if isObject = payload[0] == moduleValue; isObject && payload[1] == in64Bits {
+		t = keyspace.ObjectTypeByID(binary.BigEndian.Uint64(payload[2:]))
+	}
+	return t, isObject
+}
+
+// admit passes the part's requirements to accept, and returns its first error. It is a separate
+// pass over the keys, because a refused replica retries every second, and encoding costs far more.
+func (p SnapshotPart) admit(accept func(Requirement) error) error {
+	var found requirements
+	if p.timed {
+		found = requirements{{FieldExpiry: true, Key: p.first, What: "an expiring hash field"}}
+	}
+	accepted := 0
+	for slot := range uint16(hashslot.Count) {
+		if p.has(slot) {
+			p.Lock.Lock()
+			found.addSlot(p.Snapshot, slot)
+			p.Lock.Unlock()
+		}
+		for ; accepted < len(found); accepted++ {
+			if err := accept(found[accepted]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// addSlot records the objects in one slot of a file. The caller holds the shard's read lock.
+func (rs *requirements) addSlot(s *Snapshot, slot uint16) {
+	for db := range s.dbs {
+		count, at := s.entries(db, slot)
+		for i := range count {
+			e := at(i)
+			if e.Kind() != keyspace.KindObject || s.omitted[watchedKey{db, e.Key()}] {
+				continue
+			}
+			if f := e.Frozen(); f != nil {
+				rs.addType(e.Key(), f.Object().Type())
+			} else {
+				rs.addType(e.Key(), e.ObjectType())
+			}
+		}
+	}
+}
