@@ -91,7 +91,7 @@ func (s *Shards) segment(m *slots.Map, u *fsm.Unit, places []uint32) []uint32 {
 			oneShard = true
 		}
 		at := s.groupNumber(m, op)
-		alone := at == several || isBroadcast(op)
+		alone := at == several || isBroadcast(op) || wrappedBroadcast(op) != nil
 		if first == anywhere {
 			first = at
 		}

@@ -82,6 +82,9 @@ func (s *Shards) once(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 
 // onceAt is once for a segment, whose steps are for the groups in places.
 func (s *Shards) onceAt(u *fsm.Unit, places []uint32, do func(*Group, *fsm.Unit) error) error {
+	if s.refuseWrapped(u, places[0]) {
+		return nil
+	}
 	writes := u.Writes()
 	if writes {
 		if _, err := s.fw.announce(u); err != nil {
