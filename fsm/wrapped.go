@@ -116,9 +116,13 @@ func (o *Op) wrapsScript() bool {
 
 // runCarried runs a wrapped command. As in a transaction, it never blocks.
 func runCarried(c *frame, args [][]byte, reply *resp.Writer) {
-	cmd := lookupCommand(args)
-	if cmd = cmd.For(args); cmd.Logged != nil {
+	cmd := lookupCommand(args).For(args)
+	if cmd.Logged != nil {
 		cmd = cmd.Logged
+		if cmd.ByPattern != nil && !c.m.inTx && c.Rules().Has(rules.WrappedSorts) {
+			c.m.inTx = true // Like the reads below, it cannot request keys.
+			defer func() { c.m.inTx = false }()
+		}
 	}
 	inner := new(frame)
 	inner.bindWithin(c, c.DB, args, reply)
