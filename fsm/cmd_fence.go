@@ -88,6 +88,9 @@ func fence(c *frame) {
 	case at == 4:
 		a := &attachment{lease: lease.Key{DB: c.DB, Name: string(c.Args[1])}, token: token,
 			planned: map[string]bool{}, seen: map[string]bool{}}
+		if c.Rules().Has(rules.AttachWrittenKeys) {
+			a.writable = map[string]bool{}
+		}
 		for i := range ops {
 			if problem := a.check(l, &ops[i]); problem != "" {
 				c.Error("ERR " + problem)
@@ -101,6 +104,9 @@ func fence(c *frame) {
 		c.Array(len(ops))
 	}
 	for _, args := range commands {
+		if a := l.attaching; a != nil {
+			a.begin(args)
+		}
 		runCarried(c, args, c.Writer)
 	}
 }
@@ -144,18 +150,46 @@ type attachment struct {
 	planned map[string]bool // The keys that may be newly attached.
 	changed []string
 	seen    map[string]bool // The elements of changed.
+
+	// writable holds the keys that the running command may attach. It is nil below
+	// rules.AttachWrittenKeys, where every changed key is attached.
+	writable map[string]bool
 }
+
+// begin records the keys that a command names for writing, which are those for which ACLs require
+// write access. It may change other keys too, as PFCOUNT updates a cache.
+func (a *attachment) begin(args [][]byte) {
+	if a.writable == nil {
+		return
+	}
+	clear(a.writable)
+	cmd := lookupCommand(args)
+	if cmd == nil {
+		return
+	}
+	uses, _ := cmd.AppendKeyUses(nil, args)
+	for _, use := range uses {
+		if use.Flags&(command.KeyInsert|command.KeyUpdate|command.KeyDelete) != 0 {
+			a.writable[string(args[use.Index])] = true
+		}
+	}
+}
+
+// accepts reports whether the command that was passed to begin may attach a key.
+func (a *attachment) accepts(key []byte) bool { return a.writable == nil || a.writable[string(key)] }
 
 func (a *attachment) mark() lease.Mark {
 	return lease.Mark{Kind: lease.Attached, Token: a.token, Lease: a.lease.Name}
 }
 
-// check returns why a command may not run under ATTACH, or "".
+// check returns why a command may not run under ATTACH, or "". It also calls begin, because a
+// script runs each command directly after its check.
 func (a *attachment) check(l Leases, op *Op) (problem string) {
 	if op.Cmd.Reach != NamedKeys || op.looksUp() {
 		return "FENCE ATTACH cannot run commands that do not name all their keys"
 	}
 	slot := a.lease.Slot()
+	a.begin(op.Args)
 	op.commandUses(seesValue, func(db int, key []byte, use Use) {
 		switch {
 		case db == keyspace.Aside || problem != "":
@@ -163,7 +197,8 @@ func (a *attachment) check(l Leases, op *Op) (problem string) {
 			problem = fmt.Sprintf("FENCE ATTACH cannot use key %.80q: it must have the same hash tag and database as the lease", key)
 		case l.writer(key) != ThisRegion:
 			problem = fmt.Sprintf("FENCE ATTACH cannot use key %.80q: give it the lease's primary region with REGIONS HOME", key)
-		case !use.Writes || a.planned[string(key)] || op.Cmd.RunsScript() || l.mark(db, key) == a.mark():
+		case !use.Writes || !a.accepts(key):
+		case a.planned[string(key)] || op.Cmd.RunsScript() || l.mark(db, key) == a.mark():
 		case l.index.AttachedTo(a.lease, a.token)+len(a.planned) >= maxAttached:
 			problem = fmt.Sprintf("FENCE ATTACH cannot attach key %.80q: a lease has at most %d keys", key, maxAttached)
 		default:
@@ -175,7 +210,7 @@ func (a *attachment) check(l Leases, op *Op) (problem string) {
 
 // note records a changed key. a may be nil.
 func (a *attachment) note(db int, key []byte) {
-	if a == nil || db != a.lease.DB || a.seen[string(key)] {
+	if a == nil || db != a.lease.DB || a.seen[string(key)] || !a.accepts(key) {
 		return
 	}
 	name := string(key)
