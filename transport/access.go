@@ -15,6 +15,7 @@ import (
 
 // A user's permissions are checked when a command arrives, again when EXEC runs it, and in the
 // state machine for commands that scripts call. The error texts are those of redis-server 7.0.15.
+// For blocked commands, see blocked_access.go.
 
 const errWrongPass = "WRONGPASS invalid username-password pair or user is disabled."
 
@@ -131,8 +132,7 @@ func (s *Session) runAs(u *security.User, node *Node) *fsm.RunAs {
 	case may.Unlimited():
 		return nil
 	case spec.Group == "scripting", spec.Name == "SORT", spec.Name == "SORT_RO", spec.Name == "ONCE", spec.Name == "FENCE":
-	case node.Item.Data != nil && node.Item.Data.Capture&call.ReadsEntries != 0 && may.LimitsReads() &&
-		s.srv.opts.Router.Level().Has(rules.DatabaseRules): // A reader may block until captures exist.
+	case node.Item.Data != nil && s.limitsCaptures(may, node.Item.Data):
 		context = s.aclContext()
 	default:
 		return nil
@@ -142,6 +142,12 @@ func (s *Session) runAs(u *security.User, node *Node) *fsm.RunAs {
 	return &fsm.RunAs{Rules: may.Permissions(), Denied: func(r security.Reason, object string) {
 		s.logDenied(r, context, object, u.Name, client)
 	}}
+}
+
+// limitsCaptures reports whether a command could read a capture that the rules forbid.
+func (s *Session) limitsCaptures(may *security.Rules, cmd *fsm.Command) bool {
+	return cmd.Capture&call.ReadsEntries != 0 && !may.Unlimited() && may.LimitsReads() &&
+		s.srv.opts.Router.Level().Has(rules.DatabaseRules) // A reader may block until captures exist.
 }
 
 // deniedReply returns the encoded error if the user may no longer run a queued command, or nil.
@@ -158,11 +164,12 @@ func (s *Session) deniedReply(u *security.User, q *queuedCommand, db int) []byte
 // ApplyUsers closes the sessions affected by a change of users: those whose user was deleted, those
 // of directory members whose groups no longer map to a user, and those with subscriptions that are
 // no longer permitted. by is the session that made the change, which still gets its reply. It may
-// be nil.
+// be nil. Blocked commands that are no longer permitted end with an error.
 func (s *Server) ApplyUsers(c security.Change, by *Session) {
 	if len(c.Gone) == 0 && len(c.Limited) == 0 {
 		return
 	}
+	defer s.withdrawForbidden()
 	gone, limited := map[*security.User]bool{}, map[*security.User]bool{}
 	for _, u := range c.Gone {
 		gone[u] = true
@@ -191,6 +198,7 @@ func (s *Server) ApplyUsers(c security.Change, by *Session) {
 // ReviewUsers closes the sessions whose user is gone or whose subscriptions are no longer
 // permitted. It handles changes for which ApplyUsers is not called.
 func (s *Server) ReviewUsers() {
+	defer s.withdrawForbidden()
 	for _, session := range s.sessions.all() {
 		if u := session.User(); !session.auth.changingUsers.Load() && (u.Gone() || session.subs.any() && !s.hub.permits(session, u.Rules())) {
 			session.kill()

@@ -27,7 +27,9 @@ func (s *Session) addBlocking(op fsm.Op, size int, g Group, stale bool) {
 	s.prepareBatch(&op, g, stale)
 	s.batch.add(&op, size)
 	s.batch.unit.Waiter = &fsm.Waiter{Wake: s.interrupt, Before: op.Before, Found: s.pushes.holdBack, Client: s.id}
+	s.auth.blocking.set(&op, nil)
 	s.flush()
+	s.auth.blocking.set(&fsm.Op{}, nil)
 }
 
 // waited waits for a blocked command, replies, and then reports it as Redis does: with the duration
@@ -41,11 +43,16 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 	op.Args, op.Sent = args, nil
 	before := s.errors
 	began, timeout := time.Now(), w.Timeout()
-	if !s.block(w, timeout) {
+	if !s.blockPermitted(&op, w, timeout) {
 		return
 	}
 	end, reply, err := w.Result()
-	for g.OutlivesLeader() && unserved(&op, end, reply, err) && !s.retired.Load() {
+	// A client that is still connected sees fsm.Left only if its command was withdrawn.
+	for end == fsm.Left || g.OutlivesLeader() && unserved(&op, end, reply, err) && !s.retired.Load() {
+		if refusal := s.reauthorize(&op); refusal != "" {
+			s.rejectBlocked(&op, refusal)
+			return
+		}
 		if timeout > 0 {
 			left := timeout - time.Since(began).Milliseconds()
 			if left <= 0 {
@@ -54,17 +61,24 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 			}
 			timeout, began = left, time.Now()
 		}
+		s.auth.blocking.set(&op, nil)
 		if w = s.waitAgain(op, g); w == nil {
 			s.report.observe(s.srv.specs.of(&op), 1, took, s.errors != before)
 			return
 		}
-		if !s.block(w, timeout) {
+		if !s.blockPermitted(&op, w, timeout) {
 			return
 		}
 		end, reply, err = w.Result()
 	}
 	if d := s.srv.opts.Delivery; d != nil && end == fsm.Served {
 		d.Await()
+	}
+	if end == fsm.Served && !op.Writes() {
+		if refusal := s.checkDelivery(op, g); refusal != "" {
+			s.rejectBlocked(&op, refusal)
+			return
+		}
 	}
 	if end == fsm.TimedOut && op.AcquiresLease() {
 		s.Null() // The same reply as without WAIT.

@@ -18,6 +18,8 @@ type identity struct {
 	user          atomic.Pointer[security.User]
 	authenticated bool        // see mustAuth
 	changingUsers atomic.Bool // see Session.Changing
+
+	blocking blockingCall // what a change of permissions may have to withdraw
 }
 
 // beDefault restores the identity of a new connection: the operator, or else the default user. If

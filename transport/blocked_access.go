@@ -1,0 +1,144 @@
+package transport
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/security"
+)
+
+// This file applies changes of permissions to blocked commands.
+//
+// A blocked command may be served on another node, which does not know its user. Checking only the
+// reply would lose the element that a pop has already removed. Therefore:
+//
+//   - A change of users withdraws the commands that it forbids, before the change is acknowledged.
+//     A write that was already being served precedes the change, and keeps its reply.
+//   - A command is checked before each further attempt.
+//   - A read is checked again before its reply is sent.
+//
+// Only the shard knows whether a stream belongs to a capture, so stream readers carry their rules
+// (fsm.RunAs). If these are outdated, XREADGROUP is withdrawn and sent again. XREAD stays, because
+// a second attempt with the ID "$" could skip entries.
+
+// withdrawTimeout limits how long a change of users waits for blocked commands to end.
+const withdrawTimeout = 500 * time.Millisecond
+
+// blockingCall is the blocking command that a session is running. It is safe for concurrent use.
+type blockingCall struct {
+	mu     sync.Mutex
+	op     fsm.Op      // Cmd is nil if there is none.
+	waiter *fsm.Waiter // It is nil until the shard reports that the command waits.
+}
+
+func (c *blockingCall) set(op *fsm.Op, w *fsm.Waiter) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.op, c.waiter = *op, w
+}
+
+// satisfies reports whether there is a command, and f returns true for it. The session cannot reuse
+// the command's arguments while f runs.
+func (c *blockingCall) satisfies(f func(*fsm.Op, *fsm.Waiter) bool) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.op.Cmd != nil && f(&c.op, c.waiter)
+}
+
+// withdrawForbidden ends the blocked commands that may no longer be served, and waits for that.
+func (s *Server) withdrawForbidden() {
+	pending := s.sessions.all()
+	for deadline := time.Now().Add(withdrawTimeout); ; time.Sleep(time.Millisecond) {
+		last := time.Now().After(deadline)
+		pending = slices.DeleteFunc(pending, func(c *Session) bool { return c.withdrawIfForbidden(last) })
+		if last || len(pending) == 0 {
+			return
+		}
+	}
+}
+
+// withdrawIfForbidden ends the session's wait with fsm.Left if its command may no longer be served.
+// It returns false while such a command is still running. A command that waits in another region
+// has no waiter here, so only force stops it, by closing the connection. It is safe for concurrent
+// use.
+func (s *Session) withdrawIfForbidden(force bool) (done bool) {
+	return !s.auth.blocking.satisfies(func(op *fsm.Op, w *fsm.Waiter) (running bool) {
+		_, d := s.currentDenial(op)
+		checkedLater := w != nil && !op.Writes()
+		switch {
+		case d.Reason == security.Allowed && (checkedLater || !s.carriesOutdatedRules(op)):
+			return false
+		case w != nil:
+			return !w.End(fsm.Left) && !w.Ended()
+		case force:
+			s.kill()
+		}
+		return !force
+	})
+}
+
+// currentDenial checks a command against the current rules of the session's user.
+func (s *Session) currentDenial(op *fsm.Op) (*command.Spec, security.Denial) {
+	spec, u := s.srv.specs.of(op), s.User()
+	if u.Gone() {
+		return spec, security.Denial{Reason: security.Command}
+	}
+	return spec, u.Rules().Check(spec, op.Args, op.DB)
+}
+
+// carriesOutdatedRules reports whether a command may read a capture under rules that have changed.
+func (s *Session) carriesOutdatedRules(op *fsm.Op) bool {
+	may := s.User().Rules()
+	return s.limitsCaptures(may, op.Cmd) && (op.RunAs == nil || op.RunAs.Rules != may.Permissions())
+}
+
+// blockPermitted is like block, and also ends the wait if the user loses the permission for op.
+func (s *Session) blockPermitted(op *fsm.Op, w *fsm.Waiter, timeout int64) bool {
+	s.auth.blocking.set(op, w)
+	s.withdrawIfForbidden(false) // The rules may have changed since the command was admitted.
+	return s.block(w, timeout)
+}
+
+// reauthorize returns the error reply if a blocked command is no longer permitted. Otherwise, it
+// gives op the current rules.
+func (s *Session) reauthorize(op *fsm.Op) (refusal string) {
+	spec, d := s.currentDenial(op)
+	if d.Reason != security.Allowed {
+		s.logDenied(d.Reason, security.TopLevel, d.Object(spec, op.Args), s.User().Name, s.currentInfo())
+		return errNoPerm(d.Reason, spec)
+	}
+	if s.carriesOutdatedRules(op) {
+		op.RunAs = s.runAs(s.User(), s.srv.opts.Table.Find([]byte(spec.Name)))
+	}
+	return ""
+}
+
+// checkDelivery returns the error that replaces the reply of a blocked read, or "". If the read
+// carried outdated rules, it runs again without blocking, so that the shard checks the new ones.
+func (s *Session) checkDelivery(op fsm.Op, g Group) (refusal string) {
+	carried := op.RunAs
+	if refusal = s.reauthorize(&op); refusal != "" || op.RunAs == carried {
+		return refusal
+	}
+	op.Before = nil
+	u := fsm.Unit{Ops: []fsm.Op{op}, Reply: &resp.Writer{Proto: 2}, Client: s.id}
+	if err := g.Do(&u); err != nil {
+		router := s.router()
+		return replyFor(err, router.Cluster(), func() string { return router.Redirect(max(op.Slot, 0)) })
+	}
+	if reply := u.Reply.Buf; len(reply) > 0 && reply[0] == '-' {
+		return string(reply[1 : len(reply)-2])
+	}
+	return ""
+}
+
+// rejectBlocked replies with an error to a command that has waited, and counts it as rejected.
+func (s *Session) rejectBlocked(op *fsm.Op, refusal string) {
+	s.Error(refusal)
+	s.pushes.precede(&s.out)
+	s.report.observeFailure(s.srv.specs.of(op), false)
+}
