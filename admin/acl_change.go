@@ -35,10 +35,19 @@ func (ac *ACLCommands) changeUsers(srv *transport.Server, by *transport.Session,
 		srv.ApplyUsers(c, by)
 		return c, err
 	}
-	if by == nil {
-		return ac.changeClusterUsers(context.Background(), srv.Users(), edit)
+	change := func(ctx context.Context) {
+		if c, err = ac.changeClusterUsers(ctx, srv.Users(), edit); err == nil {
+			return
+		}
+		if err = ac.awaitLevel(ctx, err); err == nil {
+			c, err = ac.changeClusterUsers(ctx, srv.Users(), edit)
+		}
 	}
-	by.Changing(func() { c, err = ac.changeClusterUsers(by.Context(), srv.Users(), edit) })
+	if by == nil {
+		change(context.Background())
+	} else {
+		by.Changing(func() { change(by.Context()) })
+	}
 	return c, err
 }
 
@@ -49,7 +58,7 @@ func (ac *ACLCommands) changeClusterUsers(ctx context.Context, users *security.U
 		draft, revision := users.Copy()
 		before, old := draft.Text(), clusterUsers(draft, revision)
 		change, problem := edit(draft)
-		if draft.Text() == before {
+		if problem != nil || draft.Text() == before {
 			return change, problem
 		}
 		next := clusterUsers(draft, revision+1)
@@ -74,7 +83,7 @@ func (ac *ACLCommands) changeClusterUsers(ctx context.Context, users *security.U
 			}
 		}
 		if err == nil {
-			return change, problem
+			return change, nil
 		}
 	}
 	return security.Change{}, errors.New("TRYAGAIN the users are being changed concurrently, nothing was executed")
@@ -98,9 +107,13 @@ func userError(s *transport.Session, err error) {
 	s.Error(text)
 }
 
-// FollowUsers has CONFIG SET of what concerns users take effect.
+// FollowUsers has CONFIG SET of what concerns users take effect. It also limits further changes
+// of users to the feature level. The users that were loaded before are not checked.
 func (ac *ACLCommands) FollowUsers(srv *transport.Server) {
 	users := srv.Users()
+	if ac.a.Node != nil {
+		users.Commands.FollowLevel(commandLevels(), ac.usersLevel)
+	}
 	follow := func(s *config.Settings) { followACL(users, s) }
 	ac.a.Config.OnChange("acllog-max-len", follow)
 	ac.a.Config.OnChange("acl-pubsub-default", follow)

@@ -2,16 +2,19 @@ package security
 
 import (
 	"strings"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/command"
 )
 
 // Commands numbers all commands and subcommands of a server, so that rules can
-// hold a set of them as bits. It never changes.
+// hold a set of them as bits. The numbers never change.
 type Commands struct {
 	specs  []*command.Spec // by number; a container stands before its subcommands
 	bySpec map[*command.Spec]int
 	byName map[string]int // full names in lower case: "get", "config|set"
+
+	levels atomic.Pointer[nameLevels] // nil until FollowLevel is called
 }
 
 // NewCommands numbers the commands and their subcommands.

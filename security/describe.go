@@ -13,14 +13,7 @@ import (
 // category whose commands fit best, then the commands that are still wrong.
 
 // String returns the rules as ACL LIST prints them behind the user's name.
-func (r *Rules) String() string {
-	if text := r.text.Load(); text != nil {
-		return *text
-	}
-	text := r.describe()
-	r.text.Store(&text)
-	return text
-}
+func (r *Rules) String() string { return r.cached(r.text, r.describe) }
 
 func (r *Rules) describe() string {
 	words := r.Flags()
@@ -35,14 +28,7 @@ func (r *Rules) describe() string {
 }
 
 // Permissions returns the part of String that says what is allowed.
-func (r *Rules) Permissions() string {
-	if text := r.permissions.Load(); text != nil {
-		return *text
-	}
-	text := r.describePermissions()
-	r.permissions.Store(&text)
-	return text
-}
+func (r *Rules) Permissions() string { return r.cached(r.permissions, r.describePermissions) }
 
 func (r *Rules) describePermissions() string {
 	words := r.root.words()
@@ -142,10 +128,10 @@ func (s *selector) channelWords() []string {
 	return words
 }
 
-// commandWords writes down which commands are allowed. so is what the words so
+// normalWords writes down which commands are allowed. so is what the words so
 // far allow; left is what fits the categories that come, without those that were
 // taken.
-func (s *selector) commandWords() []string {
+func (s *selector) normalWords() []string {
 	so, left := newSelector(s.set, false), s.clone()
 	so.permitAll(s.future)
 	sign, words := "+", []string{"-@all"}

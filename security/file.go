@@ -50,6 +50,9 @@ func (u *Users) ParseText(path, text string) (map[string]*Rules, error) {
 		for _, problem := range rules.applyLine(words[2:]) {
 			problems.add("%s:%d: %s. ", path, i+1, strings.TrimSuffix(problem.Error(), "."))
 		}
+		if err := rules.checkLevel(u.Find(name)); err != nil && problems.text == "" {
+			return nil, fmt.Errorf("%s:%d: %w", path, i+1, err)
+		}
 		all[name] = rules
 	}
 	if problems.text != "" {

@@ -94,9 +94,9 @@ type Rules struct {
 	openChannels bool
 	// text is what String has returned since the last change: a cluster's nodes compare all
 	// users at each change of one.
-	text *atomic.Pointer[string]
+	text *atomic.Pointer[levelText]
 	// permissions is the same for Permissions: each script of a limited user asks for it.
-	permissions *atomic.Pointer[string]
+	permissions *atomic.Pointer[levelText]
 	hashes      index // of passwords
 }
 
@@ -104,7 +104,7 @@ type Rules struct {
 // openChannels, all channels.
 func NewRules(set *Commands, openChannels bool) *Rules {
 	return &Rules{set: set, openChannels: openChannels, root: newSelector(set, openChannels),
-		text: new(atomic.Pointer[string]), permissions: new(atomic.Pointer[string])}
+		text: new(atomic.Pointer[levelText]), permissions: new(atomic.Pointer[levelText])}
 }
 
 // All returns the rules of the default user: everything, without a password.
@@ -119,7 +119,7 @@ func All(set *Commands) *Rules {
 // Clone returns a copy to apply rules to.
 func (r *Rules) Clone() *Rules {
 	c := *r
-	c.text, c.permissions, c.hashes = new(atomic.Pointer[string]), new(atomic.Pointer[string]), nil
+	c.text, c.permissions, c.hashes = new(atomic.Pointer[levelText]), new(atomic.Pointer[levelText]), nil
 	c.passwords = slices.Clone(r.passwords)
 	c.root = r.root.clone()
 	c.others = nil

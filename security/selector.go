@@ -42,6 +42,7 @@ type selector struct {
 	future      bool // +@all came after the last -@all: what rules are written relative to
 	commands    bitset
 	firstArgs   map[int][]string // of commands that are allowed with these first arguments only
+	given       []string         // the command rules since the last +@all or -@all; see levels.go
 
 	allKeys  bool
 	keys     []keyPattern
@@ -62,7 +63,7 @@ func newSelector(set *Commands, allChannels bool) *selector {
 func (s *selector) clone() *selector {
 	c := *s
 	c.commands, c.keys, c.channels = slices.Clone(s.commands), slices.Clone(s.keys), slices.Clone(s.channels)
-	c.dbs.allowed = slices.Clone(s.dbs.allowed)
+	c.dbs.allowed, c.given = slices.Clone(s.dbs.allowed), latestPerName(s.given)
 	c.firstArgs, c.firstArgAt, c.keyAt, c.channelAt = nil, nil, nil, nil
 	for n, args := range s.firstArgs {
 		c.addFirstArgs(n, args...)
@@ -117,7 +118,11 @@ func (s *selector) apply(rule string) error {
 	case '&':
 		return s.addChannels(rule[1:])
 	case '+', '-':
-		return s.permitNamed(rule[1:], rule[0] == '+')
+		err := s.permitNamed(rule[1:], rule[0] == '+')
+		if err == nil {
+			s.given = append(s.given, rule)
+		}
+		return err
 	}
 	return errSyntax
 }
@@ -184,7 +189,7 @@ func hasSpaces(text string) bool { return strings.ContainsAny(text, " \t\n\v\f\r
 func (s *selector) permitAll(on bool) {
 	s.allCommands, s.future = on, on
 	s.commands.fill(on)
-	s.firstArgs, s.firstArgAt = nil, nil
+	s.firstArgs, s.firstArgAt, s.given = nil, nil, nil
 }
 
 // permitNamed allows or forbids what a rule names: a command, a subcommand, a

@@ -148,6 +148,9 @@ func (u *Users) nextLocked(name string, words []string) (*Rules, error) {
 	if err := next.applyAll(words); err != nil {
 		return nil, err
 	}
+	if err := next.checkLevel(u.byName[name]); err != nil {
+		return nil, err
+	}
 	return next, nil
 }
 
