@@ -57,6 +57,16 @@ func SeenSteps(q *Question, answers []Answer) (steps []Op) {
 	return steps
 }
 
+// Seen returns a transaction that runs op with the answers to its questions, and the number of
+// replies that precede those of op.
+func Seen(op Op, questions []Question, answers [][]Answer) (tx Op, first int) {
+	var steps []Op
+	for i := range questions {
+		steps = append(steps, SeenSteps(&questions[i], answers[i])...)
+	}
+	return Prefixed(op, steps), len(steps)
+}
+
 // hearSeen implements #seen.
 func hearSeen(c *frame) {
 	words := 0

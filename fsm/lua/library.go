@@ -31,6 +31,7 @@ type Function struct {
 	Described   bool
 	Flags       Flags
 	Library     *Library
+	Wrote       atomic.Bool // Like Script.Wrote.
 }
 
 // LoadLibrary compiles a library and runs it, so that it registers its

@@ -4,6 +4,7 @@ import (
 	"crypto/sha1"
 	"encoding/hex"
 	"errors"
+	"sync/atomic"
 
 	glua "github.com/yuin/gopher-lua"
 
@@ -19,6 +20,9 @@ type Script struct {
 	Body  string
 	Flags Flags
 	proto *glua.FunctionProto
+
+	// Wrote lets the caller record that the last run reached a write. The engine does not use it.
+	Wrote atomic.Bool
 }
 
 // SHA1 returns the name of a script: its SHA1 in hexadecimal.

@@ -33,6 +33,12 @@ func TestPackagesDocument(t *testing.T) {
 	}
 }
 
+// importable lists the packages that are designed for use by other programs.
+var importable = []string{
+	"aof", "certs", "command", "config", "fsm/keyspace", "fsm/listpack", "fsm/rdb", "glob",
+	"metrics", "resp", "server", "slots/hashslot",
+}
+
 // firstClause is a sentence up to its first comma or colon that isn't in parentheses.
 var firstClause = regexp.MustCompile(`^(?:\([^)]*\)|[^,:(.]|[,:.]\S)+`)
 
@@ -64,8 +70,9 @@ const packagesIntro = `# Packages
 This page lists Quorate's Go packages by group. Imports point downwards, from the entry points to \
 the helpers. [The layer table](../test/arch/arch_test.go) gives the exact order.
 
-Packages marked **(library)** are meant to be imported by other programs, and keep every name that \
-a release has exported. The other packages keep their import paths unless they are internal.
+Packages marked **(library)** are designed for use by other programs. Every package that is not \
+internal or a test keeps its import path, and the names and signatures that releases since 0.6.0 \
+have exported. [Upgrading](../UPGRADING.md) lists the exceptions.
 
 This page is generated from the package comments by ` + "`go test ./test/arch -update`" + `. Do not \
 edit it directly.
