@@ -100,6 +100,17 @@ func (w MapWriter) applyChange(ctx context.Context, c *store.Replica, body []byt
 	return epoch, nil
 }
 
+// AwaitFormed waits until this node has a slot map, and reports whether it has. A cluster commits
+// its first map in the background, and rejects all changes until then. A node that is the only
+// member also waits until it has elected itself.
+func (w MapWriter) AwaitFormed(ctx context.Context) bool {
+	return Poll(ctx, func() bool {
+		m, c := w.Map(), w.Control()
+		alone := len(m.Nodes) == 1 && m.Nodes[w.ID()] != nil
+		return w.Stopping() || m.Cluster != "" && c != nil && (!alone || c.Leading())
+	}) && !w.Stopping()
+}
+
 // foundMap commits the initial slot map if there is none. It is called when this node becomes the
 // control leader.
 func (w MapWriter) foundMap(_ context.Context, control *store.Replica) error {

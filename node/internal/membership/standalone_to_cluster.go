@@ -44,7 +44,7 @@ func (bt *Bootstrap) Admit(who JoinRequest) (port int, cluster string, err error
 			return 0, "", fmt.Errorf("this server cannot accept other nodes: %w", err)
 		}
 	}
-	if !core.Poll(ctx, func() bool { return bt.n.Map().Cluster != "" || bt.n.Stopping() }) || bt.n.Stopping() {
+	if !bt.n.AwaitFormed(ctx) {
 		return 0, "", errors.New("TRYAGAIN this server belongs to no cluster yet")
 	}
 	return bt.n.Self().PeerPort, bt.n.Map().Cluster, nil
@@ -138,7 +138,8 @@ func (bt *Bootstrap) NewStandaloneLink() *core.LateLink {
 	return bt.sole
 }
 
-// EnsureClustered turns a standalone node into a single-node cluster, so that it has a slot map.
+// EnsureClustered turns a standalone node into a single-node cluster. Its slot map is committed in
+// the background; see core.MapWriter.AwaitFormed.
 func (bt *Bootstrap) EnsureClustered() error {
 	defer bt.n.LockMembership()()
 	if bt.n.Clustered() {

@@ -28,11 +28,8 @@ func (s *Slots) SetShards(ctx context.Context, count int, rate int64) (moves []s
 	if count == 1 && !s.n.Clustered() {
 		return nil, nil // A standalone node already has one shard.
 	}
-	if err := s.bootstrap.EnsureClustered(); err != nil {
+	if err := s.ensureMap(ctx); err != nil {
 		return nil, err
-	}
-	if !core.Poll(ctx, func() bool { return s.n.Map().Cluster != "" || s.n.Stopping() }) || s.n.Stopping() {
-		return nil, errors.New("TRYAGAIN this server does not know its slot map yet")
 	}
 	want := &slots.Shards{Count: count, Rate: rate, Began: time.Now().UnixMilli(), Cluster: s.n.ClusterMode()}
 	for range count {
@@ -53,6 +50,17 @@ func (s *Slots) SetShards(ctx context.Context, count int, rate int64) (moves []s
 		}
 	}
 	return moves, nil
+}
+
+// ensureMap makes this node clustered if necessary, and waits until its slot map can be changed.
+func (s *Slots) ensureMap(ctx context.Context) error {
+	if err := s.bootstrap.EnsureClustered(); err != nil {
+		return err
+	}
+	if !s.n.AwaitFormed(ctx) {
+		return errors.New("TRYAGAIN this server does not know its slot map yet")
+	}
+	return nil
 }
 
 // mayShard returns an error if this server cannot have count shards.
@@ -116,7 +124,7 @@ func (s *Slots) PlaceLeaders(ctx context.Context, p slots.Placement) error {
 	if l := s.n.Level(); !l.Has(rules.PlacesLeaders) {
 		return fmt.Errorf("this server has feature level %d, but placing primaries requires %d", l, rules.PlacesLeaders)
 	}
-	if err := s.bootstrap.EnsureClustered(); err != nil {
+	if err := s.ensureMap(ctx); err != nil {
 		return err
 	}
 	placed := func(m *slots.Map) bool { return m.Placement == p }

@@ -16,6 +16,9 @@ import (
 // applied it. slots.ErrUsersChanged means that the revision already
 // exists. After other errors, the outcome is unknown.
 func (st *Settings) SetUsers(ctx context.Context, u slots.Users) error {
+	if st.OfCluster() && !st.n.AwaitFormed(ctx) {
+		return core.ErrNoCluster
+	}
 	level := st.n.Level()
 	for _, one := range u.All {
 		if !level.Has(rules.DatabaseRules) && security.LimitsDatabases(string(one.Rules)) {
