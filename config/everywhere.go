@@ -1,7 +1,6 @@
 package config
 
 import (
-	"errors"
 	"slices"
 	"strings"
 )
@@ -51,27 +50,23 @@ func (d *directive) everywhere() bool {
 	return d.flags&(immutable|lineOnly|foreign) == 0 && !strings.HasPrefix(d.name, nodePrefix) && !slices.Contains(nodeDirectives, d.name)
 }
 
-// laterEverywhere begins the names of directives that hold on all nodes, too, and aren't listed: programs know the released list.
-var laterEverywhere = []string{"quorate-ldap-", "quorate-archive", "quorate-slow-disk", "quorate-region", "quorate-pipeline-order"}
-
 // everywhereNames is the value of quorate-cluster-settings: the names of the directives that hold on all nodes.
 type everywhereNames struct{}
 
 func (everywhereNames) names() []string {
 	var names []string
 	for _, name := range sortedNames {
-		later := slices.ContainsFunc(laterEverywhere, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
-		if d := byName[name]; d.name == name && d.everywhere() && !later {
+		if d := byName[name]; d.name == name && d.everywhere() {
 			names = append(names, name)
 		}
 	}
 	return names
 }
 
-func (v everywhereNames) set(_ *Settings, args []string, _ bool) error {
-	if arg := strings.Join(args, " "); arg != "" && arg != v.get(nil) {
-		return errors.New("this directive is read-only: it lists the directives that CONFIG SET changes on all nodes")
-	}
+// set ignores the value, because a saved configuration may have the list of another release.
+func (v everywhereNames) set(s *Settings, args []string, _ bool) error {
+	arg := strings.Join(args, " ")
+	s.ClusterSettingsIgnored = arg != "" && arg != v.get(nil)
 	return nil
 }
 

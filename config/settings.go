@@ -186,6 +186,10 @@ type Settings struct {
 	RedisVersion    string
 	FeatureLevel    int64 // the highest that may come into force; 0: the newest
 
+	// ClusterSettingsIgnored means that the configuration gives the read-only directive
+	// quorate-cluster-settings a value that differs from this release's.
+	ClusterSettingsIgnored bool
+
 	place string // see Config.PlaceData
 
 	// inert holds, by name, the directives nothing in the server reads.

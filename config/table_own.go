@@ -194,9 +194,8 @@ var ownTable = []directive{
 			"interval to reduce that load."},
 	{name: "quorate-cluster-settings", def: `""`, flags: immutable | multi, value: everywhereNames{},
 		doc: "A read-only list of the directives that `CONFIG SET` changes on all nodes of a cluster.\n" +
-			"The list omits `quorate-ldap-*`, `quorate-archive*`, `quorate-region*`, " +
-			"`quorate-slow-disk` and `quorate-pipeline-order`, although they also change on all " +
-			"nodes. Any other directive changes only on the node that receives the command."},
+			"Any other directive changes only on the node that receives the command. A value in a " +
+			"configuration file is ignored, with a warning if it differs from the list."},
 	{name: "quorate-redis-version", def: version.Redis, flags: immutable,
 		value: enum(func(s *Settings) *string { return &s.RedisVersion }, version.Redis, "7.0.15", "8.8.0"),
 		doc: "The Redis version that the server reports in `INFO`, `HELLO` and `LOLWUT`: the default, " +

@@ -180,6 +180,9 @@ func (s *server) buildNode() error {
 		return err
 	}
 	admin.WarnPassword(s.users, s.start, log.Warn)
+	if s.start.ClusterSettingsIgnored {
+		log.Warn("ignoring the value of quorate-cluster-settings, which is read-only: remove it from the configuration")
+	}
 	s.hears.asleep = s.asleep
 	s.hears.attach(&opts, agreed)
 	opts.Lock = s.place.Lock
