@@ -17,6 +17,19 @@ type FetchedPart struct {
 	timed     bool // fields of hashes expire
 	form      rdb.Form
 	keys      *io.SectionReader
+	firstDB   int // database of the first key
+}
+
+// writeKeys copies the part's keys to a file. It selects the database of the first key, because the
+// part may have selected it only in its header.
+func (p *FetchedPart) writeKeys(w io.Writer) error {
+	var e rdb.Encoder
+	e.SelectDB(p.firstDB)
+	if _, err := w.Write(e.Bytes()); err != nil {
+		return err
+	}
+	_, err := io.Copy(struct{ io.Writer }{w}, p.keys)
+	return err
 }
 
 // fileEnd is how many bytes an RDB file has behind its keys: the end and a checksum.
@@ -41,6 +54,7 @@ func ReadPart(f io.ReaderAt, size int64) (*FetchedPart, error) {
 				return nil, errors.New("the file doesn't say which group it is of")
 			}
 			p.keys = io.NewSectionReader(f, head, max(0, size-fileEnd-head))
+			p.firstDB = rec.DB
 			p.form, p.timed = d.Timed()
 			return p, nil
 		case catalog.IsIndexRecord(&rec):

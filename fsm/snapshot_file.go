@@ -216,7 +216,7 @@ func WriteFile(w io.Writer, file File, parts []SnapshotPart, fetched ...*Fetched
 	}
 	for _, p := range fetched {
 		if err == nil && !file.NoKeys {
-			_, err = io.Copy(struct{ io.Writer }{out}, p.keys) // they begin with their database
+			err = p.writeKeys(out)
 		}
 	}
 	if err == nil {

@@ -171,6 +171,7 @@ type fetched struct {
 	Part
 	slots     fsm.SlotSet
 	head      int64 // bytes in front of the keys
+	firstDB   int   // database of the first key
 	libraries []string
 	indexes   []catalog.Index
 	timed     bool     // fields of hashes expire

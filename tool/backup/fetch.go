@@ -132,6 +132,7 @@ func (p *fetched) readHead(in io.Reader) error {
 			if !known {
 				return fmt.Errorf("%w: the file does not identify its shard", errBadReply)
 			}
+			p.firstDB = rec.DB
 			p.form, p.timed = d.Timed()
 			return nil
 		case catalog.IsIndexRecord(&rec):

@@ -14,8 +14,7 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
-// writeSingle writes the groups as one file. Each group's keys are taken as they
-// came: what stands between the head and the end of its file selects its database for itself.
+// writeSingle writes the shards as one file. It copies each shard's keys without decoding them.
 func (t *taking) writeSingle(m *Manifest, libraries []string) error {
 	f, err := t.create("")
 	if err != nil {
@@ -47,6 +46,12 @@ func (t *taking) writeGroups(m *Manifest, libraries []string, out *rdb.Writer) e
 	}
 	chunk := make([]byte, 256<<10)
 	for i, p := range t.parts {
+		// The shard's file may have selected the database of its first key only in its header.
+		e.Reset()
+		e.SelectDB(p.firstDB)
+		if _, err := out.Write(e.Bytes()); err != nil {
+			return err
+		}
 		keys := io.NewSectionReader(p.spool, p.head, p.Bytes-p.head-rdbTrailer)
 		m.Groups[i].Bytes = keys.Size()
 		if _, err := io.CopyBuffer(onlyWriter{out}, keys, chunk); err != nil {
