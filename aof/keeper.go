@@ -3,9 +3,12 @@ package aof
 import (
 	"errors"
 	"io"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/internal/respclient"
 )
 
 // Keeper keeps a directory up to date while the server runs, as redis-server does: a base,
@@ -47,6 +50,8 @@ type Keeper struct {
 	figs   Figures
 	began  time.Time // of the rewrite under way
 	breaks unrest
+	// assumed is, for each shard, the database that its next effects take to be selected.
+	assumed map[uint32]int
 }
 
 // Options configure a keeper. The functions are called again and again.
@@ -92,7 +97,7 @@ func NewKeeper(o Options) *Keeper {
 	if o.Retry == 0 {
 		o.Retry = 5 * time.Second
 	}
-	return &Keeper{opt: o, wake: make(chan struct{}, 1), cut: -1,
+	return &Keeper{opt: o, wake: make(chan struct{}, 1), cut: -1, assumed: map[uint32]int{},
 		figs: Figures{Last: -1, RewriteOK: true, WriteOK: true}}
 }
 
@@ -192,11 +197,25 @@ func (k *Keeper) Wanted(group uint32) (db int, wanted bool) {
 	defer k.mu.Unlock()
 	switch {
 	case k.begun[group]:
-		return k.nextDB, true
+		db = k.nextDB
 	case k.chain == nil:
 		return -1, false // its moment is still to come
+	default:
+		db = k.db
 	}
-	return k.db, true
+	k.assumed[group] = db
+	return db, true
+}
+
+// reselectLocked appends a SELECT to dst, which ends in the database current, if a shard's effects
+// assume another one. Shards apply entries concurrently, so another shard may have changed the
+// database between Wanted and Append.
+func (k *Keeper) reselectLocked(dst []byte, current int, group uint32) []byte {
+	db, ok := k.assumed[group]
+	if delete(k.assumed, group); !ok || db < 0 || db == current {
+		return dst
+	}
+	return respclient.AppendCommand(dst, "SELECT", strconv.Itoa(db))
 }
 
 // Append takes effects of a group, and the database selected at their end. whole says that one
@@ -215,9 +234,9 @@ func (k *Keeper) Append(group uint32, effects []byte, db int, whole bool) {
 		waiting > 0 && waiting+len(effects) > k.opt.Pending:
 		k.breakLocked()
 	case k.begun[group]:
-		k.next, k.nextDB = append(k.next, effects...), db
+		k.next, k.nextDB = append(k.reselectLocked(k.next, k.nextDB, group), effects...), db
 	default:
-		k.buf, k.db = append(k.buf, effects...), db
+		k.buf, k.db = append(k.reselectLocked(k.buf, k.db, group), effects...), db
 		k.signal()
 	}
 }
