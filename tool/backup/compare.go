@@ -85,7 +85,12 @@ func Verify(ctx context.Context, o VerifyOptions) (*Verified, error) {
 	v := &Verified{Bytes: s.size}
 	show.begin("verify", s.size)
 	if o.Against == nil {
-		v.Contents, err = s.read(ctx, show, nothing)
+		v.Contents, err = s.read(ctx, show, func(rec *rdb.Record, size int64) error {
+			if rec.Kind == rdb.KeyValue && size >= defaultLargeFrom && !buildable(&rec.Value) {
+				show.say("warning: %v", unbuildableError(rec.Key, rec.DB))
+			}
+			return nil
+		})
 	} else {
 		v.Contents, v.Compared, err = compare(ctx, s, o, show)
 	}

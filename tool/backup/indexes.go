@@ -87,6 +87,8 @@ type indexPlan struct {
 	existing  []catalog.Index // On the server.
 	unlisted  error           // Why existing is unknown.
 	conflicts []indexConflict
+	// regionUnknown is set if the user's permissions kept checkRegion from getting an answer.
+	regionUnknown bool
 }
 
 // planIndexes fills r.indexes and checks it against the server. It changes nothing there.

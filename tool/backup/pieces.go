@@ -11,6 +11,9 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// defaultLargeFrom is the default of RestoreOptions.LargeFrom.
+const defaultLargeFrom = 32 << 20
+
 // pieceBytes is about how many bytes a piece has: it is one entry of the log.
 const pieceBytes = 256 << 10
 
@@ -24,6 +27,9 @@ type piece struct {
 
 // pieces passes on a value as pieces that build it under a key.
 func pieces(key []byte, v *keyspace.Value, send func(p piece) error) error {
+	if !buildable(v) {
+		return errPieces
+	}
 	p := &piecing{key: key, send: send}
 	switch v.Kind() {
 	case keyspace.KindString:
@@ -127,11 +133,31 @@ func (p *piecing) command(words ...string) {
 var errPieces = errors.New("cannot restore a stream that is too large to send in one piece and has no " +
 	"entries, or has pending entries that were deleted: no command can recreate it")
 
-func (p *piecing) stream(s *keyspace.Stream) {
-	if s.Len() == 0 {
-		p.err = errPieces
-		return
+// loadFileAdvice is the way around a backup that commands cannot restore.
+const loadFileAdvice = "to get the data, start a new server with the RDB file as its dump.rdb"
+
+// unbuildableError is the error for a large key whose value is not buildable.
+func unbuildableError(key []byte, db int) error {
+	return fmt.Errorf("key %.80q in database %d: %w; %s", key, db, errPieces, loadFileAdvice)
+}
+
+// buildable reports whether pieces can recreate a value.
+func buildable(v *keyspace.Value) bool {
+	if v.Kind() != keyspace.KindStream {
+		return true
 	}
+	s := v.Stream()
+	ok := s.Len() > 0
+	for _, g := range s.Groups() {
+		g.Each(keyspace.StreamID{}, keyspace.MaxStreamID, nil, func(id keyspace.StreamID, _ *keyspace.StreamPending) bool {
+			ok = ok && s.Has(id)
+			return ok
+		})
+	}
+	return ok
+}
+
+func (p *piecing) stream(s *keyspace.Stream) {
 	p.length = "XLEN"
 	s.Walk(keyspace.StreamID{}, keyspace.MaxStreamID, false, func(e *keyspace.StreamEntry) bool {
 		args := [][]byte{[]byte(idText(e.ID))}
@@ -151,12 +177,8 @@ func (p *piecing) stream(s *keyspace.Stream) {
 			p.command("XGROUP", "CREATECONSUMER", k, g.Name(), c.Name())
 		}
 		g.Each(keyspace.StreamID{}, keyspace.MaxStreamID, nil, func(id keyspace.StreamID, e *keyspace.StreamPending) bool {
-			if !s.Has(id) {
-				p.err = errPieces
-			} else {
-				p.command("XCLAIM", k, g.Name(), g.Owner(e).Name(), "0", idText(id), "TIME", strconv.FormatInt(e.Time, 10),
-					"RETRYCOUNT", strconv.FormatInt(e.Count, 10), "FORCE", "JUSTID")
-			}
+			p.command("XCLAIM", k, g.Name(), g.Owner(e).Name(), "0", idText(id), "TIME", strconv.FormatInt(e.Time, 10),
+				"RETRYCOUNT", strconv.FormatInt(e.Count, 10), "FORCE", "JUSTID")
 			return p.err == nil
 		})
 	}

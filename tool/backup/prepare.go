@@ -22,7 +22,14 @@ import (
 // needs is what the check of a source has found about what is to be restored.
 type needs struct {
 	memory [hashslot.Count]int64 // about what the keys of each slot will take
-	large  map[keyspace.Kind]bool
+	// persistent is the part of memory for keys without a TTL. It omits the source's last key,
+	// because a server accepts the write that takes it over its limit.
+	persistent [hashslot.Count]int64
+	lastSlot   uint16
+	lastBytes  int64 // what persistent omits
+	// unbuildable are the large keys that no commands can recreate, without their values.
+	unbuildable []*item
+	large       map[keyspace.Kind]bool
 	// rebuilds has one example, by name, of each command that builds a large object.
 	rebuilds map[string][]string
 	// objects has, by type name, the payload of the first object that is sent with RESTORE.
@@ -39,10 +46,13 @@ func (r *restoring) measure(rec *rdb.Record, size int64) error {
 		return nil
 	}
 	r.captures.noteKey(db, rec.Key)
+	if size >= r.o.LargeFrom && !buildable(&rec.Value) {
+		r.needs.unbuildable = append(r.needs.unbuildable, &item{key: bytes.Clone(rec.Key), slot: int(hashslot.Of(rec.Key)), db: db})
+	}
 	if rec.ExpireAt != 0 && rec.ExpireAt <= time.Now().UnixMilli() {
 		return nil
 	}
-	r.needs.memory[hashslot.Of(rec.Key)] += int64(keyspace.KeyCost(len(rec.Key)) + rec.Value.MemUsage())
+	r.needs.addMemory(rec)
 	if size >= r.o.LargeFrom {
 		r.needs.large[rec.Value.Kind()] = true
 		r.noteRebuild(&rec.Value)
@@ -71,7 +81,10 @@ func (r *restoring) noteRebuild(v *keyspace.Value) {
 
 // prepare returns what would stop the restore.
 func (r *restoring) prepare(ctx context.Context) error {
-	err := r.planCaptures(ctx)
+	err := r.checkUnbuildable(ctx)
+	if err == nil {
+		err = r.planCaptures(ctx)
+	}
 	if err == nil {
 		err = r.planIndexes(ctx)
 	}
@@ -84,10 +97,41 @@ func (r *restoring) prepare(ctx context.Context) error {
 	if err == nil {
 		err = r.acceptsObjects(ctx)
 	}
+	if err == nil {
+		err = r.checkRegion(ctx)
+	}
 	if err != nil {
 		return fmt.Errorf("nothing was changed: %w", err)
 	}
 	return nil
+}
+
+// checkUnbuildable returns an error if the restore would have to write a key that it cannot build.
+func (r *restoring) checkUnbuildable(ctx context.Context) error {
+	for _, it := range r.needs.unbuildable {
+		if !r.o.Flush && !r.o.Replace { // An existing key is skipped.
+			if exists, err := r.top.exists(ctx, it); err != nil {
+				return err
+			} else if exists {
+				continue
+			}
+		}
+		return unbuildableError(it.key, it.db)
+	}
+	return nil
+}
+
+// exists reports whether the server has a key.
+func (t *topology) exists(ctx context.Context, it *item) (found bool, err error) {
+	d := &delivery{top: t}
+	d.commands = func(it *item) [][][]byte { return [][][]byte{{[]byte("EXISTS"), it.key}} }
+	d.take = func(_ context.Context, _ *conn, _ *item, answers []answer) (bool, error) {
+		found = answers[0].Int != 0
+		return answers[0].err == nil, answers[0].err
+	}
+	ctx = d.start(ctx)
+	err = d.finish(ctx, d.add(ctx, it))
+	return found, err
 }
 
 // ready looks at one server. The connection can't be used for anything else afterwards.
@@ -116,6 +160,9 @@ func (r *restoring) ready(c *conn) error {
 		}
 	}
 	if err := r.enoughMemory(c); err != nil {
+		return err
+	}
+	if err := r.checkLibraries(c); err != nil {
 		return err
 	}
 	return r.mayBuild(c)

@@ -1,10 +1,14 @@
 package backup
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -14,12 +18,13 @@ type memoryInfo struct {
 	policy               string // maxmemory-policy
 	empty                bool   // there are no keys
 	replicas             bool   // limit and used are about all that the server holds, also as a replica
+	shards, remote       int64  // in plain mode: all shards, and those without a replica on this node
 }
 
 // parseMemory reads INFO. Earlier releases in cluster mode show the limit of one group: those that the server leads are taken together.
 func parseMemory(info string) memoryInfo {
-	m, groups := memoryInfo{empty: true}, int64(0)
-	numbers := map[string]*int64{"maxmemory": &m.limit, "used_memory": &m.used, "used_memory_startup": &m.startup}
+	m, groups, local := memoryInfo{empty: true}, int64(0), int64(0)
+	numbers := map[string]*int64{"maxmemory": &m.limit, "used_memory": &m.used, "used_memory_startup": &m.startup, "shards": &m.shards}
 	for line := range strings.Lines(info) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
 		switch {
@@ -31,10 +36,13 @@ func parseMemory(info string) memoryInfo {
 			m.replicas = true
 		case strings.HasPrefix(name, "db") && strings.HasPrefix(value, "keys="):
 			m.empty = false
-		case strings.HasPrefix(name, "group") && name != "group0" && strings.Contains(value, "serving=true"):
-			groups++
+		case strings.HasPrefix(name, "group") && name != "group0":
+			if local++; strings.Contains(value, "serving=true") {
+				groups++
+			}
 		}
 	}
+	m.remote = max(0, m.shards-local)
 	if !m.replicas {
 		m.limit *= max(1, groups)
 	}
@@ -69,10 +77,11 @@ func (r *restoring) enoughMemory(c *conn) error {
 	if r.o.Flush {
 		m.used, m.empty = m.startup, true
 	}
-	need := int64(0)
+	var need, persistent int64
 	for slot := range hashslot.Count {
 		if r.top.of(slot) == c.addr || m.replicas && r.top.copies(slot, c.addr) {
 			need += r.needs.memory[slot]
+			persistent += r.needs.persistent[slot]
 		}
 	}
 	free := max(0, m.limit-m.used)
@@ -85,6 +94,13 @@ func (r *restoring) enoughMemory(c *conn) error {
 		}
 		return nil
 	}
+	// An empty server with noeviction gets the stricter check below. Without Replace, existing keys
+	// are skipped, so the others may fit.
+	if m.empty && m.policy != "noeviction" || !m.empty && r.o.Replace {
+		if err := m.checkPersistent(c.addr, persistent); err != nil {
+			return err
+		}
+	}
 	short := fmt.Sprintf("%s: the keys need about %s of memory, but only %s is free below maxmemory", c.addr, Size(need), Size(free))
 	switch {
 	case m.policy != "noeviction":
@@ -95,4 +111,63 @@ func (r *restoring) enoughMemory(c *conn) error {
 		return tooLarge{short, need, free}
 	}
 	return nil
+}
+
+// checkPersistent returns an error if keys without a TTL, of the given total size, would not fit
+// even into an empty server. It checks only Quorate, because Redis may need less than the estimate.
+func (m memoryInfo) checkPersistent(addr string, size int64) error {
+	if m.remote > 0 {
+		size -= size / m.shards * m.remote
+	}
+	capacity := max(0, m.limit-m.startup)
+	if !m.replicas || size <= capacity || strings.HasPrefix(m.policy, "allkeys-") {
+		return nil
+	}
+	return tooLarge{fmt.Sprintf("%s: the keys without a TTL need about %s of memory, but only %s is free below maxmemory, "+
+		"and the policy %s cannot evict them: raise the memory limit", addr, Size(size), Size(capacity), m.policy), size, capacity}
+}
+
+// addMemory adds the memory of the source's next key.
+func (n *needs) addMemory(rec *rdb.Record) {
+	slot, size := hashslot.Of(rec.Key), int64(keyspace.KeyCost(len(rec.Key))+rec.Value.MemUsage())
+	n.memory[slot] += size
+	n.persistent[n.lastSlot] += n.lastBytes
+	if n.lastSlot, n.lastBytes = slot, 0; rec.ExpireAt == 0 && !hasExpiredFields(&rec.Value) {
+		n.lastBytes = size
+	}
+}
+
+// hasExpiredFields reports whether v is a hash that the server will shrink or delete at once.
+func hasExpiredFields(v *keyspace.Value) (found bool) {
+	if v.Kind() == keyspace.KindHash {
+		now := time.Now().UnixMilli()
+		v.Hash().EachTimed(func(_, _ []byte, at int64) bool {
+			found = at != 0 && at <= now
+			return !found
+		})
+	}
+	return found
+}
+
+// encodingLimits returns the sizes up to which the server uses compact encodings, which need much
+// less memory. It returns the defaults if the user may not ask.
+func (t *topology) encodingLimits(ctx context.Context) (*keyspace.Limits, error) {
+	l := keyspace.DefaultLimits()
+	fields := map[string]*int{
+		"hash-max-listpack-entries": &l.HashMaxListpackEntries, "hash-max-listpack-value": &l.HashMaxListpackValue,
+		"zset-max-listpack-entries": &l.ZsetMaxListpackEntries, "zset-max-listpack-value": &l.ZsetMaxListpackValue,
+		"set-max-intset-entries": &l.SetMaxIntsetEntries,
+	}
+	return &l, t.anywhere(ctx, func(c *conn) error {
+		config, err := c.do("CONFIG", "GET", "*-max-*")
+		if isRefusal(err) {
+			return nil
+		}
+		for name, field := range fields {
+			if n, err := strconv.Atoi(string(config.Field(name).Text)); err == nil {
+				*field = n
+			}
+		}
+		return err
+	})
 }

@@ -93,10 +93,14 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 	if r.captures.existing, err = r.top.visibleCaptures(ctx, "they are not checked against the backup"); err != nil {
 		return nil, err
 	}
+	if s.limits, err = r.top.encodingLimits(ctx); err != nil {
+		return nil, err
+	}
 	show.begin("check", s.size)
 	if r.done.Contents, err = s.read(ctx, show, r.measure); err != nil {
 		return nil, err
 	}
+	s.limits = nil // Only the estimate of memory needs them.
 	r.done.Manifest = s.manifest
 	if len(r.needs.large) > 0 {
 		runtime.GC() // else large values stay in memory beside those that are read next
@@ -116,6 +120,9 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 		return nil, err
 	}
 	if o.Flush {
+		if err := r.checkRegionBeforeFlush(ctx); err != nil {
+			return nil, err
+		}
 		r.warnOfFlushedIndexes(ctx)
 		if err := r.top.flush(ctx); err != nil {
 			return nil, err
@@ -140,7 +147,7 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 // largest returns the size from which values are sent in pieces: what was asked for, or
 // less where the server takes less.
 func (r *restoring) largest(ctx context.Context) (int64, error) {
-	size := cmp.Or(r.o.LargeFrom, 32<<20)
+	size := cmp.Or(r.o.LargeFrom, defaultLargeFrom)
 	c, err := r.o.To.dial(ctx, r.o.To.Addr)
 	if err != nil {
 		return 0, err

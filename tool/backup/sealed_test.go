@@ -14,6 +14,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/quorate/quorate/agekeys"
+	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
@@ -119,7 +120,7 @@ func TestSealedDamaged(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.identities = []age.Identity{key}
-		_, err = s.read(t.Context(), newProgress(io.Discard), nothing)
+		_, err = s.read(t.Context(), newProgress(io.Discard), func(*rdb.Record, int64) error { return nil })
 		return err
 	}
 	whole := sealed.Bytes()

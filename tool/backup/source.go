@@ -34,6 +34,8 @@ type source struct {
 	identities    []age.Identity
 	warnedModules bool // about skipped data of Redis modules
 	unique        bool // no key is there twice; backups that a manifest describes are always so
+	// limits decide the encodings of decoded values. Nil selects the defaults.
+	limits *keyspace.Limits
 }
 
 // maxManifest bounds what is read as a manifest: that of a shard has some hundred bytes.
@@ -165,9 +167,6 @@ func (s *source) whatElse(ctx context.Context) error {
 // visitor is shown a record and how many bytes it has at least.
 type visitor func(rec *rdb.Record, size int64) error
 
-// nothing is a visitor for whom it is enough that everything is checked.
-func nothing(*rdb.Record, int64) error { return nil }
-
 // Contents is what was found in a source.
 type Contents struct {
 	Keys, Expires int64
@@ -237,7 +236,7 @@ func (s *source) readFile(ctx context.Context, name string, p *Part, show *progr
 	}
 	d := rdb.NewDecoder(in)
 	limits := keyspace.DefaultLimits()
-	d.Limits, d.Lenient, d.Newer = &limits, p == nil, true
+	d.Limits, d.Lenient, d.Newer = cmp.Or(s.limits, &limits), p == nil, true
 	var modules rdb.Modules
 	for {
 		before := d.Offset()

@@ -1,0 +1,89 @@
+package backup
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/fsm/catalog"
+)
+
+// A secondary region forwards writes and FLUSHALL to the primary region, but refuses to define
+// search indexes and captures. The checks prefer the restore's own command families, because the
+// user may have no permission for REGIONS.
+
+// secondaryRefusal starts the error reply of a secondary region.
+const secondaryRefusal = "ERR this is not the primary region"
+
+var errSecondary = errors.New("the server is a secondary region, which cannot create the backup's " +
+	"search indexes or captures: restore in the primary region")
+
+// checkRegion returns errSecondary if the server would refuse the planned indexes or captures. It
+// drops names that do not exist, which has no effect.
+func (r *restoring) checkRegion(ctx context.Context) error {
+	if len(r.captures.create) > 0 {
+		c := r.captures.create[0]
+		if err := r.regionError(ctx, r.top.inDatabase(ctx, c.DB, "CHANGES", "DROP", rand.Text())); err != nil {
+			return err
+		}
+	}
+	p := &r.indexes
+	if len(p.create) == 0 || p.unlisted != nil || !r.o.Flush && !slices.ContainsFunc(p.create, p.changes) {
+		return nil
+	}
+	err := r.top.inDatabase(ctx, p.create[0].DB, "FT.DROPINDEX", rand.Text())
+	p.regionUnknown = refusedWith(err, "NOPERM")
+	return r.regionError(ctx, err)
+}
+
+// checkRegionBeforeFlush replaces checkRegion for a user who may not drop indexes. It creates an
+// empty index, so the flush must follow immediately.
+func (r *restoring) checkRegionBeforeFlush(ctx context.Context) error {
+	if !r.indexes.regionUnknown {
+		return nil
+	}
+	name := "quorate-restore:" + rand.Text()
+	err := r.regionError(ctx, r.top.inDatabase(ctx, r.indexes.create[0].DB, "FT.CREATE", name, "PREFIX", "1", name, "SCHEMA", "x", "TAG"))
+	if errors.Is(err, errSecondary) {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
+	return err
+}
+
+// regionError interprets the reply to a check. Other permanent refusals are expected.
+func (r *restoring) regionError(ctx context.Context, err error) error {
+	switch {
+	case refusedWith(err, secondaryRefusal):
+		return errSecondary
+	case refusedWith(err, "ERR another region manages indexes") && r.o.Flush && len(r.indexes.existing) > 0:
+		return r.top.anywhere(ctx, checkFlushIsLocal)
+	case isRefusal(err) && !isPassing(err):
+		return nil
+	}
+	return err
+}
+
+// checkFlushIsLocal is for a region that writes keys but does not manage indexes. Its flush keeps
+// the indexes only if all regions write the pattern *. Otherwise it is forwarded, and drops them.
+func checkFlushIsLocal(c *conn) error {
+	status, err := c.do("REGIONS")
+	if refusedWith(err, "NOPERM") {
+		return nil
+	}
+	for _, home := range status.Field("homes").Elems {
+		if string(home.Field("pattern").Text) == "*" && string(home.Field("region").Text) != "ALL" {
+			return errSecondary
+		}
+	}
+	return err
+}
+
+// changes reports whether restoring x writes to the server's existing definitions.
+func (p *indexPlan) changes(x catalog.Index) bool {
+	return len(x.Synonyms) > 0 || slices.ContainsFunc(x.Names(), func(name string) bool {
+		at := catalog.FindIndex(p.existing, x.DB, name)
+		return at < 0 || !sameIndex(x)(p.existing[at])
+	})
+}
