@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -51,6 +52,7 @@ type command struct {
 	rejected bool     // it could not be queued in a transaction
 	keys     []string // if it is audited
 	outcome  string   // "ok", "error" or "unknown"; empty if it was not executed
+	wrapped  *command // the innermost command of ONCE or FENCE; its args share memory with these
 }
 
 var errChanged = &state.Problem{Code: "value_changed", Text: "the key was changed or deleted in the meantime, so nothing was saved: reload it", Busy: true}
@@ -60,15 +62,44 @@ func parse(line string, known map[string]*commandInfo) (*command, error) {
 	if err != nil || len(args) == 0 {
 		return nil, state.Invalid("invalid_param", "the command is empty or has unbalanced quotes")
 	}
+	name := nameOf(args, known)
+	if known[name] == nil {
+		return nil, state.Invalid("unknown_command", "unknown command or subcommand")
+	}
+	c := &command{name: name, args: args, changes: !known[name].readOnly && !slices.Contains(queries, name)}
+	if inner := unwrap(args); len(inner) < len(args) {
+		c.wrapped = &command{name: nameOf(inner, known), args: inner}
+	}
+	return c, nil
+}
+
+// nameOf returns the name that a command would have in the catalog.
+func nameOf(args []string, known map[string]*commandInfo) string {
 	name := strings.ToUpper(args[0])
 	if info := known[name]; info != nil && info.container && len(args) > 1 {
 		name += " " + strings.ToUpper(args[1])
 	}
-	if known[name] == nil {
-		return nil, state.Invalid("unknown_command", "unknown command or subcommand")
-	}
-	return &command{name: name, args: args, changes: !known[name].readOnly && !slices.Contains(queries, name)}, nil
+	return name
 }
+
+// unwrap removes every leading "ONCE id" and "FENCE key token [ATTACH]" that a command follows.
+func unwrap(args []string) []string {
+	for {
+		switch name := strings.ToUpper(args[0]); {
+		case name == "ONCE" && len(args) > 2:
+			args = args[2:]
+		case name == "FENCE" && len(args) > 4 && strings.EqualFold(args[3], "ATTACH"):
+			args = args[4:]
+		case name == "FENCE" && len(args) > 3:
+			args = args[3:]
+		default:
+			return args
+		}
+	}
+}
+
+// innermost returns the command that c wraps, or else c. The limits of a request apply to it.
+func (c *command) innermost() *command { return cmp.Or(c.wrapped, c) }
 
 // prepare parses and checks all commands of a request, before any of them runs.
 func (a *api) prepare(r *route.Request, in *commandsRequest) (all []*command, err error) {
@@ -158,7 +189,7 @@ func (c *client) run(in *commandsRequest, all []*command, out *commandsResponse)
 		if err != nil {
 			return err
 		}
-		if r.kind != typeError && slices.Contains(streaming, one.name) {
+		if r.kind != typeError && slices.Contains(streaming, one.innermost().name) {
 			c.listen(out)
 		}
 	}

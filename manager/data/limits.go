@@ -41,7 +41,11 @@ var (
 
 // check returns why a command may not run as part of a request.
 func (c *command) check(in *commandsRequest) error {
+	outer, c := c, c.innermost()
 	switch {
+	case c != outer && c.name == "MULTI":
+		return state.Invalid("command_not_supported", "%s with MULTI is not available here, so no transaction was started "+
+			"and further commands run immediately: use redis-cli", outer.name)
 	case slices.Contains(stateful, c.name):
 		return state.Invalid("command_not_supported", "%s is not available here, because each request uses a new connection: use redis-cli", c.name)
 	case slices.Contains(streaming, c.name) && (len(in.Commands) > 1 || in.Transaction || in.Expect != nil):
@@ -55,6 +59,7 @@ func (c *command) check(in *commandsRequest) error {
 // limitTimeout lowers the timeout of a blocking command to maxWait, and reports whether it did.
 // Closing the connection instead could lose an element that is popped at that moment.
 func (c *command) limitTimeout() bool {
+	c = c.innermost()
 	at, limit := len(c.args)-1, maxWait.Seconds()
 	switch c.name {
 	case "BLPOP", "BRPOP", "BLMOVE", "BRPOPLPUSH", "BZPOPMIN", "BZPOPMAX":

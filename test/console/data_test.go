@@ -74,6 +74,8 @@ func (b *browser) data(all []*machine) {
 		b.press("Memory analysis", "Analyze")
 		b.says("were examined", "user:*2,000", "t:large")
 		b.press("Command prompt")
+		b.run("FENCE leader 1 MULTI", "no transaction was started")
+		b.run(`ONCE "an id" FENCE leader 1 AUTH secret`, "select Change user")
 		b.run("MULTI", "OK")
 		b.run(`SET audited "a secret value"`, "QUEUED")
 		b.run("EXEC", "1) OK")

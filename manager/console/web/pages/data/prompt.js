@@ -36,8 +36,15 @@ const verbatim = /^(INFO|LOLWUT|CLIENT (LIST|INFO)|CLUSTER (INFO|NODES)|\w+ (DOC
 // The manager returns these errors before it sends any command.
 const rejections = ['unknown_command', 'command_not_supported', 'invalid_param']
 
+// isLogin reports whether a line is AUTH or HELLO, also inside ONCE and FENCE.
+function isLogin(text) {
+	const words = (text.toUpperCase().match(/(?:"(?:\\.|[^"\\])*"|'(?:\\'|[^'])*'|\S)+/g) ?? []).map(word => word.replace(/["']/g, ''))
+	while (words[0] === 'ONCE' || words[0] === 'FENCE') words.splice(0, words[0] === 'ONCE' ? 2 : words[3] === 'ATTACH' ? 4 : 3)
+	return ['AUTH', 'HELLO'].includes(words[0])
+}
+
 // refuseLogin answers AUTH and HELLO, which may contain a password and are never sent.
-const refuseLogin = words => words.includes('AUTH') ? '(error) To log in as another user, select Change user.'
+const refuseLogin = text => /\bAUTH\b/i.test(text) ? '(error) To log in as another user, select Change user.'
 	: '(error) HELLO is not available here, because the prompt always uses RESP2. For RESP3, use redis-cli -3.'
 
 /** prompt returns the tool. @param {import('./session.js').Session} session */
@@ -123,7 +130,7 @@ export function prompt(session) {
 
 	async function onsubmit(e) {
 		e.preventDefault()
-		const text = input.value.trim(), result = h('pre.wrapped', 'Running…'), secret = ['AUTH', 'HELLO'].includes(wordsOf(text)[0])
+		const text = input.value.trim(), result = h('pre.wrapped', 'Running…'), secret = isLogin(text)
 		if (!text) return
 		if (!secret && text !== history.at(-1) && history.push(text) > maxEntries) history.shift()
 		position = history.length
@@ -133,7 +140,7 @@ export function prompt(session) {
 		output.append(h('div', h('pre.wrapped.typed', queue ? '(TX)> ' : '> ', secret ? wordsOf(text)[0] + ' …' : text), result))
 		if (output.children.length > maxEntries) output.firstChild.remove()
 		output.scrollTop = output.scrollHeight
-		previous = previous.then(() => secret ? refuseLogin(wordsOf(text)) : run(text)).catch(error => sentence(error) ? '(error) ' + sentence(error) : '(canceled)')
+		previous = previous.then(() => secret ? refuseLogin(text) : run(text)).catch(error => sentence(error) ? '(error) ' + sentence(error) : '(canceled)')
 		const reply = await previous
 		result.textContent = reply.slice(0, maxOutput) + (reply.length > maxOutput ? '\n(The rest of the reply is not shown.)' : '')
 		result.classList.toggle('failed', reply.startsWith('(error)'))
