@@ -45,6 +45,9 @@ func managerAction(c *call) action {
 			if err != nil {
 				return f.failed(err)
 			}
+			if f.json {
+				return f.print(map[string]string{"log": text})
+			}
 			for line := range strings.Lines(text) {
 				fmt.Fprintln(out, remote.Clean(strings.TrimRight(line, "\r\n")))
 			}

@@ -80,17 +80,19 @@ func (e inOurWords) Unwrap() error { return e.error }
 
 func (f *askFlags) tell(text string) { fmt.Fprintln(f.progress, remote.InOurWords(text)) }
 
-// answer prints what the API says at a path, or a text if JSON isn't wanted.
+// answer prints text. With --json it prints the resource at path instead or, if path is empty, the
+// response to the command's change.
 func (f *askFlags) answer(ctx context.Context, c *remote.Client, path, text string) error {
 	if !f.json {
 		_, err := fmt.Fprintln(f.out, remote.InOurWords(text))
 		return err
 	}
-	raw := json.RawMessage("{}")
-	if path != "" {
-		if err := c.Ask(ctx, http.MethodGet, path, nil, &raw); err != nil {
-			return err
-		}
+	if path == "" {
+		return f.print(c.LastChange())
+	}
+	var raw json.RawMessage
+	if err := c.Ask(ctx, http.MethodGet, path, nil, &raw); err != nil {
+		return err
 	}
 	return f.print(raw)
 }

@@ -16,8 +16,11 @@ func managerRecover(c *call) action {
 			return f.failed(err)
 		}
 		if *yes {
-			if err := c.Recover(ctx, f.wait, f.tell); err != nil || !f.wait {
+			if err := c.Recover(ctx, f.wait, f.tell); err != nil {
 				return f.failed(err)
+			}
+			if !f.wait {
+				return f.printIf(f.json, c.LastChange())
 			}
 			return f.failed(f.show(ctx, ""))
 		}

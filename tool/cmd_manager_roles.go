@@ -44,11 +44,8 @@ func (f *askFlags) chosen(ctx context.Context, choose, fresh bool, whose string)
 
 // says prints what was done, and a password that was drawn.
 func (f *askFlags) says(ctx context.Context, c *remote.Client, text, drawn string) error {
-	if drawn == "" {
+	if drawn == "" || f.json { // The response includes the password.
 		return f.answer(ctx, c, "", text)
-	}
-	if f.json {
-		return f.print(map[string]string{"password": drawn})
 	}
 	_, err := fmt.Fprintf(f.out, "%s The password is shown only once: %s\n", text, drawn)
 	return err

@@ -82,6 +82,16 @@ func group(cmd *cobra.Command, verbs ...*cobra.Command) *cobra.Command {
 	return cmd
 }
 
+// ignoresEmptyKey is the annotation that ignoreEmpty sets.
+const ignoresEmptyKey = "ignores-empty"
+
+// ignoreEmpty makes cmd ignore empty arguments, such as unset shell variables. Only commands that
+// accepted them in release 0.6.0 do so: elsewhere, dropping one would shift the other arguments.
+func ignoreEmpty(cmd *cobra.Command) *cobra.Command {
+	cmd.Annotations = map[string]string{ignoresEmptyKey: "true"}
+	return cmd
+}
+
 // passThrough makes cmd hand its arguments to run exactly as they were typed.
 func passThrough(run action, cmd *cobra.Command) *cobra.Command {
 	cmd.DisableFlagParsing = true

@@ -25,7 +25,9 @@ func databaseCommand() *cobra.Command {
 // databaseLifecycleCommands create, change and delete databases.
 func databaseLifecycleCommands() []*cobra.Command {
 	return []*cobra.Command{
-		verb(managerDatabase, "", &cobra.Command{Use: "list", Short: "List the databases", Example: "quorate manager database list"}),
+		verb(managerDatabase, "", ignoreEmpty(&cobra.Command{
+			Use: "list", Short: "List the databases", Example: "quorate manager database list",
+		})),
 		verb(managerDatabase, databaseSettings+" of", &cobra.Command{
 			Use: "create NAME", Short: "Create a database",
 			Example: `# Create a replicated database with a password

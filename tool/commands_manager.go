@@ -106,11 +106,11 @@ func machineCommand() *cobra.Command {
 
 // authorityCommand is "quorate manager authority".
 func authorityCommand() *cobra.Command {
-	return group(showOnly("", leaf(managerAuthority, &cobra.Command{
+	return group(showOnly("", leaf(managerAuthority, ignoreEmpty(&cobra.Command{
 		Use: "authority", Short: "Show or replace the cluster's certificate authority (CA)",
 		Long:    `Without a command, it shows the CA. To replace the CA, for example after its key has leaked, run "replace", give the new ca.pem to all clients that verify certificates, and then run "retire".`,
 		Example: "quorate manager authority",
-	})),
+	}))),
 		verb(managerAuthority, "", &cobra.Command{
 			Use: "replace", Short: "Create a new CA, which is trusted alongside the old one",
 			Long:    `Clients that verify certificates need the new ca.pem before you run "quorate manager authority retire".`,
@@ -145,12 +145,14 @@ func managerLogCommand() *cobra.Command {
 // actionCommand is "quorate manager action".
 func actionCommand() *cobra.Command {
 	const number = `ACTION is a number from "quorate manager action list".`
-	return group(showOnly("", leaf(managerAction, &cobra.Command{
+	return group(showOnly("", leaf(managerAction, ignoreEmpty(&cobra.Command{
 		Use: "action", Short: "Follow and cancel long-running operations",
 		Long:    "An action is an operation that takes time, such as changing a database or removing a machine. A job is an action that runs as a process of its own, such as a backup. Without a command, it lists the actions.",
 		Example: "quorate manager action",
-	})),
-		verb(managerAction, "", &cobra.Command{Use: "list", Short: "List current and recent actions", Example: "quorate manager action list"}),
+	}))),
+		verb(managerAction, "", ignoreEmpty(&cobra.Command{
+			Use: "list", Short: "List current and recent actions", Example: "quorate manager action list",
+		})),
 		verb(managerAction, "", &cobra.Command{
 			Use: "log ACTION", Short: "Show a job's output", Long: number, Example: "quorate manager action log 17",
 		}),

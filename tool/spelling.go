@@ -75,6 +75,9 @@ func findVerb(cmd *cobra.Command, args []string) (next *cobra.Command, rest []st
 			}
 			continue
 		}
+		if args[i] == "" && cmd.Annotations[ignoresEmptyKey] != "" {
+			break
+		}
 		if next = child(cmd, args[i]); next == nil {
 			return nil, nil, unknownVerb(cmd, args[i], i == 0)
 		}
@@ -122,6 +125,9 @@ func respellOptions(cmd *cobra.Command, args []string) ([]string, error) {
 			options = append(options, "--"+f.Name, args[i])
 		}
 		afterWord = false
+	}
+	if cmd.Annotations[ignoresEmptyKey] != "" {
+		words = slices.DeleteFunc(words, func(word string) bool { return word == "" })
 	}
 	return slices.Concat(options, []string{"--"}, words), nil
 }

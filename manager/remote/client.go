@@ -17,6 +17,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/manager/local"
@@ -44,8 +45,18 @@ type Client struct {
 	http           *http.Client
 	base           string
 	user, password string
-	where          string // for people
-	own            bool   // it is reached by its socket
+	where          string       // for people
+	own            bool         // it is reached by its socket
+	lastChange     atomic.Value // json.RawMessage; see LastChange
+}
+
+// LastChange returns the response to the last successful request other than a GET. It returns an
+// empty object if there was no such request, or if the response was not a JSON object.
+func (c *Client) LastChange() json.RawMessage {
+	if body, _ := c.lastChange.Load().(json.RawMessage); json.Valid(body) && body[0] == '{' {
+		return body
+	}
+	return json.RawMessage("{}")
 }
 
 // Open returns a client, which connects when it is used.
@@ -173,6 +184,9 @@ func (c *Client) exchange(ctx context.Context, method, path string, header http.
 	}
 	if resp.StatusCode != http.StatusOK {
 		return "", refused(c, resp, b)
+	}
+	if method != http.MethodGet {
+		c.lastChange.Store(json.RawMessage(bytes.TrimSpace(b)))
 	}
 	if out == nil {
 		return resp.Header.Get("ETag"), nil
