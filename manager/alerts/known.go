@@ -70,6 +70,7 @@ func knownOf(now *survey.Survey, d *state.Database) health.Database {
 	w := &d.Wanted
 	one := health.Database{ID: d.ID, Name: w.Name, Settled: d.Status == state.Active, Status: string(d.Status), Progress: now.Progress(d), Reason: d.Reason,
 		Limit: w.Memory(), Cache: strings.HasPrefix(w.Eviction, "allkeys-"), Replicated: w.Replicated, Open: len(w.Passwords) == 0 && !w.Closed && len(w.Certificates) == 0}
+	one.UsersProblem = d.UsersProblem
 	if w.Shown != nil {
 		one.CertificateEnds = w.Shown.Ends()
 	}

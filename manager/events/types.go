@@ -68,6 +68,8 @@ var (
 	FailoverFailed        = declare("bdb_failover_failed", Warning, "")
 	MigrationRequested    = declare("bdb_migration_requested", Info, "migration of a replica to this machine was requested")
 	UsersLimited          = declare("bdb_users_limited", Info, "")
+	UsersRejected         = declare("bdb_users_rejected", Error, "")
+	UsersAccepted         = declare("bdb_users_accepted", Info, "the database no longer rejects any user's ACL rules")
 	RecoveryStarted       = declare("bdb_recovery_started", Warning, "")
 	DatabaseRecovered     = declare("bdb_recovered", Warning, "")
 	AdoptionStarted       = declare("bdb_adoption_started", Info, "adopting a server as a database")

@@ -47,6 +47,8 @@ type Database struct {
 	LossAt time.Time
 	// Regions is how these are; nil: it has none, or doesn't say it.
 	Regions *roster.Status
+	// UsersProblem explains why some users cannot connect, in words that follow the name, or is "".
+	UsersProblem string
 }
 
 // Backup is how the backups of a database are that are made by themselves.
@@ -174,6 +176,9 @@ func (c *Cluster) database(d *Database) (all []Finding) {
 		}
 		add(Info, "changing", "", "is %s%s: %s", d.Status, far, strings.TrimSuffix(d.Reason, "."))
 		all[len(all)-1].Text += "."
+	}
+	if d.UsersProblem != "" {
+		add(Warning, "users_rejected", "Remove the rule from the ACL, or run: quorate manager database upgrade "+d.Name, "%s.", d.UsersProblem)
 	}
 	if d.Loss != "" && c.Now.Sub(d.LossAt) < lossShown {
 		add(Info, "recovered", "", "%s.", strings.TrimSuffix(d.Loss, "."))

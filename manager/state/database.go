@@ -63,6 +63,9 @@ type Database struct {
 	Gone    []string  `json:"gone,omitempty"`
 	// Loss is what its last recovery has cost; nil: there was none.
 	Loss *Loss `json:"loss,omitempty"`
+	// UsersProblem explains why some users cannot connect, in words that follow the database's name.
+	// It needs no format level: if an older manager drops it, the leading manager writes it again.
+	UsersProblem string `json:"users_problem,omitempty"`
 }
 
 // Wanted is what people can want of a database.

@@ -19,8 +19,9 @@ import (
 // fake is a cluster whose databases note what they are told.
 type fake struct {
 	*clustertest.Cluster
-	told []string
-	down bool
+	told     []string
+	down     bool
+	upgraded bool // the databases accept +@later
 }
 
 func (f *fake) Command(_ context.Context, _ *state.State, _ *state.Database, _ *state.Member, commands ...[]any) ([]string, error) {
@@ -39,7 +40,7 @@ func (f *fake) Operate(_ context.Context, _ *state.State, _ *state.Database, _ *
 		return nil, errors.New("it doesn't answer")
 	}
 	for _, c := range commands {
-		if slices.Contains(c, any("+@later")) {
+		if slices.Contains(c, any("+@later")) && !f.upgraded {
 			return nil, errors.New("ACL: ERR Error in ACL SETUSER modifier '+@later': Unknown command or category name in ACL")
 		}
 		f.told = append(f.told, fmt.Sprint(c[1], " ", c[2]))

@@ -14,7 +14,7 @@ const words = {
 	cluster_quorum_lost: 'Majority lost', cluster_multiple_nodes_down: 'Machines down', cluster_even_node_count: 'Even machine count', cluster_too_few_nodes_for_replication: 'Too few machines',
 	cluster_node_joined: 'Machine joined', cluster_node_remove_completed: 'Machine removed', bdb_proxy_cert_expiring_soon: 'Certificate expiry',
 	bdb_size: 'Nearly full', bdb_high_throughput: 'High throughput', bdb_low_throughput: 'Low throughput', bdb_high_latency: 'High latency', bdb_long_running_action: 'Long action',
-	bdb_backup_delayed: 'Backup delayed', bdb_log_archive_failing: 'Log archive failing', bdb_restore_test_failing: 'Restore test failed', bdb_capture_backlog: 'Capture backlog',
+	bdb_backup_delayed: 'Backup delayed', bdb_log_archive_failing: 'Log archive failing', bdb_restore_test_failing: 'Restore test failed', bdb_capture_backlog: 'Capture backlog', users_rejected: 'ACL rejected',
 	bdb_replica_src_high_syncer_lag: 'Replication lag', bdb_replica_src_syncer_connection_error: 'Region unreachable', bdb_replica_src_syncer_general_error: 'Region out of sync',
 }
 const under = {pending: 'Creating', 'active-change-pending': 'Updating', 'delete-pending': 'Deleting', 'import-pending': 'Importing', 'creation-failed': 'Creation failed', recovery: 'Recovering'}
