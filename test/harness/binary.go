@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
+	"syscall"
 
 	"github.com/quorate/quorate/internal/keycost"
 	"github.com/quorate/quorate/internal/slab"
@@ -91,6 +92,11 @@ func Build(name string, flags ...string) (string, error) {
 	// Built aside and renamed, so that packages tested in parallel, or a node
 	// that is running from bin/, never see half a file.
 	final := filepath.Join(root, "bin", name)
+	lock, err := lockBuild(final)
+	if err != nil {
+		return "", err
+	}
+	defer lock.Close()
 	aside := fmt.Sprintf("%s.%d", final, os.Getpid())
 	// The file is new after each run, even if its content isn't: so "go test" never takes results of tests from its cache that
 	// were made with an earlier server, which isn't part of the test's program.
@@ -105,4 +111,20 @@ func Build(name string, flags ...string) (string, error) {
 		return "", errors.Join(fmt.Errorf("build %s: %w\n%s", name, err, out), os.RemoveAll(aside))
 	}
 	return final, os.Rename(aside, final)
+}
+
+// lockBuild waits until no other process is building path, so that test packages that start
+// together do not all compile and link the same program. Closing the file releases the lock.
+func lockBuild(path string) (*os.File, error) {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return nil, err
+	}
+	f, err := os.Create(path + ".lock")
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX); err != nil {
+		return nil, errors.Join(fmt.Errorf("lock %s: %w", f.Name(), err), f.Close())
+	}
+	return f, nil
 }

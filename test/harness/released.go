@@ -7,16 +7,18 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
+	"testing"
 )
 
 // Commits of releases.
 const (
-	FirstRelease = "6b3bfde"
-	ThirdRelease = "39f6c8a" // the first one with a manager
+	FirstRelease    = "6b3bfde"
+	ThirdRelease    = "39f6c8a" // the first one with a manager
+	PreviousRelease = "049ea04" // 0.7.0
 )
 
 // ErrNoHistory is returned by Released where git or the commit isn't there.
-var ErrNoHistory = errors.New("the first release can't be built: there is no git history with it")
+var ErrNoHistory = errors.New("cannot build an earlier release: use a clone with the full git history")
 
 // Released returns the program of the first release, built from the history once.
 var Released = sync.OnceValues(func() (string, error) { return ReleasedAt(FirstRelease) })
@@ -28,6 +30,11 @@ func ReleasedAt(commit string) (string, error) {
 		return "", err
 	}
 	path := filepath.Join(root, "bin", "quorate-"+commit)
+	lock, err := lockBuild(path)
+	if err != nil {
+		return "", err
+	}
+	defer lock.Close()
 	if _, err := os.Stat(path); err == nil {
 		return path, nil
 	}
@@ -40,11 +47,26 @@ func ReleasedAt(commit string) (string, error) {
 	}
 	defer os.RemoveAll(source)
 	aside := fmt.Sprintf("%s.%d", path, os.Getpid())
-	build := exec.Command("sh", "-ec", `git -C "$1" archive "$2" | tar -x -C "$3"; cd "$3"; go build -buildvcs=false -o "$4" .`,
+	// Without its profile, a release shares all unchanged packages with the current build.
+	build := exec.Command("sh", "-ec", `git -C "$1" archive "$2" | tar -x -C "$3"; cd "$3"
+		go build -buildvcs=false -pgo=off -tags= -ldflags="-s -w" -o "$4" .`,
 		"build", root, commit, source, aside)
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build the first release: %w\n%s", err, out)
+		return "", fmt.Errorf("build release %s: %w\n%s", commit, err, out)
 	}
 	return path, os.Rename(aside, path)
+}
+
+// Previous returns the program of the previous release. It skips the test without a git history.
+func Previous(tb testing.TB) string {
+	tb.Helper()
+	path, err := ReleasedAt(PreviousRelease)
+	if errors.Is(err, ErrNoHistory) {
+		tb.Skip(err)
+	}
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return path
 }

@@ -133,10 +133,17 @@ type region struct {
 
 func start(t *testing.T, name string, nodes int, args ...string) *region {
 	t.Helper()
+	return startBinary(t, "", name, nodes, args...)
+}
+
+// startBinary is like start, but runs the given program unless it is empty.
+func startBinary(t *testing.T, binary, name string, nodes int, args ...string) *region {
+	t.Helper()
 	r := &region{t: t, name: name, gate: newGate(t), clock: filepath.Join(t.TempDir(), "clock")}
 	r.Cluster = harness.New(t, harness.Options{Kind: answering{harness.Quorate{Plain: nodes > 1}}, Nodes: nodes, Loopback: true,
-		Env:  []string{"QUORATE_FAULT_CLOCK=" + r.clock},
-		Args: append([]string{"--quorate-region-secret", secret, "--quorate-region-addresses", r.gate.addr(), "--enable-debug-command", "yes"}, args...)})
+		Binary: binary,
+		Env:    []string{"QUORATE_FAULT_CLOCK=" + r.clock},
+		Args:   append([]string{"--quorate-region-secret", secret, "--quorate-region-addresses", r.gate.addr(), "--enable-debug-command", "yes"}, args...)})
 	addrs := r.Addrs()
 	r.gate.to.Store(&addrs)
 	return r
