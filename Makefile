@@ -2,7 +2,6 @@
 GO ?= go
 MODULE := github.com/quorate/quorate
 
-# The server, vet, the tests and staticcheck share one configuration, so packages are compiled once.
 # Without cgo, the server is a static binary. Only the race detector needs cgo.
 export CGO_ENABLED := 0
 # With -trimpath, all checkouts on a machine share their compiled packages.
@@ -10,29 +9,25 @@ export GOFLAGS := $(filter-out -trimpath,$(GOFLAGS)) -trimpath
 # This tag enables store/fault and internal/planted, and overwrites freed memory. Tests only.
 HOOKS := -tags=hooks
 
-# The profile default.pgo makes the server about 10% faster, but causes every package to be compiled
-# again. Tests are built without it, and without version control information, which needs git.
-# Compiling takes longer than the unit tests, so they are also built without debug information, and
-# without inlining in packages whose speed does not matter to them. The compiler also collects its
-# garbage less often.
-NOT_INLINED := $(MODULE) $(addsuffix /...,$(addprefix $(MODULE)/,admin manager sentinel server tool packaging) \
-	$(addprefix $(MODULE)/test/,bench clients console containers course databases docs e2e jepsen) \
-	github.com/chromedp github.com/miekg github.com/minio github.com/redis google.golang.org)
+# There are two builds, which share no compiled packages. "make build", packages, images and
+# benchmarks use the profile default.pgo, which makes the server about 10% faster. The quick start
+# and the targets below use the quick build of scripts/goflags.sh. After the quick start, the tests
+# compile again only those packages of this module that depend on HOOKS. They omit version control
+# information, which needs git.
 ifeq ($(findstring -dwarf=false,$(GOFLAGS)),)
-test test-all servertests unittests racetests vet lint linter: export GOFLAGS := $(GOFLAGS) -pgo=off -buildvcs=false \
-	'-toolexec=env GOGC=400 GOMEMLIMIT=3GiB' -gcflags=all=-dwarf=false \
-	$(patsubst %,'-gcflags=%=-dwarf=false -l',$(NOT_INLINED))
+test test-all servertests unittests racebuild racetests vet lint linter: export GOFLAGS := $(GOFLAGS) \
+	-buildvcs=false $(shell scripts/goflags.sh)
 endif
 
 # Randomized tests use fixed seeds, except in these longer runs. See test/seeds.
 race sim databases catch compat clients upgrade e2e faults: export QUORATE_SEED ?= new
 
-.PHONY: help profile packaging-tests kubernetes build cross packages lint linter upgrade test test-all servertests unittests racetests vet race fuzz soak faults overload sim jepsen databases catch compat suites client-suites clients bench bench-failover bench-log e2e fmt
+.PHONY: help profile packaging-tests kubernetes build cross packages lint linter upgrade test test-all servertests unittests racebuild racetests failures vet race fuzz soak faults overload sim jepsen databases catch compat suites client-suites clients bench bench-failover bench-log e2e fmt
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | sort | expand -t 16
 
-build: ## build bin/quorate
+build: ## build bin/quorate with all optimizations
 	$(GO) build -o bin/quorate .
 
 profile: build ## regenerate default.pgo; run it after changing code that every command executes
@@ -50,13 +45,13 @@ RELEASED ?= linux/amd64 $(PLATFORMS)
 packages: ## build .deb and .rpm packages and tarballs in dist/ (takes minutes); RELEASED=linux/amd64 builds one platform
 	packaging/build.sh $(RELEASED)
 
-lint: ## run staticcheck on the lines changed since the first release
-	scripts/lint.sh
+lint: ## lint new and changed lines of Go, JavaScript, shell and Python
+	scripts/lint.sh $(KINDS)
 
 linter:
 	@scripts/lint.sh --install
 
-upgrade: build ## test upgrades from the first release and rollbacks under load, with clusters, plain nodes and a client library
+upgrade: build ## test upgrades from earlier releases and rollbacks under load, with clusters, plain nodes and a client library
 	$(GO) test ./test/e2e/migration -run Upgrade -e2e.long -timeout 30m -v -count=1
 	$(GO) test ./test/clients -run Upgrade -timeout 30m -v -count=1
 	$(GO) test ./test/databases -run TestFromRelease -databases.release -timeout 30m -v -count=1
@@ -70,7 +65,7 @@ UNITS = ./fsm ./node ./transport ./store/... $(filter-out $(MODULE)/test/% $(MOD
 # Three packages with servers run at a time: one of SEQUENTIAL and two of SERVERS. The end-to-end
 # packages must not overlap (see test/e2e/doc.go). The others in SEQUENTIAL balance the two lists,
 # so that both finish at about the same time.
-SEQUENTIAL := $(addprefix $(MODULE)/test/,e2e/... regions course clients)
+SEQUENTIAL := $(addprefix $(MODULE)/test/,e2e/... regions course)
 SERVERS = $(addprefix ./test/,databases console compat compat/conversation compat/sweep jepsen sim) ./packaging/linux \
 	$(filter-out $(QUICK) $(subst /...,%,$(SEQUENTIAL)),$(shell $(GO) list ./test/...))
 # The three-node test of "make test", in test/e2e/cluster.
@@ -78,12 +73,11 @@ FAILOVER := ^TestFailoverTime$$
 # These packages run again with the race detector, except for the CPU-bound tests in ALONE.
 RACED := ./node/... ./store/... ./transport/... ./config/...
 ALONE := CrashMatrix|RepairCrash|Crafted|FlippedBits|MigrateLog|BrokenDisk|FlippedIdentity|DamagedBolt|Large|Crowd|PushQueue|UnderTraffic|WitnessFiles
-# These tests in test/ are left to the targets catch, faults, e2e and databases.
-LONGER := LiesAreFound|GeneratorReaches|TestQuick|KillAtPoints|TestBrokenDisk|RoomForSnapshots|ResetDoesNotEnd|CourseClusterSecure|CourseClusterKilled|RestoreLargeOverFailure|RecoverCutOff|RecoverEmpty|TestLoss$$
-# In test-all, a failed test in one of these packages, which start servers, is retried once.
-RETRIED := /quorate/(node|transport|test/(archive|clients|compat(/.*)?|console|containers|course|databases|e2e/.*|examples|jepsen|moments|regions|sim|soak|tutorial))$$
-RUNNER := $(GO) run ./test/runner
-TESTFLAGS := $(HOOKS) -vet=off -timeout=30m
+# These tests in test/ are left to the targets catch, e2e and databases.
+LONGER := LiesAreFound|GeneratorReaches|TestQuick|RoomForSnapshots|ResetDoesNotEnd|CourseClusterSecure|CourseClusterKilled|RestoreLargeOverFailure|RecoverCutOff|RecoverEmpty|TestLoss$$
+# CI sets RUNNERFLAGS and EXTRA_TESTFLAGS.
+RUNNER := $(GO) run ./test/runner $(RUNNERFLAGS)
+TESTFLAGS := $(HOOKS) -vet=off -timeout=30m $(EXTRA_TESTFLAGS)
 SERVERFLAGS := $(TESTFLAGS) '-skip=$(LONGER)|$(FAILOVER)' -parallel=4
 
 test: vet ## run gofmt, go vet, all unit tests and a three-node failover test; needs only Go and make
@@ -95,10 +89,11 @@ test: vet ## run gofmt, go vet, all unit tests and a three-node failover test; n
 test-all: test ## run "make test", then the race detector and the tests that start servers
 	@rm -f bin/servertests.txt bin/racetests.txt
 	@$(MAKE) --no-print-directory -k -j 1 racetests servertests; status=$$?; \
-		cat bin/racetests.txt bin/servertests.txt | while read -r package name result; do case $$result in \
-			flaky) echo "FLAKY, a fault to fix: $$package $$name";; \
-			fail) echo "FAILED: $$package $$name";; \
-		esac; done; exit $$status
+		$(MAKE) --no-print-directory failures; exit $$status
+
+failures:
+	@awk '$$3 == "flaky" {print "FLAKY, a fault to fix:", $$1, $$2} \
+		$$3 == "fail" {print "FAILED:", $$1, $$2}' bin/*tests.txt
 
 unittests:
 	@mkdir -p bin; echo "Compiling and running the unit tests and the failover test"
@@ -106,14 +101,18 @@ unittests:
 
 servertests:
 	@mkdir -p bin; echo "Compiling and running the tests that start servers"
-	@$(RUNNER) -record=bin/$@.txt '-retry=$(RETRIED)' $(SERVERFLAGS) -p=1 $(SEQUENTIAL) -- $(SERVERFLAGS) -p=2 $(SERVERS)
+	@$(RUNNER) -record=bin/$@.txt -retry $(SERVERFLAGS) -p=1 $(SEQUENTIAL) -- $(SERVERFLAGS) -p=2 $(SERVERS)
+
+# Compiles the packages of racetests, without linking or running them.
+racebuild:
+	@CGO_ENABLED=1 $(GO) list $(HOOKS) -race -test -export $(RACED) >/dev/null
 
 racetests: export GORACE = suppressions=$(CURDIR)/test/race.txt
 # The race detector checks every byte of a new log segment, so these are smaller than usual.
 racetests: export QUORATE_FAULT_SEGMENT = 4194304
 racetests:
 	@mkdir -p bin; echo "Compiling and running tests with the race detector"
-	@CGO_ENABLED=1 $(RUNNER) -record=bin/$@.txt '-retry=$(RETRIED)' $(TESTFLAGS) -race -short '-skip=$(ALONE)' -p=3 -parallel=4 $(RACED)
+	@CGO_ENABLED=1 $(RUNNER) -record=bin/$@.txt -retry $(TESTFLAGS) -race -short '-skip=$(ALONE)' -p=3 -parallel=4 $(RACED)
 
 GOFMT = "$$($(GO) env GOROOT)/bin/gofmt"
 vet: ## check formatting and run go vet

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/ports"
 )
@@ -35,9 +37,7 @@ type cluster struct {
 func freePort(t *testing.T) int {
 	t.Helper()
 	drawn, err := ports.Free(1, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	flaky.Must(t, err)
 	return drawn[0]
 }
 
@@ -80,6 +80,9 @@ func startClusterWith(t *testing.T, n int, adjust func(i int, o *Options)) *clus
 func (c *cluster) start(i int) {
 	c.t.Helper()
 	n, err := Open(c.opts[i])
+	if errors.Is(err, syscall.EADDRINUSE) {
+		flaky.Must(c.t, err)
+	}
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -10,7 +10,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-source packaging/progress.sh
+source scripts/progress.sh
 
 say() { printf 'packages: %s\n' "$*"; }
 

@@ -4,7 +4,7 @@
 # interval in microseconds within which a node gets its tenth: with 1000000, it is paused for up to
 # 900 ms of each second.
 #
-#     BIN=bin/quorate LONG=600 PERIOD=1000000 scripts/busy.sh
+#     LONG=600 PERIOD=1000000 scripts/busy.sh
 #
 # In these runs, no primary changed and no write failed. The machine's two processors also had other
 # work (load average 20 to 130).
@@ -14,6 +14,7 @@
 #     10 ms in each 100 ms                                       10 min  574     2.2 s
 #     its part of one processor, which 100 other processes used   4 min   55     18 s
 set -u
+[[ -n ${BIN:-} ]] || make build || exit
 bin=$(realpath "${BIN:-bin/quorate}"); port=${PORT:-21700}; long=${LONG:-600}; period=${PERIOD:-100000}
 dir=$(mktemp -d); group=/sys/fs/cgroup/cpu/quorate-busy-$port; pids=()
 end() {

@@ -25,10 +25,15 @@ build() {
 	if [[ -e $bin ]]; then
 		say "building bin/quorate"
 	else
-		say "building bin/quorate; the first build takes several minutes"
+		say "building bin/quorate; the first build can take a few minutes"
 	fi
-	# The flags are those of "make build", so that the two share their compiled packages.
-	(cd "$root" && CGO_ENABLED=0 go build -trimpath -o bin/quorate .) || die "the build failed"
+	# The quick build shares its compiled packages with "make test", but has no fault hooks. It never
+	# replaces the optimized result of "make build".
+	local flags=-trimpath
+	[[ $(go version -m "$bin" 2>/dev/null) == *-pgo=*default.pgo* ]] || flags=$("$root/scripts/goflags.sh")
+	source "$root/scripts/progress.sh"
+	(cd "$root" && CGO_ENABLED=0 GOFLAGS="$(go env GOFLAGS) $flags" go build -v -tags= -o bin/quorate .) 2>&1 |
+		progress >&2 || die "the build failed"
 }
 
 # program prints $bin as the user would type it in the current directory.

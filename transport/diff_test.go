@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/oracle"
 	"github.com/quorate/quorate/test/ports"
 )
@@ -43,9 +44,7 @@ func startRedis(t *testing.T, args ...string) string {
 func freePort(t *testing.T) string {
 	t.Helper()
 	drawn, err := ports.Free(1, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	flaky.Must(t, err)
 	return strconv.Itoa(drawn[0])
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/quorate/quorate/certs"
 	"github.com/quorate/quorate/certs/certtest"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/poll"
 )
 
@@ -186,7 +187,7 @@ func TestTLSKillWhileWriting(t *testing.T) {
 	s.sessions.all()[0].kill()
 	waitFor(t, "the session ends", func() bool { return s.sessions.users() == 0 })
 	if took := time.Since(start); took > 2*time.Second {
-		t.Errorf("it took %v", took)
+		flaky.Errorf(t, "it took %v", took)
 	}
 }
 

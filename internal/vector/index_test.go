@@ -5,6 +5,9 @@ import (
 	"io"
 	"runtime"
 	"testing"
+	"time"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 func TestWithoutWorker(t *testing.T) {
@@ -69,7 +72,9 @@ func TestCloseDuringSearch(t *testing.T) {
 func TestDroppedIndexIsReleased(t *testing.T) {
 	x := New(Params{Dim: 1 << 15})
 	x.Add(make([]byte, 4<<15))
-	for m := x.store.memory; m.held.Load() != 0; {
+	m := x.store.memory
+	poll.True(t, time.Minute, "the memory of the index is released", func() bool {
 		runtime.GC()
-	}
+		return m.held.Load() == 0
+	})
 }

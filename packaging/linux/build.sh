@@ -7,7 +7,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
-source packaging/progress.sh
+source scripts/progress.sh
 packaging/documents.sh "$DIST/share/doc"
 find "$DIST/share/doc" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
 gzip -n -9 -k -f "$DIST"/share/man1/*.1

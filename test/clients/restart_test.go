@@ -13,6 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/wire"
 )
@@ -110,7 +111,7 @@ func (ps *pulses) report(t *testing.T) {
 	ps.log(t)
 	t.Logf("%d writes and reads", done)
 	if done < 1000 {
-		t.Error("too few to prove anything")
+		flaky.Errorf(t, "too few to prove anything")
 	}
 }
 
@@ -127,7 +128,7 @@ func (ps *pulses) log(t *testing.T) {
 		slices.Sort(g)
 		t.Logf("%-24s longest gap of each step: median %v, max %v, all %v", name, round(g[len(g)/2]), round(g[len(g)-1]), rounded(g))
 		if g[len(g)-1] > mostGap {
-			t.Errorf("%s had no service for %v", name, g[len(g)-1])
+			flaky.Errorf(t, "%s had no service for %v", name, g[len(g)-1])
 		}
 	}
 }

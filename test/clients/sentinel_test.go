@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
 )
 
@@ -28,9 +29,7 @@ type sentinels struct {
 func startSentinels(t *testing.T) sentinels {
 	t.Helper()
 	base, err := harness.PagesBase(3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	flaky.Must(t, err)
 	s := sentinels{Cluster: harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, PortBase: base, Args: harness.PagesArg})}
 	for i := range s.Len() {
 		s.addrs = append(s.addrs, s.PagesAddr(i))

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
@@ -32,9 +33,7 @@ const (
 func startWatched(t *testing.T, binary string, args ...string) *watched {
 	t.Helper()
 	ports, err := harness.FreePorts(6, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	flaky.Must(t, err)
 	addrs, dir := harness.Addrs(ports), t.TempDir()
 	w := &watched{addrs: addrs[:3], sentinels: addrs[3:]}
 	start := func(name string, port int, conf string, more ...string) *harness.Process {

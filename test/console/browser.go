@@ -16,6 +16,7 @@ import (
 	"github.com/chromedp/cdproto/target"
 	"github.com/chromedp/chromedp"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/poll"
 )
 
@@ -118,7 +119,7 @@ func use(t *testing.T, ctx context.Context) *browser {
 	b := &browser{t: t, ctx: ctx}
 	chromedp.ListenTarget(ctx, b.hear)
 	if err := chromedp.Run(ctx); err != nil { // without a limit: the browser ends with the context of its first command
-		t.Fatal(err)
+		flaky.Fatalf(t, "start the browser: %v", err)
 	}
 	return b
 }

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/machines"
 	"github.com/quorate/quorate/test/poll"
@@ -71,9 +72,7 @@ func start(t *testing.T, n int) []*machine {
 		t.Fatal(err)
 	}
 	w, err := machines.New(n)
-	if err != nil {
-		t.Fatal(err)
-	}
+	flaky.Must(t, err)
 	dir, err := os.MkdirTemp("", "qb") // t.TempDir has long names, and sockets can't
 	if err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/machines"
 	"github.com/quorate/quorate/test/poll"
@@ -91,9 +92,7 @@ func switchOn(t *testing.T, count int, program string) *world {
 		t.Fatal(err)
 	}
 	network, err := machines.New(count)
-	if err != nil {
-		t.Fatal(err)
-	}
+	flaky.Must(t, err)
 	t.Cleanup(func() {
 		if err := network.Close(); err != nil {
 			t.Error(err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/poll"
 )
@@ -31,7 +32,7 @@ func TestCoordinationExamples(t *testing.T) {
 		t.Skip("no library is available")
 	}
 	base, err := harness.PagesBase(3)
-	must(t, err)
+	flaky.Must(t, err)
 	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true, PortBase: base, Args: harness.PagesArg})
 	sentinels := strings.Join([]string{c.PagesAddr(0), c.PagesAddr(1), c.PagesAddr(2)}, ",")
 	var lockers, candidates, services []program

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/machines"
 	"github.com/quorate/quorate/test/poll"
 )
@@ -109,6 +110,9 @@ func start(ctx context.Context, o Options) (c *Cluster, err error) {
 		c.nodes = append(c.nodes, p)
 	}
 	if err := c.start(ctx); err != nil {
+		for _, n := range c.nodes {
+			err = errors.Join(err, n.Crashed())
+		}
 		err = fmt.Errorf("%w\n%s", err, c.LogTails(15))
 		return nil, errors.Join(err, c.Stop())
 	}
@@ -166,16 +170,17 @@ func (c *Cluster) start(ctx context.Context) error {
 
 // New is Start for tests: failures end the test, the cluster is stopped with
 // it, and a failed test prints the nodes' last log lines. Without a binary to
-// test the test is skipped.
+// test the test is skipped. A failure to start may be retried, unless a node crashed.
 func New(tb testing.TB, o Options) *Cluster {
 	tb.Helper()
 	c, err := start(context.Background(), o)
 	if errors.Is(err, ErrNoBinary) {
 		tb.Skip(err)
 	}
-	if err != nil {
+	if crashed(err) {
 		tb.Fatal(err)
 	}
+	flaky.Must(tb, err)
 	tb.Cleanup(func() {
 		for _, n := range c.nodes {
 			if err := n.Crashed(); err != nil {

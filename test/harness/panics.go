@@ -11,6 +11,18 @@ import (
 	"github.com/quorate/quorate/internal/panics"
 )
 
+var (
+	errPanicked = errors.New("panicked")
+	errExited   = errors.New("has exited by itself")
+)
+
+// crashed reports whether err shows that a process panicked, or exited for any reason other than an
+// occupied port. Such a failure must not be retried, even during the set-up.
+func crashed(err error) bool {
+	return errors.Is(err, errPanicked) ||
+		errors.Is(err, errExited) && !strings.Contains(err.Error(), "already in use")
+}
+
 // Panicked returns an error with the stack if the log of any start shows a panic that no test
 // provoked, whether or not the process survived it.
 func (p *Process) Panicked() error {
@@ -22,7 +34,7 @@ func (p *Process) Panicked() error {
 		return err
 	}
 	if found := findPanic(log); found != "" {
-		return fmt.Errorf("%s panicked:\n%s", p.name, found)
+		return fmt.Errorf("%s %w:\n%s", p.name, errPanicked, found)
 	}
 	return nil
 }

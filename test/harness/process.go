@@ -233,9 +233,9 @@ func (p *Process) Crashed() error {
 		return nil
 	}
 	if p.waitErr == nil {
-		return fmt.Errorf("%s has exited by itself with status 0", p.name)
+		return fmt.Errorf("%s %w with status 0", p.name, errExited)
 	}
-	return fmt.Errorf("%s has exited by itself: %w", p.name, p.waitErr)
+	return fmt.Errorf("%s %w: %w", p.name, errExited, p.waitErr)
 }
 
 // ExitCode returns the status of the last exit: -1 if a signal ended the

@@ -40,6 +40,8 @@ type Result struct {
 	Invalid bool                `json:"invalid,omitempty"`
 	Outages map[string][]Outage `json:"outages"` // by kind of fault
 	Notes   []string            `json:"notes,omitempty"`
+
+	unformed bool // The cluster did not form, although no node crashed.
 }
 
 // execute runs a plan in dir, which keeps the plan, the history and the nodes' logs. An error means that the run found an
@@ -76,6 +78,9 @@ func execute(plan Plan, dir string) (Result, error) {
 		}
 	}()
 	if err := w.form(&plan); err != nil {
+		result.unformed = w.each(func(n *Nodes) error {
+			return errors.Join(n.crashes(), n.twoLeaders(), n.kill())
+		}) == nil
 		return result, err
 	}
 	history := w.history
@@ -158,7 +163,11 @@ func work(plan Plan, world *World) ([]span, error) {
 			world.history.Add(o)
 		}
 	}
-	if err = errors.Join(err, world.heal()); err == nil && w.Finish != nil {
+	unhealed := world.heal()
+	if unhealed != nil && errors.Is(err, errInvalid) {
+		err = nil // The run has found a fault, so it must not count as merely invalid.
+	}
+	if err = errors.Join(err, unhealed); err == nil && w.Finish != nil {
 		if err = world.complete(); err == nil {
 			err = w.Finish(actors)
 		}

@@ -31,17 +31,19 @@ func runBriefly(t *testing.T, plans ...Plan) {
 			}
 			dir := filepath.Join(t.ArtifactDir(), "run")
 			r, err := execute(p, dir)
+			// How much a short run covers depends on the speed of the machine.
+			for r.Invalid && p.Time < 24*time.Second {
+				t.Logf("doubling the time of %v: %v", p.Time, err)
+				p.Time *= 2
+				p.Faults[0].After *= 2
+				dir += "-longer"
+				r, err = execute(p, dir)
+			}
 			if errors.Is(err, harness.ErrNoBinary) {
 				t.Skip(err)
 			}
 			t.Logf("%d acknowledged, %d not executed, %d unknown; %q", r.OK, r.Failed, r.Unknown, r.Notes)
-			// How much so short a run covers depends on the speed of the machine.
-			if r.Invalid {
-				t.Skip(err)
-			}
-			if err != nil {
-				t.Fatalf("%v\nplan, history and logs are in %s; -artifacts keeps them", err, dir)
-			}
+			checkRun(t, r, err, dir)
 		})
 	}
 }

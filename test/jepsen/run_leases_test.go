@@ -30,9 +30,7 @@ func TestLeaseRun(t *testing.T) {
 		t.Skip(err)
 	}
 	t.Logf("%d acknowledged, %d not executed, %d unknown; %q", r.OK, r.Failed, r.Unknown, r.Notes)
-	if err != nil {
-		t.Fatalf("%v\nplan, history and logs are in %s; -artifacts keeps them", err, dir)
-	}
+	checkRun(t, r, err, dir)
 }
 
 // allLeaseWorkloads divides the clients among the workloads, whose keys contain their names.

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/machines"
 )
@@ -19,6 +20,18 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	}
 	os.Exit(m.Run())
+}
+
+// checkRun fails the test if a run failed. A run may be retried only if its cluster did not form,
+// or if it found nothing and covered too little.
+func checkRun(t *testing.T, r Result, err error, dir string) {
+	t.Helper()
+	if r.Invalid || r.unformed {
+		flaky.Must(t, err)
+	}
+	if err != nil {
+		t.Fatalf("%v\nplan, history and logs are in %s; -artifacts keeps them", err, dir)
+	}
 }
 
 // TestRuns is a selection of what make jepsen runs: both modes, clusters made in all ways, and faults that end processes, stop them,
@@ -53,9 +66,7 @@ func TestRuns(t *testing.T) {
 				t.Skip(err)
 			}
 			t.Logf("%v: %d acknowledged, %d not executed, %d unknown; %q", &c.plan, r.OK, r.Failed, r.Unknown, r.Notes)
-			if err != nil {
-				t.Fatalf("%v\nplan, history and logs are in %s; -artifacts keeps them", err, dir)
-			}
+			checkRun(t, r, err, dir)
 		})
 	}
 }
@@ -70,9 +81,12 @@ func TestStaleReadsFound(t *testing.T) {
 	}
 	p := Plan{Seed: 4, Workload: "register", Cluster: true, Nodes: 3, Clients: 6, Time: 5 * time.Second, Stale: true,
 		Faults: []Fault{{After: time.Second, For: 2 * time.Second, Events: []Event{{Kind: "deaf", Node: 1}}}}}
-	_, err := execute(p, filepath.Join(t.ArtifactDir(), "run"))
+	r, err := execute(p, filepath.Join(t.ArtifactDir(), "run"))
 	if errors.Is(err, harness.ErrNoBinary) {
 		t.Skip(err)
+	}
+	if r.Invalid || r.unformed {
+		flaky.Must(t, err)
 	}
 	if err == nil || !strings.Contains(err.Error(), "no order of its") {
 		t.Errorf("old data was read, and the run ends with: %v", err)

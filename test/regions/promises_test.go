@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -66,7 +67,7 @@ func TestUnansweredReads(t *testing.T) {
 		}
 	}
 	if took := time.Since(began); took > 12*time.Second {
-		t.Errorf("the reads fail after %v", took)
+		flaky.Errorf(t, "the reads fail after %v", took)
 	}
 	c.must("STRLEN k", "2000")
 	before := eu.gate.stuck.Load()

@@ -3,18 +3,20 @@
 //
 // Usage:
 //
-//	runner [-retry=REGEXP] [-record=FILE] ARGUMENTS [-- ARGUMENTS]...
+//	runner [-retry] [-skips=FILE] [-record=FILE] ARGUMENTS [-- ARGUMENTS]...
 //
 // Each list of arguments is one "go test" command, and the commands run concurrently. Write flags
 // as -name=value, because every argument without a leading dash is taken to be a package.
 //
-// With -retry, a failed test in a package that matches REGEXP runs once more after the others have
-// finished. Data races, build errors, panics and timeouts are never retried. With -record, the
-// result of every top-level test is written to FILE, so that two runs can be compared.
+// With -retry, a test runs once more after the others have finished if it marked all its failures
+// with package flaky. Nothing is retried in a package that had a data race, panic or timeout. With
+// -skips, a skipped test that FILE does not list fails the run. With -record, the result and the
+// duration of every package and top-level test are written to FILE.
 package main
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -23,6 +25,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/quorate/quorate/test/flaky"
 )
 
 func main() {
@@ -34,15 +38,18 @@ func main() {
 
 // run executes the command line, and returns an error unless all tests passed.
 func run(args []string, out io.Writer) error {
-	var retry *regexp.Regexp
+	var retry bool
+	var skips skipList
 	var record string
 	commands := [][]string{nil}
 	for _, arg := range args {
 		switch name, value, _ := strings.Cut(arg, "="); name {
 		case "-retry":
+			retry = true
+		case "-skips":
 			var err error
-			if retry, err = regexp.Compile(value); err != nil {
-				return fmt.Errorf("invalid -retry: %w", err)
+			if skips, err = readSkips(value); err != nil {
+				return err
 			}
 		case "-record":
 			record = value
@@ -56,16 +63,17 @@ func run(args []string, out io.Writer) error {
 	reports := make([]*report, len(commands))
 	var running sync.WaitGroup
 	for i, command := range commands {
-		running.Go(func() { reports[i] = goTest(command, out) })
+		running.Go(func() { reports[i] = goTest(command, retry, out) })
 	}
 	running.Wait()
 
 	all := &report{}
 	for i, r := range reports {
-		if retry != nil {
-			retryFailures(r, commands[i], retry, out)
+		if retry {
+			retryFailures(r, commands[i], out)
 		}
 		all.tests = append(all.tests, r.tests...)
+		all.packages = append(all.packages, r.packages...)
 		all.broken = append(all.broken, r.broken...)
 	}
 	if record != "" {
@@ -73,13 +81,22 @@ func run(args []string, out io.Writer) error {
 			return err
 		}
 	}
-	return all.summarize(out)
+	err := all.summarize(out)
+	if skips != nil {
+		err = errors.Join(err, skips.check(all))
+	}
+	return err
 }
 
-// goTest runs one "go test" command and collects its results.
-func goTest(args []string, out io.Writer) *report {
+// goTest runs one "go test" command and collects its results. With retry, it asks the tests to
+// report their marked failures separately.
+func goTest(args []string, retry bool, out io.Writer) *report {
 	r := &report{}
 	cmd := exec.Command("go", append([]string{"test", "-json"}, args...)...)
+	cmd.Env = append(os.Environ(), flaky.Env+"=")
+	if retry {
+		cmd.Env = append(cmd.Env, flaky.Env+"=yes")
+	}
 	cmd.Stderr = os.Stderr
 	events, err := cmd.StdoutPipe()
 	if err == nil {
@@ -89,14 +106,14 @@ func goTest(args []string, out io.Writer) *report {
 		r.read(bufio.NewReader(events), out)
 		err = cmd.Wait()
 	}
-	if err != nil && len(r.broken) == 0 && len(r.with(failed)) == 0 {
+	if err != nil && len(r.broken) == 0 && !slices.ContainsFunc(r.tests, (*result).final) {
 		r.broken = append(r.broken, &result{pkg: "go test", output: []string{err.Error() + "\n"}})
 	}
 	return r
 }
 
 // retryFailures runs each eligible failed test once more, and marks it as flaky if it passes.
-func retryFailures(r *report, command []string, packages *regexp.Regexp, out io.Writer) {
+func retryFailures(r *report, command []string, out io.Writer) {
 	const maxRetries = 30 // More failures than this are not a matter of timing.
 	failures := r.with(failed)
 	if len(failures) > maxRetries {
@@ -106,14 +123,22 @@ func retryFailures(r *report, command []string, packages *regexp.Regexp, out io.
 		return !strings.HasPrefix(arg, "-")
 	})
 	for _, t := range failures {
-		if !packages.MatchString(t.pkg) || t.fatal {
+		if t.final() {
 			continue
 		}
 		fmt.Fprintln(out, "retrying", t)
 		only := []string{"-count=1", "-run=^" + regexp.QuoteMeta(t.name) + "$", t.pkg}
-		again := goTest(slices.Concat(flags, only), out)
-		if len(again.broken) == 0 && len(again.with(failed)) == 0 && len(again.with(passed)) > 0 {
-			t.status = flaky
+		again := goTest(slices.Concat(flags, only), false, out)
+		r.broken = append(r.broken, again.broken...)
+		for _, second := range again.tests {
+			switch {
+			case !second.topLevel():
+				r.tests = append(r.tests, second) // It may be an unlisted skip.
+			case second.status == passed:
+				t.status = retried
+			default:
+				t.output = slices.Concat(t.output, []string{"Second attempt:\n"}, second.output)
+			}
 		}
 	}
 }

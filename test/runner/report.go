@@ -11,14 +11,16 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/test/flaky"
 )
 
-// The statuses of a test. All except flaky are actions of "go test -json".
+// The statuses of a test. All except retried are actions of "go test -json".
 const (
 	passed  = "pass"
 	failed  = "fail"
 	skipped = "skip"
-	flaky   = "flaky"
+	retried = "flaky"
 )
 
 // A result is the outcome of a test or subtest, or of a package if name is empty.
@@ -26,8 +28,13 @@ type result struct {
 	pkg, name string
 	status    string   // Empty if the test did not finish.
 	output    []string // Includes the output of failed subtests.
-	fatal     bool     // The package panicked or had a data race, so a retry proves nothing.
+	seconds   float64
+	marked    bool // The test or a subtest reported a failure through package flaky.
+	fatal     bool // There was an unmarked failure, or the package panicked or had a data race.
 }
+
+// final reports whether the test failed in a way that a retry must not hide.
+func (t *result) final() bool { return t.status == failed && t.fatal }
 
 func (t *result) String() string {
 	return strings.TrimSpace(strings.TrimPrefix(t.pkg, "github.com/quorate/quorate/") + " " + t.name)
@@ -37,14 +44,15 @@ func (t *result) topLevel() bool { return !strings.Contains(t.name, "/") }
 
 // A report holds the results of one or more "go test" commands.
 type report struct {
-	tests  []*result
-	broken []*result // Packages that failed to build, or that failed outside a finished test.
+	tests    []*result
+	packages []*result
+	broken   []*result // Packages that failed to build, or that failed outside a finished test.
 }
 
 // An event is one line of "go test -json".
 type event struct {
 	Action, Package, Test, Output string
-	ImportPath, FailedBuild       string
+	ImportPath, FailedBuild, Key  string
 	Elapsed                       float64
 }
 
@@ -79,6 +87,11 @@ func (r *report) read(events *bufio.Reader, out io.Writer) {
 		case "build-output":
 			t := get(e.ImportPath, "")
 			t.output = append(t.output, e.Output)
+		case "attr":
+			if e.Key == flaky.Attribute {
+				top, _, _ := strings.Cut(e.Test, "/")
+				get(e.Package, e.Test).marked, get(e.Package, top).marked = true, true
+			}
 		case "run", "output":
 			t := get(e.Package, e.Test)
 			if e.Output != "" && !strings.HasPrefix(e.Output, "=== ") {
@@ -90,17 +103,22 @@ func (r *report) read(events *bufio.Reader, out io.Writer) {
 		case passed, failed, skipped:
 			t := get(e.Package, e.Test)
 			delete(open, [2]string{e.Package, e.Test})
-			t.status = e.Action
+			t.status, t.seconds = e.Action, e.Elapsed
 			if e.Test == "" {
 				if e.FailedBuild != "" {
 					t.output = append(t.output, get(e.FailedBuild, "").output...)
 				}
 				r.finishPackage(t, open)
 				if t.status != skipped {
+					r.packages = append(r.packages, t)
 					fmt.Fprintf(out, "%7s  %s  %s (%.1fs)\n",
 						time.Since(started).Round(time.Second), t.status, t, e.Elapsed)
 				}
 				continue
+			}
+			t.fatal = t.status == failed
+			if t.marked {
+				t.status = failed
 			}
 			r.tests = append(r.tests, t)
 			switch top, _, _ := strings.Cut(t.name, "/"); {
@@ -117,7 +135,8 @@ func (r *report) read(events *bufio.Reader, out io.Writer) {
 	}
 }
 
-// finishPackage records a package as broken unless its finished tests explain its failure.
+// finishPackage records a package as broken unless unmarked failures of its tests explain its
+// failure.
 func (r *report) finishPackage(pkg *result, open map[[2]string]*result) {
 	if pkg.status != failed {
 		return
@@ -125,7 +144,8 @@ func (r *report) finishPackage(pkg *result, open map[[2]string]*result) {
 	explained := false
 	for _, t := range r.with(failed) {
 		if t.pkg == pkg.pkg {
-			explained, t.fatal = true, pkg.fatal
+			explained = explained || t.fatal
+			t.fatal = t.fatal || pkg.fatal
 		}
 	}
 	for _, t := range open {
@@ -146,12 +166,16 @@ func (r *report) with(status string) []*result {
 	})
 }
 
-// list returns one sorted line for each top-level test.
+// list returns sorted lines with the package, name, status and seconds of each top-level test. The
+// line for a whole package has the name "-".
 func (r *report) list() string {
 	var lines []string
+	for _, t := range r.packages {
+		lines = append(lines, fmt.Sprintf("%s - %s %.2f\n", t, t.status, t.seconds))
+	}
 	for _, t := range r.tests {
 		if t.topLevel() {
-			lines = append(lines, fmt.Sprintln(t, t.status))
+			lines = append(lines, fmt.Sprintf("%s %s %.2f\n", t, t.status, t.seconds))
 		}
 	}
 	slices.Sort(lines)
@@ -161,15 +185,15 @@ func (r *report) list() string {
 // summarize prints the full output of failures, followed by a short summary. It returns an error
 // if anything failed.
 func (r *report) summarize(out io.Writer) error {
-	failures, retried := append(r.with(failed), r.broken...), r.with(flaky)
-	for _, t := range slices.Concat(retried, failures) {
+	failures, flakes := append(r.with(failed), r.broken...), r.with(retried)
+	for _, t := range slices.Concat(flakes, failures) {
 		fmt.Fprintf(out, "\n=== Output of %s\n%s", t, strings.Join(t.output, ""))
 	}
 	r.printSkipped(out)
-	printBriefly(out, "Flaky (passed only when retried; each one is a fault to fix):", retried)
+	printBriefly(out, "Flaky (passed only when retried; each one is a fault to fix):", flakes)
 	printBriefly(out, "Failed (the full output is above):", failures)
 	fmt.Fprintf(out, "\n%d passed, %d skipped, %d flaky, %d failed in %s\n", len(r.with(passed)),
-		len(r.with(skipped)), len(retried), len(failures), time.Since(started).Round(time.Second))
+		len(r.with(skipped)), len(flakes), len(failures), time.Since(started).Round(time.Second))
 	if len(failures) > 0 {
 		return errors.New("tests failed")
 	}
@@ -183,12 +207,7 @@ func (r *report) printSkipped(out io.Writer) {
 		if t.status != skipped {
 			continue
 		}
-		reason := "no reason given"
-		for _, line := range t.output {
-			if prefix := message.FindString(line); prefix != "" {
-				reason = strings.TrimSpace(line[len(prefix):])
-			}
-		}
+		reason := t.skipReason()
 		byReason[reason] = append(byReason[reason], t.String())
 	}
 	for _, reason := range slices.Sorted(maps.Keys(byReason)) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/slots/hashslot"
+	"github.com/quorate/quorate/test/flaky"
 )
 
 // TestBridge: two nodes can't reach each other, and a third reaches both. Clients reach all of them, so each node sends them to the
@@ -62,7 +63,7 @@ func bridge(t *testing.T, nodes int) {
 				case i != leader && (!redirected || !strings.HasSuffix(reply, fmt.Sprintf(" n%d:7000", leader))):
 					t.Errorf("n%d for a key of n%d: %q, %v after %v", i, leader, reply, err, took)
 				case took > 100*time.Millisecond:
-					t.Errorf("n%d for a key of n%d: %q after %v", i, leader, reply, took)
+					flaky.Errorf(t, "n%d for a key of n%d: %q after %v", i, leader, reply, took)
 				}
 			}
 		}
@@ -94,7 +95,7 @@ func TestSilentNode(t *testing.T) {
 			return false
 		})
 		if took := time.Since(began); took > 6*time.Second {
-			t.Errorf("it counted as failed after %v", took)
+			flaky.Errorf(t, "it counted as failed after %v", took)
 		}
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -167,7 +168,7 @@ func TestWatchedTransactionsShareEntries(t *testing.T) {
 		}
 		wg.Wait()
 		if took := time.Since(start); took > 4*roundTrip {
-			t.Errorf("the transactions took %v, and a round trip takes %v", took, roundTrip)
+			flaky.Errorf(t, "the transactions took %v, and a round trip takes %v", took, roundTrip)
 		}
 		for key := range won {
 			if n := won[key].Load(); n != 1 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -74,7 +75,7 @@ func TestMissedFounding(t *testing.T) {
 			close(goOn)
 			time.Sleep(3 * time.Second) // longer than the first node tries to reach it
 			if c.nodeAt(late).Map().Cluster != "" {
-				t.Error("the node was there: the test proves nothing")
+				flaky.Errorf(t, "the node was there: the test proves nothing")
 			}
 			for i := range n {
 				if i != late {

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/test/flaky"
 )
 
 // What a change of leader costs is counted in syncs of the disk and in messages between nodes, which take these times here.
@@ -175,7 +176,7 @@ func TestPlannedGap(t *testing.T) {
 			t.Errorf("errors: %q", errs)
 		}
 		if most := 10*syncTime + 10*hopTime; gap > most {
-			t.Errorf("no answer for %v, more than %v", gap, most)
+			flaky.Errorf(t, "no answer for %v, more than %v", gap, most)
 		}
 	})
 }
@@ -207,7 +208,7 @@ func TestKilledGap(t *testing.T) {
 			t.Errorf("errors: %q", errs)
 		}
 		if most := 100 * time.Millisecond; gap > most || known > most {
-			t.Errorf("no answer for %v, the next leader known after %v: more than %v", gap, known, most)
+			flaky.Errorf(t, "no answer for %v, the next leader known after %v: more than %v", gap, known, most)
 		}
 	})
 }

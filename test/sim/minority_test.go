@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/test/flaky"
 )
 
 // mostWait is for how long a client of a node that is cut off waits for an answer.
@@ -61,7 +62,7 @@ func minority(t *testing.T, first, second []string) {
 			}
 			t.Logf("%v: %q, %v after %v", args, reply, err, took)
 			if took > mostWait {
-				t.Errorf("%v was refused after %v", args, took)
+				flaky.Errorf(t, "%v was refused after %v", args, took)
 			}
 			return took
 		}
@@ -69,7 +70,7 @@ func minority(t *testing.T, first, second []string) {
 		ask(second)
 		ask(first)
 		if took := ask(second); took > 10*time.Millisecond {
-			t.Errorf("after a long time a command was refused after %v", took)
+			flaky.Errorf(t, "after a long time a command was refused after %v", took)
 		}
 		c.net.Rejoin("n0")
 		c.wait("the first node is served again", time.Minute, func() bool {

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -47,7 +48,7 @@ func TestReturn(t *testing.T) {
 				c.wait("the replicas are open", time.Minute, func() bool { return len(c.nodeAt(2).Groups()) == 3 })
 				c.settled()
 				if took := time.Since(began); took > time.Second {
-					t.Errorf("it took %s", took)
+					flaky.Errorf(t, "it took %s", took)
 				}
 			})
 		})

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/fsm/search/schema"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -116,7 +117,7 @@ func TestQueryAtDeposedPrimary(t *testing.T) {
 			return !redirected && err == nil
 		})
 		if c.ledBy() != 0 {
-			t.Fatal("node 0 has already stepped down, so the test proves nothing")
+			flaky.Fatalf(t, "node 0 has already stepped down, so the test proves nothing")
 		}
 		if n, err := c.countMatches(0, "*"); err == nil {
 			t.Errorf("the deposed primary answers with %d documents", n)

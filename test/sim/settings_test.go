@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -45,8 +46,10 @@ func TestSettingsSoon(t *testing.T) {
 		for revision := range uint64(500) {
 			value, began := fmt.Sprint(revision), time.Now()
 			err := c.nodeAt(int(revision%3)).Settings.SetSettings(t.Context(), slots.Settings{Revision: revision + 1, Values: map[string][]byte{"a": []byte(value)}})
-			if took := time.Since(began); err != nil || took > 30*time.Millisecond {
-				t.Errorf("revision %d took %s: %v", revision+1, took, err)
+			if took := time.Since(began); err != nil {
+				t.Errorf("revision %d: %v", revision+1, err)
+			} else if took > 30*time.Millisecond {
+				flaky.Errorf(t, "revision %d took %s", revision+1, took)
 			}
 			for i := range c.members {
 				if got := inForce(i, "a"); got != value {

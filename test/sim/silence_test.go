@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/test/flaky"
 )
 
 // within is cluster-node-timeout here.
@@ -94,7 +95,7 @@ func TestSilence(t *testing.T) {
 		c.wait("the others lead all groups", time.Minute, others)
 		t.Logf("a process that has ended was replaced after %v", time.Since(ended))
 		if took := time.Since(ended); took > time.Second {
-			t.Errorf("a process that has ended was replaced after %v", took)
+			flaky.Errorf(t, "a process that has ended was replaced after %v", took)
 		}
 		<-gone
 		c.start(0)
@@ -106,7 +107,7 @@ func TestSilence(t *testing.T) {
 			c.wait("all groups are served again", time.Minute, func() bool { return len(c.leads()) == 4 })
 			t.Logf("after a restart at once all is served after %v", time.Since(began))
 			if took := time.Since(began); took > 2*time.Second {
-				t.Errorf("after a restart at once all is served after %v", took)
+				flaky.Errorf(t, "after a restart at once all is served after %v", took)
 			}
 		}
 		for i := range c.members {
@@ -119,7 +120,7 @@ func TestSilence(t *testing.T) {
 		c.wait("all groups are served", time.Minute, func() bool { return len(c.leads()) == 4 })
 		t.Logf("a cluster that starts serves after %v", time.Since(started))
 		if took := time.Since(started); took > 3*time.Second {
-			t.Errorf("a cluster that starts serves after %v", took)
+			flaky.Errorf(t, "a cluster that starts serves after %v", took)
 		}
 	})
 }

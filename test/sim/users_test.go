@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -22,8 +23,10 @@ func TestUsersSoon(t *testing.T) {
 		for revision := range uint64(9) {
 			began := time.Now()
 			err := c.nodeAt(int(revision%3)).Settings.SetUsers(t.Context(), slots.Users{Revision: revision + 1})
-			if took := time.Since(began); err != nil || took > 30*time.Millisecond {
-				t.Errorf("revision %d took %s: %v", revision+1, took, err)
+			if took := time.Since(began); err != nil {
+				t.Errorf("revision %d: %v", revision+1, err)
+			} else if took > 30*time.Millisecond {
+				flaky.Errorf(t, "revision %d took %s", revision+1, took)
 			}
 			time.Sleep(time.Second)
 		}

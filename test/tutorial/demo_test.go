@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/ports"
 )
@@ -32,7 +33,7 @@ type demo struct {
 func startDemo(t *testing.T, duration string, env ...string) *demo {
 	t.Helper()
 	port, err := ports.Row(3)
-	must(t, err)
+	flaky.Must(t, err)
 	d := &demo{temp: t.TempDir(), port: port}
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	t.Cleanup(cancel)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/ports"
 )
 
@@ -49,7 +50,7 @@ func TestTutorial(t *testing.T) {
 	})
 
 	port, err := ports.Row(3)
-	must(t, err)
+	flaky.Must(t, err)
 	adapt := strings.NewReplacer(
 		"quorate demo", "quorate demo --duration 600ms --port "+strconv.Itoa(port),
 		"cluster.sh start", "cluster.sh start --port "+strconv.Itoa(port),

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
@@ -65,9 +66,7 @@ var roles = map[string]func(*testing.T) deployment{
 	},
 	"sentinel-port": func(t *testing.T) deployment { // where a data node answers as a Sentinel
 		base, err := harness.PagesBase(3)
-		if err != nil {
-			t.Fatal(err)
-		}
+		flaky.Must(t, err)
 		c := harness.New(t, harness.Options{Kind: configured{threeNodes}, PortBase: base, Args: harness.PagesArg})
 		awaitText(t, c.PagesAddr(0), "mymaster", "SENTINEL", "MASTERS")
 		return deployment{Cluster: c, target: c.PagesAddr(0), writer: c.Addr(0)}

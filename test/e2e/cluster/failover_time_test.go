@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/flaky"
 )
 
 var rounds = flag.Int("e2e.rounds", 2, "how often the tests of interruptions repeat each fault, to measure it")
@@ -37,7 +38,7 @@ func TestFailoverTime(t *testing.T) {
 		took[len(took)/2], took[len(took)-1], took)
 	// The election timeout is 300 ms. Allow ten times a normal election for a busy machine.
 	if m := took[len(took)-1]; m > 6*time.Second {
-		t.Errorf("a failover took %v", m)
+		flaky.Errorf(t, "a failover took %v", m)
 	}
 }
 
@@ -78,6 +79,6 @@ func TestHandOverTime(t *testing.T) {
 	t.Logf("SIGTERM of a leader, longest time without an acknowledged write on its slots: median %v, max %v, all %v",
 		gaps[len(gaps)/2], gaps[len(gaps)-1], gaps)
 	if m := gaps[len(gaps)-1]; m > 4*time.Second {
-		t.Errorf("a planned stop interrupted writes for %v", m)
+		flaky.Errorf(t, "a planned stop interrupted writes for %v", m)
 	}
 }

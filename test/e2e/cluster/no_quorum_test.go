@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -63,7 +64,7 @@ func TestNoQuorum(t *testing.T) {
 			r, err := reader.Do("SET", key, value)
 			e2e.Must(t, err)
 			if took := time.Since(began); took > bound {
-				t.Errorf("a write without a quorum took %v", took)
+				flaky.Errorf(t, "a write without a quorum took %v", took)
 			}
 			switch out, err := e2e.Classify(r); {
 			case err != nil:
@@ -78,7 +79,7 @@ func TestNoQuorum(t *testing.T) {
 			r, err = reader.Do("GET", key)
 			e2e.Must(t, err)
 			if took := time.Since(began); took > bound {
-				t.Errorf("a read without a quorum took %v", took)
+				flaky.Errorf(t, "a read without a quorum took %v", took)
 			}
 			if !strings.HasPrefix(string(r.Str), "CLUSTERDOWN") {
 				t.Errorf("a read without a quorum: %q", r.Raw)

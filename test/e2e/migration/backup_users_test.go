@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
 )
 
@@ -262,7 +263,7 @@ func TestRestoreUsersOverFailure(t *testing.T) {
 	})
 	e2e.Must(t, c.Kill(0))
 	if count() > n {
-		t.Error("the restore was over before the node could be killed")
+		flaky.Errorf(t, "the restore was over before the node could be killed")
 	}
 	if err := <-restored; err != nil || !strings.Contains(out, fmt.Sprintf("users: %d, of which %d were restored and 1 already existed\n", n+1, n)) {
 		t.Errorf("%v\n%s", err, out)

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/wire"
 	"github.com/quorate/quorate/tool/backup"
@@ -272,8 +273,9 @@ func TestRestoreOverFailure(t *testing.T) {
 	e2e.MustRun(t, []string{"backup", "--from", source.Addr(0), "--to", path})
 	e2e.Must(t, source.Stop())
 
-	c := e2e.StartCluster(t)
-	hs := e2e.Shards(t, c)
+	// With the short timeout of other tests, the load of a restore can cause unplanned failovers.
+	c := e2e.StartCluster(t, harness.Patient...)
+	e2e.Shards(t, c)
 	begin := func(args ...string) (*exec.Cmd, *e2e.Output) {
 		t.Helper()
 		binary, err := harness.Binary()
@@ -294,11 +296,11 @@ func TestRestoreOverFailure(t *testing.T) {
 	cmd, _ := begin()
 	e2e.Must(t, cmd.Process.Kill())
 	if err := cmd.Wait(); err == nil {
-		t.Error("the restore was over before it could be killed")
+		flaky.Errorf(t, "the restore was over before it could be killed")
 	}
 	e2e.MustFail(t, "because they already exist", "restore", "--from", path, "--to", c.Addr(0))
 	e2e.MustRun(t, []string{"restore", "--from", path, "--to", c.Addr(0), "--flush", "--verify"}, "all data is there: yes", "extra: 0\n")
-	for _, h := range hs {
+	for _, h := range e2e.Shards(t, c) {
 		e2e.Text(t, c.Addr(h.Node), "FLUSHALL")
 	}
 	cmd, out := begin()

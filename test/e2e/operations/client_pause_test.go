@@ -13,14 +13,22 @@ func TestPauseKeepsKeys(t *testing.T) {
 	c := e2e.StartStandalone(t, "--appendfsync", "no")
 	addr := c.Addr(0)
 	e2e.Text(t, addr, "CONFIG", "SET", "maxmemory-policy", "allkeys-random")
-	for i := range 100 {
-		e2e.Text(t, addr, "SET", fmt.Sprint("k", i), "v", "PX", "500")
+	// If a key expires before the pause begins, start again with a longer lifetime.
+	for ttl := 500; ; ttl *= 2 {
+		for i := range 100 {
+			e2e.Text(t, addr, "SET", fmt.Sprint("k", i), "v", "PX", fmt.Sprint(ttl))
+		}
+		e2e.Text(t, addr, "CLIENT", "PAUSE", "100000", "WRITE")
+		if left, _ := e2e.Reply(t, addr, "PTTL", "k0").Int(); left > 0 {
+			break
+		}
+		if ttl > 10000 {
+			t.Fatalf("a key with a lifetime of %d ms expired before the pause", ttl)
+		}
+		e2e.Text(t, addr, "CLIENT", "UNPAUSE")
+		e2e.Text(t, addr, "FLUSHALL")
 	}
-	e2e.Text(t, addr, "CLIENT", "PAUSE", "100000", "WRITE")
 	before := e2e.InfoNumber(t, addr, "stats", "expired_keys")
-	if before > 0 {
-		t.Skip("this machine is too slow: keys expired before the pause")
-	}
 	e2e.Eventually(t, "the keys are past their time", func() error {
 		for i := range 100 {
 			if r, err := e2e.Ask(addr, "GET", fmt.Sprint("k", i)); err != nil || !r.Null {
@@ -30,7 +38,7 @@ func TestPauseKeepsKeys(t *testing.T) {
 		return nil
 	})
 	e2e.Text(t, addr, "CONFIG", "SET", "maxmemory", "1")
-	if n := e2e.InfoNumber(t, addr, "stats", "expired_keys"); n != 0 {
+	if n := e2e.InfoNumber(t, addr, "stats", "expired_keys") - before; n != 0 {
 		t.Errorf("%d keys expired in the pause", n)
 	}
 	if r, err := e2e.Ask(addr, "DBSIZE"); err != nil || string(r.Str) != "100" {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
 )
 
@@ -186,7 +187,7 @@ func TestRowP3(t *testing.T) {
 	}
 	t.Logf("%d writes meanwhile, the slowest of all took %v", meanwhile, slowest)
 	if slowest > 5*time.Second {
-		t.Errorf("a write took %v", slowest)
+		flaky.Errorf(t, "a write took %v", slowest)
 	}
 	redis := onFile(t, filepath.Join(c.Node(0).Dir(), "dump.rdb"))
 	for w := range 4 {

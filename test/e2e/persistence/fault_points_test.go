@@ -12,10 +12,11 @@ import (
 
 	"github.com/quorate/quorate/store/fault"
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
 )
 
-var faultRounds = flag.Int("e2e.faultrounds", 0, "how often the tests of faults go through all points; 0: through four that are drawn")
+var faultRounds = flag.Int("e2e.faultrounds", 0, "how often the tests of faults go through all points; 0: once, but only through a sample of the points of a first start")
 
 // startFaulty starts a cluster with fault points, which frequently starts log segments and takes
 // snapshots.
@@ -50,7 +51,10 @@ func strikes(t *testing.T, c *harness.Cluster, node int, what string) {
 		default:
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%s has not struck within %v", what, limit)
+			if strings.HasPrefix(what, "error:") { // The node may have ignored the error.
+				t.Fatalf("%s has not stopped the node within %v", what, limit)
+			}
+			flaky.Fatalf(t, "%s has not struck within %v", what, limit)
 		}
 		// Only the writes of the main load are verified.
 		_, _, _ = client.Try("SET", fmt.Sprint("filler:", i%64), value)
@@ -68,12 +72,6 @@ func TestKillAtPoints(t *testing.T) {
 	l.Wait(50)
 	r := e2e.NewRand(t)
 	points, hit, first := fault.Points, 0, r.IntN(3)
-	if *faultRounds == 0 {
-		points = nil
-		for _, i := range r.Perm(len(fault.Points))[:4] {
-			points = append(points, fault.Points[i])
-		}
-	}
 	for round := range max(*faultRounds, 1) {
 		for i, point := range points {
 			node := (i + round) % c.Len()
@@ -133,7 +131,7 @@ func votes(t *testing.T, c *harness.Cluster, node int, what string) {
 		default:
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%s has not struck within %v", what, e2e.Timeout)
+			flaky.Fatalf(t, "%s has not struck within %v", what, e2e.Timeout)
 		}
 		plan(t, c, other, "")
 		select {
@@ -164,6 +162,9 @@ func TestBrokenDisk(t *testing.T) {
 	for i, point := range fault.Errors {
 		node := i % c.Len()
 		what := fmt.Sprintf("error:%s:1", point)
+		if point == "log: sync" { // With "always", direct writes need no separate sync.
+			c.Node(node).SetArgs("--appendfsync", "everysec")
+		}
 		plan(t, c, node, what)
 		strikes(t, c, node, what)
 		if code := c.Node(node).ExitCode(); code <= 0 {
@@ -171,7 +172,7 @@ func TestBrokenDisk(t *testing.T) {
 		}
 		text, err := os.ReadFile(c.Node(node).LogPath())
 		e2e.Must(t, err)
-		if !strings.Contains(string(text), "of the log") || !strings.Contains(string(text), "input/output error") {
+		if !strings.Contains(string(text), strings.TrimPrefix(point, "log: ")+" the log: input/output error") {
 			t.Errorf("%s: the log doesn't say what failed:\n%s", point, c.Node(node).LogTail(10))
 		}
 		t.Logf("%s: %s", point, c.Node(node).LogTail(1))

@@ -153,17 +153,16 @@ func TestSaveKilled(t *testing.T) {
 	for batch := range 20 { // A single command for all keys times out on a busy machine.
 		e2e.Must(t, e2e.ErrorOf(wire.Once(t.Context(), c.Addr(0), e2e.Timeout, "DEBUG", "POPULATE", "20000", fmt.Sprint("k", batch), "100")))
 	}
-	e2e.Text(t, c.Addr(0), "BGSAVE")
+	// Inspect the directory while the server is stopped, so that the save cannot finish in between.
 	e2e.Eventually(t, "a file is being written", func() error {
-		if len(temps()) == 0 {
-			return errors.New("there is none")
+		e2e.Pause(t, c, 0)
+		if len(temps()) > 0 {
+			return nil
 		}
-		return nil
+		e2e.Resume(t, c, 0)
+		return errors.Join(e2e.ErrNotYet, e2e.ErrorOf(e2e.Ask(c.Addr(0), "BGSAVE")))
 	})
 	e2e.Must(t, c.Kill(0))
-	if len(temps()) == 0 {
-		t.Skip("it was complete before the server was killed")
-	}
 	e2e.Must(t, c.Restart(0))
 	e2e.Must(t, c.WaitReady(t.Context()))
 	e2e.Must(t, e2e.ErrorOf(wire.Once(t.Context(), c.Addr(0), e2e.Timeout, "SAVE")))

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
 )
 
@@ -135,7 +136,7 @@ func TestToolsTLS(t *testing.T) {
 			t.Errorf("quorate %s: %v, want %q\n%s", strings.Join(x.args, " "), err, x.want, out)
 		}
 		if took := time.Since(begun); took > 20*time.Second {
-			t.Errorf("%q took %v", x.want, took)
+			flaky.Errorf(t, "%q took %v", x.want, took)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/machines"
 	"github.com/quorate/quorate/test/wire"
@@ -37,7 +38,7 @@ func NewNetwork(t *testing.T, n int) *Network {
 		t.Skip(err)
 	}
 	w, err := machines.New(n)
-	Must(t, err)
+	flaky.Must(t, err)
 	m := &Network{Network: w, T: t}
 	t.Cleanup(func() { m.cleanUp(w.Close()) })
 	for i := range n {

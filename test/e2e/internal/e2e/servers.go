@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
 )
 
@@ -63,7 +64,7 @@ func NewNode(t *testing.T, args ...string) (addr string, p *harness.Process) {
 		t.Skip(err)
 	}
 	ports, err := harness.FreePorts(1, 0)
-	Must(t, err)
+	flaky.Must(t, err)
 	dir := filepath.Join(t.TempDir(), "data")
 	p = harness.NewProcess("node", dir, binary, append([]string{"--port", strconv.Itoa(ports[0]), "--dir", dir, "--bind", "127.0.0.1",
 		"--quorate-metrics-port", "0"}, args...)...)
@@ -101,7 +102,7 @@ func StartRedis(t *testing.T, args ...string) string {
 	t.Helper()
 	path := Tool(t, "redis-server")
 	ports, err := harness.FreePorts(1, 0)
-	Must(t, err)
+	flaky.Must(t, err)
 	p := harness.NewProcess("redis", t.TempDir(), path,
 		append([]string{"--port", strconv.Itoa(ports[0]), "--bind", "127.0.0.1", "--save", "", "--enable-debug-command", "yes"}, args...)...)
 	Must(t, p.Start())

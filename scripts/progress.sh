@@ -1,4 +1,5 @@
-# For scripts that compile, which takes minutes the first time: source packaging/progress.sh; go build -v . 2>&1 | progress
+# shellcheck shell=bash
+# Shows the progress of a long build: go build -v . 2>&1 | progress
 
 # progress counts the packages that go's -v names, and says every ten seconds how many there are. It prints all other lines as they are.
 progress() {
@@ -12,7 +13,7 @@ progress() {
 			return 0 # the end; above it is the time that is over
 		fi
 		if ((SECONDS >= next)); then
-			printf 'packages: still building, %d Go packages compiled\n' "$packages"
+			printf 'still building, %d Go packages compiled\n' "$packages"
 			next=$((SECONDS + 10))
 		fi
 	done

@@ -1,0 +1,18 @@
+#!/bin/sh
+# Prints the GOFLAGS of the quick build. The quick start, vet, the tests and the linters all use
+# them, because Go reuses a compiled package only if the flags are the same.
+#
+# The quick build omits the profile default.pgo, debug information, and inlining in packages whose
+# speed does not matter to tests. The compiler also collects its garbage less often.
+module=github.com/quorate/quorate
+no_inlining() { printf " '-gcflags=%s=-dwarf=false -l'" "$@"; }
+
+printf %s "-trimpath -pgo=off '-toolexec=env GOGC=400 GOMEMLIMIT=3GiB' -gcflags=all=-dwarf=false"
+no_inlining "$module"
+for dir in admin manager sentinel server tool packaging; do no_inlining "$module/$dir/..."; done
+for dir in bench clients console containers course databases docs e2e jepsen; do
+	no_inlining "$module/test/$dir/..."
+done
+for owner in chromedp miekg minio redis; do no_inlining "github.com/$owner/..."; done
+no_inlining google.golang.org/...
+echo
