@@ -21,6 +21,8 @@ var nodeDirectives = []string{
 	"replica-announce-ip", "replica-announce-port", "replica-announced", "availability-zone",
 	// What it does as a replica.
 	"replica-read-only", "replica-serve-stale-data", "replica-priority", "quorate-witness",
+	// What the Redis and Valkey servers that follow it can load.
+	"quorate-replica-modules",
 	// Its files. Append-only files are a copy of the data, which one node may keep for all.
 	"dir", "dbfilename", "appendonly", "aof-load-truncated", "auto-aof-rewrite-percentage", "auto-aof-rewrite-min-size",
 	// What the machine allows: descriptors, disk space, the kernel's judgement.

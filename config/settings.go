@@ -92,6 +92,7 @@ type Settings struct {
 	RDBCompression bool
 	RDBChecksum    bool
 	RDBFormat      string // whom the form of RDB files is for: a server and its version, or oldest
+	ReplicaModules string // The module that Redis and Valkey replicas have, or "none".
 
 	StopWritesOnBgsaveError bool
 

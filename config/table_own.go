@@ -94,6 +94,13 @@ var ownTable = []directive{
 			"A Redis or Valkey replica that identifies its version, as Valkey 8 and Redis 8 do, gets " +
 			"a format that it can read. Other replicas are rejected while any field has an expiry, " +
 			"unless you set `redis-7.4` or `valkey-9.0`."},
+	{name: "quorate-replica-modules", def: "none",
+		value: enum(func(s *Settings) *string { return &s.ReplicaModules }, "none", "rejson"),
+		doc: "The module that every Redis or Valkey replica of this node has. A change applies from " +
+			"a replica's next synchronization.\n" +
+			"`none`: such replicas are refused while any JSON document exists.\n" +
+			"`rejson`: they receive JSON documents. A replica without the JSON module then loses " +
+			"its data."},
 	{name: "quorate-cross-slot", def: "no",
 		value: enum(func(s *Settings) *string { return &s.CrossSlot }, "no", "same-group", "yes"),
 		doc: "How cluster mode handles a command or transaction whose keys are in different slots. Use " +
