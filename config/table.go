@@ -305,8 +305,8 @@ var table = []directive{
 			"must fit in one message between nodes."},
 	{name: "client-query-buffer-limit", def: "1gb",
 		value: memory(mb, maxInt64, func(s *Settings) *int64 { return &s.ClientQueryBufferLimit }),
-		doc: "The maximum amount of incomplete input from a client, in bytes. A client that exceeds it " +
-			"is disconnected.",
+		doc: "The maximum amount of incomplete or [queued](clients.md#pipelines) input from a client, in " +
+			"bytes. A client that exceeds it is disconnected.",
 		differs: "If the memory of the process is limited (by `ulimit -v` or a container), a request may " +
 			"use at most one eighth of the memory that was available at startup. A client that sends " +
 			"more is disconnected, and the server logs this.\n" +
