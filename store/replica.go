@@ -102,6 +102,8 @@ type Replica struct {
 	opt    ReplicaOptions
 	notify chan bool
 
+	raftStopped chan struct{} // closed after the library has shut down
+
 	// serving is the term in which this replica leads and may serve, or 0.
 	serving atomic.Uint64
 	served  atomic.Uint64 // the last term in which serving was set
@@ -110,7 +112,6 @@ type Replica struct {
 	logs    *overlapLog
 	gap     atomic.Bool // an entry was kept from the state machine
 
-	incoming receiver
 	reads    confirmations
 	far      cachedDistance
 	contacts contacts
@@ -179,10 +180,11 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	var err error
 	out := overlapTransport{retryingTransport{recoveringTransport{boundTransport{signedTransport{o.Transport}, r}, r}, r}, r.logs}
 	r.votes = out
-	r.incoming = receiver{r: r, checked: make(chan raft.RPC), stop: make(chan struct{})}
+	r.raftStopped = make(chan struct{})
+	incoming := &receiver{r: r, checked: make(chan raft.RPC), stop: r.raftStopped}
 	r.raft, err = raft.NewRaft(c, gatedFSM{o.FSM, r}, endTrackingLog{r.logs, r},
 		boundVotes{recoveringVotes{&voteStore{StableStore: stable}, r}, r}, o.Files.Snapshots,
-		receivingTransport{pipeliningTransport{out, r}, r.incoming.checked})
+		receivingTransport{pipeliningTransport{out, r}, incoming.checked})
 	if err != nil {
 		return nil, fmt.Errorf("start raft of group %d: %w", o.Group, err)
 	}
@@ -198,7 +200,7 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	if t, ok := o.Transport.(balloted); ok {
 		t.SetBallots(Ballots(r.raft))
 	}
-	r.wg.Go(r.incoming.run) // Close stops it after the library, and waits.
+	r.wg.Go(incoming.run) // Close stops it after the library, and waits.
 	// All owned by Replica. They stop when r.stop closes; Close waits.
 	r.wg.Add(1)
 	go r.watchLeadership()
@@ -227,7 +229,7 @@ func (r *Replica) Close() error {
 	// Then the entries in flight. Those that a majority has are applied; the others ended with the leadership.
 	r.asking.wait()
 	err := r.raft.Shutdown().Error()
-	close(r.incoming.stop)
+	close(r.raftStopped)
 	r.wg.Wait()
 	werr := r.logs.wait()
 	return errors.Join(terr, err, werr, r.files.Close())

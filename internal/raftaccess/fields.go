@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"sync"
 	"sync/atomic"
+	"unsafe"
 
 	"github.com/hashicorp/raft"
 )
@@ -90,5 +91,5 @@ func field[T any](r *raft.Raft, name string) *T {
 	if !ok || f.Type != want {
 		panic(fmt.Sprintf("this version of hashicorp/raft has no field %s of type %v", name, want))
 	}
-	return (*T)(reflect.ValueOf(r).Elem().FieldByIndex(f.Index).Addr().UnsafePointer())
+	return (*T)(unsafe.Pointer(reflect.ValueOf(r).Elem().FieldByIndex(f.Index).UnsafeAddr()))
 }
