@@ -15,7 +15,7 @@ HOOKS := -tags=hooks
 # compile again only those packages of this module that depend on HOOKS. They omit version control
 # information, which needs git.
 ifeq ($(findstring -dwarf=false,$(GOFLAGS)),)
-test test-all servertests unittests racebuild racetests vet lint linter: export GOFLAGS := $(GOFLAGS) \
+test test-all servertests unittests racebuild racetests catch vet lint linter: export GOFLAGS := $(GOFLAGS) \
 	-buildvcs=false $(shell scripts/goflags.sh)
 endif
 
@@ -135,9 +135,9 @@ DATABASES_TIME ?= 10m
 databases: build ## create, change, move and delete managed databases at random while machines fail
 	$(GO) test ./test/databases -databases.time=$(DATABASES_TIME) -timeout 3h -v -count=1
 
-catch: ## check that the tests find planted bugs
-	$(GO) test ./test/compat ./test/catch -run 'LiesAreFound|GeneratorReaches|TestQuick' -timeout 30m
-	$(GO) run ./test/catch
+catch: ## check that the tests find planted bugs; CATCH_ARGS='-only TEXT' selects some
+	$(GO) test $(HOOKS) ./test/compat ./test/catch -run 'LiesAreFound|GeneratorReaches|TestQuick' -timeout 30m
+	$(GO) run $(HOOKS) ./test/catch $(CATCH_ARGS)
 
 e2e: build ## run the long end-to-end tests with real processes and redis-cli
 	$(GO) test -p=1 ./test/e2e/... -e2e.long -timeout 40m -v -count=1
