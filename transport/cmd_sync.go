@@ -48,9 +48,7 @@ func (s *Session) follow(partial bool) {
 	if s.feed == nil {
 		s.feed = &feed{s: s}
 	}
-	if !s.srv.opts.Router.Cluster() {
-		s.srv.feeds.feedSeveral(len(s.srv.fed()) > 1)
-	}
+	s.srv.feeds.feedSeveral(s.srv.opts.Router.Cluster() || len(s.srv.fed()) > 1)
 	only := s.rdb.alone
 	content := s.rdbContent(partial)
 	done := s.keepWaiting()

@@ -131,7 +131,7 @@ func (s *Server) EffectsWanted() (db int, wanted bool) {
 	}
 	s.feeds.mu.Lock()
 	defer s.feeds.mu.Unlock()
-	if s.feeds.many {
+	if s.feeds.many && len(s.feeds.list) > 0 {
 		return -1, true
 	}
 	return s.feeds.db, true
@@ -159,6 +159,10 @@ func (s *Server) Effects(g Group, e fsm.Effects) {
 		e.Commands = e.Behind(f.db)
 	}
 	f.sendLocked(g, e.Commands)
+	// A replica that does not follow this shard keeps the database that it has selected.
+	if e.DB != f.db && slices.ContainsFunc(f.list, func(c *feed) bool { return !c.groups[g] }) {
+		e.DB = -1
+	}
 	f.db = e.DB
 }
 

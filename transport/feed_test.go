@@ -252,3 +252,22 @@ func TestSlowFeed(t *testing.T) {
 		t.Errorf("%d sessions closed by a limit, want 1", s.Stats().Limited)
 	}
 }
+
+// TestFeedSelectsAfterOtherShard checks that a replica gets a SELECT although a shard that it does
+// not follow has just selected the same database.
+func TestFeedSelectsAfterOtherShard(t *testing.T) {
+	s, source, addr := feedServer(t)
+	followed, other := source.router.groups[0], newFakeGroup(fsm.Options{})
+	c := dial(t, addr)
+	c.do("sync", "$8\r\nthe-file")
+	s.Effects(followed, effect("zero"))
+	c.want("zero")
+	if db, _ := s.EffectsWanted(); db != -1 {
+		t.Errorf("concurrent shards may assume that database %d is selected", db)
+	}
+	const selects = "*2\r\n$6\r\nSELECT\r\n$1\r\n3\r\n"
+	for _, g := range []Group{other, followed, other, followed} {
+		s.Effects(g, fsm.Effects{Commands: []byte(selects + "write"), DB: 3})
+	}
+	c.want(selects + "writewrite")
+}
