@@ -21,7 +21,12 @@ type building struct {
 	w     *worker
 	it    *item
 	aside []byte
+	begun bool // The temporary key existed after the previous piece.
 }
+
+// errEvicted stops a restore that would otherwise build a value from its last pieces only.
+var errEvicted = errors.New("the server evicted or deleted the value while it was restored in " +
+	"parts: raise the memory limit")
 
 // large restores a value in pieces. busy: the key is there already, and stays.
 func (w *worker) large(ctx context.Context, it *item, replace bool) (busy bool, err error) {
@@ -49,6 +54,7 @@ func (w *worker) large(ctx context.Context, it *item, replace bool) (busy bool, 
 
 // add sends a piece.
 func (b *building) add(ctx context.Context, p piece) error {
+	p.commands = append([][][]byte{{[]byte("EXISTS"), b.aside}}, p.commands...)
 	p.commands = append(p.commands, [][]byte{[]byte("PEXPIRE"), b.aside, strconv.AppendInt(nil, keepAside.Milliseconds(), 10)})
 	return b.try(ctx, func(c *conn, unsure bool) error {
 		if unsure && p.length != "" {
@@ -60,8 +66,15 @@ func (b *building) add(ctx context.Context, p piece) error {
 				return fmt.Errorf("the reassembled key has %d elements instead of %d or %d", r.Int, p.before, p.after)
 			}
 		}
-		_, err := c.transaction(p.commands...)
-		return err
+		r, err := c.transaction(p.commands...)
+		if err != nil || len(r.Elems) == 0 {
+			return err
+		}
+		if b.begun && r.Elems[0].Int == 0 {
+			return errEvicted
+		}
+		b.begun = r.Elems[len(r.Elems)-1].Int == 1
+		return nil
 	})
 }
 

@@ -23,10 +23,12 @@ import (
 type needs struct {
 	memory [hashslot.Count]int64 // about what the keys of each slot will take
 	// persistent is the part of memory for keys without a TTL. It omits the source's last key,
-	// because a server accepts the write that takes it over its limit.
+	// because a server accepts the write that takes it over its limit, unless that key is large.
 	persistent [hashslot.Count]int64
 	lastSlot   uint16
 	lastBytes  int64 // what persistent omits
+	// largest is, for each slot, the memory of the largest key that is sent in pieces.
+	largest [hashslot.Count]int64
 	// unbuildable are the large keys that no commands can recreate, without their values.
 	unbuildable []*item
 	large       map[keyspace.Kind]bool
@@ -52,7 +54,7 @@ func (r *restoring) measure(rec *rdb.Record, size int64) error {
 	if rec.ExpireAt != 0 && rec.ExpireAt <= time.Now().UnixMilli() {
 		return nil
 	}
-	r.needs.addMemory(rec)
+	r.needs.addMemory(rec, size >= r.o.LargeFrom)
 	if size >= r.o.LargeFrom {
 		r.needs.large[rec.Value.Kind()] = true
 		r.noteRebuild(&rec.Value)

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -77,11 +78,12 @@ func (r *restoring) enoughMemory(c *conn) error {
 	if r.o.Flush {
 		m.used, m.empty = m.startup, true
 	}
-	var need, persistent int64
+	var need, persistent, largest int64
 	for slot := range hashslot.Count {
 		if r.top.of(slot) == c.addr || m.replicas && r.top.copies(slot, c.addr) {
 			need += r.needs.memory[slot]
 			persistent += r.needs.persistent[slot]
+			largest = max(largest, r.needs.largest[slot])
 		}
 	}
 	free := max(0, m.limit-m.used)
@@ -97,7 +99,7 @@ func (r *restoring) enoughMemory(c *conn) error {
 	// An empty server with noeviction gets the stricter check below. Without Replace, existing keys
 	// are skipped, so the others may fit.
 	if m.empty && m.policy != "noeviction" || !m.empty && r.o.Replace {
-		if err := m.checkPersistent(c.addr, persistent); err != nil {
+		if err := cmp.Or(m.checkPersistent(c.addr, persistent), m.checkLargest(c.addr, largest)); err != nil {
 			return err
 		}
 	}
@@ -127,13 +129,29 @@ func (m memoryInfo) checkPersistent(addr string, size int64) error {
 		"and the policy %s cannot evict them: raise the memory limit", addr, Size(size), Size(capacity), m.policy), size, capacity}
 }
 
-// addMemory adds the memory of the source's next key.
-func (n *needs) addMemory(rec *rdb.Record) {
+// checkLargest returns an error if a key of the given size cannot be built from pieces, because
+// the server would evict it halfway. Like checkPersistent, it checks only Quorate.
+func (m memoryInfo) checkLargest(addr string, size int64) error {
+	capacity := max(0, m.limit-m.startup)
+	if !m.replicas || size <= capacity {
+		return nil
+	}
+	return tooLarge{fmt.Sprintf("%s: one key needs about %s of memory, but only %s is free below "+
+		"maxmemory: raise the memory limit", addr, Size(size), Size(capacity)), size, capacity}
+}
+
+// addMemory adds the memory of the source's next key. A large key is sent in pieces.
+func (n *needs) addMemory(rec *rdb.Record, large bool) {
 	slot, size := hashslot.Of(rec.Key), int64(keyspace.KeyCost(len(rec.Key))+rec.Value.MemUsage())
 	n.memory[slot] += size
 	n.persistent[n.lastSlot] += n.lastBytes
 	if n.lastSlot, n.lastBytes = slot, 0; rec.ExpireAt == 0 && !hasExpiredFields(&rec.Value) {
 		n.lastBytes = size
+	}
+	if large {
+		n.largest[slot] = max(n.largest[slot], size)
+		n.persistent[slot] += n.lastBytes
+		n.lastBytes = 0
 	}
 }
 

@@ -153,3 +153,21 @@ func TestRestoreInSecondaryRegion(t *testing.T) {
 	mustRefuse(t, us, "restore in the primary region", "--from", indexed, "--flush")
 	e2e.MustRun(t, []string{"restore", "--to", us, "--from", plain, "--flush"})
 }
+
+// TestRestoreNeverTruncatesLargeKey has a key that the server would evict between two pieces.
+func TestRestoreNeverTruncatesLargeKey(t *testing.T) {
+	t.Parallel()
+	addr := e2e.StartStandalone(t, "--proto-max-bulk-len", "1mb").Addr(0)
+	rnd, noise := e2e.NewRand(t), make([]byte, 100<<10)
+	for i := range noise {
+		noise[i] = byte(rnd.Uint32())
+	}
+	e2e.Pipelined(t, addr, 50, func(int) []string { return []string{"RPUSH", "list", string(noise)} })
+	path := backUp(t, addr)
+	runLines(t, addr, "FLUSHALL", "SET order paid")
+	for _, policy := range []string{"allkeys-lru", "volatile-lru"} {
+		runLines(t, addr, "CONFIG SET maxmemory 3mb maxmemory-policy "+policy)
+		mustRefuse(t, addr, "raise the memory limit", "--from", path, "--flush")
+	}
+	e2e.MustFail(t, "evicted or deleted the value", "restore", "--to", addr, "--from", path)
+}
