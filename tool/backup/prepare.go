@@ -60,15 +60,23 @@ func (r *restoring) measure(rec *rdb.Record, size int64) error {
 		r.noteRebuild(&rec.Value)
 	} else if t := rec.Value.ObjectType(); t != nil && r.needs.objects[t.Name] == nil {
 		r.needs.objects[t.Name] = rdb.AppendDump(nil, &rec.Value)
+	} else if rec.Value.NextFieldExpiry() != 0 && r.needs.objects[expiringHash] == nil {
+		r.needs.objects[expiringHash] = rdb.AppendDump(nil, &rec.Value)
 	}
 	return nil
 }
 
+// expiringHash is the name in needs.objects of a hash whose payload only some servers can read.
+const expiringHash = "hash with expiring fields"
+
 // rebuildKey stands for the key in the examples of needs.rebuilds.
 const rebuildKey = "\x00key"
 
-// noteRebuild collects the commands that build v if it is an object, so that mayBuild can try them.
+// noteRebuild collects the commands that v needs beyond builders, so that mayBuild can try them.
 func (r *restoring) noteRebuild(v *keyspace.Value) {
+	if v.NextFieldExpiry() != 0 {
+		r.needs.rebuilds["HPEXPIREAT"] = []string{"HPEXPIREAT", rebuildKey, "1", "FIELDS", "1", "x"}
+	}
 	if v.Kind() != keyspace.KindObject {
 		return
 	}

@@ -171,3 +171,15 @@ func TestRestoreNeverTruncatesLargeKey(t *testing.T) {
 	}
 	e2e.MustFail(t, "evicted or deleted the value", "restore", "--to", addr, "--from", path)
 }
+
+// TestRestoreRefusesExpiringFields has a target that cannot read such a hash, like Redis.
+func TestRestoreRefusesExpiringFields(t *testing.T) {
+	t.Parallel()
+	from := e2e.StartStandalone(t).Addr(0)
+	to := e2e.StartStandalone(t, "--quorate-feature-level", "4").Addr(0)
+	runLines(t, from, "HSETEX session EX 9999 FIELDS 1 user ann")
+	path := backUp(t, from)
+	e2e.MustFail(t, "nothing was changed: the server does not accept values of type hash with",
+		"restore", "--to", to, "--from", path, "--flush")
+	e2e.MustRun(t, []string{"restore", "--to", from, "--from", path, "--flush", "--verify"})
+}
