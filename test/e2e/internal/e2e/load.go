@@ -63,7 +63,13 @@ func StartLoad(t *testing.T, addrs []string, writers int, name string, key func(
 			l.write(w, rand.New(rand.NewPCG(seed, uint64(w))))
 		}()
 	}
-	t.Cleanup(l.end)
+	t.Cleanup(func() {
+		// flaky.Fatalf ends a test by skipping it. Its retry must not hide what this load has found.
+		if t.Skipped() && !l.stopping() {
+			l.Finish()
+		}
+		l.end()
+	})
 	return l
 }
 
