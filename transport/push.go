@@ -14,6 +14,8 @@ type pushWriter struct {
 	client  pushClient
 	pending *atomic.Int64 // bytes that the connection's current write has yet to send
 
+	lowMemory func(more int64) bool // headroom.Low, except in tests
+
 	backlog atomic.Int64           // bytes of queued messages
 	push    atomic.Pointer[pushes] // nil until it is first needed
 }
@@ -114,7 +116,11 @@ func (p *pushWriter) notify(m *message) {
 	}
 	q.waiting.add(b)
 	p.backlog.Store(int64(q.waiting.size))
-	if reason := p.overLimit(q, time.Now); reason != "" {
+	reason := p.overLimit(q, time.Now)
+	if reason == "" && p.exhaustsMemory(q.waiting.size, len(b)) {
+		reason = "the node has reached its memory limit, and this client is not reading its messages"
+	}
+	if reason != "" {
 		q.closed = true
 		q.waiting = pushQueue{}
 		p.backlog.Store(0)
@@ -122,6 +128,14 @@ func (p *pushWriter) notify(m *message) {
 		return
 	}
 	p.startSending(q)
+}
+
+// exhaustsMemory reports whether a queue that has just grown to size bytes is long, and the process
+// is about to run out of memory. Many queues can cause that while each is within its own limit. It
+// checks once for every copiedQueue bytes.
+func (p *pushWriter) exhaustsMemory(size, added int) bool {
+	steps := (size - added) / copiedQueue
+	return steps > 0 && size/copiedQueue > steps && p.lowMemory(int64(max(added, copiedQueue)))
 }
 
 // startSending starts a goroutine that writes the queued messages, unless the session will write

@@ -180,3 +180,19 @@ func TestInputQueueKeepsOrder(t *testing.T) {
 		}
 	}
 }
+
+func TestUnreadMessagesAtMemoryLimit(t *testing.T) {
+	s, _, addr := plainServer(t)
+	session, low := narrow(t, s, dial(t, addr)), false
+	p := pushWriter{client: session, pending: &session.pending, lowMemory: func(int64) bool { return low }}
+	p.ownPushes(2) // It sends nothing until rest is called.
+	m := &message{encoded: [4][]byte{2: make([]byte, 100)}}
+	for _, low = range []bool{false, true} {
+		for range 2000 {
+			p.notify(m)
+		}
+		if closed := session.killed.Load(); closed != low {
+			t.Errorf("memory is low: %v, the client is closed: %v", low, closed)
+		}
+	}
+}

@@ -142,7 +142,7 @@ func (s *Session) initParts() {
 	s.large.replies = share{b: &srv.largeReplies, client: s}
 	s.buffer.total = &srv.replyBytes
 	s.auth = identity{users: srv.users}
-	s.pushes = pushWriter{client: s, pending: &s.pending}
+	s.pushes = pushWriter{client: s, pending: &s.pending, lowMemory: headroom.Low}
 	s.report = reporter{observer: srv.opts.Observer, counts: s.counts, specs: &srv.specs, disconnect: s.kill}
 	s.others = srv.others
 }
