@@ -43,8 +43,7 @@ type Writer struct {
 	Full bool
 
 	// Enlarge, if set, is called before a string that may not fit into Buf. It returns a copy of buf
-	// with a capacity of at least need bytes, or buf itself to let it grow as usual. It may instead
-	// refuse the string by setting Full.
+	// with a capacity of at least need bytes, or buf itself to let it grow as usual.
 	Enlarge func(buf []byte, need int) []byte
 
 	// Attacher, if set, can send a stored string without copying it to Buf.
@@ -65,10 +64,7 @@ const asking = 4 << 20
 func (w *Writer) grows(n int) bool {
 	need := len(w.Buf) + n + 32
 	if need > cap(w.Buf) && need < asking && w.Enlarge != nil {
-		if w.Buf = w.Enlarge(w.Buf, need); w.Full {
-			w.Discard = true
-			return false
-		}
+		w.Buf = w.Enlarge(w.Buf, need)
 	}
 	if need <= cap(w.Buf) || need < asking || w.Room == nil || w.Room(int64(need+need/4)) { // append grows by a quarter
 		return true

@@ -68,12 +68,12 @@ func crossGroups(n *node.Node, cfg *config.Config) func() transport.Group {
 func clientLimits(cfg *config.Config, request int64) *transport.Limits {
 	l := transport.NewLimits()
 	limitLargeData(l, request)
-	// Clients that do not read may hold half of the memory: an eighth for input, and three for replies.
+	// Clients that do not read may hold an eighth of the memory as input, and a quarter as replies.
 	leastQueued, eighth := l.QueuedInput.Load(), request
 	if machine := int64(process.MachineMemory()); machine > 0 {
 		eighth = min(eighth, process.RequestMemory(machine))
 	}
-	l.ReplyBuffers.Store(3 * eighth)
+	l.ReplyBuffers.Store(2 * eighth)
 	set := func(s *config.Settings) {
 		l.QueuedInput.Store(min(max(s.ClientQueryBufferLimit, leastQueued), eighth))
 		l.MaxClients.Store(s.MaxClients)

@@ -155,7 +155,9 @@ func (s *Session) runUnit() {
 	muted := s.out.Discard
 	s.out.Discard = muted && !b.unit.Scripts() // a script's reply may ask for another run
 	for again := true; again; {
+		s.reserveReplies()
 		err = s.doUnit()
+		s.settleReplies()
 		if s.attached.value != nil {
 			s.attached.settle(&s.out, mark, err)
 		}

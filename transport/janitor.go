@@ -50,7 +50,7 @@ func (s *Server) tidy(now time.Time) {
 	lim := s.opts.Limits
 	idle := time.Duration(lim.IdleTimeout.Load()) * time.Second
 	stall := time.Duration(lim.WriteStall.Load()) * time.Second
-	var unread, stalled []*Session
+	var unread []*Session
 	for _, c := range s.sessions.all() {
 		c.pushes.checkPushes(now)
 		if since := c.writing.Load(); since != 0 {
@@ -61,9 +61,6 @@ func (s *Server) tidy(now time.Time) {
 			pending := c.pending.Load()
 			_, soft, softTime := c.outputLimits()
 			still := now.Sub(time.Unix(0, max(since, c.large.moved.Load(), c.in.queue.grown.Load())))
-			if blocked >= janitorEvery {
-				stalled = append(stalled, c)
-			}
 			switch {
 			case stall > 0 && still >= stall:
 				c.evict(overOutput, "client is not reading its replies")
@@ -96,10 +93,7 @@ func (s *Server) tidy(now time.Time) {
 		s.dropLargest(unread, total, overOutput, "unread replies of all clients reached their limit",
 			func(c *Session) int64 { return c.pending.Load() + c.pushes.backlog.Load() })
 	}
-	if total := lim.ReplyBuffers.Load(); total > 0 && s.replyBytes.Load() > total/2 {
-		s.dropLargest(stalled, total/2, overOutput, replyBuffersExhausted(total),
-			func(c *Session) int64 { return c.buffer.held.Load() })
-	}
+	s.relieveReplies(now)
 }
 
 // dropLargest closes the sessions that hold the most bytes until the others hold at most total. It

@@ -202,7 +202,7 @@ type Limits struct {
 	TotalInput       atomic.Int64 // not in Redis: input buffers and MULTI queues of all clients together, default 4 GiB; who asks for more is closed; 0: unlimited
 	TotalOutput      atomic.Int64 // not in Redis: unread replies of all clients together, default 1 GiB; the largest are closed; 0: unlimited
 	QueuedInput      atomic.Int64 // not in Redis: input of all clients whose command or output is blocked, default 1 GiB; the largest are closed; 0: unlimited
-	ReplyBuffers     atomic.Int64 // not in Redis: reply buffers of 64 KiB to 4 MiB of all clients together; a client that needs more is closed; default 0: unlimited
+	ReplyBuffers     atomic.Int64 // not in Redis: reply buffers above 64 KiB of all clients together; others wait; default 0: unlimited
 	LargeRequests    atomic.Int64 // not in Redis: requests above 1 MiB of all clients together, default 1 GiB; others wait; 0: unlimited
 	LargeReplies     atomic.Int64 // not in Redis: the same for replies, default 256 MiB
 	OnceTTL          atomic.Int64 // not in Redis: milliseconds for which the reply to a ONCE is kept, default an hour

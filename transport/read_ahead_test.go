@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/certs"
+	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -139,22 +140,42 @@ func TestReplyBuffersBudget(t *testing.T) {
 	value, reader := strings.Repeat("v", 1_000_000), dial(t, s.plain)
 	reader.args("SET", "k", value)
 	reader.want("+OK\r\n")
-	for i := range 6 {
+	for range 3 {
 		c := dial(t, s.plain)
 		session := narrow(t, s.Server, c)
 		c.send("MGET k")
-		if i < 4 {
-			waitFor(t, "the reply is being written", func() bool { return session.pending.Load() > socketBuffer })
-		} else {
-			c.closed()
-		}
+		waitFor(t, "the reply is being written", func() bool { return session.pending.Load() > socketBuffer })
 	}
-	if log := s.log.String(); !strings.Contains(log, "budget for reply buffers (4194304 bytes)") {
-		t.Errorf("the log does not name the limit: %s", log)
+	late := dial(t, s.plain)
+	late.send("MGET k")
+	waitFor(t, "the next large read waits", func() bool { return s.replies.waiting.Load() == 1 })
+	reader.do("STRLEN k", ":1000000\r\n")
+	s.tidy(time.Now().Add(janitorEvery))
+	late.want("*1\r\n$1000000\r\n" + value + "\r\n")
+	if log := s.log.String(); strings.Count(log, "budget for reply buffers (4194304 bytes)") != 1 {
+		t.Errorf("the log should name the limit for one client: %s", log)
+	}
+}
+
+// TestStuckReservations checks that batches at an unavailable shard do not hold up others for long.
+func TestStuckReservations(t *testing.T) {
+	g := newFakeGroup(fsm.Options{})
+	g.gate = make(chan struct{})
+	s, addr := startServer(t, Options{Router: plainRouter{g}})
+	s.PauseJanitor(true)
+	s.Limits().ReplyBuffers.Store(4 << 20)
+	s.replies.needed.Store(true)
+	for i := range 3 {
+		dial(t, addr).send("GET k")
+		waitFor(t, "the read has arrived", func() bool { return int(g.waiting.Load())+int(s.replies.waiting.Load()) > i })
+	}
+	if n := g.waiting.Load(); n != 2 {
+		t.Errorf("%d reads are running, want 2", n)
 	}
 	s.tidy(time.Now().Add(janitorEvery))
-	waitFor(t, "half of the budget is free", func() bool { return s.replyBytes.Load() <= 2<<20 })
-	reader.do("MGET k", "*1\r\n$1000000\r\n"+value+"\r\n")
+	waitFor(t, "the third read runs", func() bool { return g.waiting.Load() == 3 })
+	close(g.gate)
+	waitFor(t, "nothing is reserved", func() bool { return s.replies.reserved.Load() == 0 })
 }
 
 func TestInputQueueKeepsOrder(t *testing.T) {

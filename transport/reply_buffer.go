@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"fmt"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/scratch"
@@ -11,51 +10,43 @@ import (
 // replyBuffer provides a session's reply buffer when that exceeds keepOutput. The buffer comes from
 // a pool and returns to it after each write, so large replies cause no garbage, and idle sessions
 // hold no large buffers.
-//
-// These buffers are allocated under a shard's lock, where a session cannot wait for a budget. If all
-// of them together would exceed Limits.ReplyBuffers, the client is therefore closed. To keep that
-// rare, the janitor closes clients that do not read once they hold half of the limit.
 type replyBuffer struct {
 	expected int // the size of the last write that needed a large buffer, in bytes
 
-	held  atomic.Int64  // the bytes that were requested from the pool
-	total *atomic.Int64 // the sum of held over all sessions
+	budget     *replyBudget
+	held       atomic.Int64 // the bytes of the buffer that count against the budget
+	reserved   int64        // the estimate for the running batch
+	reservedAt atomic.Int64 // when that was reserved, in Unix ns, or 0
 }
 
 // smallReplies is the size up to which replies never take a buffer from the pool.
 const smallReplies = 1 << 10
 
-// growReplies implements resp.Writer.Enlarge. It skips the sizes that the last write has outgrown.
-// The old buffer is not reused, because the running command may still refer to it.
-func (s *Session) growReplies(buf []byte, need int) []byte {
-	r := &s.buffer
+// grow implements resp.Writer.Enlarge. It skips the sizes that the last write has outgrown. The old
+// buffer is not reused, because the running command may still refer to it.
+func (r *replyBuffer) grow(buf []byte, need int) []byte {
 	if need <= keepOutput && (r.expected <= keepOutput || need <= smallReplies) {
 		return buf
 	}
 	// A batch of reads stops just beyond largeData. Allocating more in advance would bypass the
 	// budget.
 	size := max(need, min(max(r.expected+bulkOverhead, 2*len(buf)), largeData+1))
-	before, limit := r.held.Load(), s.srv.opts.Limits.ReplyBuffers.Load()
-	if r.hold(int64(size)) <= limit || limit == 0 {
-		return append(scratch.Get(size), buf...)
-	}
-	r.hold(before)
-	if need > keepOutput {
-		s.out.Full = true
-		if !s.killed.Load() {
-			s.evict(overOutput, replyBuffersExhausted(limit))
-		}
-	}
-	return buf
+	r.hold(size)
+	return append(scratch.Get(size), buf...)
 }
 
-// replyBuffersExhausted returns the reason for closing a client because of Limits.ReplyBuffers.
-func replyBuffersExhausted(limit int64) string {
-	return fmt.Sprintf("the node's budget for reply buffers (%d bytes) is running out", limit)
+// hold records the size of the session's buffer. A much larger one than largeData does not count in
+// full, because it has a share of the budget for large replies.
+func (r *replyBuffer) hold(size int) {
+	n := int64(min(size, 2*largeData))
+	if size <= keepOutput {
+		n = 0
+	}
+	if n != r.held.Load() {
+		r.budget.held.Add(n - r.held.Swap(n))
+		r.budget.needed.Store(true)
+	}
 }
-
-// hold records that the session's buffer has n bytes, and returns the sum over all sessions.
-func (r *replyBuffer) hold(n int64) int64 { return r.total.Add(n - r.held.Swap(n)) }
 
 // recycle empties out, whose replies must have been written or abandoned, and returns a large buffer
 // to the pool.
@@ -65,7 +56,5 @@ func (r *replyBuffer) recycle(out *resp.Writer) {
 		out.Buf, r.expected = nil, len(out.Buf)
 	}
 	out.Buf = out.Buf[:0]
-	if r.held.Load() > 0 {
-		r.hold(0)
-	}
+	r.hold(0)
 }

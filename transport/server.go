@@ -40,7 +40,7 @@ type Server struct {
 	inputBytes  atomic.Int64 // capacity of all input buffers, and MULTI queues
 	queuedBytes atomic.Int64 // capacity of all input queues
 	evicting    sync.Mutex   // held by dropLargest
-	replyBytes  atomic.Int64 // capacity of all pooled reply buffers
+	replies     replyBudget
 	outputBytes atomic.Int64 // bytes in running writes
 
 	largeRequests, largeReplies budget

@@ -122,7 +122,7 @@ func newSession(srv *Server, conn net.Conn, id int64) *Session {
 		addr: address(conn.RemoteAddr(), conn.LocalAddr()), laddr: address(conn.LocalAddr(), conn.LocalAddr())}
 	s.initParts()
 	s.out.Proto, s.batch.side.Proto = 2, 2
-	s.out.TLS, s.out.Room, s.out.Enlarge = s.TLS(), headroom.Fits, s.growReplies
+	s.out.TLS, s.out.Room, s.out.Enlarge = s.TLS(), headroom.Fits, s.buffer.grow
 	s.Writer = &s.out
 	s.batch.unit.Abandoned, s.batch.unit.Order = s.abandoned, fsm.StopOnWants
 	s.tx.slot = -1
@@ -140,7 +140,7 @@ func (s *Session) initParts() {
 	s.in.queue.total, s.ahead.ended = &srv.queuedBytes, make(chan struct{})
 	s.in.share = share{b: &srv.largeRequests, client: s}
 	s.large.replies = share{b: &srv.largeReplies, client: s}
-	s.buffer.total = &srv.replyBytes
+	s.buffer.budget = &srv.replies
 	s.auth = identity{users: srv.users}
 	s.pushes = pushWriter{client: s, pending: &s.pending, lowMemory: headroom.Low}
 	s.report = reporter{observer: srv.opts.Observer, counts: s.counts, specs: &srv.specs, disconnect: s.kill}
@@ -474,6 +474,7 @@ func (s *Session) close() {
 	s.stopReadAhead() // A panic may have ended a write.
 	s.in.release()
 	s.attached.release()
+	s.settleReplies() // A panic may have ended a batch.
 	s.buffer.hold(0)
 	s.large.charge(0)
 }
