@@ -62,6 +62,11 @@ type Unit struct {
 	// use.
 	Abandoned func() bool
 
+	// Withdrawn, if set, reports whether the session wants to end a blocking command that waits in
+	// another region. Unless it has been served, that command then fails as if it were abandoned. It
+	// is safe for concurrent use.
+	Withdrawn func() bool
+
 	// Flushed, if not nil, is set when an operation runs FLUSHALL on the replica that answers.
 	Flushed *bool
 

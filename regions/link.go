@@ -93,6 +93,13 @@ func (l *link) close() {
 	_ = l.socket.Close() // no caller waits for unsent data
 }
 
+// closeWrite closes the sending side of the connection. It may be called during a request.
+func (l *link) closeWrite() {
+	if tcp, ok := l.socket.(*net.TCPConn); ok {
+		_ = tcp.CloseWrite() // If it fails, so does the request.
+	}
+}
+
 // ask sends a REGIONS subcommand and returns its bulk reply, which may have up to most bytes.
 func (l *link) ask(ctx context.Context, most int64, words ...[]byte) (reply []byte, err error) {
 	stop := context.AfterFunc(ctx, func() { _ = l.socket.Close() }) // interrupts the exchange

@@ -25,6 +25,8 @@ const (
 	arrivesWithin = 2 * time.Second
 	lateFor       = 5 * time.Second
 
+	withdrawWithin = 5 * time.Second // how long the other region has to end a withdrawn command
+
 	guardEvery = 200 * time.Millisecond // while the home has a unit: whether its client is still there, and the home
 )
 
@@ -208,11 +210,16 @@ func (t *through) send(s *state, l *link, u *fsm.Unit) error {
 	request := fsm.AppendForward(nil, &sent, func(*fsm.Watch) (uint64, bool) { return 1, true })
 	ctx, cancel := context.WithCancel(t.ctx)
 	defer cancel()
-	done := t.guard(l.id, u, cancel)
+	done := t.guard(l, u, cancel)
 	l.patient = u.Waiter != nil
 	answer, err := l.call(ctx, callRun, request)
-	done()
-	if _, refused := errors.AsType[refusal](err); refused {
+	withdrawn := done()
+	if withdrawn {
+		l.close()
+	}
+	if _, refused := errors.AsType[refusal](err); refused && withdrawn {
+		return store.ErrAbandoned
+	} else if refused {
 		return notRun(errNoHomeYet)
 	}
 	r := wire.Reader{Rest: answer}
@@ -250,7 +257,11 @@ func (t *through) awaitOrDefer(m marks, u *fsm.Unit) {
 }
 
 // guard calls end when a unit's client has gone, or the home, until done is called.
-func (t *through) guard(id stamp.Life, u *fsm.Unit, end func()) (done func()) {
+//
+// It withdraws a blocked command by closing only the sending side of the link. The other region then
+// ends the wait as for a disconnection, but can still reply with an element that it has just popped.
+func (t *through) guard(l *link, u *fsm.Unit, end func()) (done func() (withdrawn bool)) {
+	var withdrawnAt time.Time
 	var mu sync.Mutex // held while u is looked at
 	var timer *time.Timer
 	over := false
@@ -259,19 +270,26 @@ func (t *through) guard(id stamp.Life, u *fsm.Unit, end func()) (done func()) {
 	timer = time.AfterFunc(guardEvery, func() {
 		mu.Lock()
 		defer mu.Unlock()
-		switch home := t.greeter.of(id); {
+		switch home := t.greeter.of(l.id); {
 		case over:
 		case u.Abandoned != nil && u.Abandoned(), home.lost() && time.Since(home.heard) > reachedFor:
 			end()
+		case !withdrawnAt.IsZero() && time.Since(withdrawnAt) > withdrawWithin:
+			end()
 		default:
+			if withdrawnAt.IsZero() && u.Waiter != nil && u.Withdrawn != nil && u.Withdrawn() {
+				withdrawnAt = time.Now()
+				l.closeWrite()
+			}
 			timer.Reset(guardEvery)
 		}
 	})
-	return func() {
+	return func() bool {
 		mu.Lock()
 		defer mu.Unlock()
 		over = true
 		timer.Stop()
+		return !withdrawnAt.IsZero()
 	}
 }
 

@@ -232,7 +232,7 @@ func (s *Session) doUnit() error {
 	if s.batch.stale {
 		return s.batch.group.DoStale(&s.batch.unit)
 	}
-	if err := s.batch.group.Do(&s.batch.unit); err != nil {
+	if err := s.doPermitted(s.batch.group, &s.batch.unit); err != nil {
 		return s.withoutMaster(err)
 	}
 	return nil

@@ -1,14 +1,17 @@
 package transport
 
 import (
+	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/security"
+	"github.com/quorate/quorate/store"
 )
 
 // This file applies changes of permissions to blocked commands.
@@ -33,12 +36,15 @@ type blockingCall struct {
 	mu     sync.Mutex
 	op     fsm.Op      // Cmd is nil if there is none.
 	waiter *fsm.Waiter // It is nil until the shard reports that the command waits.
+
+	withdrawn atomic.Bool // See fsm.Unit.Withdrawn.
 }
 
 func (c *blockingCall) set(op *fsm.Op, w *fsm.Waiter) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.op, c.waiter = *op, w
+	c.withdrawn.Store(false)
 }
 
 // satisfies reports whether there is a command, and f returns true for it. The session cannot reuse
@@ -53,19 +59,16 @@ func (c *blockingCall) satisfies(f func(*fsm.Op, *fsm.Waiter) bool) bool {
 func (s *Server) withdrawForbidden() {
 	pending := s.sessions.all()
 	for deadline := time.Now().Add(withdrawTimeout); ; time.Sleep(time.Millisecond) {
-		last := time.Now().After(deadline)
-		pending = slices.DeleteFunc(pending, func(c *Session) bool { return c.withdrawIfForbidden(last) })
-		if last || len(pending) == 0 {
+		pending = slices.DeleteFunc(pending, (*Session).withdrawIfForbidden)
+		if len(pending) == 0 || time.Now().After(deadline) {
 			return
 		}
 	}
 }
 
 // withdrawIfForbidden ends the session's wait with fsm.Left if its command may no longer be served.
-// It returns false while such a command is still running. A command that waits in another region
-// has no waiter here, so only force stops it, by closing the connection. It is safe for concurrent
-// use.
-func (s *Session) withdrawIfForbidden(force bool) (done bool) {
+// It returns false while such a command is still running. It is safe for concurrent use.
+func (s *Session) withdrawIfForbidden() (done bool) {
 	return !s.auth.blocking.satisfies(func(op *fsm.Op, w *fsm.Waiter) (running bool) {
 		_, d := s.currentDenial(op)
 		checkedLater := w != nil && !op.Writes()
@@ -74,11 +77,28 @@ func (s *Session) withdrawIfForbidden(force bool) (done bool) {
 			return false
 		case w != nil:
 			return !w.End(fsm.Left) && !w.Ended()
-		case force:
-			s.kill()
 		}
-		return !force
+		s.auth.blocking.withdrawn.Store(true)
+		return true
 	})
+}
+
+// doPermitted runs a batch. A blocking command that waits in another region does so inside Do, as
+// the batch's only operation. If it is withdrawn there, it is refused or sent with the new rules.
+func (s *Session) doPermitted(g Group, u *fsm.Unit) error {
+	for {
+		err := g.Do(u)
+		if !errors.Is(err, store.ErrAbandoned) || !s.auth.blocking.withdrawn.Load() || s.killed.Load() {
+			return err
+		}
+		if refusal := s.reauthorize(&u.Ops[0]); refusal != "" {
+			u.Reply.Error(refusal)
+			return nil
+		}
+		s.auth.blocking.set(&u.Ops[0], nil)
+		s.withdrawIfForbidden() // The rules may have changed again.
+		u.Waiter = u.Waiter.Again()
+	}
 }
 
 // currentDenial checks a command against the current rules of the session's user.
@@ -99,7 +119,7 @@ func (s *Session) carriesOutdatedRules(op *fsm.Op) bool {
 // blockPermitted is like block, and also ends the wait if the user loses the permission for op.
 func (s *Session) blockPermitted(op *fsm.Op, w *fsm.Waiter, timeout int64) bool {
 	s.auth.blocking.set(op, w)
-	s.withdrawIfForbidden(false) // The rules may have changed since the command was admitted.
+	s.withdrawIfForbidden() // The rules may have changed since the command was admitted.
 	return s.block(w, timeout)
 }
 

@@ -1,11 +1,6 @@
 package transport
 
-import (
-	"io"
-	"testing"
-
-	"github.com/quorate/quorate/fsm"
-)
+import "testing"
 
 func TestBlockedCommandKeepsItsPlaceIfPermitted(t *testing.T) {
 	addr, s, set := withUsers(t)
@@ -25,28 +20,4 @@ func TestBlockedCommandKeepsItsPlaceIfPermitted(t *testing.T) {
 	waiting(t, s, 1)
 	set("app", "-blpop")
 	first.want(noPerm("run the 'blpop' command") + ":0\r\n")
-}
-
-// TestRevokedCommandWithoutWaiter covers a command that waits inside Group.Do, as in a secondary
-// region.
-func TestRevokedCommandWithoutWaiter(t *testing.T) {
-	t.Parallel()
-	g := newFakeGroup(fsm.Options{})
-	g.gate = make(chan struct{})
-	defer close(g.gate)
-	s, addr := startServer(t, Options{Router: plainRouter{g}})
-	c := dial(t, addr)
-	c.send("BLPOP k 0")
-	eventually(t, "the command is sent", func() bool { return g.waiting.Load() == 1 })
-	change, err := s.Users().Set("default", []string{"resetkeys"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.ApplyUsers(change, nil)
-	if _, err := c.r.ReadByte(); err != io.EOF {
-		t.Errorf("got %v, want a closed connection", err)
-	}
-	if !s.sessions.all()[0].abandoned() {
-		t.Error("the shard cannot tell that the command was abandoned")
-	}
 }

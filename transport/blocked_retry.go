@@ -31,9 +31,9 @@ func endedThere(b blockage, end fsm.End) bool {
 // waitAgain retries a command whose wait ended without effect. It returns nil if the command was
 // answered immediately.
 func (s *Session) waitAgain(op fsm.Op, g Group) *fsm.Waiter {
-	u := fsm.Unit{Ops: []fsm.Op{op}, Reply: &s.out, Client: s.id, Flushed: &s.flushed,
+	u := fsm.Unit{Ops: []fsm.Op{op}, Reply: &s.out, Client: s.id, Flushed: &s.flushed, Withdrawn: s.batch.unit.Withdrawn,
 		Waiter: &fsm.Waiter{Wake: s.interrupt, Before: op.Before, Found: s.pushes.holdBack, Client: s.id}}
-	if err := g.Do(&u); err != nil {
+	if err := s.doPermitted(g, &u); err != nil {
 		router := s.srv.opts.Router
 		s.Error(replyFor(err, router.Cluster(), func() string { return router.Redirect(max(op.Slot, 0)) }))
 		return nil

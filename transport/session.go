@@ -125,6 +125,7 @@ func newSession(srv *Server, conn net.Conn, id int64) *Session {
 	s.out.TLS, s.out.Room, s.out.Enlarge = s.TLS(), headroom.Fits, s.buffer.grow
 	s.Writer = &s.out
 	s.batch.unit.Abandoned, s.batch.unit.Order = s.abandoned, fsm.StopOnWants
+	s.batch.unit.Withdrawn = s.auth.blocking.withdrawn.Load
 	s.tx.slot = -1
 	s.batch.perOp = unitReply / firstUnit
 	s.used = s.created

@@ -74,8 +74,12 @@ func (g *gate) pass(in net.Conn) {
 	g.conns[in] = true
 	g.mu.Unlock()
 	var replicates atomic.Bool
-	go func() { g.copy(in, out, &replicates); in.Close() }() // Ends with the connections.
+	var replies sync.WaitGroup
+	replies.Go(func() { g.copy(in, out, &replicates); in.Close() }) // Ends with the connections.
 	g.copy(out, in, &replicates)
+	if out.(*net.TCPConn).CloseWrite() == nil { // The caller may still be reading.
+		replies.Wait()
+	}
 	g.mu.Lock()
 	delete(g.conns, in)
 	g.mu.Unlock()
