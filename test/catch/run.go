@@ -18,8 +18,9 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// limit is how long one run of tests may take.
-const limit = "90s"
+// limit is how long one run of tests may take. It exceeds their own timeouts, so that they report
+// what they were waiting for.
+const limit = "3m"
 
 // binaries are the tests of packages, built with the tag "hooks".
 type binaries struct {

@@ -187,6 +187,10 @@ func TestOneEntryInFlight(t *testing.T) {
 				t.Errorf("%s, want %s", got, want)
 			}
 		}
+		// An entry that waits for the disk behind the first one does not appear in the count above.
+		if last := g.Status().LastIndex; last != before+2 {
+			t.Errorf("three writes took %d entries, want 2", last-before)
+		}
 	})
 }
 
