@@ -22,6 +22,9 @@ type pushQueue struct {
 // add appends a message, which must never change.
 func (q *pushQueue) add(b []byte) {
 	if len(b) < smallestShared || q.size+len(b) <= copiedQueue {
+		if len(q.own) >= copiedQueue { // Growing a long buffer would briefly need twice its memory.
+			q.pieces, q.own = append(q.pieces, q.own), nil
+		}
 		q.own = append(q.own, b...)
 	} else {
 		if len(q.own) > 0 {

@@ -23,23 +23,24 @@ const replyCopies = 4
 
 // replyBudget accounts for the reply buffers of all sessions. It is safe for concurrent use.
 type replyBudget struct {
-	held     atomic.Int64 // The sum of replyBuffer.held.
-	reserved atomic.Int64 // The estimates of the running batches.
-	waiting  atomic.Int32 // The number of batches that wait.
+	limit    *atomic.Int64 // Limits.ReplyBuffers
+	held     atomic.Int64  // The sum of replyBuffer.held.
+	reserved atomic.Int64  // The estimates of the running batches.
+	waiting  atomic.Int32  // The number of batches that wait.
 
 	// needed is set once any batch has had more than keepOutput of arguments or replies.
 	needed atomic.Bool
-	// overdue is set while a batch with a reservation is stuck, as at an unavailable shard.
-	// Reservations are then ignored, so that it cannot hold up the clients of other shards.
-	overdue atomic.Bool
+	// overdue is the part of reserved that belongs to stuck batches, as at an unavailable shard. It
+	// is credited twice, so that any number of them soon stop holding up the other shards' clients.
+	overdue atomic.Int64
 
 	large, small sync.Mutex // The queues of waiting batches, with and without an estimate.
 }
 
 // fits reports whether a batch with an estimate of n bytes may run.
 func (rb *replyBudget) fits(n, limit int64) bool {
-	if n > 0 && !rb.overdue.Load() {
-		n += rb.reserved.Load()
+	if n > 0 {
+		n += max(0, rb.reserved.Load()-2*rb.overdue.Load())
 	}
 	return rb.held.Load()+n <= limit
 }
@@ -52,14 +53,14 @@ func (b *batch) expectedReplies() int64 {
 	case n < keepOutput || b.unit.Waiter != nil || !slices.ContainsFunc(b.unit.Ops, mayRead):
 		return 0
 	case b.perOp == unitReply/firstUnit: // Nothing is known about a new session.
-		n = largeData
+		n = max(n, largeData)
 	}
-	return replyCopies * min(n, largeData)
+	return replyCopies * min(n, unitReply)
 }
 
 // reserveReplies waits until the session's batch may run. settleReplies must follow the batch.
 func (s *Session) reserveReplies() {
-	rb, limit := &s.srv.replies, s.srv.opts.Limits.ReplyBuffers.Load()
+	rb, limit := &s.srv.replies, s.srv.replies.limit.Load()
 	if !rb.needed.Load() {
 		if s.batch.bytes > keepOutput {
 			rb.needed.Store(true)
@@ -85,7 +86,7 @@ func (s *Session) reserveReplies() {
 	}
 	if n > 0 {
 		rb.reserved.Add(n)
-		s.buffer.reserved = n
+		s.buffer.reserved.Store(n)
 		s.buffer.reservedAt.Store(time.Now().UnixNano())
 	}
 }
@@ -94,21 +95,26 @@ func (s *Session) reserveReplies() {
 func (s *Session) settleReplies() {
 	r := &s.buffer
 	r.hold(cap(s.out.Buf))
-	if r.reserved > 0 {
-		r.budget.reserved.Add(-r.reserved)
-		r.reserved = 0
+	if r.reserved.Load() > 0 {
+		r.budget.reserved.Add(-r.reserved.Swap(0))
 		r.reservedAt.Store(0)
 	}
 }
 
 // relieveReplies is the janitor's part. It makes sure that waiting batches can continue.
 func (s *Server) relieveReplies(now time.Time) {
-	if s.replies.waiting.Load() == 0 && !s.replies.overdue.Load() {
+	if s.replies.waiting.Load() == 0 && s.replies.overdue.Load() == 0 {
 		return
 	}
 	late := func(since int64) bool { return since != 0 && now.Sub(time.Unix(0, since)) >= janitorEvery }
-	all, limit := s.sessions.all(), s.opts.Limits.ReplyBuffers.Load()
-	s.replies.overdue.Store(slices.ContainsFunc(all, func(c *Session) bool { return late(c.buffer.reservedAt.Load()) }))
+	all, limit := s.sessions.all(), s.replies.limit.Load()
+	var overdue int64
+	for _, c := range all {
+		if late(c.buffer.reservedAt.Load()) {
+			overdue += c.buffer.reserved.Load()
+		}
+	}
+	s.replies.overdue.Store(overdue)
 	if s.replies.waiting.Load() == 0 {
 		return
 	}

@@ -15,7 +15,7 @@ type replyBuffer struct {
 
 	budget     *replyBudget
 	held       atomic.Int64 // the bytes of the buffer that count against the budget
-	reserved   int64        // the estimate for the running batch
+	reserved   atomic.Int64 // the estimate for the running batch
 	reservedAt atomic.Int64 // when that was reserved, in Unix ns, or 0
 }
 
@@ -35,12 +35,12 @@ func (r *replyBuffer) grow(buf []byte, need int) []byte {
 	return append(scratch.Get(size), buf...)
 }
 
-// hold records the size of the session's buffer. A much larger one than largeData does not count in
-// full, because it has a share of the budget for large replies.
+// hold records the size of the session's buffer. It counts for at most a quarter of the budget, so
+// that one very large reply does not stop all other clients.
 func (r *replyBuffer) hold(size int) {
-	n := int64(min(size, 2*largeData))
-	if size <= keepOutput {
-		n = 0
+	var n int64
+	if size > keepOutput {
+		n = min(int64(size), r.budget.limit.Load()/4)
 	}
 	if n != r.held.Load() {
 		r.budget.held.Add(n - r.held.Swap(n))

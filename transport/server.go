@@ -88,6 +88,7 @@ func New(o Options) *Server {
 		s.users = security.NewUsers(SecurityCommands(o.Table))
 	}
 	s.changes, s.endChanges = context.WithCancel(context.Background())
+	s.replies.limit = &o.Limits.ReplyBuffers
 	s.largeRequests.limit, s.largeReplies.limit = &o.Limits.LargeRequests, &o.Limits.LargeReplies
 	s.recheck = make(chan struct{}, 1)
 	s.copying = make(chan struct{}, 2)

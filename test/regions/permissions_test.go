@@ -11,11 +11,16 @@ func TestRevokedWhileForwarded(t *testing.T) {
 	eu, us := pair(t, 1, 1)
 	primary, operator, app := eu.client(0), us.client(0), us.client(0)
 	operator.insist("XGROUP CREATE x g $ MKSTREAM", "OK")
-	operator.must("ACL SETUSER app on nopass +@all ~x", "OK")
+	grant := func(pattern string) {
+		if _, err := operator.Do("ACL", "SETUSER", "app", "on", "nopass", "+@all", "~"+pattern); err != nil {
+			t.Fatal(err)
+		}
+	}
+	grant("x")
 	app.must("AUTH app any", "OK")
 	app.send("XREADGROUP GROUP g me BLOCK 0 STREAMS x >")
 	eu.await("XINFO CONSUMERS x g", "[[name me")
-	operator.must("ACL SETUSER app ~more:*", "OK")
+	grant("more:*")
 	primary.must("XADD x 1-1 f v", "1-1")
 	if got := app.receive(); got != "[[x [[1-1 [f v]]]]]" {
 		t.Errorf("a consumer that has gained a permission gets %s", got)
