@@ -11,7 +11,8 @@ import (
 // a pool and returns to it after each write, so large replies cause no garbage, and idle sessions
 // hold no large buffers.
 type replyBuffer struct {
-	expected int // the size of the last write that needed a large buffer, in bytes
+	last     int // the size of the last write that needed a large buffer, in bytes
+	expected int // the larger of the last two, because a pipeline ends with a short write
 
 	budget     *replyBudget
 	held       atomic.Int64 // the bytes of the buffer that count against the budget
@@ -22,7 +23,7 @@ type replyBuffer struct {
 // smallReplies is the size up to which replies never take a buffer from the pool.
 const smallReplies = 1 << 10
 
-// grow implements resp.Writer.Enlarge. It skips the sizes that the last write has outgrown. The old
+// grow implements resp.Writer.Enlarge. It skips the sizes that the last writes have outgrown. The old
 // buffer is not reused, because the running command may still refer to it.
 func (r *replyBuffer) grow(buf []byte, need int) []byte {
 	if need <= keepOutput && (r.expected <= keepOutput || need <= smallReplies) {
@@ -53,7 +54,8 @@ func (r *replyBuffer) hold(size int) {
 func (r *replyBuffer) recycle(out *resp.Writer) {
 	if cap(out.Buf) > keepOutput {
 		scratch.Put(out.Buf)
-		out.Buf, r.expected = nil, len(out.Buf)
+		r.last, r.expected = len(out.Buf), max(r.last, len(out.Buf))
+		out.Buf = nil
 	}
 	out.Buf = out.Buf[:0]
 	r.hold(0)
