@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/security"
 )
 
 // batch collects consecutive commands for one shard, so that they share one log entry or one
@@ -15,6 +16,8 @@ type batch struct {
 	stale bool  // group is a local replica that may lag
 	bytes int   // size of the arguments and of the replies in side
 	perOp int   // estimated reply size per operation, based on earlier batches
+
+	rules *security.Rules // the user's rules before the first operation was admitted
 
 	logged       bool // it contains operations that go through the log
 	avoidsLog    bool // it contains reads that should stay out of the log

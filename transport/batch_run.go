@@ -156,6 +156,7 @@ func (s *Session) runUnit() {
 	s.out.Discard = muted && !b.unit.Scripts() // a script's reply may ask for another run
 	for again := true; again; {
 		s.reserveReplies()
+		s.reauthorizeBatch()
 		err = s.doUnit()
 		s.settleReplies()
 		if s.attached.value != nil {

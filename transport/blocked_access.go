@@ -137,6 +137,31 @@ func (s *Session) reauthorize(op *fsm.Op) (refusal string) {
 	return ""
 }
 
+// reauthorizeBatch replaces the commands that have been forbidden since their admission with errors.
+// A client can delay the rest of a batch for minutes, by not reading the replies to its first part.
+// Transactions and wrapped commands keep the permissions with which they were admitted.
+func (s *Session) reauthorizeBatch() {
+	b := &s.batch
+	if b.rules == s.User().Rules() {
+		return
+	}
+	for i := range b.unit.Ops {
+		op := &b.unit.Ops[i]
+		spec := s.srv.specs.of(op)
+		if spec == nil || spec.Name == "ONCE" || spec.Name == "FENCE" {
+			continue
+		}
+		if refusal := s.reauthorize(op); refusal != "" {
+			s.counts.countError(errorCode([]byte(refusal)))
+			s.report.observeFailure(spec, false)
+			*op = fsm.Op{Raw: []byte("-" + refusal + "\r\n"), Slot: -1}
+			if i == len(b.unit.Ops)-1 {
+				b.unit.Waiter = nil
+			}
+		}
+	}
+}
+
 // checkDelivery returns the error that replaces the reply of a blocked read, or "". If the read
 // carried outdated rules, it runs again without blocking, so that the shard checks the new ones.
 func (s *Session) checkDelivery(op fsm.Op, g Group) (refusal string) {

@@ -1,6 +1,25 @@
 package transport
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
+
+func TestRevokedBehindUnreadReplies(t *testing.T) {
+	addr, s, set := withUsers(t)
+	set("app", "on", "nopass", "+@all", "~*")
+	app, writer, value := dial(t, addr), dial(t, addr), strings.Repeat("v", 2_000_000)
+	writer.args("SET", "large", value)
+	writer.want("+OK\r\n")
+	session := narrow(t, s, app)
+	app.do("AUTH app x", "+OK\r\n")
+	app.send("GET large\r\nGET large\r\nLLEN k\r\nBLPOP k 0\r\n")
+	waitFor(t, "the reply is being written", func() bool { return session.pending.Load() > socketBuffer })
+	set("app", "resetkeys", "~large")
+	writer.do("RPUSH k secret", ":1\r\n")
+	app.want(strings.Repeat("$2000000\r\n"+value+"\r\n", 2) + noPerm(oneKey) + noPerm(oneKey))
+	writer.do("LLEN k", ":1\r\n")
+}
 
 func TestBlockedCommandKeepsItsPlaceIfPermitted(t *testing.T) {
 	addr, s, set := withUsers(t)

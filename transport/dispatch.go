@@ -12,6 +12,9 @@ import (
 func (s *Session) run(args [][]byte) {
 	s.processed++
 	s.sum.commands++
+	if len(s.batch.unit.Ops) == 0 {
+		s.batch.rules = s.User().Rules()
+	}
 	mute := s.skipNext
 	if mute {
 		s.skipNext = false
