@@ -18,6 +18,9 @@ type pushWriter struct {
 
 	backlog atomic.Int64           // bytes of queued messages
 	push    atomic.Pointer[pushes] // nil until it is first needed
+
+	// early holds messages that precede all unwritten replies. The session's goroutine owns it.
+	early pushQueue
 }
 
 // pushClient is what a pushWriter needs from its session. Any goroutine may call its methods. None
@@ -47,7 +50,7 @@ type pushes struct {
 	proto    int       // the session's protocol
 	waiting  pushQueue
 	spare    []byte
-	inflight int       // bytes that send is writing
+	inflight int       // bytes that send or sendEarly is writing
 	running  bool      // the session is running commands, and writes the messages itself
 	held     bool      // a blocked command has a reply, which must be written first
 	sending  bool      // send is running
@@ -256,24 +259,47 @@ func (p *pushWriter) drain(out *resp.Writer) {
 	for q.sending {
 		q.idle.Wait()
 	}
+	if p.early.size > 0 {
+		p.sendEarly(q)
+	}
 	out.Buf = q.waiting.appendTo(out.Buf)
 	p.backlog.Store(0)
 }
 
-// precede appends the queued messages to out, ahead of the replies to commands that have just
-// arrived. It has the preconditions of drain, but does not wait; Session.write does that.
-func (p *pushWriter) precede(out *resp.Writer) {
-	if q := p.push.Load(); q != nil && p.backlog.Load() > 0 {
-		out.Buf = q.takeAll(out.Buf, &p.backlog)
+// sendEarly writes the messages that precede has set aside. The caller holds q.mu.
+func (p *pushWriter) sendEarly(q *pushes) {
+	var spare []byte
+	for ok := true; ok && p.early.size > 0; {
+		q.inflight = p.early.size
+		b, own := p.early.take(spare[:0])
+		q.mu.Unlock()
+		ok = p.client.transmit(b)
+		q.mu.Lock()
+		if own {
+			spare = b
+		}
 	}
+	p.early, q.inflight = pushQueue{}, 0
 }
 
-// takeAll appends the messages that wait to dst, and zeroes backlog, which counts them.
-func (q *pushes) takeAll(dst []byte, backlog *atomic.Int64) []byte {
+// precede appends the queued messages to out, ahead of the replies to commands that have just
+// arrived. It has the preconditions of drain, but does not wait; Session.write does that.
+//
+// If possible, it sets a long queue aside for drain instead. A copy would cost each lagging
+// subscriber the full size of the messages that it shares with the others.
+func (p *pushWriter) precede(out *resp.Writer) {
+	q := p.push.Load()
+	if q == nil || p.backlog.Load() == 0 {
+		return
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	backlog.Store(0)
-	return q.waiting.appendTo(dst)
+	p.backlog.Store(0)
+	if len(out.Buf) == 0 && p.early.size == 0 && q.waiting.size > copiedQueue {
+		p.early, q.waiting = q.waiting, pushQueue{}
+		return
+	}
+	out.Buf = q.waiting.appendTo(out.Buf)
 }
 
 // endPushes discards the queue after the connection was closed, and waits for send.

@@ -99,6 +99,28 @@ func TestPipelineBehindUnreadMessage(t *testing.T) {
 	c.want("*3\r\n$11\r\nunsubscribe\r\n$1\r\nc\r\n:0\r\n" + replies)
 }
 
+// TestBacklogIsNotCopied sends a health check from a subscriber that lags.
+func TestBacklogIsNotCopied(t *testing.T) {
+	s, _, addr := plainServer(t)
+	c, publisher := dial(t, addr), dial(t, addr)
+	session := narrow(t, s, c)
+	c.do("SUBSCRIBE c", "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n")
+	message := strings.Repeat("m", 20_000)
+	for range 200 {
+		publisher.args("PUBLISH", "c", message)
+		publisher.want(":1\r\n")
+	}
+	c.send("PING")
+	waitFor(t, "the command has arrived", func() bool { return session.pushes.backlog.Load() == 0 })
+	for range 200 {
+		c.want("*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$20000\r\n" + message + "\r\n")
+		if n := session.pending.Load(); n > copiedQueue {
+			t.Fatalf("%d bytes were copied for one write", n)
+		}
+	}
+	c.want("*2\r\n$4\r\npong\r\n$0\r\n\r\n")
+}
+
 func TestPipelineExceedsQueryBuffer(t *testing.T) {
 	s := newSecureServer(t, certs.Policy{AuthClients: "no"}, false)
 	s.Limits().QueryBuffer.Store(1 << 20)
