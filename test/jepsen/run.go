@@ -163,11 +163,12 @@ func work(plan Plan, world *World) ([]span, error) {
 			world.history.Add(o)
 		}
 	}
-	unhealed := world.heal()
-	if unhealed != nil && errors.Is(err, errInvalid) {
-		err = nil // The run has found a fault, so it must not count as merely invalid.
+	// An invalid run may be repeated, so it must pass the final checks first.
+	var invalid error
+	if errors.Is(err, errInvalid) {
+		invalid, err = err, nil
 	}
-	if err = errors.Join(err, unhealed); err == nil && w.Finish != nil {
+	if err = errors.Join(err, world.heal()); err == nil && w.Finish != nil {
 		if err = world.complete(); err == nil {
 			err = w.Finish(actors)
 		}
@@ -178,6 +179,7 @@ func work(plan Plan, world *World) ([]span, error) {
 	if err == nil {
 		err = conclude(&plan, world, w.Last(world.history.Ops()), w.Settled)
 	}
+	err = cmp.Or(err, invalid)
 	if n := count(world.history.Ops(), OK); err == nil && float64(n) < leastInAll*plan.Time.Seconds() {
 		err = fmt.Errorf("%w: only %d operations in %v", errInvalid, n, plan.Time)
 	}

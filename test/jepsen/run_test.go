@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -90,6 +91,28 @@ func TestStaleReadsFound(t *testing.T) {
 	}
 	if err == nil || !strings.Contains(err.Error(), "no order of its") {
 		t.Errorf("old data was read, and the run ends with: %v", err)
+	}
+}
+
+// TestInvalidRunIsChecked checks that a run with too little traffic still makes its final reads.
+func TestInvalidRunIsChecked(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it starts servers")
+	}
+	p := Plan{Seed: 4, Workload: "register", Cluster: true, Nodes: 3, Clients: 1, Time: time.Minute,
+		Pause: time.Second, Faults: []Fault{{After: time.Second}}}
+	dir := filepath.Join(t.ArtifactDir(), "run")
+	r, err := execute(p, dir)
+	if errors.Is(err, harness.ErrNoBinary) {
+		t.Skip(err)
+	}
+	if !r.Invalid {
+		checkRun(t, r, err, dir)
+		t.Fatal("the run counts as valid")
+	}
+	ops, err := readHistory(filepath.Join(dir, "history.jsonl"))
+	if err != nil || !slices.ContainsFunc(ops, func(o Op) bool { return o.Client < -1 }) {
+		t.Errorf("none of %d operations is a final read: %v", len(ops), err)
 	}
 }
 
