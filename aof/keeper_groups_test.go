@@ -128,6 +128,9 @@ func (l *shardLoader) RDB(r io.Reader) (int64, error) {
 }
 
 func (l *shardLoader) Command(args [][]byte) error {
+	if len(l.words) == 0 && string(args[0]) == "SELECT" { // The keeper adds it between two effects.
+		return nil
+	}
 	if l.words = append(l.words, string(args[0])); len(l.words) < 3 {
 		return nil
 	}

@@ -142,9 +142,7 @@ func TestNoMemory(t *testing.T) {
 	old := all
 	defer func() { all = old }()
 	for _, bytes := range []uintptr{0, 1 << 20, 1 << 62} {
-		if all = reserve(bytes); all.bytes > 1<<40 {
-			t.Skip("this system has that many addresses")
-		} else if all.bytes == 0 && NewArena().Alloc(10) != nil {
+		if all = reserve(bytes); all.bytes == 0 && NewArena().Alloc(10) != nil {
 			t.Error("something was allocated nowhere")
 		}
 	}
