@@ -169,11 +169,12 @@ func TestReplyBuffersBudget(t *testing.T) {
 		waitFor(t, "the reply is being written", func() bool { return session.pending.Load() > socketBuffer })
 	}
 	late := dial(t, s.plain)
-	late.send("MGET k")
+	late.do("GET none", "$-1\r\n")
+	late.send("PING", "MGET k")
 	waitFor(t, "the next large read waits", func() bool { return s.replies.waiting.Load() == 1 })
 	reader.do("STRLEN k", ":1000000\r\n")
 	s.tidy(time.Now().Add(janitorEvery))
-	late.want("*1\r\n$1000000\r\n" + value + "\r\n")
+	late.want("+PONG\r\n*1\r\n$1000000\r\n" + value + "\r\n")
 	if log := s.log.String(); strings.Count(log, "budget for reply buffers (4194304 bytes)") != 1 {
 		t.Errorf("the log should name the limit for one client: %s", log)
 	}
@@ -188,7 +189,7 @@ func TestStuckReservations(t *testing.T) {
 	s.Limits().ReplyBuffers.Store(4 << 20)
 	s.replies.needed.Store(true)
 	for i := range 3 {
-		dial(t, addr).send("GET k")
+		dial(t, addr).send("MGET a b")
 		waitFor(t, "the read has arrived", func() bool { return int(g.waiting.Load())+int(s.replies.waiting.Load()) > i })
 	}
 	if n := g.waiting.Load(); n != 2 {

@@ -17,6 +17,9 @@ import (
 // point would hit those that read promptly. A batch therefore waits before it runs: if it may need a
 // large buffer, until its estimate fits, and otherwise only while the limit is exceeded. While any
 // batch waits, the janitor closes clients that hold buffers without reading.
+//
+// Reads that are not known to be large could still be, so they reserve the worst case. If that does
+// not fit, simple ones are first run as a probe that omits large strings, and wait only if they must.
 
 // replyCopies is how many copies of a value may exist while a reply is assembled from several shards.
 const replyCopies = 4
@@ -45,6 +48,9 @@ func (rb *replyBudget) fits(n, limit int64) bool {
 	return rb.held.Load()+n <= limit
 }
 
+// isFirst reports whether nothing is known about the session's replies yet.
+func (b *batch) isFirst() bool { return b.perOp == unitReply/firstUnit }
+
 // expectedReplies returns the memory to reserve for the batch, or 0 if it probably needs little.
 func (b *batch) expectedReplies() int64 {
 	n := int64(b.perOp) * int64(len(b.unit.Ops))
@@ -52,30 +58,52 @@ func (b *batch) expectedReplies() int64 {
 	switch {
 	case n < keepOutput || b.unit.Waiter != nil || !slices.ContainsFunc(b.unit.Ops, mayRead):
 		return 0
-	case b.perOp == unitReply/firstUnit: // Nothing is known about a new session.
+	case b.isFirst():
 		n = max(n, largeData)
 	}
 	return replyCopies * min(n, unitReply)
 }
 
-// reserveReplies waits until the session's batch may run. settleReplies must follow the batch.
-func (s *Session) reserveReplies() {
-	rb, limit := &s.srv.replies, s.srv.replies.limit.Load()
+// canProbe reports whether the batch can be repeated, and reads no value from another shard.
+func (b *batch) canProbe() bool {
+	return !b.unit.Scripts() && !slices.ContainsFunc(b.unit.Ops, func(op fsm.Op) bool {
+		if op.Cmd == nil {
+			return op.Tx != nil
+		}
+		var buf [2]int
+		keys, _ := op.Cmd.AppendKeys(buf[:0], op.Args)
+		return len(keys) != 1
+	})
+}
+
+// reserveReplies waits until the session's batch may run, and reports whether it runs as a probe.
+// settleReplies must follow the batch.
+func (s *Session) reserveReplies() (probe bool) {
+	b, rb := &s.batch, &s.srv.replies
 	if !rb.needed.Load() {
-		if s.batch.bytes > keepOutput {
+		if b.bytes > keepOutput {
 			rb.needed.Store(true)
 		}
-		return
+		return false
 	}
 	// A session that holds memory must continue, because others may be waiting for that memory.
+	limit := rb.limit.Load()
 	if limit == 0 || s.auth.operator || s.large.charged > 0 || s.buffer.held.Load() > 0 {
-		return
+		return false
 	}
-	n, queue := min(s.batch.expectedReplies(), limit/2), &rb.large
-	if n == 0 {
-		queue = &rb.small
+	n := min(b.expectedReplies(), limit/2)
+	if b.unit.Measure > 0 && (n == 0 || b.isFirst()) {
+		if worst := max(n, replyCopies*largeData); rb.waiting.Load() == 0 && rb.fits(worst, limit) {
+			n = worst
+		} else if probe = b.canProbe(); probe {
+			n, b.unit.Measure = 0, keepOutput
+		}
 	}
-	if !rb.fits(n, limit) || n > 0 && rb.waiting.Load() > 0 {
+	if n = min(n, limit/2); !rb.fits(n, limit) || n > 0 && rb.waiting.Load() > 0 {
+		queue := &rb.large
+		if n == 0 {
+			queue = &rb.small
+		}
 		rb.waiting.Add(1)
 		defer rb.waiting.Add(-1)
 		queue.Lock()
@@ -89,6 +117,16 @@ func (s *Session) reserveReplies() {
 		s.buffer.reserved.Store(n)
 		s.buffer.reservedAt.Store(time.Now().UnixNano())
 	}
+	return probe
+}
+
+// discardProbe drops the incomplete replies after mark, and makes their size the batch's estimate.
+func (s *Session) discardProbe(mark int) {
+	b := &s.batch
+	b.perOp = max(len(s.out.Buf)-mark+b.unit.Missing, keepOutput+1)
+	b.unit.Measure, b.unit.Missing, b.unit.Ran = largeData, 0, 0
+	s.out.Buf, s.out.Errors = append(make([]byte, 0, mark), s.out.Buf[:mark]...), 0
+	s.buffer.hold(mark)
 }
 
 // settleReplies replaces the batch's reservation with the buffer that its replies occupy.
@@ -103,11 +141,13 @@ func (s *Session) settleReplies() {
 
 // relieveReplies is the janitor's part. It makes sure that waiting batches can continue.
 func (s *Server) relieveReplies(now time.Time) {
-	if s.replies.waiting.Load() == 0 && s.replies.overdue.Load() == 0 {
+	limit := s.replies.limit.Load()
+	crowded := s.replies.waiting.Load() > 0 || s.replies.held.Load() > limit
+	if !crowded && s.replies.overdue.Load() == 0 {
 		return
 	}
 	late := func(since int64) bool { return since != 0 && now.Sub(time.Unix(0, since)) >= janitorEvery }
-	all, limit := s.sessions.all(), s.replies.limit.Load()
+	all := s.sessions.all()
 	var overdue int64
 	for _, c := range all {
 		if late(c.buffer.reservedAt.Load()) {
@@ -115,7 +155,7 @@ func (s *Server) relieveReplies(now time.Time) {
 		}
 	}
 	s.replies.overdue.Store(overdue)
-	if s.replies.waiting.Load() == 0 {
+	if !crowded {
 		return
 	}
 	stalled := slices.DeleteFunc(all, func(c *Session) bool {

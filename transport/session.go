@@ -349,6 +349,7 @@ func (s *Session) write() bool {
 		s.conn.SetWriteDeadline(time.Now().Add(unprovenPatience))
 		defer s.conn.SetWriteDeadline(time.Time{})
 	}
+	s.buffer.hold(cap(s.out.Buf)) // Not all replies come from a batch.
 	s.allowReadAhead(n)
 	s.transmitParts(s.out.Buf[:s.attached.at], s.attached.value, s.out.Buf[s.attached.at:])
 	s.stopReadAhead()
