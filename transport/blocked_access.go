@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 	"sync"
@@ -139,28 +140,54 @@ func (s *Session) reauthorize(op *fsm.Op) (refusal string) {
 
 // reauthorizeBatch replaces the commands that have been forbidden since their admission with errors.
 // A client can delay the rest of a batch for minutes, by not reading the replies to its first part.
-// Transactions and wrapped commands keep the permissions with which they were admitted.
 func (s *Session) reauthorizeBatch() {
-	b := &s.batch
-	if b.rules == s.User().Rules() {
-		return
-	}
-	for i := range b.unit.Ops {
-		op := &b.unit.Ops[i]
-		spec := s.srv.specs.of(op)
-		if spec == nil || spec.Name == "ONCE" || spec.Name == "FENCE" {
-			continue
-		}
-		if refusal := s.reauthorize(op); refusal != "" {
-			s.counts.countError(errorCode([]byte(refusal)))
-			s.report.observeFailure(spec, false)
-			*op = fsm.Op{Raw: []byte("-" + refusal + "\r\n"), Slot: -1}
-			if i == len(b.unit.Ops)-1 {
-				b.unit.Waiter = nil
-			}
+	if b := &s.batch; b.rules != s.User().Rules() {
+		if s.reauthorizeAll(b.unit.Ops); b.unit.Ops[len(b.unit.Ops)-1].Raw != nil {
+			b.unit.Waiter = nil
 		}
 	}
 }
+
+// reauthorizeAll is reauthorizeBatch for the operations of a batch or the steps of a transaction.
+func (s *Session) reauthorizeAll(ops []fsm.Op) {
+	for i := range ops {
+		op := &ops[i]
+		// A transaction with connection commands may change its user. It never waits behind replies.
+		if !slices.ContainsFunc(op.Tx, func(step fsm.Op) bool { return bytes.Equal(step.Raw, placeholder) }) {
+			s.reauthorizeAll(op.Tx)
+		}
+		spec := s.srv.specs.of(op)
+		if spec == nil {
+			continue
+		}
+		if refusal := s.firstRefusal(op); refusal != "" {
+			s.counts.countError(errorCode([]byte(refusal)))
+			s.report.observeFailure(spec, false)
+			*op = fsm.Op{Raw: []byte("-" + refusal + "\r\n"), Slot: -1}
+		} else if node := s.srv.opts.Table.Find(op.Args[0]); node != nil {
+			op.RunAs = s.runAs(s.User(), node)
+		}
+	}
+}
+
+// firstRefusal calls reauthorize for a command, or for the commands that it wraps.
+func (s *Session) firstRefusal(op *fsm.Op) (refusal string) {
+	if !fsm.Wraps(op.Cmd) {
+		return s.reauthorize(op)
+	}
+	inner, _ := op.Wrapped()
+	if len(inner) > 1 && inner[0].Cmd == leaseInfo { // It stands for the fence.
+		inner = inner[1:]
+	}
+	for i := 0; i < len(inner) && refusal == ""; i++ {
+		if s.srv.specs.of(&inner[i]) != nil {
+			refusal = s.reauthorize(&inner[i])
+		}
+	}
+	return refusal
+}
+
+var leaseInfo = fsm.CommandOf("LEASE INFO")
 
 // checkDelivery returns the error that replaces the reply of a blocked read, or "". If the read
 // carried outdated rules, it runs again without blocking, so that the shard checks the new ones.

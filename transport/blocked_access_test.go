@@ -7,18 +7,28 @@ import (
 
 func TestRevokedBehindUnreadReplies(t *testing.T) {
 	addr, s, set := withUsers(t)
-	set("app", "on", "nopass", "+@all", "~*")
-	app, writer, value := dial(t, addr), dial(t, addr), strings.Repeat("v", 2_000_000)
+	writer, value := dial(t, addr), strings.Repeat("v", 2_000_000)
 	writer.args("SET", "large", value)
 	writer.want("+OK\r\n")
-	session := narrow(t, s, app)
-	app.do("AUTH app x", "+OK\r\n")
-	app.send("GET large\r\nGET large\r\nLLEN k\r\nBLPOP k 0\r\n")
-	waitFor(t, "the reply is being written", func() bool { return session.pending.Load() > socketBuffer })
-	set("app", "resetkeys", "~large")
 	writer.do("RPUSH k secret", ":1\r\n")
-	app.want(strings.Repeat("$2000000\r\n"+value+"\r\n", 2) + noPerm(oneKey) + noPerm(oneKey))
-	writer.do("LLEN k", ":1\r\n")
+	for commands, replies := range map[string]string{
+		"LLEN k\r\nBLPOP k 0":                     noPerm(oneKey) + noPerm(oneKey),
+		"MULTI\r\nLPOP k\r\nEXEC":                 "+OK\r\n+QUEUED\r\n*1\r\n-NOPERM",
+		"MULTI\r\nSELECT 0\r\nLPOP k\r\nEXEC":     "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n-NOPERM",
+		"ONCE id LPOP k":                          noPerm(oneKey),
+		`EVAL "return redis.call('LPOP', 'k')" 0`: "-ERR The user executing the script can't access",
+	} {
+		set("app", "on", "nopass", "+@all", "~*")
+		app := dial(t, addr)
+		session := narrow(t, s, app)
+		app.do("AUTH app x", "+OK\r\n")
+		app.send("GET large", "GET large", commands)
+		waitFor(t, "the reply is being written", func() bool { return session.pending.Load() > socketBuffer })
+		set("app", "resetkeys", "~large")
+		app.want(strings.Repeat("$2000000\r\n"+value+"\r\n", 2))
+		app.want(replies)
+		writer.do("LLEN k", ":1\r\n")
+	}
 }
 
 func TestBlockedCommandKeepsItsPlaceIfPermitted(t *testing.T) {

@@ -293,7 +293,11 @@ func (s *Session) executeTx(tx transaction) {
 		return
 	}
 	op := fsm.Op{Tx: make([]fsm.Op, len(tx.queue)), Slot: tx.slot, Across: tx.slots}
-	own, db, user := false, s.db, s.User()
+	own := slices.ContainsFunc(tx.queue, func(q queuedCommand) bool { return q.node.Item.Data == nil })
+	if own {
+		s.settle() // This may wait for the client, so it precedes the check of permissions.
+	}
+	db, user := s.db, s.User()
 	s.ran = len(tx.queue)
 	defer func() { s.ran = 0 }()
 	for i := range tx.queue {
@@ -301,7 +305,6 @@ func (s *Session) executeTx(tx transaction) {
 		if q.node.Item.Data == nil {
 			// Reserve its position in the reply; see splice.go.
 			op.Tx[i] = fsm.Op{Raw: placeholder, Slot: -1}
-			own = true
 			db, user = s.dbAfter(q, db), s.auth.loggedIn(q, user)
 			continue
 		}
@@ -331,7 +334,7 @@ func (s *Session) executeTx(tx transaction) {
 	if watched {
 		op.Watch = &s.watch.keys
 	}
-	if watched || own || shown {
+	if watched || shown {
 		s.settle()
 	}
 	if own {
