@@ -133,9 +133,20 @@ func (s *Session) reauthorize(op *fsm.Op) (refusal string) {
 		return errNoPerm(d.Reason, spec)
 	}
 	if s.carriesOutdatedRules(op) {
-		op.RunAs = s.runAs(s.User(), s.srv.opts.Table.Find([]byte(spec.Name)))
+		s.renewRules(op)
 	}
 	return ""
+}
+
+// renewRules gives a command the current rules of the session's user, if it needs them to run.
+func (s *Session) renewRules(op *fsm.Op) {
+	node := s.srv.opts.Table.Find(op.Args[0])
+	if node != nil && node.IsContainer() && len(op.Args) > 1 {
+		node = node.Sub(op.Args[1])
+	}
+	if node != nil {
+		op.RunAs = s.runAs(s.User(), node)
+	}
 }
 
 // reauthorizeBatch replaces the commands that have been forbidden since their admission with errors.
@@ -164,8 +175,8 @@ func (s *Session) reauthorizeAll(ops []fsm.Op) {
 			s.counts.countError(errorCode([]byte(refusal)))
 			s.report.observeFailure(spec, false)
 			*op = fsm.Op{Raw: []byte("-" + refusal + "\r\n"), Slot: -1}
-		} else if node := s.srv.opts.Table.Find(op.Args[0]); node != nil {
-			op.RunAs = s.runAs(s.User(), node)
+		} else {
+			s.renewRules(op)
 		}
 	}
 }

@@ -15,6 +15,7 @@ func TestRevokedBehindUnreadReplies(t *testing.T) {
 		"LLEN k\r\nBLPOP k 0":                     noPerm(oneKey) + noPerm(oneKey),
 		"MULTI\r\nLPOP k\r\nEXEC":                 "+OK\r\n+QUEUED\r\n*1\r\n-NOPERM",
 		"MULTI\r\nSELECT 0\r\nLPOP k\r\nEXEC":     "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n-NOPERM",
+		"XINFO STREAM large":                      "-WRONGTYPE",
 		"ONCE id LPOP k":                          noPerm(oneKey),
 		`EVAL "return redis.call('LPOP', 'k')" 0`: "-ERR The user executing the script can't access",
 	} {
