@@ -260,26 +260,26 @@ func (p *pushWriter) drain(out *resp.Writer) {
 		q.idle.Wait()
 	}
 	if p.early.size > 0 {
-		p.sendEarly(q)
+		q.sendEarly(&p.early, p.client)
 	}
 	out.Buf = q.waiting.appendTo(out.Buf)
 	p.backlog.Store(0)
 }
 
 // sendEarly writes the messages that precede has set aside. The caller holds q.mu.
-func (p *pushWriter) sendEarly(q *pushes) {
+func (q *pushes) sendEarly(early *pushQueue, to pushClient) {
 	var spare []byte
-	for ok := true; ok && p.early.size > 0; {
-		q.inflight = p.early.size
-		b, own := p.early.take(spare[:0])
+	for ok := true; ok && early.size > 0; {
+		q.inflight = early.size
+		b, own := early.take(spare[:0])
 		q.mu.Unlock()
-		ok = p.client.transmit(b)
+		ok = to.transmit(b)
 		q.mu.Lock()
 		if own {
 			spare = b
 		}
 	}
-	p.early, q.inflight = pushQueue{}, 0
+	*early, q.inflight = pushQueue{}, 0
 }
 
 // precede appends the queued messages to out, ahead of the replies to commands that have just
@@ -288,18 +288,21 @@ func (p *pushWriter) sendEarly(q *pushes) {
 // If possible, it sets a long queue aside for drain instead. A copy would cost each lagging
 // subscriber the full size of the messages that it shares with the others.
 func (p *pushWriter) precede(out *resp.Writer) {
-	q := p.push.Load()
-	if q == nil || p.backlog.Load() == 0 {
-		return
+	if q := p.push.Load(); q != nil && p.backlog.Load() > 0 {
+		out.Buf = q.takeAll(out.Buf, &p.early, &p.backlog)
 	}
+}
+
+// takeAll moves the queued messages to dst or early, and zeroes backlog, which counts them.
+func (q *pushes) takeAll(dst []byte, early *pushQueue, backlog *atomic.Int64) []byte {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	p.backlog.Store(0)
-	if len(out.Buf) == 0 && p.early.size == 0 && q.waiting.size > copiedQueue {
-		p.early, q.waiting = q.waiting, pushQueue{}
-		return
+	backlog.Store(0)
+	if len(dst) == 0 && early.size == 0 && q.waiting.size > copiedQueue {
+		*early, q.waiting = q.waiting, pushQueue{}
+		return dst
 	}
-	out.Buf = q.waiting.appendTo(out.Buf)
+	return q.waiting.appendTo(dst)
 }
 
 // endPushes discards the queue after the connection was closed, and waits for send.
