@@ -11,7 +11,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if err := machines.Private(harness.Prepare); err != nil && !errors.Is(err, harness.ErrNoBinary) {
+	if err := machines.Private(prepare); err != nil && !errors.Is(err, harness.ErrNoBinary) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}

@@ -83,7 +83,7 @@ func (q *queues) finish(t *testing.T) {
 //	go test ./test/clients -run TestQueues -clients.long -v -horizon LuaScripts.php
 func TestQueues(t *testing.T) {
 	long(t)
-	dir, err := npmInstall(t, "ioredis@6", "bullmq@6", "rsmq@0.12", "bee-queue@2", "redis-semaphore@5", "rate-limiter-flexible@11")
+	dir, err := npmInstall(t.Context(), "queues")
 	if err != nil {
 		t.Skip(err)
 	}
