@@ -82,7 +82,7 @@ func TestArchive(t *testing.T) {
 				if err == nil {
 					err = sink.Close()
 				}
-				if err != nil {
+				if err != nil && (at == c.snapshot || err != errSnapshotSuperseded) {
 					t.Fatal(err)
 				}
 			}
