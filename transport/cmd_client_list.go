@@ -42,7 +42,9 @@ func clientKill(s *Session, args [][]byte) {
 		if !s.reaches(c) || !f.matches(s, c) {
 			continue
 		}
-		killed++
+		if !c.killed.Load() { // A closed session stays listed until its goroutine has ended.
+			killed++
+		}
 		if c == s {
 			self = true
 		} else {
