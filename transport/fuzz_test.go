@@ -31,7 +31,7 @@ func FuzzSession(f *testing.F) {
 		}
 		s := New(Options{Router: router, Table: NewTable()})
 		defer s.Close(context.Background())
-		c := newSession(s, fuzzConn{in: &chunks{data: in, rnd: rand.New(rand.NewSource(seed))}}, 1)
+		c := newFakeSession(s, fuzzConn{in: &chunks{data: in, rnd: rand.New(rand.NewSource(seed))}}, 1)
 		c.serveGuarded()
 		if n := s.inputBytes.Load(); n != 0 {
 			t.Errorf("%d bytes are counted after the session", n)

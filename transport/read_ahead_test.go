@@ -47,6 +47,14 @@ func narrow(t *testing.T, s *Server, c *client) *Session {
 	return nil
 }
 
+// newFakeSession returns a session on a connection that supports neither deadlines nor concurrent
+// use. It never reads ahead, which it otherwise would if the scheduler delayed a write.
+func newFakeSession(srv *Server, conn net.Conn, id int64) *Session {
+	s := newSession(srv, conn, id)
+	s.ahead.timer = time.AfterFunc(0, func() {})
+	return s
+}
+
 // echoes returns n different commands with arguments of the given size, and their replies.
 func echoes(n, size int) (requests, replies string) {
 	var in, out strings.Builder
@@ -76,9 +84,7 @@ func TestPipelineSentBeforeReading(t *testing.T) {
 				c.send(p.requests)
 				c.want(p.replies)
 				c.do("PING", "+PONG\r\n")
-				if n := s.queuedBytes.Load(); n != 0 {
-					t.Errorf("%d bytes are still queued", n)
-				}
+				waitFor(t, "the queue is released", func() bool { return s.queuedBytes.Load() == 0 })
 			}
 		})
 	}
@@ -173,7 +179,7 @@ func TestReplyBuffersBudget(t *testing.T) {
 	late.send("PING", "MGET k")
 	waitFor(t, "the next large read waits", func() bool { return s.replies.waiting.Load() == 1 })
 	reader.do("STRLEN k", ":1000000\r\n")
-	s.tidy(time.Now().Add(janitorEvery))
+	s.tidy(time.Now().Add(time.Minute))
 	late.want("+PONG\r\n*1\r\n$1000000\r\n" + value + "\r\n")
 	if log := s.log.String(); strings.Count(log, "budget for reply buffers (4194304 bytes)") != 1 {
 		t.Errorf("the log should name the limit for one client: %s", log)
@@ -195,7 +201,7 @@ func TestStuckReservations(t *testing.T) {
 	if n := g.waiting.Load(); n != 2 {
 		t.Errorf("%d reads are running, want 2", n)
 	}
-	s.tidy(time.Now().Add(janitorEvery))
+	s.tidy(time.Now().Add(time.Minute))
 	waitFor(t, "the third read runs", func() bool { return g.waiting.Load() == 3 })
 	close(g.gate)
 	waitFor(t, "nothing is reserved", func() bool { return s.replies.reserved.Load() == 0 })

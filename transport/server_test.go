@@ -134,7 +134,7 @@ func (answering) Unwatch(*fsm.Watch)                    {}
 func loopSession(t testing.TB, g Group, input string) *Session {
 	s := New(Options{Router: plainRouter{g}, Table: NewTable()})
 	t.Cleanup(func() { s.Close(context.Background()) })
-	return newSession(s, loopConn{data: []byte(input)}, 1)
+	return newFakeSession(s, loopConn{data: []byte(input)}, 1)
 }
 
 const getPipeline = "*2\r\n$3\r\nGET\r\n$1\r\nk\r\n*2\r\n$3\r\nget\r\n$1\r\nk\r\n*1\r\n$4\r\nPING\r\n*2\r\n$3\r\nGET\r\n$1\r\nk\r\n"
