@@ -23,7 +23,7 @@ const clientsLearn = 20 * time.Second
 // beginStep does what comes before a look at the members, and reports whether they can be asked.
 func (b *Databases) beginStep(ctx context.Context, s *state.State, d *state.Database) (bool, error) {
 	if d.Adoption.Off {
-		return false, b.giveBack(ctx, d)
+		return false, b.giveBack(ctx, s, d)
 	}
 	return true, b.movePorts(ctx, s, d)
 }

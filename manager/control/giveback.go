@@ -37,16 +37,22 @@ func CallOff(d *state.Database) ([]system.Event, error) {
 	return []system.Event{{Type: events.AdoptionCalledOff, Database: d.ID, Text: d.Wanted.Name}}, nil
 }
 
-// giveBack has an adopted server go on without the members, a step at a time, and then deletes the database. Those that the server knows are
-// removed while they run. The others are stopped one after the other, as one may just be joining: then it is a dead node there, which is removed
-// before the next one stops.
-func (b *Databases) giveBack(ctx context.Context, d *state.Database) error {
+// giveBack takes the next step in returning an adopted server, and finally deletes the database.
+// Members that the server knows are removed while they run. The others are stopped one at a time and
+// keep their data. If one has joined just before it stopped, the server may need its vote to remove
+// it, so it is started again.
+func (b *Databases) giveBack(ctx context.Context, s *state.State, d *state.Database) error {
 	node := d.Adoption.Nodes[0]
 	c := adopt.Operator(d.Adoption, node)
 	defer c.Close()
 	now, err := shards.Ask(ctx, c)
 	if err != nil {
 		return Later(fmt.Sprintf("%s must remove the managed replicas first, but is not responding: %v. If it is permanently lost, delete the database again after a minute", node.Address, err))
+	}
+	for _, member := range d.Members {
+		if member.Empty && now.Node(s.HostOf(d, member)) != "" {
+			return b.edit(ctx, d, member, events.MembersChanged, func(_ *state.Database, then *state.Member) { then.Empty = false })
+		}
 	}
 	for _, n := range now.Nodes {
 		if slices.ContainsFunc(d.Adoption.Nodes, func(own *state.Former) bool { return own.ID == n.ID }) {

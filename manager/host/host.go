@@ -50,6 +50,13 @@ type Servers interface {
 	Releases() []string
 }
 
+// serverStopper extends Servers, which is a released interface and cannot gain methods.
+type serverStopper interface {
+	Stop(ctx context.Context, name string) error
+}
+
+var _ serverStopper = (*servers.Set)(nil)
+
 // Options say what a host works with.
 type Options struct {
 	Dir     string // of the manager
@@ -136,8 +143,12 @@ func (h *Host) Sweep(ctx context.Context, s *state.State, id int) error {
 	if err != nil {
 		return err
 	}
-	given := map[string]bool{} // up: they may have writes that nobody else has
+	given := map[string]bool{}     // up: they may have writes that nobody else has
+	suspended := map[string]bool{} // A canceled adoption may need their votes again.
 	for _, d := range s.Databases {
+		if member := d.MemberOn(id); member != nil && d.Adoption != nil && d.Adoption.Off && d.Status != state.Deleting {
+			suspended[state.ServerName(d.ID, member)] = true
+		}
 		if member := d.RunsOn(id); member != nil {
 			names = slices.DeleteFunc(names, func(n string) bool { return n == state.ServerName(d.ID, member) })
 		}
@@ -147,10 +158,13 @@ func (h *Host) Sweep(ctx context.Context, s *state.State, id int) error {
 			}
 		}
 	}
+	stopper, canStop := h.Servers.(serverStopper)
 	for _, name := range names {
 		switch {
 		case strings.HasPrefix(name, "system-") && s.Machines[id] != nil && s.Databases[state.System].RunsOn(id) == nil:
 			// It is how we know; it goes when the machine leaves.
+		case suspended[name] && canStop:
+			err = errors.Join(err, stopper.Stop(ctx, name))
 		case given[name]:
 			h.Log.Warn("a server was removed by a recovery while this machine was offline; its data is kept until you delete it", "server", name)
 			err = errors.Join(err, h.Servers.SetAside(ctx, name))

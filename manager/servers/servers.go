@@ -254,6 +254,9 @@ func (s *Set) Delete(ctx context.Context, name string) error {
 	return os.RemoveAll(filepath.Join(s.dir, name))
 }
 
+// Stop ends a server and keeps its data, so that Run can start it again.
+func (s *Set) Stop(ctx context.Context, name string) error { return s.end(ctx, name, syscall.SIGKILL) }
+
 // Retire stops a server cleanly, so that it sends its last writes to its log archive, and then
 // deletes its data. It returns at once. Status lists the server until its data is deleted.
 func (s *Set) Retire(name string) {
