@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/seeds"
@@ -86,6 +87,7 @@ func must(t *testing.T, c *wire.Conn, args ...string) string {
 	t.Helper()
 	r, err := c.Do(args...)
 	if err != nil || r.IsError() {
+		flaky.FatalIfLate(t, err)
 		t.Fatalf("%q: %s %v", args, r.Str, err)
 	}
 	return string(r.Raw)

@@ -31,7 +31,8 @@ func countIn(ctx context.Context, addresses []string, port, programs int, passwo
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	w := &clusterWriters{cancel: cancel, counts: make([]map[string]int64, programs), errors: make([]error, programs),
-		client: redis.NewClusterClient(&redis.ClusterOptions{Addrs: at, MaxRedirects: tries, ReadTimeout: 10 * time.Second, Protocol: 2, Password: password})}
+		client: redis.NewClusterClient(&redis.ClusterOptions{Addrs: at, MaxRedirects: tries, ReadTimeout: 10 * time.Second, Protocol: 2, Password: password,
+			ClusterStateReloadInterval: 2 * time.Second})}
 	for i := range programs {
 		w.counts[i] = map[string]int64{}
 		w.wg.Go(func() { // ends with ctx

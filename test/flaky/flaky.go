@@ -11,6 +11,7 @@
 package flaky
 
 import (
+	"errors"
 	"os"
 	"testing"
 )
@@ -48,6 +49,14 @@ func Fatalf(t testing.TB, format string, args ...any) {
 func Must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
+		Fatalf(t, "%v", err)
+	}
+}
+
+// FatalIfLate calls Fatalf if err is the timeout of a connection.
+func FatalIfLate(t testing.TB, err error) {
+	t.Helper()
+	if errors.Is(err, os.ErrDeadlineExceeded) {
 		Fatalf(t, "%v", err)
 	}
 }

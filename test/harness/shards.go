@@ -15,7 +15,7 @@ func (c *Cluster) Divide(ctx context.Context, groups int) error {
 	if _, err := wire.Once(ctx, c.Addr(0), replyTimeout, "CLUSTER", "MIGRATION", "SHARDS", strconv.Itoa(groups)); err != nil {
 		return err
 	}
-	return c.waitFor(ctx, 0, func() error {
+	err := c.waitFor(ctx, 0, func() error {
 		of, err := Shards(ctx, c.Addr(0))
 		all := map[int]bool{}
 		for _, group := range of {
@@ -26,6 +26,10 @@ func (c *Cluster) Divide(ctx context.Context, groups int) error {
 		}
 		return err
 	})
+	if err == nil {
+		c.awaitPrimaries(ctx)
+	}
+	return err
 }
 
 // Shards returns the group of each slot as a node knows it. It is an error if slots are on their way.

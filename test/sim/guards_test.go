@@ -161,7 +161,9 @@ func TestReplicaReadsWhatIsNew(t *testing.T) {
 // TestOneEntryInFlight: what comes while an entry is in flight is in the next one, which is proposed when the first was applied.
 func TestOneEntryInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, seeds.New(t), nil)
+		c := newCluster(t, 3, seeds.New(t), func(_ int, o *node.Options) {
+			o.CompareEvery = func() time.Duration { return 0 } // A comparison would add an entry.
+		})
 		defer c.close()
 		c.settledLeaders()
 		key := keyLedBy(t, c, 0)

@@ -375,7 +375,9 @@ func TestFlushallSaves(t *testing.T) {
 	counts("a transaction")
 	keys("a transaction", 0)
 
-	w.want("+OK", "DEBUG", "POPULATE", "100000", "key", "500")
+	for i := range 20 { // One large command could exceed the reply timeout on a busy machine.
+		w.want("+OK", "DEBUG", "POPULATE", "5000", fmt.Sprint("key", i), "500")
+	}
 	w.want("+Background", "BGSAVE")
 	w.want("+OK", "FLUSHALL")
 	w.saved("ok")

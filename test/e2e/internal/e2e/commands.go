@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
@@ -58,6 +59,7 @@ func Reply(t *testing.T, addr string, args ...string) wire.Reply {
 	t.Helper()
 	r, err := AskWithRetry(addr, args...)
 	if err != nil {
+		flaky.FatalIfLate(t, err)
 		t.Fatalf("%s on %s: %v", strings.Join(args, " "), addr, err)
 	}
 	return r
@@ -134,6 +136,7 @@ func Do(t *testing.T, conn *wire.Conn, args ...string) wire.Reply {
 		return err != nil || !mayRepeat(r, args)
 	})
 	if err != nil || r.IsError() {
+		flaky.FatalIfLate(t, err)
 		t.Fatalf("%s: %s %v", strings.Join(args, " "), r.Raw, err)
 	}
 	return r

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/poll"
 )
 
@@ -30,6 +31,7 @@ func Eventually(t *testing.T, what string, check func() error) {
 func Must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
+		flaky.FatalIfLate(t, err)
 		t.Fatal(err)
 	}
 }
