@@ -23,6 +23,8 @@ type incoming struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
+	answering chan struct{} // held by the handler whose large response is queued next
+
 	running  map[uint64]context.CancelFunc // calls that a goroutine works on
 	seenBeat uint64                        // beats at the last tick
 	stuck    int                           // ticks within one write
@@ -70,6 +72,7 @@ func (m *Mux) serve(raw net.Conn) {
 		running: map[uint64]context.CancelFunc{},
 	}
 	s.init(conn, m.opts.MaxFrame+16<<20)
+	s.answering, s.wrote = make(chan struct{}, 1), make(chan struct{}, 1)
 	s.ctx, s.cancel = context.WithCancel(m.ctx)
 	defer s.cancel()
 	// Owned by this connection; stops with its context, unblocked by drop.

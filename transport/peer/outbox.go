@@ -24,6 +24,7 @@ type outbox struct {
 	conn  net.Conn
 	limit int           // queued bytes at which an end that does not read is given up
 	wake  chan struct{} // hands writing to the writer goroutine
+	wrote chan struct{} // signals that the backlog has shrunk; may be nil
 	since time.Time
 
 	mu      sync.Mutex
@@ -57,6 +58,13 @@ func (o *outbox) init(conn net.Conn, limit int) {
 	o.limit = limit
 	o.since = time.Now()
 	o.wake = make(chan struct{}, 1)
+}
+
+// backlog returns the number of queued bytes.
+func (o *outbox) backlog() int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.queued
 }
 
 // addBulkLocked queues a bulk frame.
@@ -134,6 +142,10 @@ func (o *outbox) writeLocked() {
 		o.bulk = nil
 	}
 	o.mu.Unlock()
+	select {
+	case o.wrote <- struct{}{}:
+	default:
+	}
 	err := o.write(small, bulk.pieces)
 	o.mu.Lock()
 	o.beats++

@@ -11,7 +11,8 @@ import (
 
 // Handler serves a request of the node from (by its own account). req belongs to
 // the handler; the response must not change after it was returned. ctx ends when
-// the caller has given up, at the caller's deadline, and with the connection.
+// the caller has given up, at the caller's deadline, with the connection, and when
+// the response is about to be queued.
 type Handler func(ctx context.Context, from string, req []byte) ([]byte, error)
 
 // InlineHandler serves a request on the goroutine that reads the connection: it
@@ -196,6 +197,11 @@ func (s *incoming) run(id uint64, h Handler, req []byte, limit uint32) {
 	cluster := s.cluster // Only the reader may access the field.
 	begun := s.m.spawn(func() {
 		resp, err := s.callGuarded(ctx, h, req)
+		if err == nil && len(resp) >= bulkSize {
+			if err = s.awaitRoom(ctx); err == nil {
+				defer func() { <-s.answering }()
+			}
+		}
 		cancel()
 		s.mu.Lock()
 		delete(s.running, id)
@@ -216,6 +222,28 @@ func (s *incoming) run(id uint64, h Handler, req []byte, limit uint32) {
 	if !begun {
 		cancel()
 	}
+}
+
+// answerBacklog is the number of queued bytes above which a large response waits.
+const answerBacklog = 4 << 20
+
+// awaitRoom waits until a large response may be queued, so that a burst of them does not overflow
+// the outbox and close the connection. If it succeeds, the caller must receive from answering.
+func (s *incoming) awaitRoom(ctx context.Context) error {
+	select {
+	case s.answering <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	for s.backlog() > answerBacklog {
+		select {
+		case <-s.wrote:
+		case <-ctx.Done():
+			<-s.answering
+			return ctx.Err()
+		}
+	}
+	return nil
 }
 
 // errBusy refuses a request because too many are waiting.
