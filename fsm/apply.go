@@ -79,7 +79,7 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 				}
 				from := len(u.Reply.Buf)
 				m.runOp(&u.Ops[i], u.Reply, u.waiterOf(i), seed, last)
-				if u.Reply.Full {
+				if u.Reply.Overflows(from) {
 					u.Reply.Refuse(from, u.Ops[i].noReply())
 				}
 				took.done(u.Ops, i)

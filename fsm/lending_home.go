@@ -178,7 +178,7 @@ func (l *KeyLoans) runOwn(op *Op, reply *resp.Writer, seed *Rand, last uint64) {
 	} else {
 		b.Outcome = l.run(&b.Tx, b.Loans, b.joiners, b.slots, op.Watch == nil || op.decided == last, commands)
 	}
-	if b.to != nil && reply.Full {
+	if b.to != nil && reply.Overflows(from) {
 		reply.Refuse(from, op.noReply())
 	}
 }

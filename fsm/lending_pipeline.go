@@ -5,7 +5,6 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/internal/planted"
-	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -36,7 +35,7 @@ type Pipeline struct {
 func (p *Pipeline) Begin(u *Unit, ops []Op) {
 	p.Units = make([]*Unit, len(ops))
 	for i := range ops {
-		p.Units[i] = &Unit{Ops: []Op{ops[i]}, Reply: &resp.Writer{Proto: u.Reply.Proto, TLS: u.Reply.TLS},
+		p.Units[i] = &Unit{Ops: []Op{ops[i]}, Reply: u.Reply.Derive(),
 			Client: u.Client, Abandoned: u.Abandoned, Flushed: u.Flushed, follows: i > 0}
 	}
 }

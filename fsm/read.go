@@ -77,7 +77,8 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 			}
 			break
 		}
-		if u.Reply.Full {
+		refused := u.Reply.Overflows(from)
+		if refused {
 			u.Reply.Refuse(from, errNoReply)
 		}
 		took.done(u.Ops, i)
@@ -85,7 +86,7 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 			u.Reply.Buf = u.Reply.Buf[:mark]
 			return false
 		}
-		full := u.Room > 0 && len(u.Reply.Buf)-mark+u.Reply.Missing >= u.Room && a == nil
+		full := u.Room > 0 && (refused || len(u.Reply.Buf)-mark+u.Reply.Missing >= u.Room) && a == nil
 		if i+1 < len(u.Ops) && (full || u.Reply.Errors > failed && u.Order.stopsAt(u.Reply.Buf[from:])) {
 			ran = i + 1
 			break

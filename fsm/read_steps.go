@@ -83,7 +83,7 @@ func (u *Unit) Finish(rlock sync.Locker) {
 	u.gatherSteps(rlock)
 	u.Reply.Most, u.Reply.From = u.Measure, mark
 	s.Finish()
-	if u.Reply.Full {
+	if u.Reply.Overflows(mark) {
 		u.Reply.Refuse(mark, errNoReply)
 	}
 	u.Missing = u.Reply.Missing

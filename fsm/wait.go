@@ -132,6 +132,20 @@ func (w *Waiter) Result() (End, []byte, error) {
 	return w.end, w.reply.Buf, w.err
 }
 
+// TakeResult is like Result for a wait that has ended, and gives the reply to the caller. The shard
+// may refer to the waiter for longer, which must not keep a large reply in memory.
+func (w *Waiter) TakeResult() (End, []byte, error) {
+	end, reply, err := w.Result()
+	w.set.dropReply(w)
+	return end, reply, err
+}
+
+func (s *Waiters) dropReply(w *Waiter) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	w.reply.Buf = nil
+}
+
 // Ended reports whether the wait has ended.
 func (w *Waiter) Ended() bool {
 	w.set.mu.Lock()
@@ -269,7 +283,7 @@ func (s *Waiters) add(w *Waiter, c *frame, cmd *Command, wait *Wait) {
 	w.cmd, w.db, w.wait, w.set, w.at = cmd, c.DB, *wait, s, c.Time
 	w.slot, w.slots = int(hashslot.Of(wait.Keys[0])), slices.Clone(c.across)
 	w.after, w.as = c.m.index, c.as
-	w.reply = resp.Writer{Proto: c.Proto, TLS: c.TLS}
+	w.reply = *c.Derive()
 	args := wait.Args
 	if args == nil {
 		args = c.Args

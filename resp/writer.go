@@ -48,6 +48,9 @@ type Writer struct {
 
 	// Attacher, if set, can send a stored string without copying it to Buf.
 	Attacher Attacher
+
+	// Meter, if set, is charged by Overflows.
+	Meter Meter
 }
 
 // An Attacher sends a stored string to the client from its place in memory.
@@ -75,7 +78,9 @@ func (w *Writer) grows(n int) bool {
 
 // Refuse puts an error in the place of all since the mark, for which there is no room.
 func (w *Writer) Refuse(mark int, msg string) {
-	w.Buf = append([]byte(nil), w.Buf[:mark]...)
+	if w.Buf = w.Buf[:mark]; mark < cap(w.Buf)/2 { // Copy only if that frees more than it copies.
+		w.Buf = append([]byte(nil), w.Buf...)
+	}
 	w.Full, w.Discard = false, false
 	w.Error(msg)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/process"
 	"github.com/quorate/quorate/node"
@@ -69,10 +70,7 @@ func clientLimits(cfg *config.Config, request int64) *transport.Limits {
 	l := transport.NewLimits()
 	limitLargeData(l, request)
 	// Clients that do not read may hold an eighth of the memory as input, and a quarter as replies.
-	leastQueued, eighth := l.QueuedInput.Load(), request
-	if machine := int64(process.MachineMemory()); machine > 0 {
-		eighth = min(eighth, process.RequestMemory(machine))
-	}
+	leastQueued, eighth := l.QueuedInput.Load(), min(request, process.RequestMemory(budget.Memory()))
 	l.ReplyBuffers.Store(2 * eighth)
 	set := func(s *config.Settings) {
 		l.QueuedInput.Store(min(max(s.ClientQueryBufferLimit, leastQueued), eighth))

@@ -141,7 +141,7 @@ func TestAttachmentBudget(t *testing.T) {
 	slow.Conn.(*net.TCPConn).SetReadBuffer(4096)
 	slow.do("GET k", "$")
 	c.send("GET k")
-	eventually(t, "the second reply waits", s.largeReplies.crowded)
+	eventually(t, "the second reply waits", crowded(&s.largeReplies))
 	slow.Close()
 	c.want(bulkReply(value))
 	g.released(t)

@@ -155,17 +155,7 @@ func (s *Session) runUnit() {
 	muted := s.out.Discard
 	s.out.Discard = muted && !b.unit.Scripts() // a script's reply may ask for another run
 	for again := true; again; {
-		probe := s.reserveReplies()
-		s.reauthorizeBatch()
-		err = s.doUnit()
-		s.settleReplies()
-		if s.attached.value != nil {
-			s.attached.settle(&s.out, mark, err)
-		}
-		if probe && err == nil && b.unit.Missing > 0 {
-			s.discardProbe(mark)
-			continue
-		}
+		err = s.runMetered(mark)
 		large := b.unit.Missing > 0 || len(s.out.Buf)-mark > largeData
 		again = err == nil && large && s.large.awaitRoom(&b.unit, &s.out, &s.buffer, mark)
 	}

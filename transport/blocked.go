@@ -46,7 +46,7 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 	if !s.blockPermitted(&op, w, timeout) {
 		return
 	}
-	end, reply, err := w.Result()
+	end, reply, err := w.TakeResult()
 	// A client that is still connected sees fsm.Left only if its command was withdrawn.
 	for end == fsm.Left || g.OutlivesLeader() && unserved(&op, end, reply, err) && !s.retired.Load() {
 		if refusal := s.reauthorize(&op); refusal != "" {
@@ -69,7 +69,7 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 		if !s.blockPermitted(&op, w, timeout) {
 			return
 		}
-		end, reply, err = w.Result()
+		end, reply, err = w.TakeResult()
 	}
 	if d := s.srv.opts.Delivery; d != nil && end == fsm.Served {
 		d.Await()
@@ -106,7 +106,9 @@ func (s *Session) answerWait(w *fsm.Waiter, g Group, end fsm.End, reply []byte, 
 			s.errors++
 			s.counts.countError(errorCode(reply[1:]))
 		}
-		if !s.out.Discard {
+		if len(s.out.Buf) == 0 && len(reply) > keepOutput && !s.out.Discard {
+			s.out.Buf = reply // A copy would double the memory of all clients that one write serves.
+		} else {
 			s.out.Raw(reply)
 		}
 		if i := w.Index(); i > 0 {

@@ -11,100 +11,40 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/budget"
 )
 
 // claimant returns a share of b for a session that lives.
-func claimant(b *budget) *share {
-	return &share{b: b, client: &Session{srv: &Server{}}}
+func claimant(b *budget.Budget) *share {
+	return &share{Share: budget.Share{Budget: b}, stopping: func() bool { return false }}
 }
 
-// TestBudgetTurns: who doesn't fit waits, nobody overtakes, and the oldest may always have more.
-func TestBudgetTurns(t *testing.T) {
-	var limit atomic.Int64
-	limit.Store(100)
-	b := &budget{limit: &limit}
-	first, second, third, fourth := claimant(b), claimant(b), claimant(b), claimant(b)
-	if !first.take(60, false) || !second.take(40, false) || third.take(1, false) {
-		t.Fatal("a budget of 100 isn't shared as 60 and 40")
-	}
-	if !first.take(500, false) {
-		t.Error("the oldest doesn't get on")
-	}
-	first.give(500)
-	got := make(chan string, 2)
-	wait := func(s *share, n int64, name string) {
-		before := len(b.waiting)
-		go func() {
-			s.take(n, true)
-			got <- name
-		}()
-		eventually(t, name+" waits", func() bool {
-			b.mu.Lock()
-			defer b.mu.Unlock()
-			return len(b.waiting) > before
-		})
-	}
-	wait(third, 90, "third")
-	wait(fourth, 1, "fourth")
-	second.give(40) // room for the fourth, who came later
-	select {
-	case name := <-got:
-		t.Errorf("%s has overtaken", name)
-	case <-time.After(20 * time.Millisecond):
-	}
-	first.give(60)
-	if a, b := <-got, <-got; a+b != "thirdfourth" && a+b != "fourththird" {
-		t.Errorf("%s and %s had their turn", a, b)
-	}
-	third.give(90)
-	fourth.give(1)
-	if b.used != 0 || len(b.holders) != 0 || b.crowded() {
-		t.Errorf("%d bytes of %d holders are left", b.used, len(b.holders))
-	}
-}
-
-// TestBudgetEnds: a session that is closed doesn't wait any longer, and isn't in the way of others.
-func TestBudgetEnds(t *testing.T) {
-	var limit atomic.Int64
-	limit.Store(10)
-	b := &budget{limit: &limit}
-	holder, closed, next := claimant(b), claimant(b), claimant(b)
-	holder.take(5, true)
-	ended := make(chan bool, 2)
-	go func() { ended <- closed.take(9, true) }()
-	eventually(t, "it waits", b.crowded)
-	go func() { ended <- next.take(5, true) }()
-	closed.client.(*Session).killed.Store(true)
-	if a, b := <-ended, <-ended; a == b {
-		t.Errorf("the one that was closed got %v, the next %v", a, b)
-	}
-}
+// crowded returns the condition that a share of b is waiting.
+func crowded(b *budget.Budget) func() bool { return func() bool { return b.Waiting() > 0 } }
 
 // TestBudgetStuck: whose client moves too little is found while others wait, and only then.
 func TestBudgetStuck(t *testing.T) {
-	var limit atomic.Int64
-	limit.Store(10)
-	b := &budget{limit: &limit}
+	b := budget.New(10)
 	moves, still, waits := claimant(b), claimant(b), claimant(b)
 	moves.take(5, true)
 	still.take(5, true)
 	moves.await()
 	still.await()
 	later := time.Now().Add(crowdedPatience)
-	if s := b.stuck(later); len(s) > 0 {
-		t.Errorf("%d are stuck although nobody waits", len(s))
+	if still.stuck(later) {
+		t.Error("a share is stuck although none waits")
 	}
 	ended := make(chan bool)
 	go func() { ended <- waits.take(5, true) }()
-	eventually(t, "it waits", b.crowded)
+	eventually(t, "it waits", crowded(b))
 	still.progress(leastMove - 1)
 	time.Sleep(time.Millisecond) // the clock has to go on between the two
 	later = time.Now().Add(crowdedPatience)
 	moves.progress(leastMove)
-	if s := b.stuck(later); len(s) != 1 || s[0] != still.client {
-		t.Errorf("%d are stuck", len(s))
+	if !still.stuck(later) || moves.stuck(later) {
+		t.Error("the wrong share is stuck")
 	}
-	still.give(5)
+	still.Give(5)
 	if !<-ended {
 		t.Error("the one that waited has no turn")
 	}
@@ -147,11 +87,7 @@ func TestLargeRequestsWait(t *testing.T) {
 	if most := int64(8<<20 + size + clients<<20); peak.Load() > most {
 		t.Errorf("input buffers took %d bytes, more than %d", peak.Load(), most)
 	}
-	eventually(t, "the memory is free again", func() bool {
-		s.largeRequests.mu.Lock()
-		defer s.largeRequests.mu.Unlock()
-		return s.largeRequests.used == 0
-	})
+	eventually(t, "the memory is free again", func() bool { return s.largeRequests.Used() == 0 })
 }
 
 // TestLargeRepliesWait: clients that ask for much and read nothing are held up before their reads have run; whoever reads
@@ -172,7 +108,7 @@ func TestLargeRepliesWait(t *testing.T) {
 		defer c.Close()
 		io.WriteString(c, strings.Repeat("get k\r\n", 50))
 	}
-	eventually(t, "some wait", s.largeReplies.crowded)
+	eventually(t, "some wait", crowded(&s.largeReplies))
 	if used, most := s.outputBytes.Load(), int64(16<<20+4<<20); used > most {
 		t.Errorf("%d bytes of replies are under way, more than %d", used, most)
 	}
@@ -186,9 +122,5 @@ func TestLargeRepliesWait(t *testing.T) {
 	if out := everything(t, addr, "get k\r\nget k\r\nping\r\nget k\r\nset k 1\r\nget k\r\n"); out != want[:2*len(want)/3]+"+PONG\r\n"+want[:len(want)/3]+"+OK\r\n$1\r\n1\r\n" {
 		t.Errorf("replies of %d bytes: %.80q", len(out), out)
 	}
-	eventually(t, "the memory is free again", func() bool {
-		s.largeReplies.mu.Lock()
-		defer s.largeReplies.mu.Unlock()
-		return s.largeReplies.used == 0
-	})
+	eventually(t, "the memory is free again", func() bool { return s.largeReplies.Used() == 0 })
 }

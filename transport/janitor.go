@@ -53,6 +53,12 @@ func (s *Server) tidy(now time.Time) {
 	var unread []*Session
 	for _, c := range s.sessions.all() {
 		c.pushes.checkPushes(now)
+		if c.in.share.stuck(now) {
+			c.evict(overInput, "other clients are waiting for the memory used by its incomplete request")
+		}
+		if c.large.replies.stuck(now) {
+			c.evict(overOutput, "other clients are waiting for the memory used by its unread replies")
+		}
 		if since := c.writing.Load(); since != 0 {
 			blocked := now.Sub(time.Unix(0, since))
 			if blocked >= readAheadDelay {
@@ -83,17 +89,11 @@ func (s *Server) tidy(now time.Time) {
 			c.conn.SetReadDeadline(time.Unix(1, 0)) // interrupts its read
 		}
 	}
-	for _, c := range s.largeRequests.stuck(now) {
-		c.evict(overInput, "other clients are waiting for the memory used by its incomplete request")
-	}
-	for _, c := range s.largeReplies.stuck(now) {
-		c.evict(overOutput, "other clients are waiting for the memory used by its unread replies")
-	}
 	if total := lim.TotalOutput.Load(); total > 0 {
 		s.dropLargest(unread, total, overOutput, "unread replies of all clients reached their limit",
 			func(c *Session) int64 { return c.pending.Load() + c.pushes.backlog.Load() })
 	}
-	s.relieveReplies(now)
+	s.relieveReplies(now, unread)
 }
 
 // dropLargest closes the sessions that hold the most bytes until the others hold at most total. It

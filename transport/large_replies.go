@@ -87,9 +87,9 @@ func (lr *largeReplies) awaitRoom(u *fsm.Unit, out *resp.Writer, buffer *replyBu
 func (lr *largeReplies) charge(n int64) {
 	switch {
 	case n > lr.charged:
-		lr.replies.force(n - lr.charged)
+		lr.replies.Force(n - lr.charged)
 	case n < lr.charged:
-		lr.replies.give(lr.charged - n)
+		lr.replies.Give(lr.charged - n)
 	}
 	lr.charged = n
 }

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/certs"
-	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -158,53 +157,6 @@ func TestQueuedInputBudget(t *testing.T) {
 		t.Errorf("the log does not name the limit: %s", log)
 	}
 	waitFor(t, "the memory is released", func() bool { return s.queuedBytes.Load() == 0 })
-}
-
-// TestReplyBuffersBudget uses replies that are just too small for the budget of large replies.
-func TestReplyBuffersBudget(t *testing.T) {
-	s := newSecureServer(t, certs.Policy{AuthClients: "no"}, false)
-	s.PauseJanitor(true)
-	s.Limits().ReplyBuffers.Store(4 << 20)
-	value, reader := strings.Repeat("v", 1_000_000), dial(t, s.plain)
-	reader.args("SET", "k", value)
-	reader.want("+OK\r\n")
-	for range 3 {
-		c := dial(t, s.plain)
-		session := narrow(t, s.Server, c)
-		c.send("MGET k")
-		waitFor(t, "the reply is being written", func() bool { return session.pending.Load() > socketBuffer })
-	}
-	late := dial(t, s.plain)
-	late.do("GET none", "$-1\r\n")
-	late.send("PING", "MGET k")
-	waitFor(t, "the next large read waits", func() bool { return s.replies.waiting.Load() == 1 })
-	reader.do("STRLEN k", ":1000000\r\n")
-	s.tidy(time.Now().Add(time.Minute))
-	late.want("+PONG\r\n*1\r\n$1000000\r\n" + value + "\r\n")
-	if log := s.log.String(); strings.Count(log, "budget for reply buffers (4194304 bytes)") != 1 {
-		t.Errorf("the log should name the limit for one client: %s", log)
-	}
-}
-
-// TestStuckReservations checks that batches at an unavailable shard do not hold up others for long.
-func TestStuckReservations(t *testing.T) {
-	g := newFakeGroup(fsm.Options{})
-	g.gate = make(chan struct{})
-	s, addr := startServer(t, Options{Router: plainRouter{g}})
-	s.PauseJanitor(true)
-	s.Limits().ReplyBuffers.Store(4 << 20)
-	s.replies.needed.Store(true)
-	for i := range 3 {
-		dial(t, addr).send("MGET a b")
-		waitFor(t, "the read has arrived", func() bool { return int(g.waiting.Load())+int(s.replies.waiting.Load()) > i })
-	}
-	if n := g.waiting.Load(); n != 2 {
-		t.Errorf("%d reads are running, want 2", n)
-	}
-	s.tidy(time.Now().Add(time.Minute))
-	waitFor(t, "the third read runs", func() bool { return g.waiting.Load() == 3 })
-	close(g.gate)
-	waitFor(t, "nothing is reserved", func() bool { return s.replies.reserved.Load() == 0 })
 }
 
 func TestInputQueueKeepsOrder(t *testing.T) {

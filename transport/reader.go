@@ -106,7 +106,7 @@ func (in *input) grow(limit, totalLimit int64) error {
 	if totalLimit > 0 && !rested && in.total.Load()+size-int64(cap(in.buf)) > totalLimit {
 		return errTotalInput
 	}
-	if size > largeData && size > in.large && in.share.b != nil {
+	if size > largeData && size > in.large && in.share.Budget != nil {
 		// For the whole argument, as far as it is known: of many that have half of it nobody could go on.
 		all := max(size, min(in.frame.wants(), limit+1))
 		if !in.share.take(all-in.large, !in.hurry) {
@@ -155,7 +155,7 @@ func (in *input) compact() {
 // giveBack returns the share of the memory for large requests.
 func (in *input) giveBack() {
 	in.share.rested()
-	in.share.give(in.large)
+	in.share.Give(in.large)
 	in.large = 0
 }
 

@@ -1,8 +1,7 @@
 package transport
 
 import (
-	"sync/atomic"
-
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/scratch"
 	"github.com/quorate/quorate/resp"
 )
@@ -14,10 +13,8 @@ type replyBuffer struct {
 	last     int // the size of the last write that needed a large buffer, in bytes
 	expected int // the larger of the last two, because a pipeline ends with a short write
 
-	budget     *replyBudget
-	held       atomic.Int64 // the bytes of the buffer that count against the budget
-	reserved   atomic.Int64 // the estimate for the running batch
-	reservedAt atomic.Int64 // when that was reserved, in Unix ns, or 0
+	meter     *budget.Meter // see reply_budget.go
+	lastBatch int           // the size of the last batch's replies
 }
 
 // smallReplies is the size up to which replies never take a buffer from the pool.
@@ -32,21 +29,23 @@ func (r *replyBuffer) grow(buf []byte, need int) []byte {
 	// A batch of reads stops just beyond largeData. Allocating more in advance would bypass the
 	// budget.
 	size := max(need, min(max(r.expected+bulkOverhead, 2*len(buf)), largeData+1))
-	r.hold(size)
+	if !r.meter.Cover(size, budget.Repeatable) {
+		return buf
+	}
 	return append(scratch.Get(size), buf...)
 }
 
-// hold records the size of the session's buffer. It counts for at most a quarter of the budget, so
-// that one very large reply does not stop all other clients.
+// covers reports whether the replies in out fit into the budget, and charges them if so.
+func (r *replyBuffer) covers(out *resp.Writer, policy budget.Policy) bool {
+	return len(out.Buf) <= keepOutput || r.meter.Cover(len(out.Buf)-keepOutput, policy)
+}
+
+// hold replaces the session's charges with the size of its buffer.
 func (r *replyBuffer) hold(size int) {
-	var n int64
-	if size > keepOutput {
-		n = min(int64(size), r.budget.limit.Load()/4)
+	if size <= keepOutput {
+		size = 0
 	}
-	if n != r.held.Load() {
-		r.budget.held.Add(n - r.held.Swap(n))
-		r.budget.needed.Store(true)
-	}
+	r.meter.Hold(size)
 }
 
 // recycle empties out, whose replies must have been written or abandoned, and returns a large buffer

@@ -51,7 +51,7 @@ func (s *Session) runAnswered(op *fsm.Op, queries []fsm.Query) []byte {
 	if s.batch.stale {
 		run = s.batch.group.DoStale
 	}
-	w := &resp.Writer{Proto: u.Reply.Proto, TLS: u.Reply.TLS}
+	w := u.Reply.Derive()
 	var answers []fsm.Op
 	for round, size := 0, 0; round < queryRounds; round++ {
 		for i := range queries {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/nonblock"
 	"github.com/quorate/quorate/internal/retry"
@@ -40,10 +41,10 @@ type Server struct {
 	inputBytes  atomic.Int64 // capacity of all input buffers, and MULTI queues
 	queuedBytes atomic.Int64 // capacity of all input queues
 	evicting    sync.Mutex   // held by dropLargest
-	replies     replyBudget
+	replies     budget.Budget
 	outputBytes atomic.Int64 // bytes in running writes
 
-	largeRequests, largeReplies budget
+	largeRequests, largeReplies budget.Budget
 	largeSeen                   atomic.Bool // there has been a large request or reply
 	// copying limits the concurrent reads with large replies, because writes wait for all of them.
 	copying chan struct{}
@@ -88,8 +89,8 @@ func New(o Options) *Server {
 		s.users = security.NewUsers(SecurityCommands(o.Table))
 	}
 	s.changes, s.endChanges = context.WithCancel(context.Background())
-	s.replies.limit = &o.Limits.ReplyBuffers
-	s.largeRequests.limit, s.largeReplies.limit = &o.Limits.LargeRequests, &o.Limits.LargeReplies
+	s.replies.Limit = &o.Limits.ReplyBuffers
+	s.largeRequests.Limit, s.largeReplies.Limit = &o.Limits.LargeRequests, &o.Limits.LargeReplies
 	s.recheck = make(chan struct{}, 1)
 	s.copying = make(chan struct{}, 2)
 	s.tracker.lookup, s.tracker.send = s.sessions.find, s.notifyElsewhere

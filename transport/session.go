@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/store/fault"
@@ -139,9 +140,10 @@ func (s *Session) initParts() {
 	srv := s.srv
 	s.in.total, s.in.largeSeen = &srv.inputBytes, &srv.largeSeen
 	s.in.queue.total, s.ahead.ended = &srv.queuedBytes, make(chan struct{})
-	s.in.share = share{b: &srv.largeRequests, client: s}
-	s.large.replies = share{b: &srv.largeReplies, client: s}
-	s.buffer.budget = &srv.replies
+	s.in.share.Budget, s.in.share.stopping = &srv.largeRequests, s.stopping
+	s.large.replies.Budget, s.large.replies.stopping = &srv.largeReplies, s.stopping
+	s.buffer.meter = srv.replies.NewMeter(budget.Final)
+	s.out.Meter = s.buffer.meter
 	s.auth = identity{users: srv.users}
 	s.pushes = pushWriter{client: s, pending: &s.pending, lowMemory: headroom.Low}
 	s.report = reporter{observer: srv.opts.Observer, counts: s.counts, specs: &srv.specs, disconnect: s.kill}
@@ -328,6 +330,7 @@ func (s *Session) write() bool {
 	s.account()
 	s.drainPushes()
 	defer s.buffer.recycle(&s.out)
+	s.chargeReplies(budget.Final) // Not all replies come from a batch.
 	n := len(s.out.Buf) + len(s.attached.value)
 	if n == 0 {
 		return true
@@ -349,7 +352,6 @@ func (s *Session) write() bool {
 		s.conn.SetWriteDeadline(time.Now().Add(unprovenPatience))
 		defer s.conn.SetWriteDeadline(time.Time{})
 	}
-	s.buffer.hold(cap(s.out.Buf)) // Not all replies come from a batch.
 	s.allowReadAhead(n)
 	s.transmitParts(s.out.Buf[:s.attached.at], s.attached.value, s.out.Buf[s.attached.at:])
 	s.stopReadAhead()
@@ -476,8 +478,7 @@ func (s *Session) close() {
 	s.stopReadAhead() // A panic may have ended a write.
 	s.in.release()
 	s.attached.release()
-	s.settleReplies() // A panic may have ended a batch.
-	s.buffer.hold(0)
+	s.buffer.meter.Close()
 	s.large.charge(0)
 }
 

@@ -38,7 +38,7 @@ func divideCommand(m *slots.Map, op *fsm.Op) (parts []fsm.Op, owners []int) {
 // runDivided runs a batch that consists of one divisible command.
 func (s *Shards) runDivided(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	parts, owners := divideCommand(s.fw.n.Map(), &u.Ops[0])
-	replies := &resp.Writer{Proto: u.Reply.Proto, TLS: u.Reply.TLS}
+	replies := u.Reply.Derive()
 	for len(parts) > 0 {
 		batch := fsm.Unit{Ops: parts, Reply: replies, Client: u.Client, ReadOnly: u.ReadOnly, Abandoned: u.Abandoned}
 		mark := len(replies.Buf)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
@@ -77,7 +76,7 @@ func (s *Shards) untilItRuns(one *fsm.Unit, reply []byte) ([]byte, error) {
 		if turn >= freeTurns && time.Now().After(deadline) {
 			return nil, store.ErrOverloaded
 		}
-		one.Reply, m = &resp.Writer{Proto: one.Reply.Proto, TLS: one.Reply.TLS}, s.fw.n.Map()
+		one.Reply, m = one.Reply.Derive(), s.fw.n.Map()
 		s.bringToTx(op)
 		if err := s.once(one, (*Group).Do); err != nil {
 			return nil, err

@@ -156,7 +156,7 @@ func (s *Shards) again(m *slots.Map, u *fsm.Unit, i int, do func(*Group, *fsm.Un
 		if one.Waiter = nil; waiter != nil {
 			one.Waiter = waiter.Again()
 		}
-		one.Reply, m = &resp.Writer{Proto: u.Reply.Proto, TLS: u.Reply.TLS}, s.fw.n.Map()
+		one.Reply, m = u.Reply.Derive(), s.fw.n.Map()
 		s.bringToTx(&one.Ops[0])
 		if err := s.once(&one, do); err != nil {
 			one.Reply.Error(s.fw.opt.Refusal(err))

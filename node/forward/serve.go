@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -176,10 +177,12 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	var flushed bool
 	u.Flushed, u.Held = &flushed, held
 	u.Abandoned = func() bool { return ctx.Err() != nil }
+	meter := f.fw.replies.NewMeter(budget.Final)
+	u.Reply.Meter = meter
 	w := u.Waiter
 	if w != nil {
 		w.Wake = func() { // called under a lock
-			f.fw.n.Spawn(func() { f.reportWait(of, w, sub, notified) })
+			f.fw.n.Spawn(func() { defer meter.Close(); f.reportWait(of, w, sub, notified) })
 		}
 		if sub != nil {
 			w.Found = func() { sub.found(of.number) }
@@ -187,6 +190,13 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	}
 	kept := false
 	defer abandonWait(w, &kept)
+	defer func() {
+		if kept {
+			meter.Hold(0) // The wait may be long. Its end closes the meter.
+		} else {
+			meter.CloseAfter(ctx)
+		}
+	}()
 	if !u.Writes() {
 		makeRoom(g) // as sessions do
 	}
@@ -195,6 +205,9 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	}
 	if node := f.fw.n.Map().Nodes[from]; node != nil && f.fw.opt.OnUnit != nil {
 		f.fw.opt.OnUnit(u, node.Addr())
+	}
+	if u.Measure > 0 && !u.Scripts() {
+		u.Missing += meter.Wanted() // The session waits for that much memory, and repeats the reads.
 	}
 	u.PackReplies()
 	a := answer{replies: u.Reply.Buf, errors: u.Reply.Errors, index: u.Index, flushed: flushed, ran: u.Ran, missing: u.Missing,
@@ -227,7 +240,7 @@ func abandonWait(w *fsm.Waiter, kept *bool) {
 func (f *Group) reportWait(of foreign, w *fsm.Waiter, sub *subscriber, notified *fsm.Notification) {
 	f.serving.dropWait(of)
 	f.fw.AwaitDelivery()
-	end, reply, err := w.Result()
+	end, reply, err := w.TakeResult()
 	req := binary.BigEndian.AppendUint64(nil, of.number)
 	req = append(req, byte(end), codeOf(err))
 	req = binary.BigEndian.AppendUint64(req, w.Index())

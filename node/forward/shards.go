@@ -65,7 +65,7 @@ func (s *Shards) run(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 		return store.ErrLoading
 	}
 	if unread := u.Reply; unread.Discard { // by its replies we know steps whose slots have moved, and that haven't run
-		u.Reply = &resp.Writer{Proto: unread.Proto, TLS: unread.TLS}
+		u.Reply = unread.Derive()
 		defer func() { u.Reply = unread }()
 	}
 	return s.runSegment(u, do)
@@ -175,7 +175,7 @@ func (s *Shards) divide(u *fsm.Unit, places []uint32, writes bool, do func(*Grou
 	for i, p := range portions {
 		p.unit.Client, p.unit.Seed, p.unit.ReadOnly, p.unit.Flushed = u.Client, u.Seed, u.ReadOnly, &p.flushed
 		p.unit.Abandoned, p.unit.Order = u.Abandoned, u.Order
-		p.unit.Reply = &resp.Writer{Proto: u.Reply.Proto, TLS: u.Reply.TLS}
+		p.unit.Reply = u.Reply.Derive()
 		if !writes { // else what has run can't be dropped
 			p.unit.Room, p.unit.Measure = u.Room, u.Measure
 		}

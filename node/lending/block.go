@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
@@ -26,8 +27,7 @@ type blocked struct {
 	position *queuePosition // in the line of those who take the same elements
 	place    *fsm.Place     // among all who wait for the keys; nil: it takes nothing from others
 	looks    []*look        // at the keys: they keep the place
-	proto    int
-	tls      bool
+	reply    *resp.Writer   // the model for its replies
 	client   int64
 
 	wake  chan struct{} // capacity 1: a key was touched
@@ -58,7 +58,7 @@ func (l *Coordinator) block(s *step) error {
 			l.beginWait(u, w, what)
 			return nil
 		}
-		u.Waiter, u.Reply = nil, &resp.Writer{Proto: to.Proto, TLS: to.TLS} // what it finds counts also if nobody wants to know
+		u.Waiter, u.Reply = nil, to.Derive() // what it finds counts also if nobody wants to know
 		if err := l.run(s); err != nil {
 			return err
 		}
@@ -86,7 +86,9 @@ func (l *Coordinator) wouldWait(s *step) (what *fsm.Blocked, err error) {
 		if err != nil || len(parts) == 0 {
 			return 0, err // its arguments are wrong
 		}
-		looks, ok, err := l.lookAt(parts, nil, nil)
+		meter := l.ownReads.NewMeter(budget.Repeatable)
+		defer meter.Close()
+		looks, ok, err := l.lookAt(meter, parts, nil, nil)
 		if err != nil {
 			return 0, err
 		}
@@ -107,7 +109,7 @@ func (l *Coordinator) wouldWait(s *step) (what *fsm.Blocked, err error) {
 }
 
 func (l *Coordinator) beginWait(u *fsm.Unit, w *fsm.Waiter, what *fsm.Blocked) {
-	b := &blocked{l: l, waiter: w, what: what, proto: u.Reply.Proto, tls: u.Reply.TLS, client: u.Client,
+	b := &blocked{l: l, waiter: w, what: what, reply: u.Reply.Derive(), client: u.Client,
 		wake: make(chan struct{}, 1), turn: make(chan string, 1), asked: make(chan fsm.End, 1)}
 	what.Op.Before = w.Before
 	b.place = what.Place(time.Now().UnixMilli(), w.Client)
@@ -170,7 +172,7 @@ func (b *blocked) run() {
 	}
 	for {
 		reply, e, err := b.await()
-		u := &fsm.Unit{Ops: []fsm.Op{b.next}, Reply: &resp.Writer{Proto: b.proto, TLS: b.tls}, Client: b.client}
+		u := &fsm.Unit{Ops: []fsm.Op{b.next}, Reply: b.reply.Derive(), Client: b.client}
 		if e == fsm.Waiting && err == nil && reply == nil {
 			if err = b.l.run(&step{Unit: u}); err == nil && isNull(u.Reply.Buf) {
 				continue
@@ -228,7 +230,9 @@ func (b *blocked) watch() (nothing bool, reply []byte, e fsm.End, err error) {
 	if err != nil {
 		return false, nil, fsm.Waiting, err
 	}
-	looks, ok, err := b.l.lookAt(parts, func() { // called under a lock
+	meter := b.l.ownReads.NewMeter(budget.Repeatable)
+	defer meter.Close()
+	looks, ok, err := b.l.lookAt(meter, parts, func() { // called under a lock
 		select {
 		case b.wake <- struct{}{}:
 		default:
@@ -242,6 +246,9 @@ func (b *blocked) watch() (nothing bool, reply []byte, e fsm.End, err error) {
 		b.l.leave(b.looks) // behind the new ones, which take its place
 		b.looks = looks
 		again, gone, err := b.l.scratchPool.Wait(&b.what.Op, b.what, valuesOf(looks), b.l.n.Map().Level, time.Now().UnixMilli())
+		for _, k := range looks {
+			k.values = nil // The wait needs only the watches.
+		}
 		if err != nil || gone != nil || again == nil && b.place == nil {
 			return false, gone, fsm.Waiting, err
 		}
@@ -251,6 +258,7 @@ func (b *blocked) watch() (nothing bool, reply []byte, e fsm.End, err error) {
 	} else {
 		review = retryAfter // the keys are on loan
 	}
+	meter.Close()
 	timer := time.NewTimer(review)
 	defer timer.Stop()
 	select {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -92,7 +93,11 @@ type Coordinator struct {
 	serving     serving
 	later       later
 	places      int          // how many of a line wait at the groups, which keep them in order
-	values      atomic.Int64 // bytes of them that this node has for its transactions and reads
+	values      atomic.Int64 // bytes of them that this node has for its transactions
+
+	// Budgets for the values that are copied for this node's reads, and for those of other nodes.
+	// They are separate, because a read holds its share while it waits for another node.
+	ownReads, servedReads *budget.Budget
 
 	mu         sync.Mutex            // nothing else is called while it is held
 	number     uint64                // of the last look at another node
@@ -114,7 +119,9 @@ func New(n Node, o Options) *Coordinator {
 	if o.Logger == nil {
 		o.Logger = hclog.NewNullLogger()
 	}
+	limit := min(maxValues, budget.Memory()/16)
 	return &Coordinator{n: n, opt: o, scratchPool: fsm.NewScratchPool(o.Machine), later: later{wake: make(chan struct{}, 1)}, large: largeValues{least: largeBytes}, places: 16,
+		ownReads: budget.New(limit), servedReads: budget.New(limit),
 		ours: map[string]struct{}{}, asked: map[borrowing]*asked{}, looks: map[uint64]*look{}, recoverers: map[uint32]*recoverer{}}
 }
 

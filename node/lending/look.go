@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/wire"
@@ -77,9 +78,9 @@ func (l *Coordinator) each(n int, request func(i int) (to *slots.Node, svc byte,
 	}
 }
 
-// lookAt looks at keys, all groups at once. False: some are lent, so that nobody knows their values. touched, if set, is called
+// lookOnce looks at keys, all groups at once. False: some are lent, so that nobody knows their values. touched, if set, is called
 // when something may have changed, from any goroutine and under a lock; with a place only if something else than the keys has. The caller calls leave in the end.
-func (l *Coordinator) lookAt(parts []part, touched func(), place *fsm.Place) (looks []*look, ok bool, err error) {
+func (l *Coordinator) lookOnce(meter *budget.Meter, parts []part, touched func(), place *fsm.Place) (looks []*look, ok bool, err error) {
 	looks, ok = make([]*look, len(parts)), true
 	l.each(len(parts), func(i int) (*slots.Node, byte, []byte) {
 		k := &look{group: parts[i].group, touched: touched, place: place}
@@ -109,6 +110,7 @@ func (l *Coordinator) lookAt(parts []part, touched func(), place *fsm.Place) (lo
 			}
 			k.watch = &fsm.Watch{Touched: touched, Place: place}
 			k.values, k.answers, ok, err = lookAndAsk(k.here, k.watch, p.keys, p.asked, p.proto)
+			k.charge(meter)
 			err = readError(err)
 		}
 	}, func(i int, r *reader, failed error) {
@@ -124,9 +126,10 @@ func (l *Coordinator) lookAt(parts []part, touched func(), place *fsm.Place) (lo
 			} else {
 				looks[i].answers = answers
 			}
+			looks[i].charge(meter)
 		}
 	})
-	if err != nil || !ok {
+	if err != nil || !ok || meter.Wanted() > 0 {
 		l.leave(looks)
 		return nil, false, err
 	}
@@ -261,17 +264,13 @@ func (l *Coordinator) readOnce(u *fsm.Unit, parts []part) (done bool, err error)
 	if q != nil {
 		parts = q.parts
 	}
-	looks, ok, err := l.lookAt(parts, nil, nil)
+	meter := l.ownReads.NewMeter(budget.Repeatable)
+	defer meter.Close()
+	looks, ok, err := l.lookAt(meter, parts, nil, nil)
 	if err != nil || !ok {
 		return false, err
 	}
 	values := valuesOf(looks)
-	size := sizeOf(values)
-	defer l.values.Add(-size)
-	if l.values.Add(size) > maxValues+size {
-		l.leave(looks)
-		return false, store.ErrOverloaded
-	}
 	mark, failed := len(u.Reply.Buf), u.Reply.Errors
 	if op := &u.Ops[0]; q != nil {
 		tx, errorReplies := q.answered(op.Tx, looks)
@@ -350,7 +349,8 @@ type heldLook struct {
 // maxHeld is how many looks of other nodes this one watches at the most.
 const maxHeld = 1 << 17
 
-func (l *Coordinator) serveLook(_ context.Context, from string, r *reader) ([]byte, error) {
+// serveLookOnce is one attempt of serveLook.
+func (l *Coordinator) serveLookOnce(meter *budget.Meter, from string, r *reader) ([]byte, error) {
 	of := lookOf{from, r.Number()}
 	how, group, keys := r.Byte(), r.group(), r.keys()
 	var place *fsm.Place
@@ -391,7 +391,7 @@ func (l *Coordinator) serveLook(_ context.Context, from string, r *reader) ([]by
 		questions, proto = asked.Ops, asked.Reply.Proto
 	}
 	values, answers, ok, err := lookAndAsk(g, w, keys, questions, proto)
-	if err != nil || !ok {
+	if err != nil || !ok || !charge(meter, values, answers) {
 		l.dropLook(of)
 		return []byte{0}, err
 	}

@@ -78,7 +78,7 @@ var layers = [][]string{
 	{"fsm/jsonpath"},
 	{"fsm/jsondoc"},
 	{"fsm/listpack", "fsm/crc64", "fsm/geo", "fsm/xxh3", "fsm/hyperloglog", "slots/hashslot"},
-	{"security", "aof"},
+	{"security", "aof", "internal/budget"},
 	{"internal/process", "internal/respclient"},
 	{"directory"},
 	{"agekeys", "certs", "command", "config", "metrics", "resp"},

@@ -1,0 +1,191 @@
+// Package budget limits the memory that concurrent requests use together.
+//
+// A [Share] is for memory whose size is known in advance, and waits for its turn. A [Meter] is for
+// memory that is allocated under a shard's lock, where nothing can wait.
+package budget
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/internal/headroom"
+	"github.com/quorate/quorate/internal/process"
+)
+
+// scarceDivisor divides a budget's limit while the process is nearly out of memory.
+const scarceDivisor = 16
+
+// Budget limits the sum of its shares. The oldest share may always grow, which guarantees progress.
+// The zero value has no limit. It is safe for concurrent use.
+type Budget struct {
+	Limit *atomic.Int64 // In bytes. Nil or 0 means no limit.
+
+	scarce atomic.Bool // A Meter has found the process nearly out of memory.
+
+	mu      sync.Mutex
+	used    int64
+	holders []*claim // The oldest is first.
+	waiting []*claim // In the order in which they are served.
+}
+
+// New returns a budget with a limit in bytes.
+func New(limit int64) *Budget {
+	b := &Budget{Limit: new(atomic.Int64)}
+	b.Limit.Store(limit)
+	return b
+}
+
+// Memory returns the memory of the machine, or what is left in the container if that is less.
+func Memory() int64 {
+	if machine := int64(process.MachineMemory()); machine > 0 {
+		return min(machine, headroom.Left())
+	}
+	return headroom.Left()
+}
+
+// Used returns the sum of all shares.
+func (b *Budget) Used() int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.used
+}
+
+// Waiting returns the number of shares that are waiting to grow.
+func (b *Budget) Waiting() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.waiting)
+}
+
+// Effective returns the limit that applies now.
+func (b *Budget) Effective() int64 {
+	if b.scarce.Load() {
+		return b.limit() / scarceDivisor
+	}
+	return b.limit()
+}
+
+func (b *Budget) limit() int64 {
+	if b.Limit == nil {
+		return 0
+	}
+	return b.Limit.Load()
+}
+
+// claim is the state of a share, which its budget's mutex guards.
+type claim struct {
+	held int64
+	want int64 // The bytes that it waits for.
+	turn chan struct{}
+}
+
+func (b *Budget) try(s *claim, n int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.tryLocked(s, n)
+}
+
+// enqueue grows the share at once if it can, and otherwise queues it and returns true.
+func (b *Budget) enqueue(s *claim, n int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.tryLocked(s, n) {
+		return false
+	}
+	if s.turn == nil {
+		s.turn = make(chan struct{}, 1)
+	}
+	s.want, b.waiting = n, append(b.waiting, s)
+	return true
+}
+
+// withdraw removes the share from the queue. It returns false if it has already had its turn.
+func (b *Budget) withdraw(s *claim) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	i := slices.Index(b.waiting, s)
+	if i >= 0 {
+		b.waiting = slices.Delete(b.waiting, i, i+1)
+		b.serveLocked()
+	}
+	return i >= 0
+}
+
+// overdraw is like try, but overtakes the waiting shares and may exceed the limit by half.
+func (b *Budget) overdraw(s *claim, n int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.fitsLocked(s, n, b.Effective()/2) {
+		return false
+	}
+	b.grantLocked(s, n)
+	return true
+}
+
+func (b *Budget) delays(s *claim) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return s.held > 0 && len(b.waiting) > 0
+}
+
+func (b *Budget) force(s *claim, n int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.grantLocked(s, n)
+}
+
+func (b *Budget) give(s *claim, n int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s.held -= n
+	b.used -= n
+	if s.held == 0 {
+		if i := slices.Index(b.holders, s); i >= 0 {
+			b.holders = slices.Delete(b.holders, i, i+1)
+		}
+	}
+	b.serveLocked()
+}
+
+func (b *Budget) tryLocked(s *claim, n int64) bool {
+	ok := len(b.waiting) == 0 && b.fitsLocked(s, n, 0) || b.oldestLocked(s)
+	if ok {
+		b.grantLocked(s, n)
+	}
+	return ok
+}
+
+func (b *Budget) grantLocked(s *claim, n int64) {
+	if s.held == 0 {
+		b.holders = append(b.holders, s)
+	}
+	s.held += n
+	b.used += n
+}
+
+// fitsLocked reports whether n more bytes fit into the limit plus extra. A share may exceed that if
+// it is the only one.
+func (b *Budget) fitsLocked(s *claim, n, extra int64) bool {
+	if b.scarce.Load() {
+		n = 0 // The request may be larger than the whole reduced limit.
+	}
+	return b.limit() == 0 || b.used+n <= b.Effective()+extra || b.used == s.held
+}
+
+func (b *Budget) oldestLocked(s *claim) bool { return len(b.holders) > 0 && b.holders[0] == s }
+
+// serveLocked grants the waiting requests that fit now.
+func (b *Budget) serveLocked() {
+	for i := 0; i < len(b.waiting); {
+		s := b.waiting[i]
+		if (i > 0 || !b.fitsLocked(s, s.want, 0)) && !b.oldestLocked(s) {
+			i++ // Only the oldest share may overtake it.
+			continue
+		}
+		b.waiting = slices.Delete(b.waiting, i, i+1)
+		b.grantLocked(s, s.want)
+		s.turn <- struct{}{}
+		i = 0
+	}
+}

@@ -1,0 +1,109 @@
+package budget
+
+import (
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorate/quorate/test/seeds"
+)
+
+func never() bool { return false }
+
+func TestSharesWaitInOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := New(100)
+		first, second, third, fourth := Share{Budget: b}, Share{Budget: b}, Share{Budget: b}, Share{Budget: b}
+		if !first.Try(60) || !second.Try(40) || third.Try(1) {
+			t.Fatal("a budget of 100 is not shared as 60 and 40")
+		}
+		if !first.Try(500) {
+			t.Fatal("the oldest share cannot grow")
+		}
+		first.Give(500)
+		var waiters sync.WaitGroup
+		waiters.Go(func() { third.Await(90, never) })
+		synctest.Wait()
+		waiters.Go(func() { fourth.Await(1, never) })
+		synctest.Wait()
+		if second.Give(40); b.Waiting() != 2 {
+			t.Error("a later share has overtaken")
+		}
+		first.Give(60)
+		waiters.Wait()
+		third.Give(90)
+		if fourth.Give(1); b.Used() != 0 || len(b.holders) != 0 {
+			t.Errorf("%d bytes of %d holders are left", b.Used(), len(b.holders))
+		}
+	})
+}
+
+func TestStoppedShareLeavesTheQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := New(10)
+		holder, stopped, next := Share{Budget: b}, Share{Budget: b}, Share{Budget: b}
+		holder.Force(5)
+		granted := make(chan bool)
+		go func() { granted <- stopped.Await(9, func() bool { return true }) }()
+		synctest.Wait()
+		if !next.Await(5, never) || <-granted {
+			t.Error("the wrong share was granted")
+		}
+	})
+}
+
+func TestPolicies(t *testing.T) {
+	for policy, want := range map[Policy]int{Repeatable: 10, Final: 15, Granted: 20} {
+		b, accepted := New(10*granule), 0
+		for range 20 {
+			if m := b.NewMeter(policy); m.Take(granule) {
+				accepted++
+			} else if m.Wanted() != granule {
+				t.Errorf("policy %d: wanted %d bytes", policy, m.Wanted())
+			}
+		}
+		if accepted != want {
+			t.Errorf("policy %d: accepted %d results, want %d", policy, accepted, want)
+		}
+	}
+}
+
+func TestClosedMeterTakesNothing(t *testing.T) {
+	b := New(10 * granule)
+	m := b.NewMeter(Final)
+	m.Take(granule)
+	if m.Close(); m.Take(granule) || b.Used() != 0 {
+		t.Errorf("%d bytes are charged", b.Used())
+	}
+}
+
+// TestRepeatStaysWithinLimit checks that all work finishes, and that its results never exceed the limit.
+func TestRepeatStaysWithinLimit(t *testing.T) {
+	r := rand.New(rand.NewPCG(seeds.New(t), 0))
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 40 * granule
+		b := New(limit)
+		var live atomic.Int64
+		var workers sync.WaitGroup
+		for range 500 {
+			size, delay := 1+r.IntN(limit/2), time.Duration(r.IntN(1000))
+			workers.Go(func() {
+				time.Sleep(delay)
+				m, ok := b.NewMeter(Repeatable), false
+				defer m.Close()
+				m.Repeat(never, func() { ok = m.Take(size) })
+				if n := live.Add(int64(size)); !ok || n > limit {
+					t.Errorf("accepted: %v, with %d of %d bytes in use", ok, n, limit)
+				}
+				time.Sleep(delay)
+				live.Add(-int64(size))
+			})
+		}
+		if workers.Wait(); b.Used() != 0 {
+			t.Errorf("%d bytes are still charged", b.Used())
+		}
+	})
+}

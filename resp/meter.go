@@ -1,0 +1,28 @@
+package resp
+
+// A Meter limits the memory of one client's replies. It is safe for concurrent use.
+type Meter interface {
+	// Take charges a reply of n bytes, or returns false if the reply must be dropped.
+	Take(n int) bool
+}
+
+const (
+	// unmetered is the length up to which a Writer charges nothing.
+	unmetered = 64 << 10
+	// shortReply is the length up to which replacing a reply with an error would gain little.
+	shortReply = 256
+)
+
+// Derive returns an empty Writer for the same client.
+func (w *Writer) Derive() *Writer { return &Writer{Proto: w.Proto, TLS: w.TLS, Meter: w.Meter} }
+
+// Overflows charges the reply that begins at mark, and reports whether there is no memory for it.
+// The caller must then replace it with Refuse. The Meter never refuses an error.
+func (w *Writer) Overflows(mark int) bool {
+	return w.Full || len(w.Buf) > unmetered && w.exceedsMeter(mark)
+}
+
+func (w *Writer) exceedsMeter(mark int) bool {
+	n := len(w.Buf) - mark
+	return w.Meter != nil && n > shortReply && w.Buf[mark] != '-' && !w.Meter.Take(n)
+}
