@@ -13,8 +13,11 @@ const (
 	shortReply = 256
 )
 
-// Derive returns an empty Writer for the same client.
-func (w *Writer) Derive() *Writer { return &Writer{Proto: w.Proto, TLS: w.TLS, Meter: w.Meter} }
+// Derive returns an empty Writer for the same client. Its Raw never refuses, because the layers that
+// join replies could not report that.
+func (w *Writer) Derive() *Writer {
+	return &Writer{Proto: w.Proto, TLS: w.TLS, Meter: w.Meter, Room: w.Room, derived: true}
+}
 
 // Overflows charges the reply that begins at mark, and reports whether there is no memory for it.
 // The caller must then replace it with Refuse. The Meter never refuses an error.

@@ -51,6 +51,8 @@ type Writer struct {
 
 	// Meter, if set, is charged by Overflows.
 	Meter Meter
+
+	derived bool // See Derive.
 }
 
 // An Attacher sends a stored string to the client from its place in memory.
@@ -301,7 +303,7 @@ func (w *Writer) Attribute(n int) bool {
 
 // Raw appends bytes that are a reply already.
 func (w *Writer) Raw(b []byte) {
-	if !w.Discard && w.grows(len(b)) {
+	if !w.Discard && (w.derived || w.grows(len(b))) {
 		w.Buf = append(w.Buf, b...)
 	}
 }

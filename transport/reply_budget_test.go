@@ -75,7 +75,7 @@ func TestUnrepeatableRepliesAreBounded(t *testing.T) {
 			}
 			c.kill()
 		}
-		if unread < testReplyBudget/2 || unread > 2*testReplyBudget {
+		if unread < testReplyBudget/2 || unread > 3*testReplyBudget {
 			t.Errorf("%.30q: %d bytes of replies are unread", command, unread)
 		}
 		waitFor(t, "the memory is released", func() bool { return s.replies.Used() == 0 })

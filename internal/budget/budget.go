@@ -21,7 +21,9 @@ const scarceDivisor = 16
 type Budget struct {
 	Limit *atomic.Int64 // In bytes. Nil or 0 means no limit.
 
-	scarce atomic.Bool // A Meter has found the process nearly out of memory.
+	allocated atomic.Int64 // The full size of its meters' results, which may exceed their shares.
+	scarce    atomic.Bool  // The process is nearly out of memory.
+	checked   atomic.Int64 // When a refusal last updated scarce, in Unix ns.
 
 	mu      sync.Mutex
 	used    int64
@@ -112,17 +114,6 @@ func (b *Budget) withdraw(s *claim) bool {
 	return i >= 0
 }
 
-// overdraw is like try, but overtakes the waiting shares and may exceed the limit by half.
-func (b *Budget) overdraw(s *claim, n int64) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if !b.fitsLocked(s, n, b.Effective()/2) {
-		return false
-	}
-	b.grantLocked(s, n)
-	return true
-}
-
 func (b *Budget) delays(s *claim) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -149,7 +140,7 @@ func (b *Budget) give(s *claim, n int64) {
 }
 
 func (b *Budget) tryLocked(s *claim, n int64) bool {
-	ok := len(b.waiting) == 0 && b.fitsLocked(s, n, 0) || b.oldestLocked(s)
+	ok := len(b.waiting) == 0 && b.fitsLocked(s, n) || b.oldestLocked(s)
 	if ok {
 		b.grantLocked(s, n)
 	}
@@ -164,13 +155,12 @@ func (b *Budget) grantLocked(s *claim, n int64) {
 	b.used += n
 }
 
-// fitsLocked reports whether n more bytes fit into the limit plus extra. A share may exceed that if
-// it is the only one.
-func (b *Budget) fitsLocked(s *claim, n, extra int64) bool {
+// fitsLocked reports whether n more bytes fit. A share may exceed the limit if it is the only one.
+func (b *Budget) fitsLocked(s *claim, n int64) bool {
 	if b.scarce.Load() {
 		n = 0 // The request may be larger than the whole reduced limit.
 	}
-	return b.limit() == 0 || b.used+n <= b.Effective()+extra || b.used == s.held
+	return b.limit() == 0 || b.used+n <= b.Effective() || b.used == s.held
 }
 
 func (b *Budget) oldestLocked(s *claim) bool { return len(b.holders) > 0 && b.holders[0] == s }
@@ -179,7 +169,7 @@ func (b *Budget) oldestLocked(s *claim) bool { return len(b.holders) > 0 && b.ho
 func (b *Budget) serveLocked() {
 	for i := 0; i < len(b.waiting); {
 		s := b.waiting[i]
-		if (i > 0 || !b.fitsLocked(s, s.want, 0)) && !b.oldestLocked(s) {
+		if (i > 0 || !b.fitsLocked(s, s.want)) && !b.oldestLocked(s) {
 			i++ // Only the oldest share may overtake it.
 			continue
 		}

@@ -56,9 +56,9 @@ func TestStoppedShareLeavesTheQueue(t *testing.T) {
 }
 
 func TestPolicies(t *testing.T) {
-	for policy, want := range map[Policy]int{Repeatable: 10, Final: 15, Granted: 20} {
+	for policy, want := range map[Policy]int{Repeatable: 10, Final: 25, Granted: 30} {
 		b, accepted := New(10*granule), 0
-		for range 20 {
+		for range 30 {
 			if m := b.NewMeter(policy); m.Take(granule) {
 				accepted++
 			} else if m.Wanted() != granule {
@@ -67,6 +67,21 @@ func TestPolicies(t *testing.T) {
 		}
 		if accepted != want {
 			t.Errorf("policy %d: accepted %d results, want %d", policy, accepted, want)
+		}
+	}
+}
+
+// TestOneMeterIsBounded checks that a result of any size passes, but not any number of results.
+func TestOneMeterIsBounded(t *testing.T) {
+	m := New(10 * granule).NewMeter(Final)
+	defer m.Close()
+	if !m.Take(100*granule) || m.Take(granule) {
+		t.Error("only the first result should be accepted")
+	}
+	m.Hold(0)
+	for accepted := 0; m.Take(granule); accepted++ {
+		if accepted > 10 {
+			t.Fatal("the meter is not bounded")
 		}
 	}
 }

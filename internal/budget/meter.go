@@ -4,8 +4,6 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
-
-	"github.com/quorate/quorate/internal/headroom"
 )
 
 // The size of a reply is known only after its command has run. One design reserves an estimate
@@ -18,8 +16,7 @@ type Policy int32
 
 // The policies.
 const (
-	// Final is for results that would be lost. They may exceed the limit by half, so that
-	// repeatable work alone never displaces them.
+	// Final is for results that would be lost. They may exceed the limit; see ceiling.go.
 	Final Policy = iota
 	// Repeatable is for work that can wait and run again.
 	Repeatable
@@ -30,8 +27,8 @@ const (
 // granule is the step in which a Meter's share grows, so that most charges need no shared lock.
 const granule = 32 << 10
 
-// Meter charges one client's or request's results to a budget. It counts for at most half of the
-// limit, so that one very large result does not stop all others. Take and Held are safe for
+// Meter charges one client's or request's results to a budget. Its share is at most half of the
+// limit, so that others need not wait for one very large result. Take and Held are safe for
 // concurrent use, and the other methods belong to the meter's owner.
 type Meter struct {
 	policy atomic.Int32
@@ -40,6 +37,7 @@ type Meter struct {
 
 	mu      sync.Mutex
 	share   Share
+	size    int64 // The bytes that are paid for, which the share may understate.
 	taken   int64 // The bytes accepted since the last Hold.
 	refused int64 // The bytes refused since the last Hold.
 	closed  bool
@@ -83,27 +81,31 @@ func (m *Meter) Cover(n int, p Policy) bool {
 
 func (m *Meter) coverLocked(total int64, p Policy) bool {
 	m.active.Store(true)
-	more := m.counted(total) - m.held.Load()
-	if m.closed || more <= 0 {
+	b, size := m.share.Budget, roundUp(total)
+	if m.closed || size <= m.size {
 		return !m.closed
 	}
-	b := m.share.Budget
+	more, share := size-m.size, m.counted(total)-m.held.Load()
 	switch {
-	case p == Granted:
-		m.share.Force(more)
-	case p == Repeatable && !m.share.Try(more), p == Final && !b.overdraw(&m.share.claim, more):
+	case p != Granted && !b.affords(m.size, more):
+		return false
+	case share <= 0:
+	case p != Repeatable:
+		m.share.Force(share)
+	case !m.share.Try(share):
 		return false
 	}
-	m.held.Add(more)
-	// This can wait for a garbage collection, during which refused results must not pile up.
-	b.scarce.Store(headroom.Low(more))
+	m.held.Add(max(share, 0))
+	m.size = size
+	b.allocate(more)
+	b.checkMemory(more)
 	return true
 }
 
+func roundUp(n int64) int64 { return (n + granule - 1) / granule * granule }
+
 // counted returns the share for n bytes.
-func (m *Meter) counted(n int64) int64 {
-	return min((n+granule-1)/granule*granule, m.share.Budget.limit()/2)
-}
+func (m *Meter) counted(n int64) int64 { return min(roundUp(n), m.share.Budget.limit()/2) }
 
 // Wanted returns the size of all results since the last Hold if any was refused, and otherwise 0.
 func (m *Meter) Wanted() int {
@@ -125,16 +127,18 @@ func (m *Meter) Hold(n int) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.holdLocked(m.counted(int64(n)))
+	m.holdLocked(roundUp(int64(n)))
 }
 
 func (m *Meter) holdLocked(n int64) {
-	if more := n - m.held.Swap(n); more > 0 {
+	m.share.Budget.allocate(n - m.size)
+	share := m.counted(n)
+	if more := share - m.held.Swap(share); more > 0 {
 		m.share.Force(more)
 	} else if more < 0 {
 		m.share.Give(-more)
 	}
-	m.taken, m.refused = 0, 0
+	m.size, m.taken, m.refused = n, 0, 0
 	m.active.Store(n > 0)
 }
 
@@ -177,7 +181,7 @@ func (m *Meter) Close() {
 
 // CloseAfter closes the meter when ctx ends. Nothing may be charged after the call.
 func (m *Meter) CloseAfter(ctx context.Context) {
-	if m.Held() > 0 {
+	if m.active.Load() {
 		context.AfterFunc(ctx, m.Close)
 	}
 }

@@ -74,18 +74,18 @@ type Forwarder struct {
 
 	changeover changeover
 
-	next       atomic.Uint64  // number of the last watch or wait
-	places     chan struct{}  // one for each unit under way to another node
-	replies    *budget.Budget // for the replies to other nodes' clients, until they are sent
-	silent     silent         // nodes that haven't answered for their clients
-	subscribed bool           // a goroutine keeps this node subscribed to changes; guarded by mu
+	next       atomic.Uint64 // number of the last watch or wait
+	places     chan struct{} // one for each unit under way to another node
+	replies    replyBudgets
+	silent     silent // nodes that haven't answered for their clients
+	subscribed bool   // a goroutine keeps this node subscribed to changes; guarded by mu
 
 	retryLimiter atomic.Pointer[context.Context] // see LimitRetries; nil if there is no limit
 }
 
 // New returns the forwarder of a node.
 func New(n Node, o Options) *Forwarder {
-	fw := &Forwarder{n: n, opt: o, places: make(chan struct{}, maxForwarded), replies: budget.New(budget.Memory() / 6)}
+	fw := &Forwarder{n: n, opt: o, places: make(chan struct{}, maxForwarded), replies: replyBudgets{limit: budget.Memory() / 4}}
 	fw.first = newGroup(fw, First)
 	fw.shards = newShards(fw)
 	return fw

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
@@ -95,7 +96,12 @@ func (f *Group) serveRest(_ context.Context, from string, req []byte) ([]byte, e
 
 // fetchRest returns all of an answer's replies, of which it has the first piece.
 func (f *Group) fetchRest(to *slots.Node, a answer) ([]byte, error) {
-	all := append(make([]byte, 0, len(a.replies)+int(min(a.rest, maxKept))), a.replies...)
+	size := int64(len(a.replies)) + int64(min(a.rest, maxKept))
+	if !headroom.Take(size) {
+		return nil, store.ErrNoMemory
+	}
+	defer headroom.Give(size)
+	all := append(make([]byte, 0, size), a.replies...)
 	for end := uint64(len(a.replies)) + a.rest; uint64(len(all)) < end; {
 		ctx, cancel := context.WithTimeout(context.Background(), retryLimit)
 		req := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, a.number), uint64(len(all)))

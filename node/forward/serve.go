@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -112,6 +111,7 @@ func (f *Group) send(to *slots.Node, svc byte, req []byte, limit time.Duration, 
 
 // Lost ends what was going on with a node to which there is no connection any more.
 func (fw *Forwarder) Lost(id string) {
+	fw.replies.byNode.Delete(id)
 	for f := range fw.all() {
 		f.lost(id)
 	}
@@ -177,8 +177,7 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	var flushed bool
 	u.Flushed, u.Held = &flushed, held
 	u.Abandoned = func() bool { return ctx.Err() != nil }
-	meter := f.fw.replies.NewMeter(budget.Final)
-	u.Reply.Meter = meter
+	meter := f.fw.replies.meter(from, u)
 	w := u.Waiter
 	if w != nil {
 		w.Wake = func() { // called under a lock

@@ -1,0 +1,50 @@
+package budget
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/internal/headroom"
+)
+
+// Refusing a result that cannot be produced again loses it, so that is the last resort. It happens
+// only far above the budget's limit, or if the process is nearly out of memory.
+
+var (
+	// allAllocated is the sum of Budget.allocated over the process.
+	allAllocated atomic.Int64
+	// processCeiling bounds that sum, also on a machine without a limit that headroom can check.
+	processCeiling = sync.OnceValue(func() int64 { return Memory() / 8 * 5 })
+)
+
+// recheckAfter is the age at which a refusal checks again whether memory is scarce.
+const recheckAfter = 50 * time.Millisecond
+
+// affords reports whether a meter whose results have the given size may add more bytes. A budget that
+// is almost unused affords a result of any size, whatever other budgets hold.
+func (b *Budget) affords(size, more int64) bool {
+	limit, allocated := b.limit(), b.allocated.Load()
+	if limit == 0 || allocated <= limit/scarceDivisor {
+		return true
+	}
+	if b.scarce.Load() {
+		last, now := b.checked.Load(), time.Now().UnixNano()
+		if now-last > int64(recheckAfter) && b.checked.CompareAndSwap(last, now) {
+			b.checkMemory(0)
+		}
+	}
+	return !b.scarce.Load() && size <= limit && allocated+more <= limit/2*5
+}
+
+// allocate records a change in the size of a meter's results.
+func (b *Budget) allocate(n int64) {
+	b.allocated.Add(n)
+	allAllocated.Add(n)
+}
+
+// checkMemory updates scarce after an allocation of n bytes. It can wait for a garbage collection, so
+// most refusals must not call it, or their results would pile up meanwhile.
+func (b *Budget) checkMemory(n int64) {
+	b.scarce.Store(allAllocated.Load() > processCeiling() || headroom.Low(n))
+}

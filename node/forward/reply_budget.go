@@ -1,0 +1,32 @@
+package forward
+
+import (
+	"sync"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/headroom"
+)
+
+// replyBudgets bound the replies to other nodes' clients until they are sent. Each node has its own
+// budget, so that one that has stopped does not cost the others' clients their replies.
+type replyBudgets struct {
+	limit  int64
+	byNode sync.Map // Of *budget.Budget.
+}
+
+// meter limits the replies of a batch from another node. The caller must close the result.
+//
+// A batch under a pause of all shards is not limited. It may be one part of a transaction, whose
+// sender would take an error for a refusal and omit the other parts. Only one such batch runs at a time.
+func (r *replyBudgets) meter(node string, u *fsm.Unit) *budget.Meter {
+	b, ok := r.byNode.Load(node)
+	if !ok {
+		b, _ = r.byNode.LoadOrStore(node, budget.New(r.limit))
+	}
+	m := b.(*budget.Budget).NewMeter(budget.Final)
+	if u.Held == 0 {
+		u.Reply.Meter, u.Reply.Room = m, headroom.Fits
+	}
+	return m
+}
