@@ -41,6 +41,7 @@ func (s *server) clientOptions() transport.Options {
 		Role:         adm.Replication().Role, SaysReplica: adm.Replication().IsReplica, Master: adm.Replication().Master, ReplID: adm.RunID,
 		OperatorTerms: n.OperatorTerms, OperatorAt: operatorAt(n), OperatorReady: s.admits.now,
 		Applied: n.Replication.Applied, Loading: loading(n), Source: source{n, cfg, adm.RDB.Notice}, FileForm: func() (rdb.Form, bool) { return rdbfile.Form(cfg.Current()) }, TargetTLS: s.secure.ToServers,
+		Joining:        func() bool { return n.Router.Clustered() && n.Map().Cluster == "" },
 		ReplicaModules: func() []string { return []string{cfg.Current().ReplicaModules} },
 		Admit:          admit(n, func() { adm.ShareOwn(s.clients) }),
 		Missed:         func(host string, port int) error { return adm.Replication().Missed(s.clients, host, port) },

@@ -76,7 +76,7 @@ func (s *Session) checkCommand(node *Node, args [][]byte) (at slotLocation, refu
 	}
 	if d, level := node.Item.Data, s.srv.opts.Router.Level(); d != nil && d.LaterThan(level) {
 		if err := d.CheckLevel(strings.ToUpper(spec.FullName()), args, level); err != nil {
-			return at, "ERR " + err.Error()
+			return at, s.srv.levelRefusal(err)
 		}
 	}
 	if refusal = s.awaitRelease(node); refusal != "" || s.killed.Load() {
@@ -144,6 +144,15 @@ func (s *Session) writeRefusal(at *slotLocation) string {
 		return g.WriteRefusal().Reply()
 	}
 	return ""
+}
+
+// levelRefusal returns the reply to a command that needs a higher feature level. If the level is not
+// known yet, the client must retry instead of being told to upgrade.
+func (s *Server) levelRefusal(err error) string {
+	if s.opts.Joining != nil && s.opts.Joining() {
+		return errLoading
+	}
+	return "ERR " + err.Error()
 }
 
 func (s *Server) notSaved() bool { return s.opts.NotSaved != nil && s.opts.NotSaved() }

@@ -87,9 +87,11 @@ func (s *Session) spoilIfMulti(args [][]byte) {
 		begins = bytes.EqualFold(args[len(args)-1], multiName)
 	}
 	if begins && !s.auth.mustAuth() && !s.tx.open {
-		s.tx = transaction{open: true, spoiled: true, slot: -1, db: s.db}
+		s.openSpoiled()
 	}
 }
+
+func (s *Session) openSpoiled() { s.tx = transaction{open: true, spoiled: true, slot: -1, db: s.db} }
 
 // checkFenced returns the error reply for a command that cannot be fenced, or "". stored means that
 // ONCE will store its reply.
@@ -102,7 +104,7 @@ func (s *Session) checkFenced(n *Node, args [][]byte, stored bool) string {
 		return errOnceReading + n.Spec.FullName()
 	}
 	if err := d.CheckLevel(n.Spec.FullName(), args, s.router().Level()); err != nil {
-		return "ERR " + err.Error()
+		return s.srv.levelRefusal(err)
 	}
 	return fsm.CheckFenced(d, args)
 }

@@ -57,7 +57,7 @@ func (s *Session) once(node *Node, args [][]byte) {
 	at, ok := s.admit(inner, words)
 	switch {
 	case !ok:
-	case !s.knowsOnce(node):
+	case !s.knowsOnce(node, begins):
 	case begins:
 		id := append([]byte(nil), args[1]...)
 		if s.runConn(inner, words); s.tx.open {
@@ -68,10 +68,14 @@ func (s *Session) once(node *Node, args [][]byte) {
 	}
 }
 
-// knowsOnce reports whether all nodes support ONCE, and replies with an error if not.
-func (s *Session) knowsOnce(node *Node) bool {
+// knowsOnce reports whether all nodes support ONCE, and replies with an error if not. If the
+// client will retry a transaction, the commands that it has pipelined must not run meanwhile.
+func (s *Session) knowsOnce(node *Node, begins bool) bool {
 	if err := node.Item.Data.CheckLevel(node.Spec.Name, nil, s.srv.opts.Router.Level()); err != nil {
-		s.reject(node, "ERR "+err.Error())
+		refusal := s.srv.levelRefusal(err)
+		if s.reject(node, refusal); begins && refusal == errLoading {
+			s.openSpoiled()
+		}
 		return false
 	}
 	return true

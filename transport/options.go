@@ -72,6 +72,9 @@ type Options struct {
 	// Loading reports whether this node loads the data of a slot, or with -1 any data at
 	// all, so that there is nothing to run commands on; nil: it never does.
 	Loading func(slot int) bool
+	// Joining reports whether this node has yet to join its cluster, and so does not know the
+	// feature level. It may be nil.
+	Joining func() bool
 
 	// ClusterDown returns why the cluster refuses a command with keys of a slot although others of its kind are served, or "";
 	// nil: it never does. It is called for each command.
