@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -29,12 +30,18 @@ const (
 type largeReplies struct {
 	mu   sync.Mutex
 	next uint64
-	kept map[foreign][]byte
+	kept map[foreign]keptReplies
 	size int
 }
 
+// keptReplies count against their node's budget until they are fetched.
+type keptReplies struct {
+	bytes []byte
+	meter *budget.Meter
+}
+
 // keepRest leaves a piece of an answer's replies in it and keeps all of them for the node that asked, if they are long.
-func (s *serving) keepRest(node string, a *answer) error {
+func (s *serving) keepRest(node string, a *answer, b *budget.Budget) error {
 	if len(a.replies) <= replyPiece {
 		return nil
 	}
@@ -45,11 +52,12 @@ func (s *serving) keepRest(node string, a *answer) error {
 		return store.ErrOverloaded
 	}
 	if l.kept == nil {
-		l.kept = map[foreign][]byte{}
+		l.kept = map[foreign]keptReplies{}
 	}
 	l.next++
 	of := foreign{node, l.next}
-	l.kept[of] = a.replies
+	l.kept[of] = keptReplies{a.replies, b.NewMeter(budget.Granted)}
+	l.kept[of].meter.Hold(cap(a.replies))
 	l.size += len(a.replies)
 	a.number, a.rest, a.replies = l.next, uint64(len(a.replies)-replyPiece), a.replies[:replyPiece]
 	time.AfterFunc(keepFor, func() { l.forget(of) })
@@ -59,18 +67,24 @@ func (s *serving) keepRest(node string, a *answer) error {
 func (l *largeReplies) forget(of foreign) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.size -= len(l.kept[of])
-	delete(l.kept, of)
+	l.forgetLocked(of)
+}
+
+func (l *largeReplies) forgetLocked(of foreign) {
+	if k, ok := l.kept[of]; ok {
+		l.size -= len(k.bytes)
+		k.meter.Close()
+		delete(l.kept, of)
+	}
 }
 
 // drop forgets what a node was fetching.
 func (l *largeReplies) drop(node string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for of, b := range l.kept {
+	for of := range l.kept {
 		if of.node == node {
-			l.size -= len(b)
-			delete(l.kept, of)
+			l.forgetLocked(of)
 		}
 	}
 }
@@ -82,7 +96,7 @@ func (f *Group) serveRest(_ context.Context, from string, req []byte) ([]byte, e
 	l := &f.serving.large
 	of, offset := foreign{from, binary.BigEndian.Uint64(req)}, binary.BigEndian.Uint64(req[8:])
 	l.mu.Lock()
-	b := l.kept[of]
+	b := l.kept[of].bytes
 	l.mu.Unlock()
 	if offset >= uint64(len(b)) {
 		return nil, errors.New("this reply is no longer available")
@@ -97,15 +111,19 @@ func (f *Group) serveRest(_ context.Context, from string, req []byte) ([]byte, e
 // fetchRest returns all of an answer's replies, of which it has the first piece.
 func (f *Group) fetchRest(to *slots.Node, a answer) ([]byte, error) {
 	size := int64(len(a.replies)) + int64(min(a.rest, maxKept))
+	request := func(offset uint64) []byte {
+		return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, a.number), offset)
+	}
+	end := uint64(len(a.replies)) + a.rest
 	if !headroom.Take(size) {
+		f.send(to, SvcRest, request(end-1), time.Second, func([]byte, error) {}) // The last byte releases them.
 		return nil, store.ErrNoMemory
 	}
 	defer headroom.Give(size)
 	all := append(make([]byte, 0, size), a.replies...)
-	for end := uint64(len(a.replies)) + a.rest; uint64(len(all)) < end; {
+	for uint64(len(all)) < end {
 		ctx, cancel := context.WithTimeout(context.Background(), retryLimit)
-		req := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, a.number), uint64(len(all)))
-		b, err := f.call(ctx, to, SvcRest, req)
+		b, err := f.call(ctx, to, SvcRest, request(uint64(len(all))))
 		cancel()
 		if err != nil || len(b) == 0 {
 			return nil, store.ErrUncertain // a read is sent again

@@ -15,16 +15,20 @@ type replyBudgets struct {
 	byNode sync.Map // Of *budget.Budget.
 }
 
+func (r *replyBudgets) of(node string) *budget.Budget {
+	b, ok := r.byNode.Load(node)
+	if !ok {
+		b, _ = r.byNode.LoadOrStore(node, budget.New(r.limit))
+	}
+	return b.(*budget.Budget)
+}
+
 // meter limits the replies of a batch from another node. The caller must close the result.
 //
 // A batch under a pause of all shards is not limited. It may be one part of a transaction, whose
 // sender would take an error for a refusal and omit the other parts. Only one such batch runs at a time.
 func (r *replyBudgets) meter(node string, u *fsm.Unit) *budget.Meter {
-	b, ok := r.byNode.Load(node)
-	if !ok {
-		b, _ = r.byNode.LoadOrStore(node, budget.New(r.limit))
-	}
-	m := b.(*budget.Budget).NewMeter(budget.Final)
+	m := r.of(node).NewMeter(budget.Final)
 	if u.Held == 0 {
 		u.Reply.Meter, u.Reply.Room = m, headroom.Fits
 	}

@@ -211,7 +211,7 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	u.PackReplies()
 	a := answer{replies: u.Reply.Buf, errors: u.Reply.Errors, index: u.Index, flushed: flushed, ran: u.Ran, missing: u.Missing,
 		heard: sub.upTo(), reported: notified.Take(), outcome: u.Outcome()}
-	if err := s.keepRest(from, &a); err != nil {
+	if err := s.keepRest(from, &a, f.fw.replies.of(from)); err != nil {
 		if u.Writes() {
 			err = store.ErrUncertain
 		}
