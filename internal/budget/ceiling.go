@@ -34,7 +34,7 @@ func (b *Budget) affords(size, more int64) bool {
 			b.checkMemory(0)
 		}
 	}
-	return !b.scarce.Load() && size <= limit && allocated+more <= limit/2*5
+	return !b.scarce.Load() && size <= limit/2 && allocated+more <= limit/2*5
 }
 
 // allocate records a change in the size of a meter's results.
