@@ -46,5 +46,8 @@ func (b *Budget) allocate(n int64) {
 // checkMemory updates scarce after an allocation of n bytes. It can wait for a garbage collection, so
 // most refusals must not call it, or their results would pile up meanwhile.
 func (b *Budget) checkMemory(n int64) {
-	b.scarce.Store(allAllocated.Load() > processCeiling() || headroom.Low(n))
+	all := allAllocated.Load()
+	// Results may yet be copied, as when those of several shards are joined.
+	cannotCopy := all > processCeiling()/2 && !headroom.Fits(all/2)
+	b.scarce.Store(all > processCeiling() || cannotCopy || headroom.Low(n))
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/headroom"
+	"github.com/quorate/quorate/resp"
 )
 
 // replyBudgets bound the replies to other nodes' clients until they are sent. Each node has its own
@@ -34,3 +35,18 @@ func (r *replyBudgets) meter(node string, u *fsm.Unit) *budget.Meter {
 	}
 	return m
 }
+
+// portionReply returns a writer for one shard's part of a pipeline. It charges each reply twice,
+// because joining the parts copies it.
+func portionReply(whole *resp.Writer) *resp.Writer {
+	w := whole.Derive()
+	if w.Meter != nil {
+		w.Meter = doubled{whole}
+	}
+	return w
+}
+
+type doubled struct{ whole *resp.Writer }
+
+// Take implements resp.Meter.
+func (d doubled) Take(n int) bool { return d.whole.Meter.Take(2 * n) }

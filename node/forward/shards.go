@@ -175,7 +175,7 @@ func (s *Shards) divide(u *fsm.Unit, places []uint32, writes bool, do func(*Grou
 	for i, p := range portions {
 		p.unit.Client, p.unit.Seed, p.unit.ReadOnly, p.unit.Flushed = u.Client, u.Seed, u.ReadOnly, &p.flushed
 		p.unit.Abandoned, p.unit.Order = u.Abandoned, u.Order
-		p.unit.Reply = u.Reply.Derive()
+		p.unit.Reply = portionReply(u.Reply)
 		if !writes { // else what has run can't be dropped
 			p.unit.Room, p.unit.Measure = u.Room, u.Measure
 		}
