@@ -168,7 +168,7 @@ func (b *browser) do(actions ...chromedp.Action) {
 // address comes or goes on the machine, also in the middle of a page.
 func (b *browser) visit(url string) {
 	b.t.Helper()
-	b.wait(url, func() error {
+	err := poll.Until(b.ctx, patience, func() error {
 		ctx, cancel := context.WithTimeout(b.ctx, 10*time.Second)
 		defer cancel()
 		if url == "about:blank" {
@@ -176,6 +176,9 @@ func (b *browser) visit(url string) {
 		}
 		return chromedp.Run(ctx, chromedp.Navigate(url), chromedp.Poll(`document.querySelector("h1, h2, dialog[open]")?.textContent`, nil, chromedp.WithPollingTimeout(8*time.Second)))
 	})
+	if err != nil {
+		flaky.Fatalf(b.t, "opening %s: %v", url, err)
+	}
 }
 
 // eval returns what an expression is, with the functions of find.
