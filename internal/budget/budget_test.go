@@ -122,3 +122,21 @@ func TestRepeatStaysWithinLimit(t *testing.T) {
 		}
 	})
 }
+
+// TestLoneMeterTakesWholeLimit checks that the limit for one meter is lower only if others compete.
+func TestLoneMeterTakesWholeLimit(t *testing.T) {
+	for others, want := range map[int]int{0: 101, 50: 51} {
+		b := New(100 * granule)
+		other, m := b.NewMeter(Final), b.NewMeter(Final)
+		other.Hold(others * granule)
+		accepted := 0
+		for accepted <= want && m.Take(granule) {
+			accepted++
+		}
+		if accepted != want {
+			t.Errorf("beside %d results: accepted %d, want %d", others, accepted, want)
+		}
+		other.Close()
+		m.Close()
+	}
+}

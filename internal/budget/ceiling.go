@@ -34,7 +34,11 @@ func (b *Budget) affords(size, more int64) bool {
 			b.checkMemory(0)
 		}
 	}
-	return !b.scarce.Load() && size <= limit/2 && allocated+more <= limit/2*5
+	most := limit
+	if others := allocated - size; others > limit/scarceDivisor {
+		most /= 2 // The buffers of several meters can be copied at the same time.
+	}
+	return !b.scarce.Load() && size <= most && allocated+more <= limit/2*5
 }
 
 // allocate records a change in the size of a meter's results.
