@@ -97,6 +97,13 @@ func (m *Machine) Strayed(key []byte) bool {
 	return m.owned != nil && !m.slotted && !m.owned.Has(hashslot.Of(key))
 }
 
+// Misrouted reports whether the sender of u has missed that the server was split into shards. The
+// shard must then skip the whole batch. Checking only the keys would not do, because a command such
+// as FLUSHDB names none, and would run on a part of the data.
+func (tr *Transfer) Misrouted(u *Unit) bool {
+	return u.Unsharded && tr.m.owned != nil && !tr.m.owned.All()
+}
+
 // Swap returns an operation that swaps two databases of the shard, at most once per number.
 //
 // With several shards, SWAPDB is an operation in the log of each (slots/swap.go). The coordinator

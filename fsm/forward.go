@@ -43,6 +43,8 @@ const (
 	forwardBorrowed             // the unit has borrowed keys, which follow Measure
 	forwardTogether             // there is more to say about them: see appendClients
 	forwardOrder                // Unit.Order takes this bit and the next
+	_
+	forwardUnsharded // See Unit.Unsharded. Releases before 0.8.0 ignore it.
 )
 
 const (
@@ -67,7 +69,8 @@ func AppendForward(dst []byte, u *Unit, watch func(*Watch) (uint64, bool)) []byt
 	dst = binary.AppendUvarint(dst, uint64(u.Client))
 	b := u.Borrowed()
 	dst = append(dst, bitIf(u.Waiter != nil, forwardWaits)|bitIf(u.ReadOnly, forwardReadOnly)|bitIf(b != nil, forwardBorrowed)|
-		bitIf(b != nil && (b.Now || b.to != nil), forwardTogether)|byte(u.Order)*forwardOrder)
+		bitIf(b != nil && (b.Now || b.to != nil), forwardTogether)|byte(u.Order)*forwardOrder|
+		bitIf(u.Unsharded, forwardUnsharded))
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(u.Room)), uint64(u.Measure))
 	if b != nil {
 		dst = b.append(dst)
@@ -131,6 +134,7 @@ func ParseForward(b []byte, databases int, held func(number uint64) *Watch, note
 	u.Client = int64(r.Number())
 	flags := r.Byte()
 	u.ReadOnly, u.Order = flags&forwardReadOnly != 0, min(Order(flags/forwardOrder&3), StopOnRetry)
+	u.Unsharded = flags&forwardUnsharded != 0
 	if flags&forwardWaits != 0 {
 		u.Waiter = &Waiter{Client: u.Client}
 	}

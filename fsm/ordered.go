@@ -111,8 +111,11 @@ func (o *Op) StopsUnit() bool {
 }
 
 // ServedSteps returns how many steps at the beginning of a unit have all their keys in slots that
-// the shard serves.
+// the shard serves. It returns 0 for a misrouted batch.
 func (tr *Transfer) ServedSteps(u *Unit) int {
+	if tr.Misrouted(u) {
+		return 0
+	}
 	for i := range u.Ops {
 		op := &u.Ops[i]
 		slot := op.Slot

@@ -20,6 +20,11 @@ import (
 func (m *Machine) Read(u *Unit, now int64, seed uint64) (good bool) { return m.read(u, now, seed, nil) }
 
 func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) {
+	if m.Transfer.Misrouted(u) {
+		u.Ran, u.Missing = 0, 0
+		Skip(u.Ops, u.Reply)
+		return true
+	}
 	mark := len(u.Reply.Buf)
 	if u.call == nil {
 		u.call = new(frame)

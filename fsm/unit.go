@@ -31,6 +31,10 @@ type Unit struct {
 	// primary region is another one.
 	Nearby bool
 
+	// Unsharded means that the batch was routed by a slot map with a single shard. That map may be
+	// outdated, so a shard that does not serve all slots skips the batch. See Transfer.Misrouted.
+	Unsharded bool
+
 	// Sweep makes Read return false for a key that still exists although its expiry time is
 	// committed. The caller then deletes the key.
 	Sweep bool

@@ -25,13 +25,14 @@ func (g *Group) Do(u *fsm.Unit) error {
 			return ErrAbandoned
 		}
 	}
-	if g.gate.needed.Load() && u.Held == 0 {
+	if (u.Unsharded || g.gate.needed.Load()) && u.Held == 0 {
 		phase, waited := g.gate.enter(u, g.stopped)
 		defer g.gate.leave(phase)
 		if waited && u.Abandoned != nil && u.Abandoned() {
 			return ErrAbandoned
 		}
-		if u.Order == fsm.StopOnRetry && len(u.Ops) > 1 && !g.opt.Machine.Cluster {
+		ordered := u.Order == fsm.StopOnRetry && len(u.Ops) > 1 && !g.opt.Machine.Cluster
+		if g.gate.needed.Load() && (ordered || u.Unsharded) {
 			return g.doServed(u)
 		}
 	}
@@ -39,7 +40,8 @@ func (g *Group) Do(u *fsm.Unit) error {
 }
 
 // doServed runs the operations of a batch up to the first whose slot has left the shard, and skips
-// the rest. The caller is inside the gate, so no further slot can leave meanwhile.
+// the rest. It skips all of a misrouted batch. The caller is inside the gate, so no further slot can
+// leave meanwhile.
 func (g *Group) doServed(u *fsm.Unit) error {
 	ops, waiter, served := u.Ops, u.Waiter, 0
 	g.View(func(m *fsm.Machine) { served = m.Transfer.ServedSteps(u) })

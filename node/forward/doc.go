@@ -21,5 +21,6 @@
 //   - A connection's commands on one key take effect in the order in which they were sent. A
 //     pipeline is cut into segments that run one after another, and only the shards within a
 //     segment run in parallel (see segments.go).
-//   - A read of all keys covers every slot or fails, even during slot migration.
+//   - A command for all keys covers every slot or fails, even during slot migration, and even if
+//     this node's slot map is outdated.
 package forward

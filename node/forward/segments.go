@@ -48,7 +48,7 @@ func (s *Shards) runSegment(u *fsm.Unit, do func(*Group, *fsm.Unit) error) (err 
 		}
 		err = s.onceAt(u, places, do)
 	} else {
-		err = do(s.fw.first, u)
+		err = s.unsharded(u, do)
 	}
 	u.Window = widened(u.Window)
 	if err == nil && u.Reply.Errors > failed && u.Missing == 0 {

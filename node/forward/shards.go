@@ -75,9 +75,17 @@ func (s *Shards) run(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 func (s *Shards) once(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	m := s.fw.n.Map()
 	if !m.Sharded() {
-		return do(s.fw.first, u)
+		return s.unsharded(u, do)
 	}
 	return s.onceAt(u, []uint32{s.groupNumber(m, &u.Ops[0])}, do)
+}
+
+// unsharded runs a batch at the only shard that this node knows. If there are others by now, that
+// shard skips the batch, and the caller routes it again by a newer slot map.
+func (s *Shards) unsharded(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
+	u.Unsharded = !s.fw.opt.Cluster
+	defer func() { u.Unsharded = false }()
+	return do(s.fw.first, u)
 }
 
 // onceAt is once for a segment, whose steps are for the groups in places.

@@ -201,10 +201,7 @@ func (fl *Files) CompleteGroups() (groups []*store.Group, err error) {
 // between them. It also fails if a fetched file shares a slot with another part, because slots
 // cannot be excluded from a fetched file.
 func (fl *Files) allSlots(parts []fsm.SnapshotPart, fetched []*fsm.FetchedPart) error {
-	if !fl.n.Sharded() {
-		return nil
-	}
-	m := fl.n.Map()
+	m := fl.n.Map() // It may have a single shard although the replica has already lost slots.
 	var missing []string
 	for slot := range uint16(hashslot.Count) {
 		mine, there, came := !fl.n.ClusterMode() && m.Slots[slot] != 0, false, 0

@@ -53,6 +53,9 @@ func (fl *Files) follow(file fsm.File, begin func(g *store.Group)) (parts []fsm.
 		}
 		parts, opened = append(parts, part), append(opened, d)
 	}
+	if fl.n.PlainCluster() {
+		return parts, done, fl.allSlots(parts, nil)
+	}
 	return parts, done, nil
 }
 
