@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"strconv"
 
 	"github.com/quorate/quorate/fsm/keyspace"
@@ -26,6 +27,15 @@ const (
 	errNoReply        = "OOM the process has no memory left for the reply"
 	errNoReplyToWrite = errNoReply + ", the command was executed"
 )
+
+// ReplyDropped reports whether reply is the error that replaces the reply to an operation that has
+// run. Use it only for transactions, whose own reply is never such an error.
+func ReplyDropped(reply []byte) bool {
+	return bytes.HasPrefix(reply, []byte("-"+errNoReply))
+}
+
+// DropReply writes that error in place of everything that w holds after mark.
+func (o *Op) DropReply(w *resp.Writer, mark int) { w.Refuse(mark, o.noReply()) }
 
 // noReply returns the error that replaces the reply to an operation of a log entry.
 func (o *Op) noReply() string {

@@ -147,22 +147,21 @@ func once(c *frame) {
 			return
 		}
 	}
-	before, reply := c.m.changes(), resp.Writer{Proto: o.proto}
+	before, reply := c.m.changes(), newOnceReply(c, o.proto)
 	if o.exec {
 		reply.Array(len(o.commands))
 	}
 	for _, args := range o.commands {
-		runCarried(c, args, &reply)
+		runCarried(c, args, &reply.Writer)
 	}
 	if c.m.savepoint != nil && c.m.savepoint.wanted.any() {
 		return // nothing has happened
 	}
-	c.Raw(reply.Buf)
-	c.Errors += reply.Errors
-	if !o.exec && len(reply.Buf) > 0 && reply.Buf[0] == '-' && c.m.changes() == before {
+	reply.passTo(c.Writer)
+	if !o.exec && !reply.huge && len(reply.Buf) > 0 && reply.Buf[0] == '-' && c.m.changes() == before {
 		return // nothing has happened: what was wrong may be right when it is sent again
 	}
-	keepAside(c, slot, name, append(sum, kept(&o, reply.Buf)...), c.Time+max(1, min(o.ttl, math.MaxInt64-c.Time)))
+	keepAside(c, slot, name, append(sum, reply.kept()...), c.Time+max(1, min(o.ttl, math.MaxInt64-c.Time)))
 }
 
 // keptAs returns the name under which a reply is kept in a slot.
@@ -207,13 +206,6 @@ const (
 	onceSum  = 16
 	onceLong = 'L' // in the place of the version
 )
-
-func kept(o *onced, reply []byte) []byte {
-	if len(reply) > maxOnceReply {
-		return strconv.AppendInt([]byte{onceLong}, int64(len(reply)), 10)
-	}
-	return append([]byte{byte('0' + o.proto)}, reply...)
-}
 
 // replyKept replies what was kept, if it is of the same commands.
 func (o *onced) replyKept(c *frame, b, sum []byte) {

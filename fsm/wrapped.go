@@ -131,7 +131,7 @@ func runCarried(c *frame, args [][]byte, reply *resp.Writer) {
 		inner.across = c.across // The effect of ONCE alone is fixed by earlier feature levels.
 	}
 	if cmd.Write == nil {
-		if !reply.Discard { // Only the replica that answers needs to run a fenced read.
+		if !reply.Discard || reply.Full { // Only the replica that answers needs to run a fenced read.
 			inTx := c.m.inTx
 			c.m.inTx = inTx || c.Rules().Has(rules.WrappedReads) // It cannot request keys; see lacking.
 			inner.readIfAllowed(cmd)

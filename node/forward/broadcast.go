@@ -43,7 +43,7 @@ var broadcastModes = func() map[*fsm.Command]broadcastMode {
 		"FUNCTION FLUSH":   {run: (*allGroups).firstThenOthers, held: true},
 		"FUNCTION LOAD":    {run: (*allGroups).firstThenOthers, held: true},
 		"FUNCTION RESTORE": {run: (*allGroups).firstThenOthers, held: true},
-		"SCRIPT FLUSH":     {run: (*allGroups).atAll},
+		"SCRIPT FLUSH":     {run: (*allGroups).atAll, held: true, repeat: true},
 		"SCRIPT LOAD":      {run: (*allGroups).atAll},
 		"SCRIPT EXISTS":    {run: (*allGroups).scriptExists},
 
@@ -76,7 +76,13 @@ type allGroups struct {
 	s    *Shards
 	u    *fsm.Unit // of which it is the first step
 	hold *hold     // nil: the groups go on with others' commands
+
+	measure int // The fsm.Unit.Measure of its reads.
 }
+
+// errMeasured means that a read has only measured its reply, and has added the size to
+// fsm.Unit.Missing. The session waits for that much memory, and then repeats the read.
+var errMeasured = errors.New("the reply was only measured")
 
 // broadcast runs the only step of a unit, which isn't for one group. What fails is that step alone, so that the error is its reply.
 func (s *Shards) broadcast(u *fsm.Unit) {
@@ -86,12 +92,16 @@ func (s *Shards) broadcast(u *fsm.Unit) {
 	}
 	var reply []byte
 	var err error
+	u.Missing = 0
 	for deadline := time.Now().Add(retryLimit); ; {
 		reply, err = s.tryBroadcast(u, how)
 		if err == nil || !how.repeat || time.Now().After(deadline) || errors.Is(err, store.ErrClosed) {
 			break
 		}
 		time.Sleep(retryAfter)
+	}
+	if errors.Is(err, errMeasured) {
+		return
 	}
 	if err != nil {
 		u.Reply.Error(s.fw.opt.Refusal(err))
@@ -113,6 +123,8 @@ func (s *Shards) tryBroadcast(u *fsm.Unit, how broadcastMode) ([]byte, error) {
 		}
 		defer h.letGo()
 		e.hold = h
+	} else {
+		e.measure = u.Measure
 	}
 	return how.run(e, &u.Ops[0])
 }
@@ -142,14 +154,18 @@ func items(reply []byte) (all [][]byte) {
 // do runs steps at one group and returns their replies.
 func (e *allGroups) do(f *Group, ops ...fsm.Op) ([]byte, error) {
 	flushed := false
-	one := fsm.Unit{Ops: ops, Client: e.u.Client, ReadOnly: e.u.ReadOnly, Flushed: &flushed, Reply: newReply(e.u.Reply.Proto)}
-	one.Reply.TLS = e.u.Reply.TLS
+	one := fsm.Unit{Ops: ops, Client: e.u.Client, ReadOnly: e.u.ReadOnly, Flushed: &flushed, Reply: portionReply(e.u.Reply),
+		Measure: e.measure}
 	run := f.Do
 	if e.hold != nil {
 		run, one.Held = f.doHeld, e.hold.number
 	}
 	if err := run(&one); err != nil {
 		return nil, err
+	}
+	if one.Missing > 0 {
+		e.u.Missing += one.Missing + len(one.Reply.Buf)
+		return nil, errMeasured
 	}
 	if len(one.Reply.Buf) == 0 {
 		return nil, store.ErrUncertain
@@ -180,9 +196,9 @@ func (e *allGroups) each(groups []*Group, ops ...fsm.Op) (replies [][]byte, err 
 	for i, f := range groups {
 		units[i] = *e.u // each has what it learns of its own
 		flushed := false
-		units[i].Flushed, units[i].Index = &flushed, 0
+		units[i].Flushed, units[i].Index, units[i].Missing = &flushed, 0, 0
 		wait.Go(func() { // Waited for below.
-			part := allGroups{s: e.s, u: &units[i], hold: e.hold}
+			part := allGroups{s: e.s, u: &units[i], hold: e.hold, measure: e.measure}
 			replies[i], errs[i] = part.do(f, slices.Clone(ops)...) // a group writes into them how long they took
 		})
 	}
@@ -194,6 +210,7 @@ func (e *allGroups) each(groups []*Group, ops ...fsm.Op) (replies [][]byte, err 
 		if units[i].Index > 0 {
 			e.u.Index = units[i].Index
 		}
+		e.u.Missing += units[i].Missing
 	}
 	return replies, errors.Join(errs...)
 }

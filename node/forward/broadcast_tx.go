@@ -1,7 +1,10 @@
 package forward
 
 import (
+	"errors"
+
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/store"
 )
 
@@ -10,7 +13,8 @@ import (
 // them meanwhile, too. If a group is lost in the middle the client hears that the outcome is uncertain, and what has run stays.
 
 func (e *allGroups) transaction(op *fsm.Op) ([]byte, error) {
-	w := newReply(e.u.Reply.Proto)
+	// Unlike a derived writer, this one checks for memory before it grows.
+	w := &resp.Writer{Proto: e.u.Reply.Proto, Meter: e.u.Reply.Meter, Room: e.u.Reply.Room}
 	if op.Watch != nil {
 		holds, err := e.watchHolds(op.Watch)
 		if err != nil {
@@ -23,54 +27,68 @@ func (e *allGroups) transaction(op *fsm.Op) ([]byte, error) {
 	}
 	w.Array(len(op.Tx))
 	for i := 0; i < len(op.Tx); {
-		one := &op.Tx[i]
-		if one.Raw != nil {
-			w.Raw(one.Raw)
-			i++
-			continue
-		}
-		if how := broadcastModes[one.Cmd]; how.run != nil && one.Slot < 0 {
-			reply, err := how.run(e, one)
-			if err != nil {
-				return nil, uncertainAfter(i, err)
-			}
-			w.Raw(reply)
-			i++
-			continue
-		}
-		f, n := e.run(op.Tx[i:])
-		whole := fsm.Op{Tx: op.Tx[i : i+n : i+n]}
-		Locate(&whole)
-		var reply []byte
-		var err error
-		if f != nil {
-			reply, err = e.do(f, whole)
-		} else {
-			reply, err = e.whereverItIs(whole)
-		}
-		if wants := fsm.WantsOf(reply); err == nil && wants != nil && wants.Queries() == nil {
-			reply, err = e.satisfied(&whole, wants)
-		}
-		if fsm.WantsOf(reply) != nil {
-			reply = errorReply(errQueryInBroadcast)
-		}
+		mark := len(w.Buf)
+		n, refusal, err := e.nextPart(w, op.Tx[i:])
 		switch {
 		case err != nil:
 			return nil, uncertainAfter(i, err)
-		case reply[0] == '*':
-			for _, r := range items(reply) {
-				w.Raw(r)
-			}
-		case i == 0: // the whole transaction is refused, as it would be at one group
-			return reply, nil
-		default:
+		case fsm.ReplyDropped(refusal) || w.Overflows(mark):
+			// The remaining commands must run all the same.
+			w.Buf, w.Full, w.Discard = nil, true, true
+		case refusal != nil && i == 0: // the whole transaction is refused, as it would be at one group
+			return refusal, nil
+		case refusal != nil:
 			for range n {
-				w.Raw(reply)
+				w.Raw(refusal)
 			}
 		}
 		i += n
 	}
+	if w.Full {
+		op.DropReply(w, 0)
+	}
 	return w.Buf, nil
+}
+
+// nextPart runs the first n commands, which go to the same shards, and appends their replies to w.
+// If a shard sends one error for all of them, it returns that instead.
+func (e *allGroups) nextPart(w *resp.Writer, commands []fsm.Op) (n int, refusal []byte, err error) {
+	one := &commands[0]
+	if one.Raw != nil {
+		w.Raw(one.Raw)
+		return 1, nil, nil
+	}
+	var reply []byte
+	if how := broadcastModes[one.Cmd]; how.run != nil && one.Slot < 0 {
+		if reply, err = how.run(e, one); fsm.ReplyDropped(reply) {
+			return 1, reply, err
+		}
+		w.Raw(reply)
+		return 1, nil, err
+	}
+	f, n := e.run(commands)
+	whole := fsm.Op{Tx: commands[:n:n]}
+	Locate(&whole)
+	if f != nil {
+		reply, err = e.do(f, whole)
+	} else {
+		reply, err = e.whereverItIs(whole)
+	}
+	if wants := fsm.WantsOf(reply); err == nil && wants != nil && wants.Queries() == nil {
+		reply, err = e.satisfied(&whole, wants)
+	}
+	if fsm.WantsOf(reply) != nil {
+		reply = errorReply(errQueryInBroadcast)
+	}
+	switch {
+	case errors.Is(err, store.ErrNoMemory) && !whole.Writes():
+		w.Full = true // This node could not fetch the replies.
+	case err != nil || reply[0] != '*':
+		return n, reply, err
+	default:
+		w.Raw(reply[resp.HeadLen(reply):])
+	}
+	return n, nil, nil
 }
 
 const errQueryInBroadcast = "ERR Scripts cannot call PUBSUB or COMMAND in a transaction with a command about all keys"

@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
 )
 
 // replyBudgets bound the replies to other nodes' clients until they are sent. Each node has its own
@@ -26,17 +27,17 @@ func (r *replyBudgets) of(node string) *budget.Budget {
 
 // meter limits the replies of a batch from another node. The caller must close the result.
 //
-// A batch under a pause of all shards is not limited. It may be one part of a transaction, whose
-// sender would take an error for a refusal and omit the other parts. Only one such batch runs at a time.
-func (r *replyBudgets) meter(node string, u *fsm.Unit) *budget.Meter {
+// A batch under a pause of all shards may be one part of a transaction. Below rules.BoundedReplies,
+// it is not limited, because its sender could take the error for a refusal and omit the other parts.
+func (r *replyBudgets) meter(node string, u *fsm.Unit, level rules.Level) *budget.Meter {
 	m := r.of(node).NewMeter(budget.Final)
-	if u.Held == 0 {
+	if u.Held == 0 || level.Has(rules.BoundedReplies) {
 		u.Reply.Meter, u.Reply.Room = m, headroom.Fits
 	}
 	return m
 }
 
-// portionReply returns a writer for one shard's part of a pipeline. It charges each reply twice,
+// portionReply returns a writer for one shard's part of a batch. It charges each reply twice,
 // because joining the parts copies it.
 func portionReply(whole *resp.Writer) *resp.Writer {
 	w := whole.Derive()

@@ -239,6 +239,9 @@ func (e *allGroups) script(op *fsm.Op) ([]byte, error) {
 		return errorReply(errFlushAcross), nil
 	}
 	all, err := e.do(here, fsm.Everywhere(*op))
+	if fsm.ReplyDropped(all) {
+		return nil, store.ErrUncertain // The script's flushes, which the others must repeat, are lost.
+	}
 	if err != nil || all[0] != '*' {
 		return all, err
 	}

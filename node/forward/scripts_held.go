@@ -95,7 +95,7 @@ func (e *allGroups) whereverItIs(step fsm.Op) ([]byte, error) {
 	if e.hold != nil {
 		one.Held, do = e.hold.number, (*Group).doHeld
 	}
-	one.Ops, one.Reply, one.Measure = []fsm.Op{step}, newReply(e.u.Reply.Proto), 0
+	one.Ops, one.Reply, one.Measure = []fsm.Op{step}, portionReply(e.u.Reply), 0
 	var err error
 	for deadline := time.Now().Add(retryLimit); ; {
 		m := e.s.fw.n.Map()
@@ -103,7 +103,7 @@ func (e *allGroups) whereverItIs(step fsm.Op) ([]byte, error) {
 			break
 		}
 		e.s.awaitMap(m) // it is older than the hold
-		one.Reply = newReply(e.u.Reply.Proto)
+		one.Reply = portionReply(e.u.Reply)
 	}
 	if one.Index > 0 {
 		e.u.Index = one.Index
