@@ -22,7 +22,7 @@ endif
 # Randomized tests use fixed seeds, except in these longer runs. See test/seeds.
 race sim databases catch compat clients upgrade e2e faults: export QUORATE_SEED ?= new
 
-.PHONY: help profile packaging-tests kubernetes build cross packages lint linter upgrade test test-all servertests unittests racebuild racetests failures vet race fuzz soak faults overload sim jepsen databases catch compat suites client-suites clients bench bench-failover bench-log e2e fmt
+.PHONY: help profile packaging-tests kubernetes build cross packages lint linter upgrade test test-all servertests unittests racebuild racetests failures formatted vet race fuzz soak faults overload sim jepsen databases catch compat suites client-suites clients bench bench-failover bench-log e2e fmt
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | sort | expand -t 16
@@ -80,13 +80,13 @@ RUNNER := $(GO) run ./test/runner $(RUNNERFLAGS)
 TESTFLAGS := $(HOOKS) -vet=off -timeout=30m $(EXTRA_TESTFLAGS)
 SERVERFLAGS := $(TESTFLAGS) '-skip=$(LONGER)|$(FAILOVER)' -parallel=4
 
-test: vet ## run gofmt, go vet, all unit tests and a three-node failover test; needs only Go and make
+test: formatted ## run gofmt, all unit tests and a three-node failover test; needs only Go and make
 	@$(MAKE) --no-print-directory unittests
-	@echo 'Not part of "make test": the other tests in test/ and the race detector. "make test-all" adds them.'
+	@echo 'Not part of "make test": go vet, the other tests in test/ and the race detector. "make test-all" adds them.'
 
 # The race detector runs before the servers, not beside them. Its tests run many nodes in one
 # process, which hundreds of server threads would starve until elections time out.
-test-all: test ## run "make test", then the race detector and the tests that start servers
+test-all: test vet ## run "make test", then go vet, the race detector and the tests that start servers
 	@rm -f bin/servertests.txt bin/racetests.txt
 	@$(MAKE) --no-print-directory -k -j 1 racetests servertests; status=$$?; \
 		$(MAKE) --no-print-directory failures; exit $$status
@@ -115,8 +115,11 @@ racetests:
 	@CGO_ENABLED=1 $(RUNNER) -record=bin/$@.txt -retry $(TESTFLAGS) -race -short '-skip=$(ALONE)' -p=3 -parallel=4 $(RACED)
 
 GOFMT = "$$($(GO) env GOROOT)/bin/gofmt"
-vet: ## check formatting and run go vet
+formatted:
 	@files=$$($(GOFMT) -l .) || exit 1; [ -z "$$files" ] || { echo 'Not formatted (run "make fmt"):'; echo "$$files"; exit 1; }
+
+# This is not part of "make test", because it analyzes every dependency, which takes minutes at first.
+vet: formatted ## check formatting and run go vet
 	$(GO) vet $(HOOKS) ./...
 
 race: export GORACE = suppressions=$(CURDIR)/test/race.txt
