@@ -137,13 +137,17 @@ func (w *Writer) Bool(b bool) {
 	}
 }
 
+// emptyBulk is the length of an empty bulk string. Missing includes it for each omitted string, so
+// that it is positive even if only empty strings were omitted.
+const emptyBulk = len("$0\r\n\r\n")
+
 // Bulk appends a bulk string.
 func (w *Writer) Bulk(b []byte) {
 	if w.Discard {
 		return
 	}
 	if w.Most > 0 && max(len(b), len(w.Buf)-w.From) > w.Most {
-		w.Missing += len(b)
+		w.Missing += len(b) + emptyBulk
 		return
 	}
 	if len(b) < cap(w.Buf)-len(w.Buf)-32 || w.grows(len(b)) {
@@ -166,7 +170,7 @@ func (w *Writer) BulkFrom(n int, fill func(dst []byte) []byte) {
 	switch {
 	case w.Discard:
 	case w.Most > 0 && max(n, len(w.Buf)-w.From) > w.Most:
-		w.Missing += n
+		w.Missing += n + emptyBulk
 	case w.grows(n):
 		w.Buf = strconv.AppendInt(append(slices.Grow(w.Buf, n+32), '$'), int64(n), 10)
 		w.Buf = append(fill(append(w.Buf, '\r', '\n')), '\r', '\n')

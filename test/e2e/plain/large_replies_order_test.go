@@ -80,3 +80,15 @@ func TestLargeRepliesAcrossShards(t *testing.T) {
 		}
 	})
 }
+
+// TestLargeReplyEndsWithEmptyString covers a measured reply from which only empty strings are omitted.
+func TestLargeReplyEndsWithEmptyString(t *testing.T) {
+	onPlainTopologies(t, func(t *testing.T, c *harness.Cluster, node, _ int) {
+		conn, half := e2e.DialNode(t, c, node), strings.Repeat("x", 600_000)
+		expectRaw(t, conn, "+OK\r\n", "MSET", "{a}half", half, "{a}empty", "")
+		conn.Send("MGET", "{a}half", "{a}half", "{a}empty")
+		if r, err := conn.Do("PING"); err != nil || !slices.Equal(r.Strings(), []string{half, half, ""}) {
+			t.Fatalf("the reply ends with %q, %v", r.Raw[max(len(r.Raw)-20, 0):], err)
+		}
+	})
+}
