@@ -59,7 +59,7 @@ func parsePart(reply []byte) (p part, err error) {
 	return p, err
 }
 
-// look runs steps that read at all groups, until each slot was served by one of them.
+// look runs steps that can be repeated at all groups, until each slot was served by one of them.
 func (e *allGroups) look(ops ...fsm.Op) ([]part, error) {
 	for deadline := time.Now().Add(retryLimit); ; {
 		parts, err := e.lookOnce(ops)

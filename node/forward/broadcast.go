@@ -43,7 +43,7 @@ var broadcastModes = func() map[*fsm.Command]broadcastMode {
 		"FUNCTION FLUSH":   {run: (*allGroups).firstThenOthers, held: true},
 		"FUNCTION LOAD":    {run: (*allGroups).firstThenOthers, held: true},
 		"FUNCTION RESTORE": {run: (*allGroups).firstThenOthers, held: true},
-		"SCRIPT FLUSH":     {run: (*allGroups).atAll, held: true, repeat: true},
+		"SCRIPT FLUSH":     {run: (*allGroups).flushScripts},
 		"SCRIPT LOAD":      {run: (*allGroups).atAll},
 		"SCRIPT EXISTS":    {run: (*allGroups).scriptExists},
 
@@ -227,6 +227,19 @@ func (e *allGroups) atAll(op *fsm.Op) ([]byte, error) {
 		}
 	}
 	return replies[0], nil
+}
+
+// flushScripts implements SCRIPT FLUSH. The command can be repeated, so it needs no pause to be sure
+// that it has reached every shard.
+func (e *allGroups) flushScripts(op *fsm.Op) ([]byte, error) {
+	parts, err := e.look(*op)
+	if r := (*refused)(nil); errors.As(err, &r) {
+		return e.atAll(op) // The shard has refused a transaction. This gets the command's own error.
+	}
+	if err != nil {
+		return nil, err
+	}
+	return parts[0].replies[0], nil
 }
 
 // firstThenOthers runs a command that either fails at all groups or at none: the first one says which.

@@ -43,6 +43,7 @@ func TestMissedSplit(t *testing.T) {
 	const keys = 40
 	for _, test := range []struct{ command, reply, sizeAfter string }{
 		{"FLUSHDB", "+OK", ":0"},
+		{"SCRIPT FLUSH", "+OK", ":40"},
 		{"DBSIZE", ":40", ":40"},
 		{"KEYS *", "*40", ":40"},
 		{"SET key0 v; FLUSHALL", "*2", ":0"},
