@@ -25,11 +25,13 @@ func (r *router) ForTLS() transport.Router { return tlsRouter{r} }
 
 func (r *router) Route(slot int) (g transport.Group, redirect string) {
 	if f := r.n.Forwarder.Sessions(); f != nil && r.n.Replacement.Refusal() == "" {
-		g = f
-	} else {
-		g, redirect = routed(r.n.Router.Route(slot))
+		return r.inRegions(f), ""
 	}
-	return r.inRegions(g), redirect
+	replica, redirect := r.n.Router.Route(slot)
+	if replica == nil || r.Cluster() {
+		return routed(replica, redirect)
+	}
+	return r.inRegions(r.n.Forwarder.Standalone(replica)), ""
 }
 
 // inRegions returns what sessions use in the place of a plain server's groups, which may be nil.

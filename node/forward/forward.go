@@ -69,6 +69,8 @@ type Forwarder struct {
 	first  *Group // also while the node is alone: see Group
 	shards *Shards
 
+	standalone atomic.Pointer[Standalone]
+
 	mu     sync.Mutex
 	others atomic.Pointer[map[uint32]*Group] // by ID, as far as they were needed
 
