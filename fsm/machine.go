@@ -53,6 +53,10 @@ type Machine struct {
 	// These are reused, so that applying a command allocates nothing.
 	steps stepReader
 	frame frame
+
+	// scriptFlushes are the flushes by scripts since the last #everywhere, which the other shards must
+	// repeat. They outlast their entry, in case its reply is dropped.
+	scriptFlushes []Op
 }
 
 // replicatedState is identical on all replicas that have applied the same entries. Snapshots store
@@ -94,7 +98,6 @@ type entryState struct {
 	undeclaredKeys bool          // Scripts in a cluster may use undeclared keys of other shards.
 	allShardsHeld  bool          // All shards are paused, so scripts may flush.
 	shardAnswers   []answered    // The other shards' answers to KEYS, DBSIZE and similar commands.
-	scriptFlushes  []Op          // The flushes by scripts, which the other shards must repeat.
 
 	// These describe the running batch and its current operation.
 	client    int64 // The client's ID, if it is connected to this node.

@@ -89,7 +89,7 @@ func (m *Machine) runWithRollback(reply *resp.Writer, step func()) {
 	} else if step(); !s.wanted.any() {
 		return // KeyLoans.join handles this case.
 	}
-	reply.Buf, reply.Errors = reply.Buf[:mark], errors
+	reply.Rewind(mark, errors)
 	s.wanted.reply(reply)
 	m.ordering.stop(StopOnWants)
 }

@@ -39,12 +39,17 @@ func HasNoScript(reply []byte) bool {
 // stand its own, and then the ones that it has called, as an array of arrays: the number of the database, and the command's arguments.
 func Everywhere(script Op) Op {
 	begin := Op{Cmd: everywhereCommand, Args: [][]byte{[]byte("#everywhere")}, Slot: -1}
-	end := Op{Cmd: flushedCommand, Args: [][]byte{[]byte("#flushed")}, Slot: -1}
 	steps := []Op{script}
 	if script.Tx != nil {
 		steps = script.Tx
 	}
-	return Op{Tx: append(append([]Op{begin}, steps...), end), Slot: script.Slot, Across: script.Across}
+	return Op{Tx: append(append([]Op{begin}, steps...), ScriptFlushes()), Slot: script.Slot, Across: script.Across}
+}
+
+// ScriptFlushes returns the last step of Everywhere. From rules.BoundedReplies on, it can be sent again
+// alone while the shard remains paused.
+func ScriptFlushes() Op {
+	return Op{Cmd: flushedCommand, Args: [][]byte{[]byte("#flushed")}, Slot: -1}
 }
 
 // everywhere implements #everywhere.

@@ -104,7 +104,7 @@ func (h *scriptHost) wanted() *wantedKeys {
 // anything.
 func (w *wantedKeys) answer(c *Request, mark, errors int) {
 	if w.any() {
-		c.Buf, c.Errors = c.Buf[:min(mark, len(c.Buf))], errors
+		c.Rewind(mark, errors)
 		w.reply(c.Writer)
 	}
 }

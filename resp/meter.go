@@ -19,6 +19,15 @@ func (w *Writer) Derive() *Writer {
 	return &Writer{Proto: w.Proto, TLS: w.TLS, Meter: w.Meter, Room: w.Room, derived: true}
 }
 
+// Rewind withdraws the reply that starts at mark, and restores the count of errors. If that reply had
+// run out of room, the Writer accepts another in its place.
+func (w *Writer) Rewind(mark, errors int) {
+	w.Buf, w.Errors = w.Buf[:min(mark, len(w.Buf))], errors
+	if w.Full {
+		w.Full, w.Discard = false, false
+	}
+}
+
 // Overflows charges the reply that begins at mark, and reports whether there is no memory for it.
 // The caller must then replace it with Refuse. The Meter never refuses an error.
 func (w *Writer) Overflows(mark int) bool {

@@ -1,8 +1,6 @@
 package forward
 
 import (
-	"errors"
-
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/store"
@@ -80,14 +78,10 @@ func (e *allGroups) nextPart(w *resp.Writer, commands []fsm.Op) (n int, refusal 
 	if fsm.WantsOf(reply) != nil {
 		reply = errorReply(errQueryInBroadcast)
 	}
-	switch {
-	case errors.Is(err, store.ErrNoMemory) && !whole.Writes():
-		w.Full = true // This node could not fetch the replies.
-	case err != nil || reply[0] != '*':
+	if err != nil || reply[0] != '*' {
 		return n, reply, err
-	default:
-		w.Raw(reply[resp.HeadLen(reply):])
 	}
+	w.Raw(reply[resp.HeadLen(reply):])
 	return n, nil, nil
 }
 

@@ -436,7 +436,12 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 		err = forwardError(err)
 	}
 	if err == nil && a.rest > 0 {
-		if a.replies, err = f.fetchRest(to, a); err != nil && u.Writes() {
+		a.replies, err = f.fetchRest(to, a)
+		if errors.Is(err, store.ErrNoMemory) && u.Held != 0 && u.Borrowed() == nil && len(u.Ops) == 1 {
+			dropped := newReply(u.Reply.Proto) // The other parts of its transaction must still run.
+			u.Ops[0].DropReply(dropped, 0)
+			a.replies, a.errors, err = dropped.Buf, 1, nil
+		} else if err != nil && u.Writes() {
 			err = store.ErrUncertain
 		}
 	}

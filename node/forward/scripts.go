@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -54,7 +55,7 @@ func (s *Shards) untilItRuns(one *fsm.Unit, reply []byte) ([]byte, error) {
 			return s.whileHeld(one, w)
 		case w != nil:
 			s.learnKeys(op, w.Keys)
-			if err := (&allGroups{s: s, u: one}).discover(op, *op, budgetAt(turn)); err != nil {
+			if err := (&allGroups{s: s, u: one}).unmetered().discover(op, *op, budgetAt(turn)); err != nil {
 				return errorReply(err.Error()), nil
 			}
 		case fsm.NeedsHold(reply):
@@ -63,7 +64,7 @@ func (s *Shards) untilItRuns(one *fsm.Unit, reply []byte) ([]byte, error) {
 			// If the map changes meanwhile, the search may miss a shard that is added or removed.
 			digests, _ := op.Scripts()
 			searched = s.fw.n.Map()
-			if known, err := (&allGroups{s: s, u: one}).bring(digests); err != nil {
+			if known, err := (&allGroups{s: s, u: one}).unmetered().bring(digests); err != nil {
 				s.awaitMap(searched)
 			} else if !known && s.fw.n.Map() == searched && m == searched {
 				return reply, nil
@@ -240,30 +241,22 @@ func (e *allGroups) script(op *fsm.Op) ([]byte, error) {
 	}
 	all, err := e.do(here, fsm.Everywhere(*op))
 	if fsm.ReplyDropped(all) {
-		return nil, store.ErrUncertain // The script's flushes, which the others must repeat, are lost.
+		if !m.Level.Has(rules.BoundedReplies) {
+			return nil, store.ErrUncertain // The shard may not remember what the script has flushed.
+		}
+		flushes, err := e.unmetered().do(here, fsm.ScriptFlushes())
+		if err != nil || flushes[0] != '*' {
+			return nil, store.ErrUncertain
+		}
+		return all, e.repeatFlushes(here, flushes)
 	}
 	if err != nil || all[0] != '*' {
 		return all, err
 	}
 	parts := items(all)
 	last := len(parts) - 1
-	for _, call := range items(parts[last]) {
-		words := items(call)
-		db, _ := strconv.Atoi(string(bulk(words[0]))) // it has written a number
-		flush := fsm.Op{DB: db, Slot: -1}
-		for _, w := range words[1:] {
-			flush.Args = append(flush.Args, bulk(w))
-		}
-		flush.Cmd = fsm.CommandNamed(flush.Args)
-		var others []*Group
-		for _, f := range e.hold.groups {
-			if f != here {
-				others = append(others, f)
-			}
-		}
-		if _, err := e.each(others, flush); err != nil {
-			return nil, uncertainAfter(1, err)
-		}
+	if err := e.repeatFlushes(here, parts[last]); err != nil {
+		return nil, err
 	}
 	if op.Tx == nil {
 		return parts[1], nil
@@ -274,4 +267,22 @@ func (e *allGroups) script(op *fsm.Op) ([]byte, error) {
 		w.Raw(r)
 	}
 	return w.Buf, nil
+}
+
+// repeatFlushes runs the flushes of a script, as fsm.ScriptFlushes lists them, at the other shards.
+func (e *allGroups) repeatFlushes(here *Group, flushes []byte) error {
+	others := slices.DeleteFunc(slices.Clone(e.hold.groups), func(f *Group) bool { return f == here })
+	for _, call := range items(flushes) {
+		words := items(call)
+		db, _ := strconv.Atoi(string(bulk(words[0]))) // it has written a number
+		flush := fsm.Op{DB: db, Slot: -1}
+		for _, w := range words[1:] {
+			flush.Args = append(flush.Args, bulk(w))
+		}
+		flush.Cmd = fsm.CommandNamed(flush.Args)
+		if _, err := e.each(others, flush); err != nil {
+			return store.ErrUncertain
+		}
+	}
+	return nil
 }

@@ -38,7 +38,7 @@ func (e *allGroups) satisfied(op *fsm.Op, w *fsm.Wants) ([]byte, error) {
 	var seen []fsm.Op
 	for turn := range mostHeldTurns {
 		for i := range w.Questions {
-			a, err := e.answers(&w.Questions[i])
+			a, err := e.unmetered().answers(&w.Questions[i])
 			if err != nil {
 				return nil, err
 			}
@@ -47,7 +47,7 @@ func (e *allGroups) satisfied(op *fsm.Op, w *fsm.Wants) ([]byte, error) {
 		needsAlso(op, w.Keys)
 		prefix := slices.Concat(seen, pin)
 		if turn%dryRunEvery == 1 {
-			if err := e.discover(op, withPrefix(op, prefix), lastBudget); err != nil {
+			if err := e.unmetered().discover(op, withPrefix(op, prefix), lastBudget); err != nil {
 				return errorReply(err.Error()), nil
 			}
 		}

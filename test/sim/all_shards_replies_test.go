@@ -72,3 +72,38 @@ func TestKeysOfAllShardsAreMeasured(t *testing.T) {
 		}
 	})
 }
+
+// TestExecutedMeansExecuted runs out of memory for the reply to transactions that must run again, or
+// that need further reads, before they can take effect.
+func TestExecutedMeansExecuted(t *testing.T) {
+	reads := strings.Repeat("GET a;", 4)
+	for _, test := range []struct{ name, commands, check, want string }{
+		{"undeclared key", reads + "EVAL redis.call('incr','b') 1 a", "GET b", "$1\r\n1\r\n"},
+		{"flush", reads + "EVAL redis.call('flushall') 1 a", "DBSIZE", ":0\r\n"},
+		{"keys", reads + "DBSIZE; EVAL redis.call('keys','*') 1 a; DBSIZE; INCR b", "GET b", "$1\r\n1\r\n"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newSharded(t)
+				defer c.close()
+				for i := range c.members {
+					c.reply(0, operation("FLUSHALL"))
+					c.reply(0, operation("SETRANGE a 2000000 x"))
+					for k := range 30 {
+						c.reply(0, operation(fmt.Sprintf("SET %0*d v", 10_000, k)))
+					}
+					u := &fsm.Unit{Ops: []fsm.Op{operation(test.commands)},
+						Reply: &resp.Writer{Proto: 2, Meter: &allowance{}, Room: func(int64) bool { return false }}}
+					err := c.nodeAt(i).Forwarder.Sessions().Do(u)
+					// A session closes its client if it cannot copy a reply from another node.
+					if got := string(u.Reply.Buf); err != nil || !u.Reply.Full && !strings.HasSuffix(got, "was executed\r\n") {
+						t.Errorf("node %d replies %.80q, %v", i, got, err)
+					}
+					if got := c.reply(0, operation(test.check)); got != test.want {
+						t.Errorf("node %d: %s replies %q, want %q", i, test.check, got, test.want)
+					}
+				}
+			})
+		})
+	}
+}
