@@ -93,8 +93,12 @@ func (s *Shards) broadcast(u *fsm.Unit) {
 	var reply []byte
 	var err error
 	u.Missing = 0
-	for deadline := time.Now().Add(retryLimit); ; {
+	for deadline, partly := time.Now().Add(retryLimit), false; ; {
 		reply, err = s.tryBroadcast(u, how)
+		if partly && (err != nil || reply[0] == '-') {
+			err = store.ErrUncertain
+		}
+		partly = errors.Is(err, store.ErrUncertain)
 		if err == nil || !how.repeat || time.Now().After(deadline) || errors.Is(err, store.ErrClosed) {
 			break
 		}
@@ -218,15 +222,17 @@ func (e *allGroups) each(groups []*Group, ops ...fsm.Op) (replies [][]byte, err 
 // atAll runs a command that has the same reply at all groups.
 func (e *allGroups) atAll(op *fsm.Op) ([]byte, error) {
 	replies, err := e.each(e.groups(), *op)
-	if err != nil {
+	ran := func(reply []byte) bool { return reply != nil && reply[0] != '-' }
+	failed := slices.IndexFunc(replies, func(r []byte) bool { return !ran(r) })
+	switch {
+	case failed < 0:
+		return replies[0], nil
+	case e.hold != nil && slices.ContainsFunc(replies, ran):
+		return nil, store.ErrUncertain // A shard's own error would say that nothing was executed.
+	case err != nil:
 		return nil, err
 	}
-	for _, r := range replies {
-		if r[0] == '-' {
-			return r, nil
-		}
-	}
-	return replies[0], nil
+	return replies[failed], nil
 }
 
 // flushScripts implements SCRIPT FLUSH. The command can be repeated, so it needs no pause to be sure
