@@ -28,6 +28,9 @@ const (
 	errNoReplyToWrite = errNoReply + ", the command was executed"
 )
 
+// ErrExecutedWithoutReply is the one of them which promises that the operation has taken effect.
+const ErrExecutedWithoutReply = errNoReplyToWrite
+
 // ReplyDropped reports whether reply is the error that replaces the reply to an operation that has
 // run. Use it only for transactions, whose own reply is never such an error.
 func ReplyDropped(reply []byte) bool {

@@ -126,11 +126,31 @@ func (r *forwardReader) clients(first *Borrowed) (steps []*Borrowed) {
 	return steps
 }
 
+// LimitReplies sets the meter and the check for memory of each client's replies, in a batch from
+// another node.
+func (u *Unit) LimitReplies(meter resp.Meter, room func(bytes int64) bool) {
+	u.Reply.Meter, u.Reply.Room = meter, room
+	for i := 0; u.ofSeveral() && i < len(u.Ops); i++ {
+		to := u.Ops[i].Borrowed.to
+		to.Meter, to.Room = meter, room
+	}
+}
+
 // PackReplies has the unit's Reply hold the replies to all its clients, if it is one of several.
 func (u *Unit) PackReplies() {
 	if !u.ofSeveral() {
 		return
 	}
+	size := 0
+	for i := range u.Ops {
+		op := &u.Ops[i]
+		to := op.Borrowed.to
+		if n := len(to.Buf); n > largeAllocation && to.Buf[0] != '-' && to.Room != nil && !to.Room(int64(size+n)) {
+			op.DropReply(to, 0)
+		}
+		size += len(to.Buf) + 2*binary.MaxVarintLen64
+	}
+	u.Reply.Buf = slices.Grow(u.Reply.Buf, size)
 	for i := range u.Ops {
 		b := u.Ops[i].Borrowed
 		u.Reply.Buf = binary.AppendUvarint(append(u.Reply.Buf, byte(b.Outcome)), uint64(b.to.Errors))

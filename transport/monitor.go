@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/resp"
 )
 
@@ -124,7 +125,8 @@ func (s *Session) showTx(tx *transaction, db int) {
 
 // ranTx reports whether a reply of EXEC says that the transaction has run.
 func ranTx(reply []byte) bool {
-	return len(reply) > 1 && reply[0] == '*' && reply[1] != '-'
+	return len(reply) > 1 && reply[0] == '*' && reply[1] != '-' ||
+		bytes.HasPrefix(reply, []byte("-"+fsm.ErrExecutedWithoutReply))
 }
 
 // monitorLine formats a command as redis-server 7.0.15 does, with passwords left out.

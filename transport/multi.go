@@ -355,7 +355,7 @@ func (s *Session) executeTx(tx transaction) {
 		s.showTx(&tx, before)
 	}
 	if own {
-		s.splice(mark, &tx)
+		s.splice(mark, &tx, &op)
 		if muted {
 			s.out.Buf = s.out.Buf[:mark]
 			s.discard(true)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/certs"
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/budget"
 )
 
 const testReplyBudget = 4 << 20
@@ -80,4 +82,18 @@ func TestUnrepeatableRepliesAreBounded(t *testing.T) {
 		}
 		waitFor(t, "the memory is released", func() bool { return s.replies.Used() == 0 })
 	}
+}
+
+// TestDroppedReplyRunsConnectionCommands checks that "was executed" also holds for SELECT.
+func TestDroppedReplyRunsConnectionCommands(t *testing.T) {
+	s, _, addr := plainServer(t)
+	c := dial(t, addr)
+	c.args("SET", "k", almostLarge)
+	c.want("+OK\r\n")
+	s.Limits().ReplyBuffers.Store(testReplyBudget)
+	other := s.replies.NewMeter(budget.Granted)
+	defer other.Close()
+	other.Hold(3 * testReplyBudget)
+	c.send("MULTI", "GET k", "SELECT 1", "SET n 1", "EXEC", "EXISTS n")
+	c.want("+OK\r\n" + strings.Repeat("+QUEUED\r\n", 3) + "-" + fsm.ErrExecutedWithoutReply + "\r\n:1\r\n")
 }

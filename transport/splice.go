@@ -3,6 +3,8 @@ package transport
 import (
 	"bytes"
 
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/resp"
 )
 
@@ -15,17 +17,25 @@ var placeholder = []byte("+\r\n")
 // splice replaces the placeholders in the reply of a transaction, which begins
 // at mark, by the replies of its session commands. If the transaction didn't
 // run there is nothing to replace.
-func (s *Session) splice(mark int, tx *transaction) {
+func (s *Session) splice(mark int, tx *transaction, op *fsm.Op) {
 	reply := s.out.Buf[mark:]
-	if len(reply) == 0 || reply[0] != '*' || bytes.HasPrefix(reply, []byte("*-1")) {
+	if !ranTx(reply) {
 		return
 	}
-	rest := append([]byte(nil), reply[resp.HeadLen(reply):]...)
+	var rest []byte
+	if reply[0] == '*' {
+		rest = copyIfRoom(reply[resp.HeadLen(reply):])
+	}
+	if rest == nil && reply[0] == '*' && !op.Writes() {
+		op.DropReply(&s.out, mark) // This error means that nothing was executed.
+		return
+	}
 	s.out.Buf = s.out.Buf[:mark]
 	s.out.Array(len(tx.queue))
+	dropped := rest == nil
 	for i := range tx.queue {
 		n := resp.Len(rest)
-		if n <= 0 {
+		if n <= 0 && !dropped {
 			return
 		}
 		if tx.queue[i].node.Item.Conn != nil {
@@ -35,4 +45,18 @@ func (s *Session) splice(mark int, tx *transaction) {
 		}
 		rest = rest[n:]
 	}
+	if dropped || s.out.Full {
+		s.out.Refuse(mark, fsm.ErrExecutedWithoutReply)
+	}
+}
+
+// copyIfRoom returns a copy of b, or nil if the process has no memory for it.
+func copyIfRoom(b []byte) []byte {
+	if n := int64(len(b)); n >= headroom.Asking {
+		if !headroom.Take(n) {
+			return nil
+		}
+		defer headroom.Give(n)
+	}
+	return bytes.Clone(b)
 }

@@ -32,7 +32,7 @@ func (r *replyBudgets) of(node string) *budget.Budget {
 func (r *replyBudgets) meter(node string, u *fsm.Unit, level rules.Level) *budget.Meter {
 	m := r.of(node).NewMeter(budget.Final)
 	if u.Held == 0 || level.Has(rules.BoundedReplies) {
-		u.Reply.Meter, u.Reply.Room = m, headroom.Fits
+		u.LimitReplies(m, headroom.Fits)
 	}
 	return m
 }

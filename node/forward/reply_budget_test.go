@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"reflect"
 	"testing"
 
 	"github.com/quorate/quorate/fsm"
@@ -23,5 +24,22 @@ func TestReplyBudgets(t *testing.T) {
 	}
 	if refused("healthy", 0, rules.Newest) {
 		t.Error("the reply for another node is refused")
+	}
+}
+
+// TestCombinedTransactionsAreMetered covers a batch in which each client has a writer of its own.
+func TestCombinedTransactionsAreMetered(t *testing.T) {
+	sent := fsm.Together([]*fsm.Unit{unit("SET", "a", "1"), unit("SET", "b", "1")}, fsm.Borrowed{})
+	u, err := fsm.ParseForward(fsm.AppendForward(nil, sent, nil), 1, nil, &fsm.Notification{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	budgets := replyBudgets{limit: 1 << 20}
+	defer budgets.meter("node", u, rules.Newest).Close()
+	for i := range u.Ops {
+		if to := reflect.ValueOf(u.Ops[i].Borrowed).Elem().FieldByName("to").Elem(); to.FieldByName("Meter").IsNil() ||
+			to.FieldByName("Room").IsNil() {
+			t.Errorf("the replies to client %d have no limit", i)
+		}
 	}
 }

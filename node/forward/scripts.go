@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
