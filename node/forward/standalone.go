@@ -12,7 +12,17 @@ import (
 // Using Shards from the start would make every single node pay for routing that it does not need.
 type Standalone struct {
 	*store.Group
-	fw *Forwarder
+	shards router
+}
+
+// router is what a Standalone needs from the Forwarder.
+type router interface {
+	Sessions() *Shards
+	doUnsharded(g *store.Group, u *fsm.Unit, do func(*store.Group, *fsm.Unit) error) error
+}
+
+func (fw *Forwarder) doUnsharded(g *store.Group, u *fsm.Unit, do func(*store.Group, *fsm.Unit) error) error {
+	return fw.shards.unsharded(u, func(_ *Group, u *fsm.Unit) error { return do(g, u) })
 }
 
 // Standalone returns the sessions' view of g. It is the same for as long as g is.
@@ -28,27 +38,27 @@ func (fw *Forwarder) Standalone(g *store.Group) *Standalone {
 
 // Do implements transport.Group.
 func (a *Standalone) Do(u *fsm.Unit) error {
-	if s := a.fw.Sessions(); s != nil {
+	if s := a.shards.Sessions(); s != nil {
 		return s.Do(u)
 	}
-	return a.fw.shards.unsharded(u, func(_ *Group, u *fsm.Unit) error { return a.Group.Do(u) })
+	return a.shards.doUnsharded(a.Group, u, (*store.Group).Do)
 }
 
 // DoStale implements transport.Group.
 func (a *Standalone) DoStale(u *fsm.Unit) error {
-	if s := a.fw.Sessions(); s != nil {
+	if s := a.shards.Sessions(); s != nil {
 		return s.DoStale(u)
 	}
-	return a.fw.shards.unsharded(u, func(_ *Group, u *fsm.Unit) error { return a.Group.DoStale(u) })
+	return a.shards.doUnsharded(a.Group, u, (*store.Group).DoStale)
 }
 
 // Acked implements transport.Group.
 func (a *Standalone) Acked(position uint64) int {
-	if s := a.fw.Sessions(); s != nil {
+	if s := a.shards.Sessions(); s != nil {
 		return s.Acked(position)
 	}
 	return a.Group.Acked(position)
 }
 
 // OutlivesLeader implements transport.Group.
-func (a *Standalone) OutlivesLeader() bool { return a.fw.Sessions() != nil }
+func (a *Standalone) OutlivesLeader() bool { return a.shards.Sessions() != nil }
