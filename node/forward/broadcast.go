@@ -22,7 +22,8 @@ import (
 type broadcastMode struct {
 	run  func(e *allGroups, op *fsm.Op) (reply []byte, err error)
 	held bool // while the groups run nothing else
-	// repeat says that it may run again if a group was lost in the middle.
+	// repeat says that it is retried as long as no shard can have run it. Any other retry would also
+	// affect the writes that were acknowledged between the attempts.
 	repeat bool
 }
 
@@ -93,13 +94,10 @@ func (s *Shards) broadcast(u *fsm.Unit) {
 	var reply []byte
 	var err error
 	u.Missing = 0
-	for deadline, partly := time.Now().Add(retryLimit), false; ; {
+	for deadline := time.Now().Add(retryLimit); ; {
 		reply, err = s.tryBroadcast(u, how)
-		if partly && (err != nil || reply[0] == '-') {
-			err = store.ErrUncertain
-		}
-		partly = errors.Is(err, store.ErrUncertain)
-		if err == nil || !how.repeat || time.Now().After(deadline) || errors.Is(err, store.ErrClosed) {
+		final := err == nil || errors.Is(err, store.ErrUncertain) || errors.Is(err, store.ErrClosed)
+		if final || !how.repeat || time.Now().After(deadline) {
 			break
 		}
 		time.Sleep(retryAfter)
@@ -256,13 +254,8 @@ func (e *allGroups) firstThenOthers(op *fsm.Op) ([]byte, error) {
 		return reply, err
 	}
 	replies, err := e.each(groups[1:], *op)
-	if err != nil {
+	if err != nil || slices.ContainsFunc(replies, func(r []byte) bool { return r[0] == '-' }) {
 		return nil, store.ErrUncertain // and the others follow the first: see libraries.go
-	}
-	for _, r := range replies {
-		if r[0] == '-' {
-			return r, nil
-		}
 	}
 	return reply, nil
 }

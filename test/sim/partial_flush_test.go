@@ -13,7 +13,7 @@ import (
 )
 
 // TestPartialFlushIsUncertain makes one shard refuse writes. A flush that the other shard has run
-// must not be answered with an error that means "not executed".
+// must not be answered with an error that means "not executed", and must not be repeated.
 func TestPartialFlushIsUncertain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var refusing atomic.Bool
@@ -35,10 +35,38 @@ func TestPartialFlushIsUncertain(t *testing.T) {
 			refusing.Store(false)
 			c.wait("two keys", time.Minute, func() bool { return c.reply(0, operation("MSET a 1 b 1")) == written })
 			refusing.Store(true)
+			var flushed atomic.Bool
+			lost := make(chan int)
+			go func() { lost <- c.lostWrites(&flushed) }() // It ends after the flush.
 			got := c.reply(1, operation(command))
+			if flushed.Store(true); <-lost > 1 {
+				t.Errorf("%s deletes a key more than once", command)
+			}
+			c.reply(0, operation("DEL {a}x"))
+			c.reply(0, operation("DEL {b}x"))
 			if size := c.reply(0, operation("DBSIZE")); size != ":1\r\n" || !strings.Contains(got, store.ErrUncertain.Error()) {
 				t.Errorf("%s replies %q, and DBSIZE then %q", command, got, size)
 			}
 		}
+		if got := c.reply(1, operation("FUNCTION FLUSH")); !strings.Contains(got, store.ErrUncertain.Error()) {
+			t.Errorf("FUNCTION FLUSH replies %q", got)
+		}
 	})
+}
+
+// lostWrites writes to both shards until done is set, and counts the acknowledged writes that
+// disappear.
+func (c *cluster) lostWrites(done *atomic.Bool) (lost int) {
+	for !done.Load() {
+		for _, key := range []string{"{a}x", "{b}x"} {
+			if c.reply(0, operation("SET "+key+" 1")) != written {
+				continue
+			}
+			time.Sleep(50 * time.Millisecond) // Virtual time.
+			if c.reply(0, operation("EXISTS "+key)) == ":0\r\n" {
+				lost++
+			}
+		}
+	}
+	return lost
 }
