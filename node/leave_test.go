@@ -27,3 +27,18 @@ func TestLeavesWhenNotNeeded(t *testing.T) {
 		t.Error("it is removed while other groups have replicas there")
 	}
 }
+
+// TestFailedRemovalIsNoProgress checks that the caller is not told to repeat a failed step at once,
+// which would make it spin.
+func TestFailedRemovalIsNoProgress(t *testing.T) {
+	t.Parallel()
+	c := startPlainNodes(t)
+	n := c.nodes[0]
+	m, r := n.Map().Clone(), n.core.Replica(core.PlainGroup)
+	m.Nodes[c.nodes[1].ID()].Leaving = true
+	c.stop(1)
+	c.stop(2)
+	if placement.AdvanceRemovalForTest(&n.Placement, t.Context(), m, r) {
+		t.Error("a change without a majority counts as progress")
+	}
+}

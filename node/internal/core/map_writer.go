@@ -62,14 +62,16 @@ func (w MapWriter) ProposeEpoch(ctx context.Context, ch slots.Change) (epoch uin
 	return epoch, err
 }
 
-// TryPropose proposes a change with a short timeout and only logs a failure. The caller retries
-// later.
-func (w MapWriter) TryPropose(ctx context.Context, ch slots.Change) {
+// TryPropose proposes a change with a short timeout, and reports whether it was committed. It only
+// logs a failure. The caller retries later.
+func (w MapWriter) TryPropose(ctx context.Context, ch slots.Change) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	if err := w.Propose(ctx, ch); err != nil {
+	err := w.Propose(ctx, ch)
+	if err != nil {
 		w.Log.Debug("the slot map was not changed", "error", err)
 	}
+	return err == nil
 }
 
 func (w MapWriter) serveControl(ctx context.Context, _ string, req []byte) ([]byte, error) {

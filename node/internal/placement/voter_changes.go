@@ -131,7 +131,7 @@ func (p *Placement) Voters() int {
 }
 
 // advanceRemoval performs the next removal step for leaving nodes that no longer vote in a group
-// which this node leads. It reports whether there was one. With several shards, placeReplicas
+// which this node leads. It reports whether one succeeded. With several shards, placeReplicas
 // performs the last step once no shard needs the node.
 func (p *Placement) advanceRemoval(ctx context.Context, m *slots.Map, r *store.Replica) bool {
 	if !p.n.PlainCluster() {
@@ -147,12 +147,11 @@ func (p *Placement) advanceRemoval(ctx context.Context, m *slots.Map, r *store.R
 		case r.ID() == core.ControlGroup && (m.Holds(id) > 0 || m.Sharded()):
 			// Its replicas must move first.
 		case r.ID() == core.PlainGroup && has:
-			p.n.TryPropose(ctx, slots.Change{Members: &slots.Members{Group: core.PlainGroup, Nodes: slices.DeleteFunc(slices.Clone(mg.Members), func(m string) bool { return m == id })}})
-			return true
+			others := slices.DeleteFunc(slices.Clone(mg.Members), func(m string) bool { return m == id })
+			return p.n.TryPropose(ctx, slots.Change{Members: &slots.Members{Group: core.PlainGroup, Nodes: others}})
 		case r.ID() == core.ControlGroup && !has:
 			p.n.Log.Info("a node has left permanently", "node", id)
-			p.n.TryPropose(ctx, slots.Change{Remove: id})
-			return true
+			return p.n.TryPropose(ctx, slots.Change{Remove: id})
 		}
 	}
 	return false
