@@ -1,6 +1,8 @@
 package simnet
 
 import (
+	"cmp"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"net"
@@ -87,14 +89,22 @@ func (c *conn) LocalAddr() net.Addr { return c.local }
 // RemoteAddr implements net.Conn.
 func (c *conn) RemoteAddr() net.Addr { return c.remote }
 
-// SetDeadline implements net.Conn: not supported.
-func (c *conn) SetDeadline(time.Time) error { return os.ErrNoDeadline }
+// SetDeadline implements net.Conn.
+func (c *conn) SetDeadline(t time.Time) error {
+	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
+}
 
-// SetReadDeadline implements net.Conn: not supported.
-func (c *conn) SetReadDeadline(time.Time) error { return os.ErrNoDeadline }
+// SetReadDeadline implements net.Conn.
+func (c *conn) SetReadDeadline(t time.Time) error {
+	c.net.setDeadline(&c.in.reader, &c.in.cond, t)
+	return nil
+}
 
-// SetWriteDeadline implements net.Conn: not supported.
-func (c *conn) SetWriteDeadline(time.Time) error { return os.ErrNoDeadline }
+// SetWriteDeadline implements net.Conn.
+func (c *conn) SetWriteDeadline(t time.Time) error {
+	c.net.setDeadline(&c.out.writer, &c.out.cond, t)
+	return nil
+}
 
 // pipeBuffer is how many bytes can be on the way before a writer waits.
 const pipeBuffer = 4 << 20
@@ -111,6 +121,8 @@ type pipe struct {
 	shut     error // why nothing more can be written
 	broken   error // why nothing more can be read, at once
 	timer    *time.Timer
+
+	reader, writer deadline
 }
 
 // segment is bytes, or the end of the stream if end is set.
@@ -135,7 +147,10 @@ func (p *pipe) readLocked(b []byte) (int, error) {
 		if len(b) == 0 {
 			return 0, nil
 		}
-		if len(p.segments) > 0 && !p.link.cut {
+		if p.reader.passed() {
+			return 0, os.ErrDeadlineExceeded
+		}
+		if p.flowingLocked() {
 			wait := time.Until(p.segments[0].due)
 			if wait <= 0 {
 				return p.takeLocked(b)
@@ -146,9 +161,15 @@ func (p *pipe) readLocked(b []byte) (int, error) {
 	}
 }
 
+// flowingLocked reports whether there is a segment that the link does not hold back.
+func (p *pipe) flowingLocked() bool {
+	l := p.link
+	return len(p.segments) > 0 && !l.cut && (l.largest == 0 || len(p.segments[0].data) <= l.largest)
+}
+
 // takeLocked returns what has arrived, as much as fits into b.
 func (p *pipe) takeLocked(b []byte) (n int, err error) {
-	for len(p.segments) > 0 && n < len(b) && time.Until(p.segments[0].due) <= 0 {
+	for p.flowingLocked() && n < len(b) && time.Until(p.segments[0].due) <= 0 {
 		s := &p.segments[0]
 		if s.end != nil {
 			if n == 0 {
@@ -195,12 +216,18 @@ func (p *pipe) writeLocked(b []byte) (n int, err error) {
 		if len(b) == 0 {
 			return n, nil
 		}
-		room := pipeBuffer - p.size
+		if p.writer.passed() {
+			return n, os.ErrDeadlineExceeded
+		}
+		room := cmp.Or(p.link.buffer, pipeBuffer) - p.size
 		if room <= 0 {
 			p.cond.Wait()
 			continue
 		}
 		m := min(room, len(b))
+		if p.link.rate > 0 {
+			m = min(m, packetBytes)
+		}
 		p.addLocked(segment{data: append([]byte(nil), b[:m]...)})
 		p.size += m
 		n += m
@@ -214,6 +241,9 @@ func (p *pipe) addLocked(s segment) {
 	s.due = time.Now().Add(p.net.lagLocked(p.link))
 	if n := len(p.segments); n > 0 && p.segments[n-1].due.After(s.due) {
 		s.due = p.segments[n-1].due
+	}
+	if rate := p.link.rate; rate > 0 {
+		s.due = s.due.Add(time.Duration(len(s.data)) * time.Second / time.Duration(rate))
 	}
 	p.segments = append(p.segments, s)
 	p.cond.Broadcast()

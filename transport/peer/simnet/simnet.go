@@ -5,8 +5,7 @@
 //
 // It uses only package time and works in a testing/synctest bubble. Random
 // choices come from one seed, in the order in which goroutines ask for them: a
-// seed repeats the choices, not their assignment. Deadlines of connections are not supported:
-// setting one returns os.ErrNoDeadline.
+// seed repeats the choices, not their assignment.
 package simnet
 
 import (
@@ -35,6 +34,9 @@ type Net struct {
 type link struct {
 	cut           bool
 	delay, jitter time.Duration
+	rate          int // bytes per second and connection; 0: no limit
+	largest       int // length above which a write stalls its connection; 0: no limit
+	buffer        int // bytes that can be on the way; 0: pipeBuffer
 }
 
 // New returns a network without delays or cuts.

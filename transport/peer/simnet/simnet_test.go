@@ -7,7 +7,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
-	"os"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -181,9 +180,6 @@ func TestResetAndIsolate(t *testing.T) {
 		time.AfterFunc(time.Minute, func() { n.Rejoin("c") })
 		if _, err := otherEnd.Read(make([]byte, 1)); err != nil {
 			t.Errorf("unrelated connection: %v", err)
-		}
-		if err := other.SetDeadline(time.Now()); err != os.ErrNoDeadline {
-			t.Errorf("deadline: %v", err)
 		}
 		if _, err := n.Host("a").Listen("b:1"); err == nil {
 			t.Error("listened on another host's name")
