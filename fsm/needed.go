@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/internal/planted"
 )
 
 // manyKeys is from how many keys on a map finds those that a step names twice.
@@ -47,7 +48,7 @@ func (o *Op) NeededKeys(databases int, others ...NeededKey) []NeededKey {
 	// only for reading, its shard would serve the old value after the write was acknowledged.
 	if o.runsScript() || o.writesLinks() {
 		for i := range n.keys {
-			n.keys[i].NoValue, n.keys[i].Writes = false, true
+			n.keys[i].NoValue, n.keys[i].Writes = false, n.keys[i].Writes || !planted.On(planted.ReadLockWritten)
 		}
 	}
 	return n.keys

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -177,7 +178,7 @@ func (r Region) answer(q *pieces.Question) *pieces.Answer {
 	case pieces.Compare:
 		r.compare(a, q)
 	case pieces.Pieces:
-		m.region.recent.After(a, q.After, m.index, &slots, answerBytes)
+		m.region.recent.After(a, q.After, m.index, &slots, knob.RegionAnswer.Of(answerBytes))
 	case pieces.Whole:
 		r.whole(a, q)
 	case pieces.Libraries:
@@ -234,7 +235,7 @@ func (r Region) whole(a *pieces.Answer, q *pieces.Question) {
 		if len(has) > 0 {
 			theirs, has = has[0], has[1:]
 		}
-		if bytes >= answerBytes/2 || !a.Serves.Has(slot) {
+		if bytes >= knob.RegionAnswer.Of(answerBytes)/2 || !a.Serves.Has(slot) {
 			continue
 		}
 		c := pieces.Copy{Slot: slot}

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -96,10 +97,10 @@ func (a *Arrival) Merge(c *pieces.Copy, before stamp.Stamp) (parts []Op, err err
 
 // stage returns the steps that bring what is too large for one, and its digest.
 func (a *Arrival) stage(slot uint16, text []byte) (parts []Op, digest uint64) {
-	if len(text) <= stageBytes {
+	if len(text) <= knob.RegionStage.Of(stageBytes) {
 		return nil, 0
 	}
-	for part := range slices.Chunk(text, stageBytes) {
+	for part := range slices.Chunk(text, knob.RegionStage.Of(stageBytes)) {
 		parts = append(parts, Op{Tx: []Op{a.tx[0], internalOp("#stage", slotWord(slot), hexWord(uint64(len(parts)))), carrier(slot, len(parts), part)}, Slot: -1})
 	}
 	return parts, xxhash.Sum64(text)

@@ -4,6 +4,7 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/internal/local"
 	"github.com/quorate/quorate/fsm/script"
+	"github.com/quorate/quorate/internal/knob"
 )
 
 // A script may write, so EVAL, EVALSHA and FCALL are writes. Most don't, though,
@@ -34,7 +35,7 @@ const maxHeld = 1 << 20
 // hold keeps what others see of an attempt until it is known to count. It is for reports that do no
 // harm if the attempt is dropped after they were made.
 func (a *attempt) hold(bytes int, report func()) {
-	if a.bytes += bytes + 64; a.bytes > maxHeld {
+	if a.bytes += bytes + 64; a.bytes > knob.HeldEvents.Of(maxHeld) {
 		a.held, a.bytes = callAll(a.held), 0
 	}
 	a.held = append(a.held, report)

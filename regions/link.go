@@ -21,6 +21,7 @@ import (
 	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/internal/nonblock"
 	"github.com/quorate/quorate/internal/respclient"
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/regions/roster"
 )
 
@@ -167,7 +168,11 @@ func (ls *links) dial(ctx context.Context, addr string) (*link, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialWithin)
 	defer cancel()
 	d := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: silence / 3, Interval: silence / 3, Count: 3}}
-	socket, err := d.DialContext(ctx, "tcp", addr)
+	dial := func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) }
+	if host := simulated.At(ls.opt.Config.Current().DataPath()); host != nil {
+		dial = host.Dial
+	}
+	socket, err := dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}

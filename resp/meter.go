@@ -1,5 +1,7 @@
 package resp
 
+import "github.com/quorate/quorate/internal/knob"
+
 // A Meter limits the memory of one client's replies. It is safe for concurrent use.
 type Meter interface {
 	// Take charges a reply of n bytes, or returns false if the reply must be dropped.
@@ -31,7 +33,7 @@ func (w *Writer) Rewind(mark, errors int) {
 // Overflows charges the reply that begins at mark, and reports whether there is no memory for it.
 // The caller must then replace it with Refuse. The Meter never refuses an error.
 func (w *Writer) Overflows(mark int) bool {
-	return w.Full || len(w.Buf) > unmetered && w.exceedsMeter(mark)
+	return w.Full || len(w.Buf) > knob.Unmetered.Of(unmetered) && w.exceedsMeter(mark)
 }
 
 func (w *Writer) exceedsMeter(mark int) bool {

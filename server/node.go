@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/process"
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/metrics"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/rules"
@@ -51,6 +52,9 @@ func nodeOptions(cfg *config.Config, m *metrics.Metrics, running *fsm.Running, s
 	o.Fatal = func(err error) {
 		log.Error("stopping the node because continuing would put data at risk", "error", err)
 		os.Exit(70) // EX_SOFTWARE: not an ordinary end
+	}
+	if host := simulated.At(o.Dir); host != nil {
+		o.Fatal = host.Exit
 	}
 	o.Group = func(g *store.GroupOptions) {
 		g.Machine.AnyKey = func() bool { return cfg.Current().CrossSlot == "yes" }

@@ -21,6 +21,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/process"
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/internal/version"
 	"github.com/quorate/quorate/metrics"
 	"github.com/quorate/quorate/node"
@@ -241,9 +242,13 @@ func (s *server) run(ctx context.Context) error {
 	cfg, log, adm, clients, n := s.cfg, s.log, s.adm, s.clients, s.node
 	// All owned by the server. They stop when over closes; close waits.
 	s.wg.Go(func() { adm.Sample(clients, s.over) })
-	s.wg.Go(func() { process.ReturnMemory(&n.Startup, s.over) })
-	s.wg.Go(func() { process.ShareProcessors(s.over) })
-	s.wg.Go(func() { store.LinkVectorSets(n, s.start.DataPath(), n.Startup.Loading, s.over) })
+	if host := simulated.At(s.start.DataPath()); host != nil {
+		host.Started(n) // It omits the tasks that belong to the whole process.
+	} else {
+		s.wg.Go(func() { process.ReturnMemory(&n.Startup, s.over) })
+		s.wg.Go(func() { process.ShareProcessors(s.over) })
+		s.wg.Go(func() { store.LinkVectorSets(n, s.start.DataPath(), n.Startup.Loading, s.over) })
+	}
 	s.wg.Go(func() { adm.RDB.SavePoints(s.over) })
 	s.wg.Go(func() { s.secure.Watch(s.over) })
 	s.wg.Go(func() { adm.WatchNodes(clients, s.over) })

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 )
 
@@ -69,7 +70,7 @@ type appendPipeline struct {
 func (p *appendPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	// A full request means a backlog. In a pipeline, the library would send the rest only when the
 	// next entry arrives.
-	if len(args.Entries) >= entriesPerRequest || !p.awaitFewerThan(pipelineDepth) {
+	if len(args.Entries) >= knob.EntriesPerRequest.Of(entriesPerRequest) || !p.awaitFewerThan(pipelineDepth) {
 		return nil, errPipelineEnded
 	}
 	p.t.limitCommit(args)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 )
@@ -75,7 +76,7 @@ func (bl *Blocked) prepare(d *draft, reqs []*request) bool {
 	if followed && d.level.Has(rules.ScriptBatches) && u.RunsScript() && deferrable(u) {
 		if hashes, ok := bl.waiters.Awaited(math.MaxUint64, maxAwaited); ok {
 			d.addOwn(fsm.Awaited(append(hashes, d.waitHashes...)))
-			d.guard = guard{active: true, room: maxGuardedBytes >> bl.backoff}
+			d.guard = guard{active: true, room: knob.GuardedBytes.Of(maxGuardedBytes) >> bl.backoff}
 		}
 	}
 	if b := u.Borrowed(); b != nil && b.Tx.WaitersBefore != 0 { // see fsm/lending_pipeline.go

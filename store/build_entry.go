@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/scratch"
 	"github.com/quorate/quorate/rules"
@@ -196,7 +197,7 @@ func (g *Group) expiresWith(reqs []*request) int {
 	case len(reqs) == 1 && len(reqs[0].unit.Ops) == 0:
 		return expirePerTick // an empty entry exists to expire keys; see expire.go and commitFirst
 	case g.expiry.on.Load():
-		return expirePerEntry
+		return knob.ExpirePerEntry.Of(expirePerEntry)
 	}
 	return 0
 }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/internal/ticks"
 	"github.com/quorate/quorate/store/wal"
 )
@@ -25,8 +26,9 @@ import (
 // A full disk is no failure: writes are refused while there is still room for what Raft itself has to write, see disk_space.go.
 type Disk struct {
 	dir     string
-	limit   time.Duration // how long one operation may take; 0: not watched
-	minFree atomic.Int64  // bytes that must stay free for writes to be accepted
+	host    simulated.Host // nil on a real machine
+	limit   time.Duration  // how long one operation may take; 0: not watched
+	minFree atomic.Int64   // bytes that must stay free for writes to be accepted
 	fatal   func(error)
 
 	writes  writeTimes
@@ -63,7 +65,7 @@ const watchEvery = time.Second
 // nil) gets the time that each log write took; notify is called when writes begin to be
 // refused for want of room, and when that ends. Close ends the watch.
 func NewDisk(dir string, limit time.Duration, minFree int64, fatal func(error), observe func(time.Duration), notify func(full bool, free int64)) *Disk {
-	d := &Disk{dir: dir, limit: limit, fatal: fatal, observe: observe, notify: notify,
+	d := &Disk{dir: dir, host: simulated.At(dir), limit: limit, fatal: fatal, observe: observe, notify: notify,
 		started: time.Now(), pending: map[*operation]struct{}{}, groups: map[*sizeEstimate]struct{}{}, turn: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{})}
 	d.minFree.Store(minFree)
 	d.measure()
@@ -161,7 +163,12 @@ func (d *Disk) Syncs() (n int64, total time.Duration) {
 // do runs an operation that must succeed in time or end the process.
 func (d *Disk) do(what string, op func() error) error {
 	start := time.Now()
-	err := d.watched(what, op)
+	err := d.watched(what, func() error {
+		if simulated.Supported && d.host != nil {
+			d.host.AccessDisk()
+		}
+		return op()
+	})
 	if errors.Is(err, wal.ErrNoRoom) {
 		return err // nothing was written: the library refuses the leader's entries, or gives its leadership up
 	}
@@ -327,6 +334,9 @@ func (d *Disk) measureNow() {
 		return
 	}
 	free := wal.Available(&st)
+	if d.host != nil {
+		free = d.host.FreeBytes()
+	}
 	d.free.Store(free)
 	room := free - d.minFree.Load()
 	d.full.Store(room < 0)

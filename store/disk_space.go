@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/store/wal"
 )
@@ -181,7 +182,7 @@ func (d *Disk) lastShortage(log any) Shortage {
 	switch {
 	case !d.full.Load():
 		return Enough
-	case d.roomFor(log) < lastEntries:
+	case d.roomFor(log) < knob.LastEntries.Of64(lastEntries):
 		return Spent
 	}
 	return Short

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/ticks"
 )
@@ -49,7 +50,7 @@ func (a *movingAverage) get() time.Duration { return time.Duration(a.ns.Load()) 
 
 // awaitTurn waits until the next entry may be proposed.
 func (f *flight) awaitTurn(roundTrip time.Duration) {
-	for f.entries.Load() >= maxInFlight || f.bytes.Load() >= maxBytesInFlight {
+	for f.entries.Load() >= knob.EntriesInFlight.Of64(maxInFlight) || f.bytes.Load() >= knob.BytesInFlight.Of64(maxBytesInFlight) {
 		<-f.landed
 	}
 	took := f.took.get()

@@ -1,6 +1,10 @@
 package store
 
-import "time"
+import (
+	"time"
+
+	"github.com/quorate/quorate/internal/knob"
+)
 
 // gatherer decides how long an entry is worth holding back. The clients of the
 // last entry have just been answered and will be back in a moment; those that
@@ -56,7 +60,7 @@ func (e *gatherer) want(waiting int) int {
 	switch {
 	case e.rest > 0:
 		e.rest--
-	case e.last > 0 && e.bytes/e.last*(waiting+e.last) > largeEntry:
+	case e.last > 0 && e.bytes/e.last*(waiting+e.last) > knob.GatheredEntry.Of(largeEntry):
 		e.wanted = max((waiting+e.last)/2, 1)
 		e.asked = max(e.wanted-waiting, 0)
 	case e.mostlyReads():

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store/fault"
 )
@@ -192,6 +193,7 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 	if o.QueueBytes == 0 {
 		o.QueueBytes = 64 << 20
 	}
+	o.MaxEntryBytes, o.SnapshotBytes = knob.EntryBytes.Of(o.MaxEntryBytes), knob.SnapshotBytes.Of64(o.SnapshotBytes)
 	if o.Level == nil {
 		o.Level = func() rules.Level { return rules.First }
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -204,7 +205,7 @@ func (l *Participant) TakeBack(id string, number uint64, changed []fsm.HeldKey) 
 		}
 		size += len(changed[i].Key) + len(changed[i].Value)
 	}
-	if size > returnBytes {
+	if size > knob.WriteBackBytes.Of(returnBytes) {
 		return l.takeParts(id, number, fsm.AppendHeldKeys(nil, changed))
 	}
 	reply, err := l.always(fsm.TakeBack(id, number, changed))
@@ -219,8 +220,9 @@ func (l *Participant) TakeBack(id string, number uint64, changed []fsm.HeldKey) 
 const returnBytes = 16 << 20
 
 func (l *Participant) takeParts(id string, number uint64, all []byte) error {
-	for at := 0; at < len(all); at += returnBytes {
-		if _, err := l.always(fsm.TakePart(id, number, at, all[at:min(at+returnBytes, len(all))])); err != nil {
+	part := knob.WriteBackBytes.Of(returnBytes)
+	for at := 0; at < len(all); at += part {
+		if _, err := l.always(fsm.TakePart(id, number, at, all[at:min(at+part, len(all))])); err != nil {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 )
 
@@ -91,7 +92,7 @@ func (o *overlapLog) StoreLogs(logs []*raft.Log) error {
 		o.mu.Unlock()
 		close(done)
 	}()
-	if bytesOf(logs) > beginBytes {
+	if bytesOf(logs) > knob.BeginBytes.Of(beginBytes) {
 		<-begun
 	}
 	return nil
@@ -145,7 +146,7 @@ func overlaps(logs []*raft.Log) bool {
 			return false
 		}
 	}
-	return bytesOf(logs) <= overlapBytes
+	return bytesOf(logs) <= knob.OverlapBytes.Of(overlapBytes)
 }
 
 // first returns the first entry that is being written, or 0, and what to wait for.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/ticks"
 )
 
@@ -68,7 +69,7 @@ func (q *queue) push(r *request) error {
 	}
 	q.waiting = append(q.waiting, r)
 	q.bytes += r.bytes
-	if n := len(q.waiting); n == 1 || n == q.want || q.returning == 1 || q.bytes >= wakeBytes {
+	if n := len(q.waiting); n == 1 || n == q.want || q.returning == 1 || q.bytes >= knob.WakeBytes.Of64(wakeBytes) {
 		q.signal()
 	}
 	q.returning = max(q.returning-1, 0)
@@ -93,7 +94,7 @@ func (q *queue) awaitReturning() {
 	for {
 		q.mu.Lock()
 		some, left := len(q.waiting) > 0, time.Until(q.returnBy)
-		ready := q.closed || q.urgent() || some && (q.returning == 0 || left <= 0 || q.bytes >= wakeBytes)
+		ready := q.closed || q.urgent() || some && (q.returning == 0 || left <= 0 || q.bytes >= knob.WakeBytes.Of64(wakeBytes))
 		q.mu.Unlock()
 		if ready {
 			return

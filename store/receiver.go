@@ -4,6 +4,8 @@ import (
 	"io"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/internal/planted"
 )
 
 // hashicorp/raft departs from three of the Raft paper's rules for a follower. The receiver enforces
@@ -88,7 +90,7 @@ func lastMatched(req *raft.AppendEntriesRequest) uint64 {
 
 // commitOnlyMatched enforces rule 1. It does not modify req, which its sender may share.
 func commitOnlyMatched(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
-	if req.LeaderCommitIndex <= lastMatched(req) {
+	if req.LeaderCommitIndex <= lastMatched(req) || planted.On(planted.UnmatchedCommitted) {
 		return req
 	}
 	limited := *req
@@ -100,7 +102,7 @@ func commitOnlyMatched(req *raft.AppendEntriesRequest) *raft.AppendEntriesReques
 // only the entries after the snapshot, and without a previous entry to check. The skipped entries
 // are committed, so they are the same in the log of every leader whose term the library accepts.
 func (rc *receiver) skipCompacted(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
-	if lastMatched(req) == 0 || req.Term <= rc.conflictTerm {
+	if lastMatched(req) == 0 || req.Term <= rc.conflictTerm || planted.On(planted.CompactedRefused) {
 		return req
 	}
 	snapshot := rc.snapshotInPlaceOf(req.PrevLogEntry)

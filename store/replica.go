@@ -13,9 +13,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/raftaccess"
 	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store/wal"
 )
@@ -134,7 +136,7 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 		o.Timeout = 300 * time.Millisecond
 	}
 	if o.CacheBytes == 0 {
-		o.CacheBytes = 4 << 20
+		o.CacheBytes = knob.LogCache.Of(4 << 20)
 	}
 	if err := o.Files.check(o.Logger); err != nil {
 		return nil, err
@@ -160,7 +162,7 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	c.LocalID = r.id
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = o.Timeout, o.Timeout, o.Timeout
 	c.CommitTimeout = min(50*time.Millisecond, o.Timeout/4)
-	c.MaxAppendEntries = entriesPerRequest
+	c.MaxAppendEntries = knob.EntriesPerRequest.Of(entriesPerRequest)
 	c.NotifyCh = r.notify
 	quiet := newRaftLog(o.Logger.Named("raft"), r.commits.address)
 	c.Logger = quiet
@@ -527,6 +529,9 @@ func (f gatedFSM) Apply(l *raft.Log) any {
 	if f.r.gap.Load() || !f.r.logs.await(l.Index, f.r.stop) {
 		f.r.gap.Store(true)
 		return ErrClosed
+	}
+	if d := f.r.opt.Disk; simulated.Supported && d != nil && d.host != nil {
+		d.host.Applied(f.r.opt.Group, l.Index, l.Term, l.Data)
 	}
 	answer := f.FSM.Apply(l)
 	f.r.begin.applied.Store(l.Index)

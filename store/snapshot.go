@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/ticks"
 )
 
@@ -249,7 +250,7 @@ func (sn *Snapshots) keepTrailing(bytes, count int64) {
 			entries /= 2
 		}
 	}
-	sn.replica.setTrailingLogs(uint64(entries))
+	sn.replica.setTrailingLogs(uint64(knob.TrailingEntries.Of64(entries)))
 }
 
 // groupSnapshot adapts a machine's snapshot to hashicorp/raft. It is never compressed, regardless

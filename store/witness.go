@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
 )
@@ -56,6 +57,7 @@ func OpenWitness(o WitnessOptions) (*Witness, error) {
 	if o.SnapshotBytes == 0 {
 		o.SnapshotBytes = defaultSnapshotBytes
 	}
+	o.SnapshotBytes = knob.SnapshotBytes.Of64(o.SnapshotBytes)
 	w := &Witness{opt: o, elected: make(chan struct{}, 1)}
 	o.Replica.FSM = witnessFSM{w}
 	o.Replica.OnLeader = func(context.Context, uint64) error {

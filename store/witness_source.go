@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/internal/knob"
 )
 
 // What a data node does for witnesses that fetch its snapshots. A file stays open from one part to the next, so that it can be
@@ -149,7 +151,7 @@ func (f *lent) part(store raft.SnapshotStore, id string, offset int64) ([]byte, 
 	if _, err := io.CopyN(io.Discard, f.r, offset-f.at); err != nil { // this process has been started since the last part
 		return nil, err
 	}
-	part := make([]byte, min(partBytes, f.size-offset))
+	part := make([]byte, min(knob.WitnessPart.Of64(partBytes), f.size-offset))
 	if _, err := io.ReadFull(f.r, part); err != nil {
 		return nil, err
 	}

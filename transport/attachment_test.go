@@ -50,7 +50,7 @@ func patterned(n int) string { return strings.Repeat("abcdefghijklm", n/13+1)[:n
 func TestAttachedReplies(t *testing.T) {
 	g, sizes := &attachingGroup{fakeGroup: newFakeGroup(fsm.Options{})}, &largeList{}
 	_, addr := startServer(t, Options{Router: plainRouter{g}, Sizes: sizes})
-	for _, size := range []int{pin.MinBytes, largeData - bulkOverhead, largeData, largeData + 99} {
+	for _, size := range []int{pin.MinBytes, largeData() - bulkOverhead, largeData(), largeData() + 99} {
 		c, value := dial(t, addr), patterned(size)
 		reply := bulkReply(value)
 		c.do(setRequest(value), "+OK\r\n")
@@ -130,8 +130,8 @@ func TestAttachmentOutputLimit(t *testing.T) {
 func TestAttachmentBudget(t *testing.T) {
 	g := &attachingGroup{fakeGroup: newFakeGroup(fsm.Options{})}
 	s, addr := startServer(t, Options{Router: plainRouter{g}})
-	s.Limits().LargeReplies.Store(3 * largeData)
-	c, slow, value := dial(t, addr), dial(t, addr), patterned(2*largeData)
+	s.Limits().LargeReplies.Store(int64(3 * largeData()))
+	c, slow, value := dial(t, addr), dial(t, addr), patterned(2*largeData())
 	slow.do(setRequest(value), "+OK\r\n")
 	for _, session := range s.sessions.all() {
 		if session.addr == slow.LocalAddr().String() {

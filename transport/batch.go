@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/security"
 )
@@ -81,7 +82,7 @@ func (b *batch) isSingleGet() bool {
 func (b *batch) full(lim *Limits) bool {
 	n := len(b.unit.Ops)
 	return int64(n) >= lim.UnitOps.Load() || int64(b.bytes) >= lim.UnitBytes.Load() ||
-		n*b.perOp >= unitReply
+		n*b.perOp >= knob.BatchReply.Of(unitReply)
 }
 
 // drop removes the first n operations, which have been answered.

@@ -6,7 +6,9 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/pin"
+	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/store"
 )
 
@@ -123,7 +125,7 @@ func (s *Session) flush() {
 		if written.IsZero() {
 			written = s.used
 		}
-		if len(b.unit.Ops) == 0 || len(s.out.Buf) < flushAt && s.large.charged == 0 && s.used.Sub(written) < partsTogether {
+		if len(b.unit.Ops) == 0 || len(s.out.Buf) < knob.FlushAt.Of(flushAt) && s.large.charged == 0 && s.used.Sub(written) < partsTogether {
 			continue
 		}
 		if written = s.used; !s.write() {
@@ -145,7 +147,7 @@ func (s *Session) runUnit() {
 	s.out.Errors = 0
 	s.report.nestedError = s.report.nestedError[:0]
 	b.unit.Reply, b.unit.Client, b.unit.Index, b.unit.Flushed = &s.out, s.id, 0, &s.flushed
-	b.unit.Room, b.unit.Ran = largeData, 0
+	b.unit.Room, b.unit.Ran = largeData(), 0
 	s.large.claimRoom(b, &s.out)
 	start := time.Now()
 	s.used = start
@@ -156,7 +158,7 @@ func (s *Session) runUnit() {
 	s.out.Discard = muted && !b.unit.Scripts() // a script's reply may ask for another run
 	for again := true; again; {
 		err = s.runMetered(mark)
-		large := b.unit.Missing > 0 || len(s.out.Buf)-mark > largeData
+		large := b.unit.Missing > 0 && !planted.On(planted.MeasuredReplySent) || len(s.out.Buf)-mark+b.unit.Missing > largeData()
 		again = err == nil && large && s.large.awaitRoom(&b.unit, &s.out, &s.buffer, mark)
 	}
 	if err == nil && s.out.Errors > 0 {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/knob"
 )
 
 // A request above 1 MiB is copied several times on its way through the log, and a reply stays in
@@ -17,9 +18,10 @@ import (
 // No session waits forever. The oldest share may always grow, which guarantees progress, and
 // clients that hold a share without transferring data are closed while others wait.
 
+// largeData returns the size above which a request or reply needs a share.
+func largeData() int { return knob.LargeData.Of(1 << 20) }
+
 const (
-	// largeData is the size above which a request or reply needs a share.
-	largeData = 1 << 20
 	// crowdedPatience is how long a client that holds a share may move less than leastMove while
 	// others wait.
 	crowdedPatience = 10 * time.Second

@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/internal/knob"
 )
 
 // Chunks start small, because most blocked clients send nothing.
@@ -35,7 +37,7 @@ func (q *inputQueue) full() bool {
 
 // grow adds a chunk of at most limit bytes.
 func (q *inputQueue) grow(limit int64) {
-	n := min(max(q.held.Load(), firstInputChunk), maxInputChunk, limit)
+	n := min(max(q.held.Load(), firstInputChunk), knob.InputChunk.Of64(maxInputChunk), limit)
 	q.chunks = append(q.chunks, make([]byte, 0, n))
 	q.held.Add(n)
 	q.total.Add(n)

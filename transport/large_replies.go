@@ -9,6 +9,8 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
+	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 )
 
@@ -38,8 +40,8 @@ func (lr *largeReplies) claimRoom(b *batch, out *resp.Writer) {
 	b.unit.Measure, b.unit.Missing = 0, 0
 	switch {
 	case b.unit.Waiter != nil || b.logged || b.triedScripts || out.Discard:
-	case b.perOp <= largeData || lr.charged > 0:
-		b.unit.Measure = largeData
+	case b.perOp <= largeData() || lr.charged > 0:
+		b.unit.Measure = largeData()
 	case lr.replies.take(int64(b.perOp), true):
 		lr.charged = int64(b.perOp)
 	}
@@ -51,7 +53,7 @@ func (lr *largeReplies) awaitRoom(u *fsm.Unit, out *resp.Writer, buffer *replyBu
 	n := int64(len(out.Buf) - mark + u.Missing)
 	measured := u.Missing > 0
 	u.Measure, u.Missing = 0, 0
-	if measured { // The next run writes all replies again.
+	if measured && !(planted.On(planted.MeasuredRepliesKept) && n <= lr.charged) { // The next run writes all replies again.
 		out.Buf, out.Errors = out.Buf[:mark], 0
 	}
 	if n <= lr.charged || out.Discard {
@@ -101,8 +103,8 @@ func (lr *largeReplies) writeLarge(conn net.Conn, v *vector, pending *atomic.Int
 	defer lr.replies.rested()
 	for written := 0; v.len() > 0; {
 		n := v.len()
-		if n > writePiece+writePiece/8 { // a short remainder is not worth another write
-			n = writePiece
+		if piece := knob.WritePiece.Of(writePiece); n > piece+piece/8 { // a short remainder is not worth another write
+			n = piece
 		}
 		if err := v.writeTo(conn, n); err != nil {
 			return err
@@ -111,7 +113,7 @@ func (lr *largeReplies) writeLarge(conn net.Conn, v *vector, pending *atomic.Int
 		lr.replies.progress(n)
 		lr.moved.Store(time.Now().UnixNano())
 		// Other sessions may be waiting; see package nonblock. Yielding after every chunk is slower.
-		if written += n; written >= largeData {
+		if written += n; written >= largeData() {
 			written = 0
 			runtime.Gosched()
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/security"
 )
 
@@ -230,14 +231,14 @@ func NewLimits() *Limits {
 	l.PubSubSoft.Store(8 << 20)
 	l.PubSubSoftSecs.Store(60)
 	l.ProtectedMode.Store(true)
-	l.UnitOps.Store(1024)
-	l.UnitBytes.Store(512 << 10)
+	l.UnitOps.Store(knob.BatchOps.Of64(1024))
+	l.UnitBytes.Store(knob.BatchBytes.Of64(512 << 10))
 	l.WriteStall.Store(300)
 	l.TotalInput.Store(4 << 30)
 	l.TotalOutput.Store(1 << 30)
 	l.QueuedInput.Store(1 << 30)
 	l.LargeRequests.Store(1 << 30)
-	l.LargeReplies.Store(256 << 20)
+	l.LargeReplies.Store(knob.LargeReplies.Of64(256 << 20))
 	l.UnauthenticatedQ.Store(1 << 20)
 	return l
 }

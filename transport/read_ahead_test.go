@@ -68,7 +68,7 @@ func echoes(n, size int) (requests, replies string) {
 func TestPipelineSentBeforeReading(t *testing.T) {
 	s := newSecureServer(t, certs.Policy{AuthClients: "no"}, false)
 	small, smallReplies := echoes(20_000, 100)
-	large, largeReplies := echoes(3, largeData+1)
+	large, largeReplies := echoes(3, largeData()+1)
 	value := "$50000\r\n" + strings.Repeat("v", 50_000) + "\r\n"
 	for name, p := range map[string]struct{ requests, replies string }{
 		"small commands": {small, smallReplies},

@@ -106,7 +106,7 @@ func (in *input) grow(limit, totalLimit int64) error {
 	if totalLimit > 0 && !rested && in.total.Load()+size-int64(cap(in.buf)) > totalLimit {
 		return errTotalInput
 	}
-	if size > largeData && size > in.large && in.share.Budget != nil {
+	if size > int64(largeData()) && size > in.large && in.share.Budget != nil {
 		// For the whole argument, as far as it is known: of many that have half of it nobody could go on.
 		all := max(size, min(in.frame.wants(), limit+1))
 		if !in.share.take(all-in.large, !in.hurry) {
@@ -121,7 +121,7 @@ func (in *input) grow(limit, totalLimit int64) error {
 
 // resize moves what has arrived into a new buffer.
 func (in *input) resize(size int) {
-	if in.large > 0 && size <= largeData {
+	if in.large > 0 && size <= largeData() {
 		in.giveBack()
 	}
 	in.total.Add(int64(size - cap(in.buf)))

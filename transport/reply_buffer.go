@@ -28,7 +28,7 @@ func (r *replyBuffer) grow(buf []byte, need int) []byte {
 	}
 	// A batch of reads stops just beyond largeData. Allocating more in advance would bypass the
 	// budget.
-	size := max(need, min(max(r.expected+bulkOverhead, 2*len(buf)), largeData+1))
+	size := max(need, min(max(r.expected+bulkOverhead, 2*len(buf)), largeData()+1))
 	if !r.meter.Cover(size, budget.Repeatable) {
 		return buf
 	}

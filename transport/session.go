@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/headroom"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/store/fault"
 )
@@ -264,7 +265,7 @@ func (s *Session) more(left *int) bool {
 		return false
 	}
 	s.flush() // the batch's arguments point into the input buffer
-	if n := len(s.out.Buf); n == 0 || n >= flushAt {
+	if n := len(s.out.Buf); n == 0 || n >= knob.FlushAt.Of(flushAt) {
 		return false
 	}
 	s.in.hurry = true
@@ -305,7 +306,7 @@ func (s *Session) round() bool {
 		if s.killed.Load() {
 			return false
 		}
-		if len(s.out.Buf) >= flushAt && !s.write() {
+		if len(s.out.Buf) >= knob.FlushAt.Of(flushAt) && !s.write() {
 			return false
 		}
 		if s.srv.closing.Load() || s.retired.Load() {
@@ -335,7 +336,7 @@ func (s *Session) write() bool {
 	if n == 0 {
 		return true
 	}
-	if n > largeData || s.large.charged > 0 {
+	if n > largeData() || s.large.charged > 0 {
 		s.large.charge(int64(n))
 		defer s.large.charge(0)
 		s.srv.largeSeen.Store(true)
@@ -372,7 +373,7 @@ func (s *Session) transmitParts(head, value, tail []byte) bool {
 	s.srv.outputBytes.Add(n)
 	s.writing.Store(time.Now().UnixNano())
 	var err error
-	if n <= largeData && n == int64(len(tail)) {
+	if n <= int64(largeData()) && n == int64(len(tail)) {
 		_, err = s.conn.Write(tail)
 	} else {
 		err = s.writeVector(head, value, tail)

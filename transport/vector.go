@@ -39,7 +39,7 @@ func (s *Session) writeVector(head, value, tail []byte) error {
 	v := s.vector
 	v.parts = [...][]byte{head, value, tail}
 	defer func() { *v = vector{} }() // do not keep the buffers alive
-	if v.len() > largeData {
+	if v.len() > largeData() {
 		return s.large.writeLarge(s.conn, v, &s.pending)
 	}
 	return v.writeTo(s.conn, v.len())

@@ -231,3 +231,13 @@ const (
 	HomeBeginsAtOnce     Bug = "keys get a home that doesn't wait for the others"          // 27
 	RestoredWritesAtOnce Bug = "a restored region writes before it has its own writes back"
 )
+
+// Faults of earlier releases, which the random searches must find without a scenario.
+const (
+	UnmatchedCommitted  Bug = "a follower commits entries that the request has not matched"
+	CompactedRefused    Bug = "a follower refuses requests that start inside its snapshot"
+	ReadLockWritten     Bug = "a script writes a key that is locked only for reading"
+	OnceOnOneShard      Bug = "ONCE runs a command for all shards on one of them"
+	MeasuredRepliesKept Bug = "the replies of a measured read stay in the buffer when it runs again"
+	MeasuredReplySent   Bug = "a reply that was only measured is sent to the client"
+)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
@@ -29,8 +30,8 @@ type invalidationStream struct {
 	size    int    // of recent
 	from    uint64 // recent has all that has come since
 	renewed time.Time
-	state   streamState // of keepSubscribed
-	begin   sync.Mutex  // held while a node is asked to announce its changes; before mu
+	state   streamState     // of keepSubscribed
+	begin   simulated.Mutex // held while a node is asked to announce its changes; before mu
 }
 
 type recentChange struct {

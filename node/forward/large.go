@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/headroom"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
@@ -42,7 +43,8 @@ type keptReplies struct {
 
 // keepRest leaves a piece of an answer's replies in it and keeps all of them for the node that asked, if they are long.
 func (s *serving) keepRest(node string, a *answer, b *budget.Budget) error {
-	if len(a.replies) <= replyPiece {
+	piece := knob.ReplyPiece.Of(replyPiece)
+	if len(a.replies) <= piece {
 		return nil
 	}
 	l := &s.large
@@ -59,7 +61,7 @@ func (s *serving) keepRest(node string, a *answer, b *budget.Budget) error {
 	l.kept[of] = keptReplies{a.replies, b.NewMeter(budget.Granted)}
 	l.kept[of].meter.Hold(cap(a.replies))
 	l.size += len(a.replies)
-	a.number, a.rest, a.replies = l.next, uint64(len(a.replies)-replyPiece), a.replies[:replyPiece]
+	a.number, a.rest, a.replies = l.next, uint64(len(a.replies)-piece), a.replies[:piece]
 	time.AfterFunc(keepFor, func() { l.forget(of) })
 	return nil
 }
@@ -101,11 +103,12 @@ func (f *Group) serveRest(_ context.Context, from string, req []byte) ([]byte, e
 	if offset >= uint64(len(b)) {
 		return nil, errors.New("this reply is no longer available")
 	}
-	if b = b[offset:]; len(b) <= replyPiece {
+	piece := knob.ReplyPiece.Of(replyPiece)
+	if b = b[offset:]; len(b) <= piece {
 		l.forget(of)
 		return b, nil
 	}
-	return b[:replyPiece], nil
+	return b[:piece], nil
 }
 
 // fetchRest returns all of an answer's replies, of which it has the first piece.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -27,7 +29,9 @@ func (s *Shards) scriptAgain(m *slots.Map, u *fsm.Unit, i int, reply []byte) {
 	}
 	one := *u
 	one.Ops, one.Waiter, one.Held = u.Ops[i:i+1:i+1], nil, 0
-	one.Measure = 0 // The session would not learn that this reply is incomplete.
+	if !planted.On(planted.MeasuredReplySent) {
+		one.Measure = 0 // The session would not learn that this reply is incomplete.
+	}
 	reply, err := s.untilItRuns(&one, reply)
 	if one.Index > 0 {
 		u.Index = one.Index
@@ -51,7 +55,7 @@ func (s *Shards) untilItRuns(one *fsm.Unit, reply []byte) ([]byte, error) {
 		switch w := fsm.WantsOf(reply); {
 		case w.Queries() != nil:
 			return reply, nil // for the session
-		case w != nil && (len(w.Questions) > 0 || turn >= freeTurns):
+		case w != nil && (len(w.Questions) > 0 || turn >= knob.FreeTurns.Of(freeTurns)):
 			return s.whileHeld(one, w)
 		case w != nil:
 			s.learnKeys(op, w.Keys)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots"
@@ -301,7 +302,7 @@ func (s *Shards) join(u *fsm.Unit, portions []*portion, writes bool) error {
 			n := resp.Len(rest) // 0 for a command that waits
 			replies[step], rest = rest[:n:n], rest[n:]
 		}
-		if p.unit.Missing > 0 {
+		if p.unit.Missing > 0 && !planted.On(planted.MeasuredReplySent) {
 			u.Missing += len(rest) // An incomplete reply, which the next run needs memory for.
 		}
 		if p.unit.Index > 0 {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/planted"
 )
 
 // A transaction under ONCE is one command, whose effect and reply are stored by one log entry. A
@@ -13,7 +14,7 @@ import (
 // wrappedBroadcast returns a command for all shards that op wraps, or nil. SCRIPT LOAD does not
 // count, because the other shards fetch a script when they need it.
 func wrappedBroadcast(op *fsm.Op) *fsm.Op {
-	if op.Cmd == nil || !fsm.Wraps(op.Cmd) {
+	if op.Cmd == nil || !fsm.Wraps(op.Cmd) || planted.On(planted.OnceOnOneShard) {
 		return nil
 	}
 	inner, _ := op.Wrapped()

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -82,7 +83,7 @@ func (p *chunkedMessages) drop(node string) {
 
 // seal returns an answer to a node, or the first piece of it.
 func (p *chunkedMessages) seal(to string, answer []byte) ([]byte, error) {
-	if len(answer) <= pieceBytes {
+	if len(answer) <= knob.TransferPiece.Of(pieceBytes) {
 		return append([]byte{answerWhole}, answer...), nil
 	}
 	number := p.number()
@@ -91,7 +92,7 @@ func (p *chunkedMessages) seal(to string, answer []byte) ([]byte, error) {
 		return nil, store.ErrOverloaded
 	}
 	head := appendNumber(appendNumber([]byte{answerChunked}, number), uint64(len(answer)))
-	return append(head, answer[:pieceBytes]...), nil
+	return append(head, answer[:knob.TransferPiece.Of(pieceBytes)]...), nil
 }
 
 // fetchChunks returns all of an answer that began with b.
@@ -120,13 +121,13 @@ const (
 
 // wrap returns a request as it is sent. A long one is brought to the node beforehand.
 func (l *Coordinator) wrap(to *slots.Node, req []byte) ([]byte, error) {
-	if len(req) <= pieceBytes {
+	if len(req) <= knob.TransferPiece.Of(pieceBytes) {
 		return append([]byte{requestWhole}, req...), nil
 	}
 	number := l.chunked.number()
-	for at := 0; at < len(req); at += pieceBytes {
+	for at := 0; at < len(req); at += knob.TransferPiece.Of(pieceBytes) {
 		head := appendNumber(appendNumber([]byte{chunkBring}, number), uint64(len(req)))
-		if _, err := l.callPlain(to, svcChunk, append(appendNumber(head, uint64(at)), req[at:min(at+pieceBytes, len(req))]...)); err != nil {
+		if _, err := l.callPlain(to, svcChunk, append(appendNumber(head, uint64(at)), req[at:min(at+knob.TransferPiece.Of(pieceBytes), len(req))]...)); err != nil {
 			return nil, err
 		}
 	}
@@ -172,11 +173,11 @@ func (l *Coordinator) serveChunk(_ context.Context, from string, r *reader) ([]b
 	if at >= uint64(len(b)) {
 		return nil, errMalformed // it isn't kept any more
 	}
-	if b = b[at:]; len(b) <= pieceBytes {
+	if b = b[at:]; len(b) <= knob.TransferPiece.Of(pieceBytes) {
 		p.take(of)
 		return b, nil
 	}
-	return b[:pieceBytes], nil
+	return b[:knob.TransferPiece.Of(pieceBytes)], nil
 }
 
 // add adds a piece to a request that another node brings.

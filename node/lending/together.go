@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
@@ -190,7 +192,7 @@ func (c *crowd) ledBy(m *member) *batch {
 
 // join has a transaction go with a batch, if it can.
 func (c *crowd) join(b *batch, m *member) bool {
-	if m.alone || b.members[0].alone || len(b.members) == mostTogether || b.keys+keysIn(m.parts) > mostTogetherKeys || b.bytes+m.bytes > mostTogetherBytes {
+	if m.alone || b.members[0].alone || len(b.members) == mostTogether || b.keys+keysIn(m.parts) > mostTogetherKeys || b.bytes+m.bytes > knob.TogetherBytes.Of(mostTogetherBytes) {
 		return false
 	}
 	home := b.home.or(m.home)
@@ -309,7 +311,7 @@ func keysOfAll(units []*fsm.Unit) []fsm.NeededKey {
 	}
 	for i := range all {
 		all[i].NoValue = all[i].NoValue && !scripts // which may look at keys that others name
-		all[i].Writes = all[i].Writes || writesAny
+		all[i].Writes = all[i].Writes || writesAny && !planted.On(planted.ReadLockWritten)
 	}
 	return all
 }

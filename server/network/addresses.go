@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/slots"
 )
@@ -199,6 +200,9 @@ func NameNode(o *node.Options, cfg *config.Config, log hclog.Logger) error {
 	o.HostFor = func(other string) string { return ownHost(cfg.Current(), []string{other}) }
 	o.Endpoint = func() string { return cfg.Current().Announce.Endpoint }
 	o.Network = peerNetwork{addrs: listenAddrs(s, port), source: func() string { return cfg.Current().BindSourceAddr }}
+	if host := simulated.At(s.DataPath()); host != nil {
+		o.Network = host
+	}
 	warnUnreachable(s, log)
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/node"
 )
 
@@ -30,7 +31,7 @@ const peerPortFile = "peer-port"
 // MovePeerPort has a node that NameNode has named take a port that is free. fixed: the configuration names it.
 func MovePeerPort(o *node.Options, cfg *config.Config, fixed bool, log hclog.Logger) {
 	s, usual := cfg.Current(), o.Self.PeerPort
-	if fixed {
+	if fixed || simulated.At(o.Dir) != nil {
 		return
 	}
 	taken := func(port int) bool {

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/transport"
 )
 
@@ -18,7 +19,8 @@ import (
 // serve them, and the TCP ones can move while the server runs.
 type Listeners struct {
 	log             hclog.Logger
-	local, operator net.Listener // those of unixsocket and quorate-operator-socket, nil if there are none
+	host            simulated.Host // nil on a real machine
+	local, operator net.Listener   // those of unixsocket and quorate-operator-socket, nil if there are none
 
 	mu    sync.Mutex
 	tcp   map[place]net.Listener
@@ -49,7 +51,7 @@ func places(s *config.Settings) (all []place) {
 
 // OpenListeners opens all addresses and the Unix sockets, or nothing. secure says what clients meet there.
 func OpenListeners(s *config.Settings, secure *TLS, log hclog.Logger) (*Listeners, error) {
-	l := &Listeners{log: log, tls: secure.ToClients, either: secure.ToPort, tcp: map[place]net.Listener{}}
+	l := &Listeners{log: log, host: simulated.At(s.DataPath()), tls: secure.ToClients, either: secure.ToPort, tcp: map[place]net.Listener{}}
 	if _, err := l.add(places(s)); err != nil {
 		return nil, err
 	}
@@ -83,7 +85,7 @@ func (l *Listeners) add(wanted []place) (added []place, err error) {
 			continue
 		}
 		addr := strings.TrimPrefix(a.addr, "-")
-		opened, err := net.Listen(networkOf(addr), addr)
+		opened, err := l.listen(addr)
 		switch {
 		case err == nil:
 			l.tcp[a] = opened
@@ -94,6 +96,13 @@ func (l *Listeners) add(wanted []place) (added []place, err error) {
 		}
 	}
 	return added, nil
+}
+
+func (l *Listeners) listen(addr string) (net.Listener, error) {
+	if l.host != nil {
+		return l.host.Listen(addr)
+	}
+	return net.Listen(networkOf(addr), addr)
 }
 
 func (l *Listeners) drop(leaving []place) {

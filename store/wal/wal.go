@@ -11,7 +11,9 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/internal/ticks"
 	"github.com/quorate/quorate/store/fault"
 )
@@ -107,10 +109,13 @@ var (
 // Open opens or creates the log in dir.
 func Open(dir string, o Options) (*WAL, error) {
 	if o.SegmentBytes == 0 {
-		o.SegmentBytes = fault.SegmentBytes(32 << 20)
+		o.SegmentBytes = aligned(knob.SegmentBytes.Of64(fault.SegmentBytes(32 << 20)))
 	}
 	if o.fs == nil {
 		o.fs = osFiles{}
+		if host := simulated.At(dir); host != nil {
+			o.fs = simulatedFiles{host: host}
+		}
 	}
 	if o.spares == 0 {
 		o.spares = minSpares

@@ -206,4 +206,11 @@ var bugs = []entry{
 	{planted.QueryMissesSlots, []tests{sim("TestQueryDuringMigration")}},
 	{planted.QueryMixesSchemas, []tests{sim("TestQueryUsesCurrentDefinition")}},
 	{planted.QueriesNotIsolated, []tests{sim("TestQueriesIsolated")}},
+
+	{planted.UnmatchedCommitted, []tests{{"store", "TestFollowerAgainstModel"}}},
+	{planted.CompactedRefused, []tests{{"store", "TestDeposedLeaderCatchesUp"}}},
+	{planted.ReadLockWritten, []tests{{"node/lending", "TestScriptsLockForWriting"}}},
+	{planted.OnceOnOneShard, []tests{{"test/e2e/plain", "TestOnceWithCommandsForAllShards"}}},
+	{planted.MeasuredRepliesKept, []tests{{"test/e2e/plain", "TestPipelineWithLargeReplies"}}},
+	{planted.MeasuredReplySent, []tests{{"test/e2e/plain", "TestLargeRepliesAcrossShards"}}},
 }

@@ -28,7 +28,12 @@ func Dial(ctx context.Context, addr string, timeout time.Duration) (*Conn, error
 	if err != nil {
 		return nil, err
 	}
-	return &Conn{Conn: c, br: bufio.NewReaderSize(c, 32<<10), timeout: timeout}, nil
+	return NewConn(c, timeout), nil
+}
+
+// NewConn is like Dial for a connection that is already open.
+func NewConn(c net.Conn, timeout time.Duration) *Conn {
+	return &Conn{Conn: c, br: bufio.NewReaderSize(c, 32<<10), timeout: timeout}
 }
 
 // Send buffers one command; Flush puts it on the wire.

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/internal/knob"
 )
 
 // call is one request that waits for its answer. Until send and after the answer
@@ -133,7 +135,7 @@ func (q *request) bulk() bulkFrame {
 	total := 0
 	each(func(b []byte) {
 		total += len(b)
-		if len(b) < directSize {
+		if len(b) < knob.DirectBytes.Of(directSize) {
 			copied += len(b)
 		}
 	})
@@ -145,7 +147,7 @@ func (q *request) bulk() bulkFrame {
 	buf = append(make([]byte, 0, len(buf)+copied), buf...)
 	from := 0
 	each(func(b []byte) {
-		if len(b) < directSize {
+		if len(b) < knob.DirectBytes.Of(directSize) {
 			buf = append(buf, b...)
 			return
 		}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/slots"
 )
 
@@ -184,7 +186,9 @@ func (g *GroupTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 	for {
 		part.Entries = rest[:n]
 		// Followers of releases up to 0.7.0 would commit entries that this part has not matched.
-		part.LeaderCommitIndex = min(args.LeaderCommitIndex, rest[n-1].Index)
+		if !planted.On(planted.UnmatchedCommitted) {
+			part.LeaderCommitIndex = min(args.LeaderCommitIndex, rest[n-1].Index)
+		}
 		if err := g.appendOnce(id, target, &part, resp); err != nil {
 			return err
 		}
@@ -207,7 +211,7 @@ func (g *GroupTransport) StartAppend(id raft.ServerID, target raft.ServerAddress
 	}
 	q := request{kind: kindGroup, ordered: true, group: g.numberOf(id), rpc: rpcAppendEntries, append: args}
 	c, size := g.connection(id, target), q.bytes()
-	if c == nil || c.node != slots.NodeOf(string(id)) || size > g.m.opts.MaxBatch || size >= largeRequest {
+	if c == nil || c.node != slots.NodeOf(string(id)) || size > g.m.opts.MaxBatch || size >= knob.LargeRequest.Of(largeRequest) {
 		return nil
 	}
 	k := g.m.newCall(g.m.opts.AppendTimeout + time.Duration(size)*perByte)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/internal/knob"
 )
 
 // incoming is an accepted connection. Its reader answers heartbeats and inline
@@ -229,7 +231,7 @@ func (s *incoming) answer(id uint64, body []byte, flush bool) {
 	if !s.roomLocked(len(body)) {
 		return
 	}
-	if len(body) < bulkSize {
+	if len(body) < knob.BulkFrame.Of(bulkSize) {
 		start := len(s.small)
 		s.small = beginFrame(s.small, kindOK, id)
 		s.small = append(s.small, body...)

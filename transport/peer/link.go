@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/nonblock"
 	"github.com/quorate/quorate/internal/retry"
 )
@@ -58,7 +59,7 @@ func (m *Mux) link(addr string) *link { return m.linkFor(addr, 0) }
 // linkFor returns the way to an address for a request of a size.
 func (m *Mux) linkFor(addr string, size int) *link {
 	key := addr
-	if size >= largeRequest {
+	if size >= knob.LargeRequest.Of(largeRequest) {
 		key = "large " + addr
 	}
 	m.mu.Lock()

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"time"
+
+	"github.com/quorate/quorate/internal/knob"
 )
 
 // outgoing is a dialled connection: it numbers requests, keeps the calls that
@@ -67,7 +69,7 @@ func (c *outgoing) send(k *call, q *request) error {
 		return notDelivered(ErrTooLarge)
 	}
 	var bulk bulkFrame
-	if size >= bulkSize {
+	if size >= knob.BulkFrame.Of(bulkSize) {
 		bulk = q.bulk()
 	}
 	cluster := ""

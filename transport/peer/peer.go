@@ -33,6 +33,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/quorate/quorate/internal/knob"
 )
 
 // Network opens and accepts byte streams. It is passed in so that a simulation
@@ -210,6 +212,6 @@ func (o Options) withDefaults() (Options, error) {
 	if o.MaxFrame < 64<<10 || o.MaxFrame > 1<<30 {
 		return o, fmt.Errorf("peer: frame limit %d is not between 64 KiB and 1 GiB", o.MaxFrame)
 	}
-	o.MaxBatch = min(o.MaxBatch, o.MaxFrame/2)
+	o.MaxBatch = min(knob.AppendBatch.Of(o.MaxBatch), o.MaxFrame/2)
 	return o, nil
 }

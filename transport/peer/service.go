@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"math"
 	"time"
+
+	"github.com/quorate/quorate/internal/knob"
 )
 
 // Handler serves a request of the node from (by its own account). req belongs to
@@ -161,7 +163,7 @@ func (s *incoming) handleService(f frame) error {
 // runInline runs a handler on the reader's goroutine, with a buffer of the reader.
 func (s *incoming) runInline(id uint64, h InlineHandler, req []byte) {
 	resp := h(s.node, req, s.scratch[:0])
-	if len(resp) >= bulkSize {
+	if len(resp) >= knob.BulkFrame.Of(bulkSize) {
 		s.scratch = nil // answer keeps referring to it
 	} else {
 		s.scratch = resp
@@ -197,7 +199,7 @@ func (s *incoming) run(id uint64, h Handler, req []byte, limit uint32) {
 	cluster := s.cluster // Only the reader may access the field.
 	begun := s.m.spawn(func() {
 		resp, err := s.callGuarded(ctx, h, req)
-		if err == nil && len(resp) >= bulkSize {
+		if err == nil && len(resp) >= knob.BulkFrame.Of(bulkSize) {
 			if err = s.awaitRoom(ctx); err == nil {
 				defer func() { <-s.answering }()
 			}

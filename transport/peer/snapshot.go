@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/slots"
 )
 
@@ -129,7 +130,7 @@ func (s *sender) send(group uint32, args *raft.InstallSnapshotRequest, data io.R
 	if err := s.write(head); err != nil {
 		return err
 	}
-	buf := make([]byte, chunkFrame)
+	buf := make([]byte, knob.SnapshotChunk.Of(chunkFrame))
 	var total int64
 	for seq := uint64(1); ; seq++ {
 		n, err := io.ReadFull(data, buf[chunkHead:])

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -30,7 +31,7 @@ type Replicas struct {
 
 	// mu guards the fields in this block. It is held while a replica's files are opened, which
 	// serializes that.
-	mu      sync.Mutex
+	mu      simulated.Mutex
 	groups  map[uint32]*store.Group // The open shards.
 	busy    map[uint32]bool         // Groups whose replica is being opened or deleted.
 	resting bool                    // No replica may open, because the identity is changing.

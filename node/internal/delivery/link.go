@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/transport/peer"
 )
@@ -68,7 +69,7 @@ func (l *link) discard() {
 // take removes the next batch from the queue.
 func (l *link) take() (messages []byte) {
 	r := wire.Reader{Rest: l.queue}
-	for len(r.Rest) > 0 && len(l.queue)-len(r.Rest) < batchBytes {
+	for len(r.Rest) > 0 && len(l.queue)-len(r.Rest) < knob.DeliveryBatch.Of(batchBytes) {
 		r.Bytes()
 		l.taken++
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
@@ -139,7 +140,7 @@ func purge(ctx context.Context, g *store.Group, set *fsm.SlotSet) error {
 	for ctx.Err() == nil {
 		left := 0
 		g.View(func(m *fsm.Machine) { left = m.Transfer.KeysIn(set) })
-		steps := fsm.Purge(set, purgeAtOnce)
+		steps := fsm.Purge(set, knob.PurgeKeys.Of(purgeAtOnce))
 		if left == 0 || len(steps) == 0 {
 			return nil
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/nodeerr"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
@@ -325,7 +326,7 @@ func (s *migrationStep) copy(ctx context.Context) error {
 				return err
 			}
 		}
-		if dirty <= fewKeys && s.bytes-bytes <= fewBytes {
+		if dirty <= knob.HandoverKeys.Of(fewKeys) && s.bytes-bytes <= fewBytes {
 			return nil
 		}
 	}
@@ -374,7 +375,7 @@ func (s *migrationStep) send(ctx context.Context, next func([]byte, int) ([]byte
 	b := appendIntoHead(s.buffer[:0], s.to, s.ticket, s.pieces+1)
 	head, keys := len(b), 0
 	s.g.View(func(m *fsm.Machine) {
-		b, keys, more, err = next(b, head+pieceBytes)
+		b, keys, more, err = next(b, head+knob.MigrationChunk.Of(pieceBytes))
 		if !planted.On(planted.MovedKeyComesBack) {
 			binary.BigEndian.PutUint64(b[intoTime:], uint64(m.Now()))
 		}

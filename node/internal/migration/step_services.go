@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/resp"
@@ -77,7 +78,7 @@ func (mvs *Moves) serveTake(ctx context.Context, _ string, req []byte) ([]byte, 
 			// If nothing was deleted, this request is late and new keys are arriving.
 			return nil, nil
 		}
-		if err := proposeAll(g, []fsm.Op{fsm.Clear(r.Ticket, purgeAtOnce)}); err != nil {
+		if err := proposeAll(g, []fsm.Op{fsm.Clear(r.Ticket, knob.PurgeKeys.Of(purgeAtOnce))}); err != nil {
 			return nil, err
 		}
 	}

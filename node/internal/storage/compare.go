@@ -176,6 +176,7 @@ func (rp *Repair) compare(ctx context.Context, g *store.Group) error {
 		return nil
 	}
 	rp.comparing.differed.Add(1)
+	rp.tellSimulation(g)
 	if !decided {
 		rp.n.Log.Error("the replicas of a shard differ, and no majority agrees: "+
 			"compare their data, and wipe the node whose data is wrong", "group", g.ID(), "digests", fmt.Sprint(sums))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/store"
 )
@@ -42,9 +43,17 @@ type refusal struct {
 	Here   uint64 `json:"here"`   // The digest of the replica's own state at that entry.
 }
 
+// tellSimulation makes a simulated run fail, because the repair would hide the cause.
+func (rp *Repair) tellSimulation(g *store.Group) {
+	if host := simulated.At(rp.n.Options.Dir); host != nil {
+		host.Diverged(g.ID())
+	}
+}
+
 // HandleDivergence is called when an entry shows that the local replica differs from its proposer.
 func (rp *Repair) HandleDivergence(g *store.Group, e *fsm.DivergedError) {
 	rp.n.Log.Error("this node's replica of a shard has diverged from the replica that proposed an entry", "group", g.ID(), "error", e)
+	rp.tellSimulation(g)
 	r := &refusal{e.Index, e.Origin, e.Here}
 	rp.refusals.Store(g.ID(), r)
 	defer rp.refusals.CompareAndDelete(g.ID(), r)

@@ -1,0 +1,168 @@
+// Package knob lets tests lower internal limits, so that small inputs take the paths of large ones.
+//
+// A build with the tag "hooks" reads the variable QUORATE_KNOBS once, at startup. In an ordinary
+// build, [Knob.Of] returns its argument, which the compiler folds into a constant.
+//
+// The limits could instead be options that each constructor passes down. But they would then be part
+// of exported types, and nothing would keep a value equal on all nodes and across restarts. The
+// environment does, and each production value stays next to the comment that explains it.
+package knob
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Env is the variable that holds the settings, as a list of name=value separated by commas.
+const Env = "QUORATE_KNOBS"
+
+// Knob identifies a size or count at which the code takes another path.
+type Knob uint8
+
+// The knobs. To find what one controls, search for its name.
+const (
+	LargeData Knob = iota
+	BatchOps
+	BatchBytes
+	BatchReply
+	FlushAt
+	WritePiece
+	InputChunk
+	LargeReplies
+	Unmetered
+	PinnedString
+
+	EntryBytes
+	EntriesInFlight
+	BytesInFlight
+	EntriesPerRequest
+	OverlapBytes
+	BeginBytes
+	GatheredEntry
+	WakeBytes
+	GuardedBytes
+	LogCache
+	SnapshotBytes
+	TrailingEntries
+	SegmentBytes
+	LastEntries
+	ExpirePerEntry
+	WitnessPart
+
+	AppendBatch
+	LargeRequest
+	BulkFrame
+	DirectBytes
+	SnapshotChunk
+	ReplyPiece
+	FreeTurns
+	DeliveryBatch
+
+	TransferPiece
+	LargeValue
+	TogetherBytes
+	WriteBackBytes
+	MigrationChunk
+	HandoverKeys
+	PurgeKeys
+	RegionAnswer
+	RegionStage
+	HeldEvents
+
+	count
+)
+
+// Range is the name of a knob, and the bounds within which tests set it.
+type Range struct {
+	Name        string
+	Least, Most int
+}
+
+// Ranges is indexed by Knob.
+var Ranges = [count]Range{
+	LargeData:    {"large-data", 64, 4096},
+	BatchOps:     {"batch-ops", 1, 8},
+	BatchBytes:   {"batch-bytes", 32, 4096},
+	BatchReply:   {"batch-reply", 64, 4096},
+	FlushAt:      {"flush-at", 16, 4096},
+	WritePiece:   {"write-piece", 16, 1024},
+	InputChunk:   {"input-chunk", 16, 1024},
+	LargeReplies: {"large-replies", 256, 8192},
+	Unmetered:    {"unmetered", 16, 1024},
+	PinnedString: {"pinned-string", 2049, 2304}, // It must exceed slab.Max.
+
+	EntryBytes:        {"entry-bytes", 64, 4096},
+	EntriesInFlight:   {"entries-in-flight", 1, 8},
+	BytesInFlight:     {"bytes-in-flight", 128, 8192},
+	EntriesPerRequest: {"entries-per-request", 1, 16},
+	OverlapBytes:      {"overlap-bytes", 128, 4096},
+	BeginBytes:        {"begin-bytes", 64, 2048},
+	GatheredEntry:     {"gathered-entry", 64, 4096},
+	WakeBytes:         {"wake-bytes", 64, 4096},
+	GuardedBytes:      {"guarded-bytes", 64, 4096},
+	LogCache:          {"log-cache", 256, 16384},
+	SnapshotBytes:     {"snapshot-bytes", 2048, 65536},
+	TrailingEntries:   {"trailing-entries", 1, 16},
+	SegmentBytes:      {"segment-bytes", 8192, 262144},
+	LastEntries:       {"last-entries", 1024, 16384},
+	ExpirePerEntry:    {"expire-per-entry", 1, 4},
+	WitnessPart:       {"witness-part", 256, 8192},
+
+	AppendBatch:   {"append-batch", 64, 4096},
+	LargeRequest:  {"large-request", 256, 8192},
+	BulkFrame:     {"bulk-frame", 128, 2048},
+	DirectBytes:   {"direct-bytes", 32, 1024},
+	SnapshotChunk: {"snapshot-chunk", 128, 8192},
+	ReplyPiece:    {"reply-piece", 32, 2048},
+	FreeTurns:     {"free-turns", 1, 3},
+	DeliveryBatch: {"delivery-batch", 32, 1024},
+
+	TransferPiece:  {"transfer-piece", 64, 2048},
+	LargeValue:     {"large-value", 64, 1024},
+	TogetherBytes:  {"together-bytes", 64, 2048},
+	WriteBackBytes: {"write-back-bytes", 64, 2048},
+	MigrationChunk: {"migration-chunk", 64, 4096},
+	HandoverKeys:   {"handover-keys", 1, 4},
+	PurgeKeys:      {"purge-keys", 2, 32},
+	RegionAnswer:   {"region-answer", 1024, 16384},
+	RegionStage:    {"region-stage", 128, 4096},
+	HeldEvents:     {"held-events", 64, 1024},
+}
+
+// values holds a value for each knob, or 0 for the production value.
+type values [count]int
+
+// parse reads the value of Env.
+func parse(text string) (v values, err error) {
+	for setting := range strings.FieldsFuncSeq(text, func(c rune) bool { return c == ',' }) {
+		name, number, _ := strings.Cut(setting, "=")
+		k := slices.IndexFunc(Ranges[:], func(r Range) bool { return r.Name == name })
+		if k < 0 {
+			return v, fmt.Errorf("%s: unknown knob %q", Env, name)
+		}
+		if v[k], err = strconv.Atoi(number); err != nil || v[k] < Ranges[k].Least {
+			return v, fmt.Errorf("%s: invalid setting %q: expected a number of at least %d", Env, setting, Ranges[k].Least)
+		}
+	}
+	return v, nil
+}
+
+// Draw returns random settings for Env. A fifth of the results are empty, and the others lower some
+// or nearly all knobs. intN returns a random number below its argument.
+func Draw(intN func(int) int) (settings []string) {
+	percent := []int{0, 30, 60, 60, 90}[intN(5)]
+	for _, r := range Ranges {
+		// Choosing the magnitude first makes small values as likely as large ones.
+		bound := r.Most
+		for bound/2 >= r.Least && intN(3) > 0 {
+			bound /= 2
+		}
+		least := max(r.Least, bound/2)
+		if value := least + intN(bound-least+1); intN(100) < percent {
+			settings = append(settings, r.Name+"="+strconv.Itoa(value))
+		}
+	}
+	return settings
+}

@@ -1,0 +1,9 @@
+//go:build !hooks
+
+package knob
+
+// Of returns the value of the limit, which in this build is always its production value.
+func (Knob) Of(production int) int { return production }
+
+// Of64 is Of for an int64.
+func (Knob) Of64(production int64) int64 { return production }

@@ -1,0 +1,29 @@
+//go:build hooks
+
+package knob
+
+import "os"
+
+var chosen = func() values {
+	v, err := parse(os.Getenv(Env))
+	if err != nil {
+		panic(err)
+	}
+	return v
+}()
+
+// Of returns the value of the limit, which is never above its production value.
+func (k Knob) Of(production int) int {
+	if v := chosen[k]; v != 0 {
+		return min(v, production)
+	}
+	return production
+}
+
+// Of64 is Of for an int64.
+func (k Knob) Of64(production int64) int64 {
+	if v := chosen[k]; v != 0 {
+		return min(int64(v), production)
+	}
+	return production
+}

@@ -1,0 +1,56 @@
+//go:build hooks
+
+package simulated
+
+import (
+	"strings"
+	"sync"
+)
+
+// Supported reports whether this build can run simulated hosts.
+const Supported = true
+
+var hosts sync.Map // From a directory, with a slash at its end, to its Host.
+
+// Register makes h the host of everything in dir, in place of any earlier one.
+func Register(dir string, h Host) { hosts.Store(dir+"/", h) }
+
+// At returns the host to which path belongs, or nil if it belongs to the real machine.
+func At(path string) (found Host) {
+	hosts.Range(func(dir, h any) bool {
+		if strings.HasPrefix(path+"/", dir.(string)) {
+			found = h.(Host)
+		}
+		return found == nil
+	})
+	return found
+}
+
+// Mutex is for a lock whose holder waits for the network or a disk. Virtual time stands still while
+// a goroutine waits for a sync.Mutex, but not while it waits for a sync.Cond.
+type Mutex struct {
+	mu       sync.Mutex
+	released sync.Cond
+	held     bool
+}
+
+// Lock locks m.
+func (m *Mutex) Lock() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.released.L == nil {
+		m.released.L = &m.mu
+	}
+	for m.held {
+		m.released.Wait()
+	}
+	m.held = true
+}
+
+// Unlock unlocks m.
+func (m *Mutex) Unlock() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.held = false
+	m.released.Signal()
+}
