@@ -129,6 +129,19 @@ race: ## test every package with the race detector
 sim: ## run 50 two-minute fault simulations, and 25 more during slot migration
 	$(GO) test ./test/sim -run 'TestFaults|TestQueues|TestMoves' -sim.runs=50 -sim.time=2m -timeout 30m
 
+.PHONY: explore explore-coverage
+EXPLORE_TIME ?= 10m
+EXPLORE = $(GO) test $(HOOKS) ./test/sim/explore -timeout 0 -v -count=1 -explore.time=$(EXPLORE_TIME) $(EXPLORE_ARGS)
+explore explore-coverage: export QUORATE_SEED ?= new
+explore: ## run whole servers under random limits, features and faults; EXPLORE_TIME=1h, EXPLORE_ARGS=-explore.keep-going
+	$(EXPLORE)
+
+explore-coverage: ## print the statement coverage of "make explore" by package, and keep the profile in bin/explore.cover
+	@mkdir -p bin
+	-$(EXPLORE) -explore.keep-going -coverpkg=./store/...,./transport/...,./node/...,./fsm -coverprofile=bin/explore.cover
+	@awk 'NR > 1 {p = $$1; sub("/[^/]*$$", "", p); all[p] += $$2; if ($$3) run[p] += $$2} \
+		END {for (p in all) printf "%5.1f%% of %5d  %s\n", 100 * run[p] / all[p], all[p], p}' bin/explore.cover | sort -k 4
+
 JEPSEN_TIME ?= 10m
 jepsen: build ## inject faults into real processes under load and check the histories; JEPSEN_TIME=5h, JEPSEN_ARGS='-clusters 6'
 	$(GO) test ./test/jepsen -run TestClockJumps -jepsen.clocks -timeout 20m

@@ -1,0 +1,179 @@
+package mixed
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/test/wire"
+)
+
+// Counters checks what concurrent clients see in database 0. Every write increments several keys
+// atomically. A read must find them equal, and no lower than any value that was acknowledged or read
+// before it began. It is safe for concurrent use.
+type Counters struct {
+	Features Features
+	Report   func(*Finding)
+
+	mu       sync.Mutex
+	least    int64 // The highest value that a client has seen.
+	possible int64 // The number of writes that were sent and not refused.
+}
+
+var counterKeys = []string{"{a}counter", "{b}counter", "{c}counter"}
+
+// client repeats an operation at one node until ctx ends. do returns the replies, or nil if the
+// connection is broken.
+func (s *Server) client(ctx context.Context, node int, pause time.Duration, do func(*wire.Conn) []wire.Reply) {
+	addr := s.addr(node)
+	for ctx.Err() == nil {
+		c, err := s.Dial(addr)
+		addr = s.addr(node)
+		for connected := err == nil; ; {
+			time.Sleep(rand.N(2 * pause))
+			if !connected || ctx.Err() != nil {
+				break
+			}
+			replies := do(c)
+			if i := slices.IndexFunc(replies, func(r wire.Reply) bool { return redirect(r) != "" }); i >= 0 {
+				addr, replies = redirect(replies[i]), nil
+			}
+			connected = replies != nil
+		}
+		if err == nil {
+			c.Close()
+		}
+	}
+}
+
+// each returns a command for each counter.
+func each(name string) (calls []call) {
+	for _, key := range counterKeys {
+		calls = append(calls, call{args: []string{name, key}})
+	}
+	return calls
+}
+
+// access returns a random way to run a command on all counters at once.
+func (c *Counters) access(r *rand.Rand, name string) unit {
+	if !c.Features.Scripts || r.IntN(2) == 0 {
+		u := unit{multi: true, calls: each(name)}
+		if c.Features.SizeInCounters && name == "INCR" && r.IntN(10) == 0 {
+			u.calls = slices.Insert(u.calls, 1, call{args: []string{"DBSIZE"}})
+		}
+		return u
+	}
+	declared := counterKeys
+	if c.Features.Undeclared {
+		declared = counterKeys[r.IntN(len(counterKeys)):]
+	}
+	args := slices.Concat([]string{"EVAL", scriptBody, strconv.Itoa(len(declared))}, declared)
+	if name == "GET" {
+		args[0] = "EVAL_RO"
+	}
+	for _, inner := range each(name) {
+		args = append(append(args, "2"), inner.args...)
+	}
+	return unit{calls: []call{{args: args}}}
+}
+
+// Write increments the counters through one node until ctx ends.
+func (c *Counters) Write(ctx context.Context, s *Server, node int, pause time.Duration) {
+	r := rand.New(rand.NewPCG(uint64(node), 2))
+	s.client(ctx, node, pause, func(conn *wire.Conn) []wire.Reply {
+		u := c.access(r, "INCR")
+		least := c.expect(1)
+		replies, err := exchange(conn, u.commands())
+		if err != nil {
+			return nil
+		}
+		if last := replies[len(replies)-1]; last.IsAggregate() && !last.Null {
+			if len(last.Elems) > len(counterKeys) {
+				last.Elems = slices.Delete(last.Elems, 1, 2) // The reply of DBSIZE.
+			}
+			c.observe(u, last, least+1, true)
+		} else if isRefusal(last) || errorCode(last) == "EXECABORT" {
+			c.expect(-1)
+		}
+		return replies
+	})
+}
+
+// Read reads the counters through one node until ctx ends. If current is false, the node is in a
+// secondary region. It may then lag, and show a part of a transaction while it copies whole slots.
+func (c *Counters) Read(ctx context.Context, s *Server, node int, pause time.Duration, current bool) {
+	r := rand.New(rand.NewPCG(uint64(node), 3))
+	s.client(ctx, node, pause, func(conn *wire.Conn) []wire.Reply {
+		u := c.access(r, "GET")
+		if keys := [][]string{counterKeys, {pick(r, counterKeys...)}}[r.IntN(2)]; r.IntN(3) > 0 {
+			u = unit{calls: []call{{args: append([]string{"MGET"}, keys...)}}}
+		}
+		least := c.expect(0)
+		replies, err := exchange(conn, u.commands())
+		if err != nil {
+			return nil
+		}
+		if last := replies[len(replies)-1]; last.IsAggregate() && (current || s.Healthy) {
+			c.observe(u, last, least, current)
+		}
+		return replies
+	})
+}
+
+// expect changes the number of possible writes, and returns the value that a read must reach.
+func (c *Counters) expect(writes int64) (least int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.possible += writes
+	return c.least
+}
+
+// observe checks the values in a reply. If binds is set, the read is linearizable.
+func (c *Counters) observe(u unit, reply wire.Reply, least int64, binds bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var values []int64
+	for _, e := range reply.Elems {
+		n, err := strconv.ParseInt(string(e.Str), 10, 64)
+		if err != nil && !e.Null {
+			c.report("a counter is not a number", u, "%.200q", reply.Raw)
+			return
+		}
+		values = append(values, n)
+	}
+	switch low, high := slices.Min(values), slices.Max(values); {
+	case low != high:
+		c.report("part of a transaction is visible", u, "the counters are %v", values)
+	case low < least && binds:
+		c.report("stale read or lost write", u, "the counters are %d, but had reached %d", low, least)
+	case high > c.possible:
+		c.report("a write took effect twice or after its refusal", u, "the counters are %d after %d writes", high, c.possible)
+	case binds:
+		c.least = max(c.least, low)
+	}
+}
+
+func (c *Counters) report(kind string, u unit, format string, args ...any) {
+	f := &Finding{Kind: kind, Subject: strings.ReplaceAll(u.String(), "counter", ""), Detail: fmt.Sprintf(format, args...)}
+	if c.Features.SizeInCounters {
+		f.Context = "some writes have DBSIZE between their increments\n"
+	}
+	c.Report(f)
+}
+
+// Finish reads the counters once more, on a server that must be healthy, and returns their value.
+func (c *Counters) Finish(s *Server) int64 {
+	u := unit{calls: []call{{args: append([]string{"MGET"}, counterKeys...)}}}
+	least := c.expect(0)
+	if r, err := s.Ask(s.addr(0), 0, u.calls[0].args...); err != nil {
+		c.report("data cannot be read", u, "%v", err)
+	} else {
+		c.observe(u, r, least, true)
+	}
+	return c.expect(0)
+}

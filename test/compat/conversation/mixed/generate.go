@@ -1,0 +1,318 @@
+package mixed
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Features selects what the programs on one server may use. Each program uses a random subset.
+type Features struct {
+	Scripts    bool
+	Cached     bool // EVALSHA and FCALL; see Setup.
+	Undeclared bool // Scripts use keys that they do not declare.
+	Forgeries  bool // Scripts return the server's own error texts.
+	Watch      bool
+	Once       bool
+	Fence      bool // It excludes SWAPDB, which a server with a lease refuses.
+	AllKeys    bool // Commands for all keys, and for a second database.
+	Tracking   bool
+
+	SizeInCounters bool // Some transactions of Counters contain DBSIZE.
+
+	LargestValue int // In bytes.
+}
+
+// DrawFeatures returns a random subset, so that one frequent failure does not hide the others.
+func DrawFeatures(r *rand.Rand) Features {
+	on := func(percent int) bool { return r.IntN(100) < percent }
+	return Features{Scripts: on(80), Cached: on(70), Undeclared: on(80), Forgeries: on(30), Watch: on(70),
+		Once: on(60), Fence: on(40), AllKeys: on(50), Tracking: on(50), SizeInCounters: on(10),
+		LargestValue: pick(r, 20, 200, 600, 600, 3000)}
+}
+
+// tags are in four different shards if there are four.
+var tags = []string{"{a}", "{b}", "{c}", "{d}"}
+
+const leaseKey = "{c}lease"
+
+type generator struct {
+	*rand.Rand
+	Features
+	p        *Program
+	families []string
+	tags     []string
+	serial   int
+	recent   []string // The keys that were named last.
+	retries  []unit   // The earlier units with ONCE.
+}
+
+// Generate returns the program for a seed.
+func Generate(seed uint64, f Features) *Program {
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 1)), Features: f, p: &Program{}}
+	for _, on := range []*bool{&g.Scripts, &g.Undeclared, &g.Forgeries, &g.Watch, &g.Once, &g.AllKeys} {
+		*on = *on && g.chance(65)
+	}
+	g.chooseKeys()
+	for range 1 + g.IntN(3) {
+		resp3 := g.chance(35)
+		g.p.clients = append(g.p.clients, client{g.IntN(60), resp3, resp3 && g.Tracking && g.chance(50)})
+	}
+	if g.Fence {
+		acquire := []string{"LEASE", "ACQUIRE", leaseKey, "holder", "3600000"}
+		g.add(0, unit{calls: []call{{args: acquire, marks: "?", write: true}}})
+		g.p.keys = append(g.p.keys, leaseKey)
+	}
+	for _, family := range g.families {
+		var units []unit
+		for _, tag := range g.tags {
+			if g.chance(75) {
+				units = append(units, unit{calls: []call{g.expand(loadCatalog().templates[family][0], tag+family)}})
+			}
+		}
+		g.add(g.client(), units...)
+	}
+	for range 5 + g.IntN(12) {
+		g.action()
+	}
+	return g.p
+}
+
+func (g *generator) chooseKeys() {
+	all := loadCatalog()
+	for want := 1 + g.IntN(2); len(g.families) < want; {
+		family := pick(g.Rand, all.families...)
+		if g.chance(35) {
+			family = pick(g.Rand, "string", "string", "list", "hash")
+		}
+		if !slices.Contains(g.families, family) {
+			g.families = append(g.families, family)
+		}
+	}
+	for _, i := range g.Perm(len(tags))[:2+g.IntN(3)] {
+		g.tags = append(g.tags, tags[i])
+		for _, family := range g.families {
+			g.p.keys = append(g.p.keys, tags[i]+family)
+		}
+	}
+}
+
+func (g *generator) add(client int, units ...unit) {
+	if len(units) > 0 {
+		g.p.steps = append(g.p.steps, step{client, units, g.chance(50)})
+	}
+}
+
+func (g *generator) client() int { return g.IntN(len(g.p.clients)) }
+
+// action adds one or more steps.
+func (g *generator) action() {
+	client := g.client()
+	switch {
+	case g.Watch && g.chance(20):
+		g.add(client, unit{calls: []call{{args: []string{"WATCH", g.key(""), g.key("")}[:2+g.IntN(2)]}}})
+		if g.chance(40) {
+			g.add(g.client(), g.unit())
+		}
+		g.add(client, g.transaction())
+	case g.AllKeys && g.chance(8):
+		choose := func(db string) unit { return unit{calls: []call{{args: []string{"SELECT", db}}}} }
+		g.add(client, choose("$other"), g.unit(), g.unit(), choose("$db"))
+	case len(g.retries) > 0 && g.chance(15):
+		g.add(client, pick(g.Rand, g.retries...))
+	case g.chance(20):
+		g.add(client, g.reads(2+g.IntN(5))...)
+	default:
+		units := make([]unit, pick(g.Rand, 1, 1, 2, 3, 5))
+		for i := range units {
+			units[i] = g.unit()
+		}
+		g.add(client, units...)
+	}
+	if g.chance(40) { // Another node must see the result at once.
+		g.add(g.client(), g.reads(1)...)
+	}
+}
+
+// reads returns n units that only read.
+func (g *generator) reads(n int) []unit {
+	units := make([]unit, n)
+	for i := range units {
+		c := g.command("", false)
+		if g.Scripts && g.chance(20) {
+			c = g.script(false, g.Undeclared)
+		}
+		units[i] = unit{calls: []call{c}}
+	}
+	return units
+}
+
+func (g *generator) unit() unit {
+	switch {
+	case g.chance(25):
+		return g.transaction()
+	case g.Scripts && g.Forgeries && g.chance(10):
+		return unit{calls: []call{g.forgery()}}
+	case g.chance(30):
+		return g.reads(1)[0]
+	case g.Scripts && g.chance(35):
+		return g.wrap(unit{calls: []call{g.script(true, g.Undeclared)}})
+	}
+	return g.wrap(unit{calls: []call{g.command("!", true)}})
+}
+
+func (g *generator) transaction() unit {
+	u, writes := unit{multi: true}, g.chance(65)
+	for range 1 + g.IntN(4) {
+		c := g.command("!", writes)
+		if script := writes && g.chance(70); g.Scripts && g.chance(35) {
+			// Documented: a transaction that writes refuses undeclared keys in read-only scripts.
+			c = g.script(script, g.Undeclared && script == writes)
+		}
+		u.calls = append(u.calls, c)
+	}
+	return g.wrap(u)
+}
+
+// wrap sometimes puts ONCE or FENCE, or both, in front of a unit that writes.
+func (g *generator) wrap(u unit) unit {
+	if !u.writes() {
+		return u
+	}
+	if g.Fence && g.chance(20) && !u.any(func(c call) bool { return strings.Contains(c.marks, "*") }) {
+		u.wrapper = []string{"FENCE", leaseKey, "$token"}
+	}
+	if g.Once && g.chance(30) {
+		u.wrapper = append([]string{"ONCE", "$id" + g.number()}, u.wrapper...)
+		g.retries = append(g.retries, u)
+	}
+	return u
+}
+
+// command returns a command whose template has none of the marks in avoid.
+func (g *generator) command(avoid string, mayWrite bool) call {
+	for {
+		key, family := g.key(""), anyFamily
+		if g.chance(75) {
+			family = familyOf(key)
+		}
+		t := pick(g.Rand, loadCatalog().templates[family]...)
+		if t.has("*") && !g.AllKeys || t.name == "SWAPDB" && g.Fence {
+			continue
+		}
+		if !strings.ContainsAny(t.marks, avoid) && (mayWrite || !t.write) {
+			return g.expand(t, key)
+		}
+	}
+}
+
+// script returns a call of scriptBody. If undeclared is set, it may declare other keys than it uses.
+func (g *generator) script(write, undeclared bool) call {
+	c := call{write: write}
+	var args []string
+	for range 1 + g.IntN(3) {
+		avoid := "!%"
+		if !undeclared {
+			avoid += "*"
+		}
+		inner := g.command(avoid, write)
+		c.inner, c.keys = append(c.inner, inner), append(c.keys, inner.keys...)
+		args = slices.Concat(args, []string{strconv.Itoa(len(inner.args))}, inner.args)
+	}
+	if undeclared && g.chance(70) {
+		c.keys = append(c.keys[:g.IntN(len(c.keys)+1)], g.key(""))
+	}
+	name, body := "EVAL", scriptBody+strings.Repeat(" ", g.IntN(20)) // A node learns the keys of each digest.
+	if g.Cached && g.chance(25) {
+		name, body = "EVALSHA", scriptDigest
+	} else if g.Cached && g.chance(25) {
+		name, body = "FCALL", "run"
+	}
+	if !write {
+		if name += "_RO"; body == "run" {
+			body = "run_ro"
+		}
+	}
+	c.args = slices.Concat([]string{name, body, strconv.Itoa(len(c.keys))}, c.keys, args)
+	return c
+}
+
+func (g *generator) forgery() call {
+	c := call{write: true, forged: pick(g.Rand, serverTexts...)}
+	c.args = []string{"EVAL", forgeryBody + strings.Repeat(" ", g.IntN(200)), "1", g.key(""), pick(g.Rand, "err", "ok"), c.forged}
+	if g.Undeclared {
+		c.args = append(c.args, g.key(""), g.key(""))
+	}
+	return c
+}
+
+// expand fills in a template, with key as K.
+func (g *generator) expand(t template, key string) call {
+	other := key
+	for other == key {
+		other = g.key(familyOf(key))
+	}
+	c := call{marks: t.marks, write: t.write}
+	for _, word := range t.words {
+		choice := pick(g.Rand, strings.Split(word, "|")...)
+		for arg := range strings.FieldsFuncSeq(choice, func(r rune) bool { return r == '~' }) {
+			switch arg {
+			case "K":
+				arg, c.keys = key, append(c.keys, key)
+			case "L":
+				arg, c.keys = other, append(c.keys, other)
+			case "V":
+				arg = g.value()
+			case "M":
+				arg = pick(g.Rand, "m0", "m1", "m2")
+			case "N":
+				arg = g.number()
+			case "$far":
+				arg = "4102444800"
+			case "$farms":
+				arg = "4102444800000"
+			}
+			c.args = append(c.args, arg)
+		}
+	}
+	return c
+}
+
+// key returns a key of a family, or of any if that is "". Recent keys are more likely.
+func (g *generator) key(family string) string {
+	if family != "" {
+		return pick(g.Rand, g.tags...) + family
+	}
+	key := pick(g.Rand, g.tags...) + pick(g.Rand, g.families...)
+	if len(g.recent) > 0 && g.chance(40) {
+		key = pick(g.Rand, g.recent...)
+	}
+	g.recent = append(g.recent[max(len(g.recent)-2, 0):], key)
+	return key
+}
+
+func familyOf(key string) string { return key[len(tags[0]):] }
+
+func (g *generator) number() string {
+	g.serial++
+	return strconv.Itoa(g.serial)
+}
+
+func (g *generator) value() string {
+	switch {
+	case g.chance(4):
+		return pick(g.Rand, serverTexts...)
+	case g.chance(50):
+		return "v" + g.number()
+	}
+	padding := make([]byte, g.IntN(g.LargestValue+1)) // It is random, because transfers are compressed.
+	for i := range padding {
+		padding[i] = byte('a' + g.IntN(26))
+	}
+	return "v" + g.number() + string(padding)
+}
+
+func (g *generator) chance(percent int) bool { return g.IntN(100) < percent }
+
+func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }

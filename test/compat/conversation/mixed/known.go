@@ -1,0 +1,61 @@
+package mixed
+
+import (
+	"fmt"
+	"regexp"
+)
+
+// Finding is something that a search has found to be wrong.
+type Finding struct {
+	Kind    string // The same for similar findings.
+	Subject string // The command, key or fault concerned.
+	Detail  string
+	Context string // The program or history that led to it.
+
+	certain bool // No other guess at unknown outcomes can explain it.
+}
+
+func (f *Finding) String() string {
+	return fmt.Sprintf("%s: %s\n  %s\n%s", f.Kind, f.Subject, f.Detail, f.Context)
+}
+
+// knownFault describes a fault that is not fixed yet. The other fields are regular expressions for
+// those of a finding.
+type knownFault struct{ name, kind, subject, detail, context string }
+
+// knownFaults is the only list of tolerated failures. Match each as narrowly as
+// possible, and remove it with the commit that fixes it.
+var knownFaults = []knownFault{
+	{name: "a transaction with a command for all keys is not isolated",
+		kind: "part of a transaction is visible|stale read or lost write", context: "^some writes have DBSIZE"},
+	{name: "EXEC lacks the reply of a read-only script with undeclared keys, or that script reads a placeholder",
+		kind: "replies out of step|no reply without a fault|wrong reply", subject: `MULTI; [^|]*_RO <run-undeclared>`},
+	{name: "a transaction with a command for all keys and a read-only script with undeclared keys times out",
+		kind: "(refusal|unknown outcome) without a fault", subject: `MULTI; [^|]*(DBSIZE[^|]*_RO <run-undeclared>|_RO <run-undeclared>[^|]*DBSIZE)`},
+	{name: "a primary keeps a waiter if the request that ends the wait is lost",
+		kind: "healthy nodes do not converge", detail: `clients are still waiting`},
+	{name: "a read with undeclared keys replies WANTS in cluster mode",
+		kind: "wrong reply", subject: `^(\w+_RO <run-undeclared>|SORT_RO )`, detail: `got "-WANTS `},
+	{name: "PFCOUNT fails in a cross-shard transaction",
+		kind: "wrong reply", subject: `^MULTI; .*PFCOUNT`, detail: `got ".*-READONLY You can't write`},
+	{name: "a script runs again if it returns one of the server's error texts",
+		kind: "wrong data|wrong reply", detail: `got ".*!!`, context: `<append-and-return>`},
+	{name: "ONCE refuses a key in another database and another shard",
+		kind: "wrong reply", subject: `^ONCE .*\$other`, detail: `got "-ERR ONCE needs keys of one shard`},
+	{name: "a primary that can send heartbeats but no entries is not replaced",
+		kind: "a healthy majority makes no progress", subject: "^stall on large messages$"},
+	{name: "a transfer on a slow link starts again before it can finish",
+		kind: "a healthy majority makes no progress", subject: "^low bandwidth$"},
+}
+
+// Known returns the name of the known fault that explains the finding, or "".
+func (f *Finding) Known() string {
+	matches := func(pattern, text string) bool { return regexp.MustCompile(pattern).MatchString(text) }
+	for _, k := range knownFaults {
+		if matches("^("+k.kind+")$", f.Kind) && matches(k.subject, f.Subject) && matches(k.detail, f.Detail) &&
+			matches(k.context, f.Context) {
+			return k.name
+		}
+	}
+	return ""
+}

@@ -1,0 +1,153 @@
+package mixed
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/quorate/quorate/test/wire"
+)
+
+// Program is a sequence of pipelines. It is not modified once it has been generated.
+type Program struct {
+	clients []client
+	steps   []step
+	keys    []string // All keys that it can create.
+}
+
+// client describes a connection.
+type client struct {
+	node     int // Modulo the number of nodes.
+	resp3    bool
+	tracking bool
+}
+
+// step is a pipeline.
+type step struct {
+	client int
+	units  []unit
+	marked bool // Two ECHO commands follow, which reveal a missing or an extra reply.
+}
+
+// unit is a command or a transaction. It takes effect as a whole or not at all.
+type unit struct {
+	calls   []call
+	multi   bool
+	wrapper []string // The arguments of ONCE and FENCE in front of the command or of MULTI.
+}
+
+// call is a command. Arguments that start with "$" are replaced when it is sent; see session.fill.
+type call struct {
+	args   []string
+	keys   []string
+	marks  string // As in commands.txt.
+	write  bool
+	inner  []call // The commands that it runs, if it calls scriptBody.
+	forged string // The text of an error of the server that this script returns as its own.
+}
+
+func (c call) usesUndeclaredKeys() bool {
+	undeclared := func(key string) bool { return !slices.Contains(c.keys, key) }
+	return slices.ContainsFunc(c.inner, func(inner call) bool {
+		return strings.Contains(inner.marks, "*") || slices.ContainsFunc(inner.keys, undeclared)
+	})
+}
+
+func (u unit) any(test func(call) bool) bool {
+	return slices.ContainsFunc(u.calls, func(c call) bool { return test(c) || slices.ContainsFunc(c.inner, test) })
+}
+
+func (u unit) writes() bool { return u.any(func(c call) bool { return c.write }) }
+
+func (u unit) is(name string) bool { return !u.multi && u.calls[0].args[0] == name }
+
+// commands returns what the client sends.
+func (u unit) commands() (all [][]string) {
+	if !u.multi {
+		return [][]string{slices.Concat(u.wrapper, u.calls[0].args)}
+	}
+	all = append(all, slices.Concat(u.wrapper, []string{"MULTI"}))
+	for _, c := range u.calls {
+		all = append(all, c.args)
+	}
+	return append(all, []string{"EXEC"})
+}
+
+// result returns the comparable part of the reply to the unit's last command. If fullErrors is
+// false, only the codes of errors count.
+func (u unit) result(r wire.Reply) string {
+	if u.multi {
+		return call{inner: u.calls}.result(r)
+	}
+	return u.calls[0].result(r)
+}
+
+func (c call) result(r wire.Reply) string {
+	switch {
+	case r.Null:
+		return "null"
+	case strings.Contains(c.marks, "?") && !r.IsError():
+		return string(r.Kind) + "?"
+	case !r.IsAggregate():
+		return string(r.Kind) + string(r.Str)
+	}
+	parts := make([]string, len(r.Elems))
+	for i, e := range r.Elems {
+		var of call
+		if len(c.inner) == len(r.Elems) {
+			of = c.inner[i]
+		}
+		parts[i] = of.result(e)
+	}
+	if strings.Contains(c.marks, "~") {
+		slices.Sort(parts)
+	}
+	return string(r.Kind) + "[" + strings.Join(parts, " ") + "]"
+}
+
+func errorCode(r wire.Reply) string {
+	code, _, _ := strings.Cut(string(r.Str), " ")
+	return code
+}
+
+// String returns the unit in one line, with short names for scripts and long values.
+func (u unit) String() string {
+	var commands []string
+	for k, args := range u.commands() {
+		words, script := slices.Clone(args), "<run>"
+		if u.multi {
+			k--
+		}
+		if k >= 0 && k < len(u.calls) && u.calls[k].usesUndeclaredKeys() {
+			script = "<run-undeclared>"
+		}
+		for i, word := range words {
+			switch {
+			case strings.HasPrefix(word, scriptBody) || word == scriptDigest || word == "run" || word == "run_ro":
+				words[i] = script
+			case strings.HasPrefix(word, forgeryBody):
+				words[i] = "<append-and-return>"
+			case len(word) > 70:
+				words[i] = fmt.Sprintf("%.8s...(%d)", word, len(word))
+			case strings.Contains(word, " "):
+				words[i] = strconv.Quote(word)
+			}
+		}
+		commands = append(commands, strings.Join(words, " "))
+	}
+	return strings.Join(commands, "; ")
+}
+
+// String lists the steps. "|" separates the units of a pipeline.
+func (p *Program) String() string {
+	var b strings.Builder
+	for _, s := range p.steps {
+		var units []string
+		for _, u := range s.units {
+			units = append(units, u.String())
+		}
+		fmt.Fprintf(&b, "  client %d %+v> %s\n", s.client, p.clients[s.client], strings.Join(units, " | "))
+	}
+	return b.String()
+}

@@ -1,0 +1,54 @@
+package mixed
+
+import (
+	"crypto/sha1"
+	"fmt"
+)
+
+// scriptBody runs the commands in ARGV, each preceded by its number of words, and returns their
+// replies. Reports call it <run>, or <run-undeclared> if it uses keys that the call does not declare.
+const scriptBody = `local out, at = {}, 1
+while at <= #ARGV do
+  local n = tonumber(ARGV[at])
+  out[#out + 1] = redis.pcall(unpack(ARGV, at + 1, at + n))
+  at = at + n + 1
+end
+return out`
+
+var scriptDigest = fmt.Sprintf("%x", sha1.Sum([]byte(scriptBody)))
+
+// library has scriptBody as the functions run and run_ro.
+const library = "#!lua name=mixed\nlocal function run(KEYS, ARGV) " + scriptBody + ` end
+redis.register_function('run', run)
+redis.register_function{function_name='run_ro', callback=run, flags={'no-writes'}}`
+
+// forgeryBody appends to its key, reads undeclared keys, and returns ARGV[2] as an error or status.
+const forgeryBody = `redis.pcall('APPEND', KEYS[1], '!')
+for i = 3, #ARGV do redis.pcall('GET', ARGV[i]) end
+return {[ARGV[1]] = ARGV[2]}`
+
+// serverTexts are errors by which parts of the server steer each other. As data or as a script's
+// own reply, they must have no such effect.
+var serverTexts = []string{
+	"TRYAGAIN The slot is changing its group",
+	"NOSCRIPT No matching script. Please use EVAL.",
+	"ERR This Redis command needs all shards",
+	"OOM the process has no memory left for the reply",
+}
+
+// dumpBody returns the type and content of its key, and whether it expires.
+const dumpBody = `local key = KEYS[1]
+local kind = redis.call('TYPE', key).ok
+local reads = {
+  none = {'GET', key}, string = {'GET', key}, list = {'LRANGE', key, 0, -1}, set = {'SMEMBERS', key},
+  hash = {'HGETALL', key}, zset = {'ZRANGE', key, 0, -1, 'WITHSCORES'}, stream = {'XRANGE', key, '-', '+'},
+}
+local content = redis.call(unpack(reads[kind] or {'DUMP', key}))
+if kind == 'string' and content:sub(1, 4) == 'HYLL' then content = content:sub(17) end -- without its cache
+if kind == 'set' or kind == 'hash' then table.sort(content) end
+return {kind, content, redis.call('PTTL', key) > 0, kind == 'stream' and redis.call('XINFO', 'GROUPS', key)}`
+
+// Setup returns the commands that a server must have run before programs with Features.Cached.
+func Setup() [][]string {
+	return [][]string{{"SCRIPT", "LOAD", scriptBody}, {"FUNCTION", "LOAD", "REPLACE", library}}
+}

@@ -1,0 +1,212 @@
+package mixed
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/test/wire"
+)
+
+// Server is the server under test, or an oracle.
+type Server struct {
+	// Addrs returns the client addresses of the current nodes.
+	Addrs func() []string
+	Dial  func(addr string) (*wire.Conn, error)
+
+	// Healthy means that nothing fails, so that a refusal or an unknown outcome is a finding.
+	Healthy bool
+	// Moving means that primaries or slots may move, so that EXEC may abort without a conflict.
+	Moving bool
+}
+
+func (s *Server) addr(node int) string {
+	addrs := s.Addrs()
+	return addrs[node%len(addrs)]
+}
+
+// session is the connections of one run of a program.
+type session struct {
+	*Server
+	program *Program
+	db      int    // The first of its two databases.
+	nonce   string // Makes the IDs of ONCE unique.
+	token   string // Of its lease.
+	conns   []*wire.Conn
+}
+
+var sessions atomic.Int64
+
+func newSession(s *Server, p *Program, db int) *session {
+	return &session{Server: s, program: p, db: db, token: "1", nonce: fmt.Sprint(sessions.Add(1), ":"),
+		conns: make([]*wire.Conn, len(p.clients))}
+}
+
+func (s *session) close() {
+	for _, c := range s.conns {
+		if c != nil {
+			c.Close()
+		}
+	}
+}
+
+// connect replaces a client's connection with one to addr.
+func (s *session) connect(i int, addr string) error {
+	if s.conns[i] != nil {
+		s.conns[i].Close()
+	}
+	c, err := s.Dial(addr)
+	if s.conns[i] = c; err != nil {
+		return err
+	}
+	setup := [][]string{{"SELECT", strconv.Itoa(s.db)}}
+	if s.program.clients[i].resp3 {
+		setup = append(setup, []string{"HELLO", "3"})
+	}
+	if s.program.clients[i].tracking {
+		setup = append(setup, []string{"CLIENT", "TRACKING", "ON"})
+	}
+	_, err = Succeed(c, setup...)
+	return err
+}
+
+// fill replaces the placeholders in a command.
+func (s *session) fill(args []string) []string {
+	args = slices.Clone(args)
+	for i, arg := range args {
+		switch {
+		case arg == "$db":
+			args[i] = strconv.Itoa(s.db)
+		case arg == "$other":
+			args[i] = strconv.Itoa(s.db + 1)
+		case arg == "$token":
+			args[i] = s.token
+		case strings.HasPrefix(arg, "$id"):
+			args[i] = s.nonce + arg[1:]
+		}
+	}
+	return args
+}
+
+// errOutOfStep means that a client has received the reply to another command.
+var errOutOfStep = errors.New("the replies are out of step")
+
+// send runs a pipeline, and returns the replies to each unit that was answered completely.
+func (s *session) send(st step) (answered [][]wire.Reply, err error) {
+	var commands [][]string
+	for _, u := range st.units {
+		for _, args := range u.commands() {
+			commands = append(commands, s.fill(args))
+		}
+	}
+	if st.marked {
+		commands = append(commands, []string{"ECHO", "first mark"}, []string{"ECHO", "second mark"})
+	}
+	replies, err := exchange(s.conns[st.client], commands)
+	for i, r := range replies {
+		mark := !r.IsError() && strings.HasSuffix(string(r.Str), " mark") || strings.Contains(string(r.Raw), " mark\r\n")
+		if echo := commands[i][0] == "ECHO"; mark != echo && !r.IsError() || echo && mark && string(r.Str) != commands[i][1] {
+			err = fmt.Errorf("%w: %.100q is the reply to %s", errOutOfStep, r.Raw, commands[i][0])
+			break
+		}
+	}
+	for _, u := range st.units {
+		n := len(u.commands())
+		if n > len(replies) {
+			break
+		}
+		if u.is("LEASE") && replies[0].Kind == ':' {
+			s.token = string(replies[0].Str)
+		}
+		answered, replies = append(answered, replies[:n]), replies[n:]
+	}
+	return answered, err
+}
+
+// exchange sends a whole pipeline, and then reads replies until the first error. It skips pushes.
+func exchange(c *wire.Conn, commands [][]string) (replies []wire.Reply, err error) {
+	for _, args := range commands {
+		c.Send(args...)
+	}
+	for err = c.Flush(); err == nil && len(replies) < len(commands); {
+		var r wire.Reply
+		if r, err = c.Receive(); err == nil && r.Kind != '>' {
+			replies = append(replies, r)
+		}
+	}
+	return replies, err
+}
+
+// Succeed runs a pipeline in which an error reply is an error.
+func Succeed(c *wire.Conn, commands ...[]string) ([]wire.Reply, error) {
+	replies, err := exchange(c, commands)
+	for i, r := range replies {
+		if r.IsError() {
+			return nil, fmt.Errorf("%s replied -%s", commands[i][0], r.Str)
+		}
+	}
+	return replies, err
+}
+
+// Ask runs one command on a new connection, and follows redirects. An error reply is an error.
+func (s *Server) Ask(addr string, db int, args ...string) (r wire.Reply, err error) {
+	for range 3 {
+		c, err := s.Dial(addr)
+		if err != nil {
+			return r, err
+		}
+		replies, err := exchange(c, [][]string{{"SELECT", strconv.Itoa(db)}, args})
+		if c.Close(); err != nil {
+			return r, err
+		}
+		if r = replies[1]; replies[0].IsError() {
+			r = replies[0]
+		}
+		if addr = redirect(r); addr == "" {
+			break
+		}
+	}
+	if r.IsError() {
+		return r, fmt.Errorf("%s replied -%s", args[0], r.Str)
+	}
+	return r, nil
+}
+
+// redirect returns the address that a MOVED reply names, or "".
+func redirect(r wire.Reply) string {
+	if words := strings.Fields(string(r.Str)); r.IsError() && len(words) == 3 && words[0] == "MOVED" {
+		return words[2]
+	}
+	return ""
+}
+
+// Data returns the content of each key that a program with the given first database can create.
+func (s *Server) Data(p *Program, db int) (map[string]string, error) {
+	data := map[string]string{}
+	for i := range 2 {
+		c, err := s.Dial(s.addr(db))
+		if err != nil {
+			return nil, err
+		}
+		defer c.Close()
+		commands := [][]string{{"SELECT", strconv.Itoa(db + i)}}
+		for _, key := range p.keys {
+			commands = append(commands, []string{"EVAL_RO", dumpBody, "1", key})
+		}
+		replies, err := exchange(c, commands)
+		for k := 1; err == nil && k < len(replies); k++ {
+			r := replies[k]
+			if r.IsError() || replies[0].IsError() {
+				r, err = s.Ask(s.addr(db), db+i, commands[k]...)
+			}
+			data[fmt.Sprint(p.keys[k-1], " in database +", i)] = call{}.result(r)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return data, nil
+}

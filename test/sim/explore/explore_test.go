@@ -1,0 +1,229 @@
+package explore
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/internal/simulated"
+	"github.com/quorate/quorate/test/compat/conversation/mixed"
+	"github.com/quorate/quorate/test/seeds"
+)
+
+var (
+	seedFlag    = flag.Uint64("explore.seed", 0, "seed of the first run; without it and -explore.time, the fixed seeds run")
+	countFlag   = flag.Int("explore.n", 1, "number of seeds, counted from -explore.seed")
+	timeFlag    = flag.Duration("explore.time", 0, "run new seeds for this long instead")
+	repeatFlag  = flag.Int("explore.repeat", 1, "run each seed this often")
+	workersFlag = flag.Int("explore.workers", 1, "number of runs at a time")
+	keepFlag    = flag.Bool("explore.keep-going", false, "continue after a failure, and report each kind once")
+	shrinkFlag  = flag.Duration("explore.shrink", 0, "time for removing faults and knobs from a failing plan")
+	limitFlag   = flag.Duration("explore.limit", 5*time.Minute, "real time after which a run counts as hung")
+	logsFlag    = flag.String("explore.logs", "", "directory in which to keep the logs of failed runs")
+)
+
+// fixedSeeds are the plans that run by default. They include cluster mode, a witness and two regions.
+var fixedSeeds = []uint64{1, 5, 9, 15, 27, 43}
+
+// planEnv names the directory of a run in its child process.
+const planEnv = "QUORATE_EXPLORE_DIR"
+
+// search has the results so far. It is safe for concurrent use.
+type search struct {
+	t     *testing.T
+	first uint64 // Zero selects fixedSeeds.
+	began time.Time
+
+	mu          sync.Mutex
+	runs        int
+	units       [3]int
+	known, news map[string][]uint64 // The seeds, by known fault and by kind of finding.
+}
+
+// TestExplore runs the plans of several seeds, and fails for any finding that mixed does not list as known.
+func TestExplore(t *testing.T) {
+	if !simulated.Supported {
+		t.Skip("the build tag hooks is not set")
+	}
+	if dir := os.Getenv(planEnv); dir != "" {
+		runChild(t, dir)
+		return
+	}
+	s := &search{t: t, first: *seedFlag, began: time.Now(), known: map[string][]uint64{}, news: map[string][]uint64{}}
+	if s.first == 0 && *timeFlag > 0 {
+		s.first = 1 + seeds.New(t)%1e9
+	}
+	var workers sync.WaitGroup
+	for range *workersFlag {
+		workers.Go(func() { // Waited for below.
+			for p := s.next(); p != nil; p = s.next() {
+				s.record(p, execute(t, p))
+			}
+		})
+	}
+	workers.Wait()
+	t.Logf("%d runs from seed %d in %v; units answered, refused and unknown: %v%s%s", s.runs, s.first,
+		time.Since(s.began).Round(time.Second), s.units, summary("known", s.known), summary("NEW", s.news))
+	if s.units[0] == 0 {
+		t.Error("no command was answered")
+	}
+}
+
+func summary(label string, seedsByName map[string][]uint64) (text string) {
+	for _, name := range slices.Sorted(maps.Keys(seedsByName)) {
+		found := seedsByName[name]
+		text += fmt.Sprintf("\n%s, %d runs: %s; seeds %v", label, len(found), name, found[:min(len(found), 8)])
+	}
+	return text
+}
+
+// next returns the next plan, or nil if the search is over.
+func (s *search) next() *Plan {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	i := s.runs / *repeatFlag
+	seed, over := s.first+uint64(i), i == *countFlag
+	if *timeFlag > 0 {
+		over = time.Since(s.began) > *timeFlag
+	} else if s.first == 0 {
+		seed, over = fixedSeeds[i%len(fixedSeeds)], i == len(fixedSeeds)
+	}
+	if over || len(s.news) > 0 && !*keepFlag {
+		return nil
+	}
+	if s.runs++; s.runs%20 == 0 {
+		s.t.Logf("%v: %d runs, %d kinds of failure", time.Since(s.began).Round(time.Second), s.runs, len(s.news))
+	}
+	return NewPlan(seed)
+}
+
+func (s *search) record(p *Plan, r Result) {
+	for _, f := range s.count(p, r) {
+		p, r, f := shrink(s.t, p, r, f)
+		s.t.Errorf("after %v: %v\nplan: %v%s\nrepeat: make explore EXPLORE_ARGS='-explore.seed=%d -explore.repeat=10 -explore.time=0'",
+			time.Since(s.began).Round(time.Second), f, p, strings.Join(r.Timeline, "\n"), p.Seed)
+	}
+}
+
+// count adds a result to the totals, and returns the findings whose kind is new.
+func (s *search) count(p *Plan, r Result) (first []*mixed.Finding) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i, n := range r.Units {
+		s.units[i] += n
+	}
+	for _, f := range r.Findings {
+		if name := f.Known(); name != "" {
+			s.known[name] = append(s.known[name], p.Seed)
+		} else if s.news[f.Kind] = append(s.news[f.Kind], p.Seed); len(s.news[f.Kind]) == 1 {
+			first = append(first, f)
+		}
+	}
+	return first
+}
+
+// shrink removes faults and knobs from a plan for as long as it still has the same kind of finding.
+func shrink(t *testing.T, p *Plan, r Result, f *mixed.Finding) (*Plan, Result, *mixed.Finding) {
+	deadline := time.Now().Add(*shrinkFlag)
+	for i := 0; i < len(p.reductions()) && time.Now().Before(deadline); i++ {
+		simpler := p.reductions()[i]
+		again := execute(t, simpler)
+		if k := slices.IndexFunc(again.Findings, func(g *mixed.Finding) bool { return g.Kind == f.Kind && g.Known() == "" }); k >= 0 {
+			p, r, f, i = simpler, again, again.Findings[k], -1
+		}
+	}
+	return p, r, f
+}
+
+// execute runs a plan in a child process.
+func execute(t *testing.T, p *Plan) (r Result) {
+	dir, err := os.MkdirTemp("", "explore")
+	must(err)
+	defer os.RemoveAll(dir)
+	writeJSON(filepath.Join(dir, "plan.json"), p)
+	ctx, cancel := context.WithTimeout(t.Context(), *limitFlag)
+	defer cancel()
+	child := exec.CommandContext(ctx, os.Args[0], "-test.run=^TestExplore$")
+	if cover := flag.Lookup("test.gocoverdir").Value.String(); cover != "" {
+		child.Args = append(child.Args, "-test.gocoverdir="+cover)
+	}
+	child.Env = append(os.Environ(), planEnv+"="+dir, knob.Env+"="+strings.Join(p.Knobs, ","), "GOMAXPROCS=1")
+	child.Cancel = func() error { return child.Process.Signal(syscall.SIGQUIT) } // It prints its stacks.
+	output, status := child.CombinedOutput()
+	if err := readJSON(filepath.Join(dir, "result.json"), &r); err != nil {
+		r.Findings = append(r.Findings, &mixed.Finding{Kind: "the process crashes or hangs", Detail: fmt.Sprintf("%v\n%.4000s", status, culprits(output))})
+	}
+	if *logsFlag != "" && slices.ContainsFunc(r.Findings, func(f *mixed.Finding) bool { return f.Known() == "" }) {
+		unknown := r
+		unknown.Findings = slices.DeleteFunc(slices.Clone(r.Findings), func(f *mixed.Finding) bool { return f.Known() != "" })
+		if len(r.Timeline) > 0 {
+			writeJSON(filepath.Join(dir, "result.json"), unknown)
+		}
+		keepLogs(t, dir, filepath.Join(*logsFlag, fmt.Sprint(p.Seed)), output)
+	}
+	return r
+}
+
+// culprits omits the stacks of goroutines that wait for virtual time. That time stands still while
+// any other goroutine is running, or is waiting for a mutex whose holder sleeps.
+func culprits(output []byte) string {
+	stacks := slices.DeleteFunc(strings.Split(string(output), "\n\n"), func(stack string) bool {
+		head, _, _ := strings.Cut(stack, "\n")
+		return strings.HasPrefix(head, "goroutine ") && (strings.Contains(head, "(durable)") || !strings.Contains(head, "bubble"))
+	})
+	return strings.Join(stacks, "\n\n")
+}
+
+// keepLogs copies the plan, the result and the logs of a run.
+func keepLogs(t *testing.T, from, to string, output []byte) {
+	err := errors.Join(os.MkdirAll(to, 0o755), os.WriteFile(filepath.Join(to, "output"), output, 0o644))
+	entries, _ := os.ReadDir(from) // The directory exists.
+	for _, e := range entries {
+		if text, unreadable := os.ReadFile(filepath.Join(from, e.Name())); unreadable == nil {
+			err = errors.Join(err, os.WriteFile(filepath.Join(to, e.Name()), text, 0o644))
+		}
+	}
+	if err != nil {
+		t.Errorf("keep the logs: %v", err)
+	}
+}
+
+func runChild(t *testing.T, dir string) {
+	debug.SetGCPercent(400)
+	var p Plan
+	must(readJSON(filepath.Join(dir, "plan.json"), &p))
+	synctest.Test(t, func(*testing.T) {
+		r := Run(&p, dir)
+		if writeJSON(filepath.Join(dir, "result.json"), r); r.Leaked {
+			os.Exit(1)
+		}
+	})
+}
+
+func writeJSON(path string, value any) {
+	text, err := json.MarshalIndent(value, "", " ")
+	must(errors.Join(err, os.WriteFile(path, text, 0o600)))
+}
+
+func readJSON(path string, value any) error {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, value)
+}

@@ -1,0 +1,189 @@
+package explore
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/internal/retry"
+)
+
+// Fault is a failure or an operator's action.
+type Fault struct {
+	Kind    string
+	At, For time.Duration
+	Node    int  // Selects the machine, modulo their number.
+	Primary bool // Node selects a shard instead, and the fault hits its current primary.
+	Size    int  // From 0 to 999. Each kind derives its parameters from it.
+}
+
+func (f Fault) String() string {
+	target := "node"
+	if f.Primary {
+		target = "a primary"
+	}
+	return fmt.Sprintf("%s of %s (node %d, size %d)", f.Kind, target, f.Node, f.Size)
+}
+
+// strike is a fault in progress. It lasts until its context ends.
+type strike struct {
+	context.Context
+	*machine
+	w    *world
+	size int
+}
+
+// kind is a kind of fault.
+type kind struct {
+	name    string
+	failure bool                // It breaks one node, and can therefore be the lasting fault.
+	applies func(Topology) bool // Nil means always.
+	run     func(s strike)
+}
+
+func several(t Topology) bool { return t.Nodes > 1 || t.Secondary > 0 }
+
+var kinds = []kind{
+	{"crash", true, nil, func(s strike) { s.raise(&s.down, s.kill) }},
+	{"restart", false, nil, func(s strike) { s.raise(&s.down, s.shutDown) }},
+	{"isolation", true, several, func(s strike) { s.cut(s.links(true, true)) }},
+	{"one-way cut", true, several, func(s strike) { s.cut(s.links(s.size%2 == 0, s.size%2 == 1)) }},
+	{"cut link", true, several, func(s strike) { s.cut(s.links(true, true)[s.size%len(s.peers())*2:][:1+s.size/500]) }},
+	{"flapping", true, several, strike.flap},
+	{"reset", false, several, func(s strike) { s.w.net.Reset(s.name, s.peers()[s.size%len(s.peers())].name) }},
+	{"low bandwidth", true, several, func(s strike) { s.degrade(s.w.net.SetBandwidth, 500+s.size*s.size/20) }},
+	{"stall on large messages", true, several, func(s strike) { s.degrade(s.w.net.StallAbove, 400+s.size) }},
+	{"slow disk", true, nil, strike.slowDisk},
+	{"hung disk", true, nil, func(s strike) { s.raise(&s.hung, func() {}) }},
+	{"full disk", true, nil, func(s strike) { s.raise(&s.full, func() {}) }},
+	{"snapshot", false, nil, func(s strike) { s.operate("BGREWRITEAOF") }},
+	{"failover", false, func(t Topology) bool { return t.Nodes > 1 }, strike.failOver},
+	{"migration", false, func(t Topology) bool { return !t.Witness }, func(s strike) {
+		s.operate("CLUSTER", "MIGRATION", "SHARDS", strconv.Itoa(1+s.size%4))
+	}},
+	{"replacement", false, func(t Topology) bool { return t.Nodes == 3 && !t.Witness }, strike.replace},
+}
+
+// inject runs a fault on a machine until ctx ends.
+func (w *world) inject(ctx context.Context, f Fault, m *machine) {
+	w.note("%s of %s begins (size %d)", f.Kind, m.name, f.Size)
+	kinds[slices.IndexFunc(kinds, func(k kind) bool { return k.name == f.Kind })].run(strike{ctx, m, w, f.Size})
+	w.note("%s of %s ends", f.Kind, m.name)
+}
+
+// target returns the machine that a fault hits now.
+func (w *world) target(f Fault, candidates []*machine) *machine {
+	if newest := w.newestMap(primaryRegion); f.Primary && newest != nil && len(newest.Groups) > 0 {
+		ids := newest.GroupIDs()
+		for _, m := range w.in(primaryRegion) {
+			if n := m.node(); n != nil {
+				if g := n.Groups()[ids[f.Node%len(ids)]]; g != nil && g.Serving() != 0 {
+					return m
+				}
+			}
+		}
+	}
+	return candidates[f.Node%len(candidates)]
+}
+
+// raise increments one of the machine's counts of faults, calls begin, and waits for the end.
+func (s strike) raise(count *atomic.Int32, begin func()) {
+	count.Add(1)
+	defer count.Add(-1)
+	begin()
+	<-s.Done()
+}
+
+func (s strike) shutDown() {
+	if p := s.current.Load(); p != nil {
+		p.stop()
+	}
+}
+
+func (s strike) slowDisk() {
+	delay := int64(s.size*s.size) * int64(time.Microsecond) // Up to a second.
+	s.slow.Add(delay)
+	defer s.slow.Add(-delay)
+	<-s.Done()
+}
+
+func (s strike) peers() []*machine {
+	return slices.DeleteFunc(s.w.in(primaryRegion, secondaryRegion), func(m *machine) bool { return m == s.machine })
+}
+
+// links returns the directed links from the machine to its peers, those to it, or both.
+func (s strike) links(outgoing, incoming bool) (links [][2]string) {
+	for _, peer := range s.peers() {
+		if outgoing {
+			links = append(links, [2]string{s.name, peer.name})
+		}
+		if incoming {
+			links = append(links, [2]string{peer.name, s.name})
+		}
+	}
+	return links
+}
+
+// cut cuts links until the fault ends. It then heals them, even if another fault has cut them too.
+func (s strike) cut(links [][2]string) {
+	for _, l := range links {
+		s.w.net.Cut(l[0], l[1])
+		defer s.w.net.Heal(l[0], l[1])
+	}
+	<-s.Done()
+}
+
+func (s strike) flap() {
+	period := time.Duration(50+3*s.size) * time.Millisecond
+	for again := true; again; again = retry.Sleep(s, period) {
+		down, cancel := context.WithTimeout(s, period)
+		strike{down, s.machine, s.w, s.size}.cut(s.links(true, true))
+		cancel()
+	}
+}
+
+// degrade applies a setting to the machine's outgoing links, or to all of its links.
+func (s strike) degrade(set func(from, to string, value int), value int) {
+	for _, l := range s.links(true, s.size%2 == 0) {
+		set(l[0], l[1], value)
+		defer set(l[0], l[1], 0)
+	}
+	<-s.Done()
+}
+
+// operate sends an operator's command. Other faults may make the server refuse it.
+func (s strike) operate(args ...string) {
+	s.w.note("%v at %s: %v", args, s.name, s.w.ask(s.machine, args...))
+}
+
+func (s strike) failOver() {
+	if s.w.plan.Cluster {
+		s.operate("CLUSTER", "FAILOVER")
+	} else {
+		s.operate("FAILOVER")
+	}
+}
+
+// replace adds a fourth machine. When the fault ends, it removes its own, if the new one has joined.
+func (s strike) replace() {
+	w := s.w
+	var added *machine
+	w.exclusively(func() {
+		if s.region == primaryRegion && len(w.in(primaryRegion)) == w.plan.Nodes {
+			added = w.add(primaryRegion)
+		}
+	})
+	if added == nil {
+		return
+	}
+	if retry.Sleep(s, time.Second); w.plan.Cluster {
+		s.operate("CLUSTER", "MEET", added.name, "6379")
+	}
+	<-s.Done()
+	if n := s.node(); n != nil && slices.Contains(w.members(primaryRegion), added) {
+		strike{s, s.peers()[0], w, 0}.operate("CLUSTER", "FORGET", n.ID())
+	}
+}

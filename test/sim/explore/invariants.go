@@ -1,0 +1,140 @@
+package explore
+
+import (
+	"errors"
+	"fmt"
+	"hash/crc64"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/test/compat/conversation/mixed"
+)
+
+// groupID names a Raft group.
+type groupID struct {
+	region int
+	group  uint32
+}
+
+// appliedEntry identifies the entry that a replica was the first to apply at an index.
+type appliedEntry struct {
+	term, sum uint64
+	by        string
+}
+
+// appliedLogs has the entries that any replica has applied. A write is acknowledged only after that,
+// so they include all acknowledged entries. The zero value is ready for concurrent use.
+type appliedLogs struct {
+	mu      sync.Mutex
+	entries map[groupID]map[uint64]appliedEntry
+	last    map[groupID]uint64
+}
+
+var crcTable = crc64.MakeTable(crc64.ECMA)
+
+// check reports an entry that differs from the one that was applied at its index before.
+func (l *appliedLogs) check(m *hardware, group uint32, index, term uint64, data []byte, report func(*mixed.Finding)) {
+	id, entry := groupID{m.region, group}, appliedEntry{term, crc64.Checksum(data, crcTable), m.name}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.entries == nil {
+		l.entries, l.last = map[groupID]map[uint64]appliedEntry{}, map[groupID]uint64{}
+	}
+	if l.entries[id] == nil {
+		l.entries[id] = map[uint64]appliedEntry{}
+	}
+	if first, ok := l.entries[id][index]; !ok {
+		l.entries[id][index], l.last[id] = entry, max(l.last[id], index)
+	} else if first.term != term || first.sum != entry.sum {
+		report(&mixed.Finding{Kind: "replicas apply different entries", Subject: fmt.Sprintf("group %d, index %d", group, index),
+			Detail: fmt.Sprintf("%+v, and then %+v", first, entry)})
+	}
+}
+
+func (l *appliedLogs) lastIndex(id groupID) uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.last[id]
+}
+
+// converged returns an error unless a region is idle, and all of its replicas have applied all
+// entries. With digests, it also compares their data.
+func (w *world) converged(region int, digests bool) error {
+	members, newest := w.members(region), w.newestMap(region)
+	states := map[uint32]string{}
+	for _, m := range members {
+		n := m.node()
+		switch {
+		case n == nil:
+			return fmt.Errorf("%s is not running", m.name)
+		case n.Map().Epoch != newest.Epoch:
+			return fmt.Errorf("%s has slot map %d instead of %d", m.name, n.Map().Epoch, newest.Epoch)
+		case slices.ContainsFunc(newest.Moves, func(mv *slots.Move) bool { return mv.Ended == 0 }):
+			return errors.New("slots are still migrating")
+		case slices.Contains(m.args, "--quorate-witness"):
+			continue
+		}
+		for id, g := range newest.Groups {
+			if slices.Contains(g.Members, n.ID()) && n.Groups()[id] == nil {
+				return fmt.Errorf("%s lacks its replica of shard %d", m.name, id)
+			}
+		}
+		for id, g := range n.Groups() {
+			state, err := idleState(g, w.logs.lastIndex(groupID{region, id}), digests)
+			if other, ok := states[id]; ok && err == nil && other != state {
+				err = fmt.Errorf("its state is %s, but another replica's is %s", state, other)
+			}
+			if states[id] = state; err != nil {
+				return fmt.Errorf("shard %d at %s: %w", id, m.name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// idleState describes a replica that has applied the entry last, and on which nothing is pending.
+func idleState(g *store.Group, last uint64, digest bool) (state string, err error) {
+	g.View(func(m *fsm.Machine) {
+		writeBacks := 0
+		m.KeyLoans.Debts(func(fsm.Debt, uint64) { writeBacks++ })
+		switch state = fmt.Sprintf("index %d, chain %x", m.Index(), m.Chain()); {
+		case m.Index() < last:
+			err = fmt.Errorf("it has applied %d of %d entries", m.Index(), last)
+		case m.KeyLoans.Open() > 0 || writeBacks > 0:
+			err = fmt.Errorf("%d locks and %d write-backs are left", m.KeyLoans.Open(), writeBacks)
+		case digest:
+			state += fmt.Sprintf(", data %x", m.Digest())
+		}
+	})
+	if waiters, _ := g.Blocked.Keys(); waiters > 0 && err == nil {
+		err = fmt.Errorf("clients are still waiting for %d keys", waiters)
+	}
+	return state, err
+}
+
+// inBubble matches the first line of the stack of a goroutine that the simulation has started.
+var inBubble = regexp.MustCompile(`^goroutine .*synctest bubble`)
+
+// leaks waits for goroutines with a timeout, and returns the stacks of those that remain.
+func leaks() (stacks []string) {
+	time.Sleep(10 * time.Minute)
+	for _, stack := range strings.Split(allStacks(), "\n\n")[1:] {
+		if inBubble.MatchString(stack) && !strings.Contains(stack, "testing/synctest.") {
+			stacks = append(stacks, stack)
+		}
+	}
+	return stacks
+}
+
+// allStacks returns the stacks of all goroutines, with the caller's first.
+func allStacks() string {
+	buf := make([]byte, 16<<20)
+	return string(buf[:runtime.Stack(buf, true)])
+}

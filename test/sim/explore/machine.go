@@ -1,0 +1,204 @@
+package explore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/internal/simulated"
+	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/server"
+	"github.com/quorate/quorate/test/compat/conversation/mixed"
+)
+
+// hardware is the part of a machine that its processes see.
+type hardware struct {
+	w      *site
+	name   string // Its IP address.
+	region int
+	args   []string
+
+	// The numbers of faults that keep it down, or that hang or fill its disk.
+	down, hung, full atomic.Int32
+	slow             atomic.Int64 // The time that faults add to a write, in ns.
+}
+
+// machine is a simulated computer. Like a service manager, it restarts its server when that ends.
+type machine struct {
+	*hardware
+	dir     string // The files that the next process starts with. Guarded by site.turn.
+	boots   int
+	current atomic.Pointer[process]
+}
+
+func (m *machine) addr() string { return m.name + ":6379" }
+
+// node returns the node of the running server, or nil.
+func (m *machine) node() *node.Node {
+	if p := m.current.Load(); p != nil && !p.dead.Load() {
+		return p.node.Load()
+	}
+	return nil
+}
+
+// supervise keeps a server running until ctx ends, and then shuts it down.
+func (m *machine) supervise(ctx context.Context) {
+	for running := true; running; running = retry.Sleep(ctx, 500*time.Millisecond) {
+		if p := m.current.Load(); p != nil && p.dead.Load() {
+			m.kill()
+		}
+		if m.current.Load() == nil && m.down.Load() == 0 && m.hung.Load() == 0 {
+			m.w.exclusively(m.start)
+		}
+	}
+	if p := m.current.Load(); p != nil {
+		p.stop()
+	}
+}
+
+func (m *machine) start() {
+	ctx, stop := context.WithCancel(context.Background())
+	p := &process{hardware: m.hardware, dir: m.dir, stop: stop}
+	simulated.Register(m.dir, p)
+	in, err := config.ParseArgs(slices.Concat(m.args, []string{"--bind", m.name, "--dir", m.dir,
+		"--logfile", filepath.Join(m.w.dir, m.name+".log")}))
+	must(errors.Join(err, os.MkdirAll(m.dir, 0o700)))
+	m.current.Store(p)
+	// Owned by the world, which waits for it. It ends after stop.
+	m.w.processes.Go(func() {
+		err := server.Run(ctx, stop, in, nil)
+		if !p.dead.Swap(true) {
+			p.ended(err)
+		}
+		m.w.exclusively(func() {
+			if m.dir != p.dir {
+				must(os.RemoveAll(p.dir))
+			}
+		})
+	})
+}
+
+// kill ends the server as SIGKILL does. Its goroutines cannot be stopped at once, so the machine
+// continues with a copy of the files, and the old server shuts down without a network.
+func (m *machine) kill() {
+	m.w.exclusively(func() {
+		p := m.current.Swap(nil)
+		if p == nil {
+			return
+		}
+		synctest.Wait() // Now nothing writes to the files.
+		m.boots++
+		m.dir = filepath.Join(m.w.dir, fmt.Sprint(m.name, "-", m.boots))
+		must(os.CopyFS(m.dir, os.DirFS(p.dir)))
+		p.disconnect()
+		p.stop()
+	})
+}
+
+// process is one run of a machine's server. It implements simulated.Host.
+type process struct {
+	*hardware
+	dir  string
+	stop context.CancelFunc
+	dead atomic.Bool
+	node atomic.Pointer[node.Node]
+}
+
+func (p *process) disconnect() {
+	p.dead.Store(true)
+	p.w.net.Crash(p.name)
+}
+
+// ended handles the end of a server that was not killed.
+func (p *process) ended(err error) {
+	var removed interface{ ExitStatus() int }
+	switch {
+	case errors.As(err, &removed):
+		p.down.Add(1)
+	case err != nil && !errors.Is(err, syscall.ENOSPC):
+		p.w.report(&mixed.Finding{Kind: "a server ends with an error", Subject: p.name, Detail: err.Error()})
+	}
+}
+
+// Listen implements simulated.Host.
+func (p *process) Listen(addr string) (net.Listener, error) {
+	if p.dead.Load() {
+		return nil, syscall.ENETDOWN
+	}
+	return p.w.net.Host(p.name).Listen(addr)
+}
+
+// Dial implements simulated.Host.
+func (p *process) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	c, err := p.w.net.Host(p.name).Dial(ctx, addr)
+	if err == nil && p.dead.Load() {
+		return nil, errors.Join(syscall.ENETDOWN, c.Close())
+	}
+	return c, err
+}
+
+// AccessDisk implements simulated.Host.
+func (p *process) AccessDisk() {
+	time.Sleep(rand.N(2*p.w.plan.Disk) + time.Duration(p.slow.Load()))
+	for p.hung.Load() > 0 && !p.dead.Load() {
+		time.Sleep(100 * time.Millisecond)
+	}
+}
+
+// FreeBytes implements simulated.Host.
+func (p *process) FreeBytes() int64 {
+	if p.full.Load() > 0 {
+		return 0
+	}
+	return 1 << 40
+}
+
+// Started implements simulated.Host.
+func (p *process) Started(n any) { p.node.Store(n.(*node.Node)) }
+
+// Applied implements simulated.Host.
+func (p *process) Applied(group uint32, index, term uint64, data []byte) {
+	// In cluster mode, a new node has Raft groups of its own until it has met the others.
+	n := p.node.Load()
+	alone := p.w.plan.Cluster && !slices.Contains(p.args, "--quorate-initial-nodes") && (n == nil || len(n.Map().Nodes) < 2)
+	if !p.dead.Load() && !alone {
+		p.w.logs.check(p.hardware, group, index, term, data, p.w.report)
+	}
+}
+
+// Diverged implements simulated.Host.
+func (p *process) Diverged(group uint32) {
+	if !p.dead.Load() {
+		p.w.report(&mixed.Finding{Kind: "a replica has diverged", Subject: fmt.Sprint("shard ", group), Detail: "noticed by " + p.name})
+	}
+}
+
+// Exit implements simulated.Host. Only the disk watchdog may end a server.
+func (p *process) Exit(err error) {
+	if p.dead.Load() {
+		return
+	}
+	if p.hung.Load() == 0 {
+		p.w.report(&mixed.Finding{Kind: "fatal error", Subject: p.name, Detail: err.Error()})
+	}
+	p.w.note("%s exits: %v", p.name, err)
+	p.disconnect()
+}
+
+// must ends the run if the real machine fails.
+func must(err error) {
+	if err != nil {
+		panic(err)
+	}
+}

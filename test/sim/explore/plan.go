@@ -1,0 +1,147 @@
+package explore
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/test/compat/conversation/mixed"
+)
+
+// Plan describes one run.
+type Plan struct {
+	Seed uint64
+	Topology
+	Directives []string // Further options of each server.
+	Knobs      []string // See package knob.
+	Features   mixed.Features
+	Faults     []Fault
+	Lasting    *Fault // It starts when the others end, and is in force while progress is checked.
+}
+
+// Topology describes the servers.
+type Topology struct {
+	Nodes, Shards int
+	Cluster       bool
+	Witness       bool          // The last node is one.
+	Secondary     int           // The number of nodes in a secondary region.
+	Link, Disk    time.Duration // The usual time for a packet, and for a write.
+}
+
+// faultPeriod is the virtual time in which faults start.
+const faultPeriod = 40 * time.Second
+
+func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
+
+// NewPlan returns the plan for a seed.
+func NewPlan(seed uint64) *Plan {
+	r := rand.New(rand.NewPCG(seed, 0))
+	p := &Plan{Seed: seed, Topology: drawTopology(r), Knobs: knob.Draw(r.IntN), Features: mixed.DrawFeatures(r)}
+	if len(p.Knobs) == 0 && r.IntN(2) == 0 {
+		p.Features.LargestValue = 100_000
+	}
+	if f := &p.Features; p.Cluster { // There, these concern one node.
+		f.AllKeys, f.SizeInCounters, f.Cached, f.Tracking = false, false, false, false
+	}
+	for _, directive := range []string{"--quorate-pipeline-order strict", "--quorate-read-lease 200", "--cluster-node-timeout 3000"} {
+		if r.IntN(3) == 0 {
+			p.Directives = append(p.Directives, strings.Fields(directive)...)
+		}
+	}
+	if r.IntN(5) > 0 {
+		p.drawFaults(r)
+	}
+	return p
+}
+
+func drawTopology(r *rand.Rand) Topology {
+	t := Topology{Nodes: pick(r, 1, 3, 3, 3, 3, 3, 3, 5), Shards: pick(r, 1, 1, 2, 4, 4),
+		Link: pick[time.Duration](r, 50, 50, 1000, 5000) * time.Microsecond, Disk: pick[time.Duration](r, 100, 1000, 5000) * time.Microsecond}
+	switch r.IntN(8) {
+	case 0:
+		t.Cluster, t.Nodes = true, 3
+	case 1:
+		t.Witness, t.Nodes, t.Shards = true, 3, 1
+	case 2:
+		t.Secondary, t.Nodes = pick(r, 1, 3), min(t.Nodes, 3)
+	}
+	return t
+}
+
+// drawFaults enables a random subset of the kinds, and schedules faults that often overlap.
+func (p *Plan) drawFaults(r *rand.Rand) {
+	var enabled, lasting []string
+	for _, k := range kinds {
+		if k.applies != nil && !k.applies(p.Topology) {
+			continue
+		}
+		if r.IntN(3) == 0 {
+			enabled = append(enabled, k.name)
+		}
+		if k.failure {
+			lasting = append(lasting, k.name)
+		}
+	}
+	draw := func(kind string) Fault {
+		return Fault{Kind: kind, At: time.Duration(r.Int64N(int64(faultPeriod))).Round(time.Millisecond),
+			For:  time.Duration(pick(r, 1, 3, 6, 16) * (500 + r.IntN(1000)) * int(time.Millisecond)),
+			Node: r.IntN(60), Primary: r.IntN(2) == 0, Size: r.IntN(1000)}
+	}
+	for n := 3 + r.IntN(14); n > 0 && len(enabled) > 0; n-- {
+		f := draw(pick(r, enabled...))
+		if len(p.Faults) > 0 && r.IntN(3) == 0 { // Hit a node while it recovers from the previous fault.
+			last := p.Faults[len(p.Faults)-1]
+			f.At = min(last.At+last.For+time.Duration(r.IntN(2000)-1000)*time.Millisecond, faultPeriod)
+		}
+		p.Faults = append(p.Faults, f)
+	}
+	slices.SortStableFunc(p.Faults, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
+	if p.Nodes >= 3 && r.IntN(3) > 0 {
+		f := draw(pick(r, lasting...))
+		f.At, f.For = 0, 0
+		p.Lasting = &f
+	}
+}
+
+// healthy reports whether clients must see no refusal and no unknown outcome.
+func (p *Plan) healthy() bool {
+	return !slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind != "snapshot" })
+}
+
+func (p *Plan) String() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "seed %d\n  topology: %+v %s\n  features: %+v\n  %s=%s\n", p.Seed, p.Topology,
+		strings.Join(p.Directives, " "), p.Features, knob.Env, strings.Join(p.Knobs, ","))
+	for _, f := range p.Faults {
+		fmt.Fprintf(&b, "  at %v for %v: %v\n", f.At, f.For, f)
+	}
+	if p.Lasting != nil {
+		fmt.Fprintf(&b, "  lasting: %v\n", *p.Lasting)
+	}
+	return b.String()
+}
+
+// reductions returns simpler plans, with the largest reductions first.
+func (p *Plan) reductions() (all []*Plan) {
+	add := func(edit func(*Plan)) {
+		simpler := *p
+		edit(&simpler)
+		all = append(all, &simpler)
+	}
+	if p.Lasting != nil {
+		add(func(q *Plan) { q.Lasting = nil })
+	}
+	for size := max(len(p.Faults), len(p.Knobs)); size > 0; size /= 2 {
+		for at := 0; at+size <= len(p.Faults); at += size {
+			add(func(q *Plan) { q.Faults = slices.Delete(slices.Clone(p.Faults), at, at+size) })
+		}
+		for at := 0; at+size <= len(p.Knobs); at += size {
+			add(func(q *Plan) { q.Knobs = slices.Delete(slices.Clone(p.Knobs), at, at+size) })
+		}
+	}
+	return all
+}

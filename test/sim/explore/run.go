@@ -1,0 +1,267 @@
+package explore
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/test/compat/conversation/mixed"
+	"github.com/quorate/quorate/transport/peer/simnet"
+)
+
+// Result is the outcome of a run.
+type Result struct {
+	Findings []*mixed.Finding
+	Timeline []string
+	Units    [3]int // See mixed.History.Counts.
+	Leaked   bool   // Goroutines remain, so the simulation cannot end normally.
+}
+
+const (
+	programs  = 90
+	databases = 2 * (programs + 1) // The first two are for the other workloads.
+
+	// progressBound is the time within which a healthy majority must accept writes.
+	progressBound = time.Minute
+	// convergenceBound is the time within which healthy nodes must converge.
+	convergenceBound = 3 * time.Minute
+)
+
+// Run executes a plan, with its files in dir. It must be called in a synctest bubble, in a process
+// that has the plan's knobs.
+func Run(p *Plan, dir string) Result {
+	running, stop := context.WithCancel(context.Background())
+	w := &world{site: &site{plan: p, dir: dir, net: simnet.New(p.Seed), running: running, turn: make(chan struct{}, 1)},
+		stirs: make(chan struct{})}
+	if err := w.start(); err != nil {
+		w.report(&mixed.Finding{Kind: "the servers do not start", Detail: err.Error()})
+	} else {
+		w.test()
+	}
+	w.note("stopping")
+	stop()
+	stopped := make(chan struct{})
+	go func() { w.processes.Wait(); close(stopped) }() // If it does not end, it is among the leaks.
+	select {
+	case <-stopped:
+	case <-time.After(convergenceBound):
+	}
+	for _, stack := range leaks() {
+		w.result.Leaked = true
+		w.report(&mixed.Finding{Kind: "a goroutine remains", Detail: stack})
+	}
+	return w.result
+}
+
+func (w *world) regions() []int {
+	return []int{primaryRegion, secondaryRegion}[:1+min(w.plan.Secondary, 1)]
+}
+
+// start returns when all servers accept writes.
+func (w *world) start() error {
+	for _, region := range append(w.regions(), oracleRegion) {
+		for range w.size(region) {
+			w.add(region)
+		}
+	}
+	for _, m := range w.in(primaryRegion, secondaryRegion, oracleRegion) {
+		if err := await(convergenceBound, func() error { return w.write(m) }); err != nil {
+			return fmt.Errorf("%s: %w", m.name, err)
+		}
+	}
+	time.Sleep(10 * time.Second) // Primaries move to their preferred nodes.
+	for _, command := range mixed.Setup() {
+		for _, region := range []int{primaryRegion, oracleRegion} {
+			if !w.plan.Features.Cached {
+				break
+			}
+			if err := w.ask(w.in(region)[0], command...); err != nil {
+				return err
+			}
+		}
+	}
+	return await(convergenceBound, func() error { return w.converged(primaryRegion, false) })
+}
+
+// write writes a key in each shard through a machine.
+func (w *world) write(m *machine) error {
+	for _, tag := range []string{"{a}", "{b}", "{c}", "{d}"} {
+		if err := w.ask(m, "SET", tag+"probe", strings.Repeat("x", 2*min(w.plan.Features.LargestValue, 10_000))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// workload is the clients of a run.
+type workload struct {
+	counters  mixed.Counters
+	queue     mixed.Queue
+	histories [programs]*mixed.History
+	clients   sync.WaitGroup
+}
+
+func (w *world) test() {
+	load := &workload{counters: mixed.Counters{Features: w.plan.Features, Report: w.report}, queue: mixed.Queue{Report: w.report}}
+	active, stop := context.WithCancel(context.Background())
+	w.startClients(active, load)
+	w.injectAll()
+	stop()
+	if w.plan.Lasting != nil {
+		w.checkProgress(*w.plan.Lasting)
+	}
+	load.clients.Wait()
+	for _, region := range w.regions() {
+		err := await(convergenceBound, func() error { return w.converged(region, false) })
+		if err == nil {
+			err = await(5*time.Second, func() error { return w.converged(region, true) })
+		}
+		for _, m := range w.members(region) {
+			if err == nil {
+				err = await(progressBound, func() error { return w.write(m) })
+			}
+		}
+		if err != nil {
+			w.report(&mixed.Finding{Kind: "healthy nodes do not converge", Subject: fmt.Sprint("region ", region), Detail: err.Error()})
+			return
+		}
+	}
+	w.note("converged")
+	w.checkHistories(load)
+}
+
+// startClients starts the workloads, which run until ctx ends. load.clients waits for them.
+func (w *world) startClients(ctx context.Context, load *workload) {
+	const pause = 400 * time.Millisecond
+	for _, region := range w.regions() {
+		s := w.server(region)
+		s.Healthy = w.plan.healthy() && w.plan.Lasting == nil
+		for node := range w.size(region) {
+			load.clients.Go(func() { load.counters.Write(ctx, s, node, pause) })
+			load.clients.Go(func() { load.counters.Read(ctx, s, node, pause/4, region == primaryRegion) })
+			load.clients.Go(func() { load.queue.Push(ctx, s, node, 2*pause) })
+			load.clients.Go(func() { load.queue.Pop(ctx, s, node, pause) })
+		}
+	}
+	s := w.server(primaryRegion)
+	s.Healthy, s.Moving = w.plan.healthy() && w.plan.Lasting == nil, len(w.plan.Faults) > 0 || w.plan.Lasting != nil
+	load.clients.Go(func() {
+		for i := range load.histories {
+			select {
+			case <-ctx.Done():
+				return
+			case <-w.stirs:
+			case <-time.After(time.Duration(rand.IntN(2)) * faultPeriod * 2 / programs * time.Duration(1+min(len(w.plan.Faults), 6)/4)):
+			}
+			program := mixed.Generate(w.plan.Seed*programs+uint64(i), w.plan.Features)
+			load.clients.Go(func() { load.histories[i] = mixed.Run(s, program, 2*(i+1)) })
+		}
+	})
+}
+
+// injectAll runs the plan's faults, and returns when all have ended.
+func (w *world) injectAll() {
+	var faults sync.WaitGroup
+	for _, f := range w.plan.Faults {
+		faults.Go(func() { // Waited for below.
+			time.Sleep(f.At)
+			w.stir()
+			time.Sleep(rand.N(20 * (w.plan.Link + w.plan.Disk))) // The fault then meets commands in flight.
+			ctx, cancel := context.WithTimeout(context.Background(), f.For)
+			defer cancel()
+			w.inject(ctx, f, w.target(f, w.in(primaryRegion, secondaryRegion)))
+		})
+	}
+	time.Sleep(faultPeriod)
+	faults.Wait()
+}
+
+// stir starts a few programs.
+func (w *world) stir() {
+	for range 3 {
+		select {
+		case w.stirs <- struct{}{}:
+		case <-time.After(time.Millisecond):
+		}
+	}
+}
+
+// checkProgress breaks one node, and requires that the others accept writes.
+func (w *world) checkProgress(f Fault) {
+	broken := w.target(f, w.members(primaryRegion))
+	ctx, heal := context.WithCancel(context.Background())
+	var fault sync.WaitGroup
+	fault.Go(func() { w.inject(ctx, f, broken) }) // Ends with heal.
+	defer fault.Wait()
+	defer heal()
+	retry.Sleep(ctx, time.Second)
+	deadline := time.Now().Add(progressBound)
+	for _, m := range w.members(primaryRegion) {
+		if m == broken {
+			continue
+		}
+		if err := await(time.Until(deadline), func() error { return w.write(m) }); err != nil {
+			w.report(&mixed.Finding{Kind: "a healthy majority makes no progress", Subject: f.Kind,
+				Detail: fmt.Sprintf("%s is broken, and at %s: %v", broken.name, m.name, err)})
+			return
+		}
+	}
+}
+
+// checkHistories compares what the clients saw with the oracle, and the regions with each other.
+func (w *world) checkHistories(load *workload) {
+	s, oracle := w.server(primaryRegion), w.server(oracleRegion)
+	s.Healthy, s.Moving = true, true
+	load.counters.Finish(s)
+	load.queue.Finish(s)
+	histories := slices.DeleteFunc(load.histories[:], func(h *mixed.History) bool { return h == nil })
+	for _, h := range histories {
+		for i, n := range h.Counts() {
+			w.result.Units[i] += n
+		}
+		if w.plan.Secondary > 0 {
+			w.compareRegions(h)
+		}
+	}
+	shrinks := 3
+	for _, h := range histories {
+		f, err := h.Check(s, oracle)
+		if err != nil {
+			w.report(&mixed.Finding{Kind: "the oracle fails", Detail: err.Error()})
+			return
+		}
+		if f != nil && f.Known() == "" {
+			shrinks--
+			f = h.Investigate(f, s, oracle, 150*min(max(shrinks+1, 0), 1))
+		}
+		if f != nil {
+			w.report(f)
+		}
+	}
+}
+
+// compareRegions requires that a program's data reaches the secondary region.
+func (w *world) compareRegions(h *mixed.History) {
+	err := await(10*time.Second, func() error {
+		want, err := w.server(primaryRegion).Data(h.Program, h.DB)
+		if err != nil {
+			return err
+		}
+		got, err := w.server(secondaryRegion).Data(h.Program, h.DB)
+		for _, key := range slices.Sorted(maps.Keys(got)) {
+			if got[key] != want[key] {
+				return fmt.Errorf("%s is %.200q instead of %.200q", key, got[key], want[key])
+			}
+		}
+		return err
+	})
+	if err != nil {
+		w.report(&mixed.Finding{Kind: "the secondary region differs", Detail: err.Error(), Context: h.String()})
+	}
+}

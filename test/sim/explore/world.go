@@ -1,0 +1,195 @@
+package explore
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/test/compat/conversation/mixed"
+	"github.com/quorate/quorate/test/wire"
+	"github.com/quorate/quorate/transport/peer/simnet"
+)
+
+// The regions of machines. The oracle counts as one.
+const (
+	primaryRegion = iota + 1
+	secondaryRegion
+	oracleRegion
+)
+
+const clientHost = "127.0.9.1"
+
+// replyTimeout is how long a client waits. It exceeds the time for a failover.
+const replyTimeout = 40 * time.Second
+
+// world is the machines of one run. It is safe for concurrent use.
+type world struct {
+	*site
+	stirs    chan struct{} // Starts a program, because a fault is about to begin or end.
+	machines []*machine    // Guarded by mu.
+}
+
+// site is what the machines of a run share.
+type site struct {
+	plan *Plan
+	dir  string
+	net  *simnet.Net
+	logs appliedLogs
+
+	running   context.Context // Ends when all servers must stop.
+	processes sync.WaitGroup
+	turn      chan struct{} // Not a mutex, because virtual time must advance while goroutines wait.
+
+	mu     sync.Mutex
+	result Result
+}
+
+func (w *site) exclusively(f func()) {
+	w.turn <- struct{}{}
+	defer func() { <-w.turn }()
+	f()
+}
+
+// report records a finding. Of those that are alike, only the first counts.
+func (w *site) report(f *mixed.Finding) {
+	if f.Known() == "" {
+		w.note("found: %s", f.Kind)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	alike := func(g *mixed.Finding) bool { return g.Kind == f.Kind && g.Known() == f.Known() }
+	if !slices.ContainsFunc(w.result.Findings, alike) {
+		w.result.Findings = append(w.result.Findings, f)
+		must(os.WriteFile(filepath.Join(w.dir, "stacks of "+f.Kind), []byte(allStacks()), 0o600))
+	}
+}
+
+// note adds a line to the timeline of the run, with the time that the servers' logs show.
+func (w *site) note(format string, args ...any) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.result.Timeline = append(w.result.Timeline, time.Now().Format("04:05.000 ")+fmt.Sprintf(format, args...))
+}
+
+// in returns the machines of a region, in the order in which they were added.
+func (w *world) in(regions ...int) []*machine {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(w.machines), func(m *machine) bool { return !slices.Contains(regions, m.region) })
+}
+
+// newestMap returns the slot map with the highest epoch in a region, or nil if no node is running.
+func (w *world) newestMap(region int) (newest *slots.Map) {
+	for _, m := range w.in(region) {
+		if n := m.node(); n != nil && (newest == nil || n.Map().Epoch > newest.Epoch) {
+			newest = n.Map()
+		}
+	}
+	return newest
+}
+
+// members returns the machines of a region, without one that has been removed.
+func (w *world) members(region int) []*machine {
+	all, newest := w.in(region), w.newestMap(region)
+	if newest == nil || len(newest.Nodes) < 2 {
+		return all
+	}
+	return slices.DeleteFunc(all, func(m *machine) bool {
+		return !slices.ContainsFunc(newest.NodeIDs(), func(id string) bool { return newest.Nodes[id].Host == m.name })
+	})
+}
+
+func (w *world) size(region int) int {
+	return map[int]int{primaryRegion: w.plan.Nodes, secondaryRegion: w.plan.Secondary, oracleRegion: 1}[region]
+}
+
+func hostName(region, i int) string { return fmt.Sprintf("127.0.%d.%d", region, i+1) }
+
+// add starts a new machine.
+func (w *world) add(region int) *machine {
+	i := len(w.in(region))
+	m := &machine{hardware: &hardware{w: w.site, name: hostName(region, i), region: region, args: w.directives(region, i)}}
+	m.dir = filepath.Join(w.dir, m.name+"-0")
+	for _, other := range w.in(primaryRegion, secondaryRegion) {
+		w.net.SetDelay(m.name, other.name, w.plan.Link, w.plan.Link/2)
+		w.net.SetDelay(other.name, m.name, w.plan.Link, w.plan.Link/2)
+	}
+	if w.plan.Seed%2 == 0 { // Replies then fill the socket while the client is still sending.
+		w.net.SetBuffer(m.name, clientHost, 256+w.plan.Features.LargestValue/4)
+	}
+	w.mu.Lock()
+	w.machines = append(w.machines, m)
+	w.mu.Unlock()
+	w.processes.Go(func() { m.supervise(w.running) }) // Owned by the run, which ends w.running.
+	return m
+}
+
+// directives returns the configuration of the ith server of a region.
+func (w *world) directives(region, i int) []string {
+	p := w.plan
+	args := []string{"--port", "6379", "--quorate-metrics-port", "0", "--protected-mode", "no", "--save", "",
+		"--masterauth", "secret of the nodes", "--databases", strconv.Itoa(databases), "--quorate-compare-every", "20"}
+	if region == oracleRegion {
+		return args
+	}
+	args = slices.Concat(args, p.Directives, []string{"--quorate-initial-groups", strconv.Itoa(p.Shards)})
+	if size := w.size(region); size > 1 && (!p.Cluster || i < size) {
+		args = append(args, "--quorate-initial-nodes")
+		for k := range size {
+			args = append(args, hostName(region, k)+":6379")
+		}
+	}
+	if p.Cluster {
+		args = append(args, "--cluster-enabled", "yes", "--cluster-databases", strconv.Itoa(databases), "--quorate-cross-slot", "yes")
+	}
+	if p.Witness && i == p.Nodes-1 {
+		args = append(args, "--quorate-witness", "yes")
+	}
+	if p.Secondary > 0 {
+		args = append(args, "--quorate-region", fmt.Sprint("r", region), "--quorate-region-secret", "secret of the regions")
+	}
+	if region == secondaryRegion {
+		args = append(args, "--quorate-region-of", hostName(primaryRegion, 0)+":6379")
+	}
+	return args
+}
+
+// server returns a region as its clients see it.
+func (w *world) server(region int) *mixed.Server {
+	return &mixed.Server{
+		Addrs: func() (addrs []string) {
+			for _, m := range w.members(region) {
+				addrs = append(addrs, m.addr())
+			}
+			return addrs
+		},
+		Dial: func(addr string) (*wire.Conn, error) {
+			c, err := w.net.Host(clientHost).Dial(context.Background(), addr)
+			if err != nil {
+				return nil, err
+			}
+			return wire.NewConn(c, replyTimeout), nil
+		},
+	}
+}
+
+// ask sends a command to a machine.
+func (w *world) ask(m *machine, args ...string) error {
+	_, err := w.server(m.region).Ask(m.addr(), 0, args...)
+	return err
+}
+
+// await calls try until it succeeds, and returns its last error if the time is up first.
+func await(limit time.Duration, try func() error) error {
+	for deadline := time.Now().Add(limit); ; time.Sleep(250 * time.Millisecond) {
+		if err := try(); err == nil || time.Now().After(deadline) {
+			return err
+		}
+	}
+}
