@@ -112,8 +112,9 @@ func (h *History) record(s *session, st step) bool {
 		e := event{client: st.client, unit: u, outcome: unknown}
 		if i < len(replies) {
 			e.replies = replies[i]
-			if u.multi && isRefusal(e.replies[0]) {
-				h.partial = true // Its commands have run outside a transaction.
+			skipped := func(r wire.Reply) bool { return isRefusal(r) || redirect(r) != "" }
+			if u.multi && e.replies[0].IsError() && slices.ContainsFunc(e.replies, skipped) {
+				h.partial = true // Only some of its commands have run, outside a transaction.
 				return false
 			}
 			e.outcome = h.classify(s.Server, u, e.replies)
