@@ -372,6 +372,12 @@ func (s *Session) transmitParts(head, value, tail []byte) bool {
 	s.pending.Store(n)
 	s.srv.outputBytes.Add(n)
 	s.writing.Store(time.Now().UnixNano())
+	// Count first. A client that has its reply may reset or read the statistics on another connection.
+	s.counts.output.Add(n)
+	s.counts.writes.Add(1)
+	if s.following.Load() {
+		s.counts.toReplicas.Add(n)
+	}
 	var err error
 	if n <= int64(largeData()) && n == int64(len(tail)) {
 		_, err = s.conn.Write(tail)
@@ -382,11 +388,6 @@ func (s *Session) transmitParts(head, value, tail []byte) bool {
 	s.srv.outputBytes.Add(-n)
 	s.pending.Store(0)
 	s.sum.sent.Add(n)
-	s.counts.output.Add(n)
-	s.counts.writes.Add(1)
-	if s.following.Load() {
-		s.counts.toReplicas.Add(n)
-	}
 	if err != nil {
 		s.gone.Store(true)
 	}
