@@ -89,7 +89,9 @@ func (b *browser) limitedUsers(m *machine) {
 	b.until("no database can be created", "!quorate.says('Create database')")
 	b.press("Log")
 	b.until("the log hides other databases", "quorate.says('witness') && !quorate.says('sharded')")
-	b.until("roles do not reveal users", "(fetch('/v1/roles').then(r => r.text()).then(t => { quorate.roles = t }), quorate.roles?.includes('reader') === false)")
+	// Only one request is made. Another could still be on its way when the session ends.
+	b.until("roles do not reveal users", `(quorate.asked ??= fetch('/v1/roles').then(r => r.text()).then(t => { quorate.roles = t }),
+		quorate.roles?.includes('Owner') && !quorate.roles.includes('reader'))`)
 	b.begin(m, "reader", password)
 	b.fill("New password", "another password")
 	b.press("Log in")
