@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 )
@@ -85,7 +86,7 @@ func (m *Machine) lacksRoom(op *Op) bool {
 		return false
 	}
 	n := m.Needs(op)
-	return n >= largeAllocation && !m.room(n)
+	return n >= knob.LargeAllocation.Of64(largeAllocation) && !m.room(n)
 }
 
 // prepare asks the process to free the memory that a command needs. It ignores the result, because

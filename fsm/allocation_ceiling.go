@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -59,7 +60,7 @@ func (m *Machine) mayReserve(bytes int64) bool {
 	if m.ceiling > 0 && m.ks.Used()+bytes > m.ceiling {
 		return false
 	}
-	if m.room != nil && bytes >= largeAllocation {
+	if m.room != nil && bytes >= knob.LargeAllocation.Of64(largeAllocation) {
 		m.room(bytes) // See prepare.
 	}
 	return true

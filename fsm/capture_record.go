@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/fsm/capture"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -233,7 +234,7 @@ func (c Captures) settle() {
 	c.record()
 	s := captureStreams{c}
 	for _, sc := range c.all {
-		if sc.outbox.Bytes() > earlyDeliveryBytes && c.m.KeyLoans.step == nil {
+		if sc.outbox.Bytes() > knob.EarlyDelivery.Of(earlyDeliveryBytes) && c.m.KeyLoans.step == nil {
 			s.deliver(sc, nil)
 		}
 	}

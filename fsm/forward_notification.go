@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/wire"
 )
 
@@ -55,7 +56,7 @@ func (t *Notification) add(kind byte, step, inTx int, rest func([]byte) []byte) 
 	if t.cut {
 		return
 	}
-	if len(t.buf) > maxNotification {
+	if len(t.buf) > knob.Notification.Of(maxNotification) {
 		t.cut, kind, rest = true, noteCut, nil
 	}
 	t.buf = binary.AppendUvarint(binary.AppendUvarint(append(t.buf, kind), uint64(step)), uint64(inTx))
@@ -95,7 +96,7 @@ func (t *Notification) hook(op *Op, flags byte, step, inTx int) {
 	}
 	limit := maxArg
 	if flags&forwardShown != 0 {
-		limit = maxNotification
+		limit = knob.Notification.Of(maxNotification)
 	}
 	op.Nested = &Nested{
 		Shown: flags&forwardShown != 0,

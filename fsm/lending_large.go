@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/rules"
 )
@@ -68,7 +69,7 @@ func eachPart(v *keyspace.Value, visit func(part []byte) error) error {
 	}()
 	var part []byte
 	for more := true; more; {
-		part, more = p.Next(part[:0], partBytes)
+		part, more = p.Next(part[:0], knob.ValuePart.Of(partBytes))
 		if err := visit(part); err != nil {
 			return err
 		}
@@ -77,7 +78,9 @@ func eachPart(v *keyspace.Value, visit func(part []byte) error) error {
 }
 
 // splits reports whether a value goes between groups in parts.
-func splits(v *keyspace.Value) bool { return v.MemUsage() >= partsFrom && v.Large() }
+func splits(v *keyspace.Value) bool {
+	return v.MemUsage() >= knob.PartsFrom.Of(partsFrom) && v.Large()
+}
 
 // payloadOf returns a value on its way to another group.
 func (l *KeyLoans) payloadOf(v *keyspace.Value) []byte {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -145,7 +146,7 @@ func (u *Unit) PackReplies() {
 	for i := range u.Ops {
 		op := &u.Ops[i]
 		to := op.Borrowed.to
-		if n := len(to.Buf); n > largeAllocation && to.Buf[0] != '-' && to.Room != nil && !to.Room(int64(size+n)) {
+		if n := len(to.Buf); n > knob.LargeAllocation.Of(largeAllocation) && to.Buf[0] != '-' && to.Room != nil && !to.Room(int64(size+n)) {
 			op.DropReply(to, 0)
 		}
 		size += len(to.Buf) + 2*binary.MaxVarintLen64

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -34,7 +35,7 @@ type movedParts struct {
 
 // splits reports whether a value goes in parts.
 func (o *Outgoing) splits(e *keyspace.Entry) bool {
-	return o.InParts && e.MemUsage() >= partsFrom && e.Large()
+	return o.InParts && e.MemUsage() >= knob.PartsFrom.Of(partsFrom) && e.Large()
 }
 
 // beginParts begins with a key that goes in parts. False: it has changed already, and is copied later anyway.
@@ -133,7 +134,7 @@ func (o *Outgoing) appendPart(dst []byte) (_ []byte, keys int) {
 	dst = binary.AppendUvarint(append(dst, p.head...), uint64(p.room))
 	last := len(dst)
 	dst = appendSized(append(dst, 0), func(dst []byte) []byte {
-		dst, more = p.frozen.Next(dst, partBytes)
+		dst, more = p.frozen.Next(dst, knob.ValuePart.Of(partBytes))
 		return dst
 	})
 	if p.room = 0; more {

@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 )
 
@@ -133,7 +134,7 @@ const mostHeld = 1 << 20
 func (s *stream) makeRoom(ctx context.Context) (round uint64, err error) {
 	for b, since := backoff(time.Millisecond, lookSoon), time.Now(); ; {
 		bytes, round := s.room.load(s.queue)
-		if bytes <= mostHeld || !b.Sleep(ctx) {
+		if bytes <= knob.RegionHeld.Of(mostHeld) || !b.Sleep(ctx) {
 			return round, ctx.Err()
 		}
 		if time.Since(since) < time.Second {

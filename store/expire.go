@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/ticks"
 )
 
@@ -57,8 +58,8 @@ func (e *expiry) pause() (left time.Duration) {
 		if _, at := m.Waiting.ComeDue(now); at < now+left.Milliseconds() {
 			left = time.Duration(at-now) * time.Millisecond
 		}
-		if left <= expireEvery {
-			left = expireEvery
+		if left <= knob.ExpireEvery.Time(expireEvery) {
+			left = knob.ExpireEvery.Time(expireEvery)
 			e.next.Store(0)
 		} else {
 			e.next.Store(now + left.Milliseconds())

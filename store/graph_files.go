@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/internal/fsutil"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/vector"
 )
 
@@ -32,7 +33,7 @@ const (
 )
 
 func (f *graphFiles) load(g *graph) {
-	if g.nextSave = time.Now().Add(saveInterval); f.dir == "" || g.file == "" {
+	if g.nextSave = time.Now().Add(knob.SaveGraphs.Time(saveInterval)); f.dir == "" || g.file == "" {
 		return
 	}
 	file, err := os.Open(filepath.Join(f.dir, g.file))
@@ -67,7 +68,7 @@ func (f *graphFiles) save(g *graph, closing bool) {
 	} else if !errors.Is(err, vector.ErrClosed) {
 		f.log.Warn("cannot save vector graph", g.kind, g.name, "error", err)
 	}
-	g.nextSave = time.Now().Add(max(saveInterval, 20*time.Since(start)))
+	g.nextSave = time.Now().Add(max(knob.SaveGraphs.Time(saveInterval), 20*time.Since(start)))
 }
 
 func (f *graphFiles) write(g *graph) error {

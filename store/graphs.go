@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/search"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/vector"
 	"github.com/quorate/quorate/internal/vector/vectorset"
 )
@@ -69,7 +70,7 @@ func (gs *graphs) run(stop <-chan struct{}) {
 		if again = nil; !gs.refresh() {
 			again = time.After(graphInterval)
 		} else if len(gs.all) > 0 {
-			again = time.After(saveInterval)
+			again = time.After(knob.SaveGraphs.Time(saveInterval))
 		}
 		if gs.work(stop) {
 			wakeUp(gs.wake)

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/vector/vectorset"
 )
@@ -32,7 +33,7 @@ func LinkVectorSets(n VectorSetHost, dir string, loading func() bool, stop <-cha
 	for range cap(searchTurns) {
 		workers.Go(func() { vectorset.Work(stop, files.load, func(step func() bool) { workOneTurn(stop, step) }) })
 	}
-	for retry.SleepOrStop(context.Background(), stop, saveInterval) {
+	for retry.SleepOrStop(context.Background(), stop, knob.SaveGraphs.Time(saveInterval)) {
 		files.saveAll(false)
 		if !loading() {
 			files.prune(time.Now().Add(-unusedFileLife))

@@ -106,7 +106,7 @@ func (s *Session) answerWait(w *fsm.Waiter, g Group, end fsm.End, reply []byte, 
 			s.errors++
 			s.counts.countError(errorCode(reply[1:]))
 		}
-		if len(s.out.Buf) == 0 && len(reply) > keepOutput && !s.out.Discard {
+		if len(s.out.Buf) == 0 && len(reply) > keepOutput() && !s.out.Discard {
 			s.out.Buf = reply // A copy would double the memory of all clients that one write serves.
 		} else {
 			s.out.Raw(reply)

@@ -37,7 +37,7 @@ func TestReplyBuffersAreReused(t *testing.T) {
 				t.Fatal("the session ended")
 			}
 		})
-		if got > 4096 || cap(s.out.Buf) > keepOutput {
+		if got > 4096 || cap(s.out.Buf) > keepOutput() {
 			t.Errorf("%+v: a round allocates %d bytes and keeps %d", c, got, cap(s.out.Buf))
 		}
 	}

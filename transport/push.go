@@ -137,8 +137,8 @@ func (p *pushWriter) notify(m *message) {
 // is about to run out of memory. Many queues can cause that while each is within its own limit. It
 // checks once for every copiedQueue bytes.
 func (p *pushWriter) exhaustsMemory(size, added int) bool {
-	steps := (size - added) / copiedQueue
-	return steps > 0 && size/copiedQueue > steps && p.lowMemory(int64(max(added, copiedQueue)))
+	steps := (size - added) / copiedQueue()
+	return steps > 0 && size/copiedQueue() > steps && p.lowMemory(int64(max(added, copiedQueue())))
 }
 
 // startSending starts a goroutine that writes the queued messages, unless the session will write
@@ -165,7 +165,7 @@ func (p *pushWriter) send(q *pushes) {
 		ok := p.client.transmit(b)
 		q.mu.Lock()
 		q.inflight = 0
-		if own && cap(b) <= keepOutput {
+		if own && cap(b) <= keepOutput() {
 			q.spare = b
 		}
 		if !ok {
@@ -298,7 +298,7 @@ func (q *pushes) takeAll(dst []byte, early *pushQueue, backlog *atomic.Int64) []
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	backlog.Store(0)
-	if len(dst) == 0 && early.size == 0 && q.waiting.size > copiedQueue {
+	if len(dst) == 0 && early.size == 0 && q.waiting.size > copiedQueue() {
 		*early, q.waiting = q.waiting, pushQueue{}
 		return dst
 	}

@@ -1,16 +1,17 @@
 package transport
 
+import "github.com/quorate/quorate/internal/knob"
+
 // A message to many subscribers is encoded once. Each session copies it behind what waits for it already, so that
 // one call writes all; that costs least while the clients read. Those who don't read would have a copy each of
 // everything until they are closed. So a queue that has grown beyond copiedQueue refers to the messages that come
 // next, and their bytes exist once for all. They are gathered again when they are written.
 
-const (
-	// copiedQueue is up to which size a queue has copies of messages.
-	copiedQueue = 64 << 10
-	// smallestShared is from which size a message takes more room than a reference to it.
-	smallestShared = 128
-)
+// copiedQueue returns the size up to which a queue has copies of messages.
+func copiedQueue() int { return knob.CopiedPushes.Of(64 << 10) }
+
+// smallestShared is from which size a message takes more room than a reference to it.
+const smallestShared = 128
 
 // pushQueue is what waits to be written to one session. The zero value is empty. Not safe for concurrent use.
 type pushQueue struct {
@@ -21,8 +22,8 @@ type pushQueue struct {
 
 // add appends a message, which must never change.
 func (q *pushQueue) add(b []byte) {
-	if len(b) < smallestShared || q.size+len(b) <= copiedQueue {
-		if len(q.own) >= copiedQueue { // Growing a long buffer would briefly need twice its memory.
+	if len(b) < smallestShared || q.size+len(b) <= copiedQueue() {
+		if len(q.own) >= copiedQueue() { // Growing a long buffer would briefly need twice its memory.
 			q.pieces, q.own = append(q.pieces, q.own), nil
 		}
 		q.own = append(q.own, b...)
@@ -43,11 +44,11 @@ func (q *pushQueue) take(buf []byte) (b []byte, own bool) {
 	case len(q.pieces) == 0:
 		b, own = q.own, true
 		q.own = buf
-	case len(q.pieces[0]) >= copiedQueue/2:
+	case len(q.pieces[0]) >= copiedQueue()/2:
 		b = q.next()
 	default:
 		b, own = buf, true
-		for len(q.pieces) > 0 && len(b)+len(q.pieces[0]) <= copiedQueue {
+		for len(q.pieces) > 0 && len(b)+len(q.pieces[0]) <= copiedQueue() {
 			b = append(b, q.next()...)
 		}
 	}
@@ -72,7 +73,7 @@ func (q *pushQueue) appendTo(dst []byte) []byte {
 	}
 	dst = append(dst, q.own...)
 	own := q.own[:0]
-	if cap(own) > keepOutput {
+	if cap(own) > keepOutput() {
 		own = nil
 	}
 	*q = pushQueue{own: own}

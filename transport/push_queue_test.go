@@ -49,7 +49,7 @@ func TestPushQueue(t *testing.T) {
 		for range 10_000 {
 			q.add(message)
 		}
-	}); n > 30 || cap(q.own) > 2*copiedQueue || q.size != 10_000_000 {
+	}); n > 30 || cap(q.own) > 2*copiedQueue() || q.size != 10_000_000 {
 		t.Errorf("%v allocations, %d own bytes of %d", n, cap(q.own), q.size)
 	}
 }

@@ -119,7 +119,7 @@ func TestBacklogIsNotCopied(t *testing.T) {
 	waitFor(t, "the command has arrived", func() bool { return session.pushes.backlog.Load() == 0 })
 	for range 200 {
 		c.want("*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$20000\r\n" + message + "\r\n")
-		if n := session.pending.Load(); n > copiedQueue {
+		if n := session.pending.Load(); n > int64(copiedQueue()) {
 			t.Fatalf("%d bytes were copied for one write", n)
 		}
 	}

@@ -31,7 +31,7 @@ func (b *batch) repeatable() bool {
 func (s *Session) runMetered(mark int) error {
 	r, u := &s.buffer, &s.batch.unit
 	// A session that holds memory must not wait, because others may be waiting for that memory.
-	canWait := mark <= keepOutput && s.large.charged == 0 && !s.auth.operator
+	canWait := mark <= keepOutput() && s.large.charged == 0 && !s.auth.operator
 	policy := budget.Final
 	if repeatable := s.batch.repeatable(); s.auth.operator || repeatable && s.large.charged > 0 {
 		policy = budget.Granted
@@ -39,7 +39,7 @@ func (s *Session) runMetered(mark int) error {
 		policy = budget.Repeatable
 	}
 	// Waiting for the size of the last batch slows a steady client down before it loses a reply.
-	if canWait && r.lastBatch > keepOutput && r.meter.Held() == 0 {
+	if canWait && r.lastBatch > keepOutput() && r.meter.Held() == 0 {
 		r.meter.Await(r.lastBatch, s.stopping)
 	}
 	for {
@@ -92,7 +92,7 @@ func (s *Server) relieveReplies(now time.Time, writing []*Session) {
 		moved := max(since, c.large.moved.Load(), c.in.queue.grown.Load())
 		return since == 0 || now.Sub(time.Unix(0, moved)) < janitorEvery
 	})
-	held := func(c *Session) int64 { return max(c.buffer.meter.Held(), min(c.pending.Load(), keepOutput)) }
+	held := func(c *Session) int64 { return max(c.buffer.meter.Held(), min(c.pending.Load(), int64(keepOutput()))) }
 	var sum int64
 	for _, c := range stalled {
 		sum += held(c)

@@ -23,7 +23,7 @@ const smallReplies = 1 << 10
 // grow implements resp.Writer.Enlarge. It skips the sizes that the last writes have outgrown. The old
 // buffer is not reused, because the running command may still refer to it.
 func (r *replyBuffer) grow(buf []byte, need int) []byte {
-	if need <= keepOutput && (r.expected <= keepOutput || need <= smallReplies) {
+	if need <= keepOutput() && (r.expected <= keepOutput() || need <= smallReplies) {
 		return buf
 	}
 	// A batch of reads stops just beyond largeData. Allocating more in advance would bypass the
@@ -37,12 +37,12 @@ func (r *replyBuffer) grow(buf []byte, need int) []byte {
 
 // covers reports whether the replies in out fit into the budget, and charges them if so.
 func (r *replyBuffer) covers(out *resp.Writer, policy budget.Policy) bool {
-	return len(out.Buf) <= keepOutput || r.meter.Cover(len(out.Buf)-keepOutput, policy)
+	return len(out.Buf) <= keepOutput() || r.meter.Cover(len(out.Buf)-keepOutput(), policy)
 }
 
 // hold replaces the session's charges with the size of its buffer.
 func (r *replyBuffer) hold(size int) {
-	if size <= keepOutput {
+	if size <= keepOutput() {
 		size = 0
 	}
 	r.meter.Hold(size)
@@ -51,7 +51,7 @@ func (r *replyBuffer) hold(size int) {
 // recycle empties out, whose replies must have been written or abandoned, and returns a large buffer
 // to the pool.
 func (r *replyBuffer) recycle(out *resp.Writer) {
-	if cap(out.Buf) > keepOutput {
+	if cap(out.Buf) > keepOutput() {
 		scratch.Put(out.Buf)
 		r.last, r.expected = len(out.Buf), max(r.last, len(out.Buf))
 		out.Buf = nil

@@ -18,10 +18,11 @@ import (
 	"github.com/quorate/quorate/store/fault"
 )
 
-const (
-	flushAt    = 64 << 10 // replies are written once they reach this many bytes
-	keepOutput = 64 << 10 // a larger reply buffer is released after the write
-)
+// flushAt is the size in bytes at which replies are written.
+const flushAt = 64 << 10
+
+// keepOutput returns the size above which a reply buffer is released after the write.
+func keepOutput() int { return knob.KeptOutput.Of(64 << 10) }
 
 // Session is one client connection. Its goroutine owns all fields that are not marked otherwise.
 // The running command writes its reply to the embedded Writer.

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"slices"
 	"unsafe"
+
+	"github.com/quorate/quorate/internal/knob"
 )
 
 // Frozen is the content of a large value as it was at a moment, for somebody who goes
@@ -38,24 +40,25 @@ const largeBytes, largeString = 256 << 10, 64 << 10
 
 // Large reports whether a value is worth a Frozen.
 func (v *Value) Large() bool {
+	least := knob.FrozenValue.Of(largeBytes)
 	switch v.kind {
 	case KindString:
-		return v.enc != encInt && v.StrLen() >= largeString
+		return v.enc != encInt && v.StrLen() >= knob.FrozenValue.Of(largeString)
 	case KindList:
-		return v.List().bytes >= largeBytes
+		return v.List().bytes >= least
 	case KindSet:
 		s := v.Set()
-		return s.dict != nil && (s.dict.large != nil || s.bytes >= largeBytes)
+		return s.dict != nil && (s.dict.large != nil || s.bytes >= least)
 	case KindHash:
 		h := v.Hash().big()
-		return h != nil && (h.large != nil || h.bytes >= largeBytes)
+		return h != nil && (h.large != nil || h.bytes >= least)
 	case KindZSet:
 		z := v.ZSet().big()
-		return z != nil && (z.dict.large != nil || z.memberBytes >= largeBytes)
+		return z != nil && (z.dict.large != nil || z.memberBytes >= int64(least))
 	case KindStream:
-		return v.Stream().MemUsage() >= largeBytes
+		return v.Stream().MemUsage() >= least
 	case KindObject:
-		return v.Object().MemUsage() >= largeBytes
+		return v.Object().MemUsage() >= least
 	}
 	return false
 }

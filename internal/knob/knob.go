@@ -18,7 +18,8 @@ import (
 // Env is the variable that holds the settings, as a list of name=value separated by commas.
 const Env = "QUORATE_KNOBS"
 
-// Knob identifies a size or count at which the code takes another path.
+// Knob identifies a size, count or interval at which the code takes another path. Intervals are set
+// in milliseconds.
 type Knob uint8
 
 // The knobs. To find what one controls, search for its name.
@@ -33,6 +34,10 @@ const (
 	LargeReplies
 	Unmetered
 	PinnedString
+	KeptOutput
+	CopiedPushes
+	LargeAllocation
+	FrozenValue
 
 	EntryBytes
 	EntriesInFlight
@@ -50,6 +55,8 @@ const (
 	LastEntries
 	ExpirePerEntry
 	WitnessPart
+	ExpireEvery
+	SaveGraphs
 
 	AppendBatch
 	LargeRequest
@@ -59,6 +66,14 @@ const (
 	ReplyPiece
 	FreeTurns
 	DeliveryBatch
+	SocketPiece
+	AnswerBacklog
+	WaitingAppends
+	SpreadBatch
+	UnsentChanges
+	RecentChanges
+	Notification
+	SlowCall
 
 	TransferPiece
 	LargeValue
@@ -70,6 +85,19 @@ const (
 	RegionAnswer
 	RegionStage
 	HeldEvents
+	PartsFrom
+	ValuePart
+	SmallCopy
+	HandoverBytes
+	HotBytes
+	RegionHeld
+	CaptureBatch
+	CaptureDelivery
+	EarlyDelivery
+	CursorPage
+	OldLock
+	WriteBackAgain
+	ReviewWaiters
 
 	count
 )
@@ -82,16 +110,20 @@ type Range struct {
 
 // Ranges is indexed by Knob.
 var Ranges = [count]Range{
-	LargeData:    {"large-data", 64, 4096},
-	BatchOps:     {"batch-ops", 1, 8},
-	BatchBytes:   {"batch-bytes", 32, 4096},
-	BatchReply:   {"batch-reply", 64, 4096},
-	FlushAt:      {"flush-at", 16, 4096},
-	WritePiece:   {"write-piece", 16, 1024},
-	InputChunk:   {"input-chunk", 16, 1024},
-	LargeReplies: {"large-replies", 256, 8192},
-	Unmetered:    {"unmetered", 16, 1024},
-	PinnedString: {"pinned-string", 2049, 2304}, // It must exceed slab.Max.
+	LargeData:       {"large-data", 64, 4096},
+	BatchOps:        {"batch-ops", 1, 8},
+	BatchBytes:      {"batch-bytes", 32, 4096},
+	BatchReply:      {"batch-reply", 64, 4096},
+	FlushAt:         {"flush-at", 16, 4096},
+	WritePiece:      {"write-piece", 16, 1024},
+	InputChunk:      {"input-chunk", 16, 1024},
+	LargeReplies:    {"large-replies", 256, 8192},
+	Unmetered:       {"unmetered", 16, 1024},
+	PinnedString:    {"pinned-string", 2049, 2304}, // It must exceed slab.Max.
+	KeptOutput:      {"kept-output", 64, 2048},
+	CopiedPushes:    {"copied-pushes", 64, 2048},
+	LargeAllocation: {"large-allocation", 64, 4096},
+	FrozenValue:     {"frozen-value", 32, 1024},
 
 	EntryBytes:        {"entry-bytes", 64, 4096},
 	EntriesInFlight:   {"entries-in-flight", 1, 8},
@@ -109,26 +141,49 @@ var Ranges = [count]Range{
 	LastEntries:       {"last-entries", 1024, 16384},
 	ExpirePerEntry:    {"expire-per-entry", 1, 4},
 	WitnessPart:       {"witness-part", 256, 8192},
+	ExpireEvery:       {"expire-every", 1, 50},
+	SaveGraphs:        {"save-graphs", 100, 4000},
 
-	AppendBatch:   {"append-batch", 64, 4096},
-	LargeRequest:  {"large-request", 256, 8192},
-	BulkFrame:     {"bulk-frame", 128, 2048},
-	DirectBytes:   {"direct-bytes", 32, 1024},
-	SnapshotChunk: {"snapshot-chunk", 128, 8192},
-	ReplyPiece:    {"reply-piece", 32, 2048},
-	FreeTurns:     {"free-turns", 1, 3},
-	DeliveryBatch: {"delivery-batch", 32, 1024},
+	AppendBatch:    {"append-batch", 64, 4096},
+	LargeRequest:   {"large-request", 256, 8192},
+	BulkFrame:      {"bulk-frame", 128, 2048},
+	DirectBytes:    {"direct-bytes", 32, 1024},
+	SnapshotChunk:  {"snapshot-chunk", 128, 8192},
+	ReplyPiece:     {"reply-piece", 32, 2048},
+	FreeTurns:      {"free-turns", 1, 3},
+	DeliveryBatch:  {"delivery-batch", 32, 1024},
+	SocketPiece:    {"socket-piece", 64, 2048},
+	AnswerBacklog:  {"answer-backlog", 128, 4096},
+	WaitingAppends: {"waiting-appends", 256, 8192},
+	SpreadBatch:    {"spread-batch", 32, 1024},
+	UnsentChanges:  {"unsent-changes", 32, 1024},
+	RecentChanges:  {"recent-changes", 32, 1024},
+	Notification:   {"notification", 64, 2048},
+	SlowCall:       {"slow-call", 1, 32},
 
-	TransferPiece:  {"transfer-piece", 64, 2048},
-	LargeValue:     {"large-value", 64, 1024},
-	TogetherBytes:  {"together-bytes", 64, 2048},
-	WriteBackBytes: {"write-back-bytes", 64, 2048},
-	MigrationChunk: {"migration-chunk", 64, 4096},
-	HandoverKeys:   {"handover-keys", 1, 4},
-	PurgeKeys:      {"purge-keys", 2, 32},
-	RegionAnswer:   {"region-answer", 1024, 16384},
-	RegionStage:    {"region-stage", 128, 4096},
-	HeldEvents:     {"held-events", 64, 1024},
+	TransferPiece:   {"transfer-piece", 64, 2048},
+	LargeValue:      {"large-value", 64, 1024},
+	TogetherBytes:   {"together-bytes", 64, 2048},
+	WriteBackBytes:  {"write-back-bytes", 64, 2048},
+	MigrationChunk:  {"migration-chunk", 64, 4096},
+	HandoverKeys:    {"handover-keys", 1, 4},
+	PurgeKeys:       {"purge-keys", 2, 32},
+	RegionAnswer:    {"region-answer", 1024, 16384},
+	RegionStage:     {"region-stage", 128, 4096},
+	HeldEvents:      {"held-events", 64, 1024},
+	PartsFrom:       {"parts-from", 64, 1024},
+	ValuePart:       {"value-part", 32, 512},
+	SmallCopy:       {"small-copy", 32, 1024},
+	HandoverBytes:   {"handover-bytes", 64, 2048},
+	HotBytes:        {"hot-bytes", 64, 2048},
+	RegionHeld:      {"region-held", 128, 4096},
+	CaptureBatch:    {"capture-batch", 64, 2048},
+	CaptureDelivery: {"capture-delivery", 64, 2048},
+	EarlyDelivery:   {"early-delivery", 64, 2048},
+	CursorPage:      {"cursor-page", 32, 1024},
+	OldLock:         {"old-lock", 2, 256},
+	WriteBackAgain:  {"write-back-again", 10, 1000},
+	ReviewWaiters:   {"review-waiters", 20, 1000},
 }
 
 // values holds a value for each knob, or 0 for the production value.

@@ -2,8 +2,13 @@
 
 package knob
 
+import "time"
+
 // Of returns the value of the limit, which in this build is always its production value.
 func (Knob) Of(production int) int { return production }
 
 // Of64 is Of for an int64.
 func (Knob) Of64(production int64) int64 { return production }
+
+// Time is Of for an interval.
+func (Knob) Time(production time.Duration) time.Duration { return production }

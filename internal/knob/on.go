@@ -2,7 +2,10 @@
 
 package knob
 
-import "os"
+import (
+	"os"
+	"time"
+)
 
 var chosen = func() values {
 	v, err := parse(os.Getenv(Env))
@@ -24,6 +27,14 @@ func (k Knob) Of(production int) int {
 func (k Knob) Of64(production int64) int64 {
 	if v := chosen[k]; v != 0 {
 		return min(int64(v), production)
+	}
+	return production
+}
+
+// Time is Of for an interval.
+func (k Knob) Time(production time.Duration) time.Duration {
+	if v := chosen[k]; v != 0 {
+		return min(time.Duration(v)*time.Millisecond, production)
 	}
 	return production
 }

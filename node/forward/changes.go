@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/store"
 )
 
@@ -226,7 +227,7 @@ func (f *Group) serveSubscribe(_ context.Context, from string, req []byte) ([]by
 func (h *subscriber) add(kind byte, rest func([]byte) []byte) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if len(h.unsent) > maxUnsent {
+	if len(h.unsent) > knob.UnsentChanges.Of(maxUnsent) {
 		h.unsent, h.first = append(h.unsent[:0], noticeReplaced), h.next
 		h.next++
 		return

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/slots"
@@ -483,10 +484,10 @@ func (f *Group) callWatched(to *slots.Node, svc byte, req []byte, abandoned func
 		if abandoned() {
 			cancel()
 		} else if ctx.Err() == nil {
-			time.AfterFunc(slowAfter, watch) // ends with the call
+			time.AfterFunc(knob.SlowCall.Time(slowAfter), watch) // ends with the call
 		}
 	}
-	long := time.AfterFunc(slowAfter, func() {
+	long := time.AfterFunc(knob.SlowCall.Time(slowAfter), func() {
 		f.slow.Add(1)
 		if abandoned != nil {
 			watch()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -287,7 +288,7 @@ func (f *Group) passOn(at uint64, list []byte) (uint64, error) {
 func (h *invalidationStream) keep(c recentChange) {
 	h.recent = append(h.recent, c)
 	h.size += len(c.key) + 64
-	for h.size > maxRecent && len(h.recent) > 1 {
+	for h.size > knob.RecentChanges.Of(maxRecent) && len(h.recent) > 1 {
 		h.size -= len(h.recent[0].key) + 64
 		h.from = h.recent[0].at + 1
 		h.recent = h.recent[1:]

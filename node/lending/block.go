@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
@@ -241,7 +242,7 @@ func (b *blocked) watch() (nothing bool, reply []byte, e fsm.End, err error) {
 	if err != nil {
 		return false, nil, fsm.Waiting, err
 	}
-	review, there := reviewBlocked, false
+	review, there := knob.ReviewWaiters.Time(reviewBlocked), false
 	if ok {
 		b.l.leave(b.looks) // behind the new ones, which take its place
 		b.looks = looks

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/rules"
@@ -221,7 +222,7 @@ func (l *Coordinator) borrowFrom(to *slots.Node, tx fsm.Across, p *part, on term
 	case lentLarge:
 		return r.large(len(p.keys))
 	}
-	review := time.NewTicker(reviewLent)
+	review := time.NewTicker(knob.ReviewWaiters.Time(reviewLent))
 	defer review.Stop()
 	for {
 		select {

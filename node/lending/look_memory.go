@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/knob"
 )
 
 // A cross-shard read copies its values, and any number of clients can read the same large key at
@@ -45,7 +46,7 @@ func charge(meter *budget.Meter, values []fsm.HeldKey, answers [][]byte) bool {
 	for _, a := range answers {
 		n += len(a)
 	}
-	return n <= smallCopy || meter.Take(n)
+	return n <= knob.SmallCopy.Of(smallCopy) || meter.Take(n)
 }
 
 // stopping reports whether the node is shutting down.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
@@ -91,20 +92,20 @@ func (a *recoverer) run() {
 			if time.Since(led) > retryLimit && a.ends() {
 				return
 			}
-			timer.Reset(loansLooked) // it may be about to serve
+			timer.Reset(knob.OldLock.Time(loansLooked)) // it may be about to serve
 			continue
 		}
 		led = time.Now()
 		next := time.Hour
 		left := a.returnDebts(g, &next)
-		if !left || time.Since(looked) >= loansLooked {
+		if !left || time.Since(looked) >= knob.OldLock.Time(loansLooked) {
 			looked = time.Now()
 			left = a.askAboutLoans(g) || left
 		}
 		if !left && a.ends() {
 			return
 		}
-		timer.Reset(min(next, loansLooked))
+		timer.Reset(min(next, knob.OldLock.Time(loansLooked)))
 	}
 }
 
@@ -139,7 +140,7 @@ func (a *recoverer) end(m obligation, pause time.Duration) {
 // do sees to something in a goroutine of its own. Owned by Node. It stops when the others have answered or their time is up; Close waits.
 func (a *recoverer) do(m obligation, f func() (pause time.Duration)) {
 	if !a.l.n.Spawn(func() { a.end(m, f()) }) {
-		a.end(m, loanOld)
+		a.end(m, knob.OldLock.Time(loanOld))
 	}
 }
 
@@ -156,7 +157,7 @@ func (a *recoverer) returnDebts(g Group, next *time.Duration) bool {
 		a.do(m, func() time.Duration {
 			if a.l.isGone(d.Lender) || a.l.writeBack(d) == nil {
 				g.Paid(d.Tx.ID, d.Lender)
-				return paidAgain
+				return knob.WriteBackAgain.Time(paidAgain)
 			}
 			return debtAgain
 		})
@@ -207,14 +208,14 @@ func (a *recoverer) askAboutLoans(g Group) bool {
 	for i := range loans {
 		o := &loans[i]
 		m := obligation{id: o.Tx.ID}
-		if o.Age < loanOld || !a.begin(m, new(time.Duration)) {
+		if o.Age < knob.OldLock.Time(loanOld) || !a.begin(m, new(time.Duration)) {
 			continue
 		}
 		a.do(m, func() time.Duration {
 			if a.l.settle(a.group, g, &o.Tx) {
 				return 0
 			}
-			return loanOld
+			return knob.OldLock.Time(loanOld)
 		})
 	}
 	return len(loans) > 0

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/slots"
 )
 
@@ -121,7 +122,7 @@ func (g *GroupTransport) enqueue(s *incoming, id uint64, msg any, size int) erro
 		return ErrClosed
 	default:
 	}
-	if g.waiting > 0 && g.waiting+size > maxWaiting {
+	if g.waiting > 0 && g.waiting+size > knob.WaitingAppends.Of(maxWaiting) {
 		return errBusy
 	}
 	var sl *slot

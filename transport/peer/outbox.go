@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/nonblock"
 )
 
@@ -171,7 +172,7 @@ func (o *outbox) write(small []byte, pieces net.Buffers) error {
 	}
 	for len(pieces) > 0 {
 		n, size := 0, 0
-		for n < len(pieces) && (n == 0 || size+len(pieces[n]) <= pieceSize) {
+		for n < len(pieces) && (n == 0 || size+len(pieces[n]) <= knob.SocketPiece.Of(pieceSize)) {
 			size += len(pieces[n])
 			n++
 		}
@@ -190,9 +191,8 @@ func (o *outbox) write(small []byte, pieces net.Buffers) error {
 
 // appendPieces appends b in pieces of at most pieceSize.
 func appendPieces(dst net.Buffers, b []byte) net.Buffers {
-	for len(b) > pieceSize {
-		dst = append(dst, b[:pieceSize:pieceSize])
-		b = b[pieceSize:]
+	for size := knob.SocketPiece.Of(pieceSize); len(b) > size; b = b[size:] {
+		dst = append(dst, b[:size:size])
 	}
 	if len(b) > 0 {
 		dst = append(dst, b)

@@ -237,7 +237,7 @@ func (s *incoming) awaitRoom(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	for s.backlog() > answerBacklog {
+	for s.backlog() > knob.AnswerBacklog.Of(answerBacklog) {
 		select {
 		case <-s.wrote:
 		case <-ctx.Done():

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/capture"
 	"github.com/quorate/quorate/fsm/catalog"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/store"
 )
@@ -146,7 +147,7 @@ func (c *Captures) deliver(g *store.Group, id uint64, in *inbox) (bool, error) {
 	batches := c.inboxes.contents(in)
 	g.View(func(m *fsm.Machine) {
 		if p := positionOf(m, id); p != nil {
-			def, parts = m.Catalog().ByID(id), p.Select(batches, m.Captures().Outbox(id).Batch, deliveryBytes)
+			def, parts = m.Catalog().ByID(id), p.Select(batches, m.Captures().Outbox(id).Batch, knob.CaptureDelivery.Of(deliveryBytes))
 		}
 	})
 	if len(parts) == 0 {

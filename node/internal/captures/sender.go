@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/capture"
 	"github.com/quorate/quorate/fsm/catalog"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/store"
@@ -70,7 +71,7 @@ func (s *sender) view() (v outboxView, ok bool) {
 		if stream, _ := m.Captures().Stream(s.def.ID); stream != nil {
 			v.local, s.position = true, stream.Position
 		} else {
-			v.unsent, v.outdated = o.Unsent(&s.position, batchBytes)
+			v.unsent, v.outdated = o.Unsent(&s.position, knob.CaptureBatch.Of(batchBytes))
 		}
 	})
 	return v, ok

@@ -228,7 +228,7 @@ func (s *migrationStep) run(ctx context.Context) error {
 func (s *migrationStep) leaveHot() (bytes int) {
 	s.g.View(func(*fsm.Machine) {
 		var hot fsm.SlotSet
-		if hot, bytes = s.out.Hot(); bytes <= hotTogether {
+		if hot, bytes = s.out.Hot(); bytes <= knob.HotBytes.Of(hotTogether) {
 			return
 		}
 		rest := slots.RangesWhere(func(slot int) bool { return s.set.Has(uint16(slot)) && !hot.Has(uint16(slot)) })
@@ -326,7 +326,7 @@ func (s *migrationStep) copy(ctx context.Context) error {
 				return err
 			}
 		}
-		if dirty <= knob.HandoverKeys.Of(fewKeys) && s.bytes-bytes <= fewBytes {
+		if dirty <= knob.HandoverKeys.Of(fewKeys) && s.bytes-bytes <= knob.HandoverBytes.Of64(fewBytes) {
 			return nil
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/quorate/quorate/fsm/search/expr"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/transport/peer"
@@ -154,7 +155,7 @@ func (cs *cursors) read(req CursorRead) []byte {
 		c.rows = nil
 	}
 	r, n := wire.Reader{Rest: c.rows}, 0
-	for ; n < c.count && len(r.Rest) > 0 && len(c.rows)-len(r.Rest) < maxPageBytes; n++ {
+	for ; n < c.count && len(r.Rest) > 0 && len(c.rows)-len(r.Rest) < knob.CursorPage.Of(maxPageBytes); n++ {
 		r.Bytes()
 	}
 	page := c.rows[:len(c.rows)-len(r.Rest)]

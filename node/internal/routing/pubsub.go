@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
 )
@@ -186,7 +187,7 @@ func (s *spread) cut(q *spreadTo) []byte {
 	for end < len(q.waiting) {
 		_, _, rest, err := nextMessage(q.waiting[end:])
 		size := len(q.waiting) - end - len(rest)
-		if err != nil || end > 0 && end+size > spreadBatch {
+		if err != nil || end > 0 && end+size > knob.SpreadBatch.Of(spreadBatch) {
 			break
 		}
 		end += size
