@@ -38,6 +38,8 @@ type fakeNode struct {
 	leader atomic.Pointer[fakeNode] // by what this node knows
 	second *fakeNode                // that leads the second group with its replica; nil: there is none
 	asked  func()                   // called when the node looks whether it leads; fixed before anybody asks
+
+	readsHere bool // Its replica answers reads while another node leads.
 }
 
 // newFakes returns nodes of which none leads.
@@ -103,14 +105,17 @@ func closeFakes(nodes []*fakeNode) {
 	}
 }
 
-func (n *fakeNode) ID() string                      { return n.id }
-func (n *fakeNode) Map() *slots.Map                 { return n.m }
-func (n *fakeNode) Mux() *peer.Mux                  { return n.mux }
-func (n *fakeNode) Several() bool                   { return true }
-func (n *fakeNode) Cut() bool                       { return false }
-func (n *fakeNode) ReadHere(uint32, *fsm.Unit) bool { return false }
-func (n *fakeNode) Stopping() <-chan struct{}       { return n.stopping }
-func (n *fakeNode) Spawn(f func()) bool             { n.wg.Go(f); return true }
+func (n *fakeNode) ID() string                { return n.id }
+func (n *fakeNode) Map() *slots.Map           { return n.m }
+func (n *fakeNode) Mux() *peer.Mux            { return n.mux }
+func (n *fakeNode) Several() bool             { return true }
+func (n *fakeNode) Cut() bool                 { return false }
+func (n *fakeNode) Stopping() <-chan struct{} { return n.stopping }
+func (n *fakeNode) Spawn(f func()) bool       { n.wg.Go(f); return true }
+
+func (n *fakeNode) ReadHere(_ uint32, u *fsm.Unit) bool {
+	return n.readsHere && n.g.ReadHere(u, time.Now().UnixMilli())
+}
 
 func (n *fakeNode) Replica(group uint32) *store.Group {
 	n.asked()

@@ -324,7 +324,7 @@ func (f *Group) Do(u *fsm.Unit) error {
 		if err := begin(); err != nil {
 			return err
 		}
-		if !writes && f.readHere(u) {
+		if !u.Writes() && f.readHere(u) { // An earlier attempt may have turned PFCOUNT into a write.
 			return nil
 		}
 		if writes {

@@ -30,6 +30,31 @@ func TestLeaderChanges(t *testing.T) {
 	})
 }
 
+// TestReadBecomesWrite checks a PFCOUNT that has to update its cache, and whose first attempt reaches
+// a former leader. The follower's replica must not get the command again, because it is now a write.
+func TestReadBecomesWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := newFakes(t, 3)
+		defer closeFakes(nodes)
+		a, before, next := nodes[0], nodes[1], nodes[2]
+		for _, n := range nodes {
+			if err := n.g.Do(unit("PFADD", "h", "x")); err != nil {
+				t.Fatal(err)
+			}
+		}
+		// Each attempt asks for the replica twice: to see whether it leads, and then to read from it.
+		a.leads.Store(true)
+		a.asked, a.readsHere = func() { a.leads.Store(!a.leads.Load()) }, true
+		a.leader.Store(before)
+		before.asked = func() { a.leader.Store(next) }
+		next.leads.Store(true)
+		u := unit("PFCOUNT", "h")
+		if err := a.fw.Group().Do(u); err != nil || string(u.Reply.Buf) != ":1\r\n" {
+			t.Errorf("%v, %q", err, u.Reply.Buf)
+		}
+	})
+}
+
 // TestLeaderDies: the leader is lost when it has got a command. Nobody but the client may repeat a write: it may have run. A read is repeated.
 func TestLeaderDies(t *testing.T) {
 	for command, want := range map[string]error{"INCR": store.ErrUncertain, "GET": nil} {
