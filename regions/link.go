@@ -80,7 +80,9 @@ type link struct {
 	id           stamp.Life    // the other region's ID, or 0 if it has none yet
 	patient      bool          // replies have no timeout
 	timeout      time.Duration // if not 0, replaces silence until the link returns to the pool
+	addr         string        // the address that was dialed
 	broken       bool
+	refused      bool // the last request was answered with an error
 	rested       time.Time
 }
 
@@ -105,7 +107,7 @@ func (l *link) closeWrite() {
 func (l *link) ask(ctx context.Context, most int64, words ...[]byte) (reply []byte, err error) {
 	stop := context.AfterFunc(ctx, func() { _ = l.socket.Close() }) // interrupts the exchange
 	reply, err = l.exchange(most, words)
-	if _, refused := errors.AsType[refusal](err); !stop() || err != nil && !refused {
+	if _, l.refused = errors.AsType[refusal](err); !stop() || err != nil && !l.refused {
 		l.close()
 	}
 	if invalid, ok := errors.AsType[*respclient.ProtocolError](err); ok {
@@ -148,13 +150,19 @@ type links struct {
 
 	mu     sync.Mutex
 	idle   map[stamp.Life][]*link
-	last   map[stamp.Life]string // the address at which a region has answered
-	ownIP  net.IP                // local address of a link, preferably not loopback
+	last   map[stamp.Life]contact
+	ownIP  net.IP // local address of a link, preferably not loopback
 	closed bool
 }
 
+// contact is the node of a region that has answered last.
+type contact struct {
+	addr    string
+	refused bool // It has refused a request since, so the next link goes to the node after it.
+}
+
 func newLinks(o Options) *links {
-	return &links{opt: o, idle: map[stamp.Life][]*link{}, last: map[stamp.Life]string{}}
+	return &links{opt: o, idle: map[stamp.Life][]*link{}, last: map[stamp.Life]contact{}}
 }
 
 var errNoSecret = errors.New("quorate-region-secret is not set: set the same secret in all regions")
@@ -176,7 +184,7 @@ func (ls *links) dial(ctx context.Context, addr string) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &link{socket: socket, conn: socket}
+	l := &link{socket: socket, conn: socket, addr: addr}
 	if secure := ls.opt.TLS(); secure != nil {
 		l.conn = tls.Client(socket, secure)
 	}
@@ -245,12 +253,14 @@ func (ls *links) take(ctx context.Context, to *roster.Member, seeds []string) (*
 		}
 		l.close()
 	}
-	addrs := slices.Concat(to.Addrs, seeds)
-	if i := slices.Index(addrs, ls.last[to.ID]); i > 0 {
-		addrs[0], addrs[i] = addrs[i], addrs[0]
-	}
+	last := ls.last[to.ID]
 	ls.mu.Unlock()
-	return ls.dialAny(ctx, to, addrs)
+	addrs := slices.Concat(to.Addrs, slices.DeleteFunc(slices.Clone(seeds), func(a string) bool { return slices.Contains(to.Addrs, a) }))
+	first := slices.Index(addrs, last.addr)
+	if last.refused || first < 0 {
+		first++
+	}
+	return ls.dialAny(ctx, to, slices.Concat(addrs[first:], addrs[:first]))
 }
 
 // nextAddrAfter is how long an address has before the next one is tried, too.
@@ -289,7 +299,7 @@ func (ls *links) dialAny(ctx context.Context, to *roster.Member, addrs []string)
 		case r := <-results:
 			if r.err == nil {
 				ls.mu.Lock()
-				ls.last[to.ID] = r.addr
+				ls.last[to.ID] = contact{addr: r.addr}
 				ls.mu.Unlock()
 				return r.l, nil
 			}
@@ -305,12 +315,18 @@ func (ls *links) dialAny(ctx context.Context, to *roster.Member, addrs []string)
 }
 
 // give returns a link to the pool. If it is broken, the idle links to the same address probably are
-// too, so they are closed.
+// too, so they are closed. The same applies after a refusal: a node that was removed from its region,
+// or is cut off from it, still accepts links but refuses every request.
 func (ls *links) give(l *link) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+	if l.refused {
+		if l.close(); ls.last[l.id].addr == l.addr {
+			ls.last[l.id] = contact{addr: l.addr, refused: true}
+		}
+	}
 	idle := slices.DeleteFunc(ls.idle[l.id], func(other *link) bool {
-		if l.broken && other.socket.RemoteAddr().String() == l.socket.RemoteAddr().String() || time.Since(other.rested) > idleFor {
+		if l.broken && other.addr == l.addr || time.Since(other.rested) > idleFor {
 			other.close()
 		}
 		return other.broken
