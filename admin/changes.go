@@ -63,11 +63,11 @@ func (c changesCommands) command() *transport.Command {
 
 // hasCaptureLevel writes an error unless all nodes support captures.
 func hasCaptureLevel(s *transport.Session) bool {
-	level := s.Router().Level()
-	if !level.Has(rules.Captures) {
-		s.Error("ERR " + (&rules.NeededError{What: "CHANGES", Level: rules.Captures, Now: level}).Error())
+	refusal := s.NeedsLevel("CHANGES", rules.Captures)
+	if refusal != "" {
+		s.Error(refusal)
 	}
-	return level.Has(rules.Captures)
+	return refusal == ""
 }
 
 // failed writes the error of a method of node.Captures, and reports whether there was one.

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/quorate/quorate/command"
@@ -61,8 +60,8 @@ type seriesQuery struct {
 }
 
 func (q seriesQuery) checkLevel(s *transport.Session) error {
-	if level := s.Router().Level(); !level.Has(rules.TimeSeries) {
-		return fmt.Errorf("ERR %w", &rules.NeededError{What: seriesSpecs[q.kind].Name, Level: rules.TimeSeries, Now: level})
+	if refusal := s.NeedsLevel(seriesSpecs[q.kind].Name, rules.TimeSeries); refusal != "" {
+		return errors.New(refusal)
 	}
 	return nil
 }

@@ -67,13 +67,10 @@ func Command(of func() *Regions) *transport.Command {
 
 // unavailable returns why a server can have no regions.
 func unavailable(s *transport.Session) string {
-	switch level := s.Router().Level(); {
-	case s.Router().Cluster():
+	if s.Router().Cluster() {
 		return "ERR regions require plain mode (with any number of shards)"
-	case !level.Has(rules.Regions):
-		return "ERR " + (&rules.NeededError{What: "REGIONS", Level: rules.Regions, Now: level}).Error()
 	}
-	return ""
+	return s.NeedsLevel("REGIONS", rules.Regions)
 }
 
 // ordering returns the handler of a subcommand that replies OK.

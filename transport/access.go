@@ -121,7 +121,7 @@ func (s *Session) checkRulesLevel(node *Node) string {
 	if u := s.User(); !u.Rules().LimitsDatabases() || s.srv.opts.Router.Level().Has(rules.DatabaseRules) || s.runAs(u, node) == nil {
 		return ""
 	}
-	return "ERR " + (&rules.NeededError{What: "a script of a user who may not use all databases", Level: rules.DatabaseRules, Now: s.srv.opts.Router.Level()}).Error()
+	return s.NeedsLevel("a script of a user who may not use all databases", rules.DatabaseRules)
 }
 
 // runAs returns the permissions for a command that finds further commands or keys while it runs, or

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/security"
 )
 
@@ -153,6 +154,15 @@ func (s *Server) levelRefusal(err error) string {
 		return errLoading
 	}
 	return "ERR " + err.Error()
+}
+
+// NeedsLevel returns the error for a command or option if the feature level is too low for it, or "".
+func (s *Session) NeedsLevel(what string, needed rules.Level) string {
+	now := s.srv.opts.Router.Level()
+	if now.Has(needed) {
+		return ""
+	}
+	return s.srv.levelRefusal(&rules.NeededError{What: what, Level: needed, Now: now})
 }
 
 func (s *Server) notSaved() bool { return s.opts.NotSaved != nil && s.opts.NotSaved() }

@@ -92,7 +92,7 @@ func selectDB(s *Session, args [][]byte) {
 	case n < 0 || n >= int64(s.srv.opts.Databases):
 		s.Error("ERR DB index is out of range")
 	case n != 0 && s.srv.opts.Router.Cluster() && !s.srv.opts.Router.Level().Has(rules.DatabaseCount): // nodes of earlier releases have one
-		s.Error("ERR " + (&rules.NeededError{What: "another database of a cluster", Level: rules.DatabaseCount, Now: s.srv.opts.Router.Level()}).Error())
+		s.Error(s.NeedsLevel("another database of a cluster", rules.DatabaseCount))
 	default:
 		s.db = int(n)
 		s.OK()

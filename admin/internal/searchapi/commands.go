@@ -157,8 +157,8 @@ type call struct {
 }
 
 func checkLevel(s *transport.Session, name string) error {
-	if level := s.Router().Level(); !level.Has(rules.Search) {
-		return fmt.Errorf("ERR %w", &rules.NeededError{What: name, Level: rules.Search, Now: level})
+	if refusal := s.NeedsLevel(name, rules.Search); refusal != "" {
+		return errors.New(refusal)
 	}
 	return nil
 }
