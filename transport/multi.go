@@ -219,6 +219,9 @@ func watchKeys(s *Session, args [][]byte) {
 	case g == nil:
 		s.Error(redirect)
 		return
+	case s.watchIsStranded():
+		s.OK()
+		return
 	case s.watch.group != nil && s.watch.group != g:
 		s.Error(errWatchGroups)
 		return
@@ -238,6 +241,16 @@ func watchKeys(s *Session, args [][]byte) {
 	s.OK()
 }
 
+// watchIsStranded reports whether a server in plain mode has got further shards or nodes since WATCH,
+// so that commands take another route. As after a failover, EXEC then replies null.
+func (s *Session) watchIsStranded() bool {
+	if s.watch.group == nil || s.router().Cluster() {
+		return false
+	}
+	g, _ := s.router().Route(0)
+	return g != nil && g != s.watch.group
+}
+
 // execTx implements EXEC.
 func execTx(s *Session, args [][]byte) {
 	switch {
@@ -253,6 +266,11 @@ func execTx(s *Session, args [][]byte) {
 		} else {
 			s.Error(errExecAbort)
 		}
+		return
+	case s.watchIsStranded():
+		s.unwatchLater()
+		s.dropTx()
+		s.NullArray()
 		return
 	}
 	tx := s.tx
