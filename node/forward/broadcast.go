@@ -255,9 +255,7 @@ func (e *allGroups) firstThenOthers(op *fsm.Op) ([]byte, error) {
 	}
 	replies, err := e.each(groups[1:], *op)
 	if err != nil || slices.ContainsFunc(replies, func(r []byte) bool { return r[0] == '-' }) {
-		// A shard copies the first one's libraries only after a new leader or an abandoned pause
-		// (see libraries.go). One that has refused the command keeps its own until then.
-		return nil, store.ErrUncertain
+		return nil, store.ErrUncertain // The other shards will copy the libraries; see libraries.go.
 	}
 	return reply, nil
 }

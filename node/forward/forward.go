@@ -113,6 +113,7 @@ type Group struct {
 	serving       serving            // and of those that others have forwarded to it
 	watched       watched            // keys of sessions here
 	holding       holding            // for one command on all groups
+	libraryChecks atomic.Int32       // calls of followLibraries that have not been served yet
 
 	offered sync.Once
 	offers  map[byte]service // see services

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
@@ -51,6 +52,8 @@ type holding struct {
 	term   uint64
 	end    *time.Timer
 	open   func()
+
+	functions atomic.Bool // see noteLibraries
 }
 
 // serveHold implements SvcHold.
@@ -98,6 +101,9 @@ func (f *Group) letGo(number uint64) {
 	h.end.Stop()
 	h.open()
 	h.number, h.node, h.open, h.end = 0, "", nil, nil
+	if h.functions.Swap(false) {
+		f.followLibraries()
+	}
 }
 
 // endHold ends the hold that a node has asked for; "": any.
@@ -174,6 +180,7 @@ func (f *Group) doHeld(u *fsm.Unit) error {
 		if !f.holds(u.Held) {
 			return store.ErrNotLeader
 		}
+		f.noteLibraries(u)
 		return g.Do(u)
 	}
 	if to := f.Leader(); to != nil {

@@ -3,49 +3,68 @@ package forward
 import (
 	"bytes"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/retry"
 )
 
-// All groups of a server have the same function libraries. A change is made at the first group, and then at the others, while they run
-// nothing else. If the node that does that dies in between, the leaders of the others notice that its hold ended without a word, and take
-// the libraries of the first group. So does each new leader, who may have been the one that wasn't reached.
+// All shards of a server have the same function libraries. A change is made in the first shard and
+// then in the others, while all are paused. It can miss a shard, which may refuse writes or lose its
+// primary, and the node that makes the change may die. So each other primary compares its libraries
+// with those of the first shard, and copies them if they differ: when it begins to lead, after a
+// pause that has touched functions, and after one that was abandoned.
 
 var (
 	functionDump    = fsm.CommandOf("FUNCTION DUMP")
 	functionRestore = fsm.CommandOf("FUNCTION RESTORE")
 )
 
-// followLibraries has this node, if it leads the group, see to the group's libraries.
+// followLibraries makes the shard's libraries equal to those of the first, if this node leads it.
 func (f *Group) followLibraries() {
-	if f.id == First || f.fw.opt.Cluster || !f.fw.n.Map().Sharded() {
+	if f.id == First || f.fw.opt.Cluster || !f.fw.n.Map().Sharded() || f.libraryChecks.Add(1) > 1 {
 		return
 	}
-	// Owned by Node. It ends when the libraries are the same, another node leads, or after some attempts.
+	// Owned by Node. It ends when the libraries are the same, or another node leads.
 	f.fw.n.Spawn(func() {
-		for range libraryAttempts {
-			if f.sameLibraries(nil) || f.Here() == nil {
+		for pause := (retry.Backoff{Min: time.Second, Max: longestLibraryPause}); ; {
+			requested := f.libraryChecks.Load()
+			if (f.copyLibraries() || !f.subscribers.leads.Load()) && f.libraryChecks.CompareAndSwap(requested, 0) {
 				return
 			}
-			if h, err := f.fw.shards.hold(); err == nil {
-				same := f.sameLibraries(h)
-				if h.letGo(); same {
-					return
-				}
-			}
-			if !retry.SleepOrStop(context.Background(), f.fw.n.Stopping(), libraryAgain) {
+			if !retry.SleepOrStop(context.Background(), f.fw.n.Stopping(), pause.Next()) {
 				return
 			}
 		}
 	})
 }
 
-const (
-	libraryAttempts = 20
-	libraryAgain    = time.Second
-)
+// longestLibraryPause limits the backoff. Each attempt to copy pauses all shards for a moment.
+const longestLibraryPause = 16 * time.Second
+
+// copyLibraries reports whether the libraries are the same, after copying them if necessary.
+func (f *Group) copyLibraries() bool {
+	if same := f.sameLibraries(nil); same || f.Here() == nil {
+		return same
+	}
+	h, err := f.fw.shards.hold()
+	if err != nil {
+		return false
+	}
+	defer h.letGo()
+	return f.sameLibraries(h)
+}
+
+// noteLibraries records that a batch which belongs to a pause may change the libraries.
+func (f *Group) noteLibraries(u *fsm.Unit) {
+	changes := func(op fsm.Op) bool {
+		return op.Writes() && len(op.Args) > 0 && bytes.EqualFold(op.Args[0], []byte("FUNCTION"))
+	}
+	if u.Held != 0 && slices.ContainsFunc(u.Ops, func(op fsm.Op) bool { return changes(op) || slices.ContainsFunc(op.Tx, changes) }) {
+		f.holding.functions.Store(true)
+	}
+}
 
 // sameLibraries reports whether the group has the libraries of the first one. With a hold it gets them.
 func (f *Group) sameLibraries(h *hold) bool {

@@ -51,6 +51,16 @@ func TestPartialFlushIsUncertain(t *testing.T) {
 		if got := c.reply(1, operation("FUNCTION FLUSH")); !strings.Contains(got, store.ErrUncertain.Error()) {
 			t.Errorf("FUNCTION FLUSH replies %q", got)
 		}
+		load := operation("FUNCTION LOAD library")
+		load.Args[2] = []byte("#!lua name=late\nredis.register_function('f', function() return 1 end)")
+		if got := c.reply(1, load); !strings.Contains(got, store.ErrUncertain.Error()) {
+			t.Errorf("FUNCTION LOAD replies %q", got)
+		}
+		time.Sleep(5 * time.Minute) // Virtual time.
+		refusing.Store(false)
+		c.wait("the library in both shards", time.Minute, func() bool {
+			return c.reply(0, operation("FCALL f 1 a"))+c.reply(0, operation("FCALL f 1 b")) == ":1\r\n:1\r\n"
+		})
 	})
 }
 
