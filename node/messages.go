@@ -57,6 +57,9 @@ func newDelivery(n *Node) *delivery.Hub {
 // OneServer implements delivery.Node.
 func (f forwarding) OneServer() bool { return f.core.PlainCluster() }
 
+// Removed implements delivery.Node.
+func (f forwarding) Removed() bool { return f.core.Removed() }
+
 // Primary implements delivery.Node.
 func (f forwarding) Primary() string {
 	if f.Forwarder.Here() != nil {

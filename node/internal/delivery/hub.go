@@ -21,6 +21,8 @@ type Node interface {
 	Mux() *peer.Mux
 	// OneServer reports whether the node is one of several in plain mode.
 	OneServer() bool
+	// Removed reports whether the node was removed from its server.
+	Removed() bool
 	// Primary returns the ID of the server's primary, or "" if none is known.
 	Primary() string
 	// Spawn runs f in a goroutine that the node waits for when it closes. After that it returns false.

@@ -120,6 +120,9 @@ func (l *listener) watch() {
 		if missed {
 			l.clients.Disconnect(reasonMissed)
 		}
+		if l.n.Removed() && l.clients.Listening() { // The other nodes answer it, but send it nothing.
+			l.clients.Disconnect("this node was removed from its server")
+		}
 		if cut.begins(l.isolated()) {
 			l.clients.Disconnect("this node cannot reach the primary or a majority of the nodes")
 		}
