@@ -43,7 +43,7 @@ func (v *Value) Large() bool {
 	least := knob.FrozenValue.Of(largeBytes)
 	switch v.kind {
 	case KindString:
-		return v.enc != encInt && v.StrLen() >= knob.FrozenValue.Of(largeString)
+		return v.enc != encInt && v.StrLen() >= knob.LargeString.Of(largeString)
 	case KindList:
 		return v.List().bytes >= least
 	case KindSet:

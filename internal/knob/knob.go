@@ -33,7 +33,7 @@ const (
 	InputChunk
 	LargeReplies
 	Unmetered
-	PinnedString
+	LargeString
 	KeptOutput
 	CopiedPushes
 	LargeAllocation
@@ -119,7 +119,7 @@ var Ranges = [count]Range{
 	InputChunk:      {"input-chunk", 16, 1024},
 	LargeReplies:    {"large-replies", 256, 8192},
 	Unmetered:       {"unmetered", 16, 1024},
-	PinnedString:    {"pinned-string", 2049, 2304}, // It must exceed slab.Max.
+	LargeString:     {"large-string", 2049, 2304}, // It must exceed slab.Max.
 	KeptOutput:      {"kept-output", 64, 2048},
 	CopiedPushes:    {"copied-pushes", 64, 2048},
 	LargeAllocation: {"large-allocation", 64, 4096},

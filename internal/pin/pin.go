@@ -31,7 +31,7 @@ const (
 var counts [1 << tableBits]atomic.Int32
 
 // Allowed reports whether b, a whole stored string, can be pinned.
-func Allowed(b []byte) bool { return len(b) >= knob.PinnedString.Of(MinBytes) && cap(b) <= MaxBytes }
+func Allowed(b []byte) bool { return len(b) >= knob.LargeString.Of(MinBytes) && cap(b) <= MaxBytes }
 
 // Add pins b, for which Allowed must return true.
 func Add(b []byte) { counter(b).Add(1) }
