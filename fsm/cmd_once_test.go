@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/rules"
 )
 
 // TestOnceLongReply: a reply that is too long isn't kept, but that the command ran is.
@@ -63,4 +64,23 @@ func TestOnceReadsNoForeignKey(t *testing.T) {
 		t.Errorf("got %q, want the error that a transaction gets", reply)
 	}
 	p.compare()
+}
+
+// TestOnceRecordsSameReply checks that the stored reply of a read-only script does not depend on the
+// clock or the settings of a replica.
+func TestOnceRecordsSameReply(t *testing.T) {
+	micros := int64(scriptTime) * 1000
+	p := newPair(t, Options{Micros: func() int64 { micros += 7; return micros }})
+	p.follower.Scripting.LetScripts(true)
+	for i, script := range []string{"return(redis.call('time'))", "return(redis.pcall('debug','sleep',0))"} {
+		p.level = rules.RecordedScripts
+		p.doWords(fmt.Sprintf("ONCE id%d #2:1000:99999:0 EXEC 2 INCR b 4 EVAL_RO %s 1 b", i, script))
+		stored := func(m *Machine) (replies string) {
+			m.ks.DB(keyspace.Aside).Scan(0, 100, func(e *keyspace.Entry) { replies += string(e.Str(nil)) })
+			return replies
+		}
+		if a, b := stored(p.leader), stored(p.follower); a != b || a == "" {
+			t.Errorf("%s: the replicas have stored %q and %q", script, a, b)
+		}
+	}
 }

@@ -259,11 +259,14 @@ func (c *frame) readScript(s *script.Script, nkeys int) {
 	})
 }
 
-// runRead runs a script or a function that can be ended.
+// runRead runs a read-only script or function. It can be killed unless it is inside ONCE.
 func (c *frame) runRead(call *script.Call, s *local.Script, run func(*script.Call) bool) (finished bool) {
+	s.Logged = call.Logged
 	defer c.enter(s)()
-	call.Stop = &s.Stop
-	defer c.m.Scripting.inTurn(call, s)()
+	if !call.Logged {
+		call.Stop = &s.Stop
+		defer c.m.Scripting.inTurn(call, s)()
+	}
 	mark := c.Mark()
 	wanted := c.wanted.any()
 	finished = run(call)

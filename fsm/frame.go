@@ -25,6 +25,7 @@ type frame struct {
 	aged     bool
 	sweep    bool // Unit.Sweep
 	readonly bool // Unit.ReadOnly
+	recorded bool // ONCE stores the reply, so even a read must give the same one on every replica.
 	lagging  bool // The read may miss acknowledged writes.
 	patient  bool // The read is not stale, so it ignores scripts that were loaded only on this replica.
 

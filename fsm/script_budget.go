@@ -40,7 +40,7 @@ func budget(c *frame) {
 
 // give lets a run use up what it may, by the rules of what runs it.
 func (h *scriptHost) give(call *script.Call) {
-	if call.Level, call.Logged = h.rules(), h.write != nil; call.Logged {
+	if call.Level, call.Logged = h.rules(), h.logged(); call.Logged {
 		call.Steps, call.Bytes = h.read.m.budget.steps, h.read.m.budget.bytes
 		return
 	}

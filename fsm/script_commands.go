@@ -76,7 +76,7 @@ func renamed(c *frame) {
 // disabled the name that the script used.
 func (h *scriptHost) original(args [][]byte) bool {
 	names := h.read.m.names
-	if h.write != nil {
+	if h.logged() {
 		names = h.read.m.entryNames
 	}
 	own, renamed := names.Original(args[0])
@@ -109,7 +109,7 @@ func (h *scriptHost) denies(flags command.Flags, group string) bool {
 		return false
 	}
 	m := h.read.m
-	let := h.write != nil && m.letScripts || h.write == nil && m.letReads.Load()
+	let := h.logged() && m.letScripts || !h.logged() && m.letReads.Load()
 	return !let || group == "scripting"
 }
 

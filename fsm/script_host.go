@@ -110,9 +110,15 @@ func isQuery(name []byte) bool {
 	return bytes.HasPrefix(name, []byte("FT."))
 }
 
+// logged reports whether every replica runs the script and keeps its result, which may therefore not
+// depend on a replica's own settings, memory or clock.
+func (h *scriptHost) logged() bool {
+	return h.write != nil || h.read.recorded && h.read.m.runs.Has(rules.RecordedScripts)
+}
+
 // databases returns how many there are: on the read path those of this node.
 func (h *scriptHost) databases() int {
-	if h.write == nil {
+	if !h.logged() {
 		return h.read.m.Databases.own
 	}
 	return h.read.m.Databases.number()
@@ -179,13 +185,13 @@ func (h *scriptHost) affords(bytes int64) bool {
 	if bytes/5*4-beside > h.left {
 		return false
 	}
-	return h.write != nil || h.read.m.room == nil || h.read.m.room(2*bytes)
+	return h.logged() || h.read.m.room == nil || h.read.m.room(2*bytes)
 }
 
 // rules returns the level by which the script runs: its entry's, or the group's for one that is
 // tried as a read.
 func (h *scriptHost) rules() rules.Level {
-	if h.write == nil {
+	if !h.logged() {
 		return h.read.m.level
 	}
 	return h.read.m.runs
@@ -347,7 +353,7 @@ func (h *scriptHost) checkSlots(args [][]byte) (refused string) {
 	slot := -1
 	for _, k := range keys {
 		s := int(hashslot.Of(args[k]))
-		if slot >= 0 && s != slot || !m.serves(s) {
+		if slot >= 0 && s != slot && !h.joinsSlots() || !m.serves(s) {
 			return errScriptNonLocal
 		}
 		slot = s
@@ -359,6 +365,13 @@ func (h *scriptHost) checkSlots(args [][]byte) (refused string) {
 		h.slot = slot
 	}
 	return ""
+}
+
+// joinsSlots reports whether one command of the script may use keys in several slots that the script
+// has not declared. That must not depend on whether the slots happen to be in one shard.
+func (h *scriptHost) joinsSlots() bool {
+	m := h.read.m
+	return h.crossSlot && m.Scripting.anySlot(h.logged()) && (!h.logged() || m.runs.Has(rules.ScriptSlots))
 }
 
 // checkDeclared makes sure that a command's keys are in the slots of those that the script was called with: nobody has looked

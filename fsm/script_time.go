@@ -52,9 +52,9 @@ func (h *scriptHost) time() int64 {
 	case h.write != nil:
 		sc.lastMicros = max(sc.lastMicros+1, now)
 		h.micros = sc.lastMicros
-	default: // one replica runs the script, and nothing of it is stored
+	default:
 		h.micros = max(sc.lastMicros, now)
-		if sc.m.wallMicros != nil {
+		if sc.m.wallMicros != nil && !h.read.recorded { // One replica runs the script, and nothing of it is stored.
 			h.micros = max(h.micros, sc.m.wallMicros())
 		}
 	}

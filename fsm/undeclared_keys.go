@@ -59,10 +59,19 @@ func anyKey(c *frame) { c.m.undeclaredKeys = true }
 // a transaction. writes is true for logged scripts.
 func (sc *Scripting) spread(writes bool) bool {
 	m := sc.m
-	if m.slotted && !(writes && m.undeclaredKeys || !writes && m.anyKeyHere != nil && m.anyKeyHere()) {
+	if m.slotted && !sc.anySlot(writes) {
 		return false
 	}
 	return (m.owned != nil && !m.owned.All() || m.KeyLoans.busy())
+}
+
+// anySlot reports whether scripts may use keys of any slot in cluster mode. writes is true for logged
+// scripts.
+func (sc *Scripting) anySlot(writes bool) bool {
+	if writes {
+		return sc.m.undeclaredKeys
+	}
+	return sc.m.anyKeyHere != nil && sc.m.anyKeyHere()
 }
 
 // lacking returns the collector for keys that the call needs but the shard lacks, or nil if the

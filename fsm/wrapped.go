@@ -114,6 +114,20 @@ func (o *Op) wrapsScript() bool {
 	return slices.ContainsFunc(ops, func(op Op) bool { return op.Cmd.RunsScript() })
 }
 
+// RecordsScript reports whether the batch has a read-only script inside ONCE or FENCE. Its entry then
+// needs the settings for scripts.
+func (u *Unit) RecordsScript() bool {
+	var records func(o Op) bool
+	records = func(o Op) bool {
+		if o.Cmd == nil || !Wraps(o.Cmd) {
+			return slices.ContainsFunc(o.Tx, records)
+		}
+		ops, _ := o.Wrapped()
+		return slices.ContainsFunc(ops, func(op Op) bool { return op.ReadsByScript() })
+	}
+	return slices.ContainsFunc(u.Ops, records)
+}
+
 // runCarried runs a wrapped command. As in a transaction, it never blocks.
 func runCarried(c *frame, args [][]byte, reply *resp.Writer) {
 	cmd := lookupCommand(args).For(args)
@@ -126,7 +140,7 @@ func runCarried(c *frame, args [][]byte, reply *resp.Writer) {
 	}
 	inner := new(frame)
 	inner.bindWithin(c, c.DB, args, reply)
-	inner.nested = c.nested
+	inner.nested, inner.recorded = c.nested, c.recorded || call.IsWord(c.Args[0], "ONCE")
 	if cmd.Name == "FENCE" || call.IsWord(c.Args[0], "FENCE") {
 		inner.across = c.across // The effect of ONCE alone is fixed by earlier feature levels.
 	}

@@ -306,6 +306,14 @@ const (
 	// BoundedReplies applies the memory limits for replies to ONCE, and to the parts of a transaction
 	// on all shards. ONCE no longer stores the exact length of a very long reply.
 	BoundedReplies Level = 8
+
+	// ScriptSlots lets one command of a script use keys in several slots of a shard, if
+	// quorate-cross-slot is yes. Before, that failed in a transaction, in ONCE and for undeclared keys.
+	ScriptSlots Level = 8
+
+	// RecordedScripts runs a read-only script inside ONCE under the limits of its entry, and does not
+	// let it be killed. Before, each replica applied its own, and could store a different reply.
+	RecordedScripts Level = 8
 )
 
 // History says what each level has brought, oldest first, and the release that knows it first.

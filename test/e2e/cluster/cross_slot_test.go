@@ -90,3 +90,29 @@ func TestCrossSlotMoves(t *testing.T) {
 	wait.Wait()
 	t.Logf("%d commands written, %d refused", written.Load(), crossed.Load())
 }
+
+// TestScriptWithSlotsOfOneShard checks that a script can use two slots in one command in every
+// context, also if the slots are in the same shard.
+func TestScriptWithSlotsOfOneShard(t *testing.T) {
+	t.Parallel()
+	c := e2e.StartCluster(t, "--quorate-cross-slot", "yes")
+	shard := e2e.Shards(t, c)[0]
+	x, y := shard.Key("x", 0), shard.Key("y", 0)
+	const reads, writes = "return redis.call('EXISTS', ARGV[1], ARGV[2])", "return redis.call('DEL', ARGV[1], ARGV[2])"
+	for node := range c.Len() {
+		conn := e2e.DialNode(t, c, node)
+		for _, command := range [][]string{{"EVAL_RO", reads, "2", x, y}, {"EVAL", writes, "2", x, y}, {"EVAL", writes, "1", x}} {
+			if command[2] == "1" && node != shard.Node {
+				continue // It is redirected.
+			}
+			e2e.Do(t, conn, "MULTI")
+			e2e.Do(t, conn, append(command, x, y)...)
+			if r, err := conn.Do("EXEC"); err != nil || string(r.Raw) != "*1\r\n:0\r\n" {
+				t.Errorf("node %d, %v: %q, %v", node, command, r.Raw, err)
+			}
+		}
+	}
+	if r := e2e.Reply(t, c.Addr(shard.Node), "ONCE", "id", "EVAL", writes, "2", x, y, x, y); string(r.Raw) != ":0\r\n" {
+		t.Errorf("ONCE: %q", r.Raw)
+	}
+}
