@@ -186,6 +186,12 @@ conversations: export QUORATE_SEED ?= new
 conversations: ## compare random multi-client sessions with Valkey on five topologies; CONVERSATIONS_TIME=1h, CONVERSATIONS_ARGS=-conversation.keep-going
 	$(GO) test $(HOOKS) ./test/compat/conversation -run TestConversations -timeout 0 -v -count=1 -conversation.time=$(CONVERSATIONS_TIME) $(CONVERSATIONS_ARGS)
 
+.PHONY: mixed
+MIXED_TIME ?= 10m
+mixed: export QUORATE_SEED ?= new
+mixed: ## compare programs that mix all features with Valkey and one node, under random limits; MIXED_TIME=1h, MIXED_ARGS=-conversation.keep-going
+	$(GO) test $(HOOKS) ./test/compat/conversation -run TestMixed -timeout 0 -v -count=1 -mixed.time=$(MIXED_TIME) $(MIXED_ARGS)
+
 .PHONY: lua-programs
 LUA_PROGRAMS ?= 1000000
 lua-programs: export QUORATE_SEED ?= new

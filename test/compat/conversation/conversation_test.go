@@ -4,12 +4,14 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/test/seeds"
 )
 
@@ -38,13 +40,16 @@ const progressInterval = 30 * time.Second
 func TestConversations(t *testing.T) {
 	oracle, seed := startOracle(t, *oracleFlag), firstSeed(t)
 	for _, top := range topologies {
-		t.Run(top.name, func(t *testing.T) { runPrograms(t, seed, top.start(t), oracle) })
+		t.Run(top.name, func(t *testing.T) {
+			runPrograms(t, seed, oracle, func(t *testing.T, knobs []string) *server { return top.start(t, knobs) })
+		})
 	}
 }
 
 // TestOracleAgainstItself fails if the comparison requires something that Valkey does not fix.
 func TestOracleAgainstItself(t *testing.T) {
-	runPrograms(t, firstSeed(t), startOracle(t, "valkey-server"), startOracle(t, *oracleFlag))
+	runPrograms(t, firstSeed(t), startOracle(t, *oracleFlag),
+		func(t *testing.T, _ []string) *server { return startOracle(t, "valkey-server") })
 }
 
 func firstSeed(t *testing.T) uint64 {
@@ -54,41 +59,51 @@ func firstSeed(t *testing.T) uint64 {
 	return 1 + seeds.New(t)%1e9
 }
 
-// runPrograms compares the programs of consecutive seeds.
-func runPrograms(t *testing.T, first uint64, sut, oracle *server) {
+// sameLimits is the number of consecutive seeds that run with the same limits, on the same servers.
+const sameLimits = 100
+
+func knobsOf(seed uint64) []string { return knob.Draw(rand.New(rand.NewPCG(seed/sameLimits, 0)).IntN) }
+
+// runPrograms compares the programs of consecutive seeds, on servers that it gets from start.
+func runPrograms(t *testing.T, first uint64, oracle *server, start func(t *testing.T, knobs []string) *server) {
 	wanted, err := regexp.Compile(*kindFlag)
 	if err != nil {
 		t.Fatalf("-conversation.kind: %v", err)
 	}
-	start, lastProgress := time.Now(), time.Now()
-	more := func(n int) bool {
+	name, began, lastProgress := t.Name(), time.Now(), time.Now()
+	seedsByKind := map[string][]uint64{}
+	n := 0
+	seed := func() uint64 { return first + uint64(n / *repeatFlag) }
+	more := func() bool {
+		if len(seedsByKind) > 0 && !*keepFlag {
+			return false
+		}
 		if *timeFlag > 0 {
-			return time.Since(start) < *timeFlag/time.Duration(len(topologies))
+			return time.Since(began) < *timeFlag/time.Duration(len(topologies))
 		}
 		return n < *countFlag**repeatFlag
 	}
-	seedsByKind := map[string][]uint64{}
-	n := 0
-	for ; more(n) && (*keepFlag || len(seedsByKind) == 0); n++ {
-		seed := first + uint64(n / *repeatFlag)
-		p := generate(seed, sut.migrating)
-		failures, err := compare(t.Context(), p, sut, oracle)
-		if err != nil {
-			t.Fatalf("seed %d: oracle: %v", seed, err)
-		}
-		for _, f := range failures {
-			if !wanted.MatchString(f.kind) {
-				continue
+	for before := -1; more() && n > before; {
+		before = n
+		t.Run("limits", func(t *testing.T) {
+			sut := start(t, knobsOf(seed()))
+			for block := seed() / sameLimits; more() && seed()/sameLimits == block; n++ {
+				p := generate(seed(), sut.migrating)
+				failures, err := compare(t.Context(), p, sut, oracle)
+				if err != nil {
+					t.Fatalf("seed %d: oracle: %v", seed(), err)
+				}
+				for _, f := range slices.DeleteFunc(failures, func(f *failure) bool { return !wanted.MatchString(f.kind) }) {
+					if seedsByKind[f.kind] == nil {
+						t.Error(report(t, name, seed(), p, f, sut, oracle))
+					}
+					seedsByKind[f.kind] = append(seedsByKind[f.kind], seed())
+				}
 			}
-			if seedsByKind[f.kind] == nil {
-				t.Error(report(t, seed, p, f, sut, oracle))
-			}
-			seedsByKind[f.kind] = append(seedsByKind[f.kind], seed)
-		}
-		if *timeFlag > 0 && time.Since(lastProgress) > progressInterval {
+		})
+		if time.Since(lastProgress) > progressInterval {
 			lastProgress = time.Now()
-			t.Logf("%v: %d programs, %d kinds of failure",
-				time.Since(start).Round(time.Second), n+1, len(seedsByKind))
+			t.Logf("%v: %d programs, %d kinds of failure", time.Since(began).Round(time.Second), n, len(seedsByKind))
 		}
 	}
 	var summary strings.Builder
@@ -100,7 +115,7 @@ func runPrograms(t *testing.T, first uint64, sut, oracle *server) {
 }
 
 // report shrinks a failure and describes how to repeat it.
-func report(t *testing.T, seed uint64, p *program, f *failure, sut, oracle *server) string {
+func report(t *testing.T, name string, seed uint64, p *program, f *failure, sut, oracle *server) string {
 	p, f = shrink(p, f, *shrinkFlag, func(candidate *program) []*failure {
 		failures, err := compare(t.Context(), candidate, sut, oracle)
 		if err != nil {
@@ -108,8 +123,8 @@ func report(t *testing.T, seed uint64, p *program, f *failure, sut, oracle *serv
 		}
 		return failures
 	})
-	return fmt.Sprintf("%s, seed %d: %s\n%s\nprogram (\"|\" separates the commands of a pipeline):\n"+
+	return fmt.Sprintf("%s, seed %d: %s\n%s\n%s=%s\nprogram (\"|\" separates the commands of a pipeline):\n"+
 		"%srepeat: go test -tags hooks ./test/compat/conversation -run '%s' "+
 		"-conversation.seed %d -conversation.n 1 -conversation.repeat 20",
-		t.Name(), seed, f.kind, f.detail, p, t.Name(), seed)
+		name, seed, f.kind, f.detail, knob.Env, strings.Join(knobsOf(seed), ","), p, name, seed)
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/wire"
 )
@@ -29,22 +30,23 @@ var topologies = []topology{
 }
 
 // startOracle starts the oracle, or skips the test if it is not installed.
-func startOracle(t *testing.T, program string) *server {
+func startOracle(t *testing.T, program string, args ...string) *server {
 	t.Helper()
 	if _, err := exec.LookPath(program); err != nil {
 		t.Skip(program, "is not installed: test/oracle/peers.sh installs it")
 	}
-	c := harness.New(t, harness.Options{Kind: harness.Redis{Program: program}, Nodes: 1})
+	c := harness.New(t, harness.Options{Kind: harness.Redis{Program: program}, Nodes: 1, Args: args})
 	return &server{addrs: c.Addrs()}
 }
 
-// start starts the nodes, which run until the test ends.
-func (top topology) start(t *testing.T) *server {
+// start starts the nodes, which run until the test ends. knobs has settings of package knob.
+func (top topology) start(t *testing.T, knobs []string, args ...string) *server {
 	t.Helper()
 	// The long node timeout prevents elections on a busy machine. No test here needs durability.
-	args := slices.Concat(harness.Patient, []string{"--appendfsync", "no"})
+	args = slices.Concat(harness.Patient, []string{"--appendfsync", "no"}, args)
 	kind := harness.Quorate{Plain: top.nodes > 1}
-	c := harness.New(t, harness.Options{Kind: kind, Nodes: top.nodes, Loopback: true, Args: args})
+	c := harness.New(t, harness.Options{Kind: kind, Nodes: top.nodes, Loopback: true, Args: args,
+		Env: []string{knob.Env + "=" + strings.Join(knobs, ",")}})
 	if top.shards > 1 {
 		if err := c.Divide(t.Context(), top.shards); err != nil {
 			t.Fatal(err)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -49,10 +48,10 @@ type search struct {
 	first uint64 // Zero selects fixedSeeds.
 	began time.Time
 
-	mu          sync.Mutex
-	runs        int
-	units       [3]int
-	known, news map[string][]uint64 // The seeds, by known fault and by kind of finding.
+	tally mixed.Tally
+
+	mu   sync.Mutex
+	runs int
 }
 
 // TestExplore runs the plans of several seeds, and fails for any finding that mixed does not list as known.
@@ -64,7 +63,7 @@ func TestExplore(t *testing.T) {
 		runChild(t, dir)
 		return
 	}
-	s := &search{t: t, first: *seedFlag, began: time.Now(), known: map[string][]uint64{}, news: map[string][]uint64{}}
+	s := &search{t: t, first: *seedFlag, began: time.Now()}
 	if s.first == 0 && *timeFlag > 0 {
 		s.first = 1 + seeds.New(t)%1e9
 	}
@@ -77,19 +76,10 @@ func TestExplore(t *testing.T) {
 		})
 	}
 	workers.Wait()
-	t.Logf("%d runs from seed %d in %v; units answered, refused and unknown: %v%s%s", s.runs, s.first,
-		time.Since(s.began).Round(time.Second), s.units, summary("known", s.known), summary("NEW", s.news))
-	if s.units[0] == 0 {
+	t.Logf("%d runs from seed %d in %v; %v", s.runs, s.first, time.Since(s.began).Round(time.Second), &s.tally)
+	if answered, _ := s.tally.Totals(); answered == 0 {
 		t.Error("no command was answered")
 	}
-}
-
-func summary(label string, seedsByName map[string][]uint64) (text string) {
-	for _, name := range slices.Sorted(maps.Keys(seedsByName)) {
-		found := seedsByName[name]
-		text += fmt.Sprintf("\n%s, %d runs: %s; seeds %v", label, len(found), name, found[:min(len(found), 8)])
-	}
-	return text
 }
 
 // next returns the next plan, or nil if the search is over.
@@ -103,38 +93,22 @@ func (s *search) next() *Plan {
 	} else if s.first == 0 {
 		seed, over = fixedSeeds[i%len(fixedSeeds)], i == len(fixedSeeds)
 	}
-	if over || len(s.news) > 0 && !*keepFlag {
+	_, kinds := s.tally.Totals()
+	if over || kinds > 0 && !*keepFlag {
 		return nil
 	}
 	if s.runs++; s.runs%20 == 0 {
-		s.t.Logf("%v: %d runs, %d kinds of failure", time.Since(s.began).Round(time.Second), s.runs, len(s.news))
+		s.t.Logf("%v: %d runs, %d kinds of failure", time.Since(s.began).Round(time.Second), s.runs, kinds)
 	}
 	return NewPlan(seed)
 }
 
 func (s *search) record(p *Plan, r Result) {
-	for _, f := range s.count(p, r) {
+	for _, f := range s.tally.Add(p.Seed, r.Units, r.Findings) {
 		p, r, f := shrink(s.t, p, r, f)
 		s.t.Errorf("after %v: %v\nplan: %v%s\nrepeat: make explore EXPLORE_ARGS='-explore.seed=%d -explore.repeat=10 -explore.time=0'",
 			time.Since(s.began).Round(time.Second), f, p, strings.Join(r.Timeline, "\n"), p.Seed)
 	}
-}
-
-// count adds a result to the totals, and returns the findings whose kind is new.
-func (s *search) count(p *Plan, r Result) (first []*mixed.Finding) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for i, n := range r.Units {
-		s.units[i] += n
-	}
-	for _, f := range r.Findings {
-		if name := f.Known(); name != "" {
-			s.known[name] = append(s.known[name], p.Seed)
-		} else if s.news[f.Kind] = append(s.news[f.Kind], p.Seed); len(s.news[f.Kind]) == 1 {
-			first = append(first, f)
-		}
-	}
-	return first
 }
 
 // shrink removes faults and knobs from a plan for as long as it still has the same kind of finding.
@@ -166,7 +140,7 @@ func execute(t *testing.T, p *Plan) (r Result) {
 	child.Cancel = func() error { return child.Process.Signal(syscall.SIGQUIT) } // It prints its stacks.
 	output, status := child.CombinedOutput()
 	if err := readJSON(filepath.Join(dir, "result.json"), &r); err != nil {
-		r.Findings = append(r.Findings, &mixed.Finding{Kind: "the process crashes or hangs", Detail: fmt.Sprintf("%v\n%.4000s", status, culprits(output))})
+		r.Findings = append(r.Findings, &mixed.Finding{Kind: "the process crashes or hangs", Detail: fmt.Sprintf("%v\n%.2000s", status, culprits(output))})
 	}
 	if *logsFlag != "" && slices.ContainsFunc(r.Findings, func(f *mixed.Finding) bool { return f.Known() == "" }) {
 		unknown := r

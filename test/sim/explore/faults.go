@@ -46,20 +46,28 @@ type kind struct {
 
 func several(t Topology) bool { return t.Nodes > 1 || t.Secondary > 0 }
 
+func redundant(t Topology) bool { return t.Nodes >= 3 && !t.Witness }
+
 var kinds = []kind{
 	{"crash", true, nil, func(s strike) { s.raise(&s.down, s.kill) }},
 	{"restart", false, nil, func(s strike) { s.raise(&s.down, s.shutDown) }},
 	{"isolation", true, several, func(s strike) { s.cut(s.links(true, true)) }},
 	{"one-way cut", true, several, func(s strike) { s.cut(s.links(s.size%2 == 0, s.size%2 == 1)) }},
-	{"cut link", true, several, func(s strike) { s.cut(s.links(true, true)[s.size%len(s.peers())*2:][:1+s.size/500]) }},
+	{"cut link", true, several, func(s strike) { s.cut(s.oneLink()) }},
 	{"flapping", true, several, strike.flap},
 	{"reset", false, several, func(s strike) { s.w.net.Reset(s.name, s.peers()[s.size%len(s.peers())].name) }},
 	{"low bandwidth", true, several, func(s strike) { s.degrade(s.w.net.SetBandwidth, 500+s.size*s.size/20) }},
 	{"stall on large messages", true, several, func(s strike) { s.degrade(s.w.net.StallAbove, 400+s.size) }},
 	{"slow disk", true, nil, strike.slowDisk},
 	{"hung disk", true, nil, func(s strike) { s.raise(&s.hung, func() {}) }},
-	{"full disk", true, nil, func(s strike) { s.raise(&s.full, func() {}) }},
-	{"snapshot", false, nil, func(s strike) { s.operate("BGREWRITEAOF") }},
+	{"full disk", true, nil, strike.fillDisk},
+	{"outage", false, several, strike.crashAll},
+	{"lost disk", false, redundant, func(s strike) { s.loseData(func() { s.raise(&s.down, s.wipe) }) }},
+	{"damaged memory", false, redundant, func(s strike) { s.loseData(s.damage) }},
+	{"killed clients", false, nil, func(s strike) { s.operate("CLIENT", "KILL", "TYPE", "normal") }},
+	{"required replicas", false, redundant, func(s strike) { s.configure("min-replicas-to-write", strconv.Itoa(s.w.plan.Nodes-1), "0") }},
+	{"new libraries", false, nil, strike.loadLibraries},
+	{"snapshot", false, nil, func(s strike) { s.operate([]string{"BGREWRITEAOF", "BGSAVE"}[s.size%4/3]) }},
 	{"failover", false, func(t Topology) bool { return t.Nodes > 1 }, strike.failOver},
 	{"migration", false, func(t Topology) bool { return !t.Witness }, func(s strike) {
 		s.operate("CLUSTER", "MIGRATION", "SHARDS", strconv.Itoa(1+s.size%4))
@@ -103,6 +111,44 @@ func (s strike) shutDown() {
 	}
 }
 
+// crashAll kills all servers of the machine's region at once.
+func (s strike) crashAll() {
+	for _, m := range s.w.in(s.region) {
+		m.down.Add(1)
+		defer m.down.Add(-1)
+		m.kill()
+	}
+	<-s.Done()
+}
+
+// loseData runs a fault that takes the machine's data, unless another has done so.
+func (s strike) loseData(fault func()) {
+	if s.region == primaryRegion && !s.w.loses.Swap(true) {
+		fault()
+	}
+}
+
+// ballastKey is the key that damage alters. Only the comparison of replicas can notice that.
+const ballastKey = "{a}ballast"
+
+func (s strike) damage() {
+	if n := s.node(); n != nil {
+		s.w.damaged.Store(true)
+		for _, g := range n.Groups() {
+			g.Comparison.Damage(0, []byte(ballastKey))
+		}
+	}
+}
+
+// fillDisk takes a moment. A server may exit if a gigabyte disappears between two of its measurements.
+func (s strike) fillDisk() {
+	s.raise(&s.filling, func() {
+		if retry.Sleep(s, 200*time.Millisecond) {
+			s.raise(&s.full, func() {})
+		}
+	})
+}
+
 func (s strike) slowDisk() {
 	delay := int64(s.size*s.size) * int64(time.Microsecond) // Up to a second.
 	s.slow.Add(delay)
@@ -125,6 +171,11 @@ func (s strike) links(outgoing, incoming bool) (links [][2]string) {
 		}
 	}
 	return links
+}
+
+// oneLink returns one or both directions of the link to one peer.
+func (s strike) oneLink() [][2]string {
+	return s.links(true, true)[s.size%len(s.peers())*2:][:1+s.size/500]
 }
 
 // cut cuts links until the fault ends. It then heals them, even if another fault has cut them too.
@@ -156,7 +207,32 @@ func (s strike) degrade(set func(from, to string, value int), value int) {
 
 // operate sends an operator's command. Other faults may make the server refuse it.
 func (s strike) operate(args ...string) {
-	s.w.note("%v at %s: %v", args, s.name, s.w.ask(s.machine, args...))
+	s.w.note("%.40q at %s: %v", args, s.name, s.w.ask(s.machine, args...))
+}
+
+// configure sets a directive until the fault ends.
+func (s strike) configure(name, value, usual string) {
+	if s.region != primaryRegion {
+		return
+	}
+	s.operate("CONFIG", "SET", name, value)
+	<-s.Done()
+	for _, m := range s.w.members(primaryRegion) { // In cluster mode, each node has its own settings.
+		s.w.note("%s is reset at %s: %v", name, m.name, await(convergenceBound, func() error {
+			if !slices.Contains(s.w.members(primaryRegion), m) {
+				return nil
+			}
+			return s.w.ask(m, "CONFIG", "SET", name, usual)
+		}))
+	}
+}
+
+// loadLibraries keeps replacing a function library. All shards must end with the same.
+func (s strike) loadLibraries() {
+	for again := true; again; again = retry.Sleep(s, time.Second) {
+		s.operate("FUNCTION", "LOAD", "REPLACE",
+			fmt.Sprintf("#!lua name=changing\nredis.register_function('changing', function() return %d end)", time.Now().UnixMilli()))
+	}
 }
 
 func (s strike) failOver() {
@@ -172,7 +248,7 @@ func (s strike) replace() {
 	w := s.w
 	var added *machine
 	w.exclusively(func() {
-		if s.region == primaryRegion && len(w.in(primaryRegion)) == w.plan.Nodes {
+		if s.region == primaryRegion && !w.loses.Swap(true) {
 			added = w.add(primaryRegion)
 		}
 	})

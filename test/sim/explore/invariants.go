@@ -68,7 +68,7 @@ func (l *appliedLogs) lastIndex(id groupID) uint64 {
 // entries. With digests, it also compares their data.
 func (w *world) converged(region int, digests bool) error {
 	members, newest := w.members(region), w.newestMap(region)
-	states := map[uint32]string{}
+	states, libraries := map[uint32]string{}, map[uint64]bool{}
 	for _, m := range members {
 		n := m.node()
 		switch {
@@ -90,6 +90,9 @@ func (w *world) converged(region int, digests bool) error {
 			state, err := idleState(g, w.logs.lastIndex(groupID{region, id}), digests)
 			if other, ok := states[id]; ok && err == nil && other != state {
 				err = fmt.Errorf("its state is %s, but another replica's is %s", state, other)
+			}
+			if g.View(func(m *fsm.Machine) { libraries[fsm.RegionOf(m).Functions()] = true }); len(libraries) > 1 && !w.plan.Cluster {
+				return errors.New("the shards have different function libraries")
 			}
 			if states[id] = state; err != nil {
 				return fmt.Errorf("shard %d at %s: %w", id, m.name, err)
@@ -138,3 +141,17 @@ func allStacks() string {
 	buf := make([]byte, 16<<20)
 	return string(buf[:runtime.Stack(buf, true)])
 }
+
+// commonestStack names the functions of the largest group of goroutines that have the same stack.
+func commonestStack() string {
+	counts, most := map[string]int{}, ""
+	for stack := range strings.SplitSeq(allStacks(), "\n\n") {
+		calls := strings.Join(function.FindAllString(stack, 8), " ")
+		if counts[calls]++; counts[calls] > counts[most] {
+			most = calls
+		}
+	}
+	return fmt.Sprintf("%d goroutines are in %s\n", counts[most], most)
+}
+
+var function = regexp.MustCompile(`\w+\.\(\*\w+\)\.\w+`)

@@ -30,8 +30,8 @@ type hardware struct {
 	args   []string
 
 	// The numbers of faults that keep it down, or that hang or fill its disk.
-	down, hung, full atomic.Int32
-	slow             atomic.Int64 // The time that faults add to a write, in ns.
+	down, hung, filling, full atomic.Int32
+	slow                      atomic.Int64 // The time that faults add to a write, in ns.
 }
 
 // machine is a simulated computer. Like a service manager, it restarts its server when that ends.
@@ -98,12 +98,22 @@ func (m *machine) kill() {
 			return
 		}
 		synctest.Wait() // Now nothing writes to the files.
-		m.boots++
-		m.dir = filepath.Join(m.w.dir, fmt.Sprint(m.name, "-", m.boots))
+		m.newDirectory()
 		must(os.CopyFS(m.dir, os.DirFS(p.dir)))
 		p.disconnect()
 		p.stop()
 	})
+}
+
+// wipe kills the server, and gives the machine an empty disk.
+func (m *machine) wipe() {
+	m.kill()
+	m.w.exclusively(m.newDirectory)
+}
+
+func (m *machine) newDirectory() {
+	m.boots++
+	m.dir = filepath.Join(m.w.dir, fmt.Sprint(m.name, "-", m.boots))
 }
 
 // process is one run of a machine's server. It implements simulated.Host.
@@ -161,6 +171,9 @@ func (p *process) FreeBytes() int64 {
 	if p.full.Load() > 0 {
 		return 0
 	}
+	if p.filling.Load() > 0 {
+		return 1 << 29
+	}
 	return 1 << 40
 }
 
@@ -179,7 +192,7 @@ func (p *process) Applied(group uint32, index, term uint64, data []byte) {
 
 // Diverged implements simulated.Host.
 func (p *process) Diverged(group uint32) {
-	if !p.dead.Load() {
+	if !p.dead.Load() && !p.w.damaged.Load() {
 		p.w.report(&mixed.Finding{Kind: "a replica has diverged", Subject: fmt.Sprint("shard ", group), Detail: "noticed by " + p.name})
 	}
 }

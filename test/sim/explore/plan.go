@@ -39,13 +39,16 @@ func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choic
 
 // NewPlan returns the plan for a seed.
 func NewPlan(seed uint64) *Plan {
-	r := rand.New(rand.NewPCG(seed, 0))
-	p := &Plan{Seed: seed, Topology: drawTopology(r), Knobs: knob.Draw(r.IntN), Features: mixed.DrawFeatures(r)}
-	if len(p.Knobs) == 0 && r.IntN(2) == 0 {
+	// Knobs and features have their own streams, so that adding one does not change the faults of a seed.
+	stream := func(n uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, n)) }
+	r := stream(0)
+	p := &Plan{Seed: seed, Topology: drawTopology(r), Knobs: knob.Draw(stream(1).IntN), Features: mixed.DrawFeatures(stream(2))}
+	if r.IntN(2) == 0 && len(p.Knobs) == 0 {
 		p.Features.LargestValue = 100_000
 	}
+	p.Features.NoSwaps = p.Secondary > 0
 	if f := &p.Features; p.Cluster { // There, these concern one node.
-		f.AllKeys, f.SizeInCounters, f.Cached, f.Tracking = false, false, false, false
+		f.AllKeys, f.SizeInCounters, f.Cached, f.Tracking, f.NoKeyless = false, false, false, false, true
 	}
 	for _, directive := range []string{"--quorate-pipeline-order strict", "--quorate-read-lease 200", "--cluster-node-timeout 3000"} {
 		if r.IntN(3) == 0 {
@@ -109,7 +112,7 @@ func (p *Plan) drawFaults(r *rand.Rand) {
 
 // healthy reports whether clients must see no refusal and no unknown outcome.
 func (p *Plan) healthy() bool {
-	return !slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind != "snapshot" })
+	return !slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind != "snapshot" && f.Kind != "new libraries" })
 }
 
 func (p *Plan) String() string {

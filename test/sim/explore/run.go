@@ -3,7 +3,6 @@ package explore
 import (
 	"context"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -19,13 +18,12 @@ import (
 type Result struct {
 	Findings []*mixed.Finding
 	Timeline []string
-	Units    [3]int // See mixed.History.Counts.
+	Units    [3]int // See mixed.Counts.
 	Leaked   bool   // Goroutines remain, so the simulation cannot end normally.
 }
 
 const (
-	programs  = 90
-	databases = 2 * (programs + 1) // The first two are for the other workloads.
+	programs = 90
 
 	// progressBound is the time within which a healthy majority must accept writes.
 	progressBound = time.Minute
@@ -76,15 +74,15 @@ func (w *world) start() error {
 		}
 	}
 	time.Sleep(10 * time.Second) // Primaries move to their preferred nodes.
-	for _, command := range mixed.Setup() {
+	for _, command := range w.plan.Features.Setup() {
 		for _, region := range []int{primaryRegion, oracleRegion} {
-			if !w.plan.Features.Cached {
-				break
-			}
 			if err := w.ask(w.in(region)[0], command...); err != nil {
 				return err
 			}
 		}
+	}
+	if err := w.ask(w.in(primaryRegion)[0], "SET", ballastKey, "a value that no client reads"); err != nil {
+		return err
 	}
 	return await(convergenceBound, func() error { return w.converged(primaryRegion, false) })
 }
@@ -101,14 +99,13 @@ func (w *world) write(m *machine) error {
 
 // workload is the clients of a run.
 type workload struct {
-	counters  mixed.Counters
-	queue     mixed.Queue
+	*mixed.Workloads
 	histories [programs]*mixed.History
-	clients   sync.WaitGroup
+	programs  sync.WaitGroup
 }
 
 func (w *world) test() {
-	load := &workload{counters: mixed.Counters{Features: w.plan.Features, Report: w.report}, queue: mixed.Queue{Report: w.report}}
+	load := &workload{Workloads: mixed.NewWorkloads(w.plan.Features, w.report)}
 	active, stop := context.WithCancel(context.Background())
 	w.startClients(active, load)
 	w.injectAll()
@@ -116,11 +113,25 @@ func (w *world) test() {
 	if w.plan.Lasting != nil {
 		w.checkProgress(*w.plan.Lasting)
 	}
-	load.clients.Wait()
+	load.Wait()
+	load.programs.Wait()
+	histories := slices.DeleteFunc(load.histories[:], func(h *mixed.History) bool { return h == nil })
+	w.result.Units = mixed.Counts(histories)
+	if w.awaitConvergence() {
+		w.note("converged")
+		w.checkHistories(load, histories)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	mixed.NoteStalls(w.result.Findings, histories)
+}
+
+// awaitConvergence reports whether all regions converge and then accept writes at every node.
+func (w *world) awaitConvergence() bool {
 	for _, region := range w.regions() {
 		err := await(convergenceBound, func() error { return w.converged(region, false) })
 		if err == nil {
-			err = await(5*time.Second, func() error { return w.converged(region, true) })
+			err = await(w.repairBound(), func() error { return w.converged(region, true) })
 		}
 		for _, m := range w.members(region) {
 			if err == nil {
@@ -128,30 +139,33 @@ func (w *world) test() {
 			}
 		}
 		if err != nil {
-			w.report(&mixed.Finding{Kind: "healthy nodes do not converge", Subject: fmt.Sprint("region ", region), Detail: err.Error()})
-			return
+			w.report(&mixed.Finding{Kind: "healthy nodes do not converge", Subject: fmt.Sprint("region ", region),
+				Detail: err.Error(), Context: commonestStack()})
+			return false
 		}
 	}
-	w.note("converged")
-	w.checkHistories(load)
+	return true
 }
 
-// startClients starts the workloads, which run until ctx ends. load.clients waits for them.
+// repairBound is the time within which idle replicas must have the same data.
+func (w *world) repairBound() time.Duration {
+	if w.damaged.Load() {
+		return convergenceBound
+	}
+	return 5 * time.Second
+}
+
+// startClients starts the workloads and programs, which run until ctx ends.
 func (w *world) startClients(ctx context.Context, load *workload) {
-	const pause = 400 * time.Millisecond
+	servers := map[int]*mixed.Server{}
 	for _, region := range w.regions() {
 		s := w.server(region)
-		s.Healthy = w.plan.healthy() && w.plan.Lasting == nil
-		for node := range w.size(region) {
-			load.clients.Go(func() { load.counters.Write(ctx, s, node, pause) })
-			load.clients.Go(func() { load.counters.Read(ctx, s, node, pause/4, region == primaryRegion) })
-			load.clients.Go(func() { load.queue.Push(ctx, s, node, 2*pause) })
-			load.clients.Go(func() { load.queue.Pop(ctx, s, node, pause) })
-		}
+		s.Healthy, s.Moving = w.plan.healthy() && w.plan.Lasting == nil, len(w.plan.Faults) > 0 || w.plan.Lasting != nil
+		servers[region] = s
+		load.Start(ctx, s, 400*time.Millisecond)
 	}
-	s := w.server(primaryRegion)
-	s.Healthy, s.Moving = w.plan.healthy() && w.plan.Lasting == nil, len(w.plan.Faults) > 0 || w.plan.Lasting != nil
-	load.clients.Go(func() {
+	s := servers[primaryRegion]
+	load.programs.Go(func() {
 		for i := range load.histories {
 			select {
 			case <-ctx.Done():
@@ -159,8 +173,8 @@ func (w *world) startClients(ctx context.Context, load *workload) {
 			case <-w.stirs:
 			case <-time.After(time.Duration(rand.IntN(2)) * faultPeriod * 2 / programs * time.Duration(1+min(len(w.plan.Faults), 6)/4)):
 			}
-			program := mixed.Generate(w.plan.Seed*programs+uint64(i), w.plan.Features)
-			load.clients.Go(func() { load.histories[i] = mixed.Run(s, program, 2*(i+1)) })
+			program := mixed.Generate(w.plan.Seed, i, w.plan.Features)
+			load.programs.Go(func() { load.histories[i] = mixed.Run(s, program) })
 		}
 	})
 }
@@ -192,8 +206,11 @@ func (w *world) stir() {
 	}
 }
 
-// checkProgress breaks one node, and requires that the others accept writes.
+// checkProgress breaks one node, and requires that the others accept writes, also in a secondary region.
 func (w *world) checkProgress(f Fault) {
+	if w.loses.Load() && !w.awaitConvergence() { // Until then, a node that has lost data is broken too.
+		return
+	}
 	broken := w.target(f, w.members(primaryRegion))
 	ctx, heal := context.WithCancel(context.Background())
 	var fault sync.WaitGroup
@@ -202,8 +219,9 @@ func (w *world) checkProgress(f Fault) {
 	defer heal()
 	retry.Sleep(ctx, time.Second)
 	deadline := time.Now().Add(progressBound)
-	for _, m := range w.members(primaryRegion) {
-		if m == broken {
+	for _, m := range append(w.members(primaryRegion), w.members(secondaryRegion)...) {
+		// Either end of a cut link can count as the broken node.
+		if m == broken || f.Kind == "cut link" && slices.Contains(strike{machine: broken, w: w, size: f.Size}.oneLink()[0][:], m.name) {
 			continue
 		}
 		if err := await(time.Until(deadline), func() error { return w.write(m) }); err != nil {
@@ -215,49 +233,28 @@ func (w *world) checkProgress(f Fault) {
 }
 
 // checkHistories compares what the clients saw with the oracle, and the regions with each other.
-func (w *world) checkHistories(load *workload) {
+func (w *world) checkHistories(load *workload, histories []*mixed.History) {
 	s, oracle := w.server(primaryRegion), w.server(oracleRegion)
 	s.Healthy, s.Moving = true, true
-	load.counters.Finish(s)
-	load.queue.Finish(s)
-	histories := slices.DeleteFunc(load.histories[:], func(h *mixed.History) bool { return h == nil })
+	load.Finish(s)
 	for _, h := range histories {
-		for i, n := range h.Counts() {
-			w.result.Units[i] += n
-		}
 		if w.plan.Secondary > 0 {
 			w.compareRegions(h)
 		}
 	}
-	shrinks := 3
-	for _, h := range histories {
-		f, err := h.Check(s, oracle)
-		if err != nil {
-			w.report(&mixed.Finding{Kind: "the oracle fails", Detail: err.Error()})
-			return
-		}
-		if f != nil && f.Known() == "" {
-			shrinks--
-			f = h.Investigate(f, s, oracle, 150*min(max(shrinks+1, 0), 1))
-		}
-		if f != nil {
-			w.report(f)
-		}
-	}
+	mixed.CheckAll(histories, s, func(*mixed.Program) *mixed.Server { return oracle }, w.report)
 }
 
 // compareRegions requires that a program's data reaches the secondary region.
 func (w *world) compareRegions(h *mixed.History) {
 	err := await(10*time.Second, func() error {
-		want, err := w.server(primaryRegion).Data(h.Program, h.DB)
+		want, err := w.server(primaryRegion).Data(h.Program)
 		if err != nil {
 			return err
 		}
-		got, err := w.server(secondaryRegion).Data(h.Program, h.DB)
-		for _, key := range slices.Sorted(maps.Keys(got)) {
-			if got[key] != want[key] {
-				return fmt.Errorf("%s is %.200q instead of %.200q", key, got[key], want[key])
-			}
+		got, err := w.server(secondaryRegion).Data(h.Program)
+		if f := mixed.CompareData(got, want); f != nil && err == nil {
+			return fmt.Errorf("%s: %s", f.Subject, f.Detail)
 		}
 		return err
 	})

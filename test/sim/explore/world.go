@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/slots"
@@ -45,6 +46,9 @@ type site struct {
 	running   context.Context // Ends when all servers must stop.
 	processes sync.WaitGroup
 	turn      chan struct{} // Not a mutex, because virtual time must advance while goroutines wait.
+
+	loses   atomic.Bool // A fault has taken a node's data. At most one does, so that a majority keeps it.
+	damaged atomic.Bool // That fault has altered a replica's memory.
 
 	mu     sync.Mutex
 	result Result
@@ -132,9 +136,9 @@ func (w *world) add(region int) *machine {
 
 // directives returns the configuration of the ith server of a region.
 func (w *world) directives(region, i int) []string {
-	p := w.plan
+	p, databases := w.plan, strconv.Itoa(mixed.Databases(programs))
 	args := []string{"--port", "6379", "--quorate-metrics-port", "0", "--protected-mode", "no", "--save", "",
-		"--masterauth", "secret of the nodes", "--databases", strconv.Itoa(databases), "--quorate-compare-every", "20"}
+		"--masterauth", "secret of the nodes", "--databases", databases, "--quorate-compare-every", "20"}
 	if region == oracleRegion {
 		return args
 	}
@@ -146,7 +150,7 @@ func (w *world) directives(region, i int) []string {
 		}
 	}
 	if p.Cluster {
-		args = append(args, "--cluster-enabled", "yes", "--cluster-databases", strconv.Itoa(databases), "--quorate-cross-slot", "yes")
+		args = append(args, "--cluster-enabled", "yes", "--cluster-databases", databases, "--quorate-cross-slot", "yes")
 	}
 	if p.Witness && i == p.Nodes-1 {
 		args = append(args, "--quorate-witness", "yes")
@@ -163,6 +167,7 @@ func (w *world) directives(region, i int) []string {
 // server returns a region as its clients see it.
 func (w *world) server(region int) *mixed.Server {
 	return &mixed.Server{
+		Cluster: w.plan.Cluster && region != oracleRegion, Secondary: region == secondaryRegion,
 		Addrs: func() (addrs []string) {
 			for _, m := range w.members(region) {
 				addrs = append(addrs, m.addr())

@@ -2,40 +2,43 @@ package mixed
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 )
 
-// fate is a guess at what became of a unit with an unknown outcome.
-type fate int
+// CheckAll checks histories, and reports their findings. It shrinks the programs of the first few
+// that the oracle contradicts. oracle returns the oracle for a program.
+func CheckAll(histories []*History, s *Server, oracle func(*Program) *Server, report func(*Finding)) {
+	shrinks := 3
+	for _, h := range histories {
+		f, err := h.check(s, oracle(h.Program))
+		if err != nil {
+			report(&Finding{Kind: "the oracle fails", Detail: err.Error()})
+			return
+		}
+		if f == nil {
+			continue
+		}
+		if f.Context = h.String(); f.Known() == "" && shrinks > 0 && h.finding == nil {
+			f, shrinks = h.investigate(f, s, oracle(h.Program)), shrinks-1
+		}
+		report(f)
+	}
+}
 
-const (
-	lost fate = iota
-	inOrder
-	late // It took effect after the rest of its pipeline.
-	fates
-)
-
-// Check returns nil if the oracle can explain the history, and the data that the server has now. The
-// server must be quiescent. Check uses the history's databases on the oracle, and flushes them first.
+// check returns nil if the oracle can explain the history, and the data that the server has now. The
+// server must be quiescent. It overwrites the program's keys on the oracle.
 // An error means that no comparison was possible.
-func (h *History) Check(s, oracle *Server) (*Finding, error) {
+func (h *History) check(s, oracle *Server) (*Finding, error) {
 	if h.finding != nil {
 		return h.finding, nil
 	}
-	data, err := s.Data(h.Program, h.DB)
+	data, err := s.Data(h.Program)
 	if err != nil {
 		return &Finding{Kind: "data cannot be read", Detail: err.Error()}, nil
 	}
-	guesses := 1
-	for _, e := range h.events {
-		if e.outcome == unknown && e.unit.writes() {
-			guesses *= int(fates)
-		}
-	}
 	var first *Finding
-	for guess := range guesses {
-		f, err := h.replay(oracle, guess, data)
+	for _, events := range h.orders() {
+		f, err := h.replay(oracle, events, data)
 		if f == nil || err != nil {
 			return nil, err
 		}
@@ -49,14 +52,12 @@ func (h *History) Check(s, oracle *Server) (*Finding, error) {
 	return first, nil
 }
 
-// replay runs the history on the oracle. guess has one digit for each write with an unknown outcome.
-func (h *History) replay(oracle *Server, guess int, data map[string]string) (*Finding, error) {
-	s := newSession(oracle, h.Program, h.DB)
+// replay runs one of the history's orders on the oracle.
+func (h *History) replay(oracle *Server, events []event, data map[string]string) (*Finding, error) {
+	s := newSession(oracle, h.Program)
 	defer s.close()
-	for i := range 2 {
-		if _, err := oracle.Ask(oracle.addr(0), h.DB+i, "FLUSHDB"); err != nil {
-			return nil, fmt.Errorf("oracle: %w", err)
-		}
+	if err := oracle.clear(h.Program); err != nil {
+		return nil, fmt.Errorf("oracle: %w", err)
 	}
 	for i := range s.conns {
 		if err := s.connect(i, oracle.addr(0)); err != nil {
@@ -64,7 +65,8 @@ func (h *History) replay(oracle *Server, guess int, data map[string]string) (*Fi
 		}
 	}
 	guessed := false
-	for _, e := range h.ordered(guess) {
+	selected := slices.Repeat([]string{"$db"}, len(s.conns))
+	for _, e := range events {
 		if e.outcome == unknown && h.partial {
 			return nil, nil
 		}
@@ -75,15 +77,22 @@ func (h *History) replay(oracle *Server, guess int, data map[string]string) (*Fi
 			}
 			u = unit{calls: []call{{args: []string{"UNWATCH"}}}}
 		}
-		replies, err := s.send(step{client: e.client, units: []unit{u}})
+		units := []unit{u}
+		if selected[e.client] != e.db {
+			units, selected[e.client] = []unit{{calls: []call{{args: []string{"SELECT", e.db}}}}, u}, e.db
+		}
+		replies, err := s.send(step{client: e.client, units: units})
 		if err != nil {
 			return &Finding{Kind: "the oracle fails", Subject: u.String(), Detail: err.Error(), certain: true}, nil
 		}
 		if e.outcome != answered {
 			continue
 		}
-		last := len(e.replies) - 1
-		got, want := u.result(e.replies[last]), u.result(replies[0][last])
+		last, expected := len(e.replies)-1, replies[len(units)-1]
+		got, want := u.result(e.replies[last]), u.result(expected[last])
+		if oracle.Foreign {
+			got, want = u.result(withErrorCodes(e.replies[last])), u.result(withErrorCodes(expected[last]))
+		}
 		if got != want {
 			certain := !guessed && !slices.ContainsFunc(h.events, func(e event) bool { return e.outcome == unknown })
 			return &Finding{Kind: "wrong reply", Subject: u.String(), Detail: difference(got, want), certain: certain}, nil
@@ -92,42 +101,46 @@ func (h *History) replay(oracle *Server, guess int, data map[string]string) (*Fi
 	if h.partial {
 		return nil, nil
 	}
-	want, err := oracle.Data(h.Program, h.DB)
+	want, err := oracle.Data(h.Program)
 	if err != nil {
 		return nil, fmt.Errorf("oracle: %w", err)
 	}
-	for _, key := range slices.Sorted(maps.Keys(want)) {
-		if data[key] != want[key] {
-			return &Finding{Kind: "wrong data", Subject: key, Detail: difference(data[key], want[key])}, nil
-		}
-	}
-	return nil, nil
+	return CompareData(data, want), nil
 }
 
-// ordered returns the events in the order in which they took effect, according to a guess. Lost units
-// count as refused.
-func (h *History) ordered(guess int) []event {
-	var events, last []event
-	db := "$db"
-	for _, e := range h.events {
-		f := inOrder // The oracle must follow a SELECT, and other reads do no harm.
-		if e.outcome == unknown && e.unit.writes() && !h.partial {
-			f, guess = fate(guess)%fates, guess/int(fates)
-		}
-		if e.unit.calls != nil && e.unit.is("SELECT") && e.outcome != refused {
+// orders returns the sequences in which the events may have taken effect. A write with an unknown
+// outcome may be lost, or may follow any later unit of its pipeline, which is the history's last.
+// The sequences have no SELECT, but each event names its database.
+func (h *History) orders() [][]event {
+	events, db := slices.Clone(h.events), "$db"
+	for i, e := range events {
+		if events[i].db = db; e.unit.is("SELECT") && e.outcome != refused {
 			db = e.unit.calls[0].args[1]
+		} else if e.unit.calls == nil { // A new connection.
+			db = "$db"
 		}
-		switch f {
-		case lost:
-			e.outcome = refused
-		case late:
-			choose := unit{calls: []call{{args: []string{"SELECT", db}}}}
-			last = append(last, event{client: e.client, unit: choose, outcome: unknown}, e)
-			continue
-		}
-		events = append(events, e)
 	}
-	return append(events, last...)
+	orders := [][]event{nil}
+	for _, e := range slices.Backward(events) {
+		var longer [][]event
+		for _, rest := range orders {
+			switch {
+			case e.unit.is("SELECT"):
+				longer = append(longer, rest)
+			case e.outcome == unknown && e.unit.writes() && !h.partial:
+				lost := e
+				lost.outcome = refused
+				longer = append(longer, slices.Concat([]event{lost}, rest))
+				for at := range len(rest) + 1 {
+					longer = append(longer, slices.Concat(rest[:at], []event{e}, rest[at:]))
+				}
+			default:
+				longer = append(longer, slices.Concat([]event{e}, rest))
+			}
+		}
+		orders = longer
+	}
+	return orders
 }
 
 // difference shows two results from shortly before the first byte in which they differ.

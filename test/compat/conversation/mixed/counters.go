@@ -13,12 +13,12 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// Counters checks what concurrent clients see in database 0. Every write increments several keys
+// counters checks what concurrent clients see in database 0. Every write increments several keys
 // atomically. A read must find them equal, and no lower than any value that was acknowledged or read
 // before it began. It is safe for concurrent use.
-type Counters struct {
-	Features Features
-	Report   func(*Finding)
+type counters struct {
+	features Features
+	found    func(*Finding)
 
 	mu       sync.Mutex
 	least    int64 // The highest value that a client has seen.
@@ -26,30 +26,6 @@ type Counters struct {
 }
 
 var counterKeys = []string{"{a}counter", "{b}counter", "{c}counter"}
-
-// client repeats an operation at one node until ctx ends. do returns the replies, or nil if the
-// connection is broken.
-func (s *Server) client(ctx context.Context, node int, pause time.Duration, do func(*wire.Conn) []wire.Reply) {
-	addr := s.addr(node)
-	for ctx.Err() == nil {
-		c, err := s.Dial(addr)
-		addr = s.addr(node)
-		for connected := err == nil; ; {
-			time.Sleep(rand.N(2 * pause))
-			if !connected || ctx.Err() != nil {
-				break
-			}
-			replies := do(c)
-			if i := slices.IndexFunc(replies, func(r wire.Reply) bool { return redirect(r) != "" }); i >= 0 {
-				addr, replies = redirect(replies[i]), nil
-			}
-			connected = replies != nil
-		}
-		if err == nil {
-			c.Close()
-		}
-	}
-}
 
 // each returns a command for each counter.
 func each(name string) (calls []call) {
@@ -60,16 +36,16 @@ func each(name string) (calls []call) {
 }
 
 // access returns a random way to run a command on all counters at once.
-func (c *Counters) access(r *rand.Rand, name string) unit {
-	if !c.Features.Scripts || r.IntN(2) == 0 {
+func (c *counters) access(r *rand.Rand, name string) unit {
+	if !c.features.Scripts || r.IntN(2) == 0 {
 		u := unit{multi: true, calls: each(name)}
-		if c.Features.SizeInCounters && name == "INCR" && r.IntN(10) == 0 {
+		if c.features.SizeInCounters && name == "INCR" && r.IntN(10) == 0 {
 			u.calls = slices.Insert(u.calls, 1, call{args: []string{"DBSIZE"}})
 		}
 		return u
 	}
 	declared := counterKeys
-	if c.Features.Undeclared {
+	if c.features.Undeclared {
 		declared = counterKeys[r.IntN(len(counterKeys)):]
 	}
 	args := slices.Concat([]string{"EVAL", scriptBody, strconv.Itoa(len(declared))}, declared)
@@ -82,8 +58,8 @@ func (c *Counters) access(r *rand.Rand, name string) unit {
 	return unit{calls: []call{{args: args}}}
 }
 
-// Write increments the counters through one node until ctx ends.
-func (c *Counters) Write(ctx context.Context, s *Server, node int, pause time.Duration) {
+// write increments the counters through one node until ctx ends.
+func (c *counters) write(ctx context.Context, s *Server, node int, pause time.Duration) {
 	r := rand.New(rand.NewPCG(uint64(node), 2))
 	s.client(ctx, node, pause, func(conn *wire.Conn) []wire.Reply {
 		u := c.access(r, "INCR")
@@ -92,21 +68,21 @@ func (c *Counters) Write(ctx context.Context, s *Server, node int, pause time.Du
 		if err != nil {
 			return nil
 		}
-		if last := replies[len(replies)-1]; last.IsAggregate() && !last.Null {
+		if last := replies[len(replies)-1]; last.IsAggregate() && !refusedInScript(last) {
 			if len(last.Elems) > len(counterKeys) {
 				last.Elems = slices.Delete(last.Elems, 1, 2) // The reply of DBSIZE.
 			}
 			c.observe(u, last, least+1, true)
-		} else if isRefusal(last) || errorCode(last) == "EXECABORT" {
+		} else if isRefusal(last) || refusedInScript(last) || errorCode(last) == "EXECABORT" {
 			c.expect(-1)
 		}
 		return replies
 	})
 }
 
-// Read reads the counters through one node until ctx ends. If current is false, the node is in a
-// secondary region. It may then lag, and show a part of a transaction while it copies whole slots.
-func (c *Counters) Read(ctx context.Context, s *Server, node int, pause time.Duration, current bool) {
+// read reads the counters through one node until ctx ends. A node in a secondary region may lag, and
+// show a part of a transaction while it copies whole slots.
+func (c *counters) read(ctx context.Context, s *Server, node int, pause time.Duration) {
 	r := rand.New(rand.NewPCG(uint64(node), 3))
 	s.client(ctx, node, pause, func(conn *wire.Conn) []wire.Reply {
 		u := c.access(r, "GET")
@@ -118,15 +94,15 @@ func (c *Counters) Read(ctx context.Context, s *Server, node int, pause time.Dur
 		if err != nil {
 			return nil
 		}
-		if last := replies[len(replies)-1]; last.IsAggregate() && (current || s.Healthy) {
-			c.observe(u, last, least, current)
+		if last := replies[len(replies)-1]; last.IsAggregate() && (!s.Secondary || s.Healthy) {
+			c.observe(u, last, least, !s.Secondary)
 		}
 		return replies
 	})
 }
 
 // expect changes the number of possible writes, and returns the value that a read must reach.
-func (c *Counters) expect(writes int64) (least int64) {
+func (c *counters) expect(writes int64) (least int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.possible += writes
@@ -134,7 +110,7 @@ func (c *Counters) expect(writes int64) (least int64) {
 }
 
 // observe checks the values in a reply. If binds is set, the read is linearizable.
-func (c *Counters) observe(u unit, reply wire.Reply, least int64, binds bool) {
+func (c *counters) observe(u unit, reply wire.Reply, least int64, binds bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var values []int64
@@ -158,16 +134,16 @@ func (c *Counters) observe(u unit, reply wire.Reply, least int64, binds bool) {
 	}
 }
 
-func (c *Counters) report(kind string, u unit, format string, args ...any) {
+func (c *counters) report(kind string, u unit, format string, args ...any) {
 	f := &Finding{Kind: kind, Subject: strings.ReplaceAll(u.String(), "counter", ""), Detail: fmt.Sprintf(format, args...)}
-	if c.Features.SizeInCounters {
+	if c.features.SizeInCounters {
 		f.Context = "some writes have DBSIZE between their increments\n"
 	}
-	c.Report(f)
+	c.found(f)
 }
 
-// Finish reads the counters once more, on a server that must be healthy, and returns their value.
-func (c *Counters) Finish(s *Server) int64 {
+// finish reads the counters once more, on a server that must be healthy.
+func (c *counters) finish(s *Server) {
 	u := unit{calls: []call{{args: append([]string{"MGET"}, counterKeys...)}}}
 	least := c.expect(0)
 	if r, err := s.Ask(s.addr(0), 0, u.calls[0].args...); err != nil {
@@ -175,5 +151,4 @@ func (c *Counters) Finish(s *Server) int64 {
 	} else {
 		c.observe(u, r, least, true)
 	}
-	return c.expect(0)
 }

@@ -10,16 +10,25 @@ import (
 // Features selects what the programs on one server may use. Each program uses a random subset.
 type Features struct {
 	Scripts    bool
-	Cached     bool // EVALSHA and FCALL; see Setup.
+	Cached     bool // EVALSHA and FCALL; see Features.Setup.
 	Undeclared bool // Scripts use keys that they do not declare.
 	Forgeries  bool // Scripts return the server's own error texts.
 	Watch      bool
 	Once       bool
-	Fence      bool // It excludes SWAPDB, which a server with a lease refuses.
+	Fence      bool
 	AllKeys    bool // Commands for all keys, and for a second database.
 	Tracking   bool
 
-	SizeInCounters bool // Some transactions of Counters contain DBSIZE.
+	AllKeysInScripts bool // With AllKeys, a transaction may combine scripts with commands for all keys.
+
+	NoKeyless bool // Commands without a key concern one node, as in cluster mode.
+	NoSwaps   bool // The server refuses SWAPDB.
+	Portable  bool // Only commands that Valkey has too, and answers in the same way.
+
+	// These select workloads. Fence also selects one.
+	Documents      bool
+	Expiry         bool
+	SizeInCounters bool // Some writes of the counters contain DBSIZE.
 
 	LargestValue int // In bytes.
 }
@@ -28,14 +37,12 @@ type Features struct {
 func DrawFeatures(r *rand.Rand) Features {
 	on := func(percent int) bool { return r.IntN(100) < percent }
 	return Features{Scripts: on(80), Cached: on(70), Undeclared: on(80), Forgeries: on(30), Watch: on(70),
-		Once: on(60), Fence: on(40), AllKeys: on(50), Tracking: on(50), SizeInCounters: on(10),
+		Once: on(60), Fence: on(40), AllKeys: on(50), Tracking: on(50), AllKeysInScripts: on(30), Documents: on(40), Expiry: on(40), SizeInCounters: on(10),
 		LargestValue: pick(r, 20, 200, 600, 600, 3000)}
 }
 
 // tags are in four different shards if there are four.
 var tags = []string{"{a}", "{b}", "{c}", "{d}"}
-
-const leaseKey = "{c}lease"
 
 type generator struct {
 	*rand.Rand
@@ -43,15 +50,32 @@ type generator struct {
 	p        *Program
 	families []string
 	tags     []string
+	space    string // It follows the tag in each key.
+	swaps    bool   // Whether the server allows SWAPDB.
 	serial   int
 	recent   []string // The keys that were named last.
 	retries  []unit   // The earlier units with ONCE.
 }
 
-// Generate returns the program for a seed.
-func Generate(seed uint64, f Features) *Program {
-	g := &generator{Rand: rand.New(rand.NewPCG(seed, 1)), Features: f, p: &Program{}}
-	for _, on := range []*bool{&g.Scripts, &g.Undeclared, &g.Forgeries, &g.Watch, &g.Once, &g.AllKeys} {
+// Most programs share database 1, and their keys contain their number. Every sixth may use commands
+// for all keys, and then has two databases to itself. More databases would slow down snapshots.
+const (
+	sharedDB   = 1
+	ownDBEvery = 6
+)
+
+// Databases returns the number of databases that so many programs and the workloads need.
+func Databases(programs int) int { return 2 + 2*(1+(programs-1)/ownDBEvery) }
+
+// Generate returns the nth program for a seed. The programs of a seed can run at the same time.
+func Generate(seed uint64, n int, f Features) *Program {
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, uint64(n))), Features: f, p: &Program{db: sharedDB},
+		space: strconv.Itoa(n) + ":", swaps: !f.Fence && !f.Documents && !f.NoSwaps}
+	if g.AllKeys = g.AllKeys && n%ownDBEvery == 0; g.AllKeys {
+		g.p.db = 2 + 2*(n/ownDBEvery)
+	}
+	g.Once, g.Fence = g.Once && !g.Portable, g.Fence && !g.Portable
+	for _, on := range []*bool{&g.Scripts, &g.Undeclared, &g.Forgeries, &g.Watch, &g.Once} {
 		*on = *on && g.chance(65)
 	}
 	g.chooseKeys()
@@ -60,15 +84,15 @@ func Generate(seed uint64, f Features) *Program {
 		g.p.clients = append(g.p.clients, client{g.IntN(60), resp3, resp3 && g.Tracking && g.chance(50)})
 	}
 	if g.Fence {
-		acquire := []string{"LEASE", "ACQUIRE", leaseKey, "holder", "3600000"}
-		g.add(0, unit{calls: []call{{args: acquire, marks: "?", write: true}}})
-		g.p.keys = append(g.p.keys, leaseKey)
+		acquire := []string{"LEASE", "ACQUIRE", g.leaseKey(), "holder", "3600000"}
+		g.add(0, unit{calls: []call{{args: acquire, marks: "?+", write: true}}})
+		g.p.keys = append(g.p.keys, g.leaseKey())
 	}
 	for _, family := range g.families {
 		var units []unit
 		for _, tag := range g.tags {
 			if g.chance(75) {
-				units = append(units, unit{calls: []call{g.expand(loadCatalog().templates[family][0], tag+family)}})
+				units = append(units, unit{calls: []call{g.expand(loadCatalog().templates[family][0], tag+g.space+family)}})
 			}
 		}
 		g.add(g.client(), units...)
@@ -86,21 +110,23 @@ func (g *generator) chooseKeys() {
 		if g.chance(35) {
 			family = pick(g.Rand, "string", "string", "list", "hash")
 		}
-		if !slices.Contains(g.families, family) {
+		if !slices.Contains(g.families, family) && !(g.Portable && all.templates[family][0].has("+")) {
 			g.families = append(g.families, family)
 		}
 	}
 	for _, i := range g.Perm(len(tags))[:2+g.IntN(3)] {
 		g.tags = append(g.tags, tags[i])
 		for _, family := range g.families {
-			g.p.keys = append(g.p.keys, tags[i]+family)
+			g.p.keys = append(g.p.keys, tags[i]+g.space+family)
 		}
 	}
 }
 
 func (g *generator) add(client int, units ...unit) {
 	if len(units) > 0 {
-		g.p.steps = append(g.p.steps, step{client, units, g.chance(50)})
+		// A lone command takes other paths, but only marks reveal an incomplete EXEC without a timeout.
+		marked := g.chance(30) || slices.ContainsFunc(units, func(u unit) bool { return u.multi })
+		g.p.steps = append(g.p.steps, step{client, units, marked})
 	}
 }
 
@@ -116,7 +142,7 @@ func (g *generator) action() {
 			g.add(g.client(), g.unit())
 		}
 		g.add(client, g.transaction())
-	case g.AllKeys && g.chance(8):
+	case g.AllKeys && g.chance(10):
 		choose := func(db string) unit { return unit{calls: []call{{args: []string{"SELECT", db}}}} }
 		g.add(client, choose("$other"), g.unit(), g.unit(), choose("$db"))
 	case len(g.retries) > 0 && g.chance(15):
@@ -172,6 +198,10 @@ func (g *generator) transaction() unit {
 		}
 		u.calls = append(u.calls, c)
 	}
+	if u.mayStall() && !g.AllKeysInScripts {
+		return g.transaction()
+	}
+	u.discard = g.chance(3)
 	return g.wrap(u)
 }
 
@@ -180,8 +210,8 @@ func (g *generator) wrap(u unit) unit {
 	if !u.writes() {
 		return u
 	}
-	if g.Fence && g.chance(20) && !u.any(func(c call) bool { return strings.Contains(c.marks, "*") }) {
-		u.wrapper = []string{"FENCE", leaseKey, "$token"}
+	if g.Fence && g.chance(20) && !u.has("*") {
+		u.wrapper = []string{"FENCE", g.leaseKey(), "$token"}
 	}
 	if g.Once && g.chance(30) {
 		u.wrapper = append([]string{"ONCE", "$id" + g.number()}, u.wrapper...)
@@ -194,11 +224,14 @@ func (g *generator) wrap(u unit) unit {
 func (g *generator) command(avoid string, mayWrite bool) call {
 	for {
 		key, family := g.key(""), anyFamily
-		if g.chance(75) {
+		if g.chance(map[bool]int{false: 75, true: 55}[g.AllKeys]) {
 			family = familyOf(key)
+		} else if g.chance(20) && !g.NoKeyless {
+			family = keyless
 		}
 		t := pick(g.Rand, loadCatalog().templates[family]...)
-		if t.has("*") && !g.AllKeys || t.name == "SWAPDB" && g.Fence {
+		// Documented: a server with a lease, a capture or an index refuses SWAPDB.
+		if t.has("*") && !g.AllKeys || t.has("+") && g.Portable || t.words[0] == "SWAPDB" && !g.swaps {
 			continue
 		}
 		if !strings.ContainsAny(t.marks, avoid) && (mayWrite || !t.write) {
@@ -282,9 +315,9 @@ func (g *generator) expand(t template, key string) call {
 // key returns a key of a family, or of any if that is "". Recent keys are more likely.
 func (g *generator) key(family string) string {
 	if family != "" {
-		return pick(g.Rand, g.tags...) + family
+		return pick(g.Rand, g.tags...) + g.space + family
 	}
-	key := pick(g.Rand, g.tags...) + pick(g.Rand, g.families...)
+	key := pick(g.Rand, g.tags...) + g.space + pick(g.Rand, g.families...)
 	if len(g.recent) > 0 && g.chance(40) {
 		key = pick(g.Rand, g.recent...)
 	}
@@ -292,7 +325,9 @@ func (g *generator) key(family string) string {
 	return key
 }
 
-func familyOf(key string) string { return key[len(tags[0]):] }
+func (g *generator) leaseKey() string { return "{c}" + g.space + "lease" }
+
+func familyOf(key string) string { return key[strings.IndexByte(key, ':')+1:] }
 
 func (g *generator) number() string {
 	g.serial++

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/test/wire"
 )
@@ -25,12 +26,13 @@ type event struct {
 	unit    unit
 	outcome outcome
 	replies []wire.Reply
+	db      string        // The placeholder for its database. Only History.orders sets it.
+	took    time.Duration // For its whole pipeline.
 }
 
 // History is what a program has observed.
 type History struct {
 	Program *Program
-	DB      int // The first of its two databases.
 
 	events  []event
 	finding *Finding // Something that is wrong whatever the oracle says.
@@ -47,9 +49,16 @@ const onceRefusal = "ERR ONCE cannot run '"
 
 func isRefusal(r wire.Reply) bool { return r.IsError() && refusal.Match(r.Str) }
 
-// Run runs a program in the empty databases db and db+1.
-func Run(s *Server, p *Program, db int) *History {
-	h, se := &History{Program: p, DB: db}, newSession(s, p, db)
+// refusedInScript reports whether a script's writes were refused. As in Redis, the script continues.
+func refusedInScript(r wire.Reply) bool {
+	return slices.ContainsFunc(r.Elems, func(e wire.Reply) bool {
+		return e.IsError() && (errorCode(e) == "NOREPLICAS" || errorCode(e) == "MISCONF") || refusedInScript(e)
+	})
+}
+
+// Run runs a program, whose keys must not exist.
+func Run(s *Server, p *Program) *History {
+	h, se := &History{Program: p}, newSession(s, p)
 	defer se.close()
 	for i, c := range p.clients {
 		if err := se.connect(i, s.addr(c.node)); err != nil {
@@ -98,6 +107,7 @@ func (h *History) fail(s *Server, kind, subject, detail string) {
 
 // record runs a step, and reports whether the program can continue.
 func (h *History) record(s *session, st step) bool {
+	began := time.Now()
 	replies, err := s.send(st)
 	text := (&Program{clients: s.program.clients, steps: []step{st}}).String()
 	if errors.Is(err, errOutOfStep) || errors.Is(err, wire.ErrMalformed) {
@@ -107,34 +117,53 @@ func (h *History) record(s *session, st step) bool {
 	if err != nil {
 		h.fail(s.Server, "no reply", text, err.Error())
 	}
-	certain := err == nil
+	var events []event
 	for i, u := range st.units {
-		e := event{client: st.client, unit: u, outcome: unknown}
+		e := event{client: st.client, unit: u, took: time.Since(began)}
 		if i < len(replies) {
 			e.replies = replies[i]
-			skipped := func(r wire.Reply) bool { return isRefusal(r) || redirect(r) != "" }
-			if u.multi && e.replies[0].IsError() && slices.ContainsFunc(e.replies, skipped) {
-				h.partial = true // Only some of its commands have run, outside a transaction.
-				return false
-			}
-			e.outcome = h.classify(s.Server, u, e.replies)
 		}
-		if e.outcome == unknown {
+		events = append(events, e.parts()...)
+	}
+	certain := err == nil
+	for _, e := range events {
+		if e.outcome = h.classify(s.Server, e.unit, e.replies); e.outcome == unknown {
 			certain = false
 			// Documented: a command for all shards may remain partly applied.
-			h.partial = h.partial || u.writes() && u.any(func(c call) bool { return strings.Contains(c.marks, "*") })
+			h.partial = h.partial || e.unit.writes() && e.unit.has("*")
 		}
 		h.events = append(h.events, e)
 	}
 	return certain && h.finding == nil
 }
 
+// parts returns the event itself, unless its MULTI was refused and a fault or a redirect has affected
+// the commands. These have then run one by one, and each has its own outcome.
+func (e event) parts() (parts []event) {
+	skipped := func(r wire.Reply) bool { return isRefusal(r) || redirect(r) != "" || errorCode(r) == "UNCERTAIN" }
+	if !e.unit.multi || e.replies == nil || !strings.HasSuffix(string(e.replies[len(e.replies)-1].Str), " without MULTI") ||
+		!slices.ContainsFunc(e.replies, skipped) {
+		return []event{e}
+	}
+	for i, c := range e.unit.calls {
+		parts = append(parts, event{client: e.client, unit: unit{calls: []call{c}}, replies: e.replies[i+1 : i+2]})
+	}
+	return parts
+}
+
 func (h *History) classify(s *Server, u unit, replies []wire.Reply) outcome {
+	if replies == nil {
+		return unknown
+	}
 	last := replies[len(replies)-1]
 	if u.multi && last.IsError() && errorCode(last) == "EXECABORT" {
 		if i := slices.IndexFunc(replies, isRefusal); i >= 0 {
 			last = replies[i]
 		}
+	}
+	if refusedInScript(last) {
+		h.fail(s, "refusal", u.String(), string(last.Raw))
+		return refused
 	}
 	switch {
 	case u.multi && last.Null && s.Moving && h.watches():
@@ -161,10 +190,12 @@ func (h *History) watches() bool {
 }
 
 // Counts returns how many units were answered, were refused, and have an unknown outcome.
-func (h *History) Counts() (counts [3]int) {
-	for _, e := range h.events {
-		if e.unit.calls != nil {
-			counts[e.outcome]++
+func Counts(histories []*History) (counts [3]int) {
+	for _, h := range histories {
+		for _, e := range h.events {
+			if e.unit.calls != nil {
+				counts[e.outcome]++
+			}
 		}
 	}
 	return counts
@@ -173,6 +204,7 @@ func (h *History) Counts() (counts [3]int) {
 // String lists the events.
 func (h *History) String() string {
 	var b strings.Builder
+	fmt.Fprintf(&b, "history, with clients %+v:\n", h.Program.clients)
 	for _, e := range h.events {
 		reply := "no reply"
 		if n := len(e.replies); n > 0 {

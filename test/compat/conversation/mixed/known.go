@@ -2,7 +2,10 @@ package mixed
 
 import (
 	"fmt"
+	"os"
 	"regexp"
+	"strings"
+	"time"
 )
 
 // Finding is something that a search has found to be wrong.
@@ -28,16 +31,23 @@ type knownFault struct{ name, kind, subject, detail, context string }
 var knownFaults = []knownFault{
 	{name: "a transaction with a command for all keys is not isolated",
 		kind: "part of a transaction is visible|stale read or lost write", context: "^some writes have DBSIZE"},
-	{name: "EXEC lacks the reply of a read-only script with undeclared keys, or that script reads a placeholder",
-		kind: "replies out of step|no reply without a fault|wrong reply", subject: `MULTI; [^|]*_RO <run-undeclared>`},
-	{name: "a transaction with a command for all keys and a read-only script with undeclared keys times out",
-		kind: "(refusal|unknown outcome) without a fault", subject: `MULTI; [^|]*(DBSIZE[^|]*_RO <run-undeclared>|_RO <run-undeclared>[^|]*DBSIZE)`},
+	{name: "EXEC lacks the reply of a read-only script with undeclared keys",
+		kind: "replies out of step", subject: `MULTI; [^|]*_RO <run-undeclared>`},
+	{name: "a read-only script in a transaction reads a placeholder for an undeclared key",
+		kind: "wrong reply", subject: `^MULTI; .*_RO <run-undeclared>`},
+	{name: "a transaction with a script and a command for all keys stalls all shards",
+		kind:    "(refusal|unknown outcome|no reply) without a fault|unexpected error|a healthy majority makes no progress",
+		context: "^" + stalledBy},
+	{name: "the wait for a lock ends after five seconds, although its write-back advances",
+		kind: "refusal without a fault|unexpected error", detail: `^TRYAGAIN A key is in use by a transaction`},
+	{name: "each failed attempt at a cross-shard transaction queues an unlock",
+		kind: "healthy nodes do not converge", detail: `write-backs are left`, context: `^\d{3,} goroutines .*\.giveBack`},
 	{name: "a primary keeps a waiter if the request that ends the wait is lost",
 		kind: "healthy nodes do not converge", detail: `clients are still waiting`},
 	{name: "a read with undeclared keys replies WANTS in cluster mode",
 		kind: "wrong reply", subject: `^(\w+_RO <run-undeclared>|SORT_RO )`, detail: `got "-WANTS `},
 	{name: "PFCOUNT fails in a cross-shard transaction",
-		kind: "wrong reply", subject: `^MULTI; .*PFCOUNT`, detail: `got ".*-READONLY You can't write`},
+		kind: "wrong reply", subject: `^MULTI; .*PFCOUNT`, detail: `got ".*-READONLY`},
 	{name: "a script runs again if it returns one of the server's error texts",
 		kind: "wrong data|wrong reply", detail: `got ".*!!`, context: `<append-and-return>`},
 	{name: "ONCE refuses a key in another database and another shard",
@@ -48,10 +58,41 @@ var knownFaults = []knownFault{
 		kind: "a healthy majority makes no progress", subject: "^low bandwidth$"},
 }
 
+const stalledBy = "all shards were stalled by "
+
+// NoteStalls marks the findings of a run in which a known fault has stalled all shards. Any other
+// client can then get a refusal or a timeout.
+func NoteStalls(findings []*Finding, histories []*History) {
+	for _, h := range histories {
+		for _, e := range h.events {
+			if e.outcome == answered || !e.unit.mayStall() || e.took < stallTime {
+				continue
+			}
+			for _, f := range findings {
+				marked := *f
+				if marked.Context = fmt.Sprintf("%s%v\n%s", stalledBy, e.unit, f.Context); f.Known() == "" && marked.Known() != "" {
+					*f = marked
+				}
+			}
+			return
+		}
+	}
+}
+
+// stallTime is the least time that a transaction takes to fail if it waits for its own pause of all shards.
+const stallTime = 5 * time.Second
+
+// ReportEnv names a variable with a part of the name of a known fault. That fault then counts as new,
+// so that a search prints and shrinks it.
+const ReportEnv = "QUORATE_REPORT_KNOWN"
+
 // Known returns the name of the known fault that explains the finding, or "".
 func (f *Finding) Known() string {
 	matches := func(pattern, text string) bool { return regexp.MustCompile(pattern).MatchString(text) }
 	for _, k := range knownFaults {
+		if wanted := os.Getenv(ReportEnv); wanted != "" && strings.Contains(k.name, wanted) {
+			continue
+		}
 		if matches("^("+k.kind+")$", f.Kind) && matches(k.subject, f.Subject) && matches(k.detail, f.Detail) &&
 			matches(k.context, f.Context) {
 			return k.name

@@ -14,6 +14,21 @@ type Program struct {
 	clients []client
 	steps   []step
 	keys    []string // All keys that it can create.
+	db      int
+}
+
+// databases returns those in which the program can create keys.
+func (p *Program) databases() []int {
+	if p.db == sharedDB {
+		return []int{p.db}
+	}
+	return []int{p.db, p.db + 1}
+}
+
+// Portable reports whether Valkey can be the oracle for the program.
+func (p *Program) Portable() bool {
+	special := func(u unit) bool { return u.wrapper != nil || u.has("+") }
+	return !slices.ContainsFunc(p.steps, func(s step) bool { return slices.ContainsFunc(s.units, special) })
 }
 
 // client describes a connection.
@@ -34,6 +49,7 @@ type step struct {
 type unit struct {
 	calls   []call
 	multi   bool
+	discard bool     // The transaction ends with DISCARD.
 	wrapper []string // The arguments of ONCE and FENCE in front of the command or of MULTI.
 }
 
@@ -58,6 +74,16 @@ func (u unit) any(test func(call) bool) bool {
 	return slices.ContainsFunc(u.calls, func(c call) bool { return test(c) || slices.ContainsFunc(c.inner, test) })
 }
 
+// has reports whether one of the unit's commands has a mark of commands.txt.
+func (u unit) has(mark string) bool {
+	return u.any(func(c call) bool { return strings.Contains(c.marks, mark) })
+}
+
+// mayStall reports whether the unit is a transaction with a script and a command for all keys.
+func (u unit) mayStall() bool {
+	return u.multi && u.has("*") && slices.ContainsFunc(u.calls, func(c call) bool { return c.inner != nil })
+}
+
 func (u unit) writes() bool { return u.any(func(c call) bool { return c.write }) }
 
 func (u unit) is(name string) bool { return !u.multi && u.calls[0].args[0] == name }
@@ -71,11 +97,13 @@ func (u unit) commands() (all [][]string) {
 	for _, c := range u.calls {
 		all = append(all, c.args)
 	}
+	if u.discard {
+		return append(all, []string{"DISCARD"})
+	}
 	return append(all, []string{"EXEC"})
 }
 
-// result returns the comparable part of the reply to the unit's last command. If fullErrors is
-// false, only the codes of errors count.
+// result returns the comparable part of the reply to the unit's last command.
 func (u unit) result(r wire.Reply) string {
 	if u.multi {
 		return call{inner: u.calls}.result(r)
@@ -104,6 +132,18 @@ func (c call) result(r wire.Reply) string {
 		slices.Sort(parts)
 	}
 	return string(r.Kind) + "[" + strings.Join(parts, " ") + "]"
+}
+
+// withErrorCodes returns a reply in which each error is reduced to its code.
+func withErrorCodes(r wire.Reply) wire.Reply {
+	if r.IsError() {
+		r.Str = []byte(errorCode(r))
+	}
+	r.Elems = slices.Clone(r.Elems)
+	for i, e := range r.Elems {
+		r.Elems[i] = withErrorCodes(e)
+	}
+	return r
 }
 
 func errorCode(r wire.Reply) string {

@@ -11,10 +11,10 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-// Queue checks blocked clients in database 0. Each job that is pushed must be popped once, unless a
+// queue checks blocked clients in database 0. Each job that is pushed must be popped once, unless a
 // pop with an unknown outcome took it. It is safe for concurrent use.
-type Queue struct {
-	Report func(*Finding)
+type queue struct {
+	report func(*Finding)
 
 	mu          sync.Mutex
 	jobs        []job
@@ -38,14 +38,14 @@ func outcomeOf(replies []wire.Reply, err error) outcome {
 	return unknown
 }
 
-func (q *Queue) locked(f func()) {
+func (q *queue) locked(f func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	f()
 }
 
-// Push adds jobs through one node until ctx ends.
-func (q *Queue) Push(ctx context.Context, s *Server, node int, pause time.Duration) {
+// push adds jobs through one node until ctx ends.
+func (q *queue) push(ctx context.Context, s *Server, node int, pause time.Duration) {
 	s.client(ctx, node, pause, func(c *wire.Conn) []wire.Reply {
 		var id int
 		q.locked(func() { id, q.jobs = len(q.jobs), append(q.jobs, job{pushed: unknown}) })
@@ -55,8 +55,8 @@ func (q *Queue) Push(ctx context.Context, s *Server, node int, pause time.Durati
 	})
 }
 
-// Pop waits for jobs at one node until ctx ends.
-func (q *Queue) Pop(ctx context.Context, s *Server, node int, pause time.Duration) {
+// pop waits for jobs at one node until ctx ends.
+func (q *queue) pop(ctx context.Context, s *Server, node int, pause time.Duration) {
 	s.client(ctx, node, pause, func(c *wire.Conn) []wire.Reply {
 		keys := [][]string{queueKeys, queueKeys[:1], queueKeys[1:]}[rand.N(3)]
 		replies, err := exchange(c, [][]string{append(append([]string{"BLPOP"}, keys...), "2")})
@@ -70,41 +70,38 @@ func (q *Queue) Pop(ctx context.Context, s *Server, node int, pause time.Duratio
 }
 
 // take counts the jobs in a reply.
-func (q *Queue) take(ids []wire.Reply) {
+func (q *queue) take(ids []wire.Reply) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, r := range ids {
 		if id, err := strconv.Atoi(string(r.Str)); err != nil || id >= len(q.jobs) {
-			q.Report(&Finding{Kind: "a job was never pushed", Subject: string(r.Str)})
+			q.report(&Finding{Kind: "a job was never pushed", Subject: string(r.Str)})
 		} else {
 			q.jobs[id].popped++
 		}
 	}
 }
 
-// Finish checks the jobs, on a server that must be healthy, and returns how many were acknowledged.
-func (q *Queue) Finish(s *Server) (acknowledged int) {
+// finish checks the jobs, on a server that must be healthy.
+func (q *queue) finish(s *Server) {
 	for _, key := range queueKeys {
 		r, err := s.Ask(s.addr(0), 0, "LRANGE", key, "0", "-1")
 		if err != nil {
-			q.Report(&Finding{Kind: "data cannot be read", Subject: key, Detail: err.Error()})
-			return 0
+			q.report(&Finding{Kind: "data cannot be read", Subject: key, Detail: err.Error()})
+			return
 		}
 		q.take(r.Elems)
 	}
 	var missing []int
 	for id, j := range q.jobs {
 		if j.popped > 1 || j.popped > 0 && j.pushed == refused {
-			q.Report(&Finding{Kind: "a job was delivered twice or after its refusal", Detail: fmt.Sprintf("job %d: %+v", id, j)})
+			q.report(&Finding{Kind: "a job was delivered twice or after its refusal", Detail: fmt.Sprintf("job %d: %+v", id, j)})
 		}
-		if j.pushed == answered {
-			if acknowledged++; j.popped == 0 {
-				missing = append(missing, id)
-			}
+		if j.pushed == answered && j.popped == 0 {
+			missing = append(missing, id)
 		}
 	}
 	if len(missing) > q.unknownPops {
-		q.Report(&Finding{Kind: "jobs are lost", Detail: fmt.Sprintf("jobs %v, after %d unknown pops", missing, q.unknownPops)})
+		q.report(&Finding{Kind: "jobs are lost", Detail: fmt.Sprintf("jobs %v, after %d unknown pops", missing, q.unknownPops)})
 	}
-	return acknowledged
 }

@@ -23,7 +23,8 @@ redis.register_function('run', run)
 redis.register_function{function_name='run_ro', callback=run, flags={'no-writes'}}`
 
 // forgeryBody appends to its key, reads undeclared keys, and returns ARGV[2] as an error or status.
-const forgeryBody = `redis.pcall('APPEND', KEYS[1], '!')
+const forgeryBody = `local r = redis.pcall('APPEND', KEYS[1], '!')
+if type(r) == 'table' and (r.err:find('^NOREPLICAS') or r.err:find('^MISCONF')) then return r end
 for i = 3, #ARGV do redis.pcall('GET', ARGV[i]) end
 return {[ARGV[1]] = ARGV[2]}`
 
@@ -48,7 +49,16 @@ if kind == 'string' and content:sub(1, 4) == 'HYLL' then content = content:sub(1
 if kind == 'set' or kind == 'hash' then table.sort(content) end
 return {kind, content, redis.call('PTTL', key) > 0, kind == 'stream' and redis.call('XINFO', 'GROUPS', key)}`
 
-// Setup returns the commands that a server must have run before programs with Features.Cached.
-func Setup() [][]string {
-	return [][]string{{"SCRIPT", "LOAD", scriptBody}, {"FUNCTION", "LOAD", "REPLACE", library}}
+// payload is the reply of Redis 7.0 to DUMP for the string "restored".
+const payload = "\x00\x08restored\x0a\x00\xb5\x65\xb8\xd8\xd2\x6f\x0a\xf4"
+
+// Setup returns the commands that a server must run in database 0 before the programs and workloads.
+func (f Features) Setup() (commands [][]string) {
+	if f.Cached {
+		commands = [][]string{{"SCRIPT", "LOAD", scriptBody}, {"FUNCTION", "LOAD", "REPLACE", library}}
+	}
+	if f.Documents {
+		commands = append(commands, documentSetup...)
+	}
+	return commands
 }

@@ -3,6 +3,7 @@ package mixed
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,6 +22,10 @@ type Server struct {
 	Healthy bool
 	// Moving means that primaries or slots may move, so that EXEC may abort without a conflict.
 	Moving bool
+
+	Cluster   bool // It is in cluster mode.
+	Secondary bool // It is a secondary region.
+	Foreign   bool // It is Valkey, whose error texts differ.
 }
 
 func (s *Server) addr(node int) string {
@@ -32,7 +37,6 @@ func (s *Server) addr(node int) string {
 type session struct {
 	*Server
 	program *Program
-	db      int    // The first of its two databases.
 	nonce   string // Makes the IDs of ONCE unique.
 	token   string // Of its lease.
 	conns   []*wire.Conn
@@ -40,8 +44,8 @@ type session struct {
 
 var sessions atomic.Int64
 
-func newSession(s *Server, p *Program, db int) *session {
-	return &session{Server: s, program: p, db: db, token: "1", nonce: fmt.Sprint(sessions.Add(1), ":"),
+func newSession(s *Server, p *Program) *session {
+	return &session{Server: s, program: p, token: "1", nonce: fmt.Sprint(sessions.Add(1), ":"),
 		conns: make([]*wire.Conn, len(p.clients))}
 }
 
@@ -62,7 +66,7 @@ func (s *session) connect(i int, addr string) error {
 	if s.conns[i] = c; err != nil {
 		return err
 	}
-	setup := [][]string{{"SELECT", strconv.Itoa(s.db)}}
+	setup := [][]string{{"SELECT", strconv.Itoa(s.program.db)}, {"CLIENT", "SETNAME", "mixed"}}
 	if s.program.clients[i].resp3 {
 		setup = append(setup, []string{"HELLO", "3"})
 	}
@@ -79,9 +83,11 @@ func (s *session) fill(args []string) []string {
 	for i, arg := range args {
 		switch {
 		case arg == "$db":
-			args[i] = strconv.Itoa(s.db)
+			args[i] = strconv.Itoa(s.program.db)
 		case arg == "$other":
-			args[i] = strconv.Itoa(s.db + 1)
+			args[i] = strconv.Itoa(s.program.db + 1)
+		case arg == "$payload":
+			args[i] = payload
 		case arg == "$token":
 			args[i] = s.token
 		case strings.HasPrefix(arg, "$id"):
@@ -108,7 +114,7 @@ func (s *session) send(st step) (answered [][]wire.Reply, err error) {
 	replies, err := exchange(s.conns[st.client], commands)
 	for i, r := range replies {
 		mark := !r.IsError() && strings.HasSuffix(string(r.Str), " mark") || strings.Contains(string(r.Raw), " mark\r\n")
-		if echo := commands[i][0] == "ECHO"; mark != echo && !r.IsError() || echo && mark && string(r.Str) != commands[i][1] {
+		if echo := st.marked && i >= len(commands)-2; mark != echo && !r.IsError() || echo && mark && string(r.Str) != commands[i][1] {
 			err = fmt.Errorf("%w: %.100q is the reply to %s", errOutOfStep, r.Raw, commands[i][0])
 			break
 		}
@@ -183,16 +189,16 @@ func redirect(r wire.Reply) string {
 	return ""
 }
 
-// Data returns the content of each key that a program with the given first database can create.
-func (s *Server) Data(p *Program, db int) (map[string]string, error) {
-	data := map[string]string{}
-	for i := range 2 {
-		c, err := s.Dial(s.addr(db))
-		if err != nil {
-			return nil, err
-		}
-		defer c.Close()
-		commands := [][]string{{"SELECT", strconv.Itoa(db + i)}}
+// Data returns the content of each key that a program can create.
+func (s *Server) Data(p *Program) (map[string]string, error) {
+	data, addr := map[string]string{}, s.addr(len(p.steps))
+	c, err := s.Dial(addr)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	for i, db := range p.databases() {
+		commands := [][]string{{"SELECT", strconv.Itoa(db)}}
 		for _, key := range p.keys {
 			commands = append(commands, []string{"EVAL_RO", dumpBody, "1", key})
 		}
@@ -200,13 +206,23 @@ func (s *Server) Data(p *Program, db int) (map[string]string, error) {
 		for k := 1; err == nil && k < len(replies); k++ {
 			r := replies[k]
 			if r.IsError() || replies[0].IsError() {
-				r, err = s.Ask(s.addr(db), db+i, commands[k]...)
+				r, err = s.Ask(addr, db, commands[k]...)
 			}
-			data[fmt.Sprint(p.keys[k-1], " in database +", i)] = call{}.result(r)
+			data[p.keys[k-1]+[]string{"", " in the other database"}[i]] = call{}.result(r)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
 	return data, nil
+}
+
+// CompareData returns a finding unless two results of Data are equal.
+func CompareData(got, want map[string]string) *Finding {
+	for _, key := range slices.Sorted(maps.Keys(want)) {
+		if got[key] != want[key] {
+			return &Finding{Kind: "wrong data", Subject: key, Detail: difference(got[key], want[key])}
+		}
+	}
+	return nil
 }

@@ -1,20 +1,28 @@
 package mixed
 
 import (
-	"fmt"
 	"slices"
+	"time"
 )
 
-// Investigate completes a finding of Check. If the program fails in the same way on the server as it
-// is now, it is shrunk with at most so many runs. Otherwise, the finding gets the whole history.
-// The runs overwrite the history's databases.
-func (h *History) Investigate(f *Finding, s, oracle *Server, runs int) *Finding {
-	best := h.Program
+const (
+	shrinkRuns = 150
+	shrinkTime = 15 * time.Second
+)
+
+// investigate completes a finding of check. If the program fails in the same way on the server as it
+// is now, it is shrunk for up to shrinkRuns and shrinkTime. Otherwise, the finding keeps the whole history.
+// The runs overwrite the program's keys.
+func (h *History) investigate(f *Finding, s, oracle *Server) *Finding {
+	best, runs, began := h.Program, shrinkRuns, time.Now()
 	try := func(p *Program) bool {
-		if runs--; runs < 0 || s.clear(h.DB, best) != nil {
+		if runs--; time.Since(began) > shrinkTime {
+			runs = -1
+		}
+		if runs < 0 || s.clear(best) != nil {
 			return false
 		}
-		again, err := Run(s, p, h.DB).Check(s, oracle)
+		again, err := Run(s, p).check(s, oracle)
 		if err != nil || again == nil || again.Kind != f.Kind {
 			return false
 		}
@@ -22,7 +30,6 @@ func (h *History) Investigate(f *Finding, s, oracle *Server, runs int) *Finding 
 		return true
 	}
 	if !slices.ContainsFunc([]*Program{best, best}, try) { // It gets two attempts to recur.
-		f.Context = fmt.Sprintf("history, with clients %+v:\n%s", best.clients, h)
 		return f
 	}
 	for shorter := true; shorter && runs > 0; {
@@ -39,10 +46,10 @@ func (h *History) Investigate(f *Finding, s, oracle *Server, runs int) *Finding 
 	return f
 }
 
-// clear deletes a program's keys. FLUSHDB would cover only one node in cluster mode.
-func (s *Server) clear(db int, p *Program) error {
-	for i := range 2 {
-		if _, err := s.Ask(s.addr(0), db+i, append([]string{"DEL"}, p.keys...)...); err != nil {
+// clear deletes a program's keys.
+func (s *Server) clear(p *Program) error {
+	for _, db := range p.databases() {
+		if _, err := s.Ask(s.addr(0), db, append([]string{"DEL"}, p.keys...)...); err != nil {
 			return err
 		}
 	}
@@ -70,10 +77,10 @@ func (p *Program) reductions() (all []*Program) {
 				with(i, slices.Delete(slices.Clone(s.units), j, j+1))
 			}
 			for k := 0; k < len(u.calls) && len(u.calls) > 1; k++ {
-				replace(unit{slices.Delete(slices.Clone(u.calls), k, k+1), u.multi, u.wrapper})
+				replace(unit{slices.Delete(slices.Clone(u.calls), k, k+1), u.multi, u.discard, u.wrapper})
 			}
 			if u.wrapper != nil {
-				replace(unit{calls: u.calls, multi: u.multi})
+				replace(unit{calls: u.calls, multi: u.multi, discard: u.discard})
 			}
 		}
 	}

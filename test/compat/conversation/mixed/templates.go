@@ -2,6 +2,8 @@ package mixed
 
 import (
 	_ "embed" // For the templates.
+	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -12,14 +14,16 @@ import (
 //go:embed commands.txt
 var commandsText string
 
-// anyFamily has the templates that apply to keys of every type.
-const anyFamily = "any"
+// These two sections of commands.txt have no keys of their own.
+const (
+	anyFamily = "any" // The templates that apply to keys of every type.
+	keyless   = "keyless"
+)
 
 // template is a line of commands.txt, which explains the notation.
 type template struct {
 	marks string
 	words []string
-	name  string // Such as "GET" or "XINFO|GROUPS".
 	write bool
 }
 
@@ -27,14 +31,14 @@ func (t template) has(mark string) bool { return strings.Contains(t.marks, mark)
 
 // catalog is the content of commands.txt.
 type catalog struct {
-	families  []string // Without anyFamily.
+	families  []string // Without anyFamily and keyless.
 	templates map[string][]template
 	exempt    []string // Patterns for path.Match.
 }
 
 var loadCatalog = sync.OnceValue(func() *catalog {
 	c := &catalog{templates: map[string][]template{}}
-	family := ""
+	family, marks := "", ""
 	for line := range strings.Lines(commandsText) {
 		switch words := strings.Fields(line); {
 		case len(words) == 0 || words[0] == "#":
@@ -42,43 +46,59 @@ var loadCatalog = sync.OnceValue(func() *catalog {
 			names, _, _ := strings.Cut(line, ":")
 			c.exempt = append(c.exempt, strings.Fields(names)[1:]...)
 		case words[0][0] == '[':
-			if family = strings.Trim(words[0], "[]"); family != anyFamily {
+			family, marks = strings.Trim(words[0], "[]"), strings.Join(words[1:], "")
+			if family != anyFamily && family != keyless {
 				c.families = append(c.families, family)
 			}
 		default:
-			c.templates[family] = append(c.templates[family], parseTemplate(words))
+			c.templates[family] = append(c.templates[family], parseTemplate(marks, words))
 		}
 	}
 	return c
 })
 
-func parseTemplate(words []string) (t template) {
-	if strings.Trim(words[0], "~?*!%") == "" {
-		t.marks, words = words[0], words[1:]
+func parseTemplate(marks string, words []string) template {
+	if strings.Trim(words[0], "~?*!%+") == "" {
+		marks, words = marks+words[0], words[1:]
 	}
-	t.words, t.name = words, words[0]
 	var args [][]byte
 	for _, word := range words {
 		args = append(args, []byte(word))
 	}
-	cmd := fsm.CommandNamed(args)
-	if cmd == nil {
-		panic("commands.txt: unknown command " + t.name)
-	}
-	if !strings.EqualFold(cmd.Name, t.name) {
-		t.name += "|" + cmd.Name
-	}
-	t.write = cmd.Write != nil
-	return t
+	cmd := fsm.CommandNamed(args) // It is nil for the commands that a session runs itself.
+	return template{marks: marks, words: words, write: cmd != nil && cmd.Write != nil}
 }
 
-// Commands returns the names of all commands that have a template, such as "XINFO|GROUPS".
-func Commands() (names []string) {
+// CheckCommands compares commands.txt with the server's commands, which have names such as "GET" and
+// "XINFO|GROUPS". It reports each one without a template or an exemption, and each line for none.
+func CheckCommands(names []string) (problems []error) {
+	covered := map[string]bool{}
 	for _, templates := range loadCatalog().templates {
 		for _, t := range templates {
-			names = append(names, t.name)
+			if covered[t.words[0]] = true; len(t.words) > 1 {
+				covered[t.words[0]+"|"+t.words[1]] = true
+			}
+			if !slices.Contains(names, t.words[0]) {
+				problems = append(problems, fmt.Errorf("the template %v matches no command", t.words))
+			}
 		}
 	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	for _, pattern := range loadCatalog().exempt {
+		used := false
+		for _, name := range names {
+			if matches, _ := path.Match(pattern, name); matches { // A malformed pattern matches nothing.
+				covered[name], used = true, true
+			}
+		}
+		if !used {
+			problems = append(problems, fmt.Errorf("the exemption of %s matches no command", pattern))
+		}
+	}
+	for _, name := range names {
+		container := slices.ContainsFunc(names, func(sub string) bool { return strings.HasPrefix(sub, name+"|") })
+		if !covered[name] && !container {
+			problems = append(problems, fmt.Errorf("%s needs a template or an exemption in commands.txt", name))
+		}
+	}
+	return problems
 }

@@ -1,0 +1,98 @@
+package mixed
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/test/wire"
+)
+
+// Workloads are the clients that run in database 0 beside the programs, and check what concurrent
+// clients see.
+type Workloads struct {
+	features  Features
+	counters  counters
+	queue     queue
+	documents documents
+	timers    timers
+	clients   sync.WaitGroup
+}
+
+// NewWorkloads returns the workloads that the features enable. They call report concurrently.
+func NewWorkloads(f Features, report func(*Finding)) *Workloads {
+	return &Workloads{features: f, counters: counters{features: f, found: report}, queue: queue{report: report},
+		documents: documents{report: report}, timers: timers{report: report, gone: map[string]bool{}}}
+}
+
+// Start starts clients on each node of a server. They run until ctx ends, and most of them send a
+// command about once per pause.
+func (w *Workloads) Start(ctx context.Context, s *Server, pause time.Duration) {
+	f, run := w.features, w.clients.Go // Wait waits for them.
+	for node := range s.Addrs() {
+		run(func() { w.counters.write(ctx, s, node, pause) })
+		run(func() { w.counters.read(ctx, s, node, pause/4) })
+		run(func() { w.queue.push(ctx, s, node, 2*pause) })
+		run(func() { w.queue.pop(ctx, s, node, pause) })
+		if s.Secondary {
+			continue
+		}
+		if f.Documents {
+			run(func() { w.documents.write(ctx, s, node, 2*pause, f.LargestValue) })
+			run(func() { w.documents.query(ctx, s, node, 2*pause) })
+			run(func() { w.documents.listen(ctx, s, node, pause) })
+		}
+		if f.Expiry {
+			run(func() { w.timers.expire(ctx, s, node, pause) })
+		}
+		if f.Fence {
+			run(func() { w.timers.hold(ctx, s, node, 2*pause) })
+		}
+	}
+	if f.Documents && !s.Secondary {
+		run(func() { w.documents.follow(ctx, s, 2*pause) })
+	}
+}
+
+// Wait returns when all clients have stopped.
+func (w *Workloads) Wait() { w.clients.Wait() }
+
+// Finish checks the final state. Call it after Wait, with a server that is healthy.
+func (w *Workloads) Finish(s *Server) {
+	w.counters.finish(s)
+	w.queue.finish(s)
+	if w.features.Documents {
+		w.documents.finish(s)
+	}
+}
+
+// client repeats an operation at one node until ctx ends. do returns the replies, or nil if the
+// connection is broken.
+func (s *Server) client(ctx context.Context, node int, pause time.Duration, do func(*wire.Conn) []wire.Reply) {
+	addr := s.addr(node)
+	for ctx.Err() == nil {
+		c, err := s.Dial(addr)
+		addr = s.addr(node)
+		for connected := err == nil; ; {
+			time.Sleep(rand.N(2 * pause))
+			if !connected || ctx.Err() != nil {
+				break
+			}
+			replies := do(c)
+			if i := slices.IndexFunc(replies, func(r wire.Reply) bool { return redirect(r) != "" }); i >= 0 {
+				addr, replies = redirect(replies[i]), nil
+			}
+			connected = len(replies) > 0
+		}
+		if err == nil {
+			c.Close()
+		}
+	}
+}
+
+// excuses reports whether a redirect or a fault can explain an error.
+func (s *Server) excuses(r wire.Reply) bool {
+	return redirect(r) != "" || !s.Healthy && (isRefusal(r) || errorCode(r) == "UNCERTAIN" || errorCode(r) == "EXECABORT")
+}
