@@ -63,9 +63,10 @@ func (bl *Blocked) park(u *fsm.Unit) (bool, error) {
 	term := uint64(0)
 	parked := bl.state.usable(func(m *fsm.Machine) bool {
 		// Every push that was acknowledged before the command came is applied here if
-		// the replica led then, and every later one finds the waiter.
+		// the replica led then, and every later one finds the waiter. The exception is a push
+		// to a locked key, whose write-back may arrive after the timeout.
 		term = bl.primary.Serving()
-		return term != 0 && m.Waiting.Park(u, bl.state.now())
+		return term != 0 && !bl.state.hides(u) && m.Waiting.Park(u, bl.state.now())
 	})
 	if !parked {
 		return false, nil

@@ -161,3 +161,21 @@ func TestLend(t *testing.T) {
 		t.Errorf("it runs after a lender has heard that it never will: %v, %d", err, u.Borrowed().Outcome)
 	}
 }
+
+// TestBlockingPopWaitsForLock checks that a blocking command does not take a locked key for empty.
+// Its timeout could otherwise end before an acknowledged push has been written back.
+func TestBlockingPopWaitsForLock(t *testing.T) {
+	g := openGroups(t, 1, nil)[0]
+	tx := fsm.Across{ID: idOf(1), Node: "a", Home: 2}
+	_, err := g.Lend(t.Context(), tx, neededKeys(true, "list"), nil)
+	must(t, err)
+	u := &fsm.Unit{Ops: []fsm.Op{opOf("BLPOP list 0.01")}, Reply: &resp.Writer{Proto: 2}, Waiter: &fsm.Waiter{Wake: func() {}}}
+	done := make(chan error, 1)
+	go func() { done <- g.Do(u) }() // It ends with the lock.
+	waitUntil(t, "the command waits", func() bool { return g.Participant.waits.Load() > 0 || len(done) > 0 })
+	if len(done) > 0 {
+		t.Error("the timeout has begun while the key is locked")
+	}
+	must(t, g.TakeBack(tx.ID, 0, nil))
+	must(t, <-done)
+}
