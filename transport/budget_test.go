@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -123,4 +124,21 @@ func TestLargeRepliesWait(t *testing.T) {
 		t.Errorf("replies of %d bytes: %.80q", len(out), out)
 	}
 	eventually(t, "the memory is free again", func() bool { return s.largeReplies.Used() == 0 })
+}
+
+// TestShortReplyHoldsShare checks that a client is found if it blocks others with a share that was
+// taken for a large reply, although the reply is short.
+func TestShortReplyHoldsShare(t *testing.T) {
+	srv, _ := startServer(t, Options{Router: plainRouter{newFakeGroup(fsm.Options{})}})
+	client, conn := net.Pipe()
+	s := newSession(srv, conn, 1)
+	s.large.replies.Budget = budget.New(10)
+	s.large.charge(10)
+	s.OK()
+	var ended sync.WaitGroup
+	defer ended.Wait()
+	defer client.Close()
+	ended.Go(func() { s.write() })
+	ended.Go(func() { claimant(s.large.replies.Budget).take(20, true) })
+	eventually(t, "the client is stuck", func() bool { return s.large.replies.stuck(time.Now().Add(crowdedPatience)) })
 }

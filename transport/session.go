@@ -330,6 +330,10 @@ var unprovenPatience = 10 * time.Second
 // does not read, until the janitor enforces the limits in options.go. Input is queued meanwhile.
 func (s *Session) write() bool {
 	s.account()
+	if s.large.charged > 0 { // However short the replies are, others may be waiting for the share.
+		s.large.replies.await()
+		defer s.large.replies.rested()
+	}
 	s.drainPushes()
 	defer s.buffer.recycle(&s.out)
 	s.chargeReplies(budget.Final) // Not all replies come from a batch.
