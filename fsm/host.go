@@ -61,6 +61,9 @@ func (h callHost) Changed(db int, key []byte, change call.Change) {
 		m.changed++
 		m.Waiting.watches.touchLooks(db, key, change == call.WakingChange)
 	}
+	if b := m.KeyLoans.step; b != nil && b.noting && !b.has(db, key) && m.runs.Has(rules.QuietEffects) {
+		b.noted = append(b.noted, watchedKey{db, string(key)}) // See runMixed.
+	}
 	m.Transfer.copyAgain(db, key)
 }
 

@@ -314,6 +314,10 @@ const (
 	// RecordedScripts runs a read-only script inside ONCE under the limits of its entry, and does not
 	// let it be killed. Before, each replica applied its own, and could store a different reply.
 	RecordedScripts Level = 8
+
+	// QuietEffects passes on the changes that WATCH ignores, such as those to consumer groups, if a
+	// cross-shard script makes them to an undeclared key. Before, other regions never got them.
+	QuietEffects Level = 8
 )
 
 // History says what each level has brought, oldest first, and the release that knows it first.
