@@ -19,6 +19,15 @@ func (s *Session) mayCross() bool {
 	return s.srv.opts.CrossSlot != nil && s.srv.opts.CrossSlot() && s.router().Level().Has(rules.CrossSlot)
 }
 
+// crossSlotRefusal returns the reply if mayCross is false. A node that is joining does not know its
+// feature level yet, so the client must retry.
+func (s *Session) crossSlotRefusal() string {
+	if o := &s.srv.opts; o.CrossSlot != nil && o.CrossSlot() && o.Joining != nil && o.Joining() {
+		return errLoading
+	}
+	return errCrossSlot
+}
+
 // inOneShard reports whether one shard serves all slots.
 func (s *Session) inOneShard(slots []uint16) bool {
 	return len(slots) == 0 || s.router().Together(slots)
@@ -37,7 +46,7 @@ func (s *Session) crossGroups() Group {
 // serves them.
 func (s *Session) slotsTogether(spec *command.Spec, args [][]byte) (slots []uint16, refusal string) {
 	if !s.mayCross() {
-		return nil, errCrossSlot
+		return nil, s.crossSlotRefusal()
 	}
 	var buf [16]int
 	keys, _ := spec.AppendKeys(buf[:0], args)

@@ -262,7 +262,7 @@ func execTx(s *Session, args [][]byte) {
 		s.unwatchLater()
 		s.dropTx()
 		if crossed {
-			s.Error(errCrossSlot)
+			s.Error(s.crossSlotRefusal())
 		} else {
 			s.Error(errExecAbort)
 		}
