@@ -136,9 +136,14 @@ explore explore-coverage: export QUORATE_SEED ?= new
 explore: ## run whole servers under random limits, features and faults; EXPLORE_TIME=1h, EXPLORE_ARGS=-explore.keep-going
 	$(EXPLORE)
 
-explore-coverage: ## print the statement coverage of "make explore" by package, and keep the profile in bin/explore.cover
-	@mkdir -p bin
-	-$(EXPLORE) -explore.keep-going -coverpkg=./store/...,./transport/...,./node/...,./fsm -coverprofile=bin/explore.cover
+SEARCHED = ./store/...,./transport/...,./node/...,./fsm
+explore-coverage: ## print the statement coverage of "make explore" and "make mixed" by package, and keep the profile in bin/explore.cover
+	rm -rf bin/coverage && mkdir -p bin/coverage
+	$(GO) build $(HOOKS) -coverpkg=.,$(SEARCHED) -o bin/quorate-cover .
+	$(GO) test $(HOOKS) -coverpkg=$(SEARCHED) -c -o bin/explore-cover ./test/sim/explore
+	-bin/explore-cover -test.v -test.gocoverdir=$(CURDIR)/bin/coverage -explore.time=$(EXPLORE_TIME) -explore.keep-going $(EXPLORE_ARGS)
+	-GOCOVERDIR=$(CURDIR)/bin/coverage QUORATE_BIN=$(CURDIR)/bin/quorate-cover $(MAKE) mixed MIXED_ARGS=-conversation.keep-going
+	$(GO) tool covdata textfmt -i bin/coverage -o bin/explore.cover
 	@awk 'NR > 1 {p = $$1; sub("/[^/]*$$", "", p); all[p] += $$2; if ($$3) run[p] += $$2} \
 		END {for (p in all) printf "%5.1f%% of %5d  %s\n", 100 * run[p] / all[p], all[p], p}' bin/explore.cover | sort -k 4
 

@@ -19,8 +19,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
+
+	"github.com/quorate/quorate/internal/simulated"
 )
 
 // Config is the live configuration of a node. All methods may be called
@@ -33,7 +34,7 @@ type Config struct {
 
 	current atomic.Pointer[Settings]
 
-	mu       sync.Mutex // held while CONFIG SET or REWRITE runs; guards what follows
+	mu       simulated.Mutex // held while CONFIG SET or REWRITE runs; guards what follows
 	hooks    []hook
 	probes   []probe
 	watchers []watcher

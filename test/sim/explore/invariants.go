@@ -76,6 +76,8 @@ func (w *world) converged(region int, digests bool) error {
 			return fmt.Errorf("%s is not running", m.name)
 		case n.Map().Epoch != newest.Epoch:
 			return fmt.Errorf("%s has slot map %d instead of %d", m.name, n.Map().Epoch, newest.Epoch)
+		case slices.ContainsFunc(newest.NodeIDs(), func(id string) bool { return newest.Nodes[id].Leaving }):
+			return errors.New("a node is still leaving")
 		case slices.ContainsFunc(newest.Moves, func(mv *slots.Move) bool { return mv.Ended == 0 }):
 			return errors.New("slots are still migrating")
 		case slices.Contains(m.args, "--quorate-witness"):
@@ -88,6 +90,7 @@ func (w *world) converged(region int, digests bool) error {
 		}
 		for id, g := range n.Groups() {
 			state, err := idleState(g, w.logs.lastIndex(groupID{region, id}), digests)
+			state += fmt.Sprint(", members ", g.Members())
 			if other, ok := states[id]; ok && err == nil && other != state {
 				err = fmt.Errorf("its state is %s, but another replica's is %s", state, other)
 			}
@@ -125,11 +128,15 @@ func idleState(g *store.Group, last uint64, digest bool) (state string, err erro
 // inBubble matches the first line of the stack of a goroutine that the simulation has started.
 var inBubble = regexp.MustCompile(`^goroutine .*synctest bubble`)
 
+// abandonedTransfer matches the two goroutines that hashicorp/raft leaks if it stops replicating to a
+// node while it transfers the leadership to that node.
+var abandonedTransfer = regexp.MustCompile(`created by github.com/hashicorp/raft\.\(\*Raft\)\.leaderLoop`)
+
 // leaks waits for goroutines with a timeout, and returns the stacks of those that remain.
 func leaks() (stacks []string) {
 	time.Sleep(10 * time.Minute)
 	for _, stack := range strings.Split(allStacks(), "\n\n")[1:] {
-		if inBubble.MatchString(stack) && !strings.Contains(stack, "testing/synctest.") {
+		if inBubble.MatchString(stack) && !strings.Contains(stack, "testing/synctest.") && !abandonedTransfer.MatchString(stack) {
 			stacks = append(stacks, stack)
 		}
 	}

@@ -52,6 +52,18 @@ func (m *machine) node() *node.Node {
 	return nil
 }
 
+// role says whether the machine is the primary of a shard.
+func (m *machine) role() string {
+	if n := m.node(); n != nil {
+		for id, g := range n.Groups() {
+			if g.Serving() != 0 {
+				return fmt.Sprintf("%s is still the primary of shard %d\n", m.name, id)
+			}
+		}
+	}
+	return m.name + " is no primary\n"
+}
+
 // supervise keeps a server running until ctx ends, and then shuts it down.
 func (m *machine) supervise(ctx context.Context) {
 	for running := true; running; running = retry.Sleep(ctx, 500*time.Millisecond) {

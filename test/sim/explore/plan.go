@@ -110,9 +110,11 @@ func (p *Plan) drawFaults(r *rand.Rand) {
 	}
 }
 
-// healthy reports whether clients must see no refusal and no unknown outcome.
+// healthy reports whether clients must see no refusal and no unknown outcome. With lowered limits, a
+// slow network or disk can handle so little that the clients overload the servers.
 func (p *Plan) healthy() bool {
-	return !slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind != "snapshot" && f.Kind != "new libraries" })
+	overloaded := len(p.Knobs) > 0 && max(p.Link, p.Disk) > time.Millisecond
+	return p.Lasting == nil && !overloaded && !slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind != "snapshot" && f.Kind != "new libraries" })
 }
 
 func (p *Plan) String() string {

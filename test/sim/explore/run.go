@@ -160,7 +160,7 @@ func (w *world) startClients(ctx context.Context, load *workload) {
 	servers := map[int]*mixed.Server{}
 	for _, region := range w.regions() {
 		s := w.server(region)
-		s.Healthy, s.Moving = w.plan.healthy() && w.plan.Lasting == nil, len(w.plan.Faults) > 0 || w.plan.Lasting != nil
+		s.Healthy, s.Moving = w.plan.healthy(), len(w.plan.Faults) > 0 || w.plan.Lasting != nil
 		servers[region] = s
 		load.Start(ctx, s, 400*time.Millisecond)
 	}
@@ -208,8 +208,10 @@ func (w *world) stir() {
 
 // checkProgress breaks one node, and requires that the others accept writes, also in a secondary region.
 func (w *world) checkProgress(f Fault) {
-	if w.loses.Load() && !w.awaitConvergence() { // Until then, a node that has lost data is broken too.
-		return
+	if w.loses.Load() { // Until it votes again, a node that has lost data is broken too.
+		if time.Sleep(progressBound / 4); !w.awaitConvergence() {
+			return
+		}
 	}
 	broken := w.target(f, w.members(primaryRegion))
 	ctx, heal := context.WithCancel(context.Background())
@@ -226,7 +228,7 @@ func (w *world) checkProgress(f Fault) {
 		}
 		if err := await(time.Until(deadline), func() error { return w.write(m) }); err != nil {
 			w.report(&mixed.Finding{Kind: "a healthy majority makes no progress", Subject: f.Kind,
-				Detail: fmt.Sprintf("%s is broken, and at %s: %v", broken.name, m.name, err)})
+				Detail: fmt.Sprintf("%s is broken, and at %s: %v", broken.name, m.name, err), Context: broken.role()})
 			return
 		}
 	}

@@ -21,8 +21,9 @@ type counters struct {
 	found    func(*Finding)
 
 	mu       sync.Mutex
-	least    int64 // The highest value that a client has seen.
-	possible int64 // The number of writes that were sent and not refused.
+	least    int64       // The highest value that a client has seen.
+	reached  []time.Time // When least reached each value, starting with 1.
+	possible int64       // The number of writes that were sent and not refused.
 }
 
 var counterKeys = []string{"{a}counter", "{b}counter", "{c}counter"}
@@ -109,6 +110,10 @@ func (c *counters) expect(writes int64) (least int64) {
 	return c.least
 }
 
+// heldTogether is a little less than the documented five seconds for which a secondary region holds
+// back the parts of transactions that keep overlapping.
+const heldTogether = 4 * time.Second
+
 // observe checks the values in a reply. If binds is set, the read is linearizable.
 func (c *counters) observe(u unit, reply wire.Reply, least int64, binds bool) {
 	c.mu.Lock()
@@ -123,6 +128,7 @@ func (c *counters) observe(u unit, reply wire.Reply, least int64, binds bool) {
 		values = append(values, n)
 	}
 	switch low, high := slices.Min(values), slices.Max(values); {
+	case low != high && !binds && high <= c.least && time.Since(c.reached[high-1]) > heldTogether:
 	case low != high:
 		c.report("part of a transaction is visible", u, "the counters are %v", values)
 	case low < least && binds:
@@ -130,7 +136,9 @@ func (c *counters) observe(u unit, reply wire.Reply, least int64, binds bool) {
 	case high > c.possible:
 		c.report("a write took effect twice or after its refusal", u, "the counters are %d after %d writes", high, c.possible)
 	case binds:
-		c.least = max(c.least, low)
+		for ; c.least < low; c.least++ {
+			c.reached = append(c.reached, time.Now())
+		}
 	}
 }
 

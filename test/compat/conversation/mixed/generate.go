@@ -138,8 +138,9 @@ func (g *generator) action() {
 	switch {
 	case g.Watch && g.chance(20):
 		g.add(client, unit{calls: []call{{args: []string{"WATCH", g.key(""), g.key("")}[:2+g.IntN(2)]}}})
-		if g.chance(40) {
-			g.add(g.client(), g.unit())
+		// PFCOUNT conflicts only if it stores its result, which it does not where writes are refused.
+		if u := g.unit(); g.chance(45) && !u.any(func(c call) bool { return c.args[0] == "PFCOUNT" && len(c.args) == 2 }) {
+			g.add(g.client(), u)
 		}
 		g.add(client, g.transaction())
 	case g.AllKeys && g.chance(10):
@@ -224,12 +225,15 @@ func (g *generator) wrap(u unit) unit {
 func (g *generator) command(avoid string, mayWrite bool) call {
 	for {
 		key, family := g.key(""), anyFamily
-		if g.chance(map[bool]int{false: 75, true: 55}[g.AllKeys]) {
+		if g.chance(75) {
 			family = familyOf(key)
 		} else if g.chance(20) && !g.NoKeyless {
 			family = keyless
 		}
 		t := pick(g.Rand, loadCatalog().templates[family]...)
+		for wanted := g.AllKeys && g.chance(20); wanted && !t.has("*"); {
+			t = pick(g.Rand, loadCatalog().templates[anyFamily]...)
+		}
 		// Documented: a server with a lease, a capture or an index refuses SWAPDB.
 		if t.has("*") && !g.AllKeys || t.has("+") && g.Portable || t.words[0] == "SWAPDB" && !g.swaps {
 			continue

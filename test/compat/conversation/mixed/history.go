@@ -137,16 +137,14 @@ func (h *History) record(s *session, st step) bool {
 	return certain && h.finding == nil
 }
 
-// parts returns the event itself, unless its MULTI was refused and a fault or a redirect has affected
-// the commands. These have then run one by one, and each has its own outcome.
+// parts returns the event itself, unless its MULTI was refused. The commands have then run one by one,
+// and each has its own outcome.
 func (e event) parts() (parts []event) {
-	skipped := func(r wire.Reply) bool { return isRefusal(r) || redirect(r) != "" || errorCode(r) == "UNCERTAIN" }
-	if !e.unit.multi || e.replies == nil || !strings.HasSuffix(string(e.replies[len(e.replies)-1].Str), " without MULTI") ||
-		!slices.ContainsFunc(e.replies, skipped) {
+	if !e.unit.multi || e.replies == nil || !strings.HasSuffix(string(e.replies[len(e.replies)-1].Str), " without MULTI") {
 		return []event{e}
 	}
-	for i, c := range e.unit.calls {
-		parts = append(parts, event{client: e.client, unit: unit{calls: []call{c}}, replies: e.replies[i+1 : i+2]})
+	for i, c := range slices.Concat([]call{{args: e.unit.commands()[0]}}, e.unit.calls) {
+		parts = append(parts, event{client: e.client, unit: unit{calls: []call{c}}, replies: e.replies[i : i+1], took: e.took})
 	}
 	return parts
 }
@@ -177,6 +175,9 @@ func (h *History) classify(s *Server, u unit, replies []wire.Reply) outcome {
 	case errorCode(last) == "UNCERTAIN":
 		h.fail(s, "unknown outcome", u.String(), string(last.Str))
 		return unknown
+	case isRefusal(last) && u.is("WATCH"):
+		h.fail(s, "refusal", u.String(), string(last.Str))
+		return unknown // It may have watched some of its keys.
 	case isRefusal(last):
 		h.fail(s, "refusal", u.String(), string(last.Str))
 		return refused

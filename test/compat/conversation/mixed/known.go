@@ -31,6 +31,10 @@ type knownFault struct{ name, kind, subject, detail, context string }
 var knownFaults = []knownFault{
 	{name: "a transaction with a command for all keys is not isolated",
 		kind: "part of a transaction is visible|stale read or lost write", context: "^some writes have DBSIZE"},
+	{name: "a transaction with a command for all keys is applied in part if a shard refuses writes",
+		kind: "wrong reply", subject: `^MULTI; `, detail: `got ".*-EXECABORT Transaction discarded because of: (NOREPLICAS|MISCONF)`},
+	{name: "RANDOMKEY in a script replies null if another shard has named a key that the script has deleted",
+		kind: "wrong reply", subject: `<run-undeclared>.* 1 RANDOMKEY`, detail: `^from byte 0, got "[^"]*null[^"]*", want "[^"]*\$\?`},
 	{name: "EXEC lacks the reply of a read-only script with undeclared keys",
 		kind: "replies out of step", subject: `MULTI; [^|]*_RO <run-undeclared>`},
 	{name: "a read-only script in a transaction reads a placeholder for an undeclared key",
@@ -53,9 +57,9 @@ var knownFaults = []knownFault{
 	{name: "ONCE refuses a key in another database and another shard",
 		kind: "wrong reply", subject: `^ONCE .*\$other`, detail: `got "-ERR ONCE needs keys of one shard`},
 	{name: "a primary that can send heartbeats but no entries is not replaced",
-		kind: "a healthy majority makes no progress", subject: "^stall on large messages$"},
+		kind: "a healthy majority makes no progress", subject: "^stall on large messages$", context: "is still the primary"},
 	{name: "a transfer on a slow link starts again before it can finish",
-		kind: "a healthy majority makes no progress", subject: "^low bandwidth$"},
+		kind: "a healthy majority makes no progress", subject: "^low bandwidth$", context: "is still the primary"},
 }
 
 const stalledBy = "all shards were stalled by "
