@@ -140,13 +140,8 @@ func (s strike) damage() {
 	}
 }
 
-// fillDisk takes a moment. A server may exit if a gigabyte disappears between two of its measurements.
 func (s strike) fillDisk() {
-	s.raise(&s.filling, func() {
-		if retry.Sleep(s, 1100*time.Millisecond) {
-			s.raise(&s.full, func() {})
-		}
-	})
+	s.raise(&s.full, func() { s.filled.Store(time.Now().UnixNano()) })
 }
 
 func (s strike) slowDisk() {

@@ -30,8 +30,9 @@ type hardware struct {
 	args   []string
 
 	// The numbers of faults that keep it down, or that hang or fill its disk.
-	down, hung, filling, full atomic.Int32
-	slow                      atomic.Int64 // The time that faults add to a write, in ns.
+	down, hung, full atomic.Int32
+	slow             atomic.Int64 // The time that faults add to a write, in ns.
+	filled           atomic.Int64 // When the disk last became full, in Unix ns.
 }
 
 // machine is a simulated computer. Like a service manager, it restarts its server when that ends.
@@ -183,9 +184,6 @@ func (p *process) FreeBytes() int64 {
 	if p.full.Load() > 0 {
 		return 0
 	}
-	if p.filling.Load() > 0 {
-		return 1 << 29
-	}
 	return 1 << 40
 }
 
@@ -209,12 +207,14 @@ func (p *process) Diverged(group uint32) {
 	}
 }
 
-// Exit implements simulated.Host. Only the disk watchdog may end a server.
+// Exit implements simulated.Host. A server may exit only if its disk hangs, or has lost all of its
+// free space since the server last measured it.
 func (p *process) Exit(err error) {
 	if p.dead.Load() {
 		return
 	}
-	if p.hung.Load() == 0 {
+	surprised := errors.Is(err, syscall.ENOSPC) && time.Since(time.Unix(0, p.filled.Load())) < 6*time.Second
+	if p.hung.Load() == 0 && !surprised {
 		p.w.report(&mixed.Finding{Kind: "fatal error", Subject: p.name, Detail: err.Error()})
 	}
 	p.w.note("%s exits: %v", p.name, err)

@@ -161,6 +161,9 @@ func (w *world) startClients(ctx context.Context, load *workload) {
 	for _, region := range w.regions() {
 		s := w.server(region)
 		s.Healthy, s.Moving = w.plan.healthy(), len(w.plan.Faults) > 0 || w.plan.Lasting != nil
+		if s.Secondary && slices.ContainsFunc(w.plan.Knobs, func(k string) bool { return strings.HasPrefix(k, "region-held=") }) {
+			s.Healthy = false // Documented: a region with a full buffer may show a part of a transaction.
+		}
 		servers[region] = s
 		load.Start(ctx, s, 400*time.Millisecond)
 	}

@@ -44,6 +44,8 @@ type History struct {
 var refusal = regexp.MustCompile(
 	`^(EXECABORT Transaction discarded because of: )?(MOVED|ASK|CLUSTERDOWN|TRYAGAIN|LOADING|MASTERDOWN|MISCONF|NOREPLICAS|UNBLOCKED) `)
 
+var withoutMulti = regexp.MustCompile(`^ERR (EXEC|DISCARD) without MULTI`)
+
 // onceRefusal begins the documented error for a command for all shards inside ONCE.
 const onceRefusal = "ERR ONCE cannot run '"
 
@@ -140,7 +142,7 @@ func (h *History) record(s *session, st step) bool {
 // parts returns the event itself, unless its MULTI was refused. The commands have then run one by one,
 // and each has its own outcome.
 func (e event) parts() (parts []event) {
-	if !e.unit.multi || e.replies == nil || !strings.HasSuffix(string(e.replies[len(e.replies)-1].Str), " without MULTI") {
+	if !e.unit.multi || e.replies == nil || !withoutMulti.Match(e.replies[len(e.replies)-1].Str) {
 		return []event{e}
 	}
 	for i, c := range slices.Concat([]call{{args: e.unit.commands()[0]}}, e.unit.calls) {
