@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime/debug"
+	"runtime/metrics"
 	"slices"
 	"strings"
 	"sync"
@@ -179,6 +180,7 @@ func keepLogs(t *testing.T, from, to string, output []byte) {
 
 func runChild(t *testing.T, dir string) {
 	debug.SetGCPercent(400)
+	go limitMemory() // It ends with the process.
 	var p Plan
 	must(readJSON(filepath.Join(dir, "plan.json"), &p))
 	synctest.Test(t, func(*testing.T) {
@@ -187,6 +189,19 @@ func runChild(t *testing.T, dir string) {
 			os.Exit(1)
 		}
 	})
+}
+
+// limitMemory ends a run whose memory grows without bound, while its stacks can still be printed.
+func limitMemory() {
+	const limit = 5 << 30
+	debug.SetMemoryLimit(limit / 2)
+	heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+	for range time.Tick(200 * time.Millisecond) {
+		if metrics.Read(heap); heap[0].Value.Uint64() > limit {
+			debug.SetTraceback("all")
+			panic("the heap exceeds 5 GiB")
+		}
+	}
 }
 
 func writeJSON(path string, value any) {
