@@ -59,7 +59,7 @@ func (s *Session) resolve(args [][]byte) {
 		s.fence(node, args, nil, nil)
 		return
 	}
-	if node == s.admitted.node {
+	if node == s.admitted.node && !s.tx.open {
 		s.addCommand(node, args, &s.admitted.at)
 		return
 	}
