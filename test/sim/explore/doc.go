@@ -9,6 +9,8 @@
 //  4. The clients' histories are compared with one node that has had no faults.
 //  5. The servers stop, and no goroutine may remain.
 //
+// A storm is a plan that repeats the first three phases in many short rounds.
+//
 // Throughout, all replicas must apply the same entry at an index, and none may need a repair.
 //
 // Each run is a child process. Runs could share one, as the other simulations do, but limits and

@@ -14,18 +14,22 @@ import (
 // Fault is a failure or an operator's action.
 type Fault struct {
 	Kind    string
-	At, For time.Duration
-	Node    int  // Selects the machine, modulo their number.
-	Primary bool // Node selects a shard instead, and the fault hits its current primary.
-	Size    int  // From 0 to 999. Each kind derives its parameters from it.
+	Round   int
+	At, For time.Duration // At counts from the start of the round.
+	Target  string        // One of the constants below.
+	Node    int           // Selects among the possible targets, modulo their number.
+	Size    int           // From 0 to 999. Each kind derives its parameters from it.
 }
 
+// The machines that a fault can hit.
+const (
+	anyNode  = "a node"
+	aPrimary = "a primary"
+	aVictim  = "an earlier victim" // Of a fault in the same round.
+)
+
 func (f Fault) String() string {
-	target := "node"
-	if f.Primary {
-		target = "a primary"
-	}
-	return fmt.Sprintf("%s of %s (node %d, size %d)", f.Kind, target, f.Node, f.Size)
+	return fmt.Sprintf("%s of %s (node %d, size %d)", f.Kind, f.Target, f.Node, f.Size)
 }
 
 // strike is a fault in progress. It lasts until its context ends.
@@ -36,9 +40,21 @@ type strike struct {
 	size int
 }
 
+// layer groups the kinds of fault for storms.
+type layer int
+
+const (
+	other layer = iota // Storms do not use these.
+	network
+	disk
+	software
+	operator
+)
+
 // kind is a kind of fault.
 type kind struct {
 	name    string
+	layer   layer
 	failure bool                // It breaks one node, and can therefore be the lasting fault.
 	applies func(Topology) bool // Nil means always.
 	run     func(s strike)
@@ -49,30 +65,30 @@ func several(t Topology) bool { return t.Nodes > 1 || t.Secondary > 0 }
 func redundant(t Topology) bool { return t.Nodes >= 3 && !t.Witness }
 
 var kinds = []kind{
-	{"crash", true, nil, func(s strike) { s.raise(&s.down, s.kill) }},
-	{"restart", false, nil, func(s strike) { s.raise(&s.down, s.shutDown) }},
-	{"isolation", true, several, func(s strike) { s.cut(s.links(true, true)) }},
-	{"one-way cut", true, several, func(s strike) { s.cut(s.links(s.size%2 == 0, s.size%2 == 1)) }},
-	{"cut link", true, several, func(s strike) { s.cut(s.oneLink()) }},
-	{"flapping", true, several, strike.flap},
-	{"reset", false, several, func(s strike) { s.w.net.Reset(s.name, s.peers()[s.size%len(s.peers())].name) }},
-	{"low bandwidth", true, several, func(s strike) { s.degrade(s.w.net.SetBandwidth, 500+s.size*s.size/20) }},
-	{"stall on large messages", true, several, func(s strike) { s.degrade(s.w.net.StallAbove, 400+s.size) }},
-	{"slow disk", true, nil, strike.slowDisk},
-	{"hung disk", true, nil, func(s strike) { s.raise(&s.hung, func() {}) }},
-	{"full disk", true, nil, strike.fillDisk},
-	{"outage", false, several, strike.crashAll},
-	{"lost disk", false, redundant, func(s strike) { s.loseData(func() { s.raise(&s.down, s.wipe) }) }},
-	{"damaged memory", false, redundant, func(s strike) { s.loseData(s.damage) }},
-	{"killed clients", false, nil, func(s strike) { s.operate("CLIENT", "KILL", "TYPE", "normal") }},
-	{"required replicas", false, redundant, func(s strike) { s.configure("min-replicas-to-write", strconv.Itoa(s.w.plan.Nodes-1), "0") }},
-	{"new libraries", false, nil, strike.loadLibraries},
-	{"snapshot", false, nil, func(s strike) { s.operate([]string{"BGREWRITEAOF", "BGSAVE"}[s.size%4/3]) }},
-	{"failover", false, func(t Topology) bool { return t.Nodes > 1 }, strike.failOver},
-	{"migration", false, func(t Topology) bool { return !t.Witness }, func(s strike) {
+	{"crash", software, true, nil, func(s strike) { s.raise(&s.down, s.kill) }},
+	{"restart", software, false, nil, func(s strike) { s.raise(&s.down, s.shutDown) }},
+	{"isolation", network, true, several, func(s strike) { s.cut(s.links(true, true)) }},
+	{"one-way cut", network, true, several, func(s strike) { s.cut(s.links(s.size%2 == 0, s.size%2 == 1)) }},
+	{"cut link", network, true, several, func(s strike) { s.cut(s.oneLink()) }},
+	{"flapping", network, true, several, strike.flap},
+	{"reset", other, false, several, func(s strike) { s.w.net.Reset(s.name, s.peers()[s.size%len(s.peers())].name) }},
+	{"low bandwidth", network, true, several, func(s strike) { s.degrade(s.w.net.SetBandwidth, 500+s.size*s.size/20) }},
+	{"stall on large messages", network, true, several, func(s strike) { s.degrade(s.w.net.StallAbove, 400+s.size) }},
+	{"slow disk", disk, true, nil, strike.slowDisk},
+	{"hung disk", disk, true, nil, func(s strike) { s.raise(&s.hung, func() {}) }},
+	{"full disk", disk, true, nil, strike.fillDisk},
+	{"outage", software, false, several, strike.crashAll},
+	{"lost disk", other, false, redundant, func(s strike) { s.loseData(func() { s.raise(&s.down, s.wipe) }) }},
+	{"damaged memory", other, false, redundant, func(s strike) { s.loseData(s.damage) }},
+	{"killed clients", other, false, nil, func(s strike) { s.operate("CLIENT", "KILL", "TYPE", "normal") }},
+	{"required replicas", other, false, redundant, func(s strike) { s.configure("min-replicas-to-write", strconv.Itoa(s.w.plan.Nodes-1), "0") }},
+	{"new libraries", other, false, nil, strike.loadLibraries},
+	{"snapshot", operator, false, nil, strike.snapshots},
+	{"failover", operator, false, func(t Topology) bool { return t.Nodes > 1 }, strike.failOver},
+	{"migration", operator, false, func(t Topology) bool { return !t.Witness }, func(s strike) {
 		s.operate("CLUSTER", "MIGRATION", "SHARDS", strconv.Itoa(1+s.size%4))
 	}},
-	{"replacement", false, func(t Topology) bool { return t.Nodes == 3 && !t.Witness }, strike.replace},
+	{"replacement", other, false, func(t Topology) bool { return t.Nodes == 3 && !t.Witness }, strike.replace},
 }
 
 // inject runs a fault on a machine until ctx ends.
@@ -84,7 +100,7 @@ func (w *world) inject(ctx context.Context, f Fault, m *machine) {
 
 // target returns the machine that a fault hits now.
 func (w *world) target(f Fault, candidates []*machine) *machine {
-	if newest := w.newestMap(primaryRegion); f.Primary && newest != nil && len(newest.Groups) > 0 {
+	if newest := w.newestMap(primaryRegion); f.Target == aPrimary && newest != nil && len(newest.Groups) > 0 {
 		ids := newest.GroupIDs()
 		for _, m := range w.in(primaryRegion) {
 			if n := m.node(); n != nil {
@@ -219,6 +235,12 @@ func (s strike) configure(name, value, usual string) {
 			}
 			return s.w.ask(m, "CONFIG", "SET", name, usual)
 		}))
+	}
+}
+
+func (s strike) snapshots() {
+	for again := true; again; again = retry.Sleep(s, time.Second) {
+		s.operate([]string{"BGREWRITEAOF", "BGSAVE"}[s.size%4/3])
 	}
 }
 

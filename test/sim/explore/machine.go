@@ -57,7 +57,7 @@ func (m *machine) node() *node.Node {
 func (m *machine) role() string {
 	if n := m.node(); n != nil {
 		for id, g := range n.Groups() {
-			if g.Serving() != 0 {
+			if g.Leading() {
 				return fmt.Sprintf("%s is still the primary of shard %d\n", m.name, id)
 			}
 		}

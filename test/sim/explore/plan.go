@@ -19,6 +19,7 @@ type Plan struct {
 	Directives []string // Further options of each server.
 	Knobs      []string // See package knob.
 	Features   mixed.Features
+	Rounds     int // The servers must converge after the faults of each.
 	Faults     []Fault
 	Lasting    *Fault // It starts when the others end, and is in force while progress is checked.
 }
@@ -32,8 +33,10 @@ type Topology struct {
 	Link, Disk    time.Duration // The usual time for a packet, and for a write.
 }
 
-// faultPeriod is the virtual time in which faults start.
-const faultPeriod = 40 * time.Second
+const (
+	faultPeriod = 40 * time.Second // The virtual time in which the faults of a single round start.
+	stormRounds = 30
+)
 
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
 
@@ -42,7 +45,7 @@ func NewPlan(seed uint64) *Plan {
 	// Knobs and features have their own streams, so that adding one does not change the faults of a seed.
 	stream := func(n uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, n)) }
 	r := stream(0)
-	p := &Plan{Seed: seed, Topology: drawTopology(r), Knobs: knob.Draw(stream(1).IntN), Features: mixed.DrawFeatures(stream(2))}
+	p := &Plan{Seed: seed, Rounds: 1, Topology: drawTopology(r), Knobs: knob.Draw(stream(1).IntN), Features: mixed.DrawFeatures(stream(2))}
 	if r.IntN(2) == 0 && len(p.Knobs) == 0 {
 		p.Features.LargestValue = 100_000
 	}
@@ -55,7 +58,10 @@ func NewPlan(seed uint64) *Plan {
 			p.Directives = append(p.Directives, strings.Fields(directive)...)
 		}
 	}
-	if r.IntN(5) > 0 {
+	switch style := r.IntN(10); {
+	case style < 4 && p.Nodes == 3 && p.Secondary == 0:
+		p.drawStorm(r)
+	case style < 8:
 		p.drawFaults(r)
 	}
 	return p
@@ -75,38 +81,60 @@ func drawTopology(r *rand.Rand) Topology {
 	return t
 }
 
-// drawFaults enables a random subset of the kinds, and schedules faults that often overlap.
-func (p *Plan) drawFaults(r *rand.Rand) {
-	var enabled, lasting []string
+// kindsFor returns the names of the kinds of fault that apply to the topology and pass a test.
+func (p *Plan) kindsFor(test func(kind) bool) (names []string) {
 	for _, k := range kinds {
-		if k.applies != nil && !k.applies(p.Topology) {
-			continue
-		}
-		if r.IntN(3) == 0 {
-			enabled = append(enabled, k.name)
-		}
-		if k.failure {
-			lasting = append(lasting, k.name)
+		if (k.applies == nil || k.applies(p.Topology)) && test(k) {
+			names = append(names, k.name)
 		}
 	}
-	draw := func(kind string) Fault {
-		return Fault{Kind: kind, At: time.Duration(r.Int64N(int64(faultPeriod))).Round(time.Millisecond),
-			For:  time.Duration(pick(r, 1, 3, 6, 16) * (500 + r.IntN(1000)) * int(time.Millisecond)),
-			Node: r.IntN(60), Primary: r.IntN(2) == 0, Size: r.IntN(1000)}
-	}
+	return names
+}
+
+func drawFault(r *rand.Rand, kinds []string) Fault {
+	return Fault{Kind: pick(r, kinds...), Target: pick(r, anyNode, aPrimary, aPrimary, aVictim, aVictim), Node: r.IntN(60), Size: r.IntN(1000)}
+}
+
+// between returns a whole number of milliseconds.
+func between(r *rand.Rand, least, most time.Duration) time.Duration {
+	return (least + time.Duration(r.Int64N(int64(most-least)))).Round(time.Millisecond)
+}
+
+// drawFaults enables a random subset of the kinds, and schedules one round of faults that often overlap.
+func (p *Plan) drawFaults(r *rand.Rand) {
+	enabled := p.kindsFor(func(kind) bool { return r.IntN(3) == 0 })
 	for n := 3 + r.IntN(14); n > 0 && len(enabled) > 0; n-- {
-		f := draw(pick(r, enabled...))
+		f := drawFault(r, enabled)
+		f.At, f.For = between(r, 0, faultPeriod), pick[time.Duration](r, 1, 3, 6, 16)*between(r, time.Second/2, 3*time.Second/2)
 		if len(p.Faults) > 0 && r.IntN(3) == 0 { // Hit a node while it recovers from the previous fault.
 			last := p.Faults[len(p.Faults)-1]
-			f.At = min(last.At+last.For+time.Duration(r.IntN(2000)-1000)*time.Millisecond, faultPeriod)
+			f.At = min(last.At+last.For+between(r, -time.Second, time.Second), faultPeriod)
 		}
 		p.Faults = append(p.Faults, f)
 	}
 	slices.SortStableFunc(p.Faults, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
 	if p.Nodes >= 3 && r.IntN(3) > 0 {
-		f := draw(pick(r, lasting...))
-		f.At, f.For = 0, 0
-		p.Lasting = &f
+		p.Lasting = new(drawFault(r, p.kindsFor(func(k kind) bool { return k.failure })))
+	}
+}
+
+// drawStorm schedules many short rounds, each with a chain of overlapping faults. Elections are quick
+// and the workloads light, so a storm tries far more orders of events than other plans do. It enables
+// one kind of fault from each layer, so that every run combines the layers.
+func (p *Plan) drawStorm(r *rand.Rand) {
+	p.Rounds, p.Shards, p.Features.Documents = stormRounds, min(p.Shards, pick(r, 1, 1, 2)), false
+	p.Directives = append(p.Directives, "--cluster-node-timeout", "1000")
+	var enabled []string
+	for _, layer := range []layer{network, disk, software, operator} {
+		enabled = append(enabled, pick(r, p.kindsFor(func(k kind) bool { return k.layer == layer })...))
+	}
+	for round := range p.Rounds {
+		at := time.Duration(0)
+		for range 3 + r.IntN(4) {
+			f := drawFault(r, enabled)
+			f.Round, f.At, f.For = round, at, between(r, time.Second/2, 4*time.Second)
+			p.Faults, at = append(p.Faults, f), at+between(r, 0, f.For+time.Second/4)
+		}
 	}
 }
 
@@ -122,7 +150,7 @@ func (p *Plan) String() string {
 	fmt.Fprintf(&b, "seed %d\n  topology: %+v %s\n  features: %+v\n  %s=%s\n", p.Seed, p.Topology,
 		strings.Join(p.Directives, " "), p.Features, knob.Env, strings.Join(p.Knobs, ","))
 	for _, f := range p.Faults {
-		fmt.Fprintf(&b, "  at %v for %v: %v\n", f.At, f.For, f)
+		fmt.Fprintf(&b, "  in round %d at %v for %v: %v\n", f.Round, f.At, f.For, f)
 	}
 	if p.Lasting != nil {
 		fmt.Fprintf(&b, "  lasting: %v\n", *p.Lasting)

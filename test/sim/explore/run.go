@@ -106,19 +106,22 @@ type workload struct {
 
 func (w *world) test() {
 	load := &workload{Workloads: mixed.NewWorkloads(w.plan.Features, w.report)}
-	active, stop := context.WithCancel(context.Background())
-	w.startClients(active, load)
-	w.injectAll()
-	stop()
-	if w.plan.Lasting != nil {
-		w.checkProgress(*w.plan.Lasting)
+	converged := true
+	for round := 0; round < w.plan.Rounds && converged; round++ {
+		active, stop := context.WithCancel(context.Background())
+		w.startClients(active, load, round)
+		w.injectAll(round)
+		stop()
+		if w.plan.Lasting != nil {
+			w.checkProgress(*w.plan.Lasting)
+		}
+		load.Wait()
+		load.programs.Wait()
+		converged = w.awaitConvergence(round == w.plan.Rounds-1)
 	}
-	load.Wait()
-	load.programs.Wait()
 	histories := slices.DeleteFunc(load.histories[:], func(h *mixed.History) bool { return h == nil })
 	w.result.Units = mixed.Counts(histories)
-	if w.awaitConvergence() {
-		w.note("converged")
+	if converged {
 		w.checkHistories(load, histories)
 	}
 	w.mu.Lock()
@@ -126,11 +129,12 @@ func (w *world) test() {
 	mixed.NoteStalls(w.result.Findings, histories)
 }
 
-// awaitConvergence reports whether all regions converge and then accept writes at every node.
-func (w *world) awaitConvergence() bool {
+// awaitConvergence reports whether all regions converge and then accept writes at every node. With
+// digests, it also compares the data of the replicas.
+func (w *world) awaitConvergence(digests bool) bool {
 	for _, region := range w.regions() {
 		err := await(convergenceBound, func() error { return w.converged(region, false) })
-		if err == nil {
+		if err == nil && digests {
 			err = await(w.repairBound(), func() error { return w.converged(region, true) })
 		}
 		for _, m := range w.members(region) {
@@ -144,6 +148,7 @@ func (w *world) awaitConvergence() bool {
 			return false
 		}
 	}
+	w.note("converged")
 	return true
 }
 
@@ -155,8 +160,8 @@ func (w *world) repairBound() time.Duration {
 	return 5 * time.Second
 }
 
-// startClients starts the workloads and programs, which run until ctx ends.
-func (w *world) startClients(ctx context.Context, load *workload) {
+// startClients starts the workloads and the programs of a round, which run until ctx ends.
+func (w *world) startClients(ctx context.Context, load *workload, round int) {
 	servers := map[int]*mixed.Server{}
 	for _, region := range w.regions() {
 		s := w.server(region)
@@ -169,7 +174,7 @@ func (w *world) startClients(ctx context.Context, load *workload) {
 	}
 	s := servers[primaryRegion]
 	load.programs.Go(func() {
-		for i := range load.histories {
+		for i := round; i < programs; i += w.plan.Rounds {
 			select {
 			case <-ctx.Done():
 				return
@@ -182,20 +187,33 @@ func (w *world) startClients(ctx context.Context, load *workload) {
 	})
 }
 
-// injectAll runs the plan's faults, and returns when all have ended.
-func (w *world) injectAll() {
+// injectAll runs the faults of a round, and returns when all have ended.
+func (w *world) injectAll(round int) {
 	var faults sync.WaitGroup
+	var victims []*machine // Guarded by w.turn.
 	for _, f := range w.plan.Faults {
+		if f.Round != round {
+			continue
+		}
 		faults.Go(func() { // Waited for below.
 			time.Sleep(f.At)
 			w.stir()
 			time.Sleep(rand.N(20 * (w.plan.Link + w.plan.Disk))) // The fault then meets commands in flight.
+			victim := w.target(f, w.in(primaryRegion, secondaryRegion))
+			w.exclusively(func() {
+				if f.Target == aVictim && len(victims) > 0 {
+					victim = victims[f.Node%len(victims)]
+				}
+				victims = append(victims, victim)
+			})
 			ctx, cancel := context.WithTimeout(context.Background(), f.For)
 			defer cancel()
-			w.inject(ctx, f, w.target(f, w.in(primaryRegion, secondaryRegion)))
+			w.inject(ctx, f, victim)
 		})
 	}
-	time.Sleep(faultPeriod)
+	if w.plan.Rounds == 1 {
+		time.Sleep(faultPeriod)
+	}
 	faults.Wait()
 }
 
@@ -212,7 +230,7 @@ func (w *world) stir() {
 // checkProgress breaks one node, and requires that the others accept writes, also in a secondary region.
 func (w *world) checkProgress(f Fault) {
 	if w.loses.Load() { // Until it votes again, a node that has lost data is broken too.
-		if time.Sleep(progressBound / 4); !w.awaitConvergence() {
+		if time.Sleep(progressBound / 4); !w.awaitConvergence(true) {
 			return
 		}
 	}

@@ -156,6 +156,10 @@ func (h *History) classify(s *Server, u unit, replies []wire.Reply) outcome {
 		return unknown
 	}
 	last := replies[len(replies)-1]
+	ran := func(r wire.Reply) bool { return !r.IsError() && string(r.Str) != "QUEUED" }
+	if u.multi && slices.ContainsFunc(replies[1:len(replies)-1], ran) {
+		h.finding = &Finding{Kind: "a command runs outside its transaction", Subject: u.String()}
+	}
 	if u.multi && last.IsError() && errorCode(last) == "EXECABORT" {
 		if i := slices.IndexFunc(replies, isRefusal); i >= 0 {
 			last = replies[i]
