@@ -116,7 +116,7 @@ func (c *frame) scriptOf(body []byte, level rules.Level) (s *script.Script, know
 	if s == nil && c.attempt != nil {
 		s = c.attempt.loads.byBody[string(body)] // it will be cached
 	}
-	if s == nil && !c.patient {
+	if s == nil && c.stale {
 		s = c.m.brought.withBody(body)
 	}
 	var err error
@@ -166,7 +166,7 @@ func (c *frame) findScript(sha []byte) *script.Script {
 	if s == nil && c.attempt != nil {
 		s = c.attempt.loads.find(sha)
 	}
-	if s == nil && !c.patient {
+	if s == nil && c.stale {
 		s = c.m.brought.find(sha)
 	}
 	return s

@@ -27,7 +27,7 @@ type frame struct {
 	readonly bool // Unit.ReadOnly
 	recorded bool // ONCE stores the reply, so even a read must give the same one on every replica.
 	lagging  bool // The read may miss acknowledged writes.
-	patient  bool // The read is not stale, so it ignores scripts that were loaded only on this replica.
+	stale    bool // Unit.Stale. Only such a read may use the scripts that were loaded on this replica alone.
 
 	attempt *attempt          // Set while a script is tried as a read.
 	held    *attempt          // Holds back the events of a read until it is known not to be repeated.
@@ -51,6 +51,7 @@ func (f *frame) bind(m *Machine, now int64, reply *resp.Writer) {
 func (f *frame) bindWithin(outer *frame, db int, args [][]byte, reply *resp.Writer) {
 	f.bind(outer.m, outer.Time, reply)
 	f.DB, f.Args, f.Access, f.as, f.lagging = db, args, outer.Access, outer.as, outer.lagging
+	f.stale = outer.stale
 	f.Random = *NewRand(outer.Random.Uint64())
 }
 

@@ -25,7 +25,8 @@ type scriptHost struct {
 	crossSlot bool // keys of several slots are allowed in cluster mode
 	full      bool // what may need memory is refused, unless the script wrote before
 	wrote     bool
-	slot      int // of the keys so far in cluster mode; -1: none
+	sawAccess bool // It has called OBJECT IDLETIME or FREQ; see checkAccessTimes.
+	slot      int  // of the keys so far in cluster mode; -1: none
 	db        int
 	reply     resp.Writer
 	call      frame // of the command that runs
@@ -248,6 +249,9 @@ func (h *scriptHost) dispatch(args [][]byte, proto int) (reply []byte, refused s
 	if refused := h.checkAllKeys(args); refused != "" {
 		return nil, refused
 	}
+	if refused := h.checkAccessTimes(cmd); refused != "" {
+		return nil, refused
+	}
 	switch {
 	case (cmd.Write != nil || cmd.Logged != nil) && (h.readOnly || h.write == nil && h.read.attempt == nil):
 		return nil, errScriptReadOnly // PFCOUNT counts as a write here, too
@@ -370,8 +374,8 @@ func (h *scriptHost) checkSlots(args [][]byte) (refused string) {
 // joinsSlots reports whether one command of the script may use keys in several slots that the script
 // has not declared. That must not depend on whether the slots happen to be in one shard.
 func (h *scriptHost) joinsSlots() bool {
-	m := h.read.m
-	return h.crossSlot && m.Scripting.anySlot(h.logged()) && (!h.logged() || m.runs.Has(rules.ScriptSlots))
+	m, stored := h.read.m, h.write != nil || h.read.recorded
+	return h.crossSlot && m.Scripting.anySlot(stored) && (!stored || m.runs.Has(rules.ScriptSlots))
 }
 
 // checkDeclared makes sure that a command's keys are in the slots of those that the script was called with: nobody has looked

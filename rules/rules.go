@@ -318,6 +318,10 @@ const (
 	// QuietEffects passes on the changes that WATCH ignores, such as those to consumer groups, if a
 	// cross-shard script makes them to an undeclared key. Before, other regions never got them.
 	QuietEffects Level = 8
+
+	// AccessTimes refuses a script's writes after OBJECT IDLETIME or FREQ. Before, each replica acted on
+	// its own reply, and they diverged.
+	AccessTimes Level = 8
 )
 
 // History says what each level has brought, oldest first, and the release that knows it first.

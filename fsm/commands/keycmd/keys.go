@@ -125,7 +125,8 @@ var keyCommands = []*call.Command{
 		Group: "generic", Since: "2.2.3", Complexity: "That of the subcommand.",
 		Summary: "Inspects how the value at a key is stored.",
 		Differs: "`IDLETIME`, `FREQ`: Each node tracks its own accesses. A new primary " +
-			"therefore knows only about earlier writes, not earlier reads.",
+			"therefore knows only about earlier writes, not earlier reads. " +
+			"A script cannot write after it has called them, or call them inside `ONCE`.",
 	}, Sub: []*call.Command{
 		{Read: objectIdletime, Bound: true, Spec: command.Spec{
 			Name: "IDLETIME", Arity: 3, Flags: command.ReadOnly, ACL: command.Keyspace,
