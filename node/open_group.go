@@ -140,10 +140,8 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 			n.core.Spawn(func() { n.Captures.Lead(ctx, g) }) // Exits when leadership is lost.
 			n.Lending.Recover(group)
 			n.core.Wake() // Record the new leader in the slot map.
-			if !n.core.ClusterMode() {
-				n.Forwarder.Of(group).Lead()
-			}
 			if !n.core.ClusterMode() && n.core.Options.Tracker != nil {
+				n.Forwarder.Of(group).Lead()
 				// Clients get no invalidations for keys that they read from the previous leader.
 				n.core.Options.Tracker.Replaced()
 				n.delivery.Lead(group)

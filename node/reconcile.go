@@ -74,6 +74,7 @@ func (n *Node) reconcileLoop() {
 		n.Placement.LeadAsWitness(ctx, m)
 		n.Moves.ReconcileSlots(m)
 		n.swaps.FinishSwap(m)
+		n.Forwarder.FollowLibraries()
 		calls = n.Replacement.ProbeMissing(m)
 		n.Health.TransferIfDiskFull(ctx, m)
 		n.Health.TransferIfDiskSlow(ctx, m)

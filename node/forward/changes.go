@@ -179,7 +179,6 @@ func (s *subscribers) set(node string, h *subscriber) {
 // Lead has this node's clients, and other nodes, notified of changes by its own replica from now on: it is about to serve.
 func (f *Group) Lead() {
 	f.subscribers.leads.Store(true)
-	f.followLibraries()
 }
 
 // Follow ends that: whoever leads next notifies them.

@@ -84,6 +84,8 @@ type Forwarder struct {
 	subscribed bool   // a goroutine keeps this node subscribed to changes; guarded by mu
 
 	retryLimiter atomic.Pointer[context.Context] // see LimitRetries; nil if there is no limit
+
+	checkingLibraries atomic.Bool // a goroutine of FollowLibraries is running
 }
 
 // New returns the forwarder of a node.
@@ -113,7 +115,6 @@ type Group struct {
 	serving       serving            // and of those that others have forwarded to it
 	watched       watched            // keys of sessions here
 	holding       holding            // for one command on all groups
-	libraryChecks atomic.Int32       // calls of followLibraries that have not been served yet
 
 	offered sync.Once
 	offers  map[byte]service // see services
@@ -328,7 +329,7 @@ func (f *Group) Do(u *fsm.Unit) error {
 		if !u.Writes() && f.readHere(u) { // An earlier attempt may have turned PFCOUNT into a write.
 			return nil
 		}
-		if writes {
+		if u.Writes() {
 			if waited, err := f.fw.announce(u); waited {
 				return cmp.Or(err, store.ErrNotLeader) // another one may lead by now
 			}

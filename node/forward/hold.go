@@ -6,7 +6,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
@@ -52,8 +51,6 @@ type holding struct {
 	term   uint64
 	end    *time.Timer
 	open   func()
-
-	functions atomic.Bool // see noteLibraries
 }
 
 // serveHold implements SvcHold.
@@ -76,7 +73,7 @@ func (f *Group) serveHold(ctx context.Context, from string, req []byte) ([]byte,
 	}
 	h.mu.Lock()
 	h.number, h.node, h.term, h.open = number, from, g.Serving(), open
-	h.end = time.AfterFunc(holdLasts, func() { f.abandon(number) })
+	h.end = time.AfterFunc(holdLasts, func() { f.letGo(number) })
 	h.mu.Unlock()
 	if ctx.Err() != nil { // nobody waits for it any more
 		f.letGo(number)
@@ -101,9 +98,6 @@ func (f *Group) letGo(number uint64) {
 	h.end.Stop()
 	h.open()
 	h.number, h.node, h.open, h.end = 0, "", nil, nil
-	if h.functions.Swap(false) {
-		f.followLibraries()
-	}
 }
 
 // endHold ends the hold that a node has asked for; "": any.
@@ -115,14 +109,8 @@ func (f *Group) endHold(node string) {
 	}
 	f.holding.mu.Unlock()
 	if number != 0 {
-		f.abandon(number)
+		f.letGo(number)
 	}
-}
-
-// abandon ends a hold whose node has said nothing, and may not have come to its end.
-func (f *Group) abandon(number uint64) {
-	f.letGo(number)
-	f.followLibraries()
 }
 
 // serveLetGo implements SvcLetGo.
@@ -180,7 +168,6 @@ func (f *Group) doHeld(u *fsm.Unit) error {
 		if !f.holds(u.Held) {
 			return store.ErrNotLeader
 		}
-		f.noteLibraries(u)
 		return g.Do(u)
 	}
 	if to := f.Leader(); to != nil {

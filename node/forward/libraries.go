@@ -12,58 +12,55 @@ import (
 
 // All shards of a server have the same function libraries. A change is made in the first shard and
 // then in the others, while all are paused. It can miss a shard, which may refuse writes or lose its
-// primary, and the node that makes the change may die. So each other primary compares its libraries
-// with those of the first shard, and copies them if they differ: when it begins to lead, after a
-// pause that has touched functions, and after one that was abandoned.
+// primary, and the node that makes the change may die. So each other primary keeps comparing its
+// libraries with those of its node's replica of the first shard, and copies them if they differ.
+//
+// The alternative is to compare after each event that can cause a difference. But the first shard
+// can commit a change whose outcome was unknown at any later time.
 
 var (
 	functionDump    = fsm.CommandOf("FUNCTION DUMP")
 	functionRestore = fsm.CommandOf("FUNCTION RESTORE")
 )
 
-// followLibraries makes the shard's libraries equal to those of the first, if this node leads it.
-func (f *Group) followLibraries() {
-	if f.id == First || f.fw.opt.Cluster || !f.fw.n.Map().Sharded() || f.libraryChecks.Add(1) > 1 {
+// libraryInterval is the least time between two comparisons. Each copy pauses all shards for a moment.
+const libraryInterval = time.Second
+
+// FollowLibraries starts a comparison for the shards that this node leads, unless there was a recent
+// one. The node calls it periodically.
+func (fw *Forwarder) FollowLibraries() {
+	if fw.opt.Cluster || !fw.n.Map().Sharded() || fw.checkingLibraries.Swap(true) {
 		return
 	}
-	// Owned by Node. It ends when the libraries are the same, or another node leads.
-	f.fw.n.Spawn(func() {
-		for pause := (retry.Backoff{Min: time.Second, Max: longestLibraryPause}); ; {
-			requested := f.libraryChecks.Load()
-			if (f.copyLibraries() || !f.subscribers.leads.Load()) && f.libraryChecks.CompareAndSwap(requested, 0) {
-				return
-			}
-			if !retry.SleepOrStop(context.Background(), f.fw.n.Stopping(), pause.Next()) {
-				return
+	// Owned by Node. It ends after one comparison of each shard.
+	fw.n.Spawn(func() {
+		defer fw.checkingLibraries.Store(false)
+		differing := slices.DeleteFunc(fw.groups()[1:], func(f *Group) bool { return !f.lacksLibraries() })
+		if !retry.SleepOrStop(context.Background(), fw.n.Stopping(), libraryInterval) {
+			return
+		}
+		for _, f := range differing { // A change that was in progress has ended by now.
+			if f.lacksLibraries() && !f.sameLibraries(nil) {
+				if h, err := fw.shards.hold(); err == nil {
+					f.sameLibraries(h)
+					h.letGo()
+				}
 			}
 		}
 	})
 }
 
-// longestLibraryPause limits the backoff. Each attempt to copy pauses all shards for a moment.
-const longestLibraryPause = 16 * time.Second
-
-// copyLibraries reports whether the libraries are the same, after copying them if necessary.
-func (f *Group) copyLibraries() bool {
-	if same := f.sameLibraries(nil); same || f.Here() == nil {
-		return same
-	}
-	h, err := f.fw.shards.hold()
-	if err != nil {
+// lacksLibraries reports whether this node leads the shard, and could and should change its libraries.
+// A secondary region gets those of each shard from the primary region.
+func (f *Group) lacksLibraries() bool {
+	g, first := f.Here(), f.fw.first.replica()
+	if g == nil || first == nil || g.WriteRefusal() != fsm.NoRefusal || g.Region.Now().IsCopy() {
 		return false
 	}
-	defer h.letGo()
-	return f.sameLibraries(h)
-}
-
-// noteLibraries records that a batch which belongs to a pause may change the libraries.
-func (f *Group) noteLibraries(u *fsm.Unit) {
-	changes := func(op fsm.Op) bool {
-		return op.Writes() && len(op.Args) > 0 && bytes.EqualFold(op.Args[0], []byte("FUNCTION"))
-	}
-	if u.Held != 0 && slices.ContainsFunc(u.Ops, func(op fsm.Op) bool { return changes(op) || slices.ContainsFunc(op.Tx, changes) }) {
-		f.holding.functions.Store(true)
-	}
+	var own, wanted uint64
+	g.View(func(m *fsm.Machine) { own = fsm.RegionOf(m).Functions() })
+	first.View(func(m *fsm.Machine) { wanted = fsm.RegionOf(m).Functions() })
+	return own != wanted
 }
 
 // sameLibraries reports whether the group has the libraries of the first one. With a hold it gets them.

@@ -176,7 +176,6 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	}
 	var flushed bool
 	u.Flushed, u.Held = &flushed, held
-	f.noteLibraries(u)
 	u.Abandoned = func() bool { return ctx.Err() != nil }
 	meter := f.fw.replies.meter(from, u, f.fw.n.Map().Level)
 	w := u.Waiter
