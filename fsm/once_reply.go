@@ -3,6 +3,7 @@ package fsm
 import (
 	"strconv"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 )
@@ -47,7 +48,7 @@ func (r *onceReply) kept() []byte {
 	switch {
 	case r.huge || r.bounded && len(r.Buf) > onceHuge:
 		return strconv.AppendInt(append([]byte{onceLong}, "more than "...), onceHuge, 10)
-	case len(r.Buf) > maxOnceReply:
+	case len(r.Buf) > knob.OnceReply.Of(maxOnceReply):
 		return strconv.AppendInt([]byte{onceLong}, int64(len(r.Buf)), 10)
 	}
 	return append([]byte{byte('0' + r.Proto)}, r.Buf...)

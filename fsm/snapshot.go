@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -221,7 +222,7 @@ func (s *Snapshot) writeSlots(out *rdb.Writer, rlock sync.Locker) (err error) {
 // has, and reports whether there are more.
 func (s *Snapshot) collect() (more bool) {
 	s.walker.Reset()
-	for n := 0; s.walker.Len() < batch; n++ {
+	for n := 0; s.walker.Len() < knob.SnapshotBatch.Of(batch); n++ {
 		if len(s.large) > 0 {
 			if s.large[0].pieces.IsString() {
 				return true
@@ -254,7 +255,7 @@ func (s *Snapshot) collect() (more bool) {
 // follows it.
 func (s *Snapshot) writeLarge() {
 	l := &s.large[0]
-	more := l.pieces.Write(&s.walker, batch)
+	more := l.pieces.Write(&s.walker, knob.SnapshotBatch.Of(batch))
 	now := l.pieces.Copied()
 	s.file.Progress.copied(now - l.copied)
 	if l.copied = now; more {

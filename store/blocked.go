@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 )
 
@@ -121,7 +122,7 @@ func (bl *Blocked) claim(b *proposal, now int64) {
 	if bl.state.unusable != nil {
 		return
 	}
-	for _, u := range bl.state.machine.Waiting.Claim(now, servePerEntry) {
+	for _, u := range bl.state.machine.Waiting.Claim(now, knob.ServePerEntry.Of(servePerEntry)) {
 		if !u.Writes() && bl.state.machine.Read(u, now, rand.Uint64()) {
 			bl.waiters.Deliver(u, nil, false)
 			continue
@@ -244,7 +245,7 @@ func (bl *Blocked) claimAhead(b *proposal, op *fsm.Op) (served []*fsm.Unit, clos
 	}
 	bl.state.View(func(m *fsm.Machine) {
 		ok := false
-		served, ok = m.Waiting.ClaimAhead(op, b.now, servePerEntry-len(b.served))
+		served, ok = m.Waiting.ClaimAhead(op, b.now, knob.ServePerEntry.Of(servePerEntry)-len(b.served))
 		closes = !ok
 	})
 	return served, closes

@@ -74,7 +74,7 @@ func (bl *Blocked) prepare(d *draft, reqs []*request) bool {
 	}
 	followed := len(reqs) > 1 || len(u.Ops)-reqs[0].from > 1
 	if followed && d.level.Has(rules.ScriptBatches) && u.RunsScript() && deferrable(u) {
-		if hashes, ok := bl.waiters.Awaited(math.MaxUint64, maxAwaited); ok {
+		if hashes, ok := bl.waiters.Awaited(math.MaxUint64, knob.AwaitedKeys.Of(maxAwaited)); ok {
 			d.addOwn(fsm.Awaited(append(hashes, d.waitHashes...)))
 			d.guard = guard{active: true, room: knob.GuardedBytes.Of(maxGuardedBytes) >> bl.backoff}
 		}

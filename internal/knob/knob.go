@@ -38,6 +38,7 @@ const (
 	CopiedPushes
 	LargeAllocation
 	FrozenValue
+	OnceReply
 
 	EntryBytes
 	EntriesInFlight
@@ -50,6 +51,7 @@ const (
 	GuardedBytes
 	LogCache
 	SnapshotBytes
+	SnapshotBatch
 	TrailingEntries
 	SegmentBytes
 	LastEntries
@@ -57,6 +59,8 @@ const (
 	WitnessPart
 	ExpireEvery
 	SaveGraphs
+	ServePerEntry
+	AwaitedKeys
 
 	AppendBatch
 	LargeRequest
@@ -74,6 +78,8 @@ const (
 	RecentChanges
 	Notification
 	SlowCall
+	DryRunBytes
+	ScriptBatch
 
 	TransferPiece
 	LargeValue
@@ -98,6 +104,8 @@ const (
 	OldLock
 	WriteBackAgain
 	ReviewWaiters
+	TogetherKeys
+	MigrationKeys
 
 	count
 )
@@ -124,6 +132,7 @@ var Ranges = [count]Range{
 	CopiedPushes:    {"copied-pushes", 64, 2048},
 	LargeAllocation: {"large-allocation", 64, 4096},
 	FrozenValue:     {"frozen-value", 32, 1024},
+	OnceReply:       {"once-reply", 16, 1024},
 
 	EntryBytes:        {"entry-bytes", 64, 4096},
 	EntriesInFlight:   {"entries-in-flight", 1, 8},
@@ -136,6 +145,7 @@ var Ranges = [count]Range{
 	GuardedBytes:      {"guarded-bytes", 64, 4096},
 	LogCache:          {"log-cache", 256, 16384},
 	SnapshotBytes:     {"snapshot-bytes", 2048, 65536},
+	SnapshotBatch:     {"snapshot-batch", 64, 2048},
 	TrailingEntries:   {"trailing-entries", 1, 16},
 	SegmentBytes:      {"segment-bytes", 8192, 262144},
 	LastEntries:       {"last-entries", 1024, 16384},
@@ -143,6 +153,8 @@ var Ranges = [count]Range{
 	WitnessPart:       {"witness-part", 256, 8192},
 	ExpireEvery:       {"expire-every", 1, 50},
 	SaveGraphs:        {"save-graphs", 100, 4000},
+	ServePerEntry:     {"serve-per-entry", 1, 4},
+	AwaitedKeys:       {"awaited-keys", 1, 4},
 
 	AppendBatch:    {"append-batch", 64, 4096},
 	LargeRequest:   {"large-request", 256, 8192},
@@ -160,6 +172,8 @@ var Ranges = [count]Range{
 	RecentChanges:  {"recent-changes", 32, 1024},
 	Notification:   {"notification", 64, 2048},
 	SlowCall:       {"slow-call", 1, 32},
+	DryRunBytes:    {"dry-run-bytes", 64, 4096},
+	ScriptBatch:    {"script-batch", 2, 4},
 
 	TransferPiece:   {"transfer-piece", 64, 2048},
 	LargeValue:      {"large-value", 64, 1024},
@@ -184,6 +198,8 @@ var Ranges = [count]Range{
 	OldLock:         {"old-lock", 2, 256},
 	WriteBackAgain:  {"write-back-again", 10, 1000},
 	ReviewWaiters:   {"review-waiters", 20, 1000},
+	TogetherKeys:    {"together-keys", 2, 16},
+	MigrationKeys:   {"migration-keys", 4, 64},
 }
 
 // values holds a value for each knob, or 0 for the production value.

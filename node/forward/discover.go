@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -31,7 +32,7 @@ func budgetAt(turn int) int64 {
 	if turn%dryRunEvery != dryRunEvery-1 {
 		return 0
 	}
-	return min(int64(firstBudget)<<min(turn/dryRunEvery, 16), lastBudget)
+	return min(int64(knob.DryRunBytes.Of(firstBudget))<<min(turn/dryRunEvery, 16), lastBudget)
 }
 
 // discover adds to op the keys that step uses in a dry run. step is op, possibly with a prefix. The

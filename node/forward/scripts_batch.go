@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
@@ -53,7 +54,7 @@ func (s *Shards) batchLength(m *slots.Map, u *fsm.Unit, from int) (n int) {
 	if s.fw.opt.Pipeline == nil || !m.Level.Has(rules.ScriptBatches) || u.ReadOnly || u.Held != 0 {
 		return 0
 	}
-	ops := u.Ops[from:min(len(u.Ops), from+maxBatch)]
+	ops := u.Ops[from:min(len(u.Ops), from+knob.ScriptBatch.Of(maxBatch))]
 	if u.Window > 0 {
 		ops = ops[:min(len(ops), u.Window)]
 	}

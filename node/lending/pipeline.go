@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 )
 
@@ -18,7 +19,7 @@ func (l *Coordinator) DoPipeline(p *fsm.Pipeline) error {
 	keys := 0
 	for i, u := range p.Units {
 		keys += len(u.Ops[0].NeededKeys(fsm.MostDatabases))
-		if i > 0 && (keys > mostTogetherKeys || headroom.Low(int64(keys)*keyCost)) {
+		if i > 0 && (keys > knob.TogetherKeys.Of(mostTogetherKeys) || headroom.Low(int64(keys)*keyCost)) {
 			p.Units = p.Units[:i]
 			break
 		}

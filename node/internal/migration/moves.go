@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/rules"
@@ -313,7 +314,7 @@ func (mvs *Moves) nextPart(m *slots.Map, g *store.Group, group uint32, mv *slots
 					continue
 				}
 				more := mm.Keyspace().HeldInSlot(uint16(s))
-				if count == partSlots || count > 0 && keys+more > partKeys {
+				if count == partSlots || count > 0 && keys+more > knob.MigrationKeys.Of(partKeys) {
 					return
 				}
 				count, keys = count+1, keys+more

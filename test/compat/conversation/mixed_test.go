@@ -60,6 +60,7 @@ func TestMixed(t *testing.T) {
 	for ; *mixedTimeFlag == 0 && runs < *mixedCountFlag || time.Since(start) < *mixedTimeFlag; runs, seed = runs+1, seed+1 {
 		r := rand.New(rand.NewPCG(seed, 0))
 		run := &mixedRun{seed: seed, top: topologies[seed%uint64(len(topologies))], features: mixed.DrawFeatures(r), knobs: knob.Draw(r.IntN)}
+		run.features.SizeInCounters = run.features.SizeInCounters && run.top.shards > 1
 		passed := t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			units := run.execute(t, valkey)
 			t.Logf("%s: %d units", run.top.name, units[0])
@@ -106,7 +107,7 @@ func (r *mixedRun) execute(t *testing.T, valkey *server) [3]int {
 	s := setUp(t, r.top.start(t, r.knobs, mixedDatabases...), r.features)
 	single := setUp(t, topologies[0].start(t, r.knobs, mixedDatabases...), r.features)
 	foreign := setUp(t, valkey, portable)
-	s.Moving, foreign.Foreign = r.top.migrating, true
+	s.Sharded, s.Moving, foreign.Foreign = r.top.shards > 1, r.top.migrating, true
 
 	ctx, stop := context.WithCancel(t.Context())
 	load := mixed.NewWorkloads(r.features, r.report)

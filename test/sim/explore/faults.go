@@ -149,9 +149,10 @@ const ballastKey = "{a}ballast"
 
 func (s strike) damage() {
 	if n := s.node(); n != nil {
-		s.w.damaged.Store(true)
-		for _, g := range n.Groups() {
-			g.Comparison.Damage(0, []byte(ballastKey))
+		for id, g := range n.Groups() {
+			if s.w.damaged.Load() == 0 && g.Comparison.Damage(0, []byte(ballastKey)) {
+				s.w.damaged.Store(id)
+			}
 		}
 	}
 }

@@ -202,7 +202,7 @@ func (p *process) Applied(group uint32, index, term uint64, data []byte) {
 
 // Diverged implements simulated.Host.
 func (p *process) Diverged(group uint32) {
-	if !p.dead.Load() && !p.w.damaged.Load() {
+	if !p.dead.Load() && (p.region != primaryRegion || group != p.w.damaged.Load()) {
 		p.w.report(&mixed.Finding{Kind: "a replica has diverged", Subject: fmt.Sprint("shard ", group), Detail: "noticed by " + p.name})
 	}
 }

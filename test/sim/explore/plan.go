@@ -64,7 +64,13 @@ func NewPlan(seed uint64) *Plan {
 	case style < 8:
 		p.drawFaults(r)
 	}
+	p.Features.SizeInCounters = p.Features.SizeInCounters && p.sharded()
 	return p
+}
+
+// sharded reports whether the servers have several shards at some time.
+func (p *Plan) sharded() bool {
+	return p.Shards > 1 || p.Cluster || slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind == "migration" })
 }
 
 func drawTopology(r *rand.Rand) Topology {

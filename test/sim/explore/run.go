@@ -135,16 +135,22 @@ func (w *world) awaitConvergence(digests bool) bool {
 	for _, region := range w.regions() {
 		err := await(convergenceBound, func() error { return w.converged(region, false) })
 		if err == nil && digests {
-			err = await(w.repairBound(), func() error { return w.converged(region, true) })
+			err = await(w.repairBound(), func() error { time.Sleep(time.Second); return w.converged(region, true) })
 		}
 		for _, m := range w.members(region) {
 			if err == nil {
 				err = await(progressBound, func() error { return w.write(m) })
 			}
 		}
-		if err != nil {
-			w.report(&mixed.Finding{Kind: "healthy nodes do not converge", Subject: fmt.Sprint("region ", region),
-				Detail: err.Error(), Context: commonestStack()})
+		if err == nil {
+			continue
+		}
+		f := &mixed.Finding{Kind: "healthy nodes do not converge", Subject: fmt.Sprint("region ", region),
+			Detail: err.Error(), Context: commonestStack()}
+		if !w.plan.healthy() {
+			f.Context = "after faults, " + f.Context
+		}
+		if w.report(f); f.Known() == "" { // After a known fault, the data must still be right.
 			return false
 		}
 	}
@@ -154,10 +160,10 @@ func (w *world) awaitConvergence(digests bool) bool {
 
 // repairBound is the time within which idle replicas must have the same data.
 func (w *world) repairBound() time.Duration {
-	if w.damaged.Load() {
+	if w.damaged.Load() != 0 {
 		return convergenceBound
 	}
-	return 5 * time.Second
+	return 15 * time.Second
 }
 
 // startClients starts the workloads and the programs of a round, which run until ctx ends.

@@ -47,8 +47,8 @@ type site struct {
 	processes sync.WaitGroup
 	turn      chan struct{} // Not a mutex, because virtual time must advance while goroutines wait.
 
-	loses   atomic.Bool // A fault has taken a node's data. At most one does, so that a majority keeps it.
-	damaged atomic.Bool // That fault has altered a replica's memory.
+	loses   atomic.Bool   // A fault has taken a node's data. At most one does, so that a majority keeps it.
+	damaged atomic.Uint32 // The shard in which that fault has altered a replica's memory, or 0.
 
 	mu     sync.Mutex
 	result Result
@@ -167,7 +167,7 @@ func (w *world) directives(region, i int) []string {
 // server returns a region as its clients see it.
 func (w *world) server(region int) *mixed.Server {
 	return &mixed.Server{
-		Cluster: w.plan.Cluster && region != oracleRegion, Secondary: region == secondaryRegion,
+		Sharded: w.plan.sharded() && region != oracleRegion, Cluster: w.plan.Cluster && region != oracleRegion, Secondary: region == secondaryRegion,
 		Addrs: func() (addrs []string) {
 			for _, m := range w.members(region) {
 				addrs = append(addrs, m.addr())

@@ -22,6 +22,7 @@ type counters struct {
 
 	mu       sync.Mutex
 	least    int64       // The highest value that a client has seen.
+	idle     bool        // All clients have stopped.
 	reached  []time.Time // When least reached each value, starting with 1.
 	possible int64       // The number of writes that were sent and not refused.
 }
@@ -66,7 +67,7 @@ func (c *counters) write(ctx context.Context, s *Server, node int, pause time.Du
 		u := c.access(r, "INCR")
 		least := c.expect(1)
 		replies, err := exchange(conn, u.commands())
-		if err != nil {
+		if s.failed("the counters", replies, err, c.found); err != nil {
 			return nil
 		}
 		if last := replies[len(replies)-1]; last.IsAggregate() && !refusedInScript(last) {
@@ -92,7 +93,7 @@ func (c *counters) read(ctx context.Context, s *Server, node int, pause time.Dur
 		}
 		least := c.expect(0)
 		replies, err := exchange(conn, u.commands())
-		if err != nil {
+		if s.failed("the counters", replies, err, c.found); err != nil {
 			return nil
 		}
 		if last := replies[len(replies)-1]; last.IsAggregate() && (!s.Secondary || s.Healthy) {
@@ -144,7 +145,7 @@ func (c *counters) observe(u unit, reply wire.Reply, least int64, binds bool) {
 
 func (c *counters) report(kind string, u unit, format string, args ...any) {
 	f := &Finding{Kind: kind, Subject: strings.ReplaceAll(u.String(), "counter", ""), Detail: fmt.Sprintf(format, args...)}
-	if c.features.SizeInCounters {
+	if c.features.SizeInCounters && !c.idle {
 		f.Context = "some writes have DBSIZE between their increments\n"
 	}
 	c.found(f)
@@ -153,6 +154,7 @@ func (c *counters) report(kind string, u unit, format string, args ...any) {
 // finish reads the counters once more, on a server that must be healthy.
 func (c *counters) finish(s *Server) {
 	u := unit{calls: []call{{args: append([]string{"MGET"}, counterKeys...)}}}
+	c.idle = true
 	least := c.expect(0)
 	if r, err := s.Ask(s.addr(0), 0, u.calls[0].args...); err != nil {
 		c.report("data cannot be read", u, "%v", err)

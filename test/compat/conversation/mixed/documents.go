@@ -102,7 +102,7 @@ func (d *documents) write(ctx context.Context, s *Server, node int, pause time.D
 		}
 		d.mu.Unlock()
 		replies, err := exchange(c, [][]string{append(args, strings.Repeat("x", rand.N(min(largest, 3000))))})
-		if err != nil || d.failed(s, "a write of documents", replies[0]) {
+		if s.failed("a write of documents", replies, err, d.report) {
 			return replies
 		}
 		d.mu.Lock()
@@ -112,15 +112,6 @@ func (d *documents) write(ctx context.Context, s *Server, node int, pause time.D
 		}
 		return replies
 	})
-}
-
-// failed reports whether a reply is an error. It is a finding unless a fault or a redirect explains it.
-func (d *documents) failed(s *Server, subject string, r wire.Reply) bool {
-	timeout := strings.HasPrefix(string(r.Str), "Timeout limit was reached") // A query's word for a silent shard.
-	if r.IsError() && !s.excuses(r) && (s.Healthy || !timeout) {
-		d.report(&Finding{Kind: "unexpected error", Subject: subject, Detail: string(r.Str)})
-	}
-	return r.IsError()
 }
 
 // query runs queries at one node until ctx ends.
@@ -142,14 +133,17 @@ func (d *documents) queryOnce(s *Server, c *wire.Conn, query string) []wire.Repl
 	var words []string
 	for {
 		replies, err := exchange(c, commands)
-		if err != nil {
-			return nil
+		if s.failed(query, replies, err, d.report) {
+			if err != nil {
+				return nil
+			}
+			return replies
 		}
 		last := replies[len(replies)-1]
 		if last.Kind == '*' && len(commands) > 1 && last.Elems[0].IsError() {
 			last = last.Elems[0]
 		}
-		if d.failed(s, query, last) {
+		if s.failed(query, []wire.Reply{last}, nil, d.report) {
 			return replies
 		}
 		if words = appendLeaves(words, last); !strings.Contains(query, "WITHCURSOR") || number(last.Elems[1]) == 0 {

@@ -120,7 +120,7 @@ func (l *listener) poll() error {
 	if missed := l.missed(least); missed != nil && l.server.Healthy {
 		l.report(&Finding{Kind: "a reply overtakes a message or an invalidation", Detail: missed.Error()})
 	}
-	if !l.failed(l.server, "HGET", r) {
+	if !l.server.failed("HGET", []wire.Reply{r}, nil, l.report) {
 		l.cached[i] = number(r)
 	}
 	return nil

@@ -28,7 +28,7 @@ type Features struct {
 	// These select workloads. Fence also selects one.
 	Documents      bool
 	Expiry         bool
-	SizeInCounters bool // Some writes of the counters contain DBSIZE.
+	SizeInCounters bool // Some writes of the counters contain DBSIZE. Use it only with several shards.
 
 	LargestValue int // In bytes.
 }
@@ -79,6 +79,7 @@ func Generate(seed uint64, n int, f Features) *Program {
 		*on = *on && g.chance(65)
 	}
 	g.chooseKeys()
+	g.p.keys = append(g.p.keys, g.keptKey())
 	for range 1 + g.IntN(3) {
 		resp3 := g.chance(35)
 		g.p.clients = append(g.p.clients, client{g.IntN(60), resp3, resp3 && g.Tracking && g.chance(50)})
@@ -189,9 +190,11 @@ func (g *generator) unit() unit {
 	return g.wrap(unit{calls: []call{g.command("!", true)}})
 }
 
+const longestTransaction = 4 // Commands.
+
 func (g *generator) transaction() unit {
 	u, writes := unit{multi: true}, g.chance(65)
-	for range 1 + g.IntN(4) {
+	for range 1 + g.IntN(longestTransaction) {
 		c := g.command("!", writes)
 		if script := writes && g.chance(70); g.Scripts && g.chance(35) {
 			// Documented: a transaction that writes refuses undeclared keys in read-only scripts.
@@ -256,6 +259,10 @@ func (g *generator) script(write, undeclared bool) call {
 		inner := g.command(avoid, write)
 		c.inner, c.keys = append(c.inner, inner), append(c.keys, inner.keys...)
 		args = slices.Concat(args, []string{strconv.Itoa(len(inner.args))}, inner.args)
+	}
+	if key := g.keptKey(); write && g.chance(15) {
+		c.inner, c.keys = append(c.inner, call{args: []string{"SET", key}, keys: []string{key}, write: true}), append(c.keys, key)
+		args = append(args, "3", "KEEP", key, "x")
 	}
 	if undeclared && g.chance(70) {
 		c.keys = append(c.keys[:g.IntN(len(c.keys)+1)], g.key(""))
@@ -328,6 +335,11 @@ func (g *generator) key(family string) string {
 	g.recent = append(g.recent[max(len(g.recent)-2, 0):], key)
 	return key
 }
+
+// keptKey is the key for KEEP; see scriptBody.
+func (g *generator) keptKey() string { return g.tags[0] + g.space + keptSuffix }
+
+const keptSuffix = "kept"
 
 func (g *generator) leaseKey() string { return "{c}" + g.space + "lease" }
 

@@ -36,6 +36,7 @@ type History struct {
 
 	events  []event
 	finding *Finding // Something that is wrong whatever the oracle says.
+	sharded bool     // Server.Sharded
 	partial bool     // A unit may have been applied in part, so nothing after it can be compared.
 }
 
@@ -60,7 +61,7 @@ func refusedInScript(r wire.Reply) bool {
 
 // Run runs a program, whose keys must not exist.
 func Run(s *Server, p *Program) *History {
-	h, se := &History{Program: p}, newSession(s, p)
+	h, se := &History{Program: p, sharded: s.Sharded}, newSession(s, p)
 	defer se.close()
 	for i, c := range p.clients {
 		if err := se.connect(i, s.addr(c.node)); err != nil {
@@ -174,7 +175,7 @@ func (h *History) classify(s *Server, u unit, replies []wire.Reply) outcome {
 		return refused
 	case !last.IsError():
 		return answered
-	case strings.HasPrefix(string(last.Str), onceRefusal) || redirect(last) != "":
+	case strings.HasPrefix(string(last.Str), onceRefusal) && u.has("*") && s.Sharded, s.Cluster && redirect(last) != "":
 		return refused
 	case u.calls[0].forged != "" && strings.HasPrefix(string(last.Str), u.calls[0].forged) && isRefusal(last):
 		return unknown // It may be the script's reply or the server's.
@@ -211,7 +212,7 @@ func Counts(histories []*History) (counts [3]int) {
 // String lists the events.
 func (h *History) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "history, with clients %+v:\n", h.Program.clients)
+	fmt.Fprintf(&b, "%shistory, with clients %+v:\n", topology(h.sharded), h.Program.clients)
 	for _, e := range h.events {
 		reply := "no reply"
 		if n := len(e.replies); n > 0 {

@@ -38,16 +38,17 @@ var knownFaults = []knownFault{
 	{name: "EXEC lacks the reply of a read-only script with undeclared keys",
 		kind: "replies out of step", subject: `MULTI; [^|]*_RO <run-undeclared>`},
 	{name: "a read-only script in a transaction reads a placeholder for an undeclared key",
-		kind: "wrong reply", subject: `^MULTI; .*_RO <run-undeclared>`},
+		kind: "wrong reply", subject: `^MULTI; .*_RO <run-undeclared>`, context: severalShards},
 	{name: "a transaction with a script and a command for all keys stalls all shards",
 		kind:    "(refusal|unknown outcome|no reply) without a fault|unexpected error|a healthy majority makes no progress",
 		context: "^" + stalledBy},
-	{name: "the wait for a lock ends after five seconds, although its write-back advances",
-		kind: "refusal without a fault|unexpected error", detail: `^TRYAGAIN A key is in use by a transaction`},
+	{name: "waiting for locks and pauses of shards uses up the time for a command",
+		kind: "refusal without a fault|unexpected error", context: severalShards,
+		detail: `^TRYAGAIN (A key is in use by a transaction|The leader is not known yet|cannot pause writes|the transaction's queries took)`},
 	{name: "each failed attempt at a cross-shard transaction queues an unlock",
-		kind: "healthy nodes do not converge", detail: `write-backs are left`, context: `^\d{3,} goroutines .*\.giveBack`},
+		kind: "healthy nodes do not converge", detail: `write-backs are left`, context: `^after faults, \d{3,} goroutines .*\.giveBack`},
 	{name: "a primary keeps a waiter if the request that ends the wait is lost",
-		kind: "healthy nodes do not converge", detail: `clients are still waiting`},
+		kind: "healthy nodes do not converge", detail: `clients are still waiting`, context: `^after faults`},
 	{name: "a read with undeclared keys replies WANTS in cluster mode",
 		kind: "wrong reply", subject: `^(\w+_RO <run-undeclared>|SORT_RO )`, detail: `got "-WANTS `},
 	{name: "PFCOUNT fails in a cross-shard transaction",
@@ -62,6 +63,16 @@ var knownFaults = []knownFault{
 		kind: "a healthy majority makes no progress", subject: "^low bandwidth$", context: "is still the primary"},
 }
 
+const severalShards = "on several shards\n"
+
+// topology returns the line that begins the context of a finding.
+func topology(sharded bool) string {
+	if sharded {
+		return severalShards
+	}
+	return "on one shard\n"
+}
+
 const stalledBy = "all shards were stalled by "
 
 // NoteStalls marks the findings of a run in which a known fault has stalled all shards. Any other
@@ -69,7 +80,7 @@ const stalledBy = "all shards were stalled by "
 func NoteStalls(findings []*Finding, histories []*History) {
 	for _, h := range histories {
 		for _, e := range h.events {
-			if e.outcome == answered || !e.unit.mayStall() || e.took < stallTime {
+			if !h.sharded || e.outcome == answered || !e.unit.mayStall() || e.took < stallTime {
 				continue
 			}
 			for _, f := range findings {

@@ -42,7 +42,7 @@ type client struct {
 type step struct {
 	client int
 	units  []unit
-	marked bool // Two ECHO commands follow, which reveal a missing or an extra reply.
+	marked bool // ECHO commands follow, which reveal a missing or an extra reply.
 }
 
 // unit is a command or a transaction. It takes effect as a whole or not at all.

@@ -50,6 +50,7 @@ func (q *queue) push(ctx context.Context, s *Server, node int, pause time.Durati
 		var id int
 		q.locked(func() { id, q.jobs = len(q.jobs), append(q.jobs, job{pushed: unknown}) })
 		replies, err := exchange(c, [][]string{{"RPUSH", queueKeys[rand.N(2)], strconv.Itoa(id)}})
+		s.failed("RPUSH", replies, err, q.report)
 		q.locked(func() { q.jobs[id].pushed = outcomeOf(replies, err) })
 		return replies
 	})
@@ -60,6 +61,7 @@ func (q *queue) pop(ctx context.Context, s *Server, node int, pause time.Duratio
 	s.client(ctx, node, pause, func(c *wire.Conn) []wire.Reply {
 		keys := [][]string{queueKeys, queueKeys[:1], queueKeys[1:]}[rand.N(3)]
 		replies, err := exchange(c, [][]string{append(append([]string{"BLPOP"}, keys...), "2")})
+		s.failed("BLPOP", replies, err, q.report)
 		if outcome := outcomeOf(replies, err); outcome == unknown {
 			q.locked(func() { q.unknownPops++ })
 		} else if outcome == answered && !replies[0].Null {

@@ -7,9 +7,11 @@ import (
 
 // scriptBody runs the commands in ARGV, each preceded by its number of words, and returns their
 // replies. Reports call it <run>, or <run-undeclared> if it uses keys that the call does not declare.
+// "KEEP key x" stores the replies so far, so that the replicas differ if any of them did.
 const scriptBody = `local out, at = {}, 1
 while at <= #ARGV do
   local n = tonumber(ARGV[at])
+  if ARGV[at + 1] == 'KEEP' then ARGV[at + 1], ARGV[at + 3] = 'SET', cjson.encode(out) end
   out[#out + 1] = redis.pcall(unpack(ARGV, at + 1, at + n))
   at = at + n + 1
 end

@@ -23,6 +23,7 @@ type Server struct {
 	// Moving means that primaries or slots may move, so that EXEC may abort without a conflict.
 	Moving bool
 
+	Sharded   bool // It has several shards, or may get them.
 	Cluster   bool // It is in cluster mode.
 	Secondary bool // It is a secondary region.
 	Foreign   bool // It is Valkey, whose error texts differ.
@@ -108,13 +109,14 @@ func (s *session) send(st step) (answered [][]wire.Reply, err error) {
 			commands = append(commands, s.fill(args))
 		}
 	}
-	if st.marked {
-		commands = append(commands, []string{"ECHO", "first mark"}, []string{"ECHO", "second mark"})
+	unmarked := len(commands)
+	for i := 0; st.marked && i <= longestTransaction; i++ {
+		commands = append(commands, []string{"ECHO", fmt.Sprint(i, " mark")})
 	}
 	replies, err := exchange(s.conns[st.client], commands)
 	for i, r := range replies {
 		mark := !r.IsError() && strings.HasSuffix(string(r.Str), " mark") || strings.Contains(string(r.Raw), " mark\r\n")
-		if echo := st.marked && i >= len(commands)-2; mark != echo && !r.IsError() || echo && mark && string(r.Str) != commands[i][1] {
+		if echo := i >= unmarked; mark != echo && !r.IsError() || echo && mark && string(r.Str) != commands[i][1] {
 			err = fmt.Errorf("%w: %.100q is the reply to %s", errOutOfStep, r.Raw, commands[i][0])
 			break
 		}
@@ -197,9 +199,11 @@ func (s *Server) Data(p *Program) (map[string]string, error) {
 		return nil, err
 	}
 	defer c.Close()
+	// What KEEP has stored may depend on time or chance.
+	keys := slices.DeleteFunc(slices.Clone(p.keys), func(key string) bool { return familyOf(key) == keptSuffix })
 	for i, db := range p.databases() {
 		commands := [][]string{{"SELECT", strconv.Itoa(db)}}
-		for _, key := range p.keys {
+		for _, key := range keys {
 			commands = append(commands, []string{"EVAL_RO", dumpBody, "1", key})
 		}
 		replies, err := exchange(c, commands)
@@ -208,7 +212,7 @@ func (s *Server) Data(p *Program) (map[string]string, error) {
 			if r.IsError() || replies[0].IsError() {
 				r, err = s.Ask(addr, db, commands[k]...)
 			}
-			data[p.keys[k-1]+[]string{"", " in the other database"}[i]] = call{}.result(r)
+			data[keys[k-1]+[]string{"", " in the other database"}[i]] = call{}.result(r)
 		}
 		if err != nil {
 			return nil, err

@@ -26,6 +26,9 @@ func (h *History) investigate(f *Finding, s, oracle *Server) *Finding {
 		if err != nil || again == nil || again.Kind != f.Kind {
 			return false
 		}
+		if again.Context = topology(h.sharded) + p.String(); again.Known() != "" {
+			return false // It must not turn into a fault that is tolerated.
+		}
 		best, f = p, again
 		return true
 	}
@@ -42,7 +45,7 @@ func (h *History) investigate(f *Finding, s, oracle *Server) *Finding {
 			}
 		}
 	}
-	f.Context = "shrunk program:\n" + best.String()
+	f.Context = topology(h.sharded) + "shrunk program:\n" + best.String()
 	return f
 }
 

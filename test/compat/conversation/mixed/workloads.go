@@ -1,6 +1,7 @@
 package mixed
 
 import (
+	"bytes"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -92,7 +93,24 @@ func (s *Server) client(ctx context.Context, node int, pause time.Duration, do f
 	}
 }
 
+// failed reports whether an exchange has ended with an error. That is a finding unless a fault or a
+// redirect explains it.
+func (s *Server) failed(subject string, replies []wire.Reply, err error, report func(*Finding)) bool {
+	if err != nil {
+		if s.Healthy {
+			report(&Finding{Kind: "no reply without a fault", Subject: subject, Detail: err.Error()})
+		}
+		return true
+	}
+	last := replies[len(replies)-1]
+	if last.IsError() && !slices.ContainsFunc(replies, s.excuses) {
+		report(&Finding{Kind: "unexpected error", Subject: subject, Detail: string(last.Str), Context: topology(s.Sharded)})
+	}
+	return last.IsError()
+}
+
 // excuses reports whether a redirect or a fault can explain an error.
 func (s *Server) excuses(r wire.Reply) bool {
-	return redirect(r) != "" || !s.Healthy && (isRefusal(r) || errorCode(r) == "UNCERTAIN" || errorCode(r) == "EXECABORT")
+	timeout := bytes.HasPrefix(r.Str, []byte("Timeout limit was reached")) // A query's word for a silent shard.
+	return s.Cluster && redirect(r) != "" || !s.Healthy && (isRefusal(r) || r.IsError() && (errorCode(r) == "UNCERTAIN" || timeout))
 }
