@@ -3,21 +3,18 @@ package fsm
 import "github.com/quorate/quorate/rules"
 
 // Each replica tracks its own accesses, so OBJECT IDLETIME and OBJECT FREQ reply differently on each.
-// A script that every replica runs may pass such a reply on to its client, but must not act on it.
+// A script that every replica runs must not see such a reply. Refusing only its later writes would not
+// be enough, because other calls can make a replica roll back the earlier ones.
 //
 // The alternative is to log the primary's reply, as for PUBSUB (script_queries.go). Every script with
 // the word OBJECT would then need a savepoint, and would run twice.
 
-const errScriptAccessTimes = "A script cannot write after OBJECT IDLETIME or FREQ, or call them inside ONCE, " +
-	"because replicas get different replies: call them from the client, or in a separate script"
+const errScriptAccessTimes = "OBJECT IDLETIME and OBJECT FREQ differ between replicas, so this script cannot call them: " +
+	"call them from the client, or with EVAL_RO or FCALL_RO outside ONCE"
 
-// checkAccessTimes refuses a command if the replicas could store different results because of it.
+// checkAccessTimes refuses a command whose reply could make the replicas diverge.
 func (h *scriptHost) checkAccessTimes(cmd *Command) (refused string) {
-	if !h.logged() || !h.rules().Has(rules.AccessTimes) {
-		return ""
-	}
-	h.sawAccess = h.sawAccess || cmd.Name == "IDLETIME" || cmd.Name == "FREQ"
-	if h.sawAccess && (cmd.Write != nil || cmd.Logged != nil || h.read.recorded) {
+	if (cmd.Name == "IDLETIME" || cmd.Name == "FREQ") && h.logged() && h.rules().Has(rules.AccessTimes) {
 		return errScriptAccessTimes
 	}
 	return ""

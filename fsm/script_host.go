@@ -25,8 +25,7 @@ type scriptHost struct {
 	crossSlot bool // keys of several slots are allowed in cluster mode
 	full      bool // what may need memory is refused, unless the script wrote before
 	wrote     bool
-	sawAccess bool // It has called OBJECT IDLETIME or FREQ; see checkAccessTimes.
-	slot      int  // of the keys so far in cluster mode; -1: none
+	slot      int // of the keys so far in cluster mode; -1: none
 	db        int
 	reply     resp.Writer
 	call      frame // of the command that runs

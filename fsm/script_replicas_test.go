@@ -35,7 +35,8 @@ func TestScriptCannotStoreAccessTimes(t *testing.T) {
 	p.doWords("SET k v")
 	const idle = "redis.call('object','idletime','k')"
 	for command, refused := range map[string]bool{
-		"EVAL redis.call('set','a',1)return(" + idle + ") 0":        false,
+		"EVAL_RO return(" + idle + ") 0":                            false,
+		"EVAL redis.call('set','a',1)return(" + idle + ") 0":        true,
 		"EVAL redis.call('set','a'," + idle + ") 0":                 true,
 		"ONCE id #2:1000:99999:0 EVAL return(" + idle + ") 1 other": true,
 	} {

@@ -319,8 +319,8 @@ const (
 	// cross-shard script makes them to an undeclared key. Before, other regions never got them.
 	QuietEffects Level = 8
 
-	// AccessTimes refuses a script's writes after OBJECT IDLETIME or FREQ. Before, each replica acted on
-	// its own reply, and they diverged.
+	// AccessTimes refuses OBJECT IDLETIME and FREQ in a script that every replica runs. Before, each
+	// replica acted on its own reply, and they diverged.
 	AccessTimes Level = 8
 )
 

@@ -23,8 +23,11 @@ var (
 	functionRestore = fsm.CommandOf("FUNCTION RESTORE")
 )
 
-// libraryInterval is the least time between two comparisons. Each copy pauses all shards for a moment.
-const libraryInterval = time.Second
+// Each attempt to copy pauses all shards for a moment.
+const (
+	libraryInterval = time.Second      // The least time between two comparisons.
+	libraryBackoff  = 15 * time.Second // The pause after an attempt has failed.
+)
 
 // FollowLibraries starts a comparison for the shards that this node leads, unless there was a recent
 // one. The node calls it periodically.
@@ -40,21 +43,31 @@ func (fw *Forwarder) FollowLibraries() {
 			return
 		}
 		for _, f := range differing { // A change that was in progress has ended by now.
-			if f.lacksLibraries() && !f.sameLibraries(nil) {
-				if h, err := fw.shards.hold(); err == nil {
-					f.sameLibraries(h)
-					h.letGo()
-				}
+			if f.lacksLibraries() && !f.sameLibraries(nil) && !f.copyLibraries() {
+				retry.SleepOrStop(context.Background(), fw.n.Stopping(), libraryBackoff)
 			}
 		}
 	})
 }
 
+// copyLibraries gives the shard the libraries of the first, and reports whether that has succeeded.
+func (f *Group) copyLibraries() bool {
+	h, err := f.fw.shards.hold()
+	if err != nil {
+		return false
+	}
+	defer h.letGo()
+	return f.sameLibraries(h)
+}
+
 // lacksLibraries reports whether this node leads the shard, and could and should change its libraries.
-// A secondary region gets those of each shard from the primary region.
+// With regions, only one changes them, and the others get those of each shard from it.
 func (f *Group) lacksLibraries() bool {
 	g, first := f.Here(), f.fw.first.replica()
-	if g == nil || first == nil || g.WriteRefusal() != fsm.NoRefusal || g.Region.Now().IsCopy() {
+	if g == nil || first == nil || g.WriteRefusal() != fsm.NoRefusal {
+		return false
+	}
+	if region := g.Region.Now(); region.IsCopy() || region.Merges() && !region.Homes.Steward {
 		return false
 	}
 	var own, wanted uint64

@@ -126,7 +126,7 @@ var keyCommands = []*call.Command{
 		Summary: "Inspects how the value at a key is stored.",
 		Differs: "`IDLETIME`, `FREQ`: Each node tracks its own accesses. A new primary " +
 			"therefore knows only about earlier writes, not earlier reads. " +
-			"A script cannot write after it has called them, or call them inside `ONCE`.",
+			"In a script, they need `EVAL_RO` or `FCALL_RO`, outside `ONCE`.",
 	}, Sub: []*call.Command{
 		{Read: objectIdletime, Bound: true, Spec: command.Spec{
 			Name: "IDLETIME", Arity: 3, Flags: command.ReadOnly, ACL: command.Keyspace,
