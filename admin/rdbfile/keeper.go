@@ -27,6 +27,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/fsutil"
 	"github.com/quorate/quorate/internal/gradual"
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/store"
 )
@@ -40,11 +41,11 @@ type Keeper struct {
 	Warn    func(text string, pairs ...any) // writes to the log, with pairs of names and values behind the text
 	Notice  *Notice                         // of all RDB files that the process writes
 
-	writing    sync.Mutex  // held while a save runs
-	failing    atomic.Bool // the last save in the background has failed
-	absent     atomic.Bool // because a replica was missing
-	stop       atomic.Bool // the one that runs is in vain: the process ends
-	superseded atomic.Bool // the one in the background that runs is in vain: what it saves has been flushed
+	writing    simulated.Mutex // held while a save runs
+	failing    atomic.Bool     // the last save in the background has failed
+	absent     atomic.Bool     // because a replica was missing
+	stop       atomic.Bool     // the one that runs is in vain: the process ends
+	superseded atomic.Bool     // the one in the background that runs is in vain: what it saves has been flushed
 
 	// The rest is guarded by mu.
 	mu       sync.Mutex

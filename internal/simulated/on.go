@@ -47,6 +47,15 @@ func (m *Mutex) Lock() {
 	m.held = true
 }
 
+// TryLock locks m unless it is held, and reports whether it did.
+func (m *Mutex) TryLock() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	free := !m.held
+	m.held = true
+	return free
+}
+
 // Unlock unlocks m.
 func (m *Mutex) Unlock() {
 	m.mu.Lock()

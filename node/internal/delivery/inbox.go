@@ -6,6 +6,7 @@ import (
 	"maps"
 	"sync"
 
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/slots"
 )
@@ -66,7 +67,7 @@ func (in *inbox) sender(node string, m *slots.Map) *sender {
 
 // sender is the last batch of a node. Its lock keeps that node's batches apart.
 type sender struct {
-	mu          sync.Mutex
+	mu          simulated.Mutex // A batch may wait for another node.
 	run, number uint64
 	results     []byte
 }

@@ -37,8 +37,9 @@ var (
 	logsFlag    = flag.String("explore.logs", "", "directory in which to keep the logs of failed runs")
 )
 
-// fixedSeeds are the plans that run by default. They include cluster mode, a witness and two regions.
-var fixedSeeds = []uint64{1, 5, 9, 15, 27, 43}
+// fixedSeeds are the plans that run by default. They include storms, production limits, cluster mode,
+// a witness and two regions. Choose them again after a change to NewPlan.
+var fixedSeeds = []uint64{1, 3, 4, 5, 7, 9, 14, 15, 18, 22, 25, 27, 28, 43, 47, 51}
 
 // planEnv names the directory of a run in its child process.
 const planEnv = "QUORATE_EXPLORE_DIR"

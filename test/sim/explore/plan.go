@@ -59,7 +59,7 @@ func NewPlan(seed uint64) *Plan {
 		}
 	}
 	switch style := r.IntN(10); {
-	case style < 4 && p.Nodes == 3 && p.Secondary == 0:
+	case style < 5 && p.Nodes == 3 && p.Secondary == 0:
 		p.drawStorm(r)
 	case style < 8:
 		p.drawFaults(r)
@@ -124,22 +124,29 @@ func (p *Plan) drawFaults(r *rand.Rand) {
 	}
 }
 
-// drawStorm schedules many short rounds, each with a chain of overlapping faults. Elections are quick
-// and the workloads light, so a storm tries far more orders of events than other plans do. It enables
-// one kind of fault from each layer, so that every run combines the layers.
+// drawStorm schedules many short rounds. Each has a fault in every layer, in random order, and most of
+// them overlap. Elections are quick and the workloads light, so a storm tries far more combinations
+// than other plans do.
 func (p *Plan) drawStorm(r *rand.Rand) {
 	p.Rounds, p.Shards, p.Features.Documents = stormRounds, min(p.Shards, pick(r, 1, 1, 2)), false
-	p.Directives = append(p.Directives, "--cluster-node-timeout", "1000")
-	var enabled []string
-	for _, layer := range []layer{network, disk, software, operator} {
-		enabled = append(enabled, pick(r, p.kindsFor(func(k kind) bool { return k.layer == layer })...))
+	p.Directives = append(p.Directives, "--cluster-node-timeout", "1000") // The last value counts.
+	// Unless all limits keep their production values, lower most. A round writes too little to reach the others.
+	for lowered := len(p.Knobs) > 0; lowered && len(p.Knobs) < len(knob.Ranges)*3/4; {
+		p.Knobs = knob.Draw(r.IntN)
 	}
+	in := func(l layer) []string { return p.kindsFor(func(k kind) bool { return k.layer == l }) }
+	actions := []string{pick(r, in(operator)...)}
 	for round := range p.Rounds {
+		layers := [][]string{in(network), in(disk), in(software), actions}
+		layers = append(layers, pick(r, layers...))[:3+r.IntN(3)]
 		at := time.Duration(0)
-		for range 3 + r.IntN(4) {
-			f := drawFault(r, enabled)
-			f.Round, f.At, f.For = round, at, between(r, time.Second/2, 4*time.Second)
-			p.Faults, at = append(p.Faults, f), at+between(r, 0, f.For+time.Second/4)
+		for _, i := range r.Perm(len(layers)) {
+			f := drawFault(r, layers[i])
+			if at == 0 { // There is no earlier victim.
+				f.Target = pick(r, anyNode, aPrimary, aPrimary, aPrimary)
+			}
+			f.Round, f.At, f.For = round, at, between(r, time.Second/2, 5*time.Second)
+			p.Faults, at = append(p.Faults, f), at+between(r, time.Millisecond, 2*time.Second)
 		}
 	}
 }

@@ -133,24 +133,27 @@ func (w *world) test() {
 // digests, it also compares the data of the replicas.
 func (w *world) awaitConvergence(digests bool) bool {
 	for _, region := range w.regions() {
-		err := await(convergenceBound, func() error { return w.converged(region, false) })
-		if err == nil && digests {
-			err = await(w.repairBound(), func() error { time.Sleep(time.Second); return w.converged(region, true) })
+		check := func(limit time.Duration, try func() error) bool {
+			err := await(limit, try)
+			if err == nil {
+				return true
+			}
+			f := &mixed.Finding{Kind: "healthy nodes do not converge", Subject: fmt.Sprint("region ", region),
+				Detail: err.Error(), Context: commonestStack()}
+			if !w.plan.healthy() {
+				f.Context = "after faults, " + f.Context
+			}
+			w.report(f)
+			return f.Known() != "" // After a known fault, the other checks must still pass.
+		}
+		ok := check(convergenceBound, func() error { return w.converged(region, false) })
+		if ok && digests {
+			ok = check(w.repairBound(), func() error { time.Sleep(time.Second); return w.converged(region, true) })
 		}
 		for _, m := range w.members(region) {
-			if err == nil {
-				err = await(progressBound, func() error { return w.write(m) })
-			}
+			ok = ok && check(progressBound, func() error { return w.write(m) })
 		}
-		if err == nil {
-			continue
-		}
-		f := &mixed.Finding{Kind: "healthy nodes do not converge", Subject: fmt.Sprint("region ", region),
-			Detail: err.Error(), Context: commonestStack()}
-		if !w.plan.healthy() {
-			f.Context = "after faults, " + f.Context
-		}
-		if w.report(f); f.Known() == "" { // After a known fault, the data must still be right.
+		if !ok {
 			return false
 		}
 	}

@@ -138,9 +138,12 @@ func (w *world) add(region int) *machine {
 func (w *world) directives(region, i int) []string {
 	p, databases := w.plan, strconv.Itoa(mixed.Databases(programs))
 	args := []string{"--port", "6379", "--quorate-metrics-port", "0", "--protected-mode", "no", "--save", "",
-		"--masterauth", "secret of the nodes", "--databases", databases, "--quorate-compare-every", "20"}
+		"--databases", databases, "--quorate-compare-every", "20"}
 	if region == oracleRegion {
 		return args
+	}
+	if p.Rounds == 1 { // Deriving the key at each of a storm's restarts would be slow.
+		args = append(args, "--masterauth", "secret of the nodes")
 	}
 	args = slices.Concat(args, p.Directives, []string{"--quorate-initial-groups", strconv.Itoa(p.Shards)})
 	if size := w.size(region); size > 1 && (!p.Cluster || i < size) {

@@ -94,7 +94,8 @@ func (h *History) replay(oracle *Server, events []event, data map[string]string)
 			got, want = u.result(withErrorCodes(e.replies[last])), u.result(withErrorCodes(expected[last]))
 		}
 		// Whether ONCE has kept a reply depends on its length, which may depend on time or chance.
-		if got != want && errorCode(e.replies[last]) != "ONCEDONE" && errorCode(expected[last]) != "ONCEDONE" {
+		dropped := errorCode(e.replies[last]) == "ONCEDONE" || errorCode(expected[last]) == "ONCEDONE"
+		if got != want && (!dropped || !u.has("?")) {
 			certain := !guessed && !slices.ContainsFunc(h.events, func(e event) bool { return e.outcome == unknown })
 			return &Finding{Kind: "wrong reply", Subject: u.String(), Detail: difference(got, want), certain: certain}, nil
 		}

@@ -67,7 +67,7 @@ func (c *counters) write(ctx context.Context, s *Server, node int, pause time.Du
 		u := c.access(r, "INCR")
 		least := c.expect(1)
 		replies, err := exchange(conn, u.commands())
-		if s.failed("the counters", replies, err, c.found); err != nil {
+		if s.failed("a write of the counters", replies, err, c.found); err != nil {
 			return nil
 		}
 		if last := replies[len(replies)-1]; last.IsAggregate() && !refusedInScript(last) {
@@ -93,7 +93,7 @@ func (c *counters) read(ctx context.Context, s *Server, node int, pause time.Dur
 		}
 		least := c.expect(0)
 		replies, err := exchange(conn, u.commands())
-		if s.failed("the counters", replies, err, c.found); err != nil {
+		if s.failed("a read of the counters", replies, err, c.found); err != nil {
 			return nil
 		}
 		if last := replies[len(replies)-1]; last.IsAggregate() && (!s.Secondary || s.Healthy) {
@@ -115,6 +115,8 @@ func (c *counters) expect(writes int64) (least int64) {
 // back the parts of transactions that keep overlapping.
 const heldTogether = 4 * time.Second
 
+const staleRead = "stale read or lost write"
+
 // observe checks the values in a reply. If binds is set, the read is linearizable.
 func (c *counters) observe(u unit, reply wire.Reply, least int64, binds bool) {
 	c.mu.Lock()
@@ -133,7 +135,7 @@ func (c *counters) observe(u unit, reply wire.Reply, least int64, binds bool) {
 	case low != high:
 		c.report("part of a transaction is visible", u, "the counters are %v", values)
 	case low < least && binds:
-		c.report("stale read or lost write", u, "the counters are %d, but had reached %d", low, least)
+		c.report(staleRead, u, "the counters are %d, but had reached %d", low, least)
 	case high > c.possible:
 		c.report("a write took effect twice or after its refusal", u, "the counters are %d after %d writes", high, c.possible)
 	case binds:
@@ -145,7 +147,7 @@ func (c *counters) observe(u unit, reply wire.Reply, least int64, binds bool) {
 
 func (c *counters) report(kind string, u unit, format string, args ...any) {
 	f := &Finding{Kind: kind, Subject: strings.ReplaceAll(u.String(), "counter", ""), Detail: fmt.Sprintf(format, args...)}
-	if c.features.SizeInCounters && !c.idle {
+	if c.features.SizeInCounters && (!c.idle || kind != staleRead) { // A write may remain partly applied.
 		f.Context = "some writes have DBSIZE between their increments\n"
 	}
 	c.found(f)

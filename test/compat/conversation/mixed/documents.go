@@ -24,7 +24,7 @@ type documents struct {
 	mu        sync.Mutex
 	least     versions // The highest that a client has seen.
 	possible  versions // The number of writes that were sent.
-	listeners []*listener
+	finishers []func() // Of the listeners that are still connected.
 }
 
 // documentKeys has two documents for each shard.
@@ -227,7 +227,7 @@ func (d *documents) finish(s *Server) {
 		d.queryOnce(s, c, query)
 	}
 	(&captureReader{documents: d, id: "0"}).read(s)
-	for _, l := range d.listeners {
-		l.finish()
+	for _, finish := range d.finishers {
+		finish()
 	}
 }

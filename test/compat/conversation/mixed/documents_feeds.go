@@ -98,7 +98,7 @@ func (d *documents) listen(ctx context.Context, s *Server, node int, pause time.
 		}
 		if err == nil {
 			d.mu.Lock()
-			d.listeners = append(d.listeners, l)
+			d.finishers = append(d.finishers, l.finish)
 			d.mu.Unlock()
 			return
 		}

@@ -50,7 +50,7 @@ var knownFaults = []knownFault{
 	{name: "a primary keeps a waiter if the request that ends the wait is lost",
 		kind: "healthy nodes do not converge", detail: `clients are still waiting`, context: `^after faults`},
 	{name: "a read with undeclared keys replies WANTS in cluster mode",
-		kind: "wrong reply", subject: `^(\w+_RO <run-undeclared>|SORT_RO )`, detail: `got "-WANTS `},
+		kind: "wrong reply|unexpected error", subject: `^(\w+_RO <run-undeclared>|SORT_RO |a read of the counters)`, detail: `(^|got "-)WANTS `},
 	{name: "PFCOUNT fails in a cross-shard transaction",
 		kind: "wrong reply", subject: `^MULTI; .*PFCOUNT`, detail: `got ".*-READONLY`},
 	{name: "a script runs again if it returns one of the server's error texts",
