@@ -74,6 +74,8 @@ func (w *world) converged(region int, digests bool) (waiting error) {
 		switch {
 		case n == nil:
 			return fmt.Errorf("%s is not running", m.name)
+		case newest == nil:
+			return errors.New("the nodes have not met")
 		case n.Map().Epoch != newest.Epoch:
 			return fmt.Errorf("%s has slot map %d instead of %d", m.name, n.Map().Epoch, newest.Epoch)
 		case slices.ContainsFunc(newest.NodeIDs(), func(id string) bool { return newest.Nodes[id].Leaving }):

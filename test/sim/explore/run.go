@@ -148,7 +148,12 @@ func (w *world) awaitConvergence(digests bool) bool {
 		}
 		ok := check(convergenceBound, func() error { return w.converged(region, false) })
 		if ok && digests {
-			ok = check(w.repairBound(), func() error { time.Sleep(time.Second); return w.converged(region, true) })
+			ok = check(w.repairBound(), func() error {
+				time.Sleep(time.Second) // Digests are expensive.
+				// The comparisons of the servers add entries, which must not hide a lasting difference.
+				_ = await(time.Second, func() error { return w.converged(region, false) })
+				return w.converged(region, true)
+			})
 		}
 		for _, m := range w.members(region) {
 			ok = ok && check(progressBound, func() error { return w.write(m) })

@@ -32,8 +32,9 @@ const replyTimeout = 40 * time.Second
 // world is the machines of one run. It is safe for concurrent use.
 type world struct {
 	*site
-	stirs    chan struct{} // Starts a program, because a fault is about to begin or end.
-	machines []*machine    // Guarded by mu.
+	stirs    chan struct{}                // Starts a program, because a fault is about to begin or end.
+	machines []*machine                   // Guarded by mu.
+	maps     [oracleRegion + 1]*slots.Map // By region. Guarded by mu.
 }
 
 // site is what the machines of a run share.
@@ -88,14 +89,21 @@ func (w *world) in(regions ...int) []*machine {
 	return slices.DeleteFunc(slices.Clone(w.machines), func(m *machine) bool { return !slices.Contains(regions, m.region) })
 }
 
-// newestMap returns the slot map with the highest epoch in a region, or nil if no node is running.
-func (w *world) newestMap(region int) (newest *slots.Map) {
-	for _, m := range w.in(region) {
-		if n := m.node(); n != nil && (newest == nil || n.Map().Epoch > newest.Epoch) {
-			newest = n.Map()
+// newestMap returns the slot map with the highest epoch that a region has had, or nil. It ignores a
+// new node that has not met the others.
+func (w *world) newestMap(region int) *slots.Map {
+	machines := w.in(region)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, m := range machines {
+		if n := m.node(); n != nil {
+			known, its := w.maps[region], n.Map()
+			if (w.size(region) == 1 || len(its.Nodes) > 1) && (known == nil || its.Epoch > known.Epoch) {
+				w.maps[region] = its
+			}
 		}
 	}
-	return newest
+	return w.maps[region]
 }
 
 // members returns the machines of a region, without one that has been removed.
