@@ -139,13 +139,15 @@ func (p *Plan) drawStorm(r *rand.Rand) {
 	for round := range p.Rounds {
 		layers := [][]string{in(network), in(disk), in(software), actions}
 		layers = append(layers, pick(r, layers...))[:3+r.IntN(3)]
-		at := time.Duration(0)
+		at, rolling, length := time.Duration(0), r.IntN(3) > 0, between(r, 2*time.Second, 5*time.Second)
 		for _, i := range r.Perm(len(layers)) {
 			f := drawFault(r, layers[i])
 			if at == 0 { // There is no earlier victim.
 				f.Target = pick(r, anyNode, aPrimary, aPrimary, aPrimary)
 			}
-			f.Round, f.At, f.For = round, at, between(r, time.Second/2, 5*time.Second)
+			if f.Round, f.At, f.For = round, at, length; !rolling { // Rolling faults end in the order in which they began.
+				f.For = between(r, time.Second/2, 5*time.Second)
+			}
 			p.Faults, at = append(p.Faults, f), at+between(r, time.Millisecond, 2*time.Second)
 		}
 	}
