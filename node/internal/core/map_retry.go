@@ -78,8 +78,9 @@ func (w MapWriter) NewestHas(ctx context.Context, made func(*slots.Map) bool) bo
 	for {
 		version, known := w.NewestVersion(ctx)
 		end := Elapsed(attemptAgain)
-		if w.WaitUntil(ctx, func() bool { return made(w.Map()) || known && w.Map().Version >= version || !known && end() }); known || ctx.Err() != nil || w.Stopping() {
-			return made(w.Map())
+		w.WaitUntil(ctx, func() bool { return made(w.Map()) || known && w.Map().Version >= version || !known && end() })
+		if has := made(w.Map()); has || known || ctx.Err() != nil || w.Stopping() {
+			return has
 		}
 	}
 }
