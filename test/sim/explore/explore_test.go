@@ -181,7 +181,7 @@ func keepLogs(t *testing.T, from, to string, output []byte) {
 
 func runChild(t *testing.T, dir string) {
 	debug.SetGCPercent(400)
-	go limitMemory() // It ends with the process.
+	go limitResources() // It ends with the process.
 	var p Plan
 	must(readJSON(filepath.Join(dir, "plan.json"), &p))
 	synctest.Test(t, func(*testing.T) {
@@ -192,12 +192,16 @@ func runChild(t *testing.T, dir string) {
 	})
 }
 
-// limitMemory ends a run whose memory grows without bound, while its stacks can still be printed.
-func limitMemory() {
+// limitResources ends a run whose search has ended, or whose memory grows without bound.
+func limitResources() {
 	const limit = 5 << 30
+	parent := os.Getppid()
 	debug.SetMemoryLimit(limit / 2)
 	heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
 	for range time.Tick(200 * time.Millisecond) {
+		if os.Getppid() != parent {
+			os.Exit(1)
+		}
 		if metrics.Read(heap); heap[0].Value.Uint64() > limit {
 			debug.SetTraceback("all")
 			panic("the heap exceeds 5 GiB")
