@@ -62,7 +62,12 @@ func firstSeed(t *testing.T) uint64 {
 // sameLimits is the number of consecutive seeds that run with the same limits, on the same servers.
 const sameLimits = 100
 
-func knobsOf(seed uint64) []string { return knob.Draw(rand.New(rand.NewPCG(seed/sameLimits, 0)).IntN) }
+// overflows matches the limits beyond which a node invalidates all keys, which Valkey never does.
+var overflows = regexp.MustCompile(`^(unsent-changes|recent-changes|notification)=`)
+
+func knobsOf(seed uint64) []string {
+	return slices.DeleteFunc(knob.Draw(rand.New(rand.NewPCG(seed/sameLimits, 0)).IntN), overflows.MatchString)
+}
 
 // runPrograms compares the programs of consecutive seeds, on servers that it gets from start.
 func runPrograms(t *testing.T, first uint64, oracle *server, start func(t *testing.T, knobs []string) *server) {
