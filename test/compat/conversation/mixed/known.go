@@ -59,6 +59,8 @@ var knownFaults = []knownFault{
 		kind: "wrong reply", subject: `^ONCE .*\$other`, detail: `got "-ERR ONCE needs keys of one shard`},
 	{name: "a primary that can send heartbeats but no entries is not replaced",
 		kind: "a healthy majority makes no progress", subject: "^stall on large messages$", context: "is still the primary"},
+	{name: "a secondary region keeps sending writes to a node that loses large messages",
+		kind: "a healthy majority makes no progress", subject: "^stall on large messages$", detail: `at 127\.0\.2\.\d+: SET replied -UNCERTAIN`},
 	{name: "a transfer on a slow link starts again before it can finish",
 		kind: "a healthy majority makes no progress", subject: "^low bandwidth$", context: "is still the primary"},
 }
