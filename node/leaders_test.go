@@ -30,6 +30,9 @@ func TestPlainLeaderServes(t *testing.T) {
 				}
 				runtime.Gosched()
 			}
+			if from.Forwarder.Group().Here() != nil { // On a busy machine, it may have won the election.
+				_ = from.Leadership.RequestTransfer(t.Context(), "") // The next attempt repeats it.
+			}
 			return false
 		})
 	}

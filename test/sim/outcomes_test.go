@@ -97,7 +97,10 @@ func TestPopOfUnknownOutcome(t *testing.T) {
 		if reply, _, err := do(leader, "RENAME", "{"+key+"}", key); err != nil || reply != "+OK\r\n" {
 			t.Fatalf("%q, %v", reply, err)
 		}
-		c.unheard() // the pop is on its way to the others
+		// On this virtual clock, the pop is sent within a round trip, which a new commit index may take
+		// first. No follower can acknowledge it before a round trip and a sync have passed.
+		time.Sleep(syncTime)
+		c.unheard()
 		c.wait("the client gets an error", time.Minute, woken.Load)
 		left := ""
 		c.wait("another leader answers", time.Minute, func() bool { left = c.anywhere("LLEN", key); return left != "" })
