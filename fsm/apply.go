@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -74,7 +75,7 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 					u.Deferred = len(u.Ops) - i
 					break
 				}
-				if i > 0 && i%warmSteps == 0 {
+				if i > 0 && i%knob.ParsedOps.Of(warmSteps) == 0 {
 					m.warmOps(u.Ops[i:])
 				}
 				from := len(u.Reply.Buf)
@@ -97,7 +98,7 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 		nobody.Heard = m.foreign.refused
 	}
 	for {
-		ops, err := m.steps.next(warmSteps)
+		ops, err := m.steps.next(knob.ParsedOps.Of(warmSteps))
 		if err != nil {
 			return fmt.Errorf("entry %d: %w", index, err)
 		}

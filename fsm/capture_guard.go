@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/catalog"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/security"
 )
@@ -83,7 +84,7 @@ func (c *frame) mayReadCapture(def *catalog.Capture) bool {
 // and otherwise "".
 func (c Captures) backlogRefusal(ops []Op) string {
 	for _, sc := range c.all {
-		if sc.outbox.Bytes() > MaxBacklog && c.writesTo(sc, ops) && !planted.On(planted.BacklogUnbounded) {
+		if sc.outbox.Bytes() > knob.CaptureBacklog.Of(MaxBacklog) && c.writesTo(sc, ops) && !planted.On(planted.BacklogUnbounded) {
 			c.m.Stats.CaptureRejections.Add(1)
 			return fmt.Sprintf("TRYAGAIN the backlog of capture %.80q is full, nothing was executed: "+
 				"check CHANGES LIST, and restore the unavailable shard or drop the capture", sc.Name)
@@ -95,7 +96,7 @@ func (c Captures) backlogRefusal(ops []Op) string {
 // congested reports whether backlogRefusal can refuse anything.
 func (c *captureState) congested() bool {
 	for _, sc := range c.all {
-		if sc.outbox.Bytes() > MaxBacklog {
+		if sc.outbox.Bytes() > knob.CaptureBacklog.Of(MaxBacklog) {
 			return true
 		}
 	}

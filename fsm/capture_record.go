@@ -52,7 +52,7 @@ type capturedStep struct {
 }
 
 func (s *capturedStep) find(db int, key []byte) *changedKey {
-	if len(s.keys) < manyKeys {
+	if len(s.keys) < knob.ManyKeys.Of(manyKeys) {
 		for i := range s.keys {
 			if k := &s.keys[i]; k.db == db && bytes.Equal(k.key, key) {
 				return k
@@ -74,7 +74,7 @@ func (s *capturedStep) find(db int, key []byte) *changedKey {
 
 // clear forgets the changes, after they were recorded or rolled back.
 func (s *capturedStep) clear() {
-	if s.index != nil || cap(s.names)+cap(s.encoded) > keepFeed {
+	if s.index != nil || cap(s.names)+cap(s.encoded) > knob.KeptBuffer.Of(keepFeed) {
 		*s = capturedStep{}
 	}
 	clear(s.keys)

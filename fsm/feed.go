@@ -8,6 +8,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/internal/knob"
 )
 
 // feed collects the effects of applied entries, as the commands that a Redis replica would receive.
@@ -89,7 +90,7 @@ func (m *Machine) TakeEffects() (e Effects) {
 			}
 		}
 		f.out, f.moved, f.whole, f.required = f.out[:0], false, false, nil
-		if cap(f.out) > keepFeed {
+		if cap(f.out) > knob.KeptBuffer.Of(keepFeed) {
 			f.out = nil
 		}
 	}
@@ -150,7 +151,7 @@ func (f *feed) end() {
 		f.out = append(f.out, "*1\r\n$4\r\nEXEC\r\n"...)
 	}
 	f.step, f.effects = f.step[:0], 0
-	if cap(f.step) > keepFeed {
+	if cap(f.step) > knob.KeptBuffer.Of(keepFeed) {
 		f.step, f.args = nil, nil
 	}
 }

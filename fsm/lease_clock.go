@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/internal/lease"
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 )
@@ -105,7 +106,7 @@ func (l Leases) endEntry() {
 		}
 	}
 	l.arrived, l.reviewAll = nil, false
-	for deleted := 0; deleted < expiredPerEntry && l.clock.origin != 0; {
+	for deleted := 0; deleted < knob.ExpirePerEntry.Of(expiredPerEntry) && l.clock.origin != 0; {
 		r := l.index.Next()
 		if r == nil || !l.due(r) {
 			return

@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -222,7 +223,7 @@ func appendBorrowed(dst []byte, op *Op, db int, now int64, applied uint64) ([]by
 			add(lo.Keys[j].op())
 		}
 	}
-	const perLine = 100 // an annotation line is limited
+	perLine := knob.AnnotationItems.Of(100) // an annotation line is limited
 	for at := 0; at < len(b.slots); at += perLine {
 		line := lendingOp(homeCommand)
 		for _, s := range b.slots[at:min(at+perLine, len(b.slots))] {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 )
 
@@ -78,7 +79,7 @@ func (n *neededKeys) add(db int, key []byte, use Use) {
 
 // find returns the place of a key, or -1.
 func (n *neededKeys) find(db int, key []byte) int {
-	if len(n.keys) < manyKeys {
+	if len(n.keys) < knob.ManyKeys.Of(manyKeys) {
 		for i := range n.keys {
 			if n.keys[i].DB == db && bytes.Equal(n.keys[i].Key, key) {
 				return i

@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/panics"
 )
 
@@ -104,7 +105,7 @@ func (u *Unit) gatherSteps(rlock sync.Locker) {
 	for next, n := 0, s.value.Len(); next < n; {
 		rlock.Lock()
 		locked = true
-		for i := 0; i < gathered && next < n; i++ {
+		for i := 0; i < knob.ReadSteps.Of(gathered) && next < n; i++ {
 			next = s.Gather(next)
 		}
 		locked = false

@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -216,7 +217,7 @@ func (r Region) makePieces() {
 		}
 	}
 	m.region.recent.Add(m.index, m.now, made)
-	if *e = (slotEffects{all: e.all[:0], text: e.text[:0]}); cap(e.text) > keepFeed || cap(e.all) > hashslot.Count {
+	if *e = (slotEffects{all: e.all[:0], text: e.text[:0]}); cap(e.text) > knob.KeptBuffer.Of(keepFeed) || cap(e.all) > hashslot.Count {
 		*e = slotEffects{}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/script"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/security"
@@ -61,7 +62,7 @@ const keepScriptReply = 4 << 10
 func (h *scriptHost) free() {
 	hosts := &h.read.m.Scripting.hosts
 	*h = scriptHost{reply: resp.Writer{Buf: h.reply.Buf[:0], Room: h.reply.Room}}
-	if cap(h.reply.Buf) > keepScriptReply {
+	if cap(h.reply.Buf) > knob.KeptBuffer.Of(keepScriptReply) {
 		h.reply.Buf = nil
 	}
 	for i := range hosts {

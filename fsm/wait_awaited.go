@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
 )
@@ -31,7 +32,7 @@ func hashKey(db int, key []byte) KeyHash { return KeyHash(xxhash.Sum64(key)) + K
 
 // Awaited returns the operations that put hashes into an entry.
 func Awaited(hashes []KeyHash) (ops []Op) {
-	const perLine = 100 // The length of an annotation is limited.
+	perLine := knob.AnnotationItems.Of(100) // The length of an annotation is limited.
 	for line := range slices.Chunk(hashes, perLine) {
 		op := Op{Cmd: awaitedCommand, Slot: -1, Args: [][]byte{[]byte("#awaited")}}
 		for _, h := range line {

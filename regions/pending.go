@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/regions/roster"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -64,7 +65,7 @@ func (p *pendingWrites) addWriter(client int64) {
 	if p.writers == nil {
 		p.writers = map[int64]struct{}{}
 	}
-	if len(p.writers) < mostWriters {
+	if len(p.writers) < knob.RegionWriters.Of(mostWriters) {
 		p.writers[client] = struct{}{}
 	}
 }
@@ -109,7 +110,7 @@ func (p *pendingWrites) neededBy(op *fsm.Op, client int64, toleratesStale bool) 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_, wrote := p.writers[client]
-	if wrote = wrote || len(p.writers) >= mostWriters; toleratesStale && !wrote {
+	if wrote = wrote || len(p.writers) >= knob.RegionWriters.Of(mostWriters); toleratesStale && !wrote {
 		return need, until
 	}
 	need.slots = map[uint16]stamp.Vector{}

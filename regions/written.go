@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/knob"
 )
 
 // The region that executes another region's batch must report every slot that the batch may have
@@ -52,11 +53,11 @@ func (w *writtenKeys) add(op *fsm.Op) {
 		return
 	}
 	reach := op.Uses(func(db int, key []byte, use fsm.Use) {
-		if use.Writes && db < fsm.MostDatabases && len(w.keys) <= mostWrittenKeys {
+		if use.Writes && db < fsm.MostDatabases && len(w.keys) <= knob.WrittenKeys.Of(mostWrittenKeys) {
 			w.keys = append(w.keys, namedKey{db, slices.Clone(key)})
 		}
 	})
-	w.allSlots = w.allSlots || reach == fsm.ChangesAll || len(w.keys) > mostWrittenKeys
+	w.allSlots = w.allSlots || reach == fsm.ChangesAll || len(w.keys) > knob.WrittenKeys.Of(mostWrittenKeys)
 	w.functions = w.functions || op.Stewarded()
 }
 

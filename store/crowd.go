@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/ticks"
 )
 
@@ -21,7 +22,7 @@ const (
 // crowdPause returns the pause between two heartbeats to a learner, 0 if the group is no crowd.
 func (r *Replica) crowdPause() time.Duration {
 	n := len(r.members())
-	if n < crowd {
+	if n < knob.Crowd.Of(crowd) {
 		return 0
 	}
 	limit := r.silenceLimit()

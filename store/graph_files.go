@@ -53,7 +53,7 @@ func (f *graphFiles) load(g *graph) {
 // have changed, and saving takes at most 5% of the time.
 func (g *graph) saveDue(closing bool) bool {
 	unsaved := g.Changes() - g.saved
-	return g.Len() >= smallestSaved && unsaved > 0 &&
+	return g.Len() >= knob.SavedVectors.Of(smallestSaved) && unsaved > 0 &&
 		(closing || unsaved >= uint64(g.Len()/100) && !time.Now().Before(g.nextSave))
 }
 

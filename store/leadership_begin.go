@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/retry"
 )
 
@@ -47,7 +48,7 @@ func (r *Replica) caughtUpInTerm(ctx context.Context, term uint64) bool {
 func (r *Replica) appliedBefore(index uint64) bool {
 	var l raft.Log
 	for i := index - 1; r.begin.applied.Load() < i; i-- {
-		if index-i > fewEntries || r.logs.GetLog(i, &l) != nil || l.Type == raft.LogCommand {
+		if index-i > uint64(knob.FewEntries.Of(fewEntries)) || r.logs.GetLog(i, &l) != nil || l.Type == raft.LogCommand {
 			return false
 		}
 	}

@@ -436,8 +436,8 @@ func (l *Participant) applied(m *fsm.Machine) {
 		return
 	}
 	l.debtMu.Lock()
-	if len(l.marks) == mostMarks {
-		l.marks = slices.Delete(l.marks, 0, mostMarks/2)
+	if len(l.marks) == knob.LockMarks.Of(mostMarks) {
+		l.marks = slices.Delete(l.marks, 0, len(l.marks)/2)
 	}
 	l.marks = append(l.marks, mark{m.Index(), time.Now()})
 	l.debtMu.Unlock()

@@ -4,6 +4,8 @@ import (
 	"sync"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/internal/knob"
 )
 
 // logCache keeps the newest entries of a log store in memory, bounded by count
@@ -64,7 +66,7 @@ func (c *logCache) StoreLogs(logs []*raft.Log) error {
 		c.bytes += len(l.Data)
 	}
 	drop := 0
-	for len(c.logs)-drop > 1 && (c.bytes > c.maxBytes || len(c.logs)-drop > maxCachedLogs) {
+	for len(c.logs)-drop > 1 && (c.bytes > c.maxBytes || len(c.logs)-drop > knob.CachedEntries.Of(maxCachedLogs)) {
 		c.bytes -= len(c.logs[drop].Data)
 		c.logs[drop] = nil
 		drop++

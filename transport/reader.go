@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/nonblock"
 	"github.com/quorate/quorate/internal/scratch"
 )
@@ -53,12 +54,21 @@ type input struct {
 	largeSeen *atomic.Bool // set when a request needs a share
 }
 
+// scaled returns one of the sizes of an input buffer. Tests lower all of them together, which keeps
+// their order.
+func scaled(size int) int {
+	if largest := knob.InputBuffer.Of(keepInput); largest < keepInput {
+		return largest * size / (size + usualInput)
+	}
+	return size
+}
+
 // fill reads once, and without wait only what is there: maybe nothing. limit is for
 // this buffer, totalLimit (0: none) for those of all connections. Arguments handed out
 // before are no longer valid.
 func (in *input) fill(conn net.Conn, wait bool, limit, totalLimit int64) (n int, err error) {
 	in.compact()
-	if len(in.buf) == cap(in.buf) || in.full && cap(in.buf) < usualInput {
+	if len(in.buf) == cap(in.buf) || in.full && cap(in.buf) < scaled(usualInput) {
 		if int64(len(in.buf)) >= limit {
 			return 0, errInputLimit
 		}
@@ -75,7 +85,7 @@ func (in *input) fill(conn net.Conn, wait bool, limit, totalLimit int64) (n int,
 	}
 	in.buf = in.buf[:len(in.buf)+n]
 	in.full = len(in.buf) == cap(in.buf)
-	in.much = in.full || n >= muchInput
+	in.much = in.full || n >= scaled(muchInput)
 	return n, err
 }
 
@@ -94,8 +104,8 @@ func (in *input) read(conn net.Conn, dst []byte, wait bool) (int, error) {
 // if that is less. If the client has recently sent an argument of a similar size, the buffer grows
 // to that size in one step.
 func (in *input) grow(limit, totalLimit int64) error {
-	size := max(int64(2*cap(in.buf)), smallInput)
-	if want := in.frame.wants(); size > keepInput && want > int64(len(in.buf)) {
+	size := max(int64(2*cap(in.buf)), int64(scaled(smallInput)))
+	if want := in.frame.wants(); size > int64(scaled(keepInput)) && want > int64(len(in.buf)) {
 		size = min(size, want)
 	}
 	if want := in.frame.wants(); want > size && want <= int64(min(2*in.proven, scratch.MaxPooled)) {
@@ -126,7 +136,7 @@ func (in *input) resize(size int) {
 	}
 	in.total.Add(int64(size - cap(in.buf)))
 	arrived, old := in.buf, in.pooled
-	if size >= usualInput && size <= scratch.MaxPooled {
+	if size >= scaled(usualInput) && size <= scratch.MaxPooled {
 		in.pooled = scratch.Get(size)
 		in.buf = append(in.pooled[:0:size], arrived...)
 	} else {
@@ -142,13 +152,13 @@ func (in *input) compact() {
 		in.buf = in.buf[:copy(in.buf, in.buf[in.start:])]
 		in.start = 0
 	}
-	if cap(in.args) > keepArgs {
+	if cap(in.args) > knob.KeptArguments.Of(keepArgs) {
 		in.args = nil
 	}
 	in.args = in.args[:0]
-	if cap(in.buf) > keepInput && len(in.buf) <= smallInput && in.frame.wants() <= smallInput {
+	if cap(in.buf) > scaled(keepInput) && len(in.buf) <= scaled(smallInput) && in.frame.wants() <= int64(scaled(smallInput)) {
 		in.proven = min(cap(in.buf), scratch.MaxPooled)
-		in.resize(usualInput)
+		in.resize(scaled(usualInput))
 	}
 }
 

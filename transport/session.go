@@ -283,7 +283,7 @@ func (s *Session) round() bool {
 	s.pushes.precede(&s.out)
 	s.sendAway()
 	s.admitted.forget()
-	left := runOn
+	left := knob.RunOn.Of(runOn)
 	lim := frameLimits{maxBulk: s.srv.opts.Limits.ProtoMaxBulkLen.Load(), unauth: s.auth.mustAuth()}
 	for !s.ending {
 		args, more, problem := s.in.next(lim)

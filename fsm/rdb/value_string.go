@@ -50,7 +50,7 @@ func (d *Decoder) stringValue() (keyspace.Value, error) {
 		return keyspace.NewInt(t.n), nil
 	}
 	b := t.b
-	if d.borrowed = d.Borrow && len(b) <= slab.Max; !d.borrowed && cap(b) <= sourceBuffer {
+	if d.borrowed = d.Borrow && len(b) <= slab.Largest(); !d.borrowed && cap(b) <= sourceBuffer {
 		b = bytes.Clone(b) // else it has memory of its own: see Decoder.text
 	}
 	switch {

@@ -10,6 +10,7 @@ package knob
 
 import (
 	"fmt"
+	"math/bits"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,6 +40,14 @@ const (
 	LargeAllocation
 	FrozenValue
 	OnceReply
+	InputBuffer
+	KeptBuffer
+	KeptArguments
+	RunOn
+	ManyKeys
+	ParsedOps
+	ReadSteps
+	AnnotationItems
 
 	EntryBytes
 	EntriesInFlight
@@ -61,6 +70,11 @@ const (
 	SaveGraphs
 	ServePerEntry
 	AwaitedKeys
+	FewEntries
+	CachedEntries
+	Crowd
+	LockMarks
+	SavedVectors
 
 	AppendBatch
 	LargeRequest
@@ -80,6 +94,13 @@ const (
 	SlowCall
 	DryRunBytes
 	ScriptBatch
+	WaitingRequests
+	BeatsPerFrame
+	InlineBytes
+	ForwardedBatches
+	KnownScripts
+	KeyPatterns
+	ProbeEvery
 
 	TransferPiece
 	LargeValue
@@ -106,6 +127,13 @@ const (
 	ReviewWaiters
 	TogetherKeys
 	MigrationKeys
+	CopyRounds
+	Recoveries
+	TogetherMembers
+	ExportPart
+	CaptureBacklog
+	WrittenKeys
+	RegionWriters
 
 	count
 )
@@ -127,12 +155,20 @@ var Ranges = [count]Range{
 	InputChunk:      {"input-chunk", 16, 1024},
 	LargeReplies:    {"large-replies", 256, 8192},
 	Unmetered:       {"unmetered", 16, 1024},
-	LargeString:     {"large-string", 2049, 2304}, // It must exceed slab.Max.
+	LargeString:     {"large-string", 65, 256}, // See slab.Largest.
 	KeptOutput:      {"kept-output", 64, 2048},
 	CopiedPushes:    {"copied-pushes", 64, 2048},
 	LargeAllocation: {"large-allocation", 64, 4096},
 	FrozenValue:     {"frozen-value", 32, 1024},
 	OnceReply:       {"once-reply", 16, 1024},
+	InputBuffer:     {"input-buffer", 128, 4096},
+	KeptBuffer:      {"kept-buffer", 32, 2048},
+	KeptArguments:   {"kept-arguments", 2, 64},
+	RunOn:           {"run-on", 16, 1024},
+	ManyKeys:        {"many-keys", 1, 4},
+	ParsedOps:       {"parsed-ops", 1, 4},
+	ReadSteps:       {"read-steps", 1, 4},
+	AnnotationItems: {"annotation-items", 1, 3},
 
 	EntryBytes:        {"entry-bytes", 64, 4096},
 	EntriesInFlight:   {"entries-in-flight", 1, 8},
@@ -155,25 +191,37 @@ var Ranges = [count]Range{
 	SaveGraphs:        {"save-graphs", 100, 4000},
 	ServePerEntry:     {"serve-per-entry", 1, 4},
 	AwaitedKeys:       {"awaited-keys", 1, 4},
+	FewEntries:        {"few-entries", 1, 4},
+	CachedEntries:     {"cached-entries", 1, 16},
+	Crowd:             {"crowd", 3, 4},
+	LockMarks:         {"lock-marks", 2, 16},
+	SavedVectors:      {"saved-vectors", 1, 8},
 
-	AppendBatch:    {"append-batch", 64, 4096},
-	LargeRequest:   {"large-request", 256, 8192},
-	BulkFrame:      {"bulk-frame", 128, 2048},
-	DirectBytes:    {"direct-bytes", 32, 1024},
-	SnapshotChunk:  {"snapshot-chunk", 128, 8192},
-	ReplyPiece:     {"reply-piece", 32, 2048},
-	FreeTurns:      {"free-turns", 1, 3},
-	DeliveryBatch:  {"delivery-batch", 32, 1024},
-	SocketPiece:    {"socket-piece", 64, 2048},
-	AnswerBacklog:  {"answer-backlog", 128, 4096},
-	WaitingAppends: {"waiting-appends", 256, 8192},
-	SpreadBatch:    {"spread-batch", 32, 1024},
-	UnsentChanges:  {"unsent-changes", 32, 1024},
-	RecentChanges:  {"recent-changes", 32, 1024},
-	Notification:   {"notification", 64, 2048},
-	SlowCall:       {"slow-call", 1, 32},
-	DryRunBytes:    {"dry-run-bytes", 64, 4096},
-	ScriptBatch:    {"script-batch", 2, 4},
+	AppendBatch:      {"append-batch", 64, 4096},
+	LargeRequest:     {"large-request", 256, 8192},
+	BulkFrame:        {"bulk-frame", 128, 2048},
+	DirectBytes:      {"direct-bytes", 32, 1024},
+	SnapshotChunk:    {"snapshot-chunk", 128, 8192},
+	ReplyPiece:       {"reply-piece", 32, 2048},
+	FreeTurns:        {"free-turns", 1, 3},
+	DeliveryBatch:    {"delivery-batch", 32, 1024},
+	SocketPiece:      {"socket-piece", 64, 2048},
+	AnswerBacklog:    {"answer-backlog", 128, 4096},
+	WaitingAppends:   {"waiting-appends", 256, 8192},
+	SpreadBatch:      {"spread-batch", 32, 1024},
+	UnsentChanges:    {"unsent-changes", 32, 1024},
+	RecentChanges:    {"recent-changes", 32, 1024},
+	Notification:     {"notification", 64, 2048},
+	SlowCall:         {"slow-call", 1, 32},
+	DryRunBytes:      {"dry-run-bytes", 64, 4096},
+	ScriptBatch:      {"script-batch", 2, 4},
+	WaitingRequests:  {"waiting-requests", 2, 8},
+	BeatsPerFrame:    {"beats-per-frame", 1, 3},
+	InlineBytes:      {"inline-bytes", 32, 1024},
+	ForwardedBatches: {"forwarded-batches", 4, 16},
+	KnownScripts:     {"known-scripts", 1, 8},
+	KeyPatterns:      {"key-patterns", 1, 4},
+	ProbeEvery:       {"probe-every", 2, 8},
 
 	TransferPiece:   {"transfer-piece", 64, 2048},
 	LargeValue:      {"large-value", 64, 1024},
@@ -200,6 +248,13 @@ var Ranges = [count]Range{
 	ReviewWaiters:   {"review-waiters", 20, 1000},
 	TogetherKeys:    {"together-keys", 2, 16},
 	MigrationKeys:   {"migration-keys", 4, 64},
+	CopyRounds:      {"copy-rounds", 1, 3},
+	Recoveries:      {"recoveries", 1, 4},
+	TogetherMembers: {"together-members", 2, 4},
+	ExportPart:      {"export-part", 256, 8192},
+	CaptureBacklog:  {"capture-backlog", 256, 8192},
+	WrittenKeys:     {"written-keys", 1, 4},
+	RegionWriters:   {"region-writers", 1, 4},
 }
 
 // values holds a value for each knob, or 0 for the production value.
@@ -226,10 +281,7 @@ func Draw(intN func(int) int) (settings []string) {
 	percent := []int{0, 30, 60, 60, 90}[intN(5)]
 	for _, r := range Ranges {
 		// Choosing the magnitude first makes small values as likely as large ones.
-		bound := r.Most
-		for bound/2 >= r.Least && intN(3) > 0 {
-			bound /= 2
-		}
+		bound := r.Most >> intN(bits.Len(uint(r.Most/r.Least)))
 		least := max(r.Least, bound/2)
 		if value := least + intN(bound-least+1); intN(100) < percent {
 			settings = append(settings, r.Name+"="+strconv.Itoa(value))

@@ -24,7 +24,7 @@ func NewArena() *Arena {
 // Alloc returns a piece of Round(n) bytes, which may contain anything, or nil: if n is 0 or more
 // than Max, or if there is no memory.
 func (a *Arena) Alloc(n int) unsafe.Pointer {
-	if n <= 0 || n > Max {
+	if n <= 0 || n > Largest() {
 		return nil
 	}
 	class := classOf(n)

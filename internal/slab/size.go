@@ -1,10 +1,17 @@
 package slab
 
-import "math/bits"
+import (
+	"math/bits"
+
+	"github.com/quorate/quorate/internal/knob"
+)
 
 // Max is the size of the largest piece in bytes. Larger objects are fewer for the same
 // memory, and better off on the heap.
 const Max = 2048
+
+// Largest returns Max, unless a test has lowered the size of large strings, which no piece may hold.
+func Largest() int { return (knob.LargeString.Of(Max+1) - 1) &^ 15 }
 
 // Round returns the size of a piece that has room for n bytes, 0 < n <= Max.
 func Round(n int) int {

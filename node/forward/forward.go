@@ -90,7 +90,7 @@ type Forwarder struct {
 
 // New returns the forwarder of a node.
 func New(n Node, o Options) *Forwarder {
-	fw := &Forwarder{n: n, opt: o, places: make(chan struct{}, maxForwarded), replies: replyBudgets{limit: budget.Memory() / 6}}
+	fw := &Forwarder{n: n, opt: o, places: make(chan struct{}, knob.ForwardedBatches.Of(maxForwarded)), replies: replyBudgets{limit: budget.Memory() / 6}}
 	fw.first = newGroup(fw, First)
 	fw.shards = newShards(fw)
 	return fw

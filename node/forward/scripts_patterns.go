@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -117,14 +118,14 @@ func (k *keyPatterns) learn(op *fsm.Op, wanted []fsm.NeededKey) {
 	defer k.mu.Unlock()
 	h := k.scripts[id]
 	if h == nil {
-		if k.scripts == nil || len(k.scripts) >= mostScripts {
+		if k.scripts == nil || len(k.scripts) >= knob.KnownScripts.Of(mostScripts) {
 			k.scripts = map[uint64]*habits{}
 		}
 		h = &habits{}
 		k.scripts[id] = h
 		k.some.Store(true)
 	}
-	for _, key := range wanted[:min(len(wanted), mostPatterns)] {
+	for _, key := range wanted[:min(len(wanted), knob.KeyPatterns.Of(mostPatterns))] {
 		if key.DB == op.DB && len(key.Key) <= longestName {
 			h.confirm(piecesOf(key.Key, op.Args))
 		}
@@ -137,7 +138,7 @@ func (h *habits) confirm(pieces []piece) {
 		h.patterns[i].credit = min(h.patterns[i].credit+2, mostCredit)
 		return
 	}
-	if len(h.patterns) == mostPatterns {
+	if len(h.patterns) == knob.KeyPatterns.Of(mostPatterns) {
 		i := slices.IndexFunc(h.patterns, func(p pattern) bool { return p.credit < trusted })
 		if i < 0 {
 			return
@@ -165,7 +166,7 @@ func (k *keyPatterns) guess(m *slots.Map, id uint64, op *fsm.Op) (keys []fsm.Nee
 	if h == nil {
 		return nil
 	}
-	if h.calls++; h.calls%probeEvery != 0 {
+	if h.calls++; h.calls%knob.ProbeEvery.Of(probeEvery) != 0 {
 		for i := range h.patterns {
 			if p := &h.patterns[i]; p.credit >= trusted {
 				if name := p.name(op.Args); name != nil {

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
 )
 
 // Scripts often name a new key after a counter: job:41, job:42 and so on. If consecutive calls of a
@@ -55,7 +56,7 @@ func (k *keySequences) guess(ops []fsm.Op) {
 		needsAlso(&ops[i], []fsm.NeededKey{{DB: id.db, Key: strconv.AppendInt([]byte(s.prefix), s.next, 10)}})
 		s.next++
 	}
-	if s.uses++; s.uses == probeEvery {
+	if s.uses++; s.uses == knob.ProbeEvery.Of(probeEvery) {
 		delete(k.known, id)
 	}
 }
@@ -82,7 +83,7 @@ func (k *keySequences) learn(ops []fsm.Op, round []*fsm.Unit) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.known == nil || len(k.known) >= mostScripts {
+	if k.known == nil || len(k.known) >= knob.KnownScripts.Of(mostScripts) {
 		k.known = map[sequenceID]*sequence{}
 	}
 	k.known[sequenceOf(&ops[len(ops)-1])] = &found[0]

@@ -113,7 +113,7 @@ func (a *recoverer) run() {
 func (a *recoverer) begin(m obligation, next *time.Duration) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.busy[m] || len(a.busy) >= maxRecovering {
+	if a.busy[m] || len(a.busy) >= knob.Recoveries.Of(maxRecovering) {
 		return false
 	}
 	if wait := time.Until(a.pause[m]); wait > 0 {

@@ -192,7 +192,7 @@ func (c *crowd) ledBy(m *member) *batch {
 
 // join has a transaction go with a batch, if it can.
 func (c *crowd) join(b *batch, m *member) bool {
-	if m.alone || b.members[0].alone || len(b.members) == mostTogether || b.keys+keysIn(m.parts) > knob.TogetherKeys.Of(mostTogetherKeys) || b.bytes+m.bytes > knob.TogetherBytes.Of(mostTogetherBytes) {
+	if m.alone || b.members[0].alone || len(b.members) == knob.TogetherMembers.Of(mostTogether) || b.keys+keysIn(m.parts) > knob.TogetherKeys.Of(mostTogetherKeys) || b.bytes+m.bytes > knob.TogetherBytes.Of(mostTogetherBytes) {
 		return false
 	}
 	home := b.home.or(m.home)

@@ -359,7 +359,7 @@ func (w *WAL) commitLocked(b *batch) {
 	w.noteWritten()
 	seg.end = aligned(off + int64(len(b.buf)))
 	w.indexBatch(seg, off, b)
-	if cap(b.buf) <= keepBuffer {
+	if cap(b.buf) <= knob.KeptBuffer.Of(keepBuffer) {
 		buffers.Put(b.buf)
 	}
 	b.buf = nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/slots"
 )
 
@@ -89,7 +90,7 @@ func (c *outgoing) sendBeats() {
 	c.together.waiting = nil
 	c.together.mu.Unlock()
 	for len(all) > 0 {
-		part := all[:min(len(all), maxBeats)]
+		part := all[:min(len(all), knob.BeatsPerFrame.Of(maxBeats))]
 		all = all[len(part):]
 		req := make([]byte, 0, 4*len(part))
 		for _, b := range part {

@@ -129,7 +129,7 @@ func (g *GroupTransport) enqueue(s *incoming, id uint64, msg any, size int) erro
 	if n := len(g.free); n > 0 {
 		sl = g.free[n-1]
 		g.free = g.free[:n-1]
-	} else if g.slots < maxSlots {
+	} else if g.slots < knob.WaitingRequests.Of(maxSlots) {
 		sl = &slot{g: g, answer: make(chan raft.RPCResponse, 1)}
 		// Owned by the group; stopped by its Close; the Mux waits for it.
 		if !g.m.spawn(sl.run) {

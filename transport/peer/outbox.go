@@ -150,7 +150,7 @@ func (o *outbox) writeLocked() {
 	err := o.write(small, bulk.pieces)
 	o.mu.Lock()
 	o.beats++
-	if cap(small) <= keepBuffer {
+	if cap(small) <= knob.KeptBuffer.Of(keepBuffer) {
 		o.spare = small[:0]
 	}
 	if err != nil {

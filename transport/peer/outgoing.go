@@ -117,7 +117,7 @@ func (c *outgoing) send(k *call, q *request) error {
 	if q.kind == kindService {
 		c.gatherLocked()
 	}
-	c.flushLocked(c.inflight < unansweredInline)
+	c.flushLocked(c.inflight < knob.InlineBytes.Of(unansweredInline))
 	return nil
 }
 
@@ -152,7 +152,7 @@ func (c *outgoing) giveUp(k *call, err error) {
 		c.small = beginFrame(c.small, kindCancel, k.id)
 		endFrame(c.small, before, 0)
 		c.queued += len(c.small) - before
-		c.flushLocked(c.inflight < unansweredInline)
+		c.flushLocked(c.inflight < knob.InlineBytes.Of(unansweredInline))
 	}
 	c.mu.Unlock()
 	c.finish(k, err)

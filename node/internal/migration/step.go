@@ -313,7 +313,7 @@ func (s *migrationStep) copy(ctx context.Context) error {
 		// Lift the rate limit, or keys could change faster than they are sent.
 		s.pace = func(int) bool { return pace(0) }
 	}
-	for range copyRounds {
+	for range knob.CopyRounds.Of(copyRounds) {
 		dirty := 0
 		s.g.View(func(*fsm.Machine) { dirty = s.out.Dirty() })
 		if dirty == 0 {
@@ -383,7 +383,7 @@ func (s *migrationStep) send(ctx context.Context, next func([]byte, int) ([]byte
 	if s.buffer = b; err != nil {
 		return more, err
 	}
-	if cap(b) > largestPiece {
+	if cap(b) > knob.KeptBuffer.Of(largestPiece) {
 		s.buffer = nil // Later chunks are unlikely to be as large.
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendFor+time.Duration(len(b)/slowest)*time.Second)

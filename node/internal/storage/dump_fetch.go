@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -106,7 +107,7 @@ func (gf *groupFiles) part(number uint64, offset int64) ([]byte, error) {
 		return nil, errors.New("TRYAGAIN the file no longer exists")
 	}
 	lent.unused.Reset(groupFileLasts)
-	answer := make([]byte, 16+min(groupFilePart, lent.size-offset))
+	answer := make([]byte, 16+min(knob.ExportPart.Of64(groupFilePart), lent.size-offset))
 	binary.BigEndian.PutUint64(answer, number)
 	binary.BigEndian.PutUint64(answer[8:], uint64(lent.size))
 	_, err := lent.f.(io.ReaderAt).ReadAt(answer[16:], offset)
