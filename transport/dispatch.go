@@ -51,7 +51,7 @@ func (s *Session) resolve(args [][]byte) {
 	}
 	spec := node.Spec
 	s.before, s.last = s.last, spec
-	if node.Item.Data != nil && spec.Name == "ONCE" {
+	if isOnce(node) {
 		s.once(node, args)
 		return
 	}

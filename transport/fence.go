@@ -71,10 +71,12 @@ func (s *Session) fence(node *Node, args [][]byte, once *Node, id []byte) {
 	}
 }
 
-// rejectCall is reject for a command that may be FENCE. node may be nil.
+// rejectCall is reject for a command that may be FENCE or ONCE. node may be nil.
 func (s *Session) rejectCall(node *Node, args [][]byte, problem string) {
 	if s.reject(node, problem); node != nil && isFence(node) {
 		s.spoilIfMulti(args)
+	} else if node != nil && isOnce(node) {
+		s.spoilIfOnceMulti(args)
 	}
 }
 

@@ -28,6 +28,7 @@ func (s *Session) once(node *Node, args [][]byte) {
 	inner, problem := lookup(s.srv.opts.Table, words)
 	if problem != "" {
 		s.rejectCall(inner, words, problem)
+		s.spoilIfOnceMulti(args)
 		return
 	}
 	begins := isMulti(inner)
@@ -51,12 +52,14 @@ func (s *Session) once(node *Node, args [][]byte) {
 	}
 	if problem != "" {
 		s.rejectCall(inner, words, problem)
+		s.spoilIfOnceMulti(args)
 		return
 	}
 	s.last = inner.Spec
 	at, ok := s.admit(inner, words)
 	switch {
 	case !ok:
+		s.spoilIfOnceMulti(args)
 	case !s.knowsOnce(node, begins):
 	case begins:
 		id := append([]byte(nil), args[1]...)
@@ -67,6 +70,16 @@ func (s *Session) once(node *Node, args [][]byte) {
 		s.runData(node, s.carried(args[1], words), at)
 	}
 }
+
+// spoilIfOnceMulti is spoilIfMulti for a refused ONCE, whose ID may be missing.
+func (s *Session) spoilIfOnceMulti(args [][]byte) {
+	inner, _ := lookup(s.srv.opts.Table, args[min(2, len(args)-1):])
+	if inner != nil && isMulti(inner) && !s.auth.mustAuth() && !s.tx.open {
+		s.openSpoiled()
+	}
+}
+
+func isOnce(n *Node) bool { return n.Item.Data != nil && n.Spec.Name == "ONCE" }
 
 // knowsOnce reports whether all nodes support ONCE, and replies with an error if not. If the
 // client will retry a transaction, the commands that it has pipelined must not run meanwhile.
