@@ -114,11 +114,27 @@ func onceKeys(args [][]byte) (keys []int, ok bool) {
 	return appendWrappedKeys(nil, args, at, func(c *Command) bool { return c.Name != "ONCE" })
 }
 
+// wellFormed reports whether ONCE can run all the commands. Unlike onceKeys, whose result is fixed by
+// earlier feature levels, it accepts a script with numkeys 0.
+func (o *onced) wellFormed() bool {
+	ops := wrappedOps(o.commands, 0)
+	for i := range ops {
+		op := &ops[i]
+		_, valid := op.Cmd.AppendKeys(nil, op.Args)
+		keyless := (op.Cmd.RunsScript() || op.ReadsByScript()) && string(op.Args[2]) == "0"
+		if !valid && !keyless || len(op.Cmd.Sub) > 0 || Wraps(op.Cmd) {
+			return false
+		}
+	}
+	return ops != nil
+}
+
 // once implements ONCE id command [arg ...]. Reply: that of the command.
 func once(c *frame) {
 	c.PropagateNothing() // the commands do, if they run
 	o, ok := parseOnce(c.Args)
 	keys, known := onceKeys(c.Args)
+	known = known || c.Rules().Has(rules.OnceKeylessScripts) && o.wellFormed()
 	if !ok || !known || len(keys) == 0 || len(o.id) == 0 || len(o.id) > maxOnceID {
 		c.Error(call.ErrSyntax) // sessions say more
 		return

@@ -322,6 +322,10 @@ const (
 	// AccessTimes refuses OBJECT IDLETIME and FREQ in a script that every replica runs. Before, each
 	// replica acted on its own reply, and they diverged.
 	AccessTimes Level = 8
+
+	// OnceKeylessScripts lets a transaction inside ONCE contain a script that declares no keys. Before,
+	// the whole transaction failed with a syntax error.
+	OnceKeylessScripts Level = 8
 )
 
 // History says what each level has brought, oldest first, and the release that knows it first.
