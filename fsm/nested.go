@@ -32,7 +32,11 @@ const (
 func (h *scriptHost) Call(args [][]byte, proto int, room int64) (reply []byte, refused string) {
 	other := h.cmd == nil
 	h.left = room
-	reply, refused = h.dispatch(args, proto)
+	if h.sawAccess {
+		reply, refused = h.dispatchAfterAccess(args, proto)
+	} else {
+		reply, refused = h.dispatch(args, proto)
+	}
 	if h.reply.Full {
 		h.reply.Full, h.reply.Discard = false, false
 		return nil, script.TooLong

@@ -1,21 +1,47 @@
 package fsm
 
-import "github.com/quorate/quorate/rules"
+import (
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/rules"
+)
 
 // Each replica tracks its own accesses, so OBJECT IDLETIME and OBJECT FREQ reply differently on each.
-// A script that every replica runs must not see such a reply. Refusing only its later writes would not
-// be enough, because other calls can make a replica roll back the earlier ones.
+// After such a call, a logged script may take another path on each replica, so the rest of it must
+// have no effect. It cannot write or publish. Nor can it request keys or answers, because that would
+// roll back earlier writes.
 //
-// The alternative is to log the primary's reply, as for PUBSUB (script_queries.go). Every script with
-// the word OBJECT would then need a savepoint, and would run twice.
+// Refusing the calls would break scripts that only read, because those are logged too in a
+// transaction, across shards, and when memory is full. Logging the primary's reply, as for PUBSUB
+// (script_queries.go), would give every script with the word OBJECT a savepoint and a second run.
 
-const errScriptAccessTimes = "OBJECT IDLETIME and OBJECT FREQ differ between replicas, so this script cannot call them: " +
-	"call them from the client, or with EVAL_RO or FCALL_RO outside ONCE"
+const errScriptAccessTimes = "OBJECT IDLETIME and OBJECT FREQ differ between replicas, so after them a script can only read " +
+	"its declared keys, and ONCE and FENCE ATTACH refuse them: call them from the client, or with EVAL_RO or FCALL_RO"
 
-// checkAccessTimes refuses a command whose reply could make the replicas diverge.
-func (h *scriptHost) checkAccessTimes(cmd *Command) (refused string) {
-	if (cmd.Name == "IDLETIME" || cmd.Name == "FREQ") && h.logged() && h.rules().Has(rules.AccessTimes) {
-		return errScriptAccessTimes
+// readsAccessTimes reports whether a logged script is about to call OBJECT IDLETIME or FREQ.
+func (h *scriptHost) readsAccessTimes() bool {
+	return (h.cmd.Name == "IDLETIME" || h.cmd.Name == "FREQ") && h.logged() && h.rules().Has(rules.AccessTimes)
+}
+
+// mayDiverge reports whether the data command that is about to run could make the replicas diverge.
+func (h *scriptHost) mayDiverge() bool {
+	if h.sawAccess {
+		return h.cmd.Write != nil || h.cmd.Logged != nil
 	}
-	return ""
+	return h.readsAccessTimes() && (h.read.recorded || h.read.m.leases.attaching != nil)
+}
+
+// dispatchAfterAccess is dispatch for a script that has seen access times.
+func (h *scriptHost) dispatchAfterAccess(args [][]byte, proto int) (reply []byte, refused string) {
+	is := func(name string) bool { return call.IsWord(args[0], name) }
+	if h.session != nil && !is("TIME") && !is("SELECT") && !is("PING") && !is("ECHO") {
+		return nil, errScriptAccessTimes
+	}
+	if h.wanted() != nil { // Keep what the command lacks out of the savepoint.
+		defer func(w *wantedKeys) { h.read.wanted = w }(h.read.wanted)
+		h.read.wanted = &wantedKeys{}
+	}
+	if reply, refused = h.dispatch(args, proto); h.wanted().any() {
+		return nil, errScriptAccessTimes
+	}
+	return reply, refused
 }

@@ -26,7 +26,8 @@ type scriptHost struct {
 	crossSlot bool // keys of several slots are allowed in cluster mode
 	full      bool // what may need memory is refused, unless the script wrote before
 	wrote     bool
-	slot      int // of the keys so far in cluster mode; -1: none
+	sawAccess bool // It is logged, and has called OBJECT IDLETIME or FREQ; see script_access_times.go.
+	slot      int  // of the keys so far in cluster mode; -1: none
 	db        int
 	reply     resp.Writer
 	call      frame // of the command that runs
@@ -241,15 +242,15 @@ func (h *scriptHost) dispatch(args [][]byte, proto int) (reply []byte, refused s
 	if refused := h.checkUser(args); refused != "" {
 		return nil, refused
 	}
+	if h.mayDiverge() {
+		return nil, errScriptAccessTimes
+	}
 	if a := h.read.m.leases.attaching; a != nil {
 		if refused := a.check(h.read.m.Leases(), &Op{Cmd: cmd, Args: args, DB: h.db}); refused != "" {
 			return nil, refused
 		}
 	}
 	if refused := h.checkAllKeys(args); refused != "" {
-		return nil, refused
-	}
-	if refused := h.checkAccessTimes(cmd); refused != "" {
 		return nil, refused
 	}
 	switch {
@@ -282,6 +283,7 @@ func (h *scriptHost) dispatch(args [][]byte, proto int) (reply []byte, refused s
 	if refused := h.checkSlots(args); refused != "" {
 		return nil, refused
 	}
+	h.sawAccess = h.sawAccess || h.readsAccessTimes()
 	h.announce(args)
 	if !h.run(args) {
 		h.read.attempt.wrote = true

@@ -42,14 +42,15 @@ func (h *scriptHost) time() int64 {
 		return h.micros
 	}
 	sc, now := &h.read.m.Scripting, h.read.Time*1000
+	advances := h.write != nil && !h.sawAccess
 	switch {
 	case !h.rules().Has(rules.ScriptMicros):
 		h.micros = now
 	case sc.m.tx.micros != 0:
-		if h.micros = sc.m.tx.micros; h.write != nil {
+		if h.micros = sc.m.tx.micros; advances {
 			sc.m.tx.micros, sc.lastMicros = h.micros+1, max(sc.lastMicros, h.micros)
 		}
-	case h.write != nil:
+	case advances:
 		sc.lastMicros = max(sc.lastMicros+1, now)
 		h.micros = sc.lastMicros
 	default:

@@ -319,7 +319,7 @@ const (
 	// cross-shard script makes them to an undeclared key. Before, other regions never got them.
 	QuietEffects Level = 8
 
-	// AccessTimes refuses OBJECT IDLETIME and FREQ in a script that every replica runs. Before, each
+	// AccessTimes lets a logged script only read after OBJECT IDLETIME or FREQ. Before, each
 	// replica acted on its own reply, and they diverged.
 	AccessTimes Level = 8
 

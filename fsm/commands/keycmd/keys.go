@@ -126,7 +126,8 @@ var keyCommands = []*call.Command{
 		Summary: "Inspects how the value at a key is stored.",
 		Differs: "`IDLETIME`, `FREQ`: Each node tracks its own accesses. A new primary " +
 			"therefore knows only about earlier writes, not earlier reads. " +
-			"In a script, they need `EVAL_RO` or `FCALL_RO`, outside `ONCE`.",
+			"After calling them, a script can only read, and needs `EVAL_RO` or `FCALL_RO` for " +
+			"undeclared keys of other shards. It cannot call them inside `ONCE` or `FENCE ATTACH`.",
 	}, Sub: []*call.Command{
 		{Read: objectIdletime, Bound: true, Spec: command.Spec{
 			Name: "IDLETIME", Arity: 3, Flags: command.ReadOnly, ACL: command.Keyspace,
