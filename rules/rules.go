@@ -326,6 +326,9 @@ const (
 	// OnceKeylessScripts lets a transaction inside ONCE contain a script that declares no keys. Before,
 	// the whole transaction failed with a syntax error.
 	OnceKeylessScripts Level = 8
+
+	// OrphanedWaits lets a primary ask other nodes whether their blocked clients are still there.
+	OrphanedWaits Level = 8
 )
 
 // History says what each level has brought, oldest first, and the release that knows it first.

@@ -234,10 +234,11 @@ const (
 
 // Faults of earlier releases, which the random searches must find without a scenario.
 const (
-	UnmatchedCommitted  Bug = "a follower commits entries that the request has not matched"
-	CompactedRefused    Bug = "a follower refuses requests that start inside its snapshot"
-	ReadLockWritten     Bug = "a script writes a key that is locked only for reading"
-	OnceOnOneShard      Bug = "ONCE runs a command for all shards on one of them"
-	MeasuredRepliesKept Bug = "the replies of a measured read stay in the buffer when it runs again"
-	MeasuredReplySent   Bug = "a reply that was only measured is sent to the client"
+	UnmatchedCommitted   Bug = "a follower commits entries that the request has not matched"
+	CompactedRefused     Bug = "a follower refuses requests that start inside its snapshot"
+	ReadLockWritten      Bug = "a script writes a key that is locked only for reading"
+	OnceOnOneShard       Bug = "ONCE runs a command for all shards on one of them"
+	MeasuredRepliesKept  Bug = "the replies of a measured read stay in the buffer when it runs again"
+	MeasuredReplySent    Bug = "a reply that was only measured is sent to the client"
+	DroppedWatchExtended Bug = "a second WATCH revives a watch that the primary has dropped"
 )

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -91,6 +92,7 @@ type Forwarder struct {
 // New returns the forwarder of a node.
 func New(n Node, o Options) *Forwarder {
 	fw := &Forwarder{n: n, opt: o, places: make(chan struct{}, knob.ForwardedBatches.Of(maxForwarded)), replies: replyBudgets{limit: budget.Memory() / 6}}
+	fw.next.Store(rand.Uint64() >> 2) // Primaries may still hold the numbers of an earlier process.
 	fw.first = newGroup(fw, First)
 	fw.shards = newShards(fw)
 	return fw
@@ -190,8 +192,9 @@ func (f *Group) replica() *store.Group { return f.fw.n.Replica(f.id) }
 
 // watchThere is a session's watch that another node holds.
 type watchThere struct {
-	node   string
-	number uint64
+	node      string
+	number    uint64
+	confirmed bool // That node has acknowledged at least one key.
 }
 
 // retryLimit is how long a command may wait for a leader: several elections.

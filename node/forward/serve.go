@@ -19,7 +19,7 @@ const (
 	SvcUnit      byte = iota + 32 // number of the wait, of changes.go (8 bytes each), unit -> answer
 	SvcEndWait                    // number (8 bytes), fsm.End -> nothing
 	SvcWaitEnded                  // to the session's node: number (8 bytes), waitEnd (with heard and notifications as an answer) -> nothing
-	SvcWatch                      // see appendWatch -> nothing
+	SvcWatch                      // see appendWatch -> one byte if the watch is new, otherwise nothing
 	SvcUnwatch                    // number (8 bytes) -> nothing
 	SvcAcked                      // index (8 bytes) -> number of replicas (8 bytes)
 	SvcServer                     // transport's request -> its answer; see others.go
@@ -68,7 +68,7 @@ func (f *Group) services() map[byte]service {
 	f.offered.Do(func() {
 		f.offers = map[byte]service{SvcUnit: f.serveUnit, SvcEndWait: f.serveEndWait, SvcWaitEnded: f.serveWaitEnded, SvcWatch: f.serveWatch, SvcUnwatch: f.serveUnwatch,
 			SvcAcked: f.serveAcked, SvcReadIndex: f.serveReadIndex, SvcRest: f.serveRest, SvcSubscribe: f.serveSubscribe, SvcRoom: f.serveRoom,
-			SvcHold: f.serveHold, SvcHeldUnit: f.serveHeldUnit, SvcLetGo: f.serveLetGo, SvcDelivered: f.serveDelivered}
+			SvcHold: f.serveHold, SvcHeldUnit: f.serveHeldUnit, SvcLetGo: f.serveLetGo, SvcDelivered: f.serveDelivered, SvcOrphans: f.serveOrphans}
 	})
 	return f.offers
 }
@@ -219,7 +219,9 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	}
 	if w != nil && w.Blocked() {
 		a.waits, a.timeout, a.slot = true, w.Timeout(), w.Slot()
-		s.keepWait(of, w)
+		if s.keepWait(of, w) {
+			f.fw.n.Spawn(f.endOrphans)
+		}
 		kept = true
 		if ctx.Err() != nil { // the client's node will never know that it waits
 			w.End(fsm.Left)
@@ -235,7 +237,8 @@ func abandonWait(w *fsm.Waiter, kept *bool) {
 	}
 }
 
-// reportWait reports to the session's node how a wait has ended. If that node can't be reached its clients are gone, too.
+// reportWait tells the session's node how a wait has ended. It retries while that node is connected,
+// because the client would otherwise wait forever. A node that loses all connections ends its waits.
 func (f *Group) reportWait(of foreign, w *fsm.Waiter, sub *subscriber, notified *fsm.Notification) {
 	f.serving.dropWait(of)
 	f.fw.AwaitDelivery()
@@ -245,18 +248,18 @@ func (f *Group) reportWait(of foreign, w *fsm.Waiter, sub *subscriber, notified 
 	req = binary.BigEndian.AppendUint64(req, w.Index())
 	req = binary.BigEndian.AppendUint64(req, sub.upTo())
 	req = append(appendSized(req, notified.Take()), reply...)
-	for deadline := time.Now().Add(retryLimit); ; {
+	for deadline, pause := time.Now().Add(retryLimit), retryAfter; ; pause = min(2*pause, time.Second) {
 		to := f.fw.n.Map().Nodes[of.node]
-		if to == nil {
+		if to == nil || f.id != First && f.fw.n.Map().Groups[f.id] == nil && time.Now().After(deadline) {
 			return
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), retryLimit)
 		_, err := f.call(ctx, to, SvcWaitEnded, req)
 		cancel()
-		if err == nil || !errors.Is(err, peer.ErrNotDelivered) || time.Now().After(deadline) {
+		if err == nil || errors.Is(err, peer.ErrTooLarge) || time.Now().After(deadline) && !f.fw.n.Mux().Up(of.node) {
 			return
 		}
-		if !retry.SleepOrStop(context.Background(), f.fw.n.Stopping(), retryAfter) {
+		if !retry.SleepOrStop(context.Background(), f.fw.n.Stopping(), pause) {
 			return
 		}
 	}
@@ -298,7 +301,11 @@ func (f *Group) serveWatch(_ context.Context, from string, req []byte) ([]byte, 
 	if db < 0 || db >= fsm.MostDatabases {
 		return nil, fmt.Errorf("%w: database %d", fsm.ErrForward, db)
 	}
-	return nil, g.Watch(f.serving.keepWatch(foreign{from, number}, &fsm.Watch{}), db, keys)
+	fresh := &fsm.Watch{}
+	if w := f.serving.keepWatch(foreign{from, number}, fresh); w != fresh {
+		return nil, g.Watch(w, db, keys)
+	}
+	return []byte{1}, g.Watch(fresh, db, keys)
 }
 
 func (f *Group) serveUnwatch(_ context.Context, from string, req []byte) ([]byte, error) {

@@ -12,6 +12,7 @@ type serving struct {
 	mu      sync.Mutex
 	watches map[foreign]*fsm.Watch
 	waits   map[foreign]*fsm.Waiter
+	guarded bool // endOrphans is running.
 	large   largeReplies
 }
 
@@ -52,8 +53,8 @@ func (s *serving) wait(of foreign) *fsm.Waiter {
 	return s.waits[of]
 }
 
-// keepWait notes who waits under a name, unless that is over.
-func (s *serving) keepWait(of foreign, w *fsm.Waiter) {
+// keepWait registers a wait unless it has ended. It reports whether the caller must start endOrphans.
+func (s *serving) keepWait(of foreign, w *fsm.Waiter) (guard bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.waits == nil {
@@ -62,6 +63,8 @@ func (s *serving) keepWait(of foreign, w *fsm.Waiter) {
 	if s.waits[of] = w; w.Ended() {
 		delete(s.waits, of)
 	}
+	guard, s.guarded = !s.guarded, true
+	return guard
 }
 
 func (s *serving) dropWait(of foreign) {

@@ -30,7 +30,7 @@ func (f *Group) Watch(w *fsm.Watch, db int, keys [][]byte) error {
 		case there && held.node != to.ID, !there && w.Any():
 			w.Break() // another node had the first keys
 		case !there:
-			held = watchThere{to.ID, f.fw.next.Add(1)}
+			held = watchThere{node: to.ID, number: f.fw.next.Add(1)}
 			if f.watches == nil {
 				f.watches = map[*fsm.Watch]watchThere{}
 			}
@@ -43,10 +43,18 @@ func (f *Group) Watch(w *fsm.Watch, db int, keys [][]byte) error {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), retryLimit)
 		defer cancel()
-		_, err := f.call(ctx, to, SvcWatch, appendWatch(nil, held.number, db, keys))
+		created, err := f.call(ctx, to, SvcWatch, appendWatch(nil, held.number, db, keys))
+		// The primary drops its watches with the connection. A new one lacks the earlier keys.
+		if held.confirmed && (err != nil || len(created) > 0) && !planted.On(planted.DroppedWatchExtended) {
+			w.Break()
+		}
 		if err != nil {
 			return forwardError(err)
 		}
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		held.confirmed = true
+		f.watches[w] = held
 		return nil
 	})
 }

@@ -213,4 +213,5 @@ var bugs = []entry{
 	{planted.OnceOnOneShard, []tests{{"test/e2e/plain", "TestOnceWithCommandsForAllShards"}}},
 	{planted.MeasuredRepliesKept, []tests{{"test/e2e/plain", "TestPipelineWithLargeReplies"}}},
 	{planted.MeasuredReplySent, []tests{{"test/e2e/plain", "TestLargeRepliesAcrossShards"}}},
+	{planted.DroppedWatchExtended, []tests{{"node/forward", "TestWatchExtendedAfterReconnect"}}},
 }

@@ -1,0 +1,113 @@
+package forward
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/resp"
+)
+
+// withPrimary runs a test with a node that forwards to a primary, on a virtual clock.
+func withPrimary(t *testing.T, test func(t *testing.T, follower, primary *fakeNode)) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := newFakes(t, 2)
+		defer closeFakes(nodes)
+		nodes[0].leader.Store(nodes[1])
+		nodes[1].leads.Store(true)
+		test(t, nodes[0], nodes[1])
+	})
+}
+
+func (n *fakeNode) mustDo(u *fsm.Unit) string {
+	n.t.Helper()
+	if err := n.fw.Group().Do(u); err != nil {
+		n.t.Fatal(err)
+	}
+	return string(u.Reply.Buf)
+}
+
+func (n *fakeNode) blockOn(key string) *fsm.Waiter {
+	u := unit("BLPOP", key, "0")
+	u.Waiter = &fsm.Waiter{Wake: func() {}}
+	n.mustDo(u)
+	return u.Waiter
+}
+
+// loseFirst makes the first call of a service fail before it has an effect.
+func (n *fakeNode) loseFirst(svc byte) {
+	var lost atomic.Bool
+	n.mux.Handle(svc, func(ctx context.Context, from string, req []byte) ([]byte, error) {
+		if !lost.Swap(true) {
+			return nil, errors.New("lost")
+		}
+		return n.fw.Group().services()[svc](ctx, from, req)
+	})
+}
+
+func TestWatchExtendedAfterReconnect(t *testing.T) {
+	for conflict, want := range map[bool]string{false: "*1\r\n:1\r\n", true: "*-1\r\n"} {
+		withPrimary(t, func(t *testing.T, follower, primary *fakeNode) {
+			tx := fsm.Op{Tx: unit("INCR", "n").Ops, Slot: -1, Watch: &fsm.Watch{}}
+			watch := func(key string) {
+				if err := follower.fw.Group().Watch(tx.Watch, 0, [][]byte{[]byte(key)}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if watch("first"); conflict {
+				follower.net.Reset(follower.name, primary.name)
+				synctest.Wait()
+				primary.mustDo(unit("SET", "first", "changed"))
+			}
+			watch("second")
+			if got := follower.mustDo(&fsm.Unit{Ops: []fsm.Op{tx}, Reply: &resp.Writer{Proto: 2}}); got != want {
+				t.Errorf("conflict %v: EXEC replies %q, want %q", conflict, got, want)
+			}
+		})
+	}
+}
+
+func TestEndOfWaitIsLost(t *testing.T) {
+	withPrimary(t, func(t *testing.T, follower, primary *fakeNode) {
+		primary.loseFirst(SvcEndWait)
+		gone, patient := follower.blockOn("jobs"), follower.blockOn("jobs")
+		gone.End(fsm.Left)
+		time.Sleep(time.Minute)
+		primary.mustDo(unit("RPUSH", "jobs", "job"))
+		if time.Sleep(time.Second); !patient.Ended() {
+			t.Fatal("the job went to a client that had left")
+		}
+		if _, reply, err := patient.Result(); string(reply) != "*2\r\n$4\r\njobs\r\n$3\r\njob\r\n" {
+			t.Errorf("BLPOP replies %q, %v", reply, err)
+		}
+	})
+}
+
+func TestResultOfWaitIsLost(t *testing.T) {
+	withPrimary(t, func(t *testing.T, follower, primary *fakeNode) {
+		follower.loseFirst(SvcWaitEnded)
+		w := follower.blockOn("jobs")
+		primary.mustDo(unit("RPUSH", "jobs", "job"))
+		if time.Sleep(time.Second); !w.Ended() {
+			t.Error("the client is still blocked")
+		}
+	})
+}
+
+// TestUnnoticedRestart covers a node that connects again before its old connections have timed out.
+func TestUnnoticedRestart(t *testing.T) {
+	withPrimary(t, func(t *testing.T, follower, primary *fakeNode) {
+		follower.blockOn("old")
+		follower.fw = New(follower, follower.fw.opt)
+		follower.fw.Offer()
+		w := follower.blockOn("new")
+		primary.mustDo(unit("RPUSH", "old", "job"))
+		if time.Sleep(time.Second); w.Ended() {
+			t.Error("a client got the reply for one of the previous process")
+		}
+	})
+}

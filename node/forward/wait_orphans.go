@@ -1,0 +1,82 @@
+package forward
+
+import (
+	"context"
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/ticks"
+	"github.com/quorate/quorate/rules"
+)
+
+// A forwarded wait whose client is gone would consume the next element, and lose it. The primary
+// therefore periodically asks each node which of its waits it no longer knows, and ends those.
+//
+// The alternative is for the client's node to repeat SvcEndWait until it is answered. That would not
+// cover a node that has restarted without the primary noticing.
+
+// SvcOrphans takes numbers of waits, of 8 bytes each, and returns those that no client waits for.
+const SvcOrphans byte = 139
+
+const orphanInterval = 2 * time.Second
+
+// endOrphans is owned by the node. It stops with the node, or when no forwarded wait is left.
+func (f *Group) endOrphans() {
+	for {
+		select {
+		case <-f.fw.n.Stopping():
+			return
+		case <-ticks.After(orphanInterval):
+		}
+		requests, m := f.serving.waitsByNode(), f.fw.n.Map()
+		if len(requests) == 0 {
+			return
+		}
+		for node, numbers := range requests {
+			if to := m.Nodes[node]; to == nil {
+				f.endListed(node, numbers)
+			} else if m.Level.Has(rules.OrphanedWaits) {
+				f.send(to, SvcOrphans, numbers, orphanInterval, func(orphans []byte, err error) {
+					if orphans = slices.Clone(orphans); err == nil && len(orphans) > 0 {
+						f.fw.n.Spawn(func() { f.endListed(node, orphans) })
+					}
+				})
+			}
+		}
+	}
+}
+
+// endListed ends the waits of a node that have the encoded numbers.
+func (f *Group) endListed(node string, numbers []byte) {
+	for ; len(numbers) >= 8; numbers = numbers[8:] {
+		if w := f.serving.wait(foreign{node, binary.BigEndian.Uint64(numbers)}); w != nil {
+			w.End(fsm.Left)
+		}
+	}
+}
+
+// waitsByNode returns the encoded numbers of each node's waits. If there are none, endOrphans must stop.
+func (s *serving) waitsByNode() map[string][]byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	numbers := map[string][]byte{}
+	for of := range s.waits {
+		numbers[of.node] = binary.BigEndian.AppendUint64(numbers[of.node], of.number)
+	}
+	s.guarded = len(numbers) > 0
+	return numbers
+}
+
+// serveOrphans implements SvcOrphans.
+func (f *Group) serveOrphans(_ context.Context, _ string, numbers []byte) (orphans []byte, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for ; len(numbers) >= 8; numbers = numbers[8:] {
+		if f.waits[binary.BigEndian.Uint64(numbers)] == nil {
+			orphans = append(orphans, numbers[:8]...)
+		}
+	}
+	return orphans, nil
+}
