@@ -275,6 +275,11 @@ func parse(text string) (v values, err error) {
 	return v, nil
 }
 
+// In reports whether the settings lower the knob.
+func (k Knob) In(settings []string) bool {
+	return slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, Ranges[k].Name+"=") })
+}
+
 // Draw returns random settings for Env. A fifth of the results are empty, and the others lower some
 // or nearly all knobs. intN returns a random number below its argument.
 func Draw(intN func(int) int) (settings []string) {

@@ -111,6 +111,7 @@ func (r *mixedRun) execute(t *testing.T, valkey *server) [3]int {
 	single := setUp(t, topologies[0].start(t, r.knobs, mixedDatabases...), r.features)
 	foreign := setUp(t, valkey, portable)
 	s.Sharded, s.Moving, foreign.Foreign = r.top.shards > 1, r.top.migrating, true
+	s.SmallBacklog = knob.CaptureBacklog.In(r.knobs)
 
 	ctx, stop := context.WithCancel(t.Context())
 	load := mixed.NewWorkloads(r.features, r.report)

@@ -3,6 +3,7 @@ package explore
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -23,9 +24,10 @@ type Fault struct {
 
 // The machines that a fault can hit.
 const (
-	anyNode  = "a node"
-	aPrimary = "a primary"
-	aVictim  = "an earlier victim" // Of a fault in the same round.
+	anyNode    = "a node"
+	aPrimary   = "a primary"
+	aVictim    = "an earlier victim" // Of a fault in the same round.
+	lastVictim = "the last victim"
 )
 
 func (f Fault) String() string {
@@ -71,8 +73,8 @@ var kinds = []kind{
 	{"one-way cut", network, true, several, func(s strike) { s.cut(s.links(s.size%2 == 0, s.size%2 == 1)) }},
 	{"cut link", network, true, several, func(s strike) { s.cut(s.oneLink()) }},
 	{"flapping", network, true, several, strike.flap},
-	{"reset", other, false, several, func(s strike) { s.w.net.Reset(s.name, s.peers()[s.size%len(s.peers())].name) }},
-	{"low bandwidth", network, true, several, func(s strike) { s.degrade(s.w.net.SetBandwidth, 500+s.size*s.size/20) }},
+	{"resets", software, false, several, strike.resetConnections},
+	{"low bandwidth", network, true, several, func(s strike) { s.degrade(s.w.net.SetBandwidth, int(500*math.Pow(100, float64(s.size)/1000))) }},
 	{"stall on large messages", network, true, several, func(s strike) { s.degrade(s.w.net.StallAbove, 400+s.size) }},
 	{"slow disk", disk, true, nil, strike.slowDisk},
 	{"hung disk", disk, true, nil, func(s strike) { s.raise(&s.hung, func() {}) }},
@@ -94,23 +96,26 @@ var kinds = []kind{
 // inject runs a fault on a machine until ctx ends.
 func (w *world) inject(ctx context.Context, f Fault, m *machine) {
 	w.note("%s of %s begins (size %d)", f.Kind, m.name, f.Size)
+	w.faults.Add(1)
+	defer func() { w.healed.Store(time.Now().UnixNano()); w.faults.Add(-1) }()
 	kinds[slices.IndexFunc(kinds, func(k kind) bool { return k.name == f.Kind })].run(strike{ctx, m, w, f.Size})
 	w.note("%s of %s ends", f.Kind, m.name)
 }
 
 // target returns the machine that a fault hits now.
 func (w *world) target(f Fault, candidates []*machine) *machine {
+	target, term := candidates[f.Node%len(candidates)], uint64(0)
 	if newest := w.newestMap(primaryRegion); f.Target == aPrimary && newest != nil && len(newest.Groups) > 0 {
 		ids := newest.GroupIDs()
 		for _, m := range w.in(primaryRegion) {
 			if n := m.node(); n != nil {
-				if g := n.Groups()[ids[f.Node%len(ids)]]; g != nil && g.Serving() != 0 {
-					return m
+				if g := n.Groups()[ids[f.Node%len(ids)]]; g != nil && g.Serving() > term {
+					target, term = m, g.Serving()
 				}
 			}
 		}
 	}
-	return candidates[f.Node%len(candidates)]
+	return target
 }
 
 // raise increments one of the machine's counts of faults, calls begin, and waits for the end.
@@ -197,6 +202,13 @@ func (s strike) cut(links [][2]string) {
 		defer s.w.net.Heal(l[0], l[1])
 	}
 	<-s.Done()
+}
+
+// resetConnections repeatedly breaks the connections to one peer, as a firewall that loses its state does.
+func (s strike) resetConnections() {
+	for again := true; again; again = retry.Sleep(s, time.Duration(300+3*s.size)*time.Millisecond) {
+		s.w.net.Reset(s.name, s.peers()[s.size%len(s.peers())].name)
+	}
 }
 
 func (s strike) flap() {

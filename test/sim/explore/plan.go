@@ -35,7 +35,7 @@ type Topology struct {
 
 const (
 	faultPeriod = 40 * time.Second // The virtual time in which the faults of a single round start.
-	stormRounds = 30
+	stormRounds = 15
 )
 
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
@@ -124,9 +124,8 @@ func (p *Plan) drawFaults(r *rand.Rand) {
 	}
 }
 
-// drawStorm schedules many short rounds. Each has a fault in every layer, in random order, and most of
-// them overlap. Elections are quick and the workloads light, so a storm tries far more combinations
-// than other plans do.
+// drawStorm schedules many short rounds. Elections are quick and the workloads light, so a storm
+// tries far more combinations than other plans do.
 func (p *Plan) drawStorm(r *rand.Rand) {
 	p.Rounds, p.Shards, p.Features.Documents = stormRounds, min(p.Shards, pick(r, 1, 1, 2)), false
 	p.Directives = append(p.Directives, "--cluster-node-timeout", "1000") // The last value counts.
@@ -134,30 +133,58 @@ func (p *Plan) drawStorm(r *rand.Rand) {
 	for lowered := len(p.Knobs) > 0; lowered && len(p.Knobs) < len(knob.Ranges)*3/4; {
 		p.Knobs = knob.Draw(r.IntN)
 	}
-	in := func(l layer) []string { return p.kindsFor(func(k kind) bool { return k.layer == l }) }
-	actions := []string{pick(r, in(operator)...)}
 	for round := range p.Rounds {
-		layers := [][]string{in(network), in(disk), in(software), actions}
-		layers = append(layers, pick(r, layers...))[:3+r.IntN(3)]
-		at, rolling, length := time.Duration(0), r.IntN(3) > 0, between(r, 2*time.Second, 5*time.Second)
-		for _, i := range r.Perm(len(layers)) {
-			f := drawFault(r, layers[i])
-			if at == 0 { // There is no earlier victim.
-				f.Target = pick(r, anyNode, aPrimary, aPrimary, aPrimary)
-			}
-			if f.Round, f.At, f.For = round, at, length; !rolling { // Rolling faults end in the order in which they began.
-				f.For = between(r, time.Second/2, 5*time.Second)
-			}
-			p.Faults, at = append(p.Faults, f), at+between(r, time.Millisecond, 2*time.Second)
+		for _, f := range pick(r, p.drawPileUp, p.drawChase, p.drawChase)(r) {
+			f.Round = round
+			p.Faults = append(p.Faults, f)
 		}
 	}
 }
 
-// healthy reports whether clients must see no refusal and no unknown outcome. With lowered limits, a
-// slow network or disk can handle so little that the clients overload the servers.
+// drawIn returns a fault in one of the layers.
+func (p *Plan) drawIn(r *rand.Rand, layers ...layer) Fault {
+	l := pick(r, layers...)
+	kinds := p.kindsFor(func(k kind) bool { return k.layer == l })
+	if l == operator { // A run has one kind of action, because migration would slow down every storm.
+		kinds = kinds[p.Seed%uint64(len(kinds)):][:1]
+	}
+	return drawFault(r, kinds)
+}
+
+// drawPileUp returns a fault in each of several layers, in random order. Most of them overlap.
+func (p *Plan) drawPileUp(r *rand.Rand) (faults []Fault) {
+	layers := []layer{network, disk, software, operator}
+	layers = append(layers, pick(r, layers...))[:3+r.IntN(3)]
+	var at time.Duration
+	for _, i := range r.Perm(len(layers)) {
+		f := p.drawIn(r, layers[i])
+		f.At, f.For = at, between(r, time.Second/2, 5*time.Second)
+		faults, at = append(faults, f), at+between(r, time.Millisecond, 2*time.Second)
+	}
+	return faults
+}
+
+// drawChase hits the successive primaries of one shard. Each victim meets a second fault before the
+// first has ended, so it is still recovering when its successor fails and the shard needs it.
+func (p *Plan) drawChase(r *rand.Rand) (faults []Fault) {
+	var at time.Duration
+	shard := r.IntN(60)
+	for range 2 + r.IntN(3) {
+		first, second := p.drawIn(r, network, network, network, software, disk), p.drawIn(r, disk, disk, disk, operator, operator, network, software)
+		first.Target, first.Node, first.At, first.For = aPrimary, shard, at, between(r, 2*time.Second, 4*time.Second)
+		second.Target, second.At, second.For = lastVictim, at+between(r, time.Second/4, 3*time.Second/2), between(r, 2*time.Second, 6*time.Second)
+		faults, at = append(faults, first, second), at+first.For+between(r, -time.Second/2, time.Second/2)
+	}
+	return faults
+}
+
+// overloaded reports whether the clients may send more than the servers can handle. Lowered limits
+// multiply the round trips and syncs of a command, which matters if those are slow.
+func (p *Plan) overloaded() bool { return len(p.Knobs) > 0 && max(p.Link, p.Disk) > time.Millisecond }
+
+// healthy reports whether clients must see no refusal and no unknown outcome.
 func (p *Plan) healthy() bool {
-	overloaded := len(p.Knobs) > 0 && max(p.Link, p.Disk) > time.Millisecond
-	return p.Lasting == nil && !overloaded && !slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind != "snapshot" && f.Kind != "new libraries" })
+	return p.Lasting == nil && !p.overloaded() && !slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind != "snapshot" && f.Kind != "new libraries" })
 }
 
 func (p *Plan) String() string {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/test/compat/conversation/mixed"
 	"github.com/quorate/quorate/transport/peer/simnet"
@@ -27,6 +28,8 @@ const (
 
 	// progressBound is the time within which a healthy majority must accept writes.
 	progressBound = time.Minute
+	// answerBound is the time after the last fault within which a waiting client must get some reply.
+	answerBound = 30 * time.Second
 	// convergenceBound is the time within which healthy nodes must converge.
 	convergenceBound = 3 * time.Minute
 )
@@ -54,7 +57,18 @@ func Run(p *Plan, dir string) Result {
 		w.result.Leaked = true
 		w.report(&mixed.Finding{Kind: "a goroutine remains", Detail: stack})
 	}
+	w.result.Findings = distinct(w.result.Findings)
 	return w.result
+}
+
+// distinct returns the first finding of each kind and known fault.
+func distinct(findings []*mixed.Finding) []*mixed.Finding {
+	seen := map[string]int{}
+	return slices.DeleteFunc(findings, func(f *mixed.Finding) bool {
+		name := f.Kind + f.Known()
+		seen[name]++
+		return seen[name] > 1
+	})
 }
 
 func (w *world) regions() []int {
@@ -180,10 +194,11 @@ func (w *world) startClients(ctx context.Context, load *workload, round int) {
 	for _, region := range w.regions() {
 		s := w.server(region)
 		s.Healthy, s.Moving = w.plan.healthy(), len(w.plan.Faults) > 0 || w.plan.Lasting != nil
-		if s.Secondary && slices.ContainsFunc(w.plan.Knobs, func(k string) bool { return strings.HasPrefix(k, "region-held=") }) {
+		if s.Secondary && knob.RegionHeld.In(w.plan.Knobs) {
 			s.Healthy = false // Documented: a region with a full buffer may show a part of a transaction.
 		}
-		servers[region] = s
+		s.Pause, s.SmallBacklog = 600*time.Millisecond, knob.CaptureBacklog.In(w.plan.Knobs)
+		s.Recovered, servers[region] = w.recovered, s
 		load.Start(ctx, s, 400*time.Millisecond)
 	}
 	s := servers[primaryRegion]
@@ -217,6 +232,8 @@ func (w *world) injectAll(round int) {
 			w.exclusively(func() {
 				if f.Target == aVictim && len(victims) > 0 {
 					victim = victims[f.Node%len(victims)]
+				} else if f.Target == lastVictim && len(victims) > 0 {
+					victim = victims[len(victims)-1]
 				}
 				victims = append(victims, victim)
 			})

@@ -35,6 +35,9 @@ type world struct {
 	stirs    chan struct{}                // Starts a program, because a fault is about to begin or end.
 	machines []*machine                   // Guarded by mu.
 	maps     [oracleRegion + 1]*slots.Map // By region. Guarded by mu.
+
+	faults atomic.Int32 // The number in progress.
+	healed atomic.Int64 // When the last one ended, in Unix ns.
 }
 
 // site is what the machines of a run share.
@@ -51,6 +54,8 @@ type site struct {
 	loses   atomic.Bool   // A fault has taken a node's data. At most one does, so that a majority keeps it.
 	damaged atomic.Uint32 // The shard in which that fault has altered a replica's memory, or 0.
 
+	kinds sync.Map // The kinds of new findings so far.
+
 	mu     sync.Mutex
 	result Result
 }
@@ -61,18 +66,20 @@ func (w *site) exclusively(f func()) {
 	f()
 }
 
-// report records a finding. Of those that are alike, only the first counts.
+// report records a finding. For the first new one of its kind, it saves the stacks.
 func (w *site) report(f *mixed.Finding) {
+	if f.At.IsZero() {
+		f.At = time.Now()
+	}
 	if f.Known() == "" {
-		w.note("found: %s", f.Kind)
+		if _, seen := w.kinds.LoadOrStore(f.Kind, true); !seen {
+			w.note("found: %s", f.Kind)
+			must(os.WriteFile(filepath.Join(w.dir, "stacks of "+f.Kind), []byte(allStacks()), 0o600))
+		}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	alike := func(g *mixed.Finding) bool { return g.Kind == f.Kind && g.Known() == f.Known() }
-	if !slices.ContainsFunc(w.result.Findings, alike) {
-		w.result.Findings = append(w.result.Findings, f)
-		must(os.WriteFile(filepath.Join(w.dir, "stacks of "+f.Kind), []byte(allStacks()), 0o600))
-	}
+	w.result.Findings = append(w.result.Findings, f)
 }
 
 // note adds a line to the timeline of the run, with the time that the servers' logs show.
@@ -193,6 +200,11 @@ func (w *world) server(region int) *mixed.Server {
 			return wire.NewConn(c, replyTimeout), nil
 		},
 	}
+}
+
+// recovered reports whether the last fault ended at least answerBound ago.
+func (w *world) recovered() bool {
+	return !w.plan.overloaded() && w.faults.Load() == 0 && time.Since(time.Unix(0, w.healed.Load())) > answerBound
 }
 
 // ask sends a command to a machine.

@@ -78,6 +78,7 @@ func Generate(seed uint64, n int, f Features) *Program {
 	for _, on := range []*bool{&g.Scripts, &g.Undeclared, &g.Forgeries, &g.Watch, &g.Once} {
 		*on = *on && g.chance(65)
 	}
+	g.p.slow = g.chance(25)
 	g.chooseKeys()
 	g.p.keys = append(g.p.keys, g.keptKey())
 	for range 1 + g.IntN(3) {
@@ -142,6 +143,9 @@ func (g *generator) action() {
 		// PFCOUNT conflicts only if it stores its result, which it does not where writes are refused.
 		if u := g.unit(); g.chance(45) && !u.any(func(c call) bool { return c.args[0] == "PFCOUNT" && len(c.args) == 2 }) {
 			g.add(g.client(), u)
+		}
+		if g.chance(25) {
+			g.add(client, unit{calls: []call{{args: []string{"WATCH", g.key("")}}}})
 		}
 		g.add(client, g.transaction())
 	case g.AllKeys && g.chance(10):

@@ -3,6 +3,7 @@ package mixed
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"regexp"
 	"slices"
 	"strings"
@@ -26,8 +27,9 @@ type event struct {
 	unit    unit
 	outcome outcome
 	replies []wire.Reply
-	db      string        // The placeholder for its database. Only History.orders sets it.
-	took    time.Duration // For its whole pipeline.
+	db      string // The placeholder for its database. Only History.orders sets it.
+
+	began, ended time.Time // Of its whole pipeline.
 }
 
 // History is what a program has observed.
@@ -44,8 +46,6 @@ type History struct {
 // redirect can cause.
 var refusal = regexp.MustCompile(
 	`^(EXECABORT Transaction discarded because of: )?(MOVED|ASK|CLUSTERDOWN|TRYAGAIN|LOADING|MASTERDOWN|MISCONF|NOREPLICAS|UNBLOCKED) `)
-
-var withoutMulti = regexp.MustCompile(`^ERR (EXEC|DISCARD) without MULTI`)
 
 // onceRefusal begins the documented error for a command for all shards inside ONCE.
 const onceRefusal = "ERR ONCE cannot run '"
@@ -70,6 +70,9 @@ func Run(s *Server, p *Program) *History {
 		}
 	}
 	for _, st := range p.steps {
+		if p.slow && s.Pause > 0 {
+			time.Sleep(rand.N(s.Pause))
+		}
 		for redirects := 0; len(st.units) > 0 && redirects < 3; redirects++ {
 			first := len(h.events)
 			if !h.record(se, st) {
@@ -104,7 +107,7 @@ func redirected(events []event) (units []unit, addr string) {
 // fail records something that is wrong only if the server is healthy.
 func (h *History) fail(s *Server, kind, subject, detail string) {
 	if s.Healthy && h.finding == nil {
-		h.finding = &Finding{Kind: kind + " without a fault", Subject: subject, Detail: detail}
+		h.finding = &Finding{Kind: kind + " without a fault", Subject: subject, Detail: detail, At: time.Now()}
 	}
 }
 
@@ -118,18 +121,14 @@ func (h *History) record(s *session, st step) bool {
 		return false
 	}
 	if err != nil {
-		h.fail(s.Server, "no reply", text, err.Error())
+		h.finding = s.unanswered(text, err)
 	}
-	var events []event
+	certain := err == nil
 	for i, u := range st.units {
-		e := event{client: st.client, unit: u, took: time.Since(began)}
+		e := event{client: st.client, unit: u, began: began, ended: time.Now()}
 		if i < len(replies) {
 			e.replies = replies[i]
 		}
-		events = append(events, e.parts()...)
-	}
-	certain := err == nil
-	for _, e := range events {
 		if e.outcome = h.classify(s.Server, e.unit, e.replies); e.outcome == unknown {
 			certain = false
 			// Documented: a command for all shards may remain partly applied.
@@ -138,18 +137,6 @@ func (h *History) record(s *session, st step) bool {
 		h.events = append(h.events, e)
 	}
 	return certain && h.finding == nil
-}
-
-// parts returns the event itself, unless its MULTI was refused. The commands have then run one by one,
-// and each has its own outcome.
-func (e event) parts() (parts []event) {
-	if !e.unit.multi || e.replies == nil || !withoutMulti.Match(e.replies[len(e.replies)-1].Str) {
-		return []event{e}
-	}
-	for i, c := range slices.Concat([]call{{args: e.unit.commands()[0]}}, e.unit.calls) {
-		parts = append(parts, event{client: e.client, unit: unit{calls: []call{c}}, replies: e.replies[i : i+1], took: e.took})
-	}
-	return parts
 }
 
 func (h *History) classify(s *Server, u unit, replies []wire.Reply) outcome {

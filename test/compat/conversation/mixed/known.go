@@ -5,6 +5,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -13,7 +14,8 @@ type Finding struct {
 	Kind    string // The same for similar findings.
 	Subject string // The command, key or fault concerned.
 	Detail  string
-	Context string // The program or history that led to it.
+	Context string    // The program or history that led to it.
+	At      time.Time // When a client saw it.
 
 	certain bool // No other guess at unknown outcomes can explain it.
 }
@@ -47,8 +49,6 @@ var knownFaults = []knownFault{
 		detail: `^TRYAGAIN (A key is in use by a transaction|The leader is not known yet|cannot pause writes|the transaction's queries took)`},
 	{name: "each failed attempt at a cross-shard transaction queues an unlock",
 		kind: "healthy nodes do not converge", detail: `write-backs are left`, context: `^after faults, \d{3,} goroutines .*\.giveBack`},
-	{name: "a primary keeps a waiter if the request that ends the wait is lost",
-		kind: "healthy nodes do not converge", detail: `clients are still waiting`, context: `^after faults`},
 	{name: "a read with undeclared keys replies WANTS in cluster mode",
 		kind: "wrong reply|unexpected error", subject: `^(\w+_RO <run-undeclared>|SORT_RO |a read of the counters)`, detail: `(^|got "-)WANTS `},
 	{name: "PFCOUNT fails in a cross-shard transaction",
@@ -77,35 +77,51 @@ func topology(sharded bool) string {
 
 const stalledBy = "all shards were stalled by "
 
-// NoteStalls marks the findings of a run in which a known fault has stalled all shards. Any other
+// NoteStalls marks the findings of the periods in which a known fault has stalled all shards. Any other
 // client can then get a refusal or a timeout.
 func NoteStalls(findings []*Finding, histories []*History) {
 	for _, h := range histories {
 		for _, e := range h.events {
-			if !h.sharded || e.outcome == answered || !e.unit.mayStall() || e.took < stallTime {
+			if !h.sharded || e.outcome == answered || !e.unit.mayStall() || e.ended.Sub(e.began) < stallTime {
 				continue
 			}
 			for _, f := range findings {
+				if f.At.Before(e.began) || f.At.After(e.ended.Add(stallAftermath)) {
+					continue
+				}
 				marked := *f
 				if marked.Context = fmt.Sprintf("%s%v\n%s", stalledBy, e.unit, f.Context); f.Known() == "" && marked.Known() != "" {
 					*f = marked
 				}
 			}
-			return
 		}
 	}
 }
 
-// stallTime is the least time that a transaction takes to fail if it waits for its own pause of all shards.
-const stallTime = 5 * time.Second
+const (
+	// stallTime is the least time that a transaction takes to fail if it waits for its own pause of all shards.
+	stallTime = 5 * time.Second
+	// stallAftermath covers the pause of its last attempt, which can outlast its client's timeout.
+	stallAftermath = 30 * time.Second
+)
 
 // ReportEnv names a variable with a part of the name of a known fault. That fault then counts as new,
 // so that a search prints and shrinks it.
 const ReportEnv = "QUORATE_REPORT_KNOWN"
 
+var patterns sync.Map // From text to *regexp.Regexp.
+
+func compiled(pattern string) *regexp.Regexp {
+	re, ok := patterns.Load(pattern)
+	if !ok {
+		re, _ = patterns.LoadOrStore(pattern, regexp.MustCompile(pattern))
+	}
+	return re.(*regexp.Regexp)
+}
+
 // Known returns the name of the known fault that explains the finding, or "".
 func (f *Finding) Known() string {
-	matches := func(pattern, text string) bool { return regexp.MustCompile(pattern).MatchString(text) }
+	matches := func(pattern, text string) bool { return compiled(pattern).MatchString(text) }
 	for _, k := range knownFaults {
 		if wanted := os.Getenv(ReportEnv); wanted != "" && strings.Contains(k.name, wanted) {
 			continue

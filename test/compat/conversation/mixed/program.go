@@ -15,6 +15,7 @@ type Program struct {
 	steps   []step
 	keys    []string // All keys that it can create.
 	db      int
+	slow    bool // It pauses before each step, so that its sessions live through faults.
 }
 
 // databases returns those in which the program can create keys.

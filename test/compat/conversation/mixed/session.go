@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorate/quorate/test/wire"
 )
@@ -22,16 +24,30 @@ type Server struct {
 	Healthy bool
 	// Moving means that primaries or slots may move, so that EXEC may abort without a conflict.
 	Moving bool
+	// Recovered, if set, reports whether the faults ended so long ago that a timeout is a finding.
+	Recovered func() bool
+	// Pause is the longest time between two steps of a slow program.
+	Pause time.Duration
 
 	Sharded   bool // It has several shards, or may get them.
 	Cluster   bool // It is in cluster mode.
 	Secondary bool // It is a secondary region.
 	Foreign   bool // It is Valkey, whose error texts differ.
+
+	SmallBacklog bool // The limit for the backlog of a capture is lowered.
 }
 
 func (s *Server) addr(node int) string {
 	addrs := s.Addrs()
 	return addrs[node%len(addrs)]
+}
+
+// unanswered returns a finding unless a fault explains why an exchange has failed.
+func (s *Server) unanswered(subject string, err error) *Finding {
+	if s.Healthy || errors.Is(err, os.ErrDeadlineExceeded) && s.Recovered != nil && s.Recovered() {
+		return &Finding{Kind: "no reply without a fault", Subject: subject, Detail: err.Error(), At: time.Now()}
+	}
+	return nil
 }
 
 // session is the connections of one run of a program.

@@ -15,6 +15,7 @@ import (
 // clients see.
 type Workloads struct {
 	features  Features
+	report    func(*Finding)
 	counters  counters
 	queue     queue
 	documents documents
@@ -22,9 +23,10 @@ type Workloads struct {
 	clients   sync.WaitGroup
 }
 
-// NewWorkloads returns the workloads that the features enable. They call report concurrently.
-func NewWorkloads(f Features, report func(*Finding)) *Workloads {
-	return &Workloads{features: f, counters: counters{features: f, found: report}, queue: queue{report: report},
+// NewWorkloads returns the workloads that the features enable. They call found concurrently.
+func NewWorkloads(f Features, found func(*Finding)) *Workloads {
+	report := func(f *Finding) { f.At = time.Now(); found(f) }
+	return &Workloads{features: f, report: report, counters: counters{features: f, found: report}, queue: queue{report: report},
 		documents: documents{report: report}, timers: timers{report: report, gone: map[string]bool{}}}
 }
 
@@ -44,6 +46,9 @@ func (w *Workloads) Start(ctx context.Context, s *Server, pause time.Duration) {
 			run(func() { w.documents.write(ctx, s, node, 2*pause, f.LargestValue) })
 			run(func() { w.documents.query(ctx, s, node, 2*pause) })
 			run(func() { w.documents.listen(ctx, s, node, pause) })
+		}
+		if f.Watch {
+			run(func() { watchConflicts(ctx, s, node, pause, w.report) })
 		}
 		if f.Expiry {
 			run(func() { w.timers.expire(ctx, s, node, pause) })
@@ -97,8 +102,8 @@ func (s *Server) client(ctx context.Context, node int, pause time.Duration, do f
 // redirect explains it.
 func (s *Server) failed(subject string, replies []wire.Reply, err error, report func(*Finding)) bool {
 	if err != nil {
-		if s.Healthy {
-			report(&Finding{Kind: "no reply without a fault", Subject: subject, Detail: err.Error()})
+		if f := s.unanswered(subject, err); f != nil {
+			report(f)
 		}
 		return true
 	}
@@ -109,8 +114,9 @@ func (s *Server) failed(subject string, replies []wire.Reply, err error, report 
 	return last.IsError()
 }
 
-// excuses reports whether a redirect or a fault can explain an error.
+// excuses reports whether a redirect, a fault or a documented limit can explain an error.
 func (s *Server) excuses(r wire.Reply) bool {
 	timeout := bytes.HasPrefix(r.Str, []byte("Timeout limit was reached")) // A query's word for a silent shard.
-	return s.Cluster && redirect(r) != "" || !s.Healthy && (isRefusal(r) || r.IsError() && (errorCode(r) == "UNCERTAIN" || timeout))
+	backlog := s.SmallBacklog && bytes.HasPrefix(r.Str, []byte("TRYAGAIN the backlog of capture"))
+	return backlog || s.Cluster && redirect(r) != "" || !s.Healthy && (isRefusal(r) || r.IsError() && (errorCode(r) == "UNCERTAIN" || timeout))
 }
