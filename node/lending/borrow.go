@@ -34,6 +34,11 @@ type lent struct {
 	err   error
 }
 
+// mayBeLocked is false after the refusals that a transaction can meet many times a second.
+func (how *lent) mayBeLocked() bool {
+	return how.large.Bytes == 0 && !errors.Is(how.err, store.ErrLent) && !errors.Is(how.err, store.ErrUnserved)
+}
+
 const (
 	callLimit  = 5 * time.Second // for what the other node answers at once, or after an entry
 	reviewLent = 2 * time.Second // the pause between two questions to a lender that hasn't said anything
@@ -74,7 +79,9 @@ func (l *Coordinator) borrowAll(tx fsm.Across, lenders []part, to home, in order
 		how := l.borrow(tx, &lenders[i], terms{})
 		took := time.Since(begun)
 		if how.err != nil {
-			l.giveBack(tx, lenders[:i+1])
+			if l.giveBack(tx, lenders[:i]); how.mayBeLocked() {
+				l.giveBack(tx, lenders[i:i+1])
+			}
 			return nil, waited + max(0, took-failureCounts), how.err
 		}
 		waited += took
@@ -121,7 +128,7 @@ func (l *Coordinator) borrowTogether(tx fsm.Across, lenders []part, on terms) (l
 		return loans, took, nil
 	}
 	for i := range said {
-		if said[i].large.Bytes == 0 && !errors.Is(said[i].err, store.ErrLent) {
+		if said[i].mayBeLocked() {
 			l.giveBack(tx, lenders[i:i+1])
 		}
 	}

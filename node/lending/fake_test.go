@@ -56,6 +56,8 @@ type fakeGroup struct {
 	forgetful int  // payments that it doesn't note, as it isn't leading just then
 	earlier   bool // it knows only what it did in earlier releases
 	lends     int  // how often it has
+	unlocks   int  // The number of calls of TakeBack.
+	paused    bool // It refuses locks, as during a slot migration.
 
 	c  *fakeCluster
 	id uint32
@@ -516,6 +518,9 @@ func (g led) Lend(ctx context.Context, tx fsm.Across, keys []fsm.NeededKey, watc
 func (g led) lend(ctx context.Context, tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch, only []string) (fsm.Loan, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if g.paused {
+		return fsm.Loan{}, store.ErrUnserved
+	}
 	if err := g.take(g.at, ctx, keys, only); err != nil {
 		return fsm.Loan{}, err
 	}
@@ -543,6 +548,7 @@ func (g led) TakeBack(id string, number uint64, changed []fsm.HeldKey) error {
 	if g.leader != g.at {
 		return store.ErrNotLeader
 	}
+	g.unlocks++
 	l := g.loans[id]
 	if l == nil {
 		return nil
