@@ -280,13 +280,30 @@ func (k Knob) In(settings []string) bool {
 	return slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, Ranges[k].Name+"=") })
 }
 
-// Draw returns random settings for Env. A fifth of the results are empty, and the others lower some
-// or nearly all knobs. intN returns a random number below its argument.
+// largestCount separates the ranges of counts from those of sizes.
+const largestCount = 64
+
+// Draw returns random settings for Env. A fifth of the results are empty. intN returns a random number
+// below its argument.
+//
+// Lowered limits hide each other: a request with one entry is never split for its size. Sizes and
+// counts are therefore lowered separately. Lowering all sizes and no count imitates large values.
 func Draw(intN func(int) int) (settings []string) {
-	percent := []int{0, 30, 60, 60, 90}[intN(5)]
+	if intN(5) == 0 {
+		return nil
+	}
+	sizes, counts, extreme := []int{30, 60, 100, 100}[intN(4)], []int{0, 0, 40, 90}[intN(4)], intN(2) == 0
 	for _, r := range Ranges {
+		percent := sizes
+		if r.Most <= largestCount {
+			percent = counts
+		}
 		// Choosing the magnitude first makes small values as likely as large ones.
-		bound := r.Most >> intN(bits.Len(uint(r.Most/r.Least)))
+		magnitudes := bits.Len(uint(r.Most / r.Least))
+		bound := r.Most >> intN(magnitudes)
+		if extreme {
+			bound = min(bound, r.Most>>intN(magnitudes), r.Most>>intN(magnitudes))
+		}
 		least := max(r.Least, bound/2)
 		if value := least + intN(bound-least+1); intN(100) < percent {
 			settings = append(settings, r.Name+"="+strconv.Itoa(value))

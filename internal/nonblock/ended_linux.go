@@ -8,11 +8,12 @@ import (
 )
 
 // Ended reports whether the other end of c has closed it, or at least says nothing any more: those can't be told apart. What it has sent
-// before may still wait to be read. On a connection without a descriptor nobody knows.
+// before may still wait to be read. On a connection without a descriptor only the connection itself can tell.
 func Ended(c net.Conn) (yes bool) {
 	sc, ok := c.(syscall.Conn)
 	if !ok {
-		return false
+		simulated, ok := c.(interface{ Ended() bool })
+		return ok && simulated.Ended()
 	}
 	raw, err := sc.SyscallConn()
 	if err != nil {

@@ -8,11 +8,12 @@ import (
 )
 
 // Ended reports whether the other end of c has closed it, as far as that shows while nothing of it waits to be read. On a connection
-// without a descriptor nobody knows.
+// without a descriptor only the connection itself can tell.
 func Ended(c net.Conn) (yes bool) {
 	sc, ok := c.(syscall.Conn)
 	if !ok {
-		return false
+		simulated, ok := c.(interface{ Ended() bool })
+		return ok && simulated.Ended()
 	}
 	raw, err := sc.SyscallConn()
 	if err != nil {

@@ -78,7 +78,8 @@ var kinds = []kind{
 	{"stall on large messages", network, true, several, func(s strike) { s.degrade(s.w.net.StallAbove, 400+s.size) }},
 	{"slow disk", disk, true, nil, strike.slowDisk},
 	{"hung disk", disk, true, nil, func(s strike) { s.raise(&s.hung, func() {}) }},
-	{"full disk", disk, true, nil, strike.fillDisk},
+	{"full disk", disk, true, nil, func(s strike) { s.fillDisk(0) }},
+	{"nearly full disk", disk, true, nil, func(s strike) { s.fillDisk(int64(s.size*s.size) * 32) }},
 	{"outage", software, false, several, strike.crashAll},
 	{"lost disk", other, false, redundant, func(s strike) { s.loseData(func() { s.raise(&s.down, s.wipe) }) }},
 	{"damaged memory", other, false, redundant, func(s strike) { s.loseData(s.damage) }},
@@ -162,7 +163,8 @@ func (s strike) damage() {
 	}
 }
 
-func (s strike) fillDisk() {
+func (s strike) fillDisk(leaving int64) {
+	s.left.Store(leaving)
 	s.raise(&s.full, func() { s.filled.Store(time.Now().UnixNano()) })
 }
 

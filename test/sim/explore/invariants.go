@@ -39,7 +39,8 @@ type appliedLogs struct {
 
 var crcTable = crc64.MakeTable(crc64.ECMA)
 
-// check reports an entry that differs from the one that was applied at its index before.
+// check reports a command that differs from the entry that was applied at its index before. Raft's own
+// entries are not recorded, so an index that the others have passed without a command was one of those.
 func (l *appliedLogs) check(m *hardware, group uint32, index, term uint64, data []byte, report func(*mixed.Finding)) {
 	id, entry := groupID{m.region, group}, appliedEntry{term, crc64.Checksum(data, crcTable), m.name}
 	l.mu.Lock()
@@ -50,8 +51,8 @@ func (l *appliedLogs) check(m *hardware, group uint32, index, term uint64, data 
 	if l.entries[id] == nil {
 		l.entries[id] = map[uint64]appliedEntry{}
 	}
-	if first, ok := l.entries[id][index]; !ok {
-		l.entries[id][index], l.last[id] = entry, max(l.last[id], index)
+	if first, ok := l.entries[id][index]; !ok && index > l.last[id] {
+		l.entries[id][index], l.last[id] = entry, index
 	} else if first.term != term || first.sum != entry.sum {
 		report(&mixed.Finding{Kind: "replicas apply different entries", Subject: fmt.Sprintf("group %d, index %d", group, index),
 			Detail: fmt.Sprintf("%+v, and then %+v", first, entry)})

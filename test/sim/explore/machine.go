@@ -33,6 +33,7 @@ type hardware struct {
 	down, hung, full atomic.Int32
 	slow             atomic.Int64 // The time that faults add to a write, in ns.
 	filled           atomic.Int64 // When the disk last became full, in Unix ns.
+	left             atomic.Int64 // The free bytes of a full disk.
 }
 
 // machine is a simulated computer. Like a service manager, it restarts its server when that ends.
@@ -182,7 +183,7 @@ func (p *process) AccessDisk() {
 // FreeBytes implements simulated.Host.
 func (p *process) FreeBytes() int64 {
 	if p.full.Load() > 0 {
-		return 0
+		return p.left.Load()
 	}
 	return 1 << 40
 }

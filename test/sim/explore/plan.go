@@ -36,6 +36,8 @@ type Topology struct {
 const (
 	faultPeriod = 40 * time.Second // The virtual time in which the faults of a single round start.
 	stormRounds = 15
+
+	overlappingLink = 300 * time.Microsecond // Just slow enough that a primary has several entries in flight.
 )
 
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
@@ -48,6 +50,9 @@ func NewPlan(seed uint64) *Plan {
 	p := &Plan{Seed: seed, Rounds: 1, Topology: drawTopology(r), Knobs: knob.Draw(stream(1).IntN), Features: mixed.DrawFeatures(stream(2))}
 	if r.IntN(2) == 0 && len(p.Knobs) == 0 {
 		p.Features.LargestValue = 100_000
+	}
+	if len(p.Knobs) > 0 { // They multiply the round trips and syncs of a command, which must not overload the servers.
+		p.Link, p.Disk = min(p.Link, overlappingLink), min(p.Disk, overlappingLink)
 	}
 	p.Features.NoSwaps = p.Secondary > 0
 	if f := &p.Features; p.Cluster { // There, these concern one node.
@@ -130,8 +135,11 @@ func (p *Plan) drawStorm(r *rand.Rand) {
 	p.Rounds, p.Shards, p.Features.Documents = stormRounds, min(p.Shards, pick(r, 1, 1, 2)), false
 	p.Directives = append(p.Directives, "--cluster-node-timeout", "1000") // The last value counts.
 	// Unless all limits keep their production values, lower most. A round writes too little to reach the others.
-	for lowered := len(p.Knobs) > 0; lowered && len(p.Knobs) < len(knob.Ranges)*3/4; {
+	for lowered := len(p.Knobs) > 0; lowered && len(p.Knobs) < len(knob.Ranges)*3/5; {
 		p.Knobs = knob.Draw(r.IntN)
+	}
+	if len(p.Knobs) == 0 { // Each crash copies the large segments of the log.
+		p.Rounds /= 3
 	}
 	for round := range p.Rounds {
 		for _, f := range pick(r, p.drawPileUp, p.drawChase, p.drawChase)(r) {
@@ -178,13 +186,9 @@ func (p *Plan) drawChase(r *rand.Rand) (faults []Fault) {
 	return faults
 }
 
-// overloaded reports whether the clients may send more than the servers can handle. Lowered limits
-// multiply the round trips and syncs of a command, which matters if those are slow.
-func (p *Plan) overloaded() bool { return len(p.Knobs) > 0 && max(p.Link, p.Disk) > time.Millisecond }
-
 // healthy reports whether clients must see no refusal and no unknown outcome.
 func (p *Plan) healthy() bool {
-	return p.Lasting == nil && !p.overloaded() && !slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind != "snapshot" && f.Kind != "new libraries" })
+	return p.Lasting == nil && !slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind != "snapshot" && f.Kind != "new libraries" })
 }
 
 func (p *Plan) String() string {

@@ -154,9 +154,6 @@ func (w *world) awaitConvergence(digests bool) bool {
 			}
 			f := &mixed.Finding{Kind: "healthy nodes do not converge", Subject: fmt.Sprint("region ", region),
 				Detail: err.Error(), Context: commonestStack()}
-			if !w.plan.healthy() {
-				f.Context = "after faults, " + f.Context
-			}
 			w.report(f)
 			return f.Known() != "" // After a known fault, the other checks must still pass.
 		}
@@ -273,6 +270,10 @@ func (w *world) checkProgress(f Fault) {
 	defer heal()
 	retry.Sleep(ctx, time.Second)
 	deadline := time.Now().Add(progressBound)
+	large := strings.Repeat("x", 256<<(w.plan.Seed%11))
+	fault.Go(func() { // It ends within replyTimeout. Only the writes after it must succeed.
+		w.note("a write of %d bytes: %v", len(large), w.ask(broken, "SET", "{b}large", large))
+	})
 	for _, m := range append(w.members(primaryRegion), w.members(secondaryRegion)...) {
 		// Either end of a cut link can count as the broken node.
 		if m == broken || f.Kind == "cut link" && slices.Contains(strike{machine: broken, w: w, size: f.Size}.oneLink()[0][:], m.name) {

@@ -204,7 +204,7 @@ func (w *world) server(region int) *mixed.Server {
 
 // recovered reports whether the last fault ended at least answerBound ago.
 func (w *world) recovered() bool {
-	return !w.plan.overloaded() && w.faults.Load() == 0 && time.Since(time.Unix(0, w.healed.Load())) > answerBound
+	return w.faults.Load() == 0 && time.Since(time.Unix(0, w.healed.Load())) > answerBound
 }
 
 // ask sends a command to a machine.

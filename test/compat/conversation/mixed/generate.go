@@ -52,6 +52,7 @@ type generator struct {
 	tags     []string
 	space    string // It follows the tag in each key.
 	swaps    bool   // Whether the server allows SWAPDB.
+	bulky    bool   // Its values are long, and many of its reads return them.
 	serial   int
 	recent   []string // The keys that were named last.
 	retries  []unit   // The earlier units with ONCE.
@@ -78,7 +79,7 @@ func Generate(seed uint64, n int, f Features) *Program {
 	for _, on := range []*bool{&g.Scripts, &g.Undeclared, &g.Forgeries, &g.Watch, &g.Once} {
 		*on = *on && g.chance(65)
 	}
-	g.p.slow = g.chance(25)
+	g.p.slow, g.bulky = g.chance(25), g.chance(25)
 	g.chooseKeys()
 	g.p.keys = append(g.p.keys, g.keptKey())
 	for range 1 + g.IntN(3) {
@@ -109,7 +110,7 @@ func (g *generator) chooseKeys() {
 	all := loadCatalog()
 	for want := 1 + g.IntN(2); len(g.families) < want; {
 		family := pick(g.Rand, all.families...)
-		if g.chance(35) {
+		if g.bulky || g.chance(35) {
 			family = pick(g.Rand, "string", "string", "list", "hash")
 		}
 		if !slices.Contains(g.families, family) && !(g.Portable && all.templates[family][0].has("+")) {
@@ -147,13 +148,17 @@ func (g *generator) action() {
 		if g.chance(25) {
 			g.add(client, unit{calls: []call{{args: []string{"WATCH", g.key("")}}}})
 		}
-		g.add(client, g.transaction())
+		u := g.transaction()
+		for slices.Contains(u.wrapper, "ONCE") && g.chance(80) { // The server refuses that after WATCH.
+			u = g.transaction()
+		}
+		g.add(client, u)
 	case g.AllKeys && g.chance(10):
 		choose := func(db string) unit { return unit{calls: []call{{args: []string{"SELECT", db}}}} }
 		g.add(client, choose("$other"), g.unit(), g.unit(), choose("$db"))
 	case len(g.retries) > 0 && g.chance(15):
 		g.add(client, pick(g.Rand, g.retries...))
-	case g.chance(20):
+	case g.chance(20), g.bulky && g.chance(30):
 		g.add(client, g.reads(2+g.IntN(5))...)
 	default:
 		units := make([]unit, pick(g.Rand, 1, 1, 2, 3, 5))
@@ -230,7 +235,7 @@ func (g *generator) wrap(u unit) unit {
 
 // command returns a command whose template has none of the marks in avoid.
 func (g *generator) command(avoid string, mayWrite bool) call {
-	for {
+	for large := g.bulky && !mayWrite && g.chance(60); ; {
 		key, family := g.key(""), anyFamily
 		if g.chance(75) {
 			family = familyOf(key)
@@ -245,7 +250,7 @@ func (g *generator) command(avoid string, mayWrite bool) call {
 		if t.has("*") && !g.AllKeys || t.has("+") && g.Portable || t.words[0] == "SWAPDB" && !g.swaps {
 			continue
 		}
-		if !strings.ContainsAny(t.marks, avoid) && (mayWrite || !t.write) {
+		if !strings.ContainsAny(t.marks, avoid) && (mayWrite || !t.write) && (!large || t.has("=")) {
 			return g.expand(t, key)
 		}
 	}
@@ -358,7 +363,7 @@ func (g *generator) value() string {
 	switch {
 	case g.chance(4):
 		return pick(g.Rand, serverTexts...)
-	case g.chance(50):
+	case !g.bulky && g.chance(50):
 		return "v" + g.number()
 	}
 	padding := make([]byte, g.IntN(g.LargestValue+1)) // It is random, because transfers are compressed.

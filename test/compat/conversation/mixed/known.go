@@ -47,8 +47,6 @@ var knownFaults = []knownFault{
 	{name: "waiting for locks and pauses of shards uses up the time for a command",
 		kind: "refusal without a fault|unexpected error", context: severalShards,
 		detail: `^TRYAGAIN (A key is in use by a transaction|The leader is not known yet|cannot pause writes|the transaction's queries took)`},
-	{name: "each failed attempt at a cross-shard transaction queues an unlock",
-		kind: "healthy nodes do not converge", detail: `write-backs are left`, context: `^after faults, \d{3,} goroutines .*\.giveBack`},
 	{name: "a read with undeclared keys replies WANTS in cluster mode",
 		kind: "wrong reply|unexpected error", subject: `^(\w+_RO <run-undeclared>|SORT_RO |a read of the counters)`, detail: `(^|got "-)WANTS `},
 	{name: "PFCOUNT fails in a cross-shard transaction",
