@@ -227,12 +227,13 @@ func (h *Hub) Lead(group uint32) {
 	h.syncLocked()
 	b := h.backlogLocked(group)
 	b.leads = true
-	h.resendLocked(b)
+	h.inbox.beginTerm(group, h.n.ID())
 	for _, l := range h.links {
 		if l.state == listening && h.queueLocked(l, &message{kind: kindPrimary, at: Position{Group: group}}, nil) {
 			h.markLocked(l)
 		}
 	}
+	h.resendLocked(b)
 }
 
 // Follow ends what Lead began.

@@ -48,6 +48,16 @@ func (in *inbox) deliver(from string, m *message, clients Clients) int64 {
 	return clients.Deliver(m.kind, m.channel, m.payload)
 }
 
+// beginTerm precedes the old messages that a new primary sends. If it has sent the last entry's messages
+// itself, any more of them are now repetitions.
+func (in *inbox) beginTerm(group uint32, primary string) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if last, ok := in.shards[group]; ok && last.from == primary {
+		in.shards[group] = delivered{Position: last.Position}
+	}
+}
+
 // sender returns what has come from a node, and forgets the nodes that are not in the map.
 func (in *inbox) sender(node string, m *slots.Map) *sender {
 	in.mu.Lock()
@@ -107,6 +117,7 @@ func (h *Hub) serveBatch(_ context.Context, from string, batch []byte) ([]byte, 
 		case kindRequest:
 			return h.clients.Answer(m.payload)
 		case kindPrimary:
+			h.inbox.beginTerm(m.at.Group, from)
 			h.clients.NewPrimary(m.at.Group, from)
 		case kindLapse:
 			h.noteLapse(string(m.channel))

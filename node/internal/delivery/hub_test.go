@@ -1,0 +1,93 @@
+package delivery
+
+import (
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/transport/peer"
+	"github.com/quorate/quorate/transport/peer/simnet"
+)
+
+// testNode is a node with one subscriber.
+type testNode struct {
+	t   *testing.T
+	id  string
+	m   *slots.Map
+	mux *peer.Mux
+	hub *Hub
+
+	tasks    sync.WaitGroup
+	received []string
+}
+
+func (n *testNode) ID() string                { return n.id }
+func (n *testNode) Map() *slots.Map           { return n.m }
+func (n *testNode) Mux() *peer.Mux            { return n.mux }
+func (n *testNode) OneServer() bool           { return true }
+func (n *testNode) Removed() bool             { return false }
+func (n *testNode) Primary() string           { return "a" }
+func (n *testNode) Spawn(f func()) bool       { n.tasks.Go(f); return true }
+func (n *testNode) Stopping() <-chan struct{} { return n.t.Context().Done() }
+func (n *testNode) Answer([]byte) int64       { return 0 }
+func (n *testNode) NewPrimary(uint32, string) {}
+func (n *testNode) Listening() bool           { return true }
+func (n *testNode) Disconnect(reason string)  { n.t.Log(n.id, "disconnects its clients:", reason) }
+
+func (n *testNode) Deliver(_ Kind, _, payload []byte) int64 {
+	n.received = append(n.received, string(payload))
+	return 1
+}
+
+func startNodes(t *testing.T, ids ...string) (nodes []*testNode) {
+	network, m := simnet.New(1), slots.NewMap()
+	m.Level, m.Groups[1] = rules.Newest, &slots.Group{ID: 1}
+	for _, id := range ids {
+		m.Nodes[id] = &slots.Node{ID: id, Host: id, PeerPort: 1}
+		mux, err := peer.Open(peer.Options{Addr: id + ":1", NodeID: id, ClusterID: func() string { return "x" }, Network: network.Host(id)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		n := &testNode{t: t, id: id, m: m, mux: mux}
+		n.hub, nodes = New(n, n, hclog.NewNullLogger()), append(nodes, n)
+		n.hub.Offer()
+		t.Cleanup(func() { mux.Close(); n.tasks.Wait() })
+	}
+	for _, n := range nodes {
+		n.hub.Listen()
+	}
+	return nodes
+}
+
+// TestReturningPrimaryRepeatsNothing covers a primary that applies its last entry again, after a restart
+// or a repair, and then becomes the primary once more.
+func TestReturningPrimaryRepeatsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := startNodes(t, "a", "b")
+		time.Sleep(time.Second)
+		primary, entry := nodes[0].hub, Position{Group: 1, Index: 7, Time: time.Now().UnixMilli()}
+		want := []string{"first", "second"}
+		apply := func() {
+			for _, payload := range want {
+				primary.Emit(entry, false, Published, []byte("channel"), []byte(payload))
+			}
+		}
+		primary.Lead(1)
+		apply()
+		primary.Follow(1)
+		apply()
+		primary.Lead(1)
+		synctest.Wait()
+		for _, n := range nodes {
+			if !slices.Equal(n.received, want) {
+				t.Errorf("the subscriber at %s has received %q", n.id, n.received)
+			}
+		}
+	})
+}
