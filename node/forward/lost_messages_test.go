@@ -111,3 +111,14 @@ func TestUnnoticedRestart(t *testing.T) {
 		}
 	})
 }
+
+// TestPrimaryForgetsWait covers a primary that has restarted unnoticed, or has removed the client's node.
+func TestPrimaryForgetsWait(t *testing.T) {
+	withPrimary(t, func(t *testing.T, follower, primary *fakeNode) {
+		w := follower.blockOn("jobs")
+		primary.fw.Group().serving.dropNode(follower.id)
+		if time.Sleep(time.Minute); !w.Ended() {
+			t.Error("the client is still blocked")
+		}
+	})
+}

@@ -237,8 +237,8 @@ func abandonWait(w *fsm.Waiter, kept *bool) {
 	}
 }
 
-// reportWait tells the session's node how a wait has ended. It retries while that node is connected,
-// because the client would otherwise wait forever. A node that loses all connections ends its waits.
+// reportWait tells the session's node how a wait has ended. A repeated report has no effect. If none
+// arrives, that node gives up; see wait_orphans.go.
 func (f *Group) reportWait(of foreign, w *fsm.Waiter, sub *subscriber, notified *fsm.Notification) {
 	f.serving.dropWait(of)
 	f.fw.AwaitDelivery()
@@ -250,13 +250,13 @@ func (f *Group) reportWait(of foreign, w *fsm.Waiter, sub *subscriber, notified 
 	req = append(appendSized(req, notified.Take()), reply...)
 	for deadline, pause := time.Now().Add(retryLimit), retryAfter; ; pause = min(2*pause, time.Second) {
 		to := f.fw.n.Map().Nodes[of.node]
-		if to == nil || f.id != First && f.fw.n.Map().Groups[f.id] == nil && time.Now().After(deadline) {
+		if to == nil {
 			return
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), retryLimit)
 		_, err := f.call(ctx, to, SvcWaitEnded, req)
 		cancel()
-		if err == nil || errors.Is(err, peer.ErrTooLarge) || time.Now().After(deadline) && !f.fw.n.Mux().Up(of.node) {
+		if err == nil || errors.Is(err, peer.ErrTooLarge) || time.Now().After(deadline) {
 			return
 		}
 		if !retry.SleepOrStop(context.Background(), f.fw.n.Stopping(), pause) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
@@ -23,6 +24,8 @@ type waitThere struct {
 	late   time.Time   // since when another node leads; zero: the one where it waits
 	waiter *fsm.Waiter // set once it is known that the command waits
 	ended  *waitEnd    // came before that
+
+	unmentioned time.Duration // by its primary; counted in ticks, so a pause of this process adds nothing
 }
 
 // waitEnd is how a wait has ended.
@@ -105,6 +108,7 @@ func (f *Group) guardWaits() {
 				leader, known = to.ID, true
 			}
 			var ended []uint64
+			mentions := f.fw.n.Map().Level.Has(rules.OrphanedWaits)
 			f.mu.Lock()
 			if len(f.waits) == 0 {
 				f.guarded = false
@@ -112,7 +116,12 @@ func (f *Group) guardWaits() {
 				return
 			}
 			for number, w := range f.waits {
+				if mentions && w.waiter != nil {
+					w.unmentioned += lateAfter / 4
+				}
 				switch {
+				case w.unmentioned > forgottenAfter:
+					ended = append(ended, number)
 				case !known:
 				case w.node == leader:
 					w.late = time.Time{}

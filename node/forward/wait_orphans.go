@@ -12,7 +12,8 @@ import (
 )
 
 // A forwarded wait whose client is gone would consume the next element, and lose it. The primary
-// therefore periodically asks each node which of its waits it no longer knows, and ends those.
+// therefore periodically asks each node which of its waits it no longer knows, and ends those. The
+// question also shows which waits the primary still has, so the node gives up those that it omits.
 //
 // The alternative is for the client's node to repeat SvcEndWait until it is answered. That would not
 // cover a node that has restarted without the primary noticing.
@@ -20,7 +21,11 @@ import (
 // SvcOrphans takes numbers of waits, of 8 bytes each, and returns those that no client waits for.
 const SvcOrphans byte = 139
 
-const orphanInterval = 2 * time.Second
+const (
+	orphanInterval = 2 * time.Second
+	// forgottenAfter is how long a wait may go unmentioned. It leaves time to repeat its result.
+	forgottenAfter = 4 * retryLimit
+)
 
 // endOrphans is owned by the node. It stops with the node, or when no forwarded wait is left.
 func (f *Group) endOrphans() {
@@ -74,7 +79,9 @@ func (f *Group) serveOrphans(_ context.Context, _ string, numbers []byte) (orpha
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for ; len(numbers) >= 8; numbers = numbers[8:] {
-		if f.waits[binary.BigEndian.Uint64(numbers)] == nil {
+		if w := f.waits[binary.BigEndian.Uint64(numbers)]; w != nil {
+			w.unmentioned = 0
+		} else {
 			orphans = append(orphans, numbers[:8]...)
 		}
 	}
