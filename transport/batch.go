@@ -36,6 +36,9 @@ const (
 	firstUnit = 64      // limit for the operations in a session's first batch
 )
 
+// firstPerOp is the size that a new session expects of each reply. Lowered limits keep its proportion.
+func firstPerOp() int { return min(knob.BatchReply.Of(unitReply), 4*largeData()) / firstUnit }
+
 // add appends an operation of the given size in bytes.
 func (b *batch) add(op *fsm.Op, size int) {
 	b.unit.Ops = append(b.unit.Ops, *op)
@@ -60,7 +63,7 @@ func (b *batch) conflicts(op *fsm.Op, logged bool, largeSeen *atomic.Bool) bool 
 	}
 	// Reads and writes do not mix if the replies may be large (see largeReplies). That is the case
 	// if the session's last replies were large, or if it is new and the node has had large ones.
-	return b.logged != logged && b.perOp >= unitReply/firstUnit && largeSeen.Load()
+	return b.logged != logged && b.perOp >= firstPerOp() && largeSeen.Load()
 }
 
 func avoidsLog(op *fsm.Op) bool { return op.Cmd != nil && op.Cmd.AvoidsLog }

@@ -130,7 +130,7 @@ func newSession(srv *Server, conn net.Conn, id int64) *Session {
 	s.batch.unit.Abandoned, s.batch.unit.Order = s.abandoned, fsm.StopOnWants
 	s.batch.unit.Withdrawn = s.auth.blocking.withdrawn.Load
 	s.tx.slot = -1
-	s.batch.perOp = unitReply / firstUnit
+	s.batch.perOp = firstPerOp()
 	s.used = s.created
 	s.auth.beDefault()
 	s.publish(true)

@@ -1,9 +1,12 @@
 package explore
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"math"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -82,15 +85,16 @@ var kinds = []kind{
 	{"nearly full disk", disk, true, nil, func(s strike) { s.fillDisk(int64(s.size*s.size) * 32) }},
 	{"outage", software, false, several, strike.crashAll},
 	{"lost disk", other, false, redundant, func(s strike) { s.loseData(func() { s.raise(&s.down, s.wipe) }) }},
+	{"damaged log", other, false, redundant, func(s strike) { s.loseData(func() { s.raise(&s.down, s.damageLog) }) }},
 	{"damaged memory", other, false, redundant, func(s strike) { s.loseData(s.damage) }},
 	{"killed clients", other, false, nil, func(s strike) { s.operate("CLIENT", "KILL", "TYPE", "normal") }},
+	{"paused clients", other, false, nil, strike.pauseClients},
 	{"required replicas", other, false, redundant, func(s strike) { s.configure("min-replicas-to-write", strconv.Itoa(s.w.plan.Nodes-1), "0") }},
 	{"new libraries", other, false, nil, strike.loadLibraries},
 	{"snapshot", operator, false, nil, strike.snapshots},
 	{"failover", operator, false, func(t Topology) bool { return t.Nodes > 1 }, strike.failOver},
-	{"migration", operator, false, func(t Topology) bool { return !t.Witness }, func(s strike) {
-		s.operate("CLUSTER", "MIGRATION", "SHARDS", strconv.Itoa(1+s.size%4))
-	}},
+	{"migration", operator, false, func(t Topology) bool { return !t.Witness }, strike.migrate},
+	{"promoted witness", operator, false, func(t Topology) bool { return t.Witness }, strike.promoteWitness},
 	{"replacement", other, false, func(t Topology) bool { return t.Nodes == 3 && !t.Witness }, strike.replace},
 }
 
@@ -161,6 +165,21 @@ func (s strike) damage() {
 			}
 		}
 	}
+}
+
+// damageLog kills the server, and flips a bit in the written part of its log.
+func (s strike) damageLog() {
+	s.kill()
+	s.w.exclusively(func() {
+		segments, err := filepath.Glob(filepath.Join(s.dir, "quorate-data", "log", "*.log"))
+		must(err)
+		path := segments[s.size%len(segments)]
+		content, err := os.ReadFile(path)
+		must(err)
+		// The first half excludes the newest record, whose damage looks like an unfinished write.
+		content[len(bytes.TrimRight(content, "\x00"))/2*s.size/1000] ^= 1
+		must(os.WriteFile(path, content, 0o600))
+	})
 }
 
 func (s strike) fillDisk(leaving int64) {
@@ -253,9 +272,30 @@ func (s strike) configure(name, value, usual string) {
 	}
 }
 
+func (s strike) pauseClients() {
+	s.operate("CLIENT", "PAUSE", strconv.Itoa(1+3*s.size), []string{"WRITE", "ALL"}[s.size%2])
+	time.Sleep(time.Duration(3*s.size) * time.Millisecond)
+}
+
+// migrate changes the number of shards, and sometimes cancels that halfway.
+func (s strike) migrate() {
+	s.operate("CLUSTER", "MIGRATION", "SHARDS", strconv.Itoa(1+s.size%4))
+	if s.size < 300 && retry.Sleep(s, time.Duration(s.size)*time.Millisecond) {
+		s.operate("CLUSTER", "MIGRATION", "CANCEL", "ALL")
+	}
+}
+
+// promoteWitness makes the witness a full replica until the fault ends.
+func (s strike) promoteWitness() {
+	s.machine = s.w.in(primaryRegion)[s.w.plan.Nodes-1]
+	s.operate("CONFIG", "SET", "quorate-witness", "no")
+	<-s.Done()
+	s.operate("CONFIG", "SET", "quorate-witness", "yes")
+}
+
 func (s strike) snapshots() {
 	for again := true; again; again = retry.Sleep(s, time.Second) {
-		s.operate([]string{"BGREWRITEAOF", "BGSAVE"}[s.size%4/3])
+		s.operate([]string{"BGREWRITEAOF", "BGSAVE"}[s.size%2])
 	}
 }
 

@@ -174,7 +174,7 @@ func (p *process) Dial(ctx context.Context, addr string) (net.Conn, error) {
 
 // AccessDisk implements simulated.Host.
 func (p *process) AccessDisk() {
-	time.Sleep(rand.N(2*p.w.plan.Disk) + time.Duration(p.slow.Load()))
+	time.Sleep(p.w.plan.Disk/2 + rand.N(p.w.plan.Disk) + time.Duration(p.slow.Load()))
 	for p.hung.Load() > 0 && !p.dead.Load() {
 		time.Sleep(100 * time.Millisecond)
 	}

@@ -168,7 +168,8 @@ func (w *world) directives(region, i int) []string {
 		}
 	}
 	if p.Cluster {
-		args = append(args, "--cluster-enabled", "yes", "--cluster-databases", databases, "--quorate-cross-slot", "yes")
+		args = append(args, "--cluster-enabled", "yes", "--cluster-databases", databases, "--quorate-cross-slot", "yes",
+			"--quorate-replica-reads", "linearizable")
 	}
 	if p.Witness && i == p.Nodes-1 {
 		args = append(args, "--quorate-witness", "yes")

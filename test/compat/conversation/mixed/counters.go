@@ -91,8 +91,11 @@ func (c *counters) read(ctx context.Context, s *Server, node int, pause time.Dur
 		if keys := [][]string{counterKeys, {pick(r, counterKeys...)}}[r.IntN(2)]; r.IntN(3) > 0 {
 			u = unit{calls: []call{{args: append([]string{"MGET"}, keys...)}}}
 		}
-		least := c.expect(0)
-		replies, err := exchange(conn, u.commands())
+		least, commands := c.expect(0), u.commands()
+		if s.Cluster && node > 0 { // The server must have linearizable replica reads.
+			commands = slices.Insert(commands, 0, []string{"READONLY"})
+		}
+		replies, err := exchange(conn, commands)
 		if s.failed("a read of the counters", replies, err, c.found); err != nil {
 			return nil
 		}

@@ -82,9 +82,10 @@ func Generate(seed uint64, n int, f Features) *Program {
 	g.p.slow, g.bulky = g.chance(25), g.chance(25)
 	g.chooseKeys()
 	g.p.keys = append(g.p.keys, g.keptKey())
+	limited := g.chance(20) // For all clients, because the IDs of ONCE belong to a user.
 	for range 1 + g.IntN(3) {
 		resp3 := g.chance(35)
-		g.p.clients = append(g.p.clients, client{g.IntN(60), resp3, resp3 && g.Tracking && g.chance(50)})
+		g.p.clients = append(g.p.clients, client{g.IntN(60), resp3, resp3 && g.Tracking && g.chance(50), limited})
 	}
 	if g.Fence {
 		acquire := []string{"LEASE", "ACQUIRE", g.leaseKey(), "holder", "3600000"}

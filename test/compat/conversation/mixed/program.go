@@ -37,6 +37,7 @@ type client struct {
 	node     int // Modulo the number of nodes.
 	resp3    bool
 	tracking bool
+	limited  bool // It logs in as limitedUser.
 }
 
 // step is a pipeline.

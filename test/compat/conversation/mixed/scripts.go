@@ -54,11 +54,15 @@ return {kind, content, redis.call('PTTL', key) > 0, kind == 'stream' and redis.c
 // payload is the reply of Redis 7.0 to DUMP for the string "restored".
 const payload = "\x00\x08restored\x0a\x00\xb5\x65\xb8\xd8\xd2\x6f\x0a\xf4"
 
+// limitedUser lacks a few commands, so each replica must check the calls of its scripts.
+const limitedUser = "limited"
+
 // Setup returns the commands that a server must run in database 0 before the programs and workloads.
 func (f Features) Setup() (commands [][]string) {
 	if f.Cached {
 		commands = [][]string{{"SCRIPT", "LOAD", scriptBody}, {"FUNCTION", "LOAD", "REPLACE", library}}
 	}
+	commands = append(commands, []string{"ACL", "SETUSER", limitedUser, "on", "nopass", "~*", "&*", "+@all", "-decr", "-lpushx", "-hlen", "-persist"})
 	if f.Documents {
 		commands = append(commands, documentSetup...)
 	}

@@ -84,6 +84,9 @@ func (s *session) connect(i int, addr string) error {
 		return err
 	}
 	setup := [][]string{{"SELECT", strconv.Itoa(s.program.db)}, {"CLIENT", "SETNAME", "mixed"}}
+	if s.program.clients[i].limited {
+		setup = append(setup, []string{"AUTH", limitedUser, "any"})
+	}
 	if s.program.clients[i].resp3 {
 		setup = append(setup, []string{"HELLO", "3"})
 	}
@@ -133,7 +136,10 @@ func (s *session) send(st step) (answered [][]wire.Reply, err error) {
 	for i, r := range replies {
 		mark := !r.IsError() && strings.HasSuffix(string(r.Str), " mark") || strings.Contains(string(r.Raw), " mark\r\n")
 		if echo := i >= unmarked; mark != echo && !r.IsError() || echo && mark && string(r.Str) != commands[i][1] {
-			err = fmt.Errorf("%w: %.100q is the reply to %s", errOutOfStep, r.Raw, commands[i][0])
+			err = fmt.Errorf("%w: %.100q is the reply to %s, after", errOutOfStep, r.Raw, commands[i][0])
+			for _, earlier := range replies[:i] {
+				err = fmt.Errorf("%w %.40q", err, earlier.Raw)
+			}
 			break
 		}
 	}

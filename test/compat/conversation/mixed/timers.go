@@ -36,7 +36,14 @@ func (t *timers) expire(ctx context.Context, s *Server, node int, pause time.Dur
 		wasGone := t.gone[old]
 		t.mu.Unlock()
 		life := strconv.FormatInt(1+rand.N(2*pause).Milliseconds(), 10)
-		replies, err := exchange(c, [][]string{{"GET", old}, {"SET", key, "x", "PX", life}})
+		commands := [][]string{{"GET", old}, {"SET", key, "x", "PX", life}}
+		if isField(old) {
+			commands[0] = []string{"HGET", old[:3] + "fields", old}
+		}
+		if isField(key) {
+			commands[1] = []string{"HSETEX", key[:3] + "fields", "PX", life, "FIELDS", "1", key, "x"}
+		}
+		replies, err := exchange(c, commands)
 		if err != nil {
 			return nil
 		}
@@ -51,6 +58,9 @@ func (t *timers) expire(ctx context.Context, s *Server, node int, pause time.Dur
 		return replies
 	})
 }
+
+// isField reports whether expire stores a name in the hash for its tag, instead of as a key.
+func isField(name string) bool { return name[len(name)-1] < '3' }
 
 const lockKey = "{b}lock"
 
