@@ -2,6 +2,7 @@ package lending
 
 import (
 	"errors"
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -242,4 +243,22 @@ func blockedFaults(t *testing.T, r *rand.Rand) {
 			t.Fatal("clients wait while there are elements")
 		}
 	}
+}
+
+// TestAbandonedWaitExpires covers a node whose request to end a wait is lost.
+func TestAbandonedWaitExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFake(t, 2, 2)
+		other := c.nodes[1]
+		w := await(c.nodes[0].l, "BLPOP a b 0")
+		synctest.Wait()
+		other.mux.Handle(svcUnchanged, func(context.Context, string, []byte) ([]byte, error) { return nil, errAgain })
+		w.End(fsm.Left)
+		time.Sleep(time.Minute)
+		other.l.serving.mu.Lock()
+		defer other.l.serving.mu.Unlock()
+		if n := len(other.l.serving.looks); n > 0 {
+			t.Errorf("%d waits are left", n)
+		}
+	})
 }

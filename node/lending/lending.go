@@ -2,6 +2,7 @@ package lending
 
 import (
 	"context"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -122,6 +123,8 @@ func New(n Node, o Options) *Coordinator {
 	}
 	limit := min(maxValues, budget.Memory()/16)
 	return &Coordinator{n: n, opt: o, scratchPool: fsm.NewScratchPool(o.Machine), later: later{wake: make(chan struct{}, 1)}, large: largeValues{least: knob.LargeValue.Of(largeBytes)}, places: 16,
+		// Other nodes may still hold the numbers of an earlier process.
+		number: rand.Uint64() >> 2, chunked: chunkedMessages{next: rand.Uint64() >> 2},
 		ownReads: budget.New(limit), servedReads: budget.New(limit),
 		ours: map[string]struct{}{}, asked: map[borrowing]*asked{}, looks: map[uint64]*look{}, recoverers: map[uint32]*recoverer{}}
 }

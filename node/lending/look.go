@@ -342,9 +342,14 @@ type lookOf struct {
 
 // heldLook is a look of another node that this one watches.
 type heldLook struct {
-	group Group
-	watch *fsm.Watch
+	group  Group
+	watch  *fsm.Watch
+	expiry *time.Timer // Only for a blocked command.
 }
+
+// blockedLookLife removes a blocked command from the queue of its keys if the request to do so is lost.
+// A command that is still waiting replaces its look much sooner.
+const blockedLookLife = 3 * reviewBlocked
 
 // maxHeld is how many looks of other nodes this one watches at the most.
 const maxHeld = 1 << 17
@@ -379,7 +384,11 @@ func (l *Coordinator) serveLookOnce(meter *budget.Meter, from string, r *reader)
 		s.looks = map[lookOf]heldLook{}
 	}
 	if !full {
-		s.looks[of] = heldLook{g, w}
+		held := heldLook{group: g, watch: w}
+		if w.Touched != nil {
+			held.expiry = time.AfterFunc(blockedLookLife, func() { l.n.Spawn(func() { l.dropLook(of) }) })
+		}
+		s.looks[of] = held
 	}
 	s.mu.Unlock()
 	if full {
@@ -404,6 +413,9 @@ func (l *Coordinator) dropLook(of lookOf) {
 	h, there := s.looks[of]
 	delete(s.looks, of)
 	s.mu.Unlock()
+	if h.expiry != nil {
+		h.expiry.Stop()
+	}
 	if there {
 		h.group.Unwatch(h.watch)
 	}
