@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/internal/ticks"
 	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/rules"
@@ -46,7 +47,7 @@ type Core struct {
 	closeStop chan<- struct{} // The sending side of Stop.
 	wg        sync.WaitGroup
 
-	membershipMu sync.Mutex // See LockMembership.
+	membershipMu simulated.Mutex // See LockMembership.
 
 	mu     sync.Mutex
 	id     *datadir.Identity // See Identity and UpdateIdentity.

@@ -192,12 +192,14 @@ func runChild(t *testing.T, dir string) {
 	})
 }
 
-// limitResources ends a run whose search has ended, or whose memory grows without bound.
+// limitResources ends a run whose search has ended, whose memory grows without bound, or that hangs.
 func limitResources() {
 	const limit = 5 << 30
 	parent := os.Getppid()
 	debug.SetMemoryLimit(limit / 2)
-	heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+	heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
+	var allocated uint64
+	idle := 0 // Ticks without an allocation.
 	for range time.Tick(200 * time.Millisecond) {
 		if os.Getppid() != parent {
 			os.Exit(1)
@@ -205,6 +207,12 @@ func limitResources() {
 		if metrics.Read(heap); heap[0].Value.Uint64() > limit {
 			debug.SetTraceback("all")
 			panic("the heap exceeds 5 GiB")
+		}
+		if idle++; heap[1].Value.Uint64() != allocated {
+			allocated, idle = heap[1].Value.Uint64(), 0
+		} else if idle == 150 {
+			debug.SetTraceback("all")
+			panic("the virtual clock stands still; a mutex whose holder waits must be a simulated.Mutex")
 		}
 	}
 }

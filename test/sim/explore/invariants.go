@@ -66,8 +66,8 @@ func (l *appliedLogs) lastIndex(id groupID) uint64 {
 }
 
 // converged returns an error unless a region is idle, and all of its replicas have applied all
-// entries. With digests, it also compares their data, and requires that no client is blocked.
-func (w *world) converged(region int, digests bool) (waiting error) {
+// entries. With digests, it also compares their data.
+func (w *world) converged(region int, digests bool) error {
 	members, newest := w.members(region), w.newestMap(region)
 	states, libraries := map[uint32]string{}, map[uint64]bool{}
 	for _, m := range members {
@@ -103,12 +103,12 @@ func (w *world) converged(region int, digests bool) (waiting error) {
 			if states[id] = state; err != nil {
 				return fmt.Errorf("shard %d at %s: %w", id, m.name, err)
 			}
-			if keys, _ := g.Blocked.Keys(); keys > 0 && digests {
-				waiting = fmt.Errorf("shard %d at %s: clients are still waiting for %d keys", id, m.name, keys)
+			if keys, _ := g.Blocked.Keys(); keys > 0 {
+				return fmt.Errorf("shard %d at %s: clients are still waiting for %d keys", id, m.name, keys)
 			}
 		}
 	}
-	return waiting
+	return nil
 }
 
 // idleState describes a replica that has applied the entry last, and on which nothing is pending.

@@ -261,6 +261,7 @@ func (w *world) checkProgress(f Fault) {
 		if time.Sleep(progressBound / 4); !w.awaitConvergence(true) {
 			return
 		}
+		time.Sleep(progressBound / 4) // A replica that has just been rebuilt does not vote at once.
 	}
 	broken := w.target(f, w.members(primaryRegion))
 	ctx, heal := context.WithCancel(context.Background())

@@ -80,6 +80,7 @@ func Generate(seed uint64, n int, f Features) *Program {
 		*on = *on && g.chance(65)
 	}
 	g.p.slow, g.bulky = g.chance(25), g.chance(25)
+	g.LargestValue >>= pick(g.Rand, 0, 0, 2, 4)
 	g.chooseKeys()
 	g.p.keys = append(g.p.keys, g.keptKey())
 	limited := g.chance(20) // For all clients, because the IDs of ONCE belong to a user.
@@ -318,6 +319,13 @@ func (g *generator) expand(t template, key string) call {
 				arg, c.keys = other, append(c.keys, other)
 			case "V":
 				arg = g.value()
+			case "V...":
+				for range g.IntN(20) {
+					c.args = append(c.args, g.value())
+				}
+				arg = g.value()
+			case "S":
+				arg = g.key("string")
 			case "M":
 				arg = pick(g.Rand, "m0", "m1", "m2")
 			case "N":
