@@ -33,7 +33,7 @@ func AskOfKey(db int, key, question []byte) Op {
 
 // AwaitsPieces returns the question of a unit that wants to wait for pieces, else nil.
 func AwaitsPieces(u *Unit) *pieces.Question {
-	if len(u.Ops) != 1 || u.Ops[0].Cmd != askCommand {
+	if !AsksRegion(u) {
 		return nil
 	}
 	if q, err := pieces.ParseQuestion(u.Ops[0].Args[2]); err == nil && q.Wait {
@@ -42,9 +42,13 @@ func AwaitsPieces(u *Unit) *pieces.Question {
 	return nil
 }
 
+// AsksRegion reports whether a batch is a question about regions. Its answer describes whole entries,
+// because an entry's deltas are made at its end.
+func AsksRegion(u *Unit) bool { return len(u.Ops) == 1 && u.Ops[0].Cmd == askCommand }
+
 // AsksLeader reports whether a unit asks what only the leader of a group knows.
 func AsksLeader(u *Unit) bool {
-	if len(u.Ops) != 1 || u.Ops[0].Cmd != askCommand || len(u.Ops[0].Args[2]) == 0 {
+	if !AsksRegion(u) || len(u.Ops[0].Args[2]) == 0 {
 		return false
 	}
 	kind := pieces.Kind(u.Ops[0].Args[2][0])

@@ -151,7 +151,7 @@ func (g *Group) beforeRead(u *fsm.Unit, since *uint64) (first func(*fsm.Unit) (d
 	if u.Waiter != nil && g.Serving() == 0 {
 		return nil, ErrNotLeader // onFollower, which answers the waiters, may already have run
 	}
-	if g.Blocked.waiters.Due() && !planted.On(planted.ReadBeforeWaiter) {
+	if g.Blocked.waiters.Due() && !fsm.AsksRegion(u) && !planted.On(planted.ReadBeforeWaiter) {
 		return g.serveFirst, nil
 	}
 	if g.machine.Scripting.NeedsEngine(u, g.opt.Level()) {
