@@ -38,7 +38,7 @@ type History struct {
 
 	events  []event
 	finding *Finding // Something that is wrong whatever the oracle says.
-	sharded bool     // Server.Sharded
+	server  *Server  // On which it ran.
 	partial bool     // A unit may have been applied in part, so nothing after it can be compared.
 }
 
@@ -61,7 +61,7 @@ func refusedInScript(r wire.Reply) bool {
 
 // Run runs a program, whose keys must not exist.
 func Run(s *Server, p *Program) *History {
-	h, se := &History{Program: p, sharded: s.Sharded}, newSession(s, p)
+	h, se := &History{Program: p, server: s}, newSession(s, p)
 	defer se.close()
 	for i, c := range p.clients {
 		if err := se.connect(i, s.addr(c.node)); err != nil {
@@ -199,7 +199,7 @@ func Counts(histories []*History) (counts [3]int) {
 // String lists the events.
 func (h *History) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%shistory, with clients %+v:\n", topology(h.sharded), h.Program.clients)
+	fmt.Fprintf(&b, "%shistory, with clients %+v:\n", h.server.topology(), h.Program.clients)
 	for _, e := range h.events {
 		reply := "no reply"
 		if n := len(e.replies); n > 0 {

@@ -35,6 +35,8 @@ var knownFaults = []knownFault{
 		kind: "part of a transaction is visible|stale read or lost write", context: "^some writes have DBSIZE"},
 	{name: "a transaction with a command for all keys is applied in part if a shard refuses writes",
 		kind: "wrong reply", subject: `^MULTI; `, detail: `got ".*-EXECABORT Transaction discarded because of: (NOREPLICAS|MISCONF)`},
+	{name: "a transaction with a command for all keys is applied in part while slots migrate",
+		kind: "unknown outcome without a fault", subject: allKeysInMulti, context: severalShards + moving},
 	{name: "RANDOMKEY in a script replies null if another shard has named a key that the script has deleted",
 		kind: "wrong reply", subject: `<run-undeclared>.* 1 RANDOMKEY`, detail: `^from byte 0, got "[^"]*null[^"]*", want "[^"]*\$\?`},
 	{name: "EXEC lacks the reply of a read-only script with undeclared keys",
@@ -63,11 +65,19 @@ var knownFaults = []knownFault{
 		kind: "a healthy majority makes no progress", subject: "^low bandwidth$", context: "is still the primary"},
 }
 
-const severalShards = "on several shards\n"
+const (
+	allKeysInMulti = `^MULTI; .*(DBSIZE|KEYS \*|SCAN 0 COUNT|RANDOMKEY|FLUSHDB|SWAPDB|SCRIPT )`
 
-// topology returns the line that begins the context of a finding.
-func topology(sharded bool) string {
-	if sharded {
+	severalShards = "on several shards\n"
+	moving        = "whose slots or primaries may move\n"
+)
+
+// topology returns the lines that begin the context of a finding.
+func (s *Server) topology() string {
+	switch {
+	case s.Sharded && s.Moving:
+		return severalShards + moving
+	case s.Sharded:
 		return severalShards
 	}
 	return "on one shard\n"
@@ -80,7 +90,7 @@ const stalledBy = "all shards were stalled by "
 func NoteStalls(findings []*Finding, histories []*History) {
 	for _, h := range histories {
 		for _, e := range h.events {
-			if !h.sharded || e.outcome == answered || !e.unit.mayStall() || e.ended.Sub(e.began) < stallTime {
+			if !h.server.Sharded || e.outcome == answered || !e.unit.mayStall() || e.ended.Sub(e.began) < stallTime {
 				continue
 			}
 			for _, f := range findings {

@@ -26,7 +26,7 @@ func (h *History) investigate(f *Finding, s, oracle *Server) *Finding {
 		if err != nil || again == nil || again.Kind != f.Kind {
 			return false
 		}
-		if again.Context = topology(h.sharded) + p.String(); again.Known() != "" {
+		if again.Context = h.server.topology() + p.String(); again.Known() != "" {
 			return false // It must not turn into a fault that is tolerated.
 		}
 		best, f = p, again
@@ -45,7 +45,7 @@ func (h *History) investigate(f *Finding, s, oracle *Server) *Finding {
 			}
 		}
 	}
-	f.Context = topology(h.sharded) + "shrunk program:\n" + best.String()
+	f.Context = h.server.topology() + "shrunk program:\n" + best.String()
 	return f
 }
 

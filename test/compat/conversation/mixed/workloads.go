@@ -109,7 +109,7 @@ func (s *Server) failed(subject string, replies []wire.Reply, err error, report 
 	}
 	last := replies[len(replies)-1]
 	if last.IsError() && !slices.ContainsFunc(replies, s.excuses) {
-		report(&Finding{Kind: "unexpected error", Subject: subject, Detail: string(last.Str), Context: topology(s.Sharded)})
+		report(&Finding{Kind: "unexpected error", Subject: subject, Detail: string(last.Str), Context: s.topology()})
 	}
 	return last.IsError()
 }
