@@ -141,7 +141,7 @@ func execute(t *testing.T, p *Plan) (r Result) {
 	child.Env = append(os.Environ(), planEnv+"="+dir, knob.Env+"="+strings.Join(p.Knobs, ","), "GOMAXPROCS=1")
 	child.Cancel = func() error { return child.Process.Signal(syscall.SIGQUIT) } // It prints its stacks.
 	output, status := child.CombinedOutput()
-	if err := readJSON(filepath.Join(dir, "result.json"), &r); err != nil {
+	if err := readJSON(filepath.Join(dir, "result.json"), &r); err != nil || status != nil && !r.Leaked {
 		r.Findings = append(r.Findings, &mixed.Finding{Kind: "the process crashes or hangs", Detail: fmt.Sprintf("%v\n%.2000s", status, culprits(output))})
 	}
 	if *logsFlag != "" && slices.ContainsFunc(r.Findings, func(f *mixed.Finding) bool { return f.Known() == "" }) {

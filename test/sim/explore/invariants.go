@@ -128,6 +128,22 @@ func idleState(g *store.Group, last uint64, digest bool) (state string, err erro
 	return state, err
 }
 
+// forClient matches the stacks of goroutines that work for one client, or for blocked clients.
+var forClient = regexp.MustCompile(
+	`\(\*Session\)\.runUnit|\(\*Group\)\.(guardWaits|endOrphans|reportWait)|\(\*blocked\)\.run|\(\*Coordinator\)\.(transact|borrow|takeBack)`)
+
+// requestsEnded returns the stack of such a goroutine. Unlike leaks, it sees those that would end with
+// their server.
+func requestsEnded() error {
+	for stack := range strings.SplitSeq(allStacks(), "\n\n") {
+		if forClient.MatchString(stack) {
+			time.Sleep(5 * time.Second) // Collecting the stacks is expensive.
+			return errors.New(stack)
+		}
+	}
+	return nil
+}
+
 // inBubble matches the first line of the stack of a goroutine that the simulation has started.
 var inBubble = regexp.MustCompile(`^goroutine .*synctest bubble`)
 
@@ -139,7 +155,7 @@ var abandonedTransfer = regexp.MustCompile(`created by github.com/hashicorp/raft
 func leaks() (stacks []string) {
 	time.Sleep(10 * time.Minute)
 	for _, stack := range strings.Split(allStacks(), "\n\n")[1:] {
-		if inBubble.MatchString(stack) && !strings.Contains(stack, "testing/synctest.") && !abandonedTransfer.MatchString(stack) {
+		if inBubble.MatchString(stack) && !strings.Contains(stack, "testing/synctest.") {
 			stacks = append(stacks, stack)
 		}
 	}

@@ -54,8 +54,9 @@ func Run(p *Plan, dir string) Result {
 	case <-time.After(convergenceBound):
 	}
 	for _, stack := range leaks() {
-		w.result.Leaked = true
-		w.report(&mixed.Finding{Kind: "a goroutine remains", Detail: stack})
+		if w.result.Leaked = true; !abandonedTransfer.MatchString(stack) {
+			w.report(&mixed.Finding{Kind: "a goroutine remains", Detail: stack})
+		}
 	}
 	w.result.Findings = distinct(w.result.Findings)
 	return w.result
@@ -137,6 +138,9 @@ func (w *world) test() {
 	w.result.Units = mixed.Counts(histories)
 	if converged {
 		w.checkHistories(load, histories)
+		if err := await(convergenceBound, requestsEnded); err != nil {
+			w.report(&mixed.Finding{Kind: "a request outlives its client", Detail: err.Error()})
+		}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -190,7 +194,10 @@ func (w *world) startClients(ctx context.Context, load *workload, round int) {
 	servers := map[int]*mixed.Server{}
 	for _, region := range w.regions() {
 		s := w.server(region)
-		s.Healthy, s.Moving = w.plan.healthy(), len(w.plan.Faults) > 0 || w.plan.Lasting != nil
+		s.Healthy, s.Moving = w.plan.healthy(), !w.plan.healthy()
+		if w.plan.Rounds == 1 {
+			s.LongWait = replyTimeout * 3 / 4
+		}
 		if s.Secondary && knob.RegionHeld.In(w.plan.Knobs) {
 			s.Healthy = false // Documented: a region with a full buffer may show a part of a transaction.
 		}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/test/wire"
@@ -25,6 +26,8 @@ type counters struct {
 	idle     bool        // All clients have stopped.
 	reached  []time.Time // When least reached each value, starting with 1.
 	possible int64       // The number of writes that were sent and not refused.
+
+	sized, sizedDone atomic.Int64 // The numbers of writes with DBSIZE that were sent, and that succeeded.
 }
 
 var counterKeys = []string{"{a}counter", "{b}counter", "{c}counter"}
@@ -66,6 +69,9 @@ func (c *counters) write(ctx context.Context, s *Server, node int, pause time.Du
 	s.client(ctx, node, pause, func(conn *wire.Conn) []wire.Reply {
 		u := c.access(r, "INCR")
 		least := c.expect(1)
+		if len(u.calls) > len(counterKeys) {
+			c.sized.Add(1)
+		}
 		replies, err := exchange(conn, u.commands())
 		if s.failed("a write of the counters", replies, err, c.found); err != nil {
 			return nil
@@ -73,6 +79,9 @@ func (c *counters) write(ctx context.Context, s *Server, node int, pause time.Du
 		if last := replies[len(replies)-1]; last.IsAggregate() && !refusedInScript(last) {
 			if len(last.Elems) > len(counterKeys) {
 				last.Elems = slices.Delete(last.Elems, 1, 2) // The reply of DBSIZE.
+				if !slices.ContainsFunc(last.Elems, wire.Reply.IsError) {
+					c.sizedDone.Add(1)
+				}
 			}
 			c.observe(u, last, least+1, true)
 		} else if isRefusal(last) || refusedInScript(last) || errorCode(last) == "EXECABORT" {
@@ -150,7 +159,7 @@ func (c *counters) observe(u unit, reply wire.Reply, least int64, binds bool) {
 
 func (c *counters) report(kind string, u unit, format string, args ...any) {
 	f := &Finding{Kind: kind, Subject: strings.ReplaceAll(u.String(), "counter", ""), Detail: fmt.Sprintf(format, args...)}
-	if c.features.SizeInCounters && (!c.idle || kind != staleRead) { // A write may remain partly applied.
+	if sized := c.sized.Load(); sized > 0 && (!c.idle || kind != staleRead && sized > c.sizedDone.Load()) { // A failed write may remain partly applied.
 		f.Context = "some writes have DBSIZE between their increments\n"
 	}
 	c.found(f)

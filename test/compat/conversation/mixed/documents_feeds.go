@@ -40,7 +40,7 @@ func (r *captureReader) read(s *Server) {
 	if err == nil {
 		r.observe("CHANGES HEAD", r.seen, least)
 	} else if s.Healthy {
-		r.report(&Finding{Kind: "unexpected error", Subject: "reading the capture", Detail: err.Error()})
+		r.report(&Finding{Kind: "unexpected error", Subject: "reading the capture", Detail: err.Error(), Context: s.topology()})
 	}
 }
 

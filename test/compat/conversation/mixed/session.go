@@ -28,6 +28,8 @@ type Server struct {
 	Recovered func() bool
 	// Pause is the longest time between two steps of a slow program.
 	Pause time.Duration
+	// LongWait, if set, is how long one client at each node stays blocked.
+	LongWait time.Duration
 
 	Sharded   bool // It has several shards, or may get them.
 	Cluster   bool // It is in cluster mode.

@@ -16,15 +16,16 @@ import (
 type timers struct {
 	report func(*Finding)
 
-	mu      sync.Mutex
-	serial  int
-	created []string // The keys whose SET was acknowledged.
-	gone    map[string]bool
-	token   int // The highest that was granted.
+	mu        sync.Mutex
+	serial    int
+	created   []string // The keys whose SET was acknowledged.
+	gone      map[string]bool
+	deadlines map[string]time.Time // By when each has certainly expired.
+	token     int                  // The highest that was granted.
 }
 
 // expire creates keys with a short life through one node, and reads those of all clients, until ctx
-// ends. A key that a client has found missing must never return.
+// ends. A key must be missing after its deadline, and once a client has found it missing.
 func (t *timers) expire(ctx context.Context, s *Server, node int, pause time.Duration) {
 	s.client(ctx, node, pause, func(c *wire.Conn) []wire.Reply {
 		t.mu.Lock()
@@ -33,7 +34,7 @@ func (t *timers) expire(ctx context.Context, s *Server, node int, pause time.Dur
 		if n := len(t.created); n > 0 {
 			old = t.created[n-1-rand.N(min(n, 4))]
 		}
-		wasGone := t.gone[old]
+		wasGone := t.gone[old] || time.Now().After(t.deadlines[old])
 		t.mu.Unlock()
 		life := strconv.FormatInt(1+rand.N(2*pause).Milliseconds(), 10)
 		commands := [][]string{{"GET", old}, {"SET", key, "x", "PX", life}}
@@ -44,16 +45,16 @@ func (t *timers) expire(ctx context.Context, s *Server, node int, pause time.Dur
 			commands[1] = []string{"HSETEX", key[:3] + "fields", "PX", life, "FIELDS", "1", key, "x"}
 		}
 		replies, err := exchange(c, commands)
-		if err != nil {
+		if s.failed(commands[1][0], replies, err, t.report); err != nil {
 			return nil
 		}
 		if wasGone && !replies[0].Null && !replies[0].IsError() {
-			t.report(&Finding{Kind: "an expired key returns", Subject: old})
+			t.report(&Finding{Kind: "an expired key is visible", Subject: old})
 		}
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		if t.gone[old] = wasGone || replies[0].Null; !replies[1].IsError() {
-			t.created = append(t.created, key)
+			t.created, t.deadlines[key] = append(t.created, key), time.Now().Add(2*pause+5*time.Millisecond)
 		}
 		return replies
 	})
@@ -92,7 +93,7 @@ func (t *timers) hold(ctx context.Context, s *Server, node int, pause time.Durat
 		case r.IsError() && errorCode(r) == "LEASELOST":
 			token = ""
 		case r.IsError() && !s.excuses(r):
-			t.report(&Finding{Kind: "unexpected error", Subject: strings.Join(command, " "), Detail: string(r.Str)})
+			t.report(&Finding{Kind: "unexpected error", Subject: strings.Join(command, " "), Detail: string(r.Str), Context: s.topology()})
 		case r.IsError() || r.Null:
 		case token == "":
 			if token = string(r.Str); number(r) <= earlier {

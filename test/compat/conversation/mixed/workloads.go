@@ -27,7 +27,7 @@ type Workloads struct {
 func NewWorkloads(f Features, found func(*Finding)) *Workloads {
 	report := func(f *Finding) { f.At = time.Now(); found(f) }
 	return &Workloads{features: f, report: report, counters: counters{features: f, found: report}, queue: queue{report: report},
-		documents: documents{report: report}, timers: timers{report: report, gone: map[string]bool{}}}
+		documents: documents{report: report}, timers: timers{report: report, gone: map[string]bool{}, deadlines: map[string]time.Time{}}}
 }
 
 // Start starts clients on each node of a server. They run until ctx ends, and most of them send a
@@ -46,6 +46,9 @@ func (w *Workloads) Start(ctx context.Context, s *Server, pause time.Duration) {
 			run(func() { w.documents.write(ctx, s, node, 2*pause, f.LargestValue) })
 			run(func() { w.documents.query(ctx, s, node, 2*pause) })
 			run(func() { w.documents.listen(ctx, s, node, pause) })
+		}
+		if s.LongWait > 0 {
+			run(func() { w.queue.waitInVain(s, node) })
 		}
 		if f.Watch {
 			run(func() { watchConflicts(ctx, s, node, pause, w.report) })
