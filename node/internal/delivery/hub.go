@@ -54,12 +54,13 @@ const (
 
 // Hub is one node's end of the streams. Safe for concurrent use.
 type Hub struct {
-	n        Node
-	clients  Clients
-	log      hclog.Logger
-	run      uint64 // tells this process from earlier ones of the node
-	inbox    inbox
-	listener *listener
+	n         Node
+	clients   Clients
+	log       hclog.Logger
+	run       uint64 // tells this process from earlier ones of the node
+	inbox     inbox
+	primaries primaries
+	listener  *listener
 
 	// Copies of what mu guards, for the paths that every command takes.
 	pending atomic.Bool // Await would wait
@@ -227,6 +228,7 @@ func (h *Hub) Lead(group uint32) {
 	h.syncLocked()
 	b := h.backlogLocked(group)
 	b.leads = true
+	h.primaries.note(group, primary{node: h.n.ID(), run: h.run})
 	h.inbox.beginTerm(group, h.n.ID())
 	for _, l := range h.links {
 		if l.state == listening && h.queueLocked(l, &message{kind: kindPrimary, at: Position{Group: group}}, nil) {

@@ -3,6 +3,7 @@ package delivery
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,8 +24,9 @@ type testNode struct {
 	mux *peer.Mux
 	hub *Hub
 
-	tasks    sync.WaitGroup
-	received []string
+	tasks        sync.WaitGroup
+	received     []string
+	disconnected atomic.Bool
 }
 
 func (n *testNode) ID() string                { return n.id }
@@ -38,7 +40,7 @@ func (n *testNode) Stopping() <-chan struct{} { return n.t.Context().Done() }
 func (n *testNode) Answer([]byte) int64       { return 0 }
 func (n *testNode) NewPrimary(uint32, string) {}
 func (n *testNode) Listening() bool           { return true }
-func (n *testNode) Disconnect(reason string)  { n.t.Log(n.id, "disconnects its clients:", reason) }
+func (n *testNode) Disconnect(string)         { n.disconnected.Store(true) }
 
 func (n *testNode) Deliver(_ Kind, _, payload []byte) int64 {
 	n.received = append(n.received, string(payload))
@@ -90,4 +92,26 @@ func TestReturningPrimaryRepeatsNothing(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestPrimarySucceedsItself covers a primary that crashes with undelivered messages. Only another
+// replica would still have them.
+func TestPrimarySucceedsItself(t *testing.T) {
+	for _, replaced := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			nodes := startNodes(t, "a", "b")
+			a, b := nodes[0], nodes[1]
+			a.hub.Lead(1)
+			if synctest.Wait(); replaced {
+				b.hub.Lead(1)
+			}
+			restarted := New(a, a, hclog.NewNullLogger())
+			restarted.Offer()
+			restarted.Lead(1)
+			restarted.Emit(Position{Group: 1, Index: 9}, true, Published, nil, nil)
+			if time.Sleep(time.Second); b.disconnected.Load() == replaced {
+				t.Errorf("with another primary in between: %v; disconnected: %v", replaced, b.disconnected.Load())
+			}
+		})
+	}
 }
