@@ -86,6 +86,11 @@ func (s *Shards) once(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 func (s *Shards) unsharded(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	u.Unsharded = !s.fw.opt.Cluster
 	defer func() { u.Unsharded = false }()
+	for i := range u.Ops {
+		if w := u.Ops[i].Watch; w != nil && s.watches.has(w) {
+			w.Break() // The shards that watched those keys are gone.
+		}
+	}
 	return do(s.fw.first, u)
 }
 

@@ -40,6 +40,13 @@ func (wp *watchParts) part(w *fsm.Watch, group uint32) *fsm.Watch {
 	return p
 }
 
+// has reports whether a watch has keys in another group than the first.
+func (wp *watchParts) has(w *fsm.Watch) bool {
+	wp.mu.Lock()
+	defer wp.mu.Unlock()
+	return len(wp.parts[w]) > 0
+}
+
 // watchedIn returns the groups that have keys of a watch.
 func (s *Shards) watchedIn(w *fsm.Watch) (groups []uint32) {
 	if w.Any() || s.fw.first.watchedElsewhere(w) {

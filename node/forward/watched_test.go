@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/resp"
 )
 
 // A client may repeat a WATCH as often as it likes: that takes no more memory.
@@ -17,4 +18,20 @@ func TestRepeatedWatchIsKeptOnce(t *testing.T) {
 	if got := len(wd.keys[w]); got != 2 {
 		t.Fatalf("%d keys are noted, want k of database 0 and k of database 1", got)
 	}
+}
+
+// TestWatchAcrossMerge covers a key that was watched in a shard that no longer exists.
+func TestWatchAcrossMerge(t *testing.T) {
+	withPrimary(t, func(t *testing.T, follower, primary *fakeNode) {
+		sessions := follower.fw.Sessions()
+		tx := fsm.Op{Tx: unit("INCR", "n").Ops, Slot: -1, Watch: &fsm.Watch{}}
+		sessions.watches.part(tx.Watch, First+1)
+		if err := sessions.Watch(tx.Watch, 0, [][]byte{[]byte("second")}); err != nil {
+			t.Fatal(err)
+		}
+		u := &fsm.Unit{Ops: []fsm.Op{tx}, Reply: &resp.Writer{Proto: 2}}
+		if err := sessions.Do(u); err != nil || string(u.Reply.Buf) != "*-1\r\n" || primary.has("n") != "" {
+			t.Errorf("EXEC replies %q, %v", u.Reply.Buf, err)
+		}
+	})
 }
