@@ -1,8 +1,8 @@
 package lending
 
 import (
-	"errors"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"

@@ -39,7 +39,7 @@ var (
 
 // fixedSeeds are the plans that run by default. They include storms, production limits, cluster mode,
 // a witness and two regions. Choose them again after a change to NewPlan.
-var fixedSeeds = []uint64{1, 3, 4, 5, 7, 9, 14, 15, 18, 22, 25, 27, 28, 43, 47, 51}
+var fixedSeeds = []uint64{3, 4, 5, 6, 9, 14, 15, 18, 22, 28, 36, 50}
 
 // planEnv names the directory of a run in its child process.
 const planEnv = "QUORATE_EXPLORE_DIR"

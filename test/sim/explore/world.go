@@ -96,7 +96,7 @@ func (w *world) in(regions ...int) []*machine {
 	return slices.DeleteFunc(slices.Clone(w.machines), func(m *machine) bool { return !slices.Contains(regions, m.region) })
 }
 
-// newestMap returns the slot map with the highest epoch that a region has had, or nil. It ignores a
+// newestMap returns the slot map with the highest version that a region has had, or nil. It ignores a
 // new node that has not met the others.
 func (w *world) newestMap(region int) *slots.Map {
 	machines := w.in(region)
@@ -105,7 +105,7 @@ func (w *world) newestMap(region int) *slots.Map {
 	for _, m := range machines {
 		if n := m.node(); n != nil {
 			known, its := w.maps[region], n.Map()
-			if (w.size(region) == 1 || len(its.Nodes) > 1) && (known == nil || its.Epoch > known.Epoch) {
+			if (w.size(region) == 1 || len(its.Nodes) > 1) && (known == nil || its.Version > known.Version) {
 				w.maps[region] = its
 			}
 		}

@@ -1,6 +1,7 @@
 package mixed
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"maps"
@@ -158,15 +159,28 @@ func (s *session) send(st step) (answered [][]wire.Reply, err error) {
 	return answered, err
 }
 
+// lastMark ends the replies to a marked step, even if some of them are missing.
+var lastMark = fmt.Append(nil, "\n", longestTransaction, " mark\r\n")
+
+// pushesOnly limits the wait for a reply on a connection whose timeout is renewed by pushes.
+const pushesOnly = time.Minute
+
 // exchange sends a whole pipeline, and then reads replies until the first error. It skips pushes.
 func exchange(c *wire.Conn, commands [][]string) (replies []wire.Reply, err error) {
 	for _, args := range commands {
 		c.Send(args...)
 	}
+	answered := time.Now()
 	for err = c.Flush(); err == nil && len(replies) < len(commands); {
 		var r wire.Reply
-		if r, err = c.Receive(); err == nil && r.Kind != '>' {
-			replies = append(replies, r)
+		switch r, err = c.Receive(); {
+		case err != nil:
+		case r.Kind != '>':
+			if replies, answered = append(replies, r), time.Now(); bytes.HasSuffix(r.Raw, lastMark) {
+				return replies, nil
+			}
+		case time.Since(answered) > pushesOnly:
+			err = os.ErrDeadlineExceeded
 		}
 	}
 	return replies, err
