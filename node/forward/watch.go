@@ -21,7 +21,7 @@ func (f *Group) Watch(w *fsm.Watch, db int, keys [][]byte) error {
 		if there {
 			w.Break()
 		}
-		f.noteWatched(w, db, keys)
+		f.noteWatched(w, there, db, keys)
 		return g.Watch(w, db, keys)
 	}, func(to *slots.Node) error {
 		f.mu.Lock()
@@ -37,7 +37,7 @@ func (f *Group) Watch(w *fsm.Watch, db int, keys [][]byte) error {
 			f.watches[w] = held
 		}
 		f.mu.Unlock()
-		f.noteWatched(w, db, keys)
+		f.noteWatched(w, there, db, keys)
 		if w.Dirty() {
 			return nil // whatever else is watched: the transaction won't run
 		}

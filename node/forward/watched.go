@@ -31,11 +31,19 @@ type keyOfDB struct {
 	key string
 }
 
-// noteWatched notes keys that are about to be watched. While there is one group nobody asks.
-func (f *Group) noteWatched(w *fsm.Watch, db int, keys [][]byte) {
-	if f.fw.n.Map().Sharded() {
+// noteWatched notes keys that are about to be watched. forwarded means that another node already holds
+// the watch. Either all keys of a watch are noted, or none if it began while there was one shard.
+func (f *Group) noteWatched(w *fsm.Watch, forwarded bool, db int, keys [][]byte) {
+	if f.watched.has(w) || f.fw.n.Map().Sharded() && !forwarded && !w.Any() {
 		f.watched.note(w, db, keys)
 	}
+}
+
+// has reports whether the keys of a watch are noted.
+func (wd *watched) has(w *fsm.Watch) bool {
+	wd.mu.Lock()
+	defer wd.mu.Unlock()
+	return wd.keys[w] != nil
 }
 
 // note adds the keys to those of a watch.
@@ -81,11 +89,11 @@ func (f *Group) partOf(w *fsm.Watch) WatchedPart {
 	for k := range wd.keys[w] {
 		p.Keys = append(p.Keys, fsm.NeededKey{DB: k.db, Key: []byte(k.key)})
 	}
-	if there {
-		return p
-	}
 	if p.Keys == nil { // watched before the server had several groups: their keys aren't known any more
 		p.Broken = true
+		return p
+	}
+	if there {
 		return p
 	}
 	p.Node, p.Number = f.fw.n.ID(), wd.number[w]

@@ -2,9 +2,11 @@ package forward
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/slots"
 )
 
 // A client may repeat a WATCH as often as it likes: that takes no more memory.
@@ -34,4 +36,30 @@ func TestWatchAcrossMerge(t *testing.T) {
 			t.Errorf("EXEC replies %q, %v", u.Reply.Buf, err)
 		}
 	})
+}
+
+// TestWatchAcrossSplit covers keys that were watched while there was one shard. A cross-shard
+// transaction must either lock all watched keys or abort.
+func TestWatchAcrossSplit(t *testing.T) {
+	for _, shards := range [][]int{{1}, {1, 2}, {2, 1}, {2, 2}} { // At the time of each WATCH.
+		withPrimary(t, func(t *testing.T, follower, primary *fakeNode) {
+			for _, n := range []*fakeNode{follower, primary} {
+				w := &fsm.Watch{}
+				for i, count := range shards {
+					synctest.Wait()
+					clear(n.m.Groups)
+					for id := range uint32(count) {
+						n.m.Groups[First+id] = &slots.Group{ID: First + id}
+					}
+					if err := n.fw.Group().Watch(w, 0, [][]byte{{byte(i)}}); err != nil {
+						t.Fatal(err)
+					}
+				}
+				p := n.fw.Watched(w)[0]
+				if complete := len(p.Keys) == len(shards); p.Broken == complete || p.Broken && shards[0] > 1 {
+					t.Errorf("node %s with %v shards: %d keys, broken: %v", n.name, shards, len(p.Keys), p.Broken)
+				}
+			}
+		})
+	}
 }
