@@ -47,7 +47,7 @@ func (n *testNode) Deliver(_ Kind, _, payload []byte) int64 {
 	return 1
 }
 
-func startNodes(t *testing.T, ids ...string) (nodes []*testNode) {
+func startIdleNodes(t *testing.T, ids ...string) (nodes []*testNode) {
 	network, m := simnet.New(1), slots.NewMap()
 	m.Level, m.Groups[1] = rules.Newest, &slots.Group{ID: 1}
 	for _, id := range ids {
@@ -61,6 +61,11 @@ func startNodes(t *testing.T, ids ...string) (nodes []*testNode) {
 		n.hub.Offer()
 		t.Cleanup(func() { mux.Close(); n.tasks.Wait() })
 	}
+	return nodes
+}
+
+func startNodes(t *testing.T, ids ...string) []*testNode {
+	nodes := startIdleNodes(t, ids...)
 	for _, n := range nodes {
 		n.hub.Listen()
 	}
@@ -111,6 +116,25 @@ func TestPrimarySucceedsItself(t *testing.T) {
 			restarted.Emit(Position{Group: 1, Index: 9}, true, Published, nil, nil)
 			if time.Sleep(time.Second); b.disconnected.Load() == replaced {
 				t.Errorf("with another primary in between: %v; disconnected: %v", replaced, b.disconnected.Load())
+			}
+		})
+	}
+}
+
+// TestPrimaryCrashesBeforeFirstMessage covers a subscriber that came after the election, and has not
+// received anything yet. The restart of another node must not disconnect it.
+func TestPrimaryCrashesBeforeFirstMessage(t *testing.T) {
+	for crashed, want := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			nodes := startIdleNodes(t, "a", "b", "c")
+			nodes[0].hub.Lead(1)
+			nodes[2].hub.Listen()
+			synctest.Wait()
+			restarted := New(nodes[crashed], nodes[crashed], hclog.NewNullLogger())
+			restarted.Offer()
+			restarted.Lead(1)
+			if time.Sleep(2 * heartbeat); nodes[2].disconnected.Load() != want {
+				t.Errorf("after a restart of %s, disconnected: %v", nodes[crashed].id, !want)
 			}
 		})
 	}

@@ -112,7 +112,7 @@ func (s *sender) receive(batch []byte, handle func(*message) int64) (results []b
 func (h *Hub) serveBatch(_ context.Context, from string, batch []byte) ([]byte, error) {
 	sender := primary{from, (&wire.Reader{Rest: batch}).Number(), h.listener.current().epoch}
 	results, err := h.inbox.sender(from, h.n.Map()).receive(batch, func(m *message) int64 {
-		if (m.kind == kindPrimary || m.at.Index != 0) && h.primaries.note(m.at.Group, sender) {
+		if m.fromPrimary() && h.primaries.note(m.at.Group, sender) {
 			h.noteLapse(h.n.ID())
 		}
 		switch m.kind {

@@ -108,6 +108,21 @@ func (l *link) learn(s status) {
 	l.status = s
 }
 
+// learnLocked records a node's status. If the node has begun to listen, it is told which shards this
+// process serves, so that it notices a restart even before their first message. kindPrimary would
+// also empty the caches of its tracking clients.
+func (h *Hub) learnLocked(l *link, s status) {
+	was, before := l.state, l.status
+	if l.learn(s); l.state != listening || was == listening && l.status == before {
+		return
+	}
+	for group, b := range h.shards {
+		if b.leads {
+			h.queueLocked(l, &message{kind: kindProbe, at: Position{Group: group}}, nil)
+		}
+	}
+}
+
 // timeout returns how long a batch of so many bytes may take. A node that should have announced
 // itself meanwhile has used part of its time already.
 func (l *link) timeout(bytes int) time.Duration {
@@ -208,7 +223,7 @@ func (h *Hub) send(l *link) {
 		switch {
 		case err == nil && !r.Bad:
 			l.acknowledge(upTo, &r)
-			l.learn(s)
+			h.learnLocked(l, s)
 			h.changedLocked()
 		case err == nil:
 			h.dropLocked(l, errMalformed)
@@ -256,7 +271,7 @@ func (h *Hub) serveAnnounce(_ context.Context, from string, req []byte) ([]byte,
 			return appendNumbers(nil, h.run, l.lapses), nil
 		}
 	}
-	l.learn(s)
+	h.learnLocked(l, s)
 	h.changedLocked()
 	return appendNumbers(nil, h.run, l.lapses), nil
 }

@@ -33,7 +33,7 @@ const (
 const (
 	kindRequest Kind = iota + 16 // the payload is for Clients.Answer
 	kindPrimary                  // the sender is about to serve the shard of the position
-	kindProbe                    // only the answer matters
+	kindProbe                    // asks for the status; the sender serves the position's shard, if any
 	kindLapse                    // the node that the channel names misses the sender's messages
 )
 
@@ -52,6 +52,11 @@ type message struct {
 	counted          bool
 	at               Position
 	channel, payload []byte
+}
+
+// fromPrimary reports whether the message shows that its sender serves the shard of its position.
+func (m *message) fromPrimary() bool {
+	return m.kind == kindPrimary || m.at.Index != 0 || m.kind == kindProbe && m.at.Group != 0
 }
 
 // append appends the message's length and then its kind, position, channel and payload.
