@@ -167,7 +167,8 @@ var streamCommands = []*call.Command{
 		Summary: "Describes streams, consumer groups and consumers.",
 		Differs: "`STREAM` includes the fields about producers only if the stream has had a " +
 			"producer or was configured with `XCFGSET`, because older clients do not recognize " +
-			"these fields.",
+			"these fields. As in Redis 8, the `lag` of a group does not count entries that were " +
+			"trimmed before the group read them.",
 	}, Sub: xinfoCommands},
 }
 
