@@ -7,22 +7,28 @@ import "time"
 
 // TryRead is like Read, but returns 0 if nothing has arrived.
 func (c *conn) TryRead(b []byte) (int, error) {
-	c.net.mu.Lock()
-	defer c.net.mu.Unlock()
-	if c.in.broken != nil {
-		return 0, c.wrap("read", c.in.broken)
-	}
-	n, err := c.in.takeLocked(b)
+	n, err := c.net.takeArrived(c.in, b)
 	return n, c.wrap("read", err)
 }
 
-// Ended reports whether the end of the input has arrived, even if unread bytes precede it.
-func (c *conn) Ended() bool {
-	c.net.mu.Lock()
-	defer c.net.mu.Unlock()
-	if !c.in.flowingLocked() {
-		return c.in.broken != nil
+func (n *Net) takeArrived(p *pipe, b []byte) (int, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if p.broken != nil {
+		return 0, p.broken
 	}
-	last := c.in.segments[len(c.in.segments)-1]
+	return p.takeLocked(b)
+}
+
+// Ended reports whether the end of the input has arrived, even if unread bytes precede it.
+func (c *conn) Ended() bool { return c.net.endArrived(c.in) }
+
+func (n *Net) endArrived(p *pipe) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !p.flowingLocked() {
+		return p.broken != nil
+	}
+	last := p.segments[len(p.segments)-1]
 	return last.end != nil && time.Until(last.due) <= 0
 }

@@ -75,8 +75,8 @@ func (q *queue) pop(ctx context.Context, s *Server, node int, pause time.Duratio
 // waitInVain blocks at one node on keys that nobody writes. The wait must last until its timeout.
 func (q *queue) waitInVain(s *Server, node int) {
 	keys, began := []string{"{b}nothing", "{c}nothing"}[rand.N(2):], time.Now()
-	_, err := s.Ask(s.addr(node), 0, slices.Concat([]string{"BLPOP"}, keys, []string{fmt.Sprint(s.LongWait.Seconds())})...)
-	if err == nil && time.Since(began) < s.LongWait-time.Millisecond {
+	r, err := s.Ask(s.addr(node), 0, slices.Concat([]string{"BLPOP"}, keys, []string{fmt.Sprint(s.LongWait.Seconds())})...)
+	if err == nil && (!r.Null || time.Since(began) < s.LongWait-time.Millisecond) {
 		q.report(&Finding{Kind: "a wait ends early", Detail: time.Since(began).String()})
 	} else if err != nil && s.Healthy {
 		q.report(&Finding{Kind: "unexpected error", Subject: "a long BLPOP", Detail: err.Error(), Context: s.topology()})

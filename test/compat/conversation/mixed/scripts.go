@@ -49,7 +49,9 @@ local reads = {
 local content = redis.call(unpack(reads[kind] or {'DUMP', key}))
 if kind == 'string' and content:sub(1, 4) == 'HYLL' then content = content:sub(17) end -- without its cache
 if kind == 'set' or kind == 'hash' then table.sort(content) end
-return {kind, content, redis.call('PTTL', key) > 0, kind == 'stream' and redis.call('XINFO', 'GROUPS', key)}`
+local groups = kind == 'stream' and redis.call('XINFO', 'GROUPS', key) or {}
+for _, group in ipairs(groups) do group[12] = nil end -- the lag, in which Valkey counts trimmed entries
+return {kind, content, redis.call('PTTL', key) > 0, groups}`
 
 // payload is the reply of Redis 7.0 to DUMP for the string "restored".
 const payload = "\x00\x08restored\x0a\x00\xb5\x65\xb8\xd8\xd2\x6f\x0a\xf4"

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/test/wire"
@@ -16,6 +18,10 @@ func watchConflicts(ctx context.Context, s *Server, node int, pause time.Duratio
 	s.client(ctx, node, pause/4, func(c *wire.Conn) []wire.Reply {
 		changed := key()
 		commands := [][]string{{"WATCH", changed}, {"INCR", changed}, {"WATCH", key()}, {"WATCH", key()}}[:2+rand.N(3)]
+		racing := rand.N(2) == 0
+		if racing {
+			commands = slices.Delete(commands, 1, 2)
+		}
 		rest := commands[1:]
 		rand.Shuffle(len(rest), func(i, k int) { rest[i], rest[k] = rest[k], rest[i] })
 		for _, command := range commands {
@@ -24,6 +30,9 @@ func watchConflicts(ctx context.Context, s *Server, node int, pause time.Duratio
 				return replies
 			}
 			time.Sleep(rand.N(2 * pause))
+		}
+		if racing {
+			return raceExec(s, c, changed, report)
 		}
 		replies, err := exchange(c, [][]string{{"MULTI"}, {[]string{"GET", "INCR"}[rand.N(2)], key()}, {"EXEC"}})
 		if !s.failed("a watched transaction", replies, err, report) && !replies[2].Null {
@@ -34,4 +43,30 @@ func watchConflicts(ctx context.Context, s *Server, node int, pause time.Duratio
 		}
 		return replies
 	})
+}
+
+// raceExec runs a transaction while another client changes the watched key and then reads. If that
+// read does not see the transaction, the change came first, and EXEC must abort.
+func raceExec(s *Server, c *wire.Conn, watched string, report func(*Finding)) []wire.Reply {
+	key := func() string { return tags[rand.N(len(tags))] + "guarded by " + watched }
+	guarded, seen := key(), -1
+	var other sync.WaitGroup
+	other.Go(func() { // Waited for below.
+		addr := s.addr(rand.N(60))
+		if _, err := s.Ask(addr, 0, "INCR", watched); err != nil {
+			return
+		}
+		if r, err := s.Ask(addr, 0, "GET", guarded); err == nil {
+			seen = number(r)
+		}
+	})
+	replies, err := exchange(c, [][]string{{"MULTI"}, {"INCR", guarded}, {"INCR", key()}, {"EXEC"}})
+	other.Wait()
+	if !s.failed("a watched transaction", replies, err, report) && !replies[3].Null && seen >= 0 && seen < number(replies[3].Elems[0]) {
+		report(&Finding{Kind: "EXEC ignores a concurrent write", Subject: watched, Detail: fmt.Sprintf("%q after a read of %d", replies[3].Raw, seen)})
+	}
+	if err != nil {
+		return nil
+	}
+	return replies
 }
