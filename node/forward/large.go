@@ -139,8 +139,9 @@ func (f *Group) fetchRest(to *slots.Node, a answer) ([]byte, error) {
 // enter waits for its turn to have another node run a unit: more than so many at a time would be refused there. What may
 // end a script that keeps the others waiting goes first. The caller calls leave when the unit has been answered.
 func (f *Group) enter(u *fsm.Unit) (leave func()) {
-	// Transactions with keys of other groups wait for others that may be among those that wait here.
-	if len(u.Ops) == 1 && u.Ops[0].Cmd != nil && u.Ops[0].Cmd.Aside != nil || u.Borrowed() != nil {
+	// Transactions with keys of other groups wait for others that may be among those that wait here. And the batches
+	// that have the places may be waiting for the end of a pause.
+	if len(u.Ops) == 1 && u.Ops[0].Cmd != nil && u.Ops[0].Cmd.Aside != nil || u.Borrowed() != nil || u.Held != 0 {
 		return func() {}
 	}
 	f.fw.places <- struct{}{}
