@@ -1,7 +1,6 @@
 package conversation
 
 import (
-	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -24,9 +23,11 @@ var (
 	mixedTimeFlag  = flag.Duration("mixed.time", 0, "run new seeds for this long instead")
 )
 
-const (
-	firstFixedSeed = 15 // This one and the next four have all topologies, and no known stall.
+// fixedMixedSeeds have all topologies, and no known stall. The last one migrates with the production
+// limits, because low ones need more processor time than other tests leave.
+var fixedMixedSeeds = []uint64{15, 16, 17, 18, 134}
 
+const (
 	mixedPrograms = 200 // In one run.
 	mixedAtOnce   = 4
 	mixedTime     = 10 * time.Second // No program starts later, so that a stalled server does not take all the time.
@@ -54,13 +55,16 @@ func TestEveryCommand(t *testing.T) {
 // selects the topology, the limits, the features and the programs of a run.
 func TestMixed(t *testing.T) {
 	valkey := startOracle(t, *oracleFlag, mixedDatabases...)
-	seed, start := cmp.Or(*mixedSeedFlag, firstFixedSeed), time.Now()
+	seed, start := *mixedSeedFlag, time.Now()
 	if *mixedSeedFlag == 0 && *mixedTimeFlag > 0 {
 		seed = firstSeed(t)
 	}
 	var tally mixed.Tally
 	runs := 0
 	for ; *mixedTimeFlag == 0 && runs < *mixedCountFlag || time.Since(start) < *mixedTimeFlag; runs, seed = runs+1, seed+1 {
+		if *mixedSeedFlag == 0 && *mixedTimeFlag == 0 {
+			seed = fixedMixedSeeds[runs%len(fixedMixedSeeds)]
+		}
 		r := rand.New(rand.NewPCG(seed, 0))
 		run := &mixedRun{seed: seed, top: topologies[seed%uint64(len(topologies))], features: mixed.DrawFeatures(r), knobs: knob.Draw(r.IntN)}
 		run.features.SizeInCounters = run.features.SizeInCounters && run.top.shards > 1
@@ -115,7 +119,11 @@ func (r *mixedRun) execute(t *testing.T, valkey *server) [3]int {
 
 	ctx, stop := context.WithCancel(t.Context())
 	load := mixed.NewWorkloads(r.features, r.report)
-	load.Start(ctx, s, 50*time.Millisecond)
+	pause := 50 * time.Millisecond
+	if s.Sharded && len(r.knobs) > 0 { // Each cross-shard command then takes many entries, and must not overload the servers.
+		pause *= 4
+	}
+	load.Start(ctx, s, pause)
 	histories := make([]*mixed.History, mixedPrograms)
 	end := time.Now().Add(mixedTime)
 	var clients sync.WaitGroup

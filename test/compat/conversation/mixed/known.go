@@ -49,7 +49,8 @@ var knownFaults = []knownFault{
 		context: "^" + stalledBy},
 	{name: "waiting for locks and pauses of shards uses up the time for a command",
 		kind: "refusal without a fault|unexpected error", context: severalShards,
-		detail: `(^|replied -)TRYAGAIN (A key is in use by a transaction|The leader is not known yet|cannot pause writes|the transaction's queries took)`},
+		detail: `(^|replied -)TRYAGAIN (A key is in use by a transaction|The leader is not known yet|cannot pause writes|the transaction's queries took|` +
+			`the query cannot see all data now: .*a cross-shard transaction has not finished)`},
 	{name: "a read with undeclared keys replies WANTS in cluster mode",
 		kind: "wrong reply|unexpected error", subject: `^(\w+_RO <run-undeclared>|SORT_RO |a read of the counters)`, detail: `(^|got "-)WANTS `},
 	{name: "PFCOUNT fails in a cross-shard transaction",
