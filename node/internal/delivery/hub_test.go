@@ -139,23 +139,3 @@ func TestPrimaryCrashesBeforeFirstMessage(t *testing.T) {
 		})
 	}
 }
-
-// TestMissedMessagesStayMissed covers the subscribers that connect after a node has missed messages. A
-// new primary must not send them those messages, which are older than others that they have.
-func TestMissedMessagesStayMissed(t *testing.T) {
-	for next := range 2 {
-		synctest.Test(t, func(t *testing.T) {
-			nodes := startNodes(t, "a", "b")
-			time.Sleep(time.Second)
-			nodes[next].hub.Emit(Position{Group: 1, Index: 7, Time: time.Now().UnixMilli()}, false, Published, nil, []byte("old"))
-			time.Sleep(time.Second)
-			for _, n := range nodes {
-				n.hub.noteLapse("b")
-			}
-			nodes[next].hub.Lead(1)
-			if synctest.Wait(); len(nodes[0].received) != 1 || len(nodes[1].received) != 0 {
-				t.Errorf("a has received %q, and b %q", nodes[0].received, nodes[1].received)
-			}
-		})
-	}
-}

@@ -279,14 +279,14 @@ func (h *Hub) serveAnnounce(_ context.Context, from string, req []byte) ([]byte,
 // noteLapse acts on the report that a node, which may be this one, has missed the sender's messages.
 func (h *Hub) noteLapse(node string) {
 	if node == h.n.ID() {
-		h.listener.lapse()
+		if h.clients.Listening() {
+			h.clients.Disconnect(reasonMissed)
+		}
 		return
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if l := h.links[node]; l != nil {
-		if l.lapses++; l.state == listening {
-			l.since = time.Now() // Its earlier listeners are about to be disconnected.
-		}
+		l.lapses++
 	}
 }

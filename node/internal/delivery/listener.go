@@ -58,19 +58,6 @@ func (l *listener) listeningSince() time.Time {
 	return l.since
 }
 
-// lapse disconnects the listeners, which have missed messages. Later ones must not get those messages
-// when this node becomes a primary.
-func (l *listener) lapse() {
-	l.mu.Lock()
-	if l.status.listening() {
-		l.since = time.Now()
-	}
-	l.mu.Unlock()
-	if l.clients.Listening() {
-		l.clients.Disconnect(reasonMissed)
-	}
-}
-
 func (l *listener) poke() {
 	select {
 	case l.wake <- struct{}{}:
@@ -131,7 +118,7 @@ func (l *listener) watch() {
 			})
 		}
 		if missed {
-			l.lapse()
+			l.clients.Disconnect(reasonMissed)
 		}
 		if l.n.Removed() && l.clients.Listening() { // The other nodes answer it, but send it nothing.
 			l.clients.Disconnect("this node was removed from its server")
