@@ -175,9 +175,7 @@ func TestPlannedGap(t *testing.T) {
 		if len(errs) > 0 {
 			t.Errorf("errors: %q", errs)
 		}
-		// The new primary needs a barrier entry if its state machine is still behind when it wins. That
-		// depends on the scheduler, and adds two syncs and two hops to the other ten.
-		if most := 12*syncTime + 12*hopTime; gap > most {
+		if most := 10*syncTime + 10*hopTime; gap > most {
 			flaky.Errorf(t, "no answer for %v, more than %v", gap, most)
 		}
 	})

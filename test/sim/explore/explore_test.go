@@ -33,7 +33,7 @@ var (
 	workersFlag = flag.Int("explore.workers", 1, "number of runs at a time")
 	keepFlag    = flag.Bool("explore.keep-going", false, "continue after a failure, and report each kind once")
 	shrinkFlag  = flag.Duration("explore.shrink", 0, "time for removing faults and knobs from a failing plan")
-	limitFlag   = flag.Duration("explore.limit", 10*time.Minute, "real time after which a run counts as hung")
+	limitFlag   = flag.Duration("explore.limit", 3*time.Minute, "real time after which a run counts as hung")
 	logsFlag    = flag.String("explore.logs", "", "directory in which to keep the logs of failed runs")
 )
 
