@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,6 +21,7 @@ type clusterWriters struct {
 	wg     sync.WaitGroup
 	counts []map[string]int64 // by program and key: what was answered last
 	errors []error            // the first of each program
+	lost   atomic.Value       // Describes the last request that got no reply.
 }
 
 // countIn begins to write with so many programs, each with keys in many slots. The library sends a command to so many nodes
@@ -30,9 +32,12 @@ func countIn(ctx context.Context, addresses []string, port, programs int, passwo
 		at = append(at, net.JoinHostPort(a, strconv.Itoa(port)))
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	w := &clusterWriters{cancel: cancel, counts: make([]map[string]int64, programs), errors: make([]error, programs),
-		client: redis.NewClusterClient(&redis.ClusterOptions{Addrs: at, MaxRedirects: tries, ReadTimeout: 10 * time.Second, Protocol: 2, Password: password,
-			ClusterStateReloadInterval: 2 * time.Second})}
+	w := &clusterWriters{cancel: cancel, counts: make([]map[string]int64, programs), errors: make([]error, programs)}
+	w.client = redis.NewClusterClient(&redis.ClusterOptions{Addrs: at, MaxRedirects: tries, ReadTimeout: 10 * time.Second, Protocol: 2, Password: password,
+		ClusterStateReloadInterval: 2 * time.Second,
+		Dialer: func(ctx context.Context, _, address string) (net.Conn, error) {
+			return dialLingering(ctx, address, func(err error) { w.lost.Store(err.Error()) })
+		}})
 	for i := range programs {
 		w.counts[i] = map[string]int64{}
 		w.wg.Go(func() { // ends with ctx
@@ -40,7 +45,8 @@ func countIn(ctx context.Context, addresses []string, port, programs int, passwo
 				key := fmt.Sprint("count:", i, ":", n%50)
 				now, err := w.client.Incr(context.Background(), key).Result()
 				if err == nil && now != w.counts[i][key]+1 {
-					err = fmt.Errorf("%s was %d and is %d", key, w.counts[i][key], now)
+					err = fmt.Errorf("%s: %s was %d and is %d; last lost reply: %v",
+						time.Now().Format(time.StampMilli), key, w.counts[i][key], now, w.lost.Load())
 				}
 				w.counts[i][key], w.errors[i] = now, err
 				time.Sleep(time.Millisecond)
