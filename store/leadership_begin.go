@@ -34,7 +34,8 @@ func (r *Replica) caughtUpInTerm(ctx context.Context, term uint64) bool {
 	for deadline := time.Now().Add(r.opt.Timeout); r.leads(term) && time.Now().Before(deadline); {
 		first := r.begin.first.Load()
 		if first != nil && first.Term == term && r.raft.CommitIndex() >= first.Index && r.logs.await(first.Index, r.stop) {
-			return r.appliedBefore(first.Index)
+			// The state machine may have learned of the commit at this very moment.
+			return r.appliedBefore(first.Index) || retry.SleepOrStop(ctx, r.stop, beginPoll) && r.appliedBefore(first.Index)
 		}
 		if !retry.SleepOrStop(ctx, r.stop, beginPoll) {
 			return false
