@@ -77,7 +77,7 @@ var kinds = []kind{
 	{"cut link", network, true, several, func(s strike) { s.cut(s.oneLink()) }},
 	{"flapping", network, true, several, strike.flap},
 	{"resets", software, false, several, strike.resetConnections},
-	{"low bandwidth", network, true, several, func(s strike) { s.degrade(s.w.net.SetBandwidth, int(500*math.Pow(100, float64(s.size)/1000))) }},
+	{"low bandwidth", network, true, several, strike.limitBandwidth},
 	{"stall on large messages", network, true, several, func(s strike) { s.degrade(s.w.net.StallAbove, 400+s.size) }},
 	{"slow disk", disk, true, nil, strike.slowDisk},
 	{"hung disk", disk, true, nil, func(s strike) { s.raise(&s.hung, func() {}) }},
@@ -248,6 +248,18 @@ func (s strike) degrade(set func(from, to string, value int), value int) {
 		defer set(l[0], l[1], 0)
 	}
 	<-s.Done()
+}
+
+// bandwidth returns the bytes per second of a slow link.
+func bandwidth(size int) int { return int(500 * math.Pow(100, float64(size)/1000)) }
+
+// limitBandwidth usually shrinks the buffers too, as TCP does, so that senders see their progress.
+func (s strike) limitBandwidth() {
+	s.degrade(func(from, to string, rate int) {
+		if s.w.net.SetBandwidth(from, to, rate); s.size%4 != 3 {
+			s.w.net.SetBuffer(from, to, rate/2)
+		}
+	}, bandwidth(s.size))
 }
 
 // operate sends an operator's command. Other faults may make the server refuse it.

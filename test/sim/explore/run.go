@@ -1,12 +1,14 @@
 package explore
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/internal/knob"
@@ -278,7 +280,12 @@ func (w *world) checkProgress(f Fault) {
 	defer heal()
 	retry.Sleep(ctx, time.Second)
 	deadline := time.Now().Add(progressBound)
-	large := strings.Repeat("x", 256<<(w.plan.Seed%11))
+	const marker = "<once>"
+	size := 256 << (w.plan.Seed % 11)
+	if f.Kind == "low bandwidth" { // The transfer must fit into progressBound.
+		size = bandwidth(f.Size) * int(1+w.plan.Seed%17)
+	}
+	large, repetitions := marker+strings.Repeat("x", size), w.countTransfers(broken, marker)
 	fault.Go(func() { // It ends within replyTimeout. Only the writes after it must succeed.
 		w.note("a write of %d bytes: %v", len(large), w.ask(broken, "SET", "{b}large", large))
 	})
@@ -289,9 +296,27 @@ func (w *world) checkProgress(f Fault) {
 		}
 		if err := await(time.Until(deadline), func() error { return w.write(m) }); err != nil {
 			w.report(&mixed.Finding{Kind: "a healthy majority makes no progress", Subject: f.Kind,
-				Detail: fmt.Sprintf("%s is broken, and at %s: %v", broken.name, m.name, err), Context: broken.role()})
+				Detail: fmt.Sprintf("%s is broken, and at %s: %v", broken.name, m.name, err), Context: broken.role() + repetitions()})
 			return
 		}
+	}
+}
+
+// countTransfers watches for a marker in what a node sends to the other replicas. The result describes
+// a transfer that has started three times or more, if there is one.
+func (w *world) countTransfers(from *machine, marker string) (describe func() string) {
+	members := w.members(primaryRegion)
+	counts := make([]atomic.Int64, len(members))
+	for i, to := range members {
+		w.net.Tap(from.name, to.name, func(b []byte) { counts[i].Add(int64(bytes.Count(b, []byte(marker)))) })
+	}
+	return func() string {
+		for i, to := range members {
+			if n := counts[i].Load(); n >= 3 {
+				return fmt.Sprintf("it has sent one value %d times to %s\n", n, to.name)
+			}
+		}
+		return ""
 	}
 }
 

@@ -49,6 +49,9 @@ func (c *conn) Write(b []byte) (int, error) {
 	if c.out.broken != nil && c.in.endedLocked() && c.out.shut == nil {
 		c.out.shut = syscall.EPIPE // this end has heard that the other has closed
 	}
+	if tap := c.out.link.tap; tap != nil {
+		tap(b)
+	}
 	n, err := c.out.writeLocked(b)
 	if err != nil && c.closed {
 		err = net.ErrClosed

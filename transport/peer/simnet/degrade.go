@@ -24,6 +24,11 @@ func (n *Net) SetBuffer(from, to string, size int) {
 	n.change(from, to, func(l *link) { l.buffer = size })
 }
 
+// Tap shows each write on a link to see, which must not use the network.
+func (n *Net) Tap(from, to string, see func(written []byte)) {
+	n.change(from, to, func(l *link) { l.tap = see })
+}
+
 // change edits a link, and applies that to the bytes that are on their way.
 func (n *Net) change(from, to string, edit func(*link)) {
 	n.mu.Lock()

@@ -34,9 +34,10 @@ type Net struct {
 type link struct {
 	cut           bool
 	delay, jitter time.Duration
-	rate          int // bytes per second and connection; 0: no limit
-	largest       int // length above which a write stalls its connection; 0: no limit
-	buffer        int // bytes that can be on the way; 0: pipeBuffer
+	rate          int          // bytes per second and connection; 0: no limit
+	largest       int          // length above which a write stalls its connection; 0: no limit
+	buffer        int          // bytes that can be on the way; 0: pipeBuffer
+	tap           func([]byte) // sees each write; may be nil
 }
 
 // New returns a network without delays or cuts.
