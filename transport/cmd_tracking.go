@@ -162,6 +162,7 @@ func (s *Session) startTracking(o *trackingOptions) error {
 		}
 	}
 	c := &tracking{id: s.id, pushes: &s.pushes, bcast: o.bcast, optIn: o.optIn, optOut: o.optOut, noLoop: o.noLoop, redirect: o.redirect, away: o.away}
+	s.tracks.Store(true)
 	s.srv.tracker.start(c, o.given)
 	s.tracking = c
 	return nil
@@ -170,6 +171,7 @@ func (s *Session) startTracking(o *trackingOptions) error {
 func (s *Session) stopTracking() {
 	if s.tracking != nil {
 		s.srv.tracker.stop(s.tracking)
+		s.tracks.Store(false)
 		s.tracking = nil
 	}
 }

@@ -102,11 +102,12 @@ func (l Listeners) Any() bool {
 }
 
 // Disconnect closes the connections of all subscribers and tracking clients, which is how they
-// learn that they may have missed messages.
+// learn that they may have missed messages. It must not take the tracker's lock, which is held while
+// Delivery is called.
 func (l Listeners) Disconnect(reason string) {
 	closed := 0
 	for _, c := range l.srv.sessions.all() {
-		if c.subs.any() || l.srv.tracker.tracks(c.id) {
+		if c.subs.any() || c.tracks.Load() {
 			c.kill()
 			closed++
 		}
@@ -121,11 +122,4 @@ func (h *hub) any() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return len(h.topics[channels])+len(h.topics[patterns])+len(h.topics[shardChannels]) > 0
-}
-
-// tracks reports whether a session has CLIENT TRACKING on.
-func (t *tracker) tracks(id int64) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.tracked[id] != nil
 }

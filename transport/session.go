@@ -94,6 +94,7 @@ type Session struct {
 	killed     atomic.Bool              // close as soon as possible
 	retired    atomic.Bool              // close after the running command; see Retire
 	gone       atomic.Bool              // the client accepts no replies; its writes still run
+	tracks     atomic.Bool              // CLIENT TRACKING is on
 	following  atomic.Bool              // it receives the replication stream
 	regionLink atomic.Bool              // it has authenticated as a guest
 	sentUnit   atomic.Int64             // when the last batch was sent, in Unix ns

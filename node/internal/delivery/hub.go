@@ -41,7 +41,7 @@ type Clients interface {
 	NewPrimary(group uint32, node string)
 	// Listening reports whether there are subscribers or tracking clients. It must not block.
 	Listening() bool
-	// Disconnect closes their connections.
+	// Disconnect closes their connections. It must not block.
 	Disconnect(reason string)
 }
 
@@ -77,7 +77,7 @@ type Hub struct {
 func New(n Node, clients Clients, log hclog.Logger) *Hub {
 	h := &Hub{n: n, clients: clients, log: log, run: rand.Uint64(), links: map[string]*link{}, shards: map[uint32]*backlog{}}
 	h.progress.L = &h.mu
-	h.listener = newListener(n, clients, h.run)
+	h.listener = newListener(n, clients, &h.inbox, h.run)
 	return h
 }
 
@@ -194,7 +194,11 @@ func (h *Hub) emitLocked(m *message, caused time.Time) {
 			h.markLocked(l)
 		}
 	}
-	if caused.IsZero() || wants(h.listener.listeningSince()) {
+	switch {
+	case !caused.IsZero() && !wants(h.listener.listeningSince()):
+	case m.kind == kindResend:
+		h.inbox.beginResend(h.n.ID(), m.at, h.clients)
+	default:
 		h.inbox.deliver(h.n.ID(), m, h.clients)
 	}
 }
@@ -257,6 +261,9 @@ func (h *Hub) backlogLocked(group uint32) *backlog {
 // resendLocked sends the messages that a former primary may not have delivered.
 func (h *Hub) resendLocked(b *backlog) {
 	records := b.take()
+	if n := len(records); n > 0 {
+		h.emitLocked(&message{kind: kindResend, at: records[n-1].at}, records[n-1].caused)
+	}
 	for i := range records {
 		h.emitLocked(&records[i].message, records[i].caused)
 	}

@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -137,5 +138,55 @@ func TestPrimaryCrashesBeforeFirstMessage(t *testing.T) {
 				t.Errorf("after a restart of %s, disconnected: %v", nodes[crashed].id, !want)
 			}
 		})
+	}
+}
+
+// TestResendAfterLapse covers the subscribers that connect after their node has missed messages. If a
+// new primary sent them those messages, they would arrive after newer ones from other shards.
+func TestResendAfterLapse(t *testing.T) {
+	for _, c := range []struct {
+		steps, want  string // A digit is a message that the old primary delivers; 2 is the last in the log.
+		disconnected bool
+	}{
+		{steps: "1 lapse", want: "1 3", disconnected: true},
+		{steps: "1 report", want: "1 3", disconnected: true},
+		{steps: "1 2 lapse", want: "1 2 3"},
+		{steps: "lapse 1", want: "1 2 3"},
+	} {
+		for next := 1; next <= 2; next++ {
+			synctest.Test(t, func(t *testing.T) {
+				nodes := startNodes(t, "a", "b", "c")
+				old, b, successor := nodes[0].hub, nodes[1], nodes[next].hub
+				time.Sleep(time.Second)
+				logged := time.Now().UnixMilli()
+				apply := func(h *Hub, digit string) {
+					h.Emit(Position{Group: 1, Index: uint64(digit[0]), Time: logged}, false, Published, nil, []byte(digit))
+				}
+				old.Lead(1)
+				for step := range strings.FieldsSeq(c.steps) {
+					switch step {
+					case "lapse":
+						b.hub.noteLapse("b")
+					case "report":
+						nodes[2].hub.noteLapse("b")
+					default:
+						apply(old, step)
+					}
+					time.Sleep(time.Second)
+				}
+				b.disconnected.Store(false)
+				apply(successor, "1")
+				apply(successor, "2")
+				successor.Lead(1)
+				apply(successor, "3")
+				synctest.Wait()
+				if got := strings.Join(b.received, " "); got != c.want || b.disconnected.Load() != c.disconnected {
+					t.Errorf("%+v, successor %d: received %q, disconnected %v", c, next, got, b.disconnected.Load())
+				}
+				if got := strings.Join(nodes[2].received, " "); got != "1 2 3" || nodes[2].disconnected.Load() {
+					t.Errorf("%+v, successor %d: the node without a lapse has received %q, or disconnected", c, next, got)
+				}
+			})
+		}
 	}
 }

@@ -17,12 +17,14 @@ type inbox struct {
 	senders map[string]*sender
 	shards  map[uint32]delivered
 	pruned  *slots.Map
+	lapses  uint64 // How often this node may have missed messages.
 }
 
 // delivered is the last entry of a shard whose messages were delivered, and the node that sent them.
 type delivered struct {
 	Position
-	from string
+	from   string
+	lapses uint64 // Those of the inbox at that time.
 }
 
 // repeats reports whether a message was delivered before, from another primary or from the same one
@@ -41,11 +43,39 @@ func (in *inbox) deliver(from string, m *message, clients Clients) int64 {
 	if in.shards[m.at.Group].repeats(m.at, from) {
 		return 0
 	}
+	in.advanceLocked(m.at, from)
+	return clients.Deliver(m.kind, m.channel, m.payload)
+}
+
+func (in *inbox) advanceLocked(at Position, from string) {
 	if in.shards == nil {
 		in.shards = map[uint32]delivered{}
 	}
-	in.shards[m.at.Group] = delivered{m.at, from}
-	return clients.Deliver(m.kind, m.channel, m.payload)
+	in.shards[at.Group] = delivered{at, from, in.lapses}
+}
+
+// lapse records that this node may have missed messages, and disconnects its listeners.
+func (in *inbox) lapse(clients Clients, reason string) {
+	in.mu.Lock()
+	in.lapses++
+	in.mu.Unlock()
+	if clients.Listening() {
+		clients.Disconnect(reason)
+	}
+}
+
+// beginResend precedes the old messages of a shard, up to last. If nothing has come from the shard
+// since a lapse, they may include missed ones, which are older than what the listeners have from other
+// shards. They are then dropped, and the listeners are disconnected because some may be new.
+//
+// The sender could leave out the messages from before the lapse, but clock skew would then lose others.
+func (in *inbox) beginResend(from string, last Position, clients Clients) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if d := in.shards[last.Group]; d.lapses != in.lapses && !d.repeats(last, from) {
+		in.advanceLocked(last, "")
+		clients.Disconnect(reasonMissed)
+	}
 }
 
 // beginTerm precedes the old messages that a new primary sends. If it has sent the last entry's messages
@@ -54,7 +84,7 @@ func (in *inbox) beginTerm(group uint32, primary string) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if last, ok := in.shards[group]; ok && last.from == primary {
-		in.shards[group] = delivered{Position: last.Position}
+		in.shards[group] = delivered{Position: last.Position, lapses: last.lapses}
 	}
 }
 
@@ -123,6 +153,8 @@ func (h *Hub) serveBatch(_ context.Context, from string, batch []byte) ([]byte, 
 		case kindPrimary:
 			h.inbox.beginTerm(m.at.Group, from)
 			h.clients.NewPrimary(m.at.Group, from)
+		case kindResend:
+			h.inbox.beginResend(from, m.at, h.clients)
 		case kindLapse:
 			h.noteLapse(string(m.channel))
 		}

@@ -279,9 +279,7 @@ func (h *Hub) serveAnnounce(_ context.Context, from string, req []byte) ([]byte,
 // noteLapse acts on the report that a node, which may be this one, has missed the sender's messages.
 func (h *Hub) noteLapse(node string) {
 	if node == h.n.ID() {
-		if h.clients.Listening() {
-			h.clients.Disconnect(reasonMissed)
-		}
+		h.inbox.lapse(h.clients, reasonMissed)
 		return
 	}
 	h.mu.Lock()

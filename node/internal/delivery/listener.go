@@ -20,6 +20,7 @@ const reasonMissed = "this node has missed messages of another node"
 type listener struct {
 	n       Node
 	clients Clients
+	inbox   *inbox
 	wake    chan struct{} // capacity 1
 
 	mu       sync.Mutex
@@ -40,8 +41,8 @@ type contact struct {
 	run, lapses uint64 // its last answer
 }
 
-func newListener(n Node, clients Clients, run uint64) *listener {
-	l := &listener{n: n, clients: clients, wake: make(chan struct{}, 1), status: status{run: run}, peers: map[string]*contact{}}
+func newListener(n Node, clients Clients, in *inbox, run uint64) *listener {
+	l := &listener{n: n, clients: clients, inbox: in, wake: make(chan struct{}, 1), status: status{run: run}, peers: map[string]*contact{}}
 	l.answered.L = &l.mu
 	return l
 }
@@ -118,13 +119,13 @@ func (l *listener) watch() {
 			})
 		}
 		if missed {
-			l.clients.Disconnect(reasonMissed)
+			l.inbox.lapse(l.clients, reasonMissed)
 		}
 		if l.n.Removed() && l.clients.Listening() { // The other nodes answer it, but send it nothing.
 			l.clients.Disconnect("this node was removed from its server")
 		}
 		if cut.begins(l.isolated()) {
-			l.clients.Disconnect("this node cannot reach the primary or a majority of the nodes")
+			l.inbox.lapse(l.clients, "this node cannot reach the primary or a majority of the nodes")
 		}
 		if !more {
 			return
@@ -191,6 +192,7 @@ func (l *listener) hear(node string, epoch uint64, answer []byte, err error) {
 	if c == nil {
 		return
 	}
+	exposed = exposed || c.told == epoch && !c.failed // The inbox must also learn of a lapse between two listeners.
 	c.asked, c.told, c.failed = 0, max(c.told, epoch), err != nil || r.Bad
 	if !c.failed {
 		l.missed = l.missed || exposed && lapses > 0 && (run != c.run || lapses != c.lapses)

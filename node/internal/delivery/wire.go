@@ -35,6 +35,7 @@ const (
 	kindPrimary                  // the sender is about to serve the shard of the position
 	kindProbe                    // asks for the status; the sender serves the position's shard, if any
 	kindLapse                    // the node that the channel names misses the sender's messages
+	kindResend                   // old messages follow, up to the position; 0.7.0 ignores it
 )
 
 // countedFlag is added to the kind of a message whose result the sender wants.

@@ -157,11 +157,7 @@ func (l *listener) handle(push []string) {
 		words := strings.Fields(push[2])
 		i := documentIndex(words[0])
 		n, _ := strconv.Atoi(words[1]) // Zero is reported below.
-		switch {
-		case l.server.Cluster:
-		case n < l.heard[i] && n <= l.from[i] && l.disorder == nil:
-			l.disorder = fmt.Errorf("%s: version %d, from before the subscription, came after %d", words[0], n, l.heard[i])
-		case n == l.heard[i] || n < l.heard[i] && n > l.from[i]:
+		if n <= l.heard[i] && !l.server.Cluster {
 			l.disorder = fmt.Errorf("%s: version %d came after %d", words[0], n, l.heard[i])
 		}
 		if l.heard[i] = max(l.heard[i], n); n > l.from[i] {

@@ -58,14 +58,14 @@ var knownFaults = []knownFault{
 		kind: "wrong data|wrong reply", detail: `got ".*!!`, context: `<append-and-return>`},
 	{name: "ONCE refuses a key in another database and another shard",
 		kind: "wrong reply", subject: `^ONCE .*\$other`, detail: `got "-ERR ONCE needs keys of one shard`},
-	{name: "a new primary sends the messages that a node has missed to its later subscribers",
-		kind: "a listener has missed something, and stays connected", detail: `from before the subscription, came after`},
 	{name: "a primary that can send heartbeats but no entries is not replaced",
 		kind: "a healthy majority makes no progress", subject: "^stall on large messages$", context: "is still the primary"},
 	{name: "a secondary region keeps sending writes to a node that loses large messages",
 		kind: "a healthy majority makes no progress", subject: "^stall on large messages$", detail: `at 127\.0\.2\.\d+: SET replied -UNCERTAIN`},
 	{name: "a transfer on a slow link starts again before it can finish",
-		kind: "a healthy majority makes no progress", subject: "^low bandwidth$", context: "is still the primary"},
+		kind: "a healthy majority makes no progress", subject: "^low bandwidth$", context: `is still the primary.*\nit has sent one value \d+ times`},
+	{name: "a primary whose links are too slow for its load is not replaced",
+		kind: "a healthy majority makes no progress", subject: "^low bandwidth$", context: `is still the primary.*\n$`},
 }
 
 const (
