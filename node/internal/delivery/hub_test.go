@@ -28,6 +28,7 @@ type testNode struct {
 	tasks        sync.WaitGroup
 	received     []string
 	disconnected atomic.Bool
+	left         atomic.Bool // The subscriber has gone.
 }
 
 func (n *testNode) ID() string                { return n.id }
@@ -40,7 +41,7 @@ func (n *testNode) Spawn(f func()) bool       { n.tasks.Go(f); return true }
 func (n *testNode) Stopping() <-chan struct{} { return n.t.Context().Done() }
 func (n *testNode) Answer([]byte) int64       { return 0 }
 func (n *testNode) NewPrimary(uint32, string) {}
-func (n *testNode) Listening() bool           { return true }
+func (n *testNode) Listening() bool           { return !n.left.Load() }
 func (n *testNode) Disconnect(string)         { n.disconnected.Store(true) }
 
 func (n *testNode) Deliver(_ Kind, _, payload []byte) int64 {
@@ -150,6 +151,7 @@ func TestResendAfterLapse(t *testing.T) {
 	}{
 		{steps: "1 lapse", want: "1 3", disconnected: true},
 		{steps: "1 report", want: "1 3", disconnected: true},
+		{steps: "1 unheard", want: "1 3", disconnected: true},
 		{steps: "1 2 lapse", want: "1 2 3"},
 		{steps: "lapse 1", want: "1 2 3"},
 	} {
@@ -163,10 +165,15 @@ func TestResendAfterLapse(t *testing.T) {
 					h.Emit(Position{Group: 1, Index: uint64(digit[0]), Time: logged}, false, Published, nil, []byte(digit))
 				}
 				old.Lead(1)
+				time.Sleep(heartbeat / 2)
 				for step := range strings.FieldsSeq(c.steps) {
 					switch step {
 					case "lapse":
 						b.hub.noteLapse("b")
+					case "unheard": // The report follows a failed announcement, between two subscribers.
+						b.left.Store(true)
+						b.hub.listener.hear("c", 1, nil, errRemoved)
+						fallthrough
 					case "report":
 						nodes[2].hub.noteLapse("b")
 					default:

@@ -69,6 +69,7 @@ func (in *inbox) lapse(clients Clients, reason string) {
 // shards. They are then dropped, and the listeners are disconnected because some may be new.
 //
 // The sender could leave out the messages from before the lapse, but clock skew would then lose others.
+// One gap remains: a batch that arrives after the last report of a lapse counts as a sign of recovery.
 func (in *inbox) beginResend(from string, last Position, clients Clients) {
 	in.mu.Lock()
 	defer in.mu.Unlock()

@@ -192,7 +192,7 @@ func (l *listener) hear(node string, epoch uint64, answer []byte, err error) {
 	if c == nil {
 		return
 	}
-	exposed = exposed || c.told == epoch && !c.failed // The inbox must also learn of a lapse between two listeners.
+	exposed = exposed || c.told == epoch // The inbox must also learn of a lapse between two listeners.
 	c.asked, c.told, c.failed = 0, max(c.told, epoch), err != nil || r.Bad
 	if !c.failed {
 		l.missed = l.missed || exposed && lapses > 0 && (run != c.run || lapses != c.lapses)
