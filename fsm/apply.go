@@ -16,7 +16,7 @@ import (
 // On the replica that proposed the entry, units are the batches from which it was built. Their
 // reads run in position between the writes, and their sessions get the replies, with errors that
 // name the commands as the client sent them. On other replicas, units is nil and the writes are
-// parsed from data. Both paths must change the state identically.
+// parsed from data. Either way, runOp runs each operation.
 //
 // After an error, the entry may be partly applied, and this binary cannot continue (see ErrEntry).
 // A *DivergedError means that the state differs from that of the proposing replica. A *PanicError
@@ -105,23 +105,12 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 		if len(ops) == 0 {
 			break
 		}
-		m.warmText(ops)
+		m.warmOps(ops)
 		for i := range ops {
 			if m.interrupted() && !planted.On(planted.ReplicaRunsDeferred) {
 				break
 			}
-			o := &ops[i]
-			if o.tx == nil {
-				m.runOp(&o.op, nobody, nil, seed, last)
-			} else if m.ordering.stopped {
-				continue
-			} else if borrows(o.tx) {
-				m.KeyLoans.runLogged(o.tx, o.watch < 0 || uint64(o.watch) == last, nobody, seed)
-				m.endStep()
-			} else if o.watch < 0 || uint64(o.watch) == last {
-				m.runTx(o.tx, m.unserved(o.slot, o.op.Across), nobody, seed)
-				m.endStep()
-			}
+			m.runOp(&ops[i], nobody, nil, seed, last)
 		}
 	}
 	m.endEntry()
@@ -146,124 +135,92 @@ func (m *Machine) setClock() {
 	m.ks.Fresh = m.access.Fresh()
 }
 
+// runOp runs one operation of an entry, on the primary and on the other replicas alike. last is the
+// index of the previous entry.
 func (m *Machine) runOp(op *Op, reply *resp.Writer, w *Waiter, seed *Rand, last uint64) {
-	m.dispatch(op, reply, w, seed, last)
+	op.Result = m.dispatch(op, reply, w, seed, last)
 	m.endStep()
 }
 
-func (m *Machine) dispatch(op *Op, reply *resp.Writer, w *Waiter, seed *Rand, last uint64) {
+func (m *Machine) dispatch(op *Op, reply *resp.Writer, w *Waiter, seed *Rand, last uint64) Result {
+	slot := op.Slot // Every replica knows that of a transaction, even if only its reads have keys.
 	switch {
-	case m.ordering.stopped && op.Cmd != orderedCommand:
-		skip(op, reply)
+	case op.Raw != nil, m.ordering.stopped && op.Cmd != orderedCommand:
+		return skip(op, reply)
 	case op.Borrowed != nil:
-		m.KeyLoans.runOwn(op, reply, seed, last)
-	case op.Tx != nil:
-		// A transaction that writes needs the same test as on the other replicas, which know only
-		// the index. One that only reads runs on this replica alone, and may check the watch
-		// itself.
-		if op.Watch != nil && (op.Writes() && op.decided != last || !op.Writes() && !m.Waiting.WatchHolds(op.Watch, m.now)) {
-			reply.NullArray()
-			return
-		}
-		m.runTx(op.Tx, m.unserved(op.Slot, op.Across), reply, seed)
-	case op.Raw != nil:
-		reply.Raw(op.Raw)
-	default:
-		if slot := m.unserved(op.slot(m), op.Across); slot >= 0 {
-			m.redirect(reply, uint16(slot))
-			if w != nil {
-				w.found = true
-			}
-			return
-		}
-		m.runServed(op, reply, w, seed)
+		return m.KeyLoans.runBorrowing(op, reply, seed, last)
+	case op.Tx == nil:
+		slot = op.slot(m)
+	// A transaction that writes needs the same test as on the other replicas, which know only the
+	// index. One that only reads runs on this replica alone, and may check the watch itself.
+	case op.Watch != nil && (op.Writes() && op.decided != last || !op.Writes() && !m.Waiting.WatchHolds(op.Watch, m.now)):
+		reply.NullArray()
+		return Result{}
 	}
-}
-
-// runServed runs a command whose slots the shard serves.
-func (m *Machine) runServed(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) {
-	refusal := ""
-	switch {
-	// Other replicas run a cross-shard command as a transaction, and must make the same decision.
-	case m.deny > 0 && (m.refuses(op) || op.Borrowed != nil && m.refusesTx([]Op{*op})):
-		refusal = errOOM
-	case m.writeRefusal != NoRefusal && m.refusesWrite(op):
-		refusal = m.writeRefusal.replyTo(op)
-	case m.region.state.Merges() && (Region{m}).refuses(op):
-		refusal = errOtherHome
-	case m.captures.congested():
-		refusal = m.Captures().backlogRefusal([]Op{*op})
-	}
-	if refusal != "" {
-		reply.Error(refusal)
+	// Ownership is checked once, before the first command, so that a transaction never stops halfway.
+	if slot = m.unserved(slot, op.Across); slot >= 0 {
 		if w != nil {
 			w.found = true
 		}
-		return
+		return m.moved(reply, slot)
+	}
+	return m.runServed(op, reply, w, seed)
+}
+
+// runServed runs a command or transaction whose slots the shard serves.
+func (m *Machine) runServed(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) Result {
+	if op.Tx != nil {
+		return m.runTx(op.Tx, reply, seed)
+	}
+	if text, status := m.refusal(op); text != "" {
+		reply.Error(text)
+		if w != nil {
+			w.found = true
+		}
+		return Result{Status: status}
 	}
 	if op.reaches() && m.mayRollBack([]Op{*op}) {
-		m.runWithRollback(reply, func() { m.runCmd(op, reply, w, seed) })
-		return
+		return m.runWithRollback(reply, func() Result { return m.runCmd(op, reply, w, seed) })
 	}
-	m.runCmd(op, reply, w, seed)
+	return m.runCmd(op, reply, w, seed)
 }
 
-// runTx runs a transaction. unserved is a slot of its keys that the shard does not serve, or -1.
-//
-// Ownership is checked once, before the first command, so that a transaction never stops halfway.
-// Every replica knows the slot, even if only the transaction's reads have keys.
-func (m *Machine) runTx(tx []Op, unserved int, reply *resp.Writer, seed *Rand) {
-	if unserved >= 0 {
-		if !reply.Discard {
-			m.redirect(reply, uint16(unserved))
-		}
-		return
+func (m *Machine) runTx(tx []Op, reply *resp.Writer, seed *Rand) Result {
+	if m.runInternalTx(tx, reply, seed) {
+		return Result{}
 	}
-	if m.KeyLoans.lendingStep(tx, reply, seed) {
-		return
-	}
-	if (Region{m}).run(tx, reply, seed) {
-		return
-	}
-	if streams(tx) {
-		m.runStream(tx, reply, seed)
-		return
-	}
-	if moves(tx) {
-		m.Transfer.runInto(tx, reply, seed)
-		return
-	}
-	if m.deny > 0 && m.refusesTx(tx) && !planted.On(planted.HalfTransaction) {
-		reply.Error(errExecOOM)
-		return
-	}
-	if m.writeRefusal != NoRefusal && anyWrites(tx) {
-		reply.Error(errExecRefused + m.writeRefusal.Reply())
-		return
-	}
-	if m.region.state.Merges() && (Region{m}).refuses(&Op{Tx: tx}) {
-		reply.Error(errExecRefused + errOtherHome)
-		return
-	}
-	if refusal := m.Captures().backlogRefusal(tx); refusal != "" {
-		reply.Error(refusal)
-		return
+	if text, status := m.refusal(&Op{Tx: tx}); text != "" {
+		reply.Error(text)
+		return Result{Status: status}
 	}
 	if m.mayRollBack(tx) {
-		m.runWithRollback(reply, func() { m.runSteps(tx, reply, seed) })
-		return
+		return m.runWithRollback(reply, func() Result { return m.runSteps(tx, reply, seed) })
 	}
-	m.runSteps(tx, reply, seed)
+	return m.runSteps(tx, reply, seed)
 }
 
-// runSteps runs the commands of a transaction.
-func (m *Machine) runSteps(tx []Op, reply *resp.Writer, seed *Rand) {
+// runInternalTx runs a transaction that is not a client's, and reports whether tx is one.
+func (m *Machine) runInternalTx(tx []Op, reply *resp.Writer, seed *Rand) bool {
+	switch {
+	case m.KeyLoans.lendingStep(tx, reply, seed), (Region{m}).run(tx, reply, seed):
+	case streams(tx):
+		m.runStream(tx, reply, seed)
+	case moves(tx):
+		m.Transfer.runInto(tx, reply, seed)
+	default:
+		return false
+	}
+	return true
+}
+
+// runSteps runs the commands of a transaction. Their own results do not count, because the others may
+// have taken effect.
+func (m *Machine) runSteps(tx []Op, reply *resp.Writer, seed *Rand) Result {
 	m.inTx = true
 	scope, mark, errors := &m.tx, len(reply.Buf), reply.Errors
 	defer func() { m.inTx, *scope = false, txScope{} }()
 	if onlyReads(tx) && m.level.Has(rules.ScriptKeys) {
 		scope.wanted = &wantedKeys{queriesOnly: !m.Scripting.spread(false)}
-		defer scope.wanted.answer(&Request{Writer: reply}, mark, errors)
 	}
 	reply.Array(len(tx))
 	for i := range tx {
@@ -274,7 +231,7 @@ func (m *Machine) runSteps(tx []Op, reply *resp.Writer, seed *Rand) {
 		case tx[i].Raw != nil:
 			reply.Raw(tx[i].Raw)
 		case !m.savepoint.allows(tx[i].Cmd), d != nil && tx[i].Cmd.ACL&command.Scripting == 0 && !d.load(m, tx[i].Cmd, tx[i].Args, tx[i].DB):
-			return // The reply is discarded.
+			return Result{} // The reply is discarded.
 		case m.writeRefusal != NoRefusal && m.refusesWrite(&tx[i]): // Only a script gets here.
 			reply.Error(m.writeRefusal.replyInTx())
 		case m.deny > 0 && planted.On(planted.HalfTransaction) && m.refuses(&tx[i]):
@@ -286,9 +243,14 @@ func (m *Machine) runSteps(tx []Op, reply *resp.Writer, seed *Rand) {
 			}
 		}
 	}
+	if !scope.wanted.any() {
+		return Result{}
+	}
+	reply.Rewind(mark, errors)
+	return scope.wanted.request(reply)
 }
 
-func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) {
+func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) Result {
 	if op.Before != nil && m.savepoint != nil {
 		m.savepoint.held.hold(0, op.Before) // Keep it in order with the operation's invalidations.
 	} else {
@@ -313,7 +275,7 @@ func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) {
 		m.step++
 		c.Random = *NewRand(seed.Uint64())
 		if m.skip[Poison{Index: m.index, Step: m.step}] {
-			reply.Error(errPoison)
+			c.decline(Panicked, errPoison)
 		} else {
 			m.prepare(op.Cmd, op.Args, op.DB)
 			if m.savepoint != nil {
@@ -323,10 +285,11 @@ func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) {
 		}
 		m.ks.Settle()
 	}
-	c.wanted.answer(&c.Request, mark, errors)
+	result := c.result(mark, errors)
 	m.Waiting.settle(c, op.Cmd)
 	m.hits += c.Hits
 	m.misses += c.Misses
+	return result
 }
 
 // slot returns the hash slot of the command's first key. It returns -1 if there is no key, or if

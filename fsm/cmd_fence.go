@@ -107,7 +107,9 @@ func fence(c *frame) {
 		if a := l.attaching; a != nil {
 			a.begin(args)
 		}
-		runCarried(c, args, c.Writer)
+		if status := runCarried(c, args, c.Writer); !exec {
+			c.status = status
+		}
 	}
 }
 
@@ -125,7 +127,7 @@ func (c *frame) admitFenced(token int64, ops []Op) bool {
 		ops[i].commandUses(seesValue, check)
 	}
 	if !here {
-		c.Error(Strayed) // The server has gained shards since the command was routed.
+		c.decline(Skipped, Strayed) // The server has gained shards since the command was routed.
 		return false
 	}
 	if !c.ownsLeaseKey(c.Args[1]) {

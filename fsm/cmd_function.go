@@ -45,7 +45,7 @@ func fcall(c *frame) {
 	defer c.enter(&local.Script{Function: true, Name: f.Name, Command: c.Args, Logged: true})()
 	mark := c.Mark()
 	c.m.interp.CallFunction(f, c.scriptCall(h, nkeys), c.Writer)
-	h.distinguishResult(mark)
+	h.conclude(mark)
 	f.Wrote.Store(h.wrote)
 	h.free()
 }

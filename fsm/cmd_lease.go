@@ -113,7 +113,7 @@ func (c *frame) ownsLeaseKey(key []byte) bool {
 	case Everybody:
 		c.Error(errLeaseShared)
 	case OtherRegion:
-		c.Error(errOtherHome)
+		c.decline(WrongRegion, errOtherHome)
 	case ThisRegion:
 		return true
 	}

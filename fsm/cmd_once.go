@@ -163,18 +163,19 @@ func once(c *frame) {
 			return
 		}
 	}
-	before, reply := c.m.changes(), newOnceReply(c, o.proto)
+	before, reply, status := c.m.changes(), newOnceReply(c, o.proto), Answered
 	if o.exec {
 		reply.Array(len(o.commands))
 	}
 	for _, args := range o.commands {
-		runCarried(c, args, &reply.Writer)
+		status = runCarried(c, args, &reply.Writer)
 	}
 	if c.m.savepoint != nil && c.m.savepoint.wanted.any() {
 		return // nothing has happened
 	}
 	reply.passTo(c.Writer)
 	if !o.exec && !reply.huge && len(reply.Buf) > 0 && reply.Buf[0] == '-' && c.m.changes() == before {
+		c.status = status
 		return // nothing has happened: what was wrong may be right when it is sent again
 	}
 	keepAside(c, slot, name, append(sum, reply.kept()...), c.Time+max(1, min(o.ttl, math.MaxInt64-c.Time)))

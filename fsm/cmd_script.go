@@ -153,7 +153,7 @@ func (c *frame) cachedScript() (*script.Script, int, bool) {
 	}
 	s := c.findScript(c.Args[1])
 	if s == nil {
-		c.Error(errNoScript)
+		c.decline(NeedsScript, errNoScript)
 		return nil, 0, false
 	}
 	return s, nkeys, true
@@ -244,7 +244,7 @@ func (c *frame) runScript(s *script.Script, nkeys int) {
 	defer c.enter(run)()
 	mark := c.Mark()
 	c.m.interp.Run(s, c.scriptCall(h, nkeys), c.Writer)
-	h.distinguishResult(mark)
+	h.conclude(mark)
 	s.Wrote.Store(h.wrote)
 	h.free()
 }
@@ -271,9 +271,19 @@ func (c *frame) runRead(call *script.Call, s *local.Script, run func(*script.Cal
 	wanted := c.wanted.any()
 	finished = run(call)
 	forgetKeysIfKilled(s, c, mark, wanted)
-	distinguish(c.Writer, mark)
-	call.Host.(*scriptHost).free()
+	h := call.Host.(*scriptHost)
+	h.conclude(mark)
+	h.free()
 	return finished
+}
+
+// conclude follows a script whose reply starts at mark. One that has written is never repeated, even
+// if it has caught a refusal before.
+func (h *scriptHost) conclude(mark int) {
+	if h.wrote {
+		h.read.status = Answered
+	}
+	h.distinguishResult(mark)
 }
 
 // enter enters a script into those that run; what it returns removes it.

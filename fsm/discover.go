@@ -66,7 +66,7 @@ func Discover(o Options, run *DryRun) ([]NeededKey, error) {
 	// A discarded reply keeps a script that may write from counting as busy.
 	reply := &resp.Writer{Proto: 2, Discard: !onlyReads(steps)}
 	m.runSteps(tx, reply, NewRand(run.Seed))
-	if bytes.Contains(reply.Buf, []byte("\r\n-"+killedPrefix)) {
+	if d.killed {
 		return nil, ErrKilled
 	}
 	return d.used.keys, d.err
@@ -78,6 +78,7 @@ type dryRun struct {
 	known  []NeededKey // that earlier runs have wanted
 	used   neededKeys
 	err    error
+	killed bool
 }
 
 // load fetches the keys of a command that the run has not used yet. It reports false if the run has to

@@ -14,7 +14,7 @@ import (
 type stepReader struct {
 	body []byte // The unread part. Arguments are slices of it.
 
-	ops      []loggedOp
+	ops      []Op
 	args     [][]byte // Backs the arguments of ops.
 	usedOps  int      // The peak length of ops during this entry.
 	usedArgs int
@@ -55,10 +55,10 @@ func (r *stepReader) used() {
 
 // next returns up to most operations, or none at the end of the entry. The result is valid until
 // the next call.
-func (r *stepReader) next(most int) ([]loggedOp, error) {
+func (r *stepReader) next(most int) ([]Op, error) {
 	r.used()
 	r.ops, r.args = r.ops[:0], r.args[:0]
-	var tx *loggedOp
+	var tx *Op
 	for len(r.body) > 0 && (len(r.ops) < most || tx != nil) {
 		var args [][]byte
 		if r.body[0] == '#' {
@@ -96,21 +96,21 @@ func (r *stepReader) next(most int) ([]loggedOp, error) {
 }
 
 // add appends an operation for one command. It builds the operation in place to avoid a copy.
-func (r *stepReader) add(cmd *Command, args [][]byte) *loggedOp {
+func (r *stepReader) add(cmd *Command, args [][]byte) *Op {
 	if len(r.ops) < cap(r.ops) {
 		r.ops = r.ops[:len(r.ops)+1]
 	} else {
-		r.ops = append(r.ops, loggedOp{})
+		r.ops = append(r.ops, Op{})
 	}
 	o := &r.ops[len(r.ops)-1]
-	*o = loggedOp{}
-	o.op.Cmd, o.op.Args, o.op.DB = cmd, args, r.db
+	*o = Op{}
+	o.Cmd, o.Args, o.DB = cmd, args, r.db
 	return o
 }
 
 // line handles an annotation, or a command that is not a plain repeat of the previous one. tx is
 // the open transaction, or nil. It returns the transaction that is open afterwards.
-func (r *stepReader) line(tx *loggedOp, args [][]byte) (_ *loggedOp, err error) {
+func (r *stepReader) line(tx *Op, args [][]byte) (_ *Op, err error) {
 	switch name := string(args[0]); {
 	case name == "#watch" && len(args) == 2:
 		if r.watch, err = strconv.ParseInt(string(args[1]), 10, 64); err != nil {
@@ -142,10 +142,15 @@ func (r *stepReader) line(tx *loggedOp, args [][]byte) (_ *loggedOp, err error) 
 		}
 	case name == "MULTI" && tx == nil:
 		tx = r.add(nil, nil)
-		tx.watch, tx.slot, tx.tx = r.watch, r.slot, []Op{}
-		tx.op.Across, r.across = r.across, nil
+		if tx.Slot, tx.Tx = r.slot, []Op{}; r.watch >= 0 {
+			tx.Watch, tx.decided = loggedWatch, uint64(r.watch)
+		}
+		tx.Across, r.across = r.across, nil
 		r.watch, r.slot = -1, -1
 	case name == "EXEC" && tx != nil:
+		if borrows(tx.Tx) {
+			tx.parseBorrowed()
+		}
 		tx = nil
 	default:
 		cmd := findWrite(args)
@@ -160,11 +165,11 @@ func (r *stepReader) line(tx *loggedOp, args [][]byte) (_ *loggedOp, err error) 
 			r.as = nil
 		}
 		if tx != nil {
-			tx.tx, r.across = append(tx.tx, Op{Cmd: cmd, Args: args, DB: r.db, RunAs: as, Across: r.across}), nil
+			tx.Tx, r.across = append(tx.Tx, Op{Cmd: cmd, Args: args, DB: r.db, RunAs: as, Across: r.across}), nil
 			break
 		}
 		o := r.add(cmd, args)
-		o.op.RunAs, o.op.Across, r.across = as, r.across, nil
+		o.RunAs, o.Across, r.across = as, r.across, nil
 		if r.before = nil; len(args[0]) == len(cmd.Name) && bytes.EqualFold(args[0], []byte(cmd.Name)) {
 			r.before, r.word = cmd, args[0]
 		}
@@ -220,13 +225,8 @@ func respNumber(data []byte, kind byte) (n int, rest []byte, ok bool) {
 	return 0, nil, false
 }
 
-// loggedOp is an operation that was parsed from a log entry.
-type loggedOp struct {
-	op    Op
-	tx    []Op  // The commands of a transaction, or nil.
-	watch int64 // The index that must have been applied last, or -1.
-	slot  int   // The slot of the transaction's keys, or -1.
-}
+// loggedWatch stands for the watch of a parsed transaction. Only Op.decided is known of it.
+var loggedWatch = &Watch{}
 
 // Steps calls visit for each annotation and command in an entry's body, for tools that display
 // them. An annotation starts with "#". The arguments are slices of body.

@@ -28,8 +28,3 @@ const (
 // Strayed is the error reply in plain mode to a command whose keys have moved to another shard. The
 // node that routed the command then sends it to that shard.
 const Strayed = "TRYAGAIN The slot is changing its group"
-
-// HasStrayed reports whether reply is the error Strayed.
-func HasStrayed(reply []byte) bool {
-	return len(reply) == len(Strayed)+3 && reply[0] == '-' && string(reply[1:len(Strayed)+1]) == Strayed
-}

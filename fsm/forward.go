@@ -45,6 +45,7 @@ const (
 	forwardOrder                // Unit.Order takes this bit and the next
 	_
 	forwardUnsharded // See Unit.Unsharded. Releases before 0.8.0 ignore it.
+	forwardResults   // See Unit.ReadsResults. They also ignore this.
 )
 
 const (
@@ -70,7 +71,7 @@ func AppendForward(dst []byte, u *Unit, watch func(*Watch) (uint64, bool)) []byt
 	b := u.Borrowed()
 	dst = append(dst, bitIf(u.Waiter != nil, forwardWaits)|bitIf(u.ReadOnly, forwardReadOnly)|bitIf(b != nil, forwardBorrowed)|
 		bitIf(b != nil && (b.Now || b.to != nil), forwardTogether)|byte(u.Order)*forwardOrder|
-		bitIf(u.Unsharded, forwardUnsharded))
+		bitIf(u.Unsharded, forwardUnsharded)|forwardResults)
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(u.Room)), uint64(u.Measure))
 	if b != nil {
 		dst = b.append(dst)
@@ -134,7 +135,7 @@ func ParseForward(b []byte, databases int, held func(number uint64) *Watch, note
 	u.Client = int64(r.Number())
 	flags := r.Byte()
 	u.ReadOnly, u.Order = flags&forwardReadOnly != 0, min(Order(flags/forwardOrder&3), StopOnRetry)
-	u.Unsharded = flags&forwardUnsharded != 0
+	u.Unsharded, u.readsResults = flags&forwardUnsharded != 0, flags&forwardResults != 0
 	if flags&forwardWaits != 0 {
 		u.Waiter = &Waiter{Client: u.Client}
 	}

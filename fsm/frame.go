@@ -34,6 +34,8 @@ type frame struct {
 	wanted  *wantedKeys       // Keys that a script on the read path lacks; nil if there are none yet.
 	answers map[string][]byte // Server queries for the scripts of a transaction on the read path.
 
+	status Status // Set by a handler that does not run its command.
+
 	later *Unit // The unit whose Finish can continue a long read, or nil.
 
 	waiter *Waiter // Set if the command may block.
@@ -70,11 +72,17 @@ func (m *Machine) probe(db int, args [][]byte, now int64) *frame {
 // begin makes op the frame's command.
 func (f *frame) begin(op *Op) {
 	f.Args, f.DB, f.nested, f.as, f.Access.Skip = op.Args, op.DB, op.Nested, op.RunAs, op.NoTouch
-	f.KnownKey, f.across, f.wanted = nil, op.Across, nil
+	f.KnownKey, f.across, f.wanted, f.status = nil, op.Across, nil, Answered
 	// With a single shard, the keys need not be in op.Slot. Slot 0 may mean that it is unknown.
 	if f.m.owned != nil && op.Slot > 0 && op.Across == nil && len(op.Args) > 1 && len(op.Args[1]) > 0 {
 		f.KnownKey, f.KnownSlot = &op.Args[1][0], uint16(op.Slot)
 	}
+}
+
+// decline writes the error of a command that has had no effect, and records why.
+func (f *frame) decline(status Status, text string) {
+	f.status = status
+	f.Error(text)
 }
 
 // holder returns what holds back the command's events and messages, or nil to send them at once.

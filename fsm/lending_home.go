@@ -158,8 +158,8 @@ func (b *borrowing) note(db int, key []byte) bool {
 	return k != nil
 }
 
-// runOwn runs a transaction on the replica that has proposed it.
-func (l *KeyLoans) runOwn(op *Op, reply *resp.Writer, seed *Rand, last uint64) {
+// runBorrowing runs an operation with the keys that participants have transferred.
+func (l *KeyLoans) runBorrowing(op *Op, reply *resp.Writer, seed *Rand, last uint64) (result Result) {
 	b := op.Borrowed
 	if b.to != nil {
 		reply, l.m.client = b.to, b.client
@@ -167,11 +167,7 @@ func (l *KeyLoans) runOwn(op *Op, reply *resp.Writer, seed *Rand, last uint64) {
 	from := len(reply.Buf)
 	commands := func() {
 		l.step.pipeline.awaited.add(b.Awaited)
-		if op.Tx != nil {
-			l.m.runTx(op.Tx, -1, reply, seed)
-		} else {
-			l.m.runServed(op, reply, nil, seed)
-		}
+		result = l.m.runServed(op, reply, nil, seed)
 	}
 	if b.first != nil {
 		b.Outcome = l.join(b.Tx.ID, b.slots, b.follows, commands)
@@ -181,6 +177,7 @@ func (l *KeyLoans) runOwn(op *Op, reply *resp.Writer, seed *Rand, last uint64) {
 	if b.to != nil && reply.Overflows(from) {
 		reply.Refuse(from, op.noReply())
 	}
+	return result
 }
 
 // run runs a transaction with the keys that it has borrowed. slots are those of home's own keys, and unchanged says that the watched

@@ -22,7 +22,7 @@ var followsCommand = &Command{Write: replyOK, Level: rules.ScriptBatches, Spec: 
 // executes a possibly empty prefix of the remaining scripts.
 type Pipeline struct {
 	// Units are the scripts of the current round, one each. Those after the executed prefix get no
-	// reply, or one for which RunsAgain is true.
+	// reply, or a result that is Retryable.
 	Units []*Unit
 
 	// Reached maps a shard to the index of the pipeline's first entry in its log. A client that blocks
@@ -35,8 +35,9 @@ type Pipeline struct {
 func (p *Pipeline) Begin(u *Unit, ops []Op) {
 	p.Units = make([]*Unit, len(ops))
 	for i := range ops {
-		p.Units[i] = &Unit{Ops: []Op{ops[i]}, Reply: u.Reply.Derive(),
-			Client: u.Client, Abandoned: u.Abandoned, Flushed: u.Flushed, follows: i > 0}
+		p.Units[i] = u.Part(ops[i])
+		p.Units[i].Order, p.Units[i].follows = Unordered, i > 0
+		p.Units[i].ClearResults()
 	}
 }
 

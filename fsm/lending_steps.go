@@ -298,51 +298,41 @@ func borrows(tx []Op) bool {
 	return len(tx) > 0 && (tx[0].Cmd == borrowCommand || tx[0].Cmd == joinCommand)
 }
 
-// runLogged runs such a transaction, as runOwn does where it was proposed.
-func (l *KeyLoans) runLogged(tx []Op, unchanged bool, reply *resp.Writer, seed *Rand) {
-	var t Across
-	if tx[0].Cmd == borrowCommand {
-		var err error
-		if t, err = parseTx(tx[0].Args[1:]); err != nil {
-			return // no home has written that
-		}
+// parseBorrowed restores the operation that appendBorrowed has written as the transaction o.Tx.
+func (o *Op) parseBorrowed() {
+	tx, b := o.Tx, &Borrowed{}
+	var err error
+	if tx[0].Cmd == joinCommand {
+		b.Tx.ID, _ = unescapeAs(string(tx[0].Args[1]))
+		b.first = &Borrowed{} // The machine has its keys.
+	} else if b.Tx, err = parseTx(tx[0].Args[1:]); err != nil {
+		*o = Op{Raw: []byte{}} // No primary has written that.
+		return
 	}
-	var loans []Loan
-	var slots []uint16
-	var awaited []KeyHash
-	at, joiners, follows := 1, 0, false
+	at := 1
 	for ; at < len(tx) && tx[at].Cmd != runCommand; at++ {
 		switch op := &tx[at]; {
 		case op.Cmd == loanCommand:
 			group, _ := strconv.ParseUint(string(op.Args[1]), 10, 32)
 			number, _ := strconv.ParseUint(string(op.Args[2]), 10, 64)
-			loans = append(loans, Loan{Group: uint32(group), Number: number})
+			b.Loans = append(b.Loans, Loan{Group: uint32(group), Number: number})
 		case op.Cmd == togetherCommand:
-			joiners, _ = strconv.Atoi(string(op.Args[1]))
+			b.joiners, _ = strconv.Atoi(string(op.Args[1]))
 		case op.Cmd == awaitedCommand:
-			awaited = append(awaited, parseHashes(op.Args[1:])...)
+			b.Awaited = append(b.Awaited, parseHashes(op.Args[1:])...)
 		case op.Cmd == followsCommand:
-			follows = true
+			b.follows = true
 		case op.Cmd == homeCommand:
 			for _, a := range op.Args[1:] {
 				s, _ := strconv.ParseUint(string(a), 10, 14)
-				slots = append(slots, uint16(s))
+				b.slots = append(b.slots, uint16(s))
 			}
-		case len(loans) > 0 && len(op.Args) > 1:
-			lo := &loans[len(loans)-1]
+		case len(b.Loans) > 0 && len(op.Args) > 1:
+			lo := &b.Loans[len(b.Loans)-1]
 			lo.Keys = append(lo.Keys, heldBy(op))
 		}
 	}
-	commands := func() {
-		l.step.pipeline.awaited.add(awaited)
-		l.m.runTx(tx[min(at+1, len(tx)):], -1, reply, seed)
-	}
-	if tx[0].Cmd == joinCommand {
-		id, _ := unescapeAs(string(tx[0].Args[1]))
-		l.join(id, slots, follows, commands)
-		return
-	}
-	l.run(&t, loans, joiners, slots, unchanged, commands)
+	o.Tx, o.Borrowed = tx[min(at+1, len(tx)):], b
 }
 
 // Returns reports whether the step gives lent keys back.

@@ -14,8 +14,8 @@ import (
 //
 //	#ordered <order>    the steps up to the next such line belong to one unit; 0 ends the unit
 //
-// Once a script of the unit must run again, every replica skips the rest. Skipped steps reply
-// Strayed, which means that they were not executed.
+// Once a script of the unit must run again, every replica skips the rest. Those steps get the
+// status Skipped.
 //
 // Two alternatives were rejected. Ending a unit after each script costs one commit per script, even
 // when all its keys are here. Running the unit as one transaction would let a later command take an
@@ -27,7 +27,7 @@ type Order uint8
 const (
 	// Unordered units run all their steps.
 	Unordered Order = iota
-	// StopOnWants stops after a step that wants something: see WantsOf.
+	// StopOnWants stops after a step that wants something: see Result.Wants.
 	StopOnWants
 	// StopOnRetry also stops after a script that is not cached, and before a step whose slot has
 	// left the shard.
@@ -59,30 +59,31 @@ func beginOrdered(c *frame) {
 	}
 }
 
-// RunsAgain reports whether a reply says that its step changed nothing and needs more than its
-// shard has: other keys, a script, or all shards.
-func RunsAgain(reply []byte) bool {
-	return len(reply) > 0 && reply[0] == '-' && (WantsOf(reply) != nil || HasStrayed(reply) || HasNoScript(reply) || NeedsHold(reply))
+// stopsAt reports whether a batch that runs as a read ends after an operation with this result.
+func (o Order) stopsAt(r Result) bool {
+	return o == StopOnRetry && r.Retryable() || o == StopOnWants && r.Wants != nil
 }
 
-// stopsAt reports whether a unit that runs as a read ends after a step with this reply.
-func (o Order) stopsAt(reply []byte) bool {
-	return o == StopOnRetry && RunsAgain(reply) || o == StopOnWants && WantsOf(reply) != nil
-}
-
-// Skip writes the replies of steps that are not executed.
+// Skip gives ops the status Skipped, and writes their replies.
 func Skip(ops []Op, reply *resp.Writer) {
 	for i := range ops {
-		skip(&ops[i], reply)
+		ops[i].Result = skip(&ops[i], reply)
 	}
 }
 
-func skip(op *Op, reply *resp.Writer) {
+func skip(op *Op, reply *resp.Writer) Result {
 	if op.Raw != nil {
 		reply.Raw(op.Raw)
-	} else {
-		reply.Error(Strayed)
+		return Result{}
 	}
+	reply.Error(Strayed)
+	return Result{Status: Skipped}
+}
+
+// moved answers an operation for a slot that the shard does not serve.
+func (m *Machine) moved(reply *resp.Writer, slot int) Result {
+	m.redirect(reply, uint16(slot))
+	return Result{Status: Skipped}
 }
 
 // Reaches reports whether the step may use keys that it does not name.
@@ -129,21 +130,12 @@ func (tr *Transfer) ServedSteps(u *Unit) int {
 	return len(u.Ops)
 }
 
-// EndsAfter ends a unit after step i, which had to run again, unless a later step has taken effect.
-// later are the replies to the steps behind it, which the caller drops if the result is true.
-func (u *Unit) EndsAfter(i int, later [][]byte) bool {
+// CanEndAfter reports whether the operations after index i have had no effect, so that their replies
+// can be dropped.
+func (u *Unit) CanEndAfter(i int) bool {
 	if u.Waiter != nil && u.Waiter.Blocked() {
 		return false
 	}
-	failed := 0
-	for j, reply := range later {
-		if j >= len(u.Ops)-i-1 || u.Ops[i+1+j].Writes() && !u.ReadOnly && !HasStrayed(reply) {
-			return false
-		}
-		if reply[0] == '-' {
-			failed++
-		}
-	}
-	u.Ran, u.Reply.Errors = i+1, max(u.Reply.Errors-failed, 0)
-	return true
+	wrote := func(op Op) bool { return op.Writes() && op.Result.Status != Skipped }
+	return u.ReadOnly || !slices.ContainsFunc(u.Attempted()[i+1:], wrote)
 }

@@ -57,9 +57,6 @@ func (e *DivergedError) Error() string {
 
 const errPoison = "ERR internal error: this command could not be executed and changed nothing"
 
-// IsPanicReply reports whether a reply stands for a command that was left out because of a panic.
-func IsPanicReply(reply []byte) bool { return string(reply) == "-"+errPoison+"\r\n" }
-
 // catch turns a panic of a handler into a PanicError.
 func (m *Machine) catch(err *error) {
 	if v := recover(); v != nil {

@@ -52,12 +52,3 @@ func (m *Machine) warmUnits(units []*Unit) (n int) {
 	w.Finish()
 	return n
 }
-
-// warmText prefetches keys for up to warmSteps operations that were parsed from an entry.
-func (m *Machine) warmText(steps []loggedOp) {
-	var w keyspace.Warmer
-	for i := range min(len(steps), warmSteps) {
-		m.warm(&w, &steps[i].op)
-	}
-	w.Finish()
-}

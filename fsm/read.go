@@ -25,14 +25,14 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 		Skip(u.Ops, u.Reply)
 		return true
 	}
-	mark := len(u.Reply.Buf)
+	mark, start := len(u.Reply.Buf), u.Mark()
 	if u.call == nil {
 		u.call = new(frame)
 	}
 	c := u.call
 	defer func() {
-		*c = frame{} // Do not retain the machine, which may be replaced.
-		if good {
+		*c = frame{}                // Do not retain the machine, which may be replaced.
+		if good && u.Missing == 0 { // A measured read runs again.
 			u.held.notify()
 		}
 		u.held = attempt{}
@@ -40,8 +40,9 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 		if v := recover(); v != nil {
 			panics.Report(v, "in", "a read")
 			u.dropSteps()
-			u.Reply.Buf = u.Reply.Buf[:mark]
-			for range u.Ops {
+			u.Rewind(start)
+			for i := range u.Ops {
+				u.Ops[i].Result.Status = Panicked
 				u.Reply.Error(errPoison)
 			}
 			m.Stats.Panics.Add(1)
@@ -54,26 +55,27 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 	c.lagging, c.Unlogged = u.Stale && now == 0, a == nil
 	holder := c.holder()
 	m.warmOps(u.Ops)
-	took, ran, failed := m.startStopwatch(), 0, u.Reply.Errors
+	took, ran := m.startStopwatch(), 0
 	u.Ran, u.Missing = 0, 0
 	u.Reply.Most, u.Reply.Missing, u.Reply.From = u.Measure, 0, mark
 	for i := range u.Ops {
 		op, from, kept := &u.Ops[i], len(u.Reply.Buf), len(holder.kept)
+		hits, misses, needsLog := c.Hits, c.Misses, c.NeedsLog
 		c.later, c.wanted = nil, nil
 		switch {
 		case op.Raw != nil:
 			u.Reply.Raw(op.Raw)
 		case op.Tx != nil:
-			m.readTx(c, op, u)
+			op.Result = m.readTx(c, op, u)
 		default:
 			c.waiter = u.waiterOf(i)
 			if u.InSteps && a == nil && (u.Room > 0 || i+1 == len(u.Ops)) {
 				c.later = u
 			}
-			m.readOne(c, op, u)
+			op.Result = m.readOne(c, op, u)
 		}
-		if c.wanted.any() {
-			holder.kept = holder.kept[:kept] // The operation will run again.
+		if op.Result.Retryable() {
+			holder.kept, c.Hits, c.Misses, c.NeedsLog = holder.kept[:kept], hits, misses, needsLog
 		}
 		if u.steps != nil {
 			took.done(u.Ops[:i+1], i)
@@ -88,24 +90,24 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 		}
 		took.done(u.Ops, i)
 		if a != nil && a.wrote {
-			u.Reply.Buf = u.Reply.Buf[:mark]
+			u.Rewind(start)
 			return false
 		}
 		full := u.Room > 0 && (refused || len(u.Reply.Buf)-mark+u.Reply.Missing >= u.Room) && a == nil
-		if i+1 < len(u.Ops) && (full || u.Reply.Errors > failed && u.Order.stopsAt(u.Reply.Buf[from:])) {
+		if i+1 < len(u.Ops) && (full || u.Order.stopsAt(op.Result)) {
 			ran = i + 1
 			break
 		}
 	}
 	if c.aged && !planted.On(planted.ExpiredKeyComesBack) || c.NeedsLog && !u.Stale && !u.ReadOnly && u.storeReads() {
 		u.dropSteps()
-		u.Reply.Buf = u.Reply.Buf[:mark]
+		u.Rewind(start)
 		return false
 	}
 	if c.waiter != nil {
 		m.Waiting.settle(c, u.Ops[len(u.Ops)-1].Cmd)
 	}
-	if c.Hits|c.Misses != 0 {
+	if c.Hits|c.Misses != 0 && u.Reply.Missing == 0 {
 		m.Stats.Hits.Add(c.Hits)
 		m.Stats.Misses.Add(c.Misses)
 	}
@@ -113,18 +115,17 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 	return true
 }
 
-func (m *Machine) readOne(c *frame, op *Op, u *Unit) {
+func (m *Machine) readOne(c *frame, op *Op, u *Unit) Result {
 	if slot := m.unserved(op.slot(m), op.Across); slot >= 0 {
-		m.redirect(c.Writer, uint16(slot))
-		return
+		return m.moved(c.Writer, slot)
 	}
 	if op.Cmd.Read != nil && op.Cmd.Flags.Has(command.DenyOOM) && m.OutOfMemory() {
 		c.Error(errOOM) // As in Redis, the flag also applies to a write's read-only form.
-		return
+		return Result{Status: Refused}
 	}
 	if m.lacksRoom(op) {
 		c.Error(errNoMemory)
-		return
+		return Result{Status: Refused}
 	}
 	op.begin()
 	c.begin(op)
@@ -137,17 +138,16 @@ func (m *Machine) readOne(c *frame, op *Op, u *Unit) {
 	default:
 		hooksOf(op.Cmd).try(c)
 	}
-	c.wanted.answer(&c.Request, mark, errors)
+	return c.result(mark, errors)
 }
 
-func (m *Machine) readTx(c *frame, op *Op, u *Unit) {
+func (m *Machine) readTx(c *frame, op *Op, u *Unit) Result {
 	if !m.Waiting.WatchHolds(op.Watch, c.Time) {
 		c.NullArray()
-		return
+		return Result{}
 	}
 	if slot := m.unserved(op.Slot, op.Across); slot >= 0 {
-		m.redirect(c.Writer, uint16(slot))
-		return
+		return m.moved(c.Writer, slot)
 	}
 	mark, errors := c.Mark(), c.Errors
 	defer func() { c.answers = nil }()
@@ -166,11 +166,11 @@ func (m *Machine) readTx(c *frame, op *Op, u *Unit) {
 				c.readIfAllowed(o.Cmd)
 			}
 			if c.wanted.any() {
-				c.wanted.answer(&c.Request, mark, errors) // This replaces the reply of EXEC.
-				return
+				return c.result(mark, errors) // This replaces the reply of EXEC.
 			}
 		}
 	}
+	return Result{}
 }
 
 // readOnly runs a command that has no read handler, such as EVAL, for a client of a replica.

@@ -78,6 +78,7 @@ func (u *Unit) Finish(rlock sync.Locker) {
 			panics.Report(v, "in", "a read")
 			u.Reply.Buf = u.Reply.Buf[:mark]
 			u.Reply.Error(errPoison)
+			u.Ops[s.at].Result.Status = Panicked
 			m.Stats.Panics.Add(1)
 		}
 	}()

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/internal/planted"
 )
 
 // WriteRefusal is why writes are refused while reads are not. What it depends on is known to
@@ -39,9 +40,46 @@ func (b WriteRefusal) Step() Op {
 // Reply returns the text of the error that a write gets, "" with NoRefusal.
 func (b WriteRefusal) Reply() string { return refusals[b].reply }
 
+func (b WriteRefusal) status() Status {
+	if b == Elsewhere {
+		return WrongRegion
+	}
+	return Refused
+}
+
+// refusal returns the error reply and the status if the shard's state keeps a command or transaction
+// from running.
+func (m *Machine) refusal(op *Op) (string, Status) {
+	tx, prefix := op.Tx != nil, ""
+	if tx {
+		prefix = errExecRefused
+	}
+	switch {
+	case m.deny > 0 && m.lacksMemory(op):
+		return prefix + errOOM, Refused
+	case m.writeRefusal != NoRefusal && (anyWrites(op.Tx) || m.refusesWrite(op)):
+		return prefix + m.writeRefusal.replyTo(op), m.writeRefusal.status()
+	case m.region.state.Merges() && (Region{m}).refuses(op):
+		return prefix + errOtherHome, WrongRegion
+	case !m.captures.congested():
+		return "", Answered
+	case tx:
+		return m.Captures().backlogRefusal(op.Tx), Refused
+	}
+	return m.Captures().backlogRefusal([]Op{*op}), Refused
+}
+
+func (m *Machine) lacksMemory(op *Op) bool {
+	if op.Tx != nil {
+		return m.refusesTx(op.Tx) && !planted.On(planted.HalfTransaction)
+	}
+	// Other replicas run a cross-shard command as a transaction, and must make the same decision.
+	return m.refuses(op) || op.Borrowed != nil && m.refusesTx([]Op{*op})
+}
+
 // replyTo returns the text of the error that a step gets. A replica of Redis names scripts that might write.
 func (b WriteRefusal) replyTo(op *Op) string {
-	if b == Follows && op.Cmd.RunsScript() {
+	if b == Follows && op.Cmd != nil && op.Cmd.RunsScript() {
 		return refusals[b].script
 	}
 	return refusals[b].reply

@@ -69,7 +69,7 @@ func TestAsLines(t *testing.T) {
 		}
 		entry = append(entry, "*2\r\n$6\r\nSELECT\r\n$1\r\n1\r\n*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n"...)
 		ops, err := readSteps(entry)
-		if err != nil || len(ops) != 2 || ops[0].op.RunAs == nil || ops[0].op.RunAs.Rules != rules || ops[1].op.RunAs != nil {
+		if err != nil || len(ops) != 2 || ops[0].RunAs == nil || ops[0].RunAs.Rules != rules || ops[1].RunAs != nil {
 			t.Fatalf("%.40q: %v %v", rules, ops, err)
 		}
 	}
@@ -81,7 +81,7 @@ func TestAsLines(t *testing.T) {
 }
 
 // readSteps reads a short body.
-func readSteps(body []byte) ([]loggedOp, error) {
+func readSteps(body []byte) ([]Op, error) {
 	var r stepReader
 	r.begin(body)
 	return r.next(100)

@@ -71,27 +71,26 @@ func (m *Machine) mayRollBack(steps []Op) bool {
 
 // runWithRollback runs step under a savepoint. If step lacks keys or answers, its reply is replaced
 // with a request for them, and it is rolled back, either at once or with its batch of transactions.
-func (m *Machine) runWithRollback(reply *resp.Writer, step func()) {
+func (m *Machine) runWithRollback(reply *resp.Writer, step func() Result) Result {
 	mark, errors := len(reply.Buf), reply.Errors
 	s := m.savepoint
 	if s == nil {
 		s = m.beginSavepoint()
-		step()
-		if !s.wanted.any() {
+		if result := step(); !s.wanted.any() {
 			m.savepoint = nil
 			s.keys.Forget()
 			s.held.notify()
-			return
+			return result
 		}
 		if !m.KeyLoans.joined() {
 			m.rollBack()
 		}
-	} else if step(); !s.wanted.any() {
-		return // KeyLoans.join handles this case.
+	} else if result := step(); !s.wanted.any() {
+		return result // KeyLoans.join handles this case.
 	}
 	reply.Rewind(mark, errors)
-	s.wanted.reply(reply)
 	m.ordering.stop(StopOnWants)
+	return s.wanted.request(reply)
 }
 
 func (m *Machine) beginSavepoint() *savepoint {

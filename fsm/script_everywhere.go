@@ -25,16 +25,6 @@ var (
 	scriptCommand     = &Command{Read: onRead(scriptText), Level: rules.Shards, Forwardable: true, Spec: command.Spec{Name: "#SCRIPT", Arity: 2}}
 )
 
-// NeedsHold reports whether a script has ended because it needs all groups.
-func NeedsHold(reply []byte) bool {
-	return len(reply) > 0 && reply[0] == '-' && bytes.Contains(reply, []byte(scriptNeedsHold)) && !bytes.Contains(reply, []byte(errScriptHold))
-}
-
-// HasNoScript reports whether a reply says that a script isn't cached.
-func HasNoScript(reply []byte) bool {
-	return len(reply) == len(errNoScript)+3 && string(reply[1:len(errNoScript)+1]) == errNoScript
-}
-
 // Everywhere returns the transaction that runs a script, or a transaction with scripts, which may call FLUSHALL and FLUSHDB. Behind the first reply
 // stand its own, and then the ones that it has called, as an array of arrays: the number of the database, and the command's arguments.
 func Everywhere(script Op) Op {
@@ -103,6 +93,7 @@ func (h *scriptHost) checkAllKeys(args [][]byte) (refused string) {
 	case !m.allShardsHeld && h.wrote:
 		return errScriptHold
 	case !m.allShardsHeld:
+		h.read.status = NeedsAllShards
 		return scriptNeedsHold
 	}
 	op := Op{DB: h.db}

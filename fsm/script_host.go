@@ -259,6 +259,7 @@ func (h *scriptHost) dispatch(args [][]byte, proto int) (reply []byte, refused s
 	case h.read.readonly && (cmd.Access() == command.AccessWrites || cmd.For(args).Write != nil):
 		return nil, "-" + errFollows
 	case h.write != nil && h.read.m.writeRefusal != NoRefusal && !h.wrote && cmd.Access() == command.AccessWrites:
+		h.read.status = h.read.m.writeRefusal.status()
 		return nil, "-" + h.read.m.writeRefusal.Reply()
 	case h.full && !h.wrote && cmd.Flags.Has(command.DenyOOM):
 		return nil, "-" + errOOM

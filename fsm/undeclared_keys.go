@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"bytes"
-	"encoding/base64"
 	"encoding/binary"
 
 	"github.com/quorate/quorate/fsm/script"
@@ -16,7 +15,7 @@ import (
 //
 // Such a key may belong to another shard, or be locked by a cross-shard transaction. The script
 // then continues as if the key did not exist, to reveal which other keys it needs. Its changes are
-// rolled back (savepoint.go), and the reply lists the keys. The sender retries with them in
+// rolled back (savepoint.go), and its Result lists the keys. The sender retries with them in
 // Op.Also, and their shards lock and transfer them.
 //
 // The alternative is a trial run of every script on copied values. Every call would then pay for
@@ -109,13 +108,14 @@ func (h *scriptHost) wanted() *wantedKeys {
 	return lacking(h.read, h.write != nil)
 }
 
-// answer replaces the reply that starts at mark with a request for what the call lacks, if
-// anything.
-func (w *wantedKeys) answer(c *Request, mark, errors int) {
-	if w.any() {
-		c.Rewind(mark, errors)
-		w.reply(c.Writer)
+// result returns that of the frame's command. If it lacks something, a request replaces the reply that
+// starts at mark.
+func (f *frame) result(mark, errors int) Result {
+	if !f.wanted.any() {
+		return Result{Status: f.status}
 	}
+	f.Rewind(mark, errors)
+	return f.wanted.request(f.Writer)
 }
 
 // here reports whether a key is available on this machine, and not locked by another transaction.
@@ -144,21 +144,20 @@ func (w *wantedKeys) note(m *Machine, cmd *Command, args [][]byte, db int) (refu
 	return ""
 }
 
-// wantsPrefix starts the reply of a script that lacks keys, and no other reply; see distinguish.
-const wantsPrefix = "WANTS "
-
-// WantsStart is the prefix of every reply for which WantsOf is not nil.
-const WantsStart = "-" + wantsPrefix
-
-// reply writes the error that requests what the script lacks.
-func (w *wantedKeys) reply(to *resp.Writer) {
+// request writes the reply of an operation that lacks something, and returns its result.
+func (w *wantedKeys) request(to *resp.Writer) Result {
+	result, wants := Result{Status: NeedsAllShards}, &Wants{w.keys, w.questions}
+	if !w.flushes {
+		result = wants.result()
+	}
 	switch {
 	case to.Discard:
 	case w.flushes:
 		to.Error("ERR " + scriptNeedsHold)
 	default:
-		to.Error(wantsPrefix + base64.RawStdEncoding.EncodeToString(appendQuestions(appendNeededKeys(nil, w.keys), w.questions)))
+		to.Error(wants.text())
 	}
+	return result
 }
 
 // appendNeededKeys appends the number of keys, and for each key its database, a byte that is 1 if
@@ -178,25 +177,18 @@ type Wants struct {
 	Questions []Question
 }
 
-// WantsOf decodes the request in a reply. It returns nil for an ordinary reply, which means that
-// the operation has run.
-func WantsOf(reply []byte) *Wants {
-	if !bytes.HasPrefix(reply, []byte("-"+wantsPrefix)) {
-		return nil
+func (w *Wants) result() Result {
+	if w.Queries() != nil {
+		return Result{NeedsAnswers, w}
 	}
-	text := bytes.TrimSuffix(reply[1+len(wantsPrefix):], []byte("\r\n"))
-	b := make([]byte, base64.RawStdEncoding.DecodedLen(len(text)))
-	n, err := base64.RawStdEncoding.Decode(b, text)
-	if err != nil {
-		return nil
-	}
-	r := forwardReader{Reader: wire.Reader{Rest: b[:n]}}
-	w := &Wants{r.neededKeys(), r.questions()}
-	if r.Bad || len(w.Keys)+len(w.Questions) == 0 {
-		return nil
-	}
-	return w
+	return Result{NeedsKeys, w}
 }
+
+func (w *Wants) append(dst []byte) []byte {
+	return appendQuestions(appendNeededKeys(dst, w.Keys), w.Questions)
+}
+
+func (r *forwardReader) wants() *Wants { return &Wants{r.neededKeys(), r.questions()} }
 
 func (r *forwardReader) neededKeys() (keys []NeededKey) {
 	for range r.Count() {
@@ -207,29 +199,4 @@ func (r *forwardReader) neededKeys() (keys []NeededKey) {
 		keys = append(keys, k)
 	}
 	return keys
-}
-
-// distinguish prefixes ERR to a script's own reply, which starts at mark, if it could be mistaken
-// for a request for keys.
-func distinguish(w *resp.Writer, mark int) {
-	if reply := w.Buf[min(mark, len(w.Buf)):]; bytes.HasPrefix(reply, []byte("-"+wantsPrefix)) {
-		text := bytes.Clone(reply[1:])
-		w.Buf = append(append(w.Buf[:mark], "-ERR "...), text...)
-	}
-}
-
-// distinguishResult is distinguish for a logged script. If the script has written, it also extends
-// any other error that would make a node run the script again.
-func (h *scriptHost) distinguishResult(mark int) {
-	w := h.write.Writer
-	distinguish(w, mark)
-	reply := w.Buf[min(mark, len(w.Buf)):]
-	if !h.wrote || !RunsAgain(reply) || !h.write.Rules().Has(rules.FinalScriptErrors) {
-		return
-	}
-	if NeedsHold(reply) {
-		w.Buf = append(w.Buf[:mark], bytes.Replace(reply, []byte(scriptNeedsHold), []byte(errScriptHold), 1)...)
-		return
-	}
-	w.Buf = append(bytes.TrimSuffix(w.Buf, []byte("\r\n")), " (returned by the script)\r\n"...)
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/test/seeds"
 )
@@ -85,6 +86,7 @@ func writeOp(line string) Op {
 // TestScriptCantWant: nobody takes what a script replies for keys that it wants.
 func TestScriptCantWant(t *testing.T) {
 	p := shardOf(t)
+	p.level = rules.TypedResults - 1 // See TestRepliesAreNotResults for later levels.
 	if r := p.apply(0, evalOp("return redis.error_reply('WANTS AQAAAWEA')")); string(r) != "-ERR WANTS AQAAAWEA\r\n" {
 		t.Errorf("%q", r)
 	}
@@ -94,6 +96,7 @@ func TestScriptCantWant(t *testing.T) {
 // the error that it returns.
 func TestScriptCannotRequestRetry(t *testing.T) {
 	p := shardOf(t)
+	p.level = rules.TypedResults - 1
 	for _, text := range []string{errNoScript, Strayed, "ERR " + scriptNeedsHold} {
 		reply := p.apply(0, evalOp("redis.call('incr', KEYS[1]) return redis.error_reply(ARGV[1])", text))
 		if RunsAgain(reply) || !strings.HasPrefix(string(reply), "-"+text) {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 )
@@ -71,6 +72,12 @@ type Unit struct {
 	// is safe for concurrent use.
 	Withdrawn func() bool
 
+	// Budget limits the time that retries may take. If it is nil, each layer uses its own.
+	Budget *retry.Budget
+
+	// AnswerQuery, if set, runs a script's call of PUBSUB or COMMAND at the client's node.
+	AnswerQuery func(*Query) []byte
+
 	// Flushed, if not nil, is set when an operation runs FLUSHALL on the replica that answers.
 	Flushed *bool
 
@@ -96,7 +103,9 @@ type Unit struct {
 	held  attempt   // The events that Machine.Read holds back.
 	loads []Op      // See Loads.
 
-	follows bool // It is part of a Pipeline, and not the first.
+	follows      bool // It is part of a Pipeline, and not the first.
+	flushed      bool // The target of Flushed in a Part.
+	readsResults bool // See ReadsResults.
 }
 
 // waiterOf returns the waiter of operation i, or nil.
@@ -151,6 +160,9 @@ type Op struct {
 	// RunAs is the user for whom Cmd runs, if it may encounter forbidden commands or keys. Nil
 	// means that everything is allowed.
 	RunAs *RunAs
+
+	// Result is set by each run.
+	Result Result
 
 	took int64 // See Took.
 

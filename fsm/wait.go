@@ -87,6 +87,7 @@ type Waiter struct {
 	// missed are other keys that had something while it was being served.
 	missed []watchedKey
 	index  uint64
+	moved  bool // See Moved.
 
 	found bool // of the goroutine that applies: the command has replied
 
@@ -131,6 +132,9 @@ func (w *Waiter) Result() (End, []byte, error) {
 	defer w.set.mu.Unlock()
 	return w.end, w.reply.Buf, w.err
 }
+
+// Moved reports whether a wait that has ended as Served did not run, because a slot has left the shard.
+func (w *Waiter) Moved() bool { return w.moved }
 
 // TakeResult is like Result for a wait that has ended, and gives the reply to the caller. The shard
 // may refer to the waiter for longer, which must not keep a large reply in memory.

@@ -116,7 +116,7 @@ func (w *Waiter) Finish(e End, reply []byte, index uint64, err error) {
 	if w.state == stateEnded {
 		return
 	}
-	w.reply, w.index = resp.Writer{Buf: reply}, index
+	w.reply, w.index, w.moved = resp.Writer{Buf: reply}, index, inferMoved(reply)
 	w.set.finish(w, e, err)
 }
 

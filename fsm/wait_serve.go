@@ -88,6 +88,7 @@ func (wt *WaitingClients) review() {
 				s.moved = true // It waits until the slot has an owner again.
 			} else {
 				wt.m.redirect(&w.reply, uint16(slot))
+				w.moved = true
 				s.finish(w, Served, nil)
 			}
 		}
@@ -336,7 +337,7 @@ func (s *Waiters) Deliver(u *Unit, err error, again bool) {
 	k := w.on
 	switch {
 	case err == nil && w.found:
-		w.index = u.Index
+		w.index, w.moved = u.Index, u.Ops[0].Result.Status == Skipped
 		s.finish(w, Served, nil)
 		s.mark(k) // The next waiter may also find an element.
 	case err != nil && !again:

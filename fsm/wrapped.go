@@ -129,7 +129,7 @@ func (u *Unit) RecordsScript() bool {
 }
 
 // runCarried runs a wrapped command. As in a transaction, it never blocks.
-func runCarried(c *frame, args [][]byte, reply *resp.Writer) {
+func runCarried(c *frame, args [][]byte, reply *resp.Writer) Status {
 	cmd := lookupCommand(args).For(args)
 	if cmd.Logged != nil {
 		cmd = cmd.Logged
@@ -159,4 +159,5 @@ func runCarried(c *frame, args [][]byte, reply *resp.Writer) {
 	}
 	c.m.ks.Settle()
 	c.Hits, c.Misses = c.Hits+inner.Hits, c.Misses+inner.Misses
+	return inner.status
 }

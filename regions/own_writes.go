@@ -49,7 +49,7 @@ func (ss *sessions) afterOwnWrites(s *state, u *fsm.Unit, run func(*fsm.Unit) er
 		}
 	}
 	if n > 0 {
-		return first(u, n, run)
+		return u.RunFirst(n, run)
 	}
 	if until.After(deadline) {
 		until = deadline
@@ -60,7 +60,7 @@ func (ss *sessions) afterOwnWrites(s *state, u *fsm.Unit, run func(*fsm.Unit) er
 		u.Ran = min(1, len(u.Ops)-1)
 		return nil
 	case len(u.Ops) > 1:
-		return first(u, 1, run)
+		return u.RunFirst(1, run)
 	}
 	return run(u)
 }
@@ -73,7 +73,7 @@ func (t *through) read(s *state, u *fsm.Unit, deadline time.Time) error {
 	case time.Since(time.Unix(0, t.stalled.Load())) < arrivesWithin:
 		return notRun(errNoHome)
 	case u.Waiter != nil: // the other replies must not wait for a blocking read
-		return first(u, last, func(part *fsm.Unit) error { return t.read(s, part, deadline) })
+		return u.RunFirst(last, func(part *fsm.Unit) error { return t.read(s, part, deadline) })
 	}
 	ctx, cancel := context.WithDeadline(t.ctx, deadline)
 	defer cancel()

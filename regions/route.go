@@ -127,13 +127,13 @@ func (ss *sessions) run(s *state, local transport.Group, u *fsm.Unit, r route) e
 	case !r.confirms:
 		return ss.readLocally(s, u)
 	}
-	mark, failed := len(u.Reply.Buf), u.Reply.Errors
+	mark := u.Mark()
 	err := readHere(local, u)
 	if err != nil || u.Waiter != nil && u.Waiter.Blocked() {
 		return err
 	}
 	if now, err := ss.ledger.fresh(); err != nil || now.epoch() != s.epoch() {
-		u.Reply.Buf, u.Reply.Errors, u.Ran = u.Reply.Buf[:mark], failed, 0
+		u.Rewind(mark)
 		return notRun(errNoHomeYet)
 	}
 	return nil

@@ -1,7 +1,6 @@
 package regions
 
 import (
-	"bytes"
 	"errors"
 	"slices"
 	"time"
@@ -9,7 +8,6 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/regions/roster"
-	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/transport"
 )
@@ -22,7 +20,7 @@ const (
 	errSwap      = "ERR SWAPDB is not allowed in a database with regions"
 )
 
-// homeWithin is how long a write waits while the home changes.
+// homeWithin limits the waits of wake.go and written.go.
 const homeWithin = 5 * time.Second
 
 // sessions are the groups of a database with regions as its sessions use them (transport.Group). They run writes at the home, and reads here.
@@ -63,7 +61,7 @@ func (ss *sessions) loads(s *state) bool {
 
 // Do implements transport.Group.
 func (ss *sessions) Do(u *fsm.Unit) error {
-	mark, failed, began := len(u.Reply.Buf), u.Reply.Errors, time.Time{}
+	mark, budget, failed := u.Mark(), u.Budget, time.Time{}
 	waiter := u.Waiter
 	for b := backoff(2*time.Millisecond, 50*time.Millisecond); ; {
 		s, local := ss.ledger.now(), ss.opt.Server.Groups()
@@ -88,14 +86,14 @@ func (ss *sessions) Do(u *fsm.Unit) error {
 			return nil
 		case ss.lacksLeases(s, u):
 			if n := slices.IndexFunc(u.Ops, acquiresLease); n > 0 {
-				return first(u, n, ss.Do)
+				return u.RunFirst(n, ss.Do)
 			}
 			u.Reply.Error(errLeaseLevel)
 			u.Ran = min(1, len(u.Ops)-1)
 			return nil
 		case ss.opensPrimary(s, u):
 			if n := slices.IndexFunc(u.Ops, writesData); n > 0 {
-				return first(u, n, ss.Do)
+				return u.RunFirst(n, ss.Do)
 			}
 			u.Reply.Error(errAnonymous)
 			u.Ran = min(1, len(u.Ops)-1)
@@ -103,7 +101,7 @@ func (ss *sessions) Do(u *fsm.Unit) error {
 		case s.Merges && !u.ReadOnly:
 			r, n := ss.routeOfUnit(s, u)
 			if n < len(u.Ops) {
-				return first(u, n, ss.Do)
+				return u.RunFirst(n, ss.Do)
 			}
 			err = ss.run(s, local, u, r)
 		case s.Merges && ss.writesHere(s) && !ss.home.watches(u):
@@ -114,22 +112,22 @@ func (ss *sessions) Do(u *fsm.Unit) error {
 			return ss.readLocally(s, u)
 		default:
 			if n := slices.IndexFunc(u.Ops, stepNeedsHome); n > 0 && (s.Out || !s.Ready || ss.home.homeLost(s)) {
-				return first(u, n, ss.Do) // the reads before the first write can still be answered
+				return u.RunFirst(n, ss.Do) // the reads before the first write can still be answered
 			}
 			err = ss.home.do(s, s.Home, u)
 		}
 		why, refused := errors.AsType[notRun](err)
-		if err == nil && u.Reply.Errors > failed && refusedByGroups(u, u.Reply.Buf[mark:]) {
-			u.Reply.Buf, u.Reply.Errors, u.Ran = u.Reply.Buf[:mark], failed, 0
+		if err == nil && misdirected(u) {
+			u.Rewind(mark)
 			why, refused = errNoHomeYet, true
 		}
 		if !refused {
 			return err
 		}
-		if began.IsZero() {
-			began = time.Now()
-		}
-		if why != errNoHomeYet || time.Since(began) > homeWithin || !b.Sleep(ss.home.ctx) {
+		budget = budget.OrNew()
+		spent := !failed.IsZero() && !budget.Charge(failed)
+		failed = time.Now()
+		if why != errNoHomeYet || spent || !b.Sleep(ss.home.ctx) {
 			refuse(u, string(why))
 			return nil
 		}
@@ -172,17 +170,15 @@ func readHere(local transport.Group, u *fsm.Unit) error {
 	return local.Do(u)
 }
 
-// refusedByGroups reports whether all writes of a unit that has run were refused, as the home is elsewhere.
-func refusedByGroups(u *fsm.Unit, replies []byte) (all bool) {
-	why := []byte(fsm.Elsewhere.Reply())
-	for i := 0; i < len(u.Ops) && (u.Ran == 0 || i < u.Ran); i++ {
-		n := resp.Len(replies)
-		if u.Ops[i].Writes() {
-			if all = n > 0 && replies[0] == '-' && bytes.Contains(replies[:n], why); !all {
+// misdirected reports whether the shards have refused all writes of a batch, because this is not their
+// primary region.
+func misdirected(u *fsm.Unit) (all bool) {
+	for i := range u.Attempted() {
+		if op := &u.Ops[i]; op.Writes() {
+			if all = op.Result.Status == fsm.WrongRegion; !all {
 				return false
 			}
 		}
-		replies = replies[n:]
 	}
 	return all
 }

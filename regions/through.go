@@ -165,7 +165,7 @@ func (t *through) unwatch(w *fsm.Watch) {
 // do runs a unit at a home, or its first steps.
 func (t *through) do(s *state, home stamp.Life, u *fsm.Unit) error {
 	if last := len(u.Ops) - 1; u.Waiter != nil && last > 0 { // their replies are not to wait
-		return first(u, last, func(part *fsm.Unit) error { return t.do(s, home, part) })
+		return u.RunFirst(last, func(part *fsm.Unit) error { return t.do(s, home, part) })
 	}
 	l, elsewhere := t.linkOf(u.Ops[0].Watch)
 	var err error
@@ -188,26 +188,14 @@ func (t *through) homeLost(s *state) bool {
 	return home.lost()
 }
 
-// first has the first n steps of a unit run.
-func first(u *fsm.Unit, n int, do func(*fsm.Unit) error) error {
-	part := *u
-	part.Ops, part.Waiter = u.Ops[:n:n], nil
-	if err := do(&part); err != nil {
-		return err
-	}
-	if u.Ran, u.Missing = part.Ran, part.Missing; u.Ran == 0 {
-		u.Ran = n
-	}
-	return nil
-}
-
 // send has the other end of a link run a unit.
 func (t *through) send(s *state, l *link, u *fsm.Unit) error {
-	sent := fsm.Unit{Ops: withoutHooks(u.Ops), Reply: u.Reply, Waiter: u.Waiter, Order: u.Order}
+	sent := u.Part(withoutHooks(u.Ops)...)
+	sent.Waiter = u.Waiter
 	if first := t.ledger.server.First(); s.Merges && first != nil && u.Scripts() { // they were loaded here
 		first.View(func(m *fsm.Machine) { fsm.RegionOf(m).WithScripts(sent.Ops) })
 	}
-	request := fsm.AppendForward(nil, &sent, func(*fsm.Watch) (uint64, bool) { return 1, true })
+	request := fsm.AppendForward(nil, sent, func(*fsm.Watch) (uint64, bool) { return 1, true })
 	ctx, cancel := context.WithCancel(t.ctx)
 	defer cancel()
 	done := t.guard(l, u, cancel)
@@ -224,7 +212,8 @@ func (t *through) send(s *state, l *link, u *fsm.Unit) error {
 	}
 	r := wire.Reader{Rest: answer}
 	ran, failed, replies, marks := int(r.Number()), int(r.Number()), r.Bytes(), readMarks(&r)
-	if err != nil || r.Bad || ran < 0 || ran >= len(u.Ops) {
+	if err != nil || r.Bad || ran < 0 || ran >= len(u.Ops) || !u.TakeResults(r.Rest, replies) {
+		u.ClearResults()
 		if !u.Writes() {
 			return notRun(errNoHome) // a read has no outcome to be uncertain about
 		}

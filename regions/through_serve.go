@@ -16,7 +16,9 @@ import (
 
 // The home runs what a copy sends. An error says that nothing was executed, and the copy tries again; else the answer is
 //
-//	uvarint steps that have run (0: all), uvarint errors among the replies, bytes replies, marks
+//	uvarint steps that have run (0: all), uvarint errors among the replies, bytes replies, marks, results
+//
+// Releases up to 0.7.0 send no results, and ignore them.
 
 var errNotHome = errors.New("this region is not the primary region")
 
@@ -110,7 +112,7 @@ func (r *Regions) serveRun(s *transport.Session, g *guest, request []byte) ([]by
 	if err == nil && u.Waiter != nil && u.Waiter.Blocked() {
 		err = r.wait(s, u, over)
 	}
-	if _, refused := errors.AsType[notRun](err); refused || errors.Is(err, errNotHome) || err == nil && refusedByGroups(u, u.Reply.Buf) {
+	if _, refused := errors.AsType[notRun](err); refused || errors.Is(err, errNotHome) || err == nil && misdirected(u) {
 		return nil, errNotHome
 	}
 	var after marks
@@ -123,17 +125,14 @@ func (r *Regions) serveRun(s *transport.Session, g *guest, request []byte) ([]by
 		}
 	}
 	if err != nil {
-		u.Reply.Buf, u.Ran = nil, 0
-		for i := range u.Ops {
-			if raw := u.Ops[i].Raw; raw != nil {
-				u.Reply.Raw(raw)
-			} else {
-				u.Reply.Error(transport.ErrorReply(err))
-			}
-		}
+		u.Rewind(fsm.ReplyMark{})
+		u.Fail(u.Ops, transport.ErrorReply(err))
+	}
+	if !u.ReadsResults() {
+		u.EscapeReplies()
 	}
 	answer := wire.AppendBytes(binary.AppendUvarint(binary.AppendUvarint(nil, uint64(u.Ran)), uint64(u.Reply.Errors)), u.Reply.Buf)
-	return after.append(answer), nil
+	return u.AppendResults(after.append(answer)), nil
 }
 
 // notOfClients reports whether a step is one that only the nodes of a server send each other.
@@ -162,7 +161,7 @@ func (r *Regions) wait(s *transport.Session, u *fsm.Unit, over <-chan struct{}) 
 		}
 	}
 	switch end, reply, err := w.Result(); {
-	case end == fsm.Served && !fsm.HasStrayed(reply):
+	case end == fsm.Served && !w.Moved():
 		u.Reply.Raw(reply)
 	case end == fsm.TimedOut && u.Ops[len(u.Ops)-1].AcquiresLease():
 		u.Reply.Null()

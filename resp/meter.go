@@ -21,6 +21,20 @@ func (w *Writer) Derive() *Writer {
 	return &Writer{Proto: w.Proto, TLS: w.TLS, Meter: w.Meter, Room: w.Room, derived: true}
 }
 
+// Append adds the replies of a derived Writer.
+func (w *Writer) Append(part *Writer) {
+	w.Errors += part.Errors
+	w.Raw(part.Buf)
+}
+
+// Relay adds one encoded reply, and counts it if it is an error.
+func (w *Writer) Relay(reply []byte) {
+	if len(reply) > 0 && reply[0] == '-' {
+		w.Errors++
+	}
+	w.Raw(reply)
+}
+
 // Rewind withdraws the reply that starts at mark, and restores the count of errors. If that reply had
 // run out of room, the Writer accepts another in its place.
 func (w *Writer) Rewind(mark, errors int) {

@@ -329,6 +329,10 @@ const (
 
 	// OrphanedWaits lets a primary ask other nodes whether their blocked clients are still there.
 	OrphanedWaits Level = 8
+
+	// TypedResults leaves the errors of scripts unchanged. Before, those that looked like a request to
+	// run the script again were altered.
+	TypedResults Level = 8
 )
 
 // History says what each level has brought, oldest first, and the release that knows it first.

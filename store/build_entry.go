@@ -233,7 +233,8 @@ func (g *Group) addRequest(d *draft, q *request) (whole bool) {
 		n, served := g.Blocked.cut(d.proposal, u, from)
 		more = n < len(u.Ops)
 		if from > 0 || more {
-			u = &fsm.Unit{Ops: u.Ops[from:n], Reply: u.Reply, Client: u.Client, Flushed: u.Flushed, Held: u.Held}
+			u = u.Part(u.Ops[from:n]...)
+			u.Reply, u.Flushed = q.unit.Reply, q.unit.Flushed // The parts run one after another.
 			if !more {
 				u.Waiter, q.rest = q.unit.Waiter, u
 			}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/security"
 )
@@ -17,6 +18,9 @@ type batch struct {
 	stale bool  // group is a local replica that may lag
 	bytes int   // size of the arguments and of the replies in side
 	perOp int   // estimated reply size per operation, based on earlier batches
+
+	budget    retry.Budget // for the retries of one run
+	replyMark int          // where the replies of the last run begin in the session's output
 
 	rules *security.Rules // the user's rules before the first operation was admitted
 
@@ -43,6 +47,14 @@ func firstPerOp() int { return min(knob.BatchReply.Of(unitReply), 4*largeData())
 func (b *batch) add(op *fsm.Op, size int) {
 	b.unit.Ops = append(b.unit.Ops, *op)
 	b.bytes += size
+}
+
+// send passes a part of the batch to the same shard.
+func (b *batch) send(part *fsm.Unit) error {
+	if b.stale {
+		return b.group.DoStale(part)
+	}
+	return b.group.Do(part)
 }
 
 // wouldLog reports whether op would make the batch go through the log.

@@ -6,9 +6,11 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/pin"
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/store"
 )
 
@@ -20,11 +22,8 @@ func (s *Session) addCommand(node *Node, args [][]byte, at *slotLocation) {
 	for _, a := range args {
 		size += len(a)
 	}
-	op := fsm.Op{Cmd: node.Item.Data.For(args), Args: args, Sent: s.in.sentAs(args), DB: s.db, Slot: at.slot, Across: at.slots, NoTouch: s.leavesAlone(node)}
-	if s.tracking != nil {
-		op.Before = s.trackKeys(node, args)
-	}
-	op.Nested, op.RunAs = s.nestedOf(node), s.runAs(s.User(), node)
+	op := fsm.Op{Args: args, Sent: s.in.sentAs(args), DB: s.db, Slot: at.slot, Across: at.slots}
+	s.fillOp(&op, node, s.User())
 	if op.Cmd.Aside != nil {
 		// Run it alone, so that it does not wait for whatever delays other commands.
 		s.flush()
@@ -144,10 +143,9 @@ func (s *Session) runUnit() {
 		s.drainPushes() // notifications of evictions precede the replies
 	}
 	mark := len(s.out.Buf)
-	s.out.Errors = 0
+	b.replyMark, b.budget, s.out.Errors = mark, retry.Budget{}, 0
 	s.report.nestedError = s.report.nestedError[:0]
-	b.unit.Reply, b.unit.Client, b.unit.Index, b.unit.Flushed = &s.out, s.id, 0, &s.flushed
-	b.unit.Room, b.unit.Ran = largeData(), 0
+	b.unit.Room, b.unit.Ran, b.unit.Index = largeData(), 0, 0
 	s.large.claimRoom(b, &s.out)
 	start := time.Now()
 	s.used = start
@@ -155,14 +153,14 @@ func (s *Session) runUnit() {
 	s.publish(false)
 	var err error
 	muted := s.out.Discard
-	s.out.Discard = muted && !b.unit.Scripts() // a script's reply may ask for another run
+	s.out.Discard = muted && !b.unit.Scripts() // A script without a reply does not count as busy.
 	for again := true; again; {
 		err = s.runMetered(mark)
 		large := b.unit.Missing > 0 && !planted.On(planted.MeasuredReplySent) || len(s.out.Buf)-mark+b.unit.Missing > largeData()
 		again = err == nil && large && s.large.awaitRoom(&b.unit, &s.out, &s.buffer, mark)
 	}
-	if err == nil && s.out.Errors > 0 {
-		s.answerQueries(mark)
+	if err == nil && b.unit.FirstRetryable() >= 0 {
+		dispatch.Complete(&b.unit, mark, dispatch.Target{Run: b.send, Refusal: s.refusalOf})
 	}
 	s.out.Discard = muted
 	took := time.Since(start)
@@ -183,6 +181,7 @@ func (s *Session) runUnit() {
 		b.unit.Ops = ops[:len(ops)-1]
 	}
 	if err == nil {
+		s.verifyReplies(b.unit.Ops, mark)
 		s.reportUnit()
 		s.reportSizes(s.out.Buf[mark:])
 	}
@@ -221,6 +220,7 @@ func (s *Session) runUnit() {
 
 // doUnit passes the batch to its shard.
 func (s *Session) doUnit() error {
+	s.batch.unit.ClearResults()
 	attaches := s.out.Attacher != nil && s.large.charged <= pin.MaxBytes
 	if s.large.charged > 0 && !s.batch.logged && !attaches {
 		s.srv.copying <- struct{}{}
@@ -237,14 +237,13 @@ func (s *Session) doUnit() error {
 
 // answerAll replies to every operation of the batch with the shard's error.
 func (s *Session) answerAll(err error, took time.Duration) {
-	router := s.router()
 	for i := range s.batch.unit.Ops {
 		op := &s.batch.unit.Ops[i]
 		if op.Raw != nil {
 			s.out.Raw(op.Raw)
 			continue
 		}
-		s.Error(replyFor(err, router.Cluster(), func() string { return router.Redirect(op.Slot) }))
+		s.Error(s.refusalOf(op, err))
 		if errors.Is(err, store.ErrUncertain) {
 			s.report.observe(s.srv.specs.of(op), 1, took, true)
 		} else {

@@ -26,7 +26,7 @@ type blockage interface {
 func (s *Session) addBlocking(op fsm.Op, size int, g Group, stale bool) {
 	s.prepareBatch(&op, g, stale)
 	s.batch.add(&op, size)
-	s.batch.unit.Waiter = &fsm.Waiter{Wake: s.interrupt, Before: op.Before, Found: s.pushes.holdBack, Client: s.id}
+	s.batch.unit.Waiter = s.newWaiter(&op)
 	s.auth.blocking.set(&op, nil)
 	s.flush()
 	s.auth.blocking.set(&fsm.Op{}, nil)
@@ -48,7 +48,7 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 	}
 	end, reply, err := w.TakeResult()
 	// A client that is still connected sees fsm.Left only if its command was withdrawn.
-	for end == fsm.Left || g.OutlivesLeader() && unserved(&op, end, reply, err) && !s.retired.Load() {
+	for end == fsm.Left || g.OutlivesLeader() && unserved(&op, w, end, err) && !s.retired.Load() {
 		if refusal := s.reauthorize(&op); refusal != "" {
 			s.rejectBlocked(&op, refusal)
 			return

@@ -208,7 +208,7 @@ func (s *Session) checkDelivery(op fsm.Op, g Group) (refusal string) {
 		return refusal
 	}
 	op.Before = nil
-	u := fsm.Unit{Ops: []fsm.Op{op}, Reply: &resp.Writer{Proto: 2}, Client: s.id}
+	u := s.newUnit(&resp.Writer{Proto: 2}, op)
 	if err := g.Do(&u); err != nil {
 		router := s.router()
 		return replyFor(err, router.Cluster(), func() string { return router.Redirect(max(op.Slot, 0)) })

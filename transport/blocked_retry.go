@@ -10,8 +10,8 @@ import (
 
 // unserved reports whether a wait ended without effect, because the primary changed or the keys
 // moved to another shard.
-func unserved(op *fsm.Op, end fsm.End, reply []byte, err error) bool {
-	return end == fsm.Deposed || end == fsm.Served && fsm.HasStrayed(reply) || end == fsm.Failed && (errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrUncertain) && !op.Writes())
+func unserved(op *fsm.Op, w *fsm.Waiter, end fsm.End, err error) bool {
+	return end == fsm.Deposed || w.Moved() || end == fsm.Failed && (errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrUncertain) && !op.Writes())
 }
 
 // endedThere waits for a command that is blocked on another node to end, and reports whether it
@@ -28,11 +28,15 @@ func endedThere(b blockage, end fsm.End) bool {
 	return how == end
 }
 
+func (s *Session) newWaiter(op *fsm.Op) *fsm.Waiter {
+	return &fsm.Waiter{Wake: s.interrupt, Before: op.Before, Found: s.pushes.holdBack, Client: s.id}
+}
+
 // waitAgain retries a command whose wait ended without effect. It returns nil if the command was
 // answered immediately.
 func (s *Session) waitAgain(op fsm.Op, g Group) *fsm.Waiter {
-	u := fsm.Unit{Ops: []fsm.Op{op}, Reply: &s.out, Client: s.id, Flushed: &s.flushed, Withdrawn: s.batch.unit.Withdrawn,
-		Waiter: &fsm.Waiter{Wake: s.interrupt, Before: op.Before, Found: s.pushes.holdBack, Client: s.id}}
+	u := s.newUnit(&s.out, op)
+	u.Waiter = s.newWaiter(&op)
 	if err := s.doPermitted(g, &u); err != nil {
 		router := s.srv.opts.Router
 		s.Error(replyFor(err, router.Cluster(), func() string { return router.Redirect(max(op.Slot, 0)) }))

@@ -360,7 +360,8 @@ func (m *migration) op(name string, keys ...[]byte) fsm.Op {
 func (m *migration) do(ops ...fsm.Op) (reply []byte, problem string) {
 	w := resp.Writer{Proto: 2}
 	for len(ops) > 0 { // a group may run only the first ones
-		from, u := len(w.Buf), fsm.Unit{Ops: ops, Reply: &w, Client: m.s.id}
+		from, u := len(w.Buf), m.s.newUnit(&w, ops...)
+		u.Nearby = false // It deletes what it has read.
 		if err := m.group.Do(&u); err != nil {
 			return nil, m.problem(err)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -202,12 +203,15 @@ func (s *Session) askPart(p Part, node *Node, args [][]byte) ([]byte, bool) {
 // runOnPart runs the command on one shard and returns its reply.
 func (s *Session) runOnPart(p Part, node *Node, args [][]byte) ([]byte, error) {
 	w := resp.Writer{Proto: s.out.Proto}
-	u := fsm.Unit{Ops: []fsm.Op{{Cmd: node.Item.Data, Args: args, DB: s.db, Slot: -1, RunAs: s.runAs(s.User(), node)}}, Reply: &w}
+	u := s.newUnit(&w, s.operation(node, args, -1))
 	run := p.Group.DoStale
 	if p.Led {
 		run = p.Group.Do
 	}
 	err := run(&u)
+	if err == nil {
+		dispatch.Complete(&u, 0, dispatch.Target{Run: run, Refusal: s.refusalOf})
+	}
 	return w.Buf, err
 }
 

@@ -330,11 +330,8 @@ func (s *Session) executeTx(tx transaction) {
 			op.Tx[i] = fsm.Op{Raw: reply, Slot: -1}
 			continue
 		}
-		op.Tx[i] = fsm.Op{Cmd: q.node.Item.Data.For(q.args), Args: q.args, DB: db, Slot: q.slot, Across: q.slots, NoTouch: s.leavesAlone(q.node)}
-		if s.tracking != nil {
-			op.Tx[i].Before = s.trackKeys(q.node, q.args)
-		}
-		op.Tx[i].Nested, op.Tx[i].RunAs = s.nestedOf(q.node), s.runAs(user, q.node)
+		op.Tx[i] = fsm.Op{Args: q.args, DB: db, Slot: q.slot, Across: q.slots}
+		s.fillOp(&op.Tx[i], q.node, user)
 	}
 	if g == nil {
 		// There are only connection commands, and no watched keys.
@@ -360,7 +357,8 @@ func (s *Session) executeTx(tx transaction) {
 	}
 	// The reply comes from the batch, not from the side buffer.
 	s.endSide()
-	mark, muted := len(s.out.Buf), s.out.Discard
+	muted := s.out.Discard
+	s.batch.replyMark = len(s.out.Buf)
 	if own {
 		s.discard(false) // splice must see whether the transaction ran
 	}
@@ -369,15 +367,12 @@ func (s *Session) executeTx(tx transaction) {
 		s.flush()
 		s.watch.clear()
 	}
+	mark := s.batch.replyMark // Pushed messages may precede the reply.
 	if shown && ranTx(s.out.Buf[mark:]) {
 		s.showTx(&tx, before)
 	}
 	if own {
-		s.splice(mark, &tx, &op)
-		if muted {
-			s.out.Buf = s.out.Buf[:mark]
-			s.discard(true)
-		}
+		s.splice(mark, &tx, &op, muted)
 	}
 	s.beginSide()
 }

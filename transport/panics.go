@@ -10,7 +10,7 @@ import (
 // Package panics decides whether the process can continue.
 //
 // A shard recovers from a panic in a read itself, possibly on another node, and replaces the
-// replies of the whole batch with an error (fsm.IsPanicReply). That error would be false for a
+// replies of the whole batch with an error (fsm.Panicked). That error would be false for a
 // command such as SELECT in the same batch, so the session closes the connection then, too.
 
 // greetGuarded runs the TLS handshake, if any. It closes the session if it returns false.

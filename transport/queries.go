@@ -68,7 +68,7 @@ func separately(node *Node, slot int) *Node {
 			s.Error(problem)
 			return
 		}
-		u := fsm.Unit{Ops: []fsm.Op{{Cmd: node.Item.Data.For(args), Args: args, DB: s.db, Slot: slot}}, Reply: s.Writer, Client: s.id}
+		u := s.newUnit(s.Writer, s.operation(node, args, slot))
 		if err := g.Do(&u); err != nil {
 			s.Error(replyFor(err, false, func() string { return s.srv.opts.Router.Redirect(0) }))
 		}

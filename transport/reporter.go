@@ -12,10 +12,9 @@ import (
 // reporter records a session's commands and error replies in the statistics. The session's
 // goroutine owns it, and lends it to the shard while it waits for a script.
 type reporter struct {
-	observer   Observer // nil if commands are not reported
-	counts     *counters
-	specs      *specIndex
-	disconnect func() // closes the connection after a panic in a shard
+	observer Observer // nil if commands are not reported
+	counts   *counters
+	specs    *specIndex
 
 	nestedError []byte // last error of a command that a script in the current batch called
 }
@@ -98,9 +97,6 @@ func (r *reporter) countNested(array []byte, tx []fsm.Op, took time.Duration) {
 // it called, that error has already been counted.
 func (r *reporter) observeReply(spec *command.Spec, reply []byte, took time.Duration) {
 	failed := reply[0] == '-'
-	if failed && fsm.IsPanicReply(reply) {
-		r.disconnect() // see panics.go
-	}
 	script := spec != nil && spec.Group == "scripting"
 	if failed && !(script && len(r.nestedError) > 0 && bytes.HasPrefix(reply[1:], r.nestedError)) {
 		r.counts.countError(errorCode(reply[1:]))

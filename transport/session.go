@@ -128,8 +128,9 @@ func newSession(srv *Server, conn net.Conn, id int64) *Session {
 	s.out.Proto, s.batch.side.Proto = 2, 2
 	s.out.TLS, s.out.Room, s.out.Enlarge = s.TLS(), headroom.Fits, s.buffer.grow
 	s.Writer = &s.out
+	s.batch.unit = s.newUnit(&s.out)
 	s.batch.unit.Abandoned, s.batch.unit.Order = s.abandoned, fsm.StopOnWants
-	s.batch.unit.Withdrawn = s.auth.blocking.withdrawn.Load
+	s.batch.unit.Flushed, s.batch.unit.Budget = &s.flushed, &s.batch.budget
 	s.tx.slot = -1
 	s.batch.perOp = firstPerOp()
 	s.used = s.created
@@ -149,7 +150,7 @@ func (s *Session) initParts() {
 	s.out.Meter = s.buffer.meter
 	s.auth = identity{users: srv.users}
 	s.pushes = pushWriter{client: s, pending: &s.pending, lowMemory: headroom.Low}
-	s.report = reporter{observer: srv.opts.Observer, counts: s.counts, specs: &srv.specs, disconnect: s.kill}
+	s.report = reporter{observer: srv.opts.Observer, counts: s.counts, specs: &srv.specs}
 	s.others = srv.others
 }
 

@@ -16,9 +16,13 @@ var placeholder = []byte("+\r\n")
 
 // splice replaces the placeholders in the reply of a transaction, which begins
 // at mark, by the replies of its session commands. If the transaction didn't
-// run there is nothing to replace.
-func (s *Session) splice(mark int, tx *transaction, op *fsm.Op) {
+// run there is nothing to replace. If muted, replies stay off until CLIENT REPLY ON.
+func (s *Session) splice(mark int, tx *transaction, op *fsm.Op, muted bool) {
 	reply := s.out.Buf[mark:]
+	if muted {
+		s.out.Buf = s.out.Buf[:mark]
+		s.discard(true)
+	}
 	if !ranTx(reply) {
 		return
 	}
@@ -26,7 +30,7 @@ func (s *Session) splice(mark int, tx *transaction, op *fsm.Op) {
 	if reply[0] == '*' {
 		rest = copyIfRoom(reply[resp.HeadLen(reply):])
 	}
-	if rest == nil && reply[0] == '*' && !op.Writes() {
+	if rest == nil && reply[0] == '*' && !op.Writes() && !muted {
 		op.DropReply(&s.out, mark) // This error means that nothing was executed.
 		return
 	}
@@ -45,7 +49,7 @@ func (s *Session) splice(mark int, tx *transaction, op *fsm.Op) {
 		}
 		rest = rest[n:]
 	}
-	if dropped || s.out.Full {
+	if dropped && !muted || s.out.Full {
 		s.out.Refuse(mark, fsm.ErrExecutedWithoutReply)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"strconv"
-	"time"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/resp"
@@ -43,9 +42,6 @@ func withServed(ops []fsm.Op) fsm.Op {
 }
 
 func parsePart(reply []byte) (p part, err error) {
-	if fsm.HasStrayed(reply) {
-		return p, errPartly
-	}
 	if reply[0] != '*' {
 		return p, &refused{reply}
 	}
@@ -59,21 +55,9 @@ func parsePart(reply []byte) (p part, err error) {
 	return p, err
 }
 
-// look runs steps that can be repeated at all groups, until each slot was served by one of them.
+// look runs operations that can be repeated at all shards. It returns errPartly unless each slot was
+// served by exactly one of them.
 func (e *allGroups) look(ops ...fsm.Op) ([]part, error) {
-	for deadline := time.Now().Add(retryLimit); ; {
-		parts, err := e.lookOnce(ops)
-		if !errors.Is(err, errPartly) {
-			return parts, err
-		}
-		if time.Now().After(deadline) {
-			return nil, store.ErrNoQuorum
-		}
-		e.s.awaitMap(e.s.fw.n.Map())
-	}
-}
-
-func (e *allGroups) lookOnce(ops []fsm.Op) ([]part, error) {
 	replies, err := e.each(e.groups(), withServed(ops))
 	if errors.Is(err, errGone) {
 		err = errPartly
@@ -194,20 +178,13 @@ func (e *allGroups) scan(op *fsm.Op) ([]byte, error) {
 	}
 	at := walk{slot: int(cursor >> placeBits & (hashslot.Count - 1)), place: cursor & (1<<placeBits - 1), mark: cursor >> cursorBits}
 	var found [][]byte
-	for deadline, turn := time.Now().Add(retryLimit), 0; ; {
+	for range stretches {
 		keys, next, full, err := e.step(op, at)
-		if errors.Is(err, errPartly) {
-			if time.Now().After(deadline) {
-				return nil, store.ErrNoQuorum
-			}
-			e.s.awaitMap(e.s.fw.n.Map())
-			continue
-		}
 		if err != nil {
 			return replyOf(nil, err)
 		}
 		found, at = append(found, keys...), next
-		if turn++; full || at.slot == hashslot.Count || turn == stretches {
+		if full || at.slot == hashslot.Count {
 			break
 		}
 	}
@@ -242,6 +219,9 @@ func (w walk) cursor() uint64 {
 // command may visit.
 func (e *allGroups) step(op *fsm.Op, at walk) (keys [][]byte, next walk, full bool, err error) {
 	f := e.s.fw.Of(e.s.fw.n.Map().Slots[at.slot])
+	if e.hold != nil {
+		f = e.hold.groupOf(at.slot) // The map may be older than the pause.
+	}
 	own := *op
 	own.Args, own.Sent = append([][]byte{}, op.Args...), nil
 	own.Args[1] = strconv.AppendUint(nil, uint64(at.slot)<<placeBits|at.place, 10)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/store"
 )
 
@@ -12,7 +13,8 @@ import (
 //
 //	u8 error, u8 flags and outcome, uvarint error replies, uvarint index, uvarint time-out, uvarint slot,
 //	uvarint steps that have run, uvarint bytes that were only measured, uvarint length and number of what follows
-//	(large.go), uvarint heard, uvarint length of notifications, these, replies
+//	(large.go), uvarint heard, uvarint length of notifications, these,
+//	with answerResults: uvarint length of the results, these; then the replies
 type answer struct {
 	err     error // one of store's
 	errors  int
@@ -32,12 +34,14 @@ type answer struct {
 
 	rest, number uint64 // bytes of replies that have to be fetched, and under which number
 
+	results []byte // See fsm.Unit.AppendResults. Releases up to 0.7.0 neither send nor get any.
 	replies []byte
 }
 
 const (
 	answerFlushed = 1 << iota
 	answerWaits
+	answerResults
 	answerOutcome = 4 // the bits from here on
 )
 
@@ -70,12 +74,18 @@ func (a answer) append(dst []byte) []byte {
 	if a.waits {
 		flags |= answerWaits
 	}
+	if a.results != nil {
+		flags |= answerResults
+	}
 	dst = append(dst, codeOf(a.err), flags|byte(a.outcome)<<answerOutcome)
 	for _, n := range []uint64{uint64(a.errors), a.index, uint64(a.timeout), uint64(a.slot),
 		uint64(a.ran), uint64(a.missing), a.rest, a.number, a.heard, uint64(len(a.reported))} {
 		dst = binary.AppendUvarint(dst, n)
 	}
-	return append(append(dst, a.reported...), a.replies...)
+	if dst = append(dst, a.reported...); a.results != nil {
+		dst = wire.AppendBytes(dst, a.results)
+	}
+	return append(dst, a.replies...)
 }
 
 // parseAnswer returns an answer, or the error in it.
@@ -87,6 +97,7 @@ func parseAnswer(b []byte) (a answer, err error) {
 		return a, err
 	}
 	a.flushed, a.waits, a.outcome = b[1]&answerFlushed != 0, b[1]&answerWaits != 0, fsm.Outcome(b[1]>>answerOutcome)
+	hasResults := b[1]&answerResults != 0
 	b = b[2:]
 	var numbers [10]uint64
 	for i := range numbers {
@@ -103,5 +114,12 @@ func parseAnswer(b []byte) (a answer, err error) {
 		return a, fmt.Errorf("%w: truncated response", fsm.ErrForward)
 	}
 	a.reported, a.replies = b[:numbers[9]], b[numbers[9]:]
+	if hasResults {
+		r := wire.Reader{Rest: a.replies}
+		if a.results = r.Bytes(); r.Bad {
+			return a, fmt.Errorf("%w: truncated response", fsm.ErrForward)
+		}
+		a.replies = r.Rest
+	}
 	return a, nil
 }

@@ -78,7 +78,8 @@ type allGroups struct {
 	u    *fsm.Unit // of which it is the first step
 	hold *hold     // nil: the groups go on with others' commands
 
-	measure int // The fsm.Unit.Measure of its reads.
+	measure     int  // The fsm.Unit.Measure of its reads.
+	wrongRegion bool // A shard has refused its part with that status.
 }
 
 // errMeasured means that a read has only measured its reply, and has added the size to
@@ -91,44 +92,45 @@ func (s *Shards) broadcast(u *fsm.Unit) {
 	if u.Ops[0].Tx != nil {
 		how = broadcastMode{run: (*allGroups).transaction, held: true}
 	}
-	var reply []byte
-	var err error
+	e := &allGroups{s: s, u: u}
 	u.Missing = 0
-	for deadline := time.Now().Add(retryLimit); ; {
-		reply, err = s.tryBroadcast(u, how)
-		final := err == nil || errors.Is(err, store.ErrUncertain) || errors.Is(err, store.ErrClosed)
-		if final || !how.repeat || time.Now().After(deadline) {
-			break
+	if e.measure = u.Measure; how.held {
+		h, err := s.hold(u.Budget)
+		if err != nil {
+			e.answer(nil, err)
+			return
 		}
-		time.Sleep(retryAfter)
+		defer h.letGo()
+		e.hold, e.measure = h, 0
 	}
+	began := time.Now()
+	reply, err := how.run(e, &u.Ops[0])
 	if errors.Is(err, errMeasured) {
 		return
 	}
-	if err != nil {
-		u.Reply.Error(s.fw.opt.Refusal(err))
-	} else {
-		if reply[0] == '-' {
-			u.Reply.Errors++
-		}
-		u.Reply.Raw(reply)
+	e.answer(reply, err)
+	if how.repeat && err != nil && !errors.Is(err, store.ErrUncertain) && !errors.Is(err, store.ErrClosed) {
+		u.Budget.OrNew().Charge(began)
+		u.Ops[0].Result.Status = fsm.Skipped
 	}
-	u.Missing = 0
 }
 
-func (s *Shards) tryBroadcast(u *fsm.Unit, how broadcastMode) ([]byte, error) {
-	e := &allGroups{s: s, u: u}
-	if how.held {
-		h, err := s.hold()
-		if err != nil {
-			return nil, err
+// answer gives the only operation of e.u its reply and its result.
+func (e *allGroups) answer(reply []byte, err error) {
+	u := e.u
+	u.Missing = 0
+	switch {
+	case errors.Is(err, errPartly) && !errors.Is(err, store.ErrUncertain):
+		u.Fail(u.Ops, e.s.fw.opt.Refusal(store.ErrNoQuorum))
+		u.Ops[0].Result.Status = fsm.Skipped
+	case err != nil:
+		u.Fail(u.Ops, e.s.fw.opt.Refusal(err))
+	default:
+		// Once a part has taken effect, a refusal becomes ErrUncertain or an element of an array.
+		if u.Reply.Relay(reply); e.wrongRegion && reply[0] == '-' {
+			u.Ops[0].Result.Status = fsm.WrongRegion
 		}
-		defer h.letGo()
-		e.hold = h
-	} else {
-		e.measure = u.Measure
 	}
-	return how.run(e, &u.Ops[0])
 }
 
 func newReply(proto int) *resp.Writer { return &resp.Writer{Proto: proto} }
@@ -153,32 +155,49 @@ func items(reply []byte) (all [][]byte) {
 	return all
 }
 
-// do runs steps at one group and returns their replies.
-func (e *allGroups) do(f *Group, ops ...fsm.Op) ([]byte, error) {
-	flushed := false
-	one := fsm.Unit{Ops: ops, Client: e.u.Client, ReadOnly: e.u.ReadOnly, Flushed: &flushed, Reply: portionReply(e.u.Reply),
-		Measure: e.measure}
-	run := f.Do
-	if e.hold != nil {
-		run, one.Held = f.doHeld, e.hold.number
+// part returns a batch for one shard. It runs even if the client has left, because other shards may
+// have run theirs.
+func (e *allGroups) part(op fsm.Op) *fsm.Unit {
+	p := e.u.Part(op)
+	p.Reply, p.Measure, p.Abandoned = portionReply(e.u.Reply), e.measure, nil
+	if p.ClearResults(); e.hold != nil {
+		p.Held = e.hold.number
 	}
-	if err := run(&one); err != nil {
+	return p
+}
+
+func (e *allGroups) runAt(f *Group, part *fsm.Unit) error {
+	err := f.Do(part)
+	part.Index = positionOf(f.id, part.Index)
+	return err
+}
+
+// take returns the reply of a part whose run has returned err.
+func (e *allGroups) take(part *fsm.Unit, err error) ([]byte, error) {
+	if err != nil {
 		return nil, err
 	}
-	if one.Missing > 0 {
-		e.u.Missing += one.Missing + len(one.Reply.Buf)
+	e.u.Absorb(part)
+	switch status := part.Ops[0].Result.Status; {
+	case part.Missing > 0:
+		e.u.Missing += len(part.Reply.Buf)
 		return nil, errMeasured
-	}
-	if len(one.Reply.Buf) == 0 {
+	case len(part.Reply.Buf) == 0:
 		return nil, store.ErrUncertain
+	case status == fsm.Skipped:
+		return nil, errPartly
+	case status == fsm.NeedsAnswers:
+		return errorReply(errQueryInBroadcast), nil
+	case status == fsm.WrongRegion:
+		e.wrongRegion = true
 	}
-	if flushed && e.u.Flushed != nil {
-		*e.u.Flushed = true
-	}
-	if one.Index > 0 {
-		e.u.Index = positionOf(f.id, one.Index)
-	}
-	return one.Reply.Buf, nil
+	return part.Reply.Buf, nil
+}
+
+// do runs an operation once at one shard, and returns its reply.
+func (e *allGroups) do(f *Group, op fsm.Op) ([]byte, error) {
+	part := e.part(op)
+	return e.take(part, e.runAt(f, part))
 }
 
 // groups returns those that serve slots, the first one in front.
@@ -189,30 +208,18 @@ func (e *allGroups) groups() []*Group {
 	return e.s.fw.groups()
 }
 
-// each runs steps at several groups, at the same time, and returns their replies.
-func (e *allGroups) each(groups []*Group, ops ...fsm.Op) (replies [][]byte, err error) {
+// each is do for several shards in parallel.
+func (e *allGroups) each(groups []*Group, op fsm.Op) (replies [][]byte, err error) {
 	replies = make([][]byte, len(groups))
-	errs := make([]error, len(groups))
-	units := make([]fsm.Unit, len(groups))
+	errs, parts := make([]error, len(groups)), make([]*fsm.Unit, len(groups))
 	var wait sync.WaitGroup
 	for i, f := range groups {
-		units[i] = *e.u // each has what it learns of its own
-		flushed := false
-		units[i].Flushed, units[i].Index, units[i].Missing = &flushed, 0, 0
-		wait.Go(func() { // Waited for below.
-			part := allGroups{s: e.s, u: &units[i], hold: e.hold, measure: e.measure}
-			replies[i], errs[i] = part.do(f, slices.Clone(ops)...) // a group writes into them how long they took
-		})
+		parts[i] = e.part(op)
+		wait.Go(func() { errs[i] = e.runAt(f, parts[i]) }) // Waited for below.
 	}
 	wait.Wait()
-	for i := range units {
-		if *units[i].Flushed && e.u.Flushed != nil {
-			*e.u.Flushed = true
-		}
-		if units[i].Index > 0 {
-			e.u.Index = units[i].Index
-		}
-		e.u.Missing += units[i].Missing
+	for i, part := range parts {
+		replies[i], errs[i] = e.take(part, errs[i])
 	}
 	return replies, errors.Join(errs...)
 }

@@ -67,17 +67,7 @@ func (e *allGroups) nextPart(w *resp.Writer, commands []fsm.Op) (n int, refusal 
 	f, n := e.run(commands)
 	whole := fsm.Op{Tx: commands[:n:n]}
 	Locate(&whole)
-	if f != nil {
-		reply, err = e.do(f, whole)
-	} else {
-		reply, err = e.whereverItIs(whole)
-	}
-	if wants := fsm.WantsOf(reply); err == nil && wants != nil && wants.Queries() == nil {
-		reply, err = e.satisfied(&whole, wants)
-	}
-	if fsm.WantsOf(reply) != nil {
-		reply = errorReply(errQueryInBroadcast)
-	}
+	reply, err = e.complete(f, whole)
 	if err != nil || reply[0] != '*' {
 		return n, reply, err
 	}
@@ -85,6 +75,7 @@ func (e *allGroups) nextPart(w *resp.Writer, commands []fsm.Op) (n int, refusal 
 	return n, nil, nil
 }
 
+// errQueryInBroadcast is for a client in another region, which would have to repeat the whole transaction.
 const errQueryInBroadcast = "ERR Scripts cannot call PUBSUB or COMMAND in a transaction with a command about all keys"
 
 // run returns the group of the first step, and how many steps from there on it can run; nil and one if the keys of that lie in several.

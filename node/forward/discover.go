@@ -7,19 +7,10 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
-	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/rules"
 )
 
-// A script that still wants keys after a few runs gets a dry run at this node: see fsm/discover.go.
-// That copies the values which the script uses. To keep a large value from being copied for a script
-// that needs only a few more runs, the copies have a budget, which doubles with each dry run.
-
-const (
-	dryRunEvery = 3       // real runs
-	firstBudget = 4 << 20 // bytes
-	lastBudget  = 1 << 30
-)
+// This file gives a script a dry run at this node, on copies of its values: see fsm/discover.go.
 
 var (
 	errBudget   = errors.New("the values are too large to copy")
@@ -27,31 +18,22 @@ var (
 	errNoAnswer = errors.New("a shard did not answer")
 )
 
-// budgetAt returns how many bytes the dry run behind a turn may copy; 0: there is none.
-func budgetAt(turn int) int64 {
-	if turn%dryRunEvery != dryRunEvery-1 {
-		return 0
-	}
-	return min(int64(knob.DryRunBytes.Of(firstBudget))<<min(turn/dryRunEvery, 16), lastBudget)
-}
-
-// discover adds to op the keys that step uses in a dry run. step is op, possibly with a prefix. The
-// only error is fsm.ErrKilled: after any other, the real runs find the remaining keys.
-func (e *allGroups) discover(op *fsm.Op, step fsm.Op, budget int64) error {
+// discover returns the keys that step uses in a dry run. The only error is fsm.ErrKilled: after any
+// other, the real runs find the remaining keys.
+func (e *allGroups) discover(step fsm.Op, budget int64) ([]fsm.NeededKey, error) {
 	fw := e.s.fw
 	level := fw.n.Map().Level
-	if budget == 0 || !level.Has(rules.KeyDiscovery) {
-		return nil
+	if !level.Has(rules.KeyDiscovery) {
+		return nil, nil
 	}
 	source := &copies{e: e, left: budget}
 	defer func() { headroom.Give(source.taken) }()
 	keys, err := fsm.Discover(fw.opt.Machine, &fsm.DryRun{Step: step, Prepare: e.scriptsOf(&step), Source: source, Level: level,
 		Now: time.Now().UnixMilli(), Seed: rand.Uint64()})
 	if errors.Is(err, fsm.ErrKilled) {
-		return err
+		return nil, err
 	}
-	needsAlso(op, keys)
-	return nil
+	return keys, nil
 }
 
 // scriptsOf returns the steps that load the cached scripts and the functions which a step calls.
@@ -81,7 +63,7 @@ type copies struct {
 
 // Fetch implements fsm.DataSource.
 func (c *copies) Fetch(db int, key []byte) (fsm.HeldKey, error) {
-	reply, err := c.e.whereverItIs(fsm.Peek(db, key, min(c.left, headroom.Left()/4)))
+	reply, err := c.e.complete(nil, fsm.Peek(db, key, min(c.left, headroom.Left()/4)))
 	switch {
 	case err != nil || isNull(reply):
 		return fsm.HeldKey{}, err

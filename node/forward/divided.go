@@ -2,7 +2,6 @@ package forward
 
 import (
 	"bytes"
-	"cmp"
 	"slices"
 
 	"github.com/quorate/quorate/fsm"
@@ -39,17 +38,22 @@ func divideCommand(m *slots.Map, op *fsm.Op) (parts []fsm.Op, owners []int) {
 func (s *Shards) runDivided(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	parts, owners := divideCommand(s.fw.n.Map(), &u.Ops[0])
 	replies := u.Reply.Derive()
-	for len(parts) > 0 {
-		batch := fsm.Unit{Ops: parts, Reply: replies, Client: u.Client, ReadOnly: u.ReadOnly, Abandoned: u.Abandoned}
+	for rest := parts; len(rest) > 0; {
+		batch := u.Part(rest...)
+		batch.Reply = replies
 		mark := len(replies.Buf)
-		if err := s.runSegment(&batch, do); err != nil {
+		if err := s.runSegment(batch, do); err != nil {
 			if replies.Buf = replies.Buf[:mark]; mark == 0 {
 				return err
 			}
-			replies.Error(s.fw.opt.Refusal(err))
+			batch.Fail(rest, s.fw.opt.Refusal(err))
 			break
 		}
-		parts, u.Index = parts[cmp.Or(batch.Ran, len(parts)):], cmp.Or(batch.Index, u.Index)
+		u.Absorb(batch)
+		rest = rest[len(batch.Attempted()):]
+	}
+	if !slices.ContainsFunc(parts, func(op fsm.Op) bool { return op.Result.Status != fsm.WrongRegion }) {
+		u.Ops[0].Result = parts[0].Result
 	}
 	joinReplies(u.Reply, resp.Split(replies.Buf), owners)
 	return nil

@@ -198,7 +198,7 @@ type watchThere struct {
 }
 
 // retryLimit is how long a command may wait for a leader: several elections.
-const retryLimit = 5 * time.Second
+const retryLimit = retry.BudgetTime
 
 // retryAfter is the pause between two attempts.
 const retryAfter = 3 * time.Millisecond
@@ -241,9 +241,9 @@ func (f *Group) Here() *store.Group {
 func (f *Group) Leader() *slots.Node { return f.fw.n.Leader(f.id) }
 
 // attempt runs something on this node if it leads the group, or else on the one that does, until it is known that it
-// was executed, that it can't be, or that nobody knows. repeat says that it may run twice.
-func (f *Group) attempt(repeat bool, here func(*store.Group) error, there func(*slots.Node) error) error {
-	var deadline time.Time
+// was executed, that it can't be, or that nobody knows. repeat says that it may run twice. budget may be nil.
+func (f *Group) attempt(budget *retry.Budget, repeat bool, here func(*store.Group) error, there func(*slots.Node) error) error {
+	var failed time.Time // When the previous attempt ended. The first may have waited for a lock, so it is free.
 	for {
 		err := store.ErrNotLeader
 		if g := f.Here(); g != nil {
@@ -264,13 +264,10 @@ func (f *Group) attempt(repeat bool, here func(*store.Group) error, there func(*
 		if repeat && f.fw.n.Cut() {
 			return err // the session knows what a replica does without its primary
 		}
-		now := time.Now()
-		if deadline.IsZero() {
-			deadline = now.Add(retryLimit)
-		}
-		if now.After(deadline) {
+		if budget = budget.OrNew(); !failed.IsZero() && !budget.Charge(failed) {
 			return err
 		}
+		failed = time.Now()
 		if limit := f.fw.retryLimiter.Load(); limit != nil && (*limit).Err() != nil {
 			return store.ErrClosed
 		}
@@ -305,6 +302,9 @@ func (f *Group) gone() bool { return f.id != First && f.fw.n.Map().Groups[f.id] 
 
 // Do implements transport.Group.
 func (f *Group) Do(u *fsm.Unit) error {
+	if u.Held != 0 {
+		return f.doHeld(u)
+	}
 	first, writes, tried := u.Waiter, u.Writes(), false
 	begin := func() error { // one attempt has nothing from another
 		if first != nil {
@@ -316,7 +316,7 @@ func (f *Group) Do(u *fsm.Unit) error {
 		tried = true
 		return nil
 	}
-	return f.attempt(!writes, func(g *store.Group) error {
+	return f.attempt(u.Budget, !writes, func(g *store.Group) error {
 		if err := begin(); err != nil {
 			return err
 		}
@@ -395,7 +395,7 @@ func (fw *Forwarder) Await() error { return fw.first.CatchUp() }
 
 // CatchUp waits until this node's replica has all that was acknowledged before.
 func (f *Group) CatchUp() error {
-	return f.attempt(true, func(g *store.Group) error { return g.Confirm() }, func(to *slots.Node) error {
+	return f.attempt(nil, true, func(g *store.Group) error { return g.Confirm() }, func(to *slots.Node) error {
 		g := f.replica()
 		if self := f.fw.n.Map().Nodes[f.fw.n.ID()]; g == nil && self != nil && self.Witness {
 			return nil // it has nothing that could be old
@@ -461,7 +461,7 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 		return err
 	}
 	f.passOnUpTo(subscription, a.heard, a.reported, u)
-	if !u.TakeReplies(a.replies) {
+	if a.ran < 0 || a.ran > len(u.Ops) || !u.TakeResults(a.results, a.replies) || !u.TakeReplies(a.replies) {
 		return store.ErrUncertain
 	}
 	u.Ran, u.Missing = a.ran, a.missing

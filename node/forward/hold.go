@@ -185,11 +185,11 @@ type hold struct {
 }
 
 // hold holds all groups back, and waits for that while they have no leader or run something long.
-func (s *Shards) hold() (*hold, error) {
+func (s *Shards) hold(budget *retry.Budget) (*hold, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), holdWithin)
 	defer cancel()
-	leaderless := time.Now().Add(retryLimit)
-	for {
+	for budget = budget.OrNew(); ; {
+		began := time.Now()
 		h := &hold{number: rand.Uint64() | 1, groups: s.fw.groups()}
 		h.at = make([]*slots.Node, len(h.groups))
 		err := h.take(ctx)
@@ -197,16 +197,14 @@ func (s *Shards) hold() (*hold, error) {
 			return h, nil
 		}
 		h.letGo()
-		switch {
-		case errors.Is(err, errHoldBusy):
-		case time.Now().After(leaderless):
-			return nil, store.ErrNoQuorum
-		}
 		if ctx.Err() != nil {
 			return nil, store.ErrOverloaded
 		}
 		if !retry.SleepOrStop(context.Background(), s.fw.n.Stopping(), 2*holdDrain) { // for those who were held back
 			return nil, store.ErrClosed
+		}
+		if !errors.Is(err, errHoldBusy) && !budget.Charge(began) {
+			return nil, store.ErrNoQuorum
 		}
 	}
 }

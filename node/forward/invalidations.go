@@ -73,7 +73,7 @@ func (f *Group) Subscribe() error {
 	if !f.fw.wantsChanges() {
 		return nil
 	}
-	return f.attempt(true, func(*store.Group) error { return nil }, func(to *slots.Node) error { return f.subscribe(to, subscriptionLasts/2) })
+	return f.attempt(nil, true, func(*store.Group) error { return nil }, func(to *slots.Node) error { return f.subscribe(to, subscriptionLasts/2) })
 }
 
 // keepSubscribed follows the leaders.

@@ -52,7 +52,7 @@ func (fw *Forwarder) FollowLibraries() {
 
 // copyLibraries gives the shard the libraries of the first, and reports whether that has succeeded.
 func (f *Group) copyLibraries() bool {
-	h, err := f.fw.shards.hold()
+	h, err := f.fw.shards.hold(nil)
 	if err != nil {
 		return false
 	}

@@ -50,10 +50,9 @@ func portionReply(whole *resp.Writer) *resp.Writer {
 // unmetered returns e for reads whose results are not for the client. Charging them would let a
 // client's earlier replies keep its later commands from running.
 func (e *allGroups) unmetered() *allGroups {
-	u := *e.u
-	u.Reply = u.Reply.Derive()
+	u := e.u.Part()
 	u.Reply.Meter = nil
-	return &allGroups{s: e.s, u: &u, hold: e.hold}
+	return &allGroups{s: e.s, u: u, hold: e.hold}
 }
 
 type doubled struct{ whole *resp.Writer }

@@ -5,13 +5,9 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
-	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
 
@@ -19,114 +15,11 @@ import (
 // have none. So the groups get a script from the one that has it when EVALSHA doesn't find it. To send each new script to all groups at once was
 // turned down: it would cost an entry in every log, for scripts that are often made for one call.
 
-// scriptAgain runs a step of a unit again whose script wasn't cached at its group, wants keys that it hasn't named, or needs all groups. reply is
-// what it had, and m the slot map by which it was sent.
-func (s *Shards) scriptAgain(m *slots.Map, u *fsm.Unit, i int, reply []byte) {
-	if !m.Sharded() && !s.fw.n.Map().Sharded() && fsm.HasNoScript(reply) {
-		u.Reply.Errors++
-		u.Reply.Raw(reply)
-		return
-	}
-	one := *u
-	one.Ops, one.Waiter, one.Held = u.Ops[i:i+1:i+1], nil, 0
-	if !planted.On(planted.MeasuredReplySent) {
-		one.Measure = 0 // The session would not learn that this reply is incomplete.
-	}
-	reply, err := s.untilItRuns(&one, reply)
-	if one.Index > 0 {
-		u.Index = one.Index
-	}
-	if err != nil {
-		u.Reply.Error(s.fw.opt.Refusal(err))
-		return
-	}
-	if reply[0] == '-' {
-		u.Reply.Errors++
-	}
-	u.Reply.Raw(reply)
-}
-
-// untilItRuns runs the only step of a unit until its scripts have what they want.
-func (s *Shards) untilItRuns(one *fsm.Unit, reply []byte) ([]byte, error) {
-	op := &one.Ops[0]
-	var searched *slots.Map // the map at the last search for its script
-	deadline, m := time.Now().Add(retryLimit), s.fw.n.Map()
-	for turn := 0; ; turn++ {
-		switch w := fsm.WantsOf(reply); {
-		case w.Queries() != nil:
-			return reply, nil // for the session
-		case w != nil && (len(w.Questions) > 0 || turn >= knob.FreeTurns.Of(freeTurns)):
-			return s.whileHeld(one, w)
-		case w != nil:
-			s.learnKeys(op, w.Keys)
-			if err := (&allGroups{s: s, u: one}).unmetered().discover(op, *op, budgetAt(turn)); err != nil {
-				return errorReply(err.Error()), nil
-			}
-		case fsm.NeedsHold(reply):
-			return s.tryBroadcast(one, broadcastMode{run: (*allGroups).script, held: true})
-		case fsm.HasNoScript(reply) && searched != s.fw.n.Map():
-			// If the map changes meanwhile, the search may miss a shard that is added or removed.
-			digests, _ := op.Scripts()
-			searched = s.fw.n.Map()
-			if known, err := (&allGroups{s: s, u: one}).unmetered().bring(digests); err != nil {
-				s.awaitMap(searched)
-			} else if !known && s.fw.n.Map() == searched && m == searched {
-				return reply, nil
-			}
-		case fsm.HasStrayed(reply):
-			s.awaitMap(m)
-		default:
-			return reply, nil
-		}
-		if turn >= freeTurns && time.Now().After(deadline) {
-			return nil, store.ErrOverloaded
-		}
-		one.Reply, m = one.Reply.Derive(), s.fw.n.Map()
-		s.bringToTx(op)
-		if err := s.once(one, (*Group).Do); err != nil {
-			return nil, err
-		}
-		reply = one.Reply.Buf
-	}
-}
-
-// learnKeys adds the keys that a script has requested to op, and remembers them for later calls.
-func (s *Shards) learnKeys(op *fsm.Op, keys []fsm.NeededKey) {
+// learn remembers the keys that a script has requested, for later calls.
+func (s *Shards) learn(op *fsm.Op, keys []fsm.NeededKey) {
 	if !s.fw.opt.Cluster { // There, a call whose declared keys are in one shard bypasses Shards.
 		s.patterns.learn(op, keys)
 	}
-	needsAlso(op, keys)
-}
-
-// freeTurns is how often a step runs beside others whose scripts want other keys each time. Behind that these wait for it.
-const freeTurns = 30
-
-// needsAlso notes keys that a step has wanted. If it may write, it may change each of them, also those that it has only read so far: it went on as if they
-// weren't there, and goes another way with their values. Its home doesn't know what was lent for reading only, and lenders let others read that meanwhile.
-func needsAlso(op *fsm.Op, keys []fsm.NeededKey) {
-	op.Also = joined(op.Also, keys)
-	for i := range op.Also {
-		op.Also[i].Writes = op.Also[i].Writes || op.Writes()
-	}
-}
-
-// joined returns keys with others, each once. What one of the two may change, may change.
-func joined(keys, others []fsm.NeededKey) []fsm.NeededKey {
-	type name struct {
-		db  int
-		key string
-	}
-	places := make(map[name]int, len(keys)+len(others))
-	all := make([]fsm.NeededKey, 0, len(keys)+len(others))
-	for _, k := range slices.Concat(keys, others) {
-		of := name{k.DB, string(k.Key)}
-		if i, there := places[of]; there {
-			all[i].Writes = all[i].Writes || k.Writes
-			continue
-		}
-		places[of], all = len(all), append(all, k)
-	}
-	return all
 }
 
 // groupOf returns the group of a step's keys, which lie in one.
@@ -211,7 +104,7 @@ func distinct(words [][]byte) [][]byte {
 
 // bringToTx gives all groups the scripts that a transaction or ONCE names. It may run at any of them,
 // and cannot run again after one of its commands has failed with NOSCRIPT.
-func (s *Shards) bringToTx(op *fsm.Op) {
+func (e *allGroups) bringToTx(op *fsm.Op) {
 	if scriptCalls[op.Cmd] {
 		return
 	}
@@ -219,10 +112,13 @@ func (s *Shards) bringToTx(op *fsm.Op) {
 	if len(digests) == 0 {
 		return
 	}
-	for range freeTurns { // until the map is the same before and after
-		m := s.fw.n.Map()
-		_, _ = (&allGroups{s: s, u: &fsm.Unit{Reply: newReply(2)}}).bring(digests) // else EVALSHA says that it isn't there
-		if s.fw.n.Map().Epoch == m.Epoch {
+	const maxMapChanges = 30
+	own := e.unmetered()
+	own.u.ReadOnly = false    // Even such a client's scripts are cached.
+	for range maxMapChanges { // until the map is the same before and after
+		m := e.s.fw.n.Map()
+		_, _ = own.bring(digests) // else EVALSHA says that it isn't there
+		if e.s.fw.n.Map().Epoch == m.Epoch {
 			return
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/rules"
@@ -36,7 +37,7 @@ const (
 	// minSwitches is the number of changes of shard from which single-shard scripts are batched.
 	minSwitches = 4
 
-	// After maxIdleRounds without progress, the first script runs alone. untilItRuns has stronger
+	// After maxIdleRounds without progress, the first script runs alone. Package dispatch has stronger
 	// means to find its keys.
 	maxIdleRounds = 3
 
@@ -78,18 +79,19 @@ func (s *Shards) batchLength(m *slots.Map, u *fsm.Unit, from int) (n int) {
 }
 
 // retryAsBatch starts a batch at operation i of a segment, if that script has requested keys and its
-// shard has skipped the later ones. replies begin with that of i. It returns false if nothing ran.
-func (s *Shards) retryAsBatch(m *slots.Map, u *fsm.Unit, i int, replies [][]byte) bool {
-	keys := wantedKeys(replies[0])
+// shard has skipped the later ones. The segment's replies begin at mark. It returns false if nothing ran.
+func (s *Shards) retryAsBatch(m *slots.Map, u *fsm.Unit, mark, i int) bool {
+	keys := wantedKeys(&u.Ops[i])
 	if keys == nil || i+1 == len(u.Ops) {
 		return false
 	}
-	needsAlso(&u.Ops[i], keys)
+	dispatch.AddKeys(&u.Ops[i], keys)
 	n := s.batchLength(m, u, i)
-	if n < 2 || !u.EndsAfter(i, replies[1:]) {
+	if n < 2 || !u.CanEndAfter(i) {
 		return false
 	}
-	s.learnKeys(&u.Ops[i], keys)
+	dispatch.Withdraw(u, mark, i)
+	s.learn(&u.Ops[i], keys)
 	if err := s.runBatch(u, i, n); err != nil {
 		s.refuse(u, i, i+n, err)
 	}
@@ -131,7 +133,7 @@ func (s *Shards) runBatch(u *fsm.Unit, from, n int) error {
 				size = roundGrowth * ran
 			}
 		}
-		if len(retry) > 0 && (wantedKeys(retry) == nil || idle >= maxIdleRounds) {
+		if len(retry) > 0 && (wantedKeys(&u.Ops[next]) == nil || idle >= maxIdleRounds) {
 			// The batch ends here, because the session may still have to complete this script.
 			u.Window, end = max(n/2, 1), s.finishAlone(m, u, next, end, retry)
 			break
@@ -145,36 +147,24 @@ func (s *Shards) runBatch(u *fsm.Unit, from, n int) error {
 // the next unanswered one. If no shard has its script, the calls of that script that directly follow
 // it, up to end, fail together.
 func (s *Shards) finishAlone(m *slots.Map, u *fsm.Unit, i, end int, retry []byte) (next int) {
-	mark, first := len(u.Reply.Buf), &u.Ops[i]
-	s.scriptAgain(m, u, i, retry)
-	digests, _ := first.Scripts()
-	if len(digests) == 0 || !fsm.HasNoScript(retry) || !bytes.Equal(u.Reply.Buf[mark:], retry) {
-		return i + 1
-	}
-	for next = i + 1; next < end; next++ {
-		if op := &u.Ops[next]; op.Cmd != first.Cmd || op.Slot < 0 || !bytes.Equal(op.Args[1], first.Args[1]) {
+	first := &u.Ops[i]
+	lackedScript := first.Result.Status == fsm.NeedsScript
+	dispatch.Retry(u, i, retry, (&allGroups{s: s, u: u}).target(m, (*Group).Do))
+	unknown := lackedScript && first.Result.Status == fsm.NeedsScript && s.fw.n.Map() == m
+	for next = i + 1; next < end && unknown; next++ {
+		op := &u.Ops[next]
+		if op.Cmd != first.Cmd || op.Slot < 0 || !bytes.Equal(op.Args[1], first.Args[1]) {
 			break
 		}
-	}
-	if next == i+1 {
-		return next
-	}
-	// Check again, because a script that exists can return the same error.
-	if known, err := (&allGroups{s: s, u: u}).bring(digests); known || err != nil || s.fw.n.Map() != m {
-		return i + 1
-	}
-	for range next - i - 1 {
-		u.Reply.Errors++
-		u.Reply.Raw(retry)
+		op.Result = first.Result
+		u.Reply.Relay(retry)
 	}
 	return next
 }
 
 // refuse answers the operations in the range [from, end) with an error, and sets Unit.Ran.
 func (s *Shards) refuse(u *fsm.Unit, from, end int, err error) {
-	for range end - from {
-		u.Reply.Error(s.fw.opt.Refusal(err))
-	}
+	u.Fail(u.Ops[from:end], s.fw.opt.Refusal(err))
 	u.Ran = end % len(u.Ops)
 }
 
@@ -183,38 +173,34 @@ func (s *Shards) refuse(u *fsm.Unit, from, end int, err error) {
 func (s *Shards) collect(u *fsm.Unit, ops []fsm.Op, round []*fsm.Unit) (ran int, retry []byte) {
 	ran = executed(round)
 	for i, one := range round {
-		switch reply := one.Reply.Buf; {
-		case i < ran:
-			ops[i], u.Index = one.Ops[0], one.Index
-			u.Reply.Errors += one.Reply.Errors
-			u.Reply.Raw(reply)
-		case i == ran:
-			retry = reply
-			s.learnKeys(&ops[i], wantedKeys(reply))
-		default:
-			needsAlso(&ops[i], wantedKeys(reply))
+		if i < ran {
+			ops[i] = one.Ops[0]
+			u.Absorb(one)
+			u.Reply.Append(one.Reply)
+			continue
 		}
+		keys := wantedKeys(&one.Ops[0])
+		if i == ran {
+			retry, ops[i].Result = one.Reply.Buf, one.Ops[0].Result
+			s.learn(&ops[i], keys)
+		}
+		dispatch.AddKeys(&ops[i], keys)
 	}
 	return ran, retry
 }
 
-// executed returns how many scripts of a round have taken effect. A script can return an error that
-// looks like NOSCRIPT, but only the real one keeps the next script from running.
+// executed returns how many scripts of a round have taken effect.
 func executed(round []*fsm.Unit) int {
 	n := len(round)
-	for ; n > 0; n-- {
-		reply := round[n-1].Reply.Buf
-		last := n == len(round) || len(round[n].Reply.Buf) == 0
-		if len(reply) > 0 && fsm.WantsOf(reply) == nil && !fsm.NeedsHold(reply) && !(last && fsm.RunsAgain(reply)) {
-			break
-		}
+	for n > 0 && (len(round[n-1].Reply.Buf) == 0 || round[n-1].Ops[0].Result.Retryable()) {
+		n--
 	}
 	return n
 }
 
-// wantedKeys returns the keys that a reply requests, or nil if it requests anything else.
-func wantedKeys(reply []byte) []fsm.NeededKey {
-	if w := fsm.WantsOf(reply); w != nil && len(w.Questions) == 0 {
+// wantedKeys returns the keys that op has requested, or nil if it has requested anything else.
+func wantedKeys(op *fsm.Op) []fsm.NeededKey {
+	if w := op.Result.Wants; w != nil && len(w.Questions) == 0 {
 		return w.Keys
 	}
 	return nil

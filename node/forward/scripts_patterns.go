@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -154,7 +155,7 @@ func (k *keyPatterns) foresee(m *slots.Map, op *fsm.Op) {
 		return
 	}
 	if id, is := scriptOf(op); is {
-		needsAlso(op, k.guess(m, id, op))
+		dispatch.AddKeys(op, k.guess(m, id, op))
 	}
 }
 

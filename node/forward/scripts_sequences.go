@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/internal/knob"
 )
 
@@ -53,7 +54,7 @@ func (k *keySequences) guess(ops []fsm.Op) {
 		return
 	}
 	for i := range ops {
-		needsAlso(&ops[i], []fsm.NeededKey{{DB: id.db, Key: strconv.AppendInt([]byte(s.prefix), s.next, 10)}})
+		dispatch.AddKeys(&ops[i], []fsm.NeededKey{{DB: id.db, Key: strconv.AppendInt([]byte(s.prefix), s.next, 10)}})
 		s.next++
 	}
 	if s.uses++; s.uses == knob.ProbeEvery.Of(probeEvery) {
@@ -66,7 +67,7 @@ func (k *keySequences) guess(ops []fsm.Op) {
 func (k *keySequences) learn(ops []fsm.Op, round []*fsm.Unit) {
 	var found []sequence
 	for i := len(round) - 1; i >= 0 && len(found) < 2; i-- {
-		keys := wantedKeys(round[i].Reply.Buf)
+		keys := wantedKeys(&round[i].Ops[0])
 		if keys == nil {
 			continue
 		}

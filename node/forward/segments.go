@@ -1,11 +1,8 @@
 package forward
 
 import (
-	"slices"
-	"time"
-
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 )
@@ -25,42 +22,37 @@ import (
 // too. Committing a pipeline as one cross-shard transaction would also do that, but it changes what
 // blocked clients get and what happens when memory is full.
 
-// runSegment runs the first segment of a unit, and sets Unit.Ran if steps are left.
-func (s *Shards) runSegment(u *fsm.Unit, do func(*Group, *fsm.Unit) error) (err error) {
-	m, ops, waiter, order := s.fw.n.Map(), u.Ops, u.Waiter, u.Order
+// runSegment runs the first segment of a batch, and sets Unit.Ran if operations are left.
+func (s *Shards) runSegment(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
+	m, order, mark, length := s.fw.n.Map(), u.Order, len(u.Reply.Buf), len(u.Ops)
 	if m.Level.Has(rules.OrderedUnits) {
 		u.Order = fsm.StopOnRetry
+		defer func() { u.Order = order }()
 	}
-	mark, failed, length := len(u.Reply.Buf), u.Reply.Errors, len(ops)
 	u.Ran = 0
+	var buf [16]uint32
+	var places []uint32
 	if m.Sharded() {
-		var buf [16]uint32
-		places := s.segment(m, u, buf[:0])
-		if len(places) < len(ops) {
+		places = s.segment(m, u, buf[:0])
+		if length = len(places); length < len(u.Ops) {
 			if n := s.batchLength(m, u, 0); n > 1 {
-				u.Order = order
 				u.Window = widened(u.Window)
 				return s.runBatch(u, 0, n)
 			}
 		}
-		if length = len(places); length < len(ops) {
-			u.Ops, u.Waiter = ops[:length:length], nil
-		}
-		err = s.onceAt(u, places, do)
-	} else {
-		err = s.unsharded(u, do)
 	}
 	u.Window = widened(u.Window)
-	if err == nil && u.Reply.Errors > failed && u.Missing == 0 {
-		s.follow(m, u, mark, do)
-	}
-	if u.Order = order; length < len(ops) {
-		u.Ops, u.Waiter = ops, waiter
-		if u.Ran == 0 {
-			u.Ran = length
+	return u.RunFirst(length, func(u *fsm.Unit) (err error) {
+		if u.ClearResults(); places != nil {
+			err = s.onceAt(u, places, do)
+		} else {
+			err = s.unsharded(u, do)
 		}
-	}
-	return err
+		if err == nil {
+			s.completeSegment(m, u, mark, do)
+		}
+		return err
+	})
 }
 
 // largestWindow is the size above which Unit.Window no longer limits a segment. Skipped steps are
@@ -99,7 +91,7 @@ func (s *Shards) segment(m *slots.Map, u *fsm.Unit, places []uint32) []uint32 {
 			break
 		}
 		if places = append(places, at); reaches {
-			s.bringToTx(op)
+			(&allGroups{s: s, u: u}).bringToTx(op)
 		}
 		if alone || reaches && !stopsBehind(u, op) {
 			break
@@ -114,67 +106,14 @@ func stopsBehind(u *fsm.Unit, op *fsm.Op) bool {
 	return u.Order == fsm.StopOnRetry && (op.StopsUnit() || !u.Writes())
 }
 
-// follow runs those steps of a segment again that met a migrating slot, or whose script needs more
-// than its shard has. The segment was sent by the slot map m, and its replies are behind mark.
-func (s *Shards) follow(m *slots.Map, u *fsm.Unit, mark int, do func(*Group, *fsm.Unit) error) {
-	if !slices.ContainsFunc(resp.Split(u.Reply.Buf[mark:]), fsm.RunsAgain) {
+// completeSegment retries the operations of a segment that have not run. It was sent by the slot map m,
+// and its replies begin at mark.
+func (s *Shards) completeSegment(m *slots.Map, u *fsm.Unit, mark int, do func(*Group, *fsm.Unit) error) {
+	i := u.FirstRetryable()
+	if i < 0 || u.Missing > 0 || s.retryAsBatch(m, u, mark, i) { // The session repeats a measured batch.
 		return
 	}
-	replies := resp.Split(slices.Clone(u.Reply.Buf[mark:]))
-	u.Reply.Buf = u.Reply.Buf[:mark]
-	for i, reply := range replies {
-		if i >= len(u.Ops) || !fsm.RunsAgain(reply) {
-			u.Reply.Raw(reply)
-			continue
-		}
-		u.Reply.Errors--
-		if s.retryAsBatch(m, u, i, replies[i:]) {
-			return
-		}
-		if fsm.HasStrayed(reply) {
-			s.again(m, u, i, do)
-		} else {
-			s.scriptAgain(m, u, i, reply)
-		}
-		if i+1 < len(u.Ops) && u.EndsAfter(i, replies[i+1:]) {
-			u.Window = i + 1
-			return
-		}
-	}
-}
-
-// again runs one step of a unit until its slots have arrived somewhere. It was last sent by the slot
-// map m.
-func (s *Shards) again(m *slots.Map, u *fsm.Unit, i int, do func(*Group, *fsm.Unit) error) {
-	one := fsm.Unit{Ops: u.Ops[i : i+1 : i+1], Client: u.Client, ReadOnly: u.ReadOnly, Flushed: u.Flushed, Abandoned: u.Abandoned}
-	waiter := u.Waiter
-	if i < len(u.Ops)-1 {
-		waiter = nil
-	}
-	for deadline := time.Now().Add(retryLimit); ; {
-		s.awaitMap(m)
-		if one.Waiter = nil; waiter != nil {
-			one.Waiter = waiter.Again()
-		}
-		one.Reply, m = u.Reply.Derive(), s.fw.n.Map()
-		s.bringToTx(&one.Ops[0])
-		if err := s.once(&one, do); err != nil {
-			one.Reply.Error(s.fw.opt.Refusal(err))
-		}
-		if !fsm.HasStrayed(one.Reply.Buf) || time.Now().After(deadline) {
-			break
-		}
-	}
-	if waiter != nil {
-		u.Waiter = one.Waiter
-	}
-	if r := one.Reply.Buf; fsm.RunsAgain(r) && !fsm.HasStrayed(r) {
-		s.scriptAgain(m, u, i, r)
-		return
-	}
-	u.Reply.Errors += one.Reply.Errors
-	u.Reply.Raw(one.Reply.Buf)
-	if one.Index > 0 {
-		u.Index = one.Index
+	if dispatch.Complete(u, mark, (&allGroups{s: s, u: u}).target(m, do)) {
+		u.Window = u.Ran
 	}
 }

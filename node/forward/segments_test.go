@@ -121,9 +121,7 @@ func TestRetryKeepsOrder(t *testing.T) {
 				return g.Do(u)
 			}
 			rejections--
-			for range u.Ops {
-				u.Reply.Error(fsm.Strayed)
-			}
+			fsm.Skip(u.Ops, u.Reply)
 			return nil
 		}
 		runPipeline(t, s, migrating, "APPEND a x; INCR b; APPEND a y; INCR b", ":1 :1 :2 :2")

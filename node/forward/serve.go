@@ -211,6 +211,9 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	u.PackReplies()
 	a := answer{replies: u.Reply.Buf, errors: u.Reply.Errors, index: u.Index, flushed: flushed, ran: u.Ran, missing: u.Missing,
 		heard: sub.upTo(), reported: notified.Take(), outcome: u.Outcome()}
+	if u.ReadsResults() {
+		a.results = u.AppendResults(nil)
+	}
 	if err := s.keepRest(from, &a, f.fw.replies.of(from)); err != nil {
 		if u.Writes() {
 			err = store.ErrUncertain
@@ -243,6 +246,9 @@ func (f *Group) reportWait(of foreign, w *fsm.Waiter, sub *subscriber, notified 
 	f.serving.dropWait(of)
 	f.fw.AwaitDelivery()
 	end, reply, err := w.TakeResult()
+	if w.Moved() {
+		end, reply = fsm.Deposed, nil // The session sends the command again.
+	}
 	req := binary.BigEndian.AppendUint64(nil, of.number)
 	req = append(req, byte(end), codeOf(err))
 	req = binary.BigEndian.AppendUint64(req, w.Index())

@@ -65,14 +65,14 @@ func (s *Shards) run(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	if s.fw.n.Map().Cluster == "" && !s.awaitFirstMap() {
 		return store.ErrLoading
 	}
-	if unread := u.Reply; unread.Discard { // by its replies we know steps whose slots have moved, and that haven't run
+	if unread := u.Reply; unread.Discard { // Commands for all shards need the replies of their parts.
 		u.Reply = unread.Derive()
 		defer func() { u.Reply = unread }()
 	}
 	return s.runSegment(u, do)
 }
 
-// once runs a unit of one step. If the step must run again, its reply says so.
+// once runs a unit of one step. If the step must run again, its result says so.
 func (s *Shards) once(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	m := s.fw.n.Map()
 	if !m.Sharded() {
@@ -172,11 +172,10 @@ func (s *Shards) watchLost(u *fsm.Unit) bool {
 
 // portion is the steps of a unit that are for one group.
 type portion struct {
-	f       *Group
-	unit    fsm.Unit
-	steps   []int // of the whole
-	flushed bool
-	err     error
+	f     *Group
+	unit  *fsm.Unit
+	steps []int // of the whole
+	err   error
 }
 
 // divide runs the steps of a segment at their groups, which places has.
@@ -187,8 +186,10 @@ func (s *Shards) divide(u *fsm.Unit, places []uint32, writes bool, do func(*Grou
 	}
 	var wait sync.WaitGroup
 	for i, p := range portions {
-		p.unit.Client, p.unit.Seed, p.unit.ReadOnly, p.unit.Flushed = u.Client, u.Seed, u.ReadOnly, &p.flushed
-		p.unit.Abandoned, p.unit.Order = u.Abandoned, u.Order
+		p.unit = u.Part(make([]fsm.Op, len(p.steps))...)
+		for j, step := range p.steps {
+			p.unit.Ops[j] = u.Ops[step]
+		}
 		p.unit.Reply = portionReply(u.Reply)
 		if !writes { // else what has run can't be dropped
 			p.unit.Room, p.unit.Measure = u.Room, u.Measure
@@ -226,7 +227,7 @@ func (s *Shards) runPortion(p *portion, do func(*Group, *fsm.Unit) error) {
 			p.unit.Ops[i].Watch = s.watches.part(w, p.f.id)
 		}
 	}
-	p.err = reach(p.f, &p.unit, do)
+	p.err = reach(p.f, p.unit, do)
 }
 
 // reach runs a unit at one group. If the server does without that by now, the replies are those of a group that has given the keys away.
@@ -235,9 +236,7 @@ func reach(f *Group, u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	if !errors.Is(err, errGone) {
 		return err
 	}
-	for range u.Ops {
-		u.Reply.Error(fsm.Strayed)
-	}
+	fsm.Skip(u.Ops, u.Reply)
 	return nil
 }
 
@@ -257,7 +256,6 @@ func (s *Shards) portions(u *fsm.Unit, places []uint32) (all []*portion) {
 			n, all = len(all), append(all, &portion{f: s.fw.Of(at)})
 		}
 		all[n].steps = append(all[n].steps, i)
-		all[n].unit.Ops = append(all[n].unit.Ops, u.Ops[i])
 	}
 	return all
 }
@@ -285,20 +283,19 @@ func (s *Shards) join(u *fsm.Unit, portions []*portion, writes bool) error {
 			u.Waiter = p.unit.Waiter
 		}
 		if p.err != nil {
-			w := resp.Writer{Proto: u.Reply.Proto}
-			w.Error(s.fw.opt.Refusal(p.err))
-			for _, step := range p.steps {
-				replies[step] = w.Buf
-			}
-			continue
+			p.unit.Rewind(fsm.ReplyMark{})
+			p.unit.Fail(p.unit.Ops, s.fw.opt.Refusal(p.err))
 		}
 		if p.unit.Ran > 0 && writes { // the segment cannot end here: later steps have run elsewhere
 			fsm.Skip(p.unit.Ops[p.unit.Ran:], p.unit.Reply)
 			p.unit.Ran = 0
 		}
 		rest := p.unit.Reply.Buf
-		u.Missing += p.unit.Missing
+		p.unit.Index = positionOf(p.f.id, p.unit.Index)
+		u.Absorb(p.unit)
+		u.Reply.Errors += p.unit.Reply.Errors
 		for i, step := range p.steps {
+			p.unit.Ops[i].Watch = u.Ops[step].Watch // A retry needs the whole watch.
 			u.Ops[step] = p.unit.Ops[i]
 			if p.unit.Ran > 0 && i >= p.unit.Ran {
 				ran = min(ran, step)
@@ -310,17 +307,8 @@ func (s *Shards) join(u *fsm.Unit, portions []*portion, writes bool) error {
 		if p.unit.Missing > 0 && !planted.On(planted.MeasuredReplySent) {
 			u.Missing += len(rest) // An incomplete reply, which the next run needs memory for.
 		}
-		if p.unit.Index > 0 {
-			u.Index = positionOf(p.f.id, p.unit.Index)
-		}
-		if p.flushed && u.Flushed != nil {
-			*u.Flushed = true
-		}
 	}
 	for _, r := range replies[:ran] {
-		if len(r) > 0 && r[0] == '-' {
-			u.Reply.Errors++
-		}
 		u.Reply.Raw(r)
 	}
 	if u.Ran = ran; ran == len(u.Ops) {

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
@@ -59,7 +60,7 @@ func TestPipelineOverGroups(t *testing.T) {
 func TestWantedKeysMayChange(t *testing.T) {
 	for _, cmd := range []*fsm.Command{{Write: func(*fsm.WriteCall) {}}, {Read: func(*fsm.ReadCall) {}}} {
 		op := &fsm.Op{Cmd: cmd}
-		needsAlso(op, []fsm.NeededKey{{Key: []byte("job")}})
+		dispatch.AddKeys(op, []fsm.NeededKey{{Key: []byte("job")}})
 		if len(op.Also) != 1 || op.Also[0].Writes != op.Writes() {
 			t.Errorf("a step that writes: %t; it needs %+v", op.Writes(), op.Also)
 		}
@@ -73,7 +74,7 @@ func TestGroupsShareNoSteps(t *testing.T) {
 		defer closeFakes(nodes)
 		n, u := nodes[0], unit("DBSIZE")
 		n.leads.Store(true)
-		replies, err := (&allGroups{s: n.fw.shards, u: u}).each([]*Group{n.fw.first, n.fw.first}, u.Ops...)
+		replies, err := (&allGroups{s: n.fw.shards, u: u}).each([]*Group{n.fw.first, n.fw.first}, u.Ops[0])
 		if err != nil || len(replies) != 2 || u.Ops[0].Took() != 0 {
 			t.Errorf("%q, %v; the step that all were given took %d", replies, err, u.Ops[0].Took())
 		}

@@ -59,7 +59,7 @@ func (f *Group) Short() bool {
 
 // MakeRoom has keys evicted if need be, and this node's clients notified.
 func (f *Group) MakeRoom() {
-	_ = f.attempt(true, func(g *store.Group) error { // an error: the next command tries again
+	_ = f.attempt(nil, true, func(g *store.Group) error { // an error: the next command tries again
 		makeRoom(g)
 		return nil
 	}, func(to *slots.Node) error {

@@ -14,7 +14,7 @@ import (
 
 // Watch implements transport.Group: whoever runs the transaction holds the watch.
 func (f *Group) Watch(w *fsm.Watch, db int, keys [][]byte) error {
-	return f.attempt(true, func(g *store.Group) error {
+	return f.attempt(nil, true, func(g *store.Group) error {
 		f.mu.Lock()
 		_, there := f.watches[w]
 		f.mu.Unlock()

@@ -131,11 +131,7 @@ func (fw *Forwarder) DoAt(group uint32, u *fsm.Unit) error {
 		u.Ops[0].Watch = fw.shards.watches.part(watch, group)
 		defer func() { u.Ops[0].Watch = watch }()
 	}
-	do := f.Do
-	if u.Held != 0 {
-		do = f.doHeld
-	}
-	err := do(u)
+	err := f.Do(u)
 	u.Index = positionOf(group, u.Index)
 	return err
 }

@@ -64,8 +64,7 @@ func (l *Coordinator) block(s *step) error {
 			return err
 		}
 		if !isNull(u.Reply.Buf) { // else another client was faster
-			to.Errors += u.Reply.Errors
-			to.Raw(u.Reply.Buf)
+			to.Append(u.Reply)
 			return nil
 		}
 	}
@@ -82,7 +81,7 @@ func isNull(reply []byte) bool {
 
 // wouldWait returns what a command waits for; nil: it doesn't wait. XREAD may say "what comes from now on", so this is as of one moment.
 func (l *Coordinator) wouldWait(s *step) (what *fsm.Blocked, err error) {
-	err = l.retryUntil(func() (time.Duration, error) {
+	err = l.retryUntil(s.Budget, func() (time.Duration, error) {
 		parts, err := l.partsOf(s)
 		if err != nil || len(parts) == 0 {
 			return 0, err // its arguments are wrong
@@ -185,6 +184,8 @@ func (b *blocked) run() {
 			b.waiter.Finish(fsm.Failed, nil, 0, err)
 		case e != fsm.Waiting:
 			b.waiter.Finish(e, nil, 0, nil)
+		case u.Ops[0].Result.Status == fsm.Skipped:
+			b.waiter.Finish(fsm.Deposed, nil, 0, nil) // The session sends the command again.
 		default:
 			if b.waiter.Found != nil {
 				b.waiter.Found()
@@ -199,7 +200,7 @@ func (b *blocked) run() {
 func (b *blocked) await() (reply []byte, e fsm.End, err error) {
 	for e == fsm.Waiting && err == nil {
 		var nothing bool
-		err = b.l.retryUntil(func() (time.Duration, error) {
+		err = b.l.retryUntil(nil, func() (time.Duration, error) {
 			nothing, reply, e, err = b.watch()
 			return 0, err
 		})

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -111,7 +112,7 @@ type Coordinator struct {
 
 // retryLimit is how long a command may fail for reasons that pass: several elections, as for commands on one group. While it waits
 // for its turn it doesn't count.
-const retryLimit = 5 * time.Second
+const retryLimit = retry.BudgetTime
 
 // retryAfter is the pause between two attempts.
 const retryAfter = 3 * time.Millisecond
@@ -159,7 +160,7 @@ func (l *Coordinator) run(s *step) error {
 
 // subscribe has this node's clients notified of changes in all groups of a step before it reads there.
 func (l *Coordinator) subscribe(s *step) error {
-	return l.retryUntil(func() (time.Duration, error) {
+	return l.retryUntil(s.Budget, func() (time.Duration, error) {
 		parts, err := l.named(s)
 		for i := range parts {
 			if err == nil {

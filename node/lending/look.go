@@ -241,7 +241,7 @@ func valuesOf(looks []*look) []fsm.HeldKey {
 // read runs a step that only reads on values that belong together. It reports false if the keys have to be borrowed.
 func (l *Coordinator) read(s *step) (done bool, err error) {
 	failed := 0
-	err = l.retryUntil(func() (time.Duration, error) {
+	err = l.retryUntil(s.Budget, func() (time.Duration, error) {
 		parts, err := l.partsOf(s)
 		if err != nil || len(parts) < 2 {
 			return 0, err // transact sends it to the one
@@ -271,18 +271,19 @@ func (l *Coordinator) readOnce(u *fsm.Unit, parts []part) (done bool, err error)
 		return false, err
 	}
 	values := valuesOf(looks)
-	mark, failed := len(u.Reply.Buf), u.Reply.Errors
+	mark := u.Mark()
 	if op := &u.Ops[0]; q != nil {
 		tx, errorReplies := q.answered(op.Tx, looks)
 		defer func(tx []fsm.Op) { op.Tx = tx }(op.Tx)
-		op.Tx, u.Reply.Errors = tx, failed+errorReplies
+		op.Tx, u.Reply.Errors = tx, u.Reply.Errors+errorReplies
 	}
 	report, ok, err := l.scratchPool.Read(u, values, l.n.Map().Level, time.Now().UnixMilli(), rand.Uint64())
 	if err != nil || !ok {
 		l.leave(looks)
+		u.Rewind(mark)
 		return false, err
 	}
-	if fsm.WasKilled(u.Reply.Buf[mark:]) { // final, even if the keys have changed meanwhile
+	if u.Ops[0].Result.Status == fsm.Killed { // final, even if the keys have changed meanwhile
 		l.leave(looks)
 		return true, nil
 	}
@@ -291,10 +292,12 @@ func (l *Coordinator) readOnce(u *fsm.Unit, parts []part) (done bool, err error)
 		same = true
 	}
 	if !same {
-		u.Reply.Buf, u.Reply.Errors = u.Reply.Buf[:mark], failed
+		u.Rewind(mark)
 		return false, err
 	}
-	report()
+	if u.Missing == 0 { // A measured read runs again.
+		report()
+	}
 	return true, nil
 }
 

@@ -132,8 +132,9 @@ var errAgain = errors.New("the transaction must be retried")
 var errAtOnce = errors.New("the transaction must be retried immediately")
 
 // retryUntil repeats what fails for reasons that pass. try also returns how long it has waited for its turn.
-func (l *Coordinator) retryUntil(try func() (waited time.Duration, err error)) error {
-	for left := retryLimit; ; {
+// budget may be nil.
+func (l *Coordinator) retryUntil(budget *retry.Budget, try func() (waited time.Duration, err error)) error {
+	for {
 		begun := time.Now()
 		waited, err := try()
 		pause := retryAfter
@@ -146,11 +147,11 @@ func (l *Coordinator) retryUntil(try func() (waited time.Duration, err error)) e
 		default:
 			return err
 		}
-		if left -= time.Since(begun) - waited + pause; left <= 0 {
-			return err
-		}
 		if !retry.SleepOrStop(context.Background(), l.n.Stopping(), pause) {
 			return store.ErrClosed
+		}
+		if budget = budget.OrNew(); !budget.Charge(begun.Add(waited)) {
+			return err
 		}
 	}
 }

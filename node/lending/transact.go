@@ -1,7 +1,6 @@
 package lending
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -11,7 +10,6 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/planted"
-	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
 )
@@ -57,7 +55,7 @@ func (l *Coordinator) transact(s *step) error {
 		return nil
 	}
 	defer release()
-	err := l.retryUntil(func() (time.Duration, error) { return l.attempt(s) })
+	err := l.retryUntil(s.Budget, func() (time.Duration, error) { return l.attempt(s) })
 	if errors.Is(err, store.ErrWatched) {
 		s.Reply.NullArray()
 		return nil
@@ -256,20 +254,20 @@ type ready struct {
 // runAtHome has home run the transactions. From here on home alone knows what became of them. An error is that of all: none has run.
 func (l *Coordinator) runAtHome(r *ready) error {
 	units := unitsOf(r.members)
-	marks := make([]resp.Writer, len(units))
+	marks := make([]fsm.ReplyMark, len(units))
 	for i, u := range units {
-		marks[i] = *u.Reply
+		marks[i] = u.Mark()
 	}
 	outcomes, err := l.runUnits(r, units)
 	for i, u := range units {
 		if err != nil || outcomes[0] != fsm.TxRan || outcomes[i] != fsm.TxRan {
-			u.Reply.Buf, u.Reply.Errors = marks[i].Buf, marks[i].Errors
+			u.Rewind(marks[i])
 		}
 	}
 	if err != nil || outcomes[0] != fsm.TxRan {
 		return l.notRun(r, outcomes, err)
 	}
-	if len(outcomes) == 1 && bytes.HasPrefix(r.members[0].s.Reply.Buf[len(marks[0].Buf):], []byte("-OOM")) {
+	if len(outcomes) == 1 && units[0].Ops[0].Result.Status == fsm.Refused {
 		l.endLoans(r.tx, r.lenders)
 	}
 	for i := range r.loans {
@@ -356,7 +354,7 @@ func (l *Coordinator) endLoans(tx fsm.Across, lenders []part) {
 // neverRan reports whether it is certain that a transaction hasn't run and won't, although home was lost when it was about to.
 // What home says isn't enough: it is the same once all keys are back. But then the loan is over, too.
 func (l *Coordinator) neverRan(tx fsm.Across, loan *fsm.Loan) (never bool) {
-	_ = l.retryUntil(func() (time.Duration, error) {
+	_ = l.retryUntil(nil, func() (time.Duration, error) {
 		number, _, err := l.outcome(tx, loan.Group)
 		if err != nil || number != 0 {
 			return 0, readError(err)

@@ -145,12 +145,11 @@ func (s shardQuery) delete(ctx context.Context) ([]byte, error) {
 		return nil, err
 	}
 	more := len(keys) == deleteBatch || u.Ran > 0
-	for reply := range bytes.Lines(u.Reply.Buf) {
+	for i, reply := range resp.Split(u.Reply.Buf) {
 		switch {
-		case reply[0] != '-':
-		case fsm.HasStrayed(reply) || bytes.HasPrefix(reply, []byte("-MOVED")) || bytes.HasPrefix(reply, []byte("-TRYAGAIN")):
+		case u.Ops[i].Result.Retryable():
 			return nil, errMigrating
-		default:
+		case reply[0] == '-':
 			return refuse(string(bytes.TrimSpace(reply[1:])))
 		}
 	}

@@ -1,0 +1,80 @@
+package fsm
+
+import "cmp"
+
+// This file has the ways to run a part of a batch, and to withdraw an attempt. TestPartFields requires
+// a decision here for each field of Unit.
+
+// Part returns a batch of the same client with its own replies. It uses ops without copying them.
+// Several parts may run concurrently.
+func (u *Unit) Part(ops ...Op) *Unit {
+	p := &Unit{
+		Ops: ops, Reply: u.Reply.Derive(),
+		Client: u.Client, ReadOnly: u.ReadOnly, Nearby: u.Nearby, Order: u.Order, Held: u.Held, Seed: u.Seed,
+		Abandoned: u.Abandoned, Withdrawn: u.Withdrawn, Budget: u.Budget, AnswerQuery: u.AnswerQuery,
+	}
+	p.Flushed = &p.flushed
+	return p
+}
+
+// Absorb records what a part has done, except for its replies.
+func (u *Unit) Absorb(part *Unit) {
+	u.Index = cmp.Or(part.Index, u.Index)
+	u.Missing += part.Missing
+	if part.flushed && u.Flushed != nil {
+		*u.Flushed = true
+	}
+}
+
+// RunFirst passes the batch to run with only its first n operations, and sets Ran if any are left.
+func (u *Unit) RunFirst(n int, run func(*Unit) error) error {
+	if n == len(u.Ops) {
+		return run(u)
+	}
+	ops, waiter := u.Ops, u.Waiter
+	u.Ops, u.Waiter, u.Ran = ops[:n:n], nil, 0
+	err := run(u)
+	if u.Ops, u.Waiter = ops, waiter; err == nil {
+		u.Ran = cmp.Or(u.Ran, n)
+	}
+	return err
+}
+
+// Attempted returns the operations that the last run has reached.
+func (u *Unit) Attempted() []Op {
+	if u.Ran > 0 {
+		return u.Ops[:u.Ran]
+	}
+	return u.Ops
+}
+
+// Fail answers ops, which belong to the batch, with a final error. Known replies are kept.
+func (u *Unit) Fail(ops []Op, text string) {
+	for i := range ops {
+		if ops[i].Result = (Result{}); ops[i].Raw != nil {
+			u.Reply.Raw(ops[i].Raw)
+		} else {
+			u.Reply.Error(text)
+		}
+	}
+}
+
+// ClearResults precedes an attempt, because not everything that answers an operation also runs it.
+func (u *Unit) ClearResults() {
+	for i := range u.Ops {
+		u.Ops[i].Result = Result{}
+	}
+}
+
+// ReplyMark is a position in the replies of a batch.
+type ReplyMark struct{ length, errors int }
+
+// Mark returns the position for a later Rewind.
+func (u *Unit) Mark() ReplyMark { return ReplyMark{len(u.Reply.Buf), u.Reply.Errors} }
+
+// Rewind withdraws the replies and results of an attempt that began at mark and had no effect.
+func (u *Unit) Rewind(mark ReplyMark) {
+	u.Reply.Rewind(mark.length, mark.errors)
+	u.Ran, u.Missing = 0, 0
+	u.ClearResults()
+}

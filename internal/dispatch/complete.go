@@ -1,0 +1,91 @@
+package dispatch
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/resp"
+)
+
+// Target is where the operations of a batch run again. Either Run or Shards is set.
+type Target struct {
+	// Run sends a batch to a fixed shard or region. Only NeedsAnswers can be satisfied then.
+	Run func(*fsm.Unit) error
+	// Shards returns the means to retry one operation anywhere in the server.
+	Shards func() Shards
+	// Refusal returns the error reply for an operation whose attempt has failed.
+	Refusal func(*fsm.Op, error) string
+}
+
+// Shards is a server's shards, for the attempts of one operation.
+type Shards interface {
+	// Run routes a batch of one operation by the current slot map, and runs it once.
+	Run(*fsm.Unit) error
+	// RunFlushing is Run for a script that calls FLUSHALL or FLUSHDB. It requires a pause.
+	RunFlushing(*fsm.Unit) error
+	// AwaitMap waits briefly for a newer slot map than that of the last attempt.
+	AwaitMap()
+	// ShareScripts gives all shards the scripts of op, and reports whether another attempt may succeed.
+	ShareScripts(op *fsm.Op) bool
+	// Learn remembers keys that op has requested, for later calls of the same script.
+	Learn(op *fsm.Op, keys []fsm.NeededKey)
+	// DryRun returns the keys that op uses on copies of up to budget bytes. The only error is
+	// fsm.ErrKilled.
+	DryRun(op fsm.Op, budget int64) ([]fsm.NeededKey, error)
+	// Pause holds back other clients on all shards, unless they are paused already.
+	Pause() error
+	// Paused reports whether they are.
+	Paused() bool
+	// Pin returns operations that fix the time and the random numbers. It requires a pause.
+	Pin() ([]fsm.Op, error)
+	// Ask returns each shard's answer to a question about its keys. It requires a pause.
+	Ask(*fsm.Question) ([]fsm.Answer, error)
+	// Close ends a pause that Pause has begun.
+	Close()
+}
+
+// pending reports whether op is not ready for the client. Without Shards, the client itself handles a
+// redirect or NOSCRIPT.
+func (t *Target) pending(op fsm.Op) bool {
+	return op.Result.Wants != nil || t.Shards != nil && op.Result.Retryable()
+}
+
+// Complete retries the operations of u that have not run, and replaces their replies. The batch's
+// replies begin at mark. It reports whether it has ended the batch early, by lowering Unit.Ran.
+func Complete(u *fsm.Unit, mark int, t Target) (cut bool) {
+	ops := u.Attempted()
+	first := slices.IndexFunc(ops, t.pending)
+	if first < 0 {
+		return false
+	}
+	rest := Withdraw(u, mark, first)
+	for i := first; i < len(ops); i++ {
+		reply := rest[:resp.Len(rest)] // It is empty for a command that has blocked.
+		if rest = rest[len(reply):]; !t.pending(ops[i]) {
+			u.Reply.Relay(reply)
+			continue
+		}
+		if Retry(u, i, reply, t); i+1 < len(ops) && u.CanEndAfter(i) {
+			u.Ran = i + 1
+			return true
+		}
+	}
+	return false
+}
+
+// Withdraw removes and returns the replies from operation i on. Those of the batch begin at mark.
+func Withdraw(u *fsm.Unit, mark, i int) []byte {
+	w := u.Reply
+	for range i {
+		mark += resp.Len(w.Buf[mark:])
+	}
+	replies, errors := bytes.Clone(w.Buf[mark:]), w.Errors
+	for j, reply := range resp.Split(replies) {
+		if reply[0] == '-' && i+j < len(u.Ops) && u.Ops[i+j].Raw == nil { // Known replies are not counted.
+			errors--
+		}
+	}
+	w.Buf, w.Errors = w.Buf[:mark], max(errors, 0)
+	return replies
+}

@@ -1,0 +1,126 @@
+package dispatch
+
+import (
+	"slices"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/knob"
+)
+
+// This file supplies what scripts request. Each attempt reveals some of a script's undeclared keys,
+// and the means to find the rest get stronger:
+//
+//  1. The script runs again with the keys that it has requested.
+//  2. Every few attempts, it gets a dry run on copies of the values (fsm/discover.go). The copies have
+//     a budget that doubles, so that a large value is not copied for a script that is almost done.
+//  3. All shards are paused, and its time and random numbers are fixed, so that it keeps requesting the
+//     same keys. A script that asks which keys exist starts here, to get the answer of one instant.
+
+const (
+	maxFreeTurns   = 30 // Attempts beside other clients.
+	maxPausedTurns = 20
+
+	dryRunEvery = 3       // Attempts.
+	firstBudget = 4 << 20 // Bytes.
+	lastBudget  = 1 << 30
+
+	maxQueryTurns = 100      // Queries can depend on earlier answers.
+	maxQueryBytes = 16 << 20 // Of all answers for one operation.
+)
+
+const (
+	errUndeclared errorReply = "ERR The script's undeclared keys could not be determined, nothing was executed: " +
+		"declare them, or give them one hash tag"
+	errOutOfReach errorReply = "ERR The command uses keys of another shard that it does not declare, nothing was " +
+		"executed: declare at least one key, and send it to the primary without CLIENT TRACKING"
+	errQueries errorReply = "ERR The script's calls of PUBSUB or COMMAND return too much data, or their arguments " +
+		"change with each run (TIME, random values); nothing was executed"
+)
+
+func (t *task) addKeys(w *fsm.Wants) error {
+	if t.shards == nil {
+		return errOutOfReach
+	}
+	turn := t.freeTurns
+	if len(w.Questions) > 0 || turn >= knob.FreeTurns.Of(maxFreeTurns) || t.shards.Paused() {
+		return t.addKeysPaused(w)
+	}
+	t.freeTurns++
+	t.shards.Learn(t.op, w.Keys)
+	if AddKeys(t.op, w.Keys); turn%dryRunEvery != dryRunEvery-1 {
+		return nil
+	}
+	return t.dryRun(min(int64(knob.DryRunBytes.Of(firstBudget))<<(turn/dryRunEvery), lastBudget))
+}
+
+func (t *task) addKeysPaused(w *fsm.Wants) error {
+	turn := t.pausedTurns
+	if t.pausedTurns++; turn == maxPausedTurns {
+		return errUndeclared
+	}
+	if turn == 0 {
+		if err := t.shards.Pause(); err != nil {
+			return err
+		}
+		pin, err := t.shards.Pin()
+		if err != nil {
+			return err
+		}
+		t.pin = pin
+	}
+	for i := range w.Questions {
+		answers, err := t.shards.Ask(&w.Questions[i])
+		if err != nil {
+			return err
+		}
+		t.prefix = append(t.prefix, fsm.SeenSteps(&w.Questions[i], answers)...)
+	}
+	if AddKeys(t.op, w.Keys); turn%dryRunEvery != 1 {
+		return nil
+	}
+	return t.dryRun(lastBudget)
+}
+
+func (t *task) dryRun(budget int64) error {
+	keys, err := t.shards.DryRun(t.next(), budget)
+	if err != nil {
+		return errorReply(err.Error())
+	}
+	AddKeys(t.op, keys)
+	return nil
+}
+
+func (t *task) addAnswers(queries []fsm.Query) error {
+	if t.queryTurns++; t.queryTurns > maxQueryTurns {
+		return errQueries
+	}
+	for i := range queries {
+		reply := t.batch.AnswerQuery(&queries[i])
+		if t.queryBytes += len(reply); t.queryBytes > maxQueryBytes {
+			return errQueries
+		}
+		t.prefix = append(t.prefix, queries[i].Answer(reply, t.op.Writes() && !t.batch.ReadOnly))
+	}
+	return nil
+}
+
+// AddKeys adds keys to Op.Also, each once. An operation that may write needs all of them for writing,
+// because it has so far run as if they did not exist.
+func AddKeys(op *fsm.Op, keys []fsm.NeededKey) {
+	type name struct {
+		db  int
+		key string
+	}
+	all, writes := slices.Concat(op.Also, keys), op.Writes()
+	places := make(map[name]int, len(all))
+	op.Also = all[:0]
+	for _, k := range all {
+		id := name{k.DB, string(k.Key)}
+		i, known := places[id]
+		if !known {
+			i = len(op.Also)
+			places[id], op.Also = i, append(op.Also, k)
+		}
+		op.Also[i].Writes = op.Also[i].Writes || k.Writes || writes
+	}
+}

@@ -1,0 +1,26 @@
+// Package dispatch completes operations that a shard has not run. It has the only loop that acts on
+// an [fsm.Result]:
+//
+//	Status          Before the next attempt
+//	Skipped         Wait for a newer slot map.
+//	NeedsScript     Copy the script from a shard that has it.
+//	NeedsKeys       Add the keys. For KEYS and the like, or after many attempts, pause all shards.
+//	NeedsAnswers    Run PUBSUB or COMMAND at the client's node, and send the replies along.
+//	NeedsAllShards  Pause all shards, and repeat the script's flushes at the others.
+//
+// Package regions handles WrongRegion, because it sends the whole batch elsewhere.
+//
+// The first attempt is not part of the loop. Planning every attempt here would be more uniform, but a
+// single node would pay for routing that it does not need. Instead, whoever has sent a batch calls
+// [Complete] if a result asks for it: package forward for several nodes or shards, or else the session.
+//
+// # Invariants
+//
+//   - An operation runs again only if its result says that it has had no effect. Its reply is never
+//     examined, and an error from a shard is final.
+//   - Each attempt has its own replies and its own waiter. It inherits only the keys and answers that
+//     earlier ones have requested.
+//   - Operations are completed in order. The batch ends after the first, unless a later one has taken
+//     effect already.
+//   - Every reason has a bound. Waiting is charged to the batch's retry.Budget, and attempts are counted.
+package dispatch

@@ -1,0 +1,132 @@
+package dispatch
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/store"
+)
+
+// maxAttempts ends an operation that keeps failing without using up its time budget.
+const maxAttempts = 10_000
+
+// task is one operation on its way through its attempts.
+type task struct {
+	batch  *fsm.Unit
+	op     *fsm.Op
+	blocks bool   // The batch's waiter belongs to op.
+	reply  []byte // Of the last attempt.
+	errors int    // In that reply.
+
+	shards Shards // Nil if the operation cannot leave its shard.
+	run    func(*fsm.Unit) error
+	budget *retry.Budget
+	prefix []fsm.Op // What its scripts have asked for. It precedes op in a transaction.
+	pin    []fsm.Op // It follows the prefix, so that a longer one does not change the random numbers.
+
+	freeTurns, pausedTurns int // See discovery.go.
+	queryTurns, queryBytes int
+}
+
+// errorReply is an error whose text is the client's reply.
+type errorReply string
+
+func (e errorReply) Error() string { return string(e) }
+
+// Retry completes operation i of u, whose last attempt had the given reply. It appends the final reply
+// to u.Reply, unless the operation blocks.
+func Retry(u *fsm.Unit, i int, reply []byte, target Target) {
+	t := task{batch: u, op: &u.Ops[i], blocks: u.Waiter != nil && i == len(u.Ops)-1,
+		reply: reply, errors: 1, run: target.Run, budget: u.Budget.OrNew()}
+	if target.Shards != nil {
+		t.shards = target.Shards()
+		defer t.shards.Close()
+		t.run = t.shards.Run
+	}
+	err := t.loop()
+	if text, ok := errors.AsType[errorReply](err); ok {
+		u.Fail(u.Ops[i:i+1], string(text))
+	} else if err != nil {
+		u.Fail(u.Ops[i:i+1], target.Refusal(t.op, err))
+	} else {
+		u.Reply.Errors += t.errors
+		u.Reply.Raw(t.reply)
+	}
+}
+
+// loop returns nil when the last reply is final.
+func (t *task) loop() error {
+	for range maxAttempts {
+		if again, err := t.prepare(); !again || err != nil {
+			return err
+		}
+		if err := t.attempt(); err != nil {
+			return err
+		}
+	}
+	return store.ErrOverloaded
+}
+
+// prepare supplies what the last attempt has lacked, and reports whether there should be another.
+func (t *task) prepare() (again bool, err error) {
+	result, began := t.op.Result, time.Now()
+	switch result.Status {
+	case fsm.Answered:
+		t.budget.Refill() // The next operation of the batch may need it.
+	case fsm.Refused, fsm.Killed, fsm.Panicked, fsm.WrongRegion:
+	case fsm.Skipped:
+		if t.shards != nil {
+			t.shards.AwaitMap()
+			return t.budget.Charge(began), nil
+		}
+	case fsm.NeedsScript:
+		return t.shards != nil && t.shards.ShareScripts(t.op), nil
+	case fsm.NeedsKeys:
+		return true, t.addKeys(result.Wants)
+	case fsm.NeedsAnswers:
+		if t.batch.AnswerQuery != nil { // Otherwise the client is in another region, which answers.
+			return true, t.addAnswers(result.Wants.Queries())
+		}
+	case fsm.NeedsAllShards:
+		if t.shards != nil {
+			t.run = t.shards.RunFlushing
+			return true, t.shards.Pause()
+		}
+	}
+	return false, nil
+}
+
+// attempt runs the operation once.
+func (t *task) attempt() error {
+	u := t.batch
+	if u.Abandoned != nil && u.Abandoned() {
+		return store.ErrAbandoned
+	}
+	part := u.Part(t.next())
+	if part.Budget = t.budget; t.blocks {
+		part.Waiter = u.Waiter.Again()
+	}
+	err := t.run(part)
+	if u.Absorb(part); t.blocks {
+		u.Waiter = part.Waiter
+	}
+	t.reply, t.errors, t.op.Result = part.Reply.Buf, part.Reply.Errors, part.Ops[0].Result
+	if n := len(t.prefix) + len(t.pin); n > 0 {
+		t.reply = fsm.Unprefixed(t.reply, t.op, n)
+	} else if !t.op.Result.Retryable() {
+		*t.op = part.Ops[0] // The session reports how long it took.
+	}
+	return err
+}
+
+// next returns the operation for the next attempt.
+func (t *task) next() fsm.Op {
+	op := *t.op
+	if op.Result = (fsm.Result{}); len(t.prefix)+len(t.pin) == 0 {
+		return op
+	}
+	return fsm.Prefixed(op, slices.Concat(t.prefix, t.pin))
+}

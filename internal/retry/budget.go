@@ -1,0 +1,44 @@
+package retry
+
+import (
+	"sync"
+	"time"
+)
+
+// BudgetTime is the size of a Budget. It covers several elections.
+const BudgetTime = 5 * time.Second
+
+// Budget limits the time that a request loses to failures, in all layers together. Only time that is
+// charged counts, so a transfer, a queue or a lock can take longer. The zero value is full, and safe
+// for concurrent use.
+type Budget struct {
+	mu    sync.Mutex
+	spent time.Duration
+	until time.Time // The end of the last charged period.
+}
+
+// OrNew returns b, or a full budget if b is nil.
+func (b *Budget) OrNew() *Budget {
+	if b == nil {
+		return &Budget{}
+	}
+	return b
+}
+
+// Charge deducts the time from since until now, and reports whether any is left. It deducts nothing
+// from before the last charge, so nested and parallel attempts count once.
+func (b *Budget) Charge(since time.Time) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now := time.Now()
+	b.spent += max(0, min(now.Sub(since), now.Sub(b.until)))
+	b.until = now
+	return b.spent < BudgetTime
+}
+
+// Refill restores the budget after the request has made progress.
+func (b *Budget) Refill() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.spent = 0
+}

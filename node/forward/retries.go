@@ -1,0 +1,107 @@
+package forward
+
+import (
+	"errors"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/dispatch"
+	"github.com/quorate/quorate/slots"
+)
+
+// retrying implements dispatch.Shards for one operation. It decides nothing about retries itself.
+type retrying struct {
+	allGroups
+	send     func(*Group, *fsm.Unit) error
+	sent     *slots.Map // The map of the last attempt.
+	searched *slots.Map // The map at the last search for a script.
+	ownPause bool
+}
+
+// target returns where the operations of e.u run again. They were sent by the slot map m.
+func (e *allGroups) target(m *slots.Map, send func(*Group, *fsm.Unit) error) dispatch.Target {
+	return dispatch.Target{
+		Shards:  func() dispatch.Shards { return &retrying{allGroups: *e, send: send, sent: m} },
+		Refusal: func(_ *fsm.Op, err error) string { return e.s.fw.opt.Refusal(err) },
+	}
+}
+
+// complete runs an operation until it has its final reply. The first attempt goes to f, or to the
+// shards of its keys if f is nil.
+func (e *allGroups) complete(f *Group, op fsm.Op) (reply []byte, err error) {
+	part, m := e.part(op), e.s.fw.n.Map()
+	if f != nil {
+		err = e.runAt(f, part)
+	} else {
+		err = e.s.once(part, (*Group).Do)
+	}
+	if err == nil && part.FirstRetryable() >= 0 {
+		target := (&allGroups{s: e.s, u: part, hold: e.hold}).target(m, (*Group).Do)
+		target.Refusal = func(_ *fsm.Op, failure error) string { err = failure; return "" }
+		dispatch.Complete(part, 0, target)
+	}
+	return e.take(part, err)
+}
+
+func (r *retrying) Run(u *fsm.Unit) error {
+	if r.hold != nil {
+		u.Held, r.send = r.hold.number, (*Group).Do
+	}
+	r.sent = r.s.fw.n.Map()
+	r.bringToTx(&u.Ops[0])
+	return r.s.once(u, r.send)
+}
+
+func (r *retrying) RunFlushing(u *fsm.Unit) error {
+	e := &allGroups{s: r.s, u: u, hold: r.hold}
+	r.sent = r.s.fw.n.Map()
+	Locate(&u.Ops[0])
+	reply, err := e.script(&u.Ops[0])
+	if err != nil && !errors.Is(err, errPartly) {
+		return err
+	}
+	e.answer(reply, err)
+	return nil
+}
+
+func (r *retrying) AwaitMap() { r.s.awaitMap(r.sent) }
+
+// ShareScripts searches once for each slot map, because it may miss a shard that is added or removed.
+func (r *retrying) ShareScripts(op *fsm.Op) bool {
+	m := r.s.fw.n.Map()
+	if m == r.searched || !r.sent.Sharded() && !m.Sharded() {
+		return false
+	}
+	r.searched = m
+	digests, _ := op.Scripts()
+	known, err := r.unmetered().bring(digests)
+	if err != nil {
+		r.s.awaitMap(m)
+	}
+	return known || err != nil || r.s.fw.n.Map() != m || r.sent != m
+}
+
+func (r *retrying) Learn(op *fsm.Op, keys []fsm.NeededKey) { r.s.learn(op, keys) }
+
+func (r *retrying) DryRun(op fsm.Op, budget int64) ([]fsm.NeededKey, error) {
+	return r.unmetered().discover(op, budget)
+}
+
+func (r *retrying) Pause() (err error) {
+	if r.hold == nil {
+		r.hold, err = r.s.hold(r.u.Budget)
+		r.ownPause = err == nil
+	}
+	return err
+}
+
+func (r *retrying) Paused() bool { return r.hold != nil }
+
+func (r *retrying) Pin() ([]fsm.Op, error) { return r.unmetered().pin() }
+
+func (r *retrying) Ask(q *fsm.Question) ([]fsm.Answer, error) { return r.unmetered().answers(q) }
+
+func (r *retrying) Close() {
+	if r.ownPause {
+		r.hold.letGo()
+	}
+}

@@ -1,0 +1,70 @@
+package transport
+
+import (
+	"bytes"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/security"
+)
+
+// This file is the session's side of the contract with shards: how it describes a client's commands
+// to them, and what it requires of their replies.
+
+// fillOp completes an operation that has its arguments, database and slots.
+func (s *Session) fillOp(op *fsm.Op, node *Node, user *security.User) {
+	op.Cmd, op.NoTouch = node.Item.Data.For(op.Args), s.leavesAlone(node)
+	if s.tracking != nil {
+		op.Before = s.trackKeys(node, op.Args)
+	}
+	op.Nested, op.RunAs = s.nestedOf(node), s.runAs(user, node)
+}
+
+// operation returns a data command of the current user, in the current database.
+func (s *Session) operation(node *Node, args [][]byte, slot int) fsm.Op {
+	op := fsm.Op{Args: args, DB: s.db, Slot: slot}
+	s.fillOp(&op, node, s.User())
+	return op
+}
+
+// newUnit returns a batch of the client. It runs even if the client disconnects, because it may be one
+// of several for a command.
+func (s *Session) newUnit(reply *resp.Writer, ops ...fsm.Op) fsm.Unit {
+	return fsm.Unit{Ops: ops, Reply: reply, Client: s.id, Nearby: s.readonly,
+		Withdrawn: s.auth.blocking.withdrawn.Load, AnswerQuery: s.srv.answerQuery}
+}
+
+// refusalOf returns the reply to an operation for which its shard has returned an error.
+func (s *Session) refusalOf(op *fsm.Op, err error) string {
+	router := s.router()
+	return replyFor(err, router.Cluster(), func() string { return router.Redirect(op.Slot) })
+}
+
+// verifyReplies closes the connection unless the replies after mark are exactly one for each
+// operation. Otherwise the client would take later replies for those of other commands.
+func (s *Session) verifyReplies(ops []fsm.Op, mark int) {
+	for i := range ops {
+		if ops[i].Result.Status == fsm.Panicked {
+			s.kill() // See panics.go.
+		}
+	}
+	// An attached value is the whole reply to a single GET, and is not in the buffer.
+	if !s.out.Discard && s.attached.value == nil && !s.killed.Load() && !repliesMatch(ops, s.out.Buf[mark:]) {
+		s.srv.log.Error("closing client: its replies do not match its commands; please report this bug",
+			"client", s.addr, "commands", len(ops))
+		s.kill()
+	}
+}
+
+func repliesMatch(ops []fsm.Op, replies []byte) bool {
+	for i := range ops {
+		n := len(ops[i].Raw) // A connection command can have several replies.
+		if n == 0 || !bytes.HasPrefix(replies, ops[i].Raw) {
+			if n = resp.Len(replies); n == 0 {
+				return false
+			}
+		}
+		replies = replies[n:]
+	}
+	return len(replies) == 0
+}
