@@ -57,6 +57,8 @@ type HeldKey struct {
 	ExpireAt int64  // Unix ms; 0: never
 
 	Aside *keyspace.Value // instead of Value: a large one that home has for the lender; nobody changes it
+
+	mode keyMode // See SetModes.
 }
 
 // Loan is keys that a group has lent to a transaction.

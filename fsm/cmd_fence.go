@@ -116,17 +116,7 @@ func fence(c *frame) {
 // admitFenced reports whether the commands of FENCE may run, and otherwise writes the error.
 func (c *frame) admitFenced(token int64, ops []Op) bool {
 	m := c.m
-	here := true
-	check := func(db int, key []byte, _ Use) {
-		if db < m.Databases.number() { // Otherwise it is a mark, or the command will fail.
-			here = here && (m.serves(int(hashslot.Of(key))) || m.KeyLoans.step.has(db, key))
-		}
-	}
-	check(c.DB, c.Args[1], Use{})
-	for i := range ops {
-		ops[i].commandUses(seesValue, check)
-	}
-	if !here {
+	if !m.hasDeclared(ops) || !m.serves(int(hashslot.Of(c.Args[1]))) && !m.KeyLoans.step.has(c.DB, c.Args[1]) {
 		c.decline(Skipped, Strayed) // The server has gained shards since the command was routed.
 		return false
 	}

@@ -142,6 +142,9 @@ func once(c *frame) {
 	for _, k := range keys {
 		borrowed := c.Rules().Has(rules.OnceAcross) && c.m.KeyLoans.step.has(c.DB, c.Args[k])
 		if !borrowed && !c.m.serves(int(hashslot.Of(c.Args[k]))) {
+			if ops, ok := (&Op{Cmd: lookupCommand(c.Args), Args: c.Args, DB: c.DB}).Wrapped(); ok && c.Rules().Has(rules.OnceDatabases) && c.m.hasDeclared(ops) {
+				break // The key is in another database.
+			}
 			c.Error(errOnceFar)
 			return
 		}

@@ -23,6 +23,7 @@ import (
 //	         transaction: u8 watch, uvarint number of the watch, uvarint steps, and these
 //	         reply that is known: bytes
 //	         keys that the step needs, too (rules.ScriptKeys), and then its own kind: as in undeclared_keys.go
+//	and last, the modes of transferred keys (rules.KeyModes)
 //
 // Bytes have their length, a uvarint, in front.
 
@@ -79,7 +80,10 @@ func AppendForward(dst []byte, u *Unit, watch func(*Watch) (uint64, bool)) []byt
 			dst = u.appendClients(dst)
 		}
 	}
-	return appendForwardOps(dst, u.Ops, watch)
+	if dst = appendForwardOps(dst, u.Ops, watch); b != nil {
+		dst = append(dst, b.modeDigits()...)
+	}
+	return dst
 }
 
 func bitIf(on bool, bit byte) byte {
@@ -154,6 +158,9 @@ func ParseForward(b []byte, databases int, held func(number uint64) *Watch, note
 			break
 		}
 		u.Ops[i].Borrowed = borrowed[i]
+	}
+	if len(borrowed) > 0 && borrowed[0].takeModes(r.Rest) {
+		r.Rest = nil
 	}
 	if r.Bad || len(r.Rest) > 0 || len(u.Ops) == 0 || u.Reply.Proto != 2 && u.Reply.Proto != 3 {
 		return nil, fmt.Errorf("%w: %.80q", ErrForward, b)

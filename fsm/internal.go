@@ -45,6 +45,7 @@ var internalCommands = []*Command{
 	orderedCommand,
 	awaitedCommand,
 	followsCommand,
+	modesCommand,
 	pinCommand,
 	answerCommand,
 	{Write: onWrite(panicNow), Spec: command.Spec{Name: "#PANIC", Arity: 1}},

@@ -403,7 +403,10 @@ func (l *KeyLoans) busy() bool { return len(l.loans) > 0 || l.step != nil }
 func (l *KeyLoans) checkScript(cmd *Command, args [][]byte, db int, keys []int) (own []int, refused string) {
 	op := Op{Cmd: cmd, Args: args, DB: db}
 	lent := false
-	if op.Uses(func(db int, key []byte, use Use) { lent = lent || l.LentTo(db, key, use.Writes) != 0 }) == ChangesAll {
+	check := func(db int, key []byte, use Use) {
+		lent = lent || l.LentTo(db, key, use.Writes) != 0 || l.step.forbids(db, key, use.Writes)
+	}
+	if op.Uses(check) == ChangesAll {
 		lent = lent || l.busy()
 	}
 	if lent && l.m.slotted {

@@ -108,7 +108,7 @@ func (h *HeldKey) InParts() bool { return h.Aside != nil || len(h.Value) > 0 && 
 
 // Apart returns the key as it is in the entry that needs it, when all of its parts have gone ahead.
 func (h *HeldKey) Apart() HeldKey {
-	return HeldKey{DB: h.DB, Key: h.Key, Value: []byte{}, ExpireAt: h.ExpireAt}
+	return HeldKey{DB: h.DB, Key: h.Key, Value: []byte{}, ExpireAt: h.ExpireAt, mode: h.mode}
 }
 
 // isApart reports whether a key is one that Apart has returned.

@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/quorate/quorate/command"
@@ -28,6 +29,7 @@ import (
 //	#home <slot> ...                    in which home has keys of its own
 //	#together <number>                  so many transactions of other clients come next, which have the same keys
 //	#awaited <hash> ..., #follows       see lending_pipeline.go
+//	#modes <digits>                     see lending_modes.go
 //	#run                                the commands follow
 //
 // which these begin with, if there are any:
@@ -231,6 +233,9 @@ func appendBorrowed(dst []byte, op *Op, db int, now int64, applied uint64) ([]by
 		}
 		add(line)
 	}
+	for digits := range slices.Chunk(b.modeDigits(), perLine) {
+		add(lendingOp(modesCommand, string(digits)))
+	}
 	if b.joiners > 0 {
 		add(lendingOp(togetherCommand, strconv.Itoa(b.joiners)))
 	}
@@ -309,6 +314,7 @@ func (o *Op) parseBorrowed() {
 		*o = Op{Raw: []byte{}} // No primary has written that.
 		return
 	}
+	var modes []byte
 	at := 1
 	for ; at < len(tx) && tx[at].Cmd != runCommand; at++ {
 		switch op := &tx[at]; {
@@ -320,6 +326,8 @@ func (o *Op) parseBorrowed() {
 			b.joiners, _ = strconv.Atoi(string(op.Args[1]))
 		case op.Cmd == awaitedCommand:
 			b.Awaited = append(b.Awaited, parseHashes(op.Args[1:])...)
+		case op.Cmd == modesCommand:
+			modes = append(modes, op.Args[1]...)
 		case op.Cmd == followsCommand:
 			b.follows = true
 		case op.Cmd == homeCommand:
@@ -332,6 +340,7 @@ func (o *Op) parseBorrowed() {
 			lo.Keys = append(lo.Keys, heldBy(op))
 		}
 	}
+	b.takeModes(modes)
 	o.Tx, o.Borrowed = tx[min(at+1, len(tx)):], b
 }
 

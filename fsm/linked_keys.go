@@ -14,28 +14,12 @@ import (
 // longer run their parts of a pipeline in parallel.
 
 // writesLinks reports whether the operation has a command that may change linked keys.
-func (o *Op) writesLinks() bool {
-	switch {
-	case o.Cmd == nil:
-		return anyWritesLinks(o.Tx)
-	case Wraps(o.Cmd):
-		steps, _ := o.Wrapped()
-		return anyWritesLinks(steps)
-	}
-	return o.Cmd.WritesLinks
-}
+func (o *Op) writesLinks() bool { return o.has(changesLinks) }
 
 // WritesLinks reports whether the batch may change keys that only its values name.
-func (u *Unit) WritesLinks() bool { return anyWritesLinks(u.Ops) }
+func (u *Unit) WritesLinks() bool { return anyCommand(u.Ops, changesLinks) }
 
-func anyWritesLinks(steps []Op) bool {
-	for i := range steps {
-		if steps[i].writesLinks() {
-			return true
-		}
-	}
-	return false
-}
+func changesLinks(c *Command, _ [][]byte) bool { return c.WritesLinks }
 
 // mayLackLinks reports whether a linked key may be unavailable, and the sender can obtain it. In
 // cluster mode, only cross-shard transactions have such a sender.

@@ -40,13 +40,13 @@ func (o *Op) NeededKeys(databases int, others ...NeededKey) []NeededKey {
 			add(k.DB, k.Key, Use{Writes: k.Writes})
 		}
 	}
-	if reach != NamedKeys { // which may look at keys that others of its steps name
+	if reach != NamedKeys || o.ReadsByScript() { // which may look at keys that others of its steps name
 		for i := range n.keys {
 			n.keys[i].NoValue = false
 		}
 	}
-	// The coordinating shard lets such an operation write any transferred key. If one were locked
-	// only for reading, its shard would serve the old value after the write was acknowledged.
+	// Such an operation may write any transferred key. A read lock would cost it a retry, and below
+	// rules.KeyModes its shard would serve the old value after the write was acknowledged.
 	if o.runsScript() || o.writesLinks() {
 		for i := range n.keys {
 			n.keys[i].NoValue, n.keys[i].Writes = false, n.keys[i].Writes || !planted.On(planted.ReadLockWritten)

@@ -88,28 +88,17 @@ func (m *Machine) moved(reply *resp.Writer, slot int) Result {
 
 // Reaches reports whether the step may use keys that it does not name.
 func (o *Op) Reaches() bool {
-	if o.Cmd != nil {
-		return o.runsScript() || o.looksUp() || o.ReadsByScript()
-	}
-	return slices.ContainsFunc(o.Tx, func(step Op) bool { return step.Reaches() })
+	return o.has(func(c *Command, args [][]byte) bool {
+		return c.RunsScript() || isReadOnlyScript(c, args) || c.ByPattern != nil && c.ByPattern(args)
+	})
 }
 
 // ReadsByScript reports whether the step has EVAL_RO, EVALSHA_RO or FCALL_RO.
-func (o *Op) ReadsByScript() bool {
-	if o.Cmd != nil {
-		return o.Cmd.ACL&command.Scripting != 0 && o.Cmd.Read != nil && len(o.Cmd.Keys) > 0
-	}
-	return slices.ContainsFunc(o.Tx, func(step Op) bool { return step.ReadsByScript() })
-}
+func (o *Op) ReadsByScript() bool { return o.has(isReadOnlyScript) }
 
 // StopsUnit reports whether all replicas skip the rest of an ordered unit if the step must run
 // again. That is true of scripts that may write, of writes to linked keys, and of transactions with one.
-func (o *Op) StopsUnit() bool {
-	if o.Cmd != nil {
-		return o.Cmd.RunsScript() || o.writesLinks()
-	}
-	return slices.ContainsFunc(o.Tx, func(step Op) bool { return step.StopsUnit() })
-}
+func (o *Op) StopsUnit() bool { return o.runsScript() || o.writesLinks() }
 
 // ServedSteps returns how many steps at the beginning of a unit have all their keys in slots that
 // the shard serves. It returns 0 for a misrouted batch.

@@ -71,7 +71,7 @@ func (p *ScratchPool) fill(s *scratch, level rules.Level, values []HeldKey) erro
 	s.level, s.runs = level, level
 	for i := range values {
 		h := &values[i]
-		s.keys = append(s.keys, HeldKey{DB: h.DB, Key: h.Key})
+		s.keys = append(s.keys, HeldKey{DB: h.DB, Key: h.Key, mode: h.mode})
 		if h.Value == nil {
 			continue
 		}
@@ -123,12 +123,14 @@ func (s *scratch) clear() {
 	s.keys, s.given, s.now, s.frame = s.keys[:0], nil, 0, frame{}
 }
 
-// has reports whether the machine was given a key, or was told that there is none.
+// has reports whether the machine was given the value of a key, or was told that there is none.
 func (s *scratch) has(db int, key []byte) bool {
 	if s.given == nil {
 		s.given = make(map[watchedKey]struct{}, len(s.keys))
 		for i := range s.keys {
-			s.given[watchedKey{s.keys[i].DB, string(s.keys[i].Key)}] = struct{}{}
+			if k := &s.keys[i]; k.mode.permits(false) {
+				s.given[watchedKey{k.DB, string(k.Key)}] = struct{}{}
+			}
 		}
 	}
 	_, there := s.given[watchedKey{db, string(key)}]

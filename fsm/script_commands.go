@@ -26,22 +26,14 @@ import (
 func (sc *Scripting) Renamed() []Op { return sc.m.renameSteps }
 
 // RunsScript reports whether the batch runs a script that may write.
-func (u *Unit) RunsScript() bool {
-	for i := range u.Ops {
-		if u.Ops[i].runsScript() {
-			return true
-		}
-	}
-	return false
-}
+func (u *Unit) RunsScript() bool { return anyCommand(u.Ops, isWritingScript) }
 
-func (o *Op) runsScript() bool {
-	for i := range o.Tx {
-		if o.Tx[i].runsScript() {
-			return true
-		}
-	}
-	return o.Cmd != nil && (o.Cmd.RunsScript() || Wraps(o.Cmd) && o.wrapsScript())
+func (o *Op) runsScript() bool { return o.has(isWritingScript) }
+
+func isWritingScript(c *Command, _ [][]byte) bool { return c.RunsScript() }
+
+func isReadOnlyScript(c *Command, _ [][]byte) bool {
+	return c.ACL&command.Scripting != 0 && c.Read != nil && len(c.Keys) > 0
 }
 
 func renamedSteps(names command.Names) []Op {

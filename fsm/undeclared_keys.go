@@ -118,13 +118,16 @@ func (f *frame) result(mark, errors int) Result {
 	return f.wanted.request(f.Writer)
 }
 
-// here reports whether a key is available on this machine, and not locked by another transaction.
+// here reports whether a command may use a key now. It is the check for every key that an operation
+// has not declared: the key must be transferred in a sufficient mode, or be the shard's and unlocked.
 func (l *KeyLoans) here(db int, key []byte, writes bool) bool {
-	m := l.m
-	if m.scratch != nil {
+	switch m := l.m; {
+	case m.scratch != nil:
 		return m.scratch.has(db, key)
+	case l.step.has(db, key):
+		return !l.step.forbids(db, key, writes)
 	}
-	return m.KeyLoans.step.has(db, key) || m.serves(int(hashslot.Of(key))) && m.KeyLoans.LentTo(db, key, writes) == 0
+	return l.m.serves(int(hashslot.Of(key))) && l.LentTo(db, key, writes) == 0
 }
 
 // note collects a command's unavailable keys. It returns script.Abandon if the script has exceeded

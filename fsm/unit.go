@@ -208,13 +208,7 @@ func (o *Op) Writes() bool {
 // Scripts reports whether the batch runs, kills or manages scripts. Cached and running scripts
 // belong to the replica that executed the command.
 func (u *Unit) Scripts() bool {
-	about := func(o Op) bool { return o.Cmd != nil && o.Cmd.ACL&command.Scripting != 0 }
-	for i := range u.Ops {
-		if about(u.Ops[i]) || slices.ContainsFunc(u.Ops[i].Tx, about) {
-			return true
-		}
-	}
-	return false
+	return anyCommand(u.Ops, func(c *Command, _ [][]byte) bool { return c.ACL&command.Scripting != 0 })
 }
 
 // Tracked reports whether the batch's reads are recorded for client-side caching.
@@ -246,14 +240,15 @@ func (u *Unit) Watched() (*Watch, bool) {
 //
 // A stale read gives the same reply without storing anything. So does a read-only transaction with
 // a watch, because as a write it would have to be first in its entry. The exception is a
-// transaction that is alone in its batch, which is how sessions send them.
+// transaction that is alone in its batch, which is how sessions send them. Nor does a cross-shard
+// transaction store anything if its reads may request keys, which they cannot beside a write.
 func (u *Unit) storeReads() (found bool) {
 	for i := range u.Ops {
 		op := &u.Ops[i]
 		if op.storeRead() {
 			found = true
 		}
-		if op.Watch != nil && !op.Writes() && len(u.Ops) > 1 {
+		if op.Watch != nil && !op.Writes() && len(u.Ops) > 1 || op.Borrowed != nil && onlyReads(op.Tx) && op.Reaches() {
 			continue
 		}
 		for j := range op.Tx {

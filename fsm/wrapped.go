@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots/hashslot"
 )
 
 // ONCE and FENCE wrap other commands. Their own arguments are followed by one of these forms:
@@ -108,10 +109,40 @@ func wrappedNeeds(c *ReadCall, cmd *Command) (n int64) {
 	return n
 }
 
-// wrapsScript reports whether the operation wraps a script that may write.
-func (o *Op) wrapsScript() bool {
-	ops, _ := o.Wrapped()
-	return slices.ContainsFunc(ops, func(op Op) bool { return op.Cmd.RunsScript() })
+// has reports whether one of the commands that the operation runs has a property. A transaction, ONCE
+// and FENCE thereby have the properties of their commands.
+func (o *Op) has(property func(*Command, [][]byte) bool) bool {
+	switch {
+	case o.Cmd == nil:
+		return anyCommand(o.Tx, property)
+	case Wraps(o.Cmd):
+		ops, _ := o.Wrapped()
+		return anyCommand(ops, property)
+	}
+	return property(o.Cmd, o.Args)
+}
+
+// anyCommand is Op.has for several operations.
+func anyCommand(ops []Op, property func(*Command, [][]byte) bool) bool {
+	for i := range ops {
+		if ops[i].has(property) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasDeclared reports whether all keys that the commands declare are the shard's or transferred to it.
+func (m *Machine) hasDeclared(ops []Op) bool {
+	all := true
+	for i := range ops {
+		ops[i].commandUses(seesValue, func(db int, key []byte, _ Use) {
+			if db < m.Databases.number() { // Otherwise it is a mark, or the command will fail.
+				all = all && (m.serves(int(hashslot.Of(key))) || m.KeyLoans.step.has(db, key))
+			}
+		})
+	}
+	return all
 }
 
 // RecordsScript reports whether the batch has a read-only script inside ONCE or FENCE. Its entry then
@@ -122,8 +153,7 @@ func (u *Unit) RecordsScript() bool {
 		if o.Cmd == nil || !Wraps(o.Cmd) {
 			return slices.ContainsFunc(o.Tx, records)
 		}
-		ops, _ := o.Wrapped()
-		return slices.ContainsFunc(ops, func(op Op) bool { return op.ReadsByScript() })
+		return o.ReadsByScript()
 	}
 	return slices.ContainsFunc(u.Ops, records)
 }

@@ -333,6 +333,12 @@ const (
 	// TypedResults leaves the errors of scripts unchanged. Before, those that looked like a request to
 	// run the script again were altered.
 	TypedResults Level = 8
+
+	// KeyModes logs whether a transferred key may be written, and whether it has its value.
+	KeyModes Level = 8
+
+	// OnceDatabases lets ONCE use a transferred key of another database, as COPY does.
+	OnceDatabases Level = 8
 )
 
 // History says what each level has brought, oldest first, and the release that knows it first.

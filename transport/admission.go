@@ -243,8 +243,8 @@ func (s *Session) locate(node *Node, args [][]byte, at *slotLocation) (refusal s
 	}
 	reads := s.readonly && s.commandAccess(node, args) < command.AccessMayWrite && !node.Item.Data.MayWait(args)
 	at.group, at.stale, refusal = s.route(at.slot, reads)
-	if cross := s.crossGroups(); refusal == "" && !at.stale && cross != nil && node.Item.Data != nil && node.Item.Data.RunsScript() {
-		at.group = cross // the script may use any key
+	if cross := s.crossGroups(); refusal == "" && !at.stale && cross != nil && usesUndeclaredKeys(node, args) {
+		at.group = cross
 	}
 	return refusal
 }

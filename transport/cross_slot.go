@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -40,6 +41,11 @@ func (s *Session) crossGroups() Group {
 		return o.CrossGroups()
 	}
 	return nil
+}
+
+// usesUndeclaredKeys reports whether a command may need any shard, whichever keys it declares.
+func usesUndeclaredKeys(node *Node, args [][]byte) bool {
+	return node.Item.Data != nil && (&fsm.Op{Cmd: node.Item.Data.For(args), Args: args}).Reaches()
 }
 
 // slotsTogether returns the slots of a multi-slot command, and an error reply if no single shard

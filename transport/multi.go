@@ -434,7 +434,7 @@ func (s *Session) txCrossesShards(tx *transaction) bool {
 		return true
 	}
 	here, _ := s.router().Route(tx.slot)
-	return here == nil || slices.ContainsFunc(tx.queue, func(q queuedCommand) bool { return q.node.Item.Data != nil && q.node.Item.Data.RunsScript() })
+	return here == nil || slices.ContainsFunc(tx.queue, func(q queuedCommand) bool { return usesUndeclaredKeys(q.node, q.args) })
 }
 
 // dbAfter returns the selected database after a queued connection command.

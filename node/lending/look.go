@@ -133,6 +133,9 @@ func (l *Coordinator) lookOnce(meter *budget.Meter, parts []part, touched func()
 		l.leave(looks)
 		return nil, false, err
 	}
+	for i, k := range looks {
+		fsm.SetModes(k.values, parts[i].keys)
+	}
 	return looks, true, nil
 }
 

@@ -258,6 +258,12 @@ func (l *Coordinator) runAtHome(r *ready) error {
 	for i, u := range units {
 		marks[i] = u.Mark()
 	}
+	undeclared := func(u *fsm.Unit) bool { return u.Ops[0].Reaches() || u.WritesLinks() }
+	if l.n.Map().Level.Has(rules.KeyModes) && slices.ContainsFunc(units, undeclared) {
+		for i := range r.loans {
+			fsm.SetModes(r.loans[i].Keys, r.lenders[i].keys)
+		}
+	}
 	outcomes, err := l.runUnits(r, units)
 	for i, u := range units {
 		if err != nil || outcomes[0] != fsm.TxRan || outcomes[i] != fsm.TxRan {

@@ -144,9 +144,6 @@ func (w *world) test() {
 			w.report(&mixed.Finding{Kind: "a request outlives its client", Detail: err.Error()})
 		}
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	mixed.NoteStalls(w.result.Findings, histories)
 }
 
 // awaitConvergence reports whether all regions converge and then accept writes at every node. With

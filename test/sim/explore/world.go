@@ -68,9 +68,6 @@ func (w *site) exclusively(f func()) {
 
 // report records a finding. For the first new one of its kind, it saves the stacks.
 func (w *site) report(f *mixed.Finding) {
-	if f.At.IsZero() {
-		f.At = time.Now()
-	}
 	if f.Known() == "" {
 		if _, seen := w.kinds.LoadOrStore(f.Kind, true); !seen {
 			w.note("found: %s", f.Kind)

@@ -213,7 +213,7 @@ func (g *generator) transaction() unit {
 		}
 		u.calls = append(u.calls, c)
 	}
-	if u.mayStall() && !g.AllKeysInScripts {
+	if u.hasScriptAndAllKeys() && !g.AllKeysInScripts {
 		return g.transaction()
 	}
 	u.discard = g.chance(3)

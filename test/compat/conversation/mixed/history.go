@@ -28,8 +28,6 @@ type event struct {
 	outcome outcome
 	replies []wire.Reply
 	db      string // The placeholder for its database. Only History.orders sets it.
-
-	began, ended time.Time // Of its whole pipeline.
 }
 
 // History is what a program has observed.
@@ -107,13 +105,12 @@ func redirected(events []event) (units []unit, addr string) {
 // fail records something that is wrong only if the server is healthy.
 func (h *History) fail(s *Server, kind, subject, detail string) {
 	if s.Healthy && h.finding == nil {
-		h.finding = &Finding{Kind: kind + " without a fault", Subject: subject, Detail: detail, At: time.Now()}
+		h.finding = &Finding{Kind: kind + " without a fault", Subject: subject, Detail: detail}
 	}
 }
 
 // record runs a step, and reports whether the program can continue.
 func (h *History) record(s *session, st step) bool {
-	began := time.Now()
 	replies, err := s.send(st)
 	text := (&Program{clients: s.program.clients, steps: []step{st}}).String()
 	if errors.Is(err, errOutOfStep) || errors.Is(err, wire.ErrMalformed) {
@@ -125,7 +122,7 @@ func (h *History) record(s *session, st step) bool {
 	}
 	certain := err == nil
 	for i, u := range st.units {
-		e := event{client: st.client, unit: u, began: began, ended: time.Now()}
+		e := event{client: st.client, unit: u}
 		if i < len(replies) {
 			e.replies = replies[i]
 		}

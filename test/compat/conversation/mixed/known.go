@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"strings"
 	"sync"
-	"time"
 )
 
 // Finding is something that a search has found to be wrong.
@@ -14,8 +13,7 @@ type Finding struct {
 	Kind    string // The same for similar findings.
 	Subject string // The command, key or fault concerned.
 	Detail  string
-	Context string    // The program or history that led to it.
-	At      time.Time // When a client saw it.
+	Context string // The program or history that led to it.
 
 	certain bool // No other guess at unknown outcomes can explain it.
 }
@@ -40,24 +38,9 @@ var knownFaults = []knownFault{
 		kind: "unknown outcome without a fault", subject: allKeysInMulti, context: severalShards + moving},
 	{name: "RANDOMKEY in a script replies null if another shard has named a key that the script has deleted",
 		kind: "wrong reply", subject: `<run-undeclared>.* 1 RANDOMKEY`, detail: `^from byte 0, got "[^"]*null[^"]*", want "[^"]*\$\?`},
-	{name: "EXEC lacks the reply of a read-only script with undeclared keys",
-		kind: "replies out of step", subject: `MULTI; [^|]*_RO <run-undeclared>`},
-	{name: "a read-only script in a transaction reads a placeholder for an undeclared key",
-		kind: "wrong reply", subject: `^MULTI; .*_RO <run-undeclared>`, context: severalShards},
-	{name: "a transaction with a script and a command for all keys stalls all shards",
-		kind:    "(refusal|unknown outcome|no reply) without a fault|unexpected error|a healthy majority makes no progress",
-		context: "^" + stalledBy},
 	{name: "waiting for locks and pauses of shards uses up the time for a command",
 		kind: "refusal without a fault|unexpected error", context: severalShards,
 		detail: `^TRYAGAIN (A key is in use by a transaction|The leader is not known yet|cannot pause writes|the transaction's queries took)`},
-	{name: "a read with undeclared keys replies WANTS in cluster mode",
-		kind: "wrong reply|unexpected error", subject: `^(\w+_RO <run-undeclared>|SORT_RO |a read of the counters)`, detail: `(^|got "-)WANTS `},
-	{name: "PFCOUNT fails in a cross-shard transaction",
-		kind: "wrong reply", subject: `^MULTI; .*PFCOUNT`, detail: `got ".*-READONLY`},
-	{name: "a script runs again if it returns one of the server's error texts",
-		kind: "wrong data|wrong reply", detail: `got ".*!!`, context: `<append-and-return>`},
-	{name: "ONCE refuses a key in another database and another shard",
-		kind: "wrong reply", subject: `^ONCE .*\$other`, detail: `got "-ERR ONCE needs keys of one shard`},
 	{name: "a primary that can send heartbeats but no entries is not replaced",
 		kind: "a healthy majority makes no progress", subject: "^stall on large messages$", context: "is still the primary"},
 	{name: "a secondary region keeps sending writes to a node that loses large messages",
@@ -85,36 +68,6 @@ func (s *Server) topology() string {
 	}
 	return "on one shard\n"
 }
-
-const stalledBy = "all shards were stalled by "
-
-// NoteStalls marks the findings of the periods in which a known fault has stalled all shards. Any other
-// client can then get a refusal or a timeout.
-func NoteStalls(findings []*Finding, histories []*History) {
-	for _, h := range histories {
-		for _, e := range h.events {
-			if !h.server.Sharded || e.outcome == answered || !e.unit.mayStall() || e.ended.Sub(e.began) < stallTime {
-				continue
-			}
-			for _, f := range findings {
-				if f.At.Before(e.began) || f.At.After(e.ended.Add(stallAftermath)) {
-					continue
-				}
-				marked := *f
-				if marked.Context = fmt.Sprintf("%s%v\n%s", stalledBy, e.unit, f.Context); f.Known() == "" && marked.Known() != "" {
-					*f = marked
-				}
-			}
-		}
-	}
-}
-
-const (
-	// stallTime is the least time that a transaction takes to fail if it waits for its own pause of all shards.
-	stallTime = 5 * time.Second
-	// stallAftermath covers the pause of its last attempt, which can outlast its client's timeout.
-	stallAftermath = 30 * time.Second
-)
 
 // ReportEnv names a variable with a part of the name of a known fault. That fault then counts as new,
 // so that a search prints and shrinks it.

@@ -81,8 +81,8 @@ func (u unit) has(mark string) bool {
 	return u.any(func(c call) bool { return strings.Contains(c.marks, mark) })
 }
 
-// mayStall reports whether the unit is a transaction with a script and a command for all keys.
-func (u unit) mayStall() bool {
+// hasScriptAndAllKeys reports whether the unit is a transaction with a script and a command for all keys.
+func (u unit) hasScriptAndAllKeys() bool {
 	return u.multi && u.has("*") && slices.ContainsFunc(u.calls, func(c call) bool { return c.inner != nil })
 }
 

@@ -48,7 +48,7 @@ func (s *Server) addr(node int) string {
 // unanswered returns a finding unless a fault explains why an exchange has failed.
 func (s *Server) unanswered(subject string, err error) *Finding {
 	if s.Healthy || errors.Is(err, os.ErrDeadlineExceeded) && s.Recovered != nil && s.Recovered() {
-		return &Finding{Kind: "no reply without a fault", Subject: subject, Detail: err.Error(), At: time.Now()}
+		return &Finding{Kind: "no reply without a fault", Subject: subject, Detail: err.Error()}
 	}
 	return nil
 }

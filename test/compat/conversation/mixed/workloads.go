@@ -24,8 +24,7 @@ type Workloads struct {
 }
 
 // NewWorkloads returns the workloads that the features enable. They call found concurrently.
-func NewWorkloads(f Features, found func(*Finding)) *Workloads {
-	report := func(f *Finding) { f.At = time.Now(); found(f) }
+func NewWorkloads(f Features, report func(*Finding)) *Workloads {
 	return &Workloads{features: f, report: report, counters: counters{features: f, found: report}, queue: queue{report: report},
 		documents: documents{report: report}, timers: timers{report: report, gone: map[string]bool{}, deadlines: map[string]time.Time{}}}
 }
