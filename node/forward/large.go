@@ -3,14 +3,13 @@ package forward
 import (
 	"context"
 	"encoding/binary"
-	"errors"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
@@ -20,100 +19,37 @@ import (
 // for large replies before they are made. A reply that is too long for a frame travels in pieces: the leader keeps it until
 // the last was fetched, its node is gone, or nobody has asked for a while.
 
-const (
-	replyPiece   = 16 << 20 // bytes of replies in one frame: heartbeats share the connection
-	maxKept      = 1 << 30  // bytes of replies that wait to be fetched
-	keepFor      = 30 * time.Second
-	maxForwarded = 384 // units under way from one node to another: peer runs at most 512 calls at a time
-)
+// maxForwarded limits the batches under way from one node to another. Package peer runs at most 512
+// calls at a time.
+const maxForwarded = 384
 
-// largeReplies are those that other nodes are fetching.
-type largeReplies struct {
-	mu   sync.Mutex
-	next uint64
-	kept map[foreign]keptReplies
-	size int
-}
-
-// keptReplies count against their node's budget until they are fetched.
-type keptReplies struct {
-	bytes []byte
-	meter *budget.Meter
-}
-
-// keepRest leaves a piece of an answer's replies in it and keeps all of them for the node that asked, if they are long.
-func (s *serving) keepRest(node string, a *answer, b *budget.Budget) error {
-	piece := knob.ReplyPiece.Of(replyPiece)
+// keepRest leaves only the first piece of long replies in an answer. They count against the node's
+// budget until it has fetched the rest.
+func (s *serving) keepRest(node string, a *answer, b *budget.Budget) (err error) {
+	piece := knob.ReplyPiece.Of(shardrpc.PieceBytes)
 	if len(a.replies) <= piece {
 		return nil
 	}
-	l := &s.large
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.size > 0 && l.size+len(a.replies) > maxKept {
-		return store.ErrOverloaded
+	meter := b.NewMeter(budget.Granted)
+	meter.Hold(cap(a.replies))
+	if a.number, err = s.large.Keep(node, a.replies, meter.Close); err != nil {
+		meter.Close()
+		return err
 	}
-	if l.kept == nil {
-		l.kept = map[foreign]keptReplies{}
-	}
-	l.next++
-	of := foreign{node, l.next}
-	l.kept[of] = keptReplies{a.replies, b.NewMeter(budget.Granted)}
-	l.kept[of].meter.Hold(cap(a.replies))
-	l.size += len(a.replies)
-	a.number, a.rest, a.replies = l.next, uint64(len(a.replies)-piece), a.replies[:piece]
-	time.AfterFunc(keepFor, func() { l.forget(of) })
+	a.rest, a.replies = uint64(len(a.replies)-piece), a.replies[:piece]
 	return nil
-}
-
-func (l *largeReplies) forget(of foreign) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.forgetLocked(of)
-}
-
-func (l *largeReplies) forgetLocked(of foreign) {
-	if k, ok := l.kept[of]; ok {
-		l.size -= len(k.bytes)
-		k.meter.Close()
-		delete(l.kept, of)
-	}
-}
-
-// drop forgets what a node was fetching.
-func (l *largeReplies) drop(node string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for of := range l.kept {
-		if of.node == node {
-			l.forgetLocked(of)
-		}
-	}
 }
 
 func (f *Group) serveRest(_ context.Context, from string, req []byte) ([]byte, error) {
 	if len(req) != 16 {
 		return nil, fsm.ErrForward
 	}
-	l := &f.serving.large
-	of, offset := foreign{from, binary.BigEndian.Uint64(req)}, binary.BigEndian.Uint64(req[8:])
-	l.mu.Lock()
-	b := l.kept[of].bytes
-	l.mu.Unlock()
-	if offset >= uint64(len(b)) {
-		return nil, errors.New("this reply is no longer available")
-	}
-	piece := knob.ReplyPiece.Of(replyPiece)
-	if b = b[offset:]; len(b) <= piece {
-		l.forget(of)
-		return b, nil
-	}
-	return b[:piece], nil
+	return f.serving.large.Piece(from, binary.BigEndian.Uint64(req), binary.BigEndian.Uint64(req[8:]), knob.ReplyPiece.Of(shardrpc.PieceBytes))
 }
 
 // fetchRest returns all of an answer's replies, of which it has the first piece.
 func (f *Group) fetchRest(to *slots.Node, a answer) ([]byte, error) {
-	size := int64(len(a.replies)) + int64(min(a.rest, maxKept))
+	size := int64(len(a.replies)) + int64(min(a.rest, shardrpc.MaxBytes))
 	request := func(offset uint64) []byte {
 		return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, a.number), offset)
 	}
@@ -123,17 +59,11 @@ func (f *Group) fetchRest(to *slots.Node, a answer) ([]byte, error) {
 		return nil, store.ErrNoMemory
 	}
 	defer headroom.Give(size)
-	all := append(make([]byte, 0, size), a.replies...)
-	for uint64(len(all)) < end {
-		ctx, cancel := context.WithTimeout(context.Background(), retryLimit)
-		b, err := f.call(ctx, to, SvcRest, request(uint64(len(all))))
-		cancel()
-		if err != nil || len(b) == 0 {
-			return nil, store.ErrUncertain // a read is sent again
-		}
-		all = append(all, b...)
-	}
-	return all, nil
+	return shardrpc.Fetch(a.replies, end, func(offset uint64) ([]byte, error) {
+		ctx, cancel := shardrpc.PieceContext()
+		defer cancel()
+		return f.call(ctx, to, SvcRest, request(offset))
+	})
 }
 
 // enter waits for its turn to have another node run a unit: more than so many at a time would be refused there. What may

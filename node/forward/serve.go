@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/transport/peer"
@@ -121,7 +121,7 @@ func (f *Group) lost(id string) {
 	f.endHold(id)
 	f.endWaitsAt(id)
 	watches, waits := f.serving.dropNode(id)
-	f.serving.large.drop(id)
+	f.serving.large.Drop(id)
 	for _, w := range waits {
 		w.End(fsm.Left)
 	}
@@ -254,21 +254,12 @@ func (f *Group) reportWait(of foreign, w *fsm.Waiter, sub *subscriber, notified 
 	req = binary.BigEndian.AppendUint64(req, w.Index())
 	req = binary.BigEndian.AppendUint64(req, sub.upTo())
 	req = append(appendSized(req, notified.Take()), reply...)
-	for deadline, pause := time.Now().Add(retryLimit), retryAfter; ; pause = min(2*pause, time.Second) {
-		to := f.fw.n.Map().Nodes[of.node]
-		if to == nil {
-			return
-		}
+	shardrpc.Report(f.fw.n, of.node, func(to *slots.Node) bool {
 		ctx, cancel := context.WithTimeout(context.Background(), retryLimit)
+		defer cancel()
 		_, err := f.call(ctx, to, SvcWaitEnded, req)
-		cancel()
-		if err == nil || errors.Is(err, peer.ErrTooLarge) || time.Now().After(deadline) {
-			return
-		}
-		if !retry.SleepOrStop(context.Background(), f.fw.n.Stopping(), pause) {
-			return
-		}
-	}
+		return err == nil || errors.Is(err, peer.ErrTooLarge)
+	})
 }
 
 func (f *Group) serveWaitEnded(_ context.Context, _ string, req []byte) ([]byte, error) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/node/internal/shardrpc"
 )
 
 // serving is what this node holds for sessions of others, by node and number.
@@ -13,7 +14,7 @@ type serving struct {
 	watches map[foreign]*fsm.Watch
 	waits   map[foreign]*fsm.Waiter
 	guarded bool // endOrphans is running.
-	large   largeReplies
+	large   shardrpc.Messages
 }
 
 // watch returns the watch that is held under a name, nil if there is none.

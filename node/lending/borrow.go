@@ -9,8 +9,8 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/knob"
-	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -388,18 +388,15 @@ func (l *Coordinator) reportLent(node string, of borrowing, how lent) {
 	if how.err == nil {
 		req = appendLoan(req, &how.loan)
 	}
-	for deadline := time.Now().Add(retryLimit); time.Now().Before(deadline); {
-		to := l.n.Map().Nodes[node]
-		if to == nil {
-			return
-		}
-		if _, err := l.call(to, svcLent, req); !errors.Is(err, store.ErrNotLeader) {
-			return
-		}
-		if !retry.SleepOrStop(context.Background(), l.n.Stopping(), retryAfter) {
-			return
-		}
-	}
+	l.report(node, svcLent, req)
+}
+
+// report sends a request that needs no answer, and repeats it while it is not delivered.
+func (l *Coordinator) report(node string, svc byte, req []byte) {
+	shardrpc.Report(l.n, node, func(to *slots.Node) bool {
+		_, err := l.call(to, svc, req)
+		return !errors.Is(err, store.ErrNotLeader)
+	})
 }
 
 func (l *Coordinator) serveLent(_ context.Context, _ string, r *reader) ([]byte, error) {

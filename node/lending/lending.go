@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -88,7 +89,7 @@ type Coordinator struct {
 	n           Node
 	opt         Options
 	scratchPool *fsm.ScratchPool
-	chunked     chunkedMessages
+	chunked     shardrpc.Messages
 	ticks       ticks
 	lines       lines
 	crowd       crowd
@@ -125,7 +126,7 @@ func New(n Node, o Options) *Coordinator {
 	limit := min(maxValues, budget.Memory()/16)
 	return &Coordinator{n: n, opt: o, scratchPool: fsm.NewScratchPool(o.Machine), later: later{wake: make(chan struct{}, 1)}, large: largeValues{least: knob.LargeValue.Of(largeBytes)}, places: 16,
 		// Other nodes may still hold the numbers of an earlier process.
-		number: rand.Uint64() >> 2, chunked: chunkedMessages{next: rand.Uint64() >> 2},
+		number:   rand.Uint64() >> 2,
 		ownReads: budget.New(limit), servedReads: budget.New(limit),
 		ours: map[string]struct{}{}, asked: map[borrowing]*asked{}, looks: map[uint64]*look{}, recoverers: map[uint32]*recoverer{}}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/planted"
-	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
@@ -452,16 +451,5 @@ func (l *Coordinator) reportTouched(of lookOf, turn string) {
 	if turn != "" {
 		req = wire.AppendBytes(req, turn)
 	}
-	for deadline := time.Now().Add(retryLimit); time.Now().Before(deadline); {
-		to := l.n.Map().Nodes[of.node]
-		if to == nil {
-			return
-		}
-		if _, err := l.call(to, svcTouched, req); err != store.ErrNotLeader {
-			return
-		}
-		if !retry.SleepOrStop(context.Background(), l.n.Stopping(), retryAfter) {
-			return
-		}
-	}
+	l.report(of.node, svcTouched, req)
 }

@@ -59,13 +59,13 @@ func (l *Coordinator) Offer() {
 			if svc == svcChunk {
 				return serve(ctx, from, &reader{wire.Reader{Rest: req}})
 			}
-			r, err := l.chunked.open(from, req)
+			r, err := l.open(from, req)
 			if err != nil {
 				return nil, err
 			}
 			answer, err := serve(ctx, from, r)
 			if err == nil {
-				answer, err = l.chunked.seal(from, answer)
+				answer, err = l.seal(from, answer)
 			}
 			switch {
 			case errors.Is(err, errMalformed):
@@ -84,7 +84,7 @@ func (l *Coordinator) Offer() {
 func (l *Coordinator) Lost(node string) {
 	l.lostLender(node)
 	l.lostLooks(node)
-	l.chunked.drop(node)
+	l.chunked.Drop(node)
 	s := &l.serving
 	s.mu.Lock()
 	var gone []heldLook

@@ -54,7 +54,7 @@ var layers = [][]string{
 	{"node/internal/captures", "node/internal/migration", "node/internal/queries", "node/internal/routing", "node/internal/settings", "node/internal/storage"},
 	{"node/internal/core"},
 	{"node/forward", "node/lending", "node/offline"},
-	{"node/datadir", "node/internal/delivery", "internal/dispatch"},
+	{"node/datadir", "node/internal/delivery", "node/internal/shardrpc", "internal/dispatch"},
 	{"transport/peer"},
 	{"store"},
 	{"slots"},

@@ -1,0 +1,27 @@
+package shardrpc
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/slots"
+)
+
+// Node is what Report needs of its own node.
+type Node interface {
+	Map() *slots.Map
+	Stopping() <-chan struct{}
+}
+
+// Report calls send with the current address of another node, until it returns true. It gives up after
+// retry.BudgetTime, so the receiver must cope with a lost report, and with a repeated one.
+func Report(self Node, node string, send func(to *slots.Node) (done bool)) {
+	deadline := time.Now().Add(retry.BudgetTime)
+	for pause := 3 * time.Millisecond; ; pause = min(2*pause, time.Second/4) {
+		to := self.Map().Nodes[node]
+		if to == nil || send(to) || time.Now().After(deadline) || !retry.SleepOrStop(context.Background(), self.Stopping(), pause) {
+			return
+		}
+	}
+}
