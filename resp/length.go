@@ -13,6 +13,10 @@ func HeadLen(b []byte) int { return bytes.IndexByte(b, '\n') + 1 }
 func Len(b []byte) int {
 	pos := 0
 	for left := int64(1); left > 0; left-- {
+		if n := shortBulkLen(b[pos:]); n > 0 {
+			pos += n
+			continue
+		}
 		n := HeadLen(b[pos:])
 		if n < 3 {
 			return 0
@@ -47,6 +51,25 @@ func Len(b []byte) int {
 		}
 	}
 	return pos
+}
+
+// shortBulkLen is Len for a bulk string of less than a million bytes, and otherwise returns 0. Sessions
+// check every reply, and most elements have this form.
+func shortBulkLen(b []byte) int {
+	if len(b) < emptyBulk || b[0] != '$' {
+		return 0
+	}
+	size := 0
+	for i, c := range b[1:min(len(b), 8)] {
+		if c == '\r' && i > 0 && i+size+5 <= len(b) {
+			return i + size + 5
+		}
+		if c < '0' || c > '9' {
+			break
+		}
+		size = 10*size + int(c-'0')
+	}
+	return 0
 }
 
 // Split returns the replies in b, which refer to it. An incomplete rest is returned as one more.

@@ -275,7 +275,7 @@ func TestScriptBatchKeepsOrder(t *testing.T) {
 		const noScript = "NOSCRIPT No matching script. Please use EVAL."
 		for at := range c.members {
 			around(at, opOf("EVALSHA", strings.Repeat("0", 40), "2", "a", "b"), "-"+noScript+" :2")
-			around(at, evalEverywhere(`redis.call('INCR', 'a') return {err = ARGV[1]}`, noScript), "-"+noScript+" (returned by the script) :3")
+			around(at, evalEverywhere(`redis.call('INCR', 'a') return {err = ARGV[1]}`, noScript), "-"+noScript+" :3")
 			around(at, evalEverywhere(`redis.call('DBSIZE') `+incr), ":2 :3")
 			around(at, evalEverywhere(`for i = 1, 20 do redis.call('SET', 'n' .. i, i + 1) end `+incr), ":2 :3")
 			around(at, evalEverywhere(`local i = 1 while i do i = redis.call('GET', 'n' .. i) end `+incr), ":2 :3")

@@ -28,6 +28,7 @@ var (
 		"time limit for shrinking each failure")
 	kindFlag = flag.String("conversation.kind", "",
 		"report only the failures whose kind matches this regular expression")
+	previousFlag  = flag.Int("conversation.previous", 0, "number of nodes that run the previous release, in topologies with three")
 	placementFlag = flag.String("conversation.placement", "",
 		"placement of the shards' primaries, dense or sparse; empty keeps the default")
 	oracleFlag = flag.String("conversation.oracle", "valkey-server", "program to compare with")

@@ -68,6 +68,9 @@ func TestMixed(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		run := &mixedRun{seed: seed, top: topologies[seed%uint64(len(topologies))], features: mixed.DrawFeatures(r), knobs: knob.Draw(r.IntN)}
 		run.features.SizeInCounters = run.features.SizeInCounters && run.top.shards > 1
+		if *previousFlag > 0 { // That release has no knobs, and some must be the same on all replicas.
+			run.knobs = nil
+		}
 		passed := t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			units := run.execute(t, valkey)
 			t.Logf("%s: %d units", run.top.name, units[0])

@@ -2,6 +2,7 @@ package conversation
 
 import (
 	"context"
+	"errors"
 	"os/exec"
 	"slices"
 	"strings"
@@ -45,8 +46,15 @@ func (top topology) start(t *testing.T, knobs []string, args ...string) *server 
 	// The long node timeout prevents elections on a busy machine. No test here needs durability.
 	args = slices.Concat(harness.Patient, []string{"--appendfsync", "no"}, args)
 	kind := harness.Quorate{Plain: top.nodes > 1}
-	c := harness.New(t, harness.Options{Kind: kind, Nodes: top.nodes, Loopback: true, Args: args,
-		Env: []string{knob.Env + "=" + strings.Join(knobs, ",")}})
+	o := harness.Options{Kind: kind, Nodes: top.nodes, Loopback: true, Args: args, Env: []string{knob.Env + "=" + strings.Join(knobs, ",")}}
+	upgrades := *previousFlag > 0 && top.nodes > 1
+	if upgrades {
+		o.Binary = harness.Previous(t)
+	}
+	c := harness.New(t, o)
+	for i := *previousFlag; upgrades && i < top.nodes; i++ {
+		upgrade(t, c, i)
+	}
 	if top.shards > 1 {
 		if err := c.Divide(t.Context(), top.shards); err != nil {
 			t.Fatal(err)
@@ -66,6 +74,16 @@ func (top topology) start(t *testing.T, knobs []string, args ...string) *server 
 		migrate(t, c)
 	}
 	return s
+}
+
+// upgrade restarts a node with the current build.
+func upgrade(t *testing.T, c *harness.Cluster, i int) {
+	current, err := harness.Binary()
+	err = errors.Join(err, c.Terminate(i))
+	c.Node(i).SetBinary(current)
+	if err = errors.Join(err, c.Restart(i), c.WaitReady(t.Context())); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // entryFirst orders the addresses so that the first node has the given role. If that node is a

@@ -2,6 +2,7 @@ package migration
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -51,6 +52,7 @@ func TestUpgradeFromPrevious(t *testing.T) {
 				}
 				return nil
 			})
+			e2e.Eventually(t, "each node retries scripts", func() error { return checkRetries(c.Addr(i), keys) })
 		}
 	}
 	progress()
@@ -95,6 +97,19 @@ func TestUpgradeFromPrevious(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// checkRetries runs a script at each shard that has to request an answer, and a key of the next shard.
+// The text is new each time, so that no node can predict the key.
+func checkRetries(addr string, keys []string) error {
+	for i, key := range keys {
+		script := "redis.call('PUBSUB', 'NUMPAT') return redis.call('SET', ARGV[1], 1) -- " + rand.Text()
+		r, err := e2e.Ask(addr, "EVAL", script, "1", "{"+key+"}declared", "{"+keys[(i+1)%len(keys)]+"}undeclared")
+		if err != nil || string(r.Str) != "OK" {
+			return fmt.Errorf("%s replied %q, %v", addr, r.Str, err)
+		}
+	}
+	return nil
 }
 
 // keyPerShard waits until the server has that many shards, and returns one key of each.
