@@ -6,7 +6,6 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/pin"
 	"github.com/quorate/quorate/internal/planted"
@@ -160,7 +159,7 @@ func (s *Session) runUnit() {
 		again = err == nil && large && s.large.awaitRoom(&b.unit, &s.out, &s.buffer, mark)
 	}
 	if err == nil && b.unit.FirstRetryable() >= 0 {
-		dispatch.Complete(&b.unit, mark, dispatch.Target{Run: b.send, Refusal: s.refusalOf})
+		s.complete(&b.unit, mark, b.send)
 	}
 	s.out.Discard = muted
 	took := time.Since(start)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -210,7 +209,7 @@ func (s *Session) runOnPart(p Part, node *Node, args [][]byte) ([]byte, error) {
 	}
 	err := run(&u)
 	if err == nil {
-		dispatch.Complete(&u, 0, dispatch.Target{Run: run, Refusal: s.refusalOf})
+		s.complete(&u, 0, run)
 	}
 	return w.Buf, err
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/security"
 )
@@ -32,6 +33,16 @@ func (s *Session) operation(node *Node, args [][]byte, slot int) fsm.Op {
 func (s *Session) newUnit(reply *resp.Writer, ops ...fsm.Op) fsm.Unit {
 	return fsm.Unit{Ops: ops, Reply: reply, Client: s.id, Nearby: s.readonly,
 		Withdrawn: s.auth.blocking.withdrawn.Load, AnswerQuery: s.srv.answerQuery}
+}
+
+// complete retries the operations of a batch that run has not completed. Their replies begin at mark.
+// In cluster mode, one that needs keys of other shards becomes a cross-shard transaction.
+func (s *Session) complete(u *fsm.Unit, mark int, run func(*fsm.Unit) error) {
+	target := dispatch.Target{Run: run, Refusal: s.refusalOf}
+	if cross := s.crossGroups(); cross != nil && s.router().Cluster() {
+		target.Across = cross.Do
+	}
+	dispatch.Complete(u, mark, target)
 }
 
 // refusalOf returns the reply to an operation for which its shard has returned an error.

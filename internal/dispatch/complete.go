@@ -12,6 +12,8 @@ import (
 type Target struct {
 	// Run sends a batch to a fixed shard or region. Only NeedsAnswers can be satisfied then.
 	Run func(*fsm.Unit) error
+	// Across, if set, takes over from Run after NeedsKeys. It does its own retries.
+	Across func(*fsm.Unit) error
 	// Shards returns the means to retry one operation anywhere in the server.
 	Shards func() Shards
 	// Refusal returns the error reply for an operation whose attempt has failed.

@@ -32,14 +32,17 @@ const (
 	errUndeclared errorReply = "ERR The script's undeclared keys could not be determined, nothing was executed: " +
 		"declare them, or give them one hash tag"
 	errOutOfReach errorReply = "ERR The command uses keys of another shard that it does not declare, nothing was " +
-		"executed: declare at least one key, and send it to the primary without CLIENT TRACKING"
+		"executed: give them one hash tag, or use a connection without CLIENT TRACKING"
 	errQueries errorReply = "ERR The script's calls of PUBSUB or COMMAND return too much data, or their arguments " +
 		"change with each run (TIME, random values); nothing was executed"
 )
 
 func (t *task) addKeys(w *fsm.Wants) error {
 	if t.shards == nil {
-		return errOutOfReach
+		if t.run, t.across = t.across, nil; t.run == nil {
+			return errOutOfReach
+		}
+		return nil
 	}
 	turn := t.freeTurns
 	if len(w.Questions) > 0 || turn >= knob.FreeTurns.Of(maxFreeTurns) || t.shards.Paused() {

@@ -23,6 +23,7 @@ type task struct {
 
 	shards Shards // Nil if the operation cannot leave its shard.
 	run    func(*fsm.Unit) error
+	across func(*fsm.Unit) error
 	budget *retry.Budget
 	prefix []fsm.Op // What its scripts have asked for. It precedes op in a transaction.
 	pin    []fsm.Op // It follows the prefix, so that a longer one does not change the random numbers.
@@ -40,7 +41,7 @@ func (e errorReply) Error() string { return string(e) }
 // to u.Reply, unless the operation blocks.
 func Retry(u *fsm.Unit, i int, reply []byte, target Target) {
 	t := task{batch: u, op: &u.Ops[i], blocks: u.Waiter != nil && i == len(u.Ops)-1,
-		reply: reply, errors: 1, run: target.Run, budget: u.Budget.OrNew()}
+		reply: reply, errors: 1, run: target.Run, across: target.Across, budget: u.Budget.OrNew()}
 	if target.Shards != nil {
 		t.shards = target.Shards()
 		defer t.shards.Close()
