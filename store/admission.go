@@ -16,7 +16,7 @@ import (
 //	Group.mayQueue            what nodes don't know yet, or there is no room for         once it is in the log no replica can refuse it
 //	Eviction.refused          what will certainly lack memory                            it needs no place in the log
 //	Group.affords             a step for which the process has no memory                 likewise
-//	queue.push                all while too much waits                                   only the queue knows
+//	queue.push                all while the queue is full and stalled                    only the queue knows
 //	Snapshots.dropTooLate     what there is no room for by now                           others have taken it in the meantime
 //	Participant.admit         who waits too long for lent keys, or has lost the leader   only what comes next knows whose turn it is
 //	dropAbandoned             whose client has gone                                      the last moment at which nothing has happened

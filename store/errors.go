@@ -12,7 +12,7 @@ var (
 	// ErrNoQuorum: the leader could not reach a majority. Returned only for
 	// reads and for writes that were not appended. Not executed.
 	ErrNoQuorum = errors.New("no quorum")
-	// ErrOverloaded: the queue of the group is full. Not executed.
+	// ErrOverloaded: the queue of the group is full and does not drain. Not executed.
 	ErrOverloaded = errors.New("too many commands are waiting")
 	// ErrNoSpace: too little room on the disk to accept writes. Not executed.
 	ErrNoSpace = errors.New("too little free space for the log")

@@ -11,7 +11,12 @@ import (
 	"github.com/quorate/quorate/internal/ticks"
 )
 
-// queue holds the batches that wait for their entry.
+// drainTimeout is how long writers wait for a full queue or backlog that makes no progress.
+const drainTimeout = 5 * time.Second
+
+// queue holds the batches that wait for their entry. Those beyond maxBytes wait in the overflow,
+// where urgent and small requests can overtake them. The overflow needs no limit of its own: each
+// request blocks its caller, and refers to memory that the client's node has already admitted.
 type queue struct {
 	mu       sync.Mutex
 	waiting  []*request
@@ -23,6 +28,11 @@ type queue struct {
 	wake     chan struct{}
 	timer    *time.Timer
 	requests sync.Pool // of *request; per queue, because a channel belongs to one simulation
+
+	overflow  []*request  // in order of arrival
+	overtaken int64       // bytes that have overtaken the first of them
+	stall     *time.Timer // runs while there is an overflow
+	stalled   bool        // it has expired, and nothing has been taken since
 
 	returning int       // clients that were just answered and have not sent a request since
 	returnBy  time.Time // when they are no longer expected
@@ -57,15 +67,27 @@ func (q *queue) submit(u *fsm.Unit, size int64, at *queuePosition) error {
 // wakeBytes is the queue size from which the proposer checks whether it can fill an entry.
 const wakeBytes = 256 << 10
 
-// push adds a request, or refuses it. A queue that is empty takes any request.
+// overtakeDivisor gives the part of maxBytes that may overtake each request in the overflow.
+const overtakeDivisor = 64
+
+// push adds a request without blocking. It refuses it if the queue is full and stalled.
 func (q *queue) push(r *request) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed {
 		return ErrClosed
 	}
-	if q.bytes > 0 && q.bytes+r.bytes > q.maxBytes && !r.always() {
+	switch fits := q.fitsLocked(r); {
+	case fits && len(q.overflow) == 0 || r.always():
+	case fits && q.overtaken+r.bytes <= q.maxBytes/overtakeDivisor:
+		q.overtaken += r.bytes
+	case q.stalled:
 		return ErrOverloaded
+	default:
+		if q.overflow = append(q.overflow, r); len(q.overflow) == 1 {
+			q.resetStallLocked()
+		}
+		return nil
 	}
 	q.waiting = append(q.waiting, r)
 	q.bytes += r.bytes
@@ -74,6 +96,47 @@ func (q *queue) push(r *request) error {
 	}
 	q.returning = max(q.returning-1, 0)
 	return nil
+}
+
+// fitsLocked reports whether a request is within the limit. An empty queue takes any request.
+func (q *queue) fitsLocked(r *request) bool { return q.bytes <= 0 || q.bytes+r.bytes <= q.maxBytes }
+
+// refillLocked admits requests from the overflow, after others have been taken.
+func (q *queue) refillLocked() {
+	for len(q.overflow) > 0 && q.fitsLocked(q.overflow[0]) {
+		r := q.overflow[0]
+		q.overflow[0], q.overflow, q.overtaken = nil, q.overflow[1:], 0
+		q.waiting, q.bytes = append(q.waiting, r), q.bytes+r.bytes
+	}
+	q.resetStallLocked()
+}
+
+// resetStallLocked restarts the timeout of the overflow, or stops it if there is none.
+func (q *queue) resetStallLocked() {
+	if q.stall != nil {
+		q.stall.Stop()
+	}
+	if q.stall, q.stalled = nil, false; len(q.overflow) == 0 {
+		return
+	}
+	var timer *time.Timer
+	timer = time.AfterFunc(drainTimeout, func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		if q.stall == timer {
+			q.refuseOverflowLocked(ErrOverloaded)
+			q.stalled = true
+		}
+	})
+	q.stall = timer
+}
+
+func (q *queue) refuseOverflowLocked(err error) {
+	for _, r := range q.overflow {
+		r.answer(err)
+	}
+	q.overflow, q.overtaken = nil, 0
+	q.resetStallLocked()
 }
 
 // expect announces that clients are being answered, and may send their next requests soon.
@@ -195,6 +258,7 @@ func (q *queue) cut(maxBytes int) []*request {
 		q.waiting = nil
 	}
 	q.bytes -= size
+	q.refillLocked()
 	firstComeFirst(got)
 	return got
 }
@@ -225,6 +289,7 @@ func firstComeFirst(reqs []*request) {
 func (q *queue) close() {
 	q.mu.Lock()
 	q.closed = true
+	q.refuseOverflowLocked(ErrClosed)
 	q.mu.Unlock()
 	q.signal()
 }

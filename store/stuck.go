@@ -60,6 +60,7 @@ func (q *queue) refuse(err error) {
 	q.mu.Lock()
 	waiting := q.waiting
 	q.waiting, q.bytes = nil, 0
+	q.refuseOverflowLocked(err)
 	q.mu.Unlock()
 	for _, r := range waiting {
 		r.answer(err)
