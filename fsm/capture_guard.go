@@ -104,18 +104,25 @@ func (c *captureState) congested() bool {
 }
 
 func (c Captures) writesTo(sc *shardCapture, ops []Op) (writes bool) {
+	c.eachWritten(sc, ops, func([]byte) { writes = true })
+	return writes
+}
+
+// eachWritten visits the captured keys that the commands declare as written.
+func (c Captures) eachWritten(sc *shardCapture, ops []Op, visit func(key []byte)) {
 	for i := range ops {
 		op := &ops[i]
 		if op.Cmd == nil || op.Cmd.Write == nil || op.Internal() || nameOf(op.Cmd) == "LEASE RELEASE" {
 			continue
 		}
 		if inner, ok := op.Wrapped(); ok {
-			writes = writes || c.writesTo(sc, inner)
+			c.eachWritten(sc, inner, visit)
 			continue
 		}
 		op.commandUses(seesValue, func(db int, key []byte, use Use) {
-			writes = writes || use.Writes && sc.Matches(db, key) && c.StreamAt(db, key) == nil
+			if use.Writes && sc.Matches(db, key) && c.StreamAt(db, key) == nil {
+				visit(key)
+			}
 		})
 	}
-	return writes
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -185,7 +186,12 @@ func (c Captures) record() {
 			continue
 		}
 		c.m.mix(changes)
+		backlog := Backlog{c, sc}
+		wasHigh := backlog.High()
 		sc.outbox.Add(c.m.chain, changes)
+		if !wasHigh && backlog.High() && c.m.awaited.hashes != nil && c.m.runs.Has(rules.BacklogStops) {
+			c.m.awaited.changed = true
+		}
 		if size := sc.outbox.Bytes(); size > overflowBacklog || size > MaxBacklog && !sc.Active {
 			c.restart(sc, capture.Overflow)
 		}

@@ -327,6 +327,10 @@ const (
 	// the whole transaction failed with a syntax error.
 	OnceKeylessScripts Level = 8
 
+	// BacklogStops ends an entry with an #awaited line after the operation that fills half of a
+	// capture's backlog, so that the primary can delay the rest.
+	BacklogStops Level = 8
+
 	// OrphanedWaits lets a primary ask other nodes whether their blocked clients are still there.
 	OrphanedWaits Level = 8
 

@@ -88,7 +88,7 @@ func (sn *Snapshots) dropTooLate(reqs []*request) []*request {
 	kept := reqs[:0]
 	for _, q := range reqs {
 		if !q.always() && sn.noSpaceFor(q.unit) {
-			q.done <- ErrNoSpace
+			q.answer(ErrNoSpace)
 		} else {
 			kept = append(kept, q)
 		}
@@ -102,7 +102,7 @@ const slowEntry = 100 * time.Millisecond
 // dropAbandoned answers the requests whose clients have closed their connections while they waited, for the last entry, which took so
 // long, or for lent keys. To ask takes a system call, so it isn't done where nobody can have waited for long.
 func dropAbandoned(reqs []*request, took time.Duration) []*request {
-	if len(reqs) == 0 || took < slowEntry && reqs[0].number == 0 && reqs[len(reqs)-1].number == 0 {
+	if len(reqs) == 0 || took < slowEntry && !reqs[0].delayed && reqs[0].number == 0 && reqs[len(reqs)-1].number == 0 {
 		return reqs
 	}
 	kept := make([]*request, 0, len(reqs)) // others may have the array

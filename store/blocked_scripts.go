@@ -69,12 +69,16 @@ func (bl *Blocked) prepare(d *draft, reqs []*request) bool {
 	if d.guard.active {
 		return deferrable(u) || planted.On(planted.InternalDeferred)
 	}
-	if d.waits == nil && bl.waiters.Len() == 0 {
+	mayFill := reqs[0].mayFill && d.level.Has(rules.BacklogStops) // see backlog.go
+	if d.waits == nil && bl.waiters.Len() == 0 && !mayFill {
 		return true
 	}
 	followed := len(reqs) > 1 || len(u.Ops)-reqs[0].from > 1
-	if followed && d.level.Has(rules.ScriptBatches) && u.RunsScript() && deferrable(u) {
+	if followed && d.level.Has(rules.ScriptBatches) && (mayFill || u.RunsScript()) && deferrable(u) {
 		if hashes, ok := bl.waiters.Awaited(math.MaxUint64, knob.AwaitedKeys.Of(maxAwaited)); ok {
+			if mayFill {
+				hashes = append(hashes, 0) // A guard needs a key, and any will do.
+			}
 			d.addOwn(fsm.Awaited(append(hashes, d.waitHashes...)))
 			d.guard = guard{active: true, room: knob.GuardedBytes.Of(maxGuardedBytes) >> bl.backoff}
 		}

@@ -27,6 +27,7 @@ const (
 type flight struct {
 	entries, bytes atomic.Int64
 	growth         atomic.Int64  // See Group.independent.
+	captured       atomic.Int64  // The sum of request.captured.
 	took           movingAverage // The time from proposal to answer.
 	landed         chan struct{} // Signaled when an entry has been answered.
 
@@ -83,6 +84,11 @@ func (g *Group) launch(reqs []*request, growth int64) {
 	f.entries.Add(1)
 	f.bytes.Add(int64(len(entry)))
 	f.growth.Add(growth)
+	var captured int64
+	for _, q := range reqs {
+		captured += q.captured
+	}
+	f.captured.Add(captured)
 	g.register(b, entry)
 	f.last = b.began
 	wait := g.startApply(entry)
@@ -109,6 +115,7 @@ func (g *Group) launch(reqs []*request, growth int64) {
 			g.answer(b, err)
 		}
 		f.growth.Add(-growth)
+		f.captured.Add(-captured)
 		f.bytes.Add(-int64(b.bytes))
 		f.entries.Add(-1)
 		wakeUp(f.landed)

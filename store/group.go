@@ -171,6 +171,7 @@ type Group struct {
 	captureNews  chan struct{}
 	marks        rounds[Mark] // see FetchMark
 	queue        queue
+	throttle     backlogThrottle
 	flight       flight
 	gate         gate // holds back commands for slots that are being migrated
 	applyWaiters applyWaiters

@@ -29,7 +29,8 @@ import (
 //   - No entry is built while one in flight may unblock a waiter. An independent entry neither
 //     blocks a client nor unblocks one that was waiting when the entry was built. Readers of
 //     captures are exempt: they are served after any entry that has added to their stream.
-//   - The estimated growth of all independent entries in flight fits below the memory limit.
+//   - The estimated growth of all independent entries in flight fits below the memory limit,
+//     and into the backlogs of captures.
 //   - Entries enter the log in the order in which they were built. Otherwise an entry could run at
 //     a later time than the one from which its expiry times were computed.
 
@@ -54,7 +55,7 @@ func (g *Group) independent(reqs []*request) (growth int64, ok bool) {
 // needsState reports whether the proposer must see the exact state before or after a request.
 func (q *request) needsState() bool {
 	u := q.unit
-	return q.alone || q.from > 0 || q.position != nil && !planted.On(planted.LockOverlaps) ||
+	return q.alone || q.mayFill || q.from > 0 || q.position != nil && !planted.On(planted.LockOverlaps) ||
 		u.Waiter != nil || u.Held != 0 || anyNeedsState(u.Ops)
 }
 

@@ -265,7 +265,8 @@ var errWaits = errors.New("the request waits for keys")
 // next returns nil if it is a request's turn, errWaits if it has to wait, or the error that it
 // gets.
 func (t *turns) next(q *request) error {
-	if q.always() || q.from > 0 { // a partly executed request has had its turn
+	// A partly executed request has had its turn, unless others may have locked its keys since.
+	if q.always() || q.from > 0 && !q.delayed {
 		return nil
 	}
 	if q.position == nil {

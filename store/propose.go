@@ -26,6 +26,11 @@ type request struct {
 	done  chan error // capacity 1
 	alone bool       // its entry must not overlap others
 
+	// For captures; see backlog.go.
+	delayed  bool  // it has waited for a backlog
+	mayFill  bool  // its entry may fill a backlog
+	captured int64 // estimated bytes that it adds to one
+
 	number   uint64         // order of arrival while some keys are locked, or 0
 	position *queuePosition // nil for an ordinary request
 }
@@ -64,6 +69,9 @@ func (g *Group) proposeLoop() {
 		reqs, waiting := g.queue.take(g.opt.MaxEntryBytes, gather.want, gather.patience(g.opt.Gather))
 		if reqs == nil {
 			g.Participant.refuseAll(ErrClosed)
+			for _, q := range g.throttle.delayed {
+				q.answer(ErrClosed)
+			}
 			return
 		}
 		gather.got(len(reqs), waiting)
@@ -75,7 +83,7 @@ func (g *Group) proposeLoop() {
 // next requests may be taken from the queue.
 func (g *Group) proposeAll(reqs []*request, gather *gatherer) {
 	var entry []byte
-	for reqs = g.Participant.admit(reqs); len(reqs) > 0 || g.Blocked.urgent(); reqs = g.Participant.admit(reqs) {
+	for reqs = g.runnable(reqs); len(reqs) > 0 || g.Blocked.urgent(); reqs = g.runnable(reqs) {
 		if reqs = dropAbandoned(reqs, gather.took); len(reqs) == 0 && !g.Blocked.urgent() {
 			return
 		}

@@ -49,7 +49,7 @@ func (q *queue) init(maxBytes int64, urgent func() bool) {
 func (q *queue) submit(u *fsm.Unit, size int64, at *queuePosition) error {
 	mark := len(u.Reply.Buf)
 	r := q.requests.Get().(*request)
-	r.unit, r.bytes, r.from, r.number, r.position, r.alone = u, size, 0, 0, at, false
+	*r = request{unit: u, bytes: size, position: at, done: r.done}
 	if err := q.push(r); err != nil {
 		r.unit, r.position = nil, nil
 		q.requests.Put(r)

@@ -143,3 +143,31 @@ func checkResetAfter(t *testing.T, lose func(primary, follower *node.Node, shard
 		})
 	})
 }
+
+// TestCaptureDelaysWriters sends short pipelines whose entries exceed the limit of a backlog.
+func TestCaptureDelaysWriters(t *testing.T) {
+	onShards(t, 4, rules.Newest, func(t *testing.T, c *cluster) {
+		def := &catalog.Capture{Name: "{c}s", Values: catalog.MaxValues, Keep: catalog.MinKeep}
+		if err := c.nodeAt(0).Captures.Create(t.Context(), def, 0); err != nil {
+			t.Fatal(err)
+		}
+		const size = catalog.MaxValues - 1000
+		var writers sync.WaitGroup
+		for at, key := range []string{"{a}1", "{a}2", "b"} {
+			c.slowly(at)
+			ops := []fsm.Op{opOf("SETRANGE", key, fmt.Sprint(size-1), "x")}
+			for range fsm.MaxBacklog/size + 4 {
+				ops = append(ops, opOf("APPEND", key, "x"))
+			}
+			writers.Go(func() {
+				for i, reply := range pipelined(c.nodeAt(at), ops...) {
+					if reply != fmt.Sprint(":", size+i) {
+						t.Errorf("write %d to %s: %s", i, key, reply)
+						return
+					}
+				}
+			})
+		}
+		writers.Wait()
+	})
+}

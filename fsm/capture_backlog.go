@@ -1,0 +1,55 @@
+package fsm
+
+import "github.com/quorate/quorate/internal/knob"
+
+// Backlog describes an outbox to the primary, which delays writes before the state machine would
+// refuse them. It is valid while the caller holds the shard's lock.
+type Backlog struct {
+	c  Captures
+	sc *shardCapture
+}
+
+// Backlogs returns those of the active captures. It omits an empty outbox whose stream is in this
+// shard, because the state machine delivers that itself.
+func (c Captures) Backlogs() (all []Backlog) {
+	for _, sc := range c.all {
+		if sc.Active && c.Records() && (!sc.outbox.Idle() || !(captureStreams{c}).writable(sc.Capture, sc.slot)) {
+			all = append(all, Backlog{c, sc})
+		}
+	}
+	return all
+}
+
+// ID returns the ID of the capture.
+func (b Backlog) ID() uint64 { return b.sc.ID }
+
+// Bytes returns the size of the backlog.
+func (b Backlog) Bytes() int { return b.sc.outbox.Bytes() }
+
+// Free returns by how many bytes the backlog can grow before writes are refused.
+func (b Backlog) Free() int64 { return int64(knob.CaptureBacklog.Of(MaxBacklog) - b.Bytes()) }
+
+// High reports whether the backlog is more than half full. The mark determines where entries stop
+// (rules.BacklogStops), so it must not change.
+func (b Backlog) High() bool { return int64(b.Bytes()) > b.Free() }
+
+// changeOverhead is a generous estimate for the size of a change without its key and value.
+const changeOverhead = 128
+
+// Growth estimates how many bytes the operations add at most. It assumes that a script writes one
+// captured key that it does not declare.
+func (b Backlog) Growth(ops []Op) (n int64) {
+	perKey := b.sc.Values + changeOverhead
+	for i := range ops {
+		op := &ops[i]
+		switch {
+		case len(op.Tx) > 0 && op.Tx[0].Internal(): // A migration or a key lock, for example.
+		case op.Tx != nil:
+			n += b.Growth(op.Tx)
+		case op.Cmd != nil && op.runsScript():
+			n += perKey
+		}
+	}
+	b.c.eachWritten(b.sc, ops, func(key []byte) { n += int64(len(key)) + perKey })
+	return n
+}

@@ -1,0 +1,108 @@
+package store
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+)
+
+// The state machine refuses writes to captured keys while a backlog is full. To keep a draining
+// backlog from getting there, the proposer delays those writes while it is high (fsm.Backlog).
+//
+// A short command can record a large value, so one entry could fill a whole backlog. Limiting
+// entries by an estimate would make most of them needlessly small. Such an entry is instead guarded
+// (blocked_scripts.go): it stops where the backlog becomes high, and the rest is deferred.
+//
+// Delivery may need a key lock, so a request that holds locks or has paused the shards never waits.
+// Neither do internal operations and lease renewals. They use the space above the high mark.
+
+// backlogPoll is how often delayed requests are checked if no entry is proposed.
+const backlogPoll = 10 * time.Millisecond
+
+// backlogThrottle delays writes to captured keys. The proposer owns it.
+type backlogThrottle struct {
+	delayed []*request       // in order of arrival
+	high    map[uint64]drain // the backlogs that are high, by capture ID
+	poll    *time.Timer
+}
+
+// drain is the last progress of a high backlog.
+type drain struct {
+	bytes int
+	at    time.Time
+}
+
+func (d drain) stalled() bool { return time.Since(d.at) >= drainTimeout }
+
+// observe records the sizes of all backlogs. Only a new minimum counts as progress, which bounds
+// the wait even if writes that cannot be delayed keep a backlog high.
+func (t *backlogThrottle) observe(backlogs []fsm.Backlog) {
+	before := t.high
+	t.high = nil
+	for _, b := range backlogs {
+		if !b.High() {
+			continue
+		}
+		d, known := before[b.ID()]
+		if !known || b.Bytes() < d.bytes {
+			d = drain{b.Bytes(), time.Now()}
+		} else if d.stalled() {
+			d.bytes = b.Bytes() // Any decrease ends the stall.
+		}
+		if t.high == nil {
+			t.high = map[uint64]drain{}
+		}
+		t.high[b.ID()] = d
+	}
+}
+
+// filter delays the requests that add to a high backlog, unless it has stalled, and returns the
+// others. inFlight is the estimate for earlier entries. The caller holds the shard's lock.
+func (t *backlogThrottle) filter(reqs []*request, backlogs []fsm.Backlog, inFlight int64) []*request {
+	if t.observe(backlogs); len(backlogs) == 0 {
+		return reqs
+	}
+	passed, total := make([]*request, 0, len(reqs)), inFlight
+	for _, q := range reqs {
+		waits := false
+		q.captured = 0
+		for _, b := range backlogs {
+			growth := b.Growth(q.unit.Ops[q.from:])
+			d, high := t.high[b.ID()]
+			q.captured, waits = max(q.captured, growth), waits || growth > 0 && high && !d.stalled()
+		}
+		if waits && q.unit.Held == 0 && q.unit.Borrowed() == nil && !q.always() {
+			q.delayed, t.delayed = true, append(t.delayed, q)
+		} else {
+			passed, total = append(passed, q), total+q.captured
+		}
+	}
+	mayFill := slices.ContainsFunc(backlogs, func(b fsm.Backlog) bool { return total > b.Free() })
+	for _, q := range passed {
+		q.mayFill = mayFill && q.captured > 0
+	}
+	return passed
+}
+
+// runnable returns the waiting and new requests that can be in the next entry. The others wait for
+// key locks or backlogs. Only the proposer calls it.
+func (g *Group) runnable(reqs []*request) []*request {
+	t := &g.throttle
+	if len(t.delayed) > 0 {
+		reqs, t.delayed = append(t.delayed, reqs...), nil
+		t.poll.Stop()
+	}
+	if reqs = g.Participant.admit(reqs); len(reqs) == 0 && t.high == nil {
+		return reqs
+	}
+	if g.Serving() == 0 {
+		t.high = nil
+		return reqs
+	}
+	g.View(func(m *fsm.Machine) { reqs = t.filter(reqs, m.Captures().Backlogs(), g.flight.captured.Load()) })
+	if len(t.delayed) > 0 {
+		t.poll = time.AfterFunc(backlogPoll, g.Participant.lookAgain)
+	}
+	return reqs
+}
