@@ -2,6 +2,7 @@ package store
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
@@ -20,11 +21,28 @@ import (
 // backlogPoll is how often delayed requests are checked if no entry is proposed.
 const backlogPoll = 10 * time.Millisecond
 
-// backlogThrottle delays writes to captured keys. The proposer owns it.
+// backlogThrottle delays writes to captured keys. The proposer owns the fields that are not atomic.
 type backlogThrottle struct {
 	delayed []*request       // in order of arrival
 	high    map[uint64]drain // the backlogs that are high, by capture ID
 	poll    *time.Timer
+
+	lastDelay atomic.Int64              // when a request was last delayed, in Unix ns
+	deadline  atomic.Pointer[time.Time] // if set, no request is delayed after it
+}
+
+// gateGrace is how long writes may still be delayed while a pause or a migration waits for them.
+const gateGrace = time.Second
+
+// hurry limits delays to gateGrace until done is called, and returns how much longer the running
+// requests may therefore take. Without it, steady writers could keep the gate from ever draining.
+func (t *backlogThrottle) hurry() (extra time.Duration, done func()) {
+	deadline := time.Now().Add(gateGrace)
+	t.deadline.Store(&deadline)
+	if time.Since(time.Unix(0, t.lastDelay.Load())) < gateGrace {
+		extra = gateGrace + gateGrace/2
+	}
+	return extra, func() { t.deadline.CompareAndSwap(&deadline, nil) }
 }
 
 // drain is the last progress of a high backlog.
@@ -63,6 +81,8 @@ func (t *backlogThrottle) filter(reqs []*request, backlogs []fsm.Backlog, inFlig
 	if t.observe(backlogs); len(backlogs) == 0 {
 		return reqs
 	}
+	deadline := t.deadline.Load()
+	mayWait := deadline == nil || time.Now().Before(*deadline)
 	passed, total := make([]*request, 0, len(reqs)), inFlight
 	for _, q := range reqs {
 		waits := false
@@ -72,7 +92,7 @@ func (t *backlogThrottle) filter(reqs []*request, backlogs []fsm.Backlog, inFlig
 			d, high := t.high[b.ID()]
 			q.captured, waits = max(q.captured, growth), waits || growth > 0 && high && !d.stalled()
 		}
-		if waits && q.unit.Held == 0 && q.unit.Borrowed() == nil && !q.always() {
+		if waits && mayWait && q.unit.Held == 0 && q.unit.Borrowed() == nil && !q.always() {
 			q.delayed, t.delayed = true, append(t.delayed, q)
 		} else {
 			passed, total = append(passed, q), total+q.captured
@@ -102,6 +122,7 @@ func (g *Group) runnable(reqs []*request) []*request {
 	}
 	g.View(func(m *fsm.Machine) { reqs = t.filter(reqs, m.Captures().Backlogs(), g.flight.captured.Load()) })
 	if len(t.delayed) > 0 {
+		t.lastDelay.Store(time.Now().UnixNano())
 		t.poll = time.AfterFunc(backlogPoll, g.Participant.lookAgain)
 	}
 	return reqs

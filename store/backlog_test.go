@@ -82,3 +82,12 @@ func TestKeyLockedDuringBacklogWait(t *testing.T) {
 		}
 	})
 }
+
+func TestBacklogDoesNotStarvePause(t *testing.T) {
+	withDelayedBatch(t, func(t *testing.T, b *delayedBatch) {
+		resume, err := b.g.HoldWrites(t.Context(), 100*time.Millisecond)
+		must(t, err)
+		resume()
+		must(t, <-b.done)
+	})
+}

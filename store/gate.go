@@ -159,7 +159,9 @@ func (g *Group) closeGate(ctx context.Context, limit time.Duration, c *closedGat
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	extra, done := g.throttle.hurry()
+	defer done()
+	ctx, cancel := context.WithTimeout(ctx, limit+extra)
 	defer cancel()
 	c.opened = make(chan struct{})
 	g.gate.closed.Store(c)
