@@ -312,7 +312,8 @@ var table = []directive{
 			"more is disconnected, and the server logs this.\n" +
 			"Requests larger than 1 MiB share a budget of 1 GiB, and replies larger than 1 MiB share " +
 			"a budget of 256 MiB. If memory is limited, each budget is at most one sixteenth of the " +
-			"memory that was available at startup. A request or reply that does not fit waits."},
+			"memory that was available at startup. A request or reply that does not fit waits. " +
+			"Smaller replies that fit may overtake a waiting reply, with up to a quarter of the budget."},
 	{name: "client-output-buffer-limit", flags: multi,
 		def:   "normal 0 0 0 replica 256mb 64mb 60 pubsub 32mb 8mb 60",
 		value: outputLimits{},

@@ -142,3 +142,21 @@ func TestShortReplyHoldsShare(t *testing.T) {
 	ended.Go(func() { claimant(s.large.replies.Budget).take(20, true) })
 	eventually(t, "the client is stuck", func() bool { return s.large.replies.stuck(time.Now().Add(crowdedPatience)) })
 }
+
+// TestReplyPassesLargerOne checks that a reply that fits does not wait behind one that does not.
+func TestReplyPassesLargerOne(t *testing.T) {
+	s, _ := startServer(t, Options{Router: plainRouter{newFakeGroup(fsm.Options{})}})
+	for _, b := range []*budget.Budget{&s.largeReplies, &s.replies} {
+		b.Limit.Store(100)
+		slow := claimant(b)
+		slow.take(80, true)
+		var large sync.WaitGroup
+		large.Go(func() { claimant(b).take(30, true) })
+		eventually(t, "the large reply waits", crowded(b))
+		if !claimant(b).take(2, false) {
+			t.Error("the small reply has to wait")
+		}
+		slow.Give(80)
+		large.Wait()
+	}
+}

@@ -90,6 +90,7 @@ func New(o Options) *Server {
 	}
 	s.changes, s.endChanges = context.WithCancel(context.Background())
 	s.replies.Limit = &o.Limits.ReplyBuffers
+	s.replies.Overtaking, s.largeReplies.Overtaking = true, true // A slow reader holds its share for long.
 	s.largeRequests.Limit, s.largeReplies.Limit = &o.Limits.LargeRequests, &o.Limits.LargeReplies
 	s.recheck = make(chan struct{}, 1)
 	s.copying = make(chan struct{}, 2)

@@ -21,6 +21,9 @@ const scarceDivisor = 16
 type Budget struct {
 	Limit *atomic.Int64 // In bytes. Nil or 0 means no limit.
 
+	// Overtaking lets a request that fits pass waiting ones; see mayOvertakeLocked.
+	Overtaking bool
+
 	allocated atomic.Int64 // The full size of its meters' results, which may exceed their shares.
 	scarce    atomic.Bool  // The process is nearly out of memory.
 	checked   atomic.Int64 // When a refusal last updated scarce, in Unix ns.
@@ -29,6 +32,7 @@ type Budget struct {
 	used    int64
 	holders []*claim // The oldest is first.
 	waiting []*claim // In the order in which they are served.
+	ahead   int64    // The sum of claim.ahead.
 }
 
 // New returns a budget with a limit in bytes.
@@ -80,6 +84,8 @@ type claim struct {
 	held int64
 	want int64 // The bytes that it waits for.
 	turn chan struct{}
+
+	ahead int64 // The part of held that was granted since the first waiting share became the first.
 }
 
 func (b *Budget) try(s *claim, n int64) bool {
@@ -108,7 +114,7 @@ func (b *Budget) withdraw(s *claim) bool {
 	defer b.mu.Unlock()
 	i := slices.Index(b.waiting, s)
 	if i >= 0 {
-		b.waiting = slices.Delete(b.waiting, i, i+1)
+		b.dequeueLocked(i)
 		b.serveLocked()
 	}
 	return i >= 0
@@ -131,6 +137,8 @@ func (b *Budget) give(s *claim, n int64) {
 	defer b.mu.Unlock()
 	s.held -= n
 	b.used -= n
+	returned := min(n, s.ahead)
+	s.ahead, b.ahead = s.ahead-returned, b.ahead-returned
 	if s.held == 0 {
 		if i := slices.Index(b.holders, s); i >= 0 {
 			b.holders = slices.Delete(b.holders, i, i+1)
@@ -140,7 +148,7 @@ func (b *Budget) give(s *claim, n int64) {
 }
 
 func (b *Budget) tryLocked(s *claim, n int64) bool {
-	ok := len(b.waiting) == 0 && b.fitsLocked(s, n) || b.oldestLocked(s)
+	ok := (len(b.waiting) == 0 || b.mayOvertakeLocked(n)) && b.fitsLocked(s, n) || b.oldestLocked(s)
 	if ok {
 		b.grantLocked(s, n)
 	}
@@ -153,6 +161,25 @@ func (b *Budget) grantLocked(s *claim, n int64) {
 	}
 	s.held += n
 	b.used += n
+	if b.Overtaking && len(b.waiting) > 0 {
+		s.ahead, b.ahead = s.ahead+n, b.ahead+n
+	}
+}
+
+// mayOvertakeLocked reports whether n bytes may be granted before the first waiting share. Together,
+// such grants leave enough for that share, so it is served once the earlier holders are done.
+func (b *Budget) mayOvertakeLocked(n int64) bool {
+	limit := b.Effective()
+	return b.Overtaking && b.ahead+n <= min(limit/4, limit-b.waiting[0].want)
+}
+
+func (b *Budget) dequeueLocked(i int) {
+	if b.waiting = slices.Delete(b.waiting, i, i+1); i == 0 && b.ahead > 0 {
+		for _, s := range b.holders {
+			s.ahead = 0
+		}
+		b.ahead = 0
+	}
 }
 
 // fitsLocked reports whether n more bytes fit. A share may exceed the limit if it is the only one.
@@ -169,12 +196,12 @@ func (b *Budget) oldestLocked(s *claim) bool { return len(b.holders) > 0 && b.ho
 func (b *Budget) serveLocked() {
 	for i := 0; i < len(b.waiting); {
 		s := b.waiting[i]
-		if (i > 0 || !b.fitsLocked(s, s.want)) && !b.oldestLocked(s) {
-			i++ // Only the oldest share may overtake it.
+		if (i > 0 && !b.mayOvertakeLocked(s.want) || !b.fitsLocked(s, s.want)) && !b.oldestLocked(s) {
+			i++
 			continue
 		}
-		b.waiting = slices.Delete(b.waiting, i, i+1)
 		b.grantLocked(s, s.want)
+		b.dequeueLocked(i)
 		s.turn <- struct{}{}
 		i = 0
 	}

@@ -140,3 +140,24 @@ func TestLoneMeterTakesWholeLimit(t *testing.T) {
 		m.Close()
 	}
 }
+
+func TestOvertakingDoesNotStarve(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := New(100)
+		b.Overtaking = true
+		slow, large, small, next := Share{Budget: b}, Share{Budget: b}, Share{Budget: b}, Share{Budget: b}
+		slow.Force(50)
+		go large.Await(90, never)
+		if synctest.Wait(); !small.Try(10) || next.Try(1) {
+			t.Error("exactly the bytes that the large share leaves should overtake it")
+		}
+		go next.Await(10, never)
+		synctest.Wait()
+		if small.Give(10); b.Waiting() != 1 {
+			t.Error("a waiting share has not overtaken")
+		}
+		if slow.Give(50); b.Waiting() != 0 || b.ahead != 0 {
+			t.Error("the large share waits for one that has overtaken it")
+		}
+	})
+}
