@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -129,8 +130,13 @@ func (c changesCommands) head(s *transport.Session, args [][]byte) {
 	if !hasCaptureLevel(s) {
 		return
 	}
-	if id, err := c.a.Node.Captures.Head(s.Context(), s.DB(), string(args[2])); !c.failed(s, err) {
-		s.BulkString(id.String())
+	local, err := c.a.Node.Captures.Head(s.Context(), s.DB(), string(args[2]))
+	id := local.String()
+	if errors.Is(err, node.ErrCaptureSecondary) && c.a.Regions != nil {
+		id, err = c.a.Regions.ForwardHead(s.Context(), s.DB(), args[2])
+	}
+	if !c.failed(s, err) {
+		s.BulkString(id)
 	}
 }
 

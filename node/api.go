@@ -105,6 +105,9 @@ type (
 	Slots        = migration.Slots
 )
 
+// ErrCaptureSecondary is returned by the methods of Captures that need the primary region.
+var ErrCaptureSecondary = captures.ErrSecondary
+
 // Types of package captures.
 type (
 	CaptureInfo = captures.Info

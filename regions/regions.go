@@ -55,6 +55,10 @@ type Options struct {
 	TLS     func() *tls.Config            // for links with other regions; it returns nil for none
 	Deliver func(channel, payload []byte) // a message of another region, to the subscribers of all nodes
 	Logger  hclog.Logger
+
+	// CaptureHead runs CHANGES HEAD in this region. The text of an error is the reply. secondary
+	// means that it has failed because this is not the primary region.
+	CaptureHead func(ctx context.Context, db int, name string) (id string, secondary bool, err error)
 }
 
 // Regions is this node's part in a database with several regions, or one that may get them.

@@ -28,6 +28,7 @@ const (
 	callUnwatch = "unwatch" // nothing -> nothing
 	callPublish = "publish" // messages -> nothing
 	callAwait   = "await"   // a token -> a byte if the region has it, else nothing
+	callHead    = "head"    // headRequest as JSON -> headAnswer as JSON
 )
 
 // guest is another region at a session of this node, or who says so.
@@ -104,6 +105,8 @@ func (r *Regions) serveCall(s *transport.Session, args [][]byte) {
 		err = r.servePublish(request)
 	case callAwait:
 		answer, err = r.serveAwait(request)
+	case callHead:
+		answer, err = serveJSON(request, r.serveHead)
 	case callUnwatch:
 		err = g.Close()
 	default:

@@ -331,6 +331,9 @@ const (
 	// capture's backlog, so that the primary can delay the rest.
 	BacklogStops Level = 8
 
+	// ForwardedHead lets a secondary region send CHANGES HEAD to the primary region.
+	ForwardedHead Level = 8
+
 	// OrphanedWaits lets a primary ask other nodes whether their blocked clients are still there.
 	OrphanedWaits Level = 8
 

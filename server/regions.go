@@ -2,6 +2,8 @@ package server
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"io"
 	"net"
 	"strconv"
@@ -110,4 +112,10 @@ func (s *server) asleep() bool {
 		return regions.MayBeRegion(s.cfg.Current())
 	}
 	return s.regions.Asleep()
+}
+
+// captureHead implements regions.Options.CaptureHead.
+func (s *server) captureHead(ctx context.Context, db int, name string) (string, bool, error) {
+	id, err := s.node.Captures.Head(ctx, db, name)
+	return id.String(), errors.Is(err, node.ErrCaptureSecondary), err
 }

@@ -20,13 +20,21 @@ func TestCaptureAcrossRegions(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := us.client(0)
-	c.must("CHANGES HEAD s", "-ERR this is not the primary region: send this CHANGES command to the primary region",
+	home.must("SET a 2", "OK")
+	c.send("CHANGES HEAD s")
+	head := c.receive()
+	c.must("GET a", "2", "XLEN s", "3")
+	home.must("CHANGES HEAD s", head)
+	c.must("CHANGES HEAD none", `-ERR no such capture "none" in this database: see CHANGES LIST`,
+		"CHANGES DROP s", "-ERR this is not the primary region: send this CHANGES command to the primary region",
 		"REGIONS HOME * ALL", "-ERR only one region can write while captures exist: remove them with CHANGES DROP first",
 		"FLUSHALL", "OK", "SET b 1", "OK")
-	us.await("XLEN s", "4")
+	us.await("XLEN s", "5")
 	home.must("REGIONS HOME * us", "OK")
-	c.send("CHANGES HEAD s")
-	c.receive()
+	home.send("CHANGES HEAD s")
+	if head := home.receive(); head[0] == '-' {
+		t.Errorf("CHANGES HEAD in the former primary region: %s", head)
+	}
 	home.must("MSET a 2 b 2 c 2", "OK")
 	read, want := "", regexp.MustCompile(`put.*flush.*put.*region.*put.*put.*put`)
 	until(t, "the group has read everything", func() error {

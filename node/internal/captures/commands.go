@@ -113,10 +113,13 @@ func (c *Captures) Drop(ctx context.Context, db int, name string) (bool, error) 
 	return true, nil
 }
 
+// ErrSecondary is returned for a command that must run in the primary region.
+var ErrSecondary error = RefusedError(fsm.ErrCaptureSecondary)
+
 // find returns a capture or nil, for a command that must run in the primary region.
 func (s *status) find(db int, name string) (*catalog.Capture, error) {
 	if s.Secondary {
-		return nil, RefusedError(fsm.ErrCaptureSecondary)
+		return nil, ErrSecondary
 	}
 	return s.Catalog.ByName(db, name), nil
 }

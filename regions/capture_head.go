@@ -1,0 +1,106 @@
+package regions
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/rules"
+)
+
+const errHeadBehind = "TRYAGAIN This region has not yet received all changes up to the head: retry, or check REGIONS"
+
+type headRequest struct {
+	DB   int    `json:"db"`
+	Name []byte `json:"name"`
+}
+
+// headAnswer has either an error reply, or an ID with a token that was taken after it.
+type headAnswer struct {
+	Error string `json:"error,omitempty"`
+	ID    string `json:"id,omitempty"`
+	Token string `json:"token,omitempty"`
+}
+
+// ForwardHead runs CHANGES HEAD in the primary region. It returns once all shards of this region
+// have caught up, because the client may scan the keys next. The text of an error is the reply.
+func (r *Regions) ForwardHead(ctx context.Context, db int, name []byte) (string, error) {
+	began := time.Now()
+	for b := backoff(2*time.Millisecond, lookOften); ; {
+		id, err := r.tryHead(ctx, &headRequest{db, name})
+		if !errors.Is(err, errNotHome) {
+			return id, err
+		}
+		if time.Since(began) > homeWithin || !b.Sleep(ctx) {
+			return "", notRun(errNoHomeYet)
+		}
+		_, _ = r.ledger.fresh() // After an error, the next attempt uses the known state.
+	}
+}
+
+// tryHead returns errNotHome during a switchover.
+func (r *Regions) tryHead(ctx context.Context, request *headRequest) (string, error) {
+	s := r.ledger.now()
+	if !s.has() || !s.Ready && !s.Out {
+		return "", errNotHome
+	}
+	a, err := r.askHead(ctx, s, request)
+	if err != nil {
+		return "", err
+	}
+	if a.Error != "" {
+		return "", errors.New(a.Error)
+	}
+	if t, err := parseToken(s, []byte(a.Token)); err == nil {
+		if arrived, _ := r.await(ctx, t, homeWithin); arrived {
+			return a.ID, nil
+		}
+	}
+	return "", notRun(errHeadBehind)
+}
+
+func (r *Regions) askHead(ctx context.Context, s *state, request *headRequest) (*headAnswer, error) {
+	switch primary := r.greeter.of(s.Home); {
+	case s.Home == s.ID && !s.Out:
+		return r.serveHead(request)
+	case !primary.heard.IsZero() && !primary.level.Has(rules.ForwardedHead):
+		return nil, notRun(fsm.ErrCaptureSecondary)
+	}
+	l, err := r.sessions.home.reach(ctx, s, s.Home)
+	if err != nil {
+		return nil, err
+	}
+	defer r.links.give(l)
+	encoded, _ := json.Marshal(request) // It cannot fail for this type.
+	encoded, err = l.call(ctx, callHead, encoded)
+	if _, refused := errors.AsType[refusal](err); refused {
+		return nil, errNotHome
+	}
+	var a headAnswer
+	if err != nil || json.Unmarshal(encoded, &a) != nil {
+		return nil, notRun(errNoHome)
+	}
+	return &a, nil
+}
+
+// serveHead implements callHead. Its only error is errNotHome, after which the caller retries.
+func (r *Regions) serveHead(request *headRequest) (*headAnswer, error) {
+	s, _, err := r.atHome(func(*state) bool { return true })
+	if err != nil || r.opt.CaptureHead == nil {
+		return nil, errNotHome
+	}
+	id, secondary, err := r.opt.CaptureHead(r.ctx, request.DB, string(request.Name))
+	if secondary {
+		return nil, errNotHome
+	}
+	if err != nil {
+		return &headAnswer{Error: err.Error()}, nil
+	}
+	t, err := r.token(r.ctx, s)
+	if err != nil {
+		return nil, errNotHome
+	}
+	return &headAnswer{ID: id, Token: t.text(s)}, nil
+}
