@@ -28,6 +28,7 @@ func pubsubCommands() []*Command {
 			"In a cluster, a message is limited to 16 MiB, and at most 64 MiB of " +
 				"messages can be queued for each node. Messages beyond these limits are dropped, " +
 				"and the node logs this.\n" +
+				"In plain mode with several nodes, a message above 32 MiB is refused.\n" +
 				"A message published on a replica also reaches the clients of the primary.\n" +
 				"In a script, the reply is 0, because the number of receivers differs between " +
 				"replicas.")},
@@ -134,7 +135,7 @@ func publish(s *Session, args [][]byte) {
 // channel are where its slot is served, and at that master's replicas. As in Redis
 // the reply counts those at this node.
 func spublish(s *Session, args [][]byte) {
-	if !s.hasSlot(args[1:2]) || s.rejectLargeMessage(args[2]) {
+	if !s.hasSlot(args[1:2]) {
 		return
 	}
 	n, err := s.publishShardMessage(args)

@@ -21,6 +21,10 @@ type Delivery interface {
 	Await()
 }
 
+// maxDelivered is the size limit of a message for Delivery, in bytes. It is half of a node's queue,
+// and the default output limit of a subscriber.
+const maxDelivered = 32 << 20
+
 var errMessageSize = errors.New("The message is too large to be sent to the other nodes") //lint:ignore ST1005 a released reply
 
 // orderedDelivery returns the server's Delivery if it can be used, else nil.
@@ -42,7 +46,7 @@ func (s *Server) listenToOthers() {
 func (s *Session) publishMessage(args [][]byte) (int64, error) {
 	srv, channel, payload := s.srv, args[1], args[2]
 	if d := srv.orderedDelivery(); d != nil {
-		if len(channel)+len(payload) > maxElsewhere {
+		if len(channel)+len(payload) > maxDelivered {
 			return 0, errMessageSize
 		}
 		return d.Publish(false, channel, payload), nil
@@ -59,7 +63,13 @@ func (s *Session) publishMessage(args [][]byte) (int64, error) {
 func (s *Session) publishShardMessage(args [][]byte) (int64, error) {
 	srv, channel, payload := s.srv, args[1], args[2]
 	if d := srv.orderedDelivery(); d != nil {
+		if len(channel)+len(payload) > maxDelivered {
+			return 0, errMessageSize
+		}
 		return d.Publish(true, channel, payload), nil
+	}
+	if others := srv.opts.Others; others != nil && len(payload) > maxElsewhere && len(others.Nodes()) > 0 {
+		return 0, errMessageSize
 	}
 	if err := srv.spreadShard(channel, payload); err != nil {
 		return 0, err

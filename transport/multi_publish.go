@@ -21,6 +21,10 @@ func (s *Session) publishAtCommit(tx *transaction, op *fsm.Op) {
 		slices.ContainsFunc(tx.queue, changesReceivers) {
 		return
 	}
+	limit := maxElsewhere
+	if srv.orderedDelivery() != nil {
+		limit = maxDelivered
+	}
 	for i := range tx.queue {
 		q := &tx.queue[i]
 		shard := q.node.Spec.Name == "SPUBLISH"
@@ -28,7 +32,7 @@ func (s *Session) publishAtCommit(tx *transaction, op *fsm.Op) {
 			continue
 		}
 		// A command that will be refused keeps its placeholder, and gets its error later.
-		if len(q.args[1])+len(q.args[2]) > maxElsewhere || shard && srv.slotProblem(q.args[1:2]) != "" ||
+		if len(q.args[1])+len(q.args[2]) > limit || shard && srv.slotProblem(q.args[1:2]) != "" ||
 			s.User().Rules().Check(q.node.Spec, q.args, s.db).Reason != security.Allowed {
 			continue
 		}

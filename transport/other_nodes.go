@@ -144,16 +144,6 @@ func (s *Server) busyHere() string {
 	return s.opts.Busy()
 }
 
-// rejectLargeMessage replies with an error and returns true if a message is too large for the links
-// between nodes, which also carry heartbeats.
-func (s *Session) rejectLargeMessage(message []byte) bool {
-	if s.srv.opts.Others == nil || len(message) <= maxElsewhere || len(s.srv.opts.Others.Nodes()) == 0 {
-		return false
-	}
-	s.Error("ERR The message is too large to be sent to the other nodes")
-	return true
-}
-
 // publishElsewhere sends a shard channel's message to the other nodes' servers without waiting for
 // them.
 func (s *Server) publishElsewhere(channel, payload []byte) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/transport/peer"
@@ -61,6 +62,7 @@ type Hub struct {
 	inbox     inbox
 	primaries primaries
 	listener  *listener
+	large     *budget.Budget // for large messages of Publish, until they are acknowledged
 
 	// Copies of what mu guards, for the paths that every command takes.
 	pending atomic.Bool // Await would wait
@@ -76,6 +78,7 @@ type Hub struct {
 // New returns the hub of a node.
 func New(n Node, clients Clients, log hclog.Logger) *Hub {
 	h := &Hub{n: n, clients: clients, log: log, run: rand.Uint64(), links: map[string]*link{}, shards: map[uint32]*backlog{}}
+	h.large = budget.New(queueBytes / 2)
 	h.progress.L = &h.mu
 	h.listener = newListener(n, clients, &h.inbox, h.run)
 	return h
@@ -147,6 +150,12 @@ func (h *Hub) Publish(kind Kind, channel, payload []byte) int64 {
 	m, remote := message{kind: kind, channel: channel, payload: payload, counted: true}, int64(0)
 	var sent []target
 	if h.Wanted() {
+		// Wait instead of overflowing a queue. The wait ends, because each batch has a time limit.
+		if size := int64(len(channel) + len(payload)); size > largeBytes {
+			share := budget.Share{Budget: h.large}
+			share.Await(size, func() bool { return false })
+			defer share.Give(size)
+		}
 		h.mu.Lock()
 		for _, l := range h.links {
 			if h.offerLocked(l, &m, func(n int64) { remote += n }) {

@@ -29,6 +29,7 @@ type testNode struct {
 	received     []string
 	disconnected atomic.Bool
 	left         atomic.Bool // The subscriber has gone.
+	deliver      func()      // If set, it is called instead of recording a message.
 }
 
 func (n *testNode) ID() string                { return n.id }
@@ -45,7 +46,11 @@ func (n *testNode) Listening() bool           { return !n.left.Load() }
 func (n *testNode) Disconnect(string)         { n.disconnected.Store(true) }
 
 func (n *testNode) Deliver(_ Kind, _, payload []byte) int64 {
-	n.received = append(n.received, string(payload))
+	if n.deliver != nil {
+		n.deliver()
+	} else {
+		n.received = append(n.received, string(payload))
+	}
 	return 1
 }
 
@@ -196,4 +201,26 @@ func TestResendAfterLapse(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestLargeMessagesWaitForTheQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := startNodes(t, "a", "b")
+		synctest.Wait()
+		resume := make(chan struct{})
+		nodes[0].deliver = func() {}
+		nodes[1].deliver = func() { <-resume }
+		var publishers sync.WaitGroup
+		payload := make([]byte, queueBytes/8)
+		for range 10 {
+			publishers.Go(func() {
+				if n := nodes[0].hub.Publish(Published, []byte("channel"), payload); n != 2 {
+					t.Errorf("the message has reached %d subscribers", n)
+				}
+			})
+		}
+		synctest.Wait()
+		close(resume)
+		publishers.Wait()
+	})
 }

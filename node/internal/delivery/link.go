@@ -23,6 +23,7 @@ const (
 const (
 	queueBytes = 64 << 20 // may wait for one node; with more, the node is dropped
 	batchBytes = 1 << 20  // are sent together
+	largeBytes = 16 << 10 // a larger message of a client waits for space in the queues
 	slowest    = 8 << 20  // bytes a second, by which a large batch gets more time
 )
 
