@@ -87,6 +87,7 @@ func (h *scriptHost) checkAllKeys(args [][]byte) (refused string) {
 		return ""
 	case !flushes:
 		return errScriptAllKeys
+	case h.readOnly && h.write == nil && !h.read.recorded: // It is refused like any write.
 	case !m.allShardsHeld && w != nil:
 		w.flushes = true
 		return script.Abandon
@@ -96,10 +97,18 @@ func (h *scriptHost) checkAllKeys(args [][]byte) (refused string) {
 		h.read.status = NeedsAllShards
 		return scriptNeedsHold
 	}
+	return ""
+}
+
+// noteFlush records a command that is about to run, if the other shards must repeat it.
+func (h *scriptHost) noteFlush(args [][]byte) {
+	m := h.read.m
+	if h.write == nil || !m.allShardsHeld || m.slotted || h.cmd.Name != "FLUSHALL" && h.cmd.Name != "FLUSHDB" {
+		return
+	}
 	op := Op{DB: h.db}
 	for _, a := range args {
 		op.Args = append(op.Args, bytes.Clone(a))
 	}
 	m.scriptFlushes = append(m.scriptFlushes, op)
-	return ""
 }

@@ -286,6 +286,7 @@ func (h *scriptHost) dispatch(args [][]byte, proto int) (reply []byte, refused s
 	}
 	h.sawAccess = h.sawAccess || h.readsAccessTimes()
 	h.announce(args)
+	h.noteFlush(args)
 	if !h.run(args) {
 		h.read.attempt.wrote = true
 		return nil, script.Abandon
