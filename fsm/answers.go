@@ -20,7 +20,7 @@ func (o *Op) AnswerableBy(placeOf func(db int, key []byte) int) (places []int, a
 	var buf [16]int
 	for i := range o.Tx {
 		step := &o.Tx[i]
-		if step.Cmd == nil || len(step.Also) > 0 || step.Reaches() || !movable(step.Cmd, step.Args) {
+		if step.Cmd == nil || len(step.Also) > 0 || !movable(step.Cmd, step.Args) {
 			continue
 		}
 		keys, known := step.Cmd.AppendKeys(buf[:0], step.Args)
@@ -49,7 +49,7 @@ func (o *Op) Question() Op {
 // group has committed, or a command needs more than a read of this shard.
 func (l *KeyLoans) Answer(questions []Op, proto int, now int64, seed uint64) (replies [][]byte, ok bool) {
 	for i := range questions {
-		a, u := &attempt{}, &Unit{Ops: []Op{{Tx: []Op{questions[i]}, Slot: -1}}, Reply: &resp.Writer{Proto: proto}}
+		a, u := &attempt{declaredOnly: true}, &Unit{Ops: []Op{{Tx: []Op{questions[i]}, Slot: -1}}, Reply: &resp.Writer{Proto: proto}}
 		if !l.m.read(u, now, seed, a) || u.Ops[0].Result.Status != Answered {
 			return nil, false
 		}

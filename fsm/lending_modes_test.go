@@ -58,3 +58,16 @@ func TestStandInIsNotRead(t *testing.T) {
 		}
 	}
 }
+
+// TestShardAnswersDeclaredKeys checks that a script in a cross-shard read runs at its large value, but
+// does not read a key whose changes nobody would notice.
+func TestShardAnswersDeclaredKeys(t *testing.T) {
+	p := shardOf(t)
+	for key, want := range map[string]bool{"b": true, "{b}other": false, "a": false} {
+		tx := Op{Tx: []Op{step(t, 0, "EVAL_RO", "return redis.call('hlen', ARGV[1])", "1", "b", key)}}
+		_, asked := tx.AnswerableBy(func(int, []byte) int { return 1 })
+		if replies, ok := p.leader.KeyLoans.Answer(tx.Tx, 2, p.now, 1); !asked || ok != want {
+			t.Errorf("%s: asked %v, answered %v with %q", key, asked, ok, replies)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/quorate/quorate/fsm/catalog"
@@ -137,15 +138,15 @@ func (s *scratch) has(db int, key []byte) bool {
 	return there
 }
 
-// lacks reports whether a command that a script calls may look at more than the machine was given.
-func (s *scratch) lacks(cmd *Command, args [][]byte, db int) bool {
+// exceeds reports whether a command that a script calls may look at a key for which has is false.
+func exceeds(cmd *Command, args [][]byte, db int, has func(db int, key []byte) bool) bool {
 	if !movable(cmd, args) {
 		return true
 	}
 	var buf [16]int
 	keys, _ := cmd.AppendKeys(buf[:0], args)
 	for _, k := range keys {
-		if !s.has(db, args[k]) {
+		if !has(db, args[k]) {
 			return true
 		}
 	}
@@ -253,12 +254,19 @@ func (p *ScratchPool) Wait(o *Op, waited *Blocked, values []HeldKey, level rules
 	return b, nil, nil
 }
 
-// beyond ends a script that wants more than a scratch machine has: another will run it.
+// beyond ends a script that uses a key which its cross-shard read does not watch. It then runs as a
+// transaction.
 func (h *scriptHost) beyond(args [][]byte) bool {
-	s := h.read.m.scratch
-	if s == nil || !s.lacks(h.cmd, args, h.db) {
+	has, a := h.declares, h.read.attempt
+	if s := h.read.m.scratch; s != nil {
+		has = s.has
+	} else if a == nil || !a.declaredOnly {
 		return false
 	}
-	h.read.attempt.wrote = true
-	return true
+	a.wrote = a.wrote || exceeds(h.cmd, args, h.db, has)
+	return a.wrote
+}
+
+func (h *scriptHost) declares(db int, key []byte) bool {
+	return db == h.read.DB && slices.ContainsFunc(h.script.Keys, func(k []byte) bool { return bytes.Equal(k, key) })
 }

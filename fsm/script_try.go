@@ -26,6 +26,8 @@ type attempt struct {
 	held  []func()    // statistics, MONITOR lines and client tracking
 	bytes int         // of held
 	kept  []func()    // messages and changes for WATCH
+
+	declaredOnly bool // a script ends like at a write if it uses a key that it has not declared
 }
 
 // maxHeld bounds what is held back. An attempt that has more to report has run for

@@ -277,6 +277,7 @@ func (l *Participant) run(u *fsm.Unit) error {
 		if err := l.refuse(b, fsm.TxRan); err != nil || b.Outcome != fsm.TxRan {
 			return err
 		}
+		u.Ops[0].Result = fsm.Result{Status: fsm.Refused}
 		u.Reply.Raw(short) // an error reply, equivalent to a run without changes
 		return nil
 	}

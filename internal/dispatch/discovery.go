@@ -32,14 +32,15 @@ const (
 	errUndeclared errorReply = "ERR The script's undeclared keys could not be determined, nothing was executed: " +
 		"declare them, or give them one hash tag"
 	errOutOfReach errorReply = "ERR The command uses keys of another shard that it does not declare, nothing was " +
-		"executed: give them one hash tag, or use a connection without CLIENT TRACKING"
+		"executed: give them one hash tag, or send it to the primary without CLIENT TRACKING"
 	errQueries errorReply = "ERR The script's calls of PUBSUB or COMMAND return too much data, or their arguments " +
 		"change with each run (TIME, random values); nothing was executed"
 )
 
 func (t *task) addKeys(w *fsm.Wants) error {
 	if t.shards == nil {
-		if t.run, t.across = t.across, nil; t.run == nil {
+		// As a transaction, the script of a read-only client would be able to write.
+		if t.run, t.across = t.across, nil; t.run == nil || t.batch.ReadOnly && t.op.Writes() {
 			return errOutOfReach
 		}
 		return nil

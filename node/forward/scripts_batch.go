@@ -129,6 +129,7 @@ func (s *Shards) runBatch(u *fsm.Unit, from, n int) error {
 		s.sequences.learn(u.Ops[next:end], p.Units)
 		ran, retry := s.collect(u, ops, p.Units)
 		if next, idle = next+ran, idle+1; ran > 0 {
+			u.Budget.OrNew().Refill()
 			if idle = 0; round >= fullRounds {
 				size = roundGrowth * ran
 			}

@@ -3,6 +3,7 @@ package lending
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -124,6 +125,8 @@ func (l *Coordinator) lookOnce(meter *budget.Meter, parts []part, touched func()
 				err = bad
 			} else {
 				looks[i].answers = answers
+				// Release 0.7.0 sends an empty answer for a script that lacks keys.
+				ok = ok && !slices.ContainsFunc(answers, func(a []byte) bool { return len(a) == 0 })
 			}
 			looks[i].charge(meter)
 		}

@@ -265,10 +265,14 @@ func (l *Coordinator) runAtHome(r *ready) error {
 		}
 	}
 	outcomes, err := l.runUnits(r, units)
-	for i, u := range units {
-		if err != nil || outcomes[0] != fsm.TxRan || outcomes[i] != fsm.TxRan {
-			u.Rewind(marks[i])
+	first := 0 // A member is sent again as a whole unless its first unit has run.
+	for _, m := range r.members {
+		for i, u := range m.s.units() {
+			if err != nil || outcomes[0] != fsm.TxRan || outcomes[first] != fsm.TxRan || outcomes[first+i] != fsm.TxRan {
+				u.Rewind(marks[first+i])
+			}
 		}
+		first += len(m.s.units())
 	}
 	if err != nil || outcomes[0] != fsm.TxRan {
 		return l.notRun(r, outcomes, err)

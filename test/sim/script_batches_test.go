@@ -437,3 +437,24 @@ func TestScriptBatchPredictsKeys(t *testing.T) {
 		c.expectReplies(0, ":260 :262 $4 1271", opOf("LLEN", "b"), opOf("DBSIZE"), opOf("GET", "a"))
 	})
 }
+
+// TestContendingScriptBatches covers rounds that share their entry with those of other clients, and are
+// sent again because an earlier client's script lacks a key.
+func TestContendingScriptBatches(t *testing.T) {
+	onShards(t, 4, rules.Newest, func(t *testing.T, c *cluster) {
+		const clients, depth = 12, 6
+		script := opOf("EVAL", "local n = redis.call('INCR', KEYS[1]) redis.call('SET', redis.sha1hex(n), 1) return n", "2", "a", "b")
+		c.slowly(0)
+		var running sync.WaitGroup
+		for range clients {
+			running.Go(func() {
+				replies := pipelined(c.nodeAt(0), slices.Repeat([]fsm.Op{script}, depth)...)
+				if len(replies) != depth || slices.ContainsFunc(replies, func(r string) bool { return r[0] != ':' }) {
+					t.Errorf("the replies are %.20q", replies)
+				}
+			})
+		}
+		running.Wait()
+		c.expectReplies(0, fmt.Sprint(":", clients*depth+1), opOf("INCR", "a"))
+	})
+}

@@ -33,6 +33,7 @@ func TestRequestPath(t *testing.T) {
 			c := &pathClient{t: t, conn: conn}
 			c.last("HELLO|3")
 			c.checkTransactions()
+			c.checkRefusedFlushes()
 			c.checkTracking()
 			c.checkForgeries()
 		})
@@ -84,9 +85,19 @@ func (c *pathClient) checkTransactions() {
 	c.expect("*3 0", "MULTI", "DBSIZE", "EVAL|return redis.call('PUBSUB', 'NUMPAT')|1|b", "EXEC")
 	c.expect("*1 2", "PFADD|{a}h|x", "PFADD|{c}h|x|y", "MULTI", "PFCOUNT|{a}h", "PFCOUNT|{c}h", "EXEC")
 	c.expect("*3 hello", "PFADD|{c}h|z", "MULTI", "PFCOUNT|{c}h", readB, "EXEC")
+	c.expect("*2 hello", "PFADD|{a}h|z", "MULTI", "PFCOUNT|{a}h", strings.Replace(readB, "return", " return", 1), "EXEC")
 	c.expect("$2", "EVAL|redis.call('INCR', 'a') redis.call('PUBSUB', 'NUMPAT')|1|a", "NOSUCHCOMMAND", "GET|a")
 	c.expect(":1", "ONCE|1|COPY|a|b|DB|1")
 	c.expect(":1", "ONCE|2|COPY|b|a|DB|1")
+}
+
+// checkRefusedFlushes covers scripts that call FLUSHALL although they may not write.
+func (c *pathClient) checkRefusedFlushes() {
+	const flush = "redis.pcall('FLUSHALL') return 1|1|a"
+	for _, script := range []string{"EVAL_RO|", "EVAL_RO|redis.call('DBSIZE') ", "EVAL|#!lua flags=no-writes\n"} {
+		c.expect(":1", "MSET|a|A|b|B|c|C", script+flush)
+		c.expect(":3", "MULTI", "DBSIZE", script+flush, "EXEC", "MULTI", "SET|a|A", script+flush, "EXEC", "EXISTS|a|b|c")
+	}
 }
 
 // checkTracking covers a read that runs apart from its transaction because of a query.

@@ -67,28 +67,41 @@ func (c *counters) access(r *rand.Rand, name string) unit {
 func (c *counters) write(ctx context.Context, s *Server, node int, pause time.Duration) {
 	r := rand.New(rand.NewPCG(uint64(node), 2))
 	s.client(ctx, node, pause, func(conn *wire.Conn) []wire.Reply {
-		u := c.access(r, "INCR")
-		least := c.expect(1)
+		u, depth := c.access(r, "INCR"), 1
+		if !u.multi && r.IntN(8) == 0 { // Pipelined scripts share their locks and entries.
+			depth = 3
+		}
+		least := c.expect(int64(depth))
 		if len(u.calls) > len(counterKeys) {
 			c.sized.Add(1)
 		}
-		replies, err := exchange(conn, u.commands())
-		if s.failed("a write of the counters", replies, err, c.found); err != nil {
+		commands := u.commands()
+		replies, err := exchange(conn, slices.Repeat(commands, depth))
+		if err != nil {
+			s.failed("a write of the counters", nil, err, c.found)
 			return nil
 		}
-		if last := replies[len(replies)-1]; last.IsAggregate() && !refusedInScript(last) {
-			if len(last.Elems) > len(counterKeys) {
-				last.Elems = slices.Delete(last.Elems, 1, 2) // The reply of DBSIZE.
-				if !slices.ContainsFunc(last.Elems, wire.Reply.IsError) {
-					c.sizedDone.Add(1)
-				}
-			}
-			c.observe(u, last, least+1, true)
-		} else if isRefusal(last) || refusedInScript(last) || errorCode(last) == "EXECABORT" {
-			c.expect(-1)
+		for own := range slices.Chunk(replies, len(commands)) {
+			s.failed("a write of the counters", own, nil, c.found)
+			c.written(u, own[len(own)-1], least)
 		}
 		return replies
 	})
+}
+
+// written checks the reply to a write that was sent when the counters had reached least.
+func (c *counters) written(u unit, last wire.Reply, least int64) {
+	if last.IsAggregate() && !refusedInScript(last) {
+		if len(last.Elems) > len(counterKeys) {
+			last.Elems = slices.Delete(last.Elems, 1, 2) // The reply of DBSIZE.
+			if !slices.ContainsFunc(last.Elems, wire.Reply.IsError) {
+				c.sizedDone.Add(1)
+			}
+		}
+		c.observe(u, last, least+1, true)
+	} else if isRefusal(last) || refusedInScript(last) || errorCode(last) == "EXECABORT" {
+		c.expect(-1)
+	}
 }
 
 // read reads the counters through one node until ctx ends. A node in a secondary region may lag, and
