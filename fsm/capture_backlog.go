@@ -37,19 +37,20 @@ func (b Backlog) High() bool { return int64(b.Bytes()) > b.Free() }
 const changeOverhead = 128
 
 // Growth estimates how many bytes the operations add at most. It assumes that a script writes one
-// captured key that it does not declare.
-func (b Backlog) Growth(ops []Op) (n int64) {
+// captured key that it does not declare. declared reports whether they declare any.
+func (b Backlog) Growth(ops []Op) (n int64, declared bool) {
 	perKey := b.sc.Values + changeOverhead
 	for i := range ops {
 		op := &ops[i]
 		switch {
 		case len(op.Tx) > 0 && op.Tx[0].Internal(): // A migration or a key lock, for example.
 		case op.Tx != nil:
-			n += b.Growth(op.Tx)
+			more, named := b.Growth(op.Tx)
+			n, declared = n+more, declared || named
 		case op.Cmd != nil && op.runsScript():
 			n += perKey
 		}
 	}
-	b.c.eachWritten(b.sc, ops, func(key []byte) { n += int64(len(key)) + perKey })
-	return n
+	b.c.eachWritten(b.sc, ops, func(key []byte) { n, declared = n+int64(len(key))+perKey, true })
+	return n, declared
 }

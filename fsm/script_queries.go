@@ -76,6 +76,9 @@ func (q *Query) Answer(reply []byte, writes bool) Op {
 	return Op{Cmd: cmd, Slot: -1, Args: [][]byte{[]byte(cmd.Name), q.key(), reply}}
 }
 
+// AnswersQuery reports whether the operation is a result of Query.Answer.
+func (o *Op) AnswersQuery() bool { return o.Cmd == answerCommand || o.Cmd == readAnswerCommand }
+
 // takeAnswer implements #answer.
 func takeAnswer(c *frame) {
 	answers := answersOf(c)

@@ -211,6 +211,16 @@ func (u *Unit) Scripts() bool {
 	return anyCommand(u.Ops, func(c *Command, _ [][]byte) bool { return c.ACL&command.Scripting != 0 })
 }
 
+// OnlyRenews reports whether the batch only renews leases.
+func (u *Unit) OnlyRenews() bool {
+	for i := range u.Ops {
+		if c := u.Ops[i].Cmd; c == nil || !c.KeepsKeys {
+			return false
+		}
+	}
+	return true
+}
+
 // Tracked reports whether the batch's reads are recorded for client-side caching.
 func (u *Unit) Tracked() bool {
 	tracked := func(o Op) bool { return o.Before != nil || o.Nested != nil && o.Nested.Remembers }

@@ -137,7 +137,7 @@ func (r *Regions) serveRun(s *transport.Session, g *guest, request []byte) ([]by
 
 // notOfClients reports whether a step is one that only the nodes of a server send each other.
 func notOfClients(op fsm.Op) bool {
-	return op.Internal() || op.Borrowed != nil || op.Before != nil || op.Nested != nil || slices.ContainsFunc(op.Tx, notOfClients)
+	return op.Internal() && !op.AnswersQuery() || op.Borrowed != nil || op.Before != nil || op.Nested != nil || slices.ContainsFunc(op.Tx, notOfClients)
 }
 
 // wait lets a blocking command wait, as a session would, and writes its reply.

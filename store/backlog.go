@@ -88,9 +88,9 @@ func (t *backlogThrottle) filter(reqs []*request, backlogs []fsm.Backlog, inFlig
 		waits := false
 		q.captured = 0
 		for _, b := range backlogs {
-			growth := b.Growth(q.unit.Ops[q.from:])
+			growth, declared := b.Growth(q.unit.Ops[q.from:])
 			d, high := t.high[b.ID()]
-			q.captured, waits = max(q.captured, growth), waits || growth > 0 && high && !d.stalled()
+			q.captured, waits = max(q.captured, growth), waits || declared && high && !d.stalled()
 		}
 		if waits && mayWait && q.unit.Held == 0 && q.unit.Borrowed() == nil && !q.always() {
 			q.delayed, t.delayed = true, append(t.delayed, q)

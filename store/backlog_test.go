@@ -91,3 +91,13 @@ func TestBacklogDoesNotStarvePause(t *testing.T) {
 		must(t, <-b.done)
 	})
 }
+
+func TestUnrelatedScriptIsNotDelayed(t *testing.T) {
+	withDelayedBatch(t, func(t *testing.T, b *delayedBatch) {
+		began := time.Now()
+		if _, err := doLines(b.g, "EVAL redis.call('incr',KEYS[1]) 1 "+keyOf(b.g, "other")); err != nil || time.Since(began) > time.Second {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+		must(t, <-b.done)
+	})
+}

@@ -50,12 +50,6 @@ type queuePosition struct {
 // always reports whether the request bypasses all waiting and limits.
 func (q *request) always() bool { return q.position != nil && q.position.always }
 
-// onlyRenews reports whether a request only renews leases. It may then pass the transactions that
-// are waiting for their keys, because it delays none of them.
-func (q *request) onlyRenews() bool {
-	return !slices.ContainsFunc(q.unit.Ops, func(op fsm.Op) bool { return op.Cmd == nil || !op.Cmd.KeepsKeys })
-}
-
 // mostWaiting is how long a request waits for one lock before it fails. A transaction that waited
 // longer would keep others from the keys that it has already locked.
 const mostWaiting = 5 * time.Second
@@ -273,7 +267,7 @@ func (t *turns) next(q *request) error {
 		if len(t.wanted) == 0 && !t.all && !t.m.KeyLoans.Keeps(q.unit) { // the common case
 			return nil
 		}
-		if q.onlyRenews() && !t.m.KeyLoans.Keeps(q.unit) {
+		if q.unit.OnlyRenews() && !t.m.KeyLoans.Keeps(q.unit) { // It delays none of the transactions that it passes.
 			return nil
 		}
 		q.position = &queuePosition{}

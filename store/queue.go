@@ -205,7 +205,7 @@ func (q *queue) take(maxBytes int, want func(waiting int) int, patience time.Dur
 		n := len(q.waiting)
 		if q.closed {
 			for _, r := range q.waiting {
-				r.done <- ErrClosed
+				r.answer(ErrClosed)
 			}
 			q.waiting = nil
 			q.mu.Unlock()

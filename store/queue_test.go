@@ -60,3 +60,13 @@ func TestStalledQueueRefusesWriters(t *testing.T) {
 		}
 	})
 }
+
+func TestClosedQueueKnowsPartialBatch(t *testing.T) {
+	q, r := queueOf(t), sized(10)
+	r.from = 1
+	q.putBack([]*request{r})
+	q.close()
+	if takeOne(q); <-r.done != ErrUncertain {
+		t.Error("a partly executed batch is reported as not executed")
+	}
+}

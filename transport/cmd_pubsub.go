@@ -28,7 +28,7 @@ func pubsubCommands() []*Command {
 			"In a cluster, a message is limited to 16 MiB, and at most 64 MiB of " +
 				"messages can be queued for each node. Messages beyond these limits are dropped, " +
 				"and the node logs this.\n" +
-				"In plain mode with several nodes, a message above 32 MiB is refused.\n" +
+				"In plain mode with several nodes, a message above 32 MiB is refused, or above 16 MiB with regions.\n" +
 				"A message published on a replica also reaches the clients of the primary.\n" +
 				"In a script, the reply is 0, because the number of receivers differs between " +
 				"replicas.")},

@@ -25,6 +25,15 @@ type Delivery interface {
 // and the default output limit of a subscriber.
 const maxDelivered = 32 << 20
 
+// messageLimit returns the size limit of a published message. Another region spreads messages among its
+// nodes without Delivery.
+func (s *Server) messageLimit() int {
+	if s.orderedDelivery() == nil || s.opts.InRegions != nil && s.opts.InRegions() {
+		return maxElsewhere
+	}
+	return maxDelivered
+}
+
 var errMessageSize = errors.New("The message is too large to be sent to the other nodes") //lint:ignore ST1005 a released reply
 
 // orderedDelivery returns the server's Delivery if it can be used, else nil.
@@ -46,7 +55,7 @@ func (s *Server) listenToOthers() {
 func (s *Session) publishMessage(args [][]byte) (int64, error) {
 	srv, channel, payload := s.srv, args[1], args[2]
 	if d := srv.orderedDelivery(); d != nil {
-		if len(channel)+len(payload) > maxDelivered {
+		if len(channel)+len(payload) > srv.messageLimit() {
 			return 0, errMessageSize
 		}
 		return d.Publish(false, channel, payload), nil
@@ -63,7 +72,7 @@ func (s *Session) publishMessage(args [][]byte) (int64, error) {
 func (s *Session) publishShardMessage(args [][]byte) (int64, error) {
 	srv, channel, payload := s.srv, args[1], args[2]
 	if d := srv.orderedDelivery(); d != nil {
-		if len(channel)+len(payload) > maxDelivered {
+		if len(channel)+len(payload) > srv.messageLimit() {
 			return 0, errMessageSize
 		}
 		return d.Publish(true, channel, payload), nil

@@ -21,10 +21,7 @@ func (s *Session) publishAtCommit(tx *transaction, op *fsm.Op) {
 		slices.ContainsFunc(tx.queue, changesReceivers) {
 		return
 	}
-	limit := maxElsewhere
-	if srv.orderedDelivery() != nil {
-		limit = maxDelivered
-	}
+	limit := srv.messageLimit()
 	for i := range tx.queue {
 		q := &tx.queue[i]
 		shard := q.node.Spec.Name == "SPUBLISH"

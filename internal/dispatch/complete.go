@@ -26,8 +26,9 @@ type Shards interface {
 	Run(*fsm.Unit) error
 	// RunFlushing is Run for a script that calls FLUSHALL or FLUSHDB. It requires a pause.
 	RunFlushing(*fsm.Unit) error
-	// AwaitMap waits briefly for a newer slot map than that of the last attempt.
-	AwaitMap()
+	// AwaitMap waits briefly for a newer slot map than that of the last attempt, and reports whether
+	// there is one.
+	AwaitMap() bool
 	// ShareScripts gives all shards the scripts of op, and reports whether another attempt may succeed.
 	ShareScripts(op *fsm.Op) bool
 	// Learn remembers keys that op has requested, for later calls of the same script.

@@ -18,10 +18,11 @@ import (
 
 // scripted is a server whose attempts end as a test decides. Each operation has its number as its key.
 type scripted struct {
-	t       *testing.T
-	outcome func() (fsm.Status, error)
-	effects []int // The operations that have taken effect, in order.
-	paused  bool
+	t         *testing.T
+	outcome   func() (fsm.Status, error)
+	effects   []int // The operations that have taken effect, in order.
+	paused    bool
+	migrating bool // There is always a newer slot map.
 }
 
 var wants = map[fsm.Status]*fsm.Wants{
@@ -68,7 +69,7 @@ func (s *scripted) RunFlushing(u *fsm.Unit) error {
 	return s.Run(u)
 }
 
-func (s *scripted) AwaitMap()                                     { time.Sleep(15 * time.Millisecond) }
+func (s *scripted) AwaitMap() bool                                { time.Sleep(15 * time.Millisecond); return s.migrating }
 func (s *scripted) ShareScripts(*fsm.Op) bool                     { return true }
 func (s *scripted) Learn(*fsm.Op, []fsm.NeededKey)                {}
 func (s *scripted) DryRun(fsm.Op, int64) ([]fsm.NeededKey, error) { return nil, nil }
@@ -139,18 +140,21 @@ func TestEveryReasonEnds(t *testing.T) {
 	})
 }
 
-// TestSlowAttemptsAreFree covers attempts that wait for a lock, and then find that their slot has moved.
-func TestSlowAttemptsAreFree(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		began := time.Now()
-		s := &scripted{t: t, outcome: func() (fsm.Status, error) {
-			if time.Sleep(retry.BudgetTime); time.Since(began) < time.Minute {
-				return fsm.Skipped, nil
+// TestSlowAttempts covers attempts that wait, and then find that their slot has left. They are free for
+// as long as the migration advances.
+func TestSlowAttempts(t *testing.T) {
+	for migrating, want := range map[bool]string{true: replyOf(0), false: "-NOT RUN\r\n"} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			s := &scripted{t: t, migrating: migrating, outcome: func() (fsm.Status, error) {
+				if time.Sleep(retry.BudgetTime); time.Since(began) < time.Minute {
+					return fsm.Skipped, nil
+				}
+				return fsm.Answered, nil
+			}}
+			if reply := s.pipeline(1)[0]; string(reply) != want {
+				t.Errorf("migrating=%v: the reply is %q", migrating, reply)
 			}
-			return fsm.Answered, nil
-		}}
-		if reply := s.pipeline(1)[0]; string(reply) != replyOf(0) {
-			t.Errorf("the reply is %q", reply)
-		}
-	})
+		})
+	}
 }

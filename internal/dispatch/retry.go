@@ -17,9 +17,10 @@ const maxAttempts = 10_000
 type task struct {
 	batch  *fsm.Unit
 	op     *fsm.Op
-	blocks bool   // The batch's waiter belongs to op.
-	reply  []byte // Of the last attempt.
-	errors int    // In that reply.
+	blocks bool      // The batch's waiter belongs to op.
+	reply  []byte    // Of the last attempt.
+	errors int       // In that reply.
+	sent   time.Time // When the last attempt began, unless it was the first.
 
 	shards Shards // Nil if the operation cannot leave its shard.
 	run    func(*fsm.Unit) error
@@ -80,7 +81,10 @@ func (t *task) prepare() (again bool, err error) {
 	case fsm.Refused, fsm.Killed, fsm.Panicked, fsm.WrongRegion:
 	case fsm.Skipped:
 		if t.shards != nil {
-			t.shards.AwaitMap()
+			// Without a new map, the attempt has not waited for a lock, but for a migration that is stuck.
+			if !t.shards.AwaitMap() && !t.sent.IsZero() {
+				began = t.sent
+			}
 			return t.budget.Charge(began), nil
 		}
 	case fsm.NeedsScript:
@@ -110,6 +114,7 @@ func (t *task) attempt() error {
 	if part.Budget = t.budget; t.blocks {
 		part.Waiter = u.Waiter.Again()
 	}
+	t.sent = time.Now()
 	err := t.run(part)
 	if u.Absorb(part); t.blocks {
 		u.Waiter = part.Waiter

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/resp"
@@ -103,14 +102,12 @@ func (s *Shards) broadcast(u *fsm.Unit) {
 		defer h.letGo()
 		e.hold, e.measure = h, 0
 	}
-	began := time.Now()
 	reply, err := how.run(e, &u.Ops[0])
 	if errors.Is(err, errMeasured) {
 		return
 	}
 	e.answer(reply, err)
 	if how.repeat && err != nil && !errors.Is(err, store.ErrUncertain) && !errors.Is(err, store.ErrClosed) {
-		u.Budget.OrNew().Charge(began)
 		u.Ops[0].Result.Status = fsm.Skipped
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/quorate/quorate/fsm"
 )
 
 // TestHeldBatchPassesWaitingOnes fills all places for forwarded batches with ones that wait for a pause
@@ -34,5 +36,19 @@ func TestHeldBatchPassesWaitingOnes(t *testing.T) {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 		primary.fw.Group().letGo(number)
+	})
+}
+
+// TestRenewalPassesWaitingBatches would deadlock if a renewal needed one of their places.
+func TestRenewalPassesWaitingBatches(t *testing.T) {
+	withPrimary(t, func(t *testing.T, follower, _ *fakeNode) {
+		for range maxForwarded {
+			follower.fw.places <- struct{}{}
+		}
+		u := unit("LEASE", "RENEW", "lock", "1")
+		u.Ops[0].Cmd = fsm.CommandOf("LEASE RENEW")
+		if err := follower.fw.Group().Do(u); err != nil || !hasPrefix(u.Reply.Buf, "-LEASELOST") {
+			t.Errorf("%q, %v", u.Reply.Buf, err)
+		}
 	})
 }

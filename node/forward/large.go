@@ -23,6 +23,9 @@ import (
 // calls at a time.
 const maxForwarded = 384
 
+// maxRenewals is a separate limit for lease renewals, which must not wait behind delayed writers.
+const maxRenewals = 64
+
 // keepRest leaves only the first piece of long replies in an answer. They count against the node's
 // budget until it has fetched the rest.
 func (s *serving) keepRest(node string, a *answer, b *budget.Budget) (err error) {
@@ -74,8 +77,12 @@ func (f *Group) enter(u *fsm.Unit) (leave func()) {
 	if len(u.Ops) == 1 && u.Ops[0].Cmd != nil && u.Ops[0].Cmd.Aside != nil || u.Borrowed() != nil || u.Held != 0 {
 		return func() {}
 	}
-	f.fw.places <- struct{}{}
-	return func() { <-f.fw.places }
+	places := f.fw.places
+	if u.OnlyRenews() {
+		places = f.fw.renewals
+	}
+	places <- struct{}{}
+	return func() { <-places }
 }
 
 // WorthTrying has sessions send scripts apart from writes: see fsm.Op.Try. Only the leader knows which of them write, and

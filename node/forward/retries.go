@@ -63,7 +63,10 @@ func (r *retrying) RunFlushing(u *fsm.Unit) error {
 	return nil
 }
 
-func (r *retrying) AwaitMap() { r.s.awaitMap(r.sent) }
+func (r *retrying) AwaitMap() bool {
+	r.s.awaitMap(r.sent)
+	return r.s.fw.n.Map() != r.sent
+}
 
 // ShareScripts searches once for each slot map, because it may miss a shard that is added or removed.
 func (r *retrying) ShareScripts(op *fsm.Op) bool {
