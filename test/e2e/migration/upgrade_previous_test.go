@@ -2,7 +2,6 @@ package migration
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -103,7 +102,7 @@ func TestUpgradeFromPrevious(t *testing.T) {
 // The text is new each time, so that no node can predict the key.
 func checkRetries(addr string, keys []string) error {
 	for i, key := range keys {
-		script := "redis.call('PUBSUB', 'NUMPAT') return redis.call('SET', ARGV[1], 1) -- " + rand.Text()
+		script := fmt.Sprint("redis.call('PUBSUB', 'NUMPAT') return redis.call('SET', ARGV[1], 1) -- ", rand.Uint64())
 		r, err := e2e.Ask(addr, "EVAL", script, "1", "{"+key+"}declared", "{"+keys[(i+1)%len(keys)]+"}undeclared")
 		if err != nil || string(r.Str) != "OK" {
 			return fmt.Errorf("%s replied %q, %v", addr, r.Str, err)
