@@ -170,7 +170,7 @@ func (m *Machine) dispatch(op *Op, reply *resp.Writer, w *Waiter, seed *Rand, la
 // runServed runs a command or transaction whose slots the shard serves.
 func (m *Machine) runServed(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) Result {
 	if op.Tx != nil {
-		return m.runTx(op.Tx, reply, seed)
+		return m.runTx(op, reply, seed)
 	}
 	if text, status := m.refusal(op); text != "" {
 		reply.Error(text)
@@ -185,11 +185,12 @@ func (m *Machine) runServed(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) R
 	return m.runCmd(op, reply, w, seed)
 }
 
-func (m *Machine) runTx(tx []Op, reply *resp.Writer, seed *Rand) Result {
+func (m *Machine) runTx(op *Op, reply *resp.Writer, seed *Rand) Result {
+	tx := op.Tx
 	if m.runInternalTx(tx, reply, seed) {
 		return Result{}
 	}
-	if text, status := m.refusal(&Op{Tx: tx}); text != "" {
+	if text, status := m.refusal(op); text != "" {
 		reply.Error(text)
 		return Result{Status: status}
 	}

@@ -108,7 +108,8 @@ func checkCorruption(t *testing.T, v *value) {
 		// RESTORE would accept this value, so commands and snapshots must be able to handle it.
 		m.store(v.key, o)
 		for _, args := range slices.Concat(v.commands("read", v.key, 0), v.changes(v.key, 1)) {
-			if fsm.IsPanicReply(m.apply(t, opOf(t, args))) {
+			ops := []fsm.Op{opOf(t, args)}
+			if m.apply(t, ops...); ops[0].Result.Status == fsm.Panicked {
 				t.Fatalf("%.40q panics for the items %.200q", args, input)
 			}
 		}

@@ -173,7 +173,8 @@ func checkRollback(t *testing.T, v *value) {
 		slices.Concat([][]string{{"DEL", v.key}}, v.commands("create", v.key, 0), v.commands("create", other, 0)),
 	} {
 		elsewhere := tag(slotOf(v.key) ^ 1)
-		if r := m.apply(t, opOf(t, script(v.key, commands, elsewhere))); fsm.WantsOf(r) == nil {
+		ops := []fsm.Op{opOf(t, script(v.key, commands, elsewhere))}
+		if r := m.apply(t, ops...); ops[0].Result.Status != fsm.NeedsKeys {
 			t.Fatalf("the script does not ask for the undeclared key: %.200q", r)
 		}
 		v.want(t, m, v.key, v.after[0], "the value after the rollback of "+commands[0][0])
