@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/catalog"
+	"github.com/quorate/quorate/resp"
 )
 
 // delayedBatch is a batch that has partly run, and waits for a backlog that nothing delivers.
@@ -16,6 +17,7 @@ type delayedBatch struct {
 	g       *Group
 	capture uint64
 	key     string
+	unit    *fsm.Unit
 	replies string
 	done    chan error
 }
@@ -30,13 +32,13 @@ func withDelayedBatch(t *testing.T, test func(*testing.T, *delayedBatch)) {
 		}))
 		g.View(func(m *fsm.Machine) { b.capture = m.Captures().Definitions()[0].ID })
 		b.send(t, fsm.ActivateCapture(b.capture))
-		var lines []string
+		b.unit = &fsm.Unit{Reply: &resp.Writer{Proto: 2}, Client: 1}
 		for range fsm.MaxBacklog/catalog.MaxValues + 1 {
-			lines = append(lines, fmt.Sprintf("SETRANGE %s %d x", b.key, catalog.MaxValues-1))
+			b.unit.Ops = append(b.unit.Ops, opOf(fmt.Sprintf("SETRANGE %s %d x", b.key, catalog.MaxValues-1)))
 		}
 		go func() {
-			var err error
-			b.replies, err = doLines(g, lines...)
+			err := g.Do(b.unit)
+			b.replies = string(b.unit.Reply.Buf)
 			b.done <- err
 		}()
 		time.Sleep(time.Second)
@@ -62,8 +64,8 @@ func TestStalledBacklogRefusesWriters(t *testing.T) {
 func TestBacklogWaitEndsAtShutdown(t *testing.T) {
 	withDelayedBatch(t, func(t *testing.T, b *delayedBatch) {
 		must(t, b.g.Close())
-		if err := <-b.done; err != ErrUncertain {
-			t.Errorf("a partly executed batch got %v", err)
+		if err := <-b.done; err != nil || b.unit.Ran == 0 || b.unit.Ran != strings.Count(b.replies, ":") || b.unit.Index == 0 {
+			t.Errorf("a partly executed batch got %v and %q, and ends after %d operations", err, b.replies, b.unit.Ran)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -22,6 +23,7 @@ type request struct {
 	unit  *fsm.Unit
 	bytes int64
 	from  int        // operations before this index were in earlier entries
+	index uint64     // of the last of those entries
 	rest  *fsm.Unit  // the remaining operations, in the batch's last entry
 	done  chan error // capacity 1
 	alone bool       // its entry must not overlap others
@@ -35,9 +37,15 @@ type request struct {
 	position *queuePosition // nil for an ordinary request
 }
 
-// answer completes the request. If part of it has been executed, any error becomes ErrUncertain.
+// answer completes the request. If part of it has been executed, an error becomes ErrUncertain, unless
+// the rest has been waiting for a backlog. A client's batch then ends early, and its session sends the
+// rest again, so that a planned handover leaves no outcome unknown.
 func (q *request) answer(err error) {
-	if err != nil && q.from > 0 {
+	switch {
+	case err == nil || q.from == 0:
+	case q.delayed && q.unit.Client != 0 && !errors.Is(err, ErrUncertain):
+		q.unit.Ran, q.unit.Index, err = q.from, q.index, nil
+	default:
 		err = ErrUncertain
 	}
 	q.done <- err
@@ -132,7 +140,7 @@ func (g *Group) proposeAll(reqs []*request, gather *gatherer) {
 func (b *proposal) continueCut(reqs []*request) []*request {
 	q, reqs := b.cut, append(b.guard.deferred, reqs...)
 	if !b.cutPart.Stopped {
-		q.from = b.upTo
+		q.from, q.index = b.upTo, b.cutPart.Index
 		return append([]*request{q}, reqs...)
 	}
 	fsm.Skip(q.unit.Ops[b.upTo:], q.unit.Reply)

@@ -77,6 +77,7 @@ func (t *task) addKeysPaused(w *fsm.Wants) error {
 		if err != nil {
 			return err
 		}
+		t.askedKeys = true
 		t.prefix = append(t.prefix, fsm.SeenSteps(&w.Questions[i], answers)...)
 	}
 	if AddKeys(t.op, w.Keys); turn%dryRunEvery != 1 {

@@ -29,7 +29,8 @@ type task struct {
 	prefix []fsm.Op // What its scripts have asked for. It precedes op in a transaction.
 	pin    []fsm.Op // It follows the prefix, so that a longer one does not change the random numbers.
 
-	freeTurns, pausedTurns int // See discovery.go.
+	askedKeys              bool // The prefix says which keys exist.
+	freeTurns, pausedTurns int  // See discovery.go.
 	queryTurns, queryBytes int
 }
 
@@ -96,7 +97,7 @@ func (t *task) prepare() (again bool, err error) {
 			return true, t.addAnswers(result.Wants.Queries())
 		}
 	case fsm.NeedsAllShards:
-		if t.shards != nil {
+		if t.shards != nil && !t.askedKeys { // The answers would be wrong after a flush.
 			t.run = t.shards.RunFlushing
 			return true, t.shards.Pause()
 		}

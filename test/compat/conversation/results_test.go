@@ -98,6 +98,12 @@ func (c *pathClient) checkRefusedFlushes() {
 		c.expect(":1", "MSET|a|A|b|B|c|C", script+flush)
 		c.expect(":3", "MULTI", "DBSIZE", script+flush, "EXEC", "MULTI", "SET|a|A", script+flush, "EXEC", "EXISTS|a|b|c")
 	}
+	// Several shards refuse this script. It must never count keys that it has flushed.
+	if got := c.last("EVAL|if redis.call('DBSIZE') > 3 then redis.call('FLUSHDB') end return redis.call('DBSIZE')|1|a"); got[0] == '-' {
+		c.expect(":3", "EXISTS|a|b|c")
+	} else if got != ":0" {
+		c.t.Errorf("DBSIZE after FLUSHDB is %s", got)
+	}
 }
 
 // checkTracking covers a read that runs apart from its transaction because of a query.

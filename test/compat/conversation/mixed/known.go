@@ -38,6 +38,8 @@ var knownFaults = []knownFault{
 		kind: "unknown outcome without a fault", subject: allKeysInMulti, context: severalShards + moving},
 	{name: "RANDOMKEY in a script replies null if another shard has named a key that the script has deleted",
 		kind: "wrong reply", subject: `<run-undeclared>.* 1 RANDOMKEY`, detail: `^from byte 0, got "[^"]*null[^"]*", want "[^"]*\$\?`},
+	{name: "a blocked XREAD of an emptied stream ends early when a cross-shard read unlocks the key",
+		kind: "wrong reply", subject: `^XREAD .*BLOCK`, context: severalShards, detail: `^from byte 0, got "[%*\[]+\$[^ ]+ \*\[\]+", want "null"`},
 	{name: "waiting for locks and pauses of shards uses up the time for a command",
 		kind: "refusal without a fault|unexpected error", context: severalShards,
 		detail: `^TRYAGAIN (A key is in use by a transaction|The leader is not known yet|cannot pause writes|the transaction's queries took)`},
