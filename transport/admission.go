@@ -55,6 +55,15 @@ func (s *Session) admit(node *Node, args [][]byte) (slotLocation, bool) {
 	}
 }
 
+// abandonsWait reports whether a command that waits for admission must give up. If so, it ends the
+// session, so that neither this command nor a later one runs.
+func (s *Session) abandonsWait() bool {
+	if s.srv.closing.Load() {
+		s.killed.Store(true)
+	}
+	return s.killed.Load()
+}
+
 // checkCommand returns where a command runs, or why it may not run.
 func (s *Session) checkCommand(node *Node, args [][]byte) (at slotLocation, refusal string) {
 	at.slot = -1

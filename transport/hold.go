@@ -58,7 +58,7 @@ func (s *Session) awaitRelease(node *Node) (refusal string) {
 	defer s.pushes.begin()
 	t := time.NewTicker(pauseLook)
 	defer t.Stop()
-	for !s.killed.Load() && !s.srv.closing.Load() {
+	for !s.abandonsWait() {
 		h.mu.Lock()
 		ended := h.ended
 		h.mu.Unlock()

@@ -100,7 +100,7 @@ func (s *Session) waitPause(node *Node, args [][]byte) bool {
 	}
 	s.srv.paused.Add(1)
 	defer s.srv.paused.Add(-1)
-	for left > 0 && !s.killed.Load() && !s.srv.closing.Load() {
+	for left > 0 && !s.abandonsWait() {
 		s.pushes.rest() // each time: the first message makes the queue
 		t := time.NewTimer(min(left, pauseLook))
 		select {
