@@ -9,8 +9,8 @@ type Backlog struct {
 	sc *shardCapture
 }
 
-// Backlogs returns those of the active captures. It omits an empty outbox whose stream is in this
-// shard, because the state machine delivers that itself.
+// Backlogs returns the backlog of each active capture. It omits an empty outbox whose stream is in
+// this shard, because the state machine delivers that itself.
 func (c Captures) Backlogs() (all []Backlog) {
 	for _, sc := range c.all {
 		if sc.Active && c.Records() && (!sc.outbox.Idle() || !(captureStreams{c}).writable(sc.Capture, sc.slot)) {

@@ -277,8 +277,8 @@ func (c *frame) runRead(call *script.Call, s *local.Script, run func(*script.Cal
 	return finished
 }
 
-// conclude follows a script whose reply starts at mark. One that has written is never repeated, even
-// if it has caught a refusal before.
+// conclude finalizes the status of a script and its reply, which starts at mark. A script that has
+// written is never retried, even if it caught a retryable error earlier.
 func (h *scriptHost) conclude(mark int) {
 	if h.wrote {
 		h.read.status = Answered

@@ -27,7 +27,7 @@ type Order uint8
 const (
 	// Unordered units run all their steps.
 	Unordered Order = iota
-	// StopOnWants stops after a step that wants something: see Result.Wants.
+	// StopOnWants stops after an operation that requests keys or answers: see Result.Wants.
 	StopOnWants
 	// StopOnRetry also stops after a script that is not cached, and before a step whose slot has
 	// left the shard.

@@ -14,7 +14,7 @@ import (
 // operation that has not run also gets an error as its reply. That keeps one reply for each operation,
 // and the client gets it if nothing retries the operation.
 
-// Status says what became of an operation. The values are sent between nodes.
+// Status classifies the outcome of an operation. The values are sent between nodes.
 type Status uint8
 
 // These statuses are final.

@@ -2,8 +2,8 @@ package fsm
 
 import "cmp"
 
-// This file has the ways to run a part of a batch, and to withdraw an attempt. TestPartFields requires
-// a decision here for each field of Unit.
+// This file splits batches and discards the replies of failed attempts. TestPartFields checks that
+// it accounts for each field of Unit.
 
 // Part returns a batch of the same client with its own replies. It uses ops without copying them.
 // Several parts may run concurrently.
@@ -59,7 +59,8 @@ func (u *Unit) Fail(ops []Op, text string) {
 	}
 }
 
-// ClearResults precedes an attempt, because not everything that answers an operation also runs it.
+// ClearResults resets all results. Call it before an attempt, because some paths reply to an
+// operation without running it, and would leave its old result.
 func (u *Unit) ClearResults() {
 	for i := range u.Ops {
 		u.Ops[i].Result = Result{}

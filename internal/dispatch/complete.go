@@ -14,13 +14,13 @@ type Target struct {
 	Run func(*fsm.Unit) error
 	// Across, if set, takes over from Run after NeedsKeys. It does its own retries.
 	Across func(*fsm.Unit) error
-	// Shards returns the means to retry one operation anywhere in the server.
+	// Shards returns a router that can retry one operation on any shard.
 	Shards func() Shards
 	// Refusal returns the error reply for an operation whose attempt has failed.
 	Refusal func(*fsm.Op, error) string
 }
 
-// Shards is a server's shards, for the attempts of one operation.
+// Shards routes the attempts of one operation to a server's shards.
 type Shards interface {
 	// Run routes a batch of one operation by the current slot map, and runs it once.
 	Run(*fsm.Unit) error

@@ -8,7 +8,7 @@ import (
 )
 
 // This file supplies what scripts request. Each attempt reveals some of a script's undeclared keys,
-// and the means to find the rest get stronger:
+// and the search for the rest escalates in three stages:
 //
 //  1. The script runs again with the keys that it has requested.
 //  2. Every few attempts, it gets a dry run on copies of the values (fsm/discover.go). The copies have

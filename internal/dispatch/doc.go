@@ -1,5 +1,5 @@
-// Package dispatch completes operations that a shard has not run. It has the only loop that acts on
-// an [fsm.Result]:
+// Package dispatch completes operations that a shard has not run. It retries each operation
+// according to its [fsm.Result]:
 //
 //	Status          Before the next attempt
 //	Skipped         Wait for a newer slot map.
@@ -8,7 +8,8 @@
 //	NeedsAnswers    Run PUBSUB or COMMAND at the client's node, and send the replies along.
 //	NeedsAllShards  Pause all shards, and repeat the script's flushes at the others.
 //
-// Package regions handles WrongRegion, because it sends the whole batch elsewhere.
+// Package regions handles WrongRegion, because it sends the whole batch elsewhere. Package forward
+// retries pipelined scripts in batches before it falls back to this package.
 //
 // The first attempt is not part of the loop. Planning every attempt here would be more uniform, but a
 // single node would pay for routing that it does not need. Instead, whoever has sent a batch calls

@@ -13,7 +13,7 @@ import (
 // maxAttempts ends an operation that keeps failing without using up its time budget.
 const maxAttempts = 10_000
 
-// task is one operation on its way through its attempts.
+// task holds the retry state of one operation.
 type task struct {
 	batch  *fsm.Unit
 	op     *fsm.Op

@@ -37,8 +37,8 @@ const (
 	// minSwitches is the number of changes of shard from which single-shard scripts are batched.
 	minSwitches = 4
 
-	// After maxIdleRounds without progress, the first script runs alone. Package dispatch has stronger
-	// means to find its keys.
+	// After maxIdleRounds without progress, package dispatch retries the first script alone. It can
+	// find the keys with a dry run, or by pausing all shards.
 	maxIdleRounds = 3
 
 	// After fullRounds, a round has only a few times as many scripts as the last one executed.

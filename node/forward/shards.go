@@ -72,7 +72,7 @@ func (s *Shards) run(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	return s.runSegment(u, do)
 }
 
-// once runs a unit of one step. If the step must run again, its result says so.
+// once runs a batch of one operation. Its result indicates whether it needs a retry.
 func (s *Shards) once(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	m := s.fw.n.Map()
 	if !m.Sharded() {

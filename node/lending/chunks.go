@@ -74,7 +74,7 @@ func (l *Coordinator) open(from string, req []byte) (*reader, error) {
 	return &reader{wire.Reader{Rest: l.chunked.Take(from, number)}}, nil
 }
 
-// What svcChunk does.
+// Request types of svcChunk.
 const (
 	chunkFetch byte = iota // number, offset -> piece of an answer
 	chunkBring             // number, size, offset, piece of a request -> nothing

@@ -270,7 +270,7 @@ func (c *outgoing) tick(now time.Time, idle time.Duration) (came, gaveUp bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	came = c.received != c.seenRecv
-	// After a ping, a write that has vanished into the socket's buffer is no sign of life.
+	// After a ping, a write that the socket has only buffered does not prove the peer alive.
 	moved := came || c.bulkBeats != c.seenBeat && (c.quiet == 0 || c.writing)
 	c.seenRecv, c.seenBeat = c.received, c.bulkBeats
 	if came || c.cameAt.IsZero() {

@@ -1,3 +1,3 @@
-// Package shardrpc has what forwarding and cross-shard transactions share in their calls to a shard's
-// primary: messages that exceed a frame, and reports of an outcome that comes after the call.
+// Package shardrpc transfers large messages and reports asynchronous results between nodes. Request
+// forwarding and cross-shard transactions both use it.
 package shardrpc

@@ -30,7 +30,7 @@ const (
 // ErrNoMessage means that a message has expired, or that a piece does not fit it.
 var ErrNoMessage = errors.New("this message is no longer available")
 
-// Messages stores the large messages that are on their way. The zero value is ready for concurrent use.
+// Messages stores large messages in transit. The zero value is ready for concurrent use.
 type Messages struct {
 	mu    sync.Mutex
 	kept  map[messageID]*message

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// Node is what Report needs of its own node.
+// Node is the interface through which Report uses the local node.
 type Node interface {
 	Map() *slots.Map
 	Stopping() <-chan struct{}

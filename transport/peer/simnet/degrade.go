@@ -24,7 +24,7 @@ func (n *Net) SetBuffer(from, to string, size int) {
 	n.change(from, to, func(l *link) { l.buffer = size })
 }
 
-// Tap shows each write on a link to see, which must not use the network.
+// Tap registers a callback for each write on a link. The callback must not use the network.
 func (n *Net) Tap(from, to string, see func(written []byte)) {
 	n.change(from, to, func(l *link) { l.tap = see })
 }
