@@ -3,6 +3,7 @@ package security
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"io"
 	"net"
 	"strings"
@@ -79,15 +80,25 @@ func TestClientTLSSwitched(t *testing.T) {
 
 	e2e.Must(t, c.Terminate(2))
 	e2e.Must(t, c.Wipe(2))
+	const waiting, joined = "waiting to form or join a cluster", "this node belongs to a cluster"
+	waits, joins := logCount(t, c, 2, waiting), logCount(t, c, 2, joined)
 	c.Node(2).SetArgs(links(outer)...)
 	e2e.Must(t, c.Node(2).Start())
-	awaitLog(t, c, "waiting to form or join a cluster", 1, 2)
-	members, err := e2e.Members(at)
-	if err != nil || members[c.Addr(2)].Up {
-		t.Errorf("a node with a client's certificate is let in: %v, %v", members, err)
+	awaitLog(t, c, waiting, waits+1, 2)
+	// The previous node at this address counts as up until the failure detector's timeout.
+	e2e.Eventually(t, "the address of the node with a client's certificate is down", func() error {
+		members, err := e2e.Members(at)
+		if err == nil && members[c.Addr(2)].Up {
+			return fmt.Errorf("members: %v", members)
+		}
+		return err
+	})
+	if logCount(t, c, 2, joined) != joins {
+		t.Error("a node with a client's certificate has joined")
 	}
 	e2e.Must(t, c.Terminate(2))
 	c.Node(2).SetArgs(links(inner)...)
 	e2e.Must(t, c.Node(2).Start())
+	awaitLog(t, c, joined, joins+1, 2)
 	e2e.Must(t, c.WaitReady(context.Background()))
 }
