@@ -147,7 +147,5 @@ func TestDivergedLeader(t *testing.T) {
 		c.start(i)
 		c.wait("all slots served", c.serves)
 	}
-	if got := valueAt(c.nodes[0], key); got != "fourth" {
-		t.Errorf("after a restart: %q", got)
-	}
+	c.wait("the restarted replica has applied its log", func() bool { return valueAt(c.nodes[0], key) == "fourth" })
 }

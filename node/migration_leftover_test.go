@@ -22,7 +22,7 @@ func TestLeftKeysGo(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c := startCluster(t, 3)
+	c := startClusterWith(t, 3, calm)
 	c.wait("slots can move", func() bool { return c.serves() && c.nodes[0].Level().Has(rules.MovesSlots) })
 	slot := hashslot.Of([]byte("{k}"))
 	from := c.nodes[0].Map().Slots[slot]

@@ -61,9 +61,17 @@ func TestRegroup(t *testing.T) {
 			return err == nil && (want == "" && r == "$-1\r\n" || want != "" && strings.Contains(r, "\r\n"+want+"\r\n"))
 		}
 	}
+	// get repeats a read only if it fails, as it does during an election.
+	get := func(group uint32) (reply string) {
+		c.wait("a read", func() bool { r, err := c.do("GET", keyOf[group]); reply = r; return err == nil })
+		return reply
+	}
 	for id := range keyOf {
 		set(id, "before")
 	}
+	c.wait("the surviving replicas have the writes", func() bool {
+		return valueAt(asks, keyOf[fromFirst]) == "before" && valueAt(c.nodes[(spare+5)%6], keyOf[fromLast]) == "before"
+	})
 	before := asks.Map()
 	regroup := func(group uint32, node string) error {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
@@ -113,7 +121,7 @@ func TestRegroup(t *testing.T) {
 	c.wait("a group without a replica serves again, empty", has(gone, ""))
 	c.wait("a group has what its last replica had", has(fromFirst, "before"))
 	c.wait("so has the other", has(fromLast, "before"))
-	if !has(whole, "meanwhile")() {
+	if get(whole) != "$9\r\nmeanwhile\r\n" {
 		t.Error("a group that wasn't concerned has lost a write")
 	}
 	for _, id := range []uint32{gone, fromFirst, fromLast} {
@@ -168,7 +176,7 @@ func TestRegroup(t *testing.T) {
 	asks = c.nodes[living[0]]
 	c.wait("the nodes are members again", func() bool { return c.nodes[spare].Placement.Redundancy().Complete && c.serves() })
 	for _, id := range []uint32{gone, fromFirst, fromLast} {
-		if !has(id, "after")() {
+		if get(id) != "$5\r\nafter\r\n" {
 			t.Errorf("group %d doesn't have its newest write", id)
 		}
 	}

@@ -217,6 +217,7 @@ func TestOldPlainNodesReturn(t *testing.T) {
 	t.Parallel()
 	c := startClusterWith(t, 3, func(_ int, o *Options) { o.Plain = true })
 	c.wait("a write", func() bool { _, err := onNode(c.nodes[0], "SET", "k", "vk"); return err == nil })
+	c.wait("the survivor has the key", func() bool { return valueAt(c.nodes[2], "k") == "vk" })
 	c.wait("all have everything", func() bool { return c.nodes[0].Placement.Redundancy().Complete })
 	for i := range c.nodes {
 		c.stop(i)

@@ -2,7 +2,9 @@ package store
 
 import (
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -18,7 +20,15 @@ func TestStreamWaiters(t *testing.T) {
 	files, err := OpenFiles(t.TempDir(), false, hclog.NewNullLogger())
 	must(t, err)
 	addr, mem := raft.NewInmemTransport("")
-	g, err := OpenGroup(GroupOptions{Machine: fsm.Options{Databases: 1}, SnapshotBytes: 1 << 40, Level: func() rules.Level { return rules.Newest },
+	var running atomic.Bool // The clock stands still until the clients are blocked.
+	began := time.Now()
+	wall := func() int64 {
+		if running.Load() {
+			return time.Now().UnixMilli()
+		}
+		return began.UnixMilli()
+	}
+	g, err := OpenGroup(GroupOptions{Machine: fsm.Options{Databases: 1}, SnapshotBytes: 1 << 40, Wall: wall, Level: func() rules.Level { return rules.Newest },
 		Replica: ReplicaOptions{Group: 1, NodeID: "a", Files: files, Transport: lonely{mem}, Logger: hclog.NewNullLogger()}})
 	must(t, err)
 	t.Cleanup(func() { g.Close() })
@@ -67,6 +77,7 @@ func TestStreamWaiters(t *testing.T) {
 	if !slow.Blocked() || !quick.Blocked() || quick.Ended() {
 		t.Fatal("an entry counts as idle that isn't")
 	}
+	running.Store(true)
 	served(quick, "1-0", "\r\n:1\r\n")
 	if slow.Ended() {
 		t.Error("an entry was claimed before its time")

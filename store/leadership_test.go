@@ -283,7 +283,7 @@ func TestVotersWhileLeaving(t *testing.T) {
 
 // TestApplyWithin: who can't wait for an entry without a majority hears that its fate is unknown.
 func TestApplyWithin(t *testing.T) {
-	r, link, _, _ := openPair(t)
+	r, link, _, _ := openPairFor(t, time.Second) // A slow write must not depose the leader.
 	if _, err := r.ApplyWithin(t.Context(), []byte("x")); err != nil {
 		t.Errorf("an entry with a majority: %v", err)
 	}

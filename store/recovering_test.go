@@ -136,8 +136,9 @@ func (x *trio) damage(id raft.ServerID, from uint64) {
 func TestRecoveringDoesNotVote(t *testing.T) {
 	x := newTrio(t)
 	x.start("a", "b", "c")
-	had := x.leader().Status().LastIndex
+	var had uint64
 	waitUntil(t, "all have the same", func() bool {
+		had = x.leader().Status().LastIndex // Each election adds entries.
 		return x.open["a"].Status().LastIndex == had && x.open["b"].Status().LastIndex == had && x.open["c"].Status().LastIndex == had
 	})
 	x.stop("b")

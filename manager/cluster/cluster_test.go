@@ -83,6 +83,10 @@ func TestManyChange(t *testing.T) {
 			t.Errorf("the change of machine %d is lost", id)
 		}
 	}
+	// The other machine's last change may have come after all of this one's.
+	if err := c.Refresh(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	if n := c.State().Cluster.LastDatabase; n != 10 {
 		t.Errorf("%d changes of another machine are left", n)
 	}

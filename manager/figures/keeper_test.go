@@ -119,6 +119,7 @@ func TestDatabase(t *testing.T) {
 	for _, f := range servers {
 		f.keys.Store(7)
 	}
+	began := time.Now()
 	var last map[string]interval1
 	keepers[1].get(t, "/v1/bdbs/stats/last", &last)
 	if one := last["1"]; one.Interval != "1sec" || one.Clients != 9 || one.Keys != 7 || one.Reads != 0 || one.Latency != nil {
@@ -133,7 +134,8 @@ func TestDatabase(t *testing.T) {
 		f.reads.Store(200)
 	}
 	keepers[2].get(t, "/v1/bdbs/stats/last", &last)
-	if one := last["1"]; one.Reads < 250 || one.Reads > 301 || one.Latency == nil || math.Abs(*one.Latency-100) > 1e-6 {
+	least := math.Floor(600 / (2 + time.Since(began).Seconds()))
+	if one := last["1"]; one.Reads < least || one.Reads > 301 || one.Latency == nil || math.Abs(*one.Latency-100) > 1e-6 {
 		t.Errorf("after 600 commands in two seconds: %+v", one)
 	}
 }

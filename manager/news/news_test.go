@@ -71,11 +71,12 @@ func TestStream(t *testing.T) {
 
 // TestQuiet: a reader stays though there is nothing new for longer than a write may take.
 func TestQuiet(t *testing.T) {
-	writesIn = 20 * time.Millisecond
+	const quiet = 2 * time.Second
+	writesIn = quiet / 2
 	defer func() { writesIn = 10 * time.Second }()
 	began := time.Now()
-	got := lines(t, &Streams{}, Source{Revision: func() int64 { return int64(time.Since(began) / (500 * time.Millisecond)) }, Look: func(context.Context) (map[string]any, error) {
-		return map[string]any{"state": int(time.Since(began) / (500 * time.Millisecond))}, nil
+	got := lines(t, &Streams{}, Source{Revision: func() int64 { return int64(time.Since(began) / quiet) }, Look: func(context.Context) (map[string]any, error) {
+		return map[string]any{"state": int(time.Since(began) / quiet)}, nil
 	}})
 	for i := range 2 {
 		if text := next(t, got); text == "end" {

@@ -292,9 +292,17 @@ func TestRestoreSentAround(t *testing.T) {
 // TestRestoreWaits: who waits for a server hears why.
 func TestRestoreWaits(t *testing.T) {
 	f := newFakeServer(t)
-	began := time.Now()
-	f.before = func(string) (string, bool) {
-		if time.Since(began) < reportAfter+500*time.Millisecond {
+	var began time.Time
+	late := 0 // Attempts after reportAfter. Two of them fail, and only one may be reported.
+	f.before = func(key string) (string, bool) {
+		if key == "key 0" {
+			if began.IsZero() {
+				began = time.Now()
+			} else if time.Since(began) > reportAfter {
+				late++
+			}
+		}
+		if late <= 2 {
 			return "-MISCONF no room\r\n", false
 		}
 		return "", false

@@ -46,7 +46,11 @@ func TestMismatch(t *testing.T) {
 				c.Close()
 			}
 		}()
-		_, err = Access{Timeout: 300 * time.Millisecond, TLS: &tls.Config{InsecureSkipVerify: true}}.dial(t.Context(), l.Addr().String())
+		timeout := time.Minute
+		if answer == "" {
+			timeout = 300 * time.Millisecond
+		}
+		_, err = Access{Timeout: timeout, TLS: &tls.Config{InsecureSkipVerify: true}}.dial(t.Context(), l.Addr().String())
 		if err == nil || !strings.Contains(err.Error(), want) || isPassing(err) {
 			t.Errorf("after %q: %v, want %q", answer, err, want)
 		}

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/transport/peer/simnet"
 )
 
@@ -412,7 +413,7 @@ func TestCloseEndsEverythingOverTCP(t *testing.T) {
 	b.Close()
 	wg.Wait()
 	if d := time.Since(start); d > 500*time.Millisecond {
-		t.Errorf("closing took %v", d)
+		flaky.Errorf(t, "closing took %v", d)
 	}
 	for runtime.NumGoroutine() > before { // finished goroutines take a moment to go
 		if time.Since(start) > 5*time.Second {

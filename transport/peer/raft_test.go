@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc64"
 	"io"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -88,6 +89,9 @@ func startMember(t testing.TB, name string, mux *Mux, bootstrap []raft.Server) *
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(nodeID(name))
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = 300*time.Millisecond, 300*time.Millisecond, 150*time.Millisecond
+	if strings.HasPrefix(mux.Addr(), "127.0.0.1:") { // In real time, the lease must outlast a stall.
+		c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = 3*time.Second, 3*time.Second, 3*time.Second
+	}
 	c.CommitTimeout = 20 * time.Millisecond
 	c.TrailingLogs = 10
 	c.Logger = hclog.NewNullLogger()

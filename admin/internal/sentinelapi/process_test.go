@@ -134,7 +134,7 @@ func TestSentinelScripts(t *testing.T) {
 	// It exits with 1 twice.
 	again := write("again", fmt.Sprintf("echo x >>%s/runs; test $(wc -l <%s/runs) -ge 3\n", dir, dir))
 	p, addr, lines := startProcess(t, "sentinel monitor m 127.0.0.1 6379 2\nsentinel notification-script m "+notify+"\n")
-	if got := line(t, dial(t, addr), "SENTINEL DEBUG script-retry-delay 1 script-max-runtime 300\r\n"); got != "+OK" {
+	if got := line(t, dial(t, addr), "SENTINEL DEBUG script-retry-delay 1\r\n"); got != "+OK" {
 		t.Fatalf("DEBUG: %q", got)
 	}
 	waitFor(t, "the script got +monitor", func() bool {
@@ -151,6 +151,9 @@ func TestSentinelScripts(t *testing.T) {
 	}
 	p.AddScript(write("bad", "exit 3\n"))
 	waitFor(t, "-script-error", func() bool { return slices.Contains(lines(), "-script-error "+filepath.Join(dir, "bad")+" 0 3") })
+	if got := line(t, dial(t, addr), "SENTINEL DEBUG script-max-runtime 300\r\n"); got != "+OK" {
+		t.Fatalf("DEBUG: %q", got)
+	}
 	p.AddScript(write("hangs", "exec sleep 60\n"))
 	waitFor(t, "-script-timeout", func() bool {
 		return slices.ContainsFunc(lines(), func(l string) bool { return strings.HasPrefix(l, "-script-timeout "+filepath.Join(dir, "hangs")) })
