@@ -72,7 +72,7 @@ SERVERS = $(addprefix ./test/,databases console compat compat/conversation compa
 FAILOVER := ^TestFailoverTime$$
 # These packages run again with the race detector, except for the CPU-bound tests in ALONE.
 RACED := ./node/... ./store/... ./transport/... ./config/...
-ALONE := CrashMatrix|RepairCrash|Crafted|FlippedBits|MigrateLog|BrokenDisk|FlippedIdentity|DamagedBolt|Large|Crowd|PushQueue|UnderTraffic|WitnessFiles
+ALONE := CrashMatrix|RepairCrash|Crafted|FlippedBits|MigrateLog|BrokenDisk|FlippedIdentity|DamagedBolt|Large|Crowd|UnderTraffic|WitnessFiles
 # These tests in test/ are left to the targets catch, e2e and databases.
 LONGER := LiesAreFound|GeneratorReaches|TestQuick|RoomForSnapshots|ResetDoesNotEnd|CourseClusterSecure|CourseClusterKilled|RestoreLargeOverFailure|RecoverCutOff|RecoverEmpty|TestLoss$$
 # CI sets RUNNERFLAGS and EXTRA_TESTFLAGS.

@@ -2,8 +2,6 @@ package transport
 
 import (
 	"time"
-
-	"github.com/quorate/quorate/internal/nonblock"
 )
 
 // A client that has closed its connection can't hear the answers to what it has sent. What has arrived runs nevertheless, as in Redis:
@@ -24,14 +22,4 @@ func (s *Session) abandoned() bool {
 	}
 	s.killed.Store(true)
 	return true
-}
-
-// left reports whether the client has closed its connection. Safe for concurrent use.
-func (s *Session) left() bool { return s.gone.Load() || nonblock.Ended(socketOf(s.conn)) }
-
-// leftWaiting ends the session if the client has closed its connection while a command waits that hasn't begun.
-func (s *Session) leftWaiting() {
-	if s.left() {
-		s.killed.Store(true)
-	}
 }

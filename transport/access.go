@@ -53,7 +53,7 @@ func (s *Session) login(name, password, object []byte) (refusal string) {
 
 // aclContext returns the context field for ACL LOG.
 func (s *Session) aclContext() string {
-	if s.tx.open || s.executing {
+	if s.tx.open || s.tx.executing {
 		return security.InMulti
 	}
 	return security.TopLevel
@@ -63,8 +63,8 @@ func (s *Session) aclContext() string {
 func (s *Session) currentInfo() *info {
 	s.publish(false)
 	i := s.published()
-	if s.ran > 0 {
-		i.cmd, i.multi = s.srv.opts.Table.Find([]byte("EXEC")).Spec, s.ran
+	if s.tx.ran > 0 {
+		i.cmd, i.multi = s.srv.opts.Table.Find([]byte("EXEC")).Spec, s.tx.ran
 	}
 	return &i
 }
@@ -180,7 +180,7 @@ func (s *Server) ApplyUsers(c security.Change, by *Session) {
 	for _, session := range s.sessions.all() {
 		u := session.User()
 		switch {
-		case gone[u], u.IsMember() && u.Gone(), (limited[u] || u.IsMember()) && session.subs.any() && !s.hub.permits(session, u.Rules()):
+		case gone[u], u.IsMember() && u.Gone(), (limited[u] || u.IsMember()) && session.subs.any() && !session.subs.permittedBy(u.Rules()):
 		default:
 			continue
 		}
@@ -200,7 +200,7 @@ func (s *Server) ApplyUsers(c security.Change, by *Session) {
 func (s *Server) ReviewUsers() {
 	defer s.withdrawForbidden()
 	for _, session := range s.sessions.all() {
-		if u := session.User(); !session.auth.changingUsers.Load() && (u.Gone() || session.subs.any() && !s.hub.permits(session, u.Rules())) {
+		if u := session.User(); !session.auth.changingUsers.Load() && (u.Gone() || session.subs.any() && !session.subs.permittedBy(u.Rules())) {
 			session.kill()
 		}
 	}
@@ -222,21 +222,7 @@ func (s *Session) Changing(run func()) {
 	s.auth.changingUsers.Store(true)
 	run()
 	s.auth.changingUsers.Store(false)
-	if u := s.User(); u.Gone() || s.subs.any() && !s.srv.hub.permits(s, u.Rules()) {
+	if u := s.User(); u.Gone() || s.subs.any() && !s.subs.permittedBy(u.Rules()) {
 		s.ending = true
 	}
-}
-
-// permits reports whether rules allow all of a session's subscriptions.
-func (h *hub) permits(s *Session, rules *security.Rules) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for kind, names := range s.subs.names {
-		for name := range names {
-			if !rules.Hears([]byte(name), kind == patterns) {
-				return false
-			}
-		}
-	}
-	return true
 }

@@ -2,9 +2,7 @@ package transport
 
 import (
 	"bytes"
-	"net"
 	"strconv"
-	"syscall"
 
 	"github.com/quorate/quorate/internal/pin"
 	"github.com/quorate/quorate/resp"
@@ -60,21 +58,13 @@ func (a *attachment) release() {
 	}
 }
 
-// isSocket reports whether c can write several buffers with one system call. TLS cannot.
-func isSocket(c net.Conn) bool {
-	_, ok := c.(syscall.Conn)
-	return ok
-}
-
 // finishRound runs the last batch of a round and writes the replies. It returns false if the
 // session must end.
 func (s *Session) finishRound() bool {
 	if s.batch.isSingleGet() && !s.out.Discard && isSocket(s.conn) {
-		s.out.Attacher = &s.attached
+		s.out.Attacher = &s.out.attached
 	}
 	s.flush()
 	s.out.Attacher = nil
-	ok := s.write()
-	s.attached.release()
-	return ok
+	return s.write()
 }

@@ -19,8 +19,7 @@ type batch struct {
 	bytes int   // size of the arguments and of the replies in side
 	perOp int   // estimated reply size per operation, based on earlier batches
 
-	budget    retry.Budget // for the retries of one run
-	replyMark int          // where the replies of the last run begin in the session's output
+	budget retry.Budget // for the retries of one run
 
 	rules *security.Rules // the user's rules before the first operation was admitted
 

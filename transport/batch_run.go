@@ -6,7 +6,6 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/pin"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
@@ -85,10 +84,10 @@ func (s *Session) beginSide() {
 // endSide adds the reply in the side buffer to the batch.
 func (s *Session) endSide() {
 	b := &s.batch
-	if s.Writer == &s.out {
+	if s.Writer == &s.out.Writer {
 		return
 	}
-	s.Writer = &s.out
+	s.Writer = &s.out.Writer
 	raw := b.side.Buf[b.sideMark:len(b.side.Buf):len(b.side.Buf)]
 	if len(raw) == 0 {
 		return // replies are off
@@ -123,7 +122,7 @@ func (s *Session) flush() {
 		if written.IsZero() {
 			written = s.used
 		}
-		if len(b.unit.Ops) == 0 || len(s.out.Buf) < knob.FlushAt.Of(flushAt) && s.large.charged == 0 && s.used.Sub(written) < partsTogether {
+		if len(b.unit.Ops) == 0 || !s.out.due() && s.out.large.charged == 0 && s.used.Sub(written) < partsTogether {
 			continue
 		}
 		if written = s.used; !s.write() {
@@ -139,13 +138,13 @@ func (s *Session) runUnit() {
 	s.admitted.forget()
 	if !b.stale && b.group.Short() && !b.unit.Writes() {
 		b.group.MakeRoom()
-		s.drainPushes() // notifications of evictions precede the replies
+		s.out.placeMessages() // notifications of evictions precede the replies
 	}
 	mark := len(s.out.Buf)
-	b.replyMark, b.budget, s.out.Errors = mark, retry.Budget{}, 0
+	b.budget, s.out.Errors = retry.Budget{}, 0
 	s.report.nestedError = s.report.nestedError[:0]
 	b.unit.Room, b.unit.Ran, b.unit.Index = largeData(), 0, 0
-	s.large.claimRoom(b, &s.out)
+	s.out.large.claimRoom(b, &s.out.Writer)
 	start := time.Now()
 	s.used = start
 	s.sentUnit.Store(start.UnixNano())
@@ -156,7 +155,7 @@ func (s *Session) runUnit() {
 	for again := true; again; {
 		err = s.runMetered(mark)
 		large := b.unit.Missing > 0 && !planted.On(planted.MeasuredReplySent) || len(s.out.Buf)-mark+b.unit.Missing > largeData()
-		again = err == nil && large && s.large.awaitRoom(&b.unit, &s.out, &s.buffer, mark)
+		again = err == nil && large && s.out.large.awaitRoom(&b.unit, &s.out.Writer, &s.out.buffer, mark)
 	}
 	if err == nil && b.unit.FirstRetryable() >= 0 {
 		s.complete(&b.unit, mark, b.send)
@@ -195,7 +194,7 @@ func (s *Session) runUnit() {
 	} else {
 		s.report.observeRuns(b.unit.Ops, took)
 	}
-	b.perOp = max((len(s.out.Buf)-mark+len(s.attached.value))/ran, b.perOp/4*3)
+	b.perOp = max((len(s.out.Buf)-mark+len(s.out.attached.value))/ran, b.perOp/4*3)
 	if s.out.Discard {
 		s.out.Buf = s.out.Buf[:mark]
 	}
@@ -220,8 +219,8 @@ func (s *Session) runUnit() {
 // doUnit passes the batch to its shard.
 func (s *Session) doUnit() error {
 	s.batch.unit.ClearResults()
-	attaches := s.out.Attacher != nil && s.large.charged <= pin.MaxBytes
-	if s.large.charged > 0 && !s.batch.logged && !attaches {
+	attaches := s.out.Attacher != nil && s.out.large.charged <= pin.MaxBytes
+	if s.out.large.charged > 0 && !s.batch.logged && !attaches {
 		s.srv.copying <- struct{}{}
 		defer func() { <-s.srv.copying }()
 	}

@@ -85,7 +85,7 @@ func (s *Session) waited(op fsm.Op, took time.Duration, w *fsm.Waiter, g Group) 
 	} else {
 		s.answerWait(w, g, end, reply, err)
 	}
-	s.pushes.precede(&s.out) // the commands that arrived during the wait
+	s.out.placeMessages() // the commands that arrived during the wait
 	spec := s.srv.specs.of(&op)
 	s.report.observe(spec, 1, took, s.errors != before)
 	if end == fsm.Served {
@@ -182,7 +182,7 @@ func (s *Session) block(b blockage, timeout int64) bool {
 		// Do this while the client still counts as blocked, so that later pushes do not go to it.
 		endedThere(b, fsm.Left)
 	}
-	s.pushes.begin()
+	s.out.queue.begin()
 	s.blocked.Store(nil)
 	s.srv.blocked.Add(-1)
 	s.conn.SetReadDeadline(time.Time{})
@@ -200,10 +200,10 @@ const maxTimeout = int64(100*365*24*time.Hour) / int64(time.Millisecond)
 func (s *Session) blockedRead(b blockage, deadline time.Time) (alive bool) {
 	s.in.pooled = nil // the waiting command's arguments point into it, so no other session may get it
 	s.in.compact()
+	s.out.queue.rest()
 	for {
 		// Set the deadline before the checks, so that it cannot overwrite a later interruption.
 		s.conn.SetReadDeadline(deadline)
-		s.pushes.rest()
 		switch {
 		case b.Ended():
 			return true
@@ -216,7 +216,7 @@ func (s *Session) blockedRead(b blockage, deadline time.Time) (alive bool) {
 			deadline = time.Time{} // it is being served
 			continue
 		}
-		if err := s.queueInput(); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+		if err := s.in.enqueue(); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return false
 		}
 	}

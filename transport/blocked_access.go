@@ -222,6 +222,6 @@ func (s *Session) checkDelivery(op fsm.Op, g Group) (refusal string) {
 // rejectBlocked replies with an error to a command that has waited, and counts it as rejected.
 func (s *Session) rejectBlocked(op *fsm.Op, refusal string) {
 	s.Error(refusal)
-	s.pushes.precede(&s.out)
+	s.out.placeMessages()
 	s.report.observeFailure(s.srv.specs.of(op), false)
 }

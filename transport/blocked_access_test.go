@@ -24,7 +24,7 @@ func TestRevokedBehindUnreadReplies(t *testing.T) {
 		session := narrow(t, s, app)
 		app.do("AUTH app x", "+OK\r\n")
 		app.send("GET large", "GET large", commands)
-		waitFor(t, "the reply is being written", func() bool { return session.pending.Load() > socketBuffer })
+		waitFor(t, "the reply is being written", func() bool { return session.out.queue.unsent.Load() > socketBuffer })
 		set("app", "resetkeys", "~large")
 		app.want(strings.Repeat("$2000000\r\n"+value+"\r\n", 2))
 		app.want(replies)

@@ -29,13 +29,13 @@ func endedThere(b blockage, end fsm.End) bool {
 }
 
 func (s *Session) newWaiter(op *fsm.Op) *fsm.Waiter {
-	return &fsm.Waiter{Wake: s.interrupt, Before: op.Before, Found: s.pushes.holdBack, Client: s.id}
+	return &fsm.Waiter{Wake: s.interrupt, Before: op.Before, Found: s.out.queue.holdBack, Client: s.id}
 }
 
 // waitAgain retries a command whose wait ended without effect. It returns nil if the command was
 // answered immediately.
 func (s *Session) waitAgain(op fsm.Op, g Group) *fsm.Waiter {
-	u := s.newUnit(&s.out, op)
+	u := s.newUnit(&s.out.Writer, op)
 	u.Waiter = s.newWaiter(&op)
 	if err := s.doPermitted(g, &u); err != nil {
 		router := s.srv.opts.Router

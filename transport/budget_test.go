@@ -132,15 +132,15 @@ func TestShortReplyHoldsShare(t *testing.T) {
 	srv, _ := startServer(t, Options{Router: plainRouter{newFakeGroup(fsm.Options{})}})
 	client, conn := net.Pipe()
 	s := newSession(srv, conn, 1)
-	s.large.replies.Budget = budget.New(10)
-	s.large.charge(10)
+	s.out.large.replies.Budget = budget.New(10)
+	s.out.large.charge(10)
 	s.OK()
 	var ended sync.WaitGroup
 	defer ended.Wait()
 	defer client.Close()
 	ended.Go(func() { s.write() })
-	ended.Go(func() { claimant(s.large.replies.Budget).take(20, true) })
-	eventually(t, "the client is stuck", func() bool { return s.large.replies.stuck(time.Now().Add(crowdedPatience)) })
+	ended.Go(func() { claimant(s.out.large.replies.Budget).take(20, true) })
+	eventually(t, "the client is stuck", func() bool { return s.out.large.replies.stuck(time.Now().Add(crowdedPatience)) })
 }
 
 // TestReplyPassesLargerOne checks that a reply that fits does not wait behind one that does not.

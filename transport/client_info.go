@@ -4,7 +4,6 @@ import (
 	"net"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -27,12 +26,6 @@ type info struct {
 	waiting         bool // for input
 }
 
-// sums are what CLIENT LIST counts since the session began.
-type sums struct {
-	received, commands int64 // of the session's goroutine
-	sent               atomic.Int64
-}
-
 // library is what CLIENT SETINFO has set. RESET leaves it alone: the program is the same.
 type library struct{ name, version string }
 
@@ -40,7 +33,7 @@ type library struct{ name, version string }
 func (s *Session) publish(waiting bool) {
 	i := info{name: s.name, cmd: s.last, flags: s.flags(), db: s.db, multi: -1, resp: s.out.Proto,
 		qbuf: len(s.in.buf), qbufFree: cap(s.in.buf) - len(s.in.buf), replyBuf: cap(s.out.Buf), argvMem: s.batch.bytes, used: s.used, waiting: waiting,
-		redirect: s.redirection(), watched: len(s.watch.names), received: s.sum.received, ran: s.sum.commands}
+		redirect: s.redirection(), watched: len(s.tx.watch.names), received: s.in.received, ran: s.commands}
 	if s.redirects {
 		i.capa = knownCapa
 	}
@@ -122,8 +115,9 @@ func (s *Session) describeAt(dst []byte, i *info) []byte {
 	lib := s.library
 	s.mu.Unlock()
 	now := time.Now()
-	pending, backlog := int(s.pending.Load()), int(s.pushes.backlog.Load())
-	multiMem := int(s.txBytes.Load())
+	pending := int(s.out.queue.pending.Load())
+	backlog := max(0, int(s.out.queue.unsent.Load())-pending)
+	multiMem := int(s.tx.size.Load())
 	name := i.name
 	field := func(name string, value int) {
 		dst = append(append(append(dst, ' '), name...), '=')
@@ -177,7 +171,7 @@ func (s *Session) describeAt(dst []byte, i *info) []byte {
 	dst = append(append(dst, " lib-name="...), lib.name...)
 	dst = append(append(dst, " lib-ver="...), lib.version...)
 	field("tot-net-in", int(i.received))
-	field("tot-net-out", int(s.sum.sent.Load()))
+	field("tot-net-out", int(s.out.queue.sent.Load()))
 	field("tot-cmds", int(i.ran))
 	return append(dst, '\n')
 }

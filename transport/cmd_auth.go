@@ -56,7 +56,7 @@ type directoryAnswer struct {
 
 // askDirectory is Directory.Login for this session's client.
 func (s *Session) askDirectory(name, password string) (u *security.User, refusal string, undecided bool) {
-	if s.executing {
+	if s.tx.executing {
 		return nil, errDirectoryInMulti, true
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -81,8 +81,8 @@ func (s *Session) askDirectory(name, password string) (u *security.User, refusal
 			if !s.write() {
 				s.killed.Store(true)
 			}
-			s.pushes.rest()
-			defer s.pushes.begin()
+			s.out.queue.rest()
+			defer s.out.queue.begin()
 		}
 		if time.Since(began) >= abandonedAfter {
 			s.leftWaiting()

@@ -66,10 +66,9 @@ func quit(s *Session, args [][]byte) {
 
 // reset implements RESET.
 func reset(s *Session, args [][]byte) {
-	s.watch.clear()
-	s.dropTx()
+	s.tx.discard()
 	s.leaveAll()
-	s.drainPushes()
+	s.out.placeMessages()
 	s.settings = settings{noEvict: s.noEvict}
 	s.setProto(2)
 	s.discard(false)

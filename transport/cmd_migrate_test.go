@@ -58,7 +58,7 @@ func TestMigrate(t *testing.T) {
 		migrate("k 0 1 "+bad, "-ERR syntax error\r\n")
 	}
 	migrate("k 0 1 KEYS a", "-ERR When using MIGRATE KEYS option, the key argument must be set to the empty string\r\n")
-	c.do("MIGRATE 127.0.0.1 1 k 0 100", "-IOERR error or timeout writing to target instance\r\n")
+	c.do("MIGRATE 127.0.0.1 1 k 0 5000", "-IOERR error or timeout writing to target instance\r\n")
 	c.do("EXISTS k", ":1\r\n")
 
 	// To itself: the deletion would take what has just arrived.
@@ -137,7 +137,7 @@ func TestMigrateToSilence(t *testing.T) {
 	c := dial(t, from)
 	port := l.Addr().String()[len("127.0.0.1:"):]
 	c.do("SET k v", "+OK\r\n")
-	c.do("MIGRATE 127.0.0.1 "+port+" k 0 10", "-IOERR error or timeout reading to target instance\r\n")
+	c.do("MIGRATE 127.0.0.1 "+port+" k 0 2000", "-IOERR error or timeout reading to target instance\r\n")
 	c.do("EXISTS k", ":1\r\n")
 	c.send("MIGRATE 127.0.0.1 " + port + " k 0 100000000")
 	eventually(t, "a connection", func() bool { return s.Stats().Connected == 1 })

@@ -150,8 +150,8 @@ func spublish(s *Session, args [][]byte) {
 // drainOwn puts messages that came so far before the reply of the running
 // command, unless that would tear the reply of EXEC apart: then they follow it.
 func (s *Session) drainOwn() {
-	if !s.executing {
-		s.drainPushes()
+	if !s.tx.executing {
+		s.out.placeMessages()
 	}
 }
 
@@ -194,7 +194,7 @@ func (s *Server) slotProblem(names [][]byte) string {
 // subscribe implements SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE name [name ...].
 func subscribe(s *Session, kind int, args [][]byte) {
 	if kind == shardChannels {
-		if s.executing { // the others may be part of a transaction, as they always might
+		if s.tx.executing { // the others may be part of a transaction, as they always might
 			s.Error("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client")
 			return
 		}
@@ -202,11 +202,10 @@ func subscribe(s *Session, kind int, args [][]byte) {
 			return
 		}
 	}
-	s.pushes.ownPushes(s.out.Proto)
 	s.srv.listenToOthers()
 	for _, a := range args[1:] {
 		name := string(a)
-		s.srv.hub.subscribe(s, kind, name)
+		s.subs.add(kind, name)
 		s.pushReply(func(w *resp.Writer) { writeSubscription(w, subscribed[kind], name, s.subs.shown(kind)) })
 	}
 }
@@ -221,7 +220,7 @@ func unsubscribe(s *Session, kind int, args [][]byte) {
 		names = append(names, string(a))
 	}
 	if len(args) == 1 {
-		if names = s.srv.hub.all(s, kind); len(names) == 0 {
+		if names = s.subs.list(kind); len(names) == 0 {
 			s.pushReply(func(w *resp.Writer) {
 				w.Push(3)
 				w.BulkString(unsubscribed[kind])
@@ -232,7 +231,7 @@ func unsubscribe(s *Session, kind int, args [][]byte) {
 		}
 	}
 	for _, name := range names {
-		s.srv.hub.unsubscribe(s, kind, name)
+		s.subs.remove(kind, name)
 		s.drainOwn() // nothing comes from a channel after the message about its end
 		s.pushReply(func(w *resp.Writer) { writeSubscription(w, unsubscribed[kind], name, s.subs.shown(kind)) })
 	}

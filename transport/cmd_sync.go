@@ -40,7 +40,6 @@ func (s *Session) follow(partial bool) {
 	if s.feed != nil && s.feed.groups != nil {
 		return // as in Redis
 	}
-	s.pushes.ownPushes(s.out.Proto) // from now on, messages are queued until the file is sent
 	if s.rdb.backup {
 		s.sendBackup(int(s.rdb.slot))
 		return
@@ -147,10 +146,7 @@ const newlineEvery = time.Second
 //
 // Source: replicationCron in Redis 7.0.
 func (s *Session) keepWaiting() (done func()) {
-	if len(s.out.Buf) > 0 {
-		s.transmit(s.out.Buf) // if it fails, so does the file
-		s.out.Buf = s.out.Buf[:0]
-	}
+	s.out.beginStream()
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	// Owned by the session, which writes nothing meanwhile. Stops when the connection fails, or
 	// with done, which waits.
@@ -163,7 +159,7 @@ func (s *Session) keepWaiting() (done func()) {
 			case <-stop:
 				return
 			case <-t.C:
-				if !s.transmit([]byte{'\n'}) {
+				if !s.out.queue.stream([]byte{'\n'}) {
 					return
 				}
 			}
@@ -177,10 +173,9 @@ func (s *Session) keepWaiting() (done func()) {
 
 // sendRDB sends the pending replies, head and the file.
 func (s *Session) sendRDB(head []byte, rdb io.Reader, size int64) bool {
-	if !s.transmit(append(append([]byte(nil), s.out.Buf...), head...)) {
+	if s.out.beginStream(); !s.out.queue.stream(head) {
 		return false
 	}
-	s.out.Buf = s.out.Buf[:0]
 	chunk := make([]byte, 64<<10)
 	for left := size; left > 0; {
 		n, err := rdb.Read(chunk[:min(left, int64(len(chunk)))])
@@ -188,7 +183,7 @@ func (s *Session) sendRDB(head []byte, rdb io.Reader, size int64) bool {
 			s.srv.log.Warn("cannot read the snapshot for a replica", "client", s.addr, "reason", err)
 			return false
 		}
-		if left -= int64(n); !s.transmit(chunk[:n]) {
+		if left -= int64(n); !s.out.queue.stream(chunk[:n]) {
 			return false
 		}
 	}

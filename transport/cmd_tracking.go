@@ -151,7 +151,6 @@ func (t *tracker) prefixesOf(c *tracking) []string {
 }
 
 func (s *Session) startTracking(o *trackingOptions) error {
-	s.pushes.ownPushes(s.out.Proto)
 	s.srv.listenToOthers()
 	if others := s.srv.opts.Others; others != nil {
 		t := &s.srv.tracker
@@ -161,7 +160,7 @@ func (s *Session) startTracking(o *trackingOptions) error {
 			return err
 		}
 	}
-	c := &tracking{id: s.id, pushes: &s.pushes, bcast: o.bcast, optIn: o.optIn, optOut: o.optOut, noLoop: o.noLoop, redirect: o.redirect, away: o.away}
+	c := &tracking{id: s.id, out: &s.out.queue, bcast: o.bcast, optIn: o.optIn, optOut: o.optOut, noLoop: o.noLoop, redirect: o.redirect, away: o.away}
 	s.tracks.Store(true)
 	s.srv.tracker.start(c, o.given)
 	s.tracking = c

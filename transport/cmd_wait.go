@@ -88,7 +88,7 @@ func (s *Session) lastWrite(onReplica string) (at written, ok bool) {
 // False: the session ends, or the client has its answer.
 func (s *Session) awaitReplicas(want, timeout int64, count func() int) (have int, ok bool) {
 	have = count()
-	if int64(have) >= want || s.executing {
+	if int64(have) >= want || s.tx.executing {
 		return have, true
 	}
 	s.srv.feeds.askAcks()

@@ -11,7 +11,7 @@ import (
 // it in the transaction.
 func (s *Session) run(args [][]byte) {
 	s.processed++
-	s.sum.commands++
+	s.commands++
 	if len(s.batch.unit.Ops) == 0 {
 		s.batch.rules = s.User().Rules()
 	}
@@ -100,8 +100,7 @@ func attack(name []byte) bool {
 func (s *Session) reject(node *Node, msg string) {
 	if node != nil && node.Spec.Name == "EXEC" && node.Spec.Parent() == nil {
 		s.flush()
-		s.watch.clear()
-		s.dropTx()
+		s.tx.discard()
 		if len(msg) > 4 && msg[:4] == "ERR " {
 			msg = msg[4:]
 		}

@@ -13,17 +13,22 @@
 // (fsm.Unit), which the shard runs as one log entry or one read (batch_run.go). At the end of the
 // round, the session writes the replies of the whole pipeline at once.
 //
-// Other goroutines queue push messages for a session (push.go), and read the copy of its state that
-// it publishes for CLIENT LIST. One janitor per server enforces timeouts and output limits.
+// Other goroutines queue push messages for a session (output_queue.go), and read the copy of its
+// state that it publishes for CLIENT LIST. One janitor per server enforces timeouts and output limits.
 //
 // # The parts of a Session
 //
-// State with rules of its own is a separate type that does not know Session: input, identity,
-// batch, largeReplies, pushWriter, reporter and otherNodes. Session.initParts gives them their
-// dependencies. On the path of an ordinary command, the session passes them values as arguments.
-// They call back through small interfaces only for push messages and large transfers.
+// Each part owns its state, does not know Session, and can be tested alone:
 //
-// Admission, running a batch, MULTI, blocking commands and SYNC are methods of Session, with a file
+//	input          Buffers and parses requests, and reads ahead while the output is blocked.
+//	output         Collects replies. Its queue orders them with push messages, and writes them.
+//	transactions   Holds the commands of MULTI and the keys of WATCH.
+//	subscriptions  Connects the output queue to channels and patterns.
+//
+// Smaller parts are identity, batch, reporter and otherNodes. Input and output share a connection,
+// which holds the socket. Session.initParts gives the parts their dependencies.
+//
+// Admission, running a batch, EXEC, blocking commands and SYNC are methods of Session, with a file
 // for each subject. They use most of the session's state and call each other. As separate types
 // they would need either a pointer to the session, which hides nothing, or a large interface, which
 // would add indirect calls to every GET and SET.

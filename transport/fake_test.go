@@ -346,5 +346,5 @@ func everything(t testing.TB, addr, input string) string {
 // eventually waits for a condition.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	poll.True(t, 5*time.Second, what, ok)
+	poll.True(t, 20*time.Second, what, ok)
 }

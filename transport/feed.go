@@ -118,7 +118,7 @@ func (f *feeds) sendLocked(g Group, b []byte) {
 			if !c.online {
 				c.queued += int64(len(b))
 			}
-			c.s.pushes.notify(msg)
+			c.s.out.queue.notify(msg)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func (s *Session) fence(node *Node, args [][]byte, once *Node, id []byte) {
 		problem = errFenceNested
 	case !isMulti(inner):
 		problem = s.checkFenced(inner, words, once != nil)
-	case s.watch.group != nil:
+	case s.tx.watch.group != nil:
 		problem = errFenceWatch
 	}
 	if problem == "" {
@@ -89,11 +89,9 @@ func (s *Session) spoilIfMulti(args [][]byte) {
 		begins = bytes.EqualFold(args[len(args)-1], multiName)
 	}
 	if begins && !s.auth.mustAuth() && !s.tx.open {
-		s.openSpoiled()
+		s.tx.startSpoiled(s.db)
 	}
 }
-
-func (s *Session) openSpoiled() { s.tx = transaction{open: true, spoiled: true, slot: -1, db: s.db} }
 
 // checkFenced returns the error reply for a command that cannot be fenced, or "". stored means that
 // ONCE will store its reply.

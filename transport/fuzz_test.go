@@ -36,8 +36,8 @@ func FuzzSession(f *testing.F) {
 		if n := s.inputBytes.Load(); n != 0 {
 			t.Errorf("%d bytes are counted after the session", n)
 		}
-		if len(c.batch.unit.Ops) != 0 || c.watch.group != nil {
-			t.Errorf("left behind: %d steps, watch %v", len(c.batch.unit.Ops), c.watch.group)
+		if len(c.batch.unit.Ops) != 0 || c.tx.watch.group != nil {
+			t.Errorf("left behind: %d steps, watch %v", len(c.batch.unit.Ops), c.tx.watch.group)
 		}
 	})
 }

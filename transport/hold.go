@@ -54,8 +54,8 @@ func (s *Session) awaitRelease(node *Node) (refusal string) {
 		s.killed.Store(true)
 		return ""
 	}
-	s.pushes.rest()
-	defer s.pushes.begin()
+	s.out.queue.rest()
+	defer s.out.queue.begin()
 	t := time.NewTicker(pauseLook)
 	defer t.Stop()
 	for !s.abandonsWait() {

@@ -78,24 +78,6 @@ func (q *inputQueue) release() {
 	q.chunks, q.start, q.size = nil, 0, 0
 }
 
-// queueInput waits for input and appends it to the session's queue. It closes the connection if the
-// client has exceeded a limit.
-func (s *Session) queueInput() error {
-	q := &s.in.queue
-	if q.full() {
-		left := s.inputLimit() - int64(len(s.in.buf)-s.in.start+q.size)
-		if left < 0 {
-			s.evict(overInput, errInputLimit.Error())
-			return errInputLimit
-		}
-		q.grow(left + 1) // One more byte shows that the limit is exceeded.
-		s.srv.limitQueuedInput()
-	}
-	n, err := q.receive(s.conn)
-	s.countInput(n)
-	return err
-}
-
 // limitQueuedInput enforces Limits.QueuedInput. It closes the clients that hold the most, so that
 // clients that never read cannot deny the budget to others.
 func (s *Server) limitQueuedInput() {

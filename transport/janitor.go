@@ -52,27 +52,20 @@ func (s *Server) tidy(now time.Time) {
 	stall := time.Duration(lim.WriteStall.Load()) * time.Second
 	var unread []*Session
 	for _, c := range s.sessions.all() {
-		c.pushes.checkPushes(now)
+		c.out.queue.checkLimit(now)
 		if c.in.share.stuck(now) {
 			c.evict(overInput, "other clients are waiting for the memory used by its incomplete request")
 		}
-		if c.large.replies.stuck(now) {
+		if c.out.large.replies.stuck(now) {
 			c.evict(overOutput, "other clients are waiting for the memory used by its unread replies")
 		}
-		if since := c.writing.Load(); since != 0 {
-			blocked := now.Sub(time.Unix(0, since))
-			if blocked >= readAheadDelay {
-				c.startReadAhead()
+		if since := c.out.queue.writing.Load(); since != 0 {
+			if now.Sub(time.Unix(0, since)) >= readAheadDelay {
+				c.in.startReadAhead()
 			}
-			pending := c.pending.Load()
-			_, soft, softTime := c.outputLimits()
-			still := now.Sub(time.Unix(0, max(since, c.large.moved.Load(), c.in.queue.grown.Load())))
-			switch {
-			case stall > 0 && still >= stall:
+			if still := now.Sub(time.Unix(0, max(since, c.in.queue.grown.Load()))); stall > 0 && still >= stall {
 				c.evict(overOutput, "client is not reading its replies")
-			case soft > 0 && pending > soft && blocked >= softTime:
-				c.evict(overOutput, "output buffer soft limit")
-			default:
+			} else {
 				unread = append(unread, c)
 			}
 			continue
@@ -91,7 +84,7 @@ func (s *Server) tidy(now time.Time) {
 	}
 	if total := lim.TotalOutput.Load(); total > 0 {
 		s.dropLargest(unread, total, overOutput, "unread replies of all clients reached their limit",
-			func(c *Session) int64 { return c.pending.Load() + c.pushes.backlog.Load() })
+			func(c *Session) int64 { return c.out.queue.unsent.Load() })
 	}
 	s.relieveReplies(now, unread)
 }

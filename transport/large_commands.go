@@ -40,7 +40,7 @@ func (s *Session) reportSizes(replies []byte) {
 	if o == nil {
 		return
 	}
-	if n := len(s.attached.value); n > 0 {
+	if n := len(s.out.attached.value); n > 0 {
 		op := &s.batch.unit.Ops[0]
 		s.reportSize(s.srv.specs.of(op), op.Args, int64(len(replies)+n))
 		return

@@ -1,15 +1,10 @@
 package transport
 
 import (
-	"net"
-	"runtime"
 	"slices"
-	"sync/atomic"
-	"time"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
-	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 )
@@ -17,8 +12,7 @@ import (
 // largeReplies makes a session's large replies wait for the memory budget, and accounts for those
 // that the client has not read yet.
 type largeReplies struct {
-	charged int64        // current size of the share
-	moved   atomic.Int64 // when the client last accepted part of a large reply, in Unix ns
+	charged int64 // current size of the share
 	replies share
 }
 
@@ -30,9 +24,6 @@ type largeReplies struct {
 // A write cannot be repeated, and neither can reads in the same batch. Their replies are charged
 // regardless of the limit, and other sessions wait. That is why sessions whose replies may be large
 // do not mix reads and writes.
-
-// writePiece is how much of a large reply is written at a time, to see whether the client reads it.
-const writePiece = 256 << 10
 
 // claimRoom takes a share for a read-only batch whose replies are expected to be large, or else
 // asks for them to be measured.
@@ -94,29 +85,4 @@ func (lr *largeReplies) charge(n int64) {
 		lr.replies.Give(lr.charged - n)
 	}
 	lr.charged = n
-}
-
-// writeLarge writes a large reply in chunks, to distinguish a slow client from a stalled one. It
-// keeps the number of unsent bytes in pending.
-func (lr *largeReplies) writeLarge(conn net.Conn, v *vector, pending *atomic.Int64) error {
-	lr.replies.await()
-	defer lr.replies.rested()
-	for written := 0; v.len() > 0; {
-		n := v.len()
-		if piece := knob.WritePiece.Of(writePiece); n > piece+piece/8 { // a short remainder is not worth another write
-			n = piece
-		}
-		if err := v.writeTo(conn, n); err != nil {
-			return err
-		}
-		pending.Store(int64(v.len()))
-		lr.replies.progress(n)
-		lr.moved.Store(time.Now().UnixNano())
-		// Other sessions may be waiting; see package nonblock. Yielding after every chunk is slower.
-		if written += n; written >= largeData() {
-			written = 0
-			runtime.Gosched()
-		}
-	}
-	return nil
 }

@@ -57,7 +57,6 @@ func monitor(s *Session, _ [][]byte) {
 	if s.monitoring {
 		return
 	}
-	s.pushes.ownPushes(s.out.Proto)
 	s.srv.listenToOthers() // a replica shows the messages of its primary
 	s.monitoring = true
 	s.srv.monitors.add(s)
@@ -108,7 +107,7 @@ func (s *Session) showFrom(who string, spec *command.Spec, args [][]byte, db int
 	msg := &message{write: func(w *resp.Writer) { w.Raw(line) }}
 	for _, c := range m.list {
 		if c.reaches(s) {
-			c.pushes.notify(msg)
+			c.out.queue.notify(msg)
 		}
 	}
 }
@@ -118,7 +117,7 @@ func (s *Session) showFrom(who string, spec *command.Spec, args [][]byte, db int
 func (s *Session) showTx(tx *transaction, db int) {
 	for i := range tx.queue {
 		q := &tx.queue[i]
-		db = s.dbAfter(q, db)
+		db = s.tx.dbAfter(q, db)
 		s.show(q.node.Spec, q.args, db)
 	}
 }

@@ -58,7 +58,7 @@ func (s *Server) showStream(commands []byte) {
 	}
 	msg := &message{write: func(w *resp.Writer) { w.Raw(lines) }}
 	for _, c := range m.list {
-		c.pushes.notify(msg)
+		c.out.queue.notify(msg)
 	}
 }
 

@@ -7,51 +7,6 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// transaction is what MULTI has collected. Its commands are copies: they
-// outlive the input buffer they came in.
-type transaction struct {
-	open    bool
-	spoiled bool // a command was refused: EXEC will abort
-	crossed bool // its slots cannot be used together: EXEC will reply CROSSSLOT
-	queue   []queuedCommand
-	db      int // the selected database after the queued commands
-	bytes   int64
-	slot    int      // of the first command with a key, in cluster mode; -1: none yet
-	slots   []uint16 // all slots, if there are several
-	once    []byte   // the ID given to ONCE, or nil
-	fence   [][]byte // the arguments of FENCE before MULTI, or nil
-
-	wrapper, fenceNode *Node // the table entries of the outermost of those two commands, and of FENCE
-}
-
-type queuedCommand struct {
-	node  *Node
-	args  [][]byte
-	slot  int
-	slots []uint16 // all slots, if there are several
-
-	// For PUBLISH and SPUBLISH; see multi_publish.go.
-	published bool
-	receivers int64
-}
-
-// needsData reports whether a collected command can't run while data is loaded.
-func (t *transaction) needsData() bool {
-	return slices.ContainsFunc(t.queue, func(q queuedCommand) bool { return !q.node.Spec.Flags.Has(command.Loading) })
-}
-
-// watching holds the keys of WATCH, which all belong to one Group.
-type watching struct {
-	group Group
-	keys  fsm.Watch
-	names map[watchedName]struct{} // the session's own copy, because the shard's lock guards keys
-}
-
-type watchedName struct {
-	db  int
-	key string
-}
-
 func transactionCommands() []*Command {
 	const flags = command.NoScript | command.Loading | command.Stale
 	spec := func(name string, arity int, flags command.Flags, since, summary, complexity string) command.Spec {
@@ -96,67 +51,21 @@ func queued(n *Node) bool {
 
 // enqueue adds a command to the transaction and answers QUEUED.
 func (s *Session) enqueue(node *Node, args [][]byte, at *slotLocation) {
-	if s.tx.spoiled {
-		// It will never run. Redis also replies QUEUED and discards it.
-		s.replyInOrder(func() { s.Simple("QUEUED") })
+	if !s.tx.add(node, args, at) {
+		s.evict(overInput, errInputLimit.Error())
 		return
 	}
-	size := 0
-	for _, a := range args {
-		size += len(a)
-	}
-	copied, text := make([][]byte, len(args)), make([]byte, 0, size)
-	for i, a := range args {
-		at := len(text)
-		text = append(text, a...)
-		copied[i] = text[at:len(text):len(text)]
-	}
-	cost := int64(size + 24*len(args) + 56)
-	lim := s.srv.opts.Limits
-	s.tx.bytes += cost
-	s.srv.inputBytes.Add(cost)
-	s.txBytes.Store(s.tx.bytes)
-	if total := lim.TotalInput.Load(); s.tx.bytes > lim.QueryBuffer.Load() || total > 0 && s.srv.inputBytes.Load() > total {
-		s.srv.log.Warn("closing client", "client", s.addr, "reason", errInputLimit)
-		s.counts.limited[overInput].Add(1)
-		s.killed.Store(true)
-		return
-	}
-	s.tx.queue = append(s.tx.queue, queuedCommand{node: node, args: copied, slot: at.slot, slots: at.slots})
-	s.tx.db = s.dbAfter(&s.tx.queue[len(s.tx.queue)-1], s.tx.db)
 	s.replyInOrder(func() { s.Simple("QUEUED") })
 }
 
 // enqueueIn is enqueue in cluster mode, where a transaction has one slot, or slots of one shard.
 func (s *Session) enqueueIn(node *Node, args [][]byte, at *slotLocation) {
-	slot := at.slot
-	if !s.tx.spoiled && !s.tx.crossed && slot >= 0 && (at.slots != nil || s.tx.slot >= 0 && s.tx.slot != slot) {
-		s.tx.cross(at)
-		s.tx.crossed = !s.mayCross()
-	}
-	if slot < 0 && len(s.srv.opts.Router.Led()) > 1 {
+	if at.slot < 0 && len(s.srv.opts.Router.Led()) > 1 {
 		s.reject(node, errKeylessTx)
 		return
 	}
-	if slot >= 0 {
-		s.tx.slot = slot
-	}
+	s.tx.useSlots(at, s.mayCross)
 	s.enqueue(node, args, at)
-}
-
-// dropTx forgets the transaction.
-func (s *Session) dropTx() {
-	s.srv.inputBytes.Add(-s.tx.bytes)
-	s.txBytes.Store(0)
-	s.tx = transaction{slot: -1}
-}
-
-// clear stops watching all keys. No batch that uses the watch may be running.
-func (w *watching) clear() {
-	if w.group != nil {
-		w.group.Unwatch(&w.keys)
-		w.group, w.names = nil, nil
-	}
 }
 
 // multi implements MULTI.
@@ -165,7 +74,7 @@ func multi(s *Session, args [][]byte) {
 		s.Error(errNested)
 		return
 	}
-	s.tx.open, s.tx.db = true, s.db
+	s.tx.start(s.db)
 	s.OK()
 }
 
@@ -175,14 +84,13 @@ func discard(s *Session, args [][]byte) {
 		s.Error(errNoMultiDisc)
 		return
 	}
-	s.watch.clear()
-	s.dropTx()
+	s.tx.discard()
 	s.OK()
 }
 
 // unwatchKeys implements UNWATCH.
 func unwatchKeys(s *Session, args [][]byte) {
-	s.watch.clear()
+	s.tx.watch.clear()
 	s.OK()
 }
 
@@ -222,19 +130,11 @@ func watchKeys(s *Session, args [][]byte) {
 	case s.watchIsStranded():
 		s.OK()
 		return
-	case s.watch.group != nil && s.watch.group != g:
+	case s.tx.watch.group != nil && s.tx.watch.group != g:
 		s.Error(errWatchGroups)
 		return
 	}
-	// Record the watch even if it fails, because some of the keys may be watched by then.
-	s.watch.group = g
-	if s.watch.names == nil {
-		s.watch.names = map[watchedName]struct{}{}
-	}
-	for _, key := range args[1:] {
-		s.watch.names[watchedName{s.db, string(key)}] = struct{}{}
-	}
-	if err := g.Watch(&s.watch.keys, s.db, args[1:]); err != nil {
+	if err := s.tx.watch.add(g, s.db, args[1:]); err != nil {
 		s.Error(replyFor(err, router.Cluster(), func() string { return router.Redirect(slot) }))
 		return
 	}
@@ -244,11 +144,11 @@ func watchKeys(s *Session, args [][]byte) {
 // watchIsStranded reports whether a server in plain mode has got further shards or nodes since WATCH,
 // so that commands take another route. As after a failover, EXEC then replies null.
 func (s *Session) watchIsStranded() bool {
-	if s.watch.group == nil || s.router().Cluster() {
+	if s.tx.watch.group == nil || s.router().Cluster() {
 		return false
 	}
 	g, _ := s.router().Route(0)
-	return g != nil && g != s.watch.group
+	return g != nil && g != s.tx.watch.group
 }
 
 // execTx implements EXEC.
@@ -260,7 +160,7 @@ func execTx(s *Session, args [][]byte) {
 	case s.tx.crossed, s.tx.spoiled:
 		crossed := s.tx.crossed
 		s.unwatchLater()
-		s.dropTx()
+		s.tx.detach()
 		if crossed {
 			s.Error(s.crossSlotRefusal())
 		} else {
@@ -269,12 +169,11 @@ func execTx(s *Session, args [][]byte) {
 		return
 	case s.watchIsStranded():
 		s.unwatchLater()
-		s.dropTx()
+		s.tx.detach()
 		s.NullArray()
 		return
 	}
-	tx := s.tx
-	s.dropTx()
+	tx := s.tx.detach()
 	if tx.wrapper != nil {
 		s.executeWrapped(&tx)
 		return
@@ -288,9 +187,9 @@ func execTx(s *Session, args [][]byte) {
 
 // unwatchLater runs the batch, which may depend on the watch, and then clears the watch.
 func (s *Session) unwatchLater() {
-	if s.watch.group != nil {
+	if s.tx.watch.group != nil {
 		s.settle()
-		s.watch.clear()
+		s.tx.watch.clear()
 	}
 }
 
@@ -316,14 +215,14 @@ func (s *Session) executeTx(tx transaction) {
 		s.settle() // This may wait for the client, so it precedes the check of permissions.
 	}
 	db, user := s.db, s.User()
-	s.ran = len(tx.queue)
-	defer func() { s.ran = 0 }()
+	s.tx.ran = len(tx.queue)
+	defer func() { s.tx.ran = 0 }()
 	for i := range tx.queue {
 		q := &tx.queue[i]
 		if q.node.Item.Data == nil {
 			// Reserve its position in the reply; see splice.go.
 			op.Tx[i] = fsm.Op{Raw: placeholder, Slot: -1}
-			db, user = s.dbAfter(q, db), s.auth.loggedIn(q, user)
+			db, user = s.tx.dbAfter(q, db), s.auth.loggedIn(q, user)
 			continue
 		}
 		if reply := s.deniedReply(user, q, db); reply != nil {
@@ -343,11 +242,11 @@ func (s *Session) executeTx(tx transaction) {
 		s.showTx(&tx, s.db)
 		return
 	}
-	watched := s.watch.group != nil
+	watched := s.tx.watch.group != nil
 	before := s.db
 	shown := s.monitored()
 	if watched {
-		op.Watch = &s.watch.keys
+		op.Watch = &s.tx.watch.keys
 	}
 	if watched || shown {
 		s.settle()
@@ -358,16 +257,15 @@ func (s *Session) executeTx(tx transaction) {
 	// The reply comes from the batch, not from the side buffer.
 	s.endSide()
 	muted := s.out.Discard
-	s.batch.replyMark = len(s.out.Buf)
+	mark := len(s.out.Buf)
 	if own {
 		s.discard(false) // splice must see whether the transaction ran
 	}
 	s.addOp(&op, int(tx.bytes), g, stale)
 	if watched || own || shown {
 		s.flush()
-		s.watch.clear()
+		s.tx.watch.clear()
 	}
-	mark := s.batch.replyMark // Pushed messages may precede the reply.
 	if shown && ranTx(s.out.Buf[mark:]) {
 		s.showTx(&tx, before)
 	}
@@ -384,7 +282,7 @@ func (s *Session) txGroup(tx *transaction) (g Group, stale bool, problem string)
 	router := s.srv.opts.Router
 	switch {
 	case !data:
-		return s.watch.group, false, ""
+		return s.tx.watch.group, false, ""
 	case !router.Cluster():
 		if g, problem = router.Route(0); g == nil {
 			return nil, false, problem
@@ -417,7 +315,7 @@ func (s *Session) txGroup(tx *transaction) (g Group, stale bool, problem string)
 		}
 		g, stale = parts[0].Group, !parts[0].Led
 	}
-	if s.watch.group != nil && s.watch.group != g {
+	if s.tx.watch.group != nil && s.tx.watch.group != g {
 		return nil, false, errWatchGroups
 	}
 	return g, stale, ""
@@ -430,27 +328,17 @@ func (s *Session) txCrossesShards(tx *transaction) bool {
 	if cross == nil || tx.slot < 0 {
 		return false
 	}
-	if s.watch.group == cross || !s.inOneShard(tx.slots) {
+	if s.tx.watch.group == cross || !s.inOneShard(tx.slots) {
 		return true
 	}
 	here, _ := s.router().Route(tx.slot)
 	return here == nil || slices.ContainsFunc(tx.queue, func(q queuedCommand) bool { return usesUndeclaredKeys(q.node, q.args) })
 }
 
-// dbAfter returns the selected database after a queued connection command.
-func (s *Session) dbAfter(q *queuedCommand, db int) int {
-	if q.node.Spec.Name == "SELECT" {
-		if n, ok := parseLength(q.args[1]); ok && n >= 0 && n < int64(s.srv.opts.Databases) {
-			return int(n)
-		}
-	}
-	return db
-}
-
 // runQueued runs a queued connection command during EXEC.
 func (s *Session) runQueued(q *queuedCommand) {
-	s.last, s.executing = q.node.Spec, true
-	defer func() { s.executing = false }()
+	s.last, s.tx.executing = q.node.Spec, true
+	defer func() { s.tx.executing = false }()
 	if q.published {
 		s.observed(q.node.Spec, func() { s.replyPublished(q) })
 		return

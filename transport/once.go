@@ -37,7 +37,7 @@ func (s *Session) once(node *Node, args [][]byte) {
 		problem = errOnceNested
 	case len(args[1]) == 0 || len(args[1]) > maxOnceID:
 		problem = errOnceID
-	case s.watch.group != nil:
+	case s.tx.watch.group != nil:
 		problem = errOnceWatch
 	case begins:
 	case isFence(inner):
@@ -75,7 +75,7 @@ func (s *Session) once(node *Node, args [][]byte) {
 func (s *Session) spoilIfOnceMulti(args [][]byte) {
 	inner, _ := lookup(s.srv.opts.Table, args[min(2, len(args)-1):])
 	if inner != nil && isMulti(inner) && !s.auth.mustAuth() && !s.tx.open {
-		s.openSpoiled()
+		s.tx.startSpoiled(s.db)
 	}
 }
 
@@ -87,7 +87,7 @@ func (s *Session) knowsOnce(node *Node, begins bool) bool {
 	if err := node.Item.Data.CheckLevel(node.Spec.Name, nil, s.srv.opts.Router.Level()); err != nil {
 		refusal := s.srv.levelRefusal(err)
 		if s.reject(node, refusal); begins && refusal == errLoading {
-			s.openSpoiled()
+			s.tx.startSpoiled(s.db)
 		}
 		return false
 	}

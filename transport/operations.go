@@ -60,7 +60,7 @@ func (s *Session) verifyReplies(ops []fsm.Op, mark int) {
 		}
 	}
 	// An attached value is the whole reply to a single GET, and is not in the buffer.
-	if !s.out.Discard && s.attached.value == nil && !s.killed.Load() && !repliesMatch(ops, s.out.Buf[mark:]) {
+	if !s.out.Discard && s.out.attached.value == nil && !s.killed.Load() && !repliesMatch(ops, s.out.Buf[mark:]) {
 		s.srv.log.Error("closing client: its replies do not match its commands; please report this bug",
 			"client", s.addr, "commands", len(ops))
 		s.kill()

@@ -51,7 +51,7 @@ func operatorMessages(subscribed bool) int64 {
 // beOperator turns a new session into an operator's. Its commands are excluded from the statistics,
 // which a program that polls every second would otherwise dominate.
 func (s *Session) beOperator() {
-	s.auth.operator, s.counts = true, &counters{}
+	s.auth.operator, s.out.exempt, s.counts = true, true, &counters{}
 	s.report.observer, s.report.counts = nil, s.counts
 	s.auth.beDefault()
 }

@@ -41,7 +41,7 @@ func (s *Server) ServeOperator(c net.Conn) { s.accept(operatorConn{c}) }
 func (s *Session) relay() {
 	to := s.relayed
 	s.leaveAll()
-	s.pushes.endPushes()
+	s.out.queue.close()
 	stop := context.AfterFunc(s.srv.changes, func() { to.Close() }) // the server waits no longer
 	defer stop()
 	back := make(chan struct{})

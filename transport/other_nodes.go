@@ -111,10 +111,10 @@ func (s *Server) Answer(request []byte) ([]byte, error) {
 // detachedSession returns a session without a connection. Its replies never reach a client, so they
 // are counted apart from the server's statistics.
 func (s *Server) detachedSession(proto int) *Session {
-	d := &Session{srv: s, counts: &counters{}, addr: "127.0.0.1:0", laddr: "127.0.0.1:0"}
+	d := &Session{srv: s, connection: connection{counts: &counters{}, addr: "127.0.0.1:0"}, laddr: "127.0.0.1:0"}
 	d.initParts()
 	d.out.Proto, d.batch.side.Proto = proto, proto
-	d.Writer = &d.out
+	d.Writer = &d.out.Writer
 	d.auth.beDefault()
 	return d
 }

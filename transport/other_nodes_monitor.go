@@ -216,6 +216,6 @@ func (m *monitors) pass(lines []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, c := range m.list {
-		c.pushes.notify(msg)
+		c.out.queue.notify(msg)
 	}
 }

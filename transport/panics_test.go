@@ -78,7 +78,7 @@ func TestPanicUnderLockExits(t *testing.T) {
 	const child = "QUORATE_TEST_PANIC_UNDER_LOCK"
 	if os.Getenv(child) != "" {
 		_, addr := panickingServer(t, func(s *Session, _ [][]byte) {
-			s.pushes.notify(&message{write: func(*resp.Writer) { panic(panics.Provoked("message")) }})
+			s.out.queue.notify(&message{write: func(*resp.Writer) { panic(panics.Provoked("message")) }})
 		})
 		everything(t, addr, "BOOM\r\n")
 		return

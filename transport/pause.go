@@ -100,8 +100,8 @@ func (s *Session) waitPause(node *Node, args [][]byte) bool {
 	}
 	s.srv.paused.Add(1)
 	defer s.srv.paused.Add(-1)
+	s.out.queue.rest()
 	for left > 0 && !s.abandonsWait() {
-		s.pushes.rest() // each time: the first message makes the queue
 		t := time.NewTimer(min(left, pauseLook))
 		select {
 		case <-ended:
@@ -111,7 +111,7 @@ func (s *Session) waitPause(node *Node, args [][]byte) bool {
 		s.leftWaiting()
 		left, ended = s.srv.pause.left(writes)
 	}
-	s.pushes.begin()
+	s.out.queue.begin()
 	return true
 }
 

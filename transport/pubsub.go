@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/quorate/quorate/glob"
 	"github.com/quorate/quorate/resp"
@@ -25,32 +24,10 @@ var (
 	unsubscribed = [kinds]string{"unsubscribe", "punsubscribe", "sunsubscribe"}
 )
 
-// subscriptions are a session's. The names are guarded by the hub's lock, the
-// counts may be read by anybody.
-type subscriptions struct {
-	names  [kinds]map[string]struct{}
-	counts [kinds]atomic.Int32
-}
-
-// any reports whether there is a subscription: the session is in Redis's
-// subscribed mode and of the class pubsub.
-func (s *subscriptions) any() bool {
-	return s.counts[channels].Load()|s.counts[patterns].Load()|s.counts[shardChannels].Load() != 0
-}
-
-// shown is the count that a reply to a kind's command ends with: channels and
-// patterns are counted together.
-func (s *subscriptions) shown(kind int) int64 {
-	if kind == shardChannels {
-		return int64(s.counts[shardChannels].Load())
-	}
-	return int64(s.counts[channels].Load()) + int64(s.counts[patterns].Load())
-}
-
 // topic is what at least one session subscribes to.
 type topic struct {
 	name        []byte
-	subscribers map[*Session]struct{}
+	subscribers map[*subscriptions]struct{}
 	at          int // place in hub.patterns
 }
 
@@ -66,21 +43,11 @@ type hub struct {
 	events eventMask
 }
 
-// subscribe adds a subscription and returns false if the session had it.
-func (h *hub) subscribe(s *Session, kind int, name string) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if _, twice := s.subs.names[kind][name]; twice {
-		return false
-	}
-	if s.subs.names[kind] == nil {
-		s.subs.names[kind] = map[string]struct{}{}
-	}
-	s.subs.names[kind][name] = struct{}{}
-	s.subs.counts[kind].Add(1)
+// addLocked makes s a subscriber of a topic.
+func (h *hub) addLocked(s *subscriptions, kind int, name string) {
 	t := h.topics[kind][name]
 	if t == nil {
-		t = &topic{name: []byte(name), subscribers: map[*Session]struct{}{}}
+		t = &topic{name: []byte(name), subscribers: map[*subscriptions]struct{}{}}
 		if h.topics[kind] == nil {
 			h.topics[kind] = map[string]*topic{}
 		}
@@ -98,22 +65,10 @@ func (h *hub) subscribe(s *Session, kind int, name string) bool {
 		h.listenLocked()
 	}
 	t.subscribers[s] = struct{}{}
-	return true
 }
 
-// unsubscribe removes a subscription if the session has it.
-func (h *hub) unsubscribe(s *Session, kind int, name string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.unsubscribeLocked(s, kind, name)
-}
-
-func (h *hub) unsubscribeLocked(s *Session, kind int, name string) {
-	if _, has := s.subs.names[kind][name]; !has {
-		return
-	}
-	delete(s.subs.names[kind], name)
-	s.subs.counts[kind].Add(-1)
+// removeLocked undoes addLocked.
+func (h *hub) removeLocked(s *subscriptions, kind int, name string) {
 	t := h.topics[kind][name]
 	delete(t.subscribers, s)
 	if len(t.subscribers) > 0 {
@@ -136,27 +91,6 @@ func (h *hub) unsubscribeLocked(s *Session, kind int, name string) {
 	h.listenLocked()
 }
 
-// all returns the session's subscriptions of a kind, in the order of their names.
-func (h *hub) all(s *Session, kind int) []string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return slices.Sorted(maps.Keys(s.subs.names[kind]))
-}
-
-// leave removes all subscriptions of a session.
-func (h *hub) leave(s *Session) {
-	if !s.subs.any() {
-		return
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for kind := range kinds {
-		for name := range s.subs.names[kind] {
-			h.unsubscribeLocked(s, kind, name)
-		}
-	}
-}
-
 // publish delivers a message to this node's subscribers and returns how many
 // deliveries that were.
 func (h *hub) publish(kind int, channel, payload []byte) (n int64) {
@@ -174,7 +108,7 @@ func (h *hub) publish(kind int, channel, payload []byte) (n int64) {
 			w.Bulk(payload)
 		}}
 		for s := range t.subscribers {
-			s.pushes.notify(m)
+			s.out.notify(m)
 			n++
 		}
 	}
@@ -193,7 +127,7 @@ func (h *hub) publish(kind int, channel, payload []byte) (n int64) {
 			w.Bulk(payload)
 		}}
 		for s := range t.subscribers {
-			s.pushes.notify(m)
+			s.out.notify(m)
 			n++
 		}
 	}
@@ -268,9 +202,9 @@ func (h *hub) dropLost(hears func(slot int) bool) {
 			continue
 		}
 		for s := range t.subscribers {
-			h.unsubscribeLocked(s, shardChannels, name)
-			left := s.subs.shown(shardChannels)
-			s.pushes.notify(&message{write: func(w *resp.Writer) { writeSubscription(w, unsubscribed[shardChannels], name, left) }})
+			s.removeLocked(shardChannels, name)
+			left := s.shown(shardChannels)
+			s.out.notify(&message{write: func(w *resp.Writer) { writeSubscription(w, unsubscribed[shardChannels], name, left) }})
 		}
 	}
 }

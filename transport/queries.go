@@ -29,7 +29,7 @@ func (t *transaction) isolator() func(*Session) (func() error, error) {
 // commands, so nothing may change the data in between.
 func (s *Session) executeIsolated(tx transaction) {
 	s.settle()
-	defer s.watch.clear()
+	defer s.tx.watch.clear()
 	if slices.ContainsFunc(tx.queue, func(q queuedCommand) bool {
 		return q.node.Spec.Access() == command.AccessWrites || q.node.Item.Data != nil && q.node.Spec.Categories()&command.Scripting != 0
 	}) {
@@ -79,7 +79,7 @@ func separately(node *Node, slot int) *Node {
 func (s *Session) ReadOnly() bool { return s.readonly }
 
 // InTransaction reports whether the running command is part of EXEC.
-func (s *Session) InTransaction() bool { return s.executing }
+func (s *Session) InTransaction() bool { return s.tx.executing }
 
 // MayUsePrefixes reports whether the user may run the current command on all keys with the prefixes,
 // for reading and optionally for writing.

@@ -40,69 +40,59 @@ type readAhead struct {
 
 // allowReadAhead precedes a write of n bytes. The caller must not use the input or change the
 // session's identity until it has called stopReadAhead.
-func (s *Session) allowReadAhead(n int) {
-	a := &s.ahead
+func (in *input) allowReadAhead(n int) {
+	a := &in.ahead
 	a.state.Store(readAheadAllowed)
 	// A small exchange rarely blocks and is not worth a timer. The janitor starts its reader.
-	if a.armed = s.in.much || n >= muchInput; !a.armed {
+	if a.armed = in.much || n >= muchInput; !a.armed {
 		return
 	}
 	if a.timer == nil {
-		a.timer = time.AfterFunc(readAheadDelay, s.startReadAhead)
+		a.timer = time.AfterFunc(readAheadDelay, in.startReadAhead)
 	} else {
 		a.timer.Reset(readAheadDelay)
 	}
 }
 
 // startReadAhead starts the reader if that is allowed. It is safe for concurrent use.
-func (s *Session) startReadAhead() {
-	if s.ahead.state.CompareAndSwap(readAheadAllowed, readAheadRunning) {
-		go s.runReadAhead() // Owned by the session. stopReadAhead stops it and waits for it.
+func (in *input) startReadAhead() {
+	if in.ahead.state.CompareAndSwap(readAheadAllowed, readAheadRunning) {
+		go in.runReadAhead() // Owned by the session. stopReadAhead stops it and waits for it.
 	}
 }
 
 // stopReadAhead returns the input to the session's goroutine.
-func (s *Session) stopReadAhead() {
-	a := &s.ahead
+func (in *input) stopReadAhead() {
+	a := &in.ahead
 	if a.armed {
 		a.timer.Stop()
 	}
 	if a.state.Swap(readAheadOff) == readAheadRunning {
-		s.interrupt()
+		in.client.interrupt()
 		a.ended <- struct{}{}
-		s.interrupt() // The reader may have consumed an interruption that was meant for the session.
+		in.client.interrupt() // The reader may have consumed an interruption that was meant for the session.
 	}
 }
 
 // runReadAhead queues input until stopReadAhead is called.
-func (s *Session) runReadAhead() {
+func (in *input) runReadAhead() {
 	began := time.Now().UnixNano()
 	for {
 		// Clear the deadline before the check, so that a later interruption is not lost.
-		s.conn.SetReadDeadline(time.Time{})
-		if s.ahead.state.Load() != readAheadRunning {
+		in.client.conn.SetReadDeadline(time.Time{})
+		if in.ahead.state.Load() != readAheadRunning {
 			break
 		}
-		stalled := time.Duration(time.Now().UnixNano() - max(began, s.large.moved.Load()))
-		if s.in.queue.held.Load() >= int64(1+stalled/readAheadDelay)*readAheadStep {
+		stalled := time.Duration(time.Now().UnixNano() - max(began, in.lastWrite.Load()))
+		if in.queue.held.Load() >= int64(1+stalled/readAheadDelay)*readAheadStep {
 			select {
-			case <-s.ahead.ended:
+			case <-in.ahead.ended:
 				return
 			case <-time.After(readAheadDelay):
 			}
-		} else if err := s.queueInput(); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+		} else if err := in.enqueue(); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			break // The session finds the end of the connection after it has run the queued commands.
 		}
 	}
-	<-s.ahead.ended
-}
-
-// drainPushes appends the queued push messages to the replies. It first waits for the messages that
-// are being written, which the client may not be reading yet.
-func (s *Session) drainPushes() {
-	if s.pushes.push.Load() != nil {
-		s.allowReadAhead(0)
-		defer s.stopReadAhead()
-		s.pushes.drain(&s.out)
-	}
+	<-in.ahead.ended
 }

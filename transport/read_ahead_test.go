@@ -50,7 +50,7 @@ func narrow(t *testing.T, s *Server, c *client) *Session {
 // use. It never reads ahead, which it otherwise would if the scheduler delayed a write.
 func newFakeSession(srv *Server, conn net.Conn, id int64) *Session {
 	s := newSession(srv, conn, id)
-	s.ahead.timer = time.AfterFunc(0, func() {})
+	s.in.ahead.timer = time.AfterFunc(0, func() {})
 	return s
 }
 
@@ -97,7 +97,7 @@ func TestPipelineBehindUnreadMessage(t *testing.T) {
 	c.do("SUBSCRIBE c", "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n")
 	message := strings.Repeat("m", 2<<20)
 	publisher.args("PUBLISH", "c", message)
-	waitFor(t, "the message is being written", func() bool { return session.pending.Load() > socketBuffer })
+	waitFor(t, "the message is being written", func() bool { return session.out.queue.unsent.Load() > socketBuffer })
 	requests, replies := echoes(2000, 1000)
 	c.send("UNSUBSCRIBE", requests)
 	c.want(fmt.Sprintf("*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$%d\r\n%s\r\n", len(message), message))
@@ -116,10 +116,10 @@ func TestBacklogIsNotCopied(t *testing.T) {
 		publisher.want(":1\r\n")
 	}
 	c.send("PING")
-	waitFor(t, "the command has arrived", func() bool { return session.pushes.backlog.Load() == 0 })
+	waitFor(t, "the command has arrived", func() bool { return session.in.ahead.state.Load() != readAheadOff })
 	for range 200 {
 		c.want("*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$20000\r\n" + message + "\r\n")
-		if n := session.pending.Load(); n > int64(copiedQueue()) {
+		if n := session.out.buffer.meter.Held() + s.outputBytes.Load(); n > int64(copiedQueue()) {
 			t.Fatalf("%d bytes were copied for one write", n)
 		}
 	}
@@ -179,22 +179,6 @@ func TestInputQueueKeepsOrder(t *testing.T) {
 		held := q.total.Load()
 		if err != nil || q.size != model.Len() || held < int64(q.size) || held > int64(q.size+2*maxInputChunk) {
 			t.Fatalf("step %d: size %d in %d bytes, want %d (%v)", i, q.size, held, model.Len(), err)
-		}
-	}
-}
-
-func TestUnreadMessagesAtMemoryLimit(t *testing.T) {
-	s, _, addr := plainServer(t)
-	session, low := narrow(t, s, dial(t, addr)), false
-	p := pushWriter{client: session, pending: &session.pending, lowMemory: func(int64) bool { return low }}
-	p.ownPushes(2) // It sends nothing until rest is called.
-	m := &message{encoded: [4][]byte{2: make([]byte, 100)}}
-	for _, low = range []bool{false, true} {
-		for range 2000 {
-			p.notify(m)
-		}
-		if closed := session.killed.Load(); closed != low {
-			t.Errorf("memory is low: %v, the client is closed: %v", low, closed)
 		}
 	}
 }

@@ -32,6 +32,10 @@ var (
 // has arrived, in this request or the last large one, never what was only announced. One goroutine
 // owns it.
 type input struct {
+	inputSource
+	ahead    readAhead
+	received int64 // bytes since the session began
+
 	buf   []byte // arrived and not consumed: buf[start:]
 	start int
 	frame framer

@@ -29,11 +29,11 @@ func (b *batch) repeatable() bool {
 
 // runMetered passes the batch to its shard, and charges the replies, which begin at mark.
 func (s *Session) runMetered(mark int) error {
-	r, u := &s.buffer, &s.batch.unit
+	r, u := &s.out.buffer, &s.batch.unit
 	// A session that holds memory must not wait, because others may be waiting for that memory.
-	canWait := mark <= keepOutput() && s.large.charged == 0 && !s.auth.operator
+	canWait := mark <= keepOutput() && s.out.large.charged == 0 && !s.auth.operator
 	policy := budget.Final
-	if repeatable := s.batch.repeatable(); s.auth.operator || repeatable && s.large.charged > 0 {
+	if repeatable := s.batch.repeatable(); s.auth.operator || repeatable && s.out.large.charged > 0 {
 		policy = budget.Granted
 	} else if repeatable && canWait {
 		policy = budget.Repeatable
@@ -46,12 +46,12 @@ func (s *Session) runMetered(mark int) error {
 		r.meter.SetPolicy(policy)
 		s.reauthorizeBatch()
 		err := s.doUnit()
-		if s.attached.value != nil {
-			s.attached.settle(&s.out, mark, err)
+		if s.out.attached.value != nil {
+			s.out.attached.settle(&s.out.Writer, mark, err)
 		}
 		r.lastBatch = max(len(s.out.Buf)-mark, r.meter.Wanted())
-		if err != nil || policy != budget.Repeatable || r.meter.Wanted() == 0 && r.covers(&s.out, policy) {
-			s.chargeReplies(policy)
+		if err != nil || policy != budget.Repeatable || r.meter.Wanted() == 0 && r.covers(&s.out.Writer, policy) {
+			s.out.charge(policy)
 			return err
 		}
 		if u.Ran > 0 { // The refusal may have ended the batch early.
@@ -65,19 +65,10 @@ func (s *Session) runMetered(mark int) error {
 	}
 }
 
-// chargeReplies makes the session's charge that of its reply buffer. It closes the client if the
-// buffer does not fit, or if a reply could not be copied into it.
-func (s *Session) chargeReplies(policy budget.Policy) {
-	if (s.out.Full || !s.buffer.covers(&s.out, policy) && !s.auth.operator) && !s.killed.Load() {
-		s.evict(overOutput, s.srv.overReplyBudget("there is no memory for this client's replies"))
-	}
-	s.buffer.hold(cap(s.out.Buf))
-}
-
 // overReplyBudget returns the reason for closing a client.
-func (s *Server) overReplyBudget(detail string) string {
+func overReplyBudget(buffers *budget.Budget, detail string) string {
 	return fmt.Sprintf("the node's budget for reply buffers (%d bytes) is used up, and %s",
-		s.replies.Effective(), detail)
+		buffers.Effective(), detail)
 }
 
 // relieveReplies is the janitor's part. Of the sessions that are writing, it closes the stalled ones
@@ -88,17 +79,19 @@ func (s *Server) relieveReplies(now time.Time, writing []*Session) {
 		return
 	}
 	stalled := slices.DeleteFunc(writing, func(c *Session) bool {
-		since := c.writing.Load()
-		moved := max(since, c.large.moved.Load(), c.in.queue.grown.Load())
+		since := c.out.queue.writing.Load()
+		moved := max(since, c.in.queue.grown.Load())
 		return since == 0 || now.Sub(time.Unix(0, moved)) < janitorEvery
 	})
-	held := func(c *Session) int64 { return max(c.buffer.meter.Held(), min(c.pending.Load(), int64(keepOutput()))) }
+	held := func(c *Session) int64 {
+		return max(c.out.buffer.meter.Held(), min(c.out.queue.unsent.Load(), int64(keepOutput())))
+	}
 	var sum int64
 	for _, c := range stalled {
 		sum += held(c)
 	}
 	if sum > limit || sum > limit/2 && (s.replies.Waiting() > 0 || s.replies.Used() > limit) {
-		reason := s.overReplyBudget("this client is not reading its replies")
+		reason := overReplyBudget(&s.replies, "this client is not reading its replies")
 		s.dropLargest(stalled, limit/8, overOutput, reason, held)
 	}
 }

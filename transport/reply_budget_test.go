@@ -27,7 +27,7 @@ func TestReadsWaitForReplyBudget(t *testing.T) {
 		c := dial(t, s.plain)
 		session := narrow(t, s.Server, c)
 		c.send("MGET k")
-		waitFor(t, "the reply is being written", func() bool { return session.pending.Load() > socketBuffer })
+		waitFor(t, "the reply is being written", func() bool { return session.out.queue.unsent.Load() > socketBuffer })
 	}
 	late.send("PING", "STRLEN k", "MGET k", "EXISTS k")
 	waitFor(t, "the next large read waits", func() bool { return s.replies.Waiting() == 1 })
@@ -67,13 +67,13 @@ func TestUnrepeatableRepliesAreBounded(t *testing.T) {
 		for _, c := range sessions {
 			waitFor(t, "the command is answered", func() bool {
 				const errorLength = 40
-				return c.pending.Load() > socketBuffer || c.sum.sent.Load() > errorLength || c.killed.Load()
+				return c.out.queue.unsent.Load() > socketBuffer || c.out.queue.sent.Load() > errorLength || c.killed.Load()
 			})
 		}
 		var unread int64
 		for _, c := range sessions {
 			if !c.killed.Load() {
-				unread += c.pending.Load()
+				unread += c.out.queue.unsent.Load()
 			}
 			c.kill()
 		}

@@ -171,7 +171,7 @@ func TestSlowReader(t *testing.T) {
 	go io.WriteString(c, strings.Repeat("get k\r\n", 50000)) // 3 GB of replies
 	eventually(t, "the session blocks in write", func() bool {
 		all := s.sessions.all()
-		return len(all) == 1 && all[0].pending.Load() > 0
+		return len(all) == 1 && all[0].out.queue.unsent.Load() > 0
 	})
 	// A unit is what one session can have to get rid of.
 	if n := s.Stats().OutputBuffers; n > 3*unitReply {

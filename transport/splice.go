@@ -31,7 +31,7 @@ func (s *Session) splice(mark int, tx *transaction, op *fsm.Op, muted bool) {
 		rest = copyIfRoom(reply[resp.HeadLen(reply):])
 	}
 	if rest == nil && reply[0] == '*' && !op.Writes() && !muted {
-		op.DropReply(&s.out, mark) // This error means that nothing was executed.
+		op.DropReply(&s.out.Writer, mark) // This error means that nothing was executed.
 		return
 	}
 	s.out.Buf = s.out.Buf[:mark]

@@ -101,7 +101,7 @@ func (s *Server) LargestBuffers() (input, output int64) {
 		c.mu.Lock()
 		input = max(input, int64(c.info.qbuf+c.info.qbufFree))
 		c.mu.Unlock()
-		output = max(output, c.pending.Load()+c.pushes.backlog.Load())
+		output = max(output, c.out.queue.unsent.Load())
 	}
 	return input, output
 }

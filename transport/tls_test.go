@@ -180,7 +180,7 @@ func TestTLSKillWhileWriting(t *testing.T) {
 	}
 	waitFor(t, "a write that waits", func() bool {
 		all := s.sessions.all()
-		since := all[0].writing.Load()
+		since := all[0].out.queue.writing.Load()
 		return since != 0 && time.Since(time.Unix(0, since)) > 50*time.Millisecond
 	})
 	start := time.Now()

@@ -26,8 +26,8 @@ import (
 // tracking is what a session asked for with CLIENT TRACKING. Fixed once made,
 // but for what is marked.
 type tracking struct {
-	id                           int64       // of the session
-	pushes                       *pushWriter // of the session
+	id                           int64        // of the session
+	out                          *outputQueue // of the session
 	bcast, optIn, optOut, noLoop bool
 	redirect                     int64       // session that is notified instead; 0: none
 	away                         string      // the node of that session, if it is another one
@@ -359,7 +359,7 @@ func (i *invalidation) forOther() *message {
 // sendLocked sends a message to whom a tracking session wants it sent.
 func (t *tracker) sendLocked(c *tracking, m *invalidation) {
 	if c.redirect == 0 {
-		c.pushes.notify(m.own())
+		c.out.notify(m.own())
 		return
 	}
 	if c.away != "" {
@@ -376,16 +376,16 @@ func (t *tracker) sendLocked(c *tracking, m *invalidation) {
 // notifyInvalid notifies a session of the keys of another that has asked for it.
 func (s *Session) notifyInvalid(m *invalidation) {
 	if s.subs.any() {
-		s.pushes.notify(m.forOther())
+		s.out.queue.notify(m.forOther())
 	} else {
-		s.pushes.notify(m.own())
+		s.out.queue.notify(m.own())
 	}
 }
 
 // breakRedirect notes and reports that the session that was to be notified is gone.
 func (c *tracking) breakRedirect() {
 	c.broken.Store(true)
-	c.pushes.notify(&message{write: func(w *resp.Writer) {
+	c.out.notify(&message{write: func(w *resp.Writer) {
 		if w.Proto >= 3 {
 			w.Push(2)
 			w.BulkString("tracking-redir-broken")

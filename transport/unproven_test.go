@@ -27,7 +27,7 @@ func TestUnprovenDoesNotRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	go io.WriteString(c, strings.Repeat("ping\r\n", 3_000_000))
 	eventually(t, "it was connected", func() bool { return s.Stats().Connected == 1 })
+	go io.WriteString(c, strings.Repeat("ping\r\n", 3_000_000))
 	eventually(t, "it is closed", func() bool { return s.Stats().Connected == 0 })
 }

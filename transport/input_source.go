@@ -1,0 +1,58 @@
+package transport
+
+import "sync/atomic"
+
+// inputSource connects a session's input (reader.go) to its client and to the limits.
+type inputSource struct {
+	client     *connection
+	limit      func() int64  // Of this client's unprocessed input.
+	totalLimit *atomic.Int64 // Of the buffers of all clients, or 0.
+	queueGrown func()        // Enforces the budget for the queues of all clients.
+	lastWrite  *atomic.Int64 // When the output last made progress, in Unix ns.
+}
+
+// receive adds input to the buffer. Without wait, it takes only the bytes that have arrived.
+func (in *input) receive(wait bool) (int, error) {
+	counted := in.queue.size > 0
+	n, err := in.fill(in.client.conn, wait, in.limit(), in.totalLimit.Load())
+	if !counted {
+		in.count(n)
+	}
+	return n, err
+}
+
+// receiveMore is receive without any wait, not even for memory. It reports whether input has arrived.
+func (in *input) receiveMore(left *int) bool {
+	in.hurry = true
+	n, err := in.receive(false)
+	in.hurry = false
+	*left -= n
+	return n > 0 && err == nil
+}
+
+// enqueue waits for input and appends it to the queue. It closes the connection if the client has
+// exceeded a limit.
+func (in *input) enqueue() error {
+	q := &in.queue
+	if q.full() {
+		left := in.limit() - int64(len(in.buf)-in.start+q.size)
+		if left < 0 {
+			in.client.evict(overInput, errInputLimit.Error())
+			return errInputLimit
+		}
+		q.grow(left + 1) // One more byte shows that the limit is exceeded.
+		in.queueGrown()
+	}
+	n, err := q.receive(in.client.conn)
+	in.count(n)
+	return err
+}
+
+// count adds a read of n bytes from the connection to the statistics.
+func (in *input) count(n int) {
+	if n > 0 {
+		in.received += int64(n)
+		in.client.counts.input.Add(int64(n))
+		in.client.counts.reads.Add(1)
+	}
+}
