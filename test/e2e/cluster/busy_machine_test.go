@@ -67,15 +67,12 @@ func TestBusyMachine(t *testing.T) {
 	}
 	e2e.Must(t, c.Kill(0))
 	e2e.Eventually(t, "another node leads the group", func() error { return servedBy(-1) })
+	restarted := time.Now()
 	e2e.Must(t, errors.Join(c.Restart(0), c.WaitReady(t.Context())))
-	ready := time.Now()
-	for time.Since(ready) < back/2 {
-		if err := servedBy(0); err == nil {
-			t.Fatalf("the group went back to its former leader after %v", time.Since(ready))
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
 	e2e.Eventually(t, "the node leads its group again", func() error { return servedBy(0) })
+	if took := time.Since(restarted); took < back {
+		t.Errorf("the group went back to its former leader after %v", took)
+	}
 }
 
 // TestReplicaKeepsPlace checks that a replica that took over from a failed primary remains the

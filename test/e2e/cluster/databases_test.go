@@ -74,6 +74,7 @@ func TestClusterDatabases(t *testing.T) {
 	check()
 	e2e.Must(t, c.Restart(0))
 	e2e.Must(t, c.WaitReady(t.Context()))
+	e2e.Must(t, c.WaitSettled(t.Context())) // FLUSHDB covers only the shards that a node leads.
 
 	total := 0
 	for i := range c.Len() {

@@ -40,7 +40,6 @@ func TestFailoverOfNewReplica(t *testing.T) {
 		}
 		return err
 	})
-	if role := e2e.Text(t, "127.0.0.1:"+primary, "INFO", "replication"); !strings.Contains(role, "role:slave") {
-		t.Errorf("the former primary: %s", role)
-	}
+	e2e.Eventually(t, "the former primary is a replica",
+		e2e.ReplicationFieldIs("127.0.0.1:"+primary, "role", e2e.Contains("slave")))
 }

@@ -36,6 +36,7 @@ func TestRecover(t *testing.T) {
 				})
 			}
 			complete(c.Addr(last))
+			awaitApplied(t, c, last)
 			for i := range o.Nodes {
 				e2e.Must(t, c.Kill(i))
 			}
@@ -83,4 +84,28 @@ func TestRecover(t *testing.T) {
 			all()
 		})
 	}
+}
+
+// awaitApplied waits until a node has applied the same entries as all others. A write needs only a
+// majority, and cluster_complete is a periodic report that may predate it.
+func awaitApplied(t *testing.T, c *harness.Cluster, node int) {
+	t.Helper()
+	e2e.Eventually(t, "the node has all writes", func() error {
+		own, err := e2e.GroupInfo(c.Addr(node))
+		if err != nil {
+			return err
+		}
+		for _, addr := range c.Addrs() {
+			groups, err := e2e.GroupInfo(addr)
+			if err != nil {
+				return err
+			}
+			for name, g := range groups {
+				if own[name]["applied"] != g["applied"] {
+					return fmt.Errorf("%s is %v, and %v at %s", name, own[name], g, addr)
+				}
+			}
+		}
+		return nil
+	})
 }

@@ -36,6 +36,7 @@ func TestReplicaLeads(t *testing.T) {
 	c := harness.New(t, harness.Options{Kind: harness.Created{Replicas: 1}, Nodes: 6})
 	e2e.Must(t, c.WaitLeaders(t.Context(), c.Addrs()[:3]...))
 	master, other := c.Addr(0), c.Addr(1)
+	whole(t, master, c.Len())
 	listed := e2e.Reply(t, master, "CLUSTER", "REPLICAS", e2e.Text(t, master, "CLUSTER", "MYID")).Strings()
 	if len(listed) != 1 {
 		t.Fatalf("the first master has the replicas %q", listed)
@@ -46,7 +47,10 @@ func TestReplicaLeads(t *testing.T) {
 	roles := func(when, ofMaster, ofReplica string) {
 		t.Helper()
 		e2e.Eventually(t, when, func() error {
-			for _, addr := range []string{other, replica} {
+			for _, addr := range []string{other, replica, master} {
+				if addr == master && !c.Node(0).Running() {
+					continue
+				}
 				m, err := flags(addr, master)
 				if err != nil {
 					return err

@@ -241,6 +241,20 @@ func TestSlotsMoveWhileNodesDie(t *testing.T) {
 	}
 	keysOnce(t, c, len(w.acked))
 	e2e.Eventually(t, "the cluster is whole", func() error { return c.WaitReady(context.Background()) })
+	// The restarted node has its shard back, but the slot maps may not show that yet.
+	e2e.Eventually(t, "the slot maps have the preferred leaders", func() error {
+		for _, addr := range c.Addrs() {
+			runs, err := e2e.Leaders(addr)
+			leads := map[int]string{}
+			for run, leader := range runs {
+				leads[run[0]] = leader
+			}
+			if err := errors.Join(err, c.Settled(t.Context(), leads)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 	clusterIsClean(t, cli, c)
 	e2e.AwaitEqualReplicas(t, c)
 }

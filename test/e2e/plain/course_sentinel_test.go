@@ -204,6 +204,7 @@ func TestCourseSentinel(t *testing.T) {
 	e2e.Must(t, err)
 	defer stays.Close()
 	e2e.Must(t, e2e.ErrorOf(stays.Do("AUTH", exercisePassword)))
+	e.await("5000", "6380") // A Sentinel asks the server that it knows as the primary to hand over.
 	if r := e2e.Reply(t, e.addr("5000"), "SENTINEL", "FAILOVER", "myprimary"); string(r.Raw) != "+OK\r\n" {
 		t.Errorf("SENTINEL FAILOVER: %q", r.Raw)
 	}

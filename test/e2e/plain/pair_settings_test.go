@@ -15,7 +15,7 @@ import (
 // server still apply after its replica takes over.
 func TestReplicaHasUsersAndLimits(t *testing.T) {
 	t.Parallel()
-	ports, err := harness.FreePorts(2, 10000)
+	ports, err := harness.FreePorts(2, 0)
 	e2e.Must(t, err)
 	var at []string
 	for i, port := range ports {

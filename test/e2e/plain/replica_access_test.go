@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 )
 
 // TestReplicaWithoutAccess checks that a configured replica with a wrong masterauth accepts no
@@ -30,7 +31,7 @@ func TestReplicaWithoutAccess(t *testing.T) {
 	}
 	e2e.Must(t, e2e.ReplicationFieldIs(addr, "master_link_status", e2e.Contains("down"))())
 	e2e.Must(t, e2e.ReplicationFieldIs(addr, "role", e2e.Contains("slave"))())
-	if !strings.Contains(r.LogTail(100), "WRONGPASS") {
+	if !poll.Holds(t.Context(), e2e.Timeout, func() bool { return strings.Contains(r.LogTail(100), "WRONGPASS") }) {
 		t.Errorf("the log doesn't say why:\n%s", r.LogTail(100))
 	}
 	e2e.Text(t, addr, "CONFIG", "SET", "masterauth", "right")

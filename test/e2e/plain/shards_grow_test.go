@@ -11,11 +11,13 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -57,8 +59,10 @@ func TestShardsGrowUnderLoad(t *testing.T) {
 	var clients sync.WaitGroup
 	defer clients.Wait()
 	defer stop()
-	for i := range 8 {
-		clients.Go(func() { transfers(ctx, c.Addr(i%c.Len()), keys, &l) }) // ends with ctx
+	const writers = 8
+	var recorded atomic.Int64
+	for i := range writers {
+		clients.Go(func() { transfers(ctx, c.Addr(i%c.Len()), keys, &l, &recorded) }) // ends with ctx
 	}
 	benchmark := exec.CommandContext(ctx, bench, "-p", e2e.Port(c, 1), "-q", "-t", "set,get,incr,lpush,mset", "-r", filled, "-d", "100", "-c", "4", "-l")
 	var ended error
@@ -75,7 +79,11 @@ func TestShardsGrowUnderLoad(t *testing.T) {
 	}{{0, "one group"}, {4, "four groups get their keys"}, {0, "four groups"}, {1, "one group gets all keys back"}, {0, "one group again"}} {
 		l.BeginStep(s.name)
 		if s.groups == 0 {
+			// Each writer may still count one transaction of the previous step.
+			before := recorded.Load() + writers
 			time.Sleep(calm) // Record a baseline.
+			// A step without transactions is reported below.
+			poll.Holds(ctx, e2e.Timeout, func() bool { return recorded.Load() > before })
 			continue
 		}
 		e2e.Must(t, c.Divide(t.Context(), s.groups))
@@ -114,7 +122,7 @@ func TestShardsGrowUnderLoad(t *testing.T) {
 }
 
 // transfers repeatedly moves one unit between random keys, and records the results in the chart.
-func transfers(ctx context.Context, addr string, keys int, l *e2e.Chart) {
+func transfers(ctx context.Context, addr string, keys int, l *e2e.Chart, recorded *atomic.Int64) {
 	conn, err := wire.Dial(ctx, addr, e2e.Timeout)
 	if err != nil {
 		l.Add(time.Now(), err)
@@ -136,6 +144,7 @@ func transfers(ctx context.Context, addr string, keys int, l *e2e.Chart) {
 			err = errors.Join(err, failed)
 		}
 		l.Add(began, err)
+		recorded.Add(1)
 		time.Sleep(time.Millisecond) // Leave CPU time for the servers.
 	}
 }

@@ -124,6 +124,7 @@ func TestPlainShards(t *testing.T) {
 	complete()
 	e2e.Must(t, three.Stop(e2e.Timeout)) // Killing a leader would leave an increment uncertain.
 	e2e.Must(t, three.Start())
+	e2e.AwaitConn(t, third, nil, "PING").Close() // cluster_complete may predate the restart.
 	complete()
 
 	// The RDB file of any node contains all keys.

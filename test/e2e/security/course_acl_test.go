@@ -23,6 +23,8 @@ var (
 	courseAge    = regexp.MustCompile(`(\) "age-seconds"\n *\d+\) )"[^"]*"`)
 	courseClient = regexp.MustCompile(`"id=[^"]*"`)
 	courseNumber = regexp.MustCompile(`(\) "(?:entry-id|timestamp-[a-z-]*)"\n *\d+\) )\(integer\) \d+`)
+	// redis-cli prints the duration of a command that takes half a second or more.
+	courseDuration = regexp.MustCompile(`(?m)^\(\d+\.\d\ds\)$`)
 )
 
 // TestCourseACL runs the exercises in order on one node in plain mode. If the default user has a
@@ -36,6 +38,7 @@ func TestCourseACL(t *testing.T) {
 	for _, s := range courseACL {
 		out, err := e2e.RunTool(s.typed+"\n", cli, "--no-raw", "-p", e2e.Port(c, 0))
 		e2e.Must(t, err)
+		out = courseDuration.ReplaceAllString(out, "")
 		out = courseNumber.ReplaceAllString(out, "${1}NUMBER")
 		out = courseClient.ReplaceAllString(courseAge.ReplaceAllString(out, "${1}AGE"), "CLIENT")
 		if got, want := withoutBlanks(out), withoutBlanks(s.printed); got != want {
