@@ -157,7 +157,7 @@ func (b *browser) failOver(all []*machine) {
 	b.fill("Action", "Fail over to another replica")
 	b.press("Fail over")
 	awaitPrimary(old)
-	b.answers(all[0], "/v1/bdbs/1?fields=status", `"status":"active"`)
+	b.answers(all[2], "/v1/bdbs/1?fields=status", `"status":"active"`) // It serves the page.
 	b.staleChoice(all[0], old)
 	b.press("Databases")
 	b.says("Create database")
@@ -243,9 +243,9 @@ func (b *browser) allow(all []*machine, port string) {
 
 	c := redis.NewClient(&redis.Options{Addr: all[2].address + ":" + port, Username: "ann", Password: "annspassword", PoolSize: 1})
 	defer c.Close()
-	if err := c.GeoAdd(b.ctx, "Sicily", &redis.GeoLocation{Longitude: 13.361389, Latitude: 38.115556, Name: "Palermo"}).Err(); err != nil {
-		b.t.Error(err)
-	}
+	b.wait("this node knows the user", func() error {
+		return c.GeoAdd(b.ctx, "Sicily", &redis.GeoLocation{Longitude: 13.361389, Latitude: 38.115556, Name: "Palermo"}).Err()
+	})
 	if err := c.Set(b.ctx, "fa", "la", 0).Err(); err == nil || !strings.HasPrefix(err.Error(), "NOPERM") {
 		b.t.Errorf("SET is answered by %v", err)
 	}
@@ -266,7 +266,8 @@ func (b *browser) watch(all []*machine) {
 	c := redis.NewClient(&redis.Options{Addr: all[0].address + ":12001"})
 	defer c.Close()
 	b.press("db-2", "10 s")
-	b.until("there are figures of keys", fmt.Sprintf("(%t, [...document.querySelectorAll('.graph')].some(g => g.textContent.startsWith('Total keys') && /[1-9]$/.test(g.querySelector('.now')?.textContent ?? '')))", c.Set(b.ctx, "a", "b", 0).Err() == nil))
+	b.wait("db-2 accepts a write", func() error { return c.Set(b.ctx, "a", "b", 0).Err() })
+	b.until("there are figures of keys", "[...document.querySelectorAll('.graph')].some(g => g.textContent.startsWith('Total keys') && /[1-9]$/.test(g.querySelector('.now')?.textContent ?? ''))")
 	b.ask(all[1], http.MethodDelete, "/v1/bdbs/2", "")
 	b.says("Deleted") // in another window
 	b.press("Databases")

@@ -17,9 +17,10 @@ sees '^node:1 .* OK$'
 
 docker-compose kill re1
 sees '^node:1 +slave .* DOWN, last seen [0-9]+s ago$'
-grep -E '^\*?node:[23] +master .* OK$' nodes
+sees '^\*?node:[23] +master .* OK$'
 
 docker-compose up -d
 sees '^node:1 .* (SYNCING|OK)$' # it gets what it has missed, which takes only a moment here
 sees '^node:1 .* OK$'
+until redis-cli -p 12000 PING | grep PONG; do sleep 0.1; done # The server starts after its manager.
 redis-cli -p 12000 GET hello | grep world

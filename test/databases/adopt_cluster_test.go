@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/test/flaky"
 )
 
 // TestAdoptCluster has databases take the place of clusters that were started by hand on the only machines there are, one of them with a single
@@ -39,7 +41,11 @@ func TestAdoptCluster(t *testing.T) {
 			return err
 		})
 	}
-	w.must(w.api.ask(w.ctx, w.machines[2].address, http.MethodDelete, "/v1/bdbs/3", nil, nil))
+	err := w.api.ask(w.ctx, w.machines[2].address, http.MethodDelete, "/v1/bdbs/3", nil, nil)
+	if err != nil && strings.Contains(err.Error(), "already being removed") {
+		flaky.Fatalf(t, "the test was too slow to cancel the adoption: %v", err)
+	}
+	w.must(err)
 	w.until("it is given back", func() error {
 		if err := w.api.ask(w.ctx, w.machines[2].address, http.MethodGet, "/v1/bdbs/3", nil, nil); err == nil || !strings.Contains(err.Error(), "404") {
 			return fmt.Errorf("it is still a database: %v", err)

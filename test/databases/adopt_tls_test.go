@@ -114,7 +114,8 @@ func TestAdoptTLS(t *testing.T) {
 			}
 		}
 	}
-	for _, m := range w.machines { // nothing of the other authority stays
+	for i, m := range w.machines { // nothing of the other authority stays
+		w.catchUp(i)
 		if left, _ := filepath.Glob(filepath.Join(m.dir, "servers", "*", "links*")); len(left) > 0 { // the pattern is well-formed
 			t.Errorf("there are %v", left)
 		}

@@ -116,8 +116,8 @@ func TestAgents(t *testing.T) {
 	var shards []map[string]any
 	var ofNodes, ofShards map[string]measured
 	var ofCluster measured
-	w.until("the shard is known", func() error { // answers about the cluster may be half a second old
-		if get("/v1/shards", &shards); len(shards) != 1 {
+	w.until("the shard is active", func() error { // answers about the cluster may be half a second old
+		if get("/v1/shards", &shards); len(shards) != 1 || shards[0]["status"] != "active" {
 			return fmt.Errorf("the shards are %v", shards)
 		}
 		return nil
@@ -125,9 +125,6 @@ func TestAgents(t *testing.T) {
 	get("/v1/nodes/stats/last", &ofNodes)
 	get("/v1/shards/stats/last", &ofShards)
 	get("/v1/cluster/stats/last", &ofCluster)
-	if shards[0]["status"] != "active" {
-		t.Fatalf("the shards are %v", shards)
-	}
 	has("the shard", ofShards[fmt.Sprint(shards[0]["uid"])], "used_memory mem_size_lua used_memory_peak used_memory_rss no_of_keys read_hits read_misses total_req write_hits write_misses")
 	has("the machine", ofNodes["1"], "free_memory available_memory provisional_memory cpu_idle conns total_req")
 	has("the cluster", ofCluster, "free_memory available_memory provisional_memory cpu_idle conns total_req")

@@ -55,6 +55,7 @@ type world struct {
 	made     map[int]*writers // of databases that weren't deleted
 	ports    map[int]int
 	names    int
+	catchUps int
 	happened map[string]int
 }
 
@@ -146,6 +147,17 @@ func (w *world) until(what string, check func() error) {
 	if err := poll.Every(context.Background(), 100*time.Millisecond, patience, check); err != nil {
 		w.t.Fatalf("waiting until %s: %v", what, err)
 	}
+}
+
+// catchUp returns when a machine has all changes that were made through the others. It changes an
+// unrelated setting there, which succeeds only on top of the newest state.
+func (w *world) catchUp(at int) {
+	w.t.Helper()
+	w.until("the machine has the newest state", func() error {
+		w.catchUps++
+		change := map[string]int{"login_lockout_duration": 100 + w.catchUps}
+		return w.api.ask(w.ctx, w.machines[at].address, http.MethodPut, "/v1/cluster", change, nil)
+	})
 }
 
 // enter has a machine make the cluster, or join it.
@@ -314,6 +326,7 @@ func (w *world) end() {
 			return w.api.ask(w.ctx, m.address, http.MethodPost, fmt.Sprintf("/v1/nodes/%d/actions/maintenance_off", i+1), nil, nil)
 		})
 	}
+	w.catchUp(0)
 	var all []database
 	w.until("every database is as it is wanted", func() error {
 		all = nil

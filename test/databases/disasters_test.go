@@ -118,9 +118,17 @@ const cli = `quorate cli -p $PORT `
 const managed = `REDISCLI_AUTH=` + password + ` quorate cli -h $HOST -p $PORT `
 
 // markTime sets TIME to a moment after the last write and before the next one.
-func (d *desk) markTime() {
+func (d *desk) markTime(client string) {
 	const resolution = 300 * time.Millisecond // restore points are 100 ms apart
-	time.Sleep(resolution)
+	written := time.Now().UnixMilli()
+	d.until("a restore point has the last write", func() error {
+		_, rest, _ := strings.Cut(d.run(client+"INFO persistence"), "quorate_archive_restorable_until:")
+		var newest int64
+		if _, err := fmt.Sscan(rest, &newest); err != nil || newest <= written {
+			return fmt.Errorf("the newest is at %d, want one after %d (%v)", newest, written, err)
+		}
+		return nil
+	})
 	d.env["TIME"] = time.Now().UTC().Format("2006-01-02 15:04:05.000 UTC")
 	time.Sleep(resolution)
 }
@@ -170,7 +178,7 @@ func TestDisastersWithManager(t *testing.T) {
 	d.run(createOrders)
 	d.await(showBackups, archiveOK)
 	d.run(managed + "SET order paid")
-	d.markTime()
+	d.markTime(managed)
 	d.run(managed + "FLUSHALL")
 
 	heading := "FLUSHALL, with the manager"
@@ -215,7 +223,7 @@ func TestDisastersWithoutManager(t *testing.T) {
 	stop := d.serve("first")
 	d.env["ARCHIVE_URL"] = filepath.Join(d.env["LOCATION"], "first-log")
 	d.run(cli + `SET order paid; quorate backup -p $PORT --to "$LOCATION" --series orders`)
-	d.markTime()
+	d.markTime(cli)
 	d.run(cli + "FLUSHALL")
 	heading := "FLUSHALL, without a manager"
 	d.await(d.next(heading), "FLUSHALL")

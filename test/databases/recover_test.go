@@ -166,6 +166,7 @@ func TestRecover(t *testing.T) {
 	for _, i := range lost {
 		w.must(w.machines[i].start())
 	}
+	w.recovered(lost[0]) // It starts with its old state if the others answer late.
 	found := w.active(lost[0])
 	if len(found) != len(all) {
 		t.Errorf("there are %d databases, and %d were there", len(found), len(all))

@@ -137,6 +137,7 @@ func TestRoles(t *testing.T) {
 	p.boss("POST", "/v1/bdbs", map[string]any{"name": "other"})
 	for at := range p.machines {
 		var all []database
+		p.catchUp(at)
 		p.must(p.api.askAs(p.ctx, "bob", "anything", p.machines[at].address, "GET", "/v1/bdbs", nil, &all))
 		if len(all) != 1 || all[0].UID != 1 {
 			t.Errorf("bob sees %v", all)
@@ -152,6 +153,8 @@ func TestRoles(t *testing.T) {
 	if status, code, _ := p.do(2, "bob", "anything", "PUT", "/v1/users/password", map[string]any{"old_password": "anything", "new_password": "something"}); status != 200 {
 		t.Errorf("bob can't change his password: %d %s", status, code)
 	}
+	p.catchUp(0)
+	p.catchUp(1)
 	p.refused("bob", "anything", "GET", "/v1/bdbs", nil, 401, "unauthorized")
 	p.works("a user's rights", func() error { return p.client(0, "bob", "something").Get(p.ctx, "public:example").Err() })
 

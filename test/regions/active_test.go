@@ -57,6 +57,7 @@ func TestAllWrite(t *testing.T) {
 	a, b := eu.client(0), us.client(1)
 	a.must("DEBUG POPULATE 5000", "OK", "SET n 10", "OK", "SADD s old", "1", "RPUSH l old", "1", "REGIONS HOME * ALL", "OK", "FUNCTION LOAD "+library, "lib")
 	us.shows("role=active", "home-of-*=ALL")
+	b.must("REGIONS", "[name us role active") // This updates the membership on b's node, too.
 	eu.shows("only-here=0")
 	part(true, eu, us)
 	a.must("INCR n", "11", "SET k eu", "OK", "SREM s old", "1", "RPUSH l eu", "2", "DEL key:1 key:2", "2", "HSET h f eu", "1", "REGIONS CONFIRM 1 50", "0")

@@ -141,6 +141,7 @@ func TestHeirWaits(t *testing.T) {
 	us.await("REGIONS PROMOTE", "us is the primary region. eu was removed")
 	us.await("SET lock second NX", "") // It gets TRYAGAIN if fetching takes over five seconds.
 	us.client(0).must("GET lock", "first", "STRLEN large", "9000001")
+	asia.shows("us.reached=1") // Its heartbeats failed while us was down.
 	asia.client(0).must("DEL lock", "1")
 	equal(us, asia)
 }
