@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/wire"
 )
@@ -150,6 +151,10 @@ func TestBackupOverFailure(t *testing.T) {
 		cmd.Stderr = bad
 		e2e.Must(t, cmd.Start())
 		e2e.Eventually(t, "the backup has begun", func() error {
+			if _, err := os.Stat(to); err == nil {
+				e2e.Must(t, cmd.Wait())
+				flaky.Fatalf(t, "the backup finished before it could be paused")
+			}
 			if err := cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 				return err
 			}
@@ -170,7 +175,8 @@ func TestBackupOverFailure(t *testing.T) {
 			t.Fatalf("backup to %s: %v\n%s", to, err, bad.String())
 		}
 		if err := bad.Has("trying again"); err != nil {
-			t.Errorf("the leader wasn't missed: %v", err)
+			// The rest of the shard may have been in the socket buffers already.
+			flaky.Errorf(t, "the leader wasn't missed: %v", err)
 		}
 		e2e.Must(t, c.Restart(victim))
 		ctx, cancel := context.WithTimeout(t.Context(), e2e.Timeout)

@@ -73,8 +73,8 @@ func TestUpgrade(t *testing.T) {
 			l.Wait(100)
 			e2e.Eventually(t, "all replicas are up to date", func() error { return caughtUp(c) })
 			if rnd.IntN(2) == 0 {
-				_, err := e2e.Ask(c.Addr(rnd.IntN(c.Len())), "BGREWRITEAOF") // takes snapshots
-				e2e.Must(t, err)
+				// This takes snapshots, and is refused while an automatic one is running.
+				e2e.AwaitText(t, c.Addr(rnd.IntN(c.Len())), "BGREWRITEAOF")
 			}
 			victim := rnd.IntN(c.Len())
 			e2e.Must(t, c.Restart(victim)) // a kill

@@ -70,10 +70,8 @@ func TestNodesWithOtherNumbersOfDatabases(t *testing.T) {
 		e2e.Must(t, c.WaitReady(t.Context()))
 	}
 	conn := e2e.Dial(t, c.Addr(1), e2e.ReplyTimeout)
-	for _, line := range []string{"select 12", "set k v", "set l v ex 1000", "select 0", "set m v"} {
-		if r, err := conn.Do(strings.Fields(line)...); err != nil {
-			t.Errorf("%s: %q, %v", line, r.Raw, err)
-		}
+	for _, line := range []string{"SELECT 12", "SET k v", "SET l v EX 1000", "SELECT 0", "SET m v"} {
+		e2e.Do(t, conn, strings.Fields(line)...)
 	}
 	// Check through the node that can select the database, whether or not it leads.
 	check := func() {

@@ -88,10 +88,19 @@ func TestStopWithScript(t *testing.T) {
 		}
 		return nil
 	})
+	exited := c.Node(0).Exited() // Otherwise the harness reports the exit as a crash.
 	if _, err := e2e.Ask(addr, "SHUTDOWN", "NOSAVE"); err == nil {
 		t.Error("SHUTDOWN NOSAVE was answered")
 	}
 	<-done
+	select {
+	case <-exited:
+	case <-time.After(e2e.Timeout):
+		t.Fatal("the node runs after SHUTDOWN")
+	}
+	if code := c.Node(0).ExitCode(); code != 0 {
+		t.Errorf("exit status %d", code)
+	}
 }
 
 // TestScriptSleeps checks that DEBUG SLEEP in a script delays only that script's reply.

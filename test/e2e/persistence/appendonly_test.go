@@ -56,6 +56,10 @@ func TestAppendOnlyExercise(t *testing.T) {
 			t.Errorf("redis.conf lacks %q:\n%s", line, text)
 		}
 	}
+	// Earlier writes may go to the base file instead of the incremental one.
+	e2e.Eventually(t, "the first rewrite has written its manifest", func() error {
+		return e2e.ErrorOf(os.Stat(filepath.Join(dir, "appendonlydir", "appendonly.aof.manifest")))
+	})
 	for _, k := range []string{"d", "e", "f"} {
 		run("OK", "SET", k, "value of "+k)
 	}

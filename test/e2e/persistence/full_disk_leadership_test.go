@@ -57,6 +57,14 @@ func TestFullNodeLeadsNothing(t *testing.T) {
 	})
 	binary, err := harness.Binary()
 	e2e.Must(t, err)
+	// Each node learns of the full disk separately.
+	e2e.Eventually(t, "node 1 knows of the full disk", func() error {
+		members, err := e2e.Members(c.Addr(1))
+		if err == nil && !members[c.Addr(0)].Full {
+			err = e2e.ErrNotYet
+		}
+		return err
+	})
 	if out, err := e2e.RunTool("", binary, "cluster", "status", "--server", c.Addr(1)); err != nil || strings.Count(out, "disk full") != 1 {
 		t.Errorf("%v\n%s", err, out)
 	}

@@ -167,6 +167,7 @@ func TestRDBFileCluster(t *testing.T) {
 	}
 	for i := range c.Len() {
 		e2e.Eventually(t, "the save point leaves a file", func() error { _, err := os.Stat(nodeFile(c, i)); return err })
+		backgroundSaved(t, c.Addr(i), "ok") // The file appears before the save ends.
 		soundFile(t, nodeFile(c, i))
 	}
 

@@ -41,6 +41,7 @@ func TestRDBFile(t *testing.T) {
 		e2e.Text(t, addr, "SET", key, "of "+key, "PX", "100000000")
 	}
 	e2e.Eventually(t, "the save point leaves a file", func() error { _, err := os.Stat(path); return err })
+	backgroundSaved(t, addr, "ok") // The file appears before the save ends.
 	e2e.Must(t, os.Remove(path))
 	e2e.Text(t, addr, "CONFIG", "SET", "save", "")
 	e2e.Text(t, addr, "FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('f', function() return 7 end)")

@@ -132,6 +132,7 @@ func TestFilesOfOthersStay(t *testing.T) {
 		path, content := filepath.Join(dir, w.file), "REDIS0011 the only copy, before "+w.when
 		e2e.Must(t, os.WriteFile(path, []byte(content), 0o600))
 		w.do()
+		backgroundSaved(t, addr, "ok") // A running BGSAVE would overwrite the next file.
 		kept(w.when, path+".found*", content)
 	}
 	if n := strings.Count(c.LogTails(400), "renamed existing files"); n != 5 {
