@@ -15,7 +15,7 @@ import (
 // several shards atomically.
 func TestCrossGroups(t *testing.T) {
 	t.Parallel()
-	c := e2e.StartCluster(t, "--quorate-cross-slot", "yes")
+	c := startPatientCluster(t, "--quorate-cross-slot", "yes")
 	all := e2e.Shards(t, c)
 	x, y, z := all[0].Key("x", 0), all[1].Key("y", 0), all[2].Key("z", 0)
 	do := func(at int, args ...string) string {

@@ -18,7 +18,7 @@ import (
 // shard.
 func TestCrossSlotMoves(t *testing.T) {
 	t.Parallel()
-	c := e2e.StartCluster(t, "--quorate-cross-slot", "same-group")
+	c := startPatientCluster(t, "--quorate-cross-slot", "same-group")
 	all := e2e.Shards(t, c)
 	x, y := all[0].Key("x", 0), all[0].Key("y", 0)
 	places := []string{c.Addr(all[0].Node), c.Addr(all[1].Node)}

@@ -14,6 +14,13 @@ import (
 // usualFailover are the default settings for failover, which the harness otherwise shortens.
 var usualFailover = []string{"--cluster-node-timeout", "15000", "--quorate-spread-leaders-after", "300", "--enable-debug-command", "yes"}
 
+// startPatientCluster starts a cluster in which a stalled node causes no election. It is for tests
+// that accept no uncertain write.
+func startPatientCluster(t *testing.T, args ...string) *harness.Cluster {
+	t.Helper()
+	return e2e.StartCluster(t, append(args, harness.Patient...)...)
+}
+
 // startWithReplicas starts three masters with one replica each, and waits until all can lead.
 func startWithReplicas(t *testing.T) *harness.Cluster {
 	t.Helper()

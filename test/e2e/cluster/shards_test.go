@@ -56,7 +56,7 @@ func groupsOf(addr string) (n int, err error) {
 func TestClusterShards(t *testing.T) {
 	cli := e2e.Tool(t, "redis-cli")
 	t.Parallel()
-	c := e2e.StartCluster(t, "--quorate-initial-groups", "1")
+	c := startPatientCluster(t, "--quorate-initial-groups", "1")
 	for i := range c.Len() { // From now on, every node must be a primary.
 		e2e.Must(t, c.Divide(t.Context(), 1))
 		e2e.Eventually(t, "scripts without keys run", func() error { return runsScripts(c.Addr(i)) })

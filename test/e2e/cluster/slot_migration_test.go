@@ -188,7 +188,7 @@ func keysOnce(t *testing.T, c *harness.Cluster, want int) {
 func TestSlotsMoveUnderLoad(t *testing.T) {
 	cli := e2e.Tool(t, "redis-cli")
 	t.Parallel()
-	c := e2e.StartCluster(t)
+	c := startPatientCluster(t)
 	e2e.Shards(t, c)
 	w := writeToSlots(c, 8)
 	var waits []int

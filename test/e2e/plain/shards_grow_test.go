@@ -33,7 +33,7 @@ func TestShardsGrowUnderLoad(t *testing.T) {
 	} else {
 		t.Parallel()
 	}
-	c := e2e.StartLoopbackPlainNodes(t)
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true, Args: harness.Patient})
 	const keys, start = 10_000, 1000
 	filled := strconv.Itoa(e2e.Scaled(100_000, 2000))
 	if out, err := e2e.RunTool("", bench, "-p", e2e.Port(c, 0), "-q", "-t", "set", "-r", filled, "-n", filled, "-d", "1000", "-P", "16"); err != nil {

@@ -88,7 +88,7 @@ func TestShardsAllKeys(t *testing.T) {
 // while slots migrate.
 func TestShardsUnreplied(t *testing.T) {
 	t.Parallel()
-	c := e2e.StartLoopbackPlainNodes(t)
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true, Args: harness.Patient})
 	conns, over := e2e.DialAll(t, c), make(chan struct{})
 	var wait sync.WaitGroup
 	var said atomic.Int64
