@@ -14,7 +14,7 @@ import (
 
 // serverCommands are the commands on whole databases.
 var serverCommands = []*Command{
-	{Read: onRead(dbsize), Reach: SeesAll, Spec: command.Spec{
+	{Read: onRead(dbsize), Reach: SeesAll, Merge: call.MergeSum, Spec: command.Spec{
 		Name: "DBSIZE", Arity: 1, Flags: command.ReadOnly | command.Fast, ACL: command.Keyspace,
 		Group: "server", Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Returns the number of keys in the database.",

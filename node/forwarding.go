@@ -3,7 +3,6 @@ package node
 import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/node/forward"
-	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/transport/peer"
@@ -47,16 +46,9 @@ func (f forwarding) Stopping() <-chan struct{} { return f.core.Stop }
 // Leader implements forward.Node.
 func (f forwarding) Leader(group uint32) *slots.Node {
 	m := f.Map()
-	id := ""
-	if mg := m.Groups[group]; mg != nil {
-		if id = mg.Leader; group != core.PlainGroup {
-			id = f.leaders.LeaderOf(mg)
-		}
-	}
-	if r := f.core.Replica(group); r != nil {
-		if now, _ := r.Leader(); now != "" || !f.Startup.Loading() { // a replica that loads may not have heard from any
-			id = now
-		}
+	id, unheard := f.leaders.Primary(m, group)
+	if unheard && !f.Startup.Loading() { // A replica that is loading may not have heard from any node.
+		return nil
 	}
 	to := m.Nodes[id]
 	if id == f.ID() || to == nil || to.Witness { // which is about to give the leadership away

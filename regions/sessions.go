@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/regions/roster"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/transport"
@@ -61,83 +62,89 @@ func (ss *sessions) loads(s *state) bool {
 
 // Do implements transport.Group.
 func (ss *sessions) Do(u *fsm.Unit) error {
-	mark, budget, failed := u.Mark(), u.Budget, time.Time{}
-	waiter := u.Waiter
-	for b := backoff(2*time.Millisecond, 50*time.Millisecond); ; {
-		s, local := ss.ledger.now(), ss.opt.Server.Groups()
-		var err error
-		switch {
-		case local == nil:
-			return store.ErrLoading
-		case u.Ops[0].Internal():
-			return local.Do(u)
-		case ss.asleep():
-			if err := ss.awaitWaking(); err != nil {
-				return err
+	waiter, retrying := u.Waiter, false
+	loop := dispatch.Loop{Budget: u.Budget, Pause: backoff(2*time.Millisecond, 50*time.Millisecond),
+		Stop: ss.home.ctx.Done(), Abandoned: u.Abandoned}
+	err := loop.Run(func() dispatch.Verdict {
+		if retrying {
+			if waiter != nil {
+				u.Waiter = waiter.Again()
 			}
-			continue
-		case ss.loads(s):
-			return store.ErrLoading
-		case !s.has():
-			return local.Do(u)
-		case u.Ops[0].Cmd == swapdb:
-			u.Reply.Error(errSwap)
-			u.Ran = min(1, len(u.Ops)-1)
-			return nil
-		case ss.lacksLeases(s, u):
-			if n := slices.IndexFunc(u.Ops, acquiresLease); n > 0 {
-				return u.RunFirst(n, ss.Do)
-			}
-			u.Reply.Error(errLeaseLevel)
-			u.Ran = min(1, len(u.Ops)-1)
-			return nil
-		case ss.opensPrimary(s, u):
-			if n := slices.IndexFunc(u.Ops, writesData); n > 0 {
-				return u.RunFirst(n, ss.Do)
-			}
-			u.Reply.Error(errAnonymous)
-			u.Ran = min(1, len(u.Ops)-1)
-			return nil
-		case s.Merges && !u.ReadOnly:
-			r, n := ss.routeOfUnit(s, u)
-			if n < len(u.Ops) {
-				return u.RunFirst(n, ss.Do)
-			}
-			err = ss.run(s, local, u, r)
-		case s.Merges && ss.writesHere(s) && !ss.home.watches(u):
-			err = ss.afterOwnWrites(s, u, local.Do)
-		case ss.writesHere(s) && !ss.home.watches(u):
-			err = local.Do(u)
-		case !needsHome(u):
-			return ss.readLocally(s, u)
-		default:
-			if n := slices.IndexFunc(u.Ops, stepNeedsHome); n > 0 && (s.Out || !s.Ready || ss.home.homeLost(s)) {
-				return u.RunFirst(n, ss.Do) // the reads before the first write can still be answered
-			}
-			err = ss.home.do(s, s.Home, u)
+			_, _ = ss.ledger.fresh() // After an error, the attempt uses the known membership.
 		}
-		why, refused := errors.AsType[notRun](err)
+		err := ss.attempt(u)
+		if retrying = errors.Is(err, notRun(errNoHomeYet)); retrying {
+			return dispatch.Failed(err)
+		}
+		return dispatch.Final(err)
+	})
+	if why, refused := errors.AsType[notRun](err); refused {
+		refuse(u, string(why))
+		return nil
+	}
+	return err
+}
+
+// attempt runs a batch, or its first operations, in the region that is responsible for them.
+func (ss *sessions) attempt(u *fsm.Unit) error {
+	mark := u.Mark()
+	checkRegion := func(err error) error {
 		if err == nil && misdirected(u) {
 			u.Rewind(mark)
-			why, refused = errNoHomeYet, true
+			return notRun(errNoHomeYet)
 		}
-		if !refused {
+		return err
+	}
+	s, local := ss.ledger.now(), ss.opt.Server.Groups()
+	switch {
+	case local == nil:
+		return store.ErrLoading
+	case u.Ops[0].Internal():
+		return local.Do(u)
+	case ss.asleep():
+		if err := ss.awaitWaking(); err != nil {
 			return err
 		}
-		budget = budget.OrNew()
-		spent := !failed.IsZero() && !budget.Charge(failed)
-		failed = time.Now()
-		if why != errNoHomeYet || spent || !b.Sleep(ss.home.ctx) {
-			refuse(u, string(why))
-			return nil
+		return ss.attempt(u)
+	case ss.loads(s):
+		return store.ErrLoading
+	case !s.has():
+		return local.Do(u)
+	case u.Ops[0].Cmd == swapdb:
+		u.Reply.Error(errSwap)
+		u.Ran = min(1, len(u.Ops)-1)
+		return nil
+	case ss.lacksLeases(s, u):
+		if n := slices.IndexFunc(u.Ops, acquiresLease); n > 0 {
+			return u.RunFirst(n, ss.Do)
 		}
-		if u.Abandoned != nil && u.Abandoned() {
-			return store.ErrAbandoned
+		u.Reply.Error(errLeaseLevel)
+		u.Ran = min(1, len(u.Ops)-1)
+		return nil
+	case ss.opensPrimary(s, u):
+		if n := slices.IndexFunc(u.Ops, writesData); n > 0 {
+			return u.RunFirst(n, ss.Do)
 		}
-		if waiter != nil {
-			u.Waiter = waiter.Again()
+		u.Reply.Error(errAnonymous)
+		u.Ran = min(1, len(u.Ops)-1)
+		return nil
+	case s.Merges && !u.ReadOnly:
+		r, n := ss.routeOfUnit(s, u)
+		if n < len(u.Ops) {
+			return u.RunFirst(n, ss.Do)
 		}
-		_, _ = ss.ledger.fresh() // else it is tried with what is known
+		return checkRegion(ss.run(s, local, u, r))
+	case s.Merges && ss.writesHere(s) && !ss.home.watches(u):
+		return checkRegion(ss.afterOwnWrites(s, u, local.Do))
+	case ss.writesHere(s) && !ss.home.watches(u):
+		return checkRegion(local.Do(u))
+	case !needsHome(u):
+		return ss.readLocally(s, u)
+	default:
+		if n := slices.IndexFunc(u.Ops, stepNeedsHome); n > 0 && (s.Out || !s.Ready || ss.home.homeLost(s)) {
+			return u.RunFirst(n, ss.Do) // the reads before the first write can still be answered
+		}
+		return checkRegion(ss.home.do(s, s.Home, u))
 	}
 }
 

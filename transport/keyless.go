@@ -59,7 +59,7 @@ func (s *Session) keyless(node *Node, args [][]byte) {
 	case problem != "":
 		s.reject(node, problem)
 	case len(parts) == 0:
-		s.replyInOrder(func() { s.emptyNode(name, node.Spec) })
+		s.replyInOrder(func() { s.emptyNode(name, node.Item.Data) })
 	case len(parts) == 1 && walk.epoch == 0:
 		s.addCommand(node, args, &slotLocation{slot: -1, group: parts[0].Group, stale: !parts[0].Led})
 	default:
@@ -87,78 +87,40 @@ func (s *Session) keylessParts(c *fsm.Command, lost int) (all []Part, problem st
 
 // emptyNode replies for a node without shards: a primary without slots, or a replica that gets a
 // write.
-func (s *Session) emptyNode(name string, spec *command.Spec) {
-	switch name {
-	case "DBSIZE":
-		s.Int(0)
-	case "KEYS":
-		s.Array(0)
-	case "RANDOMKEY":
-		s.Null()
-	case "SCAN":
+func (s *Session) emptyNode(name string, c *fsm.Command) {
+	switch {
+	case c.Merge != nil:
+		c.Merge(s.Writer, nil)
+	case name == "SCAN":
 		s.Array(2)
 		s.BulkString("0")
 		s.Array(0)
+	case c.Flags.Has(command.Write):
+		s.Error("READONLY You can't write against a read only replica.")
 	default:
-		if spec.Flags.Has(command.Write) {
-			s.Error("READONLY You can't write against a read only replica.")
-		} else {
-			s.Error(errLeadsNothing)
-		}
+		s.Error(errLeadsNothing)
 	}
 }
 
 // fanOut runs the command on several shards and joins the replies.
 func (s *Session) fanOut(name string, node *Node, args [][]byte, led []Part, walk walkCursor) {
-	switch name {
-	case "DBSIZE":
-		var sum int64
-		if s.askEachPart(led, node, args, func(reply []byte) bool {
-			n, err := strconv.ParseInt(string(reply[1:resp.HeadLen(reply)-2]), 10, 64)
-			sum += n
-			return err == nil
-		}) {
-			s.Int(sum)
+	switch c, parent := node.Item.Data, node.Spec.Parent(); {
+	case c.Merge != nil:
+		if replies := s.askEachPart(led, node, args); replies != nil {
+			first := 0
+			if name == "RANDOMKEY" { // Start at a different shard each time.
+				first = int(s.counts.commands.Load()+s.processed) % len(led)
+			}
+			c.Merge(s.Writer, slices.Concat(replies[first:], replies[:first]))
 		}
-	case "KEYS":
-		var keys []byte
-		total := 0
-		if s.askEachPart(led, node, args, func(reply []byte) bool {
-			n, err := strconv.Atoi(string(reply[1 : resp.HeadLen(reply)-2]))
-			keys, total = append(keys, reply[resp.HeadLen(reply):]...), total+n
-			return err == nil
-		}) {
-			s.Array(total)
-			s.Raw(keys)
-		}
-	case "SCAN":
+	case name == "SCAN":
 		s.scanParts(node, args, led, walk)
-	case "RANDOMKEY":
-		// Start at a different shard each time, and skip the empty ones.
-		first := int(s.counts.commands.Load()+s.processed) % len(led)
-		for i := range led {
-			reply, ok := s.askPart(led[(first+i)%len(led)], node, args)
-			if !ok {
-				return
-			}
-			if null := reply[0] == '_' || len(reply) > 1 && reply[1] == '-'; !null || i == len(led)-1 {
-				s.Raw(reply)
-				return
-			}
+	case c.Flags.Has(command.Write), parent != nil && parent.Name == "SCRIPT" && c.Write != nil:
+		// Commands with a single reply, such as FLUSHALL, FLUSHDB and SCRIPT LOAD.
+		if replies := s.askEachPart(led, node, args); replies != nil {
+			s.Raw(replies[len(replies)-1])
 		}
 	default:
-		parent := node.Spec.Parent()
-		if node.Spec.Flags.Has(command.Write) || parent != nil && parent.Name == "SCRIPT" && node.Item.Data.Write != nil {
-			// Commands with a single reply, such as FLUSHALL, FLUSHDB and SCRIPT LOAD.
-			var last []byte
-			if s.askEachPart(led, node, args, func(reply []byte) bool {
-				last = reply
-				return true
-			}) {
-				s.Raw(last)
-			}
-			return
-		}
 		for i := range led { // any shard will do; one that is changing its primary has not run it
 			reply, err := s.runOnPart(led[i], node, args)
 			if errors.Is(err, store.ErrNotLeader) && i < len(led)-1 {
@@ -172,25 +134,22 @@ func (s *Session) fanOut(name string, node *Node, args [][]byte, led []Part, wal
 	}
 }
 
-// askEachPart asks all shards and stops at the first error, which is then the reply.
-func (s *Session) askEachPart(led []Part, node *Node, args [][]byte, take func(reply []byte) bool) bool {
+// askEachPart returns the replies of all shards. At the first error, it writes that and returns nil.
+func (s *Session) askEachPart(led []Part, node *Node, args [][]byte) (replies [][]byte) {
 	for i, g := range led {
 		reply, err := s.runOnPart(g, node, args)
 		if i > 0 && node.Spec.Flags.Has(command.Write) && (err != nil || bytes.HasPrefix(reply, []byte("-TRYAGAIN"))) {
 			// The shard's own error would claim that nothing was executed.
 			s.Error("UNCERTAIN the command was executed on some shards of this node, but another is unavailable: repeat it")
-			return false
+			return nil
 		}
 		reply, ok := s.partReply(reply, err)
 		if !ok {
-			return false
+			return nil
 		}
-		if !take(reply) {
-			s.Error("ERR unexpected reply from a shard")
-			return false
-		}
+		replies = append(replies, reply)
 	}
-	return true
+	return replies
 }
 
 // askPart runs the command on one shard and returns its reply. On failure, it writes the error
@@ -286,7 +245,7 @@ func (s *Session) scanParts(node *Node, args [][]byte, parts []Part, walk walkCu
 	slot := int(walk.inner >> placeBits)
 	at := slices.IndexFunc(all, func(r stretch) bool { return r.Last >= slot })
 	if at < 0 { // the remaining slots have migrated away
-		s.emptyNode("SCAN", node.Spec)
+		s.emptyNode("SCAN", node.Item.Data)
 		return
 	}
 	own := args

@@ -3,6 +3,7 @@ package call
 import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/internal/local"
+	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -87,6 +88,8 @@ type Command struct {
 	// starts with a key, and has one element in the reply. In plain mode, outside a transaction,
 	// every shard then runs its own groups, so the command is atomic only within a shard.
 	Divisible int
+	// Merge joins the replies of several shards to a read without keys. None of them is an error.
+	Merge func(w *resp.Writer, replies [][]byte)
 	// TargetDB returns the database of the destination key if the arguments name one, or -1.
 	TargetDB func(args [][]byte) int
 

@@ -8,10 +8,17 @@
 //	NeedsAnswers    Run PUBSUB or COMMAND at the client's node, and send the replies along.
 //	NeedsAllShards  Pause all shards, and repeat the script's flushes at the others.
 //
-// Package regions handles WrongRegion, because it sends the whole batch elsewhere. Package forward
-// retries pipelined scripts in batches before it falls back to this package.
+// Package forward retries pipelined scripts in batches before it falls back to this package.
 //
-// The first attempt is not part of the loop. Planning every attempt here would be more uniform, but a
+// Some failures concern a whole batch, or one part of a cross-shard operation. The layer that can repeat
+// just that part classifies them, and runs the same [Loop] on the same budget:
+//
+//	regions.sessions.Do             No region accepts the write yet (WrongRegion).
+//	lending.Coordinator.retryUntil  A cross-shard transaction or read has been aborted.
+//	forward.Shards.hold             Not all shards could be paused.
+//	forward.Group.attempt           The shard has no primary, or a new one.
+//
+// Complete does not make the first attempt. Planning every attempt here would be more uniform, but a
 // single node would pay for routing that it does not need. Instead, whoever has sent a batch calls
 // [Complete] if a result asks for it: package forward for several nodes or shards, or else the session.
 //

@@ -7,20 +7,16 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/retry"
-	"github.com/quorate/quorate/store"
 )
-
-// maxAttempts ends an operation that keeps failing without using up its time budget.
-const maxAttempts = 10_000
 
 // task holds the retry state of one operation.
 type task struct {
 	batch  *fsm.Unit
 	op     *fsm.Op
-	blocks bool      // The batch's waiter belongs to op.
-	reply  []byte    // Of the last attempt.
-	errors int       // In that reply.
-	sent   time.Time // When the last attempt began, unless it was the first.
+	blocks bool          // The batch's waiter belongs to op.
+	reply  []byte        // Of the last attempt.
+	errors int           // In that reply.
+	took   time.Duration // By the last attempt, unless it was the first.
 
 	shards Shards // Nil if the operation cannot leave its shard.
 	run    func(*fsm.Unit) error
@@ -62,61 +58,68 @@ func Retry(u *fsm.Unit, i int, reply []byte, target Target) {
 
 // loop returns nil when the last reply is final.
 func (t *task) loop() error {
-	for range maxAttempts {
-		if again, err := t.prepare(); !again || err != nil {
-			return err
+	attempted := true // The caller has made the first attempt.
+	return Loop{Budget: t.budget, Abandoned: t.batch.Abandoned}.Run(func() Verdict {
+		if !attempted {
+			if err := t.attempt(); err != nil {
+				return Final(err)
+			}
 		}
-		if err := t.attempt(); err != nil {
-			return err
-		}
-	}
-	return store.ErrOverloaded
+		attempted = false
+		return t.prepare()
+	})
 }
 
-// prepare supplies what the last attempt has lacked, and reports whether there should be another.
-func (t *task) prepare() (again bool, err error) {
-	result, began := t.op.Result, time.Now()
-	switch result.Status {
+// prepare supplies what the last attempt has lacked.
+func (t *task) prepare() Verdict {
+	switch result := t.op.Result; result.Status {
 	case fsm.Answered:
 		t.budget.Refill() // The next operation of the batch may need it.
 	case fsm.Refused, fsm.Killed, fsm.Panicked, fsm.WrongRegion:
 	case fsm.Skipped:
-		if t.shards != nil {
-			// Without a new map, the attempt has not waited for a lock, but for a migration that is stuck.
-			if !t.shards.AwaitMap() && !t.sent.IsZero() {
-				began = t.sent
-			}
-			return t.budget.Charge(began), nil
+		if t.shards == nil {
+			break
 		}
+		if t.shards.AwaitMap() {
+			return Failed(nil).After(t.took)
+		}
+		return Failed(nil) // The attempt has not waited for a lock, but for a migration that is stuck.
 	case fsm.NeedsScript:
-		return t.shards != nil && t.shards.ShareScripts(t.op), nil
+		if t.shards != nil && t.shards.ShareScripts(t.op) {
+			return Advanced()
+		}
 	case fsm.NeedsKeys:
-		return true, t.addKeys(result.Wants)
+		return supplied(t.addKeys(result.Wants))
 	case fsm.NeedsAnswers:
 		if t.batch.AnswerQuery != nil { // Otherwise the client is in another region, which answers.
-			return true, t.addAnswers(result.Wants.Queries())
+			return supplied(t.addAnswers(result.Wants.Queries()))
 		}
 	case fsm.NeedsAllShards:
 		if t.shards != nil && !t.askedKeys { // The answers would be wrong after a flush.
 			t.run = t.shards.RunFlushing
-			return true, t.shards.Pause()
+			return supplied(t.shards.Pause())
 		}
 	}
-	return false, nil
+	return Final(nil)
+}
+
+func supplied(err error) Verdict {
+	if err != nil {
+		return Final(err)
+	}
+	return Advanced()
 }
 
 // attempt runs the operation once.
 func (t *task) attempt() error {
 	u := t.batch
-	if u.Abandoned != nil && u.Abandoned() {
-		return store.ErrAbandoned
-	}
 	part := u.Part(t.next())
 	if part.Budget = t.budget; t.blocks {
 		part.Waiter = u.Waiter.Again()
 	}
-	t.sent = time.Now()
+	began := time.Now()
 	err := t.run(part)
+	t.took = time.Since(began)
 	if u.Absorb(part); t.blocks {
 		u.Waiter = part.Waiter
 	}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
@@ -65,17 +66,15 @@ func (e *allGroups) look(ops ...fsm.Op) ([]part, error) {
 	if err != nil {
 		return nil, err
 	}
-	var all fsm.SlotSet
+	var covered shardrpc.Coverage
 	parts := make([]part, len(replies))
 	for i, r := range replies {
 		if parts[i], err = parsePart(r); err != nil {
 			return nil, err
 		}
-		if !all.Join(&parts[i].served) {
-			return nil, errPartly
-		}
+		covered.Add(&parts[i].served)
 	}
-	if !all.All() {
+	if !covered.Exact() {
 		return nil, errPartly
 	}
 	return parts, nil
@@ -95,41 +94,27 @@ func number(reply []byte) int {
 	return n
 }
 
-// dbsize implements DBSIZE.
-func (e *allGroups) dbsize(op *fsm.Op) ([]byte, error) {
+// merged runs a command that has a Merge function.
+func (e *allGroups) merged(op *fsm.Op) ([]byte, error) {
 	parts, err := e.look(*op)
 	if err != nil {
 		return replyOf(nil, err)
 	}
-	sum := 0
-	for _, p := range parts {
-		sum += number(p.replies[0])
-	}
-	w := newReply(e.u.Reply.Proto)
-	w.Int(int64(sum))
-	return w.Buf, nil
+	return e.merge(op, parts), nil
 }
 
-// keys implements KEYS.
-func (e *allGroups) keys(op *fsm.Op) ([]byte, error) {
-	parts, err := e.look(*op)
-	if err != nil {
-		return replyOf(nil, err)
-	}
-	total, size := 0, 0
-	for _, p := range parts {
-		if p.replies[0][0] == '-' {
-			return p.replies[0], nil
+// merge joins the first replies of all parts, unless one of them is an error.
+func (e *allGroups) merge(op *fsm.Op, parts []part) []byte {
+	replies, size := make([][]byte, len(parts)), 0
+	for i, p := range parts {
+		if replies[i], size = p.replies[0], size+len(p.replies[0]); replies[i][0] == '-' {
+			return replies[i]
 		}
-		total, size = total+number(p.replies[0]), size+len(p.replies[0])
 	}
 	w := newReply(e.u.Reply.Proto)
-	w.Buf = make([]byte, 0, size+16)
-	w.Array(total)
-	for _, p := range parts {
-		w.Raw(p.replies[0][resp.HeadLen(p.replies[0]):])
-	}
-	return w.Buf, nil
+	w.Buf = make([]byte, 0, size)
+	op.Cmd.Merge(w, replies)
+	return w.Buf
 }
 
 var dbsizeCommand = fsm.CommandOf("DBSIZE")
@@ -140,17 +125,17 @@ func (e *allGroups) randomKey(op *fsm.Op) ([]byte, error) {
 	if err != nil {
 		return replyOf(nil, err)
 	}
-	reply, total := parts[0].replies[0], 0
-	for _, p := range parts {
+	total := 0
+	for i, p := range parts {
 		n := number(p.replies[1])
 		if isNull(p.replies[0]) || n == 0 {
 			continue
 		}
 		if total += n; rand.IntN(total) < n {
-			reply = p.replies[0]
+			parts[0], parts[i] = p, parts[0]
 		}
 	}
-	return reply, nil
+	return e.merge(op, parts), nil
 }
 
 func isNull(reply []byte) bool { return reply[0] == '_' || len(reply) > 1 && reply[1] == '-' }

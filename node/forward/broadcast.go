@@ -3,9 +3,9 @@ package forward
 import (
 	"errors"
 	"slices"
-	"sync"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
@@ -29,8 +29,8 @@ type broadcastMode struct {
 // broadcastModes has the commands that aren't for one group.
 var broadcastModes = func() map[*fsm.Command]broadcastMode {
 	byName := map[string]broadcastMode{
-		"DBSIZE":    {run: (*allGroups).dbsize},
-		"KEYS":      {run: (*allGroups).keys},
+		"DBSIZE":    {run: (*allGroups).merged},
+		"KEYS":      {run: (*allGroups).merged},
 		"RANDOMKEY": {run: (*allGroups).randomKey},
 		"SCAN":      {run: (*allGroups).scan},
 
@@ -209,12 +209,10 @@ func (e *allGroups) groups() []*Group {
 func (e *allGroups) each(groups []*Group, op fsm.Op) (replies [][]byte, err error) {
 	replies = make([][]byte, len(groups))
 	errs, parts := make([]error, len(groups)), make([]*fsm.Unit, len(groups))
-	var wait sync.WaitGroup
-	for i, f := range groups {
+	for i := range parts {
 		parts[i] = e.part(op)
-		wait.Go(func() { errs[i] = e.runAt(f, parts[i]) }) // Waited for below.
 	}
-	wait.Wait()
+	shardrpc.Each(len(groups), func(i int) { errs[i] = e.runAt(groups[i], parts[i]) })
 	for i, part := range parts {
 		replies[i], errs[i] = e.take(part, errs[i])
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
@@ -242,41 +243,42 @@ func (f *Group) Here() *store.Group {
 // Leader returns the other node that leads the group, nil if none is known.
 func (f *Group) Leader() *slots.Node { return f.fw.n.Leader(f.id) }
 
-// attempt runs something on this node if it leads the group, or else on the one that does, until it is known that it
-// was executed, that it can't be, or that nobody knows. repeat says that it may run twice. budget may be nil.
-func (f *Group) attempt(budget *retry.Budget, repeat bool, here func(*store.Group) error, there func(*slots.Node) error) error {
-	var failed time.Time // When the previous attempt ended. The first may have waited for a lock, so it is free.
-	for {
-		err := store.ErrNotLeader
-		if g := f.Here(); g != nil {
-			err = here(g)
-		} else if to := f.Leader(); to != nil {
-			err = there(to)
-		}
-		switch {
-		case errors.Is(err, store.ErrClosed) && f.id != First && !f.fw.stopping(): // a replica that isn't needed any more
-		case errors.Is(err, store.ErrNotLeader), errors.Is(err, store.ErrNoQuorum):
-		case errors.Is(err, store.ErrUncertain) && (repeat || planted.On(planted.UncertainWriteAgain)):
-		default:
-			return err
-		}
-		if f.gone() {
-			return errGone
-		}
-		if repeat && f.fw.n.Cut() {
-			return err // the session knows what a replica does without its primary
-		}
-		if budget = budget.OrNew(); !failed.IsZero() && !budget.Charge(failed) {
-			return err
-		}
-		failed = time.Now()
-		if limit := f.fw.retryLimiter.Load(); limit != nil && (*limit).Err() != nil {
-			return store.ErrClosed
-		}
-		if !retry.SleepOrStop(context.Background(), f.fw.n.Stopping(), retryAfter) {
-			return store.ErrClosed
-		}
+// attempt runs a request at the shard's primary, and retries it while there is none. repeat allows a
+// retry after an unknown outcome.
+func (f *Group) attempt(loop dispatch.Loop, repeat bool, here func(*store.Group) error, there func(*slots.Node) error) error {
+	loop.Pause, loop.Stop = dispatch.Every(retryAfter), f.fw.n.Stopping()
+	return loop.Run(func() dispatch.Verdict { return f.verdict(f.atPrimary(here, there), repeat) })
+}
+
+// atPrimary calls here if this node is the shard's primary, or there with the node that is.
+func (f *Group) atPrimary(here func(*store.Group) error, there func(*slots.Node) error) error {
+	if g := f.Here(); g != nil {
+		return here(g)
 	}
+	if to := f.Leader(); to != nil {
+		return there(to)
+	}
+	return store.ErrNotLeader
+}
+
+// verdict classifies the result of atPrimary.
+func (f *Group) verdict(err error, repeat bool) dispatch.Verdict {
+	switch {
+	case errors.Is(err, store.ErrClosed) && f.id != First && !f.fw.stopping(): // The replica has been removed.
+	case errors.Is(err, store.ErrNotLeader), errors.Is(err, store.ErrNoQuorum):
+	case errors.Is(err, store.ErrUncertain) && (repeat || planted.On(planted.UncertainWriteAgain)):
+	default:
+		return dispatch.Final(err)
+	}
+	switch limit := f.fw.retryLimiter.Load(); {
+	case f.gone():
+		return dispatch.Final(errGone)
+	case repeat && f.fw.n.Cut():
+		return dispatch.Final(err) // The session decides how a replica without a primary answers.
+	case limit != nil && (*limit).Err() != nil:
+		return dispatch.Final(store.ErrClosed)
+	}
+	return dispatch.Failed(err)
 }
 
 // LimitRetries makes operations fail instead of waiting for a primary, from the end of ctx until
@@ -307,30 +309,21 @@ func (f *Group) Do(u *fsm.Unit) error {
 	if u.Held != 0 {
 		return f.doHeld(u)
 	}
-	first, writes, tried := u.Waiter, u.Writes(), false
-	begin := func() error { // one attempt has nothing from another
+	first := u.Waiter
+	begin := func() { // Each attempt has its own waiter.
 		if first != nil {
 			u.Waiter = first.Again()
 		}
-		if tried && u.Abandoned != nil && u.Abandoned() {
-			return store.ErrAbandoned
-		}
-		tried = true
-		return nil
 	}
-	return f.attempt(u.Budget, !writes, func(g *store.Group) error {
-		if err := begin(); err != nil {
-			return err
-		}
+	return f.attempt(dispatch.Loop{Budget: u.Budget, Abandoned: u.Abandoned}, !u.Writes(), func(g *store.Group) error {
+		begin()
 		if f.id == First {
 			f.fw.changeover.leads()
 		}
 		f.breakWatches(u)
 		return g.Do(u)
 	}, func(to *slots.Node) error {
-		if err := begin(); err != nil {
-			return err
-		}
+		begin()
 		if !u.Writes() && f.readHere(u) { // An earlier attempt may have turned PFCOUNT into a write.
 			return nil
 		}
@@ -397,7 +390,7 @@ func (fw *Forwarder) Await() error { return fw.first.CatchUp() }
 
 // CatchUp waits until this node's replica has all that was acknowledged before.
 func (f *Group) CatchUp() error {
-	return f.attempt(nil, true, func(g *store.Group) error { return g.Confirm() }, func(to *slots.Node) error {
+	return f.attempt(dispatch.Loop{}, true, func(g *store.Group) error { return g.Confirm() }, func(to *slots.Node) error {
 		g := f.replica()
 		if self := f.fw.n.Map().Nodes[f.fw.n.ID()]; g == nil && self != nil && self.Witness {
 			return nil // it has nothing that could be old

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
@@ -164,16 +166,12 @@ func (f *Group) askHold(ctx context.Context, number uint64) (at *slots.Node, ser
 
 // doHeld runs a unit that belongs to a hold, and doesn't try again.
 func (f *Group) doHeld(u *fsm.Unit) error {
-	if g := f.Here(); g != nil {
+	return f.atPrimary(func(g *store.Group) error {
 		if !f.holds(u.Held) {
 			return store.ErrNotLeader
 		}
 		return g.Do(u)
-	}
-	if to := f.Leader(); to != nil {
-		return f.forward(to, u)
-	}
-	return store.ErrNotLeader
+	}, func(to *slots.Node) error { return f.forward(to, u) })
 }
 
 // hold is all groups of the server held for one command.
@@ -188,25 +186,26 @@ type hold struct {
 func (s *Shards) hold(budget *retry.Budget) (*hold, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), holdWithin)
 	defer cancel()
-	for budget = budget.OrNew(); ; {
-		began := time.Now()
+	var held *hold
+	// The pause lets the commands run that an attempt has held back.
+	loop := dispatch.Loop{Budget: budget, Pause: dispatch.Every(2 * holdDrain), Stop: s.fw.n.Stopping()}
+	err := loop.Run(func() dispatch.Verdict {
 		h := &hold{number: rand.Uint64() | 1, groups: s.fw.groups()}
 		h.at = make([]*slots.Node, len(h.groups))
 		err := h.take(ctx)
 		if err == nil {
-			return h, nil
+			held = h
+			return dispatch.Final(nil)
 		}
-		h.letGo()
-		if ctx.Err() != nil {
-			return nil, store.ErrOverloaded
+		switch h.letGo(); {
+		case ctx.Err() != nil:
+			return dispatch.Final(store.ErrOverloaded)
+		case errors.Is(err, errHoldBusy):
+			return dispatch.Blocked()
 		}
-		if !retry.SleepOrStop(context.Background(), s.fw.n.Stopping(), 2*holdDrain) { // for those who were held back
-			return nil, store.ErrClosed
-		}
-		if !errors.Is(err, errHoldBusy) && !budget.Charge(began) {
-			return nil, store.ErrNoQuorum
-		}
-	}
+		return dispatch.Failed(store.ErrNoQuorum)
+	})
+	return held, err
 }
 
 var (
@@ -226,26 +225,20 @@ func (h *hold) take(ctx context.Context) error {
 	if ask(0); errs[0] != nil {
 		return errs[0]
 	}
-	var wait sync.WaitGroup
-	for i := 1; i < len(h.groups); i++ {
-		wait.Go(func() { ask(i) }) // Waited for below.
-	}
-	wait.Wait()
+	shardrpc.Each(len(h.groups)-1, func(i int) { ask(1 + i) })
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	var all fsm.SlotSet
+	var covered shardrpc.Coverage
 	for i := range served {
-		if !all.Join(&served[i]) {
-			return errPartly
-		}
+		covered.Add(&served[i])
 		served[i].Ranges(func(first, last uint16) {
 			for slot := int(first); slot <= int(last); slot++ {
 				h.owners[slot] = h.groups[i].id
 			}
 		})
 	}
-	if !all.All() {
+	if !covered.Exact() {
 		return errPartly
 	}
 	return nil

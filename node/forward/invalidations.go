@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/slots"
@@ -73,7 +74,7 @@ func (f *Group) Subscribe() error {
 	if !f.fw.wantsChanges() {
 		return nil
 	}
-	return f.attempt(nil, true, func(*store.Group) error { return nil }, func(to *slots.Node) error { return f.subscribe(to, subscriptionLasts/2) })
+	return f.attempt(dispatch.Loop{}, true, func(*store.Group) error { return nil }, func(to *slots.Node) error { return f.subscribe(to, subscriptionLasts/2) })
 }
 
 // keepSubscribed follows the leaders.

@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
-	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -62,7 +62,7 @@ func (s *Shards) DoStale(u *fsm.Unit) error {
 
 // run has the steps of a unit run, or the first ones: Unit.Ran says how many.
 func (s *Shards) run(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
-	if s.fw.n.Map().Cluster == "" && !s.awaitFirstMap() {
+	if s.fw.n.Map().Cluster == "" && s.awaitFirstMap(u) != nil {
 		return store.ErrLoading
 	}
 	if unread := u.Reply; unread.Discard { // Commands for all shards need the replies of their parts.
@@ -184,8 +184,7 @@ func (s *Shards) divide(u *fsm.Unit, places []uint32, writes bool, do func(*Grou
 	if len(portions) == 1 {
 		return s.whole(u, portions[0].f, do)
 	}
-	var wait sync.WaitGroup
-	for i, p := range portions {
+	for _, p := range portions {
 		p.unit = u.Part(make([]fsm.Op, len(p.steps))...)
 		for j, step := range p.steps {
 			p.unit.Ops[j] = u.Ops[step]
@@ -197,13 +196,14 @@ func (s *Shards) divide(u *fsm.Unit, places []uint32, writes bool, do func(*Grou
 		if p.steps[len(p.steps)-1] == len(u.Ops)-1 {
 			p.unit.Waiter = u.Waiter
 		}
-		if i == len(portions)-1 || u.Tracked() { // a session notes what it reads on one goroutine
-			s.runPortion(p, do)
-			continue
-		}
-		wait.Go(func() { s.runPortion(p, do) }) // Waited for below.
 	}
-	wait.Wait()
+	if u.Tracked() { // A session records its reads on one goroutine.
+		for _, p := range portions {
+			s.runPortion(p, do)
+		}
+	} else {
+		shardrpc.Each(len(portions), func(i int) { s.runPortion(portions[i], do) })
+	}
 	return s.join(u, portions, writes)
 }
 
@@ -317,18 +317,17 @@ func (s *Shards) join(u *fsm.Unit, portions []*portion, writes bool) error {
 	return nil
 }
 
-// awaitFirstMap waits until this node, which has just started, knows which groups there are, and reports whether it does: a command about
-// all keys would find fewer.
-func (s *Shards) awaitFirstMap() bool {
-	for deadline := time.Now().Add(retryLimit); s.fw.n.Map().Cluster == ""; {
-		if !retry.SleepOrStop(context.Background(), s.fw.n.Stopping(), retryAfter) {
-			return false
+// awaitFirstMap waits until a node that has just started knows its shards. Otherwise a command for all
+// keys would miss some.
+func (s *Shards) awaitFirstMap(u *fsm.Unit) error {
+	loop := dispatch.Loop{Budget: u.Budget, Pause: dispatch.Every(retryAfter), Stop: s.fw.n.Stopping()}
+	return loop.Run(func() dispatch.Verdict {
+		if s.fw.n.Map().Cluster == "" {
+			return dispatch.Failed(store.ErrLoading)
 		}
-		if time.Now().After(deadline) {
-			return false
-		}
-	}
-	return true
+		u.Budget.OrNew().Refill() // The first elections may follow.
+		return dispatch.Final(nil)
+	})
 }
 
 // awaitMap waits a moment for a later map than m, which says where the slots are.

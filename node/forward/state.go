@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
@@ -59,7 +60,7 @@ func (f *Group) Short() bool {
 
 // MakeRoom has keys evicted if need be, and this node's clients notified.
 func (f *Group) MakeRoom() {
-	_ = f.attempt(nil, true, func(g *store.Group) error { // an error: the next command tries again
+	_ = f.attempt(dispatch.Loop{}, true, func(g *store.Group) error { // an error: the next command tries again
 		makeRoom(g)
 		return nil
 	}, func(to *slots.Node) error {

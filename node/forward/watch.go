@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -14,7 +15,7 @@ import (
 
 // Watch implements transport.Group: whoever runs the transaction holds the watch.
 func (f *Group) Watch(w *fsm.Watch, db int, keys [][]byte) error {
-	return f.attempt(nil, true, func(g *store.Group) error {
+	return f.attempt(dispatch.Loop{}, true, func(g *store.Group) error {
 		f.mu.Lock()
 		_, there := f.watches[w]
 		f.mu.Unlock()

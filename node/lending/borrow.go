@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
@@ -101,13 +100,7 @@ func (l *Coordinator) borrowAll(tx fsm.Across, lenders []part, to home, in order
 func (l *Coordinator) borrowTogether(tx fsm.Across, lenders []part, on terms) (loans []fsm.Loan, waited time.Duration, err error) {
 	begun := time.Now()
 	said := make([]lent, len(lenders))
-	ask := func(i int) { said[i] = l.borrow(tx, &lenders[i], on) }
-	var others sync.WaitGroup
-	for i := range lenders[1:] {
-		others.Go(func() { ask(1 + i) }) // ends with the lender's answer; this function waits
-	}
-	ask(0)
-	others.Wait()
+	shardrpc.Each(len(lenders), func(i int) { said[i] = l.borrow(tx, &lenders[i], on) })
 	took := time.Since(begun)
 	for i := range said {
 		how := &said[i]

@@ -1,10 +1,10 @@
 package lending
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
@@ -187,34 +188,13 @@ func (l *Coordinator) unchanged(looks []*look) (same bool, err error) {
 	return same && err == nil, err
 }
 
-// unchangedHere is unchanged for the groups that this node leads. Each waits for a majority, so all are asked at once.
-func (l *Coordinator) unchangedHere(looks []*look) (same bool, err error) {
-	var others sync.WaitGroup
-	var mu sync.Mutex
-	same = true
-	check := func(k *look) {
-		s, e := k.here.Unchanged(k.watch)
-		mu.Lock()
-		defer mu.Unlock()
-		if same = same && s; e != nil {
-			err = readError(e)
-		}
-	}
-	var first *look
-	for _, k := range looks {
-		switch {
-		case k.here == nil:
-		case first == nil:
-			first = k
-		default:
-			others.Go(func() { check(k) }) // ends with the group's answer; this function waits
-		}
-	}
-	if first != nil {
-		check(first)
-	}
-	others.Wait()
-	return same, err
+// unchangedHere is unchanged for the shards that this node leads. Each waits for a majority, so all are
+// asked at once.
+func (l *Coordinator) unchangedHere(looks []*look) (bool, error) {
+	here := slices.DeleteFunc(slices.Clone(looks), func(k *look) bool { return k.here == nil })
+	same, errs := make([]bool, len(here)), make([]error, len(here))
+	shardrpc.Each(len(here), func(i int) { same[i], errs[i] = here[i].here.Unchanged(here[i].watch) })
+	return !slices.Contains(same, false), readError(cmp.Or(errs...))
 }
 
 // leave has the groups watch the keys no more.

@@ -1,12 +1,12 @@
 package lending
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
@@ -128,30 +128,23 @@ func (l *Coordinator) partsOf(s *step) ([]part, error) {
 // errAgain says that a transaction didn't run, for a reason that passes.
 var errAgain = errors.New("the transaction must be retried")
 
-// errAtOnce is errAgain for one that has nothing to wait for.
+// errAtOnce is errAgain for a transaction whose entry has run only earlier ones of its batch.
 var errAtOnce = errors.New("the transaction must be retried immediately")
 
-// retryUntil repeats what fails for reasons that pass. try also returns how long it has waited for its turn.
-// budget may be nil.
+// retryUntil repeats an attempt after transient errors. try also returns how long it has waited for
+// locks. budget may be nil.
 func (l *Coordinator) retryUntil(budget *retry.Budget, try func() (waited time.Duration, err error)) error {
-	for {
-		begun := time.Now()
-		waited, err := try()
-		pause := retryAfter
-		switch {
+	loop := dispatch.Loop{Budget: budget, Pause: dispatch.Every(retryAfter), Stop: l.n.Stopping()}
+	return loop.Run(func() dispatch.Verdict {
+		switch waited, err := try(); {
 		case err == errAtOnce:
-			pause, err = 0, store.ErrNotLeader
+			return dispatch.Advanced()
 		case err == errAgain, errors.Is(err, store.ErrUnserved):
-			err = store.ErrNotLeader
+			return dispatch.Failed(store.ErrNotLeader).After(waited)
 		case errors.Is(err, store.ErrNotLeader), errors.Is(err, store.ErrNoQuorum):
+			return dispatch.Failed(err).After(waited)
 		default:
-			return err
+			return dispatch.Final(err)
 		}
-		if !retry.SleepOrStop(context.Background(), l.n.Stopping(), pause) {
-			return store.ErrClosed
-		}
-		if budget = budget.OrNew(); !budget.Charge(begun.Add(waited)) {
-			return err
-		}
-	}
+	})
 }

@@ -198,7 +198,9 @@ func (l *Coordinator) once(members []*member, parts []part, to home, in order) (
 		return waited, err
 	}
 	r.loans, r.now = loans, to.group != parts[len(parts)-1].group
-	return waited, l.runAtHome(&r)
+	sent := time.Now() // The coordinating shard, too, may wait for locks before it refuses.
+	err = l.runAtHome(&r)
+	return waited + max(0, time.Since(sent)-failureCounts), err
 }
 
 // runAtOne runs a step whose keys are in one group: the slots have come together meanwhile. Or it has none, as its arguments are

@@ -57,7 +57,7 @@ var keyCommands = []*call.Command{
 		Summary: "Updates the last access time of keys and returns how many of them exist.",
 		Tips:    []string{"request_policy:multi_shard", "response_policy:agg_sum"},
 	}},
-	{Read: keys, Reach: call.SeesAll, Spec: command.Spec{
+	{Read: keys, Reach: call.SeesAll, Merge: call.MergeArrays, Spec: command.Spec{
 		Name: "KEYS", Arity: 2, Flags: command.ReadOnly, ACL: command.Keyspace | command.Dangerous,
 		Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the number of keys in the database",
 		Syntax:  "pattern",
@@ -77,7 +77,7 @@ var keyCommands = []*call.Command{
 			"these slots have no primary. The same applies to `KEYS`, `DBSIZE` and `RANDOMKEY`.",
 		Tips: []string{"nondeterministic_output", "request_policy:special"},
 	}},
-	{Read: randomkey, Reach: call.SeesAll, Spec: command.Spec{
+	{Read: randomkey, Reach: call.SeesAll, Merge: call.MergeFirst, Spec: command.Spec{
 		Name: "RANDOMKEY", Arity: 1, Flags: command.ReadOnly, ACL: command.Keyspace,
 		Group: "generic", Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Returns a random key of the database.",

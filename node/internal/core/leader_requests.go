@@ -56,16 +56,8 @@ func (l *Leaders) CallWithRetry(ctx context.Context, group uint32, svc byte, req
 // during an election, so the request may be delivered twice.
 func (l *Leaders) SendToLeader(ctx context.Context, group uint32, svc byte, body []byte) (answer []byte, err error) {
 	for deadline := time.Now().Add(RedirectWait); ; {
-		id := ""
 		m := l.n.Map()
-		if mg := m.Groups[group]; mg != nil {
-			id = mg.Leader
-		}
-		if r := l.n.Replica(group); r != nil {
-			if now, _ := r.Leader(); now != "" {
-				id = now
-			}
-		}
+		id, _ := l.Primary(m, group)
 		switch node := m.Nodes[id]; {
 		case id == l.n.ID():
 			answer, err = l.services[svc](ctx, id, body)

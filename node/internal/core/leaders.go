@@ -18,12 +18,13 @@ type Leaders struct {
 	n        *Core
 	services map[byte]service // Handlers by service number. Fixed before the first request.
 
-	mu     sync.Mutex
-	heard  map[uint32]slots.Leader // Announced leaders of the groups in the map.
-	ended  map[string]time.Time    // Exit times of nodes that have not reconnected.
-	asked  map[string]bool         // Nodes with an exit check in progress.
-	others map[uint32]*leaderHint  // Hints for groups whose leader this node cannot hear.
-	none   map[uint32]absence      // Groups for whose leader clients have recently waited.
+	mu      sync.Mutex
+	heard   map[uint32]slots.Leader // Announced leaders of the groups in the map.
+	cluster string                  // The cluster to which heard applies. Terms start again in another one.
+	ended   map[string]time.Time    // Exit times of nodes that have not reconnected.
+	asked   map[string]bool         // Nodes with an exit check in progress.
+	others  map[uint32]*leaderHint  // Hints for groups whose leader this node cannot hear.
+	none    map[uint32]absence      // Groups for whose leader clients have recently waited.
 }
 
 // NewLeaders returns the Leaders of a node.
@@ -85,8 +86,8 @@ func (l *Leaders) serveLeads(from string, req, dst []byte) []byte {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.heard == nil {
-		l.heard = map[uint32]slots.Leader{}
+	if l.heard == nil || l.cluster != m.Cluster {
+		l.heard, l.cluster = map[uint32]slots.Leader{}, m.Cluster
 	}
 	if l.heard[group].Term < term {
 		l.heard[group] = slots.Leader{Group: group, Node: from, Term: term}
@@ -98,11 +99,27 @@ func (l *Leaders) serveLeads(from string, req, dst []byte) []byte {
 func (l *Leaders) LeaderOf(mg *slots.Group) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if heard, ok := l.heard[mg.ID]; ok && heard.Term > mg.Term {
+	if heard, ok := l.heard[mg.ID]; ok && heard.Term > mg.Term && l.cluster == l.n.Map().Cluster {
 		return heard.Node
 	}
 	delete(l.heard, mg.ID)
 	return mg.Leader
+}
+
+// Primary returns the node to which requests for a group go, or "". It prefers the leader that the local
+// replica follows to that of LeaderOf. unheard reports that a local replica follows no leader, so the
+// result may be outdated.
+func (l *Leaders) Primary(m *slots.Map, group uint32) (id string, unheard bool) {
+	r := l.n.Replica(group)
+	if r != nil {
+		if id, _ = r.Leader(); id != "" {
+			return id, false
+		}
+	}
+	if mg := m.Groups[group]; mg != nil {
+		id = l.LeaderOf(mg)
+	}
+	return id, r != nil
 }
 
 // TryExitCheck reserves the check whether a node's process has exited. If it returns true, the

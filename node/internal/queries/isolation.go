@@ -66,7 +66,7 @@ func (q *Queries) pauseAll(ctx context.Context, shards []uint32) (end func() err
 			_, err = covered.read(answer)
 		}
 	}
-	if err == nil && !covered.exact() {
+	if err == nil && !covered.Exact() {
 		err = errMigrating
 	}
 	return func() error {

@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/search/request"
 	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/store"
 )
@@ -84,18 +85,13 @@ func appendServed(served *fsm.SlotSet) []byte {
 	return append(b, runs...)
 }
 
-// coverage adds up the slots that shards have served.
-type coverage struct {
-	slots fsm.SlotSet
-	twice bool
-}
+// coverage decodes the answers of shards, and adds up their slots.
+type coverage struct{ shardrpc.Coverage }
 
 var allSlots = func() (all fsm.SlotSet) {
 	all.Add(0, hashslot.Count-1)
 	return all
 }()
-
-func (c *coverage) exact() bool { return !c.twice && c.slots == allSlots }
 
 // read returns the body of an answer or its error, and notes its slots.
 func (c *coverage) read(answer []byte) ([]byte, error) {
@@ -117,7 +113,7 @@ func (c *coverage) read(answer []byte) ([]byte, error) {
 			served[i] = word
 		}
 	}
-	if c.twice = !c.slots.Join(&served) || c.twice; r.Bad {
+	if c.Add(&served); r.Bad {
 		return nil, transient{errMalformed}
 	}
 	return r.Rest, nil

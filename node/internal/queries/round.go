@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/internal/nodeerr"
@@ -13,6 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/store"
 )
 
@@ -58,16 +58,10 @@ func (a *attempt) ask(ctx context.Context) ([][]byte, error) {
 // askAll returns the bodies of the shards' answers, and an error unless they cover each slot once.
 func (q *Queries) askAll(ctx context.Context, shards []uint32, service byte, appendRequest func([]byte) []byte) ([][]byte, error) {
 	answers, errs := make([][]byte, len(shards)), make([]error, len(shards))
-	send := func(i int) {
+	shardrpc.Each(len(shards), func(i int) {
 		body := appendRequest(wire.AppendNumbers(nil, uint64(shards[i])))
 		answers[i], errs[i] = q.leaders.SendToLeader(ctx, shards[i], service, body)
-	}
-	var wg sync.WaitGroup
-	for i := 1; i < len(shards); i++ {
-		wg.Go(func() { send(i) }) // Awaited below.
-	}
-	send(0)
-	wg.Wait()
+	})
 	var covered coverage
 	for i, err := range errs {
 		if err != nil {
@@ -76,7 +70,7 @@ func (q *Queries) askAll(ctx context.Context, shards []uint32, service byte, app
 			return nil, errs[i] // Any other error may be due to that.
 		}
 	}
-	if !covered.exact() && !planted.On(planted.QueryMissesSlots) {
+	if !covered.Exact() && !planted.On(planted.QueryMissesSlots) {
 		errs = append(errs, errMigrating)
 	}
 	return answers, cmp.Or(errs...)

@@ -163,14 +163,10 @@ func (rt *Router) leaderElsewhere(slot int) *slots.Node {
 	if mg == nil {
 		return nil
 	}
-	id := rt.leaders.LeaderOf(mg)
-	if g := rt.n.Groups()[mg.ID]; g != nil {
-		// A removed replica hears from no leader.
-		if now, _ := g.Leader(); now != "" || slices.Contains(mg.Members, rt.n.ID()) {
-			id = now
-		}
-	} else if rt.health.IsCutOff() {
-		id = "" // The map is stale.
+	id, unheard := rt.leaders.Primary(m, mg.ID)
+	// A removed replica hears from no leader. The map of a node that is cut off is stale.
+	if unheard && slices.Contains(mg.Members, rt.n.ID()) || rt.n.Groups()[mg.ID] == nil && rt.health.IsCutOff() {
+		id = ""
 	}
 	if id == "" {
 		id = rt.leaders.HintedLeader(mg.ID)

@@ -1,3 +1,3 @@
-// Package shardrpc transfers large messages and reports asynchronous results between nodes. Request
-// forwarding and cross-shard transactions both use it.
+// Package shardrpc asks several shards at once, transfers large messages and reports asynchronous
+// results between nodes. Request forwarding, cross-shard transactions and queries use it.
 package shardrpc
