@@ -292,6 +292,7 @@ func (b *Databases) finishDeletion(ctx context.Context, d *state.Database) error
 			return Later(fmt.Sprintf("node %d is deleting its data", member.Machine))
 		}
 	}
+	b.deleteAdoptionUser(ctx, d)
 	_, err := b.Cluster.Change(ctx, "", func(s *state.State) ([]system.Event, error) {
 		delete(s.Databases, d.ID)
 		return []system.Event{{Type: events.DatabaseDeleted, Database: d.ID, Text: d.Wanted.Name}}, nil

@@ -74,13 +74,23 @@ func (b *Databases) giveBack(ctx context.Context, s *state.State, d *state.Datab
 	if now, err = shards.Ask(ctx, c); err != nil || len(now.Nodes) > len(d.Adoption.Nodes) { // one may have joined until it was stopped
 		return Later("waiting for " + node.Address + " to remove a replica")
 	}
-	if err := b.editAdoption(ctx, d, events.AdoptionGivenBack, d.Wanted.Name, func(then *state.Database) { then.Status = state.Deleting }); err != nil {
-		return err
+	return b.editAdoption(ctx, d, events.AdoptionGivenBack, d.Wanted.Name, func(then *state.Database) { then.Status = state.Deleting })
+}
+
+// deleteAdoptionUser removes the manager's user from a server that was returned. It precedes the last
+// step of the deletion, so another manager repeats it if this one fails.
+func (b *Databases) deleteAdoptionUser(ctx context.Context, d *state.Database) {
+	if d.Adoption == nil || !d.Adoption.Off || len(d.Adoption.Nodes) == 0 {
+		return
 	}
+	ctx, cancel := context.WithTimeout(ctx, stepTakes/2) // A lost server must not prevent the deletion.
+	defer cancel()
+	node := d.Adoption.Nodes[0]
+	c := adopt.Operator(d.Adoption, node)
+	defer c.Close()
 	if err := c.Do(ctx, "ACL", "DELUSER", adopt.User).Err(); err != nil {
 		b.Log.Info("cannot delete the adoption user from a server whose adoption was canceled", "server", node.Address, "user", adopt.User, "reason", err)
 	}
-	return nil
 }
 
 // mayRun is runs, but for machines that have just gone away: a member can join there while its manager begins anew.

@@ -32,7 +32,7 @@ func TestGiveBackRestartsLateVoter(t *testing.T) {
 			Wanted:   state.Wanted{Name: "db", Port: 12000, Shards: 1, Cluster: true}}
 		s.AddMember(s.Databases[1], 1)
 	})
-	var joined, removed atomic.Bool
+	var joined, removed, userDeleted atomic.Bool
 	serve := func(conn redcon.Conn, cmd redcon.Command) {
 		s := c.State()
 		d := s.Databases[1]
@@ -49,6 +49,9 @@ func TestGiveBackRestartsLateVoter(t *testing.T) {
 		case strings.Contains(text, "DRAIN") && !stopped:
 			removed.Store(true)
 			conn.WriteString("OK")
+		case strings.Contains(text, "DELUSER"):
+			userDeleted.Store(true)
+			conn.WriteInt(1)
 		default:
 			conn.WriteError("ERR the control group has no leader at the moment")
 		}
@@ -62,5 +65,9 @@ func TestGiveBackRestartsLateVoter(t *testing.T) {
 	}
 	if !removed.Load() {
 		t.Error("the member was not removed")
+	}
+	userDeleted.Store(false) // The manager may have died as soon as it had stored the status.
+	if err := b.finishDeletion(t.Context(), c.State().Databases[1]); err != nil || !userDeleted.Load() {
+		t.Errorf("the adoption user is left: %v", err)
 	}
 }
