@@ -24,10 +24,17 @@ var (
 	unsubscribed = [kinds]string{"unsubscribe", "punsubscribe", "sunsubscribe"}
 )
 
+// subscriber is a client of the hub. Its methods are called under the hub's lock, and must not block.
+type subscriber interface {
+	notify(*message)
+	// slotLostLocked ends the subscription to a shard channel that this node no longer serves.
+	slotLostLocked(channel string)
+}
+
 // topic is what at least one session subscribes to.
 type topic struct {
 	name        []byte
-	subscribers map[*subscriptions]struct{}
+	subscribers map[subscriber]struct{}
 	at          int // place in hub.patterns
 }
 
@@ -44,10 +51,10 @@ type hub struct {
 }
 
 // addLocked makes s a subscriber of a topic.
-func (h *hub) addLocked(s *subscriptions, kind int, name string) {
+func (h *hub) addLocked(s subscriber, kind int, name string) {
 	t := h.topics[kind][name]
 	if t == nil {
-		t = &topic{name: []byte(name), subscribers: map[*subscriptions]struct{}{}}
+		t = &topic{name: []byte(name), subscribers: map[subscriber]struct{}{}}
 		if h.topics[kind] == nil {
 			h.topics[kind] = map[string]*topic{}
 		}
@@ -68,7 +75,7 @@ func (h *hub) addLocked(s *subscriptions, kind int, name string) {
 }
 
 // removeLocked undoes addLocked.
-func (h *hub) removeLocked(s *subscriptions, kind int, name string) {
+func (h *hub) removeLocked(s subscriber, kind int, name string) {
 	t := h.topics[kind][name]
 	delete(t.subscribers, s)
 	if len(t.subscribers) > 0 {
@@ -108,7 +115,7 @@ func (h *hub) publish(kind int, channel, payload []byte) (n int64) {
 			w.Bulk(payload)
 		}}
 		for s := range t.subscribers {
-			s.out.notify(m)
+			s.notify(m)
 			n++
 		}
 	}
@@ -127,7 +134,7 @@ func (h *hub) publish(kind int, channel, payload []byte) (n int64) {
 			w.Bulk(payload)
 		}}
 		for s := range t.subscribers {
-			s.out.notify(m)
+			s.notify(m)
 			n++
 		}
 	}
@@ -202,9 +209,7 @@ func (h *hub) dropLost(hears func(slot int) bool) {
 			continue
 		}
 		for s := range t.subscribers {
-			s.removeLocked(shardChannels, name)
-			left := s.shown(shardChannels)
-			s.out.notify(&message{write: func(w *resp.Writer) { writeSubscription(w, unsubscribed[shardChannels], name, left) }})
+			s.slotLostLocked(name)
 		}
 	}
 }

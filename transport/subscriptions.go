@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/security"
 )
 
@@ -60,6 +61,15 @@ func (s *subscriptions) removeLocked(kind int, name string) {
 		s.counts[kind].Add(-1)
 		s.hub.removeLocked(s, kind, name)
 	}
+}
+
+func (s *subscriptions) notify(m *message) { s.out.notify(m) }
+
+func (s *subscriptions) slotLostLocked(channel string) {
+	s.removeLocked(shardChannels, channel)
+	s.notify(&message{write: func(w *resp.Writer) {
+		writeSubscription(w, unsubscribed[shardChannels], channel, s.shown(shardChannels))
+	}})
 }
 
 // clear ends all subscriptions.

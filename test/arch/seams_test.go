@@ -14,13 +14,13 @@ import (
 // inCircles is how many types of a package are in a circle: each has a field by which it reaches all others, and is reached by them.
 var inCircles = map[string]int{
 	"admin": 4, "aof": 2, "fsm": 13, "fsm/keyspace": 7, "fsm/lua": 4, "fsm/lua/lualib": 3,
-	"node/forward": 5, "node/lending": 2, "transport": 9, "transport/peer": 11, "transport/peer/simnet": 5,
+	"node/forward": 5, "node/lending": 2, "transport": 7, "transport/peer": 11, "transport/peer/simnet": 5,
 }
 
 // lockedOutside is how many places of a package lock a mutex of another type than the one whose method they are in.
 var lockedOutside = map[string]int{
 	"admin": 4, "aof": 6, "follow": 1, "fsm": 11, "internal/nonblock": 4, "internal/slab": 2, "manager/trust": 3,
-	"node/forward": 17, "node/lending": 9, "server/network": 1, "store": 17, "store/wal": 8, "tool/backup": 1, "transport": 46,
+	"node/forward": 17, "node/lending": 9, "server/network": 1, "store": 17, "store/wal": 8, "tool/backup": 1, "transport": 41,
 	"transport/peer": 7, "transport/peer/simnet": 8,
 }
 
