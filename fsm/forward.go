@@ -52,9 +52,10 @@ const (
 const (
 	forwardNoTouch = 1 << iota
 	forwardAs
-	forwardTracked // the session notes what it reads
-	forwardNested  // it wants to hear of the script's commands
-	forwardShown   // and to see them whole
+	forwardTracked  // the session notes what it reads
+	forwardNested   // it wants to hear of the script's commands
+	forwardShown    // and to see them whole
+	forwardReported // See Unit.MarkReported. Releases before 0.8.0 ignore it.
 )
 
 // What a transaction's watch is for who gets it.
@@ -116,7 +117,7 @@ func appendForwardOps(dst []byte, ops []Op, watch func(*Watch) (uint64, bool)) [
 		default:
 			dst = append(dst, forwardCommand, bitIf(op.NoTouch, forwardNoTouch)|bitIf(op.RunAs != nil, forwardAs)|
 				bitIf(op.Before != nil, forwardTracked)|bitIf(op.Nested != nil, forwardNested)|
-				bitIf(op.Nested != nil && op.Nested.Shown, forwardShown))
+				bitIf(op.Nested != nil && op.Nested.Shown, forwardShown)|bitIf(op.reported, forwardReported))
 			dst = binary.AppendUvarint(dst, uint64(op.DB))
 			dst = wire.AppendBytes(dst, nameOf(op.Cmd)) // of another form of it the receiver asks Command.For again
 			dst = binary.AppendUvarint(dst, uint64(len(op.Args)))
@@ -219,7 +220,7 @@ func (r *forwardReader) ops(held func(uint64) *Watch, tx int) []Op {
 // command reads one, which only in a bundle can be about what lies aside.
 func (r *forwardReader) command(op *Op, bundled bool) (flags byte) {
 	flags = r.Byte()
-	op.NoTouch = flags&forwardNoTouch != 0
+	op.NoTouch, op.reported = flags&forwardNoTouch != 0, flags&forwardReported != 0
 	db := r.Number()
 	op.Cmd = CommandOf(string(r.Bytes()))
 	op.Args = make([][]byte, r.Count())

@@ -76,6 +76,8 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 		}
 		if op.Result.Retryable() {
 			holder.kept, c.Hits, c.Misses, c.NeedsLog = holder.kept[:kept], hits, misses, needsLog
+		} else if op.wasReported() {
+			holder.kept, c.Hits, c.Misses = holder.kept[:kept], hits, misses
 		}
 		if u.steps != nil {
 			took.done(u.Ops[:i+1], i)

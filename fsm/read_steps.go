@@ -82,6 +82,7 @@ func (u *Unit) Finish(rlock sync.Locker) {
 			m.Stats.Panics.Add(1)
 		}
 	}()
+	u.MarkReported() // Only now may the batch turn out to be too large.
 	u.gatherSteps(rlock)
 	u.Reply.Most, u.Reply.From = u.Measure, mark
 	s.Finish()

@@ -157,6 +157,8 @@ type Op struct {
 	// NoTouch leaves the access time and frequency of the keys unchanged (CLIENT NO-TOUCH).
 	NoTouch bool
 
+	reported bool // See Unit.MarkReported.
+
 	// RunAs is the user for whom Cmd runs, if it may encounter forbidden commands or keys. Nil
 	// means that everything is allowed.
 	RunAs *RunAs

@@ -79,3 +79,31 @@ func (u *Unit) Rewind(mark ReplyMark) {
 	u.Ran, u.Missing = 0, 0
 	u.ClearResults()
 }
+
+// MarkReported records that the reads of the last run have counted their hits and misses, and sent their
+// events. If their replies are dropped and they run again, they do neither. Scripts are exempt, because
+// another run may publish other messages.
+func (u *Unit) MarkReported() {
+	if u.Missing == 0 { // A measured run reports nothing.
+		markReported(u.Attempted())
+	}
+}
+
+func markReported(ops []Op) {
+	for i := range ops {
+		if op := &ops[i]; !op.Result.Retryable() && !op.Writes() && !op.ReadsByScript() {
+			op.reported = true
+			markReported(op.Tx)
+		}
+	}
+}
+
+// wasReported also examines a transaction's commands, because only their flags are forwarded.
+func (op *Op) wasReported() bool {
+	for i := range op.Tx {
+		if op.Tx[i].reported {
+			return true
+		}
+	}
+	return op.reported
+}

@@ -43,6 +43,7 @@ func (lr *largeReplies) claimRoom(b *batch, out *resp.Writer) {
 func (lr *largeReplies) awaitRoom(u *fsm.Unit, out *resp.Writer, buffer *replyBuffer, mark int) (again bool) {
 	n := int64(len(out.Buf) - mark + u.Missing)
 	measured := u.Missing > 0
+	u.MarkReported()
 	u.Measure, u.Missing = 0, 0
 	if measured && !(planted.On(planted.MeasuredRepliesKept) && n <= lr.charged) { // The next run writes all replies again.
 		out.Buf, out.Errors = out.Buf[:mark], 0

@@ -54,7 +54,7 @@ func (s *Session) runMetered(mark int) error {
 			s.out.charge(policy)
 			return err
 		}
-		if u.Ran > 0 { // The refusal may have ended the batch early.
+		if u.MarkReported(); u.Ran > 0 { // The refusal may have ended the batch early.
 			r.lastBatch = max(r.lastBatch, largeData())
 		}
 		s.out.Buf, s.out.Errors = append(make([]byte, 0, mark), s.out.Buf[:mark]...), 0

@@ -285,6 +285,8 @@ func (s *Shards) join(u *fsm.Unit, portions []*portion, writes bool) error {
 		if p.err != nil {
 			p.unit.Rewind(fsm.ReplyMark{})
 			p.unit.Fail(p.unit.Ops, s.fw.opt.Refusal(p.err))
+		} else if !writes {
+			p.unit.MarkReported() // Large replies of another portion make this one run again.
 		}
 		if p.unit.Ran > 0 && writes { // the segment cannot end here: later steps have run elsewhere
 			fsm.Skip(p.unit.Ops[p.unit.Ran:], p.unit.Reply)
