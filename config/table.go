@@ -311,7 +311,8 @@ var table = []directive{
 			"use at most one eighth of the memory that was available at startup. A client that sends " +
 			"more is disconnected, and the server logs this.\n" +
 			"Requests larger than 1 MiB share a budget of 1 GiB, and replies larger than 1 MiB share " +
-			"a budget of 256 MiB. If memory is limited, each budget is at most one sixteenth of the " +
+			"a sixteenth of the machine's memory, or 256 MiB if that is more. " +
+			"If memory is limited, each budget is at most one sixteenth of the " +
 			"memory that was available at startup. A request or reply that does not fit waits. " +
 			"Smaller replies that fit may overtake a waiting reply, with up to a quarter of the budget."},
 	{name: "client-output-buffer-limit", flags: multi,
@@ -322,7 +323,9 @@ var table = []directive{
 			"hard limit, or stays above the soft limit for that time. 0 disables a limit.",
 		differs: "An unauthenticated client is disconnected if it leaves a reply unread for ten seconds. " +
 			"While other clients are waiting for buffer space, a client is also disconnected if it " +
-			"transfers less than 256 KiB of a large request or reply in ten seconds."},
+			"transfers less than 256 KiB of a large request or reply in ten seconds.\n" +
+			"If the unread output of all clients exceeds both 1 GiB and a quarter of the memory, those with " +
+			"the most are disconnected. A message counts once for each receiver."},
 	{name: "repl-ping-replica-period", aliases: []string{"repl-ping-slave-period"}, def: "10",
 		value: integer(1, maxInt, func(s *Settings) *int64 { return &s.ReplPingReplicaPeriod }),
 		doc: "The interval between `PING` commands in the replication stream of servers that sent " +

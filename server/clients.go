@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/headroom"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/process"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/rules"
@@ -69,10 +70,12 @@ func crossGroups(n *node.Node, cfg *config.Config) func() transport.Group {
 // clientLimits are the limits on clients, kept as configured. No client's input may take more than request bytes.
 func clientLimits(cfg *config.Config, request int64) *transport.Limits {
 	l := transport.NewLimits()
-	limitLargeData(l, request)
 	// Clients that do not read may hold an eighth of the memory as input, and a quarter as replies.
 	leastQueued, eighth := l.QueuedInput.Load(), min(request, process.RequestMemory(budget.Memory()))
 	l.ReplyBuffers.Store(2 * eighth)
+	l.TotalOutput.Store(max(l.TotalOutput.Load(), 2*eighth))
+	l.LargeReplies.Store(knob.LargeReplies.Of64(max(l.LargeReplies.Load(), eighth/2)))
+	limitLargeData(l, request)
 	set := func(s *config.Settings) {
 		l.QueuedInput.Store(min(max(s.ClientQueryBufferLimit, leastQueued), eighth))
 		l.MaxClients.Store(s.MaxClients)

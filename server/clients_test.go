@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/process"
 	"github.com/quorate/quorate/transport"
 )
@@ -23,6 +24,10 @@ func TestRequestMemory(t *testing.T) {
 		}
 		if got, want := l.QueuedInput.Load(), min(want, int64(process.MachineMemory()/8)); got != want {
 			t.Errorf("with %d bytes left all clients may queue %d, want %d", left, got, want)
+		}
+		memory := min(left, budget.Memory()) / 10 * 9 // The available memory may change meanwhile.
+		if large, total := l.LargeReplies.Load(), l.TotalOutput.Load(); large < memory/16 || total < memory/4 {
+			t.Errorf("with %d bytes left, large replies may take only %d, and all output %d", left, large, total)
 		}
 		if got, want := l.TotalInput.Load(), transport.NewLimits().TotalInput.Load(); got != want {
 			t.Errorf("with %d bytes left all clients may send %d, want %d", left, got, want)

@@ -110,7 +110,7 @@ func TestLargeRepliesWait(t *testing.T) {
 		io.WriteString(c, strings.Repeat("get k\r\n", 50))
 	}
 	eventually(t, "some wait", crowded(&s.largeReplies))
-	if used, most := s.outputBytes.Load(), int64(16<<20+4<<20); used > most {
+	if used, most := s.Stats().OutputBuffers, int64(16<<20+4<<20); used > most {
 		t.Errorf("%d bytes of replies are under way, more than %d", used, most)
 	}
 	if out := everything(t, addr, "ping\r\nset a b\r\nget a\r\n"); out != "+PONG\r\n+OK\r\n$1\r\nb\r\n" {

@@ -38,7 +38,6 @@ type output struct {
 type outputMemory struct {
 	buffers   *budget.Budget // See reply_budget.go.
 	large     *budget.Budget // See large_replies.go.
-	writing   *atomic.Int64  // The bytes of the replies that are being written.
 	largeSeen *atomic.Bool   // Set by the first large reply.
 }
 
@@ -79,8 +78,6 @@ func (o *output) write() {
 		defer o.large.replies.rested()
 		progress = o.large.replies.progress
 	}
-	o.memory.writing.Add(n)
-	defer o.memory.writing.Add(-n)
 	at := max(o.queued, o.attached.at)
 	o.queue.write(progress, o.Buf[o.queued:at], o.attached.value, o.Buf[at:])
 }

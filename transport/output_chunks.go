@@ -10,17 +10,20 @@ import (
 func copiedQueue() int { return knob.CopiedPushes.Of(64 << 10) }
 
 const (
-	smallestShared = 128 // A reference to a shorter message costs more than a copy.
-	keptChunks     = 256 // An empty list with a larger capacity is released.
+	smallestShared = 128     // A reference to a shorter message costs more than a copy.
+	fewChunks      = 16      // Fewer small messages in a row are not worth an allocation.
+	packedChunk    = 1 << 10 // The capacity of a chunk of copies. Growing it would cause more garbage.
+	keptChunks     = 256     // An empty list with a larger capacity is released.
 )
 
 // chunkList is a queue of bytes that refers to its sources. A message for many subscribers therefore
 // exists once, however many of them lag. The zero value is empty.
 type chunkList struct {
-	chunks [][]byte
-	first  int  // The index of the oldest chunk.
-	size   int  // In bytes.
-	packed bool // The last chunk is the list's own, and holds copies.
+	chunks   [][]byte
+	first    int  // The index of the oldest chunk.
+	size     int  // In bytes.
+	smallRun int  // How many of the last additions were small.
+	packed   bool // The last chunk is the list's own, and holds copies.
 }
 
 // add appends b, which must not change until it has been written.
@@ -28,14 +31,17 @@ func (l *chunkList) add(b []byte) {
 	if len(b) == 0 {
 		return
 	}
-	last := len(l.chunks) - 1
+	last, small := len(l.chunks)-1, len(b) < smallestShared
 	switch {
-	case len(b) >= smallestShared || l.size < copiedQueue():
-		l.chunks, l.packed = append(l.chunks, b), false
-	case l.packed && len(l.chunks[last]) < copiedQueue():
+	case small && l.packed && len(b) <= cap(l.chunks[last])-len(l.chunks[last]):
 		l.chunks[last] = append(l.chunks[last], b...)
+	case small && l.smallRun >= fewChunks:
+		l.chunks, l.packed = append(l.chunks, append(make([]byte, 0, packedChunk), b...)), true
 	default:
-		l.chunks, l.packed = append(l.chunks, slices.Clone(b)), true
+		l.chunks, l.packed = append(l.chunks, b), false
+	}
+	if l.smallRun++; !small {
+		l.smallRun = 0
 	}
 	l.size += len(b)
 }

@@ -284,14 +284,7 @@ func (q *outputQueue) sendNext() (n int) {
 		direct = vectorChunks
 	}
 	q.taken, n = q.ready.take(q.taken, limit, direct)
-	more := q.ready.size > 0
-	q.mu.Unlock()
 	err := q.transmit(int64(n), len(q.taken) > direct)
-	// Other sessions may be waiting; see package nonblock. Yielding after every write is slower.
-	if sent := q.sent.Add(int64(n)); more && sent%int64(largeData()) < int64(n) {
-		runtime.Gosched()
-	}
-	q.mu.Lock()
 	q.taken = emptied(q.taken)
 	if left := q.unsent.Add(-int64(n)); !q.overSince.IsZero() && left <= q.limit().soft {
 		q.overSince = time.Time{}
@@ -306,9 +299,11 @@ func (q *outputQueue) sendNext() (n int) {
 // joinBuffers holds the buffers in which small chunks are joined for one write.
 var joinBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// transmit writes q.taken, which holds n bytes.
+// transmit writes q.taken, which holds n bytes. It releases q.mu meanwhile.
 func (q *outputQueue) transmit(n int64, join bool) (err error) {
-	c := q.client
+	c, more := q.client, q.ready.size > 0
+	q.mu.Unlock()
+	defer q.mu.Lock()
 	q.pending.Store(n)
 	q.writing.Store(time.Now().UnixNano())
 	// Count first. A client that has its reply may reset or read the statistics on another connection.
@@ -333,6 +328,10 @@ func (q *outputQueue) transmit(n int64, join bool) (err error) {
 		err = nonblock.WriteBuffers(c.conn, &q.vector)
 	}
 	q.pending.Store(0)
+	// Other sessions may be waiting; see package nonblock. Yielding after every write is slower.
+	if sent := q.sent.Add(n); more && sent%int64(largeData()) < n {
+		runtime.Gosched()
+	}
 	return err
 }
 

@@ -27,7 +27,7 @@ func pipeConnection(t *testing.T) (*connection, net.Conn) {
 func newOutput(t *testing.T, limit outputLimit) (*output, net.Conn) {
 	c, client := pipeConnection(t)
 	o := &output{}
-	o.init(c, outputMemory{budget.New(1 << 30), budget.New(1 << 30), new(atomic.Int64), new(atomic.Bool)},
+	o.init(c, outputMemory{budget.New(1 << 30), budget.New(1 << 30), new(atomic.Bool)},
 		func() outputLimit { return limit })
 	t.Cleanup(func() {
 		c.kill()
@@ -93,7 +93,7 @@ func TestOutputOrder(t *testing.T) {
 	if got := <-received; !bytes.Equal(got, want) {
 		t.Errorf("the client has received %d bytes, which differ from the model's %d", len(got), len(want))
 	}
-	if used := o.memory.buffers.Used() + o.memory.large.Used() + o.memory.writing.Load(); used != 0 {
+	if used := o.memory.buffers.Used() + o.memory.large.Used(); used != 0 {
 		t.Errorf("%d bytes are still charged", used)
 	}
 }

@@ -98,6 +98,9 @@ func TestPipelineBehindUnreadMessage(t *testing.T) {
 	message := strings.Repeat("m", 2<<20)
 	publisher.args("PUBLISH", "c", message)
 	waitFor(t, "the message is being written", func() bool { return session.out.queue.unsent.Load() > socketBuffer })
+	if n := s.Stats().OutputBuffers; n < socketBuffer {
+		t.Errorf("the statistics show only %d unread bytes", n)
+	}
 	requests, replies := echoes(2000, 1000)
 	c.send("UNSUBSCRIBE", requests)
 	c.want(fmt.Sprintf("*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$%d\r\n%s\r\n", len(message), message))
@@ -119,7 +122,7 @@ func TestBacklogIsNotCopied(t *testing.T) {
 	waitFor(t, "the command has arrived", func() bool { return session.in.ahead.state.Load() != readAheadOff })
 	for range 200 {
 		c.want("*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$20000\r\n" + message + "\r\n")
-		if n := session.out.buffer.meter.Held() + s.outputBytes.Load(); n > int64(copiedQueue()) {
+		if n := session.out.buffer.meter.Held(); n > int64(copiedQueue()) {
 			t.Fatalf("%d bytes were copied for one write", n)
 		}
 	}

@@ -42,7 +42,6 @@ type Server struct {
 	queuedBytes atomic.Int64 // capacity of all input queues
 	evicting    sync.Mutex   // held by dropLargest
 	replies     budget.Budget
-	outputBytes atomic.Int64 // bytes in running writes
 
 	largeRequests, largeReplies budget.Budget
 	largeSeen                   atomic.Bool // there has been a large request or reply

@@ -122,7 +122,7 @@ func (s *Session) initParts() {
 	s.in.total, s.in.largeSeen = &srv.inputBytes, &srv.largeSeen
 	s.in.queue.total, s.in.ahead.ended = &srv.queuedBytes, make(chan struct{})
 	s.in.share.Budget, s.in.share.stopping = &srv.largeRequests, s.stopping
-	s.out.init(&s.connection, outputMemory{&srv.replies, &srv.largeReplies, &srv.outputBytes, &srv.largeSeen}, s.outputLimit)
+	s.out.init(&s.connection, outputMemory{&srv.replies, &srv.largeReplies, &srv.largeSeen}, s.outputLimit)
 	s.tx.init(srv.opts.Limits, &srv.inputBytes, srv.opts.Databases)
 	s.subs.hub, s.subs.out = &srv.hub, &s.out.queue
 	s.auth = identity{users: srv.users}

@@ -77,11 +77,12 @@ func (s *Server) Stats() Stats {
 		Connected: s.sessions.users(), Paused: s.paused.Load(), Blocked: s.blocked.Load(), Timed: s.timed.Load(), Monitors: int(s.monitors.n.Load()), TotalConnections: c.connections.Load(), Rejected: c.rejected.Load(),
 		OverInput: c.limited[overInput].Load(), OverOutput: c.limited[overOutput].Load(), Commands: c.commands.Load(), InputBytes: c.input.Load(), OutputBytes: c.output.Load(),
 		ReplicaBytes: c.toReplicas.Load(), Reads: c.reads.Load(), Writes: c.writes.Load(),
-		InputBuffers: s.inputBytes.Load() + s.queuedBytes.Load(), OutputBuffers: s.outputBytes.Load(), ErrorReplies: c.failed.Load(), Errors: codes,
+		InputBuffers: s.inputBytes.Load() + s.queuedBytes.Load(), ErrorReplies: c.failed.Load(), Errors: codes,
 	}
 	st.Limited = st.OverInput + st.OverOutput + c.limited[noDescriptor].Load()
 	st.PubSub.Channels, st.PubSub.Patterns, st.PubSub.ShardChannels = s.hub.size(channels), s.hub.size(patterns), s.hub.size(shardChannels)
 	for _, session := range s.sessions.all() {
+		st.OutputBuffers += session.out.queue.unsent.Load()
 		if session.subs.any() && !session.auth.operator {
 			st.PubSub.Clients++
 		}
