@@ -270,7 +270,7 @@ func (c *frame) runRead(call *script.Call, s *local.Script, run func(*script.Cal
 	mark := c.Mark()
 	wanted := c.wanted.any()
 	finished = run(call)
-	forgetKeysIfKilled(s, c, mark, wanted)
+	concludeAbort(s, c, mark, wanted)
 	h := call.Host.(*scriptHost)
 	h.conclude(mark)
 	h.free()

@@ -9,20 +9,37 @@ import (
 // killedPrefix starts the reply of a script that was killed.
 const killedPrefix = "ERR Script killed by user with SCRIPT KILL..."
 
-// forgetKeysIfKilled makes a kill final for a script that used keys of other shards, which would
-// otherwise be run again with those keys. Its reply starts at mark. wantedBefore is true if an
-// earlier command of the same transaction lacked keys: then the transaction must still be repeated.
-func forgetKeysIfKilled(s *local.Script, c *frame, mark int, wantedBefore bool) {
-	if d := c.m.Scripting.dryRun; d != nil && s.Stop.Load() {
-		d.killed = true
-	}
-	if wantedBefore || !c.wanted.any() && c.m.scratch == nil || !s.Stop.Load() {
+const errScriptDeposed = "TRYAGAIN The script was stopped because the primary of its shard has changed"
+
+// concludeAbort sets the status of a script outside the log, if it was aborted. A kill is final, even if
+// the script has lacked keys. Its reply starts at mark. wantedBefore is true if an earlier command of the
+// same transaction lacked keys: then the transaction must still be repeated.
+func concludeAbort(s *local.Script, c *frame, mark int, wantedBefore bool) {
+	if s.Logged || !s.Stop.Load() {
 		return
 	}
-	c.wanted, c.status = nil, Killed
-	// The script may have ended before it saw the kill. Its result lacks keys and must not be sent.
-	if mark <= len(c.Buf) && !bytes.HasPrefix(c.Buf[mark:], []byte("-"+killedPrefix)) {
+	if d := c.m.Scripting.dryRun; d != nil {
+		d.killed = true
+	}
+	if wantedBefore {
+		return
+	}
+	reply := killedPrefix
+	if c.wanted, c.status = nil, Killed; s.Deposed.Load() {
+		reply, c.status = errScriptDeposed, Skipped
+	}
+	// The script may have ended before it saw the kill, with a result that lacks keys.
+	if mark <= len(c.Buf) && !bytes.HasPrefix(c.Buf[mark:], []byte("-"+reply)) {
 		c.Buf = c.Buf[:mark]
-		c.Error(killedPrefix)
+		c.Error(reply)
+	}
+}
+
+// KeepKilled replaces each killed script with its reply, before the batch runs again.
+func (u *Unit) KeepKilled() {
+	for i := range u.Attempted() {
+		if u.Ops[i].Result.Status == Killed {
+			u.Ops[i] = Op{Raw: []byte("-" + killedPrefix + "\r\n"), Slot: -1}
+		}
 	}
 }

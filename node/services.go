@@ -108,7 +108,7 @@ var _ = map[byte]struct{}{
 	forward.SvcAcked: {}, forward.SvcReadIndex: {}, forward.SvcServer: {},
 	forward.SvcRest: {}, forward.SvcSubscribe: {}, forward.SvcChanged: {},
 	forward.SvcRoom: {}, core.SvcCaptureStatus: {}, core.SvcCaptureItems: {},
-	forward.SvcOrphans: {},
+	forward.SvcOrphans: {}, forward.SvcKill: {},
 	// Package lending.
 	210: {}, 211: {}, 212: {}, 213: {}, 214: {}, 215: {}, 216: {}, 217: {}, 218: {}, 219: {},
 }

@@ -25,7 +25,7 @@ func (g *Group) OutlivesLeader() bool { return false }
 // try runs a unit of scripts as a read. False without an error: it has to go
 // through the log (see fsm/script_try.go).
 func (g *Group) try(u *fsm.Unit) (answered bool, err error) {
-	mark := len(u.Reply.Buf)
+	mark := u.Mark()
 	for {
 		if err := g.Confirm(); err != nil {
 			return false, err
@@ -50,7 +50,7 @@ func (g *Group) try(u *fsm.Unit) (answered bool, err error) {
 		tried, loads := g.machine.Scripting.Try(u, now, rand.Uint64())
 		g.mu.RUnlock()
 		if g.Serving() == 0 { // the script may have been ended for that
-			u.Reply.Buf = u.Reply.Buf[:mark]
+			u.Rewind(mark)
 			return false, ErrNotLeader
 		}
 		switch tried {
@@ -64,7 +64,7 @@ func (g *Group) try(u *fsm.Unit) (answered bool, err error) {
 		}
 		if len(loads) > 0 {
 			if err := g.propose(&fsm.Unit{Ops: loads}); err != nil {
-				u.Reply.Buf = u.Reply.Buf[:mark]
+				u.Rewind(mark)
 				return false, err
 			}
 		}

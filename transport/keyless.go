@@ -106,12 +106,12 @@ func (s *Session) emptyNode(name string, c *fsm.Command) {
 func (s *Session) fanOut(name string, node *Node, args [][]byte, led []Part, walk walkCursor) {
 	switch c, parent := node.Item.Data, node.Spec.Parent(); {
 	case c.Merge != nil:
+		if name == "RANDOMKEY" { // Start at a different shard each time.
+			first := int(s.counts.commands.Load()+s.processed) % len(led)
+			led = slices.Concat(led[first:], led[:first])
+		}
 		if replies := s.askEachPart(led, node, args); replies != nil {
-			first := 0
-			if name == "RANDOMKEY" { // Start at a different shard each time.
-				first = int(s.counts.commands.Load()+s.processed) % len(led)
-			}
-			c.Merge(s.Writer, slices.Concat(replies[first:], replies[:first]))
+			c.Merge(s.Writer, replies)
 		}
 	case name == "SCAN":
 		s.scanParts(node, args, led, walk)
@@ -147,7 +147,9 @@ func (s *Session) askEachPart(led []Part, node *Node, args [][]byte) (replies []
 		if !ok {
 			return nil
 		}
-		replies = append(replies, reply)
+		if replies = append(replies, reply); node.Spec.Name == "RANDOMKEY" && resp.HeadLen(reply) < len(reply) {
+			break // One key is enough.
+		}
 	}
 	return replies
 }

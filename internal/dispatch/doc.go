@@ -18,6 +18,9 @@
 //	forward.Shards.hold             Not all shards could be paused.
 //	forward.Group.attempt           The shard has no primary, or a new one.
 //
+// Search queries do not use it, because their TIMEOUT limits their retries. Nor do the nodes' own requests
+// to a primary (core.Leaders).
+//
 // Complete does not make the first attempt. Planning every attempt here would be more uniform, but a
 // single node would pay for routing that it does not need. Instead, whoever has sent a batch calls
 // [Complete] if a result asks for it: package forward for several nodes or shards, or else the session.

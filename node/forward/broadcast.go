@@ -47,8 +47,8 @@ var broadcastModes = func() map[*fsm.Command]broadcastMode {
 		"SCRIPT LOAD":      {run: (*allGroups).atAll},
 		"SCRIPT EXISTS":    {run: (*allGroups).scriptExists},
 
-		"SCRIPT KILL":    {run: (*allGroups).whereItRuns},
-		"FUNCTION KILL":  {run: (*allGroups).whereItRuns},
+		"SCRIPT KILL":    {run: (*allGroups).kill},
+		"FUNCTION KILL":  {run: (*allGroups).kill},
 		"FUNCTION STATS": {run: (*allGroups).whereItRuns},
 	}
 	all := map[*fsm.Command]broadcastMode{}
@@ -284,38 +284,6 @@ func (e *allGroups) scriptExists(op *fsm.Op) ([]byte, error) {
 	}
 	return w.Buf, nil
 }
-
-// whereItRuns is for commands about the script that runs: at one group at the most for each of the server's clients.
-func (e *allGroups) whereItRuns(op *fsm.Op) ([]byte, error) {
-	replies, err := e.each(e.groups(), *op)
-	if err != nil {
-		return nil, err
-	}
-	best := replies[0]
-	for _, r := range replies[1:] {
-		if runningness(r) > runningness(best) {
-			best = r
-		}
-	}
-	return best, nil
-}
-
-// runningness orders what groups say of the script that they run: that they have ended it, that they can't, that there is none.
-func runningness(reply []byte) int {
-	switch {
-	case reply[0] == '+':
-		return 2
-	case reply[0] == '-' && !hasPrefix(reply, "-NOTBUSY"):
-		return 1
-	case reply[0] == '*' || reply[0] == '%': // FUNCTION STATS: running_script is the first value
-		if all := items(reply); len(all) > 1 && len(all[1]) > 5 {
-			return 1
-		}
-	}
-	return 0
-}
-
-func hasPrefix(b []byte, s string) bool { return len(b) >= len(s) && string(b[:len(s)]) == s }
 
 // refusesSwap reports whether any shard has a lease or a capture.
 func (e *allGroups) refusesSwap() (bool, error) {

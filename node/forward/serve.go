@@ -41,6 +41,7 @@ func (fw *Forwarder) Offer() {
 		mux.Handle(svc, serve)
 	}
 	mux.Handle(SvcServer, fw.serveServer)
+	mux.Handle(SvcKill, fw.serveKill)
 	mux.HandleInline(SvcChanged, fw.first.serveChanged)
 	mux.Handle(SvcShard, func(ctx context.Context, from string, req []byte) ([]byte, error) {
 		f, svc, rest, err := fw.addressed(req)

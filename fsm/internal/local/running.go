@@ -75,6 +75,7 @@ type Running struct {
 // Script describes a running script or function.
 type Script struct {
 	Stop     atomic.Bool // Set to abort the script.
+	Deposed  atomic.Bool // Its shard has aborted it, so it may run again at the next primary.
 	Shard    *Stats      // Identifies the shard on which it runs.
 	Function bool
 	Logged   bool     // It runs from the log, so aborting it would make replicas diverge.
@@ -172,6 +173,9 @@ func (s *Script) Abort(r *Running) {
 func (r *Running) EndAll(shard *Stats) {
 	for i := range r.slots {
 		if s := r.slots[i].Load(); s != nil && (shard == nil || s.Shard == shard) {
+			if shard != nil && !s.Stop.Load() {
+				s.Deposed.Store(true)
+			}
 			s.Abort(r)
 		}
 	}

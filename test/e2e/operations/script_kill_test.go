@@ -47,7 +47,7 @@ var (
 // TestScriptKill checks that SCRIPT KILL and FUNCTION KILL stop a script that has not written, in
 // every topology and through every node.
 func TestScriptKill(t *testing.T) {
-	for _, mode := range []struct{ nodes, shards int }{{1, 1}, {1, 4}, {3, 1}, {3, 4}} {
+	for _, mode := range []struct{ nodes, shards int }{{1, 1}, {1, 4}, {3, 1}, {3, 2}, {3, 4}} {
 		t.Run(fmt.Sprintf("nodes=%d,shards=%d", mode.nodes, mode.shards), func(t *testing.T) {
 			c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: mode.nodes > 1}, Nodes: mode.nodes, Loopback: true, Args: harness.Patient})
 			// EVAL and FCALL go through the log once they need the keys of a second shard.
@@ -91,6 +91,43 @@ func TestScriptKill(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestOnlyKillEndsScript checks that a read-only script survives a change of primary, and that one kill
+// ends it even if a large reply makes its batch run again.
+func TestOnlyKillEndsScript(t *testing.T) {
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true,
+		Args: append([]string{"--quorate-script-steps", "100000000000", "--busy-reply-threshold", "600000"}, harness.Patient...)})
+	e2e.Text(t, c.Addr(0), "FUNCTION", "LOAD", endlessLibrary)
+	e2e.Text(t, c.Addr(0), "SET", "large", strings.Repeat("v", 2<<20))
+	primary := e2e.LeaderOf(t, c)
+	follower := c.Addr((primary + 1) % c.Len())
+	conn := e2e.Dial(t, follower, e2e.Timeout)
+	conn.Send("FCALL_RO", "spin_ro", "0")
+	conn.Send("GET", "large")
+	e2e.Must(t, conn.Flush())
+	runs := func() error {
+		r, err := e2e.Ask(follower, "FUNCTION", "STATS")
+		if err == nil && !strings.Contains(string(r.Raw), "spin_ro") {
+			return e2e.ErrNotYet
+		}
+		return err
+	}
+	e2e.Eventually(t, "the function runs", runs)
+	e2e.AwaitText(t, c.Addr(primary), "FAILOVER")
+	e2e.Eventually(t, "the primary has changed", func() error {
+		if e2e.LeaderOf(t, c) == primary {
+			return e2e.ErrNotYet
+		}
+		return nil
+	})
+	e2e.Eventually(t, "the function runs again", runs)
+	e2e.Text(t, follower, "FUNCTION", "KILL")
+	for _, want := range []string{"ERR Script killed by user", "vvv"} {
+		if r, err := conn.Receive(); !strings.HasPrefix(string(r.Str), want) {
+			t.Errorf("got %.80q (%v), want %q", r.Raw, err, want)
+		}
+	}
 }
 
 // scriptRun is one endless script and the attempt to stop it.
