@@ -104,6 +104,8 @@ func appendForwardOps(dst []byte, ops []Op, watch func(*Watch) (uint64, bool)) [
 		switch {
 		case op.Raw != nil:
 			dst = wire.AppendBytes(append(dst, forwardRaw), op.Raw)
+		case op.killed:
+			dst = wire.AppendBytes(append(dst, forwardRaw), killedReply)
 		case op.Tx != nil:
 			state, number := unwatched, uint64(0)
 			if op.Watch != nil {

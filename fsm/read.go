@@ -65,6 +65,9 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 		switch {
 		case op.Raw != nil:
 			u.Reply.Raw(op.Raw)
+		case op.killed:
+			u.Reply.Error(killedPrefix)
+			op.Result = Result{Status: Killed}
 		case op.Tx != nil:
 			op.Result = m.readTx(c, op, u)
 		default:
@@ -73,6 +76,7 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 				c.later = u
 			}
 			op.Result = m.readOne(c, op, u)
+			op.killed = op.Result.Status == Killed
 		}
 		if op.Result.Retryable() {
 			holder.kept, c.Hits, c.Misses, c.NeedsLog = holder.kept[:kept], hits, misses, needsLog
@@ -157,6 +161,8 @@ func (m *Machine) readTx(c *frame, op *Op, u *Unit) Result {
 	for i := range op.Tx {
 		if o := &op.Tx[i]; o.Raw != nil {
 			c.Raw(o.Raw)
+		} else if o.killed {
+			c.Error(killedPrefix)
 		} else {
 			if o.Before != nil {
 				o.Before()
@@ -169,6 +175,14 @@ func (m *Machine) readTx(c *frame, op *Op, u *Unit) Result {
 			}
 			if c.wanted.any() {
 				return c.result(mark, errors) // This replaces the reply of EXEC.
+			}
+			switch c.status {
+			case Killed:
+				o.killed = true
+			case Skipped:
+				c.Rewind(mark, errors)
+				c.Error(errScriptDeposed)
+				return Result{Status: Skipped}
 			}
 		}
 	}

@@ -104,7 +104,7 @@ func (u *Unit) TakeResults(encoded, replies []byte) bool {
 		if r.Bad || i >= uint64(len(u.Ops)) || result.Status > NeedsAllShards {
 			return false
 		}
-		u.Ops[i].Result = result
+		u.Ops[i].Result, u.Ops[i].killed = result, result.Status == Killed
 	}
 	return !r.Bad
 }

@@ -35,11 +35,19 @@ func concludeAbort(s *local.Script, c *frame, mark int, wantedBefore bool) {
 	}
 }
 
-// KeepKilled replaces each killed script with its reply, before the batch runs again.
-func (u *Unit) KeepKilled() {
-	for i := range u.Attempted() {
-		if u.Ops[i].Result.Status == Killed {
-			u.Ops[i] = Op{Raw: []byte("-" + killedPrefix + "\r\n"), Slot: -1}
+// killedReply is the reply of a killed script if its batch runs again. A read, a forwarded batch and a
+// log entry each check Op.killed, which outlasts the result of an attempt.
+var killedReply = []byte("-" + killedPrefix + "\r\n")
+
+// DropKilled replaces each killed script with its reply, so that the batch can be logged.
+func (u *Unit) DropKilled() { dropKilled(u.Ops) }
+
+func dropKilled(ops []Op) {
+	for i := range ops {
+		if op := &ops[i]; op.killed {
+			*op = Op{Raw: killedReply, Slot: -1}
+		} else if op.Tx != nil {
+			dropKilled(op.Tx)
 		}
 	}
 }

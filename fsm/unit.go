@@ -158,6 +158,7 @@ type Op struct {
 	NoTouch bool
 
 	reported bool // See Unit.MarkReported.
+	killed   bool // Its script was killed, and must never run again.
 
 	// RunAs is the user for whom Cmd runs, if it may encounter forbidden commands or keys. Nil
 	// means that everything is allowed.

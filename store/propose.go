@@ -54,6 +54,7 @@ func (q *request) answer(err error) {
 // propose queues a batch and waits for its answer.
 func (g *Group) propose(u *fsm.Unit) error {
 	u.Ran, u.Missing = 0, 0 // An earlier attempt may have run a part of it as a read.
+	u.DropKilled()
 	u.ClearResults()
 	size, err := g.mayQueue(u)
 	if err != nil {

@@ -156,9 +156,6 @@ func (s *Session) runUnit() {
 		err = s.runMetered(mark)
 		large := b.unit.Missing > 0 && !planted.On(planted.MeasuredReplySent) || len(s.out.Buf)-mark+b.unit.Missing > largeData()
 		again = err == nil && large && s.out.large.awaitRoom(&b.unit, &s.out.Writer, &s.out.buffer, mark)
-		if again {
-			b.unit.KeepKilled()
-		}
 	}
 	if err == nil && b.unit.FirstRetryable() >= 0 {
 		s.complete(&b.unit, mark, b.send)

@@ -3,6 +3,8 @@ package forward
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
+	"maps"
 	"slices"
 	"time"
 
@@ -13,11 +15,12 @@ import (
 // This file finds and kills running scripts on a server with several shards. Most scripts run at a
 // primary. Cross-shard reads and dry runs use the node of their client, which may lead no shard.
 
-// SvcKill kills a script on a node: "SCRIPT" or "FUNCTION" -> the client's reply. Releases before 0.8.0
-// refuse it.
+// SvcKill kills a script on a node: "SCRIPT" or "FUNCTION" -> the client's reply. An empty request
+// returns the start of the node's oldest script, if it runs any (8 bytes, Unix ms). Releases before 0.8.0
+// refuse the service.
 const SvcKill byte = 129
 
-// killTimeout is how long a command waits for a node that leads no shard.
+// killTimeout is how long a request of SvcKill may take.
 const killTimeout = 2 * time.Second
 
 var functionKill = fsm.CommandOf("FUNCTION KILL")
@@ -27,35 +30,60 @@ func (e *allGroups) whereItRuns(op *fsm.Op) ([]byte, error) {
 	return mostRelevant(e.each(e.groups(), *op))
 }
 
-// kill implements SCRIPT KILL and FUNCTION KILL.
+// kill implements SCRIPT KILL and FUNCTION KILL. It prefers the oldest script of all nodes, because
+// healthy scripts may be running beside the one that is stuck.
 func (e *allGroups) kill(op *fsm.Op) ([]byte, error) {
-	reply, err := e.whereItRuns(op)
-	if relevance(reply) == scriptKilled {
-		return reply, nil
-	}
-	fw, kind := e.s.fw, []byte("SCRIPT")
+	fw, kind := e.s.fw, "SCRIPT"
 	if op.Cmd == functionKill {
-		kind = []byte("FUNCTION")
+		kind = "FUNCTION"
 	}
+	var refusals [][]byte
+	for _, node := range fw.nodesWithScripts() {
+		reply := fw.askKill(node, kind)
+		if relevance(reply) == scriptKilled {
+			return reply, nil
+		}
+		refusals = append(refusals, reply)
+	}
+	replies, err := e.each(e.groups(), *op) // A primary may run an earlier release.
+	return mostRelevant(append(replies, refusals...), err)
+}
+
+// nodesWithScripts returns the nodes that run scripts, starting with that of the oldest.
+func (fw *Forwarder) nodesWithScripts() []string {
+	nodes := fw.n.Map().NodeIDs()
+	answers, since := make([][]byte, len(nodes)), map[string]uint64{}
+	shardrpc.Each(len(nodes), func(i int) { answers[i] = fw.askKill(nodes[i], "") })
+	for i, answer := range answers {
+		if len(answer) == 8 {
+			since[nodes[i]] = binary.BigEndian.Uint64(answer)
+		}
+	}
+	return slices.SortedFunc(maps.Keys(since), func(a, b string) int { return cmp.Compare(since[a], since[b]) })
+}
+
+// askKill calls SvcKill on any node, and returns nil if it does not answer.
+func (fw *Forwarder) askKill(node, request string) (answer []byte) {
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
-	m := fw.n.Map()
-	nodes := m.NodeIDs()
-	replies := make([][]byte, len(nodes)) // A node that does not answer is omitted.
-	shardrpc.Each(len(nodes), func(i int) {
-		if id := nodes[i]; id == fw.n.ID() {
-			replies[i], _ = fw.serveKill(ctx, id, kind)
-		} else if fw.n.Mux().Up(id) {
-			replies[i], _ = fw.n.Mux().Call(ctx, id, m.Nodes[id].PeerAddr(), SvcKill, kind)
-		}
-	})
-	return mostRelevant(append(replies, reply), err)
+	if node == fw.n.ID() {
+		answer, _ = fw.serveKill(ctx, node, []byte(request))
+	} else if to := fw.n.Map().Nodes[node]; to != nil && !to.Failed && !to.Sentinel() {
+		answer, _ = fw.n.Mux().Call(ctx, node, to.PeerAddr(), SvcKill, []byte(request))
+	}
+	return answer
 }
 
 // serveKill implements SvcKill.
 func (fw *Forwarder) serveKill(_ context.Context, _ string, kind []byte) ([]byte, error) {
 	running := fw.opt.Machine.Running
 	if running == nil {
+		return nil, nil
+	}
+	if len(kind) == 0 {
+		if s := running.Oldest(); s != nil {
+			return binary.BigEndian.AppendUint64(nil, uint64(s.Since)), nil
+		}
 		return nil, nil
 	}
 	if problem := running.Kill(string(kind) == "FUNCTION"); problem != "" {

@@ -130,6 +130,30 @@ func TestOnlyKillEndsScript(t *testing.T) {
 	}
 }
 
+// TestKilledScriptStaysKilled pipelines a script with each kind of command that makes its batch run again.
+func TestKilledScriptStaysKilled(t *testing.T) {
+	addr := e2e.StartStandalone(t).Addr(0)
+	e2e.Text(t, addr, "PFADD", "counter", "a")
+	e2e.Text(t, addr, "SET", "large", strings.Repeat("v", 2<<20))
+	for _, pipeline := range [][2][]string{
+		{{"EVAL", endlessScript, "0"}, {"EVAL", "return redis.call('INCR', 'n')", "0"}},
+		{{"EVAL_RO", endlessScript, "0"}, {"PFCOUNT", "counter"}},
+		{{"EVAL_RO", endlessScript, "0"}, {"GET", "large"}},
+	} {
+		conn := e2e.Dial(t, addr, e2e.Timeout)
+		conn.Send(pipeline[0]...)
+		conn.Send(pipeline[1]...)
+		e2e.Must(t, conn.Flush())
+		e2e.AwaitText(t, addr, "SCRIPT", "KILL")
+		if r, err := conn.Receive(); !strings.HasPrefix(string(r.Str), "ERR Script killed by user") {
+			t.Errorf("before %s, the script replied %q (%v)", pipeline[1][0], r.Raw, err)
+		}
+		if r, err := conn.Receive(); err != nil || r.Raw[0] == '-' {
+			t.Errorf("%s replied %q (%v)", pipeline[1][0], r.Raw, err)
+		}
+	}
+}
+
 // scriptRun is one endless script and the attempt to stop it.
 type scriptRun struct {
 	runAt, killAt string
