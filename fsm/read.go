@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"slices"
+
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/internal/planted"
@@ -76,9 +78,8 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 				c.later = u
 			}
 			op.Result = m.readOne(c, op, u)
-			op.killed = op.Result.Status == Killed
 		}
-		if op.Result.Retryable() {
+		if op.killed = op.Result.Status == Killed; op.Result.Retryable() {
 			holder.kept, c.Hits, c.Misses, c.NeedsLog = holder.kept[:kept], hits, misses, needsLog
 		} else if op.wasReported() {
 			holder.kept, c.Hits, c.Misses = holder.kept[:kept], hits, misses
@@ -174,6 +175,11 @@ func (m *Machine) readTx(c *frame, op *Op, u *Unit) Result {
 				c.readIfAllowed(o.Cmd)
 			}
 			if c.wanted.any() {
+				if slices.ContainsFunc(op.Tx, func(o Op) bool { return o.killed }) { // A retry would restart it.
+					c.Rewind(mark, errors)
+					c.Error(killedPrefix)
+					return Result{Status: Killed}
+				}
 				return c.result(mark, errors) // This replaces the reply of EXEC.
 			}
 			switch c.status {

@@ -115,14 +115,16 @@ func TestOnlyKillEndsScript(t *testing.T) {
 	}
 	e2e.Eventually(t, "the function runs", runs)
 	e2e.AwaitText(t, c.Addr(primary), "FAILOVER")
+	// INFO at the new primary could wait behind the function.
 	e2e.Eventually(t, "the primary has changed", func() error {
-		if e2e.LeaderOf(t, c) == primary {
+		groups, err := e2e.GroupInfo(c.Addr(primary))
+		if err == nil && groups["group1"]["state"] != "follower" {
 			return e2e.ErrNotYet
 		}
-		return nil
+		return err
 	})
 	e2e.Eventually(t, "the function runs again", runs)
-	e2e.Text(t, follower, "FUNCTION", "KILL")
+	e2e.AwaitText(t, follower, "FUNCTION", "KILL")
 	for _, want := range []string{"ERR Script killed by user", "vvv"} {
 		if r, err := conn.Receive(); !strings.HasPrefix(string(r.Str), want) {
 			t.Errorf("got %.80q (%v), want %q", r.Raw, err, want)
@@ -151,6 +153,18 @@ func TestKilledScriptStaysKilled(t *testing.T) {
 		if r, err := conn.Receive(); err != nil || r.Raw[0] == '-' {
 			t.Errorf("%s replied %q (%v)", pipeline[1][0], r.Raw, err)
 		}
+	}
+
+	// The second script of this transaction asks for a retry.
+	conn := e2e.Dial(t, addr, e2e.Timeout)
+	e2e.Do(t, conn, "MULTI")
+	e2e.Do(t, conn, "EVAL_RO", endlessScript, "0")
+	e2e.Do(t, conn, "EVAL_RO", "return redis.call('PUBSUB', 'NUMPAT')", "0")
+	conn.Send("EXEC")
+	e2e.Must(t, conn.Flush())
+	e2e.AwaitText(t, addr, "SCRIPT", "KILL")
+	if r, err := conn.Receive(); !strings.HasPrefix(string(r.Raw), "-ERR Script killed by user") {
+		t.Errorf("EXEC replied %q (%v)", r.Raw, err)
 	}
 }
 
