@@ -193,8 +193,8 @@ func (x *clusterExercise) id(node int) string {
 func (x *clusterExercise) served(node int) int {
 	x.t.Helper()
 	for line := range strings.Lines(x.run("redis-cli --cluster info 127.0.0.1:$0")) {
-		if strings.Contains(line, x.fill(fmt.Sprintf(":$%d ", node))) {
-			_, rest, _ := strings.Cut(line, "| ")
+		// Other lines name the node too, for example if it replies with an error while it joins.
+		if _, rest, ok := strings.Cut(line, "| "); ok && strings.Contains(line, x.fill(fmt.Sprintf(":$%d ", node))) {
 			number, _, _ := strings.Cut(rest, " ")
 			n, err := strconv.Atoi(number)
 			e2e.Must(x.t, err)
