@@ -262,6 +262,9 @@ func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) Resu
 	*c = frame{}
 	c.bind(m, m.now, reply)
 	c.Access, c.waiter = m.access, w
+	if w != nil && w.set != nil && m.tracker != nil {
+		defer m.Waiting.holdOwnChanges()()
+	}
 	c.begin(op)
 	mark, errors := reply.Mark(), reply.Errors
 	if op.Cmd.Write == nil {

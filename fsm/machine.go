@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"cmp"
 	"math/bits"
 	"sync/atomic"
@@ -353,7 +354,10 @@ func (m *Machine) modified(db int, key []byte) {
 		return
 	}
 	m.Waiting.watches.touch(m.ks, db, key)
-	if m.tracker != nil {
+	if held := m.Waiting.ownChanges; held != nil {
+		client, key := m.client, bytes.Clone(key)
+		held.keep(func() { m.tracker.Changed(client, key) })
+	} else if m.tracker != nil {
 		m.tracker.Changed(m.client, key)
 	}
 }

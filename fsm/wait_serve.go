@@ -12,6 +12,10 @@ import (
 
 // WaitingClients tracks the clients that are blocked on keys or watch them.
 type WaitingClients struct {
+	// ownChanges is set while a blocked command runs again. It holds back the command's invalidations until
+	// Waiter.Found has been called, so that they follow its reply.
+	ownChanges *attempt
+
 	m       *Machine
 	waiters *Waiters
 	watches Watches
@@ -359,4 +363,14 @@ func (s *Waiters) Deliver(u *Unit, err error, again bool) {
 		}
 	}
 	s.update()
+}
+
+// holdOwnChanges sets ownChanges until release is called.
+func (wt *WaitingClients) holdOwnChanges() (release func()) {
+	held := &attempt{}
+	wt.ownChanges = held
+	return func() {
+		wt.ownChanges = nil
+		held.notify()
+	}
 }
