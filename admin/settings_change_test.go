@@ -49,7 +49,8 @@ func settingsCluster(t *testing.T) []*settingsMember {
 		users := security.NewUsers(transport.SecurityCommands(transport.NewTable()))
 		agreed := &ClusterUsers{Users: users, Path: filepath.Join(dir, "users.json"), Warn: t.Logf}
 		n, err := node.Open(node.Options{Dir: dir, Self: addrs[i], Cluster: true, InitialNodes: addrs, Databases: 1, Timeout: 150 * time.Millisecond,
-			Fatal: func(err error) { panic(err) }, Logger: hclog.NewNullLogger(), OnUsers: func(u slots.Users) { agreed.Sync(nil, u) }})
+			ReplaceWithin: func() time.Duration { return 2 * time.Second }, // A short stall causes no election.
+			Fatal:         func(err error) { panic(err) }, Logger: hclog.NewNullLogger(), OnUsers: func(u slots.Users) { agreed.Sync(nil, u) }})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -61,8 +61,9 @@ func startClusterWith(t *testing.T, n int, adjust func(i int, o *Options)) *clus
 	for i := range n {
 		c.opts = append(c.opts, Options{Dir: t.TempDir(), Self: addrs[i], Cluster: true, InitialNodes: addrs,
 			Databases: 1, Timeout: 150 * time.Millisecond,
-			Fatal:  func(err error) { panic(err) },
-			Logger: hclog.New(&hclog.LoggerOptions{Name: fmt.Sprint("n", i), Level: level})})
+			ReplaceWithin: func() time.Duration { return 2 * time.Second }, // A short stall causes no election.
+			Fatal:         func(err error) { panic(err) },
+			Logger:        hclog.New(&hclog.LoggerOptions{Name: fmt.Sprint("n", i), Level: level})})
 		if adjust != nil {
 			adjust(i, &c.opts[i])
 		}
