@@ -47,6 +47,9 @@ type NeededKey struct {
 
 	// Touches says that the transaction accesses the key, as far as an eviction policy is concerned.
 	Touches bool
+
+	// Counted keeps KeyLoans.Look from counting a hit or a miss. Releases before 0.8.0 ignore it.
+	Counted bool
 }
 
 // HeldKey is a key and its value, between two groups.

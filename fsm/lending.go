@@ -197,7 +197,7 @@ func (l *KeyLoans) Look(k *NeededKey, now int64) HeldKey {
 	}
 	l.m.accessedAt(k, now)
 	switch {
-	case k.Writes: // only commands that read count
+	case k.Writes, k.Counted: // only commands that read count
 	case h.Value == nil:
 		l.m.Stats.Misses.Add(1)
 		l.m.Stats.LoggedMisses.Add(1)

@@ -157,6 +157,9 @@ type Op struct {
 	// NoTouch leaves the access time and frequency of the keys unchanged (CLIENT NO-TOUCH).
 	NoTouch bool
 
+	// Counted is set once the shards of a cross-shard read have counted its hits and misses.
+	Counted bool
+
 	reported bool // See Unit.MarkReported.
 	killed   bool // Its script was killed, and must never run again.
 

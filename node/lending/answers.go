@@ -57,7 +57,7 @@ func (l *Coordinator) ask(u *fsm.Unit, parts []part) *questions {
 			if n, there := needed[name(k.DB, k.Key)]; there {
 				k.NoValue, k.Touches = n.NoValue, n.Touches
 			} else {
-				k.NoValue, k.Touches = true, false
+				k.NoValue, k.Touches, k.Counted = true, false, true
 			}
 		}
 	}

@@ -244,10 +244,27 @@ func (l *Coordinator) read(s *step) (done bool, err error) {
 	return done || err != nil, err
 }
 
+// asCounted returns a copy of parts for which the shards count no hits and misses.
+func asCounted(parts []part) []part {
+	parts = slices.Clone(parts)
+	for i := range parts {
+		p := &parts[i]
+		p.keys = slices.Clone(p.keys)
+		for j := range p.keys {
+			p.keys[j].Counted = true
+		}
+		(&fsm.Unit{Ops: p.asked}).MarkReported()
+	}
+	return parts
+}
+
 func (l *Coordinator) readOnce(u *fsm.Unit, parts []part) (done bool, err error) {
 	q := l.ask(u, parts)
 	if q != nil {
 		parts = q.parts
+	}
+	if u.Ops[0].Counted {
+		parts = asCounted(parts)
 	}
 	meter := l.ownReads.NewMeter(budget.Repeatable)
 	defer meter.Close()
@@ -255,6 +272,7 @@ func (l *Coordinator) readOnce(u *fsm.Unit, parts []part) (done bool, err error)
 	if err != nil || !ok {
 		return false, err
 	}
+	u.Ops[0].Counted = true
 	values := valuesOf(looks)
 	mark := u.Mark()
 	if op := &u.Ops[0]; q != nil {

@@ -59,7 +59,7 @@ func appendTx(dst []byte, tx fsm.Across) []byte {
 func appendKeys(dst []byte, keys []fsm.NeededKey) []byte {
 	dst = appendNumber(dst, uint64(len(keys)))
 	for i := range keys {
-		dst = append(appendNumber(dst, uint64(keys[i].DB)), byteOf(keys[i].Writes)|byteOf(keys[i].NoValue)<<1|byteOf(keys[i].Touches)<<2)
+		dst = append(appendNumber(dst, uint64(keys[i].DB)), byteOf(keys[i].Writes)|byteOf(keys[i].NoValue)<<1|byteOf(keys[i].Touches)<<2|byteOf(keys[i].Counted)<<3)
 		dst = wire.AppendBytes(dst, keys[i].Key)
 	}
 	return dst
@@ -135,7 +135,7 @@ func (r *reader) keys() []fsm.NeededKey {
 	for ; n > 0 && !r.Bad; n-- {
 		k := fsm.NeededKey{DB: r.database()}
 		use := r.Byte()
-		k.Writes, k.NoValue, k.Touches, k.Key = use&1 != 0, use&2 != 0, use&4 != 0, r.Bytes()
+		k.Writes, k.NoValue, k.Touches, k.Counted, k.Key = use&1 != 0, use&2 != 0, use&4 != 0, use&8 != 0, r.Bytes()
 		keys = append(keys, k)
 	}
 	return keys

@@ -36,4 +36,10 @@ func TestRepeatedReadsCountOnce(t *testing.T) {
 			t.Errorf("%s: want 2 hits and 18 misses, got %.25q", large[0], counts)
 		}
 	}
+
+	e2e.Text(t, addr, "CONFIG", "RESETSTAT")
+	e2e.Reply(t, addr, "MGET", "a", "b", "string", "c", "d")
+	if info := e2e.Text(t, addr, "INFO", "stats"); !strings.Contains(info, "keyspace_hits:1\r\nkeyspace_misses:4\r\n") {
+		t.Errorf("a cross-shard MGET: want 1 hit and 4 misses in\n%s", info)
+	}
 }
