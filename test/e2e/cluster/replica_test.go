@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/wire"
 )
@@ -132,15 +133,27 @@ func TestReplicaAnswersAtOnce(t *testing.T) {
 		}
 		return fmt.Errorf("it has %s", here)
 	})
+	// By default, a replica asks its primary only for this long after its first READONLY.
+	const catchesUpFor = 200 * time.Millisecond
+	var firstReader time.Time
 	for i := range 5 {
 		key, value := e2e.Shard{Node: 0, First: 0, Last: 5460}.Key("read", 0), fmt.Sprint("value", i)
 		c, err := wire.Dial(t.Context(), replica, 15*time.Second)
 		e2e.Must(t, err)
 		e2e.Text(t, master, "SET", key, value)
+		if i == 0 {
+			firstReader = time.Now()
+		}
 		_, err = c.Do("READONLY")
 		e2e.Must(t, err)
 		r, err := c.Do("GET", key)
 		e2e.Must(t, errors.Join(err, c.Close()))
+		if took := time.Since(firstReader); took > catchesUpFor {
+			if i == 0 {
+				flaky.Errorf(t, "the first read took %v, so the replica need not have caught up", took)
+			}
+			break
+		}
 		if string(r.Str) != value {
 			t.Errorf("the replica has %q, want %s", r.Raw, value)
 		}
