@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -25,8 +27,8 @@ func TestScriptCallsWithFewArguments(t *testing.T) {
 		return redis.pcall(unpack(ARGV))`
 	p := newPair(t, Options{})
 	p.level = rules.Newest
-	for name, cmd := range table.byName {
-		words := strings.Fields(name)
+	for _, name := range slices.Sorted(maps.Keys(table.byName)) {
+		cmd, words := table.byName[name], strings.Fields(name)
 		if len(cmd.Sub) > 0 || isInternal(cmd) || strings.HasPrefix(name, "T.") {
 			continue
 		}
