@@ -37,7 +37,7 @@ const (
 	kindSnapshot = 8  // Raft RPC, like kindGroup; first frame
 	kindChunk    = 9  // u32 CRC-32C of the data, data
 	kindEnd      = 10 // u64 number of bytes in all chunks
-	kindWorking  = 11 // to the sender: Raft is still busy; no payload
+	kindWorking  = 11 // to the sender: Raft is still busy; no payload. See also progress.go
 )
 
 // Codes of kindError.
@@ -75,7 +75,7 @@ type frame struct {
 // a larger one gets memory in steps, as its bytes arrive, never by the length it
 // claims. The buffer is small until that matters: most connections of a large cluster carry next to nothing. Not safe for concurrent use.
 type frameReader struct {
-	src  io.Reader
+	src  *frameSource
 	br   *bufio.Reader
 	size int // of the buffer when it has grown
 	max  int // largest accepted length field
@@ -91,7 +91,8 @@ const (
 )
 
 func newFrameReader(r io.Reader, buffer, maxFrame int) *frameReader {
-	return &frameReader{src: r, br: bufio.NewReaderSize(r, min(buffer, firstBuffer)), size: buffer, max: maxFrame, step: strangeStep}
+	src := &frameSource{Reader: r}
+	return &frameReader{src: src, br: bufio.NewReaderSize(src, min(buffer, firstBuffer)), size: buffer, max: maxFrame, step: strangeStep}
 }
 
 // grow gives the buffer its full size, with what it has.
@@ -110,7 +111,9 @@ func (r *frameReader) next() (frame, error) {
 		}
 		r.used = 0
 	}
+	r.src.midFrame = false
 	head, err := r.br.Peek(headerLen)
+	r.src.midFrame = true
 	if err != nil {
 		if err == io.EOF && len(head) > 0 {
 			err = io.ErrUnexpectedEOF

@@ -214,7 +214,7 @@ func (g *GroupTransport) StartAppend(id raft.ServerID, target raft.ServerAddress
 	if c == nil || c.node != slots.NodeOf(string(id)) || size > g.m.opts.MaxBatch || size >= knob.LargeRequest.Of(largeRequest) {
 		return nil
 	}
-	k := g.m.newCall(g.m.opts.AppendTimeout + time.Duration(size)*perByte)
+	k := g.m.newCall(g.appendLimit(args))
 	k.group, k.resp = g, resp
 	if c.send(k, &q) != nil {
 		g.m.release(k)
@@ -242,16 +242,20 @@ func (g *GroupTransport) batch(entries []*raft.Log) int {
 	return len(entries)
 }
 
-// perByte is how much longer entries may take for each of their bytes: 10 MB/s for the network and the follower's disk.
-const perByte = 100 * time.Nanosecond
+// appendLimit returns how long to wait for the answer to a request. See progress.go.
+func (g *GroupTransport) appendLimit(args *raft.AppendEntriesRequest) time.Duration {
+	switch {
+	case isHeartbeat(args):
+		return g.m.opts.RPCTimeout
+	case len(args.Entries) == 0:
+		return g.m.opts.AppendTimeout
+	}
+	return noDeadline
+}
 
 func (g *GroupTransport) appendOnce(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	limit := g.m.opts.AppendTimeout
-	if isHeartbeat(args) {
-		limit = g.m.opts.RPCTimeout
-	}
 	q := request{kind: kindGroup, group: g.numberOf(id), rpc: rpcAppendEntries, append: args}
-	return g.call(id, target, &q, resp, limit+time.Duration(q.bytes())*perByte)
+	return g.call(id, target, &q, resp, g.appendLimit(args))
 }
 
 // RequestVote asks for a vote.

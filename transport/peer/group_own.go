@@ -19,3 +19,14 @@ func (g *GroupTransport) Own(request any) (raft.RPCResponse, error) {
 		return raft.RPCResponse{}, ErrClosed
 	}
 }
+
+// Offer is like Own, but does not wait. It drops the request if Raft has a backlog.
+func (g *GroupTransport) Offer(request any) {
+	if len(g.consumer) >= maxSlots/8 {
+		return
+	}
+	select {
+	case g.consumer <- raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)}:
+	default:
+	}
+}

@@ -164,6 +164,7 @@ func linger(conn net.Conn) {
 // further request is at hand.
 func (s *incoming) read() error {
 	fr := newFrameReader(s.conn, readBuffer, s.m.opts.MaxFrame)
+	fr.src.advanced = s.requestAdvanced
 	for {
 		f, err := fr.next()
 		if err != nil {
@@ -178,7 +179,7 @@ func (s *incoming) read() error {
 		if !fr.more() {
 			s.mu.Lock()
 			s.reads++
-			s.flushLocked(true)
+			s.flushLocked(len(s.bulk) == 0)
 			s.mu.Unlock()
 		}
 	}
@@ -192,7 +193,9 @@ func (s *incoming) handle(f frame) error {
 	case kindService:
 		return s.handleService(f)
 	case kindCancel:
-		s.cancelCall(f.id)
+		if s.cancelCall(f.id); f.id == 0 {
+			s.advance.note()
+		}
 		return nil
 	case kindPing:
 		s.answer(f.id, nil, false)
@@ -312,7 +315,7 @@ func (s *incoming) tick() (came bool) {
 	if s.silent++; s.reads != s.seenRead {
 		s.seenRead, s.silent, came = s.reads, 0, true
 	}
-	if !s.writing || s.beats != s.seenBeat {
+	if !s.writing || s.beats != s.seenBeat || came && s.advance.within(s.m.opts.StallTimeout) {
 		s.seenBeat, s.stuck = s.beats, 0
 		return came
 	}

@@ -23,8 +23,9 @@ type link struct {
 	m    *Mux
 	addr string
 
-	conn atomic.Pointer[outgoing] // nil if not connected
-	idle int                      // guarded by m.mu: monitor ticks without use
+	conn    atomic.Pointer[outgoing] // nil if not connected
+	dropped atomic.Bool              // see DropIfSilent
+	idle    int                      // guarded by m.mu: monitor ticks without use
 
 	mu      sync.Mutex
 	attempt *attempt      // a dial in progress
@@ -39,6 +40,14 @@ type attempt struct {
 	done chan struct{} // closed when conn or err is set
 	conn *outgoing
 	err  error
+
+	dismissed <-chan struct{} // closed by dismiss
+	dismiss   func()
+}
+
+func newAttempt() *attempt {
+	dismissed := make(chan struct{})
+	return &attempt{done: make(chan struct{}), dismissed: dismissed, dismiss: sync.OnceFunc(func() { close(dismissed) })}
 }
 
 // Pauses between failed dials. The largest bounds how long a restarted node
@@ -91,6 +100,8 @@ func (l *link) get(limit time.Duration, stop, cancel <-chan struct{}) (*outgoing
 			return nil, notDelivered(a.err)
 		}
 		return a.conn, nil
+	case <-a.dismissed:
+		return nil, notDelivered(errSilent)
 	case <-timer.C:
 		return nil, notDelivered(fmt.Errorf("connect to %s: %w", l.addr, ErrTimeout))
 	case <-stop:
@@ -118,7 +129,7 @@ func (l *link) dial() (*attempt, error) {
 	if l.lastErr != nil && time.Now().Before(l.next) {
 		return nil, l.lastErr
 	}
-	a := &attempt{done: make(chan struct{})}
+	a := newAttempt()
 	// Owned by the Mux; ends by DialTimeout or Close. Reports through a.
 	if !l.m.spawn(func() { l.connect(a) }) {
 		return nil, ErrClosed
@@ -134,6 +145,7 @@ func (l *link) connect(a *attempt) {
 	if err == nil {
 		a.conn = newOutgoing(l, conn, peer)
 		l.lastErr = nil
+		l.dropped.Store(false)
 		l.backoff.Reset()
 		l.m.nodeUp(peer.node)
 		if old := l.conn.Swap(a.conn); old != nil {

@@ -34,6 +34,7 @@ type Mux struct {
 	services [256]atomic.Pointer[service]
 	groups   atomic.Pointer[map[uint32]*GroupTransport] // replaced, never changed
 	onDown   atomic.Pointer[func(nodeID string)]
+	onStuck  atomic.Pointer[func(nodeID string)]
 	streams  atomic.Pointer[func(net.Conn)]
 
 	strangers strangers
@@ -324,6 +325,9 @@ func (m *Mux) monitor() {
 			came, gaveUp := c.tick(now, max(pingIdle, time.Duration(len(out))*pingsEvery))
 			if came {
 				m.heard.note(c.node, now)
+			}
+			if f := m.onStuck.Load(); f != nil && c.pingWaited() == 1 {
+				(*f)(c.node)
 			}
 			if !gaveUp {
 				continue

@@ -28,6 +28,8 @@ type outbox struct {
 	wrote chan struct{} // signals that the backlog has shrunk; may be nil
 	since time.Time
 
+	advance lastAdvance
+
 	mu      sync.Mutex
 	small   []byte
 	spare   []byte // the other buffer of the pair, empty

@@ -30,7 +30,7 @@ type outgoing struct {
 	sent     string // our cluster id, as the other end knows it
 	theirs   string // the other end's, as last received
 	trips    roundTrips
-	received uint64 // frames, watched by the monitor
+	received uint64 // frames and parts of large ones, watched by the monitor
 	seenRecv uint64 // received and bulkBeats at the last tick
 	seenBeat uint64
 	quiet    int       // ticks without either while something was outstanding
@@ -182,7 +182,7 @@ func (c *outgoing) run() {
 		c.conn.Close()
 	}
 	fr := newFrameReader(c.conn, readBuffer, c.m.opts.MaxFrame)
-	fr.step = trustedStep
+	fr.step, fr.src.advanced = trustedStep, c.answerAdvanced
 	var err error
 	for err == nil {
 		var f frame
@@ -198,6 +198,9 @@ func (c *outgoing) answer(f frame) error {
 	if f.kind == kindRenew {
 		c.link.renew(c)
 		return nil
+	}
+	if f.kind == kindWorking {
+		c.advance.note()
 	}
 	c.mu.Lock()
 	c.received++
@@ -283,11 +286,7 @@ func (c *outgoing) tick(now time.Time, idle time.Duration) (came, gaveUp bool) {
 	c.quiet++
 	switch {
 	case c.quiet == 1:
-		before := len(c.small)
-		c.small = beginFrame(c.small, kindPing, 0)
-		endFrame(c.small, before, 0)
-		c.queued += len(c.small) - before
-		c.flushLocked(false)
+		c.signalLocked(kindPing)
 	case c.quiet >= monitorTicks && c.cause == nil:
 		c.cause = fmt.Errorf("peer: silent for %v: %w", c.m.opts.StallTimeout, ErrTimeout)
 		c.conn.Close()

@@ -98,15 +98,15 @@ type Options struct {
 	// RPCTimeout limits heartbeats, votes, leadership transfers and calls without
 	// a deadline of their own. Default 1 s.
 	RPCTimeout time.Duration
-	// AppendTimeout limits an AppendEntries that goes through the follower's main
-	// loop and thus waits for its disk. Default 5 s.
+	// AppendTimeout limits an AppendEntries that only reports the commit index. Default 5 s. A
+	// request with entries waits for as long as its connection works.
 	AppendTimeout time.Duration
 	// StallTimeout is how long a connection with requests outstanding may stay
 	// silent, pings included, before it is given up. Default 2 s. Too low breaks
 	// slow links; too high prolongs recovery after a partition, because TCP's
 	// own retransmissions become rare.
 	StallTimeout time.Duration
-	// ChunkTimeout limits each chunk of a snapshot stream. Default 10 s.
+	// ChunkTimeout is how long a snapshot stream may make no progress. Default 10 s.
 	ChunkTimeout time.Duration
 	// MaxFrame is the largest frame accepted or sent, in bytes. Default 64 MiB,
 	// at least 64 KiB, at most 1 GiB. One log entry must fit.

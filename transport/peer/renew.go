@@ -101,7 +101,7 @@ func (l *link) renew(c *outgoing) {
 		return
 	}
 	l.renewed = time.Now()
-	a := &attempt{done: make(chan struct{})}
+	a := newAttempt()
 	// Owned by the Mux; ends by DialTimeout or Close. Reports through a.
 	if l.m.spawn(func() { l.connect(a) }) {
 		l.attempt = a

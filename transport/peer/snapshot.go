@@ -18,7 +18,7 @@ import (
 
 // A snapshot travels over a connection of its own: after the handshake a
 // kindSnapshot frame with Raft's request, kindChunk frames, a kindEnd frame.
-// Each chunk has a checksum and a time limit; there is none for the whole. The
+// Each chunk has a checksum. The stream fails only if nothing arrives. The
 // receiver reports kindWorking now and then, and at last kindOK or kindError, so
 // that restoring a large state may take its time.
 
@@ -116,7 +116,6 @@ type sender struct {
 	limit   time.Duration
 	timer   *time.Timer // closes the connection
 	late    atomic.Bool // it has
-	ended   atomic.Bool // everything was sent
 	outcome chan error
 }
 
@@ -162,7 +161,6 @@ func (s *sender) send(group uint32, args *raft.InstallSnapshotRequest, data io.R
 	if err := s.write(end); err != nil {
 		return err
 	}
-	s.ended.Store(true)
 	s.timer.Reset(s.limit)
 	return nil
 }
@@ -184,9 +182,7 @@ func (s *sender) awaitAnswer(resp *raft.InstallSnapshotResponse) error {
 		}
 		switch f.kind {
 		case kindWorking:
-			if s.ended.Load() {
-				s.timer.Reset(s.limit)
-			}
+			s.timer.Reset(s.limit)
 		case kindOK:
 			return decodeResponse(resp, f.body, new(interner))
 		case kindError:

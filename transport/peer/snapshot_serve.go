@@ -32,7 +32,7 @@ func (m *Mux) serveSnapshot(conn net.Conn, h hello) {
 		}
 		return
 	}
-	r.left = args.Size
+	r.left, r.fr.src.advanced = args.Size, func() { r.timer.Reset(r.limit) }
 
 	answer := make(chan raft.RPCResponse, 1)
 	working := time.NewTicker(max(m.opts.ChunkTimeout/3, time.Millisecond))
@@ -114,7 +114,7 @@ type chunkReader struct {
 	conn  net.Conn
 	fr    *frameReader
 	limit time.Duration
-	timer *time.Timer // closes the connection when a chunk takes longer than limit
+	timer *time.Timer // closes the connection when nothing arrives within limit
 
 	left  int64 // bytes still to come
 	total int64

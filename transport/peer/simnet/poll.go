@@ -32,3 +32,12 @@ func (n *Net) endArrived(p *pipe) bool {
 	last := p.segments[len(p.segments)-1]
 	return last.end != nil && time.Until(last.due) <= 0
 }
+
+// Unacknowledged reports whether the link has been holding back data of this end for at least d.
+func (c *conn) Unacknowledged(d time.Duration) bool { return c.net.heldBack(c.out, d) }
+
+func (n *Net) heldBack(p *pipe, d time.Duration) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(p.segments) > 0 && !p.flowingLocked() && time.Since(p.segments[0].due) >= d
+}

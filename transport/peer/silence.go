@@ -1,0 +1,102 @@
+package peer
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/internal/nonblock"
+	"github.com/quorate/quorate/slots"
+)
+
+// unreachableAfter is how long a machine may fail to acknowledge data. It covers the loss of a packet
+// and of its first retransmission.
+const unreachableAfter = 500 * time.Millisecond
+
+var errSilent = fmt.Errorf("peer: the node is silent and has been replaced: %w", ErrTimeout)
+
+// Unreachable reports whether a node's machine does not acknowledge the data sent to it, or the node
+// has not been connected since DropIfSilent closed its connections. It is false for a node that is
+// only busy, and if nothing has been sent.
+func (m *Mux) Unreachable(nodeID, addr string) bool {
+	l := m.link(m.opts.Resolve(nodeID, addr))
+	c := l.conn.Load()
+	if dropped := l.dropped.Load(); dropped || c == nil {
+		return dropped
+	}
+	raw := c.conn
+	if secure, ok := raw.(*secureConn); ok {
+		raw = secure.raw
+	}
+	if simulated, ok := raw.(interface{ Unacknowledged(time.Duration) bool }); ok {
+		return simulated.Unacknowledged(unreachableAfter)
+	}
+	return nonblock.Unacknowledged(raw, unreachableAfter)
+}
+
+// Unreachable is like Mux.Unreachable for a member of the group.
+func (g *GroupTransport) Unreachable(id raft.ServerID, target raft.ServerAddress) bool {
+	return g.m.Unreachable(slots.NodeOf(string(id)), string(target))
+}
+
+// DropIfSilent is called when another node has taken over from this one. It ends all waits for a
+// connection to the node. If the node is unreachable or does not answer a ping, it also closes the
+// connections before StallTimeout has passed, and returns true.
+func (m *Mux) DropIfSilent(nodeID, addr string) bool {
+	silent := m.Unreachable(nodeID, addr)
+	addr = m.opts.Resolve(nodeID, addr)
+	main := m.link(addr)
+	c := main.conn.Load()
+	if silent = silent || c != nil && c.pingWaited() >= 2; !silent && c != nil {
+		return false
+	}
+	if c != nil {
+		main.dropped.Store(true)
+		for _, s := range m.incomingFrom(nodeID) {
+			s.conn.Close()
+		}
+	}
+	for _, l := range []*link{main, m.linkFor(addr, knob.LargeRequest.Of(largeRequest))} {
+		l.dismissWaiters()
+		if c := l.conn.Load(); c != nil && silent {
+			c.fail(errSilent)
+		}
+	}
+	return silent
+}
+
+// OnStuck sets the function that is called when a ping to a node has had no answer for a fifth of
+// StallTimeout. f must not block.
+func (m *Mux) OnStuck(f func(nodeID string)) { m.onStuck.Store(&f) }
+
+// pingWaited returns for how many ticks of the monitor a ping has had no answer.
+func (c *outgoing) pingWaited() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.received != c.seenRecv {
+		return 0
+	}
+	return max(c.quiet-1, 0)
+}
+
+// fail closes the connection, which ends its calls.
+func (c *outgoing) fail(cause error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.cause == nil {
+		c.cause = cause
+	}
+	c.conn.Close()
+}
+
+// dismissWaiters fails the requests that are waiting for the current dial, or still join it. The dial
+// itself continues.
+func (l *link) dismissWaiters() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.attempt != nil {
+		l.attempt.dismiss()
+	}
+}
