@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/follow"
+	"github.com/quorate/quorate/internal/process"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/server/network"
@@ -122,7 +123,7 @@ func (s *memberships) join(ctx context.Context, m *config.SentinelMaster, place 
 	o.MaxLevel = func() rules.Level { return rules.Level(c.FeatureLevel) }
 	o.Fatal = func(err error) {
 		log.Error("stopping the process because continuing would put data at risk", "error", err)
-		os.Exit(70) // EX_SOFTWARE: not an ordinary end
+		process.Abort()
 	}
 	o.Group = func(g *store.GroupOptions) { g.SnapshotBytes = c.SnapshotLogSize }
 	if err := network.NameNode(&o, cfg, log); err != nil {

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"os"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -51,7 +50,7 @@ func nodeOptions(cfg *config.Config, m *metrics.Metrics, running *fsm.Running, s
 	o.EndsRemoved = func() bool { return cfg.Current().WhenRemoved == "exit" }
 	o.Fatal = func(err error) {
 		log.Error("stopping the node because continuing would put data at risk", "error", err)
-		os.Exit(70) // EX_SOFTWARE: not an ordinary end
+		process.Abort()
 	}
 	if host := simulated.At(o.Dir); host != nil {
 		o.Fatal = host.Exit

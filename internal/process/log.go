@@ -31,11 +31,16 @@ func openLog(cfg *config.Config) (hclog.Logger, func(), error) {
 	if s.SyslogEnabled {
 		out = newSyslogWriter(out, s)
 	}
-	log := hclog.New(&hclog.LoggerOptions{Name: "quorate", Output: out, Level: logLevel(s.LogLevel), TimeFormat: logTime,
+	queue := &logQueue{out: out}
+	log := hclog.New(&hclog.LoggerOptions{Name: "quorate", Output: queue, Level: logLevel(s.LogLevel), TimeFormat: logTime,
 		Exclude: leftOut(cfg)})
 	cfg.OnChange("loglevel", func(s *config.Settings) { log.SetLevel(logLevel(s.LogLevel)) })
 	panics.LogTo(log)
-	return log, closeLog, nil
+	return log, func() {
+		if queue.flush(finalLogWait) {
+			closeLog()
+		}
+	}, nil
 }
 
 // logLevel translates Redis's levels.
