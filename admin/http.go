@@ -2,32 +2,28 @@ package admin
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
-	"fmt"
 	"log"
 	"net/http"
 	"net/http/pprof"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/metrics"
 	"github.com/quorate/quorate/security"
-	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Pages is the server for machines: /metrics for Prometheus, /health for load balancers (200
-// while this node can serve or redirect every slot), /ready for whoever restarts one node after the other
-// (200 when this one also has all its data again), /debug/pprof/ for whoever looks for the
-// cost of something. Several nodes in plain mode answer clients that look for a Sentinel, too (http_sentinel.go). http_access.go says who may read what, http_links.go how readers connect.
+// Pages is the HTTP server for /metrics, /debug/pprof/ and the probes (http_probes.go). In plain mode,
+// its port also answers clients that look for a Sentinel (http_sentinel.go). http_access.go defines
+// the permissions, and http_links.go accepts the connections.
 type Pages struct {
 	*links
 	admin    *Admin
 	users    *security.Users
 	http     *http.Server
 	sentinel *sentinelPort // nil in cluster mode
-	looking  sync.Mutex    // held while somebody looks whether the replicas are complete
 }
 
 // PagesOptions are what the pages need.
@@ -57,8 +53,10 @@ func (a *Admin) Pages(o PagesOptions) *Pages {
 	p := &Pages{links: newLinks(o.TLS), admin: a, users: o.Users}
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", p.only("info", o.Figures.Handler()))
-	mux.Handle("GET /health", p.anybody(func(w http.ResponseWriter, mayKnow bool) { health(w, a.unhealthy(), mayKnow) }))
-	mux.Handle("GET /ready", p.anybody(func(w http.ResponseWriter, mayKnow bool) { health(w, p.unready(), mayKnow) }))
+	health := &probe{check: func(ctx context.Context) error { return checkHealth(ctx, a) }}
+	ready := &probe{check: func(ctx context.Context) error { return checkReady(ctx, a) }}
+	mux.Handle("GET /health", p.anybody(health.serve))
+	mux.Handle("GET /ready", p.anybody(ready.serve))
 	// Profiles cost time and show how the program works, so they take more than figures do.
 	mux.Handle("GET /debug/pprof/", p.only("debug", http.HandlerFunc(pprof.Index)))
 	mux.Handle("GET /debug/pprof/profile", p.only("debug", http.HandlerFunc(pprof.Profile)))
@@ -89,67 +87,6 @@ func (p *Pages) Close() error {
 	}
 	p.wg.Wait()
 	return err
-}
-
-// health answers that all is well, or else, to those who may know it, why not.
-func health(w http.ResponseWriter, reason string, mayKnow bool) {
-	w.Header().Set("Content-Type", "text/plain")
-	if reason == "" {
-		fmt.Fprintln(w, "ok")
-		return
-	}
-	w.WriteHeader(http.StatusServiceUnavailable)
-	if !mayKnow {
-		reason = "not available"
-	}
-	fmt.Fprintln(w, reason)
-}
-
-// unready returns why another node can't be stopped now because of this one, or "". A node that only redirects or forwards is healthy,
-// while its replicas may still be loading and can't take over. Who looks at such a replica waits, so there is one at a time.
-func (p *Pages) unready() string {
-	if reason := p.admin.unhealthy(); reason != "" {
-		return reason
-	}
-	if p.looking.TryLock() {
-		defer p.looking.Unlock()
-		if p.admin.Node.Files.Complete() {
-			return ""
-		}
-	}
-	return "this node's replicas do not have all data yet"
-}
-
-// unhealthy returns why the node can't serve or redirect every slot, or "".
-func (a *Admin) unhealthy() string {
-	if d := a.Node.Disk(); d != nil && d.Full() {
-		return "the disk is full: writes are refused"
-	}
-	if why := a.Node.Replacement.Refusal(); why != "" {
-		return why
-	}
-	if !a.Node.Router.Cluster() && a.Node.Map().Sharded() {
-		if group := a.Node.Router.Leaderless(); group != 0 {
-			return fmt.Sprintf("shard %d has no leader", group)
-		}
-		return ""
-	}
-	if a.Node.Forwarder.ServedElsewhere() {
-		return ""
-	}
-	if a.Node.Startup.Loading() {
-		return "the data is being loaded"
-	}
-	if !a.Node.Router.Cluster() {
-		if led := a.Node.Router.Led(); len(led) == 0 || led[0].Serving() == 0 {
-			return "the group has not elected its leader yet"
-		}
-		return ""
-	}
-	if _, served := a.Node.Map().Assigned(); served != hashslot.Count {
-		return fmt.Sprintf("%d of %d slots are served", served, hashslot.Count)
-	}
-	return ""
 }
 
 // faults takes the messages of the library. Readers can cause most of them as often as they like;

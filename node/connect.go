@@ -51,6 +51,7 @@ func newNode(o Options) *Node {
 	n.Files = storage.NewFiles(c, n.replicas, n.Forwarder, &n.Router, &n.Reads)
 
 	n.Leadership = placement.NewLeadership(w, n.leaders, steps, n.Forwarder, &n.Health)
+	c.SetFailureHandler(&n.Leadership)
 	n.Placement = placement.NewPlacement(w, n.replicas, n.leaders, &n.Memory, &n.Health, &n.Files)
 	n.Status = placement.NewStatus(w, &n.Health, &n.Moves, &n.Placement, &n.Files)
 

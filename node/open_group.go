@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -105,11 +104,7 @@ func (n *Node) openGroup(group uint32, life int, members []raft.Server) error {
 func (n *Node) groupOptions(group uint32) store.GroupOptions {
 	opened := time.Now()
 	o := store.GroupOptions{
-		Replica: store.ReplicaOptions{Group: group, NodeID: n.ID(), Disk: n.core.Disk,
-			Logger: n.core.Log.Named("group-" + strconv.FormatUint(uint64(group), 10)), Timeout: n.core.Options.Timeout, Silence: n.core.SilenceTimeout, Witness: n.Placement.IsWitness, OnLeaderKnown: n.Pace.Stir,
-			Successor: func(id raft.ServerID) bool {
-				return n.Leadership.IsSuccessor(group, string(id)) && !n.Health.DiskFull(slots.NodeOf(string(id)))
-			}, Lease: n.Reads.LeaseDuration, Clock: n.core.Options.Clock},
+		Replica: n.core.ReplicaOptions(group),
 		Machine: fsm.Options{Databases: n.core.Options.Databases, Cluster: n.core.ClusterMode(), Shard: !n.core.ClusterMode() && group != core.PlainGroup, Redirect: n.Router.AppendRedirect,
 			Clock:     func() int64 { return int64(time.Since(opened)) },
 			ScriptLog: n.core.LogScript,
@@ -125,7 +120,7 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 			if err := n.bringUpToDate(g, group); err != nil {
 				return err
 			}
-			if !n.core.IsFirstShard(group) {
+			if n.core.Clustered() {
 				// Exits when leadership is lost.
 				n.core.Spawn(func() { n.Leadership.Announce(ctx, g) })
 			}
@@ -153,6 +148,10 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 		OnGrowth:   func() { n.Memory.HandleGrowth(group) },
 		Level:      n.Level,
 		OnPanic:    func(g *store.Group, e *fsm.PanicError) { n.Repair.HandlePanic(group, g, e) },
+	}
+	o.Replica.Witness, o.Replica.Lease, o.Replica.Clock = n.Placement.IsWitness, n.Reads.LeaseDuration, n.core.Options.Clock
+	o.Replica.Successor = func(id raft.ServerID) bool {
+		return n.Leadership.IsSuccessor(group, string(id)) && !n.Health.DiskFull(slots.NodeOf(string(id)))
 	}
 	if n.core.Clustered() {
 		o.OnDiverged = n.Repair.HandleDivergence

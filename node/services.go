@@ -36,7 +36,7 @@ func (n *Node) offerServices() {
 	n.Reads.RegisterServices()
 	n.Slots.RegisterServices()
 	n.core.Mux.OnDown(func(id string) {
-		n.Placement.ReportSoon()
+		n.Placement.NoteDisconnect(id)
 		n.core.Spawn(func() { n.Leadership.HandleDisconnect(id) })
 		n.core.Spawn(func() {
 			n.Forwarder.Lost(id)
@@ -108,7 +108,8 @@ var _ = map[byte]struct{}{
 	forward.SvcAcked: {}, forward.SvcReadIndex: {}, forward.SvcServer: {},
 	forward.SvcRest: {}, forward.SvcSubscribe: {}, forward.SvcChanged: {},
 	forward.SvcRoom: {}, core.SvcCaptureStatus: {}, core.SvcCaptureItems: {},
-	forward.SvcOrphans: {}, forward.SvcKill: {},
+	forward.SvcOrphans: {}, forward.SvcKill: {}, core.SvcTrial: {},
+	core.SvcPadding: {}, core.SvcStuck: {},
 	// Package lending.
 	210: {}, 211: {}, 212: {}, 213: {}, 214: {}, 215: {}, 216: {}, 217: {}, 218: {}, 219: {},
 }

@@ -46,7 +46,7 @@ func (t pipeliningTransport) AppendEntriesPipeline(id raft.ServerID, addr raft.S
 		sent: make(chan *appendFuture, pipelineDepth), answered: make(chan raft.AppendFuture),
 		progress: wakeChannel(), closed: make(chan struct{}), ended: make(chan struct{}),
 	}
-	go p.collect() // Stops at the first failure or at Close. Every request has a timeout.
+	go p.collect() // Stops at the first failure or at Close.
 	return p, nil
 }
 
@@ -73,7 +73,9 @@ func (p *appendPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *ra
 	if len(args.Entries) >= knob.EntriesPerRequest.Of(entriesPerRequest) || !p.awaitFewerThan(pipelineDepth) {
 		return nil, errPipelineEnded
 	}
-	p.t.limitCommit(args)
+	if p.t.limitCommit(args); p.t.r.resigned(args.Term) {
+		return nil, errPipelineEnded
+	}
 	f := &appendFuture{args: args, resp: resp, start: time.Now()}
 	if f.wait = p.link.StartAppend(p.id, p.addr, args, resp); f.wait == nil {
 		// The request is too large to keep its order, or there is no connection. Send it alone.

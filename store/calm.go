@@ -9,8 +9,8 @@ import (
 )
 
 // A leader's library sends each member a heartbeat every 30 to 60 ms, and looks twice as rarely whether the member has yet to hear
-// what is committed. With many groups on a machine, most of which have nothing to do, that would be most of what they cost. Silence is a
-// failure after many seconds only (failure_detector.go), so that a group in which nothing happens needs few heartbeats.
+// what is committed. With many groups on a machine, most of which have nothing to do, that would be most of what they cost. Followers
+// probe a leader that misses one (silence.go), so a group in which nothing happens needs few heartbeats.
 //
 // A group is calm when for a while no entry was written, and all members have answered and have the whole log. Then its leader's
 // failure detector has the heartbeats sent, at the same moments as those of all other groups in the process: they travel together
@@ -130,6 +130,7 @@ func (t *raftTimers) stir() {
 	})
 	t.calm.on.Store(false)
 	t.beat()
+	t.noteLost() // The failure detector has planned a long pause.
 }
 
 // beat has a leader send heartbeats now.

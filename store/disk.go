@@ -21,8 +21,8 @@ import (
 
 // Disk watches the data directory of a node and ends the process when the disk
 // can't be trusted any more. After a failed sync a retry may "succeed" with
-// pages lost, and a leader whose disk hangs would lead for ever, because
-// heartbeats don't touch the disk; so both are fatal, and the other nodes elect a leader.
+// pages lost, and a node whose disk hangs would look alive, because
+// heartbeats don't touch the disk; so both are fatal.
 //
 // A full disk is no failure: writes are refused while there is still room for what Raft itself has to write, see disk_space.go.
 type Disk struct {
@@ -33,6 +33,7 @@ type Disk struct {
 	fatal   func(error)
 
 	writes  writeTimes
+	writing atomic.Int64 // bytes of the log writes in progress
 	syncs   atomic.Int64
 	syncNs  atomic.Int64
 	full    atomic.Bool
@@ -45,6 +46,7 @@ type Disk struct {
 	pending map[*operation]struct{}    // in progress
 	groups  map[*sizeEstimate]struct{} // whose snapshots need room
 	turn    chan struct{}              // of one: see Group.takeTurn
+	probing chan struct{}              // of one: held while the probe runs
 	asked   *os.File                   // what the probe writes to, whose it is; nil until it could be opened
 	observe func(time.Duration)
 	notify  func(full bool, free int64)
@@ -67,7 +69,8 @@ const watchEvery = time.Second
 // refused for want of room, and when that ends. Close ends the watch.
 func NewDisk(dir string, limit time.Duration, minFree int64, fatal func(error), observe func(time.Duration), notify func(full bool, free int64)) *Disk {
 	d := &Disk{dir: dir, host: simulated.At(dir), limit: limit, fatal: fatal, observe: observe, notify: notify,
-		started: time.Now(), pending: map[*operation]struct{}{}, groups: map[*sizeEstimate]struct{}{}, turn: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{})}
+		started: time.Now(), pending: map[*operation]struct{}{}, groups: map[*sizeEstimate]struct{}{}, turn: make(chan struct{}, 1),
+		probing: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{})}
 	d.minFree.Store(minFree)
 	d.measure()
 	// Owned by Disk. Stops when d.stop closes; Close waits. Failures go to fatal.
@@ -201,10 +204,9 @@ func (d *Disk) watched(what string, op func() error) error {
 
 func (d *Disk) watch() {
 	defer close(d.done)
-	probing := make(chan struct{}, 1)
 	defer func() {
 		select {
-		case probing <- struct{}{}:
+		case d.probing <- struct{}{}:
 			if d.asked != nil {
 				_ = d.asked.Close() // synced
 			}
@@ -243,13 +245,8 @@ func (d *Disk) watch() {
 		// An idle leader writes nothing: ask the disk itself now and then.
 		if n%5 == 0 {
 			select {
-			case probing <- struct{}{}:
-				// Owned by watch. Ends with the sync it waits for; if that never
-				// ends, the pending entry above ends the process.
-				go func() {
-					_ = d.do("sync of the disk probe", d.probe)
-					<-probing
-				}()
+			case d.probing <- struct{}{}:
+				d.startProbe()
 			default:
 			}
 		}
@@ -369,6 +366,9 @@ func (w watchedLog) mustStore(err error) {
 
 func (w watchedLog) StoreLogs(logs []*raft.Log) error {
 	defer w.disk.writes.note(time.Now())
+	size := int64(bytesOf(logs))
+	w.disk.writing.Add(size)
+	defer w.disk.writing.Add(-size)
 	return w.disk.do("write of the log", func() error { return w.LogStore.StoreLogs(logs) })
 }
 

@@ -10,9 +10,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/internal/ticks"
+	"github.com/quorate/quorate/slots"
 )
 
-// The failure detector says when silence is a failure. A follower whose leader has been silent for ReplicaOptions.Silence forgets
+// The failure detector says when silence is a failure. A follower whose leader has been silent for too long (silence.go) forgets
 // it and stands for election; a leader that hasn't heard a majority for as long steps down. That a process has ended is seen much
 // sooner, by its connections: see Succeed.
 //
@@ -20,7 +21,7 @@ import (
 //
 // Time counts only as far as this process was running (RunningClock). Whoever stood still blames nobody.
 
-// silenceSteps is how many looks at least it takes to hold somebody to be silent for too long, however late they come.
+// silenceSteps is the least number of heartbeats that fit into the configured limit on silence.
 const silenceSteps = 8
 
 // longestLook is the pause between two looks while all is well, but for calm groups.
@@ -72,6 +73,8 @@ type failureDetector struct {
 
 	leader  raft.ServerID                   // as of the last look, "" for none
 	term    uint64                          // likewise
+	known   raft.ServerID                   // the last leader that was known
+	doubts  bool                            // Doubt was called since the last contact
 	silent  map[raft.ServerID]time.Duration // voters, while this replica leads
 	contact time.Time                       // a follower's last one with its leader
 	quiet   time.Duration                   // since then, or without a leader
@@ -80,14 +83,6 @@ type failureDetector struct {
 	last    uint64                          // index of this leader's last entry
 	still   time.Duration                   // for which there was nothing new: see calm.go
 	away    map[raft.ServerID]time.Duration // for which members haven't answered, learners among them
-}
-
-// silenceLimit returns how long a leader, or for a leader a majority, may be silent.
-func (r *Replica) silenceLimit() time.Duration {
-	if r.opt.Silence == nil {
-		return 2 * r.opt.Timeout
-	}
-	return max(r.opt.Silence(), 2*r.opt.Timeout)
 }
 
 // run looks until the replica is closed.
@@ -106,28 +101,31 @@ func (d *failureDetector) run() {
 			}
 			continue
 		case <-d.r.timers.lost:
-		case <-time.After(ticks.Until(pause)):
+		case <-time.After(pause):
 		}
-		d.clock.Longest = max(limit/silenceSteps, d.r.opt.Timeout/2)
+		d.clock.Longest = pause + d.r.opt.Timeout/4
 		passed, _ := d.clock.Passed(time.Now())
 		d.look(passed, limit)
 	}
 }
 
-// pause returns how long it is until the next look: while all is well there are as many as heartbeats of a calm group.
+// pause returns the time until the next check. A follower sleeps until a heartbeat would be overdue.
 func (d *failureDetector) pause(limit time.Duration) time.Duration {
 	short := d.r.opt.Timeout / 4
 	usual := max(short, min(limit/(4*silenceSteps), longestLook))
-	leads := d.leader == d.r.id
 	switch {
-	case d.leader == "" || d.quiet >= limit/2:
+	case d.leader == "":
+		return ticks.Until(short)
+	case d.leader != d.r.id && d.doubts:
 		return short
-	case leads && d.r.alone():
-		return time.Second
-	case leads && !d.r.timers.calm.on.Load() || !leads && d.quiet > d.r.beatPause(): // the leader may have been restarted
-		return usual
+	case d.leader != d.r.id:
+		return max(short, min(d.r.overdueAfter(d.contact)-d.quiet, limit/4))
+	case d.r.alone():
+		return ticks.Until(time.Second)
+	case !d.r.timers.calm.on.Load():
+		return ticks.Until(usual)
 	}
-	return max(usual, calmPause(limit))
+	return ticks.Until(max(usual, calmPause(limit)))
 }
 
 // look takes the time since the last look into account, as far as that counts.
@@ -136,9 +134,22 @@ func (d *failureDetector) look(passed, limit time.Duration) {
 	_, leader := r.raft.LeaderWithID()
 	if term := r.raft.CurrentTerm(); leader != d.leader || term != d.term {
 		d.leader, d.term, d.quiet, d.silent, d.stands, d.still, d.away = leader, term, 0, map[raft.ServerID]time.Duration{}, 0, 0, nil
+		r.progress.committed.Store(r.raft.CommitIndex())
+		passed = 0
 	}
-	switch {
+	if leader != "" && leader != d.known {
+		if d.known != "" && r.opt.OnReplaced != nil {
+			r.opt.OnReplaced(slots.NodeOf(string(d.known)))
+		}
+		d.known = leader
+	}
+	switch lag := r.Lag(); { // This also samples the lag of an unused follower.
+	case r.raft.State() == raft.Leader && r.resigned(d.term):
+		r.forgetLeader(d.own, d.term)
 	case r.raft.State() == raft.Leader:
+		if lag >= r.stallLimit() && r.opt.OnStalled != nil {
+			r.opt.OnStalled(r)
+		}
 		d.lookAtVoters(passed, limit)
 	case r.raft.State() != raft.Follower:
 		d.quiet = 0 // the library repeats an election by itself
@@ -158,20 +169,35 @@ func (d *failureDetector) look(passed, limit time.Duration) {
 			r.timers.stand()
 		}
 	default:
-		if r.doubted.Swap(false) {
-			d.askLeader()
-		}
-		if contact := r.raft.LastContact(); contact != d.contact {
-			d.contact, d.quiet = contact, min(passed, max(time.Since(contact), 0))
-			return
-		}
-		if d.quiet += passed; d.quiet >= max(2*r.opt.Timeout, r.beatPause()+r.opt.Timeout) {
-			d.askLeader()
-		}
-		if d.quiet >= limit {
-			r.log.Warn("no heartbeat from the leader", "leader", leader, "for", d.quiet.Round(time.Millisecond))
-			r.succeed(context.Background(), leader) // ends within an election's time
-		}
+		d.lookAtLeader(passed)
+	}
+}
+
+// lookAtLeader probes a leader whose heartbeat is overdue, and replaces one that has failed.
+func (d *failureDetector) lookAtLeader(passed time.Duration) {
+	r := d.r
+	d.quiet += passed
+	if contact := r.raft.LastContact(); contact != d.contact {
+		d.contact, d.quiet, d.doubts = contact, min(passed, max(time.Since(contact), 0)), false
+	}
+	d.doubts = r.doubted.Swap(false) || d.doubts
+	overdue := r.overdueAfter(d.contact)
+	if d.doubts {
+		overdue = 0
+	}
+	if d.quiet < overdue {
+		return
+	}
+	d.askLeader()
+	links, watched := r.trans.(linkWatcher)
+	if watched && links.ReceivingFrom(d.leader, d.quiet) {
+		d.quiet = 0
+	}
+	addr, _ := r.leader()
+	unreachable := watched && r.failsOverFast() && d.quiet >= overdue+probeTime && links.Unreachable(d.leader, addr)
+	if unreachable || d.quiet >= r.tolerance() {
+		r.log.Warn("no heartbeat from the leader", "leader", d.leader, "for", d.quiet.Round(time.Millisecond), "unreachable", unreachable)
+		r.succeed(context.Background(), d.leader) // ends within an election's time
 	}
 }
 
@@ -190,7 +216,7 @@ func (r *Replica) Doubt() {
 // askLeader finds out whether the leader knows that it leads.
 func (d *failureDetector) askLeader() {
 	t, ok := d.r.trans.(leaderAsker)
-	addr, leader := d.r.raft.LeaderWithID()
+	addr, leader := d.r.leader()
 	if !ok || leader == "" || leader != d.leader {
 		return
 	}
@@ -211,8 +237,10 @@ func (d *failureDetector) lookAtVoters(passed, limit time.Duration) {
 	answered := r.contacts.take()
 	d.lookForCalm(passed, limit, answered)
 	others, need := r.voters()
+	links, watched := r.trans.(linkWatcher)
+	limit = r.tolerance()
 	for _, s := range others {
-		if d.silent[s.ID] += passed; answered[s.ID] {
+		if d.silent[s.ID] += passed; answered[s.ID] || watched && links.SendingTo(s.ID, s.Address, passed) {
 			d.silent[s.ID] = 0
 		}
 		if d.silent[s.ID] < limit {

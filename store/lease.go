@@ -245,7 +245,7 @@ type boundTransport struct {
 
 // RequestPreVote implements raft.WithPreVote.
 func (t boundTransport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if t.r.bound() {
+	if t.r.bound() || t.r.abstains() {
 		resp.Term = args.Term - 1 // refused, by a node that doesn't know more
 		return nil
 	}

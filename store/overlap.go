@@ -44,6 +44,7 @@ type overlapLog struct {
 	began func(*raft.Log) // gets the entries with which a term begins, once they are written; may be nil
 
 	applied func() uint64             // the last command that the state machine has run
+	newest  atomic.Uint64             // the last entry whose write has been requested
 	led     atomic.Pointer[[2]uint64] // first and last of the commands that were stored by a leader, and may not be applied
 
 	mu      sync.Mutex
@@ -62,6 +63,7 @@ func (o *overlapLog) StoreLog(l *raft.Log) error { return o.StoreLogs([]*raft.Lo
 // only. A watched disk ends the process when a write fails (Disk.do); where none
 // is watched the entry stays unwritten and unapplied, and the next write fails.
 func (o *overlapLog) StoreLogs(logs []*raft.Log) error {
+	o.newest.Store(logs[len(logs)-1].Index)
 	if err := o.wait(); err != nil {
 		return err
 	}

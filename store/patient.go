@@ -26,6 +26,9 @@ func (t retryingTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddre
 		return ErrNotLeader
 	}
 	for {
+		if t.r.resigned(args.Term) {
+			return errResigned
+		}
 		err := t.Transport.AppendEntries(id, addr, args, resp)
 		t.r.noteAnswer(id, args, resp, err)
 		if err != nil && len(args.Entries) > 0 && planted.On(planted.SilenceCountsAsStored) {

@@ -207,8 +207,7 @@ func (g *Group) answer(b *proposal, err error) {
 }
 
 // apply passes an entry to Raft. During a leadership transfer, Raft refuses entries without logging
-// them. The transfer may fail, so apply retries until its outcome is known, which takes at most an
-// election timeout.
+// them. The transfer may fail, so apply retries until its outcome is known.
 func (g *Group) apply(entry []byte) error {
 	var deadline time.Time
 	for {
@@ -218,7 +217,7 @@ func (g *Group) apply(entry []byte) error {
 		}
 		if now := time.Now(); deadline.IsZero() {
 			deadline = now.Add(2 * g.Replica.opt.Timeout)
-		} else if now.After(deadline) {
+		} else if now.After(deadline) && !g.awaitsSuccessor() {
 			return err
 		}
 		time.Sleep(time.Millisecond)

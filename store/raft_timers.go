@@ -43,7 +43,7 @@ type raftTimers struct {
 
 	mu    sync.Mutex    // serializes changes of the configuration
 	known raft.ServerID // the leader for which the timeouts were last set; guarded by mu
-	lost  chan struct{} // capacity 1; signals that the leader is no longer known
+	lost  chan struct{} // capacity 1; wakes the failure detector
 
 	onLeader func() // see ReplicaOptions.OnLeaderKnown
 }
@@ -74,9 +74,7 @@ func (t *raftTimers) observe(o *raft.Observation) bool {
 			t.led.Store(o.Raft.CurrentTerm())
 		}
 		t.follow(e.LeaderID)
-		if e.LeaderID == "" {
-			t.noteLost()
-		}
+		t.noteLost()
 		if t.onLeader != nil {
 			t.onLeader()
 		}

@@ -65,23 +65,27 @@ func (g *Group) termOf(index uint64) uint64 {
 	return l.Term
 }
 
-// Reach waits until this replica has applied the log up to a leader's mark.
+// Reach waits until this replica has applied the log up to a leader's mark. It fails at once if the
+// replica's lag exceeds the limit.
 func (g *Group) Reach(m Mark, limit time.Duration) error {
-	if m.Entry != 0 && g.raft.CommitIndex() < m.Index {
+	if g.progress.expect(m.Index); m.Entry != 0 && g.raft.CommitIndex() < m.Index {
 		g.learn(m)
+	}
+	if g.Lag() > limit {
+		return ErrNotLeader
 	}
 	return g.AwaitApplied(m.Index, limit)
 }
 
 // learn has the library hear from this node what the leader would send it. It refuses what doesn't fit its log.
 func (g *Group) learn(m Mark) {
-	own, ok := g.trans.(ownTransport)
+	own, ok := g.trans.(interface{ Offer(request any) })
 	addr, leader := g.raft.LeaderWithID()
 	if !ok || leader == "" || leader == g.id || g.raft.CurrentTerm() != m.Term {
 		return
 	}
-	// An error, or a refusal, leaves it to the leader's next message.
-	_, _ = own.Own(&raft.AppendEntriesRequest{
+	// The main loop may be waiting for the disk. If this fails, the leader's next message follows.
+	own.Offer(&raft.AppendEntriesRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader), Addr: g.trans.EncodePeer(leader, addr)},
 		Term:      m.Term, PrevLogEntry: m.Index, PrevLogTerm: m.Entry, LeaderCommitIndex: m.Index,
 	})

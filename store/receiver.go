@@ -52,14 +52,26 @@ func (rc *receiver) run() {
 		case rpc := <-requests:
 			switch req := rpc.Command.(type) {
 			case *raft.InstallSnapshotRequest:
+				rc.note(req.Term, req.LastLogIndex, false)
 				answer := rc.installSnapshot(req, rpc.Reader)
 				rpc.Respond(answer.Response, answer.Error)
 				continue
 			case *raft.AppendEntriesRequest:
+				rc.note(req.Term, req.LeaderCommitIndex, len(req.Entries) > 0)
 				rpc.Command = rc.skipCompacted(commitOnlyMatched(req))
 			}
 			rc.deliver(rpc)
 		}
+	}
+}
+
+// note records what a request shows of the leader's progress.
+func (rc *receiver) note(term, committed uint64, entries bool) {
+	if term < rc.r.raft.CurrentTerm() {
+		return
+	}
+	if rc.r.progress.expect(committed); entries {
+		rc.r.noteEntries()
 	}
 }
 

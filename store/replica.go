@@ -60,6 +60,8 @@ type ReplicaOptions struct {
 	// Silence returns how long a leader may be silent until it is replaced, and a majority until the leader steps down. nil, or less
 	// than that: twice Timeout. Shorter replaces a machine without power sooner, and mistakes a busy one for it.
 	Silence func() time.Duration
+	// Fast, if set, reports whether failures are detected sooner than Silence; see silence.go.
+	Fast func() bool
 	// CacheBytes bounds the entries kept in memory; the default is 4 MiB.
 	CacheBytes int
 
@@ -86,6 +88,10 @@ type ReplicaOptions struct {
 	OnFollower func()
 	// OnLeaderKnown is called when another leader is known than before, or none. It must not block. nil: nobody wants to know.
 	OnLeaderKnown func()
+	// OnStalled, if set, is called repeatedly while this replica leads and lags. It must not block.
+	OnStalled func(*Replica)
+	// OnReplaced, if set, is called when a leader has taken over from the given node. It must not block.
+	OnReplaced func(node string)
 
 	pipelines bool // The group may have several entries in flight; see append_pipeline.go.
 }
@@ -113,6 +119,10 @@ type Replica struct {
 	begin   beginning
 	logs    *overlapLog
 	gap     atomic.Bool // an entry was kept from the state machine
+
+	progress    progress
+	resignation resignation
+	lastEntry   atomic.Pointer[time.Time] // see noteEntries
 
 	reads    confirmations
 	far      cachedDistance
@@ -147,6 +157,7 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	}
 	r := &Replica{group: o.Group, id: raft.ServerID(o.NodeID), files: o.Files, trans: o.Transport,
 		log: o.Logger, opt: o, notify: make(chan bool, 16), stop: make(chan struct{})}
+	r.resignation.next.Store(new(make(chan struct{})))
 	if r.opt.Clock == nil {
 		opened := time.Now()
 		r.opt.Clock = func() time.Duration { return time.Since(opened) }
@@ -248,7 +259,7 @@ func (r *Replica) serves(s raft.Server) bool { return r.opt.Witness == nil || !r
 func (r *Replica) ID() uint32 { return r.group }
 
 // Leading reports whether the replica is leader, serving yet or not.
-func (r *Replica) Leading() bool { return r.raft.State() == raft.Leader }
+func (r *Replica) Leading() bool { return r.leads(r.raft.CurrentTerm()) }
 
 // Self returns the ID by which the group knows this replica: see slots.ServerID.
 func (r *Replica) Self() string { return string(r.id) }
@@ -301,10 +312,15 @@ func (r *Replica) Apply(entry []byte) (any, error) { return r.startApply(entry)(
 // startApply is like Apply, but returns once the entry's position among others is fixed. The caller
 // must call wait exactly once.
 func (r *Replica) startApply(entry []byte) (wait func() (any, error)) {
+	resigns := *r.resignation.next.Load()
+	if r.resigned(r.raft.CurrentTerm()) || r.awaitsSuccessor() {
+		return func() (any, error) { return nil, ErrNotLeader }
+	}
 	if !r.asking.begin() {
 		return func() (any, error) { return nil, ErrClosed }
 	}
 	f := r.raft.Apply(entry, 2*time.Second)
+	raftaccess.EndWith(f, resigns)
 	return func() (any, error) {
 		defer r.asking.end()
 		if err := f.Error(); err != nil {
@@ -373,6 +389,8 @@ func (r *Replica) applyError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress), planted.On(planted.UncertainAsRefused):
 		return ErrNotLeader
+	case errors.Is(err, raft.ErrEnqueueTimeout) && !r.Leading():
+		return ErrNotLeader
 	case errors.Is(err, raft.ErrEnqueueTimeout):
 		return ErrOverloaded
 	case errors.Is(err, wal.ErrNoRoom):
@@ -398,10 +416,14 @@ func (r *Replica) watchLeadership() {
 		}
 	}
 	defer end()
-	for {
+	for resigns := *r.resignation.next.Load(); ; {
 		select {
 		case <-r.stop:
 			return
+		case <-resigns:
+			if resigns = *r.resignation.next.Load(); !r.Leading() {
+				end()
+			}
 		case leads := <-r.notify:
 			end()
 			if leads {
@@ -466,7 +488,7 @@ const serveAgain = time.Second
 
 // leads reports whether this replica is the leader of a term.
 func (r *Replica) leads(term uint64) bool {
-	return r.raft.State() == raft.Leader && r.raft.CurrentTerm() == term
+	return r.raft.State() == raft.Leader && r.raft.CurrentTerm() == term && !r.resigned(term)
 }
 
 // prepare waits until everything committed in earlier terms is applied here, then calls OnLeader.
@@ -526,6 +548,8 @@ type gatedFSM struct {
 // Apply implements raft.FSM. After one entry that never was written none is
 // applied any more: a state machine with a gap is worse than a closed one.
 func (f gatedFSM) Apply(l *raft.Log) any {
+	f.r.progress.applying.Store(true)
+	defer f.r.progress.applying.Store(false)
 	if f.r.gap.Load() || !f.r.logs.await(l.Index, f.r.stop) {
 		f.r.gap.Store(true)
 		return ErrClosed

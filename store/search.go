@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"runtime"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
@@ -193,6 +194,13 @@ func (s *Search) runLocked(ctx context.Context, x *search.Index, run func(*searc
 		return err
 	}
 	return QueryError{err}
+}
+
+// Building reports whether an index does not have all keys yet.
+func (s *Search) Building() bool {
+	return s.state.usable(func(m *fsm.Machine) bool {
+		return slices.ContainsFunc(m.Search().All(), func(x *search.Index) bool { return !x.Built() && x.Err() == nil })
+	})
 }
 
 // applied updates the indexes after the state has changed. The caller holds the shard's lock.

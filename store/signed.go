@@ -17,5 +17,8 @@ func (t signedTransport) EncodePeer(id raft.ServerID, addr raft.ServerAddress) [
 // leader returns the member that leads as far as this replica knows, and its address.
 func (r *Replica) leader() (raft.ServerAddress, raft.ServerID) {
 	addr, id := r.raft.LeaderWithID()
+	if id == r.id && r.resigned(r.raft.CurrentTerm()) {
+		return "", ""
+	}
 	return raft.ServerAddress(slots.Unsigned(string(addr))), id
 }

@@ -46,6 +46,7 @@ type Core struct {
 	Stop      <-chan struct{} // Closed when shutdown begins.
 	closeStop chan<- struct{} // The sending side of Stop.
 	wg        sync.WaitGroup
+	failures  FailureHandler // Nil in some tests.
 
 	membershipMu simulated.Mutex // See LockMembership.
 

@@ -82,6 +82,31 @@ func (l *LateLink) Own(request any) (raft.RPCResponse, error) {
 	return raft.RPCResponse{}, errAlone
 }
 
+// Offer delegates to peer.GroupTransport.
+func (l *LateLink) Offer(request any) {
+	if to := l.to.Load(); to != nil {
+		to.Offer(request)
+	}
+}
+
+// SendingTo delegates to peer.GroupTransport.
+func (l *LateLink) SendingTo(id raft.ServerID, addr raft.ServerAddress, within time.Duration) bool {
+	to := l.to.Load()
+	return to != nil && to.SendingTo(id, addr, within)
+}
+
+// ReceivingFrom delegates to peer.GroupTransport.
+func (l *LateLink) ReceivingFrom(id raft.ServerID, within time.Duration) bool {
+	to := l.to.Load()
+	return to != nil && to.ReceivingFrom(id, within)
+}
+
+// Unreachable delegates to peer.GroupTransport.
+func (l *LateLink) Unreachable(id raft.ServerID, addr raft.ServerAddress) bool {
+	to := l.to.Load()
+	return to != nil && to.Unreachable(id, addr)
+}
+
 // AskLeads asks a peer through the bound link whether it leads.
 func (l *LateLink) AskLeads(id raft.ServerID, addr raft.ServerAddress, limit time.Duration, answer func(bool, error)) {
 	if to := l.to.Load(); to != nil {

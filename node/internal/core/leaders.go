@@ -84,6 +84,9 @@ func (l *Leaders) serveLeads(from string, req, dst []byte) []byte {
 	if mg := m.Groups[group]; mg == nil || mg.Term >= term || m.Nodes[from] == nil {
 		return dst
 	}
+	if former := l.LeaderOf(m.Groups[group]); former != from && l.n.failures != nil {
+		defer l.n.failures.HandleReplacement(former) // This node may have no replica that notices.
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.heard == nil || l.cluster != m.Cluster {
@@ -97,13 +100,18 @@ func (l *Leaders) serveLeads(from string, req, dst []byte) []byte {
 
 // LeaderOf returns a group's leader from the slot map or an announcement, whichever is newer.
 func (l *Leaders) LeaderOf(mg *slots.Group) string {
+	id, _ := l.announced(mg)
+	return id
+}
+
+func (l *Leaders) announced(mg *slots.Group) (id string, term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if heard, ok := l.heard[mg.ID]; ok && heard.Term > mg.Term && l.cluster == l.n.Map().Cluster {
-		return heard.Node
+		return heard.Node, heard.Term
 	}
 	delete(l.heard, mg.ID)
-	return mg.Leader
+	return mg.Leader, mg.Term
 }
 
 // Primary returns the node to which requests for a group go, or "". It prefers the leader that the local
@@ -116,10 +124,12 @@ func (l *Leaders) Primary(m *slots.Map, group uint32) (id string, unheard bool) 
 			return id, false
 		}
 	}
+	var term uint64
 	if mg := m.Groups[group]; mg != nil {
-		id = l.LeaderOf(mg)
+		id, term = l.announced(mg)
 	}
-	return id, r != nil
+	// A replica whose disk hangs cannot enter its successor's term.
+	return id, r != nil && !r.ResignedBefore(term)
 }
 
 // TryExitCheck reserves the check whether a node's process has exited. If it returns true, the

@@ -148,8 +148,7 @@ func (w MapWriter) NewestVersion(ctx context.Context) (version uint64, ok bool) 
 	if c.Leading() {
 		return w.Map().Version, c.Confirm() == nil
 	}
-	// Keep the timeout short: the control leader may be the hung node that caused a failover.
-	ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	id, addr := c.Leader()
 	ok = id != "" && id != w.ID() && w.Call(ctx, id, addr, SvcVersion, struct{}{}, &version) == nil

@@ -132,11 +132,10 @@ func (r *Replicas) openControlLocked() error {
 		return err
 	}
 	link := NewLink(r.n.Mux, ControlGroup, 1)
-	c, err := store.OpenReplica(store.ReplicaOptions{
-		Group: ControlGroup, NodeID: r.n.ID(), FSM: r.n.slotMap, Files: files, Disk: r.n.Disk,
-		Transport: link, Logger: r.n.Log.Named("control"), Timeout: r.n.Options.Timeout, Silence: r.n.SilenceTimeout, OnLeaderKnown: r.n.Pace.Stir,
-		SnapshotEntries: 1024, OnLeader: func(ctx context.Context, _ uint64) error { return r.leads(ctx, r.openedControl()) },
-	})
+	o := r.n.ReplicaOptions(ControlGroup)
+	o.FSM, o.Files, o.Transport, o.SnapshotEntries = r.n.slotMap, files, link, 1024
+	o.OnLeader = func(ctx context.Context, _ uint64) error { return r.leads(ctx, r.openedControl()) }
+	c, err := store.OpenReplica(o)
 	if err != nil {
 		return err
 	}

@@ -3,14 +3,15 @@ package core
 import (
 	"time"
 
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/transport/peer"
 )
 
 // Silence does not prove a failure: the machine may be busy, the network may be changing, or a
 // virtual machine may be migrating. Redis Cluster waits for cluster-node-timeout, and Sentinel for
-// down-after-milliseconds. This node uses the same values, both to replace leaders and to mark
-// nodes as failed. A process exit is reported by its operating system and needs no wait (see
-// package placement).
+// down-after-milliseconds. This node uses the same values to mark nodes as failed, and as the upper
+// bound for replacing a leader. An election loses no data, so it normally starts much sooner (see
+// store/silence.go). A process exit needs no wait at all (see package placement).
 //
 // Monitoring tools expect a new leader within that time. Silence is therefore tolerated for only
 // three quarters of it, which leaves time for a few elections.
@@ -26,9 +27,17 @@ func (c *Core) FailoverTimeout() time.Duration {
 	return c.Options.ReplaceWithin()
 }
 
-// SilenceTimeout returns how long a node may be silent before it counts as failed, or a leader
-// before an election starts.
+// SilenceTimeout returns how long a node may be silent before it counts as failed.
 func (c *Core) SilenceTimeout() time.Duration { return c.FailoverTimeout() * 3 / 4 }
+
+// defaultFailoverTimeout is the default of cluster-node-timeout.
+const defaultFailoverTimeout = 15 * time.Second
+
+// FastFailover reports whether leaders are replaced before SilenceTimeout. They are not if the
+// operator has raised the timeout, or if Sentinels set it.
+func (c *Core) FastFailover() bool {
+	return c.Level().Has(rules.FastFailover) && c.tolerated.Load() == 0 && c.FailoverTimeout() <= defaultFailoverTimeout
+}
 
 // SetPeerTimeouts scales the timeouts of peer connections with the failover timeout, never below
 // the defaults of peer.Options. On a busy machine, a response or a handshake can take a second, and

@@ -127,7 +127,7 @@ func (rm *Removal) letsGo(m *slots.Map, group uint32, life int) bool {
 	if leader == rm.n.ID() {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*core.ReconcileInterval)
 	defer cancel()
 	question := binary.BigEndian.AppendUint32(nil, slots.GroupNumber(group, life))
 	others := rm.othersKnown()

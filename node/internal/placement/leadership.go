@@ -26,6 +26,7 @@ type Leadership struct {
 	leaving   atomic.Bool // HandOver has started: accept no leadership.
 	left      atomic.Bool // HandOver has finished: transfer any new leadership.
 	returning returning
+	comparing atomic.Bool // resignIfUnfit is running trials.
 }
 
 // The methods of other parts that Leadership calls.
@@ -46,6 +47,10 @@ func NewLeadership(n core.MapWriter, leaders *core.Leaders,
 
 // RegisterServices registers this part's handlers on the peer port.
 func (ld *Leadership) RegisterServices() {
+	ld.n.Mux.Handle(core.SvcTrial, ld.serveTrial)
+	ld.n.Mux.HandleInline(core.SvcPadding, servePadding)
+	ld.n.Mux.HandleInline(core.SvcStuck, ld.serveStuck)
+	ld.n.Mux.OnStuck(ld.reportStuck)
 	if !ld.n.ClusterMode() {
 		ld.n.Mux.Handle(core.SvcLead, ld.serveLead)
 	}

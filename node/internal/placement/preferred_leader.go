@@ -2,6 +2,7 @@ package placement
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/quorate/quorate/node/internal/core"
@@ -26,8 +27,9 @@ import (
 // it.
 type returning struct {
 	groups map[uint32]preference
-	there  map[string]time.Time // Since when each node has been reachable.
-	last   time.Time            // When this node last returned a shard.
+	there  map[string]time.Time    // Since when each node has been reachable.
+	trials map[string]*returnTrial // By node.
+	last   time.Time               // When this node last returned a shard.
 }
 
 // preference is the state of a shard's preferred leader.
@@ -63,7 +65,9 @@ const returnPause = 10
 func (r *returning) look(n *core.Core, m *slots.Map) {
 	if r.groups == nil {
 		r.groups, r.there = map[uint32]preference{}, map[string]time.Time{}
+		r.trials = map[string]*returnTrial{}
 	}
+	maps.DeleteFunc(r.trials, func(id string, _ *returnTrial) bool { return m.Nodes[id] == nil })
 	for id, g := range n.Groups() {
 		mg := m.Groups[id]
 		if mg == nil {
@@ -79,6 +83,8 @@ func (r *returning) look(n *core.Core, m *slots.Map) {
 		}
 		if node := m.Nodes[p.node]; p.led && (node == nil || node.Failed || !n.Mux.Up(p.node)) {
 			p.away = true
+		} else if p.away && n.Mux.Unreachable(p.node, node.PeerAddr()) {
+			delete(r.there, p.node) // Its link flaps, although its connections survive.
 		}
 		r.groups[id] = p
 	}
@@ -129,6 +135,9 @@ func (ld *Leadership) TransferToPreferred(ctx context.Context, m *slots.Map, mg 
 	p := m.LeaderWanted(mg)
 	// A transfer during a migration step would make it copy its keys again.
 	if p == nil || p.ID == ld.n.ID() || ld.health.lacksRoom(p.ID) || ld.steps.Busy(mg.ID) || ld.keepsPlace(ctx, m, mg) || !ld.returning.due(ld.n.Core, mg.ID, p) {
+		return
+	}
+	if ld.returning.groups[mg.ID].led && !ld.fitToLead(p.ID, g.Replica) {
 		return
 	}
 	if ld.health.writesSlower(ctx, p) {

@@ -93,6 +93,7 @@ func (ld *Leadership) ended(id string) bool {
 		if to == nil || ld.n.Mux.Up(id) {
 			return false
 		}
+		closed = closed && !ld.n.Mux.Unreachable(id, to.PeerAddr()) // Otherwise, this node has closed them.
 		ctx, cancel := context.WithTimeout(context.Background(), askWithin)
 		err := ld.n.Call(ctx, id, to.PeerAddr(), core.SvcHello, struct{}{}, nil)
 		cancel()

@@ -204,4 +204,7 @@ func (h *Health) DownReply() string {
 
 // Lost reports whether a node is unreachable while this node is in a minority, where the slot map
 // is stale. With a majority, the map itself marks failed nodes.
-func (h *Health) Lost(id string) bool { return h.cutOff.Load() && id != h.n.ID() && !h.n.Mux.Up(id) }
+func (h *Health) Lost(id string) bool {
+	return h.cutOff.Load() && id != h.n.ID() && !h.n.Mux.Up(id) &&
+		(!h.n.ClusterMode() || !h.leaders.ExitTime(id).IsZero() || time.Since(h.n.Mux.Heard(id)) >= h.n.SilenceTimeout())
+}

@@ -25,7 +25,7 @@ import (
 // An available cluster can still lack redundancy, for example while a node with a new disk is
 // copying its data. Stopping another node at that point could destroy a shard. Nodes therefore
 // report whether the cluster is complete: every group, including the control group, has all its
-// voters, and they respond and have all committed entries.
+// voters, they respond and have all committed entries, and every node is ready (readiness.go).
 //
 // Only a group's leader knows this. A few times a second, each node checks the members of the
 // groups that it leads, reports to the control leader, and receives the state of the whole cluster.
@@ -81,7 +81,8 @@ type redundancyReport struct {
 	// Memory shares by shard, if the node exceeds maxmemory.
 	Shares map[uint32]groupShare `json:"shares,omitempty"`
 
-	came time.Time
+	came     time.Time
+	outdated bool // The node has disconnected since.
 }
 
 // groupReport is the state of a group as seen by its leader.
@@ -110,7 +111,8 @@ type redundancyAnswer struct {
 
 	Life time.Duration `json:"life,omitempty"` // See reportLife. Zero means one second.
 
-	err error // Why the request failed.
+	err  error // Why the request failed.
+	came time.Time
 }
 
 // Redundancy returns whether the cluster is complete. It does not block.
@@ -124,6 +126,8 @@ func (p *Placement) Redundancy() Redundancy {
 	case a.err != nil:
 		// The reason must fit on one line.
 		return Redundancy{Reason: strings.ReplaceAll(a.err.Error(), "\n", "; ")}
+	case time.Since(a.came) > max(a.Life, reportLife):
+		return Redundancy{Reason: "this node is too busy to get the status"}
 	case a.Version < p.n.Map().Version:
 		return Redundancy{Reason: "the cluster's configuration has just changed"}
 	default:
@@ -186,7 +190,7 @@ func (p *Placement) askRedundancy(committed map[uint32]uint64) (*redundancyAnswe
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*core.ReconcileInterval)
 	defer cancel()
-	a := &redundancyAnswer{}
+	a := &redundancyAnswer{came: time.Now()}
 	if err := p.n.Call(ctx, id, addr, core.SvcRedundancy, report, a); err != nil {
 		return nil, fmt.Errorf("cannot get the status from the leader of the control group, %s: %w", addr, err)
 	}
@@ -210,7 +214,7 @@ func (p *Placement) serveRedundancy(_ context.Context, from string, req []byte) 
 func (p *Placement) redundancyReport(committed map[uint32]uint64) redundancyReport {
 	m := p.n.Map()
 	report := redundancyReport{Version: m.Version, Level: p.n.HighestLevel(), Release: p.n.Options.Release, Had: p.memory.HadData(), Shares: p.memory.shares(), Brief: true}
-	if _, err := p.files.CompleteGroups(); err != nil && !p.n.Options.Witness {
+	if err := p.unready(); err != nil {
 		report.Lacks = err.Error()
 	}
 	if report.Disk = p.health.lookForRoom(); report.Disk != store.Enough {
@@ -303,6 +307,12 @@ func (p *Placement) shortage(node string) store.Shortage { return p.health.short
 // returns.
 func (p *Placement) groupReports(m *slots.Map, since func(group uint32) uint64) map[uint32]groupReport {
 	return p.redundancy.reports.ofGroups(m, since)
+}
+
+// NoteDisconnect invalidates what a node has reported, because it may return as a new process.
+func (p *Placement) NoteDisconnect(node string) {
+	p.redundancy.reports.outdate(node)
+	p.ReportSoon()
 }
 
 // ReportSoon forces the next report to be sent even if it is unchanged.

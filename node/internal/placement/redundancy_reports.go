@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
@@ -74,16 +75,27 @@ func (r *reports) judge(m *slots.Map, from string, report redundancyReport, know
 		r.verdict = v
 	}
 	a := v.common
+	a.came = now
 	if a.Shares = v.shares[from]; !report.Brief {
 		a.Disks, a.Brief = v.disks, false
 	}
 	return &a
 }
 
+// outdate marks a node's report as outdated.
+func (r *reports) outdate(node string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if rep, ok := r.by[node]; ok {
+		rep.outdated = true
+		r.by[node] = rep
+	}
+}
+
 func (r *reports) verdictLocked(m *slots.Map, now time.Time, known firsthand) *verdict {
 	v := &verdict{of: m, at: now, disks: map[string]store.Shortage{}, shares: map[string]map[uint32]groupShare{},
 		common: redundancyAnswer{Version: m.Version, Life: lifeOfReports(m), Brief: true, Disks: map[string]store.Shortage{}}}
-	var why []string
+	var why, unreported []string
 	groups, shares := map[uint32]groupReport{}, map[uint32]groupShare{}
 	for _, id := range m.NodeIDs() {
 		rep, ok := r.by[id]
@@ -95,14 +107,19 @@ func (r *reports) verdictLocked(m *slots.Map, now time.Time, known firsthand) *v
 		if rep.Disk != store.Enough {
 			v.common.Disks[id] = rep.Disk
 		}
-		if !ok || now.Sub(rep.came) > v.common.Life {
+		recent := ok && now.Sub(rep.came) <= v.common.Life
+		switch {
+		case recent && !rep.outdated && rep.Lacks != "":
+			why = append(why, m.Nodes[id].Addr()+": "+rep.Lacks)
+		case recent && !rep.outdated:
+		case !m.Nodes[id].Failed:
+			unreported = append(unreported, m.Nodes[id].Addr()+" has not reported its status")
+		}
+		if !recent {
 			continue // Any group that it leads shows up as unreported.
 		}
 		if smallest(shares, rep.Shares); rep.Version != m.Version || known.gone(id) {
 			continue
-		}
-		if rep.Lacks != "" {
-			why = append(why, m.Nodes[id].Addr()+": "+rep.Lacks)
 		}
 		for _, g := range rep.Groups {
 			if g.Term >= groups[g.Group].Term {
@@ -113,7 +130,10 @@ func (r *reports) verdictLocked(m *slots.Map, now time.Time, known firsthand) *v
 	for group, share := range shares {
 		v.share(m.Groups[group], share)
 	}
-	v.common.Lacks = lacking(m, groups, why)
+	// The first release sends no reports.
+	if v.common.Lacks = lacking(m, groups, why); v.common.Lacks == "" && rules.OrFirst(m.Level) > rules.First {
+		v.common.Lacks = lacking(m, groups, unreported)
+	}
 	_, v.common.Releases = r.commonLocked(m, now)
 	return v
 }

@@ -3,7 +3,6 @@ package placement
 import (
 	"context"
 	"errors"
-	"strconv"
 
 	"github.com/hashicorp/raft"
 
@@ -63,9 +62,8 @@ func (p *Placement) openWitness() error {
 		return err
 	}
 	t := core.NewLink(p.n.Mux, core.PlainGroup, 1)
-	o := store.WitnessOptions{Sources: p.snapshotSources,
-		Replica: store.ReplicaOptions{Group: core.PlainGroup, NodeID: p.n.ID(), Files: files, Disk: p.n.Disk, Transport: t, Witness: p.IsWitness,
-			Logger: p.n.Log.Named("group-" + strconv.Itoa(int(core.PlainGroup))), Timeout: p.n.Options.Timeout, Silence: p.n.SilenceTimeout, OnLeaderKnown: p.n.Pace.Stir}}
+	o := store.WitnessOptions{Sources: p.snapshotSources, Replica: p.n.ReplicaOptions(core.PlainGroup)}
+	o.Replica.Files, o.Replica.Transport, o.Replica.Witness = files, t, p.IsWitness
 	if p.n.Options.Group != nil { // The log options also apply to a witness.
 		g := store.GroupOptions{Replica: o.Replica}
 		p.n.Options.Group(&g)

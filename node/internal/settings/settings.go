@@ -248,7 +248,13 @@ func (st *Settings) NewestSettings(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
 	defer cancel()
 	return core.Poll(ctx, func() bool {
-		version, ok := st.n.NewestVersion(ctx)
+		limit := settingsTimeout
+		if st.inTouch() { // The control leader may be the hung node that caused a failover.
+			limit /= 10
+		}
+		asking, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		version, ok := st.n.NewestVersion(asking)
 		if !ok {
 			return st.inTouch()
 		}
