@@ -131,7 +131,7 @@ sim: ## run 50 two-minute fault simulations, and 25 more during slot migration
 
 .PHONY: explore explore-coverage
 EXPLORE_TIME ?= 10m
-EXPLORE = $(GO) test $(HOOKS) ./test/sim/explore -timeout 0 -v -count=1 -explore.time=$(EXPLORE_TIME) $(EXPLORE_ARGS)
+EXPLORE = $(GO) test $(HOOKS) ./test/sim/explore -run=TestExplore -timeout 0 -v -count=1 -explore.time=$(EXPLORE_TIME) $(EXPLORE_ARGS)
 explore explore-coverage: export QUORATE_SEED ?= new
 explore: ## run whole servers under random limits, features and faults; EXPLORE_TIME=1h, EXPLORE_ARGS=-explore.keep-going
 	$(EXPLORE)

@@ -47,7 +47,9 @@ const planEnv = "QUORATE_EXPLORE_DIR"
 // search has the results so far. It is safe for concurrent use.
 type search struct {
 	t     *testing.T
-	first uint64 // Zero selects fixedSeeds.
+	plan  func(seed uint64) *Plan
+	fixed []uint64
+	first uint64 // Zero selects the fixed seeds.
 	began time.Time
 
 	tally mixed.Tally
@@ -58,14 +60,21 @@ type search struct {
 
 // TestExplore runs the plans of several seeds, and fails for any finding that mixed does not list as known.
 func TestExplore(t *testing.T) {
-	if !simulated.Supported {
-		t.Skip("the build tag hooks is not set")
-	}
 	if dir := os.Getenv(planEnv); dir != "" {
 		runChild(t, dir)
 		return
 	}
-	s := &search{t: t, first: *seedFlag, began: time.Now()}
+	runSearch(t, NewPlan, fixedSeeds)
+}
+
+// TestDrills checks failover times and probes. It takes the same flags as TestExplore.
+func TestDrills(t *testing.T) { runSearch(t, NewDrill, []uint64{1, 2, 3}) }
+
+func runSearch(t *testing.T, plan func(seed uint64) *Plan, fixed []uint64) {
+	if !simulated.Supported {
+		t.Skip("the build tag hooks is not set")
+	}
+	s := &search{t: t, plan: plan, fixed: fixed, first: *seedFlag, began: time.Now()}
 	if s.first == 0 && *timeFlag > 0 {
 		s.first = 1 + seeds.New(t)%1e9
 	}
@@ -93,7 +102,7 @@ func (s *search) next() *Plan {
 	if *timeFlag > 0 {
 		over = time.Since(s.began) > *timeFlag
 	} else if s.first == 0 {
-		seed, over = fixedSeeds[i%len(fixedSeeds)], i == len(fixedSeeds)
+		seed, over = s.fixed[i%len(s.fixed)], i == len(s.fixed)
 	}
 	_, kinds := s.tally.Totals()
 	if over || kinds > 0 && !*keepFlag {
@@ -102,14 +111,14 @@ func (s *search) next() *Plan {
 	if s.runs++; s.runs%20 == 0 {
 		s.t.Logf("%v: %d runs, %d kinds of failure", time.Since(s.began).Round(time.Second), s.runs, kinds)
 	}
-	return NewPlan(seed)
+	return s.plan(seed)
 }
 
 func (s *search) record(p *Plan, r Result) {
 	for _, f := range s.tally.Add(p.Seed, r.Units, r.Findings) {
 		p, r, f := shrink(s.t, p, r, f)
-		s.t.Errorf("after %v: %v\nplan: %v%s\nrepeat: make explore EXPLORE_ARGS='-explore.seed=%d -explore.repeat=10 -explore.time=0'",
-			time.Since(s.began).Round(time.Second), f, p, strings.Join(r.Timeline, "\n"), p.Seed)
+		s.t.Errorf("after %v: %v\nplan: %v%s\nrepeat: make explore EXPLORE_ARGS='-run=%s -explore.seed=%d -explore.repeat=10 -explore.time=0'",
+			time.Since(s.began).Round(time.Second), f, p, strings.Join(r.Timeline, "\n"), s.t.Name(), p.Seed)
 	}
 }
 

@@ -188,9 +188,14 @@ func (s strike) fillDisk(leaving int64) {
 }
 
 func (s strike) slowDisk() {
-	delay := int64(s.size*s.size) * int64(time.Microsecond) // Up to a second.
-	s.slow.Add(delay)
-	defer s.slow.Add(-delay)
+	s.delayDisks(time.Duration(s.size*s.size)*time.Microsecond, s.machine) // Up to a second.
+}
+
+func (s strike) delayDisks(delay time.Duration, machines ...*machine) {
+	for _, m := range machines {
+		m.slow.Add(int64(delay))
+		defer m.slow.Add(-int64(delay))
+	}
 	<-s.Done()
 }
 

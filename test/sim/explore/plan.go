@@ -21,6 +21,7 @@ type Plan struct {
 	Features   mixed.Features
 	Rounds     int // The servers must converge after the faults of each.
 	Faults     []Fault
+	Drill      bool   // See drill.go.
 	Lasting    *Fault // It starts when the others end, and is in force while progress is checked.
 }
 

@@ -44,6 +44,8 @@ func Run(p *Plan, dir string) Result {
 		stirs: make(chan struct{})}
 	if err := w.start(); err != nil {
 		w.report(&mixed.Finding{Kind: "the servers do not start", Detail: err.Error()})
+	} else if p.Drill {
+		w.drill()
 	} else {
 		w.test()
 	}

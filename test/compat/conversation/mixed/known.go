@@ -43,14 +43,6 @@ var knownFaults = []knownFault{
 	{name: "waiting for locks and pauses of shards uses up the time for a command",
 		kind: "refusal without a fault|unexpected error", context: severalShards,
 		detail: `^TRYAGAIN (A key is in use by a transaction|The leader is not known yet|cannot pause writes|the transaction's queries took)`},
-	{name: "a primary that can send heartbeats but no entries is not replaced",
-		kind: "a healthy majority makes no progress", subject: "^stall on large messages$", context: "is still the primary"},
-	{name: "a secondary region keeps sending writes to a node that loses large messages",
-		kind: "a healthy majority makes no progress", subject: "^stall on large messages$", detail: `at 127\.0\.2\.\d+: SET replied -UNCERTAIN`},
-	{name: "a transfer on a slow link starts again before it can finish",
-		kind: "a healthy majority makes no progress", subject: "^low bandwidth$", context: `is still the primary.*\nit has sent one value \d+ times`},
-	{name: "a primary whose links are too slow for its load is not replaced",
-		kind: "a healthy majority makes no progress", subject: "^low bandwidth$", context: `is still the primary.*\n$`},
 }
 
 const (
