@@ -36,6 +36,9 @@ func (ac *ACLCommands) changeUsers(srv *transport.Server, by *transport.Session,
 		return c, err
 	}
 	change := func(ctx context.Context) {
+		if err = ac.a.awaitFormed(ctx); err != nil {
+			return
+		}
 		if c, err = ac.changeClusterUsers(ctx, srv.Users(), edit); err == nil {
 			return
 		}

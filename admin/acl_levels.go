@@ -64,9 +64,6 @@ func (ac *ACLCommands) usersLevel() rules.Level {
 	return max(n.Level(), n.Map().Level)
 }
 
-// errLevelUnknown is the reply to a change that depends on the level of a cluster without a map.
-var errLevelUnknown = errors.New("TRYAGAIN the cluster is not formed yet, nothing was executed")
-
 // awaitLevel returns nil if problem was caused by the feature level of a new cluster, and that
 // level has now risen. Otherwise, it returns the error for the client. A new cluster stays below
 // rules.ProvenNodes until its nodes have authenticated each other.
@@ -85,7 +82,7 @@ func (ac *ACLCommands) awaitLevel(ctx context.Context, problem error) error {
 			continue
 		}
 		if ac.a.Node.Map().Cluster == "" {
-			return errLevelUnknown
+			return errForming
 		}
 		return problem
 	}

@@ -15,7 +15,7 @@ const saveFlags = command.Admin | command.NoScript | command.NoAsyncLoading
 // this node, which compacts its log; answered when it is on disk. Other clients
 // are served meanwhile.
 func (a *Admin) saveCommand() *transport.Command {
-	return &transport.Command{Run: a.saveNow, Spec: command.Spec{Name: "SAVE", Arity: 1, Flags: saveFlags | command.NoMulti,
+	return &transport.Command{Run: a.whenFormed(a.saveNow), Spec: command.Spec{Name: "SAVE", Arity: 1, Flags: saveFlags | command.NoMulti,
 		Group: "server", Since: "1.0.0", Complexity: "O(N)", Summary: "Writes a snapshot to disk and replies when it is complete.",
 		Differs: "The command blocks only its client, not the server. In a cluster, it also " +
 			"takes Raft snapshots, which compact the log.\n" +

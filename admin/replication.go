@@ -82,7 +82,7 @@ func (rp *Replication) replicationCommands() []*transport.Command {
 				"log index in an auxiliary field, and no command stream follows it.\n"+
 				"With `capa quorate-newlines`, the server also sends newlines while it prepares "+
 				"that file. `quorate backup` uses both options."),
-		differing(cmd("FAILOVER", -1, flags|command.Stale, "6.2.0", "O(1)", "[TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]", "Hands the primary role over to another node.", rp.a.inTerm(rp.failover)),
+		differing(cmd("FAILOVER", -1, flags|command.Stale, "6.2.0", "O(1)", "[TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]", "Hands the primary role over to another node.", rp.a.whenFormed(rp.a.inTerm(rp.failover))),
 			"`FORCE` has no effect, because a node that is missing writes never takes "+
 				"over. You can send the command to any node of the server."),
 	}

@@ -43,6 +43,12 @@ func (a *Admin) setConfig(s *transport.Session, args []string) (err error) {
 		s.Changing(func() { err = a.Config.Set(args, isLocal(s)) })
 		return err
 	}
+	// Wrong credentials may be what keeps this node from joining, so they can always be corrected.
+	if slices.ContainsFunc(everywhere, func(name string) bool { return !isJoinCredential(name) }) {
+		if err := a.awaitFormed(s.Context()); err != nil {
+			return err
+		}
+	}
 	if a.Node.Settings.AwaitSharing(context.Background()) {
 		s.Changing(func() { err = a.setInCluster(s.Context(), s.Server().Users(), args, isLocal(s)) })
 		return err
@@ -52,6 +58,11 @@ func (a *Admin) setConfig(s *transport.Session, args []string) (err error) {
 			"directives", strings.Join(everywhere, " "), "to-do", "send it to each node")
 	}
 	return err
+}
+
+// isJoinCredential reports whether a node authenticates itself to other nodes with a directive.
+func isJoinCredential(name string) bool {
+	return slices.Contains([]string{"masterauth", "masteruser", "primaryauth", "primaryuser"}, name)
 }
 
 func (a *Admin) setInCluster(ctx context.Context, users *security.Users, args []string, local bool) error {

@@ -147,6 +147,20 @@ func (su *Loading) outside() bool {
 	return su.n.CurrentCluster() == ""
 }
 
+// Forming reports whether this node still waits for its cluster to form or to admit it. A restarted
+// node may have no slot map either, but it is not forming if it has a replica of a shard.
+func (su *Loading) Forming() bool {
+	if !su.n.Clustered() || su.n.Map().Cluster != "" {
+		return false
+	}
+	for id := range su.n.Identity().Groups {
+		if id != ControlGroup {
+			return false
+		}
+	}
+	return true
+}
+
 // alone reports whether this node knows of no other nodes.
 func (su *Loading) alone() bool {
 	return !su.n.Clustered() || len(su.n.Options.InitialNodes) == 1 && su.n.Options.InitialNodes[0] == su.n.Options.Self && len(su.n.Map().Nodes) <= 1

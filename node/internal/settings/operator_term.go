@@ -53,6 +53,9 @@ func (t OperatorTerms) Confirm(ctx context.Context) error {
 	hears, cancel := context.WithTimeout(ctx, levelTakes)
 	core.Poll(hears, func() bool { return t.n.Map().Level.Has(rules.OperatorTerm) })
 	cancel()
+	if t.n.Map().Cluster == "" {
+		return errTermUnknown // Without a slot map, the feature level is unknown.
+	}
 	err := t.n.ProposeRetry(ctx, slots.Change{})
 	if err != nil && (core.MatchesAny(err, core.NoLeaderErrors...) || core.MatchesAny(err, core.UncertainErrors...)) {
 		return errTermUnknown
