@@ -88,7 +88,7 @@ func (rp *Replication) replicationCommands() []*transport.Command {
 	}
 }
 
-// role answers in the terms that INFO uses.
+// role implements ROLE.
 func (rp *Replication) role(s *transport.Session, _ [][]byte) {
 	if at := rp.following(); at != nil {
 		rp.slaveRole(s, at)
@@ -100,6 +100,11 @@ func (rp *Replication) role(s *transport.Session, _ [][]byte) {
 	}
 	if up, at, ok := rp.a.Node.PubSub.ShardUpstream(); ok {
 		writeSlaveRole(s, up, int64(at))
+		return
+	}
+	if leads, several := rp.a.Node.Replication.Leads(); several && !leads && rp.a.OneServer() {
+		// No primary is known. Otherwise, the embedded Sentinel would have replied (see WrapRole).
+		writeSlaveRole(s, node.Upstream{}, int64(rp.a.Node.Replication.Applied()))
 		return
 	}
 	s.Array(3)

@@ -144,6 +144,18 @@ func (r *Replication) stoodIn() *slots.Node {
 	return nil
 }
 
+// steppedDown reports whether this former primary has been without a leader for longer than an
+// election takes. It may be cut off from a majority that has elected another node.
+func (r *Replication) steppedDown() bool {
+	g := r.n.Groups()[core.PlainGroup]
+	if !r.joined() || g == nil || g.Leading() {
+		return false
+	}
+	// Raft sets the time of the last contact when a leader steps down. It is zero after a restart.
+	last := g.Raft().LastContact
+	return !last.IsZero() && time.Since(last) > cutAfter
+}
+
 // Leads reports whether this node leads a plain-mode cluster. several is false if there is no such
 // cluster.
 func (r *Replication) Leads() (leads, several bool) {
@@ -170,7 +182,7 @@ func (r *Replication) Upstream() (u core.Upstream, ok bool) {
 		return u, u.Primary != nil
 	}
 	if !r.IsReplica() {
-		if u.Primary = r.stoodIn(); u.Primary == nil {
+		if u.Primary = r.stoodIn(); u.Primary == nil && !r.steppedDown() {
 			return u, false
 		}
 	}
