@@ -16,6 +16,8 @@ data:
   redis.conf: "save \"\"\n"
 ---
 # Allows only one pod to be evicted at a time, for example when machines are drained.
+# unhealthyPodEvictionPolicy keeps its default: AlwaysAllow would evict pods that are only waiting
+# for a majority.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -77,7 +79,7 @@ spec:
   serviceName: quorate-nodes
   replicas: 3
   podManagementPolicy: Parallel # the deployment starts only when its initial nodes can reach each other
-  minReadySeconds: 10 # a restarted node catches up on recent writes before the next one is stopped
+  minReadySeconds: 10 # lets clients reconnect; the startup probe is what waits for the node to catch up
   selector:
     matchLabels:
       app.kubernetes.io/name: quorate
@@ -158,7 +160,8 @@ spec:
           lifecycle:
             preStop:
               exec: {command: [sleep, "5"]}
-          # A rolling update waits until this pod has loaded its data, however long that takes. This probe never kills a container.
+          # A rolling update waits until this node has caught up and built its indexes, however
+          # long that takes. This probe never kills a container.
           startupProbe:
             httpGet: {path: /ready, port: metrics, scheme: HTTP}
             periodSeconds: 2
@@ -170,7 +173,8 @@ spec:
             periodSeconds: 20
             timeoutSeconds: 10
             failureThreshold: 6
-          # A node is ready when it can serve or redirect every slot.
+          # A pod stays in the Service while it can serve or forward commands for any shard.
+          # /ready would remove all pods at once, for example while they build a new index.
           readinessProbe:
             httpGet: {path: /health, port: metrics, scheme: HTTP}
             periodSeconds: 5

@@ -229,3 +229,27 @@ extraVolumeMounts: [{name: google, mountPath: /etc/google}]`)
 		t.Errorf("%v, want %v", got, want)
 	}
 }
+
+// TestProbes checks that updates wait for /ready and the Service follows /health, with every TLS
+// setting, and that no probe restarts a node that is only waiting.
+func TestProbes(t *testing.T) {
+	for _, auth := range []string{"", "no", "optional", "yes"} {
+		values := map[string]any{}
+		if auth != "" {
+			values["tls"] = map[string]any{"enabled": true, "existingSecret": "tls", "authClients": auth}
+		}
+		c := objects(t, render(t, values))["StatefulSet quorate"].(*apps.StatefulSet).Spec.Template.Spec.Containers[0]
+		for path, p := range map[string]*core.Probe{"/ready": c.StartupProbe, "/health": c.ReadinessProbe} {
+			ok := p.HTTPGet != nil && p.HTTPGet.Path == path
+			if auth == "yes" { // The kubelet has no client certificate.
+				ok = p.Exec != nil && slices.Contains(p.Exec.Command, "http://127.0.0.1:26379"+path)
+			}
+			if !ok {
+				t.Errorf("authClients %q: the probe does not request %s: %v", auth, path, p)
+			}
+		}
+		if c.StartupProbe.FailureThreshold < 1e9 || c.LivenessProbe.TCPSocket == nil {
+			t.Errorf("authClients %q: a probe can restart a node that waits for a majority", auth)
+		}
+	}
+}

@@ -23,6 +23,7 @@ auth:
   # authenticate each other). metrics.serviceMonitor also needs the key "username", set to "default".
   # If empty, the Secret has the same name as the StatefulSet. You must create it, unless you set
   # password and nodes below, in which case the chart does.
+  # Editing the Secret is not enough to change the password: see docs/containers.md.
   existingSecret: ""
   password: ""
   nodes: ""
@@ -36,7 +37,8 @@ tls:
   authClients: "no" # "yes" requires a client certificate signed by the CA; "optional" accepts one
 
 # Contents of redis.conf. A change takes effect when you upgrade the release, which restarts the pods
-# one at a time. CONFIG SET changes all nodes at once.
+# one at a time. CONFIG SET changes all nodes at once. A cluster-wide value that you have set with
+# CONFIG SET takes precedence over this file, even after a restart.
 # Without save "", each node also writes dump.rdb, an export for redis-server that is not needed for
 # durability.
 config: |

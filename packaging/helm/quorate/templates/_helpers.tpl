@@ -56,3 +56,15 @@ securityContext:
 {{- end }}
 {{- end }}
 {{- end }}
+
+{{- /*
+The action of a probe that requests .path. The kubelet has no client certificate, so if .tls
+requires one, the request comes from inside the container, where the node accepts plain HTTP.
+*/}}
+{{- define "quorate.probe" -}}
+{{- if and .tls.enabled (eq .tls.authClients "yes") -}}
+exec: {command: [wget, -q, -Y, "off", -O, /dev/null, "http://127.0.0.1:26379{{ .path }}"]}
+{{- else -}}
+httpGet: {path: {{ .path }}, port: metrics, scheme: {{ ternary "HTTPS" "HTTP" .tls.enabled }}}
+{{- end }}
+{{- end }}

@@ -1,4 +1,6 @@
 # Allows only one pod to be evicted at a time, for example when machines are drained.
+# unhealthyPodEvictionPolicy keeps its default: AlwaysAllow would evict pods that are only waiting
+# for a majority.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -9,7 +9,7 @@ spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.replicas }}
   podManagementPolicy: Parallel # the deployment starts only when its initial nodes can reach each other
-  minReadySeconds: 10 # a restarted node catches up on recent writes before the next one is stopped
+  minReadySeconds: 10 # lets clients reconnect; the startup probe is what waits for the node to catch up
   selector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
   template:
@@ -112,13 +112,10 @@ spec:
           lifecycle:
             preStop:
               exec: {command: [sleep, "5"]}
-          # A rolling update waits until this pod has loaded its data, however long that takes. This probe never kills a container.
+          # A rolling update waits until this node has caught up and built its indexes, however
+          # long that takes. This probe never kills a container.
           startupProbe:
-            {{- if and .Values.tls.enabled (eq .Values.tls.authClients "yes") }}
-            tcpSocket: {port: redis} # /ready requires a client certificate, which the kubelet does not have
-            {{- else }}
-            httpGet: {path: /ready, port: metrics, scheme: {{ ternary "HTTPS" "HTTP" .Values.tls.enabled }}}
-            {{- end }}
+            {{- include "quorate.probe" (dict "path" "/ready" "tls" .Values.tls) | nindent 12 }}
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 2000000000
@@ -128,16 +125,10 @@ spec:
             periodSeconds: 20
             timeoutSeconds: 10
             failureThreshold: 6
-          # A node is ready when it can serve or redirect every slot.
+          # A pod stays in the Service while it can serve or forward commands for any shard.
+          # /ready would remove all pods at once, for example while they build a new index.
           readinessProbe:
-            {{- if and .Values.tls.enabled (eq .Values.tls.authClients "yes") }}
-            exec:
-              command: {{- include "quorate.cli" . | nindent 16 }}
-                - exists
-                - quorate-ready
-            {{- else }}
-            httpGet: {path: /health, port: metrics, scheme: {{ ternary "HTTPS" "HTTP" .Values.tls.enabled }}}
-            {{- end }}
+            {{- include "quorate.probe" (dict "path" "/health" "tls" .Values.tls) | nindent 12 }}
             periodSeconds: 5
             timeoutSeconds: 5
           {{- include "quorate.restricted" . | nindent 10 }}
