@@ -42,11 +42,18 @@ func (s *server) clientOptions() transport.Options {
 		Role:         adm.Replication().Role, SaysReplica: adm.Replication().IsReplica, Master: adm.Replication().Master, ReplID: adm.RunID,
 		OperatorTerms: n.OperatorTerms, OperatorAt: operatorAt(n), OperatorReady: s.admits.now,
 		Applied: n.Replication.Applied, Loading: loading(n), Source: source{n, cfg, adm.RDB.Notice}, FileForm: func() (rdb.Form, bool) { return rdbfile.Form(cfg.Current()) }, TargetTLS: s.secure.ToServers,
-		Joining:        func() bool { return n.Router.Clustered() && n.Map().Cluster == "" },
+		Joining:        func() bool { return joining(n) },
 		ReplicaModules: func() []string { return []string{cfg.Current().ReplicaModules} },
 		Admit:          admit(n, func() { adm.ShareOwn(s.clients) }),
 		Missed:         func(host string, port int) error { return adm.Replication().Missed(s.clients, host, port) },
 	}
+}
+
+// joining reports whether a node has yet to adopt its cluster's feature level. The level takes
+// effect shortly after the slot map arrives, once the node has stored it.
+func joining(n *node.Node) bool {
+	m := n.Map()
+	return n.Router.Clustered() && (m.Cluster == "" || n.Level() < m.Level)
 }
 
 // router returns how sessions find their groups.

@@ -95,7 +95,7 @@ func (s *Session) emptyNode(name string, c *fsm.Command) {
 		s.Array(2)
 		s.BulkString("0")
 		s.Array(0)
-	case c.Flags.Has(command.Write):
+	case c.Flags.Has(command.Write) && (s.srv.opts.Joining == nil || !s.srv.opts.Joining()):
 		s.Error("READONLY You can't write against a read only replica.")
 	default:
 		s.Error(errLeadsNothing)

@@ -23,7 +23,7 @@ func TestRepliesWhileForming(t *testing.T) {
 	}
 	for cluster, own := range map[string][]string{
 		"no":  {"FAILOVER", "FLUSHALL"},
-		"yes": {"SCRIPT LOAD return"},
+		"yes": {"SCRIPT LOAD return", "FLUSHALL", "FUNCTION FLUSH"},
 	} {
 		t.Run("cluster-enabled "+cluster, func(t *testing.T) {
 			t.Parallel()
