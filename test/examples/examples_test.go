@@ -74,6 +74,7 @@ func TestCoordinationExamples(t *testing.T) {
 		must(t, leader.Kill())
 		must(t, db.Del(t.Context(), "{scheduler}:leader").Err())
 	}
+	checkRefusals(t, db, lockers)
 	checkSequence(t, lockers, "invoice")
 	checkSequence(t, candidates, "job")
 	readers.checkReset(db)

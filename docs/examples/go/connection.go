@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log"
+	"net"
 	"os"
 	"regexp"
 	"strings"
@@ -13,14 +14,21 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
+// docs/clients.md explains these settings under "Timeouts".
 var db = redis.NewFailoverClient(&redis.FailoverOptions{
 	MasterName:    "mymaster",
 	SentinelAddrs: strings.Split(cmp.Or(os.Getenv("SENTINELS"), "127.0.0.1:26379"), ","),
-	DialTimeout:   3 * time.Second,
-	ReadTimeout:   3 * time.Second,
-})
+	Dialer:        (&net.Dialer{Timeout: time.Second}).DialContext,
+	DialTimeout:   5 * time.Second, // Includes the search for a working Sentinel.
+	DialerRetries: 1,
+	MaxRetries:    -1,
+	ReadTimeout:   time.Second, // For the Sentinels.
+}).WithTimeout(3 * time.Second) // For your commands.
 
-var transient = regexp.MustCompile(`^(UNCERTAIN|TRYAGAIN|CLUSTERDOWN|MASTERDOWN|LOADING|READONLY|UNBLOCKED)`)
+// transient matches the errors that depend on the state of the server, not on the command.
+var transient = regexp.MustCompile(
+	`^(UNCERTAIN|TRYAGAIN|CLUSTERDOWN|MASTERDOWN|LOADING|READONLY|UNBLOCKED|` +
+		`NOREPLICAS|MISCONF|BUSY|OOM|ONCEFULL)\b`)
 
 // retry sends a command until it gets a definite reply. The command must be safe to repeat.
 func retry[C redis.Cmder](ctx context.Context, send func() C) C {

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	ttlMillis  = 10000
-	waitMillis = 2000 // Must be shorter than the client's read timeout.
+	ttlMillis  = 20000
+	waitMillis = 2000 // Must be shorter than the read timeout and than half the TTL.
 )
 
 // acquire waits for a lease and returns its token.

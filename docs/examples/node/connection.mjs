@@ -2,17 +2,23 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import Redis from "ioredis";
 
-const TRANSIENT = /^(UNCERTAIN|TRYAGAIN|CLUSTERDOWN|MASTERDOWN|LOADING|READONLY|UNBLOCKED)/;
+// These errors depend on the state of the server, not on the command.
+const TRANSIENT = new RegExp(
+  "^(UNCERTAIN|TRYAGAIN|CLUSTERDOWN|MASTERDOWN|LOADING|READONLY|UNBLOCKED|" +
+    "NOREPLICAS|MISCONF|BUSY|OOM|ONCEFULL)\\b",
+);
 
+// docs/clients.md explains these settings under "Timeouts".
 const options = {
   name: "mymaster",
   sentinels: (process.env.SENTINELS ?? "127.0.0.1:26379").split(",").map((address) => {
     const [host, port] = address.split(":");
     return { host, port: Number(port) };
   }),
-  connectTimeout: 3000,
+  connectTimeout: 1000,
   socketTimeout: 3000,
-  sentinelCommandTimeout: 3000,
+  sentinelCommandTimeout: 1000,
+  retryStrategy: () => 200,
 };
 
 export function connect() {

@@ -2,8 +2,8 @@
 import { randomUUID } from "node:crypto";
 import { call } from "./connection.mjs";
 
-const TTL_MS = 10000;
-const WAIT_MS = 2000; // Must be shorter than socketTimeout.
+const TTL_MS = 20000;
+const WAIT_MS = 2000; // Must be shorter than socketTimeout and than half the TTL.
 
 // Waits for a lease and returns its token. Other commands on the connection wait meanwhile.
 export async function acquire(key, name) {

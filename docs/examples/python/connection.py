@@ -6,19 +6,36 @@ import sys
 import time
 
 import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 from redis.sentinel import Sentinel
 
-TRANSIENT = re.compile("UNCERTAIN|TRYAGAIN|CLUSTERDOWN|MASTERDOWN|UNBLOCKED")
+# These errors depend on the state of the server, not on the command.
+TRANSIENT = re.compile(
+    r"(UNCERTAIN|TRYAGAIN|CLUSTERDOWN|MASTERDOWN|LOADING|READONLY|UNBLOCKED|"
+    r"NOREPLICAS|MISCONF|BUSY|OOM|ONCEFULL)\b"
+)
 # For some errors, redis-py removes the code from the message and raises a class of its own.
 TRANSIENT_CLASSES = (
     redis.ConnectionError,
     redis.TimeoutError,
     redis.exceptions.ClusterDownError,
     redis.exceptions.TryAgainError,
+    getattr(redis.exceptions, "OutOfMemoryError", redis.TimeoutError),  # Old releases lack it.
 )
 
 addresses = [a.rsplit(":", 1) for a in os.environ.get("SENTINELS", "127.0.0.1:26379").split(",")]
-sentinel = Sentinel([(host, int(port)) for host, port in addresses], socket_timeout=3)
+# docs/clients.md explains these settings under "Timeouts".
+sentinel = Sentinel(
+    [(host, int(port)) for host, port in addresses],
+    sentinel_kwargs={
+        "socket_connect_timeout": 1,
+        "socket_timeout": 1,
+        "retry": Retry(NoBackoff(), 0),
+    },
+    socket_connect_timeout=1,
+    socket_timeout=3,
+)
 db = sentinel.master_for("mymaster", decode_responses=True)
 binary = sentinel.master_for("mymaster")
 

@@ -7,8 +7,8 @@ import redis
 
 from connection import call
 
-TTL_MS = 10000
-WAIT_MS = 2000  # Must be shorter than socket_timeout.
+TTL_MS = 20000
+WAIT_MS = 2000  # Must be shorter than socket_timeout and than half the TTL.
 
 
 def acquire(key, name):
