@@ -28,12 +28,13 @@ func leaseKey(flags command.KeyFlags) []command.KeySpec {
 
 var acquireCommand = &Command{
 	Write: onWrite(acquireLease), Level: rules.Leases, Wait: acquireWait,
-	Blocks: func(args [][]byte) bool { return len(args) > 5 },
+	Blocks:  func(args [][]byte) bool { return len(args) > 5 },
+	Options: []call.Option{{Word: "RESUME", From: 7, Level: rules.ResumedWaits}},
 	Spec: command.Spec{
 		Name: "ACQUIRE", Arity: -5, Flags: leaseWrites | command.DenyOOM | command.Blocking, ACL: command.Keyspace,
 		Keys:  leaseKey(command.KeyRW | command.KeyInsert),
 		Group: "generic", Since: leaseRelease, Complexity: "O(log N) where N is the number of leases",
-		Syntax:  "key holder ttl-ms [WAIT timeout-ms]",
+		Syntax:  "key holder ttl-ms [WAIT timeout-ms [RESUME]]",
 		Summary: "Acquires a lease if its key does not exist, and returns a fencing token.",
 	},
 }
@@ -75,13 +76,15 @@ const (
 	errLeaseLost   = "LEASELOST the lease has ended: nothing was executed"
 	errLeaseToken  = "ERR invalid lease token: use the integer that LEASE ACQUIRE returned"
 	errLeaseWait   = "ERR invalid WAIT timeout: use a number of milliseconds, or 0 to wait without limit"
+	errLeaseResume = "ERR cannot use RESUME with an empty holder: use a name that is unique to this client"
 	errLeaseShared = "ERR all regions write this key, but a lease and its attached keys need one primary region: assign it with REGIONS HOME"
 )
 
 // AcquiresLease reports whether the operation is LEASE ACQUIRE.
 func (o *Op) AcquiresLease() bool { return o.Cmd == acquireCommand }
 
-// parseAcquire reads the arguments of LEASE ACQUIRE, or writes the error. Without WAIT, w has no keys.
+// parseAcquire reads the arguments of LEASE ACQUIRE, or writes the error. If the command must not
+// block, w has no keys.
 func parseAcquire(c *ReadCall) (ttl int64, w Wait, ok bool) {
 	if ttl, ok = keyspace.ParseInt(c.Args[4]); !ok || ttl < lease.MinTTL || ttl > lease.MaxTTL {
 		c.Error(fmt.Sprintf("ERR invalid lease TTL %.40q: use %d to %d milliseconds", c.Args[4], lease.MinTTL, lease.MaxTTL))
@@ -90,7 +93,8 @@ func parseAcquire(c *ReadCall) (ttl int64, w Wait, ok bool) {
 	if len(c.Args) == 5 {
 		return ttl, w, true
 	}
-	if len(c.Args) != 7 || !call.IsWord(c.Args[5], "WAIT") {
+	resume := len(c.Args) == 8 && call.IsWord(c.Args[7], "RESUME")
+	if len(c.Args) != 7 && !resume || !call.IsWord(c.Args[5], "WAIT") {
 		c.Error(call.ErrSyntax)
 		return 0, w, false
 	}
@@ -99,7 +103,19 @@ func parseAcquire(c *ReadCall) (ttl int64, w Wait, ok bool) {
 		c.Error(errLeaseWait)
 		return 0, w, false
 	}
-	return ttl, Wait{Absent: true, Keys: c.Args[2:3], Timeout: timeout}, true
+	w = Wait{Absent: true, Keys: c.Args[2:3], Timeout: timeout}
+	if !resume {
+		return ttl, w, true
+	}
+	if w.Resume = string(c.Args[3]); w.Resume == "" {
+		c.Error(errLeaseResume)
+		return 0, Wait{}, false
+	}
+	e := c.Peek(c.Args[2])
+	if e != nil && e.Kind() == keyspace.KindString && string(e.Str(nil)) == w.Resume {
+		return ttl, Wait{}, true // The earlier wait has been granted the lease.
+	}
+	return ttl, w, true
 }
 
 func acquireWait(c *ReadCall) (Wait, bool) {
@@ -120,7 +136,7 @@ func (c *frame) ownsLeaseKey(key []byte) bool {
 	return false
 }
 
-// acquireLease implements LEASE ACQUIRE key holder ttl-ms [WAIT timeout-ms].
+// acquireLease implements LEASE ACQUIRE key holder ttl-ms [WAIT timeout-ms [RESUME]].
 func acquireLease(c *frame) {
 	l, key := c.m.Leases(), c.Args[2]
 	ttl, wait, ok := parseAcquire(&c.ReadCall)
@@ -261,7 +277,11 @@ func leaseHelp(c *ReadCall) {
 	c.Array(1 + 2*len(subs))
 	c.Simple("LEASE <subcommand> [<arg> [value] [opt] ...]. Subcommands are:")
 	for _, sub := range subs {
-		c.Simple(strings.TrimSpace(sub.Name + " " + sub.Syntax))
+		syntax := sub.Syntax
+		if !c.Level().Has(rules.ResumedWaits) {
+			syntax = strings.Replace(syntax, " [RESUME]", "", 1)
+		}
+		c.Simple(strings.TrimSpace(sub.Name + " " + syntax))
 		c.Simple("    " + sub.Summary)
 	}
 }

@@ -320,6 +320,9 @@ func (s *Waiters) add(w *Waiter, c *frame, cmd *Command, wait *Wait) {
 	if w.wait.Absent {
 		s.absent.Add(1)
 	}
+	if w.wait.Resume != "" {
+		s.resumeLocked(w)
+	}
 }
 
 // enqueue puts a waiter among those for a key.

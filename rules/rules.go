@@ -337,6 +337,9 @@ const (
 	// OrphanedWaits lets a primary ask other nodes whether their blocked clients are still there.
 	OrphanedWaits Level = 8
 
+	// ResumedWaits adds the option RESUME to LEASE ACQUIRE.
+	ResumedWaits Level = 8
+
 	// TypedResults leaves the errors of scripts unchanged. Before, those that looked like a request to
 	// run the script again were altered.
 	TypedResults Level = 8

@@ -10,6 +10,9 @@ type Wait struct {
 
 	// Absent means that the command instead waits until its only key is missing, and then creates it.
 	Absent bool
+	// Resume, if not empty, identifies a client that waits with Absent. Its wait replaces an earlier
+	// one with the same key and Resume, at that one's position in the queue.
+	Resume string
 
 	// Args is the command to run when a key is ready. Nil means the original arguments.
 	Args [][]byte

@@ -79,6 +79,27 @@ func awaitWaiter(t *testing.T, addr string) {
 	})
 }
 
+// TestLockSilentWaiter checks that a suspended waiter leaves the queue although its connection
+// stays open, and that it waits again when it continues.
+func TestLockSilentWaiter(t *testing.T) {
+	t.Parallel()
+	c := e2e.StartPlainNodes(t)
+	addr := c.Addr(e2e.LeaderOf(t, c))
+	holder := startLock(t, addr, "job", lockedScript)
+	holder.number()
+	waiter := startLock(t, addr, "job --ttl 10s", "true")
+	awaitWaiter(t, addr)
+	e2e.Must(t, waiter.Process.Signal(syscall.SIGSTOP))
+	poll.True(t, e2e.Timeout, "the silent waiter leaves the queue", func() bool {
+		return e2e.InfoNumber(t, addr, "clients", "blocked_clients") == 0
+	})
+	e2e.Must(t, waiter.Process.Signal(syscall.SIGCONT))
+	awaitWaiter(t, addr)
+	fmt.Fprintln(holder.in, 0)
+	holder.expectExit(0, "")
+	waiter.expectExit(0, "")
+}
+
 // TestLockFailover gives a holder and a waiter only the primary's address. The primary then hangs
 // in plain mode, and dies in cluster mode.
 func TestLockFailover(t *testing.T) {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/internal/respclient"
@@ -24,6 +23,8 @@ type lease struct {
 	server server
 	holder string // Unique, so that a grant can be recognized after its reply was lost.
 	token  string // Empty until the lease is granted.
+
+	cannotResume bool // The server has refused the option RESUME.
 }
 
 func newLease(s server, o Options) *lease {
@@ -72,6 +73,9 @@ func (l *lease) acquire(ctx context.Context) (time.Time, error) {
 				err = errors.New("the server replies too slowly: raise --ttl")
 			}
 		}
+		if refusesWrites(err) && !l.NoWait {
+			lastReply = time.Now()
+		}
 		if err != nil && ctx.Err() == nil && (!retryable(err) || timedOut || time.Since(lastReply) > l.Access.Timeout) {
 			return time.Time{}, fmt.Errorf("cannot acquire the lease %q: %w", l.Key, err)
 		}
@@ -107,34 +111,6 @@ func (l *lease) tryAcquire(ctx context.Context) (holder string, err error) {
 		l.token = token
 	}
 	return holder, err
-}
-
-// wait queues for the lease, and sets l.token if it is granted. A limit of zero means none.
-//
-// Repeated short waits would lose the place in the queue. Instead, a second connection checks that
-// the node still responds, and that no delayed earlier attempt has been granted the lease.
-func (l *lease) wait(ctx context.Context, limit time.Duration) error {
-	var probe sync.WaitGroup
-	defer probe.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	probe.Go(func() {
-		defer cancel()
-		for retry.Sleep(ctx, l.requestTimeout()) {
-			if holder, _, err := l.info(ctx); err != nil || holder == l.holder {
-				return
-			}
-		}
-	})
-	var timeout time.Duration
-	if limit > 0 {
-		timeout = limit + l.requestTimeout()
-	}
-	r, err := l.server.do(ctx, timeout, "LEASE", "ACQUIRE", l.Key, l.holder, milliseconds(l.TTL), "WAIT", milliseconds(limit))
-	if err == nil && r.Kind == respclient.Integer {
-		l.token = string(r.Text)
-	}
-	return err
 }
 
 // info returns the key's holder and token, which are empty if it is not a lease.

@@ -42,9 +42,9 @@ func (f *fake) record(event string) {
 
 func (f *fake) do(ctx context.Context, timeout time.Duration, args ...string) (respclient.Reply, error) {
 	verb := args[1]
-	if len(args) == 7 {
+	if len(args) >= 7 {
 		verb = "WAIT"
-		f.record(verb + args[6])
+		f.record(verb + strings.Join(args[6:], ""))
 	} else {
 		f.record(verb)
 	}
@@ -142,12 +142,46 @@ func TestTimeline(t *testing.T) {
 			runs: s, status: 3, want: "ACQUIRE@0 RENEW@0 start7@0 terminated@1 killed@4",
 		},
 		"keeps its place in the queue": {
-			replies: replies{"ACQUIRE": "null", "INFO": "other", "WAIT": "ok 7s"}, runs: s, diesOf: term, status: 3,
-			want: "ACQUIRE@0 INFO@0 WAIT0@0 INFO@3 INFO@6 RENEW@7 start7@7 terminated@8 RELEASE@8",
+			replies: replies{"ACQUIRE": "null", "INFO": "other", "WAIT": "null 5.1s,ok 2s"}, runs: s, diesOf: term, status: 3,
+			want: "ACQUIRE@0 INFO@0 WAIT15000RESUME@0 INFO@3 WAIT15000RESUME@5 INFO@6 " +
+				"RENEW@7 start7@7 terminated@8 RELEASE@8",
+		},
+		"the earlier wait is granted": {
+			replies: replies{"ACQUIRE": "null", "INFO": "other", "WAIT": "ok 5.5s,null"},
+			runs:    s, diesOf: term, status: 3,
+			want: "ACQUIRE@0 INFO@0 WAIT15000RESUME@0 INFO@3 WAIT15000RESUME@5 " +
+				"RENEW@5.5 start7@5.5 terminated@6.5 RELEASE@6.5",
+		},
+		"the last wait ends at the limit": {
+			options: Options{Wait: 16 * s}, status: statusTaken,
+			replies: replies{"ACQUIRE": "null", "INFO": "other", "WAIT": "null 5.1s,null 11s"},
+			want: "ACQUIRE@0 INFO@0 WAIT15000RESUME@0 INFO@3 WAIT11000RESUME@5 " +
+				"INFO@6 INFO@9 INFO@12 INFO@15 ACQUIRE@16.2 INFO@16.2 INFO@16.2",
+		},
+		"feature level 7": {
+			replies: replies{"ACQUIRE": "null", "INFO": "other", "WAIT": "ERR,ok 7s"},
+			runs:    s, diesOf: term, status: 3,
+			want: "ACQUIRE@0 INFO@0 WAIT15000RESUME@0 ACQUIRE@0.2 INFO@0.2 WAIT0@0.2 " +
+				"INFO@3.2 INFO@6.2 RENEW@7.2 start7@7.2 terminated@8.2 RELEASE@8.2",
+		},
+		"waits while writes are refused": {
+			replies: replies{"ACQUIRE": "OOM 2.8s,OOM 2.8s,NOREPLICAS,MISCONF,BUSY,ok"},
+			runs:    s, diesOf: term, status: 3,
+			want: "ACQUIRE@0 ACQUIRE@3 ACQUIRE@6 ACQUIRE@6.2 ACQUIRE@6.4 ACQUIRE@6.6 " +
+				"RENEW@6.6 start7@6.6 terminated@7.6 RELEASE@7.6",
+		},
+		"refused writes with --no-wait": {
+			options: Options{NoWait: true}, replies: replies{"ACQUIRE": "OOM 2.8s"}, status: 1,
+			want: "ACQUIRE@0 ACQUIRE@3 INFO@5.8",
+		},
+		"refused writes with --wait": {
+			options: Options{Wait: 2 * s}, replies: replies{"ACQUIRE": "OOM 2.8s"}, status: 1,
+			want: "ACQUIRE@0 INFO@2.8",
 		},
 		"node hangs during the wait": {
 			replies: replies{"ACQUIRE": "null,ok", "INFO": "other,other 1h", "WAIT": "ok 1h"}, runs: s, diesOf: term, status: 3,
-			want: "ACQUIRE@0 INFO@0 WAIT0@0 INFO@3 ACQUIRE@6.2 RENEW@6.2 start7@6.2 terminated@7.2 RELEASE@7.2",
+			want: "ACQUIRE@0 INFO@0 WAIT15000RESUME@0 INFO@3 WAIT15000RESUME@5 " +
+				"ACQUIRE@6.2 RENEW@6.2 start7@6.2 terminated@7.2 RELEASE@7.2",
 		},
 		"adopts its own uncertain grant": {
 			options: Options{NoWait: true}, replies: replies{"ACQUIRE": "UNCERTAIN,null", "INFO": "mine"}, runs: s, diesOf: term, status: 3,
@@ -163,7 +197,7 @@ func TestTimeline(t *testing.T) {
 		},
 		"wait times out": {
 			options: Options{Wait: 2 * s}, replies: replies{"ACQUIRE": "null", "INFO": "other", "WAIT": "UNBLOCKED 0.8s,null 1s"}, status: statusTaken,
-			want: "ACQUIRE@0 INFO@0 WAIT2000@0 ACQUIRE@1 INFO@1 WAIT1000@1 ACQUIRE@2.2 INFO@2.2 INFO@2.2",
+			want: "ACQUIRE@0 INFO@0 WAIT2000RESUME@0 ACQUIRE@1 INFO@1 WAIT1000RESUME@1 ACQUIRE@2.2 INFO@2.2 INFO@2.2",
 		},
 		"interrupted during the grant": {
 			replies: replies{"ACQUIRE": "ok 2s", "INFO": "mine"}, interrupt: s, status: 1, want: "ACQUIRE@0 INFO@1 RELEASE@1",

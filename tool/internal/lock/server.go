@@ -32,4 +32,11 @@ func (r remote) do(ctx context.Context, timeout time.Duration, args ...string) (
 }
 
 // retryable reports whether another attempt may succeed.
-func retryable(err error) bool { return nodes.Retryable(err) || nodes.HasCode(err, "LEASELOST") }
+func retryable(err error) bool {
+	return nodes.Retryable(err) || refusesWrites(err) || nodes.HasCode(err, "LEASELOST")
+}
+
+// refusesWrites reports whether the server is reachable, but temporarily accepts no new lease.
+func refusesWrites(err error) bool {
+	return nodes.HasCode(err, "OOM", "NOREPLICAS", "MISCONF", "BUSY")
+}
