@@ -226,8 +226,14 @@ bench: build ## compare performance with redis-server and etcd
 	$(GO) run ./test/bench
 
 FAILOVER_ROUNDS ?= 20
-bench-failover: build ## measure the pause during a failover, compared with Redis Sentinel; FAILOVER_ROUNDS=2 is a short run
-	QUORATE_BIN=bin/quorate $(GO) run ./test/bench -failover -rounds $(FAILOVER_ROUNDS) $(FAILOVER_ARGS)
+FAILOVER_PARTS ?= processes outages
+bench-failover: build ## measure failovers beside Redis Sentinel (FAILOVER_PARTS=processes) and etcd (FAILOVER_PARTS=outages, needs root)
+ifneq ($(filter processes,$(FAILOVER_PARTS)),)
+	QUORATE_BIN=$(or $(QUORATE_BIN),bin/quorate) $(GO) run ./test/bench -failover -rounds $(FAILOVER_ROUNDS) $(FAILOVER_ARGS)
+endif
+ifneq ($(filter outages,$(FAILOVER_PARTS)),)
+	QUORATE_BIN=$(or $(QUORATE_BIN),bin/quorate) $(GO) run ./test/bench/outages $(OUTAGE_ARGS)
+endif
 
 LOG_DIR ?= /var/tmp
 bench-log: ## compare the shared log with raft-boltdb and raft-wal on the disk that holds LOG_DIR
