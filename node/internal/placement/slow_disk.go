@@ -3,6 +3,7 @@ package placement
 import (
 	"context"
 	"encoding/binary"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -91,7 +92,7 @@ func (h *Health) TransferIfDiskSlow(ctx context.Context, m *slots.Map) {
 		return
 	}
 	h.slow.since = time.Now() // Limit the rate of requests if all disks are slow.
-	times := map[string]time.Duration{}
+	times, noise := map[string]time.Duration{}, sync.OnceValue(schedulingNoise)
 	for _, g := range h.n.Groups() {
 		if g.Serving() == 0 {
 			continue
@@ -101,12 +102,25 @@ func (h *Health) TransferIfDiskSlow(ctx context.Context, m *slots.Map) {
 			if _, asked := times[id]; !asked {
 				times[id] = h.writeTimeOf(ctx, m.Nodes[id])
 			}
-			if h.muchSlower(own, times[id]) {
+			if h.muchSlower(own, times[id]) && h.muchSlower(own-noise(), times[id]) {
 				h.handOverSlow(ctx, g.Replica, s, own, times[id])
 				break
 			}
 		}
 	}
+}
+
+// schedulingNoise estimates how much of a write's latency may be spent waiting for a processor, from
+// the lateness of short timers. Otherwise, a busy machine would look like a slow disk.
+func schedulingNoise() time.Duration {
+	const samples, wakeUpsPerWrite = 50, 4
+	var latest time.Duration
+	for range samples {
+		began := time.Now()
+		time.Sleep(time.Millisecond)
+		latest = max(latest, time.Since(began)-time.Millisecond)
+	}
+	return wakeUpsPerWrite * latest
 }
 
 func (h *Health) handOverSlow(ctx context.Context, r *store.Replica, to raft.Server, own, other time.Duration) {
