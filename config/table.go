@@ -184,10 +184,9 @@ var table = []directive{
 			"redirects. `cluster-databases` sets the number of databases in this mode."},
 	{name: "cluster-node-timeout", def: "15000",
 		value: integer(0, maxInt64, func(s *Settings) *int64 { return &s.ClusterNodeTimeout }),
-		doc: "The time within which an unresponsive primary is replaced, in milliseconds. It applies " +
-			"to a machine that has lost power or its network, not to one that is merely busy. A " +
-			"primary whose process exits is replaced immediately.\n" +
-			"A value above the default also makes elections slower, starting with the next restart. " +
+		doc: "The time within which an unresponsive node is marked as failed, and the upper bound for " +
+			"replacing an unresponsive primary, in milliseconds. [Failover](failover.md) is normally much faster.\n" +
+			"A value above the default turns fast failover off. It also makes elections slower, starting with the next restart. " +
 			"In plain mode, `down-after-milliseconds` applies instead if Sentinels monitor the nodes."},
 	{name: "cluster-config-file", def: "nodes.conf", flags: immutable,
 		value: text(func(s *Settings) *string { return &s.ClusterConfigFile }),

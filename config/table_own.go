@@ -166,10 +166,9 @@ var ownTable = []directive{
 			"to `64mb`. This limits batching only: a single command may be larger."},
 	{name: "quorate-disk-watchdog-ms", def: "10000", flags: immutable,
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.DiskWatchdog }),
-		doc: "How long a disk sync may hang before the process exits so that another node can take " +
-			"over, in milliseconds. Raise it if healthy disks can stall for longer than this. 0 " +
-			"disables the watchdog, and a primary with a hung disk then remains the primary " +
-			"indefinitely."},
+		doc: "How long a disk sync may hang before the process exits, in milliseconds. Raise it if " +
+			"healthy disks can stall for longer than this. 0 disables the watchdog. From feature level 8, " +
+			"a primary with a hung disk [resigns](failover.md) regardless of this directive."},
 	{name: "quorate-min-free-bytes", def: "64mb",
 		value: memory(0, maxInt64, func(s *Settings) *int64 { return &s.MinFreeSize }),
 		doc: "The free space to reserve on the disk that holds `dir`, in bytes. 0 reserves nothing. " +

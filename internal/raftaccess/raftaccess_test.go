@@ -231,3 +231,25 @@ func TestForgetEntries(t *testing.T) {
 		}
 	})
 }
+
+func TestEndWith(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := startLeader(t)
+		end := make(chan struct{})
+		apply := func() error {
+			f := r.Apply(nil, 0)
+			EndWith(f, end)
+			return f.Error()
+		}
+		must(t, apply())
+		r.AddVoter("b", "b", 0, 0) // From now on, nothing is committed.
+		time.AfterFunc(time.Second, func() { close(end) })
+		if err := apply(); !errors.Is(err, raft.ErrRaftShutdown) {
+			t.Errorf("an entry without a majority: %v", err)
+		}
+		must(t, r.Shutdown().Error())
+		if err := apply(); !errors.Is(err, raft.ErrRaftShutdown) {
+			t.Errorf("a refused entry: %v", err)
+		}
+	})
+}

@@ -124,7 +124,7 @@ func start(ctx context.Context, o Options) (c *Cluster, err error) {
 var Prompt = []string{"--cluster-node-timeout", "1000", "--quorate-spread-leaders-after", "0"}
 
 // Patient has nodes wait as they do by default, in place of Prompt: groups are calm only where silence is no failure for some seconds.
-var Patient = []string{"--cluster-node-timeout", "15000"}
+var Patient = []string{"--cluster-node-timeout", "15001"}
 
 func promptFor(k Kind) []string {
 	switch k.(type) {

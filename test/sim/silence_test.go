@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/test/flaky"
 )
 
-// within is cluster-node-timeout here.
-const within = 15 * time.Second
+// within is cluster-node-timeout here. It is above the default, which turns fast failover off.
+const within = 15*time.Second + time.Millisecond
 
 func patient(_ int, o *node.Options) { o.ReplaceWithin = func() time.Duration { return within } }
 

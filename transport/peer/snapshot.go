@@ -20,7 +20,8 @@ import (
 // kindSnapshot frame with Raft's request, kindChunk frames, a kindEnd frame.
 // Each chunk has a checksum. The stream fails only if nothing arrives. The
 // receiver reports kindWorking now and then, and at last kindOK or kindError, so
-// that restoring a large state may take its time.
+// that restoring a large state may take its time. The call number of kindWorking
+// grows while data arrives.
 
 // chunkSize is the most data in one chunk; the frame then just fits the
 // receiver's buffer, where it is used in place.
@@ -116,6 +117,7 @@ type sender struct {
 	limit   time.Duration
 	timer   *time.Timer // closes the connection
 	late    atomic.Bool // it has
+	ended   atomic.Bool // everything was sent
 	outcome chan error
 }
 
@@ -161,6 +163,7 @@ func (s *sender) send(group uint32, args *raft.InstallSnapshotRequest, data io.R
 	if err := s.write(end); err != nil {
 		return err
 	}
+	s.ended.Store(true)
 	s.timer.Reset(s.limit)
 	return nil
 }
@@ -175,14 +178,17 @@ func (s *sender) write(b []byte) error {
 // awaitAnswer reads until the follower's answer, nil if Raft answered.
 func (s *sender) awaitAnswer(resp *raft.InstallSnapshotResponse) error {
 	fr := newFrameReader(s.conn, 8<<10, readBuffer)
-	for {
+	for advances := uint64(0); ; {
 		f, err := fr.next()
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrConnectionLost, err)
 		}
 		switch f.kind {
 		case kindWorking:
-			s.timer.Reset(s.limit)
+			if s.ended.Load() || f.id > advances {
+				advances = f.id
+				s.timer.Reset(s.limit)
+			}
 		case kindOK:
 			return decodeResponse(resp, f.body, new(interner))
 		case kindError:

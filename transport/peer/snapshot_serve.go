@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -32,7 +33,12 @@ func (m *Mux) serveSnapshot(conn net.Conn, h hello) {
 		}
 		return
 	}
-	r.left, r.fr.src.advanced = args.Size, func() { r.timer.Reset(r.limit) }
+	r.left = args.Size
+	var advances atomic.Uint64
+	r.fr.src.advanced = func() {
+		advances.Add(1)
+		r.timer.Reset(r.limit)
+	}
 
 	answer := make(chan raft.RPCResponse, 1)
 	working := time.NewTicker(max(m.opts.ChunkTimeout/3, time.Millisecond))
@@ -48,7 +54,7 @@ func (m *Mux) serveSnapshot(conn net.Conn, h hello) {
 			}
 			return
 		case <-working.C:
-			frame := beginFrame(nil, kindWorking, 0)
+			frame := beginFrame(nil, kindWorking, advances.Load())
 			endFrame(frame, 0, 0)
 			if _, err := conn.Write(frame); err != nil && queue != nil {
 				return // the sender has gone before Raft saw the request
