@@ -37,6 +37,16 @@ func (d *Disk) operations() []*operation {
 	return slices.Collect(maps.Keys(d.pending))
 }
 
+// blockedFor returns the age of the oldest operation in progress, as far as the watchdog has seen.
+func (d *Disk) blockedFor() (longest time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for o := range d.pending {
+		longest = max(longest, o.waited)
+	}
+	return longest
+}
+
 // startProbe runs the probe in the background, and returns a channel that is closed at its end. The
 // caller must have sent on d.probing.
 func (d *Disk) startProbe() <-chan struct{} {

@@ -78,10 +78,3 @@ func (t retryingTransport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress,
 	}
 	return err
 }
-
-// ResignedBefore reports whether this replica is still in the term in which it has resigned, and the
-// given term is later.
-func (r *Replica) ResignedBefore(term uint64) bool {
-	current := r.raft.CurrentTerm()
-	return current < term && r.resigned(current)
-}

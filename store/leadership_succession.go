@@ -50,7 +50,7 @@ func (r *Replica) succeed(ctx context.Context, leader raft.ServerID) {
 	if _, now := r.raft.LeaderWithID(); !ok || now != leader || r.raft.State() != raft.Follower {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.opt.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, r.opt.Timeout+6*r.distance())
 	defer cancel()
 	if !r.forgetLeader(own, term) {
 		return
@@ -60,7 +60,7 @@ func (r *Replica) succeed(ctx context.Context, leader raft.ServerID) {
 		return
 	}
 	// One after the other, or the votes would be split. Each has time for an election.
-	for wait := time.Duration(place) * r.opt.Timeout / 2; r.leaderless(term); wait = askAgain {
+	for wait := time.Duration(place) * (r.opt.Timeout/2 + 2*r.distance()); r.leaderless(term); wait = askAgain {
 		if !retry.SleepOrStop(ctx, r.stop, wait) {
 			return
 		}
@@ -105,7 +105,7 @@ func (r *Replica) successors(ctx context.Context, gone raft.ServerID) (others []
 	if !votes {
 		return nil, -1
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.opt.Timeout/4)
+	ctx, cancel := context.WithTimeout(ctx, r.opt.Timeout/4+r.distance())
 	defer cancel()
 	first := make(chan bool, len(others))
 	for _, s := range others {

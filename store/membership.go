@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/raftaccess"
+	"github.com/quorate/quorate/internal/retry"
 )
 
 // members returns the latest configuration, committed or not, which nobody may change.
@@ -128,6 +129,11 @@ func (r *Replica) Transfer(ctx context.Context, id, addr string) error {
 	})
 	if err != nil && !errors.Is(err, raft.ErrLeadershipTransferInProgress) && !errors.Is(err, raft.ErrEnqueueTimeout) {
 		raftaccess.SetTransferInProgress(r.raft, false) // those two are about another transfer
+		for r.awaitsSuccessor() && retry.SleepOrStop(ctx, r.stop, askAgain) {
+			if !r.Leading() {
+				return nil
+			}
+		}
 	}
 	return err
 }

@@ -77,6 +77,7 @@ const maxHealthyLag = 2 * time.Second
 
 var (
 	errLeaderUnknown = errors.New("no primary is known")
+	errDiskBlocked   = errors.New("the disk does not respond")
 	errLagging       = errors.New("the replica has not caught up")
 )
 
@@ -85,6 +86,8 @@ func (r *Replica) Behind() error {
 	switch _, leader := r.leader(); {
 	case leader == "":
 		return errLeaderUnknown
+	case r.opt.Disk != nil && r.opt.Disk.blockedFor() > maxHealthyLag: // The next entry would lag.
+		return errDiskBlocked
 	case r.recovering.Load() || r.Lag() > maxHealthyLag:
 		return errLagging
 	}

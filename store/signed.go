@@ -22,3 +22,10 @@ func (r *Replica) leader() (raft.ServerAddress, raft.ServerID) {
 	}
 	return raft.ServerAddress(slots.Unsigned(string(addr))), id
 }
+
+// AwaitsLeaderOf reports whether this replica has yet to hear from the leader of a term, after it has
+// known an earlier one. It must store the term first, which takes long on a slow disk.
+func (r *Replica) AwaitsLeaderOf(term uint64) bool {
+	led := r.timers.led.Load()
+	return led != 0 && led < term && r.raft.CurrentTerm() <= term
+}

@@ -88,6 +88,16 @@ func (c *Context) Submit(calls []*Call) int {
 	return int(n)
 }
 
+// SubmitToFile is like Submit, but notifies Go's scheduler. On a frozen file system, the kernel waits
+// despite RWF_NOWAIT, and the next garbage collection would otherwise stop the whole process.
+func (c *Context) SubmitToFile(calls []*Call) int {
+	n, _, errno := unix.Syscall(unix.SYS_IO_SUBMIT, uintptr(unsafe.Pointer(c.ring)), uintptr(len(calls)), uintptr(unsafe.Pointer(unsafe.SliceData(calls))))
+	if errno != 0 {
+		return 0
+	}
+	return int(n)
+}
+
 // Ended takes the calls that have ended, as many as fit into events. With wait it returns when these are all there.
 func (c *Context) Ended(events []Event, wait bool) int {
 	n := c.take(events)

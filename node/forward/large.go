@@ -63,7 +63,7 @@ func (f *Group) fetchRest(to *slots.Node, a answer) ([]byte, error) {
 	}
 	defer headroom.Give(size)
 	return shardrpc.Fetch(a.replies, end, func(offset uint64) ([]byte, error) {
-		ctx, cancel := shardrpc.PieceContext()
+		ctx, cancel := shardrpc.PieceContext(f.fw.n.Mux(), to.ID)
 		defer cancel()
 		return f.call(ctx, to, SvcRest, request(offset))
 	})

@@ -244,7 +244,7 @@ func abandonWait(w *fsm.Waiter, kept *bool) {
 // reportWait tells the session's node how a wait has ended. A repeated report has no effect. If none
 // arrives, that node gives up; see wait_orphans.go.
 func (f *Group) reportWait(of foreign, w *fsm.Waiter, sub *subscriber, notified *fsm.Notification) {
-	f.serving.dropWait(of)
+	defer f.serving.dropWait(of) // The other node gives up on a wait that is no longer listed.
 	f.fw.AwaitDelivery()
 	end, reply, err := w.TakeResult()
 	if w.Moved() {
@@ -256,7 +256,7 @@ func (f *Group) reportWait(of foreign, w *fsm.Waiter, sub *subscriber, notified 
 	req = binary.BigEndian.AppendUint64(req, sub.upTo())
 	req = append(appendSized(req, notified.Take()), reply...)
 	shardrpc.Report(f.fw.n, of.node, func(to *slots.Node) bool {
-		ctx, cancel := context.WithTimeout(context.Background(), retryLimit)
+		ctx, cancel := f.fw.n.Mux().TransferContext(context.Background(), to.ID, retryLimit)
 		defer cancel()
 		_, err := f.call(ctx, to, SvcWaitEnded, req)
 		return err == nil || errors.Is(err, peer.ErrTooLarge)

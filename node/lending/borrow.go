@@ -418,7 +418,7 @@ func (l *Coordinator) call(to *slots.Node, svc byte, req []byte) (*reader, error
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), callLimit)
+	ctx, cancel := l.n.Mux().TransferContext(context.Background(), to.ID, callLimit)
 	defer cancel()
 	b, err := l.n.Mux().Call(ctx, to.ID, to.PeerAddr(), svc, req)
 	return l.unwrap(to, b, err)

@@ -97,7 +97,7 @@ func (l *Coordinator) serveChunk(_ context.Context, from string, r *reader) ([]b
 
 // callPlain sends a part of a chunked message.
 func (l *Coordinator) callPlain(to *slots.Node, svc byte, req []byte) ([]byte, error) {
-	ctx, cancel := shardrpc.PieceContext()
+	ctx, cancel := shardrpc.PieceContext(l.n.Mux(), to.ID)
 	defer cancel()
 	b, err := l.n.Mux().Call(ctx, to.ID, to.PeerAddr(), svc, req)
 	if err != nil {

@@ -69,7 +69,7 @@ func (l *Coordinator) each(n int, request func(i int) (to *slots.Node, svc byte,
 			continue
 		}
 		waits++
-		l.n.Mux().Go(to[i].ID, to[i].PeerAddr(), svc, req, callLimit, func(b []byte, err error) { got <- answered{i, b, err} })
+		l.n.Mux().GoTransfer(to[i].ID, to[i].PeerAddr(), svc, req, callLimit, func(b []byte, err error) { got <- answered{i, b, err} })
 	}
 	meanwhile()
 	for range waits {

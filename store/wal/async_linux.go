@@ -134,7 +134,7 @@ func (w *writer) write(fd uintptr, b []byte, off int64) (n int, submitted bool, 
 	_ = w.ready.Read(func(uintptr) bool {
 		if !submitted {
 			// Not before here: news of the end that came earlier would be forgotten.
-			submitted = w.context.Submit(w.calls[:]) == 1
+			submitted = w.context.SubmitToFile(w.calls[:]) == 1
 			return !submitted // it takes a while
 		}
 		ended = w.context.Ended(w.results[:], false) == 1

@@ -96,7 +96,7 @@ func (c *outgoing) sendBeats() {
 		for _, b := range part {
 			req = binary.AppendUvarint(appendUvarint32(req, b.group), b.term)
 		}
-		c.start(c.node, ServiceBeats, req, c.m.opts.RPCTimeout, func(body []byte, err error) { c.beaten(part, body, err) })
+		c.start(c.node, ServiceBeats, req, asyncCall(c.m.opts.RPCTimeout, func(body []byte, err error) { c.beaten(part, body, err) }))
 	}
 }
 

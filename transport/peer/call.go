@@ -20,6 +20,8 @@ type call struct {
 	done  chan error               // receives the outcome, unless async
 	conn  atomic.Pointer[outgoing] // set by send
 
+	transfer bool // see Mux.GoTransfer
+
 	id      uint64
 	size    int // of the request
 	sent    time.Time
@@ -39,7 +41,11 @@ func newCall() *call {
 // expire runs when the timer does. A call whose timer has fired is never reused,
 // therefore c is still the call that the timer was set for.
 func (c *call) expire() {
-	if conn := c.conn.Load(); conn != nil {
+	switch conn := c.conn.Load(); {
+	case conn == nil:
+	case c.transfer && time.Since(c.sent) < longestTransfer && conn.m.transferring(conn.node, c.limit):
+		conn.extend(c)
+	default:
 		conn.giveUp(c, ErrTimeout)
 	}
 }

@@ -32,6 +32,8 @@ const (
 	// To the dialling end, call number 0: make this connection anew, since the old one rests on a proof that isn't
 	// in force any more. Releases before 0.3.0 read over it, as over every answer that nobody waits for.
 	kindRenew = 12
+	// To the dialling end, call number 0: requests in the other direction are stuck. See Mux.OnStuck.
+	kindStuck = 13
 
 	// On a snapshot stream; the call number of a chunk counts chunks.
 	kindSnapshot = 8  // Raft RPC, like kindGroup; first frame

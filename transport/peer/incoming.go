@@ -194,7 +194,7 @@ func (s *incoming) handle(f frame) error {
 		return s.handleService(f)
 	case kindCancel:
 		if s.cancelCall(f.id); f.id == 0 {
-			s.advance.note()
+			s.m.noticeArrived(&s.outbox, f.body)
 		}
 		return nil
 	case kindPing:

@@ -24,7 +24,7 @@ type link struct {
 	addr string
 
 	conn    atomic.Pointer[outgoing] // nil if not connected
-	dropped atomic.Bool              // see DropIfSilent
+	dropped atomic.Bool              // see Unreachable
 	idle    int                      // guarded by m.mu: monitor ticks without use
 
 	mu      sync.Mutex

@@ -34,12 +34,13 @@ type Mux struct {
 	services [256]atomic.Pointer[service]
 	groups   atomic.Pointer[map[uint32]*GroupTransport] // replaced, never changed
 	onDown   atomic.Pointer[func(nodeID string)]
-	onStuck  atomic.Pointer[func(nodeID string)]
+	onStuck  atomic.Pointer[func()]
 	streams  atomic.Pointer[func(net.Conn)]
 
 	strangers strangers
 	refusals  refusals
 	heard     heard
+	delivered atomic.Uint64 // see Delivered
 
 	mu       sync.Mutex
 	closed   bool
@@ -326,8 +327,8 @@ func (m *Mux) monitor() {
 			if came {
 				m.heard.note(c.node, now)
 			}
-			if f := m.onStuck.Load(); f != nil && c.pingWaited() == 1 {
-				(*f)(c.node)
+			if c.pingWaited() > 0 {
+				m.reportStuck(c.node)
 			}
 			if !gaveUp {
 				continue

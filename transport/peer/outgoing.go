@@ -200,7 +200,9 @@ func (c *outgoing) answer(f frame) error {
 		return nil
 	}
 	if f.kind == kindWorking {
-		c.advance.note()
+		c.m.noticeArrived(&c.outbox, f.body)
+	} else if report := c.m.onStuck.Load(); f.kind == kindStuck && report != nil {
+		(*report)()
 	}
 	c.mu.Lock()
 	c.received++
@@ -286,9 +288,12 @@ func (c *outgoing) tick(now time.Time, idle time.Duration) (came, gaveUp bool) {
 	c.quiet++
 	switch {
 	case c.quiet == 1:
-		c.signalLocked(kindPing)
+		c.signalLocked(kindPing, nil)
 	case c.quiet >= monitorTicks && c.cause == nil:
 		c.cause = fmt.Errorf("peer: silent for %v: %w", c.m.opts.StallTimeout, ErrTimeout)
+		if c.link.conn.Load() == c && c.unacknowledged() {
+			c.link.dropped.Store(true)
+		}
 		c.conn.Close()
 		return came, true
 	}

@@ -1,6 +1,8 @@
 package peer
 
 import (
+	"context"
+	"encoding/binary"
 	"io"
 	"sync/atomic"
 	"time"
@@ -17,28 +19,33 @@ import (
 // A deadline that grows with the size would be simpler, but it assumes a bandwidth. Below that, the
 // transfer starts again forever. The sender's own writes prove little, because they end in a buffer.
 //
-// Notices have the call number 0, so earlier releases ignore them.
+// A notice holds the number of new bytes (u32). Its call number is 0, so earlier releases ignore it.
 
 const (
-	noticeInterval = 100 * time.Millisecond
-	noDeadline     = 24 * time.Hour
+	noticeInterval  = 100 * time.Millisecond
+	longestTransfer = 30 * time.Minute // Other traffic must not extend a timeout forever.
+	noDeadline      = 24 * time.Hour
 )
 
 // frameSource is the input of a frameReader.
 type frameSource struct {
 	io.Reader
-	advanced func() // Called at most once per noticeInterval while a frame arrives. It may be nil.
+	advanced func(bytes int) // Called at most once per noticeInterval while a frame arrives. It may be nil.
 
 	midFrame bool
 	noticed  time.Time
+	bytes    int // Since then.
 }
 
 // Read implements io.Reader.
 func (s *frameSource) Read(b []byte) (int, error) {
 	n, err := s.Reader.Read(b)
-	if n > 0 && s.midFrame && s.advanced != nil && time.Since(s.noticed) >= noticeInterval {
-		s.noticed = time.Now()
-		s.advanced()
+	if n == 0 || !s.midFrame || s.advanced == nil {
+		return n, err
+	}
+	if s.bytes += n; time.Since(s.noticed) >= noticeInterval {
+		s.advanced(s.bytes)
+		s.noticed, s.bytes = time.Now(), 0
 	}
 	return n, err
 }
@@ -54,32 +61,85 @@ func (a *lastAdvance) within(d time.Duration) bool {
 }
 
 // answerAdvanced is called while a large answer arrives.
-func (c *outgoing) answerAdvanced() {
+func (c *outgoing) answerAdvanced(bytes int) {
 	c.advance.note()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.received++
-	c.signalLocked(kindCancel)
+	c.signalLocked(kindCancel, appendUint32(nil, uint32(bytes)))
 }
 
 // requestAdvanced is called while a large request arrives.
-func (s *incoming) requestAdvanced() {
+func (s *incoming) requestAdvanced(bytes int) {
 	s.advance.note()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.reads++
-	s.signalLocked(kindWorking)
+	s.signalLocked(kindWorking, appendUint32(nil, uint32(bytes)))
 }
 
-// signalLocked sends an empty frame that belongs to no call.
-func (o *outbox) signalLocked(kind byte) {
+// noticeArrived records a notice from the other end of a connection.
+func (m *Mux) noticeArrived(o *outbox, body []byte) {
+	if len(body) == 4 {
+		o.advance.note()
+		m.delivered.Add(uint64(binary.BigEndian.Uint32(body)))
+	}
+}
+
+// Delivered returns about how many bytes of large messages this node has sent to others.
+func (m *Mux) Delivered() uint64 { return m.delivered.Load() }
+
+// TransferContext is like context.WithTimeout for a call that may carry much data, or wait for its
+// replication. The timeout does not expire while a transfer to or from the node advances. If nodeID is
+// "", any node counts.
+func (m *Mux) TransferContext(parent context.Context, nodeID string, timeout time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(parent, longestTransfer)
+	var check func()
+	check = func() {
+		if ctx.Err() == nil && m.transferring(nodeID, timeout) {
+			time.AfterFunc(timeout/4, check)
+		} else {
+			cancel()
+		}
+	}
+	timer := time.AfterFunc(timeout, check)
+	return ctx, func() { timer.Stop(); cancel() }
+}
+
+// extend restarts the timer of a call that is still pending.
+func (c *outgoing) extend(k *call) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if k.pending {
+		k.timer.Reset(k.limit / 4)
+	}
+}
+
+func (m *Mux) transferring(nodeID string, within time.Duration) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for s := range m.incoming {
+		if (nodeID == "" || s.node == nodeID) && s.advance.within(within) {
+			return true
+		}
+	}
+	for _, l := range m.links {
+		if c := l.conn.Load(); c != nil && (nodeID == "" || c.node == nodeID) && c.advance.within(within) {
+			return true
+		}
+	}
+	return false
+}
+
+// signalLocked sends a frame that belongs to no call.
+func (o *outbox) signalLocked(kind byte, body []byte) {
 	if o.overflowLocked(headerLen) != nil {
 		return
 	}
 	start := len(o.small)
-	o.small = beginFrame(o.small, kind, 0)
+	o.small = append(beginFrame(o.small, kind, 0), body...)
 	endFrame(o.small, start, 0)
-	o.queued += headerLen
+	o.queued += len(o.small) - start
 	o.flushLocked(false)
 }
 

@@ -43,10 +43,18 @@ func TestTransfersOnSlowLink(t *testing.T) {
 			t.Errorf("snapshot: %v", err)
 		}
 		b.Handle(200, func(context.Context, string, []byte) ([]byte, error) { return value, nil })
-		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		ctx, cancel := a.TransferContext(t.Context(), nodeID("b"), time.Second)
 		defer cancel()
 		if _, err := a.Call(ctx, nodeID("b"), "b:17001", 200, nil); err != nil {
 			t.Errorf("a large answer: %v", err)
+		}
+		ended := make(chan error)
+		a.GoTransfer(nodeID("b"), "b:17001", 200, value, time.Second, func(_ []byte, err error) { ended <- err })
+		if err := <-ended; err != nil {
+			t.Errorf("an asynchronous call: %v", err)
+		}
+		if time.Sleep(2 * time.Second); ctx.Err() == nil {
+			t.Error("the timeout does not expire after the transfers")
 		}
 	})
 }

@@ -84,9 +84,28 @@ func (m *Mux) Go(nodeID, addr string, id byte, req []byte, limit time.Duration, 
 	if limit <= 0 {
 		limit = m.opts.RPCTimeout
 	}
+	m.start(nodeID, addr, id, req, asyncCall(limit, done))
+}
+
+// GoTransfer is like Go, with a timeout like that of TransferContext.
+func (m *Mux) GoTransfer(nodeID, addr string, id byte, req []byte, timeout time.Duration, done func([]byte, error)) {
+	k := asyncCall(timeout, done)
+	k.transfer = true
+	m.start(nodeID, addr, id, req, k)
+}
+
+// asyncCall does not use the pool, because only a caller that waits knows when a call is free again.
+func asyncCall(limit time.Duration, done func([]byte, error)) *call {
+	k := newCall()
+	k.limit, k.async = limit, done
+	return k
+}
+
+func (m *Mux) start(nodeID, addr string, id byte, req []byte, k *call) {
+	limit, done := k.limit, k.async
 	l := m.linkFor(m.opts.Resolve(nodeID, addr), len(req))
 	if c := l.conn.Load(); c != nil {
-		c.start(nodeID, id, req, limit, done)
+		c.start(nodeID, id, req, k)
 		return
 	}
 	begun := m.spawn(func() {
@@ -95,7 +114,7 @@ func (m *Mux) Go(nodeID, addr string, id byte, req []byte, limit time.Duration, 
 			done(nil, err)
 			return
 		}
-		c.start(nodeID, id, req, limit, done)
+		c.start(nodeID, id, req, k)
 	})
 	if !begun {
 		done(nil, notDelivered(ErrClosed))
@@ -103,14 +122,15 @@ func (m *Mux) Go(nodeID, addr string, id byte, req []byte, limit time.Duration, 
 }
 
 // start sends an asynchronous call.
-func (c *outgoing) start(nodeID string, id byte, req []byte, limit time.Duration, done func([]byte, error)) {
+func (c *outgoing) start(nodeID string, id byte, req []byte, k *call) {
+	limit, done := k.limit, k.async
 	if err := c.is(nodeID); err != nil {
 		done(nil, err)
 		return
 	}
-	// Not from the pool: only a caller that waits knows when a call is free again.
-	k := newCall()
-	k.limit, k.async = limit, done
+	if k.transfer {
+		limit = longestTransfer
+	}
 	q := request{kind: kindService, service: id, limitMs: limitMs(limit), body: req}
 	if err := c.send(k, &q); err != nil {
 		done(nil, err)
@@ -129,6 +149,9 @@ func (c *outgoing) is(nodeID string) error {
 func (l *link) connected(nodeID string, limit time.Duration, stop, cancel <-chan struct{}) (*outgoing, error) {
 	c, err := l.get(limit, stop, cancel)
 	if err != nil {
+		if l.dropped.Load() && errors.Is(err, ErrTimeout) {
+			l.m.reportStuck(nodeID)
+		}
 		return nil, err
 	}
 	return c, c.is(nodeID)

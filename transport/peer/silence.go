@@ -18,14 +18,15 @@ const unreachableAfter = 500 * time.Millisecond
 var errSilent = fmt.Errorf("peer: the node is silent and has been replaced: %w", ErrTimeout)
 
 // Unreachable reports whether a node's machine does not acknowledge the data sent to it, or the node
-// has not been connected since DropIfSilent closed its connections. It is false for a node that is
+// has not been connected since it was dropped for that or by DropIfSilent. It is false for a node that is
 // only busy, and if nothing has been sent.
 func (m *Mux) Unreachable(nodeID, addr string) bool {
 	l := m.link(m.opts.Resolve(nodeID, addr))
 	c := l.conn.Load()
-	if dropped := l.dropped.Load(); dropped || c == nil {
-		return dropped
-	}
+	return l.dropped.Load() || c != nil && c.unacknowledged()
+}
+
+func (c *outgoing) unacknowledged() bool {
 	raw := c.conn
 	if secure, ok := raw.(*secureConn); ok {
 		raw = secure.raw
@@ -67,9 +68,23 @@ func (m *Mux) DropIfSilent(nodeID, addr string) bool {
 	return silent
 }
 
-// OnStuck sets the function that is called when a ping to a node has had no answer for a fifth of
-// StallTimeout. f must not block.
-func (m *Mux) OnStuck(f func(nodeID string)) { m.onStuck.Store(&f) }
+// OnStuck sets the function that is called when another node reports that its requests to this one are
+// stuck. f must not block.
+func (m *Mux) OnStuck(f func()) { m.onStuck.Store(&f) }
+
+// reportStuck uses the connections that the other node has dialed. A new one may fail too, because a
+// TLS handshake needs large packets.
+func (m *Mux) reportStuck(nodeID string) {
+	for _, s := range m.incomingFrom(nodeID) {
+		s.signal(kindStuck)
+	}
+}
+
+func (o *outbox) signal(kind byte) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.signalLocked(kind, nil)
+}
 
 // pingWaited returns for how many ticks of the monitor a ping has had no answer.
 func (c *outgoing) pingWaited() int {

@@ -45,7 +45,7 @@ func (g *GroupTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAdd
 	if !g.addStream(conn) {
 		return notDelivered(ErrClosed)
 	}
-	s := &sender{conn: conn, limit: g.m.opts.ChunkTimeout, outcome: make(chan error, 1)}
+	s := &sender{conn: conn, delivered: &g.m.delivered, limit: g.m.opts.ChunkTimeout, outcome: make(chan error, 1)}
 	s.timer = time.AfterFunc(s.limit, func() { s.late.Store(true); conn.Close() })
 	defer s.timer.Stop()
 	// Owned by this call; ends when the connection does, or with the answer, and
@@ -119,6 +119,8 @@ type sender struct {
 	late    atomic.Bool // it has
 	ended   atomic.Bool // everything was sent
 	outcome chan error
+
+	delivered *atomic.Uint64 // see Mux.Delivered
 }
 
 // send writes the request, all chunks and the end.
@@ -170,8 +172,9 @@ func (s *sender) send(group uint32, args *raft.InstallSnapshotRequest, data io.R
 
 func (s *sender) write(b []byte) error {
 	s.timer.Reset(s.limit)
-	_, err := s.conn.Write(b)
+	n, err := s.conn.Write(b)
 	s.timer.Stop()
+	s.delivered.Add(uint64(n))
 	return err
 }
 

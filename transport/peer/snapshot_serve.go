@@ -35,7 +35,7 @@ func (m *Mux) serveSnapshot(conn net.Conn, h hello) {
 	}
 	r.left = args.Size
 	var advances atomic.Uint64
-	r.fr.src.advanced = func() {
+	r.fr.src.advanced = func(int) {
 		advances.Add(1)
 		r.timer.Reset(r.limit)
 	}

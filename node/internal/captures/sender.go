@@ -120,7 +120,7 @@ func (s *sender) send(ctx context.Context, b *capture.Batch) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*requestTimeout)
+	ctx, cancel := s.c.n.TransferContext(ctx, 2*requestTimeout)
 	defer cancel()
 	err = s.offer(wire.AppendNumbers(nil, uint64(shard), s.def.ID), *b, func(body []byte) ([]byte, error) {
 		return s.c.leaders.SendToLeader(ctx, shard, core.SvcCaptureItems, body)

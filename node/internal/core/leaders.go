@@ -128,8 +128,7 @@ func (l *Leaders) Primary(m *slots.Map, group uint32) (id string, unheard bool) 
 	if mg := m.Groups[group]; mg != nil {
 		id, term = l.announced(mg)
 	}
-	// A replica whose disk hangs cannot enter its successor's term.
-	return id, r != nil && !r.ResignedBefore(term)
+	return id, r != nil && !r.AwaitsLeaderOf(term)
 }
 
 // TryExitCheck reserves the check whether a node's process has exited. If it returns true, the

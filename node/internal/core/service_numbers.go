@@ -106,12 +106,10 @@ const (
 	// SvcWriteTime returns the log's write latency: nothing -> nanoseconds (8 bytes), or 0 if
 	// unknown. Older releases reject it.
 	SvcWriteTime byte = 207
-	// SvcTrial measures whether the node could lead: trial -> nanoseconds as JSON, or an error.
+	// SvcTrial measures whether the node could lead: trial -> trialResult, or an error.
 	SvcTrial byte = 234
 	// SvcPadding tests the link for a trial: anything -> more zeros than fit into a packet.
 	SvcPadding byte = 235
-	// SvcStuck tells a leader that requests to it are stuck: group (4 bytes) -> nothing.
-	SvcStuck byte = 236
 )
 
 // Services of package membership.

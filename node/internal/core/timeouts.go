@@ -1,6 +1,7 @@
 package core
 
 import (
+	"context"
 	"time"
 
 	"github.com/quorate/quorate/rules"
@@ -47,6 +48,14 @@ func (c *Core) SetPeerTimeouts(o *peer.Options) {
 	o.DialTimeout = min(max(within/8, 750*time.Millisecond), 2*time.Second)
 	o.RPCTimeout = min(max(within/5, time.Second), 3*time.Second)
 	o.StallTimeout = min(max(within/4, 2*time.Second), 4*time.Second)
+}
+
+// TransferContext returns a context whose timeout does not expire while a transfer advances.
+func (c *Core) TransferContext(parent context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	if !c.Clustered() {
+		return context.WithTimeout(parent, timeout)
+	}
+	return c.Mux.TransferContext(parent, "", timeout)
 }
 
 // SetFailoverTimeout overrides Options.ReplaceWithin. Zero removes the override.

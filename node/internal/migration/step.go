@@ -386,7 +386,7 @@ func (s *migrationStep) send(ctx context.Context, next func([]byte, int) ([]byte
 	if cap(b) > knob.KeptBuffer.Of(largestPiece) {
 		s.buffer = nil // Later chunks are unlikely to be as large.
 	}
-	ctx, cancel := context.WithTimeout(ctx, sendFor+time.Duration(len(b)/slowest)*time.Second)
+	ctx, cancel := s.of.n.TransferContext(ctx, sendFor+time.Duration(len(b)/slowest)*time.Second)
 	defer cancel()
 	// A chunk this large has a single key.
 	if _, err := s.of.leaders.SendToLeader(ctx, s.to, core.SvcInto, b); core.MatchesAny(err, store.ErrTooLarge) {

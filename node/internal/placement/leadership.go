@@ -49,8 +49,7 @@ func NewLeadership(n core.MapWriter, leaders *core.Leaders,
 func (ld *Leadership) RegisterServices() {
 	ld.n.Mux.Handle(core.SvcTrial, ld.serveTrial)
 	ld.n.Mux.HandleInline(core.SvcPadding, servePadding)
-	ld.n.Mux.HandleInline(core.SvcStuck, ld.serveStuck)
-	ld.n.Mux.OnStuck(ld.reportStuck)
+	ld.n.Mux.OnStuck(ld.handleStuck)
 	if !ld.n.ClusterMode() {
 		ld.n.Mux.Handle(core.SvcLead, ld.serveLead)
 	}

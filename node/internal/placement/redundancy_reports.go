@@ -154,14 +154,16 @@ func (v *verdict) share(g *slots.Group, share groupShare) {
 
 // lacking summarizes the problems of the groups and those of the nodes, given in why.
 func lacking(m *slots.Map, groups map[uint32]groupReport, why []string) string {
+	var leaderless []string // They come first, because they cause many of the other problems.
 	for _, id := range append([]uint32{core.ControlGroup}, m.GroupIDs()...) {
 		switch g, ok := groups[id]; {
 		case !ok:
-			why = append(why, fmt.Sprintf("group %d: no leader has reported its status", id))
+			leaderless = append(leaderless, fmt.Sprintf("group %d: no leader has reported its status", id))
 		case g.Lacks != "":
 			why = append(why, fmt.Sprintf("group %d: %s", id, g.Lacks))
 		}
 	}
+	why = append(leaderless, why...)
 	const enough = 3
 	if more := len(why) - enough; more > 0 {
 		why = append(why[:enough], fmt.Sprintf("and %d more", more))

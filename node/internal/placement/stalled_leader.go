@@ -2,12 +2,10 @@ package placement
 
 import (
 	"context"
-	"encoding/binary"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
 )
@@ -25,30 +23,14 @@ func (ld *Leadership) HandleStall(r *store.Replica) {
 	ld.resignIfUnfit(r, func() bool { return r.Lag() >= trialTime/slowerBy })
 }
 
-// reportStuck tells a leader that this node's connection to it is stuck. A leader that does not
-// receive forwarded commands has no lag, so it would not notice.
-func (ld *Leadership) reportStuck(id string) {
-	m := ld.n.Map()
-	for group, mg := range m.Groups {
-		if to := m.Nodes[id]; to != nil && ld.leaders.LeaderOf(mg) == id && ld.n.FastFailover() {
-			go func() { // Ends with the timeout. If it fails, the next stuck connection reports again.
-				ctx, cancel := context.WithTimeout(context.Background(), trialTime)
-				defer cancel()
-				_, _ = ld.n.Mux.CallApart(ctx, id, to.PeerAddr(), core.SvcStuck, binary.BigEndian.AppendUint32(nil, group))
-			}()
-			return
-		}
-	}
-}
-
-// serveStuck implements core.SvcStuck. It runs on the connection's read loop and must not block.
-func (ld *Leadership) serveStuck(_ string, req, dst []byte) []byte {
-	if len(req) == 4 {
-		if r := ld.n.Replica(binary.BigEndian.Uint32(req)); r != nil && r.Leading() {
+// handleStuck is called when another node's requests to this one are stuck. A leader that does not
+// receive forwarded commands has no lag.
+func (ld *Leadership) handleStuck() {
+	if ld.n.FastFailover() && !ld.comparing.Load() {
+		for _, r := range ld.ledBy(ld.n.ID()) {
 			ld.resignIfUnfit(r, func() bool { return true })
 		}
 	}
-	return dst
 }
 
 // resignIfUnfit starts the trials for a group, unless some are running. It uses neither the reconcile
@@ -73,59 +55,74 @@ func (ld *Leadership) resignIfUnfit(r *store.Replica, stillStalled func() bool) 
 // fitterNodes returns the voters that are much faster than this node, or nil if they are no majority.
 func (ld *Leadership) fitterNodes(t trial) []string {
 	n := ld.n.Core
-	ctx, passed := context.WithCancel(context.Background())
-	defer passed()
-	go func() { // Ends with ctx.
-		if t.run(ctx, n) {
-			passed()
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	done := t.start(ctx, n)
+	var allowance trialResult
+	if n.Disk != nil {
+		allowance[diskPart] = n.Disk.Backlog()
+	}
+	compared := make(chan majorityResult, 1)
+	askOthers := sync.OnceFunc(func() {
+		go func() { compared <- ld.passingMajority(t.without(n.ID())) }() // It has a timeout.
+	})
+	var others majorityResult
+	clock := store.RunningClock{Longest: trialTime / 10}
+	for waited := time.Duration(0); done[diskPart] != nil || done[networkPart] != nil; {
+		select {
+		case <-done[diskPart]:
+			done[diskPart] = nil
+		case <-done[networkPart]:
+			done[networkPart] = nil
+		case others = <-compared:
+			if others.nodes == nil {
+				return nil
+			}
+		case <-n.Stop:
+			return nil
+		case <-time.After(clock.Longest / 4):
 		}
-	}()
-	clock, waited := store.RunningClock{Longest: trialTime / 10}, time.Duration(0)
-	takesLongerThan := func(limit time.Duration) bool {
-		for ; waited < limit; n.Sleep(ctx, clock.Longest/4) {
-			counts, _ := clock.Passed(time.Now())
-			if waited += counts; ctx.Err() != nil || n.Stopping() {
-				return false
+		counts, _ := clock.Passed(time.Now())
+		if waited += counts; waited > trialTime/2 {
+			askOthers()
+		}
+		for part, theirs := range others.slowest {
+			if others.nodes != nil && done[part] != nil && waited > allowance[part]+max(trialTime, slowerBy*theirs) {
+				return others.nodes
 			}
 		}
-		return ctx.Err() == nil
 	}
-	if n.Disk != nil {
-		waited = -n.Disk.Backlog()
-	}
-	if !takesLongerThan(trialTime / 2) {
-		return nil
-	}
-	fitter, slowest := ld.passingMajority(t.without(n.ID()))
-	if fitter == nil || !takesLongerThan(max(trialTime, slowerBy*slowest)) {
-		return nil
-	}
-	return fitter
+	return nil
 }
 
-// passingMajority runs a trial at all of its voters. It returns the first majority that passes and
-// the time of the slowest member, or nil.
-func (ld *Leadership) passingMajority(t trial) (nodes []string, slowest time.Duration) {
-	type result struct {
-		node   string
-		took   time.Duration
-		passed bool
-	}
-	results := make(chan result, len(t.Voters))
+// majorityResult is the outcome of a trial at several nodes.
+type majorityResult struct {
+	nodes   []string // Those that have passed.
+	slowest trialResult
+}
+
+// passingMajority runs a trial at all of its voters, and returns the first majority that passes, if any.
+func (ld *Leadership) passingMajority(t trial) (all majorityResult) {
+	results := make(chan majorityResult, len(t.Voters))
 	for _, id := range t.Voters {
 		go func() { // runAt has a timeout.
-			took, passed := t.runAt(ld.n.Core, id)
-			results <- result{id, took, passed}
+			var r majorityResult
+			if took, passed := t.runAt(ld.n.Core, id); passed {
+				r = majorityResult{[]string{id}, took}
+			}
+			results <- r
 		}()
 	}
 	for range t.Voters {
-		if r := <-results; r.passed {
-			if nodes, slowest = append(nodes, r.node), max(slowest, r.took); len(nodes) == t.Majority {
-				return nodes, slowest
-			}
+		r := <-results
+		for part, took := range r.slowest {
+			all.slowest[part] = max(all.slowest[part], took)
+		}
+		if all.nodes = append(all.nodes, r.nodes...); len(all.nodes) == t.Majority {
+			return all
 		}
 	}
-	return nil, 0
+	return majorityResult{}
 }
 
 // resignFor resigns in all groups in which the given nodes are a majority, and one of them can serve.
@@ -161,6 +158,9 @@ func (ld *Leadership) fitToLead(id string, r *store.Replica) bool {
 	if !ld.n.Level().Has(rules.FastFailover) {
 		return true
 	}
+	if !ld.n.Mux.Up(id) {
+		return false
+	}
 	last := ld.returning.trials[id]
 	if last == nil {
 		last = &returnTrial{}
@@ -173,18 +173,26 @@ func (ld *Leadership) fitToLead(id string, r *store.Replica) bool {
 	}
 	last.running = last.running || ld.n.Spawn(func() {
 		defer ld.n.Wake()
-		began := time.Now()
-		took, passed := trialFor(r).runAt(ld.n.Core, id)
+		passed := ld.keepsUp(id, trialFor(r))
 		last.mu.Lock()
 		defer last.mu.Unlock()
-		// The margin keeps a node near the limit from resigning and returning in turn.
-		last.running, last.passed = false, passed && took < trialTime/2
-		if last.expires = time.Now().Add(2 * time.Since(began)); last.passed {
-			last.expires = time.Now().Add(trialTime)
-		}
-		last.expires = last.expires.Add(trialTime / 8)
+		last.running, last.passed, last.expires = false, passed, time.Now().Add(trialTime)
 	})
 	return false
+}
+
+// keepsUp reports whether a node is well within the limits at which it would resign. The margin keeps
+// it from resigning and returning in turn.
+func (ld *Leadership) keepsUp(id string, t trial) bool {
+	theirs, passed := t.runAt(ld.n.Core, id)
+	if !passed || slices.Max(theirs[:]) < trialTime/2 {
+		return passed
+	}
+	own, _ := t.run(context.Background(), ld.n.Core)
+	for part, took := range theirs {
+		passed = passed && took < max(trialTime, slowerBy*own[part])/2
+	}
+	return passed
 }
 
 // HandleReplacement is called when another node has taken over a group from the given one. If that

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
@@ -18,8 +19,10 @@ import (
 
 const (
 	trialBytes = 256 << 10
-	// trialTime is the time within which a node passes a trial.
+	// trialTime is the time that each part of a trial may always take.
 	trialTime = 2 * time.Second
+	// trialTimeout limits the trial of a possible successor.
+	trialTimeout = 5 * time.Second
 )
 
 var errTrialFailed = errors.New("this node could not commit an entry in time")
@@ -45,45 +48,104 @@ func (t trial) without(id string) trial {
 	return t
 }
 
-// run reports whether this node completes the trial before ctx ends.
-func (t trial) run(ctx context.Context, n *core.Core) bool {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	padding, reached, sent := make([]byte, trialBytes), make(chan bool, len(t.Voters)), 0
-	for id, to := range n.Map().Nodes {
-		if id == n.ID() || !slices.Contains(t.Voters, id) {
-			continue
-		}
-		sent++
+// trialResult holds the times of a trial's two parts. They are compared separately, so that a distant
+// network does not excuse a hung disk.
+type trialResult [2]time.Duration
+
+const (
+	diskPart = iota
+	networkPart
+)
+
+// start runs the trial on this node until ctx ends. It closes a part's channel if that part succeeds.
+func (t trial) start(ctx context.Context, n *core.Core) (done [2]chan struct{}) {
+	for part, run := range [2]func() bool{
+		diskPart:    func() bool { return n.Disk == nil || n.Disk.Trial(ctx) },
+		networkPart: func() bool { return t.reachMajority(ctx, n) },
+	} {
+		passed := make(chan struct{})
+		done[part] = passed
 		go func() { // Ends with ctx.
-			_, err := n.Mux.CallApart(ctx, id, to.PeerAddr(), core.SvcPadding, padding)
-			reached <- err == nil
+			if run() {
+				close(passed)
+			}
 		}()
 	}
-	if n.Disk != nil && !n.Disk.Trial(ctx) {
-		return false
-	}
-	have := 1
-	for ; sent > 0 && have < t.Majority; sent-- {
-		if <-reached {
-			have++
-		}
-	}
-	return have >= t.Majority
+	return done
 }
 
-// runAt has another node run the trial, and returns its time if it passes.
-func (t trial) runAt(n *core.Core, id string) (took time.Duration, passed bool) {
+// reachMajority is the network part. Other large messages count too, because a leader's own entries
+// may fill its link.
+func (t trial) reachMajority(ctx context.Context, n *core.Core) bool {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	padding, reached, before := make([]byte, trialBytes), make(chan struct{}, len(t.Voters)), n.Mux.Delivered()
+	for id, to := range n.Map().Nodes {
+		if id != n.ID() && slices.Contains(t.Voters, id) {
+			go func() { // Ends with ctx.
+				if _, err := n.Mux.CallApart(ctx, id, to.PeerAddr(), core.SvcPadding, padding); err == nil {
+					reached <- struct{}{}
+				}
+			}()
+		}
+	}
+	for have := 1; have < t.Majority && n.Mux.Delivered()-before < trialBytes; {
+		select {
+		case <-reached:
+			have++
+		case <-time.After(trialTime / 20):
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
+
+// run runs the trial on this node. A part that does not succeed counts as trialTimeout.
+func (t trial) run(ctx context.Context, n *core.Core) (took trialResult, passed bool) {
+	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
+	defer cancel()
+	began, done := time.Now(), t.start(ctx, n)
+	shardrpc.Each(len(done), func(part int) {
+		took[part] = trialTimeout
+		select {
+		case <-done[part]:
+			took[part] = time.Since(began)
+		case <-ctx.Done():
+		case <-n.Stop:
+		}
+	})
+	return took, slices.Max(took[:]) < trialTimeout
+}
+
+// runAt has another node run the trial. It asks on the usual connection and on a new one, because
+// either may be the one that does not work.
+func (t trial) runAt(n *core.Core, id string) (took trialResult, passed bool) {
 	to := n.Map().Nodes[id]
 	req, err := json.Marshal(t)
 	if to == nil || err != nil {
-		return 0, false
+		return took, false
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*trialTime)
+	ctx, cancel := context.WithTimeout(context.Background(), trialTimeout+trialTime)
 	defer cancel()
-	b, err := n.Mux.CallApart(ctx, id, to.PeerAddr(), core.SvcTrial, req)
-	passed = err == nil && json.Unmarshal(b, &took) == nil && took <= trialTime
-	return took, passed
+	calls := []func(context.Context, string, string, byte, []byte) ([]byte, error){n.Mux.Call, n.Mux.CallApart}
+	answers := make(chan []byte, len(calls))
+	for _, call := range calls {
+		go func() { // Ends with ctx.
+			b, _ := call(ctx, id, to.PeerAddr(), core.SvcTrial, req) // After an error, b is not valid.
+			answers <- b
+		}()
+	}
+	for range calls {
+		select {
+		case b := <-answers:
+			if json.Unmarshal(b, &took) == nil {
+				return took, slices.Max(took[:]) < trialTimeout
+			}
+		case <-n.Stop:
+		}
+	}
+	return took, false
 }
 
 // servePadding implements core.SvcPadding.
@@ -95,11 +157,9 @@ func (ld *Leadership) serveTrial(ctx context.Context, _ string, req []byte) ([]b
 	if err := json.Unmarshal(req, &t); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, trialTime)
-	defer cancel()
-	began := time.Now()
-	if ld.IsLeaving() || !t.run(ctx, ld.n.Core) {
+	took, passed := t.run(ctx, ld.n.Core)
+	if !passed || ld.IsLeaving() {
 		return nil, errTrialFailed
 	}
-	return json.Marshal(time.Since(began))
+	return json.Marshal(took)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/transport/peer"
 )
 
 // A message that exceeds a piece travels in several calls. The caller fetches the pieces of an answer,
@@ -156,8 +157,8 @@ func (s *Messages) removeLocked(id messageID) []byte {
 
 // PieceContext returns the context for the call that carries one piece. Package peer ends the call much
 // sooner if its connection stalls.
-func PieceContext() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.Background(), idleAfter(PieceBytes))
+func PieceContext(m *peer.Mux, node string) (context.Context, context.CancelFunc) {
+	return m.TransferContext(context.Background(), node, idleLimit)
 }
 
 // Fetch returns an answer of size bytes that begins with first. The only error is store.ErrUncertain.
