@@ -298,6 +298,12 @@ func (s *server) run(ctx context.Context) error {
 	return err
 }
 
+// Shutdown has separate limits, so that a slow handover leaves clients time to finish commands.
+const (
+	handOverTimeout = 5 * time.Second
+	drainTimeout    = 5 * time.Second
+)
+
 // close ends the parts from the top. Whoever may depend on this server hears of its end first: the service manager, and the
 // server that starts next in its place.
 //
@@ -313,22 +319,12 @@ func (s *server) close() error {
 	if err := s.place.Leaves(); err != nil {
 		log.Warn("cannot mark the data directory for the next server while this one shuts down", "error", err)
 	}
-	leave, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	s.handOver()
+	drain, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
-	if to, ok := n.Leadership.Elsewhere(); ok {
-		moving, cancel := context.WithTimeout(leave, time.Second)
-		clients.SendAway(moving, to, 50*time.Millisecond)
-		cancel()
-	}
-	if n.Leadership.HandOver(leave) {
-		// A connection that closes on a command leaves its outcome unknown.
-		moving, cancel := context.WithTimeout(leave, 500*time.Millisecond)
-		clients.Quiet(moving, 50*time.Millisecond)
-		cancel()
-	}
-	liftLimit := n.Forwarder.LimitRetries(leave)
+	liftLimit := n.Forwarder.LimitRetries(drain)
 	s.regions.Close() // clients may wait for another region
-	if err := clients.Close(leave); err != nil {
+	if err := clients.Close(drain); err != nil {
 		log.Warn("client connections were closed before their commands finished", "reason", err)
 	}
 	liftLimit() // the final RDB file may need to wait for an election
@@ -352,6 +348,24 @@ func (s *server) close() error {
 	err = errors.Join(err, n.Close())
 	process.Milestone(log, "stopped")
 	return err
+}
+
+// handOver moves clients and primaries to other nodes, if there are any.
+func (s *server) handOver() {
+	clients, n := s.clients, s.node
+	leave, cancel := context.WithTimeout(context.Background(), handOverTimeout)
+	defer cancel()
+	if to, ok := n.Leadership.Elsewhere(); ok {
+		moving, cancel := context.WithTimeout(leave, time.Second)
+		clients.SendAway(moving, to, 50*time.Millisecond)
+		cancel()
+	}
+	if n.Leadership.HandOver(leave) {
+		// A connection that closes on a command leaves its outcome unknown.
+		moving, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
+		clients.Quiet(moving, 50*time.Millisecond)
+		cancel()
+	}
 }
 
 func mode(s *config.Settings) string {
