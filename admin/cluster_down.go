@@ -23,7 +23,7 @@ func (cc *ClusterCommands) ClusterDown(slot int, use transport.Use) string {
 	switch {
 	case use == transport.Waits && c.ClusterFullCoverage:
 		return cc.a.Node.Health.DownReply() // even with reads allowed: it would take a write to end the wait
-	case cc.a.Node.Map().Slots[slot] == 0:
+	case slot != transport.AssignedSlot && cc.a.Node.Map().Slots[slot] == 0:
 		return errSlotUnserved
 	case !c.ClusterFullCoverage:
 		return ""

@@ -30,6 +30,7 @@ func (s *server) clientOptions() transport.Options {
 		Answered: func(ops []fsm.Op, took time.Duration) {
 			adm.Counters.CountByShard(n.Map(), n.Router.Cluster(), ops, took)
 		},
+		BusyShard: busyShard, Routes: s.routes,
 		LazySync: func() bool { return cfg.Current().LazySync() },
 		NotSaved: adm.RDB.NotSaved, Flushed: adm.RDB.Flushed, MigrateSlot: adm.Cluster().MigrateSlot, ClusterDown: adm.Cluster().ClusterDown,
 		FirstID: n.Forwarder.FirstClient(), Spread: s.spread, SpreadShard: n.PubSub.SpreadShard, Hears: n.PubSub.HearsSlot, Reader: n.Reads.NoteReader,
@@ -62,6 +63,11 @@ func (s *server) router() *router {
 		return &router{n: s.node}
 	}
 	return &router{s.node, s.regions}
+}
+
+// routes implements transport.Options.Routes.
+func (s *server) routes() bool {
+	return s.node.Router.Cluster() || s.node.Replacement.Refusal() == "" && !s.asleep()
 }
 
 // crossGroups returns what runs commands with keys of several groups in cluster mode, if the operator has them run.
@@ -130,6 +136,12 @@ func busyWith(running *fsm.Running, cfg *config.Config) func() string {
 		}
 		return running.Busy(time.Now().UnixMilli(), max(cfg.Current().LuaTimeLimit, 1))
 	}
+}
+
+// busyShard implements transport.Options.BusyShard.
+func busyShard(shard transport.Group) bool {
+	g, ok := shard.(*store.Group)
+	return ok && g.Serving() != 0 && g.RunsOldestScript()
 }
 
 // admit adapts a node to what sessions ask that speak for another one. shareOwn is called when it has taken in its first.

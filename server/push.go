@@ -57,6 +57,10 @@ func (l *listener) attach(o *node.Options, users *admin.ClusterUsers) {
 			s := l.srv.Load()
 			return s != nil && s.Paused() || l.asleep()
 		}
+		g.Renewable = func(shard *store.Group, maxAge time.Duration) bool {
+			s := l.srv.Load()
+			return s != nil && s.Renewable(shard, maxAge)
+		}
 		g.Feed = l
 		g.OtherReplicas = func(lag time.Duration) int {
 			if s := l.srv.Load(); s != nil {

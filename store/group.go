@@ -59,6 +59,11 @@ type GroupOptions struct {
 	// expiry or eviction meanwhile, but expired keys are still hidden.
 	Paused func() bool
 
+	// Renewable, if set, reports whether a client's renewal would reach this primary through any
+	// node. The lease clock stops while it would not. The answer may be up to maxAge old. It is
+	// called for each entry while there are leases, with no lock held, and must not block.
+	Renewable func(g *Group, maxAge time.Duration) bool
+
 	// NotSaved, if set, reports whether writes are refused because the last RDB file
 	// couldn't be written. It is asked for each entry.
 	NotSaved func() bool

@@ -15,9 +15,11 @@ import (
 // the primary's read lease in lease.go.
 //
 // The primary's reading follows its monotonic clock, but only while holders can renew. It stands
-// still while writes are refused. It also stays within an allowance of the reading that was committed
-// when the previous entry was built, so an outage costs one allowance at most. A limit for each entry
-// would be simpler, but many overlapping entries can be built during one outage.
+// still while no node admits renewals, or the shard refuses them.
+//
+// The reading also stays within an allowance of the one that was committed when the previous entry
+// was built, so an outage costs one allowance at most. A limit for each entry would be simpler, but
+// many overlapping entries can be built during one outage.
 
 const (
 	maxAllowance = 20 * time.Second
@@ -35,15 +37,15 @@ type leaseClock struct {
 	state     *shardState
 	primary   proposer
 	origin    uint64
-	renewable func() bool
+	renewable func(maxAge time.Duration) bool
 
 	wake    chan struct{}
 	planned atomic.Int64 // The shortest TTL, in ms, for which run has set its timer, or zero.
 
 	mu      sync.Mutex
-	built   time.Time     // When the last reading was taken.
-	reading time.Duration // That reading.
-	base    time.Duration // The reading that was committed then.
+	built   time.Time     // When the last reading was taken, or the clock was last found stopped.
+	reading time.Duration // The last reading.
+	base    time.Duration // The reading that was committed when it was taken.
 }
 
 // leaseView is what the clock needs to know of the applied state.
@@ -63,12 +65,17 @@ func (c *leaseClock) view(m *fsm.Machine) leaseView {
 	return leaseView{ms(m.Leases().ShortestTTL()), ms(m.Leases().NextExpiry()), ms(committed), own, m.Waiting.Waiters().AwaitDeletion()}
 }
 
+// runs reports whether holders can renew. An outdated answer uses up a part of the allowance.
+func (c *leaseClock) runs(v leaseView) bool {
+	return c.primary.Serving() != 0 && c.renewable(v.allowance()/2)
+}
+
 // read returns the operations that start an entry of reqs. There are none without leases.
 func (c *leaseClock) read(v leaseView, reqs []*request) []fsm.Op {
 	if v.shortest == 0 && !v.awaited && !slices.ContainsFunc(reqs, (*request).endsWithAcquire) {
 		return nil
 	}
-	runs := v.own && c.renewable()
+	runs := v.own && v.shortest > 0 && c.runs(v)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
@@ -125,7 +132,10 @@ func (c *leaseClock) run(stopped <-chan struct{}) {
 // advance writes an entry if one is due, and returns when to check again.
 func (c *leaseClock) advance(v leaseView) time.Duration {
 	interval := v.allowance() / entriesPerAllowance
-	if c.primary.Serving() == 0 || !c.renewable() {
+	if !c.runs(v) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.built = time.Now() // The next reading must not include the time until now.
 		return interval
 	}
 	c.mu.Lock()
@@ -141,13 +151,24 @@ func (c *leaseClock) advance(v leaseView) time.Duration {
 	return 0
 }
 
-// sampleRenewal stands for a client's renewal in checks for disk space.
+// sampleRenewal stands for a client's renewal in the shard's admission checks.
 var sampleRenewal = &fsm.Unit{Ops: []fsm.Op{{
 	Cmd: fsm.CommandOf("LEASE RENEW"), Args: [][]byte{[]byte("LEASE"), []byte("RENEW"), nil, nil},
 }}}
 
-// acceptsRenewals reports whether the shard would run a renewal now.
-func (g *Group) acceptsRenewals() bool {
-	return !g.paused() && g.gate.closed.Load() == nil && g.WriteRefusal() == fsm.NoRefusal &&
-		!g.Snapshots.noSpaceFor(sampleRenewal)
+// acceptsRenewals reports whether a renewal would reach the shard and run now. A paused shard stops
+// its clock even if another node forwards renewals, because it must not delete keys.
+func (g *Group) acceptsRenewals(maxAge time.Duration) bool {
+	if g.paused() || g.opt.Renewable != nil && !g.opt.Renewable(g, maxAge) {
+		return false
+	}
+	_, err := g.mayQueue(sampleRenewal)
+	return err == nil && g.gate.closed.Load() == nil && g.WriteRefusal() == fsm.NoRefusal
+}
+
+// RunsOldestScript reports whether the node's longest-running script, which causes BUSY errors,
+// runs on this replica. It does not take the shard's lock.
+func (g *Group) RunsOldestScript() bool {
+	s := g.opt.Machine.Running.Oldest()
+	return s != nil && s.Shard == g.stats
 }

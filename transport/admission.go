@@ -89,6 +89,14 @@ func (s *Session) checkCommand(node *Node, args [][]byte) (at slotLocation, refu
 			return at, s.srv.levelRefusal(err)
 		}
 	}
+	return s.checkServer(node, args)
+}
+
+// checkServer is the part of checkCommand that depends on the state of the server. It also decides
+// whether lease clocks run (renewals.go). A probe has no args, and must neither wait nor take a
+// shard's lock.
+func (s *Session) checkServer(node *Node, args [][]byte) (at slotLocation, refusal string) {
+	at.slot = -1
 	if refusal = s.awaitRelease(node); refusal != "" || s.killed.Load() {
 		return at, refusal
 	}
@@ -102,7 +110,9 @@ func (s *Session) checkCommand(node *Node, args [][]byte) (at slotLocation, refu
 		}
 	}
 	busy := ""
-	if !spec.Flags.Has(command.AllowBusy) {
+	if isRenewal(node) {
+		busy = s.renewalBusy(args)
+	} else if !node.Spec.Flags.Has(command.AllowBusy) {
 		busy = s.srv.busy()
 	}
 	// A shard cannot report its memory usage while a script is busy.
@@ -234,6 +244,9 @@ func (s *Session) groupAt(at *slotLocation) Group {
 
 // locate finds the shard for a data command's keys in cluster mode.
 func (s *Session) locate(node *Node, args [][]byte, at *slotLocation) (refusal string) {
+	if s.probe != nil { // Its shard is known.
+		return s.clusterDown(AssignedSlot, func() bool { return true })
+	}
 	s.asking = false
 	if at.slot, refusal = keySlot(node.Spec, args); refusal != "" {
 		at.slots, refusal = s.slotsTogether(node.Spec, args)

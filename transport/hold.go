@@ -49,6 +49,9 @@ func (s *Session) awaitRelease(node *Node) (refusal string) {
 	if s.refusesLoading(node) {
 		return errLoading
 	}
+	if s.probe != nil {
+		return wouldWait
+	}
 	s.flush()
 	if !s.write() || s.gone.Load() {
 		s.killed.Store(true)

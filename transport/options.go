@@ -61,6 +61,13 @@ type Options struct {
 	// Busy returns the error that commands get while a script has been running
 	// for too long, or ""; nil: none ever does.
 	Busy func() string
+	// BusyShard reports whether that script runs on the given local replica, and the replica is a
+	// primary. The leases of other shards can still be renewed. If it is nil, all shards are busy.
+	BusyShard func(Group) bool
+
+	// Routes reports, without waiting, whether Router passes commands on to the shards. If it is
+	// nil, Router always does.
+	Routes func() bool
 
 	// NotSaved reports whether PING fails, as in Redis, because the last RDB file couldn't
 	// be written (stop-writes-on-bgsave-error); nil: never.
@@ -78,7 +85,7 @@ type Options struct {
 	Joining func() bool
 
 	// ClusterDown returns why the cluster refuses a command with keys of a slot although others of its kind are served, or "";
-	// nil: it never does. It is called for each command.
+	// nil: it never does. It is called for each command. The slot may be AssignedSlot.
 	ClusterDown func(slot int, use Use) string
 
 	// Reader is called when a client says that it is going to read from replicas; nil: nobody wants to know.

@@ -62,6 +62,7 @@ var deputies = map[string]func(*Session, [][]byte){
 	"OFFSET":               offsetHere,
 	"INVALID":              invalidHere,
 	"REGION":               answerRegion,
+	"RENEWALS":             answerRenewals,
 	"BUSY":                 func(s *Session, _ [][]byte) { s.BulkString(s.srv.busyHere()) },
 }
 
@@ -69,7 +70,7 @@ var deputies = map[string]func(*Session, [][]byte){
 // requesting node should have checked this already.
 func deputyArgs(name string) int {
 	switch name {
-	case "BUSY", "OFFSET":
+	case "BUSY", "OFFSET", "RENEWALS":
 		return 0
 	case "REGION":
 		return 1

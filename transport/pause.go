@@ -93,6 +93,9 @@ func (s *Session) waitPause(node *Node, args [][]byte) bool {
 	if left <= 0 {
 		return false
 	}
+	if s.probe != nil {
+		return true
+	}
 	s.flush()
 	if !s.write() || s.gone.Load() {
 		s.killed.Store(true)

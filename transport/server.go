@@ -37,6 +37,7 @@ type Server struct {
 	stats       counters
 	pause       pause
 	hold        hold
+	renewals    renewals
 	paused      atomic.Int64 // sessions that wait for a pause to end
 	inputBytes  atomic.Int64 // capacity of all input buffers, and MULTI queues
 	queuedBytes atomic.Int64 // capacity of all input queues
@@ -164,6 +165,10 @@ func (s *Server) Serve(l net.Listener) error {
 	}
 	s.listeners[l] = struct{}{}
 	s.mu.Unlock()
+	if _, operator := l.(operatorListener); !operator {
+		s.renewals.listeners.Add(1)
+		defer s.renewals.listeners.Add(-1)
+	}
 	backoff := retry.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
 	for {
 		conn, err := l.Accept()

@@ -29,6 +29,7 @@ type Session struct {
 	fd      int
 	laddr   string
 	created time.Time
+	probe   *probe // nil unless the session only checks admission; see renewals.go
 
 	// The parts. initParts shows what each one depends on.
 	in     input
