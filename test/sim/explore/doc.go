@@ -1,14 +1,15 @@
 // Package explore searches for faults by running whole servers under random limits, features and
 // failures. The servers have real sessions and a real log, but a simulated network and clock.
 //
-// A seed determines a [Plan]. A run of it has five phases:
+// A seed determines a [Plan]. A run of it has six phases:
 //
 //  1. The servers start, and clients run the workloads of package mixed while the faults occur.
 //  2. The faults end, except for one on a single node. Writes must resume within progressBound.
 //  3. That fault ends too. All replicas must converge, with no lock, write-back or waiter left.
 //  4. The clients' histories are compared with one node that has had no faults. No goroutine
 //     may still be working for a client.
-//  5. The servers stop, and no goroutine may remain.
+//  5. Holders renew leases through single outages. The leases must survive, and expire afterwards.
+//  6. The servers stop, and no goroutine may remain.
 //
 // A storm is a plan that repeats the first three phases in many short rounds.
 //

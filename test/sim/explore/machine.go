@@ -42,6 +42,8 @@ type machine struct {
 	dir     string // The files that the next process starts with. Guarded by site.turn.
 	boots   int
 	current atomic.Pointer[process]
+
+	nextArgs []string // Further options for the next process only. Guarded by site.turn.
 }
 
 func (m *machine) addr() string { return m.name + ":6379" }
@@ -85,9 +87,10 @@ func (m *machine) start() {
 	ctx, stop := context.WithCancel(context.Background())
 	p := &process{hardware: m.hardware, dir: m.dir, stop: stop}
 	simulated.Register(m.dir, p)
-	in, err := config.ParseArgs(slices.Concat(m.args, []string{"--bind", m.name, "--dir", m.dir,
+	in, err := config.ParseArgs(slices.Concat(m.args, m.nextArgs, []string{"--bind", m.name, "--dir", m.dir,
 		"--logfile", filepath.Join(m.w.dir, m.name+".log")}))
 	must(errors.Join(err, os.MkdirAll(m.dir, 0o700)))
+	m.nextArgs = nil
 	m.current.Store(p)
 	// Owned by the world, which waits for it. It ends after stop.
 	m.w.processes.Go(func() {

@@ -23,6 +23,8 @@ type Plan struct {
 	Faults     []Fault
 	Drill      bool   // See drill.go.
 	Lasting    *Fault // It starts when the others end, and is in force while progress is checked.
+
+	Outages []Fault // They follow the rounds one at a time, while leases are held.
 }
 
 // Topology describes the servers.
@@ -71,6 +73,7 @@ func NewPlan(seed uint64) *Plan {
 		p.drawFaults(r)
 	}
 	p.Features.SizeInCounters = p.Features.SizeInCounters && p.sharded()
+	p.Outages = drawOutages(stream(3), p.Topology)
 	return p
 }
 
@@ -201,6 +204,9 @@ func (p *Plan) String() string {
 	}
 	if p.Lasting != nil {
 		fmt.Fprintf(&b, "  lasting: %v\n", *p.Lasting)
+	}
+	for _, f := range p.Outages {
+		fmt.Fprintf(&b, "  with leases for %v: %v\n", f.For, f)
 	}
 	return b.String()
 }

@@ -145,6 +145,7 @@ func (w *world) test() {
 		if err := await(convergenceBound, requestsEnded); err != nil {
 			w.report(&mixed.Finding{Kind: "a request outlives its client", Detail: err.Error()})
 		}
+		w.checkLeases()
 	}
 }
 
