@@ -86,6 +86,14 @@ func (b *batch) noteKind(op *fsm.Op, logged bool) {
 	b.readOnlyScripts = b.readOnlyScripts || !op.Writes() && op.ReadsByScript()
 }
 
+// evictsFirst reports whether keys must be evicted before the batch runs. Short takes the locks of
+// all shards, so it comes last: writes and SCRIPT KILL must not wait there for a slow script.
+func (b *batch) evictsFirst() bool {
+	ops := b.unit.Ops
+	lockFree := len(ops) == 1 && ops[0].Cmd != nil && ops[0].Cmd.Aside != nil
+	return !b.stale && !lockFree && !b.unit.Writes() && b.group.Short()
+}
+
 // isSingleGet reports whether the batch consists of one GET.
 func (b *batch) isSingleGet() bool {
 	ops := b.unit.Ops

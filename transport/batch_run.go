@@ -136,7 +136,7 @@ func (s *Session) flush() {
 func (s *Session) runUnit() {
 	b := &s.batch
 	s.admitted.forget()
-	if !b.stale && b.group.Short() && !b.unit.Writes() {
+	if b.evictsFirst() {
 		b.group.MakeRoom()
 		s.out.placeMessages() // notifications of evictions precede the replies
 	}

@@ -103,3 +103,19 @@ func TestRenewableElsewhere(t *testing.T) {
 		}
 	})
 }
+
+// shortGroup is a shard that is above its memory limit.
+type shortGroup struct{ Group }
+
+func (shortGroup) Short() bool { return true }
+
+// TestRenewalSkipsEviction checks that only reads ask for the memory usage, which a slow script in
+// any shard delays. The other batches have no group, so asking it would panic.
+func TestRenewalSkipsEviction(t *testing.T) {
+	for name, g := range map[string]Group{"LEASE RENEW": nil, "SCRIPT KILL": nil, "GET": shortGroup{}} {
+		b := batch{group: g}
+		if b.add(&fsm.Op{Cmd: fsm.CommandOf(name)}, 0); b.evictsFirst() != (g != nil) {
+			t.Errorf("%s: evictsFirst is %v", name, b.evictsFirst())
+		}
+	}
+}
