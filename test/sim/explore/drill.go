@@ -56,14 +56,20 @@ func NewDrill(seed uint64) *Plan {
 	return p
 }
 
-// sendLargeValue writes a value that needs 5 to 15 s on each link.
+// sendLargeValue writes a value that needs 5 to 15 s to reach the replicas. It fills its sender's
+// uplink, which then delays all other messages by up to a second.
 func (s strike) sendLargeValue() {
-	size := (1 + s.size%6) << 20
+	size := (2 + s.size%5) << 20
+	rate := size / (5 + s.size/100) // For each replica.
 	for _, m := range s.w.in(primaryRegion) {
-		for _, l := range (strike{machine: m, w: s.w}).links(true, false) {
-			s.w.net.SetBandwidth(l[0], l[1], size/(5+s.size/100))
-			defer s.w.net.SetBandwidth(l[0], l[1], 0)
+		var others []string
+		for _, to := range (strike{machine: m, w: s.w}).peers() {
+			others = append(others, to.name)
+			s.w.net.SetBuffer(m.name, to.name, rate)
+			defer s.w.net.SetBuffer(m.name, to.name, 0)
 		}
+		s.w.net.ShareBandwidth(m.name, others, rate*len(others))
+		defer s.w.net.ShareBandwidth(m.name, others, 0)
 	}
 	if err := errors.Join(s.w.ask(s.machine, "SET", "{b}large", strings.Repeat("x", size)), s.w.ask(s.machine, "DEL", "{b}large")); err != nil {
 		s.w.report(&mixed.Finding{Kind: "a large value on slow links fails", Detail: err.Error()})

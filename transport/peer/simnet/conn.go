@@ -246,7 +246,12 @@ func (p *pipe) addLocked(s segment) {
 		s.due = p.segments[n-1].due
 	}
 	if rate := p.link.rate; rate > 0 {
+		free := cmp.Or(p.link.uplink, &s.due)
+		if free.After(s.due) {
+			s.due = *free
+		}
 		s.due = s.due.Add(time.Duration(len(s.data)) * time.Second / time.Duration(rate))
+		*free = s.due
 	}
 	p.segments = append(p.segments, s)
 	p.cond.Broadcast()

@@ -10,7 +10,15 @@ const packetBytes = 1400
 
 // SetBandwidth limits each connection to a number of bytes per second.
 func (n *Net) SetBandwidth(from, to string, bytesPerSecond int) {
-	n.change(from, to, func(l *link) { l.rate = bytesPerSecond })
+	n.change(from, to, func(l *link) { l.rate, l.uplink = bytesPerSecond, nil })
+}
+
+// ShareBandwidth is like SetBandwidth, but all connections from one host to the others share a queue.
+func (n *Net) ShareBandwidth(from string, others []string, bytesPerSecond int) {
+	uplink := new(time.Time)
+	for _, to := range others {
+		n.change(from, to, func(l *link) { l.rate, l.uplink = bytesPerSecond, uplink })
+	}
 }
 
 // StallAbove holds back every write of more than size bytes, and all that follows it on its

@@ -35,6 +35,7 @@ type link struct {
 	cut           bool
 	delay, jitter time.Duration
 	rate          int          // bytes per second and connection; 0: no limit
+	uplink        *time.Time   // when the shared queue is empty; nil: see SetBandwidth
 	largest       int          // length above which a write stalls its connection; 0: no limit
 	buffer        int          // bytes that can be on the way; 0: pipeBuffer
 	tap           func([]byte) // sees each write; may be nil
