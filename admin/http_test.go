@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bufio"
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -18,6 +19,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -172,10 +174,31 @@ func TestPagesHealth(t *testing.T) {
 		want    string
 	}{{"", true, 200, "ok\n"}, {"", false, 200, "ok\n"}, {"the disk is full", true, 503, "the disk is full\n"}, {"the disk is full", false, 503, "not available\n"}} {
 		w := httptest.NewRecorder()
-		if health(w, x.reason, x.mayKnow); w.Code != x.status || w.Body.String() != x.want {
+		p := probe{check: func(context.Context) error {
+			if x.reason == "" {
+				return nil
+			}
+			return errors.New(x.reason)
+		}}
+		if synctest.Test(t, func(*testing.T) { p.serve(w, x.mayKnow) }); w.Code != x.status || w.Body.String() != x.want {
 			t.Errorf("%+v: %d %q", x, w.Code, w.Body)
 		}
 	}
+}
+
+// TestBlockedProbe checks that requests fail in time, and do not add up, while a check is blocked.
+func TestBlockedProbe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		started, unblock := make(chan struct{}, 3), make(chan error)
+		defer close(unblock)
+		p := probe{check: func(context.Context) error { started <- struct{}{}; return <-unblock }}
+		for range cap(started) {
+			w := httptest.NewRecorder()
+			if p.serve(w, true); w.Code != 503 || len(started) != 1 {
+				t.Errorf("status %d with %d checks", w.Code, len(started))
+			}
+		}
+	})
 }
 
 // TestPagesRefuseInTime: the time of the refusal doesn't reveal whether the user exists.

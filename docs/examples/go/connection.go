@@ -14,7 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// docs/clients.md explains these settings under "Timeouts".
+// db is the client. docs/clients.md explains its settings under "Timeouts".
 var db = redis.NewFailoverClient(&redis.FailoverOptions{
 	MasterName:    "mymaster",
 	SentinelAddrs: strings.Split(cmp.Or(os.Getenv("SENTINELS"), "127.0.0.1:26379"), ","),

@@ -122,3 +122,14 @@ func (ld *Leadership) IsSuccessor(group uint32, id string) bool {
 	mg, node := m.Groups[group], m.Nodes[id]
 	return mg != nil && node != nil && (id == mg.Preferred || node.Of != "" && node.Of == mg.Preferred)
 }
+
+// HandleReplacement is called when another node has taken over a group from the given one. If that
+// node is silent, the requests that wait for it end, and its other groups hold their elections too.
+// It does not block.
+func (ld *Leadership) HandleReplacement(id string) {
+	if old := ld.n.Map().Nodes[id]; old != nil && id != ld.n.ID() && ld.n.Mux.DropIfSilent(id, old.PeerAddr()) {
+		for _, r := range ld.ledBy(id) {
+			r.Doubt()
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/rules"
@@ -144,10 +145,9 @@ func (ld *Leadership) resignFor(fitter []string) {
 	}
 }
 
-// returnTrial is the latest trial of a node that is to get a shard back. It is safe for concurrent use.
+// returnTrial is a trial of a node that is to get a shard back.
 type returnTrial struct {
-	mu      sync.Mutex
-	running bool
+	done    atomic.Bool // The other fields are valid once it is set.
 	passed  bool
 	expires time.Time
 }
@@ -161,22 +161,15 @@ func (ld *Leadership) fitToLead(id string, r *store.Replica) bool {
 	if !ld.n.Mux.Up(id) {
 		return false
 	}
-	last := ld.returning.trials[id]
-	if last == nil {
-		last = &returnTrial{}
-		ld.returning.trials[id] = last
+	if last := ld.returning.trials[id]; last != nil && (!last.done.Load() || time.Now().Before(last.expires)) {
+		return last.done.Load() && last.passed
 	}
-	last.mu.Lock()
-	defer last.mu.Unlock()
-	if time.Now().Before(last.expires) {
-		return last.passed
-	}
-	last.running = last.running || ld.n.Spawn(func() {
-		defer ld.n.Wake()
-		passed := ld.keepsUp(id, trialFor(r))
-		last.mu.Lock()
-		defer last.mu.Unlock()
-		last.running, last.passed, last.expires = false, passed, time.Now().Add(trialTime)
+	next := &returnTrial{}
+	ld.returning.trials[id] = next
+	ld.n.Spawn(func() { // Trials have a timeout.
+		next.passed, next.expires = ld.keepsUp(id, trialFor(r)), time.Now().Add(trialTime)
+		next.done.Store(true)
+		ld.n.Wake()
 	})
 	return false
 }
@@ -193,15 +186,4 @@ func (ld *Leadership) keepsUp(id string, t trial) bool {
 		passed = passed && took < max(trialTime, slowerBy*own[part])/2
 	}
 	return passed
-}
-
-// HandleReplacement is called when another node has taken over a group from the given one. If that
-// node is silent, the requests that wait for it end, and its other groups hold their elections too.
-// It does not block.
-func (ld *Leadership) HandleReplacement(id string) {
-	if old := ld.n.Map().Nodes[id]; old != nil && id != ld.n.ID() && ld.n.Mux.DropIfSilent(id, old.PeerAddr()) {
-		for _, r := range ld.ledBy(id) {
-			r.Doubt()
-		}
-	}
 }
