@@ -48,6 +48,8 @@ func TestSettle(t *testing.T) {
 	if did := fmt.Sprint(m.Did()); !strings.Contains(did, "ACL SETUSER default #new") {
 		t.Errorf("the database was told %s", did)
 	}
+	cancel() // Run would take the lead back.
+	<-ended
 	c.Set(t, func(s *state.State) { s.Leader = 2 })
 	if err := l.Settle(t.Context(), 1); !errors.Is(err, ErrNotLeading) {
 		t.Errorf("a manager that doesn't lead says %v", err)
