@@ -60,6 +60,15 @@ func (ss *sessions) loads(s *state) bool {
 	return s == nil && ss.opt.Config.Current().Region.Of != "" || s != nil && s.Joining
 }
 
+// Loading reports whether clients get LOADING, because the data has yet to come from another region.
+func (r *Regions) Loading() bool { return r.sessions.loads(r.ledger.now()) }
+
+// ForwardsWrites reports whether some writes of this node's clients run in another region.
+func (r *Regions) ForwardsWrites() bool {
+	s := r.ledger.now()
+	return s.has() && (s.Merges || !r.sessions.writesHere(s))
+}
+
 // Do implements transport.Group.
 func (ss *sessions) Do(u *fsm.Unit) error {
 	waiter, retrying := u.Waiter, false

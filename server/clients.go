@@ -30,7 +30,7 @@ func (s *server) clientOptions() transport.Options {
 		Answered: func(ops []fsm.Op, took time.Duration) {
 			adm.Counters.CountByShard(n.Map(), n.Router.Cluster(), ops, took)
 		},
-		BusyShard: busyShard, Routes: s.routes,
+		BusyShard: s.busyShard, PartlyBusy: s.partlyBusy, Routes: s.routes,
 		LazySync: func() bool { return cfg.Current().LazySync() },
 		NotSaved: adm.RDB.NotSaved, Flushed: adm.RDB.Flushed, MigrateSlot: adm.Cluster().MigrateSlot, ClusterDown: adm.Cluster().ClusterDown,
 		FirstID: n.Forwarder.FirstClient(), Spread: s.spread, SpreadShard: n.PubSub.SpreadShard, Hears: n.PubSub.HearsSlot, Reader: n.Reads.NoteReader,
@@ -139,10 +139,13 @@ func busyWith(running *fsm.Running, cfg *config.Config) func() string {
 }
 
 // busyShard implements transport.Options.BusyShard.
-func busyShard(shard transport.Group) bool {
+func (s *server) busyShard(shard transport.Group) bool {
 	g, ok := shard.(*store.Group)
-	return ok && g.Serving() != 0 && g.RunsOldestScript()
+	return ok && g.Serving() != 0 && g.RunsOldestScript() && !s.regions.ForwardsWrites()
 }
+
+// partlyBusy implements transport.Options.PartlyBusy.
+func (s *server) partlyBusy() bool { return len(s.node.Map().Groups) > 1 || s.regions.ForwardsWrites() }
 
 // admit adapts a node to what sessions ask that speak for another one. shareOwn is called when it has taken in its first.
 func admit(n *node.Node, shareOwn func()) func(transport.JoinRequest) (int, string, error) {

@@ -112,7 +112,7 @@ func (s *Session) checkServer(node *Node, args [][]byte) (at slotLocation, refus
 	busy := ""
 	if isRenewal(node) {
 		busy = s.renewalBusy(args)
-	} else if !node.Spec.Flags.Has(command.AllowBusy) {
+	} else if !node.Spec.Flags.Has(command.AllowBusy) && !s.srv.precedesRenewal(node) {
 		busy = s.srv.busy()
 	}
 	// A shard cannot report its memory usage while a script is busy.

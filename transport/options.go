@@ -64,6 +64,9 @@ type Options struct {
 	// BusyShard reports whether that script runs on the given local replica, and the replica is a
 	// primary. The leases of other shards can still be renewed. If it is nil, all shards are busy.
 	BusyShard func(Group) bool
+	// PartlyBusy, if set, reports whether some leases can be renewed during any such script. SELECT is
+	// then allowed, because a holder that reconnects needs it.
+	PartlyBusy func() bool
 
 	// Routes reports, without waiting, whether Router passes commands on to the shards. If it is
 	// nil, Router always does.

@@ -63,6 +63,11 @@ func (s *Server) admitsRenewal(shard Group) bool {
 
 func isRenewal(node *Node) bool { return node.Item.Data == renewCommand }
 
+// precedesRenewal reports whether a command must not get BUSY, because a renewal may depend on it.
+func (s *Server) precedesRenewal(node *Node) bool {
+	return node.Item.Conn != nil && node.Spec.Name == "SELECT" && s.opts.PartlyBusy != nil && s.opts.PartlyBusy()
+}
+
 // admittedElsewhere reports whether another node has reported within maxAge that it admits
 // renewals. It asks again in the background.
 func (r *renewals) admittedElsewhere(others Others, maxAge time.Duration) bool {

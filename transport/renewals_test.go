@@ -72,6 +72,16 @@ func TestRenewableWithoutReply(t *testing.T) {
 	}
 }
 
+// TestSelectWhileBusy checks that a holder can reconnect during another shard's script, and that a
+// single shard replies as Redis does.
+func TestSelectWhileBusy(t *testing.T) {
+	for partly, want := range map[bool]string{true: "+OK", false: "-BUSY"} {
+		_, addr := startServer(t, Options{Router: plainRouter{newFakeGroup(fsm.Options{})},
+			Busy: func() string { return "BUSY script" }, PartlyBusy: func() bool { return partly }})
+		dial(t, addr).do("SELECT 0", want)
+	}
+}
+
 // fixedAnswer is another node that gives one answer to all requests. A leading "!" marks an error.
 type fixedAnswer struct {
 	Others

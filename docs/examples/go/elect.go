@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"fmt"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 )
 
 // elect waits to become the leader, and then schedules jobs until it loses the lease.
@@ -17,14 +19,18 @@ func elect(ctx context.Context, name string) error {
 	fmt.Println("leading", token)
 	for {
 		// INCR is not safe to repeat, so it needs ONCE.
-		job, err := call(ctx, "ONCE", rand.Text(), "FENCE", key, token, "INCR", "{scheduler}:jobs").Int()
+		id := rand.Text()
+		job, err := retry(ctx, func() *redis.Cmd {
+			// Each attempt renews first, because the server may refuse only the write.
+			if renewal := db.Do(ctx, "LEASE", "RENEW", key, token); renewal.Err() != nil {
+				return renewal
+			}
+			return db.Do(ctx, "ONCE", id, "FENCE", key, token, "INCR", "{scheduler}:jobs")
+		}).Int()
 		if err != nil {
 			return err
 		}
 		fmt.Println("job", job)
 		time.Sleep(500 * time.Millisecond)
-		if err := call(ctx, "LEASE", "RENEW", key, token).Err(); err != nil {
-			return err
-		}
 	}
 }

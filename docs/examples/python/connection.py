@@ -40,13 +40,18 @@ db = sentinel.master_for("mymaster", decode_responses=True)
 binary = sentinel.master_for("mymaster")
 
 
-def call(*args, client=db):
+def retry(send, *args):
     """Send a command until it gets a definite reply. The command must be safe to repeat."""
     while True:
         try:
-            return client.execute_command(*args)
+            return send(*args)
         except redis.RedisError as error:
             if not isinstance(error, TRANSIENT_CLASSES) and not TRANSIENT.match(str(error)):
                 raise
             print("retrying:", error, file=sys.stderr)
             time.sleep(0.1)
+
+
+def call(*args, client=db):
+    """Retry an arbitrary command."""
+    return retry(client.execute_command, *args)

@@ -3,8 +3,15 @@
 import time
 import uuid
 
-from connection import call
+from connection import db, retry
 from lease import acquire, repeat
+
+
+def schedule(key, token, request_id):
+    # Each attempt renews first, because the server may refuse only the write.
+    db.execute_command("LEASE", "RENEW", key, token)
+    # INCR is not safe to repeat, so it needs ONCE.
+    return db.execute_command("ONCE", request_id, "FENCE", key, token, "INCR", "{scheduler}:jobs")
 
 
 def elect(name):
@@ -12,11 +19,9 @@ def elect(name):
     token = acquire(key, name)
     print("leading", token)
     while True:
-        # INCR is not safe to repeat, so it needs ONCE.
-        job = call("ONCE", uuid.uuid4().hex, "FENCE", key, token, "INCR", "{scheduler}:jobs")
+        job = retry(schedule, key, token, uuid.uuid4().hex)
         print("job", job)
         time.sleep(0.5)
-        call("LEASE", "RENEW", key, token)
 
 
 repeat(elect)

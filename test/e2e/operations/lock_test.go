@@ -83,8 +83,7 @@ func awaitWaiter(t *testing.T, addr string) {
 // stays open, and that it waits again when it continues.
 func TestLockSilentWaiter(t *testing.T) {
 	t.Parallel()
-	c := e2e.StartPlainNodes(t)
-	addr := c.Addr(e2e.LeaderOf(t, c))
+	addr, _ := e2e.StartNode(t)
 	holder := startLock(t, addr, "job", lockedScript)
 	holder.number()
 	waiter := startLock(t, addr, "job --ttl 10s", "true")
