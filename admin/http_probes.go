@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/slots/hashslot"
+	"github.com/quorate/quorate/transport"
 )
 
 // /health tells a load balancer whether clients of this node can be served at all. It ignores what
@@ -73,14 +74,19 @@ func (p *probe) serve(w http.ResponseWriter, mayKnow bool) {
 	fmt.Fprintln(w, err)
 }
 
+var errLinkDown = errors.New("the link to the primary is down")
+
 // checkHealth implements /health.
 func checkHealth(ctx context.Context, a *Admin) error {
 	n, c := a.Node, a.Config.Current()
 	switch refusal := n.Replacement.Refusal(); {
 	case refusal != "":
 		return errors.New(refusal)
-	case n.Startup.Loading() && !n.Forwarder.ServedElsewhere():
+	case n.Startup.Loading() && !n.Forwarder.ServedElsewhere(),
+		a.Regions != nil && a.Regions.Loading(), a.Replication().following().Loading():
 		return errors.New("the data is being loaded")
+	case a.Replication().Role().Has(transport.MasterDown):
+		return errLinkDown
 	case n.Router.Cluster() && !n.Health.Covered() && c.ClusterFullCoverage && !c.ClusterReadsWhenDown:
 		_, served := n.Map().Assigned()
 		return fmt.Errorf("%d of %d slots are served", served, hashslot.Count)
@@ -92,6 +98,9 @@ func checkHealth(ctx context.Context, a *Admin) error {
 func checkReady(ctx context.Context, a *Admin) error {
 	if err := checkHealth(ctx, a); err != nil {
 		return err
+	}
+	if at := a.Replication().following(); at != nil && at.ID == "" { // It has never received the data.
+		return errLinkDown
 	}
 	return a.Node.Placement.CheckReady(ctx)
 }

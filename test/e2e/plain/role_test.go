@@ -53,7 +53,7 @@ func TestRoleAfterSteppingDown(t *testing.T) {
 // checkRole returns an error unless ROLE reports the given role.
 func checkRole(addr, want string) error {
 	r, err := e2e.Ask(addr, "ROLE")
-	if err == nil && string(r.Elems[0].Str) != want {
+	if err == nil && (len(r.Elems) == 0 || string(r.Elems[0].Str) != want) {
 		return fmt.Errorf("ROLE replied %q, want %s", r.Raw, want)
 	}
 	return err
