@@ -26,6 +26,7 @@ type Leadership struct {
 	leaving   atomic.Bool // HandOver has started: accept no leadership.
 	left      atomic.Bool // HandOver has finished: transfer any new leadership.
 	returning returning
+	stuck     atomic.Pointer[stuckReports]
 	comparing atomic.Bool // resignIfUnfit is running trials.
 }
 

@@ -24,10 +24,23 @@ func (ld *Leadership) HandleStall(r *store.Replica) {
 	ld.resignIfUnfit(r, func() bool { return r.Lag() >= trialTime/slowerBy })
 }
 
-// handleStuck is called when another node's requests to this one are stuck. A leader that does not
-// receive forwarded commands has no lag.
+// stuckReports is an unbroken series of reports that requests to this node are stuck.
+type stuckReports struct{ first, last time.Time }
+
+// stuckGap ends such a series. It is longer than a node needs to find a new connection stuck.
+const stuckGap = 8 * time.Second
+
+// handleStuck is called for each such report. A leader that does not receive forwarded commands has no
+// lag, so the duration of the series takes its place.
 func (ld *Leadership) handleStuck() {
-	if ld.n.FastFailover() && !ld.comparing.Load() {
+	now := time.Now()
+	series := &stuckReports{now, now}
+	if before := ld.stuck.Load(); before != nil && now.Sub(before.last) < stuckGap {
+		series.first = before.first
+	}
+	ld.stuck.Store(series)
+	const overhead = 3 * trialTime // For the first report, the trial, and the followers to notice.
+	if (ld.n.FastFailover() || now.Sub(series.first) >= ld.n.SilenceTimeout()-overhead) && !ld.comparing.Load() {
 		for _, r := range ld.ledBy(ld.n.ID()) {
 			ld.resignIfUnfit(r, func() bool { return true })
 		}

@@ -87,7 +87,7 @@ func (w *world) drill() {
 		victim := w.target(f, w.members(primaryRegion))
 		w.runDrill(kind, f, victim)
 		if !kind.all {
-			w.stopAnotherWhenComplete(victim)
+			w.stopAnotherWhenComplete(victim, f.Node)
 		}
 	}
 }
@@ -189,7 +189,7 @@ func (w *world) awaitComplete() bool {
 
 // stopAnotherWhenComplete lets a node catch up on slow links. As soon as any node reports that the
 // cluster is complete, it kills another one, which must not stop writes.
-func (w *world) stopAnotherWhenComplete(recovering *machine) {
+func (w *world) stopAnotherWhenComplete(recovering *machine, choice int) {
 	ctx, cancel := context.WithTimeout(context.Background(), convergenceBound)
 	defer cancel()
 	s := strike{ctx, recovering, w, 0}
@@ -204,7 +204,7 @@ func (w *world) stopAnotherWhenComplete(recovering *machine) {
 			return
 		}
 	}
-	other := s.peers()[rand.N(len(s.peers()))]
+	other := s.peers()[choice%len(s.peers())]
 	w.note("the cluster is complete: killing %s", other.name)
 	other.down.Add(1)
 	defer other.down.Add(-1)
