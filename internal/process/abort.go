@@ -3,10 +3,14 @@ package process
 import (
 	"os"
 	"strconv"
+	"sync/atomic"
 	"syscall"
 )
 
-// Abort ends the process with status 70 (EX_SOFTWARE), without using the disk. It shuts its network
+// openedLog is the queue of the process's log, or nil.
+var openedLog atomic.Pointer[logQueue]
+
+// Abort ends the process with status 70 (EX_SOFTWARE), even if the disk hangs. It shuts its network
 // sockets down first: a thread that waits for a hung disk keeps them open even after the exit, and
 // clients and other nodes would not notice it.
 func Abort() {
@@ -20,6 +24,9 @@ func Abort() {
 		if kind, err := syscall.GetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_TYPE); err == nil && kind == syscall.SOCK_STREAM {
 			_ = syscall.Shutdown(fd, syscall.SHUT_RDWR) // It may have been closed meanwhile.
 		}
+	}
+	if q := openedLog.Load(); q != nil {
+		q.flush(4 * logWait) // The reason may be queued behind other lines.
 	}
 	os.Exit(70)
 }

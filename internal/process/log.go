@@ -32,6 +32,7 @@ func openLog(cfg *config.Config) (hclog.Logger, func(), error) {
 		out = newSyslogWriter(out, s)
 	}
 	queue := &logQueue{out: out}
+	openedLog.Store(queue)
 	log := hclog.New(&hclog.LoggerOptions{Name: "quorate", Output: queue, Level: logLevel(s.LogLevel), TimeFormat: logTime,
 		Exclude: leftOut(cfg)})
 	cfg.OnChange("loglevel", func(s *config.Settings) { log.SetLevel(logLevel(s.LogLevel)) })
