@@ -246,6 +246,9 @@ func (g *greeter) exchange(ctx context.Context, to *roster.Member, mine *greetin
 	defer g.links.give(l)
 	sent := time.Now()
 	answer, err := l.call(ctx, callGreet, request)
+	if errors.Is(err, errAbandoned) {
+		return g.exchange(ctx, to, mine)
+	}
 	if err != nil {
 		return nil, 0, err
 	}

@@ -15,6 +15,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -84,6 +85,9 @@ type link struct {
 	broken       bool
 	refused      bool // the last request was answered with an error
 	rested       time.Time
+
+	pool      *sync.Map   // links.open, or nil
+	abandoned atomic.Bool // see links.abandon
 }
 
 // refusal is an error that the other region has replied.
@@ -93,7 +97,15 @@ func (r refusal) Error() string { return string(r) }
 
 func (l *link) close() {
 	l.broken = true
+	l.interrupt()
+}
+
+// interrupt closes the connection. It may be called during a request.
+func (l *link) interrupt() {
 	_ = l.socket.Close() // no caller waits for unsent data
+	if l.pool != nil {
+		l.pool.Delete(l)
+	}
 }
 
 // closeWrite closes the sending side of the connection. It may be called during a request.
@@ -105,10 +117,13 @@ func (l *link) closeWrite() {
 
 // ask sends a REGIONS subcommand and returns its bulk reply, which may have up to most bytes.
 func (l *link) ask(ctx context.Context, most int64, words ...[]byte) (reply []byte, err error) {
-	stop := context.AfterFunc(ctx, func() { _ = l.socket.Close() }) // interrupts the exchange
+	stop := context.AfterFunc(ctx, l.interrupt)
 	reply, err = l.exchange(most, words)
 	if _, l.refused = errors.AsType[refusal](err); !stop() || err != nil && !l.refused {
 		l.close()
+	}
+	if err != nil && !l.refused && l.abandoned.Load() {
+		return nil, errAbandoned
 	}
 	if invalid, ok := errors.AsType[*respclient.ProtocolError](err); ok {
 		err = fmt.Errorf("it is not a region: it replied %.40q", invalid.Line)
@@ -146,7 +161,8 @@ func (l *link) call(ctx context.Context, kind string, request []byte) ([]byte, e
 
 // links is a pool of connections to other regions. Safe for concurrent use.
 type links struct {
-	opt Options
+	opt  Options
+	open sync.Map // Its keys are the links that take has dialed, until they are closed.
 
 	mu     sync.Mutex
 	idle   map[stamp.Life][]*link
@@ -255,7 +271,7 @@ func (ls *links) take(ctx context.Context, to *roster.Member, seeds []string) (*
 	}
 	last := ls.last[to.ID]
 	ls.mu.Unlock()
-	addrs := slices.Concat(to.Addrs, slices.DeleteFunc(slices.Clone(seeds), func(a string) bool { return slices.Contains(to.Addrs, a) }))
+	addrs := addrsOf(to, seeds)
 	first := slices.Index(addrs, last.addr)
 	if last.refused || first < 0 {
 		first++
@@ -298,6 +314,8 @@ func (ls *links) dialAny(ctx context.Context, to *roster.Member, addrs []string)
 		select {
 		case r := <-results:
 			if r.err == nil {
+				r.l.pool = &ls.open
+				ls.open.Store(r.l, nil)
 				ls.mu.Lock()
 				ls.last[to.ID] = contact{addr: r.addr}
 				ls.mu.Unlock()

@@ -59,6 +59,8 @@ type Options struct {
 	// CaptureHead runs CHANGES HEAD in this region. The text of an error is the reply. secondary
 	// means that it has failed because this is not the primary region.
 	CaptureHead func(ctx context.Context, db int, name string) (id string, secondary bool, err error)
+	// Serves, if set, returns an error unless this node can reach a primary in its own region.
+	Serves func(context.Context) error
 }
 
 // Regions is this node's part in a database with several regions, or one that may get them.
@@ -117,6 +119,7 @@ func (r *Regions) run() {
 		r.ledger.refreshIfBlind(r.opt.Config.Current().Region.Secret != "")
 		s, wanted := r.ledger.now(), map[any]func(context.Context){}
 		r.greeter.tasks(s, wanted)
+		r.links.checkTasks(s, wanted)
 		r.wakeTask(wanted)
 		r.messageTasks(s, wanted)
 		r.pendingTask(s, wanted)

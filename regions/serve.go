@@ -28,6 +28,7 @@ const (
 	callUnwatch = "unwatch" // nothing -> nothing
 	callPublish = "publish" // messages -> nothing
 	callAwait   = "await"   // a token -> a byte if the region has it, else nothing
+	callCheck   = "check"   // padding -> padding if the node can serve, else nothing
 	callHead    = "head"    // headRequest as JSON -> headAnswer as JSON
 )
 
@@ -107,6 +108,8 @@ func (r *Regions) serveCall(s *transport.Session, args [][]byte) {
 		answer, err = r.serveAwait(request)
 	case callHead:
 		answer, err = serveJSON(request, r.serveHead)
+	case callCheck:
+		answer = r.serveCheck()
 	case callUnwatch:
 		err = g.Close()
 	default:

@@ -203,7 +203,7 @@ func (s *server) buildClients() {
 	cfg, log, adm, n := s.cfg, s.log, s.adm, s.node
 	adm.Busy = busyWith(s.running, cfg)
 	s.regions = regions.New(regions.Options{Server: region{n, cfg, adm.RDB.Notice}, Config: cfg, TLS: s.secure.ToRegion, Deliver: s.deliver,
-		Clients: regionClients{s}, CaptureHead: s.captureHead, Logger: log.Named("regions")})
+		Clients: regionClients{s}, CaptureHead: s.captureHead, Serves: n.Router.CheckServes, Logger: log.Named("regions")})
 	adm.Regions = s.regions
 	s.clients = transport.New(s.clientOptions())
 	clients := s.clients

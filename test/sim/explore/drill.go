@@ -48,6 +48,9 @@ func NewDrill(seed uint64) *Plan {
 	if r.IntN(3) == 0 {
 		p.Directives = []string{"--quorate-read-lease", "200"}
 	}
+	if seed%3 == 2 {
+		p.Nodes, p.Secondary = 3, 1
+	}
 	for _, i := range r.Perm(len(drillKinds)) {
 		f := drawFault(r, []string{drillKinds[i].name})
 		f.Target, f.At, f.For = pick(r, anyNode, aPrimary, aPrimary), between(r, 0, 4*time.Second), 20*time.Second
@@ -123,7 +126,7 @@ func (w *world) checkWrites(subject string, except *machine, period, limit time.
 	end := time.Now().Add(period)
 	var clients sync.WaitGroup
 	defer clients.Wait()
-	for _, m := range w.members(primaryRegion) {
+	for _, m := range w.in(primaryRegion, secondaryRegion) {
 		if m == except {
 			continue
 		}
@@ -204,7 +207,7 @@ func (w *world) stopAnotherWhenComplete(recovering *machine, choice int) {
 			return
 		}
 	}
-	other := s.peers()[choice%len(s.peers())]
+	other := s.peers()[choice%(w.plan.Nodes-1)]
 	w.note("the cluster is complete: killing %s", other.name)
 	other.down.Add(1)
 	defer other.down.Add(-1)
