@@ -25,7 +25,9 @@ const (
 	// recheckInterval applies while a node is suspect.
 	recheckInterval = 250 * time.Millisecond
 	// The times without a passed check after which a node is suspect, and is abandoned.
-	suspectAfter, abandonAfter = 2 * time.Second, 3500 * time.Millisecond
+	suspectAfter, abandonAfter = 2 * time.Second, 3 * time.Second
+	// A cluster-node-timeout above its default, in ms, replaces abandonAfter.
+	defaultNodeTimeout = 15_000
 )
 
 // checkPadding makes a check and its answer larger than one packet.
@@ -116,12 +118,39 @@ func (c *nodeChecks) run(ctx context.Context, addr string) {
 		// All nodes fail during an election or a pause of this process. The others get time to recover too.
 		if streak++; !suspicion || time.Since(began) > suspectAfter {
 			streak = 0
-		} else if streak > 2 {
-			for _, failed := range c.failingFor(abandonAfter + time.Since(began)) {
-				c.links.abandon(c.region, failed, addr)
-			}
+		} else if streak > 1 {
+			c.abandonFailed(ctx, addr, time.Since(began))
 		}
 	}
+}
+
+// abandonFailed moves the links of failed nodes to one that has just passed a check in roundTrip. Each
+// gets a last check on a new connection, because after an outage of the whole path, TCP can take
+// seconds to resume the old one.
+func (c *nodeChecks) abandonFailed(ctx context.Context, instead string, roundTrip time.Duration) {
+	tolerance := abandonAfter
+	if ms := c.links.opt.Config.Current().ClusterNodeTimeout; ms > defaultNodeTimeout {
+		tolerance = time.Duration(ms) * time.Millisecond * 3 / 4
+	}
+	for _, addr := range c.failingFor(tolerance) {
+		const handshakeTrips = 8
+		if c.passesAnew(ctx, addr, 2*recheckInterval+handshakeTrips*roundTrip) {
+			c.note(addr)
+		} else if ctx.Err() == nil && slices.Contains(c.failingFor(tolerance), addr) {
+			c.links.abandon(c.region, addr, instead)
+		}
+	}
+}
+
+func (c *nodeChecks) passesAnew(ctx context.Context, addr string, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	l, err := c.links.dial(ctx, addr)
+	if err != nil {
+		return false
+	}
+	defer l.close()
+	return l.check(ctx)
 }
 
 func (c *nodeChecks) note(addr string) {

@@ -170,7 +170,7 @@ func (t *through) do(s *state, home stamp.Life, u *fsm.Unit) error {
 	l, elsewhere := t.linkOf(u.Ops[0].Watch)
 	var err error
 	switch {
-	case u.Ops[0].Watch != nil && (!elsewhere || l == nil || l.broken || l.id != home):
+	case u.Ops[0].Watch != nil && (!elsewhere || l == nil || l.broken || l.abandoned.Load() || l.id != home):
 		u.Reply.NullArray()
 		u.Ran = min(1, len(u.Ops)-1)
 		return nil
