@@ -74,7 +74,8 @@ type failureDetector struct {
 	leader  raft.ServerID                   // as of the last look, "" for none
 	term    uint64                          // likewise
 	known   raft.ServerID                   // the last leader that was known
-	doubts  bool                            // Doubt was called since the last contact
+	doubts  bool                            // the next heartbeat counts as overdue; see Doubt
+	probed  bool                            // the leader was probed since the last contact
 	silent  map[raft.ServerID]time.Duration // voters, while this replica leads
 	contact time.Time                       // a follower's last one with its leader
 	quiet   time.Duration                   // since then, or without a leader
@@ -176,9 +177,13 @@ func (d *failureDetector) look(passed, limit time.Duration) {
 // lookAtLeader probes a leader whose heartbeat is overdue, and replaces one that has failed.
 func (d *failureDetector) lookAtLeader(passed time.Duration) {
 	r := d.r
+	addr, _ := r.leader()
+	links, watched := r.trans.(linkWatcher)
+	cutOff := func() bool { return watched && r.failsOverFast() && links.Unreachable(d.leader, addr) }
 	d.quiet += passed
 	if contact := r.raft.LastContact(); contact != d.contact {
-		d.contact, d.quiet, d.doubts = contact, min(passed, max(time.Since(contact), 0)), false
+		d.contact, d.quiet = contact, min(passed, max(time.Since(contact), 0))
+		d.doubts, d.probed = d.probed && cutOff(), false // A leader that cannot receive may still send.
 	}
 	d.doubts = r.doubted.Swap(false) || d.doubts
 	overdue := r.overdueAfter(d.contact)
@@ -189,12 +194,11 @@ func (d *failureDetector) lookAtLeader(passed time.Duration) {
 		return
 	}
 	d.askLeader()
-	links, watched := r.trans.(linkWatcher)
+	d.probed = true
 	if watched && links.ReceivingFrom(d.leader, d.quiet) {
 		d.quiet = 0
 	}
-	addr, _ := r.leader()
-	unreachable := watched && r.failsOverFast() && d.quiet >= overdue+probeTime && links.Unreachable(d.leader, addr)
+	unreachable := d.quiet >= overdue+probeTime && cutOff()
 	if unreachable || d.quiet >= r.tolerance() {
 		r.log.Warn("no heartbeat from the leader", "leader", d.leader, "for", d.quiet.Round(time.Millisecond), "unreachable", unreachable)
 		r.succeed(context.Background(), d.leader) // ends within an election's time

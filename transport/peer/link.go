@@ -23,9 +23,10 @@ type link struct {
 	m    *Mux
 	addr string
 
-	conn    atomic.Pointer[outgoing] // nil if not connected
-	dropped atomic.Bool              // see Unreachable
-	idle    int                      // guarded by m.mu: monitor ticks without use
+	conn    atomic.Pointer[outgoing]  // nil if not connected
+	dropped atomic.Bool               // see Dropped
+	dialing atomic.Pointer[time.Time] // see dialNetwork
+	idle    int                       // guarded by m.mu: monitor ticks without use
 
 	mu      sync.Mutex
 	attempt *attempt      // a dial in progress
@@ -209,7 +210,7 @@ var errNoTLSThere = errors.New("the connecting node requires TLS, but the accept
 func (m *Mux) dialOnce(addr string, purpose byte, secure bool) (net.Conn, dialled, error) {
 	ctx, cancel := context.WithTimeout(m.ctx, m.opts.DialTimeout)
 	defer cancel()
-	conn, err := m.opts.Network.Dial(ctx, addr)
+	conn, err := m.link(addr).dialNetwork(ctx)
 	if err != nil {
 		return nil, dialled{}, fmt.Errorf("peer: dial: %w", err)
 	}

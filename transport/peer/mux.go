@@ -82,6 +82,7 @@ func Open(o Options) (*Mux, error) {
 	m.calls.New = func() any { return newCall() }
 	m.groups.Store(&map[uint32]*GroupTransport{})
 	m.HandleInline(ServiceBeats, m.serveBeats)
+	m.HandleInline(serviceStuck, m.serveStuck)
 	// Owned by the Mux, stopped by Close, which waits. Failures are logged.
 	m.wg.Go(m.accept)
 	m.wg.Go(m.monitor)
@@ -327,8 +328,10 @@ func (m *Mux) monitor() {
 			if came {
 				m.heard.note(c.node, now)
 			}
-			if c.pingWaited() > 0 {
-				m.reportStuck(c.node)
+			if waited := c.pingWaited(); waited > 0 {
+				if m.reportStuck(c.node); waited == 1 {
+					m.reportStuckApart(c)
+				}
 			}
 			if !gaveUp {
 				continue

@@ -201,8 +201,8 @@ func (c *outgoing) answer(f frame) error {
 	}
 	if f.kind == kindWorking {
 		c.m.noticeArrived(&c.outbox, f.body)
-	} else if report := c.m.onStuck.Load(); f.kind == kindStuck && report != nil {
-		(*report)()
+	} else if f.kind == kindStuck {
+		c.m.serveStuck(c.node, nil, nil)
 	}
 	c.mu.Lock()
 	c.received++

@@ -1,7 +1,11 @@
 package peer
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"net"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -17,13 +21,31 @@ const unreachableAfter = 500 * time.Millisecond
 
 var errSilent = fmt.Errorf("peer: the node is silent and has been replaced: %w", ErrTimeout)
 
-// Unreachable reports whether a node's machine does not acknowledge the data sent to it, or the node
-// has not been connected since it was dropped for that or by DropIfSilent. It is false for a node that is
-// only busy, and if nothing has been sent.
+// Unreachable reports whether a node's machine does not acknowledge data or connection attempts, or the
+// node has been dropped. It is false for a node that is only busy, and if nothing has been sent.
 func (m *Mux) Unreachable(nodeID, addr string) bool {
 	l := m.link(m.opts.Resolve(nodeID, addr))
-	c := l.conn.Load()
-	return l.dropped.Load() || c != nil && c.unacknowledged()
+	if c := l.conn.Load(); c != nil {
+		return l.dropped.Load() || c.unacknowledged()
+	}
+	since := l.dialing.Load()
+	return l.dropped.Load() || since != nil && time.Since(*since) >= unreachableAfter
+}
+
+// Dropped reports whether this end has closed its connection to a node that was unreachable or replaced,
+// and has not connected since.
+func (m *Mux) Dropped(nodeID, addr string) bool {
+	return m.link(m.opts.Resolve(nodeID, addr)).dropped.Load()
+}
+
+// dialNetwork opens a connection, and records since when such attempts have had no answer.
+func (l *link) dialNetwork(ctx context.Context) (net.Conn, error) {
+	l.dialing.CompareAndSwap(nil, new(time.Now()))
+	conn, err := l.m.opts.Network.Dial(ctx, l.addr)
+	if err == nil || errors.Is(err, syscall.ECONNREFUSED) {
+		l.dialing.Store(nil)
+	}
+	return conn, err
 }
 
 func (c *outgoing) unacknowledged() bool {
@@ -71,6 +93,26 @@ func (m *Mux) DropIfSilent(nodeID, addr string) bool {
 // OnStuck sets the function that is called when another node reports that its requests to this one are
 // stuck. f must not block.
 func (m *Mux) OnStuck(f func()) { m.onStuck.Store(&f) }
+
+// serviceStuck is kindStuck as a request: nothing -> nothing.
+const serviceStuck byte = 177
+
+// reportStuckApart uses a new connection, because the existing ones may be stuck in both directions.
+func (m *Mux) reportStuckApart(c *outgoing) {
+	m.spawn(func() {
+		ctx, cancel := context.WithTimeout(m.ctx, m.opts.DialTimeout)
+		defer cancel()
+		_, _ = m.CallApart(ctx, c.node, c.link.addr, serviceStuck, nil) // The node may be down.
+	})
+}
+
+// serveStuck receives both kinds of report.
+func (m *Mux) serveStuck(_ string, _, dst []byte) []byte {
+	if f := m.onStuck.Load(); f != nil {
+		(*f)()
+	}
+	return dst
+}
 
 // reportStuck uses the connections that the other node has dialed. A new one may fail too, because a
 // TLS handshake needs large packets.

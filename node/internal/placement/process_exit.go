@@ -93,7 +93,7 @@ func (ld *Leadership) ended(id string) bool {
 		if to == nil || ld.n.Mux.Up(id) {
 			return false
 		}
-		closed = closed && !ld.n.Mux.Unreachable(id, to.PeerAddr()) // Otherwise, this node has closed them.
+		closed = closed && !ld.n.Mux.Dropped(id, to.PeerAddr()) // Otherwise, this node has closed them.
 		ctx, cancel := context.WithTimeout(context.Background(), askWithin)
 		err := ld.n.Call(ctx, id, to.PeerAddr(), core.SvcHello, struct{}{}, nil)
 		cancel()
@@ -127,9 +127,19 @@ func (ld *Leadership) IsSuccessor(group uint32, id string) bool {
 // node is silent, the requests that wait for it end, and its other groups hold their elections too.
 // It does not block.
 func (ld *Leadership) HandleReplacement(id string) {
-	if old := ld.n.Map().Nodes[id]; old != nil && id != ld.n.ID() && ld.n.Mux.DropIfSilent(id, old.PeerAddr()) {
-		for _, r := range ld.ledBy(id) {
-			r.Doubt()
+	// A request that was sent just before the replacement does not look stuck yet.
+	const checks, interval = 10, 300 * time.Millisecond
+	var check func(left int)
+	check = func(left int) {
+		switch old := ld.n.Map().Nodes[id]; {
+		case old == nil || id == ld.n.ID() || left < checks && !ld.n.Mux.Up(id):
+		case ld.n.Mux.DropIfSilent(id, old.PeerAddr()):
+			for _, r := range ld.ledBy(id) {
+				r.Doubt()
+			}
+		case left > 0:
+			time.AfterFunc(interval, func() { check(left - 1) })
 		}
 	}
+	check(checks)
 }
