@@ -2,9 +2,11 @@ package store
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"math/rand/v2"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -226,7 +228,7 @@ func (d *failureDetector) askLeader() {
 	}
 	term := d.term
 	t.AskLeads(leader, addr, d.r.opt.Timeout, func(leads bool, err error) {
-		if err == nil && !leads {
+		if err == nil && !leads || errors.Is(err, syscall.ECONNREFUSED) { // Or its process has ended.
 			select {
 			case d.deposed <- term:
 			default:

@@ -61,8 +61,8 @@ func (ld *Leadership) resignIfUnfit(r *store.Replica, stillStalled func() bool) 
 			ld.resignFor(fitter)
 			return
 		}
-		// Trials must leave most of a slow link or disk to the entries.
-		ld.n.Sleep(context.Background(), time.Second+2*time.Since(began))
+		// Trials must leave a slow link or disk time for entries, but a new failure cannot wait long.
+		ld.n.Sleep(context.Background(), time.Second+min(time.Since(began), trialTime))
 	}()
 }
 

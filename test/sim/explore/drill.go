@@ -30,7 +30,8 @@ var drillValue = strings.Repeat("x", 2000)
 
 var drillKinds = []drillKind{
 	{"isolation", 5 * time.Second, false, func(s strike) { s.cut(s.links(true, true)) }},
-	{"one-way cut", 5 * time.Second, false, func(s strike) { s.cut(s.links(s.size%2 == 0, s.size%2 == 1)) }},
+	// A node that cannot receive is not silent. Unlike in TCP, it keeps sending without acknowledgments.
+	{"one-way cut", 8 * time.Second, false, func(s strike) { s.cut(s.links(s.size%2 == 0, s.size%2 == 1)) }},
 	{"flapping", 8 * time.Second, false, strike.flap},
 	{"stall on large messages", 8 * time.Second, false, func(s strike) { s.degrade(s.w.net.StallAbove, 1400) }},
 	{"hung disk", 8 * time.Second, false, func(s strike) { s.raise(&s.hung, func() {}) }},
@@ -111,13 +112,26 @@ func (w *world) runDrill(kind drillKind, f Fault, victim *machine) {
 		if kind.all || m == victim && f.Kind != "isolation" && f.Kind != "one-way cut" {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(lasting, time.Second)
-		serves, ready := m.node().Router.CheckServes(ctx), m.node().Placement.CheckReady(ctx)
-		// Another node may have been given a new replica, so it need not be ready.
-		if cancel(); (serves == nil) == (m == victim) || ready == nil && m == victim {
-			w.report(&mixed.Finding{Kind: "a probe is wrong", Subject: f.Kind, Detail: fmt.Sprint(m.name, ": ", serves, "; ", ready)})
+		var election time.Duration
+		if f.Kind == "flapping" { // It can cause one at any time.
+			election = kind.pause
+		}
+		if err := await(election, func() error { return checkProbes(m, m != victim) }); err != nil {
+			w.report(&mixed.Finding{Kind: "a probe is wrong", Subject: f.Kind, Detail: err.Error()})
 		}
 	}
+}
+
+// checkProbes requires that a healthy node serves, and that any other neither serves nor is ready. A
+// healthy node may be waiting for a new replica, so it need not be ready.
+func checkProbes(m *machine, healthy bool) error {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	serves, ready := m.node().Router.CheckServes(ctx), m.node().Placement.CheckReady(ctx)
+	if (serves == nil) != healthy || ready == nil && !healthy {
+		return fmt.Errorf("%s: /health: %v; /ready: %v", m.name, serves, ready)
+	}
+	return nil
 }
 
 // checkWrites keeps writing to all shards through all nodes but one. It reports a write that takes
