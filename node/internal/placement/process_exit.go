@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
 
@@ -127,19 +128,28 @@ func (ld *Leadership) IsSuccessor(group uint32, id string) bool {
 // node is silent, the requests that wait for it end, and its other groups hold their elections too.
 // It does not block.
 func (ld *Leadership) HandleReplacement(id string) {
-	// A request that was sent just before the replacement does not look stuck yet.
-	const checks, interval = 10, 300 * time.Millisecond
-	var check func(left int)
-	check = func(left int) {
-		switch old := ld.n.Map().Nodes[id]; {
-		case old == nil || id == ld.n.ID() || left < checks && !ld.n.Mux.Up(id):
-		case ld.n.Mux.DropIfSilent(id, old.PeerAddr()):
-			for _, r := range ld.ledBy(id) {
-				r.Doubt()
-			}
-		case left > 0:
-			time.AfterFunc(interval, func() { check(left - 1) })
-		}
+	old := ld.n.Map().Nodes[id]
+	if old == nil || id == ld.n.ID() || ld.dropIfSilent(old) || !ld.n.Mux.Up(id) {
+		return
 	}
-	check(checks)
+	// A request that was sent just before the replacement does not look stuck yet. The checks therefore
+	// continue until the node answers a large one, which it does at once after a planned handover.
+	const interval, timeout = 300 * time.Millisecond, 3 * time.Second
+	ctx, ended := context.WithCancel(context.Background())
+	go func() { // Ends with the request.
+		ld.n.Mux.Go(id, old.PeerAddr(), core.SvcPadding, make([]byte, paddingBytes), timeout, func([]byte, error) { ended() })
+		for ld.n.Sleep(ctx, interval) && ctx.Err() == nil && !ld.dropIfSilent(old) {
+		}
+	}()
+}
+
+// dropIfSilent reports whether a former leader is silent, and acts on that.
+func (ld *Leadership) dropIfSilent(old *slots.Node) bool {
+	if !ld.n.Mux.DropIfSilent(old.ID, old.PeerAddr()) {
+		return false
+	}
+	for _, r := range ld.ledBy(old.ID) {
+		r.Doubt()
+	}
+	return true
 }

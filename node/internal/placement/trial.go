@@ -18,7 +18,8 @@ import (
 // It uses new connections, because the usual ones may be stuck or busy with a large transfer.
 
 const (
-	trialBytes = 256 << 10
+	trialBytes   = 256 << 10
+	paddingBytes = 12 << 10 // More than a jumbo frame.
 	// trialTime is the time that each part of a trial may always take.
 	trialTime = 2 * time.Second
 	// trialTimeout limits the trial of a possible successor.
@@ -149,7 +150,7 @@ func (t trial) runAt(n *core.Core, id string) (took trialResult, passed bool) {
 }
 
 // servePadding implements core.SvcPadding.
-func servePadding(_ string, _, dst []byte) []byte { return append(dst, make([]byte, 12<<10)...) }
+func servePadding(_ string, _, dst []byte) []byte { return append(dst, make([]byte, paddingBytes)...) }
 
 // serveTrial implements core.SvcTrial.
 func (ld *Leadership) serveTrial(ctx context.Context, _ string, req []byte) ([]byte, error) {
