@@ -6,8 +6,8 @@
 #
 #     LONG=600 PERIOD=1000000 scripts/busy.sh
 #
-# In these runs, no primary changed and no write failed. The machine's two processors also had other
-# work (load average 20 to 130).
+# In these runs, without fast failover, no primary changed and no write failed. The machine's two
+# processors also had other work (load average 20 to 130).
 #
 #     what each node got                                         time    writes  slowest
 #     100 ms of a processor in each second (PERIOD=1000000)      10 min  413     2.0 s
