@@ -64,10 +64,19 @@ func (g *Group) AwaitWriteBacks(limit time.Duration) bool {
 
 // lacks reports whether something up to an index is still to be applied. The library counts
 // what it has handed over, and hands the state machine only commands.
-func (g *Group) lacks(index uint64) bool {
-	g.mu.RLock()
+func (g *Group) lacks(index uint64) bool { return g.lacksAfter(g.applied(), index) }
+
+// lacksWithin is like lacks, but also returns true if the shard stays locked beyond the limit.
+func (g *Group) lacksWithin(index uint64, limit time.Duration) bool {
+	if !g.readLockWithin(limit) {
+		return true
+	}
 	applied := g.machine.Index()
 	g.mu.RUnlock()
+	return g.lacksAfter(applied, index)
+}
+
+func (g *Group) lacksAfter(applied, index uint64) bool {
 	if applied >= index {
 		return false
 	}

@@ -74,7 +74,8 @@ func (g *Group) Reach(m Mark, limit time.Duration) error {
 	if g.Lag() > limit {
 		return ErrNotLeader
 	}
-	return g.AwaitApplied(m.Index, limit)
+	deadline := time.Now().Add(limit)
+	return g.awaitApplied(limit, func() bool { return g.lacksWithin(m.Index, time.Until(deadline)) })
 }
 
 // learn has the library hear from this node what the leader would send it. It refuses what doesn't fit its log.
@@ -132,14 +133,19 @@ const applyPoll = 5 * time.Millisecond
 
 // AwaitApplied waits until this replica has applied the log up to an index of ReadIndex.
 func (g *Group) AwaitApplied(index uint64, limit time.Duration) error {
-	if !g.lacks(index) || planted.On(planted.ReadBeforeMark) {
+	return g.awaitApplied(limit, func() bool { return g.lacks(index) })
+}
+
+func (g *Group) awaitApplied(limit time.Duration, lacks func() bool) error {
+	deadline := time.Now().Add(limit)
+	if !lacks() || planted.On(planted.ReadBeforeMark) {
 		return nil
 	}
 	g.applyWaiters.waiting.Add(1)
 	defer g.applyWaiters.waiting.Add(-1)
-	for deadline := time.Now().Add(limit); ; {
+	for {
 		coming := g.applyWaiters.coming()
-		if !g.lacks(index) {
+		if !lacks() {
 			return nil
 		}
 		if time.Now().After(deadline) {
@@ -156,15 +162,18 @@ func (g *Group) AwaitApplied(index uint64, limit time.Duration) error {
 
 // ReadHere runs a unit that only reads on this replica, which has all that was acknowledged before (Reach). now is the time of the mark: this
 // node's clock may be wrong. False: the leader has to run it, for a key has expired by then and not yet by the group's time, or
-// there is something to store, or keys are lent and come back with new values.
+// there is something to store, or keys are lent and come back with new values, or the shard stays
+// locked for MaxLocalLag.
 func (g *Group) ReadHere(u *fsm.Unit, now int64) bool {
+	if !g.readLockWithin(MaxLocalLag) {
+		return false
+	}
 	defer g.awaitDelivery()
 	u.InSteps = true
 	defer func() { // after the lock is released
 		u.Finish(g.mu.RLocker())
 		u.InSteps = false
 	}()
-	g.mu.RLock()
 	defer g.mu.RUnlock()
 	if g.hides(u) && !planted.On(planted.LentKeyShown) {
 		return false

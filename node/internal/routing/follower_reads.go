@@ -229,15 +229,12 @@ func (f *FollowerReads) Unwatch(*fsm.Watch) {}
 // Acked implements transport.Group.
 func (f *FollowerReads) Acked(uint64) int { return 0 }
 
-// maxLocalLag is the lag above which the leader answers reads in place of the local replica.
-const maxLocalLag = 200 * time.Millisecond
-
 // ReadHere runs a linearizable read on the local replica of a shard, and reports whether it could.
 func (rd *Reads) ReadHere(group uint32, u *fsm.Unit) bool {
-	if g := rd.n.Groups()[group]; g == nil || g.Lag() > maxLocalLag {
+	if g := rd.n.Groups()[group]; g == nil || g.Lag() > store.MaxLocalLag {
 		return false
 	}
-	g, now, err := rd.followerReadsOf(group).catchUp(maxLocalLag)
+	g, now, err := rd.followerReadsOf(group).catchUp(store.MaxLocalLag)
 	return err == nil && g.ReadHere(u, now)
 }
 
