@@ -65,17 +65,26 @@ func (g *Group) termOf(index uint64) uint64 {
 	return l.Term
 }
 
-// Reach waits until this replica has applied the log up to a leader's mark. It fails at once if the
-// replica's lag exceeds the limit.
+// Reach waits until this replica has applied the log up to a leader's mark.
 func (g *Group) Reach(m Mark, limit time.Duration) error {
+	g.expect(m)
+	return g.AwaitApplied(m.Index, limit)
+}
+
+// ReachSoon is like Reach for a read that the leader could answer instead. It returns false after
+// MaxLocalLag, even if a script holds the shard's lock.
+func (g *Group) ReachSoon(m Mark) bool {
+	g.expect(m)
+	deadline := time.Now().Add(MaxLocalLag)
+	lacks := func() bool { return g.lacksWithin(m.Index, time.Until(deadline)) }
+	return g.Lag() <= MaxLocalLag && (!lacks() || g.awaitApplied(deadline, lacks) == nil)
+}
+
+// expect records that the log is committed up to a mark.
+func (g *Group) expect(m Mark) {
 	if g.progress.expect(m.Index); m.Entry != 0 && g.raft.CommitIndex() < m.Index {
 		g.learn(m)
 	}
-	if g.Lag() > limit {
-		return ErrNotLeader
-	}
-	deadline := time.Now().Add(limit)
-	return g.awaitApplied(limit, func() bool { return g.lacksWithin(m.Index, time.Until(deadline)) })
 }
 
 // learn has the library hear from this node what the leader would send it. It refuses what doesn't fit its log.
@@ -133,12 +142,14 @@ const applyPoll = 5 * time.Millisecond
 
 // AwaitApplied waits until this replica has applied the log up to an index of ReadIndex.
 func (g *Group) AwaitApplied(index uint64, limit time.Duration) error {
-	return g.awaitApplied(limit, func() bool { return g.lacks(index) })
+	if !g.lacks(index) {
+		return nil
+	}
+	return g.awaitApplied(time.Now().Add(limit), func() bool { return g.lacks(index) })
 }
 
-func (g *Group) awaitApplied(limit time.Duration, lacks func() bool) error {
-	deadline := time.Now().Add(limit)
-	if !lacks() || planted.On(planted.ReadBeforeMark) {
+func (g *Group) awaitApplied(deadline time.Time, lacks func() bool) error {
+	if planted.On(planted.ReadBeforeMark) {
 		return nil
 	}
 	g.applyWaiters.waiting.Add(1)

@@ -120,7 +120,7 @@ func (f *FollowerReads) Do(u *fsm.Unit) error {
 	if u.Writes() {
 		return store.ErrNotLeader
 	}
-	g, now, err := f.catchUp(core.RedirectWait)
+	g, now, err := f.catchUp()
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (f *FollowerReads) Do(u *fsm.Unit) error {
 
 // catchUp waits until the replica has all writes acknowledged before the call. now is the leader's
 // time.
-func (f *FollowerReads) catchUp(limit time.Duration) (g *store.Group, now int64, err error) {
+func (f *FollowerReads) catchUp() (g *store.Group, now int64, err error) {
 	if g = f.n.Groups()[f.group]; g == nil {
 		return nil, 0, store.ErrNoQuorum
 	}
@@ -138,7 +138,7 @@ func (f *FollowerReads) catchUp(limit time.Duration) (g *store.Group, now int64,
 		// The request had no side effects, so the outcome is certain.
 		return nil, 0, store.ErrNoQuorum
 	}
-	if err := g.Reach(mark, limit); err != nil {
+	if err := g.Reach(mark, core.RedirectWait); err != nil {
 		return nil, 0, store.ErrNoQuorum
 	}
 	return g, mark.Time, nil
@@ -156,7 +156,7 @@ func (rd *Reads) Refresh() {
 		return
 	}
 	if fresh := rd.FollowerReplica(0); fresh != nil {
-		_, _, _ = fresh.catchUp(core.RedirectWait) // Without a response, use the local state.
+		_, _, _ = fresh.catchUp() // Without a response, use the local state.
 	}
 }
 
@@ -176,7 +176,7 @@ func (rd *Reads) Recent() []*store.Group {
 // leads and responds.
 func (rd *Reads) catchUp(g *store.Group) {
 	if leader, _ := g.Leader(); leader != g.Self() && rd.n.Mux.Up(slots.NodeOf(leader)) {
-		_, _, _ = rd.followerReadsOf(g.ID()).catchUp(core.RedirectWait)
+		_, _, _ = rd.followerReadsOf(g.ID()).catchUp()
 	}
 }
 
@@ -231,11 +231,12 @@ func (f *FollowerReads) Acked(uint64) int { return 0 }
 
 // ReadHere runs a linearizable read on the local replica of a shard, and reports whether it could.
 func (rd *Reads) ReadHere(group uint32, u *fsm.Unit) bool {
-	if g := rd.n.Groups()[group]; g == nil || g.Lag() > store.MaxLocalLag {
+	g := rd.n.Groups()[group]
+	if g == nil || g.Lag() > store.MaxLocalLag {
 		return false
 	}
-	g, now, err := rd.followerReadsOf(group).catchUp(store.MaxLocalLag)
-	return err == nil && g.ReadHere(u, now)
+	mark, err := g.FetchMark(rd.followerReadsOf(group).ask)
+	return err == nil && g.ReachSoon(mark) && g.ReadHere(u, mark.Time)
 }
 
 // AddLeaderServices adds the requests that this part answers as the leader of a shard.

@@ -200,7 +200,7 @@ func (rd *Reads) SlotReplica(slot int) (g *store.Group, problem string) {
 	case follows:
 		rd.catchUp(g) // A node with the replica role may lag.
 	default:
-		if _, _, err := rd.followerReadsOf(mg.ID).catchUp(core.RedirectWait); err != nil {
+		if _, _, err := rd.followerReadsOf(mg.ID).catchUp(); err != nil {
 			return nil, rd.health.GroupDownReply(m, mg, "this slot")
 		}
 	}
