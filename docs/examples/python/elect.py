@@ -7,13 +7,6 @@ from connection import db, retry
 from lease import acquire, repeat
 
 
-def schedule(key, token, request_id):
-    # Each attempt renews first, because the server may refuse only the write.
-    db.execute_command("LEASE", "RENEW", key, token)
-    # INCR is not safe to repeat, so it needs ONCE.
-    return db.execute_command("ONCE", request_id, "FENCE", key, token, "INCR", "{scheduler}:jobs")
-
-
 def elect(name):
     key = "{scheduler}:leader"
     token = acquire(key, name)
@@ -22,6 +15,13 @@ def elect(name):
         job = retry(schedule, key, token, uuid.uuid4().hex)
         print("job", job)
         time.sleep(0.5)
+
+
+def schedule(key, token, request_id):
+    # Each attempt renews first, because the server may refuse only the write.
+    db.execute_command("LEASE", "RENEW", key, token)
+    # INCR is not safe to repeat, so it needs ONCE.
+    return db.execute_command("ONCE", request_id, "FENCE", key, token, "INCR", "{scheduler}:jobs")
 
 
 repeat(elect)

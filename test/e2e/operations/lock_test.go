@@ -83,7 +83,7 @@ func awaitWaiter(t *testing.T, addr string) {
 // stays open, and that it waits again when it continues.
 func TestLockSilentWaiter(t *testing.T) {
 	t.Parallel()
-	addr, _ := e2e.StartNode(t)
+	addr := e2e.StartStandalone(t).Addr(0)
 	holder := startLock(t, addr, "job", lockedScript)
 	holder.number()
 	waiter := startLock(t, addr, "job --ttl 10s", "true")
