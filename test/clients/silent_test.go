@@ -62,6 +62,13 @@ func checkResumption(t *testing.T, c *harness.Cluster, mode string, programs com
 		flaky.Must(t, c.WaitSettled(t.Context()))
 	}
 	primary := findPrimary(t, c, mode)
+	if mode == "sentinel" { // go-redis asks for the other Sentinels only when it connects.
+		sentinel := redis.NewSentinelClient(&redis.Options{Addr: c.PagesAddr(primary)})
+		defer sentinel.Close()
+		poll.True(t, startLimit, "the primary knows the other Sentinels", func() bool {
+			return len(sentinel.Sentinels(t.Context(), "mymaster").Val()) == 2
+		})
+	}
 	var running []*harness.Process
 	for name, command := range programs {
 		// The worst case is a client that depends on the primary for discovery too. go-redis uses
