@@ -39,11 +39,14 @@ type Watch struct {
 
 	waiter *Waiter // it has taken its place
 	dirty  bool
-	keys   map[watchedKey]bool // whether the key was there but expired when WATCH came
+	// released is set from Unwatch until the next key is watched. A transaction may still be queued
+	// when its client's node is lost, and must not take the empty watch for an untouched one.
+	released bool
+	keys     map[watchedKey]bool // whether the key was there but expired when WATCH came
 }
 
-// Dirty reports whether a watched key was touched since it was watched.
-func (w *Watch) Dirty() bool { return w != nil && w.dirty }
+// Dirty reports whether a watched key was touched since it was watched, or is no longer watched.
+func (w *Watch) Dirty() bool { return w != nil && (w.dirty || w.released) }
 
 // Any reports whether a key is watched, or was.
 func (w *Watch) Any() bool { return w.dirty || len(w.keys) > 0 }
@@ -65,7 +68,7 @@ func (wt *WaitingClients) Watch(w *Watch, db int, key []byte, now int64) {
 		return
 	}
 	if w.keys == nil {
-		w.keys = map[watchedKey]bool{}
+		w.keys, w.released = map[watchedKey]bool{}, false
 	}
 	e := wt.m.ks.DB(db).Find(hashslot.Of(key), key)
 	w.keys[k] = e != nil && e.ExpireAt() != 0 && e.ExpireAt() <= now
@@ -89,7 +92,7 @@ func (wt *WaitingClients) Unwatch(w *Watch) {
 			delete(wt.watches.keys, k)
 		}
 	}
-	*w = Watch{Touched: w.Touched}
+	*w = Watch{Touched: w.Touched, released: !planted.On(planted.ReleasedWatchHolds)}
 }
 
 // BreakWatches marks every watch as touched.
@@ -120,7 +123,7 @@ func (wt *WaitingClients) WatchHolds(w *Watch, now int64) bool {
 	if w == nil {
 		return true
 	}
-	if w.dirty {
+	if w.Dirty() {
 		return false
 	}
 	for k, expired := range w.keys {

@@ -153,6 +153,6 @@ func (w *watching) add(g Group, db int, keys [][]byte) error {
 func (w *watching) clear() {
 	if w.group != nil {
 		w.group.Unwatch(&w.keys)
-		w.group, w.names = nil, nil
+		*w = watching{}
 	}
 }

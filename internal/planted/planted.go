@@ -241,4 +241,5 @@ const (
 	MeasuredRepliesKept  Bug = "the replies of a measured read stay in the buffer when it runs again"
 	MeasuredReplySent    Bug = "a reply that was only measured is sent to the client"
 	DroppedWatchExtended Bug = "a second WATCH revives a watch that the primary has dropped"
+	ReleasedWatchHolds   Bug = "a queued transaction runs although its watch has been released"
 )

@@ -69,9 +69,8 @@ func (f *Group) Unwatch(w *fsm.Watch) {
 	f.forgetWatched(w)
 	if g := f.replica(); g != nil {
 		g.Unwatch(w)
-	} else {
-		*w = fsm.Watch{}
 	}
+	*w = fsm.Watch{} // The session has no transaction in flight, and may reuse the watch.
 	if to := f.fw.n.Map().Nodes[held.node]; there && to != nil {
 		// Nobody waits for it: a watch that stays is dropped with the connection.
 		f.send(to, SvcUnwatch, binary.BigEndian.AppendUint64(nil, held.number), time.Second, func([]byte, error) {})

@@ -214,4 +214,5 @@ var bugs = []entry{
 	{planted.MeasuredRepliesKept, []tests{{"test/e2e/plain", "TestPipelineWithLargeReplies"}}},
 	{planted.MeasuredReplySent, []tests{{"test/e2e/plain", "TestLargeRepliesAcrossShards"}}},
 	{planted.DroppedWatchExtended, []tests{{"node/forward", "TestWatchExtendedAfterReconnect"}}},
+	{planted.ReleasedWatchHolds, []tests{{"test/sim", "TestWatchReleasedWhileQueued"}}},
 }

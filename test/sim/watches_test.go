@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -96,5 +97,35 @@ func TestRelayedWatch(t *testing.T) {
 		if reply, err := setWatched(client.Forwarder.Group(), w, "key", "from old"); err != nil || reply != broken {
 			t.Errorf("EXEC at the node that leads now: %q, %v", reply, err)
 		}
+	})
+}
+
+// A primary releases the watches of a node that it has lost, whose transactions may still be queued.
+func TestWatchReleasedWhileQueued(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, seeds.New(t), nil)
+		defer c.close()
+		c.settledLeaders()
+		key, leader := keyLedBy(t, c, 0), c.nodeAt(0)
+		g, w := leader.Groups()[1], &fsm.Watch{}
+		if err := g.Watch(w, 0, [][]byte{[]byte(key)}); err != nil {
+			t.Fatal(err)
+		}
+		c.members[0].held.Store(int64(100 * time.Millisecond))
+		var clients sync.WaitGroup
+		defer clients.Wait()
+		clients.Go(func() {
+			if _, _, err := do(leader, "SET", key, "new"); err != nil {
+				t.Error(err)
+			}
+		})
+		time.Sleep(10 * time.Millisecond)
+		clients.Go(func() {
+			if reply, err := setWatched(g, w, key, "from old"); err != nil || reply != broken {
+				t.Errorf("EXEC replies %q, %v, want null", reply, err)
+			}
+		})
+		time.Sleep(10 * time.Millisecond)
+		g.Unwatch(w)
 	})
 }

@@ -34,7 +34,12 @@ func watchConflicts(ctx context.Context, s *Server, node int, pause time.Duratio
 		if racing {
 			return raceExec(s, c, changed, report)
 		}
-		replies, err := exchange(c, [][]string{{"MULTI"}, {[]string{"GET", "INCR"}[rand.N(2)], key()}, {"EXEC"}})
+		// Only transactions that must abort write this key. It exposes those whose reply was lost.
+		untouched := tags[rand.N(len(tags))] + "untouched"
+		if r, err := s.Ask(s.addr(node), 0, "GET", untouched); err == nil && !r.Null {
+			report(&Finding{Kind: "EXEC ignores a conflict", Subject: untouched, Detail: string(r.Raw)})
+		}
+		replies, err := exchange(c, [][]string{{"MULTI"}, {[]string{"GET", "INCR"}[rand.N(2)], untouched}, {"EXEC"}})
 		if !s.failed("a watched transaction", replies, err, report) && !replies[2].Null {
 			report(&Finding{Kind: "EXEC ignores a conflict", Subject: fmt.Sprint(commands), Detail: string(replies[2].Raw)})
 		}
