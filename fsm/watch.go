@@ -51,6 +51,9 @@ func (w *Watch) Dirty() bool { return w != nil && (w.dirty || w.released) }
 // Any reports whether a key is watched, or was.
 func (w *Watch) Any() bool { return w.dirty || len(w.keys) > 0 }
 
+// Registered reports whether a shard on this node watches keys for w. Only its session may call it.
+func (w *Watch) Registered() bool { return w.keys != nil }
+
 // Break marks the watch as touched: the node can't vouch for it any more.
 func (w *Watch) Break() {
 	if w.dirty {
@@ -92,7 +95,8 @@ func (wt *WaitingClients) Unwatch(w *Watch) {
 			delete(wt.watches.keys, k)
 		}
 	}
-	*w = Watch{Touched: w.Touched, released: !planted.On(planted.ReleasedWatchHolds)}
+	w.released = !planted.On(planted.ReleasedWatchHolds) // First, so that Dirty stays true.
+	w.Of, w.Looks, w.Place, w.waiter, w.dirty, w.keys = nil, false, nil, nil, false, nil
 }
 
 // BreakWatches marks every watch as touched.

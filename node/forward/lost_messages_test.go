@@ -122,3 +122,15 @@ func TestPrimaryForgetsWait(t *testing.T) {
 		}
 	})
 }
+
+// TestCleanUpDuringScript would deadlock if the end of a watch waited for a shard's lock.
+func TestCleanUpDuringScript(t *testing.T) {
+	withPrimary(t, func(t *testing.T, follower, primary *fakeNode) {
+		w := &fsm.Watch{}
+		if err := follower.fw.Group().Watch(w, 0, [][]byte{[]byte("key")}); err != nil {
+			t.Fatal(err)
+		}
+		primary.fw.Group().replica().View(func(*fsm.Machine) { primary.fw.Lost(follower.ID()) })
+		follower.fw.Group().replica().View(func(*fsm.Machine) { follower.fw.Group().Unwatch(w) })
+	})
+}

@@ -110,7 +110,8 @@ func (f *Group) send(to *slots.Node, svc byte, req []byte, limit time.Duration, 
 	f.fw.n.Mux().Go(to.ID, to.PeerAddr(), svc, req, limit, done)
 }
 
-// Lost ends what was going on with a node to which there is no connection any more.
+// Lost ends what was going on with a node to which there is no connection any more. It waits for no
+// shard's lock, or the node's blocked commands would take elements while a script runs.
 func (fw *Forwarder) Lost(id string) {
 	fw.replies.byNode.Delete(id)
 	for f := range fw.all() {
@@ -126,10 +127,12 @@ func (f *Group) lost(id string) {
 	for _, w := range waits {
 		w.End(fsm.Left)
 	}
-	if g := f.replica(); g != nil {
-		for _, w := range watches {
-			g.Unwatch(w)
-		}
+	if g := f.replica(); g != nil && len(watches) > 0 {
+		f.fw.n.Spawn(func() {
+			for _, w := range watches {
+				g.Unwatch(w)
+			}
+		})
 	}
 }
 

@@ -67,7 +67,7 @@ func (f *Group) Unwatch(w *fsm.Watch) {
 	delete(f.watches, w)
 	f.mu.Unlock()
 	f.forgetWatched(w)
-	if g := f.replica(); g != nil {
+	if g := f.replica(); g != nil && w.Registered() { // A script may hold the shard's lock.
 		g.Unwatch(w)
 	}
 	*w = fsm.Watch{} // The session has no transaction in flight, and may reuse the watch.
