@@ -50,6 +50,11 @@ type NeededKey struct {
 
 	// Counted keeps KeyLoans.Look from counting a hit or a miss. Releases before 0.8.0 ignore it.
 	Counted bool
+
+	// MayStay means that the key's shard could run all commands that use it. Extents, if set, bounds the
+	// elements that those commands can reach. See Plan.
+	MayStay bool
+	Extents []Extent
 }
 
 // HeldKey is a key and its value, between two groups.
@@ -135,11 +140,13 @@ func (m *Machine) hold(db int, key []byte) HeldKey {
 }
 
 // holdFor is hold for a transaction.
-func (m *Machine) holdFor(k *NeededKey) HeldKey {
+func (m *Machine) holdFor(k *NeededKey, o Offer) HeldKey {
 	h := HeldKey{DB: k.DB, Key: k.Key}
-	if e := m.ks.DB(k.DB).Find(hashslot.Of(k.Key), k.Key); e != nil {
+	if e := m.ks.DB(k.DB).Find(hashslot.Of(k.Key), k.Key); e != nil && o.sends != sendsNothing {
 		if h.ExpireAt = e.ExpireAt(); k.NoValue {
 			h.Value = standIn(&e.Value)
+		} else if o.sends == sendsExcerpt {
+			h.Value = m.KeyLoans.payloadOf(new(o.excerpt.Build()))
 		} else if h.Value = m.Leases().transferable(k); h.Value == nil {
 			h.Value = m.KeyLoans.payloadOf(&e.Value)
 		}

@@ -25,7 +25,7 @@ func (u *Unit) Reserves() bool { return anyReserves(u.Ops) }
 func anyReserves(ops []Op) bool {
 	for i := range ops {
 		cmd := ops[i].Cmd
-		if cmd != nil && (cmd.Reserves || cmd.RunsScript() || Wraps(cmd)) || len(ops[i].Tx) > 0 && anyReserves(ops[i].Tx) {
+		if cmd != nil && (cmd.Reserves || cmd.RunsScript() || Wraps(cmd)) || cmd == backCommand || len(ops[i].Tx) > 0 && anyReserves(ops[i].Tx) {
 			return true
 		}
 	}

@@ -222,6 +222,9 @@ func (c Captures) encode(i int) []byte {
 		change := capture.Change{Op: capture.Del, Key: k.key, Event: k.event, State: capture.Missing}
 		if e := c.m.ks.DB(k.db).Find(hashslot.Of(k.key), k.key); e != nil && !k.gone {
 			change.Op, change.State = capture.Put, capture.Describe(e, limit)
+			if c.m.KeyLoans.step.sent(k.db, k.key) == sendsExcerpt { // The whole value exceeds the limit.
+				change.State = capture.Describe(e, 0)
+			}
 		} else if k.before != nil {
 			change.State = k.before.Within(limit)
 		}

@@ -5,6 +5,7 @@ import (
 	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -44,19 +45,19 @@ func (c Captures) hearNotes(keys []HeldKey) {
 	}
 }
 
-// annotate adds the notes to locked keys. withoutValue has the keys that were sent as stand-ins.
+// annotate adds the notes to locked keys.
 //
 // The facts are the definition of each capture stream, and the state of each stand-in that might
 // expire at the coordinating shard.
-func (c Captures) annotate(lent *Loan, withoutValue map[watchedKey]bool) {
+func (c Captures) annotate(lent *Loan, offers []Offer) {
 	var facts []byte
-	for _, h := range lent.Keys {
+	for i, h := range lent.Keys {
 		head := func(isStream bool) []byte {
 			return wire.AppendBool(wire.AppendBytes(wire.AppendNumbers(facts, uint64(h.DB)), h.Key), isStream)
 		}
 		if def := c.StreamAt(h.DB, h.Key); def != nil {
 			facts = def.Append(head(true))
-		} else if h.ExpireAt != 0 && withoutValue[watchedKey{h.DB, string(h.Key)}] {
+		} else if h.ExpireAt != 0 && !offers[i].Whole() {
 			e, set := c.m.ks.DB(h.DB).Find(hashslot.Of(h.Key), h.Key), c.matching(h.DB, h.Key)
 			if e != nil && set != 0 {
 				state := capture.Describe(e, min(c.valueLimit(set), max(maxItemBytes-len(facts), 0)))
@@ -135,9 +136,10 @@ func (c Captures) appendVectors(b *borrowing, back [][]HeldKey) {
 }
 
 // defersFieldExpiry reports whether a hash keeps its expired fields until it is unlocked. Their
-// deletion could not be ordered against the item of the coordinating shard.
+// deletion could not be ordered against the item of the coordinating shard, and delegated commands run
+// at an earlier time.
 func (c Captures) defersFieldExpiry(db int, key []byte) bool {
-	return c.m.KeyLoans.lentEntry(db, string(key)) && c.matching(db, key) != 0
+	return c.m.KeyLoans.lentEntry(db, string(key)) && (c.m.runs.Has(rules.Delegation) || c.matching(db, key) != 0)
 }
 
 // unlocking resumes the expiry of such fields.

@@ -89,16 +89,22 @@ func flushall(c *frame) {
 
 // flushMode checks the option, or writes the error.
 func (c *frame) flushMode() bool {
-	if len(c.Args) == 1 || len(c.Args) == 2 && (call.IsWord(c.Args[1], "ASYNC") || call.IsWord(c.Args[1], "SYNC")) {
+	if validFlush(c.Args) {
 		return true
 	}
 	c.Error(call.ErrSyntax)
 	return false
 }
 
+func validFlush(args [][]byte) bool {
+	return len(args) == 1 || len(args) == 2 && (call.IsWord(args[1], "ASYNC") || call.IsWord(args[1], "SYNC"))
+}
+
 // flush empties a database and touches the watches of the keys it held. There
 // are no keyspace events for that.
-func (c *frame) flush(db int) {
+func (c *frame) flush(db int) { c.m.KeyLoans.flushTransferred(db, func() { c.flushOwn(db) }) }
+
+func (c *frame) flushOwn(db int) {
 	old := c.m.ks.DB(db)
 	if old.Len() == 0 {
 		return
@@ -142,7 +148,7 @@ func swapdb(c *frame) {
 		return
 	}
 	a, b, problem := SwapArgs(c.Args, c.m.Databases.number())
-	if problem == "" && a != b && swapObstacles(c.m) > 0 {
+	if problem == "" && a != b && !c.m.committed && swapObstacles(c.m) > 0 {
 		problem = ErrSwapRefused
 	}
 	if problem != "" {

@@ -38,6 +38,8 @@ type DryRun struct {
 	Level   rules.Level
 	Now     int64 // Unix ms
 	Seed    uint64
+
+	Swapped []int // Discover sets it to the databases that the step has exchanged.
 }
 
 // ErrKilled is returned for a dry run that SCRIPT KILL or FUNCTION KILL has stopped.
@@ -66,7 +68,7 @@ func Discover(o Options, run *DryRun) ([]NeededKey, error) {
 	// A discarded reply keeps a script that may write from counting as busy.
 	reply := &resp.Writer{Proto: 2, Discard: !onlyReads(steps)}
 	m.runSteps(tx, reply, NewRand(run.Seed))
-	if d.killed {
+	if run.Swapped = d.swapped; d.killed {
 		return nil, ErrKilled
 	}
 	return d.used.keys, d.err
@@ -74,28 +76,36 @@ func Discover(o Options, run *DryRun) ([]NeededKey, error) {
 
 // dryRun is the state of a machine that fetches keys on demand.
 type dryRun struct {
-	source DataSource
-	known  []NeededKey // that earlier runs have wanted
-	used   neededKeys
-	err    error
-	killed bool
+	source  DataSource
+	known   []NeededKey // that earlier runs have wanted
+	used    neededKeys
+	loaded  neededKeys // By the database from which they were fetched.
+	origins origins
+	swapped []int
+	err     error
+	killed  bool
 }
 
 // load fetches the keys of a command that the run has not used yet. It reports false if the run has to
 // end.
 func (d *dryRun) load(m *Machine, cmd *Command, args [][]byte, db int) bool {
+	d.origins.apply(cmd, args, db, m.Databases.number())
+	d.swapped = append(d.swapped, SwappedBy(cmd, args, m.Databases.number())...)
 	op := Op{Cmd: cmd, Args: args, DB: db}
 	if op.looksUp() { // the patterns of SORT name no keys, but a real run finds them all at once
 		op.Also = d.known
 	}
 	op.Uses(func(db int, key []byte, use Use) {
-		if d.err != nil || db < 0 || db >= MostDatabases || d.used.find(db, key) >= 0 {
+		if d.err != nil || db < 0 || db >= MostDatabases {
 			return
 		}
-		key = bytes.Clone(key)
-		d.used.add(db, key, Use{Writes: use.Writes})
+		key, from := bytes.Clone(key), d.origins.of(db)
+		if d.used.add(db, key, Use{Writes: use.Writes}); from == flushed || d.loaded.find(from, key) >= 0 {
+			return
+		}
+		d.loaded.add(from, key, use)
 		var h HeldKey
-		if h, d.err = d.source.Fetch(db, key); d.err != nil || h.Value == nil {
+		if h, d.err = d.source.Fetch(from, key); d.err != nil || h.Value == nil {
 			return
 		}
 		var v keyspace.Value
@@ -109,14 +119,14 @@ func (d *dryRun) load(m *Machine, cmd *Command, args [][]byte, db int) bool {
 // call prepares a command of a script. It answers a command about all keys itself, without regard to
 // what the run has changed, and then reports true.
 func (d *dryRun) call(h *scriptHost, args [][]byte) (answered bool, refused string) {
-	if h.cmd.Reach != SeesAll {
+	if h.cmd.Reach != SeesAll || d.origins.of(h.db) == flushed {
 		if !d.load(h.read.m, h.cmd, args, h.db) {
 			return false, script.Abandon
 		}
 		return false, ""
 	}
 	var groups []Answer
-	if groups, d.err = d.source.Ask(&Question{DB: h.db, Args: args}); d.err != nil {
+	if groups, d.err = d.source.Ask(&Question{DB: d.origins.of(h.db), Args: args}); d.err != nil {
 		return false, script.Abandon
 	}
 	var names [][]byte

@@ -199,6 +199,14 @@ func (m *Machine) runWrite(c *frame, cmd *Command) {
 	if !c.mayRun(cmd) {
 		return
 	}
+	if m.KeyLoans.step.everywhere() && ChangesAllShards(cmd) {
+		m.KeyLoans.runEverywhere(c, cmd)
+		return
+	}
+	if m.KeyLoans.step != nil && m.KeyLoans.splitsEffects(c, cmd) {
+		m.KeyLoans.runSplit(c, cmd)
+		return
+	}
 	if m.feed == nil {
 		cmd.Write(&c.WriteCall)
 		return
@@ -214,7 +222,7 @@ func (m *Machine) runWrite(c *frame, cmd *Command) {
 func runFed(c *frame, cmd *Command) {
 	m := c.m
 	if m.region.state.Merges() && !m.streaming {
-		if (Region{m}).refuses(&Op{Cmd: cmd, Args: c.Args, DB: c.DB}) {
+		if !m.committed && (Region{m}).refuses(&Op{Cmd: cmd, Args: c.Args, DB: c.DB}) {
 			c.Error(errForeignKey)
 			return
 		}

@@ -61,6 +61,7 @@ func (h callHost) Changed(db int, key []byte, change call.Change) {
 		m.changed++
 		m.Waiting.watches.touchLooks(db, key, change == call.WakingChange)
 	}
+	m.KeyLoans.step.noteQuiet(db, key)
 	if b := m.KeyLoans.step; b != nil && b.noting && !b.has(db, key) && m.runs.Has(rules.QuietEffects) {
 		b.noted = append(b.noted, watchedKey{db, string(key)}) // See runMixed.
 	}

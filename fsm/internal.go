@@ -47,12 +47,13 @@ var internalCommands = []*Command{
 	followsCommand,
 	modesCommand,
 	pinCommand,
+	delegateCommand,
 	answerCommand,
 	{Write: onWrite(panicNow), Spec: command.Spec{Name: "#PANIC", Arity: 1}},
 
 	// These are reads, which other nodes send and no entry contains.
 	servedCommand, flushedCommand, scriptCommand, publishCommand, peekCommand, readAnswerCommand,
-	swapObstaclesCommand,
+	swapObstaclesCommand, listedCommand,
 }
 
 // Own returns the unit that hands the group its slots as of an epoch of the

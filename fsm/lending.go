@@ -6,6 +6,8 @@ import (
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -20,8 +22,9 @@ type KeyLoans struct {
 
 	loans []*loan // in the order of their entries
 	lent  map[watchedKey]*lentKey
-	there int  // lent keys that exist
-	made  bool // there is something new to look after, since TakeMade
+	all   *loan // the one that locks all keys, or nil; see lending_all_keys.go
+	there int   // lent keys that exist
+	made  bool  // there is something new to look after, since TakeMade
 
 	apart  []*grown          // see lending_large.go
 	loaded []*keyspace.Value // of a snapshot, whose places aren't known yet
@@ -76,6 +79,9 @@ func (l *KeyLoans) Borrower(db int, key []byte, writes bool) (number uint64, nod
 	if len(l.loans) == 0 || planted.On(planted.LentKeyUsed) {
 		return 0, ""
 	}
+	if l.all != nil {
+		return l.all.number, l.all.tx.Node
+	}
 	if k := l.lent[watchedKey{db, string(key)}]; k != nil && (writes || k.hidden()) {
 		return k.loan.number, k.loan.tx.Node
 	}
@@ -92,7 +98,7 @@ func (l *KeyLoans) Keeps(u *Unit) (kept bool) {
 	}
 	for i := range u.Ops {
 		reach := u.Ops[i].Uses(func(db int, key []byte, use Use) { kept = kept || l.LentTo(db, key, use.Writes) != 0 })
-		kept = kept || reach != NamedKeys
+		kept = kept || reach != NamedKeys || l.all != nil
 	}
 	return kept
 }
@@ -105,7 +111,7 @@ func (l *KeyLoans) Hides(u *Unit, upTo uint64) (named, any bool) {
 	}
 	for i := range u.Ops {
 		reach := u.Ops[i].Uses(func(db int, key []byte, use Use) { named = named || l.LentTo(db, key, use.Writes) != 0 })
-		any = any || reach == SeesAll && l.HiddenUntil(upTo)
+		any = any || l.all != nil || reach == SeesAll && l.HiddenUntil(upTo)
 	}
 	return named, any
 }
@@ -130,6 +136,9 @@ func (l *KeyLoans) expiries() (at map[watchedKey]int64) {
 
 // LentIn returns how many keys of slots are lent.
 func (l *KeyLoans) LentIn(slots *SlotSet) (n int) {
+	if l.all != nil {
+		return len(l.lent)
+	}
 	for k := range l.lent {
 		if slots.Has(hashslot.Of([]byte(k.key))) {
 			n++
@@ -140,7 +149,7 @@ func (l *KeyLoans) LentIn(slots *SlotSet) (n int) {
 
 // HiddenUntil reports whether a loan of the entries up to an index has keys that others may not read.
 func (l *KeyLoans) HiddenUntil(index uint64) bool {
-	return len(l.loans) > 0 && slices.ContainsFunc(l.loans, func(lo *loan) bool { return lo.hides && lo.number <= index })
+	return l.all != nil || len(l.loans) > 0 && slices.ContainsFunc(l.loans, func(lo *loan) bool { return lo.hides && lo.number <= index })
 }
 
 // TakeMade reports, once, that there are new loans or debts, or more to remember.
@@ -162,36 +171,43 @@ func (l *KeyLoans) loanOf(id string) *loan {
 // Loan returns the keys that are lent to a transaction, with the values that it needs, in the order in which it has asked for them. asked is
 // what it has asked for. False: none are.
 func (l *KeyLoans) Loan(id string, asked []NeededKey) (lent Loan, ok bool) {
+	return l.Prepare(id, asked, func() Refusals { return Refusals{} })
+}
+
+// Prepare is like Loan, and also reports the shard's refusals if it may have to run commands.
+func (l *KeyLoans) Prepare(id string, asked []NeededKey, refusals func() Refusals) (lent Loan, ok bool) {
 	lo := l.loanOf(id)
 	if lo == nil {
 		return lent, false
 	}
-	var noValue map[watchedKey]bool
-	for i := range asked {
-		if k := &asked[i]; k.NoValue {
-			if noValue == nil {
-				noValue = map[watchedKey]bool{}
-			}
-			noValue[watchedKey{k.DB, string(k.Key)}] = true
+	keys, requested := make([]NeededKey, len(lo.keys)), neededKeys{keys: asked}
+	for i, k := range lo.keys {
+		keys[i] = NeededKey{DB: k.db, Key: []byte(k.key)}
+		if at := requested.find(k.db, keys[i].Key); at >= 0 {
+			keys[i] = asked[at]
+		}
+		if l.all == lo && l.m.Captures().StreamAt(k.db, keys[i].Key) != nil {
+			keys[i].NoValue = false // It survives a flush.
 		}
 	}
-	lent = Loan{Number: lo.number, Keys: make([]HeldKey, len(lo.keys))}
+	offers := l.Offers(keys)
+	lent = Loan{Number: lo.number, Keys: make([]HeldKey, len(keys))}
 	for i, k := range lo.keys {
-		lent.Keys[i] = l.m.holdFor(&NeededKey{DB: k.db, Key: []byte(k.key), NoValue: noValue[k.watchedKey]})
-		lent.Keys[i].ExpireAt = k.expireAt
-	}
-	for i := range asked {
-		l.m.accessedAt(&asked[i], l.m.now)
+		if lent.Keys[i] = l.m.holdFor(&keys[i], offers[i]); offers[i].sends != sendsNothing {
+			lent.Keys[i].ExpireAt = k.expireAt
+			l.m.accessedAt(&keys[i], l.m.now)
+		}
 	}
 	if l.m.captures.inUse() {
-		l.m.Captures().annotate(&lent, noValue)
+		l.m.Captures().annotate(&lent, offers)
 	}
+	l.notePrepared(&lent, lo, offers, refusals)
 	return lent, true
 }
 
 // Look returns a key with its value, if that is needed, at a time in Unix ms, for a command that runs elsewhere.
 func (l *KeyLoans) Look(k *NeededKey, now int64) HeldKey {
-	h := l.m.holdFor(k)
+	h := l.m.holdFor(k, l.Offer(k))
 	if h.ExpireAt != 0 && h.ExpireAt <= now {
 		h.Value, h.ExpireAt = nil, 0
 	}
@@ -293,20 +309,29 @@ func (l *KeyLoans) add(lo *loan, k *lentKey, key []byte) {
 			l.there++
 		}
 	}
+	l.enter(lo, k)
+}
+
+// enter records the lock on one key.
+func (l *KeyLoans) enter(lo *loan, k *lentKey) {
 	k.loan = lo
 	l.lent[k.watchedKey], lo.keys = k, append(lo.keys, k)
+	if k.db == keyspace.Aside && isAllKeys(k.db, []byte(k.key)) {
+		l.all = lo
+	}
 }
 
 // takeBack implements a transaction that #back begins: a loan ends, with the values that stand there if they are of this very loan. False: parts
-// of them are missing, and nothing ends.
-func (l *KeyLoans) takeBack(tx []Op, seed *Rand) bool {
+// of them are missing, and nothing ends. If the transaction's node waits for the write-back, the reply
+// consists of those to its commands, followed by the ID of that node.
+func (l *KeyLoans) takeBack(tx []Op, reply *resp.Writer, seed *Rand) bool {
 	id, _ := unescapeAs(string(tx[0].Args[1])) // what is no ID has no loan
 	number, _ := strconv.ParseUint(string(tx[0].Args[2]), 10, 64)
 	lo := l.loanOf(id)
 	if lo == nil {
 		return true
 	}
-	if l.m.captures.inUse() {
+	if l.m.captures.inUse() || l.m.level.Has(rules.Delegation) {
 		l.m.Captures().unlocking(lo)
 	}
 	back := map[*lentKey]bool{}
@@ -327,8 +352,28 @@ func (l *KeyLoans) takeBack(tx []Op, seed *Rand) bool {
 		}
 		bundled = notesIn(changed, bundleName)
 		l.m.Captures().hearNotes(changed)
+		effects, mark := len(l.m.region.effects.all), len(reply.Buf)
+		for _, note := range notesIn(changed, commandsName) {
+			for _, k := range lo.keys {
+				k.restoreExpiry(l.m.ks)
+				back[k] = true
+			}
+			l.runSent(lo, note, reply, seed)
+		}
 		l.putAll(lo, changed, back)
+		Region{l.m}.bindReturn(effects, changed)
+		if reply.Overflows(mark) {
+			reply.Refuse(mark, errNoReply)
+			reply.Buf = reply.Buf[:mark]
+			reply.Null() // An error would mean that the keys are still locked.
+		}
+		if l.all == lo || len(reply.Buf) > mark {
+			reply.BulkString(lo.tx.Node)
+		}
 		l.m.Leases().detachRecreated(changed)
+	}
+	if l.all == lo {
+		l.all = nil
 	}
 	l.loans = slices.DeleteFunc(l.loans, func(other *loan) bool { return other == lo })
 	l.forgetApart(func(a *grown) bool { return a.id == id && a.group == 0 })
@@ -339,10 +384,12 @@ func (l *KeyLoans) takeBack(tx []Op, seed *Rand) bool {
 			l.there--
 		}
 		key := []byte(k.key)
-		if k.there && k.expireAt != 0 && !back[k] {
-			l.m.ks.SetExpire(k.db, hashslot.Of(key), key, k.expireAt)
+		if !back[k] {
+			k.restoreExpiry(l.m.ks)
 		}
-		l.m.Waiting.waiters.touch(k.db, key) // of what was there before, nobody could be served
+		if waiters := l.m.Waiting.waiters; waiters.timed.Load() > 0 || k.expireAt != 0 {
+			waiters.touch(k.db, key) // Time has passed.
+		}
 		if l.m.Transfer.outgoing != nil {
 			l.m.Transfer.outgoing.changed(k.db, key) // it was copied without its expiry
 		}
@@ -355,7 +402,6 @@ func (l *KeyLoans) takeBack(tx []Op, seed *Rand) bool {
 // putAll gives the keys of a loan the values with which they have come back, and notes in back which have.
 func (l *KeyLoans) putAll(lo *loan, changed []HeldKey, back map[*lentKey]bool) {
 	r := Region{l.m}
-	defer r.bindReturn(len(l.m.region.effects.all), changed)
 	if r.State().Merges() {
 		r.acceptMutations(lo, changed)
 		defer r.suppressMutations()()
@@ -423,6 +469,7 @@ func (l *KeyLoans) put(h *HeldKey, quiet bool) {
 		m.mix(h.Key) // as modified does: the digest does not depend on the note
 		m.changed++
 		m.Waiting.watches.touchLooks(h.DB, h.Key, true)
+		m.Waiting.waiters.touch(h.DB, h.Key)
 	} else {
 		m.modified(h.DB, h.Key)
 	}

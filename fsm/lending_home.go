@@ -120,6 +120,13 @@ type borrowing struct {
 	recreated  []*borrowedKey // see lease_lending.go
 	hasStreams bool           // see capture_transfer.go
 
+	hasKept  bool     // see lending_prepare.go
+	refusals Refusals // of the participants
+	commands [][]byte // for each write-back; see lending_commands.go
+	command  int      // counts the calls of runSplit
+	allKeys  bool     // see lending_all_keys.go
+	origins  origins
+
 	keys   map[watchedKey]*borrowedKey
 	order  []*borrowedKey
 	noting bool         // what changes of home's own keys
@@ -131,6 +138,8 @@ type borrowedKey struct {
 	lender  int // of the loans
 	value   keyspace.Value
 	changed bool
+	sent    sending
+	command int // see noteQuiet
 
 	// See Captures.annotate.
 	stream   *catalog.Capture
@@ -166,6 +175,7 @@ func (l *KeyLoans) runBorrowing(op *Op, reply *resp.Writer, seed *Rand, last uin
 	}
 	from := len(reply.Buf)
 	commands := func() {
+		defer l.m.adopt(l.step.refusals)()
 		l.step.pipeline.awaited.add(b.Awaited)
 		result = l.m.runServed(op, reply, nil, seed)
 	}
@@ -222,11 +232,12 @@ func (l *KeyLoans) endBorrowing() {
 	}
 	l.step = nil
 	back := l.giveUp(b, len(b.loans))
+	l.appendCommands(b, back)
 	l.m.Captures().appendVectors(b, back)
 	if l.m.region.state.Merges() {
 		Region{l.m}.attachMutations(b, back)
 	}
-	if l.m.region.state.Has() {
+	if l.m.region.state.Has() && b.origins.moved == nil { // Other regions apply a flush slot by slot.
 		Region{l.m}.bindBorrowing(b, back)
 	}
 	if l.m.level.Has(rules.Leases) {
@@ -242,7 +253,7 @@ func (l *KeyLoans) endBorrowing() {
 
 // borrow puts borrowed keys into the keyspace. False: one isn't what a group has lent.
 func (l *KeyLoans) borrow(id string, loans []Loan) (b *borrowing, ok bool) {
-	b = &borrowing{keys: map[watchedKey]*borrowedKey{}}
+	b = &borrowing{keys: map[watchedKey]*borrowedKey{}, commands: make([][]byte, len(loans))}
 	for i := range loans {
 		for j := range loans[i].Keys {
 			h := &loans[i].Keys[j]
@@ -264,8 +275,12 @@ func (l *KeyLoans) borrow(id string, loans []Loan) (b *borrowing, ok bool) {
 				}
 				k.value = v
 			}
+			b.allKeys = b.allKeys || isAllKeys(h.DB, h.Key)
 			b.keys[name], b.order = k, append(b.order, k)
 		}
+	}
+	if !l.hearPrepared(b, loans) {
+		return nil, false
 	}
 	ks := l.m.ks
 	for _, k := range b.order {
@@ -310,7 +325,9 @@ func (l *KeyLoans) giveUp(b *borrowing, loans int) [][]HeldKey {
 			}
 		}
 		// Groups of a stream change without a word to those who watch it, and so do keys that are flushed.
-		if (e == nil) != (k.Value == nil) || e != nil && e.Kind() == keyspace.KindStream && !bytes.Equal(rdb.AppendWholeDump(nil, &e.Value), k.Value) {
+		if k.sent != sendsValue {
+			k.changed = k.sent == sendsExcerpt && e == nil // It has expired. Commands describe all else.
+		} else if (e == nil) != (k.Value == nil) || e != nil && e.Kind() == keyspace.KindStream && !bytes.Equal(rdb.AppendWholeDump(nil, &e.Value), k.Value) {
 			if !k.changed && e != nil && k.Value != nil {
 				quiet[k.lender] = append(quiet[k.lender], NeededKey{DB: k.DB, Key: k.Key})
 			}
@@ -406,7 +423,7 @@ func (l *KeyLoans) checkScript(cmd *Command, args [][]byte, db int, keys []int) 
 	check := func(db int, key []byte, use Use) {
 		lent = lent || l.LentTo(db, key, use.Writes) != 0 || l.step.forbids(db, key, use.Writes)
 	}
-	if op.Uses(check) == ChangesAll {
+	if op.Uses(check) == ChangesAll && !l.step.everywhere() {
 		lent = lent || l.busy()
 	}
 	if lent && l.m.slotted {

@@ -79,7 +79,7 @@ func (l *KeyLoans) parse(text string) error {
 	for range r.Count() {
 		lo := &loan{tx: r.across(), number: r.Number(), parts: r.Bytes()}
 		for range r.Count() {
-			k := &lentKey{loan: lo, watchedKey: watchedKey{int(r.Number()), string(r.Bytes())}, writes: r.Byte() == 1, expireAt: int64(r.Number())}
+			k := &lentKey{watchedKey: watchedKey{int(r.Number()), string(r.Bytes())}, writes: r.Byte() == 1, expireAt: int64(r.Number())}
 			if !IsDatabase(k.db) || l.lent[k.watchedKey] != nil {
 				r.Fail()
 				break
@@ -88,7 +88,7 @@ func (l *KeyLoans) parse(text string) error {
 				l.there++
 			}
 			lo.hides = lo.hides || k.hidden()
-			l.lent[k.watchedKey], lo.keys = k, append(lo.keys, k)
+			l.enter(lo, k)
 		}
 		l.loans = append(l.loans, lo)
 	}

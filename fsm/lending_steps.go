@@ -283,7 +283,7 @@ func (l *KeyLoans) lendingStep(tx []Op, reply *resp.Writer, seed *Rand) bool {
 	case lendCommand:
 		l.lend(tx)
 	case backCommand:
-		if !l.takeBack(tx, seed) {
+		if !l.takeBack(tx, reply, seed) {
 			reply.Error(errPartsMissing)
 		}
 	case partCommand:

@@ -70,7 +70,8 @@ const bondName = "bond"
 // bindBorrowing binds what transactions have done here to the keys that their lenders get back changed.
 func (r Region) bindBorrowing(b *borrowing, changed [][]HeldKey) {
 	e, slots := &r.m.region.effects, map[uint16]bool{}
-	for _, keys := range changed {
+	for i, keys := range changed {
+		addWrittenSlots(slots, b.commands[i])
 		for _, h := range keys {
 			if _, own := ownName(&h); !own {
 				slots[hashslot.Of(h.Key)] = true

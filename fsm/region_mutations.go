@@ -111,8 +111,9 @@ func (r Region) attachMutations(b *borrowing, changed [][]HeldKey) {
 	e.all = slices.DeleteFunc(e.all, func(one slotEffect) bool {
 		if one.borrowed {
 			converge.EachDeed(e.text[one.from:one.to], func(db int, key []byte, _ converge.Deed) {
-				lender := b.keys[watchedKey{db, string(key)}].lender
-				texts[lender] = append(texts[lender], e.text[one.from:one.to]...)
+				if k := b.keys[watchedKey{db, string(key)}]; k.sent == sendsValue { // Commands make their own.
+					texts[k.lender] = append(texts[k.lender], e.text[one.from:one.to]...)
+				}
 			})
 		}
 		return one.borrowed

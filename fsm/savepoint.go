@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/planted"
@@ -31,7 +32,10 @@ type savepoint struct {
 	stats  struct{ changed, hits, misses int64 }
 	lent   []bool // Which keys from other shards had already changed.
 
-	recreated int // The length of borrowing.recreated.
+	everywhere bool // The operation has locked all keys.
+
+	commands  [][]byte // A shallow copy of borrowing.commands.
+	recreated int      // The length of borrowing.recreated.
 }
 
 // modified holds back the WATCH and tracking invalidations for a changed key.
@@ -94,7 +98,7 @@ func (m *Machine) runWithRollback(reply *resp.Writer, step func() Result) Result
 }
 
 func (m *Machine) beginSavepoint() *savepoint {
-	s := &savepoint{}
+	s := &savepoint{everywhere: m.KeyLoans.step.everywhere()}
 	s.wanted.queriesOnly = !m.Scripting.spread(true)
 	s.stats.changed, s.stats.hits, s.stats.misses = m.changed, m.hits, m.misses
 	if m.feed != nil {
@@ -103,6 +107,7 @@ func (m *Machine) beginSavepoint() *savepoint {
 	s.pieces.effects, s.pieces.bytes = len(m.region.effects.all), len(m.region.effects.text)
 	if b := m.KeyLoans.step; b != nil {
 		s.lent, s.recreated = make([]bool, len(b.order)), len(b.recreated)
+		s.commands = slices.Clone(b.commands)
 		for i, k := range b.order {
 			s.lent[i] = k.changed
 		}
@@ -145,7 +150,7 @@ func (m *Machine) rollBack() {
 		for i, k := range b.order {
 			k.changed = s.lent[i]
 		}
-		b.recreated = b.recreated[:s.recreated]
+		b.recreated, b.commands = b.recreated[:s.recreated], s.commands
 	}
 }
 

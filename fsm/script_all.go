@@ -3,10 +3,8 @@ package fsm
 import (
 	"bytes"
 	"encoding/binary"
-	"math"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
@@ -86,7 +84,10 @@ func hearSeen(c *frame) {
 	sc := &c.m.Scripting
 	for i := range sc.m.shardAnswers {
 		if sc.m.shardAnswers[i].same(&q) {
-			sc.m.shardAnswers[i].groups = append(sc.m.shardAnswers[i].groups, a)
+			known := &sc.m.shardAnswers[i].groups // A dry run may have repeated the question.
+			if !c.m.runs.Has(rules.AllKeysLock) || !slices.ContainsFunc(*known, func(k Answer) bool { return k.Slot == a.Slot }) {
+				*known = append(*known, a)
+			}
 			c.OK()
 			return
 		}
@@ -99,12 +100,17 @@ func (q *Question) same(other *Question) bool {
 	return q.DB == other.DB && slices.EqualFunc(q.Args, other.Args, bytes.Equal)
 }
 
-// ask notes a question, and returns what other groups have answered; nil: nothing yet.
-func (h *scriptHost) ask(args [][]byte) []Answer {
-	q, m := Question{DB: h.db, Args: args}, h.read.m
+// ask notes a question, and returns what other groups have answered; nil: nothing yet. ok is false if
+// the answers are missing and cannot be requested.
+func (h *scriptHost) ask(args [][]byte) (answers []Answer, ok bool) {
+	m := h.read.m
+	q := Question{DB: m.KeyLoans.step.origin(h.db), Args: args}
+	if q.DB == flushed {
+		return nil, true
+	}
 	for i := range m.shardAnswers {
 		if s := &m.shardAnswers[i]; m.inTx && s.same(&q) {
-			return s.groups
+			return s.groups, true
 		}
 	}
 	if w := h.wanted(); w != nil && !slices.ContainsFunc(w.questions, func(other Question) bool { return other.same(&q) }) {
@@ -114,88 +120,26 @@ func (h *scriptHost) ask(args [][]byte) []Answer {
 		}
 		w.questions = append(w.questions, q)
 	}
-	return nil
+	return nil, h.wanted() != nil
 }
 
-// runAll runs a command about all keys, of which other groups have some.
+// runAll runs a command on all keys, of which other shards have some; see listing.go.
 func (h *scriptHost) runAll(c *frame) {
-	groups := slices.DeleteFunc(slices.Clone(h.ask(c.Args)), func(a Answer) bool { return c.m.owned.Has(a.Slot) })
-	o := call.ScanOptions{}
-	switch h.cmd.Name {
-	case "SCAN":
-		_, ok := c.ScanCursor(1)
-		if !ok {
-			return
-		}
-		if o, ok = c.ScanOptions(2, "TYPE"); !ok {
-			return
-		}
-	case "KEYS":
-		o.Match = c.Args[1]
-	}
-	own, lent := c.ownKeys(&o), c.transferredKeys(&o, true)
-	total := len(own) + len(lent) - len(c.transferredKeys(&call.ScanOptions{}, false))
-	for i := range groups {
-		total += groups[i].Keys
-	}
-	switch h.cmd.Name {
-	case "DBSIZE":
-		c.Int(int64(max(total, 0)))
-		return
-	case "RANDOMKEY":
-		c.replyRandomKey(own, lent, groups, total)
-		return
-	}
-	found := slices.Concat(own, lent)
-	for i := range groups {
-		for _, name := range groups[i].Names {
-			if !c.m.KeyLoans.step.has(c.DB, name) {
-				found = append(found, name)
-			}
+	answers, ok := h.ask(c.Args)
+	switch name := h.cmd.Name; {
+	case h.rules().Has(rules.AllKeysLock) && !ok:
+		c.Error("ERR " + errScriptAllKeys)
+	case h.rules().Has(rules.AllKeysLock) || name != "DBSIZE" && name != "RANDOMKEY":
+		c.replyListing(h.cmd, answers)
+	default: // Earlier feature levels visit every key, and omit the expired ones.
+		others := slices.DeleteFunc(slices.Clone(answers), func(a Answer) bool { return c.m.owned.Has(a.Slot) })
+		own := c.ownKeys(&call.ScanOptions{}, hashslot.Count)
+		if total := c.countAll(len(own), others); name == "DBSIZE" {
+			c.Int(int64(total))
+		} else {
+			c.replyRandomKey(own, c.transferredKeys(&call.ScanOptions{}), others, total)
 		}
 	}
-	if h.cmd.Name == "SCAN" {
-		c.Array(2)
-		c.BulkString("0")
-	}
-	c.Array(len(found))
-	for _, name := range found {
-		c.Bulk(name)
-	}
-}
-
-// ownKeys returns the keys that the group itself has and that pass.
-func (c *frame) ownKeys(o *call.ScanOptions) (names [][]byte) {
-	c.Database().Scan(0, math.MaxInt, func(e *keyspace.Entry) {
-		name := []byte(e.Key())
-		if c.Alive(e) != nil && c.m.owned.Has(hashslot.Of(name)) && passesScan(o, name, e) {
-			names = append(names, name)
-		}
-	})
-	return names
-}
-
-// transferredKeys returns the keys that other groups have lent, that pass, and that exist: now, or when they were lent.
-func (c *frame) transferredKeys(o *call.ScanOptions, now bool) (names [][]byte) {
-	if c.m.KeyLoans.step == nil {
-		return nil
-	}
-	for _, k := range c.m.KeyLoans.step.order {
-		if k.DB != c.DB {
-			continue
-		}
-		if !now && k.Value != nil {
-			names = append(names, k.Key)
-		}
-		if e := c.Peek(k.Key); now && e != nil && passesScan(o, k.Key, e) {
-			names = append(names, k.Key)
-		}
-	}
-	return names
-}
-
-func passesScan(o *call.ScanOptions, name []byte, e *keyspace.Entry) bool {
-	return o.Matches(name) && (o.Type == nil || strings.EqualFold(string(o.Type), e.TypeName()))
 }
 
 // replyRandomKey replies one of the keys of all groups, of which each that isn't here has named one.

@@ -8,10 +8,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// A script runs at one group. On a server in plain mode with several of them it can't see the keys of the others, so that commands
-// which look at all keys are refused there. FLUSHALL and FLUSHDB work: the first attempt ends with an error before anything has changed,
-// and whoever has sent the script runs it again while all groups are held, with #everywhere in front, and has the others do what the script
-// has done.
+// On a server with several shards, the first attempt of a script that changes all keys ends before anything
+// has changed, with the status NeedsAllShards. Its sender then locks all keys (lending_all_keys.go).
+//
+// Below rules.AllKeysLock, the sender instead runs it after #everywhere, and repeats its flushes at the
+// other shards.
 
 const (
 	errScriptAllKeys = "This Redis command is not allowed from script on a server with several shards"
@@ -82,7 +83,8 @@ func (h *scriptHost) checkAllKeys(args [][]byte) (refused string) {
 		return ""
 	}
 	w := h.wanted()
-	switch flushes := h.cmd.Name == "FLUSHALL" || h.cmd.Name == "FLUSHDB"; {
+	switch flushes := h.cmd.Reach == ChangesAll && (h.cmd.Name != "SWAPDB" || h.rules().Has(rules.AllKeysLock) && !m.allShardsHeld); {
+	case m.KeyLoans.step.everywhere() && h.cmd.Reach != NamedKeys:
 	case !flushes && (w != nil || m.inTx && m.shardAnswers != nil) && h.cmd.Reach == SeesAll:
 		return ""
 	case !flushes:

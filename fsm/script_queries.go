@@ -176,10 +176,10 @@ func irreversible(cmd *Command) bool {
 }
 
 // allows reports whether a command may run under the savepoint. An irreversible one may only if the
-// step is not going to be undone, and from then on it cannot be. With several shards such commands
-// have rules of their own: see script_everywhere.go.
+// step is not going to be undone, and from then on it cannot be. With several shards, such commands
+// first need the lock on all keys: see script_everywhere.go.
 func (s *savepoint) allows(cmd *Command) bool {
-	if s == nil || !s.wanted.queriesOnly || !irreversible(cmd) {
+	if s == nil || !s.wanted.queriesOnly && !s.everywhere || !irreversible(cmd) {
 		return true
 	}
 	s.wanted.final = !s.wanted.any()

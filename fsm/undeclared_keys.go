@@ -94,7 +94,7 @@ func lacking(c *frame, writes bool) *wantedKeys {
 
 // forKeys returns w if it collects keys, else nil.
 func (w *wantedKeys) forKeys() *wantedKeys {
-	if w == nil || w.queriesOnly {
+	if w == nil || w.queriesOnly || w.final {
 		return nil
 	}
 	return w
@@ -126,6 +126,8 @@ func (l *KeyLoans) here(db int, key []byte, writes bool) bool {
 		return m.scratch.has(db, key)
 	case l.step.has(db, key):
 		return !l.step.forbids(db, key, writes)
+	case !writes && l.step.origin(db) == flushed:
+		return true // It exists nowhere else.
 	}
 	return l.m.serves(int(hashslot.Of(key))) && l.LentTo(db, key, writes) == 0
 }
@@ -196,7 +198,7 @@ func (r *forwardReader) wants() *Wants { return &Wants{r.neededKeys(), r.questio
 func (r *forwardReader) neededKeys() (keys []NeededKey) {
 	for range r.Count() {
 		k := NeededKey{DB: int(r.Number()), Writes: r.Byte() == 1, Key: r.Bytes()}
-		if k.DB < 0 || k.DB >= MostDatabases {
+		if !IsDatabase(k.DB) {
 			r.Fail()
 		}
 		keys = append(keys, k)

@@ -99,8 +99,7 @@ func (wt *WaitingClients) review() {
 	}
 	kept := s.ready[:0]
 	for _, k := range s.ready {
-		// A key that a cross-shard transaction has locked is checked again when it returns.
-		if !wt.m.KeyLoans.lentEntry(k.db, k.key) && concerns(s.keys[k], k.key, wt.valueAt(k, wt.m.now), wt.m.now) {
+		if !wt.postpones(k) && concerns(s.keys[k], k.key, wt.valueAt(k, wt.m.now), wt.m.now) {
 			kept = append(kept, k)
 			s.call(k, wt.valueAt(k, wt.m.now), wt.m.now) // Before the writing client continues.
 		} else {
@@ -174,7 +173,7 @@ func (wt *WaitingClients) Claim(now int64, limit int) []*Unit {
 		k := s.ready[0]
 		s.ready = s.ready[1:]
 		delete(s.marked, k)
-		if wt.m.KeyLoans.lentEntry(k.db, k.key) {
+		if wt.postpones(k) {
 			continue
 		}
 		units = wt.claimKey(units, k, wt.valueAt(k, now), now, limit)
@@ -260,6 +259,16 @@ func (wt *WaitingClients) ComeDue(now int64) (come bool, next int64) {
 	}
 	s.update()
 	return come, next
+}
+
+// postpones reports whether a cross-shard transaction has locked a ready key. It is then checked again when
+// a lock ends. The caller holds Waiters.mu.
+func (wt *WaitingClients) postpones(k watchedKey) bool {
+	locked := wt.m.KeyLoans.all != nil || wt.m.KeyLoans.lentEntry(k.db, k.key)
+	if locked {
+		wt.waiters.held = append(wt.waiters.held, k)
+	}
+	return locked
 }
 
 // needsLent reports whether serving w from k needs another key that a cross-shard transaction has

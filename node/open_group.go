@@ -143,11 +143,12 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 			}
 			return nil
 		},
-		OnFollower: n.onFollower,
-		OnDebt:     func() { n.Lending.Recover(group) },
-		OnGrowth:   func() { n.Memory.HandleGrowth(group) },
-		Level:      n.Level,
-		OnPanic:    func(g *store.Group, e *fsm.PanicError) { n.Repair.HandlePanic(group, g, e) },
+		OnFollower:  n.onFollower,
+		OnDebt:      func() { n.Lending.Recover(group) },
+		OnWriteBack: func(node, id string, replies []byte) { n.Lending.Completed(group, node, id, replies) },
+		OnGrowth:    func() { n.Memory.HandleGrowth(group) },
+		Level:       n.Level,
+		OnPanic:     func(g *store.Group, e *fsm.PanicError) { n.Repair.HandlePanic(group, g, e) },
 	}
 	o.Replica.Witness, o.Replica.Lease, o.Replica.Clock = n.Placement.IsWitness, n.Reads.LeaseDuration, n.core.Options.Clock
 	o.Replica.Successor = func(id raft.ServerID) bool {

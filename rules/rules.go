@@ -350,6 +350,11 @@ const (
 	// OnceDatabases lets ONCE use a transferred key of another database, as COPY does.
 	OnceDatabases Level = 8
 
+	// Delegation lets the participants of a cross-shard transaction keep their values or send excerpts,
+	// and run commands with the write-back.
+	Delegation Level = 8
+	// AllKeysLock runs an operation that changes all shards as one cross-shard transaction.
+	AllKeysLock Level = 8
 	// FastFailover replaces a silent or stalled leader well before cluster-node-timeout. It needs nodes
 	// that report the progress of large transfers, and that run trials.
 	FastFailover Level = 8

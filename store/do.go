@@ -15,6 +15,13 @@ func (g *Group) Do(u *fsm.Unit) error {
 	if g.doAside(u) {
 		return nil
 	}
+	if u.Held != 0 {
+		end, err := g.beginHeld(u.Held)
+		if err != nil {
+			return err
+		}
+		defer end()
+	}
 	if u.Borrowed() != nil {
 		defer g.awaitDelivery()
 		return g.Participant.run(u)

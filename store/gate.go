@@ -26,6 +26,9 @@ type gate struct {
 	turn   chan struct{}              // whoever closes it has put something there
 	closed atomic.Pointer[closedGate] // nil: it is open
 	sealed atomic.Pointer[closedGate] // nil: no slots are
+
+	drained   atomic.Int64 // how long it last waited for earlier commands
+	notBefore time.Time    // see release; guarded by turn
 }
 
 type closedGate struct {
@@ -33,6 +36,8 @@ type closedGate struct {
 	held   uint64 // fsm.Unit.Held of those who pass; 0: nobody does
 	reads  bool   // reads pass
 	opened chan struct{}
+	since  time.Time
+	holding
 }
 
 // holds reports whether a unit has to wait. What may be about any slot does.
@@ -101,6 +106,7 @@ func (g *gate) pass(slots []uint16, held uint64) (phase uint32, open bool) {
 	phase = g.phase.Load() & 1
 	g.inside[phase].Add(1)
 	if c := g.closed.Load(); c != nil && (held == 0 || c.held != held) && slices.ContainsFunc(slots, c.slots.Has) {
+		c.rejected.Store(true)
 		g.inside[phase].Add(-1)
 		return 0, false
 	}
@@ -159,18 +165,15 @@ func (g *Group) closeGate(ctx context.Context, limit time.Duration, c *closedGat
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+	g.gate.awaitGap(ctx)
 	extra, done := g.throttle.hurry()
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, limit+extra)
 	defer cancel()
-	c.opened = make(chan struct{})
+	c.opened, c.since = make(chan struct{}), time.Now()
+	term := g.Serving()
 	g.gate.closed.Store(c)
-	open = func() {
-		if g.gate.closed.CompareAndSwap(c, nil) {
-			close(c.opened)
-			<-g.gate.turn
-		}
-	}
+	open = func() { g.gate.release(c, 0) }
 	out := func(phase uint32) error {
 		for g.gate.inside[phase].Load() > 0 {
 			if !retry.Sleep(ctx, gatePoll) {
@@ -189,10 +192,14 @@ func (g *Group) closeGate(ctx context.Context, limit time.Duration, c *closedGat
 			err = ctx.Err()
 		}
 	}
-	if err != nil {
+	if g.gate.drained.Store(int64(time.Since(c.since))); err != nil {
 		open()
 		return nil, err
 	}
+	epoch := g.slotEpoch()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.term, c.epoch = term, epoch
 	return open, nil
 }
 

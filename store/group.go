@@ -77,6 +77,9 @@ type GroupOptions struct {
 	// OnDebt, if set, is called on the primary after an entry has created key locks or pending
 	// write-backs. It must not block.
 	OnDebt func()
+	// OnWriteBack, if set, is called on the primary after a write-back for which the transaction's node
+	// waits. replies is for fsm.Delegation.Hear. It must not block.
+	OnWriteBack func(node, id string, replies []byte)
 	// OnGrowth, if set, is called on each replica when its data have grown while maxmemory is set;
 	// it must not block.
 	OnGrowth func()

@@ -163,7 +163,7 @@ func (g *Group) acceptsRenewals(maxAge time.Duration) bool {
 		return false
 	}
 	_, err := g.mayQueue(sampleRenewal)
-	return err == nil && g.gate.closed.Load() == nil && g.WriteRefusal() == fsm.NoRefusal
+	return err == nil && g.gate.closed.Load() == nil && !g.Participant.allKeys.Load() && g.WriteRefusal() == fsm.NoRefusal
 }
 
 // RunsOldestScript reports whether the node's longest-running script, which causes BUSY errors,

@@ -31,12 +31,14 @@ type Participant struct {
 	queue        *queue
 	serveBlocked func() // wakes the proposer if a blocked client can be served
 	onDebt       func() // see GroupOptions.OnDebt
+	onWriteBack  func(node, id string, replies []byte)
 
 	// replica is nil while the group is being opened, when entries and snapshots are already
 	// applied.
 	replica atomic.Pointer[Replica]
 
 	open    atomic.Int64 // number of key locks
+	allKeys atomic.Bool  // one of them covers all keys
 	asking  atomic.Int64 // running calls of Lend
 	loading atomic.Int64 // callers that are about to replace the state
 	wake    chan struct{}
@@ -56,6 +58,8 @@ type participantHost interface {
 	Confirm() error
 	mayQueue(*fsm.Unit) (size int64, err error)
 	awaitDelivery()
+	beginHeld(holder uint64) (end func(), err error)
+	WriteRefusal() fsm.WriteRefusal
 }
 
 // payment identifies the write-back of a transaction to one participant.
@@ -100,6 +104,13 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 	for i, k := range keys {
 		slots[i] = hashslot.Of(k.Key)
 	}
+	if tx.Held != 0 {
+		end, err := l.primary.beginHeld(tx.Held)
+		if err != nil {
+			return lent, large, err
+		}
+		defer end()
+	}
 	phase, open := l.gate.pass(slots, tx.Held)
 	if !open {
 		// Do not wait for a slot migration, which may itself be waiting for this transaction's
@@ -116,7 +127,7 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 	case values.small > maxLoanMemory:
 		return lent, large, ErrTooLarge
 	}
-	if need := int64(values.Bytes - values.small); need >= headroom.Asking {
+	if need := int64(values.Bytes + values.excerpts - values.small); need >= headroom.Asking {
 		if !headroom.Take(need) {
 			return lent, large, ErrNoMemory
 		}
@@ -132,9 +143,10 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 	if len(u.Reply.Buf) > 0 { // a null reply: watched keys have changed
 		return lent, large, ErrWatched
 	}
-	ok := false
+	ok, writes := false, l.primary.WriteRefusal()
 	l.state.View(func(m *fsm.Machine) {
-		if lent, ok = m.KeyLoans.Loan(tx.ID, keys); tx.WaitersBefore != 0 {
+		refusals := func() fsm.Refusals { return fsm.Refusals{Writes: writes, Memory: m.OutOfMemory() || headroom.Low(0)} }
+		if lent, ok = m.KeyLoans.Prepare(tx.ID, keys, refusals); tx.WaitersBefore != 0 {
 			lent.Awaited = m.Waiting.Waiters().AwaitedAmong(keys, tx.WaitersBefore)
 		}
 	})
@@ -158,6 +170,7 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 type Large struct {
 	Bytes, Key int
 	small      int // bytes of the values that are not transferred in parts
+	excerpts   int // bytes of excerpts, which the other fields omit
 }
 
 // mayLend checks in advance whether the keys can be locked, and returns the size of their values.
@@ -177,15 +190,16 @@ func (l *Participant) mayLend(keys []fsm.NeededKey, slots []uint16) (values Larg
 		return values, ErrUnserved
 	}
 	largest := 0
-	for i, k := range keys {
-		if e := l.state.machine.Keyspace().DB(k.DB).Find(slots[i], k.Key); e != nil && !k.NoValue {
-			n := e.MemUsage()
-			if values.Bytes += n; n > largest {
-				largest, values.Key = n, i
-			}
-			if !l.state.machine.KeyLoans.Travels(e) {
-				values.small += n
-			}
+	for i, o := range l.state.machine.KeyLoans.Offers(keys) {
+		if !o.Whole() {
+			values.excerpts += o.Bytes
+			continue
+		}
+		if values.Bytes += o.Bytes; o.Bytes > largest {
+			largest, values.Key = o.Bytes, i
+		}
+		if !l.state.machine.KeyLoans.Travels(o.Entry) {
+			values.small += o.Bytes
 		}
 	}
 	return values, nil
@@ -208,11 +222,24 @@ func (l *Participant) TakeBack(id string, number uint64, changed []fsm.HeldKey) 
 	if size > knob.WriteBackBytes.Of(returnBytes) {
 		return l.takeParts(id, number, fsm.AppendHeldKeys(nil, changed))
 	}
-	reply, err := l.always(fsm.TakeBack(id, number, changed))
-	if err == nil && len(reply) > 0 {
+	return l.unlock(id, fsm.TakeBack(id, number, changed))
+}
+
+// unlock commits the last operation of a write-back, and passes on its replies.
+func (l *Participant) unlock(id string, op fsm.Op) error {
+	reply, err := l.always(op)
+	switch {
+	case err != nil || len(reply) == 0:
+		return err
+	case reply[0] == '-':
 		return ErrUncertain // parts are missing
+	case l.onWriteBack != nil:
+		all := resp.Split(reply)
+		node := all[len(all)-1]
+		l.primary.awaitDelivery()
+		l.onWriteBack(string(node[resp.HeadLen(node):len(node)-2]), id, reply[:len(reply)-len(node)])
 	}
-	return err
+	return nil
 }
 
 // returnBytes is the size above which a write-back takes several entries. A transaction can make
@@ -226,11 +253,7 @@ func (l *Participant) takeParts(id string, number uint64, all []byte) error {
 			return err
 		}
 	}
-	reply, err := l.always(fsm.TakeParts(id, number, len(all)))
-	if err == nil && len(reply) > 0 {
-		return ErrUncertain // parts are missing
-	}
-	return err
+	return l.unlock(id, fsm.TakeParts(id, number, len(all)))
 }
 
 // always commits an operation that bypasses key locks and the limits on queue size and disk space,
@@ -239,7 +262,7 @@ func (l *Participant) always(op fsm.Op) ([]byte, error) {
 	if l.primary.Serving() == 0 {
 		return nil, ErrNotLeader
 	}
-	u := &fsm.Unit{Ops: []fsm.Op{op}, Reply: &resp.Writer{Proto: 2}}
+	u := &fsm.Unit{Ops: []fsm.Op{op}, Reply: &resp.Writer{Proto: 2, Room: headroom.Fits}}
 	if err := u.CheckLevel(l.state.level()); err != nil {
 		return nil, err
 	}
@@ -430,6 +453,7 @@ const mostMarks = 8192
 // shard's lock.
 func (l *Participant) applied(m *fsm.Machine) {
 	l.open.Store(int64(m.KeyLoans.Open()))
+	l.allKeys.Store(m.KeyLoans.AllLocked() != 0)
 	if l.waits.Load() > 0 {
 		l.lookAgain()
 	}

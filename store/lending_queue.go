@@ -342,6 +342,9 @@ func (t *turns) free(q *request) (free bool, loan uint64) {
 		q.position.seen = t.m.Index()
 	}
 	switch {
+	case t.m.KeyLoans.AllLocked() != 0: // Even internal operations wait, such as the import of slots.
+		number, node := t.m.KeyLoans.Borrower(0, nil, true)
+		free, loan, t.after = false, number, both(t.after, node)
 	case reach == fsm.ChangesAll:
 		if number := t.m.KeyLoans.Oldest(); number != 0 {
 			free, loan = false, number

@@ -55,9 +55,7 @@ func (l *Participant) lookWith(w *fsm.Watch, keys []fsm.NeededKey, answer func(m
 		if l.state.machine.KeyLoans.LentTo(k.DB, k.Key, false) != 0 {
 			return nil, false, nil
 		}
-		if e := l.state.machine.Keyspace().DB(k.DB).Find(slot, k.Key); e != nil && !k.NoValue {
-			size += int64(e.MemUsage())
-		}
+		size += int64(l.state.machine.KeyLoans.Offer(&k).Bytes)
 	}
 	if size >= headroom.Asking {
 		if !headroom.Take(size) {
@@ -85,6 +83,9 @@ func (l *Participant) lookWith(w *fsm.Watch, keys []fsm.NeededKey, answer func(m
 func (l *Participant) Unchanged(w *fsm.Watch) (bool, error) {
 	if err := l.primary.Confirm(); err != nil {
 		return false, err
+	}
+	if l.gate.exclusive() != nil {
+		return false, nil
 	}
 	ahead := false
 	if l.state.View(func(m *fsm.Machine) { ahead = m.KeyLoans.AheadOfTime(w) }); ahead {

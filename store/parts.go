@@ -55,7 +55,7 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 	}
 	g.Participant = Participant{
 		shard: g.ID(), state: state, primary: g, gate: &g.gate, queue: &g.queue,
-		serveBlocked: g.Blocked.next, onDebt: o.OnDebt,
+		serveBlocked: g.Blocked.next, onDebt: o.OnDebt, onWriteBack: o.OnWriteBack,
 		wake: wakeChannel(), opened: time.Now(), waitLimit: mostWaiting,
 	}
 	g.Snapshots = Snapshots{
@@ -69,7 +69,7 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 		state: state, propose: g.propose, pace: pace, spawn: g.wg.Go, stopped: g.stopped,
 	}
 	g.Search = Search{
-		state: state, primary: g, confirm: func() error { return g.Confirm() }, account: g.Eviction.account, wake: wakeChannel(),
+		state: state, primary: g, confirm: func() error { g.awaitReadable(); return g.Confirm() }, account: g.Eviction.account, wake: wakeChannel(),
 		graphs: graphs{
 			state: state, startup: &g.Startup, wake: wakeChannel(),
 			files: graphFiles{dir: o.Replica.Files.GraphDir, disk: o.Replica.Disk, log: g.log},

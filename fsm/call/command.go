@@ -79,6 +79,9 @@ type Command struct {
 	ChangesReadKeys bool
 	// Overwrites reports whether the command is certain to delete or replace its keys unread.
 	Overwrites func(args [][]byte) bool
+	// Extents returns one Extent for each key argument, or nil if the arguments are invalid. Each effect
+	// of such a command must have one key, or a Split function.
+	Extents func(args [][]byte) []Extent
 	// ByPattern reports whether the command may read keys that it derives from a pattern.
 	ByPattern func(args [][]byte) bool
 	// WritesLinks means that the command may change keys that its values name. Each of its effects must

@@ -24,8 +24,10 @@ type Target struct {
 type Shards interface {
 	// Run routes a batch of one operation by the current slot map, and runs it once.
 	Run(*fsm.Unit) error
-	// RunFlushing is Run for a script that calls FLUSHALL or FLUSHDB. It requires a pause.
+	// RunFlushing is Run for a script that changes all keys. It requires a pause.
 	RunFlushing(*fsm.Unit) error
+	// MayFlush reports whether RunFlushing can help. askedKeys means that op has answers from Ask.
+	MayFlush(op *fsm.Op, askedKeys bool) bool
 	// AwaitMap waits briefly for a newer slot map than that of the last attempt, and reports whether
 	// there is one.
 	AwaitMap() bool
@@ -40,6 +42,8 @@ type Shards interface {
 	Pause() error
 	// Paused reports whether they are.
 	Paused() bool
+	// LostPause reports whether an error means that the pause has ended early. It then ends what is left.
+	LostPause(error) bool
 	// Pin returns operations that fix the time and the random numbers. It requires a pause.
 	Pin() ([]fsm.Op, error)
 	// Ask returns each shard's answer to a question about its keys. It requires a pause.

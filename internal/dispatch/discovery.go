@@ -22,11 +22,13 @@ const (
 
 	dryRunEvery = 3       // Attempts.
 	firstBudget = 4 << 20 // Bytes.
-	lastBudget  = 1 << 30
 
 	maxQueryTurns = 100      // Queries can depend on earlier answers.
 	maxQueryBytes = 16 << 20 // Of all answers for one operation.
 )
+
+// MaxDryRunBytes limits the values that a dry run copies.
+const MaxDryRunBytes = 1 << 30
 
 const (
 	errUndeclared errorReply = "ERR The script's undeclared keys could not be determined, nothing was executed: " +
@@ -54,7 +56,7 @@ func (t *task) addKeys(w *fsm.Wants) error {
 	if AddKeys(t.op, w.Keys); turn%dryRunEvery != dryRunEvery-1 {
 		return nil
 	}
-	return t.dryRun(min(int64(knob.DryRunBytes.Of(firstBudget))<<(turn/dryRunEvery), lastBudget))
+	return t.dryRun(min(int64(knob.DryRunBytes.Of(firstBudget))<<(turn/dryRunEvery), MaxDryRunBytes))
 }
 
 func (t *task) addKeysPaused(w *fsm.Wants) error {
@@ -83,7 +85,7 @@ func (t *task) addKeysPaused(w *fsm.Wants) error {
 	if AddKeys(t.op, w.Keys); turn%dryRunEvery != 1 {
 		return nil
 	}
-	return t.dryRun(lastBudget)
+	return t.dryRun(MaxDryRunBytes)
 }
 
 func (t *task) dryRun(budget int64) error {

@@ -74,6 +74,8 @@ func (s *scripted) ShareScripts(*fsm.Op) bool                     { return true 
 func (s *scripted) Learn(*fsm.Op, []fsm.NeededKey)                {}
 func (s *scripted) DryRun(fsm.Op, int64) ([]fsm.NeededKey, error) { return nil, nil }
 func (s *scripted) Pause() error                                  { s.paused = true; return nil }
+func (s *scripted) MayFlush(_ *fsm.Op, askedKeys bool) bool       { return !askedKeys }
+func (s *scripted) LostPause(error) bool                          { return false }
 func (s *scripted) Paused() bool                                  { return s.paused }
 func (s *scripted) Pin() ([]fsm.Op, error)                        { return []fsm.Op{fsm.Pin(1, 1)}, nil }
 func (s *scripted) Ask(*fsm.Question) ([]fsm.Answer, error)       { return nil, nil }

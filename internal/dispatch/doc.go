@@ -6,7 +6,7 @@
 //	NeedsScript     Copy the script from a shard that has it.
 //	NeedsKeys       Add the keys. For KEYS and the like, or after many attempts, pause all shards.
 //	NeedsAnswers    Run PUBSUB or COMMAND at the client's node, and send the replies along.
-//	NeedsAllShards  Pause all shards, and repeat the script's flushes at the others.
+//	NeedsAllShards  Pause all shards, and run the script as a transaction on all of them.
 //
 // Package forward retries pipelined scripts in batches before it falls back to this package.
 //

@@ -62,7 +62,7 @@ func (t *task) loop() error {
 	return Loop{Budget: t.budget, Abandoned: t.batch.Abandoned}.Run(func() Verdict {
 		if !attempted {
 			if err := t.attempt(); err != nil {
-				return Final(err)
+				return t.supplied(err)
 			}
 		}
 		attempted = false
@@ -89,25 +89,30 @@ func (t *task) prepare() Verdict {
 			return Advanced()
 		}
 	case fsm.NeedsKeys:
-		return supplied(t.addKeys(result.Wants))
+		return t.supplied(t.addKeys(result.Wants))
 	case fsm.NeedsAnswers:
 		if t.batch.AnswerQuery != nil { // Otherwise the client is in another region, which answers.
-			return supplied(t.addAnswers(result.Wants.Queries()))
+			return t.supplied(t.addAnswers(result.Wants.Queries()))
 		}
 	case fsm.NeedsAllShards:
-		if t.shards != nil && !t.askedKeys { // The answers would be wrong after a flush.
+		if t.shards != nil && t.shards.MayFlush(t.op, t.askedKeys) {
 			t.run = t.shards.RunFlushing
-			return supplied(t.shards.Pause())
+			return t.supplied(t.shards.Pause())
 		}
 	}
 	return Final(nil)
 }
 
-func supplied(err error) Verdict {
-	if err != nil {
+// supplied returns the verdict after a step. If the pause has ended, so has all that was learned under it.
+func (t *task) supplied(err error) Verdict {
+	switch {
+	case err == nil:
+		return Advanced()
+	case t.shards == nil || !t.shards.LostPause(err):
 		return Final(err)
 	}
-	return Advanced()
+	t.run, t.prefix, t.pin, t.askedKeys, t.pausedTurns = t.shards.Run, nil, nil, false, 0
+	return Failed(err)
 }
 
 // attempt runs the operation once.

@@ -34,6 +34,7 @@ var broadcastModes = func() map[*fsm.Command]broadcastMode {
 		"RANDOMKEY": {run: (*allGroups).randomKey},
 		"SCAN":      {run: (*allGroups).scan},
 
+		// From rules.AllKeysLock on, runLocked replaces the functions of these three.
 		"FLUSHALL": {run: (*allGroups).atAll, held: true, repeat: true},
 		"FLUSHDB":  {run: (*allGroups).atAll, held: true, repeat: true},
 		"SWAPDB":   {run: (*allGroups).swap, held: true},
@@ -101,6 +102,14 @@ func (s *Shards) broadcast(u *fsm.Unit) {
 		}
 		defer h.letGo()
 		e.hold, e.measure = h, 0
+	}
+	if op := &u.Ops[0]; s.locksAllKeys() && (op.Tx != nil || op.Cmd.Reach == fsm.ChangesAll) {
+		if err := e.runLocked(false); err != nil {
+			if e.answer(nil, err); lostLock(err) {
+				op.Result.Status = fsm.Skipped
+			}
+		}
+		return
 	}
 	reply, err := how.run(e, &u.Ops[0])
 	if errors.Is(err, errMeasured) {

@@ -6,9 +6,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A transaction with a command about all keys in it: MULTI, SET, FLUSHALL, EXEC. Its commands run one after the other at the groups that
-// they are for, while these run nothing else, so that nobody sees one without the others. To a command with keys in several groups they lend
-// them meanwhile, too. If a group is lost in the middle the client hears that the outcome is uncertain, and what has run stays.
+// Below rules.AllKeysLock, the commands of a transaction with a command for all keys run one after another,
+// each at its own shards. If a shard fails meanwhile, what has run stays, and the client gets UNCERTAIN.
+// locked.go replaces this once all nodes are upgraded.
 
 func (e *allGroups) transaction(op *fsm.Op) ([]byte, error) {
 	// Unlike a derived writer, this one checks for memory before it grows.

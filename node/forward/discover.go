@@ -1,7 +1,9 @@
 package forward
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -21,19 +23,30 @@ var (
 // discover returns the keys that step uses in a dry run. The only error is fsm.ErrKilled: after any
 // other, the real runs find the remaining keys.
 func (e *allGroups) discover(step fsm.Op, budget int64) ([]fsm.NeededKey, error) {
-	fw := e.s.fw
-	level := fw.n.Map().Level
-	if !level.Has(rules.KeyDiscovery) {
+	if !e.s.fw.n.Map().Level.Has(rules.KeyDiscovery) {
 		return nil, nil
 	}
-	source := &copies{e: e, left: budget}
-	defer func() { headroom.Give(source.taken) }()
-	keys, err := fsm.Discover(fw.opt.Machine, &fsm.DryRun{Step: step, Prepare: e.scriptsOf(&step), Source: source, Level: level,
-		Now: time.Now().UnixMilli(), Seed: rand.Uint64()})
+	found, err := e.dryRun(step, budget)
 	if errors.Is(err, fsm.ErrKilled) {
 		return nil, err
 	}
-	return keys, nil
+	return found.keys, nil
+}
+
+// discovery is what a dry run has used.
+type discovery struct {
+	keys    []fsm.NeededKey
+	seen    []fsm.Op // The answers to its questions.
+	swapped []int
+}
+
+func (e *allGroups) dryRun(step fsm.Op, budget int64) (discovery, error) {
+	source := &copies{e: e, left: budget, asked: map[string][]fsm.Answer{}}
+	defer func() { headroom.Give(source.taken) }()
+	run := &fsm.DryRun{Step: step, Prepare: e.scriptsOf(&step), Source: source, Level: e.s.fw.n.Map().Level,
+		Now: time.Now().UnixMilli(), Seed: rand.Uint64()}
+	keys, err := fsm.Discover(e.s.fw.opt.Machine, run)
+	return discovery{keys, source.seen, run.Swapped}, err
 }
 
 // scriptsOf returns the steps that load the cached scripts and the functions which a step calls.
@@ -59,6 +72,9 @@ type copies struct {
 	e     *allGroups
 	left  int64 // bytes that may still be copied
 	taken int64 // of the process's headroom
+
+	asked map[string][]fsm.Answer
+	seen  []fsm.Op
 }
 
 // Fetch implements fsm.DataSource.
@@ -85,5 +101,17 @@ func (c *copies) Ask(q *fsm.Question) ([]fsm.Answer, error) {
 	if c.e.hold == nil {
 		return nil, errNotHeld
 	}
-	return c.e.answers(q)
+	name := fmt.Sprintf("%d %q", q.DB, q.Args)
+	if c.asked[name] == nil {
+		own := &fsm.Question{DB: q.DB}
+		for _, arg := range q.Args { // The script reuses them.
+			own.Args = append(own.Args, bytes.Clone(arg))
+		}
+		answers, err := c.e.answers(own)
+		if err != nil {
+			return nil, err
+		}
+		c.asked[name], c.seen = answers, append(c.seen, fsm.SeenSteps(own, answers)...)
+	}
+	return c.asked[name], nil
 }

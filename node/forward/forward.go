@@ -119,7 +119,6 @@ type Group struct {
 	invalidations invalidationStream // and what it gets from the leader
 	serving       serving            // and of those that others have forwarded to it
 	watched       watched            // keys of sessions here
-	holding       holding            // for one command on all groups
 
 	offered sync.Once
 	offers  map[byte]service // see services

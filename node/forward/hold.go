@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"math/rand/v2"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
@@ -17,17 +16,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A command that changes all keys, such as FLUSHALL, has to meet each slot once, and other clients shall see all of what it does or nothing.
-// So the groups hold back everybody else's commands while it runs, and give no slots away. What they hold back waits a few
-// milliseconds, as it does when slots change their group.
-//
-// The node of the client's session asks for the holds, the first group's before the others, so that of two that ask one waits for the
-// other. A hold ends with a request, with the connection to the node that has asked, after holdLasts, or with the leadership of its
-// group; commands that belong to it are refused from then on. Then part of the work may be done: what can be repeated is, and SWAPDB has
-// a record of its own (node/internal/migration/swapdb.go).
-//
-// An entry in the log of each group instead, by which it waits for the others, was turned down: a group would stand still for as long as
-// another one has no majority.
+// This file takes the lock on all keys (store/all_keys_lock.go) in every shard, which the code calls a hold.
+// The client's node locks the first shard before the others, so that two operations cannot deadlock. It
+// then checks that each slot is served by exactly one of them.
 
 const (
 	// SvcHold closes the group for others: number of the hold (8 bytes) -> what fsm.ParseServed reads; nothing if commands take long.
@@ -41,19 +32,9 @@ const (
 const (
 	holdLasts  = 20 * time.Second
 	holdTurn   = 2 * time.Second        // others may hold the group before, and slots change their group
-	holdDrain  = 100 * time.Millisecond // for commands that came before; others wait meanwhile
+	holdAgain  = 200 * time.Millisecond // between two attempts
 	holdWithin = time.Minute            // and in all, as a script may run for long: who has asked hears of that before
 )
-
-// holding is the hold on a group that this node leads.
-type holding struct {
-	mu     sync.Mutex
-	number uint64 // 0: none
-	node   string // that has asked for it
-	term   uint64
-	end    *time.Timer
-	open   func()
-}
 
 // serveHold implements SvcHold.
 func (f *Group) serveHold(ctx context.Context, from string, req []byte) ([]byte, error) {
@@ -61,22 +42,16 @@ func (f *Group) serveHold(ctx context.Context, from string, req []byte) ([]byte,
 	if err != nil || len(req) != 8 {
 		return nil, errors.Join(err, fsm.ErrForward)
 	}
-	var all fsm.SlotSet
-	all.Add(0, hashslot.Count-1)
-	number, h := binary.BigEndian.Uint64(req), &f.holding
+	number := binary.BigEndian.Uint64(req)
 	ctx, cancel := context.WithTimeout(ctx, holdTurn)
 	defer cancel()
-	open, err := g.HoldFor(ctx, holdDrain, &all, number)
+	err = g.LockAllKeys(ctx, store.AllKeysLock{Holder: number, Node: from, Lifetime: holdLasts})
 	if errors.Is(err, context.DeadlineExceeded) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	h.mu.Lock()
-	h.number, h.node, h.term, h.open = number, from, g.Serving(), open
-	h.end = time.AfterFunc(holdLasts, func() { f.letGo(number) })
-	h.mu.Unlock()
 	if ctx.Err() != nil { // nobody waits for it any more
 		f.letGo(number)
 		return nil, ctx.Err()
@@ -91,27 +66,15 @@ func (f *Group) serveHold(ctx context.Context, from string, req []byte) ([]byte,
 
 // letGo ends a hold, if it is the one that there is.
 func (f *Group) letGo(number uint64) {
-	h := &f.holding
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if number == 0 || h.number != number {
-		return
+	if g := f.replica(); g != nil {
+		g.UnlockAllKeys(number)
 	}
-	h.end.Stop()
-	h.open()
-	h.number, h.node, h.open, h.end = 0, "", nil, nil
 }
 
 // endHold ends the hold that a node has asked for; "": any.
 func (f *Group) endHold(node string) {
-	f.holding.mu.Lock()
-	number := f.holding.number
-	if node != "" && f.holding.node != node {
-		number = 0
-	}
-	f.holding.mu.Unlock()
-	if number != 0 {
-		f.letGo(number)
+	if g := f.replica(); g != nil {
+		g.UnlockAllKeysOf(node)
 	}
 }
 
@@ -129,19 +92,7 @@ func (f *Group) serveHeldUnit(ctx context.Context, from string, req []byte) ([]b
 	if len(req) < 8 {
 		return nil, fsm.ErrForward
 	}
-	number := binary.BigEndian.Uint64(req)
-	if !f.holds(number) {
-		return answer{err: store.ErrNotLeader}.append(nil), nil
-	}
-	return f.runUnit(ctx, from, req[8:], number)
-}
-
-// holds reports whether a hold lasts, and this node has led the group since its beginning.
-func (f *Group) holds(number uint64) bool {
-	g := f.Here()
-	f.holding.mu.Lock()
-	defer f.holding.mu.Unlock()
-	return g != nil && f.holding.number == number && number != 0 && f.holding.term == g.Serving()
+	return f.runUnit(ctx, from, req[8:], binary.BigEndian.Uint64(req))
 }
 
 // askHold has the group's leader, which may be this node, hold it, and returns who that is.
@@ -167,9 +118,7 @@ func (f *Group) askHold(ctx context.Context, number uint64) (at *slots.Node, ser
 // doHeld runs a unit that belongs to a hold, and doesn't try again.
 func (f *Group) doHeld(u *fsm.Unit) error {
 	return f.atPrimary(func(g *store.Group) error {
-		if !f.holds(u.Held) {
-			return store.ErrNotLeader
-		}
+		f.breakWatches(u)
 		return g.Do(u)
 	}, func(to *slots.Node) error { return f.forward(to, u) })
 }
@@ -180,6 +129,8 @@ type hold struct {
 	groups []*Group
 	at     []*slots.Node // who holds them; nil: this node
 	owners [hashslot.Count]uint32
+
+	firstSlots []uint16 // of each group that serves any
 }
 
 // hold holds all groups back, and waits for that while they have no leader or run something long.
@@ -188,8 +139,13 @@ func (s *Shards) hold(budget *retry.Budget) (*hold, error) {
 	defer cancel()
 	var held *hold
 	// The pause lets the commands run that an attempt has held back.
-	loop := dispatch.Loop{Budget: budget, Pause: dispatch.Every(2 * holdDrain), Stop: s.fw.n.Stopping()}
+	loop := dispatch.Loop{Budget: budget, Pause: dispatch.Every(holdAgain), Stop: s.fw.n.Stopping()}
 	err := loop.Run(func() dispatch.Verdict {
+		// An unavailable shard must not stop the others, so all have to answer before any is locked.
+		probe := &allGroups{s: s, u: &fsm.Unit{Reply: newReply(3), Budget: budget}}
+		if _, err := probe.each(s.fw.groups(), fsm.ServedSlots()); err != nil && !errors.Is(err, errGone) {
+			return dispatch.Failed(store.ErrNoQuorum)
+		}
 		h := &hold{number: rand.Uint64() | 1, groups: s.fw.groups()}
 		h.at = make([]*slots.Node, len(h.groups))
 		err := h.take(ctx)
@@ -232,6 +188,11 @@ func (h *hold) take(ctx context.Context) error {
 	var covered shardrpc.Coverage
 	for i := range served {
 		covered.Add(&served[i])
+		if slot, err := first(&served[i]); err == nil {
+			h.firstSlots = append(h.firstSlots, slot)
+		} else if i > 0 {
+			return err
+		}
 		served[i].Ranges(func(first, last uint16) {
 			for slot := int(first); slot <= int(last); slot++ {
 				h.owners[slot] = h.groups[i].id

@@ -131,6 +131,5 @@ func TestCleanUpDuringScript(t *testing.T) {
 			t.Fatal(err)
 		}
 		primary.fw.Group().replica().View(func(*fsm.Machine) { primary.fw.Lost(follower.ID()) })
-		follower.fw.Group().replica().View(func(*fsm.Machine) { follower.fw.Group().Unwatch(w) })
 	})
 }

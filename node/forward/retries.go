@@ -28,6 +28,11 @@ func (e *allGroups) target(m *slots.Map, send func(*Group, *fsm.Unit) error) dis
 // complete runs an operation until it has its final reply. The first attempt goes to f, or to the
 // shards of its keys if f is nil.
 func (e *allGroups) complete(f *Group, op fsm.Op) (reply []byte, err error) {
+	return e.take(e.retry(f, op))
+}
+
+// retry is like complete, but returns the batch in which the operation has run.
+func (e *allGroups) retry(f *Group, op fsm.Op) (_ *fsm.Unit, err error) {
 	part, m := e.part(op), e.s.fw.n.Map()
 	if f != nil {
 		err = e.runAt(f, part)
@@ -39,7 +44,7 @@ func (e *allGroups) complete(f *Group, op fsm.Op) (reply []byte, err error) {
 		target.Refusal = func(_ *fsm.Op, failure error) string { err = failure; return "" }
 		dispatch.Complete(part, 0, target)
 	}
-	return e.take(part, err)
+	return part, err
 }
 
 func (r *retrying) Run(u *fsm.Unit) error {
@@ -54,6 +59,9 @@ func (r *retrying) Run(u *fsm.Unit) error {
 func (r *retrying) RunFlushing(u *fsm.Unit) error {
 	e := &allGroups{s: r.s, u: u, hold: r.hold}
 	r.sent = r.s.fw.n.Map()
+	if r.s.locksAllKeys() {
+		return e.runLocked(true)
+	}
 	Locate(&u.Ops[0])
 	reply, err := e.script(&u.Ops[0])
 	if err != nil && !errors.Is(err, errPartly) {
@@ -61,6 +69,10 @@ func (r *retrying) RunFlushing(u *fsm.Unit) error {
 	}
 	e.answer(reply, err)
 	return nil
+}
+
+func (r *retrying) MayFlush(op *fsm.Op, askedKeys bool) bool {
+	return !op.LocksAllKeys() && (!askedKeys || r.s.locksAllKeys())
 }
 
 func (r *retrying) AwaitMap() bool {
@@ -95,6 +107,15 @@ func (r *retrying) Pause() (err error) {
 		r.ownPause = err == nil
 	}
 	return err
+}
+
+func (r *retrying) LostPause(err error) bool {
+	if !r.ownPause || !lostLock(err) {
+		return false
+	}
+	r.Close()
+	r.hold, r.ownPause = nil, false
+	return true
 }
 
 func (r *retrying) Paused() bool { return r.hold != nil }

@@ -1,8 +1,11 @@
 package forward
 
 import (
+	"bytes"
+	"errors"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"time"
 
@@ -42,28 +45,36 @@ func (e *allGroups) answers(q *fsm.Question) ([]fsm.Answer, error) {
 		ask.Args = append(ask.Args, []byte("COUNT"), strconv.AppendInt(nil, math.MaxInt32, 10))
 	}
 	size := fsm.Op{Cmd: dbsizeCommand, Args: [][]byte{[]byte("DBSIZE")}, DB: q.DB, Slot: -1}
+	ops := []fsm.Op{size, ask}
+	if ask.Cmd.Name == "RANDOMKEY" {
+		spare := fsm.Op{Cmd: scanCommand, Args: bytes.Fields([]byte("SCAN 0 COUNT 100")), DB: q.DB, Slot: -1}
+		ops = slices.Concat(ops[:1], slices.Repeat(ops[1:], fsm.RandomNames), []fsm.Op{spare})
+	}
+	parts, err := e.look(ops...)
+	if r := (*refused)(nil); errors.As(err, &r) && fsm.ReplyDropped(r.reply) {
+		return nil, store.ErrNoMemory
+	}
 	var all []fsm.Answer
-	for _, f := range e.hold.groups {
-		p, err := e.lookAt(f, ask, size)
-		if err != nil {
-			return nil, err
+	for _, p := range parts {
+		slot, none := first(&p.served)
+		if none != nil {
+			continue
 		}
-		a := fsm.Answer{Keys: number(p.replies[1])}
-		if a.Slot, err = first(&p.served); err != nil {
-			continue // it has no keys
-		}
-		switch said := p.replies[0]; {
-		case said[0] == '-' || isNull(said):
-		case ask.Cmd == scanCommand:
-			a.Names = bulks(items(said)[1])
-		case ask.Cmd == keysCommand:
-			a.Names = bulks(said)
-		case said[0] == '$': // RANDOMKEY
-			a.Names = [][]byte{bulk(said)}
+		a := fsm.Answer{Slot: slot, Keys: number(p.replies[0])}
+		for i, said := range p.replies {
+			switch {
+			case said[0] == '-' || isNull(said):
+			case ops[i].Cmd == scanCommand:
+				a.Names = append(a.Names, bulks(items(said)[1])...)
+			case ops[i].Cmd == keysCommand:
+				a.Names = bulks(said)
+			case said[0] == '$': // RANDOMKEY
+				a.Names = append(a.Names, bulk(said))
+			}
 		}
 		all = append(all, a)
 	}
-	return all, nil
+	return all, err
 }
 
 func bulks(reply []byte) (all [][]byte) {

@@ -106,7 +106,7 @@ func (s *Shards) onceAt(u *fsm.Unit, places []uint32, do func(*Group, *fsm.Unit)
 		}
 	}
 	switch {
-	case isBroadcast(&u.Ops[0]):
+	case isBroadcast(&u.Ops[0]) && u.Held == 0: // Otherwise, runLocked has prepared it.
 		s.broadcast(u)
 		return nil
 	case places[0] != several:

@@ -222,7 +222,7 @@ func (b *blocked) watch() (nothing bool, reply []byte, e fsm.End, err error) {
 	default:
 	}
 	b.next = b.what.Op
-	parts, err := b.looked.in(b.l.n.Map(), func() []fsm.NeededKey {
+	parts, err := b.looked.in(b.l.n.Map(), &b.what.Op, func() []fsm.NeededKey {
 		keys := make([]fsm.NeededKey, len(b.what.Keys))
 		for i, k := range b.what.Keys {
 			keys[i] = fsm.NeededKey{DB: b.what.Op.DB, Key: k}

@@ -106,7 +106,7 @@ func (l *Coordinator) borrowTogether(tx fsm.Across, lenders []part, on terms) (l
 		how := &said[i]
 		switch {
 		case how.large.Bytes > 0:
-			l.large.remember(nameOf(&lenders[i].keys[how.large.Key]), how.large.Bytes)
+			l.large.remember(&lenders[i].keys[how.large.Key], how.large.Bytes)
 			if err == nil || err == errRefused {
 				err = errAgain // with that home
 			}

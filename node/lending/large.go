@@ -1,8 +1,11 @@
 package lending
 
 import (
+	"slices"
 	"sync"
 	"time"
+
+	"github.com/quorate/quorate/fsm"
 )
 
 // A transaction runs where its largest values are, so that these aren't sent to another group and back, through the logs of both. Only the lenders know
@@ -10,9 +13,9 @@ import (
 // home. This node remembers it, so that others that want the key go there at once. To ask beforehand would have made each transaction slower.
 
 const (
-	largeBytes = 64 << 10    // a value that takes more memory had better stay where it is
-	largeLasts = time.Minute // until a lender is asked again
-	mostLarge  = 1024        // keys that are remembered
+	largeBytes = fsm.LargeValue // a value that takes more memory had better stay where it is
+	largeLasts = time.Minute    // until a lender is asked again
+	mostLarge  = 1024           // keys that are remembered
 )
 
 // largeValues are keys whose values are known to be large. Safe for concurrent use.
@@ -24,8 +27,9 @@ type largeValues struct {
 }
 
 type largeValue struct {
-	bytes int
-	until time.Time
+	bytes   int
+	until   time.Time
+	travels bool // its shard could have kept it, and did not
 }
 
 // home is where transactions run.
@@ -46,7 +50,7 @@ func (h home) or(other home) home {
 func (v *largeValues) most(to home) int { return max(to.bytes, v.least) }
 
 // remember notes that the values of a transaction's keys take so much memory, most of which is that of one key.
-func (v *largeValues) remember(name string, bytes int) {
+func (v *largeValues) remember(k *fsm.NeededKey, bytes int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.of == nil {
@@ -58,29 +62,75 @@ func (v *largeValues) remember(name string, bytes int) {
 		}
 		delete(v.of, old)
 	}
-	v.of[name] = largeValue{bytes, time.Now().Add(largeLasts)}
+	v.of[nameOf(k)] = largeValue{bytes, time.Now().Add(largeLasts), k.MayStay || k.Extents != nil}
 }
 
-// homeOf returns the home of a transaction, as far as this node knows.
-func (v *largeValues) homeOf(parts []part) home {
-	h := home{group: parts[len(parts)-1].group}
+// avoidance is how a transaction avoids the transfer of large values, other than by its choice of home.
+type avoidance struct{ excerpts, delegation bool }
+
+// homeOf returns the home of a transaction, as far as this node knows. If large values can stay in several
+// shards, it is the highest shard, where a transaction may wait for its turn.
+func (v *largeValues) homeOf(parts []part) (h home, by avoidance) {
+	h.group = parts[len(parts)-1].group
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if len(v.of) == 0 {
-		return h
+		return h, by
 	}
+	var staying []home
 	for i := range parts {
+		stays := home{group: parts[i].group}
 		for j := range parts[i].keys {
 			k := &parts[i].keys[j]
 			name := nameOf(k)
-			if large, there := v.of[name]; there && time.Now().After(large.until) {
+			switch large, there := v.of[name]; {
+			case !there || k.NoValue:
+			case time.Now().After(large.until):
 				delete(v.of, name)
-			} else if !k.NoValue {
-				h = h.or(home{parts[i].group, large.bytes})
+			case k.Extents != nil && !large.travels:
+				by.excerpts = true
+			case k.MayStay && !large.travels:
+				stays.bytes = max(stays.bytes, large.bytes)
+			default:
+				h = h.or(home{stays.group, large.bytes})
 			}
 		}
+		if stays.bytes > 0 {
+			staying = append(staying, stays)
+		}
 	}
-	return h
+	if h.bytes == 0 && len(staying) == 1 {
+		return staying[0], by
+	}
+	if by.delegation = staying != nil; by.delegation {
+		h.bytes = max(h.bytes, v.least)
+	}
+	return h, by
+}
+
+// learn remembers the large values that a participant has kept or sent.
+func (v *largeValues) learn(lo *fsm.Loan, asked []fsm.NeededKey) {
+	kept, _ := lo.Prepared()
+	for i := range min(len(lo.Keys), len(asked)) {
+		if size := len(lo.Keys[i].Value); size > v.least {
+			v.remember(&asked[i], size)
+		}
+	}
+	for _, k := range kept {
+		if k.Bytes > v.least {
+			v.remember(&fsm.NeededKey{DB: k.DB, Key: k.Key}, k.Bytes)
+		}
+	}
+}
+
+// allTravel returns keys without MayStay. A participant with large values then asks to be the home, which
+// saves the client the wait for the write-back.
+func allTravel(keys []fsm.NeededKey) []fsm.NeededKey {
+	keys = slices.Clone(keys)
+	for i := range keys {
+		keys[i].MayStay = false
+	}
+	return keys
 }
 
 // any reports whether a large value is known.

@@ -96,6 +96,7 @@ type Coordinator struct {
 	large       largeValues
 	serving     serving
 	later       later
+	completions sync.Map     // from a transaction's ID to its inbox.arrivals
 	places      int          // how many of a line wait at the groups, which keep them in order
 	values      atomic.Int64 // bytes of them that this node has for its transactions
 
@@ -151,7 +152,7 @@ func (l *Coordinator) run(s *step) error {
 			return err
 		}
 	}
-	if s.Ops[0].Movable() {
+	if s.Ops[0].Movable() && s.Held == 0 { // The lock on all keys invalidates every look.
 		if done, err := l.read(s); done {
 			return err
 		}

@@ -44,9 +44,9 @@ type division struct {
 }
 
 // in returns the parts that keys have in the groups of a slot map.
-func (d *division) in(m *slots.Map, keys func() []fsm.NeededKey) ([]part, error) {
+func (d *division) in(m *slots.Map, op *fsm.Op, keys func() []fsm.NeededKey) ([]part, error) {
 	if d.by != m {
-		parts, err := divide(m, keys())
+		parts, err := divide(m, keys(), op)
 		if err != nil {
 			return nil, err
 		}
@@ -56,7 +56,11 @@ func (d *division) in(m *slots.Map, keys func() []fsm.NeededKey) ([]part, error)
 }
 
 // divide divides keys among the groups that serve them, lowest first: in that order they are asked to lend.
-func divide(m *slots.Map, keys []fsm.NeededKey) ([]part, error) {
+// ops are the operations that use them.
+func divide(m *slots.Map, keys []fsm.NeededKey, ops ...*fsm.Op) ([]part, error) {
+	if m.Level.Has(rules.Delegation) {
+		fsm.Plan(keys, ops, func(key []byte) uint32 { return m.Slots[hashslot.Of(key)] })
+	}
 	without, touches := m.Level.Has(rules.LendsWithoutValues), m.Level.Has(rules.KeepsForm) // else other nodes don't know the form
 	var parts []part
 	for _, k := range keys {
@@ -81,7 +85,7 @@ func divide(m *slots.Map, keys []fsm.NeededKey) ([]part, error) {
 
 // named returns the parts of a step by the keys that it names.
 func (l *Coordinator) named(s *step) ([]part, error) {
-	return s.own.in(l.n.Map(), func() []fsm.NeededKey { return s.Ops[0].NeededKeys(fsm.MostDatabases) })
+	return s.own.in(l.n.Map(), &s.Ops[0], func() []fsm.NeededKey { return s.Ops[0].NeededKeys(fsm.MostDatabases) })
 }
 
 // partsOf returns the parts of a step, watched keys included: of these something may have changed at any time.
@@ -105,7 +109,7 @@ func (l *Coordinator) partsOf(s *step) ([]part, error) {
 		}
 	}
 	m := l.n.Map()
-	parts, err := divide(m, op.NeededKeys(fsm.MostDatabases, keys...))
+	parts, err := divide(m, op.NeededKeys(fsm.MostDatabases, keys...), op)
 	if err != nil {
 		return nil, err
 	}

@@ -63,7 +63,7 @@ func (l *Coordinator) trim(s *step) {
 // shardOfLarge returns the shard with the largest value that u is known to need, or 0.
 func (l *Coordinator) shardOfLarge(u *fsm.Unit) uint32 {
 	if parts, _ := l.named(&step{Unit: u}); len(parts) > 0 { // The attempt itself reports errors.
-		if h := l.large.homeOf(parts); h.bytes > 0 {
+		if h, _ := l.large.homeOf(parts); h.bytes > 0 {
 			return h.group
 		}
 	}

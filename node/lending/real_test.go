@@ -206,7 +206,8 @@ func (c *realCluster) open(i int) *realNode {
 			Machine: fsm.Options{Databases: 4, Cluster: true, Redirect: func(w *resp.Writer, slot uint16) { w.Error(fmt.Sprint("MOVED ", slot)) }},
 			Replica: store.ReplicaOptions{Group: id, NodeID: n.id, Files: &f, Transport: link{n.mux.Group(id), n.mux, id}, Logger: hclog.NewNullLogger()},
 			Level:   func() rules.Level { return rules.Newest }, SnapshotBytes: 1 << 40,
-			OnDebt: func() { n.l.Recover(id) },
+			OnDebt:      func() { n.l.Recover(id) },
+			OnWriteBack: func(node, tx string, replies []byte) { n.l.Completed(id, node, tx, replies) },
 			OnLeader: func(_ context.Context, g *store.Group) error {
 				var own fsm.SlotSet
 				for s, of := range c.m.Slots {

@@ -1,6 +1,7 @@
 package lending
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"sync"
@@ -31,9 +32,10 @@ const (
 
 // Questions of svcAsk.
 const (
-	askOurs  byte = iota // ID: does this node coordinate the transaction?
-	askWaits             // ID, group: does it wait for its turn here, or is the loan on its way?
-	askOpen              // ID, group, number: has the group this loan?
+	askOurs     byte = iota // ID: does this node coordinate the transaction?
+	askWaits                // ID, group: does it wait for its turn here, or is the loan on its way?
+	askOpen                 // ID, group, number: has the group this loan?
+	tellReplies             // ID, group, replies: see replies.go
 )
 
 // serving is what this node holds for transactions of others.
@@ -101,7 +103,7 @@ func (l *Coordinator) Lost(node string) {
 	}
 	s.mu.Unlock()
 	for _, h := range gone {
-		h.group.Unwatch(h.watch)
+		l.n.Spawn(func() { h.group.Unwatch(h.watch) }) // A script may hold that shard's lock.
 	}
 }
 
@@ -221,6 +223,10 @@ func (l *Coordinator) serveAsk(_ context.Context, from string, r *reader) ([]byt
 	switch what {
 	case askOurs:
 		return []byte{byteOf(l.isOurs(id))}, r.end()
+	case tellReplies:
+		shard := r.group()
+		l.hear(id, completion{shard, bytes.Clone(r.Rest)})
+		return nil, nil
 	case askWaits:
 		return []byte{byteOf(l.serving.waiting(from, borrowing{id, r.group()}) != nil)}, r.end()
 	case askOpen:

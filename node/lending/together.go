@@ -62,6 +62,7 @@ type member struct {
 	parts  []part
 	names  [][]string // of the keys of each part, once they were asked for
 	home   home
+	avoids avoidance
 	alone  bool
 	bytes  int
 	number uint64 // in the order in which they came
@@ -80,7 +81,7 @@ type member struct {
 func (l *Coordinator) newMember(s *step, parts []part, by *slots.Map) *member {
 	m := &member{s: s, by: by, parts: parts, names: make([][]string, len(parts)), home: home{group: parts[len(parts)-1].group}, turn: make(chan struct{})}
 	if !s.inTurn {
-		m.home = l.large.homeOf(parts)
+		m.home, m.avoids = l.large.homeOf(parts)
 	}
 	m.alone = s.alone || s.inTurn || s.Ops[0].Watch != nil || s.Ops[0].Bundles() || s.ReadOnly || s.Held != 0 || s.Tracked() || !by.Level.Has(rules.LendsAtOnce)
 	for i := range s.Ops[0].Tx {
@@ -195,6 +196,9 @@ func (c *crowd) join(b *batch, m *member) bool {
 	if m.alone || b.members[0].alone || len(b.members) == knob.TogetherMembers.Of(mostTogether) || b.keys+keysIn(m.parts) > knob.TogetherKeys.Of(mostTogetherKeys) || b.bytes+m.bytes > knob.TogetherBytes.Of(mostTogetherBytes) {
 		return false
 	}
+	if m.avoids != b.members[0].avoids { // Together, they would need the whole values.
+		return false
+	}
 	home := b.home.or(m.home)
 	names := m.lent(home)
 	if home.group != b.home.group {
@@ -288,7 +292,12 @@ func (l *Coordinator) partsOfAll(members []*member) ([]part, error) {
 	if len(members) == 1 {
 		return l.partsOf(members[0].s)
 	}
-	return divide(l.n.Map(), keysOfAll(unitsOf(members)))
+	units := unitsOf(members)
+	ops := make([]*fsm.Op, len(units))
+	for i, u := range units {
+		ops[i] = &u.Ops[0]
+	}
+	return divide(l.n.Map(), keysOfAll(units), ops...)
 }
 
 // keysOfAll returns the keys that several transactions need, each once.

@@ -1,6 +1,7 @@
 package lending
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -55,13 +56,25 @@ func (l *Coordinator) transact(s *step) error {
 		return nil
 	}
 	defer release()
-	err := l.retryUntil(s.Budget, func() (time.Duration, error) { return l.attempt(s) })
+	err := l.retryUntil(s.Budget, func() (time.Duration, error) {
+		waited, err := l.attempt(s)
+		if s.Held != 0 && (errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum)) {
+			err = errLockLost
+		}
+		return waited, err
+	})
+	if err == errLockLost {
+		return store.ErrNotLeader
+	}
 	if errors.Is(err, store.ErrWatched) {
 		s.Reply.NullArray()
 		return nil
 	}
 	return err
 }
+
+// errLockLost ends the retries of a transaction under the lock on all keys. It must take that again.
+var errLockLost = errors.New("the lock on all keys has ended")
 
 func newID() string { return fmt.Sprintf("%016x%016x", rand.Uint64(), rand.Uint64()) }
 
@@ -112,11 +125,8 @@ func (l *Coordinator) lead(b *batch) {
 	}
 	for _, m := range members {
 		m.waited = b.began.Sub(m.came) + waited
-		switch {
-		case err == store.ErrUncertain && !m.s.Ops[0].Writes():
+		if m.err = cmp.Or(err, m.err); m.err == store.ErrUncertain && !m.s.Ops[0].Writes() {
 			m.err = errAgain
-		case err != nil:
-			m.err = err
 		}
 		if (len(members) > 1 || m.s.pipelined()) && (errors.Is(m.err, store.ErrTooLarge) || errors.As(m.err, new(*rules.NeededError))) {
 			m.s.alone, m.err = true, errAgain // it may be about one of the others
@@ -184,10 +194,14 @@ func (l *Coordinator) once(members []*member, parts []part, to home, in order) (
 			r.lenders = append(r.lenders, parts[i])
 		}
 	}
+	for i := 0; in == allAtOnce && to.bytes == 0 && i < len(r.lenders); i++ {
+		r.lenders[i].keys = allTravel(r.lenders[i].keys)
+	}
 	loans, waited, err := l.borrowAll(tx, r.lenders, to, in)
 	size := int64(0)
 	for i := range loans {
 		size += sizeOf(loans[i].Keys)
+		l.large.learn(&loans[i], r.lenders[i].keys)
 	}
 	defer l.values.Add(-size)
 	if l.values.Add(size) > maxValues+size && err == nil {
@@ -266,7 +280,7 @@ func (l *Coordinator) runAtHome(r *ready) error {
 			fsm.SetModes(r.loans[i].Keys, r.lenders[i].keys)
 		}
 	}
-	outcomes, err := l.runUnits(r, units)
+	outcomes, err := l.runDelegating(r, units)
 	first := 0 // A member is sent again as a whole unless its first unit has run.
 	for _, m := range r.members {
 		for i, u := range m.s.units() {

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/store"
 )
@@ -13,7 +14,7 @@ import (
 // What nodes say to each other about loans: numbers are uvarints, and bytes have their length, one of these, in front.
 //
 //	transaction  bytes ID, bytes node, home, tick
-//	keys         number of them; for each: database, u8 of 1 if it may be changed and 2 if its value isn't needed, bytes key
+//	keys         number of them; for each: database, u8 flags, bytes key, extents if there are any
 //	values       number of them; for each: database, expiry, bytes key, u8 1 if it exists, then bytes value
 //	loan         number, values
 
@@ -59,10 +60,32 @@ func appendTx(dst []byte, tx fsm.Across) []byte {
 func appendKeys(dst []byte, keys []fsm.NeededKey) []byte {
 	dst = appendNumber(dst, uint64(len(keys)))
 	for i := range keys {
-		dst = append(appendNumber(dst, uint64(keys[i].DB)), byteOf(keys[i].Writes)|byteOf(keys[i].NoValue)<<1|byteOf(keys[i].Touches)<<2|byteOf(keys[i].Counted)<<3)
-		dst = wire.AppendBytes(dst, keys[i].Key)
+		dst = append(appendNumber(dst, uint64(keys[i].DB)), byteOf(keys[i].Writes)|byteOf(keys[i].NoValue)<<1|byteOf(keys[i].Touches)<<2|byteOf(keys[i].Counted)<<3|
+			byteOf(keys[i].MayStay)<<4|byteOf(keys[i].Extents != nil)<<5)
+		if dst = wire.AppendBytes(dst, keys[i].Key); keys[i].Extents != nil {
+			dst = appendExtents(dst, keys[i].Extents)
+		}
 	}
 	return dst
+}
+
+func appendExtents(dst []byte, extents []fsm.Extent) []byte {
+	dst = appendNumber(dst, uint64(len(extents)))
+	for _, x := range extents {
+		dst = wire.AppendNumbers(append(dst, byte(x.Kind), byteOf(x.Grouped), byteOf(x.Claims)), uint64(x.Count), x.After.MS, x.After.Seq)
+		dst = wire.AppendBytes(wire.AppendBytes(wire.AppendBytes(dst, x.Member), x.Group), x.Consumer)
+	}
+	return dst
+}
+
+func (r *reader) extents() (all []fsm.Extent) {
+	for n := r.Count(); n > 0 && !r.Bad; n-- {
+		all = append(all, fsm.Extent{
+			Kind: keyspace.Kind(r.Byte()), Grouped: r.Bool(), Claims: r.Bool(), Count: int64(min(r.Number(), math.MaxInt32)),
+			After: keyspace.StreamID{MS: r.Number(), Seq: r.Number()}, Member: r.Bytes(), Group: r.Bytes(), Consumer: r.Bytes(),
+		})
+	}
+	return all
 }
 
 func byteOf(b bool) byte {
@@ -136,6 +159,9 @@ func (r *reader) keys() []fsm.NeededKey {
 		k := fsm.NeededKey{DB: r.database()}
 		use := r.Byte()
 		k.Writes, k.NoValue, k.Touches, k.Counted, k.Key = use&1 != 0, use&2 != 0, use&4 != 0, use&8 != 0, r.Bytes()
+		if k.MayStay = use&16 != 0; use&32 != 0 {
+			k.Extents = r.extents()
+		}
 		keys = append(keys, k)
 	}
 	return keys

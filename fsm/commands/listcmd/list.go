@@ -64,7 +64,7 @@ var listCommands = []*call.Command{
 		Syntax:  "key [count]",
 		Summary: "Removes and returns the last elements of a list.",
 	}},
-	{Write: rpoplpush, Mutations: rpoplpushMutations, Split: splitRpoplpush, Spec: command.Spec{
+	{Write: rpoplpush, Extents: moveExtents, Mutations: rpoplpushMutations, Split: splitRpoplpush, Spec: command.Spec{
 		Name: "RPOPLPUSH", Arity: 3, Flags: command.Write | command.DenyOOM, ACL: command.List,
 		Deprecated: "6.2.0", ReplacedBy: "`LMOVE` with `RIGHT` and `LEFT`",
 		Keys:  moveKeys,
@@ -72,21 +72,21 @@ var listCommands = []*call.Command{
 		Syntax:  "source destination",
 		Summary: "Moves the last element of a list to the front of another and returns it. Superseded by LMOVE.",
 	}},
-	{Write: lmove, Mutations: lmoveMutations, Split: splitLmove, Spec: command.Spec{
+	{Write: lmove, Extents: moveExtents, Mutations: lmoveMutations, Split: splitLmove, Spec: command.Spec{
 		Name: "LMOVE", Arity: 5, Flags: command.Write | command.DenyOOM, ACL: command.List,
 		Keys:  moveKeys,
 		Group: "list", Since: "6.2.0", Complexity: "O(1)",
 		Syntax:  "source destination <LEFT | RIGHT> <LEFT | RIGHT>",
 		Summary: "Moves an element from one end of a list to one end of another and returns it.",
 	}},
-	{Write: lmovem, Needs: multiMoveNeeds, Level: rules.LaterCommands, Spec: command.Spec{
+	{Write: lmovem, Extents: multiMoveExtents, Needs: multiMoveNeeds, Level: rules.LaterCommands, Spec: command.Spec{
 		Name: "LMOVEM", Arity: -5, Flags: command.Write | command.DenyOOM, ACL: command.List,
 		Keys:  moveKeys,
 		Group: "list", Since: "8.10.0", Complexity: "O(N) where N is the number of elements moved",
 		Syntax:  "source destination <LEFT | RIGHT> <LEFT | RIGHT> [<COUNT count | EXACTLY count> <OBO | BULK>]",
 		Summary: "Moves elements from one end of a list to one end of another and returns them.",
 	}},
-	{Write: lmpop, Spec: command.Spec{
+	{Write: lmpop, Extents: call.MultiPopExtents(keyspace.KindList, 1), Spec: command.Spec{
 		Name: "LMPOP", Arity: -4, Flags: command.Write | command.MovableKeys, ACL: command.List,
 		Keys: []command.KeySpec{{Flags: command.KeyRW | command.KeyAccess | command.KeyDelete,
 			Pos: 1, NumKeys: true, NumPos: 0, FirstKey: 1, Step: 1}},

@@ -44,6 +44,13 @@ func parseMultiMove(c *call.Request, at int) (m multiMove, ok bool) {
 	return m, ok
 }
 
+func moveExtents(args [][]byte) []call.Extent { return call.Ends(keyspace.KindList, args[1:3], 1) }
+
+func multiMoveExtents(args [][]byte) []call.Extent {
+	count, _ := keyspace.ParseInt(args[len(args)-2]) // Without the option, that is no number.
+	return append(call.Ends(keyspace.KindList, args[1:2], count), call.Ends(keyspace.KindList, args[2:3], 1)...)
+}
+
 // enough reports whether a list of the given length can satisfy the move.
 func (m *multiMove) enough(length int) bool {
 	return length > 0 && (!m.exactly || int64(length) >= m.count)

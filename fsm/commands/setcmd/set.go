@@ -62,7 +62,7 @@ var setCommands = []*call.Command{
 		Summary: "Returns all members of a set.",
 		Tips:    []string{"nondeterministic_output_order"},
 	}},
-	{Write: smove, Mutations: smoveMutations, Split: splitSmove, Spec: command.Spec{
+	{Write: smove, Extents: smoveExtents, Mutations: smoveMutations, Split: splitSmove, Spec: command.Spec{
 		Name: "SMOVE", Arity: 4, Flags: command.Write | command.Fast, ACL: command.Set,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyRW | command.KeyAccess | command.KeyDelete, Pos: 1, Step: 1},
@@ -285,6 +285,10 @@ func smembers(c *call.ReadCall) {
 	if s, ok := readSet(c, c.Args[1]); ok {
 		replySet(&c.Request, s)
 	}
+}
+
+func smoveExtents(args [][]byte) []call.Extent {
+	return []call.Extent{{Key: args[1], Kind: keyspace.KindSet, Member: args[3]}, {Key: args[2], Kind: keyspace.KindSet, Member: args[3]}}
 }
 
 // smove implements SMOVE source destination member. Reply: 1 if it was moved, 0

@@ -1,6 +1,9 @@
 package streamcmd
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
@@ -125,6 +128,30 @@ func parseStreamRead(args [][]byte, grouped bool) (r streamRead, errText string)
 		return r, errReadNoGroup
 	}
 	return r, ""
+}
+
+// readExtents returns the Extents function of XREAD or XREADGROUP.
+func readExtents(grouped bool) func([][]byte) []call.Extent {
+	return func(args [][]byte) (all []call.Extent) {
+		r, errText := parseStreamRead(args, grouped)
+		if errText != "" {
+			return nil
+		}
+		x := call.Extent{Kind: keyspace.KindStream, Count: min(cmp.Or(r.count, call.Unlimited), call.Unlimited),
+			Grouped: grouped, Group: r.group, Consumer: r.consumer, Claims: r.claims}
+		options := slices.Clip(args[:len(args)-2*len(r.keys)])
+		for i, key := range r.keys {
+			x.Key, x.After = key, keyspace.MaxStreamID // For "$", "+" and ">".
+			if id, ok := strictStreamID(r.ids[i]); ok {
+				x.After = id
+			}
+			if grouped {
+				x.Repeat = append(options, key, r.ids[i])
+			}
+			all = append(all, x)
+		}
+		return all
+	}
 }
 
 // resolve looks up the streams, groups and start IDs, or writes the error and returns false. "$"

@@ -9,21 +9,21 @@ import (
 
 // zsetBlockingCommands are the sorted set commands that can wait for members. See package pop.
 var zsetBlockingCommands = []*call.Command{
-	{Write: bzpopmin, Wait: bzpopWait, Spec: command.Spec{
+	{Write: bzpopmin, Extents: call.PopExtents(keyspace.KindZSet), Wait: bzpopWait, Spec: command.Spec{
 		Name: "BZPOPMIN", Arity: -3, Flags: command.Write | command.NoScript | command.Blocking | command.Fast, ACL: command.SortedSet,
 		Keys:  pop.KeysBeforeTimeout,
 		Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)) where N is the size of the sorted set",
 		Syntax:  "key [key ...] timeout",
 		Summary: "Pops the lowest-scoring member of the first non-empty sorted set, blocking until one is available.",
 	}},
-	{Write: bzpopmax, Wait: bzpopWait, Spec: command.Spec{
+	{Write: bzpopmax, Extents: call.PopExtents(keyspace.KindZSet), Wait: bzpopWait, Spec: command.Spec{
 		Name: "BZPOPMAX", Arity: -3, Flags: command.Write | command.NoScript | command.Blocking | command.Fast, ACL: command.SortedSet,
 		Keys:  pop.KeysBeforeTimeout,
 		Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)) where N is the size of the sorted set",
 		Syntax:  "key [key ...] timeout",
 		Summary: "Pops the highest-scoring member of the first non-empty sorted set, blocking until one is available.",
 	}},
-	{Write: bzmpop, Wait: bzmpopWait, Spec: command.Spec{
+	{Write: bzmpop, Extents: call.MultiPopExtents(keyspace.KindZSet, 2), Wait: bzmpopWait, Spec: command.Spec{
 		Name: "BZMPOP", Arity: -5, Flags: command.Write | command.Blocking | command.MovableKeys, ACL: command.SortedSet,
 		Keys: []command.KeySpec{{Flags: command.KeyRW | command.KeyAccess | command.KeyDelete,
 			Pos: 2, NumKeys: true, NumPos: 0, FirstKey: 1, Step: 1}},

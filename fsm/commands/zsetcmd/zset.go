@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/keyspace"
 )
 
 // Family contains the commands of this package.
@@ -188,7 +189,7 @@ var zsetCommands = []*call.Command{
 		Syntax:  "key [count]",
 		Summary: "Removes the members with the highest scores from a sorted set and returns them.",
 	}},
-	{Write: zmpop, Spec: command.Spec{
+	{Write: zmpop, Extents: call.MultiPopExtents(keyspace.KindZSet, 1), Spec: command.Spec{
 		Name: "ZMPOP", Arity: -4, Flags: command.Write | command.MovableKeys, ACL: command.SortedSet,
 		Keys:  call.CountedKeys(command.KeyRW | command.KeyAccess | command.KeyDelete),
 		Group: "sorted-set", Since: "7.0.0", Complexity: "O(K+M*log(N)) where K is the number of keys, N the size of the sorted set and M the number of members removed",

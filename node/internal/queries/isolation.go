@@ -16,17 +16,16 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A transaction with queries must see all shards at one moment, so their primaries hold back clients'
-// writes while it runs. Reads continue, which lets the transaction's own commands take their usual paths.
-// The holds of package forward stop reads too, and exist only in plain mode with several shards.
+// A transaction with queries must see all shards at one moment, so it takes the lock on all keys in
+// shared mode (store/all_keys_lock.go). That pauses clients' writes. Reads continue, which lets the
+// transaction's own commands take their usual paths.
 //
 // Shards are paused in ascending order, so two transactions cannot deadlock. A pause ends after
 // longestPause, or with the primary's term. The transaction's reply counts only if every pause has lasted.
 
 const (
 	longestPause = 2 * time.Second
-	pauseDrain   = 250 * time.Millisecond // For earlier commands and key locks.
-	pauseTimeout = 5 * time.Second        // For pausing all shards.
+	pauseTimeout = 5 * time.Second // For pausing all shards.
 )
 
 var errPauseEnded = fmt.Errorf("TRYAGAIN the transaction's queries took longer than %v, or a primary has changed", longestPause)
@@ -84,52 +83,27 @@ func (q *Queries) pauseAll(ctx context.Context, shards []uint32) (end func() err
 	}, err
 }
 
-// pauses holds the pauses of the shards that this node leads, by pauseKey.
-type pauses struct{ sync.Map }
-
-type pauseKey struct{ shard, token uint64 }
-
-type pause struct {
-	g      *store.Group
-	term   uint64
-	resume func()
-}
-
 // servePause implements core.SvcPauseWrites.
-func (q *Queries) servePause(ctx context.Context, _ string, body []byte) ([]byte, error) {
+func (q *Queries) servePause(ctx context.Context, from string, body []byte) ([]byte, error) {
 	r := wire.Reader{Rest: body}
-	key, begin := pauseKey{r.Number(), r.Number()}, r.Bool()
+	shard, holder, begin := r.Number(), r.Number()|1, r.Bool()
+	g, err := q.leaders.LedGroup(uint32(shard))
+	if err != nil {
+		return nil, err
+	}
 	if !begin {
-		p := q.pauses.end(key)
-		if p == nil || p.g.Confirm() != nil || p.g.Serving() != p.term {
+		if term := g.Serving(); !g.UnlockAllKeys(holder) || g.Confirm() != nil || g.Serving() != term {
 			return nil, errPauseEnded
 		}
 		return nil, nil
 	}
-	g, err := q.leaders.LedGroup(uint32(key.shard))
-	if err != nil {
-		return nil, err
-	}
-	p := &pause{g: g, term: g.Serving()}
-	if p.resume, err = g.HoldWrites(ctx, pauseDrain); err != nil {
+	if g.LockAllKeys(ctx, store.AllKeysLock{Holder: holder, Node: from, Shared: true, Lifetime: longestPause}) != nil {
 		return nil, errors.New("earlier commands are still running")
 	}
-	q.pauses.Store(key, p)
-	time.AfterFunc(longestPause, func() { q.pauses.end(key) })
 	var answer []byte
 	g.View(func(m *fsm.Machine) {
 		served, _ := m.Owned()
 		answer = appendServed(served)
 	})
 	return answer, nil
-}
-
-// end resumes writes, and returns the pause unless it had already ended.
-func (ps *pauses) end(key pauseKey) *pause {
-	found, _ := ps.LoadAndDelete(key)
-	p, ok := found.(*pause)
-	if ok {
-		p.resume()
-	}
-	return p
 }

@@ -31,7 +31,6 @@ type Queries struct {
 
 	known   atomic.Pointer[definitions]
 	layout  atomic.Pointer[layout]
-	pauses  pauses
 	cursors cursors
 }
 

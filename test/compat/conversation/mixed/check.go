@@ -67,9 +67,6 @@ func (h *History) replay(oracle *Server, events []event, data map[string]string)
 	guessed := false
 	selected := slices.Repeat([]string{"$db"}, len(s.conns))
 	for _, e := range events {
-		if e.outcome == unknown && h.partial {
-			return nil, nil
-		}
 		u := e.unit
 		if guessed = guessed || e.outcome == unknown; e.outcome == refused {
 			if !u.multi {
@@ -100,9 +97,6 @@ func (h *History) replay(oracle *Server, events []event, data map[string]string)
 			return &Finding{Kind: "wrong reply", Subject: u.String(), Detail: difference(got, want), certain: certain}, nil
 		}
 	}
-	if h.partial {
-		return nil, nil
-	}
 	want, err := oracle.Data(h.Program)
 	if err != nil {
 		return nil, fmt.Errorf("oracle: %w", err)
@@ -129,7 +123,7 @@ func (h *History) orders() [][]event {
 			switch {
 			case e.unit.is("SELECT"):
 				longer = append(longer, rest)
-			case e.outcome == unknown && e.unit.writes() && !h.partial:
+			case e.outcome == unknown && e.unit.writes():
 				lost := e
 				lost.outcome = refused
 				longer = append(longer, slices.Concat([]event{lost}, rest))

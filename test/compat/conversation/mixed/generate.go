@@ -37,7 +37,7 @@ type Features struct {
 func DrawFeatures(r *rand.Rand) Features {
 	on := func(percent int) bool { return r.IntN(100) < percent }
 	return Features{Scripts: on(80), Cached: on(70), Undeclared: on(80), Forgeries: on(30), Watch: on(70),
-		Once: on(60), Fence: on(40), AllKeys: on(50), Tracking: on(50), AllKeysInScripts: on(30), Documents: on(40), Expiry: on(40), SizeInCounters: on(10),
+		Once: on(60), Fence: on(40), AllKeys: on(50), Tracking: on(50), AllKeysInScripts: on(70), Documents: on(40), Expiry: on(40), SizeInCounters: on(30),
 		LargestValue: pick(r, 20, 200, 600, 600, 3000)}
 }
 

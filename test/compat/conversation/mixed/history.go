@@ -37,7 +37,6 @@ type History struct {
 	events  []event
 	finding *Finding // Something that is wrong whatever the oracle says.
 	server  *Server  // On which it ran.
-	partial bool     // A unit may have been applied in part, so nothing after it can be compared.
 }
 
 // refusal matches the errors that docs/clients.md lists as "not executed", and that a fault or a
@@ -128,8 +127,6 @@ func (h *History) record(s *session, st step) bool {
 		}
 		if e.outcome = h.classify(s.Server, e.unit, e.replies); e.outcome == unknown {
 			certain = false
-			// Documented: a command for all shards may remain partly applied.
-			h.partial = h.partial || e.unit.writes() && e.unit.has("*")
 		}
 		h.events = append(h.events, e)
 	}

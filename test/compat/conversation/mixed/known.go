@@ -28,26 +28,9 @@ type knownFault struct{ name, kind, subject, detail, context string }
 
 // knownFaults is the only list of tolerated failures. Match each as narrowly as
 // possible, and remove it with the commit that fixes it.
-var knownFaults = []knownFault{
-	{name: "a transaction with a command for all keys is not isolated",
-		kind: "part of a transaction is visible|stale read or lost write", context: "^some writes have DBSIZE"},
-	{name: "a transaction with a command for all keys is applied in part if a shard refuses writes",
-		kind: "wrong reply", subject: allKeysInMulti, context: severalShards,
-		detail: `got ".*-EXECABORT Transaction discarded because of: (NOREPLICAS|MISCONF)`},
-	{name: "a transaction with a command for all keys is applied in part while slots migrate",
-		kind: "unknown outcome without a fault", subject: allKeysInMulti, context: severalShards + moving},
-	{name: "RANDOMKEY in a script replies null if another shard has named a key that the script has deleted",
-		kind: "wrong reply", subject: `<run-undeclared>.* 1 RANDOMKEY`, detail: `^from byte 0, got "[^"]*null[^"]*", want "[^"]*\$\?`},
-	{name: "a blocked XREAD of an emptied stream ends early when a cross-shard read unlocks the key",
-		kind: "wrong reply", subject: `^XREAD .*BLOCK`, context: severalShards, detail: `^from byte 0, got "[%*\[]+\$[^ ]+ \*\[\]+", want "null"`},
-	{name: "waiting for locks and pauses of shards uses up the time for a command",
-		kind: "refusal without a fault|unexpected error", context: severalShards,
-		detail: `^TRYAGAIN (A key is in use by a transaction|The leader is not known yet|cannot pause writes|the transaction's queries took)`},
-}
+var knownFaults = []knownFault{}
 
 const (
-	allKeysInMulti = `^MULTI; .*(DBSIZE|KEYS \*|SCAN 0 COUNT|RANDOMKEY|FLUSHDB|SWAPDB|SCRIPT )`
-
 	severalShards = "on several shards\n"
 	moving        = "whose slots or primaries may move\n"
 )

@@ -1,0 +1,147 @@
+package fsm
+
+import (
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// A write-back can contain commands as well as values. The participant runs them once, in the entry
+// that unlocks its keys, with the time and the feature level of the commit. It refuses none of them,
+// because it has stated its refusals with the lock. There are three sources of such commands:
+//
+//	lending_delegate.go  a client's commands on values that have stayed with the participant
+//	lending_excerpts.go  the effects of pops and moves, which have run on excerpts
+//	lending_all_keys.go  FLUSHDB and the other commands that change every shard
+//
+// The alternative was to run a client's commands when the participant prepares, undo them, and run them
+// again after the commit. The client would then not wait for the write-back. But the undo needs a copy
+// of a string, and both runs must agree in every detail, or the client has been told a wrong result.
+//
+// These features depend on how a transaction commits:
+//
+//   - Captures record the whole transaction at the commit, so captured keys are never delegated.
+//   - Leases may end while their keys are locked, so marked keys always travel (lease_lending.go).
+//   - Regions expect a delta for every slot that the commit has counted, so each delegated write
+//     produces one.
+//   - Restore points, snapshots and recovery see an ordinary write-back, because the commands are a
+//     note among its keys.
+//   - Slot migration waits for key locks, which last until the commands have run.
+
+// commandsName names the note. It holds the time, the feature level, and the encoded commands.
+const commandsName = "commands"
+
+// sentCommand is a command in a write-back.
+type sentCommand struct {
+	Op
+	tag   uint64 // Identifies its reply. Zero means that the coordinating shard has replied and notified.
+	proto int
+}
+
+func (c *sentCommand) append(dst []byte) []byte {
+	dst = wire.AppendNumbers(dst, c.tag, uint64(c.proto), uint64(c.DB), uint64(len(c.Args)))
+	for _, arg := range c.Args {
+		dst = wire.AppendBytes(dst, arg)
+	}
+	return wire.AppendBool(dst, c.NoTouch)
+}
+
+// eachSent decodes commands until the end of text, or until one is invalid.
+func eachSent(text []byte, visit func(*sentCommand)) {
+	for r := (wire.Reader{Rest: text}); len(r.Rest) > 0; {
+		c := sentCommand{tag: r.Number(), proto: int(r.Number()), Op: Op{DB: int(r.Number()), Slot: -1}}
+		for range r.Count() {
+			c.Args = append(c.Args, r.Bytes())
+		}
+		if c.NoTouch = r.Bool(); r.Bad || len(c.Args) == 0 || c.DB < 0 || c.DB >= MostDatabases {
+			return
+		}
+		if c.Cmd = lookupCommand(c.Args); c.Cmd == nil || !c.Cmd.ArityOK(len(c.Args)) {
+			return
+		}
+		c.Cmd = c.Cmd.For(c.Args)
+		visit(&c)
+	}
+}
+
+// addWrittenSlots adds the slots that encoded commands may change.
+func addWrittenSlots(slots map[uint16]bool, text []byte) {
+	eachSent(text, func(c *sentCommand) {
+		c.Uses(func(_ int, key []byte, use Use) {
+			if use.Writes {
+				slots[hashslot.Of(key)] = true
+			}
+		})
+	})
+}
+
+// repeat adds a command that has run here to the write-back of a participant.
+func (b *borrowing) repeat(lender, db int, args [][]byte) {
+	b.commands[lender] = (&sentCommand{Op: Op{DB: db, Args: args, NoTouch: true}}).append(b.commands[lender])
+}
+
+// appendCommands adds the note to each write-back that has commands.
+func (l *KeyLoans) appendCommands(b *borrowing, back [][]HeldKey) {
+	for i, text := range b.commands {
+		if len(text) > 0 {
+			head := wire.AppendNumbers(nil, uint64(l.m.now), uint64(l.m.runs))
+			back[i] = append(back[i], noteFor(&b.loans[i], commandsName, append(head, text...)))
+		}
+	}
+}
+
+// runSent runs the commands in a note. The keys of lo are still locked, and have their expiry again.
+// Each delegated command adds its tag and its reply to reply.
+func (l *KeyLoans) runSent(lo *loan, note []byte, reply *resp.Writer, seed *Rand) {
+	m, r := l.m, wire.Reader{Rest: note}
+	now, runs, heard, tracker := m.now, m.runs, m.heard, m.tracker
+	defer func() { m.now, m.runs, m.heard, m.tracker, m.committed = now, runs, heard, tracker, false }()
+	m.now, m.runs, m.committed = int64(r.Number()), rules.Level(r.Number()), true
+	if l.all != lo {
+		m.tracker = nil // It was notified when the keys were locked.
+	}
+	effects, nobody := len(m.region.effects.all), &resp.Writer{Discard: true}
+	eachSent(r.Rest, func(c *sentCommand) {
+		if m.heard = heard && c.tag != 0; c.tag == 0 {
+			m.runCmd(&c.Op, nobody, nil, seed)
+			return
+		}
+		c.Uses(func(db int, key []byte, _ Use) { // This shard's clock must not revive a key.
+			if e := m.ks.DB(db).Find(hashslot.Of(key), key); e != nil && l.expiresHere(e.ExpireAt()) {
+				m.expire(db, hashslot.Of(key), key)
+			}
+		})
+		if c.Cmd.Write != nil || !reply.Discard {
+			reply.Int(int64(c.tag))
+			reply.Proto = c.proto
+			m.runCmd(&c.Op, reply, nil, seed)
+		}
+	})
+	if m.region.state.Has() {
+		Region{m}.completeDeltas(effects, r.Rest)
+	}
+}
+
+// completeDeltas adds an empty change to each slot that the encoded commands might have changed, but
+// for which there is no effect from the given position on.
+func (r Region) completeDeltas(from int, commands []byte) {
+	missing := map[uint16]bool{}
+	addWrittenSlots(missing, commands)
+	for _, effect := range r.m.region.effects.all[from:] {
+		if !effect.looks {
+			delete(missing, effect.slot)
+		}
+	}
+	for slot := range missing { // makePieces sorts them.
+		r.noteAside([]byte("{" + hashslot.Tag(slot) + "}"))
+	}
+}
+
+// restoreExpiry undoes the suspension of a locked key's expiry.
+func (k *lentKey) restoreExpiry(ks *keyspace.Keyspace) {
+	if key := []byte(k.key); k.there && k.expireAt != 0 {
+		ks.SetExpire(k.db, hashslot.Of(key), key, k.expireAt)
+	}
+}

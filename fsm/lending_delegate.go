@@ -1,0 +1,144 @@
+package fsm
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
+)
+
+// If a participant has kept the values of some keys, the transaction ends with
+//
+//	#delegate <participant> <commands>    the position of its #loan, and the commands for its write-back
+//
+// The commands also stay in their places, so that the coordinating shard refuses the transaction for the
+// usual reasons. It replies null to them, and the client's node replaces those replies. The write-back
+// cannot be built from these commands, because the log omits reads.
+
+var delegateCommand = &Command{
+	Write: onWrite(delegate), Binary: true, Forwardable: true, Level: rules.Delegation,
+	Spec: command.Spec{Name: "#DELEGATE", Arity: 3},
+}
+
+func delegate(c *frame) {
+	b := c.m.KeyLoans.step
+	if i, err := strconv.Atoi(string(c.Args[1])); err == nil && b != nil && i >= 0 && i < len(b.commands) {
+		b.commands[i] = append(b.commands[i], c.Args[2]...)
+	}
+	c.OK()
+}
+
+// delegates reports whether a participant will run a command. b may be nil.
+func (b *borrowing) delegates(op *Op) (is bool) {
+	if b != nil && b.hasKept {
+		op.Uses(func(db int, key []byte, _ Use) { is = is || b.sent(db, key) == sendsNothing })
+	}
+	return is
+}
+
+// Delegation tracks the delegated commands of transactions that run together.
+type Delegation struct {
+	commands map[*Unit][]delegated
+	original map[*Unit][]Op
+	replies  map[string][]byte // By tag, as a RESP integer.
+}
+
+type delegated struct {
+	position int // In its transaction.
+	tag      uint64
+	shard    uint32
+}
+
+// Delegate appends #delegate to the transactions that use kept values. It returns nil if none does.
+// Otherwise, call Restore after they have run.
+func Delegate(units []*Unit, loans []Loan) *Delegation {
+	keepers := map[watchedKey]int{}
+	for i := range loans {
+		kept, _ := loans[i].Prepared()
+		for _, k := range kept {
+			if k.sends == sendsNothing {
+				keepers[watchedKey{k.DB, string(k.Key)}] = i
+			}
+		}
+	}
+	if len(keepers) == 0 {
+		return nil
+	}
+	d, tag := &Delegation{map[*Unit][]delegated{}, map[*Unit][]Op{}, map[string][]byte{}}, uint64(0)
+	for _, u := range units {
+		tx, texts := u.Ops[0].Tx, make([][]byte, len(loans))
+		for position := range tx {
+			lender := -1
+			tx[position].Uses(func(db int, key []byte, _ Use) {
+				if i, kept := keepers[watchedKey{db, string(key)}]; kept {
+					lender = i
+				}
+			})
+			if lender >= 0 {
+				tag++
+				texts[lender] = (&sentCommand{tx[position], tag, u.Reply.Proto}).append(texts[lender])
+				d.commands[u] = append(d.commands[u], delegated{position, tag, loans[lender].Group})
+			}
+		}
+		d.original[u], u.Ops[0].Tx = tx, slices.Clip(tx)
+		for i, text := range texts {
+			if text != nil {
+				args := [][]byte{[]byte("#delegate"), []byte(strconv.Itoa(i)), text}
+				u.Ops[0].Tx = append(u.Ops[0].Tx, Op{Cmd: delegateCommand, Args: args, Slot: -1})
+			}
+		}
+	}
+	return d
+}
+
+// Restore removes what Delegate has appended.
+func (d *Delegation) Restore() {
+	for u, tx := range d.original {
+		u.Ops[0].Tx = tx
+	}
+}
+
+// Shards returns the participants that run commands of u.
+func (d *Delegation) Shards(u *Unit) (shards []uint32) {
+	for _, c := range d.commands[u] {
+		if !slices.Contains(shards, c.shard) {
+			shards = append(shards, c.shard)
+		}
+	}
+	return shards
+}
+
+// Hear takes the replies of one participant.
+func (d *Delegation) Hear(replies []byte) {
+	for all := resp.Split(replies); len(all) > 1; all = all[2:] {
+		d.replies[string(all[0])] = all[1]
+	}
+}
+
+// Complete puts the participants' replies into the array that begins at u.Reply.Buf[from]. If one is
+// missing, its participant had no memory for it, and the client gets the error for that.
+func (d *Delegation) Complete(u *Unit, from int) {
+	w, op := u.Reply, &u.Ops[0]
+	elements := resp.Split(bytes.Clone(w.Buf[from+resp.HeadLen(w.Buf[from:]):]))
+	for _, c := range d.commands[u] {
+		reply := d.replies[":"+strconv.FormatUint(c.tag, 10)+"\r\n"]
+		if reply == nil || len(elements) < len(op.Tx) {
+			op.DropReply(w, from)
+			return
+		}
+		if elements[c.position] = reply; reply[0] == '-' {
+			w.Errors++
+		}
+	}
+	w.Buf = w.Buf[:from]
+	w.Array(len(op.Tx))
+	for _, reply := range elements[:len(op.Tx)] {
+		w.Raw(reply)
+	}
+	if w.Overflows(from) {
+		op.DropReply(w, from)
+	}
+}

@@ -1,0 +1,71 @@
+package fsm
+
+import (
+	"github.com/quorate/quorate/rules"
+)
+
+// A command with Extents runs at the coordinating shard on excerpts of its values. Its effects each
+// concern one key, or can be split, so they go to wherever that key's value is.
+
+// splitsEffects reports whether a write must run through runSplit.
+func (l *KeyLoans) splitsEffects(c *frame, cmd *Command) bool {
+	return cmd.Extents != nil && l.mixes(cmd, c.Args, c.DB) && (l.step.hasKept || l.m.feed != nil && l.m.runs.Has(rules.Delegation))
+}
+
+// runSplit runs such a command.
+func (l *KeyLoans) runSplit(c *frame, cmd *Command) {
+	m, b, extents := l.m, l.step, cmd.Extents(c.Args)
+	s := &effectSplitter{feed: m.feed, repeats: len(extents) > 0 && extents[0].Repeat != nil}
+	s.region = Region{m}
+	b.command++
+	m.feed = &feed{mute: true, tap: s.add}
+	runFed(c, cmd)
+	m.feed = s.feed
+	for _, x := range extents {
+		if k := b.keys[watchedKey{c.DB, string(x.Key)}]; s.repeats && k != nil && k.sent == sendsExcerpt && k.command == b.command {
+			b.repeat(k.lender, c.DB, x.Repeat)
+		}
+	}
+}
+
+// noteQuiet records that the running command has changed a key in a way that WATCH ignores. b may be
+// nil.
+func (b *borrowing) noteQuiet(db int, key []byte) {
+	if b.sent(db, key) == sendsExcerpt {
+		b.keys[watchedKey{db, string(key)}].command = b.command
+	}
+}
+
+// effectSplitter distributes the effects of one command. It implements call.Effect.
+type effectSplitter struct {
+	effect
+	feed    *feed // For the shard's own keys. It may be nil.
+	repeats bool  // See Extent.Repeat.
+}
+
+func (s *effectSplitter) add(db int, args [][]byte) {
+	if s.region.State().Merges() { // Mutation records are derived from the whole effect.
+		s.region.effect(db, args)
+		defer s.region.suppressMutations()()
+	}
+	s.db = db
+	cmd := findWrite(args)
+	if keys, _ := cmd.AppendKeys(nil, args); len(keys) > 1 {
+		cmd.Split(s, args)
+	} else {
+		s.route(args[keys[0]], args)
+	}
+}
+
+// Send implements call.Effect.
+func (s *effectSplitter) Send(args ...[]byte) { s.route(args[1], args) }
+
+func (s *effectSplitter) route(key []byte, args [][]byte) {
+	b := s.region.m.KeyLoans.step
+	switch k := b.keys[watchedKey{s.db, string(key)}]; {
+	case k == nil && s.feed != nil:
+		s.feed.add(s.db, args...)
+	case k != nil && k.sent == sendsExcerpt && !s.repeats:
+		b.repeat(k.lender, s.db, args)
+	}
+}

@@ -1,0 +1,182 @@
+package fsm
+
+import (
+	"cmp"
+
+	"github.com/quorate/quorate/fsm/internal/excerpt"
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// This file has a participant's choice of what it sends for each locked key. The choice is in no entry
+// of its own log. It travels as a note among the keys, so the coordinating shard logs it.
+
+// LargeValue is the memory above which values should stay in their shard.
+const LargeValue = 64 << 10
+
+// sending is what a participant sends for a key.
+type sending uint8
+
+const (
+	sendsValue   sending = iota // Or a stand-in.
+	sendsExcerpt                // The write-back has the effects of the commands.
+	sendsNothing                // The write-back has the commands.
+)
+
+// Offer is what a shard would send for one key.
+type Offer struct {
+	Entry *keyspace.Entry // Nil if the key is missing, or its value is not needed.
+	Bytes int             // The estimated memory of what is sent.
+
+	sends   sending
+	excerpt *excerpt.Plan
+}
+
+// Whole reports whether the whole value would be sent.
+func (o *Offer) Whole() bool { return o.Entry != nil && o.sends == sendsValue }
+
+// Offer returns what a cross-shard read gets for a key.
+func (l *KeyLoans) Offer(k *NeededKey) (o Offer) {
+	if k.NoValue {
+		return o
+	}
+	if o.Entry = l.m.ks.DB(k.DB).Find(hashslot.Of(k.Key), k.Key); o.Entry == nil {
+		return o
+	}
+	if o.Bytes = o.Entry.MemUsage(); k.Extents == nil || l.marked(k) {
+		return o
+	}
+	captures := l.m.Captures()
+	p := excerpt.Of(&o.Entry.Value, k.Extents, captures.StreamAt(k.DB, k.Key) != nil)
+	// A capture records a small collection in full, with at least three bytes per element.
+	if p != nil && (o.Entry.Kind() == keyspace.KindStream || 3*p.Omitted >= captures.valueLimit(captures.matching(k.DB, k.Key))) {
+		o.sends, o.excerpt, o.Bytes = sendsExcerpt, p, o.Bytes/max(p.Copied+p.Omitted, 1)*p.Copied
+	}
+	return o
+}
+
+// Offers returns what a transaction gets for its keys. Of those that may stay, all do or none.
+func (l *KeyLoans) Offers(keys []NeededKey) []Offer {
+	offers, size, possible := make([]Offer, len(keys)), 0, true
+	for i := range keys {
+		if offers[i] = l.Offer(&keys[i]); keys[i].MayStay {
+			size, possible = size+offers[i].Bytes, possible && l.canKeep(&keys[i], offers[i].Entry)
+		}
+	}
+	for i := range keys {
+		if keys[i].MayStay && possible && size > knob.LargeValue.Of(LargeValue) {
+			offers[i].sends, offers[i].Bytes = sendsNothing, 0
+		}
+	}
+	return offers
+}
+
+// marked reports whether a key is a lease, or is attached to one.
+func (l *KeyLoans) marked(k *NeededKey) bool { return l.m.leases.index.Find(k.DB, k.Key) != nil }
+
+// canKeep reports whether the commit needs nothing of a key. e may be nil.
+func (l *KeyLoans) canKeep(k *NeededKey, e *keyspace.Entry) bool {
+	if e != nil && e.Kind() == keyspace.KindObject {
+		if linked, ok := e.Object().(keyspace.Pinned); ok && linked.RefuseMove(k.Key) != "" {
+			return false
+		}
+	}
+	captures := l.m.Captures()
+	return !l.marked(k) && captures.matching(k.DB, k.Key) == 0 && captures.StreamAt(k.DB, k.Key) == nil
+}
+
+// Refusals are the reasons for which a shard refuses commands.
+type Refusals struct {
+	Writes WriteRefusal
+	Memory bool // It refuses commands that need memory.
+	swap   bool
+}
+
+// KeptKey is a locked key whose value has stayed with its participant.
+type KeptKey struct {
+	*HeldKey
+	Bytes int // The memory of the value.
+
+	sends sending
+}
+
+// preparedName names the note with a participant's Refusals and kept keys.
+const preparedName = "prepared"
+
+// notePrepared adds that note if the write-back may contain commands. Refusals count only if those
+// may write.
+func (l *KeyLoans) notePrepared(lent *Loan, lo *loan, offers []Offer, refusals func() Refusals) {
+	var kept []byte
+	writes := l.all == lo
+	for i, o := range offers {
+		if o.sends == sendsValue {
+			continue
+		}
+		size := 0
+		if o.Entry != nil {
+			size = o.Entry.MemUsage()
+		}
+		kept, writes = wire.AppendNumbers(kept, uint64(i), uint64(o.sends), uint64(size)), writes || lo.keys[i].writes
+	}
+	var r Refusals
+	if writes {
+		r = refusals()
+	} else if kept == nil {
+		return
+	}
+	head := []byte{byte(r.Writes), bitIf(r.Memory, 1), bitIf(l.all == lo && swapObstacles(l.m) > 0, 1)}
+	lent.Keys = append(lent.Keys, noteFor(lent, preparedName, append(head, kept...)))
+}
+
+// Prepared returns the keys whose values the participant has kept, and what it refuses.
+func (lo *Loan) Prepared() (kept []KeptKey, refusals Refusals) {
+	for _, text := range notesIn(lo.Keys, preparedName) {
+		r := wire.Reader{Rest: text}
+		if refusals = (Refusals{WriteRefusal(r.Byte()), r.Bool(), r.Bool()}); refusals.Writes > FewReplicas {
+			refusals.Writes = NoRefusal // The others apply to the whole server.
+		}
+		for len(r.Rest) > 0 {
+			if i, sends, size := r.Number(), r.Number(), r.Number(); i < uint64(len(lo.Keys)) {
+				kept = append(kept, KeptKey{&lo.Keys[i], int(size), sending(sends)})
+			}
+		}
+	}
+	return kept, refusals
+}
+
+// hearPrepared reads the participants' notes at the coordinating shard. It returns false if that shard
+// has a capture of which a participant did not know yet.
+func (l *KeyLoans) hearPrepared(b *borrowing, loans []Loan) bool {
+	for i := range loans {
+		kept, r := loans[i].Prepared()
+		b.refusals = Refusals{cmp.Or(b.refusals.Writes, r.Writes), b.refusals.Memory || r.Memory, b.refusals.swap || r.swap}
+		for _, k := range kept {
+			if k.sends == sendsNothing && l.m.Captures().matching(k.DB, k.Key) != 0 {
+				return false
+			}
+			b.keys[watchedKey{k.DB, string(k.Key)}].sent, b.hasKept = k.sends, true
+		}
+	}
+	return true
+}
+
+// adopt makes the machine refuse what the participants refuse, until restore is called.
+func (m *Machine) adopt(r Refusals) (restore func()) {
+	writes, deny := m.writeRefusal, m.deny
+	if m.writeRefusal = cmp.Or(writes, r.Writes); r.Memory {
+		m.deny = 1
+	}
+	return func() { m.writeRefusal, m.deny = writes, deny }
+}
+
+// sent returns what a key's participant has sent. b may be nil, and the key may be the shard's own.
+func (b *borrowing) sent(db int, key []byte) sending {
+	if b != nil && b.hasKept {
+		if k := b.keys[watchedKey{db, string(key)}]; k != nil {
+			return k.sent
+		}
+	}
+	return sendsValue
+}

@@ -1,0 +1,184 @@
+package forward
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/dispatch"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/store"
+)
+
+// A transaction or script with a command for all keys runs under the lock on all keys (hold.go). This file
+// adds what it needs from the other shards, after which it is an ordinary operation with one commit.
+//
+// The alternative is to send each command to its shards in turn, as broadcast_tx.go does for earlier
+// feature levels. No values travel then, but a failure leaves the transaction half done, and each command
+// runs at a different time.
+
+// locksAllKeys reports whether all nodes support that.
+func (s *Shards) locksAllKeys() bool { return s.fw.n.Map().Level.Has(rules.AllKeysLock) }
+
+// lostLock reports whether an operation has failed without an effect, and may succeed under a new lock.
+func lostLock(err error) bool {
+	return !errors.Is(err, store.ErrUncertain) &&
+		(errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum) || errors.Is(err, errPartly))
+}
+
+// runLocked runs the only operation of e.u. changes means that one of its scripts changes all keys.
+func (e *allGroups) runLocked(changes bool) error {
+	op := &e.u.Ops[0]
+	p := preparation{allGroups: e.unmetered(), op: *op}
+	p.op.Tx, p.op.Also = slices.Clone(op.Tx), slices.Clip(op.Also)
+	if err := p.prepare(changes); errors.Is(err, fsm.ErrKilled) {
+		e.u.Fail(e.u.Ops, err.Error())
+		return nil
+	} else if err != nil {
+		return err
+	}
+	part, err := e.retry(nil, p.whole())
+	if err != nil {
+		return err
+	}
+	e.u.Absorb(part)
+	op.Result = part.Ops[0].Result
+	reply := fsm.Unprefixed(part.Reply.Buf, op, len(p.prefix))
+	if op.Result.Status == fsm.Answered && len(reply) > 0 && !isNull(reply) {
+		if err := p.spreadScripts(); err != nil {
+			return err
+		}
+	}
+	e.u.Reply.Errors += part.Reply.Errors
+	e.u.Reply.Raw(reply)
+	return nil
+}
+
+// preparation is an operation with what has been added to it.
+type preparation struct {
+	*allGroups
+	op      fsm.Op
+	prefix  []fsm.Op
+	swapped []int // The databases that it may exchange.
+}
+
+func (p *preparation) whole() fsm.Op {
+	if p.prefix == nil {
+		return p.op
+	}
+	return fsm.Prefixed(p.op, p.prefix)
+}
+
+func (p *preparation) prepare(changes bool) error {
+	for _, one := range append([]fsm.Op{p.op}, p.op.Tx...) {
+		changes = changes || fsm.ChangesAllShards(one.Cmd) && one.Cmd != scriptLoad
+		p.swapped = append(p.swapped, fsm.SwappedBy(one.Cmd, one.Args, p.s.fw.opt.Databases)...)
+		if one.Cmd == scriptExists {
+			if _, err := p.bring(slices.Clone(one.Args[2:])); err != nil {
+				return store.ErrNotLeader // Whatever became of that, the operation has not run.
+			}
+		}
+	}
+	if changes && p.op.Reaches() {
+		if err := p.foresee(); err != nil {
+			return err
+		}
+	}
+	slices.Sort(p.swapped)
+	if p.swapped = slices.Compact(p.swapped); changes {
+		p.addLocks()
+	}
+	for i := range p.op.Tx {
+		if one := &p.op.Tx[i]; one.Cmd != nil && one.Cmd.Reach == fsm.SeesAll && isBroadcast(one) {
+			if err := p.list(one); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// foresee finds the keys and answers that scripts need, because they cannot ask after a flush.
+func (p *preparation) foresee() (err error) {
+	if p.prefix, err = p.pin(); err != nil {
+		return err
+	}
+	found, err := p.dryRun(p.whole(), dispatch.MaxDryRunBytes)
+	if errors.Is(err, errBudget) {
+		return store.ErrNoMemory
+	} else if err != nil {
+		return err
+	}
+	dispatch.AddKeys(&p.op, found.keys)
+	p.prefix, p.swapped = append(found.seen, p.prefix...), append(p.swapped, found.swapped...)
+	return nil
+}
+
+// addLocks adds the durable lock of each shard, and the counterparts of keys in exchanged databases.
+func (p *preparation) addLocks() {
+	var watched, more []fsm.NeededKey
+	for _, slot := range p.hold.firstSlots {
+		more = append(more, fsm.AllKeys(slot))
+	}
+	if p.op.Watch != nil {
+		for _, part := range p.s.fw.Watched(p.op.Watch) {
+			watched = append(watched, part.Keys...)
+		}
+	}
+	for _, k := range p.op.NeededKeys(fsm.MostDatabases, watched...) {
+		for i := 0; i < len(p.swapped) && slices.Contains(p.swapped, k.DB); i++ {
+			more = append(more, fsm.NeededKey{DB: p.swapped[i], Key: k.Key, Writes: true})
+		}
+	}
+	dispatch.AddKeys(&p.op, more)
+}
+
+// list replaces a command that reads all keys with one that has the shards' answers.
+func (p *preparation) list(op *fsm.Op) (err error) {
+	databases := []int{op.DB}
+	if slices.Contains(p.swapped, op.DB) {
+		databases = p.swapped
+	}
+	listings := make([]fsm.Listing, len(databases))
+	for i, db := range databases {
+		l := &listings[i]
+		if l.DB = db; op.Cmd != scanCommand {
+			l.Answers, err = p.answers(&fsm.Question{DB: db, Args: op.Args})
+		} else {
+			err = p.page(l, op.Args)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	*op = fsm.Listed(op, listings)
+	return nil
+}
+
+func (p *preparation) page(l *fsm.Listing, args [][]byte) error {
+	reply, err := p.scan(&fsm.Op{Cmd: scanCommand, Args: args, DB: l.DB, Slot: -1})
+	if err == nil && reply[0] == '*' { // Otherwise the command itself reports its invalid arguments.
+		parts := items(reply)
+		l.Answers = []fsm.Answer{{Names: bulks(parts[1])}}
+		l.Cursor, err = strconv.ParseUint(string(bulk(parts[0])), 10, 64)
+	}
+	return err
+}
+
+// spreadScripts repeats a transaction's changes to scripts and functions at the shards that it has not
+// locked durably.
+func (p *preparation) spreadScripts() error {
+	missed := p.hold.groups
+	if p.op.LocksAllKeys() {
+		missed = missed[:len(missed)-len(p.hold.firstSlots)] // The first shard, if it has no slots.
+	}
+	for _, one := range p.op.Tx {
+		if len(missed) > 0 && fsm.ChangesAllShards(one.Cmd) && one.Cmd.Reach == fsm.NamedKeys {
+			if _, err := p.each(missed, one); err != nil && one.Cmd != scriptLoad { // Shards fetch missing scripts.
+				return store.ErrUncertain
+			}
+		}
+	}
+	return nil
+}

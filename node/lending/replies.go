@@ -1,0 +1,120 @@
+package lending
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/store"
+)
+
+// If a participant runs commands with its write-back (fsm/lending_commands.go), the client waits for
+// that. Whichever node is the participant's primary by then sends the replies to the client's node. They
+// are not stored, so they are lost if that primary fails at this moment, as with any other write.
+
+// completion reports that a participant has applied a write-back.
+type completion struct {
+	shard   uint32
+	replies []byte
+}
+
+// Completed implements store.GroupOptions.OnWriteBack for a shard.
+func (l *Coordinator) Completed(shard uint32, node, id string, replies []byte) {
+	if node == l.n.ID() {
+		l.hear(id, completion{shard, replies})
+		return
+	}
+	req := append(appendGroup(wire.AppendBytes([]byte{tellReplies}, id), shard), replies...)
+	l.n.Spawn(func() { l.report(node, svcAsk, req) })
+}
+
+func (l *Coordinator) hear(id string, c completion) {
+	if to, ok := l.completions.Load(id); ok {
+		select {
+		case to.(chan completion) <- c:
+		default: // A duplicate.
+		}
+	}
+}
+
+// inbox collects the completions of one transaction.
+type inbox struct {
+	*ready
+	delegation *fsm.Delegation // It may be nil.
+	arrivals   chan completion
+	heard      []uint32
+	gaveUp     bool
+}
+
+// runDelegating is runUnits for transactions that may have to wait for participants. It sets the error
+// of each member whose replies are lost.
+func (l *Coordinator) runDelegating(r *ready, units []*fsm.Unit) ([]fsm.Outcome, error) {
+	in := inbox{ready: r, delegation: fsm.Delegate(units, r.loans)}
+	if in.delegation == nil && !units[0].Ops[0].LocksAllKeys() {
+		return l.runUnits(r, units)
+	}
+	in.arrivals = make(chan completion, 2*len(r.loans))
+	l.completions.Store(r.tx.ID, in.arrivals)
+	defer l.completions.Delete(r.tx.ID)
+	marks, starts := make([]fsm.ReplyMark, len(units)), make([]int, len(units))
+	for i, u := range units {
+		marks[i], starts[i] = u.Mark(), len(u.Reply.Buf)
+	}
+	outcomes, err := l.runUnits(r, units)
+	if in.delegation != nil {
+		in.delegation.Restore()
+	}
+	l.end(r.tx.ID)            // A participant that misses its write-back may ask for it now.
+	for i, u := range units { // Pipelines are scripts, so each member has one unit.
+		ran := err == nil && outcomes[0] == fsm.TxRan && outcomes[i] == fsm.TxRan && u.Ops[0].Result.Status == fsm.Answered
+		if ran && !l.complete(&in, u, starts[i]) {
+			u.Rewind(marks[i])
+			r.members[i].err = store.ErrUncertain
+		}
+	}
+	return outcomes, err
+}
+
+// complete waits for the participants of a committed transaction, whose reply begins at from. It returns
+// false if one does not answer.
+func (l *Coordinator) complete(in *inbox, u *fsm.Unit, from int) bool {
+	if in.delegation == nil { // The client may go on to save a file, or rely on invalidations.
+		return !slices.ContainsFunc(in.loans, func(lo fsm.Loan) bool { return !l.await(in, &lo) })
+	}
+	shards := in.delegation.Shards(u)
+	if len(shards) == 0 || len(u.Reply.Buf) == from || u.Reply.Buf[from] != '*' {
+		return true
+	}
+	if slices.ContainsFunc(in.loans, func(lo fsm.Loan) bool { return slices.Contains(shards, lo.Group) && !l.await(in, &lo) }) {
+		return false
+	}
+	in.delegation.Complete(u, from)
+	return true
+}
+
+// longestWriteBack limits the wait for a participant that still has its lock.
+const longestWriteBack = time.Minute
+
+// await reports whether the completion of a lock arrives.
+func (l *Coordinator) await(in *inbox, lo *fsm.Loan) bool {
+	began, pending := time.Now(), true
+	for !in.gaveUp && !slices.Contains(in.heard, lo.Group) {
+		ctx, cancel := l.n.Mux().TransferContext(context.Background(), "", retryLimit/2)
+		select {
+		case c := <-in.arrivals:
+			if in.heard = append(in.heard, c.shard); in.delegation != nil {
+				in.delegation.Hear(c.replies)
+			}
+		case <-l.n.Stopping():
+			in.gaveUp = true
+		case <-ctx.Done():
+			if in.gaveUp = !pending || time.Since(began) > longestWriteBack; !in.gaveUp {
+				pending, _ = l.isOpen(lo.Group, in.tx.ID, lo.Number) // After an error, it gets one more period.
+			}
+		}
+		cancel()
+	}
+	return slices.Contains(in.heard, lo.Group)
+}

@@ -1,0 +1,157 @@
+package store
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// The lock on all keys gives one operation a shard to itself. It closes the primary's gate, and waits
+// for earlier commands and key locks. Reads at followers, cross-shard reads and queries respect it too.
+//
+// The lock is not in the log, so it ends with the primary's term, with the holder's node, or after its
+// lifetime. A shard therefore never waits for another that has lost its majority. In return, each step
+// of the holder is refused unless the lock has lasted until then, and extends it while it runs. The
+// operation thus sees all shards as they were when it took the last lock.
+//
+// An operation that changes all keys must also hide its commit until every shard has applied it. For
+// that time, it makes the lock durable (fsm/lending_all_keys.go).
+
+// AllKeysLock describes a request for the lock.
+type AllKeysLock struct {
+	Holder   uint64 // The fsm.Unit.Held of the operation's steps. It must not be zero.
+	Node     string // The node that runs the operation.
+	Shared   bool   // Others may still read.
+	Lifetime time.Duration
+}
+
+// holding is the state of a closed gate that has a holder.
+type holding struct {
+	node     string
+	rejected atomic.Bool // A cross-shard transaction has had to retry.
+
+	mu          sync.Mutex
+	term, epoch uint64 // Of the primary and of its slots. They are zero until the shard has drained.
+	steps       int    // Those that are running.
+	ended       bool
+	timer       *time.Timer
+}
+
+const (
+	shortestDrain = 100 * time.Millisecond
+	longestDrain  = time.Second
+	// stuckLock is the age from which a key lock is assumed to wait for an unavailable shard.
+	stuckLock = 3 * time.Second
+)
+
+// LockAllKeys takes the lock. It returns context.DeadlineExceeded if the shard is busy, and ErrLent if a
+// key lock is stuck.
+func (g *Group) LockAllKeys(ctx context.Context, lock AllKeysLock) error {
+	if loans := g.Loans(); len(loans) > 0 && loans[0].Age > stuckLock {
+		return ErrLent
+	}
+	c := &closedGate{held: lock.Holder, reads: lock.Shared, holding: holding{node: lock.Node}}
+	c.slots.Add(0, hashslot.Count-1)
+	drain := min(max(2*time.Duration(g.gate.drained.Load()), shortestDrain), longestDrain)
+	open, err := g.closeGate(ctx, drain, c)
+	if err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.timer = time.AfterFunc(lock.Lifetime, open)
+	return nil
+}
+
+// UnlockAllKeys ends the lock of a holder, and reports whether it has lasted until now.
+func (g *Group) UnlockAllKeys(holder uint64) (lasted bool) {
+	c := g.gate.closed.Load()
+	if c == nil || holder == 0 || c.held != holder {
+		return false
+	}
+	c.mu.Lock()
+	lasted = !c.ended && c.term != 0 && c.term == g.Serving()
+	c.mu.Unlock()
+	g.gate.release(c, 0)
+	return lasted
+}
+
+// UnlockAllKeysOf ends the lock if the given node holds it. "" stands for any node.
+func (g *Group) UnlockAllKeysOf(node string) {
+	if c := g.gate.closed.Load(); c != nil && (node == "" || c.node == node) {
+		g.UnlockAllKeys(c.held)
+	}
+}
+
+func (g *Group) slotEpoch() (epoch uint64) {
+	g.View(func(m *fsm.Machine) { _, epoch = m.Owned() })
+	return epoch
+}
+
+// beginHeld starts a step of a holder. It returns ErrNotLeader if the lock has not lasted, or if slots
+// have arrived. Otherwise, the caller must call end.
+func (g *Group) beginHeld(holder uint64) (end func(), err error) {
+	c, epoch := g.gate.closed.Load(), g.slotEpoch()
+	if c == nil || c.held != holder {
+		return nil, ErrNotLeader
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ended || c.term == 0 || c.term != g.Serving() || c.epoch != epoch {
+		return nil, ErrNotLeader
+	}
+	c.steps++
+	return func() { g.gate.release(c, 1) }, nil
+}
+
+// release ends one step, or the lock itself if steps is 0. The gate opens when both have ended.
+func (g *gate) release(c *closedGate, steps int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.steps, c.ended = c.steps-steps, c.ended || steps == 0; !c.ended || c.steps > 0 || !g.closed.CompareAndSwap(c, nil) {
+		return
+	}
+	if c.timer != nil {
+		c.timer.Stop()
+	}
+	// Cross-shard transactions do not queue at the gate, so consecutive locks must leave them a gap.
+	if c.held != 0 && c.rejected.Load() {
+		g.notBefore = time.Now().Add(min(time.Since(c.since), longestDrain) + shortestGap)
+	}
+	close(c.opened)
+	<-g.turn
+}
+
+// shortestGap is longer than the pause between two attempts of a cross-shard transaction.
+const shortestGap = 5 * time.Millisecond
+
+// awaitGap waits until the gate may close again. The caller has the turn.
+func (g *gate) awaitGap(ctx context.Context) {
+	if wait := time.Until(g.notBefore); wait > 0 {
+		retry.Sleep(ctx, wait)
+	}
+}
+
+// exclusive returns the closed gate if a holder keeps others from reading, or else nil.
+func (g *gate) exclusive() *closedGate {
+	if c := g.closed.Load(); c != nil && c.held != 0 && !c.reads {
+		return c
+	}
+	return nil
+}
+
+// awaitReadable is for the reads that do not pass the gate. It waits for the current holder only,
+// because a later one comes after the read.
+func (g *Group) awaitReadable() {
+	if c := g.gate.exclusive(); c != nil {
+		select {
+		case <-c.opened:
+		case <-g.stopped:
+		}
+	}
+}
