@@ -8,6 +8,10 @@
 // At the end of each execution, the replies, their real-time order and the data must match one
 // serial order, and no key lock or pending write-back may remain.
 //
+// TestModel covers locking, transfer and recovery message by message. TestWriteBackModel treats
+// each request and its response as one step, and adds write-backs that carry commands: delegation,
+// and the lock on all keys in its expiring and durable forms.
+//
 // Each case is searched with all rules of the protocol, and again without the rule that it tests.
 // The second search must fail.
 package lending

@@ -1,13 +1,10 @@
 package lending
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
-	"hash/maphash"
 	"strings"
 	"testing"
-	"unsafe"
 )
 
 var long = flag.Bool("lending.long", false, "search the cases that take minutes, too")
@@ -692,79 +689,14 @@ func initial() (s state) {
 	return s
 }
 
-var seed = maphash.MakeSeed()
-
-func (s *state) hash() uint64 {
-	return maphash.Bytes(seed, unsafe.Slice((*byte)(unsafe.Pointer(s)), unsafe.Sizeof(*s)))
-}
-
-// search looks at all states, nearest first, and returns how many there are and what is wrong, with the way to it.
-func search() (states int, problem string, way []string) {
-	start := initial()
-	from := map[uint64]uint64{start.hash(): 0}
-	for level := []state{start}; len(level) > 0; {
-		var following []state
-		for i := range level {
-			s, end := &level[i], true
-			h := s.hash()
-			s.next(func(_ string, n state) {
-				end = false
-				nh := n.hash()
-				if _, seen := from[nh]; !seen {
-					from[nh] = h
-					following = append(following, n)
-				}
-			})
-			if end {
-				if problem = s.wrong(); problem != "" {
-					return len(from), problem, trace(start, h, from)
-				}
-			}
-		}
-		level = following
-	}
-	return len(from), "", nil
-}
-
-func trace(s state, to uint64, from map[uint64]uint64) (way []string) {
-	var path []uint64
-	for h := to; h != s.hash(); h = from[h] {
-		path = append(path, h)
-	}
-	for i := len(path) - 1; i >= 0; i-- {
-		found := false
-		s.next(func(name string, n state) {
-			if !found && n.hash() == path[i] {
-				found = true
-				way = append(way, name)
-				defer func() { s = n }()
-			}
-		})
-	}
-	return way
-}
-
 // TestModel searches all cases that take no longer than a second or two; with -lending.long the others, too.
 func TestModel(t *testing.T) {
 	for _, c = range cases {
 		if c.long && !*long {
 			continue
 		}
-		for _, off = range append([]string{""}, c.without...) {
-			name := c.name
-			if off != "" {
-				name += ", without " + off
-			}
-			t.Run(name, func(t *testing.T) {
-				states, problem, way := search()
-				t.Logf("%d states: %s\n    %s", states, cmp.Or(problem, "it holds"), strings.Join(way, "\n    "))
-				if off == "" && problem != "" {
-					t.Error("there is something wrong")
-				}
-				if off != "" && problem == "" {
-					t.Error("nothing is wrong without the rule: is it needed, or is the case one that doesn't need it?")
-				}
-			})
-		}
+		checkRules(t, c.name, c.without, func() (int, string, []string) {
+			return search(initial(), (*state).next, (*state).wrong)
+		})
 	}
 }
