@@ -105,6 +105,7 @@ func compare(ctx context.Context, s *source, o VerifyOptions, show *progress) (*
 		return nil, nil, err
 	}
 	c := &comparing{}
+	var rules crossSlotRules
 	d := &delivery{top: top, commands: compareCommands, take: c.take}
 	walk := d.start(ctx)
 	contents, err := s.read(walk, show, func(rec *rdb.Record, size int64) error {
@@ -116,6 +117,7 @@ func compare(ctx context.Context, s *source, o VerifyOptions, show *progress) (*
 			return nil
 		}
 		c.found.Keys++
+		rules.check(rec, top, show)
 		return d.add(walk, itemOf(rec, db, size))
 	})
 	if err = d.finish(walk, err); err != nil {
@@ -124,6 +126,7 @@ func compare(ctx context.Context, s *source, o VerifyOptions, show *progress) (*
 	if err := oneDatabase(top, contents, o.DB); err != nil {
 		return nil, nil, err
 	}
+	rules.summarize(show)
 	total := int64(0)
 	err = top.everywhere(ctx, func() { total, c.found.Libraries = 0, 0 }, func(s *conn) error {
 		n, err := c.server(s, contents, top, o.DB)

@@ -54,6 +54,7 @@ func (r *restoring) measure(rec *rdb.Record, size int64) error {
 	if rec.ExpireAt != 0 && rec.ExpireAt <= time.Now().UnixMilli() {
 		return nil
 	}
+	r.rules.check(rec, r.top, r.show)
 	r.needs.addMemory(rec, size >= r.o.LargeFrom)
 	if size >= r.o.LargeFrom {
 		r.needs.large[rec.Value.Kind()] = true

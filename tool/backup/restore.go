@@ -100,6 +100,7 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 	if r.done.Contents, err = s.read(ctx, show, r.measure); err != nil {
 		return nil, err
 	}
+	r.rules.summarize(show)
 	s.limits = nil // Only the estimate of memory needs them.
 	r.done.Manifest = s.manifest
 	if len(r.needs.large) > 0 {
@@ -204,6 +205,7 @@ type restoring struct {
 	needs    needs
 	captures capturePlan
 	indexes  indexPlan
+	rules    crossSlotRules
 
 	written, busy, large atomic.Int64
 }

@@ -1,0 +1,38 @@
+package backup
+
+import (
+	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/fsm/timeseries"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// maxRuleWarnings is the number of compaction rules that are reported by name.
+const maxRuleWarnings = 20
+
+// crossSlotRules warns of the compaction rules of a plain server that a cluster cannot run. It
+// compares slots instead of shards, because any migration may separate two slots.
+type crossSlotRules struct{ count int }
+
+// check reports the rules of one key.
+func (w *crossSlotRules) check(rec *rdb.Record, top *topology, show *progress) {
+	if rec.Value.ObjectType() != timeseries.Type || !top.isCluster() {
+		return
+	}
+	for _, rule := range rec.Value.Object().(*timeseries.Series).LinksAt(rec.Key).Rules {
+		if hashslot.Of(rec.Key) == hashslot.Of(rule.Destination) {
+			continue
+		}
+		if w.count++; w.count <= maxRuleWarnings {
+			show.say("warning: the compaction rule from %.128q to %.128q in database %d crosses hash slots",
+				rec.Key, rule.Destination, rec.DB)
+		}
+	}
+}
+
+// summarize explains the consequence, after all keys have been checked.
+func (w *crossSlotRules) summarize(show *progress) {
+	if w.count > 0 {
+		show.say("warning: a cluster may refuse new samples for compaction rules that cross hash slots (%d found): "+
+			"set quorate-cross-slot to yes, and run TS.DELETERULE for each", w.count)
+	}
+}
