@@ -6,12 +6,15 @@ import (
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/security"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
 // callHost implements call.Host, which documents the methods. It is all that a handler can reach of
 // the machine.
 type callHost struct{ f *frame }
+
+var _ call.ExtendedHost = callHost{}
 
 func (h callHost) Shard() call.Shard {
 	m := h.f.m
@@ -117,6 +120,21 @@ func (h callHost) MayReadAllKeys() bool {
 	}
 	spec := f.m.commands.Find(f.Args)
 	return spec != nil && f.m.rulesOf(f.as).ReadsAllKeys(spec, f.Args, f.DB)
+}
+
+func (h callHost) MayReadKey(key string) bool {
+	f := h.f
+	if f.as == nil {
+		return true
+	}
+	spec := f.m.commands.Find(f.Args)
+	return spec != nil && f.m.rulesOf(f.as).ReadsKey(spec, f.Args, f.DB, []byte(key))
+}
+
+func (h callHost) LogDeniedKey(key string) {
+	if as := h.f.as; as != nil && as.Denied != nil {
+		as.Denied(security.Key, key)
+	}
 }
 
 func (h callHost) KeyRequester(logged bool) func(key []byte) bool {

@@ -122,7 +122,7 @@ type WriteSet struct {
 func (s *WriteSet) Add(u *Unit) {
 	s.AddDeclared(u)
 	for i := range u.Ops {
-		s.all = s.all || u.Ops[i].Reaches() || u.Ops[i].writesLinks()
+		s.all = s.all || u.Ops[i].Reaches() || u.Ops[i].has(mayChangeLinks)
 	}
 }
 

@@ -83,6 +83,9 @@ func TestKeysUsed(t *testing.T) {
 		}
 		bad := ""
 		for _, k := range used {
+			if QueriesLabels(op.Cmd) { // It checks the permissions for the keys that it finds.
+				break
+			}
 			if !slices.Contains(named, k) && !keptBy(&op, k) && !slices.Contains(linked, k) {
 				bad = "looks up " + quote([]byte(k))
 			}
@@ -136,7 +139,7 @@ func keptBy(op *Op, key string) bool {
 func linkedKeys(m *Machine, op *Op) (all []string) {
 	steps, _ := op.Wrapped()
 	for _, step := range append(steps, *op) {
-		if !step.Cmd.WritesLinks && !step.looksUp() {
+		if !mayChangeLinks(step.Cmd, step.Args) && !step.looksUp() {
 			continue
 		}
 		step.Uses(func(db int, key []byte, _ Use) {

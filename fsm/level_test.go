@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"os"
 	"slices"
 	"strconv"
@@ -132,5 +133,25 @@ func TestLaterOptionIsNoKey(t *testing.T) {
 		if got := op.Cmd.CheckLevel(op.Cmd.Name, op.Args, rules.LaterCommands-1) != nil; got != later {
 			t.Errorf("%s needs a later level: %v, want %v", line, got, later)
 		}
+	}
+}
+
+func TestStandaloneSeriesNeedsItsLevel(t *testing.T) {
+	for _, level := range []rules.Level{rules.StandaloneSeries - 1, rules.StandaloneSeries} {
+		p := newPair(t, Options{})
+		p.level = level
+		for _, step := range [][2]string{
+			{"TS.CREATE a LABELS t x"}, {"TS.CREATE b LABELS t x"}, {"TS.CREATERULE a b AGGREGATION sum 1"},
+			{"RENAMENX a b", "-ERR TSDB: a series with"}, {"RENAME a c", "-ERR TSDB: a series with"},
+			{"EVAL redis.call('rpush','l',unpack(redis.call('ts.queryindex','t=x'))) 0", "-ERR " + errScriptForbidden},
+		} {
+			args := bytes.Fields([]byte(step[0]))
+			got := string(p.apply(0, Op{Cmd: lookupCommand(args), Args: args, Slot: -1}))
+			refused := step[1] != "" && level < rules.StandaloneSeries
+			if refused != (got[0] == '-') || refused && !strings.HasPrefix(got, step[1]) {
+				t.Errorf("%s at level %d: got %q", step[0], level, got)
+			}
+		}
+		p.compare()
 	}
 }

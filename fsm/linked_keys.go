@@ -3,6 +3,8 @@ package fsm
 import (
 	"bytes"
 
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -12,12 +14,41 @@ import (
 //
 // Treating these writes like scripts in all respects would be simpler, but the shards could then no
 // longer run their parts of a pipeline in parallel.
+//
+// RENAME changes linked keys too, but few values have any. It therefore lacks Command.WritesLinks,
+// and gets a savepoint only if its value has links.
 
-// writesLinks reports whether the operation has a command that may change linked keys.
+// relinkers holds call.Family.Relink for each type. Only initialization changes it.
+var relinkers = map[*keyspace.ObjectType]func(c *WriteCall, from, to []byte) bool{}
+
+func (h callHost) Relink(t *keyspace.ObjectType, from, to []byte) bool {
+	return relinkers[t](&h.f.WriteCall, from, to)
+}
+
+func isRename(c *Command, _ [][]byte) bool { return c.Name == "RENAME" || c.Name == "RENAMENX" }
+
+// renamesLinked reports whether an operation needs a savepoint because it may rename a value with
+// links. It must depend only on what is logged.
+func (m *Machine) renamesLinked(op *Op) bool {
+	if !op.has(isRename) || !m.runs.Has(rules.StandaloneSeries) || !m.mayLackLinks() {
+		return false
+	}
+	return op.has(func(c *Command, args [][]byte) bool {
+		if !isRename(c, args) || !c.ArityOK(len(args)) {
+			return false
+		}
+		e := m.ks.DB(op.DB).Find(hashslot.Of(args[1]), args[1])
+		return e != nil && e.RefuseMove(args[1]) != ""
+	})
+}
+
+// writesLinks reports whether the operation has a command with Command.WritesLinks.
 func (o *Op) writesLinks() bool { return o.has(changesLinks) }
 
 // WritesLinks reports whether the batch may change keys that only its values name.
-func (u *Unit) WritesLinks() bool { return anyCommand(u.Ops, changesLinks) }
+func (u *Unit) WritesLinks() bool { return anyCommand(u.Ops, mayChangeLinks) }
+
+func mayChangeLinks(c *Command, args [][]byte) bool { return c.WritesLinks || isRename(c, args) }
 
 func changesLinks(c *Command, _ [][]byte) bool { return c.WritesLinks }
 

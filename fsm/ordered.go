@@ -98,7 +98,7 @@ func (o *Op) ReadsByScript() bool { return o.has(isReadOnlyScript) }
 
 // StopsUnit reports whether all replicas skip the rest of an ordered unit if the step must run
 // again. That is true of scripts that may write, of writes to linked keys, and of transactions with one.
-func (o *Op) StopsUnit() bool { return o.runsScript() || o.writesLinks() }
+func (o *Op) StopsUnit() bool { return o.runsScript() || o.has(mayChangeLinks) }
 
 // ServedSteps returns how many steps at the beginning of a unit have all their keys in slots that
 // the shard serves. It returns 0 for a misrouted batch.

@@ -91,26 +91,26 @@ func (h *scriptHost) resolve(args [][]byte) {
 		return
 	}
 	if h.cmd = lookupCommand(args); h.cmd != nil && h.cmd.Level > h.rules() {
+		if QueriesLabels(h.cmd) && h.rules().Has(rules.Search) {
+			h.session = refusedLabelQuery
+		}
 		h.cmd = nil
 	} else if h.cmd == nil {
 		var buf [64]byte
 		name := appendUpper(buf[:0], args[0])
 		h.session = sessionCommands[string(name)]
-		if h.session == nil && h.rules().Has(rules.Search) && isQuery(name) {
+		if h.session == nil && h.rules().Has(rules.Search) && bytes.HasPrefix(name, []byte("FT.")) {
 			h.session = &sessionCommand{arity: -1}
 		}
 	}
 }
 
-// isQuery reports whether a name in upper case is that of a command that uses the indexes of all
-// shards.
-func isQuery(name []byte) bool {
-	switch string(name) {
-	case "TS.QUERYINDEX", "TS.MGET", "TS.MRANGE", "TS.MREVRANGE":
-		return true
-	}
-	return bytes.HasPrefix(name, []byte("FT."))
-}
+// QueriesLabels reports whether a command selects time series by label.
+func QueriesLabels(c *Command) bool { return c.Reach == SeesAll && c.ACL&command.TimeSeries != 0 }
+
+// refusedLabelQuery stands for such a command below rules.StandaloneSeries, where it had the flag
+// NoScript.
+var refusedLabelQuery = &sessionCommand{arity: -1}
 
 // logged reports whether every replica runs the script and keeps its result, which may therefore not
 // depend on a replica's own settings, memory or clock.
@@ -249,6 +249,9 @@ func (h *scriptHost) dispatch(args [][]byte, proto int) (reply []byte, refused s
 		if refused := a.check(h.read.m.Leases(), &Op{Cmd: cmd, Args: args, DB: h.db}); refused != "" {
 			return nil, refused
 		}
+	}
+	if QueriesLabels(cmd) && (h.read.Shard().Partial || h.read.m.Scripting.dryRun != nil) {
+		return nil, errScriptAllKeys
 	}
 	if refused := h.checkAllKeys(args); refused != "" {
 		return nil, refused
@@ -416,7 +419,7 @@ func (h *scriptHost) callSession(args [][]byte) (reply []byte, refused string) {
 	case h.denies(s.flags, ""):
 		return nil, errScriptForbidden
 	}
-	if spec := h.read.m.commands.Find(args); spec == nil || !spec.Flags.Has(command.NoScript) {
+	if spec := h.read.m.commands.Find(args); spec == nil || !spec.Flags.Has(command.NoScript) && s != refusedLabelQuery {
 		if refused := h.checkUser(args); refused != "" {
 			return nil, refused
 		}

@@ -44,6 +44,7 @@ func init() {
 func Register(family call.Family) {
 	for _, t := range family.Types {
 		keyspace.RegisterObjectType(t)
+		relinkers[t] = family.Relink
 	}
 	for _, c := range family.Commands {
 		table.add(c.Name, c)

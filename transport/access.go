@@ -53,7 +53,7 @@ func (s *Session) login(name, password, object []byte) (refusal string) {
 
 // aclContext returns the context field for ACL LOG.
 func (s *Session) aclContext() string {
-	if s.tx.open || s.tx.executing {
+	if s.tx.open || s.tx.executing || s.tx.ran > 0 {
 		return security.InMulti
 	}
 	return security.TopLevel
@@ -132,7 +132,7 @@ func (s *Session) runAs(u *security.User, node *Node) *fsm.RunAs {
 	case may.Unlimited():
 		return nil
 	case spec.Group == "scripting", spec.Name == "SORT", spec.Name == "SORT_RO", spec.Name == "ONCE", spec.Name == "FENCE":
-	case node.Item.Data != nil && s.limitsCaptures(may, node.Item.Data):
+	case node.Item.Data != nil && (fsm.QueriesLabels(node.Item.Data) || s.limitsCaptures(may, node.Item.Data)):
 		context = s.aclContext()
 	default:
 		return nil

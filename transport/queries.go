@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -33,7 +34,11 @@ func (s *Session) executeIsolated(tx transaction) {
 	if slices.ContainsFunc(tx.queue, func(q queuedCommand) bool {
 		return q.node.Spec.Access() == command.AccessWrites || q.node.Item.Data != nil && q.node.Spec.Categories()&command.Scripting != 0
 	}) {
-		s.Error(errQueryWithWrites)
+		if refusal := s.queryInShard(tx.queue); refusal != "" {
+			s.Error(refusal)
+		} else {
+			s.executeTx(tx)
+		}
 		return
 	}
 	for i, q := range tx.queue {
@@ -56,6 +61,27 @@ func (s *Session) executeIsolated(tx transaction) {
 	if err != nil {
 		s.Error(err.Error())
 	}
+}
+
+// queryInShard replaces the queries of a transaction by data commands, which run at their positions
+// between its writes. It returns an error reply if that is not possible.
+func (s *Session) queryInShard(queue []queuedCommand) (refusal string) {
+	for i, q := range queue {
+		c := q.node.Item.Conn
+		if c == nil || c.Isolate == nil {
+			continue
+		}
+		data := fsm.CommandOf(c.Name)
+		if c.InShard == nil || !s.router().Level().Has(data.Level) {
+			return errQueryWithWrites
+		}
+		if err := c.InShard(); err != nil {
+			return fmt.Sprintf("EXECABORT Transaction discarded because %s cannot be combined with writes or "+
+				"scripts %v. Send them in a pipeline without MULTI", c.Name, err)
+		}
+		queue[i].node = &Node{Spec: q.node.Spec, Item: Handler{Data: data}}
+	}
+	return ""
 }
 
 // separately makes a read of keys that it does not name, such as KEYS, run outside the transaction's

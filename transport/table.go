@@ -25,6 +25,10 @@ type Command struct {
 	// afterwards. An error from either one replaces the reply.
 	Isolate func(*Session) (end func() error, err error)
 
+	// InShard is set for a query that hides a data command of the same name. A transaction that writes
+	// runs that command instead. An error names the circumstance that prevents this.
+	InShard func() error
+
 	Sub []*Command
 }
 
@@ -63,6 +67,9 @@ func NewTable(others ...*Command) *Table {
 	for _, c := range fsm.Commands() {
 		// A container may have subcommands of both kinds: MEMORY.
 		n := t.Find([]byte(c.Name))
+		if n != nil && n.Item.Conn != nil && n.Item.Conn.InShard != nil {
+			continue
+		}
 		if n == nil || !n.IsContainer() {
 			n = t.Add(copySpec(&c.Spec), dataHandler(c))
 		} else {

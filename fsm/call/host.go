@@ -79,6 +79,13 @@ type Host interface {
 	KeyRequester(logged bool) func(key []byte) bool
 }
 
+// ExtendedHost has the methods that were added after Host was released. The machine implements both.
+type ExtendedHost interface {
+	MayReadKey(key string) bool
+	LogDeniedKey(key string)
+	Relink(t *keyspace.ObjectType, from, to []byte) bool
+}
+
 // Shard describes the shard on which a command runs.
 type Shard struct {
 	Databases int  // The number of databases.

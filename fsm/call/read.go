@@ -170,6 +170,12 @@ func (c *ReadCall) Transferred(key []byte) bool { return c.env.Host.Transferred(
 // this before it reads keys that its arguments do not name.
 func (c *ReadCall) MayReadAllKeys() bool { return c.env.Host.MayReadAllKeys() }
 
+// MayReadKey is like MayReadAllKeys, for one key that the command has found.
+func (c *ReadCall) MayReadKey(key string) bool { return c.env.Host.(ExtendedHost).MayReadKey(key) }
+
+// LogDeniedKey records in ACL LOG that MayReadKey has caused the command to fail.
+func (c *ReadCall) LogDeniedKey(key string) { c.env.Host.(ExtendedHost).LogDeniedKey(key) }
+
 // KeyRequester returns the function with which a command asks for each key that its arguments do
 // not name, or nil if all keys are local. logged says whether the command is in the log.
 //

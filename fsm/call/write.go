@@ -60,6 +60,11 @@ func (c *WriteCall) ModifyIn(db int, slot uint16, key []byte) *keyspace.Entry {
 	return e
 }
 
+// Relink calls Family.Relink for a value of type t.
+func (c *WriteCall) Relink(t *keyspace.ObjectType, from, to []byte) bool {
+	return c.env.Host.(ExtendedHost).Relink(t, from, to)
+}
+
 // AcquireLinked must precede the lookup of a key that a value names, in a command with WritesLinks. If
 // it returns false, the key is locked or in another shard, and the handler must reply with an error.
 // Where it can, the machine then discards this run and repeats it with the key.

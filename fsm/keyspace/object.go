@@ -31,8 +31,19 @@ type Object interface {
 
 // Pinned is an Object to which other keys may refer by its key.
 type Pinned interface {
-	// RefuseMove returns the error reply if the object must keep its key and database, or "".
+	// RefuseMove returns the error reply for MOVE if the object has links to other keys, or "".
+	// RENAME updates the links instead; see call.Family.Relink.
 	RefuseMove(key []byte) string
+}
+
+// RefuseMove is Pinned.RefuseMove for a value of any type.
+func (v *Value) RefuseMove(key []byte) string {
+	if v.Kind() == KindObject {
+		if p, ok := v.Object().(Pinned); ok {
+			return p.RefuseMove(key)
+		}
+	}
+	return ""
 }
 
 // An ObjectType describes a type of Object.

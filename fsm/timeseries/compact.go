@@ -100,13 +100,22 @@ func (c *compaction) sample(start int64) (Sample, bool) {
 // WithLatest returns the series at key as it would be if the open bucket of its source closed now.
 // source is the series at the recorded key, or nil.
 func (s *Series) WithLatest(key []byte, source *Series) *Series {
-	links := source.LinksAt(s.LinksAt(key).Source)
-	i := links.RuleFor(key)
+	return s.withBucket(source.openBucket(s.LinksAt(key).Source, key))
+}
+
+// openBucket returns the sample that the series at key would write to a destination if its newest
+// bucket closed now. s may be nil.
+func (s *Series) openBucket(key, destination []byte) (_ Sample, filled bool) {
+	links := s.LinksAt(key)
+	i := links.RuleFor(destination)
 	if i < 0 {
-		return s
+		return Sample{}, false
 	}
-	c := compaction{Rule: links.Rules[i], reader: reader{series: source}}
-	open, filled := c.sample(c.start(source.tail.last.Time))
+	c := compaction{Rule: links.Rules[i], reader: reader{series: s}}
+	return c.sample(c.start(s.tail.last.Time))
+}
+
+func (s *Series) withBucket(open Sample, filled bool) *Series {
 	if last, exists := s.Last(); !filled || exists && open.Time <= last.Time {
 		return s
 	}

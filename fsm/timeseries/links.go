@@ -48,6 +48,17 @@ func (l Links) RuleFor(destination []byte) int {
 // HasSource reports whether key is the recorded source.
 func (l Links) HasSource(key []byte) bool { return l.Source != nil && bytes.Equal(l.Source, key) }
 
+// Others returns the keys at the other ends of the rules.
+func (l Links) Others() (keys [][]byte) {
+	if l.Source != nil {
+		keys = append(keys, l.Source)
+	}
+	for _, r := range l.Rules {
+		keys = append(keys, r.Destination)
+	}
+	return keys
+}
+
 // LinksAt returns the links of the series, given the key that holds it. s may be nil.
 func (s *Series) LinksAt(key []byte) Links {
 	if s == nil || !bytes.Equal(s.config.Links.Self, key) {

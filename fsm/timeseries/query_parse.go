@@ -16,6 +16,15 @@ const (
 	MRevRange
 )
 
+var kindNames = map[Kind]string{
+	QueryIndex: "TS.QUERYINDEX", MGet: "TS.MGET", MRange: "TS.MRANGE", MRevRange: "TS.MREVRANGE",
+}
+
+// String returns the name of the command.
+func (k Kind) String() string { return kindNames[k] }
+
+const maxQueryBytes = 1 << 20
+
 // A Query is a parsed command that selects series by label.
 type Query struct {
 	span         Range
@@ -26,6 +35,8 @@ type Query struct {
 	excludeEmpty bool
 	groupBy      string // Empty without GROUPBY.
 	reducer      Aggregator
+
+	buckets map[ruleKeys]Rows // Nil except in the requests of Gather.
 }
 
 // A filter compares a label with values. The empty value stands for a missing label.
@@ -45,6 +56,15 @@ var queryKeywords = []string{
 
 // ParseQuery parses the arguments that follow the command's name.
 func ParseQuery(kind Kind, args [][]byte) (*Query, error) {
+	if kind == openBuckets || kind&withBuckets != 0 {
+		return parseInternal(kind, args)
+	}
+	size := len(kind.String()) + 1
+	for _, arg := range args {
+		if size += len(arg) + 1; size > maxQueryBytes {
+			return nil, errQueryBytes
+		}
+	}
 	q := &Query{kind: kind, span: Range{reverse: kind == MRevRange}}
 	p := &rangeParser{parser: parser{rest: args}, q: &q.span}
 	if kind == QueryIndex {

@@ -1,12 +1,30 @@
 package timeseries
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/resp"
 )
+
+var errDenied = errors.New("NOPERM TSDB: current user doesn't have read permission to one or more keys " +
+	"that match the specified filter")
+
+// Permitted applies a user's key permissions to the results. TS.QUERYINDEX omits the keys that the
+// user may not read. The other commands log the first one, and fail.
+func (q *Query) Permitted(all []Result, mayRead func(key string) bool, log func(key string)) ([]Result, error) {
+	denied := func(r Result) bool { return !mayRead(r.Key) }
+	if q.kind == QueryIndex {
+		return slices.DeleteFunc(all, denied), nil
+	}
+	if i := slices.IndexFunc(all, denied); i >= 0 {
+		log(all[i].Key)
+		return nil, errDenied
+	}
+	return all, nil
+}
 
 // Reply writes the reply for the results of Merge, which it may reorder.
 func (q *Query) Reply(w *resp.Writer, all []Result) {

@@ -3,8 +3,10 @@ package timeseries
 import (
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -37,10 +39,15 @@ func (s Shard) find(key []byte) (_ *Series, served bool) {
 type Match struct {
 	key            string
 	series, source *Series // Nil unless the query needs them.
+	from           string  // The key of the source, with LATEST.
+	remote         bool    // Another shard serves that key.
 }
 
 // Select returns the series that pass all filters. The caller holds the shard's read lock.
 func (q *Query) Select(shard Shard) (matches []Match, err error) {
+	if q.kind == openBuckets {
+		return q.selectSources(shard), nil
+	}
 	f := q.narrowest(shard.DB)
 	var name []byte
 	for _, value := range f.values {
@@ -56,24 +63,16 @@ func (q *Query) Select(shard Shard) (matches []Match, err error) {
 			if q.kind != QueryIndex {
 				m.series = s.clone()
 			}
-			if m.source, err = q.cloneSource(shard, s.LinksAt(name).Source); err != nil {
-				return nil, err
+			if from := s.LinksAt(name).Source; q.span.Latest && from != nil {
+				m.findSource(shard, from)
+			}
+			if m.remote && q.buckets == nil {
+				return nil, ErrSourceElsewhere
 			}
 			matches = append(matches, m)
 		}
 	}
 	return matches, nil
-}
-
-func (q *Query) cloneSource(shard Shard, key []byte) (clone *Series, err error) {
-	if q.span.Latest && key != nil {
-		if s, served := shard.find(key); !served {
-			err = ErrSourceElsewhere
-		} else if s != nil {
-			clone = s.clone()
-		}
-	}
-	return clone, err
 }
 
 // narrowest returns the indexed filter with the fewest keys.
@@ -102,6 +101,12 @@ func (q *Query) passes(labels []keyspace.Label) bool {
 // Part evaluates the matches, and returns the shard's input for Merge. It calls pause before
 // each series, and stops if that returns an error.
 func (q *Query) Part(matches []Match, pause func() error) (b []byte, _ error) {
+	if q.buckets != nil && q.kind != openBuckets {
+		missing := q.missingBuckets(matches)
+		if b = wire.AppendBytes(b, missing); len(missing) > 0 {
+			return b, nil
+		}
+	}
 	budget := FullBudget
 	for _, m := range matches {
 		if err := pause(); err != nil {
@@ -118,11 +123,42 @@ func (q *Query) Part(matches []Match, pause func() error) (b []byte, _ error) {
 	return b, nil
 }
 
+// Run evaluates the query on a shard that serves all slots, and returns the results sorted by key. It
+// also returns the steps to charge a script. All replicas get the same outcome.
+func (q *Query) Run(shard Shard) (all []Result, steps int64, err error) {
+	const bytesPerStep = 64 // As for the keys of TS.RANGE.
+	matches, err := q.Select(shard)
+	slices.SortFunc(matches, func(a, b Match) int { return strings.Compare(a.key, b.key) })
+	budget := FullBudget
+	for i := 0; i < len(matches) && err == nil; i++ {
+		m := matches[i]
+		if q.kind == MRange || q.kind == MRevRange {
+			steps += int64(m.series.MemUsage()) / bytesPerStep
+		}
+		if m.source != nil {
+			steps += int64(m.source.MemUsage()) / bytesPerStep
+		}
+		var r Result
+		if r, err = q.evaluate(m, &budget); err == nil && !budget.spend(len(r.labels)) {
+			err = errTooLarge
+		}
+		all = append(all, r)
+	}
+	return all, steps + int64(FullBudget-budget), err
+}
+
 func (q *Query) evaluate(m Match, budget *Budget) (r Result, err error) {
 	if r.Key = m.key; q.kind == QueryIndex {
 		return r, nil
 	}
-	s := m.series.WithLatest([]byte(m.key), m.source)
+	open, filled := q.openBucket(m)
+	if q.kind == openBuckets {
+		if r = m.rule().result(); filled {
+			r.rows.add(open)
+		}
+		return r, nil
+	}
+	s := m.series.withBucket(open, filled)
 	r.labels, r.group = q.shown(s.Labels()), valueOf(s.Labels(), q.groupBy)
 	if q.kind != MGet {
 		r.rows, err = q.span.Evaluate(s, budget)

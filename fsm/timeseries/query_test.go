@@ -71,6 +71,39 @@ func TestIndexAgainstScan(t *testing.T) {
 	}
 }
 
+// TestGatherWhileBucketsClose closes a bucket before each round. The result must have no gap, and must
+// include the bucket that was open at the start.
+func TestGatherWhileBucketsClose(t *testing.T) {
+	ks, from, to := keyspace.New(1, keyspace.Limits{}), []byte("from"), []byte("to")
+	config := labeled(0, 0)
+	config.Links = Links{Self: to, Source: from}
+	source := New(Config{Links: Links{Self: from, Rules: []Rule{{Buckets{Duration: 1}, aggSum, to}}}})
+	destination := New(config)
+	ks.Add(0, hashslot.Of(from), from, keyspace.NewObjectValue(source))
+	ks.Add(0, hashslot.Of(to), to, keyspace.NewObjectValue(destination))
+	ks.Settle()
+	source.Put(Sample{0, 1})
+	all, err := Gather(MRange, bytes.Fields([]byte("- + LATEST FILTER a=0")), func(kind Kind, args [][]byte) (parts [][]byte, _ error) {
+		last, _ := source.Last()
+		destination.Put(last)
+		source.Put(Sample{last.Time + 1, 1})
+		for _, key := range [][]byte{from, to} {
+			q, err := ParseQuery(kind, args)
+			noError(t, err)
+			serves := func(slot uint16) bool { return slot == hashslot.Of(key) }
+			matches, err := q.Select(Shard{ks.DB(0), serves, func(*keyspace.Entry) bool { return false }})
+			noError(t, err)
+			part, err := q.Part(matches, func() error { return nil })
+			noError(t, err)
+			parts = append(parts, part)
+		}
+		return parts, nil
+	})
+	if noError(t, err); len(all) != 1 || !slices.Equal(all[0].rows.times, []int64{0, 1, 2}) {
+		t.Errorf("got %v", all)
+	}
+}
+
 // BenchmarkSelect measures how long a query for 10,000 series holds the shard's lock.
 func BenchmarkSelect(b *testing.B) {
 	ks := keyspace.New(1, keyspace.Limits{})

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -40,8 +41,20 @@ func renameKey(c *call.WriteCall, keep bool) bool {
 		return false
 	case bytes.Equal(from, to):
 		return true
-	case pinned(c, from, e):
+	case !c.Rules().Has(rules.StandaloneSeries) && pinned(c, from, e):
 		return false
+	}
+	linked := e.RefuseMove(from) != ""
+	if linked {
+		t := e.ObjectType()
+		if keep && c.Modify(to) != nil {
+			c.Int(0)
+			return false
+		}
+		if !c.Relink(t, from, to) {
+			return false
+		}
+		e = c.Modify(from) // Deleting an expired key may have moved the entry.
 	}
 	v, at := e.Value, e.ExpireAt()
 	if old := c.Modify(to); old != nil {
@@ -56,6 +69,9 @@ func renameKey(c *call.WriteCall, keep bool) bool {
 	c.Modified(from)
 	c.Modified(to)
 	c.AddChanges(-1)
+	if linked {
+		c.PropagateAlways()
+	}
 	c.Notify('g', "rename_from", from)
 	c.Notify('g', "rename_to", to)
 	return true
@@ -63,16 +79,11 @@ func renameKey(c *call.WriteCall, keep bool) bool {
 
 // pinned reports whether a value must stay at its key. If so, it writes the error.
 func pinned(c *call.WriteCall, key []byte, e *keyspace.Entry) bool {
-	if e.Kind() != keyspace.KindObject {
-		return false
+	refusal := e.RefuseMove(key)
+	if refusal != "" {
+		c.Error(refusal)
 	}
-	if p, ok := e.Object().(keyspace.Pinned); ok {
-		if refusal := p.RefuseMove(key); refusal != "" {
-			c.Error(refusal)
-			return true
-		}
-	}
-	return false
+	return refusal != ""
 }
 
 // copyKey implements COPY source destination [DB destination-db] [REPLACE].

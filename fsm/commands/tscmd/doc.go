@@ -1,7 +1,7 @@
-// Package tscmd implements the time series commands that name their keys.
+// Package tscmd implements the time series commands.
 //
 // Package timeseries implements the data structure. Queries by label involve all shards, so they
-// are server commands in package admin.
+// usually run as server commands in package admin; see query.go.
 package tscmd
 
 import (
@@ -11,4 +11,4 @@ import (
 )
 
 // Family lists the commands and types.
-var Family = call.Family{Commands: commands(), Types: []*keyspace.ObjectType{timeseries.Type}}
+var Family = call.Family{Commands: commands(), Types: []*keyspace.ObjectType{timeseries.Type}, Relink: relink}

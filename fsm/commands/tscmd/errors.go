@@ -25,6 +25,9 @@ const (
 	errBatch     timeseries.Error = "TS.MADD can add 100000 samples at once"
 	errBatchWork timeseries.Error = "one TS.MADD can handle 10000 late samples and compactions: send this sample again"
 
+	errSeveralShards timeseries.Error = "a query by label cannot be combined with writes or scripts on a server " +
+		"with several shards: send it separately"
+
 	errCrossSlot = "CROSSSLOT the source and destination of a compaction rule must hash to the same slot: " +
 		"give them the same hash tag"
 	errSeparated = "ERR TSDB: a compaction rule links this series to %.128q, which is in another hash slot: " +

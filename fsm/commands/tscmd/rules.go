@@ -6,21 +6,29 @@ import (
 
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/timeseries"
+	"github.com/quorate/quorate/rules"
 )
 
 // createRule implements TS.CREATERULE.
 func createRule(c *call.WriteCall) {
 	from, to := c.Args[1], c.Args[2]
 	rule, err := timeseries.ParseRule(c.Args[2:])
-	switch shard := c.Shard(); {
+	switch {
 	case failed(&c.Request, err):
 	case bytes.Equal(from, to):
 		c.Error(errSameKey.Error())
-	case (shard.Cluster || shard.Partial) && !shard.Replaying && c.SlotOf(from) != c.SlotOf(to):
+	case separates(c, from, to):
 		c.Error(errCrossSlot)
 	default:
 		link(c, from, rule)
 	}
+}
+
+// separates reports whether a rule between two keys must be refused because of their slots.
+func separates(c *call.WriteCall, a, b []byte) bool {
+	shard := c.Shard()
+	oneSlot := shard.Cluster || shard.Partial && !c.Rules().Has(rules.StandaloneSeries)
+	return oneSlot && !shard.Replaying && c.SlotOf(a) != c.SlotOf(b)
 }
 
 func link(c *call.WriteCall, from []byte, rule timeseries.Rule) {
@@ -92,9 +100,13 @@ func deleteRule(c *call.WriteCall) {
 }
 
 func setLinks(c *call.WriteCall, s *timeseries.Series, links timeseries.Links, event string) {
+	storeLinks(s, links)
+	c.Propagate(s.HeaderCommand(links.Self)...)
+	c.Changed('d', event, links.Self)
+}
+
+func storeLinks(s *timeseries.Series, links timeseries.Links) {
 	config := s.Config()
 	config.Links = links
 	s.Configure(config)
-	c.Propagate(s.HeaderCommand(links.Self)...)
-	c.Changed('d', event, links.Self)
 }

@@ -97,9 +97,10 @@ func rangeCommand(name string, reverse bool, summary string) *call.Command {
 
 // commands fills in what all entries share.
 func commands() []*call.Command {
-	for _, c := range table {
-		c.Level, c.ACL, c.Group, c.Since = rules.TimeSeries, command.TimeSeries, "module", "8.0.0"
+	all := append(queryCommands(), table...)
+	for _, c := range all {
+		c.Level, c.ACL, c.Group, c.Since = max(c.Level, rules.TimeSeries), command.TimeSeries, "module", "8.0.0"
 		c.Complexity = cmp.Or(c.Complexity, "O(1)")
 	}
-	return table
+	return all
 }

@@ -158,6 +158,6 @@ const (
 	// SvcCursor reads a cursor: CursorRead -> next ID, total and rows, or nothing if it does not exist.
 	SvcCursor byte = 232
 	// SvcSeries queries time series by label: shard, database, kind and arguments -> served slots and
-	// the part for timeseries.Merge.
+	// the part for timeseries.Merge or timeseries.Gather.
 	SvcSeries byte = 233
 )

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/fsm/timeseries"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
 )
 
@@ -20,6 +21,28 @@ const seriesTimeout = 10 * time.Second
 func (q *Queries) Series(ctx context.Context, db int, kind timeseries.Kind, args [][]byte) ([]timeseries.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, seriesTimeout)
 	defer cancel()
+	ask := func(kind timeseries.Kind, args [][]byte) ([][]byte, error) { return q.seriesParts(ctx, db, kind, args) }
+	if q.n.Map().Level.Has(rules.StandaloneSeries) {
+		return timeseries.Gather(kind, args, ask)
+	}
+	parts, err := ask(kind, args)
+	if err != nil {
+		return nil, err
+	}
+	return timeseries.Merge(parts)
+}
+
+// OneShard reports whether a single shard serves all slots.
+func (q *Queries) OneShard() bool {
+	shards, err := q.shards()
+	return err == nil && len(shards) == 1
+}
+
+// seriesParts repeats a round until the answers cover each slot exactly once.
+func (q *Queries) seriesParts(ctx context.Context, db int, kind timeseries.Kind, args [][]byte) ([][]byte, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, outOfTime(err, seriesTimeout)
+	}
 	request := append(wire.AppendNumbers(nil, uint64(db)), byte(kind))
 	for _, arg := range args {
 		request = wire.AppendBytes(request, arg)
@@ -32,7 +55,7 @@ func (q *Queries) Series(ctx context.Context, db int, kind timeseries.Kind, args
 		parts, err := q.askAll(ctx, shards, core.SvcSeries, func(b []byte) []byte { return append(b, request...) })
 		switch _, again := errors.AsType[transient](err); {
 		case err == nil:
-			return timeseries.Merge(parts)
+			return parts, nil
 		case !again:
 			return nil, err
 		case q.n.Stopping() || !b.Sleep(ctx):

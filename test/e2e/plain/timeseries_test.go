@@ -3,6 +3,7 @@ package plain
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -39,19 +40,17 @@ var seriesChanges = [][2]string{
 	// EXISTS alone would not transfer the values of the destinations.
 	{"MULTI", "OK"}, {"EXISTS sum{a} sum{b}", "QUEUED"}, {"TS.MADD k{a} 31 1 k{b} 31 1", "QUEUED"}, {"EXEC", "[2 [31 31]]"},
 	{"EVAL return(redis.call('ts.madd','k{a}',41,2,'k{b}',41,2)) 1 n{c}", "[41 41]"},
-	{"EVAL return(redis.call('ts.mget','FILTER','t=raw')) 0", "ERR This Redis command is not allowed from script"},
 	{"ONCE id TS.MADD k{a} 51 7 k{b} 51 8", "[51 51]"},
 	{"TS.RANGE sum{a} - +", "[[0 1] [10 3] [20 4] [30 1] [40 2]]"}, {"TS.RANGE sum{b} - +", "[[0 2] [10 4] [20 5] [30 1] [40 2]]"},
 	{"MULTI", "OK"}, {"TS.GET sum{a} LATEST", "QUEUED"}, {"TS.GET sum{b} LATEST", "QUEUED"}, {"EXEC", "[[50 7] [50 8]]"},
 	{"WATCH sum{a}", "OK"}, {"TS.ADD k{a} 61 1", "61"}, {"MULTI", "OK"}, {"INCR n{c}", "QUEUED"}, {"EXEC", "nil"},
 
-	{"RENAME k{a} k{c}", "ERR TSDB: a series with a compaction rule"}, {"COPY k{a} k{c}", "1"}, {"RENAME k{c} k{d}", "OK"},
+	{"MOVE k{a} 1", "ERR TSDB: a series with a compaction rule"}, {"COPY k{a} k{c}", "1"}, {"RENAME k{c} k{d}", "OK"},
 	{"TS.QUERYINDEX room=x", "[k{a} k{d}]"}, {"PEXPIRE k{d} 1", "1"}, {"DEBUG SLEEP 0.01", "OK"},
 	{"TS.QUERYINDEX room=x", "[k{a}]"}, {"SELECT 1", "OK"}, {"TS.QUERYINDEX room=x", "[]"}, {"SELECT 0", "OK"},
 	{"MULTI", "OK"}, {"TS.QUERYINDEX room=y", "QUEUED"}, {"TS.GET k{a}", "QUEUED"}, {"EXEC", "[[k{b}] [61 1]]"},
 	{"MULTI", "OK"}, {"TS.QUERYINDEX room=y", "QUEUED"}, {"TS.GET sum{a} LATEST", "QUEUED"},
 	{"TS.GET sum{b} LATEST", "QUEUED"}, {"EXEC", "[[k{b}] [60 1] [50 8]]"},
-	{"MULTI", "OK"}, {"TS.QUERYINDEX room=y", "QUEUED"}, {"DEL k{a}", "QUEUED"}, {"EXEC", "EXECABORT"},
 
 	{"ACL SETUSER narrow on >password +@timeseries ~k{a} %W~k{b}", "OK"}, {"AUTH narrow password", "OK"},
 	{"TS.QUERYINDEX t=raw", "[k{a}]"}, {"TS.MGET FILTER t=raw", "NOPERM"}, {"TS.MGET FILTER room=x", "[[k{a}"},
@@ -85,6 +84,7 @@ func TestTimeSeriesInClusterMode(t *testing.T) {
 	for _, conn := range e2e.DialAll(t, c) {
 		expectSteps(t, conn, seriesQueries)
 	}
+	expectSteps(t, e2e.DialNode(t, c, 0), [][2]string{{"TS.CREATERULE k{a} k{b} AGGREGATION sum 1", "CROSSSLOT"}})
 }
 
 // TestTimeSeriesDuringMigration also separates sources from their destinations.
@@ -114,6 +114,7 @@ func TestTimeSeriesDuringMigration(t *testing.T) {
 		expectSteps(t, conn, append(steps, // A repeated sample would be refused as a duplicate.
 			[2]string{fmt.Sprintf("TS.MADD m{a} %[1]d 1 m{b} %[1]d 1 m{c} %[1]d 1 m{d} %[1]d 1", n), fmt.Sprint([]int{n, n, n, n})},
 			[2]string{fmt.Sprintf(total, "sum", "batch"), fmt.Sprintf("[[t=batch [] [[0 %d]]]]", n)},
+			[2]string{strings.Replace(fmt.Sprintf(total, "sum", "sum"), "+", "+ LATEST", 1), fmt.Sprintf("[[t=sum [] [[0 %d]]]]", 4*(n+1))},
 			[2]string{fmt.Sprintf(total, "last", "raw"), fmt.Sprintf("[[t=raw [] [[0 %d]]]]", 4*(n+1))},
 			[2]string{fmt.Sprintf(total, "sum", "sum"), fmt.Sprintf("[[t=sum [] [[0 %d]]]]", 4*n)}))
 	}
@@ -121,8 +122,8 @@ func TestTimeSeriesDuringMigration(t *testing.T) {
 	expectSteps(t, conn, [][2]string{
 		{"TS.GET {a}sum{b} LATEST", fmt.Sprintf("[%d 1]", n)}, {"TS.INFO k{b}", fmt.Sprint("[totalSamples ", n+1)},
 		{"TS.INFO {b}all{a}", fmt.Sprint("[totalSamples ", n/4-1, " ")},
-		{"TS.MGET LATEST FILTER t=sum", "ERR TSDB: LATEST needs"}, {"TS.DELETERULE k{b} {a}sum{b}", "OK"},
-		{"TS.CREATERULE k{b} {a}sum{b} AGGREGATION count 2", "CROSSSLOT"},
+		{"TS.DELETERULE k{b} {a}sum{b}", "OK"},
+		{"TS.CREATERULE k{b} {a}sum{b} AGGREGATION count 2", "OK"},
 	})
 	e2e.AwaitEqualReplicas(t, c)
 }
@@ -160,7 +161,8 @@ func TestBatchAcrossShardsTransfersNoSeries(t *testing.T) {
 }
 
 func TestCrossSlotRuleRestoredIntoCluster(t *testing.T) {
-	source, c := e2e.DialNode(t, e2e.StartStandalone(t), 0), e2e.StartCluster(t)
+	plain, c := e2e.StartStandalone(t), e2e.StartCluster(t)
+	source, backup := e2e.DialNode(t, plain, 0), filepath.Join(t.TempDir(), "backup")
 	expectSteps(t, source, [][2]string{{"TS.ADD a 1 1", "1"}, {"TS.CREATE b", "OK"}, {"TS.CREATERULE a b AGGREGATION sum 10", "OK"}})
 	expect := func(want string, args ...string) {
 		t.Helper()
@@ -168,8 +170,12 @@ func TestCrossSlotRuleRestoredIntoCluster(t *testing.T) {
 			t.Fatalf("%s: got %q, want %q", args[0], got, want)
 		}
 	}
-	for _, key := range []string{"a", "b"} {
-		expect("OK", "RESTORE", key, "0", string(e2e.Do(t, source, "DUMP", key).Str))
+	e2e.MustRun(t, []string{"backup", "--from", plain.Addr(0), "--to", backup})
+	binary, err := harness.Binary()
+	e2e.Must(t, err)
+	out, err := e2e.RunTool("", binary, "restore", "--from", backup, "--to", c.Addr(0), "--verify")
+	if e2e.Must(t, err); strings.Count(out, `warning: the compaction rule from "a" to "b"`) != 2 {
+		t.Errorf("both the restore and its verification must warn:\n%s", out)
 	}
 	e2e.Eventually(t, "the primary explains the failure", func() error {
 		var replies []string
@@ -190,4 +196,42 @@ func TestCrossSlotRuleRestoredIntoCluster(t *testing.T) {
 func TestScriptAppendsToLargeSeries(t *testing.T) {
 	const script = "for i = 1, 100000 do redis.call('TS.ADD', KEYS[1], i, 1, 'ENCODING', 'UNCOMPRESSED') end return 1"
 	expectRaw(t, e2e.DialNode(t, e2e.StartStandalone(t), 0), ":1\r\n", "EVAL", script, "1", "k")
+}
+
+const labelScript = "return(redis.call('ts.mget','FILTER','room=x')) "
+
+var labelsOnOneShard = [][2]string{
+	{"EVAL_RO " + labelScript + "0", "[[k{a} [] [11 3]]]"}, {"ONCE id EVAL " + labelScript + "1 n", "[[k{a} [] [11 3]]]"},
+	{"EVAL redis.call('ts.create','new','LABELS','t','raw');" +
+		"return(redis.call('rpush','found',unpack(redis.call('ts.queryindex','t=raw')))) 0", "3"},
+	{"LRANGE found 0 -1", "[k{a} k{b} new]"},
+	{"MULTI", "OK"}, {"TS.QUERYINDEX t=raw", "QUEUED"}, {"DEL new k{b}", "QUEUED"}, {"TS.ADD k{a} 12 1", "QUEUED"},
+	{"TS.MRANGE 12 + FILTER t=raw", "QUEUED"}, {"EXEC", "[[k{a} k{b} new] 2 12 [[k{a} [] [[12 1]]]]]"},
+	{"WATCH n", "OK"}, {"INCR n", "1"}, {"MULTI", "OK"}, {"TS.QUERYINDEX t=raw", "QUEUED"}, {"INCR n", "QUEUED"}, {"EXEC", "nil"},
+
+	{"ACL SETUSER narrow on >password +@all ~sum{a} ~n", "OK"}, {"AUTH narrow password", "OK"},
+	{"EVAL " + labelScript + "0", "NOPERM"},
+	{"EVAL return(redis.call('incrby','n',#redis.call('ts.queryindex','t=sum'))) 0", "2"},
+	{"MULTI", "OK"}, {"INCR n", "QUEUED"}, {"TS.QUERYINDEX t=sum", "QUEUED"}, {"TS.MGET FILTER t=sum", "QUEUED"},
+	{"EXEC", "[3 [sum{a}] NOPERM"},
+}
+
+var labelsOnSeveralShards = [][2]string{
+	{"EVAL_RO " + labelScript + "2 a b", "ERR This Redis command is not allowed from script on a server with several shards"},
+	{"EVAL " + labelScript + "0", "ERR This Redis command is not allowed from script on a server with several shards"},
+	{"MULTI", "OK"}, {"TS.QUERYINDEX room=y", "QUEUED"}, {"DEL k{a}", "QUEUED"},
+	{"EXEC", "EXECABORT Transaction discarded because TS.QUERYINDEX cannot"}, {"EXISTS k{a}", "1"},
+}
+
+func TestLabelQueriesBesideWrites(t *testing.T) {
+	onPlainTopologies(t, func(t *testing.T, c *harness.Cluster, node, other int) {
+		conn, steps := e2e.DialNode(t, c, node), labelsOnOneShard
+		if strings.HasSuffix(t.Name(), "shards") {
+			steps = labelsOnSeveralShards
+		}
+		expectSteps(t, conn, seriesSetup)
+		if expectSteps(t, conn, steps); node == other { // A node does not log the denials of forwarded commands.
+			expectSteps(t, conn, [][2]string{{"ACL LOG 1", "[[count 1 reason key context multi object sum{b}"}})
+		}
+	})
 }
