@@ -77,3 +77,14 @@ func TestCompactionInPrimaryRegion(t *testing.T) {
 	r.eu.await(t, "OK", "REGIONS", "HOME", "us:{a}sum", "eu")
 	refused(t, r.us, `the key "us:{a}sum"`, "TS.ADD", "us:{a}", "41", "1")
 }
+
+func TestRenamedRuleInPrimaryRegion(t *testing.T) {
+	r := startPatternRegions(t, "--quorate-initial-groups", "4")
+	for _, command := range []string{
+		"TS.ADD us:{a} 1 1", "TS.CREATE us:{b}", "TS.CREATERULE us:{a} us:{b} AGGREGATION sum 10",
+		"RENAME us:{a} us:{a}2", "RENAME us:{b} us:{c}", "RENAME us:{a}2 us:{c}2", "RENAME us:{c} us:{c}3", "TS.ADD us:{c}2 11 1",
+	} {
+		r.writeInUS(t, command)
+		r.wantEqual(t, "us:{a}", "us:{a}2", "us:{b}", "us:{c}", "us:{c}2", "us:{c}3")
+	}
+}

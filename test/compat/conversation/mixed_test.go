@@ -68,6 +68,8 @@ func TestMixed(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		run := &mixedRun{seed: seed, top: topologies[seed%uint64(len(topologies))], features: mixed.DrawFeatures(r), knobs: knob.Draw(r.IntN)}
 		run.features.SizeInCounters = run.features.SizeInCounters && run.top.shards > 1
+		run.features.OneShard = run.top.shards <= 1 && !run.top.migrating && *previousFlag == 0
+		run.features.Links = *previousFlag == 0
 		if *previousFlag > 0 { // That release has no knobs, and some must be the same on all replicas.
 			run.knobs = nil
 		}

@@ -22,6 +22,8 @@ type Features struct {
 	AllKeysInScripts bool // With AllKeys, a transaction may combine scripts with commands for all keys.
 
 	NoKeyless bool // Commands without a key concern one node, as in cluster mode.
+	Links     bool // Compaction rules may link keys in different slots.
+	OneShard  bool // The server never has several shards.
 	NoSwaps   bool // The server refuses SWAPDB.
 	Portable  bool // Only commands that Valkey has too, and answers in the same way.
 
@@ -82,6 +84,7 @@ func Generate(seed uint64, n int, f Features) *Program {
 	g.p.slow, g.bulky = g.chance(25), g.chance(25)
 	g.LargestValue >>= pick(g.Rand, 0, 0, 2, 4)
 	g.chooseKeys()
+	g.Links = slices.Contains(g.families, "series") && g.Links && g.chance(60)
 	g.p.keys = append(g.p.keys, g.keptKey())
 	limited := g.chance(20) // For all clients, because the IDs of ONCE belong to a user.
 	for range 1 + g.IntN(3) {
@@ -128,6 +131,9 @@ func (g *generator) chooseKeys() {
 }
 
 func (g *generator) add(client int, units ...unit) {
+	for ; g.Links && len(units) > 1; units = units[1:] {
+		g.add(client, units[0])
+	}
 	if len(units) > 0 {
 		// A lone command takes other paths, but only marks reveal an incomplete EXEC without a timeout.
 		marked := g.chance(30) || slices.ContainsFunc(units, func(u unit) bool { return u.multi })
@@ -155,7 +161,7 @@ func (g *generator) action() {
 			u = g.transaction()
 		}
 		g.add(client, u)
-	case g.AllKeys && g.chance(10):
+	case g.AllKeys && !g.Links && g.chance(10):
 		choose := func(db string) unit { return unit{calls: []call{{args: []string{"SELECT", db}}}} }
 		g.add(client, choose("$other"), g.unit(), g.unit(), choose("$db"))
 	case len(g.retries) > 0 && g.chance(15):
@@ -237,6 +243,12 @@ func (g *generator) wrap(u unit) unit {
 
 // command returns a command whose template has none of the marks in avoid.
 func (g *generator) command(avoid string, mayWrite bool) call {
+	if strings.Contains(avoid, "!") && !g.OneShard {
+		avoid += "^"
+	}
+	if !g.Links {
+		avoid += "&"
+	}
 	for large := g.bulky && !mayWrite && g.chance(60); ; {
 		key, family := g.key(""), anyFamily
 		if g.chance(75) {

@@ -58,7 +58,7 @@ var loadCatalog = sync.OnceValue(func() *catalog {
 })
 
 func parseTemplate(marks string, words []string) template {
-	if strings.Trim(words[0], "~?*!%+=") == "" {
+	if strings.Trim(words[0], "~?*!%+=^&") == "" {
 		marks, words = marks+words[0], words[1:]
 	}
 	var args [][]byte
