@@ -79,6 +79,7 @@ func (a *Admin) ServerFigures(srv *transport.Server) metrics.ServerFigures {
 			f.EvictedKeys += float64(m.Stats.Evicted.Load())
 		})
 	}
+	f.LargeTransfers, f.LargeTransferBytes = a.Node.Lending.LargeTransfers()
 	f.Leases, f.Captures, f.Search = a.leaseFigures(), a.captureFigures(), searchFigures(a)
 	if a.Node.Router.Clustered() {
 		c := a.Node.Repair.Compared()

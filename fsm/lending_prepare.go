@@ -78,10 +78,8 @@ func (l *KeyLoans) marked(k *NeededKey) bool { return l.m.leases.index.Find(k.DB
 
 // canKeep reports whether the commit needs nothing of a key. e may be nil.
 func (l *KeyLoans) canKeep(k *NeededKey, e *keyspace.Entry) bool {
-	if e != nil && e.Kind() == keyspace.KindObject {
-		if linked, ok := e.Object().(keyspace.Pinned); ok && linked.RefuseMove(k.Key) != "" {
-			return false
-		}
+	if e != nil && e.RefuseMove(k.Key) != "" { // It has links to other keys.
+		return false
 	}
 	captures := l.m.Captures()
 	return !l.marked(k) && captures.matching(k.DB, k.Key) == 0 && captures.StreamAt(k.DB, k.Key) == nil

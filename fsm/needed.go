@@ -47,7 +47,7 @@ func (o *Op) NeededKeys(databases int, others ...NeededKey) []NeededKey {
 	}
 	// Such an operation may write any transferred key. A read lock would cost it a retry, and below
 	// rules.KeyModes its shard would serve the old value after the write was acknowledged.
-	if o.runsScript() || o.writesLinks() {
+	if o.runsScript() || o.writesLinks() || len(o.Also) > 0 && o.has(isRename) {
 		for i := range n.keys {
 			n.keys[i].NoValue, n.keys[i].Writes = false, n.keys[i].Writes || !planted.On(planted.ReadLockWritten)
 		}

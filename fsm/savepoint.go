@@ -66,6 +66,9 @@ func (m *Machine) mayRollBack(steps []Op) bool {
 		if steps[i].Cmd == everywhereCommand && m.runs.Has(rules.WholeFlushes) {
 			return false // A flush cannot be undone, so keys of other shards are refused.
 		}
+		if m.renamesLinked(&steps[i]) {
+			return true
+		}
 		if steps[i].reaches() && (sc.spread(true) || sc.mayQuery(&steps[i]) || m.mayLackLinks() && steps[i].writesLinks()) {
 			return true
 		}

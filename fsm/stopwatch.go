@@ -12,6 +12,12 @@ const lapOps = 16
 // clock and this replica answered the operation.
 func (o *Op) Took() int64 { return o.took }
 
+// LargeTransfer describes, for the slow log, the values that were copied for a cross-shard operation.
+type LargeTransfer struct {
+	Micros int64
+	Words  [][]byte
+}
+
 // stopwatch times consecutive operations.
 type stopwatch struct {
 	m     *Machine

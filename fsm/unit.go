@@ -170,6 +170,9 @@ type Op struct {
 	// Result is set by each run.
 	Result Result
 
+	// Transfer is set at the client's node if large values were copied between shards.
+	Transfer *LargeTransfer
+
 	took int64 // See Took.
 
 	decided uint64 // The applied index at which Watch was checked.

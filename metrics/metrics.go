@@ -49,6 +49,7 @@ type ServerFigures struct {
 
 	// Named as the fields of INFO.
 	BlockedClients, MaxClients, ConnectedReplicas float64
+	LargeTransfers, LargeTransferBytes            int64
 	Leases                                        LeaseFigures
 	Captures                                      CaptureFigures
 	Search                                        SearchFigures

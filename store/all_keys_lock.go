@@ -33,6 +33,7 @@ type AllKeysLock struct {
 // holding is the state of a closed gate that has a holder.
 type holding struct {
 	node     string
+	lifetime time.Duration
 	rejected atomic.Bool // A cross-shard transaction has had to retry.
 
 	mu          sync.Mutex
@@ -40,6 +41,43 @@ type holding struct {
 	steps       int    // Those that are running.
 	ended       bool
 	timer       *time.Timer
+}
+
+// begin records that the shard has drained, and calls end after the lifetime, if there is one.
+func (h *holding) begin(term, epoch uint64, end func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.term, h.epoch = term, epoch; h.lifetime > 0 {
+		h.timer = time.AfterFunc(h.lifetime, end)
+	}
+}
+
+// lasts reports whether the lock has been held since the shard drained, in the given term.
+func (h *holding) lasts(term uint64) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return !h.ended && term != 0 && h.term == term
+}
+
+// addStep counts a step, unless the lock has not lasted or the slots have changed.
+func (h *holding) addStep(term, epoch uint64) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.ended || term == 0 || h.term != term || h.epoch != epoch {
+		return false
+	}
+	h.steps++
+	return true
+}
+
+// finish ends one step, or the lock itself if steps is 0. It reports whether all of them have ended.
+func (h *holding) finish(steps int) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.steps, h.ended = h.steps-steps, h.ended || steps == 0; h.ended && h.timer != nil {
+		h.timer.Stop()
+	}
+	return h.ended && h.steps == 0
 }
 
 const (
@@ -55,17 +93,11 @@ func (g *Group) LockAllKeys(ctx context.Context, lock AllKeysLock) error {
 	if loans := g.Loans(); len(loans) > 0 && loans[0].Age > stuckLock {
 		return ErrLent
 	}
-	c := &closedGate{held: lock.Holder, reads: lock.Shared, holding: holding{node: lock.Node}}
+	c := &closedGate{held: lock.Holder, reads: lock.Shared, holding: holding{node: lock.Node, lifetime: lock.Lifetime}}
 	c.slots.Add(0, hashslot.Count-1)
 	drain := min(max(2*time.Duration(g.gate.drained.Load()), shortestDrain), longestDrain)
-	open, err := g.closeGate(ctx, drain, c)
-	if err != nil {
-		return err
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.timer = time.AfterFunc(lock.Lifetime, open)
-	return nil
+	_, err := g.closeGate(ctx, drain, c)
+	return err
 }
 
 // UnlockAllKeys ends the lock of a holder, and reports whether it has lasted until now.
@@ -74,9 +106,7 @@ func (g *Group) UnlockAllKeys(holder uint64) (lasted bool) {
 	if c == nil || holder == 0 || c.held != holder {
 		return false
 	}
-	c.mu.Lock()
-	lasted = !c.ended && c.term != 0 && c.term == g.Serving()
-	c.mu.Unlock()
+	lasted = c.lasts(g.Serving())
 	g.gate.release(c, 0)
 	return lasted
 }
@@ -96,28 +126,17 @@ func (g *Group) slotEpoch() (epoch uint64) {
 // beginHeld starts a step of a holder. It returns ErrNotLeader if the lock has not lasted, or if slots
 // have arrived. Otherwise, the caller must call end.
 func (g *Group) beginHeld(holder uint64) (end func(), err error) {
-	c, epoch := g.gate.closed.Load(), g.slotEpoch()
-	if c == nil || c.held != holder {
+	c := g.gate.closed.Load()
+	if c == nil || c.held != holder || !c.addStep(g.Serving(), g.slotEpoch()) {
 		return nil, ErrNotLeader
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.ended || c.term == 0 || c.term != g.Serving() || c.epoch != epoch {
-		return nil, ErrNotLeader
-	}
-	c.steps++
 	return func() { g.gate.release(c, 1) }, nil
 }
 
-// release ends one step, or the lock itself if steps is 0. The gate opens when both have ended.
+// release calls holding.finish, and opens the gate if nothing is left.
 func (g *gate) release(c *closedGate, steps int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.steps, c.ended = c.steps-steps, c.ended || steps == 0; !c.ended || c.steps > 0 || !g.closed.CompareAndSwap(c, nil) {
+	if !c.finish(steps) || !g.closed.CompareAndSwap(c, nil) {
 		return
-	}
-	if c.timer != nil {
-		c.timer.Stop()
 	}
 	// Cross-shard transactions do not queue at the gate, so consecutive locks must leave them a gap.
 	if c.held != 0 && c.rejected.Load() {

@@ -196,10 +196,7 @@ func (g *Group) closeGate(ctx context.Context, limit time.Duration, c *closedGat
 		open()
 		return nil, err
 	}
-	epoch := g.slotEpoch()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.term, c.epoch = term, epoch
+	c.begin(term, g.slotEpoch(), open)
 	return open, nil
 }
 

@@ -47,6 +47,9 @@ func (s *Server) reportSlow(u *fsm.Unit, of SlowCommand) {
 	longest := int64(0)
 	for i := range u.Ops {
 		longest = max(longest, u.Ops[i].Took())
+		if u.Ops[i].Transfer != nil {
+			s.reportTransfer(&u.Ops[i], of)
+		}
 	}
 	if !o.Wants(time.Duration(longest)) {
 		return
@@ -65,6 +68,21 @@ func (s *Server) reportSlow(u *fsm.Unit, of SlowCommand) {
 		for j := range op.Tx {
 			report(&op.Tx[j])
 		}
+	}
+}
+
+// transferSpec is the pseudo-command under which a transfer between shards is reported.
+var transferSpec = &command.Spec{Name: "TRANSFER"}
+
+// reportTransfer adds an entry that names the large keys which an operation has copied.
+func (s *Server) reportTransfer(op *fsm.Op, of SlowCommand) {
+	name := []byte("EXEC")
+	if op.Cmd != nil {
+		name = op.Args[0]
+	}
+	of.Spec, of.Args = transferSpec, append([][]byte{name}, op.Transfer.Words...)
+	if of.Took = time.Duration(op.Transfer.Micros) * time.Microsecond; s.opts.Slow.Wants(of.Took) {
+		s.opts.Slow.Slow(of)
 	}
 }
 

@@ -130,7 +130,7 @@ func (t *task) attempt() error {
 	}
 	t.reply, t.errors, t.op.Result = part.Reply.Buf, part.Reply.Errors, part.Ops[0].Result
 	if n := len(t.prefix) + len(t.pin); n > 0 {
-		t.reply = fsm.Unprefixed(t.reply, t.op, n)
+		t.reply, t.op.Transfer = fsm.Unprefixed(t.reply, t.op, n), part.Ops[0].Transfer
 	} else if !t.op.Result.Retryable() {
 		*t.op = part.Ops[0] // The session reports how long it took.
 	}

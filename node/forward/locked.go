@@ -43,7 +43,7 @@ func (e *allGroups) runLocked(changes bool) error {
 		return err
 	}
 	e.u.Absorb(part)
-	op.Result = part.Ops[0].Result
+	op.Result, op.Transfer = part.Ops[0].Result, part.Ops[0].Transfer
 	reply := fsm.Unprefixed(part.Reply.Buf, op, len(p.prefix))
 	if op.Result.Status == fsm.Answered && len(reply) > 0 && !isNull(reply) {
 		if err := p.spreadScripts(); err != nil {

@@ -96,6 +96,7 @@ type Coordinator struct {
 	large       largeValues
 	serving     serving
 	later       later
+	transfers   transfers
 	completions sync.Map     // from a transaction's ID to its inbox.arrivals
 	places      int          // how many of a line wait at the groups, which keep them in order
 	values      atomic.Int64 // bytes of them that this node has for its transactions

@@ -268,12 +268,14 @@ func (l *Coordinator) readOnce(u *fsm.Unit, parts []part) (done bool, err error)
 	}
 	meter := l.ownReads.NewMeter(budget.Repeatable)
 	defer meter.Close()
+	began := time.Now()
 	looks, ok, err := l.lookAt(meter, parts, nil, nil)
 	if err != nil || !ok {
 		return false, err
 	}
 	u.Ops[0].Counted = true
 	values := valuesOf(looks)
+	defer l.noteTransfers(&u.Ops[0], values, began)
 	mark := u.Mark()
 	if op := &u.Ops[0]; q != nil {
 		tx, errorReplies := q.answered(op.Tx, looks)

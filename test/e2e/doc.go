@@ -4,7 +4,8 @@
 // The tests are divided by subject. Packages cluster and plain cover replication and sharding in
 // the two modes. Package persistence covers files and disks, and migration covers backups, imports
 // and upgrades. Package security covers TLS and access control, and operations covers startup,
-// configuration and limits. Helpers that several of them use are in internal/e2e.
+// configuration and limits. Package cost checks that cross-shard commands do not copy whole values.
+// Helpers that several of them use are in internal/e2e.
 //
 //	go test ./test/e2e/security
 //	go test -p=1 -timeout=40m ./test/e2e/... -e2e.long

@@ -39,6 +39,7 @@ func Of(v *keyspace.Value, extents []call.Extent, isCapture bool) *Plan {
 		p = Plan{n, v.Set().Len() - n, func() keyspace.Value { return members(v.Set(), extents) }}
 	case keyspace.KindStream:
 		return ofStream(v.Stream(), extents, isCapture) // Even an empty one may have large groups.
+	case keyspace.KindString, keyspace.KindHash, keyspace.KindObject:
 	}
 	if p.Copied == 0 || p.Omitted <= 0 {
 		return nil

@@ -29,6 +29,7 @@ var mayGrow = []struct{ cases, reason string }{
 		"SDIFF SDIFFCARD SDIFFSTORE SINTER SINTERCARD SINTERSTORE SUNION SUNIONCARD SUNIONSTORE " +
 		"ZDIFF ZDIFFSTORE ZINTER ZINTERCARD ZINTERSTORE ZUNION ZUNIONSTORE",
 		"it reads whole values on one shard too"},
+	{"JSON.MGET JSON.MSET", "documents have no excerpts; JSON.GET and JSON.SET in MULTI are delegated"},
 	{"RENAME RENAMENX", "the value moves to another shard"},
 	{"EVAL EVAL_RO EVALSHA EVALSHA_RO FCALL FCALL_RO", "a script runs in one shard, on transferred values"},
 	{"ONCE FENCE", "the wrapped command runs in the commit entry, on transferred values"},

@@ -1,0 +1,58 @@
+package lending
+
+import (
+	"bytes"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+)
+
+// Scripts and some commands still need whole values. Only the application can avoid that, with a hash
+// tag, so this file tells the operator which keys are concerned.
+//
+// Sending a script's calls to the data instead would stop the coordinating shard's log for a round trip
+// per call, or run the script again after each one.
+
+// mostReported limits the keys in one report.
+const mostReported = 8
+
+// transfers counts the large values that were copied for this node's clients.
+type transfers struct{ values, bytes atomic.Int64 }
+
+// LargeTransfers returns how many large values have been copied between shards for this node's clients,
+// and their encoded size.
+func (l *Coordinator) LargeTransfers() (values, bytes int64) {
+	return l.transfers.values.Load(), l.transfers.bytes.Load()
+}
+
+// noteTransfers reports the large values that were copied for op.
+func (l *Coordinator) noteTransfers(op *fsm.Op, values []fsm.HeldKey, began time.Time) {
+	var keys [][]byte
+	size := 0
+	for i := range values {
+		if n := len(values[i].Value); n > l.large.least {
+			keys, size = append(keys, values[i].Key), size+n
+		}
+	}
+	if keys == nil {
+		return
+	}
+	l.transfers.values.Add(int64(len(keys)))
+	l.transfers.bytes.Add(int64(size))
+	op.Transfer = &fsm.LargeTransfer{Micros: time.Since(began).Microseconds(), Words: [][]byte{fmt.Appendf(nil, "copied %d bytes between shards:", size)}}
+	for _, key := range keys[:min(len(keys), mostReported)] {
+		op.Transfer.Words = append(op.Transfer.Words, bytes.Clone(key))
+	}
+	op.Transfer.Words = append(op.Transfer.Words, fmt.Appendf(nil, "to avoid that, give all its keys one hash tag, such as {%s}", tagOf(keys[0])))
+}
+
+// tagOf returns the part of a key that determines its slot.
+func tagOf(key []byte) []byte {
+	_, rest, _ := bytes.Cut(key, []byte("{"))
+	if tag, _, closed := bytes.Cut(rest, []byte("}")); closed && len(tag) > 0 {
+		return tag
+	}
+	return key
+}
