@@ -134,7 +134,7 @@ func skipFlushed(keys []NeededKey, op *Op) {
 	}
 }
 
-const errSwapUnforeseen = "ERR SWAPDB on several shards cannot follow keys whose names change with each run of the script"
+const errSwapUnforeseen = "ERR SWAPDB on several shards needs a script that uses the same keys and databases in each run"
 
 // runEverywhere runs a command that changes all shards, and adds it to the write-backs if it succeeds.
 func (l *KeyLoans) runEverywhere(c *frame, cmd *Command) {

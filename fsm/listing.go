@@ -56,6 +56,14 @@ func Listed(op *Op, listings []Listing) Op {
 	return Op{Cmd: listedCommand, DB: op.DB, Slot: -1, Args: append([][]byte{[]byte(listedCommand.Name), b}, op.Args...)}
 }
 
+// Unlisted is the inverse of Listed. It returns any other operation as it is.
+func Unlisted(op Op) Op {
+	if op.Cmd == listedCommand {
+		op.Cmd, op.Args = lookupCommand(op.Args[2:]), op.Args[2:]
+	}
+	return op
+}
+
 // findListing returns the listing for a database, which is empty if there is none.
 func findListing(r wire.Reader, db int) (l Listing, found bool) {
 	for len(r.Rest) > 0 {
@@ -81,7 +89,7 @@ func listed(c *frame) {
 	case cmd == nil || !cmd.ArityOK(len(c.Args)):
 		c.Error(call.ErrSyntax)
 	case !found:
-		c.Error("ERR '" + string(c.Args[0]) + "' cannot follow a script's SWAPDB in a transaction on several shards")
+		c.Error(errSwapUnforeseen)
 	case cmd.Name == "SCAN":
 		c.replyPage(&l)
 	default:

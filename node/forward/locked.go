@@ -90,6 +90,7 @@ func (p *preparation) prepare(changes bool) error {
 		p.addLocks()
 	}
 	for i := range p.op.Tx {
+		p.op.Tx[i] = fsm.Unlisted(p.op.Tx[i]) // An earlier attempt did not know what its scripts swap.
 		if one := &p.op.Tx[i]; one.Cmd != nil && one.Cmd.Reach == fsm.SeesAll && isBroadcast(one) {
 			if err := p.list(one); err != nil {
 				return err

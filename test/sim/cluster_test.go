@@ -36,6 +36,8 @@ type member struct {
 	slow  atomic.Int64 // longest time a write to the log takes, ns
 	held  atomic.Int64 // time each write takes besides, ns
 	fatal atomic.Int64 // errors that would have ended the process
+
+	stalled atomic.Uint32 // a shard whose log accepts no writes, or 0
 }
 
 // cluster is the simulated cluster. Nodes come and go; clients look at
@@ -121,7 +123,7 @@ func (m *member) files(group uint32, dir string) (*store.Files, error) {
 	}
 	f := *m.disk[group]
 	mem := f.Log.(*raft.InmemStore)
-	f.Log = &slowLog{InmemStore: mem, m: m, life: m.life.Load()}
+	f.Log = &slowLog{InmemStore: mem, m: m, life: m.life.Load(), group: group}
 	f.Stable = &slowStable{InmemStore: mem, m: m}
 	return &f, nil
 }
@@ -141,8 +143,9 @@ func (s *slowStable) Set(key, value []byte) error {
 // slowLog is a log whose writes take time if its member's disk is slow.
 type slowLog struct {
 	*raft.InmemStore
-	m    *member
-	life int64 // which of the member's lives this is
+	group uint32
+	m     *member
+	life  int64 // which of the member's lives this is
 }
 
 var errCrashed = errors.New("crashed during the write")
@@ -153,6 +156,9 @@ func (l *slowLog) StoreLogs(logs []*raft.Log) error {
 		time.Sleep(time.Duration(rand.Int64N(d)))
 	}
 	time.Sleep(time.Duration(l.m.held.Load()))
+	for l.group != 0 && l.m.stalled.Load() == l.group {
+		time.Sleep(10 * time.Millisecond)
+	}
 	if l.m.life.Load() != l.life {
 		return errCrashed
 	}

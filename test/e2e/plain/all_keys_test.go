@@ -1,0 +1,49 @@
+package plain
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
+)
+
+// inMulti returns the steps of a transaction whose commands are separated by semicolons.
+func inMulti(commands, reply string) [][2]string {
+	steps := [][2]string{{"MULTI", "OK"}}
+	for command := range strings.SplitSeq(commands, "; ") {
+		steps = append(steps, [2]string{command, "QUEUED"})
+	}
+	return append(steps, [2]string{"EXEC", reply})
+}
+
+func TestOperationsOnAllKeys(t *testing.T) {
+	onPlainTopologies(t, func(t *testing.T, c *harness.Cluster, node, _ int) {
+		conn := e2e.DialNode(t, c, node)
+		for _, tx := range [][2]string{
+			{"MSET a 1 b 2 c 3 d 4; DBSIZE; DEL a b c; KEYS *; RANDOMKEY; SCAN 0 COUNT 100", "[OK 4 3 [d] d [0 [d]]]"},
+			{"SET t 5 PX 1; DBSIZE; DBSIZE; DBSIZE; INCR t; DEL t", "[OK 2 2 2 6 1]"},
+			{"SET a 1; SWAPDB 0 1; DBSIZE; SET b 2; SELECT 1; MGET a d; DBSIZE; SELECT 0", "[OK OK 0 OK OK [1 4] 2 OK]"},
+			{"EVAL redis.call('swapdb',0,1)return(redis.call('mget','a','d')) 0; DBSIZE", "[[1 4] 2]"},
+			{"EVAL redis.call('flushdb')redis.call('mset','b',5,'c',6)return(redis.call('dbsize')) 1 a", "[2]"},
+			{"EXISTS a d; FLUSHDB; SCAN 0; SELECT 1; GET b; FLUSHALL; DBSIZE; SELECT 0", "[0 OK [0 []] OK 2 OK 0 OK]"},
+		} {
+			expectSteps(t, conn, inMulti(tx[0], tx[1]))
+		}
+	})
+}
+
+func TestLargeTransferIsReported(t *testing.T) {
+	conn := e2e.DialNode(t, startPlainShards(t, 4), 1)
+	expectSteps(t, conn, [][2]string{
+		{"SETRANGE {a}big 199999 x", "200000"}, {"SETRANGE {b}big 99999 x", "100000"}, {"CONFIG SET slowlog-log-slower-than 0", "OK"},
+		{"EVAL return(redis.call('append',KEYS[2],'y')) 2 {a}big {b}big", "100001"},
+	})
+	log, err := conn.Do("SLOWLOG", "GET")
+	e2e.Must(t, err)
+	for _, want := range []string{"bytes between shards:\r\n$6\r\n{b}big", "such as {b}"} {
+		if !strings.Contains(string(log.Raw), want) {
+			t.Errorf("SLOWLOG lacks %q: %q", want, log.Raw)
+		}
+	}
+}
