@@ -51,10 +51,10 @@ type NeededKey struct {
 	// Counted keeps KeyLoans.Look from counting a hit or a miss. Releases before 0.8.0 ignore it.
 	Counted bool
 
-	// MayStay means that the key's shard could run all commands that use it. Extents, if set, bounds the
-	// elements that those commands can reach. See Plan.
-	MayStay bool
-	Extents []Extent
+	// MayStay means that the key's shard could run all commands that use it, and Tied that one of them
+	// has several keys. Extents, if set, bounds the elements that they can reach. See Plan.
+	MayStay, Tied bool
+	Extents       []Extent
 }
 
 // HeldKey is a key and its value, between two groups.

@@ -232,8 +232,7 @@ func (m *Machine) runSteps(tx []Op, reply *resp.Writer, seed *Rand) Result {
 		case tx[i].Raw != nil:
 			reply.Raw(tx[i].Raw)
 		case m.KeyLoans.step.delegates(&tx[i]):
-			tx[i].begin()
-			reply.Null()
+			m.skipDelegated(&tx[i], reply)
 		case !m.savepoint.allows(tx[i].Cmd), d != nil && tx[i].Cmd.ACL&command.Scripting == 0 && !d.load(m, tx[i].Cmd, tx[i].Args, tx[i].DB):
 			return Result{} // The reply is discarded.
 		case m.writeRefusal != NoRefusal && m.refusesWrite(&tx[i]): // Only a script gets here.

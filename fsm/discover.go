@@ -7,7 +7,6 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/fsm/script"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
@@ -54,7 +53,7 @@ func Discover(o Options, run *DryRun) ([]NeededKey, error) {
 	m.level, m.runs, m.now, m.entryNames = run.Level, run.Level, run.Now, o.Names
 	m.budget = scriptBudget{limit.ScriptSteps, limit.ScriptBytes}
 	m.setClock()
-	d := &dryRun{source: run.Source, known: run.Step.Also}
+	d := &dryRun{source: run.Source, existed: map[int]int{}}
 	steps := run.Step.Tx
 	if steps == nil {
 		steps = []Op{run.Step}
@@ -77,7 +76,7 @@ func Discover(o Options, run *DryRun) ([]NeededKey, error) {
 // dryRun is the state of a machine that fetches keys on demand.
 type dryRun struct {
 	source  DataSource
-	known   []NeededKey // that earlier runs have wanted
+	existed map[int]int // The number of fetched keys that existed, by database.
 	used    neededKeys
 	loaded  neededKeys // By the database from which they were fetched.
 	origins origins
@@ -92,66 +91,30 @@ func (d *dryRun) load(m *Machine, cmd *Command, args [][]byte, db int) bool {
 	d.origins.apply(cmd, args, db, m.Databases.number())
 	d.swapped = append(d.swapped, SwappedBy(cmd, args, m.Databases.number())...)
 	op := Op{Cmd: cmd, Args: args, DB: db}
-	if op.looksUp() { // the patterns of SORT name no keys, but a real run finds them all at once
-		op.Also = d.known
-	}
-	op.Uses(func(db int, key []byte, use Use) {
-		if d.err != nil || db < 0 || db >= MostDatabases {
-			return
-		}
-		key, from := bytes.Clone(key), d.origins.of(db)
-		if d.used.add(db, key, Use{Writes: use.Writes}); from == flushed || d.loaded.find(from, key) >= 0 {
-			return
-		}
-		d.loaded.add(from, key, use)
-		var h HeldKey
-		if h, d.err = d.source.Fetch(from, key); d.err != nil || h.Value == nil {
-			return
-		}
-		var v keyspace.Value
-		if v, d.err = h.value(); d.err == nil {
-			m.KeyLoans.place(db, hashslot.Of(key), key, v, h.ExpireAt)
-		}
-	})
+	op.Uses(func(db int, key []byte, use Use) { d.fetch(m, db, key, use.Writes) })
 	return d.err == nil
 }
 
-// call prepares a command of a script. It answers a command about all keys itself, without regard to
-// what the run has changed, and then reports true.
-func (d *dryRun) call(h *scriptHost, args [][]byte) (answered bool, refused string) {
-	if h.cmd.Reach != SeesAll || d.origins.of(h.db) == flushed {
-		if !d.load(h.read.m, h.cmd, args, h.db) {
-			return false, script.Abandon
-		}
-		return false, ""
+// fetch is load for one key.
+func (d *dryRun) fetch(m *Machine, db int, key []byte, writes bool) bool {
+	if d.err != nil || db < 0 || db >= MostDatabases {
+		return false
 	}
-	var groups []Answer
-	if groups, d.err = d.source.Ask(&Question{DB: d.origins.of(h.db), Args: args}); d.err != nil {
-		return false, script.Abandon
+	key, from := bytes.Clone(key), d.origins.of(db)
+	if d.used.add(db, key, Use{Writes: writes}); from == flushed || d.loaded.find(from, key) >= 0 {
+		return true
 	}
-	var names [][]byte
-	total := 0
-	for i := range groups {
-		names, total = append(names, groups[i].Names...), total+groups[i].Keys
+	d.loaded.add(from, key, Use{})
+	var h HeldKey
+	if h, d.err = d.source.Fetch(from, key); d.err != nil || h.Value == nil {
+		return d.err == nil
 	}
-	switch w := &h.reply; {
-	case h.cmd.Name == "DBSIZE":
-		w.Int(int64(total))
-	case h.cmd.Name == "RANDOMKEY" && len(names) == 0:
-		w.Null()
-	case h.cmd.Name == "RANDOMKEY":
-		w.Bulk(names[0])
-	default:
-		if h.cmd.Name == "SCAN" {
-			w.Array(2)
-			w.BulkString("0")
-		}
-		w.Array(len(names))
-		for _, name := range names {
-			w.Bulk(name)
-		}
+	var v keyspace.Value
+	if v, d.err = h.value(); d.err == nil {
+		d.existed[from]++
+		m.KeyLoans.place(db, hashslot.Of(key), key, v, h.ExpireAt)
 	}
-	return true, ""
+	return d.err == nil
 }
 
 var peekCommand = &Command{Read: onRead(peekKey), Level: rules.KeyDiscovery,

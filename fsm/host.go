@@ -140,6 +140,9 @@ func (h callHost) LogDeniedKey(key string) {
 
 func (h callHost) KeyRequester(logged bool) func(key []byte) bool {
 	m, db := h.f.m, h.f.DB
+	if d := m.Scripting.dryRun; d != nil {
+		return func(key []byte) bool { return d.fetch(m, db, key, false) }
+	}
 	if m.owned == nil && m.scratch == nil && !m.KeyLoans.busy() {
 		return nil
 	}

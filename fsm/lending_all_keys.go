@@ -109,31 +109,6 @@ func SwappedBy(cmd *Command, args [][]byte, databases int) []int {
 	return nil
 }
 
-// skipFlushed sets NoValue for the keys that a transaction uses only after it has flushed them.
-func skipFlushed(keys []NeededKey, op *Op) {
-	var o origins
-	var seen neededKeys
-	for i := range op.Tx {
-		one := &op.Tx[i]
-		if one.Cmd == nil {
-			continue
-		}
-		if one.Cmd.Name == "SWAPDB" || one.Cmd.Reach == SeesAll && o.of(one.DB) != flushed {
-			return
-		}
-		o.apply(one.Cmd, one.Args, one.DB, 0)
-		one.Uses(func(db int, key []byte, use Use) {
-			if o.of(db) != flushed {
-				seen.add(db, key, use)
-			}
-		})
-	}
-	for i := range keys {
-		at := seen.find(keys[i].DB, keys[i].Key)
-		keys[i].NoValue = at < 0 || seen.keys[at].NoValue
-	}
-}
-
 const errSwapUnforeseen = "ERR SWAPDB on several shards needs a script that uses the same keys and databases in each run"
 
 // runEverywhere runs a command that changes all shards, and adds it to the write-backs if it succeeds.

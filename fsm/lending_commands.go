@@ -99,21 +99,20 @@ func (l *KeyLoans) runSent(lo *loan, note []byte, reply *resp.Writer, seed *Rand
 	now, runs, heard, tracker := m.now, m.runs, m.heard, m.tracker
 	defer func() { m.now, m.runs, m.heard, m.tracker, m.committed = now, runs, heard, tracker, false }()
 	m.now, m.runs, m.committed = int64(r.Number()), rules.Level(r.Number()), true
-	if l.all != lo {
-		m.tracker = nil // It was notified when the keys were locked.
-	}
 	effects, nobody := len(m.region.effects.all), &resp.Writer{Discard: true}
 	eachSent(r.Rest, func(c *sentCommand) {
-		if m.heard = heard && c.tag != 0; c.tag == 0 {
-			m.runCmd(&c.Op, nobody, nil, seed)
-			return
-		}
+		m.heard, m.tracker = heard && c.tag != 0, tracker
 		c.Uses(func(db int, key []byte, _ Use) { // This shard's clock must not revive a key.
 			if e := m.ks.DB(db).Find(hashslot.Of(key), key); e != nil && l.expiresHere(e.ExpireAt()) {
 				m.expire(db, hashslot.Of(key), key)
 			}
 		})
-		if c.Cmd.Write != nil || !reply.Discard {
+		if c.Cmd.Reach == NamedKeys {
+			m.tracker = nil // It was notified when the keys were locked for writing.
+		}
+		if c.tag == 0 {
+			m.runCmd(&c.Op, nobody, nil, seed)
+		} else if c.Cmd.Write != nil || !reply.Discard {
 			reply.Int(int64(c.tag))
 			reply.Proto = c.proto
 			m.runCmd(&c.Op, reply, nil, seed)

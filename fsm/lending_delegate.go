@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"strconv"
 
@@ -39,17 +40,30 @@ func (b *borrowing) delegates(op *Op) (is bool) {
 	return is
 }
 
+// skipDelegated takes the place of a command that a participant will run.
+func (m *Machine) skipDelegated(op *Op, reply *resp.Writer) {
+	op.begin()
+	op.Uses(func(_ int, key []byte, use Use) {
+		if use.Writes {
+			m.invalidateTransferred(key)
+		}
+	})
+	reply.Null()
+}
+
 // Delegation tracks the delegated commands of transactions that run together.
 type Delegation struct {
 	commands map[*Unit][]delegated
 	original map[*Unit][]Op
 	replies  map[string][]byte // By tag, as a RESP integer.
+	tags     uint64
 }
 
 type delegated struct {
 	position int // In its transaction.
 	tag      uint64
 	shard    uint32
+	sign     int64 // If it is not zero, the reply is added to that of DBSIZE with this sign.
 }
 
 // Delegate appends #delegate to the transactions that use kept values. It returns nil if none does.
@@ -67,31 +81,48 @@ func Delegate(units []*Unit, loans []Loan) *Delegation {
 	if len(keepers) == 0 {
 		return nil
 	}
-	d, tag := &Delegation{map[*Unit][]delegated{}, map[*Unit][]Op{}, map[string][]byte{}}, uint64(0)
+	d := &Delegation{commands: map[*Unit][]delegated{}, original: map[*Unit][]Op{}, replies: map[string][]byte{}}
 	for _, u := range units {
-		tx, texts := u.Ops[0].Tx, make([][]byte, len(loans))
-		for position := range tx {
-			lender := -1
-			tx[position].Uses(func(db int, key []byte, _ Use) {
-				if i, kept := keepers[watchedKey{db, string(key)}]; kept {
-					lender = i
-				}
-			})
-			if lender >= 0 {
-				tag++
-				texts[lender] = (&sentCommand{tx[position], tag, u.Reply.Proto}).append(texts[lender])
-				d.commands[u] = append(d.commands[u], delegated{position, tag, loans[lender].Group})
-			}
+		d.add(u, loans, keepers)
+	}
+	return d
+}
+
+// add delegates the commands of one transaction. keepers has the position in loans for each kept key.
+func (d *Delegation) add(u *Unit, loans []Loan, keepers map[watchedKey]int) {
+	tx, texts := u.Ops[0].Tx, make([][]byte, len(loans))
+	for position := range tx {
+		encode := func(dst []byte, lender int, sign int64) []byte {
+			d.tags++
+			d.commands[u] = append(d.commands[u], delegated{position, d.tags, loans[lender].Group, sign})
+			return (&sentCommand{Unlisted(tx[position]), d.tags, u.Reply.Proto}).append(dst)
 		}
-		d.original[u], u.Ops[0].Tx = tx, slices.Clip(tx)
+		lender := -1
+		tx[position].Uses(func(db int, key []byte, _ Use) {
+			if i, kept := keepers[watchedKey{db, string(key)}]; kept {
+				lender = i
+			}
+		})
 		for i, text := range texts {
-			if text != nil {
-				args := [][]byte{[]byte("#delegate"), []byte(strconv.Itoa(i)), text}
-				u.Ops[0].Tx = append(u.Ops[0].Tx, Op{Cmd: delegateCommand, Args: args, Slot: -1})
+			if i == lender {
+				texts[i] = encode(text, i, 0)
+			} else if text != nil && tx[position].listsSize() { // Count before and after the earlier commands.
+				texts[i] = encode(append(encode(nil, i, -1), text...), i, 1)
 			}
 		}
 	}
-	return d
+	d.original[u], u.Ops[0].Tx = tx, slices.Clip(tx)
+	for i, text := range texts {
+		if text != nil {
+			args := [][]byte{[]byte("#delegate"), []byte(strconv.Itoa(i)), text}
+			u.Ops[0].Tx = append(u.Ops[0].Tx, Op{Cmd: delegateCommand, Args: args, Slot: -1})
+		}
+	}
+}
+
+func integerIn(reply []byte) int64 {
+	n, _ := strconv.ParseInt(string(bytes.Trim(reply, ":\r\n")), 10, 64)
+	return n
 }
 
 // Restore removes what Delegate has appended.
@@ -128,6 +159,9 @@ func (d *Delegation) Complete(u *Unit, from int) {
 		if reply == nil || len(elements) < len(op.Tx) {
 			op.DropReply(w, from)
 			return
+		}
+		if c.sign != 0 {
+			reply = fmt.Appendf(nil, ":%d\r\n", integerIn(elements[c.position])+c.sign*integerIn(reply))
 		}
 		if elements[c.position] = reply; reply[0] == '-' {
 			w.Errors++

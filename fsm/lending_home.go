@@ -126,6 +126,8 @@ type borrowing struct {
 	command  int      // counts the calls of runSplit
 	allKeys  bool     // see lending_all_keys.go
 	origins  origins
+	counts   map[int]int // see existed
+	tracked  bool        // its client caches what it reads
 
 	keys   map[watchedKey]*borrowedKey
 	order  []*borrowedKey
@@ -167,6 +169,19 @@ func (b *borrowing) note(db int, key []byte) bool {
 	return k != nil
 }
 
+// invalidateTransferred notifies tracking clients of a change to another shard's key. The participant did
+// so when it locked the key, but the transaction's own client may have read it since.
+func (m *Machine) invalidateTransferred(key []byte) {
+	switch tracker, client := m.tracker, m.client; {
+	case !m.KeyLoans.step.tracked:
+	case m.savepoint != nil:
+		key := bytes.Clone(key)
+		m.savepoint.held.hold(len(key), func() { tracker.Changed(client, key) })
+	default:
+		tracker.Changed(client, key)
+	}
+}
+
 // runBorrowing runs an operation with the keys that participants have transferred.
 func (l *KeyLoans) runBorrowing(op *Op, reply *resp.Writer, seed *Rand, last uint64) (result Result) {
 	b := op.Borrowed
@@ -175,6 +190,7 @@ func (l *KeyLoans) runBorrowing(op *Op, reply *resp.Writer, seed *Rand, last uin
 	}
 	from := len(reply.Buf)
 	commands := func() {
+		l.step.tracked = l.m.tracker != nil && (&Unit{Ops: []Op{*op}}).Tracked()
 		defer l.m.adopt(l.step.refusals)()
 		l.step.pipeline.awaited.add(b.Awaited)
 		result = l.m.runServed(op, reply, nil, seed)
@@ -423,7 +439,7 @@ func (l *KeyLoans) checkScript(cmd *Command, args [][]byte, db int, keys []int) 
 	check := func(db int, key []byte, use Use) {
 		lent = lent || l.LentTo(db, key, use.Writes) != 0 || l.step.forbids(db, key, use.Writes)
 	}
-	if op.Uses(check) == ChangesAll && !l.step.everywhere() {
+	if op.Uses(check) == ChangesAll {
 		lent = lent || l.busy()
 	}
 	if lent && l.m.slotted {

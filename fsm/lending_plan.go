@@ -9,16 +9,19 @@ import (
 // This file decides, from the commands alone, which values of a cross-shard operation need not travel.
 // The participant has the last word, because it knows the values (lending_prepare.go).
 
+// maxDelegatedBytes limits the arguments of a transaction that delegates, whose entry has them twice.
+const maxDelegatedBytes = 16 << 20
+
 // Plan sets NoValue, MayStay and Extents in keys, which are those of operations that run together. shardOf
 // returns the shard of a key. It requires rules.Delegation.
 func Plan(keys []NeededKey, ops []*Op, shardOf func(key []byte) uint32) {
 	links, promising := false, false
 	for _, op := range ops {
-		if op.LocksAllKeys() && !op.Reaches() && !op.writesLinks() {
-			skipFlushed(keys, op)
-		}
-		if op.Reaches() || op.Bundles() || op.has(concernsAllKeys) {
+		if op.Reaches() || op.Bundles() || op.argumentBytes() > maxDelegatedBytes {
 			return
+		}
+		if len(ops) == 1 && op.has(concernsAllKeys) && !op.writesLinks() {
+			skipUnread(keys, op)
 		}
 		links = links || op.writesLinks()
 		promising = promising || op.Tx != nil || op.has(func(c *Command, _ [][]byte) bool { return c.Extents != nil })
@@ -31,7 +34,7 @@ func Plan(keys []NeededKey, ops []*Op, shardOf func(key []byte) uint32) {
 		p.add(op)
 	}
 	for i := range keys {
-		if len(keys[i].Extents) != p.uses[i] {
+		if keys[i].Tied = p.tied[i] != nil; len(keys[i].Extents) != p.uses[i] || ops[0].LocksAllKeys() {
 			keys[i].Extents = nil
 		}
 	}
@@ -43,7 +46,44 @@ func Plan(keys []NeededKey, ops []*Op, shardOf func(key []byte) uint32) {
 	}
 }
 
-func concernsAllKeys(c *Command, _ [][]byte) bool { return c.Reach != NamedKeys || ChangesAllShards(c) }
+func concernsAllKeys(c *Command, _ [][]byte) bool { return c.Reach != NamedKeys }
+
+func (o *Op) argumentBytes() (n int) {
+	for i := range o.Tx {
+		for _, arg := range o.Tx[i].Args {
+			n += len(arg)
+		}
+	}
+	return n
+}
+
+// skipUnread sets NoValue in a transaction with commands on all keys. Those need no values, except that
+// SCAN can select types, and a key's value does not matter after a flush.
+func skipUnread(keys []NeededKey, op *Op) {
+	var o origins
+	var seen neededKeys
+	for _, k := range op.Also {
+		seen.add(k.DB, k.Key, Use{})
+	}
+	for _, one := range op.Tx {
+		if one = Unlisted(one); one.Cmd == nil {
+			continue
+		}
+		if one.Cmd.Name == "SWAPDB" || one.Cmd.Name == "SCAN" && o.of(one.DB) != flushed {
+			return
+		}
+		o.apply(one.Cmd, one.Args, one.DB, 0)
+		one.Uses(func(db int, key []byte, use Use) {
+			if o.of(db) != flushed {
+				seen.add(db, key, use)
+			}
+		})
+	}
+	for i := 0; op.Tx != nil && i < len(keys); i++ {
+		at := seen.find(keys[i].DB, keys[i].Key)
+		keys[i].NoValue = at < 0 || seen.keys[at].NoValue
+	}
+}
 
 // planner is the state of Plan. It refers to keys by their positions.
 type planner struct {
@@ -60,8 +100,12 @@ func (p *planner) add(op *Op) {
 	for _, k := range op.Also {
 		p.travel = p.use(p.travel, k.DB, k.Key)
 	}
-	for i := range op.Tx {
-		p.addCommand(&op.Tx[i], true)
+	// A flush must follow the commands before it, and a listing must see their effects. Only DBSIZE
+	// can be corrected afterwards.
+	late := true
+	for i := range slices.Backward(op.Tx) {
+		late = late && (!op.Tx[i].has(concernsAllKeys) || op.Tx[i].listsSize())
+		p.addCommand(&op.Tx[i], late)
 	}
 	p.addCommand(op, false)
 	op.eachCommand(func(one *Op) {
@@ -85,13 +129,13 @@ func (p *planner) use(used []int, db int, key []byte) []int {
 	return used
 }
 
-func (p *planner) addCommand(op *Op, inTx bool) {
+func (p *planner) addCommand(op *Op, mayRunLate bool) {
 	if op.Cmd == nil {
 		return
 	}
 	var used []int
 	op.Uses(func(db int, key []byte, _ Use) { used = p.use(used, db, key) })
-	if !inTx || !p.delegable(op.Cmd, used) {
+	if !mayRunLate || !p.delegable(op.Cmd, used) {
 		p.travel = append(p.travel, used...)
 		return
 	}
@@ -113,8 +157,8 @@ func (p *planner) delegable(c *Command, used []int) bool {
 		return false // They use hidden metadata, as LEASE does, or store a reply or an estimate.
 	case len(used) < 2:
 		return !p.links || c.Name != "RESTORE" // That could bring a link.
-	case c.Needs != nil && c.Extents == nil, c.WritesLinks && c.Divisible == 0:
-		return false // They allocate as much as a transfer does, or create a link.
+	case c.WritesLinks && c.Divisible == 0:
+		return false // It may create a link.
 	}
 	shard := p.shardOf(p.keys[used[0]].Key)
 	return !slices.ContainsFunc(used[1:], func(i int) bool { return p.shardOf(p.keys[i].Key) != shard })

@@ -28,7 +28,7 @@ const (
 // Offer is what a shard would send for one key.
 type Offer struct {
 	Entry *keyspace.Entry // Nil if the key is missing, or its value is not needed.
-	Bytes int             // The estimated memory of what is sent.
+	Bytes int             // The estimated memory that the shard needs for it.
 
 	sends   sending
 	excerpt *excerpt.Plan
@@ -57,17 +57,20 @@ func (l *KeyLoans) Offer(k *NeededKey) (o Offer) {
 	return o
 }
 
-// Offers returns what a transaction gets for its keys. Of those that may stay, all do or none.
+// Offers returns what a transaction gets for its keys. Of the tied ones, all stay or none.
 func (l *KeyLoans) Offers(keys []NeededKey) []Offer {
-	offers, size, possible := make([]Offer, len(keys)), 0, true
+	offers, size, tiedStay := make([]Offer, len(keys)), 0, true
 	for i := range keys {
 		if offers[i] = l.Offer(&keys[i]); keys[i].MayStay {
-			size, possible = size+offers[i].Bytes, possible && l.canKeep(&keys[i], offers[i].Entry)
+			size, tiedStay = size+offers[i].Bytes, tiedStay && (!keys[i].Tied || l.canKeep(&keys[i], offers[i].Entry))
 		}
 	}
-	for i := range keys {
-		if keys[i].MayStay && possible && size > knob.LargeValue.Of(LargeValue) {
-			offers[i].sends, offers[i].Bytes = sendsNothing, 0
+	for i := 0; size > knob.LargeValue.Of(LargeValue) && i < len(keys); i++ {
+		switch k, o := &keys[i], &offers[i]; {
+		case k.MayStay && k.Tied && tiedStay:
+			o.sends = sendsNothing // Bytes remains, because a command such as COPY allocates as much.
+		case k.MayStay && !k.Tied && l.canKeep(k, o.Entry):
+			o.sends, o.Bytes = sendsNothing, 0
 		}
 	}
 	return offers

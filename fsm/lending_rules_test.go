@@ -204,7 +204,7 @@ func TestEffectsOfLentKeys(t *testing.T) {
 	loan := g.lend(lendingNow, tx, needed(1, true, a, gone)...)
 	home.across(lendingNow, tx, []Loan{loan}, TxRan, step(t, 1, "SET", own, "v"), step(t, 1, "RPOPLPUSH", a, h), step(t, 1, "RPOPLPUSH", a, h),
 		step(t, 1, "RENAME", gone, own), step(t, 1, "LPUSH", h, "x"))
-	if got, want := effects(home), fmt.Sprintf("MULTI; SET %s v; RESTORE %s; RESTORE %s; RESTORE %s; LPUSH %s x; EXEC; ", own, h, h, own, h); got != want {
+	if got, want := effects(home), fmt.Sprintf("MULTI; SET %s v; LPUSH %s 2; LPUSH %s 1; RESTORE %s; LPUSH %s x; EXEC; ", own, h, h, own, h); got != want {
 		t.Errorf("home's effects are\n%s, want\n%s", got, want)
 	}
 	number, changed := home.lead.KeyLoans.Owed(tx.ID, g.id)

@@ -58,6 +58,9 @@ func (m *Machine) mayLackLinks() bool { return m.KeyLoans.step != nil || m.Scrip
 
 func (h callHost) AcquireLinked(key []byte) bool {
 	m, db := h.f.m, h.f.DB
+	if d := m.Scripting.dryRun; d != nil {
+		return d.fetch(m, db, key, true)
+	}
 	here := m.KeyLoans.here(db, key, true)
 	switch s := m.savepoint; {
 	case s == nil:

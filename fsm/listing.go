@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"math"
 	"slices"
 	"strconv"
@@ -16,7 +17,8 @@ import (
 
 // This file answers DBSIZE, KEYS, RANDOMKEY and SCAN inside a transaction or script, on a server with
 // several shards. The sender has asked all shards beforehand, under the lock on all keys. Whatever the
-// operation has changed since is on the shard that runs it, which corrects the answers accordingly.
+// operation has changed since is on the shard that runs it, which corrects the answers accordingly. A dry
+// run uses the same code, so that it takes the same course.
 //
 // A script gets the answers from #seen (script_all.go). A command in a transaction is replaced with
 //
@@ -93,25 +95,38 @@ func listed(c *frame) {
 	case cmd.Name == "SCAN":
 		c.replyPage(&l)
 	default:
-		c.replyListing(cmd, l.Answers)
+		c.replyListing(cmd, l.Answers, false)
 	}
 }
 
-// holds reports whether the shard has the current state of a key.
-func (c *frame) holds(name []byte) bool {
-	return c.m.serves(int(hashslot.Of(name))) || c.m.KeyLoans.step.has(c.DB, name)
+// listsSize reports whether the operation stands for DBSIZE.
+func (o *Op) listsSize() bool { return o.Cmd == listedCommand && call.IsWord(o.Args[2], "DBSIZE") }
+
+// copied reports whether the machine has a copy of another shard's key, or knows that it is missing.
+func (c *frame) copied(name []byte) bool {
+	if d := c.m.Scripting.dryRun; d != nil {
+		return d.loaded.find(d.origins.of(c.DB), name) >= 0
+	}
+	return c.m.KeyLoans.step.has(c.DB, name) && c.m.KeyLoans.step.sent(c.DB, name) != sendsNothing
 }
 
-// replyListing runs a command on all keys. SCAN returns them all at once.
-func (c *frame) replyListing(cmd *Command, answers []Answer) {
-	others := slices.DeleteFunc(slices.Clone(answers), func(a Answer) bool { return c.m.serves(int(a.Slot)) })
+// owns reports whether the machine has all keys of a slot.
+func (c *frame) owns(slot uint16) bool { return c.m.Scripting.dryRun == nil && c.m.serves(int(slot)) }
+
+// holds reports whether the machine has the current state of a key.
+func (c *frame) holds(name []byte) bool { return c.owns(hashslot.Of(name)) || c.copied(name) }
+
+// replyListing runs a command on all keys. SCAN returns them all at once. Sorting gives all runs of a
+// script the same order.
+func (c *frame) replyListing(cmd *Command, answers []Answer, sorted bool) {
+	others := slices.DeleteFunc(slices.Clone(answers), func(a Answer) bool { return c.owns(a.Slot) })
 	o := call.ScanOptions{}
 	switch cmd.Name {
 	case "DBSIZE":
-		c.Int(int64(c.countAll(c.countOwn(), others)))
+		c.Int(int64(c.countAll(c.countHere(), others)))
 		return
 	case "RANDOMKEY":
-		c.replyRandom(answers)
+		c.replyRandom(c.randomName(answers))
 		return
 	case "KEYS":
 		o.Match = c.Args[1]
@@ -125,7 +140,10 @@ func (c *frame) replyListing(cmd *Command, answers []Answer) {
 	}
 	found := slices.Concat(c.ownKeys(&o, hashslot.Count), c.transferredKeys(&o))
 	for _, a := range others {
-		found = append(found, slices.DeleteFunc(slices.Clone(a.Names), c.Transferred)...)
+		found = append(found, slices.DeleteFunc(slices.Clone(a.Names), c.copied)...)
+	}
+	if sorted {
+		slices.SortFunc(found, bytes.Compare)
 	}
 	c.replyNames(found)
 }
@@ -213,22 +231,21 @@ func passesScan(o *call.ScanOptions, name []byte, e *keyspace.Entry) bool {
 	return o.Matches(name) && (o.Type == nil || strings.EqualFold(string(o.Type), e.TypeName()))
 }
 
-func (c *frame) countOwn() (n int) {
-	for slot := range uint16(hashslot.Count) {
-		if c.m.serves(int(slot)) {
-			n += c.Database().Slot(slot).Len()
-		}
+// countHere returns the number of own and copied keys.
+func (c *frame) countHere() int {
+	n := c.Database().Len()
+	if foreign := c.m.Transfer.foreignKeys(c.DB); foreign > 0 { // That includes the copies.
+		n += len(c.transferredKeys(&call.ScanOptions{})) - foreign
 	}
 	return n
 }
 
-// countAll returns the number of keys in all shards.
-func (c *frame) countAll(own int, others []Answer) int {
-	b, n := c.m.KeyLoans.step, own+len(c.transferredKeys(&call.ScanOptions{}))
-	for _, k := range b.in(b.origin(c.DB)) {
-		if k.Value != nil {
-			n--
-		}
+// countAll returns the number of keys in all shards, if n of them are here.
+func (c *frame) countAll(n int, others []Answer) int {
+	if d, b := c.m.Scripting.dryRun, c.m.KeyLoans.step; d != nil {
+		n -= d.existed[d.origins.of(c.DB)]
+	} else if b != nil {
+		n -= b.existed(b.origin(c.DB))
 	}
 	for _, a := range others {
 		n += a.Keys
@@ -236,25 +253,51 @@ func (c *frame) countAll(own int, others []Answer) int {
 	return max(n, 0)
 }
 
-// replyRandom runs RANDOMKEY. Each shard is chosen in proportion to its number of keys.
-func (c *frame) replyRandom(answers []Answer) {
-	exists := func(name []byte) bool { return !c.holds(name) || c.Peek(name) != nil }
-	var chosen []byte
-	total := 0
-	for _, a := range answers {
-		start := c.Random.IntN(max(min(len(a.Names), RandomNames), 1))
-		names := slices.Concat(a.Names[start:], a.Names[:start])
-		if i := slices.IndexFunc(names, exists); i >= 0 && a.Keys > 0 {
-			if total += a.Keys; c.Random.IntN(total) < a.Keys {
-				chosen = names[i]
+// existed returns how many transferred keys of a database existed when they were locked.
+func (b *borrowing) existed(db int) int {
+	if b.counts == nil {
+		b.counts = map[int]int{}
+		for _, k := range b.order {
+			if k.Value != nil {
+				b.counts[k.DB]++
 			}
 		}
 	}
-	if total > 0 {
-		c.Bulk(chosen)
-	} else if here := slices.Concat(c.ownKeys(&call.ScanOptions{}, hashslot.Count), c.transferredKeys(&call.ScanOptions{})); len(here) > 0 {
-		c.Bulk(here[c.Random.IntN(len(here))])
-	} else {
+	return b.counts[db]
+}
+
+// randomName returns one of the names in the answers that still exists, or nil. Each shard is chosen in
+// proportion to its number of keys.
+func (c *frame) randomName(answers []Answer) (chosen []byte) {
+	total := 0
+	for _, a := range answers {
+		n := len(a.Names)
+		if n != a.Keys { // It is a sample.
+			n = min(n, RandomNames)
+		}
+		start := c.Random.IntN(max(n, 1))
+		for i := 0; i < len(a.Names) && a.Keys > 0; i++ {
+			if name := a.Names[(start+i)%len(a.Names)]; !c.holds(name) || c.Peek(name) != nil {
+				if total += a.Keys; c.Random.IntN(total) < a.Keys {
+					chosen = name
+				}
+				break
+			}
+		}
+	}
+	return chosen
+}
+
+// replyRandom replies to RANDOMKEY. If name is nil, only keys that are here can remain.
+func (c *frame) replyRandom(name []byte) {
+	if name != nil {
+		c.Bulk(name)
+		return
+	}
+	here := slices.Concat(c.ownKeys(&call.ScanOptions{}, hashslot.Count), c.transferredKeys(&call.ScanOptions{}))
+	if slices.SortFunc(here, bytes.Compare); len(here) == 0 {
 		c.Null()
+	} else {
+		c.Bulk(here[c.Random.IntN(len(here))])
 	}
 }

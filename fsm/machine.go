@@ -344,6 +344,7 @@ func (m *Machine) modified(db int, key []byte) {
 		m.Captures().changed(db, key)
 	}
 	if m.KeyLoans.step != nil && m.KeyLoans.step.note(db, key) {
+		m.invalidateTransferred(key)
 		return
 	}
 	m.Waiting.touch(db, key)

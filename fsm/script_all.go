@@ -104,7 +104,10 @@ func (q *Question) same(other *Question) bool {
 // the answers are missing and cannot be requested.
 func (h *scriptHost) ask(args [][]byte) (answers []Answer, ok bool) {
 	m := h.read.m
-	q := Question{DB: m.KeyLoans.step.origin(h.db), Args: args}
+	q, d := Question{DB: m.KeyLoans.step.origin(h.db), Args: args}, m.Scripting.dryRun
+	if d != nil {
+		q.DB = d.origins.of(h.db)
+	}
 	if q.DB == flushed {
 		return nil, true
 	}
@@ -112,6 +115,10 @@ func (h *scriptHost) ask(args [][]byte) (answers []Answer, ok bool) {
 		if s := &m.shardAnswers[i]; m.inTx && s.same(&q) {
 			return s.groups, true
 		}
+	}
+	if d != nil {
+		answers, d.err = d.source.Ask(&q)
+		return answers, d.err == nil
 	}
 	if w := h.wanted(); w != nil && !slices.ContainsFunc(w.questions, func(other Question) bool { return other.same(&q) }) {
 		q.Args = slices.Clone(args)
@@ -123,21 +130,36 @@ func (h *scriptHost) ask(args [][]byte) (answers []Answer, ok bool) {
 	return nil, h.wanted() != nil
 }
 
+// listingCalls is what a command on all keys counts towards maxWantedCalls. A script that lacks keys may
+// loop until they are gone.
+const listingCalls = maxWantedCalls / 100
+
 // runAll runs a command on all keys, of which other shards have some; see listing.go.
 func (h *scriptHost) runAll(c *frame) {
 	answers, ok := h.ask(c.Args)
+	current := h.rules().Has(rules.AllKeysLock) || c.m.Scripting.dryRun != nil
+	if w := h.wanted(); current && w.any() {
+		w.calls += listingCalls
+	}
 	switch name := h.cmd.Name; {
-	case h.rules().Has(rules.AllKeysLock) && !ok:
+	case current && !ok:
 		c.Error("ERR " + errScriptAllKeys)
-	case h.rules().Has(rules.AllKeysLock) || name != "DBSIZE" && name != "RANDOMKEY":
-		c.replyListing(h.cmd, answers)
+	case current && name == "RANDOMKEY":
+		key := c.randomName(answers)
+		if key == nil && answers != nil { // The script has deleted the whole sample.
+			answers, _ = h.ask([][]byte{[]byte("KEYS"), []byte("*")})
+			key = c.randomName(answers)
+		}
+		c.replyRandom(key)
+	case current || name != "DBSIZE" && name != "RANDOMKEY":
+		c.replyListing(h.cmd, answers, current)
 	default: // Earlier feature levels visit every key, and omit the expired ones.
 		others := slices.DeleteFunc(slices.Clone(answers), func(a Answer) bool { return c.m.owned.Has(a.Slot) })
-		own := c.ownKeys(&call.ScanOptions{}, hashslot.Count)
-		if total := c.countAll(len(own), others); name == "DBSIZE" {
+		own, lent := c.ownKeys(&call.ScanOptions{}, hashslot.Count), c.transferredKeys(&call.ScanOptions{})
+		if total := c.countAll(len(own)+len(lent), others); name == "DBSIZE" {
 			c.Int(int64(total))
 		} else {
-			c.replyRandomKey(own, c.transferredKeys(&call.ScanOptions{}), others, total)
+			c.replyRandomKey(own, lent, others, total)
 		}
 	}
 }

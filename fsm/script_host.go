@@ -278,10 +278,8 @@ func (h *scriptHost) dispatch(args [][]byte, proto int) (reply []byte, refused s
 	if h.beyond(args) || h.write != nil && !h.read.m.savepoint.allows(cmd) {
 		return nil, script.Abandon
 	}
-	if d := h.read.m.Scripting.dryRun; d != nil {
-		if answered, refused := d.call(h, args); answered || refused != "" {
-			return h.reply.Buf, refused
-		}
+	if d := h.read.m.Scripting.dryRun; d != nil && !d.load(h.read.m, cmd, args, h.db) {
+		return nil, script.Abandon
 	}
 	h.wrote = h.wrote || cmd.Write != nil
 	if refused := h.checkSlots(args); refused != "" {
@@ -313,7 +311,7 @@ func (h *scriptHost) run(args [][]byte) bool {
 	*inner = frame{}
 	inner.bindWithin(c, h.db, args, &h.reply)
 	inner.Scripted, inner.attempt, inner.held, inner.wanted = true, c.attempt, c.held, h.wanted()
-	if cmd.Reach == SeesAll && c.m.owned != nil && !c.m.slotted && !c.m.owned.All() {
+	if cmd.Reach == SeesAll && (c.m.owned != nil && !c.m.slotted && !c.m.owned.All() || c.m.Scripting.dryRun != nil) {
 		h.runAll(inner)
 	} else if cmd.Write == nil {
 		inner.readIfAllowed(cmd)
@@ -338,6 +336,13 @@ func (h *scriptHost) checkSlots(args [][]byte) (refused string) {
 	m := h.read.m
 	if w := h.wanted(); w != nil {
 		return w.note(m, h.cmd, args, h.db)
+	}
+	if m.KeyLoans.step.everywhere() { // It can request no more keys.
+		var missing wantedKeys
+		if missing.note(m, h.cmd, args, h.db); missing.any() {
+			return errScriptFar
+		}
+		return ""
 	}
 	lends := m.KeyLoans.busy()
 	if m.owned == nil && !lends {

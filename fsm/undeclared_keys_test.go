@@ -179,8 +179,8 @@ func TestSortWantsKeys(t *testing.T) {
 func TestScriptAsksForAllKeys(t *testing.T) {
 	for _, c := range []struct{ command, want string }{
 		{"DBSIZE", ":7\r\n"},
-		{"KEYS *", "*7\r\n$4\r\n{b}y\r\n$4\r\n{b}x\r\n$1\r\nb\r\n$1\r\na\r\n$1\r\nd\r\n$1\r\nz\r\n$1\r\ny\r\n"},
-		{"SCAN 0 MATCH {b}* COUNT 1", "*2\r\n$1\r\n0\r\n*2\r\n$4\r\n{b}y\r\n$4\r\n{b}x\r\n"},
+		{"KEYS *", "*7\r\n$1\r\na\r\n$1\r\nb\r\n$1\r\nd\r\n$1\r\ny\r\n$1\r\nz\r\n$4\r\n{b}x\r\n$4\r\n{b}y\r\n"},
+		{"SCAN 0 MATCH {b}* COUNT 1", "*2\r\n$1\r\n0\r\n*2\r\n$4\r\n{b}x\r\n$4\r\n{b}y\r\n"},
 		{"SCAN 0 TYPE list", "*2\r\n$1\r\n0\r\n*0\r\n"},
 	} {
 		t.Run(c.command, func(t *testing.T) {

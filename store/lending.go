@@ -127,7 +127,7 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 	case values.small > maxLoanMemory:
 		return lent, large, ErrTooLarge
 	}
-	if need := int64(values.Bytes + values.excerpts - values.small); need >= headroom.Asking {
+	if need := int64(values.Bytes + values.kept - values.small); need >= headroom.Asking {
 		if !headroom.Take(need) {
 			return lent, large, ErrNoMemory
 		}
@@ -170,7 +170,7 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 type Large struct {
 	Bytes, Key int
 	small      int // bytes of the values that are not transferred in parts
-	excerpts   int // bytes of excerpts, which the other fields omit
+	kept       int // memory for the values that stay, which the other fields omit
 }
 
 // mayLend checks in advance whether the keys can be locked, and returns the size of their values.
@@ -192,7 +192,7 @@ func (l *Participant) mayLend(keys []fsm.NeededKey, slots []uint16) (values Larg
 	largest := 0
 	for i, o := range l.state.machine.KeyLoans.Offers(keys) {
 		if !o.Whole() {
-			values.excerpts += o.Bytes
+			values.kept += o.Bytes
 			continue
 		}
 		if values.Bytes += o.Bytes; o.Bytes > largest {

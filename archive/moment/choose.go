@@ -77,6 +77,7 @@ func (a *Archive) find(ctx context.Context, w Wish) (*Moment, error) {
 		seen = from
 		if _, there := m.Cut[w.Group]; there && w.Before != 0 {
 			m.Cut[w.Group] = w.Before - 1
+			m.Cut.excludeCommits(steps, place{w.Group, w.Before})
 		}
 		before := maps.Clone(m.Cut)
 		m.Cut.Lower(Links(steps))

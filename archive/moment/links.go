@@ -17,6 +17,24 @@ type place struct {
 	index uint64
 }
 
+// excludeCommits lowers a cut to before the transactions whose write-backs are in an entry. A restore would
+// otherwise complete them.
+func (c Cut) excludeCommits(steps map[uint32][]Step, entry place) {
+	written := map[string]bool{}
+	for _, s := range steps[entry.group] {
+		if s.Index == entry.index && s.Word == "#back" && s.Number != 0 {
+			written[s.ID] = true
+		}
+	}
+	for group, log := range steps {
+		for _, s := range log {
+			if s.Word == "#borrow" && written[s.ID] {
+				c[group] = min(c[group], s.Index-1)
+			}
+		}
+	}
+}
+
 // loans returns the links of transactions over several groups: the loan comes before the run at home, that before the return, and that before home
 // has heard of it. What returns unchanged needs nothing.
 func loans(steps map[uint32][]Step) (all []Link) {

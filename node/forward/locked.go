@@ -80,7 +80,7 @@ func (p *preparation) prepare(changes bool) error {
 			}
 		}
 	}
-	if changes && p.op.Reaches() {
+	if changes && (p.op.Reaches() || (&fsm.Unit{Ops: []fsm.Op{p.op}}).WritesLinks()) {
 		if err := p.foresee(); err != nil {
 			return err
 		}
@@ -100,7 +100,7 @@ func (p *preparation) prepare(changes bool) error {
 	return nil
 }
 
-// foresee finds the keys and answers that scripts need, because they cannot ask after a flush.
+// foresee finds the keys and answers that the operation does not name. It cannot ask after a flush.
 func (p *preparation) foresee() (err error) {
 	if p.prefix, err = p.pin(); err != nil {
 		return err

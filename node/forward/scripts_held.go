@@ -46,7 +46,7 @@ func (e *allGroups) answers(q *fsm.Question) ([]fsm.Answer, error) {
 	}
 	size := fsm.Op{Cmd: dbsizeCommand, Args: [][]byte{[]byte("DBSIZE")}, DB: q.DB, Slot: -1}
 	ops := []fsm.Op{size, ask}
-	if ask.Cmd.Name == "RANDOMKEY" {
+	if ask.Cmd.Name == "RANDOMKEY" && e.s.locksAllKeys() {
 		spare := fsm.Op{Cmd: scanCommand, Args: bytes.Fields([]byte("SCAN 0 COUNT 100")), DB: q.DB, Slot: -1}
 		ops = slices.Concat(ops[:1], slices.Repeat(ops[1:], fsm.RandomNames), []fsm.Op{spare})
 	}

@@ -65,7 +65,7 @@ func (v *largeValues) remember(k *fsm.NeededKey, bytes int) {
 	v.of[nameOf(k)] = largeValue{bytes, time.Now().Add(largeLasts), k.MayStay || k.Extents != nil}
 }
 
-// avoidance is how a transaction avoids the transfer of large values, other than by its choice of home.
+// avoidance is how a transaction avoids the transfer of large values.
 type avoidance struct{ excerpts, delegation bool }
 
 // homeOf returns the home of a transaction, as far as this node knows. If large values can stay in several
@@ -99,10 +99,10 @@ func (v *largeValues) homeOf(parts []part) (h home, by avoidance) {
 			staying = append(staying, stays)
 		}
 	}
-	if h.bytes == 0 && len(staying) == 1 {
+	if by.delegation = staying != nil; h.bytes == 0 && len(staying) == 1 {
 		return staying[0], by
 	}
-	if by.delegation = staying != nil; by.delegation {
+	if by.delegation {
 		h.bytes = max(h.bytes, v.least)
 	}
 	return h, by

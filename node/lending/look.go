@@ -275,7 +275,7 @@ func (l *Coordinator) readOnce(u *fsm.Unit, parts []part) (done bool, err error)
 	}
 	u.Ops[0].Counted = true
 	values := valuesOf(looks)
-	defer l.noteTransfers(&u.Ops[0], values, began)
+	defer l.noteTransfers([]*fsm.Unit{u}, values, began)
 	mark := u.Mark()
 	if op := &u.Ops[0]; q != nil {
 		tx, errorReplies := q.answered(op.Tx, looks)

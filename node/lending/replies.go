@@ -80,17 +80,19 @@ func (l *Coordinator) runDelegating(r *ready, units []*fsm.Unit) ([]fsm.Outcome,
 // complete waits for the participants of a committed transaction, whose reply begins at from. It returns
 // false if one does not answer.
 func (l *Coordinator) complete(in *inbox, u *fsm.Unit, from int) bool {
-	if in.delegation == nil { // The client may go on to save a file, or rely on invalidations.
-		return !slices.ContainsFunc(in.loans, func(lo fsm.Loan) bool { return !l.await(in, &lo) })
+	var shards []uint32
+	if in.delegation != nil && len(u.Reply.Buf) > from && u.Reply.Buf[from] == '*' {
+		shards = in.delegation.Shards(u)
 	}
-	shards := in.delegation.Shards(u)
-	if len(shards) == 0 || len(u.Reply.Buf) == from || u.Reply.Buf[from] != '*' {
-		return true
+	all := u.Ops[0].LocksAllKeys() // The client may go on to save a file, or rely on invalidations.
+	for i, lo := range in.loans {
+		if (all || slices.Contains(shards, lo.Group)) && !l.await(in, &in.loans[i]) {
+			return false
+		}
 	}
-	if slices.ContainsFunc(in.loans, func(lo fsm.Loan) bool { return slices.Contains(shards, lo.Group) && !l.await(in, &lo) }) {
-		return false
+	if shards != nil {
+		in.delegation.Complete(u, from)
 	}
-	in.delegation.Complete(u, from)
 	return true
 }
 

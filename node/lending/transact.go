@@ -214,12 +214,12 @@ func (l *Coordinator) once(members []*member, parts []part, to home, in order) (
 	}
 	r.loans, r.now = loans, to.group != parts[len(parts)-1].group
 	sent := time.Now() // The coordinating shard, too, may wait for locks before it refuses.
-	err = l.runAtHome(&r)
 	var values []fsm.HeldKey
 	for i := 0; size > int64(l.large.least) && i < len(loans); i++ {
 		values = append(values, loans[i].Keys...)
 	}
-	l.noteTransfers(&members[0].s.Ops[0], values, began)
+	err = l.runAtHome(&r)
+	l.noteTransfers(unitsOf(members), values, began)
 	return waited + max(0, time.Since(sent)-failureCounts), err
 }
 

@@ -3,6 +3,7 @@ package lending
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -27,8 +28,8 @@ func (l *Coordinator) LargeTransfers() (values, bytes int64) {
 	return l.transfers.values.Load(), l.transfers.bytes.Load()
 }
 
-// noteTransfers reports the large values that were copied for op.
-func (l *Coordinator) noteTransfers(op *fsm.Op, values []fsm.HeldKey, began time.Time) {
+// noteTransfers reports the large values that were copied for operations that ran together.
+func (l *Coordinator) noteTransfers(units []*fsm.Unit, values []fsm.HeldKey, began time.Time) {
 	var keys [][]byte
 	size := 0
 	for i := range values {
@@ -41,6 +42,12 @@ func (l *Coordinator) noteTransfers(op *fsm.Op, values []fsm.HeldKey, began time
 	}
 	l.transfers.values.Add(int64(len(keys)))
 	l.transfers.bytes.Add(int64(size))
+	op := &units[0].Ops[0]
+	for _, u := range units {
+		if slices.ContainsFunc(u.Ops[0].NeededKeys(fsm.MostDatabases), func(k fsm.NeededKey) bool { return bytes.Equal(k.Key, keys[0]) }) {
+			op = &u.Ops[0]
+		}
+	}
 	op.Transfer = &fsm.LargeTransfer{Micros: time.Since(began).Microseconds(), Words: [][]byte{fmt.Appendf(nil, "copied %d bytes between shards:", size)}}
 	for _, key := range keys[:min(len(keys), mostReported)] {
 		op.Transfer.Words = append(op.Transfer.Words, bytes.Clone(key))

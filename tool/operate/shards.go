@@ -22,7 +22,7 @@ func (c *Cluster) Place(ctx context.Context, placement string) error {
 
 // firstDivision says what clients notice of it: see docs/divergence.md.
 const firstDivision = "With several shards, commands, transactions and scripts that use keys of more than one are slower, most of all scripts that don't declare their keys. " +
-	"Keys with the same {tag} stay together. SWAPDB in scripts and REPLICAOF are refused."
+	"Keys with the same {tag} stay together. REPLICAOF is refused."
 
 // Shards has a server divide its keys evenly among so many shards. If that is under way already, it shows it.
 func (c *Cluster) Shards(ctx context.Context, count int, o MoveOptions) error {

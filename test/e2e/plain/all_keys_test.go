@@ -27,6 +27,12 @@ func TestOperationsOnAllKeys(t *testing.T) {
 			{"EVAL redis.call('swapdb',0,1)return(redis.call('mget','a','d')) 0; DBSIZE", "[[1 4] 2]"},
 			{"EVAL redis.call('flushdb')redis.call('mset','b',5,'c',6)return(redis.call('dbsize')) 1 a", "[2]"},
 			{"EXISTS a d; FLUSHDB; SCAN 0; SELECT 1; GET b; FLUSHALL; DBSIZE; SELECT 0", "[0 OK [0 []] OK 2 OK 0 OK]"},
+			{"MSET a 1 b 2 c 3 d 4; EVAL while(redis.call('dbsize')>0)do(redis.call)('del',redis.call('randomkey'))end 0; DBSIZE", "[OK "},
+			{"SETRANGE a 99999 x; SETRANGE b 99999 x; SETRANGE c 99999 x; DBSIZE", "[100000 100000 100000 3]"},
+			{"APPEND a y; APPEND b y; APPEND c y; SET {b}1 1; DBSIZE; DEL c; DBSIZE", "[100001 100001 100001 OK 4 1 3]"},
+			{"FLUSHDB; TS.ADD a 0 1; TS.CREATE b; TS.CREATERULE a b AGGREGATION sum 2; RPUSH l c d; MSET c 2 d 1", "[OK 0 OK OK 2 OK]"},
+			{"SWAPDB 0 1; SELECT 1; TS.ADD a 5 1; SORT l BY * STORE o; LRANGE o 0 -1", "[OK OK 5 2 [d c]]"},
+			{"TS.RANGE b - +", "[[[0 1]]]"},
 		} {
 			expectSteps(t, conn, inMulti(tx[0], tx[1]))
 		}
@@ -36,8 +42,8 @@ func TestOperationsOnAllKeys(t *testing.T) {
 func TestLargeTransferIsReported(t *testing.T) {
 	conn := e2e.DialNode(t, startPlainShards(t, 4), 1)
 	expectSteps(t, conn, [][2]string{
-		{"SETRANGE {a}big 199999 x", "200000"}, {"SETRANGE {b}big 99999 x", "100000"}, {"CONFIG SET slowlog-log-slower-than 0", "OK"},
-		{"EVAL return(redis.call('append',KEYS[2],'y')) 2 {a}big {b}big", "100001"},
+		{"SETRANGE {a}big 2999999 x", "3000000"}, {"SETRANGE {b}big 1999999 x", "2000000"}, {"CONFIG SET slowlog-log-slower-than 0", "OK"},
+		{"EVAL return(redis.call('append',KEYS[2],'y')) 2 {a}big {b}big", "2000001"},
 	})
 	log, err := conn.Do("SLOWLOG", "GET")
 	e2e.Must(t, err)
