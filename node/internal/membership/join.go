@@ -53,6 +53,8 @@ func (j *Join) Accept(ctx context.Context, to Invitation) error {
 		return ErrMember
 	case j.n.Disk == nil:
 		return errors.New("this node's files cannot be replaced")
+	case j.n.IsSuperseded():
+		return j.n.CheckMayDiscard()
 	case slices.ContainsFunc(m.NodeIDs(), func(id string) bool { return id != j.n.ID() && j.n.Mux.Up(id) }):
 		return ErrOthersThere
 	}
