@@ -102,6 +102,12 @@ var Datasets = []Dataset{
 		})},
 	{Name: "hash", Type: "hash", create: "HSET $a f 1", add: "HSET $a", element: "$i $random", Cases: slices.Concat(
 		pairs("HGET $a f", "HINCRBY $a f 1"),
+		[]Case{
+			{Name: "with DBSIZE", Run: "MULTI; HINCRBY $a f 1; HINCRBY $b f 1; DBSIZE; EXEC"},
+			{Name: "with SCRIPT LOAD", Run: "MULTI; HINCRBY $a f 1; HINCRBY $b f 1; SCRIPT LOAD $script; EXEC"},
+			{Name: "with a lease", Before: "LEASE ACQUIRE $c owner 600000; LEASE ACQUIRE $d owner 600000",
+				Run: "MULTI; HINCRBY $a f 1; HINCRBY $b f 1; GET $c; GET $d; EXEC", After: "DEL $c $d"},
+		},
 		each("EVAL $script 2 $a $b HINCRBY f 1", "EVAL_RO $script 2 $a $b HGET f"),
 		around("SCRIPT LOAD $script", "", "EVALSHA $reply 2 $a $b HINCRBY f 1", "EVALSHA_RO $reply 2 $a $b HGET f"),
 		around("FUNCTION LOAD REPLACE $library", "", "FCALL write 2 $a $b HINCRBY f 1", "FCALL_RO read 2 $a $b HGET f"))},
@@ -112,6 +118,7 @@ var Datasets = []Dataset{
 			"SINTERSTORE $e $a $b", "SUNION $a $b", "SUNIONCARD 2 $a $b", "SUNIONSTORE $e $a $b"))},
 	{Name: "zset", Type: "zset", add: "ZADD $a", element: "$i $random", Cases: slices.Concat(
 		pairs("ZRANGE $a 0 1", "ZINCRBY $a 1 x"),
+		[]Case{{Name: "two ZRANGESTORE", Run: "MULTI; ZRANGESTORE $c $a 0 1; ZRANGESTORE $d $b 0 1; EXEC"}},
 		around("ZADD $a $i $i", "", "BZPOPMIN $a $b 0", "BZPOPMAX $a $b 0", "ZMPOP 2 $a $b MIN", "BZMPOP 0 2 $a $b MAX"),
 		each("ZDIFF 2 $a $b", "ZDIFFSTORE $e 2 $a $b", "ZINTER 2 $a $b", "ZINTERCARD 2 $a $b",
 			"ZINTERSTORE $e 2 $a $b", "ZUNION 2 $a $b", "ZUNIONSTORE $e 2 $a $b", "ZRANGESTORE $d $a 0 1"))},
