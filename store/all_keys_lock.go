@@ -83,14 +83,14 @@ func (h *holding) finish(steps int) bool {
 const (
 	shortestDrain = 100 * time.Millisecond
 	longestDrain  = time.Second
-	// stuckLock is the age from which a key lock is assumed to wait for an unavailable shard.
+	// stuckLock is the age from which a key lock may be waiting for an unavailable shard.
 	stuckLock = 3 * time.Second
 )
 
 // LockAllKeys takes the lock. It returns context.DeadlineExceeded if the shard is busy, and ErrLent if a
 // key lock is stuck.
 func (g *Group) LockAllKeys(ctx context.Context, lock AllKeysLock) error {
-	if loans := g.Loans(); len(loans) > 0 && loans[0].Age > stuckLock {
+	if loans := g.Loans(); len(loans) > 0 && loans[0].Age > stuckLock && !g.Participant.progresses(loans[0].Number) {
 		return ErrLent
 	}
 	c := &closedGate{held: lock.Holder, reads: lock.Shared, holding: holding{node: lock.Node, lifetime: lock.Lifetime}}
@@ -142,6 +142,7 @@ func (g *gate) release(c *closedGate, steps int) {
 	if c.held != 0 && c.rejected.Load() {
 		g.notBefore = time.Now().Add(min(time.Since(c.since), longestDrain) + shortestGap)
 	}
+	g.clock.resume()
 	close(c.opened)
 	<-g.turn
 }

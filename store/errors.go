@@ -1,6 +1,9 @@
 package store
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+)
 
 // The error that a caller gets when a unit was not answered decides whether the store
 // is correct. The first group of errors says for certain that nothing was
@@ -29,6 +32,8 @@ var (
 	ErrWatched = errors.New("a watched key has changed")
 	// ErrUnserved: a key is in a slot that isn't the group's any more, or is about to leave it. Not executed.
 	ErrUnserved = errors.New("the shard does not serve the slot of a key")
+	// ErrAllKeysLocked is ErrUnserved while another operation holds the lock on all keys.
+	ErrAllKeysLocked = fmt.Errorf("%w, because all keys are locked", ErrUnserved)
 	// ErrAbandoned: the client closed its connection before the unit's turn came. Not executed.
 	ErrAbandoned = errors.New("the client has closed its connection")
 	// ErrClosed: the group is shutting down and has not taken the unit. Not executed.

@@ -27,6 +27,7 @@ type gate struct {
 	closed atomic.Pointer[closedGate] // nil: it is open
 	sealed atomic.Pointer[closedGate] // nil: no slots are
 
+	clock     openClock
 	drained   atomic.Int64 // how long it last waited for earlier commands
 	notBefore time.Time    // see release; guarded by turn
 }
@@ -172,6 +173,7 @@ func (g *Group) closeGate(ctx context.Context, limit time.Duration, c *closedGat
 	defer cancel()
 	c.opened, c.since = make(chan struct{}), time.Now()
 	term := g.Serving()
+	g.gate.clock.stop()
 	g.gate.closed.Store(c)
 	open = func() { g.gate.release(c, 0) }
 	out := func(phase uint32) error {

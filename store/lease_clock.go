@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -37,6 +38,7 @@ type leaseClock struct {
 	state     *shardState
 	primary   proposer
 	origin    uint64
+	open      *openClock
 	renewable func(maxAge time.Duration) bool
 
 	wake    chan struct{}
@@ -46,6 +48,32 @@ type leaseClock struct {
 	built   time.Time     // When the last reading was taken, or the clock was last found stopped.
 	reading time.Duration // The last reading.
 	base    time.Duration // The reading that was committed when it was taken.
+}
+
+// openClock is a clock that stands still while the gate is closed. Sampling the gate would not do, because
+// frequent short closures would then stop leases from ever expiring.
+type openClock struct {
+	mu      sync.Mutex
+	behind  time.Duration
+	stopped time.Time // Zero while it runs.
+}
+
+func (c *openClock) now() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return cmp.Or(c.stopped, time.Now()).Add(-c.behind)
+}
+
+func (c *openClock) stop() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stopped = time.Now()
+}
+
+func (c *openClock) resume() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.behind, c.stopped = c.behind+time.Since(c.stopped), time.Time{}
 }
 
 // leaseView is what the clock needs to know of the applied state.
@@ -78,7 +106,7 @@ func (c *leaseClock) read(v leaseView, reqs []*request) []fsm.Op {
 	runs := v.own && v.shortest > 0 && c.runs(v)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now := time.Now()
+	now := c.open.now()
 	if next := c.reading + now.Sub(c.built); runs && planted.On(planted.OutageEndsLease) {
 		c.reading = next
 	} else if runs {
@@ -135,14 +163,14 @@ func (c *leaseClock) advance(v leaseView) time.Duration {
 	if !c.runs(v) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.built = time.Now() // The next reading must not include the time until now.
+		c.built = c.open.now() // The next reading must not include the time until now.
 		return interval
 	}
 	c.mu.Lock()
-	wait := time.Until(c.built.Add(min(interval, max(v.nextExpiry, expiryBatching))))
+	wait := c.built.Add(min(interval, max(v.nextExpiry, expiryBatching))).Sub(c.open.now())
 	c.mu.Unlock()
 	if wait > 0 && v.nextExpiry > 0 {
-		return wait
+		return max(wait, time.Millisecond)
 	}
 	// The entry has no reading if a new primary does not know the feature level yet.
 	if !c.state.level().Has(rules.Leases) || c.primary.propose(&fsm.Unit{}) != nil {
@@ -163,7 +191,8 @@ func (g *Group) acceptsRenewals(maxAge time.Duration) bool {
 		return false
 	}
 	_, err := g.mayQueue(sampleRenewal)
-	return err == nil && g.gate.closed.Load() == nil && !g.Participant.allKeys.Load() && g.WriteRefusal() == fsm.NoRefusal
+	locked := g.Participant.allKeys.Load() && g.gate.closed.Load() == nil // openClock covers a closed gate.
+	return err == nil && !locked && g.WriteRefusal() == fsm.NoRefusal
 }
 
 // RunsOldestScript reports whether the node's longest-running script, which causes BUSY errors,

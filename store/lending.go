@@ -112,7 +112,9 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 		defer end()
 	}
 	phase, open := l.gate.pass(slots, tx.Held)
-	if !open {
+	if c := l.gate.closed.Load(); !open && c != nil && c.held != 0 {
+		return lent, large, ErrAllKeysLocked
+	} else if !open {
 		// Do not wait for a slot migration, which may itself be waiting for this transaction's
 		// locks.
 		return lent, large, ErrUnserved

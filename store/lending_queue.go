@@ -25,6 +25,8 @@ type queueForKeys struct {
 	look  atomic.Bool  // a request may be able to proceed, or may have timed out
 	waits atomic.Int64 // length of waiting
 
+	vouched atomic.Pointer[vouched]
+
 	queueMu sync.Mutex
 	waiting []*request // in order of arrival
 	last    uint64     // the last request.number that was assigned
@@ -53,6 +55,24 @@ func (q *request) always() bool { return q.position != nil && q.position.always 
 // mostWaiting is how long a request waits for one lock before it fails. A transaction that waited
 // longer would keep others from the keys that it has already locked.
 const mostWaiting = 5 * time.Second
+
+// longestLock replaces mostWaiting while a lock's coordinating shard answers. Its transaction is then
+// only slow.
+const longestLock = 30 * time.Second
+
+// Vouch lists the old locks whose coordinating shards have just answered.
+func (l *Participant) Vouch(locks []uint64) { l.vouched.Store(&vouched{locks, time.Now()}) }
+
+type vouched struct {
+	locks []uint64
+	at    time.Time
+}
+
+// progresses reports whether it is worth waiting longer for a lock.
+func (l *Participant) progresses(lock uint64) bool {
+	v := l.vouched.Load()
+	return v != nil && time.Since(v.at) < stuckLock && slices.Contains(v.locks, lock) && l.age(lock) < longestLock
+}
 
 // wait is like queue.submit, but ctx cancels the wait for keys.
 func (l *Participant) wait(ctx context.Context, u *fsm.Unit, p *queuePosition) error {
@@ -297,7 +317,7 @@ func (t *turns) next(q *request) error {
 		return p.ctx.Err()
 	case p.since.IsZero():
 		p.since = time.Now()
-	case loan != 0 && time.Since(p.since) > t.l.waitLimit && t.l.age(loan) > t.l.waitLimit:
+	case loan != 0 && time.Since(p.since) > t.l.waitLimit && t.l.age(loan) > t.l.waitLimit && !t.l.progresses(loan):
 		return ErrLent
 	}
 	return errWaits

@@ -41,7 +41,7 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 	}
 	g.expiry.on.Store(true)
 	g.leaseClock = leaseClock{
-		state: g.expiry.state, primary: g, origin: g.origin | 1, renewable: g.acceptsRenewals, wake: make(chan struct{}, 1),
+		state: g.expiry.state, primary: g, origin: g.origin | 1, open: &g.gate.clock, renewable: g.acceptsRenewals, wake: make(chan struct{}, 1),
 	}
 	seed := newOrigin()
 	g.Eviction = Eviction{

@@ -79,9 +79,16 @@ func isNull(reply []byte) bool {
 	return false
 }
 
+const maxBlockedLooks = 20
+
 // wouldWait returns what a command waits for; nil: it doesn't wait. XREAD may say "what comes from now on", so this is as of one moment.
 func (l *Coordinator) wouldWait(s *step) (what *fsm.Blocked, err error) {
+	failed := 0
 	err = l.retryUntil(s.Budget, func() (time.Duration, error) {
+		if failed++; failed > maxBlockedLooks {
+			what = nil // As a transaction, it queues for keys that are always locked.
+			return 0, nil
+		}
 		parts, err := l.partsOf(s)
 		if err != nil || len(parts) == 0 {
 			return 0, err // its arguments are wrong

@@ -143,6 +143,8 @@ func (l *Coordinator) retryUntil(budget *retry.Budget, try func() (waited time.D
 		switch waited, err := try(); {
 		case err == errAtOnce:
 			return dispatch.Advanced()
+		case err == store.ErrAllKeysLocked: // That lock has a limited lifetime.
+			return dispatch.Blocked()
 		case err == errAgain, errors.Is(err, store.ErrUnserved):
 			return dispatch.Failed(store.ErrNotLeader).After(waited)
 		case errors.Is(err, store.ErrNotLeader), errors.Is(err, store.ErrNoQuorum):

@@ -35,7 +35,7 @@ type recoverer struct {
 	pause map[obligation]time.Time // not before
 }
 
-// obligation is a debt to a lender, or, if that is 0, a loan.
+// obligation is a debt to a lender, or, if that is 0, a loan. The zero value stands for vouch.
 type obligation struct {
 	id     string
 	lender uint32
@@ -205,6 +205,9 @@ func (a *recoverer) forget(debts []store.Debt) {
 // askAboutLoans asks about the group's old loans and reports whether it has any.
 func (a *recoverer) askAboutLoans(g Group) bool {
 	loans := g.Loans()
+	if len(loans) > 0 && loans[0].Age >= loanOld && a.begin(obligation{}, new(time.Duration)) {
+		a.do(obligation{}, func() time.Duration { a.l.vouch(g, loans); return loansLooked })
+	}
 	for i := range loans {
 		o := &loans[i]
 		m := obligation{id: o.Tx.ID}
@@ -219,6 +222,23 @@ func (a *recoverer) askAboutLoans(g Group) bool {
 		})
 	}
 	return len(loans) > 0
+}
+
+// vouch tells a shard which of its locks have a coordinating shard that answers.
+func (l *Coordinator) vouch(g Group, loans []store.OpenLoan) {
+	var locks []uint64
+	answers := map[uint32]error{}
+	for _, o := range loans {
+		if _, asked := answers[o.Tx.Home]; !asked {
+			_, answers[o.Tx.Home] = l.askTicks(o.Tx.Home)
+		}
+		if answers[o.Tx.Home] == nil {
+			locks = append(locks, o.Number)
+		}
+	}
+	if g, ok := g.(*store.Group); ok { // The released interface lacks the method.
+		g.Vouch(locks)
+	}
 }
 
 // settle ends an old loan if its transaction has run or never will, and reports whether it did. Whoever coordinates it is asked

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
+	"slices"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/keyspace"
@@ -29,12 +30,15 @@ const (
 
 // errorCodes are the errors that a node may give to another; the first is none.
 var errorCodes = []error{nil, store.ErrUncertain, store.ErrNotLeader, store.ErrNoQuorum, store.ErrOverloaded, store.ErrNoSpace,
-	store.ErrTooLarge, store.ErrLoading, store.ErrWatched, store.ErrUnserved, store.ErrLent, store.ErrNoMemory}
+	store.ErrTooLarge, store.ErrLoading, store.ErrWatched, store.ErrUnserved, store.ErrLent, store.ErrNoMemory, store.ErrAllKeysLocked}
 
 // codeOf returns the place of an error in errorCodes. What isn't there leaves the outcome open.
 func codeOf(err error) byte {
+	if i := slices.Index(errorCodes, err); i >= 0 {
+		return byte(i)
+	}
 	for i, e := range errorCodes {
-		if err == e || e != nil && errors.Is(err, e) {
+		if e != nil && errors.Is(err, e) {
 			return byte(i)
 		}
 	}

@@ -102,3 +102,31 @@ func TestCoordinatorCannotCommit(t *testing.T) {
 		})
 	}
 }
+
+// Only the time under the lock may be added to a lease, however often the lock is taken.
+func TestLeaseExpiresBetweenLocks(t *testing.T) {
+	onShards(t, 4, rules.Newest, func(t *testing.T, c *cluster) {
+		c.acquire(0)
+		flush := opOf("FLUSHDB")
+		flush.DB = 1
+		for range 120 {
+			c.expectReplies(1, "+OK", flush)
+			time.Sleep(leaseTTL / 100)
+		}
+		c.expectReplies(0, ":0", opOf("EXISTS", "a"))
+	})
+}
+
+// A command waits for the keys of a transaction that is slow, but whose shards all answer.
+func TestSlowTransactionIsAwaited(t *testing.T) {
+	onShards(t, 4, rules.Newest, func(t *testing.T, c *cluster) {
+		for _, member := range c.members {
+			member.stalled.Store(slices.Max(c.nodeAt(0).Map().GroupIDs()))
+			time.AfterFunc(8*time.Second, func() { member.stalled.Store(0) })
+		}
+		reply := c.inBackground(0, txOnAllShards(nil, "SET", "1"))
+		time.Sleep(time.Second)
+		c.expectReplies(1, "$1 1", opOf("GET", "b"))
+		<-reply
+	})
+}
