@@ -358,7 +358,7 @@ func (l *KeyLoans) takeBack(tx []Op, reply *resp.Writer, seed *Rand) bool {
 				k.restoreExpiry(l.m.ks)
 				back[k] = true
 			}
-			l.runSent(lo, note, reply, seed)
+			l.runSent(note, reply, seed)
 		}
 		l.putAll(lo, changed, back)
 		Region{l.m}.bindReturn(effects, changed)

@@ -117,7 +117,7 @@ func (l *KeyLoans) runEverywhere(c *frame, cmd *Command) {
 	pair := SwappedBy(cmd, c.Args, m.Databases.number())
 	swapped, complete := b.swappedKeys(m.ks, pair)
 	switch {
-	case pair != nil && b.refusals.swap && !m.slotted:
+	case pair != nil && b.refusals.swap && !b.origins.emptied && !m.slotted:
 		c.Error(ErrSwapRefused)
 		return
 	case !complete:

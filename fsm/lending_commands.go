@@ -25,7 +25,7 @@ import (
 //   - Captures record the whole transaction at the commit, so captured keys are never delegated.
 //   - Leases may end while their keys are locked, so marked keys always travel (lease_lending.go).
 //   - Regions expect a delta for every slot that the commit has counted, so each delegated write
-//     produces one.
+//     produces one (region_bonds.go).
 //   - Restore points, snapshots and recovery see an ordinary write-back, because the commands are a
 //     note among its keys.
 //   - Slot migration waits for key locks, which last until the commands have run.
@@ -66,15 +66,11 @@ func eachSent(text []byte, visit func(*sentCommand)) {
 	}
 }
 
-// addWrittenSlots adds the slots that encoded commands may change.
-func addWrittenSlots(slots map[uint16]bool, text []byte) {
-	eachSent(text, func(c *sentCommand) {
-		c.Uses(func(_ int, key []byte, use Use) {
-			if use.Writes {
-				slots[hashslot.Of(key)] = true
-			}
-		})
-	})
+// splitCommands decodes the note.
+func splitCommands(note []byte) (now int64, level rules.Level, commands []byte) {
+	r := wire.Reader{Rest: note}
+	now, level = int64(r.Number()), rules.Level(r.Number())
+	return now, level, r.Rest
 }
 
 // repeat adds a command that has run here to the write-back of a participant.
@@ -92,15 +88,15 @@ func (l *KeyLoans) appendCommands(b *borrowing, back [][]HeldKey) {
 	}
 }
 
-// runSent runs the commands in a note. The keys of lo are still locked, and have their expiry again.
+// runSent runs the commands in a note. Their keys are still locked, and have their expiry again.
 // Each delegated command adds its tag and its reply to reply.
-func (l *KeyLoans) runSent(lo *loan, note []byte, reply *resp.Writer, seed *Rand) {
-	m, r := l.m, wire.Reader{Rest: note}
+func (l *KeyLoans) runSent(note []byte, reply *resp.Writer, seed *Rand) {
+	m, nobody := l.m, &resp.Writer{Discard: true}
 	now, runs, heard, tracker := m.now, m.runs, m.heard, m.tracker
 	defer func() { m.now, m.runs, m.heard, m.tracker, m.committed = now, runs, heard, tracker, false }()
-	m.now, m.runs, m.committed = int64(r.Number()), rules.Level(r.Number()), true
-	effects, nobody := len(m.region.effects.all), &resp.Writer{Discard: true}
-	eachSent(r.Rest, func(c *sentCommand) {
+	m.now, m.runs, note = splitCommands(note)
+	m.committed = true
+	eachSent(note, func(c *sentCommand) {
 		m.heard, m.tracker = heard && c.tag != 0, tracker
 		c.Uses(func(db int, key []byte, _ Use) { // This shard's clock must not revive a key.
 			if e := m.ks.DB(db).Find(hashslot.Of(key), key); e != nil && l.expiresHere(e.ExpireAt()) {
@@ -118,24 +114,6 @@ func (l *KeyLoans) runSent(lo *loan, note []byte, reply *resp.Writer, seed *Rand
 			m.runCmd(&c.Op, reply, nil, seed)
 		}
 	})
-	if m.region.state.Has() {
-		Region{m}.completeDeltas(effects, r.Rest)
-	}
-}
-
-// completeDeltas adds an empty change to each slot that the encoded commands might have changed, but
-// for which there is no effect from the given position on.
-func (r Region) completeDeltas(from int, commands []byte) {
-	missing := map[uint16]bool{}
-	addWrittenSlots(missing, commands)
-	for _, effect := range r.m.region.effects.all[from:] {
-		if !effect.looks {
-			delete(missing, effect.slot)
-		}
-	}
-	for slot := range missing { // makePieces sorts them.
-		r.noteAside([]byte("{" + hashslot.Tag(slot) + "}"))
-	}
 }
 
 // restoreExpiry undoes the suspension of a locked key's expiry.

@@ -253,7 +253,7 @@ func (l *KeyLoans) endBorrowing() {
 	if l.m.region.state.Merges() {
 		Region{l.m}.attachMutations(b, back)
 	}
-	if l.m.region.state.Has() && b.origins.moved == nil { // Other regions apply a flush slot by slot.
+	if l.m.region.state.Has() {
 		Region{l.m}.bindBorrowing(b, back)
 	}
 	if l.m.level.Has(rules.Leases) {

@@ -92,7 +92,7 @@ func (l *KeyLoans) canKeep(k *NeededKey, e *keyspace.Entry) bool {
 type Refusals struct {
 	Writes WriteRefusal
 	Memory bool // It refuses commands that need memory.
-	swap   bool
+	swap   bool // It has leases. Every shard knows the other obstacles to SWAPDB.
 }
 
 // KeptKey is a locked key whose value has stayed with its participant.
@@ -127,7 +127,7 @@ func (l *KeyLoans) notePrepared(lent *Loan, lo *loan, offers []Offer, refusals f
 	} else if kept == nil {
 		return
 	}
-	head := []byte{byte(r.Writes), bitIf(r.Memory, 1), bitIf(l.all == lo && swapObstacles(l.m) > 0, 1)}
+	head := []byte{byte(r.Writes), bitIf(r.Memory, 1), bitIf(l.all == lo && l.m.Leases().servedKeys() > 0, 1)}
 	lent.Keys = append(lent.Keys, noteFor(lent, preparedName, append(head, kept...)))
 }
 

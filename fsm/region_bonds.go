@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"encoding/binary"
+	"maps"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
@@ -10,6 +11,7 @@ import (
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -32,7 +34,7 @@ func (e *slotEffects) endStep() {
 // bind gives effects a bond, unless they have that of a transaction over several groups.
 func bind(some []slotEffect, b pieces.Bond) {
 	for i := range some {
-		if one := &some[i]; !one.looks && one.bond.Parts == 0 {
+		if one := &some[i]; !one.looks && !one.sweeps && one.bond.Parts == 0 {
 			one.bond = b
 		}
 	}
@@ -70,20 +72,15 @@ const bondName = "bond"
 // bindBorrowing binds what transactions have done here to the keys that their lenders get back changed.
 func (r Region) bindBorrowing(b *borrowing, changed [][]HeldKey) {
 	e, slots := &r.m.region.effects, map[uint16]bool{}
-	for i, keys := range changed {
-		addWrittenSlots(slots, b.commands[i])
-		for _, h := range keys {
-			if _, own := ownName(&h); !own {
-				slots[hashslot.Of(h.Key)] = true
-			}
-		}
+	for _, keys := range changed {
+		addChangedSlots(slots, keys)
 	}
 	if len(slots) == 0 {
 		return
 	}
 	own := e.all[min(b.effects, len(e.all)):]
 	for _, one := range own {
-		if !one.looks {
+		if !one.looks && !one.sweeps {
 			slots[one.slot] = true
 		}
 	}
@@ -96,10 +93,58 @@ func (r Region) bindBorrowing(b *borrowing, changed [][]HeldKey) {
 	}
 }
 
-// bindReturn binds the effects from an index on, which are those of keys that have come back.
+// addChangedSlots adds the slots that a write-back may change, other than by a flush or swap.
+func addChangedSlots(slots map[uint16]bool, changed []HeldKey) {
+	for _, h := range changed {
+		if _, own := ownName(&h); !own {
+			slots[hashslot.Of(h.Key)] = true
+		}
+	}
+	for _, note := range notesIn(changed, commandsName) {
+		_, _, commands := splitCommands(note)
+		eachSent(commands, func(c *sentCommand) {
+			c.Uses(func(_ int, key []byte, use Use) {
+				if use.Writes {
+					slots[hashslot.Of(key)] = true
+				}
+			})
+		})
+	}
+}
+
+// bindReturn binds the effects from an index on, which are those of a write-back. Other regions wait for
+// exactly the slots that the commit has counted, so one without an effect gets an empty change.
 func (r Region) bindReturn(from int, changed []HeldKey) {
+	e := &r.m.region.effects
 	for _, text := range notesIn(changed, bondName) {
-		bind(r.m.region.effects.all[from:], pieces.ReadBond(&wire.Reader{Rest: text}))
+		bond, counted := pieces.ReadBond(&wire.Reader{Rest: text}), map[uint16]bool{}
+		if !r.m.runs.Has(rules.Delegation) {
+			bind(e.all[from:], bond)
+			continue
+		}
+		addChangedSlots(counted, changed)
+		missing := maps.Clone(counted)
+		for _, one := range e.all[from:] {
+			if !one.looks && !one.sweeps {
+				delete(missing, one.slot)
+			}
+		}
+		for _, slot := range slices.Sorted(maps.Keys(missing)) {
+			r.noteAside([]byte("{" + hashslot.Tag(slot) + "}"))
+		}
+		for i := from; i < len(e.all); i++ {
+			if counted[e.all[i].slot] {
+				bind(e.all[i:i+1], bond)
+			}
+		}
+	}
+}
+
+// sweep marks the effects from an index on as those of a flush or swap. They get no bond, because a
+// region would have to hold back all slots.
+func (e *slotEffects) sweep(from int) {
+	for e.sweeps = true; from < len(e.all); from++ {
+		e.all[from].sweeps = true
 	}
 }
 

@@ -40,6 +40,7 @@ type slotEffect struct {
 	from, to int
 	borrowed bool        // The key is another shard's, and the record returns with it.
 	looks    bool        // The record may result in no change.
+	sweeps   bool        // It is part of a flush or swap.
 	bond     pieces.Bond // The transaction tag; see region_bonds.go.
 }
 
@@ -107,7 +108,7 @@ func (r Region) noteFlush(db int) {
 	if !r.State().Has() {
 		return
 	}
-	r.m.region.effects.sweeps = true
+	defer r.m.region.effects.sweep(len(r.m.region.effects.all))
 	for slot := range uint16(hashslot.Count) {
 		switch {
 		case r.m.ks.DB(db).Slot(slot).Len() == 0, !r.stamps(db, slot, nil):
@@ -158,7 +159,7 @@ func (r Region) keyless(cmd *Command) {
 	case cmd.Group == "scripting":
 		e.functions = true
 	default: // SWAPDB
-		e.sweeps = true
+		defer e.sweep(len(e.all))
 		for slot := range uint16(hashslot.Count) {
 			if r.stamps(0, slot, nil) {
 				e.all = append(e.all, slotEffect{slot: slot})

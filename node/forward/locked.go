@@ -50,8 +50,11 @@ func (e *allGroups) runLocked(changes bool) error {
 			return err
 		}
 	}
-	e.u.Reply.Errors += part.Reply.Errors
-	e.u.Reply.Raw(reply)
+	w, mark := e.u.Reply, len(e.u.Reply.Buf)
+	w.Errors += part.Reply.Errors
+	if w.Raw(reply); w.Overflows(mark) {
+		op.DropReply(w, mark)
+	}
 	return nil
 }
 

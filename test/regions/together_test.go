@@ -38,7 +38,11 @@ func keep(ctx context.Context, addr string, do func(*wire.Conn) error) {
 
 func (b *bank) write(ctx context.Context, addr string, r *rand.Rand) {
 	keep(ctx, addr, func(c *wire.Conn) error {
-		_, err := c.Do("EVAL", transfer, "2", b.accounts[r.IntN(len(b.accounts))], b.accounts[r.IntN(len(b.accounts))], strconv.Itoa(1+r.IntN(100)))
+		script := transfer
+		if r.IntN(10) == 0 { // A flush must not split the rest of its transaction.
+			script = "redis.call('SELECT', 9) redis.call('FLUSHDB') redis.call('SELECT', 0) " + transfer
+		}
+		_, err := c.Do("EVAL", script, "2", b.accounts[r.IntN(len(b.accounts))], b.accounts[r.IntN(len(b.accounts))], strconv.Itoa(1+r.IntN(100)))
 		return err
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/test/seeds"
 )
@@ -15,10 +16,18 @@ import (
 // TestPartialFlushIsUncertain makes one shard refuse writes. A flush that the other shard has run
 // must not be answered with an error that means "not executed", and must not be repeated.
 func TestPartialFlushIsUncertain(t *testing.T) {
+	flushWithRefusingShard(t, rules.AllKeysLock-1, store.ErrUncertain.Error(), ":1\r\n")
+}
+
+func TestFlushIsRefusedAsAWhole(t *testing.T) {
+	flushWithRefusingShard(t, rules.Newest, "NOREPLICAS", ":2\r\n")
+}
+
+func flushWithRefusingShard(t *testing.T, level rules.Level, wantError, wantSize string) {
 	synctest.Test(t, func(t *testing.T) {
 		var refusing atomic.Bool
 		c := newCluster(t, 3, seeds.New(t), func(_ int, o *node.Options) {
-			o.Plain, o.InitialGroups = true, 2
+			o.Plain, o.InitialGroups, o.MaxLevel = true, 2, func() rules.Level { return level }
 			o.Group = func(g *store.GroupOptions) {
 				g.MinReplicas = func() (int, time.Duration) {
 					if refusing.Load() && g.Replica.Group == 2 {
@@ -44,7 +53,7 @@ func TestPartialFlushIsUncertain(t *testing.T) {
 			}
 			c.reply(0, operation("DEL {a}x"))
 			c.reply(0, operation("DEL {b}x"))
-			if size := c.reply(0, operation("DBSIZE")); size != ":1\r\n" || !strings.Contains(got, store.ErrUncertain.Error()) {
+			if size := c.reply(0, operation("DBSIZE")); size != wantSize || !strings.Contains(got, wantError) {
 				t.Errorf("%s replies %q, and DBSIZE then %q", command, got, size)
 			}
 		}

@@ -87,6 +87,14 @@ func (w *slotWriters) finish(t *testing.T, exact bool) {
 	close(w.stop)
 	w.wg.Wait()
 	defer w.client.Close()
+	for key := range w.tried { // A write that was not acknowledged may still have created its key.
+		if _, acked := w.acked[key]; !acked && !exact {
+			e2e.Eventually(t, "a write of "+key, func() (err error) {
+				w.acked[key], err = w.client.IncrBy(context.Background(), key, 0).Result()
+				return err
+			})
+		}
+	}
 	total := int64(0)
 	for key, acked := range w.acked {
 		var n int64

@@ -140,29 +140,19 @@ func TestScriptTimeRises(t *testing.T) {
 	})
 }
 
-// A script that flushes cannot use keys of other shards. It must not leave some shards unflushed.
-func TestScriptFlushesAllShardsOrNone(t *testing.T) {
-	const touch = `for i = 1, 100 do redis.call('GET', 'k' .. i) end `
-	c := startPlainShards(t, 4)
-	conn := e2e.DialNode(t, c, 0)
-	for _, x := range []struct{ script, size string }{
-		{`redis.call('FLUSHALL') ` + touch, ":0\r\n"},
-		{`redis.call('FLUSHDB') ` + touch, ":0\r\n"},
-		{touch + `redis.call('FLUSHALL')`, ":100\r\n"},
+// TestScriptFlushesAllShards combines a flush with declared and undeclared keys of all shards.
+func TestScriptFlushesAllShards(t *testing.T) {
+	const count = `local n = 0 for i = 1, 100 do n = n + redis.call('EXISTS', 'k' .. i) end `
+	conn := e2e.DialNode(t, startPlainShards(t, 4), 0)
+	for _, x := range []struct{ script, reply, size string }{
+		{`redis.call('FLUSHALL') ` + count, ":0\r\n", ":0\r\n"},
+		{`redis.call('FLUSHDB') redis.call('MSET', KEYS[1], 1, 'k1', 1) ` + count, ":1\r\n", ":2\r\n"},
+		{count + `redis.call('SET', KEYS[2], 1) redis.call('FLUSHALL') `, ":100\r\n", ":0\r\n"},
 	} {
 		e2e.Do(t, conn, "EVAL", `for i = 1, 100 do redis.call('SET', 'k' .. i, i) end`, "0")
-		r, err := conn.Do("EVAL", x.script, "0")
-		if err != nil || !strings.HasPrefix(string(r.Raw), "-ERR ") {
-			t.Errorf("%s: got %q, %v, want an error", x.script, r.Raw, err)
-		}
-		t.Logf("%s", r.Raw)
+		expectRaw(t, conn, x.reply, "EVAL", x.script+"return n", "2", "a", "b")
 		expectRaw(t, conn, x.size, "DBSIZE")
 	}
-	r, err := conn.Do("EVAL", "redis.call('SET', KEYS[1], 1) redis.call('FLUSHALL')", "2", "a", "b")
-	if err != nil || !strings.HasPrefix(string(r.Raw), "-ERR ") {
-		t.Errorf("with declared keys of two shards: got %q, %v, want a permanent error", r.Raw, err)
-	}
-	expectRaw(t, conn, ":100\r\n", "DBSIZE")
 }
 
 // The budget applies, and redis.log writes to the log, on every path that a script can take.

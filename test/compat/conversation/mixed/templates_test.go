@@ -21,7 +21,7 @@ func TestEveryContext(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	for seed := range uint64(12_000) {
 		f := DrawFeatures(r)
-		f.LargestValue = 1
+		f.LargestValue, f.Links, f.OneShard = 1, true, true
 		for _, s := range Generate(seed, 0, f).steps {
 			for _, u := range s.units {
 				for _, c := range u.calls {
