@@ -6,13 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"sync"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/store"
 )
 
@@ -20,13 +21,17 @@ import (
 // shared mode (store/all_keys_lock.go). That pauses clients' writes. Reads continue, which lets the
 // transaction's own commands take their usual paths.
 //
-// Shards are paused in ascending order, so two transactions cannot deadlock. A pause ends after
+// The first shard is paused first, so two transactions cannot deadlock. A pause ends after
 // longestPause, or with the primary's term. The transaction's reply counts only if every pause has lasted.
 
 const (
 	longestPause = 2 * time.Second
-	pauseTimeout = 5 * time.Second // For pausing all shards.
+	pauseTimeout = 5 * time.Second  // For shards that do not answer.
+	busyTimeout  = 30 * time.Second // For shards that answer errShardBusy.
 )
+
+// errShardBusy crosses the network as text.
+var errShardBusy = errors.New("earlier commands are still running")
 
 var errPauseEnded = fmt.Errorf("TRYAGAIN the transaction's queries took longer than %v, or a primary has changed", longestPause)
 
@@ -35,9 +40,8 @@ func (q *Queries) Isolate(ctx context.Context) (end func() error, err error) {
 	if planted.On(planted.QueriesNotIsolated) {
 		return func() error { return nil }, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, pauseTimeout)
-	defer cancel()
-	for b := backoff(); ; {
+	began := time.Now()
+	for b, answered := backoff(), began; ; {
 		shards, err := q.shards()
 		if err != nil {
 			return nil, err
@@ -45,7 +49,10 @@ func (q *Queries) Isolate(ctx context.Context) (end func() error, err error) {
 		if end, err = q.pauseAll(ctx, shards); err == nil {
 			return end, nil
 		}
-		if _ = end(); !b.Sleep(ctx) {
+		if _ = end(); strings.HasSuffix(err.Error(), errShardBusy.Error()) && time.Since(began) < busyTimeout {
+			answered = time.Now()
+		}
+		if time.Since(answered) >= pauseTimeout || !b.Sleep(ctx) {
 			return nil, fmt.Errorf("TRYAGAIN cannot pause writes for the transaction's queries: %w", err)
 		}
 	}
@@ -53,17 +60,28 @@ func (q *Queries) Isolate(ctx context.Context) (end func() error, err error) {
 
 // pauseAll returns a function that must be called even after an error.
 func (q *Queries) pauseAll(ctx context.Context, shards []uint32) (end func() error, err error) {
-	token, asked := rand.Uint64(), 0
-	send := func(ctx context.Context, shard uint32, begin bool) ([]byte, error) {
-		body := wire.AppendBool(wire.AppendNumbers(nil, uint64(shard), token), begin)
-		return q.leaders.SendToLeader(ctx, shard, core.SvcPauseWrites, body)
+	holder, answers := rand.Uint64(), make([][]byte, len(shards))
+	send := func(ctx context.Context, from, to int, begin bool) error {
+		ctx, cancel := context.WithTimeout(ctx, pauseTimeout)
+		defer cancel()
+		errs := make([]error, to-from)
+		shardrpc.Each(len(errs), func(i int) {
+			body := wire.AppendBool(wire.AppendNumbers(nil, uint64(shards[from+i]), holder), begin)
+			answers[from+i], errs[i] = q.leaders.SendToLeader(ctx, shards[from+i], core.SvcPauseWrites, body)
+		})
+		return cmp.Or(errs...)
+	}
+	asked := min(1, len(shards))
+	if err = send(ctx, 0, asked, true); err == nil {
+		began := time.Now()
+		if err = send(ctx, asked, len(shards), true); err == nil && time.Since(began) > longestPause/2 {
+			err = errShardBusy // Too little of the first shard's pause is left.
+		}
+		asked = len(shards)
 	}
 	var covered coverage
-	for ; asked < len(shards) && err == nil; asked++ {
-		var answer []byte
-		if answer, err = send(ctx, shards[asked], true); err == nil {
-			_, err = covered.read(answer)
-		}
+	for i := 0; i < asked && err == nil; i++ {
+		_, err = covered.read(answers[i])
 	}
 	if err == nil && !covered.Exact() {
 		err = errMigrating
@@ -71,12 +89,7 @@ func (q *Queries) pauseAll(ctx context.Context, shards []uint32) (end func() err
 	return func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), longestPause)
 		defer cancel()
-		errs := make([]error, asked)
-		var wg sync.WaitGroup
-		for i := range errs {
-			wg.Go(func() { _, errs[i] = send(ctx, shards[i], false) }) // Awaited below.
-		}
-		if wg.Wait(); cmp.Or(errs...) != nil {
+		if send(ctx, 0, asked, false) != nil {
 			return errPauseEnded
 		}
 		return nil
@@ -97,8 +110,13 @@ func (q *Queries) servePause(ctx context.Context, from string, body []byte) ([]b
 		}
 		return nil, nil
 	}
-	if g.LockAllKeys(ctx, store.AllKeysLock{Holder: holder, Node: from, Shared: true, Lifetime: longestPause}) != nil {
-		return nil, errors.New("earlier commands are still running")
+	ctx, cancel := context.WithTimeout(ctx, longestPause)
+	defer cancel()
+	err = g.LockAllKeys(ctx, store.AllKeysLock{Holder: holder, Node: from, Shared: true, Lifetime: longestPause})
+	if errors.Is(err, context.DeadlineExceeded) {
+		return nil, errShardBusy
+	} else if err != nil {
+		return nil, err
 	}
 	var answer []byte
 	g.View(func(m *fsm.Machine) {

@@ -19,7 +19,7 @@ func TestEveryContext(t *testing.T) {
 		}
 	}
 	r := rand.New(rand.NewPCG(1, 1))
-	for seed := range uint64(12_000) {
+	for seed := range uint64(20_000) {
 		f := DrawFeatures(r)
 		f.LargestValue, f.Links, f.OneShard = 1, true, true
 		for _, s := range Generate(seed, 0, f).steps {
