@@ -75,7 +75,8 @@ func (r Region) bindBorrowing(b *borrowing, changed [][]HeldKey) {
 	for _, keys := range changed {
 		addChangedSlots(slots, keys)
 	}
-	if len(slots) == 0 {
+	// The deltas of flushed slots lose their bonds, so the others should not wait for them.
+	if len(slots) == 0 || slices.ContainsFunc(b.order, func(k *borrowedKey) bool { return b.origin(k.DB) != k.DB }) {
 		return
 	}
 	own := e.all[min(b.effects, len(e.all)):]

@@ -79,14 +79,16 @@ func isNull(reply []byte) bool {
 	return false
 }
 
+// maxBlockedLooks is how often a blocking command may find its keys locked before it queues for them.
 const maxBlockedLooks = 20
 
-// wouldWait returns what a command waits for; nil: it doesn't wait. XREAD may say "what comes from now on", so this is as of one moment.
+// wouldWait returns what a command waits for; nil: it doesn't wait. XREAD may say "what comes from now on", so this is as of one moment
+// if possible.
 func (l *Coordinator) wouldWait(s *step) (what *fsm.Blocked, err error) {
 	failed := 0
 	err = l.retryUntil(s.Budget, func() (time.Duration, error) {
 		if failed++; failed > maxBlockedLooks {
-			what = nil // As a transaction, it queues for keys that are always locked.
+			what = nil
 			return 0, nil
 		}
 		parts, err := l.partsOf(s)
@@ -107,7 +109,7 @@ func (l *Coordinator) wouldWait(s *step) (what *fsm.Blocked, err error) {
 			return 0, err
 		}
 		same, err := l.unchanged(looks)
-		if err == nil && !same {
+		if err == nil && !same && failed < maxLooks { // A busy stream would never be unchanged.
 			err = errAgain
 		}
 		return 0, err

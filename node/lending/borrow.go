@@ -31,6 +31,8 @@ type lent struct {
 	loan  fsm.Loan
 	large store.Large // if it isn't zero there is no loan
 	err   error
+
+	declined bool // it would have had to wait
 }
 
 // mayBeLocked is false after the refusals that a transaction can meet many times a second.
@@ -100,7 +102,11 @@ func (l *Coordinator) borrowAll(tx fsm.Across, lenders []part, to home, in order
 func (l *Coordinator) borrowTogether(tx fsm.Across, lenders []part, on terms) (loans []fsm.Loan, waited time.Duration, err error) {
 	begun := time.Now()
 	said := make([]lent, len(lenders))
-	shardrpc.Each(len(lenders), func(i int) { said[i] = l.borrow(tx, &lenders[i], on) })
+	shardrpc.Each(len(lenders), func(i int) {
+		if said[i] = l.borrow(tx, &lenders[i], on); errors.Is(said[i].err, store.ErrLent) && time.Since(begun) < retryLimit {
+			said[i].declined = true // A stuck lock is reported only after that time.
+		}
+	})
 	took := time.Since(begun)
 	for i := range said {
 		how := &said[i]
@@ -110,7 +116,7 @@ func (l *Coordinator) borrowTogether(tx fsm.Across, lenders []part, on terms) (l
 			if err == nil || err == errRefused {
 				err = errAgain // with that home
 			}
-		case errors.Is(how.err, store.ErrLent) && took < failureCounts:
+		case how.declined:
 			err = cmp.Or(err, errRefused)
 		case how.err != nil && (err == nil || err == errRefused || err == errAgain):
 			err = how.err

@@ -8,7 +8,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/seeds"
 	"github.com/quorate/quorate/test/wire"
 )
@@ -124,4 +126,19 @@ func TestTransactionsArriveWhole(t *testing.T) {
 		}
 	})
 	equal(eu, us)
+}
+
+// A flush cannot be applied together with other deltas, so none of them may be held back for it.
+func TestTransactionWithFlushArrives(t *testing.T) {
+	t.Parallel()
+	eu, us := pair(t, 1, 1)
+	eu.divide(4)
+	us.divide(3)
+	for _, value := range []string{"1", "2"} {
+		began := time.Now()
+		eu.await("EVAL redis.call('flushdb')return(redis.call('mset',unpack(ARGV))) 0 b 0 c 0 d 0 a "+value, "OK")
+		if us.await("GET a", value); time.Since(began) > 25*time.Second {
+			flaky.Errorf(t, "the transaction arrived only when the hold on its deltas expired")
+		}
+	}
 }

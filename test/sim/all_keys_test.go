@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -128,5 +129,30 @@ func TestSlowTransactionIsAwaited(t *testing.T) {
 		time.Sleep(time.Second)
 		c.expectReplies(1, "$1 1", opOf("GET", "b"))
 		<-reply
+	})
+}
+
+// XREAD must resolve "$" although one of its streams changes during every confirmation.
+func TestBlockOnBusyStream(t *testing.T) {
+	onShards(t, 4, rules.Newest, func(t *testing.T, c *cluster) {
+		for _, from := range c.members {
+			for _, to := range c.members {
+				c.net.SetDelay(from.name, to.name, 5*time.Millisecond, 0)
+			}
+		}
+		var writers sync.WaitGroup
+		defer writers.Wait()
+		end := time.Now().Add(2 * time.Second)
+		for i := range 9 {
+			writers.Go(func() {
+				for time.Sleep(time.Duration(i) * time.Millisecond); time.Now().Before(end); {
+					pipelined(c.nodeAt(i%3), opOf("XADD", "b", "*", "f", "v"))
+				}
+			})
+		}
+		time.Sleep(100 * time.Millisecond)
+		if got := c.block(0, "XREAD", "BLOCK", "0", "STREAMS", "b", "c", "$", "$")(); !strings.HasPrefix(got, "*1") || time.Now().After(end) {
+			t.Errorf("XREAD replies %q, %v before the writers stop", got, time.Until(end))
+		}
 	})
 }
