@@ -23,23 +23,29 @@ func startShards(b *testing.B, binary string, shards int, delay time.Duration) *
 	return c
 }
 
-// timeCase calls a case with each client in turn, and reports each one's median latency.
-func timeCase(b *testing.B, x cost.Case, clients map[string]*cost.Client) {
-	for _, c := range clients {
+// timeCase calls a case with each client in turn. For each name, it reports the mean of its clients'
+// median latencies.
+func timeCase(b *testing.B, x cost.Case, clients map[*cost.Client]string) {
+	for c := range clients {
 		c.Reset(b)
 		c.Call(b, x, func() {}, func() {})
 	}
-	times := map[string][]time.Duration{}
+	times := map[*cost.Client][]time.Duration{}
 	for b.Loop() {
-		for name, c := range clients {
+		for c := range clients {
 			var start time.Time
-			c.Call(b, x, func() { start = time.Now() }, func() { times[name] = append(times[name], time.Since(start)) })
+			c.Call(b, x, func() { start = time.Now() }, func() { times[c] = append(times[c], time.Since(start)) })
 		}
 	}
-	b.ReportMetric(0, "ns/op") // This hides the total.
-	for name, all := range times {
+	sums, counts := map[string]float64{}, map[string]float64{}
+	for c, all := range times {
 		slices.Sort(all)
-		b.ReportMetric(millis(all[len(all)/2]), "ms/"+name)
+		sums[clients[c]] += millis(all[len(all)/2])
+		counts[clients[c]]++
+	}
+	b.ReportMetric(0, "ns/op") // This hides the total.
+	for name, sum := range sums {
+		b.ReportMetric(sum/counts[name], "ms/"+name)
 	}
 }
 
@@ -51,11 +57,11 @@ func BenchmarkValueSizes(b *testing.B) {
 	for _, d := range cost.Datasets {
 		for _, n := range []int{1000, 1_000_000} {
 			b.Run(fmt.Sprint(d.Name, "/", n), func(b *testing.B) {
-				clients := map[string]*cost.Client{
-					"1-shard":  cost.NewClient(b, one, b.Name(), false),
-					"4-shards": cost.NewClient(b, four, b.Name(), true),
+				clients := map[*cost.Client]string{
+					cost.NewClient(b, one, b.Name(), false): "1-shard",
+					cost.NewClient(b, four, b.Name(), true): "4-shards",
 				}
-				for _, c := range clients {
+				for c := range clients {
 					c.Load(b, d, n)
 				}
 				for _, x := range d.Cases {
@@ -71,7 +77,7 @@ func BenchmarkValueSizes(b *testing.B) {
 // BenchmarkSmallTransactions times cross-shard operations on small values, with and without a delay
 // between the nodes. If QUORATE_OTHER_BIN names another build, the two builds take turns:
 //
-//	go test ./test/bench -run '^$' -bench SmallTransactions -benchtime 500x
+//	go test ./test/bench -run '^$' -bench SmallTransactions -benchtime 20x
 func BenchmarkSmallTransactions(b *testing.B) {
 	binary, err := harness.Binary() // Naming both binaries gives them the same arguments.
 	if err != nil {
@@ -79,10 +85,17 @@ func BenchmarkSmallTransactions(b *testing.B) {
 	}
 	for _, delay := range []time.Duration{0, time.Millisecond} {
 		b.Run(delay.String(), func(b *testing.B) {
-			clients := map[string]*cost.Client{}
+			clients := map[*cost.Client]string{}
 			for name, path := range map[string]string{"this": binary, "other": os.Getenv("QUORATE_OTHER_BIN")} {
-				if path != "" {
-					clients[name] = cost.NewClient(b, startShards(b, path, 4, delay), "small", true)
+				if path == "" {
+					continue
+				}
+				// Using every node and pair of shards makes it irrelevant where the primaries are.
+				c := startShards(b, path, 4, delay)
+				for node := range c.Len() {
+					for _, pair := range [][]int{{0, 1}, {0, 2}, {0, 3}, {1, 2}, {1, 3}, {2, 3}} {
+						clients[cost.NewClientAt(b, c, fmt.Sprint(node, pair[0], pair[1]), node, pair...)] = name
+					}
 				}
 			}
 			// Before waits for the previous write-back, so that every call finds its keys unlocked.

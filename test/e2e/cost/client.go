@@ -24,7 +24,7 @@ const (
 	timeout      = 2 * time.Minute
 )
 
-// Client runs cases on its own keys, through the first node of a cluster.
+// Client runs cases on its own keys, through one node of a cluster.
 type Client struct {
 	Vars map[string]string // the variables of the cases, by name
 
@@ -36,8 +36,16 @@ type Client struct {
 // NewClient chooses keys that contain name. If apart is set, they are in different shards, and $a
 // is in the lowest one. Otherwise, they share a hash tag.
 func NewClient(tb testing.TB, cluster *harness.Cluster, name string, apart bool) *Client {
+	if apart {
+		return NewClientAt(tb, cluster, name, 0, 0, 1, 2)
+	}
+	return NewClientAt(tb, cluster, name, 0)
+}
+
+// NewClientAt connects to the given node, and puts $a, $b and $e into the shards at the given positions.
+func NewClientAt(tb testing.TB, cluster *harness.Cluster, name string, node int, positions ...int) *Client {
 	dial := func() *wire.Conn {
-		conn, err := cluster.DialLocal(tb.Context(), cluster.Addr(0))
+		conn, err := cluster.DialLocal(tb.Context(), cluster.Addr(node))
 		must(tb, err)
 		tb.Cleanup(func() { conn.Close() })
 		return wire.NewConn(conn, timeout)
@@ -45,7 +53,7 @@ func NewClient(tb testing.TB, cluster *harness.Cluster, name string, apart bool)
 	c := &Client{conn: dial(), waker: dial(), random: rand.NewChaCha8([32]byte{}),
 		Vars: map[string]string{"script": script, "library": library, "empty": ""}}
 	var tags [3]int
-	if apart {
+	if positions != nil {
 		of, err := harness.Shards(tb.Context(), cluster.Addr(0))
 		must(tb, err)
 		byShard := map[int]int{}
@@ -53,8 +61,8 @@ func NewClient(tb testing.TB, cluster *harness.Cluster, name string, apart bool)
 			byShard[of[hashslot.Of([]byte(strconv.Itoa(tag)))]] = tag
 		}
 		shards := slices.Sorted(maps.Keys(byShard))
-		for i := range tags {
-			tags[i] = byShard[shards[i]]
+		for i, position := range positions {
+			tags[i] = byShard[shards[position]]
 		}
 	}
 	for key, shard := range map[string]int{"a": 0, "b": 1, "c": 0, "d": 1, "e": 2} {
