@@ -75,7 +75,7 @@ func (r Region) bindBorrowing(b *borrowing, changed [][]HeldKey) {
 	for _, keys := range changed {
 		addChangedSlots(slots, keys)
 	}
-	// The deltas of flushed slots lose their bonds, so the others should not wait for them.
+	// The delta of a flushed slot cannot be in a bundle, so the others should not wait for it.
 	if len(slots) == 0 || slices.ContainsFunc(b.order, func(k *borrowedKey) bool { return b.origin(k.DB) != k.DB }) {
 		return
 	}

@@ -197,16 +197,13 @@ func (r Region) makePieces() {
 	made := make([]byte, 0, min(len(e.text), largestPiece)+24*len(e.all))
 	merges, bond := r.State().Merges(), r.entryBond()
 	for rest := e.all; len(rest) > 0; {
-		p, whole, swept := pieces.Piece{Slot: rest[0].slot}, true, false
+		p, whole := pieces.Piece{Slot: rest[0].slot}, true
 		for body = body[:0]; len(rest) > 0 && rest[0].slot == p.Slot; rest = rest[1:] {
 			one := e.text[rest[0].from:rest[0].to]
 			if whole = merges || whole && len(one) > 0 && len(made)+len(body)+len(one) <= 2*largestPiece; whole {
 				body = append(body, one...)
 			}
 			p.Writes, p.Bonds = p.Writes+1, rest[0].appendBond(p.Bonds, bond)
-			if swept = swept || rest[0].sweeps; swept {
-				p.Bonds = nil // It does not name its keys, so it cannot be in a bundle.
-			}
 		}
 		if merges {
 			r.stampDeeds(&p, body)

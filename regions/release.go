@@ -185,14 +185,15 @@ func (r releaser) letGo(bound []*heldPiece, g *gathered, asked time.Time) {
 			parts[b]++
 		}
 	}
-	ready := map[pieces.Bond]bool{}
+	ready, unfit := map[pieces.Bond]bool{}, map[pieces.Bond]bool{}
 	for _, p := range pieces.Cut(g.pieces, g.has.of) {
 		for _, b := range p.Bonds {
-			ready[b] = true
+			_, flushes := fsm.Bundle(0, []*pieces.Piece{p}) // No bundle will ever take such a piece.
+			ready[b], unfit[b] = true, unfit[b] || flushes != nil
 		}
 	}
 	r.room.unbind(bound, func(h *heldPiece, b pieces.Bond) bool {
-		return parts[b] < b.Parts || !ready[b] && time.Since(h.came) > tangledFrom
+		return parts[b] < b.Parts || unfit[b] || !ready[b] && time.Since(h.came) > tangledFrom
 	})
 }
 

@@ -132,9 +132,11 @@ func TestTransactionsArriveWhole(t *testing.T) {
 func TestTransactionWithFlushArrives(t *testing.T) {
 	t.Parallel()
 	eu, us := pair(t, 1, 1)
-	eu.divide(4)
 	us.divide(3)
-	for _, value := range []string{"1", "2"} {
+	for _, value := range []string{"1", "2", "3"} {
+		if value == "3" {
+			eu.divide(4)
+		}
 		began := time.Now()
 		eu.await("EVAL redis.call('flushdb')return(redis.call('mset',unpack(ARGV))) 0 b 0 c 0 d 0 a "+value, "OK")
 		if us.await("GET a", value); time.Since(began) > 25*time.Second {
