@@ -3,6 +3,7 @@ package admin
 import (
 	"errors"
 
+	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/timeseries"
 	"github.com/quorate/quorate/rules"
@@ -16,9 +17,10 @@ import (
 // seriesCommands returns the TS.* commands that name no keys.
 func seriesCommands(a *Admin) (all []*transport.Command) {
 	for kind := range timeseries.MRevRange + 1 {
-		q := seriesQuery{a, kind}
+		q, spec := seriesQuery{a, kind}, fsm.CommandOf(kind.String()).Spec
+		spec.Flags |= command.NoScript // COMMAND INFO has always shown it, and it holds with several shards.
 		all = append(all, &transport.Command{
-			Spec: fsm.CommandOf(kind.String()).Spec, Run: afterRegionWrites(a, q.serve), Isolate: q.isolate, InShard: q.inShard,
+			Spec: spec, Run: afterRegionWrites(a, q.serve), Isolate: q.isolate, InShard: q.inShard,
 		})
 	}
 	return all
