@@ -16,7 +16,8 @@ const (
 	lockKeepsSlot    = "a key lock keeps its slot from leaving"
 )
 
-// The rules of the expiring lock on all keys, which is called a hold.
+// The rules of the expiring lock on all keys, which is called a hold. The server does not follow
+// holdStopsExpiry and holdFixesTime, so a listing may include a key that expires meanwhile.
 const (
 	holdAwaitsLocks  = "a hold waits for key locks"
 	holdsFirst       = "all holds precede the first step"
