@@ -111,7 +111,22 @@ func (c *copies) Ask(q *fsm.Question) ([]fsm.Answer, error) {
 		if err != nil {
 			return nil, err
 		}
+		if c.left -= memoryOf(name, answers); c.left < 0 {
+			return nil, errBudget
+		}
 		c.asked[name], c.seen = answers, append(c.seen, fsm.SeenSteps(own, answers)...)
 	}
 	return c.asked[name], nil
+}
+
+// memoryOf estimates the memory that a dry run retains for one question.
+func memoryOf(question string, answers []fsm.Answer) (size int64) {
+	const perAnswer, perName = 512, 64
+	for _, a := range answers {
+		size += perAnswer + int64(len(question))
+		for _, name := range a.Names {
+			size += perName + int64(len(name))
+		}
+	}
+	return size
 }
