@@ -35,6 +35,7 @@ type holding struct {
 	node     string
 	lifetime time.Duration
 	rejected atomic.Bool // A cross-shard transaction has had to retry.
+	frozen   atomic.Bool // See shardState.now.
 
 	mu          sync.Mutex
 	term, epoch uint64 // Of the primary and of its slots. They are zero until the shard has drained.

@@ -198,6 +198,8 @@ func (g *Group) closeGate(ctx context.Context, limit time.Duration, c *closedGat
 		open()
 		return nil, err
 	}
+	g.now() // This is the time at which the clock stops.
+	c.frozen.Store(true)
 	c.begin(term, g.slotEpoch(), open)
 	return open, nil
 }

@@ -24,7 +24,7 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 	}
 	g.shardState = shardState{
 		machine: machine, machineOptions: o.Machine, stats: machine.Stats,
-		level: o.Level, wall: o.Wall, clientsPaused: o.Paused,
+		level: o.Level, wall: o.Wall, clientsPaused: o.Paused, gate: &g.gate,
 		region: &g.Region, follows: wakeChannel(),
 	}
 	state, waiters := &g.shardState, machine.Waiting.Waiters()

@@ -20,6 +20,7 @@ type shardState struct {
 	level          func() rules.Level // see GroupOptions.Level
 	wall           func() int64       // see GroupOptions.Wall
 	clientsPaused  func() bool        // see GroupOptions.Paused
+	gate           *gate
 
 	mu      sync.RWMutex // the shard's lock; guards machine and unusable
 	machine *fsm.Machine
@@ -58,8 +59,12 @@ func (s *shardState) update(f func(*fsm.Machine)) {
 	f(s.machine)
 }
 
-// now returns the wall clock in Unix ms, but never less than a time that a read has seen.
+// now returns the wall clock in Unix ms, but never less than a time that a read has seen. It stands
+// still under the lock on all keys, so that nothing expires between the steps of the holder.
 func (s *shardState) now() int64 {
+	if c := s.gate.exclusive(); c != nil && c.frozen.Load() {
+		return s.readTime.Load()
+	}
 	now := s.wall()
 	for {
 		seen := s.readTime.Load()

@@ -16,8 +16,8 @@ const (
 	lockKeepsSlot    = "a key lock keeps its slot from leaving"
 )
 
-// The rules of the expiring lock on all keys, which is called a hold. The server does not follow
-// holdStopsExpiry and holdFixesTime, so a listing may include a key that expires meanwhile.
+// The rules of the expiring lock on all keys, which is called a hold. In place of holdFixesTime, the
+// server stops each shard's clock at its own hold, which has the effect of a small clock skew.
 const (
 	holdAwaitsLocks  = "a hold waits for key locks"
 	holdsFirst       = "all holds precede the first step"

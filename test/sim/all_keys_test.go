@@ -156,3 +156,24 @@ func TestBlockOnBusyStream(t *testing.T) {
 		}
 	})
 }
+
+// Keys expire every millisecond, and each listing needs round trips, but both must agree.
+func TestNothingExpiresUnderLock(t *testing.T) {
+	onShards(t, 4, rules.Newest, func(t *testing.T, c *cluster) {
+		var load []fsm.Op
+		for i := range 1000 {
+			load = append(load, opOf("SET", fmt.Sprint(i), "x", "PX", fmt.Sprint(1+i)))
+		}
+		pipelined(c.nodeAt(0), load...)
+		for _, from := range c.members {
+			for _, to := range c.members {
+				c.net.SetDelay(from.name, to.name, 5*time.Millisecond, 0)
+			}
+		}
+		reply := c.eventually(1, fsm.Op{Slot: -1, Tx: []fsm.Op{opOf("KEYS", "*"), opOf("KEYS", "*")}})
+		counts := slices.DeleteFunc(strings.Fields(reply), func(word string) bool { return word[0] != '*' })
+		if len(counts) != 3 || counts[1] != counts[2] || counts[1] == "*0" {
+			t.Errorf("the arrays have the lengths %q", counts)
+		}
+	})
+}
