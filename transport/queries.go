@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/security"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -41,6 +43,9 @@ func (s *Session) executeIsolated(tx transaction) {
 		}
 		return
 	}
+	repeatable := s.tx.watch.group == nil && !slices.ContainsFunc(tx.queue, func(q queuedCommand) bool {
+		return q.node.Item.Data == nil && q.node.Item.Conn.Isolate == nil
+	})
 	for i, q := range tx.queue {
 		switch data := q.node.Item.Data; {
 		case data == nil, s.srv.opts.Router.Cluster():
@@ -50,14 +55,21 @@ func (s *Session) executeIsolated(tx transaction) {
 			tx.queue[i].node = separately(q.node, int(hashslot.Of(q.args[1])))
 		}
 	}
-	end, err := tx.isolator()(s)
-	if err == nil {
+	loop := dispatch.Loop{Pause: dispatch.Every(10 * time.Millisecond), Stop: s.Context().Done()}
+	err := loop.Run(func() dispatch.Verdict {
+		end, err := tx.isolator()(s)
+		if err != nil {
+			return dispatch.Final(err)
+		}
 		mark := len(s.out.Buf)
 		s.executeTx(tx)
 		if err = end(); err != nil {
-			s.out.Buf = s.out.Buf[:min(mark, len(s.out.Buf))]
+			if s.out.Buf = s.out.Buf[:min(mark, len(s.out.Buf))]; repeatable {
+				return dispatch.Failed(err)
+			}
 		}
-	}
+		return dispatch.Final(err)
+	})
 	if err != nil {
 		s.Error(err.Error())
 	}

@@ -28,10 +28,7 @@ type knownFault struct{ name, kind, subject, detail, context string }
 
 // knownFaults is the only list of tolerated failures. Match each as narrowly as
 // possible, and remove it with the commit that fixes it.
-var knownFaults = []knownFault{
-	{name: "the queries of a transaction are not repeated if their lock on all keys has expired",
-		kind: "refusal without a fault|unexpected error", context: severalShards, detail: `^TRYAGAIN the transaction's queries took`},
-}
+var knownFaults []knownFault
 
 const (
 	severalShards = "on several shards\n"
