@@ -91,6 +91,7 @@ func Delegate(units []*Unit, loans []Loan) *Delegation {
 // add delegates the commands of one transaction. keepers has the position in loans for each kept key.
 func (d *Delegation) add(u *Unit, loans []Loan, keepers map[watchedKey]int) {
 	tx, texts := u.Ops[0].Tx, make([][]byte, len(loans))
+	counts := make([][]byte, len(loans)) // They precede the texts.
 	for position := range tx {
 		encode := func(dst []byte, lender int, sign int64) []byte {
 			d.tags++
@@ -107,14 +108,14 @@ func (d *Delegation) add(u *Unit, loans []Loan, keepers map[watchedKey]int) {
 			if i == lender {
 				texts[i] = encode(text, i, 0)
 			} else if text != nil && tx[position].listsSize() { // Count before and after the earlier commands.
-				texts[i] = encode(append(encode(nil, i, -1), text...), i, 1)
+				counts[i], texts[i] = encode(counts[i], i, -1), encode(text, i, 1)
 			}
 		}
 	}
 	d.original[u], u.Ops[0].Tx = tx, slices.Clip(tx)
 	for i, text := range texts {
 		if text != nil {
-			args := [][]byte{[]byte("#delegate"), []byte(strconv.Itoa(i)), text}
+			args := [][]byte{[]byte("#delegate"), []byte(strconv.Itoa(i)), slices.Concat(counts[i], text)}
 			u.Ops[0].Tx = append(u.Ops[0].Tx, Op{Cmd: delegateCommand, Args: args, Slot: -1})
 		}
 	}

@@ -121,7 +121,7 @@ func parseTx(args [][]byte) (t Across, err error) {
 
 // Lend returns the step that lends keys to a transaction. With a watch it is one that writes and has watched keys: see Op.Tx.
 func Lend(tx *Across, keys []NeededKey, watch *Watch) Op {
-	ops, writes := []Op{lendingOp(lendCommand, tx.words()...)}, true
+	ops, writes := append(make([]Op, 0, len(keys)+2), lendingOp(lendCommand, tx.words()...)), true
 	for _, k := range keys {
 		if k.Writes != writes {
 			if writes = k.Writes; writes {
@@ -137,7 +137,7 @@ func Lend(tx *Across, keys []NeededKey, watch *Watch) Op {
 
 // TakeBack returns the step that ends a loan: see KeyLoans.takeBack.
 func TakeBack(id string, number uint64, changed []HeldKey) Op {
-	ops := []Op{lendingOp(backCommand, escapeAs(id), strconv.FormatUint(number, 10))}
+	ops := append(make([]Op, 0, len(changed)+1), lendingOp(backCommand, escapeAs(id), strconv.FormatUint(number, 10)))
 	for i := range changed {
 		ops = append(ops, changed[i].op())
 	}

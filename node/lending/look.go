@@ -442,6 +442,8 @@ func (l *Coordinator) serveUnchanged(_ context.Context, from string, r *reader) 
 	same, err := false, error(nil)
 	if there && check {
 		same, err = h.group.Unchanged(h.watch)
+	} else if check {
+		err = store.ErrNotLeader // Nothing confirms that the values were ever current.
 	}
 	l.dropLook(of)
 	return []byte{byteOf(same)}, err

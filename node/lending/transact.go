@@ -22,9 +22,9 @@ import (
 // maxValues is how many bytes of values this node may have for other transactions and reads when it gets those for one.
 const maxValues = 1 << 30
 
-// keyCost is about what a key of a transaction takes for a moment, beside its value, in the entries and tables of all who take part. Who
-// deletes a hundred thousand at once needs half a gigabyte.
-const keyCost = 5 << 10
+// keyCost bounds the memory that a key needs during a transaction, without its value, on a node that
+// leads all of its shards.
+const keyCost = 2 << 10
 
 // affords finds out whether the process has room for the keys of a step, and replies if it hasn't. Else release must follow.
 func affords(u *fsm.Unit) (release func(), ok bool) {

@@ -53,3 +53,24 @@ func TestLargeTransferIsReported(t *testing.T) {
 		}
 	}
 }
+
+// A transaction that reads a key and then changes it invalidates its own client's copy, whether the
+// value is transferred or stays in its shard.
+func TestTransactionInvalidatesItsOwnReads(t *testing.T) {
+	c := startPlainShards(t, 4)
+	for _, offset := range []string{"1", "99999"} {
+		conn := e2e.DialNode(t, c, 1)
+		for _, line := range []string{"SETRANGE b " + offset + " x", "SETRANGE a " + offset + " x", "HELLO 3", "CLIENT TRACKING ON"} {
+			e2e.Do(t, conn, strings.Fields(line)...)
+		}
+		for _, step := range inMulti("STRLEN a; STRLEN b; APPEND a y; APPEND b y", "") {
+			conn.Send(strings.Fields(step[0])...)
+		}
+		e2e.Must(t, conn.Flush())
+		for seen := ""; !strings.Contains(seen, "\na\r") || !strings.Contains(seen, "\nb\r"); {
+			reply, err := conn.Receive()
+			e2e.Must(t, err)
+			seen += string(reply.Raw)
+		}
+	}
+}
