@@ -362,6 +362,13 @@ const (
 	// StandaloneSeries lets RENAME keep compaction rules, and lets rules and LATEST span shards in plain
 	// mode. With one shard, it allows queries by label in scripts and in transactions that write.
 	StandaloneSeries Level = 8
+
+	// RedisModules allows time series and probabilistic values in the layouts of Redis 8, and with its
+	// hash functions.
+	RedisModules Level = 8
+
+	// StagedRestore allows restores that stage the new data on disk, and switch to it atomically.
+	StagedRestore Level = 8
 )
 
 // History says what each level has brought, oldest first, and the release that knows it first.
