@@ -25,11 +25,14 @@ type State struct {
 	Sealed *fsm.SlotSet
 }
 
-// Replay brings one group after the other to a moment and passes it to visit, so that only the largest has to be in memory. Whoever has run a
-// transaction comes before those who have lent it keys: homes are the groups with the highest numbers.
+// Replay brings one shard after the other to a restore point and passes it to visit, so that only the
+// largest has to be in memory. A participant needs the write-backs of its coordinating shards. Those
+// usually have higher numbers, and so come first. Otherwise, the participant is replayed again at the end.
 func (a *Archive) Replay(ctx context.Context, m *Moment, visit func(s *State) error) error {
-	owed := map[uint32][]fsm.Debt{}
-	for _, g := range slices.Backward(a.groups) {
+	owed, queue := map[uint32][]fsm.Debt{}, slices.Clone(a.groups)
+	slices.Reverse(queue)
+	for i := 0; i < len(queue); i++ {
+		g := queue[i]
 		if m.Cut[g.id] == 0 || m.Ended[g.id] {
 			continue
 		}
@@ -41,6 +44,13 @@ func (a *Archive) Replay(ctx context.Context, m *Moment, visit func(s *State) er
 		}
 		s := &State{Group: g.id, Machine: r.machine}
 		r.machine.KeyLoans.Debts(func(d fsm.Debt, _ uint64) { owed[d.Lender] = append(owed[d.Lender], d) })
+		early := false
+		r.machine.KeyLoans.Loans(func(l fsm.OpenLoan) { early = early || l.Tx.Home < g.id })
+		if early && i < len(a.groups) {
+			r.machine.Drop()
+			queue = append(queue, g)
+			continue
+		}
 		err := s.settle(m.At, owed[g.id])
 		if err == nil {
 			err = visit(s)

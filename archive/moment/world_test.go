@@ -186,6 +186,7 @@ func (w *world) transact(wait func(int64), tx *written) {
 			in = append(in, g)
 		}
 	}
+	w.r.Shuffle(len(in), func(i, j int) { in[i], in[j] = in[j], in[i] }) // Any shard can coordinate.
 	home := in[len(in)-1]
 	if len(in) == 1 {
 		home.run(fsm.Op{Tx: pushes, Slot: -1})
