@@ -32,6 +32,7 @@ var sessionCommandLevels = map[rules.Level]string{
 		ft._definitions ft._list ft.aggregate ft.aliasadd ft.aliasdel ft.aliaslist ft.aliasupdate
 		ft.alter ft.config ft.create ft.cursor ft.drop ft.dropindex ft.explain ft.explaincli
 		ft.hybrid ft.info ft.search ft.syndump ft.synupdate ft.tagvals`,
+	8: `stage`,
 }
 
 // commandLevels returns a function that finds the feature level that introduced a command.

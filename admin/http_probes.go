@@ -83,7 +83,7 @@ func checkHealth(ctx context.Context, a *Admin) error {
 	case refusal != "":
 		return errors.New(refusal)
 	case n.Startup.Loading() && !n.Forwarder.ServedElsewhere(),
-		a.Regions != nil && a.Regions.Loading(), a.Replication().following().Loading():
+		a.Regions != nil && a.Regions.Loading(), a.Replication().following().Loading(), n.Restores.Loading():
 		return errors.New("the data is being loaded")
 	case a.Replication().Role().Has(transport.MasterDown):
 		return errLinkDown

@@ -89,7 +89,7 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 		}
 		m.client, m.flushed = 0, nil
 		m.endEntry()
-		return nil
+		return m.failure
 	}
 	m.steps.begin(body)
 	defer m.steps.end() // Do not retain the entry's bytes.
@@ -114,11 +114,12 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 		}
 	}
 	m.endEntry()
-	return nil
+	return m.failure
 }
 
 func (m *Machine) endEntry() {
 	m.KeyLoans.endBorrowing()
+	m.Staging().endEntry()
 	m.endStep()
 	m.Leases().endEntry()
 	if m.captures.inUse() || len(m.catalog.Indexes) > 0 {

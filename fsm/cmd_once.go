@@ -181,7 +181,7 @@ func once(c *frame) {
 		c.status = status
 		return // nothing has happened: what was wrong may be right when it is sent again
 	}
-	keepAside(c, slot, name, append(sum, reply.kept()...), c.Time+max(1, min(o.ttl, math.MaxInt64-c.Time)))
+	keepAside(c.m, slot, name, append(sum, reply.kept()...), c.Time+max(1, min(o.ttl, math.MaxInt64-c.Time)))
 }
 
 // keptAs returns the name under which a reply is kept in a slot.
@@ -242,16 +242,16 @@ func (o *onced) replyKept(c *frame, b, sum []byte) {
 }
 
 // keepAside stores something aside until a time.
-func keepAside(c *frame, slot uint16, name, b []byte, until int64) {
+func keepAside(m *Machine, slot uint16, name, b []byte, until int64) {
 	aside := keyspace.Aside
-	if c.m.savepoint != nil {
-		c.m.savepoint.keys.Save(c.m.ks, aside, slot, name)
+	if m.savepoint != nil {
+		m.savepoint.keys.Save(m.ks, aside, slot, name)
 	}
-	c.m.ks.Set(aside, slot, name, keyspace.NewRawString(b), false)
-	c.m.ks.SetExpire(aside, slot, name, until)
-	c.m.mix(name)
-	Region{c.m}.noteAside(name)
-	if c.m.Transfer.outgoing != nil {
-		c.m.Transfer.outgoing.changed(aside, name)
+	m.ks.Set(aside, slot, name, keyspace.NewRawString(b), false)
+	m.ks.SetExpire(aside, slot, name, until)
+	m.mix(name)
+	Region{m}.noteAside(name)
+	if m.Transfer.outgoing != nil {
+		m.Transfer.outgoing.changed(aside, name)
 	}
 }

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -48,6 +49,7 @@ var internalCommands = []*Command{
 	modesCommand,
 	pinCommand,
 	delegateCommand,
+	stageCommand, switchCommand, hiddenCommand,
 	answerCommand,
 	{Write: onWrite(panicNow), Spec: command.Spec{Name: "#PANIC", Arity: 1}},
 
@@ -217,3 +219,9 @@ func (tr *Transfer) LimitNamed(name string) *int {
 
 // replyOK is the handler of an internal command that only the transaction around it interprets.
 func replyOK(c *WriteCall) { c.OK() }
+
+// Configures reports whether the batch only sets the shard's slots or thresholds.
+func (u *Unit) Configures() bool {
+	other := func(op Op) bool { return op.Cmd == nil || op.Cmd.Name != "#OWN" && op.Cmd.Name != "#LIMIT" }
+	return len(u.Ops) > 0 && !slices.ContainsFunc(u.Ops, other)
+}

@@ -250,7 +250,9 @@ func (l *KeyLoans) AheadOfTime(w *Watch) bool {
 // Loans calls visit for each loan, oldest first.
 func (l *KeyLoans) Loans(visit func(OpenLoan)) {
 	for _, lo := range l.loans {
-		visit(OpenLoan{Tx: lo.tx, Number: lo.number})
+		if lo.tx.ID != loadingLock { // No transaction can end that one.
+			visit(OpenLoan{Tx: lo.tx, Number: lo.number})
+		}
 	}
 }
 

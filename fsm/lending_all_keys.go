@@ -46,7 +46,7 @@ func (l *KeyLoans) AllLocked() uint64 {
 
 // ChangesAllShards reports whether a command changes whole databases, the functions or the script cache.
 func ChangesAllShards(c *Command) bool {
-	return irreversible(c) && (c.Reach == ChangesAll || c.Group == "scripting")
+	return c == switchCommand || irreversible(c) && (c.Reach == ChangesAll || c.Group == "scripting")
 }
 
 // everywhere reports whether the running transaction has locked all keys. b may be nil.

@@ -91,8 +91,9 @@ func (l *KeyLoans) canKeep(k *NeededKey, e *keyspace.Entry) bool {
 // Refusals are the reasons for which a shard refuses commands.
 type Refusals struct {
 	Writes WriteRefusal
-	Memory bool // It refuses commands that need memory.
-	swap   bool // It has leases. Every shard knows the other obstacles to SWAPDB.
+	Memory bool   // It refuses commands that need memory.
+	swap   bool   // It has leases. Every shard knows the other obstacles to SWAPDB.
+	staged uint64 // It refuses to switch to any other restore.
 }
 
 // KeptKey is a locked key whose value has stayed with its participant.
@@ -128,6 +129,7 @@ func (l *KeyLoans) notePrepared(lent *Loan, lo *loan, offers []Offer, refusals f
 		return
 	}
 	head := []byte{byte(r.Writes), bitIf(r.Memory, 1), bitIf(l.all == lo && l.m.Leases().servedKeys() > 0, 1)}
+	head = wire.AppendNumbers(head, l.m.Staging().ready())
 	lent.Keys = append(lent.Keys, noteFor(lent, preparedName, append(head, kept...)))
 }
 
@@ -135,7 +137,7 @@ func (l *KeyLoans) notePrepared(lent *Loan, lo *loan, offers []Offer, refusals f
 func (lo *Loan) Prepared() (kept []KeptKey, refusals Refusals) {
 	for _, text := range notesIn(lo.Keys, preparedName) {
 		r := wire.Reader{Rest: text}
-		if refusals = (Refusals{WriteRefusal(r.Byte()), r.Bool(), r.Bool()}); refusals.Writes > FewReplicas {
+		if refusals = (Refusals{WriteRefusal(r.Byte()), r.Bool(), r.Bool(), r.Number()}); refusals.Writes > FewReplicas {
 			refusals.Writes = NoRefusal // The others apply to the whole server.
 		}
 		for len(r.Rest) > 0 {
@@ -152,7 +154,7 @@ func (lo *Loan) Prepared() (kept []KeptKey, refusals Refusals) {
 func (l *KeyLoans) hearPrepared(b *borrowing, loans []Loan) bool {
 	for i := range loans {
 		kept, r := loans[i].Prepared()
-		b.refusals = Refusals{cmp.Or(b.refusals.Writes, r.Writes), b.refusals.Memory || r.Memory, b.refusals.swap || r.swap}
+		b.refusals = Refusals{Writes: cmp.Or(b.refusals.Writes, r.Writes), Memory: b.refusals.Memory || r.Memory, swap: b.refusals.swap || r.swap}
 		for _, k := range kept {
 			if k.sends == sendsNothing && l.m.Captures().matching(k.DB, k.Key) != 0 {
 				return false

@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/fsm/script"
 	"github.com/quorate/quorate/fsm/search"
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/internal/staging"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/security"
@@ -39,6 +40,7 @@ type Machine struct {
 	leases    leaseState
 	captures  captureState
 	region    regionPart
+	staging   stagingState
 	indexes   search.Indexes
 
 	// These are fixed when the machine is created.
@@ -85,6 +87,8 @@ type entryState struct {
 	heard  bool        // Somebody listens to keyspace events.
 	access call.Access // How the entry's commands update access words.
 	step   int         // The number of write commands so far.
+
+	failure error // Why this replica could not apply the entry.
 
 	previousClock uint64 // The origin of the previous entry's lease clock reading, or zero.
 
@@ -135,6 +139,7 @@ type processState struct {
 	redirect  func(reply *resp.Writer, slot uint16)
 	clock     func() int64
 	dumps     func() rdb.Payload
+	spools    func() (staging.File, error)
 
 	memory *Memory
 	share  func(l MemoryLimit, used, growth int64) MemoryLimit
@@ -157,7 +162,7 @@ func newProcessState(o *Options) processState {
 	p := processState{
 		Events: o.Events, ScriptLog: o.ScriptLog, Publish: o.Publish, Stats: &Stats{},
 		messages: o.Messages, listening: o.Listening, tracker: o.Tracker, redirect: o.Redirect,
-		clock: o.Clock, dumps: o.Dumps, memory: o.Memory, share: o.Share, room: o.Room,
+		clock: o.Clock, dumps: o.Dumps, spools: o.Spools, memory: o.Memory, share: o.Share, room: o.Room,
 		commands: o.Commands, rules: &atomic.Pointer[map[string]*security.Rules]{},
 		names: o.Names, renameSteps: renamedSteps(o.Names), interp: &script.Interpreter{},
 		running: cmp.Or(o.Running, &Running{}), brought: cmp.Or(o.Brought, &BroughtScripts{}),
@@ -221,6 +226,8 @@ type Options struct {
 	// Valkey's encoding for field expiry. Scripts always get that default, because their writes may
 	// depend on the payload.
 	Dumps func() rdb.Payload
+	// Spools creates a temporary file for the data of an atomic restore. If it is nil, that stays in memory.
+	Spools func() (staging.File, error)
 	// Level is the server's feature level. Load refuses data that needs a higher one. Zero disables
 	// the check.
 	Level rules.Level
@@ -305,6 +312,7 @@ func (m *Machine) TakeOver(old *Machine) {
 // snapshots that are already open. If there are any, the garbage collector frees the memory later.
 func (m *Machine) Drop() {
 	m.indexes.Close()
+	m.staging.spool.Release()
 	m.ks.Drop()
 }
 

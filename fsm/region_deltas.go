@@ -159,11 +159,17 @@ func (r Region) keyless(cmd *Command) {
 	case cmd.Group == "scripting":
 		e.functions = true
 	default: // SWAPDB
-		defer e.sweep(len(e.all))
-		for slot := range uint16(hashslot.Count) {
-			if r.stamps(0, slot, nil) {
-				e.all = append(e.all, slotEffect{slot: slot})
-			}
+		r.noteAllSlots()
+	}
+}
+
+// noteAllSlots makes the other regions copy every slot.
+func (r Region) noteAllSlots() {
+	e := &r.m.region.effects
+	defer e.sweep(len(e.all))
+	for slot := range uint16(hashslot.Count) {
+		if r.stamps(0, slot, nil) {
+			e.all = append(e.all, slotEffect{slot: slot})
 		}
 	}
 }

@@ -57,7 +57,9 @@ func Restore(r io.Reader, o Options) (*Machine, error) {
 		switch rec.Kind {
 		case rdb.AuxField:
 			o.Loaded.aux(rec.Name, rec.Text)
-			if name := string(rec.Name); strings.HasPrefix(name, ownFields) {
+			if known, err := m.Staging().restore(&rec); err != nil {
+				return nil, err
+			} else if name := string(rec.Name); !known && strings.HasPrefix(name, ownFields) {
 				if _, twice := own[name]; twice {
 					return nil, fmt.Errorf("%w: field %s twice", ErrSnapshot, name)
 				}

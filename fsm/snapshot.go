@@ -40,7 +40,8 @@ import (
 // while it holds the lock for reading, which is enough: it is the only one who
 // changes them then, and nobody else looks.
 type Snapshot struct {
-	head []byte
+	head    []byte
+	staging stagingState
 
 	functions []string // code of the libraries
 
@@ -76,7 +77,7 @@ type Snapshot struct {
 // Release must follow. Several snapshots can be open.
 func (m *Machine) BeginSnapshot() *Snapshot {
 	s := m.openSnapshot()
-	s.head, s.loans = m.snapshotHead(), m.KeyLoans.freeze()
+	s.head, s.loans, s.staging = m.snapshotHead(), m.KeyLoans.freeze(), m.staging.share()
 	return s
 }
 
@@ -116,6 +117,7 @@ func (s *Snapshot) Still() *Snapshot {
 // BeginSnapshot.
 func (s *Snapshot) Release() {
 	s.remove()
+	s.staging.spool.Release()
 	s.drop()
 	s.dbs = nil
 }
@@ -180,6 +182,9 @@ func (s *Snapshot) WriteTo(w io.Writer, rlock sync.Locker) (int64, error) {
 	_, err := out.Write(s.head)
 	if err == nil {
 		err = s.writeSlots(out, rlock)
+	}
+	if err == nil {
+		err = s.staging.writeTo(out)
 	}
 	if err == nil {
 		err = out.Finish()
@@ -327,6 +332,12 @@ func (s *Snapshot) encode(n, count int, at func(int) *keyspace.Entry) {
 	e := &s.walker
 	if last := len(s.large) - 1; last >= 0 {
 		e = &s.large[last].behind
+	}
+	if s.file.Hidden && s.dbs[n] == s.aside {
+		for i := range count {
+			s.encodeHidden(e, at(i))
+		}
+		return
 	}
 	if n != s.selected {
 		s.selected = n

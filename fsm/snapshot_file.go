@@ -22,6 +22,7 @@ type File struct {
 	Uncompressed bool  // rdbcompression no
 	NoChecksum   bool  // rdbchecksum no
 	AOFBase      bool  // it begins append-only files
+	Hidden       bool  // it is a backup; see hidden_backup.go
 
 	// Form is how hashes whose fields expire are written. Notice, if set, gets the name of the first key that has any before something is
 	// written, and its error ends that; "": only another node knows its name.
@@ -76,6 +77,9 @@ func (m *Machine) BeginFile(f File) *Snapshot {
 			f.Progress.Total.Add(int64(db.Len()))
 		}
 	}
+	if f.Hidden {
+		s.dbs = append(s.dbs, s.aside)
+	}
 	for i := range m.ks.Databases() {
 		s.timed = s.timed || m.ks.Timed(i) > 0
 	}
@@ -112,7 +116,7 @@ func (s *Snapshot) Slots() *SlotSet { return s.slots }
 
 // leaveOut takes a slot out of what is to be written.
 func (s *Snapshot) leaveOut(slot uint16) {
-	for n := range s.dbs {
+	for n := range s.sizes {
 		count, at := s.entries(n, slot)
 		size := &s.sizes[n]
 		for i := range count {

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/node/internal/migration"
 	"github.com/quorate/quorate/node/internal/placement"
 	"github.com/quorate/quorate/node/internal/queries"
+	"github.com/quorate/quorate/node/internal/restores"
 	"github.com/quorate/quorate/node/internal/routing"
 	"github.com/quorate/quorate/node/internal/settings"
 	"github.com/quorate/quorate/node/internal/storage"
@@ -107,6 +108,9 @@ type (
 
 // ErrCaptureSecondary is returned by the methods of Captures that need the primary region.
 var ErrCaptureSecondary = captures.ErrSecondary
+
+// Restores runs atomic restores.
+type Restores = restores.Restores
 
 // Types of package captures.
 type (

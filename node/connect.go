@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/node/internal/migration"
 	"github.com/quorate/quorate/node/internal/placement"
 	"github.com/quorate/quorate/node/internal/queries"
+	"github.com/quorate/quorate/node/internal/restores"
 	"github.com/quorate/quorate/node/internal/routing"
 	"github.com/quorate/quorate/node/internal/settings"
 	"github.com/quorate/quorate/node/internal/storage"
@@ -35,6 +36,7 @@ func newNode(o Options) *Node {
 	n.delivery = newDelivery(n)
 	n.Lending = newLending(n)
 	n.Forwarder = newForwarder(n)
+	n.Restores = restores.New(c, n.leaders, n.Forwarder.CrossGroups().Do)
 	n.Messages = Messages{hub: n.delivery, await: n.Forwarder.AwaitDelivery}
 
 	n.Memory = placement.NewMemory(c)

@@ -49,6 +49,7 @@ type Node struct {
 	Forwarder   *forward.Forwarder
 	Lending     *lending.Coordinator
 	Captures    *Captures
+	Restores    *Restores
 	Queries     *Queries
 	Addresses   Addresses
 	Security    LinkSecurity

@@ -109,7 +109,7 @@ var _ = map[byte]struct{}{
 	forward.SvcRest: {}, forward.SvcSubscribe: {}, forward.SvcChanged: {},
 	forward.SvcRoom: {}, core.SvcCaptureStatus: {}, core.SvcCaptureItems: {},
 	forward.SvcOrphans: {}, forward.SvcKill: {}, core.SvcTrial: {},
-	core.SvcPadding: {},
+	core.SvcPadding: {}, core.SvcRestore: {},
 	// Package lending.
 	210: {}, 211: {}, 212: {}, 213: {}, 214: {}, 215: {}, 216: {}, 217: {}, 218: {}, 219: {},
 }

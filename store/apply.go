@@ -50,6 +50,7 @@ func (g *Group) applyEntry(l *raft.Log) any {
 	g.Comparison.sumAfter(l.Index, l.Data)
 	g.noteFollowing(g.machine)
 	g.noteRegion(g.machine)
+	g.restorer.note(g.machine)
 	g.expiry.note(g.machine)
 	g.leaseClock.note(g.machine)
 	if g.machine.Captures().TakeNews() {
@@ -140,7 +141,7 @@ func (g *Group) restore(rc io.ReadCloser) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.install(m)
-	g.sizeEstimate.noteSnapshot(g.newestSnapshotSize(), m.Used())
+	g.sizeEstimate.noteSnapshot(g.newestSnapshotSize(), m.Used()+m.Staging().Pending())
 	g.lost()
 	return nil
 }
@@ -190,6 +191,7 @@ func (g *Group) install(m *fsm.Machine) {
 	g.gate.note(m)
 	g.noteFollowing(m)
 	g.noteRegion(m)
+	g.restorer.note(m)
 	g.expiry.note(m)
 	g.leaseClock.note(m)
 	g.Eviction.account(m)

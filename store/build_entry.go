@@ -251,6 +251,6 @@ func (g *Group) addRequest(d *draft, q *request) (whole bool) {
 		}
 		from = n
 	}
-	d.requests = append(d.requests, q)
+	d.requests, d.closed = append(d.requests, q), d.closed || q.unit.Switches()
 	return true
 }

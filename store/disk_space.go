@@ -34,6 +34,8 @@ type sizeEstimate struct {
 	used atomic.Int64 // bytes of memory that the state takes now
 	left atomic.Int64 // bytes that the running snapshot has yet to write; 0 if none is running
 
+	staged atomic.Int64 // bytes of a restore, which count like memory
+
 	majority atomic.Int32 // Shortage of the majority that must store an entry: see Group.Limit
 	stuck    atomic.Bool  // an entry waits for their disks, and its clients were answered (stuck.go)
 }
@@ -48,7 +50,7 @@ func (o *sizeEstimate) noteSnapshot(size, held int64) {
 // is its remainder plus the growth of the data, because deleting its predecessor frees the space
 // for the following one.
 func (o *sizeEstimate) next() int64 {
-	size, held, used := o.size.Load(), o.held.Load(), o.used.Load()
+	size, held, used := o.size.Load(), o.held.Load(), o.used.Load()+o.staged.Load()
 	left := o.left.Load()
 	switch {
 	case left > 0:
@@ -211,7 +213,7 @@ func (sn *Snapshots) noSpaceFor(u *fsm.Unit) bool {
 	}
 	switch max(d.Shortage(sn.logStore), Shortage(sn.estimate.majority.Load())) {
 	case Spent:
-		return !slices.ContainsFunc(u.Ops, func(o fsm.Op) bool { return o.Internal() })
+		return !slices.ContainsFunc(u.Ops, func(o fsm.Op) bool { return o.Internal() && !o.Stages() })
 	case Short:
 		return slices.ContainsFunc(u.Ops, mayGrow) || unitBytes(u) > lastEntries/4
 	}
@@ -231,7 +233,7 @@ func mayGrow(o fsm.Op) bool {
 		if inner, ok := o.Wrapped(); ok {
 			return slices.ContainsFunc(inner, mayGrow)
 		}
-		return o.Writes() && !o.Internal() && o.Cmd.Flags&(command.DenyOOM|command.MayReplicate) != 0
+		return o.Stages() || o.Writes() && !o.Internal() && o.Cmd.Flags&(command.DenyOOM|command.MayReplicate) != 0
 	}
 	return slices.ContainsFunc(o.Tx, mayGrow)
 }

@@ -110,6 +110,7 @@ func (o *GroupOptions) completeMachine() {
 	}
 	wall := o.Wall
 	o.Machine.Micros = func() int64 { return microsWithin(wall()) }
+	o.Machine.Spools = spoolsIn(o.Replica.Files)
 	o.Machine.Loaded, o.Machine.Ahead = &o.Loading.LoadProgress, ahead
 }
 
@@ -176,6 +177,7 @@ type Group struct {
 	Participant
 	expiry       expiry
 	leaseClock   leaseClock
+	restorer     restorer
 	captureNews  chan struct{}
 	marks        rounds[Mark] // see FetchMark
 	queue        queue
@@ -251,6 +253,7 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 	g.wg.Go(func() { g.Eviction.evictLoop(g.stopped) })
 	g.wg.Go(func() { g.expiry.run(g.stopped) })
 	g.wg.Go(func() { g.leaseClock.run(g.stopped) })
+	g.wg.Go(func() { g.restorer.run(g.stopped) })
 	g.wg.Go(g.Snapshots.snapshotLoop)
 	g.wg.Go(func() { g.Search.maintain(g.stopped) })
 	g.wg.Go(func() { g.Search.graphs.run(g.stopped) })

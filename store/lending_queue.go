@@ -283,6 +283,9 @@ func (t *turns) next(q *request) error {
 	if q.always() || q.from > 0 && !q.delayed {
 		return nil
 	}
+	if !t.leads && t.m.KeyLoans.AllLocked() != 0 && q.unit.Configures() {
+		return nil // A new primary needs this before it serves, and only then can the lock end.
+	}
 	if q.position == nil {
 		if len(t.wanted) == 0 && !t.all && !t.m.KeyLoans.Keeps(q.unit) { // the common case
 			return nil
@@ -311,6 +314,8 @@ func (t *turns) next(q *request) error {
 	switch {
 	case free:
 		return nil
+	case t.m.Staging().Loading():
+		return ErrLoading
 	case p.now && t.after != p.node:
 		return ErrLent
 	case p.ctx != nil && p.ctx.Err() != nil:

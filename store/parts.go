@@ -64,6 +64,9 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 		log: g.log, observer: o.Observer, reload: g.Reload, resetStats: g.ResetStats,
 		want: wakeChannel(), look: wakeChannel(),
 	}
+	g.restorer = restorer{
+		state: state, primary: g, always: g.Participant.always, snapshots: &g.Snapshots, log: g.log, wake: wakeChannel(),
+	}
 	g.Startup = Startup{state: state, replica: g, progress: o.Loading, logBytes: &g.Snapshots.logBytes}
 	g.Comparison = Comparison{
 		state: state, propose: g.propose, pace: pace, spawn: g.wg.Go, stopped: g.stopped,

@@ -31,6 +31,7 @@ type shardState struct {
 	// Copies of the machine's state that can be read without the lock.
 	region    *Region
 	following atomic.Pointer[fsm.Following] // see Startup.Following
+	restoring atomic.Bool                   // see fsm.Staging.Loading
 
 	follows  chan struct{} // capacity 1; see Startup.Follows
 	readTime atomic.Int64  // latest time at which a read was answered, in Unix ms
@@ -85,7 +86,7 @@ func microsWithin(ms int64) int64 {
 
 // paused reports whether expiry and eviction must not delete keys.
 func (s *shardState) paused() bool {
-	return s.following.Load() != nil || s.region.Now().IsCopy() || s.clientsPaused != nil && s.clientsPaused()
+	return s.following.Load() != nil || s.restoring.Load() || s.region.Now().IsCopy() || s.clientsPaused != nil && s.clientsPaused()
 }
 
 // noteFollowing records which external server m replicates. The caller holds s.mu for writing.
@@ -100,9 +101,10 @@ func (s *shardState) noteFollowing(m *fsm.Machine) {
 	}
 }
 
-// copying returns ErrLoading during a full sync from an external server. The caller holds s.mu.
+// copying returns ErrLoading during a full sync from an external server, or while a restore is loaded.
+// The caller holds s.mu.
 func (s *shardState) copying() error {
-	if s.machine.Following().Loading() {
+	if s.machine.Following().Loading() || s.machine.Staging().Loading() {
 		return ErrLoading
 	}
 	return nil

@@ -45,6 +45,9 @@ type Snapshots struct {
 
 	// superseded carries errSnapshotSuperseded to Save, because the library keeps only its text.
 	superseded atomic.Bool
+	// generation changes when a restore replaces the data. That ends the open snapshot, which would keep
+	// the old data in memory.
+	generation atomic.Uint64
 }
 
 // Persistence describes a shard's snapshots for INFO.
@@ -260,11 +263,13 @@ type groupSnapshot struct {
 	owner *Snapshots
 	s     *fsm.Snapshot
 	held  int64 // bytes of memory that the state took
+
+	generation uint64
 }
 
 // begin captures the state of m for a snapshot. The caller holds the shard's lock for writing.
 func (sn *Snapshots) begin(m *fsm.Machine) *groupSnapshot {
-	return &groupSnapshot{sn, m.BeginSnapshot().Plain(), m.Used()}
+	return &groupSnapshot{sn, m.BeginSnapshot().Plain(), m.Used() + m.Staging().Pending(), sn.generation.Load()}
 }
 
 // Persist implements raft.FSMSnapshot; it runs while entries are applied.
@@ -274,14 +279,13 @@ func (sn *Snapshots) persist(s *groupSnapshot, sink raft.SnapshotSink) error {
 	o := sn.estimate
 	o.left.Store(max(o.next(), 1))
 	defer o.left.Store(0)
-	size, err := s.s.WriteTo(sn.pace(snapshotWriter{sink, sn}), sn.state.mu.RLocker())
+	size, err := s.s.WriteTo(sn.pace(snapshotWriter{sink, sn, s.generation}), sn.state.mu.RLocker())
 	if err == nil {
 		err = sink.Close()
-		sn.superseded.Store(errors.Is(err, errSnapshotSuperseded))
 	} else {
 		err = errors.Join(err, sink.Cancel())
 	}
-	if err == nil {
+	if sn.superseded.Store(errors.Is(err, errSnapshotSuperseded)); err == nil {
 		o.noteSnapshot(size, s.held)
 	} else {
 		o.size.Store(max(o.size.Load(), size)) // the complete snapshot would be larger
@@ -297,7 +301,8 @@ func (sn *Snapshots) persist(s *groupSnapshot, sink raft.SnapshotSink) error {
 // which protects the log: a failed write to the log ends the process.
 type snapshotWriter struct {
 	io.Writer
-	owner *Snapshots
+	owner      *Snapshots
+	generation uint64
 }
 
 // Write implements io.Writer.
@@ -306,6 +311,9 @@ func (s snapshotWriter) Write(b []byte) (int, error) {
 	case <-s.owner.stopped:
 		return 0, errStopped
 	default:
+	}
+	if s.generation != s.owner.generation.Load() {
+		return 0, errSnapshotSuperseded
 	}
 	if d := s.owner.disk; d != nil && d.lacks(s.owner.estimate.left.Load()) {
 		return 0, unix.ENOSPC

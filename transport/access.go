@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"bytes"
 	"cmp"
 	"strings"
 	"time"
@@ -225,4 +226,13 @@ func (s *Session) Changing(run func()) {
 	if u := s.User(); u.Gone() || s.subs.any() && !s.subs.permittedBy(u.Rules()) {
 		s.ending = true
 	}
+}
+
+// MayRunOnAllKeys reports whether a command exists under its own name, and whether the user may run it on
+// all keys of all databases. line is an example of it.
+func (s *Session) MayRunOnAllKeys(line string) bool {
+	args, rules := bytes.Fields([]byte(line)), s.User().Rules()
+	spec := s.srv.Users().Commands.Find(args)
+	return spec != nil && s.srv.opts.Table.Called(args[0]) != nil &&
+		(rules.Unlimited() || !rules.LimitsDatabases() && rules.CoversPrefixes(spec, args, s.db, []string{""}, true))
 }

@@ -208,6 +208,11 @@ func (s *State) settle(now int64, owed []fsm.Debt) error {
 	if err := s.apply(fsm.Header{}, steps); err != nil {
 		return err
 	}
+	for restore := s.Machine.Staging(); restore.Loading(); {
+		if err := s.apply(fsm.Header{}, []fsm.Op{fsm.LoadStage(restore.Current()).Op()}); err != nil {
+			return err
+		}
+	}
 	if s.Machine.Following() != nil {
 		return nil // another server says when
 	}

@@ -11,8 +11,8 @@ func AsideKey(tag string, owner uint64, name []byte) []byte {
 	return append(binary.BigEndian.AppendUint64(key, owner), name...)
 }
 
-// ownerOf returns for whom a key is.
-func ownerOf(key []byte) uint64 {
+// OwnerOf returns the owner in a result of AsideKey.
+func OwnerOf(key []byte) uint64 {
 	for i, c := range key {
 		if c == '}' && len(key) >= i+9 {
 			return binary.BigEndian.Uint64(key[i+1:])
@@ -41,7 +41,7 @@ func (db *DB) charge(e *Entry, bytes int) {
 	if db.owners == nil {
 		return
 	}
-	owner := ownerOf(keyBytes(e.Key()))
+	owner := OwnerOf(keyBytes(e.Key()))
 	for _, o := range db.observers {
 		if o.owner == owner {
 			o.changed(keyBytes(e.Key()))

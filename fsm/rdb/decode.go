@@ -1,6 +1,7 @@
 package rdb
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -131,6 +132,7 @@ func (d *Decoder) fail(err error) error {
 
 func (d *Decoder) next() (Record, error) {
 	expireAt, idle, freq := int64(0), int64(-1), int64(-1)
+	var note []byte
 	for {
 		op, err := d.src.byte()
 		if err != nil {
@@ -143,7 +145,11 @@ func (d *Decoder) next() (Record, error) {
 		case opEOF:
 			return Record{}, d.end()
 		case opAux:
-			return d.aux()
+			rec, err := d.aux()
+			if err != nil || string(rec.Name) != auxStreamNote {
+				return rec, err
+			}
+			note = bytes.Clone(rec.Text)
 		case opFunction:
 			code, err := d.bytes(&d.room)
 			return Record{Kind: FunctionLibrary, Text: code}, err
@@ -191,7 +197,9 @@ func (d *Decoder) next() (Record, error) {
 				return Record{}, d.unsupported("opcode %d", op)
 			}
 			rec, err := d.key(op, expireAt)
-			rec.Idle, rec.Freq = idle, freq
+			if rec.Idle, rec.Freq = idle, freq; err == nil {
+				err = applyStreamNote(&rec, note)
+			}
 			return rec, err
 		}
 		if err != nil {

@@ -23,6 +23,9 @@ type Pieces struct {
 
 // BeginKey writes the beginning of a key: what comes before the first element of its value.
 func (e *Encoder) BeginKey(key string, expireAt int64, u Usage, value *keyspace.Frozen) *Pieces {
+	if value.Kind() == keyspace.KindStream {
+		e.streamNote(value.Stream())
+	}
 	typeAt := e.key(key, expireAt, u)
 	form := e.frozenType(value)
 	e.buf[typeAt] = form

@@ -16,6 +16,9 @@ func (e *Encoder) Key(key string, expireAt int64, v *keyspace.Value) {
 
 // UsedKey is Key for a key of which the usage is known.
 func (e *Encoder) UsedKey(key string, expireAt int64, u Usage, v *keyspace.Value) {
+	if v.Kind() == keyspace.KindStream {
+		e.streamNote(v.Stream())
+	}
 	typeAt := e.key(key, expireAt, u)
 	e.buf[typeAt] = e.value(v)
 }

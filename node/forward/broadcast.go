@@ -34,10 +34,11 @@ var broadcastModes = func() map[*fsm.Command]broadcastMode {
 		"RANDOMKEY": {run: (*allGroups).randomKey},
 		"SCAN":      {run: (*allGroups).scan},
 
-		// From rules.AllKeysLock on, runLocked replaces the functions of these three.
+		// From rules.AllKeysLock on, runLocked replaces the functions of these four.
 		"FLUSHALL": {run: (*allGroups).atAll, held: true, repeat: true},
 		"FLUSHDB":  {run: (*allGroups).atAll, held: true, repeat: true},
 		"SWAPDB":   {run: (*allGroups).swap, held: true},
+		"#SWITCH":  {run: (*allGroups).atAll, held: true},
 
 		// All groups get the changes of libraries in the same order.
 		"FUNCTION DELETE":  {run: (*allGroups).firstThenOthers, held: true},

@@ -143,7 +143,9 @@ func (s *Shards) hold(budget *retry.Budget) (*hold, error) {
 	err := loop.Run(func() dispatch.Verdict {
 		// An unavailable shard must not stop the others, so all have to answer before any is locked.
 		probe := &allGroups{s: s, u: &fsm.Unit{Reply: newReply(3), Budget: budget}}
-		if _, err := probe.each(s.fw.groups(), fsm.ServedSlots()); err != nil && !errors.Is(err, errGone) {
+		if _, err := probe.each(s.fw.groups(), fsm.ServedSlots()); errors.Is(err, store.ErrLoading) {
+			return dispatch.Final(store.ErrLoading)
+		} else if err != nil && !errors.Is(err, errGone) {
 			return dispatch.Failed(store.ErrNoQuorum)
 		}
 		h := &hold{number: rand.Uint64() | 1, groups: s.fw.groups()}

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/staging"
 )
 
 // tally sums up what is written to it: the number of bytes and whether they end in
@@ -139,6 +140,8 @@ func (p *fetched) readHead(in io.Reader) error {
 			if p.indexes, err = catalog.CollectIndex(p.indexes, &rec); err != nil {
 				return err
 			}
+		case rec.Kind == rdb.AuxField && string(rec.Name) == staging.AuxHidden:
+			p.hidden.Aux(staging.AuxHidden, string(rec.Text))
 		case rec.Kind == rdb.FunctionLibrary:
 			p.libraries = append(p.libraries, string(rec.Text))
 		case rec.Kind == rdb.AuxField && string(rec.Name) == fsm.AuxOrigin:

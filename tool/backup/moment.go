@@ -21,6 +21,7 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/internal/staging"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -135,7 +136,7 @@ func (b *bringing) write(s *moment.State) error {
 	}
 	sum, size := sha256.New(), &tally{}
 	w := bufio.NewWriterSize(io.MultiWriter(f, sum, size), 1<<20)
-	file := fsm.File{Now: b.at}
+	file := fsm.File{Now: b.at, Hidden: true}
 	snapshot := s.Machine.BeginFile(file).Still()
 	defer snapshot.Release()
 	part := fsm.SnapshotPart{Snapshot: snapshot, Lock: &sync.Mutex{}, Group: s.Group}
@@ -219,6 +220,13 @@ var errShared = errors.New("slots were moving between shards at that time, and t
 func (m *Moment) bring(p *Part, rec *rdb.Record) bool {
 	if rec.Kind == rdb.AuxField && string(rec.Name) == auxCapture || catalog.IsIndexRecord(rec) {
 		return p.has(fsm.CatalogSlot) // Other shards may have outdated definitions.
+	}
+	if h, ok := staging.HiddenIn(rec); ok {
+		if h.ExpireAt != 0 {
+			h.ExpireAt += m.Later
+			rec.Text = h.Append(nil)
+		}
+		return p.has(hashslot.Of(h.Key))
 	}
 	if rec.Kind != rdb.KeyValue {
 		return true

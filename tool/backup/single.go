@@ -48,6 +48,7 @@ func (t *taking) writeGroups(m *Manifest, libraries []string, out *rdb.Writer) e
 	for i, p := range t.parts {
 		// The shard's file may have selected the database of its first key only in its header.
 		e.Reset()
+		e.Append(p.hidden.Bytes())
 		e.SelectDB(p.firstDB)
 		if _, err := out.Write(e.Bytes()); err != nil {
 			return err

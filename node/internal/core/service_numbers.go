@@ -148,6 +148,9 @@ const (
 	SvcCaptureItems byte = 209
 )
 
+// SvcRestore runs a step of an atomic restore: step, shard, ID and data -> status and error reply, as JSON.
+const SvcRestore byte = 236
+
 // Services of package queries.
 const (
 	// SvcQuery reads a shard's index: shard and question -> outcome, served slots and result.

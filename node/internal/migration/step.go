@@ -174,6 +174,9 @@ func (s *migrationStep) run(ctx context.Context) error {
 	if err := mvs.settle(ctx, s.g, s.from); err != nil {
 		return err
 	}
+	if restoring, _ := s.g.Restoring(); restoring { // It would have to start again.
+		return errors.New("TRYAGAIN a restore is in progress")
+	}
 	if err := s.name(); err != nil {
 		return err
 	}

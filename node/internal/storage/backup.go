@@ -14,6 +14,7 @@ import (
 // node must lead the shard, and in plain mode it must have a replica. Otherwise, redirect is the
 // error reply for the client.
 func (fl *Files) Backup(slot int, kind fsm.File) (file io.ReadCloser, size int64, redirect string, err error) {
+	kind.Hidden = true
 	part, done, redirect, err := fl.backupPart(slot, kind)
 	if errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum) {
 		return nil, 0, fl.router.Redirect(slot), nil

@@ -1,0 +1,110 @@
+package fsm
+
+import (
+	"bytes"
+	"math"
+
+	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/converge"
+	"github.com/quorate/quorate/fsm/internal/lease"
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/staging"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// A backup has two kinds of hidden keys. The replies of ONCE must agree with the data, or a retry would
+// run twice or never. The last fencing tokens keep new tokens from falling.
+
+// isReply reports whether a hidden key is a reply of ONCE. Those are owned by the hashes of user names.
+func isReply(name []byte) bool {
+	switch keyspace.OwnerOf(name) {
+	case 0, converge.Owner, catalogOwner, positionOwner, lease.MarkOwner, lease.TokenOwner:
+		return false
+	}
+	return true
+}
+
+func isToken(name []byte) bool { return keyspace.OwnerOf(name) == lease.TokenOwner }
+
+// encodeHidden adds a hidden key to a backup if it belongs there.
+func (s *Snapshot) encodeHidden(e *rdb.Encoder, k *keyspace.Entry) {
+	name, frozen := []byte(k.Key()), k.Frozen()
+	if isReply(name) || isToken(name) {
+		h := staging.Hidden{Key: name, ExpireAt: max(k.ExpireAt(), s.lent[watchedKey{keyspace.Aside, k.Key()}])}
+		if frozen != nil {
+			h.Value = frozen.Str()
+		} else {
+			h.Value = k.Str(nil)
+		}
+		h.Write(e)
+	}
+	if frozen != nil {
+		freezing.Lock()
+		frozen.Thaw()
+		freezing.Unlock()
+	}
+}
+
+// restore adds a value from a backup. An existing reply or a higher token stays.
+func (h hiddenKeys) restore(v staging.Hidden) {
+	m, slot := h.m, hashslot.Of(v.Key)
+	switch {
+	case !m.serves(int(slot)):
+	case isToken(v.Key):
+		if token, _ := keyspace.ParseInt(v.Value); token > m.Leases().lastToken(slot) && token < math.MaxInt64/2 {
+			m.Leases().takeToken(slot, token/tokensPerMillisecond+1)
+		}
+	case isReply(v.Key) && v.ExpireAt > m.now && h.get(v.Key) == nil:
+		keepAside(m, slot, v.Key, bytes.Clone(v.Value), v.ExpireAt)
+	}
+}
+
+// deleteReplies forgets all replies of ONCE.
+func (h hiddenKeys) deleteReplies() {
+	for slot := range uint16(hashslot.Count) {
+		var names [][]byte
+		for dict, i := h.m.ks.DB(keyspace.Aside).Slot(slot), 0; i < dict.Len(); i++ {
+			if name := []byte(dict.At(i).Key()); isReply(name) {
+				names = append(names, name)
+			}
+		}
+		for _, name := range names {
+			h.m.ks.Delete(keyspace.Aside, slot, name)
+		}
+	}
+	h.m.ks.Settle()
+}
+
+// Its reach makes the command wait for key locks.
+var hiddenCommand = &Command{Write: onWrite(mergeHidden), Level: rules.StagedRestore, Binary: true, Reach: ChangesAll,
+	Spec: command.Spec{Name: "#HIDDEN", Arity: 2}}
+
+// MergeHidden returns the operation that adds encoded staging.Hidden values of one shard, for a restore
+// that uses commands.
+func MergeHidden(values []byte) Op {
+	return Op{Cmd: hiddenCommand, Args: [][]byte{[]byte("#hidden"), values}, Slot: -1}
+}
+
+func mergeHidden(c *frame) {
+	if c.m.standing() != NoRefusal {
+		c.Error(c.m.Staging().refusal())
+		return
+	}
+	for r := (wire.Reader{Rest: c.Args[1]}); len(r.Rest) > 0; {
+		switch v := staging.ReadHidden(&r); {
+		case r.Bad:
+			c.Error(call.ErrSyntax)
+			return
+		case !c.m.serves(int(hashslot.Of(v.Key))):
+			c.Error(Strayed)
+			return
+		default:
+			hiddenKeys{c.m}.restore(v)
+		}
+	}
+	c.OK()
+}

@@ -1,0 +1,106 @@
+package restores
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/staging"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/store"
+)
+
+// request asks a primary to run a step, and then for the status of a restore.
+type request struct {
+	id   uint64
+	step byte // Zero for none.
+	data []byte
+}
+
+const (
+	stageStep  = 's' // The data is an fsm.StageMessage.
+	switchStep = 'c' // The data tells whether to trim. The shard is the only one.
+	mergeStep  = 'm' // The data is for fsm.MergeHidden.
+)
+
+type answer struct {
+	staging.Status
+	Refusal string `json:"refusal,omitempty"`
+}
+
+// requestTimeout is longer than an operation waits for a key lock.
+const requestTimeout = 8 * time.Second
+
+func (r *Restores) ask(ctx context.Context, shard uint32, req request) (staging.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	var a answer
+	b, err := r.leaders.SendToLeader(ctx, shard, core.SvcRestore, append(wire.AppendNumbers([]byte{req.step}, uint64(shard), req.id), req.data...))
+	if err == nil {
+		err = json.Unmarshal(b, &a)
+	}
+	if err != nil {
+		err = fmt.Errorf("shard %d: %w", shard, err)
+	}
+	return a.Status, replyFor(a.Refusal, err)
+}
+
+// replyFor returns the client's error for the results of run.
+func replyFor(refusal string, err error) error {
+	if err != nil {
+		return fmt.Errorf("TRYAGAIN %w", err)
+	} else if refusal != "" {
+		return errors.New(refusal)
+	}
+	return nil
+}
+
+// serve implements core.SvcRestore.
+func (r *Restores) serve(_ context.Context, _ string, body []byte) ([]byte, error) {
+	in := wire.Reader{Rest: body}
+	step, shard, id := in.Byte(), in.Number(), in.Number()
+	g, err := r.leaders.LedGroup(uint32(shard))
+	if err != nil {
+		return nil, err
+	}
+	var a answer
+	switch step {
+	case stageStep:
+		a.Refusal, err = run(g.Do, fsm.StageMessage(in.Rest).Op())
+	case switchStep:
+		a.Refusal, err = run(g.Do, fsm.SwitchStage(id, 1, in.Bool()))
+	case mergeStep:
+		a.Refusal, err = run(g.Do, fsm.MergeHidden(in.Rest))
+	}
+	if err != nil && !errors.Is(err, store.ErrLoading) {
+		return nil, err
+	} else if err != nil {
+		a.Refusal = core.ErrLoading
+	}
+	if a.Status, err = g.RestoreStatus(id); err != nil {
+		return nil, err
+	}
+	if a.Phase.Committed() {
+		a.Refusal = "" // No step can change that.
+	}
+	if step == 0 {
+		a.Capacity = r.capacity()
+	}
+	return json.Marshal(a)
+}
+
+// run runs an operation, and returns its error reply or "".
+func run(do func(*fsm.Unit) error, op fsm.Op) (refusal string, err error) {
+	u := fsm.Unit{Ops: []fsm.Op{op}, Reply: &resp.Writer{Proto: 2}}
+	err = do(&u)
+	if text, refused := bytes.CutPrefix(u.Reply.Buf, []byte("-")); refused {
+		refusal = string(bytes.TrimSpace(text))
+	}
+	return refusal, err
+}

@@ -1,0 +1,127 @@
+package store
+
+import (
+	"context"
+	"os"
+	"runtime"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/internal/staging"
+)
+
+// restorer completes a shard's atomic restores without their client (fsm/staging.go). At the primary, it
+// loads a committed one, and discards an abandoned one.
+type restorer struct {
+	state     *shardState
+	primary   proposer
+	always    func(fsm.Op) ([]byte, error) // See Participant.always.
+	snapshots *Snapshots
+	log       hclog.Logger
+	wake      chan struct{}
+
+	current atomic.Uint64 // See fsm.Staging.Current.
+	wanted  atomic.Bool   // Its client has asked about it since the last check.
+}
+
+// abandonedAfter is how long staged data is kept without a request from its client.
+const abandonedAfter = time.Minute
+
+// RestoreStatus describes a restore as of now, and keeps it from being discarded.
+func (g *Group) RestoreStatus(id uint64) (st staging.Status, err error) {
+	if id == g.restorer.current.Load() {
+		g.restorer.wanted.Store(true)
+	}
+	if err = g.Confirm(); err == nil && !g.usable(func(m *fsm.Machine) bool { st = m.Staging().Status(id); return true }) {
+		err = ErrNotLeader
+	}
+	st.Shard, st.MaxMemory = g.ID(), g.Eviction.MaxMemory()
+	return st, err
+}
+
+// Restoring reports whether an atomic restore is in progress, and whether it is being loaded.
+func (g *Group) Restoring() (active, loading bool) {
+	return g.restorer.current.Load() != 0, g.restoring.Load()
+}
+
+// note follows the machine after an entry or a snapshot. The caller holds the shard's lock.
+func (r *restorer) note(m *fsm.Machine) {
+	s := m.Staging()
+	if s.Current() == 0 && r.current.Load() == 0 {
+		return
+	}
+	r.snapshots.estimate.staged.Store(s.Pending())
+	if r.state.restoring.Swap(s.Loading()) != s.Loading() {
+		r.snapshots.generation.Add(1)
+		if s.Loading() {
+			r.log.Info("a restore has replaced the shard's data: loading it", "bytes", s.Pending())
+		} else {
+			r.log.Info("the restored data is loaded", "keys", m.Keyspace().Len())
+		}
+	}
+	if r.current.Store(s.Current()); s.Current() == 0 {
+		wakeUp(r.snapshots.want) // The last one may contain the spool, or the old data.
+	}
+	wakeUp(r.wake)
+}
+
+// run works until stopped is closed.
+func (r *restorer) run(stopped <-chan struct{}) {
+	var collected uint64
+	for heard := time.Now(); ; {
+		var timer <-chan time.Time
+		id, loading := r.current.Load(), r.state.restoring.Load()
+		if id != 0 {
+			timer = time.After(tickEvery / 4)
+		}
+		if loading && collected != id {
+			collected = id
+			runtime.GC() // Otherwise, the new data would grow beside the old.
+		}
+		var err error
+		switch {
+		case id == 0 || r.primary.Serving() == 0:
+			r.wanted.Store(true)
+		case loading:
+			_, err = r.always(fsm.LoadStage(id).Op())
+		case r.wanted.Swap(false):
+			heard = time.Now()
+		case time.Since(heard) > abandonedAfter:
+			heard = time.Now()
+			r.log.Warn("discarding the staged data of a restore whose client is gone")
+			_, err = r.always(fsm.AbortStage(id).Op())
+		}
+		if err != nil && !retry.SleepOrStop(context.Background(), stopped, retryServe) {
+			return
+		}
+		select {
+		case <-stopped:
+			return
+		case <-r.wake:
+		case <-timer:
+		}
+	}
+}
+
+// spoolsIn returns fsm.Options.Spools for a replica.
+func spoolsIn(files *Files) func() (staging.File, error) {
+	if files == nil || files.Temp == nil {
+		return nil
+	}
+	return func() (staging.File, error) {
+		f, err := files.Temp()
+		return spoolFile{f}, err
+	}
+}
+
+type spoolFile struct{ *os.File }
+
+// Close returns at once, because freeing a large file is slow, and the caller holds the shard's lock.
+func (f spoolFile) Close() error {
+	go f.File.Close() // Owned by nobody. It ends with the system call.
+	return nil
+}
