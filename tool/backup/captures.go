@@ -114,7 +114,7 @@ func (t *topology) visibleCaptures(ctx context.Context, consequence string) ([]C
 	}
 	// In a cluster, the node that has answered may have no shard, and then reports no captures.
 	if info, _ := t.access.Ask(ctx, t.of(0), "INFO", "stats"); hasCaptures.MatchString(info) {
-		t.show.say("warning: cannot list the server's captures, so %s: %v (the user needs +changes|list)", consequence, refused)
+		t.show.warn("cannot list the server's captures, so %s: %v (the user needs +changes|list)", consequence, refused)
 	}
 	return nil, nil
 }

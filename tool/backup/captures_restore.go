@@ -120,7 +120,7 @@ func (r *restoring) limitKeep(c *conn, captures []Capture) error {
 	limit := max(available/int64(len(captures)), catalog.MinKeep)
 	for i, capture := range captures {
 		if capture.Keep > limit {
-			r.show.say("warning: KEEP of the capture %v is lowered from %s to %s, so that all captures fit into half of the server's maxmemory", capture, Size(capture.Keep), Size(limit))
+			r.show.warn("KEEP of the capture %v is lowered from %s to %s, so that all captures fit into half of the server's maxmemory", capture, Size(capture.Keep), Size(limit))
 			captures[i].Keep = limit
 		}
 	}
@@ -131,7 +131,7 @@ func (r *restoring) limitKeep(c *conn, captures []Capture) error {
 func (r *restoring) skipsCaptures(err error) bool {
 	refused, ok := errors.AsType[refusal](err)
 	if ok = ok && (refused.unknownCommand() || strings.Contains(refused.text, "feature level") || strings.Contains(refused.text, "several regions")); ok {
-		r.show.say("warning: the backup's captures are skipped, because the server does not support captures: %s", refused.text)
+		r.show.warn("the backup's captures are skipped, because the server does not support captures: %s", refused.text)
 	}
 	return ok
 }

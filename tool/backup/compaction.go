@@ -23,7 +23,7 @@ func (w *crossSlotRules) check(rec *rdb.Record, top *topology, show *progress) {
 			continue
 		}
 		if w.count++; w.count <= maxRuleWarnings {
-			show.say("warning: the compaction rule from %.128q to %.128q in database %d crosses hash slots",
+			show.warn("the compaction rule from %.128q to %.128q in database %d crosses hash slots",
 				rec.Key, rule.Destination, rec.DB)
 		}
 	}
@@ -32,7 +32,7 @@ func (w *crossSlotRules) check(rec *rdb.Record, top *topology, show *progress) {
 // summarize explains the consequence, after all keys have been checked.
 func (w *crossSlotRules) summarize(show *progress) {
 	if w.count > 0 {
-		show.say("warning: a cluster may refuse new samples for compaction rules that cross hash slots (%d found): "+
+		show.warn("a cluster may refuse new samples for compaction rules that cross hash slots (%d found): "+
 			"set quorate-cross-slot to yes, and run TS.DELETERULE for each", w.count)
 	}
 }

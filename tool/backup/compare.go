@@ -87,7 +87,7 @@ func Verify(ctx context.Context, o VerifyOptions) (*Verified, error) {
 	if o.Against == nil {
 		v.Contents, err = s.read(ctx, show, func(rec *rdb.Record, size int64) error {
 			if rec.Kind == rdb.KeyValue && size >= defaultLargeFrom && !buildable(&rec.Value) {
-				show.say("warning: %v", unbuildableError(rec.Key, rec.DB))
+				show.warn("%v", unbuildableError(rec.Key, rec.DB))
 			}
 			return nil
 		})

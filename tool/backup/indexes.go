@@ -171,17 +171,17 @@ func (r *restoring) warnOfFlushedIndexes(ctx context.Context) {
 		info, _ := r.top.access.Ask(ctx, r.top.of(0), "INFO", "search") // The user may lack the permission.
 		_, count, known := strings.Cut(info, "search_number_of_indexes:")
 		if known && !strings.HasPrefix(count, "0") || !known && !searchUnavailable(p.unlisted) {
-			r.show.say("warning: --flush drops any search indexes on the server, and they cannot be listed: %v", p.unlisted)
+			r.show.warn("--flush drops any search indexes on the server, and they cannot be listed: %v", p.unlisted)
 		}
 	}
 	for _, x := range p.existing {
 		if !slices.ContainsFunc(p.create, sameIndex(x)) {
-			r.show.say("warning: --flush drops the search index %s, and this restore does not bring it back; "+
+			r.show.warn("--flush drops the search index %s, and this restore does not bring it back; "+
 				"its arguments to FT.CREATE were %q", describeIndex(x), x.Args)
 		}
 		for _, alias := range x.Aliases {
 			if catalog.FindIndex(p.create, x.DB, alias) < 0 {
-				r.show.say("warning: --flush drops the alias %.80q of the search index %s", alias, describeIndex(x))
+				r.show.warn("--flush drops the alias %.80q of the search index %s", alias, describeIndex(x))
 			}
 		}
 	}
@@ -191,7 +191,7 @@ func (r *restoring) warnOfFlushedIndexes(ctx context.Context) {
 func (r *restoring) restoreIndexes(ctx context.Context) (failures error) {
 	skips := func(err error) bool {
 		if searchUnavailable(err) {
-			r.show.say("warning: the backup's search indexes are skipped, because this server cannot create them: %v", err)
+			r.show.warn("the backup's search indexes are skipped, because this server cannot create them: %v", err)
 		}
 		return searchUnavailable(err)
 	}

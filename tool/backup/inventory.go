@@ -151,7 +151,7 @@ func archivesIn(ctx context.Context, p *place.Place, files []place.File, show *p
 	inParallel(ctx, len(names), "other directories", show, func(i int) {
 		inside, err := p.Sub(names[i]).List(ctx)
 		if err != nil {
-			show.say("warning: cannot check whether %q is a log archive: %v", names[i], err)
+			show.warn("cannot check whether %q is a log archive: %v", names[i], err)
 			return
 		}
 		found[i] = describeArchive(names[i], inside)

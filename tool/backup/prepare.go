@@ -47,6 +47,7 @@ func (r *restoring) measure(rec *rdb.Record, size int64) error {
 	if !wanted {
 		return nil
 	}
+	r.done.Keys++
 	r.captures.noteKey(db, rec.Key)
 	if size >= r.o.LargeFrom && !buildable(&rec.Value) {
 		r.needs.unbuildable = append(r.needs.unbuildable, &item{key: bytes.Clone(rec.Key), slot: int(hashslot.Of(rec.Key)), db: db})

@@ -68,7 +68,7 @@ func (c *conn) maxMemory() (int64, error) {
 func (r *restoring) enoughMemory(c *conn) error {
 	info, err := c.do("INFO", "memory", "keyspace", "quorate")
 	if isRefusal(err) && !isPassing(err) && !r.o.Compare {
-		r.show.say("cannot check whether the server has enough memory: %v", err)
+		r.show.warn("cannot check whether the server has enough memory: %v", err)
 		return nil
 	}
 	if err != nil {
@@ -92,7 +92,7 @@ func (r *restoring) enoughMemory(c *conn) error {
 	}
 	if need <= free {
 		if streams := r.captures.retainedBytes(); need+streams > free {
-			r.show.say("warning: %s: the keys may not fit below maxmemory, because the server's captures record the restore and keep up to %s", c.addr, Size(streams))
+			r.show.warn("%s: the keys may not fit below maxmemory, because the server's captures record the restore and keep up to %s", c.addr, Size(streams))
 		}
 		return nil
 	}
@@ -106,9 +106,9 @@ func (r *restoring) enoughMemory(c *conn) error {
 	short := fmt.Sprintf("%s: the keys need about %s of memory, but only %s is free below maxmemory", c.addr, Size(need), Size(free))
 	switch {
 	case m.policy != "noeviction":
-		r.show.say("warning: %s: keys will be evicted (%s)", short, m.policy)
+		r.show.warn("%s: keys will be evicted (%s)", short, m.policy)
 	case !m.empty:
-		r.show.say("warning: %s: keys may be refused unless they replace existing keys", short)
+		r.show.warn("%s: keys may be refused unless they replace existing keys", short)
 	default:
 		return tooLarge{short, need, free}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -20,6 +21,7 @@ type progress struct {
 	done, total int64 // bytes; total 0: not known
 	began, last time.Time
 	shown       bool
+	warnings    []string
 }
 
 func newProgress(w io.Writer) *progress {
@@ -82,6 +84,27 @@ func (p *progress) say(format string, args ...any) {
 		fmt.Fprintln(p.w)
 	}
 	fmt.Fprintf(p.w, format+"\n", args...)
+}
+
+// warn prints a warning and keeps it for the result. It ignores a repeated warning.
+func (p *progress) warn(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	p.mu.Lock()
+	repeated := slices.Contains(p.warnings, text)
+	if !repeated {
+		p.warnings = append(p.warnings, text)
+	}
+	p.mu.Unlock()
+	if !repeated {
+		p.say("warning: %s", text)
+	}
+}
+
+// warned returns the warnings so far.
+func (p *progress) warned() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.warnings)
 }
 
 const barWidth = 30

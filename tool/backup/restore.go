@@ -3,7 +3,6 @@ package backup
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"runtime"
@@ -16,7 +15,6 @@ import (
 	"filippo.io/age"
 
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
@@ -56,6 +54,16 @@ type Restored struct {
 	Indexes  int   // search indexes likewise
 	Took     time.Duration
 
+	// Existing is the number of written keys that the server had when the restore ended. The others
+	// have Expired, or are Missing because the server evicted them or a client deleted them.
+	Existing, Expired, Missing int64
+	// Skipped is the number of keys that cannot move to this server. Keys includes them.
+	Skipped int64
+	// Atomic is set if the server switched from its old data to the new in one step.
+	Atomic bool
+	// Warnings has the warnings that were also written to RestoreOptions.Progress.
+	Warnings []string
+
 	users *restoringUsers // nil: they weren't asked for
 }
 
@@ -71,78 +79,63 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 	}
 	defer s.close()
 	s.identities = o.Identities
+	r := &restoring{o: o, s: s, show: show, done: &Restored{Bytes: s.size}}
+	began := time.Now()
+	if err := r.check(ctx); err != nil {
+		return nil, err
+	}
+	err = r.byCommands(ctx)
+	if err != nil && !r.changed {
+		return nil, err
+	}
+	r.done.Warnings, r.done.Took = show.warned(), time.Since(began)
+	return r.done, err
+}
+
+// check reads the whole source, and makes the checks that do not depend on how the data is sent.
+// It changes nothing on the server.
+func (r *restoring) check(ctx context.Context) (err error) {
+	s := r.s
 	var users []string
-	if o.Users {
+	if r.o.Users {
 		if !s.hasUsers() {
-			return nil, fmt.Errorf("%s %w", s.path, errNoUsers)
+			return fmt.Errorf("%s %w", s.path, errNoUsers)
 		}
 		if users, err = s.users(ctx); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	began := time.Now()
-	r := &restoring{o: o, s: s, show: show, done: &Restored{Bytes: s.size}}
 	r.needs.large, r.needs.rebuilds = map[keyspace.Kind]bool{}, map[string][]string{}
 	r.needs.objects = map[string][]byte{}
-	if r.top, err = discover(ctx, o.To, show); err != nil {
-		return nil, err
+	if r.top, err = discover(ctx, r.o.To, r.show); err != nil {
+		return err
 	}
 	if r.o.LargeFrom, err = r.largest(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	if r.captures.existing, err = r.top.visibleCaptures(ctx, "they are not checked against the backup"); err != nil {
-		return nil, err
+		return err
 	}
 	if s.limits, err = r.top.encodingLimits(ctx); err != nil {
-		return nil, err
+		return err
 	}
-	show.begin("check", s.size)
-	if r.done.Contents, err = s.read(ctx, show, r.measure); err != nil {
-		return nil, err
+	r.show.begin("check", s.size)
+	if r.done.Contents, err = s.read(ctx, r.show, r.measure); err != nil {
+		return err
 	}
-	r.rules.summarize(show)
+	r.rules.summarize(r.show)
 	s.limits = nil // Only the estimate of memory needs them.
 	r.done.Manifest = s.manifest
 	if len(r.needs.large) > 0 {
-		runtime.GC() // else large values stay in memory beside those that are read next
+		runtime.GC() // Otherwise, large values stay in memory beside those that are read next.
 	}
-	if err := oneDatabase(r.top, r.done.Contents, o.DB); err != nil {
-		return nil, err
+	if err := oneDatabase(r.top, r.done.Contents, r.o.DB); err != nil {
+		return err
 	}
-	if err := r.prepare(ctx); err != nil {
-		return nil, err
+	if r.o.Users {
+		r.done.users, err = prepareUsers(ctx, r.top, r.o, users)
 	}
-	if o.Users {
-		if r.done.users, err = prepareUsers(ctx, r.top, o, users); err != nil {
-			return nil, err
-		}
-	}
-	if err := r.dropConflicting(ctx); err != nil {
-		return nil, err
-	}
-	if o.Flush {
-		if err := r.checkRegionBeforeFlush(ctx); err != nil {
-			return nil, err
-		}
-		r.warnOfFlushedIndexes(ctx)
-		if err := r.top.flush(ctx); err != nil {
-			return nil, err
-		}
-	}
-	if err := r.functions(ctx); err != nil {
-		return nil, err
-	}
-	show.begin("restore", s.size)
-	err = r.keys(ctx)
-	if err == nil {
-		err = r.functions(ctx) // a group may have got another leader meanwhile
-	}
-	if err == nil {
-		err = errors.Join(r.createCaptures(ctx), r.restoreIndexes(ctx))
-	}
-	r.done.Written, r.done.Busy, r.done.Pieces = r.written.Load(), r.busy.Load(), r.large.Load()
-	r.done.Took = time.Since(began)
-	return r.done, err
+	return err
 }
 
 // largest returns the size from which values are sent in pieces: what was asked for, or
@@ -201,6 +194,8 @@ type restoring struct {
 	top  *topology
 	show *progress
 	done *Restored
+	// changed is set before the first change to the server. From then on, an error has a result.
+	changed bool
 
 	needs    needs
 	captures capturePlan
@@ -208,133 +203,4 @@ type restoring struct {
 	rules    crossSlotRules
 
 	written, busy, large atomic.Int64
-}
-
-// functions loads the libraries where they belong: on every server.
-func (r *restoring) functions(ctx context.Context) error {
-	if len(r.done.Contents.Libraries) == 0 {
-		return nil
-	}
-	busy := map[string]bool{}
-	err := r.top.everywhere(ctx, func() {}, func(c *conn) error {
-		there, err := c.libraries()
-		if err != nil {
-			return err
-		}
-		for _, code := range r.done.Contents.Libraries {
-			name := libraryName(code)
-			if other, ok := there[name]; ok && other != code && !r.o.Replace {
-				busy[name] = true
-				continue
-			}
-			// Also where it is there: of several groups that a server leads, one may lack it.
-			if _, err := c.do("FUNCTION", "LOAD", "REPLACE", code); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	r.done.BusyLibs = len(busy)
-	return err
-}
-
-// libraries asks a server for the code of its function libraries, by name.
-func (c *conn) libraries() (map[string]string, error) {
-	r, err := c.do("FUNCTION", "LIST", "WITHCODE")
-	if err != nil {
-		return nil, err
-	}
-	all := map[string]string{}
-	for _, lib := range r.Elems {
-		var name, code string
-		for i := 0; i+1 < len(lib.Elems); i += 2 {
-			switch value := string(lib.Elems[i+1].Text); string(lib.Elems[i].Text) {
-			case "library_name":
-				name = value
-			case "library_code":
-				code = value
-			}
-		}
-		all[name] = code
-	}
-	return all, nil
-}
-
-// keys restores the keys.
-func (r *restoring) keys(ctx context.Context) error {
-	d := &delivery{top: r.top, commands: r.commands, take: r.take, alone: r.pieces, largeFrom: r.o.LargeFrom}
-	ctx = d.start(ctx)
-	_, err := r.s.read(ctx, r.show, func(rec *rdb.Record, size int64) error {
-		if rec.Kind != rdb.KeyValue {
-			return nil
-		}
-		db, wanted := target(r.top, rec.DB, r.o.DB)
-		if !wanted {
-			return nil
-		}
-		r.done.Keys++
-		return d.add(ctx, itemOf(rec, db, size))
-	})
-	return d.finish(ctx, err)
-}
-
-func (r *restoring) commands(it *item) [][][]byte {
-	if it.compares {
-		return compareCommands(it)
-	}
-	args := [][]byte{[]byte("RESTORE"), it.key, strconv.AppendInt(nil, it.at, 10), rdb.AppendDump(nil, &it.value), []byte("ABSTTL")}
-	if r.o.Replace {
-		args = append(args, []byte("REPLACE"))
-	}
-	switch {
-	case it.freq >= 0:
-		args = append(args, []byte("FREQ"), strconv.AppendInt(nil, it.freq, 10))
-	case it.idle >= 0:
-		args = append(args, []byte("IDLETIME"), strconv.AppendInt(nil, it.idle, 10))
-	}
-	return [][][]byte{args}
-}
-
-func (r *restoring) take(_ context.Context, _ *conn, it *item, answers []answer) (done bool, err error) {
-	if it.compares {
-		same, err := it.equals(answers)
-		switch {
-		case err != nil:
-			return false, err
-		case same:
-			r.written.Add(1)
-		default:
-			r.busy.Add(1)
-		}
-		return true, nil
-	}
-	err = answers[0].err
-	var refused refusal
-	switch {
-	case err == nil:
-		r.written.Add(1)
-		return true, nil
-	case errors.As(err, &refused) && strings.HasPrefix(refused.text, "BUSYKEY"):
-		if it.unsure { // perhaps it was this
-			it.compares = true
-			return false, nil
-		}
-		r.busy.Add(1)
-		return true, nil
-	}
-	return false, err
-}
-
-// pieces restores a value that is too large for one command.
-func (r *restoring) pieces(ctx context.Context, w *worker, it *item) error {
-	busy, err := w.large(ctx, it, r.o.Replace)
-	switch {
-	case err != nil:
-	case busy:
-		r.busy.Add(1)
-	default:
-		r.written.Add(1)
-		r.large.Add(1)
-	}
-	return err
 }

@@ -82,7 +82,7 @@ func nextTime(all []Saved, series string, now time.Time, show *progress) time.Ti
 		return now
 	}
 	if ahead := last.Time.Sub(now); ahead > time.Minute {
-		show.say("warning: %s is dated %v in the future, so a clock is or was wrong. "+
+		show.warn("%s is dated %v in the future, so a clock is or was wrong. "+
 			"The new backup is named as if taken one second after it", last.ID, ahead)
 	}
 	return last.Time.Add(time.Second)

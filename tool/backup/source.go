@@ -254,7 +254,7 @@ func (s *source) readFile(ctx context.Context, name string, p *Part, show *progr
 			}
 			if modules != "" && !s.warnedModules {
 				s.warnedModules = true
-				show.say("warning: %s (modules: %s)", modules.Warning(), modules)
+				show.warn("%s (modules: %s)", modules.Warning(), modules)
 			}
 			return nil
 		case errors.Is(err, io.ErrUnexpectedEOF) && !errors.As(err, new(*fs.PathError)):

@@ -1,0 +1,172 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"strings"
+
+	"github.com/quorate/quorate/fsm/rdb"
+)
+
+// byCommands restores a checked source as an ordinary client. That is not atomic, so it first looks
+// for everything that could stop it halfway.
+func (r *restoring) byCommands(ctx context.Context) error {
+	if err := r.prepare(ctx); err != nil {
+		return err
+	}
+	if err := r.dropConflicting(ctx); err != nil {
+		return err
+	}
+	if r.o.Flush {
+		if err := r.checkRegionBeforeFlush(ctx); err != nil {
+			return err
+		}
+		r.warnOfFlushedIndexes(ctx)
+		if err := r.top.flush(ctx); err != nil {
+			return err
+		}
+	}
+	r.changed = true
+	if err := r.functions(ctx); err != nil {
+		return err
+	}
+	r.show.begin("restore", r.s.size)
+	err := r.keys(ctx)
+	if err == nil {
+		err = r.functions(ctx) // A shard may have a new primary by now.
+	}
+	if err == nil {
+		err = errors.Join(r.createCaptures(ctx), r.restoreIndexes(ctx))
+	}
+	r.done.Written, r.done.Busy, r.done.Pieces = r.written.Load(), r.busy.Load(), r.large.Load()
+	return err
+}
+
+// functions loads the libraries where they belong: on every server.
+func (r *restoring) functions(ctx context.Context) error {
+	if len(r.done.Contents.Libraries) == 0 {
+		return nil
+	}
+	busy := map[string]bool{}
+	err := r.top.everywhere(ctx, func() {}, func(c *conn) error {
+		there, err := c.libraries()
+		if err != nil {
+			return err
+		}
+		for _, code := range r.done.Contents.Libraries {
+			name := libraryName(code)
+			if other, ok := there[name]; ok && other != code && !r.o.Replace {
+				busy[name] = true
+				continue
+			}
+			// Also where it is there: of several groups that a server leads, one may lack it.
+			if _, err := c.do("FUNCTION", "LOAD", "REPLACE", code); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	r.done.BusyLibs = len(busy)
+	return err
+}
+
+// libraries asks a server for the code of its function libraries, by name.
+func (c *conn) libraries() (map[string]string, error) {
+	r, err := c.do("FUNCTION", "LIST", "WITHCODE")
+	if err != nil {
+		return nil, err
+	}
+	all := map[string]string{}
+	for _, lib := range r.Elems {
+		var name, code string
+		for i := 0; i+1 < len(lib.Elems); i += 2 {
+			switch value := string(lib.Elems[i+1].Text); string(lib.Elems[i].Text) {
+			case "library_name":
+				name = value
+			case "library_code":
+				code = value
+			}
+		}
+		all[name] = code
+	}
+	return all, nil
+}
+
+// keys restores the keys.
+func (r *restoring) keys(ctx context.Context) error {
+	d := &delivery{top: r.top, commands: r.commands, take: r.take, alone: r.pieces, largeFrom: r.o.LargeFrom}
+	ctx = d.start(ctx)
+	_, err := r.s.read(ctx, r.show, func(rec *rdb.Record, size int64) error {
+		if rec.Kind != rdb.KeyValue {
+			return nil
+		}
+		db, wanted := target(r.top, rec.DB, r.o.DB)
+		if !wanted {
+			return nil
+		}
+		return d.add(ctx, itemOf(rec, db, size))
+	})
+	return d.finish(ctx, err)
+}
+
+func (r *restoring) commands(it *item) [][][]byte {
+	if it.compares {
+		return compareCommands(it)
+	}
+	args := [][]byte{[]byte("RESTORE"), it.key, strconv.AppendInt(nil, it.at, 10), rdb.AppendDump(nil, &it.value), []byte("ABSTTL")}
+	if r.o.Replace {
+		args = append(args, []byte("REPLACE"))
+	}
+	switch {
+	case it.freq >= 0:
+		args = append(args, []byte("FREQ"), strconv.AppendInt(nil, it.freq, 10))
+	case it.idle >= 0:
+		args = append(args, []byte("IDLETIME"), strconv.AppendInt(nil, it.idle, 10))
+	}
+	return [][][]byte{args}
+}
+
+func (r *restoring) take(_ context.Context, _ *conn, it *item, answers []answer) (done bool, err error) {
+	if it.compares {
+		same, err := it.equals(answers)
+		switch {
+		case err != nil:
+			return false, err
+		case same:
+			r.written.Add(1)
+		default:
+			r.busy.Add(1)
+		}
+		return true, nil
+	}
+	err = answers[0].err
+	var refused refusal
+	switch {
+	case err == nil:
+		r.written.Add(1)
+		return true, nil
+	case errors.As(err, &refused) && strings.HasPrefix(refused.text, "BUSYKEY"):
+		if it.unsure { // perhaps it was this
+			it.compares = true
+			return false, nil
+		}
+		r.busy.Add(1)
+		return true, nil
+	}
+	return false, err
+}
+
+// pieces restores a value that is too large for one command.
+func (r *restoring) pieces(ctx context.Context, w *worker, it *item) error {
+	busy, err := w.large(ctx, it, r.o.Replace)
+	switch {
+	case err != nil:
+	case busy:
+		r.busy.Add(1)
+	default:
+		r.written.Add(1)
+		r.large.Add(1)
+	}
+	return err
+}
