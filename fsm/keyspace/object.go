@@ -52,6 +52,11 @@ type ObjectType struct {
 	ID    uint64 // The RDB module ID, with the version that Encode writes. See rdb.ModuleID.
 	Level int    // The feature level from which RESTORE and loading accept the type.
 
+	// Module is the Redis module that has the type, as named in rules.Modules.
+	Module string
+	// Portable means that ID and the items of Encode are exactly those of that module.
+	Portable bool
+
 	// ForeignID, if not zero, is a module ID that Decode reads but Encode cannot write. Decode tells
 	// the two layouts apart by their versions.
 	ForeignID uint64
@@ -140,4 +145,14 @@ func (v *Value) TypeName() string {
 		return t.Name
 	}
 	return v.kind.String()
+}
+
+// RedisModule returns the module that Redis needs for the value, or "" for a core type. It also
+// reports whether a Redis with that module can read the value from DUMP and from RDB files.
+func (v *Value) RedisModule() (module string, portable bool) {
+	t := v.ObjectType()
+	if t == nil {
+		return "", true
+	}
+	return t.Module, t.Portable
 }

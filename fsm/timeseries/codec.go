@@ -20,7 +20,7 @@ const encodingVersion = 1
 // Type is the type of a Series.
 var Type = &keyspace.ObjectType{
 	Name: "TSDB-TYPE", ID: rdb.ModuleID("QuorateTS", encodingVersion), Level: int(rules.TimeSeries),
-	Decode: decode, Rebuild: rebuild,
+	Decode: decode, Rebuild: rebuild, Module: "timeseries",
 }
 
 // Of returns the series in an entry, or nil if e is nil or has another type.

@@ -21,7 +21,7 @@ const (
 
 var objectType = &keyspace.ObjectType{
 	Name: typeName, ID: rdb.ModuleID(typeName, textVersion), Level: int(rules.JSON),
-	Merges: true, Decode: decode, Rebuild: rebuild,
+	Merges: true, Decode: decode, Rebuild: rebuild, Module: "ReJSON", Portable: true,
 }
 
 // A document is the keyspace.Object of a JSON key.

@@ -45,7 +45,7 @@ var (
 func newKind(name, id string, k kind) *kind {
 	k.typ = &keyspace.ObjectType{
 		Name: name, ID: rdb.ModuleID(id, encodingVersion), Level: int(rules.Sketches),
-		Decode: k.decode, Rebuild: k.rebuild,
+		Decode: k.decode, Rebuild: k.rebuild, Module: "bf",
 	}
 	return &k
 }

@@ -23,7 +23,7 @@ const (
 
 var objectType = &keyspace.ObjectType{
 	Name: "trietype0", ID: rdb.ModuleID("QrSuggest", encodingVersion), Level: int(rules.Search),
-	Decode: decode, Rebuild: rebuild,
+	Decode: decode, Rebuild: rebuild, Module: "search",
 }
 
 // check returns the reason why an entry cannot be stored, or nil.

@@ -11,7 +11,7 @@ import (
 
 var objectType = &keyspace.ObjectType{
 	Name: "vectorset", ID: rdb.ModuleID("QuorateVS", ownVersion), Level: int(rules.VectorSets),
-	ForeignID: rdb.ModuleID("vectorset", redisVersion), Decode: decode, Rebuild: rebuild,
+	ForeignID: rdb.ModuleID("vectorset", redisVersion), Decode: decode, Rebuild: rebuild, Module: "vectorset",
 }
 
 // These limits and defaults are those of Redis.
