@@ -42,6 +42,9 @@ type Decoder struct {
 	Untimed bool
 	// OldStreams takes of streams only what releases before rules.StreamConsumers have taken.
 	OldStreams bool
+	// Skip makes Next return an UnsupportedKey record, instead of failing, for a well-formed value
+	// that it cannot load. A value whose end cannot be found is still an ErrUnsupported.
+	Skip bool
 
 	grows     *keyspace.Value // which gets the elements, see Grow; nil: they make a new value
 	src       source
@@ -67,6 +70,7 @@ const (
 	KeyValue                              // DB, Key, ExpireAt and Value
 	FunctionLibrary                       // Text is the code
 	ModuleAux                             // Name is the module whose data was skipped
+	UnsupportedKey                        // DB, Key and ExpireAt; Name is the type. See Decoder.Skip.
 )
 
 // Record is one piece of a file. Name, Text and Key are valid until the next
@@ -232,7 +236,12 @@ func (d *Decoder) key(valueType byte, expireAt int64) (rec Record, err error) {
 		return rec, err
 	}
 	d.borrowed = false
-	if rec.Value, err = d.value(valueType); err != nil {
+	if d.Skip {
+		err = d.valueOrSkip(valueType, &rec)
+	} else {
+		rec.Value, err = d.value(valueType)
+	}
+	if err != nil {
 		err = fmt.Errorf("key %.80q: %w", rec.Key, err)
 	}
 	rec.Borrowed = d.borrowed
