@@ -108,7 +108,7 @@ func (a archiveProgress) Begin(what string, total int64) { a.p.begin(what, total
 func (a archiveProgress) Add(bytes int64) { a.p.add(bytes, 0) }
 
 // Say implements moment.Progress.
-func (a archiveProgress) Say(format string, args ...any) { a.p.say(format, args...) }
+func (a archiveProgress) Say(format string, args ...any) { a.p.warn(format, args...) }
 
 // Reach makes sure that a server can be reached, and takes what the access says.
 func Reach(ctx context.Context, to Access, progress io.Writer) error {

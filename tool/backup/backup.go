@@ -32,6 +32,8 @@ type TakeOptions struct {
 	// Recipients are who can read the backup; nobody: it isn't encrypted.
 	Recipients []age.Recipient
 	Progress   io.Writer
+	// ForRedis decodes a single-file backup, and warns of keys that Redis may be unable to load.
+	ForRedis bool
 }
 
 const (
@@ -113,6 +115,9 @@ func (t *taking) take(ctx context.Context, o TakeOptions) (m *Manifest, err erro
 		t.drop()
 	}
 	defer t.drop()
+	if err == nil && o.ForRedis && t.single {
+		err = t.warnForRedis(ctx)
+	}
 	if err == nil {
 		err = t.finish(m)
 	}

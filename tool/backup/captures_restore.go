@@ -12,13 +12,15 @@ import (
 
 // A restore creates the backup's captures last, so that their streams do not fill up with the
 // restored keys. The server's own captures stay, as they do after FLUSHALL, because dropping one
-// would destroy its consumer groups. Only a capture whose name the backup needs is dropped.
+// would destroy its consumer groups. Only a capture whose name the backup needs is dropped. See
+// also planRecording.
 
 // A capturePlan is what a restore will do about captures.
 type capturePlan struct {
-	existing    []Capture // On the server.
-	conflicting []Capture // Existing, but the backup has a key or another definition with that name.
-	create      []Capture // From the backup, adapted to the server.
+	existing    []Capture     // On the server.
+	conflicting []Capture     // Existing, but the backup has a key or another definition with that name.
+	create      []Capture     // From the backup, adapted to the server.
+	recorded    map[int]int64 // By index in existing, about how many bytes the restore would add.
 }
 
 // noteKey records a conflict if a key of the backup has the name of an existing capture.
@@ -54,6 +56,23 @@ func (r *restoring) planCaptures(ctx context.Context) error {
 	if len(p.conflicting) > 0 && !r.o.Replace && !r.o.Flush {
 		return fmt.Errorf("the server has the capture %v, but the backup has a key or a different capture "+
 			"with that name: pass --replace to drop the server's capture", p.conflicting[0])
+	}
+	return nil
+}
+
+// checkCaptureNames returns an error if an ordinary key has the name of a capture to create.
+func (r *restoring) checkCaptureNames(ctx context.Context) error {
+	for _, c := range r.captures.create {
+		if r.o.Flush || slices.ContainsFunc(r.captures.existing, c.sameName) {
+			continue
+		}
+		taken := false
+		if err := r.top.lookUp(ctx, oneItem(c.DB, c.Name), func(_ *item, exists bool) { taken = exists }); err != nil {
+			return err
+		}
+		if taken {
+			return fmt.Errorf("the server has a key with the name of the backup's capture %v: delete that key, or pass --no-captures", c)
+		}
 	}
 	return nil
 }
@@ -98,7 +117,7 @@ func (r *restoring) mayCreate(c *conn, captures []Capture) error {
 			return err
 		}
 		// The last argument is a syntax error, so the command has no effect.
-		if err := c.allows(user, append(capture.createCommand(), "no")); err != nil {
+		if err := c.allows(user, append(capture.createCommand(), "no")); r.stops(err) {
 			return err
 		}
 	}

@@ -29,6 +29,10 @@ type VerifyOptions struct {
 	// FilesOnly checks only the presence, sizes and recorded checksums of the files. It needs no
 	// identity and little memory. Verified.Contents is then nil, and Against is not used.
 	FilesOnly bool
+	// SkipUnsupported only warns of keys that a restore would refuse, and does not compare them.
+	SkipUnsupported bool
+	// After is the restore that is being verified, if any. The keys that it skipped are ignored.
+	After *Restored
 }
 
 // Verified is what Verify has found: the source is sound.
@@ -84,23 +88,31 @@ func Verify(ctx context.Context, o VerifyOptions) (*Verified, error) {
 	began := time.Now()
 	v := &Verified{Bytes: s.size}
 	show.begin("verify", s.size)
+	var unmovable rdb.Unmovable
 	if o.Against == nil {
-		v.Contents, err = s.read(ctx, show, func(rec *rdb.Record, size int64) error {
-			if rec.Kind == rdb.KeyValue && size >= defaultLargeFrom && !buildable(&rec.Value) {
-				show.warn("%v", unbuildableError(rec.Key, rec.DB))
+		v.Contents, err = s.read(ctx, show, func(rec *rdb.Record, _ int64) error {
+			if o.DB < 0 || o.DB == rec.DB {
+				unmovable.Note(rec)
 			}
 			return nil
 		})
 	} else {
-		v.Contents, v.Compared, err = compare(ctx, s, o, show)
+		v.Contents, v.Compared, err = compare(ctx, s, o, &unmovable, show)
+	}
+	if err == nil && o.After == nil {
+		err = reportUnmovable(&unmovable, o.SkipUnsupported, show)
 	}
 	v.Manifest, v.Took = s.manifest, time.Since(began)
 	return v, err
 }
 
-// compare looks for the keys of a source on a server.
-func compare(ctx context.Context, s *source, o VerifyOptions, show *progress) (*Contents, *Comparison, error) {
+// compare looks for the keys of a source on a server. It lists those that cannot move there.
+func compare(ctx context.Context, s *source, o VerifyOptions, unmovable *rdb.Unmovable, show *progress) (*Contents, *Comparison, error) {
 	top, err := discover(ctx, *o.Against, show)
+	if err != nil {
+		return nil, nil, err
+	}
+	server, err := top.abilities(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -109,16 +121,24 @@ func compare(ctx context.Context, s *source, o VerifyOptions, show *progress) (*
 	d := &delivery{top: top, commands: compareCommands, take: c.take}
 	walk := d.start(ctx)
 	contents, err := s.read(walk, show, func(rec *rdb.Record, size int64) error {
-		if rec.Kind != rdb.KeyValue {
-			return nil
-		}
 		db, wanted := target(top, rec.DB, o.DB)
 		if !wanted {
 			return nil
 		}
+		if unmovable.Note(rec); rec.Kind != rdb.KeyValue {
+			return nil
+		}
+		it := itemOf(rec, db, size)
+		if o.After != nil && o.After.omitted.of(it) != "" {
+			return nil
+		}
+		if class := classOf(&it.value); o.After == nil && !server.holds(class) {
+			unmovable.Add(rec.DB, rec.Key, class.name)
+			return nil
+		}
 		c.found.Keys++
 		rules.check(rec, top, show)
-		return d.add(walk, itemOf(rec, db, size))
+		return d.add(walk, it)
 	})
 	if err = d.finish(walk, err); err != nil {
 		return nil, nil, err

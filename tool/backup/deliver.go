@@ -22,6 +22,7 @@ type item struct {
 	value      keyspace.Value
 	size       int64 // about, in the file
 
+	large    bool // It is sent in pieces.
 	unsure   bool // an attempt may have succeeded
 	compares bool // look whether it has
 }
@@ -37,9 +38,8 @@ type delivery struct {
 	// has to be asked again. An error ends the delivery.
 	take func(ctx context.Context, c *conn, it *item, answers []answer) (done bool, err error)
 	// alone, if set, does with a large value all that is to be done.
-	alone     func(ctx context.Context, w *worker, it *item) error
-	largeFrom int64
-	large     sync.Mutex
+	alone func(ctx context.Context, w *worker, it *item) error
+	large sync.Mutex
 
 	room   *room
 	ready  chan []*item
@@ -67,6 +67,31 @@ const (
 	// roomBytes is about how much of the file may be in memory.
 	roomBytes = 256 << 20
 )
+
+// An itemSource calls add for each of its items, and stops at the first error.
+type itemSource func(add func(*item) error) error
+
+// oneItem returns a source with one key that has no value.
+func oneItem(db int, key []byte) itemSource {
+	return func(add func(*item) error) error { return add(&item{db: db, key: key, slot: int(hashslot.Of(key))}) }
+}
+
+// atKey sends one command to the server that has a key.
+func (t *topology) atKey(ctx context.Context, db int, key []byte, command [][]byte) (r reply, err error) {
+	d := &delivery{top: t, commands: func(*item) [][][]byte { return [][][]byte{command} }}
+	d.take = func(_ context.Context, _ *conn, _ *item, answers []answer) (bool, error) {
+		r = answers[0].reply
+		return true, answers[0].err
+	}
+	err = d.run(ctx, oneItem(db, key))
+	return r, err
+}
+
+// run delivers all items of a source.
+func (d *delivery) run(ctx context.Context, items itemSource) error {
+	ctx = d.start(ctx)
+	return d.finish(ctx, items(func(it *item) error { return d.add(ctx, it) }))
+}
 
 // start begins a delivery. finish must follow.
 func (d *delivery) start(ctx context.Context) context.Context {
@@ -111,7 +136,7 @@ func (d *delivery) add(ctx context.Context, it *item) error {
 		}
 		d.room.take(it.size)
 	}
-	if d.alone != nil && it.size >= d.largeFrom {
+	if d.alone != nil && it.large {
 		return d.hand(ctx, []*item{it})
 	}
 	at := d.top.of(it.slot)
@@ -185,7 +210,7 @@ func (w *worker) close() {
 }
 
 func (w *worker) deliver(ctx context.Context, items []*item) error {
-	if w.d.alone != nil && items[0].size >= w.d.largeFrom {
+	if w.d.alone != nil && items[0].large {
 		w.d.large.Lock() // one at a time: others write, too
 		defer w.d.large.Unlock()
 		if err := w.d.alone(ctx, w, items[0]); err != nil {

@@ -122,6 +122,8 @@ func (f *fakeServer) answer(args []string, slot *int) (reply string, hangUp bool
 		}
 		f.has[args[1]] = []byte(args[3])
 		return "+OK\r\n", hangUp
+	case "EXISTS":
+		return fmt.Sprintf(":%d\r\n", min(1, len(f.has[args[1]]))), false
 	case "DUMP":
 		b, ok := f.has[args[1]]
 		if !ok {

@@ -160,7 +160,7 @@ func (e *elsewhere) Commit() error {
 	e.done = true
 	for _, name := range old {
 		if err := e.place.Remove(e.ctx, name); err != nil {
-			e.say("the backup is complete, but a file of the previous backup could not be deleted: %v", err)
+			e.say("warning: the backup is complete, but a file of the previous backup could not be deleted: %v", err)
 		}
 	}
 	return e.place.Close()
@@ -198,7 +198,7 @@ func (e *elsewhere) Abort() error {
 		err = errors.Join(err, e.place.Remove(ctx, name))
 	}
 	if err != nil { // what has gone wrong before says more
-		e.say("files of the incomplete backup may remain: %v", err)
+		e.say("warning: files of the incomplete backup may remain: %v", err)
 	}
 	return e.place.Close()
 }

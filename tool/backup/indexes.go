@@ -112,6 +112,11 @@ func (r *restoring) planIndexes(ctx context.Context) error {
 	}
 	p.existing, p.unlisted = r.top.listIndexes(ctx)
 	if len(p.create) == 0 || searchUnavailable(p.unlisted) { // Redis may still have FT.CREATE.
+		for _, x := range p.create {
+			if !r.o.Flush && r.top.inDatabase(ctx, x.DB, "FT.INFO", x.Name) == nil {
+				return fmt.Errorf("the server has the search index %s, which cannot be compared or replaced: drop it first %s", describeIndex(x), hint)
+			}
+		}
 		return nil
 	}
 	if p.unlisted != nil {
@@ -119,6 +124,11 @@ func (r *restoring) planIndexes(ctx context.Context) error {
 	}
 	if !r.o.Flush {
 		p.conflicts = indexConflicts(p.existing, p.create)
+	}
+	if !r.o.Flush && r.o.Replace {
+		if err := r.compareSynonyms(ctx); err != nil {
+			return err
+		}
 	}
 	if len(p.conflicts) > 0 && !r.o.Replace {
 		return fmt.Errorf("the server has the %v, but the backup defines that name differently: "+
@@ -128,6 +138,49 @@ func (r *restoring) planIndexes(ctx context.Context) error {
 		return fmt.Errorf("cannot create search indexes: %w %s", err, hint)
 	}
 	return nil
+}
+
+// compareSynonyms adds a conflict for each index that equals the backup's except for additional
+// synonyms. No command removes a synonym, so the index must be created again.
+func (r *restoring) compareSynonyms(ctx context.Context) error {
+	p := &r.indexes
+	for _, x := range p.create {
+		if !slices.ContainsFunc(p.existing, sameIndex(x)) {
+			continue
+		}
+		var dump reply
+		err := r.top.anywhere(ctx, func(c *conn) (err error) {
+			if err = c.enter(x.DB); err == nil {
+				dump, err = c.do("FT.SYNDUMP", x.Name)
+			}
+			return err
+		})
+		switch {
+		case isRefusal(err) && !isPassing(err):
+			r.show.warn("the search index %s keeps any synonyms that the backup lacks, because they cannot be listed: %v", describeIndex(x), err)
+		case err != nil:
+			return err
+		case hasOtherSynonyms(dump, x):
+			p.conflicts = append(p.conflicts, indexConflict{"search index", x.Name, x.DB, "FT.DROPINDEX"})
+		}
+	}
+	return nil
+}
+
+// hasOtherSynonyms reports whether a reply of FT.SYNDUMP has a synonym that x lacks.
+func hasOtherSynonyms(dump reply, x catalog.Index) bool {
+	known := map[[2]string]bool{}
+	for pairs := x.Synonyms; len(pairs) >= 2; pairs = pairs[2:] {
+		known[[2]string(pairs)] = true
+	}
+	for words := dump.Elems; len(words) >= 2; words = words[2:] {
+		for _, group := range words[1].Elems {
+			if !known[[2]string{string(group.Text), string(words[0].Text)}] {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // checkAccess checks the plan's databases and the user's permissions. Its commands have no effect,

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
@@ -27,9 +26,6 @@ type piece struct {
 
 // pieces passes on a value as pieces that build it under a key.
 func pieces(key []byte, v *keyspace.Value, send func(p piece) error) error {
-	if !buildable(v) {
-		return errPieces
-	}
 	p := &piecing{key: key, send: send}
 	switch v.Kind() {
 	case keyspace.KindString:
@@ -128,63 +124,6 @@ func (p *piecing) command(words ...string) {
 		p.flush()
 	}
 }
-
-// errPieces is of a stream with more than commands can build.
-var errPieces = errors.New("cannot restore a stream that is too large to send in one piece and has no " +
-	"entries, or has pending entries that were deleted: no command can recreate it")
-
-// loadFileAdvice is the way around a backup that commands cannot restore.
-const loadFileAdvice = "to get the data, start a new server with the RDB file as its dump.rdb"
-
-// unbuildableError is the error for a large key whose value is not buildable.
-func unbuildableError(key []byte, db int) error {
-	return fmt.Errorf("key %.80q in database %d: %w; %s", key, db, errPieces, loadFileAdvice)
-}
-
-// buildable reports whether pieces can recreate a value.
-func buildable(v *keyspace.Value) bool {
-	if v.Kind() != keyspace.KindStream {
-		return true
-	}
-	s := v.Stream()
-	ok := s.Len() > 0
-	for _, g := range s.Groups() {
-		g.Each(keyspace.StreamID{}, keyspace.MaxStreamID, nil, func(id keyspace.StreamID, _ *keyspace.StreamPending) bool {
-			ok = ok && s.Has(id)
-			return ok
-		})
-	}
-	return ok
-}
-
-func (p *piecing) stream(s *keyspace.Stream) {
-	p.length = "XLEN"
-	s.Walk(keyspace.StreamID{}, keyspace.MaxStreamID, false, func(e *keyspace.StreamEntry) bool {
-		args := [][]byte{[]byte(idText(e.ID))}
-		e.Each(func(field, value []byte) { args = append(args, bytes.Clone(field), bytes.Clone(value)) })
-		return p.add(1, "XADD", args...)
-	})
-	p.flush()
-	p.length = ""
-	k := string(p.key)
-	p.command("XSETID", k, idText(s.LastID()), "ENTRIESADDED", strconv.FormatInt(s.Added(), 10), "MAXDELETEDID", idText(s.MaxDeletedID()))
-	for _, g := range s.Groups() {
-		p.flush()
-		p.command("XGROUP", "DESTROY", k, g.Name())
-		p.command("XGROUP", "CREATE", k, g.Name(), idText(g.LastID), "ENTRIESREAD", strconv.FormatInt(g.Read, 10))
-		p.flush() // in one transaction with the line before
-		for _, c := range g.Consumers() {
-			p.command("XGROUP", "CREATECONSUMER", k, g.Name(), c.Name())
-		}
-		g.Each(keyspace.StreamID{}, keyspace.MaxStreamID, nil, func(id keyspace.StreamID, e *keyspace.StreamPending) bool {
-			p.command("XCLAIM", k, g.Name(), g.Owner(e).Name(), "0", idText(id), "TIME", strconv.FormatInt(e.Time, 10),
-				"RETRYCOUNT", strconv.FormatInt(e.Count, 10), "FORCE", "JUSTID")
-			return p.err == nil
-		})
-	}
-}
-
-func idText(id keyspace.StreamID) string { return fmt.Sprintf("%d-%d", id.MS, id.Seq) }
 
 // asideOf returns a new key in a slot.
 func asideOf(slot int) []byte {

@@ -1,7 +1,7 @@
 package backup
 
 import (
-	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -12,7 +12,7 @@ import (
 // undefinedGlobal is the variable that the last statement reads. The error reply names it.
 const undefinedGlobal = "quorate_restore_check"
 
-// checkLibraries returns an error if the server would refuse one of the backup's libraries.
+// checkLibraries warns of the backup's libraries that the server will refuse.
 func (r *restoring) checkLibraries(c *conn) (err error) {
 	var kept map[string]string // The restore does not replace these libraries.
 	if len(r.done.Contents.Libraries) > 0 && !r.o.Flush && !r.o.Replace {
@@ -30,12 +30,24 @@ func (r *restoring) checkLibraries(c *conn) (err error) {
 		_, err := c.do("FUNCTION", "LOAD", "REPLACE", shebang+"\n(function(...) "+body+"\nend)() return "+undefinedGlobal+".x")
 		switch {
 		case err == nil, strings.Contains(err.Error(), undefinedGlobal):
-		case refusedWith(err, "OOM") && r.o.Flush: // The flush frees memory.
-		case refusedWith(err, "ERR Error "):
-			return fmt.Errorf("the server cannot load the function library %.80q: %w; %s", name, err, loadFileAdvice)
+		case !r.stops(err), r.skipsLibrary(name, err):
 		default:
 			return err
 		}
 	}
 	return nil
+}
+
+// skipsLibrary reports whether err means that the server cannot load a library, and warns if so.
+// One library must not keep a restore from bringing back the keys.
+func (r *restoring) skipsLibrary(name string, err error) bool {
+	if !refusedWith(err, "ERR Error ", "ERR Function ") {
+		return false
+	}
+	if !slices.Contains(r.skippedLibraries, name) {
+		r.skippedLibraries = append(r.skippedLibraries, name)
+		r.show.warn("the function library %.80q is skipped, because the server cannot load it: %v; "+
+			"correct it, and load it with FUNCTION LOAD", name, err)
+	}
+	return true
 }

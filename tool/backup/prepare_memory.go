@@ -3,13 +3,13 @@ package backup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -79,10 +79,14 @@ func (r *restoring) enoughMemory(c *conn) error {
 		m.used, m.empty = m.startup, true
 	}
 	var need, persistent, largest int64
+	recorded := r.captures.recordedBytes()
 	for slot := range hashslot.Count {
 		if r.top.of(slot) == c.addr || m.replicas && r.top.copies(slot, c.addr) {
 			need += r.needs.memory[slot]
 			persistent += r.needs.persistent[slot]
+			if r.o.Flush { // Otherwise, the streams may already count as used memory.
+				need, persistent = need+recorded[slot], persistent+recorded[slot]
+			}
 			largest = max(largest, r.needs.largest[slot])
 		}
 	}
@@ -95,6 +99,12 @@ func (r *restoring) enoughMemory(c *conn) error {
 			r.show.warn("%s: the keys may not fit below maxmemory, because the server's captures record the restore and keep up to %s", c.addr, Size(streams))
 		}
 		return nil
+	}
+	if !m.empty && m.replicas && m.remote == 0 {
+		if !r.needs.compared {
+			return errMayNotFit
+		}
+		m.empty = r.needs.additional // None of the measured keys exists.
 	}
 	// An empty server with noeviction gets the stricter check below. Without Replace, existing keys
 	// are skipped, so the others may fit.
@@ -113,6 +123,27 @@ func (r *restoring) enoughMemory(c *conn) error {
 		return tooLarge{short, need, free}
 	}
 	return nil
+}
+
+// errMayNotFit means that the keys fit only if the server already has some of them.
+var errMayNotFit = errors.New("the keys may not fit")
+
+// measureAbsent limits the estimate of memory to the keys that the server lacks. It keeps the
+// estimate if the restore replaces keys, because their present size is unknown.
+func (r *restoring) measureAbsent(ctx context.Context) error {
+	n, absent, replaces := &r.needs, &needs{}, false
+	r.show.begin("memory", r.s.size)
+	err := r.top.lookUp(ctx, r.items(ctx), func(it *item, exists bool) {
+		if exists {
+			replaces = r.o.Replace
+		} else if !it.expired() {
+			absent.addMemory(it)
+		}
+	})
+	if n.compared, n.additional = true, !replaces; n.additional {
+		n.memory, n.persistent, n.largest = absent.memory, absent.persistent, absent.largest
+	}
+	return err
 }
 
 // checkPersistent returns an error if keys without a TTL, of the given total size, would not fit
@@ -140,15 +171,15 @@ func (m memoryInfo) checkLargest(addr string, size int64) error {
 		"maxmemory: raise the memory limit", addr, Size(size), Size(capacity)), size, capacity}
 }
 
-// addMemory adds the memory of the source's next key. A large key is sent in pieces.
-func (n *needs) addMemory(rec *rdb.Record, large bool) {
-	slot, size := hashslot.Of(rec.Key), int64(keyspace.KeyCost(len(rec.Key))+rec.Value.MemUsage())
+// addMemory adds the memory of the source's next key.
+func (n *needs) addMemory(it *item) {
+	slot, size := uint16(it.slot), int64(keyspace.KeyCost(len(it.key))+it.value.MemUsage())
 	n.memory[slot] += size
 	n.persistent[n.lastSlot] += n.lastBytes
-	if n.lastSlot, n.lastBytes = slot, 0; rec.ExpireAt == 0 && !hasExpiredFields(&rec.Value) {
+	if n.lastSlot, n.lastBytes = slot, 0; it.at == 0 && !hasExpiredFields(&it.value) {
 		n.lastBytes = size
 	}
-	if large {
+	if it.large {
 		n.largest[slot] = max(n.largest[slot], size)
 		n.persistent[slot] += n.lastBytes
 		n.lastBytes = 0

@@ -30,7 +30,7 @@ func (r *restoring) checkRegion(ctx context.Context) error {
 		}
 	}
 	p := &r.indexes
-	if len(p.create) == 0 || p.unlisted != nil || !r.o.Flush && !slices.ContainsFunc(p.create, p.changes) {
+	if len(p.create) == 0 || p.unlisted != nil || !r.o.Flush && len(p.conflicts) == 0 && !slices.ContainsFunc(p.create, p.changes) {
 		return nil
 	}
 	err := r.top.inDatabase(ctx, p.create[0].DB, "FT.DROPINDEX", rand.Text())

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/quorate/quorate/internal/report"
 )
 
 // progress shows how far something has come: as a bar where it is written to a
@@ -76,29 +78,26 @@ func (p *progress) endLocked() {
 	p.shown = false
 }
 
-// say prints a line between.
+// say prints a line. If it is a warning, as from a backup location, it is also kept for the result,
+// and printed only once.
 func (p *progress) say(format string, args ...any) {
+	line := fmt.Sprintf(format, args...)
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if text, ok := report.Warning(line); ok {
+		if slices.Contains(p.warnings, text) {
+			return
+		}
+		p.warnings = append(p.warnings, text)
+	}
 	if p.shown && p.terminal {
 		fmt.Fprintln(p.w)
 	}
-	fmt.Fprintf(p.w, format+"\n", args...)
+	fmt.Fprintln(p.w, line)
 }
 
-// warn prints a warning and keeps it for the result. It ignores a repeated warning.
-func (p *progress) warn(format string, args ...any) {
-	text := fmt.Sprintf(format, args...)
-	p.mu.Lock()
-	repeated := slices.Contains(p.warnings, text)
-	if !repeated {
-		p.warnings = append(p.warnings, text)
-	}
-	p.mu.Unlock()
-	if !repeated {
-		p.say("warning: %s", text)
-	}
-}
+// warn prints a warning and keeps it for the result.
+func (p *progress) warn(format string, args ...any) { p.say("warning: "+format, args...) }
 
 // warned returns the warnings so far.
 func (p *progress) warned() []string {

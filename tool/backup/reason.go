@@ -31,7 +31,8 @@ type tooLarge struct {
 
 func (t tooLarge) Error() string { return t.text }
 
-// ReasonOfRestore returns a word for programs about why a restore has failed. They are those that Redis Enterprise has for imports.
+// ReasonOfRestore returns a word for programs about why a restore has failed. Except for
+// unsupported-data, the words are those that Redis Enterprise has for imports.
 func ReasonOfRestore(err error) string {
 	var large tooLarge
 	var refused refusal
@@ -46,6 +47,8 @@ func ReasonOfRestore(err error) string {
 		return "file-corrupted"
 	case errors.Is(err, fs.ErrNotExist) || errors.As(err, new(*fs.PathError)): // of a place: other files are read before
 		return "download-error"
+	case errors.Is(err, errUnmovable) || errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, errDamaged):
+		return "unsupported-data"
 	case errors.As(err, new(*rdb.Error)) || errors.Is(err, errDamaged) || errors.Is(err, errManifest) || errors.Is(err, errTwice) || errors.Is(err, rdb.ErrChecksum):
 		return "file-corrupted"
 	}

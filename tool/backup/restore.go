@@ -15,6 +15,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
@@ -38,6 +39,8 @@ type RestoreOptions struct {
 	NoCaptures bool
 	// NoIndexes skips the search indexes of the backup.
 	NoIndexes bool
+	// SkipUnsupported leaves out the keys that cannot move to the server, instead of refusing.
+	SkipUnsupported bool
 }
 
 // Restored is what Restore has done.
@@ -64,7 +67,8 @@ type Restored struct {
 	// Warnings has the warnings that were also written to RestoreOptions.Progress.
 	Warnings []string
 
-	users *restoringUsers // nil: they weren't asked for
+	users   *restoringUsers // nil: they weren't asked for
+	omitted obstacles       // The keys that the server could not take.
 }
 
 // Restore puts the keys, function libraries, captures and indexes of a backup or RDB file into a
@@ -105,9 +109,11 @@ func (r *restoring) check(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	r.needs.large, r.needs.rebuilds = map[keyspace.Kind]bool{}, map[string][]string{}
-	r.needs.objects = map[string][]byte{}
+	r.needs = newNeeds()
 	if r.top, err = discover(ctx, r.o.To, r.show); err != nil {
+		return err
+	}
+	if r.server, err = r.top.abilities(ctx); err != nil {
 		return err
 	}
 	if r.o.LargeFrom, err = r.largest(ctx); err != nil {
@@ -132,6 +138,9 @@ func (r *restoring) check(ctx context.Context) (err error) {
 	if err := oneDatabase(r.top, r.done.Contents, r.o.DB); err != nil {
 		return err
 	}
+	if err := r.checkDecodable(ctx); err != nil {
+		return err
+	}
 	if r.o.Users {
 		r.done.users, err = prepareUsers(ctx, r.top, r.o, users)
 	}
@@ -139,7 +148,7 @@ func (r *restoring) check(ctx context.Context) (err error) {
 }
 
 // largest returns the size from which values are sent in pieces: what was asked for, or
-// less where the server takes less.
+// less where the server takes less. It also sets r.maxBulk.
 func (r *restoring) largest(ctx context.Context) (int64, error) {
 	size := cmp.Or(r.o.LargeFrom, defaultLargeFrom)
 	c, err := r.o.To.dial(ctx, r.o.To.Addr)
@@ -147,11 +156,12 @@ func (r *restoring) largest(ctx context.Context) (int64, error) {
 		return 0, err
 	}
 	defer c.close()
+	r.maxBulk = keyspace.MaxString
 	const margin = 4 << 10 // the payload isn't just what the file has
 	config, err := c.do("CONFIG", "GET", "proto-max-bulk-len")
 	if err == nil && len(config.Elems) == 2 {
 		if n, err := strconv.ParseInt(string(config.Elems[1].Text), 10, 64); err == nil {
-			size = min(size, n-margin)
+			size, r.maxBulk = min(size, n-margin), n
 		}
 	} else if err != nil && !isRefusal(err) { // the user may not be allowed to ask
 		return 0, err
@@ -196,6 +206,13 @@ type restoring struct {
 	done *Restored
 	// changed is set before the first change to the server. From then on, an error has a result.
 	changed bool
+
+	server  abilities
+	maxBulk int64 // The server's proto-max-bulk-len, or the default if the user may not ask.
+
+	unmovable        rdb.Unmovable
+	withoutProducers rdb.Unmovable // Streams whose deduplication state commands cannot restore.
+	skippedLibraries []string
 
 	needs    needs
 	captures capturePlan

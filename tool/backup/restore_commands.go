@@ -5,8 +5,6 @@ import (
 	"errors"
 	"strconv"
 	"strings"
-
-	"github.com/quorate/quorate/fsm/rdb"
 )
 
 // byCommands restores a checked source as an ordinary client. That is not atomic, so it first looks
@@ -15,6 +13,7 @@ func (r *restoring) byCommands(ctx context.Context) error {
 	if err := r.prepare(ctx); err != nil {
 		return err
 	}
+	r.announce()
 	if err := r.dropConflicting(ctx); err != nil {
 		return err
 	}
@@ -40,7 +39,22 @@ func (r *restoring) byCommands(ctx context.Context) error {
 		err = errors.Join(r.createCaptures(ctx), r.restoreIndexes(ctx))
 	}
 	r.done.Written, r.done.Busy, r.done.Pieces = r.written.Load(), r.busy.Load(), r.large.Load()
-	return err
+	if err != nil {
+		return err
+	}
+	return r.count(ctx)
+}
+
+// announce tells the user what a restore by commands does not provide.
+func (r *restoring) announce() {
+	if r.withoutProducers.Count() > 0 {
+		r.show.warn("the server cannot take the deduplication state (IDMP and XCFGSET) of these %v", &r.withoutProducers)
+	}
+	if r.o.Flush {
+		r.show.warn("this restore is not atomic: it deletes the server's data first, and then writes the keys one by one")
+	} else {
+		r.show.say("this restore is not atomic: it writes the keys one by one")
+	}
 }
 
 // functions loads the libraries where they belong: on every server.
@@ -61,7 +75,7 @@ func (r *restoring) functions(ctx context.Context) error {
 				continue
 			}
 			// Also where it is there: of several groups that a server leads, one may lack it.
-			if _, err := c.do("FUNCTION", "LOAD", "REPLACE", code); err != nil {
+			if _, err := c.do("FUNCTION", "LOAD", "REPLACE", code); err != nil && !r.skipsLibrary(name, err) {
 				return err
 			}
 		}
@@ -95,26 +109,15 @@ func (c *conn) libraries() (map[string]string, error) {
 
 // keys restores the keys.
 func (r *restoring) keys(ctx context.Context) error {
-	d := &delivery{top: r.top, commands: r.commands, take: r.take, alone: r.pieces, largeFrom: r.o.LargeFrom}
-	ctx = d.start(ctx)
-	_, err := r.s.read(ctx, r.show, func(rec *rdb.Record, size int64) error {
-		if rec.Kind != rdb.KeyValue {
-			return nil
-		}
-		db, wanted := target(r.top, rec.DB, r.o.DB)
-		if !wanted {
-			return nil
-		}
-		return d.add(ctx, itemOf(rec, db, size))
-	})
-	return d.finish(ctx, err)
+	d := &delivery{top: r.top, commands: r.commands, take: r.take, alone: r.pieces}
+	return d.run(ctx, r.items(ctx))
 }
 
 func (r *restoring) commands(it *item) [][][]byte {
 	if it.compares {
 		return compareCommands(it)
 	}
-	args := [][]byte{[]byte("RESTORE"), it.key, strconv.AppendInt(nil, it.at, 10), rdb.AppendDump(nil, &it.value), []byte("ABSTTL")}
+	args := [][]byte{[]byte("RESTORE"), it.key, strconv.AppendInt(nil, it.at, 10), r.server.payload(&it.value), []byte("ABSTTL")}
 	if r.o.Replace {
 		args = append(args, []byte("REPLACE"))
 	}

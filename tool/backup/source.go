@@ -237,6 +237,7 @@ func (s *source) readFile(ctx context.Context, name string, p *Part, show *progr
 	d := rdb.NewDecoder(in)
 	limits := keyspace.DefaultLimits()
 	d.Limits, d.Lenient, d.Newer = cmp.Or(s.limits, &limits), p == nil, true
+	d.Skip = true
 	var modules rdb.Modules
 	for {
 		before := d.Offset()
@@ -261,6 +262,8 @@ func (s *source) readFile(ctx context.Context, name string, p *Part, show *progr
 			return fmt.Errorf("%s: %w: it is truncated: %w", path, errDamaged, err)
 		case errors.Is(err, rdb.ErrEmptyKey) && p == nil:
 			continue // an old bug of Redis; it ignores such keys as well
+		case errors.Is(err, rdb.ErrUnsupported) && s.failsChecksum(ctx, name):
+			return fmt.Errorf("%s: %w: %w", path, errDamaged, err)
 		case err != nil:
 			return fmt.Errorf("%s: %w", path, err)
 		case ctx.Err() != nil:
@@ -283,6 +286,25 @@ func (s *source) readFile(ctx context.Context, name string, p *Part, show *progr
 	}
 }
 
+// failsChecksum reports whether a file has a checksum that does not match. It tells damage from
+// data of a later release, which look alike to the decoder.
+func (s *source) failsChecksum(ctx context.Context, name string) bool {
+	f, err := s.place.Open(ctx, name, 0)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	var sum tally
+	in, err := s.open(f)
+	if err == nil {
+		_, err = io.Copy(&sum, in)
+	}
+	if err != nil {
+		return ctx.Err() == nil && errors.Is(damage(err), errDamaged)
+	}
+	return !sum.sound() && !slices.Equal(sum.tail, make([]byte, 8))
+}
+
 // record counts a record.
 func (s *source) record(rec *rdb.Record, p *Part, c *Contents) (err error) {
 	switch rec.Kind {
@@ -299,12 +321,14 @@ func (s *source) record(rec *rdb.Record, p *Part, c *Contents) (err error) {
 		if !slices.ContainsFunc(c.Libraries, func(code string) bool { return libraryName(code) == name }) {
 			c.Libraries = append(c.Libraries, string(rec.Text))
 		}
-	case rdb.KeyValue:
+	case rdb.KeyValue, rdb.UnsupportedKey:
 		c.Keys++
 		if rec.ExpireAt != 0 {
 			c.Expires++
 		}
-		c.ByType[rec.Value.TypeName()]++
+		if rec.Kind == rdb.KeyValue {
+			c.ByType[rec.Value.TypeName()]++
+		}
 		if !slices.Contains(c.Databases, rec.DB) {
 			c.Databases = append(c.Databases, rec.DB)
 		}

@@ -58,8 +58,8 @@ func TestBackupCaptures(t *testing.T) {
 		addr := e2e.StartStandalone(t).Addr(0)
 		e2e.MustRun(t, restore(addr, ""), "captures: 2", "extra: 0")
 		expectCaptures(t, addr, feed+"1", other+"1")
-		e2e.MustRun(t, restore(addr, "--flush"), "captures: 2", "extra: 0")
-		expectCaptures(t, addr, feed+"3", other+"2")
+		e2e.MustRun(t, restore(addr, "--flush "+commandsOnly(t, addr)), "captures: 2", "extra: 0")
+		expectCaptures(t, addr, feed+"1", other+"2")
 		for _, name := range []string{"feed", "k"} {
 			e2e.Text(t, addr, "CHANGES", "DROP", "feed")
 			e2e.Text(t, addr, "DEL", "k")
@@ -70,7 +70,7 @@ func TestBackupCaptures(t *testing.T) {
 		}
 		e2e.Text(t, addr, "CHANGES", "DROP", "feed")
 		e2e.Text(t, addr, "SET", "feed", "1")
-		e2e.MustFail(t, `the data was restored, but the capture "feed"`, restore(addr, "--replace")...)
+		e2e.MustFail(t, "nothing was changed: the server has a key with the name", restore(addr, "--replace")...)
 	})
 	t.Run("limited server", func(t *testing.T) {
 		addr := e2e.StartStandalone(t, "--maxmemory", "200000000").Addr(0)

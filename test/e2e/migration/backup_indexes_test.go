@@ -84,7 +84,11 @@ func TestBackupIndexes(t *testing.T) {
 		t.Helper()
 		var warnings e2e.Output
 		o.From, o.Flush, o.DB, o.Progress, o.To.Timeout = dir+"/one.rdb", true, -1, &warnings, e2e.Timeout
-		e2e.Must(t, e2e.ErrorOf(backup.Restore(t.Context(), o)))
+		r, err := backup.Restore(t.Context(), o)
+		e2e.Must(t, err)
+		if !r.Atomic {
+			want = append(want, "not atomic")
+		}
 		for _, text := range want {
 			e2e.Must(t, warnings.Has(text))
 		}

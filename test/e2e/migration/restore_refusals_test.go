@@ -43,8 +43,8 @@ func runLines(t *testing.T, addr string, lines ...string) {
 	}
 }
 
-// TestRestoreRefusedInAllForms uses one source with three obstacles. The target's settings decide
-// which of them stops the restore.
+// TestRestoreRefusedInAllForms uses one source that does not fit. Its old library and its trimmed
+// pending entry are no obstacles.
 func TestRestoreRefusedInAllForms(t *testing.T) {
 	t.Parallel()
 	const library = "#!lua name=old\nreturn redis.register_function('f', function() %s return 1 end) -- the end"
@@ -70,20 +70,21 @@ func TestRestoreRefusedInAllForms(t *testing.T) {
 
 	runLines(t, to, "SET order paid", "FT.CREATE index SCHEMA name TEXT")
 	e2e.Text(t, to, "FUNCTION", "LOAD", fmt.Sprintf(library, ""))
-	for want, settings := range map[string]string{
-		`key "events" in database 0`:             "maxmemory 0 proto-max-bulk-len 1mb",
-		"volatile-lru cannot evict them":         "maxmemory 3mb proto-max-bulk-len 512mb",
-		`cannot load the function library "old"`: "maxmemory 0 proto-max-bulk-len 512mb",
-	} {
-		runLines(t, to, "CONFIG SET "+settings)
-		mustRefuse(t, to, want, append([]string{"--replace"}, forms[0]...)...)
-		for _, form := range forms {
-			mustRefuse(t, to, want, append([]string{"--flush"}, form...)...)
-		}
+	runLines(t, to, "CONFIG SET maxmemory 3mb")
+	const want = "volatile-lru cannot evict them"
+	flush := strings.Fields("--flush " + commandsOnly(t, to))
+	mustRefuse(t, to, want, forms[0]...)
+	mustRefuse(t, to, want, append([]string{"--replace"}, forms[0]...)...)
+	for _, form := range forms {
+		mustRefuse(t, to, want, slices.Concat(flush, form)...)
 	}
 	// A stream and a library that are skipped are no obstacles.
 	runLines(t, to, "CONFIG SET maxmemory 0 proto-max-bulk-len 1mb", "SET events other")
 	e2e.MustFail(t, "already exist: 1 keys, 1 function libraries", append([]string{"restore", "--to", to}, forms[0]...)...)
+	wantWarning(t, restoreByCommands(t, forms[0][1], to, nil), `library "old" is skipped`)
+	if n := keysOf(to); n != 41 {
+		t.Errorf("%d of 41 keys exist", n)
+	}
 }
 
 // TestRestoreThatFitsIsAccepted has sources that only seem to exceed the target's memory.
@@ -169,7 +170,9 @@ func TestRestoreNeverTruncatesLargeKey(t *testing.T) {
 		runLines(t, addr, "CONFIG SET maxmemory 3mb maxmemory-policy "+policy)
 		mustRefuse(t, addr, "raise the memory limit", "--from", path, "--flush")
 	}
-	e2e.MustFail(t, "evicted or deleted the value", "restore", "--to", addr, "--from", path)
+	mustRefuse(t, addr, "raise the memory limit", "--from", path)
+	runLines(t, addr, "ACL SETUSER blind on >pw ~* +@all -info")
+	e2e.MustFail(t, "evicted or deleted the value", "restore", "--to", addr, "--from", path, "--user", "blind", "-a", "pw")
 }
 
 // TestRestoreRefusesExpiringFields has a target that cannot read such a hash, like Redis.
@@ -179,7 +182,7 @@ func TestRestoreRefusesExpiringFields(t *testing.T) {
 	to := e2e.StartStandalone(t, "--quorate-feature-level", "4").Addr(0)
 	runLines(t, from, "HSETEX session EX 9999 FIELDS 1 user ann")
 	path := backUp(t, from)
-	e2e.MustFail(t, "nothing was changed: the server does not accept values of type hash with",
+	e2e.MustFail(t, "nothing was changed: unsupported data: hash with",
 		"restore", "--to", to, "--from", path, "--flush")
 	e2e.MustRun(t, []string{"restore", "--to", from, "--from", path, "--flush", "--verify"})
 }

@@ -154,13 +154,6 @@ func TestRestoreOfRedis(t *testing.T) {
 	plain := e2e.StartStandalone(t, "--maxmemory-policy", "allkeys-lfu")
 	o := backup.RestoreOptions{From: path, DB: -1, Progress: io.Discard, LargeFrom: 1,
 		To: backup.Access{Addr: plain.Addr(0), Timeout: e2e.ReplyTimeout}}
-	if _, err := backup.Restore(t.Context(), o); err == nil || !strings.Contains(err.Error(), "pending entries that were deleted") &&
-		!strings.Contains(err.Error(), "empty stream") {
-		t.Errorf("a stream that can't be built of pieces: %v", err)
-	}
-	o.LargeFrom, o.Replace = 60, true
-	e2e.Text(t, redis, "XACK", "stream+", "group", "5-1")
-	e2e.Text(t, redis, "SAVE")
 	want = digests(t, redis, keys)
 	done, err := backup.Restore(t.Context(), o)
 	e2e.Must(t, err)

@@ -325,7 +325,7 @@ func (f *swiftFile) look(ctx context.Context) error {
 func (f *swiftFile) clean(ctx context.Context) {
 	for _, name := range f.before {
 		if err := f.s.delete(ctx, name); err != nil {
-			f.s.say("the file was written, but a part of the previous file could not be deleted: %s: %v", name, err)
+			f.s.say("warning: the file was written, but a part of the previous file could not be deleted: %s: %v", name, err)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func Try(ctx context.Context, text string, single bool, o Options, tell func(ste
 	defer cancel()
 	removal := p.Remove(cleanup, name)
 	if err != nil && removal != nil {
-		p.o.Say("the test file could not be deleted: %v", removal)
+		p.o.Say("warning: the test file could not be deleted: %v", removal)
 	}
 	if err := cmp.Or(err, removal); err != nil {
 		return err

@@ -117,7 +117,7 @@ func (w *Writer) Close() error {
 	}
 	if w.err != nil {
 		if err := w.Abort(); err != nil {
-			w.p.o.Say("a partial upload may remain: %v", err)
+			w.p.o.Say("warning: a partial upload may remain: %v", err)
 		}
 		return w.err
 	}

@@ -1,0 +1,73 @@
+package backup
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/quorate/quorate/glob"
+)
+
+// findWithoutRegion adds the keys that an active-active database would refuse, because their type
+// cannot be merged and they have no primary region. It probes the real keys. If a key exists or the
+// server is full, the probe has no answer, and the patterns of REGIONS decide.
+func (r *restoring) findWithoutRegion(ctx context.Context, activeActive bool, found *obstacles) error {
+	if len(r.needs.samples) == 0 || !r.server.quorate {
+		return nil
+	}
+	var homes []reply
+	err := r.top.anywhere(ctx, func(c *conn) error {
+		status, err := c.do("REGIONS")
+		homes = status.Field("homes").Elems
+		return err
+	})
+	if err != nil && !refusedWith(err, "NOPERM", "ERR") {
+		return err
+	}
+	if !activeActive && !slices.ContainsFunc(homes, isShared) {
+		return nil
+	}
+	temporary := asideOf(0)
+	var mu sync.Mutex
+	d := &delivery{top: r.top}
+	d.commands = func(it *item) [][][]byte {
+		if it.large {
+			return [][][]byte{probeCommand(it.key, stringPayload())}
+		}
+		return [][][]byte{probeCommand(it.key, r.server.payload(&it.value))}
+	}
+	d.take = func(_ context.Context, _ *conn, it *item, answers []answer) (bool, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		switch err := answers[0].err; {
+		case needsPrimaryRegion(err), (err != nil || it.large) && sharedKey(homes, it.key):
+			found.add(it, "without a primary region")
+		case it.large && (activeActive || sharedKey(homes, temporary)):
+			found.add(it, "that is so large that quorate-restore:* needs a primary region")
+		}
+		return true, nil
+	}
+	r.show.begin("regions", r.s.size)
+	return d.run(ctx, func(add func(*item) error) error {
+		return r.items(ctx)(func(it *item) error {
+			if t := it.value.ObjectType(); t == nil || t.Merges {
+				return nil
+			}
+			return add(it)
+		})
+	})
+}
+
+// isShared reports whether all regions write the keys of a pattern in the reply of REGIONS.
+func isShared(home reply) bool { return string(home.Field("region").Text) == "ALL" }
+
+// sharedKey reports whether all regions write a key. The longest matching pattern applies.
+func sharedKey(homes []reply, key []byte) (shared bool) {
+	longest := -1
+	for _, home := range homes {
+		if pattern := home.Field("pattern").Text; len(pattern) > longest && glob.Match(pattern, key, false) {
+			longest, shared = len(pattern), isShared(home)
+		}
+	}
+	return shared
+}
