@@ -20,6 +20,8 @@ type Loss struct {
 	Text string    `json:"text"`
 	// Members were given up. If their machines come back they keep what these have.
 	Members []int `json:"members"`
+	// Earlier has the times of the previous recoveries, oldest first. Each began a new log archive.
+	Earlier []time.Time `json:"earlier,omitempty"`
 }
 
 // termsAhead is how much a new generation raises the term: whoever led the lost machines may have raised it, and databases have seen that.
@@ -61,7 +63,7 @@ func (s *State) Renew(machine int, hasData bool, how Recovery, now time.Time) {
 func (d *Database) GoOnFrom(survivor *Member, now time.Time) {
 	loss := &Loss{At: now.UTC().Truncate(time.Second)}
 	if d.Loss != nil {
-		loss.Members = d.Loss.Members
+		loss.Members, loss.Earlier = d.Loss.Members, append(d.Loss.Earlier, d.Loss.At)
 	}
 	for _, m := range d.Members {
 		if m != survivor {

@@ -11,6 +11,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -82,9 +83,22 @@ func (o *Settings) Archived() bool { return o.On && o.Continuous && o.Location !
 // Archive returns the name of the directory at the location to which a database's log goes. One that went on from a single copy is another server, whose
 // log doesn't continue the one before.
 func (o *Settings) Archive(d *state.Database) string {
+	var recovered time.Time
+	if d != nil && d.Loss != nil {
+		recovered = d.Loss.At
+	}
+	return o.ArchiveAt(d, recovered)
+}
+
+// ArchiveAt returns the name of the log archive that the database was writing at a given time.
+func (o *Settings) ArchiveAt(d *state.Database, at time.Time) string {
 	name := o.Series + "-log"
 	if d != nil && d.Loss != nil {
-		name += "-" + strconv.FormatInt(d.Loss.At.Unix(), 10)
+		for _, recovered := range slices.Backward(append(slices.Clip(d.Loss.Earlier), d.Loss.At)) {
+			if !at.Before(recovered) {
+				return name + "-" + strconv.FormatInt(recovered.Unix(), 10)
+			}
+		}
 	}
 	return name
 }
