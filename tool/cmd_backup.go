@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/agekeys"
+	"github.com/quorate/quorate/internal/report"
 	"github.com/quorate/quorate/tool/backup"
 	"github.com/quorate/quorate/tool/backup/place"
 )
@@ -20,20 +22,38 @@ import (
 // backup, restore, verify: docs/backup.md.
 
 // withReason makes cmd end its output with a machine-readable reason when it fails, also for a
-// wrong command line. The manager reads that line.
+// wrong command line.
 func withReason(reason func(error) string, cmd *cobra.Command) *cobra.Command {
-	report := func(err error) error {
+	explain := func(err error) error {
 		if err != nil {
 			fmt.Fprintln(cmd.OutOrStdout(), "reason: "+reason(err))
 		}
 		return err
 	}
 	check, run := cmd.Args, cmd.RunE
-	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return report(flagError(cmd, err)) })
-	cmd.Args = func(_ *cobra.Command, words []string) error { return report(check(cmd, words)) }
-	cmd.RunE = func(_ *cobra.Command, words []string) error { return report(run(cmd, words)) }
+	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return explain(flagError(cmd, err)) })
+	cmd.Args = func(_ *cobra.Command, words []string) error { return explain(check(cmd, words)) }
+	cmd.RunE = func(_ *cobra.Command, words []string) error { return explain(run(cmd, words)) }
 	return cmd
 }
+
+// reported makes a tool save its result for the manager. The tool adds its counts to call.result.
+func reported(reason func(error) string, define setup) setup {
+	return func(c *call) action {
+		run := define(c)
+		return func(ctx context.Context, words []string, out, progress io.Writer) error {
+			c.progress = c.result.Record(progress)
+			err := run(ctx, words, out, c.progress)
+			if err != nil {
+				c.result.Reason = reason(err)
+			}
+			c.result.Save(progress)
+			return err
+		}
+	}
+}
+
+const skipUsage = "Leave out the keys that cannot be restored, such as those of an unknown type, instead of failing"
 
 const identityUsage = "Decrypt with the age identity in `FILE`, as with age -i. Can be repeated"
 
@@ -97,11 +117,12 @@ func takeBackup(f *call) action {
 		if err != nil {
 			return fmt.Errorf("quorate backup: %w", err)
 		}
-		o := backup.TakeOptions{From: a, To: *to, Force: *force, Users: *users, Recipients: sealed, Progress: progress}
+		o := backup.TakeOptions{From: a, To: *to, Force: *force, Users: *users, Recipients: sealed, Progress: progress,
+			ForRedis: os.Getenv(report.ExportVariable) != ""}
 		if series.Name != "" {
 			m, saved, err := backup.TakeSeries(ctx, o, series)
 			if m != nil {
-				printBackup(out, place.Join(*to, saved.ID), m)
+				reportBackup(f, place.Join(*to, saved.ID), m)
 			}
 			if err != nil {
 				return fmt.Errorf("quorate backup: %w", err)
@@ -112,12 +133,15 @@ func takeBackup(f *call) action {
 		if err != nil {
 			return fmt.Errorf("quorate backup: %w", err)
 		}
-		printBackup(out, *to, m)
+		reportBackup(f, *to, m)
 		return nil
 	}
 }
 
-func printBackup(out io.Writer, to string, m *backup.Manifest) {
+// reportBackup prints the result of a backup, and keeps it for the manager.
+func reportBackup(f *call, to string, m *backup.Manifest) {
+	f.result.Backup = &report.Backup{Location: place.Shown(to), Keys: m.Keys, Expires: m.Expires, Bytes: m.Bytes}
+	out := f.out
 	fmt.Fprintf(out, "backup %s\n", place.Shown(to))
 	printGroups(out, m)
 	printUsers(out, m)
@@ -130,7 +154,7 @@ func printUsers(out io.Writer, m *backup.Manifest) {
 	}
 }
 
-func printIfAny(out io.Writer, what string, n int) {
+func printIfAny[N int | int64](out io.Writer, what string, n N) {
 	if n > 0 {
 		fmt.Fprintf(out, "%s: %d\n", what, n)
 	}
@@ -152,6 +176,7 @@ func restoreBackup(f *call) action {
 	users := f.Bool("users", false, "Also restore the ACL users")
 	noCaptures := f.Bool("no-captures", false, "Do not create the backup's captures")
 	noIndexes := f.Bool("no-indexes", false, "Do not create the backup's search indexes")
+	skip := f.Bool("skip-unsupported", false, skipUsage)
 	verify := f.Bool("verify", false, "Compare all keys with the backup afterwards")
 	at := momentOf(f)
 	var keys []string
@@ -181,24 +206,19 @@ func restoreBackup(f *call) action {
 		}
 		defer func() { err = errors.Join(err, done()) }()
 		r, err := backup.Restore(ctx, backup.RestoreOptions{From: source, More: from.more, To: a, Replace: *replace, Flush: *flush, Compare: *verify, Users: *users, DB: *db,
-			NoCaptures: *noCaptures, NoIndexes: *noIndexes, Identities: identities, Progress: progress})
+			NoCaptures: *noCaptures, NoIndexes: *noIndexes, SkipUnsupported: *skip, Identities: identities, Progress: progress})
 		if err != nil {
-			if r != nil && r.Written > 0 {
+			if r != nil && *flush && !r.Atomic {
+				err = fmt.Errorf("%w (the server's data was deleted, and %d of %d keys were written: run the restore again)", err, r.Written, r.Keys)
+			} else if r != nil && !*flush && r.Written > 0 {
 				err = fmt.Errorf("%w (%d keys were already restored: pass --replace when you retry)", err, r.Written)
 			}
 			return fmt.Errorf("quorate restore: %w", chosen.explain(ctx, err))
 		}
-		fmt.Fprintf(out, "restored %d of %d keys to %s\n", r.Written, r.Keys, a.Addr)
-		if r.Pieces > 0 {
-			fmt.Fprintf(out, "large keys restored in parts: %d\n", r.Pieces)
-		}
-		printIfAny(out, "captures", r.Captures)
-		printIfAny(out, "search indexes", r.Indexes)
-		printBackupTook(out, r.Manifest)
-		fmt.Fprintf(out, "restore took: %s\nsize: %s\n", millis(r.Took.Milliseconds()), bytesText(r.Bytes))
+		reportRestore(f, a.Addr, r)
 		failed := busy(r)
 		if *verify {
-			v, err := backup.Verify(ctx, backup.VerifyOptions{From: source, More: from.more, Against: &a, DB: *db, Identities: identities, Timeout: a.Timeout, Progress: progress})
+			v, err := backup.Verify(ctx, backup.VerifyOptions{From: source, More: from.more, Against: &a, After: r, DB: *db, Identities: identities, Timeout: a.Timeout, Progress: progress})
 			if err != nil {
 				return errors.Join(failed, fmt.Errorf("quorate restore: %w", err))
 			}
@@ -212,6 +232,25 @@ func restoreBackup(f *call) action {
 		}
 		return restoreUsers(ctx, out, r)
 	}
+}
+
+// reportRestore prints the result of a restore, and keeps it for the manager.
+func reportRestore(f *call, addr string, r *backup.Restored) {
+	f.result.Restore = &report.Restore{Keys: r.Keys, Restored: r.Existing, Expired: r.Expired, Missing: r.Missing, Skipped: r.Skipped, Atomic: r.Atomic}
+	out, atomic := f.out, "no"
+	if r.Atomic {
+		atomic = "yes"
+	}
+	fmt.Fprintf(out, "restored %d of %d keys to %s\n", r.Existing, r.Keys, addr)
+	printIfAny(out, "keys that have expired", r.Expired)
+	printIfAny(out, "keys that were evicted or deleted", r.Missing)
+	printIfAny(out, "unsupported keys that were skipped", r.Skipped)
+	printIfAny(out, "large keys restored in parts", r.Pieces)
+	printIfAny(out, "captures", r.Captures)
+	printIfAny(out, "search indexes", r.Indexes)
+	fmt.Fprintf(out, "atomic: %s\n", atomic)
+	printBackupTook(out, r.Manifest)
+	fmt.Fprintf(out, "restore took: %s\nsize: %s\n", millis(r.Took.Milliseconds()), bytesText(r.Bytes))
 }
 
 // restoreUsers is the last step: with it the access may end.
@@ -247,6 +286,7 @@ func verifyBackup(f *call) action {
 	series := f.String("series", "", seriesUsage)
 	asJSON := f.Bool("json", false, "List the backups and log archives in the location as JSON")
 	filesOnly := f.Bool("files-only", false, "Check only that all files are present and match their recorded sizes and checksums. Needs no key and little memory")
+	skip := f.Bool("skip-unsupported", false, skipUsage)
 	db := f.Int("db", -1, "Compare only the keys of database `NUMBER`")
 	var keys []string
 	f.Func("identity", identityUsage, add(&keys))
@@ -271,7 +311,8 @@ func verifyBackup(f *call) action {
 		if err != nil {
 			return fmt.Errorf("quorate verify: %w", err)
 		}
-		o := backup.VerifyOptions{From: from.first, More: from.more, DB: *db, Users: true, Identities: identities, FilesOnly: *filesOnly, Timeout: timeout, Progress: progress}
+		o := backup.VerifyOptions{From: from.first, More: from.more, DB: *db, Users: true, Identities: identities, FilesOnly: *filesOnly,
+			SkipUnsupported: *skip, Timeout: timeout, Progress: progress}
 		if against.named() {
 			a, err := against.access(ctx)
 			if err != nil {
@@ -287,7 +328,7 @@ func verifyBackup(f *call) action {
 			return listLocation(ctx, from.first, timeout, false, out, progress)
 		}
 		if err != nil {
-			if o.FilesOnly { // restore tests tell damage from an outage by this line
+			if o.FilesOnly { // Restore tests of release 0.7.0 read this line.
 				fmt.Fprintln(out, "reason: "+backup.ReasonOfRestore(err))
 			}
 			return fmt.Errorf("quorate verify: %w", chosen.explain(ctx, err))

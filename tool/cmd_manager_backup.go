@@ -220,6 +220,7 @@ func databaseImport(c *call) action {
 	f.String("series", "", "Import the newest good backup of the series `NAME` in the location")
 	f.String("archive", "", "Import the log archive `NAME` in the location, at its latest restore point or at --at")
 	f.String("at", "", "Import the log archive as of this `time`, such as '2026-12-21 14:03:20 UTC'")
+	skip := f.Bool("skip-unsupported", false, skipUsage)
 	yes := f.Bool("yes", false, "Confirm that the database's current data will be deleted")
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {
 		c, d, err := f.find(ctx, words[0])
@@ -234,6 +235,9 @@ func databaseImport(c *call) action {
 		selection, err := f.selection()
 		if err != nil {
 			return err
+		}
+		if *skip {
+			selection["skip_unsupported"] = true
 		}
 		for i := range from {
 			if from[i], err = f.place(from[i]); err != nil {

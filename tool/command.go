@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/quorate/quorate/internal/report"
 )
 
 // A setup defines a command's options and returns the action that uses their values. It runs
@@ -25,6 +27,8 @@ type call struct {
 	*pflag.FlagSet
 	cmd           *cobra.Command
 	out, progress io.Writer
+
+	result report.Result // See reported.
 }
 
 // Name returns the command's path without the program's name, such as "cluster add".

@@ -109,7 +109,7 @@ func locationHelp() string {
 // backupCommands are "quorate backup", "quorate restore" and "quorate verify".
 func backupCommands() []*cobra.Command {
 	return []*cobra.Command{
-		withReason(backup.ReasonOfBackup, leaf(takeBackup, &cobra.Command{
+		withReason(backup.ReasonOfBackup, leaf(reported(backup.ReasonOfBackup, takeBackup), &cobra.Command{
 			Use:   "backup --from HOST:PORT --to LOCATION",
 			Short: "Back up a running server or cluster",
 			Long:  "The server writes each shard to its own disk before it sends the first byte. If that disk is slow and the data is large, raise --timeout.\n\n" + locationHelp(),
@@ -119,7 +119,7 @@ quorate backup --from 10.0.0.1:6379 --to dump.rdb
 # Add a backup to a series in S3, and keep a week of them
 quorate backup --from 10.0.0.1:6379 --to s3://backups/orders --series nightly --keep 7d`,
 		})),
-		withReason(backup.ReasonOfRestore, leaf(restoreBackup, &cobra.Command{
+		withReason(backup.ReasonOfRestore, leaf(reported(backup.ReasonOfRestore, restoreBackup), &cobra.Command{
 			Use:   "restore --from LOCATION --to HOST:PORT",
 			Short: "Load a backup, log archive or RDB file into a server or cluster",
 			Long:  "The server must be running. Existing keys are kept unless you pass --replace or --flush.\n\n" + locationHelp(),
@@ -129,7 +129,7 @@ quorate restore --from /backups/orders --series nightly --to 10.0.0.1:6379 --ver
 # Restore a log archive to a point in time
 quorate restore --from /backups/orders-log --at '2026-12-21 14:03:20 UTC' --to 10.0.0.1:6379`,
 		})),
-		leaf(verifyBackup, &cobra.Command{
+		leaf(reported(backup.ReasonOfRestore, verifyBackup), &cobra.Command{
 			Use:   "verify --from LOCATION",
 			Short: "Check a backup, log archive or RDB file",
 			Long:  "With --against, it also compares the data with a running server or cluster. If the location holds several backups or log archives, it lists them.\n\n" + locationHelp(),

@@ -8,6 +8,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/archive/moment"
 	"github.com/quorate/quorate/fsm"
@@ -88,6 +89,7 @@ func (m *momentFlags) bring(ctx context.Context, from string, o backup.ArchiveOp
 	if err != nil {
 		return "", nil, err
 	}
+	m.set.result.AsOf = time.UnixMilli(manifest.Moment.At).UTC()
 	fmt.Fprintf(out, "data as of: %s\n", moment.Text(manifest.Moment.At))
 	return dir, func() error { return os.RemoveAll(dir) }, nil
 }

@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/report"
 	"github.com/quorate/quorate/manager/state"
 )
 
@@ -28,7 +28,7 @@ type Kind struct {
 	// Env is what its environment has besides the manager's; nil: nothing.
 	Env func(h *Host, s *state.State, a *state.Action) []string
 	// Result says in a sentence what has come of it. nil: what the command has written.
-	Result func(output string) string
+	Result func(r *report.Result, output string) string
 	// Tend is called several times a second on the job's machine while the job runs. It may be nil.
 	Tend func(h *Host, s *state.State, a *state.Action) error
 	// Ended records the outcome in the same state change that ends the action. output is what the
@@ -55,13 +55,14 @@ var kinds = []*Kind{
 	{
 		Name:     Export,
 		Settings: map[string]string{"to": "destination: a URL, a path, or an object like the API's export_location"},
-		Check:    checkExport, Args: exportArgs, Env: placesEnv, Result: backupResult, Silent: silent,
+		Check:    checkExport, Args: exportArgs, Env: exportEnv, Result: backupResult, Silent: silent,
 	},
 	{
 		Name: Import,
 		Settings: map[string]string{"from": "list of RDB files or backups, like the API's dataset_import_sources. The database's current data is deleted first",
 			"of": "instead of from: ID of the database whose backups to use", "backup": "name of one of its backups; defaults to the newest good one", "time": "restore point in its log archive",
-			"location": "instead of from: a backup location, in which backup, or archive and time, select what is restored", "archive": "name of a log archive in location"},
+			"location": "instead of from: a backup location, in which backup, or archive and time, select what is restored", "archive": "name of a log archive in location",
+			SkipUnsupported: "true leaves out the keys that cannot be imported, instead of failing"},
 		Check: checkImport, Args: importArgs, Env: placesEnv, Result: importResult, Silent: silent,
 	},
 	{
@@ -120,18 +121,6 @@ func backupArgs(h *Host, s *state.State, a *state.Action) ([]string, error) {
 		args = append(args, "--force")
 	}
 	return args, nil
-}
-
-// backupResult returns where the backup is, and how large.
-func backupResult(output string) string {
-	var said []string
-	for line := range strings.Lines(output) {
-		word, _, _ := strings.Cut(line, " ")
-		if slices.Contains([]string{"backup", "keys:", "size:"}, word) && !strings.HasPrefix(line, "backup took") {
-			said = append(said, strings.TrimSpace(line))
-		}
-	}
-	return cmp.Or(strings.Join(said, ", "), "done")
 }
 
 // Kinds returns the names of the kinds that this manager can run.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/internal/report"
 	"github.com/quorate/quorate/manager/cluster/clustertest"
 	"github.com/quorate/quorate/manager/state"
 )
@@ -60,8 +61,8 @@ func TestBackup(t *testing.T) {
 			t.Errorf("%s: a second one: %v", one.what, err)
 		}
 	}
-	const output = "backup /srv/a\ngroup 1: slots 0-16383 at index 7 of term 2, keys: 3, size: 9 B\nkeys: 3, of which 1 expire\nsize: 9 B\nbackup took: 5 ms\n"
-	if got := backupResult(output); got != "backup /srv/a, keys: 3, of which 1 expire, size: 9 B" {
+	const output = "backup /srv/a\ngroup 1: slots 0-16383 at index 7 of term 2, keys: 3, size: 9 bytes\nkeys: 3, of which 1 expire\nsize: 9 bytes\nbackup took: 5 ms\n"
+	if got := backupResult(report.Load("", output, ""), ""); got != "backup /srv/a, keys: 3, of which 1 expire, size: 9 bytes" {
 		t.Errorf("%q", got)
 	}
 }

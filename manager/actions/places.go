@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/report"
 	"github.com/quorate/quorate/manager/backups/plan"
 	"github.com/quorate/quorate/manager/state"
 )
@@ -23,6 +24,9 @@ const (
 	Export    state.ActionKind = "export"
 	Import    state.ActionKind = "import"
 )
+
+// SkipUnsupported is the setting of an import that leaves out the keys that cannot be imported.
+const SkipUnsupported = "skip_unsupported"
 
 // secrets returns the directory with what only the command of a job may read.
 func (h *Host) secrets(a *state.Action) string {
@@ -146,6 +150,10 @@ func placesEnv(h *Host, s *state.State, a *state.Action) []string {
 	return plan.Env(h.secrets(a), all...)
 }
 
+func exportEnv(h *Host, s *state.State, a *state.Action) []string {
+	return append(placesEnv(h, s, a), report.ExportVariable+"=1")
+}
+
 func checkExport(_ *state.State, r *Request, a *state.Action) error { return checkPlaces(r, a, "to") }
 
 func exportArgs(h *Host, s *state.State, a *state.Action) ([]string, error) {
@@ -166,6 +174,9 @@ func exportArgs(h *Host, s *state.State, a *state.Action) ([]string, error) {
 }
 
 func checkImport(s *state.State, r *Request, a *state.Action) error {
+	if skip, given := a.Job.Settings[SkipUnsupported]; given && skip != "true" && skip != "false" {
+		return state.Invalid("invalid_param", "%s: %.40q must be true or false", SkipUnsupported, skip)
+	}
 	check := func() error { return checkPlaces(r, a, "from") }
 	_, located := a.Job.Settings["location"]
 	switch settings := a.Job.Settings; {
@@ -208,7 +219,7 @@ func CheckStored(s *state.State, settings map[string]string) error {
 	case settings["time"] != "" && !o.Continuous:
 		return state.Invalid("invalid_param", "%s has no log archive (backup_continuous), so only its backups can be restored", s.Databases[of].Wanted.Name)
 	case o.Recipient != "":
-		return Encrypted(o.Location, o.Archive(s.Databases[of]), "--at", settings["time"])
+		return Encrypted(o.Location, o.ArchiveAt(s.Databases[of], moment), "--at", settings["time"])
 	case settings["time"] != "" && (moment.Before(o.ContinuousSince) || moment.After(time.Now())):
 		return state.Invalid("invalid_param", "the archive was enabled at %s, and cannot restore %s: choose a time between then and now", o.ContinuousSince.Format(time.RFC3339), settings["time"])
 	case settings["backup"] != "" && !isOf(o.Series, settings["backup"]):
@@ -231,13 +242,23 @@ func storedArgs(h *Host, s *state.State, a *state.Action, socket string, l *plan
 	}
 	o, below, which := plan.Of(s, of), "", []string{"--series", ""}
 	if which[1] = cmp.Or(a.Job.Settings["backup"], o.Series); a.Job.Settings["time"] != "" {
-		below, which = o.Archive(s.Databases[of]), []string{"--at", a.Job.Settings["time"]}
+		at, _ := time.Parse(time.RFC3339, a.Job.Settings["time"]) // CheckStored has checked it.
+		below, which = o.ArchiveAt(s.Databases[of], at), []string{"--at", a.Job.Settings["time"]}
 	}
 	from, err := h.hand(a, "from", l, below)
 	return append([]string{"restore", "-s", socket, "--flush", "--from", from}, which...), err
 }
 
 func importArgs(h *Host, s *state.State, a *state.Action) ([]string, error) {
+	args, err := restoreArgs(h, s, a)
+	if a.Job.Settings[SkipUnsupported] == "true" {
+		args = append(args, "--skip-unsupported")
+	}
+	return args, err
+}
+
+// restoreArgs returns the command line that restores the source of an import.
+func restoreArgs(h *Host, s *state.State, a *state.Action) ([]string, error) {
 	socket, err := h.socketOf(a)
 	if err != nil {
 		return nil, err
@@ -261,15 +282,4 @@ func importArgs(h *Host, s *state.State, a *state.Action) ([]string, error) {
 		args = append(args, "--from", from)
 	}
 	return args, nil
-}
-
-// importResult returns how many keys there are now.
-func importResult(output string) string {
-	for line := range strings.Lines(output) {
-		if said, is := strings.CutPrefix(strings.TrimSpace(line), "restored "); is {
-			said, _, _ = strings.Cut(said, " to ") // the socket
-			return "restored " + said
-		}
-	}
-	return "done"
 }

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"time"
 
+	"github.com/quorate/quorate/internal/report"
 	"github.com/quorate/quorate/manager/backups/plan"
 	"github.com/quorate/quorate/manager/jobs"
 	"github.com/quorate/quorate/manager/place"
@@ -70,7 +71,7 @@ func grantMemory(h *Host, s *state.State, a *state.Action) error {
 	return restoretest.Grant(h.grantFile(a), max(0, place.Free(s, a.Machine)))
 }
 
-func restoreTestResult(output string) string {
+func restoreTestResult(_ *report.Result, output string) string {
 	r := restoretest.Result{}
 	if err := json.Unmarshal([]byte(output), &r); err != nil {
 		return "unreadable result: " + err.Error()

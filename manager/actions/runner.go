@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/quorate/quorate/internal/report"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/manager/jobs"
 	"github.com/quorate/quorate/manager/state"
@@ -152,7 +153,7 @@ func (r *Runner) step(ctx context.Context, id string) error {
 	case now.Outcome != nil:
 		text := jobs.Clean(strings.TrimSpace(now.Outcome.Output))
 		if k != nil && k.Result != nil {
-			text = jobs.Clean(k.Result(now.Outcome.Output))
+			text = jobs.Clean(k.Result(resultOf(dir)))
 		}
 		return r.end(ctx, a, state.ActionCompleted, text)
 	case a.Job.Cancelled:
@@ -196,33 +197,32 @@ func (r *Runner) start(k *Kind, s *state.State, a *state.Action) error {
 	if k.Env != nil {
 		spec.Env = k.Env(&r.Host, s, a)
 	}
+	spec.Env = append(spec.Env, report.FileVariable+"="+resultFile)
 	return jobs.Start(r.dir(a.ID), r.Host.Program, spec)
 }
 
 // end writes down what has come of a job.
 func (r *Runner) end(ctx context.Context, a *state.Action, status state.ActionStatus, text string) error {
+	result, output := resultOf(r.dir(a.ID))
 	_, err := r.Cluster.Change(ctx, "", func(s *state.State) ([]system.Event, error) {
 		now := s.Actions[a.ID]
 		if now == nil || now.Status != state.ActionRunning {
 			return nil, nil
 		}
 		now.End(status, text, time.Now())
+		now.Result = *result
 		if k := Find(now.Kind); k != nil && k.Ended != nil {
-			output := ""
-			if o := jobs.Look(r.dir(a.ID)).Outcome; o != nil {
-				output = o.Output
-			}
 			if err := k.Ended(s, now, output); err != nil {
 				return nil, err
 			}
 		}
 		switch status {
 		case state.ActionCompleted:
-			return []system.Event{event(now, "succeeded", "INFO")}, nil
+			return append(warningEvents(now), event(now, "succeeded", "INFO")), nil
 		case state.ActionCancelled:
-			return []system.Event{event(now, "ended", "INFO")}, nil
+			return append(warningEvents(now), event(now, "ended", "INFO")), nil
 		}
-		return []system.Event{event(now, "failed", "ERROR")}, nil
+		return append(warningEvents(now), event(now, "failed", "ERROR")), nil
 	})
 	return err
 }

@@ -292,3 +292,17 @@ func TestAway(t *testing.T) {
 		t.Error("it is given up again")
 	}
 }
+
+// TestWarnings covers a tool that saves its result and fails, and one of an earlier release.
+func TestWarnings(t *testing.T) {
+	h := newHost(t)
+	saved := h.until(h.begin("once", `echo '{"warnings":["look"]}' > "$QUORATE_JOB_RESULT"; exit 1`), state.ActionFailed)
+	printed := h.until(h.begin("once", `echo "warning: look" >&2`), state.ActionCompleted)
+	if got := slices.Concat(saved.Result.Warnings, printed.Result.Warnings); !slices.Equal(got, []string{"look", "look"}) {
+		t.Errorf("got the warnings %q", got)
+	}
+	want := []string{"once_started", "once_warning", "once_failed", "once_started", "once_warning", "once_succeeded"}
+	if got := h.Happened(t); !slices.Equal(got, want) {
+		t.Errorf("got the events %v, want %v", got, want)
+	}
+}

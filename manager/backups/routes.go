@@ -211,6 +211,7 @@ func (a *answers) load(r *route.Request) (any, error) {
 	var in struct {
 		selection
 		From json.RawMessage `json:"dataset_import_sources"`
+		Skip bool            `json:"skip_unsupported"`
 		Mail bool            `json:"email_notification"`
 	}
 	if err := r.Decode(&in); err != nil {
@@ -219,6 +220,9 @@ func (a *answers) load(r *route.Request) (any, error) {
 	settings, err := a.importSettings(r, in.From, &in.selection)
 	if err != nil {
 		return nil, err
+	}
+	if in.Skip {
+		settings[actions.SkipUnsupported] = "true"
 	}
 	return a.begin(r, actions.Import, settings, "Import was triggered")
 }

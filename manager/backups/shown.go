@@ -34,6 +34,13 @@ func Shown(s *state.State, database int, far Progress) map[string]any {
 		if all[name+"_status"], all[name+"_progress"], all[name+"_failure_reason"] = status, progress, word(kind, reason); reason == "" {
 			all[name+"_failure_reason"] = ""
 		}
+		all[name+"_warnings"] = []string{}
+		if a := newest(s, database, kind); a != nil && a.Ended.After(r.Reset[kind]) {
+			all[name+"_warnings"] = append([]string{}, a.Result.Warnings...)
+			if kind == actions.Import && reason != "" && a.Result.Reason != "" {
+				all["import_failure_reason"] = importReason(a.Result.Reason)
+			}
+		}
 		if all[name+"_failure_description"] = reason; name != "backup" {
 			all["last_"+name+"_time"] = ended
 		}
@@ -96,6 +103,17 @@ func how(s *state.State, database int, kind state.ActionKind, r *plan.Record, fa
 		return "failed", 0, "it was canceled", nil
 	}
 	return "failed", 0, a.Text, nil
+}
+
+// importReason converts a tool's failure code to one of the values that the API has released.
+func importReason(code string) string {
+	switch code, _, _ = strings.Cut(code, ":"); code {
+	case "file-corrupted", "download-error", "out-of-memory":
+		return code
+	case "file-larger-than-mem-limit":
+		return "out-of-memory"
+	}
+	return "general-error"
 }
 
 // word returns the one that Redis Enterprise has for a reason: programs may know it.

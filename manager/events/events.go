@@ -51,6 +51,7 @@ const (
 	Failed    = "_failed"
 	Cancelled = "_cancelled"
 	Ended     = "_ended"
+	Warned    = "_warning"
 )
 
 // Of returns a type by its name, and whether there is such a one. Others are of earlier or later releases.
@@ -60,11 +61,14 @@ func Of(name string) (Type, bool) {
 	}
 	t := Type{Name: name, Severity: Info}
 	at := strings.LastIndexByte(name, '_')
-	if at < 1 || !slices.Contains([]string{Started, Succeeded, Failed, Cancelled, Ended}, name[at:]) {
+	if at < 1 || !slices.Contains([]string{Started, Succeeded, Failed, Cancelled, Ended, Warned}, name[at:]) {
 		return t, false
 	}
-	if name[at:] == Failed {
+	switch name[at:] {
+	case Failed:
 		t.Severity = Error
+	case Warned:
+		t.Severity = Warning
 	}
 	return t, true
 }

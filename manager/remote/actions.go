@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+
+	"github.com/quorate/quorate/internal/report"
 )
 
 // Action is something in the cluster that takes a while, or has ended lately: GET /v2/actions.
@@ -23,6 +25,8 @@ type Action struct {
 	About    struct {
 		Text string `json:"description"`
 		Name string `json:"object_name"`
+
+		Result *report.Result `json:"result,omitempty"` // Of a job that has ended.
 	} `json:"additional_info"`
 }
 
@@ -83,6 +87,9 @@ func (c *Client) awaitAction(ctx context.Context, a *Action, tell Notify) error 
 		*a = now
 		return now.Ended != "", strings.TrimSuffix(now.Status+": "+now.About.Text, ": "), nil
 	})
+	if a.About.Result != nil {
+		tell.warn(a.About.Result.Warnings)
+	}
 	switch {
 	case err != nil:
 		return err
@@ -92,6 +99,16 @@ func (c *Client) awaitAction(ctx context.Context, a *Action, tell Notify) error 
 		return fmt.Errorf("the action ended with status %s", Clean(a.Status))
 	}
 	return nil
+}
+
+// warn passes on the warnings of a job.
+func (tell Notify) warn(warnings []string) {
+	if tell == nil {
+		return
+	}
+	for _, text := range warnings {
+		tell("warning: " + Clean(text))
+	}
 }
 
 // Running returns those that haven't ended.
@@ -116,7 +133,11 @@ func ActionTable(all []*Action) *Table {
 		if ended == "" {
 			ended = "-"
 		}
-		t.Rows = append(t.Rows, []string{a.ID, a.Kind, where, a.Status, fmt.Sprintf("%d%%", a.Progress), a.Began, ended, a.Who, a.About.Text})
+		text := a.About.Text
+		if r := a.About.Result; r != nil && len(r.Warnings) > 0 {
+			text += fmt.Sprintf(" (warnings: %d)", len(r.Warnings))
+		}
+		t.Rows = append(t.Rows, []string{a.ID, a.Kind, where, a.Status, fmt.Sprintf("%d%%", a.Progress), a.Began, ended, a.Who, text})
 	}
 	t.translate()
 	return t

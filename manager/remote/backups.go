@@ -141,7 +141,7 @@ func (c *Client) TestRestore(ctx context.Context, database int, wait bool, tell 
 }
 
 // ImportSelected replaces the data of a database with a backup or a restore point in a location.
-// selection has the fields backup, or archive and time.
+// selection has the fields backup, or archive and time, and optionally skip_unsupported.
 func (c *Client) ImportSelected(ctx context.Context, database int, from []string, selection map[string]any, wait bool, tell Notify) (*Action, error) {
 	in := map[string]any{"dataset_import_sources": from}
 	maps.Copy(in, selection)
@@ -255,13 +255,15 @@ func (c *Client) Restore(ctx context.Context, database int, wanted map[string]an
 	id := d.ID
 	err := await(ctx, tell, func() (bool, string, error) {
 		now := struct {
-			Status string `json:"import_status"`
-			Text   string `json:"import_failure_description"`
-			Ready  string `json:"status"`
+			Status   string   `json:"import_status"`
+			Text     string   `json:"import_failure_description"`
+			Warnings []string `json:"import_warnings"`
+			Ready    string   `json:"status"`
 		}{}
 		if err := c.Ask(ctx, http.MethodGet, fmt.Sprintf("/v1/bdbs/%d", id), nil, &now); err != nil {
 			return false, "", err
 		}
+		tell.warn(now.Warnings) // There are none until the job has ended.
 		if now.Status == "failed" || now.Ready == "creation-failed" {
 			return false, "", &Refusal{Code: "restore_failed", Text: fmt.Sprintf("cannot restore the data into %s: %s", d.Name, now.Text)}
 		}

@@ -144,6 +144,9 @@ func shownAction(s *state.State, now *survey.Survey, one *state.Action) map[stri
 	if !one.Ended.IsZero() {
 		all["end_time"] = stamp(one.Ended)
 	}
+	if one.Job != nil && !one.Ended.IsZero() {
+		about["result"] = one.Result
+	}
 	if one.Status == state.ActionFailed {
 		about["error"] = text
 	}

@@ -4,17 +4,20 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/report"
 	"github.com/quorate/quorate/manager/jobs"
 )
 
@@ -48,6 +51,7 @@ type test struct {
 	Spec
 	program string
 	log     io.Writer
+	result  report.Result // It collects the warnings of all tools.
 }
 
 // stored is a backup or an archive in the listing of a location.
@@ -71,6 +75,7 @@ func Main(ctx context.Context, spec string, out, progress io.Writer) error {
 	// Child processes inherit this: if memory runs out, the kernel kills them before any database.
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0) // only Linux has it
 	r, err := t.run(ctx)
+	t.result.Save(progress)
 	if err != nil {
 		return err
 	}
@@ -90,11 +95,11 @@ func (t *test) run(ctx context.Context) (*Result, error) {
 		return r, nil
 	}
 	began := time.Now()
-	output, err := t.prove(ctx, r, "log archive "+t.ArchiveID, t.Encrypted || archive.Encrypted, "--from", t.Archive)
+	restored, err := t.prove(ctx, r, "log archive "+t.ArchiveID, t.Encrypted || archive.Encrypted, "--from", t.Archive)
 	if err != nil {
 		return nil, err
 	}
-	if at, err := time.Parse("2006-01-02 15:04:05 UTC", find(restorePoint, output)); err == nil && began.Sub(at) > staleAfter {
+	if at := restored.AsOf; !at.IsZero() && began.Sub(at) > staleAfter {
 		return nil, fmt.Errorf("log archive %s ends at %s UTC: later writes cannot be restored", t.ArchiveID, at.Format(time.DateTime))
 	}
 	return r, nil
@@ -106,9 +111,9 @@ func (t *test) find(ctx context.Context) (backup, archive stored, err error) {
 		Backups  []stored `json:"backups"`
 		Archives []stored `json:"archives"`
 	}
-	output, err := t.tool(ctx, "verify", "--from", t.Location, "--json").run()
-	if err == nil {
-		err = json.Unmarshal([]byte(output), &all)
+	list := t.tool(ctx, "verify", "--from", t.Location, "--json")
+	if err = t.runTool(list); err == nil {
+		err = json.Unmarshal(list.out.Bytes(), &all)
 	}
 	if err != nil {
 		return backup, archive, fmt.Errorf("list the backup location: %w", err)
@@ -130,14 +135,8 @@ func (t *test) find(ctx context.Context) (backup, archive stored, err error) {
 	return backup, archive, err
 }
 
-// Lines in the output of "quorate restore" and of any failing tool.
-var (
-	restoredKeys = regexp.MustCompile(`(?m)^restored (\d+) of`)
-	restorePoint = regexp.MustCompile(`(?m)^data as of: (.*UTC)`)
-	outOfMemory  = regexp.MustCompile(`(?m)^reason: (file-larger-than-mem-limit|out-of-memory)`)
-	corrupted    = regexp.MustCompile(`(?m)^reason: file-corrupted`)
-	toolName     = regexp.MustCompile(`^quorate [a-z]+: `)
-)
+// toolName starts the error of a tool.
+var toolName = regexp.MustCompile(`^quorate [a-z]+: `)
 
 // corrupt is the failure of a tool that has read damaged data, as opposed to an outage.
 type corrupt struct{ error }
@@ -145,41 +144,40 @@ type corrupt struct{ error }
 var damagedBackup = regexp.MustCompile(`\bbackup (\S+) is (?:damaged|missing)`)
 
 // LostBackup returns the backup that a failed test has found damaged or missing, or "".
-func LostBackup(failure string) string { return find(damagedBackup, failure) }
-
-// find returns the first group of a pattern's match, or "".
-func find(pattern *regexp.Regexp, text string) string {
-	if m := pattern.FindStringSubmatch(text); m != nil {
+func LostBackup(failure string) string {
+	if m := damagedBackup.FindStringSubmatch(failure); m != nil {
 		return m[1]
 	}
 	return ""
 }
 
-// prove tests one source and adds a sentence to the result. It returns the output of the restore,
-// or "" if it checked only the files.
-func (t *test) prove(ctx context.Context, r *Result, what string, encrypted bool, source ...string) (output string, err error) {
+// prove tests one source and adds a sentence to the result. It returns the result of the restore,
+// which is empty if it checked only the files.
+func (t *test) prove(ctx context.Context, r *Result, what string, encrypted bool, source ...string) (restored report.Result, err error) {
 	fmt.Fprintln(t.log, "testing", what)
 	if err = notRestored("it is encrypted, and the manager has no secret key"); !encrypted {
-		output, err = t.restore(ctx, source)
+		restored, err = t.restore(ctx, source)
 	}
-	sentence := fmt.Sprintf("Restored %s: the checksums of all keys match (keys: %s).", what, find(restoredKeys, output))
-	if at := find(restorePoint, output); at != "" {
-		sentence = strings.Replace(sentence, ": the", " as of "+at+": the", 1)
+	asOf := ""
+	if !restored.AsOf.IsZero() {
+		asOf = restored.AsOf.Format(" as of 2006-01-02 15:04:05.000 UTC")
 	}
+	keys := cmp.Or(restored.Restore, &report.Restore{}).Restored
+	sentence := fmt.Sprintf("Restored %s%s: the checksums of all keys match (keys: %d).", what, asOf, keys)
 	var why notRestored
 	if errors.As(err, &why) {
-		r.FilesOnly, output = true, ""
+		r.FilesOnly = true
 		sentence = fmt.Sprintf("Checked only the files of %s, which are complete and match their checksums. It was not restored because %s.", what, why)
 		fmt.Fprintln(t.log, "checking only the files:", why)
-		_, err = t.tool(ctx, append([]string{"verify", "--files-only"}, source...)...).run()
+		err = t.runTool(t.tool(ctx, append([]string{"verify", "--files-only"}, source...)...))
 	}
 	if errors.As(err, new(corrupt)) {
-		return "", fmt.Errorf("%s is damaged: %w", what, err)
+		return restored, fmt.Errorf("%s is damaged: %w", what, err)
 	} else if err != nil {
-		return "", fmt.Errorf("%s: %w", what, err)
+		return restored, fmt.Errorf("%s: %w", what, err)
 	}
 	r.Text = strings.TrimSpace(r.Text + " " + sentence)
-	return output, nil
+	return restored, nil
 }
 
 // notRestored is a reason to check only the files. It does not mean that the source is damaged.
@@ -191,35 +189,50 @@ func (n notRestored) Error() string { return string(n) }
 // child is a process of this program.
 type child struct {
 	*exec.Cmd
-	out  bytes.Buffer
-	last lastLine
+	out        bytes.Buffer
+	last       lastLine
+	resultFile string
 }
 
 // tool prepares a child that is killed when ctx ends or this process dies.
 func (t *test) tool(ctx context.Context, args ...string) *child {
 	c := &child{Cmd: exec.CommandContext(ctx, t.program, args...)}
 	c.Stdout, c.Stderr, c.SysProcAttr = &c.out, io.MultiWriter(t.log, &c.last), jobs.EndsWithParent()
+	c.resultFile = filepath.Join(os.TempDir(), "result-"+rand.Text())
+	c.Env = append(os.Environ(), report.FileVariable+"="+c.resultFile)
 	return c
 }
 
-// run starts the child and waits for it.
-func (c *child) run() (string, error) {
+// runTool starts a tool and waits for it.
+func (t *test) runTool(c *child) error {
 	if err := c.Start(); err != nil {
-		return "", err
+		return err
 	}
-	return c.wait()
+	_, err := t.awaitTool(c)
+	return err
 }
 
-// wait returns the child's standard output. An error is the last line of its standard error.
-func (c *child) wait() (string, error) {
+// awaitTool returns the result of a tool, and keeps its warnings.
+func (t *test) awaitTool(c *child) (*report.Result, error) {
+	defer os.Remove(c.resultFile) // The job's TMPDIR is deleted in any case.
+	err := c.wait()
+	r := report.Load(c.resultFile, c.out.String(), string(c.last.tail))
+	for _, text := range r.Warnings {
+		t.result.Warn(text)
+	}
+	if err != nil && r.Reason == "file-corrupted" {
+		err = corrupt{err}
+	}
+	return r, err
+}
+
+// wait waits for the child. An error is the last line of its standard error.
+func (c *child) wait() error {
 	err := c.Wait()
 	if line := c.last.String(); err != nil && line != "" && c.ProcessState.Exited() {
-		err = errors.New(toolName.ReplaceAllString(line, ""))
-		if corrupted.Match(c.out.Bytes()) {
-			err = corrupt{err}
-		}
+		return errors.New(toolName.ReplaceAllString(line, ""))
 	}
-	return c.out.String(), err
+	return err
 }
 
 // lastLine keeps the end of what is written to it.

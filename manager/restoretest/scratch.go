@@ -8,9 +8,11 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/report"
 	"github.com/quorate/quorate/internal/retry"
 )
 
@@ -25,17 +27,17 @@ const (
 	startsWithin = time.Minute
 )
 
-// restore restores a source into a new scratch server and compares every key. It returns the output
+// restore restores a source into a new scratch server and compares every key. It returns the result
 // of the command, or a notRestored error if a limit stopped it.
-func (t *test) restore(ctx context.Context, source []string) (output string, err error) {
+func (t *test) restore(ctx context.Context, source []string) (report.Result, error) {
 	dir, err := os.MkdirTemp("", "scratch-")
 	if err != nil {
-		return "", err
+		return report.Result{}, err
 	}
 	defer os.RemoveAll(dir) // the job's TMPDIR is deleted in any case
 	limits, memory, err := newLimits(t.Grant, dir)
 	if err != nil {
-		return "", err
+		return report.Result{}, err
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	var running sync.WaitGroup
@@ -43,7 +45,7 @@ func (t *test) restore(ctx context.Context, source []string) (output string, err
 	defer stop(nil)
 	prepare := func(args ...string) *child {
 		c := t.tool(ctx, args...)
-		c.Dir, c.Env = dir, append(os.Environ(), "TMPDIR="+dir)
+		c.Dir, c.Env = dir, append(c.Env, "TMPDIR="+dir)
 		return c
 	}
 	// As for a database, half of the memory is for data and the rest for the process.
@@ -51,30 +53,30 @@ func (t *test) restore(ctx context.Context, source []string) (output string, err
 		"--save", "", "--appendfsync", "no", "--loglevel", "warning", "--maxmemory", strconv.FormatInt(memory/2, 10), "--maxmemory-policy", "noeviction")
 	server.Stdout = server.Stderr
 	if err := server.Start(); err != nil {
-		return "", err
+		return report.Result{}, err
 	}
 	running.Go(func() { // ends with the server, which stop kills
-		_, err := server.wait()
+		err := server.wait()
 		stop(fmt.Errorf("the scratch server stopped: %w", cmp.Or(err, errors.New("no error"))))
 	})
 	if err := awaitFile(ctx, filepath.Join(dir, socketName)); err != nil {
-		return "", err
+		return report.Result{}, err
 	}
 	client := prepare(append([]string{"restore", "-s", socketPath, "--verify"}, source...)...)
 	if err := client.Start(); err != nil {
-		return "", err
+		return report.Result{}, err
 	}
 	running.Go(func() { stop(limits.watch(ctx, server.Process.Pid, client.Process.Pid)) }) // ends with ctx
-	output, err = client.wait()
+	result, err := t.awaitTool(client)
 	switch {
 	case err == nil:
-		return output, nil
+		return *result, nil
 	case ctx.Err() != nil:
-		return "", context.Cause(ctx)
-	case outOfMemory.MatchString(output):
-		return "", shortOfMemory(memory)
+		return report.Result{}, context.Cause(ctx)
+	case result.Reason == "out-of-memory", strings.HasPrefix(result.Reason, "file-larger-than-mem-limit"):
+		return report.Result{}, shortOfMemory(memory)
 	}
-	return "", err
+	return report.Result{}, err
 }
 
 // awaitFile waits until the scratch server has created its socket.

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/internal/report"
 )
 
 // Whatever takes a while in a cluster is in one list: a database that is created, changed, moved or deleted, a machine that leaves, a process that
@@ -30,6 +32,8 @@ type Action struct {
 	Status ActionStatus `json:"status"`
 	// Text is what has come of it, or why it has failed.
 	Text string `json:"text,omitempty"`
+	// Result is what the tool of a job has reported, including its warnings.
+	Result report.Result `json:"result,omitzero"`
 	// Members is how many a machine had when it began to leave.
 	Members int `json:"members,omitempty"`
 	// Job is the process that does it; nil: the managers do it.

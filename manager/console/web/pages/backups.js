@@ -126,8 +126,10 @@ function elsewhere(db) {
 // upload replaces all data by those of a file.
 function upload(db) {
 	const from = h('input', {required: true, spellcheck: 'false', autocomplete: 'off', placeholder: 'https://files.example.com/dump.rdb'})
-	const el = form([field('Import from', from, 'An RDB file or a backup: a URL, or a path below “backups”.'), meant(db, () => button)], 'Delete its data and import', async () => {
-		await ask('POST', `/v1/bdbs/${db.uid}/actions/import`, {dataset_import_sources: [from.value]})
+	const skip = h('input', {type: 'checkbox'})
+	const skipping = h('label.tick.plain-tick', skip, h('span', h('b', 'Skip unsupported keys'), h('span.help', 'Otherwise, such keys are listed and nothing is changed.')))
+	const el = form([field('Import from', from, 'An RDB file or a backup: a URL, or a path below “backups”.'), skipping, meant(db, () => button)], 'Delete its data and import', async () => {
+		await ask('POST', `/v1/bdbs/${db.uid}/actions/import`, {dataset_import_sources: [from.value], ...(skip.checked && {skip_unsupported: true})})
 		await refresh().catch(() => {})
 		return '#/log/actions'
 	}), button = el.querySelector('button')

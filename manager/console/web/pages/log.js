@@ -82,7 +82,8 @@ function under() {
 		renew(found, h('ol.line.actions', sorted.map(one => h('li', {'data-action': one.action_uid},
 			h('time', {datetime: one.start_time}, second(Date.parse(one.start_time))),
 			h('span', mark(one), ' ', h('b', words(one)), ' ', one.additional_info.object_name && named(one.additional_info.object_name), one.node_uid && [' ', machineName(one.node_uid)],
-				one.additional_info.description && h('p.help', one.additional_info.description)),
+				one.additional_info.description && h('p.help', one.additional_info.description),
+				(one.additional_info.result?.warnings ?? []).map(text => h('p.help', h('span.state.warn', 'Warning'), ' ', h('bdi.long', text)))),
 			h('span.quiet', one.end_time ? 'took ' + span(Date.parse(one.end_time) - Date.parse(one.start_time)) : one.status)))),
 		!sorted.length && h('p.quiet', 'There are no current or recent actions.'))
 	}

@@ -1,0 +1,69 @@
+package actions
+
+import (
+	"fmt"
+	"path/filepath"
+
+	"github.com/quorate/quorate/internal/bytesize"
+	"github.com/quorate/quorate/internal/report"
+	"github.com/quorate/quorate/manager/jobs"
+	"github.com/quorate/quorate/manager/state"
+	"github.com/quorate/quorate/manager/system"
+)
+
+// resultFile is where a tool saves its result. A job's directory is its working directory.
+const resultFile = "result.json"
+
+// resultOf returns the result and the standard output of the job in a directory.
+func resultOf(dir string) (r *report.Result, output string) {
+	if o := jobs.Look(dir).Outcome; o != nil {
+		output = o.Output
+	}
+	log, _ := jobs.ReadLog(dir, 1<<20) // It is only a substitute for the file.
+	r = report.Load(filepath.Join(dir, resultFile), output, string(log))
+	for i, text := range r.Warnings {
+		r.Warnings[i] = jobs.Clean(text)
+	}
+	return r, output
+}
+
+// warningEvents returns an event for each warning of a job.
+func warningEvents(a *state.Action) (all []system.Event) {
+	for _, text := range a.Result.Warnings {
+		e := event(a, "warning", "WARNING")
+		e.Text = text
+		all = append(all, e)
+	}
+	return all
+}
+
+// backupResult returns where the backup is, and how large.
+func backupResult(r *report.Result, _ string) string {
+	b := r.Backup
+	if b == nil {
+		return "done"
+	}
+	text := fmt.Sprintf("backup %s, keys: %d, of which %d expire, size: %d bytes", b.Location, b.Keys, b.Expires, b.Bytes)
+	if b.Bytes >= 10<<10 {
+		text += " (" + bytesize.Text(b.Bytes) + ")"
+	}
+	return text
+}
+
+// importResult returns how many keys exist now, and why the others do not.
+func importResult(r *report.Result, _ string) string {
+	n := r.Restore
+	if n == nil {
+		return "done"
+	}
+	text := fmt.Sprintf("restored %d of %d keys", n.Restored, n.Keys)
+	add := func(count int64, what string) {
+		if count > 0 {
+			text += fmt.Sprintf(", %d %s", count, what)
+		}
+	}
+	add(n.Expired, "expired")
+	add(n.Missing, "evicted or deleted")
+	add(n.Skipped, "skipped as unsupported")
+	return text
+}
