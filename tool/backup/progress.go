@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/quorate/quorate/internal/report"
 )
 
 // progress shows how far something has come: as a bar where it is written to a
@@ -20,6 +23,7 @@ type progress struct {
 	done, total int64 // bytes; total 0: not known
 	began, last time.Time
 	shown       bool
+	warnings    []string
 }
 
 func newProgress(w io.Writer) *progress {
@@ -74,14 +78,32 @@ func (p *progress) endLocked() {
 	p.shown = false
 }
 
-// say prints a line between.
+// say prints a line. If it is a warning, as from a backup location, it is also kept for the result,
+// and printed only once.
 func (p *progress) say(format string, args ...any) {
+	line := fmt.Sprintf(format, args...)
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if text, ok := report.Warning(line); ok {
+		if slices.Contains(p.warnings, text) {
+			return
+		}
+		p.warnings = append(p.warnings, text)
+	}
 	if p.shown && p.terminal {
 		fmt.Fprintln(p.w)
 	}
-	fmt.Fprintf(p.w, format+"\n", args...)
+	fmt.Fprintln(p.w, line)
+}
+
+// warn prints a warning and keeps it for the result.
+func (p *progress) warn(format string, args ...any) { p.say("warning: "+format, args...) }
+
+// warned returns the warnings so far.
+func (p *progress) warned() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.warnings)
 }
 
 const barWidth = 30
