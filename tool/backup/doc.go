@@ -27,7 +27,6 @@
 //
 // # Restoring
 //
-// A restore sends RESTORE for each key, so the data goes through the log. Raft's own restore would
-// work only for a shard with one replica, and the target may have different shards and active
-// clients.
+// A restore that replaces all data stages it at the server, which then switches atomically (staged.go). One
+// that merges, or whose server or user cannot stage, sends RESTORE for each key (restore_commands.go).
 package backup

@@ -40,6 +40,7 @@ func newNeeds() needs {
 
 // measure is the visitor for the first reading of the source.
 func (r *restoring) measure(rec *rdb.Record, size int64) error {
+	r.hidden.note(rec)
 	db, wanted := target(r.top, rec.DB, r.o.DB)
 	if !wanted || rec.Kind != rdb.KeyValue && rec.Kind != rdb.UnsupportedKey {
 		return nil

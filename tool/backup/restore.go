@@ -88,7 +88,11 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 	if err := r.check(ctx); err != nil {
 		return nil, err
 	}
-	err = r.byCommands(ctx)
+	if o.Flush {
+		err = r.replace(ctx)
+	} else {
+		err = r.byCommands(ctx)
+	}
 	if err != nil && !r.changed {
 		return nil, err
 	}
@@ -205,7 +209,9 @@ type restoring struct {
 	show *progress
 	done *Restored
 	// changed is set before the first change to the server. From then on, an error has a result.
-	changed bool
+	changed   bool
+	notStaged string // Why a restore with Flush is not atomic.
+	hidden    hiddenCounts
 
 	server  abilities
 	maxBulk int64 // The server's proto-max-bulk-len, or the default if the user may not ask.

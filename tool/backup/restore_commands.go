@@ -42,7 +42,7 @@ func (r *restoring) byCommands(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.count(ctx)
+	return errors.Join(r.mergeHidden(ctx), r.count(ctx))
 }
 
 // announce tells the user what a restore by commands does not provide.
@@ -51,7 +51,7 @@ func (r *restoring) announce() {
 		r.show.warn("the server cannot take the deduplication state (IDMP and XCFGSET) of these %v", &r.withoutProducers)
 	}
 	if r.o.Flush {
-		r.show.warn("this restore is not atomic: it deletes the server's data first, and then writes the keys one by one")
+		r.show.warn("this restore is not atomic: it deletes the server's data first, and then writes the keys one by one (%s)", r.notStaged)
 	} else {
 		r.show.say("this restore is not atomic: it writes the keys one by one")
 	}

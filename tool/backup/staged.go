@@ -1,0 +1,210 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/fsm/catalog"
+	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/internal/staging"
+)
+
+// This file is the client of an atomic restore, which fsm/staging.go explains. All STAGE commands may be
+// repeated, at any node.
+
+// stagedRestore is one attempt. There is another if slots have moved since it began.
+type stagedRestore struct {
+	*restoring
+	id       string
+	shards   []staging.Status // As they were at the beginning.
+	warnings []string         // From the commit.
+	asked    bool             // The commit was sent.
+}
+
+// maxAttempts bounds the attempts. A migration starts no new step while data is staged, so only the steps
+// that were already running can end one.
+const maxAttempts = 50
+
+// replace replaces the server's data with a checked source, atomically if the server allows that.
+func (r *restoring) replace(ctx context.Context) (err error) {
+	var s *stagedRestore
+	var defs *staging.Definitions
+	for attempt := range maxAttempts {
+		s = &stagedRestore{restoring: r, id: strconv.FormatUint(rand.Uint64()|1, 10)}
+		if err = r.stage(ctx, &s.shards, "BEGIN", s.id); attempt == 0 && whyNotStaged(err) != "" {
+			r.notStaged = whyNotStaged(err)
+			return r.byCommands(ctx)
+		}
+		if err == nil && defs == nil {
+			defs, err = r.planDefinitions(ctx)
+		}
+		if err == nil {
+			err = s.sendAndCommit(ctx, defs)
+		}
+		if !refusedWith(err, "RESTAGE") || !retry.Sleep(ctx, time.Duration(1+attempt)*50*time.Millisecond) {
+			break
+		}
+		if s.asked {
+			if committed, unknown := s.abort(ctx); committed || unknown != nil {
+				break
+			}
+		}
+		r.show.say("slots have moved between shards: staging the data again")
+	}
+	if err != nil {
+		if committed, unknown := s.abort(ctx); unknown != nil && s.asked {
+			return fmt.Errorf("the outcome is unknown, but the server will have either all of its old data or all of the new: %w", err)
+		} else if !committed {
+			return fmt.Errorf("nothing was changed: %w", asTooLarge(err))
+		}
+	}
+	r.changed, r.done.Atomic = true, true
+	return s.finish(ctx)
+}
+
+// whyNotStaged explains an error which means that this server or user cannot use STAGE. It returns "" for
+// any other.
+func whyNotStaged(err error) string {
+	switch no, _ := errors.AsType[refusal](err); {
+	case no.unknownCommand():
+		return "the server lacks the STAGE command of Quorate 0.8.0"
+	case no.code() == "NOPERM", no.code() == "NOSTAGE", strings.Contains(no.text, "feature level"):
+		return strings.TrimPrefix(no.text, no.code()+" ")
+	}
+	return ""
+}
+
+// stage runs a subcommand of STAGE, and decodes its reply into result.
+func (r *restoring) stage(ctx context.Context, result any, args ...string) error {
+	return r.top.anywhere(ctx, func(c *conn) error {
+		reply, err := c.do(append([]string{"STAGE"}, args...)...)
+		if err != nil {
+			return err
+		}
+		return json.Unmarshal(reply.Text, result)
+	})
+}
+
+// planDefinitions decides which libraries, captures and indexes the server gets.
+func (r *restoring) planDefinitions(ctx context.Context) (*staging.Definitions, error) {
+	if err := r.planCaptures(ctx); err != nil {
+		return nil, err
+	}
+	if err := r.planIndexes(ctx); err != nil {
+		return nil, err
+	}
+	r.warnOfFlushedIndexes(ctx)
+	return &staging.Definitions{
+		Libraries: r.done.Contents.Libraries,
+		Add:       catalog.Catalog{Captures: definitionsOf(r.captures.create), Indexes: r.indexes.create},
+		Drop:      catalog.Catalog{Captures: definitionsOf(r.captures.conflicting)},
+	}, nil
+}
+
+// definitionsOf converts captures, and omits repetitions. The server replaces their IDs.
+func definitionsOf(captures []Capture) (defs []catalog.Capture) {
+	for i, c := range captures {
+		def := catalog.Capture{ID: uint64(i + 1), DB: c.DB, Name: string(c.Name), Values: c.Values, Keep: c.Keep}
+		for _, prefix := range c.Prefixes {
+			def.Prefixes = append(def.Prefixes, string(prefix))
+		}
+		if !slices.ContainsFunc(captures[:i], c.sameName) {
+			defs = append(defs, def)
+		}
+	}
+	return defs
+}
+
+func (s *stagedRestore) sendAndCommit(ctx context.Context, defs *staging.Definitions) error {
+	s.show.begin("restore", s.s.size)
+	if err := s.send(ctx, defs); err != nil {
+		return err
+	}
+	s.asked = true
+	return s.stage(ctx, &s.warnings, "COMMIT", s.id)
+}
+
+// abort frees the staged data, and finds out whether a commit has come first. It also runs after an
+// interrupt. If it fails, the server discards the data later.
+func (s *stagedRestore) abort(ctx context.Context) (committed bool, err error) {
+	timeout := 3 * time.Second
+	if s.asked && ctx.Err() == nil {
+		timeout = patience / 2
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+	defer cancel()
+	var all []staging.Status
+	err = s.stage(ctx, &all, "ABORT", s.id)
+	return slices.ContainsFunc(all, func(st staging.Status) bool { return st.Phase.Committed() }), err
+}
+
+// asTooLarge recognizes the server's refusal of data that does not fit.
+func asTooLarge(err error) error {
+	no, _ := errors.AsType[refusal](err)
+	large := tooLarge{}
+	if n, _ := fmt.Sscanf(no.text, "OOM the data needs %d bytes, but only %d", &large.needs, &large.limit); n < 2 {
+		return err
+	}
+	_, limit, _ := strings.Cut(no.text, " into ")
+	large.text = fmt.Sprintf("%s: the keys need about %s of memory, but only %s fits into %s: raise the memory limit",
+		no.addr, Size(large.needs), Size(large.limit), limit)
+	return large
+}
+
+// finish waits until a committed restore is loaded, and counts the result.
+func (s *stagedRestore) finish(ctx context.Context) error {
+	for _, warning := range s.warnings {
+		s.show.warn("%s", warning)
+	}
+	for _, c := range s.captures.conflicting {
+		s.show.warn("dropped the server's capture %v, whose name the backup uses", c)
+	}
+	s.warnOfReplies()
+	all, err := s.awaitLoaded(ctx)
+	if err != nil {
+		return fmt.Errorf("the restore is committed, and the server will finish it without this program: %w", err)
+	}
+	d := s.done
+	for _, st := range all {
+		d.Existing, d.Expired = d.Existing+st.Keys, d.Expired+st.Expired
+	}
+	// The shards' counts are outdated if the server evicts keys, or has removed a shard.
+	if d.Written = d.Keys - d.Skipped; d.Existing+d.Expired != d.Written || len(s.warnings) > 0 {
+		err = s.count(ctx)
+	}
+	if len(s.indexes.create) > 0 {
+		indexes, unlisted := s.top.listIndexes(ctx)
+		d.Indexes, err = len(indexes), errors.Join(err, unlisted)
+	}
+	return errors.Join(err, s.createCaptures(ctx)) // They exist, so this only waits for their streams.
+}
+
+// awaitLoaded shows the progress of the shards, and returns their final states.
+func (s *stagedRestore) awaitLoaded(ctx context.Context) (all []staging.Status, err error) {
+	var shown, total int64
+	for b := (retry.Backoff{Min: time.Millisecond, Max: 200 * time.Millisecond, Factor: 2}); b.Sleep(ctx); {
+		if err := s.stage(ctx, &all, "STATUS", s.id); err != nil {
+			return nil, err
+		}
+		var left int64
+		for _, st := range all {
+			left += st.Size - st.Loaded
+		}
+		if total == 0 {
+			total = left
+			s.show.begin("load", total)
+		}
+		if s.show.add(total-left-shown, 0); left == 0 {
+			return all, nil
+		}
+		shown = total - left
+	}
+	return nil, ctx.Err()
+}

@@ -1,0 +1,134 @@
+package backup
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/internal/staging"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// keepAliveEvery is the interval of the requests that keep idle shards from discarding their data.
+const keepAliveEvery = 10 * time.Second
+
+// send divides the source among the shards, and returns when each has its whole stream.
+func (s *stagedRestore) send(parent context.Context, defs *staging.Definitions) error {
+	ctx, cancel := context.WithCancelCause(parent)
+	var senders, keeper sync.WaitGroup
+	defer keeper.Wait()
+	defer cancel(nil)
+	keeper.Go(func() { // Ends with ctx.
+		for retry.Sleep(ctx, keepAliveEvery) {
+			_ = s.stage(ctx, new(any), "STATUS", s.id) // The senders notice any lasting failure.
+		}
+	})
+	var streams []*shardStream
+	bySlot := make([]*staging.Encoder, hashslot.Count)
+	for _, st := range s.shards {
+		w := &shardStream{ctx: ctx, full: make(chan []byte, 1)}
+		senders.Go(func() { // Ends when w is closed, or after an error.
+			if err := s.upload(ctx, st.Shard, w.full); err != nil {
+				cancel(err)
+			}
+		})
+		w.encoder, streams = staging.NewEncoder(w, defs), append(streams, w)
+		for _, r := range st.Slots {
+			for slot := r[0]; slot <= min(r[1], hashslot.Count-1); slot++ {
+				bySlot[slot] = w.encoder
+			}
+		}
+	}
+	if err := s.encode(ctx, bySlot); err != nil {
+		cancel(err)
+	}
+	for _, w := range streams {
+		if err := w.close(); err != nil {
+			cancel(err)
+		}
+	}
+	senders.Wait()
+	return context.Cause(ctx)
+}
+
+// encode reads the source, and passes each key to the encoder of its slot.
+func (s *stagedRestore) encode(ctx context.Context, bySlot []*staging.Encoder) error {
+	if slices.Contains(bySlot, nil) {
+		return errBadReply
+	}
+	_, err := s.s.read(ctx, s.show, func(rec *rdb.Record, _ int64) error {
+		if h, ok := s.wantedHidden(rec); ok {
+			return bySlot[hashslot.Of(h.Key)].Hidden(h)
+		}
+		if db, wanted := target(s.top, rec.DB, s.o.DB); wanted && rec.Kind == rdb.KeyValue {
+			return bySlot[hashslot.Of(rec.Key)].Key(db, rec)
+		}
+		return nil
+	})
+	return err
+}
+
+// upload writes the pieces of a shard's stream in order. It keeps a connection for as long as that works.
+func (s *stagedRestore) upload(ctx context.Context, shard uint32, pieces <-chan []byte) error {
+	piece, more := <-pieces
+	for at := 0; more; {
+		began := at
+		err := s.top.anywhere(ctx, func(c *conn) error {
+			for ; more; piece, more = <-pieces {
+				_, err := c.do("STAGE", "WRITE", s.id, strconv.Itoa(int(shard)), strconv.Itoa(at), string(piece))
+				if err != nil && at > began && isPassing(err) {
+					return nil // After progress, the time for retries starts again.
+				} else if err != nil {
+					return err
+				}
+				at += len(piece)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// shardStream cuts the output of an encoder into pieces for upload.
+type shardStream struct {
+	ctx     context.Context
+	encoder *staging.Encoder
+	piece   []byte
+	full    chan []byte
+}
+
+// Write implements io.Writer.
+func (w *shardStream) Write(b []byte) (int, error) {
+	for rest := b; len(rest) > 0; {
+		n := min(len(rest), staging.MaxWrite-len(w.piece))
+		if w.piece, rest = append(w.piece, rest[:n]...), rest[n:]; len(w.piece) == staging.MaxWrite {
+			w.flush()
+		}
+	}
+	return len(b), context.Cause(w.ctx)
+}
+
+func (w *shardStream) flush() {
+	select {
+	case w.full <- w.piece:
+	case <-w.ctx.Done():
+	}
+	w.piece = nil
+}
+
+// close ends the stream. After an error it stays incomplete, so that it can never be committed.
+func (w *shardStream) close() error {
+	defer close(w.full)
+	if w.ctx.Err() != nil {
+		return nil
+	}
+	defer w.flush()
+	return w.encoder.Close()
+}
