@@ -56,9 +56,9 @@ type stage struct {
 }
 
 var stageCommand = &Command{Write: onWrite(applyStageMessage), Level: rules.StagedRestore, Binary: true,
-	Spec: command.Spec{Name: "#STAGE", Arity: 2}}
+	Spec: command.Spec{Name: "#SPOOL", Arity: 2}}
 
-// StageMessage is the argument of #STAGE. It begins with its kind and the ID of a restore, which is not
+// StageMessage is the argument of #SPOOL. It begins with its kind and the ID of a restore, which is not
 // zero. Every message may be repeated.
 type StageMessage []byte
 
@@ -85,7 +85,7 @@ func LoadStage(id uint64) StageMessage { return wire.AppendNumbers([]byte{loadMe
 
 // Op returns the operation that applies the message.
 func (msg StageMessage) Op() Op {
-	return Op{Cmd: stageCommand, Args: [][]byte{[]byte("#stage"), msg}, Slot: -1}
+	return Op{Cmd: stageCommand, Args: [][]byte{[]byte("#spool"), msg}, Slot: -1}
 }
 
 // Stages reports whether the operation adds to a spool.
