@@ -135,20 +135,10 @@ func (w *dumper) entry(group uint32, l *raft.Log, control bool) (err error) {
 	case control && len(l.Data) > 0:
 		line(fmt.Sprintf("  %s\n", readable(l.Data)))
 	}
-	var text strings.Builder
 	err = fsm.Steps(body, func(args [][]byte) {
-		text.Reset()
-		text.WriteString(" ")
-		for _, arg := range args {
-			text.WriteByte(' ')
-			if args[0][0] == '#' {
-				text.WriteString(readable(arg))
-			} else {
-				text.WriteString(config.Quote(string(arg)))
-			}
+		for _, words := range stepCommands(args) {
+			line("  " + strings.Join(words, " ") + "\n")
 		}
-		text.WriteByte('\n')
-		line(text.String())
 	})
 	if err != nil {
 		return fmt.Errorf("group %d, entry %d: %w", group, l.Index, err)
@@ -157,6 +147,31 @@ func (w *dumper) entry(group uint32, l *raft.Log, control bool) (err error) {
 		_, _ = w.WriteString(head) // of one without commands
 	}
 	return nil
+}
+
+// stepCommands returns the quoted words of a logged command. For a change to indexes or captures, it
+// returns those of the equivalent client commands.
+func stepCommands(args [][]byte) (commands [][]string) {
+	if len(args) == 2 && string(args[0]) == "#captures" {
+		commands = fsm.CaptureMessage(args[1]).Commands()
+	}
+	for _, words := range commands {
+		for i := range words {
+			words[i] = config.Quote(words[i])
+		}
+	}
+	if len(commands) > 0 {
+		return commands
+	}
+	words := make([]string, len(args))
+	for i, arg := range args {
+		if bytes.HasPrefix(args[0], []byte("#")) {
+			words[i] = readable(arg)
+		} else {
+			words[i] = config.Quote(string(arg))
+		}
+	}
+	return [][]string{words}
 }
 
 // readable quotes text that a terminal might take for something else.

@@ -61,7 +61,7 @@ var layers = [][]string{
 	{"fsm"},
 	{"fsm/commands"},
 	{"fsm/call"},
-	{"fsm/internal/local"},
+	{"fsm/internal/local", "internal/indexedit"},
 	{"fsm/script"},
 	{"fsm/lua"},
 	{"fsm/luavm/stdlib", "fsm/shebang"},

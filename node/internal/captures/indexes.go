@@ -63,7 +63,7 @@ func (c *Captures) EditIndexes(ctx context.Context, edit func(all []catalog.Inde
 			return RefusedError(fmt.Sprintf("ERR too many indexes: a server can have %d, with definitions of %d bytes in total",
 				catalog.MaxIndexes, catalog.MaxIndexBytes))
 		}
-		switch refusal, err := c.sendOnce(ctx, s.Primary, msg); {
+		switch refusal, err := c.sendOnce(ctx, s.Primary, msg.Describing(master.Indexes, next)); {
 		case err != nil:
 			repeated, base = true, master.Version
 			return fmt.Errorf("the shard with the definitions is unavailable: %w", err)
