@@ -7,7 +7,7 @@ import (
 )
 
 // SearchSkipped is the warning for search commands in another server's replication stream or
-// append-only files. They cannot be replayed, because they are not commands of one shard's log.
+// append-only files, if the feature level is too low to replay them.
 const SearchSkipped = "skipping the other server's FT.* commands: create your search indexes again with FT.CREATE"
 
 // InSearchModule reports whether a command that another server has logged belongs to its search

@@ -25,6 +25,8 @@ var nodeDirectives = []string{
 	"quorate-replica-modules",
 	// Its files. Append-only files are a copy of the data, which one node may keep for all.
 	"dir", "dbfilename", "appendonly", "aof-load-truncated", "auto-aof-rewrite-percentage", "auto-aof-rewrite-min-size",
+	// What it may omit when it imports data.
+	"quorate-skip-unsupported",
 	// What the machine allows: descriptors, disk space, the kernel's judgement.
 	"maxclients", "quorate-min-free-bytes", "oom-score-adj", "oom-score-adj-values",
 	// How long a script may keep its processors, and how much of its memory it may take, while it leads.

@@ -83,6 +83,7 @@ type Settings struct {
 	AppendFilename string
 	AppendDirName  string // see Path
 
+	SkipUnsupported      bool
 	AOFLoadTruncated     bool
 	AOFRewritePercentage int64
 	AOFRewriteMinSize    int64 // bytes

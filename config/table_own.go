@@ -101,6 +101,13 @@ var ownTable = []directive{
 			"`none`: such replicas are refused while any JSON document exists.\n" +
 			"`rejson`: they receive JSON documents. A replica without the JSON module then loses " +
 			"its data."},
+	{name: "quorate-skip-unsupported", def: "no",
+		value: boolean(func(s *Settings) *bool { return &s.SkipUnsupported }),
+		doc: "Whether an import may omit data that Quorate does not support, such as the keys of an " +
+			"unknown module. It applies to `REPLICAOF`, and to the files that a new server loads at " +
+			"startup.\n" +
+			"`no`: the import fails before it changes anything, and lists that data.\n" +
+			"`yes`: the import loads everything else, and logs the list as a warning."},
 	{name: "quorate-cross-slot", def: "no",
 		value: enum(func(s *Settings) *string { return &s.CrossSlot }, "no", "same-group", "yes"),
 		doc: "How cluster mode handles a command or transaction whose keys are in different slots. Use " +

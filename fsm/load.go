@@ -47,12 +47,18 @@ type alone struct{}
 func (alone) Lock()   {}
 func (alone) Unlock() {}
 
+// FilesOmit is the warning about the state that files in Redis's formats do not contain.
+const FilesOmit = "RDB and append-only files omit captures, leases, attached keys, fencing tokens, " +
+	"ONCE replies and the deduplication state of streams"
+
 // Loaded counts the keys of a file that was loaded, those that were left out
 // because they had expired, and the bytes of the file.
 type Loaded struct {
 	Keys, Expired, Bytes int64
 	Modules              rdb.Modules // whose auxiliary data was skipped
 	SkippedIndexes       int         // search indexes of the file that the server does not have
+	SkippedCaptures      int         // likewise for captures
+	FromNode             bool        // a Quorate node has saved the file, as opposed to a tool or another server
 }
 
 // Load adds the keys and functions of an RDB file, whoever has written it, to a
@@ -61,23 +67,30 @@ type Loaded struct {
 // as in Redis, those that have expired by now. With merge the file's
 // keys and functions take the place of those that are there; else there must be none
 // of the same name. After an error the machine is good for nothing.
-// For search indexes, see loadIndexes.
-func (m *Machine) Load(r io.Reader, now int64, merge bool, o Options) (n Loaded, err error) {
+// For search indexes and captures, see catalogKeeper.load.
+func (m *Machine) Load(r io.Reader, now int64, merge bool, o Options) (Loaded, error) {
+	return m.LoadSupported(r, now, merge, o, nil)
+}
+
+// LoadSupported is like Load. If unsupported is not nil, it lists there the keys whose values it
+// cannot load, and continues.
+func (m *Machine) LoadSupported(r io.Reader, now int64, merge bool, o Options, unsupported *rdb.Unmovable) (n Loaded, err error) {
 	m.now = max(m.now, now)
 	m.Scripting.raiseLevel(o.Level) // what the file has is kept as servers of that level keep it
 	m.setClock()
 	l := o.Loaded
 	d := rdb.NewDecoder(r)
 	d.Limits, d.Tail, d.Borrow, d.Lenient = &m.ks.Limits, o.Tail, true, true
+	d.Skip = unsupported != nil
 	records, done := o.records(d)
 	defer done()
-	var indexes []catalog.Index
+	var definitions catalog.Catalog
 	for {
 		rec, err := records.Next()
 		switch {
 		case errors.Is(err, io.EOF):
 			m.endReserving()
-			n.SkippedIndexes = catalogKeeper{m}.loadIndexes(indexes, &o)
+			n.SkippedIndexes, n.SkippedCaptures = catalogKeeper{m}.load(definitions, &o)
 			if m.captures.inUse() || len(m.catalog.Indexes) > 0 {
 				m.Captures().loaded()
 			}
@@ -97,12 +110,19 @@ func (m *Machine) Load(r io.Reader, now int64, merge bool, o Options) (n Loaded,
 			n.Modules.Note(&rec)
 		case rdb.AuxField:
 			l.aux(rec.Name, rec.Text)
-			if indexes, err = catalog.CollectIndex(indexes, &rec); err != nil {
+			n.FromNode = n.FromNode || string(rec.Name) == AuxNode
+			if err := collectDefinition(&definitions, &rec); err != nil {
 				return n, fmt.Errorf("%w: %w", ErrSnapshot, err)
 			}
 		case rdb.FunctionLibrary:
 			if _, err := m.libraries.load(m, string(rec.Text), fileLoad(o.Level, merge)); err != nil {
 				return n, fmt.Errorf("%w: a function library: %w", ErrSnapshot, err)
+			}
+		case rdb.UnsupportedKey:
+			if rec.ExpireAt != 0 && rec.ExpireAt <= now {
+				n.Expired++
+			} else {
+				unsupported.Note(&rec)
 			}
 		case rdb.KeyValue:
 			slot := hashslot.Of(rec.Key)
@@ -139,6 +159,19 @@ func (m *Machine) Load(r io.Reader, now int64, merge bool, o Options) (n Loaded,
 			l.key()
 		}
 	}
+}
+
+// AllowSkipping applies the directive quorate-skip-unsupported, whose value is skip. Unless the list
+// is empty, it returns it as an error or logs it as a warning.
+func AllowSkipping(unsupported *rdb.Unmovable, skip bool, warn func(message string, pairs ...any)) error {
+	switch err := unsupported.Err(); {
+	case err == nil:
+	case skip:
+		warn("skipping " + err.Error())
+	default:
+		return fmt.Errorf("%w. To import everything else, set quorate-skip-unsupported yes", err)
+	}
+	return nil
 }
 
 // CheckFunctions returns an error if Load would refuse function libraries with this code.

@@ -2,9 +2,11 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/internal/indexedit"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -14,6 +16,9 @@ import (
 // was written, so somebody has to hear of it. RESTORE takes what newer servers have taken, which it refuses in
 // the log of a group. Relative times count from now (Unix ms).
 type Replay struct {
+	// SkipUnknown makes an unknown command count as failed, instead of ending the replay.
+	SkipUnknown bool
+
 	m     *Machine
 	now   int64
 	level rules.Level
@@ -23,19 +28,20 @@ type Replay struct {
 	in    int // database selected at the end of entry
 	tx    []Op
 	open  bool
+	edits []indexedit.Edit // Of the current command or transaction.
 }
 
 // NewReplay begins a replay at a feature level. heard, which may be nil, gets the name of each command that is answered with an
 // error, and that.
 func NewReplay(m *Machine, now int64, level rules.Level, heard func(command, reply string)) *Replay {
+	if heard == nil {
+		heard = func(_, _ string) {}
+	}
 	return &Replay{m: m, now: now, level: level, heard: heard}
 }
 
 // refused takes an error that the running entry replies.
 func (r *Replay) refused(reply string) {
-	if r.heard == nil {
-		return
-	}
 	name := "EXEC"
 	if args := r.m.frame.Args; len(args) > 0 {
 		name = string(args[0])
@@ -69,7 +75,16 @@ func (r *Replay) Command(args [][]byte) error {
 		r.tx, r.open = nil, false
 		return r.full()
 	}
+	if e, ok := indexedit.Of(r.db, args); ok && r.level.Has(rules.Search) {
+		if r.edits = append(r.edits, e); e.IsSearch() {
+			return r.full()
+		}
+	}
 	cmd := findWrite(args)
+	if cmd == nil && r.SkipUnknown {
+		r.heard(string(args[0]), "ERR unknown command")
+		return nil
+	}
 	if cmd == nil || args[0][0] == '#' {
 		return fmt.Errorf("Unknown command '%.128s'", args[0])
 	}
@@ -98,11 +113,20 @@ func (r *Replay) begin() []byte {
 	return r.entry
 }
 
+// full runs the entry if it is large enough, or if definitions of indexes change after it.
 func (r *Replay) full() error {
-	if len(r.entry) < replayBytes {
+	if r.open || len(r.entry) < replayBytes && len(r.edits) == 0 {
 		return nil
 	}
-	return r.flush()
+	before := r.m.catalog.Indexes
+	err := r.flush()
+	if slices.ContainsFunc(r.edits, indexedit.Edit.IsSearch) {
+		next := indexedit.Apply(before, r.edits, uint64(r.now), r.heard)
+		catalogKeeper{r.m}.commitAll(r.m.catalog.Captures, next)
+		r.m.Captures().loaded()
+	}
+	r.edits = nil
+	return err
 }
 
 func (r *Replay) flush() error {
@@ -120,7 +144,7 @@ func (r *Replay) flush() error {
 // there was one.
 func (r *Replay) End() (unfinished bool, err error) {
 	unfinished = r.open
-	r.tx, r.open = nil, false
+	r.tx, r.edits, r.open = nil, nil, false
 	return unfinished, r.flush()
 }
 

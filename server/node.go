@@ -79,7 +79,7 @@ func nodeOptions(cfg *config.Config, m *metrics.Metrics, running *fsm.Running, s
 		return o, nil // the data comes from there, and files beside may be the other server's own
 	}
 	if !s.Several() { // at the start, at least: see node.Options.Meet
-		o.Seed = node.Seed{RDB: s.Path(s.DBFilename), Truncated: s.AOFLoadTruncated}
+		o.Seed = node.Seed{RDB: s.Path(s.DBFilename), Truncated: s.AOFLoadTruncated, SkipUnsupported: s.SkipUnsupported}
 		if s.AppendOnly {
 			o.Seed.AOF = appendOnlyDir(s)
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/aof"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/security"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/transport"
@@ -71,6 +72,7 @@ func exportLog(f *call) action {
 		if err := e.write(ctx, aof.Dir{Path: *to, Name: "appendonly.aof"}); err != nil {
 			return err
 		}
+		fmt.Fprintln(progress, "warning: "+fsm.FilesOmit)
 		e.report(out, *to)
 		return nil
 	}
@@ -172,8 +174,8 @@ func (e *export) write(ctx context.Context, to aof.Dir) error {
 		return err
 	}
 	if e.again {
-		// A command about all there is (FLUSHALL) was one of a single group, or slots
-		// have come or gone. Then the base has everything.
+		// A command about all there is (FLUSHALL) was one of a single group, slots have come
+		// or gone, or search indexes have changed. Then the base has everything.
 		if err := errors.Join(writeSynced(base, e.writeBase), writeSynced(increment, func(io.Writer) error { return nil })); err != nil {
 			return err
 		}
@@ -204,6 +206,7 @@ func (e *export) writeEffects(ctx context.Context, w io.Writer) error {
 		if p.first <= p.last {
 			fmt.Fprintf(e.progress, "group %d: applying entries %d to %d\n", p.group, p.first, p.last)
 		}
+		indexes := catalog.Catalog{Indexes: p.machine.Catalog().Indexes}
 		for i := p.first; i <= p.last; i++ {
 			if err := ctx.Err(); err != nil {
 				return err
@@ -228,6 +231,7 @@ func (e *export) writeEffects(ctx context.Context, w io.Writer) error {
 			}
 		}
 		p.machine.Record(false, -1)
+		e.again = e.again || !indexes.SameContent(catalog.Catalog{Indexes: p.machine.Catalog().Indexes})
 	}
 	return nil
 }

@@ -181,6 +181,8 @@ type Seed struct {
 	AOF       aof.Dir // Ignored if zero.
 	Truncated bool    // The last file of AOF may end in the middle of a command.
 	RDB       string  // Ignored if empty.
+
+	SkipUnsupported bool // Unsupported keys and commands are omitted, instead of failing the start.
 }
 
 // Clients are the clients of a node that receive messages. Safe for concurrent use.

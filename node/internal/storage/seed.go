@@ -17,8 +17,10 @@ import (
 	"github.com/quorate/quorate/aof"
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/node/datadir"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
 )
 
@@ -143,7 +145,7 @@ func (fl *Files) seedRDB(m *fsm.Machine, o fsm.Options, l *store.Loading) error 
 	if err != nil {
 		return err
 	}
-	loaded, err := m.Load(l.RDB(f, st.Size()), time.Now().UnixMilli(), false, o)
+	loaded, err := fl.loadRDB(m, l.RDB(f, st.Size()), time.Now().UnixMilli(), o)
 	if err != nil {
 		return err
 	}
@@ -154,6 +156,23 @@ func (fl *Files) seedRDB(m *fsm.Machine, o fsm.Options, l *store.Loading) error 
 		next.Beside = datadir.Stamp(st)
 		return true
 	})
+}
+
+// loadRDB loads an RDB file or the base of append-only files, and reports what is missing from it.
+func (fl *Files) loadRDB(m *fsm.Machine, r io.Reader, now int64, o fsm.Options) (fsm.Loaded, error) {
+	var unsupported rdb.Unmovable
+	loaded, err := m.LoadSupported(r, now, false, o, &unsupported)
+	if err != nil {
+		return loaded, err
+	}
+	if loaded.FromNode {
+		fl.n.Log.Warn(fsm.FilesOmit)
+		if o.Tail {
+			fl.n.Log.Warn("Quorate's append-only files have search indexes as of their last rewrite: " +
+				"check FT._LIST, and repeat any later changes")
+		}
+	}
+	return loaded, fsm.AllowSkipping(&unsupported, fl.n.Options.Seed.SkipUnsupported, fl.n.Log.Warn)
 }
 
 func (fl *Files) seedAOF(m *fsm.Machine, o fsm.Options, files *aof.Manifest, p *store.Loading) error {
@@ -167,8 +186,9 @@ func (fl *Files) seedAOF(m *fsm.Machine, o fsm.Options, files *aof.Manifest, p *
 		fl.n.Log.Info(fmt.Sprintf("Successfully migrated an old-style AOF file (%s) into the AOF directory (%s).", dir.Name, filepath.Base(dir.Path)))
 	}
 	o.Tail = true // Commands can follow the RDB preamble in files of Redis 6 and older.
-	l := &loader{m: m, opt: o, progress: p, log: fl.n.Log}
+	l := &loader{files: fl, m: m, opt: o, progress: p, log: fl.n.Log}
 	l.replay = fsm.NewReplay(m, time.Now().UnixMilli(), o.Level, l.failed)
+	l.replay.SkipUnknown = fl.n.Options.Seed.SkipUnsupported
 	whole, err := dir.Load(files, l, fl.n.Options.Seed.Truncated, fl.n.Log)
 	if err == nil {
 		err = l.err
@@ -187,6 +207,7 @@ func (fl *Files) seedAOF(m *fsm.Machine, o fsm.Options, files *aof.Manifest, p *
 
 // loader replays append-only files into a state machine.
 type loader struct {
+	files    *Files
 	m        *fsm.Machine
 	opt      fsm.Options
 	progress *store.Loading
@@ -216,19 +237,22 @@ func (l *loader) RDB(r io.Reader) (int64, error) {
 		return 0, l.err
 	}
 	var err error
-	l.loaded, err = l.m.Load(l.progress.RDB(r, 0), 0, false, l.opt)
+	l.loaded, err = l.files.loadRDB(l.m, l.progress.RDB(r, 0), 0, l.opt)
 	return l.loaded.Bytes, err
 }
 
 // Command implements aof.Loader.
 func (l *loader) Command(args [][]byte) error {
-	switch search, changesKeys := command.InSearchModule(args); {
-	case l.err != nil:
-	case changesKeys:
+	if l.err != nil {
+		return l.err
+	}
+	search, changesKeys := command.InSearchModule(args)
+	if changesKeys {
 		l.failed(string(args[0]), "ERR this search command cannot be replayed, so its changes to keys are missing")
-	case search:
+	}
+	if search && !l.opt.Level.Has(rules.Search) {
 		l.searchWarning.Do(func() { l.log.Warn(command.SearchSkipped) })
-	default:
+	} else {
 		l.err = l.replay.Command(args)
 	}
 	return l.err

@@ -187,8 +187,8 @@ func TestStartFromFileWithIndexes(t *testing.T) {
 	_, p = startFromFile(t, "dump.rdb", file, "--quorate-feature-level", "6")
 	expectLogged(t, p, "skipped search indexes", 1)
 	addr, p = startFromFile(t, "appendonly.aof", file, "--appendonly", "yes")
-	expectIndexes(t, addr)
-	expectLogged(t, p, "skipped search indexes", 1)
+	expectIndexes(t, addr, bikesIndex, otherIndex)
+	expectLogged(t, p, "as of their last rewrite", 1)
 
 	if got := e2e.AwaitText(t, e2e.StartRedis(t, "--dir", dir), "HGET", "k", "t"); got != "road" {
 		t.Errorf("Redis has loaded %q", got)
