@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -12,8 +13,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/catalog"
+	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
-	"github.com/quorate/quorate/rules"
 )
 
 // file is the other server's RDB file on this disk.
@@ -21,6 +23,13 @@ type file struct {
 	path  string
 	keys  int64
 	codes []string // of the function libraries
+
+	// These are further results of check.
+	indexes       []catalog.Index
+	listedIndexes bool // The server has answered FT._LIST.
+	hasSeries     bool
+	unsupported   rdb.Unmovable
+	skipped       fsm.Loaded
 }
 
 func (f *file) remove() { os.Remove(f.path) }
@@ -113,62 +122,33 @@ const (
 	largeFrom    = 1 << 20
 )
 
-// check reads the file and finds out whether all of it has a place here.
-func (s *session) check(ctx context.Context, f *file) error {
-	var skipped fsm.Loaded
-	err := f.read(ctx, func(rec *rdb.Record, size int64) error {
-		switch rec.Kind {
-		case rdb.ModuleAux, rdb.AuxField:
-			skipped.NoteSkipped(rec)
-		case rdb.FunctionLibrary:
-			f.codes = append(f.codes, string(rec.Text))
-		case rdb.KeyValue:
-			f.keys++
-			if rec.DB >= s.f.o.Databases {
-				return fmt.Errorf("there are keys in database %d, but this server has %d databases: raise the databases directive", rec.DB, s.f.o.Databases)
-			}
-			if t := rec.Value.ObjectType(); t != nil {
-				if needed, now := rules.Level(t.Level), s.g.Startup.Level(); !now.Has(needed) {
-					what := fmt.Sprintf("key %.80q, of type %s,", rec.Key, t.Name)
-					return &rules.NeededError{What: what, Level: needed, Now: now}
-				}
-			}
-			if size >= largeFrom {
-				if n := len(rdb.AppendPlainDump(nil, &rec.Value)); n > largestValue {
-					return fmt.Errorf("the value of key %.80q in database %d has %d bytes, but this server accepts at most %d at once", rec.Key, rec.DB, n, largestValue)
-				}
-			}
-		}
-		return nil
-	})
-	if err == nil {
-		err = fsm.CheckFunctions(f.codes)
-	}
-	if errors.Is(err, errEnded) {
-		return err
-	}
-	if err != nil {
-		return fmt.Errorf("%w: %w", errUseless, err)
-	}
-	skipped.WarnSkipped(s.f.log.Warn)
-	s.f.update(func(st *Status) { st.Keys = f.keys })
-	return nil
-}
-
-// read calls visit with each record, which is valid until it returns, and the number of bytes that it has in the file.
-func (f *file) read(ctx context.Context, visit func(rec *rdb.Record, size int64) error) error {
+// read calls visit with each record, which is valid until it returns. A value that is too large for
+// the log counts as unsupported.
+func (f *file) read(ctx context.Context, visit func(rec *rdb.Record) error) error {
 	in, err := os.Open(f.path)
 	if err != nil {
 		return err
 	}
 	defer in.Close()
-	return rdb.ReadForeign(in, func(rec *rdb.Record, size int64) error {
-		if err := visit(rec, size); err != nil {
+	limits := keyspace.DefaultLimits()
+	d := rdb.NewDecoder(in)
+	d.Limits, d.Lenient, d.Borrow, d.Skip = &limits, true, true, true
+	for ctx.Err() == nil {
+		before := d.Offset()
+		rec, err := d.Next()
+		switch {
+		case errors.Is(err, io.EOF):
+			return nil
+		case errors.Is(err, rdb.ErrEmptyKey): // Redis ignores these too.
+			continue
+		case err != nil:
+			return err
+		case rec.Kind == rdb.KeyValue && d.Offset()-before >= largeFrom && len(rdb.AppendPlainDump(nil, &rec.Value)) > largestValue:
+			rec.Kind, rec.Name = rdb.UnsupportedKey, fmt.Appendf(nil, "%s above %d MiB", rec.Value.TypeName(), largestValue>>20)
+		}
+		if err := visit(&rec); err != nil {
 			return err
 		}
-		if ctx.Err() != nil {
-			return errEnded
-		}
-		return nil
-	})
+	}
+	return errEnded
 }

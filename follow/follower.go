@@ -44,6 +44,9 @@ type Options struct {
 	// Publish hands a message of the stream to subscribers.
 	Publish func(shard bool, channel, payload []byte)
 	Logger  hclog.Logger
+	// SkipUnsupported reports whether a full synchronization may omit what this server cannot
+	// load. Nil means that it may not.
+	SkipUnsupported func() bool
 }
 
 // Access is how this server gets into another one, and how it presents itself.
@@ -120,7 +123,7 @@ func (f *Follower) run(ctx context.Context) {
 		if last == "" {
 			f.log.Info("Connecting to MASTER " + address(at))
 		}
-		began := time.Now()
+		began, skipped := time.Now(), f.skipsUnsupported()
 		err := f.follow(ctx, g, at)
 		if ctx.Err() != nil || g.Serving() == 0 || !same(g.Startup.Following(), at) {
 			f.update(func(s *Status) { *s = Status{State: Connect, Down: time.Now()} })
@@ -150,6 +153,9 @@ func (f *Follower) run(ctx context.Context) {
 		}
 		now := g.Startup.Following()
 		for until := time.Now().Add(wait); ctx.Err() == nil && time.Now().Before(until) && g.Startup.Following() == now; {
+			if !skipped && f.skipsUnsupported() {
+				break
+			}
 			retry.Sleep(ctx, min(lookEvery, time.Until(until)))
 		}
 	}
@@ -222,6 +228,7 @@ func (f *Follower) follow(ctx context.Context, g *store.Group, at *fsm.Following
 		return errEnded
 	}
 	s := &session{f: f, g: g, link: l, at: *now, whole: &whole}
+	s.seriesDefaults = sync.OnceValues(func() (seriesDefaults, error) { return f.readSeriesDefaults(ctx, address(at)) })
 	err = s.run(ctx, &wg)
 	if ctx.Err() != nil && err == nil {
 		err = errEnded

@@ -62,7 +62,11 @@ func (s *session) load(ctx context.Context, f *file, whole fsm.Following) error 
 		return fmt.Errorf("load the primary's RDB file: %w", err)
 	}
 	next.Loaded, next.DB = -1, db
-	if _, err = s.commit(ctx, next, nil); err == nil {
+	last := &batch{}
+	if len(f.indexes) > 0 {
+		last.ops = []fsm.Op{setIndexes(nil, f.indexes)}
+	}
+	if err = s.commitBatch(ctx, next, last); err == nil {
 		s.f.update(func(st *Status) { st.FullSyncs++ })
 		s.f.log.Info("Done loading RDB", "keys", f.keys, "took", time.Since(began).Round(time.Millisecond))
 	}
@@ -105,7 +109,7 @@ func (s *session) chunks(ctx context.Context, f *file, db *int, out chan<- chunk
 		}
 		return send()
 	}
-	err := f.read(ctx, func(rec *rdb.Record, _ int64) error {
+	err := f.read(ctx, func(rec *rdb.Record) error {
 		switch {
 		case rec.Kind == rdb.KeyValue:
 			c.keys++

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 
+	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/resp"
 )
 
@@ -21,6 +22,25 @@ func eachReply(replies []byte, visit func(i int, reply []byte)) {
 		}
 		rest = rest[n:]
 	}
+}
+
+// failureIn returns the reason if a reply reports that a command has failed, for some or all of its
+// items. Otherwise, it returns "".
+func failureIn(op *fsm.Op, reply []byte) string {
+	if reply[0] == '*' && !op.Cmd.RunsScript() { // A script may return any array.
+		reply = reply[resp.HeadLen(reply):]
+	}
+	cuckoo := op.Cmd.Name == "CF.INSERT" || op.Cmd.Name == "CF.INSERTNX"
+	for n := resp.Len(reply); n > 0; n = resp.Len(reply) {
+		switch {
+		case reply[0] == '-':
+			return string(bytes.TrimSpace(reply[1:n]))
+		case cuckoo && string(reply[:n]) == ":-1\r\n":
+			return "the filter is full"
+		}
+		reply = reply[n:]
+	}
+	return ""
 }
 
 // firstError returns the first reply that is an error.

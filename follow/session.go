@@ -27,6 +27,9 @@ type session struct {
 	committed atomic.Int64 // the same place's offset, for REPLCONF ACK
 	wait      *spool
 	whole     *atomic.Bool // the whole state comes: see longestAway
+
+	seriesDefaults func() (seriesDefaults, error) // Asks the server once, when they are first needed.
+	searchWarning  sync.Once
 }
 
 // run asks for the stream and puts it into the log until something fails.

@@ -2,7 +2,6 @@ package follow
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 	"github.com/quorate/quorate/aof"
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/indexedit"
 )
 
 // The stream has commands, one after the other. While an entry is on its way into the log the next one grows, so there are
@@ -20,13 +20,41 @@ import (
 
 // batch is what one entry has of the stream.
 type batch struct {
-	ops     []fsm.Op
-	bytes   int
-	offset  int64 // behind the last command
-	db      int
-	foreign []string // commands that this server doesn't have
-	wanted  bool     // the server asks for REPLCONF ACK
-	notices []notice
+	ops      []fsm.Op
+	bytes    int
+	offset   int64 // behind the last command
+	db       int
+	edits    []indexedit.Edit
+	failures []failure
+	wanted   bool // the server asks for REPLCONF ACK
+	notices  []notice
+}
+
+// failure is a command that did not have the same effect here as on the other server.
+type failure struct{ command, reason string }
+
+func (b *batch) fail(command, reason string) {
+	b.failures = append(b.failures, failure{command, reason})
+}
+
+// add appends a command that may change data.
+func (b *batch) add(args [][]byte, names command.Names) {
+	op, known := fsm.StreamStep(args, b.db, names)
+	if e, ok := indexedit.Of(b.db, args); ok {
+		b.edits = append(b.edits, e)
+	}
+	switch search, changesKeys := command.InSearchModule(args); {
+	case changesKeys:
+		b.fail(string(args[0]), "this server cannot replay its changes to keys")
+	case search:
+	case !known:
+		b.fail(fmt.Sprintf("%.64s", args[0]), "this server has no such command")
+	case op.Cmd != nil:
+		b.ops = append(b.ops, op)
+	}
+	for _, a := range args {
+		b.bytes += len(a) + 32
+	}
 }
 
 // notice is a PUBLISH.
@@ -67,15 +95,13 @@ func (s *session) stream(ctx context.Context) error {
 		}
 		next := s.at
 		next.Offset, next.DB = b.offset, b.db
-		next.Failed += int64(len(b.foreign))
-		replies, err := s.commit(ctx, next, b.ops)
-		if err != nil {
+		if err := s.addSeriesDefaults(b); err != nil {
 			return err
 		}
-		for _, name := range b.foreign {
-			s.diverged(name, "this server has no such command")
+		s.editIndexes(b)
+		if err := s.commitBatch(ctx, next, b); err != nil {
+			return err
 		}
-		s.noteFailures(b, replies)
 		for _, n := range b.notices {
 			s.f.o.Publish(n.shard, n.channel, n.payload)
 		}
@@ -87,15 +113,31 @@ func (s *session) stream(ctx context.Context) error {
 	}
 }
 
-// noteFailures counts commands that failed: the other server sends only those that it has executed. The count gets into
-// the state with the next entry.
-func (s *session) noteFailures(b *batch, replies []byte) {
+// commitBatch commits a batch and counts its failures. The other server sends only commands that it
+// has executed, so each failure means that the data may differ.
+func (s *session) commitBatch(ctx context.Context, next fsm.Following, b *batch) error {
+	before := next.Failed
+	next.Failed += int64(len(b.failures))
+	replies, err := s.commit(ctx, next, b.ops)
+	if err != nil {
+		return err
+	}
 	eachReply(replies, func(i int, r []byte) {
-		if r[0] == '-' && i < len(b.ops) {
-			s.at.Failed++
-			s.diverged(string(b.ops[i].Args[0]), string(bytes.TrimSpace(r[1:])))
+		if i >= len(b.ops) {
+			return
+		}
+		if reason := failureIn(&b.ops[i], r); reason != "" {
+			b.fail(string(b.ops[i].Args[0]), reason)
 		}
 	})
+	for i, f := range b.failures {
+		s.at.Failed = before + int64(i) + 1
+		s.diverged(f.command, f.reason)
+	}
+	if s.at.Failed > next.Failed { // The stream may pause here, so do not wait for its next entry.
+		_, err = s.commit(ctx, s.at, nil)
+	}
+	return err
 }
 
 // logFailures is how many failed commands are in the log, each.
@@ -152,7 +194,8 @@ func (g *gatherer) add(b *batch) bool {
 	}
 	n := g.now
 	n.ops, n.bytes, n.offset, n.db = append(n.ops, b.ops...), n.bytes+b.bytes, b.offset, b.db
-	n.foreign, n.notices, n.wanted = append(n.foreign, b.foreign...), append(n.notices, b.notices...), n.wanted || b.wanted
+	n.edits, n.failures = append(n.edits, b.edits...), append(n.failures, b.failures...)
+	n.notices, n.wanted = append(n.notices, b.notices...), n.wanted || b.wanted
 	return true
 }
 
@@ -164,7 +207,6 @@ func (s *session) parse(g *gatherer, start int64, db int) error {
 	in := bufio.NewReaderSize(s.wait, 64<<10)
 	r := aof.NewReader(in)
 	open := false
-	warnOfSearch := sync.OnceFunc(func() { s.f.log.Warn(command.SearchSkipped) })
 	b := &batch{db: db}
 	for {
 		args, err := r.Next()
@@ -187,19 +229,7 @@ func (s *session) parse(g *gatherer, start int64, db int) error {
 			b.notices = append(b.notices, notice{name == "SPUBLISH", args[1], args[2]})
 			b.bytes += len(args[1]) + len(args[2])
 		default:
-			word := string(args[0][:min(len(args[0]), 64)])
-			op, known := fsm.StreamStep(args, b.db, s.f.o.Names)
-			switch search, changesKeys := command.InSearchModule(args); {
-			case search && !changesKeys:
-				warnOfSearch()
-			case !known:
-				b.foreign = append(b.foreign, word)
-			case op.Cmd != nil:
-				b.ops = append(b.ops, op)
-				for _, a := range args {
-					b.bytes += len(a) + 32
-				}
-			}
+			b.add(args, s.f.o.Names)
 		}
 		if open {
 			if b.bytes > largestTransaction {

@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/fsm/search"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/rules"
 )
 
 // Search connects a machine with its search indexes. The catalog has their definitions. Their contents
@@ -56,7 +57,9 @@ func (k catalogKeeper) setIndexes(r *wire.Reader) string {
 	if refusal := k.m.Search().Refusal(); refusal != "" {
 		return refusal
 	}
-	if k.review(); next.Version != k.m.catalog.Version && !planted.On(planted.CatalogUpdateLost) {
+	// A replication stream is the only writer, and a flush earlier in its entry changes the version.
+	streamed := k.m.streaming && k.m.runs.Has(rules.RedisModules)
+	if k.review(); next.Version != k.m.catalog.Version && !streamed && !planted.On(planted.CatalogUpdateLost) {
 		return ErrCatalogChanged
 	}
 	k.commitAll(k.m.catalog.Captures, next.Indexes)

@@ -32,6 +32,7 @@ func followOptions(cfg *config.Config, n *node.Node, clients *transport.Server, 
 		RunID:     runID,
 		Databases: cfg.Current().DatabaseCount(), Names: names, Dir: cfg.Current().DataPath(),
 		Publish: clients.PublishHere, Logger: log.Named("following"),
+		SkipUnsupported: func() bool { return cfg.Current().SkipUnsupported },
 	}
 }
 

@@ -3,6 +3,7 @@ package migration
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"net"
@@ -38,42 +39,45 @@ func expectLogged(t *testing.T, p *harness.Process, text string, times int) {
 	})
 }
 
-// startMockPrimary serves a file and a replication stream to one replica at a time.
-func startMockPrimary(t *testing.T, file string, stream []byte) (addr string) {
+// followMock makes a node follow a mock primary, which serves a file and a replication stream, and
+// has fixed replies to other commands.
+func followMock(t *testing.T, addr, file string, stream []byte, replies map[string][]byte) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	e2e.Must(t, err)
 	t.Cleanup(func() { l.Close() })
-	go func() { // Ends with the listener and the replica.
-		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			in := bufio.NewReader(conn)
-			for request, err := wire.ReadRaw(in, nil); err == nil; request, err = wire.ReadRaw(in, nil) {
-				switch {
-				case bytes.Contains(request, []byte("PSYNC")):
-					fmt.Fprintf(conn, "+FULLRESYNC %040d 0\r\n$%d\r\n%s%s", 1, len(file), file, stream)
-					io.Copy(io.Discard, in)
-				case bytes.Contains(request, []byte("PING")):
-					fmt.Fprint(conn, "+PONG\r\n")
-				default:
-					fmt.Fprint(conn, "-ERR unknown command\r\n")
-				}
+	known := map[string]string{string(respLines("PING")): "+PONG\r\n"}
+	for line, reply := range replies {
+		known[string(respLines(line))] = string(reply)
+	}
+	serve := func(conn net.Conn) {
+		defer conn.Close()
+		in := bufio.NewReader(conn)
+		for request, err := wire.ReadRaw(in, nil); err == nil; request, err = wire.ReadRaw(in, nil) {
+			if bytes.Contains(request, []byte("PSYNC")) {
+				fmt.Fprintf(conn, "+FULLRESYNC %040d 0\r\n$%d\r\n%s%s", 1, len(file), file, stream)
+				io.Copy(io.Discard, in)
+				return
 			}
-			conn.Close()
+			fmt.Fprint(conn, cmp.Or(known[string(request)], "-ERR unknown command\r\n"))
+		}
+	}
+	go func() { // Ends with the listener.
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			go serve(conn) // Ends with the replica.
 		}
 	}()
-	return l.Addr().String()
+	e2e.AwaitText(t, addr, "FT._LIST")
+	e2e.ReplicaOf(t, addr, l.Addr().String())
 }
 
-// TestSearchCommandsOfOtherServers checks that FT.* commands stop neither replication nor the
-// loading of an append-only file, and that only those that change keys count as failures.
+// TestSearchCommandsOfOtherServers checks that FT.* commands in a replication stream or an
+// append-only file define indexes, and that those that change keys count as failures.
 func TestSearchCommandsOfOtherServers(t *testing.T) {
 	t.Parallel()
-	// The file has only an auxiliary record of the module type ft_index0.
-	const file = "REDIS0010\xf7\x81\x7e\xdf\xe2\x9d\xd7\xb1\xd0\x18\x02\x01\x00\xff\x00\x00\x00\x00\x00\x00\x00\x00"
-	var stream []byte
-	for _, line := range []string{"FT.CREATE i SCHEMA t TAG", "MULTI", "FT._ALIASADDIFNX a i", "HSET k t road", "EXEC",
-		"MULTI", "_FT.DROPINDEX i", "EXEC", "FT.SUGADD words bike 1", "FT.DEL i old", "SET done yes"} {
-		stream = wire.AppendCommand(stream, strings.Fields(line)...)
-	}
+	const file = "REDIS0010" + searchRecord + rdbTrailer
+	stream := respLines("FT.CREATE flushed SCHEMA t TAG", "FLUSHALL", "FT.CREATE i SCHEMA t TAG", "FT._CREATEIFNX j SCHEMA t TAG",
+		"MULTI", "FT._ALIASADDIFNX a j", "HSET k t road", "EXEC", "MULTI", "_FT.DROPINDEX i", "EXEC",
+		"FT.SUGADD words bike 1", "FT.DEL i old", "SET done yes")
 	check := func(t *testing.T, addr string, p *harness.Process, failure string) {
 		poll.True(t, e2e.Timeout, "the last command has run", func() bool { return e2e.AwaitText(t, addr, "GET", "done") == "yes" })
 		if got := e2e.Text(t, addr, "HGET", "k", "t"); got != "road" {
@@ -82,19 +86,26 @@ func TestSearchCommandsOfOtherServers(t *testing.T) {
 		if got := e2e.Text(t, addr, "FT.SUGLEN", "words"); got != "1" {
 			t.Errorf("there are %s suggestions", got)
 		}
-		for _, text := range []string{"if the other server has search indexes", "skipping the other server's FT.* commands", failure} {
+		for _, text := range []string{"if the other server has search indexes", failure} {
 			expectLogged(t, p, text, 1)
 		}
-		expectIndexes(t, addr)
+		expectIndexes(t, addr, "0 j [SCHEMA t TAG] [a]")
 	}
 	t.Run("append-only file", func(t *testing.T) {
 		addr, p := startFromFile(t, "appendonly.aof", append([]byte(file), stream...), "--appendonly", "yes")
 		check(t, addr, p, "== CRITICAL ==")
 	})
+	t.Run("REPLICAOF at level 7", func(t *testing.T) {
+		addr, p := e2e.StartNode(t, "--quorate-feature-level", "7")
+		followMock(t, addr, file, stream, nil)
+		awaitReplyWith(t, addr, "GET done", "yes")
+		expectLogged(t, p, "skipping the other server's FT.* commands", 1)
+		expectIndexes(t, addr)
+	})
 	t.Run("REPLICAOF", func(t *testing.T) {
 		addr, p := e2e.StartNode(t)
 		mustSucceed(t, addr, "FT.CREATE early SCHEMA t TAG")
-		e2e.ReplicaOf(t, addr, startMockPrimary(t, file, stream))
+		followMock(t, addr, file, stream, nil)
 		check(t, addr, p, "the data differs")
 		e2e.Reply(t, addr, "REPLICAOF", "NO", "ONE")
 		mustSucceed(t, addr, "FT.CREATE i SCHEMA t TAG")

@@ -1,0 +1,40 @@
+package follow
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/internal/respclient"
+)
+
+// A query runs a command on the followed server. An error reply is a reply, not an error.
+type query func(args ...string) (respclient.Reply, error)
+
+// queryBudget bounds the memory of one reply to a query, in bytes.
+const queryBudget = 64 << 20
+
+// querySource calls use with a second connection, because the first one carries the stream.
+func (f *Follower) querySource(ctx context.Context, addr string, use func(query) error) error {
+	l, err := connect(ctx, addr, f.o.Access())
+	if err != nil {
+		return err
+	}
+	defer l.close()
+	defer context.AfterFunc(ctx, l.close)()
+	// With a budget, strings are truncated to the buffer. One of that length exceeds the limit for
+	// index definitions, so it is never used.
+	var budget int
+	c := respclient.New(l.client.Socket, respclient.Limits{Buffer: longestReply, Length: queryBudget, Depth: 8, Budget: &budget})
+	c.SetIdleTimeouts(l.timeout, l.timeout)
+	return use(func(args ...string) (respclient.Reply, error) {
+		budget = queryBudget
+		return c.Do(args...)
+	})
+}
+
+// texts returns the content of each element.
+func texts(r respclient.Reply) (all []string) {
+	for _, e := range r.Elems {
+		all = append(all, string(e.Text))
+	}
+	return all
+}

@@ -1,0 +1,143 @@
+package migration
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/poll"
+	"github.com/quorate/quorate/test/wire"
+)
+
+// These are parts of RDB files: an auxiliary record of the module type ft_index0, and the end.
+const (
+	searchRecord = "\xf7\x81\x7e\xdf\xe2\x9d\xd7\xb1\xd0\x18\x02\x01\x00"
+	rdbTrailer   = "\xff\x00\x00\x00\x00\x00\x00\x00\x00"
+)
+
+// respLines encodes each line as an array of words.
+func respLines(lines ...string) (b []byte) {
+	for _, line := range lines {
+		b = wire.AppendCommand(b, strings.Fields(line)...)
+	}
+	return b
+}
+
+func awaitReplyWith(t *testing.T, addr, line, want string) {
+	t.Helper()
+	conn := e2e.Dial(t, addr, e2e.ReplyTimeout)
+	poll.True(t, e2e.Timeout, line+" returns "+want, func() bool {
+		r, err := conn.Do(strings.Fields(line)...)
+		return err == nil && strings.Contains(string(r.Raw), want)
+	})
+}
+
+func TestImportUnsupportedKeys(t *testing.T) {
+	t.Parallel()
+	const array = "\x01\x00\x00\x03\x01x"
+	const file = "REDIS0014\x1c\x01a" + array + "\x1c\x01b" + array + "\x00\x01k\x03new" + rdbTrailer
+	const list = `unsupported data: array: 2 ("a", "b")`
+	t.Run("REPLICAOF", func(t *testing.T) {
+		addr, p := e2e.StartNode(t)
+		mustSucceed(t, addr, "SET k old")
+		followMock(t, addr, file, nil, nil)
+		awaitReplyWith(t, addr, "INFO replication", list)
+		awaitReplyWith(t, addr, "GET k", "old")
+		mustSucceed(t, addr, "CONFIG SET quorate-skip-unsupported yes")
+		awaitReplyWith(t, addr, "GET k", "new")
+		expectLogged(t, p, "skipping "+list, 1)
+	})
+	for name, appendOnly := range map[string]string{"dump.rdb": "no", "appendonly.aof": "yes"} {
+		t.Run(name, func(t *testing.T) {
+			content := append([]byte(file), respLines("ARSET c 0 x")...)
+			addr, p := startFromFile(t, name, content, "--appendonly", appendOnly, "--quorate-skip-unsupported", "yes")
+			awaitReplyWith(t, addr, "GET k", "new")
+			expectLogged(t, p, "skipping "+list, 1)
+
+			_, p = e2e.NewNode(t, "--appendonly", appendOnly)
+			e2e.Must(t, os.MkdirAll(p.Dir(), 0o700))
+			e2e.Must(t, os.WriteFile(filepath.Join(p.Dir(), name), content, 0o600))
+			e2e.Must(t, p.Start())
+			poll.True(t, e2e.Timeout, "the server exits", func() bool { return !p.Running() })
+			expectLogged(t, p, "array: 2", 1)
+		})
+	}
+}
+
+func TestImportCountsFailedItems(t *testing.T) {
+	t.Parallel()
+	follow := func(settings string, lines ...string) string {
+		addr, _ := e2e.StartNode(t)
+		replies := map[string][]byte{"CONFIG GET ts-*": respLines(settings)}
+		followMock(t, addr, "REDIS0010"+rdbTrailer, respLines(lines...), replies)
+		return addr
+	}
+	addr := follow("ts-compaction-policy max:1M:1h", "TS.ADD m 1 1", "TS.CREATE n", "TS.MADD n 1 1 n 1 1",
+		"CF.RESERVE c 4 EXPANSION 0", "CF.INSERT c ITEMS a b c d e f g h i")
+	awaitReplyWith(t, addr, "INFO replication", "quorate_follow_failed_commands:3")
+
+	addr = follow("ts-duplicate-policy sum ts-retention-policy 7777", "TS.CREATE n LABELS a b", "TS.INCRBY i 20 TIMESTAMP 1",
+		"TS.ADD own 1 20 DUPLICATE_POLICY MAX", "TS.MADD n 1 20 n 1 22 own 1 22 i 1 22")
+	for line, want := range map[string]string{"TS.GET n": "42", "TS.GET i": "42", "TS.GET own": "22", "TS.INFO own": "7777"} {
+		awaitReplyWith(t, addr, line, want)
+	}
+	awaitReplyWith(t, addr, "INFO replication", "quorate_follow_failed_commands:0")
+}
+
+func TestImportIndexes(t *testing.T) {
+	t.Parallel()
+	source, dir := startWithIndexes(t)
+	t.Run("described by commands", func(t *testing.T) {
+		replies := map[string][]byte{"FT._LIST": respLines("bikes shapes")}
+		for _, name := range []string{"FT.INFO", "FT.SYNDUMP", "FT.ALIASLIST"} {
+			replies[name+" bikes"] = e2e.Reply(t, source, name, "bikes").Raw
+		}
+		stream := respLines("FT._ALTERIFNX bikes SCHEMA ADD n NUMERIC", "FT.ALTER bikes SCHEMA ADD g GEO", "HSET k1 t road")
+		addr, p := e2e.StartNode(t)
+		followMock(t, addr, "REDIS0010"+searchRecord+rdbTrailer, stream, replies)
+		awaitReplyWith(t, addr, "INFO replication", `1 ("shapes")`)
+		mustSucceed(t, addr, "CONFIG SET quorate-skip-unsupported yes")
+		awaitReplyWith(t, addr, "FT.SEARCH current @t:{road}", "k1")
+		awaitReplyWith(t, addr, "INFO replication", "quorate_follow_failed_commands:0")
+		mustSucceed(t, addr, "REPLICAOF NO ONE")
+		e2e.Must(t, p.Kill())
+		e2e.Must(t, p.Start())
+		expectIndexes(t, addr, "0 bikes [ON HASH PREFIX 1 k SCORE 1 SCHEMA t TAG SEPARATOR , n NUMERIC g GEO] [current]")
+		awaitReplyWith(t, addr, "FT.SYNDUMP bikes", string(replies["FT.SYNDUMP bikes"]))
+	})
+	t.Run("stored in the file", func(t *testing.T) {
+		e2e.Save(t, source)
+		file, err := os.ReadFile(filepath.Join(dir, "dump.rdb"))
+		e2e.Must(t, err)
+		stream := respLines("SELECT 2", "MULTI", "FLUSHDB", "FT.CREATE new SCHEMA t TAG", "EXEC")
+		addr, _ := e2e.StartNode(t)
+		followMock(t, addr, string(file), stream, nil)
+		awaitReplyWith(t, addr, "FT._DEFINITIONS", "new")
+		expectIndexes(t, addr, bikesIndex, "2 new [SCHEMA t TAG] []")
+	})
+}
+
+func TestDefinitionsInFilesAndLog(t *testing.T) {
+	t.Parallel()
+	source, p := e2e.StartNode(t)
+	mustSucceed(t, source, "FT.CREATE kept SCHEMA t TAG", "FT.CREATE lost SCHEMA t TAG", "FT.DROPINDEX lost",
+		"CHANGES CREATE feed PREFIX k", "SET k1 v")
+	path := filepath.Join(t.TempDir(), "one.rdb")
+	e2e.MustRun(t, wordsf("backup --from %s --to %s", source, path))
+	file, err := os.ReadFile(path)
+	e2e.Must(t, err)
+	addr, _ := startFromFile(t, "dump.rdb", file)
+	mustSucceed(t, addr, "SET k2 v", "SET other v", "CHANGES HEAD feed")
+	if r := e2e.Reply(t, addr, "XRANGE", "feed", "-", "+"); len(r.Elems) != 2 || !strings.Contains(string(r.Raw), "reset") {
+		t.Errorf("want one reset and one change, got %q", r.Raw)
+	}
+
+	e2e.Must(t, p.Kill())
+	e2e.MustRun(t, wordsf("log dump --dir %s --match FT.DROPINDEX", p.Dir()), `"FT.DROPINDEX" "lost"`)
+	addr, next := e2e.NewNode(t, "--appendonly", "yes")
+	e2e.MustRun(t, wordsf("log export --dir %s --out %s/appendonlydir", p.Dir(), next.Dir()))
+	e2e.Must(t, next.Start())
+	expectIndexes(t, addr, "0 kept [SCHEMA t TAG] []")
+}
