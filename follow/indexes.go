@@ -42,7 +42,8 @@ func (f *file) readIndexes(ask query, warn func(string, ...any)) error {
 		}
 		x, err := describedIndex(name, replies[0], replies[1], replies[2])
 		if err = cmp.Or(err, indexedit.CheckSize(append(f.indexes, x))); err != nil {
-			f.unsupported.Add(0, []byte(name), fmt.Sprintf("search index [%.200s]", err))
+			// Earlier releases imported the keys of such a server, so this must not refuse it.
+			warn("skipping an unsupported search index", "index", fmt.Sprintf("%.80s", name), "reason", fmt.Sprintf("%.200s", err))
 			continue
 		}
 		f.indexes = append(f.indexes, x)

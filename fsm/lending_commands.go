@@ -6,6 +6,7 @@ import (
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
+	"strings"
 )
 
 // A write-back can contain commands as well as values. The participant runs them once, in the entry
@@ -58,7 +59,10 @@ func eachSent(text []byte, visit func(*sentCommand)) {
 		if c.NoTouch = r.Bool(); r.Bad || len(c.Args) == 0 || c.DB < 0 || c.DB >= MostDatabases {
 			return
 		}
-		if c.Cmd = lookupCommand(c.Args); c.Cmd == nil || !c.Cmd.ArityOK(len(c.Args)) {
+		if c.Cmd = lookupCommand(c.Args); c.Cmd == nil {
+			c.Cmd = CommandOf(strings.ToUpper(string(c.Args[0]))) // Such as #SWITCH.
+		}
+		if c.Cmd == nil || !c.Cmd.ArityOK(len(c.Args)) {
 			return
 		}
 		c.Cmd = c.Cmd.For(c.Args)

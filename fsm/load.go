@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/staging"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -48,8 +49,8 @@ func (alone) Lock()   {}
 func (alone) Unlock() {}
 
 // FilesOmit is the warning about the state that files in Redis's formats do not contain.
-const FilesOmit = "RDB and append-only files omit captures, leases, attached keys, fencing tokens, " +
-	"ONCE replies and the deduplication state of streams"
+const FilesOmit = "RDB and append-only files omit captures, leases, attached keys, fencing tokens and " +
+	"ONCE replies; append-only files have the deduplication state of streams only as of their base"
 
 // Loaded counts the keys of a file that was loaded, those that were left out
 // because they had expired, and the bytes of the file.
@@ -110,6 +111,9 @@ func (m *Machine) LoadSupported(r io.Reader, now int64, merge bool, o Options, u
 			n.Modules.Note(&rec)
 		case rdb.AuxField:
 			l.aux(rec.Name, rec.Text)
+			if h, ok := staging.HiddenIn(&rec); ok && m.level.Has(rules.Leases) {
+				hiddenKeys{m}.restore(h)
+			}
 			n.FromNode = n.FromNode || string(rec.Name) == AuxNode
 			if err := collectDefinition(&definitions, &rec); err != nil {
 				return n, fmt.Errorf("%w: %w", ErrSnapshot, err)

@@ -15,6 +15,7 @@
 //   - core has the shared state: identity, slot map, peer connections, replicas and leaders.
 //   - settings replicates configuration directives and ACL users.
 //   - migration moves slots between shards.
+//   - restores runs atomic restores.
 //   - captures delivers captured changes to their streams.
 //   - routing finds the replica that serves a command, and delivers published messages.
 //   - storage reads and writes Redis's files, and rebuilds diverged replicas.

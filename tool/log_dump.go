@@ -155,6 +155,9 @@ func stepCommands(args [][]byte) (commands [][]string) {
 	if len(args) == 2 && string(args[0]) == "#captures" {
 		commands = fsm.CaptureMessage(args[1]).Commands()
 	}
+	if len(args) == 2 && string(args[0]) == "#spool" { // The data of a restore.
+		return [][]string{{fmt.Sprintf("#spool (%d bytes)", len(args[1]))}}
+	}
 	for _, words := range commands {
 		for i := range words {
 			words[i] = config.Quote(words[i])

@@ -22,7 +22,7 @@ var streamCommands = []*call.Command{
 			"error always says \"equal or smaller\". In Redis, the text depends on a stale " +
 			"`errno`.\n" +
 			"A stream remembers at most one million idempotent IDs. They are not included in " +
-			"`DUMP` payloads, or in files written for other servers.",
+			"`DUMP` payloads. RDB files and backups have them in a field that only Quorate reads.",
 		Tips: []string{"nondeterministic_output"},
 	}},
 	{Write: xtrim, Capture: call.Consumes, Options: referenceOptions(nil), Spec: command.Spec{
