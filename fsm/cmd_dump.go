@@ -67,16 +67,20 @@ func dumpKey(c *frame) {
 	if e.Kind() == keyspace.KindString {
 		room += e.StrLen()
 	}
-	c.Bulk(c.m.dump(make([]byte, 0, room), &e.Value, c.Scripted))
+	c.Bulk(c.m.dump(make([]byte, 0, room), e, c.Scripted))
 }
 
-// dump appends the DUMP payload of v in the configured format. Scripts get the default format,
+// dump appends the DUMP payload of e in the configured format. Scripts get the default format,
 // which is the same on all replicas.
-func (m *Machine) dump(dst []byte, v *keyspace.Value, scripted bool) []byte {
-	if scripted || m.dumps == nil {
-		return rdb.AppendDump(dst, v)
+func (m *Machine) dump(dst []byte, e *keyspace.Entry, scripted bool) []byte {
+	var p rdb.Payload
+	if !scripted && m.dumps != nil {
+		p = m.dumps()
 	}
-	return rdb.AppendDumpAs(dst, v, m.dumps())
+	if e.Kind() == keyspace.KindObject {
+		p.Modules, p.Key = m.level.Has(rules.RedisModules), []byte(e.Key())
+	}
+	return rdb.AppendDumpAs(dst, &e.Value, p)
 }
 
 // restoreOptions are the options of RESTORE. idle (seconds) and frequency (0 to 255) are -1 if they
@@ -191,6 +195,11 @@ func restoreValue(c *frame) {
 		c.Error(errDumpFooter)
 		return
 	}
+	refusal := rdb.ForeignType(rdb.DumpedModuleID(c.Args[3]))
+	converted := refusal != nil
+	if converted && !c.Rules().Has(rules.RedisModules) {
+		err = refusal
+	}
 	if foreign, ok := errors.AsType[*rdb.ForeignTypeError](err); ok && c.Rules().Has(rules.Sketches) {
 		c.Error(fmt.Sprintf("%s: key %+.200q: %v", errDumpFormat, key, foreign))
 		return
@@ -200,7 +209,7 @@ func restoreValue(c *frame) {
 		return
 	}
 	if t := v.ObjectType(); t != nil && !c.m.Transfer.bringing {
-		if !c.Rules().Has(rules.Level(t.Level)) {
+		if !c.Rules().Has(rules.Level(v.Level())) {
 			c.Error(errDumpFormat) // This is the reply of a node that does not know the type.
 			return
 		}
@@ -218,7 +227,7 @@ func restoreValue(c *frame) {
 		c.OK()
 		return
 	}
-	if c.Propagating() && !rdb.Readable70(c.Args[3]) {
+	if c.Propagating() && (converted || !rdb.Readable70(c.Args[3])) {
 		c.propagateRestored(key, at, &v, &o)
 	}
 	c.Create(c.DB, key, v, at)
@@ -257,6 +266,7 @@ func restoreNeeds(c *ReadCall, _ *Command) int64 {
 // propagateRestored propagates a RESTORE whose payload Redis 7.0 cannot read. It encodes the value
 // in that version's format. Field expiry times follow as HPEXPIREAT, which both Redis 7.4 and
 // Valkey have. HSETEX is newer, and neither server can restore the other's dump of such a hash.
+// It also replaces the layout of a Redis module, which another region may not read yet.
 func (c *frame) propagateRestored(key []byte, at int64, v *keyspace.Value, o *restoreOptions) {
 	payload := rdb.AppendDumpAs(nil, v, rdb.Payload{Form: rdb.ForOldServer})
 	effect := [][]byte{[]byte("RESTORE"), key, strconv.AppendInt(nil, at, 10), payload, []byte("REPLACE"), []byte("ABSTTL")}

@@ -35,7 +35,7 @@ func (m *Machine) Inspect(db int, key []byte) (Inspection, bool) {
 		Address:          fmt.Sprintf("%p", e),
 		Refcount:         e.Refcount(),
 		Encoding:         e.Encoding(),
-		SerializedLength: len(m.dump(nil, &e.Value, false)) - typeAndFooter,
+		SerializedLength: len(m.dump(nil, e, false)) - typeAndFooter,
 	}
 	if e.Kind() == keyspace.KindList {
 		l := e.List()

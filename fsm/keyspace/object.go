@@ -56,6 +56,9 @@ type ObjectType struct {
 	Module string
 	// Portable means that ID and the items of Encode are exactly those of that module.
 	Portable bool
+	// Redis converts values for that module, and may be nil. RedisID is its ID, with version 0.
+	Redis   RedisCodec
+	RedisID uint64
 
 	// ForeignID, if not zero, is a module ID that Decode reads but Encode cannot write. Decode tells
 	// the two layouts apart by their versions.
@@ -101,11 +104,16 @@ func ObjectTypes() []*ObjectType { return slices.Clone(objectTypes) }
 // ObjectTypeByID returns the type with the given module ID, whatever its version, or nil.
 func ObjectTypeByID(id uint64) *ObjectType {
 	for _, t := range objectTypes {
-		if t.ID>>VersionBits == id>>VersionBits || t.ForeignID == id && id != 0 {
+		if t.ID>>VersionBits == id>>VersionBits || t.ForeignID == id && id != 0 || t.IsRedisID(id) {
 			return t
 		}
 	}
 	return nil
+}
+
+// IsRedisID reports whether a module ID, whatever its version, is that of the type's RedisCodec.
+func (t *ObjectType) IsRedisID(id uint64) bool {
+	return t.Redis != nil && t.RedisID>>VersionBits == id>>VersionBits
 }
 
 // IsTypeName reports whether TYPE can reply name for an existing key, ignoring case.
@@ -147,12 +155,20 @@ func (v *Value) TypeName() string {
 	return v.kind.String()
 }
 
-// RedisModule returns the module that Redis needs for the value, or "" for a core type. It also
-// reports whether a Redis with that module can read the value from DUMP and from RDB files.
-func (v *Value) RedisModule() (module string, portable bool) {
-	t := v.ObjectType()
-	if t == nil {
-		return "", true
+// Leveled is an Object that may need a higher feature level than its type.
+type Leveled interface {
+	// Level returns the level from which all nodes can decode the object.
+	Level() int
+}
+
+// Level returns the feature level that the value's object needs, or 0 if the value has another
+// kind.
+func (v *Value) Level() int {
+	if v.kind != KindObject {
+		return 0
 	}
-	return t.Module, t.Portable
+	if o, ok := v.Object().(Leveled); ok {
+		return o.Level()
+	}
+	return v.ObjectType().Level
 }

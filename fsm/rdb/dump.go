@@ -31,17 +31,28 @@ func AppendPlainDump(dst []byte, v *keyspace.Value) []byte { return appendDump(d
 // Payload says what a payload for others is like.
 type Payload struct {
 	Uncompressed bool
-	Form         Form // of hashes whose fields expire
+	Form         Form   // of hashes whose fields expire
+	Modules      bool   // See Encoder.Modules.
+	Key          []byte // The value's key, which Redis's layout of a series includes. It may be nil.
 }
 
 // AppendDumpAs is AppendDump for a payload of that kind.
 func AppendDumpAs(dst []byte, v *keyspace.Value, p Payload) []byte {
-	return (&Encoder{LikeRedis: true, Uncompressed: p.Uncompressed, Form: p.Form}).dump(dst, v)
+	e := Encoder{LikeRedis: true, Uncompressed: p.Uncompressed, Form: p.Form, Modules: p.Modules, dumpedKey: p.Key}
+	return e.dump(dst, v)
 }
 
 // Readable70 reports whether Redis 7.0 reads a payload that is sound.
 func Readable70(b []byte) bool {
 	return binary.LittleEndian.Uint16(b[len(b)-dumpFooter:]) <= Version && b[0] <= typeStream2
+}
+
+// DumpedModuleID returns the module ID of the value in a payload, or 0 if it has none.
+func DumpedModuleID(b []byte) uint64 {
+	if len(b) < 10+dumpFooter || b[0] != typeModule2 || b[1] != len64 {
+		return 0
+	}
+	return binary.BigEndian.Uint64(b[2:])
 }
 
 // IsStreamDump reports whether a payload from AppendWholeDump holds a stream.

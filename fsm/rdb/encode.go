@@ -15,9 +15,14 @@ type Encoder struct {
 	buf []byte
 	lzf lzfTable // for strings that need more than smallTable cells
 
+	dumpedKey []byte // Payload.Key
+
 	// LikeRedis makes the bytes those of Redis also where that loses how a
 	// value is held. Payloads of DUMP and files for others want it, snapshots don't.
 	LikeRedis bool
+	// Modules writes objects in the layouts of Redis's modules where possible. Quorate reads those
+	// from feature level 8.
+	Modules bool
 	// Form is how hashes whose fields expire are written.
 	Form Form
 	// Uncompressed leaves strings as they are, as rdbcompression no wants.

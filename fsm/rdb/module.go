@@ -31,7 +31,7 @@ func (d *Decoder) moduleValue() error {
 func (d *Decoder) unknownModule(id uint64) error {
 	const text = "The RDB file contains module data I can't load: no matching module type '%s'"
 	name := moduleName(id)
-	if foreign := foreignTypes[name]; foreign != nil {
+	if foreign := ForeignType(id); foreign != nil {
 		return d.unsupported(text+": %w; load the other keys from a file without this key", name, foreign)
 	}
 	return d.unsupported(text, name)

@@ -1,23 +1,31 @@
 package rdb
 
-// Quorate implements the commands of several module types, but not their encodings, which are
-// undocumented. Skipping such a key would lose data silently, and a filter that is loaded with a
-// different hash function would report false negatives. So the value is refused, with advice on how
-// to move it.
+import "errors"
 
-// A ForeignTypeError reports a value whose type Quorate supports only in an encoding of its own.
-type ForeignTypeError struct {
-	what, advice string
-}
+// A ForeignTypeError reports a sound value of a module whose commands Quorate implements, but which
+// it cannot convert. It wraps errors.ErrUnsupported.
+type ForeignTypeError struct{ reason string }
 
-// Error names the value's type, and explains how to move it.
-func (e *ForeignTypeError) Error() string {
-	return "Quorate cannot read the encoding of " + e.what + "; to move it, " + e.advice
+// Error explains why the value cannot be read.
+func (e *ForeignTypeError) Error() string { return e.reason }
+
+// Unwrap returns errors.ErrUnsupported.
+func (e *ForeignTypeError) Unwrap() error { return errors.ErrUnsupported }
+
+// ForeignType returns the error for a module ID whose layout is not read, or nil for an unknown
+// one. The texts are replies of RESTORE below feature level 8, so they also cover types that it now
+// reads.
+func ForeignType(id uint64) error {
+	t, ok := foreignTypes[moduleName(id)]
+	if !ok {
+		return nil
+	}
+	return Unconvertible("Quorate cannot read the encoding of %s; to move it, %s", t.what, t.advice)
 }
 
 const bloomAdvice = "create the filter with BF.RESERVE and add the original items with BF.MADD"
 
-var foreignTypes = map[string]*ForeignTypeError{
+var foreignTypes = map[string]struct{ what, advice string }{
 	"MBbloom--": {"a Redis Bloom filter", bloomAdvice},
 	"bloomfltr": {"a Valkey Bloom filter", bloomAdvice},
 	"MBbloomCF": {"a Redis cuckoo filter",

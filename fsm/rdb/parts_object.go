@@ -20,7 +20,8 @@ import (
 
 // nextOfObject is Parts.Next for an object. e already holds the part's type.
 func (p *Parts) nextOfObject(e *Encoder, size int) (more bool) {
-	e.length(p.pieces.value.Object().Type().ID)
+	p.pieces.object = ownEncoding(p.pieces.value.Object())
+	e.length(p.pieces.object.id)
 	e.buf = append(e.buf, len32, 0, 0, 0, 0)
 	start := len(e.buf)
 	more = p.pieces.writeItems(e, start+max(size, 1))

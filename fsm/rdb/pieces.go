@@ -15,6 +15,7 @@ type Pieces struct {
 	form   byte         // the value's type
 	groups *groupPieces // of a stream whose nodes are written
 
+	object objectEncoding
 	// These iterate over the encoding of an object, once that has begun.
 	nextChunk func() ([]byte, bool)
 	stop      func()
@@ -29,12 +30,14 @@ func (e *Encoder) BeginKey(key string, expireAt int64, u Usage, value *keyspace.
 	if form == typeHashMetadata {
 		e.firstExpiry(value.NextExpiry())
 	}
+	p := &Pieces{value: value, form: form}
 	if form == typeModule2 {
-		e.length(value.Object().Type().ID)
+		p.object = e.encodingOf(value.Object(), []byte(key))
+		e.length(p.object.id)
 	} else if value.Kind() != keyspace.KindString {
 		e.length(uint64(value.Len()))
 	}
-	return &Pieces{value: value, form: form}
+	return p
 }
 
 func (e *Encoder) frozenType(value *keyspace.Frozen) byte {
@@ -85,7 +88,7 @@ func (p *Pieces) Write(e *Encoder, size int) (more bool) {
 	}
 	if v.Kind() == keyspace.KindObject {
 		if more = p.writeItems(e, size); !more {
-			e.length(moduleEnd)
+			e.endObject(p.object)
 		}
 		return more
 	}
@@ -129,7 +132,7 @@ func (p *Pieces) Write(e *Encoder, size int) (more bool) {
 // parts, and a new primary can continue a transfer.
 func (p *Pieces) writeItems(e *Encoder, size int) (more bool) {
 	if p.nextChunk == nil {
-		p.nextChunk, p.stop = iter.Pull(p.value.Object().Encode(objectChunk))
+		p.nextChunk, p.stop = iter.Pull(p.object.items)
 	}
 	for {
 		n := min(len(p.chunk), max(size-e.Len(), 0))

@@ -78,6 +78,24 @@ func (s *source) byte() (byte, error) {
 	return b, nil
 }
 
+// accept consumes text if it comes next. It reads no further than the first byte that differs.
+func (s *source) accept(text string) bool {
+	for i := range len(text) {
+		if s.pos+i == len(s.buf) && s.eof == nil {
+			s.sum()
+			s.before += int64(s.pos)
+			copy(s.buf, s.buf[s.pos:])
+			n, err := io.ReadAtLeast(s.r, s.buf[i:cap(s.buf)], 1)
+			s.buf, s.pos, s.summed, s.eof = s.buf[:i+n], 0, 0, err
+		}
+		if s.pos+i == len(s.buf) || s.buf[s.pos+i] != text[i] {
+			return false
+		}
+	}
+	s.pos += len(text)
+	return true
+}
+
 // foresight is how many times as much room is made for a string as has been read of it. The
 // length that the input claims isn't trusted, and what is outgrown is garbage that a large string
 // can't afford much of.

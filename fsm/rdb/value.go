@@ -17,6 +17,10 @@ func (e *Encoder) Key(key string, expireAt int64, v *keyspace.Value) {
 // UsedKey is Key for a key of which the usage is known.
 func (e *Encoder) UsedKey(key string, expireAt int64, u Usage, v *keyspace.Value) {
 	typeAt := e.key(key, expireAt, u)
+	if v.Kind() == keyspace.KindObject {
+		e.buf[typeAt] = e.objectValue(v.Object(), []byte(key))
+		return
+	}
 	e.buf[typeAt] = e.value(v)
 }
 
@@ -48,7 +52,7 @@ func (e *Encoder) value(v *keyspace.Value) byte {
 	case keyspace.KindStream:
 		return e.streamValue(v.Stream())
 	case keyspace.KindObject:
-		return e.objectValue(v.Object())
+		return e.objectValue(v.Object(), e.dumpedKey)
 	}
 	panic(fmt.Sprintf("rdb: value of unknown kind %d", v.Kind()))
 }

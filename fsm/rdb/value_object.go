@@ -11,12 +11,13 @@ import (
 // objectChunk is the size in bytes of the chunks that are passed to and from an object's type.
 const objectChunk = 64 << 10
 
-func (e *Encoder) objectValue(o keyspace.Object) byte {
-	e.length(o.Type().ID)
-	for chunk := range o.Encode(objectChunk) {
+func (e *Encoder) objectValue(o keyspace.Object, key []byte) byte {
+	encoding := e.encodingOf(o, key)
+	e.length(encoding.id)
+	for chunk := range encoding.items {
 		e.Append(chunk)
 	}
-	e.length(moduleEnd)
+	e.endObject(encoding)
 	return typeModule2
 }
 
@@ -31,6 +32,9 @@ func (d *Decoder) objectValue() (v keyspace.Value, err error) {
 	}
 	if b.typ == nil {
 		return v, d.unknownModule(id)
+	}
+	if b.typ.IsRedisID(id) {
+		return d.redisObject(b.typ, int(id-b.typ.RedisID))
 	}
 	var items []byte
 	for more := true; more; {
