@@ -94,7 +94,9 @@ type Shard struct {
 	// Replaying means that another server has already executed the command. It comes from a server
 	// that is being followed, from an append-only file, or from another region.
 	Replaying bool
-	Stats     *local.Stats
+	// FromRegion means that the command is replayed from another region.
+	FromRegion bool
+	Stats      *local.Stats
 }
 
 // Regions is a shard's view of replication between regions. It remains valid after the call.

@@ -15,6 +15,8 @@ const maxCapacity = 1 << 30
 type parser struct {
 	rest    [][]byte
 	errText string
+
+	redisHash bool // For the options of a new value.
 }
 
 func newParser(args [][]byte) *parser { return &parser{rest: args[2:]} }

@@ -13,10 +13,12 @@ import (
 
 type bloomInsertion = insertion[sketch.BloomOptions]
 
-var bloomDefaults = sketch.BloomOptions{ErrorRate: 0.01, Capacity: 100, Expansion: 2}
+func bloomDefaults(p *parser) sketch.BloomOptions {
+	return sketch.BloomOptions{ErrorRate: 0.01, Capacity: 100, Expansion: 2, RedisHash: p.redisHash}
+}
 
 func parseBloomReserve(p *parser) sketch.BloomOptions {
-	o, expands, fixed := bloomDefaults, false, false
+	o, expands, fixed := bloomDefaults(p), false, false
 	o.ErrorRate = p.fraction("ERR bad error rate", "ERR error rate must be in the range (0.000000, 1.000000)")
 	o.Capacity = p.integer(1, maxCapacity, "ERR bad capacity", "ERR capacity must be in the range [1, 1073741824]")
 	for p.more() {
@@ -39,11 +41,11 @@ func parseBloomReserve(p *parser) sketch.BloomOptions {
 }
 
 func parseBloomAdd(p *parser) bloomInsertion {
-	return bloomInsertion{options: bloomDefaults, items: p.rest}
+	return bloomInsertion{options: bloomDefaults(p), items: p.rest}
 }
 
 func parseBloomInsert(p *parser) bloomInsertion {
-	o, key, fixed := bloomDefaults, optional, false
+	o, key, fixed := bloomDefaults(p), optional, false
 	for p.more() && !p.word("ITEMS") {
 		switch {
 		case p.word("CAPACITY"):
@@ -150,11 +152,15 @@ func bloomDebug(c *call.ReadCall) {
 		return
 	}
 	_, items, _ := b.Totals()
+	width := 128
+	if b.RedisHash {
+		width = 64
+	}
 	c.Array(1 + len(b.Layers()))
 	c.BulkString(fmt.Sprintf("size:%d", items))
 	for i, l := range b.Layers() {
-		c.BulkString(fmt.Sprintf("bytes:%d bits:%d hashes:%d hashwidth:128 capacity:%d size:%d ratio:%.6g",
-			l.Bits.Len(), 8*l.Bits.Len(), l.Hashes, l.Capacity, l.Items, b.LayerRate(i)))
+		c.BulkString(fmt.Sprintf("bytes:%d bits:%d hashes:%d hashwidth:%d capacity:%d size:%d ratio:%.6g",
+			l.Bits.Len(), 8*l.Bits.Len(), l.Hashes, width, l.Capacity, l.Items, b.LayerRate(i)))
 	}
 }
 

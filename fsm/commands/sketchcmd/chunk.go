@@ -4,25 +4,30 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"iter"
 	"math"
-	"strconv"
 	"strings"
 
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/sketch"
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/rules"
 )
 
 // A chunk of SCANDUMP is chunkMagic, a checksum, and the header or a block of the body (stream.go).
 // The header has the iterator 1, and a block has 1 plus the offset of its end. The checksum also
 // covers the iterator and the type's ID, which includes the version of the encoding.
+//
+// A filter with Redis's hash has Redis's chunks instead. They have the same iterators, but another
+// header and no prefix, and a block never spans two layers.
 
 const (
 	chunkMagic     = "QUORATE:"
 	chunkPrefix    = len(chunkMagic) + crc32.Size
 	chunkBytes     = 1 << 20
+	rebuildBytes   = 512 << 10 // With its prefix, a chunk must fit the lowest proto-max-bulk-len.
 	headerIterator = 1
 
 	errIterator = "ERR Second argument must be numeric"
@@ -44,8 +49,10 @@ func (k *kind) seal(iterator int64, data []byte) []byte {
 	return append(binary.LittleEndian.AppendUint32([]byte(chunkMagic), k.checksum(iterator, data)), data...)
 }
 
+func isSealed(chunk []byte) bool { return bytes.HasPrefix(chunk, []byte(chunkMagic)) }
+
 func (k *kind) unseal(iterator int64, chunk []byte) ([]byte, error) {
-	if !bytes.HasPrefix(chunk, []byte(chunkMagic)) {
+	if !isSealed(chunk) {
 		return nil, errForeignChunk
 	}
 	if len(chunk) <= chunkPrefix ||
@@ -55,6 +62,36 @@ func (k *kind) unseal(iterator int64, chunk []byte) ([]byte, error) {
 	return chunk[chunkPrefix:], nil
 }
 
+// chunks yields the iterators and chunks that follow an iterator. Blocks have up to size bytes.
+func (k *kind) chunks(content sketch.Sketch, after, size int64) iter.Seq2[int64, []byte] {
+	s := streamOf(content)
+	header, runs, seal := s.header, []stream{s}, k.seal
+	if f, ok := content.(interface{ RedisHeader() []byte }); ok && sketch.HasRedisHash(content) {
+		header, runs = f.RedisHeader(), nil
+		seal = func(_ int64, data []byte) []byte { return bytes.Clone(data) }
+		for _, layer := range s.sections {
+			runs = append(runs, stream{sections: []sketch.Section{layer}, size: layer.Len()})
+		}
+	}
+	return func(yield func(int64, []byte) bool) {
+		if after == 0 && !yield(headerIterator, seal(headerIterator, header)) {
+			return
+		}
+		at, end := max(after, headerIterator), int64(headerIterator)
+		for _, run := range runs {
+			start := end
+			if end += run.size; at >= end {
+				continue
+			}
+			for block := range run.blocks(at-start, size) {
+				if at += int64(len(block)); !yield(at, seal(at, block)) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // scanDump implements SCANDUMP. replyEnd writes what replaces the data after the last chunk.
 func (k *kind) scanDump(c *call.ReadCall, content sketch.Sketch, replyEnd func()) {
 	p := newParser(c.Args)
@@ -62,40 +99,47 @@ func (k *kind) scanDump(c *call.ReadCall, content sketch.Sketch, replyEnd func()
 	if p.failed(&c.Request) {
 		return
 	}
-	s := streamOf(content)
-	next, data := int64(headerIterator), s.header
-	if iterator > 0 {
-		data = s.block(iterator-headerIterator, chunkBytes)
-		next = iterator + int64(len(data))
-	}
-	if c.Array(2); data == nil {
-		c.Int(0)
-		replyEnd()
+	c.Array(2)
+	for next, chunk := range k.chunks(content, iterator, chunkBytes) {
+		c.Int(next)
+		c.Bulk(chunk)
 		return
 	}
-	c.Int(next)
-	c.Bulk(k.seal(next, data))
+	c.Int(0)
+	replyEnd()
 }
 
 // loadChunk implements LOADCHUNK.
 func (k *kind) loadChunk(c *call.WriteCall) {
-	p := newParser(c.Args)
-	iterator := p.integer(headerIterator, math.MaxInt64, errIterator, call.ErrRange)
+	p, lowest, modules := newParser(c.Args), int64(headerIterator), c.Rules().Has(rules.RedisModules)
+	if modules && isSealed(c.Args[3]) {
+		lowest = emptyIterator
+	}
+	iterator := p.integer(lowest, math.MaxInt64, errIterator, call.ErrRange)
 	if p.failed(&c.Request) {
 		return
 	}
-	data, err := k.unseal(iterator, c.Args[3])
+	unwrap, fromRedis := k.unseal, modules && k.redisHeader != nil && !isSealed(c.Args[3])
+	if fromRedis {
+		unwrap = k.convertChunk
+	}
+	data, err := unwrap(iterator, c.Args[3])
 	if failed(c, err) {
 		return
 	}
-	s, ok := modify[sketch.Sketch](c, k, iterator != headerIterator)
-	if !ok {
+	s, ok := modify[sketch.Sketch](c, k, iterator > headerIterator)
+	switch {
+	case !ok:
 		return
-	}
-	if iterator == headerIterator {
-		s, err = loadHeader(c, data)
-	} else {
+	case iterator <= headerIterator:
+		s, err = k.loadHeader(c, iterator, data)
+	case fromRedis && !sketch.Marked(s.Image().Fields):
+		err = errOrder
+	default:
 		s, err = k.loadBlock(s, iterator-headerIterator-int64(len(data)), data)
+	}
+	if !modules && sketch.HasRedisHash(s) {
+		err = sketch.ErrInvalid
 	}
 	if !failed(c, err) {
 		k.store(c, s)
@@ -104,13 +148,28 @@ func (k *kind) loadChunk(c *call.WriteCall) {
 	}
 }
 
+// convertChunk is unseal for a chunk of Redis.
+func (k *kind) convertChunk(iterator int64, chunk []byte) ([]byte, error) {
+	if iterator > headerIterator && len(chunk) > 0 {
+		return chunk, nil
+	}
+	fields, sizes, err := k.redisHeader(chunk)
+	if err != nil {
+		return nil, fmt.Errorf("received bad data: %w", err)
+	}
+	return encodeHeader(fields, sizes), nil
+}
+
 // loadHeader refuses a value at once if it will not fit into memory.
-func loadHeader(c *call.WriteCall, header []byte) (sketch.Sketch, error) {
+func (k *kind) loadHeader(c *call.WriteCall, iterator int64, header []byte) (sketch.Sketch, error) {
 	p, err := newPartial(header)
 	if err != nil {
 		return nil, err
 	}
-	return p, (&budget{c: c}).Reserve(p.total)
+	if err := (&budget{c: c}).Reserve(p.total); err != nil || iterator == headerIterator {
+		return p, err
+	}
+	return p.empty(k)
 }
 
 // loadBlock returns s with the block added, and does not change s. It accepts a repeated block.
@@ -131,15 +190,8 @@ func (k *kind) loadBlock(s sketch.Sketch, offset int64, block []byte) (sketch.Sk
 // rebuild implements keyspace.ObjectType.Rebuild.
 func (k *kind) rebuild(key []byte, o keyspace.Object) iter.Seq[[][]byte] {
 	return func(yield func([][]byte) bool) {
-		s, iterator := streamOf(o.(*object).content), int64(headerIterator)
-		send := func(data []byte) bool {
-			return yield([][]byte{[]byte(k.prefix + "LOADCHUNK"), key, strconv.AppendInt(nil, iterator, 10), k.seal(iterator, data)})
-		}
-		if !send(s.header) {
-			return
-		}
-		for block := range s.blocks(0, chunkBytes) {
-			if iterator += int64(len(block)); !send(block) {
+		for iterator, chunk := range k.chunks(o.(*object).content, 0, rebuildBytes) {
+			if !yield(k.loadCommand(key, iterator, chunk)) {
 				return
 			}
 		}

@@ -12,11 +12,15 @@ func parseDimensions(p *parser) sketch.CountMinOptions {
 	return sketch.CountMinOptions{
 		Width: p.integer(1, math.MaxInt64, "CMS: invalid width", ""),
 		Depth: p.integer(1, sketch.MaxDepth, "CMS: invalid depth", ""),
+
+		RedisHash: p.redisHash,
 	}
 }
 
 func parseTolerances(p *parser) sketch.CountMinOptions {
-	return sketch.CountMinFor(p.fraction("CMS: invalid overestimation value", ""), p.fraction("CMS: invalid prob value", ""))
+	o := sketch.CountMinFor(p.fraction("CMS: invalid overestimation value", ""), p.fraction("CMS: invalid prob value", ""))
+	o.RedisHash = p.redisHash
+	return o
 }
 
 func countMinIncrBy(c *call.WriteCall) {
@@ -29,7 +33,14 @@ func countMinIncrBy(c *call.WriteCall) {
 		return increment{p.next(), p.integer(0, math.MaxInt64, "CMS: Cannot parse number", "CMS: Number cannot be negative")}
 	})
 	s, ok := modify[*sketch.CountMin](c, countMin, required)
-	if !ok || p.failed(&c.Request) || !charge(&c.ReadCall, 2*int64(len(all))*s.Cost()) {
+	if !ok || p.failed(&c.Request) {
+		return
+	}
+	var steps int64
+	for _, in := range all {
+		steps += 2 * (s.Cost() + sketch.HashCost(s, in.item))
+	}
+	if !charge(&c.ReadCall, steps) {
 		return
 	}
 	var effect itemEffect
@@ -69,7 +80,7 @@ func countMinMerge(c *call.WriteCall) {
 	if !ok {
 		return
 	}
-	differs := func(source *sketch.CountMin) bool { return source.CountMinOptions != s.CountMinOptions }
+	differs := func(source *sketch.CountMin) bool { return source.Width != s.Width || source.Depth != s.Depth }
 	switch sources, ok := findSources[*sketch.CountMin](c, countMin, keys); {
 	case slices.ContainsFunc(sources, differs):
 		c.Error("CMS: width/depth is not equal")

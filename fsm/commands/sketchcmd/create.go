@@ -15,7 +15,7 @@ type options interface{ Bytes() int64 }
 func creator[O options, T sketch.Sketch](k *kind, parse func(*parser) O, build func(O) T, spec command.Spec) *call.Command {
 	event := strings.ToLower(spec.Name)
 	write := func(c *call.WriteCall) {
-		p := newParser(c.Args)
+		p := newCreationParser(c)
 		o := parse(p)
 		if p.failed(&c.Request) {
 			return
@@ -24,7 +24,7 @@ func creator[O options, T sketch.Sketch](k *kind, parse func(*parser) O, build f
 		case old != nil:
 			c.Error(k.errExists)
 		case ok && reserve(c, o.Bytes()):
-			k.store(c, build(o))
+			k.create(c, build(o))
 			changed(c, event)
 			c.OK()
 		}

@@ -11,12 +11,14 @@ import (
 
 type cuckooInsertion = insertion[sketch.CuckooOptions]
 
-var cuckooDefaults = sketch.CuckooOptions{Buckets: 512, BucketSize: 2, Iterations: 20, Expansion: 1}
+func cuckooDefaults(p *parser) sketch.CuckooOptions {
+	return sketch.CuckooOptions{Buckets: 512, BucketSize: 2, Iterations: 20, Expansion: 1, RedisHash: p.redisHash}
+}
 
 const errCuckooCapacity = "Capacity must be in the range [2 * BUCKETSIZE, 1073741824]"
 
 func parseCuckooReserve(p *parser) sketch.CuckooOptions {
-	o, capacity := cuckooDefaults, parseCuckooCapacity(p)
+	o, capacity := cuckooDefaults(p), parseCuckooCapacity(p)
 	for p.more() {
 		switch {
 		case p.word("BUCKETSIZE"):
@@ -41,16 +43,19 @@ func parseCuckooCapacity(p *parser) int64 {
 
 func withCapacity(p *parser, o sketch.CuckooOptions, capacity int64) sketch.CuckooOptions {
 	p.require(capacity >= 2*o.BucketSize, errCuckooCapacity)
-	o.Buckets = sketch.PowerOfTwo((capacity + o.BucketSize - 1) / o.BucketSize)
+	if !o.RedisHash { // Redis rounds down.
+		capacity += o.BucketSize - 1
+	}
+	o.Buckets = sketch.PowerOfTwo(capacity / o.BucketSize)
 	return o
 }
 
 func parseCuckooAdd(p *parser) cuckooInsertion {
-	return cuckooInsertion{options: cuckooDefaults, items: p.rest}
+	return cuckooInsertion{options: cuckooDefaults(p), items: p.rest}
 }
 
 func parseCuckooInsert(p *parser) cuckooInsertion {
-	o, key := cuckooDefaults, optional
+	o, key := cuckooDefaults(p), optional
 	for p.more() && !p.word("ITEMS") {
 		switch {
 		case p.word("CAPACITY"):
@@ -122,6 +127,7 @@ func cuckooDelete(c *call.WriteCall) {
 		c.AddWork(f.Cost())
 		deleted := f.Delete(c.Args[2])
 		if deleted {
+			c.AddWork(f.CompactIfDue(maxSteps / 10))
 			changed(c, "cf.del")
 		}
 		c.Truth(deleted)

@@ -4,8 +4,8 @@
 // limits on memory and work, and stores all five types in one format.
 //
 // Every write is deterministic and serves as its own effect. The defaults are constants, so they
-// need not be logged. The types have Redis's names but RDB IDs of their own, because their hash
-// functions and layouts differ from Redis's.
+// need not be logged. The format has RDB IDs of its own. redis.go converts values for other
+// servers, and hash.go decides which hash a new value gets.
 package sketchcmd
 
 import (

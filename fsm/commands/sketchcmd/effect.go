@@ -10,7 +10,7 @@ import (
 // changes nothing, and is left out of the effect: the receiver may have the memory that was refused
 // here, and a secondary region takes any error for a sign that its data differs.
 
-// itemEffect is a command without its failed items. It is nil until one fails.
+// itemEffect is a command without its failed items. It is nil if the command is its own effect.
 type itemEffect [][]byte
 
 // note records the result of the next item, whose arguments are args[from:to].

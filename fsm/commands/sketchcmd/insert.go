@@ -47,7 +47,7 @@ func hasCapacity(args [][]byte) bool {
 }
 
 func (r *inserter[O, T]) write(c *call.WriteCall) {
-	p, b := newParser(c.Args), &budget{c: c}
+	p, b := newCreationParser(c), &budget{c: c}
 	in := r.parse(p)
 	if len(in.items) == 0 {
 		p.fail(call.ErrArity(r.event))
@@ -59,17 +59,22 @@ func (r *inserter[O, T]) write(c *call.WriteCall) {
 	if !ok || f == nil && failed(c, b.Reserve(in.Bytes())) {
 		return
 	}
+	propagated := false
 	if f == nil { // The first item always fits, so addAll announces the key.
 		f = r.build(in.options)
-		r.kind.store(c, f)
+		propagated = r.kind.create(c, f)
 	}
 	b.bytes = f.MemUsage()
 	r.shape.begin(&c.Request, len(in.items))
-	r.addAll(c, f.(T), len(c.Args)-len(in.items), b)
+	first := len(c.Args) - len(in.items)
+	var effect itemEffect
+	if propagated {
+		effect = slices.Clone(c.Args[:first])
+	}
+	r.addAll(c, f.(T), first, b, effect)
 }
 
-func (r *inserter[O, T]) addAll(c *call.WriteCall, f T, first int, b *budget) {
-	var effect itemEffect
+func (r *inserter[O, T]) addAll(c *call.WriteCall, f T, first int, b *budget, effect itemEffect) {
 	anyAdded := false
 	for i, item := range c.Args[first:] {
 		added, err := false, errWork

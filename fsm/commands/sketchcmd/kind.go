@@ -16,28 +16,34 @@ type kind struct {
 	open                  func(fields []uint64, sections []*paged.Array) (sketch.Sketch, error)
 	errMissing, errExists string
 
+	redisVersion int
+	readRedis    func(keyspace.ItemReader) (sketch.Sketch, error)
+	redisHeader  func([]byte) (fields, sizes []uint64, err error) // Nil if Redis has no SCANDUMP.
+
 	typ *keyspace.ObjectType
 }
 
 var (
 	bloom = newKind("MBbloom--", "quor-blom", kind{
 		prefix: "BF.", acl: command.Bloom, open: sketch.OpenBloom,
+		redisVersion: 4, readRedis: sketch.ReadRedisBloom, redisHeader: sketch.ParseRedisBloomHeader,
 		errMissing: "ERR not found", errExists: "ERR item exists",
 	})
 	cuckoo = newKind("MBbloomCF", "quor-cuck", kind{
 		prefix: "CF.", acl: command.Cuckoo, open: sketch.OpenCuckoo,
+		redisVersion: 4, readRedis: sketch.ReadRedisCuckoo, redisHeader: sketch.ParseRedisCuckooHeader,
 		errMissing: "ERR not found", errExists: "ERR item exists",
 	})
 	countMin = newKind("CMSk-TYPE", "quor-cmsk", kind{
-		prefix: "CMS.", acl: command.CMS, open: sketch.OpenCountMin,
+		prefix: "CMS.", acl: command.CMS, open: sketch.OpenCountMin, readRedis: sketch.ReadRedisCountMin,
 		errMissing: "CMS: key does not exist", errExists: "CMS: key already exists",
 	})
 	topK = newKind("TopK-TYPE", "quor-topk", kind{
-		prefix: "TOPK.", acl: command.TopK, open: sketch.OpenTopK,
+		prefix: "TOPK.", acl: command.TopK, open: sketch.OpenTopK, readRedis: sketch.ReadRedisTopK,
 		errMissing: "TopK: key does not exist", errExists: "TopK: key already exists",
 	})
 	tdigest = newKind("TDIS-TYPE", "quor-tdig", kind{
-		prefix: "TDIGEST.", acl: command.TDigest, open: sketch.OpenTDigest,
+		prefix: "TDIGEST.", acl: command.TDigest, open: sketch.OpenTDigest, readRedis: sketch.ReadRedisTDigest,
 		errMissing: "ERR T-Digest: key does not exist", errExists: "ERR T-Digest: key already exists",
 	})
 )
@@ -46,6 +52,7 @@ func newKind(name, id string, k kind) *kind {
 	k.typ = &keyspace.ObjectType{
 		Name: name, ID: rdb.ModuleID(id, encodingVersion), Level: int(rules.Sketches),
 		Decode: k.decode, Rebuild: k.rebuild, Module: "bf",
+		Redis: redisCodec{&k}, RedisID: rdb.ModuleID(name, 0),
 	}
 	return &k
 }

@@ -48,7 +48,15 @@ func (k *kind) contains(p presence, s shape) func(*call.ReadCall) {
 // counts implements CMS.QUERY and TOPK.COUNT.
 func (k *kind) counts(c *call.ReadCall) {
 	items := c.Args[2:]
-	if s, ok := find[counter](c, k, required); ok && charge(c, int64(len(items))*s.Cost()) {
+	s, ok := find[counter](c, k, required)
+	if !ok {
+		return
+	}
+	var steps int64
+	for _, item := range items {
+		steps += s.Cost() + sketch.HashCost(s, item)
+	}
+	if charge(c, steps) {
 		c.Array(len(items))
 		for _, item := range items {
 			c.Int(s.Count(item))

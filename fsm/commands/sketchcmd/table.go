@@ -22,7 +22,7 @@ const (
 	bySize    = "O(N) where N is the size of the values"
 	bySorting = "O(N*log(N)) where N is the compression plus the number of arguments"
 
-	ownChunks  = "Chunks can be exchanged only between Quorate servers."
+	ownChunks  = "Redis cannot load the chunks of a filter that was created below feature level 8."
 	ownCommand = "Redis does not have this command. `quorate restore` uses it for large values."
 )
 

@@ -15,6 +15,7 @@ const (
 func parseTopKReserve(p *parser) sketch.TopKOptions {
 	p.require(len(p.rest) == 1 || len(p.rest) == 4, call.ErrArity("topk.reserve"))
 	o := sketch.TopKOptions{K: p.integer(1, sketch.MaxK, "TopK: invalid k", ""), Width: 8, Depth: 7, Decay: 0.9}
+	o.RedisHash = p.redisHash
 	if p.more() {
 		o.Width = p.integer(1, math.MaxInt64, "TopK: invalid width", "")
 		o.Depth = p.integer(1, sketch.MaxDepth, "TopK: invalid depth", "")
@@ -61,6 +62,7 @@ func admitIncrements(c *call.WriteCall, t *sketch.TopK, all []increment) bool {
 	var steps, bytes int64
 	for _, in := range all {
 		steps, bytes = steps+t.Cost()+(bucketSteps+in.n)*t.Depth, bytes+int64(len(in.item))
+		steps += sketch.HashCost(t, in.item)
 	}
 	if !t.Fits(bytes) {
 		c.Error(errorText(sketch.ErrTooLarge))

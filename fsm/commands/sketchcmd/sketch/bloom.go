@@ -28,8 +28,8 @@ type BloomLayer struct {
 
 // NewBloom returns an empty filter. o.Bytes must not exceed MaxBytes.
 func NewBloom(o BloomOptions) *Bloom {
-	b := &Bloom{BloomOptions: o}
-	bytes, hashes := bloomSize(o.Capacity, o.LayerRate(0))
+	b := &Bloom{BloomOptions: o.normalized()}
+	bytes, hashes := b.layerSize(o.Capacity, 0)
 	b.push(BloomLayer{Capacity: o.Capacity, Hashes: hashes, Bits: paged.New(bytes)})
 	return b
 }
@@ -55,20 +55,20 @@ func (b *Bloom) Totals() (capacity, items, bytes int64) {
 func (b *Bloom) Cost() int64 { return b.hashes }
 
 // Contains reports whether the item may have been added.
-func (b *Bloom) Contains(item []byte) bool { return b.contains(hashItem(item)) }
+func (b *Bloom) Contains(item []byte) bool { return b.contains(b.hash(item)) }
 
-func (b *Bloom) contains(h generator) bool {
+func (b *Bloom) contains(h bloomHash) bool {
 	for i := len(b.layers) - 1; i >= 0; i-- {
-		if b.layers[i].contains(h.fork(i)) {
+		if b.layers[i].contains(h.layer(i)) {
 			return true
 		}
 	}
 	return false
 }
 
-func (l *BloomLayer) contains(h generator) bool {
+func (l *BloomLayer) contains(h bloomHash) bool {
 	for range l.Hashes {
-		if bit := h.below(8 * l.Bits.Len()); l.Bits.View(bit >> 3)[0]&(1<<(bit&7)) == 0 {
+		if bit := h.position(8 * l.Bits.Len()); l.Bits.View(bit >> 3)[0]&(1<<(bit&7)) == 0 {
 			return false
 		}
 	}
@@ -77,7 +77,7 @@ func (l *BloomLayer) contains(h generator) bool {
 
 // Add inserts an item, unless the filter seems to contain it. It reports whether it did.
 func (b *Bloom) Add(item []byte, budget Budget) (bool, error) {
-	h := hashItem(item)
+	h := b.hash(item)
 	if b.contains(h) {
 		return false, nil
 	}
@@ -85,9 +85,9 @@ func (b *Bloom) Add(item []byte, budget Budget) (bool, error) {
 		return false, err
 	}
 	last := len(b.layers) - 1
-	l, positions := &b.layers[last], h.fork(last)
+	l, positions := &b.layers[last], h.layer(last)
 	for range l.Hashes {
-		bit := positions.below(8 * l.Bits.Len())
+		bit := positions.position(8 * l.Bits.Len())
 		l.Bits.Edit(bit >> 3)[0] |= 1 << (bit & 7)
 	}
 	l.Items++
@@ -105,7 +105,7 @@ func (b *Bloom) growIfFull(budget Budget) error {
 		return ErrLayers
 	}
 	capacity := last.Capacity * b.Expansion
-	bytes, hashes := bloomSize(capacity, b.LayerRate(len(b.layers)))
+	bytes, hashes := b.layerSize(capacity, len(b.layers))
 	if b.bytes+bytes > MaxBytes {
 		return ErrTooLarge
 	}
@@ -138,16 +138,21 @@ func (b *Bloom) Image() Image {
 		m.Fields = append(m.Fields, uint64(l.Capacity), uint64(l.Hashes), uint64(l.Items))
 		m.Sections = append(m.Sections, l.Bits)
 	}
+	m.Fields = marked(m.Fields, b.RedisHash)
 	return m
 }
 
 // OpenBloom reverses Bloom.Image.
 func OpenBloom(fields []uint64, sections []*paged.Array) (Sketch, error) {
 	r, b := fieldReader{rest: fields}, &Bloom{}
-	b.ErrorRate, b.Expansion = r.float(0, 1), r.integer(0, MaxExpansion)
+	mostHashes, highestRate := int64(maxHashes), 1.0
+	if b.RedisHash = r.mark(); b.RedisHash {
+		mostHashes, highestRate = maxRedisHashes, math.Nextafter(2, 0) // The first layer gets half.
+	}
+	b.ErrorRate, b.Expansion = r.float(0, highestRate), r.integer(0, MaxExpansion)
 	for _, bits := range sections {
 		capacity := r.integer(1, 8*bits.Len())
-		b.push(BloomLayer{Capacity: capacity, Hashes: r.integer(1, maxHashes), Items: r.integer(0, capacity), Bits: bits})
+		b.push(BloomLayer{Capacity: capacity, Hashes: r.integer(1, mostHashes), Items: r.integer(0, capacity), Bits: bits})
 	}
 	if !r.valid() || len(sections) == 0 || len(sections) > MaxBloomLayers {
 		return nil, ErrInvalid

@@ -36,7 +36,7 @@ func TestCountMinAgainstModel(t *testing.T) {
 }
 
 func TestTopKAgainstModel(t *testing.T) {
-	k, random := NewTopK(TopKOptions{50, 400, 5, 0.9}), newRandom(t)
+	k, random := NewTopK(TopKOptions{50, 400, 5, 0.9, false}), newRandom(t)
 	zipf, model, listed := rand.NewZipf(random, 1.1, 1, 1e6), map[string]int64{}, map[string]bool{}
 	for range 100_000 {
 		item, n := itemOf(zipf.Uint64()), 1+random.Int64N(3)

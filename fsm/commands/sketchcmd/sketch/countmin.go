@@ -3,17 +3,24 @@ package sketch
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/paged"
 )
 
 // An increment raises the item's counter in every row. Raising only the smallest ones (conservative
 // update) would lower the error, but a merge could then not subtract one sketch from another.
+//
+// Counters of different hashes cannot be added. A merge of such sketches keeps a table for each
+// hash, and an estimate is the sum of both. Refusing the merge would break programs at an upgrade.
 
 const counterBytes = 4
 
 // CountMinOptions are the dimensions of a count-min sketch.
-type CountMinOptions struct{ Width, Depth int64 }
+type CountMinOptions struct {
+	Width, Depth int64
+	RedisHash    bool // See hash_redis.go.
+}
 
 // CountMinFor returns the dimensions at which an estimate exceeds the true count by more than
 // errorRate times the total with at most the given probability. Both must be between 0 and 1.
@@ -29,6 +36,7 @@ func (o CountMinOptions) Bytes() int64 { return min(o.Width, MaxBytes) * o.Depth
 type CountMin struct {
 	CountMinOptions
 	counters *paged.Array
+	older    *paged.Array // The table for the earlier hash after such a merge, or nil.
 	total    int64
 }
 
@@ -44,25 +52,30 @@ func (s *CountMin) Total() int64 { return s.total }
 func (s *CountMin) Cost() int64 { return s.Depth * randomAccessCost(s.Bytes()) }
 
 // Count returns an upper bound on the sum of an item's increments.
-func (s *CountMin) Count(item []byte) int64 { return s.count(hashItem(item)) }
+func (s *CountMin) Count(item []byte) int64 {
+	n := s.count(s.counters, hashRows(item, s.RedisHash))
+	if s.older != nil {
+		n = min(n+s.count(s.older, hashRows(item, false)), math.MaxUint32)
+	}
+	return n
+}
 
-func (s *CountMin) count(h generator) int64 {
+func (s *CountMin) count(table *paged.Array, h rowHash) int64 {
 	least := uint32(math.MaxUint32)
 	for row := range s.Depth {
-		least = min(least, s.counters.Uint32(row*s.Width+h.below(s.Width)))
+		least = min(least, table.Uint32(h.cell(row, s.Width)))
 	}
 	return int64(least)
 }
 
 // Add increases an item's count by n, which must not be negative, and returns the new estimate.
 func (s *CountMin) Add(item []byte, n int64) (int64, error) {
-	h := hashItem(item)
-	count := s.count(h)
+	h, count := hashRows(item, s.RedisHash), s.Count(item)
 	if n > math.MaxUint32-count || n > math.MaxInt64-s.total {
 		return 0, ErrOverflow
 	}
 	for row := range s.Depth {
-		i := row*s.Width + h.below(s.Width)
+		i := h.cell(row, s.Width)
 		s.counters.SetUint32(i, uint32(min(int64(s.counters.Uint32(i))+n, math.MaxUint32)))
 	}
 	s.total += n
@@ -76,14 +89,48 @@ func (s *CountMin) Merge(sources []*CountMin, weights []int64) error {
 	if !ok {
 		return ErrOverflow
 	}
-	counters := paged.New(s.Bytes())
-	for offset := int64(0); offset < counters.Len(); offset += paged.PageSize {
-		if !mergePage(counters.Edit(offset), offset, sources, weights) {
-			return ErrOverflow
+	own, ownOK := mergeTables(sources, weights, false)
+	redis, redisOK := mergeTables(sources, weights, true)
+	switch {
+	case !ownOK || !redisOK || own != nil && redis != nil && s.Bytes() > MaxBytes/2:
+		return ErrOverflow
+	case redis != nil:
+		s.counters, s.older, s.RedisHash = redis, own, true
+	case own != nil:
+		s.counters, s.older, s.RedisHash = own, nil, false
+	default:
+		s.counters, s.older, s.RedisHash = paged.New(s.Bytes()), nil, slices.ContainsFunc(sources, (*CountMin).hashesAsRedis)
+	}
+	s.total = total
+	return nil
+}
+
+func (s *CountMin) hashesAsRedis() bool { return s.RedisHash }
+
+// mergeTables returns the weighted sum of the tables for one hash, or nil if all its counters are
+// zero.
+func mergeTables(sources []*CountMin, weights []int64, redis bool) (_ *paged.Array, ok bool) {
+	tables, size := make([]*paged.Array, len(sources)), int64(0)
+	for i, s := range sources {
+		if tables[i] = s.older; s.RedisHash == redis {
+			tables[i] = s.counters
+		}
+		if tables[i] != nil {
+			size = s.Bytes()
 		}
 	}
-	s.counters, s.total = counters, total
-	return nil
+	sum, empty := paged.New(size), true
+	for offset := int64(0); offset < size; offset += paged.PageSize {
+		page := sum.Edit(offset)
+		if !mergePage(page, offset, tables, weights) {
+			return nil, false
+		}
+		empty = empty && slices.Max(page) == 0
+	}
+	if empty {
+		return nil, true
+	}
+	return sum, true
 }
 
 // mergedTotal also checks that the weights are so small that no sum of counters exceeds 64 bits.
@@ -101,11 +148,14 @@ func mergedTotal(sources []*CountMin, weights []int64) (total int64, ok bool) {
 	return total, total >= 0
 }
 
-func mergePage(dst []byte, offset int64, sources []*CountMin, weights []int64) bool {
+func mergePage(dst []byte, offset int64, tables []*paged.Array, weights []int64) bool {
 	var buf [paged.PageSize / counterBytes]int64
 	sums := buf[:len(dst)/counterBytes]
 	for i, w := range weights {
-		page := sources[i].counters.View(offset)
+		if tables[i] == nil {
+			continue
+		}
+		page := tables[i].View(offset)
 		for j := range sums {
 			sums[j] += w * int64(binary.LittleEndian.Uint32(page[j*counterBytes:]))
 		}
@@ -120,20 +170,38 @@ func mergePage(dst []byte, offset int64, sources []*CountMin, weights []int64) b
 }
 
 // Clone implements Sketch.
-func (s *CountMin) Clone() Sketch { return &CountMin{s.CountMinOptions, s.counters.Clone(), s.total} }
+func (s *CountMin) Clone() Sketch {
+	clone := *s
+	if clone.counters = s.counters.Clone(); s.older != nil {
+		clone.older = s.older.Clone()
+	}
+	return &clone
+}
 
 // MemUsage implements Sketch.
-func (s *CountMin) MemUsage() int64 { return baseCost + paged.MemUsage(s.Bytes()) }
+func (s *CountMin) MemUsage() int64 {
+	if s.older != nil {
+		return baseCost + 2*paged.MemUsage(s.Bytes())
+	}
+	return baseCost + paged.MemUsage(s.Bytes())
+}
 
 // Image implements Sketch.
 func (s *CountMin) Image() Image {
-	return Image{[]uint64{uint64(s.Width), uint64(s.Depth), uint64(s.total)}, []Section{s.counters}}
+	m := Image{marked([]uint64{uint64(s.Width), uint64(s.Depth), uint64(s.total)}, s.RedisHash), []Section{s.counters}}
+	if s.older != nil {
+		m.Sections = append(m.Sections, s.older)
+	}
+	return m
 }
 
 // OpenCountMin reverses CountMin.Image.
 func OpenCountMin(fields []uint64, sections []*paged.Array) (Sketch, error) {
 	r, s := fieldReader{rest: fields}, &CountMin{}
 	s.Width, s.Depth, s.total = r.integer(1, MaxBytes), r.integer(1, MaxDepth), r.integer(0, math.MaxInt64)
+	if s.RedisHash = r.mark(); s.RedisHash && len(sections) == 2 && sections[1].Len() == s.Bytes() {
+		s.older, sections = sections[1], sections[:1]
+	}
 	if !r.valid() || len(sections) != 1 || sections[0].Len() != s.Bytes() {
 		return nil, ErrInvalid
 	}

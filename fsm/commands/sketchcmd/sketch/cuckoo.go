@@ -22,6 +22,7 @@ type CuckooOptions struct {
 	BucketSize int64
 	Iterations int64 // How many fingerprints an insertion may move.
 	Expansion  int64 // The factor between layers, which is a power of two, or 0 for a single layer.
+	RedisHash  bool  // See hash_redis.go.
 }
 
 // Bytes returns the size of a new filter.
@@ -56,7 +57,7 @@ func (f *Cuckoo) Layers() int64 { return int64(len(f.layers)) }
 // Items returns the number of items that were added and not deleted.
 func (f *Cuckoo) Items() int64 { return f.items }
 
-// Deleted returns the number of successful deletions.
+// Deleted returns the number of successful deletions. With Redis's hash, a compaction resets it.
 func (f *Cuckoo) Deleted() int64 { return f.deleted }
 
 // Cost returns the number of slots that a lookup reads.
@@ -67,7 +68,7 @@ func (f *Cuckoo) Contains(item []byte) bool { return f.Count(item) > 0 }
 
 // Count returns an upper bound on how many copies of the item the filter has.
 func (f *Cuckoo) Count(item []byte) (n int64) {
-	e := entryOf(item)
+	e := f.entryOf(item)
 	for _, l := range f.layers {
 		n += l.count(e)
 	}
@@ -76,7 +77,10 @@ func (f *Cuckoo) Count(item []byte) (n int64) {
 
 // Add inserts another copy of an item.
 func (f *Cuckoo) Add(item []byte, budget Budget) error {
-	e := entryOf(item)
+	if f.RedisHash && len(f.layers) == maxCuckooLayers {
+		return ErrLayers // Redis refuses the item even if it fits.
+	}
+	e := f.entryOf(item)
 	if !f.replace(e, emptySlot, e.fingerprint) && !f.layers[len(f.layers)-1].displace(e, f.Iterations, budget) {
 		if err := f.grow(budget); err != nil {
 			return err
@@ -89,7 +93,7 @@ func (f *Cuckoo) Add(item []byte, budget Budget) error {
 
 // Delete removes one copy of an item, and reports whether there was one.
 func (f *Cuckoo) Delete(item []byte) bool {
-	if e := entryOf(item); !f.replace(e, e.fingerprint, emptySlot) {
+	if e := f.entryOf(item); !f.replace(e, e.fingerprint, emptySlot) {
 		return false
 	}
 	f.items, f.deleted = max(f.items-1, 0), increment(f.deleted)
@@ -156,6 +160,7 @@ func (f *Cuckoo) Image() Image {
 	for _, l := range f.layers {
 		m.Sections = append(m.Sections, l.slots)
 	}
+	m.Fields = marked(m.Fields, f.RedisHash)
 	return m
 }
 
@@ -165,6 +170,7 @@ func OpenCuckoo(fields []uint64, sections []*paged.Array) (Sketch, error) {
 	f.Buckets, f.BucketSize = r.integer(2, MaxBytes), r.integer(1, MaxBucketSize)
 	f.Iterations, f.Expansion = r.integer(1, MaxIterations), r.integer(0, MaxExpansion)
 	f.items, f.deleted = r.integer(0, math.MaxInt64), r.integer(0, math.MaxInt64)
+	f.RedisHash = r.mark()
 	if !r.valid() || len(sections) == 0 || len(sections) > maxCuckooLayers ||
 		f.Buckets != PowerOfTwo(f.Buckets) || f.Expansion != PowerOfTwo(f.Expansion) {
 		return nil, ErrInvalid

@@ -2,8 +2,9 @@ package sketch
 
 import "slices"
 
-// Compaction runs only on request. Running it after some share of deletions, without a request,
-// would let a single deletion stall the shard for as long as it takes to scan the filter.
+// A filter with Redis's hash is compacted when Redis would do so, to stay equal to a Redis that
+// gets the same commands. Large filters, and those with the earlier hash, are compacted only on
+// request, because a single deletion would stall the shard for as long as it takes to scan them.
 
 // CompactionCost returns an upper bound on the steps of Compact.
 func (f *Cuckoo) CompactionCost() int64 {
@@ -14,6 +15,9 @@ func (f *Cuckoo) CompactionCost() int64 {
 // Compact moves fingerprints from the newest layer to free slots of older ones, and removes the
 // layer if it becomes empty, until one does not. It reports whether it has changed anything.
 func (f *Cuckoo) Compact() (changed bool) {
+	if f.RedisHash {
+		return f.compactAsRedis(true)
+	}
 	for len(f.layers) > 1 {
 		last := len(f.layers) - 1
 		l := f.layers[last]
@@ -33,7 +37,7 @@ func (f *Cuckoo) absorb(l cuckooLayer) (moved, left int64) {
 	for slot := range l.slots.Len() {
 		switch fingerprint := l.slots.View(slot)[0]; {
 		case fingerprint == emptySlot:
-		case f.replace(cuckooEntry{fingerprint, uint64(slot / l.bucketSize)}, emptySlot, fingerprint):
+		case f.replace(cuckooEntry{fingerprint, uint64(slot / l.bucketSize), false}, emptySlot, fingerprint):
 			l.swap(slot, emptySlot)
 			moved++
 		default:
@@ -41,4 +45,45 @@ func (f *Cuckoo) absorb(l cuckooLayer) (moved, left int64) {
 		}
 	}
 	return moved, left
+}
+
+// CompactIfDue follows a deletion. It returns its steps, which do not exceed limit.
+func (f *Cuckoo) CompactIfDue(limit int64) (steps int64) {
+	if steps = f.CompactionCost(); !f.RedisHash || steps == 0 || steps > limit || f.deleted <= f.items/10 {
+		return 0
+	}
+	f.compactAsRedis(false)
+	return steps
+}
+
+// compactAsRedis moves each entry to the oldest layer with a free slot. Unless all is set, it stops
+// after the first layer that remains.
+func (f *Cuckoo) compactAsRedis(all bool) (changed bool) {
+	changed, f.deleted = f.deleted > 0 || len(f.layers) > 1, 0
+	for i := len(f.layers) - 1; i > 0; i-- {
+		if l := f.layers[i]; l.drainInto(f.layers[:i]) && i == len(f.layers)-1 {
+			f.layers, f.bytes = slices.Delete(f.layers, i, i+1), f.bytes-l.slots.Len()
+		} else if !all {
+			break
+		}
+	}
+	return changed
+}
+
+func (l cuckooLayer) drainInto(older []cuckooLayer) (emptied bool) {
+	emptied = true
+	for slot := range l.slots.Len() {
+		e := cuckooEntry{l.slots.View(slot)[0], uint64(slot / l.bucketSize), true}
+		takes := func(to cuckooLayer) bool {
+			return to.replace(e, emptySlot, e.fingerprint) || to.replace(e.alternate(), emptySlot, e.fingerprint)
+		}
+		switch {
+		case e.fingerprint == emptySlot:
+		case slices.ContainsFunc(older, takes):
+			l.swap(slot, emptySlot)
+		default:
+			emptied = false
+		}
+	}
+	return emptied
 }

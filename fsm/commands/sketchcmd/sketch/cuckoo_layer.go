@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/paged"
+	"github.com/quorate/quorate/internal/murmur"
 )
 
 // An insertion chooses the fingerprints to move from the item's hash. Random numbers from the log
@@ -18,16 +19,26 @@ const (
 type cuckooEntry struct {
 	fingerprint byte
 	bucket      uint64
+	redis       bool
 }
 
-func entryOf(item []byte) cuckooEntry {
+func (f *Cuckoo) entryOf(item []byte) cuckooEntry {
+	if f.RedisHash {
+		h := murmur.Sum64(item, 0)
+		return cuckooEntry{byte(1 + h%255), h, true}
+	}
 	h := hashItem(item)
-	return cuckooEntry{byte(1 + h.below(255)), h.next()}
+	return cuckooEntry{byte(1 + h.below(255)), h.next(), false}
 }
 
-// alternate returns the entry in its other bucket. The two always differ.
+// alternate returns the entry in its other bucket. Only with Redis's hash can the two be equal.
 func (e cuckooEntry) alternate() cuckooEntry {
-	return cuckooEntry{e.fingerprint, e.bucket ^ (mix(uint64(e.fingerprint)) | 1)}
+	if e.redis {
+		e.bucket ^= uint64(e.fingerprint) * murmur.M32
+	} else {
+		e.bucket ^= mix(uint64(e.fingerprint)) | 1
+	}
+	return e
 }
 
 type cuckooLayer struct {
@@ -71,9 +82,12 @@ func (l cuckooLayer) swap(slot int64, fingerprint byte) (old byte) {
 // If that fails, it moves them all back.
 func (l cuckooLayer) displace(e cuckooEntry, iterations int64, budget Budget) bool {
 	random, path := generator{e.bucket, goldenStep}, make([]int64, 0, 32)
-	for range iterations {
+	for i := range iterations {
 		budget.Spend(moveCost + l.bucketSize)
 		slot := l.start(e) + random.below(l.bucketSize)
+		if e.redis {
+			slot = l.start(e) + i%l.bucketSize
+		}
 		path = append(path, slot)
 		e.fingerprint = l.swap(slot, e.fingerprint)
 		if e = e.alternate(); l.replace(e, emptySlot, e.fingerprint) {

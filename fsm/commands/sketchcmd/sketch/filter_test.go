@@ -23,13 +23,13 @@ func TestBloomErrorRate(t *testing.T) {
 		options BloomOptions
 		items   uint64
 	}{
-		{BloomOptions{0.01, 50_000, 0}, 50_000},
-		{BloomOptions{0.001, 50_000, 0}, 50_000},
-		{BloomOptions{0.25, 10_000, 0}, 10_000},
-		{BloomOptions{0.01, 50_000, 2}, 50_000},
-		{BloomOptions{0.01, 500, 2}, 127_500},
-		{BloomOptions{0.001, 1000, 4}, 85_000},
-		{BloomOptions{0.05, 500, 1}, 25_000},
+		{BloomOptions{0.01, 50_000, 0, false}, 50_000},
+		{BloomOptions{0.001, 50_000, 0, false}, 50_000},
+		{BloomOptions{0.25, 10_000, 0, false}, 10_000},
+		{BloomOptions{0.01, 50_000, 2, false}, 50_000},
+		{BloomOptions{0.01, 500, 2, false}, 127_500},
+		{BloomOptions{0.001, 1000, 4, false}, 85_000},
+		{BloomOptions{0.05, 500, 1, false}, 25_000},
 	} {
 		b := NewBloom(c.options)
 		for i := range c.items {
@@ -51,7 +51,7 @@ func TestSmallBloomErrorRate(t *testing.T) {
 	for _, capacity := range []int64{1, 5, 11, 100} {
 		sum := 0.0
 		for range filters {
-			b, first := NewBloom(BloomOptions{rate, capacity, 2}), random.Uint64()
+			b, first := NewBloom(BloomOptions{rate, capacity, 2, false}), random.Uint64()
 			for i := range uint64(items) {
 				_, err := b.Add(itemOf(first+i), testBudget{})
 				noError(t, err)
@@ -65,7 +65,7 @@ func TestSmallBloomErrorRate(t *testing.T) {
 }
 
 func TestBloomLayerLimit(t *testing.T) {
-	b := NewBloom(BloomOptions{math.SmallestNonzeroFloat64, 1, 1})
+	b := NewBloom(BloomOptions{math.SmallestNonzeroFloat64, 1, 1, false})
 	for i := range uint64(MaxBloomLayers) {
 		_, err := b.Add(itemOf(i), testBudget{})
 		noError(t, err)
@@ -77,7 +77,7 @@ func TestBloomLayerLimit(t *testing.T) {
 
 func TestCuckooErrorRate(t *testing.T) {
 	first := newRandom(t).Uint64()
-	for _, o := range []CuckooOptions{{16384, 2, 20, 1}, {8192, 4, 500, 0}, {4096, 2, 20, 1}, {1024, 1, 20, 2}} {
+	for _, o := range []CuckooOptions{{16384, 2, 20, 1, false}, {8192, 4, 500, 0}, {4096, 2, 20, 1}, {1024, 1, 20, 2}} {
 		const items = 25_000
 		f := NewCuckoo(o)
 		for i := range uint64(items) {
@@ -94,7 +94,7 @@ func TestCuckooErrorRate(t *testing.T) {
 func TestCuckooAgainstModel(t *testing.T) {
 	random := newRandom(t)
 	for range 30 {
-		f := NewCuckoo(CuckooOptions{2 << random.IntN(5), 1 + random.Int64N(4), 1 + random.Int64N(30), random.Int64N(3)})
+		f := NewCuckoo(CuckooOptions{2 << random.IntN(5), 1 + random.Int64N(4), 1 + random.Int64N(30), random.Int64N(3), false})
 		var model [1000]int64
 		for step := range 3000 {
 			switch n := random.Uint64N(1000); {
@@ -125,7 +125,7 @@ func drainCuckoo(t *testing.T, f *Cuckoo, model []int64) {
 }
 
 func TestRefusedInsertionChangesNothing(t *testing.T) {
-	b, f := NewBloom(BloomOptions{0.01, 20, 2}), NewCuckoo(CuckooOptions{16, 2, 50, 1})
+	b, f := NewBloom(BloomOptions{0.01, 20, 2, false}), NewCuckoo(CuckooOptions{16, 2, 50, 1, false})
 	random, refuse := newRandom(t), testBudget{errors.New("refused")}
 	for range 200 {
 		item, oldBloom, oldCuckoo := itemOf(random.Uint64()), digest(b), digest(f)

@@ -40,8 +40,8 @@ func digest(s Sketch) string {
 
 // TestGolden pins the state on all architectures. A change of these digests needs a feature level.
 func TestGolden(t *testing.T) {
-	b, f := NewBloom(BloomOptions{0.003, 50, 3}), NewCuckoo(CuckooOptions{64, 3, 20, 2})
-	s, k := NewCountMin(CountMinFor(0.003, 0.02)), NewTopK(TopKOptions{20, 30, 4, 0.93})
+	b, f := NewBloom(BloomOptions{0.003, 50, 3, false}), NewCuckoo(CuckooOptions{64, 3, 20, 2, false})
+	s, k := NewCountMin(CountMinFor(0.003, 0.02)), NewTopK(TopKOptions{20, 30, 4, 0.93, false})
 	d, random := NewTDigest(TDigestOptions{70}), generator{1, goldenStep}
 	for i := range 10_000 {
 		item := bytes.Repeat(itemOf(random.next()%5000), 1+i%3*200) // Long items use vector instructions.
@@ -73,7 +73,7 @@ func digestOfResults(t *TDigest) string {
 	for i := int64(1); i < 1000; i++ {
 		q := float64(i) / 1001
 		b = fmt.Appendln(b, d.Quantile(q), d.CDF(float64(i)), d.TrimmedMean(q, 1), d.ByRank(7*i, true), d.Rank(q, true),
-			BloomOptions{q * q * q, i * 1e6, i % 2}.Bytes(), CountMinFor(q*q, q))
+			BloomOptions{q * q * q, i * 1e6, i % 2, false}.Bytes(), CountMinFor(q*q, q))
 	}
 	return fmt.Sprintf("%.8x", sha256.Sum256(b))
 }

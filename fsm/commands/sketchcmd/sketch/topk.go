@@ -18,6 +18,7 @@ const bucketBytes = 8 // A fingerprint and a count.
 type TopKOptions struct {
 	K, Width, Depth int64
 	Decay           float64 // A collision decrements a count of n with the probability Decay^n.
+	RedisHash       bool    // See hash_redis.go.
 }
 
 // Bytes returns the size of a new sketch, or some number above MaxBytes if it is too large.
@@ -52,10 +53,10 @@ func (t *TopK) List() []Ranked { return t.ranking.sorted() }
 
 // Count estimates an item's count. It is a lower bound, unless 32-bit fingerprints collide.
 func (t *TopK) Count(item []byte) (count int64) {
-	h := hashItem(item)
-	fingerprint := uint32(h.next())
+	h := hashRows(item, t.RedisHash)
+	fingerprint := h.fingerprint()
 	for row := range t.Depth {
-		if i := row*t.Width + h.below(t.Width); t.buckets.Uint32(2*i) == fingerprint {
+		if i := h.cell(row, t.Width); t.buckets.Uint32(2*i) == fingerprint {
 			count = max(count, int64(t.buckets.Uint32(2*i+1)))
 		}
 	}
@@ -68,10 +69,10 @@ func (t *TopK) Fits(bytes int64) bool { return t.buckets.Len()+t.ranking.Len()+b
 // Add counts n occurrences of an item that Fits, in up to Cost + n*Depth steps. It returns the item
 // that this expels from the list, whose count is zero if there is none.
 func (t *TopK) Add(item []byte, n int64) (expelled Ranked) {
-	h := hashItem(item)
-	fingerprint, count := uint32(h.next()), int64(0)
+	h := hashRows(item, t.RedisHash)
+	fingerprint, count := h.fingerprint(), int64(0)
 	for row := range t.Depth {
-		count = max(count, t.addToBucket(row*t.Width+h.below(t.Width), fingerprint, n))
+		count = max(count, t.addToBucket(h.cell(row, t.Width), fingerprint, n))
 	}
 	if n == 0 || count == 0 || count < t.ranking.heap[0].Count {
 		return Ranked{}
@@ -136,10 +137,8 @@ func (t *TopK) MemUsage() int64 {
 
 // Image implements Sketch.
 func (t *TopK) Image() Image {
-	return Image{
-		[]uint64{uint64(t.K), uint64(t.Width), uint64(t.Depth), math.Float64bits(t.Decay), t.random.state},
-		[]Section{t.buckets, t.ranking},
-	}
+	fields := []uint64{uint64(t.K), uint64(t.Width), uint64(t.Depth), math.Float64bits(t.Decay), t.random.state}
+	return Image{marked(fields, t.RedisHash), []Section{t.buckets, t.ranking}}
 }
 
 // OpenTopK reverses TopK.Image.
@@ -147,6 +146,7 @@ func OpenTopK(fields []uint64, sections []*paged.Array) (Sketch, error) {
 	r, t := fieldReader{rest: fields}, &TopK{}
 	t.K, t.Width, t.Depth = r.integer(1, MaxK), r.integer(1, MaxBytes), r.integer(1, MaxDepth)
 	t.Decay, t.random = r.float(math.SmallestNonzeroFloat64, 1), generator{r.bits(), goldenStep}
+	t.RedisHash = r.mark()
 	if !r.valid() || len(sections) != 2 || sections[0].Len() != t.tableBytes() {
 		return nil, ErrInvalid
 	}
