@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// A series is stored as one string for its header, one for each chunk, and the number of chunks. The
-// compression of Redis is undocumented, so the type has an ID of its own.
+// A series is stored as one string for its header, one for each chunk, and the number of chunks.
+// See redis.go for the layout that other servers get.
 
 const encodingVersion = 1
 
@@ -21,6 +21,7 @@ const encodingVersion = 1
 var Type = &keyspace.ObjectType{
 	Name: "TSDB-TYPE", ID: rdb.ModuleID("QuorateTS", encodingVersion), Level: int(rules.TimeSeries),
 	Decode: decode, Rebuild: rebuild, Module: "timeseries",
+	Redis: redisCodec{}, RedisID: rdb.ModuleID("TSDB-TYPE", 0),
 }
 
 // Of returns the series in an entry, or nil if e is nil or has another type.
@@ -80,7 +81,7 @@ func (d *decoder) add(item rdb.Item) (err error) {
 	switch {
 	case d.done:
 	case item.Tag == rdb.StringItem && d.Series == nil:
-		d.Series, err = parseHeader(item.Bytes)
+		d.Series, err = parseHeader(item.Bytes, true)
 		return err
 	case item.Tag == rdb.StringItem:
 		if c := d.parseChunk(item.Bytes); c != nil && d.extend(c) {

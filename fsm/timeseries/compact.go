@@ -7,7 +7,7 @@ import (
 
 // A rule has no state: a bucket is computed from the source when it closes or changes. A running
 // aggregate would let retention free samples sooner, but a late sample would then replace its bucket
-// with the aggregate of only the samples that are left.
+// with the aggregate of only the samples that are left. See carry.go for the one exception.
 
 // A Change deletes the samples from Time to Until, or else puts its sample.
 type Change struct {
@@ -93,7 +93,7 @@ func (c *compaction) recompute(changes []Change, times []int64) []Change {
 }
 
 func (c *compaction) sample(start int64) (Sample, bool) {
-	b := c.bucket(start, c.Duration, 0, MaxTime)
+	b := c.ruleBucket(start)
 	return Sample{b.from, c.aggregate(&b, c.Aggregator)}, b.feeds(c.Aggregator)
 }
 

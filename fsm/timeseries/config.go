@@ -24,6 +24,7 @@ type Config struct {
 func Defaults() Config { return Config{ChunkSize: 4096, Policy: block} }
 
 const (
+	minChunkSize  = 48
 	maxLabels     = 256
 	maxLabelBytes = 256 << 10 // Of all labels of a series.
 	maxRules      = 32
@@ -45,7 +46,7 @@ func (c *Config) size() int {
 // Check returns an error unless the settings are valid.
 func (c *Config) Check() error {
 	switch {
-	case c.ChunkSize < 48 || c.ChunkSize > 1<<20 || c.ChunkSize%8 != 0:
+	case c.ChunkSize < minChunkSize || c.ChunkSize > 1<<20 || c.ChunkSize%8 != 0:
 		return errChunkSize
 	case c.Policy < block || c.Policy > keepSum:
 		return errPolicy

@@ -21,11 +21,11 @@ func (s *Series) appendHeader(b []byte) []byte {
 		b = wire.AppendNumbers(b, uint64(r.Duration), uint64(r.Align))
 		b = wire.AppendBytes(append(b, byte(r.Aggregator)), r.Destination)
 	}
-	return b
+	return appendCarries(b, c.Links.Rules)
 }
 
-// parseHeader returns a series without samples.
-func parseHeader(b []byte) (*Series, error) {
+// parseHeader returns a series without samples. carries says whether its rules may have any.
+func parseHeader(b []byte, carries bool) (*Series, error) {
 	r := &wire.Reader{Rest: b}
 	intact := readTime(r)
 	s := New(Config{
@@ -33,6 +33,9 @@ func parseHeader(b []byte) (*Series, error) {
 		IgnoreValue: math.Float64frombits(r.Number()), Policy: Policy(r.Byte()), Uncompressed: r.Bool(),
 		Labels: readLabels(r), Links: readLinks(r),
 	})
+	if carries {
+		readCarries(r, s.config.Links.Rules)
+	}
 	if s.intact = intact; !r.Done() {
 		return nil, errMalformed
 	}
@@ -46,7 +49,7 @@ func readLinks(r *wire.Reader) Links {
 		l.Source = key()
 	}
 	for range readUpTo(r, maxRules) {
-		l.Rules = append(l.Rules, Rule{Buckets{readTime(r), readTime(r)}, Aggregator(r.Byte()), key()})
+		l.Rules = append(l.Rules, Rule{Buckets{readTime(r), readTime(r)}, Aggregator(r.Byte()), key(), nil})
 	}
 	return l
 }

@@ -22,6 +22,8 @@ type Rule struct {
 	Buckets
 	Aggregator  Aggregator
 	Destination []byte
+
+	carry *carry // It is nil unless the open bucket was imported from Redis.
 }
 
 // Check returns an error unless the links are valid.

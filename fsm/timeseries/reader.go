@@ -104,6 +104,7 @@ func (g gap) at(t int64) Sample {
 type bucket struct {
 	summary
 	from, to, end int64
+	carried       bool // The summary starts with a carry, which includes any interpolation before it.
 }
 
 // bucket summarizes the part of a bucket that lies in a range.
@@ -119,11 +120,18 @@ func (r *reader) aggregate(b *bucket, a Aggregator) float64 {
 	case a == aggLast && b.count == 0:
 		return r.around(b.from).before.Value
 	case a == aggTWA:
-		var line summary
-		line.add(r.around(b.from).at(b.from))
-		line.merge(&b.summary)
+		line := r.line(b)
 		line.add(r.around(b.to + 1).at(b.end))
 		return line.value(a)
 	}
 	return b.value(a)
+}
+
+// line returns the summary of a bucket, extended to its start by interpolation.
+func (r *reader) line(b *bucket) (line summary) {
+	if !b.carried {
+		line.add(r.around(b.from).at(b.from))
+	}
+	line.merge(&b.summary)
+	return line
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/rules"
 )
 
 // TS._APPLY changes exactly one series, and may be repeated. It carries the effects of writes that
@@ -44,12 +45,15 @@ func rebuild(key []byte, o keyspace.Object) iter.Seq[[][]byte] {
 
 // Replay runs the arguments of TS._APPLY that follow the key. If s is nil, it may return a new series.
 // After an error, nothing has changed.
-func Replay(s *Series, args [][]byte) (*Series, error) {
+func Replay(s *Series, args [][]byte) (*Series, error) { return ReplayAt(rules.Newest, s, args) }
+
+// ReplayAt is Replay for a log entry of the given feature level.
+func ReplayAt(level rules.Level, s *Series, args [][]byte) (*Series, error) {
 	p := parser{rest: args}
 	var c Change
 	switch {
 	case len(args) == 2 && p.accept("HEADER"):
-		in, err := parseHeader(p.next())
+		in, err := parseHeader(p.next(), level.Has(rules.RedisModules))
 		if err != nil || s == nil {
 			return in, err
 		}

@@ -40,6 +40,7 @@ func (s *Series) precede(t int64) int64 {
 
 // Trim frees the chunks that have expired. It keeps one earlier sample for time-weighted averages.
 func (s *Series) Trim() {
+	s.dropCarries(func(r Rule) bool { return r.carry.until < r.start(s.tail.last.Time) })
 	n := 0
 	for t := s.needed(); n < len(s.sealed) && s.chunk(n+1).start < t; {
 		n++

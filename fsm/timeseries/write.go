@@ -50,8 +50,10 @@ func (s *Series) Put(in Sample) {
 		}
 		s.tail.append(in)
 	case in.Time == last.Time:
+		s.changing(in.Time, in.Time)
 		s.tail.setLast(in)
 	default:
+		s.changing(in.Time, in.Time)
 		i, _ := s.overlapping(in.Time, MaxTime)
 		all := s.chunk(i).samples(nil)
 		s.replace(i, i+1, slices.Replace(all, position(all, in.Time), position(all, in.Time+1), in))
@@ -60,6 +62,7 @@ func (s *Series) Put(in Sample) {
 
 // Delete removes the samples in a range, and returns the times of the first and the last of them.
 func (s *Series) Delete(from, to int64) (first, last int64) {
+	s.changing(from, to)
 	s.purge()
 	r := reader{series: s}
 	oldest, _ := r.seek(from, to, false)

@@ -60,7 +60,7 @@ func apply(c *call.WriteCall) {
 	if !ok {
 		return
 	}
-	s, err := timeseries.Replay(old, c.Args[2:])
+	s, err := timeseries.ReplayAt(c.Rules(), old, c.Args[2:])
 	if failed(&c.Request, err) {
 		return
 	}
