@@ -41,9 +41,10 @@ type feed struct {
 	ends func()                      // Called at the end of each operation; may be nil.
 	mute bool                        // Only tap consumes the effects.
 
-	// These are set unless mute is. See feed_withheld.go.
+	// These are set unless mute is. See feed_withheld.go and feed_modules.go.
 	restricted func() bool
 	withhold   func(db int, args [][]byte) bool
+	translate  func(f *feed, db int, args [][]byte) bool
 }
 
 // Record turns the recording of effects on or off for subsequent entries. db is the database that
@@ -53,7 +54,8 @@ func (m *Machine) Record(on bool, db int) {
 	case !on:
 		m.feed = nil
 	case m.feed == nil || m.feed.mute:
-		m.feed = &feed{db: db, restricted: exports{m}.restricted, withhold: exports{m}.withhold}
+		x := exports{m}
+		m.feed = &feed{db: db, restricted: x.restricted, withhold: x.withhold, translate: x.translate}
 	default:
 		m.feed.db = db
 	}
@@ -113,13 +115,21 @@ func (f *feed) add(db int, args ...[]byte) {
 
 // export records an effect for all consumers except other regions.
 func (f *feed) export(db int, args ...[]byte) {
-	if !f.exportConverted(db, args) {
-		f.write(db, args...)
+	f.args = append(f.args[:0], args...)
+	if !f.translate(f, db, f.args) && !f.exportConverted(db, f.args) {
+		f.write(db, f.args...)
 	}
+	clear(f.args)
 }
 
 // write appends an effect to the running operation, and records what it requires of a replica.
 func (f *feed) write(db int, args ...[]byte) {
+	f.required.addEffect(args)
+	f.append(db, args)
+}
+
+// append is write for an effect whose requirement the caller records.
+func (f *feed) append(db int, args [][]byte) {
 	if db != f.db {
 		if f.effects == 0 {
 			f.out = appendSelect(f.out, db) // The SELECT precedes the operation's MULTI.
@@ -128,9 +138,6 @@ func (f *feed) write(db int, args ...[]byte) {
 		}
 		f.db = db
 	}
-	f.args = append(f.args[:0], args...)
-	f.required.addEffect(f.args)
-	clear(f.args)
 	f.step = redcon.AppendArray(f.step, len(args))
 	for _, a := range args {
 		f.step = redcon.AppendBulk(f.step, a)

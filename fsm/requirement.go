@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"encoding/binary"
 	"slices"
 	"strings"
 
@@ -14,24 +13,22 @@ import (
 // This file finds what a replica must support, beyond Redis 7.0, to load a file or apply an effect.
 //
 // The answer follows from the type registry and the command table: only Quorate understands a
-// registered type, or a command or option with a feature level, unless this file makes an
-// exception. A list of what Redis lacks would let each new type through until someone extended it.
+// registered type, or a command or option with a feature level, unless this file or
+// feed_modules.go makes an exception. A list of what Redis lacks would let each new type through.
 
 // A Requirement describes a value or an effect that Redis 7.0 does not understand. If neither
 // FieldExpiry nor Module is set, only Quorate understands it.
 type Requirement struct {
 	FieldExpiry bool   // Servers with expiring hash fields understand it.
 	Module      string // Servers with this module understand it. See rules.Modules.
+	InFiles     bool   // Redis cannot apply the effect, but can load the resulting value.
 
 	Key  string // An affected key, if there is one.
 	What string // For messages, as in "the command BF.ADD".
 }
 
 // JSON is the only type whose encoding and effects are exactly those of a Redis module.
-var (
-	jsonModule = rules.ModuleNamed("ReJSON")
-	jsonTypeID = rdb.ModuleID("ReJSON-RL", 3)
-)
+var jsonModule = rules.ModuleNamed("ReJSON")
 
 // requirements holds the first example of each kind of requirement.
 type requirements []Requirement
@@ -42,11 +39,11 @@ func (rs requirements) has(r Requirement) bool {
 	})
 }
 
-// addType records a value of a registered type.
-func (rs *requirements) addType(key string, t *keyspace.ObjectType) {
+// addType records a value of a registered type. portable means that its Redis module can read it.
+func (rs *requirements) addType(key string, t *keyspace.ObjectType, portable bool) {
 	var r Requirement
-	if t.ID == jsonTypeID {
-		r.Module = jsonModule.Name
+	if portable {
+		r.Module = t.Module
 	}
 	if !rs.has(r) {
 		r.Key, r.What = strings.Clone(key), "the type "+t.Name
@@ -68,11 +65,12 @@ func (rs *requirements) addEffect(args [][]byte) {
 	case !strings.HasPrefix(nameOf(cmd), "RESTORE"): // Includes RESTORE-ASKING, not FUNCTION RESTORE.
 		return
 	default:
-		t, isObject := dumpedType(args[3])
+		id := rdb.DumpedModuleID(args[3])
+		t := keyspace.ObjectTypeByID(id)
 		if t != nil {
-			rs.addType(string(args[1]), t)
+			rs.addType(string(args[1]), t, t.Portable || t.IsRedisID(id))
 		}
-		if t != nil || !isObject && rdb.Readable70(args[3]) {
+		if t != nil || id == 0 && rdb.Readable70(args[3]) {
 			return
 		}
 	}
@@ -86,15 +84,6 @@ func (rs *requirements) addEffect(args [][]byte) {
 		}
 	}
 	*rs = append(*rs, r)
-}
-
-// dumpedType reports whether a valid DUMP payload holds an object, and returns its type if known.
-func dumpedType(payload []byte) (t *keyspace.ObjectType, isObject bool) {
-	const moduleValue, in64Bits = 7, 0x81
-	if isObject = payload[0] == moduleValue; isObject && payload[1] == in64Bits {
-		t = keyspace.ObjectTypeByID(binary.BigEndian.Uint64(payload[2:]))
-	}
-	return t, isObject
 }
 
 // admit passes the part's requirements to accept, and returns its first error. It is a separate
@@ -129,11 +118,17 @@ func (rs *requirements) addSlot(s *Snapshot, slot uint16) {
 			if e.Kind() != keyspace.KindObject || s.omitted[watchedKey{db, e.Key()}] {
 				continue
 			}
+			var o keyspace.Object
 			if f := e.Frozen(); f != nil {
-				rs.addType(e.Key(), f.Object().Type())
+				o = f.Object()
 			} else {
-				rs.addType(e.Key(), e.ObjectType())
+				o = e.Object()
 			}
+			t, converted := o.Type(), false
+			if t.Redis != nil && s.walker.Modules {
+				_, converted = t.Redis.Version(o)
+			}
+			rs.addType(e.Key(), t, t.Portable || converted)
 		}
 	}
 }

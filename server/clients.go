@@ -3,6 +3,7 @@ package server
 import (
 	"io"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/admin/rdbfile"
@@ -44,7 +45,7 @@ func (s *server) clientOptions() transport.Options {
 		OperatorTerms: n.OperatorTerms, OperatorAt: operatorAt(n), OperatorReady: s.admits.now,
 		Applied: n.Replication.Applied, Loading: loading(n), Source: source{n, cfg, adm.RDB.Notice}, FileForm: func() (rdb.Form, bool) { return rdbfile.Form(cfg.Current()) }, TargetTLS: s.secure.ToServers,
 		Joining:        func() bool { return joining(n) },
-		ReplicaModules: func() []string { return []string{cfg.Current().ReplicaModules} },
+		ReplicaModules: func() []string { return strings.Split(cfg.Current().ReplicaModules, ",") },
 		Admit:          admit(n, func() { adm.ShareOwn(s.clients) }),
 		Missed:         func(host string, port int) error { return adm.Replication().Missed(s.clients, host, port) },
 	}

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"bytes"
+	"slices"
 	"strconv"
 	"time"
 
@@ -75,6 +76,11 @@ func (s *Session) rdbContent(psync bool) fsm.File {
 	}
 	if modules := s.srv.opts.ReplicaModules; modules != nil {
 		s.feed.can.modules = modules()
+	}
+	if who.valkey > 0 { // Valkey's module "bf" has another encoding than Redis's.
+		s.feed.can.modules = slices.DeleteFunc(slices.Clone(s.feed.can.modules), func(name string) bool {
+			return name == "bf"
+		})
 	}
 	c.Admit = func(r fsm.Requirement) error { return s.srv.feeds.admitFile(s.feed, r) }
 	return c

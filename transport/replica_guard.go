@@ -58,6 +58,9 @@ func (e unreadableError) Error() string {
 	case e.FieldExpiry:
 		return fmt.Sprintf("key %.200q has an expiring field, which servers before Redis 7.4 and "+
 			"Valkey 9.0 do not support. For Redis 7.4, set quorate-rdb-format redis-7.4", e.Key)
+	case e.InFiles:
+		return fmt.Sprintf("key %.200q uses %s, which Redis cannot apply. The replica needs a full "+
+			"synchronization", e.Key, e.What)
 	case e.Module != "":
 		return fmt.Sprintf("key %.200q uses %s, which needs a module. If the replica has it, set "+
 			"quorate-replica-modules %s on Quorate", e.Key, e.What, e.Module)

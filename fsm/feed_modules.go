@@ -1,0 +1,112 @@
+package fsm
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// From rules.RedisModules on, the feed exports the effects on a type with a keyspace.RedisCodec in
+// a form that Redis's module understands. Other regions have already received the original.
+//
+// If no commands express an effect, the feed sends the whole value. For a large value, that would
+// stall the shard, so the original effect is exported as one that only Quorate understands. A Redis
+// replica is then disconnected, and gets the value with its next full synchronization.
+
+// largestResent is the memory, in bytes, of the largest value that replaces an effect.
+const largestResent = 1 << 20
+
+// translate exports an effect on such a type. If it returns false, it has exported nothing.
+func (x exports) translate(f *feed, db int, args [][]byte) bool {
+	cmd := table.find(args)
+	if cmd == nil || len(args) < 2 || !x.m.level.Has(rules.RedisModules) {
+		return false
+	}
+	switch nameOf(cmd) {
+	case "RESTORE", "RESTORE-ASKING":
+		return f.translateRestore(db, args)
+	case "COPY": // Redis cannot copy probabilistic values.
+		target := db
+		if named := cmd.TargetDB(args); named >= 0 {
+			target = named
+		}
+		e := x.convertible(target, args[2])
+		if e != nil && !f.resend(target, e) {
+			f.writeForQuorate(db, e, args)
+		}
+		return e != nil
+	case "RENAME", "RENAMENX": // The preceding effects have removed the links from Redis's copy.
+		e := x.convertible(db, args[2])
+		if e == nil || e.RefuseMove(args[2]) == "" {
+			return false
+		}
+		f.append(db, args)
+		f.resend(db, e) // If the value is too large, they have also disconnected the replica.
+		return true
+	}
+	if cmd.Group != "module" {
+		return false
+	}
+	e := x.convertible(db, args[1])
+	if e == nil || !rules.ModuleNamed(e.ObjectType().Module).Provides(cmd.Name) {
+		return false
+	}
+	t := e.ObjectType()
+	commands := t.Redis.Effects(args, e)
+	for _, command := range commands {
+		f.required.addType(e.Key(), t, true)
+		f.append(db, command)
+	}
+	if commands == nil && !f.resend(db, e) {
+		f.writeForQuorate(db, e, args)
+	}
+	return true
+}
+
+// convertible returns the entry of a key whose type has a keyspace.RedisCodec, or nil.
+func (x exports) convertible(db int, key []byte) *keyspace.Entry {
+	e := x.m.ks.DB(db).Find(hashslot.Of(key), key)
+	if e == nil || e.ObjectType() == nil || e.ObjectType().Redis == nil {
+		return nil
+	}
+	return e
+}
+
+func (f *feed) translateRestore(db int, args [][]byte) bool {
+	if t := keyspace.ObjectTypeByID(rdb.DumpedModuleID(args[3])); t == nil || t.Redis == nil {
+		return false
+	}
+	v, err := rdb.ParseDump(args[3], nil)
+	if err != nil {
+		return false
+	}
+	args = slices.Clone(args)
+	args[3] = rdb.AppendDumpAs(nil, &v, rdb.Payload{Modules: true, Key: args[1]})
+	f.write(db, args...)
+	return true
+}
+
+// resend exports a whole value, if it is small and Redis can read it.
+func (f *feed) resend(db int, e *keyspace.Entry) bool {
+	if _, portable := e.RedisModule(); !portable || e.Object().MemUsage() > largestResent {
+		return false
+	}
+	key := []byte(e.Key())
+	f.write(db, []byte("RESTORE"), key, strconv.AppendInt(nil, e.ExpireAt(), 10),
+		rdb.AppendDumpAs(nil, &e.Value, rdb.Payload{Modules: true, Key: key}), []byte("REPLACE"), []byte("ABSTTL"))
+	return true
+}
+
+func (f *feed) writeForQuorate(db int, e *keyspace.Entry, args [][]byte) {
+	_, portable := e.RedisModule()
+	if r := (Requirement{InFiles: portable}); !f.required.has(r) {
+		r.Key, r.What = strings.Clone(e.Key()), "the command "+strings.ToUpper(string(args[0]))
+		f.required = append(f.required, r)
+	}
+	f.append(db, args)
+}
