@@ -1,8 +1,12 @@
 package types
 
 import (
+	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"sync"
 	"testing"
 
@@ -179,5 +183,23 @@ func (m *machine) recount(t *testing.T) {
 	t.Helper()
 	if used, sum := m.Keyspace().Used(), m.Keyspace().Recount(); used != sum {
 		t.Fatalf("the keyspace counts %d bytes, but its keys add up to %d", used, sum)
+	}
+}
+
+// takeEffects returns the recorded commands, without those for transactions and databases.
+func (m *machine) takeEffects(t *testing.T) (all [][]string, _ []fsm.Requirement) {
+	t.Helper()
+	e := m.TakeEffects()
+	for effects := bufio.NewReader(bytes.NewReader(e.Commands)); ; {
+		raw, err := wire.ReadRaw(effects, nil)
+		if errors.Is(err, io.EOF) {
+			return all, e.Required
+		}
+		noError(t, err)
+		r, err := wire.Parse(raw)
+		noError(t, err)
+		if effect := r.Strings(); !slices.Contains([]string{"SELECT", "MULTI", "EXEC"}, effect[0]) {
+			all = append(all, effect)
+		}
 	}
 }

@@ -236,7 +236,10 @@ func checkLevel(t *testing.T, v *value) {
 	refused(t, m, "Bad data format", "RESTORE", v.key, "0", v.dump)
 	refused(t, m, "Unknown Redis command", script(v.key, v.commands("create", v.key, 0), "n")...)
 	expect(t, m, "0", "DBSIZE")
-	m.level = level
+	level = rules.Level(v.machine(t).entry(t, v.key).Level())
+	if m.level = level; v.typ.Redis != nil { // The payload has the layout of Redis.
+		m.level = rules.RedisModules
+	}
 	v.put(t, m, v.key)
 
 	var needed *rules.NeededError

@@ -22,9 +22,13 @@ type regions struct {
 
 // startRegions stores the values in the primary region eu, and then adds the secondary region us.
 func startRegions(t *testing.T, vs values, usArgs ...string) *regions {
+	return startRegionsWith(t, vs, nil, usArgs)
+}
+
+func startRegionsWith(t *testing.T, vs values, euArgs, usArgs []string) *regions {
 	r := &regions{}
 	var addr string
-	r.eu, addr = r.start(t)
+	r.eu, addr = r.start(t, euArgs...)
 	r.us, _ = r.start(t, usArgs...)
 	r.eu.fill(t, vs)
 	r.eu.await(t, "OK", "REGIONS", "CREATE", "eu")

@@ -15,7 +15,7 @@ func checkRequirements(t *testing.T, v *value) {
 	want := func(where string, got ...fsm.Requirement) {
 		t.Helper()
 		if len(got) != 1 || got[0].Key != v.key || got[0].FieldExpiry ||
-			(got[0].Module != "") != (v.typeName == "ReJSON-RL") {
+			(got[0].Module != "") != (v.typ.Portable || v.typ.Redis != nil) {
 			t.Errorf("%s requires %+v", where, got)
 		}
 	}

@@ -1,10 +1,7 @@
 package types
 
 import (
-	"bufio"
 	"bytes"
-	"errors"
-	"io"
 	"slices"
 	"strings"
 	"sync"
@@ -12,7 +9,6 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/test/wire"
 )
 
 // These checks cover the mechanisms of a shard's state machine.
@@ -40,7 +36,9 @@ func checkKeyCommands(t *testing.T, v *value) {
 	must(t, m, "RESTORE", other, "5000", v.dump)
 	refused(t, m, "BUSYKEY", "RESTORE", other, "0", v.dump)
 	if v.typ != nil {
-		expect(t, m, v.dump, "DUMP", other)
+		again := newMachine(t) // The payload of a series includes its key.
+		must(t, again, "RESTORE", v.key, "0", string(must(t, m, "DUMP", other).Str))
+		expect(t, again, v.dump, "DUMP", v.key)
 		expect(t, m, "raw", "OBJECT", "ENCODING", other)
 		for _, name := range []string{"GET", "INCR", "LPOP", "SCARD", "ZCARD", "HLEN", "XLEN", "PFCOUNT", "SORT"} {
 			refused(t, m, "WRONGTYPE", name, other)
@@ -126,22 +124,10 @@ func checkEffects(t *testing.T, v *value) {
 	m, replica := newMachine(t), newMachine(t)
 	replica.now += 12345
 	m.Record(true, 0)
-	effects := bufio.NewReader(nil)
 	replay := func(args []string) {
 		must(t, m, args...)
-		effects.Reset(bytes.NewReader(m.TakeEffects().Commands))
-		for {
-			raw, err := wire.ReadRaw(effects, nil)
-			if errors.Is(err, io.EOF) {
-				return
-			}
-			noError(t, err)
-			r, err := wire.Parse(raw)
-			noError(t, err)
-			if effect := r.Strings(); !slices.Contains([]string{"SELECT", "MULTI", "EXEC"}, effect[0]) {
-				must(t, replica, effect...)
-			}
-		}
+		effects, _ := m.takeEffects(t)
+		run(t, replica, effects)
 	}
 	for _, args := range v.build {
 		replay(args)
