@@ -20,6 +20,10 @@ func (e *Encoder) UsedKey(key string, expireAt int64, u Usage, v *keyspace.Value
 		e.streamNote(v.Stream())
 	}
 	typeAt := e.key(key, expireAt, u)
+	if v.Kind() == keyspace.KindObject {
+		e.buf[typeAt] = e.objectValue(v.Object(), []byte(key))
+		return
+	}
 	e.buf[typeAt] = e.value(v)
 }
 
@@ -51,7 +55,7 @@ func (e *Encoder) value(v *keyspace.Value) byte {
 	case keyspace.KindStream:
 		return e.streamValue(v.Stream())
 	case keyspace.KindObject:
-		return e.objectValue(v.Object())
+		return e.objectValue(v.Object(), e.dumpedKey)
 	}
 	panic(fmt.Sprintf("rdb: value of unknown kind %d", v.Kind()))
 }
