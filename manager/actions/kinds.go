@@ -28,7 +28,9 @@ type Kind struct {
 	// Env is what its environment has besides the manager's; nil: nothing.
 	Env func(h *Host, s *state.State, a *state.Action) []string
 	// Result says in a sentence what has come of it. nil: what the command has written.
-	Result func(r *report.Result, output string) string
+	Result func(output string) string
+	// summary replaces Result for a tool that saves a structured result.
+	summary func(r *report.Result) string
 	// Tend is called several times a second on the job's machine while the job runs. It may be nil.
 	Tend func(h *Host, s *state.State, a *state.Action) error
 	// Ended records the outcome in the same state change that ends the action. output is what the
@@ -45,17 +47,17 @@ var kinds = []*Kind{
 	{
 		Name:     "backup",
 		Settings: map[string]string{"to": "path on the machine: a single file if it ends in .rdb, otherwise a directory", "force": "true overwrites an existing backup"},
-		Check:    checkBackup, Args: backupArgs, Result: backupResult,
+		Check:    checkBackup, Args: backupArgs, summary: backupResult,
 		Silent: silent,
 	},
 	{
 		Name: Scheduled, Events: "backup",
-		Check: checkScheduled, Args: scheduledArgs, Env: scheduledEnv, Result: backupResult, Silent: silent,
+		Check: checkScheduled, Args: scheduledArgs, Env: scheduledEnv, summary: backupResult, Silent: silent,
 	},
 	{
 		Name:     Export,
 		Settings: map[string]string{"to": "destination: a URL, a path, or an object like the API's export_location"},
-		Check:    checkExport, Args: exportArgs, Env: exportEnv, Result: backupResult, Silent: silent,
+		Check:    checkExport, Args: exportArgs, Env: exportEnv, summary: backupResult, Silent: silent,
 	},
 	{
 		Name: Import,
@@ -63,7 +65,7 @@ var kinds = []*Kind{
 			"of": "instead of from: ID of the database whose backups to use", "backup": "name of one of its backups; defaults to the newest good one", "time": "restore point in its log archive",
 			"location": "instead of from: a backup location, in which backup, or archive and time, select what is restored", "archive": "name of a log archive in location",
 			SkipUnsupported: "true leaves out the keys that cannot be imported, instead of failing"},
-		Check: checkImport, Args: importArgs, Env: placesEnv, Result: importResult, Silent: silent,
+		Check: checkImport, Args: importArgs, Env: placesEnv, summary: importResult, Silent: silent,
 	},
 	{
 		Name: RestoreTest, Events: "restore_test", Silent: silent,

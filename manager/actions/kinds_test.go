@@ -62,7 +62,7 @@ func TestBackup(t *testing.T) {
 		}
 	}
 	const output = "backup /srv/a\ngroup 1: slots 0-16383 at index 7 of term 2, keys: 3, size: 9 bytes\nkeys: 3, of which 1 expire\nsize: 9 bytes\nbackup took: 5 ms\n"
-	if got := backupResult(report.Load("", output, ""), ""); got != "backup /srv/a, keys: 3, of which 1 expire, size: 9 bytes" {
+	if got := backupResult(report.Load("", output, "")); got != "backup /srv/a, keys: 3, of which 1 expire, size: 9 bytes" {
 		t.Errorf("%q", got)
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/quorate/quorate/internal/report"
 	"github.com/quorate/quorate/manager/backups/plan"
 	"github.com/quorate/quorate/manager/jobs"
 	"github.com/quorate/quorate/manager/place"
@@ -71,7 +70,7 @@ func grantMemory(h *Host, s *state.State, a *state.Action) error {
 	return restoretest.Grant(h.grantFile(a), max(0, place.Free(s, a.Machine)))
 }
 
-func restoreTestResult(_ *report.Result, output string) string {
+func restoreTestResult(output string) string {
 	r := restoretest.Result{}
 	if err := json.Unmarshal([]byte(output), &r); err != nil {
 		return "unreadable result: " + err.Error()

@@ -38,7 +38,7 @@ func warningEvents(a *state.Action) (all []system.Event) {
 }
 
 // backupResult returns where the backup is, and how large.
-func backupResult(r *report.Result, _ string) string {
+func backupResult(r *report.Result) string {
 	b := r.Backup
 	if b == nil {
 		return "done"
@@ -51,7 +51,7 @@ func backupResult(r *report.Result, _ string) string {
 }
 
 // importResult returns how many keys exist now, and why the others do not.
-func importResult(r *report.Result, _ string) string {
+func importResult(r *report.Result) string {
 	n := r.Restore
 	if n == nil {
 		return "done"

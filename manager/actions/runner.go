@@ -153,7 +153,10 @@ func (r *Runner) step(ctx context.Context, id string) error {
 	case now.Outcome != nil:
 		text := jobs.Clean(strings.TrimSpace(now.Outcome.Output))
 		if k != nil && k.Result != nil {
-			text = jobs.Clean(k.Result(resultOf(dir)))
+			text = jobs.Clean(k.Result(now.Outcome.Output))
+		} else if k != nil && k.summary != nil {
+			result, _ := resultOf(dir)
+			text = jobs.Clean(k.summary(result))
 		}
 		return r.end(ctx, a, state.ActionCompleted, text)
 	case a.Job.Cancelled:
