@@ -7,11 +7,16 @@ import (
 	"io"
 
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/rules"
 )
 
 // warnForRedis names the keys of a single-file backup that keep some or all Redis servers from
 // loading it.
 func (t *taking) warnForRedis(ctx context.Context) error {
+	server, err := t.top.abilities(ctx)
+	if err != nil {
+		return err
+	}
 	var keys rdb.Unmovable
 	t.show.begin("check", 0)
 	for _, p := range t.parts {
@@ -28,6 +33,9 @@ func (t *taking) warnForRedis(ctx context.Context) error {
 				continue
 			}
 			if c := classOf(&rec.Value); c.name != "" {
+				if c.portable && !server.level.Has(rules.RedisModules) { // The server converts no values.
+					c.portable = rec.Value.ObjectType().Portable
+				}
 				keys.Add(rec.DB, rec.Key, c.name+", which needs "+c.requirement(p.form))
 			}
 		}
