@@ -32,7 +32,7 @@ func checkOlderServer(t *testing.T, vs values) {
 		expect(t, c, "data", "GET", "own")
 
 		noError(t, os.WriteFile(path, file, 0o600))
-		for largeFrom, want := range map[int64]string{0: "of type " + v.typeName, 1: "needs feature level"} {
+		for largeFrom, want := range map[int64]string{0: v.typeName, 1: "needs feature level"} {
 			_, err := backup.Restore(t.Context(), backup.RestoreOptions{
 				From: path, To: c.access(), Flush: true, DB: -1, LargeFrom: largeFrom, Progress: io.Discard,
 			})

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -90,6 +91,14 @@ func (a abilities) holds(c valueClass) bool {
 		return a.fieldExpiry
 	}
 	return c.module == "" || c.portable && slices.Contains(a.modules, c.module)
+}
+
+// describe names a class that the server refuses, with the feature level if that is the reason.
+func (a abilities) describe(c valueClass) string {
+	if a.quorate && a.level < c.level {
+		return fmt.Sprintf("%s, which needs feature level %d", c.name, c.level)
+	}
+	return c.name
 }
 
 // rebuilds reports whether the server has the commands that build v in pieces. Those for objects

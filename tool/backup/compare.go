@@ -133,7 +133,7 @@ func compare(ctx context.Context, s *source, o VerifyOptions, unmovable *rdb.Unm
 			return nil
 		}
 		if class := classOf(&it.value); o.After == nil && !server.holds(class) {
-			unmovable.Add(rec.DB, rec.Key, class.name)
+			unmovable.Add(rec.DB, rec.Key, server.describe(class))
 			return nil
 		}
 		c.found.Keys++

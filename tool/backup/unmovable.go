@@ -25,14 +25,14 @@ type keyName struct {
 
 // obstacles are the reasons for which a server cannot take some keys.
 type obstacles struct {
-	classes map[valueClass]bool // True for a class that the server refuses.
-	keys    map[keyName]string  // The reason for each other key.
+	classes map[valueClass]string // The heading for each class that the server refuses.
+	keys    map[keyName]string    // The reason for each other key.
 }
 
 // of returns the heading under which a key is listed, or "" if the key can move.
 func (o *obstacles) of(it *item) string {
-	if c := classOf(&it.value); o.classes[c] {
-		return c.name
+	if heading := o.classes[classOf(&it.value)]; heading != "" {
+		return heading
 	}
 	if reason := o.keys[keyName{it.db, string(it.key)}]; reason != "" {
 		return it.value.TypeName() + " " + reason
@@ -84,7 +84,7 @@ func (r *restoring) skipUnmovable() error {
 
 // checkMovable finds the keys that commands cannot bring to the server.
 func (r *restoring) checkMovable(ctx context.Context) error {
-	found := obstacles{classes: map[valueClass]bool{}, keys: r.needs.oversized.keys}
+	found := obstacles{classes: map[valueClass]string{}, keys: r.needs.oversized.keys}
 	activeActive := false
 	for class, payload := range r.needs.samples {
 		refused := !r.server.holds(class)
@@ -102,7 +102,7 @@ func (r *restoring) checkMovable(ctx context.Context) error {
 			}
 		}
 		if refused {
-			found.classes[class] = true
+			found.classes[class] = r.server.describe(class)
 		}
 	}
 	if err := r.findWithoutRegion(ctx, activeActive, &found); err != nil {
