@@ -27,7 +27,7 @@ var expiringHash = valueClass{name: "hash with expiring fields", level: rules.Fi
 // classOf returns the class of a value.
 func classOf(v *keyspace.Value) (c valueClass) {
 	if t := v.ObjectType(); t != nil {
-		c.name, c.level = t.Name, rules.Level(t.Level)
+		c.name, c.level = t.Name, rules.Level(v.Level())
 		c.module, c.portable = v.RedisModule()
 	} else if v.NextFieldExpiry() != 0 {
 		c = expiringHash
@@ -108,12 +108,13 @@ func (a abilities) rebuilds(v *keyspace.Value) bool {
 	return a.quorate || module == "" || module == "ReJSON"
 }
 
-// payload returns the argument of RESTORE for a value.
-func (a abilities) payload(v *keyspace.Value) []byte {
-	if producersOf(v) != nil {
-		return rdb.AppendWholeDump(nil, v)
+// payload returns the argument of RESTORE for a key. Quorate gets objects in its own layouts,
+// which it also reads below feature level 8.
+func (a abilities) payload(it *item) []byte {
+	if producersOf(&it.value) != nil {
+		return rdb.AppendWholeDump(nil, &it.value)
 	}
-	return rdb.AppendDumpAs(nil, v, rdb.Payload{Form: a.form})
+	return rdb.AppendDumpAs(nil, &it.value, rdb.Payload{Form: a.form, Modules: !a.quorate, Key: it.key})
 }
 
 // producersOf returns the deduplication state of a stream, or nil.

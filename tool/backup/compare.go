@@ -136,6 +136,7 @@ func compare(ctx context.Context, s *source, o VerifyOptions, unmovable *rdb.Unm
 			unmovable.Add(rec.DB, rec.Key, server.describe(class))
 			return nil
 		}
+		it.onRedis = !server.quorate
 		c.found.Keys++
 		rules.check(rec, top, show)
 		return d.add(walk, it)
@@ -270,7 +271,8 @@ func (it *item) compare(answers []answer) (value likeness, sameTime bool, err er
 		return noValue, false, fmt.Errorf("read the server's data: %w", err)
 	}
 	value = otherValue
-	if now := time.Now().UnixMilli(); digestOf(&theirs, now) == digestOf(&it.value, now) {
+	if now := time.Now().UnixMilli(); digestOf(&theirs, now) == digestOf(&it.value, now) ||
+		it.onRedis && redisDigestOf(&theirs, it.key, now) == redisDigestOf(&it.value, it.key, now) {
 		value = sameValue
 	}
 	return value, at == it.at || at == -1 && it.at == 0, nil

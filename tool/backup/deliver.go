@@ -22,6 +22,7 @@ type item struct {
 	value      keyspace.Value
 	size       int64 // about, in the file
 
+	onRedis  bool // The server is not Quorate.
 	large    bool // It is sent in pieces.
 	unsure   bool // an attempt may have succeeded
 	compares bool // look whether it has

@@ -84,6 +84,7 @@ func (r *restoring) itemFor(rec *rdb.Record, db int, size int64) *item {
 	} else if producersOf(&it.value) != nil {
 		it.size = max(size, int64(it.value.MemUsage())) // Its payload is not compressed.
 	}
+	it.onRedis = !r.server.quorate
 	it.large = it.size >= r.o.LargeFrom && r.server.rebuilds(&it.value)
 	return it
 }
@@ -105,14 +106,14 @@ func (r *restoring) addNeeds(it *item) {
 	if it.large {
 		fits = r.notePieces(&it.value)
 	} else if it.size >= r.o.LargeFrom {
-		fits = int64(len(r.server.payload(&it.value))) <= r.maxBulk
+		fits = int64(len(r.server.payload(it))) <= r.maxBulk
 	}
 	if !fits {
 		n.oversized.add(it, "that exceeds the server's proto-max-bulk-len")
 	}
 	if class.name != "" && n.samples[class] == nil {
 		if n.samples[class] = nil; fits && !it.large {
-			n.samples[class] = r.server.payload(&it.value)
+			n.samples[class] = r.server.payload(it)
 		}
 	}
 }

@@ -117,7 +117,7 @@ func (r *restoring) commands(it *item) [][][]byte {
 	if it.compares {
 		return compareCommands(it)
 	}
-	args := [][]byte{[]byte("RESTORE"), it.key, strconv.AppendInt(nil, it.at, 10), r.server.payload(&it.value), []byte("ABSTTL")}
+	args := [][]byte{[]byte("RESTORE"), it.key, strconv.AppendInt(nil, it.at, 10), r.server.payload(it), []byte("ABSTTL")}
 	if r.o.Replace {
 		args = append(args, []byte("REPLACE"))
 	}

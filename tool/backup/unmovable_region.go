@@ -34,7 +34,7 @@ func (r *restoring) findWithoutRegion(ctx context.Context, activeActive bool, fo
 		if it.large {
 			return [][][]byte{probeCommand(it.key, stringPayload())}
 		}
-		return [][][]byte{probeCommand(it.key, r.server.payload(&it.value))}
+		return [][][]byte{probeCommand(it.key, r.server.payload(it))}
 	}
 	d.take = func(_ context.Context, _ *conn, it *item, answers []answer) (bool, error) {
 		mu.Lock()

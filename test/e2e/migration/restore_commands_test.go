@@ -182,3 +182,12 @@ func TestRestoreReplacesSynonyms(t *testing.T) {
 		t.Errorf("got the synonyms %q, want %q", got, want)
 	}
 }
+
+func TestRestoreSketchBelowBulkLimit(t *testing.T) {
+	t.Parallel()
+	addr := e2e.StartStandalone(t, "--proto-max-bulk-len", "1mb", "--rdbcompression", "no").Addr(0)
+	runLines(t, addr, "BF.RESERVE filter 0.01 2000000", "BF.ADD filter a")
+	if r := restoreByCommands(t, backUp(t, addr), addr, nil); r.Existing != 1 {
+		t.Errorf("got %+v", r)
+	}
+}
