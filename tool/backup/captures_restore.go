@@ -67,7 +67,7 @@ func (r *restoring) checkCaptureNames(ctx context.Context) error {
 			continue
 		}
 		taken := false
-		if err := r.top.lookUp(ctx, oneItem(c.DB, c.Name), func(_ *item, exists bool) { taken = exists }); err != nil {
+		if err := r.top.lookUp(ctx, oneItem(c.DB, c.Name), false, func(_ *item, exists bool) { taken = exists }); err != nil {
 			return err
 		}
 		if taken {

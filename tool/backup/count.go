@@ -16,10 +16,10 @@ import (
 // count sets Existing, Expired and Missing in the result, whose Written and Busy must be final.
 func (r *restoring) count(ctx context.Context) error {
 	d := r.done
-	found, expired, err := r.countOnce(ctx)
+	found, expired, err := r.countOnce(ctx, true)
 	if err == nil && found+expired < d.Written+d.Busy {
-		// The first probes make a server that is over its limit evict keys that were already counted.
-		found, expired, err = r.countOnce(ctx)
+		// Probes are writes, so a full server may have evicted keys that were already counted.
+		found, expired, err = r.countOnce(ctx, false)
 	}
 	if refusedWith(err, "OOM") {
 		r.show.warn("the result counts the keys that the server has accepted, not those that exist: " +
@@ -38,9 +38,9 @@ func (r *restoring) count(ctx context.Context) error {
 }
 
 // countOnce returns how many of the source's keys exist, and how many others have expired.
-func (r *restoring) countOnce(ctx context.Context) (found, expired int64, err error) {
+func (r *restoring) countOnce(ctx context.Context, confirm bool) (found, expired int64, err error) {
 	r.show.begin("count", r.s.size)
-	err = r.top.lookUp(ctx, r.items(ctx), func(it *item, exists bool) {
+	err = r.top.lookUp(ctx, r.items(ctx), confirm, func(it *item, exists bool) {
 		if exists {
 			found++
 		} else if it.expired() {
@@ -50,10 +50,10 @@ func (r *restoring) countOnce(ctx context.Context) (found, expired int64, err er
 	return found, expired, err
 }
 
-// lookUp calls visit, one call at a time, with whether the server has each key. It confirms an
-// absence with a probe, which also works for a user without EXISTS, and in a secondary region that
-// has not received the key yet.
-func (t *topology) lookUp(ctx context.Context, keys itemSource, visit func(it *item, exists bool)) error {
+// lookUp calls visit, one call at a time, with whether the server has each key. It uses probes if the
+// user may not run EXISTS. With confirm, it also probes each missing key, which a secondary region
+// may not have received yet.
+func (t *topology) lookUp(ctx context.Context, keys itemSource, confirm bool, visit func(it *item, exists bool)) error {
 	var mu sync.Mutex
 	var denied atomic.Bool // The user may not run EXISTS.
 	payload := stringPayload()
@@ -68,7 +68,7 @@ func (t *topology) lookUp(ctx context.Context, keys itemSource, visit func(it *i
 		a := answers[0]
 		exists := a.Int > 0 || refusedWith(a.err, "BUSYKEY")
 		switch {
-		case exists:
+		case exists, a.err == nil && !confirm:
 		case !it.compares:
 			denied.CompareAndSwap(false, a.err != nil)
 			it.compares = true

@@ -133,7 +133,7 @@ var errMayNotFit = errors.New("the keys may not fit")
 func (r *restoring) measureAbsent(ctx context.Context) error {
 	n, absent, replaces := &r.needs, &needs{}, false
 	r.show.begin("memory", r.s.size)
-	err := r.top.lookUp(ctx, r.items(ctx), func(it *item, exists bool) {
+	err := r.top.lookUp(ctx, r.items(ctx), false, func(it *item, exists bool) {
 		if exists {
 			replaces = r.o.Replace
 		} else if !it.expired() {
