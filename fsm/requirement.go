@@ -27,7 +27,7 @@ type Requirement struct {
 	What string // For messages, as in "the command BF.ADD".
 }
 
-// JSON is the only type whose encoding and effects are exactly those of a Redis module.
+// jsonModule is the only module whose effects need no translation.
 var jsonModule = rules.ModuleNamed("ReJSON")
 
 // requirements holds the first example of each kind of requirement.

@@ -77,7 +77,7 @@ func TestGatherWhileBucketsClose(t *testing.T) {
 	ks, from, to := keyspace.New(1, keyspace.Limits{}), []byte("from"), []byte("to")
 	config := labeled(0, 0)
 	config.Links = Links{Self: to, Source: from}
-	source := New(Config{Links: Links{Self: from, Rules: []Rule{{Buckets{Duration: 1}, aggSum, to}}}})
+	source := New(Config{Links: Links{Self: from, Rules: []Rule{{Buckets{Duration: 1}, aggSum, to, nil}}}})
 	destination := New(config)
 	ks.Add(0, hashslot.Of(from), from, keyspace.NewObjectValue(source))
 	ks.Add(0, hashslot.Of(to), to, keyspace.NewObjectValue(destination))

@@ -77,7 +77,7 @@ func TestBloomLayerLimit(t *testing.T) {
 
 func TestCuckooErrorRate(t *testing.T) {
 	first := newRandom(t).Uint64()
-	for _, o := range []CuckooOptions{{16384, 2, 20, 1, false}, {8192, 4, 500, 0}, {4096, 2, 20, 1}, {1024, 1, 20, 2}} {
+	for _, o := range []CuckooOptions{{16384, 2, 20, 1, false}, {8192, 4, 500, 0, false}, {4096, 2, 20, 1, false}, {1024, 1, 20, 2, false}} {
 		const items = 25_000
 		f := NewCuckoo(o)
 		for i := range uint64(items) {
