@@ -186,7 +186,7 @@ func (rec *record) canShow(own stamp.Vector, level rules.Level) bool {
 			case c.Kind == keyspace.KindZSet && !cells.IsScore(v.Value):
 				return false
 			case c.Kind == keyspace.KindObject:
-				if t := typeOfDump(v.Value); t == nil || !level.Has(rules.Level(t.Level)) {
+				if t, needed := typeOfDump(v.Value); t == nil || !level.Has(needed) {
 					return false
 				}
 			case c.Kind == keyspace.KindStream:
@@ -200,10 +200,11 @@ func (rec *record) canShow(own stamp.Vector, level rules.Level) bool {
 }
 
 // typeOfDump returns the registered type of the object in a payload, or nil if it is invalid.
-func typeOfDump(dump []byte) *keyspace.ObjectType {
+// It also returns the feature level that the object needs.
+func typeOfDump(dump []byte) (*keyspace.ObjectType, rules.Level) {
 	v, err := rdb.ParseDump(dump, nil)
 	if err != nil || v.Kind() != keyspace.KindObject {
-		return nil
+		return nil, 0
 	}
-	return keyspace.ObjectTypeByID(v.ObjectType().ID)
+	return keyspace.ObjectTypeByID(v.ObjectType().ID), rules.Level(v.Level())
 }

@@ -69,7 +69,7 @@ func (s *Slot) Conflicts(visit func(pieces.Conflict)) {
 				}
 				typeName := c.Kind.String()
 				if c.Kind == keyspace.KindObject {
-					if t := typeOfDump(v.Value); t != nil {
+					if t, _ := typeOfDump(v.Value); t != nil {
 						typeName = t.Name
 					}
 				}
