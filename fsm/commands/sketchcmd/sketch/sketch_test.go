@@ -72,8 +72,9 @@ func digestOfResults(t *TDigest) string {
 	d := t.Distribution()
 	for i := int64(1); i < 1000; i++ {
 		q := float64(i) / 1001
+		o := CountMinFor(q*q, q)
 		b = fmt.Appendln(b, d.Quantile(q), d.CDF(float64(i)), d.TrimmedMean(q, 1), d.ByRank(7*i, true), d.Rank(q, true),
-			BloomOptions{q * q * q, i * 1e6, i % 2, false}.Bytes(), CountMinFor(q*q, q))
+			BloomOptions{q * q * q, i * 1e6, i % 2, false}.Bytes(), struct{ width, depth int64 }{o.Width, o.Depth})
 	}
 	return fmt.Sprintf("%.8x", sha256.Sum256(b))
 }
