@@ -93,7 +93,7 @@ type Settings struct {
 	RDBCompression bool
 	RDBChecksum    bool
 	RDBFormat      string // whom the form of RDB files is for: a server and its version, or oldest
-	ReplicaModules string // The module that Redis and Valkey replicas have, or "none".
+	ReplicaModules string // The modules of Redis and Valkey replicas, separated by commas, or "none".
 
 	StopWritesOnBgsaveError bool
 

@@ -95,11 +95,12 @@ var ownTable = []directive{
 			"a format that it can read. Other replicas are rejected while any field has an expiry, " +
 			"unless you set `redis-7.4` or `valkey-9.0`."},
 	{name: "quorate-replica-modules", def: "none",
-		value: enum(func(s *Settings) *string { return &s.ReplicaModules }, "none", "rejson"),
-		doc: "The module that every Redis or Valkey replica of this node has. A change applies from " +
-			"a replica's next synchronization.\n" +
-			"`none`: such replicas are refused while any JSON document exists.\n" +
-			"`rejson`: they receive JSON documents. A replica without the JSON module then loses " +
+		value: enumSet(func(s *Settings) *string { return &s.ReplicaModules }, "rejson", "bf", "timeseries"),
+		doc: "The modules that every Redis or Valkey replica of this node has: `none`, or any of " +
+			"`rejson`, `bf` and `timeseries`, separated by commas. A change applies from a replica's " +
+			"next synchronization.\n" +
+			"Such replicas are refused while any value exists whose module is not listed. If you list " +
+			"a module that a replica lacks, the replica loses " +
 			"its data."},
 	{name: "quorate-skip-unsupported", def: "no",
 		value: boolean(func(s *Settings) *bool { return &s.SkipUnsupported }),

@@ -186,6 +186,21 @@ func enum(at func(*Settings) *string, words ...string) value {
 	return scalar[string]{at: at, parse: enumParser(words...), format: asIs}
 }
 
+// enumSet is "none", or several of a list of words. It accepts commas or spaces, and stores commas.
+func enumSet(at func(*Settings) *string, words ...string) value {
+	parse := func(arg string) (_ string, err error) {
+		chosen := strings.Fields(strings.ReplaceAll(arg, ",", " "))
+		if len(chosen) == 0 || strings.EqualFold(arg, "none") {
+			return "none", nil
+		}
+		for i := 0; i < len(chosen) && err == nil; i++ {
+			chosen[i], err = enumParser(words...)(chosen[i])
+		}
+		return strings.Join(chosen, ","), err
+	}
+	return scalar[string]{at: at, parse: parse, format: asIs}
+}
+
 func enumParser(words ...string) func(string) (string, error) {
 	return func(arg string) (string, error) {
 		for _, w := range words {

@@ -55,7 +55,7 @@ func (s *session) checkRecord(f *file, rec *rdb.Record) (err error) {
 		f.keys++
 		if t := rec.Value.ObjectType(); t != nil {
 			f.hasSeries = f.hasSeries || t == timeseries.Type
-			if needed, now := rules.Level(t.Level), s.g.Startup.Level(); !now.Has(needed) {
+			if needed, now := rules.Level(rec.Value.Level()), s.g.Startup.Level(); !now.Has(needed) {
 				what := fmt.Sprintf("key %.80q, of type %s,", rec.Key, t.Name)
 				return &rules.NeededError{What: what, Level: needed, Now: now}
 			}

@@ -136,9 +136,9 @@ func (m *Machine) LoadSupported(r io.Reader, now int64, merge bool, o Options, u
 			if rec.Value.NextFieldExpiry() != 0 && o.Level != 0 && !o.Level.Has(rules.FieldExpiry) {
 				return n, &rules.NeededError{What: fmt.Sprintf("key %.80q, a hash whose fields expire,", rec.Key), Level: rules.FieldExpiry, Now: o.Level}
 			}
-			if t := rec.Value.ObjectType(); t != nil && o.Level != 0 && !o.Level.Has(rules.Level(t.Level)) {
+			if t := rec.Value.ObjectType(); t != nil && o.Level != 0 && !o.Level.Has(rules.Level(rec.Value.Level())) {
 				what := fmt.Sprintf("key %.80q, of type %s,", rec.Key, t.Name)
-				return n, &rules.NeededError{What: what, Level: rules.Level(t.Level), Now: o.Level}
+				return n, &rules.NeededError{What: what, Level: rules.Level(rec.Value.Level()), Now: o.Level}
 			}
 			if rec.ExpireAt != 0 && rec.ExpireAt <= now {
 				n.Expired++

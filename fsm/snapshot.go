@@ -382,6 +382,7 @@ func (s *Snapshot) encode(n, count int, at func(int) *keyspace.Entry) {
 		}
 		l := largeKey{pieces: e.BeginKey(k.Key(), expireAt, u, f)}
 		l.behind.LikeRedis, l.behind.Uncompressed, l.behind.Form = e.LikeRedis, e.Uncompressed, e.Form
+		l.behind.Modules = e.Modules
 		s.large = append(s.large, l)
 		e = &s.large[len(s.large)-1].behind
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -105,6 +106,7 @@ func (m *Machine) BeginFile(f File) *Snapshot {
 		}
 	}
 	s.walker.LikeRedis, s.walker.Uncompressed, s.walker.Form = true, f.Uncompressed, f.Form
+	s.walker.Modules = m.level.Has(rules.RedisModules)
 	return s
 }
 
