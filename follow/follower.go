@@ -228,6 +228,7 @@ func (f *Follower) follow(ctx context.Context, g *store.Group, at *fsm.Following
 		return errEnded
 	}
 	s := &session{f: f, g: g, link: l, at: *now, whole: &whole}
+	s.earlierHash = sync.OnceValues(func() (bool, error) { return f.hasEarlierHash(ctx, address(at)) })
 	s.seriesDefaults = sync.OnceValues(func() (seriesDefaults, error) { return f.readSeriesDefaults(ctx, address(at)) })
 	err = s.run(ctx, &wg)
 	if ctx.Err() != nil && err == nil {

@@ -29,6 +29,7 @@ type session struct {
 	whole     *atomic.Bool // the whole state comes: see longestAway
 
 	seriesDefaults func() (seriesDefaults, error) // Asks the server once, when they are first needed.
+	earlierHash    func() (bool, error)           // Likewise.
 	searchWarning  sync.Once
 }
 

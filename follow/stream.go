@@ -95,7 +95,7 @@ func (s *session) stream(ctx context.Context) error {
 		}
 		next := s.at
 		next.Offset, next.DB = b.offset, b.db
-		if err := s.addSeriesDefaults(b); err != nil {
+		if err := errors.Join(s.addSeriesDefaults(b), s.chooseHash(b)); err != nil {
 			return err
 		}
 		s.editIndexes(b)

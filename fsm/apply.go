@@ -40,6 +40,9 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 		source: Source{Index: index, Time: m.now, Level: h.Rules, Own: units != nil},
 	}
 	m.previousClock, m.leases.clock.origin = m.leases.clock.origin, 0
+	if h.Rules > m.level && m.feed != nil && HasEarlierHash(h.Rules) != HasEarlierHash(m.level) {
+		m.feed.moved = true
+	}
 	m.Scripting.raiseLevel(h.Rules)
 	if !m.runs.Has(rules.OwnerExpires) {
 		m.ks.Unpark() // A new primary may not know the cluster's level yet.

@@ -79,7 +79,7 @@ func (h hiddenKeys) deleteReplies() {
 	h.m.ks.Settle()
 }
 
-// Its reach makes the command wait for key locks.
+// hiddenCommand has a reach that makes it wait for key locks.
 var hiddenCommand = &Command{Write: onWrite(mergeHidden), Level: rules.StagedRestore, Binary: true, Reach: ChangesAll,
 	Spec: command.Spec{Name: "#HIDDEN", Arity: 2}}
 

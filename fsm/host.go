@@ -20,7 +20,8 @@ func (h callHost) Shard() call.Shard {
 	m := h.f.m
 	return call.Shard{
 		Databases: m.Databases.number(), Cluster: m.slotted, Replaying: m.Scripting.verbatim(), Stats: m.Stats,
-		Partial: m.owned != nil && !m.owned.All(), FromRegion: m.streaming && m.following == nil,
+		Partial:     m.owned != nil && !m.owned.All(),
+		EarlierHash: m.earlierHash || m.foreign != nil && m.foreign.EarlierHash || m.streaming && m.following == nil,
 	}
 }
 

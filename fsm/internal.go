@@ -49,7 +49,7 @@ var internalCommands = []*Command{
 	modesCommand,
 	pinCommand,
 	delegateCommand,
-	stageCommand, switchCommand, hiddenCommand,
+	stageCommand, switchCommand, hiddenCommand, earlierHashCommand,
 	answerCommand,
 	{Write: onWrite(panicNow), Spec: command.Spec{Name: "#PANIC", Arity: 1}},
 

@@ -31,7 +31,8 @@ import (
 //     note among its keys.
 //   - Slot migration waits for key locks, which last until the commands have run.
 
-// commandsName names the note. It holds the time, the feature level, and the encoded commands.
+// commandsName names the note. It holds the time, the feature level, the number of databases, and the
+// encoded commands.
 const commandsName = "commands"
 
 // sentCommand is a command in a write-back.
@@ -71,10 +72,10 @@ func eachSent(text []byte, visit func(*sentCommand)) {
 }
 
 // splitCommands decodes the note.
-func splitCommands(note []byte) (now int64, level rules.Level, commands []byte) {
+func splitCommands(note []byte) (now int64, level rules.Level, databases int, commands []byte) {
 	r := wire.Reader{Rest: note}
-	now, level = int64(r.Number()), rules.Level(r.Number())
-	return now, level, r.Rest
+	now, level, databases = int64(r.Number()), rules.Level(r.Number()), int(min(r.Number(), MostDatabases))
+	return now, level, databases, r.Rest
 }
 
 // repeat adds a command that has run here to the write-back of a participant.
@@ -86,7 +87,7 @@ func (b *borrowing) repeat(lender, db int, args [][]byte) {
 func (l *KeyLoans) appendCommands(b *borrowing, back [][]HeldKey) {
 	for i, text := range b.commands {
 		if len(text) > 0 {
-			head := wire.AppendNumbers(nil, uint64(l.m.now), uint64(l.m.runs))
+			head := wire.AppendNumbers(nil, uint64(l.m.now), uint64(l.m.runs), uint64(l.m.Databases.number()))
 			back[i] = append(back[i], noteFor(&b.loans[i], commandsName, append(head, text...)))
 		}
 	}
@@ -98,7 +99,8 @@ func (l *KeyLoans) runSent(note []byte, reply *resp.Writer, seed *Rand) {
 	m, nobody := l.m, &resp.Writer{Discard: true}
 	now, runs, heard, tracker := m.now, m.runs, m.heard, m.tracker
 	defer func() { m.now, m.runs, m.heard, m.tracker, m.committed = now, runs, heard, tracker, false }()
-	m.now, m.runs, note = splitCommands(note)
+	defer func(said int) { m.Databases.said = said }(m.Databases.said)
+	m.now, m.runs, m.Databases.said, note = splitCommands(note)
 	m.committed = true
 	eachSent(note, func(c *sentCommand) {
 		m.heard, m.tracker = heard && c.tag != 0, tracker

@@ -132,8 +132,8 @@ func (c *comparison) run(tx Across, ops []*Op) (replies, events []string) {
 	for _, lo := range loans {
 		g := c.shards[lo.Group-1]
 		number, changed := home.lead.KeyLoans.Owed(tx.ID, g.id)
-		for range 2 { // The write-back is late, and is duplicated.
-			if reply := g.apply(c.now+1, TakeBack(tx.ID, number, changed)); d != nil {
+		for range 2 { // The write-back is late, and is duplicated. Its primary has fewer databases.
+			if reply := g.apply(c.now+1, internalOp("#databases", "1"), TakeBack(tx.ID, number, changed)); d != nil {
 				d.Hear([]byte(reply))
 			}
 			events = append(events, g.events...)

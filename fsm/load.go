@@ -60,6 +60,7 @@ type Loaded struct {
 	SkippedIndexes       int         // search indexes of the file that the server does not have
 	SkippedCaptures      int         // likewise for captures
 	FromNode             bool        // a Quorate node has saved the file, as opposed to a tool or another server
+	EarlierHash          bool        // see earlier_hash.go
 }
 
 // Load adds the keys and functions of an RDB file, whoever has written it, to a
@@ -114,6 +115,7 @@ func (m *Machine) LoadSupported(r io.Reader, now int64, merge bool, o Options, u
 			if h, ok := staging.HiddenIn(&rec); ok && m.level.Has(rules.Leases) {
 				hiddenKeys{m}.restore(h)
 			}
+			n.noteHash(&rec)
 			n.FromNode = n.FromNode || string(rec.Name) == AuxNode
 			if err := collectDefinition(&definitions, &rec); err != nil {
 				return n, fmt.Errorf("%w: %w", ErrSnapshot, err)

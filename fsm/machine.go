@@ -99,6 +99,7 @@ type entryState struct {
 	ceiling        int64         // If not zero, reservations fail above this size of the keys.
 	budget         scriptBudget  // The steps and memory that a script may use.
 	awaited        awaitedKeys   // The keys on which clients are blocked.
+	earlierHash    bool          // See earlier_hash.go.
 	letScripts     bool          // Scripts may call commands that are flagged noscript.
 	undeclaredKeys bool          // Scripts in a cluster may use undeclared keys of other shards.
 	allShardsHeld  bool          // All shards are paused, so scripts may flush.

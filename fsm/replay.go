@@ -18,6 +18,8 @@ import (
 type Replay struct {
 	// SkipUnknown makes an unknown command count as failed, instead of ending the replay.
 	SkipUnknown bool
+	// EarlierHash is Loaded.EarlierHash of the base file.
+	EarlierHash bool
 
 	m     *Machine
 	now   int64

@@ -68,6 +68,8 @@ type Snapshot struct {
 	first  string               // the key whose field expires first
 	lent   map[watchedKey]int64 // expiries of lent keys, which the keyspace doesn't have; nil: there are none
 
+	earlierHash bool // see earlier_hash.go
+
 	omitted map[watchedKey]bool // see feed_withheld.go
 	indexes []catalog.Index     // written only if the file has CatalogSlot
 }

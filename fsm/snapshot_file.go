@@ -3,6 +3,7 @@ package fsm
 import (
 	"errors"
 	"io"
+	"slices"
 	"strconv"
 	"sync/atomic"
 
@@ -93,7 +94,7 @@ func (m *Machine) BeginFile(f File) *Snapshot {
 			s.sizes[k.db].expires++
 		}
 	}
-	s.indexes = m.catalog.Indexes
+	s.indexes, s.earlierHash = m.catalog.Indexes, HasEarlierHash(m.level)
 	exports{m}.omitFrom(s)
 	if m.owned != nil {
 		all, owned := SlotSet{}, *m.owned
@@ -260,6 +261,9 @@ func fileHead(file File, timed bool, parts []SnapshotPart, fetched []*FetchedPar
 	e.Aux("ctime", strconv.FormatInt(file.Now/1000, 10))
 	e.Aux("used-mem", strconv.FormatInt(used, 10))
 	e.Aux("aof-base", map[bool]string{false: "0", true: "1"}[file.AOFBase])
+	if file.AOFBase && !slices.ContainsFunc(parts, func(p SnapshotPart) bool { return p.earlierHash }) {
+		e.Aux(auxRedisHash, "1")
+	}
 	if file.Node != "" {
 		e.Aux(AuxNode, file.Node)
 	}

@@ -11,6 +11,7 @@ import (
 
 // A snapshot has the state of restores in one auxiliary field, if there has been any. Further fields hold
 // the part of the spool that is not loaded yet.
+
 const auxStaging, auxSpool = "quorate-staging", "quorate-spool"
 
 // numbers lists the signed fields in their encoded order.

@@ -173,6 +173,9 @@ func (e *export) write(ctx context.Context, to aof.Dir) error {
 	if err := writeSynced(increment, func(w io.Writer) error { return e.writeEffects(ctx, w) }); err != nil {
 		return err
 	}
+	if err := e.complete(); err != nil {
+		return err
+	}
 	if e.again {
 		// A command about all there is (FLUSHALL) was one of a single group, slots have come
 		// or gone, or search indexes have changed. Then the base has everything.
@@ -181,6 +184,28 @@ func (e *export) write(ctx context.Context, to aof.Dir) error {
 		}
 	}
 	return to.WriteManifest(m)
+}
+
+// complete ends the cross-shard transactions and the restore that were under way when the node stopped.
+func (e *export) complete() error {
+	owed, here := map[uint32][]fsm.Debt{}, map[uint32]bool{}
+	for _, p := range e.parts {
+		here[p.group] = true
+		p.machine.KeyLoans.Debts(func(d fsm.Debt, _ uint64) { owed[d.Lender] = append(owed[d.Lender], d) })
+	}
+	for _, p := range e.parts {
+		p.machine.KeyLoans.Loans(func(l fsm.OpenLoan) {
+			if !here[l.Tx.Home] {
+				fmt.Fprintf(e.progress, "warning: group %d may lack its part of a transaction, whose outcome only group %d knows\n", p.group, l.Tx.Home)
+			}
+		})
+		changed, err := p.machine.Complete(owed[p.group])
+		if err != nil {
+			return fmt.Errorf("group %d: %w", p.group, err)
+		}
+		e.again = e.again || changed
+	}
+	return nil
 }
 
 // writeBase writes the state of all groups.
@@ -206,6 +231,7 @@ func (e *export) writeEffects(ctx context.Context, w io.Writer) error {
 		if p.first <= p.last {
 			fmt.Fprintf(e.progress, "group %d: applying entries %d to %d\n", p.group, p.first, p.last)
 		}
+		e.again = e.again || p.machine.Staging().Loading() // Loading has no effects.
 		indexes := catalog.Catalog{Indexes: p.machine.Catalog().Indexes}
 		for i := p.first; i <= p.last; i++ {
 			if err := ctx.Err(); err != nil {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/dispatch"
@@ -55,6 +56,7 @@ func (s *Session) executeIsolated(tx transaction) {
 			tx.queue[i].node = separately(q.node, int(hashslot.Of(q.args[1])))
 		}
 	}
+	began := time.Now()
 	loop := dispatch.Loop{Pause: dispatch.Every(10 * time.Millisecond), Stop: s.Context().Done()}
 	err := loop.Run(func() dispatch.Verdict {
 		end, err := tx.isolator()(s)
@@ -64,7 +66,7 @@ func (s *Session) executeIsolated(tx transaction) {
 		mark := len(s.out.Buf)
 		s.executeTx(tx)
 		if err = end(); err != nil {
-			if s.out.Buf = s.out.Buf[:min(mark, len(s.out.Buf))]; repeatable {
+			if s.out.Buf = s.out.Buf[:min(mark, len(s.out.Buf))]; repeatable && time.Since(began) < retry.BudgetTime {
 				return dispatch.Failed(err)
 			}
 		}

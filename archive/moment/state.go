@@ -188,40 +188,10 @@ func (r *replay) apply(rec archive.Record) error {
 // settle ends what was under way at the moment: lent keys are back, with the values that they have got where the transaction has run, slots
 // that were sealed count, and keys whose time was over are gone.
 func (s *State) settle(now int64, owed []fsm.Debt) error {
-	var steps []fsm.Op
-	s.Machine.KeyLoans.Loans(func(l fsm.OpenLoan) {
-		number, changed := uint64(0), []fsm.HeldKey(nil)
-		for _, d := range owed {
-			if d.Tx.ID == l.Tx.ID && d.Number == l.Number {
-				number, changed = d.Number, d.Changed
-			}
-		}
-		steps = append(steps, fsm.TakeBack(l.Tx.ID, number, changed))
-	})
-	if sealed, at := s.Machine.Transfer.Sealed(); sealed != nil {
-		s.Sealed = sealed
-		serves, epoch := s.Machine.Owned()
-		all := *serves
-		all.Join(sealed)
-		steps = append(steps, fsm.Lift(at, &all, epoch)...)
-	}
-	if err := s.apply(fsm.Header{}, steps); err != nil {
+	m := s.Machine
+	s.Sealed, _ = m.Transfer.Sealed()
+	if _, err := m.Complete(owed); err != nil || m.Following() != nil { // Another server decides what expires.
 		return err
 	}
-	for restore := s.Machine.Staging(); restore.Loading(); {
-		if err := s.apply(fsm.Header{}, []fsm.Op{fsm.LoadStage(restore.Current()).Op()}); err != nil {
-			return err
-		}
-	}
-	if s.Machine.Following() != nil {
-		return nil // another server says when
-	}
-	return s.apply(fsm.Header{Time: now, Expire: math.MaxInt}, nil)
-}
-
-// apply has the machine run an entry that no log has.
-func (s *State) apply(h fsm.Header, steps []fsm.Op) error {
-	h.Rules = s.Machine.Level()
-	entry, _ := fsm.AppendUnit(fsm.AppendHeader(nil, h), &fsm.Unit{Ops: steps}, 0, s.Machine.Now(), 0)
-	return s.Machine.Apply(s.Machine.Index()+1, entry, nil)
+	return m.Apply(m.Index()+1, fsm.AppendHeader(nil, fsm.Header{Rules: m.Level(), Time: now, Expire: math.MaxInt}), nil)
 }

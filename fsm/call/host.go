@@ -94,9 +94,9 @@ type Shard struct {
 	// Replaying means that another server has already executed the command. It comes from a server
 	// that is being followed, from an append-only file, or from another region.
 	Replaying bool
-	// FromRegion means that the command is replayed from another region.
-	FromRegion bool
-	Stats      *local.Stats
+	// EarlierHash means that new sketches must not use the hash functions of Redis.
+	EarlierHash bool
+	Stats       *local.Stats
 }
 
 // Regions is a shard's view of replication between regions. It remains valid after the call.

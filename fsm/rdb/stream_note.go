@@ -10,6 +10,7 @@ import (
 // The streams of Redis 7.0 lack the times at which consumers were last active, and the state for
 // deduplication. A file for other servers keeps both in an auxiliary field before the key, which those
 // servers ignore. It has each consumer's time, and then any producers as in value_producers.go.
+
 const auxStreamNote = "quorate-stream"
 
 // streamNote writes that field if the stream needs it.

@@ -21,7 +21,7 @@ const emptyIterator = 0
 // newCreationParser returns the parser for a command that may create a value.
 func newCreationParser(c *call.WriteCall) *parser {
 	p := newParser(c.Args)
-	p.redisHash = c.Rules().Has(rules.RedisModules) && !c.Shard().FromRegion
+	p.redisHash = c.Rules().Has(rules.RedisModules) && !c.Shard().EarlierHash
 	return p
 }
 

@@ -238,6 +238,7 @@ func (l *loader) RDB(r io.Reader) (int64, error) {
 	}
 	var err error
 	l.loaded, err = l.files.loadRDB(l.m, l.progress.RDB(r, 0), 0, l.opt)
+	l.replay.EarlierHash = l.loaded.EarlierHash
 	return l.loaded.Bytes, err
 }
 
