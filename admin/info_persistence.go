@@ -21,14 +21,14 @@ func infoPersistence(a *Admin, _ *transport.Session, f *fields) {
 		bytes += p.LogBytes
 	}
 	loading := 0
-	if a.Node.Startup.Loading() {
+	if a.Node.Startup.Loading() || a.Node.Restores.Loading() {
 		loading = 1
 	}
 	f.add("loading", loading)
 	f.add("async_loading", 0)
 	a.infoRDB(f)
 	infoAppendOnly(a, f, saving, status)
-	if loading == 1 {
+	if a.Node.Startup.Loading() {
 		infoLoading(a.Node.Startup.Progress(), f)
 	}
 	infoArchive(a, f)

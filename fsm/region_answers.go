@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"strconv"
 
 	"github.com/cespare/xxhash/v2"
@@ -45,6 +46,12 @@ func AwaitsPieces(u *Unit) *pieces.Question {
 // AsksRegion reports whether a batch is a question about regions. Its answer describes whole entries,
 // because an entry's deltas are made at its end.
 func AsksRegion(u *Unit) bool { return len(u.Ops) == 1 && u.Ops[0].Cmd == askCommand }
+
+// AsksMembership reports whether a batch reads only the region membership or the shard's totals. Those are
+// valid while a restore is loaded, and other regions need them to see that they lag.
+func AsksMembership(u *Unit) bool {
+	return len(u.Ops) == 1 && u.Ops[0].Cmd == ReadRoster().Cmd || AsksRegion(u) && bytes.HasPrefix(u.Ops[0].Args[2], []byte{byte(pieces.Totals)})
+}
 
 // AsksLeader reports whether a unit asks what only the leader of a group knows.
 func AsksLeader(u *Unit) bool {

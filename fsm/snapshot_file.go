@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/staging"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -80,7 +81,7 @@ func (m *Machine) BeginFile(f File) *Snapshot {
 		}
 	}
 	if f.Hidden {
-		s.dbs = append(s.dbs, s.aside)
+		s.dbs, s.indexMemory = append(s.dbs, s.aside), m.indexes.MemUsage()
 	}
 	for i := range m.ks.Databases() {
 		s.timed = s.timed || m.ks.Timed(i) > 0
@@ -268,6 +269,9 @@ func fileHead(file File, timed bool, parts []SnapshotPart, fetched []*FetchedPar
 		e.Aux(AuxNode, file.Node)
 	}
 	for _, p := range parts {
+		if p.indexMemory > 0 {
+			e.Aux(staging.AuxIndexMemory, strconv.FormatInt(p.indexMemory, 10))
+		}
 		if p.Group != 0 {
 			o := p.Origin()
 			e.Aux(AuxOrigin, o.Text())

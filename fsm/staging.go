@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/staging"
 	"github.com/quorate/quorate/internal/wire"
@@ -134,8 +135,11 @@ func (s Staging) Current() uint64 { return s.id }
 // Loading reports whether the shard has only a part of its data.
 func (s Staging) Loading() bool { return s.phase == staging.Loading }
 
-// Pending returns the staged bytes that a snapshot would contain.
-func (s Staging) Pending() int64 { return s.spool.Size() - s.loaded }
+// Restored reports whether a restore has ever replaced the shard's data.
+func (s Staging) Restored() bool { return s.switched != 0 }
+
+// Size returns the bytes of the stream, and how many of them a snapshot would contain.
+func (s Staging) Size() (all, pending int64) { return s.spool.Size(), s.spool.Size() - s.loaded }
 
 // Status describes a restore, apart from the shard's number and node.
 func (s Staging) Status(id uint64) (st staging.Status) {
@@ -147,6 +151,10 @@ func (s Staging) Status(id uint64) (st staging.Status) {
 		slots, st.Phase, st.Size, st.Loaded, st.Memory = s.slots, s.phase, s.spool.Size(), s.loaded, s.memory
 	}
 	slots.Ranges(func(first, last uint16) { st.Slots = append(st.Slots, [2]uint16{first, last}) })
+	st.Catalog = s.m.catalog.Version
+	for _, x := range s.m.indexes.All() {
+		st.Building = st.Building || !x.Built() && x.Err() == nil
+	}
 	for _, sc := range s.m.captures.all {
 		if e := (captureStreams{s.m.Captures()}).entry(sc); e != nil {
 			st.Streams += int64(e.MemUsage())
@@ -234,13 +242,15 @@ func (s Staging) check(kind staging.Kind, body []byte) error {
 	}
 	switch kind {
 	case staging.KindDefinitions:
-		_, _, err := s.definitions(body)
+		d, _, err := s.definitions(body)
+		s.slots.Ranges(func(first, last uint16) { s.memory += d.IndexMemory * int64(last-first+1) / hashslot.Count })
 		return err
 	case staging.KindKeys:
 		return s.eachIn(body, func(rec *rdb.Record) error {
-			if rec.Kind != rdb.KeyValue {
-				s.memory += int64(len(rec.Text))
-				return nil
+			if h, ok := staging.HiddenIn(rec); ok {
+				rec = &rdb.Record{Key: h.Key, Value: keyspace.NewRawString(h.Value), ExpireAt: h.ExpireAt}
+			} else if rec.Kind != rdb.KeyValue {
+				return staging.ErrMalformed
 			}
 			return s.admit(rec.DB, rec.Key, rec.ExpireAt, staging.MemoryOf(rec))
 		})

@@ -139,7 +139,7 @@ func (s Staging) define(body []byte) error {
 		return err
 	}
 	for i := range d.Add.Indexes {
-		d.Add.Indexes[i].ID = m.chain + uint64(i) // Cursors and saved graphs of the old data must not match.
+		d.Add.Indexes[i].ID = s.id + uint64(i) // Cursors and saved graphs of the old data must not match.
 	}
 	dropped := func(def catalog.Capture) bool { return d.Drop.ByName(def.DB, def.Name) != nil }
 	k.commitAll(slices.DeleteFunc(slices.Clone(m.catalog.Captures), dropped), d.Add.Indexes)

@@ -137,3 +137,24 @@ func TestSpoolFailures(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// The check that the data fits must predict the memory that eviction will see.
+func TestStagedMemoryIsPredicted(t *testing.T) {
+	g := lendingGroups(t, Options{Cluster: true})[0]
+	var b bytes.Buffer
+	e := staging.NewEncoder(&b, &staging.Definitions{})
+	for i := range 500 { // Close repeats any error.
+		key, value := []byte(g.key(fmt.Sprint(i))), bytes.Repeat([]byte("v"), i%70)
+		_ = e.Key(0, &rdb.Record{Key: key, Value: keyspace.NewString(value), ExpireAt: int64(i%3) * lendingNow, Idle: -1, Freq: -1})
+		_ = e.Hidden(staging.Hidden{Key: keyspace.AsideKey(hashslot.Tag(hashslot.Of(key)), 9, key), Value: value, ExpireAt: 2 * lendingNow})
+	}
+	if err := e.Close(); err != nil {
+		t.Fatal(err)
+	}
+	g.stage(b.Bytes())
+	predicted := g.lead.Staging().Status(stageID).Memory
+	g.run(lendingNow, SwitchStage(stageID, 1, false), LoadStage(stageID).Op())
+	if used := g.lead.ks.Used(); used == 0 || max(used-predicted, predicted-used) > used/100 {
+		t.Errorf("predicted %d bytes, used %d", predicted, used)
+	}
+}

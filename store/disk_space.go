@@ -34,8 +34,6 @@ type sizeEstimate struct {
 	used atomic.Int64 // bytes of memory that the state takes now
 	left atomic.Int64 // bytes that the running snapshot has yet to write; 0 if none is running
 
-	staged atomic.Int64 // bytes of a restore, which count like memory
-
 	majority atomic.Int32 // Shortage of the majority that must store an entry: see Group.Limit
 	stuck    atomic.Bool  // an entry waits for their disks, and its clients were answered (stuck.go)
 }
@@ -50,7 +48,7 @@ func (o *sizeEstimate) noteSnapshot(size, held int64) {
 // is its remainder plus the growth of the data, because deleting its predecessor frees the space
 // for the following one.
 func (o *sizeEstimate) next() int64 {
-	size, held, used := o.size.Load(), o.held.Load(), o.used.Load()+o.staged.Load()
+	size, held, used := o.size.Load(), o.held.Load(), o.used.Load()
 	left := o.left.Load()
 	switch {
 	case left > 0:
@@ -211,9 +209,13 @@ func (sn *Snapshots) noSpaceFor(u *fsm.Unit) bool {
 	if d == nil {
 		return false
 	}
-	switch max(d.Shortage(sn.logStore), Shortage(sn.estimate.majority.Load())) {
+	shortage := max(d.Shortage(sn.logStore), Shortage(sn.estimate.majority.Load()))
+	if len(u.Ops) == 1 && u.Ops[0].Stages() { // A restore must fail before clients' writes do.
+		return shortage != Enough || d.LogRoom() < stagingMargin
+	}
+	switch shortage {
 	case Spent:
-		return !slices.ContainsFunc(u.Ops, func(o fsm.Op) bool { return o.Internal() && !o.Stages() })
+		return !slices.ContainsFunc(u.Ops, func(o fsm.Op) bool { return o.Internal() })
 	case Short:
 		return slices.ContainsFunc(u.Ops, mayGrow) || unitBytes(u) > lastEntries/4
 	}
@@ -233,7 +235,7 @@ func mayGrow(o fsm.Op) bool {
 		if inner, ok := o.Wrapped(); ok {
 			return slices.ContainsFunc(inner, mayGrow)
 		}
-		return o.Stages() || o.Writes() && !o.Internal() && o.Cmd.Flags&(command.DenyOOM|command.MayReplicate) != 0
+		return o.Writes() && !o.Internal() && o.Cmd.Flags&(command.DenyOOM|command.MayReplicate) != 0
 	}
 	return slices.ContainsFunc(o.Tx, mayGrow)
 }

@@ -152,6 +152,9 @@ func (g *Group) doRead(u *fsm.Unit) error {
 // g.mu, and calls first after releasing it; done means that the batch was answered. For since, see
 // Participant.lentTo.
 func (g *Group) beforeRead(u *fsm.Unit, since *uint64) (first func(*fsm.Unit) (done bool, err error), err error) {
+	if g.machine.Staging().Loading() && fsm.AsksMembership(u) {
+		return nil, g.unusable
+	}
 	if err := cmp.Or(g.unusable, g.copying()); err != nil {
 		return nil, err
 	}

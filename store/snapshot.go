@@ -48,6 +48,7 @@ type Snapshots struct {
 	// generation changes when a restore replaces the data. That ends the open snapshot, which would keep
 	// the old data in memory.
 	generation atomic.Uint64
+	staged     atomic.Int64 // The bytes that a restore has added to the log.
 }
 
 // Persistence describes a shard's snapshots for INFO.
@@ -151,6 +152,9 @@ func (sn *Snapshots) snapshotLoop() {
 // only if it would fit, because each attempt takes space from the other shards.
 func (sn *Snapshots) snapshotDue() bool {
 	log, last, limit := sn.logBytes.Load(), sn.estimate.size.Load(), sn.threshold
+	if staged := sn.staged.Load(); staged > 0 && log < 2*staged+max(last, limit) {
+		return false // It would contain the staged data, and so free little.
+	}
 	short, fits, hopeless := false, false, false
 	if d := sn.disk; d != nil {
 		d.lookAfter(idleAge)
@@ -269,7 +273,7 @@ type groupSnapshot struct {
 
 // begin captures the state of m for a snapshot. The caller holds the shard's lock for writing.
 func (sn *Snapshots) begin(m *fsm.Machine) *groupSnapshot {
-	return &groupSnapshot{sn, m.BeginSnapshot().Plain(), m.Used() + m.Staging().Pending(), sn.generation.Load()}
+	return &groupSnapshot{sn, m.BeginSnapshot().Plain(), snapshotted(m), sn.generation.Load()}
 }
 
 // Persist implements raft.FSMSnapshot; it runs while entries are applied.

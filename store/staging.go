@@ -31,6 +31,15 @@ type restorer struct {
 // abandonedAfter is how long staged data is kept without a request from its client.
 const abandonedAfter = time.Minute
 
+// stagingMargin is the room for the log that a restore leaves to clients.
+const stagingMargin = 8 << 20
+
+// snapshotted returns the memory and the staged bytes that a snapshot of m covers.
+func snapshotted(m *fsm.Machine) int64 {
+	_, pending := m.Staging().Size()
+	return m.Used() + pending
+}
+
 // RestoreStatus describes a restore as of now, and keeps it from being discarded.
 func (g *Group) RestoreStatus(id uint64) (st staging.Status, err error) {
 	if id == g.restorer.current.Load() {
@@ -54,11 +63,12 @@ func (r *restorer) note(m *fsm.Machine) {
 	if s.Current() == 0 && r.current.Load() == 0 {
 		return
 	}
-	r.snapshots.estimate.staged.Store(s.Pending())
+	size, pending := s.Size()
+	r.snapshots.staged.Store(size)
 	if r.state.restoring.Swap(s.Loading()) != s.Loading() {
 		r.snapshots.generation.Add(1)
 		if s.Loading() {
-			r.log.Info("a restore has replaced the shard's data: loading it", "bytes", s.Pending())
+			r.log.Info("a restore has replaced the shard's data: loading it", "bytes", pending)
 		} else {
 			r.log.Info("the restored data is loaded", "keys", m.Keyspace().Len())
 		}

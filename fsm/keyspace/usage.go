@@ -216,3 +216,6 @@ func (ks *Keyspace) Len() (n int) {
 	}
 	return n
 }
+
+// ExpiryCost is the memory that a key needs for an expiry time.
+const ExpiryCost = expiryCost

@@ -30,7 +30,7 @@ type Encoder struct {
 // NewEncoder begins a stream.
 func NewEncoder(w io.Writer, d *Definitions) *Encoder {
 	e := &Encoder{w: w, keys: rdb.Encoder{Uncompressed: true}}
-	e.record(KindDefinitions, d.Drop.Append(d.Add.Append(wire.AppendStrings(nil, d.Libraries))))
+	e.record(KindDefinitions, wire.AppendNumbers(d.Drop.Append(d.Add.Append(wire.AppendStrings(nil, d.Libraries))), uint64(d.IndexMemory)))
 	return e
 }
 

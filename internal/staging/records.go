@@ -29,6 +29,8 @@ const (
 	// MaxWrite limits the bytes that one command adds to a stream. It is below the smallest value of
 	// proto-max-bulk-len.
 	MaxWrite = 512 << 10
+
+	maxMemory = 1 << 44 // Bounds the stated sizes, so that their sums cannot overflow.
 )
 
 // ErrMalformed means that a stream does not follow the format.
@@ -39,12 +41,14 @@ type Definitions struct {
 	Libraries []string
 	Add       catalog.Catalog // All indexes, and the captures to create unless they exist.
 	Drop      catalog.Catalog // The captures to drop first. Only their databases and names count.
+
+	IndexMemory int64 // What the indexes of all shards will need, or zero if that is unknown.
 }
 
 // ParseDefinitions decodes the body of a record.
 func ParseDefinitions(body []byte) (Definitions, error) {
 	r := wire.Reader{Rest: body}
-	d := Definitions{Libraries: r.Strings(), Add: catalog.Read(&r), Drop: catalog.Read(&r)}
+	d := Definitions{Libraries: r.Strings(), Add: catalog.Read(&r), Drop: catalog.Read(&r), IndexMemory: int64(min(r.Number(), maxMemory))}
 	if !r.Done() || len(catalog.Catalog{Indexes: d.Add.Indexes}.Content()) > catalog.MaxIndexBytes {
 		return d, ErrMalformed
 	}
@@ -78,7 +82,7 @@ func ParsePart(body []byte) (Part, error) {
 		Memory: int64(r.Number()), Length: int(r.Number()), Last: r.Bool(),
 	}
 	p.Payload = r.Rest
-	const sumSize, maxMemory = 8, 1 << 40
+	const sumSize = 8
 	end := len(p.Payload) - sumSize
 	switch {
 	case r.Bad, end <= 0, p.Memory < 0, p.Memory > maxMemory, p.Length < 0, p.Length > keyspace.MaxString,
@@ -88,7 +92,15 @@ func ParsePart(body []byte) (Part, error) {
 	return p, nil
 }
 
-// MemoryOf estimates the memory that a key takes in a server.
+// MemoryOf estimates the memory that the key in a record takes in a server.
 func MemoryOf(rec *rdb.Record) int64 {
-	return int64(keyspace.KeyCost(len(rec.Key)) + rec.Value.MemUsage())
+	n := int64(keyspace.KeyCost(len(rec.Key)) + rec.Value.MemUsage())
+	if rec.ExpireAt != 0 {
+		n += keyspace.ExpiryCost
+	}
+	return n
 }
+
+// AuxIndexMemory is the auxiliary RDB field in which a backup states the bytes of a shard's search indexes.
+// They cannot be derived from the keys without building them.
+const AuxIndexMemory = "quorate-index-memory"

@@ -178,7 +178,7 @@ type fetched struct {
 	head      int64 // bytes in front of the keys
 	firstDB   int   // database of the first key
 	libraries []string
-	hidden    rdb.Encoder // the hidden values before the first key
+	hidden    rdb.Encoder // the fields of package staging before the first key
 	indexes   []catalog.Index
 	timed     bool     // fields of hashes expire
 	form      rdb.Form // which they have then

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/staging"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -40,7 +41,10 @@ func newNeeds() needs {
 
 // measure is the visitor for the first reading of the source.
 func (r *restoring) measure(rec *rdb.Record, size int64) error {
-	r.hidden.note(rec)
+	if r.hidden.note(rec); rec.Kind == rdb.AuxField && string(rec.Name) == staging.AuxIndexMemory {
+		n, _ := keyspace.ParseInt(rec.Text)
+		r.indexMemory += max(n, 0)
+	}
 	db, wanted := target(r.top, rec.DB, r.o.DB)
 	if !wanted || rec.Kind != rdb.KeyValue && rec.Kind != rdb.UnsupportedKey {
 		return nil

@@ -134,7 +134,6 @@ func (r *restoring) check(ctx context.Context) (err error) {
 		return err
 	}
 	r.rules.summarize(r.show)
-	s.limits = nil // Only the estimate of memory needs them.
 	r.done.Manifest = s.manifest
 	if len(r.needs.large) > 0 {
 		runtime.GC() // Otherwise, large values stay in memory beside those that are read next.
@@ -209,9 +208,10 @@ type restoring struct {
 	show *progress
 	done *Restored
 	// changed is set before the first change to the server. From then on, an error has a result.
-	changed   bool
-	notStaged string // Why a restore with Flush is not atomic.
-	hidden    hiddenCounts
+	changed     bool
+	notStaged   string // Why a restore with Flush is not atomic.
+	hidden      hiddenCounts
+	indexMemory int64 // Of the server that was backed up.
 
 	server  abilities
 	maxBulk int64 // The server's proto-max-bulk-len, or the default if the user may not ask.

@@ -10,6 +10,7 @@ import (
 // byCommands restores a checked source as an ordinary client. That is not atomic, so it first looks
 // for everything that could stop it halfway.
 func (r *restoring) byCommands(ctx context.Context) error {
+	r.s.limits = nil // Only the estimate of memory has needed them.
 	if err := r.prepare(ctx); err != nil {
 		return err
 	}

@@ -101,10 +101,14 @@ func (r *restoring) planDefinitions(ctx context.Context) (*staging.Definitions, 
 		return nil, err
 	}
 	r.warnOfFlushedIndexes(ctx)
+	if len(r.indexes.create) < len(r.done.Contents.Indexes) {
+		r.indexMemory = 0
+	}
 	return &staging.Definitions{
-		Libraries: r.done.Contents.Libraries,
-		Add:       catalog.Catalog{Captures: definitionsOf(r.captures.create), Indexes: r.indexes.create},
-		Drop:      catalog.Catalog{Captures: definitionsOf(r.captures.conflicting)},
+		IndexMemory: r.indexMemory,
+		Libraries:   r.done.Contents.Libraries,
+		Add:         catalog.Catalog{Captures: definitionsOf(r.captures.create), Indexes: r.indexes.create},
+		Drop:        catalog.Catalog{Captures: definitionsOf(r.captures.conflicting)},
 	}, nil
 }
 
@@ -176,7 +180,7 @@ func (s *stagedRestore) finish(ctx context.Context) error {
 		d.Existing, d.Expired = d.Existing+st.Keys, d.Expired+st.Expired
 	}
 	// The shards' counts are outdated if the server evicts keys, or has removed a shard.
-	if d.Written = d.Keys - d.Skipped; d.Existing+d.Expired != d.Written || len(s.warnings) > 0 {
+	if d.Written = d.Keys - d.Skipped; d.Existing+d.Expired != d.Written || len(s.warnings) > 0 || slices.ContainsFunc(all, s.indexesCompete) {
 		err = s.count(ctx)
 	}
 	if len(s.indexes.create) > 0 {
@@ -186,9 +190,17 @@ func (s *stagedRestore) finish(ctx context.Context) error {
 	return errors.Join(err, s.createCaptures(ctx)) // They exist, so this only waits for their streams.
 }
 
+// indexesCompete reports whether building the indexes may make a shard evict keys.
+func (s *stagedRestore) indexesCompete(st staging.Status) bool {
+	return st.MaxMemory > 0 && len(s.indexes.create) > 0
+}
+
 // awaitLoaded shows the progress of the shards, and returns their final states.
 func (s *stagedRestore) awaitLoaded(ctx context.Context) (all []staging.Status, err error) {
 	var shown, total int64
+	building := func(st staging.Status) bool {
+		return s.indexesCompete(st) && (st.Building || st.Catalog != all[0].Catalog)
+	}
 	for b := (retry.Backoff{Min: time.Millisecond, Max: 200 * time.Millisecond, Factor: 2}); b.Sleep(ctx); {
 		if err := s.stage(ctx, &all, "STATUS", s.id); err != nil {
 			return nil, err
@@ -197,11 +209,11 @@ func (s *stagedRestore) awaitLoaded(ctx context.Context) (all []staging.Status, 
 		for _, st := range all {
 			left += st.Size - st.Loaded
 		}
-		if total == 0 {
+		if total == 0 && left > 0 {
 			total = left
 			s.show.begin("load", total)
 		}
-		if s.show.add(total-left-shown, 0); left == 0 {
+		if s.show.add(total-left-shown, 0); left == 0 && !slices.ContainsFunc(all, building) {
 			return all, nil
 		}
 		shown = total - left

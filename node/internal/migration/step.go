@@ -289,7 +289,7 @@ func (s *migrationStep) begin(ctx context.Context) error {
 	req := takeRequest{Group: s.to, Ticket: s.ticket, Slots: s.ranges}
 	s.g.View(func(m *fsm.Machine) {
 		s.carries = s.to != 0 && m.Transfer.KeysIn(&s.set) > 0
-		req.Libraries = m.Transfer.Libraries()
+		req.Libraries, req.Restored = m.Transfer.Libraries(), m.Staging().Restored()
 	})
 	s.codes = req.Libraries
 	if s.carries && s.move == "" {

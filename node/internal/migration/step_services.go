@@ -25,6 +25,7 @@ type takeRequest struct {
 	Slots  []slots.Range `json:"slots"`
 	// Function libraries, for a shard without slots.
 	Libraries []string `json:"libraries,omitempty"`
+	Restored  bool     `json:"restored,omitempty"` // See takeLibraries.
 }
 
 type ownRequest struct {
@@ -66,7 +67,7 @@ func (mvs *Moves) serveTake(ctx context.Context, _ string, req []byte) ([]byte, 
 		return nil, err
 	}
 	set := setOf(r.Slots)
-	if err := mvs.takeLibraries(g, r.Libraries); err != nil {
+	if err := mvs.takeLibraries(g, r.Libraries, r.Restored); err != nil {
 		return nil, err
 	}
 	if err := proposeAll(g, fsm.Take(r.Ticket, &set)); err != nil {
@@ -87,14 +88,15 @@ func (mvs *Moves) serveTake(ctx context.Context, _ string, req []byte) ([]byte, 
 
 // takeLibraries copies the source's function libraries to a shard. In plain mode, all shards have
 // the same libraries, so one that serves slots already has them. In cluster mode, clients load them
-// on each primary, so only a shard without any receives them.
-func (mvs *Moves) takeLibraries(g *store.Group, codes []string) error {
+// on each primary, so only a shard without any receives them. So does one without slots if the
+// source was restored, because a restore omits such shards.
+func (mvs *Moves) takeLibraries(g *store.Group, codes []string, restored bool) error {
 	var steps []fsm.Op
 	g.View(func(m *fsm.Machine) {
 		owned, _ := m.Owned()
 		have := m.Transfer.Libraries()
 		same := slices.Equal(have, codes) || owned == nil || *owned != (fsm.SlotSet{}) && !mvs.n.ClusterMode() || mvs.n.ClusterMode() && len(have) > 0
-		if !same {
+		if !same || restored && owned != nil && *owned == (fsm.SlotSet{}) {
 			steps = fsm.RegionOf(m).TakeLibraries(codes)
 		}
 	})

@@ -34,6 +34,8 @@ type answer struct {
 	Refusal string `json:"refusal,omitempty"`
 }
 
+const errNoSpace = "ERR too little disk space to stage the data: free some, or run FLUSHALL and restore with --replace, which is not atomic"
+
 // requestTimeout is longer than an operation waits for a key lock.
 const requestTimeout = 8 * time.Second
 
@@ -78,10 +80,13 @@ func (r *Restores) serve(_ context.Context, _ string, body []byte) ([]byte, erro
 	case mergeStep:
 		a.Refusal, err = run(g.Do, fsm.MergeHidden(in.Rest))
 	}
-	if err != nil && !errors.Is(err, store.ErrLoading) {
-		return nil, err
-	} else if err != nil {
+	switch {
+	case errors.Is(err, store.ErrLoading):
 		a.Refusal = core.ErrLoading
+	case errors.Is(err, store.ErrNoSpace) && step == stageStep: // A retry would keep the disk full.
+		a.Refusal = errNoSpace
+	case err != nil:
+		return nil, err
 	}
 	if a.Status, err = g.RestoreStatus(id); err != nil {
 		return nil, err
