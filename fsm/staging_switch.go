@@ -25,7 +25,8 @@ import (
 // effects.
 
 var switchCommand = &Command{Write: onWrite(switchData), Level: rules.StagedRestore, Reach: ChangesAll, Forwardable: true,
-	Spec: command.Spec{Name: "#SWITCH", Arity: 4}}
+	Binary: true, // The write-backs include its database, which the log omits for an annotation.
+	Spec:   command.Spec{Name: "#SWITCH", Arity: 4}}
 
 // SwitchStage returns the operation that commits a restore, which the given number of shards have staged.
 func SwitchStage(id uint64, shards int, trim bool) Op {
@@ -104,7 +105,7 @@ func (s Staging) resetCaptures(trim bool) {
 const loadBytes = 1 << 20
 
 func (s Staging) load() {
-	for end := s.loaded + int64(knob.ValuePart.Of(loadBytes)); s.Loading() && s.loaded < end; {
+	for end := s.loaded + int64(knob.ValuePart.Of(loadBytes)); s.Loading() && s.loaded < end && s.m.failure == nil; {
 		s.loadRecord()
 	}
 }
