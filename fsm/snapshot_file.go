@@ -26,6 +26,7 @@ type File struct {
 	NoChecksum   bool  // rdbchecksum no
 	AOFBase      bool  // it begins append-only files
 	Hidden       bool  // it is a backup; see hidden_backup.go
+	OwnLayouts   bool  // its reader may not know the layouts of Redis's modules
 
 	// Form is how hashes whose fields expire are written. Notice, if set, gets the name of the first key that has any before something is
 	// written, and its error ends that; "": only another node knows its name.
@@ -108,7 +109,7 @@ func (m *Machine) BeginFile(f File) *Snapshot {
 		}
 	}
 	s.walker.LikeRedis, s.walker.Uncompressed, s.walker.Form = true, f.Uncompressed, f.Form
-	s.walker.Modules = m.level.Has(rules.RedisModules)
+	s.walker.Modules = m.level.Has(rules.RedisModules) && !f.OwnLayouts
 	return s
 }
 

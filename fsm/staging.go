@@ -151,10 +151,6 @@ func (s Staging) Status(id uint64) (st staging.Status) {
 		slots, st.Phase, st.Size, st.Loaded, st.Memory = s.slots, s.phase, s.spool.Size(), s.loaded, s.memory
 	}
 	slots.Ranges(func(first, last uint16) { st.Slots = append(st.Slots, [2]uint16{first, last}) })
-	st.Catalog = s.m.catalog.Version
-	for _, x := range s.m.indexes.All() {
-		st.Building = st.Building || !x.Built() && x.Err() == nil
-	}
 	for _, sc := range s.m.captures.all {
 		if e := (captureStreams{s.m.Captures()}).entry(sc); e != nil {
 			st.Streams += int64(e.MemUsage())

@@ -115,13 +115,25 @@ func (s *Session) refuseReplica(err error) {
 	s.ending = true
 }
 
+// capaModules is the capability of a backup tool that reads the layouts of Redis's modules.
+const capaModules = "quorate-modules"
+
+// portableSource can write those. The released interface Source lacks the method.
+type portableSource interface {
+	PortableBackup(slot int) (io.ReadCloser, int64, string, error)
+}
+
 // sendBackup replies to SYNC with the file of one shard, and nothing follows it.
 func (s *Session) sendBackup(slot int) {
 	done := func() {}
 	if s.rdb.patient {
 		done = s.keepWaiting()
 	}
-	rdb, size, redirect, err := s.srv.opts.Source.Backup(slot)
+	backup := s.srv.opts.Source.Backup
+	if source, ok := s.srv.opts.Source.(portableSource); ok && s.rdb.modules {
+		backup = source.PortableBackup
+	}
+	rdb, size, redirect, err := backup(slot)
 	done()
 	if err != nil {
 		s.srv.log.Warn("cannot create a snapshot for a backup", "client", s.addr, "reason", err)
@@ -227,6 +239,7 @@ func ReplConf(s *Session, args [][]byte) {
 		case "capa":
 			// Every replica gets the file in a form that it understands.
 			s.rdb.patient = s.rdb.patient || string(value) == capaNewlines
+			s.rdb.modules = s.rdb.modules || string(value) == capaModules
 			s.rdb.reader.redis8 = s.rdb.reader.redis8 || string(value) == capaRedis8
 			s.rdb.reader.quorate = s.rdb.reader.quorate || string(value) == capaQuorate
 		case "version":
@@ -283,6 +296,7 @@ type rdbWish struct {
 	backup  bool   // one shard's file with its origin, without the stream
 	slot    uint16 // a slot of that shard
 	patient bool   // newlines may come before the file of one shard
+	modules bool   // see capaModules
 	reader  reader
 }
 

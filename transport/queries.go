@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/dispatch"
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/security"
 	"github.com/quorate/quorate/slots/hashslot"
 )

@@ -29,9 +29,6 @@ type Status struct {
 	Phase Phase       `json:"phase"`
 	Counts
 
-	Catalog  uint64 `json:"catalog"`  // The version of the shard's definitions.
-	Building bool   `json:"building"` // A search index is being built.
-
 	Size   int64 `json:"size"`   // Of the stream so far.
 	Loaded int64 `json:"loaded"` // The position up to which it is loaded.
 

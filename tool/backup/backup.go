@@ -301,7 +301,7 @@ func (t *taking) fetch(ctx context.Context, addr string, slot int) (p *fetched, 
 		return nil, 0, err
 	}
 	defer c.close()
-	if _, err := c.do("REPLCONF", "capa", "quorate-newlines", "quorate-slot", fmt.Sprint(slot)); err != nil {
+	if _, err := c.do("REPLCONF", "capa", "quorate-newlines", "capa", "quorate-modules", "quorate-slot", fmt.Sprint(slot)); err != nil {
 		var r refusal
 		if errors.As(err, &r) && strings.Contains(r.text, "Unrecognized REPLCONF option") {
 			err = fmt.Errorf("the server is not Quorate, or is an old release; to back up a Redis "+

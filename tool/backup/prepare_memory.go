@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/staging"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -83,6 +85,9 @@ func (r *restoring) enoughMemory(c *conn) error {
 	for slot := range hashslot.Count {
 		if r.top.of(slot) == c.addr || m.replicas && r.top.copies(slot, c.addr) {
 			need += r.needs.memory[slot]
+			if m.empty && !r.o.Flush && len(r.indexes.existing) > 0 { // They grow with the keys.
+				need += r.indexMemory / hashslot.Count
+			}
 			persistent += r.needs.persistent[slot]
 			if r.o.Flush { // Otherwise, the streams may already count as used memory.
 				need, persistent = need+recorded[slot], persistent+recorded[slot]
@@ -173,7 +178,7 @@ func (m memoryInfo) checkLargest(addr string, size int64) error {
 
 // addMemory adds the memory of the source's next key.
 func (n *needs) addMemory(it *item) {
-	slot, size := uint16(it.slot), int64(keyspace.KeyCost(len(it.key))+it.value.MemUsage())
+	slot, size := uint16(it.slot), staging.MemoryOf(&rdb.Record{Key: it.key, Value: it.value, ExpireAt: it.at})
 	n.memory[slot] += size
 	n.persistent[n.lastSlot] += n.lastBytes
 	if n.lastSlot, n.lastBytes = slot, 0; it.at == 0 && !hasExpiredFields(&it.value) {

@@ -43,7 +43,8 @@ func (r *restoring) byCommands(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(r.mergeHidden(ctx), r.count(ctx))
+	_, err = r.awaitIndexes(ctx)
+	return errors.Join(err, r.mergeHidden(ctx), r.count(ctx))
 }
 
 // announce tells the user what a restore by commands does not provide.

@@ -101,8 +101,8 @@ func (r *restoring) planDefinitions(ctx context.Context) (*staging.Definitions, 
 		return nil, err
 	}
 	r.warnOfFlushedIndexes(ctx)
-	if len(r.indexes.create) < len(r.done.Contents.Indexes) {
-		r.indexMemory = 0
+	if err := r.estimateIndexes(ctx); err != nil {
+		return nil, err
 	}
 	return &staging.Definitions{
 		IndexMemory: r.indexMemory,
@@ -179,9 +179,10 @@ func (s *stagedRestore) finish(ctx context.Context) error {
 	for _, st := range all {
 		d.Existing, d.Expired = d.Existing+st.Keys, d.Expired+st.Expired
 	}
+	limited, err := s.awaitIndexes(ctx)
 	// The shards' counts are outdated if the server evicts keys, or has removed a shard.
-	if d.Written = d.Keys - d.Skipped; d.Existing+d.Expired != d.Written || len(s.warnings) > 0 || slices.ContainsFunc(all, s.indexesCompete) {
-		err = s.count(ctx)
+	if d.Written = d.Keys - d.Skipped; d.Existing+d.Expired != d.Written || len(s.warnings) > 0 || limited {
+		err = errors.Join(err, s.count(ctx))
 	}
 	if len(s.indexes.create) > 0 {
 		indexes, unlisted := s.top.listIndexes(ctx)
@@ -190,17 +191,9 @@ func (s *stagedRestore) finish(ctx context.Context) error {
 	return errors.Join(err, s.createCaptures(ctx)) // They exist, so this only waits for their streams.
 }
 
-// indexesCompete reports whether building the indexes may make a shard evict keys.
-func (s *stagedRestore) indexesCompete(st staging.Status) bool {
-	return st.MaxMemory > 0 && len(s.indexes.create) > 0
-}
-
 // awaitLoaded shows the progress of the shards, and returns their final states.
 func (s *stagedRestore) awaitLoaded(ctx context.Context) (all []staging.Status, err error) {
 	var shown, total int64
-	building := func(st staging.Status) bool {
-		return s.indexesCompete(st) && (st.Building || st.Catalog != all[0].Catalog)
-	}
 	for b := (retry.Backoff{Min: time.Millisecond, Max: 200 * time.Millisecond, Factor: 2}); b.Sleep(ctx); {
 		if err := s.stage(ctx, &all, "STATUS", s.id); err != nil {
 			return nil, err
@@ -213,7 +206,7 @@ func (s *stagedRestore) awaitLoaded(ctx context.Context) (all []staging.Status, 
 			total = left
 			s.show.begin("load", total)
 		}
-		if s.show.add(total-left-shown, 0); left == 0 && !slices.ContainsFunc(all, building) {
+		if s.show.add(total-left-shown, 0); left == 0 {
 			return all, nil
 		}
 		shown = total - left

@@ -27,7 +27,8 @@ func newCreationParser(c *call.WriteCall) *parser {
 
 // create stores an empty value. It reports whether it has replaced the command's effect.
 func (k *kind) create(c *call.WriteCall, s sketch.Sketch) (propagated bool) {
-	if k.store(c, s); !sketch.HasRedisHash(s) || !c.Regions().Configured() {
+	earlier := !sketch.Portable(s) && c.Rules().Has(rules.RedisModules) // Readers of the feed expect Redis's hash.
+	if k.store(c, s); !earlier && (!sketch.HasRedisHash(s) || !c.Regions().Configured()) {
 		return false
 	}
 	c.Propagate(k.loadCommand(c.Args[1], emptyIterator, k.seal(emptyIterator, streamOf(s).header))...)
