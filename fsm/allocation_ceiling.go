@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"math"
 	"strconv"
 
@@ -15,7 +16,8 @@ import (
 //
 //	#ceiling <bytes>
 //
-// and every replica refuses a reservation that would make the shard's keys exceed that size.
+// and every replica refuses a reservation that would make the shard's keys exceed that size. The
+// commands of a write-back get the room that their participant had when it locked the keys.
 
 var ceilingCommand = &Command{Write: onWrite(setCeiling), Level: rules.Sketches, Spec: command.Spec{Name: "#CEILING", Arity: 2}}
 
@@ -25,7 +27,7 @@ func (u *Unit) Reserves() bool { return anyReserves(u.Ops) }
 func anyReserves(ops []Op) bool {
 	for i := range ops {
 		cmd := ops[i].Cmd
-		if cmd != nil && (cmd.Reserves || cmd.RunsScript() || Wraps(cmd)) || cmd == backCommand || len(ops[i].Tx) > 0 && anyReserves(ops[i].Tx) {
+		if cmd != nil && (cmd.Reserves || cmd.RunsScript() || Wraps(cmd)) || len(ops[i].Tx) > 0 && anyReserves(ops[i].Tx) {
 			return true
 		}
 	}
@@ -35,6 +37,15 @@ func anyReserves(ops []Op) bool {
 // Ceiling returns the operation that limits the reservations of the next entry to what maxmemory
 // allows, and to free bytes. It returns nil if there is no maxmemory and free is math.MaxInt64.
 func (m *Machine) Ceiling(free int64) []Op {
+	ceiling := m.ceilingFor(m.Reservable(free))
+	if ceiling == 0 {
+		return nil
+	}
+	return []Op{{Cmd: ceilingCommand, Slot: -1, Args: [][]byte{[]byte("#ceiling"), strconv.AppendInt(nil, ceiling, 10)}}}
+}
+
+// Reservable lowers free to what maxmemory allows. The result is never zero. Apply must not call it.
+func (m *Machine) Reservable(free int64) int64 {
 	switch l := m.Limit(0); {
 	case l.Max == 0:
 	case l.Elsewhere || m.CanEvict(&l): // As after any write, eviction then restores the limit.
@@ -42,11 +53,15 @@ func (m *Machine) Ceiling(free int64) []Op {
 	default:
 		free = min(free, l.Max-m.Used())
 	}
-	if free >= math.MaxInt64-m.ks.Used() {
-		return nil
+	return cmp.Or(free, -1)
+}
+
+// ceilingFor returns the ceiling that leaves the given room. For both, zero means that there is no limit.
+func (m *Machine) ceilingFor(room int64) int64 {
+	if room == 0 || room >= math.MaxInt64-m.ks.Used() {
+		return 0
 	}
-	bytes := strconv.AppendInt(nil, max(m.ks.Used()+free, 1), 10)
-	return []Op{{Cmd: ceilingCommand, Slot: -1, Args: [][]byte{[]byte("#ceiling"), bytes}}}
+	return max(m.ks.Used()+room, 1)
 }
 
 func setCeiling(c *frame) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -162,12 +163,41 @@ func (b *borrowing) swappedKeys(ks *keyspace.Keyspace, pair []int) (keys []*borr
 	return keys, true
 }
 
+// usedName names the note with the memory of each database of a participant.
+const usedName = "used"
+
+func (l *KeyLoans) appendUsed(dst []byte) []byte {
+	for db := range l.m.ks.Databases() {
+		if used := l.m.ks.DB(db).Used(); used > 0 {
+			dst = wire.AppendNumbers(dst, uint64(db), uint64(used))
+		}
+	}
+	return dst
+}
+
+// usedElsewhere returns the memory of a database in all participants.
+func (b *borrowing) usedElsewhere(db int) (bytes int64) {
+	for i := range b.loans {
+		for _, text := range notesIn(b.loans[i].Keys, usedName) {
+			for r := (wire.Reader{Rest: text}); len(r.Rest) > 0; {
+				if n, used := r.Number(), r.Number(); int(n) == db {
+					bytes += int64(used)
+				}
+			}
+		}
+	}
+	return bytes
+}
+
 // flushTransferred calls flush, and applies it to the transferred keys of db as their own shards would.
 func (l *KeyLoans) flushTransferred(db int, flush func()) {
 	b, ks := l.step, l.m.ks
 	if !b.everywhere() {
 		flush()
 		return
+	}
+	if l.m.ceiling > 0 {
+		l.m.ceiling += b.usedElsewhere(b.origin(db)) // The participants are about to free that.
 	}
 	var streams []*borrowedKey
 	for _, k := range b.order {

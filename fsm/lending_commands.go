@@ -31,8 +31,7 @@ import (
 //     note among its keys.
 //   - Slot migration waits for key locks, which last until the commands have run.
 
-// commandsName names the note. It holds the time, the feature level, the number of databases, and the
-// encoded commands.
+// commandsName names the note. It holds the conditions, and the encoded commands.
 const commandsName = "commands"
 
 // sentCommand is a command in a write-back.
@@ -71,11 +70,19 @@ func eachSent(text []byte, visit func(*sentCommand)) {
 	}
 }
 
+// conditions is what the commands of a write-back may depend on, apart from their keys.
+type conditions struct {
+	now       int64
+	level     rules.Level
+	databases int
+	room      int64 // Refusals.Room
+}
+
 // splitCommands decodes the note.
-func splitCommands(note []byte) (now int64, level rules.Level, databases int, commands []byte) {
+func splitCommands(note []byte) (c conditions, commands []byte) {
 	r := wire.Reader{Rest: note}
-	now, level, databases = int64(r.Number()), rules.Level(r.Number()), int(min(r.Number(), MostDatabases))
-	return now, level, databases, r.Rest
+	c = conditions{int64(r.Number()), rules.Level(r.Number()), int(min(r.Number(), MostDatabases)), int64(r.Number())}
+	return c, r.Rest
 }
 
 // repeat adds a command that has run here to the write-back of a participant.
@@ -87,7 +94,8 @@ func (b *borrowing) repeat(lender, db int, args [][]byte) {
 func (l *KeyLoans) appendCommands(b *borrowing, back [][]HeldKey) {
 	for i, text := range b.commands {
 		if len(text) > 0 {
-			head := wire.AppendNumbers(nil, uint64(l.m.now), uint64(l.m.runs), uint64(l.m.Databases.number()))
+			_, prepared := b.loans[i].Prepared()
+			head := wire.AppendNumbers(nil, uint64(l.m.now), uint64(l.m.runs), uint64(l.m.Databases.number()), uint64(prepared.Room))
 			back[i] = append(back[i], noteFor(&b.loans[i], commandsName, append(head, text...)))
 		}
 	}
@@ -99,8 +107,9 @@ func (l *KeyLoans) runSent(note []byte, reply *resp.Writer, seed *Rand) {
 	m, nobody := l.m, &resp.Writer{Discard: true}
 	now, runs, heard, tracker := m.now, m.runs, m.heard, m.tracker
 	defer func() { m.now, m.runs, m.heard, m.tracker, m.committed = now, runs, heard, tracker, false }()
-	defer func(said int) { m.Databases.said = said }(m.Databases.said)
-	m.now, m.runs, m.Databases.said, note = splitCommands(note)
+	defer func(said int, ceiling int64) { m.Databases.said, m.ceiling = said, ceiling }(m.Databases.said, m.ceiling)
+	fixed, note := splitCommands(note)
+	m.now, m.runs, m.Databases.said, m.ceiling = fixed.now, fixed.level, fixed.databases, m.ceilingFor(fixed.room)
 	m.committed = true
 	eachSent(note, func(c *sentCommand) {
 		m.heard, m.tracker = heard && c.tag != 0, tracker

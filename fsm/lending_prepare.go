@@ -92,6 +92,7 @@ func (l *KeyLoans) canKeep(k *NeededKey, e *keyspace.Entry) bool {
 type Refusals struct {
 	Writes WriteRefusal
 	Memory bool   // It refuses commands that need memory.
+	Room   int64  // It refuses to reserve more than this, unless it is zero. See Machine.Reservable.
 	swap   bool   // It has leases. Every shard knows the other obstacles to SWAPDB.
 	staged uint64 // It refuses to switch to any other restore.
 }
@@ -129,7 +130,10 @@ func (l *KeyLoans) notePrepared(lent *Loan, lo *loan, offers []Offer, refusals f
 		return
 	}
 	head := []byte{byte(r.Writes), bitIf(r.Memory, 1), bitIf(l.all == lo && l.m.Leases().servedKeys() > 0, 1)}
-	head = wire.AppendNumbers(head, l.m.Staging().ready())
+	head = wire.AppendNumbers(head, l.m.Staging().ready(), uint64(r.Room))
+	if l.all == lo {
+		lent.Keys = append(lent.Keys, noteFor(lent, usedName, l.appendUsed(nil)))
+	}
 	lent.Keys = append(lent.Keys, noteFor(lent, preparedName, append(head, kept...)))
 }
 
@@ -137,7 +141,7 @@ func (l *KeyLoans) notePrepared(lent *Loan, lo *loan, offers []Offer, refusals f
 func (lo *Loan) Prepared() (kept []KeptKey, refusals Refusals) {
 	for _, text := range notesIn(lo.Keys, preparedName) {
 		r := wire.Reader{Rest: text}
-		if refusals = (Refusals{WriteRefusal(r.Byte()), r.Bool(), r.Bool(), r.Number()}); refusals.Writes > FewReplicas {
+		if refusals = (Refusals{Writes: WriteRefusal(r.Byte()), Memory: r.Bool(), swap: r.Bool(), staged: r.Number(), Room: int64(r.Number())}); refusals.Writes > FewReplicas {
 			refusals.Writes = NoRefusal // The others apply to the whole server.
 		}
 		for len(r.Rest) > 0 {

@@ -102,7 +102,7 @@ func addChangedSlots(slots map[uint16]bool, changed []HeldKey) {
 		}
 	}
 	for _, note := range notesIn(changed, commandsName) {
-		_, _, _, commands := splitCommands(note)
+		_, commands := splitCommands(note)
 		eachSent(commands, func(c *sentCommand) {
 			c.Uses(func(_ int, key []byte, use Use) {
 				if use.Writes {

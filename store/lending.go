@@ -147,7 +147,9 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 	}
 	ok, writes := false, l.primary.WriteRefusal()
 	l.state.View(func(m *fsm.Machine) {
-		refusals := func() fsm.Refusals { return fsm.Refusals{Writes: writes, Memory: m.OutOfMemory() || headroom.Low(0)} }
+		refusals := func() fsm.Refusals {
+			return fsm.Refusals{Writes: writes, Memory: m.OutOfMemory() || headroom.Low(0), Room: m.Reservable(reservableMemory())}
+		}
 		if lent, ok = m.KeyLoans.Prepare(tx.ID, keys, refusals); tx.WaitersBefore != 0 {
 			lent.Awaited = m.Waiting.Waiters().AwaitedAmong(keys, tx.WaitersBefore)
 		}

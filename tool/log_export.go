@@ -69,6 +69,9 @@ func exportLog(f *call) action {
 		if len(e.parts) == 0 {
 			return errors.New("the node has no replica of any group")
 		}
+		if err := e.align(); err != nil {
+			return err
+		}
 		if err := e.write(ctx, aof.Dir{Path: *to, Name: "appendonly.aof"}); err != nil {
 			return err
 		}
@@ -184,28 +187,6 @@ func (e *export) write(ctx context.Context, to aof.Dir) error {
 		}
 	}
 	return to.WriteManifest(m)
-}
-
-// complete ends the cross-shard transactions and the restore that were under way when the node stopped.
-func (e *export) complete() error {
-	owed, here := map[uint32][]fsm.Debt{}, map[uint32]bool{}
-	for _, p := range e.parts {
-		here[p.group] = true
-		p.machine.KeyLoans.Debts(func(d fsm.Debt, _ uint64) { owed[d.Lender] = append(owed[d.Lender], d) })
-	}
-	for _, p := range e.parts {
-		p.machine.KeyLoans.Loans(func(l fsm.OpenLoan) {
-			if !here[l.Tx.Home] {
-				fmt.Fprintf(e.progress, "warning: group %d may lack its part of a transaction, whose outcome only group %d knows\n", p.group, l.Tx.Home)
-			}
-		})
-		changed, err := p.machine.Complete(owed[p.group])
-		if err != nil {
-			return fmt.Errorf("group %d: %w", p.group, err)
-		}
-		e.again = e.again || changed
-	}
-	return nil
 }
 
 // writeBase writes the state of all groups.

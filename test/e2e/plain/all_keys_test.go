@@ -74,3 +74,14 @@ func TestTransactionInvalidatesItsOwnReads(t *testing.T) {
 		}
 	}
 }
+
+// A reservation gets the room that it would have on one shard.
+func TestReservationsAcrossShards(t *testing.T) {
+	c := e2e.StartStandalone(t)
+	e2e.Must(t, c.Divide(t.Context(), 4))
+	conn := e2e.DialNode(t, c, 0)
+	expectSteps(t, conn, [][2]string{{"CONFIG SET maxmemory 8mb", "OK"}, {"SETRANGE a 4999999 x", "5000000"}, {"BF.RESERVE b 0.01 100000", "OK"}})
+	expectSteps(t, conn, inMulti("BF.ADD b x; BF.ADD {b}f x; SETRANGE a 8999999 x", "[1 1 9000000]"))
+	expectSteps(t, conn, [][2]string{{"FLUSHDB", "OK"}, {"SETRANGE b 4999999 x", "5000000"}})
+	expectSteps(t, conn, inMulti("FLUSHDB; BF.RESERVE c 0.01 3500000", "[OK OK]"))
+}
