@@ -5,6 +5,7 @@
 // the two modes. Package persistence covers files and disks, and migration covers backups, imports
 // and upgrades. Package security covers TLS and access control, and operations covers startup,
 // configuration and limits. Package cost checks that cross-shard commands do not copy whole values.
+// Package travel compares restored data with its source, and covers atomic restores.
 // Helpers that several of them use are in internal/e2e.
 //
 //	go test ./test/e2e/security
