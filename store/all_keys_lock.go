@@ -151,10 +151,14 @@ func (g *gate) release(c *closedGate, steps int) {
 // shortestGap is longer than the pause between two attempts of a cross-shard transaction.
 const shortestGap = 5 * time.Millisecond
 
-// awaitGap waits until the gate may close again. The caller has the turn.
+// awaitGap waits until the gate may close again. The caller has the turn. The commands that waited for
+// the previous holder enter first, because consecutive locks would otherwise starve them.
 func (g *gate) awaitGap(ctx context.Context) {
 	if wait := time.Until(g.notBefore); wait > 0 {
 		retry.Sleep(ctx, wait)
+	}
+	for g.queued.Load() > 0 && ctx.Err() == nil {
+		retry.Sleep(ctx, gatePoll)
 	}
 }
 

@@ -23,6 +23,7 @@ type gate struct {
 	needed atomic.Bool // false for the only shard of a server in plain mode, unless it has indexes
 	phase  atomic.Uint32
 	inside [2]atomic.Int64
+	queued atomic.Int64               // commands that wait for closed; see awaitGap
 	turn   chan struct{}              // whoever closes it has put something there
 	closed atomic.Pointer[closedGate] // nil: it is open
 	sealed atomic.Pointer[closedGate] // nil: no slots are
@@ -75,11 +76,20 @@ const sealedFor = 1500 * time.Millisecond
 // enter lets a unit pass, and reports whether it had to wait for that. leave must follow with the phase.
 func (g *gate) enter(u *fsm.Unit, stopped <-chan struct{}) (phase uint32, waited bool) {
 	var late <-chan time.Time
+	queued := false
+	setQueued := func(now bool) {
+		if now && !queued {
+			g.queued.Add(1)
+		} else if queued && !now {
+			g.queued.Add(-1)
+		}
+		queued = now
+	}
 	for {
 		phase = g.phase.Load() & 1
 		g.inside[phase].Add(1)
 		c := g.closed.Load() // behind the counting: who closes looks at the counter afterwards
-		if c == nil || !c.holds(u) {
+		if setQueued(c != nil && c.holds(u)); !queued {
 			if c = g.sealed.Load(); c == nil || !c.names(u) {
 				return phase, waited
 			}
@@ -91,13 +101,13 @@ func (g *gate) enter(u *fsm.Unit, stopped <-chan struct{}) (phase uint32, waited
 		waited = true
 		select {
 		case <-c.opened:
-		case <-late:
-			g.inside[phase].Add(1)
-			return phase, true // it hears TRYAGAIN
-		case <-stopped:
-			g.inside[phase].Add(1)
-			return phase, true // the group says so
+			continue
+		case <-late: // it hears TRYAGAIN
+		case <-stopped: // the group says so
 		}
+		g.inside[phase].Add(1)
+		setQueued(false)
+		return phase, true
 	}
 }
 
