@@ -383,7 +383,9 @@ func (r *run) end() {
 	}
 	r.k.follows.Store(false)
 	r.write()
-	r.close()
+	if !r.close() && r.manifest != nil && r.manifest.Base != nil {
+		r.k.opt.Warn("the append-only files lack the latest changes, because their rewrite has not finished")
+	}
 	r.k.mu.Lock()
 	defer r.k.mu.Unlock()
 	r.k.chain = nil
