@@ -53,7 +53,11 @@ type stage struct {
 	spool   staging.Spool
 	checked int64 // The positions in the spool up to which it is checked and loaded.
 	loaded  int64
-	memory  int64 // For the checked keys.
+
+	// These describe the checked keys.
+	memory   int64
+	largest  int64 // The memory of one key.
+	volatile int64 // How many have a TTL.
 }
 
 var stageCommand = &Command{Write: onWrite(applyStageMessage), Level: rules.StagedRestore, Binary: true,
@@ -157,6 +161,11 @@ func (s Staging) Status(id uint64) (st staging.Status) {
 		}
 	}
 	return st
+}
+
+// Largest returns the memory of the largest staged key, and whether the policy could evict any staged key.
+func (s Staging) Largest(p Policy) (memory int64, evictable bool) {
+	return s.largest, p != NoEviction && (!p.volatile() || s.volatile > 0)
 }
 
 func (s Staging) served() (slots SlotSet) {
@@ -266,11 +275,13 @@ func (s Staging) check(kind staging.Kind, body []byte) error {
 func (s Staging) admit(db int, key []byte, expireAt, memory int64) error {
 	switch databases := s.m.Databases.number(); {
 	case db < 0 || db >= databases:
-		return fmt.Errorf("key %.80q is in database %d, but the server has only %d databases", key, db, databases)
+		return fmt.Errorf("database %d: it has the key %.80q, but the server has only %d databases", db, key, databases)
 	case !s.slots.Has(hashslot.Of(key)):
 		return fmt.Errorf("key %.80q belongs to another shard", key)
 	case !s.expired(expireAt):
-		s.memory += memory
+		if s.memory, s.largest = s.memory+memory, max(s.largest, memory); expireAt != 0 {
+			s.volatile++
+		}
 	}
 	return nil
 }

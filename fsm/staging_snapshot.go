@@ -16,7 +16,10 @@ const auxStaging, auxSpool = "quorate-staging", "quorate-spool"
 
 // numbers lists the signed fields in their encoded order.
 func (s *stagingState) numbers() []*int64 {
-	return []*int64{&s.checked, &s.loaded, &s.memory, &s.counts.Keys, &s.counts.Expired, &s.counts.Rejected}
+	return []*int64{
+		&s.checked, &s.loaded, &s.memory, &s.largest, &s.volatile,
+		&s.counts.Keys, &s.counts.Expired, &s.counts.Rejected,
+	}
 }
 
 // share returns a copy for a snapshot, which must release its spool.

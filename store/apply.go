@@ -141,7 +141,7 @@ func (g *Group) restore(rc io.ReadCloser) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.install(m)
-	g.sizeEstimate.noteSnapshot(g.newestSnapshotSize(), snapshotted(m))
+	g.sizeEstimate.noteSnapshot(g.newestSnapshotSize(), coveredBytes(m))
 	g.lost()
 	return nil
 }

@@ -273,7 +273,7 @@ type groupSnapshot struct {
 
 // begin captures the state of m for a snapshot. The caller holds the shard's lock for writing.
 func (sn *Snapshots) begin(m *fsm.Machine) *groupSnapshot {
-	return &groupSnapshot{sn, m.BeginSnapshot().Plain(), snapshotted(m), sn.generation.Load()}
+	return &groupSnapshot{sn, m.BeginSnapshot().Plain(), coveredBytes(m), sn.generation.Load()}
 }
 
 // Persist implements raft.FSMSnapshot; it runs while entries are applied.

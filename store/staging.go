@@ -34,8 +34,8 @@ const abandonedAfter = time.Minute
 // stagingMargin is the room for the log that a restore leaves to clients.
 const stagingMargin = 8 << 20
 
-// snapshotted returns the memory and the staged bytes that a snapshot of m covers.
-func snapshotted(m *fsm.Machine) int64 {
+// coveredBytes returns the memory and the staged bytes that a snapshot of m covers.
+func coveredBytes(m *fsm.Machine) int64 {
 	_, pending := m.Staging().Size()
 	return m.Used() + pending
 }
@@ -45,7 +45,12 @@ func (g *Group) RestoreStatus(id uint64) (st staging.Status, err error) {
 	if id == g.restorer.current.Load() {
 		g.restorer.wanted.Store(true)
 	}
-	if err = g.Confirm(); err == nil && !g.usable(func(m *fsm.Machine) bool { st = m.Staging().Status(id); return true }) {
+	read := func(m *fsm.Machine) bool {
+		st = m.Staging().Status(id)
+		st.Largest, st.Evictable = m.Staging().Largest(g.Eviction.limits.Load().Policy)
+		return true
+	}
+	if err = g.Confirm(); err == nil && !g.usable(read) {
 		err = ErrNotLeader
 	}
 	st.Shard, st.MaxMemory = g.ID(), g.Eviction.MaxMemory()

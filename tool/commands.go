@@ -177,7 +177,7 @@ quorate log dump --archive /backups/orders-log --match FLUSHALL`,
 		leaf(exportLog, &cobra.Command{
 			Use:     "export --dir DIRECTORY --out DIRECTORY",
 			Short:   "Export a stopped node's data as Redis 7 append-only files",
-			Long:    "Scripts and commands with random results are exported as their effects.",
+			Long:    "Scripts and commands with random results are exported as their effects. A node that was behind the\nothers may have only part of a cross-shard transaction.",
 			Example: "quorate log export --dir /var/lib/quorate --out appendonlydir",
 		}),
 		leaf(migrateLog, &cobra.Command{

@@ -32,8 +32,10 @@ type Status struct {
 	Size   int64 `json:"size"`   // Of the stream so far.
 	Loaded int64 `json:"loaded"` // The position up to which it is loaded.
 
-	Memory  int64 `json:"memory"`  // What the new data needs.
-	Streams int64 `json:"streams"` // What the streams of captures take now.
+	Memory    int64 `json:"memory"`    // What the new data needs.
+	Largest   int64 `json:"largest"`   // What its largest key needs.
+	Evictable bool  `json:"evictable"` // The primary's policy could evict some of it.
+	Streams   int64 `json:"streams"`   // What the streams of captures take now.
 
 	// These describe the primary's node.
 	MaxMemory int64 `json:"maxmemory"` // Zero means no limit.

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"testing/synctest"
 	"bytes"
 	"fmt"
 	"math/rand/v2"
@@ -9,13 +8,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/staging"
+	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/test/seeds"

@@ -189,7 +189,7 @@ func checkCrossShard(t *testing.T, vs values) {
 	})
 }
 
-// checkBackup restores a backup with RESTORE, and with the commands that rebuild large values.
+// checkBackup restores a backup atomically, with RESTORE, and with the commands that rebuild large values.
 func checkBackup(t *testing.T, vs values) {
 	c := start(t, 1)
 	access := c.access()
@@ -209,21 +209,25 @@ func checkBackup(t *testing.T, vs values) {
 				t.Errorf("Verify finds %v and %+v, want %d different", got.Contents.ByType, got.Compared, different)
 			}
 		}
-		run(t, c, v.changes(v.key, 2))
-		verify(1)
-		for rebuilt, largeFrom := range []int64{1 << 30, 1} {
+		for _, way := range []struct {
+			atomic             bool
+			largeFrom, rebuilt int64
+		}{{atomic: true}, {largeFrom: 1 << 30}, {largeFrom: 1, rebuilt: 1}} {
+			run(t, c, v.changes(v.key, 2))
+			verify(1)
 			done, err := backup.Restore(t.Context(), backup.RestoreOptions{
-				From: path, To: access, Flush: true, DB: -1, LargeFrom: largeFrom, Progress: io.Discard,
+				From: path, To: access, Flush: way.atomic, Replace: !way.atomic, DB: -1, LargeFrom: way.largeFrom,
+				Progress: io.Discard,
 			})
 			noError(t, err)
-			if done.Pieces != int64(rebuilt) {
-				t.Errorf("%d values were rebuilt by commands, want %d", done.Pieces, rebuilt)
+			if done.Pieces != way.rebuilt || done.Atomic != way.atomic {
+				t.Errorf("the result is %+v, want %+v", done, way)
 			}
 			verify(0)
 			expect(t, c, "1", "DBSIZE")
 			expect(t, c, expiry, "PEXPIRETIME", v.key)
 			must(t, c, "PERSIST", v.key)
-			v.want(t, c, v.key, v.after[1], fmt.Sprint("the value restored with LargeFrom ", largeFrom))
+			v.want(t, c, v.key, v.after[1], fmt.Sprintf("the value restored with %+v", way))
 		}
 	})
 }

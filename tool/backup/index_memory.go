@@ -14,7 +14,7 @@ import (
 // Search indexes count towards maxmemory, but are in no file. A recent backup states their size. For other
 // sources, the tool indexes a sample of the documents.
 
-// These limit that sample.
+// sampleKeys and sampleBytes limit that sample.
 const sampleKeys, sampleBytes = 40_000, 32 << 20
 
 // estimateIndexes sets r.indexMemory for the indexes that the restore creates, unless the backup states it.

@@ -62,7 +62,7 @@ func (r *restoring) replace(ctx context.Context) (err error) {
 		if committed, unknown := s.abort(ctx); unknown != nil && s.asked {
 			return fmt.Errorf("the outcome is unknown, but the server will have either all of its old data or all of the new: %w", err)
 		} else if !committed {
-			return fmt.Errorf("nothing was changed: %w", asTooLarge(err))
+			return fmt.Errorf("nothing was changed: %w", explainRefusal(err))
 		}
 	}
 	r.changed, r.done.Atomic = true, true
@@ -149,15 +149,23 @@ func (s *stagedRestore) abort(ctx context.Context) (committed bool, err error) {
 	return slices.ContainsFunc(all, func(st staging.Status) bool { return st.Phase.Committed() }), err
 }
 
-// asTooLarge recognizes the server's refusal of data that does not fit.
-func asTooLarge(err error) error {
+// explainRefusal gives the server's refusals the form that they have in a restore by commands.
+func explainRefusal(err error) error {
 	no, _ := errors.AsType[refusal](err)
+	if cause, ok := strings.CutPrefix(no.text, "ERR the server cannot load the data: "); ok {
+		return errors.New(cause)
+	}
 	large := tooLarge{}
 	if n, _ := fmt.Sscanf(no.text, "OOM the data needs %d bytes, but only %d", &large.needs, &large.limit); n < 2 {
 		return err
 	}
 	_, limit, _ := strings.Cut(no.text, " into ")
-	large.text = fmt.Sprintf("%s: the keys need about %s of memory, but only %s fits into %s: raise the memory limit",
+	if limit == "maxmemory" {
+		limit = "is free below " + limit
+	} else {
+		limit = "fits into " + limit
+	}
+	large.text = fmt.Sprintf("%s: the keys need about %s of memory, but only %s %s: raise the memory limit",
 		no.addr, Size(large.needs), Size(large.limit), limit)
 	return large
 }

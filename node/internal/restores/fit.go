@@ -12,9 +12,22 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// tolerance divides maxmemory, and gives the excess that still fits. A server accepts the write that takes
-// it over its limit, so the backup of a full database is slightly too large.
-const tolerance = 50
+// A server accepts the write that takes it over its limit, so the backup of a full database is too large.
+const (
+	tolerance    = 50       // It divides maxmemory, and gives an excess that always fits.
+	maxLastWrite = 32 << 20 // A restore by commands can exceed the limit by this much too.
+)
+
+// lastWrite returns the further excess that fits: one key, unless that would cause evictions.
+func lastWrite(all []staging.Status) (bytes int64) {
+	for _, st := range all {
+		if st.Evictable {
+			return 0
+		}
+		bytes = max(bytes, st.Largest)
+	}
+	return min(bytes, maxLastWrite)
+}
 
 // verdict describes data that fits.
 type verdict struct {
@@ -57,7 +70,7 @@ func fit(all []staging.Status, m *slots.Map, cluster bool) (v verdict, err error
 		limited = shards
 	}
 	data, total := largest(limited, cluster)
-	if data > limit+limit/tolerance {
+	if data > limit+limit/tolerance+lastWrite(all) {
 		return v, tooLarge(data, limit, "maxmemory")
 	}
 	v = verdict{trim: total > data && total > limit-limit/tolerance, full: data > limit-limit/tolerance}

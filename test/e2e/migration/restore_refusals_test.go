@@ -105,7 +105,17 @@ func TestRestoreThatFitsIsAccepted(t *testing.T) {
 			e2e.Pipelined(t, addr, 40, func(i int) []string { return command(strconv.Itoa(i)) })
 			path := backUp(t, addr)
 			runLines(t, addr, "FLUSHALL", "CONFIG SET maxmemory 3mb")
-			e2e.MustRun(t, []string{"restore", "--from", path, "--to", addr, "--flush"})
+			restoreByCommands(t, path, addr, nil)
+			atomic := []string{"restore", "--from", path, "--to", addr, "--flush", "--verify"}
+			if name == "keys with a TTL" { // Only eviction makes them fit.
+				e2e.MustFail(t, "nothing was changed", atomic...)
+			} else {
+				e2e.MustRun(t, atomic, "all data is there: yes")
+			}
+			if runLines(t, addr, "CONFIG SET maxmemory-policy allkeys-lru"); name != "compact encoding" {
+				e2e.MustFail(t, "nothing was changed", atomic...)
+			}
+			runLines(t, addr, "CONFIG SET maxmemory-policy volatile-lru")
 		})
 	}
 }
