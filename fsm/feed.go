@@ -33,6 +33,7 @@ type feed struct {
 	db      int    // The database selected at the end of step, or -1 for none.
 	moved   bool   // Slots were added or removed, which no command expresses.
 	whole   bool   // Effects.Whole
+	brief   bool   // See KeepEffectsBrief.
 
 	required requirements // Effects.Required
 	args     [][]byte     // A reused copy of an effect, which keeps the caller's slice on its stack.

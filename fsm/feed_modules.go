@@ -18,8 +18,19 @@ import (
 // stall the shard, so the original effect is exported as one that only Quorate understands. A Redis
 // replica is then disconnected, and gets the value with its next full synchronization.
 
-// largestResent is the memory, in bytes, of the largest value that replaces an effect.
-const largestResent = 1 << 20
+// The memory, in bytes, of the largest value that replaces an effect.
+const (
+	largestResent = 1 << 20
+	largestBrief  = 8 << 10 // See KeepEffectsBrief.
+)
+
+// KeepEffectsBrief tells the feed whether its consumers lack Redis's modules. A write to part of a value
+// then rarely exports all of it. Call it after Record.
+func (m *Machine) KeepEffectsBrief(brief bool) {
+	if m.feed != nil {
+		m.feed.brief = brief
+	}
+}
 
 // translate exports an effect on such a type. If it returns false, it has exported nothing.
 func (x exports) translate(f *feed, db int, args [][]byte) bool {
@@ -62,7 +73,7 @@ func (x exports) translate(f *feed, db int, args [][]byte) bool {
 		f.required.addType(e.Key(), t, true)
 		f.append(db, command)
 	}
-	if commands == nil && !f.resend(db, e) {
+	if commands == nil && (f.brief && e.Object().MemUsage() > largestBrief || !f.resend(db, e)) {
 		f.writeForQuorate(db, e, args)
 	}
 	return true

@@ -21,6 +21,8 @@ type listener struct {
 	srv atomic.Pointer[transport.Server]
 	aof *aof.Keeper
 
+	feedsModules func() bool // see store.GroupOptions
+
 	toRegions func(channel, payload []byte) // see regions.Regions.Publish; set before srv
 	asleep    func() bool                   // see regions.Regions.Asleep
 }
@@ -61,7 +63,7 @@ func (l *listener) attach(o *node.Options, users *admin.ClusterUsers) {
 			s := l.srv.Load()
 			return s != nil && s.Renewable(shard, maxAge)
 		}
-		g.Feed = l
+		g.Feed, g.FeedsModules = l, l.feedsModules
 		g.OtherReplicas = func(lag time.Duration) int {
 			if s := l.srv.Load(); s != nil {
 				return s.GoodReplicas(lag)

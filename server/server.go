@@ -185,6 +185,7 @@ func (s *server) buildNode() error {
 		log.Warn("ignoring the value of quorate-cluster-settings, which is read-only: remove it from the configuration")
 	}
 	s.hears.asleep = s.asleep
+	s.hears.feedsModules = func() bool { return cfg.Current().ReplicaModules != "none" }
 	s.hears.attach(&opts, agreed)
 	opts.Lock = s.place.Lock
 	if s.node, err = node.Open(opts); err != nil {

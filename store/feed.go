@@ -25,7 +25,9 @@ type Feed interface {
 func (g *Group) record() {
 	if g.opt.Feed != nil {
 		db, wanted := g.opt.Feed.Wanted(g)
-		g.machine.Record(wanted, db)
+		if g.machine.Record(wanted, db); wanted && g.opt.FeedsModules != nil {
+			g.machine.KeepEffectsBrief(!g.opt.FeedsModules())
+		}
 	}
 }
 

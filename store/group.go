@@ -91,6 +91,9 @@ type GroupOptions struct {
 	Observer Observer // may be nil
 	Feed     Feed     // may be nil
 
+	// FeedsModules reports whether a consumer of Feed may have Redis's modules. Nil means yes.
+	FeedsModules func() bool
+
 	// Latency, if set, receives the duration of background work that may have delayed clients.
 	Latency func(event LatencyEvent, took time.Duration)
 
