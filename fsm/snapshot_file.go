@@ -83,6 +83,11 @@ func (m *Machine) BeginFile(f File) *Snapshot {
 	}
 	if f.Hidden {
 		s.dbs, s.indexMemory = append(s.dbs, s.aside), m.indexes.MemUsage()
+		for _, x := range m.Search().All() {
+			if !x.Built() {
+				s.indexMemory = -1
+			}
+		}
 	}
 	for i := range m.ks.Databases() {
 		s.timed = s.timed || m.ks.Timed(i) > 0
@@ -270,7 +275,7 @@ func fileHead(file File, timed bool, parts []SnapshotPart, fetched []*FetchedPar
 		e.Aux(AuxNode, file.Node)
 	}
 	for _, p := range parts {
-		if p.indexMemory > 0 {
+		if p.indexMemory != 0 {
 			e.Aux(staging.AuxIndexMemory, strconv.FormatInt(p.indexMemory, 10))
 		}
 		if p.Group != 0 {

@@ -248,7 +248,7 @@ func (s Staging) check(kind staging.Kind, body []byte) error {
 	switch kind {
 	case staging.KindDefinitions:
 		d, _, err := s.definitions(body)
-		s.slots.Ranges(func(first, last uint16) { s.memory += d.IndexMemory * int64(last-first+1) / hashslot.Count })
+		s.memory += d.IndexMemory
 		return err
 	case staging.KindKeys:
 		return s.eachIn(body, func(rec *rdb.Record) error {
@@ -257,7 +257,7 @@ func (s Staging) check(kind staging.Kind, body []byte) error {
 			} else if rec.Kind != rdb.KeyValue {
 				return staging.ErrMalformed
 			}
-			return s.admit(rec.DB, rec.Key, rec.ExpireAt, staging.MemoryOf(rec))
+			return s.admit(rec.DB, rec.Key, s.expiryOf(rec), staging.MemoryOf(rec))
 		})
 	case staging.KindPart:
 		p, err := staging.ParsePart(body)
@@ -284,6 +284,16 @@ func (s Staging) admit(db int, key []byte, expireAt, memory int64) error {
 		}
 	}
 	return nil
+}
+
+// expiryOf returns when the key in a record expires. A hash does so with its last field.
+func (s Staging) expiryOf(rec *rdb.Record) int64 {
+	if rec.Value.NextFieldExpiry() != 0 {
+		if due, _ := rec.Value.Hash().CountDue(s.m.now); due == rec.Value.Hash().Len() {
+			return s.m.now
+		}
+	}
+	return rec.ExpireAt
 }
 
 func (s Staging) expired(at int64) bool { return at != 0 && at <= s.m.now }

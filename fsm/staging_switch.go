@@ -159,7 +159,7 @@ func (s Staging) add(rec *rdb.Record) {
 		}
 		return
 	}
-	if s.expired(rec.ExpireAt) {
+	if s.expired(s.expiryOf(rec)) {
 		s.counts.Expired++
 		return
 	}

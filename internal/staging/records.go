@@ -42,7 +42,7 @@ type Definitions struct {
 	Add       catalog.Catalog // All indexes, and the captures to create unless they exist.
 	Drop      catalog.Catalog // The captures to drop first. Only their databases and names count.
 
-	IndexMemory int64 // What the indexes of all shards will need, or zero if that is unknown.
+	IndexMemory int64 // What the shard's indexes will need, or zero if that is unknown.
 }
 
 // ParseDefinitions decodes the body of a record.
@@ -102,5 +102,6 @@ func MemoryOf(rec *rdb.Record) int64 {
 }
 
 // AuxIndexMemory is the auxiliary RDB field in which a backup states the bytes of a shard's search indexes.
+// It is negative if one of them was still being built.
 // They cannot be derived from the keys without building them.
 const AuxIndexMemory = "quorate-index-memory"

@@ -7,44 +7,96 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/fsm/search"
 	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/internal/staging"
 )
 
-// Search indexes count towards maxmemory, but are in no file. A recent backup states their size. For other
-// sources, the tool indexes a sample of the documents.
+// Search indexes count towards maxmemory, but are in no file. A recent backup states their size, which
+// holds only for the same documents in as many shards, because each shard has its own dictionaries. In any
+// other case, the tool indexes a sample of each shard's documents.
 
-// sampleKeys and sampleBytes limit that sample.
+// sampleKeys and sampleBytes limit the sum of those samples.
 const sampleKeys, sampleBytes = 40_000, 32 << 20
 
-// estimateIndexes sets r.indexMemory for the indexes that the restore creates, unless the backup states it.
-func (r *restoring) estimateIndexes(ctx context.Context) error {
-	if len(r.indexes.create) == len(r.done.Contents.Indexes) && r.indexMemory > 0 {
-		return nil
+// statedIndexes is what a backup says about the memory of its indexes.
+type statedIndexes struct {
+	bytes      int64
+	shards     int
+	incomplete bool // One was still being built.
+	shrunk     bool // Documents have expired since.
+}
+
+func (s *statedIndexes) note(rec *rdb.Record) {
+	if rec.Kind == rdb.AuxField && string(rec.Name) == staging.AuxIndexMemory {
+		n, _ := keyspace.ParseInt(rec.Text)
+		s.bytes, s.shards, s.incomplete = s.bytes+max(n, 0), s.shards+1, s.incomplete || n <= 0
 	}
-	if r.indexMemory = 0; len(r.indexes.create) == 0 {
-		return nil
+}
+
+func (it *item) isDocument() bool {
+	module, _ := it.value.RedisModule()
+	return it.value.Kind() == keyspace.KindHash || module == "ReJSON"
+}
+
+// estimateIndexes returns the memory that the restored indexes need in each shard.
+func (s *stagedRestore) estimateIndexes(ctx context.Context, owners []int) (sizes []int64, err error) {
+	if sizes = make([]int64, len(s.shards)); len(s.indexes.create) == 0 {
+		return sizes, nil
 	}
-	var bytes, seen int64
-	for _, n := range r.needs.memory {
-		bytes += n
+	bounded := !s.stated.incomplete && s.stated.shards >= len(s.shards)
+	exact := bounded && s.stated.shards == len(s.shards) && !s.stated.shrunk &&
+		len(s.indexes.create) == len(s.done.Contents.Indexes)
+	if exact {
+		for slot, bytes := range s.needs.memory {
+			sizes[owners[slot]] += bytes
+		}
+	} else {
+		sizes, err = s.sampleIndexes(ctx, owners)
 	}
-	stride := 1 + max(r.done.Keys/sampleKeys, bytes/sampleBytes)
-	var halves [2][]*item
-	r.show.begin("indexes", r.s.size)
-	err := r.items(ctx)(func(it *item) error {
-		if module, _ := it.value.RedisModule(); !it.expired() && (it.value.Kind() == keyspace.KindHash || module == "ReJSON") {
-			if seen++; seen%stride == 0 {
-				halves[seen/stride%2] = append(halves[seen/stride%2], it)
+	if total := max(sumOf(sizes), 1); exact || bounded && total > s.stated.bytes {
+		for i, n := range sizes {
+			sizes[i] = int64(float64(n) / float64(total) * float64(s.stated.bytes))
+		}
+	}
+	return sizes, err
+}
+
+func sumOf(numbers []int64) (sum int64) {
+	for _, n := range numbers {
+		sum += n
+	}
+	return sum
+}
+
+// sampleIndexes reads the source, and extrapolates the memory of each shard's indexes from a sample.
+func (s *stagedRestore) sampleIndexes(ctx context.Context, owners []int) (estimates []int64, err error) {
+	stride := 1 + max(s.done.Keys/sampleKeys, sumOf(s.needs.memory[:])/sampleBytes)
+	samples := make([]struct {
+		seen   int64
+		halves [2][]*item
+	}, len(s.shards))
+	s.show.begin("indexes", s.s.size)
+	err = s.items(ctx)(func(it *item) error {
+		if sample := &samples[owners[it.slot]]; it.isDocument() && !it.expired() {
+			if sample.seen++; sample.seen%stride == 0 {
+				half := &sample.halves[sample.seen/stride%2]
+				*half = append(*half, it)
 			}
 		}
 		return nil
 	})
-	// Documents share words, so an index grows by less than a factor of two when they double.
-	sizes := r.indexSizes(nil, halves[0], halves[1])
-	half, whole := float64(max(sizes[1]-sizes[0], 1)), float64(max(sizes[2]-sizes[0], 1))
-	r.indexMemory = sizes[0] + int64(whole*math.Pow(float64(stride), min(math.Log2(whole/half), 1)))
-	return err
+	if err != nil {
+		return nil, err
+	}
+	for _, sample := range samples {
+		// Documents share words, so an index grows by less than a factor of two when they double.
+		sizes := s.indexSizes(nil, sample.halves[0], sample.halves[1])
+		half, whole := float64(max(sizes[1]-sizes[0], 1)), float64(max(sizes[2]-sizes[0], 1))
+		estimates = append(estimates, sizes[0]+int64(whole*math.Pow(float64(stride), min(math.Log2(whole/half), 1))))
+	}
+	return estimates, nil
 }
 
 // indexSizes indexes one set of documents after the other, and returns the memory after each.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
-	"github.com/quorate/quorate/internal/staging"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -41,10 +40,8 @@ func newNeeds() needs {
 
 // measure is the visitor for the first reading of the source.
 func (r *restoring) measure(rec *rdb.Record, size int64) error {
-	if r.hidden.note(rec); rec.Kind == rdb.AuxField && string(rec.Name) == staging.AuxIndexMemory {
-		n, _ := keyspace.ParseInt(rec.Text)
-		r.indexMemory += max(n, 0)
-	}
+	r.hidden.note(rec)
+	r.stated.note(rec)
 	db, wanted := target(r.top, rec.DB, r.o.DB)
 	if !wanted || rec.Kind != rdb.KeyValue && rec.Kind != rdb.UnsupportedKey {
 		return nil
@@ -62,6 +59,7 @@ func (r *restoring) measure(rec *rdb.Record, size int64) error {
 		r.rules.check(rec, r.top, r.show)
 		r.captures.noteWrite(it)
 	}
+	r.stated.shrunk = r.stated.shrunk || it.isDocument() && (it.expired() || hasExpiredFields(&it.value))
 	r.addNeeds(it)
 	return nil
 }

@@ -86,7 +86,7 @@ func (r *restoring) enoughMemory(c *conn) error {
 		if r.top.of(slot) == c.addr || m.replicas && r.top.copies(slot, c.addr) {
 			need += r.needs.memory[slot]
 			if m.empty && !r.o.Flush && len(r.indexes.existing) > 0 { // They grow with the keys.
-				need += r.indexMemory / hashslot.Count
+				need += r.stated.bytes / hashslot.Count
 			}
 			persistent += r.needs.persistent[slot]
 			if r.o.Flush { // Otherwise, the streams may already count as used memory.

@@ -41,6 +41,8 @@ func ReasonOfRestore(err error) string {
 		return fmt.Sprintf("file-larger-than-mem-limit:%d:%d", large.needs, large.limit)
 	case errors.As(err, &refused) && (refused.code() == "OOM" || strings.Contains(refused.text, " OOM ")):
 		return "out-of-memory"
+	case errors.Is(err, errOverlap):
+		return "general-error"
 	case errors.As(err, &refused) || errors.Is(err, context.Canceled) || errors.Is(err, agekeys.ErrNoIdentity) || errors.Is(err, agekeys.ErrWrongIdentity):
 		return "general-error"
 	case errors.As(err, new(*moment.DamageError)) || errors.As(err, new(*moment.Gap)):

@@ -208,10 +208,10 @@ type restoring struct {
 	show *progress
 	done *Restored
 	// changed is set before the first change to the server. From then on, an error has a result.
-	changed     bool
-	notStaged   string // Why a restore with Flush is not atomic.
-	hidden      hiddenCounts
-	indexMemory int64 // Of the server that was backed up.
+	changed   bool
+	notStaged string // Why a restore with Flush is not atomic.
+	hidden    hiddenCounts
+	stated    statedIndexes
 
 	server  abilities
 	maxBulk int64 // The server's proto-max-bulk-len, or the default if the user may not ask.

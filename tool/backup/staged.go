@@ -101,14 +101,10 @@ func (r *restoring) planDefinitions(ctx context.Context) (*staging.Definitions, 
 		return nil, err
 	}
 	r.warnOfFlushedIndexes(ctx)
-	if err := r.estimateIndexes(ctx); err != nil {
-		return nil, err
-	}
 	return &staging.Definitions{
-		IndexMemory: r.indexMemory,
-		Libraries:   r.done.Contents.Libraries,
-		Add:         catalog.Catalog{Captures: definitionsOf(r.captures.create), Indexes: r.indexes.create},
-		Drop:        catalog.Catalog{Captures: definitionsOf(r.captures.conflicting)},
+		Libraries: r.done.Contents.Libraries,
+		Add:       catalog.Catalog{Captures: definitionsOf(r.captures.create), Indexes: r.indexes.create},
+		Drop:      catalog.Catalog{Captures: definitionsOf(r.captures.conflicting)},
 	}, nil
 }
 
@@ -127,7 +123,6 @@ func definitionsOf(captures []Capture) (defs []catalog.Capture) {
 }
 
 func (s *stagedRestore) sendAndCommit(ctx context.Context, defs *staging.Definitions) error {
-	s.show.begin("restore", s.s.size)
 	if err := s.send(ctx, defs); err != nil {
 		return err
 	}

@@ -27,9 +27,18 @@ func (s *stagedRestore) send(parent context.Context, defs *staging.Definitions) 
 			_ = s.stage(ctx, new(any), "STATUS", s.id) // The senders notice any lasting failure.
 		}
 	})
+	owners, err := s.slotOwners()
+	if err != nil {
+		return err
+	}
+	indexMemory, err := s.estimateIndexes(ctx, owners)
+	if err != nil {
+		return err
+	}
+	s.show.begin("restore", s.s.size)
 	var streams []*shardStream
-	bySlot := make([]*staging.Encoder, hashslot.Count)
-	for _, st := range s.shards {
+	for i, st := range s.shards {
+		defs.IndexMemory = indexMemory[i]
 		w := &shardStream{ctx: ctx, full: make(chan []byte, 1)}
 		senders.Go(func() { // Ends when w is closed, or after an error.
 			if err := s.upload(ctx, st.Shard, w.full); err != nil {
@@ -37,13 +46,9 @@ func (s *stagedRestore) send(parent context.Context, defs *staging.Definitions) 
 			}
 		})
 		w.encoder, streams = staging.NewEncoder(w, defs), append(streams, w)
-		for _, r := range st.Slots {
-			for slot := r[0]; slot <= min(r[1], hashslot.Count-1); slot++ {
-				bySlot[slot] = w.encoder
-			}
-		}
 	}
-	if err := s.encode(ctx, bySlot); err != nil {
+	encoderOf := func(key []byte) *staging.Encoder { return streams[owners[hashslot.Of(key)]].encoder }
+	if err := s.encode(ctx, encoderOf); err != nil {
 		cancel(err)
 	}
 	for _, w := range streams {
@@ -55,17 +60,30 @@ func (s *stagedRestore) send(parent context.Context, defs *staging.Definitions) 
 	return context.Cause(ctx)
 }
 
-// encode reads the source, and passes each key to the encoder of its slot.
-func (s *stagedRestore) encode(ctx context.Context, bySlot []*staging.Encoder) error {
-	if slices.Contains(bySlot, nil) {
-		return errBadReply
+// slotOwners returns the position in s.shards for each slot.
+func (s *stagedRestore) slotOwners() ([]int, error) {
+	owners := slices.Repeat([]int{-1}, hashslot.Count)
+	for i, st := range s.shards {
+		for _, r := range st.Slots {
+			for slot := r[0]; slot <= min(r[1], hashslot.Count-1); slot++ {
+				owners[slot] = i
+			}
+		}
 	}
+	if slices.Contains(owners, -1) {
+		return nil, errBadReply
+	}
+	return owners, nil
+}
+
+// encode reads the source, and passes each key to its encoder.
+func (s *stagedRestore) encode(ctx context.Context, encoderOf func(key []byte) *staging.Encoder) error {
 	_, err := s.s.read(ctx, s.show, func(rec *rdb.Record, _ int64) error {
 		if h, ok := s.wantedHidden(rec); ok {
-			return bySlot[hashslot.Of(h.Key)].Hidden(h)
+			return encoderOf(h.Key).Hidden(h)
 		}
 		if db, wanted := target(s.top, rec.DB, s.o.DB); wanted && rec.Kind == rdb.KeyValue {
-			return bySlot[hashslot.Of(rec.Key)].Key(db, rec)
+			return encoderOf(rec.Key).Key(db, rec)
 		}
 		return nil
 	})

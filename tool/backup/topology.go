@@ -273,6 +273,7 @@ func (t *topology) anywhere(ctx context.Context, do func(c *conn) error) (err er
 		if !again(ctx, since, patience) {
 			return err
 		}
+		t.waits(since, err)
 	}
 }
 

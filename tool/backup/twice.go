@@ -64,7 +64,9 @@ func (s *source) mustBeUnique(ctx context.Context, f *fingerprints) error {
 			return nil
 		}
 		n := name{rec.DB, string(rec.Key)}
-		if seen[n] {
+		if seen[n] && len(s.files) > 1 {
+			return fmt.Errorf("%s: %w: %.80q in database %d (%w)", s.path, errTwice, rec.Key, rec.DB, errOverlap)
+		} else if seen[n] {
 			return fmt.Errorf("%s: %w: %.80q in database %d", s.path, errTwice, rec.Key, rec.DB)
 		}
 		seen[n] = true
@@ -72,5 +74,8 @@ func (s *source) mustBeUnique(ctx context.Context, f *fingerprints) error {
 	})
 	return err
 }
+
+// errOverlap accompanies errTwice if each file may be sound by itself.
+var errOverlap = errors.New("several files are read as one")
 
 var errTwice = errors.New("the file contains the same key twice, so its value is ambiguous")
