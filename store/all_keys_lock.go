@@ -34,7 +34,6 @@ type AllKeysLock struct {
 type holding struct {
 	node     string
 	lifetime time.Duration
-	rejected atomic.Bool // A cross-shard transaction has had to retry.
 	frozen   atomic.Bool // See shardState.now.
 
 	mu          sync.Mutex
@@ -139,8 +138,7 @@ func (g *gate) release(c *closedGate, steps int) {
 	if !c.finish(steps) || !g.closed.CompareAndSwap(c, nil) {
 		return
 	}
-	// Cross-shard transactions do not queue at the gate, so consecutive locks must leave them a gap.
-	if c.held != 0 && c.rejected.Load() {
+	if c.held != 0 {
 		g.notBefore = time.Now().Add(min(time.Since(c.since), longestDrain) + shortestGap)
 	}
 	g.clock.resume()
@@ -148,13 +146,30 @@ func (g *gate) release(c *closedGate, steps int) {
 	<-g.turn
 }
 
+// admits reports whether a cross-shard transaction passes. One that only reads may be that of a shared
+// lock's holder. It passes once the shard has drained, so that it cannot delay the lock.
+func (c *closedGate) admits(holder uint64, writes bool) bool {
+	return holder != 0 && holder == c.held || c.reads && !writes && c.frozen.Load()
+}
+
+// Cross-shard transactions do not queue at the gate, so consecutive locks must leave them a gap. They need
+// all of their shards open at once. The gap is therefore left by the first shard, which every holder locks
+// before the others.
+
+// TakeRejected reports whether a lock has rejected a cross-shard transaction since the last call. The
+// holder must then call LeaveGap in the first shard.
+func (g *Group) TakeRejected() bool { return g.gate.rejected.Swap(false) }
+
+// LeaveGap delays the next lock by about as long as the previous one has lasted.
+func (g *Group) LeaveGap() { g.gate.gapWanted.Store(true) }
+
 // shortestGap is longer than the pause between two attempts of a cross-shard transaction.
 const shortestGap = 5 * time.Millisecond
 
 // awaitGap waits until the gate may close again. The caller has the turn. The commands that waited for
 // the previous holder enter first, because consecutive locks would otherwise starve them.
 func (g *gate) awaitGap(ctx context.Context) {
-	if wait := time.Until(g.notBefore); wait > 0 {
+	if wait := time.Until(g.notBefore); g.gapWanted.Swap(false) && wait > 0 {
 		retry.Sleep(ctx, wait)
 	}
 	for g.queued.Load() > 0 && ctx.Err() == nil {

@@ -30,7 +30,9 @@ type gate struct {
 
 	clock     openClock
 	drained   atomic.Int64 // how long it last waited for earlier commands
-	notBefore time.Time    // see release; guarded by turn
+	notBefore time.Time    // the end of the gap, if there is one; guarded by turn
+	rejected  atomic.Bool  // see TakeRejected
+	gapWanted atomic.Bool  // see LeaveGap
 }
 
 type closedGate struct {
@@ -99,10 +101,14 @@ func (g *gate) enter(u *fsm.Unit, stopped <-chan struct{}) (phase uint32, waited
 		}
 		g.inside[phase].Add(-1)
 		waited = true
+		timeout := late
+		if queued {
+			timeout = nil // It must not pass another operation's lock.
+		}
 		select {
 		case <-c.opened:
 			continue
-		case <-late: // it hears TRYAGAIN
+		case <-timeout: // it hears TRYAGAIN
 		case <-stopped: // the group says so
 		}
 		g.inside[phase].Add(1)
@@ -113,11 +119,13 @@ func (g *gate) enter(u *fsm.Unit, stopped <-chan struct{}) (phase uint32, waited
 
 // pass lets a transaction over several groups pass, or reports false: it never waits for slots on the move. held names the hold that it belongs
 // to, if it does. leave must follow if it passes.
-func (g *gate) pass(slots []uint16, held uint64) (phase uint32, open bool) {
+func (g *gate) pass(slots []uint16, held uint64, writes bool) (phase uint32, open bool) {
 	phase = g.phase.Load() & 1
 	g.inside[phase].Add(1)
-	if c := g.closed.Load(); c != nil && (held == 0 || c.held != held) && slices.ContainsFunc(slots, c.slots.Has) {
-		c.rejected.Store(true)
+	if c := g.closed.Load(); c != nil && !c.admits(held, writes) && slices.ContainsFunc(slots, c.slots.Has) {
+		if c.held != 0 {
+			g.rejected.Store(true)
+		}
 		g.inside[phase].Add(-1)
 		return 0, false
 	}

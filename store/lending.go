@@ -111,7 +111,7 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 		}
 		defer end()
 	}
-	phase, open := l.gate.pass(slots, tx.Held)
+	phase, open := l.gate.pass(slots, tx.Held, slices.ContainsFunc(keys, func(k fsm.NeededKey) bool { return k.Writes }))
 	if c := l.gate.closed.Load(); !open && c != nil && c.held != 0 {
 		return lent, large, ErrAllKeysLocked
 	} else if !open {
@@ -319,7 +319,10 @@ func (l *Participant) run(u *fsm.Unit) error {
 			slots = append(slots, u.Ops[i].OwnSlots()...)
 		}
 	})
-	phase, open := l.gate.pass(slots, u.Held)
+	phase, open := l.gate.pass(slots, u.Held, slices.ContainsFunc(u.Ops, func(op fsm.Op) bool {
+		op.Borrowed = nil // Recording the outcome changes no key.
+		return op.Writes()
+	}))
 	if !open { // see Lend
 		return l.refuse(b, fsm.TxUnserved)
 	}

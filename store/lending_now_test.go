@@ -80,6 +80,18 @@ func TestLendNowBehindOthers(t *testing.T) {
 	l.want(inTurn, "lent")
 }
 
+// TestLendNowBehindTwoKeys checks that a waiting command does not make a transaction wait for another with
+// which it shares no key. Their node has not ordered them, so they could deadlock.
+func TestLendNowBehindTwoKeys(t *testing.T) {
+	l := newLender(t)
+	a, b := "{"+keyOf(l.g, "a")+"}1", "{"+keyOf(l.g, "a")+"}2"
+	l.want(l.ask(1, "x", true, a), "lent")
+	plain := l.line("EXISTS " + a + " " + b)
+	l.want(l.ask(2, "x", true, b), ErrLent.Error())
+	must(t, l.g.TakeBack(idOf(1), 0, nil))
+	l.want(plain, ":0\r\n")
+}
+
 // TestLargeStays: a group lends nothing if its values are larger than what was asked for, and says which.
 func TestLargeStays(t *testing.T) {
 	l := newLender(t)

@@ -306,6 +306,9 @@ func (t *turns) next(q *request) error {
 	after := t.after
 	if p.lends {
 		after = both(after, p.node)
+	} else if slices.ContainsFunc(t.uses, func(u use) bool { return u.wantedKey != t.uses[0].wantedKey }) {
+		// It links transactions that have no key in common, and their node has not ordered those.
+		after = severalNodes
 	}
 	for _, u := range t.uses {
 		w := t.wanted[u.wantedKey]

@@ -53,10 +53,11 @@ var (
 	ErrOtherIndex = errors.New("the shards do not agree on the definition of the index yet")
 	// ErrIndexBuilding means that the index does not have all keys yet.
 	ErrIndexBuilding = errors.New("the index is still being built: FT.INFO shows the progress")
+	// ErrKeysLocked means that a query has waited for a key lock in vain. It crosses the network as text.
+	ErrKeysLocked = errors.New("a cross-shard transaction has not finished")
 
-	errExpiring   = errors.New("expired keys are still being removed from the index")
-	errKeysLocked = errors.New("a cross-shard transaction has not finished")
-	errTimeAhead  = errors.New("keys have expired, and the time is not committed yet")
+	errExpiring  = errors.New("expired keys are still being removed from the index")
+	errTimeAhead = errors.New("keys have expired, and the time is not committed yet")
 )
 
 // A QueryError is caused by the query or the index, so another attempt would fail too.
@@ -154,7 +155,7 @@ func readObstacle(m *fsm.Machine, x *search.Index, now int64, arrival uint64, in
 	case !x.Built() && !incomplete && !planted.On(planted.QueryWhileBuilding):
 		return ErrIndexBuilding
 	case m.KeyLoans.HiddenUntil(arrival) && !planted.On(planted.QueryIgnoresLocks):
-		return errKeysLocked
+		return ErrKeysLocked
 	case planted.On(planted.ExpiredKeyFound):
 	case x.NextExpiry() <= m.Now():
 		return errExpiring

@@ -21,7 +21,7 @@ func (s *Search) Series(ctx context.Context, db int, q *timeseries.Query, wait t
 			return nil
 		}
 		if m.KeyLoans.HiddenUntil(at.arrival) {
-			return errKeysLocked
+			return ErrKeysLocked
 		}
 		served, _ = m.Owned()
 		matches, err = q.Select(timeseries.Shard{

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
@@ -25,7 +26,8 @@ const (
 	SvcHold byte = iota + 135
 	// SvcHeldUnit runs a unit of a hold: its number (8 bytes), what SvcUnit gets -> answer.
 	SvcHeldUnit
-	// SvcLetGo ends a hold: its number (8 bytes) -> nothing.
+	// SvcLetGo ends a hold: its number (8 bytes) -> one byte if the first shard should leave a gap. The
+	// number wantGap asks for that gap.
 	SvcLetGo
 )
 
@@ -64,11 +66,21 @@ func (f *Group) serveHold(ctx context.Context, from string, req []byte) ([]byte,
 	return bulk(w.Reply.Buf), nil
 }
 
-// letGo ends a hold, if it is the one that there is.
-func (f *Group) letGo(number uint64) {
-	if g := f.replica(); g != nil {
-		g.UnlockAllKeys(number)
+// wantGap is not the number of any hold, because those are odd.
+const wantGap = 2
+
+// letGo ends a hold, if it is the one that there is, and returns the reply of SvcLetGo.
+func (f *Group) letGo(number uint64) []byte {
+	switch g := f.replica(); {
+	case g == nil:
+	case number == wantGap:
+		g.LeaveGap()
+	default:
+		if g.UnlockAllKeys(number); g.TakeRejected() {
+			return []byte{1}
+		}
 	}
+	return nil
 }
 
 // endHold ends the hold that a node has asked for; "": any.
@@ -83,8 +95,7 @@ func (f *Group) serveLetGo(_ context.Context, _ string, req []byte) ([]byte, err
 	if len(req) != 8 {
 		return nil, fsm.ErrForward
 	}
-	f.letGo(binary.BigEndian.Uint64(req))
-	return nil, nil
+	return f.letGo(binary.BigEndian.Uint64(req)), nil
 }
 
 // serveHeldUnit implements SvcHeldUnit.
@@ -209,13 +220,20 @@ func (h *hold) take(ctx context.Context) error {
 
 // letGo ends the hold. Nobody waits for that: what isn't reached has ended it, or will.
 func (h *hold) letGo() {
-	req := binary.BigEndian.AppendUint64(nil, h.number)
-	for i, f := range h.groups {
-		if to := h.at[i]; to != nil {
-			f.send(to, SvcLetGo, req, time.Second, func([]byte, error) {})
-		} else {
-			f.letGo(h.number)
-		}
+	for i := range slices.Backward(h.groups) {
+		h.sendLetGo(i, h.number, func(rejected []byte, _ error) {
+			if len(rejected) > 0 {
+				h.sendLetGo(0, wantGap, func([]byte, error) {})
+			}
+		})
+	}
+}
+
+func (h *hold) sendLetGo(i int, number uint64, done func([]byte, error)) {
+	if f, to := h.groups[i], h.at[i]; to != nil {
+		f.send(to, SvcLetGo, binary.BigEndian.AppendUint64(nil, number), time.Second, done)
+	} else {
+		done(f.letGo(number), nil)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -92,11 +93,18 @@ func (q *Queries) pauseAll(ctx context.Context, shards []uint32) (end func() err
 		if send(ctx, 0, asked, false) != nil {
 			return errPauseEnded
 		}
+		if slices.ContainsFunc(answers, func(rejected []byte) bool { return len(rejected) > 0 }) {
+			body := wire.AppendBool(wire.AppendNumbers(nil, uint64(shards[0]), wantGap), false)
+			_, _ = q.leaders.SendToLeader(ctx, shards[0], core.SvcPauseWrites, body) // A later holder asks again.
+		}
 		return nil
 	}, err
 }
 
-// servePause implements core.SvcPauseWrites.
+// wantGap replaces the holder in a request for store.Group.LeaveGap.
+const wantGap = 1
+
+// servePause implements core.SvcPauseWrites. At the end of a pause, it returns one byte if a gap is needed.
 func (q *Queries) servePause(ctx context.Context, from string, body []byte) ([]byte, error) {
 	r := wire.Reader{Rest: body}
 	shard, holder, begin := r.Number(), r.Number()|1, r.Bool()
@@ -104,9 +112,16 @@ func (q *Queries) servePause(ctx context.Context, from string, body []byte) ([]b
 	if err != nil {
 		return nil, err
 	}
+	if holder == wantGap {
+		g.LeaveGap()
+		return nil, nil
+	}
 	if !begin {
 		if term := g.Serving(); !g.UnlockAllKeys(holder) || g.Confirm() != nil || g.Serving() != term {
 			return nil, errPauseEnded
+		}
+		if g.TakeRejected() {
+			return []byte{1}, nil
 		}
 		return nil, nil
 	}

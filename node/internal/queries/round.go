@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/internal/nodeerr"
@@ -22,8 +23,9 @@ const (
 	// longestTimeout applies to TIMEOUT 0, because a shard on another node does not learn that the
 	// client has left.
 	longestTimeout = 10 * time.Minute
-	// shardWait is how long a shard waits for its index to become readable, before it reports the cause.
-	shardWait = 200 * time.Millisecond
+	// A shard waits for its index to become readable, and then reports the cause. If that is a key lock,
+	// the next attempt waits longer, because yet another would have to wait for later locks too.
+	shortestWait, longestWait = 200 * time.Millisecond, 30 * time.Second
 )
 
 // A transient error may go away on another attempt.
@@ -46,12 +48,14 @@ type attempt struct {
 	question
 	q      *Queries
 	shards []uint32
+	wait   time.Duration
 }
 
 // ask returns the bodies of all shards' answers to the question.
 func (a *attempt) ask(ctx context.Context) ([][]byte, error) {
 	deadline, _ := ctx.Deadline()
-	a.waitMs = int(max(min(shardWait, time.Until(deadline)/2), 0).Milliseconds())
+	left := time.Until(deadline)
+	a.waitMs = int(max(min(max(a.wait, shortestWait), left-min(left/2, shortestWait)), 0).Milliseconds())
 	return a.q.askAll(ctx, a.shards, core.SvcQuery, a.append)
 }
 
@@ -108,6 +112,9 @@ func (q *Queries) repeat(ctx context.Context, j *job) error {
 		}
 		outdated := err != nil
 		if !outdated {
+			if cause != nil && strings.HasSuffix(cause.Error(), store.ErrKeysLocked.Error()) {
+				a.wait = longestWait
+			}
 			err = runUntil(ctx, start.Add(timeout), j, a)
 			switch _, again := errors.AsType[transient](err); {
 			case !again:

@@ -47,19 +47,23 @@ func (q *Queries) seriesParts(ctx context.Context, db int, kind timeseries.Kind,
 	for _, arg := range args {
 		request = wire.AppendBytes(request, arg)
 	}
+	var cause error // The last one before the time ran out.
 	for b := backoff(); ; {
 		shards, err := q.shards()
 		if err != nil {
 			return nil, err
 		}
 		parts, err := q.askAll(ctx, shards, core.SvcSeries, func(b []byte) []byte { return append(b, request...) })
+		if cause == nil || ctx.Err() == nil {
+			cause = err
+		}
 		switch _, again := errors.AsType[transient](err); {
 		case err == nil:
 			return parts, nil
 		case !again:
 			return nil, err
 		case q.n.Stopping() || !b.Sleep(ctx):
-			return nil, outOfTime(err, seriesTimeout)
+			return nil, outOfTime(cause, seriesTimeout)
 		}
 	}
 }
@@ -82,7 +86,7 @@ func (q *Queries) ServeSeries(ctx context.Context, _ string, body []byte) ([]byt
 	}
 	ctx, cancel := context.WithTimeout(ctx, seriesTimeout)
 	defer cancel()
-	part, served, err := g.Search.Series(ctx, int(db), query, shardWait)
+	part, served, err := g.Search.Series(ctx, int(db), query, seriesTimeout*9/10)
 	switch _, final := errors.AsType[timeseries.Error](err); {
 	case final:
 		return refuse(err.Error())

@@ -1,0 +1,48 @@
+package plain
+
+import (
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+)
+
+// TestEveryClientProgresses searches for deadlocks and starvation. Each client repeats its commands until
+// all clients have finished their rounds, so none can wait for the others to stop.
+func TestEveryClientProgresses(t *testing.T) {
+	c := e2e.StartPlainNodes(t)
+	e2e.Must(t, c.Divide(t.Context(), 4))
+	expectSteps(t, e2e.DialNode(t, c, 0), [][2]string{{"FT.CREATE i SCHEMA n NUMERIC", "OK"}, {"RPUSH l 1 2 3 4", "4"}})
+	const listing, query = "MULTI; DBSIZE; GET z; EXEC", "MULTI; FT.SEARCH i *; GET b; SORT_RO l BY w*; EXEC"
+	for _, mix := range []struct {
+		rounds  int
+		clients []string
+	}{
+		{500, []string{"MSET {b}1 x c x", "MSET {b}2 x c x a x", "MGET {b}1 {b}2"}},
+		{20, []string{listing, listing, listing, "INCR b", "MSET c 1 d 1 a 1", "MGET a b c", "FT.SEARCH i *"}},
+		{20, []string{query, "WATCH y z; " + query, "INCR b", "MSET c 1 d 1 a 1"}},
+	} {
+		var finished atomic.Int64
+		var all sync.WaitGroup
+		deadline := time.Now().Add(2 * e2e.Timeout)
+		for _, lines := range mix.clients {
+			conn := e2e.DialNode(t, c, 0)
+			all.Go(func() {
+				for round := 1; int(finished.Load()) < len(mix.clients) && !t.Failed(); round++ {
+					for line := range strings.SplitSeq(lines, "; ") {
+						if r, err := conn.Do(strings.Fields(line)...); err != nil || r.Kind == '-' || time.Now().After(deadline) {
+							t.Errorf("round %d of %q has failed or is late: %q, %v", round, lines, r.Raw, err)
+						}
+					}
+					if round == mix.rounds {
+						finished.Add(1)
+					}
+				}
+			})
+		}
+		all.Wait()
+	}
+}
