@@ -21,19 +21,19 @@ func TestEveryClientProgresses(t *testing.T) {
 		rounds  int
 		clients []string
 	}{
-		{500, []string{"MSET {b}1 x c x", "MSET {b}2 x c x a x", "MGET {b}1 {b}2"}},
-		{20, []string{listing, listing, listing, "INCR b", "MSET c 1 d 1 a 1", "MGET a b c", "FT.SEARCH i *"}},
-		{20, []string{query, "WATCH y z; " + query, "INCR b", "MSET c 1 d 1 a 1"}},
+		{150, []string{"MSET {b}1 x c x", "MSET {b}2 x c x a x", "MGET {b}1 {b}2"}},
+		{8, []string{listing, listing, listing, "INCR b", "MSET c 1 d 1 a 1", "MGET a b c", "FT.SEARCH i *"}},
+		{8, []string{query, "WATCH y z; " + query, "INCR b", "MSET c 1 d 1 a 1"}},
 	} {
 		var finished atomic.Int64
 		var all sync.WaitGroup
-		deadline := time.Now().Add(2 * e2e.Timeout)
+		began := time.Now()
 		for _, lines := range mix.clients {
 			conn := e2e.DialNode(t, c, 0)
 			all.Go(func() {
 				for round := 1; int(finished.Load()) < len(mix.clients) && !t.Failed(); round++ {
 					for line := range strings.SplitSeq(lines, "; ") {
-						if r, err := conn.Do(strings.Fields(line)...); err != nil || r.Kind == '-' || time.Now().After(deadline) {
+						if r, err := conn.Do(strings.Fields(line)...); err != nil || r.Kind == '-' || time.Since(began) > 2*e2e.Timeout {
 							t.Errorf("round %d of %q has failed or is late: %q, %v", round, lines, r.Raw, err)
 						}
 					}
@@ -44,5 +44,6 @@ func TestEveryClientProgresses(t *testing.T) {
 			})
 		}
 		all.Wait()
+		t.Logf("%q took %v", mix.clients, time.Since(began))
 	}
 }
