@@ -9,13 +9,14 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/fsm/search"
+	"github.com/quorate/quorate/fsm/search/schema"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/staging"
 )
 
 // Search indexes count towards maxmemory, but are in no file. A recent backup states their size, which
-// holds only for the same documents in as many shards, because each shard has its own dictionaries. In any
-// other case, the tool indexes a sample of each shard's documents.
+// holds only for the same documents in as many shards, because each shard has its own dictionaries. For any
+// other case, and to divide that size among shards, the tool indexes a sample of each shard's documents.
 
 // sampleKeys and sampleBytes limit the sum of those samples.
 const sampleKeys, sampleBytes = 40_000, 32 << 20
@@ -42,19 +43,16 @@ func (it *item) isDocument() bool {
 
 // estimateIndexes returns the memory that the restored indexes need in each shard.
 func (s *stagedRestore) estimateIndexes(ctx context.Context, owners []int) (sizes []int64, err error) {
-	if sizes = make([]int64, len(s.shards)); len(s.indexes.create) == 0 {
-		return sizes, nil
+	if len(s.indexes.create) == 0 {
+		return make([]int64, len(s.shards)), nil
 	}
 	bounded := !s.stated.incomplete && s.stated.shards >= len(s.shards)
 	exact := bounded && s.stated.shards == len(s.shards) && !s.stated.shrunk &&
 		len(s.indexes.create) == len(s.done.Contents.Indexes)
-	if exact {
-		for slot, bytes := range s.needs.memory {
-			sizes[owners[slot]] += bytes
-		}
-	} else {
-		sizes, err = s.sampleIndexes(ctx, owners)
+	if exact && len(s.shards) == 1 {
+		return []int64{s.stated.bytes}, nil
 	}
+	sizes, err = s.sampleIndexes(ctx, owners)
 	if total := max(sumOf(sizes), 1); exact || bounded && total > s.stated.bytes {
 		for i, n := range sizes {
 			sizes[i] = int64(float64(n) / float64(total) * float64(s.stated.bytes))
@@ -70,20 +68,49 @@ func sumOf(numbers []int64) (sum int64) {
 	return sum
 }
 
+// A documentSample keeps every nth document of a shard, and doubles n whenever it is full.
+type documentSample struct {
+	kept        []*item
+	seen, bytes int64
+	doublings   int
+}
+
+func (d *documentSample) add(it *item, shards int) {
+	if d.seen++; (d.seen-1)%(1<<d.doublings) != 0 {
+		return
+	}
+	d.kept, d.bytes = append(d.kept, it), d.bytes+int64(it.value.MemUsage())
+	if n := len(d.kept); n > 2 && (n > sampleKeys/shards || d.bytes > int64(sampleBytes/shards)) {
+		d.kept, d.bytes, d.doublings = d.halves()[0], 0, d.doublings+1
+		for _, kept := range d.kept {
+			d.bytes += int64(kept.value.MemUsage())
+		}
+	}
+}
+
+func (d *documentSample) halves() (halves [2][]*item) {
+	for i, it := range d.kept {
+		halves[i%2] = append(halves[i%2], it)
+	}
+	return halves
+}
+
 // sampleIndexes reads the source, and extrapolates the memory of each shard's indexes from a sample.
 func (s *stagedRestore) sampleIndexes(ctx context.Context, owners []int) (estimates []int64, err error) {
-	stride := 1 + max(s.done.Keys/sampleKeys, sumOf(s.needs.memory[:])/sampleBytes)
-	samples := make([]struct {
-		seen   int64
-		halves [2][]*item
-	}, len(s.shards))
+	schemas := map[int][]*schema.Schema{}
+	for _, x := range s.indexes.create {
+		if parsed, err := schema.Parse(x.Args); err == nil { // An invalid index takes no documents.
+			schemas[x.DB] = append(schemas[x.DB], parsed)
+		}
+	}
+	samples := make([]documentSample, len(s.shards))
 	s.show.begin("indexes", s.s.size)
 	err = s.items(ctx)(func(it *item) error {
-		if sample := &samples[owners[it.slot]]; it.isDocument() && !it.expired() {
-			if sample.seen++; sample.seen%stride == 0 {
-				half := &sample.halves[sample.seen/stride%2]
-				*half = append(*half, it)
-			}
+		takes := func(x *schema.Schema) bool {
+			return x.JSON != (it.value.Kind() == keyspace.KindHash) && x.Covers(string(it.key))
+		}
+		if it.isDocument() && !it.expired() && slices.ContainsFunc(schemas[it.db], takes) {
+			samples[owners[it.slot]].add(it, len(samples))
 		}
 		return nil
 	})
@@ -92,9 +119,10 @@ func (s *stagedRestore) sampleIndexes(ctx context.Context, owners []int) (estima
 	}
 	for _, sample := range samples {
 		// Documents share words, so an index grows by less than a factor of two when they double.
-		sizes := s.indexSizes(nil, sample.halves[0], sample.halves[1])
+		halves, factor := sample.halves(), float64(max(sample.seen, 1))/float64(max(len(sample.kept), 1))
+		sizes := s.indexSizes(nil, halves[0], halves[1])
 		half, whole := float64(max(sizes[1]-sizes[0], 1)), float64(max(sizes[2]-sizes[0], 1))
-		estimates = append(estimates, sizes[0]+int64(whole*math.Pow(float64(stride), min(math.Log2(whole/half), 1))))
+		estimates = append(estimates, sizes[0]+int64(whole*math.Pow(factor, min(math.Log2(whole/half), 1))))
 	}
 	return estimates, nil
 }
