@@ -51,9 +51,11 @@ func (s *Session) executeIsolated(tx transaction) {
 		switch data := q.node.Item.Data; {
 		case data == nil, s.srv.opts.Router.Cluster():
 		case data.Reach == fsm.SeesAll:
-			tx.queue[i].node = separately(q.node, -1)
+			tx.queue[i].node = separately(q.node, -1, nil)
+		case data.Logged != nil: // PFCOUNT would lock its keys for writing.
+			tx.queue[i].node = separately(q.node, q.slot, q.slots)
 		case data.ACL&command.TimeSeries != 0 && data.ByPattern != nil && data.ByPattern(q.args):
-			tx.queue[i].node = separately(q.node, int(hashslot.Of(q.args[1])))
+			tx.queue[i].node = separately(q.node, int(hashslot.Of(q.args[1])), nil)
 		}
 	}
 	began := time.Now()
@@ -98,10 +100,10 @@ func (s *Session) queryInShard(queue []queuedCommand) (refusal string) {
 	return ""
 }
 
-// separately makes a read of keys that it does not name, such as KEYS, run outside the transaction's
+// separately makes a read such as KEYS run outside the transaction's
 // batch. Inside it, the read would try to lock shards or keys, and wait for the transaction's own pause
-// to end. slot is that of the named key, or -1.
-func separately(node *Node, slot int) *Node {
+// to end. slot and across are as in fsm.Op.
+func separately(node *Node, slot int, across []uint16) *Node {
 	return &Node{Spec: node.Spec, Item: Handler{Conn: &Command{Run: func(s *Session, args [][]byte) {
 		g, problem := s.srv.opts.Router.Route(0)
 		if g == nil {
@@ -109,6 +111,7 @@ func separately(node *Node, slot int) *Node {
 			return
 		}
 		u := s.newUnit(s.Writer, s.operation(node, args, slot))
+		u.Ops[0].Across = across
 		if err := g.Do(&u); err != nil {
 			s.Error(replyFor(err, false, func() string { return s.srv.opts.Router.Redirect(0) }))
 		}

@@ -90,12 +90,13 @@ func (q *Queries) pauseAll(ctx context.Context, shards []uint32) (end func() err
 	return func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), longestPause)
 		defer cancel()
-		if send(ctx, 0, asked, false) != nil {
-			return errPauseEnded
-		}
-		if slices.ContainsFunc(answers, func(rejected []byte) bool { return len(rejected) > 0 }) {
+		expired := send(ctx, 0, asked, false) != nil
+		if expired || slices.ContainsFunc(answers, func(rejected []byte) bool { return len(rejected) > 0 }) {
 			body := wire.AppendBool(wire.AppendNumbers(nil, uint64(shards[0]), wantGap), false)
 			_, _ = q.leaders.SendToLeader(ctx, shards[0], core.SvcPauseWrites, body) // A later holder asks again.
+		}
+		if expired {
+			return errPauseEnded
 		}
 		return nil
 	}, err

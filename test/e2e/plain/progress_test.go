@@ -16,14 +16,14 @@ func TestEveryClientProgresses(t *testing.T) {
 	c := e2e.StartPlainNodes(t)
 	e2e.Must(t, c.Divide(t.Context(), 4))
 	expectSteps(t, e2e.DialNode(t, c, 0), [][2]string{{"FT.CREATE i SCHEMA n NUMERIC", "OK"}, {"RPUSH l 1 2 3 4", "4"}})
-	const listing, query = "MULTI; DBSIZE; GET z; EXEC", "MULTI; FT.SEARCH i *; GET b; SORT_RO l BY w*; EXEC"
+	const listing, query = "MULTI; DBSIZE; GET z; EXEC", "MULTI; FT.SEARCH i *; SORT_RO l BY w*; PFCOUNT g; PFCOUNT g h; EXEC"
 	for _, mix := range []struct {
 		rounds  int
 		clients []string
 	}{
 		{150, []string{"MSET {b}1 x c x", "MSET {b}2 x c x a x", "MGET {b}1 {b}2"}},
 		{8, []string{listing, listing, listing, "INCR b", "MSET c 1 d 1 a 1", "MGET a b c", "FT.SEARCH i *"}},
-		{8, []string{query, "WATCH y z; " + query, "INCR b", "MSET c 1 d 1 a 1"}},
+		{8, []string{query, "WATCH y z; " + query, "DEL g; PFADD g 1", "MSET c 1 d 1 a 1"}},
 	} {
 		var finished atomic.Int64
 		var all sync.WaitGroup
