@@ -55,5 +55,6 @@ func TestCaptures(t *testing.T) {
 	d.expect(client+"FLUSHALL", "OK")
 	d.await(client+"XREVRANGE log + - COUNT 1", "flush")
 	post("/v1/bdbs/1/actions/import", map[string]any{"dataset_import_sources": []string{"orders.rdb"}})
-	d.await(client+"XRANGE log - +", "(?s)paid.*flush.*restore.*paid")
+	d.await(client+"XRANGE log - +", "(?s)paid.*flush.*reset.*load")
+	d.await(client+"GET order:1", "paid")
 }

@@ -52,9 +52,10 @@ func TestRestoreCountsWhatExists(t *testing.T) {
 	e2e.Pipelined(t, addr, 600, func(i int) []string { return wordsf("SETEX %d 9999 %010000d", i, i) })
 	path := backUp(t, addr)
 	runLines(t, addr, "CONFIG SET maxmemory 3mb", "ACL SETUSER least on >pw ~* +restore +cluster|slots +flushall +function|flush")
-	for _, user := range []string{"commands", "least"} {
+	// Without EXISTS, the tool counts with writes. The room for them can cost keys that it has just counted.
+	for user, excess := range map[string]int64{"commands": 0, "least": 10} {
 		r := restoreByCommands(t, path, addr, func(o *backup.RestoreOptions) { o.To.User = user })
-		if n := int64(keysOf(addr)); r.Existing != n || r.Missing != 600-n {
+		if n := int64(keysOf(addr)); r.Existing < n || r.Existing > n+excess || r.Missing != 600-r.Existing {
 			t.Errorf("%s: %d keys exist, but the result is %+v", user, n, r)
 		}
 		wantWarning(t, r, "keys are missing")

@@ -178,11 +178,16 @@ func TestRestoreNeverTruncatesLargeKey(t *testing.T) {
 	runLines(t, addr, "FLUSHALL", "SET order paid")
 	for _, policy := range []string{"allkeys-lru", "volatile-lru"} {
 		runLines(t, addr, "CONFIG SET maxmemory 3mb maxmemory-policy "+policy)
-		mustRefuse(t, addr, "raise the memory limit", "--from", path, "--flush")
+		mustRefuse(t, addr, "raise the memory limit", wordsf("--from %s --flush %s", path, commandsOnly(t, addr))...)
 	}
 	mustRefuse(t, addr, "raise the memory limit", "--from", path)
 	runLines(t, addr, "ACL SETUSER blind on >pw ~* +@all -info")
 	e2e.MustFail(t, "evicted or deleted the value", "restore", "--to", addr, "--from", path, "--user", "blind", "-a", "pw")
+	// An atomic restore needs no temporary TTL, so only a policy for all keys could evict the value.
+	runLines(t, addr, "CONFIG SET maxmemory-policy allkeys-lru")
+	mustRefuse(t, addr, "raise the memory limit", "--from", path, "--flush")
+	runLines(t, addr, "CONFIG SET maxmemory-policy volatile-lru")
+	e2e.MustRun(t, wordsf("restore --from %s --to %s --flush --verify", path, addr), "all data is there: yes")
 }
 
 // TestRestoreRefusesExpiringFields has a target that cannot read such a hash, like Redis.
