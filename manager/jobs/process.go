@@ -117,12 +117,12 @@ func Start(dir, supervisor string, s Spec) error {
 // Look returns how the job in a directory is.
 func Look(dir string) Status {
 	s := Status{Running: Runs(dir)}
+	s.Said, s.Percent = lastLine(dir) // First, so that a job with output always counts as begun.
 	at, err := os.Stat(filepath.Join(dir, lockFile))
 	s.Begun = err == nil && at.Size() > 0
 	if s.Running {
 		s.PID = supervisor(dir)
 	}
-	s.Said, s.Percent = lastLine(dir)
 	if b, err := os.ReadFile(filepath.Join(dir, outcomeFile)); err == nil && !s.Running {
 		o := &Outcome{}
 		if err := json.Unmarshal(b, o); err != nil {
