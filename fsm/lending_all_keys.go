@@ -72,9 +72,6 @@ func (o *origins) of(db int) int {
 	return db
 }
 
-// any reports whether the operation has flushed or swapped a database.
-func (o *origins) any() bool { return o.emptied || len(o.moved) > 0 }
-
 // apply records a command, unless its arguments are invalid.
 func (o *origins) apply(cmd *Command, args [][]byte, db, databases int) {
 	if cmd.Reach != ChangesAll {

@@ -76,7 +76,7 @@ func (r Region) bindBorrowing(b *borrowing, changed [][]HeldKey) {
 		addChangedSlots(slots, keys)
 	}
 	// The delta of a flushed slot cannot be in a bundle, so the others should not wait for it.
-	if len(slots) == 0 || b.origins.any() {
+	if len(slots) == 0 || slices.ContainsFunc(b.order, func(k *borrowedKey) bool { return b.origin(k.DB) != k.DB }) {
 		return
 	}
 	own := e.all[min(b.effects, len(e.all)):]
