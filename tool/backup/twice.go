@@ -75,7 +75,7 @@ func (s *source) mustBeUnique(ctx context.Context, f *fingerprints) error {
 	return err
 }
 
-// errOverlap accompanies errTwice if each file may be sound by itself.
+// errOverlap marks a duplicate key in a source with several files, which does not imply corruption.
 var errOverlap = errors.New("several files are read as one")
 
 var errTwice = errors.New("the file contains the same key twice, so its value is ambiguous")
