@@ -215,18 +215,19 @@ func (r *report) printSkipped(out io.Writer) {
 	}
 }
 
-// printBriefly names each test with its first few messages.
+// printBriefly names each test with its first and last few messages. The cause may be in either.
 func printBriefly(out io.Writer, heading string, tests []*result) {
 	if len(tests) > 0 {
 		fmt.Fprintf(out, "\n%s\n", heading)
 	}
 	for _, t := range tests {
 		fmt.Fprintf(out, "  %s\n", t)
-		shown := 0
-		for _, line := range t.output {
-			if shown < 5 && (message.MatchString(line) || crash.MatchString(line)) {
+		messages := slices.DeleteFunc(slices.Clone(t.output), func(line string) bool {
+			return !message.MatchString(line) && !crash.MatchString(line)
+		})
+		for i, line := range messages {
+			if i < 4 || i >= len(messages)-6 {
 				fmt.Fprintf(out, "      %.300s\n", strings.TrimSpace(line))
-				shown++
 			}
 		}
 	}
