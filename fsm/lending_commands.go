@@ -1,12 +1,13 @@
 package fsm
 
 import (
+	"strings"
+
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
-	"strings"
 )
 
 // A write-back can contain commands as well as values. The participant runs them once, in the entry

@@ -87,6 +87,12 @@ const (
 	stuckLock = 3 * time.Second
 )
 
+// DrainTimeout returns how long a closed gate should wait for earlier commands and key locks. It
+// doubles after each failure, so that slow links or disks cannot make every attempt fail.
+func (g *Group) DrainTimeout() time.Duration {
+	return min(max(2*time.Duration(g.gate.drained.Load()), shortestDrain), longestDrain)
+}
+
 // LockAllKeys takes the lock. It returns context.DeadlineExceeded if the shard is busy, and ErrLent if a
 // key lock is stuck.
 func (g *Group) LockAllKeys(ctx context.Context, lock AllKeysLock) error {
@@ -95,8 +101,7 @@ func (g *Group) LockAllKeys(ctx context.Context, lock AllKeysLock) error {
 	}
 	c := &closedGate{held: lock.Holder, reads: lock.Shared, holding: holding{node: lock.Node, lifetime: lock.Lifetime}}
 	c.slots.Add(0, hashslot.Count-1)
-	drain := min(max(2*time.Duration(g.gate.drained.Load()), shortestDrain), longestDrain)
-	_, err := g.closeGate(ctx, drain, c)
+	_, err := g.closeGate(ctx, g.DrainTimeout(), c)
 	return err
 }
 

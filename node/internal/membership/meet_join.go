@@ -252,7 +252,7 @@ func (j *Join) giveUp(ctx context.Context) (done func(), err error) {
 	all := fsm.SlotSet{}
 	all.Add(0, hashslot.Count-1)
 	for id, g := range j.n.Groups() {
-		open, err := g.Hold(ctx, migration.DrainTimeout, &all)
+		open, err := g.Hold(ctx, g.DrainTimeout(), &all)
 		if err != nil {
 			done()
 			return nil, fmt.Errorf("TRYAGAIN client commands are taking too long: %w", err)

@@ -30,13 +30,12 @@ import (
 // ownership. A slot is never in two places, so clients see MOVED but never ASK.
 
 const (
-	pieceBytes   = 64 << 10               // Chunk size. Each chunk delays the target's clients.
-	fewKeys      = 32                     // Changed keys that may be left for the handover.
-	fewBytes     = 256 << 10              // Changed bytes that may be left for the handover.
-	copyRounds   = 20                     // Rounds of recopying before the handover starts anyway.
-	holdFor      = 2 * time.Second        // Timeout of the handover, during which commands wait.
-	DrainTimeout = 100 * time.Millisecond // Time for commands in flight to finish.
-	purgeAtOnce  = 500                    // Keys deleted per entry.
+	pieceBytes  = 64 << 10        // Chunk size. Each chunk delays the target's clients.
+	fewKeys     = 32              // Changed keys that may be left for the handover.
+	fewBytes    = 256 << 10       // Changed bytes that may be left for the handover.
+	copyRounds  = 20              // Rounds of recopying before the handover starts anyway.
+	holdFor     = 2 * time.Second // Timeout of the handover, during which commands wait.
+	purgeAtOnce = 500             // Keys deleted per entry.
 	// Time for the target to delete the leftovers of an aborted attempt.
 	takeFor = time.Minute
 	sendFor = 10 * time.Second // Base timeout for sending a chunk.
@@ -199,7 +198,7 @@ func (s *migrationStep) run(ctx context.Context) error {
 		return err
 	}
 	began := time.Now()
-	open, err := s.g.Hold(ctx, DrainTimeout, &s.set)
+	open, err := s.g.Hold(ctx, s.g.DrainTimeout(), &s.set)
 	if err != nil {
 		return fmt.Errorf("TRYAGAIN commands for the slots are taking too long: %w", err)
 	}
