@@ -24,17 +24,20 @@ var ofEntry = pieces.Bond{ID: 1}
 // endStep binds the effects of a step.
 func (e *slotEffects) endStep() {
 	step := e.all[min(e.step, len(e.all)):]
-	first := slices.IndexFunc(step, func(one slotEffect) bool { return !one.looks })
-	if !e.sweeps && slices.ContainsFunc(step, func(one slotEffect) bool { return !one.looks && one.slot != step[first].slot }) {
+	first := slices.IndexFunc(step, slotEffect.binds)
+	if !e.unbound && slices.ContainsFunc(step, func(one slotEffect) bool { return one.binds() && one.slot != step[first].slot }) {
 		bind(step, ofEntry)
 	}
-	e.step, e.sweeps = len(e.all), false
+	e.step, e.unbound = len(e.all), false
 }
+
+// binds reports whether the effect can have a bond.
+func (one slotEffect) binds() bool { return !one.looks && !one.sweeps }
 
 // bind gives effects a bond, unless they have that of a transaction over several groups.
 func bind(some []slotEffect, b pieces.Bond) {
 	for i := range some {
-		if one := &some[i]; !one.looks && !one.sweeps && one.bond.Parts == 0 {
+		if one := &some[i]; one.binds() && one.bond.Parts == 0 {
 			one.bond = b
 		}
 	}
@@ -56,7 +59,7 @@ func (r Region) entryBond() (b pieces.Bond) {
 }
 
 // appendBond appends that of an effect to those of its piece.
-func (one *slotEffect) appendBond(bonds []pieces.Bond, entry pieces.Bond) []pieces.Bond {
+func (one slotEffect) appendBond(bonds []pieces.Bond, entry pieces.Bond) []pieces.Bond {
 	b := one.bond
 	if b == ofEntry {
 		b = entry
@@ -75,13 +78,12 @@ func (r Region) bindBorrowing(b *borrowing, changed [][]HeldKey) {
 	for _, keys := range changed {
 		addChangedSlots(slots, keys)
 	}
-	// The delta of a flushed slot cannot be in a bundle, so the others should not wait for it.
-	if len(slots) == 0 || slices.ContainsFunc(b.order, func(k *borrowedKey) bool { return b.origin(k.DB) != k.DB }) {
+	if len(slots) == 0 {
 		return
 	}
 	own := e.all[min(b.effects, len(e.all)):]
 	for _, one := range own {
-		if !one.looks && !one.sweeps {
+		if one.binds() {
 			slots[one.slot] = true
 		}
 	}
@@ -126,7 +128,7 @@ func (r Region) bindReturn(from int, changed []HeldKey) {
 		addChangedSlots(counted, changed)
 		missing := maps.Clone(counted)
 		for _, one := range e.all[from:] {
-			if !one.looks && !one.sweeps {
+			if one.binds() {
 				delete(missing, one.slot)
 			}
 		}
@@ -142,9 +144,10 @@ func (r Region) bindReturn(from int, changed []HeldKey) {
 }
 
 // sweep marks the effects from an index on as those of a flush or swap. They get no bond, because a
-// region would have to hold back all slots.
-func (e *slotEffects) sweep(from int) {
-	for e.sweeps = true; from < len(e.all); from++ {
+// region would have to hold back all slots. At earlier feature levels, neither does the rest of the step.
+func (r Region) sweep(from int) {
+	e := &r.m.region.effects
+	for e.unbound = !r.m.level.Has(rules.AllKeysLock); from < len(e.all); from++ {
 		e.all[from].sweeps = true
 	}
 }

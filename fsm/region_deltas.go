@@ -30,7 +30,7 @@ type slotEffects struct {
 	text      []byte
 	functions bool // The function libraries changed. They belong to no slot.
 	step      int  // The index in all of the running operation's first effect.
-	sweeps    bool // The running operation affects all keys.
+	unbound   bool // The running operation gets no bond; see Region.sweep.
 }
 
 // slotEffect locates a command or mutation record for one slot in slotEffects.text. An empty range
@@ -108,7 +108,7 @@ func (r Region) noteFlush(db int) {
 	if !r.State().Has() {
 		return
 	}
-	defer r.m.region.effects.sweep(len(r.m.region.effects.all))
+	defer r.sweep(len(r.m.region.effects.all))
 	for slot := range uint16(hashslot.Count) {
 		switch {
 		case r.m.ks.DB(db).Slot(slot).Len() == 0, !r.stamps(db, slot, nil):
@@ -166,7 +166,7 @@ func (r Region) keyless(cmd *Command) {
 // noteAllSlots makes the other regions copy every slot.
 func (r Region) noteAllSlots() {
 	e := &r.m.region.effects
-	defer e.sweep(len(e.all))
+	defer r.sweep(len(e.all))
 	for slot := range uint16(hashslot.Count) {
 		if r.stamps(0, slot, nil) {
 			e.all = append(e.all, slotEffect{slot: slot})

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
@@ -188,7 +189,7 @@ func (r releaser) letGo(bound []*heldPiece, g *gathered, asked time.Time) {
 	ready, unfit := map[pieces.Bond]bool{}, map[pieces.Bond]bool{}
 	for _, p := range pieces.Cut(g.pieces, g.has.of) {
 		for _, b := range p.Bonds {
-			_, flushes := fsm.Bundle(0, []*pieces.Piece{p}) // No bundle will ever take such a piece.
+			_, flushes := r.bundleOf([]*pieces.Piece{p}) // No bundle will ever take such a piece.
 			ready[b], unfit[b] = true, unfit[b] || flushes != nil
 		}
 	}
@@ -218,6 +219,17 @@ func (r releaser) heardUpTo(life stamp.Life, g *gathered, asked time.Time) time.
 	return mark.at
 }
 
+// bundleOf is like fsm.Bundle. A delta with a flush does not name its keys, so if it is part of a
+// transaction, the bundle locks all keys.
+func (r releaser) bundleOf(deltas []*pieces.Piece) (op fsm.Op, unfit []*pieces.Piece) {
+	op, unfit = fsm.Bundle(r.state.epoch(), deltas)
+	tagged := func(p *pieces.Piece) bool { return len(p.Bonds) > 0 }
+	if slices.ContainsFunc(unfit, tagged) && r.opt.Server.Level().Has(rules.AllKeysLock) {
+		op.Also, unfit = []fsm.NeededKey{fsm.AllKeys(0)}, nil
+	}
+	return op, unfit
+}
+
 // bundle has the groups take what they can together, and reports whether there was something.
 func (r releaser) bundle(ctx context.Context, g *gathered) bool {
 	var slots pieces.Slots
@@ -230,7 +242,7 @@ func (r releaser) bundle(ctx context.Context, g *gathered) bool {
 	if now = slices.DeleteFunc(now, func(p *pieces.Piece) bool { return !slots.Has(p.Slot) }); len(now) == 0 {
 		return false
 	}
-	op, unfit := fsm.Bundle(r.state.epoch(), now)
+	op, unfit := r.bundleOf(now)
 	if len(unfit) > 0 { // their own groups take them, when it is their turn
 		g.pieces = without(g.pieces, unfit)
 		return r.bundle(ctx, g)

@@ -70,7 +70,7 @@ func isBroadcast(op *fsm.Op) bool {
 			return true
 		}
 	}
-	return false
+	return op.Bundles() && op.LocksAllKeys()
 }
 
 // allGroups runs one step at all groups.
@@ -105,7 +105,7 @@ func (s *Shards) broadcast(u *fsm.Unit) {
 		e.hold, e.measure = h, 0
 	}
 	if op := &u.Ops[0]; s.locksAllKeys() && (op.Tx != nil || op.Cmd.Reach == fsm.ChangesAll) {
-		if err := e.runLocked(false); err != nil {
+		if err := e.runLocked(op.Bundles()); err != nil {
 			if e.answer(nil, err); lostLock(err) {
 				op.Result.Status = fsm.Skipped
 			}

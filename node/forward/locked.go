@@ -27,7 +27,8 @@ func lostLock(err error) bool {
 		(errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum) || errors.Is(err, errPartly))
 }
 
-// runLocked runs the only operation of e.u. changes means that one of its scripts changes all keys.
+// runLocked runs the only operation of e.u. changes means that it changes all keys through a script
+// or through deltas from another region.
 func (e *allGroups) runLocked(changes bool) error {
 	op := &e.u.Ops[0]
 	p := preparation{allGroups: e.unmetered(), op: *op}

@@ -41,8 +41,11 @@ func keep(ctx context.Context, addr string, do func(*wire.Conn) error) {
 func (b *bank) write(ctx context.Context, addr string, r *rand.Rand) {
 	keep(ctx, addr, func(c *wire.Conn) error {
 		script := transfer
-		if r.IntN(10) == 0 { // A flush must not split the rest of its transaction.
+		switch r.IntN(10) {
+		case 0: // A flush must not split the rest of its transaction.
 			script = "redis.call('SELECT', 9) redis.call('FLUSHDB') redis.call('SELECT', 0) " + transfer
+		case 1, 2: // The next flush then changes the slots of the accounts.
+			script = "redis.call('SELECT', 9) redis.call('MSET', KEYS[1], 1, KEYS[2], 1)"
 		}
 		_, err := c.Do("EVAL", script, "2", b.accounts[r.IntN(len(b.accounts))], b.accounts[r.IntN(len(b.accounts))], strconv.Itoa(1+r.IntN(100)))
 		return err
@@ -128,7 +131,7 @@ func TestTransactionsArriveWhole(t *testing.T) {
 	equal(eu, us)
 }
 
-// A flush cannot be applied together with other deltas, so none of them may be held back for it.
+// A flush arrives slot by slot, so no delta may be held back until all of it has arrived.
 func TestTransactionWithFlushArrives(t *testing.T) {
 	t.Parallel()
 	eu, us := pair(t, 1, 1)
