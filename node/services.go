@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/node/forward"
 	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/queries"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
@@ -30,6 +31,7 @@ func (n *Node) offerServices() {
 	n.Lending.Offer()
 	n.Replacement.RegisterServices()
 	n.leaders.RegisterServices()
+	n.core.Mux.Classify(core.SvcPauseWrites, queries.PauseKind)
 	n.Removal.RegisterServices()
 	n.Join.RegisterServices()
 	n.departures.RegisterServices()

@@ -191,12 +191,23 @@ func (g *gate) exclusive() *closedGate {
 }
 
 // awaitReadable is for the reads that do not pass the gate. It waits for the current holder only,
-// because a later one comes after the read.
-func (g *Group) awaitReadable() {
+// because a later one comes after the read. It returns false if cancel was closed first.
+func (g *Group) awaitReadable(cancel <-chan struct{}) bool {
 	if c := g.gate.exclusive(); c != nil {
 		select {
 		case <-c.opened:
 		case <-g.stopped:
+		case <-cancel:
+			return false
 		}
 	}
+	return true
+}
+
+// confirmReadable is awaitReadable followed by Confirm.
+func (g *Group) confirmReadable(ctx context.Context) error {
+	if !g.awaitReadable(ctx.Done()) {
+		return ErrKeysLocked
+	}
+	return g.Confirm()
 }

@@ -23,7 +23,7 @@ import (
 type Search struct {
 	state   *shardState
 	primary proposer
-	confirm func() error
+	confirm func(context.Context) error
 	account func(*fsm.Machine) // Notes a change in memory usage.
 	wake    chan struct{}
 	graphs  graphs
@@ -124,7 +124,7 @@ type readAttempt struct {
 // whenReadable confirms the leadership, and calls try under the read lock until it returns no obstacle.
 func (s *Search) whenReadable(ctx context.Context, wait time.Duration, try func(*fsm.Machine, readAttempt) error) error {
 	if !planted.On(planted.QueryUnconfirmed) {
-		if err := s.confirm(); err != nil {
+		if err := s.confirm(ctx); err != nil {
 			return err
 		}
 	}

@@ -82,6 +82,7 @@ type Forwarder struct {
 	next       atomic.Uint64 // number of the last watch or wait
 	places     chan struct{} // one for each unit under way to another node
 	renewals   chan struct{} // likewise; see maxRenewals
+	reads      chan struct{} // likewise; see extraReads
 	replies    replyBudgets
 	silent     silent // nodes that haven't answered for their clients
 	subscribed bool   // a goroutine keeps this node subscribed to changes; guarded by mu
@@ -94,7 +95,7 @@ type Forwarder struct {
 // New returns the forwarder of a node.
 func New(n Node, o Options) *Forwarder {
 	fw := &Forwarder{n: n, opt: o, places: make(chan struct{}, knob.ForwardedBatches.Of(maxForwarded)), replies: replyBudgets{limit: budget.Memory() / 6}}
-	fw.renewals = make(chan struct{}, maxRenewals)
+	fw.renewals, fw.reads = make(chan struct{}, maxRenewals), make(chan struct{}, extraReads)
 	fw.next.Store(rand.Uint64() >> 2) // Primaries may still hold the numbers of an earlier process.
 	fw.first = newGroup(fw, First)
 	fw.shards = newShards(fw)

@@ -20,11 +20,15 @@ import (
 // the last was fetched, its node is gone, or nobody has asked for a while.
 
 // maxForwarded limits the batches under way from one node to another. Package peer runs at most 512
-// calls at a time.
+// calls of one service at a time.
 const maxForwarded = 384
 
 // maxRenewals is a separate limit for lease renewals, which must not wait behind delayed writers.
 const maxRenewals = 64
+
+// extraReads is how many reads may exceed maxForwarded. The writers that fill it may be paused until
+// the transaction of such a read ends.
+const extraReads = 16
 
 // keepRest leaves only the first piece of long replies in an answer. They count against the node's
 // budget until it has fetched the rest.
@@ -81,7 +85,20 @@ func (f *Group) enter(u *fsm.Unit) (leave func()) {
 	if u.OnlyRenews() {
 		places = f.fw.renewals
 	}
-	places <- struct{}{}
+	select {
+	case places <- struct{}{}:
+		return func() { <-places }
+	default:
+	}
+	var extra chan struct{}
+	if !u.Writes() {
+		extra = f.fw.reads
+	}
+	select {
+	case places <- struct{}{}:
+	case extra <- struct{}{}:
+		return func() { <-extra }
+	}
 	return func() { <-places }
 }
 

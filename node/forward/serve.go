@@ -54,6 +54,12 @@ func (fw *Forwarder) Offer() {
 		}
 		return serve(ctx, from, rest)
 	})
+	mux.Classify(SvcShard, func(req []byte) (svc byte) {
+		if len(req) > 4 {
+			svc = req[4]
+		}
+		return svc
+	})
 	mux.HandleInline(SvcShardChanged, func(from string, req, dst []byte) []byte {
 		if f, _, rest, err := fw.addressed(req); err == nil {
 			return f.serveChanged(from, rest, dst)

@@ -28,6 +28,7 @@ type incoming struct {
 	answering chan struct{} // held by the handler whose large response is queued next
 
 	running  map[uint64]context.CancelFunc // calls that a goroutine works on
+	classes  map[class]int                 // their numbers
 	seenBeat uint64                        // beats at the last tick
 	stuck    int                           // ticks within one write
 	reads    uint64                        // how often all that had come was read
@@ -46,7 +47,7 @@ type incoming struct {
 }
 
 const (
-	maxRunning = 512 // service calls of one connection that run at a time
+	maxRunning = 512 // service calls of one connection and class that run at a time
 
 	// lingerLimit is how long a refused connection is drained, so that the refusal
 	// is not overtaken by a reset.
@@ -72,6 +73,7 @@ func (m *Mux) serve(raw net.Conn) {
 	s := &incoming{
 		m: m, node: v.node, proof: v.proof, cluster: v.cluster,
 		running: map[uint64]context.CancelFunc{},
+		classes: map[class]int{},
 	}
 	s.init(conn, m.opts.MaxFrame+16<<20)
 	s.answering, s.wrote = make(chan struct{}, 1), make(chan struct{}, 1)

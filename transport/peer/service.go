@@ -25,12 +25,23 @@ type InlineHandler func(from string, req, dst []byte) []byte
 type service struct {
 	handler Handler
 	inline  InlineHandler
+	kind    func(req []byte) byte // See Classify. It may be nil.
 }
 
+// class identifies calls that share the limit maxRunning. With one limit for all, the calls that
+// wait for a lock could keep out the one that releases it.
+type class struct{ service, kind byte }
+
 // Handle registers the handler of a service; each call runs in a goroutine of its
-// own, at most 512 at a time for each connection. Calls to a service that is not
-// registered are refused, so register before others call.
+// own, at most 512 at a time for each connection and service. Calls to a service
+// that is not registered are refused, so register before others call.
 func (m *Mux) Handle(id byte, h Handler) { m.services[id].Store(&service{handler: h}) }
+
+// Classify gives each kind of a service's requests its own limit of running calls. Call it after
+// Handle. kind must not block, and must accept any request.
+func (m *Mux) Classify(id byte, kind func(req []byte) byte) {
+	m.services[id].Store(&service{handler: m.services[id].Load().handler, kind: kind})
+}
 
 // HandleInline registers a handler that runs where the request is read, for
 // questions answered from memory, such as "what is your term". Calls on one
@@ -178,7 +189,11 @@ func (s *incoming) handleService(f frame) error {
 		if !f.owned {
 			req = append(make([]byte, 0, len(req)), req...)
 		}
-		s.run(f.id, svc.handler, req, limit)
+		c := class{service: id}
+		if svc.kind != nil {
+			c.kind = svc.kind(req)
+		}
+		s.run(f.id, c, svc.handler, req, limit)
 	}
 	return nil
 }
@@ -199,7 +214,7 @@ const untimed = 3600_000
 
 // run starts a handler in a goroutine. It is owned by the connection, ends when
 // the handler returns, and reports through the answer.
-func (s *incoming) run(id uint64, h Handler, req []byte, limit uint32) {
+func (s *incoming) run(id uint64, c class, h Handler, req []byte, limit uint32) {
 	var ctx context.Context
 	var cancel context.CancelFunc
 	if limit > 0 && limit < untimed {
@@ -209,9 +224,10 @@ func (s *incoming) run(id uint64, h Handler, req []byte, limit uint32) {
 	}
 	s.mu.Lock()
 	_, twice := s.running[id]
-	full := len(s.running) >= maxRunning
+	full := s.classes[c] >= maxRunning
 	if !twice && !full {
 		s.running[id] = cancel
+		s.classes[c]++
 	}
 	s.mu.Unlock()
 	if twice || full {
@@ -230,6 +246,7 @@ func (s *incoming) run(id uint64, h Handler, req []byte, limit uint32) {
 		cancel()
 		s.mu.Lock()
 		delete(s.running, id)
+		s.classes[c]--
 		s.mu.Unlock()
 		switch {
 		case err == errPanicked:

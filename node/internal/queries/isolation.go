@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -104,6 +105,16 @@ func (q *Queries) pauseAll(ctx context.Context, shards []uint32) (end func() err
 
 // wantGap replaces the holder in a request for store.Group.LeaveGap.
 const wantGap = 1
+
+// PauseKind is for peer.Mux.Classify. Transactions wait for each other at the first shard, and must
+// not keep the holder from pausing the other shards, or from resuming any.
+func PauseKind(body []byte) byte {
+	r := wire.Reader{Rest: body}
+	if shard, _, begin := r.Number(), r.Number(), r.Bool(); begin {
+		return byte(min(shard, math.MaxUint8))
+	}
+	return 0
+}
 
 // servePause implements core.SvcPauseWrites. At the end of a pause, it returns one byte if a gap is needed.
 func (q *Queries) servePause(ctx context.Context, from string, body []byte) ([]byte, error) {
