@@ -93,6 +93,8 @@ type Coordinator struct {
 	ticks       ticks
 	lines       lines
 	crowd       crowd
+	rejected    rejected
+	running     chan struct{} // see admit
 	large       largeValues
 	serving     serving
 	later       later
@@ -129,6 +131,7 @@ func New(n Node, o Options) *Coordinator {
 	return &Coordinator{n: n, opt: o, scratchPool: fsm.NewScratchPool(o.Machine), later: later{wake: make(chan struct{}, 1)}, large: largeValues{least: knob.LargeValue.Of(largeBytes)}, places: 16,
 		// Other nodes may still hold the numbers of an earlier process.
 		number:   rand.Uint64() >> 2,
+		running:  make(chan struct{}, maxRunningBatches),
 		ownReads: budget.New(limit), servedReads: budget.New(limit),
 		ours: map[string]struct{}{}, asked: map[borrowing]*asked{}, looks: map[uint64]*look{}, recoverers: map[uint32]*recoverer{}}
 }

@@ -21,7 +21,7 @@ const (
 	loansLooked   = 250 * time.Millisecond // the pause between two looks for old loans
 	debtAgain     = 50 * time.Millisecond  // the pause before a lender that didn't confirm is tried again
 	paidAgain     = 3 * time.Second        // until a debt that is paid is offered again: nobody may have noted that, if the leader changed just then
-	maxRecovering = 256                    // debts or loans of a group that are seen to at a time
+	maxRecovering = 8 * maxRunningBatches  // debts or loans of a group that are seen to at a time; it must keep up with the commits
 )
 
 // recoverer looks after one group that this node leads.
@@ -98,12 +98,11 @@ func (a *recoverer) run() {
 		led = time.Now()
 		next := time.Hour
 		left := a.returnDebts(g, &next)
-		if !left || time.Since(looked) >= knob.OldLock.Time(loansLooked) {
+		if time.Since(looked) >= knob.OldLock.Time(loansLooked) {
 			looked = time.Now()
-			left = a.askAboutLoans(g) || left
-		}
-		if !left && a.ends() {
-			return
+			if !a.askAboutLoans(g) && !left && a.ends() {
+				return
+			}
 		}
 		timer.Reset(min(next, knob.OldLock.Time(loansLooked)))
 	}
@@ -127,6 +126,7 @@ func (a *recoverer) begin(m obligation, next *time.Duration) bool {
 // end ends that. pause is how long it then rests; 0: it is over.
 func (a *recoverer) end(m obligation, pause time.Duration) {
 	a.mu.Lock()
+	full := len(a.busy) >= knob.Recoveries.Of(maxRecovering)
 	delete(a.busy, m)
 	if pause > 0 {
 		a.pause[m] = time.Now().Add(pause)
@@ -134,7 +134,9 @@ func (a *recoverer) end(m obligation, pause time.Duration) {
 		delete(a.pause, m)
 	}
 	a.mu.Unlock()
-	a.poke()
+	if full || pause < loansLooked { // Otherwise the timer is early enough, and each look reads all debts.
+		a.poke()
+	}
 }
 
 // do sees to something in a goroutine of its own. Owned by Node. It stops when the others have answered or their time is up; Close waits.

@@ -78,6 +78,13 @@ func (l *Coordinator) Offer() {
 			return answer, nil
 		})
 	}
+	// Write-backs must keep up with the commits, however many participants a node leads.
+	l.n.Mux().Classify(svcTakeBack, func(req []byte) (group byte) {
+		if len(req) > 1 && req[0] == requestWhole {
+			group = req[1]
+		}
+		return group
+	})
 	// See there.
 	l.n.Spawn(l.runLater)
 }

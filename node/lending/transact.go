@@ -56,13 +56,24 @@ func (l *Coordinator) transact(s *step) error {
 		return nil
 	}
 	defer release()
+	counted := false
 	err := l.retryUntil(s.Budget, func() (time.Duration, error) {
 		waited, err := l.attempt(s)
-		if s.Held != 0 && (errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum)) {
+		switch {
+		case s.Held != 0 && (errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum)):
 			err = errLockLost
+		case s.Held == 0 && errors.Is(err, store.ErrUnserved):
+			if !counted {
+				l.rejected.enter()
+			}
+			counted = true
+			l.rejected.pause(l.n.Stopping())
 		}
 		return waited, err
 	})
+	if counted {
+		l.rejected.leave()
+	}
 	if err == errLockLost {
 		return store.ErrNotLeader
 	}
@@ -108,6 +119,10 @@ func (l *Coordinator) attempt(s *step) (waited time.Duration, err error) {
 
 // lead runs the transactions of a batch, and notes what became of each.
 func (l *Coordinator) lead(b *batch) {
+	if b.members[0].s.Held == 0 {
+		defer l.admit()()
+		b.began = time.Now()
+	}
 	members := b.present()
 	if len(members) == 0 {
 		return

@@ -1,6 +1,8 @@
 package plain
 
 import (
+	"strconv"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -24,11 +26,15 @@ func TestEveryClientProgresses(t *testing.T) {
 		{150, []string{"MSET {b}1 x c x", "MSET {b}2 x c x a x", "MGET {b}1 {b}2"}},
 		{8, []string{listing, listing, listing, "INCR b", "MSET c 1 d 1 a 1", "MGET a b c", "FT.SEARCH i *"}},
 		{8, []string{query, "WATCH y z; " + query, "DEL g; PFADD g 1", "MSET c 1 d 1 a 1"}},
+		// A node runs only 512 calls of one kind for another. # stands for the client's number.
+		{3, append(slices.Repeat([]string{"FT.SEARCH i * TIMEOUT 0"}, 600), listing)},
+		{3, append(slices.Repeat([]string{"MSET {a}# 1 {b}# 1 {c}# 1"}, 600), listing)},
 	} {
 		var finished atomic.Int64
 		var all sync.WaitGroup
 		began := time.Now()
-		for _, lines := range mix.clients {
+		for i, lines := range mix.clients {
+			lines = strings.ReplaceAll(lines, "#", strconv.Itoa(i))
 			conn := e2e.DialNode(t, c, 0)
 			all.Go(func() {
 				for round := 1; int(finished.Load()) < len(mix.clients) && !t.Failed(); round++ {
@@ -44,6 +50,6 @@ func TestEveryClientProgresses(t *testing.T) {
 			})
 		}
 		all.Wait()
-		t.Logf("%q took %v", mix.clients, time.Since(began))
+		t.Logf("%q took %v", slices.Compact(mix.clients), time.Since(began))
 	}
 }
