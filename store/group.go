@@ -113,7 +113,7 @@ func (o *GroupOptions) completeMachine() {
 	}
 	wall := o.Wall
 	o.Machine.Micros = func() int64 { return microsWithin(wall()) }
-	o.Machine.Spools = spoolsIn(o.Replica.Files)
+	o.Machine.Spools = spoolsIn(o.Replica.Files, o.Replica.Disk)
 	o.Machine.Loaded, o.Machine.Ahead = &o.Loading.LoadProgress, ahead
 }
 

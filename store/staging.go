@@ -31,8 +31,19 @@ type restorer struct {
 // abandonedAfter is how long staged data is kept without a request from its client.
 const abandonedAfter = time.Minute
 
-// stagingMargin is the room for the log that a restore leaves to clients.
-const stagingMargin = 8 << 20
+// A restore leaves this much room for the log to clients. A large one leaves more, because the log grows
+// by whole files.
+const minStagingMargin, maxStagingMargin = 8 << 20, 48 << 20
+
+// CanStage reports whether the disk allows the shard's stream to reach a size, in the log and in the spool.
+func (sn *Snapshots) CanStage(size int64) bool {
+	if sn.disk == nil {
+		return true
+	}
+	sn.disk.measure()
+	staged := sn.staged.Load()
+	return sn.disk.LogRoom() >= min(minStagingMargin+4*staged, maxStagingMargin)+2*max(size-staged, 0)
+}
 
 // coveredBytes returns the memory and the staged bytes that a snapshot of m covers.
 func coveredBytes(m *fsm.Machine) int64 {
@@ -123,17 +134,30 @@ func (r *restorer) run(stopped <-chan struct{}) {
 }
 
 // spoolsIn returns fsm.Options.Spools for a replica.
-func spoolsIn(files *Files) func() (staging.File, error) {
+func spoolsIn(files *Files, disk *Disk) func() (staging.File, error) {
 	if files == nil || files.Temp == nil {
 		return nil
 	}
 	return func() (staging.File, error) {
 		f, err := files.Temp()
-		return spoolFile{f}, err
+		return spoolFile{f, disk}, err
 	}
 }
 
-type spoolFile struct{ *os.File }
+type spoolFile struct {
+	*os.File
+	disk *Disk // It may be nil.
+}
+
+// WriteAt leaves the disk's reserve to the log, which needs it for the entry that frees the spool.
+func (f spoolFile) WriteAt(b []byte, at int64) (int, error) {
+	if f.disk != nil {
+		if f.disk.measure(); f.disk.full.Load() {
+			return 0, ErrNoSpace
+		}
+	}
+	return f.File.WriteAt(b, at)
+}
 
 // Close returns at once, because freeing a large file is slow, and the caller holds the shard's lock.
 func (f spoolFile) Close() error {

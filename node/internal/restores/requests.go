@@ -27,6 +27,7 @@ const (
 	stageStep  = 's' // The data is an fsm.StageMessage.
 	switchStep = 'c' // The data tells whether to trim. The shard is the only one.
 	mergeStep  = 'm' // The data is for fsm.MergeHidden.
+	diskStep   = 'd' // It is for any replica, and has a size in place of the ID; see checkDisks.
 )
 
 type answer struct {
@@ -34,7 +35,7 @@ type answer struct {
 	Refusal string `json:"refusal,omitempty"`
 }
 
-const errNoSpace = "ERR too little disk space to stage the data: free some, or run FLUSHALL and restore with --replace, which is not atomic"
+const noSpace = "too little disk space to stage the data: free some, or run FLUSHALL and restore with --replace, which is not atomic"
 
 // requestTimeout is longer than an operation waits for a key lock.
 const requestTimeout = 8 * time.Second
@@ -67,6 +68,9 @@ func replyFor(refusal string, err error) error {
 func (r *Restores) serve(_ context.Context, _ string, body []byte) ([]byte, error) {
 	in := wire.Reader{Rest: body}
 	step, shard, id := in.Byte(), in.Number(), in.Number()
+	if step == diskStep {
+		return r.serveDisk(uint32(shard), id), nil
+	}
 	g, err := r.leaders.LedGroup(uint32(shard))
 	if err != nil {
 		return nil, err
@@ -84,7 +88,7 @@ func (r *Restores) serve(_ context.Context, _ string, body []byte) ([]byte, erro
 	case errors.Is(err, store.ErrLoading):
 		a.Refusal = core.ErrLoading
 	case errors.Is(err, store.ErrNoSpace) && step == stageStep: // A retry would keep the disk full.
-		a.Refusal = errNoSpace
+		a.Refusal = "ERR " + noSpace
 	case err != nil:
 		return nil, err
 	}

@@ -42,6 +42,9 @@ func (r *Restores) Write(ctx context.Context, id uint64, shard uint32, at uint64
 	if !slices.Contains(r.shards(), shard) {
 		return errors.New(fsm.ErrStageMoved)
 	}
+	if err := r.checkDisks(ctx, shard, at, uint64(len(data))); err != nil {
+		return err
+	}
 	_, err := r.ask(ctx, shard, request{id, stageStep, fsm.WriteStage(id, at, data)})
 	return err
 }

@@ -1,0 +1,42 @@
+package persistence
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
+)
+
+// A majority could stage the data, but the remaining follower would be left with a full disk.
+func TestRestoreSparesSmallestDisk(t *testing.T) {
+	disk := filepath.Join(smallDisk(t, "160m"), "node")
+	source, value := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 1}), noise(1<<20)
+	for i := range 90 {
+		e2e.Text(t, source.Addr(0), "SET", fmt.Sprint("key:", i), value)
+	}
+	backup := filepath.Join(t.TempDir(), "backup")
+	e2e.MustRun(t, []string{"backup", "--from", source.Addr(0), "--to", backup})
+
+	c := e2e.StartPlainNodes(t, "--quorate-min-free-bytes", "24mb")
+	dir := c.Node(2).Dir()
+	e2e.Must(t, errors.Join(c.Kill(2), exec.CommandContext(t.Context(), "cp", "-a", dir, disk).Run(),
+		os.RemoveAll(dir), os.Symlink(disk, dir), c.Restart(2)))
+	write := func() error {
+		if r, err := e2e.Ask(c.Addr(2), "SET", "old", "1"); err != nil || r.IsError() {
+			return errors.Join(err, fmt.Errorf("SET returned %q", r.Raw))
+		}
+		return nil
+	}
+	e2e.Eventually(t, "the follower is back", write)
+	e2e.MustFail(t, "too little disk space", "restore", "--from", backup, "--to", c.Addr(2), "--flush")
+	if got := e2e.Text(t, c.Addr(0), "GET", "old"); got != "1" {
+		t.Errorf("after the refusal, the old key is %q", got)
+	}
+	e2e.Must(t, c.Kill(1))
+	e2e.Eventually(t, "the follower is part of a majority", write)
+}
