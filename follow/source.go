@@ -1,12 +1,14 @@
 package follow
 
 import (
+	"strings"
+	"fmt"
 	"context"
 
 	"github.com/quorate/quorate/internal/respclient"
 )
 
-// A query runs a command on the followed server. An error reply is a reply, not an error.
+// A query runs a command on the followed server. An error reply is a reply, unless it is transient.
 type query func(args ...string) (respclient.Reply, error)
 
 // queryBudget bounds the memory of one reply to a query, in bytes.
@@ -27,7 +29,11 @@ func (f *Follower) querySource(ctx context.Context, addr string, use func(query)
 	c.SetIdleTimeouts(l.timeout, l.timeout)
 	return use(func(args ...string) (respclient.Reply, error) {
 		budget = queryBudget
-		return c.Do(args...)
+		r, err := c.Do(args...)
+		if code, _, _ := strings.Cut(string(r.Text), " "); r.Kind == respclient.Error && (code == "BUSY" || code == "LOADING") {
+			err = fmt.Errorf("%s failed: %.200s", args[0], r.Text)
+		}
+		return r, err
 	})
 }
 
