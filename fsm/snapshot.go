@@ -68,7 +68,6 @@ type Snapshot struct {
 	first  string               // the key whose field expires first
 	lent   map[watchedKey]int64 // expiries of lent keys, which the keyspace doesn't have; nil: there are none
 
-	indexMemory int64
 	earlierHash bool // see earlier_hash.go
 
 	omitted map[watchedKey]bool // see feed_withheld.go

@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
-	"github.com/quorate/quorate/internal/staging"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
@@ -82,12 +81,7 @@ func (m *Machine) BeginFile(f File) *Snapshot {
 		}
 	}
 	if f.Hidden {
-		s.dbs, s.indexMemory = append(s.dbs, s.aside), m.indexes.MemUsage()
-		for _, x := range m.Search().All() {
-			if !x.Built() {
-				s.indexMemory = -1
-			}
-		}
+		s.dbs = append(s.dbs, s.aside)
 	}
 	for i := range m.ks.Databases() {
 		s.timed = s.timed || m.ks.Timed(i) > 0
@@ -275,9 +269,6 @@ func fileHead(file File, timed bool, parts []SnapshotPart, fetched []*FetchedPar
 		e.Aux(AuxNode, file.Node)
 	}
 	for _, p := range parts {
-		if p.indexMemory != 0 {
-			e.Aux(staging.AuxIndexMemory, strconv.FormatInt(p.indexMemory, 10))
-		}
 		if p.Group != 0 {
 			o := p.Origin()
 			e.Aux(AuxOrigin, o.Text())

@@ -206,7 +206,8 @@ func restoreBackup(f *call) action {
 		}
 		defer func() { err = errors.Join(err, done()) }()
 		r, err := backup.Restore(ctx, backup.RestoreOptions{From: source, More: from.more, To: a, Replace: *replace, Flush: *flush, Compare: *verify, Users: *users, DB: *db,
-			NoCaptures: *noCaptures, NoIndexes: *noIndexes, SkipUnsupported: *skip, Identities: identities, Progress: progress})
+			NoCaptures: *noCaptures, NoIndexes: *noIndexes, SkipUnsupported: *skip, Identities: identities, Progress: progress,
+			Changing: func(state string) { f.result.Unfinished = state; f.result.Save(progress) }})
 		if err != nil {
 			if r != nil && *flush && !r.Atomic {
 				err = fmt.Errorf("%w (the server's data was deleted, and %d of %d keys were written: run the restore again)", err, r.Written, r.Keys)
@@ -236,6 +237,7 @@ func restoreBackup(f *call) action {
 
 // reportRestore prints the result of a restore, and keeps it for the manager.
 func reportRestore(f *call, addr string, r *backup.Restored) {
+	f.result.Unfinished = ""
 	f.result.Restore = &report.Restore{Keys: r.Keys, Restored: r.Existing, Expired: r.Expired, Missing: r.Missing, Skipped: r.Skipped, Atomic: r.Atomic}
 	out, atomic := f.out, "no"
 	if r.Atomic {

@@ -17,7 +17,8 @@ import (
 type dictionary struct {
 	field     *schema.Field
 	stopWords map[string]bool
-	bytes     *int64 // Counts the memory of terms.
+	bytes     *int64         // Counts the memory of terms.
+	count     func(spelling) // If it is set, it gets the terms instead; see Sizer.
 
 	terms  table[*term]
 	byText map[spelling]*term
@@ -53,7 +54,7 @@ func newDictionary(s *schema.Schema, f *schema.Field, bytes *int64) *dictionary 
 
 func (d *dictionary) cellBytes() int { return 3 }
 
-func (t *term) cost() int64 { return int64(168 + len(t.text)) }
+func (s spelling) cost() int64 { return int64(168 + len(s.text)) }
 
 func (d *dictionary) stem(t *term) string {
 	if d.field.Type == schema.Tag || d.field.NoStem {
@@ -65,6 +66,10 @@ func (d *dictionary) stem(t *term) string {
 func (d *dictionary) intern(s spelling) uint32 {
 	if t := d.byText[s]; t != nil {
 		return t.number
+	}
+	if d.count != nil {
+		d.count(s)
+		return 0
 	}
 	t := &term{spelling: spelling{strings.Clone(s.text), s.language}, number: d.terms.add()}
 	*d.terms.at(t.number), d.byText[t.spelling] = t, t

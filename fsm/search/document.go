@@ -74,7 +74,7 @@ func (x *Index) reindex(key string, e *keyspace.Entry) {
 		old.died, x.retired = x.version, append(x.retired, old)
 	}
 	defer x.extractor.reset()
-	if !x.extractor.extract(key, e, x.now) {
+	if e == nil || !x.extractor.extract(key, &e.Value, e.ExpireAt(), x.now) {
 		if old != nil && !read {
 			x.purge(old)
 		}

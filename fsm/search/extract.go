@@ -62,17 +62,17 @@ func (x *extractor) reset() {
 	*x = extractor{schema: x.schema, fields: x.fields}
 }
 
-// extract reads the entry of a key, which may be nil. It reports whether the index must track the key.
-func (x *extractor) extract(key string, e *keyspace.Entry, now int64) bool {
-	if e == nil || e.ExpireAt() != 0 && e.ExpireAt() <= now {
+// extract reads the value of a key. It reports whether the index must track the key.
+func (x *extractor) extract(key string, v *keyspace.Value, expireAt, now int64) bool {
+	if expireAt != 0 && expireAt <= now {
 		return false
 	}
-	c, ok := contentOf(x.schema, &e.Value, now)
+	c, ok := contentOf(x.schema, v, now)
 	if !ok {
 		return false
 	}
 	fieldExpiry, alive := c.nextExpiry()
-	if x.expires = earlier(e.ExpireAt(), fieldExpiry); alive {
+	if x.expires = earlier(expireAt, fieldExpiry); alive {
 		x.read(key, &c)
 	}
 	return alive && (!x.filtered || fieldExpiry != 0)

@@ -2,8 +2,8 @@
 // manager that has started it.
 //
 // The manager names a file in an environment variable, and the tool writes JSON to it when it ends,
-// also after a failure. An option would make a tool of an earlier release fail, and JSON on the
-// standard output would break a manager of an earlier release.
+// also after a failure, and before a restore changes data. An option would make a tool of an
+// earlier release fail, and JSON on the standard output would break a manager of an earlier release.
 package report
 
 import (
@@ -32,6 +32,8 @@ type Result struct {
 	Warnings []string `json:"warnings,omitempty"`
 	Backup   *Backup  `json:"backup,omitempty"`
 	Restore  *Restore `json:"restore,omitempty"`
+	// Unfinished describes the server's data after a restore that may have changed it, and ended early.
+	Unfinished string `json:"unfinished,omitempty"`
 	// AsOf is the restore point of a restore from a log archive.
 	AsOf time.Time `json:"as_of,omitzero"`
 }

@@ -100,8 +100,3 @@ func MemoryOf(rec *rdb.Record) int64 {
 	}
 	return n
 }
-
-// AuxIndexMemory is the auxiliary RDB field in which a backup states the bytes of a shard's search indexes.
-// It is negative if one of them was still being built.
-// They cannot be derived from the keys without building them.
-const AuxIndexMemory = "quorate-index-memory"

@@ -21,6 +21,9 @@ func resultOf(dir string) (r *report.Result, output string) {
 	}
 	log, _ := jobs.ReadLog(dir, 1<<20) // It is only a substitute for the file.
 	r = report.Load(filepath.Join(dir, resultFile), output, string(log))
+	if r.Unfinished = jobs.Clean(r.Unfinished); r.Unfinished != "" {
+		r.Warn(r.Unfinished)
+	}
 	for i, text := range r.Warnings {
 		r.Warnings[i] = jobs.Clean(text)
 	}

@@ -306,3 +306,12 @@ func TestWarnings(t *testing.T) {
 		t.Errorf("got the events %v, want %v", got, want)
 	}
 }
+
+// TestUnfinishedRestoreWarns covers a tool that is killed after it has committed a restore.
+func TestUnfinishedRestoreWarns(t *testing.T) {
+	h := newHost(t)
+	a := h.until(h.begin("once", `echo '{"unfinished":"committed"}' > "$QUORATE_JOB_RESULT"; kill -9 $$`), state.ActionFailed)
+	if !slices.Equal(a.Result.Warnings, []string{"committed"}) || !slices.Contains(h.Happened(t), "once_warning") {
+		t.Errorf("got the result %+v and the events %v", a.Result, h.Happened(t))
+	}
+}

@@ -99,6 +99,8 @@ func how(s *state.State, database int, kind state.ActionKind, r *plan.Record, fa
 		return status, progress, "", nil
 	case a.Status == state.ActionCompleted:
 		return "succeeded", 100, "", stamp(a.Ended)
+	case a.Status == state.ActionCancelled && a.Result.Unfinished != "":
+		return "failed", 0, "it was canceled too late: " + a.Result.Unfinished, nil
 	case a.Status == state.ActionCancelled:
 		return "failed", 0, "it was canceled", nil
 	}

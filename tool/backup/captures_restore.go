@@ -161,7 +161,7 @@ func (r *restoring) dropConflicting(ctx context.Context) error {
 		if err := r.top.inDatabase(ctx, c.DB, "CHANGES", "DROP", string(c.Name)); err != nil {
 			return fmt.Errorf("cannot drop the capture %v, whose name the backup uses: %w", c, err)
 		}
-		r.show.say("dropped the server's capture %v, whose name the backup uses", c)
+		r.show.warn("dropped the server's capture %v, whose name the backup uses", c)
 	}
 	return nil
 }

@@ -140,7 +140,7 @@ func (p *fetched) readHead(in io.Reader) error {
 			if p.indexes, err = catalog.CollectIndex(p.indexes, &rec); err != nil {
 				return err
 			}
-		case rec.Kind == rdb.AuxField && (string(rec.Name) == staging.AuxHidden || string(rec.Name) == staging.AuxIndexMemory):
+		case rec.Kind == rdb.AuxField && string(rec.Name) == staging.AuxHidden:
 			p.hidden.Aux(string(rec.Name), string(rec.Text))
 		case rec.Kind == rdb.FunctionLibrary:
 			p.libraries = append(p.libraries, string(rec.Text))

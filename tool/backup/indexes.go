@@ -257,7 +257,7 @@ func (r *restoring) restoreIndexes(ctx context.Context) (failures error) {
 		if err != nil && !refusedWith(err, "Unknown Index name", "Alias does not exist") {
 			return fmt.Errorf("the data was restored, but the server's %v cannot be replaced: %w", c, err)
 		}
-		r.show.say("dropped the server's %v, whose name the backup uses", c)
+		r.show.warn("dropped the server's %v, whose name the backup uses", c)
 	}
 	for _, x := range r.indexes.create {
 		err := r.createIndex(ctx, x)

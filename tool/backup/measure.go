@@ -32,6 +32,8 @@ type needs struct {
 	samples map[valueClass][]byte
 	// oversized has the keys that need an argument above the server's proto-max-bulk-len.
 	oversized obstacles
+	// indexes is the memory that the server's existing indexes need for the keys.
+	indexes int64
 }
 
 func newNeeds() needs {
@@ -41,7 +43,6 @@ func newNeeds() needs {
 // measure is the visitor for the first reading of the source.
 func (r *restoring) measure(rec *rdb.Record, size int64) error {
 	r.hidden.note(rec)
-	r.stated.note(rec)
 	db, wanted := target(r.top, rec.DB, r.o.DB)
 	if !wanted || rec.Kind != rdb.KeyValue && rec.Kind != rdb.UnsupportedKey {
 		return nil
@@ -59,7 +60,6 @@ func (r *restoring) measure(rec *rdb.Record, size int64) error {
 		r.rules.check(rec, r.top, r.show)
 		r.captures.noteWrite(it)
 	}
-	r.stated.shrunk = r.stated.shrunk || it.isDocument() && (it.expired() || hasExpiredFields(&it.value))
 	r.addNeeds(it)
 	return nil
 }

@@ -30,6 +30,13 @@ func (r *restoring) prepare(ctx context.Context) error {
 
 // checkServers checks the databases, permissions and memory of each server.
 func (r *restoring) checkServers(ctx context.Context) error {
+	if !r.o.Flush { // The server's indexes grow with the keys, by at least as much as in one shard.
+		sizes, err := r.measureIndexes(ctx, r.indexes.existing, make([]int, hashslot.Count), 1)
+		if err != nil {
+			return err
+		}
+		r.needs.indexes = sizes[0]
+	}
 	err := r.top.everywhere(ctx, func() {}, r.ready)
 	if errors.Is(err, errMayNotFit) {
 		if err = r.measureAbsent(ctx); err == nil {

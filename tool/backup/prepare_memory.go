@@ -85,8 +85,8 @@ func (r *restoring) enoughMemory(c *conn) error {
 	for slot := range hashslot.Count {
 		if r.top.of(slot) == c.addr || m.replicas && r.top.copies(slot, c.addr) {
 			need += r.needs.memory[slot]
-			if m.empty && !r.o.Flush && len(r.indexes.existing) > 0 { // They grow with the keys.
-				need += r.stated.bytes / hashslot.Count
+			if m.empty {
+				need += r.needs.indexes / hashslot.Count
 			}
 			persistent += r.needs.persistent[slot]
 			if r.o.Flush { // Otherwise, the streams may already count as used memory.

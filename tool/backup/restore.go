@@ -41,6 +41,9 @@ type RestoreOptions struct {
 	NoIndexes bool
 	// SkipUnsupported leaves out the keys that cannot move to the server, instead of refusing.
 	SkipUnsupported bool
+	// Changing, if set, is called before and after the point from which the server's data may change. Its
+	// argument describes that data in case the restore ends early, and is empty if nothing has changed.
+	Changing func(state string)
 }
 
 // Restored is what Restore has done.
@@ -211,7 +214,6 @@ type restoring struct {
 	changed   bool
 	notStaged string // Why a restore with Flush is not atomic.
 	hidden    hiddenCounts
-	stated    statedIndexes
 
 	server  abilities
 	maxBulk int64 // The server's proto-max-bulk-len, or the default if the user may not ask.

@@ -15,6 +15,7 @@ func (r *restoring) byCommands(ctx context.Context) error {
 		return err
 	}
 	r.announce()
+	r.changing(outcomePartial)
 	if err := r.dropConflicting(ctx); err != nil {
 		return err
 	}

@@ -32,6 +32,19 @@ type stagedRestore struct {
 // that were already running can end one.
 const maxAttempts = 50
 
+// The states for RestoreOptions.Changing.
+const (
+	outcomeUnknown   = "the outcome is unknown, but the server will have either all of its old data or all of the new"
+	outcomeCommitted = "the restore is committed: the old data is deleted, and the server finishes loading the new data on its own"
+	outcomePartial   = "the restore is not atomic, and may have changed a part of the server's data"
+)
+
+func (r *restoring) changing(state string) {
+	if r.o.Changing != nil {
+		r.o.Changing(state)
+	}
+}
+
 // replace replaces the server's data with a checked source, atomically if the server allows that.
 func (r *restoring) replace(ctx context.Context) (err error) {
 	var s *stagedRestore
@@ -60,12 +73,14 @@ func (r *restoring) replace(ctx context.Context) (err error) {
 	}
 	if err != nil {
 		if committed, unknown := s.abort(ctx); unknown != nil && s.asked {
-			return fmt.Errorf("the outcome is unknown, but the server will have either all of its old data or all of the new: %w", err)
+			return fmt.Errorf("%s: %w", outcomeUnknown, err)
 		} else if !committed {
+			r.changing("")
 			return fmt.Errorf("nothing was changed: %w", explainRefusal(err))
 		}
 	}
 	r.changed, r.done.Atomic = true, true
+	r.changing(outcomeCommitted)
 	return s.finish(ctx)
 }
 
@@ -127,6 +142,7 @@ func (s *stagedRestore) sendAndCommit(ctx context.Context, defs *staging.Definit
 		return err
 	}
 	s.asked = true
+	s.changing(outcomeUnknown)
 	return s.stage(ctx, &s.warnings, "COMMIT", s.id)
 }
 
@@ -176,7 +192,7 @@ func (s *stagedRestore) finish(ctx context.Context) error {
 	s.warnOfReplies()
 	all, err := s.awaitLoaded(ctx)
 	if err != nil {
-		return fmt.Errorf("the restore is committed, and the server will finish it without this program: %w", err)
+		return fmt.Errorf("%s: %w", outcomeCommitted, err)
 	}
 	d := s.done
 	for _, st := range all {

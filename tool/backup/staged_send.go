@@ -31,7 +31,7 @@ func (s *stagedRestore) send(parent context.Context, defs *staging.Definitions) 
 	if err != nil {
 		return err
 	}
-	indexMemory, err := s.estimateIndexes(ctx, owners)
+	indexMemory, err := s.measureIndexes(ctx, s.indexes.create, owners, len(s.shards))
 	if err != nil {
 		return err
 	}
