@@ -22,7 +22,7 @@ func TestRestoreSparesSmallestDisk(t *testing.T) {
 	backup := filepath.Join(t.TempDir(), "backup")
 	e2e.MustRun(t, []string{"backup", "--from", source.Addr(0), "--to", backup})
 
-	c := e2e.StartPlainNodes(t, "--quorate-min-free-bytes", "24mb")
+	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Args: []string{"--quorate-min-free-bytes", "24mb"}})
 	dir := c.Node(2).Dir()
 	e2e.Must(t, errors.Join(c.Kill(2), exec.CommandContext(t.Context(), "cp", "-a", dir, disk).Run(),
 		os.RemoveAll(dir), os.Symlink(disk, dir), c.Restart(2)))
