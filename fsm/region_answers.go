@@ -190,6 +190,9 @@ func (r Region) answer(q *pieces.Question) *pieces.Answer {
 		r.compare(a, q)
 	case pieces.Pieces:
 		m.region.recent.After(a, q.After, m.index, &slots, knob.RegionAnswer.Of(answerBytes))
+		if !q.BundlesFlushes {
+			unbindFlushes(a.Pieces)
+		}
 	case pieces.Whole:
 		r.whole(a, q)
 	case pieces.Libraries:

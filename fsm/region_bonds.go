@@ -152,6 +152,22 @@ func (r Region) sweep(from int) {
 	}
 }
 
+// unbindFlushes removes the bonds that include a flush. A region at an earlier feature level would hold
+// their pieces back until it gives up.
+func unbindFlushes(all []pieces.Piece) {
+	flushing := map[pieces.Bond]bool{}
+	for i := range all {
+		if p := &all[i]; len(p.Bonds) > 0 && !eachKeyOf(p, func(int, []byte) {}) {
+			for _, b := range p.Bonds {
+				flushing[b] = true
+			}
+		}
+	}
+	for i := range all {
+		all[i].Bonds = slices.DeleteFunc(all[i].Bonds, func(b pieces.Bond) bool { return flushing[b] })
+	}
+}
+
 // noteFor returns a text for a lender, as the value of a key aside that nobody has lent.
 func noteFor(lo *Loan, name string, text []byte) HeldKey {
 	value := keyspace.NewRawString(text)

@@ -232,7 +232,8 @@ func (s *stream) run(ctx context.Context) error {
 				s.progress.reach(s.number, pieces.Progress{Life: s.from.Life, Since: s.since, Index: start}, at)
 			}
 		}
-		a, err := s.question(ctx, &pieces.Question{Kind: pieces.Pieces, Slots: s.its, After: s.after, Wait: s.writes && none && !first})
+		a, err := s.question(ctx, &pieces.Question{Kind: pieces.Pieces, Slots: s.its, After: s.after, Wait: s.writes && none && !first,
+			BundlesFlushes: s.bundlesFlushes()})
 		if err != nil {
 			return err
 		}

@@ -219,12 +219,14 @@ func (r releaser) heardUpTo(life stamp.Life, g *gathered, asked time.Time) time.
 	return mark.at
 }
 
+func (f *fetcher) bundlesFlushes() bool { return f.opt.Server.Level().Has(rules.AllKeysLock) }
+
 // bundleOf is like fsm.Bundle. A delta with a flush does not name its keys, so if it is part of a
 // transaction, the bundle locks all keys.
 func (r releaser) bundleOf(deltas []*pieces.Piece) (op fsm.Op, unfit []*pieces.Piece) {
 	op, unfit = fsm.Bundle(r.state.epoch(), deltas)
 	tagged := func(p *pieces.Piece) bool { return len(p.Bonds) > 0 }
-	if slices.ContainsFunc(unfit, tagged) && r.opt.Server.Level().Has(rules.AllKeysLock) {
+	if slices.ContainsFunc(unfit, tagged) && r.bundlesFlushes() {
 		op.Also, unfit = []fsm.NeededKey{fsm.AllKeys(0)}, nil
 	}
 	return op, unfit

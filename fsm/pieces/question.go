@@ -36,6 +36,9 @@ type Question struct {
 	Wait   bool           // for a while, if there is nothing behind that yet
 	Newest []stamp.Stamp  // for each of the slots; where several regions write, of the life that is asked
 	Has    []stamp.Vector // with Whole, where several regions write: for each of the slots
+
+	// BundlesFlushes means that the asking region can apply a flush together with other pieces.
+	BundlesFlushes bool
 }
 
 // Progress says that a group has all pieces of a group of another region up to an index of that one's log.
@@ -100,7 +103,7 @@ func appendNumbers(dst []byte, all ...uint64) []byte {
 
 // Append appends the question.
 func (q *Question) Append(dst []byte) []byte {
-	dst = appendNumbers(append(dst, byte(q.Kind), flags(q.Wait)), q.View, q.After)
+	dst = appendNumbers(append(dst, byte(q.Kind), flags(q.Wait, q.BundlesFlushes)), q.View, q.After)
 	dst = appendNumbers(q.Slots.append(dst), uint64(len(q.Newest)))
 	for _, s := range q.Newest {
 		dst = appendStamp(dst, s)
@@ -115,7 +118,8 @@ func (q *Question) Append(dst []byte) []byte {
 // ParseQuestion reads what Append has written.
 func ParseQuestion(b []byte) (*Question, error) {
 	r := &wire.Reader{Rest: b}
-	q := &Question{Kind: Kind(r.Byte()), Wait: r.Byte()&1 != 0, View: r.Number(), After: r.Number(), Slots: readSlots(r)}
+	kind, bits := Kind(r.Byte()), r.Byte()
+	q := &Question{Kind: kind, Wait: bits&1 != 0, BundlesFlushes: bits&2 != 0, View: r.Number(), After: r.Number(), Slots: readSlots(r)}
 	for n := r.Count(); n > 0 && !r.Bad; n-- {
 		q.Newest = append(q.Newest, readStamp(r))
 	}

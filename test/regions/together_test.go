@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/flaky"
 	"github.com/quorate/quorate/test/seeds"
 	"github.com/quorate/quorate/test/wire"
@@ -134,7 +135,15 @@ func TestTransactionsArriveWhole(t *testing.T) {
 // A flush arrives slot by slot, so no delta may be held back until all of it has arrived.
 func TestTransactionWithFlushArrives(t *testing.T) {
 	t.Parallel()
-	eu, us := pair(t, 1, 1)
+	t.Run("current release", func(t *testing.T) { flushArrives(t, "") })
+	t.Run("previous release", func(t *testing.T) { flushArrives(t, harness.Previous(t)) })
+}
+
+func flushArrives(t *testing.T, secondary string) {
+	eu, us := startBinary(t, "", "eu", 1), startBinary(t, secondary, "us", 1)
+	eu.await("REGIONS CREATE eu", "OK")
+	us.await("REGIONS JOIN us "+eu.gate.addr(), "OK")
+	eu.await("REGIONS CONFIRM 1 60000", "1")
 	us.divide(3)
 	for _, value := range []string{"1", "2", "3"} {
 		if value == "3" {
