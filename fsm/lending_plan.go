@@ -17,11 +17,14 @@ const maxDelegatedBytes = 16 << 20
 func Plan(keys []NeededKey, ops []*Op, shardOf func(key []byte) uint32) {
 	links, promising := false, false
 	for _, op := range ops {
-		if op.Reaches() || op.Bundles() || op.argumentBytes() > maxDelegatedBytes {
+		if op.Reaches() || op.Bundles() {
 			return
 		}
 		if len(ops) == 1 && op.has(concernsAllKeys) && !op.writesLinks() {
 			skipUnread(keys, op)
+		}
+		if op.argumentBytes() > maxDelegatedBytes {
+			return
 		}
 		links = links || op.writesLinks()
 		promising = promising || op.Tx != nil || op.has(func(c *Command, _ [][]byte) bool { return c.Extents != nil })
