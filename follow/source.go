@@ -1,9 +1,9 @@
 package follow
 
 import (
-	"strings"
-	"fmt"
 	"context"
+	"fmt"
+	"strings"
 
 	"github.com/quorate/quorate/internal/respclient"
 )

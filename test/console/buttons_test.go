@@ -1,6 +1,8 @@
 package console
 
 import (
+	"path/filepath"
+	"os"
 	"errors"
 	"net/http"
 	"strconv"
@@ -144,9 +146,17 @@ func (b *browser) ofBackups(all []*machine) {
 	b.press("Databases", "db-1", "Backups", "Turn off periodic backups")
 	b.confirm("Turn off periodic backups")
 	b.says("Periodic backups are off.")
+	const withArray = "REDIS0014\x1c\x03<b>\x01\x00\x00\x03\x01x\xff\x00\x00\x00\x00\x00\x00\x00\x00"
+	if err := os.WriteFile(filepath.Join(all[0].Dir(), "backups", "array.rdb"), []byte(withArray), 0o600); err != nil {
+		b.t.Fatal(err)
+	}
+	b.fill("Import from", "array.rdb", "Skip unsupported keys", "true", "Type the database name", "db-1")
+	b.press("Delete its data and import")
+	b.until("the warning names the key", "quorate.text('.actions li p').some(t => t.includes('Warning') && t.includes('<b>'))")
+	b.press("Databases", "db-1", "Backups")
 	b.fill("Import from", "monday.rdb", "Type the database name", "db-1")
 	b.press("Delete its data and import")
-	b.until("it has ended", "quorate.text('.actions li').some(t => t.includes('Import db-1') && t.includes('took'))")
+	b.until("it has ended", "quorate.text('.actions li').filter(t => t.includes('Import db-1') && t.includes('took')).length === 2")
 }
 
 func (b *browser) ofMachines(all []*machine) {

@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"strconv"
 	"os"
 	"path/filepath"
 	"strings"
@@ -86,6 +87,29 @@ func TestImportCountsFailedItems(t *testing.T) {
 	awaitReplyWith(t, addr, "INFO replication", "quorate_follow_failed_commands:0")
 }
 
+// A primary omits items that its filter seems to have, so a replica's filter needs the same hash.
+func TestImportUsesPrimarysHash(t *testing.T) {
+	t.Parallel()
+	create, probe := "BF.INSERT f CAPACITY 8 ERROR 0.2 ITEMS a b c d e f g h", "BF.MEXISTS f"
+	for i := range 300 {
+		probe += " " + strconv.Itoa(i)
+	}
+	var falsePositives []string
+	for _, level := range []string{"7", "8"} {
+		primary, _ := e2e.StartNode(t, "--quorate-feature-level", level)
+		mustSucceed(t, primary, create)
+		want := string(e2e.Reply(t, primary, strings.Fields(probe)...).Raw)
+		replies := map[string][]byte{"INFO quorate": e2e.Reply(t, primary, "INFO", "quorate").Raw}
+		addr, _ := e2e.StartNode(t)
+		followMock(t, addr, "REDIS0010"+rdbTrailer, respLines(create), replies)
+		awaitReplyWith(t, addr, probe, want)
+		falsePositives = append(falsePositives, want)
+	}
+	if falsePositives[0] == falsePositives[1] {
+		t.Error("the probe does not tell the two hashes apart")
+	}
+}
+
 func TestImportIndexes(t *testing.T) {
 	t.Parallel()
 	source, dir := startWithIndexes(t)
@@ -105,6 +129,12 @@ func TestImportIndexes(t *testing.T) {
 		e2e.Must(t, p.Start())
 		expectIndexes(t, addr, "0 bikes [ON HASH PREFIX 1 k SCORE 1 SCHEMA t TAG SEPARATOR , n NUMERIC g GEO] [current]")
 		awaitReplyWith(t, addr, "FT.SYNDUMP bikes", string(replies["FT.SYNDUMP bikes"]))
+	})
+	t.Run("from a busy primary", func(t *testing.T) {
+		replies := map[string][]byte{"FT._LIST": respLines("bikes"), "FT.INFO bikes": []byte("-BUSY with a script\r\n")}
+		addr, _ := e2e.StartNode(t)
+		followMock(t, addr, "REDIS0010"+searchRecord+rdbTrailer, nil, replies)
+		awaitReplyWith(t, addr, "INFO replication", "FT.INFO failed: BUSY")
 	})
 	t.Run("stored in the file", func(t *testing.T) {
 		e2e.Save(t, source)
