@@ -76,20 +76,34 @@ func (a *Archive) Entry(index uint64) (l raft.Log, err error) {
 	return l, nil
 }
 
+// GapError means that entries are missing between the newest snapshot and the log.
+type GapError struct {
+	First    uint64 // The first entry of the log.
+	Snapshot uint64 // The last entry of the snapshot, or 0 if there is none.
+}
+
+// Error implements error.
+func (e *GapError) Error() string {
+	if e.Snapshot == 0 {
+		return fmt.Sprintf("the log begins at entry %d and there is no snapshot of the earlier entries", e.First)
+	}
+	return fmt.Sprintf("the log begins at entry %d but the newest snapshot ends at %d", e.First, e.Snapshot)
+}
+
 // Behind returns the first and the last entry behind the snapshot; none: the first is
 // above the last. An error says that some between are missing. A log that
 // disagrees with the snapshot doesn't count, as at a start: see Files.check.
 func (a *Archive) Behind() (first, last uint64, err error) {
 	if a.Snapshot == nil {
 		if a.First > 1 {
-			return 0, 0, fmt.Errorf("the log begins at entry %d and there is no snapshot of the earlier entries", a.First)
+			return 0, 0, &GapError{First: a.First}
 		}
 		return max(a.First, 1), a.Last, nil
 	}
 	at := a.Snapshot.Index
 	switch {
 	case a.First > at+1:
-		return 0, 0, fmt.Errorf("the log begins at entry %d but the newest snapshot ends at %d", a.First, at)
+		return 0, 0, &GapError{First: a.First, Snapshot: at}
 	case a.Last <= at:
 		return at + 1, at, nil
 	case at >= a.First:

@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"errors"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -267,5 +268,22 @@ func TestVoteAfterCrash(t *testing.T) {
 	restarted(unknownCandidate)
 	if err := s.SetUint64([]byte(keyTerm), 4); err == nil {
 		t.Error("the term went back")
+	}
+}
+
+// Only a replica that does not vote may drop the entries after a gap.
+func TestRecoveringReplicaDropsLogWithGap(t *testing.T) {
+	f, err := OpenFiles(t.TempDir(), false, hclog.NewNullLogger())
+	must(t, err)
+	defer func() { must(t, f.Close()) }()
+	must(t, (&voteStore{StableStore: f.Stable}).SetUint64([]byte(keyTerm), 2))
+	must(t, f.Log.StoreLog(&raft.Log{Index: 67, Term: 2}))
+	if err := f.check(hclog.NewNullLogger()); !errors.As(err, new(*GapError)) {
+		t.Fatalf("a voting replica starts with %v", err)
+	}
+	must(t, f.Stable.Set([]byte(keyRecovering), []byte("damage")))
+	must(t, f.check(hclog.NewNullLogger()))
+	if last, err := f.Log.LastIndex(); last != 0 || err != nil {
+		t.Errorf("the log ends at %d: %v", last, err)
 	}
 }

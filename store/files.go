@@ -155,15 +155,17 @@ func (f *Files) check(log hclog.Logger) error {
 	if err := f.checkTerm(last, snaps, log); err != nil {
 		return err
 	}
-	if len(snaps) == 0 {
-		if first > 1 {
-			return fmt.Errorf("the log begins at entry %d and there is no snapshot of the earlier entries", first)
-		}
-		return nil
+	newest := &raft.SnapshotMeta{}
+	if len(snaps) > 0 {
+		newest = snaps[0]
 	}
-	newest := snaps[0]
 	if first > newest.Index+1 {
-		return fmt.Errorf("the log begins at entry %d but the newest snapshot ends at %d", first, newest.Index)
+		// The shared log copies old entries to its end, so a repair can lose them and keep later ones.
+		if reason, err := f.Stable.Get([]byte(keyRecovering)); err == nil && len(reason) > 0 {
+			log.Warn("dropping a log whose first entries were damaged", "first", first, "snapshot", newest.Index)
+			return f.Log.DeleteRange(first, last)
+		}
+		return &GapError{First: first, Snapshot: newest.Index}
 	}
 	if first == 0 || newest.Index < first {
 		return nil

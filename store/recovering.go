@@ -56,7 +56,7 @@ func setStable(dir, key, value string) error {
 }
 
 // Voters returns who votes in the group of a replica that isn't open, as far as its files say; none: they
-// don't.
+// don't. With a GapError, it returns those of the snapshot.
 func Voters(dir string, log *wal.Log) (ids []string, err error) {
 	a, err := OpenArchive(dir, log)
 	if err != nil {
@@ -64,14 +64,11 @@ func Voters(dir string, log *wal.Log) (ids []string, err error) {
 	}
 	defer a.Close()
 	first, last, err := a.Behind()
-	if err != nil {
-		return nil, err
-	}
 	var members raft.Configuration
 	if a.Snapshot != nil {
 		members = a.Snapshot.Configuration
 	}
-	for i := first; i <= last; i++ {
+	for i := first; err == nil && i <= last; i++ {
 		l, err := a.Entry(i)
 		if err != nil {
 			return nil, err
@@ -85,7 +82,7 @@ func Voters(dir string, log *wal.Log) (ids []string, err error) {
 			ids = append(ids, string(s.ID))
 		}
 	}
-	return ids, nil
+	return ids, err
 }
 
 // readRecovering notes at the start whether the replica recovers.

@@ -129,10 +129,11 @@ func (r *logRepair) prepare(w *wal.WAL) error {
 	for _, g := range r.groups() {
 		l := w.Group(g)
 		voters, err := store.Voters(datadir.GroupDir(r.dir, g), l)
-		if err != nil {
+		alone := r.id.Mode != "cluster" && r.id.Cluster == "" || len(voters) == 1 && slots.NodeOf(voters[0]) == r.id.Node
+		// A recovering replica drops a log that has a gap.
+		if _, gap := errors.AsType[*store.GapError](err); err != nil && (!gap || alone || r.vote) {
 			return fmt.Errorf("%s; the replica of shard %d cannot start without the entries after the damage: %w", r.reason, g, err)
 		}
-		alone := r.id.Mode != "cluster" && r.id.Cluster == "" || len(voters) == 1 && slots.NodeOf(voters[0]) == r.id.Node
 		switch {
 		case alone && !r.alone:
 			return fmt.Errorf("%s. Acknowledged writes after that point may be lost, and no other node has them: "+
