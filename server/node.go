@@ -39,6 +39,13 @@ func nodeOptions(cfg *config.Config, m *metrics.Metrics, running *fsm.Running, s
 	o.SpreadAfter = func() time.Duration { return time.Duration(cfg.Current().SpreadAfter) * time.Second }
 	o.ReplaceAfter = func() time.Duration { return time.Duration(cfg.Current().ReplaceAfter) * time.Second }
 	o.CompareEvery = func() time.Duration { return time.Duration(cfg.Current().CompareEvery) * time.Second }
+	o.FileCopies = func() int {
+		copies := min(len(cfg.Current().Save), 1)
+		if cfg.Current().AppendOnly {
+			copies++
+		}
+		return copies
+	}
 	o.StrictPipelines = func() bool { return cfg.Current().PipelineOrder == "strict" }
 	o.KeepsNoData = func() bool { return cfg.Current().Witness }
 	o.SlowDisk = func() time.Duration { return time.Duration(cfg.Current().SlowDisk) * time.Millisecond }

@@ -211,7 +211,7 @@ func (sn *Snapshots) noSpaceFor(u *fsm.Unit) bool {
 	}
 	shortage := max(d.Shortage(sn.logStore), Shortage(sn.estimate.majority.Load()))
 	if len(u.Ops) == 1 && u.Ops[0].Stages() { // A restore must fail before clients' writes do.
-		return shortage != Enough || !sn.CanStage(0)
+		return shortage != Enough || d.StagingRoom(sn.staged.Load()) < 0
 	}
 	switch shortage {
 	case Spent:

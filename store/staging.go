@@ -35,15 +35,14 @@ const abandonedAfter = time.Minute
 // by whole files.
 const minStagingMargin, maxStagingMargin = 8 << 20, 48 << 20
 
-// CanStage reports whether the disk allows the shard's stream to reach a size, in the log and in the spool.
-func (sn *Snapshots) CanStage(size int64) bool {
-	if sn.disk == nil {
-		return true
-	}
-	sn.disk.measure()
-	staged := sn.staged.Load()
-	return sn.disk.LogRoom() >= min(minStagingMargin+4*staged, maxStagingMargin)+2*max(size-staged, 0)
+// StagingRoom returns how many more bytes a restore may write, if it has staged so many.
+func (d *Disk) StagingRoom(staged int64) int64 {
+	d.measure()
+	return d.LogRoom() - min(minStagingMargin+4*staged, maxStagingMargin)
 }
+
+// Staged returns the bytes that the replica has of the restore in progress.
+func (g *Group) Staged() int64 { return g.Snapshots.staged.Load() }
 
 // coveredBytes returns the memory and the staged bytes that a snapshot of m covers.
 func coveredBytes(m *fsm.Machine) int64 {

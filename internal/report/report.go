@@ -120,7 +120,9 @@ func (r *recorder) Write(message []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if text, ok := Warning(string(message)); ok {
-		r.result.Warn(text)
+		if r.result.Warn(text); r.result.Unfinished != "" {
+			r.result.Save(r.w) // Load no longer falls back to the log.
+		}
 	}
 	return r.w.Write(message)
 }

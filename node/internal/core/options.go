@@ -123,6 +123,9 @@ type Options struct {
 	DiskLimit time.Duration
 	// Bytes that must stay free on the disk.
 	MinFree int64
+	// FileCopies returns how many copies of its data the node keeps in RDB and append-only files. Nil
+	// means none.
+	FileCopies func() int
 	// Receives the duration of each log write.
 	OnSync func(time.Duration)
 	// Receives the changed keys. It may be nil.

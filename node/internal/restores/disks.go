@@ -3,6 +3,7 @@ package restores
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -23,34 +24,51 @@ const (
 // checkDisks returns an error if a replica lacks the space for a write, and for those that may follow
 // before the next check. A replica that does not answer is no obstacle.
 func (r *Restores) checkDisks(ctx context.Context, shard uint32, at, size uint64) error {
-	m := r.n.Map()
-	if m.Groups[shard] == nil || at%checkDisksEvery >= size {
+	if at%checkDisksEvery >= size {
 		return nil
 	}
+	m, members := r.n.Map(), []string{r.n.ID()} // A single node has no slot map.
+	if g := m.Groups[shard]; g != nil {
+		members = g.Members
+	}
 	if size == staging.MaxWrite { // The streams of all shards grow together.
-		size = checkDisksEvery * uint64(len(m.Groups))
+		size = checkDisksEvery * uint64(max(len(m.Groups), 1))
 	}
 	ctx, cancel := context.WithTimeout(ctx, diskTimeout)
 	defer cancel()
-	members, req := m.Groups[shard].Members, wire.AppendNumbers([]byte{diskStep}, uint64(shard), at+size)
-	errs := make([]error, len(members))
+	req, errs := wire.AppendNumbers([]byte{diskStep}, uint64(shard), at+size), make([]error, len(members))
 	shardrpc.Each(len(members), func(i int) {
 		var short []byte
-		if id, n := members[i], m.Nodes[members[i]]; id == r.n.ID() {
+		id, n := members[i], m.Nodes[members[i]]
+		if id == r.n.ID() {
 			short = r.serveDisk(shard, at+size)
 		} else if n != nil && r.n.Mux.Up(id) {
 			short, _ = r.n.Mux.Call(ctx, id, n.PeerAddr(), core.SvcRestore, req)
 		}
-		if len(short) > 0 {
-			errs[i] = fmt.Errorf("ERR node %s has %s", members[i], noSpace)
+		if len(short) > 0 && n != nil {
+			errs[i] = fmt.Errorf("ERR node %s has %s", n.Addr(), noSpace)
+		} else if len(short) > 0 {
+			errs[i] = errors.New("ERR " + noSpace)
 		}
 	})
 	return cmp.Or(errs...)
 }
 
-// serveDisk returns one byte if this node's replica cannot take a stream of the given size.
+// serveDisk returns one byte if this node lacks the space for a shard's stream to reach a size. Only the
+// next snapshot frees the log, so everything that is written until then must fit.
 func (r *Restores) serveDisk(shard uint32, size uint64) []byte {
-	if g := r.n.Groups()[shard]; g != nil && !g.Snapshots.CanStage(int64(size)) {
+	need := int64(size) // A witness has no spool whose space that snapshot could take.
+	if g := r.n.Groups()[shard]; g != nil {
+		growth := max(int64(size)-g.Staged(), 0)
+		all := growth
+		for _, g := range r.n.Groups() {
+			all += g.Staged()
+		}
+		if need = 2 * growth; r.n.Options.FileCopies != nil { // It is in the log and in the spool.
+			need += int64(r.n.Options.FileCopies()) * all
+		}
+	}
+	if r.n.Disk != nil && r.n.Disk.StagingRoom(int64(size)) < need {
 		return []byte{1}
 	}
 	return nil

@@ -12,16 +12,25 @@ import (
 	"github.com/quorate/quorate/test/harness"
 )
 
-// A majority could stage the data, but the remaining follower would be left with a full disk.
-func TestRestoreSparesSmallestDisk(t *testing.T) {
-	disk := filepath.Join(smallDisk(t, "160m"), "node")
+// TestRestoreChecksDisks restores 90 MiB that can be staged, but would leave a disk full.
+func TestRestoreChecksDisks(t *testing.T) {
 	source, value := harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 1}), noise(1<<20)
 	for i := range 90 {
 		e2e.Text(t, source.Addr(0), "SET", fmt.Sprint("key:", i), value)
 	}
 	backup := filepath.Join(t.TempDir(), "backup")
 	e2e.MustRun(t, []string{"backup", "--from", source.Addr(0), "--to", backup})
+	t.Run("follower", func(t *testing.T) { restoreBesideSmallDisk(t, backup) })
+	t.Run("append-only files", func(t *testing.T) {
+		c := harness.New(t, harness.Options{Dir: smallDisk(t, "345m"), Kind: harness.Quorate{}, Nodes: 1,
+			Args: []string{"--quorate-min-free-bytes", "24mb", "--appendonly", "yes", "--save", "60 1"}})
+		e2e.MustFail(t, "too little disk space", "restore", "--from", backup, "--to", c.Addr(0), "--flush")
+		e2e.Text(t, c.Addr(0), "SET", "k", "v")
+	})
+}
 
+func restoreBesideSmallDisk(t *testing.T, backup string) {
+	disk := filepath.Join(smallDisk(t, "160m"), "node")
 	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Args: []string{"--quorate-min-free-bytes", "24mb"}})
 	dir := c.Node(2).Dir()
 	e2e.Must(t, errors.Join(c.Kill(2), exec.CommandContext(t.Context(), "cp", "-a", dir, disk).Run(),
