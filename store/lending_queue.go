@@ -129,6 +129,8 @@ func (l *Participant) lentTo(u *fsm.Unit, since uint64) (first func(*fsm.Unit) (
 	switch {
 	case !named && !any:
 		return nil, upTo
+	case fsm.AsksRegion(u) && m.KeyLoans.AllLocked() != 0:
+		// Inside an entry, it would see changes whose deltas do not exist yet.
 	case named && !u.ReadOnly:
 		return func(u *fsm.Unit) (bool, error) { return true, l.primary.propose(u) }, upTo
 	}
