@@ -55,6 +55,10 @@ func (r Region) entryBond() (b pieces.Bond) {
 			b.Parts++
 		}
 	}
+	sweeps := func(one slotEffect) bool { return one.sweeps }
+	if b.Parts > 0 && r.m.level.Has(rules.AllKeysLock) && slices.ContainsFunc(r.m.region.effects.all, sweeps) {
+		return markFlush(b)
+	}
 	return b
 }
 
@@ -88,6 +92,9 @@ func (r Region) bindBorrowing(b *borrowing, changed [][]HeldKey) {
 		}
 	}
 	bond := pieces.Bond{ID: xxhash.Sum64String(b.tx.ID), Parts: uint64(len(slots))}
+	if b.allKeys {
+		bond = markFlush(bond)
+	}
 	bind(own, bond)
 	for lender, keys := range changed {
 		if len(keys) > 0 {
@@ -152,19 +159,19 @@ func (r Region) sweep(from int) {
 	}
 }
 
-// unbindFlushes removes the bonds that include a flush. A region at an earlier feature level would hold
-// their pieces back until it gives up.
+// flushMark is the upper half of the ID of a bond whose transaction or entry has a flush.
+const flushMark = 0xf1a5f1a5
+
+func markFlush(b pieces.Bond) pieces.Bond {
+	b.ID = flushMark<<32 | b.ID>>32
+	return b
+}
+
+// unbindFlushes removes such bonds. A region at an earlier feature level would hold their pieces back
+// until it gives up.
 func unbindFlushes(all []pieces.Piece) {
-	flushing := map[pieces.Bond]bool{}
 	for i := range all {
-		if p := &all[i]; len(p.Bonds) > 0 && !eachKeyOf(p, func(int, []byte) {}) {
-			for _, b := range p.Bonds {
-				flushing[b] = true
-			}
-		}
-	}
-	for i := range all {
-		all[i].Bonds = slices.DeleteFunc(all[i].Bonds, func(b pieces.Bond) bool { return flushing[b] })
+		all[i].Bonds = slices.DeleteFunc(all[i].Bonds, func(b pieces.Bond) bool { return b.ID>>32 == flushMark })
 	}
 }
 
