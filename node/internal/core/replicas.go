@@ -337,14 +337,26 @@ func (r *Replicas) compare(m *slots.Map, free, begins map[uint32]bool) (gone map
 func (r *Replicas) start(m *slots.Map, mg *slots.Group) {
 	var members []raft.Server
 	if slices.Contains(mg.Initial, r.n.ID()) {
-		for _, id := range mg.Initial {
-			members = append(members, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(m.Founded[id])})
-		}
+		members = initialMembers(m, mg)
 	}
 	if err := r.OpenBusy(mg.ID, mg.Life(r.n.ID()), members); err != nil {
 		r.n.Options.Fatal(fmt.Errorf("start group %d: %w", mg.ID, err))
 	}
 	r.n.Wake()
+}
+
+// initialMembers returns a shard's first Raft configuration, which must be the same on all nodes. Two nodes
+// may have had one address at different times, and Raft refuses that. The second then gets a placeholder
+// until the leader corrects it. Nodes find each other by ID meanwhile.
+func initialMembers(m *slots.Map, mg *slots.Group) (members []raft.Server) {
+	for _, id := range mg.Initial {
+		addr := raft.ServerAddress(m.Founded[id])
+		if slices.ContainsFunc(members, func(s raft.Server) bool { return s.Address == addr }) {
+			addr = raft.ServerAddress(id + ".invalid:0")
+		}
+		members = append(members, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: addr})
+	}
+	return members
 }
 
 // lostTo reports whether a map has unassigned the local replica. Absence from an old map proves
