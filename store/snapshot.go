@@ -281,7 +281,8 @@ func (s *groupSnapshot) Persist(sink raft.SnapshotSink) error { return s.owner.p
 
 func (sn *Snapshots) persist(s *groupSnapshot, sink raft.SnapshotSink) error {
 	o := sn.estimate
-	o.left.Store(max(o.next(), 1))
+	expected := o.next()
+	o.left.Store(max(expected, 1))
 	defer o.left.Store(0)
 	size, err := s.s.WriteTo(sn.pace(snapshotWriter{sink, sn, s.generation}), sn.state.mu.RLocker())
 	if err == nil {
@@ -289,10 +290,9 @@ func (sn *Snapshots) persist(s *groupSnapshot, sink raft.SnapshotSink) error {
 	} else {
 		err = errors.Join(err, sink.Cancel())
 	}
-	if sn.superseded.Store(errors.Is(err, errSnapshotSuperseded)); err == nil {
+	sn.superseded.Store(errors.Is(err, errSnapshotSuperseded))
+	if err == nil || size > expected { // After an error, the size is only a lower bound.
 		o.noteSnapshot(size, s.held)
-	} else {
-		o.size.Store(max(o.size.Load(), size)) // the complete snapshot would be larger
 	}
 	sn.mu.Lock()
 	sn.p.LastBytes = size
