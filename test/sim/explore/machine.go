@@ -32,6 +32,7 @@ type hardware struct {
 	// The numbers of faults that keep it down, or that hang or fill its disk.
 	down, hung, full atomic.Int32
 	slow             atomic.Int64 // The time that faults add to a write, in ns.
+	blocked          atomic.Int32 // Accesses that have not noticed the end of a hang yet.
 	filled           atomic.Int64 // When the disk last became full, in Unix ns.
 	left             atomic.Int64 // The free bytes of a full disk.
 }
@@ -179,7 +180,9 @@ func (p *process) Dial(ctx context.Context, addr string) (net.Conn, error) {
 func (p *process) AccessDisk() {
 	time.Sleep(p.w.plan.Disk/2 + rand.N(p.w.plan.Disk) + time.Duration(p.slow.Load()))
 	for p.hung.Load() > 0 && !p.dead.Load() {
+		p.blocked.Add(1)
 		time.Sleep(100 * time.Millisecond)
+		p.blocked.Add(-1)
 	}
 }
 
@@ -218,7 +221,7 @@ func (p *process) Exit(err error) {
 		return
 	}
 	surprised := errors.Is(err, syscall.ENOSPC) && time.Since(time.Unix(0, p.filled.Load())) < 6*time.Second
-	if p.hung.Load() == 0 && !surprised {
+	if p.hung.Load()+p.blocked.Load() == 0 && !surprised {
 		p.w.report(&mixed.Finding{Kind: "fatal error", Subject: p.name, Detail: err.Error()})
 	}
 	p.w.note("%s exits: %v", p.name, err)
