@@ -31,7 +31,7 @@ type restorer struct {
 // abandonedAfter is how long staged data is kept without a request from its client.
 const abandonedAfter = time.Minute
 
-// A restore leaves this much room for the log to clients. A large one leaves more, because the log grows
+// These bound the room for the log that a restore leaves to clients. A large one leaves more, as the log grows
 // by whole files.
 const minStagingMargin, maxStagingMargin = 8 << 20, 48 << 20
 
