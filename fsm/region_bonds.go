@@ -21,14 +21,21 @@ import (
 // ofEntry stands for the bond of the entry, whose parts are counted at its end.
 var ofEntry = pieces.Bond{ID: 1}
 
+// ofFlushes is ofEntry for the steps with a flush. It is separate, because some regions do not get it.
+var ofFlushes = pieces.Bond{ID: 2}
+
 // endStep binds the effects of a step.
 func (e *slotEffects) endStep() {
 	step := e.all[min(e.step, len(e.all)):]
 	first := slices.IndexFunc(step, slotEffect.binds)
-	if !e.unbound && slices.ContainsFunc(step, func(one slotEffect) bool { return one.binds() && one.slot != step[first].slot }) {
-		bind(step, ofEntry)
+	if slices.ContainsFunc(step, func(one slotEffect) bool { return one.binds() && one.slot != step[first].slot }) {
+		bond := ofEntry
+		if e.sweeps {
+			bond = ofFlushes
+		}
+		bind(step, bond)
 	}
-	e.step, e.unbound = len(e.all), false
+	e.step, e.sweeps = len(e.all), false
 }
 
 // binds reports whether the effect can have a bond.
@@ -43,11 +50,14 @@ func bind(some []slotEffect, b pieces.Bond) {
 	}
 }
 
-// entryBond returns what ofEntry stands for. The effects are in the order of their slots.
-func (r Region) entryBond() (b pieces.Bond) {
+// entryBond returns what ofEntry or ofFlushes stands for. The effects are in the order of their slots.
+func (r Region) entryBond(of pieces.Bond) (b pieces.Bond) {
+	if of == ofFlushes && !r.m.level.Has(rules.AllKeysLock) {
+		return b
+	}
 	last := -1
 	for _, one := range r.m.region.effects.all {
-		if one.bond == ofEntry && int(one.slot) != last {
+		if one.bond == of && int(one.slot) != last {
 			if last = int(one.slot); b.Parts == 0 { // a slot never has the same vector twice
 				who := binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(nil, uint16(r.State().Life)), one.slot)
 				b.ID = xxhash.Sum64(pieces.AppendVector(who, r.Vector(nil, one.slot)))
@@ -55,18 +65,17 @@ func (r Region) entryBond() (b pieces.Bond) {
 			b.Parts++
 		}
 	}
-	sweeps := func(one slotEffect) bool { return one.sweeps }
-	if b.Parts > 0 && r.m.level.Has(rules.AllKeysLock) && slices.ContainsFunc(r.m.region.effects.all, sweeps) {
-		return markFlush(b)
-	}
 	return b
 }
 
 // appendBond appends that of an effect to those of its piece.
-func (one slotEffect) appendBond(bonds []pieces.Bond, entry pieces.Bond) []pieces.Bond {
+func (one slotEffect) appendBond(bonds []pieces.Bond, entry, flushes pieces.Bond) []pieces.Bond {
 	b := one.bond
-	if b == ofEntry {
+	switch b {
+	case ofEntry:
 		b = entry
+	case ofFlushes:
+		b = markFlush(flushes)
 	}
 	if b.Parts < 2 || slices.Contains(bonds, b) {
 		return bonds
@@ -151,15 +160,14 @@ func (r Region) bindReturn(from int, changed []HeldKey) {
 }
 
 // sweep marks the effects from an index on as those of a flush or swap. They get no bond, because a
-// region would have to hold back all slots. At earlier feature levels, neither does the rest of the step.
-func (r Region) sweep(from int) {
-	e := &r.m.region.effects
-	for e.unbound = !r.m.level.Has(rules.AllKeysLock); from < len(e.all); from++ {
+// region would have to hold back all slots.
+func (e *slotEffects) sweep(from int) {
+	for e.sweeps = true; from < len(e.all); from++ {
 		e.all[from].sweeps = true
 	}
 }
 
-// flushMark is the upper half of the ID of a bond whose transaction or entry has a flush.
+// flushMark is the upper half of the ID of a bond whose transaction has a flush.
 const flushMark = 0xf1a5f1a5
 
 func markFlush(b pieces.Bond) pieces.Bond {

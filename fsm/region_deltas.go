@@ -30,7 +30,7 @@ type slotEffects struct {
 	text      []byte
 	functions bool // The function libraries changed. They belong to no slot.
 	step      int  // The index in all of the running operation's first effect.
-	unbound   bool // The running operation gets no bond; see Region.sweep.
+	sweeps    bool // The running operation affects all keys.
 }
 
 // slotEffect locates a command or mutation record for one slot in slotEffects.text. An empty range
@@ -108,7 +108,7 @@ func (r Region) noteFlush(db int) {
 	if !r.State().Has() {
 		return
 	}
-	defer r.sweep(len(r.m.region.effects.all))
+	defer r.m.region.effects.sweep(len(r.m.region.effects.all))
 	for slot := range uint16(hashslot.Count) {
 		switch {
 		case r.m.ks.DB(db).Slot(slot).Len() == 0, !r.stamps(db, slot, nil):
@@ -166,7 +166,7 @@ func (r Region) keyless(cmd *Command) {
 // noteAllSlots makes the other regions copy every slot.
 func (r Region) noteAllSlots() {
 	e := &r.m.region.effects
-	defer r.sweep(len(e.all))
+	defer e.sweep(len(e.all))
 	for slot := range uint16(hashslot.Count) {
 		if r.stamps(0, slot, nil) {
 			e.all = append(e.all, slotEffect{slot: slot})
@@ -201,7 +201,7 @@ func (r Region) makePieces() {
 	slices.SortStableFunc(e.all, func(a, b slotEffect) int { return cmp.Compare(a.slot, b.slot) })
 	var body []byte
 	made := make([]byte, 0, min(len(e.text), largestPiece)+24*len(e.all))
-	merges, bond := r.State().Merges(), r.entryBond()
+	merges, bond, flushes := r.State().Merges(), r.entryBond(ofEntry), r.entryBond(ofFlushes)
 	for rest := e.all; len(rest) > 0; {
 		p, whole := pieces.Piece{Slot: rest[0].slot}, true
 		for body = body[:0]; len(rest) > 0 && rest[0].slot == p.Slot; rest = rest[1:] {
@@ -209,7 +209,7 @@ func (r Region) makePieces() {
 			if whole = merges || whole && len(one) > 0 && len(made)+len(body)+len(one) <= 2*largestPiece; whole {
 				body = append(body, one...)
 			}
-			p.Writes, p.Bonds = p.Writes+1, rest[0].appendBond(p.Bonds, bond)
+			p.Writes, p.Bonds = p.Writes+1, rest[0].appendBond(p.Bonds, bond, flushes)
 		}
 		if merges {
 			r.stampDeeds(&p, body)

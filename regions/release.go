@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/flaky"
+	"github.com/quorate/quorate/test/harness"
 	"github.com/quorate/quorate/test/seeds"
 	"github.com/quorate/quorate/test/wire"
 )
