@@ -119,8 +119,11 @@ func compare(ctx context.Context, s *source, o VerifyOptions, unmovable *rdb.Unm
 	c := &comparing{}
 	var rules crossSlotRules
 	d := &delivery{top: top, commands: compareCommands, take: c.take}
-	walk := d.start(ctx)
+	walk, fromRedis := d.start(ctx), false
 	contents, err := s.read(walk, show, func(rec *rdb.Record, size int64) error {
+		if rec.Kind == rdb.AuxField && string(rec.Name) == "redis-ver" {
+			fromRedis = string(rec.Text) != "7.0.15" // Quorate's files state that version.
+		}
 		db, wanted := target(top, rec.DB, o.DB)
 		if !wanted {
 			return nil
@@ -136,7 +139,7 @@ func compare(ctx context.Context, s *source, o VerifyOptions, unmovable *rdb.Unm
 			unmovable.Add(rec.DB, rec.Key, server.describe(class))
 			return nil
 		}
-		it.onRedis = !server.quorate
+		it.onRedis, it.outlines = !server.quorate, fromRedis || !server.quorate
 		c.found.Keys++
 		rules.check(rec, top, show)
 		return d.add(walk, it)
@@ -148,6 +151,9 @@ func compare(ctx context.Context, s *source, o VerifyOptions, unmovable *rdb.Unm
 		return nil, nil, err
 	}
 	rules.summarize(show)
+	if c.partly > 0 {
+		show.warn("%d time series, t-digests or Top-K sketches were compared only in part, because Redis keeps another internal state", c.partly)
+	}
 	total := int64(0)
 	err = top.everywhere(ctx, func() { total, c.found.Libraries = 0, 0 }, func(s *conn) error {
 		n, err := c.server(s, contents, top, o.DB)
@@ -167,8 +173,9 @@ func compare(ctx context.Context, s *source, o VerifyOptions, unmovable *rdb.Unm
 
 // comparing is a comparison under way.
 type comparing struct {
-	mu    sync.Mutex
-	found Comparison // Keys belongs to who reads the source
+	mu     sync.Mutex
+	found  Comparison // Keys belongs to who reads the source
+	partly int64      // The keys that are equal only in their outlines.
 }
 
 const examples = 5
@@ -180,6 +187,10 @@ func (c *comparing) take(_ context.Context, _ *conn, it *item, answers []answer)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if value == similarValue {
+		value = sameValue
+		c.partly++
+	}
 	example := ""
 	switch {
 	case value == sameValue && time:
@@ -251,6 +262,7 @@ type likeness int
 const (
 	noValue likeness = iota
 	sameValue
+	similarValue // See sameOutline.
 	otherValue
 )
 
@@ -274,6 +286,8 @@ func (it *item) compare(answers []answer) (value likeness, sameTime bool, err er
 	if now := time.Now().UnixMilli(); digestOf(&theirs, now) == digestOf(&it.value, now) ||
 		it.onRedis && redisDigestOf(&theirs, it.key, now) == redisDigestOf(&it.value, it.key, now) {
 		value = sameValue
+	} else if it.outlines && it.sameOutline(&theirs) {
+		value = similarValue
 	}
 	return value, at == it.at || at == -1 && it.at == 0, nil
 }

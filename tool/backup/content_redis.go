@@ -2,6 +2,7 @@ package backup
 
 import (
 	"crypto/sha256"
+	"io"
 	"iter"
 	"math"
 
@@ -19,6 +20,27 @@ func redisDigestOf(v *keyspace.Value, key []byte, nowMs int64) (d digest) {
 	t.Redis.Write(v.Object(), key, s)
 	s.h.Sum(d[:0])
 	return d
+}
+
+// outliner is an object whose internal state can differ from Redis's after the same commands.
+type outliner interface {
+	Outline(w io.Writer, key []byte, rules bool) bool
+}
+
+// sameOutline compares the item's value with the server's as far as that is possible for such objects.
+func (it *item) sameOutline(theirs *keyspace.Value) bool {
+	outline := func(v *keyspace.Value) (d digest) {
+		h := sha256.New()
+		if o, ok := v.Object().(outliner); ok && o.Outline(h, it.key, !it.onRedis) { // Redis's DUMP has no rules.
+			h.Sum(d[:0])
+		}
+		return d
+	}
+	if t := it.value.ObjectType(); t == nil || t != theirs.ObjectType() {
+		return false
+	}
+	ours := outline(&it.value)
+	return ours != digest{} && ours == outline(theirs)
 }
 
 // itemSummer hashes the items of a module value.

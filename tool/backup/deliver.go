@@ -23,6 +23,7 @@ type item struct {
 	size       int64 // about, in the file
 
 	onRedis  bool // The server is not Quorate.
+	outlines bool // A comparison may use sameOutline.
 	large    bool // It is sent in pieces.
 	unsure   bool // an attempt may have succeeded
 	compares bool // look whether it has

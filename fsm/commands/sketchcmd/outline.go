@@ -1,0 +1,23 @@
+package sketchcmd
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/quorate/quorate/fsm/commands/sketchcmd/sketch"
+)
+
+// Outline writes what is the same in Quorate and in Redis after the same commands. It returns false
+// for the types whose whole state is.
+func (o *object) Outline(w io.Writer, _ []byte, _ bool) bool {
+	switch s := o.content.(type) {
+	case *sketch.TDigest:
+		lowest, highest := s.Range()
+		fmt.Fprintln(w, s.Compression, s.Weight, lowest, highest)
+	case *sketch.TopK: // Its counters decay at random.
+		fmt.Fprintln(w, s.TopKOptions, len(s.List()) > 0)
+	default:
+		return false
+	}
+	return true
+}
