@@ -43,7 +43,7 @@ func (n *Node) Loaded() fsm.Loaded { return n.Files.LoadedData() }
 
 // beginShards divides a new standalone server into its configured number of shards.
 func (n *Node) beginShards() {
-	if n.core.Options.InitialGroups < 2 || n.Memory.HadData() || n.core.Clustered() {
+	if n.core.Options.InitialGroups < 2 || n.Memory.HadData() && !n.Files.BeganFromFiles() || n.core.Clustered() {
 		return
 	}
 	if n.Bootstrap.InitialShards(nil, rules.Newest) == 1 { // SetShards waits for the level.

@@ -30,6 +30,7 @@ type Files struct {
 
 	mu     sync.Mutex
 	loaded fsm.Loaded // Statistics of the initial data in plain mode.
+	began  bool       // See BeganFromFiles.
 	seeded bool       // Whether append-only files were loaded completely.
 }
 

@@ -63,7 +63,18 @@ func (fl *Files) Seed(files *store.Files, members []raft.Server, o *store.GroupO
 		return nil, fmt.Errorf("load %s as the initial data: %w", name, err)
 	}
 	fl.n.Log.Info("loaded the initial data from another server's files", "files", name, "keys", fl.LoadedData().Keys, "expired", fl.LoadedData().Expired, "took", time.Since(start))
+	fl.mu.Lock()
+	defer fl.mu.Unlock()
+	fl.began = true
 	return m, nil
+}
+
+// BeganFromFiles reports whether Seed has loaded files in this process. The node is then new, even if
+// an earlier start has refused those files.
+func (fl *Files) BeganFromFiles() bool {
+	fl.mu.Lock()
+	defer fl.mu.Unlock()
+	return fl.began
 }
 
 // LoadedData returns statistics of the data that a plain-mode node loaded at startup.

@@ -1,9 +1,9 @@
 package migration
 
 import (
-	"strconv"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -57,12 +57,19 @@ func TestImportUnsupportedKeys(t *testing.T) {
 			awaitReplyWith(t, addr, "GET k", "new")
 			expectLogged(t, p, "skipping "+list, 1)
 
-			_, p = e2e.NewNode(t, "--appendonly", appendOnly)
+			addr, p = e2e.NewNode(t, "--appendonly", appendOnly, "--quorate-initial-groups", "2")
 			e2e.Must(t, os.MkdirAll(p.Dir(), 0o700))
 			e2e.Must(t, os.WriteFile(filepath.Join(p.Dir(), name), content, 0o600))
 			e2e.Must(t, p.Start())
 			poll.True(t, e2e.Timeout, "the server exits", func() bool { return !p.Running() })
 			expectLogged(t, p, "array: 2", 1)
+
+			// The node is still new. It has moved an append-only file into the directory.
+			e2e.Must(t, os.RemoveAll(filepath.Join(p.Dir(), "appendonlydir")))
+			e2e.Must(t, os.WriteFile(filepath.Join(p.Dir(), name), []byte("REDIS0010"+rdbTrailer), 0o600))
+			e2e.Must(t, p.Start())
+			e2e.AwaitText(t, addr, "PING")
+			awaitReplyWith(t, addr, "INFO quorate", "shards:2")
 		})
 	}
 }
