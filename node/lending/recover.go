@@ -112,7 +112,7 @@ func (a *recoverer) run() {
 func (a *recoverer) begin(m obligation, next *time.Duration) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.busy[m] || len(a.busy) >= knob.Recoveries.Of(maxRecovering) {
+	if a.busy[m] || m != (obligation{}) && a.full() {
 		return false
 	}
 	if wait := time.Until(a.pause[m]); wait > 0 {
@@ -123,10 +123,19 @@ func (a *recoverer) begin(m obligation, next *time.Duration) bool {
 	return true
 }
 
+// full reports whether the limit is reached. vouch does not count, because it comes first in every look.
+func (a *recoverer) full() bool {
+	n := len(a.busy)
+	if a.busy[obligation{}] {
+		n--
+	}
+	return n >= knob.Recoveries.Of(maxRecovering)
+}
+
 // end ends that. pause is how long it then rests; 0: it is over.
 func (a *recoverer) end(m obligation, pause time.Duration) {
 	a.mu.Lock()
-	full := len(a.busy) >= knob.Recoveries.Of(maxRecovering)
+	full := a.full()
 	delete(a.busy, m)
 	if pause > 0 {
 		a.pause[m] = time.Now().Add(pause)
