@@ -149,6 +149,7 @@ func (s *Shards) hold(budget *retry.Budget) (*hold, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), holdWithin)
 	defer cancel()
 	var held *hold
+	tried := s.fw.n.Map()
 	// The pause lets the commands run that an attempt has held back.
 	loop := dispatch.Loop{Budget: budget, Pause: dispatch.Every(holdAgain), Stop: s.fw.n.Stopping()}
 	err := loop.Run(func() dispatch.Verdict {
@@ -166,10 +167,12 @@ func (s *Shards) hold(budget *retry.Budget) (*hold, error) {
 			held = h
 			return dispatch.Final(nil)
 		}
+		before := tried
+		tried = s.fw.n.Map()
 		switch h.letGo(); {
 		case ctx.Err() != nil:
 			return dispatch.Final(store.ErrOverloaded)
-		case errors.Is(err, errHoldBusy):
+		case errors.Is(err, errHoldBusy), tried.Slots != before.Slots: // A migration that advances is no outage.
 			return dispatch.Blocked()
 		}
 		return dispatch.Failed(store.ErrNoQuorum)
