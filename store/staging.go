@@ -31,8 +31,8 @@ type restorer struct {
 // abandonedAfter is how long staged data is kept without a request from its client.
 const abandonedAfter = time.Minute
 
-// These bound the room for the log that a restore leaves to clients. A large one leaves more, as the log grows
-// by whole files.
+// minStagingMargin is the room for the log that a restore leaves to clients. A large one leaves more,
+// because the log grows by whole files.
 const minStagingMargin, maxStagingMargin = 8 << 20, 48 << 20
 
 // StagingRoom returns how many more bytes a restore may write, if it has staged so many.

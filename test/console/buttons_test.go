@@ -1,10 +1,10 @@
 package console
 
 import (
-	"path/filepath"
-	"os"
 	"errors"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 )

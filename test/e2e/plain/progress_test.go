@@ -1,8 +1,8 @@
 package plain
 
 import (
-	"strconv"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
