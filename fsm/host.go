@@ -18,11 +18,15 @@ var _ call.ExtendedHost = callHost{}
 
 func (h callHost) Shard() call.Shard {
 	m := h.f.m
-	return call.Shard{
+	s := call.Shard{
 		Databases: m.Databases.number(), Cluster: m.slotted, Replaying: m.Scripting.verbatim(), Stats: m.Stats,
 		Partial:     m.owned != nil && !m.owned.All(),
 		EarlierHash: m.earlierHash || m.foreign != nil && m.foreign.EarlierHash || m.streaming && m.following == nil,
 	}
+	if m.foreign != nil {
+		s.ReplayTime = m.foreign.now
+	}
+	return s
 }
 
 func (h callHost) Regions() call.Regions { return callRegions{h.f.m} }

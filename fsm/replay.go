@@ -16,8 +16,8 @@ import (
 // was written, so somebody has to hear of it. RESTORE takes what newer servers have taken, which it refuses in
 // the log of a group. Relative times count from now (Unix ms).
 type Replay struct {
-	// SkipUnknown makes an unknown command count as failed, instead of ending the replay.
-	SkipUnknown bool
+	// Unknown, if set, receives each unknown command. Unless it returns true, that ends the replay.
+	Unknown func(db int, args [][]byte) bool
 	// EarlierHash is Loaded.EarlierHash of the base file.
 	EarlierHash bool
 
@@ -83,8 +83,7 @@ func (r *Replay) Command(args [][]byte) error {
 		}
 	}
 	cmd := findWrite(args)
-	if cmd == nil && r.SkipUnknown {
-		r.heard(string(args[0]), "ERR unknown command")
+	if cmd == nil && r.Unknown != nil && r.Unknown(r.db, args) {
 		return nil
 	}
 	if cmd == nil || args[0][0] == '#' {

@@ -97,6 +97,9 @@ type Shard struct {
 	// EarlierHash means that new sketches must not use the hash functions of Redis.
 	EarlierHash bool
 	Stats       *local.Stats
+
+	// ReplayTime is the time, in Unix ms, while an append-only file is replayed. Otherwise it is zero.
+	ReplayTime int64
 }
 
 // Regions is a shard's view of replication between regions. It remains valid after the call.

@@ -18,6 +18,15 @@ type ReadCall struct {
 // Now returns the time of the call in Unix milliseconds.
 func (c *ReadCall) Now() int64 { return c.env.Time }
 
+// Clock is Now for the times that a command stores in a value. While an append-only file is replayed,
+// Now is zero so that nothing expires, but Clock is the real time.
+func (c *ReadCall) Clock() int64 {
+	if c.env.Time == 0 {
+		return c.Shard().ReplayTime
+	}
+	return c.env.Time
+}
+
 // Rand returns the call's random numbers. In a write, they are the same on all replicas.
 func (c *ReadCall) Rand() *Rand { return &c.env.Random }
 

@@ -224,7 +224,7 @@ func xadd(c *call.WriteCall) {
 	}
 	if o.idempotent {
 		p := s.ModifyProducers()
-		p.Remember(message, id, c.Now())
+		p.Remember(message, id, c.Clock())
 		p.Added++
 	}
 	replyID(&c.Request, id)
@@ -273,7 +273,7 @@ func newID(c *call.WriteCall, s *keyspace.Stream, o *addOptions) (id keyspace.St
 	}
 	switch {
 	case o.auto:
-		id, _ = s.NextID(c.Now())
+		id, _ = s.NextID(c.Clock())
 	case o.id.anySeq && o.id.MS == last.MS:
 		// On overflow, the ID wraps around and is rejected below.
 		id = keyspace.StreamID{MS: last.MS, Seq: last.Seq + 1}

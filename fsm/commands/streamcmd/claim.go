@@ -131,7 +131,7 @@ func propagateGroupID(c *call.WriteCall, key []byte, g *keyspace.StreamGroup) {
 
 // claimOptions parses the options of XCLAIM starting at argument i, or writes the error.
 func claimOptions(c *call.WriteCall, cl *claim, i int) (lastID keyspace.StreamID, ok bool) {
-	cl.retries, cl.time = -1, c.Now()
+	cl.retries, cl.time = -1, c.Clock()
 	for ; i < len(c.Args); i++ {
 		more := i+1 < len(c.Args)
 		switch arg := c.Args[i]; {
@@ -143,7 +143,7 @@ func claimOptions(c *call.WriteCall, cl *claim, i int) (lastID keyspace.StreamID
 			continue
 		case call.IsWord(arg, "IDLE") && more:
 			cl.time, ok = numberArg(&c.Request, i+1, errClaimIdleOpt)
-			cl.time = c.Now() - cl.time
+			cl.time = c.Clock() - cl.time
 		case call.IsWord(arg, "TIME") && more:
 			cl.time, ok = numberArg(&c.Request, i+1, errClaimTime)
 		case call.IsWord(arg, "RETRYCOUNT") && more:
@@ -160,8 +160,8 @@ func claimOptions(c *call.WriteCall, cl *claim, i int) (lastID keyspace.StreamID
 		i++
 	}
 	// Clients compute these times with their own clocks, so treat an impossible time as now.
-	if cl.time < 0 || cl.time > c.Now() {
-		cl.time = c.Now()
+	if cl.time < 0 || cl.time > c.Clock() {
+		cl.time = c.Clock()
 	}
 	return lastID, true
 }
@@ -196,7 +196,7 @@ func claimOne(c *call.WriteCall, cl *claim, id keyspace.StreamID) bool {
 	switch {
 	case p == nil && !cl.force:
 		return false
-	case p != nil && cl.minIdle > 0 && c.Now()-p.Time < cl.minIdle:
+	case p != nil && cl.minIdle > 0 && c.Clock()-p.Time < cl.minIdle:
 		return false
 	}
 	if cl.consumer == nil {
@@ -208,7 +208,7 @@ func claimOne(c *call.WriteCall, cl *claim, id keyspace.StreamID) bool {
 	} else {
 		p = cl.g.Assign(id, cl.consumer)
 	}
-	p.Time, cl.consumer.Active = cl.time, c.Now()
+	p.Time, cl.consumer.Active = cl.time, c.Clock()
 	cl.g.Backdate(cl.time)
 	switch {
 	case cl.retries >= 0:
@@ -272,7 +272,7 @@ func xautoclaim(c *call.WriteCall) {
 		c.Error(errAutoClaimMemory)
 		return
 	}
-	cl.minIdle, cl.justID, cl.retries, cl.time = max(minIdle, 0), justID, -1, c.Now()
+	cl.minIdle, cl.justID, cl.retries, cl.time = max(minIdle, 0), justID, -1, c.Clock()
 
 	c.PropagateNothing()
 	cl.registerConsumer(c)

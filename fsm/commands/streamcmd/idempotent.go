@@ -38,7 +38,7 @@ func replyIfDuplicate(c *call.WriteCall, s *keyspace.Stream, message keyspace.Pr
 	if p == nil {
 		return false
 	}
-	id, known := p.Find(message, c.Now())
+	id, known := p.Find(message, c.Clock())
 	if !known {
 		return false
 	}
@@ -77,11 +77,11 @@ func xidmprecord(c *call.WriteCall) {
 		c.Error(errRecordNoEntry)
 	default:
 		message, p := keyspace.NewProducedID(c.Args[2], c.Args[3]), s.ModifyProducers()
-		if before, known := p.Find(message, c.Now()); known && before != id {
+		if before, known := p.Find(message, c.Clock()); known && before != id {
 			c.Error(errRecordOther)
 			return
 		} else if !known {
-			p.Remember(message, id, c.Now())
+			p.Remember(message, id, c.Clock())
 			p.Added++
 			c.PropagateNothing() // Redis 7.0 has no equivalent.
 			c.Modified(c.Args[1])
@@ -150,7 +150,7 @@ func xcfgset(c *call.WriteCall) {
 // replyProducers writes a stream's idempotency settings and counters, as producerFields map
 // entries.
 func replyProducers(c *call.ReadCall, p *keyspace.StreamProducers) {
-	messages, producers := p.Count(c.Now())
+	messages, producers := p.Count(c.Clock())
 	for _, field := range [producerFields]struct {
 		name string
 		n    int64

@@ -54,7 +54,7 @@ func xnack(c *call.WriteCall) {
 		} else if o.silent {
 			count = max(count-1, 0)
 		}
-		cl.g.CreateConsumer(nil, c.Now()) // unless it exists
+		cl.g.CreateConsumer(nil, c.Clock()) // unless it exists
 		p := cl.g.Assign(id, cl.g.ModifyConsumer(nil))
 		p.Time, p.Count = 0, count
 		cl.g.Backdate(p.Time)

@@ -102,9 +102,9 @@ func ensureConsumer(c *call.WriteCall, g *keyspace.StreamGroup, key, name []byte
 		}
 		return consumer
 	}
-	consumer.Seen = c.Now()
+	consumer.Seen = c.Clock()
 	if !c.Rules().Has(rules.StreamConsumers) {
-		consumer.Active = c.Now()
+		consumer.Active = c.Clock()
 	}
 	c.ModifiedIn(c.DB, key, call.UncountedChange)
 	return consumer
@@ -120,9 +120,9 @@ func propagateConsumer(c *call.WriteCall, g *keyspace.StreamGroup, key, name []b
 // createConsumer creates a consumer, or returns nil if it exists. Below rules.StreamConsumers, its
 // active time always equals its seen time.
 func createConsumer(c *call.WriteCall, g *keyspace.StreamGroup, name []byte) *keyspace.StreamConsumer {
-	consumer := g.CreateConsumer(name, c.Now())
+	consumer := g.CreateConsumer(name, c.Clock())
 	if consumer != nil && !c.Rules().Has(rules.StreamConsumers) {
-		consumer.Active = c.Now()
+		consumer.Active = c.Clock()
 	}
 	return consumer
 }
@@ -134,9 +134,9 @@ func (c delivery) claimed(i int, consumer *keyspace.StreamConsumer) bool {
 	key, s, g := r.keys[i], r.streams[i], r.groups[i]
 	var idle []keyspace.StreamID
 	if c.IsCapture(key) { // A trimmed entry is delivered as a reset.
-		idle = g.Idle(c.Now()-r.minIdle, c.Now(), r.count, func(keyspace.StreamID) bool { return true })
+		idle = g.Idle(c.Clock()-r.minIdle, c.Clock(), r.count, func(keyspace.StreamID) bool { return true })
 	} else {
-		idle = s.Idle(g, c.Now()-r.minIdle, c.Now(), r.count)
+		idle = s.Idle(g, c.Clock()-r.minIdle, c.Clock(), r.count)
 	}
 	fresh := c.fresh(key, s, g)
 	if len(idle) == 0 && !fresh {
@@ -147,10 +147,10 @@ func (c delivery) claimed(i int, consumer *keyspace.StreamConsumer) bool {
 	for _, id := range idle {
 		p := g.Assign(id, consumer)
 		holderOf(&c.ReadCall, key, s, id).Walk(id, id, false, func(e *keyspace.StreamEntry) bool {
-			replyDelivered(&c.Request, e, max(c.Now()-p.Time, 0), p.Count)
+			replyDelivered(&c.Request, e, max(c.Clock()-p.Time, 0), p.Count)
 			return false
 		})
-		p.Time, consumer.Active = c.Now(), c.Now()
+		p.Time, consumer.Active = c.Clock(), c.Clock()
 		p.Count++
 		propagateClaim(c.WriteCall, key, g, consumer.Name(), id, p)
 	}
@@ -199,7 +199,7 @@ func (c delivery) deliver(key []byte, g *keyspace.StreamGroup, consumer *keyspac
 	}
 	if !c.r.noAck {
 		p := g.Assign(e.ID, consumer)
-		p.Time, p.Count, consumer.Active = c.Now(), 1, c.Now()
+		p.Time, p.Count, consumer.Active = c.Clock(), 1, c.Clock()
 		propagateClaim(c.WriteCall, key, g, consumer.Name(), e.ID, p)
 	}
 }
@@ -211,7 +211,7 @@ func (c delivery) history(key []byte, s *keyspace.Stream, g *keyspace.StreamGrou
 	consumer.Each(start, func(id keyspace.StreamID) bool {
 		if replyOne(&c.Request, holderOf(&c.ReadCall, key, s, id), id) {
 			p := g.Assign(id, consumer)
-			p.Time = c.Now()
+			p.Time = c.Clock()
 			p.Count++
 		} else {
 			c.Array(2)

@@ -18,7 +18,7 @@ const (
 
 // add implements TS.ADD. Reply: the sample's timestamp, or the newest one if it was ignored.
 func add(c *call.WriteCall) {
-	w, err := timeseries.ParseAdd(c.Args[2:], c.Now())
+	w, err := timeseries.ParseAdd(c.Args[2:], c.Clock())
 	if failed(&c.Request, err) {
 		return
 	}
@@ -58,7 +58,7 @@ func acceptsBatch(c *call.WriteCall) bool {
 
 func addToExisting(c *call.WriteCall, args [][]byte) {
 	key := args[0]
-	w, err := timeseries.ParseAdd(args[1:], c.Now())
+	w, err := timeseries.ParseAdd(args[1:], c.Clock())
 	switch s := timeseries.Of(c.Modify(key)); {
 	case failed(&c.Request, err):
 	case s == nil:
@@ -70,7 +70,7 @@ func addToExisting(c *call.WriteCall, args [][]byte) {
 
 // increment implements TS.INCRBY and TS.DECRBY.
 func increment(c *call.WriteCall, sign float64, event string) {
-	w, err := timeseries.ParseIncrement(c.Args[2:], c.Now())
+	w, err := timeseries.ParseIncrement(c.Args[2:], c.Clock())
 	if failed(&c.Request, err) {
 		return
 	}

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -156,7 +157,11 @@ func (fl *Files) seedRDB(m *fsm.Machine, o fsm.Options, l *store.Loading) error 
 	if err != nil {
 		return err
 	}
-	loaded, err := fl.loadRDB(m, l.RDB(f, st.Size()), time.Now().UnixMilli(), o)
+	var unsupported rdb.Unmovable
+	loaded, err := fl.loadRDB(m, l.RDB(f, st.Size()), time.Now().UnixMilli(), o, &unsupported)
+	if err == nil {
+		err = fsm.AllowSkipping(&unsupported, fl.n.Options.Seed.SkipUnsupported, fl.n.Log.Warn)
+	}
 	if err != nil {
 		return err
 	}
@@ -170,9 +175,8 @@ func (fl *Files) seedRDB(m *fsm.Machine, o fsm.Options, l *store.Loading) error 
 }
 
 // loadRDB loads an RDB file or the base of append-only files, and reports what is missing from it.
-func (fl *Files) loadRDB(m *fsm.Machine, r io.Reader, now int64, o fsm.Options) (fsm.Loaded, error) {
-	var unsupported rdb.Unmovable
-	loaded, err := m.LoadSupported(r, now, false, o, &unsupported)
+func (fl *Files) loadRDB(m *fsm.Machine, r io.Reader, now int64, o fsm.Options, unsupported *rdb.Unmovable) (fsm.Loaded, error) {
+	loaded, err := m.LoadSupported(r, now, false, o, unsupported)
 	if err != nil {
 		return loaded, err
 	}
@@ -183,7 +187,7 @@ func (fl *Files) loadRDB(m *fsm.Machine, r io.Reader, now int64, o fsm.Options) 
 				"check FT._LIST, and repeat any later changes")
 		}
 	}
-	return loaded, fsm.AllowSkipping(&unsupported, fl.n.Options.Seed.SkipUnsupported, fl.n.Log.Warn)
+	return loaded, nil
 }
 
 func (fl *Files) seedAOF(m *fsm.Machine, o fsm.Options, files *aof.Manifest, p *store.Loading) error {
@@ -197,12 +201,18 @@ func (fl *Files) seedAOF(m *fsm.Machine, o fsm.Options, files *aof.Manifest, p *
 		fl.n.Log.Info(fmt.Sprintf("Successfully migrated an old-style AOF file (%s) into the AOF directory (%s).", dir.Name, filepath.Base(dir.Path)))
 	}
 	o.Tail = true // Commands can follow the RDB preamble in files of Redis 6 and older.
-	l := &loader{files: fl, m: m, opt: o, progress: p, log: fl.n.Log}
+	l := &loader{files: fl, m: m, opt: o, progress: p, log: fl.n.Log, listed: map[rdb.UnmovableKey]bool{}}
 	l.replay = fsm.NewReplay(m, time.Now().UnixMilli(), o.Level, l.failed)
-	l.replay.SkipUnknown = fl.n.Options.Seed.SkipUnsupported
+	l.replay.Unknown = l.unknown
 	whole, err := dir.Load(files, l, fl.n.Options.Seed.Truncated, fl.n.Log)
 	if err == nil {
 		err = l.err
+	}
+	if err == nil {
+		err = fsm.AllowSkipping(&l.unsupported, fl.n.Options.Seed.SkipUnsupported, fl.n.Log.Warn)
+		if err != nil && l.firstUnknown != "" { // Users search for Redis's wording.
+			err = fmt.Errorf("Unknown command '%.128s' reading the append only file: %w", l.firstUnknown, err)
+		}
 	}
 	if err != nil {
 		return err
@@ -228,7 +238,27 @@ type loader struct {
 	failures int        // Commands that were answered with an error.
 	err      error
 
+	unsupported  rdb.Unmovable
+	listed       map[rdb.UnmovableKey]bool // By unknown.
+	firstUnknown string
+
 	searchWarning sync.Once
+}
+
+// unknown lists the first argument of an unknown command, which is normally its key.
+func (l *loader) unknown(db int, args [][]byte) (proceed bool) {
+	skip := l.files.n.Options.Seed.SkipUnsupported
+	if skip {
+		l.failed(string(args[0]), "ERR unknown command")
+	}
+	if len(args) < 2 {
+		return skip
+	}
+	if key := (rdb.UnmovableKey{DB: db, Name: string(args[1])}); !l.listed[key] {
+		l.listed[key], l.firstUnknown = true, cmp.Or(l.firstUnknown, string(args[0]))
+		l.unsupported.Add(db, args[1], fmt.Sprintf("keys of the command %.40q", args[0]))
+	}
+	return true
 }
 
 // logFailures is the number of failed commands that are logged individually.
@@ -248,7 +278,7 @@ func (l *loader) RDB(r io.Reader) (int64, error) {
 		return 0, l.err
 	}
 	var err error
-	l.loaded, err = l.files.loadRDB(l.m, l.progress.RDB(r, 0), 0, l.opt)
+	l.loaded, err = l.files.loadRDB(l.m, l.progress.RDB(r, 0), 0, l.opt, &l.unsupported)
 	l.replay.EarlierHash = l.loaded.EarlierHash
 	return l.loaded.Bytes, err
 }

@@ -63,6 +63,9 @@ func TestImportUnsupportedKeys(t *testing.T) {
 			e2e.Must(t, p.Start())
 			poll.True(t, e2e.Timeout, "the server exits", func() bool { return !p.Running() })
 			expectLogged(t, p, "array: 2", 1)
+			if appendOnly == "yes" {
+				expectLogged(t, p, `"ARSET": 1 ("c")`, 1)
+			}
 
 			// The node is still new. It has moved an append-only file into the directory.
 			e2e.Must(t, os.RemoveAll(filepath.Join(p.Dir(), "appendonlydir")))
@@ -71,6 +74,17 @@ func TestImportUnsupportedKeys(t *testing.T) {
 			e2e.AwaitText(t, addr, "PING")
 			awaitReplyWith(t, addr, "INFO quorate", "shards:2")
 		})
+	}
+}
+
+func TestImportKeepsTimesInStreams(t *testing.T) {
+	t.Parallel()
+	content := respLines("XADD x 1-1 f v", "XGROUP CREATE x g 1-1", "XCLAIM x g c 0 1-1 TIME 1700000000123 FORCE JUSTID",
+		"XIDMPRECORD x producer message 1-1")
+	addr, _ := startFromFile(t, "appendonly.aof", content, "--appendonly", "yes")
+	awaitReplyWith(t, addr, "XINFO STREAM x FULL", "1700000000123")
+	if id := e2e.Text(t, addr, "XADD", "x", "IDMP", "producer", "message", "*", "f", "v"); id != "1-1" {
+		t.Errorf("the repeated message was added as %s", id)
 	}
 }
 
