@@ -204,7 +204,7 @@ func (fl *Files) seedAOF(m *fsm.Machine, o fsm.Options, files *aof.Manifest, p *
 	l := &loader{files: fl, m: m, opt: o, progress: p, log: fl.n.Log, listed: map[rdb.UnmovableKey]bool{}}
 	l.replay = fsm.NewReplay(m, time.Now().UnixMilli(), o.Level, l.failed)
 	l.replay.Unknown = l.unknown
-	whole, err := dir.Load(files, l, fl.n.Options.Seed.Truncated, fl.n.Log)
+	whole, err := dir.Load(files, l, fl.n.Options.Seed.Truncated, l)
 	if err == nil {
 		err = l.err
 	}
@@ -260,6 +260,16 @@ func (l *loader) unknown(db int, args [][]byte) (proceed bool) {
 	}
 	return true
 }
+
+// Info implements aof.Log. A file that is read only to complete a refusal must not be reported as loaded.
+func (l *loader) Info(text string, pairs ...any) {
+	if len(l.unsupported.Types) == 0 || l.files.n.Options.Seed.SkipUnsupported {
+		l.log.Info(text, pairs...)
+	}
+}
+
+// Warn implements aof.Log.
+func (l *loader) Warn(text string, pairs ...any) { l.log.Warn(text, pairs...) }
 
 // logFailures is the number of failed commands that are logged individually.
 const logFailures = 20
