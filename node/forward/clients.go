@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -63,13 +64,14 @@ func (s *Servers) Ask(node string, request []byte, limit time.Duration, done fun
 	})
 }
 
-// Slow implements transport.Others.
+// Slow implements transport.Others. It omits silent nodes, because the clients of all shards wait for
+// the answer.
 func (s *Servers) Slow() string {
 	for f := range s.fw.all() {
 		if f.slow.Load() <= 0 {
 			continue
 		}
-		if to := f.Leader(); to != nil {
+		if to := f.Leader(); to != nil && s.fw.n.Mux().Up(to.ID) && slices.Contains(s.Nodes(), to.ID) {
 			return to.ID
 		}
 	}
