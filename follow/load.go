@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/rules"
 )
 
 // entryBytes is about how much of the file, or of the stream, one entry of the log has.
@@ -113,6 +115,10 @@ func (s *session) chunks(ctx context.Context, f *file, db *int, out chan<- chunk
 		switch {
 		case rec.Kind == rdb.KeyValue:
 			c.keys++
+			if hasProducers(&rec.Value) && !s.g.Startup.Level().Has(rules.StreamConsumers) {
+				s.f.log.Warn("the feature level is too low for a stream's deduplication state", "key", fmt.Sprintf("%.80s", rec.Key))
+				rec.Value.Stream().ForgetProducers()
+			}
 			return add(restore(rec))
 		case rec.Kind == rdb.AuxField && string(rec.Name) == "lua": // a script that EVALSHA may name: servers before Redis 7
 			return add(s.own("SCRIPT", "LOAD", string(rec.Text)))
@@ -129,9 +135,21 @@ func (s *session) chunks(ctx context.Context, f *file, db *int, out chan<- chunk
 	return send()
 }
 
+func hasProducers(v *keyspace.Value) bool {
+	return v.Kind() == keyspace.KindStream && v.Stream().Producers() != nil
+}
+
+// payload returns the argument of RESTORE. The format of Redis 7.0 has no deduplication state.
+func payload(v *keyspace.Value) []byte {
+	if hasProducers(v) {
+		return rdb.AppendWholeDump(nil, v)
+	}
+	return rdb.AppendPlainDump(nil, v)
+}
+
 // restore returns the step that creates a key of the file.
 func restore(rec *rdb.Record) fsm.Op {
-	args := [][]byte{[]byte("RESTORE"), bytes.Clone(rec.Key), strconv.AppendInt(nil, rec.ExpireAt, 10), rdb.AppendPlainDump(nil, &rec.Value), []byte("ABSTTL")}
+	args := [][]byte{[]byte("RESTORE"), bytes.Clone(rec.Key), strconv.AppendInt(nil, rec.ExpireAt, 10), payload(&rec.Value), []byte("ABSTTL")}
 	switch {
 	case rec.Idle >= 0:
 		args = append(args, []byte("IDLETIME"), strconv.AppendInt(nil, rec.Idle, 10))

@@ -224,7 +224,7 @@ func xadd(c *call.WriteCall) {
 	}
 	if o.idempotent {
 		p := s.ModifyProducers()
-		p.Remember(message, id, c.Clock())
+		p.Remember(message, id, producedAt(c, id))
 		p.Added++
 	}
 	replyID(&c.Request, id)

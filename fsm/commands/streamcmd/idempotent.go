@@ -81,7 +81,7 @@ func xidmprecord(c *call.WriteCall) {
 			c.Error(errRecordOther)
 			return
 		} else if !known {
-			p.Remember(message, id, c.Clock())
+			p.Remember(message, id, producedAt(c, id))
 			p.Added++
 			c.PropagateNothing() // Redis 7.0 has no equivalent.
 			c.Modified(c.Args[1])
@@ -164,3 +164,12 @@ func replyProducers(c *call.ReadCall, p *keyspace.StreamProducers) {
 }
 
 const producerFields = 6
+
+// producedAt returns the time from which a message counts for deduplication. In an append-only file,
+// only the ID of its entry shows that.
+func producedAt(c *call.WriteCall, id keyspace.StreamID) int64 {
+	if now := c.Shard().ReplayTime; now != 0 {
+		return int64(min(id.MS, uint64(now)))
+	}
+	return c.Now()
+}

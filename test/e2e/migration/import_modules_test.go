@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/poll"
@@ -77,14 +78,28 @@ func TestImportUnsupportedKeys(t *testing.T) {
 	}
 }
 
-func TestImportKeepsTimesInStreams(t *testing.T) {
+func TestImportKeepsStateOfStreams(t *testing.T) {
 	t.Parallel()
+	recent := strconv.FormatInt(time.Now().UnixMilli(), 10) + "-0"
 	content := respLines("XADD x 1-1 f v", "XGROUP CREATE x g 1-1", "XCLAIM x g c 0 1-1 TIME 1700000000123 FORCE JUSTID",
-		"XIDMPRECORD x producer message 1-1")
-	addr, _ := startFromFile(t, "appendonly.aof", content, "--appendonly", "yes")
-	awaitReplyWith(t, addr, "XINFO STREAM x FULL", "1700000000123")
-	if id := e2e.Text(t, addr, "XADD", "x", "IDMP", "producer", "message", "*", "f", "v"); id != "1-1" {
-		t.Errorf("the repeated message was added as %s", id)
+		"XCFGSET x IDMP-DURATION 3600", "XIDMPRECORD x p expired 1-1", "XADD x "+recent+" f v", "XIDMPRECORD x p recent "+recent)
+	seeded, p := startFromFile(t, "appendonly.aof", content, "--appendonly", "yes")
+	awaitReplyWith(t, seeded, "XLEN x", "2")
+	e2e.Save(t, seeded)
+	file, err := os.ReadFile(filepath.Join(p.Dir(), "dump.rdb"))
+	e2e.Must(t, err)
+	replica, _ := e2e.StartNode(t)
+	followMock(t, replica, string(file), nil, nil)
+	awaitReplyWith(t, replica, "INFO replication", "master_link_status:up")
+	mustSucceed(t, replica, "REPLICAOF NO ONE")
+	for _, addr := range []string{seeded, replica} {
+		awaitReplyWith(t, addr, "XINFO STREAM x FULL", "1700000000123")
+		add := func(message string) string {
+			return e2e.Text(t, addr, "XADD", "x", "IDMP", "p", message, "*", "f", "v")
+		}
+		if repeated, fresh := add("recent"), add("expired"); repeated != recent || fresh == "1-1" {
+			t.Errorf("the recent message has the ID %s, and the expired one %s", repeated, fresh)
+		}
 	}
 }
 
