@@ -51,7 +51,7 @@ func (n *Node) reconcileLoop() {
 			calls = n.Replacement.ProbeMissing(m)
 			continue
 		}
-		if err := n.core.RaiseLevel(m.Level); err != nil {
+		if err := n.core.RaiseLevel(m.Cluster, m.Level); err != nil {
 			n.core.Log.Warn("cannot record the new feature level: entries are still written at the previous level", "error", err)
 		}
 		n.Memory.UpdateLimitScope(n.Settings.SettingsRevision())

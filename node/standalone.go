@@ -29,7 +29,7 @@ func (n *Node) awaitPlain() {
 		}
 	}
 	n.Files.CountLoaded(g)
-	if err := n.core.RaiseLevel(n.HighestLevel()); err != nil {
+	if err := n.core.RaiseLevel("", n.HighestLevel()); err != nil {
 		n.core.Log.Warn("cannot raise the feature level", "error", err)
 	}
 	if err := n.bringUpToDate(g, core.PlainGroup); err != nil {

@@ -56,20 +56,22 @@ func (c *Core) CurrentCluster() string {
 }
 
 // RaiseLevel persists a higher feature level in the identity, before any data is written at that
-// level.
-func (c *Core) RaiseLevel(l rules.Level) error {
+// level. It does nothing if the node has left the given cluster, which is "" for a standalone node.
+func (c *Core) RaiseLevel(cluster string, l rules.Level) error {
 	if l <= c.Level() {
 		return nil
 	}
 	before := c.Level()
 	if err := c.UpdateIdentity(func(next *datadir.Identity) bool {
 		next.Version, next.Needs = l, l.Release()
-		return true
+		return next.Cluster == cluster
 	}); err != nil {
 		return fmt.Errorf("record the feature level: %w", err)
 	}
-	c.level.Store(int64(l))
-	c.Log.Info("feature level", "level", int(l), "before", int(before))
+	c.mu.Lock()
+	c.level.Store(int64(c.id.Version))
+	c.mu.Unlock()
+	c.Log.Info("feature level", "level", int(c.Level()), "before", int(before))
 	return nil
 }
 
@@ -120,6 +122,7 @@ func (c *Core) TakeIdentity(next *datadir.Identity) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	*c.id = *next
+	c.level.Store(int64(next.Version))
 }
 
 // SetID changes the value that ID returns. It does not change the stored identity.

@@ -392,7 +392,7 @@ func (bt *Bootstrap) serveJoin(ctx context.Context, _ string, req []byte) ([]byt
 		return nil, errors.New("this node belongs to no cluster")
 	}
 	if founding != nil && founding.Founded[who.ID] != "" {
-		return json.Marshal(joinReply{cluster, founding})
+		return json.Marshal(joinReply{Cluster: cluster, Founding: founding})
 	}
 	done, err := bt.join.mayAdmit(ctx)
 	if err != nil {
@@ -409,7 +409,7 @@ func (bt *Bootstrap) serveJoin(ctx context.Context, _ string, req []byte) ([]byt
 	}
 	// Once its map has a second node, this node cannot join another cluster.
 	core.Poll(ctx, func() bool { return bt.n.Map().Nodes[who.ID] != nil })
-	return json.Marshal(joinReply{Cluster: cluster})
+	return json.Marshal(joinReply{Cluster: cluster, Level: bt.n.Map().Level})
 }
 
 // joinRequest asks a cluster to add a node.
@@ -426,6 +426,8 @@ type joinReply struct {
 	Cluster string `json:"cluster"`
 	// Founding is set if the node is a founder that missed the bootstrap.
 	Founding *slots.Image `json:"founding,omitempty"`
+	// Level is the cluster's feature level. Release 0.7.0 and earlier ones omit it.
+	Level rules.Level `json:"level,omitempty"`
 }
 
 // InitialShards returns the number of shards for a new server with these nodes at a feature level.

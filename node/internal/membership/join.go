@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/node/datadir"
 	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
@@ -68,7 +69,7 @@ func (j *Join) Accept(ctx context.Context, to Invitation) error {
 	if err := j.enroll(ctx, to, self, nil); err != nil {
 		return err
 	}
-	return j.begin(j.n.NewIdentity("plain", self.ID, to.Cluster))
+	return j.begin(j.identityIn("plain", self.ID, to.Cluster))
 }
 
 // joinAnew discards this node's data and joins a cluster under a new ID. addrs are candidate
@@ -80,7 +81,7 @@ func (j *Join) joinAnew(ctx context.Context, cluster string, addrs []string, rep
 		self := j.n.SelfFor(addr)
 		self.ID, self.Replica = datadir.NewID(), replica
 		if err = j.enroll(ctx, Invitation{PeerAddr: addr, Cluster: cluster}, self, nil); err == nil {
-			return j.begin(j.n.NewIdentity("plain", self.ID, cluster))
+			return j.begin(j.identityIn("plain", self.ID, cluster))
 		}
 	}
 	return err
@@ -91,6 +92,7 @@ func (j *Join) enroll(ctx context.Context, to Invitation, self slots.Node, bring
 	if err := j.n.CheckMayDiscard(); err != nil {
 		return err
 	}
+	j.level.Store(0)
 	mux, err := j.security.visitor(self, to.PeerAddr)
 	if err != nil {
 		return err
@@ -110,7 +112,17 @@ func (j *Join) enroll(ctx context.Context, to Invitation, self slots.Node, bring
 	if reply.Cluster != to.Cluster {
 		return fmt.Errorf("%s has added this node to another cluster", to.PeerAddr)
 	}
+	j.level.Store(int64(reply.Level))
 	return nil
+}
+
+// identityIn returns the node's identity in the cluster that has enrolled it. Its feature level must not
+// exceed the cluster's, or it would write entries that other members cannot apply. The slot map raises it.
+func (j *Join) identityIn(mode, id, cluster string) *datadir.Identity {
+	next := j.n.NewIdentity(mode, id, cluster)
+	next.Version = min(next.Version, rules.OrFirst(rules.Level(j.level.Load())))
+	next.Needs = next.Version.Release()
+	return next
 }
 
 // begin switches the node to a new identity. An error means that nothing has changed. A failure

@@ -30,7 +30,8 @@ type Join struct {
 	status    joinStatus
 	host      host
 
-	joining  atomic.Bool // Whether a join is in progress in cluster mode.
+	joining  atomic.Bool  // Whether a join is in progress in cluster mode.
+	level    atomic.Int64 // The joinReply.Level of the last enrollment, or zero.
 	meetings meetings
 	ahead    leftAhead
 }

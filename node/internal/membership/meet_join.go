@@ -196,7 +196,7 @@ func (j *Join) joinCluster(ctx context.Context, to Invitation) error {
 	} else if err != nil {
 		return errors.Join(refusedForGood(err), j.forgetMeeting())
 	}
-	if err := j.restart(j.n.NewIdentity("cluster", self.ID, to.Cluster)); err != nil {
+	if err := j.restart(j.identityIn("cluster", self.ID, to.Cluster)); err != nil {
 		return err
 	}
 	return j.claim(ctx, brings)

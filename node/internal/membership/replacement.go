@@ -45,6 +45,7 @@ type (
 		memberNames() []string
 	}
 	replacementJoin interface {
+		identityIn(mode, id, cluster string) *datadir.Identity
 		beginJoining() (end func())
 		enrollSurely(ctx context.Context, to Invitation, self slots.Node, brings []slots.Range, entered bool) error
 		forgetMeeting() error

@@ -258,7 +258,7 @@ func (r *Replacement) joinCaller(call probeRequest) error {
 	}
 	r.n.Log.Info("this node had created its own cluster, which was never used: "+
 		"joining the cluster that is missing a member at this address", "cluster", call.Cluster, "member", call.Place.Node)
-	if err := r.join.restart(r.n.NewIdentity("cluster", self.ID, to.Cluster)); err != nil {
+	if err := r.join.restart(r.join.identityIn("cluster", self.ID, to.Cluster)); err != nil {
 		return err
 	}
 	r.n.Spawn(func() { r.takeRole(call.Place) })

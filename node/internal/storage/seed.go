@@ -58,7 +58,7 @@ func (fl *Files) Seed(files *store.Files, members []raft.Server, o *store.GroupO
 		if err := load(m, o); err != nil {
 			return err
 		}
-		return fl.n.RaiseLevel(o.Level)
+		return fl.n.RaiseLevel("", o.Level)
 	}, members, like, o.Loading, limits)
 	if err != nil {
 		return nil, fmt.Errorf("load %s as the initial data: %w", name, err)

@@ -1,0 +1,30 @@
+package migration
+
+import (
+	"testing"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
+)
+
+// A node that has served alone is at the newest feature level. If it kept that level in the server that
+// it joins, its first entry as a primary would stop the nodes of the previous release.
+func TestJoiningNodeTakesLevelOfServer(t *testing.T) {
+	t.Parallel()
+	for name, o := range map[string]harness.Options{
+		"previous release": {Binary: harness.Previous(t)},
+		"held level":       {Args: []string{"--quorate-feature-level", "7"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o.Kind, o.Nodes = harness.Quorate{}, 1
+			old := harness.New(t, o).Addr(0)
+			mustSucceed(t, old, "SET k before")
+			addr, _ := e2e.StartNode(t)
+			mustSucceed(t, addr, "SET k own")
+			awaitReplyWith(t, addr, "INFO quorate", "\nfeature_level:8")
+			e2e.ReplicaOf(t, addr, old)
+			awaitReplyWith(t, addr, "GET k", "before")
+			awaitReplyWith(t, addr, "INFO quorate", "\nfeature_level:7")
+		})
+	}
+}
