@@ -143,7 +143,7 @@ func (f *file) read(ctx context.Context, visit func(rec *rdb.Record) error) erro
 			continue
 		case err != nil:
 			return err
-		case rec.Kind == rdb.KeyValue && d.Offset()-before >= largeFrom && len(payload(&rec.Value)) > largestValue:
+		case rec.Kind == rdb.KeyValue && d.Offset()-before >= largeFrom && len(rdb.AppendWholeDump(nil, &rec.Value)) > largestValue:
 			rec.Kind, rec.Name = rdb.UnsupportedKey, fmt.Appendf(nil, "%s above %d MiB", rec.Value.TypeName(), largestValue>>20)
 		}
 		if err := visit(&rec); err != nil {

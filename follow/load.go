@@ -1,7 +1,6 @@
 package follow
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"strconv"
@@ -117,9 +116,8 @@ func (s *session) chunks(ctx context.Context, f *file, db *int, out chan<- chunk
 			c.keys++
 			if hasProducers(&rec.Value) && !s.g.Startup.Level().Has(rules.StreamConsumers) {
 				s.f.log.Warn("the feature level is too low for a stream's deduplication state", "key", fmt.Sprintf("%.80s", rec.Key))
-				rec.Value.Stream().ForgetProducers()
 			}
-			return add(restore(rec))
+			return add(fsm.RestoreRecord(rec, s.g.Startup.Level()))
 		case rec.Kind == rdb.AuxField && string(rec.Name) == "lua": // a script that EVALSHA may name: servers before Redis 7
 			return add(s.own("SCRIPT", "LOAD", string(rec.Text)))
 		case rec.Kind == rdb.AuxField && string(rec.Name) == "repl-stream-db":
@@ -137,25 +135,4 @@ func (s *session) chunks(ctx context.Context, f *file, db *int, out chan<- chunk
 
 func hasProducers(v *keyspace.Value) bool {
 	return v.Kind() == keyspace.KindStream && v.Stream().Producers() != nil
-}
-
-// payload returns the argument of RESTORE. The format of Redis 7.0 has no deduplication state.
-func payload(v *keyspace.Value) []byte {
-	if hasProducers(v) {
-		return rdb.AppendWholeDump(nil, v)
-	}
-	return rdb.AppendPlainDump(nil, v)
-}
-
-// restore returns the step that creates a key of the file.
-func restore(rec *rdb.Record) fsm.Op {
-	args := [][]byte{[]byte("RESTORE"), bytes.Clone(rec.Key), strconv.AppendInt(nil, rec.ExpireAt, 10), payload(&rec.Value), []byte("ABSTTL")}
-	switch {
-	case rec.Idle >= 0:
-		args = append(args, []byte("IDLETIME"), strconv.AppendInt(nil, rec.Idle, 10))
-	case rec.Freq >= 0:
-		args = append(args, []byte("FREQ"), strconv.AppendInt(nil, rec.Freq, 10))
-	}
-	op, _ := fsm.StreamStep(args, rec.DB, nil)
-	return op
 }

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -81,6 +82,24 @@ func (m *Machine) dump(dst []byte, e *keyspace.Entry, scripted bool) []byte {
 		p.Modules, p.Key = m.level.Has(rules.RedisModules), []byte(e.Key())
 	}
 	return rdb.AppendDumpAs(dst, &e.Value, p)
+}
+
+// RestoreRecord returns the RESTORE command that creates a key of an RDB file at a feature level.
+func RestoreRecord(rec *rdb.Record, level rules.Level) Op {
+	dump := rdb.AppendPlainDump
+	if rec.Value.Kind() == keyspace.KindStream && level.Has(rules.StreamConsumers) {
+		dump = rdb.AppendWholeDump // The format of Redis 7.0 lacks active times and deduplication state.
+	}
+	args := [][]byte{[]byte("RESTORE"), bytes.Clone(rec.Key), strconv.AppendInt(nil, rec.ExpireAt, 10),
+		dump(nil, &rec.Value), []byte("ABSTTL")}
+	switch {
+	case rec.Idle >= 0:
+		args = append(args, []byte("IDLETIME"), strconv.AppendInt(nil, rec.Idle, 10))
+	case rec.Freq >= 0:
+		args = append(args, []byte("FREQ"), strconv.AppendInt(nil, rec.Freq, 10))
+	}
+	op, _ := StreamStep(args, rec.DB, nil)
+	return op
 }
 
 // restoreOptions are the options of RESTORE. idle (seconds) and frequency (0 to 255) are -1 if they

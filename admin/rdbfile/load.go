@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"slices"
-	"strconv"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/catalog"
@@ -78,26 +77,18 @@ func (k *Keeper) importByWrites(front *forward.Shards, f *os.File, merge bool) (
 			return nil
 		}
 		n.Keys++
-		args := []string{"RESTORE", string(rec.Key), strconv.FormatInt(rec.ExpireAt, 10), string(rdb.AppendPlainDump(nil, &rec.Value)), "ABSTTL", "REPLACE"}
-		switch {
-		case rec.Idle >= 0:
-			args = append(args, "IDLETIME", strconv.FormatInt(rec.Idle, 10))
-		case rec.Freq >= 0:
-			args = append(args, "FREQ", strconv.FormatInt(rec.Freq, 10))
-		}
-		return w.add(rec.DB, args...)
+		op := fsm.RestoreRecord(rec, k.Node.Map().Level)
+		op.Args = append(op.Args, []byte("REPLACE"))
+		return w.add(op)
 	})
 	return n, errors.Join(err, w.flush())
 }
 
 // add has a command run with the next ones.
-func (w *dumpWriter) add(db int, words ...string) error {
-	args := make([][]byte, len(words))
-	for i, word := range words {
-		args[i] = []byte(word)
-		w.size += len(word) + 16
+func (w *dumpWriter) add(op fsm.Op) error {
+	for _, arg := range op.Args {
+		w.size += len(arg) + 16
 	}
-	op, _ := fsm.StreamStep(args, db, nil) // this server has them all
 	if w.ops = append(w.ops, op); w.size < dumpUnit {
 		return nil
 	}
@@ -106,8 +97,13 @@ func (w *dumpWriter) add(db int, words ...string) error {
 
 // everywhere runs a command that isn't about keys, in each group.
 func (w *dumpWriter) everywhere(words ...string) error {
+	args := make([][]byte, len(words))
+	for i, word := range words {
+		args[i] = []byte(word)
+	}
+	op, _ := fsm.StreamStep(args, 0, nil) // this server has them all
 	for _, g := range w.groups {
-		err := w.add(0, words...)
+		err := w.add(op)
 		if err == nil {
 			err = w.run(g.Do)
 		}

@@ -92,7 +92,13 @@ func TestImportKeepsStateOfStreams(t *testing.T) {
 	followMock(t, replica, string(file), nil, nil)
 	awaitReplyWith(t, replica, "INFO replication", "master_link_status:up")
 	mustSucceed(t, replica, "REPLICAOF NO ONE")
-	for _, addr := range []string{seeded, replica} {
+	sharded, p := e2e.StartNode(t, "--quorate-initial-groups", "2", "--enable-debug-command", "yes", "--save", "")
+	e2e.AwaitText(t, sharded, "PING")
+	awaitReplyWith(t, sharded, "INFO quorate", "shards:2")
+	mustSucceed(t, sharded, "SET k v")
+	e2e.Must(t, os.WriteFile(filepath.Join(p.Dir(), "dump.rdb"), file, 0o600))
+	mustSucceed(t, sharded, "DEBUG RELOAD NOSAVE")
+	for _, addr := range []string{seeded, replica, sharded} {
 		awaitReplyWith(t, addr, "XINFO STREAM x FULL", "1700000000123")
 		add := func(message string) string {
 			return e2e.Text(t, addr, "XADD", "x", "IDMP", "p", message, "*", "f", "v")
