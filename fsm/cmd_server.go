@@ -148,7 +148,7 @@ func swapdb(c *frame) {
 		return
 	}
 	a, b, problem := SwapArgs(c.Args, c.m.Databases.number())
-	if problem == "" && a != b && !c.m.committed && swapObstacles(c.m) > 0 {
+	if problem == "" && a != b && !c.m.committed() && swapObstacles(c.m) > 0 {
 		problem = ErrSwapRefused
 	}
 	if problem != "" {

@@ -230,7 +230,7 @@ func (m *Machine) runWrite(c *frame, cmd *Command) {
 func runFed(c *frame, cmd *Command) {
 	m := c.m
 	if m.region.state.Merges() && !m.streaming {
-		if !m.committed && (Region{m}).refuses(&Op{Cmd: cmd, Args: c.Args, DB: c.DB}) {
+		if !m.committed() && (Region{m}).refuses(&Op{Cmd: cmd, Args: c.Args, DB: c.DB}) {
 			c.Error(errForeignKey)
 			return
 		}

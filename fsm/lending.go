@@ -26,6 +26,8 @@ type KeyLoans struct {
 	there int   // lent keys that exist
 	made  bool  // there is something new to look after, since TakeMade
 
+	returning *loan // The one whose write-back is running commands, or nil.
+
 	apart  []*grown          // see lending_large.go
 	loaded []*keyspace.Value // of a snapshot, whose places aren't known yet
 
@@ -202,6 +204,7 @@ func (l *KeyLoans) Prepare(id string, asked []NeededKey, refusals func() Refusal
 		l.m.Captures().annotate(&lent, offers)
 	}
 	l.notePrepared(&lent, lo, offers, refusals)
+	l.noteLinks(&lent, offers)
 	return lent, true
 }
 
@@ -360,7 +363,7 @@ func (l *KeyLoans) takeBack(tx []Op, reply *resp.Writer, seed *Rand) bool {
 				k.restoreExpiry(l.m.ks)
 				back[k] = true
 			}
-			l.runSent(note, reply, seed)
+			l.runSent(lo, note, reply, seed)
 		}
 		l.putAll(lo, changed, back)
 		Region{l.m}.bindReturn(effects, changed)

@@ -104,14 +104,14 @@ func (l *KeyLoans) appendCommands(b *borrowing, back [][]HeldKey) {
 
 // runSent runs the commands in a note. Their keys are still locked, and have their expiry again.
 // Each delegated command adds its tag and its reply to reply.
-func (l *KeyLoans) runSent(note []byte, reply *resp.Writer, seed *Rand) {
+func (l *KeyLoans) runSent(lo *loan, note []byte, reply *resp.Writer, seed *Rand) {
 	m, nobody := l.m, &resp.Writer{Discard: true}
 	now, runs, heard, tracker := m.now, m.runs, m.heard, m.tracker
-	defer func() { m.now, m.runs, m.heard, m.tracker, m.committed = now, runs, heard, tracker, false }()
+	defer func() { m.now, m.runs, m.heard, m.tracker, l.returning = now, runs, heard, tracker, nil }()
 	defer func(said int, ceiling int64) { m.Databases.said, m.ceiling = said, ceiling }(m.Databases.said, m.ceiling)
 	fixed, note := splitCommands(note)
 	m.now, m.runs, m.Databases.said, m.ceiling = fixed.now, fixed.level, fixed.databases, m.ceilingFor(fixed.room)
-	m.committed = true
+	l.returning = lo
 	eachSent(note, func(c *sentCommand) {
 		m.heard, m.tracker = heard && c.tag != 0, tracker
 		c.Uses(func(db int, key []byte, _ Use) { // This shard's clock must not revive a key.
@@ -131,6 +131,9 @@ func (l *KeyLoans) runSent(note []byte, reply *resp.Writer, seed *Rand) {
 		}
 	})
 }
+
+// committed reports whether the running command belongs to a write-back, and so cannot be refused.
+func (m *Machine) committed() bool { return m.KeyLoans.returning != nil }
 
 // restoreExpiry undoes the suspension of a locked key's expiry.
 func (k *lentKey) restoreExpiry(ks *keyspace.Keyspace) {

@@ -17,16 +17,16 @@ const maxDelegatedBytes = 16 << 20
 func Plan(keys []NeededKey, ops []*Op, shardOf func(key []byte) uint32) {
 	links, promising := false, false
 	for _, op := range ops {
-		if op.Reaches() || op.Bundles() {
+		if op.has(reachesAnyKey) || op.Bundles() {
 			return
 		}
-		if len(ops) == 1 && op.has(concernsAllKeys) && !op.writesLinks() {
+		if len(ops) == 1 && op.has(concernsAllKeys) && !op.writesLinks() && !op.ReadsLinks() {
 			skipUnread(keys, op)
 		}
 		if op.argumentBytes() > maxDelegatedBytes {
 			return
 		}
-		links = links || op.writesLinks()
+		links = links || op.has(mayChangeLinks) || op.ReadsLinks()
 		promising = promising || op.Tx != nil || op.has(func(c *Command, _ [][]byte) bool { return c.Extents != nil })
 	}
 	if !promising {
@@ -48,6 +48,8 @@ func Plan(keys []NeededKey, ops []*Op, shardOf func(key []byte) uint32) {
 		delete(p.tied, i)
 	}
 }
+
+func reachesAnyKey(c *Command, args [][]byte) bool { return reachesKeys(c, args) && !c.ReadsLinks }
 
 func concernsAllKeys(c *Command, _ [][]byte) bool { return c.Reach != NamedKeys }
 

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/quorate/quorate/fsm/internal/excerpt"
 	"github.com/quorate/quorate/fsm/keyspace"
@@ -32,6 +33,9 @@ type Offer struct {
 
 	sends   sending
 	excerpt *excerpt.Plan
+
+	stays, tied bool     // Like MayStay and Tied, but with regard to the value.
+	links       [][]byte // The keys that its links reach, if some of them are not requested.
 }
 
 // Whole reports whether the whole value would be sent.
@@ -59,18 +63,23 @@ func (l *KeyLoans) Offer(k *NeededKey) (o Offer) {
 
 // Offers returns what a transaction gets for its keys. Of the tied ones, all stay or none.
 func (l *KeyLoans) Offers(keys []NeededKey) []Offer {
-	offers, size, tiedStay := make([]Offer, len(keys)), 0, true
+	offers, all, size := make([]Offer, len(keys)), neededKeys{keys: keys}, 0
 	for i := range keys {
 		if offers[i] = l.Offer(&keys[i]); keys[i].MayStay {
-			size, tiedStay = size+offers[i].Bytes, tiedStay && (!keys[i].Tied || l.canKeep(&keys[i], offers[i].Entry))
+			size, offers[i].stays, offers[i].tied = size+offers[i].Bytes, l.canKeep(&keys[i]), keys[i].Tied
 		}
 	}
+	for i := range keys {
+		if linksOf(offers[i].Entry, keys[i].Key) != nil && !l.tieLinked(&all, offers, i) {
+			offers[i].stays = false
+		}
+	}
+	tiedStay := !slices.ContainsFunc(offers, func(o Offer) bool { return o.tied && !o.stays })
 	for i := 0; size > knob.LargeValue.Of(LargeValue) && i < len(keys); i++ {
-		switch k, o := &keys[i], &offers[i]; {
-		case k.MayStay && k.Tied && tiedStay:
-			o.sends = sendsNothing // Bytes remains, because a command such as COPY allocates as much.
-		case k.MayStay && !k.Tied && l.canKeep(k, o.Entry):
-			o.sends, o.Bytes = sendsNothing, 0
+		if o := &offers[i]; o.stays && (tiedStay || !o.tied) {
+			if o.sends = sendsNothing; !keys[i].Tied { // A command such as COPY allocates Bytes.
+				o.Bytes = 0
+			}
 		}
 	}
 	return offers
@@ -79,13 +88,10 @@ func (l *KeyLoans) Offers(keys []NeededKey) []Offer {
 // marked reports whether a key is a lease, or is attached to one.
 func (l *KeyLoans) marked(k *NeededKey) bool { return l.m.leases.index.Find(k.DB, k.Key) != nil }
 
-// canKeep reports whether the commit needs nothing of a key. e may be nil.
-func (l *KeyLoans) canKeep(k *NeededKey, e *keyspace.Entry) bool {
-	if e != nil && e.RefuseMove(k.Key) != "" { // It has links to other keys.
-		return false
-	}
+// canKeep reports whether the commit needs nothing of a key.
+func (l *KeyLoans) canKeep(k *NeededKey) bool {
 	captures := l.m.Captures()
-	return !l.marked(k) && captures.matching(k.DB, k.Key) == 0 && captures.StreamAt(k.DB, k.Key) == nil
+	return k.MayStay && !l.marked(k) && captures.matching(k.DB, k.Key) == 0 && captures.StreamAt(k.DB, k.Key) == nil
 }
 
 // Refusals are the reasons for which a shard refuses commands.
@@ -154,10 +160,14 @@ func (lo *Loan) Prepared() (kept []KeptKey, refusals Refusals) {
 }
 
 // hearPrepared reads the participants' notes at the coordinating shard. It returns false if that shard
-// has a capture of which a participant did not know yet.
+// has a capture of which a participant did not know yet, or if a kept value links to a key that is not
+// locked.
 func (l *KeyLoans) hearPrepared(b *borrowing, loans []Loan) bool {
 	for i := range loans {
 		kept, r := loans[i].Prepared()
+		if kept != nil && loans[i].MissingLinks(false) != nil {
+			return false
+		}
 		b.refusals = Refusals{Writes: cmp.Or(b.refusals.Writes, r.Writes), Memory: b.refusals.Memory || r.Memory, swap: b.refusals.swap || r.swap}
 		for _, k := range kept {
 			if k.sends == sendsNothing && l.m.Captures().matching(k.DB, k.Key) != 0 {

@@ -45,6 +45,11 @@ func (m *Machine) renamesLinked(op *Op) bool {
 // writesLinks reports whether the operation has a command with Command.WritesLinks.
 func (o *Op) writesLinks() bool { return o.has(changesLinks) }
 
+// ReadsLinks reports whether the operation may read keys that only its values name.
+func (o *Op) ReadsLinks() bool {
+	return o.has(func(c *Command, args [][]byte) bool { return c.ReadsLinks && c.ByPattern(args) })
+}
+
 // WritesLinks reports whether the batch may change keys that only its values name.
 func (u *Unit) WritesLinks() bool { return anyCommand(u.Ops, mayChangeLinks) }
 

@@ -114,7 +114,6 @@ type entryState struct {
 	inTx      bool
 	tx        txScope
 	streaming bool // The commands come from a followed server or from another region.
-	committed bool // The commands come from a write-back.
 
 	// These are added to Stats after the entry, because an atomic addition per command is slow.
 	changed, hits, misses int64

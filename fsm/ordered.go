@@ -87,10 +87,10 @@ func (m *Machine) moved(reply *resp.Writer, slot int) Result {
 }
 
 // Reaches reports whether the step may use keys that it does not name.
-func (o *Op) Reaches() bool {
-	return o.has(func(c *Command, args [][]byte) bool {
-		return c.RunsScript() || isReadOnlyScript(c, args) || c.ByPattern != nil && c.ByPattern(args)
-	})
+func (o *Op) Reaches() bool { return o.has(reachesKeys) }
+
+func reachesKeys(c *Command, args [][]byte) bool {
+	return c.RunsScript() || isReadOnlyScript(c, args) || c.ByPattern != nil && c.ByPattern(args)
 }
 
 // ReadsByScript reports whether the step has EVAL_RO, EVALSHA_RO or FCALL_RO.

@@ -58,7 +58,7 @@ func switchData(c *frame) {
 	switch {
 	case id != s.id || s.phase != staging.Staged:
 		c.Error(ErrStageGone)
-	case !unanimous && !c.m.committed:
+	case !unanimous && !c.m.committed():
 		c.Error(ErrStageMoved)
 	default:
 		s.phase, s.switched, s.counts = staging.Loading, id, staging.Counts{}

@@ -128,6 +128,8 @@ func (l *KeyLoans) here(db int, key []byte, writes bool) bool {
 		return !l.step.forbids(db, key, writes)
 	case !writes && l.step.origin(db) == flushed:
 		return true // It exists nowhere else.
+	case m.committed() && l.writesBack(db, key, writes):
+		return true
 	}
 	return l.m.serves(int(hashslot.Of(key))) && l.LentTo(db, key, writes) == 0
 }

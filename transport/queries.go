@@ -54,7 +54,7 @@ func (s *Session) executeIsolated(tx transaction) {
 			tx.queue[i].node = separately(q.node, -1, nil)
 		case data.Logged != nil: // PFCOUNT would lock its keys for writing.
 			tx.queue[i].node = separately(q.node, q.slot, q.slots)
-		case data.ACL&command.TimeSeries != 0 && data.ByPattern != nil && data.ByPattern(q.args):
+		case data.ReadsLinks && data.ByPattern(q.args):
 			tx.queue[i].node = separately(q.node, int(hashslot.Of(q.args[1])), nil)
 		}
 	}

@@ -84,6 +84,8 @@ type Command struct {
 	Extents func(args [][]byte) []Extent
 	// ByPattern reports whether the command may read keys that it derives from a pattern.
 	ByPattern func(args [][]byte) bool
+	// ReadsLinks narrows ByPattern to the keys that the value names, such as the source of a compaction.
+	ReadsLinks bool
 	// WritesLinks means that the command may change keys that its values name. Each of its effects must
 	// name the keys that it changes. See WriteCall.AcquireLinked.
 	WritesLinks bool

@@ -69,6 +69,9 @@ func (s *Series) LinksAt(key []byte) Links {
 	return s.config.Links
 }
 
+// LinkedKeys returns the keys at the other ends of the rules, given the key that holds the series.
+func (s *Series) LinkedKeys(key []byte) [][]byte { return s.LinksAt(key).Others() }
+
 // RefuseMove implements keyspace.Pinned.
 func (s *Series) RefuseMove(key []byte) string {
 	source, destination := key, key

@@ -96,6 +96,7 @@ type Coordinator struct {
 	rejected    rejected
 	running     chan struct{} // see admit
 	large       largeValues
+	links       knownLinks
 	serving     serving
 	later       later
 	transfers   transfers

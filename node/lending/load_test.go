@@ -91,7 +91,7 @@ func benchmark(b *testing.B, clients int, writes bool) {
 	for i := 0; len(keys[0]) < accounts || len(keys[1]) < accounts; i++ {
 		k := fmt.Sprint("account:", i)
 		n := needed(k)
-		parts, _ := divide(c.nodes[0].Map(), n)
+		parts, _ := divide(c.nodes[0].Map(), n, nil)
 		keys[parts[0].group-1] = append(keys[parts[0].group-1], k)
 	}
 	var next atomic.Int64
@@ -140,7 +140,7 @@ func BenchmarkHotKeys(b *testing.B) {
 			defer c.close()
 			var hot []string
 			for g, i := uint32(1), 0; g <= 4; i++ {
-				if parts, _ := divide(c.nodes[0].Map(), needed(fmt.Sprint("hot:", i))); parts[0].group == g {
+				if parts, _ := divide(c.nodes[0].Map(), needed(fmt.Sprint("hot:", i)), nil); parts[0].group == g {
 					hot = append(hot, fmt.Sprint("hot:", i))
 					g++
 				}

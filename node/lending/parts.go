@@ -29,7 +29,8 @@ type part struct {
 // step is a unit's only step on its way through its attempts. It keeps its parts from one to the next.
 type step struct {
 	*fsm.Unit
-	own division // of the keys that it names
+	own    division        // of the keys that it names
+	linked []fsm.NeededKey // See links.go.
 
 	pipeline *fsm.Pipeline // if set, Unit is the first of its units
 
@@ -44,9 +45,9 @@ type division struct {
 }
 
 // in returns the parts that keys have in the groups of a slot map.
-func (d *division) in(m *slots.Map, op *fsm.Op, keys func() []fsm.NeededKey) ([]part, error) {
+func (d *division) in(m *slots.Map, op *fsm.Op, keys func() []fsm.NeededKey, linked ...fsm.NeededKey) ([]part, error) {
 	if d.by != m {
-		parts, err := divide(m, keys(), op)
+		parts, err := divide(m, keys(), linked, op)
 		if err != nil {
 			return nil, err
 		}
@@ -56,11 +57,12 @@ func (d *division) in(m *slots.Map, op *fsm.Op, keys func() []fsm.NeededKey) ([]
 }
 
 // divide divides keys among the groups that serve them, lowest first: in that order they are asked to lend.
-// ops are the operations that use them.
-func divide(m *slots.Map, keys []fsm.NeededKey, ops ...*fsm.Op) ([]part, error) {
+// ops are the operations that use them, and linked are further keys that their values name.
+func divide(m *slots.Map, keys, linked []fsm.NeededKey, ops ...*fsm.Op) ([]part, error) {
 	if m.Level.Has(rules.Delegation) {
 		fsm.Plan(keys, ops, func(key []byte) uint32 { return m.Slots[hashslot.Of(key)] })
 	}
+	keys = fsm.AppendLinked(keys, linked)
 	without, touches := m.Level.Has(rules.LendsWithoutValues), m.Level.Has(rules.KeepsForm) // else other nodes don't know the form
 	var parts []part
 	for _, k := range keys {
@@ -85,13 +87,13 @@ func divide(m *slots.Map, keys []fsm.NeededKey, ops ...*fsm.Op) ([]part, error) 
 
 // named returns the parts of a step by the keys that it names.
 func (l *Coordinator) named(s *step) ([]part, error) {
-	return s.own.in(l.n.Map(), &s.Ops[0], func() []fsm.NeededKey { return s.Ops[0].NeededKeys(fsm.MostDatabases) })
+	return s.own.in(l.n.Map(), &s.Ops[0], func() []fsm.NeededKey { return s.Ops[0].NeededKeys(fsm.MostDatabases) }, s.linked...)
 }
 
 // partsOf returns the parts of a step, watched keys included: of these something may have changed at any time.
 func (l *Coordinator) partsOf(s *step) ([]part, error) {
 	if s.pipelined() {
-		return divide(l.n.Map(), keysOfAll(s.units()))
+		return divide(l.n.Map(), keysOfAll(s.units()), s.linked)
 	}
 	op := &s.Ops[0]
 	if op.Watch == nil {
@@ -109,7 +111,7 @@ func (l *Coordinator) partsOf(s *step) ([]part, error) {
 		}
 	}
 	m := l.n.Map()
-	parts, err := divide(m, op.NeededKeys(fsm.MostDatabases, keys...), op)
+	parts, err := divide(m, op.NeededKeys(fsm.MostDatabases, keys...), s.linked, op)
 	if err != nil {
 		return nil, err
 	}

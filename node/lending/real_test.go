@@ -305,7 +305,7 @@ func (n *realNode) Leader(group uint32) *slots.Node {
 
 // watch has a session of the node watch a key.
 func (n *realNode) watch(w *fsm.Watch, key string) {
-	parts, err := divide(n.Map(), needed(key))
+	parts, err := divide(n.Map(), needed(key), nil)
 	if err != nil {
 		n.c.t.Fatal(err)
 	}
@@ -458,7 +458,7 @@ func TestNextLeaderAttends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newReal(t, 3, 3)
 		defer c.close()
-		parts, err := divide(c.nodes[0].Map(), []fsm.NeededKey{{Key: []byte("b"), Writes: true}, {Key: []byte("a")}})
+		parts, err := divide(c.nodes[0].Map(), []fsm.NeededKey{{Key: []byte("b"), Writes: true}, {Key: []byte("a")}}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -297,7 +297,11 @@ func (l *Coordinator) partsOfAll(members []*member) ([]part, error) {
 	for i, u := range units {
 		ops[i] = &u.Ops[0]
 	}
-	return divide(l.n.Map(), keysOfAll(units), ops...)
+	var linked []fsm.NeededKey
+	for _, m := range members {
+		linked = append(linked, m.s.linked...)
+	}
+	return divide(l.n.Map(), keysOfAll(units), linked, ops...)
 }
 
 // keysOfAll returns the keys that several transactions need, each once.

@@ -213,7 +213,7 @@ func TestLargeValueIsHome(t *testing.T) {
 			l := c.nodes[0].l
 			run(l, "DEL a b c")
 			run(l, "SETRANGE "+large+" 1000000 x")
-			parts, _ := divide(c.m, needed(large))
+			parts, _ := divide(c.m, needed(large), nil)
 			g := c.leader(parts[0].group).groups[parts[0].group]
 			for i := range 3 {
 				before := c.bytes.Load()
@@ -256,7 +256,7 @@ func TestOneGoesAway(t *testing.T) {
 		c := newReal(t, 3, 3)
 		defer c.close()
 		l, lines := c.nodes[0].l, []string{"INCR " + keyIn(c.m, 1), "INCR " + keyIn(c.m, 2)}
-		parts, _ := divide(c.m, needed(keyIn(c.m, 1), keyIn(c.m, 2)))
+		parts, _ := divide(c.m, needed(keyIn(c.m, 1), keyIn(c.m, 2)), nil)
 		ahead := l.newMember(&step{Unit: &fsm.Unit{Ops: []fsm.Op{{}}}}, parts, c.m)
 		l.crowd.enter(ahead)
 		var clients sync.WaitGroup

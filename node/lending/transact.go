@@ -94,6 +94,11 @@ func (l *Coordinator) attempt(s *step) (waited time.Duration, err error) {
 	by := l.n.Map()
 	l.trim(s)
 	parts, err := l.partsOf(s)
+	if s.linked == nil {
+		if s.link(l.links.foresee(parts)); s.linked != nil {
+			parts, err = l.partsOf(s)
+		}
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -226,6 +231,10 @@ func (l *Coordinator) once(members []*member, parts []part, to home, in order) (
 	}
 	if err != nil {
 		return waited, err
+	}
+	if l.learnLinks(members, loans) {
+		l.giveBack(tx, r.lenders)
+		return waited, errAtOnce
 	}
 	r.loans, r.now = loans, to.group != parts[len(parts)-1].group
 	sent := time.Now() // The coordinating shard, too, may wait for locks before it refuses.

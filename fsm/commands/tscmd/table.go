@@ -66,13 +66,13 @@ var table = []*call.Command{
 		Summary: "Changes one time series without running its compaction rules.",
 		Differs: "This command is specific to Quorate. Replication and `quorate restore` use it.",
 	}},
-	{Read: get, Metered: true, ByPattern: hasLatest, Spec: command.Spec{
+	{Read: get, Metered: true, ReadsLinks: true, ByPattern: hasLatest, Spec: command.Spec{
 		Name: "TS.GET", Arity: -2, Flags: command.ReadOnly, Keys: command.FirstArg(reads),
 		Syntax: "key [LATEST]", Summary: "Returns the newest sample of a time series.",
 	}},
 	rangeCommand("TS.RANGE", false, "Returns or aggregates the samples in a range, oldest first."),
 	rangeCommand("TS.REVRANGE", true, "Returns or aggregates the samples in a range, newest first."),
-	{Read: info, ByPattern: func([][]byte) bool { return true }, Spec: command.Spec{
+	{Read: info, ReadsLinks: true, ByPattern: func([][]byte) bool { return true }, Spec: command.Spec{
 		Name: "TS.INFO", Arity: -2, Flags: command.ReadOnly, Keys: command.FirstArg(reads),
 		Syntax: "key [DEBUG]", Complexity: perChunk, Summary: "Returns the settings and statistics of a time series.",
 	}},
@@ -88,7 +88,7 @@ func incrementCommand(name string, sign float64, summary string) *call.Command {
 
 func rangeCommand(name string, reverse bool, summary string) *call.Command {
 	read := func(c *call.ReadCall) { readRange(c, reverse) }
-	return &call.Command{Read: read, ByPattern: hasLatest, Spec: command.Spec{
+	return &call.Command{Read: read, ReadsLinks: true, ByPattern: hasLatest, Spec: command.Spec{
 		Name: name, Arity: -4, Flags: command.ReadOnly, Keys: command.FirstArg(reads),
 		Syntax: "key " + timeseries.RangeSyntax, Summary: summary,
 		Complexity: "O(N) where N is the number of samples in the range",

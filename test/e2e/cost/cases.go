@@ -57,8 +57,18 @@ func pairs(read, write string) (cases []Case) {
 	for _, p := range [][2]string{{read, read}, {write, write}, {read, write}} {
 		cases = append(cases, Case{
 			Name: strings.Fields(p[0])[0] + "," + strings.Fields(p[1])[0],
-			Run:  "MULTI;" + p[0] + ";" + strings.ReplaceAll(p[1], "$a", "$b") + ";EXEC",
+			Run:  "MULTI;" + p[0] + ";" + strings.NewReplacer("$a", "$b", "$c", "$d").Replace(p[1]) + ";EXEC",
 		})
+	}
+	return cases
+}
+
+// withRules surrounds cases with compaction rules from $a to $c, and from $b to $d.
+func withRules(cases []Case) []Case {
+	for i := range cases {
+		cases[i].Before = "TS.CREATE $c; TS.CREATERULE $a $c AGGREGATION avg 10;" +
+			"TS.CREATE $d; TS.CREATERULE $b $d AGGREGATION avg 10"
+		cases[i].After = "TS.DELETERULE $a $c; TS.DELETERULE $b $d; DEL $c $d"
 	}
 	return cases
 }
@@ -157,7 +167,9 @@ var Datasets = []Dataset{
 	{Name: "timeseries", Type: "TSDB-TYPE", create: "TS.CREATE $a ENCODING UNCOMPRESSED",
 		add: "TS.MADD", element: "$a ${i}0 $i $a ${i}1 $i $a ${i}2 $i", Cases: slices.Concat(
 			pairs("TS.GET $a", "TS.ADD $a ${i}0 1"),
+			pairs("TS.INFO $a", "TS.ALTER $a LABELS n $i"),
 			each("TS.MADD $a ${i}0 1 $b ${i}0 1"),
+			withRules(pairs("TS.RANGE $c - + LATEST", "TS.INCRBY $a 1 TIMESTAMP ${i}0")),
 			around("", "TS.DELETERULE $a $b", "TS.CREATERULE $a $b AGGREGATION avg 10"),
 			around("TS.CREATERULE $a $b AGGREGATION avg 10", "", "TS.DELETERULE $a $b"))},
 	{Name: "vectorset", Type: "vectorset", add: "VADD $a", single: true, weight: 20,

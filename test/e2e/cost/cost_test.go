@@ -32,7 +32,7 @@ var mayGrow = []struct{ cases, reason string }{
 	{"JSON.MGET JSON.MSET", "documents have no excerpts; JSON.GET and JSON.SET in MULTI are delegated"},
 	{"RENAME RENAMENX", "the value moves to another shard"},
 	{"EVAL EVAL_RO EVALSHA EVALSHA_RO FCALL FCALL_RO", "a script runs in one shard, on transferred values"},
-	{"TS.CREATERULE TS.DELETERULE", "series with compaction rules are transferred"},
+	{"TS.CREATERULE TS.DELETERULE", "a rule between two shards needs both series"},
 }
 
 // reasonToGrow returns the reason that mayGrow gives for a case, or "".

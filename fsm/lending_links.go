@@ -1,0 +1,133 @@
+package fsm
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/internal/wire"
+	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// A value with links (linked_keys.go) can stay with its participant only together with the keys that
+// it links to, because a delegated command cannot request them. A participant reports those that a
+// transaction has not locked, and the transaction begins again with them. They must share a slot,
+// because regions expect changes only in the slots that commands name.
+//
+// The participant could instead lock them unasked, which saves the retry. But a node orders its
+// transactions by their keys, and two that it takes for unrelated could then deadlock.
+
+// maxLinked limits the keys that stay together. Only links that have ended can exceed it.
+const maxLinked = 64
+
+// linksName names the note with the Links of a participant's keys.
+const linksName = "links"
+
+// linker is an object that names other keys. key is its own.
+type linker interface {
+	LinkedKeys(key []byte) [][]byte
+}
+
+// linksOf returns the keys that an entry names. e may be nil.
+func linksOf(e *keyspace.Entry, key []byte) [][]byte {
+	if e != nil && e.Kind() == keyspace.KindObject {
+		if o, ok := e.Object().(linker); ok {
+			return o.LinkedKeys(key)
+		}
+	}
+	return nil
+}
+
+// reachable returns the other keys to which links lead from k, directly or not. It returns nil if they
+// are too many, or if one is in another slot.
+func (l *KeyLoans) reachable(k *NeededKey) [][]byte {
+	slot, found := hashslot.Of(k.Key), [][]byte{k.Key}
+	for i := 0; i < len(found); i++ {
+		for _, key := range linksOf(l.m.ks.DB(k.DB).Find(slot, found[i]), found[i]) {
+			if hashslot.Of(key) != slot || len(found) > maxLinked {
+				return nil
+			}
+			if !slices.ContainsFunc(found, func(other []byte) bool { return bytes.Equal(key, other) }) {
+				found = append(found, key)
+			}
+		}
+	}
+	return found[1:]
+}
+
+// tieLinked ties the key at position i to those that its links reach, and reports whether they can
+// all stay.
+func (l *KeyLoans) tieLinked(all *neededKeys, offers []Offer, i int) bool {
+	k := &all.keys[i]
+	reached := l.reachable(k)
+	stays := reached != nil
+	for _, key := range reached {
+		other := &NeededKey{DB: k.DB, Key: key, MayStay: true, Writes: true}
+		if at := all.find(k.DB, key); at >= 0 {
+			other, offers[at].tied, offers[i].tied = &all.keys[at], true, true
+		} else {
+			offers[i].links = reached
+		}
+		stays = stays && l.canKeep(other) && (other.Writes || !k.Writes)
+	}
+	return stays
+}
+
+// noteLinks adds the note if some linked keys are not locked.
+func (l *KeyLoans) noteLinks(lent *Loan, offers []Offer) {
+	var text []byte
+	for i, o := range offers {
+		if o.links != nil {
+			text = wire.AppendNumbers(text, uint64(i), uint64(o.sends), uint64(len(o.links)))
+		}
+		for _, key := range o.links {
+			text = wire.AppendBytes(text, key)
+		}
+	}
+	if text != nil && l.m.level.Has(rules.Delegation) {
+		lent.Keys = append(lent.Keys, noteFor(lent, linksName, text))
+	}
+}
+
+// Links lists the keys to which links lead from a locked key.
+type Links struct {
+	From NeededKey
+	To   []NeededKey
+}
+
+// MissingLinks returns the links that a transaction must lock before it can run: those of values that
+// have stayed, and all if it reads links. A read cannot request keys in a transaction that writes.
+func (lo *Loan) MissingLinks(reads bool) (all []Links) {
+	for _, text := range notesIn(lo.Keys, linksName) {
+		for r := (wire.Reader{Rest: text}); len(r.Rest) > 0; {
+			from, sends := &lo.Keys[min(r.Number(), uint64(len(lo.Keys)-1))], sending(r.Number())
+			links := Links{From: NeededKey{DB: from.DB, Key: from.Key}}
+			for range r.Count() {
+				links.To = append(links.To, NeededKey{DB: from.DB, Key: bytes.Clone(r.Bytes())})
+			}
+			if reads || sends == sendsNothing {
+				all = append(all, links)
+			}
+		}
+	}
+	return all
+}
+
+// AppendLinked appends to the keys of a Plan those linked keys that no command names.
+func AppendLinked(keys, linked []NeededKey) []NeededKey {
+	all, writes := neededKeys{keys: keys}, slices.ContainsFunc(keys, func(k NeededKey) bool { return k.Writes })
+	for _, k := range linked {
+		if all.find(k.DB, k.Key) < 0 {
+			all.add(k.DB, k.Key, Use{Writes: writes, quiet: true})
+			all.keys[len(all.keys)-1].MayStay = true
+		}
+	}
+	return all.keys
+}
+
+// writesBack reports whether the running write-back has locked a key in a sufficient mode.
+func (l *KeyLoans) writesBack(db int, key []byte, writes bool) bool {
+	k := l.lent[watchedKey{db, string(key)}]
+	return k != nil && k.loan == l.returning && (k.writes || !writes)
+}

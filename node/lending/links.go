@@ -1,0 +1,86 @@
+package lending
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+)
+
+// This file adds the keys that values link to, such as the destinations of compaction rules, to the
+// keys that a transaction locks. See fsm/lending_links.go.
+
+// maxLinkBytes limits the names in one entry of knownLinks.
+const maxLinkBytes = 4 << 10
+
+// knownLinks holds the links that participants have reported, which saves later transactions a retry.
+// An outdated entry only locks too many keys or too few. It is safe for concurrent use.
+type knownLinks struct {
+	mu    sync.Mutex
+	of    map[string][]fsm.NeededKey
+	until time.Time // All entries expire together.
+}
+
+func (c *knownLinks) remember(name string, to []fsm.NeededKey) {
+	size := len(name)
+	for _, k := range to {
+		size += len(k.Key)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.of == nil {
+		c.of, c.until = map[string][]fsm.NeededKey{}, time.Now().Add(largeLasts)
+	}
+	if size <= maxLinkBytes && len(c.of) < mostLarge {
+		c.of[name] = to
+	}
+}
+
+// foresee returns the known links of those keys that may stay in their shards.
+func (c *knownLinks) foresee(parts []part) (linked []fsm.NeededKey) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.of == nil || time.Now().After(c.until) {
+		c.of = nil
+		return nil
+	}
+	for i := range parts {
+		for _, k := range parts[i].keys {
+			if k.MayStay && !k.NoValue {
+				linked = append(linked, c.of[nameOf(&k)]...)
+			}
+		}
+	}
+	return linked
+}
+
+// link adds keys to those that the step locks.
+func (s *step) link(keys []fsm.NeededKey) {
+	if len(keys) > 0 {
+		s.linked, s.own = append(s.linked, keys...), division{}
+	}
+}
+
+// learnLinks gives transactions the linked keys that they lack, and reports whether there are any.
+func (l *Coordinator) learnLinks(members []*member, loans []fsm.Loan) bool {
+	reads := slices.ContainsFunc(members, func(m *member) bool { return m.s.Ops[0].ReadsLinks() })
+	missing := map[string][]fsm.NeededKey{}
+	for i := range loans {
+		for _, links := range loans[i].MissingLinks(reads) {
+			missing[nameOf(&links.From)] = links.To
+			l.links.remember(nameOf(&links.From), links.To)
+		}
+	}
+	if len(missing) == 0 {
+		return false
+	}
+	for _, m := range members {
+		for i := range m.parts {
+			for _, k := range m.parts[i].keys {
+				m.s.link(missing[nameOf(&k)])
+			}
+		}
+	}
+	return true
+}

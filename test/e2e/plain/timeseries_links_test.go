@@ -1,0 +1,96 @@
+package plain
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/seeds"
+	"github.com/quorate/quorate/test/wire"
+)
+
+// seriesSamples makes an uncompressed series large enough to stay in its shard.
+const seriesSamples = 6000
+
+// linkedCommands use the series $x and $y of one slot, and the increasing timestamp $t.
+var linkedCommands = []string{
+	"TS.ADD $x $t 1", "TS.INCRBY $x 2 TIMESTAMP $t", "TS.MADD $x $t 3 $y $t 4", "TS.ADD $x 6003 1 ON_DUPLICATE SUM",
+	"TS.DEL $x 6000 6010", "TS.GET $x LATEST", "TS.RANGE $x 6000 + LATEST", "TS.INFO $x", "TS.GET $x",
+	"EXISTS $x", "EXPIRE $x 100000", "INCR n$x", "DBSIZE",
+}
+
+// linkChanges end or change the rules. They are rare, so that most transactions find some.
+var linkChanges = []string{
+	"DEL $x", "RENAME $x $y", "COPY $x $y REPLACE", "TS.DELETERULE $x $y", "TS.CREATERULE $x $y AGGREGATION sum 10",
+}
+
+// TestLinkedSeriesAcrossShards compares random transactions on series with compaction rules with the
+// same transactions on one shard.
+func TestLinkedSeriesAcrossShards(t *testing.T) {
+	r := rand.New(rand.NewPCG(seeds.New(t), 0))
+	one, four := e2e.DialNode(t, e2e.StartStandalone(t), 0), e2e.DialAll(t, startPlainShards(t, 4))
+	memory := regexp.MustCompile(`memoryUsage \d+`)
+	compare := func(commands ...string) {
+		want, got := pipelineOf(t, one, commands), pipelineOf(t, four[r.IntN(len(four))], commands)
+		if memory.ReplaceAllString(got, "") != memory.ReplaceAllString(want, "") {
+			t.Fatalf("%.100q:\n got %.2000s\nwant %.2000s", commands, got, want)
+		}
+	}
+	for range e2e.Scaled(60, 6) {
+		compare("FLUSHALL")
+		for _, tag := range "abcd" {
+			compare(linkedSeries(tag, r.IntN(4) > 0)...)
+		}
+		now := seriesSamples
+		for range 50 {
+			tx := []string{"MULTI"}
+			for range 2 + r.IntN(4) {
+				now += r.IntN(6)
+				tx = append(tx, drawLinked(r, now))
+			}
+			compare(append(tx, "EXEC")...)
+		}
+		compare("TS.MRANGE 5990 + LATEST FILTER l=1")
+	}
+}
+
+// linkedSeries returns the commands that create a source with two rules.
+func linkedSeries(tag rune, large bool) []string {
+	var text strings.Builder
+	text.WriteString("TS.CREATE 0# ENCODING UNCOMPRESSED LABELS l 1; TS.MADD 0# 0 0")
+	for i := 1; large && i < seriesSamples; i++ {
+		fmt.Fprintf(&text, " 0# %d 1", i)
+	}
+	text.WriteString("; TS.CREATE 1# LABELS l 1; TS.CREATERULE 0# 1# AGGREGATION sum 10" +
+		"; TS.CREATE 2# LABELS l 1; TS.CREATERULE 0# 2# AGGREGATION count 50")
+	return strings.Split(strings.ReplaceAll(text.String(), "#", "{"+string(tag)+"}"), ";")
+}
+
+func drawLinked(r *rand.Rand, now int) string {
+	from, tag := linkedCommands, "abcd"[r.IntN(4)]
+	if r.IntN(15) == 0 {
+		from = linkChanges
+	}
+	key := func() string { return fmt.Sprintf("%c{%c}", "0001123"[r.IntN(7)], tag) }
+	return strings.NewReplacer("$x", key(), "$y", key(), "$t", strconv.Itoa(now)).Replace(from[r.IntN(len(from))])
+}
+
+// pipelineOf sends commands, and returns their replies as one line.
+func pipelineOf(t *testing.T, conn *wire.Conn, commands []string) string {
+	t.Helper()
+	for _, command := range commands {
+		conn.Send(strings.Fields(command)...)
+	}
+	e2e.Must(t, conn.Flush())
+	replies := make([]string, len(commands))
+	for i := range replies {
+		reply, err := conn.Receive()
+		e2e.Must(t, err)
+		replies[i] = oneLine(reply)
+	}
+	return strings.Join(replies, " ")
+}
