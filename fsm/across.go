@@ -55,6 +55,9 @@ type NeededKey struct {
 	// has several keys. Extents, if set, bounds the elements that they can reach. See Plan.
 	MayStay, Tied bool
 	Extents       []Extent
+
+	// Links means that the transaction may follow the links of the value (lending_links.go).
+	Links bool
 }
 
 // HeldKey is a key and its value, between two groups.

@@ -204,7 +204,7 @@ func (l *KeyLoans) Prepare(id string, asked []NeededKey, refusals func() Refusal
 		l.m.Captures().annotate(&lent, offers)
 	}
 	l.notePrepared(&lent, lo, offers, refusals)
-	l.noteLinks(&lent, offers)
+	noteLinks(&lent, offers)
 	return lent, true
 }
 

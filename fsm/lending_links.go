@@ -6,7 +6,6 @@ import (
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/wire"
-	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -69,13 +68,14 @@ func (l *KeyLoans) tieLinked(all *neededKeys, offers []Offer, i int) bool {
 		} else {
 			offers[i].links = reached
 		}
-		stays = stays && l.canKeep(other) && (other.Writes || !k.Writes)
+		// RENAME changes links, but does not make its transaction lock all keys for writing.
+		stays = stays && l.canKeep(other) && (other.Writes || !k.Writes || !k.Tied)
 	}
 	return stays
 }
 
 // noteLinks adds the note if some linked keys are not locked.
-func (l *KeyLoans) noteLinks(lent *Loan, offers []Offer) {
+func noteLinks(lent *Loan, offers []Offer) {
 	var text []byte
 	for i, o := range offers {
 		if o.links != nil {
@@ -85,7 +85,7 @@ func (l *KeyLoans) noteLinks(lent *Loan, offers []Offer) {
 			text = wire.AppendBytes(text, key)
 		}
 	}
-	if text != nil && l.m.level.Has(rules.Delegation) {
+	if text != nil {
 		lent.Keys = append(lent.Keys, noteFor(lent, linksName, text))
 	}
 }
@@ -115,12 +115,16 @@ func (lo *Loan) MissingLinks(reads bool) (all []Links) {
 }
 
 // AppendLinked appends to the keys of a Plan those linked keys that no command names.
-func AppendLinked(keys, linked []NeededKey) []NeededKey {
-	all, writes := neededKeys{keys: keys}, slices.ContainsFunc(keys, func(k NeededKey) bool { return k.Writes })
+func AppendLinked(keys, linked []NeededKey, ops []*Op) []NeededKey {
+	if len(linked) == 0 {
+		return keys
+	}
+	all, writes := neededKeys{keys: keys}, slices.ContainsFunc(ops, func(op *Op) bool { return op.has(mayChangeLinks) })
 	for _, k := range linked {
 		if all.find(k.DB, k.Key) < 0 {
 			all.add(k.DB, k.Key, Use{Writes: writes, quiet: true})
-			all.keys[len(all.keys)-1].MayStay = true
+			added := &all.keys[len(all.keys)-1]
+			added.MayStay, added.Links = true, true
 		}
 	}
 	return all.keys

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/slots/hashslot"
 )
 
 // This file decides, from the commands alone, which values of a cross-shard operation need not travel.
@@ -12,10 +13,15 @@ import (
 // maxDelegatedBytes limits the arguments of a transaction that delegates, whose entry has them twice.
 const maxDelegatedBytes = 16 << 20
 
-// Plan sets NoValue, MayStay and Extents in keys, which are those of operations that run together. shardOf
-// returns the shard of a key. It requires rules.Delegation.
+// Plan sets NoValue, MayStay, Links and Extents in keys, which are those of operations that run
+// together. shardOf returns the shard of a key. It requires rules.Delegation.
 func Plan(keys []NeededKey, ops []*Op, shardOf func(key []byte) uint32) {
-	links, promising := false, false
+	links := slices.ContainsFunc(ops, (*Op).followsLinks)
+	// A trial run has found the linked keys of an operation that changes all keys, and they travel.
+	foreseen, promising := links && ops[0].LocksAllKeys(), false
+	for i := range keys {
+		keys[i].Links = links && !foreseen
+	}
 	for _, op := range ops {
 		if op.has(reachesAnyKey) || op.Bundles() {
 			return
@@ -26,10 +32,9 @@ func Plan(keys []NeededKey, ops []*Op, shardOf func(key []byte) uint32) {
 		if op.argumentBytes() > maxDelegatedBytes {
 			return
 		}
-		links = links || op.has(mayChangeLinks) || op.ReadsLinks()
 		promising = promising || op.Tx != nil || op.has(func(c *Command, _ [][]byte) bool { return c.Extents != nil })
 	}
-	if !promising {
+	if !promising || foreseen {
 		return
 	}
 	p := planner{neededKeys: neededKeys{keys: keys}, shardOf: shardOf, links: links, uses: make([]int, len(keys))}
@@ -40,6 +45,7 @@ func Plan(keys []NeededKey, ops []*Op, shardOf func(key []byte) uint32) {
 		if keys[i].Tied = p.tied[i] != nil; len(keys[i].Extents) != p.uses[i] || ops[0].LocksAllKeys() {
 			keys[i].Extents = nil
 		}
+		keys[i].MayStay = keys[i].MayStay || links && p.uses[i] == 0 // It is only watched.
 	}
 	for len(p.travel) > 0 {
 		i := p.travel[0]
@@ -162,8 +168,8 @@ func (p *planner) delegable(c *Command, used []int) bool {
 		return false // They use hidden metadata, as LEASE does, or store a reply or an estimate.
 	case len(used) < 2:
 		return !p.links || c.Name != "RESTORE" // That could bring a link.
-	case c.WritesLinks && c.Divisible == 0:
-		return false // It may create a link.
+	case c.WritesLinks && c.Divisible == 0: // It may create a link.
+		return len(used) == 2 && hashslot.Of(p.keys[used[0]].Key) == hashslot.Of(p.keys[used[1]].Key)
 	}
 	shard := p.shardOf(p.keys[used[0]].Key)
 	return !slices.ContainsFunc(used[1:], func(i int) bool { return p.shardOf(p.keys[i].Key) != shard })

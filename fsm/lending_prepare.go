@@ -70,7 +70,7 @@ func (l *KeyLoans) Offers(keys []NeededKey) []Offer {
 		}
 	}
 	for i := range keys {
-		if linksOf(offers[i].Entry, keys[i].Key) != nil && !l.tieLinked(&all, offers, i) {
+		if keys[i].Links && linksOf(offers[i].Entry, keys[i].Key) != nil && !l.tieLinked(&all, offers, i) {
 			offers[i].stays = false
 		}
 	}

@@ -50,6 +50,24 @@ func (o *Op) ReadsLinks() bool {
 	return o.has(func(c *Command, args [][]byte) bool { return c.ReadsLinks && c.ByPattern(args) })
 }
 
+func (o *Op) followsLinks() bool { return o.has(mayChangeLinks) || o.ReadsLinks() }
+
+// LinkedReads calls visit for the keys that a transaction's reads may reach through links. It must wait
+// for their locks in advance, because a read cannot roll back the writes beside it.
+func (m *Machine) LinkedReads(op *Op, visit func(db int, key []byte, use Use)) {
+	if !op.ReadsLinks() || !op.Writes() {
+		return
+	}
+	op.Uses(func(db int, key []byte, _ Use) {
+		if !IsDatabase(db) {
+			return
+		}
+		for _, other := range linksOf(m.ks.DB(db).Find(hashslot.Of(key), key), key) {
+			visit(db, other, Use{})
+		}
+	})
+}
+
 // WritesLinks reports whether the batch may change keys that only its values name.
 func (u *Unit) WritesLinks() bool { return anyCommand(u.Ops, mayChangeLinks) }
 

@@ -368,6 +368,13 @@ func (t *turns) free(q *request) (free bool, loan uint64) {
 	for _, k := range q.position.keys {
 		visit(k.DB, k.Key, fsm.Use{Writes: k.Writes})
 	}
+	for i := 0; reach != fsm.NamedKeys && i < len(q.unit.Ops); i++ {
+		t.m.LinkedReads(&q.unit.Ops[i], func(db int, key []byte, u fsm.Use) {
+			if visit(db, key, u); !free {
+				t.after = severalNodes // No node has ordered its transactions by this key.
+			}
+		})
+	}
 	if reach == fsm.SeesAll && q.position.seen == 0 {
 		q.position.seen = t.m.Index()
 	}

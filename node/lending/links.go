@@ -47,7 +47,7 @@ func (c *knownLinks) foresee(parts []part) (linked []fsm.NeededKey) {
 	}
 	for i := range parts {
 		for _, k := range parts[i].keys {
-			if k.MayStay && !k.NoValue {
+			if k.MayStay && k.Links && !k.NoValue {
 				linked = append(linked, c.of[nameOf(&k)]...)
 			}
 		}

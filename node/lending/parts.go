@@ -62,7 +62,7 @@ func divide(m *slots.Map, keys, linked []fsm.NeededKey, ops ...*fsm.Op) ([]part,
 	if m.Level.Has(rules.Delegation) {
 		fsm.Plan(keys, ops, func(key []byte) uint32 { return m.Slots[hashslot.Of(key)] })
 	}
-	keys = fsm.AppendLinked(keys, linked)
+	keys = fsm.AppendLinked(keys, linked, ops)
 	without, touches := m.Level.Has(rules.LendsWithoutValues), m.Level.Has(rules.KeepsForm) // else other nodes don't know the form
 	var parts []part
 	for _, k := range keys {

@@ -65,7 +65,7 @@ func appendKeys(dst []byte, keys []fsm.NeededKey) []byte {
 	dst = appendNumber(dst, uint64(len(keys)))
 	for i := range keys {
 		dst = append(appendNumber(dst, uint64(keys[i].DB)), byteOf(keys[i].Writes)|byteOf(keys[i].NoValue)<<1|byteOf(keys[i].Touches)<<2|byteOf(keys[i].Counted)<<3|
-			byteOf(keys[i].MayStay)<<4|byteOf(keys[i].Extents != nil)<<5|byteOf(keys[i].Tied)<<6)
+			byteOf(keys[i].MayStay)<<4|byteOf(keys[i].Extents != nil)<<5|byteOf(keys[i].Tied)<<6|byteOf(keys[i].Links)<<7)
 		if dst = wire.AppendBytes(dst, keys[i].Key); keys[i].Extents != nil {
 			dst = appendExtents(dst, keys[i].Extents)
 		}
@@ -163,7 +163,7 @@ func (r *reader) keys() []fsm.NeededKey {
 		k := fsm.NeededKey{DB: r.database()}
 		use := r.Byte()
 		k.Writes, k.NoValue, k.Touches, k.Counted, k.Key = use&1 != 0, use&2 != 0, use&4 != 0, use&8 != 0, r.Bytes()
-		if k.MayStay, k.Tied = use&16 != 0, use&64 != 0; use&32 != 0 {
+		if k.MayStay, k.Tied, k.Links = use&16 != 0, use&64 != 0, use&128 != 0; use&32 != 0 {
 			k.Extents = r.extents()
 		}
 		keys = append(keys, k)

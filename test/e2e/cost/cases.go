@@ -170,6 +170,13 @@ var Datasets = []Dataset{
 			pairs("TS.INFO $a", "TS.ALTER $a LABELS n $i"),
 			each("TS.MADD $a ${i}0 1 $b ${i}0 1"),
 			withRules(pairs("TS.RANGE $c - + LATEST", "TS.INCRBY $a 1 TIMESTAMP ${i}0")),
+			withRules([]Case{
+				{Name: "LATEST beside a write", Run: "MULTI; TS.GET $c LATEST; TS.INFO $d; SET $e 1; EXEC"},
+				{Name: "unused rules", Run: "MULTI; PERSIST $a; TS.GET $c; TS.GET $b; SET $e 1; EXEC"},
+				{Name: "watched rules", Run: "WATCH $c $d; MULTI; TS.ADD $a ${i}0 1; TS.ADD $b ${i}0 1; EXEC"},
+				{Name: "changed rules", Run: "MULTI; TS.DELETERULE $a $c; TS.DELETERULE $b $d;" +
+					"TS.CREATERULE $a $c AGGREGATION sum 10; TS.CREATERULE $b $d AGGREGATION sum 10; EXEC"},
+			}),
 			around("", "TS.DELETERULE $a $b", "TS.CREATERULE $a $b AGGREGATION avg 10"),
 			around("TS.CREATERULE $a $b AGGREGATION avg 10", "", "TS.DELETERULE $a $b"))},
 	{Name: "vectorset", Type: "vectorset", add: "VADD $a", single: true, weight: 20,

@@ -23,9 +23,10 @@ var linkedCommands = []string{
 	"EXISTS $x", "EXPIRE $x 100000", "INCR n$x", "DBSIZE",
 }
 
-// linkChanges end or change the rules. They are rare, so that most transactions find some.
+// linkChanges change the rules, or concern all keys. They are rare, so that most transactions find some.
 var linkChanges = []string{
 	"DEL $x", "RENAME $x $y", "COPY $x $y REPLACE", "TS.DELETERULE $x $y", "TS.CREATERULE $x $y AGGREGATION sum 10",
+	"SWAPDB 0 1; TS.INFO $x; SWAPDB 0 1", "SELECT 1; FLUSHDB; SELECT 0",
 }
 
 // TestLinkedSeriesAcrossShards compares random transactions on series with compaction rules with the
@@ -50,11 +51,34 @@ func TestLinkedSeriesAcrossShards(t *testing.T) {
 			tx := []string{"MULTI"}
 			for range 2 + r.IntN(4) {
 				now += r.IntN(6)
-				tx = append(tx, drawLinked(r, now))
+				tx = append(tx, strings.Split(drawLinked(r, now), ";")...)
 			}
 			compare(append(tx, "EXEC")...)
 		}
 		compare("TS.MRANGE 5990 + LATEST FILTER l=1")
+	}
+}
+
+// TestLatestWaitsForItsSource reads LATEST beside a write, while other transactions lock the source.
+func TestLatestWaitsForItsSource(t *testing.T) {
+	c := startPlainShards(t, 4)
+	for _, tag := range "abcd" {
+		pipelineOf(t, e2e.DialNode(t, c, 0), linkedSeries(tag, false))
+	}
+	for i, text := range []string{
+		"TS.ADD 0# 1 1 ON_DUPLICATE SUM; MSET w{a} 1 w{b} 1 w{c} 1 w{d} 1",
+		"TS.GET 1# LATEST; INCR r#", "TS.GET 1# LATEST; INCR r{b}",
+	} {
+		t.Run(strconv.Itoa(i), func(t *testing.T) {
+			t.Parallel()
+			conn := e2e.DialNode(t, c, i)
+			for n := range 400 {
+				tx := "MULTI;" + strings.ReplaceAll(text, "#", "{"+string("abcd"[n%4])+"}") + ";EXEC"
+				if got := pipelineOf(t, conn, strings.Split(tx, ";")); strings.Contains(got, "ERR") {
+					t.Fatalf("%s: %s", tx, got)
+				}
+			}
+		})
 	}
 }
 
@@ -72,7 +96,7 @@ func linkedSeries(tag rune, large bool) []string {
 
 func drawLinked(r *rand.Rand, now int) string {
 	from, tag := linkedCommands, "abcd"[r.IntN(4)]
-	if r.IntN(15) == 0 {
+	if r.IntN(12) == 0 {
 		from = linkChanges
 	}
 	key := func() string { return fmt.Sprintf("%c{%c}", "0001123"[r.IntN(7)], tag) }
