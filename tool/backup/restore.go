@@ -123,6 +123,11 @@ func (r *restoring) check(ctx context.Context) (err error) {
 	if r.server, err = r.top.abilities(ctx); err != nil {
 		return err
 	}
+	if r.server.quorate {
+		if err = r.top.findPrimary(ctx); err != nil {
+			return err
+		}
+	}
 	if r.o.LargeFrom, err = r.largest(ctx); err != nil {
 		return err
 	}

@@ -27,19 +27,27 @@ type topology struct {
 	known    []string // servers that may know
 
 	replicas [hashslot.Count][]string // the other servers that have a replica
+
+	members *plainMembers // Nil unless findPrimary has set it.
 }
 
 // discover asks a server what it is part of.
 func discover(ctx context.Context, a Access, show *progress) (*topology, error) {
 	t := &topology{access: a, show: show, known: []string{a.Addr}}
+	err := t.await(ctx)
+	if err == nil && t.isCluster() {
+		t.several, err = severalDatabases(ctx, a)
+	}
+	return t, err
+}
+
+// await is like refresh, but waits for a server that is not ready.
+func (t *topology) await(ctx context.Context) error {
 	for since := time.Now(); ; {
 		err := t.refresh(ctx)
 		// A server that answers will be ready soon; one that doesn't may be mistyped.
 		if err == nil || !isRefusal(err) || !isPassing(err) || !again(ctx, since, patience) {
-			if err == nil && t.isCluster() {
-				t.several, err = severalDatabases(ctx, a)
-			}
-			return t, err
+			return err
 		}
 		t.waits(since, err)
 	}
@@ -76,11 +84,8 @@ func (t *topology) waits(since time.Time, err error) {
 
 // refresh asks the servers that are known, one after the other, who has what.
 func (t *topology) refresh(ctx context.Context) (err error) {
-	t.mu.Lock()
-	known := slices.Clone(t.known)
-	t.mu.Unlock()
 	var failed error
-	for _, addr := range known {
+	for _, addr := range t.candidates() {
 		if failed = t.ask(ctx, addr); failed == nil {
 			return nil
 		}
@@ -102,12 +107,7 @@ func (t *topology) ask(ctx context.Context, addr string) error {
 	r, err := c.do("CLUSTER", "SLOTS")
 	var refused refusal
 	if errors.As(err, &refused) && strings.Contains(refused.text, "cluster support disabled") {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		for i := range t.owner {
-			t.owner[i] = addr
-		}
-		return nil
+		return t.askPlain(c)
 	}
 	if err != nil {
 		return err
@@ -273,7 +273,9 @@ func (t *topology) anywhere(ctx context.Context, do func(c *conn) error) (err er
 		if !again(ctx, since, patience) {
 			return err
 		}
-		t.waits(since, err)
+		if t.waits(since, err); t.members != nil {
+			_ = t.refresh(ctx) // what fails is tried again
+		}
 	}
 }
 
