@@ -215,7 +215,8 @@ func (r *report) printSkipped(out io.Writer) {
 	}
 }
 
-// printBriefly names each test with its first and last few messages. The cause may be in either.
+// printBriefly names each test with its first and last few messages. The cause may be in either. It
+// skips repetitions of one source line, such as the headings of the servers' logs.
 func printBriefly(out io.Writer, heading string, tests []*result) {
 	if len(tests) > 0 {
 		fmt.Fprintf(out, "\n%s\n", heading)
@@ -224,6 +225,10 @@ func printBriefly(out io.Writer, heading string, tests []*result) {
 		fmt.Fprintf(out, "  %s\n", t)
 		messages := slices.DeleteFunc(slices.Clone(t.output), func(line string) bool {
 			return !message.MatchString(line) && !crash.MatchString(line)
+		})
+		messages = slices.CompactFunc(messages, func(a, b string) bool {
+			first, _, _ := strings.Cut(a, ": ")
+			return strings.HasPrefix(b, first+": ")
 		})
 		for i, line := range messages {
 			if i < 4 || i >= len(messages)-6 {
