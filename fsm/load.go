@@ -63,6 +63,20 @@ type Loaded struct {
 	EarlierHash          bool        // see earlier_hash.go
 }
 
+// CheckValueLevel returns an error if the key in a record needs a higher feature level. Zero allows all.
+func CheckValueLevel(rec *rdb.Record, level rules.Level) error {
+	switch t := rec.Value.ObjectType(); {
+	case level == 0:
+	case rec.Value.NextFieldExpiry() != 0 && !level.Has(rules.FieldExpiry):
+		what := fmt.Sprintf("key %.80q, a hash whose fields expire,", rec.Key)
+		return &rules.NeededError{What: what, Level: rules.FieldExpiry, Now: level}
+	case t != nil && !level.Has(rules.Level(rec.Value.Level())):
+		what := fmt.Sprintf("key %.80q, of type %s,", rec.Key, t.Name)
+		return &rules.NeededError{What: what, Level: rules.Level(rec.Value.Level()), Now: level}
+	}
+	return nil
+}
+
 // Load adds the keys and functions of an RDB file, whoever has written it, to a
 // machine that nobody uses yet, and makes now (Unix ms) its time; of the options only those about loading count. What else a file of our own says is ignored: it is
 // about another machine. So are keys in slots that the group doesn't serve and,
@@ -135,12 +149,8 @@ func (m *Machine) LoadSupported(r io.Reader, now int64, merge bool, o Options, u
 			if !m.serves(int(slot)) {
 				continue
 			}
-			if rec.Value.NextFieldExpiry() != 0 && o.Level != 0 && !o.Level.Has(rules.FieldExpiry) {
-				return n, &rules.NeededError{What: fmt.Sprintf("key %.80q, a hash whose fields expire,", rec.Key), Level: rules.FieldExpiry, Now: o.Level}
-			}
-			if t := rec.Value.ObjectType(); t != nil && o.Level != 0 && !o.Level.Has(rules.Level(rec.Value.Level())) {
-				what := fmt.Sprintf("key %.80q, of type %s,", rec.Key, t.Name)
-				return n, &rules.NeededError{What: what, Level: rules.Level(rec.Value.Level()), Now: o.Level}
+			if err := CheckValueLevel(&rec, o.Level); err != nil {
+				return n, err
 			}
 			if rec.ExpireAt != 0 && rec.ExpireAt <= now {
 				n.Expired++

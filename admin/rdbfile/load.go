@@ -12,14 +12,16 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/staging"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/forward"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
 )
 
-// Several plain nodes can't take a file in one piece (store.Group.Import), so DEBUG RELOAD NOSAVE writes what is in it, as a
-// client would, from whichever node has the file. Others see parts of it meanwhile. Nothing is written before all
-// of the file was read: a damaged one changes nothing.
+// Several plain nodes can't take a file in one piece (store.Group.Import), so DEBUG RELOAD NOSAVE
+// stages it (load_staged.go). If it merges, or the server cannot stage, it writes the keys as a client
+// would. It reads the whole file first, so that a damaged one changes nothing.
 
 // dumpWriter makes writes of the records of an RDB file.
 type dumpWriter struct {
@@ -32,13 +34,14 @@ type dumpWriter struct {
 // dumpUnit is about how much of a file is written at a time.
 const dumpUnit = 1 << 20
 
-// importByWrites puts the file in the place of the data, or with merge beside it, by writes to the group.
-func (k *Keeper) importByWrites(front *forward.Shards, f *os.File, merge bool) (n fsm.Loaded, err error) {
+// importReplicated replaces the data with a file, or merges the two, through the log.
+func (k *Keeper) importReplicated(front *forward.Shards, f *os.File, merge bool) (n fsm.Loaded, err error) {
 	indexes, err := k.Node.Queries.List(context.Background())
 	if err != nil {
 		return n, err
 	}
 	var codes []string
+	level := rules.OrFirst(k.Node.Map().Level)
 	err = eachRecord(f, func(rec *rdb.Record) error {
 		n.Modules.Note(rec)
 		switch all, err := catalog.CollectIndex(slices.Clip(indexes), rec); {
@@ -48,6 +51,9 @@ func (k *Keeper) importByWrites(front *forward.Shards, f *os.File, merge bool) (
 			codes = append(codes, string(rec.Text))
 		case rec.Kind == rdb.KeyValue && rec.DB >= k.Config.Current().DatabaseCount():
 			return fmt.Errorf("there are keys in database %d", rec.DB)
+		case rec.Kind == rdb.KeyValue:
+			n.Keys++
+			return fsm.CheckValueLevel(rec, level)
 		}
 		return nil
 	})
@@ -57,6 +63,17 @@ func (k *Keeper) importByWrites(front *forward.Shards, f *os.File, merge bool) (
 	if err != nil {
 		return n, err
 	}
+	if !merge && level.Has(rules.StagedRestore) {
+		defs := staging.Definitions{Libraries: codes, Add: catalog.Catalog{Indexes: indexes}}
+		if err := importStaged(context.Background(), k.Node.Restores, f, defs); !errors.Is(err, errNotStaged) {
+			return n, err
+		}
+	}
+	return n, k.importByWrites(front, f, codes, merge)
+}
+
+// importByWrites loads a checked file and its function libraries with commands.
+func (k *Keeper) importByWrites(front *forward.Shards, f *os.File, codes []string, merge bool) (err error) {
 	w := &dumpWriter{front: front}
 	for _, id := range k.Node.Map().GroupIDs() {
 		w.groups = append(w.groups, k.Node.Forwarder.Of(id))
@@ -70,18 +87,17 @@ func (k *Keeper) importByWrites(front *forward.Shards, f *os.File, merge bool) (
 		err = errors.Join(err, w.everywhere("FUNCTION", "LOAD", "REPLACE", code))
 	}
 	if err != nil {
-		return n, err
+		return err
 	}
 	err = eachRecord(f, func(rec *rdb.Record) error {
 		if rec.Kind != rdb.KeyValue {
 			return nil
 		}
-		n.Keys++
 		op := fsm.RestoreRecord(rec, k.Node.Map().Level)
 		op.Args = append(op.Args, []byte("REPLACE"))
 		return w.add(op)
 	})
-	return n, errors.Join(err, w.flush())
+	return errors.Join(err, w.flush())
 }
 
 // add has a command run with the next ones.
@@ -158,7 +174,7 @@ func (k *Keeper) Load(merge bool) error {
 	defer f.Close()
 	var loaded fsm.Loaded
 	if front := k.Node.Forwarder.Sessions(); front != nil {
-		loaded, err = k.importByWrites(front, f, merge)
+		loaded, err = k.importReplicated(front, f, merge)
 	} else {
 		for _, g := range k.Node.Groups() { // there is one
 			loaded, err = g.Import(f, merge)

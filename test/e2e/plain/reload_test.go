@@ -3,6 +3,7 @@ package plain
 import (
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -45,5 +46,39 @@ func TestPlainNodesReload(t *testing.T) {
 	e2e.AwaitDigest(t, digest, there)
 	if r := e2e.Reply(t, there, "FCALL", "f", "0"); string(r.Raw) != ":7\r\n" {
 		t.Errorf("the function returns %q", r.Raw)
+	}
+}
+
+func TestReloadThatDoesNotFitChangesNothing(t *testing.T) {
+	t.Parallel()
+	c := e2e.StartStandalone(t, "--enable-debug-command", "yes", "--save", "")
+	e2e.Must(t, c.Divide(t.Context(), 4))
+	e2e.Pipelined(t, c.Addr(0), 1000, func(i int) []string {
+		return []string{"SET", strconv.Itoa(i), strings.Repeat("x", 10_000)}
+	})
+	expectSteps(t, e2e.DialNode(t, c, 0), [][2]string{
+		{"SAVE", "OK"}, {"FLUSHDB", "OK"}, {"SET old 1", "OK"}, {"CONFIG SET maxmemory 5mb", "OK"},
+		{"DEBUG RELOAD NOSAVE", "ERR Error trying to load the RDB dump: OOM"}, {"KEYS *", "[old]"},
+		{"CONFIG SET maxmemory 0", "OK"}, {"DEBUG RELOAD NOSAVE", "OK"}, {"DBSIZE", "1000"},
+	})
+}
+
+// TestRestoreFindsPrimary names a node that has joined with REPLICAOF, and so refuses writes.
+func TestRestoreFindsPrimary(t *testing.T) {
+	t.Parallel()
+	primary, _ := e2e.StartNode(t)
+	replica, _ := e2e.StartNode(t)
+	e2e.AwaitText(t, primary, "SET", "k", "saved")
+	e2e.AwaitText(t, replica, "PING")
+	e2e.ReplicaOf(t, replica, primary)
+	e2e.Eventually(t, "the replica joins", e2e.ReplicationFieldIs(replica, "master_link_status", e2e.Contains("up")))
+	backup := filepath.Join(t.TempDir(), "backup")
+	e2e.MustRun(t, []string{"backup", "--from", primary, "--to", backup})
+	for _, mode := range []string{"--flush", "--replace"} {
+		e2e.Text(t, primary, "SET", "k", "changed")
+		e2e.MustRun(t, []string{"restore", "--from", backup, "--to", replica, mode})
+		if got := e2e.Text(t, primary, "GET", "k"); got != "saved" {
+			t.Errorf("after %s, the value is %q", mode, got)
+		}
 	}
 }

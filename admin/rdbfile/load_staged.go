@@ -1,0 +1,145 @@
+package rdbfile
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/fsm/search"
+	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/internal/staging"
+	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// This file replaces the data of several nodes or shards with an RDB file, as an atomic restore
+// (fsm/staging.go).
+
+// errNotStaged means that the server cannot restore atomically, and that nothing has changed.
+var errNotStaged = errors.New("the server cannot stage a restore")
+
+// keepAliveEvery is the interval of the requests that keep idle shards from discarding their data.
+const keepAliveEvery = 10 * time.Second
+
+// stagedLoad is one such restore.
+type stagedLoad struct {
+	*node.Restores
+	id     uint64
+	file   *os.File
+	shards []staging.Status
+	owners [hashslot.Count]int // Positions in shards.
+}
+
+// importStaged returns when all shards have loaded the file.
+func importStaged(ctx context.Context, r *node.Restores, f *os.File, defs staging.Definitions) (err error) {
+	l := &stagedLoad{Restores: r, id: rand.Uint64() | 1, file: f}
+	if l.shards, err = l.Begin(ctx, l.id); err == nil {
+		err = l.send(ctx, defs)
+	} else if strings.HasPrefix(err.Error(), "NOSTAGE") {
+		err = errNotStaged
+	}
+	if err == nil {
+		_, err = l.Commit(ctx, l.id)
+	}
+	if err != nil {
+		all, _ := l.Abort(ctx, l.id) // If that fails, the shards discard the data later.
+		if !slices.ContainsFunc(all, func(st staging.Status) bool { return st.Phase.Committed() }) {
+			return err
+		}
+	}
+	for b := (retry.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond, Factor: 2}); b.Sleep(ctx); {
+		all, err := l.Status(ctx, l.id)
+		if err != nil || !slices.ContainsFunc(all, func(st staging.Status) bool { return st.Phase == staging.Loading }) {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+// send divides the file among the shards.
+func (l *stagedLoad) send(ctx context.Context, defs staging.Definitions) error {
+	sizers, err := l.measure(ctx, &defs)
+	if err != nil {
+		return err
+	}
+	streams, encoders := make([]*bufio.Writer, len(l.shards)), make([]*staging.Encoder, len(l.shards))
+	for i, st := range l.shards {
+		defs.IndexMemory = sizers[i].Bytes()
+		streams[i] = bufio.NewWriterSize(&shardWriter{ctx: ctx, load: l, shard: st.Shard}, staging.MaxWrite)
+		encoders[i] = staging.NewEncoder(streams[i], &defs)
+	}
+	err = l.read(ctx, func(rec *rdb.Record) error {
+		if h, ok := staging.HiddenIn(rec); ok {
+			return encoders[l.owners[hashslot.Of(h.Key)]].Hidden(h)
+		}
+		if rec.Kind != rdb.KeyValue {
+			return nil
+		}
+		return encoders[l.owners[hashslot.Of(rec.Key)]].Key(rec.DB, rec)
+	})
+	for i := 0; err == nil && i < len(streams); i++ {
+		if err = encoders[i].Close(); err == nil {
+			err = streams[i].Flush()
+		}
+	}
+	return err
+}
+
+// measure sets l.owners, and finds out how much memory the indexes of each shard will need.
+func (l *stagedLoad) measure(ctx context.Context, defs *staging.Definitions) ([]*search.Sizer, error) {
+	sizers := make([]*search.Sizer, len(l.shards))
+	for i, st := range l.shards {
+		sizers[i] = search.NewSizer(defs.Add.Indexes, time.Now().UnixMilli())
+		for _, r := range st.Slots {
+			for slot := r[0]; slot <= min(r[1], hashslot.Count-1); slot++ {
+				l.owners[slot] = i
+			}
+		}
+	}
+	if len(defs.Add.Indexes) == 0 {
+		return sizers, nil
+	}
+	return sizers, l.read(ctx, func(rec *rdb.Record) error {
+		if rec.Kind == rdb.KeyValue {
+			sizers[l.owners[hashslot.Of(rec.Key)]].Add(rec.DB, string(rec.Key), &rec.Value, rec.ExpireAt)
+		}
+		return nil
+	})
+}
+
+// read is like eachRecord, and keeps the restore alive.
+func (l *stagedLoad) read(ctx context.Context, visit func(*rdb.Record) error) error {
+	last := time.Now()
+	return eachRecord(l.file, func(rec *rdb.Record) error {
+		if time.Since(last) > keepAliveEvery {
+			_, _ = l.Status(ctx, l.id) // The commit notices any lasting failure.
+			last = time.Now()
+		}
+		return visit(rec)
+	})
+}
+
+// shardWriter appends to the staged stream of one shard.
+type shardWriter struct {
+	ctx   context.Context
+	load  *stagedLoad
+	shard uint32
+	at    uint64
+}
+
+// Write implements io.Writer.
+func (w *shardWriter) Write(b []byte) (n int, err error) {
+	for piece := range slices.Chunk(b, staging.MaxWrite) {
+		if err := w.load.Write(w.ctx, w.load.id, w.shard, w.at, piece); err != nil {
+			return n, err
+		}
+		n, w.at = n+len(piece), w.at+uint64(len(piece))
+	}
+	return n, nil
+}
