@@ -221,9 +221,10 @@ func restoreBackup(f *call) action {
 		if *verify {
 			v, err := backup.Verify(ctx, backup.VerifyOptions{From: source, More: from.more, Against: &a, After: r, DB: *db, Identities: identities, Timeout: a.Timeout, Progress: progress})
 			if err != nil {
-				return errors.Join(failed, fmt.Errorf("quorate restore: %w", err))
+				failed = errors.Join(failed, fmt.Errorf("quorate restore: %w", err))
+			} else {
+				failed = errors.Join(failed, printComparison(out, "restore", v.Compared))
 			}
-			failed = errors.Join(failed, printComparison(out, "restore", v.Compared))
 		}
 		switch {
 		case !*users:

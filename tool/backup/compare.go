@@ -108,7 +108,7 @@ func Verify(ctx context.Context, o VerifyOptions) (*Verified, error) {
 
 // compare looks for the keys of a source on a server. It lists those that cannot move there.
 func compare(ctx context.Context, s *source, o VerifyOptions, unmovable *rdb.Unmovable, show *progress) (*Contents, *Comparison, error) {
-	top, err := discover(ctx, *o.Against, show)
+	top, err := o.topology(ctx, show)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -327,4 +327,13 @@ func (c *conn) holds(it *item) (bool, error) {
 		}
 	}
 	return it.equals(answers)
+}
+
+// topology returns that of the server to compare with.
+func (o *VerifyOptions) topology(ctx context.Context, show *progress) (*topology, error) {
+	if o.After == nil || o.After.top == nil || o.After.top.access != *o.Against {
+		return discover(ctx, *o.Against, show)
+	}
+	o.After.top.show = show
+	return o.After.top, o.After.top.await(ctx)
 }

@@ -72,6 +72,7 @@ type Restored struct {
 
 	users   *restoringUsers // nil: they weren't asked for
 	omitted obstacles       // The keys that the server could not take.
+	top     *topology       // It knows other nodes, in case the named one has failed.
 }
 
 // Restore puts the keys, function libraries, captures and indexes of a backup or RDB file into a
@@ -99,7 +100,7 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 	if err != nil && !r.changed {
 		return nil, err
 	}
-	r.done.Warnings, r.done.Took = show.warned(), time.Since(began)
+	r.done.Warnings, r.done.Took, r.done.top = show.warned(), time.Since(began), r.top
 	return r.done, err
 }
 
