@@ -38,6 +38,10 @@ func (g *Group) Import(file io.Reader, merge bool) (n fsm.Loaded, err error) {
 		g.mu.Unlock()
 		return n, err
 	}
+	if fsm.RegionOf(g.machine).State() != nil { // Other regions get only what is in the log.
+		g.mu.Unlock()
+		return n, ErrNotAlone
+	}
 	next, err := g.machine.Successor(g.opt.Machine, merge)
 	g.mu.Unlock()
 	if err != nil {

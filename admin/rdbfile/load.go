@@ -8,25 +8,31 @@ import (
 	"io"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/staging"
 	"github.com/quorate/quorate/node"
-	"github.com/quorate/quorate/node/forward"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/store"
 )
 
-// Several plain nodes can't take a file in one piece (store.Group.Import), so DEBUG RELOAD NOSAVE
+// Several nodes or regions can't take a file in one piece (store.Group.Import), so DEBUG RELOAD NOSAVE
 // stages it (load_staged.go). If it merges, or the server cannot stage, it writes the keys as a client
 // would. It reads the whole file first, so that a damaged one changes nothing.
 
+// runner is one shard, or all of them.
+type runner interface {
+	Do(*fsm.Unit) error
+}
+
 // dumpWriter makes writes of the records of an RDB file.
 type dumpWriter struct {
-	front  *forward.Shards
-	groups []*forward.Group // each gets what isn't about keys
+	front  runner
+	groups []runner // each gets what isn't about keys
 	ops    []fsm.Op
 	size   int // bytes of ops, about
 }
@@ -35,13 +41,17 @@ type dumpWriter struct {
 const dumpUnit = 1 << 20
 
 // importReplicated replaces the data with a file, or merges the two, through the log.
-func (k *Keeper) importReplicated(front *forward.Shards, f *os.File, merge bool) (n fsm.Loaded, err error) {
+func (k *Keeper) importReplicated(w *dumpWriter, f *os.File, merge bool) (n fsm.Loaded, err error) {
 	indexes, err := k.Node.Queries.List(context.Background())
 	if err != nil {
 		return n, err
 	}
+	captures, err := k.Node.Captures.List(context.Background())
+	if err != nil {
+		return n, err
+	}
 	var codes []string
-	level := rules.OrFirst(k.Node.Map().Level)
+	level := k.Node.Level()
 	err = eachRecord(f, func(rec *rdb.Record) error {
 		n.Modules.Note(rec)
 		switch all, err := catalog.CollectIndex(slices.Clip(indexes), rec); {
@@ -52,7 +62,16 @@ func (k *Keeper) importReplicated(front *forward.Shards, f *os.File, merge bool)
 		case rec.Kind == rdb.KeyValue && rec.DB >= k.Config.Current().DatabaseCount():
 			return fmt.Errorf("there are keys in database %d", rec.DB)
 		case rec.Kind == rdb.KeyValue:
-			n.Keys++
+			for _, c := range captures {
+				if c.DB == rec.DB && c.Name == string(rec.Key) {
+					return fmt.Errorf("key %.80q has the name of a capture: drop the capture first", rec.Key)
+				}
+			}
+			if rec.ExpireAt != 0 && rec.ExpireAt <= time.Now().UnixMilli() {
+				n.Expired++
+			} else {
+				n.Keys++
+			}
 			return fsm.CheckValueLevel(rec, level)
 		}
 		return nil
@@ -69,15 +88,11 @@ func (k *Keeper) importReplicated(front *forward.Shards, f *os.File, merge bool)
 			return n, err
 		}
 	}
-	return n, k.importByWrites(front, f, codes, merge)
+	return n, k.importByWrites(w, f, codes, merge)
 }
 
 // importByWrites loads a checked file and its function libraries with commands.
-func (k *Keeper) importByWrites(front *forward.Shards, f *os.File, codes []string, merge bool) (err error) {
-	w := &dumpWriter{front: front}
-	for _, id := range k.Node.Map().GroupIDs() {
-		w.groups = append(w.groups, k.Node.Forwarder.Of(id))
-	}
+func (k *Keeper) importByWrites(w *dumpWriter, f *os.File, codes []string, merge bool) (err error) {
 	if !merge {
 		err = k.Node.Queries.Preserve(context.Background(), func() error {
 			return errors.Join(w.everywhere("FLUSHALL"), w.everywhere("FUNCTION", "FLUSH"))
@@ -93,7 +108,7 @@ func (k *Keeper) importByWrites(front *forward.Shards, f *os.File, codes []strin
 		if rec.Kind != rdb.KeyValue {
 			return nil
 		}
-		op := fsm.RestoreRecord(rec, k.Node.Map().Level)
+		op := fsm.RestoreRecord(rec, k.Node.Level())
 		op.Args = append(op.Args, []byte("REPLACE"))
 		return w.add(op)
 	})
@@ -174,10 +189,16 @@ func (k *Keeper) Load(merge bool) error {
 	defer f.Close()
 	var loaded fsm.Loaded
 	if front := k.Node.Forwarder.Sessions(); front != nil {
-		loaded, err = k.importReplicated(front, f, merge)
+		w := &dumpWriter{front: front}
+		for _, id := range k.Node.Map().GroupIDs() {
+			w.groups = append(w.groups, k.Node.Forwarder.Of(id))
+		}
+		loaded, err = k.importReplicated(w, f, merge)
 	} else {
 		for _, g := range k.Node.Groups() { // there is one
-			loaded, err = g.Import(f, merge)
+			if loaded, err = g.Import(f, merge); errors.Is(err, store.ErrNotAlone) {
+				loaded, err = k.importReplicated(&dumpWriter{front: g, groups: []runner{g}}, f, merge)
+			}
 		}
 	}
 	if err != nil {

@@ -4,12 +4,13 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/fsm/search"
 	"github.com/quorate/quorate/internal/retry"
@@ -41,7 +42,7 @@ func importStaged(ctx context.Context, r *node.Restores, f *os.File, defs stagin
 	l := &stagedLoad{Restores: r, id: rand.Uint64() | 1, file: f}
 	if l.shards, err = l.Begin(ctx, l.id); err == nil {
 		err = l.send(ctx, defs)
-	} else if strings.HasPrefix(err.Error(), "NOSTAGE") {
+	} else if err.Error() == fsm.ErrStageMerges {
 		err = errNotStaged
 	}
 	if err == nil {
@@ -55,8 +56,11 @@ func importStaged(ctx context.Context, r *node.Restores, f *os.File, defs stagin
 	}
 	for b := (retry.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond, Factor: 2}); b.Sleep(ctx); {
 		all, err := l.Status(ctx, l.id)
-		if err != nil || !slices.ContainsFunc(all, func(st staging.Status) bool { return st.Phase == staging.Loading }) {
-			return err
+		if err != nil {
+			return fmt.Errorf("the old data is deleted, and the shards finish loading on their own: %w", err)
+		}
+		if !slices.ContainsFunc(all, func(st staging.Status) bool { return st.Phase == staging.Loading }) {
+			return nil
 		}
 	}
 	return ctx.Err()
