@@ -32,8 +32,8 @@ func (a *Admin) debugCommand() *transport.Command {
 			"`RELOAD NOSAVE` is rejected in a cluster, where `RELOAD` never writes the RDB " +
 			"file. It changes nothing if the file cannot be read. On a plain server with " +
 			"several nodes, shards or regions, it is an [atomic restore](backup.md#atomic-restores), and changes " +
-			"nothing if the data does not fit. With `NOFLUSH`, below feature level 8, and in an " +
-			"active-active database, it loads the keys as writes instead. Other clients then see " +
+			"nothing if the data does not fit. An active-active database requires `NOFLUSH`. With " +
+			"that option, and below feature level 8, it loads the keys as writes instead. Other clients then see " +
 			"partially loaded data, and it stops if memory runs out.\n" +
 			"`LOADAOF` is the same as `RELOAD`, because the append-only files are only a copy " +
 			"of the data.\n" +

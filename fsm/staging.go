@@ -101,9 +101,8 @@ func (o *Op) Stages() bool {
 // These are error replies. NOSTAGE means that the restore must use commands, and RESTAGE that it must
 // start again.
 const (
-	ErrStageMerges = "NOSTAGE several regions write to the database, or have done so"
-	ErrStageGone   = "ERR the staged data was discarded: another restore has begun, or this one was idle for too long"
-	ErrStageMoved  = "RESTAGE slots have moved between shards since the restore began"
+	ErrStageGone  = "ERR the staged data was discarded: another restore has begun, or this one was idle for too long"
+	ErrStageMoved = "RESTAGE slots have moved between shards since the restore began"
 
 	errStageLocked = "TRYAGAIN all keys of the shard are locked"
 )
@@ -187,7 +186,7 @@ func (s Staging) refusal() string {
 	case s.m.region.state.IsCopy():
 		return "NOSTAGE the server is a secondary region"
 	case s.m.region.state.Merges():
-		return ErrStageMerges
+		return "NOSTAGE several regions write to the database, or have done so"
 	}
 	return ""
 }

@@ -21,7 +21,7 @@ import (
 )
 
 // Several nodes or regions can't take a file in one piece (store.Group.Import), so DEBUG RELOAD NOSAVE
-// stages it (load_staged.go). If it merges, or the server cannot stage, it writes the keys as a client
+// stages it (load_staged.go). If it merges, or below feature level 8, it writes the keys as a client
 // would. It reads the whole file first, so that a damaged one changes nothing.
 
 // runner is one shard, or all of them.
@@ -84,9 +84,7 @@ func (k *Keeper) importReplicated(w *dumpWriter, f *os.File, merge bool) (n fsm.
 	}
 	if !merge && level.Has(rules.StagedRestore) {
 		defs := staging.Definitions{Libraries: codes, Add: catalog.Catalog{Indexes: indexes}}
-		if err := importStaged(context.Background(), k.Node.Restores, f, defs); !errors.Is(err, errNotStaged) {
-			return n, err
-		}
+		return n, importStaged(context.Background(), k.Node.Restores, f, defs)
 	}
 	return n, k.importByWrites(w, f, codes, merge)
 }
@@ -176,6 +174,11 @@ func eachRecord(f *os.File, visit func(*rdb.Record) error) error {
 func (k *Keeper) Load(merge bool) error {
 	if k.Node.Router.Cluster() {
 		return errors.New("a cluster node does not load its RDB file")
+	}
+	for _, g := range k.Node.Groups() {
+		if !merge && g.Region.Now().Merges() { // This region could delete keys that it may not write.
+			return errors.New(`several regions write to the database, or have done so: use "quorate restore --flush"`)
+		}
 	}
 	path := k.dumpPath()
 	head, err := node.ReadHead(path)

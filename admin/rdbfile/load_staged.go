@@ -3,14 +3,12 @@ package rdbfile
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/fsm/search"
 	"github.com/quorate/quorate/internal/retry"
@@ -21,9 +19,6 @@ import (
 
 // This file replaces the data of several nodes or shards with an RDB file, as an atomic restore
 // (fsm/staging.go).
-
-// errNotStaged means that the server cannot restore atomically, and that nothing has changed.
-var errNotStaged = errors.New("the server cannot stage a restore")
 
 // keepAliveEvery is the interval of the requests that keep idle shards from discarding their data.
 const keepAliveEvery = 10 * time.Second
@@ -42,8 +37,6 @@ func importStaged(ctx context.Context, r *node.Restores, f *os.File, defs stagin
 	l := &stagedLoad{Restores: r, id: rand.Uint64() | 1, file: f}
 	if l.shards, err = l.Begin(ctx, l.id); err == nil {
 		err = l.send(ctx, defs)
-	} else if err.Error() == fsm.ErrStageMerges {
-		err = errNotStaged
 	}
 	if err == nil {
 		_, err = l.Commit(ctx, l.id)

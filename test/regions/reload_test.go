@@ -1,6 +1,15 @@
 package regions
 
-import "testing"
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/tool/backup"
+)
 
 // A single node can load a file outside its log, but other regions would then keep the old data.
 func TestReloadReachesOtherRegions(t *testing.T) {
@@ -18,4 +27,55 @@ func TestReloadReachesOtherRegions(t *testing.T) {
 	if reply := us.client(0).reply("DEBUG RELOAD NOSAVE"); reply == "OK" {
 		t.Error("a secondary region has loaded its own file")
 	}
+}
+
+func TestReloadIsRefusedWithSeveralWriters(t *testing.T) {
+	t.Parallel()
+	us := active(t, "eu", "us")[1]
+	us.await("SET k 1", "OK")
+	us.client(0).must("SAVE", "OK")
+	if reply := us.client(0).reply("DEBUG RELOAD NOSAVE"); !strings.Contains(reply, "quorate restore") {
+		t.Errorf("the reply is %q", reply)
+	}
+	us.client(0).must("GET k", "1")
+}
+
+// Each region lacks something without the other one: the function libraries, or the keys of a pattern.
+func TestRestoreWaitsForRegionsBeforeItFlushes(t *testing.T) {
+	t.Parallel()
+	all := active(t, "eu", "us")
+	eu, us := all[0], all[1]
+	eu.await("REGIONS HOME us:* us", "OK")
+	us.await("SET us:k 1", "OK")
+	us.await("SET shared 1", "OK")
+	eu.await("DBSIZE", "2")
+	eu.client(0).must("SAVE", "OK")
+	part(true, eu, us)
+	until(t, "eu has lost contact", func() error {
+		if status := eu.client(0).reply("REGIONS"); !strings.Contains(status, "reached 0") {
+			return errors.New(status)
+		}
+		return nil
+	})
+	for _, r := range all {
+		ctx, cancel := context.WithCancel(t.Context())
+		_, err := backup.Restore(ctx, backup.RestoreOptions{
+			From: filepath.Join(eu.Node(0).Dir(), "dump.rdb"), Flush: true, DB: -1,
+			To: backup.Access{Addr: r.Addr(0), Timeout: time.Minute}, Progress: cancelOnRetry(cancel),
+		})
+		if cancel(); err == nil || !strings.Contains(err.Error(), "nothing was changed") {
+			t.Errorf("%s: %v", r.name, err)
+		}
+		r.client(0).must("GET shared", "1")
+	}
+}
+
+// cancelOnRetry ends a restore when it reports that it is waiting.
+type cancelOnRetry context.CancelFunc
+
+func (cancel cancelOnRetry) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), "trying again") {
+		cancel()
+	}
+	return len(line), nil
 }

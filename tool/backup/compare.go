@@ -335,5 +335,6 @@ func (o *VerifyOptions) topology(ctx context.Context, show *progress) (*topology
 		return discover(ctx, *o.Against, show)
 	}
 	o.After.top.show = show
-	return o.After.top, o.After.top.await(ctx)
+	_ = o.After.top.refresh(ctx) // What fails is tried again.
+	return o.After.top, nil
 }

@@ -3,21 +3,29 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 )
 
-// flush deletes all keys and function libraries. In a cluster, a node flushes only the shards that
-// it leads, so a round can miss a shard whose primary changes. Such a round is repeated.
+// flush deletes all keys and function libraries.
 func (t *topology) flush(ctx context.Context) error {
+	for _, command := range [][]string{{"FLUSHALL"}, {"FUNCTION", "FLUSH"}} {
+		if err := t.flushWith(ctx, command); err != nil {
+			return fmt.Errorf("%w (the server's data may have been deleted: run the restore again)", err)
+		}
+	}
+	return nil
+}
+
+// flushWith runs a command in all shards. In a cluster, a node flushes only the shards that
+// it leads, so a round can miss a shard whose primary changes. Such a round is repeated.
+func (t *topology) flushWith(ctx context.Context, command []string) error {
 	for since := time.Now(); ; {
 		var before []string
 		err := t.everywhere(ctx, func() { before = t.leadership(ctx) }, func(c *conn) error {
-			if _, err := c.do("FLUSHALL"); err != nil {
-				return err
-			}
-			_, err := c.do("FUNCTION", "FLUSH")
+			_, err := c.do(command...)
 			return err
 		})
 		if err != nil || !t.isCluster() {

@@ -20,6 +20,7 @@ import (
 func (r *restoring) prepare(ctx context.Context) error {
 	for _, check := range []func(context.Context) error{
 		r.checkMovable, r.planCaptures, r.checkCaptureNames, r.planRecording, r.planIndexes, r.checkServers, r.mayWrite, r.checkRegion,
+		r.checkReachable,
 	} {
 		if err := check(ctx); err != nil {
 			return fmt.Errorf("nothing was changed: %w", err)

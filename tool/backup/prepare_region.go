@@ -38,6 +38,40 @@ func (r *restoring) checkRegion(ctx context.Context) error {
 	return r.regionError(ctx, err)
 }
 
+// checkReachable returns an error if the restore would need a region that does not answer. Function
+// libraries belong to one region, and so may some keys.
+func (r *restoring) checkReachable(ctx context.Context) error {
+	if !r.server.quorate {
+		return nil
+	}
+	var status reply
+	err := r.top.anywhere(ctx, func(c *conn) (err error) {
+		if r.o.Flush {
+			if _, err := c.do("FUNCTION", "FLUSH", "no"); isPassing(err) { // The argument is invalid.
+				return err
+			}
+		}
+		if status, err = c.do("REGIONS"); refusedWith(err, "NOPERM", "ERR") {
+			return nil
+		}
+		return err
+	})
+	if err != nil || !slices.ContainsFunc(status.Field("homes").Elems, func(home reply) bool { return isDown(status, home) }) {
+		return err
+	}
+	r.show.begin("regions", r.s.size)
+	return r.try(ctx, stringPayload(), r.items(ctx))
+}
+
+// isDown reports whether the reply of REGIONS shows that a pattern's keys may not be writable.
+func isDown(status, home reply) bool {
+	name := string(home.Field("region").Text)
+	return home.Field("ready").Int == 0 || name != string(status.Field("name").Text) &&
+		slices.ContainsFunc(status.Field("regions").Elems, func(region reply) bool {
+			return string(region.Field("name").Text) == name && region.Field("reached").Int == 0
+		})
+}
+
 // checkRegionBeforeFlush replaces checkRegion for a user who may not drop indexes. It creates an
 // empty index, so the flush must follow immediately.
 func (r *restoring) checkRegionBeforeFlush(ctx context.Context) error {
