@@ -79,7 +79,9 @@ func Verify(ctx context.Context, o VerifyOptions) (*Verified, error) {
 		size, err := s.checkStored(ctx, show)
 		return &Verified{Manifest: s.manifest, Bytes: size, Took: time.Since(began)}, err
 	}
-	s.identities = o.Identities
+	if s.identities = o.Identities; o.After != nil {
+		s.sums = o.After.sums
+	}
 	if o.Users && s.hasUsers() {
 		if _, err := s.users(ctx); err != nil {
 			return nil, err

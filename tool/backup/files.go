@@ -83,7 +83,7 @@ func (s *source) readFiles(ctx context.Context, show *progress, c *Contents, vis
 	for _, f := range files {
 		f.identities = s.identities
 		keys, expires := c.Keys, c.Expires
-		f.limits = s.limits
+		f.limits, f.sums = s.limits, s.sums
 		if err := f.readFile(ctx, f.name, nil, show, c, visit); err != nil {
 			return err
 		}

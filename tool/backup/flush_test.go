@@ -1,6 +1,9 @@
 package backup
 
 import (
+	"errors"
+	"os"
+	"strings"
 	"testing"
 	"time"
 )
@@ -16,8 +19,8 @@ func TestFlushFollowsPrimary(t *testing.T) {
 	}
 	to := Access{Addr: a.addr, Timeout: time.Minute}
 	_, err := Restore(t.Context(), RestoreOptions{From: writeRDB(t, 1), To: to, Flush: true, DB: -1})
-	if err != nil || a.flushed != 4 {
-		t.Errorf("got %d flush commands (%v), want two rounds of two", a.flushed, err)
+	if err != nil || a.flushed != 3 {
+		t.Errorf("got %d flush commands (%v), want two FLUSHALL and one FUNCTION FLUSH", a.flushed, err)
 	}
 }
 
@@ -28,6 +31,31 @@ func TestFlushNoticesReturnedPrimary(t *testing.T) {
 	to := Access{Addr: a.addr, Timeout: time.Minute}
 	_, err := Restore(t.Context(), RestoreOptions{From: writeRDB(t, 1), To: to, Flush: true, DB: -1})
 	if err != nil || a.flushed != 4 {
-		t.Errorf("got %d flush commands (%v), want two rounds of two", a.flushed, err)
+		t.Errorf("got %d flush commands (%v), want three FLUSHALL and one FUNCTION FLUSH", a.flushed, err)
+	}
+}
+
+// A server replaces its own RDB file when it is flushed, and a restore reads its source several times.
+func TestSourceChangesDuringRestore(t *testing.T) {
+	overwrite := func(from, to string) error {
+		content, err := os.ReadFile(from)
+		return errors.Join(err, os.WriteFile(to, content, 0o600))
+	}
+	restore := func(change func(from, to string) error) (*Restored, error) {
+		path := writeRDB(t, 3)
+		return Restore(t.Context(), RestoreOptions{
+			From: path, To: Access{Addr: newFakeServer(t).addr, Timeout: time.Minute}, Flush: true, DB: -1,
+			Changing: func(string) {
+				if err := change(writeRDB(t, 0), path); err != nil {
+					t.Error(err)
+				}
+			},
+		})
+	}
+	if r, err := restore(os.Rename); err != nil || r.Written != 3 {
+		t.Errorf("with a replaced file: got %+v, %v", r, err)
+	}
+	if _, err := restore(overwrite); err == nil || !strings.Contains(err.Error(), "has changed") {
+		t.Errorf("with an overwritten file: got %v", err)
 	}
 }

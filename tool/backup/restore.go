@@ -70,9 +70,10 @@ type Restored struct {
 	// Warnings has the warnings that were also written to RestoreOptions.Progress.
 	Warnings []string
 
-	users   *restoringUsers // nil: they weren't asked for
-	omitted obstacles       // The keys that the server could not take.
-	top     *topology       // It knows other nodes, in case the named one has failed.
+	users   *restoringUsers   // nil: they weren't asked for
+	omitted obstacles         // The keys that the server could not take.
+	sums    map[string]string // See source.sums.
+	top     *topology         // It knows other nodes, in case the named one has failed.
 }
 
 // Restore puts the keys, function libraries, captures and indexes of a backup or RDB file into a
@@ -81,13 +82,14 @@ type Restored struct {
 func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 	show := newProgress(o.Progress)
 	defer show.end()
-	s, err := openSources(ctx, o.From, o.More, place.Options{Timeout: o.To.Timeout, Say: show.say})
+	// The source may be the server's own RDB file, which FLUSHALL replaces.
+	s, err := openSources(ctx, o.From, o.More, place.Options{Timeout: o.To.Timeout, Say: show.say, Pin: true})
 	if err != nil {
 		return nil, err
 	}
 	defer s.close()
-	s.identities = o.Identities
-	r := &restoring{o: o, s: s, show: show, done: &Restored{Bytes: s.size}}
+	s.identities, s.sums = o.Identities, map[string]string{}
+	r := &restoring{o: o, s: s, show: show, done: &Restored{Bytes: s.size, sums: s.sums}}
 	began := time.Now()
 	if err := r.check(ctx); err != nil {
 		return nil, err

@@ -36,6 +36,8 @@ type source struct {
 	unique        bool // no key is there twice; backups that a manifest describes are always so
 	// limits decide the encodings of decoded values. Nil selects the defaults.
 	limits *keyspace.Limits
+	// sums, if not nil, has the SHA-256 of each file that was read, by path. Later passes must agree.
+	sums map[string]string
 }
 
 // maxManifest bounds what is read as a manifest: that of a shard has some hundred bytes.
@@ -249,6 +251,11 @@ func (s *source) readFile(ctx context.Context, name string, p *Part, show *progr
 			}
 			if p != nil && sumText(sum) != p.SHA256 {
 				return fmt.Errorf("%s does not match the manifest: %w: its SHA-256 differs", path, errDamaged)
+			}
+			if s.sums != nil {
+				if s.sums[path] = cmp.Or(s.sums[path], sumText(sum)); s.sums[path] != sumText(sum) {
+					return fmt.Errorf("%s has changed since it was first read: use a copy that no server replaces", path)
+				}
 			}
 			if !s.dir && s.manifest != nil && !d.Summed() { // Redis can be configured to leave it out, and the decoder lets that pass
 				return fmt.Errorf("%s: %w: the file has none", path, rdb.ErrChecksum)

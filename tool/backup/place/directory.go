@@ -15,9 +15,11 @@ import (
 // directory is a place in a file system of this machine.
 type directory struct {
 	path string
+	pin  bool // See Options.Pin.
 
-	mu   sync.Mutex
-	made bool
+	mu     sync.Mutex
+	made   bool
+	pinned map[string]*os.File
 }
 
 func (d *directory) file(name string) string {
@@ -28,6 +30,9 @@ func (d *directory) file(name string) string {
 }
 
 func (d *directory) open(_ context.Context, name string, at int64) (io.ReadCloser, int64, error) {
+	if d.pin {
+		return d.openPinned(name, at)
+	}
 	f, err := os.Open(d.file(name))
 	if err != nil {
 		return nil, 0, err
@@ -40,6 +45,27 @@ func (d *directory) open(_ context.Context, name string, at int64) (io.ReadClose
 		return nil, 0, errors.Join(err, f.Close())
 	}
 	return f, info.Size(), nil
+}
+
+// openPinned reads the file that had the name when it was first opened.
+func (d *directory) openPinned(name string, at int64) (io.ReadCloser, int64, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.pinned[name] == nil {
+		f, err := os.Open(d.file(name))
+		if err != nil {
+			return nil, 0, err
+		}
+		d.pinned[name] = f
+	}
+	info, err := d.pinned[name].Stat()
+	if err == nil {
+		_, err = d.pinned[name].Seek(0, io.SeekStart) // A pipe cannot be read twice.
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	return io.NopCloser(io.NewSectionReader(d.pinned[name], at, info.Size()-at)), info.Size(), nil
 }
 
 func (d *directory) list(_ context.Context, dir string) (files []File, err error) {
@@ -69,6 +95,9 @@ func (d *directory) remove(_ context.Context, name string) error {
 
 // close deletes the directory again if it was made for files that aren't there any more.
 func (d *directory) close() error {
+	for _, f := range d.pinned {
+		_ = f.Close() // It was only read.
+	}
 	if d.made {
 		_ = os.Remove(d.path) // fails if something is in it
 	}

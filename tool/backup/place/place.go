@@ -64,6 +64,8 @@ type Options struct {
 	Timeout  time.Duration                    // for which nothing may move on a connection; 0: two minutes
 	Patience time.Duration                    // for which what fails is tried again; 0: ten minutes
 	Say      func(format string, args ...any) // is told that something is tried again; nil: nobody
+	// Pin keeps local files open until Close, so that replacing or deleting them does not affect reads.
+	Pin bool
 }
 
 // Place is a directory, or a file, here or elsewhere. Safe for concurrent use.
@@ -129,7 +131,7 @@ func Open(text string, o Options) (*Place, error) {
 		o.Say = func(string, ...any) {}
 	}
 	if !IsURL(text) {
-		return &Place{store: &directory{path: text}, shown: text, local: true, o: o}, nil
+		return &Place{store: &directory{path: text, pin: o.Pin, pinned: map[string]*os.File{}}, shown: text, local: true, o: o}, nil
 	}
 	u, err := parse(text)
 	if err != nil {
