@@ -261,7 +261,7 @@ func (a *Admin) debugReload(s *transport.Session, options [][]byte) {
 			err = errors.Join(err, g.Reload())
 		}
 	} else {
-		err = a.RDB.Load(merge && !flush)
+		err = a.RDB.Load(!flush)
 	}
 	if err != nil {
 		s.Error("ERR Error trying to load the RDB dump: " + err.Error())

@@ -2,6 +2,7 @@ package regions
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"path/filepath"
 	"strings"
@@ -68,6 +69,31 @@ func TestRestoreWaitsForRegionsBeforeItFlushes(t *testing.T) {
 		}
 		r.client(0).must("GET shared", "1")
 	}
+}
+
+// Forwarded commands overtake the replication of the flush, and that of a temporary key.
+func TestRestoreOfKeysWithAnotherPrimaryRegion(t *testing.T) {
+	t.Parallel()
+	eu, us := pair(t, 1, 1)
+	for range 3 {
+		eu.await("RPUSH us:large"+strings.Repeat(" "+rand.Text(), 20_000), "")
+	}
+	eu.client(0).must("SET us:small 1", "OK", "SAVE", "OK")
+	eu.await("REGIONS HOME us:* us", "OK")
+	o := backup.RestoreOptions{
+		From: filepath.Join(eu.Node(0).Dir(), "dump.rdb"), Flush: true, DB: -1, LargeFrom: 1000,
+		To: backup.Access{Addr: eu.Addr(0), Timeout: time.Minute},
+	}
+	if _, err := backup.Restore(t.Context(), o); err == nil || !strings.Contains(err.Error(), "nothing was changed") {
+		t.Fatalf("with a temporary key of another region: %v", err)
+	}
+	eu.await("REGIONS HOME * ALL", "OK")
+	eu.gate.delay.Store(int64(5 * time.Millisecond))
+	if _, err := backup.Restore(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+	eu.await("REGIONS CONFIRM 1 60000", "1")
+	us.client(0).must("LLEN us:large", "60000", "GET us:small", "1", "DBSIZE", "2")
 }
 
 // cancelOnRetry ends a restore when it reports that it is waiting.

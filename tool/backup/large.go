@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,24 +59,39 @@ func (b *building) add(ctx context.Context, p piece) error {
 	p.commands = append(p.commands, [][]byte{[]byte("PEXPIRE"), b.aside, strconv.AppendInt(nil, keepAside.Milliseconds(), 10)})
 	return b.try(ctx, func(c *conn, unsure bool) error {
 		if unsure && p.length != "" {
-			r, err := c.do(p.length, string(b.aside))
-			if err != nil || r.Int == p.after {
+			r, err := b.transaction(c, [][]byte{[]byte(p.length), b.aside})
+			if err != nil || r[0].Int == p.after {
 				return err
 			}
-			if r.Int != p.before {
-				return fmt.Errorf("the reassembled key has %d elements instead of %d or %d", r.Int, p.before, p.after)
+			if r[0].Int != p.before {
+				return fmt.Errorf("the reassembled key has %d elements instead of %d or %d", r[0].Int, p.before, p.after)
 			}
 		}
-		r, err := c.transaction(p.commands...)
-		if err != nil || len(r.Elems) == 0 {
+		r, err := b.transaction(c, p.commands...)
+		if err != nil {
 			return err
 		}
-		if b.begun && r.Elems[0].Int == 0 {
+		if b.begun && r[0].Int == 0 {
 			return errEvicted
 		}
-		b.begun = r.Elems[len(r.Elems)-1].Int == 1
+		b.begun = r[len(r)-1].Int == 1
 		return nil
 	})
+}
+
+// transaction runs commands on the temporary key, and returns their replies. It adds a write without
+// effect to the real key, so that they run in that key's primary region. The rename could otherwise
+// arrive there before the last pieces.
+func (b *building) transaction(c *conn, commands ...[][]byte) ([]reply, error) {
+	n := len(commands)
+	if !b.it.onRedis {
+		commands = append(commands[:n:n], [][]byte{[]byte("PEXPIREAT"), b.it.key, []byte("0"), []byte("GT")})
+	}
+	r, err := c.transaction(commands...)
+	if err != nil || len(r.Elems) < n {
+		return nil, cmp.Or(err, errBadReply)
+	}
+	return r.Elems[:n], nil
 }
 
 // rename puts the value in its place.

@@ -56,7 +56,11 @@ func (r *restoring) checkReachable(ctx context.Context) error {
 		}
 		return err
 	})
-	if err != nil || !slices.ContainsFunc(status.Field("homes").Elems, func(home reply) bool { return isDown(status, home) }) {
+	homes, here := status.Field("homes").Elems, string(status.Field("name").Text)
+	if slices.ContainsFunc(homes, func(home reply) bool { return !isShared(home) && string(home.Field("region").Text) != here }) {
+		r.show.warn("some writes go to another region, but only the memory limit of region %.80q was checked", here)
+	}
+	if err != nil || !slices.ContainsFunc(homes, func(home reply) bool { return isDown(status, home) }) {
 		return err
 	}
 	r.show.begin("regions", r.s.size)

@@ -116,12 +116,16 @@ func (r *restoring) keys(ctx context.Context) error {
 	return d.run(ctx, r.items(ctx))
 }
 
+// overwrites reports whether existing keys are replaced. A flush implies that, because a key's primary
+// region may not have received the flush yet.
+func (r *restoring) overwrites() bool { return r.o.Replace || r.o.Flush }
+
 func (r *restoring) commands(it *item) [][][]byte {
 	if it.compares {
 		return compareCommands(it)
 	}
 	args := [][]byte{[]byte("RESTORE"), it.key, strconv.AppendInt(nil, it.at, 10), r.server.payload(it), []byte("ABSTTL")}
-	if r.o.Replace {
+	if r.overwrites() {
 		args = append(args, []byte("REPLACE"))
 	}
 	switch {
@@ -165,7 +169,7 @@ func (r *restoring) take(_ context.Context, _ *conn, it *item, answers []answer)
 
 // pieces restores a value that is too large for one command.
 func (r *restoring) pieces(ctx context.Context, w *worker, it *item) error {
-	busy, err := w.large(ctx, it, r.o.Replace)
+	busy, err := w.large(ctx, it, r.overwrites())
 	switch {
 	case err != nil:
 	case busy:

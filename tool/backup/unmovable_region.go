@@ -10,9 +10,10 @@ import (
 
 // findWithoutRegion adds the keys that an active-active database would refuse, because their type
 // cannot be merged and they have no primary region. It probes the real keys. If a key exists or the
-// server is full, the probe has no answer, and the patterns of REGIONS decide.
+// server is full, the probe has no answer, and the patterns of REGIONS decide. It also adds the large
+// keys to which the temporary key could not be renamed.
 func (r *restoring) findWithoutRegion(ctx context.Context, activeActive bool, found *obstacles) error {
-	if len(r.needs.samples) == 0 || !r.server.quorate {
+	if len(r.needs.samples)+len(r.needs.large) == 0 || !r.server.quorate {
 		return nil
 	}
 	var homes []reply
@@ -24,7 +25,7 @@ func (r *restoring) findWithoutRegion(ctx context.Context, activeActive bool, fo
 	if err != nil && !refusedWith(err, "NOPERM", "ERR") {
 		return err
 	}
-	if !activeActive && !slices.ContainsFunc(homes, isShared) {
+	if !activeActive && len(homes) < 2 && !slices.ContainsFunc(homes, isShared) {
 		return nil
 	}
 	temporary := asideOf(0)
@@ -50,6 +51,12 @@ func (r *restoring) findWithoutRegion(ctx context.Context, activeActive bool, fo
 	r.show.begin("regions", r.s.size)
 	return d.run(ctx, func(add func(*item) error) error {
 		return r.items(ctx)(func(it *item) error {
+			if it.large && inDifferentRegions(homes, temporary, it.key) {
+				mu.Lock()
+				defer mu.Unlock()
+				found.add(it, "that is so large that quorate-restore:* needs its primary region, or ALL")
+				return nil
+			}
 			if t := it.value.ObjectType(); t == nil || t.Merges {
 				return nil
 			}
@@ -61,13 +68,21 @@ func (r *restoring) findWithoutRegion(ctx context.Context, activeActive bool, fo
 // isShared reports whether all regions write the keys of a pattern in the reply of REGIONS.
 func isShared(home reply) bool { return string(home.Field("region").Text) == "ALL" }
 
-// sharedKey reports whether all regions write a key. The longest matching pattern applies.
-func sharedKey(homes []reply, key []byte) (shared bool) {
+// sharedKey reports whether all regions write a key.
+func sharedKey(homes []reply, key []byte) bool { return regionOf(homes, key) == "ALL" }
+
+// inDifferentRegions reports whether no region may write both keys.
+func inDifferentRegions(homes []reply, a, b []byte) bool {
+	return regionOf(homes, a) != regionOf(homes, b) && !sharedKey(homes, a) && !sharedKey(homes, b)
+}
+
+// regionOf returns the primary region of a key, or ALL. The longest matching pattern applies.
+func regionOf(homes []reply, key []byte) (region string) {
 	longest := -1
 	for _, home := range homes {
 		if pattern := home.Field("pattern").Text; len(pattern) > longest && glob.Match(pattern, key, false) {
-			longest, shared = len(pattern), isShared(home)
+			longest, region = len(pattern), string(home.Field("region").Text)
 		}
 	}
-	return shared
+	return region
 }
