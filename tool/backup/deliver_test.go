@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,8 @@ import (
 
 // fakeServer takes RESTORE, DUMP and what else the tools send, and does what a test says.
 type fakeServer struct {
-	elections int // how many of the first flush commands each raise the cluster's epoch
+	elections int    // how many of the first flush commands each raise the cluster's epoch
+	libraries string // The reply to FUNCTION LIST, even after a flush.
 
 	addr string
 	mu   sync.Mutex
@@ -142,7 +144,7 @@ func (f *fakeServer) answer(args []string, slot *int) (reply string, hangUp bool
 	case "FLUSHALL", "FUNCTION":
 		switch command := strings.Join(args[:min(2, len(args))], " "); {
 		case command == "FUNCTION LIST":
-			return "*0\r\n", false
+			return cmp.Or(f.libraries, "*0\r\n"), false
 		case command == "FUNCTION LOAD" && strings.HasPrefix(args[3], "#!"):
 			return "+OK\r\n", false
 		case len(args) > 2:

@@ -59,3 +59,18 @@ func TestSourceChangesDuringRestore(t *testing.T) {
 		t.Errorf("with an overwritten file: got %v", err)
 	}
 }
+
+// A region that lags still lists the libraries that the flush has deleted elsewhere.
+func TestFlushReplacesListedLibrary(t *testing.T) {
+	f := newFakeServer(t)
+	f.libraries = "*1\r\n*4\r\n+library_name\r\n+lib\r\n+library_code\r\n+old\r\n"
+	top, err := discover(t.Context(), Access{Addr: f.addr, Timeout: time.Minute}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	done := &Restored{Contents: &Contents{Libraries: []string{"#!lua name=lib\nnew"}}}
+	r := restoring{o: RestoreOptions{Flush: true}, top: top, done: done}
+	if err := r.functions(t.Context()); err != nil || done.BusyLibs != 0 {
+		t.Errorf("%d libraries were skipped (%v)", done.BusyLibs, err)
+	}
+}

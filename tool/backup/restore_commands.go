@@ -73,7 +73,7 @@ func (r *restoring) functions(ctx context.Context) error {
 		}
 		for _, code := range r.done.Contents.Libraries {
 			name := libraryName(code)
-			if other, ok := there[name]; ok && other != code && !r.o.Replace {
+			if other, ok := there[name]; ok && other != code && !r.overwrites() {
 				busy[name] = true
 				continue
 			}
@@ -116,8 +116,8 @@ func (r *restoring) keys(ctx context.Context) error {
 	return d.run(ctx, r.items(ctx))
 }
 
-// overwrites reports whether existing keys are replaced. A flush implies that, because a key's primary
-// region may not have received the flush yet.
+// overwrites reports whether existing keys and libraries are replaced. A flush implies that, because
+// it may not have reached every region yet.
 func (r *restoring) overwrites() bool { return r.o.Replace || r.o.Flush }
 
 func (r *restoring) commands(it *item) [][][]byte {

@@ -54,7 +54,7 @@ func (r *restoring) findWithoutRegion(ctx context.Context, activeActive bool, fo
 			if it.large && inDifferentRegions(homes, temporary, it.key) {
 				mu.Lock()
 				defer mu.Unlock()
-				found.add(it, "that is so large that quorate-restore:* needs its primary region, or ALL")
+				found.add(it, "that is so large that quorate-restore:* needs the same primary region")
 				return nil
 			}
 			if t := it.value.ObjectType(); t == nil || t.Merges {
