@@ -176,7 +176,7 @@ func (j *Join) meetNow(ctx context.Context, addr string) error {
 		return j.haveMet(ctx, h.Node, addr)
 	case h.Self != nil && h.Self.Witness:
 		return never(true, "the node at %s is a witness", addr)
-	case rules.OrFirst(h.Level) < level && !j.IsEmptyAndAlone(): // An empty node takes the lower level.
+	case rules.OrFirst(h.Level) < level:
 		return never(true, "this node has feature level %d, but the node at %s supports at most %d: upgrade that node, or raise its quorate-feature-level",
 			level, addr, rules.OrFirst(h.Level))
 	case j.IsEmptyAndAlone():
