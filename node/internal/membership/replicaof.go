@@ -48,7 +48,8 @@ func (r *Replication) Lead(ctx context.Context) error {
 		}
 		err := errors.New("the control group has not moved yet")
 		if f.Here() == nil {
-			if err = r.leadership.RequestTransfer(ctx, r.n.ID()); err == placement.ErrTransferPending || errors.Is(err, placement.ErrNotVoterYet) || f.Leader() != nil && r.n.Mux.Up(f.Leader().ID) {
+			err = r.leadership.RequestTransfer(ctx, r.n.ID())
+			if leader := f.Leader(); err == placement.ErrTransferPending || errors.Is(err, placement.ErrNotVoterYet) || leader != nil && r.n.Mux.Up(leader.ID) {
 				heard = time.Now()
 			}
 		} else {
