@@ -4,11 +4,12 @@ import (
 	"bufio"
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/fsm/search"
 	"github.com/quorate/quorate/internal/retry"
@@ -20,35 +21,28 @@ import (
 // This file replaces the data of several nodes or shards with an RDB file, as an atomic restore
 // (fsm/staging.go).
 
-// keepAliveEvery is the interval of the requests that keep idle shards from discarding their data.
-const keepAliveEvery = 10 * time.Second
-
-// stagedLoad is one such restore.
+// stagedLoad is one such restore. It implements staging.Client.
 type stagedLoad struct {
-	*node.Restores
-	id     uint64
+	server *node.Restores
 	file   *os.File
+	defs   staging.Definitions
+
+	// These describe the current attempt.
+	id     uint64
 	shards []staging.Status
-	owners [hashslot.Count]int // Positions in shards.
+	owners []int // Each slot's position in shards.
 }
 
 // importStaged returns when all shards have loaded the file.
-func importStaged(ctx context.Context, r *node.Restores, f *os.File, defs staging.Definitions) (err error) {
-	l := &stagedLoad{Restores: r, id: rand.Uint64() | 1, file: f}
-	if l.shards, err = l.Begin(ctx, l.id); err == nil {
-		err = l.send(ctx, defs)
-	}
-	if err == nil {
-		_, err = l.Commit(ctx, l.id)
-	}
-	if err != nil {
-		all, _ := l.Abort(ctx, l.id) // If that fails, the shards discard the data later.
-		if !slices.ContainsFunc(all, func(st staging.Status) bool { return st.Phase.Committed() }) {
-			return err
-		}
+func importStaged(ctx context.Context, r *node.Restores, f *os.File, defs staging.Definitions) error {
+	l := &stagedLoad{server: r, file: f, defs: defs}
+	if known, err := staging.Replace(ctx, l); !known {
+		return fmt.Errorf("%s: %w", staging.OutcomeUnknown, err)
+	} else if err != nil {
+		return err
 	}
 	for b := (retry.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond, Factor: 2}); b.Sleep(ctx); {
-		all, err := l.Status(ctx, l.id)
+		all, err := r.Status(ctx, l.id)
 		if err != nil {
 			return fmt.Errorf("the old data is deleted, and the shards finish loading on their own: %w", err)
 		}
@@ -58,6 +52,32 @@ func importStaged(ctx context.Context, r *node.Restores, f *os.File, defs stagin
 	}
 	return ctx.Err()
 }
+
+// Stage implements staging.Client.
+func (l *stagedLoad) Stage(ctx context.Context, id uint64) (err error) {
+	l.id = id
+	if l.shards, err = l.server.Begin(ctx, id); err != nil {
+		return err
+	}
+	if l.owners, err = staging.Owners(l.shards); err != nil {
+		return err
+	}
+	return l.send(ctx, l.defs)
+}
+
+// Commit implements staging.Client.
+func (l *stagedLoad) Commit(ctx context.Context) error {
+	_, err := l.server.Commit(ctx, l.id)
+	return err
+}
+
+// Abort implements staging.Client.
+func (l *stagedLoad) Abort(ctx context.Context) ([]staging.Status, error) {
+	return l.server.Abort(ctx, l.id)
+}
+
+// Moved implements staging.Client.
+func (*stagedLoad) Moved(err error) bool { return strings.HasSuffix(err.Error(), fsm.ErrStageMoved) }
 
 // send divides the file among the shards.
 func (l *stagedLoad) send(ctx context.Context, defs staging.Definitions) error {
@@ -88,16 +108,11 @@ func (l *stagedLoad) send(ctx context.Context, defs staging.Definitions) error {
 	return err
 }
 
-// measure sets l.owners, and finds out how much memory the indexes of each shard will need.
+// measure finds out how much memory the indexes of each shard will need.
 func (l *stagedLoad) measure(ctx context.Context, defs *staging.Definitions) ([]*search.Sizer, error) {
 	sizers := make([]*search.Sizer, len(l.shards))
-	for i, st := range l.shards {
+	for i := range sizers {
 		sizers[i] = search.NewSizer(defs.Add.Indexes, time.Now().UnixMilli())
-		for _, r := range st.Slots {
-			for slot := r[0]; slot <= min(r[1], hashslot.Count-1); slot++ {
-				l.owners[slot] = i
-			}
-		}
 	}
 	if len(defs.Add.Indexes) == 0 {
 		return sizers, nil
@@ -114,8 +129,8 @@ func (l *stagedLoad) measure(ctx context.Context, defs *staging.Definitions) ([]
 func (l *stagedLoad) read(ctx context.Context, visit func(*rdb.Record) error) error {
 	last := time.Now()
 	return eachRecord(l.file, func(rec *rdb.Record) error {
-		if time.Since(last) > keepAliveEvery {
-			_, _ = l.Status(ctx, l.id) // The commit notices any lasting failure.
+		if time.Since(last) > staging.KeepAliveEvery {
+			_, _ = l.server.Status(ctx, l.id) // The commit notices any lasting failure.
 			last = time.Now()
 		}
 		return visit(rec)
@@ -133,7 +148,7 @@ type shardWriter struct {
 // Write implements io.Writer.
 func (w *shardWriter) Write(b []byte) (n int, err error) {
 	for piece := range slices.Chunk(b, staging.MaxWrite) {
-		if err := w.load.Write(w.ctx, w.load.id, w.shard, w.at, piece); err != nil {
+		if err := w.load.server.Write(w.ctx, w.load.id, w.shard, w.at, piece); err != nil {
 			return n, err
 		}
 		n, w.at = n+len(piece), w.at+uint64(len(piece))

@@ -1,4 +1,4 @@
-// Package staging defines the data formats that the tool and the server use for an atomic restore.
+// Package staging defines the data formats of an atomic restore, and the steps of its client.
 //
 // The tool sends each shard one stream of records, which an [Encoder] builds. Each replica keeps the stream
 // in a [Spool] until it has loaded it. fsm/staging.go explains the protocol.

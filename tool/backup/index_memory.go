@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/search"
 	"github.com/quorate/quorate/internal/retry"
+	"github.com/quorate/quorate/internal/staging"
 )
 
 // measureIndexes reads the source, and returns the memory of the indexes in each shard. They count towards
@@ -51,7 +52,7 @@ func (r *restoring) awaitIndexes(ctx context.Context) (limited bool, err error) 
 				building, err = building[1:], nil
 			case !retry.Sleep(ctx, 50*time.Millisecond):
 				err = ctx.Err()
-			case time.Since(began) > keepAliveEvery:
+			case time.Since(began) > staging.KeepAliveEvery:
 				began = time.Now()
 				r.show.say("building the search index %s: %s of 1", describeIndex(building[0]), info.Field("percent_indexed").Text)
 			}

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,22 +18,20 @@ import (
 // This file is the client of an atomic restore, which fsm/staging.go explains. All STAGE commands may be
 // repeated, at any node.
 
-// stagedRestore is one attempt. There is another if slots have moved since it began.
+// stagedRestore implements staging.Client.
 type stagedRestore struct {
 	*restoring
+	defs *staging.Definitions
+
+	// These describe the current attempt.
 	id       string
 	shards   []staging.Status // As they were at the beginning.
 	warnings []string         // From the commit.
 	asked    bool             // The commit was sent.
 }
 
-// maxAttempts bounds the attempts. A migration starts no new step while data is staged, so only the steps
-// that were already running can end one.
-const maxAttempts = 50
-
 // The states for RestoreOptions.Changing.
 const (
-	outcomeUnknown   = "the outcome is unknown, but the server will have either all of its old data or all of the new"
 	outcomeCommitted = "the restore is committed: the old data is deleted, and the server finishes loading the new data on its own"
 	outcomePartial   = "the restore is not atomic, and may have changed a part of the server's data"
 )
@@ -46,38 +43,16 @@ func (r *restoring) changing(state string) {
 }
 
 // replace replaces the server's data with a checked source, atomically if the server allows that.
-func (r *restoring) replace(ctx context.Context) (err error) {
-	var s *stagedRestore
-	var defs *staging.Definitions
-	for attempt := range maxAttempts {
-		s = &stagedRestore{restoring: r, id: strconv.FormatUint(rand.Uint64()|1, 10)}
-		if err = r.stage(ctx, &s.shards, "BEGIN", s.id); attempt == 0 && whyNotStaged(err) != "" {
-			r.notStaged = whyNotStaged(err)
-			return r.byCommands(ctx)
-		}
-		if err == nil && defs == nil {
-			defs, err = r.planDefinitions(ctx)
-		}
-		if err == nil {
-			err = s.sendAndCommit(ctx, defs)
-		}
-		if !refusedWith(err, "RESTAGE") || !retry.Sleep(ctx, time.Duration(1+attempt)*50*time.Millisecond) {
-			break
-		}
-		if s.asked {
-			if committed, unknown := s.abort(ctx); committed || unknown != nil {
-				break
-			}
-		}
-		r.show.say("slots have moved between shards: staging the data again")
-	}
-	if err != nil {
-		if committed, unknown := s.abort(ctx); unknown != nil && s.asked {
-			return fmt.Errorf("%s: %w", outcomeUnknown, err)
-		} else if !committed {
-			r.changing("")
-			return fmt.Errorf("nothing was changed: %w", explainRefusal(err))
-		}
+func (r *restoring) replace(ctx context.Context) error {
+	s := &stagedRestore{restoring: r}
+	switch known, err := staging.Replace(ctx, s); {
+	case r.notStaged != "":
+		return r.byCommands(ctx)
+	case !known:
+		return fmt.Errorf("%s: %w", staging.OutcomeUnknown, err)
+	case err != nil:
+		r.changing("")
+		return fmt.Errorf("nothing was changed: %w", explainRefusal(err))
 	}
 	r.changed, r.done.Atomic = true, true
 	r.changing(outcomeCommitted)
@@ -137,27 +112,50 @@ func definitionsOf(captures []Capture) (defs []catalog.Capture) {
 	return defs
 }
 
-func (s *stagedRestore) sendAndCommit(ctx context.Context, defs *staging.Definitions) error {
-	if err := s.send(ctx, defs); err != nil {
+// Stage implements staging.Client.
+func (s *stagedRestore) Stage(ctx context.Context, id uint64) error {
+	first := s.id == ""
+	if !first {
+		s.show.say("slots have moved between shards: staging the data again")
+	}
+	*s = stagedRestore{restoring: s.restoring, defs: s.defs, id: strconv.FormatUint(id, 10)}
+	err := s.stage(ctx, &s.shards, "BEGIN", s.id)
+	if first {
+		s.notStaged = whyNotStaged(err)
+	}
+	if err == nil && s.defs == nil {
+		s.defs, err = s.planDefinitions(ctx)
+	}
+	if err != nil {
 		return err
 	}
+	return s.send(ctx, s.defs)
+}
+
+// Commit implements staging.Client.
+func (s *stagedRestore) Commit(ctx context.Context) error {
 	s.asked = true
-	s.changing(outcomeUnknown)
+	s.changing(staging.OutcomeUnknown)
 	return s.stage(ctx, &s.warnings, "COMMIT", s.id)
 }
 
-// abort frees the staged data, and finds out whether a commit has come first. It also runs after an
-// interrupt. If it fails, the server discards the data later.
-func (s *stagedRestore) abort(ctx context.Context) (committed bool, err error) {
+// Moved implements staging.Client.
+func (*stagedRestore) Moved(err error) bool { return refusedWith(err, "RESTAGE") }
+
+// Abort implements staging.Client. It also runs after an interrupt. If it fails, the server discards
+// the data later.
+func (s *stagedRestore) Abort(ctx context.Context) (all []staging.Status, err error) {
+	if s.notStaged != "" {
+		return nil, nil
+	}
 	timeout := 3 * time.Second
 	if s.asked && ctx.Err() == nil {
 		timeout = patience / 2
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
-	var all []staging.Status
 	err = s.stage(ctx, &all, "ABORT", s.id)
-	return slices.ContainsFunc(all, func(st staging.Status) bool { return st.Phase.Committed() }), err
+	return all, err
 }
 
 // explainRefusal gives the server's refusals the form that they have in a restore by commands.

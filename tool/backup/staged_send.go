@@ -2,19 +2,14 @@ package backup
 
 import (
 	"context"
-	"slices"
 	"strconv"
 	"sync"
-	"time"
 
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/staging"
 	"github.com/quorate/quorate/slots/hashslot"
 )
-
-// keepAliveEvery is the interval of the requests that keep idle shards from discarding their data.
-const keepAliveEvery = 10 * time.Second
 
 // send divides the source among the shards, and returns when each has its whole stream.
 func (s *stagedRestore) send(parent context.Context, defs *staging.Definitions) error {
@@ -23,11 +18,11 @@ func (s *stagedRestore) send(parent context.Context, defs *staging.Definitions) 
 	defer keeper.Wait()
 	defer cancel(nil)
 	keeper.Go(func() { // Ends with ctx.
-		for retry.Sleep(ctx, keepAliveEvery) {
+		for retry.Sleep(ctx, staging.KeepAliveEvery) {
 			_ = s.stage(ctx, new(any), "STATUS", s.id) // The senders notice any lasting failure.
 		}
 	})
-	owners, err := s.slotOwners()
+	owners, err := staging.Owners(s.shards)
 	if err != nil {
 		return err
 	}
@@ -58,22 +53,6 @@ func (s *stagedRestore) send(parent context.Context, defs *staging.Definitions) 
 	}
 	senders.Wait()
 	return context.Cause(ctx)
-}
-
-// slotOwners returns the position in s.shards for each slot.
-func (s *stagedRestore) slotOwners() ([]int, error) {
-	owners := slices.Repeat([]int{-1}, hashslot.Count)
-	for i, st := range s.shards {
-		for _, r := range st.Slots {
-			for slot := r[0]; slot <= min(r[1], hashslot.Count-1); slot++ {
-				owners[slot] = i
-			}
-		}
-	}
-	if slices.Contains(owners, -1) {
-		return nil, errBadReply
-	}
-	return owners, nil
 }
 
 // encode reads the source, and passes each key to its encoder.

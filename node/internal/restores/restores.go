@@ -63,18 +63,11 @@ func (r *Restores) Abort(ctx context.Context, id uint64) ([]staging.Status, erro
 // until the data is loaded.
 func (r *Restores) Commit(ctx context.Context, id uint64) (warnings []string, err error) {
 	all, err := r.Status(ctx, id)
-	if slices.ContainsFunc(all, func(st staging.Status) bool { return st.Phase.Committed() }) {
+	if staging.AnyCommitted(all) {
 		return nil, nil
 	}
-	if err = cmp.Or(err, covers(all)); err != nil {
+	if err = cmp.Or(err, staged(all)); err != nil {
 		return nil, err
-	}
-	for _, st := range all {
-		if st.Phase == staging.Receiving {
-			return nil, fmt.Errorf("ERR the stream of shard %d is incomplete", st.Shard)
-		} else if st.Phase != staging.Staged {
-			return nil, errors.New(fsm.ErrStageGone)
-		}
 	}
 	verdict, err := fit(all, r.n.Map(), r.n.ClusterMode())
 	if err != nil {
@@ -85,7 +78,32 @@ func (r *Restores) Commit(ctx context.Context, id uint64) (warnings []string, er
 		return verdict.warnings(), err
 	}
 	refusal, err := run(r.everywhere, fsm.SwitchStage(id, len(all), verdict.trim))
+	if refusal == fsm.ErrStageGone { // The coordinating shard may be a new one, which has staged nothing.
+		all, err = r.Status(ctx, id)
+		if staging.AnyCommitted(all) {
+			return verdict.warnings(), nil
+		}
+		return nil, cmp.Or(err, staged(all), errors.New(fsm.ErrStageMoved))
+	}
 	return verdict.warnings(), replyFor(refusal, err)
+}
+
+// staged returns an error unless the shards have whole streams for all slots.
+func staged(all []staging.Status) error {
+	if err := covers(all); err != nil {
+		return err
+	}
+	for _, st := range all {
+		switch {
+		case st.Phase == staging.Receiving:
+			return fmt.Errorf("ERR the stream of shard %d is incomplete", st.Shard)
+		case st.Phase == staging.Absent && len(st.Slots) == 0: // The slot map is ahead of the shard.
+			return errors.New(fsm.ErrStageMoved)
+		case st.Phase != staging.Staged:
+			return errors.New(fsm.ErrStageGone)
+		}
+	}
+	return nil
 }
 
 // Merge adds encoded staging.Hidden values to the live data.

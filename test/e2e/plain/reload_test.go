@@ -82,3 +82,19 @@ func TestRestoreFindsPrimary(t *testing.T) {
 		}
 	}
 }
+
+func TestReloadWhileSlotsMigrate(t *testing.T) {
+	t.Parallel()
+	c := e2e.StartStandalone(t, "--enable-debug-command", "yes", "--save", "")
+	e2e.Pipelined(t, c.Addr(0), 1000, func(i int) []string { return []string{"SET", strconv.Itoa(i), "v"} })
+	conn := e2e.DialNode(t, c, 0)
+	expectSteps(t, conn, [][2]string{{"SAVE", "OK"}})
+	for _, shards := range []int{3, 1} {
+		divided := make(chan error, 1)
+		go func() { divided <- c.Divide(t.Context(), shards) }()
+		for reloads := 0; reloads < 15 && len(divided) == 0 && !t.Failed(); reloads++ {
+			expectSteps(t, conn, [][2]string{{"SET later v", "OK"}, {"DEBUG RELOAD NOSAVE", "OK"}, {"DBSIZE", "1000"}})
+		}
+		e2e.Must(t, <-divided)
+	}
+}
