@@ -91,6 +91,11 @@ func travel(t *testing.T, round int) {
 		got.without(deduplication, settings).mustEqual(t, src.contents.without(deduplication, settings, captures, replies))
 	})
 	route("interrupted", func(t *testing.T, shards int) { interruptRestores(t, r, src, max(shards, 2)) })
+	if round == 0 {
+		t.Setenv(knob.Env, "") // Low limits make regions too slow for CI.
+	}
+	route("primary-region", func(t *testing.T, shards int) { restoreIntoRegions(t, r, src, shards, false) })
+	route("active-active", func(t *testing.T, shards int) { restoreIntoRegions(t, r, src, shards, true) })
 }
 
 func newSource(t *testing.T, r *rand.Rand) *source {
