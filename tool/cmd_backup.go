@@ -375,7 +375,7 @@ func printVerified(out io.Writer, source string, v *backup.Verified) error {
 
 func printBackupTook(out io.Writer, m *backup.Manifest) {
 	if m == nil {
-		fmt.Fprintln(out, "backup took: unknown, because Quorate did not write this file")
+		fmt.Fprintln(out, "backup took: unknown, because quorate backup did not write this file")
 	} else {
 		fmt.Fprintf(out, "backup took: %s\n", millis(m.TookMs))
 	}

@@ -22,7 +22,11 @@ func Away(c Cluster) control.Task {
 		Step: func(ctx context.Context, _ *state.State, id int) error {
 			_, err := c.Change(ctx, "", func(s *state.State) (events []system.Event, err error) {
 				for _, a := range givenUp(s, id) {
-					a.End(state.ActionFailed, fmt.Sprintf("node %d, which ran the job, has been unreachable since %s", id, s.Machines[id].Absent.Format(time.DateTime)), time.Now())
+					why := fmt.Sprintf("node %d, which ran the job, has been unreachable since %s", id, s.Machines[id].Absent.Format(time.DateTime))
+					if a.Kind == Import {
+						why += "; the import may already have changed the data"
+					}
+					a.End(state.ActionFailed, why, time.Now())
 					events = append(events, event(a, "failed", "ERROR"))
 				}
 				return events, nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -272,6 +273,21 @@ func (c *Client) Restore(ctx context.Context, database int, wanted map[string]an
 	if err != nil {
 		return nil, err
 	}
+	c.tellImported(ctx, id, tell)
 	*d = Database{}
 	return d, c.Ask(ctx, http.MethodGet, fmt.Sprintf("/v1/bdbs/%d", id), nil, d)
+}
+
+// tellImported shows the counts of a database's last import.
+func (c *Client) tellImported(ctx context.Context, database int, tell Notify) {
+	all, err := c.Actions(ctx)
+	if err != nil {
+		tell.warn([]string{"cannot read how many keys were restored: " + err.Error()})
+	}
+	for _, a := range slices.Backward(all) {
+		if a.Kind == "import" && a.Object == "bdb:"+strconv.Itoa(database) {
+			tell(Clean(a.About.Text))
+			return
+		}
+	}
 }

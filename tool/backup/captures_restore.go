@@ -85,7 +85,7 @@ func (r *restoring) wantedCaptures(ctx context.Context) (wanted []Capture, err e
 			continue
 		}
 		if db != c.DB && r.o.DB < 0 {
-			return nil, fmt.Errorf("the backup has the capture %v, but the cluster has only database 0: use --db N to restore one database", c)
+			return nil, fmt.Errorf("the backup has the capture %v, but the cluster has only database 0: use quorate restore --db N to restore one database", c)
 		}
 		c.DB = db
 		wanted = append(wanted, c)

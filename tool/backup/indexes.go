@@ -102,7 +102,7 @@ func (r *restoring) planIndexes(ctx context.Context) error {
 		}
 		if db != x.DB && r.o.DB < 0 {
 			return fmt.Errorf("the backup has the search index %s, but the cluster has only database 0: "+
-				"use --db N to restore one database %s", describeIndex(x), hint)
+				"use quorate restore --db N to restore one database %s", describeIndex(x), hint)
 		}
 		x.DB = db
 		p.create = append(p.create, x)

@@ -194,7 +194,7 @@ func oneDatabase(t *topology, c *Contents, only int) error {
 	}
 	for _, db := range c.Databases {
 		if db != 0 {
-			return fmt.Errorf("there are keys in database %d, but a cluster has only database 0: use --db N to restore one database and skip the others", db)
+			return fmt.Errorf("there are keys in database %d, but a cluster has only database 0: use quorate restore --db N to restore one database and skip the others", db)
 		}
 	}
 	return nil
