@@ -277,20 +277,10 @@ func fileHead(file File, timed bool, parts []SnapshotPart, fetched []*FetchedPar
 	if !file.NoKeys {
 		catalog.WriteIndexes(&e, fileIndexes(parts, fetched))
 	}
-	written := map[string]bool{}
-	libraries := func(codes []string) {
-		for _, code := range codes {
-			if !written[code] && !file.NoFunctions {
-				written[code] = true
-				e.Function(code)
-			}
+	if !file.NoFunctions {
+		for _, code := range fileLibraries(parts, fetched) {
+			e.Function(code)
 		}
-	}
-	for _, p := range parts {
-		libraries(p.functions)
-	}
-	for _, p := range fetched {
-		libraries(p.functions)
 	}
 	if !file.NoKeys {
 		for n, size := range sumSizes(parts) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/rdb"
 )
@@ -89,23 +90,22 @@ func (t *taking) form(e *rdb.Encoder) (timed bool, err error) {
 // onlyWriter hides what else a writer can do from io.Copy.
 type onlyWriter struct{ io.Writer }
 
-// libraries returns the code of all function libraries, each once. Groups that have
-// a library in different versions are reported: only the first can be restored.
-func (t *taking) libraries() (all []string) {
-	have := map[string]string{}
+// libraries returns the code of the function libraries that can be restored.
+func (t *taking) libraries() []string {
+	var codes []string
 	for _, p := range t.parts {
-		for _, code := range p.libraries {
-			name := libraryName(code)
-			switch before, ok := have[name]; {
-			case !ok:
-				have[name] = code
-				all = append(all, code)
-			case before != code:
-				t.show.say("warning: shard %d has a different version of the function library %s, which will not be restored", p.Group, name)
-			}
-		}
+		codes = append(codes, p.libraries...)
 	}
-	return all
+	kept, omitted := fsm.MergeLibraries(codes)
+	warnOfLibraries(t.show, omitted)
+	return kept
+}
+
+func warnOfLibraries(show *progress, omitted []string) {
+	for _, name := range omitted {
+		show.warn("one shard's function library %.80q will not be restored, because another shard has a "+
+			"different version of it or of its functions", name)
+	}
 }
 
 // libraryName returns the name in a library's first line, "#!lua name=x", or for one

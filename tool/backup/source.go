@@ -213,6 +213,9 @@ func (s *source) read(ctx context.Context, show *progress, visit visitor) (*Cont
 	if m := s.manifest; m != nil && (m.Keys != c.Keys || m.Expires != c.Expires) {
 		return nil, fmt.Errorf("%s: %w: it has %d keys and %d with an expiry, but the manifest lists %d and %d", s.path, errDamaged, c.Keys, c.Expires, m.Keys, m.Expires)
 	}
+	var omitted []string
+	c.Libraries, omitted = fsm.MergeLibraries(c.Libraries)
+	warnOfLibraries(show, omitted)
 	if err := fsm.CheckFunctions(c.Libraries); err != nil {
 		return nil, fmt.Errorf("%s: %w", s.path, err)
 	}
@@ -324,8 +327,7 @@ func (s *source) record(rec *rdb.Record, p *Part, c *Contents) (err error) {
 			c.Indexes, err = catalog.CollectIndex(c.Indexes, rec)
 		}
 	case rdb.FunctionLibrary:
-		name := libraryName(string(rec.Text))
-		if !slices.ContainsFunc(c.Libraries, func(code string) bool { return libraryName(code) == name }) {
+		if !slices.Contains(c.Libraries, string(rec.Text)) {
 			c.Libraries = append(c.Libraries, string(rec.Text))
 		}
 	case rdb.KeyValue, rdb.UnsupportedKey:
