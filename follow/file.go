@@ -115,8 +115,8 @@ func (s *session) copyFile(out *os.File, size int64, mark []byte) error {
 	return nil
 }
 
-// largestValue is how large a value may be as an argument of the log's commands. From largeFrom bytes of the file on it is
-// measured: there it may be compressed.
+// largestValue is how large a value may be as an argument of the log's commands. A value is measured
+// if it takes largeFrom bytes in the file or in memory.
 const (
 	largestValue = 100 << 20
 	largeFrom    = 1 << 20
@@ -143,7 +143,8 @@ func (f *file) read(ctx context.Context, visit func(rec *rdb.Record) error) erro
 			continue
 		case err != nil:
 			return err
-		case rec.Kind == rdb.KeyValue && d.Offset()-before >= largeFrom && len(rdb.AppendWholeDump(nil, &rec.Value)) > largestValue:
+		case rec.Kind != rdb.KeyValue || max(d.Offset()-before, int64(rec.Value.MemUsage())) < largeFrom:
+		case len(rdb.AppendWholeDump(nil, &rec.Value)) > largestValue:
 			rec.Kind, rec.Name = rdb.UnsupportedKey, fmt.Appendf(nil, "%s above %d MiB", rec.Value.TypeName(), largestValue>>20)
 		}
 		if err := visit(&rec); err != nil {

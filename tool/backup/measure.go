@@ -84,7 +84,7 @@ func (r *restoring) itemFor(rec *rdb.Record, db int, size int64) *item {
 	it := itemOf(rec, db, size)
 	if r.dropsProducers(&it.value) {
 		it.value.Stream().ForgetProducers()
-	} else if producersOf(&it.value) != nil {
+	} else if producersOf(&it.value) != nil || it.value.Kind() == keyspace.KindObject {
 		it.size = max(size, int64(it.value.MemUsage())) // Its payload is not compressed.
 	}
 	it.onRedis = !r.server.quorate
