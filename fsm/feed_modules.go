@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"slices"
 	"strconv"
 	"strings"
@@ -56,6 +57,7 @@ func (x exports) translate(f *feed, db int, args [][]byte) bool {
 		if e == nil || e.RefuseMove(args[2]) == "" {
 			return false
 		}
+		x.noteLinks(db, args[2], nil)
 		f.append(db, args)
 		f.resend(db, e) // If the value is too large, they have also disconnected the replica.
 		return true
@@ -86,6 +88,28 @@ func (x exports) convertible(db int, key []byte) *keyspace.Entry {
 		return nil
 	}
 	return e
+}
+
+// links returns the keys that the value of a key names, if effects are wanted.
+func (x exports) links(db int, key []byte) [][]byte {
+	if x.m.feed == nil {
+		return nil
+	}
+	return linksOf(x.m.ks.DB(db).Find(hashslot.Of(key), key), key)
+}
+
+// noteLinks requires a full synchronization of Redis replicas if a key has a link into another
+// shard that is not among the old ones. The two ends arrive in separate streams, and Redis drops a
+// link that it uses between them.
+func (x exports) noteLinks(db int, key []byte, old [][]byte) {
+	for _, other := range x.links(db, key) {
+		isOld := slices.ContainsFunc(old, func(k []byte) bool { return bytes.Equal(k, other) })
+		r, f := Requirement{InFiles: true, What: "a new rule between shards"}, x.m.feed
+		if !isOld && !x.m.serves(int(hashslot.Of(other))) && !f.required.has(r) {
+			r.Key = string(key)
+			f.required = append(f.required, r)
+		}
+	}
 }
 
 func (f *feed) translateRestore(db int, args [][]byte) bool {

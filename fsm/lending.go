@@ -445,6 +445,7 @@ func (l *KeyLoans) takePart(tx []Op) {
 // quiet means that WATCH ignores the change.
 func (l *KeyLoans) put(h *HeldKey, quiet bool) {
 	m, slot := l.m, hashslot.Of(h.Key)
+	oldLinks := exports{m}.links(h.DB, h.Key)
 	if h.Aside != nil {
 		m.ks.Set(h.DB, slot, h.Key, *h.Aside, false)
 	} else if h.Value == nil {
@@ -480,5 +481,6 @@ func (l *KeyLoans) put(h *HeldKey, quiet bool) {
 	}
 	if m.feed != nil {
 		m.feed.add(h.DB, h.op().Args...)
+		exports{m}.noteLinks(h.DB, h.Key, oldLinks)
 	}
 }

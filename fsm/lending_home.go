@@ -424,6 +424,9 @@ func (l *KeyLoans) runMixed(c *frame, cmd *Command) {
 		if !slices.Contains(b.noted[:i], k) {
 			h := m.hold(k.db, []byte(k.key))
 			f.add(k.db, h.op().Args...)
+			if cmd.Name == "TS.CREATERULE" || isRename(cmd, nil) {
+				exports{m}.noteLinks(k.db, h.Key, nil)
+			}
 		}
 	}
 }

@@ -66,7 +66,8 @@ func (e unreadableError) Error() string {
 			"quorate-replica-modules %s on Quorate", e.Key, e.What, e.Module)
 	}
 	return fmt.Sprintf("key %.200q uses %s, which Quorate cannot replicate to Redis or Valkey. "+
-		"Export and delete all keys of this type first", e.Key, e.What)
+		"Delete such keys first, or use quorate backup and quorate restore, which lists them and "+
+		"can skip them", e.Key, e.What)
 }
 
 // admitFile implements fsm.File.Admit for a replica. If the replica may be Quorate, the file is
