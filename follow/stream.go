@@ -50,7 +50,10 @@ func (b *batch) add(args [][]byte, names command.Names) {
 	case !known:
 		b.fail(fmt.Sprintf("%.64s", args[0]), "this server has no such command")
 	case op.Cmd != nil:
-		b.ops = append(b.ops, op)
+		if b.ops = append(b.ops, op); lacksTimestamp(&op) {
+			b.fail(op.Cmd.Name, "the primary does not replicate the sample's time: pass an explicit "+
+				"TIMESTAMP, or import a file")
+		}
 	}
 	for _, a := range args {
 		b.bytes += len(a) + 32

@@ -1,7 +1,6 @@
 package rdb
 
 import (
-	"errors"
 	"fmt"
 	"iter"
 
@@ -55,13 +54,16 @@ func (e *Encoder) endObject(o objectEncoding) {
 }
 
 // redisObject reads what follows the module ID. It consumes an unsupported value completely.
+//
+// Whatever a codec rejects is unsupported and not malformed, if its items are well formed: Redis
+// stores values that break its own invariants. The checksum reveals real damage.
 func (d *Decoder) redisObject(t *keyspace.ObjectType, version int) (v keyspace.Value, err error) {
 	r := itemReader{d: d}
 	o, problem := t.Redis.Read(version, &r)
-	declined := errors.Is(problem, errors.ErrUnsupported)
+	declined := problem != nil
 	if declined {
 		r.skipRest()
-	} else if problem == nil {
+	} else {
 		r.expect(moduleEnd)
 	}
 	if r.err == nil && problem == nil && d.src.accept(supplementField) {

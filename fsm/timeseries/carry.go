@@ -25,6 +25,14 @@ const maxCarried = 1 << 30
 
 func (r Rule) carries() bool { return r.carry != nil }
 
+// FromNow returns the rule as Redis creates it: it ignores the samples that the source already has.
+func (r Rule) FromNow(source *Series) Rule {
+	if last, exists := source.Last(); exists {
+		r.carry = &carry{until: last.Time}
+	}
+	return r
+}
+
 // Level implements keyspace.Leveled.
 func (s *Series) Level() int {
 	if slices.ContainsFunc(s.config.Links.Rules, Rule.carries) {

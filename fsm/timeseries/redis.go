@@ -185,16 +185,27 @@ func (r *redisReader) readConfig() Config {
 	return c
 }
 
+// maxMisplaced limits the samples that are out of order, because each rewrites a chunk. Redis stores
+// such a sample if a client writes to a destination after a late bucket.
+const maxMisplaced = 1000
+
 func (r *redisReader) readChunks(s *Series) {
-	read := readGorillaChunk
+	read, misplaced := readGorillaChunk, 0
 	if s.tail.raw {
 		read = readRawChunk
 	}
 	for n := r.Unsigned(); n > 0 && r.more(); n-- {
 		first := true
 		r.err = read(r, func(in Sample) error {
-			if last, exists := s.Last(); in.Time < 0 || in.Time > MaxTime || exists && in.Time <= last.Time {
-				return errMalformed
+			if in.Time < 0 || in.Time > MaxTime {
+				return errRedisTime
+			}
+			if last, exists := s.Last(); exists && in.Time <= last.Time {
+				if misplaced++; misplaced > maxMisplaced {
+					return rdb.Unconvertible("more than %d samples are out of order", maxMisplaced)
+				}
+				s.Put(in)
+				return nil
 			}
 			if first || s.tail.count == chunkSamples {
 				s.seal()

@@ -36,6 +36,9 @@ func link(c *call.WriteCall, from []byte, rule timeseries.Rule) {
 	if source == nil {
 		return
 	}
+	if c.Shard().Replaying && c.Rules().Has(rules.RedisModules) { // Quorate never propagates this command.
+		rule = rule.FromNow(source)
+	}
 	destination, in := modifyLinked(c, rule.Destination)
 	switch out.Rules = append(out.Rules, rule); {
 	case destination == nil:
