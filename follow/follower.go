@@ -25,6 +25,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/internal/ticks"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
 )
 
@@ -228,7 +229,7 @@ func (f *Follower) follow(ctx context.Context, g *store.Group, at *fsm.Following
 		return errEnded
 	}
 	s := &session{f: f, g: g, link: l, at: *now, whole: &whole}
-	s.earlierHash = sync.OnceValues(func() (bool, error) { return f.hasEarlierHash(ctx, address(at)) })
+	s.sourceLevel = sync.OnceValues(func() (rules.Level, error) { return f.readLevel(ctx, address(at)) })
 	s.seriesDefaults = sync.OnceValues(func() (seriesDefaults, error) { return f.readSeriesDefaults(ctx, address(at)) })
 	err = s.run(ctx, &wg)
 	if ctx.Err() != nil && err == nil {

@@ -7,9 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/fsm/timeseries"
 )
 
 // Redis replicates TS.* commands without the defaults from its configuration, which this server does
@@ -75,15 +72,4 @@ func (s *session) addSeriesDefaults(b *batch) error {
 		}
 	}
 	return nil
-}
-
-// lacksTimestamp reports whether a command increments a series at the current time, which is later
-// here than on the primary.
-func lacksTimestamp(op *fsm.Op) bool {
-	if op.Cmd.Name != "TS.INCRBY" && op.Cmd.Name != "TS.DECRBY" || len(op.Args) < 3 {
-		return false
-	}
-	const now = -1
-	w, err := timeseries.ParseIncrement(op.Args[2:], now)
-	return err == nil && w.Time == now
 }

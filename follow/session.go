@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
 )
 
@@ -29,7 +30,7 @@ type session struct {
 	whole     *atomic.Bool // the whole state comes: see longestAway
 
 	seriesDefaults func() (seriesDefaults, error) // Asks the server once, when they are first needed.
-	earlierHash    func() (bool, error)           // Likewise.
+	sourceLevel    func() (rules.Level, error)    // Likewise.
 	searchWarning  sync.Once
 }
 

@@ -50,9 +50,8 @@ func (b *batch) add(args [][]byte, names command.Names) {
 	case !known:
 		b.fail(fmt.Sprintf("%.64s", args[0]), "this server has no such command")
 	case op.Cmd != nil:
-		if b.ops = append(b.ops, op); lacksTimestamp(&op) {
-			b.fail(op.Cmd.Name, "the primary does not replicate the sample's time: pass an explicit "+
-				"TIMESTAMP, or import a file")
+		if b.ops = append(b.ops, op); op.LacksTimestamp() {
+			b.fail(op.Cmd.Name, fsm.NoTimestamp)
 		}
 	}
 	for _, a := range args {
@@ -98,7 +97,7 @@ func (s *session) stream(ctx context.Context) error {
 		}
 		next := s.at
 		next.Offset, next.DB = b.offset, b.db
-		if err := errors.Join(s.addSeriesDefaults(b), s.chooseHash(b)); err != nil {
+		if err := errors.Join(s.addSeriesDefaults(b), s.adaptSketches(b)); err != nil {
 			return err
 		}
 		s.editIndexes(b)

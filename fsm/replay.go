@@ -1,9 +1,11 @@
 package fsm
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/indexedit"
@@ -98,12 +100,25 @@ func (r *Replay) Command(args [][]byte) error {
 		}
 	}
 	op := Op{Cmd: cmd, Args: args, DB: r.db, Slot: -1}
+	if op.LacksTimestamp() {
+		r.heard(cmd.Name, NoTimestamp)
+	}
 	if r.open {
 		r.tx = append(r.tx, op)
 		return nil
 	}
 	r.entry, r.in = appendOp(r.begin(), &op, r.in, r.now)
 	return r.full()
+}
+
+// NoTimestamp explains a command for which LacksTimestamp holds.
+const NoTimestamp = "the sample has no timestamp, and gets the current time: import an RDB file instead"
+
+// LacksTimestamp reports whether a command writes a sample at the current time. Redis propagates
+// TS.INCRBY and TS.DECRBY in that form, so they cannot be replayed exactly.
+func (o *Op) LacksTimestamp() bool {
+	return o.Cmd.Log != nil && strings.HasPrefix(o.Cmd.Name, "TS.") && o.Cmd.ArityOK(len(o.Args)) &&
+		!slices.EqualFunc(o.Cmd.Log(o.Args, 0), o.Args, bytes.Equal)
 }
 
 // begin returns the entry under construction.
@@ -150,14 +165,21 @@ func (r *Replay) End() (unfinished bool, err error) {
 }
 
 // Done follows the End of the last file: the time is now, and, as in Redis, every
-// key was used at it.
+// key was used at it. It reports each value whose last chunks were missing.
 func (r *Replay) Done() {
 	m := r.m
 	m.now = max(m.now, r.now)
 	m.setClock()
 	for i := range m.ks.Databases() {
 		for cursor, more := uint64(0), true; more; more = cursor != 0 {
-			cursor = m.ks.DB(i).Scan(cursor, 1000, func(e *keyspace.Entry) { e.SetAccess(m.ks.Fresh) })
+			cursor = m.ks.DB(i).Scan(cursor, 1000, func(e *keyspace.Entry) {
+				if e.SetAccess(m.ks.Fresh); e.Kind() != keyspace.KindObject {
+					return
+				}
+				if o, ok := e.Object().(interface{ Incomplete() bool }); ok && o.Incomplete() {
+					r.heard("LOADCHUNK", fmt.Sprintf("key %.128q in database %d is only partly loaded", e.Key(), i))
+				}
+			})
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"github.com/quorate/quorate/node/offline"
@@ -181,7 +182,8 @@ func (e *export) write(ctx context.Context, to aof.Dir) error {
 	}
 	if e.again {
 		// A command about all there is (FLUSHALL) was one of a single group, slots have come
-		// or gone, or search indexes have changed. Then the base has everything.
+		// or gone, search indexes have changed, or Redis could not apply an effect. Then the base
+		// has everything.
 		if err := errors.Join(writeSynced(base, e.writeBase), writeSynced(increment, func(io.Writer) error { return nil })); err != nil {
 			return err
 		}
@@ -230,7 +232,8 @@ func (e *export) writeEffects(ctx context.Context, w io.Writer) error {
 				return fmt.Errorf("group %d: %w", p.group, err)
 			}
 			effects := p.machine.TakeEffects()
-			e.again = e.again || effects.Moved || effects.Whole && len(e.parts) > 1
+			e.again = e.again || effects.Moved || effects.Whole && len(e.parts) > 1 ||
+				slices.ContainsFunc(effects.Required, func(r fsm.Requirement) bool { return r.InFiles })
 			if e.db = effects.DB; len(effects.Commands) > 0 {
 				if _, err := w.Write(effects.Commands); err != nil {
 					return err

@@ -32,7 +32,7 @@ func (w *crossSlotRules) check(rec *rdb.Record, top *topology, show *progress) {
 // summarize explains the consequence, after all keys have been checked.
 func (w *crossSlotRules) summarize(show *progress) {
 	if w.count > 0 {
-		show.warn("a cluster may refuse new samples for compaction rules that cross hash slots (%d found): "+
-			"set quorate-cross-slot to yes, and run TS.DELETERULE for each", w.count)
+		show.warn("a cluster cannot run compaction rules that cross hash slots (%d found). Redis drops them. "+
+			"Quorate may refuse new samples: set quorate-cross-slot to yes, and run TS.DELETERULE for each", w.count)
 	}
 }

@@ -81,3 +81,9 @@ func (p *partial) Image() sketch.Image {
 	}
 	return image
 }
+
+// Incomplete reports whether the value still lacks chunks.
+func (o *object) Incomplete() bool {
+	_, incomplete := o.content.(*partial)
+	return incomplete
+}

@@ -217,10 +217,10 @@ func (fl *Files) seedAOF(m *fsm.Machine, o fsm.Options, files *aof.Manifest, p *
 	if err != nil {
 		return err
 	}
+	l.replay.Done()
 	if l.failures > logFailures {
 		fl.n.Log.Error(fmt.Sprintf("%d commands in the append-only files failed: the data differs from that of the server that wrote them", l.failures))
 	}
-	l.replay.Done()
 	fl.note(l.loaded, whole)
 	fl.n.Log.Info(fmt.Sprintf("DB loaded from append only file: %.3f seconds", time.Since(start).Seconds()))
 	return nil

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/wire"
 )
 
 // fileWithLastTime returns an RDB file with the series s in Redis's layout. Its samples have the
@@ -54,6 +55,21 @@ func TestImportReplaysSeriesAsRedisDoes(t *testing.T) {
 		t.Errorf("the bucket %s includes a sample from before its rule", got)
 	}
 	awaitReplyWith(t, addr, "INFO replication", "quorate_follow_failed_commands:2")
+}
+
+// Redis propagates only the first chunk of a cuckoo filter.
+func TestImportReportsIncompleteCommands(t *testing.T) {
+	t.Parallel()
+	addr, _ := e2e.StartNode(t)
+	mustSucceed(t, addr, "CF.ADD c item")
+	header := e2e.Reply(t, addr, "CF.SCANDUMP", "c", "0").Elems[1].Str
+	commands := wire.AppendCommand(respLines("TS.INCRBY s 1"), "CF.LOADCHUNK", "copy", "1", string(header))
+	followMock(t, addr, "REDIS0010"+rdbTrailer, commands, nil)
+	awaitReplyWith(t, addr, "INFO replication", "quorate_follow_failed_commands:2")
+
+	_, p := startFromFile(t, "appendonly.aof", commands, "--appendonly", "yes")
+	expectLogged(t, p, "only partly loaded", 1)
+	expectLogged(t, p, "no timestamp", 1)
 }
 
 // Redis drops a rule if it receives a sample between the two halves.
