@@ -237,6 +237,9 @@ func runFed(c *frame, cmd *Command) {
 		Region{m}.recordBefore(c, cmd)
 		defer func() { m.region.said = false }()
 	}
+	if x := (exports{m}); cmd.Name == "RESTORE" {
+		defer x.noteLinks(c.DB, c.Args[1], x.links(c.DB, c.Args[1]))
+	}
 	before, effects := m.changes(), m.feed.effects
 	// The effects of a script are those of its commands, and Redis does not know internal commands.
 	c.Propagated = cmd.RunsScript() || isInternal(cmd)

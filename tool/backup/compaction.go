@@ -1,10 +1,19 @@
 package backup
 
 import (
+	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/fsm/timeseries"
 	"github.com/quorate/quorate/slots/hashslot"
 )
+
+// rulesOf returns the compaction rules whose source is the given key.
+func rulesOf(key []byte, v *keyspace.Value) []timeseries.Rule {
+	if v.ObjectType() != timeseries.Type {
+		return nil
+	}
+	return v.Object().(*timeseries.Series).LinksAt(key).Rules
+}
 
 // maxRuleWarnings is the number of compaction rules that are reported by name.
 const maxRuleWarnings = 20
@@ -15,10 +24,10 @@ type crossSlotRules struct{ count int }
 
 // check reports the rules of one key.
 func (w *crossSlotRules) check(rec *rdb.Record, top *topology, show *progress) {
-	if rec.Value.ObjectType() != timeseries.Type || !top.isCluster() {
+	if !top.isCluster() {
 		return
 	}
-	for _, rule := range rec.Value.Object().(*timeseries.Series).LinksAt(rec.Key).Rules {
+	for _, rule := range rulesOf(rec.Key, &rec.Value) {
 		if hashslot.Of(rec.Key) == hashslot.Of(rule.Destination) {
 			continue
 		}

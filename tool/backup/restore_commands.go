@@ -113,7 +113,25 @@ func (c *conn) libraries() (map[string]string, error) {
 // keys restores the keys.
 func (r *restoring) keys(ctx context.Context) error {
 	d := &delivery{top: r.top, commands: r.commands, take: r.take, alone: r.pieces}
-	return d.run(ctx, r.items(ctx))
+	// The sources of compaction rules come last. If a client added a sample to one whose destination
+	// was missing, Quorate would lose a bucket, and Redis the whole rule.
+	hasSources := false
+	pass := func(sources bool) error {
+		return d.run(ctx, func(add func(*item) error) error {
+			return r.items(ctx)(func(it *item) error {
+				isSource := len(rulesOf(it.key, &it.value)) > 0
+				if hasSources = hasSources || isSource; isSource != sources {
+					return nil
+				}
+				return add(it)
+			})
+		})
+	}
+	if err := pass(false); err != nil || !hasSources {
+		return err
+	}
+	r.show.begin("rules", r.s.size)
+	return pass(true)
 }
 
 // overwrites reports whether existing keys and libraries are replaced. A flush implies that, because

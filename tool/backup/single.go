@@ -103,7 +103,7 @@ func (t *taking) libraries() []string {
 
 func warnOfLibraries(show *progress, omitted []string) {
 	for _, name := range omitted {
-		show.warn("one shard's function library %.80q will not be restored, because another shard has a "+
+		show.warn("a function library %.80q will not be restored, because another shard or file has a "+
 			"different version of it or of its functions", name)
 	}
 }
