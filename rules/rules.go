@@ -369,6 +369,25 @@ const (
 
 	// StagedRestore allows restores that stage the new data on disk, and switch to it atomically.
 	StagedRestore Level = 8
+
+	// SeriesAsInRedis makes time series commands read their arguments and treat NaN as Redis does,
+	// and frees expired samples that only a compaction rule needs.
+	SeriesAsInRedis Level = 8
+
+	// SketchesAsInRedis makes the probabilistic commands reply as Redis does, and charges them for
+	// the work that they really do.
+	SketchesAsInRedis Level = 8
+
+	// SearchAsInRedis makes index definitions, JSON commands and the filters of vector sets mean what
+	// they mean in Redis.
+	SearchAsInRedis Level = 8
+
+	// CoordinationChecks corrects the commands for leases and captures where they surprised users.
+	CoordinationChecks Level = 8
+
+	// Redis74 shows scripts the version 7.4.0, and lets the options of HSETEX and its relatives
+	// follow the fields.
+	Redis74 Level = 8
 )
 
 // History says what each level has brought, oldest first, and the release that knows it first.

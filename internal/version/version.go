@@ -11,8 +11,9 @@ import (
 // Number is the version of this program.
 const Number = "0.8.0"
 
-// Redis is the version of Redis whose commands this program answers. As Valkey, it says no later one: clients would expect what only Redis 8 has.
-const Redis = "7.2.4"
+// Redis is the version that the server announces by default. Libraries choose their commands by it:
+// they need 7.4 to let hash fields expire.
+const Redis = "7.4.0"
 
 // Commit returns the first digits of the commit that the program was built from, followed by "-dirty" if more was changed: "go build" says it in
 // a checkout. "go install ...@VERSION" knows the module's version instead, which has the commit or is its tag. Otherwise it is "".
