@@ -1,14 +1,18 @@
 package jsoncmd
 
 import (
+	"bytes"
+	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/jsondoc"
 	"github.com/quorate/quorate/fsm/jsonpath"
+	"github.com/quorate/quorate/rules"
 )
 
-// If a function of this file returns false, it has written the error reply.
+// If a parsing function of this file returns false, it has written the error reply.
 
 // A path is a parsed path argument.
 type path struct {
@@ -18,6 +22,9 @@ type path struct {
 
 var defaultPath = []byte(".")
 
+// computedPath recognizes the expressions that Redis 8.10 allows in paths.
+var computedPath = regexp.MustCompile(`^[(-]| [-+*/%] |~$|!!|-[@$]|[=?(] ?[[{]`)
+
 // pathArg parses argument i. If there is no such argument, the path is the legacy root.
 func pathArg(c *call.ReadCall, i int) (path, bool) {
 	text := defaultPath
@@ -26,13 +33,41 @@ func pathArg(c *call.ReadCall, i int) (path, bool) {
 	}
 	c.AddWork(int64(len(text)))
 	p, err := jsonpath.Parse(string(text))
+	if err != nil && c.Level().Has(rules.SearchAsInRedis) && computedPath.Match(text) {
+		err = fmt.Errorf("%w; arithmetic, ~, !!, and array and object literals are not supported in paths", err)
+	}
 	return path{p, text}, !failed(c, err)
 }
 
 func valueArg(c *call.ReadCall, i int) (jsondoc.Value, bool) {
 	c.AddWork(int64(len(c.Args[i]) / copiedBytesPerStep))
 	v, err := jsondoc.Parse(c.Args[i])
+	if err != nil && c.Level().Has(rules.SearchAsInRedis) && bytes.HasPrefix(c.Args[i], []byte("\ufeff")) {
+		err = fmt.Errorf("%w: remove the byte order mark (BOM) from the start of the text", err)
+	}
 	return v, !failed(c, err)
+}
+
+// formatAt returns the name that follows the option FORMAT at argument i, or "". Before any other
+// word, FORMAT is a legacy path.
+func formatAt(c *call.ReadCall, i int) string {
+	if i+1 < len(c.Args) && call.IsWord(c.Args[i], "FORMAT") && c.Level().Has(rules.SearchAsInRedis) {
+		for _, name := range []string{"STRING", "STRINGS", "EXPAND", "EXPAND1", "JSON", "BSON"} {
+			if call.IsWord(c.Args[i+1], name) {
+				return name
+			}
+		}
+	}
+	return ""
+}
+
+// refusesFormat replies with an error if argument i is the option FORMAT.
+func refusesFormat(c *call.ReadCall, i int) bool {
+	name := formatAt(c, i)
+	if name != "" {
+		c.Error("ERR FORMAT " + name + " is not supported: omit the option to use JSON text")
+	}
+	return name != ""
 }
 
 // kindArg parses a value that must have the given kind.

@@ -59,6 +59,9 @@ func (e *editor) rewrite(array jsondoc.Value) int {
 // arrPop implements JSON.ARRPOP key [path [index]]. Reply: the removed elements as JSON text, with
 // null for an empty array. An index out of range stands for the nearest end.
 func arrPop(c *call.WriteCall) {
+	if refusesFormat(&c.ReadCall, 2) {
+		return
+	}
 	index, ok := indexArg(&c.ReadCall, 3, -1)
 	if !ok || !atMost(&c.ReadCall, 4) {
 		return

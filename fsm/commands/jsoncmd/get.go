@@ -42,6 +42,11 @@ func getArgs(c *call.ReadCall, l *layout, paths []path) ([]path, bool) {
 			option = &l.space
 		case call.IsWord(arg, "NOESCAPE"): // Clients still send this, although it is now the default.
 			continue
+		case formatAt(c, i) == "STRING": // This is the default too.
+			i++
+			continue
+		case refusesFormat(c, i):
+			return nil, false
 		default:
 			p, ok := pathArg(c, i)
 			if !ok {

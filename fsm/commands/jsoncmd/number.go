@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/fsm/jsondoc"
 	"github.com/quorate/quorate/fsm/jsonpath"
 	"github.com/quorate/quorate/fsm/luavm/fmath"
+	"github.com/quorate/quorate/rules"
 )
 
 // An arithmetic is JSON.NUMINCRBY or one of its relatives. Two integers yield an exact integer or an
@@ -42,7 +43,7 @@ func (a arithmetic) run(c *call.WriteCall) {
 		return
 	}
 	r, ok := operation{event: a.event, kind: jsondoc.Float}.apply(c, 2, func(e *editor, m jsonpath.Match) (v, result jsondoc.Value) {
-		v = a.compute(e, m.Value, operand)
+		v = a.compute(e, m.Value, operand, c.Rules())
 		return v, v
 	})
 	if !ok {
@@ -60,12 +61,15 @@ func (a arithmetic) run(c *call.WriteCall) {
 	replyCompact(&c.ReadCall, !r.legacy, r.values...)
 }
 
-func (a arithmetic) compute(e *editor, x, y jsondoc.Value) (v jsondoc.Value) {
+func (a arithmetic) compute(e *editor, x, y jsondoc.Value, level rules.Level) (v jsondoc.Value) {
 	if e.Spend(a.steps); x.Kind() == jsondoc.Int && y.Kind() == jsondoc.Int {
 		switch z := a.integer(new(big.Int), bigInt(x), bigInt(y)); {
 		case z == nil:
 		case z.IsInt64():
 			return jsondoc.NewInt(z.Int64())
+		case z.IsUint64() && !(bigInt(x).IsInt64() && bigInt(y).IsInt64()) && level.Has(rules.SearchAsInRedis):
+			v, _ = jsondoc.Parse(z.Append(nil, 10)) // Digits are valid JSON.
+			return v
 		default:
 			e.Fail(errOverflow)
 			return v

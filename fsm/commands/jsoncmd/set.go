@@ -26,6 +26,8 @@ func set(c *call.WriteCall) {
 		case call.IsWord(arg, "FPHA") && i+1 < len(c.Args) && formatNamed(c.Args[i+1]) != nil:
 			i++
 			format = formatNamed(c.Args[i])
+		case refusesFormat(&c.ReadCall, i):
+			return
 		default:
 			c.Error(call.ErrSyntax)
 			return
