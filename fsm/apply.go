@@ -276,7 +276,7 @@ func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) Resu
 	if op.Cmd.Write == nil {
 		// A read must not advance the entry's generator, because other replicas run only the
 		// writes.
-		c.Random = seed.Fork(0x5bf03635)
+		c.Random, c.Unlogged = seed.Fork(0x5bf03635), true
 		if planted.On(planted.ReadDrawsForWrites) {
 			c.Random = *NewRand(seed.Uint64())
 		}

@@ -54,7 +54,7 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 	c.bind(m, max(now, m.now), u.Reply)
 	c.Random, c.stale, c.attempt, c.readonly = *NewRand(seed), u.Stale, a, u.ReadOnly
 	c.Access, c.sweep, c.held = accessAt(c.Time, m.memory.Load()), u.Sweep, &u.held
-	c.lagging, c.Unlogged = u.Stale && now == 0, a == nil
+	c.lagging, c.Unlogged = u.Stale && now == 0, true // An attempt that reaches a write is discarded.
 	holder := c.holder()
 	m.warmOps(u.Ops)
 	took, ran := m.startStopwatch(), 0

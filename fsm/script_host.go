@@ -311,6 +311,7 @@ func (h *scriptHost) run(args [][]byte) bool {
 	*inner = frame{}
 	inner.bindWithin(c, h.db, args, &h.reply)
 	inner.Scripted, inner.attempt, inner.held, inner.wanted = true, c.attempt, c.held, h.wanted()
+	inner.Unlogged = c.Unlogged
 	if cmd.Reach == SeesAll && (c.m.owned != nil && !c.m.slotted && !c.m.owned.All() || c.m.Scripting.dryRun != nil) {
 		h.runAll(inner)
 	} else if cmd.Write == nil {

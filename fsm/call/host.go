@@ -23,7 +23,7 @@ type Env struct {
 	KnownSlot uint16
 
 	Scripted bool // A script runs the command.
-	Unlogged bool // The command runs on one replica only, outside any log entry.
+	Unlogged bool // The command runs on one replica only, and nothing stores its reply.
 
 	// The call reports these to the machine.
 	NeedsLog     bool // See ReadCall.RequireLog.

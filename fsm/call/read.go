@@ -44,7 +44,7 @@ func (c *ReadCall) Strict() bool { return c.Level().Has(rules.StrictArguments) }
 func (c *ReadCall) InScript() bool { return c.env.Scripted }
 
 // MayDiffer reports whether the reply goes only to the client, so that it may depend on the replica.
-func (c *ReadCall) MayDiffer() bool { return c.env.Unlogged && !c.env.Scripted }
+func (c *ReadCall) MayDiffer() bool { return c.env.Unlogged }
 
 // Shard describes the shard on which the command runs.
 func (c *ReadCall) Shard() Shard { return c.env.Host.Shard() }

@@ -9,12 +9,12 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/vector"
 	"github.com/quorate/quorate/internal/vector/vectorset"
+	"github.com/quorate/quorate/rules"
 )
 
 const (
 	defaultCount    = 10
 	defaultSearchEF = 100
-	baseFilterSteps = 1 << 24 // A filter may take this many steps, and one for each byte of the set.
 )
 
 // A search is a parsed VSIM or VLINKS.
@@ -42,7 +42,7 @@ func similar(c *call.ReadCall) {
 	p := parser{rest: c.Args[2:]}
 	q := search{point: p.point(s), count: defaultCount, ef: defaultSearchEF, epsilon: 1}
 	for p.more() {
-		q.parseOption(&p, s)
+		q.parseOption(&p, s, c.Level())
 	}
 	if !failed(c, p.failure) {
 		q.start(c, s)
@@ -86,7 +86,7 @@ func (p *parser) point(s *set) (none vector.Point) {
 	return none
 }
 
-func (q *search) parseOption(p *parser, s *set) {
+func (q *search) parseOption(p *parser, s *set, level rules.Level) {
 	switch {
 	case p.flag("WITHSCORES"):
 		q.withScores = true
@@ -108,12 +108,27 @@ func (q *search) parseOption(p *parser, s *set) {
 		}
 	case p.option("FILTER"):
 		var err error
-		if q.filter, err = filter.Compile(string(p.next()), baseFilterSteps+int64(s.MemUsage())); err != nil {
+		if q.filter, err = compileFilter(string(p.next()), s, level); err != nil {
 			p.fail("ERR " + err.Error())
 		}
 	default:
 		p.fail("ERR syntax error in VSIM command")
 	}
+}
+
+// compileFilter gives a filter a budget of steps that grows with the set. The steps depend on the
+// level, because scripts pay for them.
+func compileFilter(text string, s *set, level rules.Level) (*filter.Filter, error) {
+	const baseSteps, factor = 1 << 24, 32
+	steps := baseSteps + int64(s.MemUsage())
+	if !level.Has(rules.SearchAsInRedis) {
+		return filter.Compile(text, steps)
+	}
+	f, err := filter.Compile(text, factor*steps)
+	if err == nil {
+		f.IndexLists()
+	}
+	return f, err
 }
 
 // start uses the graph only where the reply cannot influence replicated state.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -97,4 +98,37 @@ func TestVectorSetGraphSurvivesRestart(t *testing.T) {
 	e2e.Must(t, os.Truncate(files[0], 1000))
 	e2e.Must(t, c.Restart(0))
 	expectLinked("w", "cannot load vector graph")
+}
+
+// TestOnlyUnstoredSearchesUseTheGraph tells a scan from a search by the errors of a poor graph.
+func TestOnlyUnstoredSearchesUseTheGraph(t *testing.T) {
+	onPlainTopologies(t, func(t *testing.T, c *harness.Cluster, node, _ int) {
+		conn, random := e2e.DialNode(t, c, node), e2e.NewRand(t)
+		point := func() []string { return strings.Fields("VALUES 32 " + strings.Trim(fmt.Sprint(random.Perm(32)), "[]")) }
+		e2e.Pipelined(t, c.Addr(node), 2000, func(i int) []string {
+			return slices.Concat([]string{"VADD", "v{a}"}, point(), []string{fmt.Sprint("e", i), "M", "4", "EF", "4"})
+		})
+		awaitLinked(t, conn, "v{a}")
+		const read, write = "return(redis.call(unpack(ARGV))) 1 v{a}", "redis.call('INCR','n{a}')"
+		for form, wantExact := range map[string]bool{
+			"EVAL_RO " + read + " @": false, "MULTI;INCR n{a};@;EXEC": false,
+			"EVAL " + write + read + " @": true, "ONCE # MULTI;INCR n{a};EVAL_RO " + read + " @;EXEC": true,
+			"ONCE # MULTI;INCR n{a};@;EXEC": true, "ONCE # MULTI;INCR n{b};@;EXEC": true,
+		} {
+			exact := true
+			for range 5 {
+				search, reply := "VSIM v{a} "+strings.Join(point(), " ")+" EF 1", ""
+				for step := range strings.SplitSeq(strings.NewReplacer("@", search, "#", fmt.Sprint(random.Int())).Replace(form), ";") {
+					reply = oneLine(e2e.Do(t, conn, strings.Fields(step)...))
+				}
+				if !strings.Contains(reply, "[e") {
+					t.Fatalf("%s: %s", form, reply)
+				}
+				exact = exact && strings.Contains(reply, oneLine(e2e.Do(t, conn, strings.Fields(search+" TRUTH")...)))
+			}
+			if exact != wantExact {
+				t.Errorf("%s: the results are exact: %v", form, exact)
+			}
+		}
+	})
 }

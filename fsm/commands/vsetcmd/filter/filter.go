@@ -64,6 +64,7 @@ type value struct {
 	number float64
 	text   string
 	list   []value
+	index  *listIndex // Of a constant list, or nil.
 }
 
 func boolean(b bool) value {
@@ -185,6 +186,9 @@ func (f *Filter) equal(a, b value) bool {
 }
 
 func (f *Filter) contains(whole, part value) bool {
+	if whole.index != nil {
+		return whole.index.contains(f, part)
+	}
 	if whole.kind == stringKind && part.kind == stringKind {
 		f.spent += int64(len(whole.text) / bytesPerStep)
 		return strings.Contains(whole.text, part.text)

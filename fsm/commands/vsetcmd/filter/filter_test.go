@@ -55,3 +55,20 @@ func TestDamagedInputDoesNotPanic(t *testing.T) {
 		}
 	}
 }
+
+func TestIndexedListsGiveTheSameResults(t *testing.T) {
+	items := []string{`0`, `-0`, `5`, `"5"`, `"5.0"`, `"abc"`, `""`, `"nan"`, `true`, `null`}
+	for _, part := range append([]string{`.l`, `0/0`}, items...) {
+		for i := range len(items) * len(items) {
+			text := part + " in [" + items[i/len(items)] + "," + items[i%len(items)] + "]"
+			f, err := Compile(text, 1000)
+			if err != nil {
+				t.Fatal(err)
+			}
+			want := f.Matches(attributes)
+			if f.IndexLists(); f.Matches(attributes) != want {
+				t.Errorf("%s: the indexed list does not give %v", text, want)
+			}
+		}
+	}
+}
