@@ -120,8 +120,9 @@ type loader struct {
 func (l *loader) lines(content, file string, depth int) {
 	for i, line := range strings.Split(content, "\n") {
 		line = trimLine(line)
-		if line != "" && line[0] == '#' && hidesLines(line) {
+		if hidesLines(line) {
 			l.problems = append(l.problems, Problem{File: file, Line: i + 1, Text: line, Err: errOnlyCR})
+			return
 		}
 		if line == "" || line[0] == '#' {
 			continue
@@ -139,11 +140,23 @@ func (l *loader) lines(content, file string, depth int) {
 // errOnlyCR is for files of old Macintosh computers: all of one would be a comment, and none of its settings in force.
 var errOnlyCR = errors.New("lines must end with a line feed (LF), not a carriage return (CR) alone; convert the file with: tr '\\r' '\\n' <old >new")
 
-// hidesLines reports whether there are settings in a comment, behind a carriage return.
-func hidesLines(comment string) bool {
-	return slices.ContainsFunc(strings.Split(comment, "\r"), func(part string) bool {
-		part = trimLine(part)
-		return part != "" && part[0] != '#'
+// hidesLines reports whether a carriage return in a line was meant to end it. In a setting, it may
+// also be quoted, or separate two arguments.
+func hidesLines(line string) bool {
+	first, rest, found := strings.Cut(line, "\r")
+	if !found {
+		return false
+	}
+	comment := strings.HasPrefix(first, "#")
+	if words, err := Split(first); !comment && (err != nil || len(words) < 2) {
+		return false
+	}
+	return slices.ContainsFunc(strings.Split(rest, "\r"), func(part string) bool {
+		name, _, _ := strings.Cut(trimLine(part), " ")
+		if name == "" || name[0] == '#' {
+			return name != "" && !comment
+		}
+		return comment || byName[strings.ToLower(name)] != nil
 	})
 }
 
