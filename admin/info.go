@@ -253,7 +253,7 @@ func infoKeyspace(a *Admin, _ *transport.Session, f *fields) {
 		}
 		text := fmt.Sprintf("keys=%d,expires=%d,avg_ttl=%.0f", d.Keys, d.Expires, avg)
 		if d.Timed > 0 { // else it is as from Redis 7.0
-			text += fmt.Sprintf(",keys_with_volatile_items=%d", d.Timed)
+			text += fmt.Sprintf(",keys_with_volatile_items=%d,subexpiry=%[1]d", d.Timed)
 		}
 		f.add(fmt.Sprintf("db%d", i), text)
 	}

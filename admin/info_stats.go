@@ -49,7 +49,8 @@ func infoStats(a *Admin, s *transport.Session, f *fields) {
 	f.add("sync_partial_ok", 0)
 	f.add("sync_partial_err", 0)
 	f.add("expired_keys", expired)
-	f.add("expired_fields", expiredFields) // hash fields that have expired
+	f.add("expired_fields", expiredFields)  // hash fields that have expired
+	f.add("expired_subkeys", expiredFields) // the same, under the name that Redis 7.4 uses
 	f.add("expired_stale_perc", fmt.Sprintf("%.2f", a.stalePercent()))
 	f.add("expired_time_cap_reached_count", 0) // expired keys are deleted by the entries of the log
 	f.add("expire_cycle_cpu_milliseconds", 0)

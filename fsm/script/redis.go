@@ -6,6 +6,7 @@ import (
 	"github.com/quorate/quorate/fsm/luavm"
 	"github.com/quorate/quorate/fsm/luavm/number"
 	"github.com/quorate/quorate/fsm/luavm/stdlib"
+	"github.com/quorate/quorate/rules"
 )
 
 // replAll is redis.REPL_ALL. The propagation flags have no effect: every replica runs the script.
@@ -46,6 +47,24 @@ func (b *sandbox) redisTables() (scripts, functions, loading *luavm.Table) {
 	// This version never changes: every later release must find the same functions in a snapshot.
 	setConstants(loading, "7.0.15", 0x07000f)
 	return scripts, functions, loading
+}
+
+var keyVersion, keyVersionNumber = luavm.Key("REDIS_VERSION"), luavm.Key("REDIS_VERSION_NUM")
+
+// showVersion gives scripts and functions the version of a feature level.
+func (b *sandbox) showVersion(level rules.Level) {
+	if b.level == level {
+		return
+	}
+	text, number := "7.2.4", 0x070204
+	if b.level = level; level.Has(rules.Redis74) {
+		text, number = "7.4.0", 0x070400
+	}
+	for _, globals := range []*luavm.Table{b.scriptGlobals, b.functionGlobals} {
+		redis := globals.Get(keyRedis).Table()
+		redis.Replace(keyVersion, luavm.String(text))
+		redis.Replace(keyVersionNumber, luavm.Int(number))
+	}
 }
 
 func setConstants(t *luavm.Table, version string, versionNumber int) {

@@ -6,6 +6,7 @@ import (
 	"github.com/quorate/quorate/fsm/luavm"
 	"github.com/quorate/quorate/fsm/luavm/stdlib"
 	"github.com/quorate/quorate/resp"
+	"github.com/quorate/quorate/rules"
 )
 
 // sandbox is a Lua state with Redis's globals, all of which are read-only. It serves either scripts
@@ -21,6 +22,7 @@ type sandbox struct {
 	loading   *loading                   // nil unless the library's code is running
 
 	// Of the current run.
+	level  rules.Level
 	host   Host
 	proto  int // the RESP version of redis.call
 	random rand48
@@ -32,6 +34,7 @@ type sandbox struct {
 var (
 	keyKeys   = luavm.Key("KEYS")
 	keyArgv   = luavm.Key("ARGV")
+	keyRedis  = luavm.Key("redis")
 	keyErr    = luavm.Key("err")
 	keySource = luavm.Key("source")
 	keyLine   = luavm.Key("line")
@@ -145,6 +148,7 @@ func (b *sandbox) run(name, source string, c *Call, w *resp.Writer, push func())
 	if arena == nil {
 		arena = new(luavm.Arena)
 	}
+	b.showVersion(c.Level)
 	s.Begin(luavm.Script, c.limits(), arena)
 	b.host, b.proto, b.random = c.Host, 2, rand48(c.Seed)
 

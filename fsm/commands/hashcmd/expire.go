@@ -2,6 +2,7 @@ package hashcmd
 
 import (
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/quorate/quorate/command"
@@ -73,6 +74,25 @@ func findFields(args [][]byte, from, argsPerField int) (fields [][]byte, at int,
 	return fields, at, ""
 }
 
+// fieldsLast returns the arguments with any options that follow the fields moved before FIELDS.
+// Redis 8 accepts both orders. For the parameters, see findFields.
+func fieldsLast(c *call.WriteCall, from, argsPerField int) [][]byte {
+	args := c.Args
+	_, at, errText := findFields(args, from, argsPerField)
+	if errText == "" || at >= len(args)-1 || !c.Rules().Has(rules.Redis74) {
+		return args
+	}
+	n, _ := keyspace.ParseInt(args[at+1])
+	end := at + 2 + int(min(max(n, 0), int64(len(args))))*argsPerField
+	// Any other word there is a surplus field, and keeps its error.
+	if end >= len(args) || !slices.ContainsFunc(optionWords, func(word string) bool { return call.IsWord(args[end], word) }) {
+		return args
+	}
+	return slices.Concat(args[:at], args[end:], args[at:end])
+}
+
+var optionWords = []string{"EX", "PX", "EXAT", "PXAT", "KEEPTTL", "PERSIST", "FNX", "FXX", "NX", "XX", "GT", "LT"}
+
 // hexpire implements HEXPIRE key seconds [NX | XX | GT | LT] FIELDS numfields field [field ...].
 func hexpire(c *call.WriteCall) { expireFields(c, "hexpire", true, c.Now()) }
 
@@ -115,7 +135,7 @@ func fieldTimeArg(arg []byte, name string, seconds bool, base int64) (at int64, 
 //
 // Source: Valkey 9.0 docs for HEXPIRE.
 func expireFields(c *call.WriteCall, name string, seconds bool, base int64) {
-	fields, cond, at, errText := parseHexpire(c.Args, name, seconds, base)
+	fields, cond, at, errText := parseHexpire(fieldsLast(c, 3, 1), name, seconds, base)
 	if errText != "" {
 		c.Error(errText)
 		return

@@ -97,7 +97,7 @@ func (o *fieldOptions) fieldExpiry(now int64, name string) (at int64, errText st
 //
 // Source: Valkey 9.0 docs for HGETEX.
 func hgetex(c *call.WriteCall) {
-	fields, o, _, errText := parseFields(c.Args, 1)
+	fields, o, _, errText := parseFields(fieldsLast(c, 2, 1), 1)
 	if errText != "" {
 		c.Error(errText)
 		return
@@ -174,7 +174,7 @@ func withAbsoluteExpiry(args [][]byte, now int64, argsPerField int) [][]byte {
 //
 // Source: Valkey 9.0 docs for HSETEX.
 func hsetex(c *call.WriteCall) {
-	pairs, o, _, errText := parseFields(c.Args, 2)
+	pairs, o, _, errText := parseFields(fieldsLast(c, 2, 2), 2)
 	if errText != "" {
 		c.Error(errText)
 		return
