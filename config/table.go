@@ -307,12 +307,12 @@ var table = []directive{
 		doc: "The maximum amount of incomplete or [queued](clients.md#pipelines) input from a client, in " +
 			"bytes. A client that exceeds it is disconnected.",
 		differs: "If the memory of the process is limited (by `ulimit -v` or a container), a request may " +
-			"use at most one eighth of the memory that was available at startup. A client that sends " +
+			"use at most one eighth of that limit. A client that sends " +
 			"more is disconnected, and the server logs this.\n" +
 			"Requests larger than 1 MiB share a budget of 1 GiB, and replies larger than 1 MiB share " +
 			"a sixteenth of the machine's memory, or 256 MiB if that is more. " +
 			"If memory is limited, each budget is at most one sixteenth of the " +
-			"memory that was available at startup. A request or reply that does not fit waits. " +
+			"limit. A request or reply that does not fit waits. " +
 			"Smaller replies that fit may overtake a waiting reply, with up to a quarter of the budget."},
 	{name: "client-output-buffer-limit", flags: multi,
 		def:   "normal 0 0 0 replica 256mb 64mb 60 pubsub 32mb 8mb 60",

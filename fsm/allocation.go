@@ -80,9 +80,12 @@ func (u *Unit) Unaffordable(i int) {
 // largeAllocation is the size in bytes from which the process is asked for memory in advance.
 const largeAllocation = 4 << 20
 
+// memoryIsLimited reports whether Options.Room can refuse anything now.
+func (m *Machine) memoryIsLimited() bool { return m.room != nil && (m.limited == nil || m.limited()) }
+
 // lacksRoom reports whether the process lacks the memory that a read needs.
 func (m *Machine) lacksRoom(op *Op) bool {
-	if m.room == nil {
+	if !m.memoryIsLimited() {
 		return false
 	}
 	n := m.Needs(op)
@@ -92,7 +95,7 @@ func (m *Machine) lacksRoom(op *Op) bool {
 // prepare asks the process to free the memory that a command needs. It ignores the result, because
 // a committed command cannot be refused.
 func (m *Machine) prepare(cmd *Command, args [][]byte, db int) {
-	if m.room == nil || cmd.Needs == nil || !cmd.ArityOK(len(args)) {
+	if cmd.Needs == nil || !m.memoryIsLimited() || !cmd.ArityOK(len(args)) {
 		return
 	}
 	if n := m.needs(cmd, args, db, m.now); n > 0 {

@@ -53,6 +53,13 @@ func denyAbove(limit int64) Op {
 // has none left. See allocation.go.
 func DenyMemory() Op { return denyAbove(noMemory) }
 
+// LimitGrowth returns the operation that refuses those commands once the rest of its entry has added
+// room bytes. It assumes that indexes grow in proportion to the keys.
+func (m *Machine) LimitGrowth(room int64) Op {
+	keys := StartupMemory + m.ks.Used()
+	return denyAbove(keys + int64(float64(room)*float64(keys)/float64(m.Used())))
+}
+
 // maxmemory implements #maxmemory bytes.
 func maxmemory(c *frame) {
 	if n, err := strconv.ParseInt(string(c.Args[1]), 10, 64); err == nil {

@@ -141,9 +141,10 @@ type processState struct {
 	dumps     func() rdb.Payload
 	spools    func() (staging.File, error)
 
-	memory *Memory
-	share  func(l MemoryLimit, used, growth int64) MemoryLimit
-	room   func(int64) bool
+	memory  *Memory
+	share   func(l MemoryLimit, used, growth int64) MemoryLimit
+	room    func(int64) bool
+	limited func() bool
 
 	commands    *security.Commands
 	rules       *atomic.Pointer[map[string]*security.Rules] // Caches parsed ACL rules by text.
@@ -162,7 +163,7 @@ func newProcessState(o *Options) processState {
 	p := processState{
 		Events: o.Events, ScriptLog: o.ScriptLog, Publish: o.Publish, Stats: &Stats{},
 		messages: o.Messages, listening: o.Listening, tracker: o.Tracker, redirect: o.Redirect,
-		clock: o.Clock, dumps: o.Dumps, spools: o.Spools, memory: o.Memory, share: o.Share, room: o.Room,
+		clock: o.Clock, dumps: o.Dumps, spools: o.Spools, memory: o.Memory, share: o.Share, room: o.Room, limited: o.Limited,
 		commands: o.Commands, rules: &atomic.Pointer[map[string]*security.Rules]{},
 		names: o.Names, renameSteps: renamedSteps(o.Names), interp: &script.Interpreter{},
 		running: cmp.Or(o.Running, &Running{}), brought: cmp.Or(o.Brought, &BroughtScripts{}),
@@ -236,6 +237,8 @@ type Options struct {
 	// Room reports whether the process can allocate the given number of bytes, and collects garbage
 	// first if necessary. Nil means that it always can. Committed commands run regardless.
 	Room func(bytes int64) bool
+	// Limited reports whether the process has a memory limit now. If it is nil, Room is always asked.
+	Limited func() bool
 	// Commands lists the commands that ACL rules can name. Nil means the data commands.
 	Commands *security.Commands
 	// AnyKey reports whether scripts in a cluster may use undeclared keys of other shards. If it is

@@ -59,7 +59,7 @@ const smallScript, smallestScript = 256 << 20, 32 << 20
 func (sc *Scripting) inTurn(call *script.Call, s *local.Script) (end func()) {
 	mine := false
 	call.First = smallScript
-	if sc.m.room != nil {
+	if sc.m.memoryIsLimited() {
 		call.First = smallestScript
 	}
 	call.More = func() bool {

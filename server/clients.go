@@ -10,8 +10,6 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/rdb"
-	"github.com/quorate/quorate/internal/budget"
-	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/process"
 	"github.com/quorate/quorate/node"
@@ -26,7 +24,7 @@ func (s *server) clientOptions() transport.Options {
 	return transport.Options{
 		Router: s.router(), Replica: replicas(n, cfg), Parts: parts{n, cfg}, Others: others(n), Delivery: s.delivery(),
 		Table: s.table, Users: s.users, Directory: s.logins, Databases: s.start.DatabaseCount(), Version: cfg.Current().RedisVersion,
-		Limits:   clientLimits(cfg, process.RequestMemory(headroom.Left())),
+		Limits:   clientLimits(&s.sizes),
 		Observer: adm.Counters.Observer(), Slow: adm.Slow(), Sizes: adm.Large(), Busy: adm.Busy, Logger: s.log.Named("clients"),
 		Answered: func(ops []fsm.Op, took time.Duration) {
 			adm.Counters.CountByShard(n.Map(), n.Router.Cluster(), ops, took)
@@ -81,20 +79,13 @@ func crossGroups(n *node.Node, cfg *config.Config) func() transport.Group {
 	}
 }
 
-// clientLimits are the limits on clients, kept as configured. No client's input may take more than request bytes.
-func clientLimits(cfg *config.Config, request int64) *transport.Limits {
+// clientLimits are the limits on clients, kept as configured.
+func clientLimits(sizes *sizing) *transport.Limits {
 	l := transport.NewLimits()
-	// Clients that do not read may hold an eighth of the memory as input, and a quarter as replies.
-	leastQueued, eighth := l.QueuedInput.Load(), min(request, process.RequestMemory(budget.Memory()))
-	l.ReplyBuffers.Store(2 * eighth)
-	l.TotalOutput.Store(max(l.TotalOutput.Load(), 2*eighth))
-	l.LargeReplies.Store(knob.LargeReplies.Of64(max(l.LargeReplies.Load(), eighth/2)))
-	limitLargeData(l, request)
-	set := func(s *config.Settings) {
-		l.QueuedInput.Store(min(max(s.ClientQueryBufferLimit, leastQueued), eighth))
+	set := func(s *config.Settings, capacity int64) {
+		limitBuffers(l, s, capacity)
 		l.MaxClients.Store(s.MaxClients)
 		l.ProtoMaxBulkLen.Store(s.ProtoMaxBulkLen)
-		l.QueryBuffer.Store(min(s.ClientQueryBufferLimit, request))
 		l.IdleTimeout.Store(s.Timeout)
 		l.TCPKeepAlive.Store(s.TCPKeepAlive)
 		l.ProtectedMode.Store(s.ProtectedMode)
@@ -114,19 +105,27 @@ func clientLimits(cfg *config.Config, request int64) *transport.Limits {
 		l.PubSubSoft.Store(pubsub.Soft)
 		l.PubSubSoftSecs.Store(pubsub.SoftSeconds)
 	}
-	set(cfg.Current())
-	for _, name := range []string{"maxclients", "proto-max-bulk-len", "client-query-buffer-limit", "timeout",
-		"tcp-keepalive", "protected-mode", "client-output-buffer-limit", "repl-ping-replica-period"} {
-		cfg.OnChange(name, set)
-	}
+	sizes.follow(set, "maxclients", "proto-max-bulk-len", "client-query-buffer-limit", "timeout",
+		"tcp-keepalive", "protected-mode", "client-output-buffer-limit", "repl-ping-replica-period")
 	return l
 }
 
-// limitLargeData has the large requests of all clients together, and their large replies, take half of what one request
-// may: the largest come one after the other.
-func limitLargeData(l *transport.Limits, request int64) {
-	l.LargeRequests.Store(min(l.LargeRequests.Load(), request/2))
-	l.LargeReplies.Store(min(l.LargeReplies.Load(), request/2))
+// limitBuffers divides the process's capacity among the buffers of clients.
+func limitBuffers(l *transport.Limits, s *config.Settings, capacity int64) {
+	defaults, request := transport.NewLimits(), process.RequestMemory(capacity)
+	eighth := request
+	if machine := int64(process.MachineMemory()); machine > 0 {
+		eighth = min(eighth, process.RequestMemory(machine))
+	}
+	// Clients that do not read may hold an eighth of the memory as input, and a quarter as replies.
+	l.QueuedInput.Store(min(max(s.ClientQueryBufferLimit, defaults.QueuedInput.Load()), eighth))
+	l.ReplyBuffers.Store(2 * eighth)
+	l.TotalOutput.Store(max(defaults.TotalOutput.Load(), 2*eighth))
+	l.QueryBuffer.Store(min(s.ClientQueryBufferLimit, request))
+	// All large requests together get half of what one may take, so the largest run one at a time.
+	// The same holds for replies.
+	l.LargeRequests.Store(min(defaults.LargeRequests.Load(), request/2))
+	l.LargeReplies.Store(min(knob.LargeReplies.Of64(max(defaults.LargeReplies.Load(), eighth/2)), request/2))
 }
 
 // busyWith returns the error that clients get while a script runs for too long.

@@ -18,7 +18,8 @@ func TestRequestMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	for left, want := range map[int64]int64{math.MaxInt64: cfg.Current().ClientQueryBufferLimit, 1 << 30: 128 << 20, 0: 8 << 20} {
-		l := clientLimits(cfg, process.RequestMemory(left))
+		l := transport.NewLimits()
+		limitBuffers(l, cfg.Current(), left)
 		if got := l.QueryBuffer.Load(); got != want {
 			t.Errorf("with %d bytes left a request may take %d, want %d", left, got, want)
 		}

@@ -24,14 +24,12 @@ import (
 )
 
 // nodeOptions turns the configuration into a node's options.
-func nodeOptions(cfg *config.Config, m *metrics.Metrics, running *fsm.Running, set *security.Commands, names command.Names, notSaved func() bool, log hclog.Logger) (node.Options, error) {
+func nodeOptions(cfg *config.Config, sizes *sizing, m *metrics.Metrics, running *fsm.Running, set *security.Commands, names command.Names, notSaved func() bool, log hclog.Logger) (node.Options, error) {
 	s := cfg.Current()
 	memory, brought := &fsm.Memory{}, &fsm.BroughtScripts{}
-	scripts := process.ScriptMemory(headroom.Left())
-	memory.Store(memoryLimit(s, scripts))
-	for _, name := range memoryDirectives {
-		cfg.OnChange(name, func(s *config.Settings) { memory.Store(memoryLimit(s, scripts)) })
-	}
+	sizes.follow(func(s *config.Settings, capacity int64) {
+		memory.Store(memoryLimit(s, process.ScriptMemory(capacity)))
+	}, memoryDirectives...)
 	o := network.NodeOptions(s, log)
 	o.Cluster, o.InitialGroups = s.ClusterEnabled, int(s.InitialGroups)
 	o.ErrorReply = transport.ErrorReply
@@ -65,9 +63,7 @@ func nodeOptions(cfg *config.Config, m *metrics.Metrics, running *fsm.Running, s
 	o.Group = func(g *store.GroupOptions) {
 		g.Machine.AnyKey = func() bool { return cfg.Current().CrossSlot == "yes" }
 		g.Machine.Memory, g.Machine.Running, g.Machine.Brought, g.Machine.Commands, g.Machine.Names = memory, running, brought, set, names
-		if headroom.Limited() {
-			g.Machine.Room = headroom.Fits
-		}
+		g.Machine.Room, g.Machine.Limited = headroom.Fits, headroom.Limited
 		g.MinReplicas = func() (int, time.Duration) {
 			s := cfg.Current()
 			return int(s.MinReplicasToWrite), time.Duration(s.MinReplicasMaxLag) * time.Second

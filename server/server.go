@@ -19,7 +19,6 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/follow"
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/process"
 	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/internal/version"
@@ -55,6 +54,7 @@ type server struct {
 
 	agreed *admin.ClusterSettings
 	start  *config.Settings // those that the server starts with
+	sizes  sizing
 
 	adm     *admin.Admin
 	figures *metrics.Metrics
@@ -97,6 +97,7 @@ func serve(ctx context.Context, stop func(), cfg *config.Config, log hclog.Logge
 		return err
 	}
 	defer s.removePid()
+	s.wg.Go(func() { s.sizes.watch(s.over, log) })
 	err = s.run(ctx)
 	err = errors.Join(err, s.close())
 	if s.removed() {
@@ -114,7 +115,8 @@ func (s *server) build() (err error) {
 		return err
 	}
 	s.start = s.cfg.Current()
-	process.CollectInTime(headroom.Left())
+	s.sizes.cfg = s.cfg
+	s.sizes.follow(func(_ *config.Settings, capacity int64) { process.CollectInTime(capacity) })
 	if err := s.buildCommands(); err != nil {
 		return err
 	}
@@ -149,7 +151,7 @@ func (s *server) buildCommands() (err error) {
 // buildNode opens what the node has on the disk and its port for other nodes.
 func (s *server) buildNode() error {
 	cfg, log, adm := s.cfg, s.log, s.adm
-	opts, err := nodeOptions(cfg, s.figures, s.running, s.users.Commands, s.names, adm.RDB.NotSaved, log)
+	opts, err := nodeOptions(cfg, &s.sizes, s.figures, s.running, s.users.Commands, s.names, adm.RDB.NotSaved, log)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/ticks"
 	"github.com/quorate/quorate/resp"
 )
@@ -259,7 +260,8 @@ func (ev *Eviction) MaxMemory() int64 { return ev.limits.Load().Max }
 // account updates the results of UsedMemory and CanEvict. The caller holds the shard's lock.
 func (ev *Eviction) account(m *fsm.Machine) {
 	used := m.Used()
-	if before := ev.used.Swap(used); used > before && ev.Bounded() {
+	before := ev.used.Swap(used)
+	if headroom.Account(used - before); used > before && ev.Bounded() {
 		if ev.rests.Swap(false) {
 			ev.EvictSoon()
 		}

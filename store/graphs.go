@@ -121,7 +121,7 @@ func (gs *graphs) refresh() bool {
 	return true
 }
 
-// graphsOf returns the vector fields of the complete indexes, and the file names of all.
+// graphsOf returns the complete vector fields, and the file names of all.
 func graphsOf(m *fsm.Machine) (found []*graph, files []string) {
 	for _, x := range m.Search().All() {
 		for field, vectors := range x.Vectors() {
@@ -130,7 +130,7 @@ func graphsOf(m *fsm.Machine) (found []*graph, files []string) {
 				g.file = fmt.Sprintf("%016x-%d.hnsw", x.Def.ID, field.Number) // FT.ALTER keeps both.
 				files = append(files, g.file)
 			}
-			if x.Built() {
+			if !x.Lacks(field) {
 				found = append(found, g)
 			}
 		}

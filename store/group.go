@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store/fault"
@@ -276,6 +277,7 @@ func (g *Group) Close() error {
 		close(g.stopped)
 		g.closeErr = g.Replica.Close()
 		g.wg.Wait()
+		headroom.Account(-g.Eviction.used.Swap(0))
 		if d := g.opt.Replica.Disk; d != nil {
 			d.share(&g.sizeEstimate, false)
 		}

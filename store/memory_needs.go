@@ -57,6 +57,15 @@ func requestBytes(reqs []*request) (n int64) {
 	return n
 }
 
+// mayOutgrow reports whether reqs could need more than room bytes, although each of their
+// operations is too small for affords to ask.
+func mayOutgrow(reqs []*request, room int64) bool {
+	for _, q := range reqs {
+		room -= int64(len(q.unit.Ops)) * headroom.Asking
+	}
+	return room < 0
+}
+
 // reservableMemory returns how much memory the commands of the next entry may reserve. It is half of
 // what is left, because writes during a snapshot may copy all of it.
 func reservableMemory() int64 {

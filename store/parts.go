@@ -72,7 +72,7 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 		state: state, propose: g.propose, pace: pace, spawn: g.wg.Go, stopped: g.stopped,
 	}
 	g.Search = Search{
-		state: state, primary: g, confirm: g.confirmReadable, account: g.Eviction.account, wake: wakeChannel(),
+		state: state, primary: g, confirm: g.confirmReadable, account: g.Eviction.account, log: g.log, wake: wakeChannel(),
 		graphs: graphs{
 			state: state, startup: &g.Startup, wake: wakeChannel(),
 			files: graphFiles{dir: o.Replica.Files.GraphDir, disk: o.Replica.Disk, log: g.log},

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/search"
 	"github.com/quorate/quorate/internal/headroom"
@@ -25,6 +27,7 @@ type Search struct {
 	primary proposer
 	confirm func(context.Context) error
 	account func(*fsm.Machine) // Notes a change in memory usage.
+	log     hclog.Logger
 	wake    chan struct{}
 	graphs  graphs
 }
@@ -56,7 +59,7 @@ var (
 	// ErrKeysLocked means that a query has waited for a key lock in vain. It crosses the network as text.
 	ErrKeysLocked = errors.New("a cross-shard transaction has not finished")
 
-	errExpiring  = errors.New("expired keys are still being removed from the index")
+	errExpiring  = errors.New("expired hash fields are still being removed from the index")
 	errTimeAhead = errors.New("keys have expired, and the time is not committed yet")
 )
 
@@ -95,7 +98,9 @@ type IndexRead struct {
 	Wait time.Duration // For the index to become readable.
 	// Incomplete lets Run proceed after that time, even if the index is still being built.
 	Incomplete bool
-	Run        func(*search.Reader)
+	// Suffices, if set, reports whether an index that is being built has all that Run needs.
+	Suffices func(*search.Index) bool
+	Run      func(*search.Reader)
 }
 
 // Read runs on the primary, and returns the slots that it has covered. Nil means all of them.
@@ -105,7 +110,8 @@ func (s *Search) Read(ctx context.Context, read IndexRead) (served *fsm.SlotSet,
 		if x, err = s.findLocked(read.IndexRef); err != nil {
 			return nil
 		}
-		if obstacle = readObstacle(m, x, at.now, at.arrival, at.late && read.Incomplete); obstacle == nil {
+		incomplete := at.late && read.Incomplete || read.Suffices != nil && read.Suffices(x)
+		if obstacle = readObstacle(m, x, at.now, at.arrival, incomplete); obstacle == nil {
 			served, _ = m.Owned()
 			err = s.runLocked(ctx, x, read.Run)
 		}
@@ -206,6 +212,9 @@ func (s *Search) Building() bool {
 
 // applied updates the indexes after the state has changed. The caller holds the shard's lock.
 func (s *Search) applied(m *fsm.Machine) {
+	if indexes := m.Search(); indexes.Exhausted == nil {
+		indexes.Exhausted, indexes.Freed = headroom.Exhausted, s.freed
+	}
 	if !m.Search().Update() {
 		return
 	}
@@ -215,9 +224,16 @@ func (s *Search) applied(m *fsm.Machine) {
 	s.graphs.note(m)
 }
 
+func (s *Search) freed(why error) {
+	s.log.Error("freed a search index because the process is out of memory", "error", why)
+	wakeUp(s.wake)
+}
+
 // maintain builds and cleans up the indexes, until stop is closed.
 func (s *Search) maintain(stop <-chan struct{}) {
-	for {
+	const shortestPause, longestPause = time.Second, time.Minute
+	var again <-chan time.Time
+	for pause := shortestPause; ; {
 		for s.state.usable(func(m *fsm.Machine) bool { return m.Search().HasWork() }) && takeTurn(stop) {
 			s.state.exclusively(func(m *fsm.Machine) {
 				start := time.Now()
@@ -227,7 +243,20 @@ func (s *Search) maintain(stop <-chan struct{}) {
 			})
 			giveTurn()
 		}
+		if !s.state.usable(func(m *fsm.Machine) bool { return m.Search().LacksMemory() }) {
+			again, pause = nil, shortestPause
+		} else if again == nil {
+			again = time.After(pause)
+		}
 		select {
+		case <-again:
+			again = nil
+			s.state.exclusively(func(m *fsm.Machine) {
+				if m.Search().Rebuild(headroom.Growth()) {
+					s.log.Info("rebuilding a search index because memory is available")
+					pause = min(4*pause, longestPause)
+				}
+			})
 		case <-s.wake:
 		case <-stop:
 			return

@@ -26,11 +26,12 @@ type document struct {
 	born, died uint64          // Values of Index.version.
 	value      *keyspace.Value // Set once the keyspace no longer has this version.
 	slot       uint16
+	ends       bool // All of the document expires at once.
 }
 
-// field returns the cells of a field. d may be nil.
+// field returns the cells of a field. d may be nil, or older than the field.
 func (d *document) field(i int) []uint32 {
-	if d == nil || d.cells == nil {
+	if d == nil || d.cells == nil || i+1 >= int(d.cells[0]) {
 		return nil
 	}
 	return d.cells[d.cells[i]:d.cells[i+1]]
@@ -52,7 +53,7 @@ func (x *Index) cost(d *document) int64 {
 	const documentBytes = 112 + 8 + 48 // The structure, and its entries in docs and byKey.
 	bytes := int64(documentBytes + len(d.key) + 4*cap(d.cells))
 	if d.expires != 0 {
-		bytes += int64(cellsPerNumber * x.expiry.cellBytes())
+		bytes += int64(cellsPerNumber * x.expiry.ending.cellBytes())
 	}
 	for i, f := range x.fields {
 		bytes += int64(len(d.field(i))) * int64(f.cellBytes())
@@ -81,6 +82,10 @@ func (x *Index) reindex(key string, e *keyspace.Entry) {
 		return
 	}
 	d := x.newDocument(key, old)
+	if d.expires != 0 {
+		c, _ := contentOf(x.Schema, &e.Value, x.now)
+		d.ends = d.expires == e.ExpireAt() || c.endsAt(d.expires)
+	}
 	if old == nil || read {
 		d.number, old = x.docs.add(), nil
 	} else {
@@ -140,7 +145,7 @@ func (x *Index) post(number uint32, old, next *document) {
 func (x *Index) publish(d *document) {
 	x.byKey[d.key] = d
 	if d.expires != 0 {
-		x.expiry.tree.Set(numberEntry{float64(d.expires), d.number})
+		x.expiry.of(d).Set(numberEntry{float64(d.expires), d.number})
 	}
 	if d.cells != nil {
 		x.live.Add(d.number)
@@ -154,7 +159,7 @@ func (x *Index) publish(d *document) {
 func (x *Index) withdraw(d *document) {
 	delete(x.byKey, d.key)
 	if d.expires != 0 {
-		x.expiry.tree.Delete(numberEntry{float64(d.expires), d.number})
+		x.expiry.of(d).Delete(numberEntry{float64(d.expires), d.number})
 	}
 	x.live.Remove(d.number)
 	x.failed.Remove(d.number)

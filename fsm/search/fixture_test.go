@@ -2,6 +2,7 @@ package search
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,6 +25,7 @@ type fixture struct {
 	now    int64
 	shards uint16 // Queries read the index once for each residue of the slots.
 	pause  func() error
+	eager  bool // Queries wait only for the background work that they need.
 }
 
 func newFixture(t testing.TB, definition string) *fixture {
@@ -48,6 +50,14 @@ func (f *fixture) endEntry() {
 }
 
 func (f *fixture) finishWork() { f.Work(func() bool { return true }) }
+
+func (f *fixture) step() { f.Work(func() bool { return false }) }
+
+func (f *fixture) alter(fields string) {
+	f.defs = slices.Clone(f.defs)
+	f.defs[0].Args = slices.Concat(f.defs[0].Args, strings.Fields(fields))
+	f.endEntry()
+}
 
 func (f *fixture) set(key string, v keyspace.Value) {
 	f.ks.Set(0, hashslot.Of([]byte(key)), []byte(key), v, false)
@@ -99,7 +109,9 @@ func (f *fixture) open() (readers []*Reader) {
 }
 
 func (f *fixture) run(req *request.Request) (pipeline.Result, error) {
-	f.finishWork()
+	for f.HasWork() && (!f.eager || !f.index().CanAnswer(req) || f.index().NextExpiry() <= f.now) {
+		f.step()
+	}
 	var m meter.Meter
 	var stats Statistics
 	merger, counting, reading := pipeline.NewMerger(&req.Plan, &m), f.open(), f.open()

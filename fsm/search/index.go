@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"math"
 	"strings"
 	"sync/atomic"
 
@@ -19,7 +18,7 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// ErrReplaced ends a Reader whose index was dropped, altered or flushed. The query can be repeated.
+// ErrReplaced ends a Reader whose index was dropped or flushed. The query can be repeated.
 var ErrReplaced = errors.New("the index was replaced during the query")
 
 // An Index is one replica's content of a search index. Its exported fields never change.
@@ -30,6 +29,11 @@ type Index struct {
 	querySchema atomic.Pointer[schema.Schema]
 	Schema      *schema.Schema
 
+	*contents
+}
+
+// contents is what the versions of a definition share; see alter.go.
+type contents struct {
 	ks  *keyspace.Keyspace
 	now int64 // What has expired by this time is not indexed.
 	err error // Set once the index is closed.
@@ -40,7 +44,7 @@ type Index struct {
 	failed  *roaring.Bitmap // Those that do not.
 	fields  []fieldIndex
 	missing []*roaring.Bitmap // By field; nil without INDEXMISSING.
-	expiry  *numberIndex      // When current versions must be reindexed.
+	expiry  schedule
 	totals  totals
 	bySlot  map[uint16]totals
 	bytes   int64
@@ -54,9 +58,11 @@ type Index struct {
 	extractor extractor
 	cells     []uint32 // Reused.
 
-	built   bool
-	cursor  uint64 // Of the initial scan.
-	scanned int
+	complete  int       // The number of leading fields that are built.
+	extended  uint64    // The version at which the last field was added.
+	scan      *database // Builds the other fields.
+	scanStart int       // Its count of keys at the start.
+	passes    int       // How many of its passes must still end.
 }
 
 // totals sums up live documents.
@@ -65,17 +71,22 @@ type totals struct{ docs, length int64 }
 func (t totals) plus(o totals) totals { return totals{t.docs + o.docs, t.length + o.length} }
 
 func newIndex(ks *keyspace.Keyspace, def catalog.Index) *Index {
-	x := &Index{
-		Def: def, ks: ks, live: roaring.New(), failed: roaring.New(),
+	empty := &contents{
+		ks: ks, live: roaring.New(), failed: roaring.New(), expiry: schedule{newNumberIndex(), newNumberIndex()},
 		byKey: map[string]*document{}, bySlot: map[uint16]totals{}, dirty: map[string]struct{}{},
 	}
-	x.expiry = newNumberIndex()
+	return empty.define(def)
+}
+
+// define returns an index with these contents, to which it adds the fields that they lack.
+func (c *contents) define(def catalog.Index) *Index {
+	x := &Index{Def: def, contents: c}
 	x.Schema, x.err = schema.Parse(def.Args)
 	if x.adopt(def); x.err != nil {
 		return x
 	}
-	x.extractor.schema, x.missing = x.Schema, make([]*roaring.Bitmap, len(x.Schema.Fields))
-	for i, f := range x.Schema.Fields {
+	x.extractor, x.extended, x.passes = extractor{schema: x.Schema}, x.version, 0
+	for _, f := range x.Schema.Fields[len(x.fields):] {
 		switch f.Type {
 		case schema.Text, schema.Tag:
 			x.fields = append(x.fields, newDictionary(x.Schema, f, &x.bytes))
@@ -84,18 +95,26 @@ func newIndex(ks *keyspace.Keyspace, def catalog.Index) *Index {
 		case schema.Vector:
 			x.fields = append(x.fields, &vectorIndex{Index: vector.New(f.Vector), params: f.Vector})
 		}
-		if f.IndexMissing {
-			x.missing[i] = roaring.New()
+		if x.missing = append(x.missing, nil); f.IndexMissing {
+			x.missing[f.Number] = roaring.New()
 		}
 	}
 	return x
 }
 
+// close frees the contents. Paused Readers still need the structures to reach their end, so with
+// any of those, the background work frees them later.
 func (x *Index) close(why error) {
-	x.err = why
 	for _, v := range x.Vectors() {
 		v.Close()
 	}
+	if x.err = why; x.canFree() {
+		*x.contents = contents{ks: x.ks, err: why}
+	}
+}
+
+func (x *Index) canFree() bool {
+	return x.err != nil && x.fields != nil && x.readers.oldest() == noReader
 }
 
 // contain closes the index after a panic. All replicas would otherwise stop at the same document,
@@ -110,30 +129,24 @@ func (x *Index) contain() {
 // Err returns why the index cannot be read, or nil.
 func (x *Index) Err() error { return x.err }
 
-// Built reports whether the index has all keys that existed before it.
-func (x *Index) Built() bool { return x.built }
+// Built reports whether the index has all fields of all keys.
+func (x *Index) Built() bool { return x.complete > 0 && x.complete == len(x.fields) }
 
 // MemUsage estimates the memory of the index in bytes. It excludes versions that only Readers need,
 // because evicting keys would not free those.
 func (x *Index) MemUsage() int64 {
 	const indexBytes, fieldBytes, slotBytes = 2048, 512, 40
-	return x.bytes + int64(indexBytes+fieldBytes*len(x.fields)+slotBytes*len(x.bySlot))
-}
-
-// NextExpiry returns the earliest time at which an indexed key or hash field expires. A Reader is
-// correct only before that time.
-func (x *Index) NextExpiry() int64 {
-	if first, ok := x.expiry.tree.Min(); ok {
-		return (*x.docs.at(first.doc)).expires
+	if x.err != nil {
+		return 0
 	}
-	return math.MaxInt64
+	return x.bytes + int64(indexBytes+fieldBytes*len(x.fields)+slotBytes*len(x.bySlot))
 }
 
 // Vectors yields the vector fields. The owner of the index must call Work on their vectors.
 func (x *Index) Vectors() iter.Seq2[*schema.Field, *vector.Index] {
 	return func(yield func(*schema.Field, *vector.Index) bool) {
 		for i, f := range x.fields {
-			if v, ok := f.(*vectorIndex); ok && !yield(x.Schema.Fields[i], v.Index) {
+			if v, ok := f.(*vectorIndex); ok && !yield(x.extractor.schema.Fields[i], v.Index) {
 				return
 			}
 		}
@@ -163,59 +176,24 @@ func (x *Index) preserve(key string, e *keyspace.Entry) {
 	}
 }
 
-// update reindexes the changed keys.
-func (x *Index) update() {
-	defer x.contain()
-	const spareSteps, largestReused = 64, 256
-	for key := range x.dirty {
-		x.reindex(key, x.entry(key))
-	}
-	// Cleaning up at least as fast as documents change bounds the number of retired versions.
-	for steps := len(x.dirty) + spareSteps; steps > 0 && x.cleanUp(); steps-- {
-	}
-	if len(x.dirty) > largestReused {
-		x.dirty = map[string]struct{}{}
-	}
-	clear(x.dirty)
-}
-
 func (x *Index) canPurge() bool { return len(x.retired) > 0 && x.retired[0].died <= x.readers.oldest() }
 
-func (x *Index) hasWork() bool {
-	return x.err == nil && (!x.built || x.NextExpiry() <= x.now || x.canPurge())
+func (x *Index) needsCleanUp() bool {
+	return x.err == nil && (x.due() != nil || x.canPurge()) || x.canFree()
 }
 
-// cleanUp handles one expired or retired document, and reports whether there was one.
-func (x *Index) cleanUp() bool {
-	switch {
-	case x.NextExpiry() <= x.now:
-		first, _ := x.expiry.tree.Min()
-		key := (*x.docs.at(first.doc)).key
-		e := x.entry(key)
-		x.preserve(key, e)
-		x.reindex(key, e)
-	case x.canPurge():
+// cleanUp handles one expired or retired document, or frees a closed index.
+func (x *Index) cleanUp() {
+	if x.err != nil {
+		x.close(x.err)
+	} else if d := x.due(); d != nil {
+		e := x.entry(d.key)
+		x.preserve(d.key, e)
+		x.reindex(d.key, e)
+	} else {
 		x.purge(x.retired[0])
 		x.retired[0], x.retired = nil, x.retired[1:]
-	default:
-		return false
 	}
-	return true
-}
-
-// work takes one small step.
-func (x *Index) work() {
-	defer x.contain()
-	const keysPerStep = 4
-	if x.cleanUp() || x.built {
-		return
-	}
-	x.cursor = x.ks.DB(x.Def.DB).Scan(x.cursor, keysPerStep, func(e *keyspace.Entry) {
-		if x.scanned++; x.Schema.Covers(e.Key()) && x.byKey[e.Key()] == nil {
-			x.reindex(strings.Clone(e.Key()), e)
-		}
-	})
-	x.built = x.cursor == 0
 }
 
 // adopt takes the synonyms of a definition that is otherwise the same.

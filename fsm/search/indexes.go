@@ -11,6 +11,15 @@ import (
 type Indexes struct {
 	// Clock returns nanoseconds, for Info.IndexingNanos. If it is nil, nothing is measured.
 	Clock func() int64
+	// Exhausted reports whether the process is about to run out of memory. Freed then gets the error
+	// of the index that was freed. Both may be nil.
+	Exhausted func() bool
+	Freed     func(error)
+
+	ks        *keyspace.Keyspace
+	now       int64
+	databases []*database
+	checked   int64 // The size of the shard at the last call of Exhausted.
 
 	all     []*Index
 	defined []catalog.Index
@@ -38,7 +47,7 @@ func (s *Indexes) MemUsage() int64 { return s.bytes }
 // Cost estimates the bytes of MemUsage that deleting a key would free.
 func (s *Indexes) Cost(db int, key string) (bytes int64) {
 	for _, x := range s.all {
-		if d := x.byKey[key]; d != nil && x.Def.DB == db {
+		if d := x.byKey[key]; d != nil && x.Def.DB == db && x.err == nil {
 			bytes += x.cost(d)
 		}
 	}
@@ -48,61 +57,131 @@ func (s *Indexes) Cost(db int, key string) (bytes int64) {
 // Update brings the indexes up to date after a log entry, and reports whether it has done anything. now
 // is the shard's time.
 func (s *Indexes) Update(ks *keyspace.Keyspace, defined []catalog.Index, now int64) (active bool) {
+	s.ks, s.now = ks, now
 	if len(defined) != len(s.defined) || len(defined) > 0 && &defined[0] != &s.defined[0] {
-		s.redefine(ks, defined)
+		s.redefine(defined)
 		active = true
 	}
-	s.bytes = 0
+	if len(s.all) > 0 {
+		s.checkMemory()
+	}
 	for _, x := range s.all {
-		if x.now = now; x.err == nil && len(x.dirty) > 0 || x.hasWork() {
-			s.timed(x, x.update)
+		if x.now = now; len(x.dirty) > 0 || x.needsCleanUp() {
+			s.update(x)
 			active = true
 		}
-		s.bytes += x.MemUsage()
+		active = active || !x.Built()
 	}
 	return active
 }
 
-func (s *Indexes) timed(x *Index, work func()) {
-	if s.Clock != nil {
-		start := s.Clock()
-		defer func() { x.nanos += s.Clock() - start }()
+// update reindexes the changed keys.
+func (s *Indexes) update(x *Index) {
+	const spareSteps, largestReused = 64, 256
+	for key := range x.dirty {
+		if x.err == nil {
+			s.change(x, func() { x.reindex(key, x.entry(key)) })
+		}
 	}
-	work()
+	// Cleaning up at least as fast as documents change bounds the number of retired versions.
+	for steps := len(x.dirty) + spareSteps; steps > 0 && x.needsCleanUp(); steps-- {
+		s.change(x, x.cleanUp)
+	}
+	if len(x.dirty) > largestReused {
+		x.dirty = map[string]struct{}{}
+	}
+	clear(x.dirty)
 }
 
-// redefine keeps the indexes whose contents remain valid, and replaces the others.
-func (s *Indexes) redefine(ks *keyspace.Keyspace, defined []catalog.Index) {
-	old := make(map[uint64]*Index, len(s.all))
-	for _, x := range s.all {
-		old[contentKey(x.Def)] = x
+// change runs a step that changes one document of x, and accounts for its time and memory. Any
+// index may be closed afterwards.
+func (s *Indexes) change(x *Index, step func()) {
+	before, start := x.MemUsage(), s.nanos()
+	defer func() {
+		x.nanos += s.nanos() - start
+		s.bytes += x.MemUsage() - before
+		s.checkMemory()
+	}()
+	defer x.contain()
+	step()
+}
+
+func (s *Indexes) nanos() int64 {
+	if s.Clock == nil {
+		return 0
 	}
-	s.all, s.defined, s.vectors = nil, defined, false
-	for _, def := range defined {
-		key := contentKey(def)
-		x := old[key]
-		if x == nil {
-			x = newIndex(ks, def)
+	return s.Clock()
+}
+
+// redefine keeps the contents that remain valid, and replaces the others.
+func (s *Indexes) redefine(defined []catalog.Index) {
+	type identity struct {
+		id   uint64
+		db   int
+		name string
+	}
+	old := make(map[identity]*Index, len(s.all))
+	for _, x := range s.all {
+		old[identity{x.Def.ID, x.Def.DB, x.Def.Name}] = x
+	}
+	s.all, s.defined = make([]*Index, len(defined)), defined
+	for i, def := range defined {
+		key := identity{def.ID, def.DB, def.Name}
+		if x := old[key]; x != nil {
+			s.all[i] = x.successor(def)
 		}
-		x.adopt(def)
-		delete(old, key)
-		s.all = append(s.all, x)
-		for range x.Vectors() {
-			s.vectors = true
+		if s.all[i] == nil {
+			s.all[i] = newIndex(s.ks, def)
+		} else {
+			delete(old, key)
 		}
 	}
 	for _, x := range old {
 		x.close(ErrReplaced)
 	}
-	if ks.Observe(nil); len(defined) > 0 {
-		ks.Observe(s)
+	s.arrange()
+	if s.ks.Observe(nil); len(defined) > 0 {
+		s.ks.Observe(s)
 	}
 }
 
-// contentKey identifies the parts of a definition on which the contents depend.
-func contentKey(def catalog.Index) uint64 {
-	def.Synonyms = nil
-	return def.Fingerprint()
+// arrange derives the other fields from all.
+func (s *Indexes) arrange() {
+	for _, db := range s.databases {
+		if !slices.ContainsFunc(db.building, func(x *Index) bool { return x.err == nil && x.passes > 0 }) {
+			db.cursor = 0
+		}
+		db.all, db.building = router{}, nil
+	}
+	s.bytes, s.vectors = 0, false
+	for _, x := range s.all {
+		if x.err != nil {
+			continue
+		}
+		db := s.database(x.Def.DB)
+		if db == nil {
+			db = &database{number: x.Def.DB}
+			s.databases = append(s.databases, db)
+		}
+		if db.all.add(x); !x.Built() {
+			db.enroll(x)
+		}
+		x.now, s.bytes = s.now, s.bytes+x.MemUsage()
+		for range x.Vectors() {
+			s.vectors = true
+		}
+	}
+	s.databases = slices.DeleteFunc(s.databases, func(db *database) bool { return db.all.byPrefix == nil })
+}
+
+// database returns nil if the database has no index.
+func (s *Indexes) database(number int) *database {
+	for _, db := range s.databases {
+		if db.number == number {
+			return db
+		}
+	}
+	return nil
 }
 
 // Close frees the indexes, and ends their Readers.
@@ -115,37 +194,51 @@ func (s *Indexes) Close() {
 
 // Changing implements keyspace.Observer.
 func (s *Indexes) Changing(db int, key string, e *keyspace.Entry) {
-	for _, x := range s.all {
-		if x.Def.DB == db && x.err == nil && x.Schema.Covers(key) {
-			x.changing(key, e)
-		}
+	if indexed := s.database(db); indexed != nil {
+		indexed.all.each(key, func(x *Index) { x.changing(key, e) })
 	}
 }
 
 // Replacing implements keyspace.Observer.
 func (s *Indexes) Replacing(db int) {
+	replaced := false
 	for i, x := range s.all {
 		if x.Def.DB == db {
 			x.close(ErrReplaced)
-			s.all[i] = newIndex(x.ks, s.defined[i])
+			s.all[i], replaced = newIndex(x.ks, s.defined[i]), true
 		}
+	}
+	if replaced {
+		s.arrange()
 	}
 }
 
 // HasWork reports whether Work would do something. It needs only the read lock.
-func (s *Indexes) HasWork() bool { return slices.ContainsFunc(s.all, (*Index).hasWork) }
+func (s *Indexes) HasWork() bool {
+	return slices.ContainsFunc(s.databases, func(db *database) bool { return len(db.building) > 0 }) ||
+		slices.ContainsFunc(s.all, (*Index).needsCleanUp)
+}
 
 // Work builds indexes, and removes what has expired or is no longer read. It takes small steps until
 // proceed returns false or nothing is left.
 func (s *Indexes) Work(proceed func() bool) {
-	busy := slices.Clone(s.all)
-	for more := true; more && len(busy) > 0; {
-		busy = slices.DeleteFunc(busy, func(x *Index) bool { return !x.hasWork() })
-		for i := 0; more && i < len(busy); i++ {
-			s.bytes -= busy[i].MemUsage()
-			s.timed(busy[i], busy[i].work)
-			s.bytes += busy[i].MemUsage()
-			more = proceed()
+	untidy := slices.Clone(s.all)
+	for busy := true; busy; {
+		untidy = slices.DeleteFunc(untidy, func(x *Index) bool { return !x.needsCleanUp() })
+		busy = len(untidy) > 0
+		for _, x := range untidy {
+			if s.change(x, x.cleanUp); !proceed() {
+				return
+			}
+		}
+		for _, db := range s.databases {
+			if len(db.building) == 0 {
+				continue
+			}
+			if s.scan(db); !proceed() {
+				return
+			}
+			busy = true
 		}
 	}
 }

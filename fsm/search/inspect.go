@@ -36,13 +36,16 @@ func (i *Info) Add(o Info) {
 // Summary is like Reader.Info, but takes constant time. It names no failure, and includes the keys of
 // migrating slots.
 func (x *Index) Summary() Info {
+	if x.err != nil {
+		return Info{}
+	}
 	keys := int64(x.ks.DB(x.Def.DB).Len())
 	info := Info{
 		Docs: x.totals.docs, Words: x.totals.length, Bytes: x.MemUsage(), Failures: int64(x.failed.GetCardinality()),
-		Building: !x.built, Scanned: keys, Keys: keys, IndexingNanos: x.nanos,
+		Building: !x.Built(), Scanned: keys, Keys: keys, IndexingNanos: x.nanos,
 	}
-	if !x.built {
-		info.Scanned, info.Keys = min(int64(x.scanned), keys), keys+1
+	if info.Building {
+		info.Scanned, info.Keys = min(int64(x.scan.scanned-x.scanStart), keys), keys+1
 	}
 	for _, f := range x.fields {
 		switch f := f.(type) {
@@ -63,6 +66,9 @@ func (r *Reader) Info() Info {
 	info := r.x.Summary()
 	failed := r.served(r.x.failed.Clone())
 	info.Docs, info.Words, info.Failures = r.totals.docs, r.totals.length, int64(failed.GetCardinality())
+	if r.expired {
+		info.Docs = int64(r.served(r.visible).GetCardinality())
+	}
 	var latest *document
 	for d := range r.documents(failed) {
 		if latest == nil || d.born > latest.born {
@@ -100,7 +106,7 @@ func (r *Reader) Keys(limit int) (keys []string) {
 		if len(keys) == limit {
 			break
 		}
-		if r.serves == nil || r.serves(d.slot) {
+		if r.shows(d) {
 			keys = append(keys, d.key)
 		}
 	}

@@ -203,11 +203,35 @@ func (m *model) definition() string {
 	return strings.NewReplacer("$.", "", "[*]", "").Replace(fields)
 }
 
+// rebuild builds the first fields of a new index while it is written to, and then adds the others.
+func (m *model) rebuild() {
+	first, others, _ := strings.Cut(m.definition(), " NUMERIC ")
+	for m.define(first + " NUMERIC"); !m.index().Built(); m.write() {
+		m.step()
+	}
+	m.alter(others)
+}
+
+// expireMany lets more documents expire at once than an entry removes from a large index.
+func (m *model) expireMany() {
+	m.now++
+	for range m.keys / 5 {
+		if d, ok := m.records[fmt.Sprint("doc:", m.r.IntN(m.keys))]; ok {
+			d.expires = m.now + 1
+			m.records[d.key] = d
+			m.ks.SetExpire(0, hashslot.Of([]byte(d.key)), []byte(d.key), d.expires)
+		}
+	}
+	m.endEntry()
+	m.write()
+}
+
 func TestQueriesMatchModel(t *testing.T) {
 	r := rand.New(rand.NewPCG(seeds.New(t), 1))
 	for round, keys := range []int{10, 10, 60, 60, 2500, 2500} {
 		m := &model{r: r, json: round%2 == 1, keys: keys, records: map[string]record{}}
 		m.fixture = newFixture(t, m.definition())
+		m.eager = true
 		empty := m.MemUsage()
 		m.pause = func() error {
 			for range r.IntN(4) {
@@ -219,10 +243,10 @@ func TestQueriesMatchModel(t *testing.T) {
 			m.write()
 		}
 		for i := 0; i < 40+3000/keys && !t.Failed(); i++ {
-			if m.shards = uint16(1 + 2*r.IntN(2)); i%30 == 29 { // Build the index while it is written to.
-				for m.define(m.definition()); !m.index().Built(); m.write() {
-					m.Work(func() bool { return false })
-				}
+			if m.shards = uint16(1 + 2*r.IntN(2)); i%10 == 9 {
+				m.rebuild()
+			} else if i%10 == 4 {
+				m.expireMany()
 			}
 			m.check()
 		}

@@ -35,11 +35,14 @@ func (s *readers) remove(version uint64) {
 	s.versions = slices.Delete(s.versions, i, i+1)
 }
 
+// noReader is the result of oldest if no Reader is open.
+const noReader = math.MaxUint64
+
 func (s *readers) oldest() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.versions) == 0 {
-		return math.MaxUint64
+		return noReader
 	}
 	return s.versions[0]
 }
@@ -55,6 +58,7 @@ type Reader struct {
 	x       *Index
 	m       meter.Meter
 	serves  func(slot uint16) bool
+	expired bool // Some documents in visible have expired.
 	version uint64
 	now     int64
 	visible *roaring.Bitmap
@@ -66,6 +70,7 @@ type Reader struct {
 // slots. pause is called at short intervals. It may release the lock, and must hold it when it returns.
 func (x *Index) Open(serves func(slot uint16) bool, pause func() error) *Reader {
 	r := &Reader{x: x, version: x.version, now: x.now, visible: x.live.Clone(), size: x.docs.size, totals: x.totals}
+	r.expired = x.due() != nil && !planted.On(planted.ExpiredKeyFound)
 	r.m.Pause = func() error {
 		err := pause()
 		return cmp.Or(err, x.err)
@@ -113,13 +118,17 @@ func (r *Reader) filter(set *roaring.Bitmap, keep func(*document) bool) *roaring
 	return kept.within(set)
 }
 
-// served drops the documents in other shards' slots. Doing that for results instead of for visible keeps
-// selective queries fast during a migration.
+// served drops the documents that have expired or are in other shards' slots. Doing that for
+// results instead of for visible keeps selective queries fast.
 func (r *Reader) served(set *roaring.Bitmap) *roaring.Bitmap {
-	if r.serves == nil {
+	if r.serves == nil && !r.expired {
 		return set
 	}
-	return r.filter(set, func(d *document) bool { return r.serves(d.slot) })
+	return r.filter(set, r.shows)
+}
+
+func (r *Reader) shows(d *document) bool {
+	return (r.serves == nil || r.serves(d.slot)) && !(r.expired && d.ends && d.expires <= r.now)
 }
 
 // content returns the value that a document had when the Reader was opened, or false after an error.

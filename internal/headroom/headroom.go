@@ -27,13 +27,14 @@ type limits struct {
 
 // room answers for a process with such limits. Safe for concurrent use.
 type room struct {
-	limits
+	limits  atomic.Pointer[limits]
 	look    func(limits) usage
 	collect func()
 
 	promised atomic.Int64 // to those who have asked and aren't done
 	used     atomic.Int64 // since the last look of low
 	isLow    atomic.Bool
+	spare    atomic.Int64 // The usable bytes at that look.
 
 	mu        sync.Mutex
 	collected uint64 // bytes allocated since the start, at the last collection that was made for want of room
@@ -48,7 +49,19 @@ type usage struct {
 	allocated uint64 // since the start
 }
 
-var process = &room{limits: find(), look: look, collect: debug.FreeOSMemory}
+var process = func() *room {
+	l, _ := find()
+	return (&room{look: look, collect: debug.FreeOSMemory}).limit(l)
+}()
+
+// limit sets the limits, and makes the next call of low measure the process. It returns r.
+func (r *room) limit(l limits) *room {
+	r.limits.Store(&l)
+	r.used.Store(r.reserve())
+	return r
+}
+
+func (r *room) measure() usage { return r.look(*r.limits.Load()) }
 
 // Limited reports whether there is a limit.
 func Limited() bool { return process.limited() }
@@ -72,12 +85,12 @@ func Give(n int64) { process.promised.Add(-n) }
 // asked.
 func Low(more int64) bool { return process.low(more) }
 
-func (r *room) limited() bool { return r.addresses > 0 || r.memory > 0 }
+func (r *room) limited() bool { return *r.limits.Load() != limits{} }
 
 // reserve is what is left for small pieces, stacks, and the collector itself.
 func (r *room) reserve() int64 {
-	least := int64(math.MaxInt64)
-	for _, l := range [2]int64{r.addresses, r.memory} {
+	least, both := int64(math.MaxInt64), r.limits.Load()
+	for _, l := range [2]int64{both.addresses, both.memory} {
 		if l > 0 {
 			least = min(least, l)
 		}
@@ -89,7 +102,7 @@ func (r *room) least() int64 {
 	if !r.limited() {
 		return math.MaxInt64
 	}
-	u := r.look(r.limits)
+	u := r.measure()
 	return max(u.left+u.idle/idlePieces, 0)
 }
 
@@ -107,19 +120,19 @@ func (r *room) fits(n, promised, reserve int64) bool {
 		// Of what is idle nobody knows how large its largest piece is.
 		return n+promised <= max(u.left-reserve, (u.left+u.idle-reserve)/idlePieces)
 	}
-	return enough(r.look(r.limits)) || r.afterCollection(enough)
+	return enough(r.measure()) || r.afterCollection(enough)
 }
 
 // afterCollection reports whether there is enough once garbage is collected, if that is worth its while.
 func (r *room) afterCollection(enough func(usage) bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	u := r.look(r.limits) // somebody else may have collected
+	u := r.measure() // somebody else may have collected
 	if enough(u) || u.allocated-r.collected < again {
 		return enough(u)
 	}
 	r.collect()
-	u = r.look(r.limits)
+	u = r.measure()
 	r.collected = u.allocated
 	return enough(u)
 }
@@ -132,9 +145,10 @@ func (r *room) low(more int64) bool {
 	// Where there is room in slabs the heap needs less: for entries, and what clients send. New slabs need what nobody holds.
 	enough := func(u usage) bool {
 		heap := u.left + u.idle/idlePieces
+		r.spare.Store(heap + u.slabs)
 		return heap > r.reserve()/2 && heap+u.slabs > r.reserve() && (u.held == 0 || u.left-u.held > r.reserve()/2)
 	}
-	low := !enough(r.look(r.limits)) && !r.afterCollection(enough)
+	low := !enough(r.measure()) && !r.afterCollection(enough)
 	r.isLow.Store(low)
 	return low
 }
@@ -165,6 +179,9 @@ func look(l limits) usage {
 		// Any room counts here: the runtime gives back what is idle when it needs other pages.
 		if left := l.memory - resident + free; left < u.left {
 			u.left, u.held, u.idle, u.slabs = left, free, 0, 0
+		}
+		if left := l.memory - committed(); left < u.left {
+			u.left, u.held, u.idle, u.slabs = left, max(left-(u.left-u.held), 0), 0, 0
 		}
 	}
 	return u

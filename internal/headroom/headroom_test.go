@@ -13,12 +13,12 @@ type fakeProcess struct {
 }
 
 func (p *fakeProcess) room(limit int64) *room {
-	return &room{limits: limits{addresses: limit}, collect: func() {
+	return (&room{collect: func() {
 		p.collections++
 		p.idle, p.garbage = p.idle+p.garbage, 0
 	}, look: func(l limits) usage {
 		return usage{left: l.addresses - p.taken, idle: p.idle, allocated: p.allocated}
-	}}
+	}}).limit(limits{addresses: limit})
 }
 
 // TestFits: a sixteenth stays free, garbage is collected before anything is refused, but not again for nothing.
@@ -56,9 +56,10 @@ func TestTake(t *testing.T) {
 
 // TestLow: it is looked at when something has been used, and until there is room again.
 func TestLow(t *testing.T) {
-	p := &fakeProcess{taken: 1580 << 20}
+	p := &fakeProcess{}
 	r := p.room(1600 << 20)
-	if r.low(1) {
+	r.low(0)
+	if p.taken = 1580 << 20; r.low(1) {
 		t.Error("it was looked at for one byte")
 	}
 	if !r.low(20<<20) || !r.low(1) {
@@ -73,9 +74,9 @@ func TestLow(t *testing.T) {
 // TestHeldCounts: idle memory of the heap is no room for slabs until the system has it.
 func TestHeldCounts(t *testing.T) {
 	held, collections := int64(300<<20), 0
-	r := &room{limits: limits{memory: 1600 << 20}, collect: func() { collections++; held = 0 }, look: func(limits) usage {
+	r := (&room{collect: func() { collections++; held = 0 }, look: func(limits) usage {
 		return usage{left: 310 << 20, held: held, allocated: 800 << 20}
-	}}
+	}}).limit(limits{memory: 1600 << 20})
 	if r.low(20<<20) || collections != 1 {
 		t.Errorf("310 MB are left of which the heap holds 300: that is too little, or %d collections", collections)
 	}
@@ -86,7 +87,7 @@ func TestHeldCounts(t *testing.T) {
 
 // TestWithoutLimit: then there is always room, and nobody looks.
 func TestWithoutLimit(t *testing.T) {
-	r := &room{}
+	r := new(room).limit(limits{})
 	if !r.fits(math.MaxInt64, 0, r.reserve()) || !r.take(math.MaxInt64, r.reserve()) || r.low(math.MaxInt64) || r.least() != math.MaxInt64 {
 		t.Error("a process without a limit has too little")
 	}

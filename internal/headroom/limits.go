@@ -1,6 +1,7 @@
 package headroom
 
 import (
+	"errors"
 	"math"
 	"os"
 	"path"
@@ -11,19 +12,31 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// find returns the limits of this process.
-func find() (l limits) {
+// find returns the limits of this process. ok is false if some may be missing, because the process
+// has run out of file descriptors.
+func find() (l limits, ok bool) {
 	var as unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_AS, &as); err == nil && uint64(as.Cur) < math.MaxInt64 {
 		l.addresses = int64(as.Cur)
 	}
-	own, _ := os.ReadFile("/proc/self/cgroup") // other systems have none
+	own, err := os.ReadFile("/proc/self/cgroup") // other systems have none
 	for _, path := range limitFiles(string(own)) {
-		if n := numbers(path); len(n) > 0 && n[0] > 0 && n[0] < 1<<60 && (l.memory == 0 || n[0] < l.memory) {
-			l.memory = n[0]
+		err = errors.Join(err, l.lower(path))
+		if group, ok := strings.CutSuffix(path, ".max"); ok {
+			// Above this limit, the kernel stalls a process that cannot swap.
+			err = errors.Join(err, l.lower(group+".high"))
 		}
 	}
-	return l
+	return l, !errors.Is(err, unix.EMFILE) && !errors.Is(err, unix.ENFILE)
+}
+
+// lower applies the memory limit in a file, if there is one.
+func (l *limits) lower(path string) error {
+	n, err := numbers(path)
+	if len(n) > 0 && n[0] > 0 && n[0] < 1<<60 && (l.memory == 0 || n[0] < l.memory) {
+		l.memory = n[0]
+	}
+	return err
 }
 
 // limitFiles returns where the limits of a process stand, given the lines of /proc/self/cgroup: those of its control group, as systemd's
@@ -53,7 +66,7 @@ func limitFiles(own string) (paths []string) {
 
 // pages returns the bytes of addresses that the process has, and those of memory but for files that it reads.
 func pages() (size, resident int64) {
-	n := numbers("/proc/self/statm")
+	n, _ := numbers("/proc/self/statm")
 	if len(n) < 3 {
 		return 0, 0 // another system
 	}
@@ -62,10 +75,10 @@ func pages() (size, resident int64) {
 }
 
 // numbers returns the numbers at the beginning of a file of the system.
-func numbers(path string) (all []int64) {
+func numbers(path string) (all []int64, _ error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	for word := range strings.FieldsSeq(string(text)) {
 		n, err := strconv.ParseInt(word, 10, 64)
@@ -74,5 +87,5 @@ func numbers(path string) (all []int64) {
 		}
 		all = append(all, n)
 	}
-	return all
+	return all, nil
 }

@@ -1,7 +1,6 @@
 package process
 
 import (
-	"math"
 	"os"
 	"runtime/debug"
 )
@@ -29,7 +28,7 @@ func ScriptMemory(left int64) int64 { return max(left/requestShare, leastRequest
 // CollectInTime has garbage collected before the process reaches its limit, with what is left at the start. Otherwise as
 // much garbage as data may gather.
 func CollectInTime(left int64) {
-	if left < math.MaxInt64 && os.Getenv("GOMEMLIMIT") == "" {
+	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(left / 4 * 3)
 	}
 }

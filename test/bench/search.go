@@ -20,6 +20,7 @@ import (
 
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 	"github.com/quorate/quorate/test/wire"
 )
 
@@ -91,7 +92,34 @@ func (s *searchRun) run(ctx context.Context) (err error) {
 	if err := s.build(ctx); err != nil {
 		return err
 	}
-	return s.queries(ctx)
+	if err := s.queries(ctx); err != nil {
+		return err
+	}
+	return s.rebuild(ctx)
+}
+
+// rebuild times FT.ALTER, and then a restart with 200 more indexes that have no documents.
+func (s *searchRun) rebuild(ctx context.Context) error {
+	start := time.Now()
+	err := replyError(s.reader.Do("FT.ALTER", "i", "SCHEMA", "ADD", "price", "AS", "cost", "NUMERIC"))
+	answer := func(what, query string) {
+		err = errors.Join(err, replyError(wire.Once(ctx, s.node.Addr(0), 10*time.Minute, "FT.SEARCH", "i", query)))
+		fmt.Fprintf(s.out, "first answer %s: %.3f s\n", what, time.Since(start).Seconds())
+	}
+	answer("after FT.ALTER, on an old field", "@owner:{7}")
+	answer("after FT.ALTER, on the new field", "@cost:[7 7]")
+	for i := range 200 {
+		name := fmt.Sprint("tenant", i)
+		err = errors.Join(err, replyError(s.reader.Do("FT.CREATE", name, "PREFIX", "1", name, "SCHEMA", "kind", "TAG")))
+	}
+	err = errors.Join(err, s.node.Terminate(0))
+	start = time.Now()
+	err = errors.Join(err, s.node.Restart(0), poll.Until(ctx, 10*time.Minute, func() error {
+		return replyError(wire.Once(ctx, s.node.Addr(0), time.Minute, "EXISTS", "doc:0"))
+	}))
+	fmt.Fprintf(s.out, "first read of a key after a restart: %.3f s\n", time.Since(start).Seconds())
+	answer("after a restart with 201 indexes", "@owner:{7}")
+	return err
 }
 
 func replyError(r wire.Reply, err error) error {

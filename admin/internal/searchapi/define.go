@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/node"
 )
 
@@ -14,7 +15,7 @@ func (c *call) mayGrow() error {
 	if c.server.OldRegion() {
 		return errors.New("ERR indexes need feature level 7 in all regions: upgrade the other regions first")
 	}
-	if g := c.Router().Authority(0); g != nil && g.OutOfMemory() {
+	if g := c.Router().Authority(0); g != nil && g.OutOfMemory() || headroom.Low(0) {
 		return errors.New("OOM command not allowed when used memory > 'maxmemory'.")
 	}
 	return nil

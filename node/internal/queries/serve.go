@@ -38,7 +38,7 @@ func (q *Queries) serveQuery(ctx context.Context, _ string, body []byte) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	answer, err := shardQuery{asked, g}.answer(ctx)
+	answer, err := shardQuery{question: asked, g: g}.answer(ctx)
 	switch _, final := errors.AsType[store.QueryError](err); {
 	case errors.Is(err, store.ErrOtherIndex):
 		return []byte{otherIndex}, nil
@@ -56,13 +56,16 @@ func (q *Queries) serveQuery(ctx context.Context, _ string, body []byte) ([]byte
 
 type shardQuery struct {
 	*question
-	g *store.Group
+	g        *store.Group
+	suffices func(*search.Index) bool // See store.IndexRead.
 }
 
 // read runs on the index, and starts the answer.
 func (s shardQuery) read(ctx context.Context, run func(*search.Reader)) ([]byte, error) {
 	wait := time.Duration(s.waitMs) * time.Millisecond
-	served, err := s.g.Search.Read(ctx, store.IndexRead{IndexRef: s.IndexRef, Wait: wait, Incomplete: s.kind == info, Run: run})
+	served, err := s.g.Search.Read(ctx, store.IndexRead{
+		IndexRef: s.IndexRef, Wait: wait, Incomplete: s.kind == info, Suffices: s.suffices, Run: run,
+	})
 	return appendServed(served), err
 }
 
@@ -103,6 +106,7 @@ func (s shardQuery) rows(ctx context.Context, of *schema.Schema) ([]byte, error)
 	if err != nil {
 		return refuse(err.Error())
 	}
+	s.suffices = func(x *search.Index) bool { return x.CanAnswer(req) }
 	var stats search.Statistics
 	if s.wantsStatistics {
 		answer, err := s.read(ctx, func(r *search.Reader) { stats = r.Statistics(req) })
@@ -124,6 +128,7 @@ func (s shardQuery) tags(ctx context.Context, f *schema.Field) ([]byte, error) {
 	case f.Type != schema.Tag:
 		return refuse("Not a tag field")
 	}
+	s.suffices = func(x *search.Index) bool { return !x.Lacks(f) }
 	var tags []string
 	answer, err := s.read(ctx, func(r *search.Reader) { tags = r.TagValues(f) })
 	return wire.AppendStrings(answer, tags), err

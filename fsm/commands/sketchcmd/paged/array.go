@@ -40,7 +40,9 @@ type group struct {
 func New(size int64) *Array {
 	a := &Array{}
 	for a.size < size {
-		a.addPage(make([]byte, min(size-a.size, PageSize)))
+		page := make([]byte, min(size-a.size, PageSize))
+		clear(page) // The kernel counts a page against the memory limit only once it is written.
+		a.addPage(page)
 	}
 	return a
 }

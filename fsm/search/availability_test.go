@@ -1,0 +1,126 @@
+package search
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/fsm/catalog"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// filled returns a built index of n documents, which also have the fields m and u.
+func filled(t *testing.T, n int) *fixture {
+	f := newFixture(t, "PREFIX 2 doc do SCHEMA n NUMERIC t TEXT")
+	for i := range n {
+		f.hset(fmt.Sprint("doc", i), "n", fmt.Sprint(i), "m", fmt.Sprint(-i), "t", fmt.Sprint("old", i), "u", fmt.Sprint("new", i))
+	}
+	f.finishWork()
+	f.eager = true
+	return f
+}
+
+func (f *fixture) addIndex(name, definition string) *Index {
+	f.defs = append(slices.Clip(f.defs), catalog.Index{Name: name, Args: strings.Fields(definition)})
+	f.endEntry()
+	return f.Find(0, name)
+}
+
+func TestOldFieldsAnswerDuringAlter(t *testing.T) {
+	for _, c := range []struct {
+		query, options, want string
+		waits                bool
+	}{
+		{"@n:[7 7]", "RETURN 1 m", "1 doc7[m -7]", false},
+		{"@t:old7", "NOCONTENT", "1 doc7", false},
+		{"new7", "NOCONTENT", "1 doc7", true},
+		{"@n:[7 8] -@m:[-7 -7]", "NOCONTENT", "1 doc8", true},
+		{"@n:[7 8]", "NOCONTENT SORTBY m", "2 doc8 doc7", true},
+		{"ismissing(@none)", "LIMIT 0 0", "100", true},
+	} {
+		f := filled(t, 100)
+		f.alter("m NUMERIC")
+		f.step()
+		f.alter("u TEXT none TAG INDEXMISSING")
+		if f.expect(c.query, f.search(c.query, c.options), c.want); f.index().Built() != c.waits {
+			t.Errorf("%s %s: waited for the build: %v", c.query, c.options, !c.waits)
+		}
+	}
+}
+
+func TestIndexesShareTheirScan(t *testing.T) {
+	const docs = 400
+	f := filled(t, docs)
+	before := f.databases[0].scanned
+	for i := range 20 {
+		f.addIndex(fmt.Sprint(i), "SCHEMA m NUMERIC")
+		f.step()
+	}
+	if f.finishWork(); f.databases[0].scanned-before > 2*docs {
+		t.Errorf("the builds have read %d keys", f.databases[0].scanned-before)
+	}
+	for _, x := range f.All() {
+		if info := x.Summary(); info.Building || info.Docs != docs {
+			t.Errorf("index %s: %+v", x.Def.Name, info)
+		}
+	}
+}
+
+func TestQueriesDoNotWaitForExpiredDocuments(t *testing.T) {
+	for _, byField := range []bool{false, true} {
+		f := filled(t, 500)
+		for i := 1; i < 500; i++ {
+			key := fmt.Append(nil, "doc", i)
+			if !byField {
+				f.ks.SetExpire(0, hashslot.Of(key), key, 2)
+				continue
+			}
+			v := f.index().entry(string(key)).Clone()
+			for _, field := range []byte("nmtu") {
+				v.Hash().SetExpire([]byte{field}, 2)
+			}
+			f.set(string(key), v)
+		}
+		f.endEntry()
+		f.now++
+		f.endEntry()
+		f.expect("search", f.search("-@t:none", "NOCONTENT"), "1 doc0")
+		err := f.open()[0].Use(func(r *Reader) { f.expect("count and keys", fmt.Sprint(r.Info().Docs, r.Keys(9)), "1 [doc0]") })
+		if err != nil || !f.HasWork() {
+			t.Errorf("the query has waited for the removal, or failed: %v", err)
+		}
+	}
+}
+
+func TestIndexIsFreedWhenMemoryIsExhausted(t *testing.T) {
+	f := filled(t, 3000)
+	size := f.MemUsage()
+	limit := size * 3 / 2
+	f.Exhausted = func() bool { return f.MemUsage() > limit }
+	second := f.addIndex("second", "SCHEMA t TEXT u TEXT")
+	if f.finishWork(); second.Err() == nil || second.fields != nil || f.MemUsage() != size {
+		t.Fatalf("the indexes take %d bytes instead of %d, with the error %v", f.MemUsage(), size, second.Err())
+	}
+	f.expect("the older index", f.search("old7", "NOCONTENT"), "1 doc7")
+	if f.Rebuild(size / 2) {
+		t.Error("the build was repeated without more memory")
+	}
+	limit = 10 * size
+	f.Rebuild(limit)
+	if f.finishWork(); f.LacksMemory() || f.Find(0, "second").Summary().Docs != 3000 {
+		t.Error("the index was not rebuilt")
+	}
+
+	limit = 0
+	f.pause = func() error { // Other keys displace both indexes during a query.
+		for i := 0; f.index().Err() == nil; i++ {
+			f.hset(fmt.Sprint("other", i), "x", strings.Repeat("x", checkInterval))
+		}
+		return nil
+	}
+	f.expect("the paused query", f.search("*", ""), "error: OOM")
+	if f.finishWork(); f.MemUsage() != 0 || f.index().fields != nil {
+		t.Errorf("the indexes were not freed: %d bytes", f.MemUsage())
+	}
+}

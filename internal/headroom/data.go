@@ -1,0 +1,60 @@
+package headroom
+
+import (
+	"math"
+	"sync/atomic"
+)
+
+// Stored data can need more memory later than it has resident now: a string of zeros has no pages
+// until it is written, and a copy shares those of its source until either changes or the node
+// restarts. So the process counts as at least as large as the nominal size of its data.
+
+var data atomic.Int64
+
+// Account records a change in the nominal size of the process's keys and indexes.
+func Account(bytes int64) {
+	if data.Add(bytes); bytes > 0 {
+		process.used.Add(bytes)
+	}
+}
+
+// committed estimates the least memory that the process needs once all its data is resident.
+func committed() int64 {
+	const emptyServer, overheadShare = 24 << 20, 32
+	n := data.Load()
+	return emptyServer + n + n/overheadShare
+}
+
+// Growth returns by how many bytes the data may grow before the caller must ask again. It is
+// math.MaxInt64 without a limit, and zero if memory is low.
+func Growth() int64 {
+	switch r := process; {
+	case !r.limited():
+		return math.MaxInt64
+	case r.low(0):
+		return 0
+	default:
+		return max(r.spare.Load()-r.reserve()/8*7, 0)
+	}
+}
+
+// Exhausted reports whether half of the reserve is gone. Writes are refused well before that, so
+// the caller should free what it can rebuild.
+func Exhausted() bool { return process.exhausted() }
+
+func (r *room) exhausted() bool {
+	left := func() int64 {
+		u := r.measure()
+		return u.left - u.held + u.idle/idlePieces
+	}
+	if !r.limited() || left() > r.reserve()/2 {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	enough := r.reserve() / 16 * 9 // With less, the next collection would follow at once.
+	if left() < enough {
+		r.collect()
+	}
+	return left() < enough
+}

@@ -1,0 +1,42 @@
+package headroom
+
+import (
+	"math"
+	"time"
+)
+
+// startSize and startResident are the bytes that the process has before it loads any data.
+var startSize, startResident = pages()
+
+// Capacity returns what Left would be under the current limits if the process had just started.
+func Capacity() int64 {
+	bytes, l := int64(math.MaxInt64), process.limits.Load()
+	if l.addresses > 0 {
+		bytes = l.addresses - startSize
+	}
+	if l.memory > 0 {
+		bytes = min(bytes, l.memory-startResident)
+	}
+	return max(bytes, 0)
+}
+
+// Watch reads the limits every second until stop is closed, and calls changed after they have
+// changed. The kernel sends no notification for that.
+func Watch(stop <-chan struct{}, changed func()) {
+	known := *process.limits.Load()
+	for tick := time.Tick(time.Second); ; {
+		select {
+		case <-stop:
+			return
+		case <-tick:
+		}
+		l, ok := find()
+		if !ok {
+			continue
+		}
+		if process.limit(l); l != known {
+			known = l
+			changed()
+		}
+	}
+}

@@ -1,0 +1,42 @@
+package server
+
+import (
+	"sync"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/headroom"
+)
+
+// sizing updates the limits that depend on both the configuration and the process's memory limit.
+type sizing struct {
+	cfg     *config.Config
+	updates []func()
+}
+
+// follow calls set now, and whenever the memory limit or one of the directives changes. capacity is
+// that of headroom.Capacity. All calls of follow must precede watch.
+func (z *sizing) follow(set func(s *config.Settings, capacity int64), directives ...string) {
+	var mu sync.Mutex
+	update := func() {
+		mu.Lock()
+		defer mu.Unlock()
+		set(z.cfg.Current(), headroom.Capacity())
+	}
+	update()
+	z.updates = append(z.updates, update)
+	for _, name := range directives {
+		z.cfg.OnChange(name, func(*config.Settings) { update() })
+	}
+}
+
+// watch follows the memory limit until stop is closed.
+func (z *sizing) watch(stop <-chan struct{}, log hclog.Logger) {
+	headroom.Watch(stop, func() {
+		for _, update := range z.updates {
+			update()
+		}
+		log.Info("the memory limit of the process has changed", "usable_bytes", headroom.Capacity())
+	})
+}

@@ -1,0 +1,148 @@
+package plain
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
+)
+
+// A limitedNode runs in a control group of its own, so the kernel kills it if it exceeds its limit.
+type limitedNode struct {
+	*harness.Cluster
+	t         *testing.T
+	limitFile string
+}
+
+// newControlGroup creates a group below that of the test, and returns the file of its memory limit.
+func newControlGroup(t *testing.T) string {
+	own, _ := os.ReadFile("/proc/self/cgroup") // Without it, the test is skipped.
+	for _, v := range []struct{ line, root, file string }{
+		{`:memory:(.*)`, "/sys/fs/cgroup/memory", "memory.limit_in_bytes"},
+		{`(?m)^0::(.*)`, "/sys/fs/cgroup", "memory.max"},
+	} {
+		parent := regexp.MustCompile(v.line).FindSubmatch(own)
+		if parent == nil {
+			continue
+		}
+		dir, err := os.MkdirTemp(v.root+string(parent[1]), "quorate-test")
+		if err != nil {
+			continue
+		}
+		t.Cleanup(func() { e2e.Eventually(t, "the control group is removed", func() error { return os.Remove(dir) }) })
+		if _, err := os.Stat(filepath.Join(dir, v.file)); err == nil {
+			return filepath.Join(dir, v.file)
+		}
+	}
+	t.Skip("cannot create a control group with a memory limit")
+	return ""
+}
+
+// startLimited starts a node without a limit, and then gives it 256 MiB.
+func startLimited(t *testing.T) limitedNode {
+	n := limitedNode{t: t, limitFile: newControlGroup(t)}
+	binary, err := harness.Quorate{}.Binary()
+	e2e.Must(t, err)
+	wrapper := filepath.Join(t.TempDir(), "quorate")
+	const script = "#!/bin/sh\necho $$ >'%s/cgroup.procs' && exec '%s' \"$@\"\n"
+	e2e.Must(t, os.WriteFile(wrapper, fmt.Appendf(nil, script, filepath.Dir(n.limitFile), binary), 0o700))
+	// Files in a tmpfs, which the temporary directory may be, would count against the limit.
+	n.Cluster = harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 1, Binary: wrapper, Dir: "/var/tmp"})
+	n.limit(256)
+	e2e.Eventually(t, "the node has noticed its limit", func() error {
+		if log := n.LogTails(30); !strings.Contains(log, "memory limit of the process has changed") {
+			return errors.New(log)
+		}
+		return nil
+	})
+	return n
+}
+
+func (n limitedNode) limit(mebibytes int) {
+	e2e.Must(n.t, os.WriteFile(n.limitFile, fmt.Append(nil, mebibytes<<20), 0))
+}
+
+func (n limitedNode) restart() {
+	e2e.Must(n.t, errors.Join(n.Node(0).Crashed(), n.Kill(0), n.Restart(0), n.WaitReady(context.Background())))
+}
+
+// pipeline sends count commands, in which {i} is their number, and returns how many got OOM.
+func (n limitedNode) pipeline(count int, command string) (refused int) {
+	n.t.Helper()
+	conn := e2e.DialNode(n.t, n.Cluster, 0)
+	for i := range count {
+		conn.Send(strings.Fields(strings.ReplaceAll(command, "{i}", fmt.Sprint(i+1)))...)
+	}
+	e2e.Must(n.t, conn.Flush())
+	for range count {
+		reply, err := conn.Receive()
+		if e2e.Must(n.t, err); strings.HasPrefix(oneLine(reply), "OOM") {
+			refused++
+		} else if reply.IsError() {
+			n.t.Fatalf("%.40s: %s", command, reply.Str)
+		}
+	}
+	return refused
+}
+
+func (n limitedNode) await(command, want string) {
+	n.t.Helper()
+	e2e.Eventually(n.t, command+" replies "+want, func() error {
+		reply, err := e2e.Ask(n.Addr(0), strings.Fields(command)...)
+		if strings.HasPrefix(oneLine(reply), want) {
+			return nil
+		}
+		return errors.Join(errors.New(oneLine(reply)), err)
+	})
+}
+
+// TestMemoryLimitCountsUntouchedValues creates values that need their memory only when they change.
+func TestMemoryLimitCountsUntouchedValues(t *testing.T) {
+	for name, c := range map[string]struct{ create, use string }{
+		"filters": {"BF.RESERVE k{i} 0.01 2000000", "BF.ADD k%d {i}"},
+		"copies":  {"COPY first k{i}", "BF.ADD k%d {i}"},
+		"bitmaps": {"SETBIT k{i} 24000000 1", "SETBIT k%d {i}00000 1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			const keys = 150
+			n := startLimited(t)
+			n.pipeline(1, "BF.RESERVE first 0.01 2000000")
+			accepted := keys - n.pipeline(keys, c.create)
+			if accepted < 20 || accepted > 100 {
+				t.Fatalf("%d values of about 3 MB were accepted", accepted)
+			}
+			for i := range accepted {
+				n.pipeline(240, fmt.Sprintf(c.use, i+1))
+			}
+			size := e2e.Text(t, n.Addr(0), "DBSIZE")
+			n.restart()
+			n.await("DBSIZE", size)
+		})
+	}
+}
+
+func TestMemoryLimitStopsIndexBuild(t *testing.T) {
+	const count = "FT.SEARCH large * LIMIT 0 0"
+	n := startLimited(t)
+	n.pipeline(1, "FT.CREATE small SCHEMA n NUMERIC")
+	n.pipeline(2000, "HSET k{i} n {i} v "+strings.Repeat("abc?", 4096))
+	create := "FT.CREATE large SCHEMA"
+	for i := range 8 {
+		create += fmt.Sprintf(" v AS v%d VECTOR FLAT 6 TYPE FLOAT32 DIM 4096 DISTANCE_METRIC L2", i)
+	}
+	n.pipeline(1, create)
+	n.await(count, "OOM index")
+	n.restart()
+	n.await(count, "OOM index")
+	n.await("FT.SEARCH small * LIMIT 0 0", "[2000]")
+	n.await("SET other 1", "OK")
+	n.limit(1024)
+	n.await(count, "[2000]")
+}
