@@ -126,7 +126,7 @@ func (m *model) condition(depth int) (string, func(record) bool) {
 	case 1:
 		return `"` + a + " " + b + `"`, text(" " + a + " " + b + " ")
 	case 2:
-		return "@t:" + a[:2] + "*", text(" " + a[:2])
+		return "@t:(" + a[:2] + "*|" + b[:1] + "*)", text(" " + a[:2])
 	case 3:
 		return "*" + a[1:], text(a[1:] + " ")
 	case 4:

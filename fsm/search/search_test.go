@@ -45,9 +45,17 @@ var queryCases = [][3]string{
 	{"*", "FILTER n 2 +inf", "1 b"}, {"*", "GEOFILTER p 13 52 50 mi", "1 a"}, {"ismissing(@n)", "", "1 c"},
 	{"*=>[KNN 9 @v $q]", "PARAMS 2 q \x00\x00\x00\x00", "2 a b"}, {"*=>[KNN 0 @v $q]", "PARAMS 2 q abcd", "0"},
 	{"@none:x", "DIALECT 1", "0"}, {"@t:$x @n:[1 1]", "PARAMS 2 x will", "0"}, {"w'f?x'", "DIALECT 1", "error: needs DIALECT 2"},
+	{"@tag:{$x}", `PARAMS 2 x e\-bike`, "1 a"}, {"-$x", `PARAMS 2 x dog\-house`, "2 a b"},
+	{"f*", "", "0"}, {"lazy|f*", "", "1 c"}, {"fox *x", "", "0"}, {"@tag:{w*|tame}", "", "1 b"},
+	{"@n:[2..inf]", "", "1 b"}, {"@n:[0.5..(2.5]", "", "1 a"},
+	{"brown -lazy|high", "DIALECT 1", "1 b"}, {"@t:brown hi*", "DIALECT 1", "1 a"}, {"@t:br* high", "DIALECT 1", "1 a"},
+	{`-"high" fox`, "DIALECT 1", "2 b c"}, {`-high "brown"`, "DIALECT 1", "1 b"}, {"-high -lazy", "DIALECT 1", "1 b"},
+	{"~high -lazy", "DIALECT 1", "3 a b c"}, {"@t:lazy|(high)", "DIALECT 1", "1 c"}, {"lazy|fox hi*", "DIALECT 1", "1 a"},
+	{"-@tag:{wild} @n:[0 9]", "DIALECT 1", "1 b"}, {"-high (@n:[0 9])", "DIALECT 1", "1 b"},
+	{"@t:lazy|@u:high", "DIALECT 1", "2 a c"}, {"quick brown hi*", "SLOP 1 DIALECT 1", "0"},
 
 	{"@none:x", "", "error: Unknown field"}, {"@n:{x}", "", "error: Expected a TAG field"}, {"(fox", "", "error: Syntax error"},
-	{"f*", "", "error: search-min-prefix"}, {"$x", "", "error: No such parameter"}, {`@t:""`, "", "error: INDEXEMPTY"},
+	{"$x", "", "error: No such parameter"}, {`@t:""`, "", "error: INDEXEMPTY"},
 	{"@n:[nan 1]", "", "error: not a number"}, {"@p:[0 90 1 m]", "", "error: lat/lon"}, {"fox", "EXPLAINSCORE", "error: EXPLAINSCORE is not supported"},
 	{"*=>[KNN 1 @v $q]", "PARAMS 2 q abc", "error: blob size (3)"}, {"*=>[KNN 1 @v $q]", "DIALECT 1", "error: needs DIALECT 2"},
 }
@@ -119,7 +127,11 @@ func TestLimits(t *testing.T) {
 	}
 	f.expect("expansions", f.search("word*", ""), "error: more than 50 terms")
 	for _, unit := range []string{"(", "-", "~"} {
-		f.expect(unit, f.search(strings.Repeat(unit, 100_000)+"x", ""), "error: 128 levels")
+		f.expect(unit, f.search(strings.Repeat(unit, 100_000)+"x", ""), "error: 256 levels")
+	}
+	f.expect("alternation", f.search(strings.Repeat("(", 200)+"x"+strings.Repeat(" y|z)", 200), ""), "error: 256 levels")
+	for _, link := range []string{" | @tag:{none})", " -@tag:{none})"} {
+		f.expect(link, f.search(strings.Repeat("(", 5000)+"lazy"+strings.Repeat(link, 5000), "NOCONTENT"), "1 c")
 	}
 	f.expect("terms", f.search(strings.Repeat("x ", 20_000), ""), "error: 16384 terms")
 	f.expect("length", f.search(strings.Repeat("x", 2<<20), ""), "error: the limit is 1048576")

@@ -95,16 +95,7 @@ func (p *parser) inFields(fields []*schema.Field) *Node {
 			p.fields = append(p.fields, f)
 		}
 	}
-	alternatives := []*Node{p.unary()}
-	for p.Dialect == 1 { // The modifier extends over "a|b".
-		start := p.rest
-		if !p.accept("|") || p.atEnd() || !p.atWord() && !p.atPhrase() {
-			p.rest = start
-			break
-		}
-		alternatives = append(alternatives, p.unary())
-	}
-	return p.join(Or, alternatives...)
+	return p.operandOf(Word)
 }
 
 func (p *parser) isMissing() *Node {
@@ -117,7 +108,8 @@ func (p *parser) isMissing() *Node {
 	return n
 }
 
-// number returns the text of a number or a bound, with a parameter replaced by its value.
+// number returns the text of a number or a bound, with a parameter replaced by its value. It
+// also consumes the dots of "1..2".
 func (p *parser) number() (s string) {
 	if p.accept("(") {
 		s = "("
@@ -131,6 +123,13 @@ func (p *parser) number() (s string) {
 		return s + "-" + strings.TrimPrefix(value, "+")
 	case p.acceptAll("+", "$"):
 		return s + p.param()
+	}
+	if start := p.rest; !p.at("$") {
+		if low, _, found := strings.Cut(p.until(valueEnds), ".."); found {
+			_, p.rest, _ = strings.Cut(start, "..")
+			return s + low
+		}
+		p.rest = start
 	}
 	return s + p.value()
 }

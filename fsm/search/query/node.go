@@ -13,7 +13,7 @@ import (
 // These limits apply to one query.
 const (
 	MaxBytes = 1 << 20
-	MaxDepth = 128
+	MaxDepth = 256
 	MaxNodes = 16384
 )
 
@@ -51,6 +51,8 @@ type Node struct {
 	Min, Max float64 // Both are inclusive.
 	Circle   *geo.Shape
 	Vector   *Vector
+
+	height int // The levels of nodes below this one.
 }
 
 // Match is how a Pattern is compared with the words or tags of an index.

@@ -36,7 +36,8 @@ type parser struct {
 	fields  []*schema.Field // Where words are searched.
 	inField bool            // A field modifier applies.
 
-	depth, nodes, paramBytes int
+	operators, parentheses int // Those that enclose the current position.
+	nodes, paramBytes      int
 }
 
 // Parse parses a query for an index.
@@ -69,16 +70,35 @@ func (p *parser) node(op Op, children ...*Node) *Node {
 	if p.nodes++; p.nodes > MaxNodes {
 		p.syntax("a query can have %d terms and operators", MaxNodes)
 	}
-	return &Node{Op: op, Children: children, Weight: 1, Slop: p.Slop, InOrder: p.InOrder}
+	return p.adopt(&Node{Op: op, Weight: 1, Slop: p.Slop, InOrder: p.InOrder}, children)
 }
 
-// join combines the children that are not nil.
+// adopt adds children to n, and returns n.
+func (p *parser) adopt(n *Node, children []*Node) *Node {
+	for _, child := range children {
+		n.height = max(n.height, child.height+1)
+	}
+	n.Children = append(n.Children, children...)
+	p.checkDepth(n.height, MaxDepth)
+	return n
+}
+
+func (p *parser) checkDepth(depth, limit int) {
+	if depth > limit {
+		p.syntax("a query can have %d levels of nesting", MaxDepth)
+	}
+}
+
+// join combines the children that are not nil. A chain such as "((a|b)|c)|d", which filter builders
+// produce, becomes one node.
 func (p *parser) join(op Op, children ...*Node) *Node {
-	switch children = slices.DeleteFunc(children, func(n *Node) bool { return n == nil }); {
-	case len(children) == 0:
+	if children = slices.DeleteFunc(children, func(n *Node) bool { return n == nil }); len(children) == 0 {
 		return nil
-	case len(children) == 1 && (op == And || op == Or):
-		return children[0]
+	}
+	first := children[0]
+	chain := first.Op == op && first.Weight == 1 && first.Slop == p.Slop && first.InOrder == p.InOrder
+	if (op == And || op == Or) && (chain || len(children) == 1) {
+		return p.adopt(first, children[1:])
 	}
 	return p.node(op, children...)
 }
@@ -133,19 +153,17 @@ func (p *parser) union(operand func() *Node) *Node {
 }
 
 func (p *parser) unary() (n *Node) {
-	p.depth++
-	defer func() { p.depth-- }()
-	if p.depth > MaxDepth {
-		p.syntax("a query can have %d levels of nesting", MaxDepth)
-	}
 	switch p.skipPunctuation(); {
 	case !p.atNegativeNumber() && p.accept("-"):
-		return p.join(Not, p.unary())
+		return p.join(Not, p.operandOf(Not))
 	case p.accept("~"):
-		return p.join(Optional, p.unary())
+		return p.join(Optional, p.operandOf(Optional))
 	case p.accept("("):
+		p.parentheses++
+		p.checkDepth(p.parentheses, MaxNodes)
 		n = p.expression()
 		p.expect(")")
+		p.parentheses--
 	case p.accept("@"):
 		n = p.fieldCondition()
 	case p.acceptAll("ismissing", "(", "@"):
@@ -213,12 +231,15 @@ func readBool(r *options.Reader) bool {
 	return false
 }
 
+// valueEnds lists the bytes that end a value.
+const valueEnds = spaces + ",;|()]}"
+
 // value returns a parameter, or the text up to the next space or closing character.
 func (p *parser) value() string {
 	if p.accept("$") {
 		return p.param()
 	}
-	raw := p.until(spaces + ",;|()]}")
+	raw := p.until(valueEnds)
 	if raw == "" {
 		p.syntax("expected a value")
 	}

@@ -46,21 +46,20 @@ func affix(before, after bool) Match {
 	return Exact
 }
 
-// checkPattern refuses patterns that are too short or too long.
-func (p *parser) checkPattern(pattern Pattern) {
-	switch m := pattern.Match; {
-	case (m == Prefix || m == Suffix || m == Infix) && len(pattern.Text) < p.MinPrefix:
-		p.syntax("%q is too short for a pattern: search-min-prefix is %d", pattern.Text, p.MinPrefix)
-	case (m == Wildcard || m == Fuzzy) && len(pattern.Text) > text.MaxPattern:
+// usable reports whether a pattern is long enough to match anything. It refuses one that is too long.
+func (p *parser) usable(pattern Pattern) bool {
+	m := pattern.Match
+	if (m == Wildcard || m == Fuzzy) && len(pattern.Text) > text.MaxPattern {
 		p.syntax("a wildcard pattern or fuzzy word can have %d bytes", text.MaxPattern)
 	}
+	return m != Prefix && m != Suffix && m != Infix || len(pattern.Text) >= p.MinPrefix
 }
 
 // textOperand parses a term. In dialect 1, consecutive words are one operand.
 func (p *parser) textOperand() *Node {
-	plain := p.atWord()
+	plain := p.Dialect == 1 && p.atPlainWord()
 	terms := []*Node{p.term()}
-	for p.Dialect == 1 && plain && !p.atEnd() && p.atWord() {
+	for plain && !p.atEnd() && p.atPlainWord() {
 		terms = append(terms, p.term())
 	}
 	return p.join(And, terms...)
@@ -69,7 +68,7 @@ func (p *parser) textOperand() *Node {
 func (p *parser) wordOrParam() string {
 	switch {
 	case p.attached("$"):
-		return p.param()
+		return text.Unescape(p.param())
 	case p.atNegativeNumber() && p.attached("-"):
 		return "-" + p.word()
 	}
@@ -94,7 +93,7 @@ func (p *parser) term() *Node {
 	case before && !p.atWord() && !strings.HasPrefix(p.rest, "$"):
 		if p.inField {
 			p.syntax(`expected a word after "*"`)
-		} else if p.depth > 1 {
+		} else if p.operators+p.parentheses > 0 {
 			p.needDialect2(`a nested "*"`)
 		}
 		return p.node(Everything)
@@ -164,7 +163,9 @@ func (p *parser) phrase(raw string) *Node {
 
 func (p *parser) wordNode(pattern Pattern) *Node {
 	pattern.Text = text.Fold(pattern.Text)
-	switch p.checkPattern(pattern); {
+	switch {
+	case !p.usable(pattern):
+		return p.node(Nothing)
 	case pattern.Match > Stemmed:
 	case p.schema.StopWords[pattern.Text] && !p.NoStopWords:
 		return nil
@@ -186,7 +187,10 @@ func (p *parser) tags(f *schema.Field) *Node {
 		if !f.CaseSensitive {
 			pattern.Text = text.Fold(pattern.Text)
 		}
-		if p.checkPattern(pattern); pattern.Text == "" && !f.IndexEmpty {
+		if !p.usable(pattern) {
+			continue
+		}
+		if pattern.Text == "" && !f.IndexEmpty {
 			p.fail(errEmpty)
 		}
 		n.Patterns = append(n.Patterns, pattern)
@@ -203,7 +207,7 @@ func (p *parser) tag() (pattern Pattern) {
 	case p.atPhrase():
 		pattern.Text = text.Unescape(p.quoted())
 	case p.attached("$"):
-		pattern.Text = p.param()
+		pattern.Text = text.Unescape(p.param())
 	default:
 		start, length := p.rest, 0 // The length excludes spaces at the end, unless they are escaped.
 		for p.at("") && p.until(spaces+"*|{}") != "" {
