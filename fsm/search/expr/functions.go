@@ -68,7 +68,10 @@ func bind(name string, args []Expr) (Expr, error) {
 	return func(m *meter.Meter, row []Value) Value {
 		values, size := make([]Value, len(args)), 0
 		for i, arg := range args {
-			values[i] = arg(m, row)
+			if values[i] = arg(m, row); values[i].Kind == Missing && name != "exists" {
+				m.Keep(-size)
+				return Value{}
+			}
 			if i < len(f.strings) && f.strings[i] == 's' && values[i].Kind != String {
 				m.Fail(fmt.Errorf("Invalid type for argument %d in function '%s': expected a string", i+1, name))
 			}

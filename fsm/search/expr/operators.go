@@ -32,7 +32,7 @@ var operators = []struct {
 	{"+", 4, arithmetic(func(a, b float64) float64 { return a + b })},
 	{"-", 4, subtract},
 	{"*", 5, arithmetic(func(a, b float64) float64 { return a * b })},
-	{"/", 5, arithmetic(divide)},
+	{"/", 5, arithmetic(func(a, b float64) float64 { return a / b })},
 	{"%", 5, arithmetic(math.Mod)},
 	{"^", powerPrecedence, arithmetic(math.Pow)},
 }
@@ -46,11 +46,27 @@ func numberOf(m *meter.Meter, v Value) float64 {
 	return x
 }
 
+// anyMissing reports whether an operand is missing; see Scope.AllowMissing.
+func anyMissing(a, b Value) bool { return a.Kind == Missing || b.Kind == Missing }
+
+// not implements "!".
+func not(e Expr) Expr {
+	return func(m *meter.Meter, row []Value) Value {
+		if v := e(m, row); v.Kind != Missing {
+			return Bool(!v.True())
+		}
+		return Value{}
+	}
+}
+
 func arithmetic(f func(a, b float64) float64) func(a, b Expr) Expr {
-	return func(a, b Expr) Expr {
+	return func(left, right Expr) Expr {
 		return func(m *meter.Meter, row []Value) Value {
-			m.Work(1)
-			return Num(f(numberOf(m, a(m, row)), numberOf(m, b(m, row))))
+			a, b := left(m, row), right(m, row)
+			if m.Work(1); anyMissing(a, b) {
+				return Value{}
+			}
+			return Num(f(numberOf(m, a), numberOf(m, b)))
 		}
 	}
 }
@@ -63,7 +79,7 @@ func equality(want bool) func(a, b Expr) Expr {
 		return func(m *meter.Meter, row []Value) Value {
 			a, b := left(m, row), right(m, row)
 			if m.Scanned(a.Size()); !numeric(a, b) {
-				return Bool((Compare(a, b) == 0) == want)
+				return Bool(!anyMissing(a, b) && (Compare(a, b) == 0) == want)
 			}
 			x, xOK := a.Float()
 			y, yOK := b.Float()
@@ -79,15 +95,7 @@ func ordering(holds func(int) bool) func(a, b Expr) Expr {
 			if m.Scanned(a.Size()); numeric(a, b) {
 				a, b = Num(numberOf(m, a)), Num(numberOf(m, b))
 			}
-			return Bool(!math.IsNaN(a.Num) && !math.IsNaN(b.Num) && holds(Compare(a, b)))
+			return Bool(!anyMissing(a, b) && !math.IsNaN(a.Num) && !math.IsNaN(b.Num) && holds(Compare(a, b)))
 		}
 	}
-}
-
-// divide returns NaN for a division by zero, as Redis does.
-func divide(a, b float64) float64 {
-	if b == 0 {
-		return math.NaN()
-	}
-	return a / b
 }

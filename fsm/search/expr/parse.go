@@ -22,6 +22,10 @@ type Expr func(m *meter.Meter, row []Value) Value
 type Scope struct {
 	Property func(name string) (column int, err error) // For @name.
 	Params   map[string]string                         // For $name.
+
+	// AllowMissing makes a missing property no error. Whatever is computed from it is then missing
+	// too, and a comparison with it is false.
+	AllowMissing bool
 }
 
 const (
@@ -110,8 +114,7 @@ func (p *parser) operand() Expr {
 		defer p.expect(")")
 		return p.binary(0)
 	case p.accept("!"):
-		e := p.binary(powerPrecedence)
-		return func(m *meter.Meter, row []Value) Value { return Bool(!e(m, row).True()) }
+		return not(p.binary(powerPrecedence))
 	case p.accept("-"):
 		return subtract(constant(Num(0)), p.binary(powerPrecedence))
 	case p.accept(`"`):
@@ -119,7 +122,7 @@ func (p *parser) operand() Expr {
 	case p.accept("'"):
 		return p.quoted('\'')
 	case p.accept("@"):
-		return p.property(true)
+		return p.property(!p.AllowMissing)
 	case p.accept("$"):
 		name := p.name()
 		value, ok := p.Params[name]

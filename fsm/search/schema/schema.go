@@ -178,7 +178,7 @@ func (s *Schema) Resolve(r *options.Reader, name string) (Location, *Field) {
 
 func (s *Schema) compileFilter(r *options.Reader) {
 	var err error
-	s.Filter, err = expr.Parse(s.FilterText, expr.Scope{Property: func(name string) (int, error) {
+	s.Filter, err = expr.Parse(s.FilterText, expr.Scope{AllowMissing: true, Property: func(name string) (int, error) {
 		l, f := s.Resolve(r, name)
 		if f == nil && name != KeyProperty {
 			l = s.locate(r, name)
