@@ -27,6 +27,7 @@ type clause struct {
 	idf       float64
 	frequency float64 // In the document that was last scanned.
 	positions []int   // Likewise.
+	exact     *clause // The word without its other forms, if the score distinguishes them.
 }
 
 // An evaluation is one query on one Reader.
@@ -37,6 +38,7 @@ type evaluation struct {
 	clauses map[*query.Node]*clause
 	vectors map[*query.Vector]*vectorSearch
 	words   wordScanner
+	counted []*clause // Those that Statistics counts.
 }
 
 func newEvaluation(r *Reader, req *request.Request) *evaluation {
@@ -45,7 +47,9 @@ func newEvaluation(r *Reader, req *request.Request) *evaluation {
 		e.vectors[v] = newVectorSearch(r, v)
 	}
 	e.words.schema = r.x.Schema
-	e.root = e.prepare(req.Query.Root)
+	if e.root = e.prepare(req.Query.Root); req.NeedsStatistics() {
+		e.prepareScoring()
+	}
 	return e
 }
 

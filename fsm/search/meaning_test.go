@@ -18,3 +18,19 @@ func TestFilterWithMissingField(t *testing.T) {
 	}
 	check("!(@x==1)", "1")
 }
+
+func TestExactFormRanksFirst(t *testing.T) {
+	f := newFixture(t, "SCHEMA t TEXT")
+	forms := []string{"walk", "walked", "walks"}
+	for _, form := range forms {
+		f.hset(form, "t", form)
+	}
+	f.hset("a", "t", "walking")
+	for _, f.shards = range []uint16{1, 3} {
+		for _, scorer := range []string{"BM25STD", "BM25", "TFIDF"} {
+			for _, form := range forms {
+				f.expect(scorer, f.search(form, "NOCONTENT LIMIT 0 1 SCORER "+scorer), "4 "+form)
+			}
+		}
+	}
+}

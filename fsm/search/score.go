@@ -3,6 +3,7 @@ package search
 import (
 	"math"
 	"math/bits"
+	"slices"
 
 	"github.com/quorate/quorate/fsm/search/query"
 	"github.com/quorate/quorate/fsm/search/request"
@@ -12,9 +13,10 @@ import (
 
 // This file computes relevance. Source: Redis's page "Scoring documents". Only words contribute, and
 // all expansions of a stem or pattern count as one word, whose statistics shards can add up.
+// The form that the query has used adds a bonus, so that it ranks above the others with its stem.
 
 // Statistics has the number of documents, their total length, and then the number of documents for
-// each of a query's words.
+// each of a query's words, followed by those for their exact forms.
 type Statistics []uint64
 
 const statisticsHeader = 2
@@ -37,10 +39,24 @@ func (r *Reader) Statistics(req *request.Request) Statistics {
 	return newEvaluation(r, req).statistics()
 }
 
+// prepareScoring lists the counted clauses, and adds one for the exact form of each stemmed word.
+func (e *evaluation) prepareScoring() {
+	var exact []*clause
+	for _, word := range e.root.Words() {
+		c, p := e.clauses[word], word.Patterns[0]
+		e.counted = append(e.counted, c)
+		if p.Match == query.Stemmed && slices.ContainsFunc(c.Fields, func(f *schema.Field) bool { return !f.NoStem }) {
+			c.exact = e.prepare(&query.Node{Op: query.Word, Fields: c.Fields, Patterns: []query.Pattern{{Text: p.Text}}})
+			exact = append(exact, c.exact)
+		}
+	}
+	e.counted = append(e.counted, exact...)
+}
+
 func (e *evaluation) statistics() Statistics {
 	s := Statistics{uint64(e.totals.docs), uint64(e.totals.length)}
-	for _, word := range e.root.Words() {
-		s = append(s, e.served(e.clauses[word].docs).GetCardinality())
+	for _, c := range e.counted {
+		s = append(s, e.served(c.docs).GetCardinality())
 	}
 	return s
 }
@@ -54,23 +70,28 @@ type scorer struct {
 
 // newScorer uses the shard's own statistics if stats does not belong to the query.
 func newScorer(e *evaluation, stats Statistics) *scorer {
-	words := e.root.Words()
-	s := &scorer{evaluation: e, hasWords: len(words) > 0}
+	s := &scorer{evaluation: e, hasWords: len(e.root.Words()) > 0}
 	if !e.request.NeedsStatistics() {
 		return s
 	}
-	if len(stats) != statisticsHeader+len(words) {
+	if len(stats) != statisticsHeader+len(e.counted) {
 		stats = e.statistics()
 	}
 	// The statistics may be older than the matches, and so may not count them.
 	docs := float64(max(stats[0], 1))
 	s.averageLength = float64(max(stats[1], 1)) / docs
-	for i, word := range words {
+	for i, c := range e.counted {
 		with := float64(max(stats[statisticsHeader+i], 1))
 		if e.request.Scorer == request.BM25Std || e.request.Scorer == request.BM25StdTanh {
-			e.clauses[word].idf = math.Log(1 + (docs-with+0.5)/(with+0.5))
+			c.idf = math.Log(1 + (docs-with+0.5)/(with+0.5))
 		} else {
-			e.clauses[word].idf = math.Logb(1 + docs/with)
+			c.idf = math.Logb(1 + (docs+1)/with)
+		}
+	}
+	for _, c := range e.counted {
+		// As in Redis, a word that is its own stem counts only once, with its own rarity.
+		if c.exact != nil && c.Patterns[0].Stem == c.Patterns[0].Text {
+			c.exact.idf -= c.idf
 		}
 	}
 	return s
@@ -105,7 +126,7 @@ func (s *scorer) score(d *document) float64 {
 // sum adds up the words of the clauses that the scanned document satisfies.
 func (s *scorer) sum(c *clause, d *document) (sum float64) {
 	if c.Op == query.Word {
-		return c.Weight * s.word(c, d)
+		return c.Weight * (s.word(c, d) + s.word(c.exact, d))
 	}
 	if c.Op == query.Not || c.Op == query.And && c != s.root && !c.has(d) {
 		return 0
@@ -120,7 +141,11 @@ func (s *scorer) sum(c *clause, d *document) (sum float64) {
 	return c.Weight * sum
 }
 
+// word returns the score of one word in the scanned document. c may be nil.
 func (s *scorer) word(c *clause, d *document) float64 {
+	if c == nil {
+		return 0
+	}
 	const k1 = float64(float32(1.2)) // Redis's scores show that it uses single precision.
 	switch f := c.frequency; s.request.Scorer {
 	case request.BM25Std, request.BM25StdTanh:
