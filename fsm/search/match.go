@@ -168,7 +168,7 @@ func (e *evaluation) intersect(c *clause, within *roaring.Bitmap) *roaring.Bitma
 	for _, child := range slices.SortedStableFunc(slices.Values(c.children), order) {
 		within = e.match(child, within)
 	}
-	if c.Slop < 0 && !c.InOrder {
+	if c.Slop < 0 && !c.InOrder || e.x.Schema.NoOffsets {
 		return within
 	}
 	return e.filter(within, func(d *document) bool {

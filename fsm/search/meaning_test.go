@@ -1,6 +1,10 @@
 package search
 
-import "testing"
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
 
 // This file tests what the options of definitions and queries mean.
 
@@ -32,5 +36,55 @@ func TestExactFormRanksFirst(t *testing.T) {
 				f.expect(scorer, f.search(form, "NOCONTENT LIMIT 0 1 SCORER "+scorer), "4 "+form)
 			}
 		}
+	}
+}
+
+func TestIndexOptionsLimitQueries(t *testing.T) {
+	for _, c := range []struct{ option, query, without, with string }{
+		{"NOFIELDS", "@u:bike", "0", "1 k=1.0000"},
+		{"NOOFFSETS", `"bike red"`, "0", "1 k=3.0000"},
+		{"NOFREQS", "red", "1 k=2.0000", "1 k=1.0000"},
+	} {
+		for option, want := range map[string]string{"": c.without, c.option: c.with} {
+			f := newFixture(t, option+" SCHEMA t TEXT u TEXT")
+			f.hset("k", "t", "red red bike")
+			f.expect(option+" "+c.query, f.search(c.query, "NOCONTENT WITHSCORES SCORER DISMAX"), want)
+		}
+	}
+}
+
+func TestTagSpellings(t *testing.T) {
+	f := newFixture(t, "SCHEMA g TAG INDEXEMPTY")
+	f.hset("k", "g", "İzmir,new york,under $5,")
+	for _, tag := range []string{"i\u0307zmir", "izmir", "$a $b", "new $b", "$a yo*", "under $5", "w'$none'"} {
+		f.expect(tag, f.search("@g:{"+tag+"}", "NOCONTENT PARAMS 6 a new b york none", ""), "1 k")
+	}
+}
+
+func TestSlopAcrossArrayElements(t *testing.T) {
+	f := newFixture(t, "ON JSON SCHEMA $.t TEXT")
+	f.setJSON("k", `{"t":["red","bike"]}`)
+	f.expect("98", f.search("red bike", "NOCONTENT SLOP 98"), "0")
+	f.expect("99", f.search("red bike", "NOCONTENT SLOP 99"), "1 k")
+}
+
+func TestReturnedNumbers(t *testing.T) {
+	f := newFixture(t, "SCHEMA n NUMERIC")
+	for stored, want := range map[string]string{
+		"1.0": "1", "2.50": "2.5", "1e3": "1000",
+		"1700000000.123456": "1700000000.123456", "9007199254740993": "9007199254740993",
+	} {
+		f.hset("k", "n", stored)
+		f.expect(stored, f.search("*", "RETURN 1 n"), "1 k[n "+want+"]")
+	}
+}
+
+func TestSortWithoutKeysKeepsAllRows(t *testing.T) {
+	f := newFixture(t, "SCHEMA n NUMERIC")
+	for i := range 12 {
+		f.hset(fmt.Sprint("k", i), "n", "1")
+	}
+	if got := f.aggregate("*", "SORTBY 0"); strings.Count(got, "k") != 12 {
+		t.Error(got)
 	}
 }

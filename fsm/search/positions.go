@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/fsm/search/schema"
 )
 
-// gapPositions lie between the strings of a JSON array. This is the default of Redis's MULTI_TEXT_SLOP.
-// As in Redis, none lie between fields.
+// gapPositions is the distance from the last word of a string in a JSON array to the first word of
+// the next. This is the default of Redis's MULTI_TEXT_SLOP. As in Redis, fields have no gap.
 const gapPositions = 100
 
 // A wordScanner finds all words of a query in one pass over a document.
@@ -57,7 +57,7 @@ func (s *wordScanner) scan(m *meter.Meter, d *document) {
 		cells := d.field(i)
 		for _, cell := range cells {
 			if position++; cell == gap {
-				position += gapPositions - 1
+				position += gapPositions - 2 // The gap and the next word each count one more.
 			} else if w != nil && w.maybe[cell%uint32(len(w.maybe))] && !s.note(m, w, cell, position) {
 				return
 			}
@@ -74,6 +74,9 @@ func (s *wordScanner) note(m *meter.Meter, w *watchedField, term uint32, positio
 		}
 		capacity := cap(c.positions)
 		c.frequency, c.positions = c.frequency+w.Weight, append(c.positions, position)
+		if s.schema.NoFreqs {
+			c.frequency = 1
+		}
 		m.Keep(8 * (cap(c.positions) - capacity))
 	}
 	return m.Work(len(clauses))

@@ -1,6 +1,8 @@
 package search
 
 import (
+	"math"
+
 	"github.com/quorate/quorate/fsm/search/expr"
 	"github.com/quorate/quorate/fsm/search/options"
 	"github.com/quorate/quorate/fsm/search/pipeline"
@@ -102,11 +104,24 @@ func (l loader) stored(c *pipeline.Column, d *document) (v expr.Value) {
 	switch {
 	case v.Kind != expr.String || c.Field == nil:
 	case c.Field.Type == schema.Numeric:
-		if v.Num, ok = options.ParseNumber(v.Str); ok {
-			v.Kind = expr.Number
-		}
+		v = parseStoredNumber(v.Str)
 	case c.Source == pipeline.SortKey && c.Field.SortsFolded():
 		v.Str = text.Fold(v.Str)
+	}
+	return v
+}
+
+// parseStoredNumber converts a NUMERIC field of a hash. As in Redis, "1.0" becomes 1. A number keeps
+// its spelling if a reply would otherwise round it.
+func parseStoredNumber(s string) expr.Value {
+	const exactIntegers = 1 << 53
+	x, ok := options.ParseNumber(s)
+	if !ok {
+		return expr.Str(s)
+	}
+	v := expr.Num(x)
+	if shown, _ := options.ParseNumber(v.Text()); shown != x || math.Abs(x) >= exactIntegers {
+		v.Str = s
 	}
 	return v
 }

@@ -47,6 +47,7 @@ var queryCases = [][3]string{
 	{"@none:x", "DIALECT 1", "0"}, {"@t:$x @n:[1 1]", "PARAMS 2 x will", "0"}, {"w'f?x'", "DIALECT 1", "error: needs DIALECT 2"},
 	{"@tag:{$x}", `PARAMS 2 x e\-bike`, "1 a"}, {"-$x", `PARAMS 2 x dog\-house`, "2 a b"},
 	{"f*", "", "0"}, {"lazy|f*", "", "1 c"}, {"fox *x", "", "0"}, {"@tag:{w*|tame}", "", "1 b"},
+	{"@n:[- 1 + 1]", "", "1 a"},
 	{"@n:[2..inf]", "", "1 b"}, {"@n:[0.5..(2.5]", "", "1 a"},
 	{"brown -lazy|high", "DIALECT 1", "1 b"}, {"@t:brown hi*", "DIALECT 1", "1 a"}, {"@t:br* high", "DIALECT 1", "1 a"},
 	{`-"high" fox`, "DIALECT 1", "2 b c"}, {`-high "brown"`, "DIALECT 1", "1 b"}, {"-high -lazy", "DIALECT 1", "1 b"},
@@ -70,6 +71,8 @@ func TestQuerySyntax(t *testing.T) {
 var aggregationCases = [][2]string{
 	{"LOAD 3 @n AS x SORTBY 2 @x DESC", "3 b[x 2.5] a[x 1] c"},
 	{"LIMIT 1 1 APPLY strlen(@t) AS l SORTBY 1 @l APPLY 0 AS t", "3 a[t 0 l 19]"},
+	{"LIMIT 0 2 SORTBY 1 @n MAX 1", "3 a[n 1]"},
+	{"APPLY split('') AS x GROUPBY 1 @x", "1 [x nil]"},
 	{"LIMIT 0 2 FILTER @n>1", "1 b[n 2.5]"},
 	{"APPLY split(@tag) AS x GROUPBY 1 @x REDUCE COUNT 0 AS c GROUPBY 1 @c REDUCE TOLIST 1 @x AS l", "1 [c 1 l [Wild e-bike tame]]"},
 	{"GROUPBY 0 REDUCE STDDEV 1 @n REDUCE COUNT_DISTINCT 1 @u AS d", "1 [__generated_aliasstddevn 1.06066017178 d 2]"},

@@ -167,7 +167,7 @@ func get(c *call.ReadCall) {
 }
 
 func (o getOptions) reply(c *call.ReadCall, d *dictionary) {
-	found := d.root.complete(text.Fold(string(c.Args[2])), o.fuzzy, int(o.limit))
+	found := d.root.complete(text.Lower(string(c.Args[2])), o.fuzzy, int(o.limit))
 	width := 1
 	for _, extra := range [...]bool{o.scores, o.payloads} {
 		if extra {

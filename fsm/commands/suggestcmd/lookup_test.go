@@ -50,7 +50,7 @@ func TestLookupAgainstModel(t *testing.T) {
 		} else {
 			root, all[e.text] = root.with(e), e
 		}
-		prefix, fuzzy, limit := text.Fold(word(r.IntN(5))), r.IntN(2) == 0, 1<<r.IntN(8)
+		prefix, fuzzy, limit := text.Lower(word(r.IntN(5))), r.IntN(2) == 0, 1<<r.IntN(8)
 		got, want := root.complete(prefix, fuzzy, limit), completeByScan(all, prefix, fuzzy, limit)
 		if !slices.Equal(got, want) || !root.isBalanced() {
 			t.Fatalf("prefix %q, fuzzy %v, balanced %v: got %v, want %v", prefix, fuzzy, root.isBalanced(), got, want)

@@ -14,7 +14,7 @@ type entry struct {
 
 func newEntry(s []byte) *entry {
 	e := &entry{text: string(s)}
-	e.folded = text.Fold(e.text)
+	e.folded = text.Lower(e.text)
 	return e
 }
 

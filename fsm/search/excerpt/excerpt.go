@@ -22,7 +22,7 @@ type Style struct {
 // A Summary selects passages. The zero value keeps the whole text.
 type Summary struct {
 	Fragments, Words int
-	Separator        string // It follows each fragment.
+	Separator        string // It follows each fragment that has a match.
 }
 
 type word struct {
@@ -46,7 +46,9 @@ func (s *Style) Format(m *meter.Meter, source string, hits map[string]bool) stri
 	}
 	for _, f := range s.choose(m, words) {
 		out.passage(s, source[:words[f.to-1].end], words[f.from].start, words[f.from:f.to])
-		out.add(s.Separator)
+		if f.hits > 0 {
+			out.add(s.Separator)
+		}
 	}
 	return out.String()
 }

@@ -55,6 +55,8 @@ func (g *groups) addBy(row *Row, by []int) {
 	values, length := row.Values[by[0]:by[0]+1], len(g.key)
 	if len(values[0].Items) > 0 {
 		values = values[0].Items
+	} else if values[0].Kind == expr.List {
+		values = []expr.Value{{Kind: expr.Null}}
 	}
 	for i := 0; i < len(values) && g.m.Work(len(g.Reducers)) && g.m.Scanned(len(g.key)); i++ {
 		g.key = values[i].Canonical().Append(g.key[:length])

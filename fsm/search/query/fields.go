@@ -95,6 +95,9 @@ func (p *parser) inFields(fields []*schema.Field) *Node {
 			p.fields = append(p.fields, f)
 		}
 	}
+	if p.schema.NoFields && len(p.fields) > 0 {
+		p.fields = outer
+	}
 	return p.operandOf(Word)
 }
 
@@ -123,6 +126,10 @@ func (p *parser) number() (s string) {
 		return s + "-" + strings.TrimPrefix(value, "+")
 	case p.acceptAll("+", "$"):
 		return s + p.param()
+	case p.accept("-"):
+		s += "-"
+	case p.accept("+"):
+		s += "+"
 	}
 	if start := p.rest; !p.at("$") {
 		if low, _, found := strings.Cut(p.until(valueEnds), ".."); found {

@@ -47,7 +47,7 @@ func Parse(source string, s *schema.Schema, o Options) (*Query, error) {
 	}
 	p := &parser{scanner: scanner{source: source, rest: source}, Options: o, schema: s, query: &Query{}}
 	for _, f := range s.Fields {
-		if f.Type == schema.Text && (len(o.InFields) == 0 || slices.Contains(o.InFields, f.Name)) {
+		if f.Type == schema.Text && (len(o.InFields) == 0 || s.NoFields || slices.Contains(o.InFields, f.Name)) {
 			p.fields = append(p.fields, f)
 		}
 	}

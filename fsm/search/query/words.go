@@ -27,8 +27,10 @@ func (p *parser) wildcard() Pattern {
 	p.expect("w")
 	defer p.needDialect2("a wildcard pattern")
 	raw := p.quoted()
-	if name, found := strings.CutPrefix(raw, "$"); found && p.Params[name] != "" {
-		raw = p.Params[name]
+	if name, found := strings.CutPrefix(raw, "$"); found {
+		if value, defined := p.Params[name]; defined {
+			raw = value
+		}
 	}
 	return Pattern{Match: Wildcard, Text: raw}
 }
@@ -190,7 +192,7 @@ func (p *parser) tags(f *schema.Field) *Node {
 		if !p.usable(pattern) {
 			continue
 		}
-		if pattern.Text == "" && !f.IndexEmpty {
+		if pattern.Match == Exact && pattern.Text == "" && !f.IndexEmpty {
 			p.fail(errEmpty)
 		}
 		n.Patterns = append(n.Patterns, pattern)
@@ -206,21 +208,42 @@ func (p *parser) tag() (pattern Pattern) {
 		return p.wildcard()
 	case p.atPhrase():
 		pattern.Text = text.Unescape(p.quoted())
-	case p.attached("$"):
-		pattern.Text = text.Unescape(p.param())
 	default:
-		start, length := p.rest, 0 // The length excludes spaces at the end, unless they are escaped.
-		for p.at("") && p.until(spaces+"*|{}") != "" {
-			length = len(start) - len(p.rest)
-		}
-		if pattern.Text = text.Unescape(start[:length]); length == 0 {
-			p.syntax("expected a tag")
-		}
+		pattern.Text = p.tagWords()
 	}
 	if pattern.Match = affix(before, p.attached("*")); pattern.Match == Exact {
 		pattern.Text = TrimTag(pattern.Text)
 	}
 	return pattern
+}
+
+// tagWords parses the words and parameters of a tag without quotes, and the spaces between them.
+func (p *parser) tagWords() string {
+	var tag strings.Builder
+	for first := true; ; first = false {
+		start := p.rest
+		isParam := p.at("$") && (first || p.atDefinedParam())
+		gap, word := start[:len(start)-len(p.rest)], ""
+		if isParam && p.attached("$") {
+			word = p.param()
+		} else if word = p.until(spaces + "*|{}"); word == "" {
+			if first {
+				p.syntax("expected a tag")
+			}
+			return tag.String()
+		}
+		if !first {
+			tag.WriteString(gap)
+		}
+		tag.WriteString(text.Unescape(word))
+	}
+}
+
+// atDefinedParam reports whether the "$" here starts a parameter, unlike that of "under $5".
+func (p *parser) atDefinedParam() bool {
+	name, _ := text.CutWord(p.rest[1:])
+	_, defined := p.Params[name]
+	return defined
 }
 
 // TrimTag removes the spaces around a tag, which are not indexed.

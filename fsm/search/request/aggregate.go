@@ -1,6 +1,7 @@
 package request
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -168,8 +169,8 @@ func (p *aggregateParser) readSort() {
 			}
 		}
 		p.newArrange(b, by)
-		if p.needed = most == 0; page != nil {
-			p.limit(b, page.Offset, page.Count)
+		if p.needed = most == 0 && len(by) > 0; page != nil {
+			p.limit(b, page.Offset, cmp.Or(most, page.Count))
 		} else if most > 0 {
 			p.last.Count = most
 		}

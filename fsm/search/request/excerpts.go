@@ -91,7 +91,7 @@ func (p *searchParser) readExcerptClause(accept func() bool) (styles []*excerpt.
 func (p *searchParser) checkExcerpts() {
 	switch s := p.schema; {
 	case p.Excerpts == nil:
-	case slices.Contains(s.Options, "NOHL") || slices.Contains(s.Options, "NOOFFSETS"):
+	case slices.Contains(s.Options, "NOHL") || s.NoOffsets:
 		p.Failf("Cannot use highlight/summarize because NOOFFSETS or NOHL was specified at index level")
 	case s.JSON && !p.NoContent && (p.returned == nil || p.Dialect > 2):
 		p.Failf("HIGHLIGHT and SUMMARIZE cannot change JSON text: name the fields in RETURN, and use dialect 1 or 2")

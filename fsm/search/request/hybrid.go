@@ -56,6 +56,9 @@ func Hybrid(s *schema.Schema, args []string, settings Settings) (*Request, error
 }
 
 func (p *hybridParser) readSearch() {
+	if p.text == "2" { // The optional number of queries.
+		p.text = p.Text()
+	}
 	if !strings.EqualFold(p.text, "SEARCH") {
 		p.Failf("SEARCH argument is required: it must follow the name of the index")
 	}

@@ -1,8 +1,8 @@
 // Package request parses the arguments of FT.SEARCH, FT.AGGREGATE and FT.HYBRID into queries and plans.
 //
 // The client's node and every shard parse the same arguments, which spares a wire format for plans.
-// Nodes of different releases must therefore derive the same columns and steps from them: a change to
-// those needs a feature level.
+// Nodes of different releases must therefore derive the same columns and kinds of steps from them:
+// a change to those needs a feature level.
 package request
 
 import (

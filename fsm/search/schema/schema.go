@@ -28,7 +28,10 @@ type Schema struct {
 	JSON     bool
 	Prefixes []string // Never empty.
 	Fields   []*Field
-	Options  []string // Flags that save memory in Redis. They are only reported.
+	Options  []string // Flags that save memory in Redis.
+
+	// Queries ignore the fields, frequencies or positions of words, which Redis would not store.
+	NoFields, NoFreqs, NoOffsets bool
 
 	// SkipInitialScan records the option of that name. The index has the older keys anyway.
 	SkipInitialScan bool
@@ -110,6 +113,9 @@ func (s *Schema) readOption(r *options.Reader) {
 		s.CustomStopWords = true
 	case "MAXTEXTFIELDS", "NOOFFSETS", "NOHL", "NOFIELDS", "NOFREQS":
 		s.Options = append(s.Options, option)
+		s.NoFields = s.NoFields || option == "NOFIELDS"
+		s.NoFreqs = s.NoFreqs || option == "NOFREQS"
+		s.NoOffsets = s.NoOffsets || option == "NOOFFSETS"
 	case "SKIPINITIALSCAN": // The contents of an index must not depend on its history.
 		s.SkipInitialScan = true
 	case "INDEXALL": // Every index has the set of all its documents.

@@ -42,7 +42,7 @@ func (s *Schema) Synonyms() Synonyms {
 func relate(pairs []string) Synonyms {
 	groups, words := map[string][]string{}, map[string][]string{}
 	for ; len(pairs) >= 2; pairs = pairs[2:] {
-		group, word := pairs[0], pairs[1]
+		group, word := pairs[0], text.Fold(pairs[1]) // Earlier releases stored only the lower case.
 		groups[word], words[group] = append(groups[word], group), append(words[group], word)
 	}
 	return Synonyms{groups, words}

@@ -65,9 +65,20 @@ func Words(s string) iter.Seq[string] {
 	}
 }
 
-// Fold converts s to lower case. If s is not UTF-8, only its ASCII letters change, so that different
-// binary values stay different.
+// Fold returns the form in which words and tags are compared. It is like Lower, and also drops a
+// combining dot after "i", which other programs produce as the lower case of "İ".
 func Fold(s string) string {
+	for i := range len(s) {
+		if c := s[i]; c >= utf8.RuneSelf || 'A' <= c && c <= 'Z' {
+			return strings.ReplaceAll(Lower(s), "i\u0307", "i")
+		}
+	}
+	return s
+}
+
+// Lower converts s to lower case. If s is not UTF-8, only its ASCII letters change, so that different
+// binary values stay different. The order of stored suggestions depends on it, so it must not change.
+func Lower(s string) string {
 	if utf8.ValidString(s) {
 		return strings.ToLower(s)
 	}
