@@ -118,7 +118,7 @@ func arrayOf(values ...jsondoc.Value) (expr.Value, error) {
 	return expr.Str(string(append(text, ']'))), nil
 }
 
-// whole returns a list of all names and values, except the payload. For all, see load.
+// whole returns a list of all names and values, except hidden ones. For all, see load.
 func (c *content) whole(s *schema.Schema, all bool) (expr.Value, error) {
 	switch {
 	case c.hash == nil && all:
@@ -129,9 +129,9 @@ func (c *content) whole(s *schema.Schema, all bool) (expr.Value, error) {
 	case c.hash.MemUsage() > meter.MaxBytes:
 		return expr.Value{}, meter.ErrMemory
 	}
-	items, payload := make([]expr.Value, 0, 2*c.hash.Len()), s.PayloadField.Identifier
+	items := make([]expr.Value, 0, 2*c.hash.Len())
 	c.hash.EachTimed(func(name, value []byte, at int64) bool {
-		if !c.expired(at) && (payload == "" || string(name) != payload) {
+		if !c.expired(at) && !s.Hides(string(name)) {
 			items = append(items, expr.Str(string(name)), expr.Str(string(value)))
 		}
 		return true

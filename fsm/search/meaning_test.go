@@ -88,3 +88,10 @@ func TestSortWithoutKeysKeepsAllRows(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestSettingsOfDocumentsAreHidden(t *testing.T) {
+	f := newFixture(t, "LANGUAGE_FIELD l SCORE_FIELD s PAYLOAD_FIELD p SCHEMA t TEXT")
+	f.hset("k", "t", "rad", "l", "german", "s", "0.5", "p", "x")
+	f.expect("all", f.search("*", ""), "1 k[t rad]")
+	f.expect("by name", f.search("*", "RETURN 2 l s"), "1 k[l german s 0.5]")
+}

@@ -201,6 +201,12 @@ func (s *Schema) compileFilter(r *options.Reader) {
 // Field returns the field that queries call name, or nil.
 func (s *Schema) Field(name string) *Field { return s.byName[name] }
 
+// Hides reports whether a field of a hash is returned only if a query asks for it by name.
+func (s *Schema) Hides(name string) bool {
+	return name != "" &&
+		(name == s.PayloadField.Identifier || name == s.LanguageField.Identifier || name == s.ScoreField.Identifier)
+}
+
 // Covers reports whether a key has one of the prefixes.
 func (s *Schema) Covers(key string) bool {
 	for _, prefix := range s.Prefixes {
