@@ -6,6 +6,7 @@ import "math"
 type SearchSettings struct {
 	Timeout, CursorMaxIdle                        int64 // ms
 	Dialect, MinPrefix, MaxExpansions, MaxResults int64
+	MaxAggregateResults                           int64
 	OnTimeout                                     string
 }
 
@@ -33,6 +34,9 @@ var searchTable = []directive{
 	{name: "search-max-search-results", def: "1000000",
 		value: integer(0, math.MaxInt32, func(s *Settings) *int64 { return &s.Search.MaxResults }),
 		doc:   "The largest offset or count in the `LIMIT` of `FT.SEARCH`."},
+	{name: "search-max-aggregate-results", def: "2147483647",
+		value: integer(1, math.MaxInt32, func(s *Settings) *int64 { return &s.Search.MaxAggregateResults }),
+		doc:   "The largest offset or count in a `LIMIT` of `FT.AGGREGATE` or `FT.HYBRID`."},
 	{name: "search-cursor-max-idle", def: "300000",
 		value: integer(1, math.MaxInt32, func(s *Settings) *int64 { return &s.Search.CursorMaxIdle }),
 		doc:   "How long an unread cursor of `FT.AGGREGATE` is kept, in milliseconds. `MAXIDLE` can only shorten it."},

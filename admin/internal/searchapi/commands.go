@@ -76,7 +76,10 @@ var entries = []entry{
 	{run: aliasList, noIndex: noSuchIndex, Spec: command.Spec{
 		Name: "FT.ALIASLIST", Arity: 2, Flags: reads, Syntax: "index", Summary: "Returns the aliases of an index.",
 	}},
-	{run: list, Spec: command.Spec{Name: "FT._LIST", Arity: 1, Flags: reads, Summary: "Returns the names of the database's indexes."}},
+	{run: list, Spec: command.Spec{
+		Name: "FT._LIST", Arity: 1, Flags: reads, Summary: "Returns the names of the database's indexes.",
+		Differs: "It is not in the ACL category `@admin`.",
+	}},
 	{run: definitions, Spec: command.Spec{
 		Name: "FT._DEFINITIONS", Arity: 1, Flags: reads, Summary: "Returns the arguments and aliases of all indexes of all databases.",
 		Differs: "This command is specific to Quorate. `quorate restore` uses it.",
@@ -243,6 +246,7 @@ func (c *call) settings() request.Settings {
 	return request.Settings{
 		Dialect: int(s.Dialect), TimeoutMs: int(s.Timeout), MinPrefix: int(s.MinPrefix),
 		MaxExpansions: int(s.MaxExpansions), MaxResults: int(s.MaxResults), Seed: rand.Uint64(),
+		MaxAggregateResults: int(s.MaxAggregateResults),
 	}
 }
 

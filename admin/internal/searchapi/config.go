@@ -10,12 +10,21 @@ import (
 var directives = map[string]string{
 	"CURSOR_MAX_IDLE":     "search-cursor-max-idle",
 	"DEFAULT_DIALECT":     "search-default-dialect",
+	"MAXAGGREGATERESULTS": "search-max-aggregate-results",
 	"MAXEXPANSIONS":       "search-max-prefix-expansions",
 	"MAXPREFIXEXPANSIONS": "search-max-prefix-expansions",
 	"MAXSEARCHRESULTS":    "search-max-search-results",
 	"MINPREFIX":           "search-min-prefix",
 	"ON_TIMEOUT":          "search-on-timeout",
 	"TIMEOUT":             "search-timeout",
+}
+
+// unlimited is the largest limit on results. FT.CONFIG sets it as -1, and shows it as "unlimited".
+const unlimited = "2147483647"
+
+// limitsResults reports whether an option can be unlimited.
+func limitsResults(option string) bool {
+	return option == "MAXSEARCHRESULTS" || option == "MAXAGGREGATERESULTS"
 }
 
 // configure implements FT.CONFIG.
@@ -34,6 +43,8 @@ func configure(c *call) error {
 		return fmt.Errorf("Unknown subcommand %.40q: use GET or SET", action)
 	case directives[option] == "":
 		return fmt.Errorf("Invalid option: %.40s is not supported by this server", option)
+	case limitsResults(option) && (value == "-1" || value == "unlimited"):
+		value = unlimited
 	}
 	return c.done(c.server.SetConfig(c.Session, []string{directives[option], value}))
 }
@@ -44,6 +55,9 @@ func (c *call) writeOptions(wanted string) {
 	for _, option := range slices.Sorted(maps.Keys(directives)) {
 		if wanted == "*" || wanted == option {
 			value := c.server.Config.Get(directives[option])[0].Value
+			if limitsResults(option) && value == unlimited {
+				value = "unlimited"
+			}
 			flat, nested = append(flat, option, value), append(nested, []string{option, value})
 		}
 	}

@@ -74,6 +74,9 @@ func (p *aggregateParser) readOption(option string) {
 		p.readSort()
 	case "LIMIT":
 		offset, count := p.readLimit()
+		if most := p.MaxAggregateResults; most > 0 && max(offset, count) > most {
+			p.Failf("LIMIT exceeds maximum of %d", most)
+		}
 		p.later(func(b *builder) { p.limit(b, offset, count) })
 	case "WITHCURSOR":
 		p.readCursor()

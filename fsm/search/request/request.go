@@ -23,6 +23,9 @@ type Settings struct {
 	MaxExpansions int
 	MaxResults    int // Of FT.SEARCH.
 	Seed          uint64
+
+	// MaxAggregateResults is checked only by the client's node. In shards, it is zero.
+	MaxAggregateResults int
 }
 
 // Scorer is the name of a relevance function.
