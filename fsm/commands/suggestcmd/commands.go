@@ -26,10 +26,10 @@ func commands() []*call.Command {
 			Syntax:  "key string",
 			Summary: "Removes a string from a suggestion dictionary.",
 		}},
-		{Read: get, Spec: command.Spec{
+		{Read: get, Options: []call.Option{{Word: "TRIM", From: 3, Level: rules.SearchAsInRedis}}, Spec: command.Spec{
 			Name: "FT.SUGGET", Arity: -3, Flags: command.ReadOnly, Complexity: "At most O(N) where N is the number of matches",
 			Keys:    command.FirstArg(command.KeyRO | command.KeyAccess),
-			Syntax:  "key prefix [FUZZY] [WITHSCORES] [WITHPAYLOADS] [MAX count]",
+			Syntax:  "key prefix [FUZZY] [WITHSCORES] [WITHPAYLOADS] [MAX count] [TRIM]",
 			Summary: "Returns the best completions of a prefix.",
 		}},
 		{Read: length, Metered: true, Spec: command.Spec{
@@ -121,12 +121,14 @@ func length(c *call.ReadCall) {
 }
 
 type getOptions struct {
-	fuzzy, scores, payloads bool
-	limit                   int64
+	fuzzy, scores, payloads, trim bool
+	respell                       bool // Other spellings of the prefix match too.
+	limit                         int64
 }
 
 func readGetOptions(c *call.ReadCall) (o getOptions, ok bool) {
-	o.limit, ok = 5, true
+	asInRedis := c.Level().Has(rules.SearchAsInRedis)
+	o.limit, o.respell, ok = 5, asInRedis, true
 	for i := 3; ok && i < len(c.Args); i++ {
 		switch arg := c.Args[i]; {
 		case call.IsWord(arg, "FUZZY"):
@@ -135,6 +137,8 @@ func readGetOptions(c *call.ReadCall) (o getOptions, ok bool) {
 			o.scores = true
 		case call.IsWord(arg, "WITHPAYLOADS"):
 			o.payloads = true
+		case call.IsWord(arg, "TRIM") && asInRedis:
+			o.trim = true
 		case call.IsWord(arg, "MAX") && i+1 < len(c.Args):
 			i++
 			o.limit, ok = c.IntArgIn(i, 1, math.MaxInt32)
@@ -167,7 +171,7 @@ func get(c *call.ReadCall) {
 }
 
 func (o getOptions) reply(c *call.ReadCall, d *dictionary) {
-	found := d.root.complete(text.Lower(string(c.Args[2])), o.fuzzy, int(o.limit))
+	found := d.root.complete(text.Lower(string(c.Args[2])), o)
 	width := 1
 	for _, extra := range [...]bool{o.scores, o.payloads} {
 		if extra {

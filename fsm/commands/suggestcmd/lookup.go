@@ -13,6 +13,7 @@ import (
 const (
 	exactRank   = 1 << 31 // Of a string that equals the prefix.
 	fuzzyFactor = 1 / (math.E * math.E)
+	trimFactor  = 10 // TRIM drops the matches that the best one exceeds by more than this factor.
 )
 
 type match struct {
@@ -29,21 +30,36 @@ func compareMatches(a, b match) int {
 
 // A lookup finds the best completions of a prefix in lower case.
 type lookup struct {
-	prefix string
-	best   pipeline.Top[match]
-	fuzzy  bool // The exact matches are done.
+	prefix    string
+	spellings []string // The prefixes of exact matches.
+	best      pipeline.Top[match]
+	fuzzy     bool // The exact matches are done.
 }
 
-func (n *node) complete(prefix string, fuzzy bool, limit int) []match {
-	l := lookup{prefix: prefix, best: pipeline.Top[match]{Limit: limit, Compare: compareMatches}}
-	l.scan(n, prefix, &entry{})
-	if l.fuzzy = fuzzy; fuzzy {
+func (n *node) complete(prefix string, o getOptions) []match {
+	l := lookup{prefix: prefix, spellings: []string{prefix}, best: pipeline.Top[match]{Limit: int(o.limit), Compare: compareMatches}}
+	if o.respell {
+		l.spellings = n.spellings(prefix)
+	}
+	for _, spelling := range l.spellings {
+		l.scan(n, spelling, &entry{})
+	}
+	if l.fuzzy = o.fuzzy; l.fuzzy {
 		for _, variant := range n.variants(prefix) {
 			l.scan(n, variant, &entry{})
 		}
 	}
 	slices.SortFunc(l.best.Items, compareMatches)
-	return l.best.Items
+	found := l.best.Items
+	for o.trim && len(found) > 1 && found[len(found)-1].rank < found[0].rank/trimFactor {
+		found = found[:len(found)-1]
+	}
+	return found
+}
+
+// isExact reports whether an entry matches without FUZZY.
+func (l *lookup) isExact(e *entry) bool {
+	return slices.ContainsFunc(l.spellings, func(s string) bool { return strings.HasPrefix(e.folded, s) })
 }
 
 // weigh lowers a score by the number of bytes that a completion adds.
@@ -82,7 +98,7 @@ func (l *lookup) scan(n *node, start string, low *entry) {
 // that it can usually skip the other one.
 func (l *lookup) scanAround(n *node, start string, low *entry) {
 	m := match{n.entry, l.weigh(n.score, len(n.folded))}
-	if l.best.Admits(m) && l.fuzzy != strings.HasPrefix(n.folded, l.prefix) {
+	if l.best.Admits(m) && (!l.fuzzy || !l.isExact(n.entry)) {
 		l.best.Add(m)
 	}
 	if l.bound(n.right) > l.bound(n.left) {
@@ -99,7 +115,7 @@ func (l *lookup) scanAround(n *node, start string, low *entry) {
 func (n *node) variants(prefix string) (distinct []string) {
 	var all []string
 	consider := func(s string) {
-		if e := n.first(func(e *entry) bool { return e.folded >= s }); e != nil && strings.HasPrefix(e.folded, s) {
+		if e := n.withPrefix(s); e != nil {
 			all = append(all, e.folded[:len(s)])
 		}
 	}

@@ -15,8 +15,9 @@ import (
 
 // completeByScan is the model: it compares the prefix with each prefix of each entry.
 func completeByScan(all map[string]*entry, prefix string, fuzzy bool, limit int) (found []match) {
+	sigma := func(s string) string { return strings.ReplaceAll(s, "ς", "σ") }
 	for _, e := range all {
-		l, near := lookup{prefix: prefix, fuzzy: !strings.HasPrefix(e.folded, prefix)}, false
+		l, near := lookup{prefix: prefix, fuzzy: !strings.HasPrefix(sigma(e.folded), sigma(prefix))}, false
 		for i := range e.folded + " " {
 			near = near || text.WithinDistance([]rune(prefix), e.folded[:i], 1)
 		}
@@ -36,7 +37,7 @@ func TestLookupAgainstModel(t *testing.T) {
 	r := rand.New(rand.NewPCG(seeds.New(t), 0))
 	word := func(length int) (s string) {
 		for range length {
-			s += string([]rune("abAéÉc")[r.IntN(6)])
+			s += string([]rune("aσAéÉς")[r.IntN(6)])
 		}
 		return s
 	}
@@ -51,7 +52,7 @@ func TestLookupAgainstModel(t *testing.T) {
 			root, all[e.text] = root.with(e), e
 		}
 		prefix, fuzzy, limit := text.Lower(word(r.IntN(5))), r.IntN(2) == 0, 1<<r.IntN(8)
-		got, want := root.complete(prefix, fuzzy, limit), completeByScan(all, prefix, fuzzy, limit)
+		got, want := root.complete(prefix, getOptions{fuzzy: fuzzy, respell: true, limit: int64(limit)}), completeByScan(all, prefix, fuzzy, limit)
 		if !slices.Equal(got, want) || !root.isBalanced() {
 			t.Fatalf("prefix %q, fuzzy %v, balanced %v: got %v, want %v", prefix, fuzzy, root.isBalanced(), got, want)
 		}
@@ -90,7 +91,7 @@ func BenchmarkComplete(b *testing.B) {
 		b.Run(strconv.Itoa(size), func(b *testing.B) {
 			root := numbered(size, skewed)
 			for b.Loop() {
-				root.complete("item"+strconv.Itoa(skewed(0)), false, 5)
+				root.complete("item"+strconv.Itoa(skewed(0)), getOptions{respell: true, limit: 5})
 			}
 		})
 	}

@@ -122,6 +122,14 @@ func (n *node) first(reached func(*entry) bool) (found *entry) {
 	return found
 }
 
+// withPrefix returns the first entry that begins with s, or nil.
+func (n *node) withPrefix(s string) *entry {
+	if e := n.first(func(e *entry) bool { return e.folded >= s }); e != nil && strings.HasPrefix(e.folded, s) {
+		return e
+	}
+	return nil
+}
+
 func (n *node) each(visit func(*entry) bool) bool {
 	return n == nil || n.left.each(visit) && visit(n.entry) && n.right.each(visit)
 }
