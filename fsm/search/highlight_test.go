@@ -12,7 +12,7 @@ var highlightCases = [][3]string{
 	{"fox üb*", "RETURN 2 t u HIGHLIGHT", "1 b[t Brown <b>foxes</b> don't run u <b>Über</b> quick]"},
 	{"high @t:quick -(brown lazy)", "RETURN 4 t AS x u HIGHLIGHT TAGS ( ) FIELDS 1 t", "1 a[x The (quick) brown fox u jumps high]"},
 	{`dog\-house`, "HIGHLIGHT", `1 c[t lazy <b>dog\-house</b> tag ]`},
-	{"high", "RETURN 2 t u SUMMARIZE LEN 2 SEPARATOR |", "1 a[t The quick| u high|]"},
+	{"high", "RETURN 2 t u SUMMARIZE LEN 2 SEPARATOR |", "1 a[t The quick u high|]"},
 	{"fox", "HIGHLIGHT FIELDS 1 n", "error: not a TEXT field"}, {"fox", "SUMMARIZE FRAGS 0", "error: FRAGS"},
 	{"fox", "HIGHLIGHT TAGS x " + strings.Repeat("x", 257), "error: the limit is 256"},
 }

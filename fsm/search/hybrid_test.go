@@ -38,3 +38,8 @@ func TestHybrid(t *testing.T) {
 		f.expect(c[0]+" "+c[1], f.hybrid(c[0], c[1]), c[2])
 	}
 }
+
+func TestHybridWithNumberOfQueries(t *testing.T) {
+	f, args := sample(t), arguments("2", "SEARCH high VSIM @v $q LOAD 0 PARAMS 2 q", []string{blob(4)})
+	f.expect("2", f.describe(request.Hybrid(f.index().QuerySchema(), args, testSettings)), "2 a b")
+}

@@ -95,3 +95,13 @@ func TestSettingsOfDocumentsAreHidden(t *testing.T) {
 	f.expect("all", f.search("*", ""), "1 k[t rad]")
 	f.expect("by name", f.search("*", "RETURN 2 l s"), "1 k[l german s 0.5]")
 }
+
+func TestWeightOfOtherConditions(t *testing.T) {
+	f := newFixture(t, "SCHEMA g TAG n NUMERIC")
+	f.hset("a", "g", "x")
+	f.hset("b", "g", "y", "n", "1")
+	for _, scorer := range []string{"BM25STD", "TFIDF", "TFIDF.DOCNORM"} {
+		got := f.search("@g:{x|y}=>{$weight:1} (~@n>0)=>{$weight:3}", "NOCONTENT WITHSCORES SCORER "+scorer)
+		f.expect(scorer, got, "2 b=4.0000 a=1.0000")
+	}
+}

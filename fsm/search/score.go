@@ -1,6 +1,7 @@
 package search
 
 import (
+	"cmp"
 	"math"
 	"math/bits"
 	"slices"
@@ -11,9 +12,9 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
-// This file computes relevance. Source: Redis's page "Scoring documents". Only words contribute, and
-// all expansions of a stem or pattern count as one word, whose statistics shards can add up.
-// The form that the query has used adds a bonus, so that it ranks above the others with its stem.
+// This file computes relevance. Source: Redis's page "Scoring documents". All expansions of a stem or
+// pattern count as one word, whose statistics shards can add up. The form that the query has used
+// adds a bonus, so that it ranks above the others with its stem.
 
 // Statistics has the number of documents, their total length, and then the number of documents for
 // each of a query's words, followed by those for their exact forms.
@@ -64,13 +65,13 @@ func (e *evaluation) statistics() Statistics {
 // A scorer computes the scores of one query.
 type scorer struct {
 	*evaluation
-	hasWords      bool
+	ranks         bool
 	averageLength float64
 }
 
 // newScorer uses the shard's own statistics if stats does not belong to the query.
 func newScorer(e *evaluation, stats Statistics) *scorer {
-	s := &scorer{evaluation: e, hasWords: len(e.root.Words()) > 0}
+	s := &scorer{evaluation: e, ranks: e.root.Ranks()}
 	if !e.request.NeedsStatistics() {
 		return s
 	}
@@ -102,12 +103,12 @@ func (s *scorer) score(d *document) float64 {
 	if name == request.Hamming {
 		return s.hamming(d)
 	}
-	if name == request.DocScore || !s.hasWords {
+	if name == request.DocScore || !s.ranks {
 		return d.score
 	}
 	s.words.scan(&s.m, d)
 	s.m.Work(len(s.clauses))
-	switch sum := s.sum(s.root, d); {
+	switch sum := s.sum(s.root, d, false); {
 	case name == request.DisMax || sum == 0:
 		return sum
 	case name == request.BM25Std:
@@ -115,24 +116,28 @@ func (s *scorer) score(d *document) float64 {
 	case name == request.BM25StdTanh:
 		return math.Tanh(d.score * sum / float64(s.request.TanhFactor))
 	case name == request.TFIDF:
-		return d.score * sum / s.highestFrequency(d) / s.root.spread(&s.m, d)
+		return d.score * sum / cmp.Or(s.highestFrequency(d), 1) / s.root.spread(&s.m, d)
 	case name == request.TFIDFDocNorm:
-		return d.score * sum / float64(d.length) / s.root.spread(&s.m, d)
+		return d.score * sum / float64(max(d.length, 1)) / s.root.spread(&s.m, d)
 	default:
 		return d.score * sum / s.root.spread(&s.m, d)
 	}
 }
 
-// sum adds up the words of the clauses that the scanned document satisfies.
-func (s *scorer) sum(c *clause, d *document) (sum float64) {
+// sum adds up the words of the clauses that the scanned document satisfies. Within a clause
+// that has a weight, each other condition counts as 1.
+func (s *scorer) sum(c *clause, d *document, weighted bool) (sum float64) {
 	if c.Op == query.Word {
 		return c.Weight * (s.word(c, d) + s.word(c.exact, d))
 	}
 	if c.Op == query.Not || c.Op == query.And && c != s.root && !c.has(d) {
 		return 0
 	}
+	if weighted = weighted || c.Weighted; weighted && len(c.children) == 0 && c.has(d) {
+		return c.Weight
+	}
 	for _, child := range c.children {
-		if part := s.sum(child, d); c.Op == query.Or && s.request.Scorer == request.DisMax {
+		if part := s.sum(child, d, weighted); c.Op == query.Or && s.request.Scorer == request.DisMax {
 			sum = max(sum, part)
 		} else {
 			sum += part

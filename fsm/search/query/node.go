@@ -6,6 +6,8 @@
 package query
 
 import (
+	"slices"
+
 	"github.com/quorate/quorate/fsm/geo"
 	"github.com/quorate/quorate/fsm/search/schema"
 )
@@ -42,7 +44,8 @@ type Node struct {
 	Op       Op
 	Children []*Node
 	Weight   float64
-	Slop     int // How many other words may lie between the children; -1 for any number.
+	Weighted bool // The query has set Weight, so conditions other than words count for the score too.
+	Slop     int  // How many other words may lie between the children; -1 for any number.
 	InOrder  bool
 
 	Field    *schema.Field
@@ -100,6 +103,11 @@ func (q *Query) Restrict(conditions ...*Node) {
 	if len(conditions) > 0 {
 		q.Root = &Node{Op: And, Weight: 1, Slop: -1, Children: append([]*Node{q.Root}, conditions...)}
 	}
+}
+
+// Ranks reports whether n has a word or a weight that is not negated.
+func (n *Node) Ranks() bool {
+	return n.Op != Not && (n.Op == Word || n.Weighted || slices.ContainsFunc(n.Children, (*Node).Ranks))
 }
 
 // Words returns the Word nodes below n that are not negated, in the order of the query.

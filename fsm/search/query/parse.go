@@ -96,7 +96,7 @@ func (p *parser) join(op Op, children ...*Node) *Node {
 		return nil
 	}
 	first := children[0]
-	chain := first.Op == op && first.Weight == 1 && first.Slop == p.Slop && first.InOrder == p.InOrder
+	chain := first.Op == op && !first.Weighted && first.Slop == p.Slop && first.InOrder == p.InOrder
 	if (op == And || op == Or) && (chain || len(children) == 1) {
 		return p.adopt(first, children[1:])
 	}
@@ -205,7 +205,7 @@ func (p *parser) option(name string, read func(*options.Reader)) {
 func (n *Node) readAttribute(r *options.Reader) {
 	switch {
 	case r.Accept("WEIGHT"):
-		n.Weight = r.Float(0, schema.MaxWeight)
+		n.Weight, n.Weighted = r.Float(0, schema.MaxWeight), true
 	case r.Accept("SLOP"):
 		n.Slop = r.Int(-1, MaxBytes)
 	case r.Accept("INORDER"):

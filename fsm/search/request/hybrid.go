@@ -231,7 +231,7 @@ func (p *hybridParser) planRankings(nearby *query.Query, v *query.Vector) {
 	}
 	byText, byVector := &p.fusion.Rankings[0], &p.fusion.Rankings[1]
 	byText.Steps, byText.Score = p.Rankings[0].Plan.Steps, func(score float64) float64 { return score }
-	if len(p.Query.Root.Words()) == 0 && p.Scorer != DocScore && p.Scorer != Hamming {
+	if !p.Query.Root.Ranks() && p.Scorer != DocScore && p.Scorer != Hamming {
 		byText.Score = func(float64) float64 { return 0 } // A constant would outweigh the similarity.
 	}
 	byVector.Steps, byVector.Score = p.Rankings[1].Plan.Steps, func(distance float64) float64 { return 1 - distance/2 }

@@ -65,6 +65,7 @@ type Request struct {
 
 	// These are for FT.AGGREGATE. CursorCount is zero without WITHCURSOR.
 	CursorCount, CursorIdleMs int
+	WithCount                 bool // Even an empty page of the cursor has the total.
 
 	// Rankings holds the text and vector requests of FT.HYBRID. Query is then the text query.
 	Rankings []*Request
@@ -127,6 +128,7 @@ func (p *parser) readOption(option string) {
 	case "PAYLOAD":
 		p.Payload = p.Text()
 	case "WITHCOUNT", "WITHOUTCOUNT": // The count is always exact.
+		p.WithCount = option == "WITHCOUNT"
 	case "FORMAT":
 		if !p.Accept("STRING") {
 			p.Unsupported("FORMAT " + p.Keyword())

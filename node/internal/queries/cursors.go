@@ -55,6 +55,7 @@ type Page struct {
 
 type cursor struct {
 	user, index string
+	withCount   bool // See request.Request.
 	prefixes    []string
 	recheck     func(prefixes []string) (exists, allowed bool) // See Result.Recheck.
 	total       int64
@@ -81,7 +82,7 @@ func (q *Queries) FirstPage(r *Result, user, index string, maxIdle time.Duration
 	if p.Total = r.Total; r.CursorCount == 0 || n < r.CursorCount {
 		return p, nil
 	}
-	c := &cursor{user: user, index: index, total: r.Total, count: r.CursorCount}
+	c := &cursor{user: user, index: index, total: r.Total, count: r.CursorCount, withCount: r.WithCount}
 	c.prefixes, c.recheck = r.prefixes, r.Recheck
 	var encoded []byte
 	for i := n; i < len(r.Rows) && len(c.rows) <= maxCursorBytes; i++ {
@@ -159,7 +160,7 @@ func (cs *cursors) read(req CursorRead) []byte {
 		r.Bytes()
 	}
 	page := c.rows[:len(c.rows)-len(r.Rest)]
-	if n == 0 {
+	if n == 0 && !c.withCount {
 		c.total = 0
 	}
 	if c.rows = r.Rest; len(c.rows) > 0 || n == c.count {

@@ -105,3 +105,25 @@ func TestSearchClientsReadPastAFullPage(t *testing.T) {
 		t.Errorf("deleting an exhausted cursor: %q, %v", r.Raw, err)
 	}
 }
+
+func TestSearchClientsPageThroughResults(t *testing.T) {
+	conn := e2e.DialNode(t, e2e.StartStandalone(t), 0)
+	for _, step := range [][2]string{
+		{"FT.CREATE i SCHEMA n NUMERIC", "+OK"},
+		{"FT.CONFIG SET MAXSEARCHRESULTS -1", "+OK"},
+		{"FT.CONFIG GET MAXSEARCHRESULTS", "unlimited"},
+		{"FT.SEARCH i * LIMIT 0 5000000", ":0"},
+		{"FT.CONFIG SET MAXAGGREGATERESULTS 5", "+OK"},
+		{"FT.AGGREGATE i * LIMIT 0 6", "LIMIT exceeds maximum of 5"},
+		{"FT.CONFIG SET MAXAGGREGATERESULTS -1", "+OK"},
+		{"FT.AGGREGATE i * LIMIT 0 6", ":0"},
+		{"HSET k n 1", ":1"},
+	} {
+		if got := e2e.Do(t, conn, strings.Fields(step[0])...).Raw; !strings.Contains(string(got), step[1]) {
+			t.Fatalf("%s: got %q, want %q", step[0], got, step[1])
+		}
+	}
+	first := e2e.Do(t, conn, strings.Fields("FT.AGGREGATE i * WITHCOUNT WITHCURSOR COUNT 1")...)
+	cursor := strings.Trim(string(first.Elems[1].Raw), ":\r\n")
+	expectRaw(t, conn, "*2\r\n*1\r\n:1\r\n:0\r\n", "FT.CURSOR", "READ", "i", cursor)
+}
