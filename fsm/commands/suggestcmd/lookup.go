@@ -42,11 +42,11 @@ func (n *node) complete(prefix string, o getOptions) []match {
 		l.spellings = n.spellings(prefix)
 	}
 	for _, spelling := range l.spellings {
-		l.scan(n, spelling, &entry{})
+		l.scan(n, spelling)
 	}
-	if l.fuzzy = o.fuzzy; l.fuzzy {
+	if l.fuzzy = o.fuzzy; l.fuzzy && l.best.Admits(match{&entry{}, l.bound(n)}) {
 		for _, variant := range n.variants(prefix) {
-			l.scan(n, variant, &entry{})
+			l.scan(n, variant)
 		}
 	}
 	slices.SortFunc(l.best.Items, compareMatches)
@@ -76,57 +76,79 @@ func (l *lookup) weigh(score float64, length int) float64 {
 // bound returns a rank that no entry of n exceeds.
 func (l *lookup) bound(n *node) float64 {
 	if n == nil {
-		return 0
+		return math.Inf(-1)
 	}
-	return max(l.weigh(n.bestShort, int(n.shortest)), l.weigh(n.bestLong, int(n.shortest)+1))
+	rank, shorter := math.Inf(-1), math.Inf(-1)
+	for i, score := range n.best {
+		if score > shorter || score < 0 { // Otherwise, a shorter string ranks at least as high.
+			rank, shorter = max(rank, l.weigh(score, int(n.shortest)+i)), max(shorter, score)
+		}
+	}
+	if rank < 0 { // Length raises a negative score.
+		rank = max(rank, l.weigh(n.best[lastLength], int(n.longest)))
+	}
+	return rank
 }
 
-// scan offers the entries that begin with start. All entries of n follow low.
-func (l *lookup) scan(n *node, start string, low *entry) {
-	switch {
-	case n == nil || !l.best.Admits(match{low, l.bound(n)}):
-	case strings.HasPrefix(n.folded, start):
-		l.scanAround(n, start, low)
-	case n.folded < start:
-		l.scan(n.right, start, n.entry)
-	default:
-		l.scan(n.left, start, low)
-	}
+// A branch is a subtree that a scan may visit.
+type branch struct {
+	*node
+	limit match // No entry of the subtree precedes it in the result.
+	// These report whether the entries before and after the subtree match. If both do, all do.
+	afterMatch, beforeMatch bool
 }
 
-// scanAround is scan for a tree whose root matches. It visits the more promising child first, so
-// that it can usually skip the other one.
-func (l *lookup) scanAround(n *node, start string, low *entry) {
-	m := match{n.entry, l.weigh(n.score, len(n.folded))}
-	if l.best.Admits(m) && (!l.fuzzy || !l.isExact(n.entry)) {
+// scan offers the entries that begin with start.
+func (l *lookup) scan(n *node, start string) {
+	n = n.withPrefix(start)
+	l.visit(branch{node: n, limit: match{&entry{}, l.bound(n)}}, start)
+}
+
+// visit scans a branch whose root matches. It takes the more promising child first, so that it can
+// usually skip the other one.
+func (l *lookup) visit(b branch, start string) {
+	if b.node == nil || !l.best.Admits(b.limit) {
+		return
+	}
+	m := match{b.entry, l.weigh(b.score, len(b.folded))}
+	if l.best.Admits(m) && (!l.fuzzy || !l.isExact(b.entry)) {
 		l.best.Add(m)
 	}
-	if l.bound(n.right) > l.bound(n.left) {
-		l.scan(n.right, start, n.entry)
-		l.scan(n.left, start, low)
-	} else {
-		l.scan(n.left, start, low)
-		l.scan(n.right, start, n.entry)
+	left, right := b.left, b.right
+	if !b.afterMatch {
+		left = left.withPrefix(start)
 	}
+	if !b.beforeMatch {
+		right = right.withPrefix(start)
+	}
+	first := branch{left, match{b.limit.entry, l.bound(left)}, b.afterMatch, true}
+	second := branch{right, match{b.entry, l.bound(right)}, true, b.beforeMatch}
+	if second.limit.rank > first.limit.rank {
+		first, second = second, first
+	}
+	l.visit(first, start)
+	l.visit(second, start)
 }
 
 // variants returns the prefixes of entries that differ from prefix by one character. None of them
 // begins with another.
 func (n *node) variants(prefix string) (distinct []string) {
 	var all []string
-	consider := func(s string) {
+	consider := func(n *node, s string) {
 		if e := n.withPrefix(s); e != nil {
 			all = append(all, e.folded[:len(s)])
 		}
 	}
 	for i := range prefix {
 		head, tail := prefix[:i], prefix[characterEnd(prefix, i):]
-		consider(head + tail)
+		n = n.withPrefix(head)
+		consider(n, head+tail)
 		e := n.first(func(e *entry) bool { return e.folded > head })
 		for tail != "" && e != nil && strings.HasPrefix(e.folded, head) {
 			longer := e.folded[:characterEnd(e.folded, i)]
-			consider(longer + tail)
-			consider(longer + prefix[i:])
+			below := n.withPrefix(longer)
+			consider(below, longer+tail)
+			consider(below, longer+prefix[i:])
 			e = n.first(func(e *entry) bool { return e.folded > longer && !strings.HasPrefix(e.folded, longer) })
 		}
 	}

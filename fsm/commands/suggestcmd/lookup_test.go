@@ -44,7 +44,7 @@ func TestLookupAgainstModel(t *testing.T) {
 	var root *node
 	all := map[string]*entry{}
 	for range 1500 {
-		e := newEntry([]byte(word(1 + r.IntN(5))))
+		e := newEntry([]byte(word(1 + r.IntN(7))))
 		if e.score = float64(r.IntN(5) - 1); all[e.text] != nil && r.IntN(2) == 0 {
 			root = root.without(e)
 			delete(all, e.text)
@@ -72,14 +72,14 @@ func numbered(size int, score func(i int) int) *node {
 }
 
 func TestLookupSkipsMostEntries(t *testing.T) {
-	for _, slope := range []int{-1, 0, 1} {
-		root, comparisons := numbered(50_000, func(i int) int { return 50_000 + slope*i }), 0
+	for _, line := range [][2]int{{50_000, -1}, {50_000, 0}, {50_000, 1}, {-1, -1}} {
+		root, comparisons := numbered(50_000, func(i int) int { return line[0] + line[1]*i }), 0
 		l := lookup{prefix: "i", best: pipeline.Top[match]{Limit: 5, Compare: func(a, b match) int {
 			comparisons++
 			return compareMatches(a, b)
 		}}}
-		if l.scan(root, l.prefix, &entry{}); comparisons > 2000 {
-			t.Errorf("slope %d: %d comparisons", slope, comparisons)
+		if l.scan(root, l.prefix); comparisons > 1000 {
+			t.Errorf("scores %v: %d comparisons", line, comparisons)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package suggestcmd
 
 import (
+	"math"
 	"strings"
 
 	"github.com/quorate/quorate/fsm/search/text"
@@ -25,14 +26,18 @@ func (e *entry) compare(other *entry) int {
 	return strings.Compare(e.text, other.text)
 }
 
+// lastLength is the last index of node.best. With it, a node fills 64 bytes.
+const lastLength = 3
+
 // A node is an immutable tree. Nil is the empty one.
 type node struct {
 	*entry
 	left, right *node
-	bestShort   float64 // The highest score of the shortest strings, but at least 0.
-	bestLong    float64 // Likewise, of all other strings.
-	shortest    int32   // The length of the shortest folded string.
-	levels      int32
+	// best has the highest score of the folded strings with the lengths shortest, shortest+1 and so
+	// on. Its last element includes all longer strings.
+	best              [lastLength + 1]float64
+	shortest, longest int16
+	levels            int32
 }
 
 func (n *node) height() int32 {
@@ -43,20 +48,32 @@ func (n *node) height() int32 {
 }
 
 func newNode(left *node, e *entry, right *node) *node {
-	n := &node{e, left, right, max(e.score, 0), 0, int32(len(e.folded)), 1 + max(left.height(), right.height())}
-	for _, child := range [...]*node{left, right} {
-		switch {
-		case child == nil:
-		case child.shortest < n.shortest:
-			n.bestLong = max(n.bestLong, n.bestShort, child.bestLong)
-			n.bestShort, n.shortest = child.bestShort, child.shortest
-		case child.shortest > n.shortest:
-			n.bestLong = max(n.bestLong, child.bestShort, child.bestLong)
-		default:
-			n.bestShort, n.bestLong = max(n.bestShort, child.bestShort), max(n.bestLong, child.bestLong)
+	length := int16(len(e.folded))
+	n := &node{entry: e, left: left, right: right, shortest: length, longest: length}
+	n.levels = 1 + max(left.height(), right.height())
+	children := [...]*node{left, right}
+	for _, child := range children {
+		if child != nil {
+			n.shortest, n.longest = min(n.shortest, child.shortest), max(n.longest, child.longest)
+		}
+	}
+	for i := range n.best {
+		n.best[i] = math.Inf(-1)
+	}
+	n.include(length, e.score)
+	for _, child := range children {
+		for i := int16(0); child != nil && i <= lastLength; i++ {
+			n.include(child.shortest+i, child.best[i])
 		}
 	}
 	return n
+}
+
+// include records a score in best.
+func (n *node) include(length int16, score float64) {
+	if best := &n.best[min(length-n.shortest, lastLength)]; score > *best {
+		*best = score
+	}
 }
 
 // balanced is like newNode, for trees whose heights differ by at most two.
@@ -122,12 +139,17 @@ func (n *node) first(reached func(*entry) bool) (found *entry) {
 	return found
 }
 
-// withPrefix returns the first entry that begins with s, or nil.
-func (n *node) withPrefix(s string) *entry {
-	if e := n.first(func(e *entry) bool { return e.folded >= s }); e != nil && strings.HasPrefix(e.folded, s) {
-		return e
+// withPrefix returns the smallest subtree that has all entries that begin with s. Its root is one of
+// them, or it is nil.
+func (n *node) withPrefix(s string) *node {
+	for n != nil && !strings.HasPrefix(n.folded, s) {
+		if n.folded < s {
+			n = n.right
+		} else {
+			n = n.left
+		}
 	}
-	return nil
+	return n
 }
 
 func (n *node) each(visit func(*entry) bool) bool {
