@@ -76,6 +76,7 @@ func TestReturnedNumbers(t *testing.T) {
 	} {
 		f.hset("k", "n", stored)
 		f.expect(stored, f.search("*", "RETURN 1 n"), "1 k[n "+want+"]")
+		f.expect(stored, f.search("*", "SORTBY n"), "1 k[n "+stored+"]")
 	}
 }
 
@@ -104,4 +105,16 @@ func TestWeightOfOtherConditions(t *testing.T) {
 		got := f.search("@g:{x|y}=>{$weight:1} (~@n>0)=>{$weight:3}", "NOCONTENT WITHSCORES SCORER "+scorer)
 		f.expect(scorer, got, "2 b=4.0000 a=1.0000")
 	}
+}
+
+func TestEmptyInputMatchesNothing(t *testing.T) {
+	f := newFixture(t, "SCHEMA g TAG t TEXT")
+	f.hset("k", "g", "", "t", "")
+	f.expect("empty", f.search(`"" | @g:{$x}`, "PARAMS 2 x", ""), "0")
+}
+
+func TestPathWithoutDot(t *testing.T) {
+	f := newFixture(t, "ON JSON SCHEMA $t TEXT")
+	f.setJSON("k", `{"t":"red"}`)
+	f.expect("$t", f.search("red", "NOCONTENT"), "1 k")
 }

@@ -46,10 +46,15 @@ func (e *evaluation) prepareScoring() {
 	for _, word := range e.root.Words() {
 		c, p := e.clauses[word], word.Patterns[0]
 		e.counted = append(e.counted, c)
-		if p.Match == query.Stemmed && slices.ContainsFunc(c.Fields, func(f *schema.Field) bool { return !f.NoStem }) {
-			c.exact = e.prepare(&query.Node{Op: query.Word, Fields: c.Fields, Patterns: []query.Pattern{{Text: p.Text}}})
-			exact = append(exact, c.exact)
+		if p.Match != query.Stemmed || !e.m.Keep(8*len(c.Fields)) {
+			continue
 		}
+		fields := c.Fields
+		if p.Stem != p.Text { // Such a word counts twice, but only where it is stemmed.
+			fields = slices.DeleteFunc(slices.Clone(fields), func(f *schema.Field) bool { return f.NoStem })
+		}
+		c.exact = e.prepare(&query.Node{Op: query.Word, Fields: fields, Patterns: []query.Pattern{{Text: p.Text}}})
+		exact = append(exact, c.exact)
 	}
 	e.counted = append(e.counted, exact...)
 }

@@ -71,7 +71,7 @@ func TestQuerySyntax(t *testing.T) {
 var aggregationCases = [][2]string{
 	{"LOAD 3 @n AS x SORTBY 2 @x DESC", "3 b[x 2.5] a[x 1] c"},
 	{"LIMIT 1 1 APPLY strlen(@t) AS l SORTBY 1 @l APPLY 0 AS t", "3 a[t 0 l 19]"},
-	{"LIMIT 0 2 SORTBY 1 @n MAX 1", "3 a[n 1]"},
+	{"LIMIT 0 2 SORTBY 1 @n MAX 1", "3 a[n 1]"}, {"LIMIT 0 0 SORTBY 1 @n MAX 1", "3"},
 	{"APPLY split('') AS x GROUPBY 1 @x", "1 [x nil]"},
 	{"LIMIT 0 2 FILTER @n>1", "1 b[n 2.5]"},
 	{"APPLY split(@tag) AS x GROUPBY 1 @x REDUCE COUNT 0 AS c GROUPBY 1 @c REDUCE TOLIST 1 @x AS l", "1 [c 1 l [Wild e-bike tame]]"},

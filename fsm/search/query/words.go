@@ -171,7 +171,7 @@ func (p *parser) wordNode(pattern Pattern) *Node {
 	case pattern.Match > Stemmed:
 	case p.schema.StopWords[pattern.Text] && !p.NoStopWords:
 		return nil
-	case pattern.Text == "" && !slices.ContainsFunc(p.fields, func(f *schema.Field) bool { return f.IndexEmpty }):
+	case pattern.Text == "" && p.inField && !slices.ContainsFunc(p.fields, func(f *schema.Field) bool { return f.IndexEmpty }):
 		p.fail(errEmpty)
 	case pattern.Match == Stemmed:
 		pattern.Stem = p.Language.Stem(pattern.Text)
@@ -185,6 +185,7 @@ func (p *parser) wordNode(pattern Pattern) *Node {
 func (p *parser) tags(f *schema.Field) *Node {
 	n := p.node(Tags)
 	for more := true; more; more = p.accept("|") {
+		isParam := p.at("$")
 		pattern := p.tag()
 		if !f.CaseSensitive {
 			pattern.Text = text.Fold(pattern.Text)
@@ -192,7 +193,7 @@ func (p *parser) tags(f *schema.Field) *Node {
 		if !p.usable(pattern) {
 			continue
 		}
-		if pattern.Match == Exact && pattern.Text == "" && !f.IndexEmpty {
+		if pattern.Match == Exact && pattern.Text == "" && !f.IndexEmpty && !isParam {
 			p.fail(errEmpty)
 		}
 		n.Patterns = append(n.Patterns, pattern)

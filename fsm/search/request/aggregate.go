@@ -1,7 +1,6 @@
 package request
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -173,8 +172,9 @@ func (p *aggregateParser) readSort() {
 		}
 		p.newArrange(b, by)
 		if p.needed = most == 0 && len(by) > 0; page != nil {
-			p.limit(b, page.Offset, cmp.Or(most, page.Count))
-		} else if most > 0 {
+			p.limit(b, page.Offset, page.Count)
+		}
+		if most > 0 && p.last.Count > 0 { // "LIMIT 0 0" still only counts.
 			p.last.Count = most
 		}
 	})

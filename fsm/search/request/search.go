@@ -122,7 +122,11 @@ func (p *searchParser) sortColumn(b *builder) int {
 	}
 	if f := p.schema.Field(name); f != nil {
 		if !p.NoContent && p.returned == nil { // Redis shows it before the document.
-			b.show(b.stored(selection{name: name}))
+			c := b.stored(selection{name: name})
+			if f.Type == schema.Numeric {
+				c.Field = nil // It keeps its spelling, like the rest of the document.
+			}
+			b.show(c)
 		}
 		return b.hidden(sortKey(f))
 	}

@@ -163,6 +163,11 @@ func (s *Schema) locate(r *options.Reader, identifier string) Location {
 		var err error
 		if l.Path, err = jsonpath.Parse(identifier); err != nil {
 			r.Failf("Invalid JSONPath %.80q: %v", identifier, err)
+		} else if len(identifier) > 1 && identifier[0] == '$' && !text.IsSeparator(identifier[1]) {
+			dotted, err := jsonpath.Parse("$." + identifier[1:]) // Redis reads "$name" like this.
+			if err == nil {
+				l.Path = dotted
+			}
 		}
 	}
 	return l
