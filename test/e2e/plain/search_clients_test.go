@@ -119,8 +119,8 @@ func TestSearchClientsPageThroughResults(t *testing.T) {
 		{"FT.AGGREGATE i * LIMIT 0 6", ":0"},
 		{"HSET k n 1", ":1"},
 	} {
-		if got := e2e.Do(t, conn, strings.Fields(step[0])...).Raw; !strings.Contains(string(got), step[1]) {
-			t.Fatalf("%s: got %q, want %q", step[0], got, step[1])
+		if got, err := conn.Do(strings.Fields(step[0])...); !strings.Contains(string(got.Raw), step[1]) {
+			t.Fatalf("%s: got %q, %v, want %q", step[0], got.Raw, err, step[1])
 		}
 	}
 	first := e2e.Do(t, conn, strings.Fields("FT.AGGREGATE i * WITHCOUNT WITHCURSOR COUNT 1")...)
