@@ -6,6 +6,7 @@ import "math"
 type SearchSettings struct {
 	Timeout, CursorMaxIdle                        int64 // ms
 	Dialect, MinPrefix, MaxExpansions, MaxResults int64
+	MaxAggregateResults                           int64
 	OnTimeout                                     string
 }
 
@@ -24,9 +25,8 @@ var searchTable = []directive{
 		value: integer(1, 4, func(s *Settings) *int64 { return &s.Search.Dialect }),
 		doc:   "The dialect of a search query without `DIALECT`, from 1 to 4."},
 	{name: "search-min-prefix", def: "2",
-		value:   integer(1, math.MaxInt32, func(s *Settings) *int64 { return &s.Search.MinPrefix }),
-		doc:     "The length in bytes of the shortest prefix, suffix or infix in a search query.",
-		differs: "A shorter one is an error. In Redis, it matches nothing."},
+		value: integer(1, math.MaxInt32, func(s *Settings) *int64 { return &s.Search.MinPrefix }),
+		doc:   "The length in bytes of the shortest prefix, suffix or infix in a search query. A shorter one matches nothing."},
 	{name: "search-max-prefix-expansions", def: "100000",
 		value:   integer(1, math.MaxInt32, func(s *Settings) *int64 { return &s.Search.MaxExpansions }),
 		doc:     "How many words or tags one pattern or fuzzy word of a search query may match, in each field and shard.",
@@ -34,6 +34,10 @@ var searchTable = []directive{
 	{name: "search-max-search-results", def: "1000000",
 		value: integer(0, math.MaxInt32, func(s *Settings) *int64 { return &s.Search.MaxResults }),
 		doc:   "The largest offset or count in the `LIMIT` of `FT.SEARCH`."},
+	{name: "search-max-aggregate-results", def: "2147483647",
+		value:   integer(1, math.MaxInt32, func(s *Settings) *int64 { return &s.Search.MaxAggregateResults }),
+		doc:     "The largest offset or count in a `LIMIT` of `FT.AGGREGATE` or `FT.HYBRID`.",
+		differs: "It does not shorten a result that has no `LIMIT`."},
 	{name: "search-cursor-max-idle", def: "300000",
 		value: integer(1, math.MaxInt32, func(s *Settings) *int64 { return &s.Search.CursorMaxIdle }),
 		doc:   "How long an unread cursor of `FT.AGGREGATE` is kept, in milliseconds. `MAXIDLE` can only shorten it."},

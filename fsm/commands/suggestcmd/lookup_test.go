@@ -15,8 +15,9 @@ import (
 
 // completeByScan is the model: it compares the prefix with each prefix of each entry.
 func completeByScan(all map[string]*entry, prefix string, fuzzy bool, limit int) (found []match) {
+	sigma := func(s string) string { return strings.ReplaceAll(s, "ς", "σ") }
 	for _, e := range all {
-		l, near := lookup{prefix: prefix, fuzzy: !strings.HasPrefix(e.folded, prefix)}, false
+		l, near := lookup{prefix: prefix, fuzzy: !strings.HasPrefix(sigma(e.folded), sigma(prefix))}, false
 		for i := range e.folded + " " {
 			near = near || text.WithinDistance([]rune(prefix), e.folded[:i], 1)
 		}
@@ -36,22 +37,22 @@ func TestLookupAgainstModel(t *testing.T) {
 	r := rand.New(rand.NewPCG(seeds.New(t), 0))
 	word := func(length int) (s string) {
 		for range length {
-			s += string([]rune("abAéÉc")[r.IntN(6)])
+			s += string([]rune("aσAéÉς")[r.IntN(6)])
 		}
 		return s
 	}
 	var root *node
 	all := map[string]*entry{}
 	for range 1500 {
-		e := newEntry([]byte(word(1 + r.IntN(5))))
+		e := newEntry([]byte(word(1 + r.IntN(7))))
 		if e.score = float64(r.IntN(5) - 1); all[e.text] != nil && r.IntN(2) == 0 {
 			root = root.without(e)
 			delete(all, e.text)
 		} else {
 			root, all[e.text] = root.with(e), e
 		}
-		prefix, fuzzy, limit := text.Fold(word(r.IntN(5))), r.IntN(2) == 0, 1<<r.IntN(8)
-		got, want := root.complete(prefix, fuzzy, limit), completeByScan(all, prefix, fuzzy, limit)
+		prefix, fuzzy, limit := text.Lower(word(r.IntN(5))), r.IntN(2) == 0, 1<<r.IntN(8)
+		got, want := root.complete(prefix, getOptions{fuzzy: fuzzy, respell: true, limit: int64(limit)}), completeByScan(all, prefix, fuzzy, limit)
 		if !slices.Equal(got, want) || !root.isBalanced() {
 			t.Fatalf("prefix %q, fuzzy %v, balanced %v: got %v, want %v", prefix, fuzzy, root.isBalanced(), got, want)
 		}
@@ -71,14 +72,14 @@ func numbered(size int, score func(i int) int) *node {
 }
 
 func TestLookupSkipsMostEntries(t *testing.T) {
-	for _, slope := range []int{-1, 0, 1} {
-		root, comparisons := numbered(50_000, func(i int) int { return 50_000 + slope*i }), 0
+	for _, line := range [][2]int{{50_000, -1}, {50_000, 0}, {50_000, 1}, {-1, -1}} {
+		root, comparisons := numbered(50_000, func(i int) int { return line[0] + line[1]*i }), 0
 		l := lookup{prefix: "i", best: pipeline.Top[match]{Limit: 5, Compare: func(a, b match) int {
 			comparisons++
 			return compareMatches(a, b)
 		}}}
-		if l.scan(root, l.prefix, &entry{}); comparisons > 2000 {
-			t.Errorf("slope %d: %d comparisons", slope, comparisons)
+		if l.scan(root, l.prefix); comparisons > 1000 {
+			t.Errorf("scores %v: %d comparisons", line, comparisons)
 		}
 	}
 }
@@ -90,7 +91,7 @@ func BenchmarkComplete(b *testing.B) {
 		b.Run(strconv.Itoa(size), func(b *testing.B) {
 			root := numbered(size, skewed)
 			for b.Loop() {
-				root.complete("item"+strconv.Itoa(skewed(0)), false, 5)
+				root.complete("item"+strconv.Itoa(skewed(0)), getOptions{respell: true, limit: 5})
 			}
 		})
 	}

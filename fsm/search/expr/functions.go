@@ -25,7 +25,7 @@ var functions = map[string]function{
 	"exp": mathFunction(math.Exp), "log": mathFunction(math.Log), "log2": mathFunction(math.Log2),
 	"sqrt": mathFunction(math.Sqrt),
 
-	"lower": caseFunction(text.Fold), "upper": caseFunction(strings.ToUpper),
+	"lower": caseFunction(text.Lower), "upper": caseFunction(strings.ToUpper),
 
 	"exists":      {1, 1, "", func(_ *meter.Meter, a []Value) Value { return Bool(!a[0].Absent()) }},
 	"to_number":   {1, 1, "", func(m *meter.Meter, a []Value) Value { return Num(numberOf(m, a[0])) }},
@@ -68,7 +68,10 @@ func bind(name string, args []Expr) (Expr, error) {
 	return func(m *meter.Meter, row []Value) Value {
 		values, size := make([]Value, len(args)), 0
 		for i, arg := range args {
-			values[i] = arg(m, row)
+			if values[i] = arg(m, row); values[i].Kind == Missing && name != "exists" {
+				m.Keep(-size)
+				return Value{}
+			}
 			if i < len(f.strings) && f.strings[i] == 's' && values[i].Kind != String {
 				m.Fail(fmt.Errorf("Invalid type for argument %d in function '%s': expected a string", i+1, name))
 			}

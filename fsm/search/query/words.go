@@ -27,8 +27,10 @@ func (p *parser) wildcard() Pattern {
 	p.expect("w")
 	defer p.needDialect2("a wildcard pattern")
 	raw := p.quoted()
-	if name, found := strings.CutPrefix(raw, "$"); found && p.Params[name] != "" {
-		raw = p.Params[name]
+	if name, found := strings.CutPrefix(raw, "$"); found {
+		if value, defined := p.Params[name]; defined {
+			raw = value
+		}
 	}
 	return Pattern{Match: Wildcard, Text: raw}
 }
@@ -46,21 +48,20 @@ func affix(before, after bool) Match {
 	return Exact
 }
 
-// checkPattern refuses patterns that are too short or too long.
-func (p *parser) checkPattern(pattern Pattern) {
-	switch m := pattern.Match; {
-	case (m == Prefix || m == Suffix || m == Infix) && len(pattern.Text) < p.MinPrefix:
-		p.syntax("%q is too short for a pattern: search-min-prefix is %d", pattern.Text, p.MinPrefix)
-	case (m == Wildcard || m == Fuzzy) && len(pattern.Text) > text.MaxPattern:
+// usable reports whether a pattern is long enough to match anything. It refuses one that is too long.
+func (p *parser) usable(pattern Pattern) bool {
+	m := pattern.Match
+	if (m == Wildcard || m == Fuzzy) && len(pattern.Text) > text.MaxPattern {
 		p.syntax("a wildcard pattern or fuzzy word can have %d bytes", text.MaxPattern)
 	}
+	return m != Prefix && m != Suffix && m != Infix || len(pattern.Text) >= p.MinPrefix
 }
 
 // textOperand parses a term. In dialect 1, consecutive words are one operand.
 func (p *parser) textOperand() *Node {
-	plain := p.atWord()
+	plain := p.Dialect == 1 && p.atPlainWord()
 	terms := []*Node{p.term()}
-	for p.Dialect == 1 && plain && !p.atEnd() && p.atWord() {
+	for plain && !p.atEnd() && p.atPlainWord() {
 		terms = append(terms, p.term())
 	}
 	return p.join(And, terms...)
@@ -69,7 +70,7 @@ func (p *parser) textOperand() *Node {
 func (p *parser) wordOrParam() string {
 	switch {
 	case p.attached("$"):
-		return p.param()
+		return text.Unescape(p.param())
 	case p.atNegativeNumber() && p.attached("-"):
 		return "-" + p.word()
 	}
@@ -94,7 +95,7 @@ func (p *parser) term() *Node {
 	case before && !p.atWord() && !strings.HasPrefix(p.rest, "$"):
 		if p.inField {
 			p.syntax(`expected a word after "*"`)
-		} else if p.depth > 1 {
+		} else if p.operators+p.parentheses > 0 {
 			p.needDialect2(`a nested "*"`)
 		}
 		return p.node(Everything)
@@ -164,11 +165,13 @@ func (p *parser) phrase(raw string) *Node {
 
 func (p *parser) wordNode(pattern Pattern) *Node {
 	pattern.Text = text.Fold(pattern.Text)
-	switch p.checkPattern(pattern); {
+	switch {
+	case !p.usable(pattern):
+		return p.node(Nothing)
 	case pattern.Match > Stemmed:
 	case p.schema.StopWords[pattern.Text] && !p.NoStopWords:
 		return nil
-	case pattern.Text == "" && !slices.ContainsFunc(p.fields, func(f *schema.Field) bool { return f.IndexEmpty }):
+	case pattern.Text == "" && p.inField && !slices.ContainsFunc(p.fields, func(f *schema.Field) bool { return f.IndexEmpty }):
 		p.fail(errEmpty)
 	case pattern.Match == Stemmed:
 		pattern.Stem = p.Language.Stem(pattern.Text)
@@ -182,11 +185,15 @@ func (p *parser) wordNode(pattern Pattern) *Node {
 func (p *parser) tags(f *schema.Field) *Node {
 	n := p.node(Tags)
 	for more := true; more; more = p.accept("|") {
+		isParam := p.at("$")
 		pattern := p.tag()
 		if !f.CaseSensitive {
 			pattern.Text = text.Fold(pattern.Text)
 		}
-		if p.checkPattern(pattern); pattern.Text == "" && !f.IndexEmpty {
+		if !p.usable(pattern) {
+			continue
+		}
+		if pattern.Match == Exact && pattern.Text == "" && !f.IndexEmpty && !isParam {
 			p.fail(errEmpty)
 		}
 		n.Patterns = append(n.Patterns, pattern)
@@ -202,21 +209,42 @@ func (p *parser) tag() (pattern Pattern) {
 		return p.wildcard()
 	case p.atPhrase():
 		pattern.Text = text.Unescape(p.quoted())
-	case p.attached("$"):
-		pattern.Text = p.param()
 	default:
-		start, length := p.rest, 0 // The length excludes spaces at the end, unless they are escaped.
-		for p.at("") && p.until(spaces+"*|{}") != "" {
-			length = len(start) - len(p.rest)
-		}
-		if pattern.Text = text.Unescape(start[:length]); length == 0 {
-			p.syntax("expected a tag")
-		}
+		pattern.Text = p.tagWords()
 	}
 	if pattern.Match = affix(before, p.attached("*")); pattern.Match == Exact {
 		pattern.Text = TrimTag(pattern.Text)
 	}
 	return pattern
+}
+
+// tagWords parses the words and parameters of a tag without quotes, and the spaces between them.
+func (p *parser) tagWords() string {
+	var tag strings.Builder
+	for first := true; ; first = false {
+		start := p.rest
+		isParam := p.at("$") && (first || p.atDefinedParam())
+		gap, word := start[:len(start)-len(p.rest)], ""
+		if isParam && p.attached("$") {
+			word = p.param()
+		} else if word = p.until(spaces + "*|{}"); word == "" {
+			if first {
+				p.syntax("expected a tag")
+			}
+			return tag.String()
+		}
+		if !first {
+			tag.WriteString(gap)
+		}
+		tag.WriteString(text.Unescape(word))
+	}
+}
+
+// atDefinedParam reports whether the "$" here starts a parameter, unlike that of "under $5".
+func (p *parser) atDefinedParam() bool {
+	name, _ := text.CutWord(p.rest[1:])
+	_, defined := p.Params[name]
+	return defined
 }
 
 // TrimTag removes the spaces around a tag, which are not indexed.

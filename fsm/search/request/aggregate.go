@@ -73,6 +73,9 @@ func (p *aggregateParser) readOption(option string) {
 		p.readSort()
 	case "LIMIT":
 		offset, count := p.readLimit()
+		if most := p.MaxAggregateResults; most > 0 && max(offset, count) > most {
+			p.Failf("LIMIT exceeds maximum of %d", most)
+		}
 		p.later(func(b *builder) { p.limit(b, offset, count) })
 	case "WITHCURSOR":
 		p.readCursor()
@@ -168,9 +171,10 @@ func (p *aggregateParser) readSort() {
 			}
 		}
 		p.newArrange(b, by)
-		if p.needed = most == 0; page != nil {
+		if p.needed = most == 0 && len(by) > 0; page != nil {
 			p.limit(b, page.Offset, page.Count)
-		} else if most > 0 {
+		}
+		if most > 0 && p.last.Count > 0 { // "LIMIT 0 0" still only counts.
 			p.last.Count = most
 		}
 	})

@@ -1,8 +1,8 @@
 // Package request parses the arguments of FT.SEARCH, FT.AGGREGATE and FT.HYBRID into queries and plans.
 //
 // The client's node and every shard parse the same arguments, which spares a wire format for plans.
-// Nodes of different releases must therefore derive the same columns and steps from them: a change to
-// those needs a feature level.
+// Nodes of different releases must therefore derive the same columns and kinds of steps from them:
+// a change to those needs a feature level.
 package request
 
 import (
@@ -23,6 +23,9 @@ type Settings struct {
 	MaxExpansions int
 	MaxResults    int // Of FT.SEARCH.
 	Seed          uint64
+
+	// MaxAggregateResults is checked only by the client's node. In shards, it is zero.
+	MaxAggregateResults int
 }
 
 // Scorer is the name of a relevance function.
@@ -62,6 +65,7 @@ type Request struct {
 
 	// These are for FT.AGGREGATE. CursorCount is zero without WITHCURSOR.
 	CursorCount, CursorIdleMs int
+	WithCount                 bool // Even an empty page of the cursor has the total.
 
 	// Rankings holds the text and vector requests of FT.HYBRID. Query is then the text query.
 	Rankings []*Request
@@ -124,6 +128,7 @@ func (p *parser) readOption(option string) {
 	case "PAYLOAD":
 		p.Payload = p.Text()
 	case "WITHCOUNT", "WITHOUTCOUNT": // The count is always exact.
+		p.WithCount = option == "WITHCOUNT"
 	case "FORMAT":
 		if !p.Accept("STRING") {
 			p.Unsupported("FORMAT " + p.Keyword())

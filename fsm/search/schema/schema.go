@@ -28,7 +28,10 @@ type Schema struct {
 	JSON     bool
 	Prefixes []string // Never empty.
 	Fields   []*Field
-	Options  []string // Flags that save memory in Redis. They are only reported.
+	Options  []string // Flags that save memory in Redis.
+
+	// Queries ignore the fields, frequencies or positions of words, which Redis would not store.
+	NoFields, NoFreqs, NoOffsets bool
 
 	// SkipInitialScan records the option of that name. The index has the older keys anyway.
 	SkipInitialScan bool
@@ -110,6 +113,9 @@ func (s *Schema) readOption(r *options.Reader) {
 		s.CustomStopWords = true
 	case "MAXTEXTFIELDS", "NOOFFSETS", "NOHL", "NOFIELDS", "NOFREQS":
 		s.Options = append(s.Options, option)
+		s.NoFields = s.NoFields || option == "NOFIELDS"
+		s.NoFreqs = s.NoFreqs || option == "NOFREQS"
+		s.NoOffsets = s.NoOffsets || option == "NOOFFSETS"
 	case "SKIPINITIALSCAN": // The contents of an index must not depend on its history.
 		s.SkipInitialScan = true
 	case "INDEXALL": // Every index has the set of all its documents.
@@ -157,6 +163,11 @@ func (s *Schema) locate(r *options.Reader, identifier string) Location {
 		var err error
 		if l.Path, err = jsonpath.Parse(identifier); err != nil {
 			r.Failf("Invalid JSONPath %.80q: %v", identifier, err)
+		} else if len(identifier) > 1 && identifier[0] == '$' && !text.IsSeparator(identifier[1]) {
+			dotted, err := jsonpath.Parse("$." + identifier[1:]) // Redis reads "$name" like this.
+			if err == nil {
+				l.Path = dotted
+			}
 		}
 	}
 	return l
@@ -178,7 +189,7 @@ func (s *Schema) Resolve(r *options.Reader, name string) (Location, *Field) {
 
 func (s *Schema) compileFilter(r *options.Reader) {
 	var err error
-	s.Filter, err = expr.Parse(s.FilterText, expr.Scope{Property: func(name string) (int, error) {
+	s.Filter, err = expr.Parse(s.FilterText, expr.Scope{AllowMissing: true, Property: func(name string) (int, error) {
 		l, f := s.Resolve(r, name)
 		if f == nil && name != KeyProperty {
 			l = s.locate(r, name)
@@ -194,6 +205,12 @@ func (s *Schema) compileFilter(r *options.Reader) {
 
 // Field returns the field that queries call name, or nil.
 func (s *Schema) Field(name string) *Field { return s.byName[name] }
+
+// Hides reports whether a field of a hash is returned only if a query asks for it by name.
+func (s *Schema) Hides(name string) bool {
+	return name != "" &&
+		(name == s.PayloadField.Identifier || name == s.LanguageField.Identifier || name == s.ScoreField.Identifier)
+}
 
 // Covers reports whether a key has one of the prefixes.
 func (s *Schema) Covers(key string) bool {
