@@ -152,11 +152,11 @@ func hidesLines(line string) bool {
 		return false
 	}
 	return slices.ContainsFunc(strings.Split(rest, "\r"), func(part string) bool {
-		name, _, _ := strings.Cut(trimLine(part), " ")
+		name, _, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(trimLine(part), "\t", " ")), " ")
 		if name == "" || name[0] == '#' {
 			return name != "" && !comment
 		}
-		return comment || byName[strings.ToLower(name)] != nil
+		return comment || name == "include" || byName[name] != nil
 	})
 }
 

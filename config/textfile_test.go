@@ -72,7 +72,7 @@ func TestEncodings(t *testing.T) {
 }
 
 func TestCarriageReturnsAloneAreNamed(t *testing.T) {
-	for _, text := range []string{"port 7001\rtimeout 5\r", "# first\rport 7001\r", "bind 127.0.0.1\rport 7001\r", "port 7001\r# last"} {
+	for _, text := range []string{"port 7001\rtimeout 5\r", "# first\rport 7001\r", "bind 127.0.0.1\rport\t7001\r", "port 7001\r# last"} {
 		if _, err := load(t, text); err == nil || !strings.Contains(err.Error(), "carriage return") {
 			t.Errorf("%q: got %v", text, err)
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/headroom"
 )
 
 // Loading a file is two things that take about as long: making values of bytes, and
@@ -67,6 +68,9 @@ func (a *decodedAhead) decode(d *rdb.Decoder, stop <-chan struct{}) {
 					r.Value.Keep(b.keep)
 				}
 				b.records = append(b.records, r)
+				if r.Key != nil && headroom.Limited() {
+					headroom.Collect(int64(len(r.Key) + r.Value.MemUsage()))
+				}
 			}
 		}
 		final = b.err != nil && !emptyKey(b.err)

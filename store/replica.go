@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/raftaccess"
@@ -195,7 +196,7 @@ func OpenReplica(o ReplicaOptions) (*Replica, error) {
 	r.votes = out
 	r.raftStopped = make(chan struct{})
 	incoming := &receiver{r: r, checked: make(chan raft.RPC), stop: r.raftStopped}
-	r.raft, err = raft.NewRaft(c, gatedFSM{o.FSM, r}, endTrackingLog{r.logs, r},
+	r.raft, err = raft.NewRaft(c, gatedFSM{o.FSM, r}, backlogLog{endTrackingLog{r.logs, r}},
 		boundVotes{recoveringVotes{&voteStore{StableStore: stable}, r}, r}, o.Files.Snapshots,
 		receivingTransport{pipeliningTransport{out, r}, incoming.checked})
 	if err != nil {
@@ -554,6 +555,8 @@ func (f gatedFSM) Apply(l *raft.Log) any {
 		f.r.gap.Store(true)
 		return ErrClosed
 	}
+	l = f.r.withContent(l)
+	headroom.Collect(copies * int64(len(l.Data)))
 	if d := f.r.opt.Disk; simulated.Supported && d != nil && d.host != nil {
 		d.host.Applied(f.r.opt.Group, l.Index, l.Term, l.Data)
 	}

@@ -2,6 +2,7 @@ package search
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -122,5 +123,27 @@ func TestIndexIsFreedWhenMemoryIsExhausted(t *testing.T) {
 	f.expect("the paused query", f.search("*", ""), "error: OOM")
 	if f.finishWork(); f.MemUsage() != 0 || f.index().fields != nil {
 		t.Errorf("the indexes were not freed: %d bytes", f.MemUsage())
+	}
+}
+
+func TestMemoryIsCheckedAtAnyGranularity(t *testing.T) {
+	const limit = 2 << 20
+	for indexes, words := range map[int]int{1: 50_000, 100: 500} {
+		f, peak := newFixture(t, "SCHEMA n NUMERIC"), int64(0)
+		f.Exhausted = func() bool {
+			var size int64
+			for _, x := range f.All() {
+				size += x.MemUsage()
+			}
+			peak = max(peak, size)
+			return size > limit
+		}
+		f.hset("k", "t", fmt.Sprint(rand.Perm(words)))
+		for i := range indexes {
+			f.addIndex(fmt.Sprint(i), "SCHEMA t TEXT")
+		}
+		if f.finishWork(); !f.LacksMemory() || peak > 2*limit {
+			t.Errorf("%d indexes of %d words took %d bytes", indexes, words, max(peak, f.MemUsage()))
+		}
 	}
 }

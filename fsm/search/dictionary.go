@@ -17,7 +17,7 @@ import (
 type dictionary struct {
 	field     *schema.Field
 	stopWords map[string]bool
-	bytes     *int64         // Counts the memory of terms.
+	grow      func(int64)    // Counts the memory of terms.
 	count     func(spelling) // If it is set, it gets the terms instead; see Sizer.
 
 	terms  table[*term]
@@ -43,9 +43,9 @@ type term struct {
 	number   uint32
 }
 
-func newDictionary(s *schema.Schema, f *schema.Field, bytes *int64) *dictionary {
+func newDictionary(s *schema.Schema, f *schema.Field, grow func(int64)) *dictionary {
 	return &dictionary{
-		field: f, stopWords: s.StopWords, bytes: bytes, byText: map[spelling]*term{}, byStem: map[string]*term{},
+		field: f, stopWords: s.StopWords, grow: grow, byText: map[spelling]*term{}, byStem: map[string]*term{},
 		sorted: newTree(func(a, b *term) bool {
 			return cmp.Or(strings.Compare(a.text, b.text), cmp.Compare(a.language, b.language)) < 0
 		}),
@@ -77,7 +77,7 @@ func (d *dictionary) intern(s spelling) uint32 {
 	if stem := d.stem(t); stem != t.text {
 		t.sameStem, d.byStem[stem] = d.byStem[stem], t
 	}
-	*d.bytes += t.cost()
+	d.grow(t.cost())
 	return t.number
 }
 
@@ -85,7 +85,7 @@ func (d *dictionary) forget(t *term) {
 	d.terms.remove(t.number)
 	delete(d.byText, t.spelling)
 	d.sorted.Delete(t)
-	*d.bytes -= t.cost()
+	d.grow(-t.cost())
 	stem := d.stem(t)
 	if stem == t.text {
 		return

@@ -50,6 +50,9 @@ type contents struct {
 	bytes   int64
 	nanos   int64 // Spent on indexing.
 
+	exhausted func() bool // Indexes.Exhausted.
+	checked   int64       // The value of bytes when memory was last checked.
+
 	version uint64 // Counts the versions of documents.
 	readers readers
 	retired []*document // In the order in which they were replaced.
@@ -89,7 +92,7 @@ func (c *contents) define(def catalog.Index) *Index {
 	for _, f := range x.Schema.Fields[len(x.fields):] {
 		switch f.Type {
 		case schema.Text, schema.Tag:
-			x.fields = append(x.fields, newDictionary(x.Schema, f, &x.bytes))
+			x.fields = append(x.fields, newDictionary(x.Schema, f, c.countTerm))
 		case schema.Numeric, schema.Geo:
 			x.fields = append(x.fields, newNumberIndex())
 		case schema.Vector:
@@ -119,8 +122,10 @@ func (x *Index) canFree() bool {
 
 // contain closes the index after a panic. All replicas would otherwise stop at the same document,
 // although their data is intact.
-func (x *Index) contain() {
-	if v := recover(); v != nil {
+func (s *Indexes) contain(x *Index) {
+	if v := recover(); v == (outOfMemory{}) {
+		s.free(x)
+	} else if v != nil {
 		panics.Report(v, "in", "a search index")
 		x.close(fmt.Errorf("Index %.80q has stopped after an internal error, so drop it and create it again: %v", x.Def.Name, v))
 	}

@@ -102,7 +102,8 @@ func (s *Indexes) change(x *Index, step func()) {
 		s.bytes += x.MemUsage() - before
 		s.checkMemory()
 	}()
-	defer x.contain()
+	defer s.contain(x)
+	x.exhausted, x.checked = s.Exhausted, x.bytes
 	step()
 }
 

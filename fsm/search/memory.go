@@ -24,30 +24,49 @@ type shortage struct {
 // Error implements error.
 func (e *shortage) Error() string {
 	return fmt.Sprintf("OOM index %.80q does not fit into the server's memory, and was freed at %d MiB. "+
-		"Raise the memory limit or delete data to have it rebuilt, or drop it", e.name, e.bytes>>20)
+		"Raise the memory limit or delete data to have it rebuilt, or drop it without DD", e.name, e.bytes>>20)
 }
 
-// checkMemory frees an index if the shard has grown and memory is exhausted.
+// checkMemory frees indexes if the shard has grown and memory is exhausted.
 func (s *Indexes) checkMemory() {
 	size := s.bytes + s.ks.Used()
 	if s.checked = min(s.checked, size); size < s.checked+checkInterval || s.Exhausted == nil {
 		return
 	}
-	s.checked = size
-	if x := s.expendable(); x != nil && s.Exhausted() {
-		why := &shortage{x.Def.Name, x.MemUsage(), s.ks.Used()}
-		s.bytes -= why.bytes
-		if x.close(why); s.Freed != nil {
-			s.Freed(why)
-		}
+	if s.checked = size; s.bytes < checkInterval || !s.Exhausted() {
+		return
+	}
+	for goal := max(s.bytes-2*checkInterval, 0); s.bytes > goal; {
+		x := s.expendable()
+		s.bytes -= x.MemUsage()
+		s.free(x)
 	}
 }
 
-// expendable returns the largest index that answers no query yet, or else the largest of all. It
-// returns nil if all are too small to matter.
+func (s *Indexes) free(x *Index) {
+	why := &shortage{x.Def.Name, x.MemUsage(), s.ks.Used()}
+	if x.close(why); s.Freed != nil {
+		s.Freed(why)
+	}
+}
+
+// outOfMemory is the panic that abandons a document halfway. Indexes.contain then frees the index.
+type outOfMemory struct{}
+
+// countTerm accounts for a new or deleted term. The terms of one document can take 40 times its size.
+func (c *contents) countTerm(bytes int64) {
+	if c.bytes += bytes; c.exhausted == nil || c.bytes < c.checked+4*checkInterval {
+		return
+	}
+	if c.checked = c.bytes; c.exhausted() {
+		panic(outOfMemory{})
+	}
+}
+
+// expendable returns the largest index that answers no query yet, or else the largest of all.
 func (s *Indexes) expendable() (found *Index) {
 	for _, x := range s.all {
-		if x.err != nil || x.bytes < checkInterval {
+		if x.err != nil {
 			continue
 		}
 		if found == nil || cmp.Or(min(found.complete, 1)-min(x.complete, 1), cmp.Compare(x.bytes, found.bytes)) > 0 {
@@ -65,9 +84,9 @@ func (s *Indexes) LacksMemory() bool {
 	})
 }
 
-// Rebuild restarts one index that was freed, if it can get clearly further than before with room
-// bytes. It reports whether there was one.
-func (s *Indexes) Rebuild(room int64) bool {
+// Rebuild restarts the freed indexes that can get clearly further than before with room bytes. It
+// reports whether there were any.
+func (s *Indexes) Rebuild(room int64) (started bool) {
 	const margin = 1.5
 	for i, x := range s.all {
 		why, ok := x.err.(*shortage)
@@ -75,11 +94,12 @@ func (s *Indexes) Rebuild(room int64) bool {
 			continue
 		}
 		remaining := min(1, float64(s.ks.Used()+1)/float64(why.keyBytes+1))
-		if margin*remaining*float64(why.bytes) < float64(room) {
-			s.all[i] = newIndex(s.ks, s.defined[i])
-			s.arrange()
-			return true
+		if need := int64(margin * remaining * float64(why.bytes)); need < room {
+			s.all[i], room, started = newIndex(s.ks, s.defined[i]), room-need, true
 		}
 	}
-	return false
+	if started {
+		s.arrange()
+	}
+	return started
 }

@@ -15,6 +15,7 @@ var data atomic.Int64
 func Account(bytes int64) {
 	if data.Add(bytes); bytes > 0 {
 		process.used.Add(bytes)
+		process.unchecked.Add(bytes)
 	}
 }
 
@@ -38,15 +39,31 @@ func Growth() int64 {
 	}
 }
 
+// available returns the bytes that any allocation can get, also one outside the heap.
+func (u usage) available() int64 { return u.left - u.held + u.idle/idlePieces }
+
+// Collect collects garbage if memory is short, for work that cannot be refused. more is as for Low.
+// The runtime would start too late, because it does not know of the data outside its heap.
+func Collect(more int64) {
+	r := process
+	if !r.limited() || r.unchecked.Add(more) < r.reserve()/16 {
+		return
+	}
+	r.unchecked.Store(0)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if u := r.measure(); u.available() < r.reserve() && int64(u.allocated-r.collected) > r.reserve()/4 {
+		r.collect()
+		r.collected = u.allocated
+	}
+}
+
 // Exhausted reports whether half of the reserve is gone. Writes are refused well before that, so
 // the caller should free what it can rebuild.
 func Exhausted() bool { return process.exhausted() }
 
 func (r *room) exhausted() bool {
-	left := func() int64 {
-		u := r.measure()
-		return u.left - u.held + u.idle/idlePieces
-	}
+	left := func() int64 { return r.measure().available() }
 	if !r.limited() || left() > r.reserve()/2 {
 		return false
 	}

@@ -36,6 +36,8 @@ type room struct {
 	isLow    atomic.Bool
 	spare    atomic.Int64 // The usable bytes at that look.
 
+	unchecked atomic.Int64 // Like used, for Collect.
+
 	mu        sync.Mutex
 	collected uint64 // bytes allocated since the start, at the last collection that was made for want of room
 }

@@ -70,7 +70,6 @@ start() {
     set -- --port "$port" --dir "$data" "$@"
     uses_defaults || set -- --enable-debug-command yes --enable-module-command yes --enable-protected-configs yes "$@"
     if [ "$kind" != quorate ]; then bin=$kind-server; set -- "$@" --save ''; else set -- "$@" --quorate-metrics-port 0; fi
-    [[ $what != *-$modules ]] || set -- "$@" --quorate-redis-version 8.8.0
     "$bin" "$@" >"$data/output" 2>&1 &
     servers+=($!)
     export "NODE_PID_$port=$!"

@@ -146,3 +146,16 @@ func TestMemoryLimitStopsIndexBuild(t *testing.T) {
 	n.limit(1024)
 	n.await(count, "[2000]")
 }
+
+func TestMemoryLimitLetsFullNodeRestart(t *testing.T) {
+	n := startLimited(t)
+	write := func(batch int) int { return n.pipeline(1000, fmt.Sprintf("SET %d:{i} %02000d", batch, 0)) }
+	for batch := 0; write(batch) == 0; batch++ {
+	}
+	for batch := range 30 { // The log is now larger than the free memory, even after a snapshot.
+		write(batch)
+	}
+	size := e2e.Text(t, n.Addr(0), "DBSIZE")
+	n.restart()
+	n.await("DBSIZE", size)
+}
