@@ -3,6 +3,7 @@ package sketchcmd
 import (
 	"cmp"
 	"math"
+	"slices"
 
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
@@ -16,7 +17,8 @@ type parser struct {
 	rest    [][]byte
 	errText string
 
-	redisHash bool // For the options of a new value.
+	redisHash bool     // For the options of a new value.
+	given     []*int64 // The options that setOption has seen.
 }
 
 func newParser(args [][]byte) *parser { return &parser{rest: args[2:]} }
@@ -53,6 +55,16 @@ func (p *parser) word(upper string) bool {
 		p.next()
 	}
 	return found
+}
+
+// setOption sets an option of a new value. A value with Redis's hash ignores repetitions, as in
+// Redis.
+func (p *parser) setOption(option *int64, n int64) {
+	if !slices.Contains(p.given, option) {
+		*option, p.given = n, append(p.given, option)
+	} else if !p.redisHash {
+		*option = n
+	}
 }
 
 // integer parses a number from lo to hi. errRange may be empty if it equals errSyntax.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/sketch"
+	"github.com/quorate/quorate/rules"
 )
 
 func parseDimensions(p *parser) sketch.CountMinOptions {
@@ -44,17 +45,23 @@ func countMinIncrBy(c *call.WriteCall) {
 		return
 	}
 	var effect itemEffect
-	before := s.Total()
+	before, saturated := s.Total(), false
 	c.Array(len(all))
 	for i, in := range all {
 		count, err := s.Add(in.item, in.n)
-		if effect.note(c.Args, 2+2*i, 4+2*i, err); err != nil {
+		overflows := err != nil
+		if overflows && c.Rules().Has(rules.SketchesAsInRedis) {
+			// The item is part of the effect, so it must not fail where that is replayed.
+			s.AddSaturating(in.item, in.n)
+			count, err, saturated, overflows = s.Count(in.item), nil, true, !c.Shard().Replaying
+		}
+		if effect.note(c.Args, 2+2*i, 4+2*i, err); overflows {
 			c.Error("CMS: INCRBY overflow")
 		} else {
 			c.Int(count)
 		}
 	}
-	if s.Total() != before {
+	if s.Total() != before || saturated {
 		effect.announce(c, "cms.incrby")
 	}
 }
@@ -80,11 +87,15 @@ func countMinMerge(c *call.WriteCall) {
 	if !ok {
 		return
 	}
+	steps := int64(len(keys)) * s.Width * s.Depth
+	if c.Rules().Has(rules.SketchesAsInRedis) {
+		steps /= sequentialPerStep
+	}
 	differs := func(source *sketch.CountMin) bool { return source.Width != s.Width || source.Depth != s.Depth }
 	switch sources, ok := findSources[*sketch.CountMin](c, countMin, keys); {
 	case slices.ContainsFunc(sources, differs):
 		c.Error("CMS: width/depth is not equal")
-	case !ok || !charge(&c.ReadCall, int64(len(sources))*s.Width*s.Depth):
+	case !ok || !charge(&c.ReadCall, steps):
 	case s.Merge(sources, weights) != nil:
 		c.Error("CMS: MERGE overflow")
 	default:

@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/sketch"
+	"github.com/quorate/quorate/rules"
 )
 
 type cuckooInsertion = insertion[sketch.CuckooOptions]
@@ -22,14 +23,14 @@ func parseCuckooReserve(p *parser) sketch.CuckooOptions {
 	for p.more() {
 		switch {
 		case p.word("BUCKETSIZE"):
-			o.BucketSize = p.integer(1, sketch.MaxBucketSize,
-				"Couldn't parse BUCKETSIZE", "BUCKETSIZE: value must be in the range [1, 255]")
+			p.setOption(&o.BucketSize, p.integer(1, sketch.MaxBucketSize,
+				"Couldn't parse BUCKETSIZE", "BUCKETSIZE: value must be in the range [1, 255]"))
 		case p.word("MAXITERATIONS"):
-			o.Iterations = p.integer(1, sketch.MaxIterations,
-				"Couldn't parse MAXITERATIONS", "MAXITERATIONS: value must be in the range [1, 65535]")
+			p.setOption(&o.Iterations, p.integer(1, sketch.MaxIterations,
+				"Couldn't parse MAXITERATIONS", "MAXITERATIONS: value must be in the range [1, 65535]"))
 		case p.word("EXPANSION"):
-			o.Expansion = sketch.PowerOfTwo(p.integer(0, sketch.MaxExpansion,
-				"Couldn't parse EXPANSION", "EXPANSION: value must be in the range [0, 32768]"))
+			p.setOption(&o.Expansion, sketch.PowerOfTwo(p.integer(0, sketch.MaxExpansion,
+				"Couldn't parse EXPANSION", "EXPANSION: value must be in the range [0, 32768]")))
 		default:
 			p.fail(call.ErrSyntax)
 		}
@@ -137,7 +138,7 @@ func cuckooDelete(c *call.WriteCall) {
 }
 
 func cuckooCompact(c *call.WriteCall) {
-	if f, ok := modify[*sketch.Cuckoo](c, cuckoo, required); ok && charge(&c.ReadCall, f.CompactionCost()) {
+	if f, ok := modify[*sketch.Cuckoo](c, cuckoo, required); ok && admitCompaction(c, f) {
 		if f.Compact() {
 			changed(c, "cf.compact")
 		}
@@ -145,8 +146,21 @@ func cuckooCompact(c *call.WriteCall) {
 	}
 }
 
+// admitCompaction charges for a compaction, or writes the error.
+func admitCompaction(c *call.WriteCall, f *sketch.Cuckoo) bool {
+	if !c.Rules().Has(rules.SketchesAsInRedis) {
+		return charge(&c.ReadCall, f.CompactionCost())
+	}
+	scan, moves := f.MeasureCompaction()
+	if c.AddWork(scan); moves > maxSteps {
+		c.Error(errorText(errCompaction))
+		return false
+	}
+	return charge(&c.ReadCall, moves)
+}
+
 func cuckooCount(c *call.ReadCall) {
-	switch f, ok := find[*sketch.Cuckoo](c, cuckoo, optional); {
+	switch f, ok := findFilter[*sketch.Cuckoo](c, cuckoo, optional); {
 	case f != nil:
 		c.AddWork(f.Cost())
 		c.Int(f.Count(c.Args[2]))

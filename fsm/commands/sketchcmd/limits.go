@@ -13,10 +13,14 @@ const (
 	maxSteps = 100_000_000
 	// bytesPerStep is the cost of an allocation.
 	bytesPerStep = 64
+	// sequentialPerStep is how many neighboring counters, or random numbers, take as long as a step.
+	sequentialPerStep = 8
 )
 
 var (
-	errWork   = errors.New("the command exceeds the limit of 100000000 steps; send fewer items or sources at once")
+	errWork       = errors.New("the command exceeds the limit of 100000000 steps; send fewer items or sources at once")
+	errCompaction = errors.New("the filter has too many items outside its first sub-filter to be compacted; " +
+		"rebuild it with a higher capacity")
 	errMemory = errors.New("the value would exceed the memory limit; use a smaller size, or raise the limit")
 )
 

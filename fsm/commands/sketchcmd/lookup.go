@@ -4,6 +4,7 @@ import (
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/sketch"
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/rules"
 )
 
 // A lookup that returns false has written the error. For a missing key that is optional, it returns
@@ -21,6 +22,15 @@ const required, optional presence = true, false
 // find returns the sketch at the command's first key, for reading.
 func find[T sketch.Sketch](c *call.ReadCall, k *kind, p presence) (T, bool) {
 	return contentOf[T](c, k, c.Find(c.Args[1]), p)
+}
+
+// findFilter is find for a lookup of items. As in Redis, an optional key of another type has none.
+func findFilter[T sketch.Sketch](c *call.ReadCall, k *kind, p presence) (T, bool) {
+	e := c.Find(c.Args[1])
+	if p == optional && e != nil && e.ObjectType() != k.typ && c.Level().Has(rules.SketchesAsInRedis) {
+		e = nil
+	}
+	return contentOf[T](c, k, e, p)
 }
 
 // modify returns the sketch at the command's first key, for writing.

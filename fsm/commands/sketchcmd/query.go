@@ -36,7 +36,7 @@ func (s shape) begin(c *call.Request, items int) {
 func (k *kind) contains(p presence, s shape) func(*call.ReadCall) {
 	return func(c *call.ReadCall) {
 		items := c.Args[2:]
-		if f, ok := find[filter](c, k, p); ok && (f == nil || charge(c, int64(len(items))*f.Cost())) {
+		if f, ok := findFilter[filter](c, k, p); ok && (f == nil || charge(c, int64(len(items))*f.Cost())) {
 			s.begin(&c.Request, len(items))
 			for _, item := range items {
 				c.Truth(f != nil && f.Contains(item))

@@ -6,11 +6,13 @@ import (
 
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/sketch"
+	"github.com/quorate/quorate/rules"
 )
 
 const (
 	defaultCompression = 100
 	observationSteps   = 32 // An observation's share of the next compression.
+	mergeSteps         = 4  // For each node that is merged in batches.
 
 	errKeyword = "ERR T-Digest: wrong keyword"
 	errWeight  = "ERR T-Digest: overflow detected"
@@ -58,13 +60,15 @@ func tdigestReset(c *call.WriteCall) {
 }
 
 // parseTDigestMerge returns a compression of zero if none is given.
-func parseTDigestMerge(p *parser) (keys [][]byte, compression int64, override bool) {
+func parseTDigestMerge(p *parser, level rules.Level) (keys [][]byte, compression int64, override bool) {
 	n := p.integer(1, math.MaxInt64, "ERR T-Digest: error parsing numkeys", "ERR T-Digest: numkeys needs to be a positive integer")
 	keys = p.take(n, call.ErrArity("tdigest.merge"))
 	for p.more() {
 		switch {
 		case p.word("COMPRESSION"):
-			compression = parseCompression(p)
+			if n := parseCompression(p); compression == 0 || !level.Has(rules.SketchesAsInRedis) {
+				compression = n
+			}
 		case p.word("OVERRIDE"):
 			override = true
 		default:
@@ -76,7 +80,7 @@ func parseTDigestMerge(p *parser) (keys [][]byte, compression int64, override bo
 
 func tdigestMerge(c *call.WriteCall) {
 	p := newParser(c.Args)
-	keys, compression, override := parseTDigestMerge(p)
+	keys, compression, override := parseTDigestMerge(p, c.Rules())
 	if p.failed(&c.Request) {
 		return
 	}
@@ -95,7 +99,11 @@ func tdigestMerge(c *call.WriteCall) {
 	if !ok {
 		return
 	}
-	t, err := sketch.MergeTDigests(o, sources)
+	merge := sketch.MergeTDigests
+	if c.Rules().Has(rules.SketchesAsInRedis) {
+		merge = sketch.MergeTDigestsInBatches
+	}
+	t, err := merge(o, sources)
 	if err != nil {
 		c.Error(errWeight)
 		return
@@ -109,7 +117,11 @@ func tdigestMerge(c *call.WriteCall) {
 func admitMerge(c *call.WriteCall, old *sketch.TDigest, sources []*sketch.TDigest, compression int64) (sketch.TDigestOptions, bool) {
 	var steps, largest int64
 	for _, s := range sources {
-		steps, largest = steps+s.Cost(), max(largest, s.Compression)
+		if largest = max(largest, s.Compression); c.Rules().Has(rules.SketchesAsInRedis) {
+			steps += mergeSteps * (s.Merged + s.Unmerged)
+		} else {
+			steps += s.Cost()
+		}
 	}
 	o := sketch.TDigestOptions{Compression: cmp.Or(compression, largest)}
 	return o, charge(&c.ReadCall, steps) && (old != nil && old.Bytes() >= o.Bytes() || reserve(c, o.Bytes()))

@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/sketch"
+	"github.com/quorate/quorate/rules"
 )
 
 const (
@@ -45,9 +46,13 @@ func addToTopK(c *call.WriteCall, event string, parse func(*parser) increment) {
 	if !ok || p.failed(&c.Request) || !admitIncrements(c, t, all) {
 		return
 	}
+	results, ok := applyIncrements(c, t, all)
+	if !ok {
+		return
+	}
 	c.Array(len(all))
-	for _, in := range all {
-		if expelled := t.Add(in.item, in.n); expelled.Count > 0 {
+	for _, expelled := range results {
+		if expelled.Count > 0 {
 			c.BulkString(expelled.Item)
 		} else {
 			c.Null()
@@ -56,13 +61,43 @@ func addToTopK(c *call.WriteCall, event string, parse func(*parser) increment) {
 	changed(c, event)
 }
 
-// admitIncrements checks the limits for the worst case, or writes the error.
+// applyIncrements returns what each increment has expelled. Decay takes an unknown time, so it is
+// charged as it happens. If that exceeds the limit, the sketch is restored and the error is written.
+func applyIncrements(c *call.WriteCall, t *sketch.TopK, all []increment) (expelled []sketch.Ranked, ok bool) {
+	const maxDraws = maxSteps * sequentialPerStep
+	var worst, total int64
+	for _, in := range all {
+		worst += in.n * t.Depth
+	}
+	var saved *sketch.TopK
+	if worst > maxDraws {
+		saved = t.Clone().(*sketch.TopK)
+	}
+	expelled = make([]sketch.Ranked, len(all))
+	for i := 0; i < len(all) && total <= maxDraws; i++ {
+		r, draws := t.AddCounted(all[i].item, all[i].n)
+		expelled[i], total = r, total+draws
+	}
+	if c.Rules().Has(rules.SketchesAsInRedis) {
+		c.AddWork(total / sequentialPerStep)
+	}
+	if total > maxDraws {
+		*t = *saved
+		c.Error(errorText(errWork))
+	}
+	return expelled, total <= maxDraws
+}
+
+// admitIncrements checks the limits that are known in advance, or writes the error.
 func admitIncrements(c *call.WriteCall, t *sketch.TopK, all []increment) bool {
 	const bucketSteps = 3 // For computing the probability of decay.
 	var steps, bytes int64
 	for _, in := range all {
-		steps, bytes = steps+t.Cost()+(bucketSteps+in.n)*t.Depth, bytes+int64(len(in.item))
+		steps, bytes = steps+t.Cost()+bucketSteps*t.Depth, bytes+int64(len(in.item))
 		steps += sketch.HashCost(t, in.item)
+		if !c.Rules().Has(rules.SketchesAsInRedis) {
+			steps += in.n * t.Depth
+		}
 	}
 	if !t.Fits(bytes) {
 		c.Error(errorText(sketch.ErrTooLarge))

@@ -70,16 +70,22 @@ func (s *CountMin) count(table *paged.Array, h rowHash) int64 {
 
 // Add increases an item's count by n, which must not be negative, and returns the new estimate.
 func (s *CountMin) Add(item []byte, n int64) (int64, error) {
-	h, count := hashRows(item, s.RedisHash), s.Count(item)
+	count := s.Count(item)
 	if n > math.MaxUint32-count || n > math.MaxInt64-s.total {
 		return 0, ErrOverflow
 	}
+	s.AddSaturating(item, n)
+	return count + n, nil
+}
+
+// AddSaturating is like Add, but the counters and the total stop at their highest values.
+func (s *CountMin) AddSaturating(item []byte, n int64) {
+	h := hashRows(item, s.RedisHash)
 	for row := range s.Depth {
 		i := h.cell(row, s.Width)
-		s.counters.SetUint32(i, uint32(min(int64(s.counters.Uint32(i))+n, math.MaxUint32)))
+		s.counters.SetUint32(i, uint32(min(uint64(s.counters.Uint32(i))+uint64(n), math.MaxUint32)))
 	}
-	s.total += n
-	return count + n, nil
+	s.total += min(n, math.MaxInt64-s.total)
 }
 
 // Merge replaces the counts with the weighted sum of the sources, which must have the dimensions of

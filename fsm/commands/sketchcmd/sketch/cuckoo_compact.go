@@ -1,6 +1,9 @@
 package sketch
 
-import "slices"
+import (
+	"bytes"
+	"slices"
+)
 
 // A filter with Redis's hash is compacted when Redis would do so, to stay equal to a Redis that
 // gets the same commands. Large filters, and those with the earlier hash, are compacted only on
@@ -10,6 +13,36 @@ import "slices"
 func (f *Cuckoo) CompactionCost() int64 {
 	slots := f.bytes - f.Bytes()
 	return slots + slots*f.Cost()
+}
+
+// MeasureCompaction counts the entries that Compact tries to move. It returns the steps of finding
+// them, and of searching the older layers for free slots.
+func (f *Cuckoo) MeasureCompaction() (scan, moves int64) {
+	const slotsPerStep = 8
+	for i, l := range f.layers[1:] {
+		for page := range l.slots.Parts() {
+			moves += int64(entriesIn(page)) * 2 * f.BucketSize * int64(i+1)
+		}
+	}
+	return (f.bytes - f.Bytes()) / slotsPerStep, moves
+}
+
+func entriesIn(page []byte) int { return len(page) - bytes.Count(page, []byte{emptySlot}) }
+
+// entries yields the occupied slots and their fingerprints. The caller may clear the current slot.
+func (l cuckooLayer) entries(yield func(int64, byte) bool) {
+	offset := int64(0)
+	for page := range l.slots.Parts() {
+		for i, left := 0, entriesIn(page); left > 0; i++ {
+			if page[i] == emptySlot {
+				continue
+			}
+			if left--; !yield(offset+int64(i), page[i]) {
+				return
+			}
+		}
+		offset += int64(len(page))
+	}
 }
 
 // Compact moves fingerprints from the newest layer to free slots of older ones, and removes the
@@ -34,13 +67,11 @@ func (f *Cuckoo) Compact() (changed bool) {
 // absorb takes entries from a layer that is at least as large as all of f, whose bucket numbers
 // therefore have all the bits that f needs.
 func (f *Cuckoo) absorb(l cuckooLayer) (moved, left int64) {
-	for slot := range l.slots.Len() {
-		switch fingerprint := l.slots.View(slot)[0]; {
-		case fingerprint == emptySlot:
-		case f.replace(cuckooEntry{fingerprint, uint64(slot / l.bucketSize), false}, emptySlot, fingerprint):
+	for slot, fingerprint := range l.entries {
+		if f.replace(cuckooEntry{fingerprint, uint64(slot / l.bucketSize), false}, emptySlot, fingerprint) {
 			l.swap(slot, emptySlot)
 			moved++
-		default:
+		} else {
 			left++
 		}
 	}
@@ -72,16 +103,14 @@ func (f *Cuckoo) compactAsRedis(all bool) (changed bool) {
 
 func (l cuckooLayer) drainInto(older []cuckooLayer) (emptied bool) {
 	emptied = true
-	for slot := range l.slots.Len() {
-		e := cuckooEntry{l.slots.View(slot)[0], uint64(slot / l.bucketSize), true}
+	for slot, fingerprint := range l.entries {
+		e := cuckooEntry{fingerprint, uint64(slot / l.bucketSize), true}
 		takes := func(to cuckooLayer) bool {
 			return to.replace(e, emptySlot, e.fingerprint) || to.replace(e.alternate(), emptySlot, e.fingerprint)
 		}
-		switch {
-		case e.fingerprint == emptySlot:
-		case slices.ContainsFunc(older, takes):
+		if slices.ContainsFunc(older, takes) {
 			l.swap(slot, emptySlot)
-		default:
+		} else {
 			emptied = false
 		}
 	}

@@ -13,7 +13,10 @@ import (
 // generator is SplitMix64. Its step must be odd.
 type generator struct{ state, step uint64 }
 
-const goldenStep = 0x9e3779b97f4a7c15
+const (
+	goldenStep    = 0x9e3779b97f4a7c15
+	goldenInverse = 0xf1de83e19937733d // Multiplying by it divides by goldenStep, modulo 2^64.
+)
 
 func hashItem(item []byte) generator {
 	h := xxh3.Hash128(item)

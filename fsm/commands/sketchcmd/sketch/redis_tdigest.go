@@ -11,7 +11,7 @@ import (
 
 // WriteRedis implements RedisWriter. Redis stores only merged centroids.
 func (t *TDigest) WriteRedis(w keyspace.ItemWriter) {
-	nodes, lowest, highest := t.appendNodes(nil), t.lowest, t.highest
+	nodes, lowest, highest := t.appendNodes(nil, 0), t.lowest, t.highest
 	if t.Weight == 0 {
 		lowest, highest = math.MaxFloat64, -math.MaxFloat64
 	} else if t.Unmerged > 0 {

@@ -61,10 +61,9 @@ func (t *TDigest) Add(values ...float64) error {
 	if t.Weight+int64(len(values)) > maxWeight {
 		return ErrOverflow
 	}
-	t.cache.Store(nil)
 	for _, v := range values {
 		if t.Merged+t.Unmerged == t.Capacity() {
-			t.store(t.appendNodes(nil))
+			t.store(t.appendNodes(nil, 0))
 		}
 		v = positiveZero(v)
 		t.setNode(t.Merged+t.Unmerged, centroid{v, 1})
@@ -76,16 +75,31 @@ func (t *TDigest) Add(values ...float64) error {
 
 // MergeTDigests returns a new digest with the observations of all sources.
 func MergeTDigests(o TDigestOptions, sources []*TDigest) (*TDigest, error) {
+	return mergeTDigests(o, sources, math.MaxInt)
+}
+
+// MergeTDigestsInBatches is like MergeTDigests, but its memory does not grow with the number of
+// sources. The results are equal if all nodes fit into one batch.
+func MergeTDigestsInBatches(o TDigestOptions, sources []*TDigest) (*TDigest, error) {
+	const batch = 1 << 14
+	return mergeTDigests(o, sources, batch+4*int(o.Capacity()))
+}
+
+// mergeTDigests compresses the nodes so far whenever there are more than batch.
+func mergeTDigests(o TDigestOptions, sources []*TDigest, batch int) (*TDigest, error) {
 	t := NewTDigest(o)
 	var nodes []centroid
 	for _, s := range sources {
 		if s.Weight == 0 {
 			continue
 		}
+		if len(nodes) > batch {
+			nodes = t.compress(nodes)
+		}
 		if t.include(s.lowest, s.highest, s.Weight); t.Weight > maxWeight {
 			return nil, ErrOverflow
 		}
-		nodes = s.appendNodes(nodes)
+		nodes = s.appendNodes(nodes, 0)
 	}
 	if t.Weight > 0 {
 		t.store(nodes)
@@ -102,6 +116,7 @@ func (t *TDigest) include(lowest, highest float64, weight int64) {
 
 // store compresses nodes, and makes the result the digest's content.
 func (t *TDigest) store(nodes []centroid) {
+	t.cache.Store(nil)
 	nodes = t.compress(nodes)
 	for i, c := range nodes {
 		t.setNode(int64(i), c)
@@ -118,9 +133,9 @@ func (t *TDigest) setNode(i int64, c centroid) {
 	t.nodes.SetUint64(2*i+1, uint64(c.weight))
 }
 
-func (t *TDigest) appendNodes(dst []centroid) []centroid {
-	dst = slices.Grow(dst, int(t.Merged+t.Unmerged))
-	for i := range t.Merged + t.Unmerged {
+func (t *TDigest) appendNodes(dst []centroid, from int64) []centroid {
+	dst = slices.Grow(dst, int(t.Merged+t.Unmerged-from))
+	for i := from; i < t.Merged+t.Unmerged; i++ {
 		dst = append(dst, t.node(i))
 	}
 	return dst

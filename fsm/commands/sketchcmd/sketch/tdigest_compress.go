@@ -1,10 +1,6 @@
 package sketch
 
-import (
-	"cmp"
-	"math"
-	"slices"
-)
+import "math"
 
 // The paper limits centroids with scale functions: the arcsine (k1) is accurate near the median,
 // and the logarithm (k3) in the tails. We apply the limits of both, in the form of their
@@ -21,25 +17,22 @@ type centroid struct {
 
 // compress sorts and merges nodes in place. Their total weight is t.Weight, which is not zero.
 func (t *TDigest) compress(nodes []centroid) []centroid {
-	slices.SortFunc(nodes, func(a, b centroid) int {
-		switch {
-		case a.mean < b.mean:
-			return -1
-		case a.mean > b.mean:
-			return 1
-		}
-		return cmp.Compare(a.weight, b.weight)
-	})
+	sortNodes(nodes)
+	return t.compressSorted(nodes[:0], nodes)
+}
+
+// compressSorted merges sorted nodes into the empty slice dst, which may share their memory.
+func (t *TDigest) compressSorted(dst, nodes []centroid) []centroid {
 	// Only extreme weights need a second pass. In the end, at most three centroids would remain.
 	for compression := float64(t.Compression); ; compression /= 2 {
-		if nodes = mergeNeighbors(nodes, t.Weight, compression); int64(len(nodes)) <= t.Capacity()*3/4 {
+		if nodes = mergeNeighbors(dst, nodes, t.Weight, compression); int64(len(nodes)) <= t.Capacity()*3/4 {
 			return nodes
 		}
 	}
 }
 
-func mergeNeighbors(nodes []centroid, total int64, compression float64) []centroid {
-	merged, before := nodes[:1], int64(0)
+func mergeNeighbors(dst, nodes []centroid, total int64, compression float64) []centroid {
+	merged, before := append(dst, nodes[0]), int64(0)
 	for _, c := range nodes[1:] {
 		last := &merged[len(merged)-1]
 		weight := last.weight + c.weight

@@ -8,14 +8,17 @@ import (
 )
 
 // Queries compress a copy of the nodes. Compressing in place would speed up the next query, but a
-// read runs on only one replica, and must not change the value. Instead, the copy is cached until
-// the next write. The cache is a weak pointer, because MemUsage must not depend on reads.
+// read runs on only one replica, and must not change the value. Instead, the copy is cached, and
+// after a write, only the new observations need sorting.
+//
+// The cache is a weak pointer, because MemUsage must not depend on reads.
 
 type distributionCache = atomic.Pointer[weak.Pointer[Distribution]]
 
 // A Distribution answers queries about a t-digest. Without observations, all estimates are NaN.
 type Distribution struct {
 	weight    int64
+	sorted    []centroid // The nodes before compression.
 	centroids []centroid
 	points    []point // A polyline on which neither rank nor value decreases.
 }
@@ -27,18 +30,25 @@ func (t *TDigest) Distribution() (d *Distribution) {
 	if cached := t.cache.Load(); cached != nil {
 		d = cached.Value()
 	}
-	if d == nil {
-		d = t.estimate()
+	if d == nil || d.weight != t.Weight {
+		d = t.estimate(d)
 		t.cache.Store(new(weak.Make(d)))
 	}
 	return d
 }
 
-func (t *TDigest) estimate() *Distribution {
+// estimate may continue from a distribution since which observations were only appended.
+func (t *TDigest) estimate(previous *Distribution) *Distribution {
 	if t.Weight == 0 {
 		return &Distribution{}
 	}
-	centroids := t.compress(t.appendNodes(nil))
+	sorted := make([]centroid, 0, t.Merged+t.Unmerged)
+	if previous != nil {
+		sorted = append(sorted, previous.sorted...)
+	}
+	sorted = t.appendNodes(sorted, int64(len(sorted)))
+	sortNodes(sorted)
+	centroids := t.compressSorted(make([]centroid, 0, min(int64(len(sorted)), 2*t.Compression)), sorted)
 	points, rank := append(make([]point, 0, 2*len(centroids)+2), point{0, t.lowest}), 0.0
 	for _, c := range centroids {
 		if c.weight == 1 { // A single observation is exact.
@@ -48,7 +58,7 @@ func (t *TDigest) estimate() *Distribution {
 		}
 		rank += float64(c.weight)
 	}
-	return &Distribution{t.Weight, centroids, append(points, point{rank, t.highest})}
+	return &Distribution{t.Weight, sorted, centroids, append(points, point{rank, t.highest})}
 }
 
 // Quantile estimates the value below which a fraction q of the observations lie.

@@ -3,6 +3,7 @@ package sketch
 import (
 	"errors"
 	"math"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -21,13 +22,16 @@ func TestTDigestAgainstModel(t *testing.T) {
 			values[i] = next(i)
 		}
 		var parts []*TDigest
-		for part := range slices.Chunk(values, 9000) {
+		for part := range slices.Chunk(values, 500) {
 			parts = append(parts, NewTDigest(o))
 			noError(t, errors.Join(whole.Add(part...), parts[len(parts)-1].Add(part...)))
 		}
 		merged, err := MergeTDigests(o, parts)
 		noError(t, err)
+		batched, err := MergeTDigestsInBatches(o, parts)
+		noError(t, err)
 		slices.Sort(values)
+		checkQuantiles(t, name+", merged in batches", batched, values)
 		checkQuantiles(t, name, whole, values)
 		checkQuantiles(t, name+", merged", merged, values)
 	}
@@ -102,5 +106,24 @@ func TestDistributionFollowsWrites(t *testing.T) {
 	}
 	if digest.Reset(); !math.IsNaN(digest.Distribution().Quantile(1)) {
 		t.Error("the estimates survive a reset")
+	}
+}
+
+func TestCacheDoesNotChangeEstimates(t *testing.T) {
+	s, random := NewTDigest(TDigestOptions{10}), newRandom(t)
+	for range 500 {
+		if noError(t, s.Add(float64(random.IntN(99)), random.Float64())); !reflect.DeepEqual(s.Distribution(), s.estimate(nil)) {
+			t.Fatalf("the estimates differ after %d observations", s.Weight)
+		}
+	}
+}
+
+func BenchmarkQuantileAfterAdd(b *testing.B) {
+	s, random := NewTDigest(TDigestOptions{100}), generator{step: goldenStep}
+	for b.Loop() {
+		if err := s.Add(float64(random.next())); err != nil {
+			b.Fatal(err)
+		}
+		s.Distribution().Quantile(0.99)
 	}
 }

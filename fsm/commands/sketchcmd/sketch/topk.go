@@ -66,6 +66,13 @@ func (t *TopK) Count(item []byte) (count int64) {
 // Fits reports whether the sketch stays within MaxBytes if it lists items of this total length.
 func (t *TopK) Fits(bytes int64) bool { return t.buckets.Len()+t.ranking.Len()+bytes <= MaxBytes }
 
+// AddCounted is like Add, but also returns how many random numbers it has drawn.
+func (t *TopK) AddCounted(item []byte, n int64) (expelled Ranked, draws int64) {
+	before := t.random.state
+	expelled = t.Add(item, n)
+	return expelled, int64((t.random.state - before) * goldenInverse)
+}
+
 // Add counts n occurrences of an item that Fits, in up to Cost + n*Depth steps. It returns the item
 // that this expels from the list, whose count is zero if there is none.
 func (t *TopK) Add(item []byte, n int64) (expelled Ranked) {
