@@ -67,7 +67,7 @@ func (q seriesQuery) serve(s *transport.Session, args [][]byte) {
 }
 
 func (q seriesQuery) run(s *transport.Session, args [][]byte) error {
-	query, err := timeseries.ParseQuery(q.kind, args[1:])
+	query, err := timeseries.DialectAt(q.a.Node.Level()).ParseQuery(q.kind, args[1:])
 	if err != nil {
 		return err
 	}

@@ -14,8 +14,8 @@ import (
 
 // seriesDefaults are the followed server's settings for new time series.
 type seriesDefaults struct {
-	options  [][]byte // Those that differ from this server's defaults.
-	compacts bool     // compactionPolicy is set, which no option can express.
+	options  [][][]byte // Those that differ from this server's defaults, each with its arguments.
+	compacts bool       // compactionPolicy is set, which no option can express.
 }
 
 const compactionPolicy = "ts-compaction-policy"
@@ -39,7 +39,7 @@ func (f *Follower) readSeriesDefaults(ctx context.Context, addr string) (d serie
 		}
 		add := func(option, value, standard string) {
 			if !strings.EqualFold(value, standard) {
-				d.options = append(d.options, bytes.Fields([]byte(option+" "+value))...)
+				d.options = append(d.options, bytes.Fields([]byte(option+" "+value)))
 			}
 		}
 		add("DUPLICATE_POLICY", get("ts-duplicate-policy", "block"), "block")
@@ -54,7 +54,7 @@ func (f *Follower) readSeriesDefaults(ctx context.Context, addr string) (d serie
 	return d, err
 }
 
-// addSeriesDefaults inserts the defaults before each command's own options, which override them.
+// addSeriesDefaults inserts the defaults for the options that each command lacks.
 func (s *session) addSeriesDefaults(b *batch) error {
 	for i := range b.ops {
 		op := &b.ops[i]
@@ -66,7 +66,11 @@ func (s *session) addSeriesDefaults(b *batch) error {
 		if err != nil {
 			return err
 		}
-		op.Args = slices.Insert(slices.Clip(op.Args), at, d.options...)
+		for _, option := range slices.Backward(d.options) {
+			if !slices.ContainsFunc(op.Args[at:], func(arg []byte) bool { return bytes.EqualFold(arg, option[0]) }) {
+				op.Args = slices.Insert(slices.Clip(op.Args), at, option...)
+			}
+		}
 		if d.compacts && op.Cmd.Name != "TS.CREATE" && !s.f.skipsUnsupported() {
 			b.fail(op.Cmd.Name, "a new series lacks the rules of the primary's "+compactionPolicy)
 		}

@@ -7,9 +7,9 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-func TestLateSamplesAreLimited(t *testing.T) {
+func TestLateSamplesAreLimitedAtLevel7(t *testing.T) {
 	p := newPair(t, Options{})
-	p.level = rules.Newest
+	p.level = rules.TimeSeries
 	p.doWords("TS.ADD s 9 0 DUPLICATE_POLICY SUM")
 	for range 2 {
 		if n := strings.Count(p.doWords("TS.MADD"+strings.Repeat(" s 1 1", 10_002)), "send this sample again"); n != 2 {

@@ -36,19 +36,28 @@ func (a Aggregator) String() string { return aggregatorNames[a] }
 // It keeps squared deviations, because a sum of squares loses the variance of large values. The
 // conversions to float64 keep the compiler from fusing operations on some processors.
 type summary struct {
-	count, nans   int
+	count, nans   int64
 	first, last   Sample
 	sum, min, max float64
 	deviations    float64
 	area          float64 // Under the line through the samples.
 }
 
+// add includes a later sample. It rounds exactly as merge does for the summary of that sample.
 func (s *summary) add(x Sample) {
-	if math.IsNaN(x.Value) {
+	switch v := x.Value; {
+	case math.IsNaN(v):
 		s.nans++
-		return
+	case s.count == 0:
+		*s = summary{count: 1, nans: s.nans, first: x, last: x, sum: v, min: v, max: v}
+	default:
+		n := float64(s.count)
+		d := v - float64(s.sum/n)
+		s.deviations += float64(d * d * n / (n + 1))
+		s.area += trapezoid(s.last, x)
+		s.count, s.last, s.sum = s.count+1, x, s.sum+v
+		s.min, s.max = min(s.min, v), max(s.max, v)
 	}
-	s.merge(&summary{count: 1, first: x, last: x, sum: x.Value, min: x.Value, max: x.Value})
 }
 
 // merge adds later samples.
@@ -70,7 +79,10 @@ func (s *summary) merge(o *summary) {
 func trapezoid(a, b Sample) float64 { return float64((a.Value + b.Value) * float64(b.Time-a.Time) / 2) }
 
 // feeds reports whether any of the samples counts for an aggregator.
-func (s *summary) feeds(a Aggregator) bool {
+func (s *summary) feeds(d Dialect, a Aggregator) bool {
+	if a == aggCountNaN && !d.earlier {
+		return s.nans > 0
+	}
 	return s.count > 0 || s.nans > 0 && (a == aggCountNaN || a == aggCountAll)
 }
 

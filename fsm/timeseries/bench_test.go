@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/quorate/quorate/resp"
 )
 
 const benchSamples = 100_000
@@ -17,13 +19,17 @@ func benchSeries() (*Series, *rand.Rand) {
 }
 
 func BenchmarkRange(b *testing.B) {
-	for _, options := range []string{"COUNT 10", "COUNT 1000 AGGREGATION avg 10000"} {
+	for _, options := range []string{"COUNT 10", "COUNT 10000", "COUNT 1000 AGGREGATION avg 10000"} {
 		b.Run(options, func(b *testing.B) {
 			s, r := benchSeries()
+			w := &resp.Writer{Proto: 2}
 			q, err := ParseRange(bytes.Fields([]byte("- + "+options)), false)
 			for noError(b, err); b.Loop() && err == nil; {
 				q.from = 1000 * r.Int64N(benchSamples/2)
-				_, err = q.Evaluate(s, new(FullBudget))
+				var rows Rows
+				rows, err = q.Evaluate(s, new(FullBudget))
+				w.Buf = w.Buf[:0]
+				rows.Reply(w)
 			}
 			noError(b, err)
 		})

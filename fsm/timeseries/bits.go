@@ -72,11 +72,23 @@ func (r *bitReader) ones(limit int) int {
 	return n
 }
 
+// shortShift leaves the first five bits of a word. If one is set, a code takes at most 39 bits.
+const shortShift = 59
+
+// shortSigned decodes such a code from the start of a word, and returns its length in bits.
+func shortSigned(word uint64) (v int64, length int) {
+	head := 2*bits.LeadingZeros64(word) + 1
+	n := int(word >> (-head & 63))
+	u := (word<<((head-1)&63)|1<<63)>>(-n&63) - 1
+	return int64(u>>1) ^ -int64(u&1), head + n - 1
+}
+
 func (r *bitReader) signed() int64 {
 	word := r.peek()
-	if word>>63 == 1 {
-		r.at++
-		return 0
+	if word>>shortShift != 0 {
+		v, n := shortSigned(word)
+		r.at += n
+		return v
 	}
 	head := 2*min(bits.LeadingZeros64(word), 6) + 1
 	n := min(max(int(word>>(64-head)), 1), 64) - 1

@@ -8,20 +8,22 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// Redis keeps a running aggregate for the open bucket of a rule, and may already have freed the
-// samples. An imported rule therefore carries that aggregate until its bucket closes. As in Redis,
-// a change to the samples that it covers discards it, and the bucket is computed from those that
-// remain.
+// A bucket may be much longer than the retention. Before chunks are freed, each rule therefore adds
+// them to its carry. One is enough, because only one bucket with expired samples can still change.
+//
+// An imported rule starts with Redis's running aggregate as its carry, which also covers unexpired
+// samples. As in Redis, a change to the samples that a carry covers discards it, and the bucket is
+// computed from those that remain.
 
-// A carry stands for the samples of a bucket up to a time. It is immutable, and has only the fields
-// of the summary that the rule's aggregator needs.
+// A carry stands for the samples of a bucket up to a time. It is immutable, and may have only the
+// fields of the summary that the rule's aggregator needs.
 type carry struct {
 	summary
 	until int64
 }
 
-// maxCarried limits the counts of a carry, so that sums of them fit into 32 bits.
-const maxCarried = 1 << 30
+// maxCarried limits the counts of a carry, so that sums of them do not overflow.
+const maxCarried = 1 << 52
 
 func (r Rule) carries() bool { return r.carry != nil }
 
@@ -41,24 +43,91 @@ func (s *Series) Level() int {
 	return Type.Level
 }
 
-// ruleBucket summarizes a whole bucket of the rule.
-func (c *compaction) ruleBucket(start int64) bucket {
-	b := c.bucket(start, c.Duration, 0, MaxTime)
+// ruleBucket summarizes a bucket of the rule up to a time.
+func (c *compaction) ruleBucket(start, to int64) bucket {
+	b := newBucket(start, c.Duration, 0, to)
+	from := b.from
 	if c.carries() && c.start(c.carry.until) == start {
-		later := c.summarize(c.carry.until+1, b.to)
-		b.summary, b.carried = c.carry.summary, true
-		b.merge(&later)
+		b.summary, b.carried, from = c.carry.summary, true, c.carry.until+1
 	}
+	c.accumulate(&b.summary, from, b.to)
 	return b
+}
+
+// intact returns the time from which the rule knows all samples.
+func (c *compaction) intact() int64 {
+	if c.carries() {
+		return min(c.series.intact, max(c.start(c.carry.until), 0))
+	}
+	return c.series.intact
+}
+
+// carryUntil returns the carry that the rule needs if the samples up to a time are freed, or nil.
+func (c *compaction) carryUntil(until int64) *carry {
+	if c.Aggregator == aggTWA { // The line continues from the last number, however old that is.
+		if last := c.around(until + 1).before; !math.IsNaN(last.Value) {
+			until = last.Time
+		}
+	}
+	start := c.start(until)
+	switch {
+	case c.carries() && c.carry.until >= until:
+		return c.carry
+	case max(start, 0) < c.intact() && start < c.start(c.series.tail.last.Time):
+		return nil // The destination has a better result than the remaining samples give.
+	}
+	b := c.ruleBucket(start, until)
+	next := &carry{b.summary, until}
+	if c.Aggregator == aggTWA {
+		next.summary = c.line(&b)
+	}
+	next.count, next.nans = min(b.count, maxCarried), min(b.nans, maxCarried)
+	for _, f := range next.floats() {
+		if math.IsNaN(*f) {
+			*f = math.NaN() // The bits of a computed NaN depend on the processor.
+		}
+	}
+	return next
+}
+
+// provisional reports whether a rule has an imported carry that a late sample can still discard.
+func (s *Series) provisional(r Rule) bool {
+	return r.carries() && r.carry.until >= max(s.cutoff(), s.intact)
+}
+
+// outlived reports whether a rule no longer needs its carry.
+func (s *Series) outlived(r Rule) bool {
+	if s.provisional(r) {
+		return r.carry.until < r.start(s.tail.last.Time)
+	}
+	return r.Aggregator != aggTWA && r.carry.until < r.start(s.cutoff())
+}
+
+// inheritCarries completes a header from a region at a lower level, which still has the samples that
+// the local series has freed.
+func (s *Series) inheritCarries(local *Series) {
+	for i, r := range s.config.Links.Rules {
+		for _, own := range local.config.Links.Rules {
+			if s.intact < local.intact && !r.carries() && own.Buckets == r.Buckets && own.Aggregator == r.Aggregator {
+				s.setCarry(i, own.carry)
+				break
+			}
+		}
+	}
+}
+
+// setCarry changes rule i without affecting clones.
+func (s *Series) setCarry(i int, to *carry) {
+	c := *s.config
+	c.Links.Rules = slices.Clone(c.Links.Rules)
+	c.Links.Rules[i].carry, s.config = to, &c
 }
 
 // dropCarries discards each carry for which outdated returns true.
 func (s *Series) dropCarries(outdated func(Rule) bool) {
 	for i, r := range s.config.Links.Rules {
 		if r.carries() && outdated(r) {
-			c := *s.config
-			c.Links.Rules = slices.Clone(c.Links.Rules)
-			c.Links.Rules[i].carry, s.config = nil, &c
+			s.setCarry(i, nil)
 		}
 	}
 }
@@ -89,7 +158,7 @@ func appendCarries(b []byte, all []Rule) []byte {
 func readCarries(r *wire.Reader, all []Rule) {
 	for len(r.Rest) > 0 && len(all) > 0 && !r.Bad {
 		i, c := readUpTo(r, uint64(len(all)-1)), &carry{until: readTime(r)}
-		c.count, c.nans = int(readUpTo(r, maxCarried)), int(readUpTo(r, maxCarried))
+		c.count, c.nans = readUpTo(r, maxCarried), readUpTo(r, maxCarried)
 		c.first.Time, c.last.Time = readTime(r), readTime(r)
 		for _, f := range c.floats() {
 			*f = math.Float64frombits(r.Number())

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// A rule has no state: a bucket is computed from the source when it closes or changes. A running
-// aggregate would let retention free samples sooner, but a late sample would then replace its bucket
-// with the aggregate of only the samples that are left. See carry.go for the one exception.
+// A bucket is computed from the source when it closes or changes. With a running aggregate, a late
+// sample would replace its bucket with the aggregate of only the samples that retention has left.
+// See carry.go for how a rule remembers the others.
 
 // A Change deletes the samples from Time to Until, or else puts its sample.
 type Change struct {
@@ -17,12 +17,12 @@ type Change struct {
 }
 
 // Apply makes a change, regardless of duplicate policies and rules.
-func (s *Series) Apply(c Change) {
+func (d Dialect) Apply(s *Series, c Change) {
 	if c.Deletes {
 		s.Delete(c.Time, c.Until)
 	} else if c.Time >= s.cutoff() {
 		s.Put(c.Sample)
-		s.Trim()
+		d.Trim(s)
 	}
 }
 
@@ -38,27 +38,39 @@ func (r Rule) Affected(source *Series, t int64) bool {
 
 // AfterPut returns the changes to the destination after a sample was put at t. previous is the time
 // that was the newest before.
-func (r Rule) AfterPut(source, destination *Series, t, previous int64) []Change {
-	c := compaction{Rule: r, reader: reader{series: source}, destination: destination}
+func (d Dialect) AfterPut(r Rule, source, destination *Series, t, previous int64) []Change {
+	c := d.compaction(r, source, destination)
 	return c.recompute(nil, append(c.neighbors(t, t), min(t, previous)))
 }
 
 // AfterDelete returns the changes to the destination after the samples from first to last were
 // deleted.
-func (r Rule) AfterDelete(source, destination *Series, first, last int64) []Change {
-	c := compaction{Rule: r, reader: reader{series: source}, destination: destination}
+func (d Dialect) AfterDelete(r Rule, source, destination *Series, first, last int64) []Change {
+	c := d.compaction(r, source, destination)
 	from := first
 	if newest, exists := source.Last(); exists {
 		from = min(from, newest.Time) // Its bucket is open again.
 	}
-	emptied := Change{Sample{Time: max(r.start(from), source.intact)}, true, max(r.start(last), 0)}
+	emptied := Change{Sample{Time: max(r.start(from), c.intact())}, true, max(r.start(last), 0)}
 	return c.recompute([]Change{emptied}, append(c.neighbors(first, last), first, last))
 }
 
 type compaction struct {
 	Rule
 	reader
+	dialect     Dialect
 	destination *Series
+}
+
+func (d Dialect) compaction(r Rule, source, destination *Series) compaction {
+	if i := source.config.Links.RuleFor(r.Destination); i >= 0 {
+		r.carry = source.config.Links.Rules[i].carry // The caller's copy may predate a write.
+	}
+	c := compaction{r, reader{series: source}, d, destination}
+	if r.Aggregator == aggTWA && r.carries() && r.carry.count > 0 {
+		c.freed = &r.carry.last
+	}
+	return c
 }
 
 // neighbors returns the times of the samples outside a range whose buckets depend on it.
@@ -85,7 +97,7 @@ func (c *compaction) recompute(changes []Change, times []int64) []Change {
 		}
 		s, filled := c.sample(start)
 		// A bucket that has lost samples to retention never replaces an earlier result.
-		if _, exists := c.destination.at(s.Time); exists && s.Time >= c.series.intact || !exists && filled {
+		if _, exists := c.destination.at(s.Time); exists && s.Time >= c.intact() || !exists && filled {
 			changes = append(changes, Change{s, !filled, s.Time})
 		}
 	}
@@ -93,8 +105,8 @@ func (c *compaction) recompute(changes []Change, times []int64) []Change {
 }
 
 func (c *compaction) sample(start int64) (Sample, bool) {
-	b := c.ruleBucket(start)
-	return Sample{b.from, c.aggregate(&b, c.Aggregator)}, b.feeds(c.Aggregator)
+	b := c.ruleBucket(start, MaxTime)
+	return Sample{b.from, c.aggregate(&b, c.Aggregator)}, b.feeds(c.dialect, c.Aggregator)
 }
 
 // WithLatest returns the series at key as it would be if the open bucket of its source closed now.
@@ -111,7 +123,8 @@ func (s *Series) openBucket(key, destination []byte) (_ Sample, filled bool) {
 	if i < 0 {
 		return Sample{}, false
 	}
-	c := compaction{Rule: links.Rules[i], reader: reader{series: s}}
+	// As in Redis, countnan reports zero for the open bucket, although it would not write that.
+	c := Dialect{earlier: true}.compaction(links.Rules[i], s, nil)
 	return c.sample(c.start(s.tail.last.Time))
 }
 

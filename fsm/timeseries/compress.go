@@ -72,7 +72,24 @@ func (p *predictor) encodeDecimal(w *bitWriter, v float64) bool {
 	return false
 }
 
+// decode reads a sample. The usual one, which has the previous interval and scale, takes one load.
 func (p *predictor) decode(r *bitReader) Sample {
+	word := r.peek()
+	switch change := word << 3; {
+	case word>>62 == 0b10:
+		r.at += 2
+	case word>>61 == 0b110 && change>>shortShift != 0:
+		v, n := shortSigned(change)
+		p.digits, r.at = p.digits+v, r.at+3+n
+		p.value = decimalBits(p.digits, p.scale)
+	default:
+		return p.decodeAny(r)
+	}
+	p.time += p.interval
+	return Sample{p.time, math.Float64frombits(p.value)}
+}
+
+func (p *predictor) decodeAny(r *bitReader) Sample {
 	p.interval += r.signed()
 	p.time += p.interval
 	switch r.ones(3) {

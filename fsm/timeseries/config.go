@@ -43,10 +43,12 @@ func (c *Config) size() int {
 	return n
 }
 
+func validChunkSize(n int64) bool { return minChunkSize <= n && n <= 1<<20 && n%8 == 0 }
+
 // Check returns an error unless the settings are valid.
 func (c *Config) Check() error {
 	switch {
-	case c.ChunkSize < minChunkSize || c.ChunkSize > 1<<20 || c.ChunkSize%8 != 0:
+	case !validChunkSize(c.ChunkSize):
 		return errChunkSize
 	case c.Policy < block || c.Policy > keepSum:
 		return errPolicy
@@ -91,11 +93,13 @@ var policyNames = []string{"block", "first", "last", "min", "max", "sum"}
 // String returns the name in lower case.
 func (p Policy) String() string { return policyNames[p-block] }
 
-func (p Policy) merge(old, in float64) (float64, error) {
+func (d Dialect) merge(p Policy, old, in float64) (float64, error) {
 	switch {
 	case p == block, p > KeepLast && math.IsNaN(old) != math.IsNaN(in):
 		return 0, errDuplicate
-	case p == keepFirst:
+	case !d.earlier && math.IsNaN(old):
+		return in, nil
+	case p == keepFirst, !d.earlier && math.IsNaN(in):
 		return old, nil
 	case p == keepMin:
 		return min(old, in), nil

@@ -45,13 +45,14 @@ const (
 
 // These errors are specific to Quorate.
 const (
-	errLabelLimit Error = "a series can have 256 labels with 256 KiB in total"
-	errRuleLimit  Error = "a series can have 32 compaction rules, between keys of up to 16 KiB"
-	errQueryLimit Error = "a query can have 256 filters, 256 selected labels and 16 aggregators"
-	errQueryBytes Error = "the arguments of a query can add up to 1 MiB"
-	errTooLarge   Error = "the result is too large: narrow the range or the filter, or use COUNT or longer buckets"
-	errGroup      Error = "GROUPBY is not allowed with multiple aggregators or EXCLUDEEMPTY"
-	errMalformed  Error = "malformed time series data"
+	errLabelLimit    Error = "a series can have 256 labels with 256 KiB in total"
+	errRuleLimit     Error = "a series can have 32 compaction rules, between keys of up to 16 KiB"
+	errQueryLimit    Error = "a query can have 256 filters, 256 selected labels and 16 aggregators"
+	errQueryBytes    Error = "the arguments of a query can add up to 1 MiB"
+	errTooLarge      Error = "the result is too large: narrow the range or the filter, or use COUNT or longer buckets"
+	errGroup         Error = "GROUPBY is not allowed with multiple aggregators or EXCLUDEEMPTY"
+	errOneAggregator Error = "a compaction rule takes exactly one aggregator"
+	errMalformed     Error = "malformed time series data"
 
 	// ErrSourceElsewhere means that LATEST cannot read the source of a compaction.
 	ErrSourceElsewhere Error = "LATEST needs the source of a compaction, which is locked or in another shard: " +

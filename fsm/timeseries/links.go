@@ -23,7 +23,7 @@ type Rule struct {
 	Aggregator  Aggregator
 	Destination []byte
 
-	carry *carry // It is nil unless the open bucket was imported from Redis.
+	carry *carry // It may be nil.
 }
 
 // Check returns an error unless the links are valid.

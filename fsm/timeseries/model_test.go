@@ -35,7 +35,7 @@ func isNaN(s Sample) bool { return math.IsNaN(s.Value) }
 func modelBuckets(all []Sample, a Aggregator, b Buckets, from, to int64) []Sample {
 	values, out := map[int64][]float64{}, model{}
 	for _, s := range all {
-		if from <= s.Time && s.Time <= to && (!isNaN(s) || a == aggCountNaN || a == aggCountAll) {
+		if from <= s.Time && s.Time <= to && (isNaN(s) == (a == aggCountNaN) || a == aggCountAll) {
 			start := b.Align + b.Duration*int64(math.Floor(float64(s.Time-b.Align)/float64(b.Duration)))
 			values[start] = append(values[start], s.Value)
 		}

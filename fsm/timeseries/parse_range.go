@@ -13,8 +13,8 @@ const RangeSyntax = "from to [LATEST] [FILTER_BY_TS timestamp [timestamp ...]] [
 	"[COUNT count] [ALIGN alignment] [AGGREGATION aggregators duration] [BUCKETTIMESTAMP position] [EMPTY]"
 
 // ParseRange parses the arguments of TS.RANGE that follow the key.
-func ParseRange(args [][]byte, reverse bool) (*Range, error) {
-	p := rangeParser{parser: parser{rest: args}, q: &Range{reverse: reverse}}
+func (d Dialect) ParseRange(args [][]byte, reverse bool) (*Range, error) {
+	p := rangeParser{parser: parser{Dialect: d, rest: args}, q: &Range{dialect: d, reverse: reverse}}
 	p.bounds()
 	p.options()
 	return p.q, p.finish()
@@ -33,33 +33,49 @@ func (p *rangeParser) bounds() {
 	p.q.to, p.hasTo = p.bound(errTo)
 }
 
+var rangeWords = []string{
+	"LATEST", "COUNT", "FILTER_BY_TS", "FILTER_BY_VALUE", "AGGREGATION", "ALIGN", "BUCKETTIMESTAMP", "EMPTY",
+}
+
 // options reads options up to the first argument that is not one.
 func (p *rangeParser) options() {
-	for q := p.q; ; {
-		switch {
-		case p.accept("LATEST"):
-			q.Latest = true
-		case p.accept("COUNT"):
-			q.count = p.natural(errCount)
-			p.require(q.count > 0, errCount)
-		case p.accept("FILTER_BY_TS"):
-			q.times = p.times()
-		case p.accept("FILTER_BY_VALUE"):
-			q.byValue, q.low, q.high = true, p.float(errMin), p.float(errMax)
-			p.require(!math.IsNaN(q.low), errMin)
-			p.require(!math.IsNaN(q.high), errMax)
-		case p.accept("AGGREGATION"):
-			q.aggregators, q.buckets.Duration = p.aggregators(), p.duration()
-		case p.accept("ALIGN"):
-			p.dependent, q.buckets.Align = "ALIGN", p.alignment()
-		case p.accept("BUCKETTIMESTAMP"):
-			i := p.choice(errBucketTime, "-", "~", "+", "start", "mid", "end", "low", "mid", "high")
-			p.dependent, q.halves = "BUCKETTIMESTAMP", int64(i%3)
-		case p.accept("EMPTY"):
-			p.dependent, q.empty = "EMPTY", true
-		default:
+	for p.skipEmpty(); p.more(); p.skipEmpty() {
+		i, q := indexOf(p.rest[0], rangeWords...), *p.q
+		if i < 0 {
 			return
 		}
+		p.next()
+		if p.option(&q, rangeWords[i]); p.applies(rangeWords[i]) {
+			*p.q = q
+		}
+	}
+}
+
+// option reads the arguments of an option into q.
+func (p *rangeParser) option(q *Range, word string) {
+	switch word {
+	case "LATEST":
+		q.Latest = true
+	case "COUNT":
+		q.count = p.natural(errCount)
+		p.require(q.count > 0, errCount)
+	case "FILTER_BY_TS":
+		q.times = p.times()
+	case "FILTER_BY_VALUE":
+		q.byValue, q.low, q.high = true, p.float(errMin), p.float(errMax)
+		p.require(!math.IsNaN(q.low), errMin)
+		p.require(!math.IsNaN(q.high), errMax)
+	case "AGGREGATION":
+		q.aggregators, q.buckets.Duration = p.aggregators(), p.duration()
+	case "ALIGN":
+		q.buckets.Align = p.alignment()
+	case "BUCKETTIMESTAMP":
+		q.halves = int64(p.choice(errBucketTime, "-", "~", "+", "start", "mid", "end", "low", "mid", "high") % 3)
+	case "EMPTY":
+		q.empty = true
+	}
+	if word == "ALIGN" || p.earlier && (word == "BUCKETTIMESTAMP" || word == "EMPTY") {
+		p.dependent = Error(word)
 	}
 }
 
@@ -68,7 +84,7 @@ func (p *parser) atNumber() bool {
 }
 
 func (p *rangeParser) times() (all []int64) {
-	for p.atNumber() {
+	for p.skipEmpty(); p.atNumber(); p.skipEmpty() {
 		all = append(all, p.natural(errTimes))
 	}
 	p.require(all != nil, errTimes)

@@ -10,7 +10,9 @@ import (
 
 // A parser consumes arguments. After the first error, none are left.
 type parser struct {
+	Dialect
 	rest [][]byte
+	seen []string // The options so far.
 	err  error
 }
 
@@ -49,6 +51,22 @@ func (p *parser) accept(words ...string) bool {
 		p.next()
 	}
 	return found
+}
+
+// skipEmpty consumes empty arguments, which programs send in place of an unused option.
+func (p *parser) skipEmpty() {
+	for !p.earlier && p.more() && len(p.rest[0]) == 0 {
+		p.next()
+	}
+}
+
+// applies records an option, and reports whether it takes effect. Redis ignores repetitions.
+func (p *parser) applies(option string) bool {
+	repeated := slices.Contains(p.seen, option)
+	if !repeated {
+		p.seen = append(p.seen, option)
+	}
+	return !repeated || p.earlier
 }
 
 func (p *parser) choice(err Error, words ...string) int {
@@ -95,6 +113,9 @@ func (p *parser) float(problem Error) float64 {
 }
 
 func (p *parser) value() float64 {
+	if !p.earlier && p.accept("-nan", "+nan") {
+		return math.NaN()
+	}
 	v := p.float(errValue)
 	p.require(!math.IsInf(v, 0), errValue)
 	return v

@@ -34,7 +34,7 @@ func parseInternal(kind Kind, args [][]byte) (q *Query, err error) {
 	}
 	if kind == openBuckets {
 		q = &Query{kind: kind}
-	} else if q, err = ParseQuery(kind&^withBuckets, args[1:]); err != nil {
+	} else if q, err = (Dialect{}).ParseQuery(kind&^withBuckets, args[1:]); err != nil {
 		return nil, err
 	}
 	all, err := Merge(args[:1])
@@ -104,7 +104,7 @@ func Gather(kind Kind, args [][]byte, ask func(Kind, [][]byte) ([][]byte, error)
 			parts[i] = r.Rest
 		}
 		if len(missing) == 0 {
-			return Merge(parts)
+			return merge(parts, true)
 		}
 		if len(missing) > maxPartBytes {
 			break

@@ -1,7 +1,6 @@
 package timeseries
 
 import (
-	"cmp"
 	"math"
 	"math/bits"
 	"slices"
@@ -10,9 +9,6 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/wire"
 )
-
-// The client's node reduces groups in the order of the keys. Reducing them in the shards would send
-// less data, but rounding would then depend on the placement of the keys.
 
 // A Result is what a query returns for one series or group.
 type Result struct {
@@ -48,7 +44,10 @@ func readResult(r *wire.Reader) Result {
 }
 
 // Merge returns the series in the parts of all shards, sorted by key.
-func Merge(parts [][]byte) (all []Result, err error) {
+func Merge(parts [][]byte) ([]Result, error) { return merge(parts, false) }
+
+// merge implements Merge. With states, the rows of a group count as one value each.
+func merge(parts [][]byte, states bool) (all []Result, err error) {
 	budget := FullBudget
 	for _, part := range parts {
 		for r := (&wire.Reader{Rest: part}); !r.Done(); {
@@ -56,52 +55,15 @@ func Merge(parts [][]byte) (all []Result, err error) {
 			if r.Bad || len(one.rows.values) < len(one.rows.times) {
 				return nil, errMalformed
 			}
-			if all = append(all, one); !budget.spend(len(one.rows.values) + len(one.labels)) {
+			n := len(one.rows.values)
+			if states && one.group != "" {
+				n /= stateWidth
+			}
+			if all = append(all, one); !budget.spend(n + len(one.labels)) {
 				return nil, errTooLarge
 			}
 		}
 	}
 	slices.SortFunc(all, func(a, b Result) int { return strings.Compare(a.Key, b.Key) })
 	return all, nil
-}
-
-// groups reduces the series that have the label of GROUPBY.
-func (q *Query) groups(all []Result) (groups []Result) {
-	slices.SortStableFunc(all, func(a, b Result) int { return strings.Compare(a.group, b.group) })
-	for len(all) > 0 {
-		g := Result{Key: q.groupBy + "=" + all[0].group, group: all[0].group}
-		var samples []Sample
-		for ; len(all) > 0 && all[0].group == g.group; all = all[1:] {
-			g.sources = append(g.sources, all[0].Key)
-			for i, t := range all[0].rows.times {
-				samples = append(samples, Sample{t, all[0].rows.values[i]})
-			}
-		}
-		if g.group != "" {
-			g.rows = q.reduce(samples)
-			groups = append(groups, g)
-		}
-	}
-	return groups
-}
-
-func (q *Query) reduce(samples []Sample) (rows Rows) {
-	slices.SortStableFunc(samples, func(a, b Sample) int {
-		if q.span.reverse {
-			a, b = b, a
-		}
-		return cmp.Compare(a.Time, b.Time)
-	})
-	for len(samples) > 0 && int64(len(rows.times)) < q.span.count {
-		var sum summary
-		t := samples[0].Time
-		for ; len(samples) > 0 && samples[0].Time == t; samples = samples[1:] {
-			sum.add(samples[0])
-		}
-		if sum.count == 0 && q.reducer == aggSum {
-			sum.sum = math.NaN()
-		}
-		rows.add(Sample{t, sum.value(q.reducer)})
-	}
-	return rows
 }

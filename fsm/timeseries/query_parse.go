@@ -47,26 +47,20 @@ type filter struct {
 }
 
 // indexed reports whether all series that pass the filter have one of its values.
-func (f filter) indexed() bool { return !f.negated && f.values[0] != "" }
+func (f filter) indexed() bool { return !f.negated && !slices.Contains(f.values, "") }
 
-var queryKeywords = []string{
-	"FILTER", "GROUPBY", "WITHLABELS", "SELECTED_LABELS", "EXCLUDEEMPTY", "LATEST", "COUNT", "FILTER_BY_TS",
-	"FILTER_BY_VALUE", "AGGREGATION", "ALIGN", "BUCKETTIMESTAMP", "EMPTY",
-}
+var queryKeywords = append([]string{"FILTER", "GROUPBY", "WITHLABELS", "SELECTED_LABELS", "EXCLUDEEMPTY"}, rangeWords...)
 
 // ParseQuery parses the arguments that follow the command's name.
-func ParseQuery(kind Kind, args [][]byte) (*Query, error) {
-	if kind == openBuckets || kind&withBuckets != 0 {
-		return parseInternal(kind, args)
-	}
+func (d Dialect) ParseQuery(kind Kind, args [][]byte) (*Query, error) {
 	size := len(kind.String()) + 1
 	for _, arg := range args {
 		if size += len(arg) + 1; size > maxQueryBytes {
 			return nil, errQueryBytes
 		}
 	}
-	q := &Query{kind: kind, span: Range{reverse: kind == MRevRange}}
-	p := &rangeParser{parser: parser{rest: args}, q: &q.span}
+	q := &Query{kind: kind, span: Range{dialect: d, reverse: kind == MRevRange}}
+	p := &rangeParser{parser: parser{Dialect: d, rest: args}, q: &q.span}
 	if kind == QueryIndex {
 		q.filters = p.filters()
 	} else {
@@ -92,7 +86,7 @@ func (q *Query) parseOptions(p *rangeParser) {
 		}
 	}
 	for {
-		if ranged {
+		if p.skipEmpty(); ranged {
 			p.options()
 		}
 		switch {
@@ -101,16 +95,19 @@ func (q *Query) parseOptions(p *rangeParser) {
 		case p.accept("WITHLABELS"):
 			q.withLabels = true
 		case p.accept("SELECTED_LABELS"):
-			q.selected = p.list()
-			p.require(q.selected != nil, errSelected)
+			if names := p.labelNames(); p.applies("SELECTED_LABELS") {
+				q.selected = names
+			}
 		case q.filters == nil && p.accept("FILTER"):
 			q.filters = p.filters()
 		case ranged && p.accept("EXCLUDEEMPTY"):
 			q.excludeEmpty = true
 		case ranged && p.accept("GROUPBY"):
-			q.groupBy = string(p.next())
-			p.require(q.groupBy != "" && p.accept("REDUCE"), errReducer)
-			q.reducer = Aggregator(p.choice(errReducer, aggregatorNames[:aggFirst]...))
+			label := string(p.next())
+			p.require(label != "" && p.accept("REDUCE"), errReducer)
+			if i := p.choice(errReducer, aggregatorNames[:aggFirst]...); p.applies("GROUPBY") {
+				q.groupBy, q.reducer = label, Aggregator(i)
+			}
 		default:
 			return
 		}
@@ -126,6 +123,26 @@ func (p *parser) list() (all []string) {
 	return all
 }
 
+// labelNames reads the arguments of SELECTED_LABELS.
+func (p *rangeParser) labelNames() []string {
+	all := p.list()
+	for !p.earlier && p.more() && p.keywordIsLabel(all == nil) {
+		name := p.next()
+		p.q.Latest = p.q.Latest || indexOf(name, "LATEST") >= 0 // Redis reads it in both ways.
+		all = append(append(all, string(name)), p.list()...)
+		p.require(len(all) <= maxLabels, errQueryLimit)
+	}
+	p.require(all != nil, errSelected)
+	return all
+}
+
+// keywordIsLabel reports whether the next keyword continues SELECTED_LABELS. In Redis, these words
+// always do. After the first label, they remain options where a program evidently means the option.
+func (p *rangeParser) keywordIsLabel(first bool) bool {
+	i := indexOf(p.rest[0], "LATEST", "EMPTY", "BUCKETTIMESTAMP")
+	return i >= 0 && (first || !isUpper(p.rest[0]) && (i == 0 || p.q.aggregators == nil))
+}
+
 func (p *parser) filters() (all []filter) {
 	for _, text := range p.list() {
 		name, value, found := strings.Cut(text, "=")
@@ -134,6 +151,9 @@ func (p *parser) filters() (all []filter) {
 		if list, open := strings.CutPrefix(value, "("); open {
 			list, found = strings.CutSuffix(list, ")")
 			f.values = slices.Compact(slices.Sorted(strings.SplitSeq(list, ",")))
+			if !p.earlier && f.values[0] == "" { // The list may be empty, but none of its items.
+				f.values, found = nil, found && list == ""
+			}
 		}
 		p.require(found && f.name != "", errFilter)
 		all = append(all, f)

@@ -107,6 +107,15 @@ func (q *Query) Part(matches []Match, pause func() error) (b []byte, _ error) {
 			return b, nil
 		}
 	}
+	if q.reduces() {
+		all, _, err := q.reduceMatches(matches, func(int64) error { return pause() })
+		for i := range all {
+			if b = all[i].appendTo(b); len(b) > maxPartBytes {
+				return nil, errTooLarge
+			}
+		}
+		return b, err
+	}
 	budget := FullBudget
 	for _, m := range matches {
 		if err := pause(); err != nil {
@@ -123,28 +132,41 @@ func (q *Query) Part(matches []Match, pause func() error) (b []byte, _ error) {
 	return b, nil
 }
 
-// Run evaluates the query on a shard that serves all slots, and returns the results sorted by key. It
+// Run evaluates the query on a shard that serves all slots, and returns the input for Reply. It
 // also returns the steps to charge a script. All replicas get the same outcome.
 func (q *Query) Run(shard Shard) (all []Result, steps int64, err error) {
 	const bytesPerStep = 64 // As for the keys of TS.RANGE.
 	matches, err := q.Select(shard)
-	slices.SortFunc(matches, func(a, b Match) int { return strings.Compare(a.key, b.key) })
-	budget := FullBudget
-	for i := 0; i < len(matches) && err == nil; i++ {
-		m := matches[i]
+	for _, m := range matches {
 		if q.kind == MRange || q.kind == MRevRange {
 			steps += int64(m.series.MemUsage()) / bytesPerStep
 		}
 		if m.source != nil {
 			steps += int64(m.source.MemUsage()) / bytesPerStep
 		}
+	}
+	if err == nil && q.reduces() {
+		all, read, err := q.reduceMatches(matches, limitInput)
+		return all, steps + read, err
+	}
+	slices.SortFunc(matches, func(a, b Match) int { return strings.Compare(a.key, b.key) })
+	budget := FullBudget
+	for i := 0; i < len(matches) && err == nil; i++ {
 		var r Result
-		if r, err = q.evaluate(m, &budget); err == nil && !budget.spend(len(r.labels)) {
+		if r, err = q.evaluate(matches[i], &budget); err == nil && !budget.spend(len(r.labels)) {
 			err = errTooLarge
 		}
 		all = append(all, r)
 	}
 	return all, steps + int64(FullBudget-budget), err
+}
+
+// limitInput bounds the values that Run reduces, because no timeout can interrupt it.
+func limitInput(read int64) error {
+	if read > 100_000_000 {
+		return errTooLarge
+	}
+	return nil
 }
 
 func (q *Query) evaluate(m Match, budget *Budget) (r Result, err error) {

@@ -12,7 +12,7 @@ const (
 	FullBudget Budget = 5_000_000
 	// emptyCost is the cost of a value in an empty bucket. It is higher, because a tiny series can have
 	// any number of them, and is read under the shard's lock.
-	emptyCost = 20
+	emptyCost, earlierEmptyCost = 5, 20
 )
 
 func (b *Budget) spend(n int) bool {
@@ -24,6 +24,7 @@ func (b *Budget) spend(n int) bool {
 type Range struct {
 	Latest bool
 
+	dialect  Dialect
 	from, to int64
 	reverse  bool
 	count    int64
@@ -46,11 +47,32 @@ type Rows struct {
 
 func (r *Rows) add(s Sample) { r.times, r.values = append(r.times, s.Time), append(r.values, s.Value) }
 
+// Brief reports whether Evaluate decodes so few chunks that it may run under the shard's lock.
+func (q *Range) Brief(s *Series) bool {
+	if q.aggregators != nil {
+		return false
+	}
+	if q.count <= chunkSamples && !q.byValue && q.times == nil {
+		return true
+	}
+	i, j := s.overlapping(q.from, q.to)
+	return j-i <= 2
+}
+
 // Evaluate reads the range from a series.
 func (q *Range) Evaluate(s *Series, budget *Budget) (rows Rows, err error) {
+	if q.read(&rows, s, budget); *budget < 0 {
+		return Rows{}, errTooLarge
+	}
+	return rows, nil
+}
+
+// read replaces the content of rows. It stops once the budget is negative.
+func (q *Range) read(rows *Rows, s *Series, budget *Budget) {
+	rows.times, rows.values = rows.times[:0], rows.values[:0]
 	r := &reader{series: s, oldest: s.cutoff()}
 	if q.byValue || q.times != nil {
-		r.rejects = q.rejects
+		r.filter = q
 	}
 	add := func(s Sample) bool {
 		rows.add(s)
@@ -58,16 +80,18 @@ func (q *Range) Evaluate(s *Series, budget *Budget) (rows Rows, err error) {
 	}
 	switch from := max(q.from, r.oldest); {
 	case q.aggregators != nil:
-		rows = q.aggregate(r, from, budget)
-	case q.reverse || r.rejects != nil:
+		q.aggregate(rows, r, from, budget)
+	case q.reverse || r.filter != nil:
 		r.walk(from, q.to, q.reverse, false, add)
 	default:
 		s.scan(from, q.to, add)
 	}
-	if *budget < 0 {
-		return Rows{}, errTooLarge
-	}
-	return rows, nil
+}
+
+// skips reports whether a chunk has none of the times of FILTER_BY_TS.
+func (q *Range) skips(c *chunk) bool {
+	i, _ := slices.BinarySearch(q.times, c.start)
+	return q.times != nil && (i == len(q.times) || q.times[i] > c.last.Time)
 }
 
 func (q *Range) rejects(s Sample) bool {
@@ -82,7 +106,7 @@ func (q *Range) extent(r *reader, from int64) (lo, hi int64) {
 	if !q.empty {
 		return lo, hi
 	}
-	if slices.Contains(q.aggregators, aggTWA) { // It interpolates from samples outside the range.
+	if !q.dialect.earlier || slices.Contains(q.aggregators, aggTWA) {
 		lo, hi = r.oldest, MaxTime
 	}
 	first, found := r.seek(lo, hi, false)
@@ -93,10 +117,11 @@ func (q *Range) extent(r *reader, from int64) (lo, hi int64) {
 	return max(first.Time, from), min(last.Time, q.to)
 }
 
-// next returns a time in the next bucket to report.
-func (q *Range) next(r *reader, lo, hi int64) (int64, bool) {
+// next returns a time in the next bucket to report. After a bucket with several samples, it is
+// faster to try the adjacent one than to search.
+func (q *Range) next(r *reader, lo, hi int64, dense bool) (int64, bool) {
 	switch {
-	case !q.empty:
+	case !q.empty && !dense:
 		s, found := r.seek(lo, hi, q.reverse)
 		return s.Time, found
 	case q.reverse:
@@ -105,10 +130,10 @@ func (q *Range) next(r *reader, lo, hi int64) (int64, bool) {
 	return lo, lo <= hi
 }
 
-func (q *Range) aggregate(r *reader, from int64, budget *Budget) (rows Rows) {
-	duration := q.buckets.Duration
+func (q *Range) aggregate(rows *Rows, r *reader, from int64, budget *Budget) {
+	duration, dense := q.buckets.Duration, false
 	for lo, hi := q.extent(r, from); int64(len(rows.times)) < q.count && *budget >= 0; {
-		t, found := q.next(r, lo, hi)
+		t, found := q.next(r, lo, hi, dense)
 		if !found {
 			break
 		}
@@ -118,10 +143,15 @@ func (q *Range) aggregate(r *reader, from int64, budget *Budget) (rows Rows) {
 		} else {
 			lo = start + duration
 		}
-		b, cost := r.bucket(start, duration, from, q.to), 1
-		if !slices.ContainsFunc(q.aggregators, b.feeds) {
-			if cost = emptyCost; !q.empty {
+		b, cost := newBucket(start, duration, from, q.to), 1
+		r.accumulate(&b.summary, b.from, b.to)
+		dense = b.count > 1
+		if !slices.ContainsFunc(q.aggregators, func(a Aggregator) bool { return b.feeds(q.dialect, a) }) {
+			if !q.empty {
 				continue
+			}
+			if cost = emptyCost; q.dialect.earlier {
+				cost = earlierEmptyCost
 			}
 		}
 		budget.spend(cost * len(q.aggregators))
@@ -130,5 +160,4 @@ func (q *Range) aggregate(r *reader, from int64, budget *Budget) (rows Rows) {
 			rows.values = append(rows.values, r.aggregate(&b, a))
 		}
 	}
-	return rows
 }

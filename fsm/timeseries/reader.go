@@ -9,9 +9,10 @@ import (
 // through it one by one. A single pass over the samples would be faster for short buckets, but it
 // would round sums differently in each direction.
 type reader struct {
-	series  *Series
-	oldest  int64             // Earlier samples are ignored when looking for a preceding sample.
-	rejects func(Sample) bool // It may be nil.
+	series *Series
+	oldest int64   // Earlier samples are ignored when looking for a preceding sample.
+	filter *Range  // It is nil unless the range rejects samples.
+	freed  *Sample // The last number before the samples of the series, if it is known.
 
 	cache [2]decodedChunk
 	gap   gap // The last result of around.
@@ -26,11 +27,24 @@ type decodedChunk struct {
 func (r *reader) within(i int, from, to int64) []Sample {
 	d := &r.cache[i%len(r.cache)]
 	if d.number != i+1 {
-		if d.number, d.samples = i+1, r.series.chunk(i).samples(d.samples); r.rejects != nil {
-			d.samples = slices.DeleteFunc(d.samples, r.rejects)
+		if r.filter != nil && r.filter.skips(r.series.chunk(i)) {
+			return nil
+		}
+		if d.number, d.samples = i+1, r.series.chunk(i).samples(d.samples); r.filter != nil {
+			d.samples = slices.DeleteFunc(d.samples, r.filter.rejects)
 		}
 	}
 	return d.samples[position(d.samples, from):position(d.samples, to+1)]
+}
+
+// overlapping is Series.overlapping, which needs no search within a chunk that is already decoded.
+func (r *reader) overlapping(from, to int64) (i, j int) {
+	for k := range r.cache {
+		if s := r.cache[k].samples; len(s) > 0 && s[0].Time <= from && from <= to && to <= s[len(s)-1].Time {
+			return r.cache[k].number - 1, r.cache[k].number
+		}
+	}
+	return r.series.overlapping(from, to)
 }
 
 // nth returns the index of the k-th of n elements in a direction.
@@ -43,7 +57,7 @@ func nth(k, n int, reverse bool) int {
 
 // walk visits the samples in a range until visit returns false. With numbers, it skips NaN values.
 func (r *reader) walk(from, to int64, reverse, numbers bool, visit func(Sample) bool) {
-	i, j := r.series.overlapping(from, to)
+	i, j := r.overlapping(from, to)
 	for k := range j - i {
 		at := i + nth(k, j-i, reverse)
 		if c := r.series.chunk(at); numbers && c.encoded.count == 0 && math.IsNaN(c.last.Value) {
@@ -68,8 +82,14 @@ func (r *reader) seek(from, to int64, reverse bool) (first Sample, found bool) {
 }
 
 func (r *reader) summarize(from, to int64) (sum summary) {
-	for i, j := r.series.overlapping(from, to); i < j; i++ {
-		if c := r.series.chunk(i); r.rejects == nil && from <= c.start && c.last.Time <= to {
+	r.accumulate(&sum, from, to)
+	return sum
+}
+
+// accumulate adds the samples in a range to the summary of earlier ones.
+func (r *reader) accumulate(sum *summary, from, to int64) {
+	for i, j := r.overlapping(from, to); i < j; i++ {
+		if c := r.series.chunk(i); r.filter == nil && from <= c.start && c.last.Time <= to {
 			sum.merge(&c.encoded)
 			sum.add(c.last)
 			continue
@@ -78,7 +98,6 @@ func (r *reader) summarize(from, to int64) (sum summary) {
 			sum.add(s)
 		}
 	}
-	return sum
 }
 
 // A gap lies between two neighboring samples that are numbers. A missing neighbor has the value NaN.
@@ -89,7 +108,13 @@ func (r *reader) around(t int64) gap {
 	if g := &r.gap; t <= g.before.Time || t > g.after.Time {
 		*g = gap{Sample{math.MinInt64, math.NaN()}, Sample{math.MaxInt64, math.NaN()}}
 		r.walk(r.oldest, t-1, true, true, func(s Sample) bool { g.before = s; return false })
+		if f := r.freed; f != nil && g.before.Time < f.Time && f.Time < t {
+			g.before = *f
+		}
 		r.walk(t, MaxTime, false, true, func(s Sample) bool { g.after = s; return false })
+		if f := r.freed; f != nil && t <= f.Time && f.Time < g.after.Time {
+			g.after = *f
+		}
 	}
 	return r.gap
 }
@@ -107,11 +132,9 @@ type bucket struct {
 	carried       bool // The summary starts with a carry, which includes any interpolation before it.
 }
 
-// bucket summarizes the part of a bucket that lies in a range.
-func (r *reader) bucket(start, duration, from, to int64) bucket {
-	b := bucket{from: max(start, from), to: min(start+duration-1, to), end: min(start+duration, to)}
-	b.summary = r.summarize(b.from, b.to)
-	return b
+// newBucket returns the part of a bucket that lies in a range, without any samples.
+func newBucket(start, duration, from, to int64) bucket {
+	return bucket{from: max(start, from), to: min(start+duration-1, to), end: min(start+duration, to)}
 }
 
 // aggregate computes an aggregator, for which it may need the bucket's neighbors.

@@ -18,8 +18,8 @@ var redisAggregators = []Aggregator{
 const noBucket = math.MaxUint64
 
 func (s *Series) writeRedisRule(w keyspace.ItemWriter, r Rule, version int) {
-	c := compaction{Rule: r, reader: reader{series: s}}
-	b := c.ruleBucket(r.start(s.tail.last.Time))
+	c := Dialect{}.compaction(r, s, nil)
+	b := c.ruleBucket(r.start(s.tail.last.Time), MaxTime)
 	start := uint64(b.from)
 	if b.count+b.nans == 0 {
 		start = noBucket
@@ -27,7 +27,7 @@ func (s *Series) writeRedisRule(w keyspace.ItemWriter, r Rule, version int) {
 	w.Bytes(r.Destination)
 	w.Unsigned(uint64(r.Duration), uint64(r.Align), uint64(1+slices.Index(redisAggregators, r.Aggregator)), start)
 	if version >= redisNaNVersion {
-		w.Unsigned(flag(b.feeds(r.Aggregator) && (r.Aggregator != aggCountNaN || b.nans > 0)))
+		w.Unsigned(flag(b.feeds(c.dialect, r.Aggregator)))
 	}
 	c.writeAggregate(w, &b)
 }
@@ -105,7 +105,7 @@ func (r *redisReader) readAggregate(a Aggregator) summary {
 			s.sum *= float64(max(s.count, 1)) // After an overflow, Redis keeps the average.
 		}
 	case aggFirst:
-		s.first.Value, s.count = r.number(), int(flag(r.Unsigned() == 0))
+		s.first.Value, s.count = r.number(), int64(flag(r.Unsigned() == 0))
 	case aggLast:
 		s.last.Value = r.number()
 	case aggStdP, aggStdS, aggVarP, aggVarS:
@@ -130,12 +130,12 @@ func (r *redisReader) number() float64 {
 	return math.NaN()
 }
 
-func (r *redisReader) count(n float64) int {
+func (r *redisReader) count(n float64) int64 {
 	switch {
 	case n > maxCarried:
-		r.fail(rdb.Unconvertible("an open bucket has more than %d samples", maxCarried))
+		r.fail(rdb.Unconvertible("an open bucket has more than %d samples", int64(maxCarried)))
 	case n >= 0:
-		return int(n)
+		return int64(n)
 	default:
 		r.fail(errMalformed)
 	}

@@ -57,6 +57,7 @@ func ReplayAt(level rules.Level, s *Series, args [][]byte) (*Series, error) {
 		if err != nil || s == nil {
 			return in, err
 		}
+		in.inheritCarries(s)
 		s.Configure(in.Config())
 		return s, nil
 	case s == nil:
@@ -69,7 +70,7 @@ func ReplayAt(level rules.Level, s *Series, args [][]byte) (*Series, error) {
 		c.Sample = Sample{p.time(errTimestamp), p.float(errValue)}
 	}
 	if p.end() == nil {
-		s.Apply(c)
+		DialectAt(level).Apply(s, c)
 	}
 	return s, p.err
 }

@@ -1,5 +1,7 @@
 package timeseries
 
+import "slices"
+
 // Reads hide a sample as soon as it has expired, but writes free only whole chunks. Removing each
 // sample at once would rewrite the first chunk on every write.
 
@@ -11,8 +13,11 @@ func (s *Series) cutoff() int64 {
 	return max(s.tail.last.Time-s.config.Retention, 0)
 }
 
-// needed returns the earliest time that reads or rules need. A rule needs the whole of each bucket
-// that can still change.
+// Expired reports whether a time is beyond the retention.
+func (s *Series) Expired(t int64) bool { return t < s.cutoff() }
+
+// needed returns the earliest time that reads or rules need. Without a carry, a rule needs the whole
+// of each bucket that can still change.
 func (s *Series) needed() int64 {
 	cutoff := s.cutoff()
 	t := cutoff
@@ -39,22 +44,34 @@ func (s *Series) precede(t int64) int64 {
 }
 
 // Trim frees the chunks that have expired. It keeps one earlier sample for time-weighted averages.
-func (s *Series) Trim() {
-	s.dropCarries(func(r Rule) bool { return r.carry.until < r.start(s.tail.last.Time) })
-	n := 0
-	for t := s.needed(); n < len(s.sealed) && s.chunk(n+1).start < t; {
+func (d Dialect) Trim(s *Series) {
+	n, t := 0, s.cutoff()
+	if d.earlier || slices.ContainsFunc(s.config.Links.Rules, s.provisional) {
+		t = s.needed()
+	}
+	for n < len(s.sealed) && s.chunk(n+1).start < t {
 		n++
 	}
 	if n > 0 {
-		s.intact = max(s.intact, s.sealed[n-1].last.Time+1)
+		until := s.sealed[n-1].last.Time
+		for i, r := range s.config.Links.Rules {
+			if c := d.compaction(r, s, nil); !d.earlier {
+				s.setCarry(i, c.carryUntil(until))
+			}
+		}
+		s.intact = max(s.intact, until+1)
 		s.replace(0, n, nil)
 	}
+	s.dropCarries(s.outlived)
 }
 
-// purge removes the expired samples that no rule needs, before a change could reveal them.
-func (s *Series) purge() {
-	if newest, found := (&reader{series: s}).seek(0, s.needed()-1, true); found {
+// purge removes the expired samples that no rule needs, before a change could reveal them. It returns
+// the time of the last one, or zero. Carries that end before that time are no longer valid.
+func (s *Series) purge() int64 {
+	newest, found := (&reader{series: s}).seek(0, s.needed()-1, true)
+	if found {
 		s.intact = max(s.intact, newest.Time+1)
 		s.remove(0, newest.Time)
 	}
+	return newest.Time
 }

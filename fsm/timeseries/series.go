@@ -50,11 +50,13 @@ func (s *Series) Config() Config { return *s.config }
 // Configure replaces the settings, except for the encoding.
 func (s *Series) Configure(c Config) {
 	c.Uncompressed = s.config.Uncompressed
+	var purged int64
 	if c.Retention != s.config.Retention || len(c.Links.Rules) > len(s.config.Links.Rules) {
-		s.purge()
+		purged = s.purge()
 	}
 	s.bytes += c.size() - s.config.size()
 	s.config = &c
+	s.dropCarries(func(r Rule) bool { return r.carry.until < purged })
 }
 
 // Last returns the newest sample, if there is one.
@@ -65,7 +67,7 @@ func (s *Series) Count(from, to int64) (n int, first int64) {
 	r, from := reader{series: s}, max(from, s.cutoff())
 	sum := r.summarize(from, to)
 	oldest, _ := r.seek(from, to, false)
-	return sum.count + sum.nans, oldest.Time
+	return int(sum.count + sum.nans), oldest.Time
 }
 
 // ChunkInfo describes a chunk for TS.INFO.

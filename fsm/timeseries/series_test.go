@@ -74,7 +74,7 @@ type trial struct {
 
 func newTrial(r *rand.Rand, a Aggregator, retention int64) *trial {
 	c := Defaults()
-	rule := Rule{Buckets: Buckets{[]int64{7, 100, 2500}[r.IntN(3)], r.Int64N(50)}, Aggregator: a}
+	rule := Rule{Buckets: Buckets{[]int64{7, 100, 2500, 6000}[r.IntN(4)], r.Int64N(50)}, Aggregator: a}
 	c.Retention, c.Uncompressed, c.Links.Rules = retention, r.IntN(4) == 0, []Rule{rule}
 	return &trial{r, rule, New(c), New(Defaults()), model{}}
 }
@@ -84,9 +84,12 @@ func (x *trial) step() {
 	in := Sample{last.Time + x.Int64N(8), float64(x.IntN(2000)-1000) / 10}
 	var changes []Change
 	switch kind := x.IntN(100); {
-	case kind == 0 && x.source.config.Retention == 0:
+	case kind == 0:
 		from := max(in.Time-x.Int64N(1<<x.IntN(13)), 0)
 		to := from + x.Int64N(1<<x.IntN(10))
+		if x.source.config.Retention > 0 { // Deleting the newest sample would reveal expired ones.
+			from, to = max(from, x.source.cutoff()), min(to, last.Time-1)
+		}
 		if n, _ := x.source.Count(from, to); n > 0 {
 			first, last := x.source.Delete(from, to)
 			changes = x.rule.AfterDelete(x.source, x.destination, first, last)
@@ -107,7 +110,8 @@ func (x *trial) put(in Sample, previous int64) (changes []Change) {
 	if x.IntN(10) == 0 {
 		in.Value = math.NaN()
 	}
-	if retention := x.source.config.Retention; retention == 0 || in.Time >= previous-retention {
+	_, exists := x.model[in.Time]
+	if retention := x.source.config.Retention; (retention == 0 || in.Time >= previous-retention) && (!exists || !isNaN(in)) {
 		x.model[in.Time] = in.Value
 	}
 	if in, put, _ := x.source.Resolve(in, KeepLast); put {
@@ -133,6 +137,11 @@ func (x *trial) check(t *testing.T) {
 	from, to := x.Int64N(newest/2+1), newest+9-x.Int64N(newest/4+1)
 	args := fmt.Sprint(from, to, " ALIGN ", r.Align, " AGGREGATION ", r.Aggregator, r.Duration)
 	expect(t, x.source, args, modelBuckets(all, r.Aggregator, r.Buckets, from, to))
+	if len(all) == 0 {
+		return
+	}
+	a, b := all[x.IntN(len(all))], all[x.IntN(len(all))]
+	expect(t, x.source, fmt.Sprint("- + FILTER_BY_TS ", a.Time, b.Time), model{a.Time: a.Value, b.Time: b.Value}.between(0, MaxTime))
 	all = slices.DeleteFunc(all, func(s Sample) bool { return isNaN(s) || s.Value < 0 })
 	expect(t, x.source, args+" FILTER_BY_VALUE 0 inf", modelBuckets(all, r.Aggregator, r.Buckets, from, to))
 }

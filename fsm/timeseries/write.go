@@ -8,7 +8,7 @@ import (
 
 // Resolve applies retention, IGNORE and the duplicate policy to a new sample, without changing the
 // series. It returns the sample to Put, or the one that makes it unnecessary. override may be zero.
-func (s *Series) Resolve(in Sample, override Policy) (_ Sample, put bool, err error) {
+func (d Dialect) Resolve(s *Series, in Sample, override Policy) (_ Sample, put bool, err error) {
 	last, exists := s.Last()
 	policy := cmp.Or(override, s.config.Policy)
 	switch {
@@ -16,17 +16,17 @@ func (s *Series) Resolve(in Sample, override Policy) (_ Sample, put bool, err er
 		return in, true, nil
 	case in.Time < s.cutoff():
 		return in, false, errTooOld
-	case policy == KeepLast && s.config.ignores(last, in):
+	case policy == KeepLast && (!d.earlier || s.config.Policy == KeepLast) && s.config.ignores(last, in):
 		return last, false, nil
 	}
 	if old, found := s.at(in.Time); found {
-		in.Value, err = policy.merge(old.Value, in.Value)
+		in.Value, err = d.merge(policy, old.Value, in.Value)
 	}
 	return in, err == nil, err
 }
 
 func (c *Config) ignores(last, in Sample) bool {
-	return c.Policy == KeepLast && c.Links.Source == nil && (c.IgnoreTime > 0 || c.IgnoreValue > 0) &&
+	return c.Links.Source == nil && (c.IgnoreTime > 0 || c.IgnoreValue > 0) &&
 		in.Time >= last.Time && in.Time-last.Time <= c.IgnoreTime && math.Abs(in.Value-last.Value) <= c.IgnoreValue
 }
 
@@ -63,11 +63,14 @@ func (s *Series) Put(in Sample) {
 // Delete removes the samples in a range, and returns the times of the first and the last of them.
 func (s *Series) Delete(from, to int64) (first, last int64) {
 	s.changing(from, to)
-	s.purge()
+	purged := s.purge()
 	r := reader{series: s}
 	oldest, _ := r.seek(from, to, false)
 	newest, _ := r.seek(from, to, true)
 	s.remove(from, to)
+	s.dropCarries(func(r Rule) bool {
+		return r.carry.until < purged || s.tail.count == 0 || r.carry.until > s.tail.last.Time
+	})
 	return oldest.Time, newest.Time
 }
 

@@ -8,17 +8,26 @@ import (
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/timeseries"
+	"github.com/quorate/quorate/rules"
 )
 
-// These limits bound the time of TS.MADD. Each late sample and each compaction passes over a chunk.
-const (
-	maxBatch     = 100_000
-	maxBatchWork = 10_000 * chunkWork
-)
+// batchLimits bound the time of TS.MADD. Only late samples and compactions count as work.
+type batchLimits struct {
+	samples             int
+	work                int64
+	errSamples, errWork timeseries.Error
+}
+
+func limitsAt(level rules.Level) batchLimits {
+	if level.Has(rules.SeriesAsInRedis) {
+		return batchLimits{1_000_000, 500_000_000, errBatch, errBatchWork}
+	}
+	return batchLimits{100_000, 10_000 * timeseries.ChunkSteps, errEarlierBatch, errEarlierBatchWork}
+}
 
 // add implements TS.ADD. Reply: the sample's timestamp, or the newest one if it was ignored.
 func add(c *call.WriteCall) {
-	w, err := timeseries.ParseAdd(c.Args[2:], c.Clock())
+	w, err := parseWrite(c, timeseries.Dialect.ParseAdd, c.Args[2:])
 	if failed(&c.Request, err) {
 		return
 	}
@@ -29,19 +38,19 @@ func add(c *call.WriteCall) {
 
 // madd implements TS.MADD. Each sample succeeds or fails on its own, and is an effect of its own.
 func madd(c *call.WriteCall) {
-	switch n := len(c.Args) / 3; {
+	switch n, limits := len(c.Args)/3, limitsAt(c.Rules()); {
 	case len(c.Args)%3 != 1:
 		c.Error(call.ErrArity("ts.madd"))
-	case n > maxBatch:
-		c.Error(errBatch.Error())
+	case n > limits.samples:
+		c.Error(limits.errSamples.Error())
 	case acceptsBatch(c):
 		c.Array(n)
-		limit := c.WorkDone() + maxBatchWork
+		limit := c.WorkDone() + limits.work
 		for args := range slices.Chunk(c.Args[1:], 3) {
 			if c.WorkDone() < limit || c.Shard().Replaying {
 				addToExisting(c, args)
 			} else {
-				c.Error(errBatchWork.Error())
+				c.Error(limits.errWork.Error())
 			}
 		}
 	}
@@ -58,19 +67,19 @@ func acceptsBatch(c *call.WriteCall) bool {
 
 func addToExisting(c *call.WriteCall, args [][]byte) {
 	key := args[0]
-	w, err := timeseries.ParseAdd(args[1:], c.Clock())
+	w, err := parseWrite(c, timeseries.Dialect.ParseAdd, args[1:])
 	switch s := timeseries.Of(c.Modify(key)); {
 	case failed(&c.Request, err):
 	case s == nil:
 		c.Error(errNotSeries.Error())
-	case put(c, key, s, &w, "ts.add") && c.Propagating() && len(s.LinksAt(key).Rules) == 0:
+	case put(c, key, s, &w, "ts.add") && w.needsEffect(c, key, s):
 		c.Propagate([]byte("TS.ADD"), key, strconv.AppendInt(nil, w.Time, 10), args[2])
 	}
 }
 
 // increment implements TS.INCRBY and TS.DECRBY.
 func increment(c *call.WriteCall, sign float64, event string) {
-	w, err := timeseries.ParseIncrement(c.Args[2:], c.Clock())
+	w, err := parseWrite(c, timeseries.Dialect.ParseIncrement, c.Args[2:])
 	if failed(&c.Request, err) {
 		return
 	}
@@ -85,22 +94,26 @@ func increment(c *call.WriteCall, sign float64, event string) {
 		c.Error(errNotNewest.Error())
 	case math.IsNaN(last.Value):
 		c.Error(errNaN.Error())
-	default:
-		put(c, c.Args[1], s, &w, event)
+	case put(c, c.Args[1], s, &w, event) && w.needsEffect(c, c.Args[1], s):
+		c.Propagate(withTimestamp(c.Args, w.TimeArg, w.Time)...)
 	}
 }
 
 // put stores a sample, replies, and reports whether the series has changed. It creates a nil series.
-func put(c *call.WriteCall, key []byte, s *timeseries.Series, w *timeseries.Write, event string) bool {
+func put(c *call.WriteCall, key []byte, s *timeseries.Series, w *write, event string) bool {
 	if s == nil {
+		if failed(&c.Request, w.Config.Check()) {
+			return false
+		}
 		s = timeseries.New(w.Config)
-		c.Put(key, keyspace.NewObjectValue(s))
+		if c.Put(key, keyspace.NewObjectValue(s)); w.ambiguous {
+			c.Propagate(s.HeaderCommand(key)...)
+		}
 	}
+	d := dialect(c)
 	previous, _ := s.Last()
-	if w.Time < previous.Time { // Even a refused duplicate needs its chunk to be decoded.
-		c.AddWork(chunkWork)
-	}
-	sample, changes, err := s.Resolve(w.Sample, w.Override)
+	c.AddWork(d.PutCost(s, w.Time)) // Even a refused duplicate needs its chunk to be decoded.
+	sample, changes, err := w.resolve(c, s)
 	if failed(&c.Request, err) {
 		return false
 	}
@@ -113,11 +126,12 @@ func put(c *call.WriteCall, key []byte, s *timeseries.Series, w *timeseries.Writ
 		return false
 	}
 	s.Put(sample)
-	propagateSource(c, key, s, timeseries.Change{Sample: sample})
+	propagateSource(c, key, s, timeseries.Change{Sample: sample}, w.ambiguous)
 	for _, t := range targets {
-		t.update(c, t.AfterPut(s, t.series, sample.Time, previous.Time))
+		c.AddWork(d.RuleCost(t.Rule, s, t.series, min(sample.Time, previous.Time)))
+		t.update(c, d.AfterPut(t.Rule, s, t.series, sample.Time, previous.Time))
 	}
-	s.Trim()
+	d.Trim(s)
 	c.Changed('d', event, key)
 	c.Int(sample.Time)
 	return true
@@ -131,10 +145,10 @@ func del(c *call.WriteCall) {
 		return
 	}
 	s := modifyExisting(c, key)
-	if s == nil {
+	if s == nil || !mayDelete(c, key, s, change.Time) {
 		return
 	}
-	c.AddWork(chunkWork)
+	c.AddWork(timeseries.ChunkSteps)
 	n, _ := s.Count(change.Time, change.Until)
 	if n > 0 {
 		targets, ok := destinations(c, key, s, anyRule)
@@ -142,11 +156,24 @@ func del(c *call.WriteCall) {
 			return
 		}
 		first, last := s.Delete(change.Time, change.Until)
-		propagateSource(c, key, s, change)
+		propagateSource(c, key, s, change, false)
 		for _, t := range targets {
-			t.update(c, t.AfterDelete(s, t.series, first, last))
+			c.AddWork(timeseries.ChunkSteps)
+			t.update(c, dialect(c).AfterDelete(t.Rule, s, t.series, first, last))
 		}
 		c.Changed('d', "ts.del", key)
 	}
 	c.Int(int64(n))
+}
+
+// mayDelete writes an error if a deletion reaches expired samples whose buckets it cannot correct.
+func mayDelete(c *call.WriteCall, key []byte, s *timeseries.Series, from int64) bool {
+	if !s.Expired(from) || !c.Rules().Has(rules.SeriesAsInRedis) || c.Shard().Replaying {
+		return true
+	}
+	targets, ok := destinations(c, key, s, anyRule)
+	if ok && len(targets) > 0 {
+		c.Error(errDeleteExpired.Error())
+	}
+	return ok && len(targets) == 0
 }

@@ -10,9 +10,6 @@ import (
 // A write obtains all destinations before it changes the source, so it updates all of them or fails.
 // It does not check the user's permissions for them, because TS.CREATERULE checked both keys.
 
-// chunkWork is what a script is charged for decoding and rewriting a chunk.
-const chunkWork = 10_000
-
 // A target is a rule with its destination.
 type target struct {
 	timeseries.Rule
@@ -55,13 +52,13 @@ func destinations(c *call.WriteCall, key []byte, s *timeseries.Series, wanted fu
 }
 
 func (t target) update(c *call.WriteCall, changes []timeseries.Change) {
-	if c.AddWork(chunkWork); len(changes) == 0 {
+	if len(changes) == 0 {
 		return
 	}
 	s := timeseries.Of(c.Modify(t.Destination))
 	for _, change := range changes {
 		// The shard that owns a transferred key propagates its new value.
-		if s.Apply(change); c.Propagating() && !c.Transferred(t.Destination) {
+		if dialect(c).Apply(s, change); c.Propagating() && !c.Transferred(t.Destination) {
 			c.Propagate(change.Command(t.Destination)...)
 		}
 	}
@@ -69,8 +66,9 @@ func (t target) update(c *call.WriteCall, changes []timeseries.Change) {
 }
 
 // propagateSource replaces the effect of a write to a series with rules by one that does not run them.
-func propagateSource(c *call.WriteCall, key []byte, s *timeseries.Series, change timeseries.Change) {
-	if c.Propagating() && len(s.LinksAt(key).Rules) > 0 {
+// It also replaces that of an ambiguous write.
+func propagateSource(c *call.WriteCall, key []byte, s *timeseries.Series, change timeseries.Change, ambiguous bool) {
+	if c.Propagating() && (ambiguous || len(s.LinksAt(key).Rules) > 0) {
 		c.Propagate(change.Command(key)...)
 	}
 }

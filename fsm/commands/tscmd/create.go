@@ -20,16 +20,27 @@ func modifyExisting(c *call.WriteCall, key []byte) *timeseries.Series {
 	return s
 }
 
+// parseConfig applies the command's options to base.
+func parseConfig(c *call.WriteCall, base timeseries.Config) (config timeseries.Config, ambiguous bool, err error) {
+	config, err = interpret(c, &ambiguous, func(d timeseries.Dialect) (timeseries.Config, error) {
+		return d.ParseConfig(base, c.Args[2:])
+	})
+	return config, ambiguous, err
+}
+
 // create implements TS.CREATE.
 func create(c *call.WriteCall) {
 	key := c.Args[1]
-	config, err := timeseries.ParseConfig(timeseries.Defaults(), c.Args[2:])
+	config, ambiguous, err := parseConfig(c, timeseries.Defaults())
 	switch {
 	case failed(&c.Request, err), !c.Accepts(timeseries.Type, key):
 	case c.Visit(c.DB, c.SlotOf(key), key) != nil:
 		c.Error(errExists.Error())
 	default:
-		c.Put(key, keyspace.NewObjectValue(timeseries.New(config)))
+		s := timeseries.New(config)
+		if c.Put(key, keyspace.NewObjectValue(s)); ambiguous {
+			c.Propagate(s.HeaderCommand(key)...)
+		}
 		c.Changed('d', "ts.create", key)
 		c.OK()
 	}
@@ -41,13 +52,16 @@ func alter(c *call.WriteCall) {
 	if s == nil {
 		return
 	}
-	switch config, err := timeseries.ParseConfig(s.Config(), c.Args[2:]); {
+	switch config, ambiguous, err := parseConfig(c, s.Config()); {
 	case failed(&c.Request, err):
 	case config.Uncompressed != s.Config().Uncompressed:
 		c.Error(errEncoding.Error())
 	default:
-		s.Configure(config)
-		s.Trim()
+		if s.Configure(config); ambiguous {
+			c.Propagate(s.HeaderCommand(c.Args[1])...)
+			c.Propagate(c.Args[:2]...) // This trims the series.
+		}
+		dialect(c).Trim(s)
 		c.Changed('d', "ts.alter", c.Args[1])
 		c.OK()
 	}

@@ -17,13 +17,18 @@ const (
 	errDestinationFeeds timeseries.Error = "the destination key already has a dst rule"
 	errNoRule           timeseries.Error = "compaction rule does not exist"
 	errArgument         timeseries.Error = "wrong 3rd argument"
+	errDeleteExpired    timeseries.Error = "When a series has compactions, deleting samples or compaction buckets " +
+		"beyond the series retention period is not possible"
 )
 
 // These errors are specific to Quorate.
 const (
 	errEncoding  timeseries.Error = "the ENCODING of a series cannot be changed"
-	errBatch     timeseries.Error = "TS.MADD can add 100000 samples at once"
-	errBatchWork timeseries.Error = "one TS.MADD can handle 10000 late samples and compactions: send this sample again"
+	errBatch     timeseries.Error = "TS.MADD can add 1000000 samples at once"
+	errBatchWork timeseries.Error = "this TS.MADD has too many late samples and compactions: send this sample again"
+
+	errEarlierBatch     timeseries.Error = "TS.MADD can add 100000 samples at once"
+	errEarlierBatchWork timeseries.Error = "one TS.MADD can handle 10000 late samples and compactions: send this sample again"
 
 	errSeveralShards timeseries.Error = "a query by label cannot be combined with writes or scripts on a server " +
 		"with several shards: send it separately"

@@ -3,8 +3,6 @@ package tscmd
 import (
 	"slices"
 	"strconv"
-
-	"github.com/quorate/quorate/fsm/timeseries"
 )
 
 // absolute replaces a timestamp of "*" at index i with now.
@@ -18,12 +16,20 @@ func absolute(args [][]byte, i int, now int64) [][]byte {
 
 func logAdd(args [][]byte, now int64) [][]byte { return absolute(args, 2, now) }
 
+// logIncrement does not know the level. If the dialects disagree about the timestamp, it leaves the
+// arguments to the handler.
 func logIncrement(args [][]byte, now int64) [][]byte {
-	switch w, err := timeseries.ParseIncrement(args[2:], now); {
-	case err != nil:
+	w, err := newest.ParseIncrement(args[2:], now)
+	if old, refusal := earlier.ParseIncrement(args[2:], now); err != nil || refusal == nil && old.TimeArg != w.TimeArg {
 		return args
-	case w.TimeArg >= 0:
-		return absolute(args, 2+w.TimeArg, now)
+	}
+	return withTimestamp(args, w.TimeArg, now)
+}
+
+// withTimestamp makes the time of TS.INCRBY explicit. timeArg is that of timeseries.Write.
+func withTimestamp(args [][]byte, timeArg int, now int64) [][]byte {
+	if timeArg >= 0 {
+		return absolute(args, 2+timeArg, now)
 	}
 	return slices.Concat(args[:3], [][]byte{[]byte("TIMESTAMP"), strconv.AppendInt(nil, now, 10)}, args[3:])
 }

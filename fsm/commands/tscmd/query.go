@@ -52,7 +52,7 @@ func queryCommands() (all []*call.Command) {
 
 // query writes the reply to a query by label, unless it returns an error.
 func query(c *call.ReadCall, kind timeseries.Kind) error {
-	q, err := timeseries.ParseQuery(kind, c.Args[1:])
+	q, err := timeseries.DialectAt(c.Level()).ParseQuery(kind, c.Args[1:])
 	if err != nil {
 		return err
 	}

@@ -40,7 +40,7 @@ func findLatest(c *call.ReadCall, latest bool) *timeseries.Series {
 		c.Error(timeseries.ErrSourceElsewhere.Error())
 		return nil
 	}
-	c.AddWork(chunkWork)
+	c.AddWork(timeseries.ChunkSteps)
 	return s.WithLatest(c.Args[1], source)
 }
 
@@ -66,15 +66,15 @@ func get(c *call.ReadCall) {
 	}
 }
 
-// readRange implements TS.RANGE and TS.REVRANGE. It reads a large series without the shard's lock.
+// readRange implements TS.RANGE and TS.REVRANGE. It reads a long range without the shard's lock.
 func readRange(c *call.ReadCall, reverse bool) {
-	q, err := timeseries.ParseRange(c.Args[2:], reverse)
+	q, err := timeseries.DialectAt(c.Level()).ParseRange(c.Args[2:], reverse)
 	if failed(&c.Request, err) {
 		return
 	}
 	s := findLatest(c, q.Latest)
 	reply := func(c *call.ReadCall, s *timeseries.Series) { replyRange(c, q, s) }
-	if s != nil && !call.FinishUnlocked(c, c.Args[1], s, reply) {
+	if s != nil && (q.Brief(s) || !call.FinishUnlocked(c, c.Args[1], s, reply)) {
 		reply(c, s)
 	}
 }

@@ -12,7 +12,7 @@ import (
 // createRule implements TS.CREATERULE.
 func createRule(c *call.WriteCall) {
 	from, to := c.Args[1], c.Args[2]
-	rule, err := timeseries.ParseRule(c.Args[2:])
+	rule, err := dialect(c).ParseRule(c.Args[2:])
 	switch {
 	case failed(&c.Request, err):
 	case bytes.Equal(from, to):

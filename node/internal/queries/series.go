@@ -22,7 +22,7 @@ func (q *Queries) Series(ctx context.Context, db int, kind timeseries.Kind, args
 	ctx, cancel := context.WithTimeout(ctx, seriesTimeout)
 	defer cancel()
 	ask := func(kind timeseries.Kind, args [][]byte) ([][]byte, error) { return q.seriesParts(ctx, db, kind, args) }
-	if q.n.Map().Level.Has(rules.StandaloneSeries) {
+	if q.n.Level().Has(rules.StandaloneSeries) {
 		return timeseries.Gather(kind, args, ask)
 	}
 	parts, err := ask(kind, args)

@@ -21,7 +21,7 @@ func TestSeriesIsResentOnlyForModules(t *testing.T) {
 	poll.True(t, e2e.Timeout, "the first rewrite ends", func() bool { return e2e.InfoNumber(t, addr, "persistence", "aof_base_size") > 0 })
 	for i, modules := range []string{"none", "timeseries"} {
 		mustSucceed(t, addr, "CONFIG SET quorate-replica-modules "+modules, "INCR begin-"+modules,
-			fmt.Sprint("TS.DEL s 0 ", 10000+i), "INCR end-"+modules)
+			fmt.Sprint("TS.DEL s 5999 ", 10000+i), "INCR end-"+modules)
 		var effects string
 		poll.True(t, e2e.Timeout, "the effects are in the file", func() bool {
 			files, _ := filepath.Glob(filepath.Join(c.Node(0).Dir(), "appendonlydir", "*.incr.aof"))
