@@ -62,3 +62,11 @@ func TestTopKAgainstModel(t *testing.T) {
 		t.Fail()
 	}
 }
+
+func TestTopKCountsDraws(t *testing.T) {
+	s := NewTopK(TopKOptions{K: 1, Width: 1, Depth: 3, Decay: 0.9})
+	_, alone := s.AddCounted([]byte("a"), 300)
+	if _, colliding := s.AddCounted([]byte("b"), 50); alone != 0 || colliding != 150 {
+		t.Errorf("got %d and %d draws, want 0 and 150", alone, colliding)
+	}
+}

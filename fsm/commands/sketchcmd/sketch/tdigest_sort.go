@@ -1,15 +1,10 @@
 package sketch
 
-import (
-	"slices"
-	"sync"
-)
+import "slices"
 
 // Sorting is most of the work of a t-digest. Its input consists of sorted runs of centroids, and of
 // single observations. This merge sort keeps the runs, and unlike slices.SortFunc, it makes no call
 // for a comparison.
-
-var sortBuffers = sync.Pool{New: func() any { return new([]centroid) }}
 
 func (c centroid) less(o centroid) bool {
 	return c.mean < o.mean || c.mean == o.mean && c.weight < o.weight
@@ -17,10 +12,8 @@ func (c centroid) less(o centroid) bool {
 
 // sortNodes sorts by mean, and then by weight.
 func sortNodes(nodes []centroid) {
-	buf := sortBuffers.Get().(*[]centroid)
-	*buf = slices.Grow(*buf, len(nodes)/2)
-	mergeSort(nodes, *buf)
-	sortBuffers.Put(buf)
+	const usual = 320 // This suffices at the default compression, and stays on the stack.
+	mergeSort(nodes, slices.Grow(make([]centroid, 0, usual), len(nodes)/2))
 }
 
 // mergeSort needs an empty buffer with room for half of the nodes.
