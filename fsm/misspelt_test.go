@@ -32,6 +32,7 @@ var values = []string{
 	`"georadiusbymember_ro" "missing" "a" "200" "km"`, `"hscan" "h" "0" "count" "x"`, `"hscan" "h" "0" "count" "0"`, `"sscan" "s" "0" "count" "x"`, `"zscan" "k" "0" "count"`,
 	`"zscan" "w" "0" "match" "noscores"`, `"zadd" "k" "nx" "nx" "nx" "1" "nx"`, `"zadd" "k" "incr" "1" "incr"`, `"zadd" "k" "ch" "1" "ch"`, `"zinter" "2" "aggregate" "count"`,
 	`"zunion" "2" "aggregate" "count"`, `"xpending" "s" "g" "-" "+" "10" "idle"`, `"xadd" "v" "delref" "4-0" "acked" "v"`, `"set" "c" "get" "ifeq" "8"`, `"set" "c" "v" "ifeq" "get" "get"`,
+	`"ts.mget" "selected_labels" "latest" "empty" "filter" "latest=yes" "room!=()"`,
 }
 
 // misspeller runs scripts, and each command also with misspelt words before.
