@@ -2,8 +2,9 @@ package tool
 
 import (
 	"context"
+	"fmt"
 	"io"
-	"os"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,7 +19,7 @@ func lockCommand() *cobra.Command {
 		Short: "Run a program on one machine at a time",
 		Long: `It waits for the lease KEY, runs the program while it renews the lease, and then releases the lease. The program finds the key and the fencing token in the environment variables QUORATE_LEASE_KEY and QUORATE_LEASE_TOKEN.
 
-If renewals fail, the program's process group gets SIGTERM and then SIGKILL before the lease can have expired. See docs/coordination.md for the timing and its limits.
+If renewals fail, the program and its descendants get SIGTERM and then SIGKILL before the lease can have expired. See docs/coordination.md for the timing and its limits.
 
 The exit status is that of the program, or 128 plus the number of the signal that ended it. It is 75 if the key is taken, 76 if the lease was lost or could not be renewed, 126 if the program cannot be started, 127 if it does not exist, and 1 after any other error.`,
 		Example: `# Wait for the lease, then run a migration
@@ -40,7 +41,7 @@ quorate lock report --no-wait -- ./send-report`,
 func runLocked(c *call) action {
 	var o lock.Options
 	c.DurationVar(&o.TTL, "ttl", time.Minute, "Let the lease expire after this `duration` without a renewal (default 60s)")
-	c.DurationVar(&o.Grace, "grace", 0, "Allow this `duration` between SIGTERM and SIGKILL. The default is a tenth of --ttl, and the maximum is a third")
+	c.DurationVar(&o.Grace, "grace", 0, "Allow this `duration` between SIGTERM and SIGKILL, and for children to finish after the program exits. The default is a tenth of --ttl, and the maximum is a third")
 	c.DurationVar(&o.Wait, "wait", 0, "Wait at most this `duration` for the lease. By default, there is no limit")
 	c.BoolVar(&o.NoWait, "no-wait", false, "Do not wait if the key is taken")
 	server := access(c, "server")
@@ -64,15 +65,25 @@ func runLocked(c *call) action {
 			return err
 		}
 		o.Key, o.Program = words[0], words[2:]
-		return lock.Run(ctx, o, progress)
+		if o.Key == "" {
+			fmt.Fprintln(progress, "quorate lock: warning: KEY is empty: check for an unset variable")
+		}
+		if err := lock.Run(ctx, o, progress); err != nil {
+			return fmt.Errorf("quorate lock: %w", err)
+		}
+		return nil
 	}
 }
 
-// lockWatchdogCommand is the helper process of "quorate lock". Its argument is the ID of its
-// parent, for people who read a process list.
+// lockWatchdogCommand is the helper process of "quorate lock". Its argument is the file
+// descriptor of its socket.
 func lockWatchdogCommand() *cobra.Command {
-	return helperProcess(lock.WatchdogCommand, func(_ context.Context, _ string, out, _ io.Writer) error {
-		return lock.RunWatchdog(os.Stdin, out)
+	return helperProcess(lock.WatchdogCommand, func(_ context.Context, arg string, _, _ io.Writer) error {
+		fd, err := strconv.Atoi(arg)
+		if err != nil {
+			return err
+		}
+		return lock.RunWatchdog(fd)
 	})
 }
 

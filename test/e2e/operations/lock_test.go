@@ -17,8 +17,8 @@ import (
 	"github.com/quorate/quorate/test/poll"
 )
 
-// lockedScript leaves a child behind, prints its token, and exits with the status that it reads.
-const lockedScript = `sleep 100 & echo $QUORATE_LEASE_TOKEN; read status; exit $status`
+// lockedScript starts a child, prints its token, and exits with the status that it reads.
+const lockedScript = `sleep 100 & echo $QUORATE_LEASE_TOKEN; read status; kill -9 $!; exit $status`
 
 // A lockRun is a running "quorate lock".
 type lockRun struct {
@@ -35,6 +35,7 @@ func startLock(t *testing.T, server, args, script string) *lockRun {
 	e2e.Must(t, err)
 	words := append(strings.Fields("lock --server "+server+" "+args), "--", "sh", "-c", script)
 	l := &lockRun{Cmd: exec.CommandContext(t.Context(), binary, words...), t: t}
+	l.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	r, w, err := os.Pipe()
 	e2e.Must(t, err)
 	defer w.Close()
@@ -79,6 +80,13 @@ func awaitWaiter(t *testing.T, addr string) {
 	})
 }
 
+func awaitNoWaiter(t *testing.T, addr string) {
+	t.Helper()
+	poll.True(t, e2e.Timeout, "the waiter leaves the queue", func() bool {
+		return e2e.InfoNumber(t, addr, "clients", "blocked_clients") == 0
+	})
+}
+
 // TestLockSilentWaiter checks that a suspended waiter leaves the queue although its connection
 // stays open, and that it waits again when it continues.
 func TestLockSilentWaiter(t *testing.T) {
@@ -89,9 +97,7 @@ func TestLockSilentWaiter(t *testing.T) {
 	waiter := startLock(t, addr, "job --ttl 10s", "true")
 	awaitWaiter(t, addr)
 	e2e.Must(t, waiter.Process.Signal(syscall.SIGSTOP))
-	poll.True(t, e2e.Timeout, "the silent waiter leaves the queue", func() bool {
-		return e2e.InfoNumber(t, addr, "clients", "blocked_clients") == 0
-	})
+	awaitNoWaiter(t, addr)
 	e2e.Must(t, waiter.Process.Signal(syscall.SIGCONT))
 	awaitWaiter(t, addr)
 	fmt.Fprintln(holder.in, 0)
@@ -151,11 +157,10 @@ func TestLockProcesses(t *testing.T) {
 		startLock(t, addr, "a --no-wait", `test $QUORATE_LEASE_KEY = a`).expectExit(0, "")
 		startLock(t, addr, "a -n 2 --wait 10ms", "echo").expectExit(75, ":"+strconv.Itoa(l.Process.Pid)+":")
 		e2e.Must(t, l.Process.Signal(syscall.SIGTERM))
-		l.expectExit(128+int(syscall.SIGTERM), "")
+		l.expectExit(-1, "")
 		startLock(t, addr, "a -n 2 --no-wait", "true").expectExit(0, "")
 	})
 	t.Run("killed", func(t *testing.T) {
-		// A forwarded signal proves that the start is complete, and the watchdog knows the program.
 		l := startLock(t, addr, "b", `trap "echo 2" WINCH; sleep 100 & echo 1; wait; wait`)
 		l.number()
 		e2e.Must(t, l.Process.Signal(syscall.SIGWINCH))
@@ -175,6 +180,23 @@ func TestLockProcesses(t *testing.T) {
 		})
 		e2e.Must(t, l.Process.Signal(syscall.SIGCONT))
 		l.expectExit(76, `the lease "c"`)
+	})
+	t.Run("waiter signaled", func(t *testing.T) {
+		e2e.Text(t, addr, "SET", "e", "taken")
+		for sig, status := range map[syscall.Signal]int{syscall.SIGTERM: -1, syscall.SIGQUIT: 131} {
+			l := startLock(t, addr, "e", "echo")
+			awaitWaiter(t, addr)
+			e2e.Must(t, l.Process.Signal(sig))
+			l.expectExit(status, "")
+			awaitNoWaiter(t, addr)
+		}
+	})
+	t.Run("deleted after the last renewal", func(t *testing.T) {
+		l := startLock(t, addr, "f --ttl 1h", lockedScript)
+		l.number()
+		e2e.Reply(t, addr, "DEL", "f")
+		fmt.Fprintln(l.in, 0)
+		l.expectExit(76, `quorate lock: the lease "f" ended before its release`)
 	})
 	t.Run("deleted", func(t *testing.T) {
 		l := startLock(t, addr, "d --ttl 3s", lockedScript)

@@ -129,15 +129,17 @@ func (l *lease) renew(ctx context.Context) (time.Time, error) {
 	return sent.Add(l.validity()), err
 }
 
-// release ends the lease. Retries are safe, because an old token releases nothing.
-func (l *lease) release(ctx context.Context) error {
+// release ends the lease, and reports whether it is known to have ended earlier. Retries are safe,
+// because an old token releases nothing.
+func (l *lease) release(ctx context.Context) (ended bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, min(cleanupTimeout, l.TTL))
 	defer cancel()
-	for {
-		_, err := l.send(ctx, "RELEASE", l.token)
+	for uncertain := false; ; {
+		r, err := l.send(ctx, "RELEASE", l.token)
 		if err == nil || !retryable(err) || !retry.Sleep(ctx, l.retryDelay()) {
-			return err
+			return err == nil && !uncertain && string(r.Text) == "0", err
 		}
+		uncertain = uncertain || !refusesWrites(err) && !nodes.HasCode(err, "MOVED", "ASK")
 	}
 }
 
@@ -147,7 +149,7 @@ func (l *lease) abandon(ctx context.Context) {
 		l.token = token
 	}
 	if l.token != "" {
-		_ = l.release(ctx) // Otherwise it expires.
+		_, _ = l.release(ctx) // Otherwise it expires.
 	}
 }
 

@@ -2,140 +2,184 @@ package lock
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"os/exec"
-	"os/signal"
-	"runtime"
+	"strconv"
+	"sync"
 	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
-// forwarded lists the signals that are passed on to the program.
-var forwarded = []os.Signal{
-	syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM,
-	syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH,
-}
-
-// A process is the real program. It leads its own process group.
+// A process is the real program, which runs as a child of the watchdog.
 type process struct {
-	cmd    *exec.Cmd
-	dog    *watchdog
-	pid    int
-	status chan int
-	done   chan struct{}
+	launch   launch
+	watchdog *exec.Cmd
+	socket   *os.File // The connection to the watchdog.
+	tree     tree
+	pid      int // Zero until the program has started.
+	result   chan error
+	done     chan struct{}
+
+	// The goroutine in forwarding owns the last two fields until closed is closed.
+	forwarding  sync.WaitGroup
+	closed      chan struct{}
+	received    map[syscall.Signal]bool
+	interrupted bool // The whole process group has received SIGINT.
 }
 
-func newProcess(path string, args []string, dog *watchdog) *process {
-	cmd := &exec.Cmd{Path: path, Args: args, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}
-	return &process{cmd: cmd, dog: dog, status: make(chan int, 1), done: make(chan struct{})}
+// newProcess starts the watchdog. After the wait for the lease, the executable may be another one.
+func newProcess(path string, args []string) (*process, error) {
+	self, err := os.Executable()
+	if err = errors.Join(err, adoptOrphans()); err != nil {
+		return nil, err
+	}
+	// The watchdog's end keeps its number. ExtraFiles would replace the caller's descriptor 3.
+	ends, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		return nil, err
+	}
+	p := &process{
+		launch: launch{path: path, args: args}, socket: openSocket(ends[0]),
+		watchdog: command(self, []string{"quorate", WatchdogCommand, strconv.Itoa(ends[1])}),
+		result:   make(chan error, 1), done: make(chan struct{}),
+		closed: make(chan struct{}), received: map[syscall.Signal]bool{},
+	}
+	err = p.watchdog.Start()
+	syscall.Close(ends[1])
+	if err == nil {
+		_, err = p.socket.Read(make([]byte, 1))
+	}
+	if err != nil {
+		p.close()
+		return nil, err
+	}
+	return p, nil
 }
 
 func (p *process) start(ctx context.Context, deadline time.Time, env ...string) error {
-	signals := make(chan os.Signal, len(forwarded))
-	for _, sig := range forwarded {
-		if !signal.Ignored(sig) { // Under nohup, the program must ignore SIGHUP too.
-			signal.Notify(signals, sig)
-		}
+	signals, w := catch(forwarded...), startWitness()
+	p.tree = newTree(p.watchdog.Process.Pid)
+	p.launch.env, p.launch.deadline = env, onSystemClock(deadline)
+	if err := p.sendLaunch(ctx); err != nil {
+		w()
+		return err
 	}
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	// Linux sends the parent-death signal when the thread exits that has started the child.
-	runtime.LockOSThread()
-	p.cmd.Env = append(os.Environ(), env...)
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	tieToParent(p.cmd.SysProcAttr)
-	if err := p.cmd.Start(); err != nil {
-		return startError(err)
-	}
-	p.pid = p.cmd.Process.Pid
-	p.extend(deadline)
-	// Job control must not suspend the renewals. The program would inherit an earlier call.
-	signal.Ignore(syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU)
-	// Both end with the process group, for which terminate waits.
-	go p.forward(signals)
-	go p.reap()
+	p.forwarding.Go(func() { p.forward(signals, w) })
+	go p.await() // Ends with the tree, for which terminate waits.
 	return nil
 }
 
-func (p *process) extend(deadline time.Time) { p.dog.arm(p.pid, deadline) }
-func (p *process) exited() <-chan int        { return p.status }
-func (p *process) gone() <-chan struct{}     { return p.done }
+// sendLaunch makes the watchdog start the program, unless ctx has ended.
+func (p *process) sendLaunch(ctx context.Context) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	var errno syscall.Errno
+	if err := p.launch.write(p.socket); err != nil {
+		return fmt.Errorf("the watchdog process has died: %w", err)
+	}
+	// If the watchdog dies now, the program may have started, so await must clean up.
+	if _, err := fmt.Fscanln(p.socket, &p.pid, &errno); err == nil && errno != 0 {
+		return startError(fmt.Errorf("cannot start %s: %w", p.launch.path, errno))
+	}
+	return nil
+}
 
-func (p *process) signal(sig syscall.Signal) {
-	select {
-	case <-p.done: // The ID may have been reused.
-	default:
-		_ = syscall.Kill(-p.pid, sig) // terminate notices survivors.
+// extend never blocks, and ignores errors: if the watchdog is dead or suspended, this process still
+// enforces the deadline.
+func (p *process) extend(deadline time.Time) {
+	line := fmt.Appendln(nil, int64(onSystemClock(deadline)))
+	if raw, err := p.socket.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _, _ = syscall.Write(int(fd), line) })
 	}
 }
 
-func (p *process) forward(signals <-chan os.Signal) {
+func (p *process) exited() <-chan error  { return p.result }
+func (p *process) gone() <-chan struct{} { return p.done }
+func (p *process) kill() bool            { return p.tree.kill(p.done) }
+func (p *process) askToExit()            { p.tree.signal(syscall.SIGTERM, syscall.SIGCONT) }
+
+func (p *process) remaining() (names []string) {
+	for _, m := range p.tree.members() {
+		names = append(names, fmt.Sprintf("%s (%d)", m.name, m.pid))
+	}
+	return names
+}
+
+// await reports the end of the main process, and then that of the whole tree.
+func (p *process) await() {
+	var status programStatus
+	switch _, err := fmt.Fscanln(p.socket, &status); {
+	case err != nil:
+		p.result <- failure{errors.New("the watchdog process has ended, so the program was killed"), statusLost}
+	case status != 0:
+		p.result <- status
+	default:
+		p.result <- nil
+	}
+	if p.watchdog.Wait() != nil { // This process has adopted what is left.
+		orphans := p.tree
+		orphans.root = os.Getpid()
+		go orphans.kill(p.done) // Ends with the tree, or after killTimeout.
+		orphans.reap(func(int, syscall.WaitStatus) {})
+	}
+	close(p.done)
+}
+
+// forward passes signals on until close is called.
+func (p *process) forward(signals <-chan os.Signal, w witness) {
+	note := func(shared syscall.Signal) syscall.Signal {
+		p.received[shared] = true
+		p.interrupted = p.interrupted || shared == syscall.SIGINT
+		return shared
+	}
 	for {
 		select {
-		case sig := <-signals:
-			p.signal(sig.(syscall.Signal))
-		case <-p.done:
+		case first := <-signals:
+			batch, previous := settle(first, signals), w
+			w = startWitness()
+			shared := note(previous())
+			for _, sig := range batch {
+				p.received[sig] = true
+				p.deliver(sig, sig == shared)
+			}
+		case <-p.closed:
+			note(w())
 			return
 		}
 	}
 }
 
-// reap waits for the main process, and then for the rest of its group.
-func (p *process) reap() {
-	p.status <- p.wait()
-	for syscall.Kill(-p.pid, 0) != syscall.ESRCH {
-		if pid, _ := syscall.Wait4(-p.pid, nil, syscall.WNOHANG, nil); pid <= 0 {
-			time.Sleep(5 * time.Millisecond)
-		}
-	}
-	p.dog.close()
-	passTerminal(p.pid, syscall.Getpgrp())
-	close(p.done)
-}
-
-// wait returns the exit status of the main process. Unlike exec.Cmd.Wait, it notices when the
-// process is suspended, and reaps adopted orphans.
-func (p *process) wait() int {
-	for {
-		var status syscall.WaitStatus
-		switch pid, err := syscall.Wait4(-1, &status, syscall.WUNTRACED, nil); {
-		case err != nil && err != syscall.EINTR:
-			return 1
-		case pid == p.dog.pid && (status.Exited() || status.Signaled()):
-			p.dog.close() // Later, its ID could belong to another process.
-		case pid != p.pid:
-		case status.Exited():
-			return status.ExitStatus()
-		case status.Signaled():
-			return statusSignaled + int(status.Signal())
-		case status.Stopped():
-			p.resume(status.StopSignal())
+// deliver sends sig to the members that are in the main process's group, or to all of them once it
+// has exited. If the signal is shared, the caller's group has received it already.
+func (p *process) deliver(sig syscall.Signal, shared bool) {
+	group, err := syscall.Getpgid(p.pid)
+	for _, m := range p.tree.members() {
+		if (err != nil || m.group == group) && (!shared || m.group != p.tree.group) {
+			_ = syscall.Kill(m.pid, sig) // It may have exited.
 		}
 	}
 }
 
-// resume continues a program that job control has suspended. The program gets the terminal only
-// when it tries to use it, so that a pager in the same pipeline normally keeps working.
-func (p *process) resume(cause syscall.Signal) {
-	if cause == syscall.SIGSTOP {
-		return
-	}
-	if cause != syscall.SIGTSTP && !passTerminal(syscall.Getpgrp(), p.pid) {
-		time.Sleep(100 * time.Millisecond) // This job is in the background, so it will stop again.
-	}
-	p.signal(syscall.SIGCONT)
+// close ends the watchdog and the forwarding of signals.
+func (p *process) close() {
+	p.socket.Close()
+	close(p.closed)
+	p.forwarding.Wait()
 }
 
-// passTerminal moves the process group to into the foreground, provided that from is there now.
-func passTerminal(from, to int) bool {
-	tty, err := unix.Open("/dev/tty", unix.O_RDWR|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return false
+// fatalSignal returns the signal of which this process should die after close, or 0. As under
+// flock, Ctrl-C stops the calling script even if the program has handled it.
+func (p *process) fatalSignal(result error) syscall.Signal {
+	if p.interrupted {
+		return syscall.SIGINT
 	}
-	defer unix.Close(tty)
-	group, err := foregroundGroup(tty)
-	return err == nil && group == from && unix.IoctlSetPointerInt(tty, unix.TIOCSPGRP, to) == nil
+	for sig := range p.received {
+		if sig > 0 && result == signalStatus(sig) {
+			return sig
+		}
+	}
+	return 0
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os/exec"
+	"syscall"
 )
 
 // Exit statuses. The first two are from sysexits.h, and the others are those of a shell.
@@ -29,6 +30,17 @@ type programStatus int
 
 func (s programStatus) Error() string   { return fmt.Sprintf("exit status %d", int(s)) }
 func (s programStatus) ExitStatus() int { return int(s) }
+
+// signalStatus is the status that a shell reports for a process that sig has ended.
+func signalStatus(sig syscall.Signal) programStatus { return statusSignaled + programStatus(sig) }
+
+// statusOf is the status that a shell reports for a process that has ended.
+func statusOf(status syscall.WaitStatus) programStatus {
+	if status.Signaled() {
+		return signalStatus(status.Signal())
+	}
+	return programStatus(status.ExitStatus())
+}
 
 // IsProgramStatus reports whether err is the program's own exit status.
 func IsProgramStatus(err error) bool { return errors.As(err, new(programStatus)) }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/tool/internal/nodes"
@@ -21,9 +20,14 @@ type program interface {
 	start(ctx context.Context, deadline time.Time, env ...string) error
 	// extend postpones the time at which it is killed if this process cannot act.
 	extend(deadline time.Time)
-	signal(syscall.Signal)
-	// exited delivers the exit status of the main process.
-	exited() <-chan int
+	// askToExit sends SIGTERM to all processes.
+	askToExit()
+	// kill sends SIGKILL to all processes, and reports whether they are gone within killTimeout.
+	kill() bool
+	// remaining describes the processes that still exist.
+	remaining() []string
+	// exited delivers the result of the main process.
+	exited() <-chan error
 	// gone is closed when the children have exited too.
 	gone() <-chan struct{}
 }
@@ -34,8 +38,9 @@ type renewal struct {
 	err      error
 }
 
-// supervise renews the lease until the program exits or must be stopped. It returns the time by
-// which all processes must have been killed, and the result of the run.
+// supervise renews the lease until the program must be stopped, or until it has exited and its
+// children have had the grace period to follow. It returns the time by which all processes must
+// have been killed, and the result of the run.
 func supervise(ctx context.Context, l *lease, p program, deadline time.Time) (time.Time, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -43,17 +48,22 @@ func supervise(ctx context.Context, l *lease, p program, deadline time.Time) (ti
 	// Ends with ctx. Waiting for it could delay the signals, so nothing does.
 	go keepRenewing(ctx, l, deadline, renewals)
 	cause := errNoReply
-	for time.Until(deadline) > l.Grace {
+	var result error
+	var gone <-chan struct{}
+	var graceOver <-chan time.Time
+	// The deadline is checked first: if this process was suspended, the watchdog may have acted.
+	for finished := false; time.Until(deadline) > l.Grace; {
+		if finished {
+			return deadline, result
+		}
 		select {
 		case <-time.After(time.Until(deadline) - l.Grace):
-		case status := <-p.exited():
-			switch {
-			case time.Until(deadline) <= 0: // This process was suspended, and the watchdog has acted.
-			case status != 0:
-				return deadline, programStatus(status)
-			default:
-				return deadline, nil
-			}
+		case result = <-p.exited():
+			gone, graceOver = p.gone(), time.After(l.Grace)
+		case <-gone:
+			finished = true
+		case <-graceOver:
+			finished = true
 		case r := <-renewals:
 			switch {
 			case nodes.HasCode(r.err, "LEASELOST"): // The next holder may be running already.
@@ -88,14 +98,19 @@ func keepRenewing(ctx context.Context, l *lease, deadline time.Time, results cha
 
 // terminate ends the program's remaining processes, and reports whether they are gone.
 func terminate(p program, grace time.Duration) bool {
-	ends := func(sig syscall.Signal, within time.Duration) bool {
-		p.signal(sig)
+	select {
+	case <-p.gone():
+		return true
+	default:
+	}
+	if grace > 0 {
+		graceOver := time.After(grace)
+		p.askToExit()
 		select {
 		case <-p.gone():
 			return true
-		case <-time.After(within):
-			return false
+		case <-graceOver:
 		}
 	}
-	return grace > 0 && ends(syscall.SIGTERM, grace) || ends(syscall.SIGKILL, killTimeout)
+	return p.kill()
 }

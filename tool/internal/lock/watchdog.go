@@ -1,13 +1,20 @@
 package lock
 
+// The watchdog is the program's parent. It kills its descendants at the deadline, or when the
+// socket to "quorate lock" closes. Linux's parent-death signal alone would not do: it misses the
+// program's children, and is not sent when the parent is suspended.
+//
+// The watchdog reads a launch, and then a line for each new deadline. Deadlines are readings of the
+// system's monotonic clock, so a delayed line cannot extend them. It writes three lines: an empty
+// one when it is ready, the program's ID and an error number, and the program's exit status. It
+// exits with status 0 once no descendant is left.
+
 import (
+	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
-	"os/signal"
-	"strconv"
-	"sync"
 	"syscall"
 	"time"
 
@@ -17,104 +24,83 @@ import (
 // WatchdogCommand is the hidden subcommand of quorate that calls RunWatchdog.
 const WatchdogCommand = "lock-watchdog"
 
-// A watchdog is a process that kills the program's group at the deadline, or when the pipe from
-// this process closes. Each line on that pipe has the group's ID and a deadline. Deadlines are
-// readings of the system's monotonic clock, so a delayed line cannot extend them.
-type watchdog struct {
-	pid   int
-	pipe  *os.File
-	close func() // Ends the watchdog without triggering it.
-}
-
-// startWatchdog starts the watchdog in its own session, out of reach of signals to this job.
-func startWatchdog() (*watchdog, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	r, w, err := os.Pipe()
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
-	cmd := &exec.Cmd{
-		Path: self, Args: []string{"quorate", WatchdogCommand, strconv.Itoa(os.Getpid())},
-		Stdin: r, SysProcAttr: &syscall.SysProcAttr{Setsid: true},
-	}
-	ready, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		w.Close()
-		return nil, err
-	}
-	dog := &watchdog{pid: cmd.Process.Pid, pipe: w, close: sync.OnceFunc(func() {
-		_ = cmd.Process.Kill() // It may have exited already.
-		_ = cmd.Wait()
-		w.Close()
-	})}
-	if _, err := ready.Read(make([]byte, 1)); err != nil {
-		dog.close()
-		return nil, err
-	}
-	return dog, nil
-}
-
-// arm sets the deadline. It never blocks, and ignores errors: if the watchdog is dead or suspended,
-// this process still enforces the deadline.
-func (w *watchdog) arm(group int, deadline time.Time) {
-	// In this order, a pause between the two clock readings makes the deadline earlier.
-	line := fmt.Appendln(nil, group, int64(systemClock()+time.Until(deadline)))
-	if raw, err := w.pipe.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { _, _ = unix.Write(int(fd), line) })
-	}
-}
-
-// RunWatchdog is the main function of the watchdog process.
-func RunWatchdog(in io.Reader, ready io.Writer) error {
-	signal.Ignore(forwarded...) // A service manager signals all processes of a service.
-	if _, err := fmt.Fprintln(ready); err != nil {
+// RunWatchdog is the main function of the watchdog process. fd is its end of the socket.
+func RunWatchdog(fd int) error {
+	// These are caught and dropped, because the program would inherit it if they were ignored.
+	catch(forwarded...)
+	catch(syscall.SIGTTIN, syscall.SIGTTOU)
+	interrupts := catch(ending...)
+	if err := adoptOrphans(); err != nil {
 		return err
 	}
-	if group := awaitDeadline(in, systemClock); group > 1 {
-		return syscall.Kill(-group, syscall.SIGKILL)
+	socket := openSocket(fd)
+	fmt.Fprintln(socket)
+	in := bufio.NewReader(socket)
+	var l launch
+	if l.read(in) != nil {
+		return nil // The lease was not acquired.
+	}
+	t := newTree(os.Getpid())
+	program, errno := 0, syscall.EINTR
+	if len(interrupts) == 0 && systemClock() < l.deadline {
+		program, errno = l.start()
+	}
+	// The program has inherited the caller's group. From now on, signals to it miss this process.
+	_, _ = syscall.Setsid() // It fails only for the leader of a group.
+	fmt.Fprintln(socket, program, int(errno))
+
+	gone := make(chan struct{})
+	// Ends with the tree or with the process.
+	go func() {
+		defer close(gone)
+		t.reap(func(pid int, status syscall.WaitStatus) {
+			if pid == program {
+				fmt.Fprintln(socket, int(statusOf(status)))
+			}
+		})
+	}()
+	if awaitDeadline(in, l.deadline, systemClock, gone) && !t.kill(gone) {
+		return errors.New("quorate lock: the watchdog cannot kill all processes of the program")
 	}
 	return nil
 }
 
-// awaitDeadline returns when the latest deadline passes or in ends. The result is the process
-// group, or 0 if none was named.
-func awaitDeadline(in io.Reader, clock func() time.Duration) (group int) {
-	type message struct {
-		group    int
-		deadline time.Duration
-	}
-	messages := make(chan message)
+// awaitDeadline returns true when the latest deadline passes or in ends, and false when gone is
+// closed.
+func awaitDeadline(in io.Reader, deadline time.Duration, clock func() time.Duration, gone <-chan struct{}) bool {
+	deadlines := make(chan time.Duration)
 	// Ends with the input or with the process.
 	go func() {
-		defer close(messages)
+		defer close(deadlines)
 		for {
-			var m message
-			if _, err := fmt.Fscanln(in, &m.group, &m.deadline); err != nil {
+			var next time.Duration
+			if _, err := fmt.Fscanln(in, &next); err != nil {
 				return
 			}
-			messages <- m
+			deadlines <- next
 		}
 	}()
-	var expired <-chan time.Time
-	for {
+	for open := true; open; {
 		select {
-		case m, ok := <-messages:
-			if !ok {
-				return group
-			}
-			group, expired = m.group, time.After(m.deadline-clock())
-		case <-expired:
-			return group
+		case deadline, open = <-deadlines:
+		case <-time.After(deadline - clock()):
+			return true
+		case <-gone:
+			return false
 		}
 	}
+	return true
 }
+
+// openSocket returns one end of the watchdog's socket, and keeps children from inheriting it.
+func openSocket(fd int) *os.File {
+	syscall.CloseOnExec(fd)
+	_ = syscall.SetNonblock(fd, true) // If fd is invalid, its first use fails too.
+	return os.NewFile(uintptr(fd), "socket")
+}
+
+// onSystemClock converts t. A pause between the two clock readings makes the result earlier.
+func onSystemClock(t time.Time) time.Duration { return systemClock() + time.Until(t) }
 
 // systemClock reads a monotonic clock that all processes share.
 func systemClock() time.Duration {
