@@ -4,10 +4,12 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/security"
 	"github.com/quorate/quorate/transport"
@@ -26,7 +28,7 @@ func (ac *ACLCommands) aclCommand() *transport.Command {
 			Syntax: syntax, Complexity: complexity, Summary: summary}}
 	}
 	const admin = plain | command.Admin
-	dryrun := sub("DRYRUN", -4, admin, "username command [arg [arg ...]]", "O(1)", "Returns whether a user may run a command.", aclDryrun)
+	dryrun := sub("DRYRUN", -4, admin, "username command [arg [arg ...]]", "O(1)", "Returns whether a user may run a command.", ac.aclDryrun)
 	dryrun.Since = "7.0.0"
 	return &transport.Command{
 		Spec: command.Spec{Name: "ACL", Arity: -2, Group: "server", Since: "6.0.0", Complexity: "That of the subcommand.",
@@ -193,7 +195,7 @@ func commandsIn(s *transport.Session, category command.Categories) {
 }
 
 // aclDryrun implements ACL DRYRUN username command [arg [arg ...]].
-func aclDryrun(s *transport.Session, args [][]byte) {
+func (ac *ACLCommands) aclDryrun(s *transport.Session, args [][]byte) {
 	u := s.Server().Users().Find(string(args[2]))
 	if u == nil {
 		s.Error("ERR User '" + string(args[2]) + "' not found")
@@ -217,8 +219,32 @@ func aclDryrun(s *transport.Session, args [][]byte) {
 			s.BulkString(d.Text(part.Spec, words))
 			return
 		}
+		if ac.deniesCapture(s, u.Rules(), part, words) {
+			return
+		}
 	}
 	s.OK()
+}
+
+// deniesCapture writes the reply of ACL DRYRUN if a command reads a capture that the rules forbid,
+// or if that cannot be determined. It reports whether it has replied.
+func (ac *ACLCommands) deniesCapture(s *transport.Session, may *security.Rules, node *transport.Node, args [][]byte) bool {
+	if cmd := node.Item.Data; cmd == nil || cmd.Capture&call.ReadsEntries == 0 || !may.LimitsReads() || ac.a.Node == nil {
+		return false
+	}
+	captures, err := ac.a.Node.Captures.List(s.Context())
+	if (changesCommands{}).failed(s, err) {
+		return true
+	}
+	keys, _ := node.Spec.AppendKeys(nil, args)
+	for _, c := range captures {
+		named := c.DB == s.DB() && slices.ContainsFunc(keys, func(i int) bool { return string(args[i]) == c.Name })
+		if named && !may.ReadsCapture(node.Spec, args, c.DB, c.Name, c.Prefixes) {
+			s.BulkString("This user has no permissions to read all keys that capture '" + c.Name + "' records")
+			return true
+		}
+	}
+	return false
 }
 
 // aclGenpass implements ACL GENPASS [bits].

@@ -52,7 +52,10 @@ var captureSteps = [][2]string{
 	{"COPY {c}s {a}copy", "^-NOPERM .* capture"},
 	{"EVAL return(redis.call('XRANGE','{c}s','-','+')) 1 {a}none", "NOPERM .* capture"},
 	{"ACL LOG 1", "reason key .* object {c}s"},
+	{"ACL DRYRUN some XREAD STREAMS {a}none {c}s 0 0", "no permissions .* capture '{c}s'"},
+	{"ACL DRYRUN some XLEN {c}s", "OK"},
 	{"ACL SETUSER some %R~b*", "OK"},
+	{"ACL DRYRUN some XREAD STREAMS {c}s 0", "OK"},
 	{"XREAD STREAMS {c}s {a}none 0 0", "event flush"},
 
 	{"CHANGES DROP {c}s", ":1"},
