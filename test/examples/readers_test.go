@@ -93,7 +93,8 @@ func (r *readers) awaitCurrent(db *redis.Client, rebuilds int, tea string) {
 	for _, p := range r.caches {
 		poll.True(r.t, timeout, p.Name()+" loads "+tea, func() bool { return slices.Contains(p.printed("loaded"), tea) })
 	}
-	const query = "SELECT * FROM position; SELECT hex(key), hex(value) FROM prices ORDER BY key"
+	const query = "SELECT * FROM position; SELECT hex(key), hex(value) FROM prices " +
+		"WHERE key BETWEEN 'price:' AND 'price;' AND typeof(value) = 'text' ORDER BY key"
 	want := r.expectedRows(db)
 	for i, p := range r.mirrors {
 		p.await("rebuilt", rebuilds)

@@ -15,7 +15,7 @@ import (
 )
 
 const schema = `
-CREATE TABLE IF NOT EXISTS prices (key BLOB PRIMARY KEY, value BLOB NOT NULL);
+CREATE TABLE IF NOT EXISTS prices (key TEXT PRIMARY KEY, value TEXT NOT NULL);
 CREATE TABLE IF NOT EXISTS position (id TEXT NOT NULL);`
 
 func main() {
@@ -77,7 +77,7 @@ func apply(ctx context.Context, tx *sql.Tx, operation []map[string]any) (err err
 		case entry["op"] == "del" || entry["type"] != "string":
 			err = store(tx, key, nil)
 		case entry["form"] == "none": // The value is larger than VALUES.
-			err = copyKey(ctx, tx, key)
+			err = copyKeys(ctx, tx, key)
 		default:
 			err = store(tx, key, entry["value"])
 		}
@@ -110,10 +110,8 @@ func copyAll(ctx context.Context, tx *sql.Tx) error {
 		if err != nil {
 			return err
 		}
-		for _, key := range keys {
-			if err := copyKey(ctx, tx, key); err != nil {
-				return err
-			}
+		if err := copyKeys(ctx, tx, keys...); err != nil {
+			return err
 		}
 		if cursor = next; cursor == 0 {
 			return nil
@@ -121,19 +119,23 @@ func copyAll(ctx context.Context, tx *sql.Tx) error {
 	}
 }
 
-func copyKey(ctx context.Context, tx *sql.Tx, key string) error {
-	value, err := read(ctx, key)
-	if err != nil {
-		return err
+// copyKeys stores the current values of keys. MGET returns nil for types other than strings.
+func copyKeys(ctx context.Context, tx *sql.Tx, keys ...string) error {
+	if len(keys) == 0 {
+		return nil
 	}
-	return store(tx, key, value)
+	values, err := retry(ctx, func() *redis.SliceCmd { return db.MGet(ctx, keys...) }).Result()
+	for i := 0; err == nil && i < len(keys); i++ {
+		err = store(tx, keys[i], values[i])
+	}
+	return err
 }
 
 func store(tx *sql.Tx, key string, value any) (err error) {
 	if value == nil {
-		_, err = tx.Exec("DELETE FROM prices WHERE key = ?", []byte(key))
+		_, err = tx.Exec("DELETE FROM prices WHERE key = ?", key)
 	} else {
-		_, err = tx.Exec("REPLACE INTO prices VALUES (?, ?)", []byte(key), []byte(value.(string)))
+		_, err = tx.Exec("REPLACE INTO prices VALUES (?, ?)", key, value)
 	}
 	return err
 }

@@ -9,7 +9,7 @@ sql.exec(`
   PRAGMA busy_timeout = 5000;
   PRAGMA journal_mode = WAL;
   PRAGMA synchronous = NORMAL;
-  CREATE TABLE IF NOT EXISTS prices (key BLOB PRIMARY KEY, value BLOB NOT NULL);
+  CREATE TABLE IF NOT EXISTS prices (key TEXT PRIMARY KEY, value TEXT NOT NULL);
   CREATE TABLE IF NOT EXISTS position (id TEXT NOT NULL);
 `);
 
@@ -20,8 +20,8 @@ function write(statement, ...values) {
 }
 
 function store(key, value) {
-  if (value === null) write("DELETE FROM prices WHERE key = ?", key);
-  else write("REPLACE INTO prices VALUES (?, ?)", key, value);
+  if (value === null) write("DELETE FROM prices WHERE key = CAST(? AS TEXT)", key);
+  else write("REPLACE INTO prices VALUES (CAST(? AS TEXT), CAST(? AS TEXT))", key, value);
 }
 
 // Commits the position together with the changes.
@@ -38,7 +38,8 @@ async function rebuild() {
   let cursor = "0";
   do {
     const [next, keys] = await retry(() => db.scanBuffer(cursor, "MATCH", "price:*", "COUNT", 1000));
-    for (const key of keys) store(key, await read(key));
+    const values = keys.length ? await retry(() => db.mgetBuffer(keys)) : [];
+    keys.forEach((key, i) => store(key, values[i]));
     cursor = String(next);
   } while (cursor !== "0");
   commit(position);

@@ -9,16 +9,16 @@ from connection import binary, call
 SCHEMA = """
 PRAGMA journal_mode = WAL;
 PRAGMA synchronous = NORMAL;
-CREATE TABLE IF NOT EXISTS prices (key BLOB PRIMARY KEY, value BLOB NOT NULL);
+CREATE TABLE IF NOT EXISTS prices (key TEXT PRIMARY KEY, value TEXT NOT NULL);
 CREATE TABLE IF NOT EXISTS position (id TEXT NOT NULL);
 """
 
 
 def store(sql, key, value):
     if value is None:
-        sql.execute("DELETE FROM prices WHERE key = ?", [key])
+        sql.execute("DELETE FROM prices WHERE key = CAST(? AS TEXT)", [key])
     else:
-        sql.execute("REPLACE INTO prices VALUES (?, ?)", [key, value])
+        sql.execute("REPLACE INTO prices VALUES (CAST(? AS TEXT), CAST(? AS TEXT))", [key, value])
 
 
 def commit(sql, position):
@@ -34,8 +34,9 @@ def rebuild(sql):
     position, cursor = head(), 0  # The head must be read before the scan.
     while True:
         cursor, keys = call("SCAN", cursor, "MATCH", "price:*", "COUNT", 1000, client=binary)
-        for key in keys:
-            store(sql, key, read(key))
+        values = call("MGET", *keys, client=binary) if keys else []
+        for i, key in enumerate(keys):
+            store(sql, key, values[i])
         if cursor == 0:
             break
     commit(sql, position)
