@@ -189,6 +189,10 @@ func (r *Regions) moveHome(ctx context.Context, pattern, name string) error {
 	if to == s.ID && s.Joining || r.greeter.of(to).figures.Missing > 0 {
 		return fmt.Errorf("region %s has not received all the data yet", name)
 	}
+	if to == 0 {
+		r.ledger.log.Warn("leases, time series, probabilistic types, vector sets and suggestions refuse writes "+
+			"if all regions write their keys: assign a primary region to them with REGIONS HOME", "pattern", pattern)
+	}
 	if to == 0 && s.CanDrop(pattern) && r.checkLevels(s) == nil {
 		return r.dropPattern(ctx, pattern)
 	}

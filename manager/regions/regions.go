@@ -147,11 +147,13 @@ func order(r *route.Request, own string) (commands [][]any, said string, err err
 }
 
 func homeMoved(pattern, region string) string {
+	const warning = " Warning: leases, time series, probabilistic types, vector sets and suggestions " +
+		"refuse writes unless you assign a primary region to their keys."
 	switch {
 	case region == roster.All && pattern == "*":
-		return "All regions now execute writes."
+		return "All regions now execute writes." + warning
 	case region == roster.All:
-		return "All regions now execute writes for " + pattern + "."
+		return "All regions now execute writes for " + pattern + "." + warning
 	case pattern == "*":
 		return region + " is now the primary region. No data was lost."
 	}

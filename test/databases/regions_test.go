@@ -115,7 +115,7 @@ func TestRegions(t *testing.T) {
 	w.must(inEU.Incr(w.ctx, "n").Err())
 	has(inUS, "4")
 
-	shows(us, "", "regions db home ALL", "All regions now execute writes.")
+	shows(us, "", "regions db home ALL", "All regions now execute writes. Warning: leases")
 	shows(us, "", "regions db home us --keys lock:*", "us is now the primary region for lock:*.")
 	shows(eu, "", "regions db", "lock:* us writes * ALL writes")
 	w.must(inEU.SetNX(w.ctx, "lock:1", "eu", 0).Err())
