@@ -20,6 +20,7 @@ type commandInfo struct {
 	PerNode bool `json:"per_node,omitempty"`
 
 	readOnly  bool
+	writes    bool
 	container bool // it has subcommands
 }
 
@@ -77,6 +78,7 @@ func (c *catalog) addLocked(infos, docs reply) {
 			Syntax:    syntax(doc.field("arguments"), " "),
 			PerNode:   tips.has("request_policy:all_shards") || tips.has("request_policy:all_nodes"),
 			readOnly:  flags.has("readonly"),
+			writes:    flags.has("write"),
 			container: len(subcommands.items) > 0,
 		}
 		c.addLocked(subcommands, doc.field("subcommands"))

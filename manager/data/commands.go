@@ -42,6 +42,8 @@ type expectation struct {
 type commandsResponse struct {
 	Replies []reply `json:"replies"`
 	Notice  string  `json:"notice,omitempty"`
+	// ReadOnly is set if the user is known to be unable to change any key.
+	ReadOnly bool `json:"read_only,omitempty"`
 }
 
 // command is a parsed command line.
@@ -144,6 +146,9 @@ func (a *api) commands(r *route.Request) (any, error) {
 		return nil, err
 	}
 	return out, a.connected(r, in.target, func(c *client) error {
+		if known, err := a.known(r); err == nil {
+			out.ReadOnly = c.readOnly(known)
+		}
 		err := c.run(in, all, out)
 		uncertain := false
 		for _, one := range all {

@@ -116,3 +116,20 @@ func TestKeyFilter(t *testing.T) {
 		}
 	}
 }
+
+func TestMayWrite(t *testing.T) {
+	known := map[string]*commandInfo{"DEL": {writes: true}, "CLIENT ID": {}}
+	for rules, want := range map[string]bool{
+		"+@read,+client|id,~*": false,
+		"+@all,-@write,~*":     false,
+		"+@all,%R~*":           false,
+		"+@read,~*,(+@all &*)": false,
+		"+@read,+del,~a":       true,
+		"allcommands,allkeys":  true,
+		"+@read,(+@hash %W~a)": true,
+	} {
+		if got := mayWrite(strings.Split(rules, ","), known); got != want {
+			t.Errorf("%s: got %v, want %v", rules, got, want)
+		}
+	}
+}

@@ -31,6 +31,9 @@ func (b *browser) captures(all []*machine) {
 		b.until("names and values are not markup", "!document.querySelector('main img')")
 		b.press("Older entries")
 		b.says("resetcreated")
+		b.press("Keys", hostileKeyShown)
+		b.until("no change is offered", "quorate.says('stream of a capture') && !quorate.says('Add message')")
+		b.press("Captures and leases")
 
 		b.press("Drop "+hostileKeyShown, "Cancel")
 		b.replies(c, "stream", "TYPE", hostileKey)

@@ -57,5 +57,6 @@ func TestClusters(t *testing.T) {
 	counts(2)
 	b.press("Configuration")
 	b.says("It is instance 1 of the Active-Active database", "Other clusters keep their instances", "also has these regions: us.")
+	b.until("the assigned port is shown", `/Port[1-9]/.test(quorate.text('.facts').join())`)
 	b.clean("create_cluster")
 }

@@ -124,8 +124,10 @@ func (b *browser) values(c redis.UniversalClient) {
 	b.fill("Value", "mine")
 	b.confirm("Save value")
 	b.says("changed or deleted in the meantime")
+	b.replies(c, "[1]", "HEXPIRE", "t:hash", 9000, "FIELDS", 1, "f")
 	b.press("Cancel", "Reload")
 	b.says("theirs")
+	b.until("the field has a TTL", `/^2\sh/.test(quorate.text('td[data-name=TTL]')[0])`)
 	b.edit("Edit", "Save value", "Value", "a\\n\nb")
 	b.replies(c, "a\\n\nb", "HGET", "t:hash", "f")
 
@@ -141,8 +143,9 @@ func (b *browser) values(c redis.UniversalClient) {
 	b.press("t:zset")
 	b.edit("Edit", "Save value", "Score", "2.5")
 	b.replies(c, "2.5", "ZSCORE", "t:zset", "m")
+	b.replies(c, "OK", "XGROUP", "CREATE", "t:stream", "workers", 0)
 	b.press("t:stream")
-	b.says("f: v")
+	b.says("f: v", "workers0-0001")
 	b.edit("Delete key", "Delete key")
 	b.says("6 keys.", "The key does not exist.")
 }
@@ -252,9 +255,8 @@ func (b *browser) dataRights(all []*machine) {
 	if log := b.tool(m, "", "manager", "database", "acl-log", "1"); strings.Contains(log, "private:1") || !strings.Contains(log, "app") {
 		b.t.Errorf("after browsing, the ACL log must list the failed login and no denied key:\n%s", log)
 	}
-	b.agree("Delete key")
-	b.says("NOPERM")
-	b.press("Cancel", "Clients")
+	b.until("no change is offered", "!quorate.says('Delete key') && !quorate.says('Edit value')")
+	b.press("Clients")
 	b.says("NOPERM")
 	b.press("Captures and leases", "Create capture")
 	b.fill("Stream name", "public:changes")

@@ -152,8 +152,16 @@ func (b *browser) numbers(all []*machine) {
 		b.press("Shards")
 		b.showsNumber(".busiest-shards tbody tr:first-child td", `–16383\n.*\n(\d+)`, totalRate)
 	}
+	b.press("Cluster")
+	b.fill("Left top spot", "Free RAM")
+	b.until("the chart is in the top spot", "quorate.text('.spots figcaption b')[0] === 'Free RAM'")
+	b.press("Databases")
+	b.showsNumber(".graphs .now", `\d+`, float64(len(topologies)*totalRate))
 	stop()
 	clients.Wait()
+	// The caption is read only once, when the table shows that the load has halved.
+	b.until("the caption follows the table", fmt.Sprintf(`quorate.text('#db1 .requests')[0] < %d &&
+		(quorate.caption ??= +quorate.text('.graphs .now')[0]) < %d`, totalRate/2, 7*totalRate/2))
 	for i, db := range topologies {
 		b.wait("the counters of "+db.name+" are exact", func() error {
 			if got := b.scrape(all[0], "/v2")("endpoint_write_requests", fmt.Sprintf(`db="%d"`, i+1)); got != float64(writes[i].Load()) {

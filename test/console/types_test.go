@@ -30,6 +30,7 @@ func (b *browser) moduleTypes(c redis.UniversalClient) {
 		b.says(k.says)
 		b.until("names and values are not markup", "!document.querySelector('main img')")
 	}
+	b.until("the list has the type's label", "quorate.text('.tree').join().includes('Time series')")
 	b.until("the chart has the negative values, and spaces the samples by time", `(() => {
 		const [x0, y0, x1, y1, x2, y2] = document.querySelector('.value path.line')?.getAttribute('d').match(/[-\d.]+/g).map(Number) ?? []
 		return Math.round((x2 - x0) / (x1 - x0)) === 8 && 0 < y1 && y1 < y2 && y2 < y0 && y0 < 200

@@ -9,7 +9,8 @@ const steps = [2, 3, 5, 30, 60, 120, 300, 600, 900, 1200, 1800, ...[1, 2, 3, 4, 
 
 // graph shows series of {name, samples: [{time, value}]} with the same times. Values are in the unit that stands in the title.
 // With raw, the times may be irregular, and values are not rounded.
-export function graph({title, unit, series, raw = false, digits = 0, most = 0, marks = [], height = 132}) {
+// current, if given, is the value in the caption while the user points at no sample.
+export function graph({title, unit, series, raw = false, digits = 0, most = 0, marks = [], height = 132, current}) {
 	if (!series.some(one => one.samples.some(s => s.value != null))) return none(title, unit, height)
 	const times = series[0].samples.map(s => s.time), last = times.length - 1
 	const number = v => v == null ? '–' : raw ? String(v) : digits ? v.toFixed(digits) : count(v)
@@ -67,7 +68,7 @@ export function graph({title, unit, series, raw = false, digits = 0, most = 0, m
 	function point(i) {
 		at = i
 		const here = i ?? last
-		replace(now, series.map((s, n) => h('span.n' + n, series.length > 1 && h('small', s.name + ' '), number(s.samples[here].value))))
+		replace(now, series.map((s, n) => h('span.n' + n, series.length > 1 && h('small', s.name + ' '), number(i == null && current !== undefined ? current : s.samples[here].value))))
 		plot.setAttribute('aria-valuenow', here)
 		plot.setAttribute('aria-valuetext', `${second(times[here])}: ${now.textContent}`)
 		for (const el of [cross, when]) el.setAttribute('visibility', i == null ? 'hidden' : 'visible')

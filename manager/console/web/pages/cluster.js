@@ -7,8 +7,7 @@ import {act, facts, field, form, h, named, renew, replace, table, tabs} from '..
 import {bytes, count, millis, span} from '../format.js'
 import {plain} from '../health.js'
 import {changes, confirm, save} from '../writes.js'
-import {machineCharts} from './machines.js'
-import {busiestShards, charts} from './metrics.js'
+import {busiestShards, machineCharts} from './metrics.js'
 import {usage} from './usage.js'
 
 const parts = {'': ['Overview', overview], settings: ['Settings', settings], usage: ['Usage report', usage]}
@@ -31,7 +30,7 @@ function overview() {
 	}
 	draw()
 	listen(details, draw)
-	return [details, charts('Metrics', interval => machineCharts('cluster', null, interval)), h('section.two', busiest, busiestShards())]
+	return [details, machineCharts('cluster', null), h('section.two', busiest, busiestShards())]
 }
 
 const fields = [

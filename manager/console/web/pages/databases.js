@@ -65,16 +65,21 @@ function attention() {
 		findings.map(f => !summary.startsWith(f.text) && !(merged && down.includes(f)) && h('li', state(f), h('p', said(f.text, f.bdb_uid), todo(f))))]
 }
 
-// load is the last day, for the whole cluster.
+// load is the last day, for the whole cluster. A sample can be 15 minutes old, so the captions add
+// up the current values of the databases.
 function load() {
 	const el = h('div.graphs')
-	let drawn = 0
+	let loaded = 0, found
 	const draw = async () => {
-		if (Date.now() - drawn < 60000 || el.matches(':hover, :focus-within')) return
-		drawn = Date.now()
-		const {found} = await recent('cluster', ['total_req', 'avg_latency'])
-		replace(el, graph({title: 'Ops/sec', unit: '', height: 104, series: series(found, {all: 'total_req'})}),
-			graph({title: 'Mean latency', unit: 'ms', digits: 2, height: 104, series: series(found, {all: 'avg_latency'}, 1e-3)}))
+		if (Date.now() - loaded >= 60000) {
+			loaded = Date.now()
+			found = await recent('cluster', ['total_req', 'avg_latency']).then(answer => answer.found, () => found)
+		}
+		if (el.firstChild && document.hidden || el.matches(':hover, :focus-within')) return
+		const serving = databases.filter(db => db.available)
+		const requests = silentSince ? null : serving.reduce((sum, db) => sum + db.requests, 0), spent = serving.reduce((sum, db) => sum + db.requests * db.latency, 0)
+		replace(el, graph({title: 'Ops/sec', unit: '', height: 104, current: requests, series: series(found, {all: 'total_req'})}),
+			graph({title: 'Mean latency', unit: 'ms', digits: 2, height: 104, current: requests ? spent / requests / 1000 : null, series: series(found, {all: 'avg_latency'}, 1e-3)}))
 	}
 	draw().catch(() => {})
 	listen(el, () => draw().catch(() => {}))

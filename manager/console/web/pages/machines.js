@@ -3,13 +3,11 @@
 import {ask, get} from '../api.js'
 import {databaseBy, databases, findings, listen, machineBy, machines, may, me, refresh, silentSince} from '../data.js'
 import {act, copyable, facts, field, form, h, named, renew, replace, table} from '../dom.js'
-import {bytes, GB, list, plural, span} from '../format.js'
-import {graph} from '../graph.js'
+import {bytes, list, plural, span} from '../format.js'
 import {roles, said, state, todo} from '../health.js'
-import {history, series} from '../stats.js'
 import {confirm} from '../writes.js'
 import {full} from './databases.js'
-import {charts} from './metrics.js'
+import {machineCharts} from './metrics.js'
 
 export default function ([uid]) {
 	if (uid && !machineBy(uid)) return {title: 'Not found', body: h('div.empty', h('h1', 'This machine does not exist.'), h('p', 'It may have left the cluster.'), h('a.button', {href: '#/machines'}, 'All machines'))}
@@ -49,20 +47,6 @@ function condition(m) {
 	return m.syncing ? h('span.state.busy', 'Syncing') : h('span.quiet', 'Up')
 }
 
-/** machineCharts returns the charts of a machine or the cluster. @param {'nodes'|'cluster'} kind @param {?number} uid @param {string} interval */
-export async function machineCharts(kind, uid, interval) {
-	const s = await history(kind, uid, interval, ['cpu_user', 'cpu_system', 'free_memory', 'ingress_bytes', 'egress_bytes', 'total_req', 'conns', 'persistent_storage_avail'])
-	const one = (field, scale) => series(s, {all: field}, scale)
-	return [
-		graph({title: 'Ops/sec', unit: '', series: one('total_req')}),
-		graph({title: 'CPU usage', unit: '%', most: 100, series: one(s => 100 * (s.cpu_user + s.cpu_system))}),
-		graph({title: 'Free RAM', unit: 'GB of the host’s memory', digits: 1, series: one('free_memory', 1 / GB)}),
-		graph({title: 'Network traffic', unit: 'KB per second', series: series(s, {in: 'ingress_bytes', out: 'egress_bytes'}, 1 / 1024)}),
-		graph({title: 'Connections', unit: '', series: one('conns')}),
-		graph({title: 'Free disk space', unit: 'GB', digits: 1, series: one('persistent_storage_avail', 1 / GB)}),
-	]
-}
-
 function one(uid) {
 	const head = h('div'), on = h('section'), leave = h('section.remove'), title = machineBy(uid).name
 	let was = '', details = {}
@@ -88,7 +72,7 @@ function one(uid) {
 	draw()
 	listen(head, draw)
 	get('/v1/nodes/' + uid).then(found => { details = found; draw() }).catch(() => {})
-	return {title, body: [head, on, charts('Metrics', interval => machineCharts('nodes', uid, interval)), may('update_node') && zone(machineBy(uid)), may('start_node_action') && leave]}
+	return {title, body: [head, on, machineCharts('nodes', uid), may('update_node') && zone(machineBy(uid)), may('start_node_action') && leave]}
 }
 
 function zone(m) {

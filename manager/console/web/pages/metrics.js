@@ -1,4 +1,4 @@
-// The charts of a database and its shards, and the table of the busiest shards.
+// The charts of databases, shards, machines and the cluster, and the table of the busiest shards.
 
 import {getIfAny} from '../api.js'
 import {databaseBy, databases, listen, machineName} from '../data.js'
@@ -13,7 +13,7 @@ import {history, intervals, longest, series} from '../stats.js'
  * charts is a section of charts with a time range, which refreshes itself. Its method redraw loads them again.
  * @param {string} title @param {(interval: string) => Promise<?Node[]>} load @param {string} [layout] a CSS class
  */
-export function charts(title, load, layout = 'row') {
+function charts(title, load, layout = 'row') {
 	const graphs = h('div.' + layout), times = h('div')
 	let interval = '', at = 0, turn = 0
 	const draw = async (chosen = interval) => {
@@ -78,14 +78,38 @@ export function metrics(db, view) {
 		shards ? shardCharts(db) : databaseCharts(db))
 }
 
-function databaseCharts(db) {
-	const titles = Object.keys(definitions(db)), spots = [0, 1].map(i => select(titles.map(t => [t, t]), titles[i]))
-	const section = charts('Database metrics', async interval => {
-		const [draw, all] = await loadCharts(db.uid, interval), top = spots.map(spot => spot.value)
+const databaseCharts = db => topSpots('Database metrics', Object.keys(definitions(db)), interval => loadCharts(db.uid, interval))
+
+/**
+ * topSpots is a section of charts, of which the user chooses two to be large.
+ * @param {string} heading @param {string[]} titles @param {(interval: string) => Promise<[Function, string[]]>} load as loadCharts
+ */
+function topSpots(heading, titles, load) {
+	const spots = [0, 1].map(i => select(titles.map(t => [t, t]), titles[i]))
+	const section = charts(heading, async interval => {
+		const [draw, all] = await load(interval), top = spots.map(spot => spot.value)
 		return [h('div.two.spots', top.map(title => draw(title, 220))), h('div.row', all.filter(title => !top.includes(title)).map(title => draw(title)))]
 	}, 'all-charts')
 	section.firstChild.after(h('div.filter', {oninput: section.redraw}, h('label', 'Left top spot', spots[0]), h('label', 'Right top spot', spots[1])))
 	return section
+}
+
+const machineDefinitions = {
+	'Ops/sec': {lines: {all: 'total_req'}},
+	'CPU usage': {unit: '%', most: 100, scale: 100, lines: {all: s => s.cpu_user + s.cpu_system}},
+	'Free RAM': {unit: 'GB of the host’s memory', digits: 1, scale: 1 / GB, lines: {all: 'free_memory'}},
+	'Network traffic': {unit: 'KB per second', scale: 1 / 1024, lines: {in: 'ingress_bytes', out: 'egress_bytes'}},
+	Connections: {lines: {all: 'conns'}},
+	'Free disk space': {unit: 'GB', digits: 1, scale: 1 / GB, lines: {all: 'persistent_storage_avail'}},
+}
+
+/** machineCharts returns the charts of a machine or the cluster. @param {'nodes'|'cluster'} kind @param {?number} uid */
+export function machineCharts(kind, uid) {
+	const titles = Object.keys(machineDefinitions)
+	return topSpots('Metrics', titles, async interval => {
+		const samples = await history(kind, uid, interval, ['cpu_user', 'cpu_system', 'free_memory', 'ingress_bytes', 'egress_bytes', 'total_req', 'conns', 'persistent_storage_avail'])
+		return [(title, height) => chart(samples, title, machineDefinitions[title], height), titles]
+	})
 }
 
 const slotsOf = shard => shard.assigned_slots.replaceAll('-', '–')

@@ -108,7 +108,7 @@ export async function settings(listed, sought) {
 		}
 	})
 	const sections = Object.keys(groups).map(group => h('fieldset.group', h('legend', h('h2', group)), all.filter(f => f.group === group).map(f => f.row)))
-	return [facts({'Database ID': db.uid, Port: db.port, 'Redis version': db.redis_version, 'Quorate release': db.release, 'OSS Cluster API': db.oss_cluster ? 'On' : 'Off'}),
+	return [facts({'Database ID': db.uid, Port: db.endpoints[0]?.port, 'Redis version': db.redis_version, 'Quorate release': db.release, 'OSS Cluster API': db.oss_cluster ? 'On' : 'Off'}),
 		!able && h('p.quiet.intro', 'Your roles allow you to view this configuration, but not to edit it.'),
 		h('div.beside.form', h('form', {onsubmit: e => { e.preventDefault(); if (!save.disabled) save.click() }}, sections), bar),
 		able && [h('div', {class: sought === 'password' && 'sought'}, passwords(db)), program(db), remove(db)]]

@@ -4,6 +4,7 @@ import {act, h, replace, table} from '../../dom.js'
 import {bytes, count, plural} from '../../format.js'
 import {full} from '../databases.js'
 import {literal, ttlText} from './text.js'
+import {labelOf} from './types.js'
 
 const sampleSize = 10000, maxRows = 20
 const sum = (items, of) => items.reduce((total, item) => total + of(item), 0)
@@ -64,6 +65,6 @@ function report(keys) {
 	const rows = groups.slice(0, maxRows).map(({prefix, some}) => row(prefix ? literal(prefix + '*') : h('span.quiet', 'No prefix'), some))
 	if (groups.length > maxRows) rows.push(row(h('span.quiet', 'Other prefixes'), groups.slice(maxRows).flatMap(g => g.some)))
 	return h('div.two',
-		h('div', h('h2', 'Largest keys'), table(['Key', 'Type', '#Memory', '#TTL'], largest.map(k => [literal(k.key), k.type, bytes(k.bytes), ttlText(k.ttl_ms)]), 'No keys.')),
+		h('div', h('h2', 'Largest keys'), table(['Key', 'Type', '#Memory', '#TTL'], largest.map(k => [literal(k.key), labelOf(k.type), bytes(k.bytes), ttlText(k.ttl_ms)]), 'No keys.')),
 		h('div', h('h2', 'Memory by prefix'), table(['Prefix', '#Keys', '#Memory', 'Share'], rows, 'No keys.')))
 }

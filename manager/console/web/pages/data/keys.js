@@ -3,7 +3,7 @@
 import {h, replace, select, sentence} from '../../dom.js'
 import {bytes, count, plural} from '../../format.js'
 import {literal, ttlText} from './text.js'
-import {types} from './types.js'
+import {labelOf, types} from './types.js'
 import {describe, showValue} from './value.js'
 
 const pageSize = 500, maxKeys = 20000, rowsAtOnce = 100
@@ -98,7 +98,7 @@ function folder(infos, from, view, depth = 0) {
 		return el
 	}
 	const leaf = ({key, type, bytes: size, ttl_ms: ttl}) => h('button.key', {type: 'button', 'aria-label': key.slice(0, 300), 'aria-current': key === view.selected && 'true',
-		onclick: e => view.choose(key, e.currentTarget)}, literal(key.slice(from)), h('span', type), h('span.number', size == null ? '–' : bytes(size)), h('span.number', ttlText(ttl)))
+		onclick: e => view.choose(key, e.currentTarget)}, literal(key.slice(from)), h('span', labelOf(type)), h('span.number', size == null ? '–' : bytes(size)), h('span.number', ttlText(ttl)))
 
 	function draw() {
 		const limit = view.limits.get(prefix) ?? rowsAtOnce

@@ -7,7 +7,7 @@ import {areDown, failedMachines} from '../../health.js'
 import {line} from './text.js'
 
 /** @typedef {{type: string, value: (string|Reply[]|null), omitted?: number}} Reply */
-/** @typedef {{key: string, type: string, ttl_ms: ?number, bytes: ?number}} KeyInfo */
+/** @typedef {{key: string, type: string, ttl_ms: ?number, bytes: ?number, readOnly?: boolean}} KeyInfo */
 
 /** valueOf returns the value of a reply, and throws if it is an error. @param {Reply} reply */
 export function valueOf(reply) {

@@ -91,3 +91,6 @@ export const types = {
 	'ReJSON-RL': {label: 'JSON'},
 	...moduleTypes,
 }
+
+/** labelOf returns the label for a reply of TYPE. @param {string} name */
+export const labelOf = name => types[name]?.label ?? name

@@ -3,9 +3,9 @@
 import {act, choice, field, h, replace, sentence, table} from '../../dom.js'
 import {bytes, count, plural} from '../../format.js'
 import {confirmAction} from '../../writes.js'
-import {deleted, valueOf} from './session.js'
+import {deleted, record, valueOf} from './session.js'
 import {bytesOf, escape, hexDump, line, literal, plainText, ttlText, wholeCharacters} from './text.js'
-import {types} from './types.js'
+import {labelOf, types} from './types.js'
 
 /** @typedef {import('./session.js').Session} Session @typedef {import('./session.js').KeyInfo} KeyInfo */
 
@@ -14,9 +14,9 @@ const deletes = what => ['This permanently deletes ', what, '.']
 
 /** describe returns null if the key does not exist. @param {Session} session @param {string} key @returns {Promise<?KeyInfo>} */
 export async function describe(session, key) {
-	const {replies: [type, ttl, size]} = await session.post('commands', {commands: [line('TYPE', key), line('PTTL', key), line('MEMORY', 'USAGE', key)]})
+	const {replies: [type, ttl, size], read_only: readOnly} = await session.post('commands', {commands: [line('TYPE', key), line('PTTL', key), line('MEMORY', 'USAGE', key)]})
 	const number = reply => reply.type === 'integer' ? +reply.value : null
-	return valueOf(type) === 'none' ? null : {key, type: type.value, ttl_ms: number(ttl), bytes: number(size)}
+	return valueOf(type) === 'none' ? null : {key, type: type.value, ttl_ms: number(ttl), bytes: number(size), readOnly}
 }
 
 /**
@@ -25,12 +25,12 @@ export async function describe(session, key) {
  */
 export async function showValue(place, session, key, changed) {
 	const body = h('div', h('p.quiet', 'Loading…')), pages = [undefined]
-	const view = {session, key, format: '', change}
+	const view = {session, key, format: '', readOnly: false, change}
 	replace(place, h('h2', literal(key)), body)
 
 	// change asks, and keeps the dialog with what was typed open if the database refuses.
 	function change(label, action, parts, run) {
-		return act(label, async () => {
+		return !view.readOnly && act(label, async () => {
 			const shown = parts()
 			await confirmAction(action, () => run(...shown.filter(part => part.read).map(part => part.read())), ...shown)
 			await load(true)
@@ -49,16 +49,20 @@ export async function showValue(place, session, key, changed) {
 
 	async function content(info) {
 		const type = types[info.type], length = type?.length && +await session.read(type.length, key)
+		const capture = info.type === 'stream' && await isCapture(session, key)
+		view.readOnly = Boolean(info.readOnly || capture)
 		const {shown, next = null} = !type ? {shown: h('p', 'Use the command prompt to read this type.')}
 			: await (type.show ? type.show(session, key, pages.at(-1))
 				: type.page ? elements(view, type, pages.at(-1)) : type.length ? string(view, length, pages.at(-1)) : json(view, info))
 		const turn = (label, disabled, move) => act(label, () => { move(); return load() }, {...small, disabled})
-		return [h('p.quiet', [type?.label ?? info.type, type?.unit && plural(length, type.unit), info.bytes != null && bytes(info.bytes) + ' of memory',
+		return [h('p.quiet', [labelOf(info.type), type?.unit && plural(length, type.unit), info.bytes != null && bytes(info.bytes) + ' of memory',
 			info.ttl_ms > 0 ? `TTL ${count(info.ttl_ms / 1000)} s` : ttlText(info.ttl_ms)].filter(Boolean).join(' · ')),
 		info.type === 'string' && await leaseNote(session, key),
+		capture && h('p', 'This is the stream of a capture, so you cannot edit it. To drop it, open Captures and leases.'),
 		h('div.tools', act('Reload', () => load(true), small), keyActions(view, info, type)), shown,
 		(pages.length > 1 || next !== null) && h('div.tools', turn('Previous page', pages.length === 1, () => pages.pop()),
-			h('span.small', 'Page ' + pages.length), turn('Next page', next === null, () => pages.push(next)))]
+			h('span.small', 'Page ' + pages.length), turn('Next page', next === null, () => pages.push(next))),
+		info.type === 'stream' && await consumerGroups(session, key)]
 	}
 
 	await load()
@@ -76,6 +80,23 @@ async function leaseNote(session, key) {
 	const [, , , token, , ttl, , left, , attached] = fields.map(valueOf)
 	return h('p', `This key is a lease with token ${token}. It has ${(left / 1000).toFixed(1)} s of ${ttl / 1000} s left, and `,
 		`${plural(+attached, 'attached key')}. Any change to the key ends the lease and deletes its attached keys.`)
+}
+
+// optional returns the elements of a reply that the page can do without, or none if it is refused.
+const optional = (session, ...args) => session.read(...args).catch(() => [])
+
+const isCapture = async (session, key) => (await optional(session, 'CHANGES', 'LIST')).map(record).some(c => c.name === key && +c.db === session.number)
+
+async function consumerGroups(session, key) {
+	const groups = (await optional(session, 'XINFO', 'GROUPS', key)).map(record)
+	return groups.length > 0 && h('section', table(['Consumer group', 'Last delivered ID', '#Consumers', '#Pending', '#Lag'],
+		groups.map(g => [literal(g.name), g['last-delivered-id'], count(g.consumers), count(g.pending), g.lag == null ? '–' : count(g.lag)])))
+}
+
+// fieldTTLs returns a text for each row of a hash, or none if no row expires.
+async function fieldTTLs(session, key, rows) {
+	const ttls = rows.length ? await optional(session, 'HPTTL', key, 'FIELDS', rows.length, ...rows.map(([name]) => name.value)) : []
+	return ttls.some(ttl => +ttl.value >= 0) ? ttls.map(ttl => ttlText(ttl.value === '-2' ? null : +ttl.value)) : []
 }
 
 function keyActions(view, info, type) {
@@ -136,10 +157,11 @@ async function elements(view, type, at) {
 	const {session, key, change} = view, {rows, next} = await type.page(session, key, at)
 	const cell = ({value, omitted}) => value.length <= 300 ? literal(value) : h('details', h('summary', literal(value, 100)),
 		h('pre.wrapped', {tabindex: 0, dir: 'ltr'}, value), omitted > 0 && h('p.help', `Another ${plural(omitted, 'byte')} are not shown.`))
-	return {next, shown: table([...type.columns, ''], rows.map(replies => {
+	const ttls = type === types.hash ? await fieldTTLs(session, key, rows) : []
+	return {next, shown: table([...type.columns, ...ttls.length ? ['#TTL'] : [], ''], rows.map((replies, i) => {
 		const row = replies.map(reply => reply.value), what = () => [`the ${type.unit} `, literal(row[0]), ' of ', literal(key)]
 		const whole = !replies.some(reply => reply.omitted), identified = type === types.list ? whole : !replies[0].omitted
-		return [...replies.map(cell), h('span.row-actions',
+		return [...replies.map(cell), ...ttls.slice(i, i + 1), h('span.row-actions',
 			type.set && whole && change('Edit', 'Save value', () => [['This changes ', what(), '.'], editor(type.columns.at(-1), row.at(-1))], value => type.set(session, key, row, value)),
 			identified && change('Delete', 'Delete ' + type.unit, () => [deletes(what())], () => type.remove(session, key, row)))]
 	}), 'This page is empty.')}
