@@ -212,7 +212,7 @@ func restoreBackup(f *call) action {
 			if r != nil && *flush && !r.Atomic {
 				err = fmt.Errorf("%w (the server's data was deleted, and %d of %d keys were written: run the restore again)", err, r.Written, r.Keys)
 			} else if r != nil && !*flush && r.Written > 0 {
-				err = fmt.Errorf("%w (%d keys were already restored: pass --replace when you retry)", err, r.Written)
+				err = fmt.Errorf("%w (%s already restored: pass --replace when you retry)", err, counted(r.Written, "key was", "keys were"))
 			}
 			return fmt.Errorf("quorate restore: %w", chosen.explain(ctx, err))
 		}
@@ -280,7 +280,16 @@ func busy(r *backup.Restored) error {
 	if r.Busy == 0 && r.BusyLibs == 0 {
 		return nil
 	}
-	return fmt.Errorf("quorate restore: skipped because they already exist: %d keys, %d function libraries; pass --replace to overwrite them", r.Busy, r.BusyLibs)
+	return fmt.Errorf("quorate restore: skipped because they already exist: %s, %s; pass --replace to overwrite them",
+		counted(r.Busy, "key", "keys"), counted(r.BusyLibs, "function library", "function libraries"))
+}
+
+// counted returns n with the singular or the plural.
+func counted[N int | int64](n N, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprint(n, " ", many)
 }
 
 func verifyBackup(f *call) action {
@@ -348,7 +357,11 @@ func verifyBackup(f *call) action {
 
 // printVerified prints the result of a full verification. A difference from the server is an error.
 func printVerified(out io.Writer, source string, v *backup.Verified) error {
-	fmt.Fprintf(out, "%s is sound: every value was decoded, all checksums are right\n", source)
+	checksums := "all checksums are right"
+	if files := v.Contents.Unchecked; len(files) > 0 {
+		checksums = "but altered values cannot be detected, because there is no checksum in " + strings.Join(files, ", ")
+	}
+	fmt.Fprintf(out, "%s is sound: every value was decoded, %s\n", source, checksums)
 	if v.Manifest != nil {
 		fmt.Fprintf(out, "began: %s\n", v.Manifest.Began.Format(time.RFC3339))
 		printGroups(out, v.Manifest)

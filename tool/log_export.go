@@ -256,7 +256,7 @@ func (p *part) exportedKeys() int64 {
 
 func (e *export) report(out io.Writer, to string) {
 	for _, p := range e.parts {
-		fmt.Fprintf(out, "group %d: %d keys, up to entry %d\n", p.group, p.exportedKeys(), p.last)
+		fmt.Fprintf(out, "group %d: %s, up to entry %d\n", p.group, counted(p.exportedKeys(), "key", "keys"), p.last)
 		if p.left > 0 {
 			fmt.Fprintf(out, "group %d: the last %d entries are not known to be committed and were left out (--uncertain includes them)\n", p.group, p.left)
 		}

@@ -347,12 +347,12 @@ func describeRecovery(r *servers.Recovery, machine int) (text, severity string) 
 	}
 	text = fmt.Sprintf("was recovered from the replica on node %d", machine)
 	if !r.Written.IsZero() {
-		text += fmt.Sprintf(" with %d keys. Writes after %s were lost", r.Keys, r.Written.UTC().Format("2006-01-02 15:04:05 UTC"))
+		text += fmt.Sprintf(" (keys: %d). Writes after %s may have been lost", r.Keys, r.Written.UTC().Format("2006-01-02 15:04:05 UTC"))
 	} else {
-		text += ". Writes that only the lost machines had were lost"
+		text += ". Recent writes may have been lost"
 	}
 	for _, slots := range r.Lost {
-		text += fmt.Sprintf(", as were all keys in slots %d-%d", slots.First, slots.Last)
+		text += fmt.Sprintf(". All keys in slots %d-%d were lost", slots.First, slots.Last)
 	}
 	return text, "WARNING"
 }

@@ -51,12 +51,16 @@ func (t *test) restore(ctx context.Context, source []string) (report.Result, err
 	// As for a database, half of the memory is for data and the rest for the process.
 	server := prepare("--port", "0", "--quorate-metrics-port", "0", "--unixsocket", socketPath, "--unixsocketperm", "700", "--dir", dir,
 		"--save", "", "--appendfsync", "no", "--loglevel", "warning", "--maxmemory", strconv.FormatInt(memory/2, 10), "--maxmemory-policy", "noeviction")
-	server.Stdout = server.Stderr
+	// Its warnings would read as if they concerned the database, so they appear only if it fails.
+	server.Stdout, server.Stderr = &server.last, &server.last
 	if err := server.Start(); err != nil {
 		return report.Result{}, err
 	}
 	running.Go(func() { // ends with the server, which stop kills
 		err := server.wait()
+		if ctx.Err() == nil {
+			fmt.Fprintf(t.log, "%s\n", server.last.tail)
+		}
 		stop(fmt.Errorf("the scratch server stopped: %w", cmp.Or(err, errors.New("no error"))))
 	})
 	if err := awaitFile(ctx, filepath.Join(dir, socketName)); err != nil {

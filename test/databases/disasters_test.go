@@ -262,6 +262,7 @@ func TestRestoreTest(t *testing.T) {
 	d.await(showBackups, archiveOK)
 	d.run("quorate manager database backup orders")
 	d.expect(test, `Restored backup .*\(keys: 1\)\. Restored log archive .* as of`)
+	d.expect(`cat "$QUORATE_MANAGER_DIR"/jobs/*/log | grep -c WARN`, `^0`)
 	d.expect(showBackups, "The last successful restore test was at")
 	d.expect(`ls "$QUORATE_MANAGER_DIR"/jobs/*/tmp`, "No such file")
 

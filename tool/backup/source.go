@@ -177,6 +177,7 @@ type Contents struct {
 	Libraries     []string
 	Captures      []Capture
 	Indexes       []catalog.Index
+	Unchecked     []string // The files that have no checksum of their own or in a manifest.
 }
 
 // read passes on every record of the source, each with its value decoded and checked.
@@ -262,6 +263,9 @@ func (s *source) readFile(ctx context.Context, name string, p *Part, show *progr
 			}
 			if !s.dir && s.manifest != nil && !d.Summed() { // Redis can be configured to leave it out, and the decoder lets that pass
 				return fmt.Errorf("%s: %w: the file has none", path, rdb.ErrChecksum)
+			}
+			if p == nil && !d.Summed() {
+				c.Unchecked = append(c.Unchecked, path)
 			}
 			if modules != "" && !s.warnedModules {
 				s.warnedModules = true

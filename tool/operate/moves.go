@@ -148,6 +148,7 @@ func (c *Cluster) moved(e Event, through string) {
 
 // follow waits for moves and returns what has moved. right is as in await.
 func (c *Cluster) follow(ctx context.Context, action string, moves []string, right func(*node.State) error) (last Event, err error) {
+	var p pace
 	err = c.until(ctx, "", func(s *node.State) (bool, error) {
 		var there []*node.MoveState
 		ended := 0
@@ -168,7 +169,7 @@ func (c *Cluster) follow(ctx context.Context, action string, moves []string, rig
 			}
 			there = append(there, mv)
 		}
-		last = moving(action, there)
+		last = moving(action, there, &p)
 		switch {
 		case ended == len(moves) && right != nil:
 			return true, right(s)

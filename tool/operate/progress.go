@@ -70,16 +70,38 @@ func (c *Cluster) clearLine() (terminal bool) {
 	return terminal
 }
 
+// estimateAfter is how long data must have been moving before the remaining time is estimated.
+const estimateAfter = 5 * time.Second
+
+// A pace measures the average rate of moves. The servers' rate is unsuitable for an estimate: it
+// covers about a second, in which a move may have done little but wait for its new shard.
+type pace struct {
+	since time.Time // When data was first seen to have moved.
+	bytes int64     // How much that was.
+}
+
+// average takes the bytes moved so far, and returns bytes per second, or 0 if it is too early.
+func (p *pace) average(bytes int64) int64 {
+	if p.bytes == 0 {
+		p.since, p.bytes = time.Now(), bytes
+	}
+	if elapsed := time.Since(p.since); elapsed >= estimateAfter {
+		return int64(float64(bytes-p.bytes) / elapsed.Seconds())
+	}
+	return 0
+}
+
 // moving describes moves of slots.
-func moving(action string, moves []*node.MoveState) Event {
+func moving(action string, moves []*node.MoveState, p *pace) Event {
 	e, left := Event{Action: action}, int64(0)
 	for _, mv := range moves {
 		e.Slots, e.Total, e.Keys, e.Bytes, e.Rate = e.Slots+mv.Total-mv.Left, e.Total+mv.Total, e.Keys+mv.Keys, e.Bytes+mv.Bytes, e.Rate+mv.Rate
 		left += mv.BytesLeft
 	}
-	e.Text = fmt.Sprintf("moved %d of %d slots, %d keys, %s, %s/s", e.Slots, e.Total, e.Keys, backup.Size(e.Bytes), backup.Size(e.Rate))
-	if text := timeLeft(left, e.Rate); text != "" {
-		e.SecondsLeft = left/e.Rate + 1
+	e.Text = fmt.Sprintf("moved %d of %d slots, %s, %s, %s/s", e.Slots, e.Total, count(int(e.Keys), "key"), backup.Size(e.Bytes), backup.Size(e.Rate))
+	rate := p.average(e.Bytes)
+	if text := timeLeft(left, rate); text != "" {
+		e.SecondsLeft = left/rate + 1
 		e.Text += ", " + text + " left"
 	}
 	return e

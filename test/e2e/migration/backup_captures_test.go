@@ -143,7 +143,7 @@ func TestExportOmitsCaptures(t *testing.T) {
 		e2e.AwaitText(t, c.Addr(0), strings.Fields(line)...)
 	}
 	e2e.Must(t, c.Kill(0))
-	e2e.MustRun(t, wordsf("log export --dir %s --out %s", c.Node(0).Dir(), filepath.Join(dir, "appendonlydir")), ": 1 keys")
+	e2e.MustRun(t, wordsf("log export --dir %s --out %s", c.Node(0).Dir(), filepath.Join(dir, "appendonlydir")), ": 1 key,")
 	addr := e2e.StartRedis(t, "--dir", dir, "--appendonly", "yes")
 	if info := e2e.AwaitText(t, addr, "GET", "k") + e2e.Text(t, addr, "INFO", "keyspace"); !strings.Contains(info, "keys=1,") {
 		t.Errorf("Redis has loaded %s", info)

@@ -80,7 +80,7 @@ func TestRestoreRefusedInAllForms(t *testing.T) {
 	}
 	// A stream and a library that are skipped are no obstacles.
 	runLines(t, to, "CONFIG SET maxmemory 0 proto-max-bulk-len 1mb", "SET events other")
-	e2e.MustFail(t, "already exist: 1 keys, 1 function libraries", append([]string{"restore", "--to", to}, forms[0]...)...)
+	e2e.MustFail(t, "already exist: 1 key, 1 function library", append([]string{"restore", "--to", to}, forms[0]...)...)
 	wantWarning(t, restoreByCommands(t, forms[0][1], to, nil), `library "old" is skipped`)
 	if n := keysOf(to); n != 41 {
 		t.Errorf("%d of 41 keys exist", n)

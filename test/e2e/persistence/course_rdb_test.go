@@ -264,6 +264,7 @@ func TestDownloadRDB(t *testing.T) {
 		return path
 	}
 	path := download(plain, 0, "checksum disabled")
+	e2e.MustRun(t, []string{"verify", "--from", path}, "there is no checksum in "+path)
 	if b, err := os.ReadFile(path); err != nil || len(b) < 300*100 {
 		t.Errorf("%d bytes though nothing shall be compressed, %v", len(b), err)
 	}
