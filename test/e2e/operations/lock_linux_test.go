@@ -28,6 +28,7 @@ var flockCases = map[string][]string{
 	"terminal modes":   {`trap '' TTIN TTOU; stty -echo; ` + prompting, "$L ./job\n", "ready", "a\n", "got a\n[0]"},
 	"new session":      {prompting + "; exit 3", "echo a | $L setsid ./job\n", "got a\n[3]"},
 	"filter of output": {`exec > >(sleep 0.2; wc -l); seq 999`, "$L bash job | cat\n", "999\n[0]"},
+	"daemon":           {`mkfifo in; setsid -f timeout 60 cat in`, "$L ./job\n", "[0]", "echo alive >in\n", "alive"},
 	"pager": {`read x; echo; exec yes`,
 		"echo ready; $L ./job | (read x; echo pager; head -1 /dev/tty)\n", "ready", "a\n", "pager", "b\n", "b\n[0]"},
 	"Ctrl-C stops bash": {`exec cat`, "bash -c '$L ./job; exit 0'\n", "", "a\n", "a\n", "\x03", "[130]"},
@@ -115,12 +116,12 @@ func startShell(t *testing.T, wrapper, job string) (keyboard io.Writer, screen *
 	return master, screen
 }
 
-// TestLockFindsDescendants checks that an orphan in another session never outlives the lease.
+// TestLockFindsDescendants checks that no orphan in another session outlives an interrupted run.
 func TestLockFindsDescendants(t *testing.T) {
 	t.Parallel()
 	addr := e2e.StartStandalone(t).Addr(0)
 	start := func(args string) (l *lockRun, watchdog, orphan int) {
-		l = startLock(t, addr, args, `echo $PPID; setsid -f sh -c 'echo $$; exec sleep 999'; read x`)
+		l = startLock(t, addr, args, `echo $PPID; setsid -f sh -c 'echo $$; exec sleep 999'; read x; kill $$`)
 		watchdog, orphan = int(l.number()), int(l.number())
 		poll.True(t, e2e.Timeout, "the watchdog leaves the group", func() bool {
 			group, _ := syscall.Getpgid(watchdog)
@@ -130,7 +131,7 @@ func TestLockFindsDescendants(t *testing.T) {
 	}
 	l, _, orphan := start("exited --grace 100ms")
 	fmt.Fprintln(l.in)
-	l.expectExit(0, fmt.Sprintf("(%d), still running 100ms after the program exited", orphan))
+	l.expectExit(143, fmt.Sprintf("(%d), still running 100ms after the program exited", orphan))
 
 	l, _, _ = start("job-killed")
 	e2e.Must(t, syscall.Kill(-l.Process.Pid, syscall.SIGKILL))

@@ -99,6 +99,7 @@ func (f *fake) extend(deadline time.Time) { f.deadline = deadline }
 func (f *fake) exited() <-chan error      { return f.status }
 func (f *fake) gone() <-chan struct{}     { return f.done }
 func (f *fake) remaining() []string       { return nil }
+func (f *fake) spareDaemons()             {}
 func (f *fake) askToExit()                { f.signal(syscall.SIGTERM) }
 func (f *fake) kill() bool                { return f.signal(syscall.SIGKILL) }
 

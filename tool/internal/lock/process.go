@@ -89,8 +89,10 @@ func (p *process) sendLaunch(ctx context.Context) error {
 
 // extend never blocks, and ignores errors: if the watchdog is dead or suspended, this process still
 // enforces the deadline.
-func (p *process) extend(deadline time.Time) {
-	line := fmt.Appendln(nil, int64(onSystemClock(deadline)))
+func (p *process) extend(deadline time.Time) { p.send(onSystemClock(deadline)) }
+
+func (p *process) send(deadline time.Duration) {
+	line := fmt.Appendln(nil, int64(deadline))
 	if raw, err := p.socket.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { _, _ = syscall.Write(int(fd), line) })
 	}
@@ -100,6 +102,26 @@ func (p *process) exited() <-chan error  { return p.result }
 func (p *process) gone() <-chan struct{} { return p.done }
 func (p *process) kill() bool            { return p.tree.kill(p.done) }
 func (p *process) askToExit()            { p.tree.signal(syscall.SIGTERM, syscall.SIGCONT) }
+
+// spareDaemons dismisses the watchdog once only daemons are left. One empty scan is not enough,
+// because it can miss a process that forks and exits meanwhile.
+func (p *process) spareDaemons() {
+	p.tree.spares.Store(true)
+	// Ends with the tree or with the process.
+	go func() {
+		for empty := 0; empty < 2; {
+			select {
+			case <-p.done:
+				return
+			case <-time.After(scanInterval):
+			}
+			if empty++; len(p.tree.members()) > 0 {
+				empty = 0
+			}
+		}
+		p.send(dismissal)
+	}()
+}
 
 func (p *process) remaining() (names []string) {
 	for _, m := range p.tree.members() {

@@ -20,6 +20,8 @@ type program interface {
 	start(ctx context.Context, deadline time.Time, env ...string) error
 	// extend postpones the time at which it is killed if this process cannot act.
 	extend(deadline time.Time)
+	// spareDaemons makes the other methods ignore processes that have left the caller's session.
+	spareDaemons()
 	// askToExit sends SIGTERM to all processes.
 	askToExit()
 	// kill sends SIGKILL to all processes, and reports whether they are gone within killTimeout.
@@ -59,6 +61,9 @@ func supervise(ctx context.Context, l *lease, p program, deadline time.Time) (ti
 		select {
 		case <-time.After(time.Until(deadline) - l.Grace):
 		case result = <-p.exited():
+			if status, own := result.(programStatus); result == nil || own && status <= statusSignaled {
+				p.spareDaemons()
+			}
 			gone, graceOver = p.gone(), time.After(l.Grace)
 		case <-gone:
 			finished = true

@@ -1,8 +1,12 @@
 package lock
 
 import (
+	"slices"
+	"sync/atomic"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // scanInterval is the pause between two searches for processes that should be gone.
@@ -10,9 +14,10 @@ const scanInterval = 20 * time.Millisecond
 
 // A tree is the set of descendants of a process, which has called adoptOrphans.
 type tree struct {
-	root  int
-	group int       // The process group in which the program starts.
-	since time.Time // When the program starts.
+	root   int
+	group  int          // The process group in which the program starts.
+	since  time.Time    // When the program starts.
+	spares *atomic.Bool // Processes in other sessions than the calling one are no members.
 }
 
 // A member is a process in a tree.
@@ -22,7 +27,7 @@ type member struct {
 }
 
 // newTree returns the tree below root. Call it just before the program starts.
-func newTree(root int) tree { return tree{root, syscall.Getpgrp(), time.Now()} }
+func newTree(root int) tree { return tree{root, syscall.Getpgrp(), time.Now(), new(atomic.Bool)} }
 
 // members lists parents before their children. If signals are sent in that order, a script cannot
 // react to the death of one command by starting the next.
@@ -33,7 +38,13 @@ func (t tree) members() []member {
 		found = append(found, children[found[i].pid]...)
 		delete(children, found[i].pid) // IDs that are reused during the scan could form a cycle.
 	}
-	return found[1:]
+	return slices.DeleteFunc(found[1:], func(m member) bool { return t.spares.Load() && m.isDaemon() })
+}
+
+func (m member) isDaemon() bool {
+	own, _ := unix.Getsid(0) // It cannot fail for this process.
+	session, err := unix.Getsid(m.pid)
+	return err == nil && session != own
 }
 
 // signal sends the signals to every member.

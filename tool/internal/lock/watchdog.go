@@ -7,7 +7,7 @@ package lock
 // The watchdog reads a launch, and then a line for each new deadline. Deadlines are readings of the
 // system's monotonic clock, so a delayed line cannot extend them. It writes three lines: an empty
 // one when it is ready, the program's ID and an error number, and the program's exit status. It
-// exits with status 0 once no descendant is left.
+// exits with status 0 once no descendant is left, or when it reads dismissal.
 
 import (
 	"bufio"
@@ -23,6 +23,9 @@ import (
 
 // WatchdogCommand is the hidden subcommand of quorate that calls RunWatchdog.
 const WatchdogCommand = "lock-watchdog"
+
+// dismissal, in place of a deadline, makes the watchdog exit without killing anything.
+const dismissal time.Duration = -1
 
 // RunWatchdog is the main function of the watchdog process. fd is its end of the socket.
 func RunWatchdog(fd int) error {
@@ -66,7 +69,7 @@ func RunWatchdog(fd int) error {
 }
 
 // awaitDeadline returns true when the latest deadline passes or in ends, and false when gone is
-// closed.
+// closed or the watchdog is dismissed.
 func awaitDeadline(in io.Reader, deadline time.Duration, clock func() time.Duration, gone <-chan struct{}) bool {
 	deadlines := make(chan time.Duration)
 	// Ends with the input or with the process.
@@ -83,6 +86,9 @@ func awaitDeadline(in io.Reader, deadline time.Duration, clock func() time.Durat
 	for open := true; open; {
 		select {
 		case deadline, open = <-deadlines:
+			if deadline == dismissal {
+				return false
+			}
 		case <-time.After(deadline - clock()):
 			return true
 		case <-gone:
