@@ -47,7 +47,9 @@ var queryCases = [][3]string{
 	{"@none:x", "DIALECT 1", "0"}, {"@t:$x @n:[1 1]", "PARAMS 2 x will", "0"}, {"w'f?x'", "DIALECT 1", "error: needs DIALECT 2"},
 	{"@tag:{$x}", `PARAMS 2 x e\-bike`, "1 a"}, {"-$x", `PARAMS 2 x dog\-house`, "2 a b"},
 	{"f*", "", "0"}, {"lazy|f*", "", "1 c"}, {"fox *x", "", "0"}, {"@tag:{w*|tame}", "", "1 b"},
-	{"@n:[- 1 + 1]", "", "1 a"},
+	{"@n:[- 1 + 1]", "", "1 a"}, {"@n:[1...30]", "", "error: "},
+	{"-high (brown @tag:{tame})", "DIALECT 1", "1 b"}, {`~high ("brown)" @tag:{tame})`, "DIALECT 1", "1 b"},
+	{"@tag:{$x:$x}", "PARAMS 2 x a", "error: whole word"}, {"@tag:{$x $y}", "PARAMS 2 x a", "error: No such parameter"},
 	{"@n:[2..inf]", "", "1 b"}, {"@n:[0.5..(2.5]", "", "1 a"},
 	{"brown -lazy|high", "DIALECT 1", "1 b"}, {"@t:brown hi*", "DIALECT 1", "1 a"}, {"@t:br* high", "DIALECT 1", "1 a"},
 	{`-"high" fox`, "DIALECT 1", "2 b c"}, {`-high "brown"`, "DIALECT 1", "1 b"}, {"-high -lazy", "DIALECT 1", "1 b"},
@@ -130,11 +132,11 @@ func TestLimits(t *testing.T) {
 	}
 	f.expect("expansions", f.search("word*", ""), "error: more than 50 terms")
 	for _, unit := range []string{"(", "-", "~"} {
-		f.expect(unit, f.search(strings.Repeat(unit, 100_000)+"x", ""), "error: 256 levels")
+		f.expect(unit, f.search(strings.Repeat(unit, 100_000)+"x", ""), "error: levels of nesting")
 	}
 	f.expect("alternation", f.search(strings.Repeat("(", 200)+"x"+strings.Repeat(" y|z)", 200), ""), "error: 256 levels")
 	for _, link := range []string{" | @tag:{none})", " -@tag:{none})"} {
-		f.expect(link, f.search(strings.Repeat("(", 5000)+"lazy"+strings.Repeat(link, 5000), "NOCONTENT"), "1 c")
+		f.expect(link, f.search(strings.Repeat("(", 2000)+"lazy"+strings.Repeat(link, 2000), "NOCONTENT"), "1 c")
 	}
 	f.expect("terms", f.search(strings.Repeat("x ", 20_000), ""), "error: 16384 terms")
 	f.expect("length", f.search(strings.Repeat("x", 2<<20), ""), "error: the limit is 1048576")

@@ -132,7 +132,7 @@ func (p *parser) number() (s string) {
 		s += "+"
 	}
 	if start := p.rest; !p.at("$") {
-		if low, _, found := strings.Cut(p.until(valueEnds), ".."); found {
+		if low, high, found := strings.Cut(p.until(valueEnds), ".."); found && !strings.HasPrefix(high, ".") {
 			_, p.rest, _ = strings.Cut(start, "..")
 			return s + low
 		}

@@ -38,6 +38,7 @@ type parser struct {
 
 	operators, parentheses int // Those that enclose the current position.
 	nodes, paramBytes      int
+	namesField             []bool // See atField.
 }
 
 // Parse parses a query for an index.
@@ -83,9 +84,12 @@ func (p *parser) adopt(n *Node, children []*Node) *Node {
 	return n
 }
 
+// maxParentheses bounds the stack that a chain such as "((a|b)|c)" takes.
+const maxParentheses = 2048
+
 func (p *parser) checkDepth(depth, limit int) {
 	if depth > limit {
-		p.syntax("a query can have %d levels of nesting", MaxDepth)
+		p.syntax("a query can have %d levels of nesting", limit)
 	}
 }
 
@@ -160,7 +164,7 @@ func (p *parser) unary() (n *Node) {
 		return p.join(Optional, p.operandOf(Optional))
 	case p.accept("("):
 		p.parentheses++
-		p.checkDepth(p.parentheses, MaxNodes)
+		p.checkDepth(p.parentheses, maxParentheses)
 		n = p.expression()
 		p.expect(")")
 		p.parentheses--

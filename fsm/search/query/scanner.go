@@ -11,6 +11,7 @@ import (
 type scanner struct {
 	source, rest string
 	err          error
+	closedQuote  int // The length of rest at the last string that atQuoted has found.
 }
 
 const spaces = " \t\r\n\v\f"
@@ -107,7 +108,10 @@ func (s *scanner) until(set string) string {
 // atQuoted reports whether a string in the given quotes starts exactly here.
 func (s *scanner) atQuoted(quote string) bool {
 	after, found := strings.CutPrefix(s.rest, quote)
-	return found && indexUnescaped(after, quote) < len(after)
+	if found && s.closedQuote != len(s.rest) && indexUnescaped(after, quote) < len(after) {
+		s.closedQuote = len(s.rest)
+	}
+	return found && s.closedQuote == len(s.rest)
 }
 
 // quoted consumes the string that atQuoted has found, and returns its content with its escapes.

@@ -41,9 +41,40 @@ func (p *parser) textUnion() *Node {
 	return p.join(Or, alternatives...)
 }
 
-// atField reports whether the next operand starts with the name of a field.
-func (s *scanner) atField() bool {
-	return strings.HasPrefix(strings.TrimLeft(s.rest, spaces+"(-~"), "@")
+// atField reports whether the next operand has a condition on a field.
+func (p *parser) atField() bool {
+	if p.namesField == nil {
+		p.namesField = markFields(p.source)
+	}
+	return p.namesField[p.offset()]
+}
+
+// markFields computes atField for all offsets at once, because each level of nesting asks again.
+func markFields(source string) []bool {
+	marks, quoted := make([]bool, len(source)+1), false
+	var open []int // The groups that have no field so far.
+	for i := 0; i < len(source); i++ {
+		switch c := source[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted && indexUnescaped(source[i+1:], `"`) < len(source[i+1:])
+		case c == '@':
+			for _, start := range append(open, i) {
+				marks[start] = true
+			}
+			open = open[:0]
+		case quoted:
+		case c == '(':
+			open = append(open, i)
+		case c == ')' && len(open) > 0:
+			open = open[:len(open)-1]
+		}
+	}
+	for i := len(source) - 1; i >= 0; i-- {
+		marks[i] = marks[i] || marks[i+1] && strings.IndexByte(spaces+"(-~", source[i]) >= 0
+	}
+	return marks
 }
 
 // atPlainWord reports whether a word that is not a prefix starts exactly here.

@@ -221,12 +221,14 @@ func (p *parser) tag() (pattern Pattern) {
 // tagWords parses the words and parameters of a tag without quotes, and the spaces between them.
 func (p *parser) tagWords() string {
 	var tag strings.Builder
-	for first := true; ; first = false {
+	for first, hasParam := true, false; ; first = false {
 		start := p.rest
-		isParam := p.at("$") && (first || p.atDefinedParam())
+		isParam := p.at("$") && (first || hasParam || p.atDefinedParam())
 		gap, word := start[:len(start)-len(p.rest)], ""
 		if isParam && p.attached("$") {
-			word = p.param()
+			if word, hasParam = p.param(), true; p.until(spaces+"*|{}") != "" {
+				p.syntax("a parameter must be a whole word of a tag")
+			}
 		} else if word = p.until(spaces + "*|{}"); word == "" {
 			if first {
 				p.syntax("expected a tag")

@@ -42,7 +42,7 @@ func (s *Schema) Synonyms() Synonyms {
 func relate(pairs []string) Synonyms {
 	groups, words := map[string][]string{}, map[string][]string{}
 	for ; len(pairs) >= 2; pairs = pairs[2:] {
-		group, word := pairs[0], text.Fold(pairs[1]) // Earlier releases stored only the lower case.
+		group, word := pairs[0], text.Fold(pairs[1]) // The catalog has only the lower case.
 		groups[word], words[group] = append(groups[word], group), append(words[group], word)
 	}
 	return Synonyms{groups, words}
@@ -58,7 +58,7 @@ func AddSynonyms(pairs []string, group string, words []string) []string {
 	}
 	pairs = slices.Clip(pairs)
 	for _, word := range words {
-		if word = text.Fold(word); !known[word] {
+		if word = text.Lower(word); !known[word] {
 			known[word], pairs = true, append(pairs, group, word)
 		}
 	}
