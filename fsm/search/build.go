@@ -25,7 +25,7 @@ func (db *database) enroll(x *Index) {
 	if db.building = append(db.building, x); x.passes > 0 {
 		return
 	}
-	x.scan, x.scanStart = db, db.scanned
+	x.scanned, x.scanStart = &db.scanned, db.scanned
 	if x.passes = 1; db.cursor != 0 {
 		x.passes++
 	}

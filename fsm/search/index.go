@@ -61,11 +61,11 @@ type contents struct {
 	extractor extractor
 	cells     []uint32 // Reused.
 
-	complete  int       // The number of leading fields that are built.
-	extended  uint64    // The version at which the last field was added.
-	scan      *database // Builds the other fields.
-	scanStart int       // Its count of keys at the start.
-	passes    int       // How many of its passes must still end.
+	complete  int    // The number of leading fields that are built.
+	extended  uint64 // The version at which the last field was added.
+	scanned   *int   // The count of keys of the scan that builds the other fields.
+	scanStart int    // Its value at the start.
+	passes    int    // How many passes of that scan must still end.
 }
 
 // totals sums up live documents.

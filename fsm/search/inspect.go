@@ -45,7 +45,7 @@ func (x *Index) Summary() Info {
 		Building: !x.Built(), Scanned: keys, Keys: keys, IndexingNanos: x.nanos,
 	}
 	if info.Building {
-		info.Scanned, info.Keys = min(int64(x.scan.scanned-x.scanStart), keys), keys+1
+		info.Scanned, info.Keys = min(int64(*x.scanned-x.scanStart), keys), keys+1
 	}
 	for _, f := range x.fields {
 		switch f := f.(type) {

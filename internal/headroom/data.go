@@ -44,8 +44,9 @@ func (u usage) available() int64 { return u.left - u.held + u.idle/idlePieces }
 
 // Collect collects garbage if memory is short, for work that cannot be refused. more is as for Low.
 // The runtime would start too late, because it does not know of the data outside its heap.
-func Collect(more int64) {
-	r := process
+func Collect(more int64) { process.collectIfShort(more) }
+
+func (r *room) collectIfShort(more int64) {
 	if !r.limited() || r.unchecked.Add(more) < r.reserve()/16 {
 		return
 	}
