@@ -34,8 +34,9 @@ var ownTable = []directive{
 			"65535."},
 	{name: "quorate-metrics-port", def: "-1", flags: immutable,
 		value: integer(-1, 65535, func(s *Settings) *int64 { return &s.MetricsPort }),
-		doc: "The TCP port of the HTTP endpoints `/metrics` (for Prometheus) and `/health`. 0 disables " +
-			"the endpoints. -1 means the client port plus 20000, or disabled if that would exceed " +
+		doc: "The TCP port of the HTTP endpoints `/metrics` (for Prometheus) and `/health`. In plain mode, " +
+			"it is also the node's Sentinel port. 0 disables " +
+			"both. -1 means the client port plus 20000, or disabled if that would exceed " +
 			"65535."},
 	{name: "quorate-operator-socket", def: `""`, flags: immutable,
 		value: text(func(s *Settings) *string { return &s.OperatorSocket }),
