@@ -53,6 +53,10 @@ func checkKeyCommands(t *testing.T, v *value) {
 	for _, create := range v.otherTypes(t, other) {
 		run(t, m, create)
 		for _, args := range slices.Concat(v.changes(other, 1), v.commands("read", other, 0)) {
+			if slices.Contains([]string{"BF.MEXISTS", "CF.MEXISTS", "CF.COUNT"}, args[0]) {
+				must(t, m, args...) // As in Redis, these find no item.
+				continue
+			}
 			refused(t, m, "", args...) // Not all of Redis's modules reply WRONGTYPE.
 		}
 		scan := must(t, m, "SCAN", "0", "COUNT", "100000", "TYPE", strings.ToUpper(v.typeName))
