@@ -39,7 +39,12 @@ func numberedWords(format string, n int) string {
 
 func TestSeriesCorrections(t *testing.T) {
 	const rule = "TS.CREATE s RETENTION 100;TS.CREATE d;TS.CREATERULE s d AGGREGATION "
+	long := rule + "sum 9000;TS.MADD" + numberedWords(" s %d 1", 620)
 	checkCorrections(t, []correction{
+		{long + ";TS.DEL s 550 +;TS.ADD s 500 1 ON_DUPLICATE LAST", ":500", "summary"},
+		{long + ";TS.DEL s 550 +;TS.DEL s 512 +", ":38", "summary"},
+		{long + ";TS.ALTER s RETENTION 0;TS.DEL s 500 520", ":21", "summary"},
+		{"TS.CREATE s LABELS a one IGNORE 1 2 LABELS a two;TS.INFO s", "two", "one"},
 		{"TS.ADD s 1 1 LABELS a b COMPRESSED DUPLICATE_POLICY SUM;TS.ADD s 1 2;TS.GET s", "+2", "+3"},
 		{"TS.CREATE s LABELS encoding utf8 retention 55;TS.INFO s", "retentionTime :0", "retentionTime :55"},
 		{"TS.CREATE s LABELS a b RETENTION x", "OK", "RETENTION"},

@@ -132,6 +132,27 @@ func (s *Series) dropCarries(outdated func(Rule) bool) {
 	}
 }
 
+// LosesSummary reports whether a change would discard the only record of the freed samples of an
+// open bucket. Their times are writable again after the retention was raised, or after the newest
+// samples were deleted.
+func (s *Series) LosesSummary(c Change) bool {
+	newest, to := s.tail.last.Time, max(c.Time, c.Until)
+	return slices.ContainsFunc(s.config.Links.Rules, func(r Rule) bool {
+		if !r.carries() || s.provisional(r) {
+			return false
+		}
+		start, until := max(r.start(r.carry.until), 0), r.carry.until
+		switch {
+		case c.Deletes && c.Time <= start && to >= until:
+			return false
+		case c.Deletes && to >= newest: // A carry needs a later sample.
+			_, remains := (&reader{series: s}).seek(until, c.Time-1, false)
+			return !remains && r.start(c.Time) <= until
+		}
+		return c.Time <= until && to >= start && r.start(newest) <= until
+	})
+}
+
 // changing must be called when the samples in a range change.
 func (s *Series) changing(from, to int64) {
 	s.dropCarries(func(r Rule) bool { return from <= r.carry.until && to >= r.start(r.carry.until) })

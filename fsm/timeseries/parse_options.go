@@ -99,7 +99,9 @@ func (p *writeParser) labels() {
 		all = append(all, keyspace.Label{Name: string(p.next()), Value: string(p.next())})
 		p.require(len(all) <= maxLabels, errLabelLimit)
 	}
-	p.w.Config.Labels = all
+	if p.applies("LABELS") {
+		p.w.Config.Labels = all
+	}
 }
 
 // endsLabels reports whether the next argument is an option that does not also serve as a label.

@@ -112,6 +112,9 @@ func put(c *call.WriteCall, key []byte, s *timeseries.Series, w *write, event st
 	}
 	d := dialect(c)
 	previous, _ := s.Last()
+	if losesSummary(c, s, timeseries.Change{Sample: w.Sample}) {
+		return false
+	}
 	c.AddWork(d.PutCost(s, w.Time)) // Even a refused duplicate needs its chunk to be decoded.
 	sample, changes, err := w.resolve(c, s)
 	if failed(&c.Request, err) {
@@ -145,7 +148,7 @@ func del(c *call.WriteCall) {
 		return
 	}
 	s := modifyExisting(c, key)
-	if s == nil || !mayDelete(c, key, s, change.Time) {
+	if s == nil || !mayDelete(c, key, s, change.Time) || losesSummary(c, s, change) {
 		return
 	}
 	c.AddWork(timeseries.ChunkSteps)
@@ -164,6 +167,15 @@ func del(c *call.WriteCall) {
 		c.Changed('d', "ts.del", key)
 	}
 	c.Int(int64(n))
+}
+
+// losesSummary writes an error if a client's change would make a rule forget samples.
+func losesSummary(c *call.WriteCall, s *timeseries.Series, change timeseries.Change) bool {
+	loses := s.LosesSummary(change) && !s.Expired(change.Time) && !c.Shard().Replaying
+	if loses {
+		c.Error(errSummarized.Error())
+	}
+	return loses
 }
 
 // mayDelete writes an error if a deletion reaches expired samples whose buckets it cannot correct.

@@ -23,9 +23,11 @@ const (
 
 // These errors are specific to Quorate.
 const (
-	errEncoding  timeseries.Error = "the ENCODING of a series cannot be changed"
-	errBatch     timeseries.Error = "TS.MADD can add 1000000 samples at once"
-	errBatchWork timeseries.Error = "this TS.MADD has too many late samples and compactions: send this sample again"
+	errEncoding   timeseries.Error = "the ENCODING of a series cannot be changed"
+	errBatch      timeseries.Error = "TS.MADD can add 1000000 samples at once"
+	errBatchWork  timeseries.Error = "this TS.MADD has too many late samples and compactions: send this sample again"
+	errSummarized timeseries.Error = "a compaction rule has only a summary of the samples at this time: " +
+		"use a later timestamp, or delete the rule first"
 
 	errEarlierBatch     timeseries.Error = "TS.MADD can add 100000 samples at once"
 	errEarlierBatchWork timeseries.Error = "one TS.MADD can handle 10000 late samples and compactions: send this sample again"
