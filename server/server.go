@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/follow"
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/process"
 	"github.com/quorate/quorate/internal/simulated"
 	"github.com/quorate/quorate/internal/version"
@@ -116,7 +117,7 @@ func (s *server) build() (err error) {
 	}
 	s.start = s.cfg.Current()
 	s.sizes.cfg = s.cfg
-	s.sizes.follow(func(_ *config.Settings, capacity int64) { process.CollectInTime(capacity) })
+	headroom.LimitHeap()
 	if err := s.buildCommands(); err != nil {
 		return err
 	}

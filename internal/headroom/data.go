@@ -43,7 +43,7 @@ func Growth() int64 {
 func (u usage) available() int64 { return u.left - u.held + u.idle/idlePieces }
 
 // Collect collects garbage if memory is short, for work that cannot be refused. more is as for Low.
-// The runtime would start too late, because it does not know of the data outside its heap.
+// The runtime would not start by itself while only the data outside its heap grows.
 func Collect(more int64) { process.collectIfShort(more) }
 
 func (r *room) collectIfShort(more int64) {
@@ -51,6 +51,7 @@ func (r *room) collectIfShort(more int64) {
 		return
 	}
 	r.unchecked.Store(0)
+	LimitHeap()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if u := r.measure(); u.available() < r.reserve() && int64(u.allocated-r.collected) > r.reserve()/4 {

@@ -34,7 +34,8 @@ func Watch(stop <-chan struct{}, changed func()) {
 		if !ok {
 			continue
 		}
-		if process.limit(l); l != known {
+		process.limit(l)
+		if LimitHeap(); l != known {
 			known = l
 			changed()
 		}

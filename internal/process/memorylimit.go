@@ -1,10 +1,5 @@
 package process
 
-import (
-	"os"
-	"runtime/debug"
-)
-
 // A request is there several times on its way through the log, and a Go process that is refused memory ends. So where
 // the process has a limit (ulimit -v, or of its container) one client's request may take a part of what is left at the
 // start, and who sends more is disconnected. Large requests of all clients together may take as much, and so may large
@@ -24,11 +19,3 @@ func RequestMemory(left int64) int64 {
 // ScriptMemory returns how much a script may allocate at the most, given what is left to the process: the collector, and tables that
 // grow, need several times that.
 func ScriptMemory(left int64) int64 { return max(left/requestShare, leastRequest) }
-
-// CollectInTime has garbage collected before the process reaches its limit, with what is left at the start. Otherwise as
-// much garbage as data may gather.
-func CollectInTime(left int64) {
-	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(left / 4 * 3)
-	}
-}

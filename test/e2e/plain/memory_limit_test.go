@@ -152,6 +152,7 @@ func TestMemoryLimitLetsFullNodeRestart(t *testing.T) {
 	write := func(batch int) int { return n.pipeline(1000, fmt.Sprintf("SET %d:{i} %02000d", batch, 0)) }
 	for batch := 0; write(batch) == 0; batch++ {
 	}
+	n.pipeline(300, "EVAL_RO return#string.rep('x',1e6) 0") // Reads only produce garbage.
 	for batch := range 30 { // The log is now larger than the free memory, even after a snapshot.
 		write(batch)
 	}
