@@ -133,6 +133,11 @@ func TestLockFindsDescendants(t *testing.T) {
 	fmt.Fprintln(l.in)
 	l.expectExit(143, fmt.Sprintf("(%d), still running 100ms after the program exited", orphan))
 
+	l = startLock(t, addr, "handled --grace 100ms", `trap 'exit 1' TERM; setsid sh -c 'echo $$; exec sleep 999' & wait`)
+	l.number()
+	e2e.Must(t, l.Process.Signal(syscall.SIGTERM))
+	l.expectExit(1, "still running")
+
 	l, _, _ = start("job-killed")
 	e2e.Must(t, syscall.Kill(-l.Process.Pid, syscall.SIGKILL))
 	l.expectExit(-1, "")

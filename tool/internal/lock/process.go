@@ -21,6 +21,7 @@ type process struct {
 	pid      int // Zero until the program has started.
 	result   chan error
 	done     chan struct{}
+	stops    chan os.Signal // Holds any request to end the program.
 
 	// The goroutine in forwarding owns the last two fields until closed is closed.
 	forwarding  sync.WaitGroup
@@ -60,6 +61,7 @@ func newProcess(path string, args []string) (*process, error) {
 
 func (p *process) start(ctx context.Context, deadline time.Time, env ...string) error {
 	signals, w := catch(forwarded...), startWitness()
+	p.stops = catch(syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM)
 	p.tree = newTree(p.watchdog.Process.Pid)
 	p.launch.env, p.launch.deadline = env, onSystemClock(deadline)
 	if err := p.sendLaunch(ctx); err != nil {
@@ -106,6 +108,9 @@ func (p *process) askToExit()            { p.tree.signal(syscall.SIGTERM, syscal
 // spareDaemons dismisses the watchdog once only daemons are left. One empty scan is not enough,
 // because it can miss a process that forks and exits meanwhile.
 func (p *process) spareDaemons() {
+	if len(p.stops) > 0 {
+		return
+	}
 	p.tree.spares.Store(true)
 	// Ends with the tree or with the process.
 	go func() {

@@ -34,6 +34,12 @@ func (s programStatus) ExitStatus() int { return int(s) }
 // signalStatus is the status that a shell reports for a process that sig has ended.
 func signalStatus(sig syscall.Signal) programStatus { return statusSignaled + programStatus(sig) }
 
+// signaled reports whether s is the status of some signal, unlike the 255 of a failed ssh.
+func (s programStatus) signaled() bool {
+	const lastSignal = 64
+	return s > statusSignaled && s <= signalStatus(lastSignal)
+}
+
 // statusOf is the status that a shell reports for a process that has ended.
 func statusOf(status syscall.WaitStatus) programStatus {
 	if status.Signaled() {

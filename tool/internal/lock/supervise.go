@@ -20,7 +20,8 @@ type program interface {
 	start(ctx context.Context, deadline time.Time, env ...string) error
 	// extend postpones the time at which it is killed if this process cannot act.
 	extend(deadline time.Time)
-	// spareDaemons makes the other methods ignore processes that have left the caller's session.
+	// spareDaemons makes the other methods ignore processes that have left the caller's session,
+	// unless a signal has asked the run to end.
 	spareDaemons()
 	// askToExit sends SIGTERM to all processes.
 	askToExit()
@@ -61,7 +62,7 @@ func supervise(ctx context.Context, l *lease, p program, deadline time.Time) (ti
 		select {
 		case <-time.After(time.Until(deadline) - l.Grace):
 		case result = <-p.exited():
-			if status, own := result.(programStatus); result == nil || own && status <= statusSignaled {
+			if status, own := result.(programStatus); result == nil || own && !status.signaled() {
 				p.spareDaemons()
 			}
 			gone, graceOver = p.gone(), time.After(l.Grace)
