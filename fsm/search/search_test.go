@@ -49,6 +49,7 @@ var queryCases = [][3]string{
 	{"f*", "", "0"}, {"lazy|f*", "", "1 c"}, {"fox *x", "", "0"}, {"@tag:{w*|tame}", "", "1 b"},
 	{"@n:[- 1 + 1]", "", "1 a"}, {"@n:[1...30]", "", "error: "},
 	{"-high (brown @tag:{tame})", "DIALECT 1", "1 b"}, {`~high ("brown)" @tag:{tame})`, "DIALECT 1", "1 b"},
+	{`@tag:{2"|tame} -high (fox @tag:{3"})`, "DIALECT 1", "0"}, {"~high -,@tag:{wild}", "DIALECT 1", "2 b c"},
 	{"@tag:{$x:$x}", "PARAMS 2 x a", "error: whole word"}, {"@tag:{$x $y}", "PARAMS 2 x a", "error: No such parameter"},
 	{"@n:[2..inf]", "", "1 b"}, {"@n:[0.5..(2.5]", "", "1 a"},
 	{"brown -lazy|high", "DIALECT 1", "1 b"}, {"@t:brown hi*", "DIALECT 1", "1 a"}, {"@t:br* high", "DIALECT 1", "1 a"},

@@ -1,6 +1,10 @@
 package query
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/quorate/quorate/fsm/search/text"
+)
 
 // This file decides how far "-", "~" and a field modifier extend. In dialect 2, each takes one
 // operand. In dialect 1, they also take some of the text that follows, as in Redis.
@@ -65,6 +69,8 @@ func markFields(source string) []bool {
 			}
 			open = open[:0]
 		case quoted:
+		case c == '{':
+			i += indexUnescaped(source[i:], "}")
 		case c == '(':
 			open = append(open, i)
 		case c == ')' && len(open) > 0:
@@ -72,7 +78,7 @@ func markFields(source string) []bool {
 		}
 	}
 	for i := len(source) - 1; i >= 0; i-- {
-		marks[i] = marks[i] || marks[i+1] && strings.IndexByte(spaces+"(-~", source[i]) >= 0
+		marks[i] = marks[i] || marks[i+1] && text.IsSeparator(source[i]) && strings.IndexByte(`|)"*%\`, source[i]) < 0
 	}
 	return marks
 }
