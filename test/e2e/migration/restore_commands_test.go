@@ -151,7 +151,10 @@ func TestRestoreIntoActiveActive(t *testing.T) {
 	t.Parallel()
 	addr := e2e.StartStandalone(t, wordsf("--quorate-region-secret a-secret-for-this-test --quorate-region eu")...).Addr(0)
 	e2e.AwaitText(t, addr, "TS.ADD", "temp:hall", "1", "1")
-	runLines(t, addr, "TS.ADD other 1 1", "REGIONS HOME temp:* eu", "REGIONS HOME * ALL")
+	e2e.Eventually(t, "the region is founded", func() error {
+		return e2e.ErrorOf(e2e.Ask(addr, "REGIONS", "HOME", "temp:*", "eu"))
+	})
+	runLines(t, addr, "TS.ADD other 1 1", "REGIONS HOME * ALL")
 	restore := wordsf("restore --from %s --to %s --flush --verify", backUp(t, addr), addr)
 	for range 2 { // The refused key exists only in the first round.
 		e2e.MustFail(t, `without a primary region: 1 ("other")`, restore...)

@@ -122,7 +122,7 @@ func compareInfo(t *testing.T, ours, theirs []infoSection) {
 				continue
 			}
 			// These fields come from later versions.
-			if f[0] == "expired_fields" || f[0] == "acl_access_denied_db" || strings.HasPrefix(f[0], "listener") {
+			if f[0] == "expired_fields" || f[0] == "expired_subkeys" || f[0] == "acl_access_denied_db" || strings.HasPrefix(f[0], "listener") {
 				continue
 			}
 			if ownField.MatchString(f[0]) {
