@@ -170,7 +170,7 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	if headroom.Low(copies * requestBytes(reqs)) {
 		s.limits = append(s.limits, fsm.DenyMemory())
 	} else if room := headroom.Growth(); mayOutgrow(reqs, room) {
-		s.limits = slices.Insert(s.limits, 0, g.machine.LimitGrowth(room)) // That of maxmemory replaces it.
+		s.limits = slices.Insert(s.limits, 0, g.machine.LimitGrowth(room)) // A later maxmemory limit overrides it.
 	}
 	if slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.Reserves() }) {
 		s.limits = append(s.limits, fsm.Known(g.machine.Ceiling(reservableMemory()), level)...)

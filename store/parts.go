@@ -62,7 +62,7 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 		state: state, replica: g, disk: o.Replica.Disk, logStore: o.Replica.Files.Log,
 		estimate: &g.sizeEstimate, threshold: o.SnapshotBytes, pace: pace, stopped: g.stopped,
 		log: g.log, observer: o.Observer, reload: g.Reload, resetStats: g.ResetStats,
-		want: wakeChannel(), look: wakeChannel(),
+		want: wakeChannel(), look: wakeChannel(), replaying: g.Startup.Replaying,
 	}
 	g.restorer = restorer{
 		state: state, primary: g, always: g.Participant.always, snapshots: &g.Snapshots, log: g.log, wake: wakeChannel(),

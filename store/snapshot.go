@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/ticks"
 )
@@ -28,7 +29,8 @@ type Snapshots struct {
 	pace      func(io.Writer) io.Writer // see Pace
 	stopped   <-chan struct{}
 	log       hclog.Logger
-	observer  Observer // may be nil
+	observer  Observer                        // may be nil
+	replaying func() (underWay, through bool) // See Startup.Replaying.
 
 	// These only keep the methods Reload and ResetStats available to importers.
 	reload     func() error
@@ -163,6 +165,11 @@ func (sn *Snapshots) snapshotDue() bool {
 	}
 	if short {
 		limit, last = sn.worthSaving(), 0
+	} else if headroom.Limited() {
+		// An open snapshot keeps overwritten values in memory, and a replay cannot refuse any write.
+		if underWay, _ := sn.replaying(); underWay {
+			return false
+		}
 	}
 	sn.mu.Lock()
 	defer sn.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 )
 
 // A replica cannot refuse a logged write, but it can do without an index. So if the process is
-// about to run out of memory, the replica frees an index, and builds it again when there is room.
+// about to run out of memory, the replica frees an index, and rebuilds it once memory is free.
 //
 // Predicting the size at FT.CREATE would take a pass over the keys, and would not protect a replica
 // that replays its log, receives slots or has a lower limit than the primary.

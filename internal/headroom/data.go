@@ -43,7 +43,7 @@ func Growth() int64 {
 func (u usage) available() int64 { return u.left - u.held + u.idle/idlePieces }
 
 // Collect collects garbage if memory is short, for work that cannot be refused. more is as for Low.
-// The runtime would not start by itself while only the data outside its heap grows.
+// Growth outside the heap does not trigger a collection automatically.
 func Collect(more int64) { process.collectIfShort(more) }
 
 func (r *room) collectIfShort(more int64) {

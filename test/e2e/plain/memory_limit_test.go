@@ -46,7 +46,7 @@ func newControlGroup(t *testing.T) string {
 }
 
 // startLimited starts a node without a limit, and then gives it 256 MiB.
-func startLimited(t *testing.T, args ...string) limitedNode {
+func startLimited(t *testing.T) limitedNode {
 	n := limitedNode{t: t, limitFile: newControlGroup(t)}
 	binary, err := harness.Quorate{}.Binary()
 	e2e.Must(t, err)
@@ -54,7 +54,7 @@ func startLimited(t *testing.T, args ...string) limitedNode {
 	const script = "#!/bin/sh\necho $$ >'%s/cgroup.procs' && exec '%s' \"$@\"\n"
 	e2e.Must(t, os.WriteFile(wrapper, fmt.Appendf(nil, script, filepath.Dir(n.limitFile), binary), 0o700))
 	// Files in a tmpfs, which the temporary directory may be, would count against the limit.
-	n.Cluster = harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 1, Binary: wrapper, Dir: "/var/tmp", Args: args})
+	n.Cluster = harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 1, Binary: wrapper, Dir: "/var/tmp"})
 	n.limit(256)
 	e2e.Eventually(t, "the node has noticed its limit", func() error {
 		if log := n.LogTails(30); !strings.Contains(log, "memory limit of the process has changed") {
@@ -147,15 +147,13 @@ func TestMemoryLimitStopsIndexBuild(t *testing.T) {
 	n.await(count, "[2000]")
 }
 
-// TestMemoryLimitLetsFullNodeRestart covers only the replay of the log. A snapshot keeps the values
-// that are overwritten while it is open, and can still take a full node over its limit.
 func TestMemoryLimitLetsFullNodeRestart(t *testing.T) {
-	n := startLimited(t, "--quorate-snapshot-log-bytes", "1gb")
+	n := startLimited(t)
 	write := func(batch int) int { return n.pipeline(1000, fmt.Sprintf("SET %d:{i} %02000d", batch, 0)) }
 	for batch := 0; write(batch) == 0; batch++ {
 	}
 	n.pipeline(300, "EVAL_RO return#string.rep('x',1e6) 0") // Reads only produce garbage.
-	// The log becomes larger than the data by more than the free memory.
+	// The log becomes larger than the free memory, even after a snapshot.
 	for batch := range 30 {
 		write(batch)
 	}
