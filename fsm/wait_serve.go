@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -49,6 +50,9 @@ func (wt *WaitingClients) Park(u *Unit, now int64) bool {
 	op := &u.Ops[0]
 	if u.Waiter == nil || len(u.Ops) != 1 || op.Cmd == nil || op.Cmd.Wait == nil || wt.m.unserved(op.slot(wt.m), op.Across) >= 0 {
 		return false
+	}
+	if op.Cmd.Flags.Has(command.DenyOOM) && wt.m.OutOfMemory() {
+		return false // It is refused instead.
 	}
 	reply := *u.Reply
 	reply.Discard = true // The handler reports invalid arguments later.
