@@ -145,6 +145,8 @@ type processState struct {
 	share   func(l MemoryLimit, used, growth int64) MemoryLimit
 	room    func(int64) bool
 	limited func() bool
+	spare   func(int64) bool
+	aborted []*Snapshot // See detachAborted.
 
 	commands    *security.Commands
 	rules       *atomic.Pointer[map[string]*security.Rules] // Caches parsed ACL rules by text.
@@ -164,6 +166,7 @@ func newProcessState(o *Options) processState {
 		Events: o.Events, ScriptLog: o.ScriptLog, Publish: o.Publish, Stats: &Stats{},
 		messages: o.Messages, listening: o.Listening, tracker: o.Tracker, redirect: o.Redirect,
 		clock: o.Clock, dumps: o.Dumps, spools: o.Spools, memory: o.Memory, share: o.Share, room: o.Room, limited: o.Limited,
+		spare:    o.Spare,
 		commands: o.Commands, rules: &atomic.Pointer[map[string]*security.Rules]{},
 		names: o.Names, renameSteps: renamedSteps(o.Names), interp: &script.Interpreter{},
 		running: cmp.Or(o.Running, &Running{}), brought: cmp.Or(o.Brought, &BroughtScripts{}),
@@ -239,6 +242,8 @@ type Options struct {
 	Room func(bytes int64) bool
 	// Limited reports whether the process has a memory limit now. If it is nil, Room is always asked.
 	Limited func() bool
+	// Spare is like Room for open snapshots, which may use a part of the process's reserve.
+	Spare func(bytes int64) bool
 	// Commands lists the commands that ACL rules can name. Nil means the data commands.
 	Commands *security.Commands
 	// AnyKey reports whether scripts in a cluster may use undeclared keys of other shards. If it is

@@ -40,8 +40,13 @@ import (
 // while it holds the lock for reading, which is enough: it is the only one who
 // changes them then, and nobody else looks.
 type Snapshot struct {
+	m       *Machine
 	head    []byte
 	staging stagingState
+
+	// See snapshot_memory.go.
+	err       error
+	unchecked int
 
 	functions []string // code of the libraries
 
@@ -92,7 +97,7 @@ func (m *Machine) BeginUsedSnapshot() *Snapshot {
 }
 
 func (m *Machine) openSnapshot() *Snapshot {
-	s := &Snapshot{functions: m.libraries.codes(), pending: map[uint16]*slotCopy{}, selected: -1, aside: m.ks.DB(keyspace.Aside)}
+	s := &Snapshot{m: m, functions: m.libraries.codes(), pending: map[uint16]*slotCopy{}, selected: -1, aside: m.ks.DB(keyspace.Aside)}
 	for i := range m.ks.Databases() {
 		s.dbs = append(s.dbs, m.ks.DB(i))
 	}
@@ -107,7 +112,7 @@ func (s *Snapshot) Plain() *Snapshot {
 	return s
 }
 
-// Still says that nobody changes the machine until the snapshot is released: large strings, which
+// Still says that nobody changes the machine while the snapshot is written: large strings, which
 // are copied otherwise, are written from where they are.
 func (s *Snapshot) Still() *Snapshot {
 	s.still = true
@@ -121,15 +126,13 @@ func (s *Snapshot) Release() {
 	s.remove()
 	s.staging.spool.Release()
 	s.drop()
-	s.dbs = nil
+	s.m, s.dbs = nil, nil
 }
 
 // drop forgets what is still to be written.
 func (s *Snapshot) drop() {
+	s.dropPending()
 	freezing.Lock()
-	for _, c := range s.pending {
-		c.thaw()
-	}
 	for i := range s.large {
 		s.large[i].pieces.Release()
 	}
@@ -137,7 +140,18 @@ func (s *Snapshot) drop() {
 		f.Thaw()
 	}
 	freezing.Unlock()
-	s.large, s.loans, s.pending, s.next = nil, nil, nil, hashslot.Count
+	s.large, s.loans, s.pending = nil, nil, nil
+}
+
+// dropPending forgets the slots that the walk has not reached.
+func (s *Snapshot) dropPending() {
+	freezing.Lock()
+	defer freezing.Unlock()
+	for slot, c := range s.pending {
+		c.thaw()
+		s.taken(slot)
+	}
+	s.next = hashslot.Count
 }
 
 // batch is how many bytes are collected under one hold of the lock, and
@@ -215,7 +229,10 @@ func (s *Snapshot) writeSlots(out *rdb.Writer, rlock sync.Locker) (err error) {
 	for more := true; more && err == nil; {
 		rlock.Lock()
 		more = s.collect()
-		rlock.Unlock()
+		err = s.err
+		if rlock.Unlock(); err != nil {
+			return err
+		}
 		if len(s.large) > 0 && s.large[0].pieces.IsString() {
 			s.writeLarge() // a copy: nobody needs to wait while it is compressed
 			more = true
@@ -229,7 +246,7 @@ func (s *Snapshot) writeSlots(out *rdb.Writer, rlock sync.Locker) (err error) {
 // has, and reports whether there are more.
 func (s *Snapshot) collect() (more bool) {
 	s.walker.Reset()
-	for n := 0; s.walker.Len() < knob.SnapshotBatch.Of(batch); n++ {
+	for n := 0; s.err == nil && s.walker.Len() < knob.SnapshotBatch.Of(batch); n++ {
 		if len(s.large) > 0 {
 			if s.large[0].pieces.IsString() {
 				return true
@@ -281,6 +298,9 @@ func (s *Snapshot) entries(n int, slot uint16) (count int, at func(int) *keyspac
 	if c, saved := s.pending[slot]; saved {
 		return c.views[n].Len(), c.views[n].At
 	}
+	if s.err != nil {
+		return 0, nil // The database may have been freed.
+	}
 	dict := s.dbs[n].Slot(slot)
 	return dict.Len(), dict.At
 }
@@ -296,7 +316,8 @@ func (s *Snapshot) taken(slot uint16) {
 // save saves what is about to change in a slot of a database. The applier calls it.
 func (s *Snapshot) save(db *keyspace.DB, slot uint16, w keyspace.Written) {
 	n := slices.Index(s.dbs, db)
-	if int(slot) < s.next || n < 0 || !s.has(slot) || planted.On(planted.SnapshotSeesLater) {
+	needed := int(slot) >= s.next && n >= 0 && s.has(slot) && !planted.On(planted.SnapshotSeesLater)
+	if s.err != nil || !s.affordsWrite(w) || !needed {
 		return
 	}
 	c, more := s.pending[slot], 0
@@ -311,6 +332,9 @@ func (s *Snapshot) save(db *keyspace.DB, slot uint16, w keyspace.Written) {
 	}
 	v := c.views[n]
 	if w.Value != nil {
+		if !s.affordsCopy(v, w.Value) {
+			return
+		}
 		more += v.Part(w.Value)
 	}
 	if w.Entry != nil {
@@ -366,6 +390,9 @@ func (s *Snapshot) encode(n, count int, at func(int) *keyspace.Entry) {
 		}
 		f := k.Frozen()
 		if f == nil && k.Large() {
+			if k.Kind() == keyspace.KindString && !s.affords(0, k.StrLen()) {
+				continue
+			}
 			freezing.Lock()
 			if s.still {
 				f = k.View()

@@ -63,7 +63,7 @@ func nodeOptions(cfg *config.Config, sizes *sizing, m *metrics.Metrics, running 
 	o.Group = func(g *store.GroupOptions) {
 		g.Machine.AnyKey = func() bool { return cfg.Current().CrossSlot == "yes" }
 		g.Machine.Memory, g.Machine.Running, g.Machine.Brought, g.Machine.Commands, g.Machine.Names = memory, running, brought, set, names
-		g.Machine.Room, g.Machine.Limited = headroom.Fits, headroom.Limited
+		g.Machine.Room, g.Machine.Limited, g.Machine.Spare = headroom.Fits, headroom.Limited, headroom.Spare
 		g.MinReplicas = func() (int, time.Duration) {
 			s := cfg.Current()
 			return int(s.MinReplicasToWrite), time.Duration(s.MinReplicasMaxLag) * time.Second

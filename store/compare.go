@@ -100,6 +100,9 @@ func (c *Comparison) sumAfter(index uint64, entry []byte) {
 			snapshot.Release()
 			s.busy = false
 			s.Digest, s.Ready = sum.Sum64(), err == nil
+			if err != nil {
+				s.Seed = 0 // The primary stops waiting for this replica.
+			}
 		})
 	})
 }

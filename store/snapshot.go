@@ -47,6 +47,10 @@ type Snapshots struct {
 
 	// superseded carries errSnapshotSuperseded to Save, because the library keeps only its text.
 	superseded atomic.Bool
+	// outOfMemory does the same for fsm.ErrSnapshotMemory. The log must stay bounded, so Save then
+	// tries again, and holds pause meanwhile, which keeps entries from being applied.
+	outOfMemory atomic.Bool
+	pause       sync.Mutex
 	// generation changes when a restore replaces the data. That ends the open snapshot, which would keep
 	// the old data in memory.
 	generation atomic.Uint64
@@ -166,7 +170,7 @@ func (sn *Snapshots) snapshotDue() bool {
 	if short {
 		limit, last = sn.worthSaving(), 0
 	} else if headroom.Limited() {
-		// An open snapshot keeps overwritten values in memory, and a replay cannot refuse any write.
+		// The library would open the snapshot at once, but write it only after the replay.
 		if underWay, _ := sn.replaying(); underWay {
 			return false
 		}
@@ -217,6 +221,12 @@ func (sn *Snapshots) Save() error {
 	sn.trimSpares()
 	sn.giveSpares()
 	err := sn.replica.takeSnapshot()
+	if sn.outOfMemory.Load() {
+		sn.log.Warn("there is not enough memory to take a snapshot during writes, so writes wait " +
+			"until it is complete: raise the memory limit or lower maxmemory")
+		err = sn.replica.takeSnapshot()
+		sn.outOfMemory.Store(false)
+	}
 	sn.trimSpares() // compacting the log leaves spare files
 	if sn.superseded.Swap(false) || errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		err = nil
@@ -280,7 +290,11 @@ type groupSnapshot struct {
 
 // begin captures the state of m for a snapshot. The caller holds the shard's lock for writing.
 func (sn *Snapshots) begin(m *fsm.Machine) *groupSnapshot {
-	return &groupSnapshot{sn, m.BeginSnapshot().Plain(), coveredBytes(m), sn.generation.Load()}
+	s := m.BeginSnapshot().Plain()
+	if sn.outOfMemory.Load() {
+		s.Still()
+	}
+	return &groupSnapshot{sn, s, coveredBytes(m), sn.generation.Load()}
 }
 
 // Persist implements raft.FSMSnapshot; it runs while entries are applied.
@@ -291,7 +305,7 @@ func (sn *Snapshots) persist(s *groupSnapshot, sink raft.SnapshotSink) error {
 	expected := o.next()
 	o.left.Store(max(expected, 1))
 	defer o.left.Store(0)
-	size, err := s.s.WriteTo(sn.pace(snapshotWriter{sink, sn, s.generation}), sn.state.mu.RLocker())
+	size, err := sn.write(s.s, snapshotWriter{sink, sn, s.generation})
 	if err == nil {
 		err = sink.Close()
 	} else {
@@ -305,6 +319,20 @@ func (sn *Snapshots) persist(s *groupSnapshot, sink raft.SnapshotSink) error {
 	sn.p.LastBytes = size
 	sn.mu.Unlock()
 	return err
+}
+
+// write writes s at a pace that suits clients, or at full speed if they must wait for it.
+func (sn *Snapshots) write(s *fsm.Snapshot, w io.Writer) (int64, error) {
+	if sn.outOfMemory.Load() {
+		// Pausing in begin could block the library's main loop, which it needs before Persist.
+		sn.pause.Lock()
+		defer sn.pause.Unlock()
+	} else {
+		w = sn.pace(w)
+	}
+	size, err := s.WriteTo(w, sn.state.mu.RLocker())
+	sn.outOfMemory.Store(errors.Is(err, fsm.ErrSnapshotMemory))
+	return size, err
 }
 
 // snapshotWriter writes a shard's snapshot. It fails once the group is closed, because the

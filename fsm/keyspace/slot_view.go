@@ -70,32 +70,42 @@ func (v *SlotView) position(e *Entry) int {
 // It does nothing if they share none: because it was here before, or the entry was
 // given another value, or is younger than the view.
 func (v *SlotView) Part(e *Entry) (bytes int) {
+	bytes = v.Keep(e)
+	if c := v.sharing(e); c != nil {
+		bytes += part(c)
+	}
+	return bytes
+}
+
+// Shares reports whether Part would copy or freeze the value of e.
+func (v *SlotView) Shares(e *Entry) bool { return v.sharing(e) != nil }
+
+// sharing returns the view's entry that shares its name and value with e, or nil.
+func (v *SlotView) sharing(e *Entry) *Entry {
 	pos := v.position(e)
 	if pos >= v.n { // they only ever move towards the beginning
-		return 0
+		return nil
 	}
-	bytes = v.Keep(e)
-	if c := v.at(pos); sameName(c, e) {
-		return bytes + part(c, e)
-	}
-	if v.moved { // the chunk where it was has been kept then
+	c := v.at(pos)
+	if !sameName(c, e) && v.moved { // the chunk where it was has been kept then
 		for _, chunk := range v.chunks {
 			if i := slices.IndexFunc(chunk, func(c Entry) bool { return sameName(&c, e) }); i >= 0 {
-				return bytes + part(&chunk[i], e)
+				c = &chunk[i]
+				break
 			}
 		}
 	}
-	return bytes
+	if !sameName(c, e) || c.Value.p != e.Value.p || c.Value.p == nil || c.Value.kind != e.Value.kind {
+		return nil
+	}
+	return c
 }
 
 // sameName reports whether two entries are copies of one: each has a name of its own.
 func sameName(a, b *Entry) bool { return a.Name.p == b.Name.p && a.Name.n == b.Name.n }
 
-func part(c, e *Entry) (bytes int) {
+func part(c *Entry) (bytes int) {
 	v := &c.Value
-	if v.p != e.Value.p || v.p == nil || v.kind != e.Value.kind {
-		return 0
-	}
 	if v.kind != KindString && v.Large() {
 		f := v.Freeze()
 		c.SetValue(Value{body: body{p: unsafe.Pointer(f)}, kind: v.kind, enc: encFrozen})

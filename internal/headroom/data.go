@@ -62,10 +62,15 @@ func (r *room) collectIfShort(more int64) {
 
 // Exhausted reports whether half of the reserve is gone. Writes are refused well before that, so
 // the caller should free what it can rebuild.
-func Exhausted() bool { return process.exhausted() }
+func Exhausted() bool { return process.exhausted(0) }
 
-func (r *room) exhausted() bool {
-	left := func() int64 { return r.measure().available() }
+// Spare reports whether the process can allocate n bytes and still be clearly short of Exhausted.
+// It is for work that is cheaper to repeat than an index build.
+func Spare(n int64) bool { return !process.exhausted(n + process.reserve()/8) }
+
+// exhausted is Exhausted after n more bytes have been allocated.
+func (r *room) exhausted(n int64) bool {
+	left := func() int64 { return r.measure().available() - n }
 	if !r.limited() || left() > r.reserve()/2 {
 		return false
 	}

@@ -161,3 +161,27 @@ func TestMemoryLimitLetsFullNodeRestart(t *testing.T) {
 	n.restart()
 	n.await("DBSIZE", size)
 }
+
+// TestMemoryLimitSurvivesWritesDuringSnapshot overwrites more values than the node can keep twice.
+func TestMemoryLimitSurvivesWritesDuringSnapshot(t *testing.T) {
+	const keys = 55
+	n := startLimited(t)
+	for i := range keys {
+		n.await(fmt.Sprintf("EVAL return(redis.call('SET',KEYS[1],string.rep('x',3e6))) 1 k%d", i+1), "OK")
+	}
+	for _, c := range []struct{ command, running string }{
+		{"BGREWRITEAOF", "aof_rewrite_in_progress"},
+		{"BGSAVE", "rdb_bgsave_in_progress"},
+	} {
+		n.await("CONFIG SET stop-writes-on-bgsave-error no", "OK")
+		n.await(c.command, "Background")
+		for e2e.InfoNumber(t, n.Addr(0), "persistence", c.running) == 1 {
+			n.pipeline(keys, "SETRANGE k{i} 0 y")
+		}
+	}
+	if info := e2e.Text(t, n.Addr(0), "INFO", "persistence"); !strings.Contains(info, "aof_last_bgrewrite_status:ok") {
+		t.Errorf("the log was not compacted: %s", info)
+	}
+	n.restart()
+	n.await("DBSIZE", fmt.Sprint(keys))
+}
