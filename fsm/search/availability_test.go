@@ -94,6 +94,34 @@ func TestQueriesDoNotWaitForExpiredDocuments(t *testing.T) {
 	}
 }
 
+func TestEntriesDoNotPurgeExpiredDocuments(t *testing.T) {
+	const count = 500
+	f := filled(t, count)
+	for i := range count {
+		key := fmt.Append(nil, "doc", i)
+		f.ks.SetExpire(0, hashslot.Of(key), key, 2)
+	}
+	f.endEntry()
+	terms := f.index().fields[f.index().Schema.Field("t").Number].(*dictionary).byText
+	before := len(terms)
+	f.now++
+	for i := range count / 2 {
+		key := fmt.Append(nil, "doc", i)
+		f.ks.Delete(0, hashslot.Of(key), key)
+	}
+	if f.endEntry(); len(terms) != before {
+		t.Errorf("the entry has removed %d of %d terms", before-len(terms), before)
+	}
+	f.expect("search", f.search("*", "NOCONTENT"), "0")
+	for i := range count { // Writes bound the backlog even if the background work never runs.
+		f.hset("doc0", "t", fmt.Sprint("new", i))
+		f.endEntry()
+	}
+	if f.HasWork() || len(terms) != 1 {
+		t.Errorf("%d terms are left", len(terms))
+	}
+}
+
 func TestIndexIsFreedWhenMemoryIsExhausted(t *testing.T) {
 	f := filled(t, 3000)
 	size := f.MemUsage()

@@ -37,6 +37,9 @@ func (d *document) field(i int) []uint32 {
 	return d.cells[d.cells[i]:d.cells[i+1]]
 }
 
+// expiredAt reports whether all of the document has expired by a time.
+func (d *document) expiredAt(now int64) bool { return d.ends && d.expires <= now }
+
 // A fieldIndex finds documents by the values of one field.
 type fieldIndex interface {
 	// encode appends the cells for some values. old has those of the previous version. The new cells
@@ -70,13 +73,14 @@ func (x *Index) reindex(key string, e *keyspace.Entry) {
 	if old != nil {
 		x.withdraw(old)
 	}
-	read := old != nil && x.readers.canSee(old)
-	if x.version++; read {
+	// One entry deletes thousands of expired keys, so the background work purges those.
+	retire := old != nil && (x.readers.canSee(old) || e == nil && old.expiredAt(x.now))
+	if x.version++; retire {
 		old.died, x.retired = x.version, append(x.retired, old)
 	}
 	defer x.extractor.reset()
 	if e == nil || !x.extractor.extract(key, &e.Value, e.ExpireAt(), x.now) {
-		if old != nil && !read {
+		if old != nil && !retire {
 			x.purge(old)
 		}
 		return
@@ -86,7 +90,7 @@ func (x *Index) reindex(key string, e *keyspace.Entry) {
 		c, _ := contentOf(x.Schema, &e.Value, x.now)
 		d.ends = d.expires == e.ExpireAt() || c.endsAt(d.expires)
 	}
-	if old == nil || read {
+	if old == nil || retire {
 		d.number, old = x.docs.add(), nil
 	} else {
 		d.number = old.number

@@ -56,6 +56,7 @@ type contents struct {
 	version uint64 // Counts the versions of documents.
 	readers readers
 	retired []*document // In the order in which they were replaced.
+	owed    int64       // The cost of the documents that writes must still clean up.
 
 	dirty     map[string]struct{}
 	extractor extractor
@@ -181,11 +182,19 @@ func (x *Index) preserve(key string, e *keyspace.Entry) {
 	}
 }
 
-func (x *Index) canPurge() bool { return len(x.retired) > 0 && x.retired[0].died <= x.readers.oldest() }
-
-func (x *Index) needsCleanUp() bool {
-	return x.err == nil && (x.due() != nil || x.canPurge()) || x.canFree()
+// nextToClean returns the document that cleanUp would handle, or nil.
+func (x *Index) nextToClean() *document {
+	if x.err != nil {
+		return nil
+	}
+	d := x.due()
+	if d == nil && len(x.retired) > 0 && x.retired[0].died <= x.readers.oldest() {
+		return x.retired[0]
+	}
+	return d
 }
+
+func (x *Index) needsCleanUp() bool { return x.nextToClean() != nil || x.canFree() }
 
 // cleanUp handles one expired or retired document, or frees a closed index.
 func (x *Index) cleanUp() {

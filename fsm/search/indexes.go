@@ -77,16 +77,21 @@ func (s *Indexes) Update(ks *keyspace.Keyspace, defined []catalog.Index, now int
 
 // update reindexes the changed keys.
 func (s *Indexes) update(x *Index) {
-	const spareSteps, largestReused = 64, 256
+	const largestReused = 256
 	for key := range x.dirty {
 		if x.err == nil {
 			s.change(x, func() { x.reindex(key, x.entry(key)) })
 		}
+		if d := x.byKey[key]; d != nil {
+			x.owed += 2 * x.cost(d)
+		}
 	}
-	// Cleaning up at least as fast as documents change bounds the number of retired versions.
-	for steps := len(x.dirty) + spareSteps; steps > 0 && x.needsCleanUp(); steps-- {
+	// Cleaning up faster than documents are added bounds the memory of old versions. Work does the rest.
+	for d := x.nextToClean(); x.owed > 0 && d != nil; d = x.nextToClean() {
+		x.owed -= x.cost(d)
 		s.change(x, x.cleanUp)
 	}
+	x.owed = min(x.owed, 0)
 	if len(x.dirty) > largestReused {
 		x.dirty = map[string]struct{}{}
 	}

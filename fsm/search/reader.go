@@ -128,7 +128,7 @@ func (r *Reader) served(set *roaring.Bitmap) *roaring.Bitmap {
 }
 
 func (r *Reader) shows(d *document) bool {
-	return (r.serves == nil || r.serves(d.slot)) && !(r.expired && d.ends && d.expires <= r.now)
+	return (r.serves == nil || r.serves(d.slot)) && !(r.expired && d.expiredAt(r.now))
 }
 
 // content returns the value that a document had when the Reader was opened, or false after an error.
