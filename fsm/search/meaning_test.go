@@ -61,6 +61,14 @@ func TestTagSpellings(t *testing.T) {
 	}
 }
 
+func TestOuterSlopKeepsInnerAttributes(t *testing.T) {
+	f := newFixture(t, "SCHEMA t TEXT")
+	f.hset("k", "t", "red big bike shop")
+	f.expect("phrase", f.search(`("red bike" shop)=>{$slop:5}`, "NOCONTENT SLOP 0 INORDER"), "0")
+	f.expect("attribute", f.search("((red bike)=>{$slop:0} shop)=>{$slop:5}", "NOCONTENT SLOP 0"), "0")
+	f.expect("chain", f.search("((red bike) shop)=>{$slop:5}", "NOCONTENT SLOP 0"), "1 k")
+}
+
 func TestSlopAcrossArrayElements(t *testing.T) {
 	f := newFixture(t, "ON JSON SCHEMA $.t TEXT")
 	f.setJSON("k", `{"t":["red","bike"]}`)

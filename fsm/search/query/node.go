@@ -55,7 +55,8 @@ type Node struct {
 	Circle   *geo.Shape
 	Vector   *Vector
 
-	height int // The levels of nodes below this one.
+	sealed bool // A phrase or an attribute applies to exactly these children.
+	height int  // The levels of nodes below this one.
 }
 
 // Match is how a Pattern is compared with the words or tags of an index.

@@ -100,7 +100,7 @@ func (p *parser) join(op Op, children ...*Node) *Node {
 		return nil
 	}
 	first := children[0]
-	chain := first.Op == op && !first.Weighted && first.Slop == p.Slop && first.InOrder == p.InOrder
+	chain := first.Op == op && !first.sealed
 	if (op == And || op == Or) && (chain || len(children) == 1) {
 		return p.adopt(first, children[1:])
 	}
@@ -207,6 +207,7 @@ func (p *parser) option(name string, read func(*options.Reader)) {
 }
 
 func (n *Node) readAttribute(r *options.Reader) {
+	n.sealed = true
 	switch {
 	case r.Accept("WEIGHT"):
 		n.Weight, n.Weighted = r.Float(0, schema.MaxWeight), true

@@ -158,7 +158,7 @@ func (p *parser) phrase(raw string) *Node {
 	}
 	n := p.join(And, words...)
 	if n != nil {
-		n.Slop, n.InOrder = 0, true
+		n.Slop, n.InOrder, n.sealed = 0, true, true
 	}
 	return n
 }
