@@ -3,12 +3,14 @@
 # against Quorate, and says which tests pass only on the reference. That is
 # valkey-server for bullmq and rq, and redis-server for the others.
 #
-#   test/suites/clients.sh [-o DIR] [-q] [-f] [-g N] SUITE [argument ...]
+#   test/suites/clients.sh [-o DIR] [-q] [-f] [-g N] [-v VER] SUITE [argument ...]
 #
 #   -o DIR   where output, reports and the servers' data are kept (a directory under TMPDIR)
 #   -q       not against the reference again: its report is in DIR from an earlier run
 #   -f       against three plain nodes: the suite talks to one that doesn't lead
 #   -g N     divide the keys of a plain server among N shards
+#   -v VER   set quorate-redis-version. redis-py skips the tests for later versions than the
+#            announced one, so redis-py-vectorset runs none without -v 8.8.0
 #
 # Arguments go to the suite: -ginkgo.focus=REGEX to go-redis, -k EXPR to pytest,
 # -g REGEX to ioredis and node-redis, -t REGEX or file names to BullMQ, file names to RQ.
@@ -70,6 +72,7 @@ start() {
     set -- --port "$port" --dir "$data" "$@"
     uses_defaults || set -- --enable-debug-command yes --enable-module-command yes --enable-protected-configs yes "$@"
     if [ "$kind" != quorate ]; then bin=$kind-server; set -- "$@" --save ''; else set -- "$@" --quorate-metrics-port 0; fi
+    [[ $kind != quorate || -z ${ANNOUNCE-} ]] || set -- "$@" --quorate-redis-version "$ANNOUNCE"
     "$bin" "$@" >"$data/output" 2>&1 &
     servers+=($!)
     export "NODE_PID_$port=$!"
@@ -264,12 +267,13 @@ if [ "${1-}" = --inside ]; then
 fi
 
 out='' quick='' reference=redis
-while getopts o:qfg:h opt; do
+while getopts o:qfg:v:h opt; do
     case $opt in
         o) out=$OPTARG ;;
         q) quick=yes ;;
         f) export FOLLOWER=yes ;;
         g) export SHARDS=$OPTARG ;;
+        v) export ANNOUNCE=$OPTARG ;;
         h) usage; exit 0 ;;
         *) usage >&2; exit 2 ;;
     esac
