@@ -212,9 +212,9 @@ var ownTable = []directive{
 			"Any other directive changes only on the node that receives the command. A value in a " +
 			"configuration file is ignored, with a warning if it differs from the list."},
 	{name: "quorate-redis-version", def: version.Redis, flags: immutable,
-		value: enum(func(s *Settings) *string { return &s.RedisVersion }, version.Redis, "7.0.15", "7.2.4", "8.8.0"),
+		value: enum(func(s *Settings) *string { return &s.RedisVersion }, version.Redis, "7.0.15", "7.2.4", "7.4.0", "8.8.0"),
 		doc: "The Redis version that the server reports in `INFO`, `HELLO` and `LOLWUT`: the default, " +
-			"`7.0.15`, `7.2.4` or `8.8.0`. Clients use the version to decide which commands to send. Set " +
+			"`7.0.15`, `7.2.4`, `7.4.0` or `8.8.0`. Clients use the version to decide which commands to send. Set " +
 			"another value for programs that require it. The available commands are the same " +
 			"with all values."},
 	{name: "quorate-feature-level", def: "0",

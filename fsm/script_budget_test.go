@@ -38,7 +38,7 @@ func TestScriptBudget(t *testing.T) {
 		t.Errorf("an entry that says nothing: %q", got)
 	}
 	const version = "redis.call('incr', 'n') return redis.REDIS_VERSION"
-	if got := run(0, 0, version); got != "$5\r\n7.4.0\r\n" {
+	if got := run(0, 0, version); got != "$5\r\n8.0.0\r\n" {
 		t.Errorf("the version in a new entry: %q", got)
 	}
 	const other = "return server.call('incr', 'other') + server.LOG_DEBUG"

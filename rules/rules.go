@@ -382,9 +382,9 @@ const (
 	// vector sets do more work.
 	SearchAsInRedis Level = 8
 
-	// Redis74 shows scripts the version 7.4.0, and lets the options of HSETEX and its relatives
+	// Redis80 shows scripts the version 8.0.0, and lets the options of HSETEX and its relatives
 	// follow the fields.
-	Redis74 Level = 8
+	Redis80 Level = 8
 )
 
 // History says what each level has brought, oldest first, and the release that knows it first.

@@ -57,8 +57,8 @@ func (b *sandbox) showVersion(level rules.Level) {
 		return
 	}
 	text, number := "7.2.4", 0x070204
-	if b.level = level; level.Has(rules.Redis74) {
-		text, number = "7.4.0", 0x070400
+	if b.level = level; level.Has(rules.Redis80) {
+		text, number = "8.0.0", 0x080000
 	}
 	for _, globals := range []*luavm.Table{b.scriptGlobals, b.functionGlobals} {
 		redis := globals.Get(keyRedis).Table()

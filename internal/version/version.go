@@ -12,8 +12,8 @@ import (
 const Number = "0.8.0"
 
 // Redis is the version that the server announces by default. Libraries choose their commands by it:
-// they need 7.4 to let hash fields expire.
-const Redis = "7.4.0"
+// they need 7.4 to let hash fields expire, and expect our defaults for search and time series from 8.0.
+const Redis = "8.0.0"
 
 // Commit returns the first digits of the commit that the program was built from, followed by "-dirty" if more was changed: "go build" says it in
 // a checkout. "go install ...@VERSION" knows the module's version instead, which has the commit or is its tag. Otherwise it is "".

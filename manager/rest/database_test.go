@@ -53,9 +53,9 @@ func TestReadWanted(t *testing.T) {
 		`{"name":"a","data_persistence":""}`:            "data_persistence", `{"name":"a","aof_policy":""}`: "aof_policy",
 		// What isn't had here is refused, and not made as something else.
 		`{"name":"a","type":"memcached"}`:       `type supports only the value "redis"`,
-		`{"name":"a","redis_version":"8.0"}`:    "7.4",
-		`{"name":"a","version":"7.4.99"}`:       "7.4",
-		`{"name":"a","redis_version":"newest"}`: "7.4",
+		`{"name":"a","redis_version":"8.2"}`:    "8.0",
+		`{"name":"a","version":"8.0.99"}`:       "8.0",
+		`{"name":"a","redis_version":"newest"}`: "8.0",
 		`{"name":"a","redis_version":"7.2"}`:    "", `{"name":"a","redis_version":"6.0","version":"6.0.6"}`: "", `{"name":"a","redis_version":"5.0-big"}`: "",
 		`{"name":"a","open_to_all":false}`:                                   "open_to_all",
 		`{"name":"a","memory_size":20000000,"memory_size_per_copy":5000000}`: "memory_size_per_copy",

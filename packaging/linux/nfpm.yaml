@@ -12,7 +12,7 @@ homepage: https://github.com/quorate/quorate
 license: Apache-2.0
 description: |-
   Strongly consistent store that speaks the Redis protocol
-  Quorate appears to clients as Redis 7.4. A write is acknowledged only after a
+  Quorate appears to clients as Redis 8.0. A write is acknowledged only after a
   majority of replicas has it on stable storage, and every read sees every
   acknowledged write.
 

@@ -10,4 +10,4 @@ curl -sSk --fail-with-body -u admin@redis.com:redis123 https://localhost:9443/v1
 docker-compose exec re1 rladmin status databases | tee databases
 port=$(grep -o '[0-9]*$' databases)
 until redis-cli -p "$port" PING | grep PONG; do sleep 0.1; done
-redis-cli -p "$port" INFO | grep redis_version:7
+redis-cli -p "$port" INFO | grep redis_version:8

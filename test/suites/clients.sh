@@ -10,7 +10,7 @@
 #   -f       against three plain nodes: the suite talks to one that doesn't lead
 #   -g N     divide the keys of a plain server among N shards
 #   -v VER   set quorate-redis-version. redis-py skips the tests for later versions than the
-#            announced one, so redis-py-vectorset runs none without -v 8.8.0
+#            announced one
 #
 # Arguments go to the suite: -ginkgo.focus=REGEX to go-redis, -k EXPR to pytest,
 # -g REGEX to ioredis and node-redis, -t REGEX or file names to BullMQ, file names to RQ.

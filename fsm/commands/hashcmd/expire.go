@@ -79,7 +79,7 @@ func findFields(args [][]byte, from, argsPerField int) (fields [][]byte, at int,
 func fieldsLast(c *call.WriteCall, from, argsPerField int) [][]byte {
 	args := c.Args
 	_, at, errText := findFields(args, from, argsPerField)
-	if errText == "" || at >= len(args)-1 || !c.Rules().Has(rules.Redis74) {
+	if errText == "" || at >= len(args)-1 || !c.Rules().Has(rules.Redis80) {
 		return args
 	}
 	n, _ := keyspace.ParseInt(args[at+1])
