@@ -145,8 +145,10 @@ type processState struct {
 	share   func(l MemoryLimit, used, growth int64) MemoryLimit
 	room    func(int64) bool
 	limited func() bool
-	spare   func(int64) bool
+	spare   func(int64) int64
 	aborted []*Snapshot // See detachAborted.
+	// writeArgs is the number of arguments of the latest write, for Snapshot.affordsWrite.
+	writeArgs int
 
 	commands    *security.Commands
 	rules       *atomic.Pointer[map[string]*security.Rules] // Caches parsed ACL rules by text.
@@ -242,8 +244,9 @@ type Options struct {
 	Room func(bytes int64) bool
 	// Limited reports whether the process has a memory limit now. If it is nil, Room is always asked.
 	Limited func() bool
-	// Spare is like Room for open snapshots, which may use a part of the process's reserve.
-	Spare func(bytes int64) bool
+	// Spare returns the memory that open snapshots may still take after the given number of bytes.
+	// It is negative if those do not fit. Nil means no limit.
+	Spare func(bytes int64) int64
 	// Commands lists the commands that ACL rules can name. Nil means the data commands.
 	Commands *security.Commands
 	// AnyKey reports whether scripts in a cluster may use undeclared keys of other shards. If it is

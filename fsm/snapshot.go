@@ -43,10 +43,7 @@ type Snapshot struct {
 	m       *Machine
 	head    []byte
 	staging stagingState
-
-	// See snapshot_memory.go.
-	err       error
-	unchecked int
+	snapshotMemory
 
 	functions []string // code of the libraries
 
@@ -112,7 +109,7 @@ func (s *Snapshot) Plain() *Snapshot {
 	return s
 }
 
-// Still says that nobody changes the machine while the snapshot is written: large strings, which
+// Still says that nobody changes the machine until the snapshot is released: large strings, which
 // are copied otherwise, are written from where they are.
 func (s *Snapshot) Still() *Snapshot {
 	s.still = true
@@ -131,8 +128,11 @@ func (s *Snapshot) Release() {
 
 // drop forgets what is still to be written.
 func (s *Snapshot) drop() {
-	s.dropPending()
 	freezing.Lock()
+	for slot, c := range s.pending {
+		c.thaw()
+		s.taken(slot)
+	}
 	for i := range s.large {
 		s.large[i].pieces.Release()
 	}
@@ -140,18 +140,7 @@ func (s *Snapshot) drop() {
 		f.Thaw()
 	}
 	freezing.Unlock()
-	s.large, s.loans, s.pending = nil, nil, nil
-}
-
-// dropPending forgets the slots that the walk has not reached.
-func (s *Snapshot) dropPending() {
-	freezing.Lock()
-	defer freezing.Unlock()
-	for slot, c := range s.pending {
-		c.thaw()
-		s.taken(slot)
-	}
-	s.next = hashslot.Count
+	s.large, s.loans, s.pending, s.next = nil, nil, nil, hashslot.Count
 }
 
 // batch is how many bytes are collected under one hold of the lock, and
@@ -188,7 +177,12 @@ type largeKey struct {
 	pieces *rdb.Pieces
 	copied int // bytes that Progress knows of
 	behind rdb.Encoder
+
+	borrowed *byte // See Snapshot.borrow.
 }
+
+// isCopy reports whether the value can be written without the lock.
+func (l *largeKey) isCopy() bool { return l.pieces.IsString() && l.borrowed == nil }
 
 // WriteTo writes the snapshot as an RDB file and returns its size. It runs
 // beside the machine, holding rlock, which must keep Apply out, for one batch
@@ -227,17 +221,23 @@ type SnapshotPart struct {
 // writeSlots writes the keys.
 func (s *Snapshot) writeSlots(out *rdb.Writer, rlock sync.Locker) (err error) {
 	for more := true; more && err == nil; {
+		var copied *largeKey
 		rlock.Lock()
-		more = s.collect()
-		err = s.err
-		if rlock.Unlock(); err != nil {
-			return err
+		more, err = s.collect(), s.err
+		if len(s.large) > 0 && s.large[0].isCopy() {
+			first := s.large[0]
+			s.large[0] = largeKey{}
+			copied, s.large = &first, s.large[1:]
 		}
-		if len(s.large) > 0 && s.large[0].pieces.IsString() {
-			s.writeLarge() // a copy: nobody needs to wait while it is compressed
-			more = true
+		rlock.Unlock()
+		// Nobody needs to wait while a copy is compressed.
+		for copied != nil && err == nil && s.writePiece(copied) {
+			_, err = out.Write(s.walker.Bytes())
+			s.walker.Reset()
 		}
-		_, err = out.Write(s.walker.Bytes())
+		if err == nil {
+			_, err = out.Write(s.walker.Bytes())
+		}
 	}
 	return err
 }
@@ -246,9 +246,9 @@ func (s *Snapshot) writeSlots(out *rdb.Writer, rlock sync.Locker) (err error) {
 // has, and reports whether there are more.
 func (s *Snapshot) collect() (more bool) {
 	s.walker.Reset()
-	for n := 0; s.err == nil && s.walker.Len() < knob.SnapshotBatch.Of(batch); n++ {
+	for n := 0; s.walker.Len() < knob.SnapshotBatch.Of(batch); n++ {
 		if len(s.large) > 0 {
-			if s.large[0].pieces.IsString() {
+			if s.large[0].isCopy() {
 				return true
 			}
 			s.writeLarge()
@@ -275,22 +275,31 @@ func (s *Snapshot) collect() (more bool) {
 	return s.next < hashslot.Count || len(s.large)+len(s.loans) > 0
 }
 
-// writeLarge writes a piece of the first large value, and when that was the last, what
-// follows it.
+// writeLarge writes a piece of the first large value.
 func (s *Snapshot) writeLarge() {
-	l := &s.large[0]
-	more := l.pieces.Write(&s.walker, knob.SnapshotBatch.Of(batch))
+	l, uncompressed := &s.large[0], s.walker.Uncompressed
+	s.walker.Uncompressed = uncompressed || l.borrowed != nil
+	more := s.writePiece(l)
+	if s.walker.Uncompressed = uncompressed; !more {
+		delete(s.borrowed, l.borrowed)
+		s.large = s.large[1:]
+	}
+}
+
+// writePiece writes a piece of a large value, and after the last one, what follows it.
+func (s *Snapshot) writePiece(l *largeKey) (more bool) {
+	more = l.pieces.Write(&s.walker, knob.SnapshotBatch.Of(batch))
 	now := l.pieces.Copied()
 	s.file.Progress.copied(now - l.copied)
 	if l.copied = now; more {
-		return
+		return true
 	}
 	s.walker.Append(l.behind.Bytes())
 	freezing.Lock()
 	l.pieces.Release()
 	freezing.Unlock()
 	s.file.Progress.copied(-l.copied)
-	s.large = s.large[1:]
+	return false
 }
 
 // entries returns how many entries a slot of database n has in the snapshot, and where each is.
@@ -315,26 +324,18 @@ func (s *Snapshot) taken(slot uint16) {
 
 // save saves what is about to change in a slot of a database. The applier calls it.
 func (s *Snapshot) save(db *keyspace.DB, slot uint16, w keyspace.Written) {
-	n := slices.Index(s.dbs, db)
-	needed := int(slot) >= s.next && n >= 0 && s.has(slot) && !planted.On(planted.SnapshotSeesLater)
-	if s.err != nil || !s.affordsWrite(w) || !needed {
+	if s.err != nil {
 		return
 	}
-	c, more := s.pending[slot], 0
-	if c == nil {
-		c = &slotCopy{views: make([]*keyspace.SlotView, len(s.dbs))}
-		for i, other := range s.dbs {
-			v, bytes := other.ViewSlot(slot)
-			c.views[i] = v
-			more += bytes
-		}
-		s.pending[slot] = c
+	v, more := s.view(db, slot), 0
+	if !s.affordsWrite(v, w) {
+		s.abort()
+		return
 	}
-	v := c.views[n]
+	if v == nil {
+		return
+	}
 	if w.Value != nil {
-		if !s.affordsCopy(v, w.Value) {
-			return
-		}
 		more += v.Part(w.Value)
 	}
 	if w.Entry != nil {
@@ -344,8 +345,30 @@ func (s *Snapshot) save(db *keyspace.DB, slot uint16, w keyspace.Written) {
 		more += v.Keep(w.Last)
 		v.Moved()
 	}
-	c.bytes += more
-	s.file.Progress.copied(more)
+	if more > 0 {
+		s.pending[slot].bytes += more
+		s.file.Progress.copied(more)
+	}
+}
+
+// view returns the saved state of a slot that is about to change, or nil if it is not needed.
+func (s *Snapshot) view(db *keyspace.DB, slot uint16) *keyspace.SlotView {
+	n := slices.Index(s.dbs, db)
+	if int(slot) < s.next || n < 0 || !s.has(slot) || planted.On(planted.SnapshotSeesLater) {
+		return nil
+	}
+	c := s.pending[slot]
+	if c == nil {
+		c = &slotCopy{views: make([]*keyspace.SlotView, len(s.dbs))}
+		for i, other := range s.dbs {
+			v, bytes := other.ViewSlot(slot)
+			c.views[i] = v
+			c.bytes += bytes
+		}
+		s.pending[slot] = c
+		s.file.Progress.copied(c.bytes)
+	}
+	return c.views[n]
 }
 
 // encode serialises one slot's entries of database n, in their order in
@@ -389,12 +412,11 @@ func (s *Snapshot) encode(n, count int, at func(int) *keyspace.Entry) {
 			s.file.Progress.Keys.Add(1)
 		}
 		f := k.Frozen()
+		var borrowed *byte
 		if f == nil && k.Large() {
-			if k.Kind() == keyspace.KindString && !s.affords(0, k.StrLen()) {
-				continue
-			}
+			borrowed = s.borrow(k)
 			freezing.Lock()
-			if s.still {
+			if s.still || borrowed != nil {
 				f = k.View()
 			} else {
 				f = k.Freeze()
@@ -409,7 +431,7 @@ func (s *Snapshot) encode(n, count int, at func(int) *keyspace.Entry) {
 			e.UsedKey(k.Key(), expireAt, u, &k.Value)
 			continue
 		}
-		l := largeKey{pieces: e.BeginKey(k.Key(), expireAt, u, f)}
+		l := largeKey{pieces: e.BeginKey(k.Key(), expireAt, u, f), borrowed: borrowed}
 		l.behind.LikeRedis, l.behind.Uncompressed, l.behind.Form = e.LikeRedis, e.Uncompressed, e.Form
 		l.behind.Modules = e.Modules
 		s.large = append(s.large, l)

@@ -28,8 +28,8 @@ func (f groupFSM) Restore(rc io.ReadCloser) error { return f.g.restore(rc) }
 
 // applyEntry applies a committed entry and notifies the parts of the group.
 func (g *Group) applyEntry(l *raft.Log) any {
-	g.Snapshots.pause.Lock()
-	defer g.Snapshots.pause.Unlock()
+	g.Snapshots.pause.enter()
+	defer g.Snapshots.pause.leave()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.unusable != nil || l.Index <= g.machine.Index() {

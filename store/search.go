@@ -46,6 +46,10 @@ func takeTurn(stop <-chan struct{}) bool {
 	}
 }
 
+// queriesLackMemory reports whether running queries must fail. A node that refuses writes for lack
+// of memory can still answer small ones.
+func queriesLackMemory() bool { return headroom.Low(0) && headroom.Spare(0) < 0 }
+
 func giveTurn() {
 	<-searchTurns
 	runtime.Gosched()
@@ -183,7 +187,7 @@ func (s *Search) runLocked(ctx context.Context, x *search.Index, run func(*searc
 			if hasTurn {
 				giveTurn()
 			}
-			if hasTurn = takeTurn(ctx.Done()); headroom.Low(0) {
+			if hasTurn = takeTurn(ctx.Done()); queriesLackMemory() {
 				interruption = ErrNoMemory
 			}
 		})

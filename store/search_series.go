@@ -8,7 +8,6 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/timeseries"
-	"github.com/quorate/quorate/internal/headroom"
 )
 
 // Series runs a query by label on the primary. It returns the shard's part of the result, and the
@@ -57,7 +56,7 @@ func evaluateSeries(ctx context.Context, q *timeseries.Query, matches []timeseri
 			return nil
 		}
 		release()
-		if hasTurn, start = takeTurn(ctx.Done()), time.Now(); headroom.Low(0) {
+		if hasTurn, start = takeTurn(ctx.Done()), time.Now(); queriesLackMemory() {
 			return ErrNoMemory
 		}
 		return ctx.Err()

@@ -48,9 +48,9 @@ type Snapshots struct {
 	// superseded carries errSnapshotSuperseded to Save, because the library keeps only its text.
 	superseded atomic.Bool
 	// outOfMemory does the same for fsm.ErrSnapshotMemory. The log must stay bounded, so Save then
-	// tries again, and holds pause meanwhile, which keeps entries from being applied.
+	// tries again during a pause.
 	outOfMemory atomic.Bool
-	pause       sync.Mutex
+	pause       applyPause
 	// generation changes when a restore replaces the data. That ends the open snapshot, which would keep
 	// the old data in memory.
 	generation atomic.Uint64
@@ -286,15 +286,16 @@ type groupSnapshot struct {
 	held  int64 // bytes of memory that the state took
 
 	generation uint64
+	pause      chan<- struct{} // See applyPause; nil if entries are applied meanwhile.
 }
 
 // begin captures the state of m for a snapshot. The caller holds the shard's lock for writing.
 func (sn *Snapshots) begin(m *fsm.Machine) *groupSnapshot {
-	s := m.BeginSnapshot().Plain()
+	s := &groupSnapshot{owner: sn, s: m.BeginSnapshot().Plain(), held: coveredBytes(m), generation: sn.generation.Load()}
 	if sn.outOfMemory.Load() {
-		s.Still()
+		s.pause = sn.pause.begin()
 	}
-	return &groupSnapshot{sn, s, coveredBytes(m), sn.generation.Load()}
+	return s
 }
 
 // Persist implements raft.FSMSnapshot; it runs while entries are applied.
@@ -305,7 +306,7 @@ func (sn *Snapshots) persist(s *groupSnapshot, sink raft.SnapshotSink) error {
 	expected := o.next()
 	o.left.Store(max(expected, 1))
 	defer o.left.Store(0)
-	size, err := sn.write(s.s, snapshotWriter{sink, sn, s.generation})
+	size, err := sn.write(s, snapshotWriter{sink, sn, s.generation})
 	if err == nil {
 		err = sink.Close()
 	} else {
@@ -322,15 +323,12 @@ func (sn *Snapshots) persist(s *groupSnapshot, sink raft.SnapshotSink) error {
 }
 
 // write writes s at a pace that suits clients, or at full speed if they must wait for it.
-func (sn *Snapshots) write(s *fsm.Snapshot, w io.Writer) (int64, error) {
-	if sn.outOfMemory.Load() {
-		// Pausing in begin could block the library's main loop, which it needs before Persist.
-		sn.pause.Lock()
-		defer sn.pause.Unlock()
+func (sn *Snapshots) write(s *groupSnapshot, w io.Writer) (size int64, err error) {
+	if lock := sn.state.mu.RLocker(); s.pause != nil {
+		sn.pause.during(s.pause, func() { size, err = s.s.WriteTo(w, lock) })
 	} else {
-		w = sn.pace(w)
+		size, err = s.s.WriteTo(sn.pace(w), lock)
 	}
-	size, err := s.WriteTo(w, sn.state.mu.RLocker())
 	sn.outOfMemory.Store(errors.Is(err, fsm.ErrSnapshotMemory))
 	return size, err
 }

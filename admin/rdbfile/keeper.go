@@ -43,7 +43,7 @@ type Keeper struct {
 
 	writing    simulated.Mutex // held while a save runs
 	failing    atomic.Bool     // the last save in the background has failed
-	absent     atomic.Bool     // because a replica was missing
+	absent     atomic.Bool     // because a replica or memory was missing
 	stop       atomic.Bool     // the one that runs is in vain: the process ends
 	superseded atomic.Bool     // the one in the background that runs is in vain: what it saves has been flushed
 
@@ -100,7 +100,10 @@ func (k *Keeper) endSave(background bool, changes counts, err error) {
 	}
 	if err == nil || background && !errors.Is(err, errSuperseded) {
 		k.failing.Store(err != nil)
-		k.absent.Store(errors.Is(err, node.ErrIncomplete))
+		k.absent.Store(errors.Is(err, node.ErrIncomplete) || errors.Is(err, fsm.ErrSnapshotMemory))
+	}
+	if errors.Is(err, fsm.ErrSnapshotMemory) {
+		k.tried = time.Now().Add(time.Minute) // Each attempt takes the memory that writes need.
 	}
 	k.superseded.Store(false)
 	k.progress.Reset()
@@ -295,7 +298,7 @@ func (k *Keeper) Flushed() {
 }
 
 // NotSaved reports whether writes are refused because the last save in the background
-// has failed, unless it was for want of a replica: that comes back by itself.
+// has failed, unless it was for want of a replica or of memory, which says nothing about the disk.
 func (k *Keeper) NotSaved() bool {
 	if !k.failing.Load() || k.absent.Load() {
 		return false

@@ -62,23 +62,27 @@ func (r *room) collectIfShort(more int64) {
 
 // Exhausted reports whether half of the reserve is gone. Writes are refused well before that, so
 // the caller should free what it can rebuild.
-func Exhausted() bool { return process.exhausted(0) }
+func Exhausted() bool { return process.untilExhausted(0) < 0 }
 
-// Spare reports whether the process can allocate n bytes and still be clearly short of Exhausted.
-// It is for work that is cheaper to repeat than an index build.
-func Spare(n int64) bool { return !process.exhausted(n + process.reserve()/8) }
+// Spare returns how much the process can allocate after n bytes, and still be clearly short of
+// Exhausted. It is negative if n bytes do not fit. It is for work that can be abandoned, and is
+// cheaper to repeat than an index build.
+func Spare(n int64) int64 { return process.untilExhausted(n + process.reserve()/8) }
 
-// exhausted is Exhausted after n more bytes have been allocated.
-func (r *room) exhausted(n int64) bool {
-	left := func() int64 { return r.measure().available() - n }
-	if !r.limited() || left() > r.reserve()/2 {
-		return false
+// untilExhausted returns the distance to Exhausted after n more bytes have been allocated.
+func (r *room) untilExhausted(n int64) int64 {
+	if !r.limited() {
+		return math.MaxInt64
+	}
+	left := func() int64 { return r.measure().available() - n - r.reserve()/2 }
+	if bytes := left(); bytes > 0 {
+		return bytes
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	enough := r.reserve() / 16 * 9 // With less, the next collection would follow at once.
-	if left() < enough {
+	margin := r.reserve() / 16 // With less, the next collection would follow at once.
+	if left() < margin {
 		r.collect()
 	}
-	return left() < enough
+	return left() - margin
 }

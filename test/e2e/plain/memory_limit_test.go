@@ -162,26 +162,44 @@ func TestMemoryLimitLetsFullNodeRestart(t *testing.T) {
 	n.await("DBSIZE", size)
 }
 
-// TestMemoryLimitSurvivesWritesDuringSnapshot overwrites more values than the node can keep twice.
+// TestMemoryLimitSurvivesWritesDuringSnapshot changes more data than the node can keep twice.
 func TestMemoryLimitSurvivesWritesDuringSnapshot(t *testing.T) {
-	const keys = 55
-	n := startLimited(t)
-	for i := range keys {
-		n.await(fmt.Sprintf("EVAL return(redis.call('SET',KEYS[1],string.rep('x',3e6))) 1 k%d", i+1), "OK")
-	}
-	for _, c := range []struct{ command, running string }{
-		{"BGREWRITEAOF", "aof_rewrite_in_progress"},
-		{"BGSAVE", "rdb_bgsave_in_progress"},
+	for name, c := range map[string]struct {
+		keys   int
+		create string
+		change func(round int) string
+	}{
+		"strings": {55, "EVAL redis.call('SET',KEYS[1],string.rep('x',3e6)) 1 k%d",
+			func(int) string { return "SETRANGE k{i} 0 y" }},
+		"filters": {3, "BF.RESERVE k%d 0.01 38000000", func(round int) string {
+			command := []byte("BF.MADD k{i}")
+			for i := range 10000 {
+				command = fmt.Appendf(command, " %d:%d", round, i)
+			}
+			return string(command)
+		}},
 	} {
-		n.await("CONFIG SET stop-writes-on-bgsave-error no", "OK")
-		n.await(c.command, "Background")
-		for e2e.InfoNumber(t, n.Addr(0), "persistence", c.running) == 1 {
-			n.pipeline(keys, "SETRANGE k{i} 0 y")
-		}
+		t.Run(name, func(t *testing.T) {
+			n, round := startLimited(t), 0
+			for i := range c.keys {
+				n.pipeline(1, fmt.Sprintf(c.create, i+1))
+			}
+			n.pipeline(c.keys, c.change(round))
+			for command, running := range map[string]string{
+				"BGREWRITEAOF": "aof_rewrite_in_progress", "BGSAVE": "rdb_bgsave_in_progress",
+			} {
+				n.await(command, "Background")
+				for e2e.InfoNumber(t, n.Addr(0), "persistence", running) == 1 {
+					round++
+					n.pipeline(c.keys, c.change(round))
+				}
+				n.pipeline(1, "DEL other") // A failed save must not stop writes.
+			}
+			if info := e2e.Text(t, n.Addr(0), "INFO", "persistence"); !strings.Contains(info, "aof_last_bgrewrite_status:ok") {
+				t.Errorf("the log was not compacted: %s", info)
+			}
+			n.restart()
+			n.await("DBSIZE", fmt.Sprint(c.keys))
+		})
 	}
-	if info := e2e.Text(t, n.Addr(0), "INFO", "persistence"); !strings.Contains(info, "aof_last_bgrewrite_status:ok") {
-		t.Errorf("the log was not compacted: %s", info)
-	}
-	n.restart()
-	n.await("DBSIZE", fmt.Sprint(keys))
 }
