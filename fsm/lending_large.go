@@ -285,9 +285,7 @@ func (l *KeyLoans) freeze() (all []*keyspace.Frozen) {
 // encodeLoan begins with the next of these values.
 func (s *Snapshot) encodeLoan() {
 	s.walker.SelectDB(loansDB)
-	s.large = append(s.large, largeKey{pieces: s.walker.BeginKey("", 0, rdb.Unknown, s.loans[0])})
-	s.large[0].behind.LikeRedis, s.large[0].behind.Uncompressed, s.large[0].behind.Form = s.walker.LikeRedis, s.walker.Uncompressed, s.walker.Form
-	s.large[0].behind.Modules = s.walker.Modules
+	s.large = &largeKey{pieces: s.walker.BeginKey("", 0, rdb.Unknown, s.loans[0])}
 	s.loans = s.loans[1:]
 }
 

@@ -147,7 +147,7 @@ type processState struct {
 	limited func() bool
 	spare   func(int64) int64
 	aborted []*Snapshot // See detachAborted.
-	// writeArgs is the number of arguments of the latest write, for Snapshot.affordsWrite.
+	// writeArgs is the number of arguments of the latest write, for Snapshot.prepareWrite.
 	writeArgs int
 
 	commands    *security.Commands

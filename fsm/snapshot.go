@@ -31,7 +31,7 @@ import (
 // copies of whole slots, writes spread over all keys would have all data copied by those who write. Units
 // smaller than slots would need another structure of the keyspace, and versions of entries a field in each.
 //
-// One slot is serialised in one go under the read lock, but for large values: these are frozen
+// The walk can stop after any key, because a hash tag may put all keys into one slot. Large values are frozen
 // (keyspace.Frozen) when the walk gets to them, or when they are changed before, and written in
 // pieces. In the worst case, when
 // every value is changed before the walk gets to it, the state is in memory twice.
@@ -51,9 +51,10 @@ type Snapshot struct {
 	aside    *keyspace.DB   // see keyspace.Aside
 	walker   rdb.Encoder
 	still    bool                 // see Still
-	next     int                  // slots below it are written or in the walker's hands
+	next     int                  // slots below it are written
+	db, pos  int                  // the next entry of that slot
 	pending  map[uint16]*slotCopy // slots the applier has saved
-	large    []largeKey           // of the slot in the walker's hands, what it has not written
+	large    *largeKey            // the value that is being written, if any
 	selected int                  // database at the end of what the walker has written; -1: none
 	loans    []*keyspace.Frozen   // see KeyLoans.kept; nil: written, or there are none
 	usage    func(*keyspace.Entry) rdb.Usage
@@ -133,8 +134,8 @@ func (s *Snapshot) drop() {
 		c.thaw()
 		s.taken(slot)
 	}
-	for i := range s.large {
-		s.large[i].pieces.Release()
+	if s.large != nil {
+		s.large.pieces.Release()
 	}
 	for _, f := range s.loans {
 		f.Thaw()
@@ -172,13 +173,13 @@ func (c *slotCopy) thaw() {
 // same time, while they all have the group's lock for reading only.
 var freezing sync.Mutex
 
-// largeKey is a key with a large value, and what follows it in its slot.
+// largeKey is a key whose value is written in pieces.
 type largeKey struct {
 	pieces *rdb.Pieces
 	copied int // bytes that Progress knows of
-	behind rdb.Encoder
-
-	borrowed *byte // See Snapshot.borrow.
+	// borrowed is set for a string that the walk could not afford to copy and compress. It is
+	// written uncompressed, under the lock.
+	borrowed *keyspace.Frozen
 }
 
 // isCopy reports whether the value can be written without the lock.
@@ -224,10 +225,8 @@ func (s *Snapshot) writeSlots(out *rdb.Writer, rlock sync.Locker) (err error) {
 		var copied *largeKey
 		rlock.Lock()
 		more, err = s.collect(), s.err
-		if len(s.large) > 0 && s.large[0].isCopy() {
-			first := s.large[0]
-			s.large[0] = largeKey{}
-			copied, s.large = &first, s.large[1:]
+		if s.large != nil && s.large.isCopy() {
+			copied, s.large = s.large, nil
 		}
 		rlock.Unlock()
 		// Nobody needs to wait while a copy is compressed.
@@ -242,51 +241,57 @@ func (s *Snapshot) writeSlots(out *rdb.Writer, rlock sync.Locker) (err error) {
 	return err
 }
 
-// collect serialises the next slots for the walker, as the applier has saved them if it
+// collect serialises the next keys for the walker, as the applier has saved them if it
 // has, and reports whether there are more.
 func (s *Snapshot) collect() (more bool) {
 	s.walker.Reset()
-	for n := 0; s.walker.Len() < knob.SnapshotBatch.Of(batch); n++ {
-		if len(s.large) > 0 {
-			if s.large[0].isCopy() {
-				return true
-			}
+	defer s.notePassed()
+	for end := s.next + batchSlots; s.next < end && !s.batchFull(); {
+		switch {
+		case s.large != nil && s.large.isCopy():
+			return true
+		case s.large != nil:
 			s.writeLarge()
-			continue
-		}
-		if n >= batchSlots || s.next == hashslot.Count && len(s.loans) == 0 {
-			break
-		}
-		if s.next == hashslot.Count {
+		case s.next < hashslot.Count:
+			s.walkSlot()
+		case len(s.loans) > 0:
 			s.encodeLoan()
-			continue
+		default:
+			return false
 		}
-		slot := uint16(s.next)
-		s.next++
-		if !s.has(slot) {
-			continue
-		}
-		for n := range s.dbs {
-			count, at := s.entries(n, slot)
-			s.encode(n, count, at)
-		}
-		s.taken(slot)
 	}
-	return s.next < hashslot.Count || len(s.large)+len(s.loans) > 0
+	return true
 }
 
-// writeLarge writes a piece of the first large value.
+func (s *Snapshot) batchFull() bool { return s.walker.Len() >= knob.SnapshotBatch.Of(batch) }
+
+// walkSlot continues the current slot up to its end, a large value or a full batch. It writes the
+// entries in their order in memory, which loading them restores.
+func (s *Snapshot) walkSlot() {
+	slot := uint16(s.next)
+	for ; s.db < len(s.dbs) && s.has(slot); s.db, s.pos = s.db+1, 0 {
+		for count, at := s.entries(s.db, slot); s.pos < count; {
+			s.encode(s.db, at(s.pos))
+			if s.pos++; s.large != nil || s.batchFull() {
+				return
+			}
+		}
+	}
+	s.taken(slot)
+	s.next, s.db = s.next+1, 0
+}
+
+// writeLarge writes a piece of s.large.
 func (s *Snapshot) writeLarge() {
-	l, uncompressed := &s.large[0], s.walker.Uncompressed
-	s.walker.Uncompressed = uncompressed || l.borrowed != nil
-	more := s.writePiece(l)
-	if s.walker.Uncompressed = uncompressed; !more {
-		delete(s.borrowed, l.borrowed)
-		s.large = s.large[1:]
+	uncompressed := s.walker.Uncompressed
+	s.walker.Uncompressed = uncompressed || s.large.borrowed != nil
+	if !s.writePiece(s.large) {
+		s.large = nil
 	}
+	s.walker.Uncompressed = uncompressed
 }
 
-// writePiece writes a piece of a large value, and after the last one, what follows it.
+// writePiece writes a piece of a large value.
 func (s *Snapshot) writePiece(l *largeKey) (more bool) {
 	more = l.pieces.Write(&s.walker, knob.SnapshotBatch.Of(batch))
 	now := l.pieces.Copied()
@@ -294,7 +299,6 @@ func (s *Snapshot) writePiece(l *largeKey) (more bool) {
 	if l.copied = now; more {
 		return true
 	}
-	s.walker.Append(l.behind.Bytes())
 	freezing.Lock()
 	l.pieces.Release()
 	freezing.Unlock()
@@ -328,11 +332,7 @@ func (s *Snapshot) save(db *keyspace.DB, slot uint16, w keyspace.Written) {
 		return
 	}
 	v, more := s.view(db, slot), 0
-	if !s.affordsWrite(v, w) {
-		s.abort()
-		return
-	}
-	if v == nil {
+	if !s.prepareWrite(v, w) || v == nil {
 		return
 	}
 	if w.Value != nil {
@@ -366,77 +366,76 @@ func (s *Snapshot) view(db *keyspace.DB, slot uint16) *keyspace.SlotView {
 			c.bytes += bytes
 		}
 		s.pending[slot] = c
+		s.notePassed()
 		s.file.Progress.copied(c.bytes)
 	}
 	return c.views[n]
 }
 
-// encode serialises one slot's entries of database n, in their order in
-// memory: added in this order they come to lie in it again. The first large
-// value and what follows is put aside.
-func (s *Snapshot) encode(n, count int, at func(int) *keyspace.Entry) {
-	if count == 0 {
-		return
-	}
-	e := &s.walker
-	if last := len(s.large) - 1; last >= 0 {
-		e = &s.large[last].behind
-	}
-	if s.file.Hidden && s.dbs[n] == s.aside {
-		for i := range count {
-			s.encodeHidden(e, at(i))
+// notePassed tells the views of the current slot how far the walk has come.
+func (s *Snapshot) notePassed() {
+	if c := s.pending[uint16(s.next)]; c != nil {
+		for _, v := range c.views[:s.db] {
+			v.Pass(v.Len())
 		}
-		return
+		c.views[s.db].Pass(s.pos)
+	}
+}
+
+// encode serialises an entry of database n. For a large value, it writes only the key, and sets
+// s.large.
+func (s *Snapshot) encode(n int, k *keyspace.Entry) {
+	e, db, f := &s.walker, n, k.Frozen()
+	if s.dbs[n] == s.aside {
+		if db = keyspace.Aside; s.file.Hidden {
+			s.encodeHidden(e, k)
+			return
+		}
 	}
 	if n != s.selected {
 		s.selected = n
-		if s.dbs[n] == s.aside {
-			n = keyspace.Aside
-		}
-		e.SelectDB(n)
+		e.SelectDB(db)
 	}
-	for i := range count {
-		k, u := at(i), rdb.Unknown
-		if s.omitted != nil && s.omitted[watchedKey{n, k.Key()}] {
-			if f := k.Frozen(); f != nil {
-				freezing.Lock()
-				f.Thaw()
-				freezing.Unlock()
-			}
-			continue
-		}
-		if s.usage != nil {
-			u = s.usage(k)
-		}
-		if s.file.Progress != nil {
-			s.file.Progress.Keys.Add(1)
-		}
-		f := k.Frozen()
-		var borrowed *byte
-		if f == nil && k.Large() {
-			borrowed = s.borrow(k)
+	if s.omitted != nil && s.omitted[watchedKey{db, k.Key()}] {
+		if f != nil {
 			freezing.Lock()
-			if s.still || borrowed != nil {
-				f = k.View()
-			} else {
-				f = k.Freeze()
-			}
+			f.Thaw()
 			freezing.Unlock()
 		}
-		expireAt := k.ExpireAt()
-		if s.lent != nil && expireAt == 0 {
-			expireAt = s.lent[watchedKey{n, k.Key()}]
-		}
-		if f == nil {
-			e.UsedKey(k.Key(), expireAt, u, &k.Value)
-			continue
-		}
-		l := largeKey{pieces: e.BeginKey(k.Key(), expireAt, u, f), borrowed: borrowed}
-		l.behind.LikeRedis, l.behind.Uncompressed, l.behind.Form = e.LikeRedis, e.Uncompressed, e.Form
-		l.behind.Modules = e.Modules
-		s.large = append(s.large, l)
-		e = &s.large[len(s.large)-1].behind
+		return
 	}
+	u, expireAt := rdb.Unknown, k.ExpireAt()
+	if s.usage != nil {
+		u = s.usage(k)
+	}
+	if s.file.Progress != nil {
+		s.file.Progress.Keys.Add(1)
+	}
+	if s.lent != nil && expireAt == 0 {
+		expireAt = s.lent[watchedKey{db, k.Key()}]
+	}
+	if f == nil && !k.Large() {
+		e.UsedKey(k.Key(), expireAt, u, &k.Value)
+		return
+	}
+	if s.large = new(largeKey); f == nil {
+		f = s.freeze(k)
+	}
+	s.large.pieces = e.BeginKey(k.Key(), expireAt, u, f)
+}
+
+// freeze returns the value of s.large, whose entry is k.
+func (s *Snapshot) freeze(k *keyspace.Entry) *keyspace.Frozen {
+	if !s.still && k.Kind() == keyspace.KindString && !s.affordsString(k.StrLen()) {
+		s.large.borrowed = k.View()
+		return s.large.borrowed
+	}
+	freezing.Lock()
+	defer freezing.Unlock()
+	if s.still {
+		return k.View()
+	}
+	return k.Freeze()
 }
 
 // Names of the auxiliary fields that carry the machine's own state. Redis

@@ -31,9 +31,7 @@ type snapshotMemory struct {
 	err       error
 	allowance int64  // The bytes that it may take before it asks Options.Spare again.
 	askedAt   uint64 // The log index for which that holds.
-
-	borrowed map[*byte]struct{} // The data of large strings that are written without a copy.
-	tooLarge int                // The smallest string whose copy did not fit, or zero.
+	tooLarge  int    // The smallest string whose copy did not fit, or zero.
 }
 
 // isLimited reports whether the snapshot must ask for memory.
@@ -49,10 +47,11 @@ func (s *Snapshot) affords(bytes int) bool {
 	return left >= 0
 }
 
-// affordsWrite reports whether the snapshot can stay open during a write. view is nil if it no
-// longer needs the slot. Even then, the keyspace frees nothing until the snapshot ends.
-func (s *Snapshot) affordsWrite(view *keyspace.SlotView, w keyspace.Written) bool {
-	if !s.isLimited() && len(s.borrowed) == 0 {
+// prepareWrite aborts the snapshot and returns false if it cannot stay open during a write. view is
+// nil if it no longer needs the slot. Even then, the keyspace frees nothing until the snapshot ends.
+func (s *Snapshot) prepareWrite(view *keyspace.SlotView, w keyspace.Written) bool {
+	borrowed := s.borrows(w.Value)
+	if !s.isLimited() && !borrowed {
 		return true
 	}
 	bytes := writeRetains
@@ -64,48 +63,41 @@ func (s *Snapshot) affordsWrite(view *keyspace.SlotView, w keyspace.Written) boo
 		bytes += e.MemUsage()
 	case e.Kind() != keyspace.KindString:
 		bytes += int(min(int64(e.MemUsage()), int64(s.m.writeArgs)*argumentCopies))
-	default:
-		if _, borrowed := s.borrowed[dataOf(e)]; borrowed {
-			return false
-		}
-		if view != nil && view.Shares(e) {
-			bytes += e.StrLen()
-		}
+	case borrowed || view != nil && view.Shares(e):
+		bytes += e.StrLen()
 	}
-	return s.affords(bytes)
+	if !s.affords(bytes) {
+		s.err = ErrSnapshotMemory
+		s.drop()
+		s.m.aborted = append(s.m.aborted, s)
+		s.m.spare(int64(bytes)) // This collects the copies, before the write makes new ones.
+		return false
+	}
+	if borrowed {
+		s.large.borrowed.Detach()
+	}
+	return true
 }
 
-// borrow returns nil if the walk can copy a large value. Otherwise, it returns the string's key in
-// s.borrowed. The walk must then write it uncompressed, and hold the lock while it reads it.
-func (s *Snapshot) borrow(e *keyspace.Entry) *byte {
-	if s.still || e.Kind() != keyspace.KindString {
-		return nil
-	}
-	if size := e.StrLen(); s.tooLarge == 0 || size < s.tooLarge {
-		copies := 1
-		if !s.walker.Uncompressed {
-			copies += 2 // The output buffer grows.
-		}
-		if s.affords(copies * size) {
-			return nil
-		}
-		s.tooLarge = size // Each refusal costs a garbage collection.
-	}
-	if s.borrowed == nil {
-		s.borrowed = map[*byte]struct{}{}
-	}
-	s.borrowed[dataOf(e)] = struct{}{}
-	return dataOf(e)
+// borrows reports whether the walk is reading the bytes of e, which may be nil.
+func (s *Snapshot) borrows(e *keyspace.Entry) bool {
+	return s.large != nil && s.large.borrowed != nil && e != nil && e.Kind() == keyspace.KindString &&
+		e.Large() && &e.Str(nil)[0] == &s.large.borrowed.Str()[0]
 }
 
-// dataOf identifies the bytes of a large string.
-func dataOf(e *keyspace.Entry) *byte { return &e.Str(nil)[0] }
-
-// abort ends the snapshot during a write, and frees its copies.
-func (s *Snapshot) abort() {
-	s.err = ErrSnapshotMemory
-	s.drop()
-	s.m.aborted = append(s.m.aborted, s)
+// affordsString reports whether the walk can copy and compress a string of the given size.
+func (s *Snapshot) affordsString(size int) bool {
+	if s.tooLarge > 0 && size >= s.tooLarge {
+		return false // Each refusal costs a garbage collection.
+	}
+	copies := 1
+	if !s.walker.Uncompressed {
+		copies += 2 // The output buffer grows.
+	}
+	if !s.affords(copies * size) {
+		s.tooLarge = size
+	}
+	return s.tooLarge != size
 }
 
 // detachAborted lets the keyspace free what aborted snapshots have retained. It must run between

@@ -3,13 +3,16 @@ package fsm
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
+	"math/rand/v2"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/slots/hashslot"
+	"github.com/quorate/quorate/test/seeds"
 )
 
 // TestAbortedSnapshot checks that an abort affects neither the state nor another snapshot.
@@ -54,27 +57,70 @@ type afterUnlock func()
 func (afterUnlock) Lock()     {}
 func (f afterUnlock) Unlock() { f() }
 
-// TestSnapshotOfStringTooLargeToCopy checks that only a change to that string aborts the snapshot.
+// TestSnapshotOfStringTooLargeToCopy checks that such a string is copied only if it changes.
 func TestSnapshotOfStringTooLargeToCopy(t *testing.T) {
 	const size = 1 << 20
-	options := plain
-	options.Room = func(int64) bool { return true }
-	options.Spare = func(bytes int64) int64 { return size/2 - bytes }
-	m, key := New(options), []byte("large")
-	slot := hashslot.Of(key)
-	m.ks.Set(0, slot, key, keyspace.NewText([]byte(strings.Repeat("x", size))), false)
-	m.ks.Settle()
-	same(t, restore(t, snapshot(t, m)), m)
+	for later, wantErr := range map[int64]error{size / 2: ErrSnapshotMemory, 2 * size: nil} {
+		spare, options := int64(size/2), plain
+		options.Room = func(int64) bool { return true }
+		options.Spare = func(bytes int64) int64 { return spare - bytes }
+		m, key := New(options), []byte("large")
+		slot := hashslot.Of(key)
+		m.ks.Set(0, slot, key, keyspace.NewText([]byte(strings.Repeat("x", size))), false)
+		m.ks.Settle()
+		want := snapshot(t, m)
+		same(t, restore(t, want), m)
 
-	s := m.BeginSnapshot()
-	defer s.Release()
-	_, err := s.WriteTo(io.Discard, afterUnlock(func() {
-		if s.next > int(slot) {
-			m.ks.Modify(0, slot, m.ks.DB(0).Find(slot, key))
+		var got bytes.Buffer
+		s := m.BeginSnapshot()
+		_, err := s.WriteTo(&got, afterUnlock(func() {
+			if e := m.ks.DB(0).Find(slot, key); s.large != nil {
+				spare = later
+				m.ks.Modify(0, slot, e)
+				e.Str(nil)[size-1]++
+				m.ks.Settle()
+			}
+		}))
+		if s.Release(); !errors.Is(err, wantErr) || err == nil && !bytes.Equal(got.Bytes(), want) {
+			t.Errorf("with %d spare bytes: got %v, want %v and the earlier value", later, err, wantErr)
+		}
+	}
+}
+
+// TestSnapshotOfOneLargeSlot changes keys on both sides of the walk's position in a slot.
+func TestSnapshotOfOneLargeSlot(t *testing.T) {
+	const keys = 5000
+	r := rand.New(rand.NewPCG(seeds.New(t), 1))
+	m, slot := New(plain), hashslot.Of([]byte("tag"))
+	change := func(count int) {
+		for range count {
+			db, key := r.IntN(2), fmt.Append(nil, "{tag}", r.IntN(keys))
+			switch e := m.ks.DB(db).Find(slot, key); {
+			case e == nil:
+				m.ks.Set(db, slot, key, keyspace.NewText(bytes.Repeat(key, 20)), false)
+			case r.IntN(3) == 0:
+				m.ks.Delete(db, slot, key)
+			default:
+				m.ks.Modify(db, slot, e)
+				e.Str(nil)[0]++
+			}
 			m.ks.Settle()
 		}
-	}))
-	if !errors.Is(err, ErrSnapshotMemory) {
-		t.Errorf("got %v, want %v", err, ErrSnapshotMemory)
+	}
+	change(4 * keys)
+	for _, quiet := range []int{0, 100} { // The first write may come after the walk has begun.
+		var got bytes.Buffer
+		want, s := snapshot(t, m), m.BeginSnapshot()
+		_, err := s.WriteTo(&got, afterUnlock(func() {
+			if s.walker.Len() > 2*batch {
+				t.Errorf("one batch has %d bytes", s.walker.Len())
+			}
+			if s.next == int(slot) && s.pos >= quiet || quiet == 0 {
+				change(500)
+			}
+		}))
+		if s.Release(); err != nil || !bytes.Equal(got.Bytes(), want) {
+			t.Errorf("the snapshot differs: %v", err)
+		}
 	}
 }

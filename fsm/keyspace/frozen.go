@@ -101,6 +101,9 @@ func (v *Value) View() *Frozen {
 	return v.Freeze()
 }
 
+// Detach makes the View of a string independent of the value, which may then change.
+func (f *Frozen) Detach() { f.bytes, f.size = bytes.Clone(f.bytes), len(f.bytes) }
+
 // Thaw says that f isn't needed any more.
 func (f *Frozen) Thaw() {
 	switch {

@@ -1,7 +1,6 @@
 package keyspace
 
 import (
-	"slices"
 	"unsafe"
 
 	"github.com/quorate/quorate/internal/slab"
@@ -12,8 +11,9 @@ import (
 // for what is about to.
 type SlotView struct {
 	denseView[Entry]
-	mem   *slab.Arena // that the entries' strings are in: it lives as long as somebody has it
-	moved bool        // entries have changed places
+	mem    *slab.Arena   // that the entries' strings are in: it lives as long as somebody has it
+	moved  map[*byte]int // The original positions of the entries that have moved, by name.
+	passed int           // See Pass.
 }
 
 // slotChunk is how many entries are copied at once. An entry is 48 bytes with two
@@ -34,11 +34,16 @@ func (v *SlotView) Len() int { return v.n }
 // At returns the entry that was at position i, 0 <= i < Len.
 func (v *SlotView) At(i int) *Entry { return v.at(i) }
 
+// Pass declares that the first n entries are no longer needed, so Part and Each ignore them.
+func (v *SlotView) Pass(n int) { v.passed = n }
+
 // Each calls fn for the entries that were copied.
 func (v *SlotView) Each(fn func(*Entry)) {
-	for _, chunk := range v.chunks {
+	for c, chunk := range v.chunks {
 		for i := range chunk {
-			fn(&chunk[i])
+			if c*slotChunk+i >= v.passed {
+				fn(&chunk[i])
+			}
 		}
 	}
 }
@@ -54,8 +59,17 @@ func (v *SlotView) Keep(e *Entry) (bytes int) {
 	return len(v.chunks[pos/slotChunk]) * int(unsafe.Sizeof(*e))
 }
 
-// Moved says that entries of the slot are about to change places.
-func (v *SlotView) Moved() { v.moved = true }
+// Moved says that the last entry of the slot is about to take the place of another one.
+func (v *SlotView) Moved() {
+	last := v.of.Len() - 1
+	if last < 0 || last >= v.n || !sameName(v.at(last), v.of.At(last)) {
+		return // It is younger than the view, or has moved before.
+	}
+	if v.moved == nil {
+		v.moved = map[*byte]int{}
+	}
+	v.moved[v.at(last).Name.p] = last
+}
 
 func (v *SlotView) position(e *Entry) int {
 	if v.of.large != nil {
@@ -86,16 +100,11 @@ func (v *SlotView) sharing(e *Entry) *Entry {
 	if pos >= v.n { // they only ever move towards the beginning
 		return nil
 	}
-	c := v.at(pos)
-	if !sameName(c, e) && v.moved { // the chunk where it was has been kept then
-		for _, chunk := range v.chunks {
-			if i := slices.IndexFunc(chunk, func(c Entry) bool { return sameName(&c, e) }); i >= 0 {
-				c = &chunk[i]
-				break
-			}
-		}
+	if original, moved := v.moved[e.Name.p]; moved {
+		pos = original
 	}
-	if !sameName(c, e) || c.Value.p != e.Value.p || c.Value.p == nil || c.Value.kind != e.Value.kind {
+	c := v.at(pos)
+	if pos < v.passed || !sameName(c, e) || c.Value.p != e.Value.p || c.Value.p == nil || c.Value.kind != e.Value.kind {
 		return nil
 	}
 	return c

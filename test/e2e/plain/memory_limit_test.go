@@ -185,11 +185,10 @@ func TestMemoryLimitSurvivesWritesDuringSnapshot(t *testing.T) {
 				n.pipeline(1, fmt.Sprintf(c.create, i+1))
 			}
 			n.pipeline(c.keys, c.change(round))
-			for command, running := range map[string]string{
-				"BGREWRITEAOF": "aof_rewrite_in_progress", "BGSAVE": "rdb_bgsave_in_progress",
-			} {
+			running := map[string]string{"BGREWRITEAOF": "aof_rewrite_in_progress", "BGSAVE": "rdb_bgsave_in_progress"}
+			for _, command := range []string{"BGREWRITEAOF", "BGSAVE", "BGREWRITEAOF"} {
 				n.await(command, "Background")
-				for e2e.InfoNumber(t, n.Addr(0), "persistence", running) == 1 {
+				for e2e.InfoNumber(t, n.Addr(0), "persistence", running[command]) == 1 {
 					round++
 					n.pipeline(c.keys, c.change(round))
 				}
