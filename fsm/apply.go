@@ -121,7 +121,7 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 }
 
 func (m *Machine) endEntry() {
-	defer m.detachAborted()
+	defer m.snapshots.endEntry()
 	m.KeyLoans.endBorrowing()
 	m.Staging().endEntry()
 	m.endStep()

@@ -200,7 +200,7 @@ var (
 // runWrite runs a write command and records its effects. Unless the handler propagates something
 // else, the effect of a command that changed data is its logged form.
 func (m *Machine) runWrite(c *frame, cmd *Command) {
-	m.writeArgs = len(c.Args)
+	m.snapshots.beginWrite(cmd, c.Args)
 	if cmd.Options != nil && cmd.LaterOption(c.Args, m.runs) != nil {
 		c.Error(call.ErrSyntax)
 		return

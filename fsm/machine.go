@@ -145,10 +145,8 @@ type processState struct {
 	share   func(l MemoryLimit, used, growth int64) MemoryLimit
 	room    func(int64) bool
 	limited func() bool
-	spare   func(int64) int64
-	aborted []*Snapshot // See detachAborted.
-	// writeArgs is the number of arguments of the latest write, for Snapshot.prepareWrite.
-	writeArgs int
+
+	snapshots snapshotGuard
 
 	commands    *security.Commands
 	rules       *atomic.Pointer[map[string]*security.Rules] // Caches parsed ACL rules by text.
@@ -168,8 +166,8 @@ func newProcessState(o *Options) processState {
 		Events: o.Events, ScriptLog: o.ScriptLog, Publish: o.Publish, Stats: &Stats{},
 		messages: o.Messages, listening: o.Listening, tracker: o.Tracker, redirect: o.Redirect,
 		clock: o.Clock, dumps: o.Dumps, spools: o.Spools, memory: o.Memory, share: o.Share, room: o.Room, limited: o.Limited,
-		spare:    o.Spare,
-		commands: o.Commands, rules: &atomic.Pointer[map[string]*security.Rules]{},
+		snapshots: snapshotGuard{spare: o.Spare, limited: o.Limited},
+		commands:  o.Commands, rules: &atomic.Pointer[map[string]*security.Rules]{},
 		names: o.Names, renameSteps: renamedSteps(o.Names), interp: &script.Interpreter{},
 		running: cmp.Or(o.Running, &Running{}), brought: cmp.Or(o.Brought, &BroughtScripts{}),
 		letReads: &atomic.Bool{}, anyKeyHere: o.AnyKey, wallMicros: o.Micros,

@@ -40,7 +40,6 @@ import (
 // while it holds the lock for reading, which is enough: it is the only one who
 // changes them then, and nobody else looks.
 type Snapshot struct {
-	m       *Machine
 	head    []byte
 	staging stagingState
 	snapshotMemory
@@ -95,12 +94,12 @@ func (m *Machine) BeginUsedSnapshot() *Snapshot {
 }
 
 func (m *Machine) openSnapshot() *Snapshot {
-	s := &Snapshot{m: m, functions: m.libraries.codes(), pending: map[uint16]*slotCopy{}, selected: -1, aside: m.ks.DB(keyspace.Aside)}
+	s := &Snapshot{functions: m.libraries.codes(), pending: map[uint16]*slotCopy{}, selected: -1, aside: m.ks.DB(keyspace.Aside)}
 	for i := range m.ks.Databases() {
 		s.dbs = append(s.dbs, m.ks.DB(i))
 	}
 	s.dbs = append(s.dbs, s.aside)
-	s.remove = m.ks.BeforeWrite(s.save)
+	s.guard, s.remove = &m.snapshots, m.ks.BeforeWrite(s.save)
 	return s
 }
 
@@ -124,7 +123,7 @@ func (s *Snapshot) Release() {
 	s.remove()
 	s.staging.spool.Release()
 	s.drop()
-	s.m, s.dbs = nil, nil
+	s.guard, s.dbs = nil, nil
 }
 
 // drop forgets what is still to be written.

@@ -19,31 +19,56 @@ var ErrSnapshotMemory = errors.New("the server has no memory left for the values
 const (
 	// writeRetains is a rough size of what any write retains, apart from the old value.
 	writeRetains = 1 << 10
-	// argumentCopies bounds what one argument makes a command copy of a large value that is shared
+	// placeCopies bounds what a change at one place copies of a large value that is shared
 	// in parts. An item of a Bloom filter, for example, changes one page for each hash function.
-	argumentCopies = 128 << 10
+	placeCopies = 128 << 10
 	// allowanceShare divides the spare memory, because other shards use it too.
 	allowanceShare = 16
 )
 
+// A snapshotGuard is what a machine tells its open snapshots about memory.
+type snapshotGuard struct {
+	spare   func(int64) int64 // See Options.
+	limited func() bool
+	entries uint64   // Counts the applied entries.
+	places  int64    // Command.Scatter of the latest write in this entry, or 0.
+	aborted []func() // These remove the hooks of aborted snapshots.
+}
+
+// isLimited reports whether snapshots must ask for memory.
+func (g *snapshotGuard) isLimited() bool { return g.spare != nil && (g.limited == nil || g.limited()) }
+
+func (g *snapshotGuard) beginWrite(cmd *Command, args [][]byte) {
+	if g.places = int64(len(args)); cmd.Scatter != nil {
+		g.places = cmd.Scatter(args)
+	}
+}
+
+// endEntry lets the keyspace free what aborted snapshots have retained.
+func (g *snapshotGuard) endEntry() {
+	for _, remove := range g.aborted {
+		remove()
+	}
+	g.aborted, g.places = nil, 0
+	g.entries++
+}
+
 // snapshotMemory is the part of a Snapshot that limits its memory.
 type snapshotMemory struct {
+	guard     *snapshotGuard
 	err       error
 	allowance int64  // The bytes that it may take before it asks Options.Spare again.
-	askedAt   uint64 // The log index for which that holds.
+	askedAt   uint64 // The entry for which that holds.
 	tooLarge  int    // The smallest string whose copy did not fit, or zero.
 }
 
-// isLimited reports whether the snapshot must ask for memory.
-func (s *Snapshot) isLimited() bool { return s.m.spare != nil && s.m.memoryIsLimited() }
-
 // affords reports whether the snapshot may take that many more bytes.
 func (s *Snapshot) affords(bytes int) bool {
-	if s.allowance -= int64(bytes); s.allowance >= 0 && s.askedAt == s.m.index || !s.isLimited() {
+	if s.allowance -= int64(bytes); s.allowance >= 0 && s.askedAt == s.guard.entries || !s.guard.isLimited() {
 		return true
 	}
-	left := s.m.spare(int64(bytes))
-	s.allowance, s.askedAt = left/allowanceShare, s.m.index
+	left := s.guard.spare(int64(bytes))
+	s.allowance, s.askedAt = left/allowanceShare, s.guard.entries
 	return left >= 0
 }
 
@@ -51,7 +76,7 @@ func (s *Snapshot) affords(bytes int) bool {
 // nil if it no longer needs the slot. Even then, the keyspace frees nothing until the snapshot ends.
 func (s *Snapshot) prepareWrite(view *keyspace.SlotView, w keyspace.Written) bool {
 	borrowed := s.borrows(w.Value)
-	if !s.isLimited() && !borrowed {
+	if !s.guard.isLimited() && !borrowed {
 		return true
 	}
 	bytes := writeRetains
@@ -62,15 +87,15 @@ func (s *Snapshot) prepareWrite(view *keyspace.SlotView, w keyspace.Written) boo
 	case !e.Large():
 		bytes += e.MemUsage()
 	case e.Kind() != keyspace.KindString:
-		bytes += int(min(int64(e.MemUsage()), int64(s.m.writeArgs)*argumentCopies))
+		bytes += int(min(int64(e.MemUsage()), (1+s.guard.places)*placeCopies))
 	case borrowed || view != nil && view.Shares(e):
 		bytes += e.StrLen()
 	}
 	if !s.affords(bytes) {
 		s.err = ErrSnapshotMemory
 		s.drop()
-		s.m.aborted = append(s.m.aborted, s)
-		s.m.spare(int64(bytes)) // This collects the copies, before the write makes new ones.
+		s.guard.aborted = append(s.guard.aborted, s.remove)
+		s.guard.spare(int64(bytes)) // This collects the copies, before the write makes new ones.
 		return false
 	}
 	if borrowed {
@@ -98,13 +123,4 @@ func (s *Snapshot) affordsString(size int) bool {
 		s.tooLarge = size
 	}
 	return s.tooLarge != size
-}
-
-// detachAborted lets the keyspace free what aborted snapshots have retained. It must run between
-// commands.
-func (m *Machine) detachAborted() {
-	for _, s := range m.aborted {
-		s.remove()
-	}
-	m.aborted = nil
 }

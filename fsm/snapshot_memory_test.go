@@ -18,7 +18,6 @@ import (
 // TestAbortedSnapshot checks that an abort affects neither the state nor another snapshot.
 func TestAbortedSnapshot(t *testing.T) {
 	checks, options := 0, plain
-	options.Room = func(int64) bool { return true }
 	options.Spare = func(int64) int64 {
 		if checks--; checks == 0 {
 			return -1
@@ -62,7 +61,6 @@ func TestSnapshotOfStringTooLargeToCopy(t *testing.T) {
 	const size = 1 << 20
 	for later, wantErr := range map[int64]error{size / 2: ErrSnapshotMemory, 2 * size: nil} {
 		spare, options := int64(size/2), plain
-		options.Room = func(int64) bool { return true }
 		options.Spare = func(bytes int64) int64 { return spare - bytes }
 		m, key := New(options), []byte("large")
 		slot := hashslot.Of(key)

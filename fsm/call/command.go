@@ -49,6 +49,9 @@ type Command struct {
 	// InPlace reports whether a write is certain not to grow the data. Such a write runs even if the
 	// process is out of memory. It does not affect maxmemory.
 	InPlace func(*ReadCall) bool
+	// Scatter returns at how many scattered places a write may change a value. An open snapshot copies
+	// a part of the value for each. Nil means one place for each argument.
+	Scatter func(args [][]byte) int64
 	// Metered means that a script is not charged for the size of the values, although the command is
 	// not flagged as fast. The handler reports any longer work with AddWork.
 	Metered bool

@@ -136,7 +136,7 @@ var listCommands = []*call.Command{
 		Syntax:  "key <BEFORE | AFTER> pivot element",
 		Summary: "Inserts an element into a list, before or after the first occurrence of another element.",
 	}},
-	{Write: lrem, Spec: command.Spec{
+	{Write: lrem, Scatter: call.ScattersCount(2), Spec: command.Spec{
 		Name: "LREM", Arity: 4, Flags: command.Write, ACL: command.List,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyDelete),
 		Group: "list", Since: "1.0.0", Complexity: "O(N+M) where N is the length of the list and M the number of elements removed",

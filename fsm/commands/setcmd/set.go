@@ -72,7 +72,7 @@ var setCommands = []*call.Command{
 		Syntax:  "source destination member",
 		Summary: "Moves a member from one set to another.",
 	}},
-	{Write: spop, Spec: command.Spec{
+	{Write: spop, Scatter: call.ScattersCount(1), Spec: command.Spec{
 		Name: "SPOP", Arity: -2, Flags: command.Write | command.Fast, ACL: command.Set,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyDelete),
 		Group: "set", Since: "1.0.0", Complexity: "O(1), with a count O(N) where N is the count",

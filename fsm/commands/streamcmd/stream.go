@@ -187,7 +187,7 @@ var xgroupCommands = []*call.Command{
 		Syntax:  "key groupname consumername",
 		Summary: "Makes a consumer of a group.",
 	}},
-	{Write: xgroupDelConsumer, Capture: call.Consumes, Spec: command.Spec{
+	{Write: xgroupDelConsumer, Scatter: call.ScattersAll, Capture: call.Consumes, Spec: command.Spec{
 		Name: "DELCONSUMER", Arity: 5, Flags: command.Write, ACL: command.Stream,
 		Keys:  streamSubKey(command.KeyRW | command.KeyDelete),
 		Group: "stream", Since: "5.0.0", Complexity: "O(N) where N is the number of the consumer's pending entries",

@@ -154,42 +154,42 @@ var zsetCommands = []*call.Command{
 		Syntax:  "key max min [LIMIT offset count]",
 		Summary: "Returns the members of a sorted set in a lexicographical range, in reverse order, if all scores are equal.",
 	}},
-	{Write: zremrangebyrank, Spec: command.Spec{
+	{Write: zremrangebyrank, Scatter: call.ScattersAll, Spec: command.Spec{
 		Name: "ZREMRANGEBYRANK", Arity: 4, Flags: command.Write, ACL: command.SortedSet,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyDelete),
 		Group: "sorted-set", Since: "2.0.0", Complexity: "O(log(N)+M*log(N)) where N is the size of the sorted set and M the number of members removed",
 		Syntax:  "key start stop",
 		Summary: "Removes the members of a sorted set in a range of ranks.",
 	}},
-	{Write: zremrangebyscore, Spec: command.Spec{
+	{Write: zremrangebyscore, Scatter: call.ScattersAll, Spec: command.Spec{
 		Name: "ZREMRANGEBYSCORE", Arity: 4, Flags: command.Write, ACL: command.SortedSet,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyDelete),
 		Group: "sorted-set", Since: "1.2.0", Complexity: "O(log(N)+M*log(N)) where N is the size of the sorted set and M the number of members removed",
 		Syntax:  "key min max",
 		Summary: "Removes the members of a sorted set in a range of scores.",
 	}},
-	{Write: zremrangebylex, Spec: command.Spec{
+	{Write: zremrangebylex, Scatter: call.ScattersAll, Spec: command.Spec{
 		Name: "ZREMRANGEBYLEX", Arity: 4, Flags: command.Write, ACL: command.SortedSet,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyDelete),
 		Group: "sorted-set", Since: "2.8.9", Complexity: "O(log(N)+M*log(N)) where N is the size of the sorted set and M the number of members removed",
 		Syntax:  "key min max",
 		Summary: "Removes the members of a sorted set in a lexicographical range, if all scores are equal.",
 	}},
-	{Write: zpopmin, Spec: command.Spec{
+	{Write: zpopmin, Scatter: call.ScattersCount(1), Spec: command.Spec{
 		Name: "ZPOPMIN", Arity: -2, Flags: command.Write | command.Fast, ACL: command.SortedSet,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyDelete),
 		Group: "sorted-set", Since: "5.0.0", Complexity: "O(M*log(N)) where N is the size of the sorted set and M the number of members removed",
 		Syntax:  "key [count]",
 		Summary: "Removes the members with the lowest scores from a sorted set and returns them.",
 	}},
-	{Write: zpopmax, Spec: command.Spec{
+	{Write: zpopmax, Scatter: call.ScattersCount(1), Spec: command.Spec{
 		Name: "ZPOPMAX", Arity: -2, Flags: command.Write | command.Fast, ACL: command.SortedSet,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyDelete),
 		Group: "sorted-set", Since: "5.0.0", Complexity: "O(M*log(N)) where N is the size of the sorted set and M the number of members removed",
 		Syntax:  "key [count]",
 		Summary: "Removes the members with the highest scores from a sorted set and returns them.",
 	}},
-	{Write: zmpop, Extents: call.MultiPopExtents(keyspace.KindZSet, 1), Spec: command.Spec{
+	{Write: zmpop, Scatter: call.ScattersCount(1), Extents: call.MultiPopExtents(keyspace.KindZSet, 1), Spec: command.Spec{
 		Name: "ZMPOP", Arity: -4, Flags: command.Write | command.MovableKeys, ACL: command.SortedSet,
 		Keys:  call.CountedKeys(command.KeyRW | command.KeyAccess | command.KeyDelete),
 		Group: "sorted-set", Since: "7.0.0", Complexity: "O(K+M*log(N)) where K is the number of keys, N the size of the sorted set and M the number of members removed",

@@ -202,3 +202,21 @@ func TestMemoryLimitSurvivesWritesDuringSnapshot(t *testing.T) {
 		})
 	}
 }
+
+// TestMemoryLimitSurvivesListSweepDuringSnapshot changes every node of a list with one short command.
+func TestMemoryLimitSurvivesListSweepDuringSnapshot(t *testing.T) {
+	n := startLimited(t)
+	for range 35 {
+		n.pipeline(1000, "RPUSH list marker "+strings.Repeat("x", 4000))
+	}
+	n.await("BGSAVE", "Background")
+	e2e.Eventually(t, "the snapshot has begun", func() error {
+		if e2e.InfoNumber(t, n.Addr(0), "persistence", "current_save_keys_total") == 0 &&
+			e2e.InfoNumber(t, n.Addr(0), "persistence", "rdb_bgsave_in_progress") == 1 {
+			return errors.New("it has no keys yet")
+		}
+		return nil
+	})
+	n.pipeline(1, "LREM list 0 marker")
+	n.await("LLEN list", "35000")
+}

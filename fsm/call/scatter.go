@@ -1,0 +1,25 @@
+package call
+
+import (
+	"math"
+
+	"github.com/quorate/quorate/fsm/keyspace"
+)
+
+// ScattersAll is Command.Scatter for a write that may change all of a value.
+func ScattersAll([][]byte) int64 { return math.MaxInt32 }
+
+// ScattersCount returns Command.Scatter for a write with an optional count, where 0 may mean all
+// elements. fromEnd is the count's position, starting with 1 for the last argument.
+func ScattersCount(fromEnd int) func([][]byte) int64 {
+	return func(args [][]byte) int64 {
+		count, given := keyspace.ParseInt(args[max(len(args)-fromEnd, 0)])
+		if !given {
+			return 1
+		}
+		if count = max(count, -count); count <= 0 {
+			return ScattersAll(args)
+		}
+		return min(count, ScattersAll(args))
+	}
+}
