@@ -243,7 +243,7 @@ type Options struct {
 	// Limited reports whether the process has a memory limit now. If it is nil, Room is always asked.
 	Limited func() bool
 	// Spare returns the memory that open snapshots may still take after the given number of bytes.
-	// It is negative if those do not fit. Nil means no limit.
+	// It is negative if those do not fit even after a garbage collection. Nil means no limit.
 	Spare func(bytes int64) int64
 	// Commands lists the commands that ACL rules can name. Nil means the data commands.
 	Commands *security.Commands

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"errors"
+	"math"
 
 	"github.com/quorate/quorate/fsm/keyspace"
 )
@@ -24,6 +25,9 @@ const (
 	placeCopies = 128 << 10
 	// allowanceShare divides the spare memory, because other shards use it too.
 	allowanceShare = 16
+	// Heavy writes also produce garbage, so a share of what they were charged must stay free. A fixed
+	// margin would keep a full node from taking a snapshot even while it has few writes.
+	marginShare, maxMargin = 4, 16 << 20
 )
 
 // A snapshotGuard is what a machine tells its open snapshots about memory.
@@ -59,6 +63,7 @@ type snapshotMemory struct {
 	err       error
 	allowance int64  // The bytes that it may take before it asks Options.Spare again.
 	askedAt   uint64 // The entry for which that holds.
+	margin    int64  // See marginShare.
 	tooLarge  int    // The smallest string whose copy did not fit, or zero.
 }
 
@@ -67,7 +72,7 @@ func (s *Snapshot) affords(bytes int) bool {
 	if s.allowance -= int64(bytes); s.allowance >= 0 && s.askedAt == s.guard.entries || !s.guard.isLimited() {
 		return true
 	}
-	left := s.guard.spare(int64(bytes))
+	left := s.guard.spare(int64(bytes) + s.margin)
 	s.allowance, s.askedAt = left/allowanceShare, s.guard.entries
 	return left >= 0
 }
@@ -91,11 +96,12 @@ func (s *Snapshot) prepareWrite(view *keyspace.SlotView, w keyspace.Written) boo
 	case borrowed || view != nil && view.Shares(e):
 		bytes += e.StrLen()
 	}
+	s.margin = min(s.margin+int64(bytes)/marginShare, maxMargin)
 	if !s.affords(bytes) {
 		s.err = ErrSnapshotMemory
 		s.drop()
 		s.guard.aborted = append(s.guard.aborted, s.remove)
-		s.guard.spare(int64(bytes)) // This collects the copies, before the write makes new ones.
+		s.guard.spare(math.MaxInt64 / 2) // A refusal collects the copies, before the write makes new ones.
 		return false
 	}
 	if borrowed {

@@ -15,7 +15,11 @@ const shortValue = 32
 func mayNeed(args [][]byte) bool { return len(args) > 3 && mayMultiply(args[2], args[3:]) }
 
 func mayMultiply(path []byte, values [][]byte) bool {
-	return (bytes.ContainsAny(path, "*?,:") || bytes.Contains(path, []byte(".."))) && totalSize(values) > shortValue
+	return mayMatchMany(path) && totalSize(values) > shortValue
+}
+
+func mayMatchMany(path []byte) bool {
+	return bytes.ContainsAny(path, "*?,:") || bytes.Contains(path, []byte(".."))
 }
 
 func totalSize(values [][]byte) (size int64) {
@@ -51,4 +55,18 @@ func copiedBytes(c *call.ReadCall, key, path []byte, values [][]byte, b *jsonpat
 	before := b.Spent()
 	b.Spend(int64(max(len(found)-1, 0)) * totalSize(values) / copiedBytesPerStep)
 	return (b.Spent() - before) * copiedBytesPerStep
+}
+
+// scatter implements call.Command.Scatter. Only JSON.MSET has several paths, and taking another
+// argument for one merely overestimates.
+func scatter(args [][]byte) int64 {
+	for i := 2; i < len(args); i += 3 {
+		if mayMatchMany(args[i]) {
+			return call.ScattersAll(args)
+		}
+	}
+	if len(args) > 3 && call.IsWord(args[0], "JSON.MERGE") {
+		return int64(bytes.Count(args[3], []byte(":")))
+	}
+	return int64(len(args))
 }

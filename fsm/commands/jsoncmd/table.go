@@ -184,6 +184,9 @@ func complete(all []*call.Command) []*call.Command {
 	for _, c := range all {
 		c.Level, c.ACL, c.Group, c.Since = rules.JSON, command.JSON, "module", "8.0.0"
 		c.Complexity = cmp.Or(c.Complexity, "O(N) where N is the size of the values that are visited or written")
+		if c.Write != nil {
+			c.Scatter = scatter
+		}
 		complete(c.Sub)
 	}
 	return all

@@ -203,20 +203,42 @@ func TestMemoryLimitSurvivesWritesDuringSnapshot(t *testing.T) {
 	}
 }
 
-// TestMemoryLimitSurvivesListSweepDuringSnapshot changes every node of a list with one short command.
-func TestMemoryLimitSurvivesListSweepDuringSnapshot(t *testing.T) {
-	n := startLimited(t)
-	for range 35 {
-		n.pipeline(1000, "RPUSH list marker "+strings.Repeat("x", 4000))
+// TestMemoryLimitSurvivesSweepsDuringSnapshot changes all parts of the values with short commands,
+// in one log entry.
+func TestMemoryLimitSurvivesSweepsDuringSnapshot(t *testing.T) {
+	items := strings.Repeat(" marker "+strings.Repeat("x", 4000), 500)
+	document := "[" + strings.Repeat(`{"n":1,"text":"`+strings.Repeat("x", 180)+`"},`, 10000) + "0]"
+	for name, c := range map[string]struct{ create, sweep string }{
+		"one list":  {"RPUSH {k}0" + items, "LREM {k}{n} 0 marker"},
+		"lists":     {"RPUSH {k}{n}" + items, "LREM {k}{n} 0 marker"},
+		"documents": {"JSON.SET {k}{n} $ " + document, "JSON.SET {k}{n} $[*].n 2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := startLimited(t)
+			conn := e2e.DialNode(t, n.Cluster, 0)
+			do := func(command string, i int) {
+				reply, err := conn.Do(strings.Fields(strings.ReplaceAll(command, "{n}", fmt.Sprint(i)))...)
+				if e2e.Must(t, err); reply.IsError() {
+					t.Fatalf("%.40s: %s", command, reply.Str)
+				}
+			}
+			const count = 65
+			for i := range count {
+				do(c.create, i)
+			}
+			do("MULTI", 0)
+			for i := range count {
+				do(c.sweep, i)
+			}
+			n.await("BGSAVE", "Background")
+			e2e.Eventually(t, "the snapshot has begun", func() error {
+				if e2e.InfoNumber(t, n.Addr(0), "persistence", "current_save_keys_total") == 0 &&
+					e2e.InfoNumber(t, n.Addr(0), "persistence", "rdb_bgsave_in_progress") == 1 {
+					return errors.New("it has no keys yet")
+				}
+				return nil
+			})
+			do("EXEC", 0)
+		})
 	}
-	n.await("BGSAVE", "Background")
-	e2e.Eventually(t, "the snapshot has begun", func() error {
-		if e2e.InfoNumber(t, n.Addr(0), "persistence", "current_save_keys_total") == 0 &&
-			e2e.InfoNumber(t, n.Addr(0), "persistence", "rdb_bgsave_in_progress") == 1 {
-			return errors.New("it has no keys yet")
-		}
-		return nil
-	})
-	n.pipeline(1, "LREM list 0 marker")
-	n.await("LLEN list", "35000")
 }
