@@ -65,6 +65,19 @@ func (m *Machine) needs(cmd *Command, args [][]byte, db int, now int64) int64 {
 	return cmd.Needs(&m.probe(db, args, now).ReadCall, cmd)
 }
 
+// Rewrites returns the largest Command.Rewrites of the commands in op, or 0 without a memory limit.
+func (m *Machine) Rewrites(op *Op) (most int64) {
+	op.eachCommand(func(op *Op) { most = max(most, m.rewrites(op.Cmd, op.Args, op.DB)) })
+	return most
+}
+
+func (m *Machine) rewrites(cmd *Command, args [][]byte, db int) int64 {
+	if cmd.Rewrites == nil || !m.memoryIsLimited() || !cmd.ArityOK(len(args)) {
+		return 0
+	}
+	return cmd.Rewrites(&m.probe(db, args, m.now).ReadCall)
+}
+
 // Unaffordable replaces operation i, for which the process lacks memory, with an error reply.
 func (u *Unit) Unaffordable(i int) {
 	w := resp.Writer{}

@@ -25,26 +25,28 @@ const (
 	placeCopies = 128 << 10
 	// allowanceShare divides the spare memory, because other shards use it too.
 	allowanceShare = 16
-	// Heavy writes also produce garbage, so a share of what they were charged must stay free. A fixed
-	// margin would keep a full node from taking a snapshot even while it has few writes.
-	marginShare, maxMargin = 4, 16 << 20
 )
 
 // A snapshotGuard is what a machine tells its open snapshots about memory.
 type snapshotGuard struct {
-	spare   func(int64) int64 // See Options.
-	limited func() bool
-	entries uint64   // Counts the applied entries.
-	places  int64    // Command.Scatter of the latest write in this entry, or 0.
-	aborted []func() // These remove the hooks of aborted snapshots.
+	spare     func(int64) int64 // See Options.
+	limited   func() bool
+	entries   uint64   // Counts the applied entries.
+	places    int64    // Command.Scatter of the latest write in this entry, or 0.
+	rewritten int64    // Command.Rewrites of that write.
+	aborted   []func() // These remove the hooks of aborted snapshots.
 }
 
 // isLimited reports whether snapshots must ask for memory.
 func (g *snapshotGuard) isLimited() bool { return g.spare != nil && (g.limited == nil || g.limited()) }
 
-func (g *snapshotGuard) beginWrite(cmd *Command, args [][]byte) {
+// beginWrite precedes a write. rewritten is the result of Command.Rewrites.
+func (g *snapshotGuard) beginWrite(cmd *Command, args [][]byte, rewritten int64) {
 	if g.places = int64(len(args)); cmd.Scatter != nil {
 		g.places = cmd.Scatter(args)
+	}
+	if g.rewritten = rewritten; rewritten > 0 && g.isLimited() {
+		g.spare(rewritten) // This collects what earlier commands of the entry have replaced.
 	}
 }
 
@@ -53,7 +55,7 @@ func (g *snapshotGuard) endEntry() {
 	for _, remove := range g.aborted {
 		remove()
 	}
-	g.aborted, g.places = nil, 0
+	g.aborted, g.places, g.rewritten = nil, 0, 0
 	g.entries++
 }
 
@@ -63,7 +65,6 @@ type snapshotMemory struct {
 	err       error
 	allowance int64  // The bytes that it may take before it asks Options.Spare again.
 	askedAt   uint64 // The entry for which that holds.
-	margin    int64  // See marginShare.
 	tooLarge  int    // The smallest string whose copy did not fit, or zero.
 }
 
@@ -72,7 +73,7 @@ func (s *Snapshot) affords(bytes int) bool {
 	if s.allowance -= int64(bytes); s.allowance >= 0 && s.askedAt == s.guard.entries || !s.guard.isLimited() {
 		return true
 	}
-	left := s.guard.spare(int64(bytes) + s.margin)
+	left := s.guard.spare(int64(bytes))
 	s.allowance, s.askedAt = left/allowanceShare, s.guard.entries
 	return left >= 0
 }
@@ -84,7 +85,8 @@ func (s *Snapshot) prepareWrite(view *keyspace.SlotView, w keyspace.Written) boo
 	if !s.guard.isLimited() && !borrowed {
 		return true
 	}
-	bytes := writeRetains
+	// A rewrite precedes this call, so leave space for the next one and for its garbage.
+	bytes := writeRetains + 2*int(s.guard.rewritten)
 	switch e := w.Value; {
 	case e == nil && w.Entry != nil:
 		s.allowance -= int64(w.Entry.MemUsage()) // It is allocated already, but is not freed.
@@ -96,7 +98,6 @@ func (s *Snapshot) prepareWrite(view *keyspace.SlotView, w keyspace.Written) boo
 	case borrowed || view != nil && view.Shares(e):
 		bytes += e.StrLen()
 	}
-	s.margin = min(s.margin+int64(bytes)/marginShare, maxMargin)
 	if !s.affords(bytes) {
 		s.err = ErrSnapshotMemory
 		s.drop()

@@ -42,7 +42,7 @@ func (s *shardState) needs(op *fsm.Op) (n int64) {
 	if s.unusable != nil {
 		return n
 	}
-	n += s.machine.Needs(op)
+	n += s.machine.Needs(op) + s.machine.Rewrites(op)
 	for i := range op.Tx {
 		n += s.machine.Needs(&op.Tx[i])
 	}

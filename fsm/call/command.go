@@ -44,6 +44,9 @@ type Command struct {
 	// MayNeed reports whether Needs can be above zero with these arguments. Nil means always. Set it
 	// for a frequent command, because each call of Needs allocates.
 	MayNeed func(args [][]byte) bool
+	// Rewrites returns how many bytes a write needs while it builds a new version of a value beside
+	// the old one. Unlike Needs, it is temporary, and never affects the replicated state.
+	Rewrites func(*ReadCall) int64
 	// Reserves means that the handler calls WriteCall.Reserve.
 	Reserves bool
 	// InPlace reports whether a write is certain not to grow the data. Such a write runs even if the

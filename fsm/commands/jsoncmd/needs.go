@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/jsondoc"
 	"github.com/quorate/quorate/fsm/jsonpath"
 )
 
@@ -57,16 +58,20 @@ func copiedBytes(c *call.ReadCall, key, path []byte, values [][]byte, b *jsonpat
 	return (b.Spent() - before) * copiedBytesPerStep
 }
 
-// scatter implements call.Command.Scatter. Only JSON.MSET has several paths, and taking another
-// argument for one merely overestimates.
-func scatter(args [][]byte) int64 {
-	for i := 2; i < len(args); i += 3 {
-		if mayMatchMany(args[i]) {
-			return call.ScattersAll(args)
+// rewrites implements call.Command.Rewrites. Each match may be in a leaf of its own.
+func rewrites(c *call.ReadCall) (size int64) {
+	const smallDocument, matchBytes = 256 << 10, 256
+	var b jsonpath.Budget
+	for i := 1; i+1 < len(c.Args) && (i == 1 || call.IsWord(c.Args[0], "JSON.MSET")); i += 3 {
+		e := c.Peek(c.Args[i])
+		if e == nil || e.ObjectType() != objectType || e.MemUsage() < smallDocument || !mayMatchMany(c.Args[i+1]) {
+			continue
+		}
+		if p, err := jsonpath.Parse(string(c.Args[i+1])); err == nil {
+			found, _ := p.AppendValues(nil, e.Object().(*document).root, &b) // The handler reports errors.
+			matches := int64(len(found))
+			size += min(int64(e.MemUsage()), matches*jsondoc.FlatSize) + matches*matchBytes
 		}
 	}
-	if len(args) > 3 && call.IsWord(args[0], "JSON.MERGE") {
-		return int64(bytes.Count(args[3], []byte(":")))
-	}
-	return int64(len(args))
+	return size
 }

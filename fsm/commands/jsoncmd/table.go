@@ -185,7 +185,7 @@ func complete(all []*call.Command) []*call.Command {
 		c.Level, c.ACL, c.Group, c.Since = rules.JSON, command.JSON, "module", "8.0.0"
 		c.Complexity = cmp.Or(c.Complexity, "O(N) where N is the size of the values that are visited or written")
 		if c.Write != nil {
-			c.Scatter = scatter
+			c.Rewrites = rewrites
 		}
 		complete(c.Sub)
 	}

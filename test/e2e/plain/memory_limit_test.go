@@ -242,3 +242,14 @@ func TestMemoryLimitSurvivesSweepsDuringSnapshot(t *testing.T) {
 		})
 	}
 }
+
+// TestMemoryLimitRefusesRewriteOfLargeDocument uses a document that does not fit twice.
+func TestMemoryLimitRefusesRewriteOfLargeDocument(t *testing.T) {
+	n := startLimited(t)
+	n.await("JSON.SET doc $ []", "OK")
+	for range 70 {
+		n.pipeline(1, "JSON.ARRAPPEND doc $"+strings.Repeat(` {"a:b":1,"text":"`+strings.Repeat("x", 1900)+`"}`, 1000))
+	}
+	n.await(`JSON.NUMINCRBY doc $[*]["a:b"] 1`, "OOM")
+	n.await(`JSON.NUMINCRBY doc $[7]["a:b"] 1`, "[2]")
+}
