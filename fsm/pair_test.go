@@ -152,7 +152,7 @@ func (p *pair) compare() {
 // ofOneReplica are the fields of a Machine that replicas needn't agree about.
 const ofOneReplica = " strangers bringing runs steps frame step deny ceiling access shardAnswers scriptFlushes skip outgoing streaming foreign watches memory waiters commands rules redirect" +
 	" tracker feed client Events listening heard ScriptLog Publish messages source ordering wallMicros dryRun flushed Stats interp running brought letScripts letReads names renameSteps" +
-	" allShardsHeld entryNames budget room dumps clock changed hits misses hosts recent previousClock "
+	" allShardsHeld entryNames budget room snapshots dumps clock changed hits misses hosts recent previousClock "
 
 // compareState fails unless all else that two machines know is the same. What a snapshot doesn't hold differs after one was restored, and
 // then commands do different things.
