@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -58,5 +59,32 @@ func TestScriptPaysForJSONPaths(t *testing.T) {
 	}
 	if got := loop(`$[?@=~"(a?){1000}b"]`); !strings.Contains(got, "more steps") {
 		t.Errorf("an expensive path: %q", got)
+	}
+}
+
+// TestJSONRewrites checks how much of a document of 2 MiB a write expects to rebuild, in MiB.
+func TestJSONRewrites(t *testing.T) {
+	object := func(value string) string {
+		members := make([]string, 2100)
+		for i := range members {
+			members[i] = fmt.Sprintf(`"m:%d":%s`, i, value)
+		}
+		return "{" + strings.Join(members, ",") + "}"
+	}
+	p := newPair(t, Options{Room: func(int64) bool { return true }})
+	p.apply(0, p.op("JSON.SET", "doc", "$", object(`{"n":1,"text":"`+strings.Repeat("x", 980)+`"}`)))
+	for _, c := range []struct {
+		name, path, value string
+		want              int64
+	}{
+		{"JSON.SET", "$.*.n", "2", 2},
+		{"JSON.SET", `$["m:1"].n`, "2", 0},
+		{"JSON.MERGE", "$", object(`{"n":2}`), 2},
+		{"JSON.MERGE", "$", `{"m:1":{"n":2}}`, 0},
+	} {
+		op := p.op(c.name, "doc", c.path, c.value)
+		if got := p.leader.Rewrites(&op) >> 20; got != c.want {
+			t.Errorf("%s %s %.20s: got %d, want %d", c.name, c.path, c.value, got, c.want)
+		}
 	}
 }

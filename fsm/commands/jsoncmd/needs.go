@@ -2,6 +2,7 @@ package jsoncmd
 
 import (
 	"bytes"
+	"math"
 
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/jsondoc"
@@ -58,19 +59,27 @@ func copiedBytes(c *call.ReadCall, key, path []byte, values [][]byte, b *jsonpat
 	return (b.Spent() - before) * copiedBytesPerStep
 }
 
-// rewrites implements call.Command.Rewrites. Each match may be in a leaf of its own.
+// rewrites implements call.Command.Rewrites. Each match, and each member of a merge patch, may be
+// in a leaf of its own.
 func rewrites(c *call.ReadCall) (size int64) {
 	const smallDocument, matchBytes = 256 << 10, 256
 	var b jsonpath.Budget
 	for i := 1; i+1 < len(c.Args) && (i == 1 || call.IsWord(c.Args[0], "JSON.MSET")); i += 3 {
 		e := c.Peek(c.Args[i])
-		if e == nil || e.ObjectType() != objectType || e.MemUsage() < smallDocument || !mayMatchMany(c.Args[i+1]) {
+		if e == nil || e.ObjectType() != objectType || e.MemUsage() < smallDocument {
+			continue
+		}
+		members := 1
+		if call.IsWord(c.Args[0], "JSON.MERGE") {
+			members = max(bytes.Count(c.Args[3], []byte(`":`)), 1)
+		}
+		if members == 1 && !mayMatchMany(c.Args[i+1]) {
 			continue
 		}
 		if p, err := jsonpath.Parse(string(c.Args[i+1])); err == nil {
 			found, _ := p.AppendValues(nil, e.Object().(*document).root, &b) // The handler reports errors.
 			matches := int64(len(found))
-			size += min(int64(e.MemUsage()), matches*jsondoc.FlatSize) + matches*matchBytes
+			size += min(int64(e.MemUsage()), min(matches*int64(members), math.MaxInt32)*jsondoc.FlatSize) + matches*matchBytes
 		}
 	}
 	return size
