@@ -64,6 +64,22 @@ func (c *Conn) Receive() (Reply, error) {
 	return Parse(raw)
 }
 
+// SkipKeepAlives discards the newlines that a server may send before it answers PSYNC.
+func (c *Conn) SkipKeepAlives() error {
+	if err := c.SetReadDeadline(time.Now().Add(c.timeout)); err != nil {
+		return err
+	}
+	for {
+		b, err := c.br.ReadByte()
+		if err != nil {
+			return err
+		}
+		if b != '\n' {
+			return c.br.UnreadByte()
+		}
+	}
+}
+
 // Do sends one command and reads its reply. An error reply is a Reply, not an error.
 func (c *Conn) Do(args ...string) (Reply, error) {
 	c.Send(args...)

@@ -73,6 +73,19 @@ func TestImportReportsIncompleteCommands(t *testing.T) {
 	expectLogged(t, p, "no timestamp", 1)
 }
 
+// requestFullSync makes a new connection a replica. As in Redis, the server sends empty lines to
+// keep it alive until the reply is ready.
+func requestFullSync(t *testing.T, conn *wire.Conn) {
+	t.Helper()
+	conn.Send("PSYNC", "?", "-1")
+	e2e.Must(t, conn.Flush())
+	e2e.Must(t, conn.SkipKeepAlives())
+	reply, err := conn.Receive()
+	if e2e.Must(t, err); !strings.HasPrefix(string(reply.Str), "FULLRESYNC") {
+		t.Fatalf("got %q", reply.Raw)
+	}
+}
+
 // Redis drops a rule if it receives a sample between the two halves.
 func TestRuleBetweenShardsSynchronizesRedisAgain(t *testing.T) {
 	t.Parallel()
@@ -85,10 +98,7 @@ func TestRuleBetweenShardsSynchronizesRedisAgain(t *testing.T) {
 		{"TS.MADD {a}s 1 1 {a}s 11 1 {a}s 21 1", "RENAME {a}s {a}renamed"},
 		{"TS.DELETERULE {a}renamed {b}d", "RENAME {a}d {c}d"},
 	} {
-		replica := e2e.DialNode(t, c, 0)
-		if reply := e2e.Do(t, replica, "PSYNC", "?", "-1"); !strings.HasPrefix(string(reply.Str), "FULLRESYNC") {
-			t.Fatalf("got %q", reply.Raw)
-		}
+		requestFullSync(t, e2e.DialNode(t, c, 0))
 		awaitReplyWith(t, addr, "INFO replication", "state=online")
 		mustSucceed(t, addr, step[0], "EXISTS {a}s {a}d {b}d {a}renamed") // That waits for write-backs.
 		expectLogged(t, c.Node(0), "disconnecting a replica", i)
@@ -111,7 +121,7 @@ func TestRestoreSendsDestinationsFirst(t *testing.T) {
 	}
 	events := e2e.DialNode(t, c, 0)
 	e2e.Do(t, events, "SUBSCRIBE", "__keyevent@0__:restore")
-	e2e.Do(t, e2e.DialNode(t, c, 0), "PSYNC", "?", "-1")
+	requestFullSync(t, e2e.DialNode(t, c, 0))
 	awaitReplyWith(t, c.Addr(0), "INFO replication", "state=online")
 	e2e.MustRun(t, []string{"restore", "--from", backUp(t, source), "--to", c.Addr(0)})
 	for _, want := range strings.Repeat("d", pairs) + strings.Repeat("s", pairs) {

@@ -63,6 +63,10 @@ func TestReplayedFilterKeepsItsHash(t *testing.T) {
 			if !strings.Contains(info, "aof_rewrite_in_progress:0") || !strings.Contains(info, "aof_rewrite_scheduled:0") {
 				return errors.New(info)
 			}
+			// Clients are served a moment before the first rewrite begins.
+			if !strings.Contains(info, "aof_enabled:1") || strings.Contains(info, "aof_last_rewrite_time_sec:-1") {
+				return errors.New(info)
+			}
 			return nil
 		})
 		e2e.Do(t, conn, "BF.RESERVE", "f", "0.25", "100")
