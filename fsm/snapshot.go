@@ -310,8 +310,9 @@ func (s *Snapshot) entries(n int, slot uint16) (count int, at func(int) *keyspac
 	if c, saved := s.pending[slot]; saved {
 		return c.views[n].Len(), c.views[n].At
 	}
-	if s.err != nil {
-		return 0, nil // The database may have been freed.
+	// After an abort, the database may have been freed. Most slots are empty, and at would allocate.
+	if s.err != nil || s.dbs[n].Slot(slot).Len() == 0 {
+		return 0, nil
 	}
 	dict := s.dbs[n].Slot(slot)
 	return dict.Len(), dict.At

@@ -122,3 +122,11 @@ func TestSnapshotOfOneLargeSlot(t *testing.T) {
 		}
 	}
 }
+
+// TestSnapshotDoesNotAllocateForEachSlot matters for FLUSHALL, which waits for a file of each shard.
+func TestSnapshotDoesNotAllocateForEachSlot(t *testing.T) {
+	m := New(plain)
+	if n := testing.AllocsPerRun(1, func() { snapshot(t, m) }); n > hashslot.Count/10 {
+		t.Errorf("a snapshot without keys makes %.0f allocations", n)
+	}
+}
