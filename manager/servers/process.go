@@ -26,7 +26,7 @@ const (
 	lookEvery  = 500 * time.Millisecond // at a process that isn't our child
 	endsWithin = 2 * time.Minute        // a server that hands over its leaderships and writes its files
 	largestLog = 16 << 20
-	emptyFor   = time.Second // a pidfile, if its server lives
+	emptyFor   = time.Second // a pidfile or a command line, if its server lives
 )
 
 // process keeps one server running.

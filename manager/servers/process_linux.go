@@ -5,12 +5,19 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"time"
 )
 
 // runs reports whether a process runs that was started with a configuration file: process IDs are used again.
 func runs(pid int, config string) bool {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-	return err == nil && bytes.Contains(b, []byte(config)) // a dead one that nobody has waited for has no command line
+	for began := time.Now(); time.Since(began) < emptyFor; time.Sleep(time.Millisecond) {
+		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+		// The command line is empty while a program is being loaded. A zombie has no program either.
+		if err != nil || len(b) > 0 || runsWhat(pid, "") == "" {
+			return bytes.Contains(b, []byte(config))
+		}
+	}
+	return false
 }
 
 // runsWhat returns the program of a process; known is what it would be if the system didn't say.
