@@ -185,6 +185,7 @@ type Group struct {
 	captureNews  chan struct{}
 	marks        rounds[Mark] // see FetchMark
 	queue        queue
+	proposing    sync.Mutex // held while entries are built and committed; see Import
 	throttle     backlogThrottle
 	flight       flight
 	gate         gate // holds back commands for slots that are being migrated

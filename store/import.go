@@ -15,7 +15,7 @@ import (
 
 // Import puts an RDB file's keys and functions in the place of the group's, or
 // with merge beside them, and returns when they are on stable storage. After an
-// error of the file nothing has changed. Writes under way hear ErrUncertain;
+// error of the file nothing has changed. Writes wait until it returns;
 // watches and what clients have cached are void.
 //
 // Only a group of one takes a file. The library puts it in force at the leader
@@ -33,6 +33,9 @@ func (g *Group) Import(file io.Reader, merge bool) (n fsm.Loaded, err error) {
 		return n, err
 	}
 	defer resume()
+	// The new state continues the current one, so it would lack the effect of any later entry.
+	g.proposing.Lock()
+	defer g.proposing.Unlock()
 	g.mu.Lock()
 	if err := g.unusable; err != nil {
 		g.mu.Unlock()

@@ -84,7 +84,9 @@ func (g *Group) proposeLoop() {
 			return
 		}
 		gather.got(len(reqs), waiting)
+		g.proposing.Lock()
 		g.proposeAll(g.Snapshots.dropTooLate(reqs), gather)
+		g.proposing.Unlock()
 	}
 }
 

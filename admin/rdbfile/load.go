@@ -190,20 +190,7 @@ func (k *Keeper) Load(merge bool) error {
 		return err
 	}
 	defer f.Close()
-	var loaded fsm.Loaded
-	if front := k.Node.Forwarder.Sessions(); front != nil {
-		w := &dumpWriter{front: front}
-		for _, id := range k.Node.Map().GroupIDs() {
-			w.groups = append(w.groups, k.Node.Forwarder.Of(id))
-		}
-		loaded, err = k.importReplicated(w, f, merge)
-	} else {
-		for _, g := range k.Node.Groups() { // there is one
-			if loaded, err = g.Import(f, merge); errors.Is(err, store.ErrNotAlone) {
-				loaded, err = k.importReplicated(&dumpWriter{front: g, groups: []runner{g}}, f, merge)
-			}
-		}
-	}
+	loaded, err := k.importFile(f, merge)
 	if err != nil {
 		return err
 	}
@@ -213,6 +200,30 @@ func (k *Keeper) Load(merge bool) error {
 	k.mu.Unlock()
 	k.knows(path, head)
 	return nil
+}
+
+// importFile loads a file directly if the node is standalone, and otherwise through the log.
+func (k *Keeper) importFile(f *os.File, merge bool) (loaded fsm.Loaded, err error) {
+	var only *store.Group
+	k.Node.Bootstrap.WhileStandalone(func() {
+		for _, only = range k.Node.Groups() {
+			if loaded, err = only.Import(f, merge); errors.Is(err, store.ErrNotAlone) {
+				loaded, err = k.importReplicated(&dumpWriter{front: only, groups: []runner{only}}, f, merge)
+			}
+		}
+	})
+	if only != nil {
+		return loaded, err
+	}
+	front := k.Node.Forwarder.Sessions()
+	if front == nil {
+		return loaded, store.ErrNotLeader
+	}
+	w := &dumpWriter{front: front}
+	for _, id := range k.Node.Map().GroupIDs() {
+		w.groups = append(w.groups, k.Node.Forwarder.Of(id))
+	}
+	return k.importReplicated(w, f, merge)
 }
 
 // lastLoad returns what the last file that was loaded had: the first clients may ask before Served.

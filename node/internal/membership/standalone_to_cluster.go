@@ -152,3 +152,11 @@ func (bt *Bootstrap) EnsureClustered() error {
 	defer cancel()
 	return bt.grow(ctx)
 }
+
+// WhileStandalone calls f if this node is standalone, and keeps it so until f returns.
+func (bt *Bootstrap) WhileStandalone(f func()) {
+	defer bt.n.LockMembership()()
+	if !bt.n.Clustered() {
+		f()
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
 )
 
 // TestPlainNodesReload checks that reloading the RDB file of a follower replaces the data on all
@@ -97,4 +98,41 @@ func TestReloadWhileSlotsMigrate(t *testing.T) {
 		}
 		e2e.Must(t, <-divided)
 	}
+}
+
+// reloadSlowly starts a node with a file that takes a while to load, and sends it DEBUG RELOAD NOSAVE
+// with the given options. The channel receives the reply.
+func reloadSlowly(t *testing.T, options ...string) (*harness.Cluster, <-chan string) {
+	t.Helper()
+	c := e2e.StartStandalone(t, "--enable-debug-command", "yes", "--save", "")
+	conn := e2e.DialNode(t, c, 0)
+	expectSteps(t, conn, [][2]string{{"DEBUG POPULATE 100000", "OK"}, {"SAVE", "OK"}, {"FLUSHDB", "OK"}})
+	conn.Send(append([]string{"DEBUG", "RELOAD", "NOSAVE"}, options...)...)
+	e2e.Must(t, conn.Flush())
+	reply := make(chan string, 1)
+	go func() { // Ends with the connection.
+		r, _ := conn.Receive() // The reply is empty after an error.
+		reply <- string(r.Str)
+	}()
+	return c, reply
+}
+
+func TestMergingReloadKeepsConcurrentWrites(t *testing.T) {
+	t.Parallel()
+	c, reply := reloadSlowly(t, "NOFLUSH", "MERGE")
+	conn, writes := e2e.DialNode(t, c, 0), 0
+	for ; writes == 0 || len(reply) == 0; writes++ {
+		e2e.Do(t, conn, "INCR", "counter")
+	}
+	expectSteps(t, conn, [][2]string{{"GET counter", strconv.Itoa(writes)}, {"DBSIZE", "100001"}})
+}
+
+func TestReshardingBeginsDuringReload(t *testing.T) {
+	t.Parallel()
+	c, reply := reloadSlowly(t)
+	e2e.Must(t, c.Divide(t.Context(), 3))
+	if got := <-reply; got != "OK" {
+		t.Errorf("the reload replies %q", got)
+	}
+	expectSteps(t, e2e.DialNode(t, c, 0), [][2]string{{"DBSIZE", "100000"}})
 }
