@@ -194,10 +194,13 @@ func hasDuplicate(hashes []uint64) bool {
 	return false
 }
 
+// maxRewritten limits parser.rewritten for a text of the given length.
+func maxRewritten(length int) int64 { return 8*int64(length) + 1<<20 }
+
 // deduplicate rewrites the object that has just ended, and that begins at out[start].
 func (p *parser) deduplicate(start int) bool {
 	p.omit(p.at)
-	if p.rewritten += int64(len(p.out) - start); p.rewritten > 8*int64(len(p.in))+1<<20 {
+	if p.rewritten += int64(len(p.out) - start); p.rewritten > maxRewritten(len(p.in)) {
 		p.err = errDuplicates
 		return false
 	}

@@ -94,6 +94,15 @@ func (r *Items) Add(chunk []byte, visit func(Item) error) error {
 	return nil
 }
 
+// CutLongString returns the length and the first bytes of a string item at the start of chunk. The
+// length is 0 if there is no such item, or if it is shorter than 16 KiB.
+func CutLongString(chunk []byte) (length int, rest []byte) {
+	if len(chunk) < 6 || chunk[0] != moduleString || chunk[1] != len32 {
+		return 0, chunk
+	}
+	return int(binary.BigEndian.Uint32(chunk[2:])), chunk[6:]
+}
+
 // parseItem returns the first item of b and its size, which is 0 if the item is incomplete.
 func parseItem(b []byte) (item Item, size int, err error) {
 	var head [10]byte // Padding lets each case read its header before the length is checked.

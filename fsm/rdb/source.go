@@ -109,7 +109,10 @@ func (s *source) append(dst []byte, n int) ([]byte, error) {
 		}
 		part := min(n, len(s.buf)-s.pos)
 		if need := len(dst) + part; need > cap(dst) {
-			size := len(dst) + min(n, max(part, (foresight-1)*len(dst)))
+			size := len(dst) + n
+			for size/foresight > need { // So the last copy is also a small part of the string.
+				size /= foresight
+			}
 			if twice := 2 * cap(dst); twice <= sourceBuffer {
 				size = max(size, twice) // room for one string after the other
 			}

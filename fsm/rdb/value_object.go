@@ -1,6 +1,7 @@
 package rdb
 
 import (
+	"math/bits"
 	"slices"
 
 	"github.com/quorate/quorate/fsm/keyspace"
@@ -38,6 +39,12 @@ func (d *Decoder) objectValue() (v keyspace.Value, err error) {
 	}
 	var items []byte
 	for more := true; more; {
+		if d.src.accept(longString) {
+			if items, err = d.streamString(&b, items); err != nil {
+				return v, err
+			}
+			continue
+		}
 		if items, more, err = d.appendItem(items); err != nil {
 			return v, err
 		}
@@ -49,6 +56,27 @@ func (d *Decoder) objectValue() (v keyspace.Value, err error) {
 		}
 	}
 	return b.finish()
+}
+
+// longString begins an uncompressed string item whose length has 32 bits.
+var longString = string([]byte{moduleString, len32})
+
+// streamString passes items and the rest of such a string to b, in chunks. It returns items, emptied.
+func (d *Decoder) streamString(b *objectBuilder, items []byte) ([]byte, error) {
+	swapped, err := d.src.uint32()
+	n := bits.ReverseBytes32(swapped)
+	if err == nil && n > maxString {
+		return nil, malformed("string of %d bytes", n)
+	}
+	items = AppendStringHeader(items, int(n))
+	for err == nil && (n > 0 || len(items) > 0) {
+		part := min(n, objectChunk)
+		if items, err = d.src.append(items, int(part)); err == nil {
+			err = b.add(items)
+		}
+		items, n = items[:0], n-part
+	}
+	return items, err
 }
 
 // appendItem reads the next item and appends its canonical form. It returns false at the end.

@@ -78,6 +78,23 @@ type decoder struct {
 	document
 	items rdb.Items
 	tree  treeDecoder
+
+	stream  *jsondoc.Stream // Replaces items for a text above streamedSize.
+	missing int             // The bytes of that text which are still to come.
+}
+
+const streamedSize = 1 << 20
+
+// continueStream is decode for such a text.
+func (d *decoder) continueStream(chunk []byte) (keyspace.Object, error) {
+	if d.missing -= len(chunk); d.missing < 0 || chunk == nil && d.missing > 0 {
+		return nil, errItems
+	}
+	if chunk != nil {
+		return d, d.stream.Add(chunk)
+	}
+	root, err := d.stream.Value()
+	return &document{root}, err
 }
 
 func decode(version int, partial keyspace.Object, chunk []byte) (keyspace.Object, error) {
@@ -87,6 +104,12 @@ func decode(version int, partial keyspace.Object, chunk []byte) (keyspace.Object
 	d, _ := partial.(*decoder)
 	if d == nil {
 		d = new(decoder)
+		if n, rest := rdb.CutLongString(chunk); version == textVersion && n > streamedSize {
+			d.stream, d.missing, chunk = jsondoc.NewStream(n), n, rest
+		}
+	}
+	if d.stream != nil {
+		return d.continueStream(chunk)
 	}
 	err := d.items.Add(chunk, func(item rdb.Item) (err error) {
 		switch {

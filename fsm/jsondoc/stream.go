@@ -1,0 +1,140 @@
+package jsondoc
+
+import (
+	"errors"
+	"hash/maphash" // Hashes only rule out duplicate names, so the seed affects no result.
+	"strings"
+)
+
+// A Stream parses a text that arrives in pieces, and accepts the same texts as Parse. It is slower,
+// but never holds the text beside the value, so a node can load any document that it could store.
+type Stream struct {
+	open  []openContainer
+	value Value  // The value since the last delimiter. It may refer to token.
+	token []byte // The text since the last delimiter.
+
+	inString, escaped bool
+
+	size       int64 // Of the canonical text so far.
+	rewritable int64 // See parser.rewritten.
+}
+
+type openContainer struct {
+	Builder
+	key    Key // Of the next member.
+	filled bool
+	hashes []uint64
+}
+
+var errSyntax = errors.New("the text is not valid JSON")
+
+// NewStream returns a Stream for a text of the given length.
+func NewStream(length int) *Stream { return &Stream{rewritable: maxRewritten(length)} }
+
+// Add parses the next piece, and does not retain it. After an error, the Stream is unusable.
+func (s *Stream) Add(piece []byte) error {
+	start := 0
+	for i, c := range piece {
+		switch {
+		case s.inString:
+			s.inString, s.escaped = s.escaped || c != '"', !s.escaped && c == '\\'
+		case c == '"':
+			s.inString = true
+		case structural[c] || c == ':':
+			s.token, start = append(s.token, piece[start:i]...), i+1
+			if err := s.endToken(); err != nil {
+				return err
+			}
+			if err := s.delimiter(c); err != nil {
+				return err
+			}
+		}
+	}
+	s.token = append(s.token, piece[start:]...)
+	return nil
+}
+
+// Value returns the result after the last piece.
+func (s *Stream) Value() (Value, error) {
+	switch err := s.endToken(); {
+	case err != nil:
+		return Value{}, err
+	case len(s.open) > 0 || !s.value.Exists():
+		return Value{}, errSyntax
+	case s.value.Size() > MaxSize:
+		return Value{}, ErrSize
+	}
+	return Value{strings.Clone(s.value.text), s.value.tree}, nil
+}
+
+// endToken parses the scalar before a delimiter, if there is one.
+func (s *Stream) endToken() error {
+	p := parser{in: strings.Trim(view(s.token), " \t\r\n")}
+	if s.token = s.token[:0]; p.in == "" {
+		return nil
+	}
+	if s.value.Exists() || !p.value(0) || p.at < len(p.in) {
+		return errSyntax
+	}
+	s.value = Value{text: p.since(0, 0)}
+	s.size += int64(s.value.Size())
+	return nil
+}
+
+func (s *Stream) delimiter(c byte) error {
+	if s.size++; s.size > 3*MaxSize { // The sizes in a tree would soon overflow.
+		return ErrSize
+	}
+	if c == '[' || c == '{' {
+		return s.begin(Value{text: string(c)}.Kind())
+	}
+	if len(s.open) == 0 {
+		return errSyntax
+	}
+	top, v := &s.open[len(s.open)-1], s.value
+	s.value = Value{}
+	switch {
+	case c == ':' && top.object && top.key == "" && v.Kind() == String:
+		top.key = Key(strings.Clone(v.text))
+		top.hashes = append(top.hashes, maphash.String(seed, v.text))
+		return nil
+	case c == ':':
+		return errSyntax
+	case v.Exists() && top.object == (top.key != ""):
+		top.Add(Member{top.key, v})
+		top.key, top.filled = "", true
+	case v.Exists() || c == ',' || top.filled || top.key != "":
+		return errSyntax
+	}
+	if c == ',' {
+		return nil
+	}
+	return s.end(c == '}')
+}
+
+func (s *Stream) begin(k Kind) error {
+	switch {
+	case s.value.Exists():
+		return errSyntax
+	case len(s.open) == MaxDepth:
+		return ErrDepth
+	}
+	s.open = append(s.open, openContainer{Builder: NewBuilder(k)})
+	return nil
+}
+
+// end completes the innermost container.
+func (s *Stream) end(object bool) (err error) {
+	top := &s.open[len(s.open)-1]
+	if top.object != object {
+		return errSyntax
+	}
+	if s.value, s.open = top.Value(), s.open[:len(s.open)-1]; !hasDuplicate(top.hashes) {
+		return nil
+	}
+	if s.rewritable -= int64(s.value.Size()); s.rewritable < 0 {
+		return errDuplicates
+	}
+	s.value, err = Parse(s.value.AppendText(nil))
+	return err
+}
