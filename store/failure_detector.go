@@ -136,6 +136,7 @@ func (d *failureDetector) look(passed, limit time.Duration) {
 	r := d.r
 	_, leader := r.raft.LeaderWithID()
 	if term := r.raft.CurrentTerm(); leader != d.leader || term != d.term {
+		r.noteLeaderChange(d.leader, leader)
 		d.leader, d.term, d.quiet, d.silent, d.stands, d.still, d.away = leader, term, 0, map[raft.ServerID]time.Duration{}, 0, 0, nil
 		r.progress.committed.Store(r.raft.CommitIndex())
 		passed = 0

@@ -26,6 +26,7 @@ type resignation struct {
 	last     atomic.Pointer[termEvent]     // Nil if the replica has never resigned.
 	next     atomic.Pointer[chan struct{}] // Closed and replaced when it does.
 	transfer atomic.Pointer[termEvent]     // When it last told another replica to take over.
+	deposed  atomic.Pointer[time.Time]     // When it lost its role, until it knows another leader.
 }
 
 // termEvent is a point in time in a term.
@@ -53,10 +54,21 @@ func (r *Replica) resigned(term uint64) bool {
 	return e != nil && e.term >= term
 }
 
-// abstains reports whether this replica has resigned too recently to stand for election.
+// noteLeaderChange gives the other voters a head start after this replica has lost its role, if they
+// are a majority. Otherwise, a leader whose link flaps would win the elections that it causes.
+func (r *Replica) noteLeaderChange(old, now raft.ServerID) {
+	if now != "" {
+		r.resignation.deposed.Store(nil)
+	} else if others, need := r.voters(); old == r.id && len(others) > need {
+		r.resignation.deposed.Store(new(time.Now()))
+	}
+}
+
+// abstains reports whether this replica has led too recently to stand for election.
 func (r *Replica) abstains() bool {
-	e := r.resignation.last.Load()
-	return e != nil && time.Since(e.at) < abstention
+	const headStart = 4 // In election timeouts, of which another voter waits at most two.
+	e, deposed := r.resignation.last.Load(), r.resignation.deposed.Load()
+	return e != nil && time.Since(e.at) < abstention || deposed != nil && time.Since(*deposed) < headStart*r.opt.Timeout
 }
 
 // awaitsSuccessor reports whether another replica is about to take over. The library accepts entries
