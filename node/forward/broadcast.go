@@ -41,10 +41,10 @@ var broadcastModes = func() map[*fsm.Command]broadcastMode {
 		"#SWITCH":  {run: (*allGroups).atAll, held: true},
 
 		// All groups get the changes of libraries in the same order.
-		"FUNCTION DELETE":  {run: (*allGroups).firstThenOthers, held: true},
-		"FUNCTION FLUSH":   {run: (*allGroups).firstThenOthers, held: true},
-		"FUNCTION LOAD":    {run: (*allGroups).firstThenOthers, held: true},
-		"FUNCTION RESTORE": {run: (*allGroups).firstThenOthers, held: true},
+		"FUNCTION DELETE":  {run: (*allGroups).firstThenOthers, held: true, repeat: true},
+		"FUNCTION FLUSH":   {run: (*allGroups).firstThenOthers, held: true, repeat: true},
+		"FUNCTION LOAD":    {run: (*allGroups).firstThenOthers, held: true, repeat: true},
+		"FUNCTION RESTORE": {run: (*allGroups).firstThenOthers, held: true, repeat: true},
 		"SCRIPT FLUSH":     {run: (*allGroups).flushScripts},
 		"SCRIPT LOAD":      {run: (*allGroups).atAll},
 		"SCRIPT EXISTS":    {run: (*allGroups).scriptExists},
