@@ -261,6 +261,7 @@ func (ev *Eviction) MaxMemory() int64 { return ev.limits.Load().Max }
 func (ev *Eviction) account(m *fsm.Machine) {
 	used := m.Used()
 	before := ev.used.Swap(used)
+	ev.state.sizes.note(used)
 	if headroom.Account(used - before); used > before && ev.Bounded() {
 		if ev.rests.Swap(false) {
 			ev.EvictSoon()

@@ -279,6 +279,7 @@ func (g *Group) Close() error {
 		g.closeErr = g.Replica.Close()
 		g.wg.Wait()
 		headroom.Account(-g.Eviction.used.Swap(0))
+		g.sizes.note(0)
 		if d := g.opt.Replica.Disk; d != nil {
 			d.share(&g.sizeEstimate, false)
 		}

@@ -14,6 +14,8 @@ import (
 // shardState is a shard's state machine with its lock and its clock. A Group shares it with its
 // parts. It knows nothing about Raft, files or those parts. It is safe for concurrent use.
 type shardState struct {
+	sizes replayMemory
+
 	// Fixed after construction.
 	machineOptions fsm.Options
 	stats          *fsm.Stats         // survives a replacement of the machine

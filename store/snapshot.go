@@ -180,6 +180,9 @@ func (sn *Snapshots) snapshotDue() bool {
 	if hopeless && sn.p.LastErr != nil && time.Since(sn.again) < tryHopeless {
 		return false
 	}
+	if sn.state.sizes.excessive() && (sn.p.LastErr == nil || time.Now().After(sn.again)) {
+		return true
+	}
 	if log < limit || log < last {
 		// Even a few entries may pin everything that other shards have since written to the shared
 		// log.
@@ -220,6 +223,7 @@ func (sn *Snapshots) Save() error {
 	sn.keepTrailing(bytes, count)
 	sn.trimSpares()
 	sn.giveSpares()
+	saved := sn.state.sizes.attempt()
 	err := sn.replica.takeSnapshot()
 	if sn.outOfMemory.Load() {
 		sn.log.Warn("there is not enough memory to take a snapshot during writes, so writes wait " +
@@ -235,6 +239,7 @@ func (sn *Snapshots) Save() error {
 	p := &sn.p
 	p.Saving, p.LastErr, p.LastTook = false, err, time.Since(start)
 	if err == nil {
+		saved()
 		p.LastSave = time.Now()
 		sn.changes = changes
 		sn.logBytes.Add(-bytes)
