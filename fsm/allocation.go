@@ -23,6 +23,9 @@ import (
 // errNoMemory is the reply to a command for which the process lacks memory.
 const errNoMemory = "OOM the process has no memory left for this command, nothing was executed"
 
+// errTxNoMemory is that reply for a transaction.
+const errTxNoMemory = "EXECABORT Transaction discarded because of: " + errNoMemory
+
 // These errors replace a reply for which the process lacks memory.
 const (
 	errNoReply        = "OOM the process has no memory left for the reply"
@@ -65,14 +68,18 @@ func (m *Machine) needs(cmd *Command, args [][]byte, db int, now int64) int64 {
 	return cmd.Needs(&m.probe(db, args, now).ReadCall, cmd)
 }
 
-// Rewrites returns the largest Command.Rewrites of the commands in op, or 0 without a memory limit.
-func (m *Machine) Rewrites(op *Op) (most int64) {
-	op.eachCommand(func(op *Op) { most = max(most, m.rewrites(op.Cmd, op.Args, op.DB)) })
-	return most
+// Demand returns how many bytes the commands of op need in the current state: what all of them
+// allocate, and the most that one of them needs temporarily.
+func (m *Machine) Demand(op *Op) int64 {
+	var kept, temporary int64
+	op.eachCommand(func(op *Op) {
+		kept, temporary = kept+m.Needs(op), max(temporary, m.rewrites(op.Cmd, op.Args, op.DB))
+	})
+	return kept + temporary
 }
 
 func (m *Machine) rewrites(cmd *Command, args [][]byte, db int) int64 {
-	if cmd.Rewrites == nil || !m.memoryIsLimited() || !cmd.ArityOK(len(args)) {
+	if cmd.Rewrites == nil || !cmd.ArityOK(len(args)) {
 		return 0
 	}
 	return cmd.Rewrites(&m.probe(db, args, m.now).ReadCall)
@@ -82,7 +89,7 @@ func (m *Machine) rewrites(cmd *Command, args [][]byte, db int) int64 {
 func (u *Unit) Unaffordable(i int) {
 	w := resp.Writer{}
 	if u.Ops[i].Tx != nil {
-		w.Error("EXECABORT Transaction discarded because of: " + errNoMemory)
+		w.Error(errTxNoMemory)
 	} else {
 		w.Error(errNoMemory)
 	}
@@ -101,19 +108,38 @@ func (m *Machine) lacksRoom(op *Op) bool {
 	if !m.memoryIsLimited() {
 		return false
 	}
-	n := m.Needs(op)
+	n := m.Demand(op)
 	return n >= knob.LargeAllocation.Of64(largeAllocation) && !m.room(n)
 }
 
-// prepare asks the process to free the memory that a command needs. It ignores the result, because
-// a committed command cannot be refused.
+func (m *Machine) collectIfShort(needed int64) {
+	if m.collect != nil {
+		m.collect(needed)
+	}
+}
+
+// prepare asks the process to free the memory that a write needs, and tells open snapshots about it.
 func (m *Machine) prepare(cmd *Command, args [][]byte, db int) {
-	if cmd.Needs == nil || !m.memoryIsLimited() || !cmd.ArityOK(len(args)) {
+	if !m.memoryIsLimited() {
 		return
 	}
-	if n := m.needs(cmd, args, db, m.now); n > 0 {
-		m.room(n)
+	rewritten := m.rewrites(cmd, args, db)
+	m.snapshots.beginWrite(cmd, args, rewritten)
+	m.collectIfShort(rewritten + m.Needs(&Op{Cmd: cmd, Args: args, DB: db}))
+}
+
+// lacksRoom reports whether a script must end because its next command needs too much memory. For a
+// logged script, only its budget decides, and it has already paid for Command.Needs if it may write.
+func (h *scriptHost) lacksRoom(args [][]byte) bool {
+	m := h.read.m
+	if !h.logged() {
+		return h.cmd.Needs != nil && m.lacksRoom(&Op{Cmd: h.cmd, Args: args, DB: h.db})
 	}
+	n := m.rewrites(h.cmd, args, h.db)
+	if m.savepoint != nil && h.cmd.Write != nil {
+		n += savedStringBytes(m, &Op{Cmd: h.cmd, Args: args, DB: h.db})
+	}
+	return n > h.left && h.rules().Has(rules.ScriptRewrites)
 }
 
 // noMemory is the limit that DenyMemory sets. Memory usage always exceeds it.

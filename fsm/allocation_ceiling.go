@@ -6,7 +6,6 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/command"
-	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -75,8 +74,6 @@ func (m *Machine) mayReserve(bytes int64) bool {
 	if m.ceiling > 0 && m.ks.Used()+bytes > m.ceiling {
 		return false
 	}
-	if m.room != nil && bytes >= knob.LargeAllocation.Of64(largeAllocation) {
-		m.room(bytes) // See prepare.
-	}
+	m.collectIfShort(bytes)
 	return true
 }

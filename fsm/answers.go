@@ -48,13 +48,22 @@ func (o *Op) Question() Op {
 // Answer returns the replies to commands that only read, at the time now (Unix ms). False: a key counts as expired by now, and not yet by the time that the
 // group has committed, or a command needs more than a read of this shard.
 func (l *KeyLoans) Answer(questions []Op, proto int, now int64, seed uint64) (replies [][]byte, ok bool) {
+	w, ends := &resp.Writer{Proto: proto, Room: l.m.room}, []int{0} // One buffer, so that Room sees the total.
 	for i := range questions {
-		a, u := &attempt{declaredOnly: true}, &Unit{Ops: []Op{{Tx: []Op{questions[i]}, Slot: -1}}, Reply: &resp.Writer{Proto: proto}}
-		if !l.m.read(u, now, seed, a) || u.Ops[0].Result.Status != Answered {
+		a, u := &attempt{declaredOnly: true}, &Unit{Ops: []Op{{Tx: []Op{questions[i]}, Slot: -1}}, Reply: w}
+		if !l.m.read(u, now, seed, a) {
+			return nil, false
+		}
+		if reply := w.Buf[ends[i]:]; ReplyDropped(reply) || bytes.HasPrefix(reply, []byte("-"+errTxNoMemory)) {
+			w.Error(errNoReply) // The transaction's error takes the place of the header.
+		} else if u.Ops[0].Result.Status != Answered {
 			return nil, false
 		}
 		a.notify()
-		_, reply, _ := bytes.Cut(u.Reply.Buf, []byte("\r\n")) // behind the header of EXEC's array
+		ends = append(ends, len(w.Buf))
+	}
+	for i, end := range ends[1:] {
+		_, reply, _ := bytes.Cut(w.Buf[ends[i]:end:end], []byte("\r\n")) // behind the header of EXEC's array
 		replies = append(replies, reply)
 	}
 	return replies, true

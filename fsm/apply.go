@@ -288,7 +288,6 @@ func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) Resu
 		if m.skip[Poison{Index: m.index, Step: m.step}] {
 			c.decline(Panicked, errPoison)
 		} else {
-			m.prepare(op.Cmd, op.Args, op.DB)
 			if m.savepoint != nil {
 				m.savepoint.save(m, op.Cmd, op.Args, op.DB)
 			}

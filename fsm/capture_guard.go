@@ -23,6 +23,7 @@ func (c *frame) mayRun(cmd *Command) bool {
 // readIfAllowed runs a read command, unless mayRun refuses it.
 func (c *frame) readIfAllowed(cmd *Command) {
 	if c.as == nil || c.mayRun(cmd) {
+		c.m.collectIfShort(0)
 		cmd.Read(&c.ReadCall)
 	}
 }

@@ -67,6 +67,8 @@ func dumpKey(c *frame) {
 	room := 64
 	if e.Kind() == keyspace.KindString {
 		room += e.StrLen()
+	} else if e.Large() {
+		room += e.MemUsage() // A growing buffer would need more than the command has declared.
 	}
 	c.Bulk(c.m.dump(make([]byte, 0, room), e, c.Scripted))
 }

@@ -48,7 +48,8 @@ var ErrKilled = errors.New(killedPrefix)
 // the keys found so far together with that error. o are the options of the node's shards.
 func Discover(o Options, run *DryRun) ([]NeededKey, error) {
 	limit := o.Memory.Load()
-	m := New(Options{Databases: o.Databases, Commands: o.Commands, Names: o.Names, Running: o.Running, Room: o.Room, Limited: o.Limited})
+	m := New(Options{Databases: o.Databases, Commands: o.Commands, Names: o.Names, Running: o.Running, Room: o.Room, Limited: o.Limited,
+		ScriptRoom: o.ScriptRoom, Collect: o.Collect})
 	defer m.Drop()
 	m.level, m.runs, m.now, m.entryNames = run.Level, run.Level, run.Now, o.Names
 	m.budget = scriptBudget{limit.ScriptSteps, limit.ScriptBytes}

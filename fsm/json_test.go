@@ -83,7 +83,7 @@ func TestJSONRewrites(t *testing.T) {
 		{"JSON.MERGE", "$", `{"m:1":{"n":2}}`, 0},
 	} {
 		op := p.op(c.name, "doc", c.path, c.value)
-		if got := p.leader.Rewrites(&op) >> 20; got != c.want {
+		if got := p.leader.Demand(&op) >> 20; got != c.want {
 			t.Errorf("%s %s %.20s: got %d, want %d", c.name, c.path, c.value, got, c.want)
 		}
 	}

@@ -141,10 +141,12 @@ type processState struct {
 	dumps     func() rdb.Payload
 	spools    func() (staging.File, error)
 
-	memory  *Memory
-	share   func(l MemoryLimit, used, growth int64) MemoryLimit
-	room    func(int64) bool
-	limited func() bool
+	memory     *Memory
+	share      func(l MemoryLimit, used, growth int64) MemoryLimit
+	room       func(int64) bool
+	limited    func() bool
+	scriptRoom func() int64
+	collect    func(needed int64)
 
 	snapshots snapshotGuard
 
@@ -166,8 +168,8 @@ func newProcessState(o *Options) processState {
 		Events: o.Events, ScriptLog: o.ScriptLog, Publish: o.Publish, Stats: &Stats{},
 		messages: o.Messages, listening: o.Listening, tracker: o.Tracker, redirect: o.Redirect,
 		clock: o.Clock, dumps: o.Dumps, spools: o.Spools, memory: o.Memory, share: o.Share, room: o.Room, limited: o.Limited,
-		snapshots: snapshotGuard{spare: o.Spare, limited: o.Limited},
-		commands:  o.Commands, rules: &atomic.Pointer[map[string]*security.Rules]{},
+		snapshots: snapshotGuard{spare: o.Spare, limited: o.Limited}, scriptRoom: o.ScriptRoom, collect: o.Collect,
+		commands: o.Commands, rules: &atomic.Pointer[map[string]*security.Rules]{},
 		names: o.Names, renameSteps: renamedSteps(o.Names), interp: &script.Interpreter{},
 		running: cmp.Or(o.Running, &Running{}), brought: cmp.Or(o.Brought, &BroughtScripts{}),
 		letReads: &atomic.Bool{}, anyKeyHere: o.AnyKey, wallMicros: o.Micros,
@@ -245,6 +247,12 @@ type Options struct {
 	// Spare returns the memory that open snapshots may still take after the given number of bytes.
 	// It is negative if those do not fit even after a garbage collection. Nil means no limit.
 	Spare func(bytes int64) int64
+	// Collect is called before each command with the bytes that it needs, if they are known, and may
+	// wait for a garbage collection. It may be nil.
+	Collect func(needed int64)
+	// ScriptRoom returns how many bytes a script on the read path may allocate without asking Room.
+	// It may be nil.
+	ScriptRoom func() int64
 	// Commands lists the commands that ACL rules can name. Nil means the data commands.
 	Commands *security.Commands
 	// AnyKey reports whether scripts in a cluster may use undeclared keys of other shards. If it is

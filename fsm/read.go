@@ -156,6 +156,10 @@ func (m *Machine) readTx(c *frame, op *Op, u *Unit) Result {
 	if slot := m.unserved(op.Slot, op.Across); slot >= 0 {
 		return m.moved(c.Writer, slot)
 	}
+	if m.lacksRoom(op) {
+		c.Error(errTxNoMemory)
+		return Result{Status: Refused}
+	}
 	mark, errors := c.Mark(), c.Errors
 	defer func() { c.answers = nil }()
 	c.Array(len(op.Tx))

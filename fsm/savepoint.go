@@ -119,6 +119,19 @@ func (m *Machine) beginSavepoint() *savepoint {
 	return s
 }
 
+// savedStringBytes bounds what save copies for a command. Large values of other types are shared.
+func savedStringBytes(m *Machine, op *Op) (n int64) {
+	op.commandUses(seesValue, func(db int, key []byte, use Use) {
+		if !use.Writes || db < 0 || db >= m.ks.Databases() {
+			return
+		}
+		if e := m.ks.DB(db).Find(hashslot.Of(key), key); e != nil && e.Kind() == keyspace.KindString {
+			n += int64(e.StrLen())
+		}
+	})
+	return n
+}
+
 // save saves the keys that a command is about to change.
 func (s *savepoint) save(m *Machine, cmd *Command, args [][]byte, db int) {
 	if cmd.RunsScript() || Wraps(cmd) || !cmd.ArityOK(len(args)) {

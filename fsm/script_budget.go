@@ -62,6 +62,9 @@ func (sc *Scripting) inTurn(call *script.Call, s *local.Script) (end func()) {
 	if sc.m.memoryIsLimited() {
 		call.First = smallestScript
 	}
+	if sc.m.scriptRoom != nil {
+		call.First = min(call.First, sc.m.scriptRoom())
+	}
 	call.More = func() bool {
 		mine = s.Entered && sc.m.running.Large.Take(s)
 		return mine && (sc.m.room == nil || sc.m.room(2*call.Bytes))

@@ -281,6 +281,9 @@ func (h *scriptHost) dispatch(args [][]byte, proto int) (reply []byte, refused s
 	if d := h.read.m.Scripting.dryRun; d != nil && !d.load(h.read.m, cmd, args, h.db) {
 		return nil, script.Abandon
 	}
+	if h.lacksRoom(args) {
+		return nil, script.TooLong
+	}
 	h.wrote = h.wrote || cmd.Write != nil
 	if refused := h.checkSlots(args); refused != "" {
 		return nil, refused

@@ -45,9 +45,7 @@ func (g *snapshotGuard) beginWrite(cmd *Command, args [][]byte, rewritten int64)
 	if g.places = int64(len(args)); cmd.Scatter != nil {
 		g.places = cmd.Scatter(args)
 	}
-	if g.rewritten = rewritten; rewritten > 0 && g.isLimited() {
-		g.spare(rewritten) // This collects what earlier commands of the entry have replaced.
-	}
+	g.rewritten = rewritten
 }
 
 // endEntry lets the keyspace free what aborted snapshots have retained.

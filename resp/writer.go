@@ -71,6 +71,14 @@ func (w *Writer) grows(n int) bool {
 	if need > cap(w.Buf) && need < asking && w.Enlarge != nil {
 		w.Buf = w.Enlarge(w.Buf, need)
 	}
+	if need > cap(w.Buf) && need < asking && len(w.Buf) > unmetered { // append would leave four times the garbage
+		// One pipeline may have a derived buffer for each shard, so those ask earlier.
+		if w.derived && need > asking/16 && w.Room != nil && !w.Room(int64(need)) {
+			w.Full, w.Discard = true, true
+			return false
+		}
+		w.Buf = append(make([]byte, 0, min(2*need, asking)), w.Buf...)
+	}
 	if need <= cap(w.Buf) || need < asking || w.Room == nil || w.Room(int64(need+need/4)) { // append grows by a quarter
 		return true
 	}

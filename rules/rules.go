@@ -385,6 +385,10 @@ const (
 	// Redis80 shows scripts the version 8.0.0, and lets the options of HSETEX and its relatives
 	// follow the fields.
 	Redis80 Level = 8
+
+	// ScriptRewrites ends a script whose next command needs more temporary memory than the script's
+	// budget has left.
+	ScriptRewrites Level = 8
 )
 
 // History says what each level has brought, oldest first, and the release that knows it first.

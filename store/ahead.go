@@ -68,9 +68,7 @@ func (a *decodedAhead) decode(d *rdb.Decoder, stop <-chan struct{}) {
 					r.Value.Keep(b.keep)
 				}
 				b.records = append(b.records, r)
-				if r.Key != nil && headroom.Limited() {
-					headroom.Collect(int64(len(r.Key) + r.Value.MemUsage()))
-				}
+				headroom.Collect(0)
 			}
 		}
 		final = b.err != nil && !emptyKey(b.err)

@@ -35,7 +35,7 @@ func (b backlogLog) GetLog(index uint64, l *raft.Log) error {
 	}
 	ahead := index - min(index, b.r.begin.applied.Load()+1)
 	if l.Type == raft.LogCommand && ahead*uint64(len(l.Data)) > backlogBytes && raftaccess.ReadsForApply() {
-		headroom.Collect(int64(len(l.Data)))
+		headroom.Collect(0)
 		l.Data, l.Extensions = nil, []byte(omitted)
 	}
 	return nil

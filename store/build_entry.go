@@ -178,7 +178,7 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	s.paid = g.Participant.payments(g.machine)
 	s.databases = fsm.Known(g.machine.Databases.Say(), level)
 	if slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.RunsScript() || q.unit.RecordsScript() }) {
-		s.limits = slices.Concat(s.limits, g.machine.Scripting.Renamed(), g.machine.Scripting.Budget(scriptMemory()), g.machine.Scripting.AnyKey(),
+		s.limits = slices.Concat(s.limits, g.machine.Scripting.Renamed(), g.machine.Scripting.Budget(headroom.ScriptBudget()), g.machine.Scripting.AnyKey(),
 			[]fsm.Op{fsm.ScriptTime(microsWithin(now))})
 		s.limits = fsm.Known(s.limits, level)
 	}

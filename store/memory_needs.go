@@ -42,11 +42,7 @@ func (s *shardState) needs(op *fsm.Op) (n int64) {
 	if s.unusable != nil {
 		return n
 	}
-	n += s.machine.Needs(op) + s.machine.Rewrites(op)
-	for i := range op.Tx {
-		n += s.machine.Needs(&op.Tx[i])
-	}
-	return n
+	return n + s.machine.Demand(op)
 }
 
 // requestBytes returns the total size of reqs.
@@ -73,14 +69,4 @@ func reservableMemory() int64 {
 		return math.MaxInt64
 	}
 	return headroom.Left() / 2
-}
-
-// scriptMemory returns how much memory a script in the next entry may allocate. Garbage counts
-// toward the limit, and the collector needs the same amount again.
-func scriptMemory() int64 {
-	const least = 64 << 20
-	if !headroom.Limited() {
-		return math.MaxInt64
-	}
-	return max(headroom.Left()/4, least)
 }

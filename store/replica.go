@@ -556,7 +556,7 @@ func (f gatedFSM) Apply(l *raft.Log) any {
 		return ErrClosed
 	}
 	l = f.r.withContent(l)
-	headroom.Collect(copies * int64(len(l.Data)))
+	headroom.Collect(0)
 	if d := f.r.opt.Disk; simulated.Supported && d != nil && d.host != nil {
 		d.host.Applied(f.r.opt.Group, l.Index, l.Term, l.Data)
 	}

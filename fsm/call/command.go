@@ -45,7 +45,7 @@ type Command struct {
 	// for a frequent command, because each call of Needs allocates.
 	MayNeed func(args [][]byte) bool
 	// Rewrites returns how many bytes a write needs while it builds a new version of a value beside
-	// the old one. Unlike Needs, it is temporary, and never affects the replicated state.
+	// the old one. Unlike Needs, it is temporary: it must fit a script's budget, but is not charged.
 	Rewrites func(*ReadCall) int64
 	// Reserves means that the handler calls WriteCall.Reserve.
 	Reserves bool

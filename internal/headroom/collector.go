@@ -4,6 +4,7 @@ import (
 	"os"
 	"runtime/debug"
 	"runtime/metrics"
+	"time"
 )
 
 // The runtime's memory limit covers only its own memory. Keys, strings and vectors are outside the
@@ -17,8 +18,12 @@ func LimitHeap() {
 		return
 	}
 	limit, reserve := Capacity()/4*3, process.reserve()
-	if memory := process.limits.Load().memory; memory > 0 {
-		limit = min(limit, max(memory-outsideHeap()-reserve/4*3, reserve))
+	if l := process.limits.Load(); l.memory > 0 {
+		live, outside := heapSizes()
+		if l.addresses == 0 {
+			limit = max(limit, live+2*reserve) // Below the live heap, the collector would never rest.
+		}
+		limit = min(limit, max(l.memory-max(outside, -reserve/8)-reserve/4*3, reserve))
 	}
 	// A change briefly stops all goroutines.
 	if old := debug.SetMemoryLimit(-1); max(old-limit, limit-old) > reserve/16 {
@@ -26,10 +31,44 @@ func LimitHeap() {
 	}
 }
 
-// outsideHeap returns the resident bytes that the runtime does not manage.
-func outsideHeap() int64 {
-	samples := [...]metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+// heapSizes returns the live bytes at the last collection, and the resident bytes that the runtime
+// does not manage. The second is too low by the pages that the runtime has never touched.
+func heapSizes() (live, outside int64) {
+	samples := [...]metrics.Sample{
+		{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
 	metrics.Read(samples[:])
 	_, resident := pages()
-	return max(resident-int64(samples[0].Value.Uint64()-samples[1].Value.Uint64()), 0)
+	return int64(samples[0].Value.Uint64()), resident - int64(samples[1].Value.Uint64()-samples[2].Value.Uint64())
+}
+
+// Collect waits for a garbage collection if memory is short, or would be after the needed bytes.
+// Call it before any step that allocates and cannot be refused. Most calls only read the clock.
+//
+// The runtime's limit is not enough: the runtime ignores it once collections take half of the
+// processor time, and growth outside the heap triggers none.
+func Collect(needed int64) {
+	if process.collectIfShort(); needed >= Asking {
+		process.fits(needed, 0, process.reserve())
+	}
+}
+
+// started is the origin of the times in a room.
+var started = time.Now()
+
+// fastestGrowth bounds the bytes that all goroutines together make resident in a nanosecond.
+const fastestGrowth = 32
+
+func (r *room) collectIfShort() {
+	if !r.limited() || int64(time.Since(started)) < r.safeUntil.Load() {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	LimitHeap()
+	u := r.measure()
+	if u.available() < r.reserve()/8*5 && int64(u.allocated-r.collected) > r.reserve()/8 {
+		r.collect()
+		r.collected = u.allocated
+	}
+	r.safeUntil.Store(int64(time.Since(started)) + max(u.available(), r.reserve()/2)/fastestGrowth)
 }

@@ -15,7 +15,6 @@ var data atomic.Int64
 func Account(bytes int64) {
 	if data.Add(bytes); bytes > 0 {
 		process.used.Add(bytes)
-		process.unchecked.Add(bytes)
 	}
 }
 
@@ -42,24 +41,6 @@ func Growth() int64 {
 // available returns the bytes that any allocation can get, also one outside the heap.
 func (u usage) available() int64 { return u.left - u.held + u.idle/idlePieces }
 
-// Collect collects garbage if memory is short, for work that cannot be refused. more is as for Low.
-// Growth outside the heap does not trigger a collection automatically.
-func Collect(more int64) { process.collectIfShort(more) }
-
-func (r *room) collectIfShort(more int64) {
-	if !r.limited() || r.unchecked.Add(more) < r.reserve()/16 {
-		return
-	}
-	r.unchecked.Store(0)
-	LimitHeap()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if u := r.measure(); u.available() < r.reserve() && int64(u.allocated-r.collected) > r.reserve()/4 {
-		r.collect()
-		r.collected = u.allocated
-	}
-}
-
 // Exhausted reports whether half of the reserve is gone. Writes are refused well before that, so
 // the caller should free what it can rebuild.
 func Exhausted() bool { return process.untilExhausted(0) < 0 }
@@ -85,4 +66,14 @@ func (r *room) untilExhausted(n int64) int64 {
 		r.collect()
 	}
 	return left() - margin
+}
+
+// ScriptBudget returns how many bytes a script may allocate, or math.MaxInt64 without a limit. It is
+// a quarter of the free memory, because replies are copied, buffers grow, and garbage remains for
+// a while. It uses the last measurement, so it is cheap.
+func ScriptBudget() int64 {
+	if !process.limited() {
+		return math.MaxInt64
+	}
+	return max(process.reclaimable.Load(), process.reserve()/2) / 4
 }

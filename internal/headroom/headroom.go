@@ -12,6 +12,7 @@ import (
 	"runtime/metrics"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorate/quorate/internal/slab"
 )
@@ -36,7 +37,14 @@ type room struct {
 	isLow    atomic.Bool
 	spare    atomic.Int64 // The usable bytes at that look.
 
-	unchecked atomic.Int64 // Like used, for Collect.
+	safeUntil   atomic.Int64 // When Collect must measure again, in nanoseconds.
+	reclaimable atomic.Int64 // What a collection would have left at the last measurement.
+
+	granted struct { // See grant.
+		sync.Mutex
+		bytes  int64
+		usedBy time.Time
+	}
 
 	mu        sync.Mutex
 	collected uint64 // bytes allocated since the start, at the last collection that was made for want of room
@@ -48,6 +56,7 @@ type usage struct {
 	held      int64  // of that, what the runtime would have to give back first: it does so for the heap, and not for slabs
 	idle      int64  // more than that, on the heap, in pieces of any size
 	slabs     int64  // and in slabs, for keys and strings
+	garbage   int64  // the most that a collection would add to left
 	allocated uint64 // since the start
 }
 
@@ -58,12 +67,19 @@ var process = func() *room {
 
 // limit sets the limits, and makes the next call of low measure the process. It returns r.
 func (r *room) limit(l limits) *room {
-	r.limits.Store(&l)
+	if r.limits.Store(&l); r.limited() {
+		r.measure()
+	}
 	r.used.Store(r.reserve())
+	r.safeUntil.Store(0)
 	return r
 }
 
-func (r *room) measure() usage { return r.look(*r.limits.Load()) }
+func (r *room) measure() usage {
+	u := r.look(*r.limits.Load())
+	r.reclaimable.Store(u.left + u.idle/idlePieces + u.garbage)
+	return u
+}
 
 // Limited reports whether there is a limit.
 func Limited() bool { return process.limited() }
@@ -72,7 +88,7 @@ func Limited() bool { return process.limited() }
 func Left() int64 { return process.least() }
 
 // Fits reports whether there is room for so many bytes in one piece.
-func Fits(n int64) bool { return process.fits(n, process.promised.Load(), process.reserve()) }
+func Fits(n int64) bool { return process.grant(n) }
 
 // Take is Fits for who needs them a moment later: others don't get them until Give.
 func Take(n int64) bool { return process.take(n, process.reserve()) }
@@ -89,6 +105,9 @@ func Low(more int64) bool { return process.low(more) }
 
 func (r *room) limited() bool { return *r.limits.Load() != limits{} }
 
+// smallReserve is the reserve under small limits, because unchecked allocations do not shrink with them.
+const smallReserve = 8 * Asking
+
 // reserve is what is left for small pieces, stacks, and the collector itself.
 func (r *room) reserve() int64 {
 	least, both := int64(math.MaxInt64), r.limits.Load()
@@ -97,7 +116,7 @@ func (r *room) reserve() int64 {
 			least = min(least, l)
 		}
 	}
-	return least / 16
+	return max(least/16, min(least/8, smallReserve))
 }
 
 func (r *room) least() int64 {
@@ -123,6 +142,31 @@ func (r *room) fits(n, promised, reserve int64) bool {
 		return n+promised <= max(u.left-reserve, (u.left+u.idle-reserve)/idlePieces)
 	}
 	return enough(r.measure()) || r.afterCollection(enough)
+}
+
+// grant implements Fits. The bytes of a recent answer may not be resident yet, so if the two do not
+// fit together, it first gives the earlier caller time to use them.
+func (r *room) grant(n int64) bool {
+	if n < Asking || !r.limited() {
+		r.collectIfShort()
+		return r.fits(n, 0, r.reserve()/2) // The reserve is meant for such pieces.
+	}
+	g := &r.granted
+	g.Lock()
+	defer g.Unlock()
+	if wait := time.Until(g.usedBy); wait <= 0 || g.bytes+n+r.promised.Load() > r.least()-r.reserve() {
+		time.Sleep(wait)
+		g.bytes = 0
+	}
+	if !r.fits(n, r.promised.Load(), r.reserve()) {
+		return false
+	}
+	const timePerByte = 2 * time.Nanosecond
+	if at := time.Now().Add(time.Duration(n) * timePerByte); at.After(g.usedBy) {
+		g.usedBy = at
+	}
+	g.bytes += n
+	return true
 }
 
 // afterCollection reports whether there is enough once garbage is collected, if that is worth its while.
@@ -169,10 +213,12 @@ func (r *room) take(n, reserve int64) bool {
 
 // look measures this process.
 func look(l limits) usage {
-	samples := [...]metrics.Sample{{Name: "/memory/classes/heap/free:bytes"}, {Name: "/memory/classes/heap/released:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
+	samples := [...]metrics.Sample{{Name: "/memory/classes/heap/free:bytes"}, {Name: "/memory/classes/heap/released:bytes"}, {Name: "/gc/heap/allocs:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/heap/live:bytes"}}
 	metrics.Read(samples[:])
 	free, released := int64(samples[0].Value.Uint64()), int64(samples[1].Value.Uint64())
 	u := usage{left: math.MaxInt64, allocated: samples[2].Value.Uint64()}
+	u.garbage = max(int64(samples[3].Value.Uint64())-int64(samples[4].Value.Uint64()), 0)
 	size, resident := pages()
 	if l.addresses > 0 {
 		u.left, u.idle, u.slabs = l.addresses-size, free+released, slab.Free()
@@ -185,6 +231,7 @@ func look(l limits) usage {
 		if left := l.memory - committed(); left < u.left {
 			u.left, u.held, u.idle, u.slabs = left, max(left-(u.left-u.held), 0), 0, 0
 		}
+		u.garbage = min(u.garbage, l.memory-committed()-u.left)
 	}
 	return u
 }

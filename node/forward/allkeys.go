@@ -3,9 +3,11 @@ package forward
 import (
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/node/internal/shardrpc"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -111,6 +113,9 @@ func (e *allGroups) merge(op *fsm.Op, parts []part) []byte {
 			return replies[i]
 		}
 	}
+	if !e.fitsJoined(size) {
+		return errorReply(errNoJoinedReply)
+	}
 	w := newReply(e.u.Reply.Proto)
 	w.Buf = make([]byte, 0, size)
 	op.Cmd.Merge(w, replies)
@@ -162,25 +167,52 @@ func (e *allGroups) scan(op *fsm.Op) ([]byte, error) {
 		return e.do(e.s.fw.first, *op)
 	}
 	at := walk{slot: int(cursor >> placeBits & (hashslot.Count - 1)), place: cursor & (1<<placeBits - 1), mark: cursor >> cursorBits}
-	var found [][]byte
+	var found scanned
 	for range stretches {
-		keys, next, full, err := e.step(op, at)
+		next, full, err := e.step(op, at, &found)
 		if err != nil {
 			return replyOf(nil, err)
 		}
-		found, at = append(found, keys...), next
-		if full || at.slot == hashslot.Count {
+		if at = next; full || at.slot == hashslot.Count {
 			break
 		}
 	}
 	w := newReply(e.u.Reply.Proto)
 	w.Array(2)
 	w.BulkString(strconv.FormatUint(at.cursor(), 10))
-	w.Array(len(found))
-	for _, k := range found {
-		w.Raw(k)
+	w.Array(found.count)
+	if !e.fitsJoined(found.size) {
+		return errorReply(errNoJoinedReply), nil
 	}
-	return w.Buf, nil
+	return slices.Concat(append([][]byte{w.Buf}, found.runs...)...), nil
+}
+
+// scanned has the keys that a SCAN has found, as runs of encoded strings in the shards' replies.
+type scanned struct {
+	runs        [][]byte
+	count, size int
+}
+
+// add takes the keys up to slot last from an encoded array, which it overwrites.
+func (s *scanned) add(array []byte, last int) {
+	run := array[:0]
+	for rest := array[resp.HeadLen(array):]; resp.Len(rest) > 0; {
+		key := rest[:resp.Len(rest)]
+		if rest = rest[len(key):]; int(hashslot.Of(bulk(key))) <= last {
+			run, s.count = append(run, key...), s.count+1
+		}
+	}
+	if len(run) < len(array)/2 {
+		run = slices.Clone(run) // Do not retain the other keys.
+	}
+	s.runs, s.size = append(s.runs, run), s.size+len(run)
+}
+
+const errNoJoinedReply = "OOM the process has no memory left for the reply"
+
+// fitsJoined reports whether there is memory to join replies of that total size.
+func (e *allGroups) fitsJoined(size int) bool {
+	return size < headroom.Asking || e.u.Reply.Room == nil || e.u.Reply.Room(int64(size))
 }
 
 // walk is where a SCAN stands.
@@ -202,7 +234,7 @@ func (w walk) cursor() uint64 {
 
 // step asks the group that has the slot where the walk stands for keys of the slots from there on. full says that there were as many as the
 // command may visit.
-func (e *allGroups) step(op *fsm.Op, at walk) (keys [][]byte, next walk, full bool, err error) {
+func (e *allGroups) step(op *fsm.Op, at walk, found *scanned) (next walk, full bool, err error) {
 	f := e.s.fw.Of(e.s.fw.n.Map().Slots[at.slot])
 	if e.hold != nil {
 		f = e.hold.groupOf(at.slot) // The map may be older than the pause.
@@ -213,13 +245,13 @@ func (e *allGroups) step(op *fsm.Op, at walk) (keys [][]byte, next walk, full bo
 	p, err := e.lookAt(f, own)
 	switch {
 	case err != nil:
-		return nil, at, false, err
+		return at, false, err
 	case p.replies[0][0] == '-':
-		return nil, at, false, &refused{p.replies[0]}
+		return at, false, &refused{p.replies[0]}
 	case !p.served.Has(uint16(at.slot)):
-		return nil, at, false, errPartly
+		return at, false, errPartly
 	case at.place != 0 && at.mark != mark(p.epoch):
-		return e.step(op, walk{slot: at.slot})
+		return e.step(op, walk{slot: at.slot}, found)
 	}
 	last := at.slot // that the group has without a gap
 	for last+1 < hashslot.Count && p.served.Has(uint16(last+1)) {
@@ -228,17 +260,13 @@ func (e *allGroups) step(op *fsm.Op, at walk) (keys [][]byte, next walk, full bo
 	reply := items(p.replies[0])
 	cursor, err := strconv.ParseUint(string(bulk(reply[0])), 10, 64)
 	if err != nil {
-		return nil, at, false, store.ErrUncertain
+		return at, false, store.ErrUncertain
 	}
 	next = walk{slot: int(cursor >> placeBits), place: cursor & (1<<placeBits - 1), mark: mark(p.epoch)}
 	full = cursor != 0
 	if cursor == 0 || next.slot > last {
 		next = walk{slot: last + 1}
 	}
-	for _, k := range items(reply[1]) {
-		if int(hashslot.Of(bulk(k))) <= last { // the turn of others comes later
-			keys = append(keys, k)
-		}
-	}
-	return keys, next, full, nil
+	found.add(reply[1], last) // The turn of later slots comes later.
+	return next, full, nil
 }

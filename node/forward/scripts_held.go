@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
 )
@@ -52,6 +53,14 @@ func (e *allGroups) answers(q *fsm.Question) ([]fsm.Answer, error) {
 	}
 	parts, err := e.look(ops...)
 	if r := (*refused)(nil); errors.As(err, &r) && fsm.ReplyDropped(r.reply) {
+		return nil, store.ErrNoMemory
+	}
+	const namesOverhead = 12 // Names are short, each gets a slice, and all are copied into the log.
+	total := 0
+	for _, p := range parts {
+		total += len(p.replies[1])
+	}
+	if total >= headroom.Asking/namesOverhead && !headroom.Fits(int64(total)*namesOverhead) {
 		return nil, store.ErrNoMemory
 	}
 	var all []fsm.Answer

@@ -17,8 +17,8 @@ import (
 // A limitedNode runs in a control group of its own, so the kernel kills it if it exceeds its limit.
 type limitedNode struct {
 	*harness.Cluster
-	t         *testing.T
-	limitFile string
+	t          *testing.T
+	limitFiles []string // One for each node of the cluster.
 }
 
 // newControlGroup creates a group below that of the test, and returns the file of its memory limit.
@@ -45,19 +45,26 @@ func newControlGroup(t *testing.T) string {
 	return ""
 }
 
-// startLimited starts a node without a limit, and then gives it 256 MiB.
-func startLimited(t *testing.T) limitedNode {
-	n := limitedNode{t: t, limitFile: newControlGroup(t)}
+func startLimited(t *testing.T) limitedNode { return startLimitedNodes(t, 1) }
+
+// startLimitedNodes starts nodes without a limit, and then gives each 256 MiB.
+func startLimitedNodes(t *testing.T, count int) limitedNode {
+	n, script := limitedNode{t: t}, []byte("#!/bin/sh -e\n")
+	for i := range count {
+		file := newControlGroup(t)
+		n.limitFiles = append(n.limitFiles, file)
+		script = fmt.Appendf(script, "case $* in */node%d*) echo $$ >'%s/cgroup.procs'; esac\n", i+1, filepath.Dir(file))
+	}
 	binary, err := harness.Quorate{}.Binary()
 	e2e.Must(t, err)
 	wrapper := filepath.Join(t.TempDir(), "quorate")
-	const script = "#!/bin/sh\necho $$ >'%s/cgroup.procs' && exec '%s' \"$@\"\n"
-	e2e.Must(t, os.WriteFile(wrapper, fmt.Appendf(nil, script, filepath.Dir(n.limitFile), binary), 0o700))
+	e2e.Must(t, os.WriteFile(wrapper, fmt.Appendf(script, "exec '%s' \"$@\"\n", binary), 0o700))
 	// Files in a tmpfs, which the temporary directory may be, would count against the limit.
-	n.Cluster = harness.New(t, harness.Options{Kind: harness.Quorate{}, Nodes: 1, Binary: wrapper, Dir: "/var/tmp"})
+	n.Cluster = harness.New(t, harness.Options{
+		Kind: harness.Quorate{Plain: count > 1}, Nodes: count, Loopback: true, Binary: wrapper, Dir: "/var/tmp"})
 	n.limit(256)
-	e2e.Eventually(t, "the node has noticed its limit", func() error {
-		if log := n.LogTails(30); !strings.Contains(log, "memory limit of the process has changed") {
+	e2e.Eventually(t, "the nodes have noticed their limit", func() error {
+		if log := n.LogTails(100); strings.Count(log, "memory limit of the process has changed") < count {
 			return errors.New(log)
 		}
 		return nil
@@ -66,7 +73,9 @@ func startLimited(t *testing.T) limitedNode {
 }
 
 func (n limitedNode) limit(mebibytes int) {
-	e2e.Must(n.t, os.WriteFile(n.limitFile, fmt.Append(nil, mebibytes<<20), 0))
+	for _, file := range n.limitFiles {
+		e2e.Must(n.t, os.WriteFile(file, fmt.Append(nil, mebibytes<<20), 0))
+	}
 }
 
 func (n limitedNode) restart() {
@@ -252,4 +261,37 @@ func TestMemoryLimitRefusesRewriteOfLargeDocument(t *testing.T) {
 	}
 	n.await(`JSON.NUMINCRBY doc $[*]["a:b"] 1`, "OOM")
 	n.await(`JSON.NUMINCRBY doc $[7]["a:b"] 1`, "[2]")
+	n.await(`EVAL redis.call('JSON.NUMINCRBY','doc','$[*]["a:b"]',1) 1 doc`, "ERR user_script:1: script allocated more")
+	n.await("BGREWRITEAOF", "Background")
+	e2e.Eventually(t, "the snapshot is complete", func() error {
+		if e2e.InfoNumber(t, n.Addr(0), "persistence", "aof_rewrite_in_progress") == 1 {
+			return errors.New("it is in progress")
+		}
+		return nil
+	})
+	n.restart()
+	n.await("JSON.ARRLEN doc", "70000")
+}
+
+// TestMemoryLimitAfterDataChangesShard frees memory in one shard, and uses it in another.
+func TestMemoryLimitAfterDataChangesShard(t *testing.T) {
+	const fill = "EVAL redis.call('SET',KEYS[1],string.rep('x',1e6)) 1 "
+	n := startLimited(t)
+	e2e.Must(t, n.Divide(t.Context(), 2))
+	snapshots := func(want int) {
+		e2e.Eventually(t, "the snapshots are complete", func() error {
+			if log := n.LogTails(1000); strings.Count(log, "snapshot complete") < want {
+				return errors.New(log)
+			}
+			return nil
+		})
+	}
+	n.pipeline(150, fill+"{a}{i}")
+	n.await("BGREWRITEAOF", "Background")
+	snapshots(2)
+	n.pipeline(150, "DEL {a}{i}")
+	snapshots(3)
+	accepted := 150 - n.pipeline(150, fill+"{b}{i}")
+	n.restart()
+	n.await("DBSIZE", fmt.Sprint(accepted))
 }

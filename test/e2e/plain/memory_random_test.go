@@ -1,0 +1,177 @@
+package plain
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/seeds"
+	"github.com/quorate/quorate/test/wire"
+)
+
+var memorySteps = flag.Int("memory.steps", 0, "steps of TestMemoryLimitAtRandom in each topology; by default, a few on four shards")
+
+// A memoryType has the commands for one type of value. In them, KEY and OTHER are keys of that type,
+// SEQ is a new number, and TEXT is 200 bytes. The part after "|" is repeated for about 0.5 MB.
+type memoryType struct {
+	name, create, grow string
+	uses               []string
+}
+
+var memoryTypes = []memoryType{
+	{"string", "", "APPEND KEY |TEXT", []string{"GET KEY", "SETRANGE KEY 5 x", "BITOP NOT OTHER KEY", "GETEX KEY EX 9999", "MGET KEY OTHER"}},
+	{"list", "", "RPUSH KEY| m TEXT", []string{"LREM KEY 0 m", "LRANGE KEY 0 -1", "SORT KEY ALPHA STORE OTHER", "LPOP KEY 99999", "LMOVE KEY OTHER LEFT LEFT"}},
+	{"hash", "", "HSET KEY| SEQ TEXT", []string{"HGETALL KEY", "HRANDFIELD KEY 99999 WITHVALUES", "HSETEX KEY EX 9999 FIELDS 1 f v"}},
+	{"set", "", "SADD KEY| SEQTEXT", []string{"SMEMBERS KEY", "SPOP KEY 9999", "SUNIONSTORE OTHER KEY OTHER", "SDIFF KEY OTHER"}},
+	{"zset", "", "ZADD KEY| SEQ SEQTEXT", []string{"ZRANGE KEY 0 -1", "ZREMRANGEBYRANK KEY 9 9999", "ZUNIONSTORE OTHER 2 KEY OTHER", "ZRANGESTORE OTHER KEY 0 -1"}},
+	{"stream", "XGROUP CREATE KEY g 0 MKSTREAM", "XADD KEY *| f TEXT", []string{"XRANGE KEY - +", "XREADGROUP GROUP g c STREAMS KEY >", "XTRIM KEY MAXLEN 9"}},
+	{"json", "JSON.SET KEY $ [] NX", `JSON.ARRAPPEND KEY $| {"n":1,"t":"SEQTEXT"}`, []string{"JSON.GET KEY", "JSON.NUMINCRBY KEY $[*].n 1", `JSON.SET KEY $[*].t "TEXT"`, "JSON.GET KEY $..t"}},
+	{"filter", "BF.RESERVE KEY 0.000001 500000", "BF.MADD KEY| SEQTEXT", []string{"BF.SCANDUMP KEY 1", "BF.RESERVE KEY:SEQ 0.01 9000000"}},
+	{"keys", "", "MSET| {KEY}SEQ TEXT", []string{"KEYS *", "SCAN 0 COUNT 999999"}},
+}
+
+var (
+	anyTypeUses = []string{"COPY KEY OTHER REPLACE", "RENAME KEY OTHER", "DUMP KEY", "UNLINK KEY"}
+	// backgroundWork continues while later commands run.
+	backgroundWork = []string{"BGSAVE", "BGREWRITEAOF", "FT.CREATE i ON JSON SCHEMA $[*].t AS t TAG", "FT.DROPINDEX i"}
+)
+
+// memoryClient sends random commands to nodes with a memory limit.
+type memoryClient struct {
+	limitedNode
+	conn   *wire.Conn
+	r      *rand.Rand
+	types  []memoryType
+	keys   int // For each type.
+	number int
+}
+
+// TestMemoryLimitAtRandom fills nodes with values of random types and sizes, and then uses those in
+// every way. A node may refuse any command, but it must survive, and start again with all its keys.
+// For a longer search, set QUORATE_SEED=new, -memory.steps=30 and -count.
+func TestMemoryLimitAtRandom(t *testing.T) {
+	for name, shape := range map[string]struct {
+		nodes  int
+		shards []int
+	}{"standalone": {1, nil}, "replicas": {3, nil}, "shards": {1, []int{4}}, "resharding": {1, []int{2, 4, 1}}} {
+		if *memorySteps == 0 && name != "shards" {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			c := &memoryClient{r: rand.New(rand.NewPCG(seeds.New(t), 0)), limitedNode: startLimitedNodes(t, shape.nodes)}
+			c.conn, c.keys = e2e.DialNode(t, c.Cluster, c.r.IntN(shape.nodes)), oneOf(c.r, []int{2, 8, 60})
+			c.types = []memoryType{oneOf(c.r, memoryTypes), oneOf(c.r, memoryTypes)}
+			if len(shape.shards) > 0 {
+				e2e.Must(t, c.Divide(t.Context(), shape.shards[0]))
+			}
+			c.grow(oneOf(c.r, []int{200, 300, 500}))
+			for range cmp.Or(*memorySteps, 8) {
+				if len(shape.shards) > 1 && c.r.IntN(10) == 0 {
+					c.run("alone", 1, fmt.Sprint("CLUSTER MIGRATION SHARDS ", oneOf(c.r, shape.shards)), "")
+				}
+				c.step()
+			}
+			size := e2e.Text(t, c.Addr(0), "DBSIZE")
+			c.restart()
+			c.await("DBSIZE", size)
+		})
+	}
+}
+
+func oneOf[T any](r *rand.Rand, all []T) T { return all[r.IntN(len(all))] }
+
+// grow sends at most count commands that add data, and stops when several have been refused.
+func (c *memoryClient) grow(count int) {
+	c.t.Logf("grow %d times: %d keys each of %s and %s", count, c.keys, c.types[0].name, c.types[1].name)
+	for refused := 0; count > 0 && refused < 5; count-- {
+		kind := oneOf(c.r, c.types)
+		key := c.key(kind.name)
+		if kind.create != "" {
+			c.exchange(c.expand(kind.create, key, ""))
+		}
+		if reply := c.exchange(c.expand(kind.grow, key, "")); strings.HasPrefix(reply, "OOM") {
+			refused++
+		} else if strings.HasPrefix(reply, "ERR wrong") || strings.HasPrefix(reply, "ERR syntax") {
+			c.t.Fatalf("%s: %s", kind.grow, reply)
+		}
+	}
+}
+
+func (c *memoryClient) step() {
+	kind := oneOf(c.r, c.types)
+	form, count := oneOf(c.r, []string{"alone", "alone", "MULTI", "EVAL"}), oneOf(c.r, []int{1, 1, 4, 20})
+	switch c.r.IntN(8) {
+	case 0:
+		c.grow(40)
+	case 1:
+		c.run(form, count, oneOf(c.r, anyTypeUses), kind.name)
+	case 2, 3:
+		c.run("alone", 1, oneOf(c.r, backgroundWork), "")
+		fallthrough
+	default:
+		c.run(form, count, oneOf(c.r, kind.uses), kind.name)
+	}
+}
+
+func (c *memoryClient) key(prefix string) string { return prefix + strconv.Itoa(c.r.IntN(c.keys)) }
+
+// expand returns the arguments of a command of a memoryType.
+func (c *memoryClient) expand(command, key, other string) []string {
+	command = strings.NewReplacer("KEYS", "KEYS", "KEY", key, "OTHER", other, "TEXT", strings.Repeat("x", 200)).Replace(command)
+	head, repeated, _ := strings.Cut(command, "|")
+	var text strings.Builder
+	for part := head; part != "" && text.Len() < 500_000; part = repeated {
+		c.number++
+		text.WriteString(strings.ReplaceAll(part, "SEQ", strconv.Itoa(c.number)))
+	}
+	return strings.Fields(text.String())
+}
+
+// run sends a command for count random keys: in a pipeline, a transaction, or one script each.
+func (c *memoryClient) run(form string, count int, command, prefix string) {
+	c.t.Logf("%d times, %s: %s (%s)", count, form, command, prefix)
+	var all [][]string
+	for range count {
+		key, other := c.key(prefix), c.key(prefix)
+		args := c.expand(command, key, other)
+		if form == "EVAL" {
+			args = append([]string{"EVAL", "redis.call(unpack(ARGV))", "2", key, other}, args...)
+		}
+		all = append(all, args)
+	}
+	if form == "MULTI" {
+		all = append(append([][]string{{"MULTI"}}, all...), []string{"EXEC"})
+	}
+	if reply := c.exchange(all...); reply != "" {
+		c.t.Logf("  %.100s", reply)
+	}
+}
+
+// exchange sends a pipeline, and returns its last error reply. It requires that all nodes survive.
+func (c *memoryClient) exchange(commands ...[]string) (refusal string) {
+	for _, args := range commands {
+		c.conn.Send(args...)
+	}
+	err := c.conn.Flush()
+	for i := 0; i < len(commands) && err == nil; i++ {
+		var reply wire.Reply
+		if reply, err = c.conn.Receive(); reply.IsError() {
+			refusal = string(reply.Str)
+		}
+	}
+	if err != nil { // A node may disconnect a client whose replies do not fit.
+		c.t.Log(err)
+		_, err = e2e.Ask(c.Addr(0), "PING")
+		e2e.Must(c.t, err)
+		c.conn = e2e.DialNode(c.t, c.Cluster, 0)
+	}
+	for i := range c.Len() {
+		e2e.Must(c.t, c.Node(i).Crashed())
+	}
+	return refusal
+}
