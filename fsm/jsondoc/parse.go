@@ -162,7 +162,7 @@ func (p *parser) object(depth int) bool {
 		if !p.string() {
 			return false
 		}
-		hashes = append(hashes, maphash.String(seed, p.since(in, out)))
+		hashes = append(hashes, hashName(p.since(in, out)))
 		if !p.accept(':') {
 			return p.fail("expected `:`")
 		}
@@ -177,6 +177,9 @@ func (p *parser) object(depth int) bool {
 }
 
 const fewNames = 64
+
+// hashName returns the input of hasDuplicate for a name in canonical form.
+func hashName(name string) uint64 { return maphash.String(seed, name) }
 
 func hasDuplicate(hashes []uint64) bool {
 	if len(hashes) > fewNames {

@@ -2,7 +2,6 @@ package jsondoc
 
 import (
 	"errors"
-	"hash/maphash" // Hashes only rule out duplicate names, so the seed affects no result.
 	"strings"
 )
 
@@ -96,7 +95,7 @@ func (s *Stream) delimiter(c byte) error {
 	switch {
 	case c == ':' && top.object && top.key == "" && v.Kind() == String:
 		top.key = Key(strings.Clone(v.text))
-		top.hashes = append(top.hashes, maphash.String(seed, v.text))
+		top.hashes = append(top.hashes, hashName(v.text))
 		return nil
 	case c == ':':
 		return errSyntax
