@@ -13,7 +13,10 @@ func NewBuilder(k Kind) Builder {
 }
 
 // Add appends a member. It copies text, and shares trees.
-func (b *Builder) Add(m Member) {
+func (b *Builder) Add(m Member) { b.addText(m, "") }
+
+// addText is Add, but takes over the text of a member above FlatSize, unless that is "".
+func (b *Builder) addText(m Member, text string) {
 	if b.flat != nil {
 		if len(b.flat)+m.size() <= FlatSize {
 			b.flat = append(appendMember(b.flat, m), ',')
@@ -25,6 +28,7 @@ func (b *Builder) Add(m Member) {
 		}
 		b.flat = nil
 	}
+	b.packer.ready = text
 	b.packer.addNew(m)
 }
 
@@ -58,6 +62,7 @@ type packer struct {
 	leaves []*node
 	open   node // The leaf that is being filled, without its text.
 	text   []byte
+	ready  string // The text of the next member, which gets a leaf of its own, or "".
 	limit  int
 	group  uint32
 	joined uint8
@@ -69,6 +74,11 @@ func (p *packer) fits(m Member) bool { return int(p.open.size)+m.size() <= p.lim
 func (p *packer) add(m Member) {
 	if !p.fits(m) {
 		p.flush()
+	}
+	if p.ready != "" {
+		p.leaves = append(p.leaves, &node{size: int32(m.size()), count: 1, group: p.group, text: p.ready})
+		p.ready, p.joined = "", groupMembers
+		return
 	}
 	if p.text == nil && p.fits(m) {
 		p.text = make([]byte, 0, p.limit)

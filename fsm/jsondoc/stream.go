@@ -12,6 +12,9 @@ type Stream struct {
 	value Value  // The value since the last delimiter. It may refer to token.
 	token []byte // The text since the last delimiter.
 
+	long   []byte // If token is long, the start of its buffer, which has the member's key before it.
+	unread int    // The bytes of the text from the current piece on.
+
 	inString, escaped bool
 
 	size       int64 // Of the canonical text so far.
@@ -28,7 +31,7 @@ type openContainer struct {
 var errSyntax = errors.New("the text is not valid JSON")
 
 // NewStream returns a Stream for a text of the given length.
-func NewStream(length int) *Stream { return &Stream{rewritable: maxRewritten(length)} }
+func NewStream(length int) *Stream { return &Stream{unread: length, rewritable: maxRewritten(length)} }
 
 // Add parses the next piece, and does not retain it. After an error, the Stream is unusable.
 func (s *Stream) Add(piece []byte) error {
@@ -40,7 +43,8 @@ func (s *Stream) Add(piece []byte) error {
 		case c == '"':
 			s.inString = true
 		case structural[c] || c == ':':
-			s.token, start = append(s.token, piece[start:i]...), i+1
+			s.extend(piece[start:i])
+			start = i + 1
 			if err := s.endToken(); err != nil {
 				return err
 			}
@@ -49,8 +53,42 @@ func (s *Stream) Add(piece []byte) error {
 			}
 		}
 	}
-	s.token = append(s.token, piece[start:]...)
+	s.extend(piece[start:])
+	s.unread -= len(piece)
 	return nil
+}
+
+// extend appends to the token. A long one grows in large steps, because unused pages cost nothing.
+func (s *Stream) extend(text []byte) {
+	const step = 8
+	if need := len(s.token) + len(text); need > cap(s.token) && need > FlatSize {
+		size, key := max(len(s.token)+s.unread, need), ""
+		for size/step > need {
+			size /= step
+		}
+		if n := len(s.open); n > 0 && s.open[n-1].key != "" {
+			key = string(s.open[n-1].key) + ":"
+		}
+		s.long = append(make([]byte, 0, len(key)+size), key...)
+		s.token = append(s.long[len(key):], s.token...)
+	}
+	s.token = append(s.token, text...)
+}
+
+// takeLong returns the text of m, or "" unless its value is the unchanged text of a long token. It
+// copies that only if much of the buffer would be wasted.
+func (s *Stream) takeLong(m Member) string {
+	buf, size := s.long, m.size()-1
+	if buf == nil {
+		return ""
+	}
+	if s.long, s.token = nil, nil; size <= FlatSize || size > cap(buf) || size < len(buf) || view(buf[len(buf):size]) != m.Value.text {
+		return ""
+	}
+	if size < cap(buf)/8*7 {
+		return string(buf[:size])
+	}
+	return view(buf[:size])
 }
 
 // Value returns the result after the last piece.
@@ -62,6 +100,9 @@ func (s *Stream) Value() (Value, error) {
 		return Value{}, errSyntax
 	case s.value.Size() > MaxSize:
 		return Value{}, ErrSize
+	}
+	if text := s.takeLong(Member{Value: s.value}); text != "" {
+		return Value{text: text}, nil
 	}
 	return Value{strings.Clone(s.value.text), s.value.tree}, nil
 }
@@ -92,7 +133,7 @@ func (s *Stream) delimiter(c byte) error {
 	}
 	top, v := &s.open[len(s.open)-1], s.value
 	s.value = Value{}
-	switch {
+	switch text := s.takeLong(Member{top.key, v}); {
 	case c == ':' && top.object && top.key == "" && v.Kind() == String:
 		top.key = Key(strings.Clone(v.text))
 		top.hashes = append(top.hashes, hashName(v.text))
@@ -100,7 +141,7 @@ func (s *Stream) delimiter(c byte) error {
 	case c == ':':
 		return errSyntax
 	case v.Exists() && top.object == (top.key != ""):
-		top.Add(Member{top.key, v})
+		top.addText(Member{top.key, v}, text)
 		top.key, top.filled = "", true
 	case v.Exists() || c == ',' || top.filled || top.key != "":
 		return errSyntax
@@ -117,6 +158,9 @@ func (s *Stream) begin(k Kind) error {
 		return errSyntax
 	case len(s.open) == MaxDepth:
 		return ErrDepth
+	}
+	if s.long != nil { // It was only white space.
+		s.long, s.token = nil, nil
 	}
 	s.open = append(s.open, openContainer{Builder: NewBuilder(k)})
 	return nil

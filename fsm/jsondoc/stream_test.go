@@ -3,6 +3,7 @@ package jsondoc
 import (
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/test/seeds"
@@ -22,10 +23,12 @@ func parseInPieces(text []byte, size int) (Value, error) {
 func TestStreamAgainstParse(t *testing.T) {
 	const alphabet = "[]{}:,\"\\ 1ae\x00"
 	r := rand.New(rand.NewPCG(seeds.New(t), 0))
+	long := `"` + strings.Repeat("x", 2*FlatSize) + `"`
 	for _, valid := range []string{
 		` {"a" : [1e2, -0, null, {}, []], "b\\": "\u0061\",]", "\u0061": {"a":1,"a":true}} `,
 		`[1,"a"]`, `{"a":1}`, `[]`, `{}`, ` "a"`, `1`, nested(MaxDepth), nested(MaxDepth + 1),
 		repeated("{}", `"%d":[1, "a"]`, 3*FlatSize), repeated("{}", `"a":%d`, 3*FlatSize),
+		long, `{"a":` + long + `}`, `{"a":1,` + long + `: ` + long + `,"b":[` + long + `,1],"c":` + long + `,"d":2}`,
 	} {
 		for i := range min(10_000, 2_000_000/len(valid)) {
 			text := []byte(valid)
