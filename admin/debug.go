@@ -31,7 +31,7 @@ func (a *Admin) debugCommand() *transport.Command {
 			"process, and `ql_compressed` is 0.\n" +
 			"`RELOAD NOSAVE` is rejected in a cluster, where `RELOAD` never writes the RDB " +
 			"file. It changes nothing if the file cannot be read. On a plain server with " +
-			"several nodes, shards or regions, it is an [atomic restore](backup.md#atomic-restores), and changes " +
+			"several nodes, shards or regions, or with little free memory under a limit, it is an [atomic restore](backup.md#atomic-restores), and changes " +
 			"nothing if the data does not fit. An active-active database requires `NOFLUSH`. With " +
 			"that option, and below feature level 8, it loads the keys as writes instead. Other clients then see " +
 			"partially loaded data, and it stops if memory runs out.\n" +

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/catalog"
 	"github.com/quorate/quorate/fsm/rdb"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/staging"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/resp"
@@ -207,7 +208,11 @@ func (k *Keeper) importFile(f *os.File, merge bool) (loaded fsm.Loaded, err erro
 	var only *store.Group
 	k.Node.Bootstrap.WhileStandalone(func() {
 		for _, only = range k.Node.Groups() {
-			if loaded, err = only.Import(f, merge); errors.Is(err, store.ErrNotAlone) {
+			direct := fitsBeside(only, f)
+			if direct {
+				loaded, err = only.Import(f, merge)
+			}
+			if !direct || errors.Is(err, store.ErrNotAlone) {
 				loaded, err = k.importReplicated(&dumpWriter{front: only, groups: []runner{only}}, f, merge)
 			}
 		}
@@ -224,6 +229,14 @@ func (k *Keeper) importFile(f *os.File, merge bool) (loaded fsm.Loaded, err erro
 		w.groups = append(w.groups, k.Node.Forwarder.Of(id))
 	}
 	return k.importReplicated(w, f, merge)
+}
+
+// fitsBeside reports whether there is certainly memory for a direct import, which holds the new data
+// twice beside the old.
+func fitsBeside(g *store.Group, f *os.File) bool {
+	const bestCompression = 100
+	info, err := f.Stat()
+	return err == nil && headroom.Left()/3 > bestCompression*info.Size()+g.Eviction.UsedMemory()
 }
 
 // lastLoad returns what the last file that was loaded had: the first clients may ask before Served.
