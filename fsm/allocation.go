@@ -68,12 +68,16 @@ func (m *Machine) needs(cmd *Command, args [][]byte, db int, now int64) int64 {
 	return cmd.Needs(&m.probe(db, args, now).ReadCall, cmd)
 }
 
-// Demand returns how many bytes the commands of op need in the current state: what all of them
-// allocate, and the most that one of them needs temporarily.
+// Demand returns how many bytes the commands of op need in the current state: what all its writes
+// allocate, and the most that one command needs temporarily.
 func (m *Machine) Demand(op *Op) int64 {
 	var kept, temporary int64
 	op.eachCommand(func(op *Op) {
-		kept, temporary = kept+m.Needs(op), max(temporary, m.rewrites(op.Cmd, op.Args, op.DB))
+		if op.Cmd.Write == nil {
+			temporary = max(temporary, m.Needs(op))
+		} else {
+			kept, temporary = kept+m.Needs(op), max(temporary, m.rewrites(op.Cmd, op.Args, op.DB))
+		}
 	})
 	return kept + temporary
 }
@@ -116,30 +120,6 @@ func (m *Machine) collectIfShort(needed int64) {
 	if m.collect != nil {
 		m.collect(needed)
 	}
-}
-
-// prepare asks the process to free the memory that a write needs, and tells open snapshots about it.
-func (m *Machine) prepare(cmd *Command, args [][]byte, db int) {
-	if !m.memoryIsLimited() {
-		return
-	}
-	rewritten := m.rewrites(cmd, args, db)
-	m.snapshots.beginWrite(cmd, args, rewritten)
-	m.collectIfShort(rewritten + m.Needs(&Op{Cmd: cmd, Args: args, DB: db}))
-}
-
-// lacksRoom reports whether a script must end because its next command needs too much memory. For a
-// logged script, only its budget decides, and it has already paid for Command.Needs if it may write.
-func (h *scriptHost) lacksRoom(args [][]byte) bool {
-	m := h.read.m
-	if !h.logged() {
-		return h.cmd.Needs != nil && m.lacksRoom(&Op{Cmd: h.cmd, Args: args, DB: h.db})
-	}
-	n := m.rewrites(h.cmd, args, h.db)
-	if m.savepoint != nil && h.cmd.Write != nil {
-		n += savedStringBytes(m, &Op{Cmd: h.cmd, Args: args, DB: h.db})
-	}
-	return n > h.left && h.rules().Has(rules.ScriptRewrites)
 }
 
 // noMemory is the limit that DenyMemory sets. Memory usage always exceeds it.

@@ -287,10 +287,7 @@ func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) Resu
 		c.Random = *NewRand(seed.Uint64())
 		if m.skip[Poison{Index: m.index, Step: m.step}] {
 			c.decline(Panicked, errPoison)
-		} else {
-			if m.savepoint != nil {
-				m.savepoint.save(m, op.Cmd, op.Args, op.DB)
-			}
+		} else if m.admit(c, op.Cmd) {
 			m.runWrite(c, op.Cmd)
 		}
 		m.ks.Settle()

@@ -200,7 +200,6 @@ var (
 // runWrite runs a write command and records its effects. Unless the handler propagates something
 // else, the effect of a command that changed data is its logged form.
 func (m *Machine) runWrite(c *frame, cmd *Command) {
-	m.prepare(cmd, c.Args, c.DB)
 	if cmd.Options != nil && cmd.LaterOption(c.Args, m.runs) != nil {
 		c.Error(call.ErrSyntax)
 		return

@@ -38,6 +38,7 @@ var internalCommands = []*Command{
 	everywhereCommand,
 	seenCommand,
 	ceilingCommand,
+	allowanceCommand,
 	clockCommand,
 	leaseClockCommand,
 	capturesCommand,

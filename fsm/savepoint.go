@@ -32,6 +32,9 @@ type savepoint struct {
 	stats  struct{ changed, hits, misses int64 }
 	lent   []bool // Which keys from other shards had already changed.
 
+	retained      int64 // The sum of retainedByKey; see Machine.charge.
+	retainedByKey map[watchedKey]int64
+
 	everywhere bool // The operation has locked all keys.
 
 	commands  [][]byte // A shallow copy of borrowing.commands.
@@ -117,19 +120,6 @@ func (m *Machine) beginSavepoint() *savepoint {
 	}
 	m.savepoint = s
 	return s
-}
-
-// savedStringBytes bounds what save copies for a command. Large values of other types are shared.
-func savedStringBytes(m *Machine, op *Op) (n int64) {
-	op.commandUses(seesValue, func(db int, key []byte, use Use) {
-		if !use.Writes || db < 0 || db >= m.ks.Databases() {
-			return
-		}
-		if e := m.ks.DB(db).Find(hashslot.Of(key), key); e != nil && e.Kind() == keyspace.KindString {
-			n += int64(e.StrLen())
-		}
-	})
-	return n
 }
 
 // save saves the keys that a command is about to change.

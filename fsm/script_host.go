@@ -281,8 +281,8 @@ func (h *scriptHost) dispatch(args [][]byte, proto int) (reply []byte, refused s
 	if d := h.read.m.Scripting.dryRun; d != nil && !d.load(h.read.m, cmd, args, h.db) {
 		return nil, script.Abandon
 	}
-	if h.lacksRoom(args) {
-		return nil, script.TooLong
+	if cmd.Needs != nil && !h.logged() && h.read.m.lacksRoom(&Op{Cmd: cmd, Args: args, DB: h.db}) {
+		return nil, "-" + errNoMemory
 	}
 	h.wrote = h.wrote || cmd.Write != nil
 	if refused := h.checkSlots(args); refused != "" {
@@ -323,10 +323,7 @@ func (h *scriptHost) run(args [][]byte) bool {
 		if c.m.Scripting.verbatim() && sortedForScripts[cmd.Name] {
 			sortReply(&h.reply)
 		}
-	} else {
-		if c.m.savepoint != nil {
-			c.m.savepoint.save(c.m, h.cmd, args, h.db)
-		}
+	} else if c.m.admit(inner, h.cmd) {
 		c.m.runWrite(inner, cmd)
 		c.m.ks.Settle()
 	}

@@ -181,10 +181,7 @@ func runCarried(c *frame, args [][]byte, reply *resp.Writer) Status {
 			inner.readIfAllowed(cmd)
 			c.m.inTx = inTx
 		}
-	} else {
-		if c.m.savepoint != nil {
-			c.m.savepoint.save(c.m, cmd, args, c.DB)
-		}
+	} else if c.m.admit(inner, cmd) {
 		c.m.runWrite(inner, cmd)
 	}
 	c.m.ks.Settle()

@@ -386,9 +386,9 @@ const (
 	// follow the fields.
 	Redis80 Level = 8
 
-	// ScriptRewrites ends a script whose next command needs more temporary memory than the script's
-	// budget has left.
-	ScriptRewrites Level = 8
+	// Allowances refuses a write that needs more memory than its entry allows, and charges an
+	// intersection for its smallest input.
+	Allowances Level = 8
 )
 
 // History says what each level has brought, oldest first, and the release that knows it first.

@@ -175,6 +175,9 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	if slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.Reserves() }) {
 		s.limits = append(s.limits, fsm.Known(g.machine.Ceiling(reservableMemory()), level)...)
 	}
+	if headroom.Limited() && slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.NeedsAllowance() }) {
+		s.limits = append(s.limits, fsm.Known([]fsm.Op{fsm.Allowance(headroom.Allowance())}, level)...)
+	}
 	s.paid = g.Participant.payments(g.machine)
 	s.databases = fsm.Known(g.machine.Databases.Say(), level)
 	if slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.RunsScript() || q.unit.RecordsScript() }) {

@@ -129,7 +129,8 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 	case values.small > maxLoanMemory:
 		return lent, large, ErrTooLarge
 	}
-	if need := int64(values.Bytes + values.kept - values.small); need >= headroom.Asking {
+	// Small values count twice, because they are copied into the answer.
+	if need := int64(values.Bytes + values.kept + values.small); need >= headroom.Asking {
 		if !headroom.Take(need) {
 			return lent, large, ErrNoMemory
 		}

@@ -45,7 +45,7 @@ type Command struct {
 	// for a frequent command, because each call of Needs allocates.
 	MayNeed func(args [][]byte) bool
 	// Rewrites returns how many bytes a write needs while it builds a new version of a value beside
-	// the old one. Unlike Needs, it is temporary: it must fit a script's budget, but is not charged.
+	// the old one. Unlike Needs, it is temporary, and scripts do not pay for it.
 	Rewrites func(*ReadCall) int64
 	// Reserves means that the handler calls WriteCall.Reserve.
 	Reserves bool
@@ -203,4 +203,21 @@ func CopyNeeds(c *ReadCall, cmd *Command) (bytes int64) {
 // CountedKeys returns the key specification of a command that begins with "numkeys key...".
 func CountedKeys(f command.KeyFlags) []command.KeySpec {
 	return []command.KeySpec{{Flags: f, Pos: 1, NumKeys: true, FirstKey: 1, Step: 1}}
+}
+
+// IntersectionNeeds is the Needs function of a read that returns the intersection of its keys.
+func IntersectionNeeds(c *ReadCall, cmd *Command) int64 {
+	bytes := CopyNeeds(c, cmd)
+	if !c.Level().Has(rules.Allowances) {
+		return bytes
+	}
+	keys, _ := cmd.AppendKeys(nil, c.Args)
+	for _, k := range keys {
+		e := c.Peek(c.Args[k])
+		if e == nil {
+			return 0
+		}
+		bytes = min(bytes, 2*int64(e.MemUsage())) // The result is built first, and then copied.
+	}
+	return bytes
 }

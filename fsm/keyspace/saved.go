@@ -1,5 +1,7 @@
 package keyspace
 
+import "github.com/quorate/quorate/internal/pin"
+
 // Savepoint is keys as they were, for somebody who may want that back: Undo or Forget must follow, and end it. Of lists and streams, whose versions can share
 // what neither changes, next to nothing is copied, and of large dictionaries only what is changed (journal.go). The zero value is empty.
 type Savepoint struct {
@@ -16,6 +18,7 @@ type savedKey struct {
 	savedName
 	slot             uint16
 	there, journaled bool
+	pinned           bool // The value is a long string, which is copied only if it is changed.
 	value            Value
 	at               int64 // expiry, Unix ms; 0: none
 	access           uint32
@@ -49,6 +52,11 @@ func (k *savedKey) save(e *Entry) {
 	case e.kind == KindList:
 		k.value = NewListValue(e.List().share())
 		return
+	case e.kind == KindString && e.enc != encInt && pin.Possible(e.bytes()):
+		k.value.become(e.Value)
+		k.pinned = true
+		pin.Add(e.bytes())
+		return
 	default:
 		k.value = e.Clone()
 		return
@@ -64,8 +72,11 @@ func (p *Savepoint) Forget() {
 	}
 }
 
-// end ends the journal, if there is one.
+// end ends the journal or the pin, if there is one.
 func (k *savedKey) end(undo bool) {
+	if k.pinned {
+		pin.Remove(k.value.bytes())
+	}
 	if !k.journaled {
 		return
 	}
@@ -102,6 +113,9 @@ func (p *Savepoint) Undo(ks *Keyspace) {
 		if !k.there {
 			ks.Delete(k.db, k.slot, key)
 			continue
+		}
+		if e := ks.DB(k.db).Find(k.slot, key); k.pinned && (e == nil || e.body != k.value.body) {
+			k.value = k.value.Clone() // A snapshot may have taken over the bytes.
 		}
 		ks.Set(k.db, k.slot, key, k.value, false)
 		if k.at != 0 {

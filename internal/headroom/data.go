@@ -77,3 +77,7 @@ func ScriptBudget() int64 {
 	}
 	return max(process.reclaimable.Load(), process.reserve()/2) / 4
 }
+
+// Allowance returns how many bytes the commands of one log entry may allocate under a limit. It is
+// positive, and covers what Take has just granted.
+func Allowance() int64 { return max(process.reclaimable.Load()-process.reserve()/2, 1) }

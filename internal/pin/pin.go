@@ -28,21 +28,28 @@ const (
 	tableBits = 12
 )
 
-var counts [1 << tableBits]atomic.Int32
+var counts [2 << tableBits]atomic.Int32
 
 // Allowed reports whether b, a whole stored string, can be pinned.
-func Allowed(b []byte) bool { return len(b) >= knob.LargeString.Of(MinBytes) && cap(b) <= MaxBytes }
+func Allowed(b []byte) bool { return Possible(b) && cap(b) <= MaxBytes }
 
-// Add pins b, for which Allowed must return true.
+// Possible is Allowed without the limit MaxBytes, for a caller that accounts for the copy.
+func Possible(b []byte) bool { return len(b) >= knob.LargeString.Of(MinBytes) }
+
+// Add pins b, for which Possible must return true.
 func Add(b []byte) { counter(b).Add(1) }
 
 // Remove undoes one call of Add. It needs no lock.
 func Remove(b []byte) { counter(b).Add(-1) }
 
 // Held reports whether b may be pinned at present.
-func Held(b []byte) bool { return Allowed(b) && counter(b).Load() != 0 }
+func Held(b []byte) bool { return Possible(b) && counter(b).Load() != 0 }
 
 func counter(b []byte) *atomic.Int32 {
 	address := uint64(uintptr(unsafe.Pointer(unsafe.SliceData(b))))
-	return &counts[address>>10*0x9e3779b97f4a7c15>>(64-tableBits)]
+	i := address >> 10 * 0x9e3779b97f4a7c15 >> (64 - tableBits)
+	if cap(b) > MaxBytes { // A collision with a reader would be expensive.
+		i += 1 << tableBits
+	}
+	return &counts[i]
 }

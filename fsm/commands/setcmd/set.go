@@ -96,7 +96,7 @@ var setCommands = []*call.Command{
 		Summary: "Iterates over the members of a set.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Read: sinter, Needs: call.CopyNeeds, Spec: command.Spec{
+	{Read: sinter, Needs: call.IntersectionNeeds, Spec: command.Spec{
 		Name: "SINTER", Arity: -2, Flags: command.ReadOnly, ACL: command.Set,
 		Keys:  command.AllArgs(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "1.0.0", Complexity: "O(N*M) where N is the size of the smallest set and M the number of sets",

@@ -221,7 +221,7 @@ var zsetCommands = []*call.Command{
 		Syntax:  "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | COUNT>] [WITHSCORES]",
 		Summary: "Returns the union of sorted sets or sets.",
 	}},
-	{Read: zinter, Needs: call.CopyNeeds, Options: []call.Option{aggregateCount(1)}, Spec: command.Spec{
+	{Read: zinter, Needs: call.IntersectionNeeds, Options: []call.Option{aggregateCount(1)}, Spec: command.Spec{
 		Name: "ZINTER", Arity: -3, Flags: command.ReadOnly | command.MovableKeys, ACL: command.SortedSet,
 		Keys:  call.CountedKeys(command.KeyRO | command.KeyAccess),
 		Group: "sorted-set", Since: "6.2.0", Complexity: "O(N*K+M*log(M)) where N is the size of the smallest input, K the number of inputs and M the size of the result",

@@ -61,7 +61,8 @@ func startLimitedNodes(t *testing.T, count int) limitedNode {
 	e2e.Must(t, os.WriteFile(wrapper, fmt.Appendf(script, "exec '%s' \"$@\"\n", binary), 0o700))
 	// Files in a tmpfs, which the temporary directory may be, would count against the limit.
 	n.Cluster = harness.New(t, harness.Options{
-		Kind: harness.Quorate{Plain: count > 1}, Nodes: count, Loopback: true, Binary: wrapper, Dir: "/var/tmp"})
+		Kind: harness.Quorate{Plain: count > 1}, Nodes: count, Loopback: true, Binary: wrapper, Dir: "/var/tmp",
+		Args: []string{"--enable-debug-command", "yes"}})
 	n.limit(256)
 	e2e.Eventually(t, "the nodes have noticed their limit", func() error {
 		if log := n.LogTails(100); strings.Count(log, "memory limit of the process has changed") < count {
@@ -261,7 +262,7 @@ func TestMemoryLimitRefusesRewriteOfLargeDocument(t *testing.T) {
 	}
 	n.await(`JSON.NUMINCRBY doc $[*]["a:b"] 1`, "OOM")
 	n.await(`JSON.NUMINCRBY doc $[7]["a:b"] 1`, "[2]")
-	n.await(`EVAL redis.call('JSON.NUMINCRBY','doc','$[*]["a:b"]',1) 1 doc`, "ERR user_script:1: script allocated more")
+	n.await(`EVAL redis.call('JSON.NUMINCRBY','doc','$[*]["a:b"]',1) 1 doc`, "OOM")
 	n.await("BGREWRITEAOF", "Background")
 	e2e.Eventually(t, "the snapshot is complete", func() error {
 		if e2e.InfoNumber(t, n.Addr(0), "persistence", "aof_rewrite_in_progress") == 1 {
@@ -294,4 +295,19 @@ func TestMemoryLimitAfterDataChangesShard(t *testing.T) {
 	accepted := 150 - n.pipeline(150, fill+"{b}{i}")
 	n.restart()
 	n.await("DBSIZE", fmt.Sprint(accepted))
+}
+
+// TestMemoryLimitNeedsNoSecondCopy runs commands on more data than the node can keep twice.
+func TestMemoryLimitNeedsNoSecondCopy(t *testing.T) {
+	n := startLimited(t)
+	n.pipeline(1300, "EVAL redis.call('SET',KEYS[1],string.rep('x',1e5)) 1 {b}{i}")
+	n.await("SAVE", "OK")
+	n.pipeline(1, "DEBUG RELOAD NOSAVE")
+	e2e.Must(t, n.Divide(t.Context(), 2)) // Scripts can now be rolled back.
+	conn := e2e.DialNode(t, n.Cluster, 0)
+	e2e.Do(t, conn, "EVAL", "for i = 1, 1300 do redis.call('EXPIRE', '{b}'..i, 9999) end", "1", "{b}")
+	reply, err := conn.Do("EVAL", "for i = 1, 1300 do redis.call('SETBIT', '{b}'..i, 0, 1) end", "1", "{b}")
+	if e2e.Must(t, err); !strings.HasPrefix(oneLine(reply), "OOM") {
+		t.Errorf("a script that copies all values replies %s", oneLine(reply))
+	}
 }

@@ -36,7 +36,7 @@ var memoryTypes = []memoryType{
 }
 
 var (
-	anyTypeUses = []string{"COPY KEY OTHER REPLACE", "RENAME KEY OTHER", "DUMP KEY", "UNLINK KEY"}
+	anyTypeUses = []string{"COPY KEY OTHER REPLACE", "RENAME KEY OTHER", "DUMP KEY", "UNLINK KEY", "EXPIRE KEY 9999"}
 	// backgroundWork continues while later commands run.
 	backgroundWork = []string{"BGSAVE", "BGREWRITEAOF", "FT.CREATE i ON JSON SCHEMA $[*].t AS t TAG", "FT.DROPINDEX i"}
 )
@@ -104,7 +104,7 @@ func (c *memoryClient) grow(count int) {
 
 func (c *memoryClient) step() {
 	kind := oneOf(c.r, c.types)
-	form, count := oneOf(c.r, []string{"alone", "alone", "MULTI", "EVAL"}), oneOf(c.r, []int{1, 1, 4, 20})
+	form, count := oneOf(c.r, []string{"alone", "alone", "MULTI", "EVAL", "MULTI EVAL", "MULTI RENAME"}), oneOf(c.r, []int{1, 1, 4, 20})
 	switch c.r.IntN(8) {
 	case 0:
 		c.grow(40)
@@ -132,19 +132,22 @@ func (c *memoryClient) expand(command, key, other string) []string {
 	return strings.Fields(text.String())
 }
 
-// run sends a command for count random keys: in a pipeline, a transaction, or one script each.
+// run sends a command for count random keys: in a pipeline or a transaction, and optionally each in
+// a script or after a RENAME.
 func (c *memoryClient) run(form string, count int, command, prefix string) {
 	c.t.Logf("%d times, %s: %s (%s)", count, form, command, prefix)
 	var all [][]string
 	for range count {
 		key, other := c.key(prefix), c.key(prefix)
 		args := c.expand(command, key, other)
-		if form == "EVAL" {
+		if strings.HasSuffix(form, "RENAME") {
+			all = append(all, []string{"RENAME", c.key(prefix), key})
+		} else if strings.HasSuffix(form, "EVAL") {
 			args = append([]string{"EVAL", "redis.call(unpack(ARGV))", "2", key, other}, args...)
 		}
 		all = append(all, args)
 	}
-	if form == "MULTI" {
+	if strings.HasPrefix(form, "MULTI") {
 		all = append(append([][]string{{"MULTI"}}, all...), []string{"EXEC"})
 	}
 	if reply := c.exchange(all...); reply != "" {
