@@ -34,3 +34,20 @@ func TestDemandOfReads(t *testing.T) {
 		}
 	}
 }
+
+// TestAllowanceRefusesWholeTransactions moves a value with a copy that does not fit.
+func TestAllowanceRefusesWholeTransactions(t *testing.T) {
+	p := newPair(t, plain)
+	p.level = rules.Newest
+	p.doWords("SETRANGE {k}a 8000000 x")
+	before := dump(p.leader.ks)
+	for _, tx := range [][]Op{
+		{p.op("INCR", "{k}n"), p.op("COPY", "{k}a", "{k}b"), p.op("DEL", "{k}a")},
+		{p.op("RENAME", "{k}a", "{k}t"), p.op("COPY", "{k}t", "{k}b"), p.op("DEL", "{k}t")},
+	} {
+		reply := p.apply(0, Allowance(5<<20), Op{Tx: tx, Slot: -1})
+		if p.compare(); string(reply) != "-"+errTxNoMemory+"\r\n" || dump(p.leader.ks) != before {
+			t.Fatalf("after %s, the reply is %q, or the keys have changed", tx[0].Args[0], reply)
+		}
+	}
+}

@@ -185,7 +185,7 @@ func (m *Machine) runServed(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) R
 		return Result{Status: status}
 	}
 	if (op.reaches() || m.renamesLinked(op)) && m.mayRollBack([]Op{*op}) {
-		return m.runWithRollback(reply, func() Result { return m.runCmd(op, reply, w, seed) })
+		return m.runWithRollback(reply, errNoMemory, func() Result { return m.runCmd(op, reply, w, seed) })
 	}
 	return m.runCmd(op, reply, w, seed)
 }
@@ -199,8 +199,12 @@ func (m *Machine) runTx(op *Op, reply *resp.Writer, seed *Rand) Result {
 		reply.Error(text)
 		return Result{Status: status}
 	}
+	if !m.allowsTx(tx) {
+		reply.Error(errTxNoMemory)
+		return Result{Status: Refused}
+	}
 	if m.mayRollBack(tx) {
-		return m.runWithRollback(reply, func() Result { return m.runSteps(tx, reply, seed) })
+		return m.runWithRollback(reply, errTxNoMemory, func() Result { return m.runSteps(tx, reply, seed) })
 	}
 	return m.runSteps(tx, reply, seed)
 }
@@ -287,7 +291,7 @@ func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) Resu
 		c.Random = *NewRand(seed.Uint64())
 		if m.skip[Poison{Index: m.index, Step: m.step}] {
 			c.decline(Panicked, errPoison)
-		} else if m.admit(c, op.Cmd) {
+		} else if m.admit(c, op.Cmd, m.inTx) {
 			m.runWrite(c, op.Cmd)
 		}
 		m.ks.Settle()

@@ -68,7 +68,7 @@ func (l *KeyLoans) join(id string, slots []uint16, follows bool, commands func()
 		b.stopPipeline()
 	default:
 		commands()
-		if outcome = TxRan; s != nil && !s.wanted.any() {
+		if outcome = TxRan; s != nil && (!s.wanted.any() || s.wanted.memory) {
 			outcome = TxAgain
 		}
 	}

@@ -32,8 +32,7 @@ type savepoint struct {
 	stats  struct{ changed, hits, misses int64 }
 	lent   []bool // Which keys from other shards had already changed.
 
-	retained      int64 // The sum of retainedByKey; see Machine.charge.
-	retainedByKey map[watchedKey]int64
+	retained retention
 
 	everywhere bool // The operation has locked all keys.
 
@@ -76,12 +75,13 @@ func (m *Machine) mayRollBack(steps []Op) bool {
 			return true
 		}
 	}
-	return false
+	return m.allowance > 0 && hidesNeeds(steps)
 }
 
 // runWithRollback runs step under a savepoint. If step lacks keys or answers, its reply is replaced
 // with a request for them, and it is rolled back, either at once or with its batch of transactions.
-func (m *Machine) runWithRollback(reply *resp.Writer, step func() Result) Result {
+// If it exceeds the allowance, it is rolled back too, and replies with the error noMemory.
+func (m *Machine) runWithRollback(reply *resp.Writer, noMemory string, step func() Result) Result {
 	mark, errors := len(reply.Buf), reply.Errors
 	s := m.savepoint
 	if s == nil {
@@ -98,7 +98,10 @@ func (m *Machine) runWithRollback(reply *resp.Writer, step func() Result) Result
 	} else if result := step(); !s.wanted.any() {
 		return result // KeyLoans.join handles this case.
 	}
-	reply.Rewind(mark, errors)
+	if reply.Rewind(mark, errors); s.wanted.memory {
+		reply.Error(noMemory)
+		return Result{Status: Refused}
+	}
 	m.ordering.stop(StopOnWants)
 	return s.wanted.request(reply)
 }

@@ -323,7 +323,7 @@ func (h *scriptHost) run(args [][]byte) bool {
 		if c.m.Scripting.verbatim() && sortedForScripts[cmd.Name] {
 			sortReply(&h.reply)
 		}
-	} else if c.m.admit(inner, h.cmd) {
+	} else if c.m.admit(inner, h.cmd, false) {
 		c.m.runWrite(inner, cmd)
 		c.m.ks.Settle()
 	}

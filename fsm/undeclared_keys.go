@@ -27,6 +27,7 @@ type wantedKeys struct {
 	calls     int        // The number of commands called since the first unavailable key.
 	questions []Question // Queries about all keys; see script_all.go.
 	flushes   bool       // The script calls FLUSHALL or FLUSHDB, which must pause all shards.
+	memory    bool       // A write has exceeded the allowance of its entry.
 
 	// queriesOnly is set if all keys are available. Only calls of PUBSUB and COMMAND are collected
 	// then; see script_queries.go.
@@ -40,7 +41,9 @@ const (
 	maxWanted      = 100_000
 )
 
-func (w *wantedKeys) any() bool { return w != nil && (len(w.keys)+len(w.questions) > 0 || w.flushes) }
+func (w *wantedKeys) any() bool {
+	return w != nil && (len(w.keys)+len(w.questions) > 0 || w.flushes || w.memory)
+}
 
 // AnyKey returns the operations that let an entry's scripts use keys of other shards in cluster
 // mode, or nil if that is not allowed. They must come first in the entry.

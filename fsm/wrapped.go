@@ -181,7 +181,7 @@ func runCarried(c *frame, args [][]byte, reply *resp.Writer) Status {
 			inner.readIfAllowed(cmd)
 			c.m.inTx = inTx
 		}
-	} else if c.m.admit(inner, cmd) {
+	} else if c.m.admit(inner, cmd, true) {
 		c.m.runWrite(inner, cmd)
 	}
 	c.m.ks.Settle()

@@ -66,7 +66,7 @@ func rewrites(c *call.ReadCall) (size int64) {
 	var b jsonpath.Budget
 	for i := 1; i+1 < len(c.Args) && (i == 1 || call.IsWord(c.Args[0], "JSON.MSET")); i += 3 {
 		e := c.Peek(c.Args[i])
-		if e == nil || e.ObjectType() != objectType || e.MemUsage() < smallDocument {
+		if e == nil || e.ObjectType() != objectType {
 			continue
 		}
 		members := 1
@@ -76,7 +76,9 @@ func rewrites(c *call.ReadCall) (size int64) {
 		if members == 1 && !mayMatchMany(c.Args[i+1]) {
 			continue
 		}
-		if p, err := jsonpath.Parse(string(c.Args[i+1])); err == nil {
+		if e.MemUsage() < smallDocument {
+			size += int64(e.MemUsage())
+		} else if p, err := jsonpath.Parse(string(c.Args[i+1])); err == nil {
 			found, _ := p.AppendValues(nil, e.Object().(*document).root, &b) // The handler reports errors.
 			matches := int64(len(found))
 			size += min(int64(e.MemUsage()), min(matches*int64(members), math.MaxInt32)*jsondoc.FlatSize) + matches*matchBytes

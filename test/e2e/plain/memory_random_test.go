@@ -104,7 +104,7 @@ func (c *memoryClient) grow(count int) {
 
 func (c *memoryClient) step() {
 	kind := oneOf(c.r, c.types)
-	form, count := oneOf(c.r, []string{"alone", "alone", "MULTI", "EVAL", "MULTI EVAL", "MULTI RENAME"}), oneOf(c.r, []int{1, 1, 4, 20})
+	form, count := oneOf(c.r, []string{"alone", "alone", "MULTI", "EVAL", "MULTI EVAL", "MULTI RENAME"}), oneOf(c.r, []int{1, 1, 4, 20, 2 * c.keys})
 	switch c.r.IntN(8) {
 	case 0:
 		c.grow(40)
