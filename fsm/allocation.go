@@ -71,15 +71,15 @@ func (m *Machine) needs(cmd *Command, args [][]byte, db int, now int64) int64 {
 // Demand returns how many bytes the commands of op need in the current state: what all its writes
 // allocate, and the most that one command needs temporarily.
 func (m *Machine) Demand(op *Op) int64 {
-	var kept, temporary int64
+	var temporary int64
 	op.eachCommand(func(op *Op) {
 		if op.Cmd.Write == nil {
 			temporary = max(temporary, m.Needs(op))
 		} else {
-			kept, temporary = kept+m.Needs(op), max(temporary, m.rewrites(op.Cmd, op.Args, op.DB))
+			temporary = max(temporary, m.rewrites(op.Cmd, op.Args, op.DB))
 		}
 	})
-	return kept + temporary
+	return m.writeNeeds(op) + temporary
 }
 
 func (m *Machine) rewrites(cmd *Command, args [][]byte, db int) int64 {

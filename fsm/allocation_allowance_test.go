@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -22,15 +23,19 @@ func TestAllowanceSeesEarlierCommands(t *testing.T) {
 	}
 }
 
-func TestDemandOfReads(t *testing.T) {
+// TestDemandOfRepeatedCommands checks what a transaction of a hundred equal commands needs, in MiB.
+func TestDemandOfRepeatedCommands(t *testing.T) {
 	p := newPair(t, plain)
 	p.level = rules.Newest
 	p.doWords("SADD large " + strings.Repeat("x", 1<<20))
 	p.doWords("SADD small x")
-	for name, want := range map[string]int64{"SINTER": 0, "SUNION": 1} {
-		op := p.op(name, "large", "small")
-		if got := p.leader.Demand(&Op{Tx: []Op{op, op, op}}) >> 20; got != want {
-			t.Errorf("three of %s need %d MiB, want %d", name, got, want)
+	for line, want := range map[string]int64{
+		"SINTER large small": 0, "SUNION large small": 1, "SINTERSTORE new large small": 0,
+		"SUNIONSTORE new large small": 1, "SUNIONSTORE large large small": 2, "SETBIT new 9000000 1": 1,
+	} {
+		tx := slices.Repeat([]Op{p.op(strings.Fields(line)...)}, 100)
+		if got := p.leader.Demand(&Op{Tx: tx}) >> 20; got != want {
+			t.Errorf("%s: got %d, want %d", line, got, want)
 		}
 	}
 }
@@ -44,6 +49,7 @@ func TestAllowanceRefusesWholeTransactions(t *testing.T) {
 	for _, tx := range [][]Op{
 		{p.op("INCR", "{k}n"), p.op("COPY", "{k}a", "{k}b"), p.op("DEL", "{k}a")},
 		{p.op("RENAME", "{k}a", "{k}t"), p.op("COPY", "{k}t", "{k}b"), p.op("DEL", "{k}t")},
+		{p.op("RENAME", "{k}a", "{k}t"), p.op("COPY", "{k}t", "{k}b"), p.op("FLUSHDB")},
 	} {
 		reply := p.apply(0, Allowance(5<<20), Op{Tx: tx, Slot: -1})
 		if p.compare(); string(reply) != "-"+errTxNoMemory+"\r\n" || dump(p.leader.ks) != before {

@@ -199,7 +199,7 @@ func (m *Machine) runTx(op *Op, reply *resp.Writer, seed *Rand) Result {
 		reply.Error(text)
 		return Result{Status: status}
 	}
-	if !m.allowsTx(tx) {
+	if m.allowance > 0 && !m.allows(m.writeNeeds(op)) {
 		reply.Error(errTxNoMemory)
 		return Result{Status: Refused}
 	}

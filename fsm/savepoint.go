@@ -75,7 +75,7 @@ func (m *Machine) mayRollBack(steps []Op) bool {
 			return true
 		}
 	}
-	return m.allowance > 0 && hidesNeeds(steps)
+	return false
 }
 
 // runWithRollback runs step under a savepoint. If step lacks keys or answers, its reply is replaced

@@ -16,7 +16,7 @@ type retention struct {
 }
 
 const (
-	savedKeyBytes = 256
+	savedKeyBytes = 512
 	// copiedValueBytes is the size below which a savepoint copies a value, instead of sharing it.
 	copiedValueBytes = 16 << 10
 	// pageBytes is about what a change at one place copies of a shared value.

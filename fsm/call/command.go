@@ -205,7 +205,8 @@ func CountedKeys(f command.KeyFlags) []command.KeySpec {
 	return []command.KeySpec{{Flags: f, Pos: 1, NumKeys: true, FirstKey: 1, Step: 1}}
 }
 
-// IntersectionNeeds is the Needs function of a read that returns the intersection of its keys.
+// IntersectionNeeds is the Needs function of a command that intersects keys. A write must have its
+// destination as the first argument.
 func IntersectionNeeds(c *ReadCall, cmd *Command) int64 {
 	bytes := CopyNeeds(c, cmd)
 	if !c.Level().Has(rules.Allowances) {
@@ -213,6 +214,9 @@ func IntersectionNeeds(c *ReadCall, cmd *Command) int64 {
 	}
 	keys, _ := cmd.AppendKeys(nil, c.Args)
 	for _, k := range keys {
+		if cmd.Write != nil && k == 1 {
+			continue
+		}
 		e := c.Peek(c.Args[k])
 		if e == nil {
 			return 0

@@ -114,7 +114,7 @@ func (p *Savepoint) Undo(ks *Keyspace) {
 			ks.Delete(k.db, k.slot, key)
 			continue
 		}
-		if e := ks.DB(k.db).Find(k.slot, key); k.pinned && (e == nil || e.body != k.value.body) {
+		if e := ks.DB(k.db).Find(k.slot, key); k.pinned && len(ks.hooks) > 0 && (e == nil || e.body != k.value.body) {
 			k.value = k.value.Clone() // A snapshot may have taken over the bytes.
 		}
 		ks.Set(k.db, k.slot, key, k.value, false)

@@ -120,7 +120,7 @@ var setCommands = []*call.Command{
 		Summary: "Returns the difference between the first set and the other sets.",
 		Tips:    []string{"nondeterministic_output_order"},
 	}},
-	{Write: sinterstore, Needs: call.CopyNeeds, Spec: command.Spec{
+	{Write: sinterstore, Needs: call.IntersectionNeeds, Spec: command.Spec{
 		Name: "SINTERSTORE", Arity: -3, Flags: command.Write | command.DenyOOM, ACL: command.Set,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyRW | command.KeyUpdate, Pos: 1, Step: 1},

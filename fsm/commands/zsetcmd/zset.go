@@ -242,7 +242,7 @@ var zsetCommands = []*call.Command{
 		Syntax:  "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | COUNT>]",
 		Summary: "Stores the union of sorted sets or sets.",
 	}},
-	{Write: zinterstore, Needs: call.CopyNeeds, Options: []call.Option{aggregateCount(2)}, Spec: command.Spec{
+	{Write: zinterstore, Needs: call.IntersectionNeeds, Options: []call.Option{aggregateCount(2)}, Spec: command.Spec{
 		Name: "ZINTERSTORE", Arity: -4, Flags: command.Write | command.DenyOOM | command.MovableKeys, ACL: command.SortedSet,
 		Keys:  storedCountedKeys,
 		Group: "sorted-set", Since: "2.0.0", Complexity: "O(N*K+M*log(M)) where N is the size of the smallest input, K the number of inputs and M the size of the result",
