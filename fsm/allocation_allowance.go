@@ -57,7 +57,12 @@ func (m *Machine) admit(c *frame, cmd *Command, inTx bool) bool {
 	s := m.savepoint
 	if m.allowance > 0 || m.memoryIsLimited() {
 		op, rewritten := Op{Cmd: cmd, Args: c.Args, DB: c.DB}, m.rewrites(cmd, c.Args, c.DB)
-		needed, refused := m.writeNeeds(&op)+rewritten, false
+		needed, refused := rewritten, false
+		if Wraps(cmd) {
+			needed += m.writeNeeds(new(op)) // The argument escapes to the heap.
+		} else {
+			needed += m.Needs(&op)
+		}
 		if s != nil && !s.wanted.final && m.allowance > 0 {
 			s.wanted.memory = s.wanted.memory || !m.allows(s.retained.add(m.ks, &op, needed, rewritten))
 			refused = s.wanted.memory
