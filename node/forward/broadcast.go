@@ -81,6 +81,8 @@ type allGroups struct {
 
 	measure     int  // The fsm.Unit.Measure of its reads.
 	wrongRegion bool // A shard has refused its part with that status.
+
+	nameBytes int64 // See admitNames.
 }
 
 // errMeasured means that a read has only measured its reply, and has added the size to

@@ -163,6 +163,9 @@ func (p *preparation) list(op *fsm.Op) (err error) {
 
 func (p *preparation) page(l *fsm.Listing, args [][]byte) error {
 	reply, err := p.scan(&fsm.Op{Cmd: scanCommand, Args: args, DB: l.DB, Slot: -1})
+	if fsm.ReplyDropped(reply) || !p.admitNames(len(reply)) {
+		return store.ErrNoMemory
+	}
 	if err == nil && reply[0] == '*' { // Otherwise the command itself reports its invalid arguments.
 		parts := items(reply)
 		l.Answers = []fsm.Answer{{Names: bulks(parts[1])}}

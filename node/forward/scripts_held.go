@@ -55,12 +55,11 @@ func (e *allGroups) answers(q *fsm.Question) ([]fsm.Answer, error) {
 	if r := (*refused)(nil); errors.As(err, &r) && fsm.ReplyDropped(r.reply) {
 		return nil, store.ErrNoMemory
 	}
-	const namesOverhead = 12 // Names are short, each gets a slice, and all are copied into the log.
 	total := 0
 	for _, p := range parts {
 		total += len(p.replies[1])
 	}
-	if total >= headroom.Asking/namesOverhead && !headroom.Fits(int64(total)*namesOverhead) {
+	if !e.admitNames(total) {
 		return nil, store.ErrNoMemory
 	}
 	var all []fsm.Answer
@@ -84,6 +83,15 @@ func (e *allGroups) answers(q *fsm.Question) ([]fsm.Answer, error) {
 		all = append(all, a)
 	}
 	return all, err
+}
+
+// admitNames reports whether there is memory to add a reply of that many bytes of key names to the
+// operation. Names are short and each gets a slice. Later, all of them are copied several times.
+func (e *allGroups) admitNames(bytes int) bool {
+	const whileParsed, whileRun = 8, 4
+	e.nameBytes += int64(bytes)
+	need := whileParsed*int64(bytes) + whileRun*e.nameBytes
+	return need < headroom.Asking || headroom.Fits(need)
 }
 
 func bulks(reply []byte) (all [][]byte) {
