@@ -78,8 +78,13 @@ func TestRegroup(t *testing.T) {
 		defer cancel()
 		return asks.Placement.Regroup(ctx, group, node)
 	}
-	if err := regroup(fromFirst, c.nodes[(spare+3)%6].ID()); err == nil || !strings.Contains(err.Error(), "has a majority") {
-		t.Errorf("a group that serves: %v", err)
+	var refusal error
+	c.wait("no election is in progress", func() bool {
+		refusal = regroup(fromFirst, c.nodes[(spare+3)%6].ID())
+		return refusal == nil || !strings.Contains(refusal.Error(), "are electing a primary")
+	})
+	if refusal == nil || !strings.Contains(refusal.Error(), "has a majority") {
+		t.Errorf("a group that serves: %v", refusal)
 	}
 
 	for _, i := range dead {
