@@ -1,6 +1,7 @@
 package plain
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -13,7 +14,7 @@ import (
 	"github.com/quorate/quorate/test/wire"
 )
 
-var memorySteps = flag.Int("memory.steps", 0, "steps of TestMemoryLimitAtRandom in each topology; 0 skips it")
+var memorySteps = flag.Int("memory.steps", 0, "steps of TestMemoryLimitAtRandom in each topology; by default, a few on four shards")
 
 // A memoryType has the commands for one type of value. In them, KEY and OTHER are keys of that type,
 // SEQ is a new number, and TEXT is 200 bytes. The part after "|" is repeated for about 0.5 MB.
@@ -52,15 +53,15 @@ type memoryClient struct {
 
 // TestMemoryLimitAtRandom fills nodes with values of random types and sizes, and then uses those in
 // every way. A node may refuse any command, but it must survive, and start again with all its keys.
-// Run it with -memory.steps=30, and with QUORATE_SEED=new for other commands.
+// For a longer search, set QUORATE_SEED=new, -memory.steps=30 and -count.
 func TestMemoryLimitAtRandom(t *testing.T) {
-	if *memorySteps == 0 {
-		t.Skip("it finds known faults: set -memory.steps")
-	}
 	for name, shape := range map[string]struct {
 		nodes  int
 		shards []int
 	}{"standalone": {1, nil}, "replicas": {3, nil}, "shards": {1, []int{4}}, "resharding": {1, []int{2, 4, 1}}} {
+		if *memorySteps == 0 && name != "shards" {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			c := &memoryClient{r: rand.New(rand.NewPCG(seeds.New(t), 0)), limitedNode: startLimitedNodes(t, shape.nodes)}
 			c.conn, c.keys = e2e.DialNode(t, c.Cluster, c.r.IntN(shape.nodes)), oneOf(c.r, []int{2, 8, 60})
@@ -69,7 +70,7 @@ func TestMemoryLimitAtRandom(t *testing.T) {
 				e2e.Must(t, c.Divide(t.Context(), shape.shards[0]))
 			}
 			c.grow(oneOf(c.r, []int{200, 300, 500}))
-			for range *memorySteps {
+			for range cmp.Or(*memorySteps, 8) {
 				if len(shape.shards) > 1 && c.r.IntN(10) == 0 {
 					c.run("alone", 1, fmt.Sprint("CLUSTER MIGRATION SHARDS ", oneOf(c.r, shape.shards)), "")
 				}
