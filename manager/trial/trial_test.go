@@ -29,7 +29,7 @@ func (f *server) Operate(_ context.Context, _ *state.State, _ *state.Database, _
 		switch text := fmt.Sprint(c...); {
 		case strings.Contains(text, "+@nonsense"):
 			return replies, errors.New("ACL: ERR Error in ACL SETUSER modifier '+@nonsense': Unknown command or category name in ACL")
-		case strings.Contains(text, "GTT"):
+		case c[1] == "DRYRUN" && c[3] == "GTT":
 			return replies, errors.New("ACL: ERR Command 'GTT' not found")
 		case c[1] == "SETUSER":
 			f.users[name] = text
