@@ -336,14 +336,34 @@ func (w *Writer) InsertMap(mark, n int) {
 	}
 }
 
-func (w *Writer) insert(mark int, kind byte, n int) {
-	if w.Discard {
-		return
+// InsertSet is InsertArray for a set: an array in RESP2.
+func (w *Writer) InsertSet(mark, n int) {
+	if w.Proto >= 3 {
+		w.insert(mark, '~', n)
+	} else {
+		w.insert(mark, '*', n)
 	}
+}
+
+// InsertScan is InsertArray for the reply of a SCAN command, which begins with the next cursor.
+func (w *Writer) InsertScan(mark int, next uint64, n int) {
+	var digits [20]byte
+	head := redcon.AppendArray(make([]byte, 0, 64), 2)
+	head = redcon.AppendBulk(head, strconv.AppendUint(digits[:0], next, 10))
+	w.insertBytes(mark, redcon.AppendArray(head, n))
+}
+
+func (w *Writer) insert(mark int, kind byte, n int) {
 	var num [24]byte
 	head := append(num[:0], kind)
 	head = strconv.AppendInt(head, int64(n), 10)
-	head = append(head, '\r', '\n')
+	w.insertBytes(mark, append(head, '\r', '\n'))
+}
+
+func (w *Writer) insertBytes(mark int, head []byte) {
+	if w.Discard {
+		return
+	}
 	w.Buf = append(w.Buf, head...)
 	copy(w.Buf[mark+len(head):], w.Buf[mark:len(w.Buf)-len(head)])
 	copy(w.Buf[mark:], head)

@@ -2,7 +2,6 @@ package call
 
 import (
 	"math"
-	"strconv"
 
 	"github.com/quorate/quorate/glob"
 	"github.com/quorate/quorate/resp"
@@ -97,10 +96,10 @@ func (o *ScanOptions) Matches(element []byte) bool {
 }
 
 // ReplyScan replies with the next cursor and the n elements that were written to found.
+//
+// Deprecated: Use InsertScan. A separate buffer escapes the reply's memory checks.
 func (c *Request) ReplyScan(next uint64, n int, found *resp.Writer) {
-	var digits [20]byte
-	c.Array(2)
-	c.Bulk(strconv.AppendUint(digits[:0], next, 10))
-	c.Array(n)
+	mark := c.Mark()
 	c.Raw(found.Buf)
+	c.InsertScan(mark, next, n)
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/resp"
 )
 
 // hscan implements HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]. Reply: the next
@@ -23,9 +22,9 @@ func hscan(c *call.ReadCall) {
 	if !ok {
 		return
 	}
-	found := resp.Writer{Proto: c.Proto}
+	mark := c.Mark()
 	if h.Len() == 0 {
-		c.ReplyScan(0, 0, &found)
+		c.InsertScan(mark, 0, 0)
 		return
 	}
 	o, ok := c.ScanOptions(3, "NOVALUES")
@@ -35,14 +34,14 @@ func hscan(c *call.ReadCall) {
 	n := 0
 	next := h.Scan(cursor, o.Count, func(field, value []byte) {
 		if o.Matches(field) {
-			found.Bulk(field)
+			c.Bulk(field)
 			if n++; !o.KeysOnly {
-				found.Bulk(value)
+				c.Bulk(value)
 				n++
 			}
 		}
 	})
-	c.ReplyScan(next, n, &found)
+	c.InsertScan(mark, next, n)
 }
 
 // hrandfield implements HRANDFIELD key [count [WITHVALUES]]. Reply: one field or null without a

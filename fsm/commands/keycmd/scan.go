@@ -7,7 +7,6 @@ import (
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/glob"
-	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -56,7 +55,7 @@ func scan(c *call.ReadCall) {
 	if !ok {
 		return
 	}
-	found := resp.Writer{Proto: c.Proto}
+	mark := c.Mark()
 	n := 0
 	var buf []byte
 	next := c.Database().Scan(cursor, o.Count, func(e *keyspace.Entry) {
@@ -65,9 +64,9 @@ func scan(c *call.ReadCall) {
 		}
 		buf = append(buf[:0], e.Key()...)
 		if o.Matches(buf) {
-			found.Bulk(buf)
+			c.Bulk(buf)
 			n++
 		}
 	})
-	c.ReplyScan(next, n, &found)
+	c.InsertScan(mark, next, n)
 }

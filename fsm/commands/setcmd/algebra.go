@@ -8,7 +8,6 @@ import (
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/hyperloglog"
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/resp"
 )
 
 // This file implements intersection, union and difference. A missing key counts as an empty set.
@@ -23,14 +22,13 @@ func sinter(c *call.ReadCall) {
 	if !ok {
 		return
 	}
-	found, n := resp.Writer{Proto: c.Proto}, 0
+	mark, n := c.Mark(), 0
 	intersect(sets, func(member []byte) bool {
-		found.Bulk(member)
+		c.Bulk(member)
 		n++
 		return true
 	})
-	c.Set(n)
-	c.Raw(found.Buf)
+	c.InsertSet(mark, n)
 }
 
 // sunion implements SUNION key [key ...].

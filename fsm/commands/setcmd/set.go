@@ -5,7 +5,6 @@ import (
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/converge"
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 )
 
@@ -346,9 +345,9 @@ func sscan(c *call.ReadCall) {
 	if !ok {
 		return
 	}
-	found := resp.Writer{Proto: c.Proto}
+	mark := c.Mark()
 	if s.Len() == 0 {
-		c.ReplyScan(0, 0, &found)
+		c.InsertScan(mark, 0, 0)
 		return
 	}
 	o, ok := c.ScanOptions(3, "")
@@ -358,9 +357,9 @@ func sscan(c *call.ReadCall) {
 	n := 0
 	next := s.Scan(cursor, o.Count, func(member []byte) {
 		if o.Matches(member) {
-			found.Bulk(member)
+			c.Bulk(member)
 			n++
 		}
 	})
-	c.ReplyScan(next, n, &found)
+	c.InsertScan(mark, next, n)
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
-	"github.com/quorate/quorate/resp"
 )
 
 // zscan implements ZSCAN key cursor [MATCH pattern] [COUNT count] [NOSCORES]. Reply: the next
@@ -24,9 +23,9 @@ func zscan(c *call.ReadCall) {
 	if !ok {
 		return
 	}
-	found := resp.Writer{Proto: c.Proto}
+	mark := c.Mark()
 	if z == nil {
-		c.ReplyScan(0, 0, &found)
+		c.InsertScan(mark, 0, 0)
 		return
 	}
 	o, ok := c.ScanOptions(3, "NOSCORES")
@@ -38,14 +37,14 @@ func zscan(c *call.ReadCall) {
 	var buf [32]byte
 	next := z.Scan(cursor, o.Count, func(member []byte, score float64) {
 		if o.Matches(member) {
-			found.Bulk(member)
+			c.Bulk(member)
 			if n++; !o.KeysOnly {
-				found.Bulk(appendScanScore(c, buf[:0], score, small))
+				c.Bulk(appendScanScore(c, buf[:0], score, small))
 				n++
 			}
 		}
 	})
-	c.ReplyScan(next, n, &found)
+	c.InsertScan(mark, next, n)
 }
 
 // appendScanScore appends a score in the format of ZSCAN. For a compact sorted set, Redis returns
