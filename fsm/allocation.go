@@ -122,6 +122,17 @@ func (m *Machine) collectIfShort(needed int64) {
 	}
 }
 
+// awaitMemory precedes a command that needs that many bytes. The caller must call end after the
+// command, unless it is nil.
+func (m *Machine) awaitMemory(needed int64) (end func()) {
+	const negligible = 128 << 10
+	if needed < negligible || m.beginStep == nil {
+		m.collectIfShort(needed)
+		return nil
+	}
+	return m.beginStep(needed)
+}
+
 // noMemory is the limit that DenyMemory sets. Memory usage always exceeds it.
 const noMemory = 1
 

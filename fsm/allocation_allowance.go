@@ -51,9 +51,9 @@ func (m *Machine) allows(n int64) bool {
 		m.streaming || m.committed() || m.Transfer.bringing
 }
 
-// admit prepares the process, the open snapshots and the savepoint for a write. It returns false
-// after it has refused the write. inTx means that it is a step of a transaction.
-func (m *Machine) admit(c *frame, cmd *Command, inTx bool) bool {
+// writeIfAffordable prepares the process, the open snapshots and the savepoint for a write, and runs
+// or refuses it. variant is the form of cmd that runs. inTx means that it is a step of a transaction.
+func (m *Machine) writeIfAffordable(c *frame, cmd, variant *Command, inTx bool) {
 	s := m.savepoint
 	if m.allowance > 0 || m.memoryIsLimited() {
 		op, rewritten := Op{Cmd: cmd, Args: c.Args, DB: c.DB}, m.rewrites(cmd, c.Args, c.DB)
@@ -71,13 +71,18 @@ func (m *Machine) admit(c *frame, cmd *Command, inTx bool) bool {
 		}
 		if refused {
 			c.decline(Refused, errNoMemory)
-			return false
+			return
 		}
 		m.snapshots.beginWrite(cmd, c.Args, rewritten)
-		m.collectIfShort(needed)
+		if Wraps(cmd) {
+			needed = 0 // The commands within it wait for their own memory.
+		}
+		if end := m.awaitMemory(needed); end != nil {
+			defer end()
+		}
 	}
 	if s != nil {
 		s.save(m, cmd, c.Args, c.DB)
 	}
-	return true
+	m.runWrite(c, variant)
 }

@@ -291,8 +291,8 @@ func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) Resu
 		c.Random = *NewRand(seed.Uint64())
 		if m.skip[Poison{Index: m.index, Step: m.step}] {
 			c.decline(Panicked, errPoison)
-		} else if m.admit(c, op.Cmd, m.inTx) {
-			m.runWrite(c, op.Cmd)
+		} else {
+			m.writeIfAffordable(c, op.Cmd, op.Cmd, m.inTx)
 		}
 		m.ks.Settle()
 	}

@@ -23,7 +23,13 @@ func (c *frame) mayRun(cmd *Command) bool {
 // readIfAllowed runs a read command, unless mayRun refuses it.
 func (c *frame) readIfAllowed(cmd *Command) {
 	if c.as == nil || c.mayRun(cmd) {
-		c.m.collectIfShort(0)
+		var needed int64
+		if cmd.Needs != nil && c.m.memoryIsLimited() {
+			needed = c.m.needs(cmd, c.Args, c.DB, c.m.now)
+		}
+		if end := c.m.awaitMemory(needed); end != nil {
+			defer end()
+		}
 		cmd.Read(&c.ReadCall)
 	}
 }

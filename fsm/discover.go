@@ -49,7 +49,7 @@ var ErrKilled = errors.New(killedPrefix)
 func Discover(o Options, run *DryRun) ([]NeededKey, error) {
 	limit := o.Memory.Load()
 	m := New(Options{Databases: o.Databases, Commands: o.Commands, Names: o.Names, Running: o.Running, Room: o.Room, Limited: o.Limited,
-		ScriptRoom: o.ScriptRoom, Collect: o.Collect})
+		ScriptRoom: o.ScriptRoom, Collect: o.Collect, Begin: o.Begin})
 	defer m.Drop()
 	m.level, m.runs, m.now, m.entryNames = run.Level, run.Level, run.Now, o.Names
 	m.budget = scriptBudget{limit.ScriptSteps, limit.ScriptBytes}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/tidwall/redcon"
@@ -169,6 +170,14 @@ func appendOp(dst []byte, op *Op, db int, now int64) ([]byte, int) {
 
 // appendCommand appends a command as a RESP array.
 func appendCommand(dst []byte, args [][]byte) []byte {
+	const manyArgs, bulkFraming = 64, 10
+	if len(args) > manyArgs { // Growing step by step would leave five times the size as garbage.
+		size := 0
+		for _, a := range args {
+			size += len(a) + bulkFraming
+		}
+		dst = slices.Grow(dst, size)
+	}
 	dst = redcon.AppendArray(dst, len(args))
 	for _, a := range args {
 		dst = redcon.AppendBulk(dst, a)

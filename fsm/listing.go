@@ -192,7 +192,8 @@ func (c *frame) replyPage(l *Listing) {
 	c.replyNames(found)
 }
 
-// ownKeys returns the shard's own keys that match, at least up to the given slot.
+// ownKeys returns the shard's own keys that match, at least up to the given slot. A run that still
+// lacks answers will be undone, and its memory has not been admitted, so it gets only a few.
 func (c *frame) ownKeys(o *call.ScanOptions, last int) (names [][]byte) {
 	visit := func(e *keyspace.Entry) {
 		if name := []byte(e.Key()); c.Alive(e) != nil && c.m.serves(int(hashslot.Of(name))) && passesScan(o, name, e) {
@@ -200,7 +201,9 @@ func (c *frame) ownKeys(o *call.ScanOptions, last int) (names [][]byte) {
 		}
 	}
 	step := 100
-	if last >= hashslot.Count-1 {
+	if c.wanted != nil && len(c.wanted.questions) > 0 && c.Rules().Has(rules.AllKeysLock) {
+		last = -1
+	} else if last >= hashslot.Count-1 {
 		step = math.MaxInt
 	}
 	for cursor := c.Database().Scan(0, step, visit); cursor != 0 && slotOfCursor(cursor) <= last; {

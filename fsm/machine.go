@@ -148,6 +148,7 @@ type processState struct {
 	limited    func() bool
 	scriptRoom func() int64
 	collect    func(needed int64)
+	beginStep  func(needed int64) (end func())
 
 	snapshots snapshotGuard
 
@@ -169,7 +170,7 @@ func newProcessState(o *Options) processState {
 		Events: o.Events, ScriptLog: o.ScriptLog, Publish: o.Publish, Stats: &Stats{},
 		messages: o.Messages, listening: o.Listening, tracker: o.Tracker, redirect: o.Redirect,
 		clock: o.Clock, dumps: o.Dumps, spools: o.Spools, memory: o.Memory, share: o.Share, room: o.Room, limited: o.Limited,
-		snapshots: snapshotGuard{spare: o.Spare, limited: o.Limited}, scriptRoom: o.ScriptRoom, collect: o.Collect,
+		snapshots: snapshotGuard{spare: o.Spare, limited: o.Limited}, scriptRoom: o.ScriptRoom, collect: o.Collect, beginStep: o.Begin,
 		commands: o.Commands, rules: &atomic.Pointer[map[string]*security.Rules]{},
 		names: o.Names, renameSteps: renamedSteps(o.Names), interp: &script.Interpreter{},
 		running: cmp.Or(o.Running, &Running{}), brought: cmp.Or(o.Brought, &BroughtScripts{}),
@@ -251,6 +252,9 @@ type Options struct {
 	// Collect is called before each command with the bytes that it needs, if they are known, and may
 	// wait for a garbage collection. It may be nil.
 	Collect func(needed int64)
+	// Begin is called instead for a command that needs much, and may also wait for the end of such
+	// commands in other goroutines. It may be nil.
+	Begin func(needed int64) (end func())
 	// ScriptRoom returns how many bytes a script on the read path may allocate without asking Room.
 	// It may be nil.
 	ScriptRoom func() int64

@@ -323,8 +323,8 @@ func (h *scriptHost) run(args [][]byte) bool {
 		if c.m.Scripting.verbatim() && sortedForScripts[cmd.Name] {
 			sortReply(&h.reply)
 		}
-	} else if c.m.admit(inner, h.cmd, false) {
-		c.m.runWrite(inner, cmd)
+	} else {
+		c.m.writeIfAffordable(inner, h.cmd, cmd, false)
 		c.m.ks.Settle()
 	}
 	c.Hits, c.Misses = c.Hits+inner.Hits, c.Misses+inner.Misses

@@ -181,8 +181,8 @@ func runCarried(c *frame, args [][]byte, reply *resp.Writer) Status {
 			inner.readIfAllowed(cmd)
 			c.m.inTx = inTx
 		}
-	} else if c.m.admit(inner, cmd, true) {
-		c.m.runWrite(inner, cmd)
+	} else {
+		c.m.writeIfAffordable(inner, cmd, cmd, true)
 	}
 	c.m.ks.Settle()
 	c.Hits, c.Misses = c.Hits+inner.Hits, c.Misses+inner.Misses

@@ -64,7 +64,7 @@ func nodeOptions(cfg *config.Config, sizes *sizing, m *metrics.Metrics, running 
 		g.Machine.AnyKey = func() bool { return cfg.Current().CrossSlot == "yes" }
 		g.Machine.Memory, g.Machine.Running, g.Machine.Brought, g.Machine.Commands, g.Machine.Names = memory, running, brought, set, names
 		g.Machine.Room, g.Machine.Limited, g.Machine.Spare = headroom.Fits, headroom.Limited, headroom.Spare
-		g.Machine.ScriptRoom, g.Machine.Collect = headroom.ScriptBudget, headroom.Collect
+		g.Machine.ScriptRoom, g.Machine.Collect, g.Machine.Begin = headroom.ScriptBudget, headroom.Collect, headroom.Begin
 		g.MinReplicas = func() (int, time.Duration) {
 			s := cfg.Current()
 			return int(s.MinReplicasToWrite), time.Duration(s.MinReplicasMaxLag) * time.Second

@@ -95,3 +95,22 @@ func (p *Path) AppendValues(dst []jsondoc.Value, root jsondoc.Value, b *Budget) 
 	}
 	return dst, nil
 }
+
+// Count returns the number of values that AppendValues would append, and spends the same budget.
+func (p *Path) Count(root jsondoc.Value, b *Budget) (n int64) {
+	if p.Definite() {
+		if follow(root, p.segments, b).Exists() {
+			n++
+		}
+		return n
+	}
+	w := walker{root: root, budget: b}
+	w.walk(root, p.segments, 0, func(jsondoc.Value, int) bool {
+		n++
+		return b.Spend(matchSteps)
+	})
+	if b.err != nil {
+		return 0
+	}
+	return n
+}

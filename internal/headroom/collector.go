@@ -46,9 +46,11 @@ func heapSizes() (live, outside int64) {
 //
 // The runtime's limit is not enough: the runtime ignores it once collections take half of the
 // processor time, and growth outside the heap triggers none.
-func Collect(needed int64) {
-	if process.collectIfShort(); needed >= Asking {
-		process.fits(needed, 0, process.reserve())
+func Collect(needed int64) { process.collectFor(needed) }
+
+func (r *room) collectFor(needed int64) {
+	if r.collectIfShort(); needed >= Asking {
+		r.fits(needed, 0, r.reserve())
 	}
 }
 

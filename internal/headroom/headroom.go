@@ -40,6 +40,7 @@ type room struct {
 	safeUntil   atomic.Int64 // When Collect must measure again, in nanoseconds.
 	reclaimable atomic.Int64 // What a collection would have left at the last measurement.
 
+	steps   steps
 	granted struct { // See grant.
 		sync.Mutex
 		bytes  int64

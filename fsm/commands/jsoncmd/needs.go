@@ -53,9 +53,9 @@ func copiedBytes(c *call.ReadCall, key, path []byte, values [][]byte, b *jsonpat
 	if err != nil || e == nil || e.ObjectType() != objectType {
 		return 0
 	}
-	found, _ := p.AppendValues(nil, e.Object().(*document).root, b)
+	matches := p.Count(e.Object().(*document).root, b)
 	before := b.Spent()
-	b.Spend(int64(max(len(found)-1, 0)) * totalSize(values) / copiedBytesPerStep)
+	b.Spend(max(matches-1, 0) * totalSize(values) / copiedBytesPerStep)
 	return (b.Spent() - before) * copiedBytesPerStep
 }
 
@@ -79,8 +79,7 @@ func rewrites(c *call.ReadCall) (size int64) {
 		if e.MemUsage() < smallDocument {
 			size += int64(e.MemUsage())
 		} else if p, err := jsonpath.Parse(string(c.Args[i+1])); err == nil {
-			found, _ := p.AppendValues(nil, e.Object().(*document).root, &b) // The handler reports errors.
-			matches := int64(len(found))
+			matches := p.Count(e.Object().(*document).root, &b) // The handler reports errors.
 			size += min(int64(e.MemUsage()), min(matches*int64(members), math.MaxInt32)*jsondoc.FlatSize) + matches*matchBytes
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -26,13 +27,13 @@ type memoryType struct {
 var memoryTypes = []memoryType{
 	{"string", "", "APPEND KEY |TEXT", []string{"GET KEY", "SETRANGE KEY 5 x", "BITOP NOT OTHER KEY", "GETEX KEY EX 9999", "MGET KEY OTHER"}},
 	{"list", "", "RPUSH KEY| m TEXT", []string{"LREM KEY 0 m", "LRANGE KEY 0 -1", "SORT KEY ALPHA STORE OTHER", "LPOP KEY 99999", "LMOVE KEY OTHER LEFT LEFT"}},
-	{"hash", "", "HSET KEY| SEQ TEXT", []string{"HGETALL KEY", "HRANDFIELD KEY 99999 WITHVALUES", "HSETEX KEY EX 9999 FIELDS 1 f v"}},
-	{"set", "", "SADD KEY| SEQTEXT", []string{"SMEMBERS KEY", "SPOP KEY 9999", "SUNIONSTORE OTHER KEY OTHER", "SDIFF KEY OTHER"}},
-	{"zset", "", "ZADD KEY| SEQ SEQTEXT", []string{"ZRANGE KEY 0 -1", "ZREMRANGEBYRANK KEY 9 9999", "ZUNIONSTORE OTHER 2 KEY OTHER", "ZRANGESTORE OTHER KEY 0 -1"}},
+	{"hash", "", "HSET KEY| SEQ TEXT", []string{"HGETALL KEY", "HSCAN KEY 0 COUNT 999999", "HRANDFIELD KEY 99999 WITHVALUES", "HSETEX KEY EX 9999 FIELDS 1 f v"}},
+	{"set", "", "SADD KEY| SEQTEXT", []string{"SMEMBERS KEY", "SSCAN KEY 0 COUNT 999999", "SINTER KEY KEY", "SPOP KEY 9999", "SUNIONSTORE OTHER KEY OTHER", "SDIFF KEY OTHER"}},
+	{"zset", "", "ZADD KEY| SEQ SEQTEXT", []string{"ZRANGE KEY 0 -1", "ZSCAN KEY 0 COUNT 999999", "ZREMRANGEBYRANK KEY 9 9999", "ZUNIONSTORE OTHER 2 KEY OTHER", "ZRANGESTORE OTHER KEY 0 -1"}},
 	{"stream", "XGROUP CREATE KEY g 0 MKSTREAM", "XADD KEY *| f TEXT", []string{"XRANGE KEY - +", "XREADGROUP GROUP g c STREAMS KEY >", "XTRIM KEY MAXLEN 9"}},
 	{"json", "JSON.SET KEY $ [] NX", `JSON.ARRAPPEND KEY $| {"n":1,"t":"SEQTEXT"}`, []string{"JSON.GET KEY", "JSON.NUMINCRBY KEY $[*].n 1", `JSON.SET KEY $[*].t "TEXT"`, "JSON.GET KEY $..t"}},
 	{"filter", "BF.RESERVE KEY 0.000001 500000", "BF.MADD KEY| SEQTEXT", []string{"BF.SCANDUMP KEY 1", "BF.RESERVE KEY:SEQ 0.01 9000000"}},
-	{"keys", "", "MSET| {KEY}SEQ TEXT", []string{"KEYS *", "SCAN 0 COUNT 999999"}},
+	{"keys", "", "MSET| {KEY}SEQ TEXT", []string{"KEYS *", "RANDOMKEY", "SCAN 0 COUNT 999999"}},
 }
 
 var (
@@ -83,11 +84,27 @@ func TestMemoryLimitAtRandom(t *testing.T) {
 	}
 }
 
+// TestMemoryLimitWithParallelShards makes all shards of a full node allocate at the same time, each
+// too little to be refused.
+func TestMemoryLimitWithParallelShards(t *testing.T) {
+	c := &memoryClient{r: rand.New(rand.NewPCG(seeds.New(t), 0)), limitedNode: startLimitedNodes(t, 1), keys: 60}
+	c.conn = e2e.DialNode(t, c.Cluster, 0)
+	c.types = slices.DeleteFunc(slices.Clone(memoryTypes), func(k memoryType) bool { return k.name != "json" && k.name != "keys" })
+	e2e.Must(t, c.Divide(t.Context(), 4))
+	c.grow(500)
+	c.run("alone", 120, "JSON.NUMINCRBY KEY $[*].n 1", "json")
+	c.grow(40)
+	c.run("EVAL", 20, "SCAN 0 COUNT 999999", "keys")
+}
+
 func oneOf[T any](r *rand.Rand, all []T) T { return all[r.IntN(len(all))] }
 
 // grow sends at most count commands that add data, and stops when several have been refused.
 func (c *memoryClient) grow(count int) {
 	c.t.Logf("grow %d times: %d keys each of %s and %s", count, c.keys, c.types[0].name, c.types[1].name)
+	steps := c.r // The number of refusals must not change the later steps of a seed.
+	c.r = rand.New(rand.NewPCG(steps.Uint64(), 0))
+	defer func() { c.r = steps }()
 	for refused := 0; count > 0 && refused < 5; count-- {
 		kind := oneOf(c.r, c.types)
 		key := c.key(kind.name)
@@ -122,7 +139,7 @@ func (c *memoryClient) key(prefix string) string { return prefix + strconv.Itoa(
 
 // expand returns the arguments of a command of a memoryType.
 func (c *memoryClient) expand(command, key, other string) []string {
-	command = strings.NewReplacer("KEYS", "KEYS", "KEY", key, "OTHER", other, "TEXT", strings.Repeat("x", 200)).Replace(command)
+	command = strings.NewReplacer("KEYS", "KEYS", "RANDOMKEY", "RANDOMKEY", "KEY", key, "OTHER", other, "TEXT", strings.Repeat("x", 200)).Replace(command)
 	head, repeated, _ := strings.Cut(command, "|")
 	var text strings.Builder
 	for part := head; part != "" && text.Len() < 500_000; part = repeated {
