@@ -24,6 +24,7 @@ type Budget struct {
 	// Overtaking lets a request that fits pass waiting ones; see mayOvertakeLocked.
 	Overtaking bool
 
+	follow    func() int64 // See Following.
 	allocated atomic.Int64 // The full size of its meters' results, which may exceed their shares.
 	scarce    atomic.Bool  // The process is nearly out of memory.
 	checked   atomic.Int64 // When a refusal last updated scarce, in Unix ns.
@@ -42,12 +43,17 @@ func New(limit int64) *Budget {
 	return b
 }
 
-// Memory returns the memory of the machine, or what is left in the container if that is less.
+// Following returns a budget whose limit is the current result of a cheap function.
+func Following(limit func() int64) *Budget { return &Budget{follow: limit} }
+
+var machineMemory = sync.OnceValue(process.MachineMemory)
+
+// Memory returns the memory of the machine, or the container's current capacity if that is less.
 func Memory() int64 {
-	if machine := int64(process.MachineMemory()); machine > 0 {
-		return min(machine, headroom.Left())
+	if machine := int64(machineMemory()); machine > 0 {
+		return min(machine, headroom.Capacity())
 	}
-	return headroom.Left()
+	return headroom.Capacity()
 }
 
 // Used returns the sum of all shares.
@@ -73,10 +79,13 @@ func (b *Budget) Effective() int64 {
 }
 
 func (b *Budget) limit() int64 {
-	if b.Limit == nil {
-		return 0
+	switch {
+	case b.Limit != nil:
+		return b.Limit.Load()
+	case b.follow != nil:
+		return b.follow()
 	}
-	return b.Limit.Load()
+	return 0
 }
 
 // claim is the state of a share, which its budget's mutex guards.

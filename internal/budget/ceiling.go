@@ -1,7 +1,6 @@
 package budget
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -11,12 +10,11 @@ import (
 // Refusing a result that cannot be produced again loses it, so that is the last resort. It happens
 // only far above the budget's limit, or if the process is nearly out of memory.
 
-var (
-	// allAllocated is the sum of Budget.allocated over the process.
-	allAllocated atomic.Int64
-	// processCeiling bounds that sum, also on a machine without a limit that headroom can check.
-	processCeiling = sync.OnceValue(func() int64 { return Memory() / 8 * 5 })
-)
+// allAllocated is the sum of Budget.allocated over the process.
+var allAllocated atomic.Int64
+
+// processCeiling bounds that sum, also on a machine without a limit that headroom can check.
+func processCeiling() int64 { return Memory() / 8 * 5 }
 
 // recheckAfter is the age at which a refusal checks again whether memory is scarce.
 const recheckAfter = 50 * time.Millisecond

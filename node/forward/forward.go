@@ -16,7 +16,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/dispatch"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/planted"
@@ -94,7 +93,7 @@ type Forwarder struct {
 
 // New returns the forwarder of a node.
 func New(n Node, o Options) *Forwarder {
-	fw := &Forwarder{n: n, opt: o, places: make(chan struct{}, knob.ForwardedBatches.Of(maxForwarded)), replies: replyBudgets{limit: budget.Memory() / 6}}
+	fw := &Forwarder{n: n, opt: o, places: make(chan struct{}, knob.ForwardedBatches.Of(maxForwarded)), replies: replyBudgets{limit: replyLimit}}
 	fw.renewals, fw.reads = make(chan struct{}, maxRenewals), make(chan struct{}, extraReads)
 	fw.next.Store(rand.Uint64() >> 2) // Primaries may still hold the numbers of an earlier process.
 	fw.first = newGroup(fw, First)

@@ -13,14 +13,16 @@ import (
 // replyBudgets bound the replies to other nodes' clients until they are sent. Each node has its own
 // budget, so that one that has stopped does not cost the others' clients their replies.
 type replyBudgets struct {
-	limit  int64
+	limit  func() int64
 	byNode sync.Map // Of *budget.Budget.
 }
+
+func replyLimit() int64 { return budget.Memory() / 6 }
 
 func (r *replyBudgets) of(node string) *budget.Budget {
 	b, ok := r.byNode.Load(node)
 	if !ok {
-		b, _ = r.byNode.LoadOrStore(node, budget.New(r.limit))
+		b, _ = r.byNode.LoadOrStore(node, budget.Following(r.limit))
 	}
 	return b.(*budget.Budget)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestReplyBudgets(t *testing.T) {
-	budgets := replyBudgets{limit: 1 << 20}
+	budgets := replyBudgets{limit: func() int64 { return 1 << 20 }}
 	refused := func(node string, held uint64, level rules.Level) bool {
 		u := &fsm.Unit{Reply: newReply(2), Held: held}
 		t.Cleanup(budgets.meter(node, u, level).Close)
@@ -34,7 +34,7 @@ func TestCombinedTransactionsAreMetered(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	budgets := replyBudgets{limit: 1 << 20}
+	budgets := replyBudgets{limit: func() int64 { return 1 << 20 }}
 	defer budgets.meter("node", u, rules.Newest).Close()
 	for i := range u.Ops {
 		if to := reflect.ValueOf(u.Ops[i].Borrowed).Elem().FieldByName("to").Elem(); to.FieldByName("Meter").IsNil() ||

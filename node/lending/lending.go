@@ -128,12 +128,12 @@ func New(n Node, o Options) *Coordinator {
 	if o.Logger == nil {
 		o.Logger = hclog.NewNullLogger()
 	}
-	limit := min(maxValues, budget.Memory()/16)
+	limit := func() int64 { return min(maxValues, budget.Memory()/16) }
 	return &Coordinator{n: n, opt: o, scratchPool: fsm.NewScratchPool(o.Machine), later: later{wake: make(chan struct{}, 1)}, large: largeValues{least: knob.LargeValue.Of(largeBytes)}, places: 16,
 		// Other nodes may still hold the numbers of an earlier process.
 		number:   rand.Uint64() >> 2,
 		running:  make(chan struct{}, maxRunningBatches),
-		ownReads: budget.New(limit), servedReads: budget.New(limit),
+		ownReads: budget.Following(limit), servedReads: budget.Following(limit),
 		ours: map[string]struct{}{}, asked: map[borrowing]*asked{}, looks: map[uint64]*look{}, recoverers: map[uint32]*recoverer{}}
 }
 

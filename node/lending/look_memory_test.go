@@ -27,7 +27,7 @@ func TestReadsWaitForMemory(t *testing.T) {
 		want := "*3" + strings.Repeat(fmt.Sprintf(" $%d %s", len(value), value), 3)
 		for _, b := range []*budget.Budget{l.ownReads, c.nodes[1].l.servedReads} {
 			const limit, readers = 20 * smallCopy, 10
-			b.Limit.Store(limit)
+			b.Limit = budget.New(limit).Limit
 			other := budget.Share{Budget: b}
 			other.Force(limit)
 			var clients sync.WaitGroup
