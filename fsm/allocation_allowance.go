@@ -27,7 +27,7 @@ func Allowance(bytes int64) Op {
 
 func setAllowance(c *frame) {
 	if n, err := strconv.ParseInt(string(c.Args[1]), 10, 64); err == nil {
-		c.m.allowance = c.m.ceilingFor(n)
+		c.m.allowance, c.m.unchecked = c.m.ceilingFor(n), min(n, largeAllocation)
 	}
 }
 
@@ -47,7 +47,7 @@ func (o *Op) declaresNeeds() bool {
 // allows reports whether n more bytes are within the allowance. What another server or shard has
 // already committed is exempt.
 func (m *Machine) allows(n int64) bool {
-	return m.allowance == 0 || n < largeAllocation || m.ks.Used()+n <= m.allowance ||
+	return m.allowance == 0 || n < m.unchecked || m.ks.Used()+n <= m.allowance ||
 		m.streaming || m.committed() || m.Transfer.bringing
 }
 

@@ -162,6 +162,9 @@ func (x *trio) entry(ops ...Op) {
 	if x.r.IntN(8) == 0 {
 		units = append(units, &Unit{Ops: x.evict()})
 	}
+	if x.level.Has(rules.Allowances) && x.r.IntN(6) == 0 {
+		units = append(units, &Unit{Ops: []Op{Allowance(1 << x.r.IntN(14))}})
+	}
 	if watched := x.watched(&applied); watched != nil {
 		units = append(units, &Unit{Ops: append([]Op{*watched}, x.ops()...)})
 	}

@@ -79,5 +79,5 @@ func ScriptBudget() int64 {
 }
 
 // Allowance returns how many bytes the commands of one log entry may allocate under a limit. It is
-// positive, and covers what Take has just granted.
-func Allowance() int64 { return max(process.reclaimable.Load()-process.reserve()/2, 1) }
+// at least Asking, and covers what Take has just granted.
+func Allowance() int64 { return max(process.reclaimable.Load()-process.reserve()/2, Asking) }
