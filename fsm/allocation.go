@@ -55,13 +55,21 @@ func (o *Op) noReply() string {
 // Needs returns how many bytes op would allocate at once in the current state, beyond the size of
 // its arguments.
 func (m *Machine) Needs(op *Op) int64 {
-	if op.Cmd == nil || op.Cmd.Needs == nil || !op.Cmd.ArityOK(len(op.Args)) {
+	if op.Cmd == nil || !op.Cmd.HasEstimate() || !op.Cmd.ArityOK(len(op.Args)) {
 		return 0
 	}
 	return m.needs(op.Cmd, op.Args, op.DB, m.now)
 }
 
 func (m *Machine) needs(cmd *Command, args [][]byte, db int, now int64) int64 {
+	if cmd.Allocates != nil {
+		return cmd.Allocates(&m.probe(db, args, now).ReadCall, cmd)
+	}
+	return m.scriptPrice(cmd, args, db, now)
+}
+
+// scriptPrice calls Command.Needs.
+func (m *Machine) scriptPrice(cmd *Command, args [][]byte, db int, now int64) int64 {
 	if cmd.MayNeed != nil && !cmd.MayNeed(args) {
 		return 0
 	}

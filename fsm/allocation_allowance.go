@@ -16,7 +16,8 @@ import (
 // necessary, because shards share the memory.
 //
 // A transaction is refused only as a whole: before it begins (allocation_tx.go), or by rolling it back
-// if it has a savepoint. A script without one gets an error from its command.
+// to a savepoint. After an irreversible command, and in a script without a savepoint, only the write
+// itself fails.
 
 var allowanceCommand = &Command{Write: onWrite(setAllowance), Level: rules.Allowances, Spec: command.Spec{Name: "#ALLOWANCE", Arity: 2}}
 
@@ -41,13 +42,16 @@ func (u *Unit) NeedsAllowance() (found bool) {
 
 func (o *Op) declaresNeeds() bool {
 	c := o.Cmd
-	return c.Rewrites != nil || c.Needs != nil && c.ArityOK(len(o.Args)) && (c.MayNeed == nil || c.MayNeed(o.Args))
+	return c.Rewrites != nil || c.HasEstimate() && c.ArityOK(len(o.Args)) && (c.MayNeed == nil || c.MayNeed(o.Args))
 }
 
 // allows reports whether n more bytes are within the allowance. What another server or shard has
 // already committed is exempt.
-func (m *Machine) allows(n int64) bool {
-	return m.allowance == 0 || n < m.unchecked || m.ks.Used()+n <= m.allowance ||
+func (m *Machine) allows(n int64) bool { return m.allowsAfter(n, 0) }
+
+// allowsAfter is allows for a step of an operation whose earlier steps have added to the data.
+func (m *Machine) allowsAfter(n, added int64) bool {
+	return m.allowance == 0 || n+added < m.unchecked || m.ks.Used()+n <= m.allowance ||
 		m.streaming || m.committed() || m.Transfer.bringing
 }
 
@@ -64,10 +68,10 @@ func (m *Machine) writeIfAffordable(c *frame, cmd, variant *Command, inTx bool) 
 			needed += m.Needs(&op)
 		}
 		if s != nil && !s.wanted.final && m.allowance > 0 {
-			s.wanted.memory = s.wanted.memory || !m.allows(s.retained.add(m.ks, &op, needed, rewritten))
+			s.wanted.memory = s.wanted.memory || !m.allowsAfter(s.retained.add(m.ks, &op, needed, rewritten))
 			refused = s.wanted.memory
 		} else {
-			refused = !inTx && !m.allows(needed)
+			refused = (!inTx || s != nil) && !m.allows(needed)
 		}
 		if refused {
 			c.decline(Refused, errNoMemory)

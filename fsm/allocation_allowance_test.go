@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -31,7 +33,7 @@ func TestDemandOfRepeatedCommands(t *testing.T) {
 	p.doWords("SADD small x")
 	for line, want := range map[string]int64{
 		"SINTER large small": 0, "SUNION large small": 1, "SINTERSTORE new large small": 0,
-		"SUNIONSTORE new large small": 1, "SUNIONSTORE large large small": 2, "SETBIT new 9000000 1": 1,
+		"SUNIONSTORE new large small": 1, "SUNIONSTORE large large small": 1, "SDIFF small large": 0, "SETBIT new 9000000 1": 1,
 	} {
 		tx := slices.Repeat([]Op{p.op(strings.Fields(line)...)}, 100)
 		if got := p.leader.Demand(&Op{Tx: tx}) >> 20; got != want {
@@ -45,15 +47,61 @@ func TestAllowanceRefusesWholeTransactions(t *testing.T) {
 	p := newPair(t, plain)
 	p.level = rules.Newest
 	p.doWords("SETRANGE {k}a 8000000 x")
-	before := dump(p.leader.ks)
+	before, large := dump(p.leader.ks), strings.Repeat("x", 4<<20)
 	for _, tx := range [][]Op{
 		{p.op("INCR", "{k}n"), p.op("COPY", "{k}a", "{k}b"), p.op("DEL", "{k}a")},
 		{p.op("RENAME", "{k}a", "{k}t"), p.op("COPY", "{k}t", "{k}b"), p.op("DEL", "{k}t")},
 		{p.op("RENAME", "{k}a", "{k}t"), p.op("COPY", "{k}t", "{k}b"), p.op("FLUSHDB")},
+		{p.op("RENAME", "{k}a", "{k}t"), p.op("SETRANGE", "{k}a", "7000000", "x")},
+		{p.op("SET", "{k}t", large), p.op("COPY", "{k}t", "{k}b")},
+		{p.op("DEL", "{k}a"), p.op("SET", "{k}t", large), p.op("COPY", "{k}t", "{k}b")},
+		{p.op("SET", "{k}t", large[:2<<20]), p.op("COPY", "{k}t", "{k}b"), p.op("COPY", "{k}t", "{k}c"), p.op("COPY", "{k}t", "{k}d")},
+		{p.op("SADD", "{k}t", large), p.op("SUNIONSTORE", "{k}t", "{k}t", "{k}b")},
 	} {
 		reply := p.apply(0, Allowance(5<<20), Op{Tx: tx, Slot: -1})
 		if p.compare(); string(reply) != "-"+errTxNoMemory+"\r\n" || dump(p.leader.ks) != before {
 			t.Fatalf("after %s, the reply is %q, or the keys have changed", tx[0].Args[0], reply)
+		}
+	}
+}
+
+// TestEstimatesFollowAllocations compares the needs of commands with what they really allocate, which
+// includes the garbage of growing tables.
+func TestEstimatesFollowAllocations(t *testing.T) {
+	p := newPair(t, plain)
+	p.level = rules.Newest
+	var packed string
+	for i := range 100 {
+		var numbers, points, values strings.Builder
+		for j := i * 500; j < (i+1)*500; j++ {
+			fmt.Fprint(&numbers, " ", j)
+			fmt.Fprintf(&points, " 0.%03d 0.%02d %d", j%500, i, j)
+			fmt.Fprintf(&values, " v%d %0300d", j, j)
+		}
+		packed += fmt.Sprint(" s", i)
+		for _, head := range []string{fmt.Sprint("SADD s", i), "SADD set", "RPUSH list"} {
+			p.doWords(head + numbers.String())
+		}
+		p.doWords("GEOADD z" + points.String())
+		p.doWords("MSET" + values.String())
+	}
+	for _, line := range []string{
+		"SUNIONSTORE o" + packed, "ZUNIONSTORE o 100" + packed, "ZUNIONSTORE o 1 z", "ZINTERSTORE o 2 set z", "SDIFFSTORE o set s1",
+		"ZDIFFSTORE o 2 s1 z", "ZRANGESTORE o z 0 9", "ZRANGESTORE o z 0 -1", "SORT list LIMIT 0 9 STORE o", "SORT list GET v* STORE o",
+		"SORT z BY none LIMIT 5 9 GET v* STORE o", "GEORADIUS z 0 0 500 km STORE o", "GEORADIUSBYMEMBER z 7 500 km COUNT 9 STORE o",
+		"GEOSEARCHSTORE o z FROMMEMBER 7 BYRADIUS 1 km",
+	} {
+		p.doWords("DEL o")
+		op := p.op(strings.Fields(line)...)
+		estimate, used := p.leader.Demand(&op), p.leader.Used()
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		p.apply(0, op)
+		runtime.ReadMemStats(&after)
+		const replicas, slack = 2, 1 << 20
+		allocated, stored := int64(after.TotalAlloc-before.TotalAlloc)/replicas, p.leader.Used()-used
+		if stored > estimate || allocated > 6*estimate+slack || estimate > 3*allocated+slack {
+			t.Errorf("%.50s: estimated %d bytes, allocated %d and stored %d", line, estimate, allocated, stored)
 		}
 	}
 }

@@ -1,10 +1,12 @@
 package fsm
 
-// A transaction cannot be refused halfway, so its needs are estimated in advance, by following the
-// sizes of values through its commands. Running it under a savepoint would be exact, but would copy
-// every small value that it changes.
+// A transaction cannot be refused halfway, so its needs are estimated before it begins. That fails if
+// one command builds on the result of another. Such a transaction gets a savepoint, and each command is
+// checked against the actual data. Predicting the intermediate results errs in both directions, and a
+// savepoint for every transaction would copy a whole bitmap for each SETBIT.
 
-// writeNeeds returns how many bytes the writes of op allocate. It depends only on what is logged.
+// writeNeeds returns how many bytes the writes of op allocate if each sees the current values. It
+// depends only on what is logged.
 func (m *Machine) writeNeeds(op *Op) (total int64) {
 	switch {
 	case op.Tx == nil && (op.Cmd == nil || op.Cmd.Write == nil):
@@ -12,52 +14,63 @@ func (m *Machine) writeNeeds(op *Op) (total int64) {
 	case op.Tx == nil && !Wraps(op.Cmd):
 		return m.Needs(op)
 	}
-	// By key: the size of what earlier commands have put there, and what they have allocated for it.
-	placed, charged := map[string]int64{}, map[watchedKey]int64{}
-	op.eachCommand(func(op *Op) {
-		switch {
-		case op.Cmd.Write == nil || !op.Cmd.ArityOK(len(op.Args)):
-		case isRename(op.Cmd, op.Args):
-			placed[string(op.Args[2])] = max(placed[string(op.Args[1])], m.sizeOf(op.DB, op.Args[1]))
-			delete(charged, watchedKey{op.DB, string(op.Args[1])})
-		case op.Cmd.Name == "MOVE":
-			placed[string(op.Args[1])] = max(placed[string(op.Args[1])], m.sizeOf(op.DB, op.Args[1]))
-			delete(charged, watchedKey{op.DB, string(op.Args[1])})
-		case op.declaresNeeds():
-			target, n := m.needsAfter(op, placed)
-			// A later value of a key takes the place of the earlier one.
-			total = min(total+max(n-charged[target], 0), maxEstimate)
-			placed[target.key], charged[target] = n, max(n, charged[target])
+	var swaps origins
+	charged := map[watchedKey]int64{}
+	op.eachWrite(func(op *Op) {
+		if op.Cmd.Name == "SWAPDB" {
+			swaps.apply(op.Cmd, op.Args, op.DB, m.ks.Databases())
 		}
+		if !op.declaresNeeds() {
+			return
+		}
+		var target watchedKey
+		op.commandUses(seesValue, func(db int, key []byte, use Use) {
+			if use.Writes {
+				target = watchedKey{db, string(key)}
+			}
+		})
+		n := min(m.Needs(&Op{Cmd: op.Cmd, Args: op.Args, DB: swaps.of(op.DB)}), maxEstimate)
+		// A later value of a key takes the place of the earlier one.
+		total, charged[target] = min(total+max(n-charged[target], 0), maxEstimate), max(n, charged[target])
 	})
 	return total
 }
 
-// needsAfter returns the key that op writes, and its needs if keys have the sizes in placed.
-func (m *Machine) needsAfter(op *Op, placed map[string]int64) (target watchedKey, n int64) {
-	op.commandUses(seesValue, func(db int, key []byte, use Use) {
-		if use.Writes {
-			target = watchedKey{db, string(key)}
-		}
-	})
-	n = min(m.Needs(op), maxEstimate)
-	op.commandUses(seesValue, func(db int, key []byte, _ Use) {
-		if (watchedKey{db, string(key)}) != target {
-			n = min(n+placed[string(key)], maxEstimate)
-		}
-	})
-	if op.Cmd.Rewrites != nil { // Its Needs is what it adds to the value, and not the new size.
-		n = min(n+placed[target.key], maxEstimate)
-	}
-	return target, max(n, placed[target.key])
-}
-
-// maxEstimate keeps repeated doubling from overflowing.
+// maxEstimate keeps sums from overflowing.
 const maxEstimate = 1 << 50
 
-func (m *Machine) sizeOf(db int, key []byte) int64 {
-	if e := m.probe(db, nil, m.now).Peek(key); e != nil {
-		return int64(e.MemUsage())
+func (o *Op) eachWrite(visit func(*Op)) {
+	o.eachCommand(func(op *Op) {
+		if op.Cmd.Write != nil && op.Cmd.ArityOK(len(op.Args)) {
+			visit(op)
+		}
+	})
+}
+
+// checksEachStep reports whether a transaction, or a command that wraps several, needs a savepoint
+// because writeNeeds may be too low for it.
+func (m *Machine) checksEachStep(steps []Op) (dependent bool) {
+	if m.allowance == 0 {
+		return false
 	}
-	return 0
+	const changed, moved = 1, 2 // The second is by a command with several keys.
+	earlier, anyKey, undoable := map[string]int{}, false, true
+	(&Op{Tx: steps}).eachWrite(func(op *Op) {
+		keys, sees := 0, 0
+		op.commandUses(seesValue, func(_ int, key []byte, _ Use) { keys, sees = keys+1, max(sees, earlier[string(key)]) })
+		if op.declaresNeeds() {
+			// The needs of SETBIT and the like come from their arguments, and repeating them adds none.
+			copies := keys > 1 || op.Cmd.Rewrites != nil
+			dependent = dependent || anyKey || sees == moved || sees == changed && copies || op.looksUp() && len(earlier) > 0
+		}
+		op.commandUses(seesValue, func(_ int, key []byte, use Use) {
+			if use.Writes {
+				earlier[string(key)] = max(sees, min(keys, moved))
+			}
+		})
+		anyKey = anyKey || op.Cmd.Reach == ChangesAll || op.Cmd.RunsScript()
+		// In the other cases, savepoint.allows would not notice the command.
+		undoable = undoable && (!irreversible(op.Cmd) || !m.Scripting.spread(true) || m.KeyLoans.step.everywhere())
+	})
+	return dependent && undoable
 }

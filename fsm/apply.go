@@ -184,7 +184,7 @@ func (m *Machine) runServed(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) R
 		}
 		return Result{Status: status}
 	}
-	if (op.reaches() || m.renamesLinked(op)) && m.mayRollBack([]Op{*op}) {
+	if (op.reaches() || m.renamesLinked(op) || m.allowance > 0 && Wraps(op.Cmd)) && m.mayRollBack([]Op{*op}) {
 		return m.runWithRollback(reply, errNoMemory, func() Result { return m.runCmd(op, reply, w, seed) })
 	}
 	return m.runCmd(op, reply, w, seed)

@@ -58,7 +58,7 @@ func (o *Op) reaches() bool {
 }
 
 // mayRollBack reports whether the operations need a savepoint, because they may use unavailable
-// keys or query the server.
+// keys, query the server or exceed the allowance.
 func (m *Machine) mayRollBack(steps []Op) bool {
 	sc := &m.Scripting
 	if !m.runs.Has(rules.ScriptKeys) || sc.m.allShardsHeld {
@@ -75,7 +75,7 @@ func (m *Machine) mayRollBack(steps []Op) bool {
 			return true
 		}
 	}
-	return false
+	return m.checksEachStep(steps)
 }
 
 // runWithRollback runs step under a savepoint. If step lacks keys or answers, its reply is replaced

@@ -10,9 +10,11 @@ import (
 // whether a logged write runs, so changing them needs a feature level.
 type retention struct {
 	byKey        map[watchedKey]int64
+	written      map[watchedKey]bool
 	total        int64
 	usedBefore   int64 // Keyspace.Used before the first write.
 	shortStrings int64 // Their part of total.
+	displaced    int64 // Shared values that are no longer in the keyspace.
 }
 
 const (
@@ -24,24 +26,34 @@ const (
 )
 
 // add records a write with the given needs, and returns the bytes beyond Keyspace.Used while it runs.
-func (r *retention) add(ks *keyspace.Keyspace, op *Op, needed, rewritten int64) int64 {
+// added is the growth of the data since the savepoint.
+func (r *retention) add(ks *keyspace.Keyspace, op *Op, needed, rewritten int64) (bytes, added int64) {
 	if op.Cmd.RunsScript() || Wraps(op.Cmd) || !op.Cmd.ArityOK(len(op.Args)) {
-		return 0 // Nested commands are recorded separately.
+		return 0, 0 // Nested commands are recorded separately.
 	}
 	if r.byKey == nil {
-		r.byKey, r.usedBefore = map[watchedKey]int64{}, ks.Used()
+		r.byKey, r.written, r.usedBefore = map[watchedKey]int64{}, map[watchedKey]bool{}, ks.Used()
 	}
-	before := r.total
+	before, displaced := r.total, r.displaced
 	op.commandUses(seesValue, func(db int, key []byte, use Use) {
 		if !use.Writes || db < 0 || db >= ks.Databases() {
 			return
 		}
-		if e := ks.DB(db).Find(hashslot.Of(key), key); e != nil {
-			r.addKey(watchedKey{db, string(key)}, e, unshared(op, e, rewritten))
+		k, e := watchedKey{db, string(key)}, ks.DB(db).Find(hashslot.Of(key), key)
+		if !r.written[k] && e != nil && e.MemUsage() >= copiedValueBytes && replacesValues(op.Cmd) {
+			r.displaced += int64(e.MemUsage())
+		}
+		if r.written[k] = true; e != nil {
+			r.addKey(k, e, unshared(op, e, rewritten))
 		}
 	})
 	// Deleting a short string frees a block of a slab, which the copies cannot use.
-	return max(before+needed, r.total) + min(max(r.usedBefore-ks.Used(), 0), r.shortStrings)
+	return max(before+needed, r.total) + displaced + min(max(r.usedBefore-ks.Used(), 0), r.shortStrings), max(ks.Used()-r.usedBefore, 0)
+}
+
+// replacesValues reports whether a command discards the old values of the keys that it writes.
+func replacesValues(c *Command) bool {
+	return c.Allocates != nil || c.Name == "DEL" || c.Name == "UNLINK" || c.Name == "COPY" || c.Name == "BITOP"
 }
 
 func (r *retention) addKey(k watchedKey, e *keyspace.Entry, copied int64) {

@@ -177,7 +177,19 @@ func (h *scriptHost) Needs(args [][]byte) int64 {
 	if h.write == nil || h.cmd == nil || h.cmd.Needs == nil || !h.cmd.ArityOK(len(args)) || !h.rules().Has(rules.ScriptBudget) || !h.Permitted(args) {
 		return 0
 	}
-	return h.read.m.needs(h.cmd, args, h.db, h.read.Time)
+	price := h.read.m.scriptPrice(h.cmd, args, h.db, h.read.Time)
+	if h.cmd.Allocates != nil && h.rules().Has(rules.Allowances) {
+		return min(price, h.read.m.needs(h.cmd, args, h.db, h.read.Time))
+	}
+	return price
+}
+
+// lacksMemory reports whether a command needs too much. A logged write is checked when it runs.
+func (h *scriptHost) lacksMemory(op *Op) bool {
+	if m := h.read.m; h.logged() {
+		return m.allowance > 0 && op.Cmd.ArityOK(len(op.Args)) && op.Cmd.For(op.Args).Write == nil && !m.allows(m.Needs(op))
+	}
+	return h.read.m.lacksRoom(op)
 }
 
 // affords reports whether the script may allocate as much as its reply needs. It is asked only when the room for replies has to grow, and so
@@ -281,7 +293,7 @@ func (h *scriptHost) dispatch(args [][]byte, proto int) (reply []byte, refused s
 	if d := h.read.m.Scripting.dryRun; d != nil && !d.load(h.read.m, cmd, args, h.db) {
 		return nil, script.Abandon
 	}
-	if cmd.Needs != nil && !h.logged() && h.read.m.lacksRoom(&Op{Cmd: cmd, Args: args, DB: h.db}) {
+	if cmd.HasEstimate() && h.lacksMemory(&Op{Cmd: cmd, Args: args, DB: h.db}) {
 		return nil, "-" + errNoMemory
 	}
 	h.wrote = h.wrote || cmd.Write != nil

@@ -102,7 +102,7 @@ func (o *Op) Wrapped() (ops []Op, ok bool) {
 func wrappedNeeds(c *ReadCall, cmd *Command) (n int64) {
 	ops, _ := (&Op{Cmd: cmd, Args: c.Args}).Wrapped()
 	for i := range ops {
-		if op := &ops[i]; op.Cmd.Needs != nil {
+		if op := &ops[i]; op.Cmd.HasEstimate() {
 			n += frameOf(c).m.needs(op.Cmd, op.Args, c.DB, c.Now())
 		}
 	}

@@ -386,8 +386,8 @@ const (
 	// follow the fields.
 	Redis80 Level = 8
 
-	// Allowances refuses a write that needs more memory than its entry allows, and charges an
-	// intersection for its smallest input.
+	// Allowances refuses a write that needs more memory than its entry allows, and charges a
+	// script at most what its commands are estimated to allocate.
 	Allowances Level = 8
 )
 

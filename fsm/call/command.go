@@ -41,6 +41,9 @@ type Command struct {
 	// Needs returns how many bytes the command allocates at once. Set it if that may far exceed the
 	// size of the arguments, because a replica cannot refuse a command once it is committed.
 	Needs func(*ReadCall, *Command) int64
+	// Allocates, if set, is a closer estimate that takes the place of Needs. Needs remains the most that
+	// a script pays, so that scripts which a release ran stay within their budget.
+	Allocates func(*ReadCall, *Command) int64
 	// MayNeed reports whether Needs can be above zero with these arguments. Nil means always. Set it
 	// for a frequent command, because each call of Needs allocates.
 	MayNeed func(args [][]byte) bool
@@ -203,25 +206,4 @@ func CopyNeeds(c *ReadCall, cmd *Command) (bytes int64) {
 // CountedKeys returns the key specification of a command that begins with "numkeys key...".
 func CountedKeys(f command.KeyFlags) []command.KeySpec {
 	return []command.KeySpec{{Flags: f, Pos: 1, NumKeys: true, FirstKey: 1, Step: 1}}
-}
-
-// IntersectionNeeds is the Needs function of a command that intersects keys. A write must have its
-// destination as the first argument.
-func IntersectionNeeds(c *ReadCall, cmd *Command) int64 {
-	bytes := CopyNeeds(c, cmd)
-	if !c.Level().Has(rules.Allowances) {
-		return bytes
-	}
-	keys, _ := cmd.AppendKeys(nil, c.Args)
-	for _, k := range keys {
-		if cmd.Write != nil && k == 1 {
-			continue
-		}
-		e := c.Peek(c.Args[k])
-		if e == nil {
-			return 0
-		}
-		bytes = min(bytes, 2*int64(e.MemUsage())) // The result is built first, and then copied.
-	}
-	return bytes
 }

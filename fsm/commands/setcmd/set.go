@@ -95,7 +95,7 @@ var setCommands = []*call.Command{
 		Summary: "Iterates over the members of a set.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Read: sinter, Needs: call.IntersectionNeeds, Spec: command.Spec{
+	{Read: sinter, Needs: call.CopyNeeds, Allocates: call.IntersectionBytes, Spec: command.Spec{
 		Name: "SINTER", Arity: -2, Flags: command.ReadOnly, ACL: command.Set,
 		Keys:  command.AllArgs(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "1.0.0", Complexity: "O(N*M) where N is the size of the smallest set and M the number of sets",
@@ -103,7 +103,7 @@ var setCommands = []*call.Command{
 		Summary: "Returns the intersection of sets.",
 		Tips:    []string{"nondeterministic_output_order"},
 	}},
-	{Read: sunion, Needs: call.CopyNeeds, Spec: command.Spec{
+	{Read: sunion, Needs: call.CopyNeeds, Allocates: call.UnionBytes, Spec: command.Spec{
 		Name: "SUNION", Arity: -2, Flags: command.ReadOnly, ACL: command.Set,
 		Keys:  command.AllArgs(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "1.0.0", Complexity: "O(N) where N is the size of all sets together",
@@ -111,7 +111,7 @@ var setCommands = []*call.Command{
 		Summary: "Returns the union of sets.",
 		Tips:    []string{"nondeterministic_output_order"},
 	}},
-	{Read: sdiff, Needs: call.CopyNeeds, Spec: command.Spec{
+	{Read: sdiff, Needs: call.CopyNeeds, Allocates: call.DifferenceBytes, Spec: command.Spec{
 		Name: "SDIFF", Arity: -2, Flags: command.ReadOnly, ACL: command.Set,
 		Keys:  command.AllArgs(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "1.0.0", Complexity: "O(N) where N is the size of all sets together",
@@ -119,7 +119,7 @@ var setCommands = []*call.Command{
 		Summary: "Returns the difference between the first set and the other sets.",
 		Tips:    []string{"nondeterministic_output_order"},
 	}},
-	{Write: sinterstore, Needs: call.IntersectionNeeds, Spec: command.Spec{
+	{Write: sinterstore, Needs: call.CopyNeeds, Allocates: call.IntersectionBytes, Spec: command.Spec{
 		Name: "SINTERSTORE", Arity: -3, Flags: command.Write | command.DenyOOM, ACL: command.Set,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyRW | command.KeyUpdate, Pos: 1, Step: 1},
@@ -129,7 +129,7 @@ var setCommands = []*call.Command{
 		Syntax:  "destination key [key ...]",
 		Summary: "Stores the intersection of sets.",
 	}},
-	{Write: sunionstore, Needs: call.CopyNeeds, Spec: command.Spec{
+	{Write: sunionstore, Needs: call.CopyNeeds, Allocates: call.UnionBytes, Spec: command.Spec{
 		Name: "SUNIONSTORE", Arity: -3, Flags: command.Write | command.DenyOOM, ACL: command.Set,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyOW | command.KeyUpdate, Pos: 1, Step: 1},
@@ -139,7 +139,7 @@ var setCommands = []*call.Command{
 		Syntax:  "destination key [key ...]",
 		Summary: "Stores the union of sets.",
 	}},
-	{Write: sdiffstore, Needs: call.CopyNeeds, Spec: command.Spec{
+	{Write: sdiffstore, Needs: call.CopyNeeds, Allocates: call.DifferenceBytes, Spec: command.Spec{
 		Name: "SDIFFSTORE", Arity: -3, Flags: command.Write | command.DenyOOM, ACL: command.Set,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyOW | command.KeyUpdate, Pos: 1, Step: 1},
@@ -158,7 +158,7 @@ var setCommands = []*call.Command{
 		Syntax:  "numkeys key [key ...] [LIMIT limit]",
 		Summary: "Counts the members of the intersection of sets, optionally up to a limit.",
 	}},
-	{Read: sunioncard, Needs: call.CopyNeeds, Level: rules.LaterCommands, Spec: command.Spec{
+	{Read: sunioncard, Needs: call.CopyNeeds, Allocates: call.UnionBytes, Level: rules.LaterCommands, Spec: command.Spec{
 		Name: "SUNIONCARD", Arity: -3, Flags: command.ReadOnly | command.MovableKeys, ACL: command.Set,
 		Keys:  call.CountedKeys(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "8.10.0", Complexity: "O(N) where N is the size of all sets together",

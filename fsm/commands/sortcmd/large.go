@@ -17,17 +17,7 @@ func (c sorter) replyLarge(q *sortQuery, e *keyspace.Entry) bool {
 	if e == nil || q.readsOtherKeys() {
 		return false
 	}
-	length := 0
-	switch e.Kind() {
-	case keyspace.KindList:
-		length = e.List().Len()
-	case keyspace.KindSet:
-		length = e.Set().Len()
-	case keyspace.KindZSet:
-		length = e.ZSet().Len()
-	default:
-		return false // The caller replies with WRONGTYPE.
-	}
+	length := call.Elements(e)
 	first, end := q.span(length)
 	if length < largeSortElements || q.unsorted && end-first < largeSortElements {
 		return false
@@ -36,6 +26,9 @@ func (c sorter) replyLarge(q *sortQuery, e *keyspace.Entry) bool {
 		s, part, limit := &sortBuffer{}, &sortBuffer{}, c.Limits().ProtoMaxBulkLen
 		gather := func(from int) int { return part.gather(f, from) }
 		keep := func() {
+			if s.ends == nil {
+				s.elements, s.ends = make([]sortElement, 0, length), make([]int, 0, length)
+			}
 			part.each(s.add)
 			part.elements, part.bytes, part.ends = part.elements[:0], part.bytes[:0], part.ends[:0]
 		}

@@ -334,6 +334,10 @@ func (c sorter) loadWeights(q *sortQuery, s *sortBuffer) bool {
 // lookUp returns the value that a pattern selects for an element. The caller must not change it. A
 // value of up to 20 bytes is valid only until the next call.
 func (c sorter) lookUp(p *sortPattern, element []byte, s *sortBuffer) ([]byte, bool) {
+	return c.lookUpWith(c.Find, p, element, s)
+}
+
+func (c sorter) lookUpWith(find func(key []byte) *keyspace.Entry, p *sortPattern, element []byte, s *sortBuffer) ([]byte, bool) {
 	if p.self {
 		return element, true
 	}
@@ -341,7 +345,7 @@ func (c sorter) lookUp(p *sortPattern, element []byte, s *sortBuffer) ([]byte, b
 		return nil, false
 	}
 	s.keyBuf = p.appendKey(s.keyBuf[:0], element)
-	e := c.Find(s.keyBuf)
+	e := find(s.keyBuf)
 	switch field := p.field(); {
 	case e == nil:
 	case field != nil && e.Kind() == keyspace.KindHash:

@@ -19,7 +19,7 @@ const (
 
 // sortCommands sort the elements of lists, sets and sorted sets.
 var sortCommands = []*call.Command{
-	{Write: sortStore, Reading: readingSort, Needs: call.CopyNeeds, ByPattern: sortsByPattern, Spec: command.Spec{
+	{Write: sortStore, Reading: readingSort, Needs: call.CopyNeeds, Allocates: sortBytes, ByPattern: sortsByPattern, Spec: command.Spec{
 		Name: "SORT", Arity: -2, Flags: command.Write | command.DenyOOM | command.MovableKeys,
 		ACL: command.Set | command.SortedSet | command.List | command.Dangerous,
 		Keys: []command.KeySpec{
@@ -38,7 +38,7 @@ var sortCommands = []*call.Command{
 			"Other commands continue to run while a large value is sorted. They wait, as in " +
 			"Redis, if you use `STORE`, or if `BY` or `GET` refers to other keys.",
 	}},
-	{Read: sortRO, Needs: call.CopyNeeds, ByPattern: sortsByPattern, Spec: command.Spec{
+	{Read: sortRO, Needs: call.CopyNeeds, Allocates: sortBytes, ByPattern: sortsByPattern, Spec: command.Spec{
 		Name: "SORT_RO", Arity: -2, Flags: command.ReadOnly | command.MovableKeys,
 		ACL: command.Set | command.SortedSet | command.List | command.Dangerous,
 		Keys: []command.KeySpec{
@@ -78,8 +78,8 @@ func sortKeys(args [][]byte) ([]int, bool) {
 // sortReading is the read that replaces SORT without STORE. It still needs a log entry for a
 // compact sorted set, because sorting changes the encoding.
 var sortReading = &call.Command{
-	Read: sortWithoutStore, ByPattern: sortsByPattern,
-	Logged: &call.Command{Write: sortStore, ByPattern: sortsByPattern},
+	Read: sortWithoutStore, Allocates: sortBytes, ByPattern: sortsByPattern,
+	Logged: &call.Command{Write: sortStore, Allocates: sortBytes, ByPattern: sortsByPattern},
 }
 
 func init() {

@@ -227,8 +227,8 @@ func readingGeo(reads *call.Command, keys func(args [][]byte) ([]int, bool)) fun
 
 // The forms of GEORADIUS and GEORADIUSBYMEMBER that only read.
 var (
-	georadiusReads         = &call.Command{Read: func(c *call.ReadCall) { replyGeo(c, geoAroundStore) }}
-	georadiusbymemberReads = &call.Command{Read: func(c *call.ReadCall) { replyGeo(c, geoByMemberStore) }}
+	georadiusReads         = &call.Command{Read: func(c *call.ReadCall) { replyGeo(c, geoAroundStore) }, Allocates: geoAroundStore.bytes}
+	georadiusbymemberReads = &call.Command{Read: func(c *call.ReadCall) { replyGeo(c, geoByMemberStore) }, Allocates: geoByMemberStore.bytes}
 )
 
 func init() {

@@ -53,14 +53,27 @@ func (f geoForm) storable() bool { return f == geoAroundStore || f == geoByMembe
 
 // parseGeoQuery parses a search, or writes the error. It detects errors in the same order as Redis.
 func parseGeoQuery(c *call.ReadCall, form geoForm) (q geoQuery, ok bool) {
-	q.form = form
-	source, first := 1, 2
+	z, ok := findZSet(c, c.Args[form.source()])
+	if !ok {
+		return q, false
+	}
+	return parseGeoOptions(c, form, z)
+}
+
+// source returns the position of the key that is searched.
+func (f geoForm) source() int {
+	if f == geoSearchStore {
+		return 2
+	}
+	return 1
+}
+
+// parseGeoOptions is parseGeoQuery after the lookup of the key. z is nil if that is missing.
+func parseGeoOptions(c *call.ReadCall, form geoForm, z *keyspace.ZSet) (q geoQuery, ok bool) {
+	q.form, q.zset = form, z
+	first := form.source() + 1
 	if form == geoSearchStore {
 		q.store = c.Args[1]
-		source, first = 2, 3
-	}
-	if q.zset, ok = findZSet(c, c.Args[source]); !ok {
-		return q, false
 	}
 	switch form {
 	case geoAround, geoAroundStore:

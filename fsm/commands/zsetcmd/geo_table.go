@@ -37,7 +37,7 @@ var geoCommands = []*call.Command{
 		Syntax:  "key [member [member ...]]",
 		Summary: "Returns the longitudes and latitudes of members.",
 	}},
-	{Read: geosearch, Options: []call.Option{polygonOption}, Spec: command.Spec{
+	{Read: geosearch, Allocates: geoSearch.bytes, Options: []call.Option{polygonOption}, Spec: command.Spec{
 		Name: "GEOSEARCH", Arity: -7, Flags: command.ReadOnly, ACL: command.Geo,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "geo", Since: "6.2.0", Complexity: geoComplexity,
@@ -46,7 +46,7 @@ var geoCommands = []*call.Command{
 			" [ASC | DESC] [COUNT count [ANY]] [WITHCOORD] [WITHDIST] [WITHHASH]",
 		Summary: "Returns the members inside a circle, a rectangle or a polygon.",
 	}},
-	{Write: geosearchstore, Needs: call.CopyNeeds, Options: []call.Option{polygonOption}, Spec: command.Spec{
+	{Write: geosearchstore, Needs: call.CopyNeeds, Allocates: geoSearchStore.bytes, Options: []call.Option{polygonOption}, Spec: command.Spec{
 		Name: "GEOSEARCHSTORE", Arity: -8, Flags: command.Write | command.DenyOOM, ACL: command.Geo,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyOW | command.KeyUpdate, Pos: 1, Step: 1},
@@ -58,7 +58,7 @@ var geoCommands = []*call.Command{
 			" [ASC | DESC] [COUNT count [ANY]] [STOREDIST]",
 		Summary: "Stores the members inside a circle, a rectangle or a polygon at another key.",
 	}},
-	{Write: georadius, Reading: readingGeo(georadiusReads, geoStoreKeys(6)), Spec: command.Spec{
+	{Write: georadius, Allocates: geoAroundStore.bytes, Reading: readingGeo(georadiusReads, geoStoreKeys(6)), Spec: command.Spec{
 		Name: "GEORADIUS", Arity: -6, Flags: command.Write | command.DenyOOM | command.MovableKeys, ACL: command.Geo,
 		Deprecated: "6.2.0", ReplacedBy: "`GEOSEARCH` and `GEOSEARCHSTORE` with `BYRADIUS`",
 		Keys: geoStoreSpecs(6), Extract: geoStoreKeys(6),
@@ -69,7 +69,7 @@ var geoCommands = []*call.Command{
 		Differs: "If there are several `STORE` options, the user needs permission for the " +
 			"key that is actually written.",
 	}},
-	{Read: georadiusRO, Spec: command.Spec{
+	{Read: georadiusRO, Allocates: geoAround.bytes, Spec: command.Spec{
 		Name: "GEORADIUS_RO", Arity: -6, Flags: command.ReadOnly, ACL: command.Geo,
 		Deprecated: "6.2.0", ReplacedBy: "`GEOSEARCH` with `BYRADIUS`",
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
@@ -77,7 +77,7 @@ var geoCommands = []*call.Command{
 		Syntax:  "key longitude latitude radius <M | KM | FT | MI> [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] [ASC | DESC]",
 		Summary: "Returns the members inside a circle around a position.",
 	}},
-	{Write: georadiusbymember, Reading: readingGeo(georadiusbymemberReads, geoStoreKeys(5)), Spec: command.Spec{
+	{Write: georadiusbymember, Allocates: geoByMemberStore.bytes, Reading: readingGeo(georadiusbymemberReads, geoStoreKeys(5)), Spec: command.Spec{
 		Name: "GEORADIUSBYMEMBER", Arity: -5, Flags: command.Write | command.DenyOOM | command.MovableKeys, ACL: command.Geo,
 		Deprecated: "6.2.0", ReplacedBy: "`GEOSEARCH` and `GEOSEARCHSTORE` with `BYRADIUS` and `FROMMEMBER`",
 		Keys: geoStoreSpecs(5), Extract: geoStoreKeys(5),
@@ -86,7 +86,7 @@ var geoCommands = []*call.Command{
 			" [ASC | DESC] [STORE key] [STOREDIST key]",
 		Summary: "Returns the members inside a circle around a member, or stores them at another key.",
 	}},
-	{Read: georadiusbymemberRO, Spec: command.Spec{
+	{Read: georadiusbymemberRO, Allocates: geoByMember.bytes, Spec: command.Spec{
 		Name: "GEORADIUSBYMEMBER_RO", Arity: -5, Flags: command.ReadOnly, ACL: command.Geo,
 		Deprecated: "6.2.0", ReplacedBy: "`GEOSEARCH` with `BYRADIUS` and `FROMMEMBER`",
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),

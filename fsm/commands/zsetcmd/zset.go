@@ -102,7 +102,7 @@ var zsetCommands = []*call.Command{
 		Syntax:  "key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]",
 		Summary: "Returns a range of members of a sorted set, by rank, score or lexicographical order.",
 	}},
-	{Write: zrangestore, Needs: call.CopyNeeds, Spec: command.Spec{
+	{Write: zrangestore, Needs: call.CopyNeeds, Allocates: rangeBytes, Spec: command.Spec{
 		Name: "ZRANGESTORE", Arity: -5, Flags: command.Write | command.DenyOOM, ACL: command.SortedSet,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyOW | command.KeyUpdate, Pos: 1, Step: 1},
@@ -214,42 +214,42 @@ var zsetCommands = []*call.Command{
 		Summary: "Iterates over the members and scores of a sorted set.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Read: zunion, Needs: call.CopyNeeds, Options: []call.Option{aggregateCount(1)}, Spec: command.Spec{
+	{Read: zunion, Needs: call.CopyNeeds, Allocates: call.UnionBytes, Options: []call.Option{aggregateCount(1)}, Spec: command.Spec{
 		Name: "ZUNION", Arity: -3, Flags: command.ReadOnly | command.MovableKeys, ACL: command.SortedSet,
 		Keys:  call.CountedKeys(command.KeyRO | command.KeyAccess),
 		Group: "sorted-set", Since: "6.2.0", Complexity: "O(N+M*log(M)) where N is the sum of the sizes of the inputs and M the size of the result",
 		Syntax:  "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | COUNT>] [WITHSCORES]",
 		Summary: "Returns the union of sorted sets or sets.",
 	}},
-	{Read: zinter, Needs: call.IntersectionNeeds, Options: []call.Option{aggregateCount(1)}, Spec: command.Spec{
+	{Read: zinter, Needs: call.CopyNeeds, Allocates: call.IntersectionBytes, Options: []call.Option{aggregateCount(1)}, Spec: command.Spec{
 		Name: "ZINTER", Arity: -3, Flags: command.ReadOnly | command.MovableKeys, ACL: command.SortedSet,
 		Keys:  call.CountedKeys(command.KeyRO | command.KeyAccess),
 		Group: "sorted-set", Since: "6.2.0", Complexity: "O(N*K+M*log(M)) where N is the size of the smallest input, K the number of inputs and M the size of the result",
 		Syntax:  "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | COUNT>] [WITHSCORES]",
 		Summary: "Returns the intersection of sorted sets or sets.",
 	}},
-	{Read: zdiff, Needs: call.CopyNeeds, Spec: command.Spec{
+	{Read: zdiff, Needs: call.CopyNeeds, Allocates: call.DifferenceBytes, Spec: command.Spec{
 		Name: "ZDIFF", Arity: -3, Flags: command.ReadOnly | command.MovableKeys, ACL: command.SortedSet,
 		Keys:  call.CountedKeys(command.KeyRO | command.KeyAccess),
 		Group: "sorted-set", Since: "6.2.0", Complexity: "O(N*K+M*log(M)) where N is the size of the first input, K the number of inputs and M the size of the result",
 		Syntax:  "numkeys key [key ...] [WITHSCORES]",
 		Summary: "Returns the difference between the first sorted set or set and the others.",
 	}},
-	{Write: zunionstore, Needs: call.CopyNeeds, Options: []call.Option{aggregateCount(2)}, Spec: command.Spec{
+	{Write: zunionstore, Needs: call.CopyNeeds, Allocates: call.UnionBytes, Options: []call.Option{aggregateCount(2)}, Spec: command.Spec{
 		Name: "ZUNIONSTORE", Arity: -4, Flags: command.Write | command.DenyOOM | command.MovableKeys, ACL: command.SortedSet,
 		Keys:  storedCountedKeys,
 		Group: "sorted-set", Since: "2.0.0", Complexity: "O(N+M*log(M)) where N is the sum of the sizes of the inputs and M the size of the result",
 		Syntax:  "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | COUNT>]",
 		Summary: "Stores the union of sorted sets or sets.",
 	}},
-	{Write: zinterstore, Needs: call.IntersectionNeeds, Options: []call.Option{aggregateCount(2)}, Spec: command.Spec{
+	{Write: zinterstore, Needs: call.CopyNeeds, Allocates: call.IntersectionBytes, Options: []call.Option{aggregateCount(2)}, Spec: command.Spec{
 		Name: "ZINTERSTORE", Arity: -4, Flags: command.Write | command.DenyOOM | command.MovableKeys, ACL: command.SortedSet,
 		Keys:  storedCountedKeys,
 		Group: "sorted-set", Since: "2.0.0", Complexity: "O(N*K+M*log(M)) where N is the size of the smallest input, K the number of inputs and M the size of the result",
 		Syntax:  "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | COUNT>]",
 		Summary: "Stores the intersection of sorted sets or sets.",
 	}},
-	{Write: zdiffstore, Needs: call.CopyNeeds, Spec: command.Spec{
+	{Write: zdiffstore, Needs: call.CopyNeeds, Allocates: call.DifferenceBytes, Spec: command.Spec{
 		Name: "ZDIFFSTORE", Arity: -4, Flags: command.Write | command.DenyOOM | command.MovableKeys, ACL: command.SortedSet,
 		Keys:  storedCountedKeys,
 		Group: "sorted-set", Since: "6.2.0", Complexity: "O(N*K+M*log(M)) where N is the size of the first input, K the number of inputs and M the size of the result",
