@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/fsm/catalog"
+	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/search/pipeline"
 	"github.com/quorate/quorate/fsm/search/query"
 	"github.com/quorate/quorate/fsm/search/request"
@@ -29,6 +30,20 @@ func (x *Index) successor(def catalog.Index) *Index {
 		return nil
 	}
 	return x.contents.define(def)
+}
+
+// hasNewFields reports whether the fields that are being built affect a document. Usually, an
+// application writes a field only after it has been added.
+func (x *Index) hasNewFields(e *keyspace.Entry) bool {
+	defer x.extractor.reset()
+	c, ok := contentOf(x.Schema, &e.Value, x.now)
+	if ok && c.hash == nil {
+		c.budget = x.extractor.pathBudget(c.root)
+	}
+	return !ok || slices.ContainsFunc(x.Schema.Fields[x.complete:], func(f *schema.Field) bool {
+		var v fieldValues
+		return f.IndexMissing || x.extractor.readField(&c, f, &v) != nil || v.present
+	})
 }
 
 // CanAnswer reports whether the fields that a request reads from the index are complete.

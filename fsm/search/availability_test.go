@@ -2,13 +2,16 @@ package search
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/fsm/catalog"
+	"github.com/quorate/quorate/fsm/listpack"
 	"github.com/quorate/quorate/slots/hashslot"
+	"github.com/quorate/quorate/test/seeds"
 )
 
 // filled returns a built index of n documents, which also have the fields m and u.
@@ -174,4 +177,59 @@ func TestMemoryIsCheckedAtAnyGranularity(t *testing.T) {
 			t.Errorf("%d indexes of %d words took %d bytes", indexes, words, max(peak, f.MemUsage()))
 		}
 	}
+}
+
+func TestAlterSkipsDocumentsWithoutTheField(t *testing.T) {
+	f := filled(t, 100)
+	f.hset("doc7", "rare", "word")
+	before := f.index().version
+	f.alter("rare TEXT")
+	if f.expect("search", f.search("word", "NOCONTENT"), "1 doc7"); f.index().version != before+1 {
+		t.Errorf("%d documents were reindexed", f.index().version-before)
+	}
+}
+
+// TestReadersHideExpiredFields compares random queries before and after the background work.
+func TestReadersHideExpiredFields(t *testing.T) {
+	m := &model{r: rand.New(rand.NewPCG(seeds.New(t), 3)), keys: 60, records: map[string]record{}}
+	m.fixture = newFixture(t, m.definition()+" t AS again TEXT")
+	m.eager = true
+	for range 200 {
+		for range 60 {
+			m.write()
+		}
+		m.expireFields()
+		query, _ := m.condition(2)
+		results := func() string {
+			var info string
+			err := m.open()[0].Use(func(r *Reader) { info = fmt.Sprint(r.Info().Docs, r.TagValues(r.x.Schema.Field("tag"))) })
+			return fmt.Sprintln(err, info, m.search(query, "SORTBY n LIMIT 0 99 PARAMS 2 q", blob(25)),
+				m.search("("+query+")=>[KNN 5 @v $q AS d]", "SORTBY d PARAMS 2 q", blob(25)))
+		}
+		version, early := m.index().version, results()
+		if m.index().version != version || !m.HasWork() {
+			t.Fatal("the queries have waited for the background work")
+		}
+		m.finishWork()
+		m.expect(query, early, results())
+	}
+}
+
+// expireFields lets random fields and keys expire, at different times between two entries.
+func (m *model) expireFields() {
+	for _, key := range slices.Sorted(maps.Keys(m.records)) {
+		v, odds := m.index().entry(key).Clone(), 1+m.r.IntN(4)
+		for _, f := range m.index().Schema.Fields {
+			if _, ok := v.Hash().Get([]byte(f.Identifier), new(listpack.Scratch)); ok && m.r.IntN(odds) == 0 {
+				v.Hash().SetExpire([]byte(f.Identifier), m.now+1+m.r.Int64N(10))
+			}
+		}
+		if m.set(key, v); m.r.IntN(5) == 0 {
+			m.ks.SetExpire(0, hashslot.Of([]byte(key)), []byte(key), m.now+5)
+		}
+	}
+	m.endEntry()
+	m.finishWork()
+	m.now += 8
+	m.endEntry()
 }

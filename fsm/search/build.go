@@ -57,7 +57,7 @@ func (s *Indexes) scan(db *database) {
 func (x *Index) backfill(e *keyspace.Entry) {
 	if d := x.byKey[e.Key()]; d == nil {
 		x.reindex(strings.Clone(e.Key()), e)
-	} else if d.born <= x.extended {
+	} else if d.born <= x.extended && x.hasNewFields(e) {
 		x.preserve(d.key, e)
 		x.reindex(d.key, e)
 	}

@@ -22,11 +22,12 @@ type document struct {
 	length uint32 // The number of words, multiplied by the weights of their fields.
 	number uint32
 
-	expires    int64           // When the key or its next field expires, or zero.
+	expires    int64 // When the key or its next field expires, or zero.
+	keyExpires int64
 	born, died uint64          // Values of Index.version.
 	value      *keyspace.Value // Set once the keyspace no longer has this version.
 	slot       uint16
-	ends       bool // All of the document expires at once.
+	fate       fate
 }
 
 // field returns the cells of a field. d may be nil, or older than the field.
@@ -38,7 +39,7 @@ func (d *document) field(i int) []uint32 {
 }
 
 // expiredAt reports whether all of the document has expired by a time.
-func (d *document) expiredAt(now int64) bool { return d.ends && d.expires <= now }
+func (d *document) expiredAt(now int64) bool { return d.fate == ends && d.expires <= now }
 
 // A fieldIndex finds documents by the values of one field.
 type fieldIndex interface {
@@ -56,7 +57,7 @@ func (x *Index) cost(d *document) int64 {
 	const documentBytes = 112 + 8 + 48 // The structure, and its entries in docs and byKey.
 	bytes := int64(documentBytes + len(d.key) + 4*cap(d.cells))
 	if d.expires != 0 {
-		bytes += int64(cellsPerNumber * x.expiry.ending.cellBytes())
+		bytes += int64(cellsPerNumber * x.expiry[ends].cellBytes())
 	}
 	for i, f := range x.fields {
 		bytes += int64(len(d.field(i))) * int64(f.cellBytes())
@@ -88,7 +89,8 @@ func (x *Index) reindex(key string, e *keyspace.Entry) {
 	d := x.newDocument(key, old)
 	if d.expires != 0 {
 		c, _ := contentOf(x.Schema, &e.Value, x.now)
-		d.ends = d.expires == e.ExpireAt() || c.endsAt(d.expires)
+		d.keyExpires = e.ExpireAt()
+		d.fate = x.fateOf(d, c)
 	}
 	if old == nil || retire {
 		d.number, old = x.docs.add(), nil

@@ -76,7 +76,7 @@ func (t totals) plus(o totals) totals { return totals{t.docs + o.docs, t.length 
 
 func newIndex(ks *keyspace.Keyspace, def catalog.Index) *Index {
 	empty := &contents{
-		ks: ks, live: roaring.New(), failed: roaring.New(), expiry: schedule{newNumberIndex(), newNumberIndex()},
+		ks: ks, live: roaring.New(), failed: roaring.New(), expiry: schedule{newNumberIndex(), newNumberIndex(), newNumberIndex()},
 		byKey: map[string]*document{}, bySlot: map[uint16]totals{}, dirty: map[string]struct{}{},
 	}
 	return empty.define(def)

@@ -90,7 +90,7 @@ func (r *Reader) Info() Info {
 // TagValues returns the distinct tags of a TAG field, in ascending order.
 func (r *Reader) TagValues(f *schema.Field) (tags []string) {
 	const stringBytes = 16
-	visible := r.served(r.visible)
+	visible := r.unexpired(f, r.served(r.visible))
 	r.x.fields[f.Number].(*dictionary).expand(&r.m, query.Pattern{Match: query.Prefix}, func(t *term) {
 		docs := union{size: r.size}
 		if r.m.Work(docs.addSet(&t.docs)) && !docs.within(visible).IsEmpty() && r.m.Keep(stringBytes+len(t.text)) {

@@ -73,6 +73,18 @@ func (e *evaluation) retain(set *roaring.Bitmap) *roaring.Bitmap {
 
 // withTerms returns the documents that have a word or tag that matches one of the clause's patterns.
 func (e *evaluation) withTerms(c *clause, fields []*schema.Field, within *roaring.Bitmap) *roaring.Bitmap {
+	if !e.faded {
+		return e.listedUnder(c, fields, within)
+	}
+	found := roaring.New()
+	for i, f := range fields {
+		found.Or(e.unexpired(f, e.listedUnder(c, fields[i:i+1], within)))
+	}
+	return found
+}
+
+// listedUnder is like withTerms, but includes expired fields.
+func (e *evaluation) listedUnder(c *clause, fields []*schema.Field, within *roaring.Bitmap) *roaring.Bitmap {
 	const lookupWork = 8
 	found := union{size: e.size}
 	for _, f := range fields {
@@ -100,7 +112,7 @@ func (e *evaluation) withTerms(c *clause, fields []*schema.Field, within *roarin
 func (e *evaluation) matchAll() *roaring.Bitmap {
 	matches := e.served(e.match(e.root, e.visible))
 	if knn := e.request.Query.KNN; knn != nil {
-		return e.vectors[knn].nearest(matches)
+		return e.vectors[knn].nearest(e.unexpired(knn.Field, matches))
 	}
 	return matches
 }
@@ -136,11 +148,11 @@ func (e *evaluation) evaluate(c *clause, within *roaring.Bitmap) *roaring.Bitmap
 	case query.Tags:
 		return e.withTerms(c, []*schema.Field{c.Field}, within)
 	case query.Range:
-		return e.inRange(c.Node, within)
+		return e.unexpired(c.Field, e.inRange(c.Node, within))
 	case query.Radius:
-		return e.inCircle(c.Node, within)
+		return e.unexpired(c.Field, e.inCircle(c.Node, within))
 	case query.IsMissing:
-		return roaring.And(e.x.missing[c.Field.Number], within)
+		return roaring.AndNot(within, e.unexpired(c.Field, roaring.AndNot(within, e.x.missing[c.Field.Number])))
 	case query.VectorRange:
 		return e.vectors[c.Vector].inRange(within)
 	case query.Keys:

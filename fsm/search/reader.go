@@ -59,6 +59,7 @@ type Reader struct {
 	m       meter.Meter
 	serves  func(slot uint16) bool
 	expired bool // Some documents in visible have expired.
+	faded   bool // Some have expired fields.
 	version uint64
 	now     int64
 	visible *roaring.Bitmap
@@ -71,6 +72,7 @@ type Reader struct {
 func (x *Index) Open(serves func(slot uint16) bool, pause func() error) *Reader {
 	r := &Reader{x: x, version: x.version, now: x.now, visible: x.live.Clone(), size: x.docs.size, totals: x.totals}
 	r.expired = x.due() != nil && !planted.On(planted.ExpiredKeyFound)
+	r.faded = r.expired && x.overdue(fades) != nil
 	r.m.Pause = func() error {
 		err := pause()
 		return cmp.Or(err, x.err)
@@ -104,7 +106,7 @@ func (r *Reader) Use(read func(*Reader)) (err error) {
 // documents yields the documents of a set that belongs to the Reader, until the query fails.
 func (r *Reader) documents(set *roaring.Bitmap) iter.Seq[*document] {
 	return func(yield func(*document) bool) {
-		set.Iterate(func(number uint32) bool { return r.m.Work(1) && yield(*r.x.docs.at(number)) })
+		set.Iterate(func(number uint32) bool { return r.m.Work(1) && yield(r.document(number)) })
 	}
 }
 
@@ -136,7 +138,7 @@ func (r *Reader) content(d *document) (content, bool) {
 	if r.m.Err() != nil {
 		return content{}, false
 	}
-	v := d.value
+	v := (*r.x.docs.at(d.number)).value // d may be a copy from before a write.
 	if v == nil {
 		e := r.x.ks.DB(r.x.Def.DB).Find(d.slot, []byte(d.key))
 		if e == nil {

@@ -32,7 +32,7 @@ func (r *Reader) Run(req *request.Request, stats Statistics) pipeline.Part {
 	}
 	for _, row := range rows.Rows() {
 		if r.m.Work(1) {
-			l.fill(row, *r.x.docs.at(row.Doc), late)
+			l.fill(row, r.document(row.Doc), late)
 		}
 	}
 	if req.Excerpts != nil {
