@@ -183,7 +183,7 @@ func TestLockProcesses(t *testing.T) {
 	})
 	t.Run("waiter signaled", func(t *testing.T) {
 		e2e.Text(t, addr, "SET", "e", "taken")
-		for sig, status := range map[syscall.Signal]int{syscall.SIGTERM: -1, syscall.SIGQUIT: 131} {
+		for sig, status := range map[syscall.Signal]int{syscall.SIGTERM: -1, syscall.SIGQUIT: 131, syscall.SIGABRT: 134, syscall.SIGALRM: 142} {
 			l := startLock(t, addr, "e", "echo")
 			awaitWaiter(t, addr)
 			e2e.Must(t, l.Process.Signal(sig))

@@ -20,7 +20,7 @@ const settleTime = 50 * time.Millisecond
 
 var (
 	// ending lists the signals that end the wait for the lease.
-	ending = []os.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM}
+	ending = []os.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGALRM, syscall.SIGABRT}
 	// forwarded lists the signals that are passed on to the program.
 	forwarded = append([]os.Signal{syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH}, ending...)
 	// ignored records what the caller ignores, as nohup does, before main installs its handlers.
