@@ -74,3 +74,22 @@ func (m *Machine) checksEachStep(steps []Op) (dependent bool) {
 	})
 	return dependent && undoable
 }
+
+// SendSharedSources keeps a transaction from delegating many copies of one value. A participant admits
+// memory for one copy of each key, and cannot refuse a command later. keys must have passed Plan.
+func SendSharedSources(keys []NeededKey, ops []*Op) {
+	used, shared := map[string]bool{}, false
+	for _, op := range ops {
+		op.eachWrite(func(op *Op) {
+			if named, _ := op.Cmd.AppendKeys(nil, op.Args); len(named) < 2 || !op.declaresNeeds() {
+				return
+			}
+			op.commandUses(seesValue, func(_ int, key []byte, _ Use) {
+				shared, used[string(key)] = shared || used[string(key)], true
+			})
+		})
+	}
+	for i := 0; shared && i < len(keys); i++ {
+		keys[i].MayStay = keys[i].MayStay && !keys[i].Tied
+	}
+}

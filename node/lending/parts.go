@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/dispatch"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
@@ -61,6 +62,9 @@ func (d *division) in(m *slots.Map, op *fsm.Op, keys func() []fsm.NeededKey, lin
 func divide(m *slots.Map, keys, linked []fsm.NeededKey, ops ...*fsm.Op) ([]part, error) {
 	if m.Level.Has(rules.Delegation) {
 		fsm.Plan(keys, ops, func(key []byte) uint32 { return m.Slots[hashslot.Of(key)] })
+		if headroom.Limited() {
+			fsm.SendSharedSources(keys, ops)
+		}
 	}
 	keys = fsm.AppendLinked(keys, linked, ops)
 	without, touches := m.Level.Has(rules.LendsWithoutValues), m.Level.Has(rules.KeepsForm) // else other nodes don't know the form
