@@ -32,7 +32,8 @@ func Plan(keys []NeededKey, ops []*Op, shardOf func(key []byte) uint32) {
 		if op.argumentBytes() > maxDelegatedBytes {
 			return
 		}
-		promising = promising || op.Tx != nil || op.has(func(c *Command, _ [][]byte) bool { return c.Extents != nil })
+		promising = promising || op.Tx != nil || op.has(func(c *Command, _ [][]byte) bool { return c.Extents != nil }) ||
+			slices.ContainsFunc(op.Also, func(k NeededKey) bool { return k.Extents != nil })
 	}
 	if !promising || foreseen {
 		return
@@ -109,7 +110,12 @@ type planner struct {
 
 func (p *planner) add(op *Op) {
 	for _, k := range op.Also {
-		p.travel = p.use(p.travel, k.DB, k.Key)
+		if op.Cmd == nil { // Otherwise, addCommand counts this use.
+			p.travel = p.use(p.travel, k.DB, k.Key)
+		}
+		if i := p.find(k.DB, k.Key); i >= 0 {
+			p.keys[i].Extents = append(p.keys[i].Extents, k.Extents...)
+		}
 	}
 	// A flush must follow the commands before it, and a listing must see their effects. Only DBSIZE
 	// can be corrected afterwards.

@@ -55,7 +55,8 @@ func (l *KeyLoans) Offer(k *NeededKey) (o Offer) {
 	captures := l.m.Captures()
 	p := excerpt.Of(&o.Entry.Value, k.Extents, captures.StreamAt(k.DB, k.Key) != nil)
 	// A capture records a small collection in full, with at least three bytes per element.
-	if p != nil && (o.Entry.Kind() == keyspace.KindStream || 3*p.Omitted >= captures.valueLimit(captures.matching(k.DB, k.Key))) {
+	unrecorded := o.Entry.Kind() == keyspace.KindStream || o.Entry.Kind() == keyspace.KindObject
+	if p != nil && (unrecorded || 3*p.Omitted >= captures.valueLimit(captures.matching(k.DB, k.Key))) {
 		o.sends, o.excerpt, o.Bytes = sendsExcerpt, p, o.Bytes/max(p.Copied+p.Omitted, 1)*p.Copied
 	}
 	return o

@@ -79,18 +79,44 @@ func changesLinks(c *Command, _ [][]byte) bool { return c.WritesLinks }
 // cluster mode, only cross-shard transactions have such a sender.
 func (m *Machine) mayLackLinks() bool { return m.KeyLoans.step != nil || m.Scripting.spread(true) }
 
-func (h callHost) AcquireLinked(key []byte) bool {
+// newestElements is the extent that AcquireNewest requests.
+var newestElements = []Extent{{Kind: keyspace.KindObject, Count: 64}}
+
+func (h callHost) AcquireLinked(key []byte) bool { return h.acquire(key, nil) }
+
+func (h callHost) AcquireNewest(key []byte) (whole, ok bool) {
+	if !h.f.m.runs.Has(rules.Delegation) {
+		return true, h.AcquireLinked(key)
+	}
+	return h.f.m.KeyLoans.step.sent(h.f.DB, key) != sendsExcerpt, h.acquire(key, newestElements)
+}
+
+func (h callHost) RepeatAtOwner(key []byte, args [][]byte) {
+	if b, db := h.f.m.KeyLoans.step, h.f.DB; b.sent(db, key) == sendsExcerpt {
+		b.repeat(b.keys[watchedKey{db, string(key)}].lender, db, args)
+	}
+}
+
+// acquire reports whether a linked key is available, and otherwise requests it. With extents, an
+// excerpt suffices.
+func (h callHost) acquire(key []byte, extents []Extent) bool {
 	m, db := h.f.m, h.f.DB
 	if d := m.Scripting.dryRun; d != nil {
 		return d.fetch(m, db, key, true)
 	}
-	here := m.KeyLoans.here(db, key, true)
+	b, here := m.KeyLoans.step, m.KeyLoans.here(db, key, true)
+	if extents != nil && b.sent(db, key) == sendsExcerpt {
+		here = b.keys[watchedKey{db, string(key)}].mode.permits(true)
+	}
 	switch s := m.savepoint; {
 	case s == nil:
 	case here:
 		s.keys.Save(m.ks, db, hashslot.Of(key), key)
 	case m.mayLackLinks() && !s.wanted.final && len(s.wanted.keys) <= maxWanted:
-		s.wanted.add(db, bytes.Clone(key), Use{Writes: true})
+		before := len(s.wanted.keys)
+		if s.wanted.add(db, bytes.Clone(key), Use{Writes: true}); len(s.wanted.keys) > before {
+			s.wanted.keys[before].Extents = extents
+		}
 	}
 	return here
 }

@@ -171,12 +171,12 @@ func (w *wantedKeys) request(to *resp.Writer) Result {
 }
 
 // appendNeededKeys appends the number of keys, and for each key its database, a byte that is 1 if
-// the key may change, and its name.
+// the key may change or 3 if only its newest elements may, and its name.
 func appendNeededKeys(dst []byte, keys []NeededKey) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(keys)))
 	for i := range keys {
 		k := &keys[i]
-		dst = wire.AppendBytes(append(binary.AppendUvarint(dst, uint64(k.DB)), bitIf(k.Writes, 1)), k.Key)
+		dst = wire.AppendBytes(append(binary.AppendUvarint(dst, uint64(k.DB)), bitIf(k.Writes, 1)|bitIf(k.Writes && k.Extents != nil, 2)), k.Key)
 	}
 	return dst
 }
@@ -202,7 +202,11 @@ func (r *forwardReader) wants() *Wants { return &Wants{r.neededKeys(), r.questio
 
 func (r *forwardReader) neededKeys() (keys []NeededKey) {
 	for range r.Count() {
-		k := NeededKey{DB: int(r.Number()), Writes: r.Byte() == 1, Key: r.Bytes()}
+		db, use := int(r.Number()), r.Byte()
+		k := NeededKey{DB: db, Writes: use&1 != 0, Key: r.Bytes()}
+		if use == 3 {
+			k.Extents = newestElements
+		}
 		if !IsDatabase(k.DB) {
 			r.Fail()
 		}

@@ -12,7 +12,8 @@ type Extent struct {
 	Key  []byte
 	Kind keyspace.Kind
 
-	// Count is the number of elements at each end of a list or sorted set, or of stream entries.
+	// Count is the number of elements at each end of a list or sorted set, of stream entries, or of
+	// the newest samples of a time series.
 	Count int64
 	// Member is the member of a set.
 	Member []byte

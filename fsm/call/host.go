@@ -84,6 +84,8 @@ type ExtendedHost interface {
 	MayReadKey(key string) bool
 	LogDeniedKey(key string)
 	Relink(t *keyspace.ObjectType, from, to []byte) bool
+	AcquireNewest(key []byte) (whole, ok bool)
+	RepeatAtOwner(key []byte, args [][]byte)
 }
 
 // Shard describes the shard on which a command runs.

@@ -70,6 +70,18 @@ func (c *WriteCall) Relink(t *keyspace.ObjectType, from, to []byte) bool {
 // Where it can, the machine then discards this run and repeats it with the key.
 func (c *WriteCall) AcquireLinked(key []byte) bool { return c.env.Host.AcquireLinked(key) }
 
+// AcquireNewest is like AcquireLinked, but the key may hold an excerpt with only its newest elements.
+// If those do not suffice, the handler must call AcquireLinked before it changes anything.
+func (c *WriteCall) AcquireNewest(key []byte) (whole, ok bool) {
+	return c.env.Host.(ExtendedHost).AcquireNewest(key)
+}
+
+// RepeatAtOwner must follow each change to a transferred key from AcquireNewest. If the key holds an
+// excerpt, its shard runs the command on the whole value.
+func (c *WriteCall) RepeatAtOwner(key []byte, args [][]byte) {
+	c.env.Host.(ExtendedHost).RepeatAtOwner(key, args)
+}
+
 // ModifyKind is like Modify, with the type check of FindKind.
 func (c *WriteCall) ModifyKind(key []byte, kind keyspace.Kind) (*keyspace.Entry, bool) {
 	return c.checkKind(c.Modify(key), kind)

@@ -124,7 +124,12 @@ func put(c *call.WriteCall, key []byte, s *timeseries.Series, w *write, event st
 		c.Int(sample.Time)
 		return false
 	}
-	targets, ok := destinations(c, key, s, func(r timeseries.Rule) bool { return r.Affected(s, sample.Time) })
+	targets, ok := destinations(c, key, s, func(r timeseries.Rule) (int64, bool) {
+		if !r.Affected(s, sample.Time) {
+			return 0, false
+		}
+		return d.FirstChanged(r, s, sample.Time), true
+	})
 	if !ok {
 		return false
 	}

@@ -2,6 +2,7 @@ package tscmd
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/timeseries"
@@ -16,13 +17,29 @@ type target struct {
 	series *timeseries.Series
 }
 
-func anyRule(timeseries.Rule) bool { return true }
+// A reach tells whether a write needs the destination of a rule, and from which time on.
+type reach func(timeseries.Rule) (from int64, needed bool)
+
+// allSamples is the time from which a write needs a whole series.
+const allSamples = math.MinInt64
+
+func anyRule(timeseries.Rule) (int64, bool) { return allSamples, true }
+
+// acquire obtains the samples of a linked key from a time on.
+func acquire(c *call.WriteCall, key []byte, from int64) bool {
+	if from != allSamples {
+		if whole, ok := c.AcquireNewest(key); !ok || whole || timeseries.Of(c.Peek(key)).Covers(from) {
+			return ok
+		}
+	}
+	return c.AcquireLinked(key)
+}
 
 // linked returns the series at a key that a rule of the key own names, or nil. If ok is false, it has
 // written an error.
-func linked(c *call.WriteCall, own, key []byte) (_ *timeseries.Series, ok bool) {
+func linked(c *call.WriteCall, own, key []byte, from int64) (_ *timeseries.Series, ok bool) {
 	switch {
-	case c.AcquireLinked(key):
+	case acquire(c, key, from):
 		return timeseries.Of(c.Visit(c.DB, c.SlotOf(key), key)), true
 	case c.Shard().Cluster && c.SlotOf(own) != c.SlotOf(key): // The rule stems from a plain server.
 		c.Error(fmt.Sprintf(errSeparated, key))
@@ -34,16 +51,16 @@ func linked(c *call.WriteCall, own, key []byte) (_ *timeseries.Series, ok bool) 
 
 // destinations returns the wanted rules of a series that still apply. If ok is false, it has written
 // an error.
-func destinations(c *call.WriteCall, key []byte, s *timeseries.Series, wanted func(timeseries.Rule) bool) (all []target, ok bool) {
+func destinations(c *call.WriteCall, key []byte, s *timeseries.Series, wanted reach) (all []target, ok bool) {
 	ok = true
 	for _, r := range s.LinksAt(key).Rules {
-		switch {
-		case !wanted(r):
+		switch from, needed := wanted(r); {
+		case !needed:
 		case !ok:
-			c.AcquireLinked(r.Destination) // The next run then has all of them.
+			acquire(c, r.Destination, from) // The next run then has all of them.
 		default:
 			var d *timeseries.Series
-			if d, ok = linked(c, key, r.Destination); d.LinksAt(r.Destination).HasSource(key) {
+			if d, ok = linked(c, key, r.Destination, from); d.LinksAt(r.Destination).HasSource(key) {
 				all, ok = append(all, target{r, d}), c.Accepts(timeseries.Type, r.Destination)
 			}
 		}
@@ -57,8 +74,9 @@ func (t target) update(c *call.WriteCall, changes []timeseries.Change) {
 	}
 	s := timeseries.Of(c.Modify(t.Destination))
 	for _, change := range changes {
-		// The shard that owns a transferred key propagates its new value.
-		if dialect(c).Apply(s, change); c.Propagating() && !c.Transferred(t.Destination) {
+		if dialect(c).Apply(s, change); c.Transferred(t.Destination) { // Its own shard propagates the change.
+			c.RepeatAtOwner(t.Destination, change.Command(t.Destination))
+		} else if c.Propagating() {
 			c.Propagate(change.Command(t.Destination)...)
 		}
 	}

@@ -66,7 +66,7 @@ func modifyLinked(c *call.WriteCall, key []byte) (*timeseries.Series, timeseries
 	}
 	if from := s.LinksAt(key).Source; ok && from != nil {
 		var source *timeseries.Series
-		if source, ok = linked(c, key, from); source.LinksAt(from).RuleFor(key) >= 0 {
+		if source, ok = linked(c, key, from, allSamples); source.LinksAt(from).RuleFor(key) >= 0 {
 			live.Source = from
 		}
 	}

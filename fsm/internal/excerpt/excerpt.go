@@ -39,12 +39,24 @@ func Of(v *keyspace.Value, extents []call.Extent, isCapture bool) *Plan {
 		p = Plan{n, v.Set().Len() - n, func() keyspace.Value { return members(v.Set(), extents) }}
 	case keyspace.KindStream:
 		return ofStream(v.Stream(), extents, isCapture) // Even an empty one may have large groups.
-	case keyspace.KindString, keyspace.KindHash, keyspace.KindObject:
+	case keyspace.KindObject:
+		return ofObject(v.Object(), count)
+	case keyspace.KindString, keyspace.KindHash:
 	}
 	if p.Copied == 0 || p.Omitted <= 0 {
 		return nil
 	}
 	return &p
+}
+
+// ofObject plans an excerpt with the newest elements of an object. It counts bytes instead of elements.
+func ofObject(o keyspace.Object, count int) *Plan {
+	if series, ok := o.(interface{ Newest(n int) keyspace.Object }); ok {
+		if part := series.Newest(count); part != nil && part.MemUsage() < o.MemUsage() {
+			return &Plan{part.MemUsage(), o.MemUsage() - part.MemUsage(), func() keyspace.Value { return keyspace.NewObjectValue(part) }}
+		}
+	}
+	return nil
 }
 
 var limits = keyspace.DefaultLimits()

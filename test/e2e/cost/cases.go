@@ -177,6 +177,7 @@ var Datasets = []Dataset{
 				{Name: "changed rules", Run: "MULTI; TS.DELETERULE $a $c; TS.DELETERULE $b $d;" +
 					"TS.CREATERULE $a $c AGGREGATION sum 10; TS.CREATERULE $b $d AGGREGATION sum 10; EXEC"},
 			}),
+			around("TS.CREATERULE $a $b AGGREGATION avg 1", "TS.DELETERULE $a $b", "TS.ADD $a ${i}0 1"),
 			around("", "TS.DELETERULE $a $b", "TS.CREATERULE $a $b AGGREGATION avg 10"),
 			around("TS.CREATERULE $a $b AGGREGATION avg 10", "", "TS.DELETERULE $a $b"))},
 	{Name: "vectorset", Type: "vectorset", add: "VADD $a", single: true, weight: 20,

@@ -59,6 +59,46 @@ func TestLinkedSeriesAcrossShards(t *testing.T) {
 	}
 }
 
+// TestRulesBetweenShards compares rules whose destinations are in other shards with the same rules on
+// one shard. Late samples fall on both sides of the start of a destination's excerpt.
+func TestRulesBetweenShards(t *testing.T) {
+	r := rand.New(rand.NewPCG(seeds.New(t), 0))
+	one, four := e2e.DialNode(t, e2e.StartStandalone(t), 0), e2e.DialAll(t, startPlainShards(t, 4))
+	compare := func(format string, args ...any) {
+		commands := strings.Split(fmt.Sprintf(format, args...), ";")
+		if want, got := pipelineOf(t, one, commands), pipelineOf(t, four[r.IntN(len(four))], commands); got != want {
+			t.Fatalf("%.100q:\n got %.2000s\nwant %.2000s", commands, got, want)
+		}
+	}
+	for source := range 4 {
+		compare("TS.CREATE s%d DUPLICATE_POLICY LAST", source)
+		for i, aggregator := range []string{"sum", "twa", "max"} {
+			compare("TS.CREATE %s%d RETENTION %d LABELS l 1", aggregator, source, i*900)
+			compare("TS.CREATERULE s%d %s%[1]d AGGREGATION %s 10", source, aggregator)
+		}
+	}
+	now := 2000
+	sample := func() string {
+		now += r.IntN(6)
+		return fmt.Sprintf("s%d %d %s", r.IntN(4), now-r.IntN(oneOf(r, []int{1, 1, 1, 30, 2000})), oneOf(r, []string{"1", "2.5", "7", "nan"}))
+	}
+	for i := range e2e.Scaled(6000, 500) {
+		switch r.IntN(20) {
+		case 0:
+			compare("TS.DEL %s%d %d %d", oneOf(r, []string{"s", "sum"}), r.IntN(4), now-60, now-r.IntN(60))
+		case 1, 2:
+			compare("MULTI; TS.ADD %s; TS.ADD %s; TS.RANGE sum0 - + COUNT 1; EXEC", sample(), sample())
+		case 3, 4, 5:
+			compare("TS.ADD %s; TS.ADD %s; TS.ADD %s", sample(), sample(), sample())
+		default:
+			compare("TS.MADD %s %s %s", sample(), sample(), sample())
+		}
+		if i%20 == 19 {
+			compare("TS.MRANGE - + FILTER l=1")
+		}
+	}
+}
+
 // TestLatestWaitsForItsSource reads LATEST beside a write, while other transactions lock the source.
 func TestLatestWaitsForItsSource(t *testing.T) {
 	c := startPlainShards(t, 4)
