@@ -40,7 +40,9 @@ type room struct {
 	safeUntil   atomic.Int64 // When Collect must measure again, in nanoseconds.
 	reclaimable atomic.Int64 // What a collection would have left at the last measurement.
 
-	steps   steps
+	turn    sync.Mutex   // Held while a step waits to begin.
+	running atomic.Int64 // The bytes of the steps that have begun.
+
 	granted struct { // See grant.
 		sync.Mutex
 		bytes  int64

@@ -1,20 +1,10 @@
 package headroom
 
-import (
-	"sync"
-	"sync/atomic"
-	"time"
-)
+import "time"
 
 // The reserve covers one step below Asking, but not one for each shard and client at the same time.
 // So when memory is short, such steps take turns. Refusing them instead would fail commands that fit,
 // and is impossible once they are committed.
-
-// steps are the running steps that Begin has admitted.
-type steps struct {
-	turn  sync.Mutex
-	bytes atomic.Int64
-}
 
 // longestTurn bounds a step's wait for earlier ones, which may be waiting for a lock that it holds.
 const longestTurn = time.Second
@@ -25,18 +15,18 @@ func Begin(needed int64) (end func()) { return process.begin(needed) }
 
 func (r *room) begin(needed int64) (end func()) {
 	bytes := needed + 2*min(needed, Asking) // Estimates omit garbage.
-	r.steps.turn.Lock()
-	defer r.steps.turn.Unlock()
+	r.turn.Lock()
+	defer r.turn.Unlock()
 	for start := time.Now(); r.crowded(bytes) && time.Since(start) < longestTurn; {
 		time.Sleep(100 * time.Microsecond)
 	}
 	r.collectFor(needed)
-	r.steps.bytes.Add(bytes)
-	return func() { r.steps.bytes.Add(-bytes) }
+	r.running.Add(bytes)
+	return func() { r.running.Add(-bytes) }
 }
 
 // crowded reports whether other steps are running, and leave too little for that many bytes.
 func (r *room) crowded(bytes int64) bool {
-	others := r.steps.bytes.Load()
+	others := r.running.Load()
 	return others > 0 && r.limited() && r.measure().available()-others-bytes < r.reserve()/2
 }
