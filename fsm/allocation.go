@@ -62,13 +62,13 @@ func (m *Machine) Needs(op *Op) int64 {
 }
 
 func (m *Machine) needs(cmd *Command, args [][]byte, db int, now int64) int64 {
-	if cmd.Allocates != nil {
+	if cmd.Allocates != nil && (cmd.MayNeed == nil || cmd.MayNeed(args)) {
 		return cmd.Allocates(&m.probe(db, args, now).ReadCall, cmd)
 	}
 	return m.scriptPrice(cmd, args, db, now)
 }
 
-// scriptPrice calls Command.Needs.
+// scriptPrice calls Command.Needs, unless MayNeed rules out any needs.
 func (m *Machine) scriptPrice(cmd *Command, args [][]byte, db int, now int64) int64 {
 	if cmd.MayNeed != nil && !cmd.MayNeed(args) {
 		return 0

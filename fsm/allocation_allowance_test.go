@@ -85,11 +85,13 @@ func TestEstimatesFollowAllocations(t *testing.T) {
 		p.doWords("GEOADD z" + points.String())
 		p.doWords("MSET" + values.String())
 	}
+	p.apply(0, slices.Repeat([]Op{p.op("XADD", "stream", "1-*", "f", "1")}, 50000)...)
+	p.doWords("XGROUP CREATE stream g 0")
 	for _, line := range []string{
 		"SUNIONSTORE o" + packed, "ZUNIONSTORE o 100" + packed, "ZUNIONSTORE o 1 z", "ZINTERSTORE o 2 set z", "SDIFFSTORE o set s1",
 		"ZDIFFSTORE o 2 s1 z", "ZRANGESTORE o z 0 9", "ZRANGESTORE o z 0 -1", "SORT list LIMIT 0 9 STORE o", "SORT list GET v* STORE o",
 		"SORT z BY none LIMIT 5 9 GET v* STORE o", "GEORADIUS z 0 0 500 km STORE o", "GEORADIUSBYMEMBER z 7 500 km COUNT 9 STORE o",
-		"GEOSEARCHSTORE o z FROMMEMBER 7 BYRADIUS 1 km",
+		"GEOSEARCHSTORE o z FROMMEMBER 7 BYRADIUS 1 km", "LMOVEM list o LEFT LEFT COUNT 40000 OBO", "XREADGROUP GROUP g c STREAMS stream >",
 	} {
 		p.doWords("DEL o")
 		op := p.op(strings.Fields(line)...)

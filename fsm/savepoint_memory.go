@@ -53,7 +53,7 @@ func (r *retention) add(ks *keyspace.Keyspace, op *Op, needed, rewritten int64) 
 
 // replacesValues reports whether a command discards the old values of the keys that it writes.
 func replacesValues(c *Command) bool {
-	return c.Allocates != nil || c.Name == "DEL" || c.Name == "UNLINK" || c.Name == "COPY" || c.Name == "BITOP"
+	return c.Allocates != nil && c.Extents == nil || c.Name == "DEL" || c.Name == "UNLINK" || c.Name == "COPY" || c.Name == "BITOP"
 }
 
 func (r *retention) addKey(k watchedKey, e *keyspace.Entry, copied int64) {

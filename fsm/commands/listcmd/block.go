@@ -39,7 +39,7 @@ var listBlockingCommands = []*call.Command{
 		Syntax:  "source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout",
 		Summary: "Moves an element from one end of a list to one end of another and returns it, blocking until one is available.",
 	}},
-	{Write: blmovem, Extents: multiMoveExtents, Wait: blmovemWait, Needs: multiMoveNeeds, Level: rules.LaterCommands, Spec: command.Spec{
+	{Write: blmovem, Extents: multiMoveExtents, Wait: blmovemWait, Needs: multiMoveNeeds, Allocates: multiMoveBytes, Level: rules.LaterCommands, Spec: command.Spec{
 		Name: "BLMOVEM", Arity: -6, Flags: command.Write | command.DenyOOM | command.Blocking, ACL: command.List,
 		Keys:  moveKeys,
 		Group: "list", Since: "8.10.0", Complexity: "O(N) where N is the number of elements moved",

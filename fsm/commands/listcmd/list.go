@@ -79,7 +79,7 @@ var listCommands = []*call.Command{
 		Syntax:  "source destination <LEFT | RIGHT> <LEFT | RIGHT>",
 		Summary: "Moves an element from one end of a list to one end of another and returns it.",
 	}},
-	{Write: lmovem, Extents: multiMoveExtents, Needs: multiMoveNeeds, Level: rules.LaterCommands, Spec: command.Spec{
+	{Write: lmovem, Extents: multiMoveExtents, Needs: multiMoveNeeds, Allocates: multiMoveBytes, Level: rules.LaterCommands, Spec: command.Spec{
 		Name: "LMOVEM", Arity: -5, Flags: command.Write | command.DenyOOM, ACL: command.List,
 		Keys:  moveKeys,
 		Group: "list", Since: "8.10.0", Complexity: "O(N) where N is the number of elements moved",

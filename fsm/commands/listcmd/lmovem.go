@@ -169,3 +169,10 @@ func multiMoveNeeds(c *call.ReadCall, _ *call.Command) int64 {
 	length := int64(e.List().Len())
 	return int64(float64(e.MemUsage()) * (float64(min(m.count, length)) / float64(length)))
 }
+
+// multiMoveBytes adds the list of the moved elements to multiMoveNeeds.
+func multiMoveBytes(c *call.ReadCall, cmd *call.Command) int64 {
+	const sliceBytes = 48
+	m, _ := parseMultiMove(&c.Request, len(c.Args)-3)
+	return multiMoveNeeds(c, cmd) + sliceBytes*min(max(m.count, 0), int64(call.Elements(c.Peek(c.Args[1]))))
+}

@@ -223,3 +223,31 @@ func (c delivery) history(key []byte, s *keyspace.Stream, g *keyspace.StreamGrou
 	})
 	c.InsertArray(mark, int(n))
 }
+
+// mayDeliverMany implements call.Command.MayNeed for XREADGROUP.
+func mayDeliverMany(args [][]byte) bool {
+	const few = 1000
+	r, errText := parseStreamRead(args, true)
+	return errText == "" && !r.noAck && (r.count == 0 || r.count > few)
+}
+
+// deliveryBytes implements call.Command.Allocates for XREADGROUP. A pending entry can be several times
+// as large as the entry itself.
+func deliveryBytes(c *call.ReadCall, _ *call.Command) (bytes int64) {
+	const pendingBytes = 128 // With its effect.
+	r, _ := parseStreamRead(c.Args, true)
+	for i, key := range r.keys {
+		e := c.Peek(key)
+		if e == nil || e.Kind() != keyspace.KindStream || string(r.ids[i]) != ">" {
+			continue
+		}
+		if g, n := e.Stream().Group(r.group), int64(0); g != nil {
+			e.Stream().Walk(g.LastID, keyspace.MaxStreamID, false, func(*keyspace.StreamEntry) bool {
+				n++
+				return n != r.count
+			})
+			bytes += n * pendingBytes
+		}
+	}
+	return bytes
+}

@@ -27,6 +27,17 @@ func rangeBytes(c *call.ReadCall, _ *call.Command) int64 {
 	return int64(end-start) * memberBytes
 }
 
+// sampleBytes returns the size of the set of ranks that ZRANDMEMBER has drawn.
+func sampleBytes(c *call.ReadCall, _ *call.Command) int64 {
+	const rankBytes = 40
+	if len(c.Args) > 2 {
+		if count, _ := keyspace.ParseInt(c.Args[2]); count > 0 && count < int64(call.Elements(c.Peek(c.Args[1]))) {
+			return count * rankBytes
+		}
+	}
+	return 0
+}
+
 // bytes assumes that all members match which lie in the cells that the search scans.
 func (f geoForm) bytes(c *call.ReadCall, _ *call.Command) int64 {
 	z, memberBytes := largeZSet(c, c.Args[f.source()])

@@ -196,7 +196,7 @@ var zsetCommands = []*call.Command{
 		Syntax:  "numkeys key [key ...] <MIN | MAX> [COUNT count]",
 		Summary: "Pops members from the first non-empty sorted set.",
 	}},
-	{Read: zrandmember, Spec: command.Spec{
+	{Read: zrandmember, Allocates: sampleBytes, Spec: command.Spec{
 		Name: "ZRANDMEMBER", Arity: -2, Flags: command.ReadOnly, ACL: command.SortedSet,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "sorted-set", Since: "6.2.0", Complexity: "O(M*log(N)) where N is the size of the sorted set and M the number of members returned",
