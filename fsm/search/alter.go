@@ -29,6 +29,11 @@ func (x *Index) successor(def catalog.Index) *Index {
 	if _, err := schema.Extend(old, def.Args[len(old):]); err != nil || x.err != nil {
 		return nil
 	}
+	// A new field may have a name that FILTER uses.
+	sameSource := func(a, b schema.Location) bool { return a.Identifier == b.Identifier }
+	if s, err := schema.Parse(def.Args); err != nil || !slices.EqualFunc(s.FilterInputs, x.Schema.FilterInputs, sameSource) {
+		return nil
+	}
 	return x.contents.define(def)
 }
 

@@ -233,3 +233,12 @@ func (m *model) expireFields() {
 	m.now += 8
 	m.endEntry()
 }
+
+func TestAlterThatChangesTheFilter(t *testing.T) {
+	f := newFixture(t, "FILTER @k==1 SCHEMA t TEXT")
+	f.hset("a", "t", "x", "k", "1")
+	f.hset("b", "t", "x", "j", "1")
+	f.finishWork()
+	f.alter("j AS k NUMERIC")
+	f.expect("search", f.search("*", "NOCONTENT"), "1 b")
+}
