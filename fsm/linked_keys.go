@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -79,16 +80,13 @@ func changesLinks(c *Command, _ [][]byte) bool { return c.WritesLinks }
 // cluster mode, only cross-shard transactions have such a sender.
 func (m *Machine) mayLackLinks() bool { return m.KeyLoans.step != nil || m.Scripting.spread(true) }
 
-// newestElements is the extent that AcquireNewest requests.
-var newestElements = []Extent{{Kind: keyspace.KindObject, Count: 64}}
-
 func (h callHost) AcquireLinked(key []byte) bool { return h.acquire(key, nil) }
 
-func (h callHost) AcquireNewest(key []byte) (whole, ok bool) {
-	if !h.f.m.runs.Has(rules.Delegation) {
+func (h callHost) AcquireNewest(key []byte, from int64) (whole, ok bool) {
+	if !h.f.m.runs.Has(rules.Delegation) || h.f.m.KeyLoans.here(h.f.DB, key, true) {
 		return true, h.AcquireLinked(key)
 	}
-	return h.f.m.KeyLoans.step.sent(h.f.DB, key) != sendsExcerpt, h.acquire(key, newestElements)
+	return h.f.m.KeyLoans.step.sent(h.f.DB, key) != sendsExcerpt, h.acquire(key, call.Since(uint64(max(from, 0))))
 }
 
 func (h callHost) RepeatAtOwner(key []byte, args [][]byte) {
@@ -117,6 +115,14 @@ func (h callHost) acquire(key []byte, extents []Extent) bool {
 		if s.wanted.add(db, bytes.Clone(key), Use{Writes: true}); len(s.wanted.keys) > before {
 			s.wanted.keys[before].Extents = extents
 		}
+		s.wanted.keys[s.wanted.find(db, key)].Widen(extents)
 	}
 	return here
+}
+
+// Widen merges another request for a linked key into k. Nil extents request the whole value.
+func (k *NeededKey) Widen(extents []Extent) {
+	if k.Extents != nil && (extents == nil || extents[0].After.MS < k.Extents[0].After.MS) {
+		k.Extents = extents
+	}
 }

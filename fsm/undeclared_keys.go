@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 
+	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/script"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/resp"
@@ -171,12 +172,15 @@ func (w *wantedKeys) request(to *resp.Writer) Result {
 }
 
 // appendNeededKeys appends the number of keys, and for each key its database, a byte that is 1 if
-// the key may change or 3 if only its newest elements may, and its name.
+// the key may change, and its name. If 2 is added to that byte, the time of call.Since follows.
 func appendNeededKeys(dst []byte, keys []NeededKey) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(keys)))
 	for i := range keys {
 		k := &keys[i]
-		dst = wire.AppendBytes(append(binary.AppendUvarint(dst, uint64(k.DB)), bitIf(k.Writes, 1)|bitIf(k.Writes && k.Extents != nil, 2)), k.Key)
+		dst = wire.AppendBytes(append(binary.AppendUvarint(dst, uint64(k.DB)), bitIf(k.Writes, 1)|bitIf(k.Extents != nil, 2)), k.Key)
+		if k.Extents != nil {
+			dst = binary.AppendUvarint(dst, k.Extents[0].After.MS)
+		}
 	}
 	return dst
 }
@@ -204,8 +208,8 @@ func (r *forwardReader) neededKeys() (keys []NeededKey) {
 	for range r.Count() {
 		db, use := int(r.Number()), r.Byte()
 		k := NeededKey{DB: db, Writes: use&1 != 0, Key: r.Bytes()}
-		if use == 3 {
-			k.Extents = newestElements
+		if use&2 != 0 {
+			k.Extents = call.Since(r.Number())
 		}
 		if !IsDatabase(k.DB) {
 			r.Fail()

@@ -12,14 +12,14 @@ type Extent struct {
 	Key  []byte
 	Kind keyspace.Kind
 
-	// Count is the number of elements at each end of a list or sorted set, of stream entries, or of
-	// the newest samples of a time series.
+	// Count is the number of elements at each end of a list or sorted set, or of stream entries.
 	Count int64
 	// Member is the member of a set.
 	Member []byte
 
 	// After is the ID after which a stream is read. If Grouped is set, it refers to the pending entries
-	// of Consumer, except that MaxStreamID selects the entries that Group has not read.
+	// of Consumer, except that MaxStreamID selects the entries that Group has not read. For a time
+	// series, it has the earliest time that is needed.
 	After           keyspace.StreamID
 	Grouped         bool
 	Group, Consumer []byte
@@ -59,4 +59,9 @@ func MultiPopExtents(kind keyspace.Kind, at int) func([][]byte) []Extent {
 		count, _ := keyspace.ParseInt(rest[len(rest)-1]) // Without COUNT, that is no number.
 		return Ends(kind, rest[:n], count)
 	}
+}
+
+// Since returns the extent of an object's elements from a time on.
+func Since(t uint64) []Extent {
+	return []Extent{{Kind: keyspace.KindObject, After: keyspace.StreamID{MS: t}}}
 }

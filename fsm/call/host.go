@@ -84,7 +84,7 @@ type ExtendedHost interface {
 	MayReadKey(key string) bool
 	LogDeniedKey(key string)
 	Relink(t *keyspace.ObjectType, from, to []byte) bool
-	AcquireNewest(key []byte) (whole, ok bool)
+	AcquireNewest(key []byte, from int64) (whole, ok bool)
 	RepeatAtOwner(key []byte, args [][]byte)
 }
 

@@ -70,10 +70,10 @@ func (c *WriteCall) Relink(t *keyspace.ObjectType, from, to []byte) bool {
 // Where it can, the machine then discards this run and repeats it with the key.
 func (c *WriteCall) AcquireLinked(key []byte) bool { return c.env.Host.AcquireLinked(key) }
 
-// AcquireNewest is like AcquireLinked, but the key may hold an excerpt with only its newest elements.
-// If those do not suffice, the handler must call AcquireLinked before it changes anything.
-func (c *WriteCall) AcquireNewest(key []byte) (whole, ok bool) {
-	return c.env.Host.(ExtendedHost).AcquireNewest(key)
+// AcquireNewest is like AcquireLinked, but requests only the elements from a time on. If the key holds
+// an excerpt that lacks some, the handler must call AcquireLinked before it changes anything.
+func (c *WriteCall) AcquireNewest(key []byte, from int64) (whole, ok bool) {
+	return c.env.Host.(ExtendedHost).AcquireNewest(key, from)
 }
 
 // RepeatAtOwner must follow each change to a transferred key from AcquireNewest. If the key holds an

@@ -6,23 +6,20 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// A new sample changes only the newest buckets of a destination. If that is in another shard, a
-// transaction therefore gets its newest samples instead of its whole history.
+// A new sample changes only the buckets around it. If a destination is in another shard, a
+// transaction therefore gets its samples from there on, instead of its whole history.
 
-// Newest returns a series with the same settings and the n newest samples, or nil if s has no others.
-func (s *Series) Newest(n int) keyspace.Object {
-	var kept []Sample
-	(&reader{series: s}).walk(0, MaxTime, true, false, func(x Sample) bool {
-		kept = append(kept, x)
-		return len(kept) <= n
-	})
-	if len(kept) <= n {
+// Since returns a series with the same settings that covers t, or nil if that needs all samples.
+func (s *Series) Since(t int64) keyspace.Object {
+	first, found := (&reader{series: s}).seek(0, t, true)
+	if !found || first.Time == s.chunk(0).start {
 		return nil
 	}
 	excerpt := New(s.Config())
-	for _, x := range slices.Backward(kept[:n]) {
+	s.scan(first.Time, MaxTime, func(x Sample) bool {
 		excerpt.Put(x)
-	}
+		return true
+	})
 	return excerpt
 }
 

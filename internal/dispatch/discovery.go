@@ -129,8 +129,6 @@ func AddKeys(op *fsm.Op, keys []fsm.NeededKey) {
 			places[id], op.Also = i, append(op.Also, k)
 		}
 		op.Also[i].Writes = op.Also[i].Writes || k.Writes || writes
-		if k.Extents == nil {
-			op.Also[i].Extents = nil
-		}
+		op.Also[i].Widen(k.Extents)
 	}
 }

@@ -28,7 +28,7 @@ func anyRule(timeseries.Rule) (int64, bool) { return allSamples, true }
 // acquire obtains the samples of a linked key from a time on.
 func acquire(c *call.WriteCall, key []byte, from int64) bool {
 	if from != allSamples {
-		if whole, ok := c.AcquireNewest(key); !ok || whole || timeseries.Of(c.Peek(key)).Covers(from) {
+		if whole, ok := c.AcquireNewest(key, from); !ok || whole || timeseries.Of(c.Peek(key)).Covers(from) {
 			return ok
 		}
 	}

@@ -6,6 +6,7 @@ package excerpt
 
 import (
 	"bytes"
+	"math"
 
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/keyspace"
@@ -40,7 +41,7 @@ func Of(v *keyspace.Value, extents []call.Extent, isCapture bool) *Plan {
 	case keyspace.KindStream:
 		return ofStream(v.Stream(), extents, isCapture) // Even an empty one may have large groups.
 	case keyspace.KindObject:
-		return ofObject(v.Object(), count)
+		return ofObject(v.Object(), extents)
 	case keyspace.KindString, keyspace.KindHash:
 	}
 	if p.Copied == 0 || p.Omitted <= 0 {
@@ -50,9 +51,13 @@ func Of(v *keyspace.Value, extents []call.Extent, isCapture bool) *Plan {
 }
 
 // ofObject plans an excerpt with the newest elements of an object. It counts bytes instead of elements.
-func ofObject(o keyspace.Object, count int) *Plan {
-	if series, ok := o.(interface{ Newest(n int) keyspace.Object }); ok {
-		if part := series.Newest(count); part != nil && part.MemUsage() < o.MemUsage() {
+func ofObject(o keyspace.Object, extents []call.Extent) *Plan {
+	from := uint64(math.MaxInt64)
+	for i := range extents {
+		from = min(from, extents[i].After.MS)
+	}
+	if series, ok := o.(interface{ Since(t int64) keyspace.Object }); ok {
+		if part := series.Since(int64(from)); part != nil && part.MemUsage() < o.MemUsage() {
 			return &Plan{part.MemUsage(), o.MemUsage() - part.MemUsage(), func() keyspace.Value { return keyspace.NewObjectValue(part) }}
 		}
 	}

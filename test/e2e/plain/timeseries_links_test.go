@@ -60,7 +60,7 @@ func TestLinkedSeriesAcrossShards(t *testing.T) {
 }
 
 // TestRulesBetweenShards compares rules whose destinations are in other shards with the same rules on
-// one shard. Late samples fall on both sides of the start of a destination's excerpt.
+// one shard. Late samples need longer excerpts of the destinations.
 func TestRulesBetweenShards(t *testing.T) {
 	r := rand.New(rand.NewPCG(seeds.New(t), 0))
 	one, four := e2e.DialNode(t, e2e.StartStandalone(t), 0), e2e.DialAll(t, startPlainShards(t, 4))
