@@ -55,6 +55,12 @@ func (m *Machine) allowsAfter(n, added int64) bool {
 		m.streaming || m.committed() || m.Transfer.bringing
 }
 
+// disallowsRead reports whether op is a read that exceeds the allowance. It is for reads that every
+// replica runs.
+func (m *Machine) disallowsRead(op *Op) bool {
+	return m.allowance > 0 && op.Cmd.ArityOK(len(op.Args)) && op.Cmd.For(op.Args).Write == nil && !m.allows(m.Needs(op))
+}
+
 // writeIfAffordable prepares the process, the open snapshots and the savepoint for a write, and runs
 // or refuses it. variant is the form of cmd that runs. inTx means that it is a step of a transaction.
 func (m *Machine) writeIfAffordable(c *frame, cmd, variant *Command, inTx bool) {

@@ -2,12 +2,14 @@ package fsm
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"runtime"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/rules"
+	"github.com/quorate/quorate/test/seeds"
 )
 
 // TestAllowanceSeesEarlierCommands copies a key that did not exist when the entry was proposed.
@@ -54,6 +56,8 @@ func TestAllowanceRefusesWholeTransactions(t *testing.T) {
 		{p.op("RENAME", "{k}a", "{k}t"), p.op("COPY", "{k}t", "{k}b"), p.op("FLUSHDB")},
 		{p.op("RENAME", "{k}a", "{k}t"), p.op("SETRANGE", "{k}a", "7000000", "x")},
 		{p.op("SET", "{k}t", large), p.op("COPY", "{k}t", "{k}b")},
+		{p.op("SET", "{k}t", large), p.op("RENAME", "{k}t", "{k}a"), p.op("COPY", "{k}a", "{k}b")},
+		{p.op("RENAME", "{k}a", "{k}t"), p.op("EXPIRE", "{k}t", "0"), p.op("SET", "{k}t", large), p.op("COPY", "{k}t", "{k}b")},
 		{p.op("DEL", "{k}a"), p.op("SET", "{k}t", large), p.op("COPY", "{k}t", "{k}b")},
 		{p.op("SET", "{k}t", large[:2<<20]), p.op("COPY", "{k}t", "{k}b"), p.op("COPY", "{k}t", "{k}c"), p.op("COPY", "{k}t", "{k}d")},
 		{p.op("SADD", "{k}t", large), p.op("SUNIONSTORE", "{k}t", "{k}t", "{k}b")},
@@ -105,5 +109,46 @@ func TestEstimatesFollowAllocations(t *testing.T) {
 		if stored > estimate || allocated > 6*estimate+slack || estimate > 3*allocated+slack {
 			t.Errorf("%.50s: estimated %d bytes, allocated %d and stored %d", line, estimate, allocated, stored)
 		}
+	}
+}
+
+// TestRollbackOfPatches undoes random writes to long strings.
+func TestRollbackOfPatches(t *testing.T) {
+	p, r := newPair(t, plain), rand.New(rand.NewPCG(seeds.New(t), 0))
+	p.level = rules.Newest
+	writes := []string{"SETBIT K N 1", "SETRANGE K N text", "APPEND K N", "BITFIELD K INCRBY i64 N N SET u8 #N 7", "SETBIT K x 1",
+		"EXPIRE K N", "EXPIRE K 0", "PERSIST K", "RENAME K {k}1", "RENAME {k}1 K", "DEL K", "SET K N", "COPY K {k}1 REPLACE"}
+	state := func() string { // A rollback may change the order of keys.
+		return string(p.apply(0, p.op("MGET", "{k}0", "{k}1", "{k}t"), p.op("PEXPIRETIME", "{k}0"), p.op("PEXPIRETIME", "{k}1")))
+	}
+	for range 200 {
+		p.doWords("SETRANGE {k}0 70000 x")
+		p.doWords("SETRANGE {k}1 70000 y")
+		var tx []Op
+		for range 1 + r.IntN(8) {
+			words := strings.NewReplacer(" K", fmt.Sprint(" {k}", r.IntN(2)), " N", fmt.Sprint(" ", r.IntN(90000)), "#N", "#80000")
+			tx = append(tx, p.op(strings.Fields(words.Replace(writes[r.IntN(len(writes))]))...))
+		}
+		before := state()
+		failing := append(slices.Clone(tx), p.op("SETRANGE", "{k}t", "3000000", "x"), p.op("COPY", "{k}t", "{k}u"))
+		p.apply(0, Allowance(5<<20), Op{Tx: failing, Slot: -1})
+		if p.compare(); state() != before || p.leader.ks.Used() != p.leader.ks.Recount() {
+			t.Fatalf("the keys have changed after %v", tx)
+		}
+		p.apply(0, Op{Tx: tx, Slot: -1})
+	}
+}
+
+// TestSavepointDoesNotCopyBitmaps patches a string that is larger than the allowance.
+func TestSavepointDoesNotCopyBitmaps(t *testing.T) {
+	p := newPair(t, plain)
+	p.level = rules.Newest
+	p.doWords("SETRANGE {k}a 8000000 x")
+	first := func() *byte { return &p.leader.probe(0, nil, p.leader.now).Peek([]byte("{k}a")).Str(nil)[0] }
+	before := first()
+	reply := p.apply(0, Allowance(5<<20), Op{Slot: -1, Tx: []Op{p.op("SET", "{k}t", "1"), p.op("COPY", "{k}t", "{k}u"),
+		p.op("SETBIT", "{k}a", "1", "1"), p.op("EXPIRE", "{k}a", "99"), p.op("SETBIT", "{k}a", "2", "1")}})
+	if reply[0] != '*' || first() != before {
+		t.Errorf("the string was copied, or the transaction refused: %q", reply)
 	}
 }

@@ -285,7 +285,11 @@ func (m *Machine) runCmd(op *Op, reply *resp.Writer, w *Waiter, seed *Rand) Resu
 		if planted.On(planted.ReadDrawsForWrites) {
 			c.Random = *NewRand(seed.Uint64())
 		}
-		c.readIfAllowed(op.Cmd)
+		if op.Cmd.HasEstimate() && m.lacksRoom(op) { // Earlier writes may have changed its needs.
+			c.Error(errNoReply)
+		} else {
+			c.readIfAllowed(op.Cmd)
+		}
 	} else {
 		m.step++
 		c.Random = *NewRand(seed.Uint64())

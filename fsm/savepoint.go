@@ -130,12 +130,28 @@ func (s *savepoint) save(m *Machine, cmd *Command, args [][]byte, db int) {
 	if cmd.RunsScript() || Wraps(cmd) || !cmd.ArityOK(len(args)) {
 		return // Nested commands save their own keys.
 	}
+	if cmd.Ranges != nil && s.saveRanges(m.probe(db, args, m.now), cmd) {
+		return
+	}
 	op := Op{Cmd: cmd, Args: args, DB: db}
 	op.commandUses(seesValue, func(db int, key []byte, use Use) {
 		if use.Writes && db >= 0 && db < MostDatabases {
 			s.keys.Save(m.ks, db, hashslot.Of(key), key)
 		}
 	})
+}
+
+// saveRanges saves only the bytes that a command may change, and reports whether that was possible.
+func (s *savepoint) saveRanges(c *frame, cmd *Command) (saved bool) {
+	key := c.Args[1]
+	if e := c.Peek(key); e == nil || e.ExpireAt() != 0 && e.ExpireAt() <= c.m.now {
+		return false
+	}
+	cmd.Ranges(&c.ReadCall, func(offset, n int64) {
+		s.keys.SaveRange(c.m.ks, c.DB, hashslot.Of(key), key, int(min(offset, keyspace.MaxString)), int(n))
+		saved = true
+	})
+	return saved
 }
 
 // rollBack restores the state at the savepoint. Blocked clients still check the keys again, which

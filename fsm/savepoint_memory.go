@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"slices"
+
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -10,11 +12,18 @@ import (
 // whether a logged write runs, so changing them needs a feature level.
 type retention struct {
 	byKey        map[watchedKey]int64
-	written      map[watchedKey]bool
 	total        int64
 	usedBefore   int64 // Keyspace.Used before the first write.
 	shortStrings int64 // Their part of total.
-	displaced    int64 // Shared values that are no longer in the keyspace.
+
+	shared    map[watchedKey]int64 // The bytes of large saved values that are still under each key.
+	displaced int64                // Those that are no longer in the keyspace.
+	moved     bool                 // A value has changed its key, so a patch of it may need a copy.
+
+	// These describe the previous write.
+	lastKeys  []watchedKey
+	lastMoved bool
+	expected  int64 // Keyspace.Used after it, if it has removed nothing.
 }
 
 const (
@@ -32,28 +41,44 @@ func (r *retention) add(ks *keyspace.Keyspace, op *Op, needed, rewritten int64) 
 		return 0, 0 // Nested commands are recorded separately.
 	}
 	if r.byKey == nil {
-		r.byKey, r.written, r.usedBefore = map[watchedKey]int64{}, map[watchedKey]bool{}, ks.Used()
+		r.byKey, r.shared, r.usedBefore = map[watchedKey]int64{}, map[watchedKey]int64{}, ks.Used()
 	}
-	before, displaced := r.total, r.displaced
+	r.settle(ks.Used())
+	r.expected, r.lastMoved = ks.Used(), isRename(op.Cmd, nil) || op.Cmd.Name == "MOVE"
+	if !op.Cmd.Patches && op.Cmd.Rewrites == nil && op.Cmd.Extents == nil { // Its needs are for a new value.
+		r.expected += needed
+	}
+	before := r.total
 	op.commandUses(seesValue, func(db int, key []byte, use Use) {
 		if !use.Writes || db < 0 || db >= ks.Databases() {
 			return
 		}
 		k, e := watchedKey{db, string(key)}, ks.DB(db).Find(hashslot.Of(key), key)
-		if !r.written[k] && e != nil && e.MemUsage() >= copiedValueBytes && replacesValues(op.Cmd) {
-			r.displaced += int64(e.MemUsage())
+		if _, known := r.shared[k]; !known {
+			if r.shared[k] = 0; e != nil && e.MemUsage() >= copiedValueBytes {
+				r.shared[k] = int64(e.MemUsage())
+			}
 		}
-		if r.written[k] = true; e != nil {
-			r.addKey(k, e, unshared(op, e, rewritten))
+		if r.lastKeys = append(r.lastKeys, k); e != nil {
+			r.addKey(k, e, r.unshared(op, e, rewritten))
 		}
 	})
 	// Deleting a short string frees a block of a slab, which the copies cannot use.
-	return max(before+needed, r.total) + displaced + min(max(r.usedBefore-ks.Used(), 0), r.shortStrings), max(ks.Used()-r.usedBefore, 0)
+	return max(before+needed, r.total) + r.displaced + min(max(r.usedBefore-ks.Used(), 0), r.shortStrings), max(ks.Used()-r.usedBefore, 0)
 }
 
-// replacesValues reports whether a command discards the old values of the keys that it writes.
-func replacesValues(c *Command) bool {
-	return c.Allocates != nil && c.Extents == nil || c.Name == "DEL" || c.Name == "UNLINK" || c.Name == "COPY" || c.Name == "BITOP"
+// settle charges the previous write for what it has removed from shared values. The keyspace no longer
+// counts those bytes, but the savepoint keeps them.
+func (r *retention) settle(used int64) {
+	lost, keys := max(r.expected-used, 0), r.lastKeys
+	for _, k := range slices.Backward(keys) { // The destination of RENAME comes first.
+		n := min(lost, r.shared[k])
+		r.shared[k], r.displaced, lost = r.shared[k]-n, r.displaced+n, lost-n
+	}
+	if r.lastKeys = keys[:0]; r.lastMoved && len(keys) == 2 && keys[0] != keys[1] {
+		r.shared[keys[0]], r.shared[keys[1]] = 0, r.shared[keys[0]]+r.shared[keys[1]]
+		r.moved = true
+	}
 }
 
 func (r *retention) addKey(k watchedKey, e *keyspace.Entry, copied int64) {
@@ -73,12 +98,12 @@ func (r *retention) addKey(k watchedKey, e *keyspace.Entry, copied int64) {
 }
 
 // unshared estimates how much op copies of a shared value. It is 0 for a write at one of its ends.
-func unshared(op *Op, e *keyspace.Entry, rewritten int64) int64 {
+func (r *retention) unshared(op *Op, e *keyspace.Entry, rewritten int64) int64 {
 	const sketches, pagesPerItem = command.Bloom | command.Cuckoo | command.CMS | command.TopK, 8
 	switch cmd := op.Cmd; {
 	case cmd.Rewrites != nil:
 		return max(rewritten, pageBytes/2)
-	case e.Kind() == keyspace.KindString && cmd.Patches:
+	case e.Kind() == keyspace.KindString && cmd.Patches && r.moved:
 		return int64(e.MemUsage())
 	case e.Kind() == keyspace.KindSet || e.Kind() == keyspace.KindZSet:
 		return 0 // A journal records their changes.

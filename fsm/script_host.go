@@ -186,8 +186,8 @@ func (h *scriptHost) Needs(args [][]byte) int64 {
 
 // lacksMemory reports whether a command needs too much. A logged write is checked when it runs.
 func (h *scriptHost) lacksMemory(op *Op) bool {
-	if m := h.read.m; h.logged() {
-		return m.allowance > 0 && op.Cmd.ArityOK(len(op.Args)) && op.Cmd.For(op.Args).Write == nil && !m.allows(m.Needs(op))
+	if h.logged() {
+		return h.read.m.disallowsRead(op)
 	}
 	return h.read.m.lacksRoom(op)
 }

@@ -174,7 +174,9 @@ func runCarried(c *frame, args [][]byte, reply *resp.Writer) Status {
 	if cmd.Name == "FENCE" || call.IsWord(c.Args[0], "FENCE") {
 		inner.across = c.across // The effect of ONCE alone is fixed by earlier feature levels.
 	}
-	if cmd.Write == nil {
+	if c.m.disallowsRead(&Op{Cmd: cmd, Args: args, DB: c.DB}) {
+		inner.Error(errNoMemory)
+	} else if cmd.Write == nil {
 		if !reply.Discard || reply.Full { // Only the replica that answers needs to run a fenced read.
 			inTx := c.m.inTx
 			c.m.inTx = inTx || c.Rules().Has(rules.WrappedReads) // It cannot request keys; see lacking.

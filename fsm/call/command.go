@@ -114,6 +114,9 @@ type Command struct {
 	Mutations func(e Effect, args [][]byte)
 	// Patches means that other active regions may repeat the command instead of receiving the value.
 	Patches bool
+	// Ranges, if set, visits the existing bytes that the command may change in the string at its only
+	// key. The command may also extend the string, but never replaces or deletes it.
+	Ranges func(c *ReadCall, visit func(offset, n int64))
 	// Split sends a command with keys in several slots to secondary regions as single-key commands.
 	// If it is nil, the changed keys are sent in full.
 	Split func(e Effect, args [][]byte)

@@ -1,12 +1,18 @@
 package keyspace
 
-import "github.com/quorate/quorate/internal/pin"
+import (
+	"slices"
+
+	"github.com/quorate/quorate/internal/pin"
+)
 
 // Savepoint is keys as they were, for somebody who may want that back: Undo or Forget must follow, and end it. Of lists and streams, whose versions can share
 // what neither changes, next to nothing is copied, and of large dictionaries only what is changed (journal.go). The zero value is empty.
 type Savepoint struct {
 	keys  []savedKey
-	saved map[savedName]struct{}
+	saved map[savedName]int // The position in keys.
+
+	patches []savedPatch
 }
 
 type savedName struct {
@@ -19,6 +25,7 @@ type savedKey struct {
 	slot             uint16
 	there, journaled bool
 	pinned           bool // The value is a long string, which is copied only if it is changed.
+	released         bool // Patches have taken its place.
 	value            Value
 	at               int64 // expiry, Unix ms; 0: none
 	access           uint32
@@ -35,9 +42,9 @@ func (p *Savepoint) Save(ks *Keyspace, db int, slot uint16, key []byte) {
 		k.save(e)
 	}
 	if p.saved == nil {
-		p.saved = map[savedName]struct{}{}
+		p.saved = map[savedName]int{}
 	}
-	p.saved[k.savedName] = struct{}{}
+	p.saved[k.savedName] = len(p.keys)
 	p.keys = append(p.keys, k)
 }
 
@@ -98,6 +105,7 @@ func (k *savedKey) end(undo bool) {
 
 // Undo makes the keys what they were. Settle must follow.
 func (p *Savepoint) Undo(ks *Keyspace) {
+	p.keys = slices.DeleteFunc(p.keys, func(k savedKey) bool { return k.released })
 	for i := range p.keys { // before their values change: a value may be another key's by now
 		k := &p.keys[i]
 		if e := ks.DB(k.db).Find(k.slot, []byte(k.key)); e != nil {
@@ -123,4 +131,5 @@ func (p *Savepoint) Undo(ks *Keyspace) {
 		}
 		ks.DB(k.db).Find(k.slot, key).SetAccess(k.access)
 	}
+	p.undoPatches(ks)
 }

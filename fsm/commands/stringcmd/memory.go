@@ -110,3 +110,27 @@ func previousSize(c *call.ReadCall, key []byte) int {
 	}
 	return e.StrLen()
 }
+
+// The following functions implement call.Command.Ranges.
+
+func appendRanges(_ *call.ReadCall, visit func(offset, n int64)) { visit(0, 0) }
+
+func setrangeRanges(c *call.ReadCall, visit func(offset, n int64)) {
+	if offset, ok := c.IntArg(2); ok && offset >= 0 {
+		visit(offset, int64(len(c.Args[3])))
+	}
+}
+
+func setbitRanges(c *call.ReadCall, visit func(offset, n int64)) {
+	if bit, ok := bitOffset(c, 2, 0); ok {
+		visit(bit>>3, 1)
+	}
+}
+
+func bitfieldRanges(c *call.ReadCall, visit func(offset, n int64)) {
+	const widest = 9 // 64 bits that are not aligned.
+	ops, _, _ := fieldOps(c)
+	for _, op := range ops {
+		visit(op.at>>3, widest)
+	}
+}

@@ -85,7 +85,7 @@ var stringCommands = []*call.Command{
 		Syntax:  "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST]",
 		Summary: "Returns the string at a key and optionally sets or removes its expiry.",
 	}},
-	{Write: appendTo, Needs: appendNeeds, Patches: true, Spec: command.Spec{
+	{Write: appendTo, Needs: appendNeeds, Ranges: appendRanges, Patches: true, Spec: command.Spec{
 		Name: "APPEND", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast, ACL: command.String,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyInsert),
 		Group: "string", Since: "2.0.0", Complexity: "O(N) where N is the length of what is added, amortised",
@@ -99,7 +99,7 @@ var stringCommands = []*call.Command{
 		Syntax:  "key",
 		Summary: "Returns the length in bytes of the string at a key.",
 	}},
-	{Write: setrange, Needs: setrangeNeeds, InPlace: writesWithin(setrangeNeeds), Patches: true, Spec: command.Spec{
+	{Write: setrange, Needs: setrangeNeeds, Ranges: setrangeRanges, InPlace: writesWithin(setrangeNeeds), Patches: true, Spec: command.Spec{
 		Name: "SETRANGE", Arity: 4, Flags: command.Write | command.DenyOOM, ACL: command.String,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "string", Since: "2.2.0", Complexity: "O(N) where N is the length of the value, plus the padding with zero bytes",
