@@ -248,6 +248,7 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 	}
 	g.Replica = r
 	g.Participant.replica.Store(r)
+	neighbors.Store(r, uint64(0))
 	g.came()
 	if o.Replica.Disk != nil {
 		o.Replica.Disk.share(&g.sizeEstimate, true)
@@ -276,6 +277,7 @@ func (g *Group) Close() error {
 		g.queue.close()
 		g.endScripts()
 		close(g.stopped)
+		neighbors.Delete(g.Replica)
 		g.closeErr = g.Replica.Close()
 		g.wg.Wait()
 		headroom.Account(-g.Eviction.used.Swap(0))

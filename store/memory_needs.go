@@ -29,7 +29,11 @@ func (s *shardState) affords(u *fsm.Unit) (release func()) {
 			u.Unaffordable(i)
 		}
 	}
-	return func() { headroom.Give(promised) }
+	s.promised.Add(promised)
+	return func() {
+		headroom.Give(promised)
+		s.promised.Add(-promised)
+	}
 }
 
 // needs returns how many bytes an operation needs.
@@ -42,7 +46,11 @@ func (s *shardState) needs(op *fsm.Op) (n int64) {
 	if s.unusable != nil {
 		return n
 	}
-	return n + s.machine.Demand(op)
+	demand := s.machine.Demand(op)
+	if demand >= headroom.Asking && op.Writes() {
+		demand *= primaryNodes() // Each of them may admit as much at this moment.
+	}
+	return n + demand
 }
 
 // requestBytes returns the total size of reqs.

@@ -98,6 +98,7 @@ func (g *Group) proposeAll(reqs []*request, gather *gatherer) {
 		if reqs = dropAbandoned(reqs, gather.took); len(reqs) == 0 && !g.Blocked.urgent() {
 			return
 		}
+		g.awaitNeighbors()
 		if growth, ok := g.independent(reqs); ok || g.flight.entries.Load() > 0 {
 			start := time.Now()
 			if ok {

@@ -14,7 +14,9 @@ import (
 // shardState is a shard's state machine with its lock and its clock. A Group shares it with its
 // parts. It knows nothing about Raft, files or those parts. It is safe for concurrent use.
 type shardState struct {
-	sizes replayMemory
+	sizes     replayMemory
+	promised  atomic.Int64 // The bytes that affords has reserved.
+	awaitedAt int64        // The size of the shard at the last wait in awaitNeighbors.
 
 	// Fixed after construction.
 	machineOptions fsm.Options

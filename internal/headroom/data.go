@@ -13,8 +13,23 @@ var data atomic.Int64
 
 // Account records a change in the nominal size of the process's keys and indexes.
 func Account(bytes int64) {
-	if data.Add(bytes); bytes > 0 {
-		process.used.Add(bytes)
+	if bytes != 0 {
+		data.Add(bytes)
+		process.account(bytes)
+	}
+}
+
+func (r *room) account(bytes int64) {
+	if r.used.Add(max(bytes, -bytes)); r.deleted.Add(-bytes) < 0 {
+		r.deleted.Store(0)
+	}
+}
+
+// collectDeleted frees deleted data if that adds much to what is left. The runtime collects only after
+// allocations, and a full process refuses those.
+func (r *room) collectDeleted() {
+	if n := r.deleted.Load(); n > r.reserve()/8 && n > r.least()/4 && r.deleted.CompareAndSwap(n, 0) {
+		r.collect()
 	}
 }
 

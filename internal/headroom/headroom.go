@@ -35,6 +35,7 @@ type room struct {
 	promised atomic.Int64 // to those who have asked and aren't done
 	used     atomic.Int64 // since the last look of low
 	isLow    atomic.Bool
+	deleted  atomic.Int64 // By how much the data has shrunk since collectDeleted ran.
 	spare    atomic.Int64 // The usable bytes at that look.
 
 	safeUntil   atomic.Int64 // When Collect must measure again, in nanoseconds.
@@ -176,6 +177,7 @@ func (r *room) grant(n int64) bool {
 func (r *room) afterCollection(enough func(usage) bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.collectDeleted()
 	u := r.measure() // somebody else may have collected
 	if enough(u) || u.allocated-r.collected < again {
 		return enough(u)
@@ -191,6 +193,7 @@ func (r *room) low(more int64) bool {
 		return false
 	}
 	r.used.Store(0)
+	r.collectDeleted()
 	// Where there is room in slabs the heap needs less: for entries, and what clients send. New slabs need what nobody holds.
 	enough := func(u usage) bool {
 		heap := u.left + u.idle/idlePieces

@@ -95,3 +95,12 @@ func TestWithoutLimit(t *testing.T) {
 		t.Errorf("this process has %d bytes of addresses and %d of memory", size, resident)
 	}
 }
+
+func TestDeletedDataIsCollectedWithoutAllocations(t *testing.T) {
+	p := &fakeProcess{taken: 1500 << 20, garbage: 1400 << 20}
+	r := p.room(1600 << 20)
+	r.account(-p.garbage)
+	if !r.fits(200<<20, 0, r.reserve()) || r.low(0) || p.collections != 1 {
+		t.Errorf("memory is still short after %d collections", p.collections)
+	}
+}

@@ -32,7 +32,7 @@ var memoryTypes = []memoryType{
 	{"zset", "", "ZADD KEY| SEQ SEQTEXT", []string{"ZRANGE KEY 0 -1", "ZSCAN KEY 0 COUNT 999999", "ZREMRANGEBYRANK KEY 9 9999", "ZUNIONSTORE OTHER 2 KEY OTHER", "ZRANGESTORE OTHER KEY 0 -1"}},
 	{"stream", "XGROUP CREATE KEY g 0 MKSTREAM", "XADD KEY *| f TEXT", []string{"XRANGE KEY - +", "XREADGROUP GROUP g c STREAMS KEY >", "XTRIM KEY MAXLEN 9"}},
 	{"json", "JSON.SET KEY $ [] NX", `JSON.ARRAPPEND KEY $| {"n":1,"t":"SEQTEXT"}`, []string{"JSON.GET KEY", "JSON.NUMINCRBY KEY $[*].n 1", `JSON.SET KEY $[*].t "TEXT"`, "JSON.GET KEY $..t"}},
-	{"filter", "BF.RESERVE KEY 0.000001 500000", "BF.MADD KEY| SEQTEXT", []string{"BF.SCANDUMP KEY 1", "BF.RESERVE KEY:SEQ 0.01 9000000"}},
+	{"filter", "BF.RESERVE KEY 0.000001 500000", "BF.MADD KEY| SEQTEXT", []string{"BF.SCANDUMP KEY 1", "BF.RESERVE KEY:SEQ 0.01 9000000", "BF.RESERVE KEY:SEQ 0.01 2000000"}},
 	{"keys", "", "MSET| {KEY}SEQ TEXT", []string{"KEYS *", "RANDOMKEY", "SCAN 0 COUNT 999999"}},
 }
 
@@ -95,6 +95,22 @@ func TestMemoryLimitWithParallelShards(t *testing.T) {
 	c.run("alone", 120, "JSON.NUMINCRBY KEY $[*].n 1", "json")
 	c.grow(40)
 	c.run("EVAL", 20, "SCAN 0 COUNT 999999", "keys")
+}
+
+// TestMemoryLimitIsSharedByShards reserves filters in all shards at once, with primaries on all nodes.
+func TestMemoryLimitIsSharedByShards(t *testing.T) {
+	n := startLimitedNodes(t, 3)
+	e2e.Must(t, n.Divide(t.Context(), 4))
+	for _, capacity := range []string{"2000000", "6000000", "70000000"} {
+		if refused := n.pipeline(400, "BF.RESERVE f{i} 0.01 "+capacity); refused == 0 {
+			t.Errorf("no filter for %s items was refused", capacity)
+		}
+		e2e.Text(t, n.Addr(0), "FLUSHALL")
+		n.await("BF.RESERVE f 0.01 15000000", "OK")
+	}
+	for i := range n.Len() {
+		e2e.Must(t, n.Node(i).Crashed())
+	}
 }
 
 func oneOf[T any](r *rand.Rand, all []T) T { return all[r.IntN(len(all))] }
