@@ -9,8 +9,13 @@ import (
 // A new sample changes only the buckets around it. If a destination is in another shard, a
 // transaction therefore gets its samples from there on, instead of its whole history.
 
-// Since returns a series with the same settings that covers t, or nil if that needs all samples.
+// Since returns a series with the same settings that covers t. It returns nil if that needs all
+// samples, or so many that the transaction had better run at this series' shard.
 func (s *Series) Since(t int64) keyspace.Object {
+	const mostChunks = 8
+	if i, j := s.overlapping(t, MaxTime); j-i > mostChunks {
+		return nil
+	}
 	first, found := (&reader{series: s}).seek(0, t, true)
 	if !found || first.Time == s.chunk(0).start {
 		return nil
