@@ -26,9 +26,13 @@ func Allowance(bytes int64) Op {
 	return Op{Cmd: allowanceCommand, Slot: -1, Args: [][]byte{[]byte("#allowance"), strconv.AppendInt(nil, bytes, 10)}}
 }
 
+// smallNeeds is the size below which a write is exempt, so that it does not fail because another client
+// has used up the allowance.
+const smallNeeds = 16 << 10
+
 func setAllowance(c *frame) {
 	if n, err := strconv.ParseInt(string(c.Args[1]), 10, 64); err == nil {
-		c.m.allowance, c.m.unchecked = c.m.ceilingFor(n), min(n, largeAllocation)
+		c.m.allowance, c.m.unchecked = c.m.ceilingFor(n), min(n, smallNeeds)
 	}
 }
 

@@ -1,5 +1,10 @@
 package fsm
 
+import (
+	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
 // A transaction cannot be refused halfway, so its needs are estimated before it begins. That fails if
 // one command builds on the result of another. Such a transaction gets a savepoint, and each command is
 // checked against the actual data. Predicting the intermediate results errs in both directions, and a
@@ -92,4 +97,27 @@ func SendSharedSources(keys []NeededKey, ops []*Op) {
 	for i := 0; shared && i < len(keys); i++ {
 		keys[i].MayStay = keys[i].MayStay && !keys[i].Tied
 	}
+}
+
+// WriteBackBytes estimates the size of the large values that a cross-shard operation sends to its
+// participants.
+func (m *Machine) WriteBackBytes(op *Op) (bytes int64) {
+	if op.Borrowed == nil {
+		return 0
+	}
+	op.eachWrite(func(op *Op) {
+		foreign := false
+		op.commandUses(seesValue, func(_ int, key []byte, use Use) {
+			foreign = foreign || use.Writes && !m.serves(int(hashslot.Of(key)))
+		})
+		if !foreign {
+			return
+		}
+		if isRename(op.Cmd, op.Args) {
+			bytes += call.CopyNeeds(&m.probe(op.DB, op.Args, m.now).ReadCall, op.Cmd)
+		} else if keys, _ := op.Cmd.AppendKeys(nil, op.Args); len(keys) > 1 { // Others can be delegated.
+			bytes += m.Needs(op)
+		}
+	})
+	return bytes
 }

@@ -169,15 +169,14 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	s.limits = append(s.limits, g.machine.Scripting.Let()...)
 	if headroom.Low(copies * requestBytes(reqs)) {
 		s.limits = append(s.limits, fsm.DenyMemory())
-	} else if room := g.shareOf(headroom.Growth(), reqs); mayOutgrow(reqs, room) {
+	} else if room := headroom.Growth(); mayOutgrow(reqs, room) {
 		s.limits = slices.Insert(s.limits, 0, g.machine.LimitGrowth(room)) // A later maxmemory limit overrides it.
 	}
 	if slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.Reserves() }) {
 		s.limits = append(s.limits, fsm.Known(g.machine.Ceiling(reservableMemory()), level)...)
 	}
 	if headroom.Limited() && slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.NeedsAllowance() }) {
-		allowance := max(g.shareOf(headroom.Allowance(), reqs), headroom.Asking)
-		s.limits = append(s.limits, fsm.Known([]fsm.Op{fsm.Allowance(allowance)}, level)...)
+		s.limits = append(s.limits, fsm.Known([]fsm.Op{fsm.Allowance(g.allowance(reqs))}, level)...)
 	}
 	s.paid = g.Participant.payments(g.machine)
 	s.databases = fsm.Known(g.machine.Databases.Say(), level)

@@ -131,7 +131,7 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 	}
 	// Small values count twice, because they are copied into the answer.
 	if need := int64(values.Bytes + values.kept + values.small); need >= headroom.Asking {
-		if !headroom.Take(need) {
+		if need += int64(values.Bytes-values.small) * (transferCopies() - 1); !headroom.Take(need) {
 			return lent, large, ErrNoMemory
 		}
 		defer headroom.Give(need)

@@ -2,9 +2,13 @@ package store
 
 import (
 	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
+	"github.com/quorate/quorate/rules"
 )
 
 // copies is how many times a request is in memory while it is applied: in the entry, in the library
@@ -18,40 +22,93 @@ func (s *shardState) affords(u *fsm.Unit) (release func()) {
 	if !headroom.Limited() {
 		return func() {}
 	}
-	promised := int64(0)
+	var promised, largest int64
 	for i := range u.Ops {
-		n := s.needs(&u.Ops[i])
+		own, shared := s.needs(&u.Ops[i])
 		switch {
-		case n < headroom.Asking:
-		case headroom.Take(n):
-			promised += n
-		default:
+		case own+shared < headroom.Asking:
+		case !headroom.Take(own):
 			u.Unaffordable(i)
+		case shared > largest && !s.promised.change(largest, shared):
+			headroom.Give(own)
+			u.Unaffordable(i)
+		default:
+			promised, largest = promised+own, max(largest, shared)
 		}
 	}
-	s.promised.Add(promised)
 	return func() {
-		headroom.Give(promised)
-		s.promised.Add(-promised)
+		if headroom.Give(promised); largest > 0 {
+			s.promised.change(largest, 0)
+		}
 	}
 }
 
-// needs returns how many bytes an operation needs.
-func (s *shardState) needs(op *fsm.Op) (n int64) {
+// needs returns how many bytes an operation needs while it waits, and how many only when it runs.
+func (s *shardState) needs(op *fsm.Op) (own, shared int64) {
 	if op.Writes() {
-		n = copies * int64(opBytes(op))
+		own = copies * int64(opBytes(op))
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.unusable != nil {
-		return n
+		return own, 0
 	}
 	demand := s.machine.Demand(op)
-	if demand >= headroom.Asking && op.Writes() {
-		demand *= primaryNodes() // Each of them may admit as much at this moment.
+	if n := s.machine.WriteBackBytes(op); n > leastShare {
+		own += n * transferCopies()
 	}
-	return n + demand
+	switch {
+	case !s.machine.Level().Has(rules.Allowances): // Nothing would limit the sum.
+		return own + demand, 0
+	case demand >= headroom.Asking && op.Writes():
+		return own, demand * primaryNodes() // Each of them may admit as much at this moment.
+	}
+	return own, demand
 }
+
+// transferCopies returns how many copies of a large value a node may hold while it goes to another
+// shard. Between nodes, those include its encoding and the message, for the sender and for recovery.
+func transferCopies() int64 {
+	const betweenNodes = 5
+	if primaryNodes() > 1 {
+		return betweenNodes
+	}
+	return 1
+}
+
+// A reservation holds process memory for the largest of a shard's waiting operations. They run one at a
+// time, and the allowances of their entries limit what they leave behind.
+type reservation struct {
+	mu      sync.Mutex
+	claims  []int64
+	largest atomic.Int64
+}
+
+// change replaces one claim with another, unless memory is lacking. Zero stands for no claim.
+func (r *reservation) change(old, next int64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	held := r.largest.Load()
+	if next > held && !headroom.Take(next-held) {
+		return false
+	}
+	if i, found := slices.BinarySearch(r.claims, old); found {
+		r.claims = slices.Delete(r.claims, i, i+1)
+	}
+	if i, _ := slices.BinarySearch(r.claims, next); next > 0 {
+		r.claims = slices.Insert(r.claims, i, next)
+	}
+	var largest int64
+	if len(r.claims) > 0 {
+		largest = r.claims[len(r.claims)-1]
+	}
+	r.largest.Store(largest)
+	headroom.Give(max(held-largest, 0))
+	return true
+}
+
+// bytes returns how much is reserved.
+func (r *reservation) bytes() int64 { return r.largest.Load() }
 
 // requestBytes returns the total size of reqs.
 func requestBytes(reqs []*request) (n int64) {

@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"math"
 	"sync"
 	"time"
 
@@ -16,23 +15,34 @@ import (
 // free memory. Before a shard takes another part, the node applies what the others have taken. A pool in
 // the process would refuse less, but would miss the shards whose primaries are on other nodes.
 
-// leastShare is the number of bytes that any entry may use, unless memory is low.
+// leastShare is the number of bytes that any entry may use.
 const leastShare = 1 << 20
 
-// shareOf returns how much of the free memory an entry may use. That is enough for its largest
-// operation, which affords has admitted. The caller holds the shard's lock.
-func (s *shardState) shareOf(free int64, reqs []*request) int64 {
-	shards := shardsInMemory.Load()
-	if shards < 2 || free == math.MaxInt64 {
+// allowance returns how many bytes the commands of an entry may allocate. That is enough for the largest
+// one, if it still fits. The caller holds the shard's lock.
+func (s *shardState) allowance(reqs []*request) int64 {
+	free, shards := headroom.Allowance(), shardsInMemory.Load()
+	if shards < 2 {
 		return free
 	}
 	share := free / 4 * 3 / shards // The rest is for the growth between two calls of awaitNeighbors.
+	if reserved := s.promised.bytes(); max(reserved, headroom.Asking) > share {
+		unclaimed := (free - headroom.Promised() + reserved) / primaryNodes()
+		share = max(share, min(s.largestDemand(reqs), max(unclaimed, headroom.Asking)))
+	}
+	return min(free, share+leastShare+copies*requestBytes(reqs))
+}
+
+func (s *shardState) largestDemand(reqs []*request) (bytes int64) {
 	for _, q := range reqs {
-		for i := 0; i < len(q.unit.Ops) && s.promised.Load() > share; i++ {
-			share = max(share, s.machine.Demand(&q.unit.Ops[i]))
+		if q.unit.RunsScript() { // Even on a full node, a script must be able to delete keys.
+			bytes = max(bytes, headroom.Asking)
+		}
+		for i := range q.unit.Ops {
+			bytes = max(bytes, s.machine.Demand(&q.unit.Ops[i]))
 		}
 	}
-	return min(free, min(share, free)+leastShare+copies*requestBytes(reqs))
+	return bytes
 }
 
 // neighbors maps each *Replica of the process that has data to an index that it has failed to apply in
@@ -43,12 +53,13 @@ var neighbors sync.Map
 // much since it last did so, or is about to. Only the proposer calls it.
 func (g *Group) awaitNeighbors() {
 	const timeout = 2 * time.Second
-	shards, used := shardsInMemory.Load(), g.Eviction.UsedMemory()
+	shards, used := max(shardsInMemory.Load(), 1), g.Eviction.UsedMemory()
 	g.awaitedAt = min(g.awaitedAt, used)
-	if grown := used - g.awaitedAt + g.promised.Load(); shards < 2 || grown < leastShare || grown < headroom.Growth()/8/shards {
+	if grown := used - g.awaitedAt + g.promised.bytes(); grown < leastShare || grown < headroom.Growth()/8/shards {
 		return
 	}
 	g.awaitedAt = used
+	g.flight.drain()
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	for key, overdue := range neighbors.Range {

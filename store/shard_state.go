@@ -15,8 +15,8 @@ import (
 // parts. It knows nothing about Raft, files or those parts. It is safe for concurrent use.
 type shardState struct {
 	sizes     replayMemory
-	promised  atomic.Int64 // The bytes that affords has reserved.
-	awaitedAt int64        // The size of the shard at the last wait in awaitNeighbors.
+	promised  reservation
+	awaitedAt int64 // The size of the shard at the last wait in awaitNeighbors.
 
 	// Fixed after construction.
 	machineOptions fsm.Options

@@ -57,7 +57,11 @@ func (p *Savepoint) undoPatches(ks *Keyspace) {
 		e := ks.DB(patch.db).Find(patch.slot, key)
 		ks.Modify(patch.db, patch.slot, e)
 		e.SetRange(patch.offset, patch.old)
-		if e.become(ownString(e.bytes()[:patch.length])); patch.at != 0 {
+		s := e.bytes()[:patch.length]
+		if cap(s) > 2*len(s) { // MemUsage would not count the rest.
+			s = bytes.Clone(s)
+		}
+		if e.become(ownString(s)); patch.at != 0 {
 			ks.SetExpire(patch.db, patch.slot, key, patch.at)
 		} else if e.at != 0 {
 			ks.Persist(patch.db, patch.slot, key)

@@ -103,6 +103,9 @@ func TakeReserve(n int64) bool { return process.take(n, 0) }
 // Give ends what Take has promised: the bytes are in use, or not needed.
 func Give(n int64) { process.promised.Add(-n) }
 
+// Promised returns the bytes that have been taken and not given back.
+func Promised() int64 { return process.promised.Load() }
+
 // Low reports whether so little is left that also what needs little must be refused. more is how much the caller has used since it last
 // asked.
 func Low(more int64) bool { return process.low(more) }

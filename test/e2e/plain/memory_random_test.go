@@ -101,6 +101,11 @@ func TestMemoryLimitWithParallelShards(t *testing.T) {
 func TestMemoryLimitIsSharedByShards(t *testing.T) {
 	n := startLimitedNodes(t, 3)
 	e2e.Must(t, n.Divide(t.Context(), 4))
+	if refused := n.pipeline(99, "SETBIT bitmap 480000{i} 1"); refused > 0 {
+		t.Errorf("%d writes to one bitmap were refused", refused)
+	}
+	n.pipeline(1, "SETRANGE large 35000000 x")
+	n.pipeline(6, "BITOP NOT copy{i} large")
 	for _, capacity := range []string{"2000000", "6000000", "70000000"} {
 		if refused := n.pipeline(400, "BF.RESERVE f{i} 0.01 "+capacity); refused == 0 {
 			t.Errorf("no filter for %s items was refused", capacity)
