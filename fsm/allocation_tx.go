@@ -1,9 +1,6 @@
 package fsm
 
-import (
-	"github.com/quorate/quorate/fsm/call"
-	"github.com/quorate/quorate/slots/hashslot"
-)
+import "github.com/quorate/quorate/slots/hashslot"
 
 // A transaction cannot be refused halfway, so its needs are estimated before it begins. That fails if
 // one command builds on the result of another. Such a transaction gets a savepoint, and each command is
@@ -99,25 +96,42 @@ func SendSharedSources(keys []NeededKey, ops []*Op) {
 	}
 }
 
-// WriteBackBytes estimates the size of the large values that a cross-shard operation sends to its
-// participants.
-func (m *Machine) WriteBackBytes(op *Op) (bytes int64) {
+// WriteBackBytes estimates by how much a cross-shard operation makes its participants grow.
+func (m *Machine) WriteBackBytes(op *Op) (total int64) {
 	if op.Borrowed == nil {
 		return 0
 	}
+	sizes := map[watchedKey]int64{}
+	for i := range op.Borrowed.Loans {
+		kept, _ := op.Borrowed.Loans[i].Prepared()
+		for _, k := range kept {
+			sizes[watchedKey{k.DB, string(k.Key)}] = int64(k.Bytes)
+		}
+	}
 	op.eachWrite(func(op *Op) {
-		foreign := false
-		op.commandUses(seesValue, func(_ int, key []byte, use Use) {
-			foreign = foreign || use.Writes && !m.serves(int(hashslot.Of(key)))
-		})
-		if !foreign {
-			return
-		}
+		n := m.Needs(op)
 		if isRename(op.Cmd, op.Args) {
-			bytes += call.CopyNeeds(&m.probe(op.DB, op.Args, m.now).ReadCall, op.Cmd)
-		} else if keys, _ := op.Cmd.AppendKeys(nil, op.Args); len(keys) > 1 { // Others can be delegated.
-			bytes += m.Needs(op)
+			if e := m.probe(op.DB, nil, m.now).Peek(op.Args[1]); e != nil {
+				n = int64(e.MemUsage())
+			}
 		}
+		op.commandUses(seesValue, func(db int, key []byte, use Use) {
+			if k := (watchedKey{db, string(key)}); use.Writes && n > sizes[k] && !m.serves(int(hashslot.Of(key))) {
+				total, sizes[k], n = total+n-sizes[k], n, 0
+			}
+		})
 	})
+	return total
+}
+
+// OwedBytes returns the size of the values in the shard's pending write-backs.
+func (l *KeyLoans) OwedBytes() (bytes int64) {
+	for _, d := range l.debts {
+		for i := range d.changed {
+			if bytes += int64(len(d.changed[i].Value)); d.changed[i].Aside != nil {
+				bytes += int64(d.changed[i].Aside.MemUsage())
+			}
+		}
+	}
 	return bytes
 }

@@ -169,7 +169,7 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	s.limits = append(s.limits, g.machine.Scripting.Let()...)
 	if headroom.Low(copies * requestBytes(reqs)) {
 		s.limits = append(s.limits, fsm.DenyMemory())
-	} else if room := headroom.Growth(); mayOutgrow(reqs, room) {
+	} else if room := g.growthLimit(reqs); mayOutgrow(reqs, room) {
 		s.limits = slices.Insert(s.limits, 0, g.machine.LimitGrowth(room)) // A later maxmemory limit overrides it.
 	}
 	if slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.Reserves() }) {

@@ -55,7 +55,7 @@ func (s *shardState) needs(op *fsm.Op) (own, shared int64) {
 	}
 	demand := s.machine.Demand(op)
 	if n := s.machine.WriteBackBytes(op); n > leastShare {
-		own += n * transferCopies()
+		own += (n + s.machine.KeyLoans.OwedBytes()) * transferCopies()
 	}
 	switch {
 	case !s.machine.Level().Has(rules.Allowances): // Nothing would limit the sum.

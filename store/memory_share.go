@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"math"
 	"sync"
 	"time"
 
@@ -31,6 +32,15 @@ func (s *shardState) allowance(reqs []*request) int64 {
 		share = max(share, min(s.largestDemand(reqs), max(unclaimed, headroom.Asking)))
 	}
 	return min(free, share+leastShare+copies*requestBytes(reqs))
+}
+
+// growthLimit returns how many bytes an entry may add to the data, or math.MaxInt64. It lies above the
+// allowance, so that small writes fail only if they are the cause. The caller holds the shard's lock.
+func (s *shardState) growthLimit(reqs []*request) int64 {
+	if !headroom.Limited() {
+		return math.MaxInt64
+	}
+	return min(headroom.Growth(), s.allowance(reqs)+leastShare)
 }
 
 func (s *shardState) largestDemand(reqs []*request) (bytes int64) {
@@ -77,8 +87,9 @@ func (g *Group) awaitNeighbors() {
 func primaryNodes() int64 {
 	nodes := map[raft.ServerID]bool{}
 	for r := range neighbors.Range {
-		_, id := r.(*Replica).raft.LeaderWithID()
-		nodes[id] = true
+		if _, id := r.(*Replica).raft.LeaderWithID(); id != "" {
+			nodes[id] = true
+		}
 	}
 	return int64(max(len(nodes), 1))
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
@@ -113,6 +114,11 @@ func TestMemoryLimitIsSharedByShards(t *testing.T) {
 		e2e.Text(t, n.Addr(0), "FLUSHALL")
 		n.await("BF.RESERVE f 0.01 15000000", "OK")
 	}
+	var clients sync.WaitGroup
+	for client := range 64 {
+		clients.Go(func() { n.pipeline(500, fmt.Sprint("SETRANGE ", client, ":{i} 14000 x")) })
+	}
+	clients.Wait()
 	for i := range n.Len() {
 		e2e.Must(t, n.Node(i).Crashed())
 	}
