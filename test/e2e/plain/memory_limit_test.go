@@ -306,7 +306,9 @@ func TestMemoryLimitNeedsNoSecondCopy(t *testing.T) {
 	e2e.Must(t, n.Divide(t.Context(), 2)) // Scripts can now be rolled back.
 	conn := e2e.DialNode(t, n.Cluster, 0)
 	e2e.Do(t, conn, "EVAL", "for i = 1, 1300 do redis.call('EXPIRE', '{b}'..i, 9999) end", "1", "{b}")
-	reply, err := conn.Do("EVAL", "for i = 1, 1300 do redis.call('SETBIT', '{b}'..i, 0, 1) end", "1", "{b}")
+	// After RENAME, the savepoint needs the whole value for the old name.
+	const copying = "for i = 1, 1300 do redis.call('RENAME', '{b}'..i, i..'{b}') redis.call('SETBIT', i..'{b}', 0, 1) end"
+	reply, err := conn.Do("EVAL", copying, "1", "{b}")
 	if e2e.Must(t, err); !strings.HasPrefix(oneLine(reply), "OOM") {
 		t.Errorf("a script that copies all values replies %s", oneLine(reply))
 	}
