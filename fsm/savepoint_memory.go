@@ -85,7 +85,9 @@ func (r *retention) addKey(k watchedKey, e *keyspace.Entry, copied int64) {
 	size := int64(e.MemUsage())
 	old, saved := r.byKey[k]
 	if !saved {
-		r.total, copied = r.total+savedKeyBytes, max(copied, pageBytes)
+		if r.total += savedKeyBytes; e.Kind() != keyspace.KindString { // A string has no pages.
+			copied = max(copied, pageBytes)
+		}
 		if size < copiedValueBytes && e.Kind() != keyspace.KindObject {
 			copied = size
 		}
