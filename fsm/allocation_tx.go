@@ -5,7 +5,7 @@ import "github.com/quorate/quorate/slots/hashslot"
 // A transaction cannot be refused halfway, so its needs are estimated before it begins. That fails if
 // one command builds on the result of another. Such a transaction gets a savepoint, and each command is
 // checked against the actual data. Predicting the intermediate results errs in both directions, and a
-// savepoint for every transaction would copy a whole bitmap for each SETBIT.
+// savepoint for every transaction would copy every small value that it changes.
 
 // writeNeeds returns how many bytes the writes of op allocate if each sees the current values. It
 // depends only on what is logged.

@@ -13,6 +13,7 @@ type Savepoint struct {
 	saved map[savedName]int // The position in keys.
 
 	patches []savedPatch
+	patched map[savedName]int // The memory of each key's patches.
 }
 
 type savedName struct {

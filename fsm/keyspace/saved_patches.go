@@ -29,6 +29,14 @@ func (p *Savepoint) SaveRange(ks *Keyspace, db int, slot uint16, key []byte, off
 	}
 	s := e.bytes()
 	patch := savedPatch{savedName{db, string(key)}, slot, e.at, min(offset, len(s)), len(s), nil}
+	if p.patched == nil {
+		p.patched = map[savedName]int{}
+	}
+	const patchBytes = 128
+	if p.patched[patch.savedName] += n + patchBytes; p.patched[patch.savedName] > len(s) {
+		p.Save(ks, db, slot, key) // One copy is now cheaper than more patches.
+		return
+	}
 	if i, saved := p.saved[patch.savedName]; saved {
 		k := &p.keys[i]
 		if !k.pinned || k.value.body != e.body || k.value.StrLen() != len(s) {
