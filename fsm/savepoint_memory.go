@@ -32,6 +32,8 @@ const (
 	copiedValueBytes = 16 << 10
 	// pageBytes is about what a change at one place copies of a shared value.
 	pageBytes = 4 << 10
+	// patchBytes is the overhead of recording a change to a long string, for each argument.
+	patchBytes = 32
 )
 
 // add records a write with the given needs, and returns the bytes beyond Keyspace.Used while it runs.
@@ -95,6 +97,9 @@ func (r *retention) addKey(k watchedKey, e *keyspace.Entry, copied int64) {
 			r.shortStrings += size
 		}
 	}
+	if size >= copiedValueBytes && e.Kind() == keyspace.KindString && !r.moved && old+copied > size*7/8 {
+		size, copied = 2*size, 2*size // So many patches end with a copy.
+	}
 	r.byKey[k] = max(old, min(old+copied, size))
 	r.total += r.byKey[k] - old
 }
@@ -107,6 +112,8 @@ func (r *retention) unshared(op *Op, e *keyspace.Entry, rewritten int64) int64 {
 		return max(rewritten, pageBytes/2)
 	case e.Kind() == keyspace.KindString && cmd.Patches && r.moved:
 		return int64(e.MemUsage())
+	case cmd.Ranges != nil && cmd.Name != "APPEND": // The savepoint keeps the overwritten bytes.
+		return int64(len(op.Args)*patchBytes + len(op.Args[len(op.Args)-1]))
 	case e.Kind() == keyspace.KindSet || e.Kind() == keyspace.KindZSet:
 		return 0 // A journal records their changes.
 	case cmd.Scatter != nil:
