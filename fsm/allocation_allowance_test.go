@@ -93,6 +93,7 @@ func TestEstimatesFollowAllocations(t *testing.T) {
 	p.doWords("XGROUP CREATE stream g 0")
 	for _, line := range []string{
 		"SUNIONSTORE o" + packed, "ZUNIONSTORE o 100" + packed, "ZUNIONSTORE o 1 z", "ZINTERSTORE o 2 set z", "SDIFFSTORE o set s1",
+		"ZUNIONSTORE o 8 z set z set z set z set", "SUNIONSTORE o set set set set set set set set",
 		"ZDIFFSTORE o 2 s1 z", "ZRANGESTORE o z 0 9", "ZRANGESTORE o z 0 -1", "SORT list LIMIT 0 9 STORE o", "SORT list GET v* STORE o",
 		"SORT z BY none LIMIT 5 9 GET v* STORE o", "GEORADIUS z 0 0 500 km STORE o", "GEORADIUSBYMEMBER z 7 500 km COUNT 9 STORE o",
 		"GEOSEARCHSTORE o z FROMMEMBER 7 BYRADIUS 1 km", "LMOVEM list o LEFT LEFT COUNT 40000 OBO", "XREADGROUP GROUP g c STREAMS stream >",
@@ -150,5 +151,32 @@ func TestSavepointDoesNotCopyBitmaps(t *testing.T) {
 		p.op("SETBIT", "{k}a", "1", "1"), p.op("EXPIRE", "{k}a", "99"), p.op("SETBIT", "{k}a", "2", "1")}})
 	if reply[0] != '*' || first() != before {
 		t.Errorf("the string was copied, or the transaction refused: %q", reply)
+	}
+}
+
+// TestAllowanceCountsPatches overwrites a long string in parts, which the savepoint must keep.
+func TestAllowanceCountsPatches(t *testing.T) {
+	for patches, refused := range map[int]bool{10: false, 70: true} {
+		p := newPair(t, plain)
+		p.level = rules.Newest
+		p.doWords("SETRANGE {k}a 8000000 x")
+		tx := []Op{p.op("SET", "{k}t", "1"), p.op("COPY", "{k}t", "{k}u")}
+		tx = append(tx, slices.Repeat([]Op{p.op("SETRANGE", "{k}a", "0", strings.Repeat("y", 100000))}, patches)...)
+		reply := p.apply(0, Allowance(5<<20), Op{Slot: -1, Tx: tx})
+		if p.compare(); (string(reply) == "-"+errTxNoMemory+"\r\n") != refused {
+			t.Errorf("%d patches: %.60q", patches, reply)
+		}
+	}
+}
+
+// TestSendSharedSources checks that a value stays in its shard only if it is copied once.
+func TestSendSharedSources(t *testing.T) {
+	p := newPair(t, plain)
+	for source, stays := range map[string]bool{"a": false, "c": true} {
+		keys := []NeededKey{{Key: []byte("a"), MayStay: true, Tied: true}, {Key: []byte("x"), MayStay: true}}
+		SendSharedSources(keys, []*Op{{Tx: []Op{p.op("COPY", "a", "b"), p.op("COPY", source, "d"), p.op("INCR", "x")}}})
+		if keys[0].MayStay != stays || !keys[1].MayStay {
+			t.Errorf("with a second copy of %s: %+v", source, keys)
+		}
 	}
 }

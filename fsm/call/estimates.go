@@ -29,14 +29,17 @@ func Elements(e *keyspace.Entry) int {
 	return 0
 }
 
-// sourceSizes yields the bytes that the members of each source take in a large result.
-func sourceSizes(c *ReadCall, cmd *Command) iter.Seq[int64] {
-	const memberBytes, scoreBytes = 56, 40
-	return func(yield func(int64) bool) {
+// A member of a large set takes memberBytes beside its text, and a score adds scoreBytes.
+const memberBytes, scoreBytes = 56, 40
+
+// sourceSizes yields the bytes that each source's members take in a large result, and its entry or nil.
+func sourceSizes(c *ReadCall, cmd *Command) iter.Seq2[int64, *keyspace.Entry] {
+	return func(yield func(int64, *keyspace.Entry) bool) {
 		keys, _ := cmd.AppendKeys(nil, c.Args)
 		for _, k := range keys {
 			var bytes int64
-			if e := c.Peek(c.Args[k]); Elements(e) > 0 {
+			e := c.Peek(c.Args[k])
+			if Elements(e) > 0 {
 				n, packed := int64(Elements(e)), e.Encoding() == "intset" || e.Encoding() == "listpack"
 				if bytes = int64(e.MemUsage()); packed {
 					bytes += n * memberBytes
@@ -45,22 +48,58 @@ func sourceSizes(c *ReadCall, cmd *Command) iter.Seq[int64] {
 					bytes += n * scoreBytes
 				}
 			}
-			if (cmd.Write == nil || k != 1) && !yield(bytes) {
+			if (cmd.Write == nil || k != 1) && !yield(bytes, e) {
 				return
 			}
 		}
 	}
 }
 
-// UnionBytes assumes that the sources have no common members.
-func UnionBytes(c *ReadCall, cmd *Command) (bytes int64) {
-	for size := range sourceSizes(c, cmd) {
-		bytes += size
+// UnionBytes returns the sum of the sources. If that is large, it omits the members that another
+// source has in common with the largest one.
+func UnionBytes(c *ReadCall, cmd *Command) int64 {
+	const worthComparing = 4 << 20
+	var largest *keyspace.Entry
+	var sum, bytes int64
+	for size, e := range sourceSizes(c, cmd) {
+		if sum += size; size > bytes {
+			largest, bytes = e, size
+		}
 	}
-	if cmd.ACL&command.SortedSet != 0 {
-		return 2 * bytes // The scores are first summed in a table.
+	if sum < worthComparing {
+		return sum
+	}
+	for size, e := range sourceSizes(c, cmd) {
+		if size > 0 && e != largest {
+			bytes += min(size, bytesNotIn(largest, e))
+		}
 	}
 	return bytes
+}
+
+// bytesNotIn returns what the members of e add to a union with other.
+func bytesNotIn(other, e *keyspace.Entry) (bytes int64) {
+	count := func(member []byte) bool {
+		if !hasMember(other, member) {
+			bytes += int64(len(member)) + memberBytes + scoreBytes
+		}
+		return true
+	}
+	switch e.Kind() {
+	case keyspace.KindSet:
+		e.Set().Each(count)
+	case keyspace.KindZSet:
+		e.ZSet().Range(0, e.ZSet().Len(), false, func(member []byte, _ float64) bool { return count(member) })
+	}
+	return bytes
+}
+
+func hasMember(e *keyspace.Entry, member []byte) bool {
+	if e.Kind() == keyspace.KindZSet {
+		_, ok := e.ZSet().Score(member)
+		return ok
+	}
+	return e.Kind() == keyspace.KindSet && e.Set().Contains(member)
 }
 
 // IntersectionBytes returns the size of the smallest source.

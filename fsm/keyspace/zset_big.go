@@ -1,6 +1,7 @@
 package keyspace
 
 import (
+	"iter"
 	"strings"
 )
 
@@ -19,6 +20,26 @@ type zsetElement struct {
 }
 
 func newBigZSet() *bigZSet { return &bigZSet{root: &treeNode{}} }
+
+// CollectZSet returns a sorted set in the large form. merge combines the scores of a repeated member.
+func CollectZSet(members iter.Seq2[[]byte, float64], merge func(earlier, later float64) float64) *ZSet {
+	big := newBigZSet()
+	for member, score := range members {
+		if i := big.dict.Find(member); i >= 0 {
+			e := big.dict.At(i)
+			e.score = merge(e.score, score)
+		} else {
+			big.memberBytes += int64(len(member))
+			big.dict.Add(zsetElement{NewName(member), score})
+		}
+	}
+	for i := range big.dict.Len() {
+		big.treeInsert(i)
+	}
+	z := new(ZSet)
+	z.setBig(big)
+	return z
+}
 
 // set gives member the score and reports whether it is new. A score that
 // compares equal to the present one changes nothing, as in Redis: a zero keeps

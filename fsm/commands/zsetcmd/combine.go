@@ -246,7 +246,7 @@ func (z *zcombination) result() *keyspace.ZSet {
 	add := func(member []byte, score float64) { out.Add(member, score, nil) }
 	switch z.op {
 	case zUnion:
-		z.union(add)
+		return keyspace.CollectZSet(z.weightedMembers, z.aggregate)
 	case zInter:
 		z.inter(func(member []byte, score float64) bool {
 			add(member, score)
@@ -258,30 +258,14 @@ func (z *zcombination) result() *keyspace.ZSet {
 	return out
 }
 
-// zsum is a member of a union, with its aggregated score so far.
-type zsum struct {
-	keyspace.Name
-	score float64
-}
-
-func (z *zcombination) union(add func(member []byte, score float64)) {
-	var sums keyspace.Dense[zsum]
-	for i := range z.inputs {
+// weightedMembers yields the members of all inputs, with their weighted scores.
+func (z *zcombination) weightedMembers(yield func(member []byte, score float64) bool) {
+	for i, more := 0, true; more && i < len(z.inputs); i++ {
 		in := &z.inputs[i]
 		in.each(func(member []byte, score float64) bool {
-			score = in.weighted(score)
-			if at := sums.Find(member); at >= 0 {
-				s := sums.At(at)
-				s.score = z.aggregate(s.score, score)
-			} else {
-				sums.Add(zsum{keyspace.NewName(member), score})
-			}
-			return true
+			more = yield(member, in.weighted(score))
+			return more
 		})
-	}
-	for i := range sums.Len() {
-		s := sums.At(i)
-		add([]byte(s.Key()), s.score)
 	}
 }
 

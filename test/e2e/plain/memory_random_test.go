@@ -124,6 +124,23 @@ func TestMemoryLimitIsSharedByShards(t *testing.T) {
 	}
 }
 
+// TestMemoryLimitAdmitsUnions combines rankings of the same 100,000 players from several shards.
+func TestMemoryLimitAdmitsUnions(t *testing.T) {
+	n := startLimitedNodes(t, 3)
+	e2e.Must(t, n.Divide(t.Context(), 4))
+	var players strings.Builder
+	for i := range 1000 {
+		fmt.Fprint(&players, " 1 {i}:", i)
+	}
+	for _, key := range []string{"a", "b", "c"} {
+		n.pipeline(100, "ZADD "+key+players.String())
+	}
+	for _, key := range []string{"d", "e", "f", "g"} {
+		n.await("ZUNIONSTORE "+key+" 3 a b c", "100000")
+		e2e.Text(t, n.Addr(0), "DEL", key)
+	}
+}
+
 func oneOf[T any](r *rand.Rand, all []T) T { return all[r.IntN(len(all))] }
 
 // grow sends at most count commands that add data, and stops when several have been refused.
