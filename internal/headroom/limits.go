@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/quorate/quorate/internal/knob"
 )
 
 // find returns the limits of this process. ok is false if some may be missing, because the process
@@ -18,6 +20,9 @@ func find() (l limits, ok bool) {
 	var as unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_AS, &as); err == nil && uint64(as.Cur) < math.MaxInt64 {
 		l.addresses = int64(as.Cur)
+	}
+	if mebibytes := knob.ProcessMemory.Of64(math.MaxInt64); mebibytes < math.MaxInt64 {
+		l.memory = mebibytes << 20
 	}
 	own, err := os.ReadFile("/proc/self/cgroup") // other systems have none
 	for _, path := range limitFiles(string(own)) {

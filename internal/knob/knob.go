@@ -134,6 +134,7 @@ const (
 	CaptureBacklog
 	WrittenKeys
 	RegionWriters
+	ProcessMemory
 
 	count
 )
@@ -255,6 +256,7 @@ var Ranges = [count]Range{
 	CaptureBacklog:  {"capture-backlog", 256, 8192},
 	WrittenKeys:     {"written-keys", 1, 4},
 	RegionWriters:   {"region-writers", 1, 4},
+	ProcessMemory:   {"process-memory", 8192, 16384}, // In MiB. Commands are checked, and all of them fit.
 }
 
 // values holds a value for each knob, or 0 for the production value.
