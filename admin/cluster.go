@@ -427,7 +427,7 @@ func (cc *ClusterCommands) clusterGetKeys(s *transport.Session, args [][]byte) {
 		g.View(func(m *fsm.Machine) {
 			d := m.Keyspace().DB(s.DB()).Slot(uint16(slot))
 			for i := 0; i < d.Len() && int64(i) < count; i++ {
-				keys = append(keys, d.At(i).Key())
+				keys = append(keys, strings.Clone(d.At(i).Key()))
 			}
 		})
 	}
