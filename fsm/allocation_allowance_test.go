@@ -180,3 +180,16 @@ func TestSendSharedSources(t *testing.T) {
 		}
 	}
 }
+
+// TestScriptPaysForGrowth extends a long string many times.
+func TestScriptPaysForGrowth(t *testing.T) {
+	for _, write := range []string{"'APPEND', 'a', 'x'", "'SETRANGE', 'a', 1e7 + i, 'x'", "'SETBIT', 'a', 8e7 + 8 * i, 1"} {
+		p := newPair(t, plain)
+		p.level = rules.Newest
+		p.doWords("SETRANGE a 10000000 x")
+		script := "for i = 1, 20000 do redis.call(" + write + ") end return redis.call('STRLEN', 'a')"
+		if reply := p.apply(0, p.op("EVAL", script, "1", "a")); string(reply) != ":10020001\r\n" {
+			t.Errorf("%s: %q", write, reply)
+		}
+	}
+}

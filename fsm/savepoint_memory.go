@@ -33,7 +33,7 @@ const (
 	// pageBytes is about what a change at one place copies of a shared value.
 	pageBytes = 4 << 10
 	// patchBytes is the overhead of recording a change to a long string, for each argument.
-	patchBytes = 32
+	patchBytes = 48
 )
 
 // add records a write with the given needs, and returns the bytes beyond Keyspace.Used while it runs.
@@ -112,7 +112,9 @@ func (r *retention) unshared(op *Op, e *keyspace.Entry, rewritten int64) int64 {
 		return max(rewritten, pageBytes/2)
 	case e.Kind() == keyspace.KindString && cmd.Patches && r.moved:
 		return int64(e.MemUsage())
-	case cmd.Ranges != nil && cmd.Name != "APPEND": // The savepoint keeps the overwritten bytes.
+	case cmd.Name == "APPEND":
+		return int64(len(op.Args) * patchBytes)
+	case cmd.Ranges != nil: // The savepoint keeps the overwritten bytes.
 		return int64(len(op.Args)*patchBytes + len(op.Args[len(op.Args)-1]))
 	case e.Kind() == keyspace.KindSet || e.Kind() == keyspace.KindZSet:
 		return 0 // A journal records their changes.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/fsm/call"
+	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/script"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/resp"
@@ -139,7 +140,7 @@ func (h *scriptHost) estimate(args [][]byte) int64 {
 	if h.cmd == nil || h.cmd.Flags.Has(command.Fast) || h.cmd.Metered || h.wrongArity(&h.cmd.Spec, args) {
 		return 0
 	}
-	if h.rules().Has(rules.ScriptCostIfAllowed) && !h.Permitted(args) {
+	if h.cmd.Seeks && h.rules().Has(rules.Allowances) || h.rules().Has(rules.ScriptCostIfAllowed) && !h.Permitted(args) {
 		return 0
 	}
 	const bytesPerStep = 64
@@ -178,8 +179,14 @@ func (h *scriptHost) Needs(args [][]byte) int64 {
 		return 0
 	}
 	price := h.read.m.scriptPrice(h.cmd, args, h.db, h.read.Time)
-	if h.cmd.Allocates != nil && h.rules().Has(rules.Allowances) {
+	switch {
+	case price == 0 || !h.rules().Has(rules.Allowances):
+	case h.cmd.Allocates != nil:
 		return min(price, h.read.m.needs(h.cmd, args, h.db, h.read.Time))
+	case h.cmd.Ranges != nil: // The price is the new length, but a string is only rarely copied as it grows.
+		if e := h.read.m.probe(h.db, args, h.read.Time).Peek(args[1]); e != nil && e.Kind() == keyspace.KindString {
+			return min(price, 2*(price-int64(e.StrLen())))
+		}
 	}
 	return price
 }

@@ -387,7 +387,8 @@ const (
 	Redis80 Level = 8
 
 	// Allowances refuses a write that needs more memory than its entry allows, and charges a
-	// script at most what its commands are estimated to allocate.
+	// script at most what its commands are estimated to allocate. It charges no steps for the size of
+	// a value that a command accesses at one place, and delays transactions behind large write-backs.
 	Allowances Level = 8
 )
 

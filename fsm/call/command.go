@@ -61,6 +61,9 @@ type Command struct {
 	// Metered means that a script is not charged for the size of the values, although the command is
 	// not flagged as fast. The handler reports any longer work with AddWork.
 	Metered bool
+	// Seeks has the effect of Metered from rules.Allowances on. The command goes directly to the elements
+	// that it changes or returns, so its arguments, its reply or their insertion pay for its work.
+	Seeks bool
 	// Quadratic means that a script is charged for the product of the values' sizes, not their sum.
 	Quadratic bool
 

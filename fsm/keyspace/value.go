@@ -175,20 +175,8 @@ func (v *Value) Append(b []byte) int {
 // returns the new length. The caller has checked offset+len(b) against the
 // limit of 512 MiB.
 func (v *Value) SetRange(offset int, b []byte) int {
-	var buf [20]byte
-	s := v.Str(buf[:])
-	if need := offset + len(b); v.enc == encInt || need > cap(s) || v.pinned() {
-		grown := make([]byte, len(s), max(need, len(s)))
-		copy(grown, s)
-		s = grown
-	}
-	n := len(s)
-	if need := offset + len(b); need > n {
-		s = s[:need]
-		clear(s[n:])
-	}
+	s := v.Raw(offset + len(b))
 	copy(s[offset:], b)
-	v.become(ownString(s))
 	return len(s)
 }
 

@@ -64,7 +64,7 @@ var listCommands = []*call.Command{
 		Syntax:  "key [count]",
 		Summary: "Removes and returns the last elements of a list.",
 	}},
-	{Write: rpoplpush, Extents: moveExtents, Mutations: rpoplpushMutations, Split: splitRpoplpush, Spec: command.Spec{
+	{Write: rpoplpush, Extents: moveExtents, Mutations: rpoplpushMutations, Split: splitRpoplpush, Seeks: true, Spec: command.Spec{
 		Name: "RPOPLPUSH", Arity: 3, Flags: command.Write | command.DenyOOM, ACL: command.List,
 		Deprecated: "6.2.0", ReplacedBy: "`LMOVE` with `RIGHT` and `LEFT`",
 		Keys:  moveKeys,
@@ -72,7 +72,7 @@ var listCommands = []*call.Command{
 		Syntax:  "source destination",
 		Summary: "Moves the last element of a list to the front of another and returns it. Superseded by LMOVE.",
 	}},
-	{Write: lmove, Extents: moveExtents, Mutations: lmoveMutations, Split: splitLmove, Spec: command.Spec{
+	{Write: lmove, Extents: moveExtents, Mutations: lmoveMutations, Split: splitLmove, Seeks: true, Spec: command.Spec{
 		Name: "LMOVE", Arity: 5, Flags: command.Write | command.DenyOOM, ACL: command.List,
 		Keys:  moveKeys,
 		Group: "list", Since: "6.2.0", Complexity: "O(1)",
@@ -86,7 +86,7 @@ var listCommands = []*call.Command{
 		Syntax:  "source destination <LEFT | RIGHT> <LEFT | RIGHT> [<COUNT count | EXACTLY count> <OBO | BULK>]",
 		Summary: "Moves elements from one end of a list to one end of another and returns them.",
 	}},
-	{Write: lmpop, Extents: call.MultiPopExtents(keyspace.KindList, 1), Spec: command.Spec{
+	{Write: lmpop, Extents: call.MultiPopExtents(keyspace.KindList, 1), Seeks: true, Spec: command.Spec{
 		Name: "LMPOP", Arity: -4, Flags: command.Write | command.MovableKeys, ACL: command.List,
 		Keys: []command.KeySpec{{Flags: command.KeyRW | command.KeyAccess | command.KeyDelete,
 			Pos: 1, NumKeys: true, NumPos: 0, FirstKey: 1, Step: 1}},
@@ -143,7 +143,7 @@ var listCommands = []*call.Command{
 		Syntax:  "key count element",
 		Summary: "Removes some or all occurrences of a value from a list.",
 	}},
-	{Write: ltrim, Spec: command.Spec{
+	{Write: ltrim, Seeks: true, Spec: command.Spec{
 		Name: "LTRIM", Arity: 4, Flags: command.Write, ACL: command.List,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyDelete),
 		Group: "list", Since: "1.0.0", Complexity: "O(N) where N is the number of elements removed",

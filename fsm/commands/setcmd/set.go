@@ -79,7 +79,7 @@ var setCommands = []*call.Command{
 		Summary: "Removes and returns random members of a set.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Read: srandmember, Spec: command.Spec{
+	{Read: srandmember, Seeks: true, Spec: command.Spec{
 		Name: "SRANDMEMBER", Arity: -2, Flags: command.ReadOnly, ACL: command.Set,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "1.0.0", Complexity: "O(1), with a count O(N) where N is the count without its sign",

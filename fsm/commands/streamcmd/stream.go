@@ -83,14 +83,14 @@ var streamCommands = []*call.Command{
 		Syntax:  "key",
 		Summary: "Counts the entries of a stream.",
 	}},
-	{Read: xrange, Capture: call.ReadsEntries, Spec: command.Spec{
+	{Read: xrange, Capture: call.ReadsEntries, Seeks: true, Spec: command.Spec{
 		Name: "XRANGE", Arity: -4, Flags: command.ReadOnly, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRO|command.KeyAccess, ""),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N + M) where N is the number of entries and M how many are returned",
 		Syntax:  "key start end [COUNT count]",
 		Summary: "Returns the entries of a stream between two IDs.",
 	}},
-	{Read: xrevrange, Capture: call.ReadsEntries, Spec: command.Spec{
+	{Read: xrevrange, Capture: call.ReadsEntries, Seeks: true, Spec: command.Spec{
 		Name: "XREVRANGE", Arity: -4, Flags: command.ReadOnly, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRO|command.KeyAccess, ""),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N + M) where N is the number of entries and M how many are returned",

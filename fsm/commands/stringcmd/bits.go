@@ -8,7 +8,7 @@ import (
 
 // bitCommands treat strings as bitmaps. Bit 0 is the most significant bit of the first byte.
 var bitCommands = []*call.Command{
-	{Write: setbit, Needs: setbitNeeds, Ranges: setbitRanges, InPlace: writesWithin(setbitNeeds), Patches: true, Spec: command.Spec{
+	{Write: setbit, Needs: setbitNeeds, Ranges: setbitRanges, InPlace: writesWithin(setbitNeeds), Patches: true, Seeks: true, Spec: command.Spec{
 		Name: "SETBIT", Arity: 4, Flags: command.Write | command.DenyOOM, ACL: command.Bitmap,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyUpdate),
 		Group: "bitmap", Since: "2.2.0", Complexity: "O(1)",
@@ -49,7 +49,7 @@ var bitCommands = []*call.Command{
 		Syntax:  "<AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE> destkey key [key ...]",
 		Summary: "Combines strings bit by bit and stores the result at a key.",
 	}},
-	{Write: bitfield, Reading: readingBitfield, Needs: bitfieldNeeds, Ranges: bitfieldRanges, InPlace: writesWithin(bitfieldNeeds), Patches: true, Spec: command.Spec{
+	{Write: bitfield, Reading: readingBitfield, Needs: bitfieldNeeds, Ranges: bitfieldRanges, InPlace: writesWithin(bitfieldNeeds), Patches: true, Seeks: true, Spec: command.Spec{
 		Name: "BITFIELD", Arity: -2, Flags: command.Write | command.DenyOOM, ACL: command.Bitmap,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyRW | command.KeyAccess | command.KeyUpdate | command.KeyVariableFlags, Notes: "what happens depends on the subcommands", Pos: 1, Step: 1},

@@ -99,21 +99,21 @@ var stringCommands = []*call.Command{
 		Syntax:  "key",
 		Summary: "Returns the length in bytes of the string at a key.",
 	}},
-	{Write: setrange, Needs: setrangeNeeds, Ranges: setrangeRanges, InPlace: writesWithin(setrangeNeeds), Patches: true, Spec: command.Spec{
+	{Write: setrange, Needs: setrangeNeeds, Ranges: setrangeRanges, InPlace: writesWithin(setrangeNeeds), Patches: true, Seeks: true, Spec: command.Spec{
 		Name: "SETRANGE", Arity: 4, Flags: command.Write | command.DenyOOM, ACL: command.String,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "string", Since: "2.2.0", Complexity: "O(N) where N is the length of the value, plus the padding with zero bytes",
 		Syntax:  "key offset value",
 		Summary: "Overwrites part of a string, starting at an offset.",
 	}},
-	{Read: getrange, Spec: command.Spec{
+	{Read: getrange, Seeks: true, Spec: command.Spec{
 		Name: "GETRANGE", Arity: 4, Flags: command.ReadOnly, ACL: command.String,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "string", Since: "2.4.0", Complexity: "O(N) where N is the length of the part",
 		Syntax:  "key start end",
 		Summary: "Returns the part of the string at a key between two offsets.",
 	}},
-	{Read: getrange, Spec: command.Spec{
+	{Read: getrange, Seeks: true, Spec: command.Spec{
 		Name: "SUBSTR", Arity: 4, Flags: command.ReadOnly, ACL: command.String,
 		Deprecated: "2.0.0", ReplacedBy: "`GETRANGE`",
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),

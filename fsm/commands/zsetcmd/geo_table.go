@@ -7,14 +7,14 @@ import (
 
 // geoCommands are the commands on positions, which sorted sets hold.
 var geoCommands = []*call.Command{
-	{Write: geoadd, Spec: command.Spec{
+	{Write: geoadd, Seeks: true, Spec: command.Spec{
 		Name: "GEOADD", Arity: -5, Flags: command.Write | command.DenyOOM, ACL: command.Geo,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "geo", Since: "3.2.0", Complexity: "O(log(N)) for each member, where N is the size of the sorted set",
 		Syntax:  "key [NX | XX] [CH] longitude latitude member [longitude latitude member ...]",
 		Summary: "Adds members with their positions to a sorted set.",
 	}},
-	{Read: geodist, Spec: command.Spec{
+	{Read: geodist, Seeks: true, Spec: command.Spec{
 		Name: "GEODIST", Arity: -4, Flags: command.ReadOnly, ACL: command.Geo,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "geo", Since: "3.2.0", Complexity: "O(1)",
@@ -23,14 +23,14 @@ var geoCommands = []*call.Command{
 		Differs: "Distances are correctly rounded, so they can differ in the last bit from " +
 			"those that Redis computes with the C library.",
 	}},
-	{Read: geohash, Spec: command.Spec{
+	{Read: geohash, Seeks: true, Spec: command.Spec{
 		Name: "GEOHASH", Arity: -2, Flags: command.ReadOnly, ACL: command.Geo,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "geo", Since: "3.2.0", Complexity: "O(1) for each member",
 		Syntax:  "key [member [member ...]]",
 		Summary: "Returns the positions of members as geohash strings.",
 	}},
-	{Read: geopos, Spec: command.Spec{
+	{Read: geopos, Seeks: true, Spec: command.Spec{
 		Name: "GEOPOS", Arity: -2, Flags: command.ReadOnly, ACL: command.Geo,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "geo", Since: "3.2.0", Complexity: "O(1) for each member",

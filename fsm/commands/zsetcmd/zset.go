@@ -95,7 +95,7 @@ var zsetCommands = []*call.Command{
 		Syntax:  "key min max",
 		Summary: "Counts the members of a sorted set in a lexicographical range, if all scores are equal.",
 	}},
-	{Read: zrange, Spec: command.Spec{
+	{Read: zrange, Seeks: true, Spec: command.Spec{
 		Name: "ZRANGE", Arity: -4, Flags: command.ReadOnly, ACL: command.SortedSet,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "sorted-set", Since: "1.2.0", Complexity: "O(log(N)+M) where N is the size of the sorted set and M the number of members returned",
@@ -112,7 +112,7 @@ var zsetCommands = []*call.Command{
 		Syntax:  "dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]",
 		Summary: "Stores a range of members of a sorted set, by rank, score or lexicographical order, at another key.",
 	}},
-	{Read: zrevrange, Spec: command.Spec{
+	{Read: zrevrange, Seeks: true, Spec: command.Spec{
 		Name: "ZREVRANGE", Arity: -4, Flags: command.ReadOnly, ACL: command.SortedSet,
 		Deprecated: "6.2.0", ReplacedBy: "`ZRANGE` with `REV`",
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
@@ -120,7 +120,7 @@ var zsetCommands = []*call.Command{
 		Syntax:  "key start stop [WITHSCORES]",
 		Summary: "Returns the members of a sorted set in a range of ranks, highest score first.",
 	}},
-	{Read: zrangebyscore, Spec: command.Spec{
+	{Read: zrangebyscore, Seeks: true, Spec: command.Spec{
 		Name: "ZRANGEBYSCORE", Arity: -4, Flags: command.ReadOnly, ACL: command.SortedSet,
 		Deprecated: "6.2.0", ReplacedBy: "`ZRANGE` with `BYSCORE`",
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
@@ -128,7 +128,7 @@ var zsetCommands = []*call.Command{
 		Syntax:  "key min max [WITHSCORES] [LIMIT offset count]",
 		Summary: "Returns the members of a sorted set in a range of scores.",
 	}},
-	{Read: zrevrangebyscore, Spec: command.Spec{
+	{Read: zrevrangebyscore, Seeks: true, Spec: command.Spec{
 		Name: "ZREVRANGEBYSCORE", Arity: -4, Flags: command.ReadOnly, ACL: command.SortedSet,
 		Deprecated: "6.2.0", ReplacedBy: "`ZRANGE` with `REV` and `BYSCORE`",
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
@@ -154,14 +154,14 @@ var zsetCommands = []*call.Command{
 		Syntax:  "key max min [LIMIT offset count]",
 		Summary: "Returns the members of a sorted set in a lexicographical range, in reverse order, if all scores are equal.",
 	}},
-	{Write: zremrangebyrank, Scatter: call.ScattersAll, Spec: command.Spec{
+	{Write: zremrangebyrank, Scatter: call.ScattersAll, Seeks: true, Spec: command.Spec{
 		Name: "ZREMRANGEBYRANK", Arity: 4, Flags: command.Write, ACL: command.SortedSet,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyDelete),
 		Group: "sorted-set", Since: "2.0.0", Complexity: "O(log(N)+M*log(N)) where N is the size of the sorted set and M the number of members removed",
 		Syntax:  "key start stop",
 		Summary: "Removes the members of a sorted set in a range of ranks.",
 	}},
-	{Write: zremrangebyscore, Scatter: call.ScattersAll, Spec: command.Spec{
+	{Write: zremrangebyscore, Scatter: call.ScattersAll, Seeks: true, Spec: command.Spec{
 		Name: "ZREMRANGEBYSCORE", Arity: 4, Flags: command.Write, ACL: command.SortedSet,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyDelete),
 		Group: "sorted-set", Since: "1.2.0", Complexity: "O(log(N)+M*log(N)) where N is the size of the sorted set and M the number of members removed",
@@ -189,14 +189,14 @@ var zsetCommands = []*call.Command{
 		Syntax:  "key [count]",
 		Summary: "Removes the members with the highest scores from a sorted set and returns them.",
 	}},
-	{Write: zmpop, Scatter: call.ScattersCount(1), Extents: call.MultiPopExtents(keyspace.KindZSet, 1), Spec: command.Spec{
+	{Write: zmpop, Scatter: call.ScattersCount(1), Extents: call.MultiPopExtents(keyspace.KindZSet, 1), Seeks: true, Spec: command.Spec{
 		Name: "ZMPOP", Arity: -4, Flags: command.Write | command.MovableKeys, ACL: command.SortedSet,
 		Keys:  call.CountedKeys(command.KeyRW | command.KeyAccess | command.KeyDelete),
 		Group: "sorted-set", Since: "7.0.0", Complexity: "O(K+M*log(N)) where K is the number of keys, N the size of the sorted set and M the number of members removed",
 		Syntax:  "numkeys key [key ...] <MIN | MAX> [COUNT count]",
 		Summary: "Pops members from the first non-empty sorted set.",
 	}},
-	{Read: zrandmember, Allocates: sampleBytes, Spec: command.Spec{
+	{Read: zrandmember, Allocates: sampleBytes, Seeks: true, Spec: command.Spec{
 		Name: "ZRANDMEMBER", Arity: -2, Flags: command.ReadOnly, ACL: command.SortedSet,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "sorted-set", Since: "6.2.0", Complexity: "O(M*log(N)) where N is the size of the sorted set and M the number of members returned",
