@@ -116,7 +116,7 @@ const (
 	TxOver             // it has run before, was refused before, or its time is over
 	TxUnserved         // home doesn't serve one of its keys any more
 	TxChanged          // a key of home that it watches has changed
-	TxAgain            // an earlier step of its unit lacks keys or has stopped its Pipeline; it may be retried
+	TxAgain            // an earlier step of its unit lacks keys or has stopped its Pipeline, or write-backs are behind; it may be retried
 )
 
 // Debt is the new values of keys that a home has for a lender.

@@ -32,12 +32,13 @@ const smallNeeds = 16 << 10
 
 func setAllowance(c *frame) {
 	if n, err := strconv.ParseInt(string(c.Args[1]), 10, 64); err == nil {
-		c.m.allowance, c.m.unchecked = c.m.ceilingFor(n), min(n, smallNeeds)
+		c.m.allowance, c.m.unchecked, c.m.backlog = c.m.ceilingFor(n), min(n, smallNeeds), backlogLimit(n)
 	}
 }
 
 // NeedsAllowance reports whether a write of the batch may allocate far more than its arguments.
 func (u *Unit) NeedsAllowance() (found bool) {
+	found = u.Borrowed() != nil
 	for i := 0; i < len(u.Ops) && !found; i++ {
 		u.Ops[i].eachCommand(func(op *Op) { found = found || op.Cmd.RunsScript() || op.declaresNeeds() })
 	}

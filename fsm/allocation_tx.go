@@ -123,15 +123,3 @@ func (m *Machine) WriteBackBytes(op *Op) (total int64) {
 	})
 	return total
 }
-
-// OwedBytes returns the size of the values in the shard's pending write-backs.
-func (l *KeyLoans) OwedBytes() (bytes int64) {
-	for _, d := range l.debts {
-		for i := range d.changed {
-			if bytes += int64(len(d.changed[i].Value)); d.changed[i].Aside != nil {
-				bytes += int64(d.changed[i].Aside.MemUsage())
-			}
-		}
-	}
-	return bytes
-}

@@ -118,6 +118,7 @@ type borrowing struct {
 
 	pipeline   pipelineState
 	recreated  []*borrowedKey // see lease_lending.go
+	firstBytes int64          // see lending_backlog.go
 	hasStreams bool           // see capture_transfer.go
 
 	hasKept  bool     // see lending_prepare.go
@@ -221,6 +222,9 @@ func (l *KeyLoans) run(tx *Across, loans []Loan, joiners int, slots []uint16, un
 	if !unchanged {
 		return TxChanged
 	}
+	if l.backlogged(loans) {
+		return TxAgain
+	}
 	b, ok := l.borrow(tx.ID, loans)
 	if !ok {
 		return TxOver // store.Do has looked
@@ -230,6 +234,8 @@ func (l *KeyLoans) run(tx *Across, loans []Loan, joiners int, slots []uint16, un
 	commands()
 	if joiners == 0 {
 		l.endBorrowing()
+	} else if l.m.allowance > 0 {
+		b.firstBytes = l.changedBytes(b)
 	}
 	return TxRan
 }

@@ -66,6 +66,9 @@ func (l *KeyLoans) join(id string, slots []uint16, follows bool, commands func()
 		outcome = TxAgain
 	case !l.servesAll(slots):
 		b.stopPipeline()
+	case l.outgrown(b):
+		outcome = TxAgain
+		b.stopPipeline()
 	default:
 		commands()
 		if outcome = TxRan; s != nil && (!s.wanted.any() || s.wanted.memory) {

@@ -56,6 +56,8 @@ func (s *shardState) needs(op *fsm.Op) (own, shared int64) {
 	demand := s.machine.Demand(op)
 	if n := s.machine.WriteBackBytes(op); n > leastShare {
 		own += (n + s.machine.KeyLoans.OwedBytes()) * transferCopies()
+	} else { // The shard limits their sum; see fsm/lending_backlog.go.
+		demand = max(demand, n*transferCopies())
 	}
 	switch {
 	case !s.machine.Level().Has(rules.Allowances): // Nothing would limit the sum.

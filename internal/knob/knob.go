@@ -135,6 +135,7 @@ const (
 	WrittenKeys
 	RegionWriters
 	ProcessMemory
+	WriteBackBacklog
 
 	count
 )
@@ -257,6 +258,8 @@ var Ranges = [count]Range{
 	WrittenKeys:     {"written-keys", 1, 4},
 	RegionWriters:   {"region-writers", 1, 4},
 	ProcessMemory:   {"process-memory", 8192, 16384}, // In MiB. Commands are checked, and all of them fit.
+
+	WriteBackBacklog: {"write-back-backlog", 512, 16384},
 }
 
 // values holds a value for each knob, or 0 for the production value.

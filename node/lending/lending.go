@@ -95,6 +95,8 @@ type Coordinator struct {
 	crowd       crowd
 	rejected    rejected
 	running     chan struct{} // see admit
+	backlogged  chan struct{} // See backlogTurn.
+	copying     atomic.Int64  // See copyingShare.
 	large       largeValues
 	links       knownLinks
 	serving     serving
@@ -131,8 +133,8 @@ func New(n Node, o Options) *Coordinator {
 	limit := func() int64 { return min(maxValues, budget.Memory()/16) }
 	return &Coordinator{n: n, opt: o, scratchPool: fsm.NewScratchPool(o.Machine), later: later{wake: make(chan struct{}, 1)}, large: largeValues{least: knob.LargeValue.Of(largeBytes)}, places: 16,
 		// Other nodes may still hold the numbers of an earlier process.
-		number:   rand.Uint64() >> 2,
-		running:  make(chan struct{}, maxRunningBatches),
+		number:  rand.Uint64() >> 2,
+		running: make(chan struct{}, maxRunningBatches), backlogged: make(chan struct{}, 1),
 		ownReads: budget.Following(limit), servedReads: budget.Following(limit),
 		ours: map[string]struct{}{}, asked: map[borrowing]*asked{}, looks: map[uint64]*look{}, recoverers: map[uint32]*recoverer{}}
 }

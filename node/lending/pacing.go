@@ -1,9 +1,13 @@
 package lending
 
 import (
+	"errors"
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/store"
 )
 
 // This file keeps a node's transactions from flooding the shards.
@@ -65,12 +69,75 @@ const (
 )
 
 // admit waits until another batch may run. done must follow.
-func (l *Coordinator) admit() (done func()) {
-	l.running <- struct{}{}
-	expiry := time.AfterFunc(batchCountsFor, func() { <-l.running })
+func (l *Coordinator) admit() (done func()) { return occupy(l.running, nil) }
+
+// occupy takes a place in a semaphore until done is called, but at most for batchCountsFor. It returns nil
+// after the timeout.
+func occupy(places chan struct{}, timeout <-chan time.Time) (done func()) {
+	select {
+	case places <- struct{}{}:
+	case <-timeout:
+		return nil
+	}
+	expiry := time.AfterFunc(batchCountsFor, func() { <-places })
 	return func() {
 		if expiry.Stop() {
-			<-l.running
+			<-places
 		}
+	}
+}
+
+// errBacklog means that a transaction has not run, because too many values are on their way between shards.
+var errBacklog = errors.New("earlier transfers between shards are not complete")
+
+// longestBacklog limits the retries after errBacklog.
+const longestBacklog = 30 * time.Second
+
+// The values of a node's running transactions may take the free memory divided by copyingShare. After
+// that, only those run that copy at most negligibleCopy bytes.
+const copyingShare, negligibleCopy = 32, 16 << 10
+
+// copiedInPlace returns the size of the values that have stayed with their participants, and that a command
+// with several keys may copy there.
+func copiedInPlace(loans []fsm.Loan, participants []part) (bytes int64) {
+	for i := range loans {
+		kept, _ := loans[i].Prepared()
+		sizes := map[string]int{}
+		for _, k := range kept {
+			sizes[string(k.Key)] = max(sizes[string(k.Key)], k.Bytes)
+		}
+		for _, k := range participants[i].keys {
+			if k.Tied {
+				bytes += int64(sizes[string(k.Key)])
+			}
+		}
+	}
+	return bytes
+}
+
+// A backlogTurn makes a node's transactions retry one at a time after errBacklog, in the order of their
+// arrival. They hold no key locks while they wait.
+type backlogTurn struct {
+	l        *Coordinator
+	deadline time.Time
+	release  func()
+}
+
+// await follows an attempt that ended with errBacklog, and returns the result of that attempt.
+func (t *backlogTurn) await(s *step) error {
+	if t.deadline.IsZero() {
+		if t.deadline = time.Now().Add(longestBacklog); s.Held == 0 { // Others would wait for its lock.
+			t.release = occupy(t.l.backlogged, time.After(longestBacklog))
+		}
+	}
+	if !time.Now().Before(t.deadline) {
+		return store.ErrOverloaded
+	}
+	return errBacklog
+}
+
+func (t *backlogTurn) end() {
+	if t.release != nil {
+		t.release()
 	}
 }

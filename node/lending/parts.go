@@ -149,7 +149,7 @@ func (l *Coordinator) retryUntil(budget *retry.Budget, try func() (waited time.D
 		switch waited, err := try(); {
 		case err == errAtOnce:
 			return dispatch.Advanced()
-		case err == store.ErrAllKeysLocked: // That lock has a limited lifetime.
+		case err == store.ErrAllKeysLocked, err == errBacklog: // Both last for a limited time.
 			return dispatch.Blocked()
 		case err == errAgain, errors.Is(err, store.ErrUnserved):
 			return dispatch.Failed(store.ErrNotLeader).After(waited)

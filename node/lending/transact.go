@@ -56,10 +56,13 @@ func (l *Coordinator) transact(s *step) error {
 		return nil
 	}
 	defer release()
-	counted := false
+	counted, turn := false, backlogTurn{l: l}
+	defer turn.end()
 	err := l.retryUntil(s.Budget, func() (time.Duration, error) {
 		waited, err := l.attempt(s)
 		switch {
+		case err == errBacklog:
+			err = turn.await(s)
 		case s.Held != 0 && (errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum)):
 			err = errLockLost
 		case s.Held == 0 && errors.Is(err, store.ErrUnserved):
@@ -236,6 +239,14 @@ func (l *Coordinator) once(members []*member, parts []part, to home, in order) (
 		l.giveBack(tx, r.lenders)
 		return waited, errAtOnce
 	}
+	if headroom.Limited() {
+		own := size + copiedInPlace(loans, r.lenders)
+		defer l.copying.Add(-own)
+		if l.copying.Add(own)-own > headroom.Allowance()/copyingShare && own > negligibleCopy {
+			l.giveBack(tx, r.lenders)
+			return waited, errBacklog
+		}
+	}
 	r.loans, r.now = loans, to.group != parts[len(parts)-1].group
 	sent := time.Now() // The coordinating shard, too, may wait for locks before it refuses.
 	var values []fsm.HeldKey
@@ -376,6 +387,8 @@ func (l *Coordinator) notRun(r *ready, outcomes []fsm.Outcome, err error) error 
 		err = errRefused
 	case err != nil: // home has not taken it
 		l.ticks.forget(r.tx.Home)
+	case outcomes[0] == fsm.TxAgain:
+		err = errBacklog
 	case outcomes[0] == fsm.TxChanged:
 		err = store.ErrWatched
 	case outcomes[0] == fsm.TxUnserved:

@@ -124,6 +124,27 @@ func TestMemoryLimitIsSharedByShards(t *testing.T) {
 	}
 }
 
+// TestMemoryLimitBoundsWriteBacks has many clients copy a value to other shards at the same time.
+func TestMemoryLimitBoundsWriteBacks(t *testing.T) {
+	n := startLimitedNodes(t, 3)
+	e2e.Must(t, n.Divide(t.Context(), 4))
+	value := make([]byte, 900_000)
+	_, _ = rand.NewChaCha8([32]byte{1}).Read(value) // It never fails.
+	for _, command := range []string{"COPY a ", "EVAL redis.call('COPY',unpack(KEYS)) 2 a "} {
+		e2e.Text(t, n.Addr(0), "FLUSHALL")
+		n.await("BF.RESERVE f 0.01 9000000", "OK")
+		e2e.Text(t, n.Addr(0), "SET", "a", string(value))
+		var clients sync.WaitGroup
+		for client := range 128 {
+			clients.Go(func() { n.pipeline(2, fmt.Sprint(command, client, ":{i}")) })
+		}
+		clients.Wait()
+		for i := range n.Len() {
+			e2e.Must(t, n.Node(i).Crashed())
+		}
+	}
+}
+
 // TestMemoryLimitAdmitsUnions combines rankings of the same 100,000 players from several shards.
 func TestMemoryLimitAdmitsUnions(t *testing.T) {
 	n := startLimitedNodes(t, 3)
@@ -171,12 +192,25 @@ func (c *memoryClient) step() {
 		c.grow(40)
 	case 1:
 		c.run(form, count, oneOf(c.r, anyTypeUses), kind.name)
+	case 4:
+		c.crowd(form, oneOf(c.r, slices.Concat(kind.uses, anyTypeUses)), kind.name)
 	case 2, 3:
 		c.run("alone", 1, oneOf(c.r, backgroundWork), "")
 		fallthrough
 	default:
 		c.run(form, count, oneOf(c.r, kind.uses), kind.name)
 	}
+}
+
+// crowd has many clients send the same command at once, each for other random keys.
+func (c *memoryClient) crowd(form, command, prefix string) {
+	var clients sync.WaitGroup
+	for i := range 48 {
+		other := *c
+		other.conn, other.r = e2e.DialNode(c.t, c.Cluster, i%c.Len()), rand.New(rand.NewPCG(c.r.Uint64(), 0))
+		clients.Go(func() { other.run(form, 1, command, prefix) })
+	}
+	clients.Wait()
 }
 
 func (c *memoryClient) key(prefix string) string { return prefix + strconv.Itoa(c.r.IntN(c.keys)) }

@@ -1,0 +1,58 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/quorate/quorate/internal/knob"
+	"github.com/quorate/quorate/slots/hashslot"
+)
+
+// A participant cannot refuse a write-back, and each one is in memory several times on its way. Under a
+// memory limit, the coordinating shard therefore turns transactions away with TxAgain while its pending
+// write-backs to their participants are large. Their nodes retry them (node/lending/pacing.go).
+//
+// The primary could instead add up estimates before it logs the transactions, but it has none for scripts.
+
+// backlogLimit returns how many bytes may be pending for an entry with the given allowance.
+func backlogLimit(allowance int64) int64 { return knob.WriteBackBacklog.Of64(allowance / 16) }
+
+// backlogged reports whether a transaction with these participants must wait.
+func (l *KeyLoans) backlogged(loans []Loan) bool {
+	return l.m.allowance > 0 && l.m.backlog < l.owedTo(func(shard uint32) bool {
+		return slices.ContainsFunc(loans, func(loan Loan) bool { return loan.Group == shard })
+	})
+}
+
+// outgrown reports whether the later transactions of a batch have added too much to its write-backs.
+func (l *KeyLoans) outgrown(b *borrowing) bool {
+	return l.m.allowance > 0 && l.changedBytes(b)-b.firstBytes > l.m.backlog
+}
+
+func (l *KeyLoans) changedBytes(b *borrowing) (bytes int64) {
+	for _, k := range b.order {
+		if !k.changed {
+			continue
+		}
+		if e := l.m.ks.DB(k.DB).Find(hashslot.Of(k.Key), k.Key); e != nil {
+			bytes += int64(e.MemUsage())
+		}
+	}
+	return bytes
+}
+
+// OwedBytes returns the size of the values in the shard's pending write-backs.
+func (l *KeyLoans) OwedBytes() int64 { return l.owedTo(func(uint32) bool { return true }) }
+
+func (l *KeyLoans) owedTo(counts func(shard uint32) bool) (bytes int64) {
+	for _, d := range l.debts {
+		if !counts(d.lender) {
+			continue
+		}
+		for i := range d.changed {
+			if bytes += int64(len(d.changed[i].Value)); d.changed[i].Aside != nil {
+				bytes += int64(d.changed[i].Aside.MemUsage())
+			}
+		}
+	}
+	return bytes
+}
