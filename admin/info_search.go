@@ -18,7 +18,9 @@ func searchFigures(a *Admin) (f metrics.SearchFigures) {
 					continue
 				}
 				info := x.Summary()
-				if info.Building {
+				if x.Stalled() != nil {
+					broken[x.Def.ID] = true
+				} else if info.Building {
 					building[x.Def.ID] = true
 				}
 				f.Bytes += info.Bytes

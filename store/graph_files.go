@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/internal/fsutil"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/vector"
 )
@@ -38,7 +39,7 @@ func (f *graphFiles) load(g *graph) {
 	}
 	file, err := os.Open(filepath.Join(f.dir, g.file))
 	if err == nil {
-		err = errors.Join(g.Load(file), file.Close())
+		err = errors.Join(g.loadIfFits(file), file.Close())
 	}
 	switch {
 	case err == nil:
@@ -47,6 +48,20 @@ func (f *graphFiles) load(g *graph) {
 	case !errors.Is(err, os.ErrNotExist) && !errors.Is(err, vector.ErrClosed):
 		f.log.Warn("cannot load vector graph, so it is being rebuilt", g.kind, g.name, "error", err)
 	}
+}
+
+// loadIfFits reserves memory for the content of the file, which Load checks before it uses any of it.
+func (g *graph) loadIfFits(file *os.File) error {
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	need := 3 * info.Size() // Its buffers grow.
+	if !headroom.Take(need) {
+		return errors.New("too little memory is free")
+	}
+	defer headroom.Give(need)
+	return g.Load(file)
 }
 
 // saveDue reports whether a graph should be saved. Unless the replica is closing, at least 1% must

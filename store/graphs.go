@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/search"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/vector"
 	"github.com/quorate/quorate/internal/vector/vectorset"
@@ -20,6 +21,7 @@ type graphs struct {
 	state   *shardState
 	startup *Startup
 	files   graphFiles
+	account func(*fsm.Machine)
 	wake    chan struct{}
 
 	all       []*graph                        // Owned by run.
@@ -73,7 +75,12 @@ func (gs *graphs) run(stop <-chan struct{}) {
 			again = time.After(knob.SaveGraphs.Time(saveInterval))
 		}
 		if gs.work(stop) {
-			wakeUp(gs.wake)
+			if wakeUp(gs.wake); headroom.Exhausted() { // The limit may have fallen.
+				gs.state.exclusively(func(m *fsm.Machine) {
+					m.Search().Relieve()
+					gs.account(m)
+				})
+			}
 		}
 		for _, g := range gs.all {
 			gs.files.save(g, false)

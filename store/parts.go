@@ -74,7 +74,7 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 	g.Search = Search{
 		state: state, primary: g, confirm: g.confirmReadable, account: g.Eviction.account, log: g.log, wake: wakeChannel(),
 		graphs: graphs{
-			state: state, startup: &g.Startup, wake: wakeChannel(),
+			state: state, startup: &g.Startup, account: g.Eviction.account, wake: wakeChannel(),
 			files: graphFiles{dir: o.Replica.Files.GraphDir, disk: o.Replica.Disk, log: g.log},
 		},
 	}

@@ -115,6 +115,10 @@ func (s *Search) Read(ctx context.Context, read IndexRead) (served *fsm.SlotSet,
 			return nil
 		}
 		incomplete := at.late && read.Incomplete || read.Suffices != nil && read.Suffices(x)
+		if stalled := x.Stalled(); stalled != nil && (read.Suffices == nil || !read.Suffices(x)) {
+			err = QueryError{stalled}
+			return nil
+		}
 		if obstacle = readObstacle(m, x, at.now, at.arrival, incomplete); obstacle == nil {
 			served, _ = m.Owned()
 			err = s.runLocked(ctx, x, read.Run)
@@ -210,14 +214,17 @@ func (s *Search) runLocked(ctx context.Context, x *search.Index, run func(*searc
 // Building reports whether an index does not have all keys yet.
 func (s *Search) Building() bool {
 	return s.state.usable(func(m *fsm.Machine) bool {
-		return slices.ContainsFunc(m.Search().All(), func(x *search.Index) bool { return !x.Built() && x.Err() == nil })
+		return slices.ContainsFunc(m.Search().All(), func(x *search.Index) bool { return !x.Built() && x.Err() == nil && x.Stalled() == nil })
 	})
 }
 
 // applied updates the indexes after the state has changed. The caller holds the shard's lock.
 func (s *Search) applied(m *fsm.Machine) {
 	if indexes := m.Search(); indexes.Exhausted == nil {
-		indexes.Exhausted, indexes.Freed = headroom.Exhausted, s.freed
+		indexes.Freed, indexes.Exhausted = s.freed, func() bool {
+			s.account(m) // The links of new vectors are counted before they are resident.
+			return headroom.Exhausted()
+		}
 	}
 	if !m.Search().Update() {
 		return

@@ -51,6 +51,13 @@ func (x *Index) hasNewFields(e *keyspace.Entry) bool {
 	})
 }
 
+// postsNewFields reports whether a document may have been indexed with the fields that are being built.
+func (x *Index) postsNewFields(d *document) bool {
+	return d.cells == nil || slices.ContainsFunc(x.Schema.Fields[x.complete:], func(f *schema.Field) bool {
+		return len(d.field(f.Number)) > 0
+	})
+}
+
 // CanAnswer reports whether the fields that a request reads from the index are complete.
 func (x *Index) CanAnswer(req *request.Request) bool {
 	if x.Built() || x.complete == 0 {

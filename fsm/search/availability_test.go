@@ -157,6 +157,25 @@ func TestIndexIsFreedWhenMemoryIsExhausted(t *testing.T) {
 	}
 }
 
+func TestOldFieldsSurviveAlterThatDoesNotFit(t *testing.T) {
+	f := filled(t, 1000)
+	for i := range 1000 {
+		f.hset(fmt.Sprint("doc", i), "long", strings.ReplaceAll(fmt.Sprint(rand.Perm(50)), " ", fmt.Sprint(" w", i, "x"))+" common")
+	}
+	size := f.MemUsage()
+	f.Exhausted = func() bool { return f.MemUsage() > size+1<<20 }
+	f.alter("long TEXT")
+	if f.finishWork(); f.index().Err() != nil || f.index().Stalled() == nil || f.MemUsage() > size*11/10 {
+		t.Fatalf("the index takes %d bytes instead of %d, with the error %v", f.MemUsage(), size, f.index().Err())
+	}
+	f.hset("doc-late", "t", "late", "long", "common")
+	f.expect("an old field", f.search("@t:late", "LIMIT 0 0"), "1")
+	f.Exhausted = nil
+	f.Rebuild(1 << 30)
+	f.finishWork()
+	f.expect("the new field", f.search("common", "LIMIT 0 0"), "1001")
+}
+
 func TestMemoryIsCheckedAtAnyGranularity(t *testing.T) {
 	const limit = 2 << 20
 	for indexes, words := range map[int]int{1: 50_000, 100: 500} {

@@ -37,7 +37,7 @@ func (s *Indexes) scan(db *database) {
 	db.cursor = s.ks.DB(db.number).Scan(db.cursor, keysPerStep, func(e *keyspace.Entry) {
 		db.scanned++
 		db.all.each(e.Key(), func(x *Index) {
-			if !x.Built() {
+			if x.passes > 0 {
 				s.change(x, func() { x.backfill(e) })
 			}
 		})
@@ -46,7 +46,7 @@ func (s *Indexes) scan(db *database) {
 		return
 	}
 	db.building = slices.DeleteFunc(db.building, func(x *Index) bool {
-		if x.passes--; x.passes == 0 {
+		if x.passes--; x.passes == 0 && x.stalled == nil {
 			x.complete = len(x.fields)
 		}
 		return x.passes <= 0
@@ -57,7 +57,7 @@ func (s *Indexes) scan(db *database) {
 func (x *Index) backfill(e *keyspace.Entry) {
 	if d := x.byKey[e.Key()]; d == nil {
 		x.reindex(strings.Clone(e.Key()), e)
-	} else if d.born <= x.extended && x.hasNewFields(e) {
+	} else if x.stalled == nil && d.born <= x.extended && x.hasNewFields(e) || x.stalled != nil && x.postsNewFields(d) {
 		x.preserve(d.key, e)
 		x.reindex(d.key, e)
 	}

@@ -31,6 +31,8 @@ var (
 
 // An extractor reads and validates all indexed values of a document, before the index changes.
 type extractor struct {
+	omitted int // The number of trailing fields that count as absent.
+
 	schema *schema.Schema
 
 	fields   []fieldValues
@@ -59,7 +61,7 @@ func (x *extractor) reset() {
 	if x.bytes > largestBuffer {
 		x.fields = nil
 	}
-	*x = extractor{schema: x.schema, fields: x.fields}
+	*x = extractor{schema: x.schema, fields: x.fields, omitted: x.omitted}
 }
 
 // extract reads the value of a key. It reports whether the index must track the key.
@@ -117,7 +119,7 @@ func (x *extractor) read(key string, c *content) {
 	if x.fields == nil {
 		x.fields = make([]fieldValues, len(x.schema.Fields))
 	}
-	for i, f := range x.schema.Fields {
+	for i, f := range x.schema.Fields[:len(x.fields)-x.omitted] {
 		if err := x.readField(c, f, &x.fields[i]); err != nil {
 			x.err = fmt.Errorf("field `%.80s`: %w", f.Name, err)
 			return

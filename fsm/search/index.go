@@ -62,11 +62,12 @@ type contents struct {
 	extractor extractor
 	cells     []uint32 // Reused.
 
-	complete  int    // The number of leading fields that are built.
-	extended  uint64 // The version at which the last field was added.
-	scanned   *int   // The count of keys of the scan that builds the other fields.
-	scanStart int    // Its value at the start.
-	passes    int    // How many passes of that scan must still end.
+	complete  int       // The number of leading fields that are built.
+	extended  uint64    // The version at which the last field was added.
+	scanned   *int      // The count of keys of the scan that builds the other fields.
+	scanStart int       // Its value at the start.
+	stalled   *shortage // Set if the other fields did not fit; see stall.
+	passes    int       // How many passes of that scan must still end.
 }
 
 // totals sums up live documents.
@@ -89,7 +90,7 @@ func (c *contents) define(def catalog.Index) *Index {
 	if x.adopt(def); x.err != nil {
 		return x
 	}
-	x.extractor, x.extended, x.passes = extractor{schema: x.Schema}, x.version, 0
+	x.extractor, x.extended, x.passes, x.stalled = extractor{schema: x.Schema}, x.version, 0, nil
 	for _, f := range x.Schema.Fields[len(x.fields):] {
 		switch f.Type {
 		case schema.Text, schema.Tag:

@@ -169,7 +169,7 @@ func (s *Indexes) arrange() {
 			db = &database{number: x.Def.DB}
 			s.databases = append(s.databases, db)
 		}
-		if db.all.add(x); !x.Built() {
+		if db.all.add(x); x.passes > 0 || !x.Built() && x.stalled == nil {
 			db.enroll(x)
 		}
 		x.now, s.bytes = s.now, s.bytes+x.MemUsage()

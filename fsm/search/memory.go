@@ -15,16 +15,16 @@ import (
 // checkInterval is the growth in bytes after which Indexes.Exhausted is asked again.
 const checkInterval = 256 << 10
 
-// A shortage records why an index was freed.
+// A shortage records why an index or its new fields were freed.
 type shortage struct {
-	name            string
+	what            string
 	bytes, keyBytes int64 // The sizes of the index and of the shard's keys at that time.
 }
 
 // Error implements error.
 func (e *shortage) Error() string {
-	return fmt.Sprintf("OOM index %.80q does not fit into the server's memory, and was freed at %d MiB. "+
-		"Raise the memory limit or delete data to have it rebuilt, or drop it without DD", e.name, e.bytes>>20)
+	return fmt.Sprintf("OOM %s does not fit into the server's memory, and was freed at %d MiB. "+
+		"Raise the memory limit or delete data to have it rebuilt, or drop the index without DD", e.what, e.bytes>>20)
 }
 
 // checkMemory frees indexes if the shard has grown and memory is exhausted.
@@ -33,7 +33,14 @@ func (s *Indexes) checkMemory() {
 	if s.checked = min(s.checked, size); size < s.checked+checkInterval || s.Exhausted == nil {
 		return
 	}
-	if s.checked = size; s.bytes < checkInterval || !s.Exhausted() {
+	s.checked = size
+	s.Relieve()
+}
+
+// Relieve frees indexes if memory is exhausted. Call it when memory may have become short although the
+// shard has not grown.
+func (s *Indexes) Relieve() {
+	if s.bytes < checkInterval || s.Exhausted == nil || !s.Exhausted() || s.stall() {
 		return
 	}
 	for goal := max(s.bytes-2*checkInterval, 0); s.bytes > goal; {
@@ -43,8 +50,32 @@ func (s *Indexes) checkMemory() {
 	}
 }
 
+// stall gives up the fields that FT.ALTER is adding, so that the older ones keep answering. Further
+// passes over the keys remove them from the documents. It reports whether there were any.
+func (s *Indexes) stall() (found bool) {
+	for _, x := range s.all {
+		if x.err != nil || x.complete == 0 || x.Built() || x.stalled != nil {
+			continue
+		}
+		x.stalled = &shortage{fmt.Sprintf("field %.80q of index %.80q", x.Schema.Fields[x.complete].Name, x.Def.Name), x.MemUsage(), s.ks.Used()}
+		x.extractor.omitted, x.passes, found = len(x.fields)-x.complete, 2, true
+		if s.Freed != nil {
+			s.Freed(x.stalled)
+		}
+	}
+	return found
+}
+
+// Stalled returns why the fields that the index lacks are not being built, or nil.
+func (x *Index) Stalled() error {
+	if x.stalled == nil {
+		return nil
+	}
+	return x.stalled
+}
+
 func (s *Indexes) free(x *Index) {
-	why := &shortage{x.Def.Name, x.MemUsage(), s.ks.Used()}
+	why := &shortage{fmt.Sprintf("index %.80q", x.Def.Name), x.MemUsage(), s.ks.Used()}
 	if x.close(why); s.Freed != nil {
 		s.Freed(why)
 	}
@@ -80,7 +111,7 @@ func (s *Indexes) expendable() (found *Index) {
 func (s *Indexes) LacksMemory() bool {
 	return slices.ContainsFunc(s.all, func(x *Index) bool {
 		_, ok := x.err.(*shortage)
-		return ok
+		return ok || x.stalled != nil
 	})
 }
 
@@ -90,12 +121,20 @@ func (s *Indexes) Rebuild(room int64) (started bool) {
 	const margin = 1.5
 	for i, x := range s.all {
 		why, ok := x.err.(*shortage)
-		if !ok {
+		if x.err == nil && x.stalled != nil {
+			why = x.stalled
+		} else if !ok {
 			continue
 		}
 		remaining := min(1, float64(s.ks.Used()+1)/float64(why.keyBytes+1))
-		if need := int64(margin * remaining * float64(why.bytes)); need < room {
-			s.all[i], room, started = newIndex(s.ks, s.defined[i]), room-need, true
+		need := int64(margin*remaining*float64(why.bytes)) - x.MemUsage()
+		if need >= room {
+			continue
+		}
+		if room, started = room-need, true; ok {
+			s.all[i] = newIndex(s.ks, s.defined[i])
+		} else {
+			s.all[i] = x.contents.define(s.defined[i])
 		}
 	}
 	if started {

@@ -147,6 +147,10 @@ func TestMemoryLimitStopsIndexBuild(t *testing.T) {
 	for i := range 8 {
 		create += fmt.Sprintf(" v AS v%d VECTOR FLAT 6 TYPE FLOAT32 DIM 4096 DISTANCE_METRIC L2", i)
 	}
+	n.pipeline(1, "JSON.SET points $ ["+strings.Repeat("[1,2],", 60000)+"[1,2]]") // Its links are touched only later.
+	n.pipeline(1, "FT.CREATE graph ON JSON SCHEMA $[*] AS v VECTOR HNSW 8 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2 M 512")
+	n.await("FT.SEARCH graph * LIMIT 0 0", "OOM index")
+	n.pipeline(1, "FT.DROPINDEX graph")
 	n.pipeline(1, create)
 	n.await(count, "OOM index")
 	n.restart()
