@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"runtime"
@@ -190,6 +191,29 @@ func TestScriptPaysForGrowth(t *testing.T) {
 		script := "for i = 1, 20000 do redis.call(" + write + ") end return redis.call('STRLEN', 'a')"
 		if reply := p.apply(0, p.op("EVAL", script, "1", "a")); string(reply) != ":10020001\r\n" {
 			t.Errorf("%s: %q", write, reply)
+		}
+	}
+}
+
+// TestScriptPaysForWork compares commands that use a part of a large value with those that scan it.
+func TestScriptPaysForWork(t *testing.T) {
+	p := newPair(t, plain)
+	p.level = rules.Newest
+	p.doWords("SETRANGE b 1000000 x")
+	p.doWords("XGROUP CREATE x g 0 MKSTREAM")
+	p.doWords("JSON.SET j $ []")
+	p.apply(0, p.op("EVAL", `for i = 1, 5000 do local m = cjson.encode(i .. string.rep('x', 200))
+		redis.call('RPUSH', 'l', m) redis.call('ZADD', 'z', 0, m) redis.call('XADD', 'x', i, 'f', m)
+		redis.call('HSET', 'h', i, m) redis.call('JSON.ARRAPPEND', 'j', '$', m) end`, "0"))
+	budget := Op{Cmd: writeNamed("#BUDGET"), Slot: -1, Args: bytes.Fields([]byte("#budget 1000000 100000000"))}
+	for line, scans := range map[string]bool{
+		"LINDEX l -1": false, "LRANGE l 0 0": false, "LSET l 0 x": false, "LPOS l x MAXLEN 5": false, "HSCAN h 0": false,
+		"ZRANGEBYLEX z - + LIMIT 0 1": false, "XPENDING x g": false, "BITCOUNT b 0 9": false, "JSON.GET j $[7]": false,
+		"LPOS l y": true, "LREM l 1 y": true, "BITCOUNT b": true, "BITPOS b 1": true, "HSCAN h 0 MATCH y COUNT 9999": true,
+	} {
+		args := append([]string{"EVAL", "for i = 1, 400 do redis.call(unpack(ARGV)) end", "0"}, strings.Fields(line)...)
+		if reply := p.apply(0, budget, p.op(args...)); strings.Contains(string(reply), "more steps") != scans || (reply[0] == '-') != scans {
+			t.Errorf("%s: %q", line, reply)
 		}
 	}
 }

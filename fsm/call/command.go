@@ -63,6 +63,7 @@ type Command struct {
 	Metered bool
 	// Seeks has the effect of Metered from rules.Allowances on. The command goes directly to the elements
 	// that it changes or returns, so its arguments, its reply or their insertion pay for its work.
+	// The handler reports any others that it passes with Scanned.
 	Seeks bool
 	// Quadratic means that a script is charged for the product of the values' sizes, not their sum.
 	Quadratic bool

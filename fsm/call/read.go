@@ -66,6 +66,13 @@ func (c *ReadCall) RequireLog() { c.env.NeedsLog = true }
 // The number of steps must be the same on all replicas.
 func (c *ReadCall) AddWork(steps int64) { c.env.Work += steps }
 
+// Scanned is AddWork for a command that Seeks. A step is one element, or 64 bytes.
+func (c *ReadCall) Scanned(steps int64) {
+	if c.Level().Has(rules.Allowances) {
+		c.AddWork(max(steps, 0))
+	}
+}
+
 // WorkDone returns a counter that AddWork raises. Only differences within one command are meaningful.
 func (c *ReadCall) WorkDone() int64 { return c.env.Work }
 

@@ -141,6 +141,12 @@ func (l *List) insertAt(pivot, value []byte, after bool, lim *Limits) bool {
 // last -count, or all if count is zero, and returns how many (Redis 7.0 docs
 // for LREM).
 func (l *List) Remove(count int, value []byte) (removed int) {
+	removed, _ = l.RemoveCounting(count, value)
+	return removed
+}
+
+// RemoveCounting is like Remove, but also returns how many elements are in the nodes that it has searched.
+func (l *List) RemoveCounting(count int, value []byte) (removed, compared int) {
 	value = slices.Clone(value) // it may lie in the list
 	limit := max(count, -count)
 	if limit <= 0 { // zero, or the integer that has no opposite
@@ -148,17 +154,19 @@ func (l *List) Remove(count int, value []byte) (removed int) {
 	}
 	if count >= 0 {
 		for i := 0; i < l.nodes.len() && removed < limit; i++ {
+			compared += int(l.nodes.all()[i].count)
 			removed += l.removeIn(i, value, limit-removed)
 		}
 	} else {
 		for i := l.nodes.len() - 1; i >= 0 && removed < limit; i-- {
+			compared += int(l.nodes.all()[i].count)
 			removed += l.removeLastIn(i, value, limit-removed)
 		}
 	}
 	if removed > 0 {
 		l.nodes.removeEmpty()
 	}
-	return removed
+	return removed, compared
 }
 
 // removeIn takes the first limit elements equal to value out of node i, which

@@ -121,7 +121,7 @@ var hashCommands = []*call.Command{
 		Syntax:  "key field increment",
 		Summary: "Adds a number to the floating point number in a field of a hash; a missing field counts as 0.",
 	}},
-	{Read: hrandfield, Spec: command.Spec{
+	{Read: hrandfield, Seeks: true, Spec: command.Spec{
 		Name: "HRANDFIELD", Arity: -2, Flags: command.ReadOnly, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "hash", Since: "6.2.0", Complexity: "O(N) where N is the number of fields returned",
@@ -129,7 +129,7 @@ var hashCommands = []*call.Command{
 		Summary: "Returns random fields of a hash.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Read: hscan, Options: []call.Option{call.LoneScanOption("NOVALUES")}, Spec: command.Spec{
+	{Read: hscan, Options: []call.Option{call.LoneScanOption("NOVALUES")}, Seeks: true, Spec: command.Spec{
 		Name: "HSCAN", Arity: -3, Flags: command.ReadOnly, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "hash", Since: "2.8.0", Complexity: "O(1) a call, O(N) for a whole walk where N is the number of fields of the hash",

@@ -33,7 +33,7 @@ func hscan(c *call.ReadCall) {
 	}
 	n := 0
 	next := h.Scan(cursor, o.Count, func(field, value []byte) {
-		if o.Matches(field) {
+		if c.Scanned(1 + int64(len(field))/64); o.Matches(field) {
 			c.Bulk(field)
 			if n++; !o.KeysOnly {
 				c.Bulk(value)

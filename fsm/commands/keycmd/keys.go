@@ -129,7 +129,7 @@ var keyCommands = []*call.Command{
 			"After calling them, a script can only read, and needs `EVAL_RO` or `FCALL_RO` for " +
 			"undeclared keys of other shards. It cannot call them inside `ONCE` or `FENCE ATTACH`.",
 	}, Sub: []*call.Command{
-		{Read: objectIdletime, Bound: true, Spec: command.Spec{
+		{Read: objectIdletime, Bound: true, Seeks: true, Spec: command.Spec{
 			Name: "IDLETIME", Arity: 3, Flags: command.ReadOnly, ACL: command.Keyspace,
 			Keys:  []command.KeySpec{{Flags: command.KeyRO, Pos: 2, Step: 1}},
 			Group: "generic", Since: "2.2.3", Complexity: "O(1)",
@@ -142,7 +142,7 @@ var keyCommands = []*call.Command{
 			Group: "generic", Since: "6.2.0", Complexity: "O(1)",
 			Summary: "Lists the subcommands.",
 		}},
-		{Read: objectFreq, Bound: true, Spec: command.Spec{
+		{Read: objectFreq, Bound: true, Seeks: true, Spec: command.Spec{
 			Name: "FREQ", Arity: 3, Flags: command.ReadOnly, ACL: command.Keyspace,
 			Keys:  []command.KeySpec{{Flags: command.KeyRO, Pos: 2, Step: 1}},
 			Group: "generic", Since: "4.0.0", Complexity: "O(1)",
@@ -150,7 +150,7 @@ var keyCommands = []*call.Command{
 			Summary: "Returns how often a key is accessed, on a logarithmic scale.",
 			Tips:    []string{"nondeterministic_output"},
 		}},
-		{Read: objectEncoding, Bound: true, Spec: command.Spec{
+		{Read: objectEncoding, Bound: true, Seeks: true, Spec: command.Spec{
 			Name: "ENCODING", Arity: 3, Flags: command.ReadOnly, ACL: command.Keyspace,
 			Keys:  []command.KeySpec{{Flags: command.KeyRO, Pos: 2, Step: 1}},
 			Group: "generic", Since: "2.2.3", Complexity: "O(1)",
@@ -158,7 +158,7 @@ var keyCommands = []*call.Command{
 			Summary: "Returns the name of the encoding that the value at a key has.",
 			Tips:    []string{"nondeterministic_output"},
 		}},
-		{Read: objectRefcount, Bound: true, Spec: command.Spec{
+		{Read: objectRefcount, Bound: true, Seeks: true, Spec: command.Spec{
 			Name: "REFCOUNT", Arity: 3, Flags: command.ReadOnly, ACL: command.Keyspace,
 			Keys:  []command.KeySpec{{Flags: command.KeyRO, Pos: 2, Step: 1}},
 			Group: "generic", Since: "2.2.3", Complexity: "O(1)",

@@ -18,7 +18,7 @@ var memoryCommands = []*call.Command{
 			"structures are 0.\n" +
 			"`DOCTOR` and `MALLOC-STATS` return different text than in Redis.",
 	}, Sub: []*call.Command{
-		{Read: memoryUsage, Bound: true, Spec: command.Spec{
+		{Read: memoryUsage, Bound: true, Seeks: true, Spec: command.Spec{
 			Name: "USAGE", Arity: -3, Flags: command.ReadOnly,
 			Keys:  []command.KeySpec{{Flags: command.KeyRO, Pos: 2, Step: 1}},
 			Group: "server", Since: "4.0.0", Complexity: "O(1)",

@@ -10,21 +10,21 @@ import (
 
 // listBlockingCommands are the list commands that can wait for elements.
 var listBlockingCommands = []*call.Command{
-	{Write: blpop, Extents: call.PopExtents(keyspace.KindList), Wait: blpopWait, Spec: command.Spec{
+	{Write: blpop, Extents: call.PopExtents(keyspace.KindList), Wait: blpopWait, Seeks: true, Spec: command.Spec{
 		Name: "BLPOP", Arity: -3, Flags: command.Write | command.NoScript | command.Blocking, ACL: command.List,
 		Keys:  pop.KeysBeforeTimeout,
 		Group: "list", Since: "2.0.0", Complexity: "O(N) where N is the number of keys",
 		Syntax:  "key [key ...] timeout",
 		Summary: "Pops the first element of the first non-empty list, blocking until one is available.",
 	}},
-	{Write: brpop, Extents: call.PopExtents(keyspace.KindList), Wait: blpopWait, Spec: command.Spec{
+	{Write: brpop, Extents: call.PopExtents(keyspace.KindList), Wait: blpopWait, Seeks: true, Spec: command.Spec{
 		Name: "BRPOP", Arity: -3, Flags: command.Write | command.NoScript | command.Blocking, ACL: command.List,
 		Keys:  pop.KeysBeforeTimeout,
 		Group: "list", Since: "2.0.0", Complexity: "O(N) where N is the number of keys",
 		Syntax:  "key [key ...] timeout",
 		Summary: "Pops the last element of the first non-empty list, blocking until one is available.",
 	}},
-	{Write: brpoplpush, Extents: moveExtents, Wait: brpoplpushWait, Spec: command.Spec{
+	{Write: brpoplpush, Extents: moveExtents, Wait: brpoplpushWait, Seeks: true, Spec: command.Spec{
 		Name: "BRPOPLPUSH", Arity: 4, Flags: command.Write | command.DenyOOM | command.NoScript | command.Blocking, ACL: command.List,
 		Deprecated: "6.2.0", ReplacedBy: "`BLMOVE` with `RIGHT` and `LEFT`",
 		Keys:  moveKeys,
@@ -32,21 +32,21 @@ var listBlockingCommands = []*call.Command{
 		Syntax:  "source destination timeout",
 		Summary: "Moves the last element of a list to the front of another and returns it, blocking until one is available. Superseded by BLMOVE.",
 	}},
-	{Write: blmove, Extents: moveExtents, Wait: blmoveWait, Spec: command.Spec{
+	{Write: blmove, Extents: moveExtents, Wait: blmoveWait, Seeks: true, Spec: command.Spec{
 		Name: "BLMOVE", Arity: 6, Flags: command.Write | command.DenyOOM | command.NoScript | command.Blocking, ACL: command.List,
 		Keys:  moveKeys,
 		Group: "list", Since: "6.2.0", Complexity: "O(1)",
 		Syntax:  "source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout",
 		Summary: "Moves an element from one end of a list to one end of another and returns it, blocking until one is available.",
 	}},
-	{Write: blmovem, Extents: multiMoveExtents, Wait: blmovemWait, Needs: multiMoveNeeds, Allocates: multiMoveBytes, Level: rules.LaterCommands, Spec: command.Spec{
+	{Write: blmovem, Extents: multiMoveExtents, Wait: blmovemWait, Needs: multiMoveNeeds, Allocates: multiMoveBytes, Level: rules.LaterCommands, Seeks: true, Spec: command.Spec{
 		Name: "BLMOVEM", Arity: -6, Flags: command.Write | command.DenyOOM | command.Blocking, ACL: command.List,
 		Keys:  moveKeys,
 		Group: "list", Since: "8.10.0", Complexity: "O(N) where N is the number of elements moved",
 		Syntax:  "source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout [<COUNT count | EXACTLY count> <OBO | BULK>]",
 		Summary: "Moves elements from one end of a list to one end of another and returns them, blocking until enough are available.",
 	}},
-	{Write: blmpop, Extents: call.MultiPopExtents(keyspace.KindList, 2), Wait: blmpopWait, Spec: command.Spec{
+	{Write: blmpop, Extents: call.MultiPopExtents(keyspace.KindList, 2), Wait: blmpopWait, Seeks: true, Spec: command.Spec{
 		Name: "BLMPOP", Arity: -5, Flags: command.Write | command.Blocking | command.MovableKeys, ACL: command.List,
 		Keys: []command.KeySpec{{Flags: command.KeyRW | command.KeyAccess | command.KeyDelete,
 			Pos: 2, NumKeys: true, NumPos: 0, FirstKey: 1, Step: 1}},

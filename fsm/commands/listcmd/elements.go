@@ -3,6 +3,7 @@ package listcmd
 import (
 	"github.com/quorate/quorate/fsm/call"
 	"github.com/quorate/quorate/fsm/converge"
+	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/listpack"
 )
 
@@ -36,6 +37,7 @@ func lindex(c *call.ReadCall) {
 		return
 	}
 	var scratch listpack.Scratch
+	c.Scanned(seekSteps(l, index))
 	if value, ok := l.Index(int(index), &scratch); ok {
 		c.Bulk(value)
 	} else {
@@ -61,6 +63,7 @@ func lset(c *call.WriteCall) {
 	if !ok {
 		return
 	}
+	c.Scanned(seekSteps(l, index))
 	if !l.Set(int(index), c.Args[3], c.Limits()) {
 		c.Error(errOutOfRange)
 		return
@@ -127,6 +130,7 @@ func lrange(c *call.ReadCall) {
 		return
 	}
 	mark, n := c.Mark(), 0
+	c.Scanned(seekSteps(l, start))
 	l.Range(int(start), int(stop), func(value []byte) bool {
 		c.Bulk(value)
 		n++
@@ -157,7 +161,8 @@ func lrem(c *call.WriteCall) {
 			c.Record(key, converge.Remove(gone))
 		}
 	}
-	removed := l.Remove(int(count), c.Args[3])
+	removed, compared := l.RemoveCounting(int(count), c.Args[3])
+	c.Scanned(int64(min(compared+l.Nodes(), l.MemUsage()/64)))
 	if removed > 0 {
 		c.Shrunk('l', "lrem", key, l.Len())
 		c.AddChanges(removed - 1)
@@ -193,4 +198,11 @@ func ltrim(c *call.WriteCall) {
 		c.AddChanges(before - l.Len() - 1)
 	}
 	c.OK()
+}
+
+// seekSteps estimates how many nodes lie between an index and the nearer end.
+func seekSteps(l *keyspace.List, index int64) int64 {
+	n := int64(max(l.Len(), 1))
+	distance := min(max(index, -(index+1)), n)
+	return min(distance, n-distance) * int64(l.Nodes()) / n
 }

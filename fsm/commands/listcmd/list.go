@@ -79,7 +79,7 @@ var listCommands = []*call.Command{
 		Syntax:  "source destination <LEFT | RIGHT> <LEFT | RIGHT>",
 		Summary: "Moves an element from one end of a list to one end of another and returns it.",
 	}},
-	{Write: lmovem, Extents: multiMoveExtents, Needs: multiMoveNeeds, Allocates: multiMoveBytes, Level: rules.LaterCommands, Spec: command.Spec{
+	{Write: lmovem, Extents: multiMoveExtents, Needs: multiMoveNeeds, Allocates: multiMoveBytes, Level: rules.LaterCommands, Seeks: true, Spec: command.Spec{
 		Name: "LMOVEM", Arity: -5, Flags: command.Write | command.DenyOOM, ACL: command.List,
 		Keys:  moveKeys,
 		Group: "list", Since: "8.10.0", Complexity: "O(N) where N is the number of elements moved",
@@ -101,28 +101,28 @@ var listCommands = []*call.Command{
 		Syntax:  "key",
 		Summary: "Returns the number of elements of a list.",
 	}},
-	{Read: lindex, Spec: command.Spec{
+	{Read: lindex, Seeks: true, Spec: command.Spec{
 		Name: "LINDEX", Arity: 3, Flags: command.ReadOnly, ACL: command.List,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "list", Since: "1.0.0", Complexity: "O(N) where N is how far the element is from the nearer end",
 		Syntax:  "key index",
 		Summary: "Returns the element of a list at an index.",
 	}},
-	{Read: lrange, Spec: command.Spec{
+	{Read: lrange, Seeks: true, Spec: command.Spec{
 		Name: "LRANGE", Arity: 4, Flags: command.ReadOnly, ACL: command.List,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "list", Since: "1.0.0", Complexity: "O(S+N) where S is how far the first element is from the nearer end and N the number of elements returned",
 		Syntax:  "key start stop",
 		Summary: "Returns the elements of a list between two indexes.",
 	}},
-	{Read: lpos, Spec: command.Spec{
+	{Read: lpos, Seeks: true, Spec: command.Spec{
 		Name: "LPOS", Arity: -3, Flags: command.ReadOnly, ACL: command.List,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "list", Since: "6.0.6", Complexity: "O(N) where N is the number of elements compared, at most MAXLEN",
 		Syntax:  "key element [RANK rank] [COUNT num-matches] [MAXLEN len]",
 		Summary: "Returns the indexes of matching elements in a list.",
 	}},
-	{Write: lset, Mutations: lsetMutations, Spec: command.Spec{
+	{Write: lset, Mutations: lsetMutations, Seeks: true, Spec: command.Spec{
 		Name: "LSET", Arity: 4, Flags: command.Write | command.DenyOOM, ACL: command.List,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "list", Since: "1.0.0", Complexity: "O(N) where N is how far the element is from the nearer end",
@@ -136,7 +136,7 @@ var listCommands = []*call.Command{
 		Syntax:  "key <BEFORE | AFTER> pivot element",
 		Summary: "Inserts an element into a list, before or after the first occurrence of another element.",
 	}},
-	{Write: lrem, Scatter: call.ScattersCount(2), Spec: command.Spec{
+	{Write: lrem, Scatter: call.ScattersCount(2), Seeks: true, Spec: command.Spec{
 		Name: "LREM", Arity: 4, Flags: command.Write, ACL: command.List,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyDelete),
 		Group: "list", Since: "1.0.0", Complexity: "O(N+M) where N is the length of the list and M the number of elements removed",

@@ -52,6 +52,7 @@ func lpos(c *call.ReadCall) {
 			}
 			return o.maxLen == 0 || compared < o.maxLen
 		})
+		c.Scanned(min(compared, int64(l.MemUsage()/64)))
 	}
 	switch {
 	case o.counted:

@@ -87,7 +87,7 @@ var setCommands = []*call.Command{
 		Summary: "Returns random members of a set.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Read: sscan, Spec: command.Spec{
+	{Read: sscan, Seeks: true, Spec: command.Spec{
 		Name: "SSCAN", Arity: -3, Flags: command.ReadOnly, ACL: command.Set,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "set", Since: "2.8.0", Complexity: "O(1) a call, O(N) for a whole walk where N is the number of members of the set",
@@ -356,7 +356,7 @@ func sscan(c *call.ReadCall) {
 	}
 	n := 0
 	next := s.Scan(cursor, o.Count, func(member []byte) {
-		if o.Matches(member) {
+		if c.Scanned(1 + int64(len(member))/64); o.Matches(member) {
 			c.Bulk(member)
 			n++
 		}

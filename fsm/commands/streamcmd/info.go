@@ -34,6 +34,9 @@ func xpending(c *call.ReadCall) {
 	case len(c.Args) == 3:
 		replyPendingSummary(&c.Request, g)
 	default:
+		if call.IsWord(c.Args[3], "IDLE") {
+			c.Scanned(int64(g.Pending()))
+		}
 		replyPending(c, g, &q)
 	}
 }

@@ -25,7 +25,7 @@ var streamCommands = []*call.Command{
 			"`DUMP` payloads. RDB files and backups have them in a field that only Quorate reads.",
 		Tips: []string{"nondeterministic_output"},
 	}},
-	{Write: xtrim, Capture: call.Consumes, Options: referenceOptions(nil), Spec: command.Spec{
+	{Write: xtrim, Capture: call.Consumes, Options: referenceOptions(nil), Seeks: true, Spec: command.Spec{
 		Name: "XTRIM", Arity: -4, Flags: command.Write, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRW|command.KeyDelete, ""),
 		Group: "stream", Since: "5.0.0", Complexity: "O(N) where N is the number of entries removed",
@@ -97,7 +97,7 @@ var streamCommands = []*call.Command{
 		Syntax:  "key end start [COUNT count]",
 		Summary: "Returns the entries of a stream between two IDs, in reverse order.",
 	}},
-	{Read: xread, Extents: readExtents(false), Capture: call.ReadsEntries, Blocks: xreadBlocks, Spec: command.Spec{
+	{Read: xread, Extents: readExtents(false), Capture: call.ReadsEntries, Blocks: xreadBlocks, Seeks: true, Spec: command.Spec{
 		Name: "XREAD", Arity: -4, Flags: command.ReadOnly | command.Blocking | command.MovableKeys, ACL: command.Stream,
 		Keys:  streamsKeys(1),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N + M) for each stream where N is the number of its entries and M how many are returned",
@@ -105,7 +105,7 @@ var streamCommands = []*call.Command{
 		Summary: "Returns the entries of streams after the given IDs.",
 		Differs: "Replicas in cluster mode do not support `BLOCK`. A missing stream causes one `keymiss` event, where Redis sends two.",
 	}},
-	{Write: xreadgroup, Allocates: deliveryBytes, MayNeed: mayDeliverMany, Extents: readExtents(true), Capture: call.ReadsEntries | call.Consumes, Blocks: xreadgroupBlocks, Options: []call.Option{{Word: "CLAIM", From: 1, Level: rules.LaterCommands, End: claimOptionEnd}}, ChangesReadKeys: true, Spec: command.Spec{
+	{Write: xreadgroup, Allocates: deliveryBytes, MayNeed: mayDeliverMany, Extents: readExtents(true), Capture: call.ReadsEntries | call.Consumes, Blocks: xreadgroupBlocks, Options: []call.Option{{Word: "CLAIM", From: 1, Level: rules.LaterCommands, End: claimOptionEnd}}, ChangesReadKeys: true, Seeks: true, Spec: command.Spec{
 		Name: "XREADGROUP", Arity: -7, Flags: command.Write | command.Blocking | command.MovableKeys, ACL: command.Stream,
 		Keys:  streamsKeys(4),
 		Group: "stream", Since: "5.0.0", Complexity: "O(log N + M) for each stream where N is the number of its entries and M how many are returned",
@@ -148,7 +148,7 @@ var streamCommands = []*call.Command{
 			"the machine's memory.",
 		Tips: []string{"nondeterministic_output"},
 	}},
-	{Read: xpending, Spec: command.Spec{
+	{Read: xpending, Seeks: true, Spec: command.Spec{
 		Name: "XPENDING", Arity: -3, Flags: command.ReadOnly, ACL: command.Stream,
 		Keys:  streamKey(command.KeyRO|command.KeyAccess, ""),
 		Group: "stream", Since: "5.0.0", Complexity: "O(N) where N is the number of entries returned, or looked at with IDLE, or of consumers",
@@ -180,14 +180,14 @@ var xgroupCommands = []*call.Command{
 		Syntax:  "key groupname <id | $> [MKSTREAM] [ENTRIESREAD entries_read]",
 		Summary: "Makes a consumer group.",
 	}},
-	{Write: xgroupCreateConsumer, Capture: call.Consumes, Spec: command.Spec{
+	{Write: xgroupCreateConsumer, Capture: call.Consumes, Seeks: true, Spec: command.Spec{
 		Name: "CREATECONSUMER", Arity: 5, Flags: command.Write | command.DenyOOM, ACL: command.Stream,
 		Keys:  streamSubKey(command.KeyRW | command.KeyInsert),
 		Group: "stream", Since: "6.2.0", Complexity: "O(1)",
 		Syntax:  "key groupname consumername",
 		Summary: "Makes a consumer of a group.",
 	}},
-	{Write: xgroupDelConsumer, Scatter: call.ScattersAll, Capture: call.Consumes, Spec: command.Spec{
+	{Write: xgroupDelConsumer, Scatter: call.ScattersAll, Capture: call.Consumes, Seeks: true, Spec: command.Spec{
 		Name: "DELCONSUMER", Arity: 5, Flags: command.Write, ACL: command.Stream,
 		Keys:  streamSubKey(command.KeyRW | command.KeyDelete),
 		Group: "stream", Since: "5.0.0", Complexity: "O(N) where N is the number of the consumer's pending entries",
@@ -216,7 +216,7 @@ var xgroupCommands = []*call.Command{
 }
 
 var xinfoCommands = []*call.Command{
-	{Read: xinfoConsumers, Spec: command.Spec{
+	{Read: xinfoConsumers, Seeks: true, Spec: command.Spec{
 		Name: "CONSUMERS", Arity: 4, Flags: command.ReadOnly, ACL: command.Stream,
 		Keys:  streamSubKey(command.KeyRO | command.KeyAccess),
 		Group: "stream", Since: "5.0.0", Complexity: "O(N) where N is the number of consumers",
@@ -224,7 +224,7 @@ var xinfoCommands = []*call.Command{
 		Summary: "Lists the consumers of a group.",
 		Tips:    []string{"nondeterministic_output"},
 	}},
-	{Read: xinfoGroups, Spec: command.Spec{
+	{Read: xinfoGroups, Seeks: true, Spec: command.Spec{
 		Name: "GROUPS", Arity: 3, Flags: command.ReadOnly, ACL: command.Stream,
 		Keys:  streamSubKey(command.KeyRO | command.KeyAccess),
 		Group: "stream", Since: "5.0.0", Complexity: "O(N) where N is the number of groups",

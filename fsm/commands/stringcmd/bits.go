@@ -24,7 +24,7 @@ var bitCommands = []*call.Command{
 		Syntax:  "key offset",
 		Summary: "Returns one bit of the string at a key.",
 	}},
-	{Read: bitcount, Options: []call.Option{bitcountStart}, Spec: command.Spec{
+	{Read: bitcount, Options: []call.Option{bitcountStart}, Seeks: true, Spec: command.Spec{
 		Name: "BITCOUNT", Arity: -2, Flags: command.ReadOnly, ACL: command.Bitmap,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "bitmap", Since: "2.6.0", Complexity: "O(N) where N is the length of the range",
@@ -32,7 +32,7 @@ var bitCommands = []*call.Command{
 		Summary: "Counts the bits that are set in the string at a key, or in a range of it.",
 		Differs: "`end` is optional, as in Valkey. Redis 7.0 requires it after `start`.",
 	}},
-	{Read: bitpos, Spec: command.Spec{
+	{Read: bitpos, Seeks: true, Spec: command.Spec{
 		Name: "BITPOS", Arity: -3, Flags: command.ReadOnly, ACL: command.Bitmap,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "bitmap", Since: "2.8.7", Complexity: "O(N) where N is the length of the range",

@@ -34,6 +34,7 @@ func bitcount(c *call.ReadCall) {
 		c.Error(call.ErrSyntax)
 		return
 	} else if n == 2 {
+		c.Scanned(int64(len(s)) * 8 / bitsPerStep)
 		c.Int(countBits(s, 0, int64(len(s))*8))
 		return
 	}
@@ -58,6 +59,7 @@ func bitcount(c *call.ReadCall) {
 		}
 	}
 	from, to := bitRange(s, start, end, unit)
+	c.Scanned((to - from) / bitsPerStep)
 	c.Int(countBits(s, from, to))
 }
 
@@ -163,6 +165,11 @@ func bitpos(c *call.ReadCall) {
 	}
 	from, to := bitRange(s, start, end, unit)
 	pos := findBit(s, from, to, byte(bit))
+	if pos < 0 {
+		c.Scanned((to - from) / bitsPerStep)
+	} else {
+		c.Scanned((pos - from) / bitsPerStep)
+	}
 	if pos < 0 && bit == 0 && from < to && len(c.Args) < 5 {
 		pos = to
 	}
@@ -214,3 +221,6 @@ func checkBitRange(c *call.ReadCall, i int) bool {
 	}
 	return ok
 }
+
+// bitsPerStep converts a range of bits for call.ReadCall.Scanned.
+const bitsPerStep = 64 * 8

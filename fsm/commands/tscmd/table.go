@@ -88,7 +88,7 @@ func incrementCommand(name string, sign float64, summary string) *call.Command {
 
 func rangeCommand(name string, reverse bool, summary string) *call.Command {
 	read := func(c *call.ReadCall) { readRange(c, reverse) }
-	return &call.Command{Read: read, ReadsLinks: true, ByPattern: hasLatest, Spec: command.Spec{
+	return &call.Command{Read: read, Seeks: true, ReadsLinks: true, ByPattern: hasLatest, Spec: command.Spec{
 		Name: name, Arity: -4, Flags: command.ReadOnly, Keys: command.FirstArg(reads),
 		Syntax: "key " + timeseries.RangeSyntax, Summary: summary,
 		Complexity: "O(N) where N is the number of samples in the range",

@@ -91,7 +91,7 @@ var Family = call.Family{Types: []*keyspace.ObjectType{objectType}, Commands: co
 		Syntax:     "key [count]",
 		Summary:    "Returns random elements of a vector set.",
 	}},
-	{Read: listRange, Spec: command.Spec{
+	{Read: listRange, Seeks: true, Spec: command.Spec{
 		Name: "VRANGE", Arity: -4, Flags: command.ReadOnly, Since: "8.4.0",
 		Complexity: "O(log N + M) where M is the number of returned elements",
 		Syntax:     "key start end [count]",

@@ -23,7 +23,7 @@ var zsetBlockingCommands = []*call.Command{
 		Syntax:  "key [key ...] timeout",
 		Summary: "Pops the highest-scoring member of the first non-empty sorted set, blocking until one is available.",
 	}},
-	{Write: bzmpop, Scatter: call.ScattersCount(1), Extents: call.MultiPopExtents(keyspace.KindZSet, 2), Wait: bzmpopWait, Spec: command.Spec{
+	{Write: bzmpop, Scatter: call.ScattersCount(1), Extents: call.MultiPopExtents(keyspace.KindZSet, 2), Wait: bzmpopWait, Seeks: true, Spec: command.Spec{
 		Name: "BZMPOP", Arity: -5, Flags: command.Write | command.Blocking | command.MovableKeys, ACL: command.SortedSet,
 		Keys: []command.KeySpec{{Flags: command.KeyRW | command.KeyAccess | command.KeyDelete,
 			Pos: 2, NumKeys: true, NumPos: 0, FirstKey: 1, Step: 1}},

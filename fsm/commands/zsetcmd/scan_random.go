@@ -36,7 +36,7 @@ func zscan(c *call.ReadCall) {
 	small := z.Encoding() == "listpack"
 	var buf [32]byte
 	next := z.Scan(cursor, o.Count, func(member []byte, score float64) {
-		if o.Matches(member) {
+		if c.Scanned(1 + int64(len(member))/64); o.Matches(member) {
 			c.Bulk(member)
 			if n++; !o.KeysOnly {
 				c.Bulk(appendScanScore(c, buf[:0], score, small))

@@ -136,7 +136,7 @@ var zsetCommands = []*call.Command{
 		Syntax:  "key max min [WITHSCORES] [LIMIT offset count]",
 		Summary: "Returns the members of a sorted set in a range of scores, the highest score first.",
 	}},
-	{Read: zrangebylex, Spec: command.Spec{
+	{Read: zrangebylex, Seeks: true, Spec: command.Spec{
 		Name: "ZRANGEBYLEX", Arity: -4, Flags: command.ReadOnly, ACL: command.SortedSet,
 		Deprecated: "6.2.0", ReplacedBy: "`ZRANGE` with `BYLEX`",
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
@@ -146,7 +146,7 @@ var zsetCommands = []*call.Command{
 		Differs: "If the scores differ, the result is unspecified, as in Redis, but it is " +
 			"the same on every replica.",
 	}},
-	{Read: zrevrangebylex, Spec: command.Spec{
+	{Read: zrevrangebylex, Seeks: true, Spec: command.Spec{
 		Name: "ZREVRANGEBYLEX", Arity: -4, Flags: command.ReadOnly, ACL: command.SortedSet,
 		Deprecated: "6.2.0", ReplacedBy: "`ZRANGE` with `REV` and `BYLEX`",
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
@@ -168,7 +168,7 @@ var zsetCommands = []*call.Command{
 		Syntax:  "key min max",
 		Summary: "Removes the members of a sorted set in a range of scores.",
 	}},
-	{Write: zremrangebylex, Scatter: call.ScattersAll, Spec: command.Spec{
+	{Write: zremrangebylex, Scatter: call.ScattersAll, Seeks: true, Spec: command.Spec{
 		Name: "ZREMRANGEBYLEX", Arity: 4, Flags: command.Write, ACL: command.SortedSet,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyDelete),
 		Group: "sorted-set", Since: "2.8.9", Complexity: "O(log(N)+M*log(N)) where N is the size of the sorted set and M the number of members removed",
@@ -206,7 +206,7 @@ var zsetCommands = []*call.Command{
 			"64 MiB, which can happen with a large negative count.",
 		Tips: []string{"nondeterministic_output"},
 	}},
-	{Read: zscan, Options: []call.Option{call.LoneScanOption("NOSCORES")}, Spec: command.Spec{
+	{Read: zscan, Options: []call.Option{call.LoneScanOption("NOSCORES")}, Seeks: true, Spec: command.Spec{
 		Name: "ZSCAN", Arity: -3, Flags: command.ReadOnly, ACL: command.SortedSet,
 		Keys:  command.FirstArg(command.KeyRO | command.KeyAccess),
 		Group: "sorted-set", Since: "2.8.0", Complexity: "O(1) a call, O(N) for a whole walk where N is the size of the sorted set",
