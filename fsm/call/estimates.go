@@ -29,7 +29,7 @@ func Elements(e *keyspace.Entry) int {
 	return 0
 }
 
-// A member of a large set takes memberBytes beside its text, and a score adds scoreBytes.
+// memberBytes is what a member of a large set takes beside its text, and a score adds scoreBytes.
 const memberBytes, scoreBytes = 56, 40
 
 // sourceSizes yields the bytes that each source's members take in a large result, and its entry or nil.
@@ -85,10 +85,10 @@ func bytesNotIn(other, e *keyspace.Entry) (bytes int64) {
 		}
 		return true
 	}
-	switch e.Kind() {
-	case keyspace.KindSet:
+	if e.Kind() == keyspace.KindSet {
 		e.Set().Each(count)
-	case keyspace.KindZSet:
+	}
+	if e.Kind() == keyspace.KindZSet {
 		e.ZSet().Range(0, e.ZSet().Len(), false, func(member []byte, _ float64) bool { return count(member) })
 	}
 	return bytes

@@ -93,7 +93,7 @@ var errBacklog = errors.New("earlier transfers between shards are not complete")
 // longestBacklog limits the retries after errBacklog.
 const longestBacklog = 30 * time.Second
 
-// The values of a node's running transactions may take the free memory divided by copyingShare. After
+// copyingShare divides the free memory to give what a node's running transactions may copy. Beyond
 // that, only those run that copy at most negligibleCopy bytes.
 const copyingShare, negligibleCopy = 32, 16 << 10
 
