@@ -137,7 +137,7 @@ func graphsOf(m *fsm.Machine) (found []*graph, files []string) {
 				g.file = fmt.Sprintf("%016x-%d.hnsw", x.Def.ID, field.Number) // FT.ALTER keeps both.
 				files = append(files, g.file)
 			}
-			if !x.Lacks(field) {
+			if !x.Lacks(field) || x.Stalled() != nil && vectors.Len() == 0 { // Work returns its pages.
 				found = append(found, g)
 			}
 		}

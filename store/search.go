@@ -114,8 +114,9 @@ func (s *Search) Read(ctx context.Context, read IndexRead) (served *fsm.SlotSet,
 		if x, err = s.findLocked(read.IndexRef); err != nil {
 			return nil
 		}
-		incomplete := at.late && read.Incomplete || read.Suffices != nil && read.Suffices(x)
-		if stalled := x.Stalled(); stalled != nil && (read.Suffices == nil || !read.Suffices(x)) {
+		stalled := x.Stalled()
+		incomplete := (at.late || stalled != nil) && read.Incomplete || read.Suffices != nil && read.Suffices(x)
+		if stalled != nil && !incomplete {
 			err = QueryError{stalled}
 			return nil
 		}

@@ -158,9 +158,14 @@ func TestIndexIsFreedWhenMemoryIsExhausted(t *testing.T) {
 }
 
 func TestOldFieldsSurviveAlterThatDoesNotFit(t *testing.T) {
+	alterWithoutMemory(t, 1000, 50)
+	alterWithoutMemory(t, 2, 30_000) // Memory runs out within a document.
+}
+
+func alterWithoutMemory(t *testing.T, docs, words int) {
 	f := filled(t, 1000)
-	for i := range 1000 {
-		f.hset(fmt.Sprint("doc", i), "long", strings.ReplaceAll(fmt.Sprint(rand.Perm(50)), " ", fmt.Sprint(" w", i, "x"))+" common")
+	for i := range docs {
+		f.hset(fmt.Sprint("doc", i), "long", strings.ReplaceAll(fmt.Sprint(rand.Perm(words)), " ", fmt.Sprint(" w", i, "x"))+" common")
 	}
 	size := f.MemUsage()
 	f.Exhausted = func() bool { return f.MemUsage() > size+1<<20 }
@@ -173,7 +178,7 @@ func TestOldFieldsSurviveAlterThatDoesNotFit(t *testing.T) {
 	f.Exhausted = nil
 	f.Rebuild(1 << 30)
 	f.finishWork()
-	f.expect("the new field", f.search("common", "LIMIT 0 0"), "1001")
+	f.expect("the new field", f.search("common", "LIMIT 0 0"), fmt.Sprint(docs+1))
 }
 
 func TestMemoryIsCheckedAtAnyGranularity(t *testing.T) {

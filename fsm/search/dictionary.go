@@ -15,6 +15,8 @@ import (
 
 // A dictionary indexes a TEXT or TAG field. Each cell is the number of a term, or gap.
 type dictionary struct {
+	stalled bool // See Indexes.stall.
+
 	field     *schema.Field
 	stopWords map[string]bool
 	grow      func(int64)    // Counts the memory of terms.
@@ -64,6 +66,9 @@ func (d *dictionary) stem(t *term) string {
 }
 
 func (d *dictionary) intern(s spelling) uint32 {
+	if d.stalled {
+		s.text = "-" // The current document needs no more terms, because a later pass removes this field.
+	}
 	if t := d.byText[s]; t != nil {
 		return t.number
 	}

@@ -50,8 +50,8 @@ type contents struct {
 	bytes   int64
 	nanos   int64 // Spent on indexing.
 
-	exhausted func() bool // Indexes.Exhausted.
-	checked   int64       // The value of bytes when memory was last checked.
+	owner   *Indexes // Nil if memory is not checked.
+	checked int64    // The value of bytes when memory was last checked.
 
 	version uint64 // Counts the versions of documents.
 	readers readers
@@ -91,6 +91,7 @@ func (c *contents) define(def catalog.Index) *Index {
 		return x
 	}
 	x.extractor, x.extended, x.passes, x.stalled = extractor{schema: x.Schema}, x.version, 0, nil
+	x.omitFields(0)
 	for _, f := range x.Schema.Fields[len(x.fields):] {
 		switch f.Type {
 		case schema.Text, schema.Tag:

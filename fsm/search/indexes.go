@@ -108,7 +108,7 @@ func (s *Indexes) change(x *Index, step func()) {
 		s.checkMemory()
 	}()
 	defer s.contain(x)
-	x.exhausted, x.checked = s.Exhausted, x.bytes
+	x.owner, x.checked = s, x.bytes
 	step()
 }
 

@@ -3,6 +3,7 @@ package search
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 )
 
@@ -58,13 +59,27 @@ func (s *Indexes) stall() (found bool) {
 			continue
 		}
 		x.stalled = &shortage{fmt.Sprintf("field %.80q of index %.80q", x.Schema.Fields[x.complete].Name, x.Def.Name), x.MemUsage(), s.ks.Used()}
-		x.extractor.omitted, x.passes, found = len(x.fields)-x.complete, 2, true
+		x.omitFields(len(x.fields) - x.complete)
+		x.passes, s.checked, found = 2, math.MaxInt64, true // Only further growth frees the whole index.
 		if s.Freed != nil {
 			s.Freed(x.stalled)
 		}
 	}
 	return found
 }
+
+// omitFields stops indexing the last n fields.
+func (x *Index) omitFields(n int) {
+	x.extractor.omitted = n
+	for i, f := range x.fields {
+		if d, ok := f.(*dictionary); ok {
+			d.stalled = i >= len(x.fields)-n
+		}
+	}
+}
+
+// retracting reports whether some documents may still have incomplete values of stalled fields.
+func (x *Index) retracting() bool { return x.stalled != nil && x.passes > 0 }
 
 // Stalled returns why the fields that the index lacks are not being built, or nil.
 func (x *Index) Stalled() error {
@@ -86,10 +101,10 @@ type outOfMemory struct{}
 
 // countTerm accounts for a new or deleted term. The terms of one document can take 40 times its size.
 func (c *contents) countTerm(bytes int64) {
-	if c.bytes += bytes; c.exhausted == nil || c.bytes < c.checked+4*checkInterval {
+	if c.bytes += bytes; c.owner == nil || c.owner.Exhausted == nil || c.bytes < c.checked+4*checkInterval {
 		return
 	}
-	if c.checked = c.bytes; c.exhausted() {
+	if c.checked = c.bytes; c.owner.Exhausted() && !c.owner.stall() {
 		panic(outOfMemory{})
 	}
 }
@@ -121,7 +136,7 @@ func (s *Indexes) Rebuild(room int64) (started bool) {
 	const margin = 1.5
 	for i, x := range s.all {
 		why, ok := x.err.(*shortage)
-		if x.err == nil && x.stalled != nil {
+		if x.err == nil && x.stalled != nil && !x.retracting() {
 			why = x.stalled
 		} else if !ok {
 			continue
