@@ -204,11 +204,13 @@ func TestScriptPaysForWork(t *testing.T) {
 	p.doWords("JSON.SET j $ []")
 	p.apply(0, p.op("EVAL", `for i = 1, 5000 do local m = cjson.encode(i .. string.rep('x', 200))
 		redis.call('RPUSH', 'l', m) redis.call('ZADD', 'z', 0, m) redis.call('XADD', 'x', i, 'f', m)
+		for k = 0, 9 do redis.call('TS.ADD', 't', 10 * i + k, math.random()) end
 		redis.call('HSET', 'h', i, m) redis.call('JSON.ARRAPPEND', 'j', '$', m) end`, "0"))
 	budget := Op{Cmd: writeNamed("#BUDGET"), Slot: -1, Args: bytes.Fields([]byte("#budget 1000000 100000000"))}
 	for line, scans := range map[string]bool{
 		"LINDEX l -1": false, "LRANGE l 0 0": false, "LSET l 0 x": false, "LPOS l x MAXLEN 5": false, "HSCAN h 0": false,
 		"ZRANGEBYLEX z - + LIMIT 0 1": false, "XPENDING x g": false, "BITCOUNT b 0 9": false, "JSON.GET j $[7]": false,
+		"XTRIM x MAXLEN 9999": false, "XTRIM x MAXLEN 0 ACKED": true, "TS.RANGE t 1 5": false, "TS.RANGE t - + FILTER_BY_VALUE 0 0": true,
 		"LPOS l y": true, "LREM l 1 y": true, "BITCOUNT b": true, "BITPOS b 1": true, "HSCAN h 0 MATCH y COUNT 9999": true,
 	} {
 		args := append([]string{"EVAL", "for i = 1, 400 do redis.call(unpack(ARGV)) end", "0"}, strings.Fields(line)...)

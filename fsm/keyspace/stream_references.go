@@ -65,6 +65,9 @@ func (s *Stream) TrimReferred(t StreamTrim, gone func(id StreamID)) (removed int
 			from, more = n.id.Next()
 		}
 		ids := s.removable(n, &t, maxLen)
+		if t.Searched != nil {
+			t.Searched(count * int64(max(len(s.groups), 1)))
+		}
 		s.removeIn(p, ids, int(count))
 		removed += int64(len(ids))
 		for _, id := range ids {

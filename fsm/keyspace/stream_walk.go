@@ -245,6 +245,9 @@ type StreamTrim struct {
 	References StreamReferences // KeepReferences for Trim: see TrimReferred
 
 	Gone func(StreamID) // hears of each entry that is removed; may be nil
+
+	// Searched, if set, is told how many references TrimReferred may have looked up in each node.
+	Searched func(lookups int64)
 }
 
 // Trim removes entries from the front and returns how many.

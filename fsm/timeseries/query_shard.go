@@ -135,7 +135,6 @@ func (q *Query) Part(matches []Match, pause func() error) (b []byte, _ error) {
 // Run evaluates the query on a shard that serves all slots, and returns the input for Reply. It
 // also returns the steps to charge a script. All replicas get the same outcome.
 func (q *Query) Run(shard Shard) (all []Result, steps int64, err error) {
-	const bytesPerStep = 64 // As for the keys of TS.RANGE.
 	matches, err := q.Select(shard)
 	for _, m := range matches {
 		if q.kind == MRange || q.kind == MRevRange {

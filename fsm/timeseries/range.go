@@ -59,6 +59,19 @@ func (q *Range) Brief(s *Series) bool {
 	return j-i <= 2
 }
 
+// ScanSteps returns what a script pays for the chunks that Evaluate may read without returning their
+// samples.
+func (q *Range) ScanSteps(s *Series) int64 {
+	i, j := s.overlapping(q.from, q.to)
+	if !q.byValue && q.times == nil && q.aggregators == nil {
+		j = min(j, i+1)
+	}
+	return min(int64(j-i)*chunkSamples, int64(s.MemUsage())/bytesPerStep)
+}
+
+// bytesPerStep gives the price of reading a whole series.
+const bytesPerStep = 64
+
 // Evaluate reads the range from a series.
 func (q *Range) Evaluate(s *Series, budget *Budget) (rows Rows, err error) {
 	if q.read(&rows, s, budget); *budget < 0 {

@@ -212,6 +212,7 @@ func (c entryDeletion) propagateDeleted(ids []keyspace.StreamID) {
 
 // trim trims the stream for XADD or XTRIM with a policy, and returns the number of deleted entries.
 func (c entryDeletion) trim(t keyspace.StreamTrim) (removed int64) {
+	t.Searched = c.Scanned
 	if c.policy == keyspace.KeepReferences {
 		removed = c.s.Trim(t)
 	} else {

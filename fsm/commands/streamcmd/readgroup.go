@@ -132,6 +132,7 @@ func createConsumer(c *call.WriteCall, g *keyspace.StreamGroup, name []byte) *ke
 func (c delivery) claimed(i int, consumer *keyspace.StreamConsumer) bool {
 	r := c.r
 	key, s, g := r.keys[i], r.streams[i], r.groups[i]
+	c.Scanned(min(int64(g.Pending()), int64(s.MemUsage()/64)))
 	var idle []keyspace.StreamID
 	if c.IsCapture(key) { // A trimmed entry is delivered as a reset.
 		idle = g.Idle(c.Clock()-r.minIdle, c.Clock(), r.count, func(keyspace.StreamID) bool { return true })
