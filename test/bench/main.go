@@ -4,6 +4,7 @@
 //	go run ./test/bench [-cells ...] [-targets ...] [-delay DURATION] [-plot FILE.svg]
 //	go run ./test/bench -plot FILE.svg -plot-from FILE.json
 //	go run ./test/bench -memory
+//	go run ./test/bench -scale KEYS [-only PHASE,PHASE] [-targets ...] [-seconds N] [-plot FILE.svg]
 //	go run ./test/bench -families
 //	go run ./test/bench [-families] -profile FILE
 //	go run ./test/bench -restart [-restart-keys N,N]
@@ -66,6 +67,7 @@ type options struct {
 	memory      bool
 	regions     bool
 	memoryKeys  int
+	scaleKeys   int
 	families    bool
 	only, peer  string
 	transfers   bool
@@ -134,6 +136,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) (err error
 	}
 	if o.families {
 		return runFamilies(ctx, o, o.only, out, progress)
+	}
+	if o.scaleKeys > 0 {
+		return runScale(ctx, o, out, progress)
 	}
 	if o.stall {
 		return runStall(ctx, o, out, progress)
@@ -234,6 +239,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	dir := fs.String("dir", os.TempDir(), "where the servers' directories are created; should be a real disk")
 	asJSON := fs.Bool("json", false, "print JSON instead of tables")
 	memory := fs.Bool("memory", false, "measure memory with data of several shapes instead of speed")
+	scale := fs.Int("scale", 0, "measure memory, latency, restarts and resharding with this many `keys`; -only selects phases, and -seconds defaults to 30")
 	regions := fs.Bool("regions", false, "measure writes and memory with regions and without, and how late a copy is")
 	families := fs.Bool("families", false, "measure commands of every family on one node without persistence")
 	only := fs.String("only", "", "with -families: those whose family or command contains one of these words, separated by |; with -memory: shapes whose name contains this; with -stall or -failover: such servers; with -leases: speed or failover; with -changes: latency, fanout or throughput")
@@ -273,7 +279,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	}
 	o := options{window: time.Duration(*seconds * float64(time.Second)), rounds: *rounds, settle: *settle, dir: *dir,
 		delay: *delay, plot: *plot, plotFrom: *plotFrom, leases: *leases, leaseCount: *leaseCount, leaseTTL: *leaseTTL, changes: *changes, readers: *readers,
-		portBase: *portBase, json: *asJSON, memory: *memory, regions: *regions, memoryKeys: *memoryKeys,
+		portBase: *portBase, json: *asJSON, memory: *memory, regions: *regions, memoryKeys: *memoryKeys, scaleKeys: *scale,
 		families: *families, only: *only, peer: *peer, restart: *restart, backups: *backups, backupBytes: *backupBytes,
 		stall: *stall, stallKeys: *stallKeys, stallInFour: *stallInFour, stallRate: *stallRate, failover: *failover,
 		transfers: *transfers, queue: *queue, scripts: *scripts, lua: *lua, moves: *moves, moveKeys: *moveKeys, moveSize: *moveSize, idle: *idle, clients: *clients}
@@ -307,6 +313,12 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	}
 	if !given["targets"] && (o.plot != "" || o.delay != 0) {
 		*targets = defaultReplicatedTargets
+	}
+	if o.scaleKeys > 0 && !given["targets"] {
+		*targets = defaultScaleTargets
+	}
+	if o.scaleKeys > 0 && !given["seconds"] {
+		o.window = defaultScaleWindow
 	}
 	if err := o.checkLeaseFlags(fs, given); err != nil {
 		return o, err

@@ -66,6 +66,8 @@ type plot struct {
 
 func (o *options) checkPlotFlags(fs *flag.FlagSet) error {
 	switch {
+	case o.scaleKeys > 0:
+		return allowOnly(fs, "scale", scaleFlags)
 	case o.plotFrom != "" && o.plot == "":
 		return errors.New("-plot-from needs -plot FILE for the output")
 	case o.plotFrom != "":
@@ -162,11 +164,16 @@ func (p *plot) draw(delayMs float64) string {
 	counts := strings.ReplaceAll(strings.Trim(fmt.Sprint(p.clients), "[]"), " ", ", ")
 	p.printf(`<text x="%d" y="%d">%s. Points: %s clients. Lower and further right is better.</text>`,
 		plotWidth/2, height-12, network, counts)
+	return p.image("Median latency against throughput", height)
+}
+
+// image returns the complete SVG file.
+func (p *plot) image(title string, height int) string {
 	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" role="img"
  font-family="Helvetica, Arial, sans-serif" font-size="14" text-anchor="middle" fill="%s">
-<title>Median latency against throughput</title>
+<title>%s</title>
 %s</svg>
-`, plotWidth, height, textColor, p.body.String())
+`, plotWidth, height, textColor, title, p.body.String())
 }
 
 // drawLegend returns the height of the legend.
