@@ -7,20 +7,6 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Entry is one key with its value and expiry. There are many: it has 48 bytes,
-// so that no two cache lines are needed for most.
-type Entry struct {
-	Name // Spare is the place in the expiry heap plus one; 0: none
-	Value
-	at int64 // expiry, Unix ms; 0: none
-}
-
-// SetValue gives the key another value.
-func (e *Entry) SetValue(v Value) { e.become(v) }
-
-// ExpireAt returns the expiry as Unix time in milliseconds, or 0 for none.
-func (e *Entry) ExpireAt() int64 { return e.at }
-
 // DB is one numbered database: a dictionary per hash slot.
 type DB struct {
 	slots   []Dense[Entry] // nil while the database was never written
@@ -31,6 +17,9 @@ type DB struct {
 	used    int64            // bytes, by Entry.MemUsage, of all entries but those that are open
 	owners  map[uint64]int64 // bytes of used by whom they are for; nil: nobody has a share
 	labels  *labelIndex      // nil while no key has a label
+
+	compaction compaction
+	expirySum  [2]int64 // The sums of the high and low halves of all expiry times.
 
 	observers []observer // see Keyspace.ObserveOwner
 	tree      []int32    // Fenwick tree over the slots' key counts, for random keys

@@ -231,9 +231,7 @@ func (d *Dense[E]) Reserve(n int) {
 	if n = min(n, mostSmall); n <= cap(d.items) || d.large != nil {
 		return
 	}
-	items := make([]E, len(d.items), n)
-	copy(items, d.items)
-	d.items = items
+	d.items = append(slices.Grow([]E(nil), n), d.items...)
 }
 
 // prepare makes room for the next element where n are expected in all: for eight times as
@@ -250,14 +248,26 @@ func (d *Dense[E]) prepare(n int) {
 	}
 }
 
-// grow makes room for more elements: for a quarter more, where append would
-// double. Of the keyspace's dictionaries there are thousands, and the room that
-// none of them needs would be the largest part of their memory.
-func (d *Dense[E]) grow() {
-	n := len(d.items)
-	items := append([]E(nil), make([]E, n+max(n/4, 2))...) // all of what the allocator rounds up to
-	copy(items, d.items)
-	d.items = items[:n]
+// grow makes room for a quarter more elements, where append would double.
+func (d *Dense[E]) grow() { d.resize(len(d.items) / 4) }
+
+// fit precedes Add, and trim follows Delete, in a dictionary whose unused capacity matters more than
+// the time for copying. The keyspace has thousands, which together are most of the heap.
+func (d *Dense[E]) fit() {
+	if n := len(d.items); n == cap(d.items) && d.large == nil {
+		d.resize(n / 16)
+	}
+}
+
+func (d *Dense[E]) trim() {
+	if n := len(d.items); cap(d.items) > n+n/2+indexed {
+		d.resize(n / 16)
+	}
+}
+
+// resize leaves room for at least that many more elements, and for what the allocator rounds up to.
+func (d *Dense[E]) resize(spare int) {
+	d.items = append(slices.Grow([]E(nil), len(d.items)+max(spare, 2)), d.items...)
 }
 
 // shrink gives memory back when three quarters of it are unused.

@@ -23,7 +23,7 @@ func TestElementsBeginWithName(t *testing.T) {
 			t.Errorf("%s has its Name at %d", name, offset)
 		}
 	}
-	if size := unsafe.Sizeof(Entry{}); size != 48 {
+	if size := unsafe.Sizeof(Entry{}); size != 32 {
 		t.Errorf("an entry has %d bytes", size)
 	}
 }

@@ -1,13 +1,20 @@
 package keyspace
 
-// expires is a binary min-heap of the keys that have an expiry, ordered by
+// expires is a min-heap of the keys that have an expiry, ordered by
 // (expiry, database, key). The order is total, so the sequence in which keys
 // come due is the same on every replica whatever the heap looks like inside.
 // Each entry knows its place in the heap.
 type expires struct {
-	ks   *Keyspace
-	heap []due
+	ks     *Keyspace
+	chunks []*[dueChunk]due // One slice would stall the shard whenever it grows, and never shrink.
+	n      int
 }
+
+// dueChunk is the number of items in a chunk. Each item has dueChildren instead of two,
+// because moving an item writes to its key.
+const dueChunk, dueChildren = 512, 4
+
+func (x *expires) item(i int) *due { return &x.chunks[uint(i)/dueChunk][uint(i)%dueChunk] }
 
 // due locates an entry: the position in a slot's dictionary changes when the
 // dictionary fills a hole, and Keyspace keeps it right.
@@ -32,73 +39,76 @@ func (x *expires) less(a, b *due) bool {
 
 // until returns how many items below heap index i, itself included, are due at now.
 func (x *expires) until(i int, now int64) int {
-	if i >= len(x.heap) || x.heap[i].at > now {
+	if i >= x.n || x.item(i).at > now {
 		return 0 // and so are all below it
 	}
-	return 1 + x.until(2*i+1, now) + x.until(2*i+2, now)
+	count := 1
+	for c := range dueChildren {
+		count += x.until(dueChildren*i+1+c, now)
+	}
+	return count
 }
 
 func (x *expires) push(d due) {
-	x.heap = append(x.heap, d)
-	x.up(len(x.heap) - 1)
+	if x.n == len(x.chunks)*dueChunk {
+		x.chunks = append(x.chunks, new([dueChunk]due))
+	}
+	x.n++
+	x.place(x.n-1, d)
 }
 
 // remove takes out the item at heap index i.
 func (x *expires) remove(i int) {
-	x.entry(&x.heap[i]).Spare = 0
-	last := len(x.heap) - 1
-	if i != last {
-		x.heap[i] = x.heap[last]
+	if x.n--; i != x.n {
+		x.place(i, *x.item(x.n))
 	}
-	x.heap = x.heap[:last]
-	if i != last {
-		x.down(i)
-		x.up(i)
+	if spare := len(x.chunks) - 1; x.n <= (spare-1)*dueChunk {
+		x.chunks[spare] = nil
+		x.chunks = x.chunks[:spare]
 	}
 }
 
 // change gives the item at heap index i another expiry.
 func (x *expires) change(i int, at int64) {
-	later := at > x.heap[i].at
-	x.heap[i].at = at
-	if later {
-		x.down(i)
-	} else {
-		x.up(i)
+	d := *x.item(i)
+	d.at = at
+	x.place(i, d)
+}
+
+// rebuild passes all items to keep, which may change them, and drops those for which it returns false.
+func (x *expires) rebuild(keep func(*due) bool) {
+	old := *x
+	x.chunks, x.n = nil, 0
+	for i := range old.n {
+		if d := old.item(i); keep(d) {
+			x.push(*d)
+		}
 	}
 }
 
-func (x *expires) up(i int) {
-	for i > 0 {
-		parent := (i - 1) / 2
-		if !x.less(&x.heap[i], &x.heap[parent]) {
+// place fills the vacant index i, and stores d where it belongs above or below that.
+func (x *expires) place(i int, d due) {
+	start := i
+	for ; i > 0 && x.less(&d, x.item((i-1)/dueChildren)); i = (i - 1) / dueChildren {
+		x.store(i, *x.item((i - 1) / dueChildren))
+	}
+	for first := dueChildren*i + 1; i >= start && first < x.n; first = dueChildren*i + 1 {
+		least := first
+		for c := first + 1; c < min(first+dueChildren, x.n); c++ {
+			if x.less(x.item(c), x.item(least)) {
+				least = c
+			}
+		}
+		if !x.less(x.item(least), &d) {
 			break
 		}
-		x.heap[i], x.heap[parent] = x.heap[parent], x.heap[i]
-		x.settle(i)
-		i = parent
+		x.store(i, *x.item(least))
+		i = least
 	}
-	x.settle(i)
+	x.store(i, d)
 }
 
-func (x *expires) down(i int) {
-	for {
-		child := 2*i + 1
-		if child >= len(x.heap) {
-			break
-		}
-		if r := child + 1; r < len(x.heap) && x.less(&x.heap[r], &x.heap[child]) {
-			child = r
-		}
-		if !x.less(&x.heap[child], &x.heap[i]) {
-			break
-		}
-		x.heap[i], x.heap[child] = x.heap[child], x.heap[i]
-		x.settle(i)
-		i = child
-	}
-	x.settle(i)
+func (x *expires) store(i int, d due) {
+	*x.item(i) = d
+	x.entry(&d).trailer().setPosition(i)
 }
-
-// settle notes in the entry at heap index i where it is.
-func (x *expires) settle(i int) { x.entry(&x.heap[i]).Spare = uint32(i + 1) }

@@ -26,6 +26,7 @@ type Keyspace struct {
 	freed     []freed       // in the order in which it was
 	flushed   []*slab.Arena // of databases that are gone
 	justFreed int           // since Settle
+	compacted int           // how many databases the current pass of Compact has finished
 	moves     uint64        // counts what may move entries in memory
 }
 
@@ -164,7 +165,7 @@ func (ks *Keyspace) Expect(db, keys, slots int) {
 func (ks *Keyspace) Add(db int, slot uint16, key []byte, v Value) *Entry {
 	d, e := ks.add(db, slot, key)
 	e.SetValue(v)
-	e.access |= openBit
+	e.Spare |= openBit
 	ks.opened = append(ks.opened, opened{d, slot, ks.moves, e, e.Key(), nil})
 	return e
 }
@@ -203,7 +204,10 @@ func (ks *Keyspace) add(db int, slot uint16, key []byte) (*DB, *Entry) {
 	if d.expect > 0 {
 		d.slots[slot].prepare(d.expect)
 	}
-	i := d.slots[slot].Add(Entry{Name: d.newName(key), Value: Value{access: ks.Fresh & accessMask}})
+	name := d.newName(key)
+	name.Spare = ks.Fresh & accessMask
+	d.slots[slot].fit()
+	i := d.slots[slot].Add(Entry{Name: name})
 	d.count(slot, 1)
 	ks.moves++
 	if ks.observer != nil {
@@ -226,7 +230,7 @@ func (ks *Keyspace) Replace(db int, slot uint16, e *Entry, v Value) {
 	// The last key would come back to where it was.
 	ks.persist(d, e)
 	e.SetValue(v)
-	e.access = ks.Fresh&accessMask | openBit
+	e.Spare = ks.Fresh&accessMask | openBit | e.Spare&trailerBit
 }
 
 // Unexpire removes the expiry, if there is one, of an entry that Modify has announced.
@@ -246,34 +250,40 @@ func (ks *Keyspace) Delete(db int, slot uint16, key []byte) bool {
 	ks.touch(db, slot, Written{Entry: dict.At(i), Last: dict.At(dict.Len() - 1)})
 	e := dict.At(i)
 	d.forget(e)
-	if e.access&openBit == 0 { // else Settle does
+	if e.Spare&openBit == 0 { // else Settle does
 		ks.free(d, e.piece())
 	}
 	ks.free(d, unsafe.Pointer(e.Name.p))
 	ks.moves++
 	ks.persist(d, dict.At(i))
 	if from := dict.Delete(i); from != i {
-		if moved := dict.At(i); moved.Spare != 0 {
-			ks.due.heap[moved.Spare-1].pos = uint32(i)
+		if moved := dict.At(i); moved.expires() {
+			ks.due.item(moved.trailer().position()).pos = uint32(i)
 		}
 	}
+	dict.trim()
 	d.count(slot, -1)
 	return true
 }
 
-// SetExpire sets the expiry of a key that exists, in Unix milliseconds.
+// SetExpire sets the expiry of a key that exists, in Unix milliseconds. Settle should follow, to free memory.
 func (ks *Keyspace) SetExpire(db int, slot uint16, key []byte, at int64) {
 	d := ks.DB(db)
 	i := d.slots[slot].Find(key)
 	e := d.slots[slot].At(i)
 	ks.touch(db, slot, Written{Entry: e})
-	if e.Spare != 0 {
-		e.at = at
-		ks.due.change(int(e.Spare-1), at)
+	if e.expires() {
+		d.setExpiryTime(e, at)
+		ks.due.change(e.trailer().position(), at)
 		return
 	}
+	if !e.hasTrailer() {
+		ks.free(d, e.moveKey(d.mem, len(trailer{})))
+		e.Spare |= trailerBit
+		*e.trailer() = trailer{}
+	}
 	d.expires++
-	e.at = at
+	d.setExpiryTime(e, at)
 	ks.due.push(due{at: at, db: short(db), slot: slot, pos: uint32(i)})
 }
 
@@ -281,7 +291,7 @@ func (ks *Keyspace) SetExpire(db int, slot uint16, key []byte, at int64) {
 func (ks *Keyspace) Persist(db int, slot uint16, key []byte) bool {
 	d := ks.DB(db)
 	e := d.Find(slot, key)
-	if e == nil || e.Spare == 0 {
+	if e == nil || !e.expires() {
 		return false
 	}
 	ks.touch(db, slot, Written{Entry: e})
@@ -290,9 +300,10 @@ func (ks *Keyspace) Persist(db int, slot uint16, key []byte) bool {
 }
 
 func (ks *Keyspace) persist(d *DB, e *Entry) {
-	if e.Spare != 0 {
-		ks.due.remove(int(e.Spare - 1))
-		e.at = 0
+	if e.expires() {
+		ks.due.remove(e.trailer().position())
+		d.setExpiryTime(e, 0)
+		e.trailer().setPosition(-1)
 		d.expires--
 	}
 }
@@ -300,10 +311,10 @@ func (ks *Keyspace) persist(d *DB, e *Entry) {
 // NextExpired returns the key that comes due first, if its expiry is not after
 // now: database, slot and key. The key is a copy.
 func (ks *Keyspace) NextExpired(now int64) (db int, slot uint16, key []byte, ok bool) {
-	if len(ks.due.heap) == 0 || ks.due.heap[0].at > now {
+	if ks.due.n == 0 || ks.due.item(0).at > now {
 		return 0, 0, nil, false
 	}
-	top := &ks.due.heap[0]
+	top := ks.due.item(0)
 	return long(top.db), top.slot, []byte(ks.due.entry(top).Key()), true
 }
 
@@ -312,8 +323,8 @@ func (ks *Keyspace) Expired(now int64) int { return ks.due.until(0, now) }
 
 // NextExpiry returns the earliest expiry of all keys and fields in Unix milliseconds. One of a field that is gone since may still count.
 func (ks *Keyspace) NextExpiry() (at int64, ok bool) {
-	if ok = len(ks.due.heap) > 0; ok {
-		at = ks.due.heap[0].at
+	if ok = ks.due.n > 0; ok {
+		at = ks.due.item(0).at
 	}
 	if len(ks.timed.heap) > 0 && (!ok || ks.timed.heap[0].at < at) {
 		return ks.timed.heap[0].at, true
@@ -322,14 +333,10 @@ func (ks *Keyspace) NextExpiry() (at int64, ok bool) {
 }
 
 // ExpirySum returns the sum of the expiries of one database's keys, for INFO's
-// avg_ttl. It walks all keys that have one.
+// avg_ttl.
 func (ks *Keyspace) ExpirySum(db int) (sum float64) {
-	for i := range ks.due.heap {
-		if long(ks.due.heap[i].db) == db {
-			sum += float64(ks.due.expiry(i))
-		}
-	}
-	return sum
+	halves := ks.DB(db).expirySum
+	return math.Ldexp(float64(halves[0]), 32) + float64(halves[1])
 }
 
 // Flush empties a database. The old content is returned: it no longer belongs
@@ -343,11 +350,7 @@ func (ks *Keyspace) Flush(db int) *DB {
 	}
 	ks.flushed = append(ks.flushed, old.mem)
 	if old.expires > 0 {
-		kept := slices.DeleteFunc(ks.due.heap, func(d due) bool { return long(d.db) == db })
-		ks.due.heap = nil
-		for _, d := range kept {
-			ks.due.push(d)
-		}
+		ks.due.rebuild(func(d *due) bool { return long(d.db) != db })
 	}
 	if len(ks.timed.heap) > 0 {
 		ks.sortTimed(nil)
@@ -372,16 +375,12 @@ func (ks *Keyspace) Swap(a, b int) {
 	}
 	ks.place(max(a, b))
 	ks.dbs[a], ks.dbs[b] = ks.dbs[b], ks.dbs[a]
-	items := ks.due.heap
-	ks.due.heap = nil
-	for i := range items {
-		if to, swapped := other[items[i].db]; swapped {
-			items[i].db = to
+	ks.due.rebuild(func(d *due) bool {
+		if to, swapped := other[d.db]; swapped {
+			d.db = to
 		}
-	}
-	for _, d := range items {
-		ks.due.push(d)
-	}
+		return true
+	})
 }
 
 // KeysInSlot returns the number of keys in a slot, of all databases.

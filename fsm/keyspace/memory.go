@@ -133,8 +133,7 @@ func (ks *Keyspace) bring(d *DB, e *Entry, old unsafe.Pointer) {
 
 // moveTo makes a copy of b in a piece that has room for it the content.
 func (v *Value) moveTo(p unsafe.Pointer, b []byte) {
-	n := copy(unsafe.Slice((*byte)(p), len(b)), b)
-	v.body = body{p, uint32(n), uint32(slab.Round(n))}
+	v.setBytes(append(unsafe.Slice((*byte)(p), slab.Round(len(b)))[:0], b...))
 }
 
 // setString makes what NewString(b) returns the value of an entry that isn't open.

@@ -35,9 +35,9 @@ func pieces(t *testing.T, d *DB) (in map[unsafe.Pointer]bool, size int64) {
 	for slot := range d.slots {
 		for i := range d.slots[slot].items {
 			e := &d.slots[slot].items[i]
-			add(unsafe.Pointer(e.Name.p), int(e.Name.n))
+			add(unsafe.Pointer(e.Name.p), len(e.keyBlock()))
 			if e.isBytes() {
-				add(e.Value.p, int(e.cap))
+				add(e.Value.p, cap(e.bytes()))
 			}
 		}
 	}
@@ -322,8 +322,8 @@ func TestOverwrite(t *testing.T) {
 		if string(e.Str(make([]byte, 20))) != string(text) || e.Encoding() != want.Encoding() || e.StrLen() != len(text) {
 			t.Fatalf("%q became %q, %s", text, e.Str(make([]byte, 20)), e.Encoding())
 		}
-		if held := int(e.cap); e.enc != encInt && allocated(held) != allocated(len(text)) {
-			t.Fatalf("%d bytes are held in %d", len(text), held)
+		if e.enc != encInt && allocated(cap(e.bytes())) != allocated(len(text)) {
+			t.Fatalf("%d bytes are held in %d", len(text), cap(e.bytes()))
 		}
 	}
 }

@@ -129,7 +129,7 @@ func IsTypeName(name string) bool {
 
 // NewObjectValue returns a value that takes ownership of o.
 func NewObjectValue(o Object) Value {
-	return Value{body: body{p: unsafe.Pointer(&o)}, kind: KindObject}
+	return Value{body{p: unsafe.Pointer(&o), kind: KindObject}}
 }
 
 // Object returns the object that the value holds. It panics for another kind.

@@ -36,8 +36,8 @@ func (ks *Keyspace) Unpark() {
 	}
 	ks.parked = false
 	// An item moves towards the root, and so only past items that were already visited.
-	for i := range ks.due.heap {
-		if ks.due.heap[i].at == parkedAt {
+	for i := range ks.due.n {
+		if ks.due.item(i).at == parkedAt {
 			ks.due.change(i, ks.due.expiry(i))
 		}
 	}
@@ -50,8 +50,8 @@ func (ks *Keyspace) Unpark() {
 
 // expiry returns the expiry time of the key at heap index i, even if it is parked.
 func (x *expires) expiry(i int) int64 {
-	if d := &x.heap[i]; d.at == parkedAt {
-		return x.entry(d).at
+	if d := x.item(i); d.at == parkedAt {
+		return x.entry(d).ExpireAt()
 	}
-	return x.heap[i].at
+	return x.item(i).at
 }

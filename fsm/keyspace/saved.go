@@ -39,7 +39,7 @@ func (p *Savepoint) Save(ks *Keyspace, db int, slot uint16, key []byte) {
 	}
 	k := savedKey{savedName: savedName{db, string(key)}, slot: slot}
 	if e := ks.DB(db).Find(slot, key); e != nil {
-		k.there, k.at, k.access = true, e.at, e.Access()
+		k.there, k.at, k.access = true, e.ExpireAt(), e.Access()
 		k.save(e)
 	}
 	if p.saved == nil {

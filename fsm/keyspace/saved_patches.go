@@ -28,7 +28,7 @@ func (p *Savepoint) SaveRange(ks *Keyspace, db int, slot uint16, key []byte, off
 		return
 	}
 	s := e.bytes()
-	patch := savedPatch{savedName{db, string(key)}, slot, e.at, min(offset, len(s)), len(s), nil}
+	patch := savedPatch{savedName{db, string(key)}, slot, e.ExpireAt(), min(offset, len(s)), len(s), nil}
 	if p.patched == nil {
 		p.patched = map[savedName]int{}
 	}
@@ -71,7 +71,7 @@ func (p *Savepoint) undoPatches(ks *Keyspace) {
 		}
 		if e.become(ownString(s)); patch.at != 0 {
 			ks.SetExpire(patch.db, patch.slot, key, patch.at)
-		} else if e.at != 0 {
+		} else if e.ExpireAt() != 0 {
 			ks.Persist(patch.db, patch.slot, key)
 		}
 	}

@@ -23,7 +23,7 @@ func TestSavepoint(t *testing.T) {
 				ks.Settle()
 				state := func() []string {
 					e := ks.DB(0).Find(5, key)
-					return append(content(&e.Value), fmt.Sprint(e.at, ks.DB(0).Len(), ks.DB(0).Used()))
+					return append(content(&e.Value), fmt.Sprint(e.ExpireAt(), ks.DB(0).Len(), ks.DB(0).Used()))
 				}
 				was := state()
 				for round := range 6 {

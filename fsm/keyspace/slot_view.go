@@ -1,6 +1,8 @@
 package keyspace
 
 import (
+	"math/bits"
+	"slices"
 	"unsafe"
 
 	"github.com/quorate/quorate/internal/slab"
@@ -10,40 +12,66 @@ import (
 // order, with the values themselves. The slot goes on changing: Keep and Part must be called before,
 // for what is about to.
 type SlotView struct {
-	denseView[Entry]
-	mem    *slab.Arena   // that the entries' strings are in: it lives as long as somebody has it
-	moved  map[*byte]int // The original positions of the entries that have moved, by name.
-	passed int           // See Pass.
+	of     *Dense[Entry]
+	n      int
+	runs   []keptRun
+	mem    *slab.Arena    // that the entries' strings are in: it lives as long as somebody has it
+	moved  map[string]int // The original positions of the entries that have moved, by key.
+	passed int            // See Pass.
 }
 
-// slotChunk is how many entries are copied at once. An entry is 48 bytes with two
-// pointers, each of which costs as much again while garbage is collected. It is a part of largeChunk.
-const slotChunk = 16
+// A keptRun has the copies among runLength consecutive entries. Copying whole runs would duplicate most
+// entries once random writes have changed a few percent of them.
+type keptRun struct {
+	present uint64 // A bit for each position.
+	copies  []Entry
+}
+
+const runLength = 64
+
+// find returns where the copy of the entry at pos belongs, and whether it exists.
+func (r *keptRun) find(pos int) (i int, found bool) {
+	bit := uint64(1) << (uint(pos) % runLength)
+	return bits.OnesCount64(r.present & (bit - 1)), r.present&bit != 0
+}
+
+// emptyView stands for all empty slots, and never changes.
+var emptyView = &SlotView{of: new(Dense[Entry])}
 
 // ViewSlot returns a view of a slot and the bytes that it takes.
 func (db *DB) ViewSlot(slot uint16) (v *SlotView, bytes int) {
-	d := db.Slot(slot)
-	v = &SlotView{denseView: denseView[Entry]{of: d, n: d.Len(), size: slotChunk}, mem: db.mem}
-	v.chunks = make([][]Entry, (v.n+slotChunk-1)/slotChunk)
-	return v, int(unsafe.Sizeof(*v)) + len(v.chunks)*int(unsafe.Sizeof(v.chunks[0]))
+	if db.inSlot(slot) == 0 {
+		return emptyView, 0
+	}
+	d := &db.slots[slot]
+	v = &SlotView{of: d, n: d.Len(), runs: make([]keptRun, (d.Len()+runLength-1)/runLength), mem: db.mem}
+	return v, int(unsafe.Sizeof(*v)) + len(v.runs)*int(unsafe.Sizeof(keptRun{}))
 }
 
 // Len returns the number of entries.
 func (v *SlotView) Len() int { return v.n }
 
-// At returns the entry that was at position i, 0 <= i < Len.
-func (v *SlotView) At(i int) *Entry { return v.at(i) }
+// At returns the entry that was at position i, 0 <= i < Len. It is valid until the next change.
+func (v *SlotView) At(i int) *Entry {
+	run := &v.runs[i/runLength]
+	if k, found := run.find(i); found {
+		return &run.copies[k]
+	}
+	return v.of.At(i)
+}
 
 // Pass declares that the first n entries are no longer needed, so Part and Each ignore them.
-func (v *SlotView) Pass(n int) { v.passed = n }
+func (v *SlotView) Pass(n int) {
+	if v != emptyView {
+		v.passed = n
+	}
+}
 
 // Each calls fn for the entries that were copied.
 func (v *SlotView) Each(fn func(*Entry)) {
-	for c, chunk := range v.chunks {
-		for i := range chunk {
-			if c*slotChunk+i >= v.passed {
-				fn(&chunk[i])
-			}
+	for pos := v.passed; pos < v.n; pos++ {
+		if _, found := v.runs[pos/runLength].find(pos); found {
+			fn(v.At(pos))
 		}
 	}
 }
@@ -52,26 +80,37 @@ func (v *SlotView) Each(fn func(*Entry)) {
 // place, and returns the bytes that it takes.
 func (v *SlotView) Keep(e *Entry) (bytes int) {
 	pos := v.position(e)
-	if pos >= v.n || v.chunks[pos/slotChunk] != nil {
+	if pos >= v.n {
 		return 0
 	}
-	v.keep(pos / slotChunk)
-	return len(v.chunks[pos/slotChunk]) * int(unsafe.Sizeof(*e))
+	run := &v.runs[pos/runLength]
+	i, found := run.find(pos)
+	if found {
+		return 0
+	}
+	run.present |= 1 << (pos % runLength)
+	if run.copies = slices.Insert(run.copies, i, *e); e.hasTrailer() { // It changes in place.
+		run.copies[i].Name.p, bytes = &slices.Clone(e.keyBlock())[0], len(e.keyBlock())
+	}
+	return bytes + int(unsafe.Sizeof(*e))
 }
 
 // Moved says that the last entry of the slot is about to take the place of another one.
 func (v *SlotView) Moved() {
 	last := v.of.Len() - 1
-	if last < 0 || last >= v.n || !sameName(v.at(last), v.of.At(last)) {
+	if last < 0 || last >= v.n || v.At(last).Key() != v.of.At(last).Key() {
 		return // It is younger than the view, or has moved before.
 	}
 	if v.moved == nil {
-		v.moved = map[*byte]int{}
+		v.moved = map[string]int{}
 	}
-	v.moved[v.at(last).Name.p] = last
+	v.moved[v.At(last).Key()] = last
 }
 
 func (v *SlotView) position(e *Entry) int {
+	if v == emptyView {
+		return 0
+	}
 	if v.of.large != nil {
 		return v.of.Find(keyBytes(e.Key()))
 	}
@@ -100,24 +139,21 @@ func (v *SlotView) sharing(e *Entry) *Entry {
 	if pos >= v.n { // they only ever move towards the beginning
 		return nil
 	}
-	if original, moved := v.moved[e.Name.p]; moved {
+	if original, moved := v.moved[e.Key()]; moved {
 		pos = original
 	}
-	c := v.at(pos)
-	if pos < v.passed || !sameName(c, e) || c.Value.p != e.Value.p || c.Value.p == nil || c.Value.kind != e.Value.kind {
+	c := v.At(pos)
+	if pos < v.passed || c.Value.p != e.Value.p || c.Value.p == nil || c.enc == encInt || c.Key() != e.Key() || c.Value.kind != e.Value.kind {
 		return nil
 	}
 	return c
 }
 
-// sameName reports whether two entries are copies of one: each has a name of its own.
-func sameName(a, b *Entry) bool { return a.Name.p == b.Name.p && a.Name.n == b.Name.n }
-
 func part(c *Entry) (bytes int) {
 	v := &c.Value
 	if v.kind != KindString && v.Large() {
 		f := v.Freeze()
-		c.SetValue(Value{body: body{p: unsafe.Pointer(f)}, kind: v.kind, enc: encFrozen})
+		c.SetValue(Value{body{p: unsafe.Pointer(f), kind: v.kind, enc: encFrozen}})
 		return f.Size()
 	}
 	c.SetValue(c.Clone())

@@ -4,8 +4,6 @@ import (
 	"math/bits"
 	"slices"
 	"unsafe"
-
-	"github.com/quorate/quorate/internal/slab"
 )
 
 // The memory that keys and values take is estimated, not measured: the number
@@ -17,6 +15,7 @@ import (
 const (
 	// entryCost is what an entry of the keyspace takes beside its key and
 	// value: itself and its place in the index, with the spare room of both.
+	// It counts 16 bytes more than an Entry has, because old log entries depend on it.
 	entryCost = 48 + 6 + 8
 	// expiryCost is what an expiry takes in the heap of expiries.
 	expiryCost = 16 + 4
@@ -25,13 +24,16 @@ const (
 // NewKeyCost is about what a small new key takes beside its bytes.
 const NewKeyCost = entryCost + 32
 
-// allocated returns about what the allocator sets aside for n bytes.
+// allocated returns about what the allocator sets aside for n bytes. The result is part of the effect
+// of log entries, so it does not follow changes to the allocator.
 func allocated(n int) int {
 	switch {
 	case n <= 0:
 		return 0
-	case n <= slab.Max:
-		return slab.Round(n)
+	case n <= 8:
+		return 8
+	case n <= 256:
+		return (n + 15) &^ 15
 	}
 	// Size classes of the heap lie about an eighth of their size apart, too.
 	step := 1 << (bits.Len(uint(n-1)) - 4)
@@ -90,7 +92,7 @@ func (ks *Keyspace) Modify(db int, slot uint16, e *Entry) {
 // needs no Settle.
 func (ks *Keyspace) Overwrite(db int, slot uint16, e *Entry, b []byte) {
 	ks.touch(db, slot, Written{Value: e})
-	if e.access&openBit != 0 {
+	if e.Spare&openBit != 0 {
 		e.become(NewString(b))
 		return
 	}
@@ -103,9 +105,9 @@ func (ks *Keyspace) Overwrite(db int, slot uint16, e *Entry, b []byte) {
 
 // open takes an entry out of the sum until Settle.
 func (ks *Keyspace) open(d *DB, slot uint16, e *Entry) {
-	if e.access&openBit == 0 {
+	if e.Spare&openBit == 0 {
 		d.charge(e, -e.MemUsage())
-		e.access |= openBit
+		e.Spare |= openBit
 		ks.opened = append(ks.opened, opened{d, slot, ks.moves, e, e.Key(), e.piece()})
 	}
 }
@@ -128,13 +130,13 @@ func (ks *Keyspace) settle() {
 		if o.moves != ks.moves {
 			e = o.db.Find(o.slot, keyBytes(o.key)) // it may lie elsewhere, or be gone
 		}
-		if e == nil || e.access&openBit == 0 {
+		if e == nil || e.Spare&openBit == 0 {
 			if o.piece != nil {
 				ks.free(o.db, o.piece)
 			}
 			continue
 		}
-		e.access &^= openBit
+		e.Spare &^= openBit
 		ks.bring(o.db, e, o.piece)
 		o.db.charge(e, e.MemUsage())
 		o.db.noteLabels(e)
@@ -156,7 +158,7 @@ func (d *DB) forget(e *Entry) {
 	if d.labels != nil {
 		d.unindex(e.Key())
 	}
-	if e.access&openBit == 0 {
+	if e.Spare&openBit == 0 {
 		d.charge(e, -e.MemUsage())
 	}
 }
@@ -179,7 +181,7 @@ func (ks *Keyspace) Recount() (bytes int64) {
 			for i := range d.slots[slot].Len() {
 				e := d.slots[slot].At(i)
 				bytes += int64(e.MemUsage())
-				if e.Spare != 0 {
+				if e.expires() {
 					bytes += expiryCost
 				}
 			}
@@ -190,22 +192,22 @@ func (ks *Keyspace) Recount() (bytes int64) {
 
 // Cost estimates the bytes that deleting the entry would free.
 func (e *Entry) Cost() int64 {
-	if e.Spare != 0 {
+	if e.expires() {
 		return int64(e.MemUsage()) + expiryCost
 	}
 	return int64(e.MemUsage())
 }
 
 // Volatile returns the number of keys with an expiry, in all databases.
-func (ks *Keyspace) Volatile() int { return len(ks.due.heap) - ks.aside.Expires() }
+func (ks *Keyspace) Volatile() int { return ks.due.n - ks.aside.Expires() }
 
 // VolatileAll is Volatile with what lies aside.
-func (ks *Keyspace) VolatileAll() int { return len(ks.due.heap) }
+func (ks *Keyspace) VolatileAll() int { return ks.due.n }
 
 // VolatileAt returns one of the keys with an expiry, 0 <= i < VolatileAll, in no
 // particular order, and its database.
 func (ks *Keyspace) VolatileAt(i int) (db int, e *Entry) {
-	d := &ks.due.heap[i]
+	d := ks.due.item(i)
 	return long(d.db), ks.due.entry(d)
 }
 

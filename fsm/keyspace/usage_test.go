@@ -101,7 +101,8 @@ func TestUsedIsReal(t *testing.T) {
 			ks.Settle()
 		}
 		grown := heapBytes() - before + ks.dbs[0].mem.Used()
-		ratio := float64(ks.Used()) / float64(grown)
+		surplus := int64(c.keys) * 16 // See entryCost.
+		ratio := float64(ks.Used()-surplus) / float64(grown)
 		t.Logf("%-32s %5d bytes a key, estimated %5d: %.2f", c.name, grown/int64(c.keys), ks.Used()/int64(c.keys), ratio)
 		if ratio < 0.8 || ratio > 1.2 {
 			t.Errorf("%s: %d bytes are said to be used, %d are", c.name, ks.Used(), grown)

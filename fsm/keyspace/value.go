@@ -35,16 +35,10 @@ func (k Kind) String() string {
 // makes an independent one.
 type Value struct {
 	body // the string, the integer, the object, or of a Hash or ZSet all there is
-	kind Kind
-	enc  stringEncoding
-
-	access uint32 // of the entry whose value this is, which has no room of its own; see access.go
 }
 
 // become gives v another content.
-func (v *Value) become(other Value) {
-	v.body, v.kind, v.enc = other.body, other.kind, other.enc
-}
+func (v *Value) become(other Value) { *v = other }
 
 // stringEncoding says how a string is held and what OBJECT ENCODING calls it.
 type stringEncoding uint8
@@ -72,8 +66,11 @@ func NewString(b []byte) Value {
 // overwrite makes v what NewString(b) returns, where b is, if that takes as much memory
 // as the string that is there, or reports false.
 func (v *Value) overwrite(b []byte) bool {
-	held := int(v.cap)
-	if v.kind != KindString || v.enc == encInt || len(b) > held || allocated(len(b)) != allocated(held) {
+	if v.kind != KindString || v.enc == encInt {
+		return false
+	}
+	held := cap(v.bytes())
+	if len(b) > held || allocated(len(b)) != allocated(held) {
 		return false
 	}
 	if _, ok := ParseInt(b); ok || v.pinned() {
@@ -109,22 +106,35 @@ func NewRawString(b []byte) Value {
 }
 
 // ownString returns a raw string value that takes b over.
-func ownString(b []byte) Value {
-	return Value{body: body{unsafe.Pointer(unsafe.SliceData(b)), uint32(len(b)), uint32(cap(b))}, enc: encRaw}
+func ownString(b []byte) (v Value) {
+	v.setBytes(b)
+	v.enc = encRaw
+	return v
 }
+
+// highBits exists only for its addresses. A body has 48 bits for a number, and its pointer must be
+// valid, so the other 16 bits are an offset into this array.
+var highBits [1 << 16]byte
 
 // NewInt returns a string value that is the decimal text of n.
 func NewInt(n int64) Value {
-	return Value{body: body{len: uint32(n), cap: uint32(n >> 32)}, enc: encInt}
+	return Value{body{p: unsafe.Pointer(&highBits[uint16(n>>48)]), len: uint32(n), cap: capacity(n >> 32), enc: encInt}}
 }
 
 // Kind returns the value's type.
 func (v *Value) Kind() Kind { return v.kind }
 
 // Int returns the integer and true if the string is held as one.
-func (v *Value) Int() (int64, bool) { return v.number(), v.kind == KindString && v.enc == encInt }
+func (v *Value) Int() (int64, bool) {
+	if v.enc != encInt {
+		return 0, false
+	}
+	return v.number(), true
+}
 
-func (v *Value) number() int64 { return int64(v.len) | int64(v.cap)<<32 }
+func (v *Value) number() int64 {
+	return int64(v.len) | int64(v.cap)<<32 | int64(uintptr(v.p)-uintptr(unsafe.Pointer(&highBits)))<<48
+}
 
 // Str returns the bytes of a string. An integer is written into buf, which
 // should have room for 20 bytes. The bytes must not be changed and are valid
@@ -134,10 +144,6 @@ func (v *Value) Str(buf []byte) []byte {
 		return strconv.AppendInt(buf[:0], v.number(), 10)
 	}
 	return v.bytes()
-}
-
-func (v *Value) bytes() []byte {
-	return unsafe.Slice((*byte)(v.p), v.cap)[:v.len]
 }
 
 // Pinnable reports whether the bytes of a string can be pinned, which keeps them valid even if the

@@ -6,21 +6,21 @@ import (
 )
 
 // NewListValue returns a value that is l, which it takes over.
-func NewListValue(l *List) Value { return Value{body: body{p: unsafe.Pointer(l)}, kind: KindList} }
+func NewListValue(l *List) Value { return Value{body{p: unsafe.Pointer(l), kind: KindList}} }
 
 // NewSetValue returns a value that is s, which it takes over.
-func NewSetValue(s *Set) Value { return Value{body: body{p: unsafe.Pointer(s)}, kind: KindSet} }
+func NewSetValue(s *Set) Value { return Value{body{p: unsafe.Pointer(s), kind: KindSet}} }
 
 // NewZSetValue returns a value that is z as it is now, and takes its content over: a change of z
 // is none of the value.
-func NewZSetValue(z *ZSet) Value { return Value{body: z.body, kind: KindZSet} }
+func NewZSetValue(z *ZSet) Value { return Value{body{p: z.p, len: z.len, cap: z.cap, kind: KindZSet}} }
 
 // NewHashValue returns a value that is h as it is now, likewise.
-func NewHashValue(h *Hash) Value { return Value{body: h.body, kind: KindHash} }
+func NewHashValue(h *Hash) Value { return Value{body{p: h.p, len: h.len, cap: h.cap, kind: KindHash}} }
 
 // NewStreamValue returns a value that is s, which it takes over.
 func NewStreamValue(s *Stream) Value {
-	return Value{body: body{p: unsafe.Pointer(s)}, kind: KindStream}
+	return Value{body{p: unsafe.Pointer(s), kind: KindStream}}
 }
 
 // List returns the list that the value is. The caller has checked the kind: it

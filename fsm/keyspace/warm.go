@@ -1,9 +1,6 @@
 package keyspace
 
-import (
-	"math/bits"
-	"unsafe"
-)
+import "math/bits"
 
 // Warmer brings entries that are about to be looked up into the CPU's caches:
 // each of its steps touches one memory location of every key before the next
@@ -94,12 +91,12 @@ const cacheLine, warmLines = 64, 4
 // be read or written as a whole, and writes that wait for memory hold up all that follow.
 func (v *Value) touch() (sum uintptr) {
 	switch {
-	case v.p == nil:
+	case v.p == nil || v.enc == encInt:
 		return 0
 	case v.kind != KindString || v.enc == encFrozen:
 		return uintptr(*(*byte)(v.p))
 	}
-	b := unsafe.Slice((*byte)(v.p), v.cap)
+	b := v.bytes()
 	for i := 0; i < len(b) && i < warmLines*cacheLine; i += cacheLine {
 		sum += uintptr(b[i])
 	}

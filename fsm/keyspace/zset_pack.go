@@ -70,7 +70,7 @@ func (z *ZSet) ConvertToListpackIfNeeded(lim *Limits) {
 		small.packPut(small.lp().End(), member, score)
 		return true
 	})
-	*z = small
+	z.setLP(small.lp())
 }
 
 // Unpack turns a small set into a large one; a large one stays as it is. SORT

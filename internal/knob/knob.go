@@ -136,6 +136,8 @@ const (
 	RegionWriters
 	ProcessMemory
 	WriteBackBacklog
+	SlabWaste
+	StaggeredBytes
 
 	count
 )
@@ -260,6 +262,8 @@ var Ranges = [count]Range{
 	ProcessMemory:   {"process-memory", 8192, 16384}, // In MiB. Commands are checked, and all of them fit.
 
 	WriteBackBacklog: {"write-back-backlog", 512, 16384},
+	SlabWaste:        {"slab-waste", 64, 1024},
+	StaggeredBytes:   {"staggered-bytes", 1024, 65536},
 }
 
 // values holds a value for each knob, or 0 for the production value.

@@ -36,11 +36,11 @@ func (a *Arena) Alloc(n int) unsafe.Pointer {
 	size := sizes[class]
 	var p unsafe.Pointer
 	if s.free != 0 {
-		p = unsafe.Add(memory, uintptr(s.free-1)*8)
+		p = unsafe.Add(memory, uintptr(s.free-1)*grain)
 		s.free = *(*uint16)(p)
 	} else {
-		p = unsafe.Add(memory, uintptr(s.fresh)*8)
-		s.fresh += uint16(size / 8)
+		p = unsafe.Add(memory, uintptr(s.fresh)*grain)
+		s.fresh += uint16(size / grain)
 	}
 	s.live++
 	if s.full() {
@@ -52,7 +52,7 @@ func (a *Arena) Alloc(n int) unsafe.Pointer {
 
 // full reports whether a slab has no room for another piece.
 func (s *slabInfo) full() bool {
-	return s.free == 0 && uint32(s.fresh)*8+sizes[s.class] > slabBytes
+	return s.free == 0 && uint32(s.fresh)*grain+sizes[s.class] > slabBytes
 }
 
 // grow adds a slab to a class without room.
@@ -81,13 +81,15 @@ func (a *Arena) Free(p unsafe.Pointer) {
 	}
 	full := s.full()
 	*(*uint16)(p) = s.free
-	s.free = uint16(offset&(slabBytes-1)>>3) + 1
+	s.free = uint16(offset&(slabBytes-1)/grain) + 1
 	s.live--
 	a.used -= int64(sizes[s.class])
 	if full {
 		a.link(number, s)
 	}
-	if s.live == 0 && s.next|s.prev != 0 { // the last one with room stays, or it might come and go
+	if s.live == 0 && s.draining {
+		a.drop(number, s)
+	} else if s.live == 0 && s.next|s.prev != 0 { // the last one with room stays, or it might come and go
 		a.unlink(number, s)
 		a.drop(number, s)
 	}

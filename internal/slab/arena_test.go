@@ -79,7 +79,7 @@ func TestArena(t *testing.T) {
 			n = 1 + r.IntN(64)
 		}
 		x := piece{a.Alloc(n), make([]byte, n)}
-		if x.p == nil || uintptr(x.p)%8 != 0 {
+		if x.p == nil || uintptr(x.p)%grain != 0 {
 			t.Fatalf("%d bytes lie at %p", n, x.p)
 		}
 		for k := range x.want {

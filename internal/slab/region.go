@@ -18,10 +18,11 @@ const slabShift = 16
 type slabInfo struct {
 	next, prev uint32 // among those of its class in its arena with room: number plus one
 	at         uint32 // its place in arena.slabs
-	free       uint16 // the first piece that was freed: offset/8 plus one, 0: none. The piece has the next one
-	fresh      uint16 // where the pieces begin that were never used: offset/8
+	free       uint16 // the first piece that was freed: offset/grain plus one, 0: none. The piece has the next one
+	fresh      uint16 // where the pieces begin that were never used: offset/grain
 	live       uint16 // pieces in use
 	class      uint8
+	draining   bool // See drain.go.
 }
 
 // space is the range of addresses that all slabs of the process are in.

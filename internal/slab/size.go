@@ -13,20 +13,23 @@ const Max = 2048
 // Largest returns Max, unless a test has lowered the size of large strings, which no piece may hold.
 func Largest() int { return (knob.LargeString.Of(Max+1) - 1) &^ 15 }
 
+// Sizes are multiples of grain, which is also the alignment. Every multiple from smallestBlock to
+// fineSizes is a class. Above that, there are eight classes for each doubling.
+const (
+	grain, smallestBlock, fineSizes = 4, 8, 256
+
+	fineClasses = (fineSizes-smallestBlock)/grain + 1
+	classes     = fineClasses + 3*8
+)
+
 // Round returns the size of a piece that has room for n bytes, 0 < n <= Max.
 func Round(n int) int {
-	switch {
-	case n <= 8:
-		return 8
-	case n <= 256:
-		return (n + 15) &^ 15
+	step := grain
+	if n > fineSizes {
+		step = 1 << (bits.Len(uint(n-1)) - 4)
 	}
-	step := 1 << (bits.Len(uint(n-1)) - 4)
-	return (n + step - 1) &^ (step - 1)
+	return max((n+step-1)&^(step-1), smallestBlock)
 }
-
-// classes is the number of sizes.
-const classes = 1 + 16 + 3*8
 
 // sizes are those of the classes.
 var sizes = func() (s [classes]uint32) {
@@ -40,12 +43,9 @@ var sizes = func() (s [classes]uint32) {
 
 // classOf returns the class of pieces with room for n bytes, 0 < n <= Max.
 func classOf(n int) int {
-	switch {
-	case n <= 8:
-		return 0
-	case n <= 256:
-		return (n + 15) / 16
+	if n <= fineSizes {
+		return max(n-smallestBlock+grain-1, 0) / grain
 	}
 	log := bits.Len(uint(n - 1)) // 9 for 257 to 512
-	return 17 + 8*(log-9) + (n-1)>>(log-4) - 8
+	return fineClasses + 8*(log-9) + (n-1)>>(log-4) - 8
 }
