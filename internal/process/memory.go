@@ -3,15 +3,12 @@ package process
 import (
 	"os"
 	"runtime/debug"
-	"runtime/metrics"
 	"time"
 
-	"github.com/quorate/quorate/internal/slab"
 	"github.com/quorate/quorate/internal/ticks"
-	"github.com/quorate/quorate/internal/vector"
 )
 
-// The collector lets garbage grow to the size of the live heap before it runs, which
+// The collector lets garbage grow before it runs (garbage.go), which
 // is what makes it cheap under load, and the runtime keeps that room long after
 // the load has ended. So once little is allocated any more, the room goes back to
 // the system: a full collection, and pages that have to be faulted in again
@@ -42,7 +39,7 @@ type loader interface {
 
 // easeLoading lets the collector rest while files are loaded, until stop closes. What
 // comes out of the log afterwards is garbage in large part, beside data that grows too fast for
-// the rule below.
+// the garbageBudget.
 func easeLoading(l loader, stop <-chan struct{}) {
 	if !tuned() {
 		return
@@ -64,53 +61,36 @@ func easeLoading(l loader, stop <-chan struct{}) {
 		case <-t.C:
 		}
 	}
-	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	metrics.Read(samples)
-	debug.SetGCPercent(collectAt(samples[0].Value.Uint64(), uint64(slab.Held()+vector.Held())))
 }
 
 // tuned reports whether it is up to this process when it collects garbage.
 func tuned() bool { return os.Getenv("GOGC") == "" }
 
-// ReturnMemory looks once a second until stop closes.
+// ReturnMemory adjusts the collector after each collection and once a second, until stop closes.
 func ReturnMemory(l loader, stop <-chan struct{}) {
 	easeLoading(l, stop)
-	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"},
-		{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
-	h := heapWatch{patience: quietSeconds}
-	tune, percent := tuned(), 0
-	for {
+	h, budget, collected := heapWatch{patience: quietSeconds}, garbageBudget{}, afterCollection()
+	for second := ticks.After(time.Second); ; {
 		select {
 		case <-stop:
 			return
-		case <-ticks.After(time.Second):
+		case <-collected:
+			collected = afterCollection()
+			budget.adjust(readHeap())
+			continue
+		case <-second:
+			second = ticks.After(time.Second)
 		}
-		metrics.Read(samples)
-		if p := collectAt(samples[1].Value.Uint64(), uint64(slab.Held()+vector.Held())); tune && (p > percent+percent/8 || p < percent-percent/8) {
-			debug.SetGCPercent(p)
-			percent = p
-		}
-		if h.second(samples[0].Value.Uint64(), samples[1].Value.Uint64(), samples[2].Value.Uint64()-samples[3].Value.Uint64()) {
+		now := readHeap()
+		if budget.adjust(now); h.second(now.allocated, now.live, now.held) {
 			debug.FreeOSMemory()
 			returnProgram() // the collector has been all over it
+		} else if budget.exceeded(now) {
+			debug.FreeOSMemory()
 		} else if h.quiet == startSeconds {
 			returnProgram()
 		}
 	}
-}
-
-// minGarbage is how much garbage may gather before it is collected, however little
-// data there is: with 20 MB of it a collection each 20 MB of entries that pass through took 7% of
-// a busy node's CPU time. Where there is more data than that Go's own rule holds, as
-// much garbage as live data on the heap, or half as much as all data if that is more: most of it
-// lies in slabs. Less garbage between two collections brought no gain.
-const minGarbage = 128 << 20
-
-// collectAt returns the percentage for debug.SetGCPercent with so much live data on the
-// heap and so much in slabs.
-func collectAt(live, slabs uint64) int {
-	garbage := max(minGarbage, live, (live+slabs)/2)
-	return int(min(100*garbage/max(live, 1), 2000))
 }
 
 // heapWatch decides when room goes back.

@@ -2,6 +2,7 @@ package process
 
 import (
 	"testing"
+	"time"
 )
 
 // TestHeapWatch: room goes back once after a load has ended, not during it, and
@@ -37,16 +38,21 @@ func TestHeapWatch(t *testing.T) {
 	}
 }
 
-func TestCollectAt(t *testing.T) {
-	for _, c := range []struct {
-		live, slabs uint64
-		want        int
-	}{
-		{0, 0, 2000}, {1 << 20, 0, 2000}, {64 << 20, 0, 200}, {100 << 20, 0, 128}, {128 << 20, 0, 100}, {10 << 30, 0, 100},
-		{100 << 20, 100 << 20, 128}, {1 << 30, 1 << 30, 100}, {1 << 30, 3 << 30, 200}, {1 << 20, 1 << 30, 2000},
+// TestGarbageBudget runs several loads for a minute each. Sizes are in MiB.
+func TestGarbageBudget(t *testing.T) {
+	var b garbageBudget
+	now := heapState{at: time.Now()}
+	for _, c := range []struct{ live, outside, perSecond, want uint64 }{
+		{8, 0, 1, 16}, {8, 0, 50, 50}, {8, 0, 900, 128},
+		{384, 1152, 900, 768}, {384, 1152, 10, 120}, {384, 1152, 1, 16}, {64 << 10, 0, 0, 1 << 10},
 	} {
-		if got := collectAt(c.live, c.slabs); got != c.want {
-			t.Errorf("%d bytes, %d in slabs: %d, want %d", c.live, c.slabs, got, c.want)
+		now.live, now.work, now.outside = c.live<<20, c.live<<20, c.outside<<20
+		for range 60 {
+			now.at, now.allocated = now.at.Add(time.Second), now.allocated+c.perSecond<<20
+			b.update(now)
+		}
+		if b.bytes>>20 != c.want {
+			t.Errorf("%+v: got %d", c, b.bytes>>20)
 		}
 	}
 }
