@@ -96,7 +96,7 @@ var inertTable = []directive{
 	{name: "activerehashing", def: "yes", flags: cosmetic, value: inertBool("activerehashing"),
 		doc: "No effect: hash tables always grow incrementally."},
 	{name: "activedefrag", def: "no", flags: cosmetic, value: inertBool("activedefrag"),
-		doc: "No effect: Go's garbage collector manages memory."},
+		doc: noDefrag},
 	{name: "oom-score-adj", def: "no", flags: needsHook, value: oomMode(func(s *Settings) *string { return &s.OOMScore.Mode }),
 		doc: "Whether the server sets its score for the Linux out-of-memory killer, which ranges from " +
 			"-1000 to 1000. With `absolute`, the score is the first of `oom-score-adj-values`. With " +

@@ -43,7 +43,7 @@ var otherTable = []directive{
 	ignored("cluster-manual-failover-timeout", "failover uses a Raft election."),
 	ignored("cluster-slot-migration-log-max-len", "specific to slot migration in Valkey."),
 	ignored("slot-migration-max-failover-repl-bytes", "specific to slot migration in Valkey."),
-	ignored("active-defrag-cycle-us", "Go's allocator has no active defragmentation."),
+	ignored("active-defrag-cycle-us", "memory is always compacted in the background."),
 	ignored("events-per-io-thread", "connections are always served on all cores."),
 	ignored("io-threads-always-active", "connections are always served on all cores."),
 	ignored("prefetch-batch-max-size", "connections are always served on all cores."),

@@ -70,7 +70,7 @@ var redisTable = []directive{
 }
 
 const (
-	noDefrag   = "No effect: Go's allocator has no active defragmentation."
+	noDefrag   = "No effect: memory is always compacted in the background."
 	noPinning  = "No effect: Quorate does not pin threads to CPUs."
 	noSave     = "No effect: on a signal, the node hands over its primary roles and stops. Every acknowledged write is already in the Raft log."
 	noReplicas = "No effect: replicas are identified by the address of their node."

@@ -155,7 +155,7 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 		return n.Leadership.IsSuccessor(group, string(id)) && !n.Health.DiskFull(slots.NodeOf(string(id)))
 	}
 	if n.core.Clustered() {
-		o.OnDiverged = n.Repair.HandleDivergence
+		o.OnDiverged, o.SnapshotTurn = n.Repair.HandleDivergence, n.Repair.SnapshotTurn
 	}
 	if n.core.Options.Group != nil {
 		n.core.Options.Group(&o)

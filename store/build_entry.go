@@ -47,8 +47,8 @@ func (b *proposal) isEntry(data []byte) bool {
 	return len(data) >= len(b.head) && string(data[:len(b.head)]) == string(b.head)
 }
 
-// expirePerEntry is how many expired keys an entry deletes at most: enough
-// to keep up, few enough not to be noticed.
+// expirePerEntry is how many expired keys any entry may delete, and expirePerTick how many an
+// empty one may.
 const expirePerEntry, expirePerTick = 20, 2000
 
 // seedFor returns the random seed for an entry.
@@ -202,7 +202,13 @@ func (g *Group) expiresWith(reqs []*request) int {
 	case len(reqs) == 1 && len(reqs[0].unit.Ops) == 0:
 		return expirePerTick // an empty entry exists to expire keys; see expire.go and commitFirst
 	case g.expiry.on.Load():
-		return knob.ExpirePerEntry.Of(expirePerEntry)
+		keys := expirePerEntry
+		for _, q := range reqs { // Expiry must keep up with pipelines that add keys.
+			if keys += 2 * len(q.unit.Ops); len(q.unit.Ops) == 0 {
+				keys += expirePerTick / 4
+			}
+		}
+		return knob.ExpirePerEntry.Of(keys)
 	}
 	return 0
 }

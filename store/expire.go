@@ -87,7 +87,7 @@ func (e *expiry) run(stopped <-chan struct{}) {
 		if e.waited() || e.levelLags() {
 			e.primary.propose(&fsm.Unit{}) // likewise
 		}
-		for e.primary.Serving() != 0 && e.on.Load() && e.sweeps() && e.overdue() {
+		for p := newPacer(e.state.clients, awaitedWork); e.primary.Serving() != 0 && e.on.Load() && e.sweeps() && e.overdue(); p.rest() {
 			start := time.Now()
 			if e.primary.propose(&fsm.Unit{}) != nil {
 				break // likewise

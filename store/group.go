@@ -85,6 +85,10 @@ type GroupOptions struct {
 	// it must not block.
 	OnGrowth func()
 
+	// SnapshotTurn, if set, is called before a large snapshot, and end after it. Unless force is set,
+	// it may postpone the snapshot by returning false. It may block for a few seconds.
+	SnapshotTurn func(g *Group, force bool) (end func(), ok bool)
+
 	// AwaitDelivery, if set, waits until the messages, keyspace events and invalidations that this
 	// node has caused have reached the other nodes. The wait must be bounded.
 	AwaitDelivery func()
@@ -261,6 +265,7 @@ func OpenGroup(o GroupOptions) (*Group, error) {
 	g.wg.Go(func() { g.leaseClock.run(g.stopped) })
 	g.wg.Go(func() { g.restorer.run(g.stopped) })
 	g.wg.Go(g.Snapshots.snapshotLoop)
+	g.wg.Go(func() { g.compactLoop(g.stopped) })
 	g.wg.Go(func() { g.Search.maintain(g.stopped) })
 	g.wg.Go(func() { g.Search.graphs.run(g.stopped) })
 	if o.MinReplicas != nil {

@@ -1,95 +1,129 @@
 package store
 
+// All background work of a shard runs in short steps, with a pacer between them. Without requests, it runs
+// at full speed. Beside requests, it rests as long as it has worked, and longer while they are delayed.
+//
+// A fixed rate for each kind of work would be simpler, but no rate suits both a spare processor and a busy
+// one. Thread priorities would not help either: the work holds the shard's lock, and uses its disk.
+
 import (
 	"io"
 	"slices"
+	"sync/atomic"
 	"time"
 )
 
-// pace lets others have five moments of six while a snapshot is written beside them:
-// what serialises is busy all the time, and on a machine of few processors clients would
-// wait for it. Where nothing is written meanwhile it doesn't hold anything up, nor where
-// the disk has no room for the log of a longer time.
-type pace struct {
-	io.Writer
-	groups   []*Group
-	applied  uint64               // entries of all of them
-	since    time.Time            // the end of the last write
-	busy     time.Duration        // since the last rest
-	pressure func() time.Duration // how long goroutines wait for a processor
-	began    time.Time
-	waited   time.Duration // for others to have what they need, in all
-}
-
-// restFor is how many times as long as it worked the writer rests; longestRest bounds that: a
-// moment's work may have taken long by itself.
+// These limit the rest of a kind of work, as a multiple of its own time, so that it always ends.
 const (
-	restFor     = 5
-	longestRest = 5 * time.Millisecond
-
-	// The scheduler looks at the network when a processor has nothing else to do, and the
-	// garbage collector's sweeper may keep the others from that. So there is a blink also
-	// where nothing seems to be written: it may be waiting there.
-	longestBusy = time.Millisecond
-	blink       = 20 * time.Microsecond
+	awaitedWork    = 2 // Index builds and expiry, whose results clients notice.
+	deferrableWork = 8 // Snapshots, comparisons and compaction.
 )
 
-// While garbage is collected beside writes, goroutines wait ten times as long for a processor as beside
-// a snapshot alone. Then the snapshot waits for about as long as a collection takes, but
-// for no more than a third of its time: clients may keep all processors busy for good.
 const (
+	// longestRest applies because a step may have taken long only by waiting for a lock or a slow reader.
+	longestRest = 20 * time.Millisecond
+	// blink lets the scheduler poll the network, where a first request may be waiting.
+	blink = 20 * time.Microsecond
+	// overloadWait is the average wait for a processor that counts as a delay of requests.
 	overloadWait = 100 * time.Microsecond
-	overloadLook = 20 * time.Millisecond
-	overloadRest = 150 * time.Millisecond
 )
 
-// overloaded reports whether there is more to do than the snapshot should add to.
-func (p *pace) overloaded() bool {
-	return p.waited < time.Since(p.began)/3 && p.pressure() > overloadWait
+// A foreground describes the requests beside some background work.
+type foreground interface {
+	// activity returns a number that changes with each request.
+	activity() int64
+	// delayed reports whether requests take longer than usual.
+	delayed() bool
 }
 
-// waitWhileOverloaded does so as long as the snapshot may wait.
-func (p *pace) waitWhileOverloaded() {
-	for p.overloaded() {
-		time.Sleep(overloadRest)
-		p.waited += overloadRest
+// A pacer belongs to one goroutine, for one run of work.
+type pacer struct {
+	clients      foreground
+	factor, most float64
+	seen         int64
+	active       time.Time     // When seen has last changed.
+	since        time.Time     // The end of the last rest.
+	owed         time.Duration // Negative after a sleep that took too long.
+}
+
+func newPacer(clients foreground, most float64) *pacer {
+	return &pacer{clients: clients, factor: 1, most: most, seen: clients.activity(), since: time.Now()}
+}
+
+// rest follows a step. The caller must hold no lock.
+func (p *pacer) rest() {
+	worked := time.Since(p.since)
+	if worked < timeSlice {
+		return
 	}
+	const rise, fall = 1.25, 0.98
+	if p.clients.delayed() {
+		p.factor = min(p.factor*rise, p.most)
+	} else {
+		p.factor = max(p.factor*fall, 1)
+	}
+	// A delayed request takes several steps to show, so activity counts for some time.
+	start := time.Now()
+	if now := p.clients.activity(); now != p.seen {
+		p.seen, p.active = now, start
+	}
+	if start.Sub(p.active) < longestRest {
+		p.owed += min(time.Duration(p.factor*float64(worked)), longestRest)
+	} else {
+		p.owed += blink
+	}
+	if p.owed > 0 {
+		time.Sleep(p.owed)
+		p.owed = max(p.owed-time.Since(start), -2*timeSlice)
+	}
+	p.since = time.Now()
 }
 
-// Pace returns a writer for a snapshot of groups that lets those who write to these have the
-// processor.
-func Pace(w io.Writer, groups ...*Group) io.Writer {
-	p := &pace{Writer: w, groups: groups, since: time.Now(), began: time.Now()}
-	var c cpuPressure
-	p.pressure = func() time.Duration { return c.lately(overloadLook) }
-	p.applied = p.entries()
-	return p
+// commitTimes compares how long a primary's entries take now with how long they usually take. A lost
+// update does not matter.
+type commitTimes struct{ recent, usual atomic.Int64 }
+
+func (c *commitTimes) note(took time.Duration) {
+	recent, usual := c.recent.Load(), c.usual.Load()
+	recent += (int64(took) - recent) / 8
+	c.recent.Store(recent)
+	c.usual.Store(min(recent, usual+(recent-usual)/1024))
 }
 
-// entries counts what was applied.
-func (p *pace) entries() (n uint64) {
-	for _, g := range p.groups {
-		n += g.raft.AppliedIndex()
+func (c *commitTimes) slow() bool { return c.recent.Load() > 2*c.usual.Load()+int64(time.Millisecond) }
+
+// shardClients is the foreground of some shards.
+type shardClients []*Group
+
+func (s shardClients) activity() (n int64) {
+	for _, g := range s {
+		n += g.stats.Changes.Load() + g.stats.Hits.Load() + g.stats.Misses.Load()
 	}
 	return n
 }
 
+func (s shardClients) delayed() bool {
+	return processors.lately(pressureEvery) > overloadWait ||
+		slices.ContainsFunc(s, func(g *Group) bool { return g.commitTimes.slow() && g.Serving() != 0 })
+}
+
+type pacedWriter struct {
+	io.Writer
+	groups []*Group
+	pacer  *pacer
+}
+
+// Pace returns a writer for a snapshot of groups that gives way to their clients, unless a log is
+// becoming too long.
+func Pace(w io.Writer, groups ...*Group) io.Writer {
+	return pacedWriter{w, groups, newPacer(shardClients(groups), deferrableWork)}
+}
+
 // Write implements io.Writer.
-func (p *pace) Write(b []byte) (int, error) {
-	n, err := p.Writer.Write(b)
-	took := time.Since(p.since)
-	p.busy += took
-	switch now := p.entries(); {
-	case slices.ContainsFunc(p.groups, func(g *Group) bool { return g.Snapshots.crammed() }):
-		p.applied, p.busy = now, 0
-	case now != p.applied:
-		p.applied, p.busy = now, 0
-		time.Sleep(min(restFor*took, longestRest))
-		p.waitWhileOverloaded()
-	case p.busy > longestBusy:
-		p.busy = 0
-		time.Sleep(blink)
+func (w pacedWriter) Write(b []byte) (int, error) {
+	n, err := w.Writer.Write(b)
+	if !slices.ContainsFunc(w.groups, func(g *Group) bool { return g.Snapshots.behind(hurryAt) }) {
+		w.pacer.rest()
 	}
-	p.since = time.Now()
 	return n, err
 }

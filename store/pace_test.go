@@ -1,28 +1,59 @@
 package store
 
 import (
-	"io"
 	"testing"
 	"testing/synctest"
 	"time"
 )
 
-// TestPaceOverload: where processors are overloaded a snapshot waits, but not for ever.
-func TestPaceOverload(t *testing.T) {
+type fakeClients struct{ active, slow bool }
+
+func (c *fakeClients) delayed() bool { return c.slow }
+
+func (c *fakeClients) activity() int64 {
+	if c.active {
+		return time.Now().UnixNano()
+	}
+	return 0
+}
+
+// TestPacer checks how many seconds one second of work takes beside changing clients.
+func TestPacer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var load time.Duration
-		p := &pace{Writer: io.Discard, began: time.Now(), pressure: func() time.Duration { return load }}
-		time.Sleep(3 * time.Second)
-		if p.overloaded() {
-			t.Error("it waits though processors are free")
-		}
-		load = time.Second
-		p.waitWhileOverloaded()
-		if waited := time.Since(p.began) - 3*time.Second; waited < time.Second || waited > 2*time.Second {
-			t.Errorf("after 3 s of work it waited for %v", waited)
-		}
-		if p.overloaded() {
-			t.Error("it waits again at once")
+		var clients fakeClients
+		p := newPacer(&clients, deferrableWork)
+		for _, c := range []struct {
+			fakeClients
+			seconds time.Duration
+		}{
+			{fakeClients{}, 1}, {fakeClients{active: true}, 2}, {fakeClients{true, true}, 1 + deferrableWork},
+			{fakeClients{active: true}, 2}, {fakeClients{slow: true}, 1},
+		} {
+			clients = c.fakeClients
+			start := time.Now()
+			for range 10_000 {
+				time.Sleep(100 * time.Microsecond)
+				p.rest()
+			}
+			if took := time.Since(start); took.Round(time.Second) != c.seconds*time.Second {
+				t.Errorf("beside %+v, it took %v", clients, took)
+			}
 		}
 	})
+}
+
+// TestCommitTimes checks that a rise counts as a delay, but a slow disk does not.
+func TestCommitTimes(t *testing.T) {
+	var c commitTimes
+	for i, step := range []struct {
+		entries, millis int
+		slow            bool
+	}{{5000, 20, false}, {20, 60, true}, {50, 1, false}, {20, 5, true}} {
+		for range step.entries {
+			c.note(time.Duration(step.millis) * time.Millisecond)
+		}
+		if c.slow() != step.slow {
+			t.Errorf("step %d: slow is %v", i, !step.slow)
+		}
+	}
 }

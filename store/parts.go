@@ -25,7 +25,7 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 	g.shardState = shardState{
 		machine: machine, machineOptions: o.Machine, stats: machine.Stats,
 		level: o.Level, wall: o.Wall, clientsPaused: o.Paused, gate: &g.gate,
-		region: &g.Region, follows: wakeChannel(),
+		region: &g.Region, follows: wakeChannel(), clients: shardClients{g},
 	}
 	state, waiters := &g.shardState, machine.Waiting.Waiters()
 	pace := func(w io.Writer) io.Writer { return Pace(w, g) }
@@ -63,6 +63,9 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 		estimate: &g.sizeEstimate, threshold: o.SnapshotBytes, pace: pace, stopped: g.stopped,
 		log: g.log, observer: o.Observer, reload: g.Reload, resetStats: g.ResetStats,
 		want: wakeChannel(), look: wakeChannel(), replaying: g.Startup.Replaying,
+	}
+	if o.SnapshotTurn != nil {
+		g.Snapshots.turn = func(force bool) (func(), bool) { return o.SnapshotTurn(g, force) }
 	}
 	g.restorer = restorer{
 		state: state, primary: g, always: g.Participant.always, snapshots: &g.Snapshots, log: g.log, wake: wakeChannel(),

@@ -189,6 +189,7 @@ func (g *Group) settle(b *proposal, err error) (time.Duration, error) {
 	}
 	g.mu.Unlock()
 	took := time.Since(b.began)
+	g.commitTimes.note(took)
 	if err == nil && g.opt.Observer != nil {
 		g.opt.Observer.Entry(len(b.units), b.bytes, took)
 	}

@@ -246,7 +246,8 @@ func (s *Search) maintain(stop <-chan struct{}) {
 	const shortestPause, longestPause = time.Second, time.Minute
 	var again <-chan time.Time
 	for pause := shortestPause; ; {
-		for s.state.usable(func(m *fsm.Machine) bool { return m.Search().HasWork() }) && takeTurn(stop) {
+		hasWork := func(m *fsm.Machine) bool { return m.Search().HasWork() }
+		for p := newPacer(s.state.clients, awaitedWork); s.state.usable(hasWork) && takeTurn(stop); p.rest() {
 			s.state.exclusively(func(m *fsm.Machine) {
 				start := time.Now()
 				m.Search().Work(func() bool { return time.Since(start) < timeSlice })

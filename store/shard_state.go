@@ -14,9 +14,10 @@ import (
 // shardState is a shard's state machine with its lock and its clock. A Group shares it with its
 // parts. It knows nothing about Raft, files or those parts. It is safe for concurrent use.
 type shardState struct {
-	sizes     replayMemory
-	promised  reservation
-	awaitedAt int64 // The size of the shard at the last wait in awaitNeighbors.
+	sizes       replayMemory
+	promised    reservation
+	commitTimes commitTimes
+	awaitedAt   int64 // The size of the shard at the last wait in awaitNeighbors.
 
 	// Fixed after construction.
 	machineOptions fsm.Options
@@ -25,6 +26,7 @@ type shardState struct {
 	wall           func() int64       // see GroupOptions.Wall
 	clientsPaused  func() bool        // see GroupOptions.Paused
 	gate           *gate
+	clients        foreground
 
 	mu      sync.RWMutex // the shard's lock; guards machine and unusable
 	machine *fsm.Machine

@@ -32,6 +32,9 @@ type Snapshots struct {
 	observer  Observer                        // may be nil
 	replaying func() (underWay, through bool) // See Startup.Replaying.
 
+	turn     func(force bool) (end func(), ok bool) // See GroupOptions.SnapshotTurn; may be nil.
+	dueSince time.Time                              // When the wait for a turn began.
+
 	// These only keep the methods Reload and ResetStats available to importers.
 	reload     func() error
 	resetStats func()
@@ -120,10 +123,12 @@ func (sn *Snapshots) SaveInBackground() error {
 // snapshotLoop takes snapshots when the log has grown enough or one was asked for.
 func (sn *Snapshots) snapshotLoop() {
 	for {
+		requested := false
 		select {
 		case <-sn.stopped:
 			return
 		case <-sn.want:
+			requested = true
 		case <-sn.look:
 			if !sn.snapshotDue() {
 				continue
@@ -134,9 +139,14 @@ func (sn *Snapshots) snapshotLoop() {
 				continue
 			}
 		}
+		endStagger, ok := sn.stagger(requested)
+		if !ok {
+			continue
+		}
 		end := sn.takeTurn()
 		err := sn.Save()
 		end()
+		endStagger()
 		select {
 		case <-sn.stopped:
 			return // the snapshot was aborted

@@ -81,6 +81,8 @@ const (
 	SvcSum byte = 192
 	// SvcRenew asks a replica to rebuild itself: renewRequest -> nothing.
 	SvcRenew byte = 193
+	// SvcSnapshotting asks whether a node is taking a large snapshot: nothing -> a boolean as JSON.
+	SvcSnapshotting byte = 194
 	// SvcGroupFile creates or continues an RDB export of one shard: groupFileRequest -> file number
 	// and size (8 bytes each), then the data from the requested offset.
 	SvcGroupFile byte = 203

@@ -24,6 +24,7 @@ type Repair struct {
 	n         *core.Core
 	replicas  *core.Replicas
 	comparing comparing
+	snapshots snapshotClaims
 	givingUp  sync.Map // Shards whose local replica is about to discard its data.
 	refusals  sync.Map // A *refusal for each shard whose local replica has stopped at an entry.
 	renewals  sync.Map // Origins of the replicas that were rebuilt.
@@ -38,6 +39,7 @@ func NewRepair(n *core.Core, replicas *core.Replicas) Repair {
 func (rp *Repair) RegisterServices() {
 	rp.n.Mux.Handle(core.SvcSum, rp.serveSum)
 	rp.n.Mux.Handle(core.SvcRenew, rp.serveRenew)
+	rp.n.Mux.Handle(core.SvcSnapshotting, rp.snapshots.serve)
 }
 
 // Each shard's leader periodically compares the replicas while they serve (see store/compare.go).

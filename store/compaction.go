@@ -1,0 +1,39 @@
+package store
+
+import (
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/ticks"
+)
+
+// compactLoop returns the memory of deleted keys to the system, until stop is closed.
+func (s *shardState) compactLoop(stop <-chan struct{}) {
+	for {
+		select {
+		case <-stop:
+			return
+		case <-ticks.After(time.Second):
+		}
+		more := s.usable(func(m *fsm.Machine) bool { return m.Keyspace().Fragmented() })
+		for p := newPacer(s.clients, deferrableWork); more; p.rest() {
+			select {
+			case <-stop:
+				return
+			default:
+				more = s.compactSlice()
+			}
+		}
+	}
+}
+
+// compactSlice works for one time slice, and reports whether the pass continues.
+func (s *shardState) compactSlice() (more bool) {
+	s.exclusively(func(m *fsm.Machine) {
+		start := time.Now()
+		for more = true; more && time.Since(start) < timeSlice; {
+			more = m.Keyspace().Compact()
+		}
+	})
+	return more
+}

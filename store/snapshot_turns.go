@@ -1,0 +1,42 @@
+package store
+
+import (
+	"time"
+
+	"github.com/quorate/quorate/internal/knob"
+)
+
+// All replicas have the same log, so their snapshots are due at the same time. They take turns, so that a
+// majority stays undisturbed. See GroupOptions.SnapshotTurn.
+
+// staggeredBytes is the size from which a snapshot lasts long enough to need a turn.
+const staggeredBytes = 32 << 20
+
+// insistAt is the multiple of the usual log size at which a snapshot stops waiting for its turn. At
+// hurryAt, it also stops giving way to clients.
+const insistAt, hurryAt = 1.5, 2
+
+// behind reports whether the log has reached that multiple of its size, or must be shortened for other reasons.
+func (sn *Snapshots) behind(multiple float64) bool {
+	usual := max(busyLogs*sn.threshold, sn.estimate.size.Load())
+	return sn.crammed() || float64(sn.logBytes.Load()) > multiple*float64(usual)
+}
+
+// longestStagger ends the wait of a replica whose log no longer grows.
+const longestStagger = 10 * time.Minute
+
+// stagger reports whether a snapshot may begin now. If so, end must follow it. Only snapshotLoop calls it.
+func (sn *Snapshots) stagger(requested bool) (end func(), ok bool) {
+	if sn.turn == nil || sn.estimate.next() < knob.StaggeredBytes.Of64(staggeredBytes) {
+		return func() {}, true
+	}
+	if sn.dueSince.IsZero() {
+		sn.dueSince = time.Now()
+	}
+	force := requested || sn.behind(insistAt) || sn.state.sizes.excessive() || time.Since(sn.dueSince) > longestStagger ||
+		sn.disk != nil && sn.disk.LogRoom() < busyLogs*sn.threshold
+	if end, ok = sn.turn(force); ok {
+		sn.dueSince = time.Time{}
+	}
+	return end, ok
+}
