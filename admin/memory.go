@@ -138,6 +138,9 @@ func (a *Admin) memoryStats(s *transport.Session, _ [][]byte) {
 		double("allocator-rss.ratio", ratio(f.resident, f.active)), integer("allocator-rss.bytes", f.resident-min(f.active, f.resident)),
 		double("rss-overhead.ratio", ratio(rss, f.resident)), integer("rss-overhead.bytes", rss-min(rss, f.resident)),
 		double("fragmentation", ratio(rss, used)), integer("fragmentation.bytes", rss-min(rss, used)))
+	for _, p := range a.residentParts() {
+		fields = append(fields, field{"resident." + p.name, func() { s.Int(p.bytes) }})
+	}
 	s.Map(len(fields))
 	for _, f := range fields {
 		s.BulkString(f.name)

@@ -2,9 +2,6 @@ package admin
 
 import (
 	"fmt"
-	"os"
-	"strconv"
-	"strings"
 	"sync/atomic"
 )
 
@@ -14,19 +11,8 @@ var peakBytes, peakAllocated atomic.Uint64
 
 // residentBytes returns the process's resident memory, 0 where /proc is missing.
 func residentBytes() uint64 {
-	text, err := os.ReadFile("/proc/self/statm")
-	if err != nil {
-		return 0
-	}
-	f := strings.Fields(string(text))
-	if len(f) < 2 {
-		return 0
-	}
-	pages, err := strconv.ParseUint(f[1], 10, 64)
-	if err != nil {
-		return 0
-	}
-	return pages * uint64(os.Getpagesize())
+	total, _ := residentPages()
+	return uint64(total)
 }
 
 // human prints a size as Redis does: 1.50M.

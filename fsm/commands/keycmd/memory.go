@@ -15,7 +15,7 @@ var memoryCommands = []*call.Command{
 		Group: "server", Since: "4.0.0", Complexity: "That of the subcommand.",
 		Summary: "Reports memory usage.",
 		Differs: "`STATS` describes the whole process. Fields for Redis's internal " +
-			"structures are 0.\n" +
+			"structures are 0. The fields `resident.*` [account for its memory](install.md#where-the-memory-goes).\n" +
 			"`DOCTOR` and `MALLOC-STATS` return different text than in Redis.",
 	}, Sub: []*call.Command{
 		{Read: memoryUsage, Bound: true, Seeks: true, Spec: command.Spec{
