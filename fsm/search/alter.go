@@ -26,7 +26,7 @@ func (x *Index) successor(def catalog.Index) *Index {
 		x.adopt(def)
 		return x
 	}
-	if _, err := schema.Extend(old, def.Args[len(old):]); err != nil || x.err != nil || x.retracting() {
+	if _, err := schema.Extend(old, def.Args[len(old):]); err != nil || x.err != nil {
 		return nil
 	}
 	// A new field may have a name that FILTER uses.

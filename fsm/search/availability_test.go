@@ -162,6 +162,22 @@ func TestOldFieldsSurviveAlterThatDoesNotFit(t *testing.T) {
 	alterWithoutMemory(t, 2, 30_000) // Memory runs out within a document.
 }
 
+// TestAlterDuringStall adds another field before the one that did not fit has been removed.
+func TestAlterDuringStall(t *testing.T) {
+	f := filled(t, 1000)
+	f.alter("long TEXT")
+	f.Exhausted = func() bool { return true }
+	f.hset("doc1", "long", fmt.Sprint(rand.Perm(30_000), " last"))
+	if f.Exhausted = nil; f.index().Stalled() == nil {
+		t.Fatal("the field has not stalled")
+	}
+	if f.alter("u TAG"); f.index().complete == 0 {
+		t.Error("the old fields were discarded")
+	}
+	f.finishWork()
+	f.expect("the last word", f.search("last", "NOCONTENT"), "1 doc1")
+}
+
 func alterWithoutMemory(t *testing.T, docs, words int) {
 	f := filled(t, 1000)
 	for i := range docs {

@@ -123,6 +123,9 @@ func (x *Index) newDocument(key string, old *document) *document {
 			length += f.Weight * float64(words-(len(found.fields[i].texts)-1)) // Without the gaps.
 		}
 	}
+	if x.stalled != nil {
+		d.text = 0 // The stall may have cut a field short, so a later version must not reuse the cells.
+	}
 	cells[len(x.fields)] = uint32(len(cells))
 	d.cells, d.length = slices.Clone(cells), uint32(min(math.Ceil(length), math.MaxUint32))
 	if cap(cells) <= largestBuffer {

@@ -50,8 +50,8 @@ type contents struct {
 	bytes   int64
 	nanos   int64 // Spent on indexing.
 
-	owner   *Indexes // Nil if memory is not checked.
-	checked int64    // The value of bytes when memory was last checked.
+	owner   interface{ mustAbandon() bool } // Nil if memory is not checked.
+	checked int64                           // The value of bytes when memory was last checked.
 
 	version uint64 // Counts the versions of documents.
 	readers readers

@@ -41,7 +41,7 @@ func (s *Indexes) checkMemory() {
 // Relieve frees indexes if memory is exhausted. Call it when memory may have become short although the
 // shard has not grown.
 func (s *Indexes) Relieve() {
-	if s.bytes < checkInterval || s.Exhausted == nil || !s.Exhausted() || s.stall() {
+	if s.bytes < checkInterval || !s.mustAbandon() {
 		return
 	}
 	for goal := max(s.bytes-2*checkInterval, 0); s.bytes > goal; {
@@ -78,9 +78,6 @@ func (x *Index) omitFields(n int) {
 	}
 }
 
-// retracting reports whether some documents may still have incomplete values of stalled fields.
-func (x *Index) retracting() bool { return x.stalled != nil && x.passes > 0 }
-
 // Stalled returns why the fields that the index lacks are not being built, or nil.
 func (x *Index) Stalled() error {
 	if x.stalled == nil {
@@ -99,12 +96,15 @@ func (s *Indexes) free(x *Index) {
 // outOfMemory is the panic that abandons a document halfway. Indexes.contain then frees the index.
 type outOfMemory struct{}
 
+// mustAbandon reports whether memory is exhausted, and no new fields can be given up instead.
+func (s *Indexes) mustAbandon() bool { return s.Exhausted != nil && s.Exhausted() && !s.stall() }
+
 // countTerm accounts for a new or deleted term. The terms of one document can take 40 times its size.
 func (c *contents) countTerm(bytes int64) {
-	if c.bytes += bytes; c.owner == nil || c.owner.Exhausted == nil || c.bytes < c.checked+4*checkInterval {
+	if c.bytes += bytes; c.owner == nil || c.bytes < c.checked+4*checkInterval {
 		return
 	}
-	if c.checked = c.bytes; c.owner.Exhausted() && !c.owner.stall() {
+	if c.checked = c.bytes; c.owner.mustAbandon() {
 		panic(outOfMemory{})
 	}
 }
@@ -136,7 +136,7 @@ func (s *Indexes) Rebuild(room int64) (started bool) {
 	const margin = 1.5
 	for i, x := range s.all {
 		why, ok := x.err.(*shortage)
-		if x.err == nil && x.stalled != nil && !x.retracting() {
+		if x.err == nil && x.stalled != nil {
 			why = x.stalled
 		} else if !ok {
 			continue
