@@ -48,6 +48,7 @@ func (g *Group) applyEntry(l *raft.Log) any {
 		return err
 	}
 	defer g.applyWaiters.notify()
+	compactIfTight(g.machine)
 	g.Search.applied(g.machine)
 	g.Comparison.sumAfter(l.Index, l.Data)
 	g.noteFollowing(g.machine)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/ticks"
 )
 
@@ -36,4 +37,15 @@ func (s *shardState) compactSlice() (more bool) {
 		}
 	})
 	return more
+}
+
+// compactIfTight follows an entry. Near the memory limit, writes pay for the holes that they leave, because
+// a replay can outrun compactLoop. The caller holds the shard's lock.
+func compactIfTight(m *fsm.Machine) {
+	ks := m.Keyspace()
+	if steps := ks.TakeHoles(); steps > 0 && headroom.Limited() && ks.Fragmented() && headroom.Tight() {
+		for steps > 0 && ks.Compact() {
+			steps--
+		}
+	}
 }

@@ -47,6 +47,13 @@ func (ks *Keyspace) Compact() (more bool) {
 	return true
 }
 
+// TakeHoles returns how many blocks were freed since its last call. One step of Compact for each is enough
+// to keep up with them.
+func (ks *Keyspace) TakeHoles() (n int) {
+	n, ks.newHoles = ks.newHoles, 0
+	return n
+}
+
 func (d *DB) compact() (more bool) {
 	if !d.fragmented() {
 		return false

@@ -81,3 +81,27 @@ func TestPackedFields(t *testing.T) {
 		}
 	}
 }
+
+// TestExpiriesLeaveFewHoles gives half of the keys an expiry, with one step of compaction for each hole.
+func TestExpiriesLeaveFewHoles(t *testing.T) {
+	const keys = 200_000
+	for _, length := range []int{shortKey, shortKey + 1} {
+		ks, holes := New(1, DefaultLimits()), 0
+		for i := range keys {
+			key := fmt.Appendf(nil, "%*d", length, i)
+			ks.AddString(0, hashslot.Of(key), key, nil)
+		}
+		for i := 0; i < keys; i += 2 {
+			key := fmt.Appendf(nil, "%*d", length, i)
+			ks.SetExpire(0, hashslot.Of(key), key, 1)
+			ks.Settle()
+			for range ks.TakeHoles() {
+				holes++
+				ks.Compact()
+			}
+		}
+		if ks.Fragmented() || length > shortKey && holes > 0 {
+			t.Errorf("keys of %d bytes have left %d holes; fragmented: %v", length, holes, ks.Fragmented())
+		}
+	}
+}

@@ -8,7 +8,7 @@ import (
 )
 
 // An entry has 32 bytes, because it is the largest overhead of a small key. Its expiry follows the key
-// in the same block, which a lookup has just read, so that keys without an expiry pay nothing for it.
+// in the same block, which a lookup has just read, so that short keys without an expiry pay nothing for it.
 //
 // Storing the whole entry in that block would save nothing: the dictionary would need a pointer to it,
 // and the collector would no longer see the pointers to collections.
@@ -24,8 +24,8 @@ const (
 	trailerBit = 1 << 30 // A trailer follows the key.
 )
 
-// A trailer has an expiry time, and the position in the expiry index plus one. Both are zero after the
-// expiry has been removed.
+// A trailer has an expiry time, and the position in the expiry index plus one. Both are zero for a key
+// without an expiry.
 type trailer [8 + 4]byte
 
 func (t *trailer) time() int64       { return int64(binary.NativeEndian.Uint64(t[:])) }
@@ -63,9 +63,7 @@ func (e *Entry) keyBlock() []byte {
 // moveKey copies the key block to a new one that has extra more bytes, and returns the old one.
 func (e *Entry) moveKey(mem *slab.Arena, extra int) unsafe.Pointer {
 	old := e.keyBlock()
-	if e.Name.p = (*byte)(mem.Alloc(len(old) + extra)); e.Name.p == nil {
-		e.Name.p = unsafe.SliceData(make([]byte, len(old)+extra))
-	}
+	e.Name.p = allocKey(mem, len(old)+extra)
 	copy(e.keyBlock(), old)
 	return unsafe.Pointer(unsafe.SliceData(old))
 }

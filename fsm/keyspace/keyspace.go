@@ -26,6 +26,7 @@ type Keyspace struct {
 	freed     []freed       // in the order in which it was
 	flushed   []*slab.Arena // of databases that are gone
 	justFreed int           // since Settle
+	newHoles  int           // see TakeHoles
 	compacted int           // how many databases the current pass of Compact has finished
 	moves     uint64        // counts what may move entries in memory
 }
@@ -205,7 +206,7 @@ func (ks *Keyspace) add(db int, slot uint16, key []byte) (*DB, *Entry) {
 		d.slots[slot].prepare(d.expect)
 	}
 	name := d.newName(key)
-	name.Spare = ks.Fresh & accessMask
+	name.Spare |= ks.Fresh & accessMask
 	d.slots[slot].fit()
 	i := d.slots[slot].Add(Entry{Name: name})
 	d.count(slot, 1)

@@ -29,6 +29,7 @@ func (ks *Keyspace) free(d *DB, p unsafe.Pointer) {
 	if slab.Contains(p) {
 		ks.freed = append(ks.freed, freed{d.mem, p})
 		ks.justFreed++
+		ks.newHoles++
 	}
 }
 
@@ -81,14 +82,28 @@ func (ks *Keyspace) Drop() {
 	ks.dbs, ks.aside = nil, newAside()
 }
 
+// shortKey is the length up to which a key gets its trailer only with its first expiry. Moving longer keys
+// would let EXPIRE, which is never refused, nearly double their memory until the next compaction.
+const shortKey = 32
+
 // newName returns a copy of key in the database's memory.
 func (d *DB) newName(key []byte) Name {
-	p := d.mem.Alloc(len(key))
-	if p == nil {
-		return NewName(key)
+	e := Entry{Name: Name{n: uint32(len(key))}}
+	size := len(key)
+	if size > shortKey {
+		size, e.Spare = size+len(trailer{}), trailerBit
 	}
-	copy(unsafe.Slice((*byte)(p), len(key)), key)
-	return Name{p: (*byte)(p), n: uint32(len(key))}
+	e.Name.p = allocKey(d.mem, size)
+	block := e.keyBlock()
+	clear(block[copy(block, key):])
+	return e.Name
+}
+
+func allocKey(mem *slab.Arena, size int) *byte {
+	if p := mem.Alloc(size); p != nil {
+		return (*byte)(p)
+	}
+	return unsafe.SliceData(make([]byte, size))
 }
 
 // piece returns the piece that a value is in, or nil.

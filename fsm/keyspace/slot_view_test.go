@@ -55,7 +55,7 @@ func TestSlotView(t *testing.T) {
 				v = NewSetValue(new(Set))
 			}
 			fill(&v, 1+r.IntN(150)*r.IntN(2))
-			ks.Add(0, 7, fmt.Append(nil, "key", i), v)
+			ks.Add(0, 7, fmt.Append(nil, strings.Repeat("key", 1+r.IntN(20)), i), v)
 		}
 		want := make([]string, 0, db.Slot(7).Len())
 		for i := range db.Slot(7).items {

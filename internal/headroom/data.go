@@ -60,6 +60,9 @@ func (u usage) available() int64 { return u.left - u.held + u.idle/idlePieces }
 // the caller should free what it can rebuild.
 func Exhausted() bool { return process.untilExhausted(0) < 0 }
 
+// Tight reports whether at most twice the reserve is left. It measures the process.
+func Tight() bool { return process.limited() && process.least() < 2*process.reserve() }
+
 // Spare returns how much the process can allocate after n bytes, and still be clearly short of
 // Exhausted. It is negative if n bytes do not fit. It is for work that can be abandoned, and is
 // cheaper to repeat than an index build.
