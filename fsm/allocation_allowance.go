@@ -26,12 +26,23 @@ func Allowance(bytes int64) Op {
 	return Op{Cmd: allowanceCommand, Slot: -1, Args: [][]byte{[]byte("#allowance"), strconv.AppendInt(nil, bytes, 10)}}
 }
 
+// DenyGrowth returns the operation that extends DenyMemory to the commands with Command.Grows. They stay
+// allowed for longer, because clients use them to free memory: EXPIRE, or XREADGROUP to drain a queue.
+func DenyGrowth() Op { return Allowance(0) }
+
+// deniedWhenFull reports whether a full shard refuses cmd.
+func (m *Machine) deniedWhenFull(cmd *Command) bool {
+	return cmd.Flags.Has(command.DenyOOM) || cmd.Grows && m.exhausted
+}
+
 // smallNeeds is the size below which a write is exempt, so that it does not fail because another client
 // has used up the allowance.
 const smallNeeds = 16 << 10
 
 func setAllowance(c *frame) {
-	if n, err := strconv.ParseInt(string(c.Args[1]), 10, 64); err == nil {
+	if n, err := strconv.ParseInt(string(c.Args[1]), 10, 64); err == nil && n == 0 {
+		c.m.exhausted = true
+	} else if err == nil {
 		c.m.allowance, c.m.unchecked, c.m.backlog = c.m.ceilingFor(n), min(n, smallNeeds), backlogLimit(n)
 	}
 }

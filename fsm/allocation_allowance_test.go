@@ -219,3 +219,21 @@ func TestScriptPaysForWork(t *testing.T) {
 		}
 	}
 }
+
+// TestDenyGrowth checks the commands that a full process refuses last.
+func TestDenyGrowth(t *testing.T) {
+	p := newPair(t, plain)
+	p.level = rules.Newest
+	p.doWords("HSET h f v")
+	p.doWords("XGROUP CREATE x g 0 MKSTREAM")
+	for _, line := range []string{"EXPIRE h 99", "HEXPIRE h 99 FIELDS 1 f", "RENAME h h", "XREADGROUP GROUP g c STREAMS x >", "DEL k"} {
+		words := strings.Fields(line)
+		script := p.op(append([]string{"EVAL", "return redis.call(unpack(ARGV))", "0"}, words...)...)
+		for _, op := range []Op{p.op(words...), script, {Slot: -1, Tx: []Op{p.op(words...)}}} {
+			late, early := string(p.apply(0, DenyMemory(), DenyGrowth(), op)), string(p.apply(0, DenyMemory(), op))
+			if p.compare(); strings.Contains(late, "OOM") == (words[0] == "DEL") || early[0] == '-' {
+				t.Errorf("%s: %q in the reserve, and %q before it", line, late, early)
+			}
+		}
+	}
+}

@@ -99,6 +99,7 @@ type entryState struct {
 	ceiling        int64         // If not zero, reservations fail above this size of the keys.
 	allowance      int64         // Likewise for the needs of any write; see allocation_allowance.go.
 	backlog        int64         // See backlogLimit. It applies only with an allowance.
+	exhausted      bool          // See DenyGrowth.
 	unchecked      int64         // The needs below which a write is exempt from the allowance.
 	budget         scriptBudget  // The steps and memory that a script may use.
 	awaited        awaitedKeys   // The keys on which clients are blocked.

@@ -134,7 +134,7 @@ func (m *Machine) needsMemory(op *Op) bool {
 	if op.Cmd == nil || op.Cmd.Write == nil {
 		return false
 	}
-	return op.Cmd.Flags.Has(command.DenyOOM) || op.Cmd.RunsScript() && m.Scripting.scriptNeedsMemory(op)
+	return m.deniedWhenFull(op.Cmd) || op.Cmd.RunsScript() && m.Scripting.scriptNeedsMemory(op)
 }
 
 // refusesTx reports whether a transaction must not run because one of its

@@ -150,7 +150,7 @@ func (p *pair) compare() {
 }
 
 // ofOneReplica are the fields of a Machine that replicas needn't agree about.
-const ofOneReplica = " strangers bringing runs steps frame step deny ceiling allowance backlog unchecked access shardAnswers scriptFlushes skip outgoing streaming foreign watches memory waiters commands rules redirect" +
+const ofOneReplica = " strangers bringing runs steps frame step deny ceiling allowance exhausted backlog unchecked access shardAnswers scriptFlushes skip outgoing streaming foreign watches memory waiters commands rules redirect" +
 	" tracker feed client Events listening heard ScriptLog Publish messages source ordering wallMicros dryRun flushed Stats interp running brought letScripts letReads names renameSteps" +
 	" allShardsHeld entryNames budget room snapshots dumps clock changed hits misses hosts recent previousClock "
 

@@ -163,7 +163,7 @@ func (x *trio) entry(ops ...Op) {
 		units = append(units, &Unit{Ops: x.evict()})
 	}
 	if x.level.Has(rules.Allowances) && x.r.IntN(6) == 0 {
-		units = append(units, &Unit{Ops: []Op{Allowance(1 << x.r.IntN(14))}})
+		units = append(units, &Unit{Ops: []Op{Allowance(1<<x.r.IntN(14) - 1)}}) // Zero is DenyGrowth.
 	}
 	if watched := x.watched(&applied); watched != nil {
 		units = append(units, &Unit{Ops: append([]Op{*watched}, x.ops()...)})

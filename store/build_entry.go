@@ -168,7 +168,9 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	}
 	s.limits = append(s.limits, g.machine.Scripting.Let()...)
 	if headroom.Low(copies * requestBytes(reqs)) {
-		s.limits = append(s.limits, fsm.DenyMemory())
+		if s.limits = append(s.limits, fsm.DenyMemory()); headroom.InReserve() {
+			s.limits = append(s.limits, fsm.Known([]fsm.Op{fsm.DenyGrowth()}, level)...)
+		}
 	} else if room := g.growthLimit(reqs); mayOutgrow(reqs, room) {
 		s.limits = slices.Insert(s.limits, 0, g.machine.LimitGrowth(room)) // A later maxmemory limit overrides it.
 	}

@@ -63,6 +63,9 @@ func Exhausted() bool { return process.untilExhausted(0) < 0 }
 // Tight reports whether at most twice the reserve is left. It measures the process.
 func Tight() bool { return process.limited() && process.least() < 2*process.reserve() }
 
+// InReserve reports whether live data had taken a quarter of the reserve at the last measurement.
+func InReserve() bool { return process.limited() && process.reclaimable.Load() < process.reserve()/4*3 }
+
 // Spare returns how much the process can allocate after n bytes, and still be clearly short of
 // Exhausted. It is negative if n bytes do not fit. It is for work that can be abandoned, and is
 // cheaper to repeat than an index build.

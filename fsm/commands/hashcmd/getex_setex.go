@@ -12,7 +12,7 @@ import (
 
 // fieldCommands read or write fields, and also change their expiry or delete them.
 var fieldCommands = []*call.Command{
-	{Write: hgetex, Log: logHgetex, Level: rules.FieldExpiry, Spec: command.Spec{
+	{Write: hgetex, Log: logHgetex, Level: rules.FieldExpiry, Grows: true, Spec: command.Spec{
 		Name: "HGETEX", Arity: -5, Flags: command.Write | command.Fast, ACL: command.Hash,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyUpdate),
 		Group: "hash", Since: "9.0.0", Complexity: "O(N) where N is the number of fields given",

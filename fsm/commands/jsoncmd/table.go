@@ -83,19 +83,19 @@ func commands() []*call.Command {
 			Syntax:  "key path",
 			Summary: "Inverts the Boolean values at a path.",
 		}},
-		{Write: addition.run, Seeks: true, Spec: command.Spec{
+		{Write: addition.run, Seeks: true, Grows: true, Spec: command.Spec{
 			Name: "JSON.NUMINCRBY", Arity: 4, Flags: command.Write,
 			Keys:    command.FirstArg(updates),
 			Syntax:  "key path value",
 			Summary: "Adds a number to the numbers at a path.",
 		}},
-		{Write: multiplication.run, Seeks: true, Spec: command.Spec{
+		{Write: multiplication.run, Seeks: true, Grows: true, Spec: command.Spec{
 			Name: "JSON.NUMMULTBY", Arity: 4, Flags: command.Write,
 			Keys:    command.FirstArg(updates),
 			Syntax:  "key path value",
 			Summary: "Multiplies the numbers at a path by a number.",
 		}},
-		{Write: exponentiation.run, Seeks: true, Spec: command.Spec{
+		{Write: exponentiation.run, Seeks: true, Grows: true, Spec: command.Spec{
 			Name: "JSON.NUMPOWBY", Arity: 4, Flags: command.Write,
 			Keys:    command.FirstArg(updates),
 			Syntax:  "key path value",

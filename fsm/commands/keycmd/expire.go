@@ -10,28 +10,28 @@ import (
 
 // expireCommands read and change the expiry of keys.
 var expireCommands = []*call.Command{
-	{Write: expire, Log: logExpire, Mutations: expiry.Mutations, Spec: command.Spec{
+	{Write: expire, Log: logExpire, Mutations: expiry.Mutations, Grows: true, Spec: command.Spec{
 		Name: "EXPIRE", Arity: -3, Flags: command.Write | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "generic", Since: "1.0.0", Complexity: "O(1)",
 		Syntax:  "key seconds [NX | XX | GT | LT]",
 		Summary: "Sets the expiry of a key to a number of seconds from now.",
 	}},
-	{Write: expireat, Mutations: expiry.Mutations, Spec: command.Spec{
+	{Write: expireat, Mutations: expiry.Mutations, Grows: true, Spec: command.Spec{
 		Name: "EXPIREAT", Arity: -3, Flags: command.Write | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "generic", Since: "1.2.0", Complexity: "O(1)",
 		Syntax:  "key unix-time-seconds [NX | XX | GT | LT]",
 		Summary: "Sets the expiry of a key to a Unix time in seconds.",
 	}},
-	{Write: pexpire, Log: logExpire, Mutations: expiry.Mutations, Spec: command.Spec{
+	{Write: pexpire, Log: logExpire, Mutations: expiry.Mutations, Grows: true, Spec: command.Spec{
 		Name: "PEXPIRE", Arity: -3, Flags: command.Write | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "generic", Since: "2.6.0", Complexity: "O(1)",
 		Syntax:  "key milliseconds [NX | XX | GT | LT]",
 		Summary: "Sets the expiry of a key to a number of milliseconds from now.",
 	}},
-	{Write: pexpireat, Mutations: expiry.Mutations, Spec: command.Spec{
+	{Write: pexpireat, Mutations: expiry.Mutations, Grows: true, Spec: command.Spec{
 		Name: "PEXPIREAT", Arity: -3, Flags: command.Write | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyUpdate),
 		Group: "generic", Since: "2.6.0", Complexity: "O(1)",

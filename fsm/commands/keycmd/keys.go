@@ -83,7 +83,7 @@ var keyCommands = []*call.Command{
 		Summary: "Returns a random key of the database.",
 		Tips:    []string{"request_policy:all_shards", "nondeterministic_output"},
 	}},
-	{Write: rename, Spec: command.Spec{
+	{Write: rename, Grows: true, Spec: command.Spec{
 		Name: "RENAME", Arity: 3, Flags: command.Write, ACL: command.Keyspace,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyRW | command.KeyAccess | command.KeyDelete, Pos: 1, Step: 1},
@@ -93,7 +93,7 @@ var keyCommands = []*call.Command{
 		Syntax:  "key newkey",
 		Summary: "Renames a key, overwriting the destination if it exists.",
 	}},
-	{Write: renamenx, Spec: command.Spec{
+	{Write: renamenx, Grows: true, Spec: command.Spec{
 		Name: "RENAMENX", Arity: 3, Flags: command.Write | command.Fast, ACL: command.Keyspace,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyRW | command.KeyAccess | command.KeyDelete, Pos: 1, Step: 1},
@@ -113,7 +113,7 @@ var keyCommands = []*call.Command{
 		Syntax:  "source destination [DB destination-db] [REPLACE]",
 		Summary: "Copies a value and its expiry to another key or database.",
 	}},
-	{Write: move, TargetDB: moveTargetDB, Spec: command.Spec{
+	{Write: move, TargetDB: moveTargetDB, Grows: true, Spec: command.Spec{
 		Name: "MOVE", Arity: 3, Flags: command.Write | command.Fast, ACL: command.Keyspace,
 		Keys:  command.FirstArg(command.KeyRW | command.KeyAccess | command.KeyUpdate),
 		Group: "generic", Since: "1.0.0", Complexity: "O(1)",

@@ -61,7 +61,7 @@ var setCommands = []*call.Command{
 		Summary: "Returns all members of a set.",
 		Tips:    []string{"nondeterministic_output_order"},
 	}},
-	{Write: smove, Extents: smoveExtents, Mutations: smoveMutations, Split: splitSmove, Spec: command.Spec{
+	{Write: smove, Extents: smoveExtents, Mutations: smoveMutations, Split: splitSmove, Grows: true, Spec: command.Spec{
 		Name: "SMOVE", Arity: 4, Flags: command.Write | command.Fast, ACL: command.Set,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyRW | command.KeyAccess | command.KeyDelete, Pos: 1, Step: 1},

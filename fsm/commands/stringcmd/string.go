@@ -76,7 +76,7 @@ var stringCommands = []*call.Command{
 		Syntax:  "key",
 		Summary: "Returns the string at a key and deletes the key.",
 	}},
-	{Write: getex, Log: logGetex, Mutations: expiry.Mutations, Spec: command.Spec{
+	{Write: getex, Log: logGetex, Mutations: expiry.Mutations, Grows: true, Spec: command.Spec{
 		Name: "GETEX", Arity: -2, Flags: command.Write | command.Fast, ACL: command.String,
 		Keys: []command.KeySpec{
 			{Flags: command.KeyRW | command.KeyAccess | command.KeyUpdate, Notes: "the expiry may change", Pos: 1, Step: 1},
