@@ -40,7 +40,7 @@ func (a *Admin) Latency(event store.LatencyEvent, took time.Duration) {
 
 // Other events of Redis don't exist here. A write to the log waits neither for a sync in the background nor for a child process
 // (aof-write-pending-fsync, aof-write-active-child). No client waits for the append-only files, which are copies (aof-fstat, aof-rename,
-// aof-rewrite-diff-write), nor while a save that is given up removes its file (rdb-unlink-temp-file). Compaction is not reported.
+// aof-rewrite-diff-write), nor while an aborted save removes its file (rdb-unlink-temp-file). Compaction is not reported.
 // Evicted keys are deleted by the entry that they make room for (eviction-del): quorate_commit_duration_seconds has its time.
 
 // LogWritten notes how long a write to the node's log took, with its sync if there was one.

@@ -8,7 +8,7 @@ import (
 )
 
 // A participant cannot refuse a write-back, and each one is in memory several times on its way. Under a
-// memory limit, the coordinating shard therefore turns transactions away with TxAgain while its pending
+// memory limit, the coordinating shard therefore rejects transactions with TxAgain while its pending
 // write-backs to their participants are large. Their nodes retry them (node/lending/pacing.go).
 //
 // The primary could instead add up estimates before it logs the transactions, but it has none for scripts.

@@ -1,7 +1,7 @@
 package store
 
-// All background work of a shard runs in short steps, with a pacer between them. Without requests, it runs
-// at full speed. Beside requests, it rests as long as it has worked, and longer while they are delayed.
+// A pacer throttles background work between its steps. On an idle shard, the work runs at full
+// speed. Otherwise, it sleeps as long as it has worked, and longer while requests are delayed.
 //
 // A fixed rate for each kind of work would be simpler, but no rate suits both a spare processor and a busy
 // one. Thread priorities would not help either: the work holds the shard's lock, and uses its disk.
@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// These limit the rest of a kind of work, as a multiple of its own time, so that it always ends.
+// These limit how long each kind of work sleeps, as a multiple of the time that it has worked.
 const (
 	awaitedWork    = 2 // Index builds and expiry, whose results clients notice.
 	deferrableWork = 8 // Snapshots, comparisons and compaction.

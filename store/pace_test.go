@@ -32,7 +32,7 @@ func TestPacer(t *testing.T) {
 			clients = c.fakeClients
 			start := time.Now()
 			for range 10_000 {
-				time.Sleep(100 * time.Microsecond)
+				time.Sleep(100 * time.Microsecond) // One step of work, on the fake clock.
 				p.rest()
 			}
 			if took := time.Since(start); took.Round(time.Second) != c.seconds*time.Second {

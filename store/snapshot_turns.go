@@ -12,9 +12,9 @@ import (
 // staggeredBytes is the size from which a snapshot lasts long enough to need a turn.
 const staggeredBytes = 32 << 20
 
-// insistAt is the multiple of the usual log size at which a snapshot stops waiting for its turn. At
+// forceAt is the multiple of the usual log size at which a snapshot stops waiting for its turn. At
 // hurryAt, it also stops giving way to clients.
-const insistAt, hurryAt = 1.5, 2
+const forceAt, hurryAt = 1.5, 2
 
 // behind reports whether the log has reached that multiple of its size, or must be shortened for other reasons.
 func (sn *Snapshots) behind(multiple float64) bool {
@@ -33,7 +33,7 @@ func (sn *Snapshots) stagger(requested bool) (end func(), ok bool) {
 	if sn.dueSince.IsZero() {
 		sn.dueSince = time.Now()
 	}
-	force := requested || sn.behind(insistAt) || sn.state.sizes.excessive() || time.Since(sn.dueSince) > longestStagger ||
+	force := requested || sn.behind(forceAt) || sn.state.sizes.excessive() || time.Since(sn.dueSince) > longestStagger ||
 		sn.disk != nil && sn.disk.LogRoom() < busyLogs*sn.threshold
 	if end, ok = sn.turn(force); ok {
 		sn.dueSince = time.Time{}

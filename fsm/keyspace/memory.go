@@ -83,7 +83,7 @@ func (ks *Keyspace) Drop() {
 }
 
 // shortKey is the length up to which a key gets its trailer only with its first expiry. Moving longer keys
-// would let EXPIRE, which is never refused, nearly double their memory until the next compaction.
+// would let EXPIRE nearly double their memory until the next compaction.
 const shortKey = 32
 
 // newName returns a copy of key in the database's memory.

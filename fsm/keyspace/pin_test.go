@@ -43,8 +43,9 @@ func TestPinnedString(t *testing.T) {
 
 func TestNotPinnable(t *testing.T) {
 	for name, v := range map[string]Value{
-		"an integer":         NewInt(1<<50 + 1<<16),
-		"a string in a slab": NewString(make([]byte, slab.Max)),
+		"an integer":                              NewInt(1<<50 + 1<<16),
+		"a string in a slab":                      NewString(make([]byte, slab.Max)),
+		"a string just above the limit":           NewOwnedString(make([]byte, pin.MaxBytes+1)),
 		"a string that can grow beyond the limit": NewOwnedString(make([]byte, pin.MinBytes, pin.MaxBytes+pin.MaxBytes>>(mantissaBits-1))),
 	} {
 		if v.Pinnable() {

@@ -51,7 +51,7 @@ func (s *Indexes) Relieve() {
 	}
 }
 
-// stall gives up the fields that FT.ALTER is adding, so that the older ones keep answering. Further
+// stall stops building the fields that FT.ALTER is adding, so that the older ones keep answering. Further
 // passes over the keys remove them from the documents. It reports whether there were any.
 func (s *Indexes) stall() (found bool) {
 	for _, x := range s.all {
@@ -96,7 +96,7 @@ func (s *Indexes) free(x *Index) {
 // outOfMemory is the panic that abandons a document halfway. Indexes.contain then frees the index.
 type outOfMemory struct{}
 
-// mustAbandon reports whether memory is exhausted, and no new fields can be given up instead.
+// mustAbandon reports whether a whole index must be freed. It first tries stall instead.
 func (s *Indexes) mustAbandon() bool { return s.Exhausted != nil && s.Exhausted() && !s.stall() }
 
 // countTerm accounts for a new or deleted term. The terms of one document can take 40 times its size.
