@@ -35,6 +35,21 @@ func (m *Machine) deniedWhenFull(cmd *Command) bool {
 	return cmd.Flags.Has(command.DenyOOM) || cmd.Grows && m.exhausted
 }
 
+// checkGrowth runs step under the open savepoint. After DenyGrowth, it requests a rollback if the data
+// has grown. A script cannot be judged in advance: as in Redis, it may use any command after its first
+// write, and it may free more than it adds.
+func (m *Machine) checkGrowth(step func() Result) Result {
+	s, before := m.savepoint, m.ks.Used()
+	result := step()
+	if m.exhausted && !s.wanted.any() && !s.wanted.final && !m.cannotRefuse() && m.ks.Used() > before {
+		s.wanted.memory = true
+	}
+	return result
+}
+
+// cannotRefuse reports whether another server or shard has already committed the current write.
+func (m *Machine) cannotRefuse() bool { return m.streaming || m.committed() || m.Transfer.bringing }
+
 // smallNeeds is the size below which a write is exempt, so that it does not fail because another client
 // has used up the allowance.
 const smallNeeds = 16 << 10
@@ -61,14 +76,12 @@ func (o *Op) declaresNeeds() bool {
 	return c.Rewrites != nil || c.HasEstimate() && c.ArityOK(len(o.Args)) && (c.MayNeed == nil || c.MayNeed(o.Args))
 }
 
-// allows reports whether n more bytes are within the allowance. What another server or shard has
-// already committed is exempt.
+// allows reports whether n more bytes are within the allowance.
 func (m *Machine) allows(n int64) bool { return m.allowsAfter(n, 0) }
 
 // allowsAfter is allows for a step of an operation whose earlier steps have added to the data.
 func (m *Machine) allowsAfter(n, added int64) bool {
-	return m.allowance == 0 || n+added < m.unchecked || m.ks.Used()+n <= m.allowance ||
-		m.streaming || m.committed() || m.Transfer.bringing
+	return m.allowance == 0 || n+added < m.unchecked || m.ks.Used()+n <= m.allowance || m.cannotRefuse()
 }
 
 // disallowsRead reports whether op is a read that exceeds the allowance. It is for reads that every

@@ -237,3 +237,32 @@ func TestDenyGrowth(t *testing.T) {
 		}
 	}
 }
+
+// TestDenyGrowthInScripts checks scripts that maxmemory never refuses, because they begin with a
+// deletion or have the flag allow-oom.
+func TestDenyGrowthInScripts(t *testing.T) {
+	const push = "return redis.call('RPUSH', 'log', string.rep('x', 300))"
+	for script, grows := range map[string]bool{
+		"redis.call('DEL', 'small') " + push: true,
+		"#!lua flags=allow-oom\n" + push:     true,
+		"redis.call('DEL', 'large') " + push: false,
+		"redis.call('FLUSHALL') " + push:     false,
+	} {
+		for _, inTx := range []bool{false, true} {
+			p := newPair(t, plain)
+			p.level = rules.Newest
+			p.doWords("SET small 1")
+			p.doWords("SETRANGE large 200000 x")
+			op := p.op("EVAL", script, "0")
+			if inTx {
+				op = Op{Slot: -1, Tx: []Op{op}}
+			}
+			reply := string(p.apply(0, DenyMemory(), DenyGrowth(), Allowance(40000), op))
+			p.compare()
+			unchanged := string(p.apply(0, p.op("EXISTS", "small", "large"), p.op("EXISTS", "log"))) == ":2\r\n:0\r\n"
+			if strings.Contains(reply, "OOM") != grows || unchanged != grows {
+				t.Errorf("%q, in a transaction: %t: reply %q, unchanged: %t", script, inTx, reply, unchanged)
+			}
+		}
+	}
+}

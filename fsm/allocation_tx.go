@@ -70,6 +70,7 @@ func (m *Machine) checksEachStep(steps []Op) (dependent bool) {
 				earlier[string(key)] = max(sees, min(keys, moved))
 			}
 		})
+		dependent = dependent || m.exhausted && op.Cmd.RunsScript() // See checkGrowth.
 		anyKey = anyKey || op.Cmd.Reach == ChangesAll || op.Cmd.RunsScript()
 		// In the other cases, savepoint.allows would not notice the command.
 		undoable = undoable && (!irreversible(op.Cmd) || !m.Scripting.spread(true) || m.KeyLoans.step.everywhere())

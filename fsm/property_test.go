@@ -163,7 +163,11 @@ func (x *trio) entry(ops ...Op) {
 		units = append(units, &Unit{Ops: x.evict()})
 	}
 	if x.level.Has(rules.Allowances) && x.r.IntN(6) == 0 {
-		units = append(units, &Unit{Ops: []Op{Allowance(1<<x.r.IntN(14) - 1)}}) // Zero is DenyGrowth.
+		limits := []Op{Allowance(1 << x.r.IntN(14))}
+		if x.r.IntN(4) == 0 {
+			limits = append(limits, DenyGrowth())
+		}
+		units = append(units, &Unit{Ops: limits})
 	}
 	if watched := x.watched(&applied); watched != nil {
 		units = append(units, &Unit{Ops: append([]Op{*watched}, x.ops()...)})

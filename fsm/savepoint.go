@@ -86,7 +86,7 @@ func (m *Machine) runWithRollback(reply *resp.Writer, noMemory string, step func
 	s := m.savepoint
 	if s == nil {
 		s = m.beginSavepoint()
-		if result := step(); !s.wanted.any() {
+		if result := m.checkGrowth(step); !s.wanted.any() {
 			m.savepoint = nil
 			s.keys.Forget()
 			s.held.notify()
@@ -95,7 +95,7 @@ func (m *Machine) runWithRollback(reply *resp.Writer, noMemory string, step func
 		if !m.KeyLoans.joined() {
 			m.rollBack()
 		}
-	} else if result := step(); !s.wanted.any() {
+	} else if result := m.checkGrowth(step); !s.wanted.any() {
 		return result // KeyLoans.join handles this case.
 	}
 	if reply.Rewind(mark, errors); s.wanted.memory {
