@@ -117,7 +117,7 @@ func (r *retention) unshared(op *Op, e *keyspace.Entry, rewritten int64) int64 {
 	case cmd.Ranges != nil: // The savepoint keeps the overwritten bytes.
 		return int64(len(op.Args)*patchBytes + len(op.Args[len(op.Args)-1]))
 	case e.Kind() == keyspace.KindSet || e.Kind() == keyspace.KindZSet:
-		return 0 // A journal records their changes.
+		return 0 // A journal records their changes, in about the memory that a removal frees.
 	case cmd.Scatter != nil:
 		return cmd.Scatter(op.Args) * 2 * pageBytes
 	case cmd.ACL&sketches != 0:

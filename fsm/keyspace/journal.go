@@ -1,17 +1,19 @@
 package keyspace
 
+import "slices"
+
 // journal is what has happened to a large dictionary since somebody wanted to be able to undo it. Undone in reverse, it leaves the elements where they
 // were: which ones a random choice or a scan meets must not depend on what was undone, as a replica that has restored a snapshot may have the
 // dictionary in another form.
 type journal[E named] struct {
-	changes []denseChange[E]
-	undoing bool // nothing is noted
+	chunks  [][]denseChange[E] // One growing slice would need more memory than removals free.
+	undoing bool               // nothing is noted
 }
 
 type denseChange[E named] struct {
 	kind changeKind
-	at   int // position
-	was  E   // what was there before; nothing if it was added
+	at   uint32 // position
+	was  E      // what was there before; nothing if it was added
 }
 
 type changeKind uint8
@@ -34,12 +36,21 @@ func (d *Dense[E]) endJournal() {
 // note notes a change that is about to happen.
 func (l *largeDense[E]) note(kind changeKind, i int) {
 	if j := l.journal; j != nil && !j.undoing {
-		c := denseChange[E]{kind: kind, at: i}
+		c := denseChange[E]{kind: kind, at: uint32(i)}
 		if kind != elementAdded {
 			c.was = *l.at(i)
 		}
-		j.changes = append(j.changes, c)
+		j.add(c)
 	}
+}
+
+func (j *journal[E]) add(c denseChange[E]) {
+	const doublings = 10
+	if n := len(j.chunks); n == 0 || len(j.chunks[n-1]) == cap(j.chunks[n-1]) {
+		j.chunks = append(j.chunks, make([]denseChange[E], 0, 4<<min(n, doublings)))
+	}
+	last := &j.chunks[len(j.chunks)-1]
+	*last = append(*last, c)
 }
 
 // changing is called before the element at position i is changed in place.
@@ -54,8 +65,11 @@ func (d *Dense[E]) changing(i int) {
 func (d *Dense[E]) undo(back func(c *denseChange[E])) {
 	j := d.large.journal
 	j.undoing = true
-	for i := len(j.changes) - 1; i >= 0; i-- {
-		back(&j.changes[i])
+	for n, chunk := range slices.Backward(j.chunks) {
+		for i := range slices.Backward(chunk) {
+			back(&chunk[i])
+		}
+		j.chunks[n] = nil
 	}
 	d.endJournal()
 }
@@ -88,15 +102,15 @@ func (t *hashTable) undo() {
 			t.Delete(last)
 			t.schedule(field, at, 0)
 		case elementChanged:
-			e := t.At(c.at)
+			e := t.At(int(c.at))
 			at := e.expireAt()
 			t.bytes += len(c.was.value()) - len(e.value())
-			t.keep(c.at)
+			t.keep(int(c.at))
 			*e = c.was
 			t.schedule(keyBytes(c.was.Key()), at, was)
 		case elementDeleted:
 			t.bytes += int(c.was.n) + len(c.was.value())
-			t.bringBack(c.at, c.was)
+			t.bringBack(int(c.at), c.was)
 			t.schedule(keyBytes(c.was.Key()), 0, was)
 		}
 	})
@@ -111,7 +125,7 @@ func (s *Set) undo() {
 			return
 		}
 		s.bytes += int(c.was.n)
-		s.dict.bringBack(c.at, c.was)
+		s.dict.bringBack(int(c.at), c.was)
 	})
 }
 
@@ -121,17 +135,17 @@ func (z *bigZSet) undo() {
 		case elementAdded:
 			z.remove(z.dict.Len() - 1)
 		case elementChanged:
-			z.treeDelete(c.at)
-			z.dict.keep(c.at)
-			z.dict.At(c.at).score = c.was.score
-			z.treeInsert(c.at)
+			z.treeDelete(int(c.at))
+			z.dict.keep(int(c.at))
+			z.dict.At(int(c.at)).score = c.was.score
+			z.treeInsert(int(c.at))
 		case elementDeleted:
-			if n := z.dict.Len(); c.at != n {
-				z.treeMove(c.at, n)
+			if n := z.dict.Len(); int(c.at) != n {
+				z.treeMove(int(c.at), n)
 			}
-			z.dict.bringBack(c.at, c.was)
+			z.dict.bringBack(int(c.at), c.was)
 			z.memberBytes += int64(c.was.n)
-			z.treeInsert(c.at)
+			z.treeInsert(int(c.at))
 		}
 	})
 }
