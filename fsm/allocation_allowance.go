@@ -66,7 +66,7 @@ func setAllowance(c *frame) {
 func (u *Unit) NeedsAllowance() (found bool) {
 	found = u.Borrowed() != nil
 	for i := 0; i < len(u.Ops) && !found; i++ {
-		u.Ops[i].eachCommand(func(op *Op) { found = found || op.Cmd.RunsScript() || op.declaresNeeds() })
+		u.Ops[i].eachCommand(func(op *Op) { found = found || op.Cmd.RunsScript() || cachesScript(op.Cmd) || op.declaresNeeds() })
 	}
 	return found
 }

@@ -266,3 +266,40 @@ func TestDenyGrowthInScripts(t *testing.T) {
 		}
 	}
 }
+
+// TestDenyGrowthOfReplies checks that an exhausted process keeps no more replies for ONCE, but still
+// answers retries.
+func TestDenyGrowthOfReplies(t *testing.T) {
+	p := newPair(t, plain)
+	p.level = rules.Newest
+	del := func(id string) Op { return p.op("ONCE", id, string(OnceHead(2, 60000, 1<<20, "")), "DEL", "k") }
+	p.doWords("SET k v")
+	p.apply(0, DenyMemory(), del("a"))
+	if reply := string(p.apply(0, DenyMemory(), DenyGrowth(), del("a"), del("b"))); !strings.HasPrefix(reply, ":1\r\n-OOM") {
+		t.Errorf("a retry and a new command: %q", reply)
+	}
+}
+
+// TestScriptCacheWithinAllowance sends scripts that all differ, first with EVAL and then with SCRIPT LOAD.
+func TestScriptCacheWithinAllowance(t *testing.T) {
+	const free = 64 << 20
+	p := newPair(t, plain)
+	p.level = rules.Newest
+	text := func(i int) string { return fmt.Sprint("return 1 --", i, strings.Repeat("x", 100<<10)) }
+	for i := range 100 {
+		if reply := string(p.apply(0, Allowance(free), p.op("EVAL", text(i), "0"))); reply != ":1\r\n" {
+			t.Fatalf("EVAL: %q", reply)
+		}
+	}
+	loaded := 0
+	for i := range 100 {
+		load := Unit{Ops: []Op{p.op("SCRIPT", "LOAD", text(100+i))}}
+		if load.NeedsAllowance() && p.apply(0, Allowance(free), load.Ops[0])[0] == '$' {
+			loaded++
+		}
+	}
+	p.compare()
+	if _, bytes := p.leader.Scripting.Scripts(); loaded == 0 || bytes > free/8 {
+		t.Errorf("%d scripts were loaded, and the cache has %d bytes", loaded, bytes)
+	}
+}

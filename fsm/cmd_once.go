@@ -160,8 +160,9 @@ func once(c *frame) {
 		c.Error(errOnceFull)
 		return
 	}
+	cannotKeep := c.m.exhausted && !c.m.cannotRefuse()
 	for _, args := range o.commands {
-		if cmd := lookupCommand(args).For(args); c.m.refuses(&Op{Cmd: cmd, Args: args, DB: c.DB}) {
+		if cmd := lookupCommand(args).For(args); cannotKeep || c.m.refuses(&Op{Cmd: cmd, Args: args, DB: c.DB}) {
 			c.Error(errOOM)
 			return
 		}

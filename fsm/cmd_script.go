@@ -80,7 +80,7 @@ func eval(c *frame) {
 		return
 	}
 	if !known {
-		c.m.Scripting.scripts.add(s) // where there is no room, it runs all the same
+		c.m.Scripting.cache(s, evalShare) // where there is no room, it runs all the same
 	}
 	c.runScript(s, nkeys)
 }

@@ -42,8 +42,9 @@ var scriptContainer = &Command{Spec: command.Spec{
 		Name: "LOAD", Arity: 3, Flags: command.NoScript | command.Stale, ACL: command.Scripting,
 		Group: "scripting", Since: "2.6.0", Complexity: "O(N), N being the length of the script.", Syntax: "script",
 		Summary: "Puts a script into the cache without running it.",
-		Differs: "The cache is limited to 256 MiB, and each script to 1 MiB.",
-		Tips:    []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
+		Differs: "The cache is limited to 256 MiB, and each script to 1 MiB. " +
+			"A [memory limit](install.md#memory) can make the cache smaller.",
+		Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
 	}},
 	{Read: onRead(scriptShow), Level: rules.LaterCommands, Spec: command.Spec{
 		Name: "SHOW", Arity: 3, Flags: command.NoScript, ACL: command.Scripting,
@@ -63,7 +64,7 @@ func scriptLoad(c *frame) {
 	if s == nil {
 		return
 	}
-	if !known && !c.m.Scripting.scripts.add(s) {
+	if !known && !c.m.Scripting.cache(s, loadShare) {
 		c.Error(errScriptsFull)
 		return
 	}

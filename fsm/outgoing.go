@@ -290,7 +290,7 @@ func Incoming(b []byte) (ops []Op, err error) {
 			continue
 		}
 		if kind == movedScriptKind {
-			ops = append(ops, Op{Cmd: cacheCommand, Slot: -1, Args: [][]byte{[]byte("#cache"), piece()}})
+			ops = append(ops, cacheOp(piece()))
 			continue
 		}
 		if kind&inOtherDB != 0 {

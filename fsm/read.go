@@ -6,6 +6,7 @@ import (
 	"github.com/quorate/quorate/command"
 	"github.com/quorate/quorate/internal/panics"
 	"github.com/quorate/quorate/internal/planted"
+	"github.com/quorate/quorate/rules"
 )
 
 // Read runs a batch that only reads, at the time now. The caller must ensure that the state is
@@ -220,10 +221,10 @@ func (c *frame) readOnly(cmd *Command, u *Unit) {
 		c.holder().keep(a.notify)
 	}
 	if u.Stale {
-		c.m.brought.add(a.loads.order...)
+		c.m.brought.add(c.m.memoryIsLimited(), evalShare, a.loads.order...)
 		return
 	}
-	u.loads = append(u.loads, a.load()...)
+	u.loads = append(u.loads, a.load(c.m.level)...)
 }
 
 // Loads returns and clears the operations that the primary should commit after a ReadOnly batch.
@@ -235,8 +236,12 @@ func (u *Unit) Loads() []Op {
 }
 
 // load returns the operations that add the attempt's scripts to the script cache.
-func (a *attempt) load() (loads []Op) {
+func (a *attempt) load(level rules.Level) (loads []Op) {
 	for _, s := range a.loads.order {
+		if level.Has(rules.Allowances) {
+			loads = append(loads, cacheOp([]byte(s.Body)))
+			continue
+		}
 		loads = append(loads, Op{Cmd: writeNamed("SCRIPT LOAD"), Args: [][]byte{[]byte("SCRIPT"), []byte("LOAD"), []byte(s.Body)}, Slot: -1})
 	}
 	return loads

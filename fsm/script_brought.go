@@ -14,11 +14,12 @@ type BroughtScripts struct {
 	cache scriptCache
 }
 
-func (b *BroughtScripts) add(scripts ...*script.Script) bool {
+// add is like Scripting.cache. limited means that the process has a memory limit.
+func (b *BroughtScripts) add(limited bool, share int64, scripts ...*script.Script) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, s := range scripts {
-		if !b.cache.add(s) {
+		if limited && b.cache.footprintWith(s) > share*leastScriptMemory || !b.cache.add(s) {
 			return false
 		}
 	}
@@ -43,7 +44,7 @@ func scriptLoadHere(c *frame) {
 	if s == nil {
 		return
 	}
-	if !known && !c.m.brought.add(s) {
+	if !known && !c.m.brought.add(c.m.memoryIsLimited(), loadShare, s) {
 		c.Error(errScriptsFull)
 		return
 	}

@@ -15,15 +15,24 @@ const movedScriptKind byte = 9
 
 var cacheCommand = &Command{Write: onWrite(cacheMovedScript), Binary: true, Level: rules.ScriptsMove, Spec: command.Spec{Name: "#CACHE", Arity: 2}}
 
+func cacheOp(source []byte) Op {
+	return Op{Cmd: writeNamed("#CACHE"), Slot: -1, Args: [][]byte{[]byte("#cache"), source}}
+}
+
+// cachesScript reports whether cmd stores a script or library without running it.
+func cachesScript(cmd *Command) bool {
+	return cmd.Name == "#CACHE" || cmd.Name == "LOAD"
+}
+
 // cacheMovedScript implements #cache source. Unlike SCRIPT LOAD it never fails, because a full
-// script cache must not stop a migration. Reply: whether the script is cached.
+// script cache must not stop a migration or a read. Reply: whether the script is cached.
 func cacheMovedScript(c *frame) {
-	cache := &c.m.Scripting.scripts
-	s := cache.byBody[string(c.Args[1])]
-	if s == nil {
-		s, _ = script.New(string(c.Args[1]))
+	if c.m.Scripting.scripts.byBody[string(c.Args[1])] != nil {
+		c.Bool(true)
+		return
 	}
-	c.Bool(s != nil && cache.add(s))
+	s, _ := script.New(string(c.Args[1]))
+	c.Bool(s != nil && c.m.Scripting.cache(s, evalShare))
 }
 
 // TakesLastSlots reports whether the shard will have no slots left after this migration step.

@@ -107,7 +107,7 @@ func (sc *Scripting) Try(u *Unit, now int64, seed uint64) (Tried, []Op) {
 		return TriedAged, nil
 	}
 	a.notify()
-	return TriedRead, a.load()
+	return TriedRead, a.load(sc.m.level)
 }
 
 // storesReads reports whether a read of the unit has become a write.

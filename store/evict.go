@@ -17,6 +17,7 @@ type Eviction struct {
 	primary  proposer
 	limits   *fsm.Memory
 	used     *atomic.Int64 // bytes that the data takes; shared with the snapshot's size estimate
+	reported atomic.Int64  // see report
 	onGrowth func()        // see GroupOptions.OnGrowth
 	latency  latencyMonitor
 
@@ -257,12 +258,16 @@ func (ev *Eviction) UsesAccesses() bool {
 // MaxMemory returns this node's maxmemory, or 0 if there is no limit.
 func (ev *Eviction) MaxMemory() int64 { return ev.limits.Load().Max }
 
+// report tells package headroom the nominal size of the shard.
+func (ev *Eviction) report(bytes int64) { headroom.Account(bytes - ev.reported.Swap(bytes)) }
+
 // account updates the results of UsedMemory and CanEvict. The caller holds the shard's lock.
 func (ev *Eviction) account(m *fsm.Machine) {
 	used := m.Used()
 	before := ev.used.Swap(used)
 	ev.state.sizes.note(used)
-	if headroom.Account(used - before); used > before && ev.Bounded() {
+	ev.report(used + m.Scripting.Footprint())
+	if used > before && ev.Bounded() {
 		if ev.rests.Swap(false) {
 			ev.EvictSoon()
 		}

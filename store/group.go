@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store/fault"
@@ -285,7 +284,8 @@ func (g *Group) Close() error {
 		neighbors.Delete(g.Replica)
 		g.closeErr = g.Replica.Close()
 		g.wg.Wait()
-		headroom.Account(-g.Eviction.used.Swap(0))
+		g.Eviction.used.Store(0)
+		g.Eviction.report(0)
 		g.sizes.note(0)
 		if d := g.opt.Replica.Disk; d != nil {
 			d.share(&g.sizeEstimate, false)

@@ -34,6 +34,8 @@ var memoryTypes = []memoryType{
 	{"stream", "XGROUP CREATE KEY g 0 MKSTREAM", "XADD KEY *| f TEXT", []string{"XRANGE KEY - +", "XREADGROUP GROUP g c STREAMS KEY >", "XTRIM KEY MAXLEN 9"}},
 	{"json", "JSON.SET KEY $ [] NX", `JSON.ARRAPPEND KEY $| {"n":1,"t":"SEQTEXT"}`, []string{"JSON.GET KEY", "JSON.NUMINCRBY KEY $[*].n 1", `JSON.SET KEY $[*].t "TEXT"`, "JSON.GET KEY $..t"}},
 	{"filter", "BF.RESERVE KEY 0.000001 500000", "BF.MADD KEY| SEQTEXT", []string{"BF.SCANDUMP KEY 1", "BF.RESERVE KEY:SEQ 0.01 9000000", "BF.RESERVE KEY:SEQ 0.01 2000000"}},
+	{"ranking", "", "ZADD KEY| SEQ SEQ", []string{"ZREMRANGEBYRANK KEY 9 -9", "ZPOPMIN KEY 999999", "ONCE SEQ ZPOPMAX KEY 9999"}},
+	{"scripts", "", "SCRIPT LOAD return'SEQ'--|TEXT", []string{"EVAL return'SEQTEXT' 0", "SCRIPT LOAD return'SEQ'--|TEXT"}},
 	{"keys", "", "MSET| {KEY}SEQ TEXT", []string{"KEYS *", "RANDOMKEY", "SCAN 0 COUNT 999999"}},
 }
 
@@ -160,6 +162,17 @@ func TestMemoryLimitAdmitsUnions(t *testing.T) {
 		n.await("ZUNIONSTORE "+key+" 3 a b c", "100000")
 		e2e.Text(t, n.Addr(0), "DEL", key)
 	}
+}
+
+// TestMemoryLimitBoundsScripts sends more distinct scripts than fit into the node.
+func TestMemoryLimitBoundsScripts(t *testing.T) {
+	n, script := startLimitedNodes(t, 1), "return'{i}'--"+strings.Repeat("x", 500_000)
+	if refused := n.pipeline(600, "EVAL "+script+" 0"); refused > 0 {
+		t.Errorf("%d scripts were refused", refused)
+	}
+	n.await("SCRIPT LOAD return", "63143b6f8007b98c53ca2149822777b3566f9241")
+	n.restart()
+	n.await("SET k v", "OK")
 }
 
 func oneOf[T any](r *rand.Rand, all []T) T { return all[r.IntN(len(all))] }
