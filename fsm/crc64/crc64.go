@@ -1,6 +1,6 @@
 // Package crc64 computes 64-bit cyclic redundancy checks for any polynomial. It is faster than the
-// standard library, which matters because the state machine's digest covers every byte of every log
-// entry.
+// standard library, which matters because snapshots and migrating values are checked in full. The
+// faster libraries each support only one polynomial.
 package crc64
 
 import "encoding/binary"
@@ -12,6 +12,11 @@ const lane = 128
 type Table struct {
 	slices [8][256]uint64 // slices[k][b] moves the byte b k bytes further through the register
 	skip   [8][256]uint64 // skip[k] moves byte k of the register behind lane zero bytes
+
+	// factors move both halves of a 16-byte block forward by 64 bytes, and by 16. They are nil if the
+	// processor cannot use them. See Gopal et al., "Fast CRC Computation for Generic Polynomials Using
+	// PCLMULQDQ Instruction" (Intel, 2009).
+	factors *[4]uint64
 }
 
 // New returns the table of a polynomial whose bits are reversed.
@@ -43,7 +48,19 @@ func New(polynomial uint64) *Table {
 			t.skip[k][i] = crc
 		}
 	}
+	if canFold() { // Multiplying reversed operands adds one to the exponent.
+		t.factors = &[4]uint64{power(512+63, polynomial), power(512-1, polynomial), power(128+63, polynomial), power(128-1, polynomial)}
+	}
 	return t
+}
+
+// power returns x to the nth power, modulo the polynomial.
+func power(n int, polynomial uint64) uint64 {
+	p := uint64(1) << 63
+	for range n {
+		p = p>>1 ^ polynomial*(p&1)
+	}
+	return p
 }
 
 // Update continues a register over p. Neither the register at the start nor the
@@ -54,6 +71,10 @@ func New(polynomial uint64) *Table {
 // what a lane left behind is then moved over the lanes behind it, which is possible because the
 // check of a sum is the sum of the checks.
 func (t *Table) Update(crc uint64, p []byte) uint64 {
+	if n := len(p) &^ 15; n >= 64 && t.factors != nil {
+		first, second := fold(crc, p[:n], t.factors)
+		crc, p = t.step(t.step(first)^second), p[n:]
+	}
 	for ; len(p) >= 4*lane; p = p[4*lane:] {
 		a, b, c, d := p[:lane:lane], p[lane:2*lane:2*lane], p[2*lane:3*lane:3*lane], p[3*lane:4*lane:4*lane]
 		var second, third, fourth uint64

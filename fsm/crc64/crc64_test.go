@@ -10,6 +10,8 @@ import (
 func TestLikeTheStandardLibrary(t *testing.T) {
 	for _, polynomial := range []uint64{crc64.ECMA, crc64.ISO, 0x95ac9329ac4bc9b5} {
 		ours, theirs := New(polynomial), crc64.MakeTable(polynomial)
+		portable := *ours
+		portable.factors = nil
 		b := make([]byte, 10*4*lane)
 		r := rand.New(rand.NewPCG(polynomial, 1))
 		for i := range b {
@@ -17,7 +19,7 @@ func TestLikeTheStandardLibrary(t *testing.T) {
 		}
 		for n := range len(b) {
 			start := r.Uint64()
-			if got, want := ours.Update(start, b[:n]), ^crc64.Update(^start, theirs, b[:n]); got != want {
+			if got, want := ours.Update(start, b[:n]), ^crc64.Update(^start, theirs, b[:n]); got != want || portable.Update(start, b[:n]) != want {
 				t.Fatalf("%d bytes from %x with %x: %x, want %x", n, start, polynomial, got, want)
 			}
 		}
