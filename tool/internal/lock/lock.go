@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
 	"os/signal"
 	"strings"
@@ -32,7 +33,7 @@ type Options struct {
 // signals, standard streams and children of this process, so call it only once. If a signal ends
 // the run, this process dies of it.
 func Run(ctx context.Context, o Options, warnings io.Writer) error {
-	path, err := exec.LookPath(o.Program[0])
+	path, err := findProgram(o.Program[0])
 	if err != nil && !errors.Is(err, exec.ErrDot) {
 		return startError(err)
 	}
@@ -113,4 +114,16 @@ func run(ctx context.Context, l *lease, p program, warnings io.Writer) error {
 		fmt.Fprintf(warnings, "quorate lock: cannot release the lease %q, so it is left to expire: %v\n", l.Key, err)
 	}
 	return result
+}
+
+// findProgram is exec.LookPath with the default of execvp for an unset PATH.
+func findProgram(name string) (string, error) {
+	if _, set := os.LookupEnv("PATH"); !set && !strings.Contains(name, "/") {
+		for _, dir := range []string{"/bin/", "/usr/bin/"} {
+			if path, err := exec.LookPath(dir + name); err == nil {
+				return path, nil
+			}
+		}
+	}
+	return exec.LookPath(name)
 }
