@@ -291,15 +291,29 @@ func TestScriptCacheWithinAllowance(t *testing.T) {
 			t.Fatalf("EVAL: %q", reply)
 		}
 	}
-	loaded := 0
-	for i := range 100 {
-		load := Unit{Ops: []Op{p.op("SCRIPT", "LOAD", text(100+i))}}
-		if load.NeedsAllowance() && p.apply(0, Allowance(free), load.Ops[0])[0] == '$' {
-			loaded++
-		}
+	if n := p.leader.Scripting.Footprint(); n > free/4 {
+		t.Errorf("EVAL has cached %d bytes", n)
+	}
+	load := Unit{Ops: []Op{p.op("SCRIPT", "LOAD", text(100))}}
+	if reply := p.apply(0, DenyGrowth(), Allowance(free), load.Ops[0]); reply[0] != '-' || !load.NeedsAllowance() {
+		t.Errorf("SCRIPT LOAD in an exhausted process: %q", reply)
+	}
+	if reply := p.apply(0, Allowance(4<<20), p.op("SCRIPT", "LOAD", text(100))); reply[0] != '$' {
+		t.Errorf("SCRIPT LOAD after the data has grown: %q", reply)
 	}
 	p.compare()
-	if _, bytes := p.leader.Scripting.Scripts(); loaded == 0 || bytes > free/8 {
-		t.Errorf("%d scripts were loaded, and the cache has %d bytes", loaded, bytes)
+}
+
+// TestCompilingWithinAllowance sends code whose syntax tree is far larger than its text.
+func TestCompilingWithinAllowance(t *testing.T) {
+	code := "return #{" + strings.Repeat("{1,2},", 20_000) + "}"
+	library := "#!lua name=l\nredis.register_function('f', function() " + code + " end)"
+	for _, args := range [][]string{{"EVAL", code, "0"}, {"SCRIPT", "LOAD", code}, {"FUNCTION", "LOAD", library}} {
+		p := newPair(t, plain)
+		p.level = rules.Newest
+		short, enough := string(p.apply(0, Allowance(5<<20), p.op(args...))), string(p.apply(0, Allowance(500<<20), p.op(args...)))
+		if p.compare(); !strings.HasPrefix(short, "-OOM") || enough[0] == '-' || p.leader.Scripting.Footprint() < 5<<20 {
+			t.Errorf("%s: %q with little memory, and %q with enough", args[0], short, enough)
+		}
 	}
 }

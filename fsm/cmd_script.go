@@ -75,12 +75,12 @@ func eval(c *frame) {
 	if !ok {
 		return
 	}
-	s, known := c.scriptOf(c.Args[1], c.Rules())
+	s, known := c.scriptOf(c.Args[1], c.Rules(), c.m.Scripting.dryRun == nil)
 	if s == nil {
 		return
 	}
 	if !known {
-		c.m.Scripting.cache(s, evalShare) // where there is no room, it runs all the same
+		c.m.Scripting.remember(s) // where there is no room, it runs all the same
 	}
 	c.runScript(s, nkeys)
 }
@@ -104,14 +104,14 @@ func evalReadOnly(c *frame) {
 	if !ok {
 		return
 	}
-	if s, _ := c.scriptOf(c.Args[1], c.m.level); s != nil {
+	if s, _ := c.scriptOf(c.Args[1], c.m.level, c.recorded); s != nil {
 		c.readScript(s, nkeys)
 	}
 }
 
 // scriptOf returns a script by its text, and whether it is cached. If it does not compile at the
-// given level, scriptOf writes the error and returns nil.
-func (c *frame) scriptOf(body []byte, level rules.Level) (s *script.Script, known bool) {
+// given level, scriptOf writes the error and returns nil. For logged, see compileIfAffordable.
+func (c *frame) scriptOf(body []byte, level rules.Level, logged bool) (s *script.Script, known bool) {
 	s = c.m.Scripting.scripts.byBody[string(body)]
 	if s == nil && c.attempt != nil {
 		s = c.attempt.loads.byBody[string(body)] // it will be cached
@@ -120,11 +120,10 @@ func (c *frame) scriptOf(body []byte, level rules.Level) (s *script.Script, know
 		s = c.m.brought.withBody(body)
 	}
 	var err error
-	if known = s != nil; !known {
-		s, err = script.New(string(body))
-	}
-	if err == nil {
+	if known = s != nil; known {
 		err = s.Compile(level)
+	} else if s, err = script.New(string(body)); err == nil {
+		err = c.m.compileIfAffordable(s.CompileBytes, logged, func() error { return s.Compile(level) })
 	}
 	if err != nil {
 		c.Error(err.Error())

@@ -60,11 +60,11 @@ var scriptContainer = &Command{Spec: command.Spec{
 
 // scriptLoad implements SCRIPT LOAD script. Reply: its SHA1.
 func scriptLoad(c *frame) {
-	s, known := c.scriptOf(c.Args[2], c.Rules())
+	s, known := c.scriptOf(c.Args[2], c.Rules(), true)
 	if s == nil {
 		return
 	}
-	if !known && !c.m.Scripting.cache(s, loadShare) {
+	if !known && !c.m.Scripting.load(s) {
 		c.Error(errScriptsFull)
 		return
 	}

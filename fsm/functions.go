@@ -94,8 +94,14 @@ func (l *libraries) load(m *Machine, code string, how libraryLoad) (name string,
 	if !how.replace && l.has(loaded.Name) {
 		return "", errors.New("ERR Library '" + loaded.Name + "' already exists")
 	}
-	if _, err = m.interp.Load(loaded, how.level, how.log); err != nil && !how.stored {
-		return "", err
+	failure := m.compileIfAffordable(loaded.CompileBytes, true, func() error {
+		if _, err = m.interp.Load(loaded, how.level, how.log); how.stored {
+			return nil // The other engine may accept it.
+		}
+		return err
+	})
+	if failure != nil {
+		return "", failure
 	}
 	lib := m.Scripting.atLevel(loaded)
 	if len(lib.functions) == 0 {

@@ -14,12 +14,14 @@ type BroughtScripts struct {
 	cache scriptCache
 }
 
-// add is like Scripting.cache. limited means that the process has a memory limit.
+// These multiples of ordinaryFootprint bound the cache if the process has a memory limit.
+const evalShare, loadShare = 1, 2
+
 func (b *BroughtScripts) add(limited bool, share int64, scripts ...*script.Script) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, s := range scripts {
-		if limited && b.cache.footprintWith(s) > share*leastScriptMemory || !b.cache.add(s) {
+		if limited && b.cache.footprintWith(s) > share*ordinaryFootprint || !b.cache.add(s) {
 			return false
 		}
 	}
@@ -40,7 +42,7 @@ func (b *BroughtScripts) withBody(body []byte) *script.Script {
 
 // scriptLoadHere is SCRIPT LOAD on a replica.
 func scriptLoadHere(c *frame) {
-	s, known := c.scriptOf(c.Args[2], c.m.level)
+	s, known := c.scriptOf(c.Args[2], c.m.level, false)
 	if s == nil {
 		return
 	}

@@ -23,10 +23,11 @@ type Scripting struct {
 // replicated: EVALSHA finds the same on every replica and after a change of
 // leader. Only writes change it.
 type scriptCache struct {
-	byName map[string]*script.Script
-	byBody map[string]*script.Script // the same: EVAL needn't name them first
-	order  []*script.Script          // as they came
-	bytes  int
+	byName       map[string]*script.Script
+	byBody       map[string]*script.Script // the same: EVAL needn't name them first
+	order        []*script.Script          // as they came
+	bytes        int
+	compileBytes int64 // the most that one of them needs
 }
 
 // maxScripts bounds the text of all scripts: they are in memory, and in every
@@ -57,45 +58,9 @@ func (s *scriptCache) add(cached *script.Script) bool {
 	}
 	s.byName[cached.SHA], s.byBody[cached.Body] = cached, cached
 	s.order = append(s.order, cached)
-	s.bytes += len(cached.Body)
+	s.bytes, s.compileBytes = s.bytes+len(cached.Body), max(s.compileBytes, cached.CompileBytes)
 	return true
 }
-
-// codeFootprint estimates the memory for that many scripts or libraries with that much text, including
-// their compiled forms and the copies for a snapshot. Changing it needs a feature level.
-func codeFootprint(count, bytes int) int64 { return 1024*int64(count) + 8*int64(bytes) }
-
-// footprintWith returns codeFootprint for the cache and one more script.
-func (s *scriptCache) footprintWith(more *script.Script) int64 {
-	return codeFootprint(len(s.order)+1, s.bytes+len(more.Body))
-}
-
-// Footprint estimates the memory for the scripts and function libraries, which Machine.Used omits.
-func (sc *Scripting) Footprint() int64 {
-	count, bytes := sc.Scripts()
-	for _, lib := range sc.m.libraries.list {
-		count, bytes = count+1+len(lib.functions), bytes+len(lib.Code)
-	}
-	return codeFootprint(count, bytes)
-}
-
-// Under a memory limit, the cache may take this many eighths of the shard's free memory. EVAL works
-// without it, and so leaves a part to SCRIPT LOAD.
-const evalShare, loadShare = 1, 2
-
-// cache adds a script, unless the cache would exceed its share. Evicting scripts instead would break
-// clients that rely on EVALSHA in a transaction, and replicas do not know which ones reads have used.
-func (sc *Scripting) cache(s *script.Script, share int64) bool {
-	m := sc.m
-	eighth := max((m.allowance-m.ks.Used())/8, leastScriptMemory)
-	if m.exhausted {
-		eighth = leastScriptMemory / 32
-	}
-	return (m.allowance == 0 || m.cannotRefuse() || sc.scripts.footprintWith(s) <= share*eighth) && sc.scripts.add(s)
-}
-
-// leastScriptMemory is enough for the scripts of an ordinary application.
-const leastScriptMemory = 8 << 20
 
 // format returns all scripts as text: length, space and body of each.
 func (s *scriptCache) format() string {

@@ -19,9 +19,9 @@ func cacheOp(source []byte) Op {
 	return Op{Cmd: writeNamed("#CACHE"), Slot: -1, Args: [][]byte{[]byte("#cache"), source}}
 }
 
-// cachesScript reports whether cmd stores a script or library without running it.
+// cachesScript reports whether cmd may store a script or library.
 func cachesScript(cmd *Command) bool {
-	return cmd.Name == "#CACHE" || cmd.Name == "LOAD"
+	return cmd.Name == "#CACHE" || cmd.Write != nil && cmd.ACL&command.Scripting != 0
 }
 
 // cacheMovedScript implements #cache source. Unlike SCRIPT LOAD it never fails, because a full
@@ -32,7 +32,7 @@ func cacheMovedScript(c *frame) {
 		return
 	}
 	s, _ := script.New(string(c.Args[1]))
-	c.Bool(s != nil && c.m.Scripting.cache(s, evalShare))
+	c.Bool(s != nil && c.m.Scripting.remember(s))
 }
 
 // TakesLastSlots reports whether the shard will have no slots left after this migration step.

@@ -125,7 +125,7 @@ func evalTried(c *frame) {
 	if !ok {
 		return
 	}
-	s, known := c.scriptOf(c.Args[1], c.m.level)
+	s, known := c.scriptOf(c.Args[1], c.m.level, false)
 	if s == nil {
 		return
 	}

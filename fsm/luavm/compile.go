@@ -23,6 +23,19 @@ func Compile(source, name string) (*Proto, error) {
 	return compile(source, nil, name, 0)
 }
 
+// CompileBytes estimates the temporary memory of Compile. It returns 0 if that is negligible. Logged
+// commands depend on the result, so changing it needs a feature level.
+func CompileBytes(source string) int64 {
+	const bytesPerToken, negligible = 100, 4 << 20
+	if len(source) < negligible/bytesPerToken || len(source) > MaxSource {
+		return 0
+	}
+	if n := int64(syntax.Tokens(source)) * bytesPerToken; n >= negligible {
+		return n
+	}
+	return 0
+}
+
 // Load is Compile for a running script, which pays for it. It calls read for each piece of the
 // source, until that returns "" or the source has an error.
 func (s *State) Load(read func() string, name string) (*Proto, error) {

@@ -11,9 +11,10 @@ import (
 
 // Library is a function library. It is safe for concurrent use.
 type Library struct {
-	Name    string
-	Code    string // including the "#!" line
-	Queries bool   // NamesQuery of Code
+	Name         string
+	Code         string // including the "#!" line
+	Queries      bool   // NamesQuery of Code
+	CompileBytes int64  // see luavm.CompileBytes
 
 	source  string // Code without the "#!" line
 	current lazy[*program]
@@ -48,7 +49,7 @@ func NewLibrary(code string) (*Library, error) {
 	if problem != "" {
 		return nil, errors.New("ERR " + problem)
 	}
-	return &Library{Name: name, Code: code, Queries: NamesQuery(code), source: code[skip:]}, nil
+	return &Library{Name: name, Code: code, Queries: NamesQuery(code), CompileBytes: luavm.CompileBytes(code[skip:]), source: code[skip:]}, nil
 }
 
 // Load returns the functions that a library registers in the engine of a level. The first call for

@@ -4,6 +4,7 @@ import (
 	"crypto/sha1"
 	"encoding/hex"
 	"errors"
+	"sync"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/fsm/luavm"
@@ -13,10 +14,11 @@ import (
 
 // Script is a script of EVAL or SCRIPT LOAD. It is safe for concurrent use.
 type Script struct {
-	SHA     string // of Body, as 40 hexadecimal digits
-	Body    string
-	Flags   shebang.Flags
-	Queries bool // NamesQuery of Body
+	SHA          string // of Body, as 40 hexadecimal digits
+	Body         string
+	Flags        shebang.Flags
+	Queries      bool  // NamesQuery of Body
+	CompileBytes int64 // see luavm.CompileBytes
 
 	// Wrote is a hint, local to this process, that the last run reached a write command.
 	Wrote atomic.Bool
@@ -26,8 +28,12 @@ type Script struct {
 	legacy lazy[legacyScript]
 }
 
-// lazy holds the result of a deterministic computation. Concurrent callers may each perform it.
-type lazy[T any] struct{ done atomic.Pointer[outcome[T]] }
+// lazy holds the result of a deterministic computation. Concurrent callers wait for the first,
+// because it may need much memory.
+type lazy[T any] struct {
+	mu   sync.Mutex
+	done atomic.Pointer[outcome[T]]
+}
 
 type outcome[T any] struct {
 	value T
@@ -36,7 +42,12 @@ type outcome[T any] struct {
 
 func (l *lazy[T]) get(compute func() (T, error)) (T, error) {
 	o := l.done.Load()
-	if o == nil {
+	if o != nil {
+		return o.value, o.err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if o = l.done.Load(); o == nil {
 		o = new(outcome[T])
 		o.value, o.err = compute()
 		l.done.Store(o)
@@ -56,7 +67,8 @@ func New(body string) (*Script, error) {
 	if problem != "" {
 		return nil, errors.New("ERR " + problem)
 	}
-	return &Script{SHA: SHA1([]byte(body)), Body: body, Flags: flags, Queries: NamesQuery(body), source: body[skip:]}, nil
+	return &Script{SHA: SHA1([]byte(body)), Body: body, Flags: flags, Queries: NamesQuery(body),
+		CompileBytes: luavm.CompileBytes(body[skip:]), source: body[skip:]}, nil
 }
 
 // Compile compiles the script for the engine of a level. The text of the error is the error reply.

@@ -92,3 +92,18 @@ func (p *parser) descend() {
 		panic(&Error{p.line, "chunk has too many syntax levels"})
 	}
 }
+
+// Tokens counts the tokens of source, up to its first lexical error.
+func Tokens(source string) (n int) {
+	defer func() {
+		if v := recover(); v != nil {
+			if _, ok := v.(*Error); !ok {
+				panic(v)
+			}
+		}
+	}()
+	for s := (scanner{src: source, line: 1}); s.scan().kind != kindEOF; {
+		n++
+	}
+	return n
+}

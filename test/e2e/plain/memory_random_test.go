@@ -35,7 +35,7 @@ var memoryTypes = []memoryType{
 	{"json", "JSON.SET KEY $ [] NX", `JSON.ARRAPPEND KEY $| {"n":1,"t":"SEQTEXT"}`, []string{"JSON.GET KEY", "JSON.NUMINCRBY KEY $[*].n 1", `JSON.SET KEY $[*].t "TEXT"`, "JSON.GET KEY $..t"}},
 	{"filter", "BF.RESERVE KEY 0.000001 500000", "BF.MADD KEY| SEQTEXT", []string{"BF.SCANDUMP KEY 1", "BF.RESERVE KEY:SEQ 0.01 9000000", "BF.RESERVE KEY:SEQ 0.01 2000000"}},
 	{"ranking", "", "ZADD KEY| SEQ SEQ", []string{"ZREMRANGEBYRANK KEY 9 -9", "ZPOPMIN KEY 999999", "ONCE SEQ ZPOPMAX KEY 9999"}},
-	{"scripts", "", "SCRIPT LOAD return'SEQ'--|TEXT", []string{"EVAL return'SEQTEXT' 0", "SCRIPT LOAD return'SEQ'--|TEXT"}},
+	{"scripts", "", "SCRIPT LOAD return'SEQ'--|TEXT", []string{"EVAL return'SEQTEXT' 0", "SCRIPT LOAD |a={SEQ,{},{}}"}},
 	{"keys", "", "MSET| {KEY}SEQ TEXT", []string{"KEYS *", "RANDOMKEY", "SCAN 0 COUNT 999999"}},
 }
 
