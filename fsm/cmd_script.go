@@ -260,7 +260,9 @@ func (c *frame) readScript(s *script.Script, nkeys int) {
 
 // runRead runs a read-only script or function. It can be killed unless it is inside ONCE.
 func (c *frame) runRead(call *script.Call, s *local.Script, run func(*script.Call) bool) (finished bool) {
-	s.Logged = call.Logged
+	if s.Logged = call.Logged; !call.Logged && c.m.Scripting.admitRead() {
+		defer c.m.running.Reads.Leave()
+	}
 	defer c.enter(s)()
 	if !call.Logged {
 		call.Stop = &s.Stop

@@ -53,6 +53,7 @@ func Discover(o Options, run *DryRun) ([]NeededKey, error) {
 	defer m.Drop()
 	m.level, m.runs, m.now, m.entryNames = run.Level, run.Level, run.Now, o.Names
 	m.budget = scriptBudget{limit.ScriptSteps, limit.ScriptBytes}
+	defer m.limitDryRun()()
 	m.setClock()
 	d := &dryRun{source: run.Source, existed: map[int]int{}}
 	steps := run.Step.Tx

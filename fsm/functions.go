@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -94,14 +95,9 @@ func (l *libraries) load(m *Machine, code string, how libraryLoad) (name string,
 	if !how.replace && l.has(loaded.Name) {
 		return "", errors.New("ERR Library '" + loaded.Name + "' already exists")
 	}
-	failure := m.compileIfAffordable(loaded.CompileBytes, true, func() error {
-		if _, err = m.interp.Load(loaded, how.level, how.log); how.stored {
-			return nil // The other engine may accept it.
-		}
-		return err
-	})
-	if failure != nil {
-		return "", failure
+	err, refusal := m.runLibrary(loaded, how)
+	if refusal != nil || err != nil && !how.stored {
+		return "", cmp.Or(refusal, err)
 	}
 	lib := m.Scripting.atLevel(loaded)
 	if len(lib.functions) == 0 {

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/quorate/quorate/fsm/script"
@@ -30,11 +31,12 @@ func (s *scriptCache) footprintWith(more *script.Script) int64 {
 // includes what is needed to compile them again after a restart.
 func (sc *Scripting) Footprint() int64 {
 	count, bytes := sc.Scripts()
-	compiling := sc.scripts.compileBytes
+	compiling, states := sc.scripts.compileBytes, int64(0)
 	for _, lib := range sc.m.libraries.list {
 		count, bytes, compiling = count+1+len(lib.functions), bytes+len(lib.Code), max(compiling, lib.CompileBytes)
+		states += lib.StateBytes()
 	}
-	return codeFootprint(count, bytes) + compiling
+	return codeFootprint(count, bytes) + compiling + states
 }
 
 // load adds a script to the cache if memory allows it.
@@ -72,4 +74,48 @@ func (m *Machine) compileIfAffordable(bytes int64, logged bool, compile func() e
 		return errors.New(errNoMemory)
 	}
 	return compile()
+}
+
+// admitRead waits until the scripts on the read path, including one more, can allocate at most half of the
+// free memory. It reports whether it has entered Running.Reads. A dry run does not, because it waits for
+// shards whose locks the other scripts hold.
+func (sc *Scripting) admitRead() bool {
+	m := sc.m
+	if m.scriptRoom == nil || !m.memoryIsLimited() || sc.dryRun != nil {
+		return false
+	}
+	const fewest, most = 2, 48 // Running must be able to track them.
+	m.running.Reads.Enter(int(min(max(m.scriptRoom()/(smallestScript/2), fewest), most)))
+	return true
+}
+
+// limitDryRun gives a dry run the less memory the more of them are in progress. One that ends early only
+// finds fewer keys. The caller must call end afterwards.
+func (m *Machine) limitDryRun() (end func()) {
+	const least = 512 << 10
+	if n := m.running.DryRuns.Add(1); m.scriptRoom != nil && m.memoryIsLimited() {
+		bytes := min(max(m.scriptRoom()/n/n, least), cmp.Or(m.budget.bytes, smallScript))
+		m.budget.bytes, m.scriptRoom = bytes, func() int64 { return bytes }
+	}
+	return func() { m.running.DryRuns.Add(-1) }
+}
+
+// runLibrary compiles and runs the code of a new library. It returns the code's own error as failure, and a
+// lack of memory as refusal.
+func (m *Machine) runLibrary(lib *script.Library, how libraryLoad) (failure, refusal error) {
+	if m.allowance > 0 && !m.cannotRefuse() {
+		lib.MostBytes = max((m.allowance-m.ks.Used())/4, 1)
+	} else if m.Scripting.dryRun != nil && m.memoryIsLimited() {
+		lib.MostBytes = m.budget.bytes
+	}
+	refusal = m.compileIfAffordable(lib.CompileBytes, true, func() error {
+		if _, failure = m.interp.Load(lib, how.level, how.log); errors.Is(failure, script.ErrLibraryMemory) {
+			return errors.New(errNoMemory)
+		}
+		return nil
+	})
+	if m.allowance > 0 {
+		m.allowance = max(m.allowance-lib.StateBytes(), 1)
+	}
+	return failure, refusal
 }

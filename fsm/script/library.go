@@ -1,6 +1,7 @@
 package script
 
 import (
+	"cmp"
 	"errors"
 	"sync/atomic"
 
@@ -15,6 +16,7 @@ type Library struct {
 	Code         string // including the "#!" line
 	Queries      bool   // NamesQuery of Code
 	CompileBytes int64  // see luavm.CompileBytes
+	MostBytes    int64  // if set before the first Load, it limits what the code may allocate
 
 	source  string // Code without the "#!" line
 	current lazy[*program]
@@ -41,6 +43,24 @@ type program struct {
 	proto     *luavm.Proto
 	functions []*Registration
 	idle      pool[sandbox] // sandboxes that have the library loaded, as its code has left it
+	bytes     int64         // what the code allocates
+	turns     chan struct{} // one element for each running call; nil if the state is small
+}
+
+// Each concurrent call needs its own copy of a library's state. A state of largeState bytes is too slow
+// to build for one call, so it exists at most stateCopies times.
+const largeState, stateCopies = 128 << 10, 2
+
+// ErrLibraryMemory means that a library's code has exceeded Library.MostBytes.
+var ErrLibraryMemory = errors.New("OOM the library's code needs too much memory")
+
+// StateBytes estimates the memory for the variables of a library that the current engine has loaded.
+func (lib *Library) StateBytes() int64 {
+	const emptySandbox = 48 << 10
+	if o := lib.current.done.Load(); o != nil && o.err == nil {
+		return stateCopies * (emptySandbox + o.value.bytes)
+	}
+	return 0
 }
 
 // NewLibrary returns a library without compiling it. The text of the error is the error reply.
@@ -97,11 +117,14 @@ func (in *Interpreter) load(lib *Library, log func(int, string)) (*program, erro
 			return nil, errors.New("ERR Error compiling function: " + err.Error())
 		}
 		box := newSandbox()
-		functions, err := box.load(proto, log)
+		functions, err := box.load(proto, min(cmp.Or(lib.MostBytes, loadBytes), loadBytes), log)
 		if err != nil {
 			return nil, err
 		}
-		p := &program{proto: proto, functions: functions}
+		p := &program{proto: proto, functions: functions, bytes: box.state.BytesUsed()}
+		if p.bytes >= largeState {
+			p.turns = make(chan struct{}, stateCopies)
+		}
 		p.idle.put(box)
 		return p, nil
 	})

@@ -15,12 +15,15 @@ type loading struct {
 }
 
 // load runs a library's code in a new sandbox, and returns the functions that it registers.
-func (b *sandbox) load(p *luavm.Proto, log func(int, string)) ([]*Registration, error) {
+func (b *sandbox) load(p *luavm.Proto, bytes int64, log func(int, string)) ([]*Registration, error) {
 	s, l := b.state, &loading{log: log}
 	b.loading, b.callbacks, s.Globals = l, map[string]*luavm.Function{}, b.loadGlobals
-	s.Begin(luavm.Library, luavm.Limits{Steps: loadSteps, Bytes: loadBytes}, nil)
+	s.Begin(luavm.Library, luavm.Limits{Steps: loadSteps, Bytes: bytes}, nil)
 	s.Push(s.NewChunk(p).Value())
 	if err := s.ProtectedCall(0, nil); err != nil {
+		if bytes < loadBytes && errors.Is(err.Abort, luavm.ErrMemory) {
+			return nil, ErrLibraryMemory
+		}
 		message, _ := err.Value.Text()
 		if message = "ERR " + message; err.Abort != nil {
 			message = "ERR FUNCTION LOAD timeout"

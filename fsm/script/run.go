@@ -104,9 +104,13 @@ func (in *Interpreter) CallFunction(f *Function, c *Call, w *resp.Writer) (finis
 	p, err := in.load(f.Library, nil)
 	var box *sandbox
 	if err == nil {
+		if p.turns != nil {
+			p.turns <- struct{}{}
+			defer func() { <-p.turns }()
+		}
 		if box = p.idle.take(); box == nil {
 			box = newSandbox()
-			_, err = box.load(p.proto, nil)
+			_, err = box.load(p.proto, loadBytes, nil)
 		}
 	}
 	if err != nil {

@@ -70,6 +70,9 @@ type Running struct {
 	n     atomic.Int32 // The number of used slots. More scripts may run untracked.
 	slots [64]atomic.Pointer[Script]
 	Large Turn // Held by the script that may allocate a lot of memory.
+	Reads Gate // For the read path, under a memory limit.
+
+	DryRuns atomic.Int64 // How many are in progress.
 }
 
 // Script describes a running script or function.

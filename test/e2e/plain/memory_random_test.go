@@ -25,6 +25,9 @@ type memoryType struct {
 	uses               []string
 }
 
+// decodingScript allocates about 10 MB.
+const decodingScript = "EVAL return#cjson.decode('['..('[1,2],'):rep(60000)..'1]') 0"
+
 var memoryTypes = []memoryType{
 	{"string", "", "APPEND KEY |TEXT", []string{"GET KEY", "SETRANGE KEY 5 x", "BITOP NOT OTHER KEY", "GETEX KEY EX 9999", "MGET KEY OTHER"}},
 	{"list", "", "RPUSH KEY| m TEXT", []string{"LREM KEY 0 m", "LRANGE KEY 0 -1", "SORT KEY ALPHA STORE OTHER", "LPOP KEY 99999", "LMOVE KEY OTHER LEFT LEFT"}},
@@ -40,7 +43,7 @@ var memoryTypes = []memoryType{
 }
 
 var (
-	anyTypeUses = []string{"COPY KEY OTHER REPLACE", "RENAME KEY OTHER", "DUMP KEY", "UNLINK KEY", "EXPIRE KEY 9999"}
+	anyTypeUses = []string{"COPY KEY OTHER REPLACE", "RENAME KEY OTHER", "DUMP KEY", "UNLINK KEY", "EXPIRE KEY 9999", decodingScript}
 	// backgroundWork continues while later commands run.
 	backgroundWork = []string{"BGSAVE", "BGREWRITEAOF", "FT.CREATE i ON JSON SCHEMA $[*].t AS t TAG", "FT.DROPINDEX i"}
 )
@@ -173,6 +176,30 @@ func TestMemoryLimitBoundsScripts(t *testing.T) {
 	n.await("SCRIPT LOAD return", "63143b6f8007b98c53ca2149822777b3566f9241")
 	n.restart()
 	n.await("SET k v", "OK")
+}
+
+// TestMemoryLimitBoundsLuaValues has many clients allocate in scripts, and call a library with a large table.
+func TestMemoryLimitBoundsLuaValues(t *testing.T) {
+	n := startLimitedNodes(t, 1)
+	load := func(entries string) string {
+		reply, err := e2e.Ask(n.Addr(0), "FUNCTION", "LOAD", "#!lua name=l\nlocal t = {} for i = 1, "+entries+
+			" do t[i] = {i, 'a' .. i} end redis.register_function('f', function() return t[7][2] end)")
+		return fmt.Sprint(string(reply.Str), err)
+	}
+	if huge, large := load("3000000"), load("50000"); !strings.Contains(huge, "OOM") || large != "l<nil>" {
+		t.Fatalf("FUNCTION LOAD: %s, %s", huge, large)
+	}
+	var clients sync.WaitGroup
+	for range 50 {
+		clients.Go(func() {
+			if refused := n.pipeline(2, decodingScript) + n.pipeline(200, "FCALL f 0"); refused > 0 {
+				t.Errorf("%d calls were refused", refused)
+			}
+		})
+	}
+	clients.Wait()
+	n.restart()
+	n.await("FCALL f 0", "a7")
 }
 
 func oneOf[T any](r *rand.Rand, all []T) T { return all[r.IntN(len(all))] }
