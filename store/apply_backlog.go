@@ -2,16 +2,19 @@ package store
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/internal/headroom"
+	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/raftaccess"
+	"github.com/quorate/quorate/store/wal"
 )
 
 // The library queues thousands of committed entries for the state machine, whatever their size. At
-// a restart, that is often the whole log, beside the data. Under a memory limit, entries that are
-// far ahead therefore wait in that queue without their content, and are read again in their turn.
+// a restart, that is often the whole log, beside the data. Entries that are far ahead therefore wait in
+// that queue without their content, which is read in their turn.
 // The library deletes only entries that a snapshot covers, after the queue has passed them.
 //
 // Delaying the reads instead would block the library's main loop, and with it elections.
@@ -27,28 +30,48 @@ type backlogLog struct{ endTrackingLog }
 
 // GetLog implements raft.LogStore.
 func (b backlogLog) GetLog(index uint64, l *raft.Log) error {
-	if err := b.endTrackingLog.GetLog(index, l); err != nil || !headroom.Limited() {
-		return err
+	_, shard := b.r.opt.FSM.(groupFSM) // A witness deletes entries itself.
+	ahead := int64(index - min(index, b.r.begin.applied.Load()+1))
+	if !shard || ahead == 0 {
+		return b.endTrackingLog.GetLog(index, l)
 	}
-	if _, shard := b.r.opt.FSM.(groupFSM); !shard { // A witness deletes entries itself.
-		return nil
+	// Reading an entry from the disk again would slow down a replica that is already behind.
+	if b.r.logs.cached(index, l) && !headroom.Limited() || !raftaccess.ReadsForApply() {
+		return b.endTrackingLog.GetLog(index, l)
 	}
-	ahead := index - min(index, b.r.begin.applied.Load()+1)
-	if l.Type == raft.LogCommand && ahead*uint64(len(l.Data)) > backlogBytes && raftaccess.ReadsForApply() {
+	largest := knob.ApplyBacklog.Of64(backlogBytes) / ahead
+	file, ok := b.r.opt.Files.Log.(*wal.Log)
+	if !ok || file.Bytes(index, index) <= largest || file.GetHeader(index, l) != nil || l.Type != raft.LogCommand {
+		if err := b.endTrackingLog.GetLog(index, l); err != nil || l.Type != raft.LogCommand || int64(len(l.Data)) <= largest {
+			return err
+		}
 		headroom.Collect(0)
-		l.Data, l.Extensions = nil, []byte(omitted)
 	}
+	l.Data, l.Extensions = nil, []byte(omitted)
 	return nil
 }
 
-// withContent returns an entry of the queue as it is in the log.
+// withContent returns an entry of the queue as it is in the log. The result is valid until the next call.
 func (r *Replica) withContent(l *raft.Log) *raft.Log {
 	if string(l.Extensions) != omitted {
+		r.content = nil
 		return l
 	}
 	whole := new(raft.Log)
+	file, ok := r.opt.Files.Log.(*wal.Log)
+	if r.logs.cached(l.Index, whole) || ok && file.GetInto(l.Index, whole, r.contentBuffer) == nil {
+		return whole
+	}
 	if err := r.logs.GetLog(l.Index, whole); err != nil {
 		panic(fmt.Errorf("cannot read committed entry %d: %w", l.Index, err)) // As in the library.
 	}
 	return whole
+}
+
+func (r *Replica) contentBuffer(size int) []byte {
+	buf := slices.Grow(r.content, size)
+	if size <= 2*backlogBytes {
+		r.content = buf
+	}
+	return buf[:size]
 }

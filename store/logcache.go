@@ -35,17 +35,21 @@ func (c *logCache) IsMonotonic() bool { return true }
 
 // GetLog implements raft.LogStore.
 func (c *logCache) GetLog(index uint64, out *raft.Log) error {
-	c.mu.RLock()
-	if len(c.logs) > 0 {
-		first := c.logs[0].Index
-		if index >= first && index < first+uint64(len(c.logs)) {
-			*out = *c.logs[index-first]
-			c.mu.RUnlock()
-			return nil
-		}
+	if c.cached(index, out) {
+		return nil
 	}
-	c.mu.RUnlock()
 	return c.LogStore.GetLog(index, out)
+}
+
+// cached copies an entry to out if it is in memory.
+func (c *logCache) cached(index uint64, out *raft.Log) bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	if len(c.logs) == 0 || index-c.logs[0].Index >= uint64(len(c.logs)) {
+		return false
+	}
+	*out = *c.logs[index-c.logs[0].Index]
+	return true
 }
 
 // StoreLog implements raft.LogStore.

@@ -119,6 +119,7 @@ type Replica struct {
 	commits committed
 	begin   beginning
 	logs    *overlapLog
+	content []byte      // An empty buffer for withContent.
 	gap     atomic.Bool // an entry was kept from the state machine
 
 	progress    progress

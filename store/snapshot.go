@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/ticks"
 )
@@ -179,11 +178,8 @@ func (sn *Snapshots) snapshotDue() bool {
 	}
 	if short {
 		limit, last = sn.worthSaving(), 0
-	} else if headroom.Limited() {
-		// The library would open the snapshot at once, but write it only after the replay.
-		if underWay, _ := sn.replaying(); underWay {
-			return false
-		}
+	} else if underWay, _ := sn.replaying(); underWay {
+		return false // It would delay the start, and keep all that the replay overwrites.
 	}
 	sn.mu.Lock()
 	defer sn.mu.Unlock()

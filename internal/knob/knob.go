@@ -138,6 +138,7 @@ const (
 	WriteBackBacklog
 	SlabWaste
 	StaggeredBytes
+	ApplyBacklog
 
 	count
 )
@@ -264,6 +265,7 @@ var Ranges = [count]Range{
 	WriteBackBacklog: {"write-back-backlog", 512, 16384},
 	SlabWaste:        {"slab-waste", 64, 1024},
 	StaggeredBytes:   {"staggered-bytes", 1024, 65536},
+	ApplyBacklog:     {"apply-backlog", 16, 4096},
 }
 
 // values holds a value for each knob, or 0 for the production value.

@@ -32,12 +32,22 @@ func (l *Log) LastIndex() (uint64, error) {
 	return l.w.indexLocked(l.group).last(), nil
 }
 
-// GetLog implements raft.LogStore. The entry may be moved or deleted while it is read, and its file
-// be in use again: what was read counts if it is still there then.
+// GetLog implements raft.LogStore.
 func (l *Log) GetLog(i uint64, out *raft.Log) error {
+	return l.GetInto(i, out, func(size int) []byte { return make([]byte, size) })
+}
+
+// GetHeader is like GetLog, but omits the entry's data and extensions.
+func (l *Log) GetHeader(i uint64, out *raft.Log) error {
+	return l.GetInto(i, out, func(int) []byte { return make([]byte, recordHead+entryHead) })
+}
+
+// GetInto is like GetLog, with memory from buffer. The entry may be moved or deleted while it is read, and
+// its file reused, so the result counts only if it is still in the same place afterwards.
+func (l *Log) GetInto(i uint64, out *raft.Log, buffer func(size int) []byte) error {
 	p, ok := l.locate(i)
 	for ok {
-		err := l.w.read(p, l.group, i, out)
+		err := l.w.read(p, l.group, i, out, buffer(p.size))
 		again, still := l.locate(i)
 		if still && again == p {
 			return err
@@ -288,7 +298,7 @@ func (w *WAL) itemsLocked(s *segment) (items []item) {
 func (w *WAL) copyToEnd(items []item) error {
 	for i := range items {
 		it := &items[i]
-		if err := w.read(it.place, it.group, it.at, &it.log); err != nil {
+		if err := w.read(it.place, it.group, it.at, &it.log, make([]byte, it.place.size)); err != nil {
 			return err
 		}
 	}

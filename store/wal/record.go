@@ -64,7 +64,10 @@ type record struct {
 }
 
 // parseRecord reads the record at the beginning of b.
-func parseRecord(b []byte) (r record, err error) {
+func parseRecord(b []byte) (record, error) { return parsePrefix(b, len(b)) }
+
+// parsePrefix is like parseRecord for the start of size bytes. An entry that exceeds b has no content.
+func parsePrefix(b []byte, size int) (r record, err error) {
 	if len(b) < recordHead {
 		return r, errRecord
 	}
@@ -94,13 +97,15 @@ func parseRecord(b []byte) (r record, err error) {
 	}
 	ext, data := uint64(binary.LittleEndian.Uint32(b[17:])), uint64(binary.LittleEndian.Uint32(b[21:]))
 	b = b[entryHead:]
-	if ext+data > uint64(len(b)) {
+	if ext+data > uint64(size-recordHead-entryHead) {
 		return r, errRecord
+	}
+	if r.size += entryHead + int(ext+data); ext+data > uint64(len(b)) {
+		return r, nil
 	}
 	if ext > 0 {
 		r.log.Extensions = b[:ext:ext]
 	}
 	r.log.Data = b[ext : ext+data : ext+data]
-	r.size += entryHead + int(ext+data)
 	return r, nil
 }

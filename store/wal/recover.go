@@ -118,9 +118,9 @@ func (w *WAL) loadSegment(s *segment, newest bool) error {
 	if err := s.fromDisk(); err != nil {
 		return err
 	}
-	off := s.end
+	off, in := s.end, window{segment: s}
 	for {
-		b, h, err := s.readBatch(off)
+		b, h, err := in.readBatch(off)
 		if err != nil {
 			return err
 		}
@@ -151,12 +151,13 @@ const searchChunk = 64 << 10
 
 // search calls found for each valid batch at or behind the end.
 func (s *segment) search(found func(at int64, b []byte, h head) error) error {
+	in := window{segment: s}
 	return s.eachChunk(func(at int64, chunk []byte) error {
 		for i := 0; i+8 <= len(chunk); i += align {
 			if binary.LittleEndian.Uint64(chunk[i:]) != s.salt {
 				continue
 			}
-			b, h, err := s.readBatch(at + int64(i))
+			b, h, err := in.readBatch(at + int64(i))
 			if err == nil && b != nil {
 				err = found(at+int64(i), b, h)
 			}

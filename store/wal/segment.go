@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -97,22 +98,42 @@ func checksum(b []byte) uint32 {
 	return crc32.Update(crc32.Checksum(b[:32], castagnoli), castagnoli, b[batchHead:])
 }
 
+// A window reads a segment ahead, because most batches are far smaller than an efficient read.
+type window struct {
+	*segment
+	start int64
+	buf   []byte
+}
+
+// bytes returns a range within the segment. The result is valid until the next call.
+func (s *window) bytes(off, n int64) ([]byte, error) {
+	const readAhead = 256 << 10
+	if off < s.start || off+n > s.start+int64(len(s.buf)) {
+		size := int(min(n+readAhead, s.size-off))
+		s.start, s.buf = off, slices.Grow(s.buf[:0], size)[:size]
+		read, err := s.file.ReadAt(s.buf, off)
+		if s.buf = s.buf[:read]; int64(read) < n {
+			return nil, s.unreadable(off, err)
+		}
+	}
+	return s.buf[off-s.start:][:n], nil
+}
+
 // readBatch returns the batch at off, head included, or nil if there is no valid one.
-func (s *segment) readBatch(off int64) (b []byte, h head, err error) {
+func (s *window) readBatch(off int64) (b []byte, h head, err error) {
 	if off+batchHead > s.size {
 		return nil, h, nil
 	}
-	var raw [batchHead]byte
-	if _, err := s.file.ReadAt(raw[:], off); err != nil {
-		return nil, h, s.unreadable(off, err)
+	raw, err := s.bytes(off, batchHead)
+	if err != nil {
+		return nil, h, err
 	}
 	n := binary.LittleEndian.Uint64(raw[24:])
-	if binary.LittleEndian.Uint64(raw[:]) != s.salt || n > uint64(s.size-off-batchHead) {
+	if binary.LittleEndian.Uint64(raw) != s.salt || n > uint64(s.size-off-batchHead) {
 		return nil, h, nil
 	}
-	b = make([]byte, batchHead+n)
-	if _, err := s.file.ReadAt(b, off); err != nil {
-		return nil, h, s.unreadable(off, err)
+	if b, err = s.bytes(off, batchHead+int64(n)); err != nil {
+		return nil, h, err
 	}
 	if checksum(b) != binary.LittleEndian.Uint32(b[32:]) {
 		return nil, h, nil

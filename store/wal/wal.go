@@ -630,13 +630,12 @@ func (w *WAL) syncEverySecond() {
 	}
 }
 
-// read returns the entry of a group that lies at a place.
-func (w *WAL) read(p entryLocation, group uint32, index uint64, out *raft.Log) error {
-	b := make([]byte, p.size)
+// read returns the entry of a group that lies at a place, as far as it fits into b.
+func (w *WAL) read(p entryLocation, group uint32, index uint64, out *raft.Log, b []byte) error {
 	if _, err := p.seg.file.ReadAt(b, p.off); err != nil {
 		return fmt.Errorf("read the log at %s, offset %d: %w", p.seg.path, p.off, err)
 	}
-	r, err := parseRecord(b)
+	r, err := parsePrefix(b, p.size)
 	if err != nil {
 		return &DamageError{p.seg.path, p.off, err.Error()}
 	}
