@@ -43,7 +43,9 @@ func (m *Machine) Apply(index uint64, data []byte, units []*Unit) (err error) {
 	if h.Rules > m.level && m.feed != nil && HasEarlierHash(h.Rules) != HasEarlierHash(m.level) {
 		m.feed.moved = true
 	}
-	m.Scripting.raiseLevel(h.Rules)
+	if m.Scripting.raiseLevel(h.Rules); m.level.Has(rules.ExpiryBySlot) {
+		m.ks.ExpireBySlot()
+	}
 	if !m.runs.Has(rules.OwnerExpires) {
 		m.ks.Unpark() // A new primary may not know the cluster's level yet.
 	}

@@ -64,10 +64,7 @@ func Restore(r io.Reader, o Options) (*Machine, error) {
 					return nil, fmt.Errorf("%w: field %s twice", ErrSnapshot, name)
 				}
 				own[name] = string(rec.Text)
-				if name == auxTime { // the keys, which follow, were accessed then as far as is known
-					m.now, _ = strconv.ParseInt(own[name], 10, 64) // checked at the end
-					m.setClock()
-				}
+				m.prepareForKeys(name, own[name])
 			}
 		case rdb.SizeHint:
 			if own[auxOwned] != "" && !m.parseOwned(own[auxOwned]) {
@@ -88,6 +85,19 @@ func Restore(r io.Reader, o Options) (*Machine, error) {
 			}
 			o.Loaded.key()
 		}
+	}
+}
+
+// prepareForKeys uses a field that affects how the keys after it are stored. restoreState validates it.
+func (m *Machine) prepareForKeys(name, text string) {
+	if name != auxTime && name != auxLevel {
+		return
+	}
+	if n, _ := strconv.ParseInt(text, 10, 64); name == auxTime { // The keys count as accessed at this time.
+		m.now = n
+		m.setClock()
+	} else if rules.Level(n).Has(rules.ExpiryBySlot) {
+		m.ks.ExpireBySlot()
 	}
 }
 
@@ -159,7 +169,8 @@ func (m *Machine) restoreKey(rec *rdb.Record) error {
 		m.ks.Add(rec.DB, slot, rec.Key, rec.Value)
 	}
 	m.ks.Settle()
-	m.access.Restore(m.ks.DB(rec.DB).Find(slot, rec.Key), rec.Idle, rec.Freq)
+	added := m.ks.DB(rec.DB).Slot(slot)
+	m.access.Restore(added.At(added.Len()-1), rec.Idle, rec.Freq)
 	if rec.ExpireAt != 0 {
 		m.ks.SetExpire(rec.DB, slot, rec.Key, rec.ExpireAt)
 	}

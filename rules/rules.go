@@ -390,6 +390,10 @@ const (
 	// script at most what its commands are estimated to allocate. It charges no steps for the size of
 	// a value that a command accesses at one place, and delays transactions behind large write-backs.
 	Allowances Level = 8
+
+	// ExpiryBySlot removes keys that expire in the same millisecond in the order of their slots, and
+	// only then of their names.
+	ExpiryBySlot Level = 8
 )
 
 // History says what each level has brought, oldest first, and the release that knows it first.

@@ -1,18 +1,36 @@
 package keyspace
 
 // expires is a min-heap of the keys that have an expiry, ordered by
-// (expiry, database, key). The order is total, so the sequence in which keys
+// (expiry, database, slot if bySlot, key). The order is total, so the sequence in which keys
 // come due is the same on every replica whatever the heap looks like inside.
 // Each entry knows its place in the heap.
 type expires struct {
 	ks     *Keyspace
 	chunks []*[dueChunk]due // One slice would stall the shard whenever it grows, and never shrink.
 	n      int
+	bySlot bool
+}
+
+// ExpireBySlot orders keys with the same expiry by their slots first, from now on. Comparing names
+// instead takes several cache misses, which is most of the work when many keys expire at once.
+func (ks *Keyspace) ExpireBySlot() {
+	x := &ks.due
+	if x.bySlot {
+		return
+	}
+	x.bySlot = true
+	for i := min(x.n/dueChildren, x.n-1); i >= 0; i-- {
+		d := *x.item(i)
+		if to := x.sink(i, &d); to != i {
+			*x.item(to) = d
+			x.link(i, to)
+		}
+	}
 }
 
 // dueChunk is the number of items in a chunk. Each item has dueChildren instead of two,
 // because moving an item writes to its key.
-const dueChunk, dueChildren = 512, 4
+const dueChunk, dueChildren = 512, 8
 
 func (x *expires) item(i int) *due { return &x.chunks[uint(i)/dueChunk][uint(i)%dueChunk] }
 
@@ -33,6 +51,9 @@ func (x *expires) less(a, b *due) bool {
 	}
 	if a.db != b.db {
 		return a.db < b.db
+	}
+	if a.slot != b.slot && x.bySlot {
+		return a.slot < b.slot
 	}
 	return x.entry(a).Key() < x.entry(b).Key()
 }
@@ -90,25 +111,50 @@ func (x *expires) rebuild(keep func(*due) bool) {
 func (x *expires) place(i int, d due) {
 	start := i
 	for ; i > 0 && x.less(&d, x.item((i-1)/dueChildren)); i = (i - 1) / dueChildren {
-		x.store(i, *x.item((i - 1) / dueChildren))
+		*x.item(i) = *x.item((i - 1) / dueChildren)
 	}
-	for first := dueChildren*i + 1; i >= start && first < x.n; first = dueChildren*i + 1 {
+	if i == start {
+		i = x.sink(i, &d)
+	}
+	*x.item(i) = d
+	x.link(min(i, start), max(i, start))
+}
+
+// sink moves the vacancy at index i down to where d belongs, and returns its index.
+func (x *expires) sink(i int, d *due) int {
+	for first := dueChildren*i + 1; first < x.n; first = dueChildren*i + 1 {
 		least := first
 		for c := first + 1; c < min(first+dueChildren, x.n); c++ {
 			if x.less(x.item(c), x.item(least)) {
 				least = c
 			}
 		}
-		if !x.less(x.item(least), &d) {
+		if !x.less(x.item(least), d) {
 			break
 		}
-		x.store(i, *x.item(least))
+		*x.item(i) = *x.item(least)
 		i = least
 	}
-	x.store(i, d)
+	return i
 }
 
-func (x *expires) store(i int, d due) {
-	*x.item(i) = d
-	x.entry(&d).trailer().setPosition(i)
+// link records their positions in the keys from heap index bottom up to its ancestor top. Each takes
+// three dependent cache misses, which overlap only in such short loops.
+func (x *expires) link(top, bottom int) {
+	const deepest = 12 // For 32-bit positions.
+	var entries [deepest]*Entry
+	var trailers [deepest]*trailer
+	n := 0
+	for i := bottom; ; i = (i - 1) / dueChildren {
+		if entries[n], n = x.entry(x.item(i)), n+1; i == top {
+			break
+		}
+	}
+	for k, e := range entries[:n] {
+		trailers[k] = e.trailer()
+	}
+	for _, t := range trailers[:n] {
+		t.setPosition(bottom)
+		bottom = (bottom - 1) / dueChildren
+	}
 }
