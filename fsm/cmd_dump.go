@@ -200,7 +200,8 @@ func restoreValue(c *frame) {
 		c.Error(errRestoreTTL)
 		return
 	}
-	d := rdb.Decoder{Limits: c.Limits(), Newer: c.Rules().Has(rules.NewerDumps), Latest: c.Rules().Has(rules.LatestDumps)}
+	d := &c.m.Transfer.decoder
+	*d = rdb.Decoder{Limits: c.Limits(), Borrow: true, Newer: c.Rules().Has(rules.NewerDumps), Latest: c.Rules().Has(rules.LatestDumps)}
 	if !c.m.Transfer.bringing { // Otherwise, the value is migrating from another shard.
 		d.OldStreams, d.Untimed = !c.Rules().Has(rules.StreamConsumers), !c.Rules().Has(rules.FieldExpiry)
 	} else if c.Rules().Has(rules.KeepsForm) {
@@ -212,6 +213,7 @@ func restoreValue(c *frame) {
 		d.Strict = c.Rules().Has(rules.RestoreAsRedis)
 	}
 	v, err := d.Dump(c.Args[3])
+	*d = rdb.Decoder{} // The value keeps what it has borrowed.
 	if errors.Is(err, rdb.ErrDump) {
 		c.Error(errDumpFooter)
 		return

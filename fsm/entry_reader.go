@@ -3,7 +3,9 @@ package fsm
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strconv"
+	"sync"
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -18,6 +20,7 @@ type stepReader struct {
 	args     [][]byte // Backs the arguments of ops.
 	usedOps  int      // The peak length of ops during this entry.
 	usedArgs int
+	tx       *txBuffers // Nil until the entry's first transaction.
 
 	db     int
 	watch  int64
@@ -27,6 +30,38 @@ type stepReader struct {
 	across []uint16
 	before *Command // The previous command, if its name is one word. Commands often repeat.
 	word   []byte   // Its name as spelled in the entry.
+}
+
+// txBuffers back the transactions of one entry, which may be of any length.
+type txBuffers struct {
+	ops  []Op
+	args [][]byte
+}
+
+var idleTxBuffers = sync.Pool{New: func() any { return new(txBuffers) }}
+
+// add appends a command to tx, which is the last transaction so far.
+func (b *txBuffers) add(tx *Op, op *Op) {
+	b.ops = append(b.ops, *op)
+	tx.Tx = slices.Clip(b.ops[len(b.ops)-len(tx.Tx)-1:])
+}
+
+// parse is nextCommand with memory from b.
+func (b *txBuffers) parse(data []byte) (args [][]byte, rest []byte, ok bool) {
+	if args, rest, ok = nextCommand(data, b.args); ok {
+		b.args, args = args, args[len(b.args):]
+	}
+	return args, rest, ok
+}
+
+func (b *txBuffers) release() {
+	const keptArgs = 1 << 16
+	if cap(b.args) <= keptArgs {
+		clear(b.ops)
+		clear(b.args)
+		b.ops, b.args = b.ops[:0], b.args[:0]
+		idleTxBuffers.Put(b)
+	}
 }
 
 // begin starts reading the body of an entry.
@@ -43,7 +78,9 @@ const stepArgs = 8 * warmSteps
 
 // end drops all references to the entry.
 func (r *stepReader) end() {
-	r.used()
+	if r.used(); r.tx != nil {
+		r.tx.release()
+	}
 	clear(r.ops[:r.usedOps])
 	clear(r.args[:r.usedArgs])
 	*r = stepReader{ops: r.ops[:0], args: r.args[:0]}
@@ -68,15 +105,9 @@ func (r *stepReader) next(most int) ([]Op, error) {
 			}
 			r.body, args = rest, bytes.Fields(line)
 		} else {
-			room := r.args[len(r.args):]
-			found, rest, ok := nextCommand(r.body, room)
+			found, rest, ok := r.parse(tx != nil)
 			if !ok {
 				return nil, fmt.Errorf("%w: at %.40q", ErrEntry, r.body)
-			}
-			if len(found) <= cap(room) {
-				r.args = r.args[:len(r.args)+len(found)]
-			} else { // The arguments filled the buffer before they moved to their own slice.
-				r.usedArgs = cap(r.args)
 			}
 			r.body, args = rest, found[:len(found):len(found)]
 			if !r.evict && r.as == nil && r.across == nil && tx == nil && r.before != nil && bytes.Equal(args[0], r.word) {
@@ -93,6 +124,20 @@ func (r *stepReader) next(most int) ([]Op, error) {
 		return nil, fmt.Errorf("%w: MULTI without EXEC", ErrEntry)
 	}
 	return r.ops, nil
+}
+
+// parse calls nextCommand for the unread part, with a suitable buffer.
+func (r *stepReader) parse(inTx bool) (args [][]byte, rest []byte, ok bool) {
+	if inTx {
+		return r.tx.parse(r.body)
+	}
+	room := r.args[len(r.args):]
+	if args, rest, ok = nextCommand(r.body, room); len(args) <= cap(room) {
+		r.args = r.args[:len(r.args)+len(args)]
+	} else { // The arguments filled the buffer before they moved to their own slice.
+		r.usedArgs = cap(r.args)
+	}
+	return args, rest, ok
 }
 
 // add appends an operation for one command. It builds the operation in place to avoid a copy.
@@ -141,7 +186,9 @@ func (r *stepReader) line(tx *Op, args [][]byte) (_ *Op, err error) {
 			return nil, fmt.Errorf("%w: database %q", ErrEntry, args[1])
 		}
 	case name == "MULTI" && tx == nil:
-		tx = r.add(nil, nil)
+		if tx = r.add(nil, nil); r.tx == nil {
+			r.tx = idleTxBuffers.Get().(*txBuffers)
+		}
 		if tx.Slot, tx.Tx = r.slot, []Op{}; r.watch >= 0 {
 			tx.Watch, tx.decided = loggedWatch, uint64(r.watch)
 		}
@@ -165,7 +212,8 @@ func (r *stepReader) line(tx *Op, args [][]byte) (_ *Op, err error) {
 			r.as = nil
 		}
 		if tx != nil {
-			tx.Tx, r.across = append(tx.Tx, Op{Cmd: cmd, Args: args, DB: r.db, RunAs: as, Across: r.across}), nil
+			r.tx.add(tx, &Op{Cmd: cmd, Args: args, DB: r.db, RunAs: as, Across: r.across})
+			r.across = nil
 			break
 		}
 		o := r.add(cmd, args)

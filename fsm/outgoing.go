@@ -3,8 +3,6 @@ package fsm
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
-	"strconv"
 
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/fsm/rdb"
@@ -250,93 +248,6 @@ func appendSized(dst []byte, payload func([]byte) []byte) []byte {
 
 func appendPiece(dst, piece []byte) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(piece))), piece...)
-}
-
-// ErrOutgoing says that something isn't what an Outgoing has written.
-var ErrOutgoing = errors.New("malformed keys on their way to another group")
-
-// Incoming returns the commands that put what an Outgoing has written into a group: for Into. They refer to b.
-func Incoming(b []byte) (ops []Op, err error) {
-	restore, del := findWrite([][]byte{[]byte("RESTORE")}), findWrite([][]byte{[]byte("DEL")})
-	piece := func() []byte {
-		n, used := binary.Uvarint(b)
-		if used <= 0 || n > uint64(len(b)-used) {
-			err = ErrOutgoing
-			return nil
-		}
-		p := b[used : used+int(n) : used+int(n)]
-		b = b[used+int(n):]
-		return p
-	}
-	number := func() (n uint64) {
-		n, used := binary.Uvarint(b)
-		if used <= 0 {
-			err = ErrOutgoing
-			return 0
-		}
-		b = b[used:]
-		return n
-	}
-	for len(b) > 0 && err == nil {
-		kind, db := b[0]&^accessedKey, uint64(0)
-		accessed := b[0]&accessedKey != 0
-		b = b[1:]
-		if kind == scriptTimeKind {
-			ops = append(ops, ScriptTime(int64(number())))
-			continue
-		}
-		if kind == capturesKind {
-			ops = append(ops, CaptureMessage(piece()).Op())
-			continue
-		}
-		if kind == movedScriptKind {
-			ops = append(ops, cacheOp(piece()))
-			continue
-		}
-		if kind&inOtherDB != 0 {
-			used := 0
-			if db, used = binary.Uvarint(b); used <= 0 {
-				return nil, ErrOutgoing
-			}
-			if db >= MostDatabases && db != keyspace.Aside {
-				return nil, fmt.Errorf("%w: database %d", ErrOutgoing, db)
-			}
-			kind, b = kind-inOtherDB, b[used:]
-		}
-		key := piece()
-		switch kind {
-		case goneKey:
-			ops = append(ops, Op{Cmd: del, DB: int(db), Args: [][]byte{[]byte("DEL"), key}, Slot: -1})
-		case wholeKey, partOfKey:
-			at := number()
-			var usage [][]byte
-			if accessed {
-				if idle := number(); idle > 0 {
-					usage = append(usage, []byte("IDLETIME"), strconv.AppendUint(nil, idle-1, 10))
-				}
-				if frequency := number(); frequency > 0 {
-					usage = append(usage, []byte("FREQ"), strconv.AppendUint(nil, frequency-1, 10))
-				}
-			}
-			if kind == partOfKey {
-				ops = append(ops, partOp(number(), number()))
-			}
-			if err != nil || len(b) < 8 {
-				return nil, ErrOutgoing
-			}
-			size := binary.BigEndian.Uint64(b)
-			if b = b[8:]; size > uint64(len(b)) {
-				return nil, ErrOutgoing
-			}
-			value := b[:size:size]
-			b = b[size:]
-			ops = append(ops, Op{Cmd: restore, DB: int(db), Slot: -1,
-				Args: append([][]byte{[]byte("RESTORE"), key, strconv.AppendUint(nil, at, 10), value, []byte("REPLACE"), []byte("ABSTTL")}, usage...)})
-		default:
-			return nil, ErrOutgoing
-		}
-	}
-	return ops, err
 }
 
 // KeysIn returns how many keys there are in slots.

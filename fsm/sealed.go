@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/fsm/rdb"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots/hashslot"
@@ -23,6 +24,7 @@ type Transfer struct {
 	sealedAt  uint64      // index of the last entry that has sealed some, 0 when none are
 	strangers atomic.Bool // there may be keys in slots that the group doesn't serve
 	taking    []*taking   // slots of which keys come
+	decoder   rdb.Decoder // Used during RESTORE, to save an allocation for each key.
 }
 
 // Slots that change their group (slots/shift.go says how, node/internal/migration/step.go does it). In the log of the group that gives them up:
@@ -293,11 +295,12 @@ func (tr *Transfer) deleteIn(db int, set *SlotSet, budget int) (deleted int) {
 	if tr.m.ks.DB(db).Len() == 0 {
 		return 0
 	}
+	var key []byte
 	set.Ranges(func(first, last uint16) {
 		for slot := int(first); slot <= int(last); slot++ {
 			d := tr.m.ks.DB(db).Slot(uint16(slot))
 			for ; deleted < budget && d.Len() > 0; deleted++ {
-				key := []byte(d.At(d.Len() - 1).Key())
+				key = append(key[:0], d.At(d.Len()-1).Key()...)
 				tr.m.ks.Delete(db, uint16(slot), key)
 				tr.m.mix(key)
 			}

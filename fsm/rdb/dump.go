@@ -1,7 +1,6 @@
 package rdb
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -122,7 +121,7 @@ func (d *Decoder) Dump(b []byte) (keyspace.Value, error) {
 		return keyspace.Value{}, ErrDump
 	}
 	d.byRedis = version > Version && version != newestValkey
-	d.src = source{r: bytes.NewReader(body), buf: make([]byte, 0, min(len(body)+1, sourceBuffer))}
+	d.src = source{buf: body, eof: io.EOF}
 	v, err := d.dumped()
 	if err != nil {
 		return keyspace.Value{}, d.fail(err)

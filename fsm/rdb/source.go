@@ -70,8 +70,10 @@ func (s *source) more() error {
 }
 
 func (s *source) byte() (byte, error) {
-	if err := s.more(); err != nil {
-		return 0, err
+	if s.pos == len(s.buf) {
+		if err := s.more(); err != nil {
+			return 0, err
+		}
 	}
 	b := s.buf[s.pos]
 	s.pos++
@@ -103,6 +105,10 @@ const foresight = 8
 
 // append reads n bytes behind dst. The room for them is made as they come.
 func (s *source) append(dst []byte, n int) ([]byte, error) {
+	if n <= len(s.buf)-s.pos && n <= cap(dst)-len(dst) {
+		s.pos += n
+		return append(dst, s.buf[s.pos-n:s.pos]...), nil
+	}
 	for n > 0 {
 		if err := s.more(); err != nil {
 			return dst, err

@@ -142,12 +142,10 @@ func (mvs *Moves) serveInto(_ context.Context, _ string, req []byte) ([]byte, er
 		return nil, err
 	}
 	keys := intoTicket + int(req[intoTicket-1])
-	ops, err := fsm.Incoming(req[keys:])
-	if err != nil {
-		return nil, err
-	}
-	g.SeenUntil(int64(binary.BigEndian.Uint64(req[intoTime:])))
-	return nil, proposeAll(g, []fsm.Op{fsm.Into(string(req[intoTicket:keys]), binary.BigEndian.Uint64(req[intoPiece:]), ops)})
+	return nil, fsm.WithChunk(string(req[intoTicket:keys]), binary.BigEndian.Uint64(req[intoPiece:]), req[keys:], func(op fsm.Op) error {
+		g.SeenUntil(int64(binary.BigEndian.Uint64(req[intoTime:])))
+		return proposeAll(g, []fsm.Op{op})
+	})
 }
 
 // serveOwn implements core.SvcOwn. The shard may take ownership before this node has the new map,
