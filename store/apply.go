@@ -43,10 +43,12 @@ func (g *Group) applyEntry(l *raft.Log) any {
 	}
 	g.Startup.beforeApply(l.Index)
 	g.record()
+	start := time.Now()
 	if err := g.machine.Apply(l.Index, l.Data, units); err != nil {
 		g.stopApplying(err)
 		return err
 	}
+	g.applyTime.Store(int64(time.Since(start)))
 	defer g.applyWaiters.notify()
 	compactIfTight(g.machine)
 	g.Search.applied(g.machine)

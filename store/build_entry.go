@@ -47,9 +47,8 @@ func (b *proposal) isEntry(data []byte) bool {
 	return len(data) >= len(b.head) && string(data[:len(b.head)]) == string(b.head)
 }
 
-// expirePerEntry is how many expired keys any entry may delete, and expirePerTick how many an
-// empty one may.
-const expirePerEntry, expirePerTick = 20, 2000
+// expirePerEntry is how many expired keys any entry may delete.
+const expirePerEntry = 20
 
 // seedFor returns the random seed for an entry.
 func seedFor(reqs []*request) uint64 {
@@ -202,15 +201,15 @@ func (g *Group) expiresWith(reqs []*request) int {
 	switch {
 	case g.paused():
 	case len(reqs) == 1 && len(reqs[0].unit.Ops) == 0:
-		return expirePerTick // an empty entry exists to expire keys; see expire.go and commitFirst
+		return g.expiry.step.get() // an empty entry exists to expire keys; see expire.go and commitFirst
 	case g.expiry.on.Load():
-		keys := expirePerEntry
+		keys, background := expirePerEntry, 0
 		for _, q := range reqs { // Expiry must keep up with pipelines that add keys.
 			if keys += 2 * len(q.unit.Ops); len(q.unit.Ops) == 0 {
-				keys += expirePerTick / 4
+				background = g.expiry.step.get()
 			}
 		}
-		return knob.ExpirePerEntry.Of(keys)
+		return knob.ExpirePerEntry.Of(keys + background)
 	}
 	return 0
 }

@@ -25,6 +25,7 @@ type expiry struct {
 	waiters *fsm.Waiters
 	latency latencyMonitor
 
+	step  stepSize      // for an empty entry
 	on    atomic.Bool   // if false, delete only keys that clients wait for; see SetActiveExpire
 	sweep chan struct{} // signals that a client is blocked on an expired key
 	due   chan struct{} // signals that a key expires before next
@@ -92,7 +93,9 @@ func (e *expiry) run(stopped <-chan struct{}) {
 			if e.primary.propose(&fsm.Unit{}) != nil {
 				break // likewise
 			}
-			e.latency.since(start, ExpireCycle)
+			if e.latency.since(start, ExpireCycle); e.overdue() {
+				e.step.adjust(time.Duration(e.state.applyTime.Load()), 2*timeSlice)
+			}
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 // These limit how long each kind of work sleeps, as a multiple of the time that it has worked.
 const (
-	awaitedWork    = 2 // Index builds and expiry, whose results clients notice.
+	awaitedWork    = 2 // Index builds, expiry and migration, whose results clients notice.
 	deferrableWork = 8 // Snapshots, comparisons and compaction.
 )
 
@@ -126,4 +126,39 @@ func (w pacedWriter) Write(b []byte) (int, error) {
 		w.pacer.rest()
 	}
 	return n, err
+}
+
+// A stepSize is the number of keys in an entry of background work. Their cost varies widely, for example
+// with search indexes, so the number follows the time that such entries take to apply.
+type stepSize struct{ keys atomic.Int64 }
+
+const fewestStepKeys, mostStepKeys = 128, 8192
+
+func (s *stepSize) get() int { return int(max(s.keys.Load(), fewestStepKeys)) }
+
+// adjust follows a step that had the full size.
+func (s *stepSize) adjust(took, goal time.Duration) {
+	ratio := min(max(float64(goal)/float64(took+1), 0.75), 1.25)
+	s.keys.Store(min(int64(float64(s.get())*ratio), mostStepKeys))
+}
+
+// A Pacer paces the entries of a slot migration. It belongs to one goroutine.
+type Pacer struct {
+	pacer *pacer
+	state *shardState
+}
+
+// NewPacer returns a Pacer that gives way to the clients of g.
+func (g *Group) NewPacer() Pacer { return Pacer{newPacer(g.clients, awaitedWork), g.expiry.state} }
+
+// Rest follows a step.
+func (p Pacer) Rest() { p.pacer.rest() }
+
+// Keys returns how many keys the next entry should delete.
+func (p Pacer) Keys() int { return p.state.purgeStep.get() }
+
+// Deleted is Rest after an entry that has deleted that many.
+func (p Pacer) Deleted() {
+	p.state.purgeStep.adjust(time.Duration(p.state.applyTime.Load()), 4*timeSlice)
+	p.Rest()
 }

@@ -57,3 +57,16 @@ func TestCommitTimes(t *testing.T) {
 		}
 	}
 }
+
+// TestStepSize checks that entries take about as long as they should, whatever a key costs.
+func TestStepSize(t *testing.T) {
+	var s stepSize
+	for perKey, want := range map[time.Duration]int{1: mostStepKeys, time.Microsecond: 1000, time.Second: fewestStepKeys} {
+		for range 30 {
+			s.adjust(time.Duration(s.get())*perKey, time.Millisecond)
+		}
+		if got := s.get(); got < want-1 || got > want {
+			t.Errorf("at %v for each key: %d keys, want %d", perKey, got, want)
+		}
+	}
+}

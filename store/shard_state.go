@@ -17,6 +17,8 @@ type shardState struct {
 	sizes       replayMemory
 	promised    reservation
 	commitTimes commitTimes
+	applyTime   atomic.Int64 // How long the last entry took to apply, in nanoseconds.
+	purgeStep   stepSize
 	awaitedAt   int64 // The size of the shard at the last wait in awaitNeighbors.
 
 	// Fixed after construction.

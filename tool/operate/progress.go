@@ -74,7 +74,7 @@ func (c *Cluster) clearLine() (terminal bool) {
 const estimateAfter = 5 * time.Second
 
 // A pace measures the average rate of moves. The servers' rate is unsuitable for an estimate: it
-// covers about a second, in which a move may have done little but wait for its new shard.
+// includes the time in which a move has waited for its new shard.
 type pace struct {
 	since time.Time // When data was first seen to have moved.
 	bytes int64     // How much that was.

@@ -137,20 +137,16 @@ func (mvs *Moves) overdue(ctx context.Context, m *slots.Map, ticket string) bool
 
 // purge deletes the keys of slots that a shard does not serve.
 func purge(ctx context.Context, g *store.Group, set *fsm.SlotSet) error {
-	for ctx.Err() == nil {
-		left := 0
-		g.View(func(m *fsm.Machine) { left = m.Transfer.KeysIn(set) })
-		steps := fsm.Purge(set, knob.PurgeKeys.Of(purgeAtOnce))
-		if left == 0 || len(steps) == 0 {
-			return nil
-		}
-		before, began := left, time.Now()
-		if err := g.Propose(&fsm.Unit{Ops: steps}); err != nil {
+	left := 0
+	count := func(m *fsm.Machine) { left = m.Transfer.KeysIn(set) }
+	g.View(count)
+	for pacer := g.NewPacer(); left > 0 && ctx.Err() == nil; pacer.Deleted() {
+		before := left
+		if err := g.Propose(&fsm.Unit{Ops: fsm.Purge(set, knob.PurgeKeys.Of(pacer.Keys()))}); err != nil {
 			return err
 		}
-		restAsLong(ctx, began) // Each entry delays clients.
-		if g.View(func(m *fsm.Machine) { left = m.Transfer.KeysIn(set) }); left == before {
-			return nil // The remaining keys are still needed.
+		if g.View(count); left == 0 || left == before {
+			return nil // Any remaining keys are still needed.
 		}
 	}
 	return ctx.Err()

@@ -3,6 +3,7 @@ package migration
 import (
 	"context"
 	"encoding/json"
+	"math"
 	"sync"
 	"time"
 
@@ -35,11 +36,11 @@ type movesUnderWay struct {
 
 // moveProgress tracks one migration. It is safe for concurrent use.
 type moveProgress struct {
-	mu       sync.Mutex
-	now      MoveProgress
-	window   time.Time // Start of the rate measurement.
-	counted  int64
-	reported time.Time // Time of the last log line.
+	mu             sync.Mutex
+	now            MoveProgress
+	lastSent       time.Time
+	bytes, seconds float64   // Sums up to lastSent, in which older chunks count less.
+	reported       time.Time // Time of the last log line.
 }
 
 // of returns the tracker of a migration, creating it if necessary.
@@ -51,7 +52,7 @@ func (m *movesUnderWay) of(id string) *moveProgress {
 		if m.moves == nil {
 			m.moves = map[string]*moveProgress{}
 		}
-		p = &moveProgress{window: time.Now()}
+		p = &moveProgress{lastSent: time.Now()}
 		m.moves[id] = p
 	}
 	return p
@@ -72,19 +73,26 @@ func (m *movesUnderWay) all(now *slots.Map) map[string]*moveProgress {
 	return out
 }
 
-// rateOver is the time over which the rate is measured.
-const rateOver = time.Second
+// The rate covers several steps, because a migration pauses between them for its handover, for deleting
+// the moved keys, and for the other migrations of its shard.
+const (
+	rateHalfLife = 10 * time.Second
+	stalledAfter = 10 * time.Second // Without a chunk for so long, the rate is zero.
+)
 
 // sent counts bytes sent by the running step.
 func (p *moveProgress) sent(bytes int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.now.Sent += int64(bytes)
-	p.counted += int64(bytes)
-	if d := time.Since(p.window); d >= rateOver {
-		p.now.Rate = int64(float64(p.counted) / d.Seconds())
-		p.window, p.counted = time.Now(), 0
-	}
+	p.bytes, p.seconds = p.sums()
+	p.bytes, p.lastSent = p.bytes+float64(bytes), time.Now()
+}
+
+// sums returns bytes and seconds as of now.
+func (p *moveProgress) sums() (bytes, seconds float64) {
+	kept := math.Exp2(-time.Since(p.lastSent).Seconds() / rateHalfLife.Seconds())
+	return p.bytes * kept, p.seconds*kept + (1-kept)*rateHalfLife.Seconds()/math.Ln2
 }
 
 // part records the end of a step.
@@ -114,8 +122,8 @@ func (p *moveProgress) shown() MoveProgress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.now
-	if time.Since(p.window) > 3*rateOver {
-		now.Rate = 0 // Nothing was sent recently.
+	if bytes, seconds := p.sums(); seconds >= 0.9 && time.Since(p.lastSent) < stalledAfter {
+		now.Rate = int64(bytes / seconds)
 	}
 	return now
 }
@@ -148,7 +156,11 @@ func (mvs *Moves) movesHere() map[string]MoveProgress {
 			g.View(func(mm *fsm.Machine) {
 				if keys := int64(mm.Transfer.KeysIn(&set)); keys > 0 {
 					p.Keys += keys
-					p.Bytes += int64(float64(mm.Used()) / float64(mm.Keyspace().Len()) * float64(keys))
+					each := float64(mm.Used()) / float64(mm.Keyspace().Len())
+					if mv.Keys >= partKeys/2 { // The rate is in bytes of chunks, which differ from those in memory.
+						each = float64(mv.Bytes) / float64(mv.Keys)
+					}
+					p.Bytes += int64(each * float64(keys))
 				}
 			})
 			out[mv.ID] = p

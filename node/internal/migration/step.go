@@ -15,7 +15,6 @@ import (
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/nodeerr"
 	"github.com/quorate/quorate/internal/planted"
-	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
@@ -30,12 +29,12 @@ import (
 // ownership. A slot is never in two places, so clients see MOVED but never ASK.
 
 const (
-	pieceBytes  = 64 << 10        // Chunk size. Each chunk delays the target's clients.
+	pieceBytes  = 256 << 10       // Chunk size. Each chunk delays the target's clients.
 	fewKeys     = 32              // Changed keys that may be left for the handover.
 	fewBytes    = 256 << 10       // Changed bytes that may be left for the handover.
 	copyRounds  = 20              // Rounds of recopying before the handover starts anyway.
 	holdFor     = 2 * time.Second // Timeout of the handover, during which commands wait.
-	purgeAtOnce = 500             // Keys deleted per entry.
+	purgeAtOnce = 500             // Keys of an aborted attempt that one entry deletes.
 	// Time for the target to delete the leftovers of an aborted attempt.
 	takeFor = time.Minute
 	sendFor = 10 * time.Second // Base timeout for sending a chunk.
@@ -144,6 +143,7 @@ type migrationStep struct {
 	empty  bool   // The slots must be empty, because no keys are sent.
 	// Receives the bytes sent, may block, and reports whether to continue. It may be nil.
 	pace    func(int) bool
+	pacer   store.Pacer
 	out     *fsm.Outgoing
 	ticket  string
 	pieces  uint64 // Chunks sent.
@@ -304,6 +304,7 @@ func (s *migrationStep) begin(ctx context.Context) error {
 
 // copy sends all keys, and then resends changed keys until few remain.
 func (s *migrationStep) copy(ctx context.Context) error {
+	s.pacer = s.g.NewPacer()
 	for more := true; more; {
 		var err error
 		if more, err = s.sendAndRest(ctx, s.out.Next); err != nil {
@@ -352,23 +353,12 @@ func (s *migrationStep) sendScripts(ctx context.Context) (err error) {
 	return err
 }
 
-// sendAndRest sends a chunk and, if clients are writing, pauses for as long as that took. This
-// leaves them half of the CPU, the disks and the target's log.
+// sendAndRest sends a chunk, and then gives way to clients.
 func (s *migrationStep) sendAndRest(ctx context.Context, next func([]byte, int) ([]byte, int, bool, error)) (more bool, err error) {
-	index := func() (i uint64) {
-		s.g.View(func(m *fsm.Machine) { i = m.Index() })
-		return i
-	}
-	began, before := time.Now(), index()
-	if more, err = s.send(ctx, next); err == nil && index() != before {
-		restAsLong(ctx, began)
+	if more, err = s.send(ctx, next); more {
+		s.pacer.Rest()
 	}
 	return more, err
-}
-
-// restAsLong sleeps for as long as has passed since began.
-func restAsLong(ctx context.Context, began time.Time) {
-	retry.Sleep(ctx, time.Since(began))
 }
 
 // send sends one chunk, which may have no keys. Each chunk also carries the time up to which
