@@ -45,7 +45,7 @@ func (v *Value) Large() bool {
 	case KindString:
 		return v.enc != encInt && v.StrLen() >= knob.LargeString.Of(largeString)
 	case KindList:
-		return v.List().bytes >= least
+		return !v.isPackedList() && v.List().bytes >= least
 	case KindSet:
 		s := v.Set()
 		return s.dict != nil && (s.dict.large != nil || s.bytes >= least)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/fsm/listpack"
+	"github.com/quorate/quorate/internal/scratch"
 )
 
 // List is a sequence of strings: Redis's quicklist, a sequence of listpacks
@@ -35,7 +36,7 @@ func (l *List) PushLeft(value []byte, lim *Limits) {
 		l.insertIn(0, listFirst, value)
 		return
 	}
-	l.addNode(0, newListNode(value, lim))
+	l.addNode(0, l.newEnd(value, lim))
 }
 
 // PushRight adds value behind the last element.
@@ -44,7 +45,19 @@ func (l *List) PushRight(value []byte, lim *Limits) {
 		l.insertIn(last, l.nodes.at(last).lp().End(), value)
 		return
 	}
-	l.addNode(l.nodes.len(), newListNode(value, lim))
+	l.addNode(l.nodes.len(), l.newEnd(value, lim))
+}
+
+// manyNodes is the length from which a list or stream allocates a new node at once, instead of growing it.
+const manyNodes = 16
+
+// newEnd returns a new first or last node.
+func (l *List) newEnd(value []byte, lim *Limits) listNode {
+	n := newListNode(value, lim)
+	if size, _, counted := listFill(lim); l.nodes.len() >= manyNodes && !n.plain && !counted {
+		n.data = append(scratch.Bytes(size), n.data...)
+	}
+	return n
 }
 
 // PopLeft removes the first element and appends it to dst.
@@ -249,9 +262,11 @@ func (l *List) drop(first bool, n int) {
 
 // MemUsage estimates the bytes of memory the list takes. It depends on the
 // nodes only, not on how they came to be.
-func (l *List) MemUsage() int {
+func (l *List) MemUsage() int { return listUsage(l.nodes.len(), l.bytes) }
+
+func listUsage(nodes, bytes int) int {
 	const self, node = 48, 40
-	return self + l.nodes.len()*node + l.bytes
+	return self + nodes*node + bytes
 }
 
 // Clone returns a deep copy.

@@ -114,15 +114,15 @@ func (v *Value) piece() unsafe.Pointer {
 	return nil
 }
 
-// isBytes reports whether a value is nothing but bytes: a string, or a hash or sorted set that
+// isBytes reports whether a value is nothing but bytes: a string, or a list, hash or sorted set that
 // is a listpack.
 func (v *Value) isBytes() bool {
 	switch v.kind {
 	case KindString:
 		return v.enc != encInt
-	case KindHash, KindZSet:
+	case KindList, KindHash, KindZSet:
 		return v.cap != 0
-	case KindList, KindSet, KindStream, KindObject:
+	case KindSet, KindStream, KindObject:
 	}
 	return false
 }
@@ -137,6 +137,9 @@ func (ks *Keyspace) bring(d *DB, e *Entry, old unsafe.Pointer) {
 		ks.free(d, old)
 	}
 	if !e.isBytes() {
+		if e.kind == KindList {
+			e.packList(d.mem)
+		}
 		return
 	}
 	if p := d.mem.Alloc(int(e.len)); p != nil {

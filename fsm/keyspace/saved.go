@@ -57,7 +57,7 @@ func (k *savedKey) save(e *Entry) {
 		set.dict.beginJournal()
 	case zset != nil:
 		zset.dict.beginJournal()
-	case e.kind == KindList:
+	case e.kind == KindList && !e.isPackedList():
 		k.value = NewListValue(e.List().share())
 		return
 	case e.kind == KindString && e.enc != encInt && pin.Possible(e.bytes()):

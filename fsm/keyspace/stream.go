@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/fsm/listpack"
+	"github.com/quorate/quorate/internal/scratch"
 )
 
 // Stream is a log of entries, each an ID and a list of fields and values, and
@@ -123,15 +124,18 @@ func (s *Stream) Add(id StreamID, pairs [][]byte, lim *Limits) {
 	at := s.nodes.last()
 	e := s.nodes.at(at)
 	if e == nil || s.full(e.v.lp, pairs, lim) {
+		lp := newStreamNode(pairs)
 		if e != nil {
 			e = s.nodes.change(at)
-			e.v.lp = e.v.lp.Clip()
+			if e.v.lp = e.v.lp.Clip(); s.nodes.len() >= manyNodes {
+				lp = append(scratch.Bytes(min(len(e.v.lp), listSafeBytes)), lp...)
+			}
 		}
 		if twin := s.nodes.find(id); twin != nil { // tombstones under an ID that XSETID gave back
 			s.bytes -= len(twin.lp)
 			s.length -= int(newStreamHeader(twin.lp).count)
 		}
-		s.nodes.put(id, s.newNode(newStreamNode(pairs)))
+		s.nodes.put(id, s.newNode(lp))
 		at = s.nodes.seek(id)
 		e = s.nodes.at(at)
 		flags = streamSameFields

@@ -51,6 +51,9 @@ func KeyCost(n int) int { return entryCost + allocated(n) }
 func (v *Value) MemUsage() int {
 	switch v.Kind() {
 	case KindList:
+		if v.isPackedList() {
+			return listUsage(1, int(v.len))
+		}
 		return v.List().MemUsage()
 	case KindSet:
 		return v.Set().MemUsage()
@@ -85,7 +88,9 @@ type opened struct {
 // Settle must follow when it is done.
 func (ks *Keyspace) Modify(db int, slot uint16, e *Entry) {
 	ks.touch(db, slot, Written{Value: e})
-	ks.open(ks.DB(db), slot, e)
+	if ks.open(ks.DB(db), slot, e); e.isPackedList() {
+		e.unpackList()
+	}
 }
 
 // Overwrite makes a copy of b the value of an entry, whatever its value was. It

@@ -101,7 +101,10 @@ func TestUsedIsReal(t *testing.T) {
 			ks.Settle()
 		}
 		grown := heapBytes() - before + ks.dbs[0].mem.Used()
-		surplus := int64(c.keys) * 16 // See entryCost.
+		surplus := int64(c.keys) * 16          // See entryCost.
+		if ks.DB(0).ByRank(0).isPackedList() { // The estimate must not change with the layout.
+			surplus += int64(c.keys * listUsage(1, 0))
+		}
 		ratio := float64(ks.Used()-surplus) / float64(grown)
 		t.Logf("%-32s %5d bytes a key, estimated %5d: %.2f", c.name, grown/int64(c.keys), ks.Used()/int64(c.keys), ratio)
 		if ratio < 0.8 || ratio > 1.2 {

@@ -24,8 +24,14 @@ func NewStreamValue(s *Stream) Value {
 }
 
 // List returns the list that the value is. The caller has checked the kind: it
-// panics for another one, like the methods below.
-func (v *Value) List() *List { return (*List)(v.object(KindList)) }
+// panics for another one, like the methods below. In a keyspace, the result is valid until the next
+// Modify or Settle.
+func (v *Value) List() *List {
+	if v.isPackedList() {
+		return listOfNode(v.bytes(), true)
+	}
+	return (*List)(v.object(KindList))
+}
 
 // Set returns the set that the value is.
 func (v *Value) Set() *Set { return (*Set)(v.object(KindSet)) }

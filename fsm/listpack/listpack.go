@@ -164,7 +164,7 @@ func (lp LP) resize(p, end, n int) LP {
 	if uint64(after) > 1<<32-1 {
 		panic("listpack: more than 4 GiB")
 	}
-	if after > cap(lp) || cap(lp) > 128 && after < cap(lp)/2 {
+	if after > cap(lp) || cap(lp) > 128 && after < min(before, cap(lp)/2) {
 		grown := LP(scratch.Bytes(roomFor(after)))[:after]
 		copy(grown, lp[:p])
 		copy(grown[p+n:], lp[end:])
@@ -178,19 +178,15 @@ func (lp LP) resize(p, end, n int) LP {
 	return lp
 }
 
-// roomFor returns the capacity to ask for when n bytes are needed. Small
-// listpacks are many and grow rarely: only the allocator's rounding is their
-// spare room. Large ones get a quarter more, and from a few hundred bytes on
-// half: the nodes of lists and streams grow through all sizes, and are clipped
-// when they are full.
+// roomFor returns the capacity to ask for when n bytes are needed. Most listpacks never grow again, so
+// they get only the allocator's rounding, whose size classes are about an eighth apart. Small ones can
+// have more, because the keyspace moves most of them to slabs after the command.
 func roomFor(n int) int {
-	if n <= 64 {
-		return n
+	const small, largestClass = 1 << 10, 32 << 10
+	if 64 < n && n < small*4/5 || n > largestClass {
+		return n + n/4
 	}
-	if n > 512 {
-		return n + n/2
-	}
-	return n + n/4
+	return n
 }
 
 // Clip returns the listpack without most of its spare capacity, for one that

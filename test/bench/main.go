@@ -243,7 +243,7 @@ func parseFlags(args []string, usage io.Writer) (options, error) {
 	regions := fs.Bool("regions", false, "measure writes and memory with regions and without, and how late a copy is")
 	families := fs.Bool("families", false, "measure commands of every family on one node without persistence")
 	only := fs.String("only", "", "with -families: those whose family or command contains one of these words, separated by |; with -memory: shapes whose name contains this; with -stall or -failover: such servers; with -leases: speed or failover; with -changes: latency, fanout or throughput")
-	peer := fs.String("peer", "redis-server", "with -families: the program to compare with, such as valkey-server")
+	peer := fs.String("peer", "redis-server", "with -families or -memory: the program to compare with, such as valkey-server")
 	memoryKeys := fs.Int("memory-keys", 1_000_000, "the size of a shape with -memory; a list has ten times as many elements")
 	restart := fs.Bool("restart", false, "measure how long a start with data takes instead of speed")
 	restartKeys := fs.String("restart-keys", "1000000", "with -restart: comma-separated numbers of keys")
