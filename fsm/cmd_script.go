@@ -260,7 +260,7 @@ func (c *frame) readScript(s *script.Script, nkeys int) {
 
 // runRead runs a read-only script or function. It can be killed unless it is inside ONCE.
 func (c *frame) runRead(call *script.Call, s *local.Script, run func(*script.Call) bool) (finished bool) {
-	if s.Logged = call.Logged; !call.Logged && c.m.Scripting.admitRead() {
+	if s.Logged = call.Logged; !call.Logged && c.m.Scripting.dryRun == nil && c.m.admitScript(&c.m.running.Reads) {
 		defer c.m.running.Reads.Leave()
 	}
 	defer c.enter(s)()

@@ -38,6 +38,9 @@ type DryRun struct {
 	Now     int64 // Unix ms
 	Seed    uint64
 
+	// Exclusive means that the caller has locked all keys, so the run must not wait for other dry runs.
+	Exclusive bool
+
 	Swapped []int // Discover sets it to the databases that the step has exchanged.
 }
 
@@ -50,10 +53,12 @@ func Discover(o Options, run *DryRun) ([]NeededKey, error) {
 	limit := o.Memory.Load()
 	m := New(Options{Databases: o.Databases, Commands: o.Commands, Names: o.Names, Running: o.Running, Room: o.Room, Limited: o.Limited,
 		ScriptRoom: o.ScriptRoom, Collect: o.Collect, Begin: o.Begin})
+	if !run.Exclusive && m.admitScript(&m.running.DryRuns) { // With less memory instead, it would miss keys.
+		defer m.running.DryRuns.Leave()
+	}
 	defer m.Drop()
 	m.level, m.runs, m.now, m.entryNames = run.Level, run.Level, run.Now, o.Names
 	m.budget = scriptBudget{limit.ScriptSteps, limit.ScriptBytes}
-	defer m.limitDryRun()()
 	m.setClock()
 	d := &dryRun{source: run.Source, existed: map[int]int{}}
 	steps := run.Step.Tx

@@ -66,9 +66,6 @@ func (sc *Scripting) inTurn(call *script.Call, s *local.Script) (end func()) {
 		call.First = min(call.First, sc.m.scriptRoom())
 	}
 	call.More = func() bool {
-		if sc.dryRun != nil && sc.m.memoryIsLimited() {
-			return false // See limitDryRun.
-		}
 		mine = s.Entered && sc.m.running.Large.Take(s)
 		return mine && (sc.m.room == nil || sc.m.room(2*call.Bytes))
 	}

@@ -1,9 +1,9 @@
 package fsm
 
 import (
-	"cmp"
 	"errors"
 
+	"github.com/quorate/quorate/fsm/internal/local"
 	"github.com/quorate/quorate/fsm/script"
 )
 
@@ -76,28 +76,15 @@ func (m *Machine) compileIfAffordable(bytes int64, logged bool, compile func() e
 	return compile()
 }
 
-// admitRead waits until the scripts on the read path, including one more, can allocate at most half of the
-// free memory. It reports whether it has entered Running.Reads. A dry run does not, because it waits for
-// shards whose locks the other scripts hold.
-func (sc *Scripting) admitRead() bool {
-	m := sc.m
-	if m.scriptRoom == nil || !m.memoryIsLimited() || sc.dryRun != nil {
+// admitScript waits until the scripts within a gate, including one more, can allocate at most half of the
+// free memory. It reports whether it has entered the gate, which it does only under a memory limit.
+func (m *Machine) admitScript(gate *local.Gate) bool {
+	if m.scriptRoom == nil || !m.memoryIsLimited() {
 		return false
 	}
-	const fewest, most = 2, 48 // Running must be able to track them.
-	m.running.Reads.Enter(int(min(max(m.scriptRoom()/(smallestScript/2), fewest), most)))
+	const fewest, most = 2, 32 // Running must be able to track those of both gates.
+	gate.Enter(int(min(max(m.scriptRoom()/(smallestScript/2), fewest), most)))
 	return true
-}
-
-// limitDryRun gives a dry run the less memory the more of them are in progress. One that ends early only
-// finds fewer keys. The caller must call end afterwards.
-func (m *Machine) limitDryRun() (end func()) {
-	const least = 512 << 10
-	if n := m.running.DryRuns.Add(1); m.scriptRoom != nil && m.memoryIsLimited() {
-		bytes := min(max(m.scriptRoom()/n/n, least), cmp.Or(m.budget.bytes, smallScript))
-		m.budget.bytes, m.scriptRoom = bytes, func() int64 { return bytes }
-	}
-	return func() { m.running.DryRuns.Add(-1) }
 }
 
 // runLibrary compiles and runs the code of a new library. It returns the code's own error as failure, and a
@@ -105,8 +92,6 @@ func (m *Machine) limitDryRun() (end func()) {
 func (m *Machine) runLibrary(lib *script.Library, how libraryLoad) (failure, refusal error) {
 	if m.allowance > 0 && !m.cannotRefuse() {
 		lib.MostBytes = max((m.allowance-m.ks.Used())/4, 1)
-	} else if m.Scripting.dryRun != nil && m.memoryIsLimited() {
-		lib.MostBytes = m.budget.bytes
 	}
 	refusal = m.compileIfAffordable(lib.CompileBytes, true, func() error {
 		if _, failure = m.interp.Load(lib, how.level, how.log); errors.Is(failure, script.ErrLibraryMemory) {

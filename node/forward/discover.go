@@ -44,7 +44,7 @@ func (e *allGroups) dryRun(step fsm.Op, budget int64) (discovery, error) {
 	source := &copies{e: e, left: budget, asked: map[string][]fsm.Answer{}}
 	defer func() { headroom.Give(source.taken) }()
 	run := &fsm.DryRun{Step: step, Prepare: e.scriptsOf(&step), Source: source, Level: e.s.fw.n.Map().Level,
-		Now: time.Now().UnixMilli(), Seed: rand.Uint64()}
+		Now: time.Now().UnixMilli(), Seed: rand.Uint64(), Exclusive: e.hold != nil}
 	keys, err := fsm.Discover(e.s.fw.opt.Machine, run)
 	return discovery{keys, source.seen, run.Swapped}, err
 }

@@ -67,12 +67,11 @@ func (t *Turn) wakeWaiters() {
 // error. The zero value is ready to use. It is safe for concurrent use without a shard's lock,
 // which a running script holds.
 type Running struct {
-	n     atomic.Int32 // The number of used slots. More scripts may run untracked.
-	slots [64]atomic.Pointer[Script]
-	Large Turn // Held by the script that may allocate a lot of memory.
-	Reads Gate // For the read path, under a memory limit.
-
-	DryRuns atomic.Int64 // How many are in progress.
+	n       atomic.Int32 // The number of used slots. More scripts may run untracked.
+	slots   [64]atomic.Pointer[Script]
+	Large   Turn // Held by the script that may allocate a lot of memory.
+	Reads   Gate // For the read path, under a memory limit.
+	DryRuns Gate // Separate, because they wait for shards whose locks those reads hold.
 }
 
 // Script describes a running script or function.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
 	"github.com/quorate/quorate/test/seeds"
@@ -200,6 +201,28 @@ func TestMemoryLimitBoundsLuaValues(t *testing.T) {
 	clients.Wait()
 	n.restart()
 	n.await("FCALL f 0", "a7")
+}
+
+// TestMemoryLimitWithDryRuns has many scripts allocate while they follow undeclared keys, beside one that
+// must know all its keys before it flushes.
+func TestMemoryLimitWithDryRuns(t *testing.T) {
+	n := startLimitedNodes(t, 1)
+	e2e.Must(t, n.Divide(t.Context(), 4))
+	const allocate = "local t = string.rep('x', 8e6) "
+	e2e.Text(t, n.Addr(0), "EVAL", "for i = 1, 100 do redis.call('SET', i, i + 1) end return 1", "0")
+	var clients sync.WaitGroup
+	for i := range 30 {
+		script := allocate + "local k = 1 for i = 1, 100 do k = redis.call('GET', k) end return k .. t:sub(1, 1)"
+		if i == 20 {
+			script = "redis.call('SELECT', 1) redis.call('FLUSHDB') " + allocate + "for i = 1, 100 do redis.call('SET', i, i) end return '101x'"
+		}
+		clients.Go(func() {
+			if reply, err := wire.Once(t.Context(), n.Addr(0), time.Minute, "EVAL", script, "0"); string(reply.Str) != "101x" {
+				t.Errorf("client %d: %s, %v", i, reply.Str, err)
+			}
+		})
+	}
+	clients.Wait()
 }
 
 func oneOf[T any](r *rand.Rand, all []T) T { return all[r.IntN(len(all))] }
