@@ -15,6 +15,7 @@ func TestPackedList(t *testing.T) {
 	ks.Settle()
 	for step := range 3000 {
 		var saved Savepoint
+		mayPack := e.isPackedList() // A list on the heap stays there until it is replaced.
 		saved.Save(ks, 0, 0, key)
 		ks.Modify(0, 0, e)
 		before, element := model.Clone(), bytes.Repeat([]byte{byte(step)}, r.IntN(90))
@@ -28,13 +29,13 @@ func TestPackedList(t *testing.T) {
 		if ks.Settle(); r.IntN(5) == 0 {
 			saved.Undo(ks)
 			ks.Settle()
-			model = before
+			model, mayPack = before, true
 		}
 		got, _ := e.List().Node(0)
 		if want, _ := model.Node(0); !bytes.Equal(got, want) || e.List().Len() != model.Len() || e.Value.MemUsage() != model.MemUsage() {
 			t.Fatalf("step %d: %q, want %q", step, got, want)
 		}
-		if e.isPackedList() != (model.bytes <= packedListBytes) || ks.InSlabs() > 2*packedListBytes {
+		if e.isPackedList() != (mayPack && model.bytes <= packedListBytes) || ks.InSlabs() > 2*packedListBytes {
 			t.Fatalf("step %d: %d bytes in slabs for a list of %d", step, ks.InSlabs(), model.bytes)
 		}
 	}

@@ -127,15 +127,13 @@ func (v *Value) isBytes() bool {
 	return false
 }
 
-// bring moves the value of an entry, which was the piece old before, into the database's
-// memory if it belongs there.
+// bring moves the value of an entry, which was at old before, into the database's memory if it belongs there.
+// A value that has shrunk in place stays, because a removal must not need more memory.
 func (ks *Keyspace) bring(d *DB, e *Entry, old unsafe.Pointer) {
-	if e.piece() == old && old != nil {
+	if e.Value.p == old && old != nil {
 		return
 	}
-	if old != nil {
-		ks.free(d, old)
-	}
+	ks.free(d, old)
 	if !e.isBytes() {
 		if e.kind == KindList {
 			e.packList(d.mem)

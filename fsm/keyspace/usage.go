@@ -80,7 +80,7 @@ type opened struct {
 	moves uint64 // Keyspace.moves when entry was right
 	entry *Entry
 	key   string
-	piece unsafe.Pointer // of the value that it had, or nil
+	value unsafe.Pointer // of the value that it had, or nil
 }
 
 // Modify announces that the entry of a key is about to be changed in place, or its value
@@ -113,7 +113,7 @@ func (ks *Keyspace) open(d *DB, slot uint16, e *Entry) {
 	if e.Spare&openBit == 0 {
 		d.charge(e, -e.MemUsage())
 		e.Spare |= openBit
-		ks.opened = append(ks.opened, opened{d, slot, ks.moves, e, e.Key(), e.piece()})
+		ks.opened = append(ks.opened, opened{d, slot, ks.moves, e, e.Key(), e.Value.p})
 	}
 }
 
@@ -136,13 +136,11 @@ func (ks *Keyspace) settle() {
 			e = o.db.Find(o.slot, keyBytes(o.key)) // it may lie elsewhere, or be gone
 		}
 		if e == nil || e.Spare&openBit == 0 {
-			if o.piece != nil {
-				ks.free(o.db, o.piece)
-			}
+			ks.free(o.db, o.value)
 			continue
 		}
 		e.Spare &^= openBit
-		ks.bring(o.db, e, o.piece)
+		ks.bring(o.db, e, o.value)
 		o.db.charge(e, e.MemUsage())
 		o.db.noteLabels(e)
 		ks.noteTimed(o.db, o.slot, e)

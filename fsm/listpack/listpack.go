@@ -22,6 +22,7 @@ import (
 	"unsafe"
 
 	"github.com/quorate/quorate/internal/scratch"
+	"github.com/quorate/quorate/internal/slab"
 )
 
 // MaxBytes is the size a listpack may reach by Redis's rule (1 GiB). Callers
@@ -164,7 +165,7 @@ func (lp LP) resize(p, end, n int) LP {
 	if uint64(after) > 1<<32-1 {
 		panic("listpack: more than 4 GiB")
 	}
-	if after > cap(lp) || cap(lp) > 128 && after < min(before, cap(lp)/2) {
+	if after > cap(lp) || cap(lp) > 128 && after < min(before, cap(lp)/2) && lp.mayShrink() {
 		grown := LP(scratch.Bytes(roomFor(after)))[:after]
 		copy(grown, lp[:p])
 		copy(grown[p+n:], lp[end:])
@@ -176,6 +177,10 @@ func (lp LP) resize(p, end, n int) LP {
 	}
 	binary.LittleEndian.PutUint32(lp, uint32(after))
 	return lp
+}
+
+func (lp LP) mayShrink() bool {
+	return scratch.MayShrink(lp) || slab.Contains(unsafe.Pointer(unsafe.SliceData(lp))) // Slabs can be compacted.
 }
 
 // roomFor returns the capacity to ask for when n bytes are needed. Most listpacks never grow again, so

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/scratch"
 	"github.com/quorate/quorate/internal/slab"
 )
 
@@ -73,6 +74,8 @@ var process = func() *room {
 func (r *room) limit(l limits) *room {
 	if r.limits.Store(&l); r.limited() {
 		r.measure()
+	} else {
+		scratch.Scarce.Store(false)
 	}
 	r.used.Store(r.reserve())
 	r.safeUntil.Store(0)
@@ -82,6 +85,7 @@ func (r *room) limit(l limits) *room {
 func (r *room) measure() usage {
 	u := r.look(*r.limits.Load())
 	r.reclaimable.Store(u.left + u.idle/idlePieces + u.garbage)
+	scratch.Scarce.Store(r.reclaimable.Load() < r.reserve()/2*3)
 	return u
 }
 

@@ -4,6 +4,7 @@ package scratch
 
 import (
 	"strings"
+	"sync/atomic"
 	"unsafe"
 )
 
@@ -17,4 +18,14 @@ func Bytes(n int) []byte {
 	b.Grow(n)
 	b.WriteByte(0) // an empty string needn't say where it is
 	return unsafe.Slice(unsafe.StringData(b.String()), b.Cap())[:0]
+}
+
+// Scarce is set while the process is close to its memory limit.
+var Scarce atomic.Bool
+
+// MayShrink reports whether a buffer on the heap should be replaced with a smaller one. A small buffer shares
+// its pages with others, so that takes more memory at first.
+func MayShrink(b []byte) bool {
+	const ownPages = 32 << 10
+	return cap(b) > ownPages || !Scarce.Load()
 }

@@ -225,6 +225,17 @@ func TestMemoryLimitWithDryRuns(t *testing.T) {
 	clients.Wait()
 }
 
+// TestMemoryLimitWithShrinkingValues drains the lists of a full node in a scattered order.
+func TestMemoryLimitWithShrinkingValues(t *testing.T) {
+	n := startLimitedNodes(t, 1)
+	n.pipeline(170_000, "RPUSH {i}"+strings.Repeat(" "+strings.Repeat("x", 100), 10))
+	const pop = "for i = ARGV[1] * 1000, ARGV[1] * 1000 + 999 do redis.call('LPOP', i * 7919 % 170000, 3) end return 1"
+	for i := range 2 * 170 {
+		e2e.Text(t, n.Addr(0), "EVAL", pop, "0", strconv.Itoa(i))
+	}
+	e2e.Must(t, n.Node(0).Crashed())
+}
+
 func oneOf[T any](r *rand.Rand, all []T) T { return all[r.IntN(len(all))] }
 
 // grow sends at most count commands that add data, and stops when several have been refused.
