@@ -18,6 +18,8 @@ import (
 
 // load is what clients have done.
 type load struct {
+	next func(*rand.Rand) []string
+
 	done, refused, failed atomic.Int64
 
 	mu   sync.Mutex
@@ -59,6 +61,20 @@ func (l *load) p99() time.Duration {
 // keys is how many names of each kind there are: the data doesn't grow.
 const keys = 5_000
 
+// otherTypes use the remaining types of values. "@" stands for a random key, and "#" for a small number.
+var otherTypes = []string{
+	"SADD set:@ m#", "SPOP set:@", "ZINCRBY zset:@ 1 m#", "ZPOPMAX zset:@", "PFADD visitors:@ #", "GEOADD places:@ # # m#",
+	"HSETEX fields:@ PX #000 FIELDS 1 f# v", `JSON.SET doc:@ $ {"n":#,"text":"w#x@"}`, "PEXPIRE doc:@ #00", "FT.SEARCH docs w#x@",
+	"TS.ADD series:@ * # RETENTION 60000 ON_DUPLICATE LAST LABELS n @", "BF.ADD bloom:@ #", "CF.ADDNX cuckoo:@ #",
+	"VADD vectors:@ VALUES 2 # @ m#", "VREM vectors:@ m#", "FT.SUGADD words:@ w# 1", "FT.SUGDEL words:@ w#",
+	"EVAL redis.pcall('CMS.INITBYDIM',KEYS[1],99,3)redis.call('CMS.INCRBY',KEYS[1],#,1) 1 counts:@",
+	"EVAL redis.pcall('TOPK.RESERVE',KEYS[1],5)redis.call('TOPK.ADD',KEYS[1],#) 1 top:@",
+	"EVAL redis.pcall('TDIGEST.CREATE',KEYS[1])redis.call('TDIGEST.ADD',KEYS[1],#) 1 digest:@",
+}
+
+// createIndex precedes the commands.
+const createIndex = "FT.CREATE docs ON JSON PREFIX 1 doc: SCHEMA $.n AS n NUMERIC $.text AS text TEXT"
+
 // command draws one of what applications do.
 func command(r *rand.Rand) []string {
 	k := strconv.Itoa(r.IntN(keys))
@@ -79,6 +95,15 @@ func command(r *rand.Rand) []string {
 		return []string{"DEL", "string:" + k}
 	}
 	return []string{"GET", "string:" + k}
+}
+
+// anyCommand is like command, with all types of values.
+func anyCommand(r *rand.Rand) []string {
+	if r.IntN(4) > 0 {
+		return command(r)
+	}
+	line := strings.ReplaceAll(otherTypes[r.IntN(len(otherTypes))], "@", strconv.Itoa(r.IntN(keys/10)))
+	return strings.Fields(strings.ReplaceAll(line, "#", strconv.Itoa(1+r.IntN(30))))
 }
 
 // client works until ctx ends, with a new connection after some commands. Pipelines have up to depth commands.
@@ -104,7 +129,7 @@ func (l *load) session(ctx context.Context, addr string, r *rand.Rand, depth, ea
 		}
 		n := 1 + r.IntN(depth)
 		for range n {
-			conn.Send(command(r)...)
+			conn.Send(l.next(r)...)
 		}
 		began := time.Now()
 		if err := conn.Flush(); err != nil {
@@ -128,10 +153,10 @@ func (l *load) session(ctx context.Context, addr string, r *rand.Rand, depth, ea
 }
 
 // work has clients work for a time, or until ctx ends.
-func work(ctx context.Context, c *harness.Cluster, clients, depth int, length time.Duration, meanwhile func(*load)) *load {
+func work(ctx context.Context, c *harness.Cluster, next func(*rand.Rand) []string, clients, depth int, length time.Duration, meanwhile func(*load)) *load {
 	ctx, cancel := context.WithTimeout(ctx, length)
 	defer cancel()
-	l := &load{}
+	l := &load{next: next}
 	var wg sync.WaitGroup
 	for i := range clients {
 		wg.Go(func() { l.client(ctx, c, uint64(i), depth, 10_000) })

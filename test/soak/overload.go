@@ -28,7 +28,7 @@ func overloaded(ctx context.Context, c *harness.Cluster, few, many int, length t
 		clients, depth int
 	}{{"first", few, 1}, {"overload", many, 16}, {"after", few, 1}} {
 		began := time.Now()
-		l := work(ctx, c, part.clients, part.depth, length, func(*load) {
+		l := work(ctx, c, command, part.clients, part.depth, length, func(*load) {
 			for time.Since(began) < length && ctx.Err() == nil {
 				time.Sleep(min(time.Second, length/10))
 				for i := range c.Len() {

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/wire"
 )
 
 const (
@@ -30,9 +32,12 @@ var kinds = []struct {
 
 // soak has clients work and compares what nodes need in the second and in the last quarter of the time.
 func soak(ctx context.Context, c *harness.Cluster, clients int, length time.Duration) error {
+	if reply, err := wire.Once(ctx, c.Addr(0), time.Minute, strings.Fields(createIndex)...); err != nil || reply.IsError() {
+		return errors.Join(fmt.Errorf("cannot create the index: %s", reply.Str), err)
+	}
 	seen := make([][]need, c.Len())
 	var failed error
-	l := work(ctx, c, clients, 4, length, func(l *load) {
+	l := work(ctx, c, anyCommand, clients, 4, length, func(l *load) {
 		every := max(length/looks, time.Second)
 		for began := time.Now(); time.Since(began) < length-every && ctx.Err() == nil && failed == nil; {
 			time.Sleep(every)
