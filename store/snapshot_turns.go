@@ -22,8 +22,12 @@ func (sn *Snapshots) behind(multiple float64) bool {
 	return sn.crammed() || float64(sn.logBytes.Load()) > multiple*float64(usual)
 }
 
-// longestStagger ends the wait of a replica whose log no longer grows.
-const longestStagger = 10 * time.Minute
+// longestStagger ends the wait of a replica whose log no longer grows. It lets two others write a snapshot
+// of that size while they give way to clients.
+func longestStagger(bytes int64) time.Duration {
+	const slowestRate = 10 << 20
+	return 10*time.Minute + 2*time.Duration(bytes/slowestRate)*time.Second
+}
 
 // stagger reports whether a snapshot may begin now. If so, end must follow it. Only snapshotLoop calls it.
 func (sn *Snapshots) stagger(requested bool) (end func(), ok bool) {
@@ -33,7 +37,7 @@ func (sn *Snapshots) stagger(requested bool) (end func(), ok bool) {
 	if sn.dueSince.IsZero() {
 		sn.dueSince = time.Now()
 	}
-	force := requested || sn.behind(forceAt) || sn.state.sizes.excessive() || time.Since(sn.dueSince) > longestStagger ||
+	force := requested || sn.behind(forceAt) || sn.state.sizes.excessive() || time.Since(sn.dueSince) > longestStagger(sn.estimate.next()) ||
 		sn.disk != nil && sn.disk.LogRoom() < busyLogs*sn.threshold
 	if end, ok = sn.turn(force); ok {
 		sn.dueSince = time.Time{}

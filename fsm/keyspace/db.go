@@ -22,7 +22,7 @@ type DB struct {
 	expirySum  [2]int64 // The sums of the high and low halves of all expiry times.
 
 	observers []observer // see Keyspace.ObserveOwner
-	tree      []int32    // Fenwick tree over the slots' key counts, for random keys
+	tree      []uint32   // Fenwick tree over the slots' key counts, for random keys
 }
 
 func newDB() *DB { return &DB{mem: slab.NewArena()} }
@@ -66,7 +66,7 @@ func (db *DB) Find(slot uint16, key []byte) *Entry {
 
 // ByRank returns the i-th key in slot order, 0 <= i < Len.
 func (db *DB) ByRank(i int) *Entry {
-	pos, rest := 0, int32(i)
+	pos, rest := 0, uint32(i)
 	for step := 1 << (bits.Len(hashslot.Count) - 1); step > 0; step >>= 1 {
 		if next := pos + step; next <= hashslot.Count && db.tree[next] <= rest {
 			pos = next
@@ -105,7 +105,7 @@ func (db *DB) Scan(cursor uint64, count int, visit func(*Entry)) uint64 {
 
 // keysAfter reports whether a slot above slot holds a key.
 func (db *DB) keysAfter(slot int) bool {
-	var upTo int32
+	var upTo uint32
 	for i := slot + 1; i > 0; i -= i & -i {
 		upTo += db.tree[i]
 	}
@@ -115,7 +115,7 @@ func (db *DB) keysAfter(slot int) bool {
 func (db *DB) init() {
 	if db.slots == nil {
 		db.slots = make([]Dense[Entry], hashslot.Count)
-		db.tree = make([]int32, hashslot.Count+1)
+		db.tree = make([]uint32, hashslot.Count+1)
 	}
 }
 
@@ -123,6 +123,6 @@ func (db *DB) init() {
 func (db *DB) count(slot uint16, delta int) {
 	db.keys += delta
 	for i := int(slot) + 1; i <= hashslot.Count; i += i & -i {
-		db.tree[i] += int32(delta)
+		db.tree[i] += uint32(delta)
 	}
 }

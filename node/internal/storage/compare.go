@@ -89,7 +89,8 @@ type renewRequest struct {
 
 const (
 	compareLook  = time.Second // Polling interval for the schedule and for digests.
-	compareLimit = time.Hour   // Time for all replicas to read their state.
+	compareLimit = time.Hour   // Time for all replicas to read a small state.
+	compareRate  = 4 << 20     // Bytes that add a second to it. Comparisons give way to clients.
 )
 
 // Compared holds this node's statistics of replica comparisons.
@@ -134,7 +135,7 @@ func (rp *Repair) CompareLoop(ctx context.Context, g *store.Group) {
 
 // compare compares the replicas of a group that this node leads.
 func (rp *Repair) compare(ctx context.Context, g *store.Group) error {
-	ctx, cancel := context.WithTimeout(ctx, compareLimit)
+	ctx, cancel := context.WithTimeout(ctx, compareLimit+time.Duration(g.Eviction.UsedMemory()/compareRate)*time.Second)
 	defer cancel()
 	seed := rand.Uint64() | 1
 	members, sums := g.Members(), map[string]uint64{}
