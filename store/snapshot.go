@@ -289,8 +289,7 @@ func (sn *Snapshots) keepTrailing(bytes, count int64) {
 }
 
 // groupSnapshot adapts a machine's snapshot to hashicorp/raft. It is never compressed, regardless
-// of rdbcompression. Compression would be two fifths of its cost, and only Quorate reads it, mostly
-// from memory.
+// of rdbcompression. Compression would be two fifths of its cost, and only Quorate reads it.
 type groupSnapshot struct {
 	owner *Snapshots
 	s     *fsm.Snapshot

@@ -252,7 +252,8 @@ func (s *snapshotFiles) deleteOlder() error {
 	_, older, err := newestSnapshot(s.dir)
 	for _, id := range older {
 		if err == nil {
-			err = descriptors.RemoveAll(filepath.Join(s.dir, id))
+			dir := filepath.Join(s.dir, id)
+			err = gradual.Discard(filepath.Join(dir, snapshotContent), func() error { return descriptors.RemoveAll(dir) })
 		}
 	}
 	return err

@@ -162,12 +162,19 @@ func (k *Keeper) tryDump() (_ counts, err error) {
 	if err := w.Flush(); err != nil {
 		return nil, err
 	}
-	if err := f.Commit(); err != nil {
+	committed := false
+	err = gradual.Discard(path, func() error {
+		if err := f.Commit(); err != nil {
+			return err
+		}
+		committed = true
+		k.knows(path, head)
+		k.Node.Log().Info("DB saved on disk", "file", path, "took", time.Since(began).Round(time.Millisecond))
+		return fsutil.SyncDirNoWait(filepath.Dir(path))
+	})
+	if !committed {
 		return nil, err
 	}
-	k.knows(path, head)
-	k.Node.Log().Info("DB saved on disk", "file", path, "took", time.Since(began).Round(time.Millisecond))
-	err = fsutil.SyncDirNoWait(filepath.Dir(path))
 	if failed, ok := errors.AsType[*fs.PathError](err); ok && failed.Op == "open" {
 		return changes, nil // The file is in place, even if its directory cannot be opened.
 	}
