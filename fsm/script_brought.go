@@ -14,7 +14,7 @@ type BroughtScripts struct {
 	cache scriptCache
 }
 
-// These multiples of ordinaryFootprint bound the cache if the process has a memory limit.
+// evalShare and loadShare bound the cache under a memory limit, as multiples of ordinaryFootprint.
 const evalShare, loadShare = 1, 2
 
 func (b *BroughtScripts) add(limited bool, share int64, scripts ...*script.Script) bool {

@@ -91,7 +91,7 @@ func (m *Machine) admitScript(gate *local.Gate) bool {
 // lack of memory as refusal.
 func (m *Machine) runLibrary(lib *script.Library, how libraryLoad) (failure, refusal error) {
 	if m.allowance > 0 && !m.cannotRefuse() {
-		lib.MostBytes = max((m.allowance-m.ks.Used())/4, 1)
+		lib.MostBytes = max((m.allowance-m.ks.Used())/4, smallNeeds)
 	}
 	refusal = m.compileIfAffordable(lib.CompileBytes, true, func() error {
 		if _, failure = m.interp.Load(lib, how.level, how.log); errors.Is(failure, script.ErrLibraryMemory) {

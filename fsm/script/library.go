@@ -47,8 +47,8 @@ type program struct {
 	turns     chan struct{} // one element for each running call; nil if the state is small
 }
 
-// Each concurrent call needs its own copy of a library's state. A state of largeState bytes is too slow
-// to build for one call, so it exists at most stateCopies times.
+// largeState is the size from which a library's state exists at most stateCopies times. Each concurrent
+// call needs its own copy, and a large one is too slow to build for one call.
 const largeState, stateCopies = 128 << 10, 2
 
 // ErrLibraryMemory means that a library's code has exceeded Library.MostBytes.
