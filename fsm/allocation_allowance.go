@@ -103,7 +103,8 @@ func (m *Machine) writeIfAffordable(c *frame, cmd, variant *Command, inTx bool) 
 			needed += m.Needs(&op)
 		}
 		if s != nil && !s.wanted.final && m.allowance > 0 {
-			s.wanted.memory = s.wanted.memory || !m.allowsAfter(s.retained.add(m.ks, &op, needed, rewritten))
+			fragments := m.exhausted && cmd.Grows && cmd.Group == "module" && !m.inPlace(&op) && !m.cannotRefuse()
+			s.wanted.memory = s.wanted.memory || fragments || !m.allowsAfter(s.retained.add(m.ks, &op, needed, rewritten))
 			refused = s.wanted.memory
 		} else {
 			refused = (!inTx || s != nil) && !m.allows(needed)

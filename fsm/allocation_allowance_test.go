@@ -317,3 +317,21 @@ func TestCompilingWithinAllowance(t *testing.T) {
 		}
 	}
 }
+
+// TestDenyGrowthOfRewrites checks removals that build a new version of their value.
+func TestDenyGrowthOfRewrites(t *testing.T) {
+	p := newPair(t, plain)
+	p.level = rules.Newest
+	p.doWords("JSON.SET j $ [1,2,3]")
+	p.doWords("TS.ADD t 1 1")
+	for _, line := range []string{"JSON.ARRPOP j", "JSON.ARRTRIM j $ 0 0", "JSON.DEL j $[0]", "JSON.CLEAR j", "TS.DEL t 0 9", "JSON.DEL j $"} {
+		words := strings.Fields(line)
+		script := p.op(append([]string{"EVAL", "redis.call('DEL', 'k') return redis.call(unpack(ARGV))", "0"}, words...)...)
+		for _, op := range []Op{p.op(words...), script} {
+			reply := string(p.apply(0, DenyMemory(), DenyGrowth(), Allowance(4<<20), op))
+			if p.compare(); strings.Contains(reply, "OOM") == (line == "JSON.DEL j $") {
+				t.Errorf("%s %s: %q", op.Cmd.Name, line, reply)
+			}
+		}
+	}
+}

@@ -65,7 +65,8 @@ type Command struct {
 	// that it changes or returns, so its arguments, its reply or their insertion pay for its work.
 	// The handler reports any others that it passes with Scanned.
 	Seeks bool
-	// Grows means that the command can add to the data although Redis does not flag it DenyOOM. It is
+	// Grows means that the command can need more memory although Redis does not flag it DenyOOM. That
+	// includes removals that allocate a smaller version, because the old one leaves a hole. It is
 	// refused only when the process is about to run out of memory.
 	Grows bool
 	// Quadratic means that a script is charged for the product of the values' sizes, not their sum.

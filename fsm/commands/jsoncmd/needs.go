@@ -85,3 +85,8 @@ func rewrites(c *call.ReadCall) (size int64) {
 	}
 	return size
 }
+
+// namesRoot reports whether JSON.DEL deletes the whole key.
+func namesRoot(c *call.ReadCall) bool {
+	return len(c.Args) == 2 || string(c.Args[2]) == "$" || string(c.Args[2]) == "."
+}

@@ -59,13 +59,13 @@ func commands() []*call.Command {
 			Syntax:  "key path value",
 			Summary: "Applies a JSON merge patch to the values at a path.",
 		}},
-		{Write: del, Seeks: true, Spec: command.Spec{
+		{Write: del, InPlace: namesRoot, Seeks: true, Spec: command.Spec{
 			Name: "JSON.DEL", Arity: -2, Flags: command.Write,
 			Keys:    command.FirstArg(deletes),
 			Syntax:  "key [path]",
 			Summary: "Deletes the values at a path.",
 		}},
-		{Write: del, Seeks: true, Spec: command.Spec{
+		{Write: del, InPlace: namesRoot, Seeks: true, Spec: command.Spec{
 			Name: "JSON.FORGET", Arity: -2, Flags: command.Write,
 			Keys:    command.FirstArg(deletes),
 			Syntax:  "key [path]",
@@ -83,19 +83,19 @@ func commands() []*call.Command {
 			Syntax:  "key path",
 			Summary: "Inverts the Boolean values at a path.",
 		}},
-		{Write: addition.run, Seeks: true, Grows: true, Spec: command.Spec{
+		{Write: addition.run, Seeks: true, Spec: command.Spec{
 			Name: "JSON.NUMINCRBY", Arity: 4, Flags: command.Write,
 			Keys:    command.FirstArg(updates),
 			Syntax:  "key path value",
 			Summary: "Adds a number to the numbers at a path.",
 		}},
-		{Write: multiplication.run, Seeks: true, Grows: true, Spec: command.Spec{
+		{Write: multiplication.run, Seeks: true, Spec: command.Spec{
 			Name: "JSON.NUMMULTBY", Arity: 4, Flags: command.Write,
 			Keys:    command.FirstArg(updates),
 			Syntax:  "key path value",
 			Summary: "Multiplies the numbers at a path by a number.",
 		}},
-		{Write: exponentiation.run, Seeks: true, Grows: true, Spec: command.Spec{
+		{Write: exponentiation.run, Seeks: true, Spec: command.Spec{
 			Name: "JSON.NUMPOWBY", Arity: 4, Flags: command.Write,
 			Keys:    command.FirstArg(updates),
 			Syntax:  "key path value",
@@ -185,7 +185,7 @@ func complete(all []*call.Command) []*call.Command {
 		c.Level, c.ACL, c.Group, c.Since = rules.JSON, command.JSON, "module", "8.0.0"
 		c.Complexity = cmp.Or(c.Complexity, "O(N) where N is the size of the values that are visited or written")
 		if c.Write != nil {
-			c.Rewrites = rewrites
+			c.Rewrites, c.Grows = rewrites, true
 		}
 		complete(c.Sub)
 	}

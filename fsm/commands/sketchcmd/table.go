@@ -145,7 +145,7 @@ func cuckooCommands() []*call.Command {
 			Syntax:  "key item",
 			Summary: "Deletes one copy of an item from a cuckoo filter.",
 		}},
-		{Write: cuckooCompact, Scatter: call.ScattersAll, Spec: command.Spec{
+		{Write: cuckooCompact, Grows: true, Scatter: call.ScattersAll, Spec: command.Spec{
 			Name: "CF.COMPACT", Arity: 2, Flags: command.Write, Complexity: bySize,
 			Syntax:  "key",
 			Summary: "Removes the sub-filters of a cuckoo filter whose items fit into older ones.",

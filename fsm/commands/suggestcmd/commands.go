@@ -20,7 +20,7 @@ func commands() []*call.Command {
 			Syntax:  "key string score [INCR] [PAYLOAD payload]",
 			Summary: "Adds a string to a suggestion dictionary, or changes its score.",
 		}},
-		{Write: del, Patches: true, Metered: true, Spec: command.Spec{
+		{Write: del, Grows: true, Patches: true, Metered: true, Spec: command.Spec{
 			Name: "FT.SUGDEL", Arity: 3, Flags: command.Write, Complexity: "O(log N)",
 			Keys:    command.FirstArg(command.KeyRW | command.KeyDelete),
 			Syntax:  "key string",

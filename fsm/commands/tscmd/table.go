@@ -48,7 +48,7 @@ var table = []*call.Command{
 	}},
 	incrementCommand("TS.INCRBY", 1, "Adds a sample that is higher than the newest one by a given amount."),
 	incrementCommand("TS.DECRBY", -1, "Adds a sample that is lower than the newest one by a given amount."),
-	{Write: del, Patches: true, WritesLinks: true, Spec: command.Spec{
+	{Write: del, Grows: true, Patches: true, WritesLinks: true, Spec: command.Spec{
 		Name: "TS.DEL", Arity: 4, Flags: command.Write, Keys: command.FirstArg(command.KeyRW | command.KeyDelete),
 		Syntax: "key from to", Complexity: perChunk, Summary: "Deletes the samples between two timestamps.",
 	}},
