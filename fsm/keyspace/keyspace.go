@@ -25,6 +25,7 @@ type Keyspace struct {
 	opened    []opened
 	freed     []freed       // in the order in which it was
 	flushed   []*slab.Arena // of databases that are gone
+	spareList *List         // the last one that was packed, for reuse; may be nil
 	justFreed int           // since Settle
 	newHoles  int           // see TakeHoles
 	compacted int           // how many databases the current pass of Compact has finished

@@ -29,18 +29,27 @@ func listOfNode(lp listpack.LP, shared bool) *List {
 }
 
 // unpackList prepares a packed list for changes.
-func (v *Value) unpackList() {
+func (ks *Keyspace) unpackList(v *Value) {
 	const nextElement = 48
-	v.become(NewListValue(listOfNode(append(scratch.Bytes(int(v.len)+nextElement), v.bytes()...), false)))
+	l, lp := ks.spareList, listpack.LP(v.bytes())
+	if ks.spareList = nil; l == nil {
+		l = listOfNode(append(scratch.Bytes(len(lp)+nextElement), lp...), false)
+	} else {
+		l.count, l.bytes = lp.Len(), len(lp)
+		*l.nodes.at(0) = listNode{data: append(l.nodes.at(0).data[:0], lp...), count: uint32(l.count)}
+	}
+	v.become(NewListValue(l))
 }
 
 // packList moves a list to mem if it is short.
-func (v *Value) packList(mem *slab.Arena) {
+func (ks *Keyspace) packList(mem *slab.Arena, v *Value) {
 	l := v.List()
 	if l.bytes > packedListBytes || l.nodes.len() != 1 || l.nodes.at(0).plain || v.Large() {
 		return
 	}
-	if p := mem.Alloc(l.bytes); p != nil {
-		v.moveTo(p, l.nodes.at(0).data)
+	if p, node := mem.Alloc(l.bytes), l.nodes.at(0); p != nil {
+		if v.moveTo(p, node.data); !node.shared && cap(node.data) <= packedListBytes {
+			ks.spareList = l
+		}
 	}
 }

@@ -136,7 +136,7 @@ func (ks *Keyspace) bring(d *DB, e *Entry, old unsafe.Pointer) {
 	ks.free(d, old)
 	if !e.isBytes() {
 		if e.kind == KindList {
-			e.packList(d.mem)
+			ks.packList(d.mem, &e.Value)
 		}
 		return
 	}

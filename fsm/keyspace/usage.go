@@ -89,7 +89,7 @@ type opened struct {
 func (ks *Keyspace) Modify(db int, slot uint16, e *Entry) {
 	ks.touch(db, slot, Written{Value: e})
 	if ks.open(ks.DB(db), slot, e); e.isPackedList() {
-		e.unpackList()
+		ks.unpackList(&e.Value)
 	}
 }
 
