@@ -327,7 +327,8 @@ func TestDenyGrowthOfRewrites(t *testing.T) {
 	for _, line := range []string{"JSON.ARRPOP j", "JSON.ARRTRIM j $ 0 0", "JSON.DEL j $[0]", "JSON.CLEAR j", "TS.DEL t 0 9", "JSON.DEL j $"} {
 		words := strings.Fields(line)
 		script := p.op(append([]string{"EVAL", "redis.call('DEL', 'k') return redis.call(unpack(ARGV))", "0"}, words...)...)
-		for _, op := range []Op{p.op(words...), script} {
+		first := p.op(append([]string{"EVAL", "return redis.call(unpack(ARGV))", "0"}, words...)...)
+		for _, op := range []Op{p.op(words...), first, script} {
 			reply := string(p.apply(0, DenyMemory(), DenyGrowth(), Allowance(4<<20), op))
 			if p.compare(); strings.Contains(reply, "OOM") == (line == "JSON.DEL j $") {
 				t.Errorf("%s %s: %q", op.Cmd.Name, line, reply)

@@ -283,7 +283,8 @@ func (h *scriptHost) dispatch(args [][]byte, proto int) (reply []byte, refused s
 	case h.write != nil && h.read.m.writeRefusal != NoRefusal && !h.wrote && cmd.Access() == command.AccessWrites:
 		h.read.status = h.read.m.writeRefusal.status()
 		return nil, "-" + h.read.m.writeRefusal.Reply()
-	case h.full && !h.wrote && h.read.m.deniedWhenFull(cmd):
+	case h.full && !h.wrote && h.read.m.deniedWhenFull(cmd) &&
+		(cmd.Flags.Has(command.DenyOOM) || !h.read.m.inPlace(&Op{Cmd: cmd, Args: args, DB: h.db})):
 		return nil, "-" + errOOM
 	case h.write != nil && !h.wrote && h.read.m.captures.congested():
 		if refusal := h.read.m.Captures().backlogRefusal([]Op{{Cmd: cmd, Args: args, DB: h.db}}); refusal != "" {
