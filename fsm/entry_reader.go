@@ -38,6 +38,7 @@ type txBuffers struct {
 	args [][]byte
 }
 
+// idleTxBuffers holds only cleared memory, so it cannot influence the state.
 var idleTxBuffers = sync.Pool{New: func() any { return new(txBuffers) }}
 
 // add appends a command to tx, which is the last transaction so far.

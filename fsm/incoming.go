@@ -48,13 +48,13 @@ func (r *chunkReader) read() ([]Op, error) {
 	w.restore, w.replace, w.absolute, w.idle, w.frequency = []byte("RESTORE"), []byte("REPLACE"), []byte("ABSTTL"), []byte("IDLETIME"), []byte("FREQ")
 	r.restore = writeNamed("RESTORE")
 	for len(r.rest) > 0 && r.err == nil {
-		switch kind := r.take(1)[0]; kind &^ accessedKey {
+		switch kind := r.bytes(1)[0]; kind &^ accessedKey {
 		case scriptTimeKind:
 			r.ops = append(r.ops, ScriptTime(int64(r.number())))
 		case capturesKind:
-			r.ops = append(r.ops, CaptureMessage(r.take(r.number())).Op())
+			r.ops = append(r.ops, CaptureMessage(r.bytes(r.number())).Op())
 		case movedScriptKind:
-			r.ops = append(r.ops, cacheOp(r.take(r.number())))
+			r.ops = append(r.ops, cacheOp(r.bytes(r.number())))
 		default:
 			r.key(kind)
 		}
@@ -73,7 +73,7 @@ func (r *chunkReader) key(kind byte) {
 			return
 		}
 	}
-	switch key := r.take(r.number()); kind &^ (accessedKey | inOtherDB) {
+	switch key := r.bytes(r.number()); kind &^ (accessedKey | inOtherDB) {
 	case goneKey:
 		r.ops = append(r.ops, Op{Cmd: writeNamed("DEL"), DB: int(db), Args: [][]byte{[]byte("DEL"), key}, Slot: -1})
 	case wholeKey, partOfKey:
@@ -97,8 +97,8 @@ func (r *chunkReader) value(kind byte, db int, key []byte) {
 	if kind&partOfKey != 0 {
 		r.ops = append(r.ops, partOp(r.number(), r.number()))
 	}
-	if size := r.take(8); r.err == nil {
-		r.args[first+payload] = r.take(binary.BigEndian.Uint64(size))
+	if size := r.bytes(8); r.err == nil {
+		r.args[first+payload] = r.bytes(binary.BigEndian.Uint64(size))
 		r.ops = append(r.ops, Op{Cmd: r.restore, DB: db, Slot: -1, Args: slices.Clip(r.args[first:])})
 	}
 }
@@ -119,7 +119,7 @@ func (r *chunkReader) number() uint64 {
 	return n
 }
 
-func (r *chunkReader) take(n uint64) (b []byte) {
+func (r *chunkReader) bytes(n uint64) (b []byte) {
 	if n > uint64(len(r.rest)) {
 		r.err = ErrOutgoing
 		return nil

@@ -48,6 +48,10 @@ var overrides = map[string]int{
 	"transport/batch_run.go runUnit": never,
 	// The semaphore is released by defer and protects no data.
 	"transport/batch_run.go doUnit": never,
+	"fsm/cmd_script.go runRead":     never,
+	"fsm/discover.go Discover":      never,
+	// The lock is released by defer, and the result is stored only when it is complete.
+	"fsm/script/script.go get": never,
 	// It owns a waiter that is registered with a shard.
 	"transport/blocked.go waited": 0,
 	// It returns a share of the request budget and then adjusts the server's total.

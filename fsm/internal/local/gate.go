@@ -3,7 +3,7 @@ package local
 import "sync"
 
 // A Gate limits how many scripts run at once, and admits the others in order. The zero value is ready to
-// use. It is safe for concurrent use.
+// use. It is safe for concurrent use. It only delays scripts, so it cannot influence the state.
 type Gate struct {
 	mu      sync.Mutex
 	running int
