@@ -48,7 +48,8 @@ func (ks *Keyspace) packList(mem *slab.Arena, v *Value) {
 		return
 	}
 	if p, node := mem.Alloc(l.bytes), l.nodes.at(0); p != nil {
-		if v.moveTo(p, node.data); !node.shared && cap(node.data) <= packedListBytes {
+		// An open snapshot may still refer to l.
+		if v.moveTo(p, node.data); len(ks.hooks) == 0 && !node.shared && cap(node.data) <= packedListBytes {
 			ks.spareList = l
 		}
 	}
