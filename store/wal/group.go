@@ -67,15 +67,7 @@ func (l *Log) locate(i uint64) (entryLocation, bool) {
 func (l *Log) Bytes(first, last uint64) (sum int64) {
 	l.w.mu.Lock()
 	defer l.w.mu.Unlock()
-	x := l.w.indexLocked(l.group)
-	for i := max(first, x.first); i <= last; i++ {
-		p, ok := x.get(i)
-		if !ok {
-			break
-		}
-		sum += int64(p.size)
-	}
-	return sum
+	return l.w.indexLocked(l.group).bytes(first, last)
 }
 
 // StoreLog implements raft.LogStore.
@@ -86,7 +78,7 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 	return l.w.append(func(b *batch) {
 		// A log that begins anew, as after an installed snapshot, says so: a gap
 		// alone could also be entries whose copies come later.
-		if x := l.w.indexLocked(l.group); len(logs) > 0 && len(x.locations) > 0 && logs[0].Index > x.last()+1 {
+		if x := l.w.indexLocked(l.group); len(logs) > 0 && x.count > 0 && logs[0].Index > x.last()+1 {
 			b.mark(l.group, kindDrop, 0)
 		}
 		for _, e := range logs {
@@ -106,6 +98,9 @@ func (b *batch) mark(group uint32, k kind, index uint64) {
 	b.changes = append(b.changes, change{group: group, kind: k, index: index})
 	b.buf = appendMark(withRoom(b.buf, recordHead), group, k, index)
 }
+
+// trimEntries is how many entries leave an index while the other groups wait.
+const trimEntries = 1 << 18
 
 // DeleteRange implements raft.LogStore for what the library asks: a beginning
 // or an end of the log.
@@ -128,6 +123,12 @@ func (l *Log) DeleteRange(from, to uint64) error {
 		k, at = kindTruncate, from
 	default:
 		return fmt.Errorf("entries %d to %d are in the middle of the log %d to %d", from, to, first, last)
+	}
+	// Only compaction may stop halfway. Other deletions remove entries that conflict with the leader's.
+	for part := first + trimEntries; to < last && part < at; part += trimEntries {
+		if err := l.w.append(func(b *batch) { b.mark(l.group, k, part) }); err != nil {
+			return err
+		}
 	}
 	if err := l.w.append(func(b *batch) { b.mark(l.group, k, at) }); err != nil {
 		return err
@@ -211,8 +212,8 @@ func (w *WAL) discard(s *segment) error {
 }
 
 // release deletes the oldest segments that nobody needs. A few entries of idle
-// groups that keep one are copied to the end first; no more than one segment's
-// at a time, or a log that is all needed would be copied for ever.
+// groups that keep one are copied to the end first; no more than a segment's
+// size at a time, or a log that is all needed would be copied for ever.
 func (w *WAL) release(tight bool) error {
 	w.releasing.Lock()
 	defer w.releasing.Unlock()
@@ -229,7 +230,8 @@ func (w *WAL) release(tight bool) error {
 }
 
 func (w *WAL) releaseOldest(tight bool) error {
-	for copied, given := false, false; ; {
+	var copied *segment // It stays if a group has changed meanwhile.
+	for budget, given := w.opt.SegmentBytes, false; ; {
 		w.mu.Lock()
 		if len(w.segments) < 2 || w.err != nil {
 			err := w.err
@@ -260,11 +262,11 @@ func (w *WAL) releaseOldest(tight bool) error {
 			}
 			continue
 		}
-		if copied || !w.worthCopyingLocked(tight) {
+		if oldest == copied || copied != nil && oldest.live > budget || !w.worthCopyingLocked(tight) {
 			w.mu.Unlock()
 			return nil
 		}
-		copied = true
+		copied, budget = oldest, budget-oldest.live
 		items := w.itemsLocked(oldest)
 		w.mu.Unlock()
 		if err := w.copyToEnd(items); errors.Is(err, ErrNoRoom) {
@@ -286,10 +288,8 @@ type item struct {
 // itemsLocked returns the entries in a segment that are needed.
 func (w *WAL) itemsLocked(s *segment) (items []item) {
 	for id, x := range w.groups {
-		for i, p := range x.locations {
-			if p.seg == s {
-				items = append(items, item{group: id, at: x.first + uint64(i), place: p})
-			}
+		for i, p := range x.in(s) {
+			items = append(items, item{group: id, at: i, place: p})
 		}
 	}
 	return items

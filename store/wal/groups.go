@@ -8,7 +8,7 @@ func (w *WAL) Groups() []uint32 {
 	defer w.mu.Unlock()
 	var out []uint32
 	for id, x := range w.groups {
-		if len(x.locations) > 0 {
+		if x.count > 0 {
 			out = append(out, id)
 		}
 	}

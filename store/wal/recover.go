@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -228,9 +229,11 @@ func (w *WAL) loadBatch(s *segment, off int64, records []byte) error {
 type history struct {
 	places map[uint64]entryLocation
 	last   uint64
+	floor  uint64 // No entry is below it.
 }
 
 func (h *history) apply(r record, p entryLocation) {
+	h.floor = min(h.floor, r.index)
 	switch r.kind {
 	case kindEntry:
 		h.truncate(r.index)
@@ -241,12 +244,8 @@ func (h *history) apply(r record, p entryLocation) {
 	case kindTruncate:
 		h.truncate(r.index)
 	case kindTrim:
-		for i := range h.places {
-			if i <= r.index {
-				delete(h.places, i)
-			}
-		}
-		if len(h.places) == 0 {
+		h.forget(h.floor, r.index)
+		if h.floor = r.index; len(h.places) == 0 {
 			h.last = 0
 		}
 	case kindDrop:
@@ -259,19 +258,19 @@ func (h *history) truncate(from uint64) {
 	if h.last < from {
 		return
 	}
-	if h.last-from < uint64(len(h.places)) {
-		for i := from; i <= h.last; i++ {
-			delete(h.places, i)
-		}
-	} else {
-		for i := range h.places {
-			if i >= from {
-				delete(h.places, i)
-			}
-		}
-	}
+	h.forget(from, h.last)
 	if h.last = from - 1; len(h.places) == 0 {
 		h.last = 0
+	}
+}
+
+func (h *history) forget(first, last uint64) {
+	if last-first >= uint64(len(h.places)) {
+		maps.DeleteFunc(h.places, func(i uint64, _ entryLocation) bool { return first <= i && i <= last })
+		return
+	}
+	for n := range last - first + 1 {
+		delete(h.places, first+n)
 	}
 }
 
