@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/fsm/keyspace"
+	"github.com/quorate/quorate/slots/hashslot"
 )
 
 // ErrOutgoing means that a chunk was not written by an Outgoing.
@@ -126,4 +127,18 @@ func (r *chunkReader) bytes(n uint64) (b []byte) {
 	}
 	b, r.rest = r.rest[:n:n], r.rest[n:]
 	return b
+}
+
+// reserve makes space for the keys at the start of ops that share a slot, and returns their number. A slot
+// grows by small steps, which would copy each key many times.
+func (tr *Transfer) reserve(ops []Op, slot uint16) int {
+	const worthwhile = 16 // Keys that are sent again come in random order, and mostly exist.
+	n := 1
+	for n < len(ops) && ops[n].Cmd == ops[0].Cmd && ops[n].DB == ops[0].DB && hashslot.Of(ops[n].Args[1]) == slot {
+		n++
+	}
+	if n >= worthwhile {
+		tr.m.ks.Reserve(ops[0].DB, slot, n)
+	}
+	return n
 }

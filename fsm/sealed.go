@@ -249,6 +249,7 @@ func (tr *Transfer) runInto(tx []Op, reply *resp.Writer, seed *Rand) {
 	tr.m.writeRefusal, tr.m.feed = NoRefusal, nil // who follows hears of the slots when the group serves them
 	tr.m.tracker = nil                            // and who caches keys when the other group doesn't serve them any more
 	tr.m.heard = heard && tr.m.slotted            // where clients see no slots nothing has happened to the keys
+	reserved := 0
 	for i := range tx {
 		if !tx[i].Internal() {
 			slot := hashslot.Of(tx[i].Args[1])
@@ -258,6 +259,9 @@ func (tr *Transfer) runInto(tx []Op, reply *resp.Writer, seed *Rand) {
 			}
 			if tr.part == nil {
 				tr.forgetParts(slot)
+			}
+			if i >= reserved {
+				reserved = i + tr.reserve(tx[i:], slot)
 			}
 		}
 		tr.m.runCmd(&tx[i], reply, nil, seed)

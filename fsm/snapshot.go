@@ -53,9 +53,11 @@ type Snapshot struct {
 	next     int                  // slots below it are written
 	db, pos  int                  // the next entry of that slot
 	pending  map[uint16]*slotCopy // slots the applier has saved
-	large    *largeKey            // the value that is being written, if any
-	selected int                  // database at the end of what the walker has written; -1: none
-	loans    []*keyspace.Frozen   // see KeyLoans.kept; nil: written, or there are none
+	finished []*slotCopy          // taken from pending; closing their views needs the lock for writing
+	ks       *keyspace.Keyspace
+	large    *largeKey          // the value that is being written, if any
+	selected int                // database at the end of what the walker has written; -1: none
+	loans    []*keyspace.Frozen // see KeyLoans.kept; nil: written, or there are none
 	usage    func(*keyspace.Entry) rdb.Usage
 	remove   func()
 
@@ -99,7 +101,11 @@ func (m *Machine) openSnapshot() *Snapshot {
 		s.dbs = append(s.dbs, m.ks.DB(i))
 	}
 	s.dbs = append(s.dbs, s.aside)
-	s.guard, s.remove = &m.snapshots, m.ks.BeforeWrite(s.save)
+	unhook := m.ks.BeforeWrite(s.save)
+	s.ks, s.guard, s.remove = m.ks, &m.snapshots, func() {
+		s.closeViews()
+		unhook()
+	}
 	return s
 }
 
@@ -120,9 +126,9 @@ func (s *Snapshot) Still() *Snapshot {
 // never called; WriteTo must not be running. It needs the machine alone, like
 // BeginSnapshot.
 func (s *Snapshot) Release() {
-	s.remove()
 	s.staging.spool.Release()
 	s.drop()
+	s.remove()
 	s.guard, s.dbs = nil, nil
 }
 
@@ -322,13 +328,24 @@ func (s *Snapshot) entries(n int, slot uint16) (count int, at func(int) *keyspac
 func (s *Snapshot) taken(slot uint16) {
 	if c, saved := s.pending[slot]; saved {
 		delete(s.pending, slot)
+		s.finished = append(s.finished, c)
 		s.file.Progress.copied(-c.bytes)
 	}
 }
 
+// closeViews frees what the finished slots have retained. It needs the machine alone.
+func (s *Snapshot) closeViews() {
+	for _, c := range s.finished {
+		for _, v := range c.views {
+			s.ks.CloseView(v)
+		}
+	}
+	s.finished = nil
+}
+
 // save saves what is about to change in a slot of a database. The applier calls it.
 func (s *Snapshot) save(db *keyspace.DB, slot uint16, w keyspace.Written) {
-	if s.err != nil {
+	if s.closeViews(); s.err != nil {
 		return
 	}
 	v, more := s.view(db, slot), 0

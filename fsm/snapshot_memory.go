@@ -77,7 +77,7 @@ func (s *Snapshot) affords(bytes int) bool {
 }
 
 // prepareWrite aborts the snapshot and returns false if it cannot stay open during a write. view is
-// nil if it no longer needs the slot. Even then, the keyspace frees nothing until the snapshot ends.
+// nil if it no longer needs the slot. Even then, the keyspace is not compacted until the snapshot ends.
 func (s *Snapshot) prepareWrite(view *keyspace.SlotView, w keyspace.Written) bool {
 	borrowed := s.borrows(w.Value)
 	if !s.guard.isLimited() && !borrowed {
@@ -99,6 +99,7 @@ func (s *Snapshot) prepareWrite(view *keyspace.SlotView, w keyspace.Written) boo
 	if !s.affords(bytes) {
 		s.err = ErrSnapshotMemory
 		s.drop()
+		s.closeViews()
 		s.guard.aborted = append(s.guard.aborted, s.remove)
 		s.guard.spare(math.MaxInt64 / 2) // A refusal collects the copies, before the write makes new ones.
 		return false

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/planted"
 )
 
@@ -43,6 +44,7 @@ func (g *Group) applyEntry(l *raft.Log) any {
 	}
 	g.Startup.beforeApply(l.Index)
 	g.record()
+	g.machine.Keyspace().SetTight(headroom.Limited() && !g.ample.Load())
 	start := time.Now()
 	if err := g.machine.Apply(l.Index, l.Data, units); err != nil {
 		g.stopApplying(err)

@@ -16,6 +16,7 @@ func (s *shardState) compactLoop(stop <-chan struct{}) {
 			return
 		case <-ticks.After(time.Second):
 		}
+		s.ample.Store(headroom.Ample())
 		more := s.usable(func(m *fsm.Machine) bool { return m.Keyspace().Fragmented() })
 		for p := newPacer(s.clients, deferrableWork); more; p.rest() {
 			select {

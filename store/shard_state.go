@@ -18,6 +18,7 @@ type shardState struct {
 	promised    reservation
 	commitTimes commitTimes
 	applyTime   atomic.Int64 // How long the last entry took to apply, in nanoseconds.
+	ample       atomic.Bool  // a recent result of headroom.Ample
 	purgeStep   stepSize
 	awaitedAt   int64 // The size of the shard at the last wait in awaitNeighbors.
 

@@ -21,7 +21,7 @@ const compactKeys = 128
 
 // Fragmented reports whether Compact has work to do.
 func (ks *Keyspace) Fragmented() bool {
-	return ks.mayCompact() && (len(ks.freed) > 0 || ks.aside.fragmented() || slices.ContainsFunc(ks.dbs, (*DB).fragmented))
+	return ks.mayCompact() && (len(ks.freed)+len(ks.backlog) > 0 || ks.aside.fragmented() || slices.ContainsFunc(ks.dbs, (*DB).fragmented))
 }
 
 func (ks *Keyspace) mayCompact() bool { return len(ks.hooks)+len(ks.opened) == 0 }
@@ -34,7 +34,7 @@ func (ks *Keyspace) Compact() (more bool) {
 	switch {
 	case !ks.mayCompact():
 		return false
-	case len(ks.freed) > 0:
+	case len(ks.freed)+len(ks.backlog) > 0:
 		ks.release()
 	case ks.compacted < len(ks.dbs):
 		if !ks.dbs[ks.compacted].compact() {

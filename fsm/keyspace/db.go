@@ -9,15 +9,16 @@ import (
 
 // DB is one numbered database: a dictionary per hash slot.
 type DB struct {
-	slots   []Dense[Entry] // nil while the database was never written
-	mem     *slab.Arena    // of its keys and short strings
-	keys    int
-	expires int
-	expect  int              // keys that a loader expects in a slot; 0: it doesn't know
-	used    int64            // bytes, by Entry.MemUsage, of all entries but those that are open
-	owners  map[uint64]int64 // bytes of used by whom they are for; nil: nobody has a share
-	labels  *labelIndex      // nil while no key has a label
+	slots  []Dense[Entry] // nil while the database was never written
+	mem    *slab.Arena    // of its keys and short strings
+	keys   int
+	due    expires
+	expect int              // keys that a loader expects in a slot; 0: it doesn't know
+	used   int64            // bytes, by Entry.MemUsage, of all entries but those that are open
+	owners map[uint64]int64 // bytes of used by whom they are for; nil: nobody has a share
+	labels *labelIndex      // nil while no key has a label
 
+	retention
 	compaction compaction
 	expirySum  [2]int64 // The sums of the high and low halves of all expiry times.
 
@@ -31,10 +32,10 @@ func newDB() *DB { return &DB{mem: slab.NewArena()} }
 func (db *DB) Len() int { return db.keys }
 
 // Used estimates the bytes of memory that the keys take, as Keyspace.Used does.
-func (db *DB) Used() int64 { return db.used + int64(db.expires)*expiryCost }
+func (db *DB) Used() int64 { return db.used + int64(db.due.n)*expiryCost }
 
 // Expires returns the number of keys with an expiry.
-func (db *DB) Expires() int { return db.expires }
+func (db *DB) Expires() int { return db.due.n }
 
 // Slot returns the dictionary of a slot. It must not be changed except through
 // Keyspace.
@@ -115,6 +116,7 @@ func (db *DB) keysAfter(slot int) bool {
 func (db *DB) init() {
 	if db.slots == nil {
 		db.slots = make([]Dense[Entry], hashslot.Count)
+		db.due.slots = db.slots
 		db.tree = make([]uint32, hashslot.Count+1)
 	}
 }

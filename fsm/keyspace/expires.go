@@ -1,23 +1,54 @@
 package keyspace
 
-// expires is a min-heap of the keys that have an expiry, ordered by
-// (expiry, database, slot if bySlot, key). The order is total, so the sequence in which keys
-// come due is the same on every replica whatever the heap looks like inside.
-// Each entry knows its place in the heap.
+// expires is a min-heap of a database's keys that have an expiry, ordered by (expiry, slot if bySlot,
+// key). The order is total, so keys come due in the same sequence on every replica, whatever the heap
+// looks like inside. Each entry knows its place in the heap.
+//
+// With one heap for all databases, FLUSHDB and SWAPDB would have to rebuild it.
 type expires struct {
-	ks     *Keyspace
+	slots  []Dense[Entry]
 	chunks []*[dueChunk]due // One slice would stall the shard whenever it grows, and never shrink.
 	n      int
 	bySlot bool
+	parked []parkedKey
+}
+
+// firstDue returns the lowest database with the earliest expiry, and its heap, or nil.
+func (ks *Keyspace) firstDue() (db int, first *expires) {
+	for i, d := range ks.all {
+		if d.due.n > 0 && (first == nil || d.due.item(0).at < first.item(0).at) {
+			db, first = i, &d.due
+		}
+	}
+	return db, first
+}
+
+// TakeNewExpiries returns how many keys and hash fields have got an expiry since its last call.
+func (ks *Keyspace) TakeNewExpiries() (n int) {
+	n, ks.newExpiries = ks.newExpiries, 0
+	return n
+}
+
+func (v *Value) timedFields() int {
+	if v.kind != KindHash {
+		return 0
+	}
+	return v.Hash().Volatile()
 }
 
 // ExpireBySlot orders keys with the same expiry by their slots first, from now on. Comparing names
 // instead takes several cache misses, which is most of the work when many keys expire at once.
 func (ks *Keyspace) ExpireBySlot() {
-	x := &ks.due
-	if x.bySlot {
+	if ks.bySlot {
 		return
 	}
+	ks.bySlot = true
+	for _, d := range ks.all {
+		d.due.orderBySlot()
+	}
+}
+
+func (x *expires) orderBySlot() {
 	x.bySlot = true
 	for i := min(x.n/dueChildren, x.n-1); i >= 0; i-- {
 		d := *x.item(i)
@@ -38,19 +69,15 @@ func (x *expires) item(i int) *due { return &x.chunks[uint(i)/dueChunk][uint(i)%
 // dictionary fills a hole, and Keyspace keeps it right.
 type due struct {
 	at   int64
-	db   uint16
 	slot uint16
 	pos  uint32
 }
 
-func (x *expires) entry(d *due) *Entry { return x.ks.DB(long(d.db)).slots[d.slot].At(int(d.pos)) }
+func (x *expires) entry(d *due) *Entry { return x.slots[d.slot].At(int(d.pos)) }
 
 func (x *expires) less(a, b *due) bool {
 	if a.at != b.at {
 		return a.at < b.at
-	}
-	if a.db != b.db {
-		return a.db < b.db
 	}
 	if a.slot != b.slot && x.bySlot {
 		return a.slot < b.slot
@@ -94,17 +121,6 @@ func (x *expires) change(i int, at int64) {
 	d := *x.item(i)
 	d.at = at
 	x.place(i, d)
-}
-
-// rebuild passes all items to keep, which may change them, and drops those for which it returns false.
-func (x *expires) rebuild(keep func(*due) bool) {
-	old := *x
-	x.chunks, x.n = nil, 0
-	for i := range old.n {
-		if d := old.item(i); keep(d) {
-			x.push(*d)
-		}
-	}
 }
 
 // place fills the vacant index i, and stores d where it belongs above or below that.

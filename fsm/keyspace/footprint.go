@@ -9,7 +9,7 @@ type Footprint struct{ Dictionaries, Expiries int64 }
 // Footprint visits each slot, but no keys.
 func (db *DB) Footprint() Footprint {
 	f := Footprint{
-		Expiries:     int64(db.expires) * int64(unsafe.Sizeof(due{})),
+		Expiries:     int64(db.due.n) * int64(unsafe.Sizeof(due{})),
 		Dictionaries: int64(len(db.slots))*int64(unsafe.Sizeof(Dense[Entry]{})) + 4*int64(len(db.tree)),
 	}
 	for i := range db.slots {

@@ -5,8 +5,6 @@ import (
 	"math"
 	"slices"
 	"unsafe"
-
-	"github.com/quorate/quorate/internal/slab"
 )
 
 // Keyspace is all the data of one group: its databases and the index of
@@ -15,26 +13,29 @@ type Keyspace struct {
 	Limits Limits
 	Fresh  uint32 // what is known about the accesses to a key that is new
 
-	dbs       []*DB // as many as there were at the start, and more if there are keys of others
-	aside     *DB
-	due       expires
-	timed     timedHashes
-	parked    bool // see parked.go
-	hooks     []*beforeWrite
-	observer  Observer // may be nil
-	opened    []opened
-	freed     []freed       // in the order in which it was
-	flushed   []*slab.Arena // of databases that are gone
-	spareList *List         // the last one that was packed, for reuse; may be nil
-	justFreed int           // since Settle
-	newHoles  int           // see TakeHoles
-	compacted int           // how many databases the current pass of Compact has finished
-	moves     uint64        // counts what may move entries in memory
+	dbs                 []*DB // as many as there were at the start, and more if there are keys of others
+	aside               *DB
+	bySlot              bool // see ExpireBySlot
+	timed               timedHashes
+	parked, parkedTimed bool // see parked.go
+	hooks               []*beforeWrite
+	observer            Observer // may be nil
+	opened              []opened
+	freed               []freed // in the order in which it was
+	backlog             []retainedBlocks
+	flushed             []*DB
+	spareList           *List  // the last one that was packed, for reuse; may be nil
+	newHoles            int    // see TakeHoles
+	newExpiries         int    // see TakeNewExpiries
+	tight               bool   // see SetTight
+	compacted           int    // how many databases the current pass of Compact has finished
+	moves               uint64 // counts what may move entries in memory
 }
 
 // beforeWrite is a hook. It is compared by address.
 type beforeWrite struct {
 	call func(db *DB, slot uint16, w Written)
+	dbs  []*DB // Those that existed when it was installed.
 }
 
 // Written says what is about to change in a slot. Keys that are added are announced
@@ -48,7 +49,6 @@ type Written struct {
 // New returns an empty keyspace that has the given number of databases from the start, and one aside.
 func New(databases int, limits Limits) *Keyspace {
 	ks := &Keyspace{Limits: limits, aside: newAside()}
-	ks.due.ks = ks
 	for range databases {
 		ks.dbs = append(ks.dbs, newDB())
 	}
@@ -75,6 +75,16 @@ func (ks *Keyspace) DB(i int) *DB {
 		return ks.dbs[i]
 	}
 	return ks.other(i)
+}
+
+// all yields the databases with their numbers, in ascending order.
+func (ks *Keyspace) all(yield func(int, *DB) bool) {
+	for i, d := range ks.dbs {
+		if !yield(i, d) {
+			return
+		}
+	}
+	yield(Aside, ks.aside)
 }
 
 func (ks *Keyspace) other(i int) *DB {
@@ -113,11 +123,14 @@ func long(db uint16) int {
 // not what is in one. Who wants to know the databases as they were keeps what
 // DB returned.
 func (ks *Keyspace) BeforeWrite(hook func(db *DB, slot uint16, w Written)) (remove func()) {
-	h := &beforeWrite{hook}
+	h := &beforeWrite{hook, append(slices.Clone(ks.dbs), ks.aside)}
 	ks.hooks = append(ks.hooks, h)
 	return func() {
 		ks.hooks = slices.DeleteFunc(ks.hooks, func(other *beforeWrite) bool { return other == h })
-		if len(ks.flushed) > 0 && len(ks.hooks)+len(ks.opened) == 0 {
+		if len(ks.hooks) == 0 {
+			ks.closeAllViews()
+		}
+		if len(ks.opened) == 0 {
 			ks.releaseFlushed() // no command may come for long, and it may be all there was
 		}
 	}
@@ -163,12 +176,20 @@ func (ks *Keyspace) Expect(db, keys, slots int) {
 	(*ks.place(db)).expect = int(mean + math.Sqrt(mean))
 }
 
+// Reserve prepares a slot for n new keys. Like Add, it invalidates pointers to entries.
+func (ks *Keyspace) Reserve(db int, slot uint16, n int) {
+	if d := ks.DB(db); d.slots != nil {
+		d.slots[slot].Reserve(d.slots[slot].Len() + n)
+		ks.moves++
+	}
+}
+
 // Add is Set for a key that doesn't exist, and returns its entry.
 func (ks *Keyspace) Add(db int, slot uint16, key []byte, v Value) *Entry {
 	d, e := ks.add(db, slot, key)
 	e.SetValue(v)
 	e.Spare |= openBit
-	ks.opened = append(ks.opened, opened{d, slot, ks.moves, e, e.Key(), nil})
+	ks.opened = append(ks.opened, opened{d, slot, 0, ks.moves, e, e.Key(), nil})
 	return e
 }
 
@@ -253,14 +274,14 @@ func (ks *Keyspace) Delete(db int, slot uint16, key []byte) bool {
 	e := dict.At(i)
 	d.forget(e)
 	if e.Spare&openBit == 0 { // else Settle does
-		ks.free(d, e.piece())
+		ks.freeOrRetain(d, slot, e, e.piece())
 	}
-	ks.free(d, unsafe.Pointer(e.Name.p))
+	ks.freeOrRetain(d, slot, e, unsafe.Pointer(e.Name.p))
 	ks.moves++
 	ks.persist(d, dict.At(i))
 	if from := dict.Delete(i); from != i {
 		if moved := dict.At(i); moved.expires() {
-			ks.due.item(moved.trailer().position()).pos = uint32(i)
+			d.due.item(moved.trailer().position()).pos = uint32(i)
 		}
 	}
 	dict.trim()
@@ -276,17 +297,18 @@ func (ks *Keyspace) SetExpire(db int, slot uint16, key []byte, at int64) {
 	ks.touch(db, slot, Written{Entry: e})
 	if e.expires() {
 		d.setExpiryTime(e, at)
-		ks.due.change(e.trailer().position(), at)
+		d.due.change(e.trailer().position(), at)
 		return
 	}
 	if !e.hasTrailer() {
-		ks.free(d, e.moveKey(d.mem, len(trailer{})))
+		ks.freeOrRetain(d, slot, e, e.moveKey(d.mem, len(trailer{})))
 		e.Spare |= trailerBit
 		*e.trailer() = trailer{}
 	}
-	d.expires++
+	ks.newExpiries++
+	d.due.bySlot = ks.bySlot
 	d.setExpiryTime(e, at)
-	ks.due.push(due{at: at, db: short(db), slot: slot, pos: uint32(i)})
+	d.due.push(due{at: at, slot: slot, pos: uint32(i)})
 }
 
 // Persist removes the expiry of a key and reports whether it had one.
@@ -303,30 +325,36 @@ func (ks *Keyspace) Persist(db int, slot uint16, key []byte) bool {
 
 func (ks *Keyspace) persist(d *DB, e *Entry) {
 	if e.expires() {
-		ks.due.remove(e.trailer().position())
+		d.due.remove(e.trailer().position())
 		d.setExpiryTime(e, 0)
 		e.trailer().setPosition(-1)
-		d.expires--
 	}
 }
 
 // NextExpired returns the key that comes due first, if its expiry is not after
 // now: database, slot and key. The key is a copy.
 func (ks *Keyspace) NextExpired(now int64) (db int, slot uint16, key []byte, ok bool) {
-	if ks.due.n == 0 || ks.due.item(0).at > now {
+	db, x := ks.firstDue()
+	if x == nil || x.item(0).at > now {
 		return 0, 0, nil, false
 	}
-	top := ks.due.item(0)
-	return long(top.db), top.slot, []byte(ks.due.entry(top).Key()), true
+	top := x.item(0)
+	return db, top.slot, []byte(x.entry(top).Key()), true
 }
 
 // Expired returns how many keys have expired by now and are still there.
-func (ks *Keyspace) Expired(now int64) int { return ks.due.until(0, now) }
+func (ks *Keyspace) Expired(now int64) int {
+	n := 0
+	for _, d := range ks.all {
+		n += d.due.until(0, now)
+	}
+	return n
+}
 
 // NextExpiry returns the earliest expiry of all keys and fields in Unix milliseconds. One of a field that is gone since may still count.
 func (ks *Keyspace) NextExpiry() (at int64, ok bool) {
-	if ok = ks.due.n > 0; ok {
-		at = ks.due.item(0).at
+	if _, x := ks.firstDue(); x != nil {
+		at, ok = x.item(0).at, true
 	}
 	if len(ks.timed.heap) > 0 && (!ok || ks.timed.heap[0].at < at) {
 		return ks.timed.heap[0].at, true
@@ -342,7 +370,8 @@ func (ks *Keyspace) ExpirySum(db int) (sum float64) {
 }
 
 // Flush empties a database. The old content is returned: it no longer belongs
-// to the keyspace, but can be read until Settle, and while somebody has a hook.
+// to the keyspace, but can be read until Settle, and while a hook exists that was installed
+// when the database was already there.
 func (ks *Keyspace) Flush(db int) *DB {
 	ks.replacing(db)
 	place := ks.place(db)
@@ -350,10 +379,7 @@ func (ks *Keyspace) Flush(db int) *DB {
 	if *place = newDB(); db == Aside {
 		*place = newAside()
 	}
-	ks.flushed = append(ks.flushed, old.mem)
-	if old.expires > 0 {
-		ks.due.rebuild(func(d *due) bool { return long(d.db) != db })
-	}
+	ks.flushed = append(ks.flushed, old)
 	if len(ks.timed.heap) > 0 {
 		ks.sortTimed(nil)
 	}
@@ -377,12 +403,6 @@ func (ks *Keyspace) Swap(a, b int) {
 	}
 	ks.place(max(a, b))
 	ks.dbs[a], ks.dbs[b] = ks.dbs[b], ks.dbs[a]
-	ks.due.rebuild(func(d *due) bool {
-		if to, swapped := other[d.db]; swapped {
-			d.db = to
-		}
-		return true
-	})
 }
 
 // KeysInSlot returns the number of keys in a slot, of all databases.

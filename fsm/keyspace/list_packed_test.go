@@ -15,7 +15,8 @@ func TestPackedList(t *testing.T) {
 	ks.Settle()
 	for step := range 3000 {
 		var saved Savepoint
-		mayPack := e.isPackedList() // A list on the heap stays there until it is replaced.
+		mayPack, tight := e.isPackedList(), step%4 > 0
+		ks.SetTight(tight)
 		saved.Save(ks, 0, 0, key)
 		ks.Modify(0, 0, e)
 		before, element := model.Clone(), bytes.Repeat([]byte{byte(step)}, r.IntN(90))
@@ -31,6 +32,7 @@ func TestPackedList(t *testing.T) {
 			ks.Settle()
 			model, mayPack = before, true
 		}
+		mayPack = mayPack || !tight && model.bytes <= packedListBytes/2
 		got, _ := e.List().Node(0)
 		if want, _ := model.Node(0); !bytes.Equal(got, want) || e.List().Len() != model.Len() || e.Value.MemUsage() != model.MemUsage() {
 			t.Fatalf("step %d: %q, want %q", step, got, want)

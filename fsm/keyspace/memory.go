@@ -11,8 +11,7 @@ import (
 // memory of their database, out of the collector's sight (package slab). Values come from the heap, and
 // Settle brings those of the entries that were open there; until then commands do with a value what
 // they like. What is freed stays as it is until Settle, so that nothing that a command has
-// looked at goes away under it, and while somebody has a hook: a snapshot shares keys and values with the
-// keyspace.
+// looked at goes away under it. For blocks that a snapshot shares, see retained.go.
 
 // freed is a piece that nobody will need when the command has ended.
 type freed struct {
@@ -20,44 +19,40 @@ type freed struct {
 	p   unsafe.Pointer
 }
 
-// freeAtOnce is how many pieces are freed of those that had to wait for a snapshot, by
-// each command after it.
-const freeAtOnce = 64
-
 // free frees a piece, if it is one, later.
 func (ks *Keyspace) free(d *DB, p unsafe.Pointer) {
 	if slab.Contains(p) {
 		ks.freed = append(ks.freed, freed{d.mem, p})
-		ks.justFreed++
 		ks.newHoles++
 	}
 }
 
 // release frees what isn't needed any more.
 func (ks *Keyspace) release() {
-	if len(ks.freed) > 0 && len(ks.hooks) == 0 {
-		keep := max(0, len(ks.freed)-2*ks.justFreed-freeAtOnce)
-		for _, f := range ks.freed[keep:] {
-			f.mem.Free(f.p)
-		}
-		clear(ks.freed[keep:])
-		if ks.freed = ks.freed[:keep]; keep == 0 && cap(ks.freed) > keepOpened {
-			ks.freed = nil
-		}
+	for _, f := range ks.freed {
+		f.mem.Free(f.p)
 	}
-	ks.justFreed = 0
-	if len(ks.flushed) > 0 && len(ks.hooks) == 0 {
+	ks.freeBacklog(freeAtOnce + len(ks.freed))
+	clear(ks.freed)
+	if ks.freed = ks.freed[:0]; cap(ks.freed) > keepOpened {
+		ks.freed = nil
+	}
+	if len(ks.flushed) > 0 {
 		ks.releaseFlushed()
 	}
 }
 
-// releaseFlushed frees what databases had that were flushed.
+// releaseFlushed frees the flushed databases that no hook has seen.
 func (ks *Keyspace) releaseFlushed() {
-	ks.freed = slices.DeleteFunc(ks.freed, func(f freed) bool { return slices.Contains(ks.flushed, f.mem) })
-	for _, mem := range ks.flushed {
-		mem.Drop()
-	}
-	ks.flushed = nil
+	ks.flushed = slices.DeleteFunc(ks.flushed, func(d *DB) bool {
+		if slices.ContainsFunc(ks.hooks, func(h *beforeWrite) bool { return slices.Contains(h.dbs, d) }) {
+			return false
+		}
+		ks.freed = slices.DeleteFunc(ks.freed, func(f freed) bool { return f.mem == d.mem })
+		ks.backlog = slices.DeleteFunc(ks.backlog, func(b retainedBlocks) bool { return b.db == d })
+		d.mem.Drop()
+		return true
+	})
 }
 
 // InSlabs returns how many bytes keys and values have there, with those that wait to be freed.
@@ -74,7 +69,7 @@ func (ks *Keyspace) Drop() {
 	if len(ks.hooks) > 0 {
 		return
 	}
-	ks.freed = nil
+	ks.freed, ks.backlog = nil, nil
 	for _, d := range ks.dbs {
 		d.mem.Drop()
 	}
@@ -127,10 +122,21 @@ func (v *Value) isBytes() bool {
 	return false
 }
 
+// SetTight declares whether memory is short. If so, values that have shrunk stay where they are, because
+// moving them needs more memory until the holes are reused.
+func (ks *Keyspace) SetTight(tight bool) { ks.tight = tight }
+
+// hasShrunk reports whether a collection would take at most half of its memory in a new block.
+func (v *Value) hasShrunk() bool {
+	if v.kind == KindList && !v.isPackedList() {
+		return v.List().bytes <= packedListBytes/2
+	}
+	return v.kind != KindString && v.isBytes() && int(v.len) <= cap(v.bytes())/2
+}
+
 // bring moves the value of an entry, which was at old before, into the database's memory if it belongs there.
-// A value that has shrunk in place stays, because a removal must not need more memory.
 func (ks *Keyspace) bring(d *DB, e *Entry, old unsafe.Pointer) {
-	if e.Value.p == old && old != nil {
+	if e.Value.p == old && old != nil && (ks.tight || !e.hasShrunk()) {
 		return
 	}
 	ks.free(d, old)

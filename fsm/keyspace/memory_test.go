@@ -203,8 +203,8 @@ func TestStringsInSlabs(t *testing.T) {
 
 func slotOfTest(key string) uint16 { return uint16(len(key)*7+int(key[len(key)-1])) % 3 }
 
-// TestFreedWaits: what a command has looked at stays until Settle, and what somebody with a
-// hook has seen until the hook is gone.
+// TestFreedWaits: what a command has looked at stays until Settle, and what a
+// view shows until the hook is gone.
 func TestFreedWaits(t *testing.T) {
 	for _, change := range []struct {
 		name string
@@ -225,11 +225,12 @@ func TestFreedWaits(t *testing.T) {
 			t.Skip("no memory outside of the heap on this system")
 		}
 		same := func() bool { return e.Key() == "key" && string(e.Str(nil)) == "value" }
-		unhook := ks.BeforeWrite(func(*DB, uint16, Written) {})
+		view, unhook := keepView(ks, 1)
 		change.do(ks)
 		if !same() {
 			t.Errorf("%s: gone before Settle", change.name)
 		}
+		e = *view.At(0)
 		for i := range 100 {
 			ks.Settle()
 			ks.AddString(0, 2, fmt.Append(nil, i), []byte("other"))
@@ -242,7 +243,7 @@ func TestFreedWaits(t *testing.T) {
 			t.Errorf("%s: what was flushed waits for a command", change.name)
 		}
 		ks.Settle()
-		if change.name != "Flush" && len(ks.freed) > 0 || len(ks.flushed) > 0 {
+		if len(ks.freed)+len(ks.backlog) > 0 || len(ks.flushed) > 0 {
 			t.Errorf("%s: %d pieces and %d databases still wait", change.name, len(ks.freed), len(ks.flushed))
 		}
 	}
@@ -251,21 +252,23 @@ func TestFreedWaits(t *testing.T) {
 // TestBacklogIsFreedGradually: what gathered under a snapshot doesn't hold a command up.
 func TestBacklogIsFreedGradually(t *testing.T) {
 	ks := New(1, DefaultLimits())
-	unhook := ks.BeforeWrite(func(*DB, uint16, Written) {})
 	const n = 10000
 	for i := range n {
-		ks.AddString(0, 1, fmt.Append(nil, i), []byte("value of some bytes"))
+		ks.AddString(0, 1, fmt.Append(nil, i), []byte("value"))
+	}
+	_, unhook := keepView(ks, 1)
+	for i := range n {
 		ks.Delete(0, 1, fmt.Append(nil, i))
 		ks.Settle()
 	}
 	unhook()
-	if len(ks.freed) == 0 {
+	if len(ks.backlog) == 0 {
 		t.Skip("no memory outside of the heap on this system")
 	}
-	for steps := 0; len(ks.freed) > 0; steps++ {
-		before := len(ks.freed)
+	for len(ks.backlog) > 0 {
+		before := ks.InSlabs()
 		ks.Settle()
-		if gone := before - len(ks.freed); gone > freeAtOnce || gone == 0 {
+		if gone := (before - ks.InSlabs()) / 8; gone > freeAtOnce || gone == 0 {
 			t.Fatalf("%d pieces were freed at once", gone)
 		}
 	}
@@ -335,5 +338,35 @@ func TestOverwriteAllocatesNothing(t *testing.T) {
 	e := ks.dbs[0].Find(5, []byte("k"))
 	if n := testing.AllocsPerRun(100, func() { ks.Overwrite(0, 5, e, b); ks.Settle(); ks.Overwrite(0, 5, e, a); ks.Settle() }); n != 0 {
 		t.Errorf("%v allocations", n)
+	}
+}
+
+// keepView returns a view of a slot in database 0, with a hook that maintains it.
+func keepView(ks *Keyspace, slot uint16) (v *SlotView, unhook func()) {
+	v, _ = ks.DB(0).ViewSlot(slot)
+	return v, ks.BeforeWrite(func(d *DB, s uint16, w Written) {
+		switch {
+		case d != v.db || s != slot:
+		case w.Value != nil:
+			v.Part(w.Value)
+		case w.Entry != nil:
+			if v.Keep(w.Entry); w.Last != nil {
+				v.Keep(w.Last)
+				v.Moved()
+			}
+		}
+	})
+}
+
+// TestFlushBesideHook checks that a snapshot retains only the databases that it began with.
+func TestFlushBesideHook(t *testing.T) {
+	ks := New(1, DefaultLimits())
+	defer ks.BeforeWrite(func(*DB, uint16, Written) {})()
+	for range 3 {
+		ks.Flush(0)
+		ks.Settle()
+	}
+	if len(ks.flushed) != 1 {
+		t.Errorf("%d flushed databases are retained", len(ks.flushed))
 	}
 }

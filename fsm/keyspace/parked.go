@@ -15,9 +15,17 @@ import (
 // parkedAt is the position of parked keys in the expiry index.
 const parkedAt = math.MaxInt64
 
+// A parkedKey may since have been deleted, or given another expiry.
+type parkedKey struct {
+	slot uint16
+	name []byte
+}
+
 // ParkExpired parks the key that NextExpired has just returned.
 func (ks *Keyspace) ParkExpired() {
-	ks.due.change(0, parkedAt)
+	_, x := ks.firstDue()
+	x.parked = append(x.parked, parkedKey{x.item(0).slot, []byte(x.entry(x.item(0)).Key())})
+	x.change(0, parkedAt)
 	ks.parked = true
 }
 
@@ -25,33 +33,31 @@ func (ks *Keyspace) ParkExpired() {
 func (ks *Keyspace) ParkTimed() {
 	ks.timed.heap[0].at = parkedAt
 	heap.Fix(&ks.timed.heap, 0)
-	ks.parked = true
+	ks.parked, ks.parkedTimed = true, true
 }
 
-// Unpark returns all parked keys and hashes to their places in the expiry index. If there are any,
-// it walks the whole index.
+// Unpark returns all parked keys and hashes to their places in the expiry index.
 func (ks *Keyspace) Unpark() {
 	if !ks.parked {
 		return
 	}
 	ks.parked = false
-	// An item moves towards the root, and so only past items that were already visited.
-	for i := range ks.due.n {
-		if ks.due.item(i).at == parkedAt {
-			ks.due.change(i, ks.due.expiry(i))
+	for _, d := range ks.all {
+		for _, k := range d.due.parked {
+			if i := d.slots[k.slot].Find(k.name); i >= 0 && d.slots[k.slot].At(i).expires() {
+				t := d.slots[k.slot].At(i).trailer()
+				d.due.change(t.position(), t.time())
+			}
 		}
+		d.due.parked = nil
 	}
+	if !ks.parkedTimed {
+		return
+	}
+	ks.parkedTimed = false
 	ks.sortTimed(func(n *timedHash) {
 		if n.at == parkedAt {
 			n.at = ks.DB(long(n.db)).Find(n.slot, keyBytes(n.key)).Hash().NextExpiry()
 		}
 	})
-}
-
-// expiry returns the expiry time of the key at heap index i, even if it is parked.
-func (x *expires) expiry(i int) int64 {
-	if d := x.item(i); d.at == parkedAt {
-		return x.entry(d).ExpireAt()
-	}
-	return x.item(i).at
 }

@@ -4,20 +4,20 @@ import (
 	"math/bits"
 	"slices"
 	"unsafe"
-
-	"github.com/quorate/quorate/internal/slab"
 )
 
 // SlotView is what a hash slot of a database was like at a moment: its entries in their
 // order, with the values themselves. The slot goes on changing: Keep and Part must be called before,
 // for what is about to.
 type SlotView struct {
-	of     *Dense[Entry]
-	n      int
-	runs   []keptRun
-	mem    *slab.Arena    // that the entries' strings are in: it lives as long as somebody has it
-	moved  map[string]int // The original positions of the entries that have moved, by key.
-	passed int            // See Pass.
+	of       *Dense[Entry]
+	n        int
+	runs     []keptRun
+	db       *DB
+	slot     uint16
+	retained []unsafe.Pointer // See retained.go.
+	moved    map[string]int   // The original positions of the entries that have moved, by key.
+	passed   int              // See Pass.
 }
 
 // A keptRun has the copies among runLength consecutive entries. Copying whole runs would duplicate most
@@ -38,13 +38,14 @@ func (r *keptRun) find(pos int) (i int, found bool) {
 // emptyView stands for all empty slots, and never changes.
 var emptyView = &SlotView{of: new(Dense[Entry])}
 
-// ViewSlot returns a view of a slot and the bytes that it takes.
+// ViewSlot returns a view of a slot and the bytes that it takes. It is for a hook of BeforeWrite.
 func (db *DB) ViewSlot(slot uint16) (v *SlotView, bytes int) {
 	if db.inSlot(slot) == 0 {
 		return emptyView, 0
 	}
 	d := &db.slots[slot]
-	v = &SlotView{of: d, n: d.Len(), runs: make([]keptRun, (d.Len()+runLength-1)/runLength), mem: db.mem}
+	v = &SlotView{of: d, n: d.Len(), runs: make([]keptRun, (d.Len()+runLength-1)/runLength), db: db, slot: slot}
+	db.openView(v)
 	return v, int(unsafe.Sizeof(*v)) + len(v.runs)*int(unsafe.Sizeof(keptRun{}))
 }
 
@@ -69,9 +70,10 @@ func (v *SlotView) Pass(n int) {
 
 // Each calls fn for the entries that were copied.
 func (v *SlotView) Each(fn func(*Entry)) {
-	for pos := v.passed; pos < v.n; pos++ {
-		if _, found := v.runs[pos/runLength].find(pos); found {
-			fn(v.At(pos))
+	for pos := v.passed; pos < v.n; pos += runLength - pos%runLength {
+		run := &v.runs[pos/runLength]
+		for i, _ := run.find(pos); i < len(run.copies); i++ {
+			fn(&run.copies[i])
 		}
 	}
 }
@@ -133,17 +135,22 @@ func (v *SlotView) Part(e *Entry) (bytes int) {
 // Shares reports whether Part would copy or freeze the value of e.
 func (v *SlotView) Shares(e *Entry) bool { return v.sharing(e) != nil }
 
-// sharing returns the view's entry that shares its name and value with e, or nil.
-func (v *SlotView) sharing(e *Entry) *Entry {
-	pos := v.position(e)
-	if pos >= v.n { // they only ever move towards the beginning
-		return nil
+// copyOf returns the view's entry at the original position of e, or nil. If e is younger than the view,
+// that may be another key.
+func (v *SlotView) copyOf(e *Entry) (c *Entry, pos int) {
+	if pos = v.position(e); pos >= v.n { // Entries move only towards the beginning.
+		return nil, 0
 	}
 	if original, moved := v.moved[e.Key()]; moved {
 		pos = original
 	}
-	c := v.At(pos)
-	if pos < v.passed || c.Value.p != e.Value.p || c.Value.p == nil || c.enc == encInt || c.Key() != e.Key() || c.Value.kind != e.Value.kind {
+	return v.At(pos), pos
+}
+
+// sharing returns the view's entry that shares its name and value with e, or nil.
+func (v *SlotView) sharing(e *Entry) *Entry {
+	c, pos := v.copyOf(e)
+	if c == nil || pos < v.passed || c.Value.p != e.Value.p || c.Value.p == nil || c.enc == encInt || c.Key() != e.Key() || c.Value.kind != e.Value.kind {
 		return nil
 	}
 	return c

@@ -57,6 +57,9 @@ func TestSlotView(t *testing.T) {
 			fill(&v, 1+r.IntN(150)*r.IntN(2))
 			ks.Add(0, 7, fmt.Append(nil, strings.Repeat("key", 1+r.IntN(20)), i), v)
 		}
+		if r.IntN(4) > 0 {
+			ks.Settle() // It moves the values to slabs.
+		}
 		want := make([]string, 0, db.Slot(7).Len())
 		for i := range db.Slot(7).items {
 			want = append(want, picture(&db.Slot(7).items[i]))

@@ -77,6 +77,7 @@ func (v *Value) MemUsage() int {
 type opened struct {
 	db    *DB
 	slot  uint16
+	timed uint32 // how many fields with an expiry it had
 	moves uint64 // Keyspace.moves when entry was right
 	entry *Entry
 	key   string
@@ -113,7 +114,7 @@ func (ks *Keyspace) open(d *DB, slot uint16, e *Entry) {
 	if e.Spare&openBit == 0 {
 		d.charge(e, -e.MemUsage())
 		e.Spare |= openBit
-		ks.opened = append(ks.opened, opened{d, slot, ks.moves, e, e.Key(), e.Value.p})
+		ks.opened = append(ks.opened, opened{d, slot, uint32(e.timedFields()), ks.moves, e, e.Key(), e.Value.p})
 	}
 }
 
@@ -123,7 +124,7 @@ func (ks *Keyspace) Settle() {
 	if len(ks.opened) > 0 {
 		ks.settle()
 	}
-	if len(ks.freed)+len(ks.flushed) > 0 {
+	if len(ks.freed)+len(ks.backlog)+len(ks.flushed) > 0 {
 		ks.release()
 	}
 }
@@ -144,6 +145,7 @@ func (ks *Keyspace) settle() {
 		o.db.charge(e, e.MemUsage())
 		o.db.noteLabels(e)
 		ks.noteTimed(o.db, o.slot, e)
+		ks.newExpiries += max(e.timedFields()-int(o.timed), 0)
 	}
 	if cap(ks.opened) > keepOpened {
 		ks.opened = nil
@@ -202,16 +204,27 @@ func (e *Entry) Cost() int64 {
 }
 
 // Volatile returns the number of keys with an expiry, in all databases.
-func (ks *Keyspace) Volatile() int { return ks.due.n - ks.aside.Expires() }
+func (ks *Keyspace) Volatile() int { return ks.VolatileAll() - ks.aside.Expires() }
 
 // VolatileAll is Volatile with what lies aside.
-func (ks *Keyspace) VolatileAll() int { return ks.due.n }
+func (ks *Keyspace) VolatileAll() int {
+	n := 0
+	for _, d := range ks.all {
+		n += d.due.n
+	}
+	return n
+}
 
 // VolatileAt returns one of the keys with an expiry, 0 <= i < VolatileAll, in no
 // particular order, and its database.
 func (ks *Keyspace) VolatileAt(i int) (db int, e *Entry) {
-	d := ks.due.item(i)
-	return long(d.db), ks.due.entry(d)
+	for db, d := range ks.all {
+		if i < d.due.n {
+			return db, d.due.entry(d.due.item(i))
+		}
+		i -= d.due.n
+	}
+	return 0, nil
 }
 
 // Len returns the number of keys of all databases.

@@ -60,6 +60,9 @@ func (u usage) available() int64 { return u.left - u.held + u.idle/idlePieces }
 // the caller should free what it can rebuild.
 func Exhausted() bool { return process.untilExhausted(0) < 0 }
 
+// Ample reports whether at least four times the reserve is left. It measures the process.
+func Ample() bool { return !process.limited() || process.least() >= 4*process.reserve() }
+
 // Tight reports whether at most twice the reserve is left. It measures the process.
 func Tight() bool { return process.limited() && process.least() < 2*process.reserve() }
 

@@ -159,3 +159,19 @@ func BenchmarkAlloc(b *testing.B) {
 		*p = a.Alloc(16 + i%7*16)
 	}
 }
+
+func TestEmptySlabsAreDrained(t *testing.T) {
+	a := NewArena()
+	for _, size := range sizes {
+		if p := a.Alloc(int(size)); p != nil {
+			a.Free(p)
+		}
+	}
+	if a.Fragmented() {
+		a.BeginDrain()
+		a.EndDrain()
+	}
+	if len(*a.slabs) > 0 {
+		t.Errorf("an empty arena has %d slabs", len(*a.slabs))
+	}
+}

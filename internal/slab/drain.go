@@ -21,12 +21,12 @@ func drainsAll() bool { return knob.SlabWaste.Of(leastWaste) < slabBytes }
 
 // Fragmented reports whether draining would free much memory.
 func (a *Arena) Fragmented() bool {
-	if a.used == 0 {
+	if len(*a.slabs) == 0 {
 		return false
 	}
 	waste := int64(len(*a.slabs))*slabBytes - a.used
 	for _, first := range &a.room {
-		if first != 0 { // Each class needs one slab that is not full.
+		if first != 0 && all.info(first-1).live > 0 { // A class in use needs one slab that is not full.
 			waste -= slabBytes
 		}
 	}
