@@ -247,6 +247,7 @@ func (mvs *Moves) moveAll(g *store.Group, group uint32) {
 		case <-ctx.Done():
 		}
 	}()
+	mvs.underWay.rateOf(group).restart()
 	term, backoff := g.Serving(), retry.Backoff{Min: RetryDelay, Max: moveLast}
 	for term != 0 && g.Serving() == term && ctx.Err() == nil {
 		m := mvs.n.Map()
@@ -336,6 +337,7 @@ func (mvs *Moves) pace(ctx context.Context, g *store.Group, mv *slots.Move, p *m
 	return func(bytes int) bool {
 		sent += int64(bytes)
 		p.sent(bytes)
+		mvs.underWay.rateOf(g.ID()).sent(bytes)
 		for {
 			now := mvs.n.Map().MoveOf(mv.ID)
 			if now == nil || now.Ended != 0 || now.Paused || ctx.Err() != nil || g.Serving() != term {

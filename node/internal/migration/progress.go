@@ -3,13 +3,14 @@ package migration
 import (
 	"context"
 	"encoding/json"
-	"math"
+	"maps"
 	"sync"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
+	"github.com/quorate/quorate/store"
 )
 
 // The slot map records the completed steps of a migration. Only the leaders of the source shards
@@ -32,15 +33,14 @@ type MoveProgress struct {
 type movesUnderWay struct {
 	mu    sync.Mutex
 	moves map[string]*moveProgress
+	rates map[uint32]*transferRate // By source shard.
 }
 
 // moveProgress tracks one migration. It is safe for concurrent use.
 type moveProgress struct {
-	mu             sync.Mutex
-	now            MoveProgress
-	lastSent       time.Time
-	bytes, seconds float64   // Sums up to lastSent, in which older chunks count less.
-	reported       time.Time // Time of the last log line.
+	mu       sync.Mutex
+	now      MoveProgress
+	reported time.Time // Time of the last log line.
 }
 
 // of returns the tracker of a migration, creating it if necessary.
@@ -52,7 +52,7 @@ func (m *movesUnderWay) of(id string) *moveProgress {
 		if m.moves == nil {
 			m.moves = map[string]*moveProgress{}
 		}
-		p = &moveProgress{lastSent: time.Now()}
+		p = new(moveProgress)
 		m.moves[id] = p
 	}
 	return p
@@ -62,6 +62,7 @@ func (m *movesUnderWay) of(id string) *moveProgress {
 func (m *movesUnderWay) all(now *slots.Map) map[string]*moveProgress {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	maps.DeleteFunc(m.rates, func(shard uint32, _ *transferRate) bool { return now.Groups[shard] == nil })
 	out := map[string]*moveProgress{}
 	for id, p := range m.moves {
 		if now.MoveOf(id) == nil {
@@ -73,26 +74,24 @@ func (m *movesUnderWay) all(now *slots.Map) map[string]*moveProgress {
 	return out
 }
 
-// The rate covers several steps, because a migration pauses between them for its handover, for deleting
-// the moved keys, and for the other migrations of its shard.
-const (
-	rateHalfLife = 10 * time.Second
-	stalledAfter = 10 * time.Second // Without a chunk for so long, the rate is zero.
-)
+// rateOf returns the rate at which a shard sends keys.
+func (m *movesUnderWay) rateOf(shard uint32) *transferRate {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.rates == nil {
+		m.rates = map[uint32]*transferRate{}
+	}
+	if m.rates[shard] == nil {
+		m.rates[shard] = new(transferRate)
+	}
+	return m.rates[shard]
+}
 
 // sent counts bytes sent by the running step.
 func (p *moveProgress) sent(bytes int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.now.Sent += int64(bytes)
-	p.bytes, p.seconds = p.sums()
-	p.bytes, p.lastSent = p.bytes+float64(bytes), time.Now()
-}
-
-// sums returns bytes and seconds as of now.
-func (p *moveProgress) sums() (bytes, seconds float64) {
-	kept := math.Exp2(-time.Since(p.lastSent).Seconds() / rateHalfLife.Seconds())
-	return p.bytes * kept, p.seconds*kept + (1-kept)*rateHalfLife.Seconds()/math.Ln2
 }
 
 // part records the end of a step.
@@ -121,11 +120,7 @@ func (p *moveProgress) line(mv *slots.Move) []any {
 func (p *moveProgress) shown() MoveProgress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	now := p.now
-	if bytes, seconds := p.sums(); seconds >= 0.9 && time.Since(p.lastSent) < stalledAfter {
-		now.Rate = int64(bytes / seconds)
-	}
-	return now
+	return p.now
 }
 
 // serveMoving implements core.SvcMoving.
@@ -142,31 +137,47 @@ func (mvs *Moves) movesHere() map[string]MoveProgress {
 		if g.Serving() == 0 {
 			continue
 		}
+		left, total := map[string]MoveProgress{}, int64(0)
 		for _, mv := range m.Moves {
-			if mv.Ended != 0 || mv.To == group {
-				continue
-			}
-			set := setOf(mv.Slots)
-			for slot := range m.Slots {
-				if m.Slots[slot] != group {
-					set.Remove(uint16(slot))
+			if mv.Ended == 0 && mv.To != group {
+				if left[mv.ID] = remaining(m, g, mv); !mv.Paused {
+					total += left[mv.ID].Bytes
 				}
 			}
-			p := out[mv.ID]
-			g.View(func(mm *fsm.Machine) {
-				if keys := int64(mm.Transfer.KeysIn(&set)); keys > 0 {
-					p.Keys += keys
-					each := float64(mm.Used()) / float64(mm.Keyspace().Len())
-					if mv.Keys >= partKeys/2 { // The rate is in bytes of chunks, which differ from those in memory.
-						each = float64(mv.Bytes) / float64(mv.Keys)
-					}
-					p.Bytes += int64(each * float64(keys))
-				}
-			})
-			out[mv.ID] = p
+		}
+		// A shard's migrations take turns, so they share its rate.
+		rate := mvs.underWay.rateOf(group).current()
+		for id, l := range left {
+			p := out[id]
+			if p.Keys, p.Bytes = p.Keys+l.Keys, p.Bytes+l.Bytes; l.Bytes > 0 && !m.MoveOf(id).Paused {
+				p.Rate += int64(rate * float64(l.Bytes) / float64(total))
+			}
+			out[id] = p
 		}
 	}
 	return out
+}
+
+// remaining returns the keys that a shard has still to move, and the estimated bytes of their chunks.
+func remaining(m *slots.Map, g *store.Group, mv *slots.Move) (p MoveProgress) {
+	const (
+		sample       = 1000 // Keys.
+		onlyInMemory = 48   // Bytes of a key.
+	)
+	set, group := setOf(mv.Slots), g.ID()
+	for slot := range m.Slots {
+		if m.Slots[slot] != group {
+			set.Remove(uint16(slot))
+		}
+	}
+	g.View(func(mm *fsm.Machine) {
+		each := max(float64(mm.Used())/float64(max(mm.Keyspace().Len(), 1))-onlyInMemory, 1)
+		if p.Keys = int64(mm.Transfer.KeysIn(&set)); mv.Keys >= sample {
+			each = float64(mv.Bytes) / float64(mv.Keys)
+		}
+		p.Bytes = int64(each * float64(p.Keys))
+	})
+	return p
 }
 
 // Moving returns the progress of all migrations, summed over the nodes that respond within a

@@ -6,19 +6,20 @@ import (
 	"time"
 )
 
-// TestRateIncludesPauses sends in one second out of four, like a migration that alternates with others.
+// TestRateIncludesPauses sends in one second out of four.
 func TestRateIncludesPauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := new(movesUnderWay).of("move")
+		p := new(movesUnderWay).rateOf(1)
+		p.restart()
 		for tenth := range 600 {
 			if time.Sleep(time.Second / 10); tenth%40 < 10 {
 				p.sent(400)
 			}
-			if rate := p.shown().Rate; tenth > 200 && (rate < 850 || rate > 1200) {
+			if rate := int(p.current()); tenth > 200 && (rate < 850 || rate > 1200) {
 				t.Fatalf("after %d s: %d bytes a second, want about 1000", tenth/10, rate)
 			}
 		}
-		if time.Sleep(stalledAfter); p.shown().Rate != 0 {
+		if time.Sleep(stalledAfter); p.current() != 0 {
 			t.Error("a stalled migration has a rate")
 		}
 	})
