@@ -3,6 +3,10 @@ package follow
 import (
 	"os"
 	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/quorate/quorate/store/wal"
 )
 
 // spool holds what the other server has sent until the log takes it: a little in memory, more in a file. A server drops
@@ -20,7 +24,7 @@ type spool struct {
 	closed  bool
 }
 
-// spoolMemory is how much waits in memory, spoolFile how large the file gets before the other server has to wait.
+// spoolMemory is how much waits in memory, spoolFile how large the file may always get.
 const (
 	spoolMemory = 4 << 20
 	spoolFile   = 16 << 30
@@ -36,7 +40,7 @@ func newSpool(path string) *spool {
 func (s *spool) Write(b []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.w > spoolFile && s.r < s.w && !s.closed {
+	for s.full() && s.r < s.w && !s.closed {
 		s.changed.Wait()
 	}
 	if s.closed {
@@ -57,6 +61,13 @@ func (s *spool) Write(b []byte) (int, error) {
 	n, err := s.file.WriteAt(b, s.w)
 	s.w += int64(n)
 	return n, err
+}
+
+// full reports whether the other server has to wait. Loading a large dataset takes long, so the file may
+// use a quarter of the free space.
+func (s *spool) full() bool {
+	var st unix.Statfs_t
+	return s.w > spoolFile && (unix.Statfs(s.path, &st) != nil || 3*s.w > wal.Available(&st))
 }
 
 // Read implements io.Reader. It waits until there is something.

@@ -223,6 +223,7 @@ func (r Region) makePieces() {
 			made = p.Append(made)
 		}
 	}
+	m.region.recent.Scale(m.ks.Used())
 	m.region.recent.Add(m.index, m.now, made)
 	if *e = (slotEffects{all: e.all[:0], text: e.text[:0]}); cap(e.text) > knob.KeptBuffer.Of(keepFeed) || cap(e.all) > hashslot.Count {
 		*e = slotEffects{}

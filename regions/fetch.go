@@ -218,8 +218,13 @@ var (
 	errAhead = errors.New("this region has writes that the primary region has lost")
 )
 
+// drainRounds is how many answers with deltas may precede each copy of slots. With only one, the stream
+// would fall behind while large slots are copied, lose its deltas, and start again.
+const drainRounds = 16
+
 func (s *stream) run(ctx context.Context) error {
 	log, start, told := logName{s.state.standing.View, s.since, s.from.Life}, s.after, !s.writes
+	drained := 0
 	for first := true; ctx.Err() == nil; first = false { // the first answer says how far it is, before slots move again
 		round, err := s.makeRoom(ctx)
 		if err != nil {
@@ -246,7 +251,10 @@ func (s *stream) run(ctx context.Context) error {
 		s.heardRound(round, a)
 		waiting, _ := s.room.load(s.queue)
 		switch s.after = a.Index; {
+		case s.lacks != pieces.Slots{} && a.More && drained < drainRounds:
+			drained++
 		case s.lacks != pieces.Slots{}:
+			drained = 0
 			if err := s.takeCopies(ctx); err != nil {
 				return err
 			}

@@ -31,6 +31,8 @@ const (
 
 	// snapshotWithin is for how long other groups wait for a snapshot that was asked for. A larger one is there at the next attempt.
 	snapshotWithin = 10 * time.Minute
+	// snapshotRate is how many bytes of the last, compressed base add a second to that.
+	snapshotRate = 2 << 20
 )
 
 var errNoSnapshot = errors.New("there is no snapshot yet to use as a base")
@@ -207,7 +209,10 @@ func (b *bases) make(ctx context.Context, from uint64) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	within, cancel := context.WithTimeoutCause(ctx, snapshotWithin, errNoSnapshot)
+	b.mu.Lock()
+	timeout := snapshotWithin + time.Duration(b.size/snapshotRate)*time.Second
+	b.mu.Unlock()
+	within, cancel := context.WithTimeoutCause(ctx, timeout, errNoSnapshot)
 	s, err := b.snapshot(within, from)
 	cancel()
 	if err != nil {

@@ -13,6 +13,8 @@ const (
 	keepBytes = 32 << 20
 	keepFor   = 10 * 60_000 // ms
 
+	keepShare, mostBytes = 256, 256 << 20 // For large shards, whose copy takes long.
+
 	entryCost = 48 // beside its pieces
 )
 
@@ -20,6 +22,7 @@ const (
 type Recent struct {
 	entries []entry
 	bytes   int
+	limit   int    // See Scale.
 	floor   uint64 // the pieces of all entries behind this one are here
 }
 
@@ -33,10 +36,13 @@ type entry struct {
 // Reset forgets all pieces: the next ones are of entries behind an index.
 func (r *Recent) Reset(index uint64) { *r = Recent{floor: index} }
 
+// Scale sets how much Add keeps, from the bytes of the shard's data.
+func (r *Recent) Scale(data int64) { r.limit = int(min(data/keepShare, mostBytes)) }
+
 // Add keeps what Piece.Append has written for the pieces of an entry, at a time in Unix ms.
 func (r *Recent) Add(index uint64, now int64, pieces []byte) {
 	r.entries, r.bytes = append(r.entries, entry{index, now, pieces}), r.bytes+cap(pieces)+entryCost
-	for len(r.entries) > 1 && (r.bytes > keepBytes || now-r.entries[0].at > keepFor) {
+	for len(r.entries) > 1 && (r.bytes > max(keepBytes, r.limit) || now-r.entries[0].at > keepFor) {
 		r.floor, r.bytes = r.entries[0].index, r.bytes-cap(r.entries[0].pieces)-entryCost
 		r.entries[0], r.entries = entry{}, r.entries[1:]
 	}

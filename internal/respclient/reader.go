@@ -54,10 +54,12 @@ func NewReader(r io.Reader, limits Limits) *Reader {
 func (r *Reader) Read(b []byte) (int, error) { return r.in.Read(b) }
 
 // SkipNewlines discards the newlines with which a server keeps the connection alive while it
-// prepares the reply to SYNC. It leaves a broken stream for the next read to report.
-func (r *Reader) SkipNewlines() {
+// prepares the reply to SYNC, and calls alive for each. It leaves a broken stream for the next read
+// to report.
+func (r *Reader) SkipNewlines(alive func()) {
 	for b, err := r.in.Peek(1); err == nil && b[0] == '\n'; b, err = r.in.Peek(1) {
 		_, _ = r.in.Discard(1) // The byte is buffered.
+		alive()
 	}
 }
 

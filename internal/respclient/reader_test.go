@@ -123,7 +123,7 @@ func TestBudget(t *testing.T) {
 // TestRawStream reads a reply to SYNC, whose payload has no final CRLF.
 func TestRawStream(t *testing.T) {
 	r := reader("\n\n$5\r\nREDIS+next\r\n", small)
-	r.SkipNewlines()
+	r.SkipNewlines(func() {})
 	line, _ := r.ReadLine()
 	n, _ := BulkLen(line)
 	payload, _ := io.ReadAll(io.LimitReader(r, n))

@@ -294,7 +294,7 @@ func (t *taking) group(ctx context.Context, slot int) error {
 	}
 }
 
-// fetch fetches a group from a server. It returns how many bytes of it came.
+// fetch fetches a group from a server. It returns how many bytes of it, or keepalives, came.
 func (t *taking) fetch(ctx context.Context, addr string, slot int) (p *fetched, n int64, err error) {
 	c, err := t.top.access.dial(ctx, addr)
 	if err != nil {
@@ -313,9 +313,12 @@ func (t *taking) fetch(ctx context.Context, addr string, slot int) (p *fetched, 
 	if err := c.flush(); err != nil {
 		return nil, 0, err
 	}
-	size, err := c.bulk()
+	size, err := c.bulk(func() {
+		n++
+		t.show.add(0, 0) // The manager stops a job that prints nothing.
+	})
 	if err != nil {
-		return nil, 0, err
+		return nil, n, err
 	}
 	t.show.add(0, size)
 	p = &fetched{Part: Part{Bytes: size}}
@@ -331,8 +334,8 @@ func (t *taking) fetch(ctx context.Context, addr string, slot int) (p *fetched, 
 }
 
 // bulk reads the header of a reply that is a file. Newlines in front of it say that it is being written.
-func (c *conn) bulk() (size int64, err error) {
-	c.client.SkipNewlines()
+func (c *conn) bulk(alive func()) (size int64, err error) {
+	c.client.SkipNewlines(alive)
 	line, err := c.line()
 	if err != nil {
 		return 0, err

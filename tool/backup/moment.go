@@ -52,7 +52,7 @@ func (a *Archive) AsOf(ctx context.Context, w moment.Wish, dates bool) (dir stri
 			err = errors.Join(err, os.RemoveAll(dir))
 		}
 	}()
-	b := &bringing{dir: dir, at: found.At}
+	b := &bringing{dir: dir, at: found.At, show: a.show}
 	m = &Manifest{Format: manifestFormat, Began: time.Now().UTC().Truncate(time.Millisecond), Moment: &Moment{At: found.At}}
 	if err = a.Replay(ctx, found, b.write); err == nil {
 		err = b.share(a.About.Cluster)
@@ -101,6 +101,7 @@ type bringing struct {
 	dir   string
 	at    int64
 	parts []*broughtPart
+	show  *progress
 }
 
 // broughtPart is what there is of a group.
@@ -135,7 +136,7 @@ func (b *bringing) write(s *moment.State) error {
 		return err
 	}
 	sum, size := sha256.New(), &tally{}
-	w := bufio.NewWriterSize(io.MultiWriter(f, sum, size), 1<<20)
+	w := bufio.NewWriterSize(io.MultiWriter(f, sum, size, alive{b.show}), 1<<20)
 	file := fsm.File{Now: b.at, Hidden: true}
 	snapshot := s.Machine.BeginFile(file).Still()
 	defer snapshot.Release()

@@ -135,6 +135,14 @@ func (c counted) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
+// alive repeats the current state while bytes that it does not count are written.
+type alive struct{ p *progress }
+
+func (a alive) Write(b []byte) (int, error) {
+	a.p.add(0, 0)
+	return len(b), nil
+}
+
 // Size returns a number of bytes for people.
 func Size(n int64) string {
 	switch {

@@ -21,7 +21,12 @@ func (t *taking) writeSingle(m *Manifest, libraries []string) error {
 	if err != nil {
 		return err
 	}
-	w := bufio.NewWriterSize(f, 1<<20)
+	t.show.begin("write", 0)
+	defer t.show.end()
+	for _, p := range t.parts {
+		t.show.add(0, p.Bytes)
+	}
+	w := bufio.NewWriterSize(io.MultiWriter(f, counted{t.show}), 1<<20)
 	err = t.writeGroups(m, libraries, rdb.NewWriter(w))
 	return errors.Join(err, w.Flush(), f.Close())
 }

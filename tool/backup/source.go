@@ -195,7 +195,7 @@ func (s *source) read(ctx context.Context, show *progress, visit visitor) (*Cont
 			return nil, err
 		}
 		if !s.unique {
-			if err := s.mustBeUnique(ctx, keys); err != nil {
+			if err := s.mustBeUnique(ctx, keys, show); err != nil {
 				return nil, err
 			}
 			s.unique = true

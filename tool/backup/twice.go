@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
-	"io"
 	"slices"
 
 	"github.com/quorate/quorate/fsm/rdb"
@@ -47,7 +46,7 @@ func (f *fingerprints) equal() map[uint64]bool {
 }
 
 // mustBeUnique returns an error if a key is in the file twice.
-func (s *source) mustBeUnique(ctx context.Context, f *fingerprints) error {
+func (s *source) mustBeUnique(ctx context.Context, f *fingerprints, show *progress) error {
 	suspects := f.equal()
 	f.all = nil
 	if len(suspects) == 0 {
@@ -59,7 +58,8 @@ func (s *source) mustBeUnique(ctx context.Context, f *fingerprints) error {
 	}
 	seen := map[name]bool{}
 	again := &source{place: s.place, path: s.path, files: s.files, name: s.name, identities: s.identities, unique: true}
-	_, err := again.read(ctx, newProgress(io.Discard), func(rec *rdb.Record, _ int64) error {
+	show.begin("search for duplicate keys", 0)
+	_, err := again.read(ctx, show, func(rec *rdb.Record, _ int64) error {
 		if rec.Kind != rdb.KeyValue || !suspects[f.of(rec)] {
 			return nil
 		}
