@@ -13,9 +13,6 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
-
-	"github.com/quorate/quorate/internal/slab"
-	"github.com/quorate/quorate/internal/vector"
 )
 
 const (
@@ -42,7 +39,6 @@ type heapState struct {
 	work      uint64 // What a collection must scan, with objectBytes for each object.
 	pages     uint64 // Live objects, garbage, and free pages that are still resident.
 	held      uint64 // All memory of the runtime.
-	outside   uint64 // Slabs and vectors.
 }
 
 func readHeap() heapState {
@@ -56,7 +52,7 @@ func readHeap() heapState {
 	value := func(i int) uint64 { return samples[i].Value.Uint64() }
 	return heapState{
 		at: time.Now(), allocated: value(0), live: value(1), work: value(2) + objectBytes*value(3),
-		pages: value(4) + value(5), held: value(6) - value(7), outside: uint64(slab.Held() + vector.Held()),
+		pages: value(4) + value(5), held: value(6) - value(7),
 	}
 }
 
@@ -93,7 +89,7 @@ func (b *garbageBudget) update(now heapState) {
 		b.rate, b.last = max(float64(now.allocated-b.last.allocated)/elapsed.Seconds(), decayed), now
 	}
 	seconds := max(float64(now.work)/scannedPerSecond, 1)
-	least, most := max(leastGarbage, now.live/smallestShare), max(busyGarbage, now.live, (now.live+now.outside)/2)
+	least, most := max(leastGarbage, now.live/smallestShare), max(busyGarbage, now.live/2)
 	b.bytes = min(max(uint64(b.rate*seconds), least), most)
 }
 

@@ -47,7 +47,7 @@ func easeLoading(l loader, stop <-chan struct{}) {
 	t := time.NewTicker(5 * time.Millisecond)
 	defer t.Stop()
 	for percent := 0; l.Loading(); {
-		want := 100
+		want := 50
 		if l.LoadingFiles() {
 			want = loadingPercent
 		}

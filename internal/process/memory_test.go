@@ -42,11 +42,11 @@ func TestHeapWatch(t *testing.T) {
 func TestGarbageBudget(t *testing.T) {
 	var b garbageBudget
 	now := heapState{at: time.Now()}
-	for _, c := range []struct{ live, outside, perSecond, want uint64 }{
-		{8, 0, 1, 16}, {8, 0, 50, 50}, {8, 0, 900, 128},
-		{384, 1152, 900, 768}, {384, 1152, 10, 120}, {384, 1152, 1, 16}, {64 << 10, 0, 0, 1 << 10},
+	for _, c := range []struct{ live, perSecond, want uint64 }{
+		{8, 1, 16}, {8, 50, 50}, {8, 900, 128},
+		{384, 900, 192}, {384, 10, 120}, {384, 1, 16}, {64 << 10, 0, 1 << 10},
 	} {
-		now.live, now.work, now.outside = c.live<<20, c.live<<20, c.outside<<20
+		now.live, now.work = c.live<<20, c.live<<20
 		for range 60 {
 			now.at, now.allocated = now.at.Add(time.Second), now.allocated+c.perSecond<<20
 			b.update(now)
