@@ -197,19 +197,20 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 }
 
 // expiresWith returns how many expired keys an entry of these requests deletes at most.
+// Each new expiry pays for two, so that expiry keeps up with any clients.
 func (g *Group) expiresWith(reqs []*request) int {
+	keys := 2 * int(g.expiry.added.Swap(0))
+	// An empty batch exists to expire keys; see expire.go and commitFirst.
+	background := slices.ContainsFunc(reqs, func(q *request) bool { return len(q.unit.Ops) == 0 })
+	if background {
+		keys += g.expiry.step.get()
+	}
 	switch {
 	case g.paused():
-	case len(reqs) == 1 && len(reqs[0].unit.Ops) == 0:
-		return g.expiry.step.get() // an empty entry exists to expire keys; see expire.go and commitFirst
+	case background && len(reqs) == 1:
+		return keys
 	case g.expiry.on.Load():
-		keys, background := expirePerEntry, 0
-		for _, q := range reqs { // Expiry must keep up with pipelines that add keys.
-			if keys += 2 * len(q.unit.Ops); len(q.unit.Ops) == 0 {
-				background = g.expiry.step.get()
-			}
-		}
-		return knob.ExpirePerEntry.Of(keys + background)
+		return knob.ExpirePerEntry.Of(expirePerEntry + keys)
 	}
 	return 0
 }

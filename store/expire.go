@@ -26,15 +26,19 @@ type expiry struct {
 	latency latencyMonitor
 
 	step  stepSize      // for an empty entry
+	added atomic.Int64  // new expiries that no entry has made up for yet
 	on    atomic.Bool   // if false, delete only keys that clients wait for; see SetActiveExpire
 	sweep chan struct{} // signals that a client is blocked on an expired key
 	due   chan struct{} // signals that a key expires before next
 	next  atomic.Int64  // when the loop wakes up, in Unix ms; 0 if that is soon
 }
 
-// note wakes the loop if a key would expire during its sleep. The caller holds the shard's lock for
-// writing.
+// note counts new expiries, and wakes the loop if a key would expire during its sleep. The caller
+// holds the shard's lock for writing.
 func (e *expiry) note(m *fsm.Machine) {
+	if n := m.Keyspace().TakeNewExpiries(); n > 0 && e.primary.Serving() != 0 {
+		e.added.Add(int64(n))
+	}
 	next := e.next.Load()
 	if next == 0 {
 		return
