@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/fsutil"
+	"github.com/quorate/quorate/internal/gradual"
 )
 
 // Dir is a directory with a manifest, which may not be there yet.
@@ -125,8 +126,11 @@ func (d Dir) manifestName() string         { return d.Name + ".manifest" }
 func (d Dir) manifestPath() string         { return d.file(d.manifestName()) }
 func (d Dir) file(name string) string      { return filepath.Join(d.Path, name) }
 func (d Dir) create() error                { return os.MkdirAll(d.Path, 0o755) }
-func (d Dir) remove(name string) error     { return os.Remove(d.file(name)) }
 func (d Dir) rename(from, to string) error { return os.Rename(d.file(from), d.file(to)) }
+
+func (d Dir) remove(name string) error {
+	return gradual.Discard(d.file(name), func() error { return os.Remove(d.file(name)) })
+}
 
 // WriteManifest puts a manifest in the place of the one that is there. A crash leaves the
 // old or the new one, and what was renamed before it is on stable storage too.

@@ -265,7 +265,10 @@ var table = []directive{
 			"writes the RDB file when both values of a pair are reached, and at shutdown. If empty, " +
 			"the file is never written automatically.",
 		differs: "In cluster mode, the file also contains the keys of shards for which the node is only a " +
-			"replica."},
+			"replica.\n" +
+			"A large file may be written later than its save point, because nodes take turns, and " +
+			"pause for up to nine times as long as their last save took. Durability does not depend " +
+			"on the file."},
 	{name: "dbfilename", def: "dump.rdb", flags: protected,
 		value: fileName("dbfilename", func(s *Settings) *string { return &s.DBFilename }),
 		doc: "The name of the RDB file in `dir`. The file is written by `SAVE` and `BGSAVE`, at save " +

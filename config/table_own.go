@@ -206,7 +206,8 @@ var ownTable = []directive{
 			"data, in seconds. A replica that differs from the majority is rebuilt from the others. 0 " +
 			"disables the comparison.\n" +
 			"Each comparison makes every node read all of its data in the background. Raise the " +
-			"interval to reduce that load."},
+			"interval to reduce that load. After a long comparison, the next one waits up to nine " +
+			"times its duration."},
 	{name: "quorate-cluster-settings", def: `""`, flags: immutable | multi, value: everywhereNames{},
 		doc: "A read-only list of the directives that `CONFIG SET` changes on all nodes of a cluster.\n" +
 			"Any other directive changes only on the node that receives the command. A value in a " +

@@ -39,6 +39,10 @@ type File struct {
 	// Node is the ID of the node whose file it is, for AuxNode; "": it doesn't say.
 	Node string
 
+	// Urgent and Canceled are for the node that stores the file, and may be nil. They report that it
+	// should no longer give way to clients, and that nobody waits for it.
+	Urgent, Canceled func() bool
+
 	Progress *Progress // counts what is written; may be nil
 }
 

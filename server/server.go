@@ -343,7 +343,7 @@ func (s *server) close() error {
 	adm.RDB.Abandon()
 	s.wg.Wait()
 	adm.AOF.Stop()
-	if err := adm.RDB.SaveAtEnd(); err != nil {
+	if err := s.manager.WhileAdvancing(adm.RDB.Progress().Keys.Load, adm.RDB.SaveAtEnd); err != nil {
 		log.Warn("cannot write the RDB file at shutdown; the data is in the Raft log", "error", err)
 	}
 	if adm.Follower != nil {

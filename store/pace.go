@@ -11,6 +11,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/internal/headroom"
 )
 
 // These limit how long each kind of work sleeps, as a multiple of the time that it has worked.
@@ -110,19 +112,25 @@ func (s shardClients) delayed() bool {
 type pacedWriter struct {
 	io.Writer
 	groups []*Group
+	urgent func() bool
 	pacer  *pacer
 }
 
 // Pace returns a writer for a snapshot of groups that gives way to their clients, unless a log is
-// becoming too long.
-func Pace(w io.Writer, groups ...*Group) io.Writer {
-	return pacedWriter{w, groups, newPacer(shardClients(groups), deferrableWork)}
+// becoming too long, memory is short, or urgent returns true. urgent may be nil.
+func Pace(w io.Writer, urgent func() bool, groups ...*Group) io.Writer {
+	return pacedWriter{w, groups, urgent, newPacer(shardClients(groups), deferrableWork)}
 }
 
 // Write implements io.Writer.
 func (w pacedWriter) Write(b []byte) (int, error) {
 	n, err := w.Writer.Write(b)
-	if !slices.ContainsFunc(w.groups, func(g *Group) bool { return g.Snapshots.behind(hurryAt) }) {
+	switch {
+	case time.Since(w.pacer.since) < timeSlice:
+	case w.urgent != nil && w.urgent(), headroom.Tight(),
+		slices.ContainsFunc(w.groups, func(g *Group) bool { return g.Snapshots.behind(hurryAt) }):
+		w.pacer.since = time.Now()
+	default:
 		w.pacer.rest()
 	}
 	return n, err

@@ -74,10 +74,17 @@ func (l *raftLog) filter(level hclog.Level, msg string, args []any) {
 		} else {
 			level = hclog.Debug
 		}
-	} else if pipelineNotices[msg] || (electionNotices[msg] || noRoom(args)) && l.repeats(msg) {
+	} else if pipelineNotices[msg] || lacksEntry(msg, args) || (electionNotices[msg] || noRoom(args)) && l.repeats(msg) {
 		level = hclog.Debug
 	}
 	l.Logger.Log(level, msg, args...)
+}
+
+// lacksEntry reports whether a follower has refused a request that is ahead of its log. That happens many
+// times a second when it serves reads, because the leader's position overtakes its entries.
+func lacksEntry(msg string, args []any) bool {
+	err, _ := argument(args, "error").(error)
+	return msg == "failed to get previous log" && errors.Is(err, raft.ErrLogNotFound)
 }
 
 // noRoom reports whether a message is about a full disk: with each attempt to store an entry there would be another.

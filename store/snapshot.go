@@ -266,17 +266,18 @@ func (sn *Snapshots) Save() error {
 // nearly idle shard pins everything that the others have written since its oldest entry.
 const (
 	trailingBytes = 16 << 20
+	trailingShare = 32 // Divides the size of a large shard, which takes longer to restart.
 	shortTrailing = 1 << 20
 )
 
 // keepTrailing converts that size to a number of entries, and sets it in the library.
 func (sn *Snapshots) keepTrailing(bytes, count int64) {
-	entries, fewest, keep := int64(1024), int64(16), int64(trailingBytes)
+	entries, fewest, keep := int64(1024), int64(16), max(trailingBytes, sn.estimate.size.Load()/trailingShare)
 	if d := sn.disk; d != nil && d.LogRoom() < 0 {
 		fewest, keep = 1, shortTrailing
 	}
 	if count > 0 {
-		entries = min(max(keep/max(bytes/count, 1), fewest), 10240)
+		entries = min(max(keep/max(bytes/count, 1), fewest), 10240*max(keep/trailingBytes, 1))
 	}
 	// Entries from before the last snapshot may be much larger than the recent average.
 	if log, ok := sn.logStore.(sizedLog); ok {

@@ -29,9 +29,29 @@ func longestStagger(bytes int64) time.Duration {
 	return 10*time.Minute + 2*time.Duration(bytes/slowestRate)*time.Second
 }
 
+func (sn *Snapshots) staggered() bool {
+	return sn.turn != nil && sn.estimate.next() >= knob.StaggeredBytes.Of64(staggeredBytes)
+}
+
+// FileTurn reports whether an RDB file that has been due for some time may begin now. If so, end must
+// follow it.
+func (sn *Snapshots) FileTurn(due time.Duration) (end func(), ok bool) {
+	if !sn.staggered() {
+		return func() {}, true
+	}
+	return sn.turn(due > longestStagger(sn.estimate.next()))
+}
+
+// PauseAfter returns how long periodic work on all data should wait after a run that took so long.
+// With much data, it would otherwise run nearly all the time.
+func PauseAfter(took time.Duration) time.Duration {
+	const unnoticed = 5 * time.Second
+	return betweenSnapshots * max(took-unnoticed, 0)
+}
+
 // stagger reports whether a snapshot may begin now. If so, end must follow it. Only snapshotLoop calls it.
 func (sn *Snapshots) stagger(requested bool) (end func(), ok bool) {
-	if sn.turn == nil || sn.estimate.next() < knob.StaggeredBytes.Of64(staggeredBytes) {
+	if !sn.staggered() {
 		return func() {}, true
 	}
 	if sn.dueSince.IsZero() {

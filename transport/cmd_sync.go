@@ -50,6 +50,8 @@ func (s *Session) follow(partial bool) {
 	s.srv.feeds.feedSeveral(s.srv.opts.Router.Cluster() || len(s.srv.fed()) > 1)
 	only := s.rdb.alone
 	content := s.rdbContent(partial)
+	// A replica's output buffer grows until it has the file.
+	content.Urgent, content.Canceled = func() bool { return !only }, s.killed.Load
 	done := s.keepWaiting()
 	rdb, size, err := s.srv.opts.Source.Follow(content, func(g Group) {
 		if !only {
@@ -172,6 +174,7 @@ func (s *Session) keepWaiting() (done func()) {
 				return
 			case <-t.C:
 				if !s.out.queue.stream([]byte{'\n'}) {
+					s.kill()
 					return
 				}
 			}

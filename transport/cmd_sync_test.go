@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"errors"
 	"io"
 	"net"
 	"os/exec"
@@ -9,6 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/test/poll"
 )
 
 // TestNewlinesBeforeFile: who waits for a file gets the replies before it at once, and a newline each second.
@@ -113,4 +116,30 @@ func infoOf(socket string) string {
 	}
 	b, _ := io.ReadAll(c) // what came before an error says as much
 	return string(b)
+}
+
+// TestFileIsCanceled checks that a replica's file ends with its connection, because each retry starts another.
+func TestFileIsCanceled(t *testing.T) {
+	t.Parallel()
+	_, source, addr := feedServer(t)
+	begun := make(chan func() bool, 10)
+	source.serve("the-file", func() {
+		begun <- source.content.Canceled
+		<-t.Context().Done()
+	})
+	replica := dial(t, addr)
+	replica.send("sync")
+	canceled := <-begun
+	if canceled() {
+		t.Fatal("the file is canceled while its replica waits")
+	}
+	replica.Close()
+	if err := poll.Every(t.Context(), 20*time.Millisecond, time.Minute, func() error {
+		if !canceled() {
+			return errors.New("the file is still being written")
+		}
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
 }

@@ -45,6 +45,7 @@ type Keeper struct {
 	failing    atomic.Bool     // the last save in the background has failed
 	absent     atomic.Bool     // because a replica or memory was missing
 	stop       atomic.Bool     // the one that runs is in vain: the process ends
+	urgent     atomic.Bool     // a shutdown waits for it
 	superseded atomic.Bool     // the one in the background that runs is in vain: what it saves has been flushed
 
 	// The rest is guarded by mu.
@@ -155,7 +156,7 @@ func (k *Keeper) tryDump() (_ counts, err error) {
 	k.progress.Reset()
 	changes := counts{}
 	file := Kind(s, k.Notice)
-	file.Progress = &k.progress
+	file.Progress, file.Urgent = &k.progress, k.urgent.Load
 	if err := k.Node.Files.Dump(w, file, func(m node.LogPosition) { changes[m.Of] = m.Changes }, nil); err != nil {
 		return nil, err
 	}
@@ -337,6 +338,7 @@ func (k *Keeper) Abandon() { k.stop.Store(true) }
 func (k *Keeper) SaveAtEnd() error {
 	k.writing.Lock() // what was given up has cleaned up
 	k.stop.Store(false)
+	k.urgent.Store(true)
 	k.mu.Lock()
 	skip := k.skip || !k.serves
 	k.mu.Unlock()
@@ -359,6 +361,8 @@ func (k *Keeper) LastSave() time.Time {
 // first, so that nobody waits for the disk of a node that leaves; if there is
 // no file, the node stays.
 func (k *Keeper) SaveForShutdown() error {
+	k.urgent.Store(true)
+	defer k.urgent.Store(false)
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	if k.Node.Router.Cluster() {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/ticks"
+	"github.com/quorate/quorate/store"
 )
 
 // counts are the changes that each replica on the node has counted in this process.
@@ -41,17 +42,33 @@ const retrySave = 5 * time.Second
 
 // SavePoints writes the RDB file whenever a save point is reached, until stop closes.
 func (k *Keeper) SavePoints(stop <-chan struct{}) {
-	for {
+	for notDue := time.Now(); ; {
 		select {
 		case <-stop:
 			return
 		case <-ticks.After(time.Second):
 		}
 		k.countFromHere()
-		if k.savePointReached(time.Now()) && k.Node.Files.Complete() && k.beginSave(true) {
-			k.saveAside(false)
+		if !k.savePointReached(time.Now()) || !k.Node.Files.Complete() || k.saveInTurn(time.Since(notDue)) {
+			notDue = time.Now()
 		}
 	}
+}
+
+// saveInTurn returns false if the file should wait for another node's snapshot. All replicas reach their
+// save points together.
+func (k *Keeper) saveInTurn(due time.Duration) bool {
+	for _, g := range k.Node.Groups() {
+		end, ok := g.Snapshots.FileTurn(due)
+		if !ok {
+			return false
+		}
+		defer end()
+	}
+	if k.beginSave(true) {
+		k.saveAside(false)
+	}
+	return true
 }
 
 // countFromHere has the first replicas be those that the last file had. A node that has none yet waits for them: they would
@@ -78,10 +95,10 @@ func (k *Keeper) savePointReached(now time.Time) bool {
 	counted := k.counted()
 	k.mu.Lock()
 	changes := counted.since(k.changes)
-	serves := k.serves
+	serves, pause := k.serves, store.PauseAfter(k.took)
 	failed, since := k.failing.Load() && now.Sub(k.tried) <= retrySave, now.Sub(k.lastSaveLocked())
 	k.mu.Unlock()
-	if changes == 0 || failed || !serves {
+	if changes == 0 || failed || !serves || since < pause && !k.failing.Load() {
 		return false
 	}
 	for _, p := range k.Config.Current().Save {

@@ -24,6 +24,16 @@ func Discard(path string, remove func() error) error {
 	if err := remove(); err != nil || !unreachable(f) {
 		return err
 	}
+	Free(f)
+	return nil
+}
+
+// Free frees most blocks of a deleted file that nobody reads any more, in steps.
+func Free(f *os.File) {
+	info, err := f.Stat()
+	if err != nil {
+		return // Closing the file frees them.
+	}
 	for size := info.Size() - discardBytes; size > 0; size -= discardBytes {
 		start := time.Now()
 		if f.Truncate(size) != nil {
@@ -31,5 +41,4 @@ func Discard(path string, remove func() error) error {
 		}
 		time.Sleep(time.Since(start))
 	}
-	return nil
 }

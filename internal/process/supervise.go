@@ -65,6 +65,8 @@ func (v Supervisor) Name() string {
 // much data takes longer than its default of 90 s, after which it would begin anew.
 const patience = 60 * time.Second
 
+const extendTimeout = "EXTEND_TIMEOUT_USEC=60000000"
+
 // AwaitReady keeps systemd waiting until ready closes, and then reports that the server is
 // ready, or stop closes.
 func (v Supervisor) AwaitReady(ready, stop <-chan struct{}) {
@@ -84,13 +86,30 @@ func (v Supervisor) AwaitReady(ready, stop <-chan struct{}) {
 		case <-stop:
 			return
 		case <-t.C:
-			v.notify("EXTEND_TIMEOUT_USEC=60000000")
+			v.notify(extendTimeout)
 		}
 	}
 }
 
 // Stopping reports that the end has begun.
 func (v Supervisor) Stopping() { v.notify("STOPPING=1") }
+
+// WhileAdvancing runs work, and keeps systemd waiting for as long as the result of progress changes.
+func (v Supervisor) WhileAdvancing(progress func() int64, work func() error) error {
+	done := make(chan error)
+	go func() { done <- work() }() // Awaited below.
+	for seen, tick := int64(0), time.Tick(patience/3); ; {
+		select {
+		case err := <-done:
+			return err
+		case <-tick:
+		}
+		if now := progress(); now != seen {
+			seen = now
+			v.notify(extendTimeout)
+		}
+	}
+}
 
 // notify sends a message in the protocol of sd_notify(3).
 func (v Supervisor) notify(state string) {

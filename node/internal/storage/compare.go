@@ -114,7 +114,7 @@ func (rp *Repair) Compared() Compared {
 
 // CompareLoop periodically compares the replicas of a shard. ctx ends when leadership is lost.
 func (rp *Repair) CompareLoop(ctx context.Context, g *store.Group) {
-	for last := time.Now(); ; {
+	for last, pause := time.Now(), time.Duration(0); ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -123,13 +123,14 @@ func (rp *Repair) CompareLoop(ctx context.Context, g *store.Group) {
 		case <-ticks.After(compareLook):
 		}
 		every := rp.n.Options.CompareEvery()
-		if every <= 0 || time.Since(last) < every || g.Serving() == 0 {
+		if every <= 0 || time.Since(last) < max(every, pause) || g.Serving() == 0 {
 			continue
 		}
+		start := time.Now()
 		if err := rp.compare(ctx, g); err != nil && ctx.Err() == nil {
 			rp.n.Log.Warn("cannot compare the replicas of a shard", "group", g.ID(), "error", err)
 		}
-		last = time.Now()
+		last, pause = time.Now(), store.PauseAfter(time.Since(start))
 	}
 }
 

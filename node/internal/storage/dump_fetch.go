@@ -77,11 +77,12 @@ func (gf *groupFiles) lend(f io.ReadCloser, size int64) (uint64, error) {
 
 func (gf *groupFiles) end(number uint64) {
 	gf.mu.Lock()
-	defer gf.mu.Unlock()
-	if lent := gf.all[number]; lent != nil {
+	lent := gf.all[number]
+	delete(gf.all, number)
+	gf.mu.Unlock()
+	if lent != nil {
 		lent.unused.Stop()
 		_ = lent.f.Close() // The file is unlinked and was only read.
-		delete(gf.all, number)
 	}
 }
 
@@ -125,6 +126,7 @@ func (fl *Files) serveGroupFile(_ context.Context, _ string, req []byte) ([]byte
 	}
 	if r.File == 0 {
 		kind := fsm.File{Uncompressed: r.Uncompressed, Form: r.Form}
+		kind.Urgent = func() bool { return true } // The other node may be shutting down.
 		part, done, err := fl.partOf(r.Group, kind)
 		if err != nil {
 			return nil, err

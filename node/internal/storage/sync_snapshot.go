@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/gradual"
 	"github.com/quorate/quorate/slots"
 	"github.com/quorate/quorate/store"
 )
@@ -72,6 +74,29 @@ func shardsWithSlots(m *slots.Map) (count int) {
 	return count
 }
 
+// A temporaryFile has no name.
+type temporaryFile struct{ *os.File }
+
+// Close implements io.Closer.
+func (f temporaryFile) Close() error {
+	gradual.Free(f.File)
+	return f.File.Close()
+}
+
+// untilCanceled is a writer that fails once canceled, which may be nil, returns true.
+type untilCanceled struct {
+	io.Writer
+	canceled func() bool
+}
+
+// Write implements io.Writer.
+func (w untilCanceled) Write(b []byte) (int, error) {
+	if w.canceled != nil && w.canceled() {
+		return 0, errors.New("the connection was closed")
+	}
+	return w.Writer.Write(b)
+}
+
 // snapshotFile writes snapshots to one unlinked RDB file.
 func (fl *Files) snapshotFile(kind fsm.File, parts []fsm.SnapshotPart) (file io.ReadCloser, size int64, err error) {
 	f, err := os.CreateTemp(fl.n.Options.Dir, "sync-*.rdb")
@@ -80,13 +105,14 @@ func (fl *Files) snapshotFile(kind fsm.File, parts []fsm.SnapshotPart) (file io.
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, f.Close())
+			err = errors.Join(err, temporaryFile{f}.Close())
 		}
 	}()
 	if err := os.Remove(f.Name()); err != nil {
 		return nil, 0, err
 	}
-	if err := fsm.WriteFile(f, kind, parts); err != nil {
+	w := store.Pace(untilCanceled{gradual.NewWriter(f), kind.Canceled}, kind.Urgent, slices.Collect(maps.Values(fl.n.Groups()))...)
+	if err := fsm.WriteFile(w, kind, parts); err != nil {
 		return nil, 0, err
 	}
 	if size, err = f.Seek(0, io.SeekCurrent); err != nil {
@@ -95,7 +121,7 @@ func (fl *Files) snapshotFile(kind fsm.File, parts []fsm.SnapshotPart) (file io.
 	if _, err = f.Seek(0, io.SeekStart); err != nil {
 		return nil, 0, err
 	}
-	return f, size, nil
+	return temporaryFile{f}, size, nil
 }
 
 // followGroup opens a snapshot that includes all acknowledged writes. In plain mode, a follower can

@@ -1,33 +1,54 @@
 package plain
 
 import (
+	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
-	"github.com/quorate/quorate/test/harness"
 )
 
-// TestDeletedKeysReturnMemory deletes nine keys in ten, and then sends no more writes.
-func TestDeletedKeysReturnMemory(t *testing.T) {
-	c := harness.New(t, harness.Options{Kind: harness.Quorate{Plain: true}, Loopback: true})
-	e2e.Text(t, c.Addr(0), "EVAL", "for i = 1, 30000 do redis.call('SET', i, ARGV[1] .. i) end return 1", "0", strings.Repeat("x", 1000))
-	e2e.Text(t, c.Addr(0), "EVAL", "for i = 1, 30000 do if i % 10 > 0 then redis.call('DEL', i) end end return 1", "0")
-	for _, addr := range c.Addrs() {
-		e2e.Eventually(t, "the slabs are compacted", func() error {
-			reply, err := e2e.Ask(addr, "MEMORY", "STATS")
-			stats := map[string]int64{}
-			for i := 0; i+1 < len(reply.Elems); i += 2 {
-				stats[string(reply.Elems[i].Str)], _ = reply.Elems[i+1].Int()
-			}
-			if stats["keys.count"] != 3000 || stats["resident.slabs.used"]+stats["resident.slabs.holes"] > 5<<20 || stats["resident.heap.dictionaries"] == 0 {
-				return fmt.Errorf("%v, %v", stats, err)
-			}
-			return nil
-		})
-		if got := e2e.Text(t, addr, "GETRANGE", "12340", "999", "-1"); got != "x12340" {
-			t.Errorf("a value now ends with %q", got)
+// TestExpiryKeepsUp sends commands that each add thousands of expiry times.
+func TestExpiryKeepsUp(t *testing.T) {
+	t.Parallel()
+	const commands, each = 40, 5000
+	for field, write := range map[string]string{
+		"expired_keys":    "'SET', ARGV[1] .. i, 'v', 'PX', 1",
+		"expired_subkeys": "'HSETEX', ARGV[1] .. i, 'PX', 1, 'FIELDS', 1, 'f', 'v'",
+	} {
+		addr := e2e.StartStandalone(t).Addr(0)
+		conn, script := e2e.Dial(t, addr, e2e.Timeout), fmt.Sprintf("for i = 1, %d do redis.call(%s) end return 1", each, write)
+		for i := range commands {
+			e2e.Do(t, conn, "EVAL", script, "0", fmt.Sprint(i, ":"))
+		}
+		if left := commands*each - e2e.InfoNumber(t, addr, "stats", field); left > 4*each {
+			t.Errorf("%s is behind by %d", field, left)
 		}
 	}
+}
+
+// TestSavePointsTakeTurns lets three nodes reach a save point together.
+func TestSavePointsTakeTurns(t *testing.T) {
+	c := e2e.StartPlainNodes(t)
+	e2e.Pipelined(t, c.Addr(0), 100_000, func(i int) []string {
+		return []string{"SET", strconv.Itoa(i), strings.Repeat("value", 100)}
+	})
+	info := func(node int, field string) int64 { return e2e.InfoNumber(t, c.Addr(node), "persistence", field) }
+	saving := func(node int) bool { return info(node%3, "rdb_bgsave_in_progress") == 1 }
+	for i := range 3 {
+		e2e.Text(t, c.Addr(i), "CONFIG", "SET", "save", "1 50000")
+	}
+	e2e.Eventually(t, "all nodes have saved", func() (err error) {
+		for i := range 3 {
+			if saving(i) && saving(i+1) && saving(i) {
+				t.Fatalf("node %d and the next one save at the same time", i)
+			}
+			if info(i, "rdb_changes_since_last_save") >= 50000 {
+				err = errors.New("a node has not")
+			}
+		}
+		return err
+	})
 }
