@@ -18,10 +18,13 @@ const (
 func (m *Machine) warm(w *keyspace.Warmer, op *Op) {
 	// The most frequent commands have their key as the first argument.
 	if op.Cmd != nil && len(op.Args) > 1 && op.Cmd.KeyIsFirst() {
-		slot := hashslot.Of(op.Args[1])
-		w.Add(m.ks.DB(op.DB), slot, op.Args[1])
+		slot := op.Slot
+		if slot <= 0 || slot >= hashslot.Count {
+			slot = int(hashslot.Of(op.Args[1]))
+		}
+		w.Add(m.ks.DB(op.DB), uint16(slot), op.Args[1])
 		if op.Slot == 0 {
-			op.Slot = int(slot) // Op.slot then need not hash the key again.
+			op.Slot = slot // Op.slot then need not hash the key again.
 		}
 	}
 }

@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"strconv"
+	"time"
 
+	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/slots/hashslot"
 	"github.com/quorate/quorate/test/wire"
 )
@@ -15,7 +17,9 @@ func (c *Cluster) Divide(ctx context.Context, groups int) error {
 	if _, err := wire.Once(ctx, c.Addr(0), replyTimeout, "CLUSTER", "MIGRATION", "SHARDS", strconv.Itoa(groups)); err != nil {
 		return err
 	}
+	start := time.Now()
 	err := c.waitFor(ctx, 0, func() error {
+		retry.Sleep(ctx, min(time.Since(start)/20, time.Second/2)) // The question is costly for all nodes.
 		of, err := Shards(ctx, c.Addr(0))
 		all := map[int]bool{}
 		for _, group := range of {

@@ -99,6 +99,9 @@ func command(r *rand.Rand) []string {
 
 // anyCommand is like command, with all types of values.
 func anyCommand(r *rand.Rand) []string {
+	if r.IntN(200) == 0 { // These names do not recur, so only expiry bounds their number.
+		return []string{"EVAL", "for i = 1, 1000 do redis.call('SET', KEYS[1] .. i, 'v', 'PX', 500) end", "1", fmt.Sprintf("{%x}", r.Uint64())}
+	}
 	if r.IntN(4) > 0 {
 		return command(r)
 	}

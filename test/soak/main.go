@@ -52,8 +52,12 @@ func run(ctx context.Context, args []string) (err error) {
 			return err
 		}
 	}
+	save := "60 10000" // The most frequent of the default save points.
+	if *overload > 0 {
+		save = ""
+	}
 	c, err := harness.Start(ctx, harness.Options{Binary: binary, Kind: harness.Quorate{Cluster: *cluster, Plain: !*cluster}, Dir: *dir, PortBase: base, Ready: time.Minute,
-		Args: append([]string{"--save", "", "--maxclients", "20000", "--quorate-snapshot-log-bytes", "32mb", "--quorate-compare-every", "60"}, harness.PagesArg...)})
+		Args: append([]string{"--save", save, "--maxclients", "20000", "--quorate-snapshot-log-bytes", "32mb", "--quorate-compare-every", "60"}, harness.PagesArg...)})
 	if err != nil {
 		return err
 	}

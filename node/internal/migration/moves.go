@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/internal/headroom"
 	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/internal/core"
@@ -35,8 +36,11 @@ func NewMoves(n core.MapWriter, leaders *core.Leaders, steps *ActiveSteps) Moves
 // node and needs no coordinator.
 
 const (
-	partSlots   = 2048             // Maximum slots per step.
-	partKeys    = 50000            // Maximum keys per step, unless it has only one slot.
+	partSlots = 2048  // Maximum slots per step.
+	partKeys  = 50000 // Maximum keys per step, unless it has only one slot.
+	// A large shard moves that share of its keys in a step, because each handover delays clients.
+	partShare, mostPartKeys = 48, 5 * partKeys
+
 	tendFor     = 30 * time.Second // Timeout for reconciling a shard against one map.
 	idleFor     = time.Minute      // How long a target waits for empty slots that never arrive.
 	RetryDelay  = time.Second      // Initial backoff after a failure.
@@ -279,7 +283,7 @@ func (mvs *Moves) moveAll(g *store.Group, group uint32) {
 
 // movePart runs one step of a migration.
 func (mvs *Moves) movePart(ctx context.Context, g *store.Group, group uint32, mv *slots.Move, part []slots.Range) error {
-	p := mvs.underWay.of(mv.ID)
+	p, m := mvs.underWay.of(mv.ID), mvs.n.Map()
 	s := &migrationStep{of: mvs, g: g, from: group, to: mv.To, set: setOf(part), ranges: part, move: mv.ID, pace: mvs.pace(ctx, g, mv, p)}
 	err := s.run(ctx)
 	mvs.n.Wake() // A leadership transfer may be waiting for the step to end.
@@ -297,7 +301,11 @@ func (mvs *Moves) movePart(ctx context.Context, g *store.Group, group uint32, mv
 	if line := p.line(mvs.n.Map().MoveOf(mv.ID)); line != nil {
 		mvs.n.Log.Info("slots moved", append([]any{"move", mv.ID, "from", group, "to", mv.To}, line...)...)
 	}
-	return mvs.tidySlots(ctx, mvs.n.Map(), g, group)
+	// tend deletes this step's keys during the next step. Only those of earlier steps must be gone now.
+	if !headroom.Ample() {
+		m = mvs.n.Map()
+	}
+	return mvs.tidySlots(ctx, m, g, group)
 }
 
 // hopeless reports whether a migration error is permanent.
@@ -309,13 +317,14 @@ func hopeless(err error) bool {
 func (mvs *Moves) nextPart(m *slots.Map, g *store.Group, group uint32, mv *slots.Move) (part []slots.Range) {
 	count, keys := 0, 0
 	g.View(func(mm *fsm.Machine) {
+		limit := knob.MigrationKeys.Of(min(max(mm.Keyspace().Len()/partShare, partKeys), mostPartKeys))
 		for _, r := range mv.Slots {
 			for s := r.First; s <= r.Last; s++ {
 				if m.Slots[s] != group {
 					continue
 				}
 				more := mm.Keyspace().HeldInSlot(uint16(s))
-				if count == partSlots || count > 0 && keys+more > knob.MigrationKeys.Of(partKeys) {
+				if count == partSlots || count > 0 && keys+more > limit {
 					return
 				}
 				count, keys = count+1, keys+more
