@@ -144,7 +144,7 @@ func (a *Admin) stalePercent() float64 {
 	for _, g := range a.Node.Router.Led() {
 		g.View(func(m *fsm.Machine) {
 			ks := m.Keyspace()
-			stale += ks.Expired(now)
+			stale += ks.EstimateExpired(now)
 			for i := range ks.Databases() {
 				all += ks.DB(i).Expires()
 			}

@@ -22,7 +22,7 @@ func (m *Machine) expireFields(db int, slot uint16, e *keyspace.Entry, most int)
 	if hides {
 		defer records.suppressMutations()()
 	}
-	if most >= h.Len() && (m.feed == nil || m.runs.Has(rules.HashExpiresWhole)) && m.allDue(e) {
+	if most >= h.Len() && (m.feed == nil || m.runs.Has(rules.HashExpiresWhole)) && e.Hash().AllDue(m.now) {
 		n = h.Len() // There may be millions, so the hash is deleted as a whole.
 		if hides {
 			h.EachTimed(func(field, value []byte, at int64) bool {
@@ -70,16 +70,6 @@ func (m *Machine) expireFields(db int, slot uint16, e *keyspace.Entry, most int)
 	return n
 }
 
-// allDue reports whether all fields of a hash have expired.
-func (m *Machine) allDue(e *keyspace.Entry) bool {
-	h := e.Hash()
-	if h.Volatile() < h.Len() {
-		return false
-	}
-	n, _ := h.CountDue(m.now)
-	return n == h.Len()
-}
-
 // expireDue deletes expired keys, earliest first, and then expired hash fields, up to a total of
 // budget.
 func (m *Machine) expireDue(budget int) {
@@ -108,7 +98,7 @@ func (m *Machine) expireDue(budget int) {
 			continue
 		}
 		e, most := m.ks.DB(db).Find(slot, key), budget
-		if m.runs.Has(rules.HashExpiresWhole) && m.allDue(e) {
+		if m.runs.Has(rules.HashExpiresWhole) && e.Hash().AllDue(m.now) {
 			most = e.Hash().Len()
 		}
 		if n := m.expireFields(db, slot, e, most); most > budget {

@@ -58,7 +58,7 @@ func (g *Group) applyEntry(l *raft.Log) any {
 	g.noteFollowing(g.machine)
 	g.noteRegion(g.machine)
 	g.restorer.note(g.machine)
-	g.expiry.note(g.machine)
+	g.expiry.note(g.machine, units != nil)
 	g.leaseClock.note(g.machine)
 	if g.machine.Captures().TakeNews() {
 		wakeUp(g.captureNews)
@@ -199,7 +199,7 @@ func (g *Group) install(m *fsm.Machine) {
 	g.noteFollowing(m)
 	g.noteRegion(m)
 	g.restorer.note(m)
-	g.expiry.note(m)
+	g.expiry.note(m, false)
 	g.leaseClock.note(m)
 	g.Eviction.account(m)
 	g.Participant.applied(m)

@@ -33,10 +33,10 @@ type expiry struct {
 	next  atomic.Int64  // when the loop wakes up, in Unix ms; 0 if that is soon
 }
 
-// note counts new expiries, and wakes the loop if a key would expire during its sleep. The caller
-// holds the shard's lock for writing.
-func (e *expiry) note(m *fsm.Machine) {
-	if n := m.Keyspace().TakeNewExpiries(); n > 0 && e.primary.Serving() != 0 {
+// note counts the new expiries of this primary's own entries, and wakes the loop if a key would
+// expire during its sleep. The caller holds the shard's lock for writing.
+func (e *expiry) note(m *fsm.Machine, own bool) {
+	if n := m.Keyspace().TakeNewExpiries(); n > 0 && own {
 		e.added.Add(int64(n))
 	}
 	next := e.next.Load()

@@ -57,6 +57,9 @@ func TestCompact(t *testing.T) {
 	if got := ks.ExpirySum(0); got != float64(expirySum) {
 		t.Errorf("the sum of the expiries is %v, want %d", got, expirySum)
 	}
+	if got, want := ks.EstimateExpired(keys/2), ks.Expired(keys/2); got < want*4/5 || got > want*6/5 {
+		t.Errorf("%d keys have expired, and the estimate is %d", want, got)
+	}
 	for last := int64(0); ks.Volatile() > 0; {
 		at, _ := ks.NextExpiry()
 		if _, slot, key, _ := ks.NextExpired(keys); at <= last || !ks.Delete(0, slot, key) {

@@ -13,6 +13,7 @@ type DB struct {
 	mem    *slab.Arena    // of its keys and short strings
 	keys   int
 	due    expires
+	timed  timedHeap
 	expect int              // keys that a loader expects in a slot; 0: it doesn't know
 	used   int64            // bytes, by Entry.MemUsage, of all entries but those that are open
 	owners map[uint64]int64 // bytes of used by whom they are for; nil: nobody has a share

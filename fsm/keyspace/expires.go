@@ -1,5 +1,7 @@
 package keyspace
 
+import "slices"
+
 // expires is a min-heap of a database's keys that have an expiry, ordered by (expiry, slot if bySlot,
 // key). The order is total, so keys come due in the same sequence on every replica, whatever the heap
 // looks like inside. Each entry knows its place in the heap.
@@ -13,10 +15,18 @@ type expires struct {
 	parked []parkedKey
 }
 
+// mayExpire adds a database to the sorted list of those that may have expiries. A server can have
+// thousands of unused ones.
+func (ks *Keyspace) mayExpire(db int) {
+	if i, found := slices.BinarySearch(ks.expiring, db); !found {
+		ks.expiring = slices.Insert(ks.expiring, i, db)
+	}
+}
+
 // firstDue returns the lowest database with the earliest expiry, and its heap, or nil.
 func (ks *Keyspace) firstDue() (db int, first *expires) {
-	for i, d := range ks.all {
-		if d.due.n > 0 && (first == nil || d.due.item(0).at < first.item(0).at) {
+	for _, i := range ks.expiring {
+		if d := ks.DB(i); d.due.n > 0 && (first == nil || d.due.item(0).at < first.item(0).at) {
 			db, first = i, &d.due
 		}
 	}

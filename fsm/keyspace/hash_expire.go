@@ -24,7 +24,8 @@ import (
 type fieldExpiry struct {
 	fields int // that expire
 	heap   fieldHeap
-	noted  *timedHash // in Keyspace.timed, see there
+	noted  *timedHash // see timed_hashes.go
+	living int        // where AllDue has last found a field that had not expired
 
 	latest  int64 // none expires after that
 	putOff  bool  // the heap may have a field at an earlier time than the one that it has
@@ -319,102 +320,17 @@ func (h *Hash) Living(now int64) *Hash {
 	}
 }
 
-// timedHash is a key whose value is a hash with fields that expire.
-type timedHash struct {
-	at   int64 // when the first one does
-	db   uint16
-	slot uint16
-	key  string
-}
-
-// timedHashes is a heap of them, of which some may be outdated, as above: a hash knows the one that holds for it.
-type timedHashes struct {
-	heap  timedHeap
-	sound int // how many there were after the last look at all
-}
-
-type timedHeap []*timedHash
-
-func (h timedHeap) Len() int           { return len(h) }
-func (h timedHeap) Less(i, j int) bool { return compareTimed(h[i], h[j]) < 0 }
-func (h timedHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *timedHeap) Push(x any)        { *h = append(*h, x.(*timedHash)) }
-
-// Pop implements heap.Interface.
-func (h *timedHeap) Pop() any {
-	last := len(*h) - 1
-	top := (*h)[last]
-	(*h)[last] = nil
-	*h = (*h)[:last]
-	return top
-}
-
-func compareTimed(a, b *timedHash) int {
-	return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.db, b.db), strings.Compare(a.key, b.key))
-}
-
-// noteTimed has the fields of a hash that was changed or has a new key deleted in time. What lies aside isn't a hash yet: see fsm/moved_parts.go.
-func (ks *Keyspace) noteTimed(d *DB, slot uint16, e *Entry) {
-	if e.kind != KindHash || e.Hash().Volatile() == 0 || d == ks.aside {
-		return
+// AllDue reports whether all fields have expired by now. It needs exclusive access to the hash.
+func (h *Hash) AllDue(now int64) bool {
+	if h.Volatile() < h.Len() || h.Len() == 0 {
+		return h.Len() == 0
 	}
-	at, db := e.Hash().NextExpiry(), uint16(slices.Index(ks.dbs, d))
-	due := e.Hash().big().due
-	if n := due.noted; n != nil && n.at == at && n.db == db && n.slot == slot && n.key == e.Key() {
-		return
-	}
-	due.noted = &timedHash{at, db, slot, strings.Clone(e.Key())}
-	heap.Push(&ks.timed.heap, due.noted)
-	if len(ks.timed.heap) > 2*ks.timed.sound+16 {
-		ks.sortTimed(nil)
-	}
-}
-
-// sortTimed forgets the timed hashes that are outdated, after a change of the others.
-func (ks *Keyspace) sortTimed(change func(*timedHash)) {
-	ks.timed.heap = slices.DeleteFunc(ks.timed.heap, func(n *timedHash) bool { return !ks.holds(n) })
-	for _, n := range ks.timed.heap {
-		if change != nil {
-			change(n)
+	t := h.big()
+	for left := t.Len(); left > 0 && t.due.latest > now; left-- {
+		if t.due.living %= t.Len(); t.At(t.due.living).expireAt() > now {
+			return false
 		}
+		t.due.living++
 	}
-	slices.SortFunc(ks.timed.heap, compareTimed)
-	ks.timed.sound = len(ks.timed.heap)
-}
-
-// holds reports whether a key still has the hash that this was noted for.
-func (ks *Keyspace) holds(n *timedHash) bool {
-	d := ks.DB(long(n.db))
-	if d.slots == nil {
-		return false
-	}
-	i := d.slots[n.slot].Find(keyBytes(n.key))
-	if i < 0 {
-		return false
-	}
-	e := d.slots[n.slot].At(i)
-	return e.Kind() == KindHash && e.Hash().Volatile() > 0 && e.Hash().big().due.noted == n
-}
-
-// NextTimed returns the key of the hash with the field that comes due first, and when: database, slot and key. It is for who may change the
-// keyspace: what is outdated goes.
-func (ks *Keyspace) NextTimed() (at int64, db int, slot uint16, key []byte, ok bool) {
-	for len(ks.timed.heap) > 0 {
-		top := ks.timed.heap[0]
-		if ks.holds(top) {
-			return top.at, long(top.db), top.slot, []byte(top.key), true
-		}
-		heap.Pop(&ks.timed.heap)
-	}
-	return 0, 0, 0, nil, false
-}
-
-// Timed returns how many keys of a database have fields that expire.
-func (ks *Keyspace) Timed(db int) (n int) {
-	for _, t := range ks.timed.heap {
-		if long(t.db) == db && ks.holds(t) {
-			n++
-		}
-	}
-	return n
+	return true
 }

@@ -111,6 +111,9 @@ func TestTimedHashes(t *testing.T) {
 			ks.Flush(db)
 		case n == 1:
 			ks.Swap(db, r.IntN(3))
+		case n == 2 && e != nil:
+			ks.Overwrite(db, slot, e, key)
+			fallthrough
 		case n < 5:
 			ks.Delete(db, slot, key)
 		case n < 7 && e != nil: // to another key, as RENAME does
@@ -128,9 +131,13 @@ func TestTimedHashes(t *testing.T) {
 			e.Hash().SetExpiring([]byte(strconv.Itoa(r.IntN(3))), []byte("v"), int64(r.IntN(1000)), &ks.Limits)
 		}
 		ks.Settle()
+		if _, _, _, _, ok := ks.NextTimed(); ok && r.IntN(5) == 0 {
+			ks.ParkTimed()
+		}
 		if step%50 != 0 {
 			continue
 		}
+		ks.Unpark()
 		want := next()
 		at, db, slot, key, ok := ks.NextTimed()
 		if ok != (want != 0) || at != want || ok && ks.DB(db).Find(slot, key).Hash().NextExpiry() != at {
@@ -139,8 +146,17 @@ func TestTimedHashes(t *testing.T) {
 		if early, _ := ks.NextExpiry(); early != want {
 			t.Fatalf("step %d: the next expiry is %d, want %d", step, early, want)
 		}
-		if len(ks.timed.heap) > 2*36+17 {
-			t.Fatalf("%d hashes are noted of 36 at most", len(ks.timed.heap))
+		for db := range 3 {
+			timed, now := 0, r.Int64N(1000)
+			ks.DB(db).Scan(0, 100, func(e *Entry) {
+				timed += min(e.timedFields(), 1)
+				if due, _ := e.Hash().CountDue(now); e.Hash().AllDue(now) != (due == e.Hash().Len()) {
+					t.Fatalf("step %d: AllDue is wrong with %d of %d fields", step, due, e.Hash().Len())
+				}
+			})
+			if ks.Timed(db) != timed {
+				t.Fatalf("step %d: %d hashes are noted, want %d", step, ks.Timed(db), timed)
+			}
 		}
 		if ks.Used() != ks.Recount() {
 			t.Fatalf("%d bytes are used, want %d", ks.Used(), ks.Recount())

@@ -13,23 +13,23 @@ type Keyspace struct {
 	Limits Limits
 	Fresh  uint32 // what is known about the accesses to a key that is new
 
-	dbs                 []*DB // as many as there were at the start, and more if there are keys of others
-	aside               *DB
-	bySlot              bool // see ExpireBySlot
-	timed               timedHashes
-	parked, parkedTimed bool // see parked.go
-	hooks               []*beforeWrite
-	observer            Observer // may be nil
-	opened              []opened
-	freed               []freed // in the order in which it was
-	backlog             []retainedBlocks
-	flushed             []*DB
-	spareList           *List  // the last one that was packed, for reuse; may be nil
-	newHoles            int    // see TakeHoles
-	newExpiries         int    // see TakeNewExpiries
-	tight               bool   // see SetTight
-	compacted           int    // how many databases the current pass of Compact has finished
-	moves               uint64 // counts what may move entries in memory
+	dbs         []*DB // as many as there were at the start, and more if there are keys of others
+	aside       *DB
+	bySlot      bool  // see ExpireBySlot
+	expiring    []int // see mayExpire
+	parked      bool  // see parked.go
+	hooks       []*beforeWrite
+	observer    Observer // may be nil
+	opened      []opened
+	freed       []freed // in the order in which it was
+	backlog     []retainedBlocks
+	flushed     []*DB
+	spareList   *List  // the last one that was packed, for reuse; may be nil
+	newHoles    int    // see TakeHoles
+	newExpiries int    // see TakeNewExpiries
+	tight       bool   // see SetTight
+	compacted   int    // how many databases the current pass of Compact has finished
+	moves       uint64 // counts what may move entries in memory
 }
 
 // beforeWrite is a hook. It is compared by address.
@@ -105,17 +105,6 @@ func (ks *Keyspace) place(i int) **DB {
 	return &ks.dbs[i]
 }
 
-// In what knows many keys the number of a database takes two bytes.
-
-func short(db int) uint16 { return uint16(min(db, MostDatabases)) }
-
-func long(db uint16) int {
-	if db == MostDatabases {
-		return Aside
-	}
-	return int(db)
-}
-
 // BeforeWrite installs a function that is called before any key of a slot of a database
 // changes, and returns a function that removes it, between commands. A snapshot uses it to save what it has not saved yet.
 //
@@ -189,7 +178,7 @@ func (ks *Keyspace) Add(db int, slot uint16, key []byte, v Value) *Entry {
 	d, e := ks.add(db, slot, key)
 	e.SetValue(v)
 	e.Spare |= openBit
-	ks.opened = append(ks.opened, opened{d, slot, 0, ks.moves, e, e.Key(), nil})
+	ks.opened = append(ks.opened, opened{d, slot, 0, ks.moves, e, e.Key(), nil, nil})
 	return e
 }
 
@@ -214,7 +203,7 @@ func (ks *Keyspace) AddCopy(db int, slot uint16, key []byte, v *Value) {
 	} else {
 		e.become(v.Clone())
 		d.noteLabels(e)
-		ks.noteTimed(d, slot, e)
+		ks.noteTimed(d, slot, e, nil)
 	}
 	d.charge(e, e.MemUsage())
 }
@@ -305,7 +294,9 @@ func (ks *Keyspace) SetExpire(db int, slot uint16, key []byte, at int64) {
 		e.Spare |= trailerBit
 		*e.trailer() = trailer{}
 	}
-	ks.newExpiries++
+	if ks.newExpiries++; d.due.n == 0 {
+		ks.mayExpire(db)
+	}
 	d.due.bySlot = ks.bySlot
 	d.setExpiryTime(e, at)
 	d.due.push(due{at: at, slot: slot, pos: uint32(i)})
@@ -351,13 +342,27 @@ func (ks *Keyspace) Expired(now int64) int {
 	return n
 }
 
-// NextExpiry returns the earliest expiry of all keys and fields in Unix milliseconds. One of a field that is gone since may still count.
+// EstimateExpired is like Expired, but looks only at a sample if there are many keys.
+func (ks *Keyspace) EstimateExpired(now int64) (n int) {
+	const sample = 4096
+	for _, d := range ks.all {
+		stride := d.due.n/sample + 1
+		for i := stride - 1; i < d.due.n && d.due.item(0).at <= now; i += stride {
+			if d.due.item(i).at <= now {
+				n += stride
+			}
+		}
+	}
+	return n
+}
+
+// NextExpiry returns the earliest expiry of all keys and fields in Unix milliseconds.
 func (ks *Keyspace) NextExpiry() (at int64, ok bool) {
 	if _, x := ks.firstDue(); x != nil {
 		at, ok = x.item(0).at, true
 	}
-	if len(ks.timed.heap) > 0 && (!ok || ks.timed.heap[0].at < at) {
-		return ks.timed.heap[0].at, true
+	if _, h := ks.firstTimed(); h != nil && (!ok || h.at < at) {
+		return h.at, true
 	}
 	return at, ok
 }
@@ -380,9 +385,6 @@ func (ks *Keyspace) Flush(db int) *DB {
 		*place = newAside()
 	}
 	ks.flushed = append(ks.flushed, old)
-	if len(ks.timed.heap) > 0 {
-		ks.sortTimed(nil)
-	}
 	return old
 }
 
@@ -393,14 +395,8 @@ func (ks *Keyspace) Swap(a, b int) {
 	}
 	ks.replacing(a)
 	ks.replacing(b)
-	other := map[uint16]uint16{short(a): short(b), short(b): short(a)}
-	if len(ks.timed.heap) > 0 {
-		ks.sortTimed(func(n *timedHash) {
-			if to, swapped := other[n.db]; swapped {
-				n.db = to
-			}
-		})
-	}
+	ks.mayExpire(a)
+	ks.mayExpire(b)
 	ks.place(max(a, b))
 	ks.dbs[a], ks.dbs[b] = ks.dbs[b], ks.dbs[a]
 }

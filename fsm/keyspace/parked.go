@@ -1,7 +1,6 @@
 package keyspace
 
 import (
-	"container/heap"
 	"math"
 )
 
@@ -31,9 +30,11 @@ func (ks *Keyspace) ParkExpired() {
 
 // ParkTimed parks the hash that NextTimed has just returned.
 func (ks *Keyspace) ParkTimed() {
-	ks.timed.heap[0].at = parkedAt
-	heap.Fix(&ks.timed.heap, 0)
-	ks.parked, ks.parkedTimed = true, true
+	db, top := ks.firstTimed()
+	d := ks.DB(db)
+	d.due.parked = append(d.due.parked, parkedKey{top.slot, keyBytes(top.key)})
+	d.timed.change(top, parkedAt)
+	ks.parked = true
 }
 
 // Unpark returns all parked keys and hashes to their places in the expiry index.
@@ -44,20 +45,20 @@ func (ks *Keyspace) Unpark() {
 	ks.parked = false
 	for _, d := range ks.all {
 		for _, k := range d.due.parked {
-			if i := d.slots[k.slot].Find(k.name); i >= 0 && d.slots[k.slot].At(i).expires() {
-				t := d.slots[k.slot].At(i).trailer()
-				d.due.change(t.position(), t.time())
+			if i := d.slots[k.slot].Find(k.name); i >= 0 {
+				d.unpark(d.slots[k.slot].At(i))
 			}
 		}
 		d.due.parked = nil
 	}
-	if !ks.parkedTimed {
-		return
+}
+
+func (d *DB) unpark(e *Entry) {
+	if e.expires() {
+		d.due.change(e.trailer().position(), e.ExpireAt())
 	}
-	ks.parkedTimed = false
-	ks.sortTimed(func(n *timedHash) {
-		if n.at == parkedAt {
-			n.at = ks.DB(long(n.db)).Find(n.slot, keyBytes(n.key)).Hash().NextExpiry()
-		}
-	})
+	// For an open entry, Settle does this.
+	if e.timedFields() > 0 && d.timed.has(e.Hash().big().due.noted) {
+		d.timed.change(e.Hash().big().due.noted, e.Hash().NextExpiry())
+	}
 }

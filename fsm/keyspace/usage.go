@@ -82,6 +82,7 @@ type opened struct {
 	entry *Entry
 	key   string
 	value unsafe.Pointer // of the value that it had, or nil
+	noted *timedHash     // see timed_hashes.go
 }
 
 // Modify announces that the entry of a key is about to be changed in place, or its value
@@ -104,6 +105,7 @@ func (ks *Keyspace) Overwrite(db int, slot uint16, e *Entry, b []byte) {
 	}
 	d := ks.DB(db)
 	before := e.MemUsage()
+	d.timed.remove(e.takeTimed())
 	ks.setString(d, e, b)
 	d.charge(e, e.MemUsage()-before)
 	d.noteLabels(e)
@@ -114,7 +116,7 @@ func (ks *Keyspace) open(d *DB, slot uint16, e *Entry) {
 	if e.Spare&openBit == 0 {
 		d.charge(e, -e.MemUsage())
 		e.Spare |= openBit
-		ks.opened = append(ks.opened, opened{d, slot, uint32(e.timedFields()), ks.moves, e, e.Key(), e.Value.p})
+		ks.opened = append(ks.opened, opened{d, slot, uint32(e.timedFields()), ks.moves, e, e.Key(), e.Value.p, e.takeTimed()})
 	}
 }
 
@@ -138,13 +140,14 @@ func (ks *Keyspace) settle() {
 		}
 		if e == nil || e.Spare&openBit == 0 {
 			ks.free(o.db, o.value)
+			o.db.timed.remove(o.noted)
 			continue
 		}
 		e.Spare &^= openBit
 		ks.bring(o.db, e, o.value)
 		o.db.charge(e, e.MemUsage())
 		o.db.noteLabels(e)
-		ks.noteTimed(o.db, o.slot, e)
+		ks.noteTimed(o.db, o.slot, e, o.noted)
 		ks.newExpiries += max(e.timedFields()-int(o.timed), 0)
 	}
 	if cap(ks.opened) > keepOpened {
@@ -158,13 +161,14 @@ func (ks *Keyspace) settle() {
 // keepOpened is the number of entries above which room for them isn't kept.
 const keepOpened = 1024
 
-// forget takes an entry that is about to be deleted out of the sum and the label index.
+// forget takes an entry that is about to be deleted out of the sum and the indexes.
 func (d *DB) forget(e *Entry) {
 	if d.labels != nil {
 		d.unindex(e.Key())
 	}
 	if e.Spare&openBit == 0 {
 		d.charge(e, -e.MemUsage())
+		d.timed.remove(e.takeTimed())
 	}
 }
 
@@ -209,8 +213,8 @@ func (ks *Keyspace) Volatile() int { return ks.VolatileAll() - ks.aside.Expires(
 // VolatileAll is Volatile with what lies aside.
 func (ks *Keyspace) VolatileAll() int {
 	n := 0
-	for _, d := range ks.all {
-		n += d.due.n
+	for _, db := range ks.expiring {
+		n += ks.DB(db).due.n
 	}
 	return n
 }
@@ -218,7 +222,8 @@ func (ks *Keyspace) VolatileAll() int {
 // VolatileAt returns one of the keys with an expiry, 0 <= i < VolatileAll, in no
 // particular order, and its database.
 func (ks *Keyspace) VolatileAt(i int) (db int, e *Entry) {
-	for db, d := range ks.all {
+	for _, db := range ks.expiring {
+		d := ks.DB(db)
 		if i < d.due.n {
 			return db, d.due.entry(d.due.item(i))
 		}

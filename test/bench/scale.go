@@ -96,7 +96,11 @@ func (r *scaleRun) run(ctx context.Context, phases []scalePhase) (err error) {
 			return err
 		}
 		r.phases = append(r.phases, &phaseResult{name: p.name})
-		if err := p.run(r, ctx); err != nil {
+		err := p.run(r, ctx)
+		for i := range r.cluster.Len() {
+			err = errors.Join(err, r.cluster.Node(i).Crashed())
+		}
+		if err != nil {
 			return fmt.Errorf("phase %s: %w\n%s", p.name, err, r.cluster.LogTails(10))
 		}
 	}
