@@ -5,7 +5,9 @@ package process
 // a collection affordable. A node under a light load then needs little more memory than its data.
 //
 // A fixed share of the data, which is what GOGC offers, is either wasteful under a light load or slow
-// under a heavy one.
+// under a heavy one. Passing the budget to the runtime as GOGC would stall clients: near its goal, the
+// runtime makes every allocation wait for the collector. The process therefore gives the runtime only
+// an upper limit, and starts collections itself, well before that.
 
 import (
 	"math"
@@ -37,6 +39,7 @@ type heapState struct {
 	allocated uint64 // Since the start.
 	live      uint64 // At the last collection.
 	work      uint64 // What a collection must scan, with objectBytes for each object.
+	objects   uint64 // Live objects and garbage.
 	pages     uint64 // Live objects, garbage, and free pages that are still resident.
 	held      uint64 // All memory of the runtime.
 }
@@ -52,7 +55,7 @@ func readHeap() heapState {
 	value := func(i int) uint64 { return samples[i].Value.Uint64() }
 	return heapState{
 		at: time.Now(), allocated: value(0), live: value(1), work: value(2) + objectBytes*value(3),
-		pages: value(4) + value(5), held: value(6) - value(7),
+		objects: value(4), pages: value(4) + value(5), held: value(6) - value(7),
 	}
 }
 
@@ -70,13 +73,19 @@ type garbageBudget struct {
 	bytes   uint64
 	percent int // As given to the runtime.
 	over    int // See returnAfter.
+	// early is a random part of the budget that stays unused. Followers allocate alike, and would
+	// otherwise all collect at the same time.
+	early float64
 }
 
-// adjust passes a new budget to the runtime, unless GOGC is set. That briefly stops all goroutines, so it
-// ignores small changes.
+// mostGarbage is the upper limit.
+func mostGarbage(live uint64) uint64 { return max(busyGarbage, live/2) }
+
+// adjust updates the budget, and passes the limit to the runtime unless GOGC is set. That briefly stops
+// all goroutines, so it ignores small changes.
 func (b *garbageBudget) adjust(now heapState) {
 	b.update(now)
-	if p := int(min(100*b.bytes/max(now.live, 1), 2000)); tuned() && (p > b.percent+b.percent/8 || p < b.percent-b.percent/8) {
+	if p := int(min(100*mostGarbage(now.live)/max(now.live, 1), 2000)); tuned() && (p > b.percent+b.percent/8 || p < b.percent-b.percent/8) {
 		debug.SetGCPercent(p)
 		b.percent = p
 	}
@@ -89,8 +98,14 @@ func (b *garbageBudget) update(now heapState) {
 		b.rate, b.last = max(float64(now.allocated-b.last.allocated)/elapsed.Seconds(), decayed), now
 	}
 	seconds := max(float64(now.work)/scannedPerSecond, 1)
-	least, most := max(leastGarbage, now.live/smallestShare), max(busyGarbage, now.live/2)
+	least, most := max(leastGarbage, now.live/smallestShare), mostGarbage(now.live)/4*3
 	b.bytes = min(max(uint64(b.rate*seconds), least), most)
+}
+
+// spent reports whether a collection is due before the next check, a second later. Under a very heavy
+// load, the runtime's own collections are frequent enough.
+func (b *garbageBudget) spent(now heapState) bool {
+	return tuned() && b.rate < float64(mostGarbage(now.live)/2) && now.objects+uint64(b.rate/2+b.early*float64(b.bytes)) > now.live+b.bytes
 }
 
 // exceeded is called once a second, and reports whether the heap has long had more pages than the budget

@@ -1,7 +1,9 @@
 package process
 
 import (
+	"math/rand/v2"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"time"
 
@@ -75,7 +77,7 @@ func ReturnMemory(l loader, stop <-chan struct{}) {
 		case <-stop:
 			return
 		case <-collected:
-			collected = afterCollection()
+			collected, budget.early = afterCollection(), rand.Float64()/4
 			budget.adjust(readHeap())
 			continue
 		case <-second:
@@ -87,6 +89,8 @@ func ReturnMemory(l loader, stop <-chan struct{}) {
 			returnProgram() // the collector has been all over it
 		} else if budget.exceeded(now) {
 			debug.FreeOSMemory()
+		} else if budget.spent(now) {
+			runtime.GC()
 		} else if h.quiet == startSeconds {
 			returnProgram()
 		}

@@ -40,11 +40,12 @@ func TestHeapWatch(t *testing.T) {
 
 // TestGarbageBudget runs several loads for a minute each. Sizes are in MiB.
 func TestGarbageBudget(t *testing.T) {
+	t.Setenv("GOGC", "")
 	var b garbageBudget
 	now := heapState{at: time.Now()}
 	for _, c := range []struct{ live, perSecond, want uint64 }{
-		{8, 1, 16}, {8, 50, 50}, {8, 900, 128},
-		{384, 900, 192}, {384, 10, 120}, {384, 1, 16}, {64 << 10, 0, 1 << 10},
+		{8, 1, 16}, {8, 50, 50}, {8, 900, 96},
+		{384, 900, 144}, {384, 10, 120}, {384, 1, 16}, {64 << 10, 0, 1 << 10},
 	} {
 		now.live, now.work = c.live<<20, c.live<<20
 		for range 60 {
@@ -53,6 +54,11 @@ func TestGarbageBudget(t *testing.T) {
 		}
 		if b.bytes>>20 != c.want {
 			t.Errorf("%+v: got %d", c, b.bytes>>20)
+		}
+		for garbage, want := range map[uint64]bool{0: false, b.bytes + 1: c.perSecond < 900} {
+			if now.objects = now.live + garbage; b.spent(now) != want {
+				t.Errorf("%+v: with %d bytes of garbage, spent is %v", c, garbage, !want)
+			}
 		}
 	}
 }
