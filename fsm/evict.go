@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -103,6 +104,9 @@ type Evictor struct {
 	pool   []candidate // the best last
 	policy Policy      // by which the pool is scored
 	rand   Rand
+	// ceiling is the usage that writes must not exceed. After the limit has been lowered, it follows the
+	// usage down to that. Zero means unknown.
+	ceiling int64
 }
 
 // candidate is a key, worth the more the higher its score is.
@@ -129,7 +133,17 @@ type Eviction struct {
 	Short bool
 	// Left says that other groups have better keys to evict for the rest.
 	Left bool
+	// Gradual means that the limit has been lowered far below the usage. Ops make up for what writes
+	// add, and commands need not wait for the rest.
+	Gradual bool
 }
+
+// EvictRounds limits the consecutive eviction-only entries that may delay waiting commands. Redis
+// also lets commands proceed after a while.
+const EvictRounds = 8
+
+// Reset must be called while there is no limit.
+func (v *Evictor) Reset() { v.ceiling = 0 }
 
 // Evict returns what makes room for growth bytes: nothing if there is room. It
 // changes nothing itself, and is meant for the entry that comes next. l is the machine's Limit for that growth,
@@ -140,8 +154,11 @@ func (v *Evictor) Evict(m *Machine, l *MemoryLimit, growth, now int64) (e Evicti
 	}
 	need := m.Used() + growth - l.Max
 	if need <= 0 {
+		v.ceiling = l.Max
 		return e
 	}
+	v.ceiling = cmp.Or(v.ceiling, m.Used())
+	excess, most := need, 1+100*l.Tenacity
 	candidates := m.candidates(l.Policy)
 	chosen := map[*keyspace.Entry]struct{}{}
 	byDB := make([][][]byte, m.ks.Databases())
@@ -151,7 +168,7 @@ func (v *Evictor) Evict(m *Machine, l *MemoryLimit, growth, now int64) (e Evicti
 		need -= k.Cost() + m.indexes.Cost(db, k.Key())
 	}
 	// Tenacity is the time that Redis spends at once; 10 is half a millisecond.
-	for most := 1 + 100*l.Tenacity; need > 0 && len(chosen) < min(candidates, most); {
+	for need > 0 && len(chosen) < min(candidates, most) && !e.Gradual {
 		db, k := v.next(m, l, now, chosen)
 		if k == nil {
 			if m.Transfer.strangers.Load() || m.leases.inUse() {
@@ -167,7 +184,10 @@ func (v *Evictor) Evict(m *Machine, l *MemoryLimit, growth, now int64) (e Evicti
 			}
 		}
 		take(db, k)
+		each := (excess - need) / int64(len(chosen))
+		e.Gradual = len(chosen) > most/4 && l.Max+need < v.ceiling && need > EvictRounds*int64(most)*each
 	}
+	v.ceiling = max(min(v.ceiling, l.Max+need), l.Max)
 	for db, keys := range byDB {
 		if len(keys) > 0 {
 			e.Ops = append(e.Ops, Op{Cmd: evictCommand, DB: db, Slot: -1, Args: append([][]byte{[]byte("DEL")}, keys...)})

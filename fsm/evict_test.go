@@ -289,3 +289,22 @@ func TestEvictsNoBetterThanOthers(t *testing.T) {
 		}
 	}
 }
+
+// TestGradualEviction lowers the limit. Commands need not wait, unless they have raised the usage again.
+func TestGradualEviction(t *testing.T) {
+	b := newEvictBench(t, MemoryLimit{})
+	for i := range 5000 {
+		b.do(fmt.Sprintf("SET key:%d value", i))
+	}
+	v, limit := NewEvictor(1), MemoryLimit{Max: b.m.Used() / 10, Policy: AllKeysRandom, Tenacity: 1}
+	for step, want := range []bool{true, true, false} {
+		e := v.Evict(b.m, &limit, 0, b.now)
+		if e.Gradual != want || (e.Keys > 100) == want {
+			t.Fatalf("step %d evicts %d keys; gradual: %v", step, e.Keys, e.Gradual)
+		}
+		b.apply(&Unit{Ops: e.Ops, Reply: &resp.Writer{Discard: true}})
+		for i := range 1 + 500*step {
+			b.do(fmt.Sprintf("SET new:%d value", i))
+		}
+	}
+}

@@ -111,8 +111,8 @@ func (p SnapshotPart) admit(accept func(Requirement) error) error {
 
 // addSlot records the objects in one slot of a file. The caller holds the shard's read lock.
 func (rs *requirements) addSlot(s *Snapshot, slot uint16) {
-	for db := range s.dbs {
-		count, at := s.entries(db, slot)
+	for n, db := range s.filled {
+		count, at := s.entries(n, slot)
 		for i := range count {
 			e := at(i)
 			if e.Kind() != keyspace.KindObject || s.omitted[watchedKey{db, e.Key()}] {

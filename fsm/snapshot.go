@@ -48,10 +48,11 @@ type Snapshot struct {
 
 	dbs      []*keyspace.DB // the last one is aside, if that is to be written
 	aside    *keyspace.DB   // see keyspace.Aside
+	filled   []int          // the positions in dbs of those that had keys; there may be thousands of others
 	walker   rdb.Encoder
 	still    bool                 // see Still
 	next     int                  // slots below it are written
-	db, pos  int                  // the next entry of that slot
+	db, pos  int                  // the next entry of that slot; db is a position in filled
 	pending  map[uint16]*slotCopy // slots the applier has saved
 	finished []*slotCopy          // taken from pending; closing their views needs the lock for writing
 	ks       *keyspace.Keyspace
@@ -101,6 +102,11 @@ func (m *Machine) openSnapshot() *Snapshot {
 		s.dbs = append(s.dbs, m.ks.DB(i))
 	}
 	s.dbs = append(s.dbs, s.aside)
+	for n, db := range s.dbs {
+		if db.Len() > 0 {
+			s.filled = append(s.filled, n)
+		}
+	}
 	unhook := m.ks.BeforeWrite(s.save)
 	s.ks, s.guard, s.remove = m.ks, &m.snapshots, func() {
 		s.closeViews()
@@ -159,7 +165,7 @@ const (
 // slotCopy is a slot as it was: a view of each database. What hasn't changed yet they share
 // with the keyspace, so that the lock is needed to look at it.
 type slotCopy struct {
-	views []*keyspace.SlotView
+	views []*keyspace.SlotView // of the databases in Snapshot.filled
 	bytes int
 }
 
@@ -274,9 +280,9 @@ func (s *Snapshot) batchFull() bool { return s.walker.Len() >= knob.SnapshotBatc
 // entries in their order in memory, which loading them restores.
 func (s *Snapshot) walkSlot() {
 	slot := uint16(s.next)
-	for ; s.db < len(s.dbs) && s.has(slot); s.db, s.pos = s.db+1, 0 {
+	for ; s.db < len(s.filled) && s.has(slot); s.db, s.pos = s.db+1, 0 {
 		for count, at := s.entries(s.db, slot); s.pos < count; {
-			s.encode(s.db, at(s.pos))
+			s.encode(s.filled[s.db], at(s.pos))
 			if s.pos++; s.large != nil || s.batchFull() {
 				return
 			}
@@ -311,16 +317,16 @@ func (s *Snapshot) writePiece(l *largeKey) (more bool) {
 	return false
 }
 
-// entries returns how many entries a slot of database n has in the snapshot, and where each is.
+// entries returns how many entries a slot of database filled[n] has in the snapshot, and where each is.
 func (s *Snapshot) entries(n int, slot uint16) (count int, at func(int) *keyspace.Entry) {
 	if c, saved := s.pending[slot]; saved {
 		return c.views[n].Len(), c.views[n].At
 	}
 	// After an abort, the database may have been freed. Most slots are empty, and at would allocate.
-	if s.err != nil || s.dbs[n].Slot(slot).Len() == 0 {
+	if s.err != nil || s.dbs[s.filled[n]].Slot(slot).Len() == 0 {
 		return 0, nil
 	}
-	dict := s.dbs[n].Slot(slot)
+	dict := s.dbs[s.filled[n]].Slot(slot)
 	return dict.Len(), dict.At
 }
 
@@ -370,15 +376,15 @@ func (s *Snapshot) save(db *keyspace.DB, slot uint16, w keyspace.Written) {
 
 // view returns the saved state of a slot that is about to change, or nil if it is not needed.
 func (s *Snapshot) view(db *keyspace.DB, slot uint16) *keyspace.SlotView {
-	n := slices.Index(s.dbs, db)
+	n := slices.IndexFunc(s.filled, func(n int) bool { return s.dbs[n] == db })
 	if int(slot) < s.next || n < 0 || !s.has(slot) || planted.On(planted.SnapshotSeesLater) {
 		return nil
 	}
 	c := s.pending[slot]
 	if c == nil {
-		c = &slotCopy{views: make([]*keyspace.SlotView, len(s.dbs))}
-		for i, other := range s.dbs {
-			v, bytes := other.ViewSlot(slot)
+		c = &slotCopy{views: make([]*keyspace.SlotView, len(s.filled))}
+		for i, other := range s.filled {
+			v, bytes := s.dbs[other].ViewSlot(slot)
 			c.views[i] = v
 			c.bytes += bytes
 		}

@@ -77,15 +77,14 @@ type dbSize struct{ keys, expires int }
 func (m *Machine) BeginFile(f File) *Snapshot {
 	s := m.openSnapshot()
 	s.file, s.used, s.usage, s.origin = f, m.Used(), m.usageAt(f.Now, false), Origin{Index: m.index, Time: m.now}
-	s.dbs = s.dbs[:m.ks.Databases()] // what lies aside is nobody else's
-	for _, db := range s.dbs {
+	for _, db := range s.dbs[:m.ks.Databases()] {
 		s.sizes = append(s.sizes, dbSize{db.Len(), db.Expires()})
 		if f.Progress != nil {
 			f.Progress.Total.Add(int64(db.Len()))
 		}
 	}
-	if f.Hidden {
-		s.dbs = append(s.dbs, s.aside)
+	if !f.Hidden {
+		s.filled = slices.DeleteFunc(s.filled, func(n int) bool { return s.dbs[n] == s.aside })
 	}
 	for i := range m.ks.Databases() {
 		s.timed = s.timed || m.ks.Timed(i) > 0

@@ -29,8 +29,9 @@ type Eviction struct {
 	since time.Time     // when the limit was exceeded; zero while it is not
 	total time.Duration // duration of earlier periods above the limit
 
-	can   atomic.Bool // there are keys that the policy may evict
-	rests atomic.Bool // evictLoop is checking only once a second
+	can     atomic.Bool // there are keys that the policy may evict
+	gradual atomic.Bool // see fsm.Eviction
+	rests   atomic.Bool // evictLoop is checking only once a second
 
 	// For shards that share the limit; see node/internal/placement/maxmemory.go.
 	scout   *fsm.Evictor            // owned by evictLoop
@@ -43,10 +44,6 @@ type Eviction struct {
 // The primary keeps the shard within its share of maxmemory (fsm.Machine.Limit). The proposer sees
 // the state on which an entry will run, and puts the necessary evictions before the entry's
 // commands. See fsm/evict.go.
-
-// evictRounds limits the consecutive eviction-only entries that may delay waiting commands. Redis
-// also lets commands proceed after a while.
-const evictRounds = 8
 
 // unhelpedFor is how long a shard evicts alone after the other shards have failed to free memory.
 const unhelpedFor = time.Second
@@ -63,6 +60,7 @@ type typical struct {
 func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bool) {
 	if !ev.Bounded() || ev.state.paused() {
 		ev.rounds = 0
+		ev.evictor.Reset()
 		return nil, false
 	}
 	start := time.Now()
@@ -71,7 +69,7 @@ func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bo
 		grows, waited = ev.state.machine.Limit(0).Ahead, false
 	}
 	limit := ev.state.machine.Limit(grows)
-	if ev.rounds >= evictRounds && (limit.Others > 0 || limit.Least > 0) {
+	if ev.rounds >= fsm.EvictRounds && (limit.Others > 0 || limit.Least > 0) {
 		ev.unhelped = start
 	}
 	if start.Sub(ev.unhelped) < unhelpedFor {
@@ -79,7 +77,8 @@ func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bo
 	}
 	e := ev.evictor.Evict(ev.state.machine, &limit, grows, now)
 	ev.evicted.Add(int64(e.Keys))
-	if e.Left && waited && ev.rounds < evictRounds {
+	ev.gradual.Store(e.Gradual)
+	if e.Left && waited && ev.rounds < fsm.EvictRounds {
 		ev.rounds++
 		return e.Ops, true
 	}
@@ -95,10 +94,13 @@ func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bo
 		w, watched = reqs[0].unit.Watched()
 	}
 	switch {
-	case !watched && !e.Short:
+	case !watched && (!e.Short || e.Gradual):
 		ev.rounds = 0
 		return e.Ops, false
-	case ev.rounds < evictRounds:
+	case e.Gradual && ev.rounds > 0: // The previous entry has evicted for the transaction.
+		ev.rounds = 0
+		return nil, false
+	case ev.rounds < fsm.EvictRounds:
 		ev.rounds++
 		return e.Ops, true
 	}
@@ -145,12 +147,15 @@ func (ev *Eviction) evictLoop(stopped <-chan struct{}) {
 		case <-ev.wake:
 		}
 		ev.rests.Store(false)
-		for ev.overLimit() && ev.primary.Serving() != 0 && !ev.state.paused() {
+		for p := newPacer(ev.state.clients, awaitedWork); ev.overLimit() && ev.primary.Serving() != 0 && !ev.state.paused(); {
 			// After an error (lost leadership or overload), the next tick retries. If no key was
 			// evicted, other shards have better candidates.
 			before := ev.evicted.Load()
 			if ev.primary.propose(&fsm.Unit{}) != nil || ev.evicted.Load() == before {
 				break
+			}
+			if ev.gradual.Load() { // Otherwise, writes may be waiting for the memory.
+				p.rest()
 			}
 		}
 	}

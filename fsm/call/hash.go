@@ -26,11 +26,11 @@ func (c *ReadCall) LiveHash(h *keyspace.Hash) LiveHash {
 
 // allExpired reports whether all fields have expired, in which case the key counts as missing.
 func (l *LiveHash) allExpired() bool {
-	if !l.hasExpired || l.Volatile() < l.Hash.Len() {
+	if !l.hasExpired || !l.AllDue(l.c.Now()) {
 		return false
 	}
-	n, last := l.CountDue(l.c.Now())
-	return n == l.Hash.Len() && l.c.Expired(last)
+	_, last := l.CountDue(l.c.Now())
+	return l.c.Expired(last)
 }
 
 // Len returns the number of fields.

@@ -24,8 +24,8 @@ import (
 type fieldExpiry struct {
 	fields int // that expire
 	heap   fieldHeap
-	noted  *timedHash // see timed_hashes.go
-	living int        // where AllDue has last found a field that had not expired
+	noted  *timedHash   // see timed_hashes.go
+	living atomic.Int64 // where AllDue has last found a field that had not expired
 
 	latest  int64 // none expires after that
 	putOff  bool  // the heap may have a field at an earlier time than the one that it has
@@ -320,17 +320,17 @@ func (h *Hash) Living(now int64) *Hash {
 	}
 }
 
-// AllDue reports whether all fields have expired by now. It needs exclusive access to the hash.
+// AllDue reports whether all fields have expired by now. Reads may call it concurrently.
 func (h *Hash) AllDue(now int64) bool {
 	if h.Volatile() < h.Len() || h.Len() == 0 {
 		return h.Len() == 0
 	}
 	t := h.big()
-	for left := t.Len(); left > 0 && t.due.latest > now; left-- {
-		if t.due.living %= t.Len(); t.At(t.due.living).expireAt() > now {
+	for i, left := int(t.due.living.Load()), t.Len(); left > 0 && t.due.latest > now; i, left = i+1, left-1 {
+		if i %= t.Len(); t.At(i).expireAt() > now {
+			t.due.living.Store(int64(i))
 			return false
 		}
-		t.due.living++
 	}
 	return true
 }
