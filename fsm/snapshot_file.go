@@ -123,8 +123,11 @@ func (s *Snapshot) Slots() *SlotSet { return s.slots }
 
 // leaveOut takes a slot out of what is to be written.
 func (s *Snapshot) leaveOut(slot uint16) {
-	for n := range s.sizes {
-		count, at := s.entries(n, slot)
+	for position, n := range s.filled {
+		if s.dbs[n] == s.aside {
+			continue // It is not counted.
+		}
+		count, at := s.entries(position, slot)
 		size := &s.sizes[n]
 		for i := range count {
 			if e := at(i); s.omitted[watchedKey{n, e.Key()}] {
