@@ -104,8 +104,8 @@ type Evictor struct {
 	pool   []candidate // the best last
 	policy Policy      // by which the pool is scored
 	rand   Rand
-	// ceiling is the usage that writes must not exceed. After the limit has been lowered, it follows the
-	// usage down to that. Zero means unknown.
+	// ceiling is the limit or, after that has been lowered, the lowest usage since. Any usage above it
+	// comes from writes. Zero means unknown.
 	ceiling int64
 }
 
@@ -136,10 +136,12 @@ type Eviction struct {
 	// Gradual means that the limit has been lowered far below the usage. Ops make up for what writes
 	// add, and commands need not wait for the rest.
 	Gradual bool
+	// Usage is the expected memory after Ops and the growth, if Short is set.
+	Usage int64
 }
 
-// EvictRounds limits the consecutive eviction-only entries that may delay waiting commands. Redis
-// also lets commands proceed after a while.
+// EvictRounds limits the consecutive eviction-only entries that may delay waiting commands, unless
+// the usage keeps rising. Redis also lets commands proceed after a while.
 const EvictRounds = 8
 
 // Reset must be called while there is no limit.
@@ -193,7 +195,7 @@ func (v *Evictor) Evict(m *Machine, l *MemoryLimit, growth, now int64) (e Evicti
 			e.Ops = append(e.Ops, Op{Cmd: evictCommand, DB: db, Slot: -1, Args: append([][]byte{[]byte("DEL")}, keys...)})
 		}
 	}
-	e.Keys = len(chosen)
+	e.Keys, e.Usage = len(chosen), l.Max+need
 	e.Short = need > 0 && e.Keys < candidates && !e.Left
 	e.Left = e.Left || l.Others > 0
 	if !e.Short && need > 0 && !l.Elsewhere {

@@ -23,7 +23,11 @@ type Eviction struct {
 
 	evictor *fsm.Evictor // owned by proposeLoop
 	rounds  int          // consecutive entries that only evicted; owned by proposeLoop
-	wake    chan struct{}
+	// These are owned by proposeLoop too.
+	admitted int64 // the usage at which commands last ran without enough room; 0 if they had it
+	previous int64 // the usage before the last entry
+
+	wake chan struct{}
 
 	mu    sync.Mutex
 	since time.Time     // when the limit was exceeded; zero while it is not
@@ -45,6 +49,9 @@ type Eviction struct {
 // the state on which an entry will run, and puts the necessary evictions before the entry's
 // commands. See fsm/evict.go.
 
+// catchUpTenacity replaces a lower maxmemory-eviction-tenacity that cannot keep up with the writes.
+const catchUpTenacity = 10
+
 // unhelpedFor is how long a shard evicts alone after the other shards have failed to free memory.
 const unhelpedFor = time.Second
 
@@ -59,7 +66,7 @@ type typical struct {
 // whether they must be alone in it. The caller holds the shard's lock for reading.
 func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bool) {
 	if !ev.Bounded() || ev.state.paused() {
-		ev.rounds = 0
+		ev.rounds, ev.admitted = 0, 0
 		ev.evictor.Reset()
 		return nil, false
 	}
@@ -75,6 +82,9 @@ func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bo
 	if start.Sub(ev.unhelped) < unhelpedFor {
 		limit.Alone()
 	}
+	if ev.rounds > fsm.EvictRounds {
+		limit.Tenacity = max(limit.Tenacity, catchUpTenacity)
+	}
 	e := ev.evictor.Evict(ev.state.machine, &limit, grows, now)
 	ev.evicted.Add(int64(e.Keys))
 	ev.gradual.Store(e.Gradual)
@@ -83,33 +93,40 @@ func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bo
 		return e.Ops, true
 	}
 	if e.Keys == 0 {
-		ev.rounds = 0
+		ev.rounds, ev.admitted = 0, 0
 		return e.Ops, false
 	}
 	ev.latency.since(start, EvictionCycle)
 	// A watched key may be among those evicted, so decide the transaction after the eviction.
-	var w *fsm.Watch
 	watched := false
 	if len(reqs) > 0 && reqs[0].from == 0 {
-		w, watched = reqs[0].unit.Watched()
+		_, watched = reqs[0].unit.Watched()
 	}
-	switch {
-	case !watched && (!e.Short || e.Gradual):
-		ev.rounds = 0
-		return e.Ops, false
-	case e.Gradual && ev.rounds > 0: // The previous entry has evicted for the transaction.
-		ev.rounds = 0
-		return nil, false
-	case ev.rounds < fsm.EvictRounds:
+	if ev.delays(&e, watched) {
 		ev.rounds++
 		return e.Ops, true
 	}
-	ev.rounds = 0
+	if ev.rounds, ev.admitted = 0, 0; e.Short {
+		ev.admitted = e.Usage
+	}
 	if watched {
-		w.Break()
 		return nil, false
 	}
 	return e.Ops, false
+}
+
+// delays reports whether commands must wait for an eviction. They may run once without enough room, so
+// that one huge value does not block them for long. After that, they wait until the usage has fallen.
+func (ev *Eviction) delays(e *fsm.Eviction, watched bool) bool {
+	used := ev.state.machine.Used()
+	advances := used < ev.previous
+	switch ev.previous = used; {
+	case e.Gradual:
+		return watched && ev.rounds == 0
+	case !e.Short:
+		return watched && (ev.rounds < fsm.EvictRounds || advances)
+	}
+	return ev.rounds < fsm.EvictRounds || ev.admitted > 0 && e.Usage > ev.admitted && advances
 }
 
 // growth estimates how many bytes an entry's commands add, except for the last one. Redis checks
@@ -244,9 +261,9 @@ func (ev *Eviction) resetStats() {
 }
 
 // Short reports whether more memory is used than allowed and something can be
-// evicted.
+// evicted, unless that happens gradually.
 func (ev *Eviction) Short() bool {
-	return ev.Bounded() && ev.state.usable(func(m *fsm.Machine) bool {
+	return ev.Bounded() && !ev.gradual.Load() && ev.state.usable(func(m *fsm.Machine) bool {
 		limit := m.Limit(0)
 		return m.Used() > limit.Max && m.CanEvict(&limit)
 	})

@@ -149,6 +149,7 @@ func (su *Startup) changesLocked() (of *fsm.Stats, n int64) {
 func (su *Startup) beforeApply(index uint64) {
 	if !su.pastLog && index > su.replayTo {
 		su.pastLog, su.logChanges = true, su.state.stats.Changes.Load()
+		su.replayed.Store(true) // Under load, the queue of entries may never be empty.
 	}
 }
 

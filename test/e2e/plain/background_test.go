@@ -52,3 +52,18 @@ func TestSavePointsTakeTurns(t *testing.T) {
 		return err
 	})
 }
+
+// TestEvictionKeepsUp sends commands that each add more keys than the usual rounds of eviction remove.
+func TestEvictionKeepsUp(t *testing.T) {
+	t.Parallel()
+	const limit = 4 << 20
+	addr := e2e.StartStandalone(t, "--maxmemory", strconv.Itoa(limit), "--maxmemory-policy", "allkeys-lru",
+		"--maxmemory-eviction-tenacity", "1").Addr(0)
+	conn := e2e.Dial(t, addr, e2e.Timeout)
+	for i := range 50 {
+		e2e.Do(t, conn, "EVAL", "for i = 1, 5000 do redis.call('SET', ARGV[1] .. i, 'v') end return 1", "0", fmt.Sprint(i, ":"))
+	}
+	if used := e2e.InfoNumber(t, addr, "memory", "used_memory"); used > limit*3/2 {
+		t.Errorf("%d bytes are used with a limit of %d", used, limit)
+	}
+}
