@@ -342,8 +342,8 @@ func (s *Snapshot) taken(slot uint16) {
 // closeViews frees what the finished slots have retained. It needs the machine alone.
 func (s *Snapshot) closeViews() {
 	for _, c := range s.finished {
-		for _, v := range c.views {
-			s.ks.CloseView(v)
+		for i, v := range c.views {
+			s.ks.CloseView(s.dbs[s.filled[i]], v)
 		}
 	}
 	s.finished = nil

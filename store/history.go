@@ -127,7 +127,7 @@ func (s *Saved) Copy(w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(Pace(w, nil, s.g), needed{r, s})
+	_, err = io.Copy(Pace(w, s.g), needed{r, s})
 	return errors.Join(err, r.Close())
 }
 

@@ -117,8 +117,11 @@ type pacedWriter struct {
 }
 
 // Pace returns a writer for a snapshot of groups that gives way to their clients, unless a log is
-// becoming too long, memory is short, or urgent returns true. urgent may be nil.
-func Pace(w io.Writer, urgent func() bool, groups ...*Group) io.Writer {
+// becoming too long or memory is short.
+func Pace(w io.Writer, groups ...*Group) io.Writer { return PaceUnless(w, nil, groups...) }
+
+// PaceUnless is like Pace, but also writes at full speed while urgent, which may be nil, returns true.
+func PaceUnless(w io.Writer, urgent func() bool, groups ...*Group) io.Writer {
 	return pacedWriter{w, groups, urgent, newPacer(shardClients(groups), deferrableWork)}
 }
 

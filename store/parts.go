@@ -28,7 +28,7 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 		region: &g.Region, follows: wakeChannel(), clients: shardClients{g},
 	}
 	state, waiters := &g.shardState, machine.Waiting.Waiters()
-	pace := func(w io.Writer) io.Writer { return Pace(w, nil, g) }
+	pace := func(w io.Writer) io.Writer { return Pace(w, g) }
 
 	g.flight.landed = wakeChannel()
 	g.gate.turn = make(chan struct{}, 1)

@@ -346,7 +346,7 @@ func keepView(ks *Keyspace, slot uint16) (v *SlotView, unhook func()) {
 	v, _ = ks.DB(0).ViewSlot(slot)
 	return v, ks.BeforeWrite(func(d *DB, s uint16, w Written) {
 		switch {
-		case d != v.db || s != slot:
+		case d.mem != v.mem || s != slot:
 		case w.Value != nil:
 			v.Part(w.Value)
 		case w.Entry != nil:

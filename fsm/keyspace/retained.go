@@ -51,13 +51,12 @@ func (d *DB) openView(v *SlotView) {
 	d.views[v.slot] = append(d.views[v.slot], v)
 }
 
-// CloseView ends a view at the next Settle. It needs exclusive access to the keyspace. Removing the last
+// CloseView ends a view of d at the next Settle. It needs exclusive access to the keyspace. Removing the last
 // hook closes all views.
-func (ks *Keyspace) CloseView(v *SlotView) {
+func (ks *Keyspace) CloseView(d *DB, v *SlotView) {
 	if v == emptyView {
 		return
 	}
-	d := v.db
 	if d.views[v.slot] = slices.DeleteFunc(d.views[v.slot], func(o *SlotView) bool { return o == v }); len(d.views[v.slot]) == 0 {
 		delete(d.views, v.slot)
 	}
@@ -70,7 +69,7 @@ func (ks *Keyspace) closeAllViews() {
 	for _, d := range ks.all {
 		for slot := range d.views { // The order affects only addresses.
 			for len(d.views[slot]) > 0 {
-				ks.CloseView(d.views[slot][0])
+				ks.CloseView(d, d.views[slot][0])
 			}
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"math/bits"
 	"slices"
 	"unsafe"
+
+	"github.com/quorate/quorate/internal/slab"
 )
 
 // SlotView is what a hash slot of a database was like at a moment: its entries in their
@@ -13,7 +15,7 @@ type SlotView struct {
 	of       *Dense[Entry]
 	n        int
 	runs     []keptRun
-	db       *DB
+	mem      *slab.Arena // Keeps the blocks of a flushed database alive.
 	slot     uint16
 	retained []unsafe.Pointer // See retained.go.
 	moved    map[string]int   // The original positions of the entries that have moved, by key.
@@ -44,7 +46,7 @@ func (db *DB) ViewSlot(slot uint16) (v *SlotView, bytes int) {
 		return emptyView, 0
 	}
 	d := &db.slots[slot]
-	v = &SlotView{of: d, n: d.Len(), runs: make([]keptRun, (d.Len()+runLength-1)/runLength), db: db, slot: slot}
+	v = &SlotView{of: d, n: d.Len(), runs: make([]keptRun, (d.Len()+runLength-1)/runLength), mem: db.mem, slot: slot}
 	db.openView(v)
 	return v, int(unsafe.Sizeof(*v)) + len(v.runs)*int(unsafe.Sizeof(keptRun{}))
 }

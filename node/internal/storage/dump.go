@@ -122,7 +122,7 @@ func (fl *Files) Dump(w io.Writer, file fsm.File, begin func(LogPosition), all f
 	if len(groups) == 0 {
 		file.Now = time.Now().UnixMilli()
 	}
-	return fsm.WriteFile(store.Pace(w, file.Urgent, groups...), file, parts, fetched...)
+	return fsm.WriteFile(store.PaceUnless(w, file.Urgent, groups...), file, parts, fetched...)
 }
 
 // LogPosition identifies the state of a shard that a file contains.

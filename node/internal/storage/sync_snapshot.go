@@ -111,7 +111,7 @@ func (fl *Files) snapshotFile(kind fsm.File, parts []fsm.SnapshotPart) (file io.
 	if err := os.Remove(f.Name()); err != nil {
 		return nil, 0, err
 	}
-	w := store.Pace(untilCanceled{gradual.NewWriter(f), kind.Canceled}, kind.Urgent, slices.Collect(maps.Values(fl.n.Groups()))...)
+	w := store.PaceUnless(untilCanceled{gradual.NewWriter(f), kind.Canceled}, kind.Urgent, slices.Collect(maps.Values(fl.n.Groups()))...)
 	if err := fsm.WriteFile(w, kind, parts); err != nil {
 		return nil, 0, err
 	}
