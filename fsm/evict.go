@@ -86,6 +86,15 @@ func (o *Op) Growth() (bytes int64) {
 // CanEvict reports whether there is a key that the policy may evict.
 func (m *Machine) CanEvict(l *MemoryLimit) bool { return m.candidates(l.Policy) > 0 }
 
+// Evictable estimates the bytes of the keys that the policy may evict, as if all keys had the same size.
+func (m *Machine) Evictable(l *MemoryLimit) int64 {
+	keys := int64(m.candidates(l.Policy))
+	if keys == 0 {
+		return 0
+	}
+	return keys * ((m.Used()-StartupMemory)/int64(m.ks.Len()) + 1)
+}
+
 // candidates returns the number of keys that a policy may evict.
 func (m *Machine) candidates(p Policy) int {
 	switch {

@@ -24,7 +24,7 @@ type Eviction struct {
 	evictor *fsm.Evictor // owned by proposeLoop
 	rounds  int          // consecutive entries that only evicted; owned by proposeLoop
 	// These are owned by proposeLoop too.
-	admitted int64 // the usage at which commands last ran without enough room; 0 if they had it
+	backlog  evictionBacklog
 	previous int64 // the usage before the last entry
 
 	wake chan struct{}
@@ -33,9 +33,9 @@ type Eviction struct {
 	since time.Time     // when the limit was exceeded; zero while it is not
 	total time.Duration // duration of earlier periods above the limit
 
-	can     atomic.Bool // there are keys that the policy may evict
-	gradual atomic.Bool // see fsm.Eviction
-	rests   atomic.Bool // evictLoop is checking only once a second
+	evictable atomic.Int64 // see Evictable
+	gradual   atomic.Bool  // see fsm.Eviction
+	rests     atomic.Bool  // evictLoop is checking only once a second
 
 	// For shards that share the limit; see node/internal/placement/maxmemory.go.
 	scout   *fsm.Evictor            // owned by evictLoop
@@ -66,7 +66,7 @@ type typical struct {
 // whether they must be alone in it. The caller holds the shard's lock for reading.
 func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bool) {
 	if !ev.Bounded() || ev.state.paused() {
-		ev.rounds, ev.admitted = 0, 0
+		ev.rounds, ev.backlog = 0, evictionBacklog{}
 		ev.evictor.Reset()
 		return nil, false
 	}
@@ -93,7 +93,7 @@ func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bo
 		return e.Ops, true
 	}
 	if e.Keys == 0 {
-		ev.rounds, ev.admitted = 0, 0
+		ev.rounds, ev.backlog = 0, evictionBacklog{}
 		return e.Ops, false
 	}
 	ev.latency.since(start, EvictionCycle)
@@ -106,17 +106,15 @@ func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bo
 		ev.rounds++
 		return e.Ops, true
 	}
-	if ev.rounds, ev.admitted = 0, 0; e.Short {
-		ev.admitted = e.Usage
-	}
+	ev.rounds = 0
+	ev.backlog.admit(&e)
 	if watched {
 		return nil, false
 	}
 	return e.Ops, false
 }
 
-// delays reports whether commands must wait for an eviction. They may run once without enough room, so
-// that one huge value does not block them for long. After that, they wait until the usage has fallen.
+// delays reports whether commands must wait for an eviction.
 func (ev *Eviction) delays(e *fsm.Eviction, watched bool) bool {
 	used := ev.state.machine.Used()
 	advances := used < ev.previous
@@ -126,7 +124,7 @@ func (ev *Eviction) delays(e *fsm.Eviction, watched bool) bool {
 	case !e.Short:
 		return watched && (ev.rounds < fsm.EvictRounds || advances)
 	}
-	return ev.rounds < fsm.EvictRounds || ev.admitted > 0 && e.Usage > ev.admitted && advances
+	return ev.rounds < fsm.EvictRounds || advances && ev.backlog.delays(e, ev.rounds)
 }
 
 // growth estimates how many bytes an entry's commands add, except for the last one. Redis checks
@@ -297,14 +295,17 @@ func (ev *Eviction) account(m *fsm.Machine) {
 			ev.onGrowth()
 		}
 	}
-	ev.can.Store(m.CanEvict(ev.limits.Load()))
+	ev.evictable.Store(m.Evictable(ev.limits.Load()))
 }
 
 // UsedMemory returns the estimated size of this replica's data in bytes. It never blocks.
 func (ev *Eviction) UsedMemory() int64 { return ev.used.Load() }
 
 // CanEvict reports whether this replica has keys that maxmemory-policy may evict. It never blocks.
-func (ev *Eviction) CanEvict() bool { return ev.can.Load() }
+func (ev *Eviction) CanEvict() bool { return ev.Evictable() > 0 }
+
+// Evictable estimates the bytes of those keys. It never blocks.
+func (ev *Eviction) Evictable() int64 { return ev.evictable.Load() }
 
 // MakeRoom evicts once, as before a write, if this replica leads. Redis does it
 // before reads, too.

@@ -13,7 +13,7 @@ import (
 
 // inCircles is how many types of a package are in a circle: each has a field by which it reaches all others, and is reached by them.
 var inCircles = map[string]int{
-	"admin": 4, "aof": 2, "fsm": 13, "fsm/keyspace": 7, "fsm/lua": 4, "fsm/lua/lualib": 3,
+	"admin": 4, "aof": 2, "fsm": 13, "fsm/keyspace": 5, "fsm/lua": 4, "fsm/lua/lualib": 3,
 	"node/forward": 5, "node/lending": 2, "transport": 7, "transport/peer": 11, "transport/peer/simnet": 5,
 }
 

@@ -25,7 +25,7 @@ func TestMigratedSlotWithOmittedKeys(t *testing.T) {
 	}
 	var all fsm.SlotSet
 	all.Add(0, hashslot.Count-1)
-	b := &bringing{dir: t.TempDir(), at: 1}
+	b := &bringing{show: newProgress(nil), dir: t.TempDir(), at: 1}
 	for _, s := range []*moment.State{{Group: 1, Machine: m, Sealed: &all}, {Group: 2, Machine: m}} {
 		if err := b.write(s); err != nil {
 			t.Fatal(err)

@@ -83,6 +83,18 @@ func (mem *Memory) holds(without uint32) (bytes int64, evictable bool) {
 	return bytes, evictable
 }
 
+// othersCanFree reports whether the other local replicas can evict about as much as the node's excess.
+// If any evictable key were enough, shards would keep accepting writes by relying on each other.
+func (mem *Memory) othersCanFree(group uint32, excess, limit int64) bool {
+	const toleranceShare = 16 // The sizes are estimates.
+	for id, g := range mem.n.Groups() {
+		if id != group {
+			excess -= g.Eviction.Evictable()
+		}
+	}
+	return excess <= limit/toleranceShare
+}
+
 // Uncounted returns the memory that is exempt from the limit. In plain mode, the fixed overhead of
 // a shard counts only once, so that the number of shards does not affect capacity.
 func (mem *Memory) Uncounted() int64 {
@@ -103,7 +115,7 @@ func (mem *Memory) ShareMemory(group uint32) func(l fsm.MemoryLimit, used, growt
 		var rivals int64
 		rivals, l.Least = mem.rivals(group)
 		l.Max, l.Others = shareOf(limit, used, others+used, growth, rivals)
-		if l.Elsewhere = evictable; evictable {
+		if l.Elsewhere = evictable && mem.othersCanFree(group, others+used-limit, limit); evictable {
 			l.Ahead = limit / marginShare
 		}
 		if l.Others > 0 || growth > 0 && others+used+growth > limit {
