@@ -214,3 +214,23 @@ func TestMemoryKeepsMeaning(t *testing.T) {
 	set("timeout", false)
 	set("maxmemory", true)
 }
+
+// TestShardsDoNotRelyOnTinyKeys gives each shard a few evictable keys, which cannot cover a large excess.
+func TestShardsDoNotRelyOnTinyKeys(t *testing.T) {
+	const limit = emptyGroups + limitRoom
+	c := limited(t, fsm.VolatileLRU, func(int) int64 { return limit })
+	for i := range 20 {
+		c.wait("a write is answered", func() bool {
+			_, err := c.do("SET", fmt.Sprint("k", i), "v", "EX", "3600")
+			return err == nil
+		})
+	}
+	share := c.nodes[0].Memory.ShareMemory(c.nodes[0].Router.GroupOf([]byte("k")).ID())
+	relies := func(excess int64) bool {
+		return share(fsm.MemoryLimit{Max: limit}, fsm.StartupMemory+limitRoom+excess, 0).Elsewhere
+	}
+	c.wait("the other shards cover a small excess", func() bool { return relies(100) })
+	if relies(limit) {
+		t.Error("a shard accepts writes at twice the limit")
+	}
+}

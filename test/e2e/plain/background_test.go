@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
@@ -65,38 +64,6 @@ func TestEvictionKeepsUp(t *testing.T) {
 		e2e.Do(t, conn, "EVAL", "for i = 1, 5000 do redis.call('SET', ARGV[1] .. i, 'v') end return 1", "0", fmt.Sprint(i, ":"))
 	}
 	if used := e2e.InfoNumber(t, addr, "memory", "used_memory"); used > limit*3/2 {
-		t.Errorf("%d bytes are used with a limit of %d", used, limit)
-	}
-}
-
-// TestShardsDoNotRelyOnTinyKeys keeps adding evictable keys that are too small to make room.
-func TestShardsDoNotRelyOnTinyKeys(t *testing.T) {
-	t.Parallel()
-	const limit = 10 << 20
-	c := e2e.StartStandalone(t, "--maxmemory", strconv.Itoa(limit), "--maxmemory-policy", "volatile-lru")
-	e2e.Must(t, c.Divide(t.Context(), 8))
-	var clients sync.WaitGroup
-	for client := range 8 {
-		conn := e2e.Dial(t, c.Addr(0), e2e.Timeout)
-		clients.Go(func() {
-			var err error
-			for i := 0; i < 1000 && err == nil; i++ {
-				key := fmt.Sprint(client, ":", i)
-				conn.Send("SET", "small:"+key, "v", "EX", "3600")
-				if conn.Send("SET", key, strings.Repeat("v", 10000)); i%10 == 9 {
-					err = conn.Flush()
-					for n := 0; n < 20 && err == nil; n++ {
-						_, err = conn.Receive()
-					}
-				}
-			}
-			if err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	clients.Wait()
-	if used := e2e.InfoNumber(t, c.Addr(0), "memory", "used_memory"); used > limit*3/2 {
 		t.Errorf("%d bytes are used with a limit of %d", used, limit)
 	}
 }
