@@ -28,11 +28,14 @@ func TestLeftKeysGo(t *testing.T) {
 	from := c.nodes[0].Map().Slots[slot]
 	to := from%3 + 1
 	var taker *Node
-	for _, n := range c.nodes {
-		if n.ID() == c.nodes[0].Map().Groups[to].Leader {
-			taker = n
+	c.wait("the target's preferred primary serves it", func() bool {
+		for _, n := range c.nodes {
+			if g := n.Groups()[to]; g != nil && g.Serving() != 0 && n.ID() == n.Map().Groups[to].Preferred {
+				taker = n
+			}
 		}
-	}
+		return taker != nil
+	})
 	g := taker.Groups()[to]
 	set := fsm.SlotSet{}
 	set.Add(slot, slot)
