@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -83,6 +84,30 @@ func TestMeetAtOnce(t *testing.T) {
 		all.Wait()
 		c.one()
 	}
+}
+
+// TestMeetTargetChangesCluster checks that a node whose join request had an uncertain outcome
+// follows its target into another cluster, without waiting for the old cluster.
+func TestMeetTargetChangesCluster(t *testing.T) {
+	t.Parallel()
+	c := startLone(t, 3)
+	joiner, target, third := c.nodes[0], c.nodes[1], c.nodes[2]
+	old := target.Map().Cluster
+	var asked atomic.Bool
+	target.core.Mux.Handle(core.SvcJoin, func(ctx context.Context, from string, req []byte) ([]byte, error) {
+		if target.core.CurrentCluster() != old {
+			return membership.ServeJoinForTest(&target.Bootstrap, ctx, from, req)
+		}
+		asked.Store(true)
+		return nil, store.ErrUncertain
+	})
+	joined := make(chan error, 1)
+	go func() { joined <- meet(joiner, target.core.Options.Self.PeerAddr()) }()
+	c.wait("a join request", asked.Load)
+	if err := errors.Join(meet(target, third.core.Options.Self.PeerAddr()), <-joined); err != nil {
+		t.Fatal(err)
+	}
+	c.one()
 }
 
 // TestMeetNobody: a node is as it was after it has met itself, nobody, something that isn't a node, or one that has keys as well.

@@ -409,7 +409,8 @@ func (bt *Bootstrap) serveJoin(ctx context.Context, _ string, req []byte) ([]byt
 	}
 	// Once its map has a second node, this node cannot join another cluster.
 	core.Poll(ctx, func() bool { return bt.n.Map().Nodes[who.ID] != nil })
-	return json.Marshal(joinReply{Cluster: cluster, Level: bt.n.Map().Level})
+	// It may have done so before mayAdmit.
+	return json.Marshal(joinReply{Cluster: bt.n.CurrentCluster(), Level: bt.n.Map().Level})
 }
 
 // joinRequest asks a cluster to add a node.

@@ -53,7 +53,8 @@ func (j *Join) enrollSurely(ctx context.Context, to Invitation, self slots.Node,
 		if err == nil {
 			return nil
 		}
-		if entered = entered || mayHaveJoined(err); !entered {
+		// A target that has left the cluster cannot tell the outcome any more.
+		if entered = entered || mayHaveJoined(err); !entered || errors.Is(err, errOther) {
 			return err
 		}
 		if end() || ctx.Err() != nil {
