@@ -113,9 +113,7 @@ type Evictor struct {
 	pool   []candidate // the best last
 	policy Policy      // by which the pool is scored
 	rand   Rand
-	// ceiling is the limit or, after that has been lowered, the lowest usage since. Any usage above it
-	// comes from writes. Zero means unknown.
-	ceiling int64
+	ceiling
 }
 
 // candidate is a key, worth the more the higher its score is.
@@ -142,19 +140,10 @@ type Eviction struct {
 	Short bool
 	// Left says that other groups have better keys to evict for the rest.
 	Left bool
-	// Gradual means that the limit has been lowered far below the usage. Ops make up for what writes
+	// Gradual means that the usage is far above the limit, but falling. Ops make up for what writes
 	// add, and commands need not wait for the rest.
 	Gradual bool
-	// Usage is the expected memory after Ops and the growth, if Short is set.
-	Usage int64
 }
-
-// EvictRounds limits the consecutive eviction-only entries that may delay waiting commands, unless
-// the usage keeps rising. Redis also lets commands proceed after a while.
-const EvictRounds = 8
-
-// Reset must be called while there is no limit.
-func (v *Evictor) Reset() { v.ceiling = 0 }
 
 // Evict returns what makes room for growth bytes: nothing if there is room. It
 // changes nothing itself, and is meant for the entry that comes next. l is the machine's Limit for that growth,
@@ -165,10 +154,10 @@ func (v *Evictor) Evict(m *Machine, l *MemoryLimit, growth, now int64) (e Evicti
 	}
 	need := m.Used() + growth - l.Max
 	if need <= 0 {
-		v.ceiling = l.Max
+		v.lower(l.Max, l.Max)
 		return e
 	}
-	v.ceiling = cmp.Or(v.ceiling, m.Used())
+	v.bytes = cmp.Or(v.bytes, m.Used())
 	excess, most := need, 1+100*l.Tenacity
 	candidates := m.candidates(l.Policy)
 	chosen := map[*keyspace.Entry]struct{}{}
@@ -195,16 +184,16 @@ func (v *Evictor) Evict(m *Machine, l *MemoryLimit, growth, now int64) (e Evicti
 			}
 		}
 		take(db, k)
-		each := (excess - need) / int64(len(chosen))
-		e.Gradual = len(chosen) > most/4 && l.Max+need < v.ceiling && need > EvictRounds*int64(most)*each
+		perEntry := (excess - need) / int64(len(chosen)) * int64(most)
+		e.Gradual = len(chosen) > most/4 && l.Max+need < v.bytes-perEntry/4 && need > EvictRounds*perEntry
 	}
-	v.ceiling = max(min(v.ceiling, l.Max+need), l.Max)
+	v.lower(l.Max+need, l.Max)
 	for db, keys := range byDB {
 		if len(keys) > 0 {
 			e.Ops = append(e.Ops, Op{Cmd: evictCommand, DB: db, Slot: -1, Args: append([][]byte{[]byte("DEL")}, keys...)})
 		}
 	}
-	e.Keys, e.Usage = len(chosen), l.Max+need
+	e.Keys = len(chosen)
 	e.Short = need > 0 && e.Keys < candidates && !e.Left
 	e.Left = e.Left || l.Others > 0
 	if !e.Short && need > 0 && !l.Elsewhere {

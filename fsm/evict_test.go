@@ -308,3 +308,39 @@ func TestGradualEviction(t *testing.T) {
 		}
 	}
 }
+
+// TestEvictionKeepsUpWithLargeWrites sends writes that each need about 50 entries of eviction. The
+// first ones must not wait that long, and the usage must return to the limit while they continue.
+func TestEvictionKeepsUpWithLargeWrites(t *testing.T) {
+	const keysPerWrite = 50
+	b, written := newEvictBench(t, MemoryLimit{}), 0
+	write := func() (bytes int64) {
+		before := b.m.Used()
+		for range keysPerWrite {
+			written++
+			b.do(fmt.Sprintf("SET key:%08d value", written))
+		}
+		return b.m.Used() - before
+	}
+	size := write()
+	v, limit := NewEvictor(1), MemoryLimit{Max: b.m.Used(), Policy: AllKeysRandom}
+	recoveries := 0
+	for i := range 200 {
+		for rounds, waits := 0, true; waits; rounds++ {
+			e := v.Evict(b.m, &limit, 0, b.now)
+			b.apply(&Unit{Ops: e.Ops, Reply: &resp.Writer{Discard: true}})
+			if waits = e.Short && !e.Gradual && v.Delays(rounds); i < 3 && rounds > keysPerWrite/2 {
+				t.Fatalf("write %d waits for %d entries", i, rounds)
+			}
+		}
+		if excess := b.m.Used() - limit.Max; excess > 3*size {
+			t.Fatalf("writes of %d bytes have exceeded the limit by %d", size, excess)
+		} else if excess <= 0 && i > 0 {
+			recoveries++
+		}
+		write()
+	}
+	if recoveries == 0 {
+		t.Error("the usage has never returned to the limit")
+	}
+}

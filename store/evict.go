@@ -21,11 +21,9 @@ type Eviction struct {
 	onGrowth func()        // see GroupOptions.OnGrowth
 	latency  latencyMonitor
 
-	evictor *fsm.Evictor // owned by proposeLoop
-	rounds  int          // consecutive entries that only evicted; owned by proposeLoop
-	// These are owned by proposeLoop too.
-	backlog  evictionBacklog
-	previous int64 // the usage before the last entry
+	evictor  *fsm.Evictor // owned by proposeLoop
+	rounds   int          // consecutive entries that only evicted; owned by proposeLoop
+	previous int64        // the usage before the last entry; owned by proposeLoop
 
 	wake chan struct{}
 
@@ -66,7 +64,7 @@ type typical struct {
 // whether they must be alone in it. The caller holds the shard's lock for reading.
 func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bool) {
 	if !ev.Bounded() || ev.state.paused() {
-		ev.rounds, ev.backlog = 0, evictionBacklog{}
+		ev.rounds = 0
 		ev.evictor.Reset()
 		return nil, false
 	}
@@ -93,7 +91,7 @@ func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bo
 		return e.Ops, true
 	}
 	if e.Keys == 0 {
-		ev.rounds, ev.backlog = 0, evictionBacklog{}
+		ev.rounds = 0
 		return e.Ops, false
 	}
 	ev.latency.since(start, EvictionCycle)
@@ -107,7 +105,6 @@ func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bo
 		return e.Ops, true
 	}
 	ev.rounds = 0
-	ev.backlog.admit(&e)
 	if watched {
 		return nil, false
 	}
@@ -124,7 +121,7 @@ func (ev *Eviction) delays(e *fsm.Eviction, watched bool) bool {
 	case !e.Short:
 		return watched && (ev.rounds < fsm.EvictRounds || advances)
 	}
-	return ev.rounds < fsm.EvictRounds || advances && ev.backlog.delays(e, ev.rounds)
+	return (ev.rounds < fsm.EvictRounds || advances) && ev.evictor.Delays(ev.rounds)
 }
 
 // growth estimates how many bytes an entry's commands add, except for the last one. Redis checks
