@@ -308,6 +308,11 @@ func (g *generator) script(write, undeclared bool) call {
 func (g *generator) forgery() call {
 	c := call{write: true, forged: pick(g.Rand, serverTexts...)}
 	c.args = []string{"EVAL", forgeryBody + strings.Repeat(" ", g.IntN(200)), "1", g.key(""), pick(g.Rand, "err", "ok"), c.forged}
+	// Appending corrupts a HyperLogLog. PFCOUNT notices that only if it has no cached result, which
+	// depends on the topology.
+	if strings.HasSuffix(c.args[3], ":hll") {
+		c.args[3] = g.keptKey()
+	}
 	if g.Undeclared {
 		c.args = append(c.args, g.key(""), g.key(""))
 	}
