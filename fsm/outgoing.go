@@ -102,6 +102,7 @@ func (o *Outgoing) Next(dst []byte, bytes int) (_ []byte, keys int, more bool, e
 		dst, keys = o.appendPart(dst)
 		return dst, keys, true, nil
 	}
+	var warmer keyspace.Warmer
 	for {
 		if o.db >= o.m.ks.Databases() {
 			o.db = keyspace.Aside // the last one; keys of databases that come later are changes
@@ -118,6 +119,7 @@ func (o *Outgoing) Next(dst []byte, bytes int) (_ []byte, keys int, more bool, e
 				if keys > 0 && len(dst) >= bytes {
 					return dst, keys, true, nil
 				}
+				warmer.WalkBack(d, o.at-1)
 				e := d.At(o.at - 1)
 				if o.splits(e) {
 					if keys > 0 {

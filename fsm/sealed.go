@@ -300,10 +300,12 @@ func (tr *Transfer) deleteIn(db int, set *SlotSet, budget int) (deleted int) {
 		return 0
 	}
 	var key []byte
+	var warmer keyspace.Warmer
 	set.Ranges(func(first, last uint16) {
 		for slot := int(first); slot <= int(last); slot++ {
 			d := tr.m.ks.DB(db).Slot(uint16(slot))
 			for ; deleted < budget && d.Len() > 0; deleted++ {
+				warmer.WalkBack(d, d.Len()-1)
 				key = append(key[:0], d.At(d.Len()-1).Key()...)
 				tr.m.ks.Delete(db, uint16(slot), key)
 				tr.m.mix(key)

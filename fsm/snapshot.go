@@ -50,6 +50,7 @@ type Snapshot struct {
 	aside    *keyspace.DB   // see keyspace.Aside
 	filled   []int          // the positions in dbs of those that had keys; there may be thousands of others
 	walker   rdb.Encoder
+	warmer   keyspace.Warmer
 	still    bool                 // see Still
 	next     int                  // slots below it are written
 	db, pos  int                  // the next entry of that slot; db is a position in filled
@@ -282,6 +283,7 @@ func (s *Snapshot) walkSlot() {
 	slot := uint16(s.next)
 	for ; s.db < len(s.filled) && s.has(slot); s.db, s.pos = s.db+1, 0 {
 		for count, at := s.entries(s.db, slot); s.pos < count; {
+			s.warmer.Walk(at, s.pos, count)
 			s.encode(s.filled[s.db], at(s.pos))
 			if s.pos++; s.large != nil || s.batchFull() {
 				return

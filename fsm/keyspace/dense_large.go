@@ -69,8 +69,11 @@ func (l *largeDense[E]) find(key []byte, hash uint32) int {
 
 // guess is Dense.guess.
 func (l *largeDense[E]) guess(hash uint32) *E {
-	if c := l.directory[hash>>l.shift].cells[hash&segmentMask]; c.pos != 0 {
-		return l.at(int(c.pos - 1))
+	cells := l.directory[hash>>l.shift].cells
+	for i := hash & segmentMask; cells[i].pos != 0; i = (i + 1) & segmentMask {
+		if cells[i].hash == hash {
+			return l.at(int(cells[i].pos - 1))
+		}
 	}
 	return nil
 }

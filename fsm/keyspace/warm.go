@@ -45,6 +45,9 @@ func (w *Warmer) Finish() {
 		sum += uintptr(finds[i].d.tags[0])
 	}
 	for i := range finds {
+		sum += finds[i].d.touchIndex(finds[i].hash)
+	}
+	for i := range finds {
 		finds[i].e = finds[i].d.guess(finds[i].hash)
 	}
 	for i := range finds {
@@ -54,14 +57,52 @@ func (w *Warmer) Finish() {
 	}
 	for i := range finds {
 		if e := finds[i].e; e != nil {
-			if e.Name.n > 0 {
-				sum += uintptr(*e.Name.p)
-			}
-			sum += e.Value.touch()
+			sum += e.touchBlocks()
 		}
 	}
 	w.sink += sum
 	w.n = 0
+}
+
+// Walk prefetches keys and values for a loop over count entries. Call it before each position.
+func (w *Warmer) Walk(at func(int) *Entry, pos, count int) {
+	if pos%WarmBatch != 0 {
+		return
+	}
+	var entries [WarmBatch]*Entry
+	batch := entries[:min(WarmBatch, count-pos)]
+	for i := range batch {
+		batch[i] = at(pos + i)
+	}
+	for _, e := range batch {
+		w.sink += e.touchBlocks()
+	}
+}
+
+// WalkBack is like Walk, for a loop over d that counts down.
+func (w *Warmer) WalkBack(d *Dense[Entry], pos int) {
+	if from := pos + 1 - WarmBatch; from >= 0 {
+		w.Walk(d.At, from, pos+1)
+	}
+}
+
+func (e *Entry) touchBlocks() (sum uintptr) {
+	if e.Name.n > 0 {
+		sum = uintptr(*e.Name.p)
+	}
+	return sum + e.Value.touch()
+}
+
+// touchIndex reads the cell at which guess begins.
+func (d *Dense[E]) touchIndex(hash uint32) uintptr {
+	if l := d.large; l != nil {
+		return uintptr(l.directory[hash>>l.shift].cells[hash&segmentMask].pos)
+	}
+	if len(d.index) == 0 {
+		return 0
+	}
+	shift, _ := d.shape()
+	return uintptr(d.index[hash>>shift])
 }
 
 // guess returns the first element whose hash looks right, or nil. It looks at
@@ -77,8 +118,10 @@ func (d *Dense[E]) guess(hash uint32) *E {
 		return nil
 	}
 	shift, mask := d.shape()
-	if c := uint32(d.index[hash>>shift]); c != 0 {
-		return &d.items[c&mask-1]
+	for i := hash >> shift; d.index[i] != 0; i = (i + 1) & mask {
+		if c := uint32(d.index[i]); (c^hash)&^mask == 0 {
+			return &d.items[c&mask-1]
+		}
 	}
 	return nil
 }
