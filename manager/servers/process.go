@@ -24,7 +24,7 @@ const (
 	within     = time.Minute // in this time, and the server is left
 	firstPause = 200 * time.Millisecond
 	lookEvery  = 500 * time.Millisecond // at a process that isn't our child
-	endsWithin = 2 * time.Minute        // a server that hands over its leaderships and writes its files
+	endsWithin = 2 * time.Minute        // a server that hands over its leaderships, unless its finalSave advances
 	largestLog = 16 << 20
 	emptyFor   = time.Second // a pidfile or a command line, if its server lives
 )
@@ -279,7 +279,7 @@ func (p *process) find() int {
 func (p *process) stop(ctx context.Context, signal syscall.Signal) error {
 	p.closing.Do(func() { close(p.quit) })
 	// One signal of each kind: a second SIGTERM would end it at once.
-	late := time.After(endsWithin)
+	late, save := time.Tick(endsWithin), finalSave{dir: p.dir}
 	for {
 		pid := p.status().PID
 		if found := p.find(); found != 0 {
@@ -299,7 +299,9 @@ func (p *process) stop(ctx context.Context, signal syscall.Signal) error {
 			}
 			time.Sleep(50 * time.Millisecond)
 		case <-late:
-			signal = syscall.SIGKILL
+			if !save.advanced() {
+				signal = syscall.SIGKILL
+			}
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(lookEvery):
