@@ -40,7 +40,8 @@ type File struct {
 	Node string
 
 	// Urgent and Canceled are for the node that stores the file, and may be nil. They report that it
-	// should no longer give way to clients, and that nobody waits for it.
+	// should no longer give way to clients, and that nobody waits for it. Canceled is called before
+	// each write.
 	Urgent, Canceled func() bool
 
 	Progress *Progress // counts what is written; may be nil

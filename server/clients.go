@@ -186,16 +186,15 @@ func (s source) Follow(file fsm.File, begin func(transport.Group)) (io.ReadClose
 	return s.n.Files.Follow(file, func(g *store.Group) { begin(g) })
 }
 
-func (s source) Backup(slot int) (io.ReadCloser, int64, string, error) { return s.backup(slot, true) }
-
-// PortableBackup is Backup with the layouts of Redis's modules.
-func (s source) PortableBackup(slot int) (io.ReadCloser, int64, string, error) {
-	return s.backup(slot, false)
+func (s source) Backup(slot int) (io.ReadCloser, int64, string, error) {
+	return s.BackupAs(slot, fsm.File{OwnLayouts: true})
 }
 
-func (s source) backup(slot int, ownLayouts bool) (io.ReadCloser, int64, string, error) {
+// BackupAs is Backup with the client's options.
+func (s source) BackupAs(slot int, file fsm.File) (io.ReadCloser, int64, string, error) {
 	kind := rdbfile.Kind(s.cfg.Current(), s.notice)
-	return s.n.Files.Backup(slot, fsm.File{Form: kind.Form, Notice: kind.Notice, OwnLayouts: ownLayouts})
+	file.Form, file.Notice = kind.Form, kind.Notice
+	return s.n.Files.Backup(slot, file)
 }
 
 // replicas returns what clients that have said READONLY read from, as configured.

@@ -3,7 +3,6 @@ package transport
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"strconv"
@@ -52,7 +51,7 @@ func (s *Session) follow(partial bool) {
 	content := s.rdbContent(partial)
 	// A replica's output buffer grows until it has the file.
 	content.Urgent, content.Canceled = func() bool { return !only }, s.killed.Load
-	done := s.keepWaiting()
+	done := s.keepWaiting(func() bool { return true })
 	rdb, size, err := s.srv.opts.Source.Follow(content, func(g Group) {
 		if !only {
 			s.srv.feeds.join(s, g)
@@ -117,49 +116,15 @@ func (s *Session) refuseReplica(err error) {
 	s.ending = true
 }
 
-// capaModules is the capability of a backup tool that reads the layouts of Redis's modules.
-const capaModules = "quorate-modules"
-
-// portableSource can write those. The released interface Source lacks the method.
-type portableSource interface {
-	PortableBackup(slot int) (io.ReadCloser, int64, string, error)
-}
-
-// sendBackup replies to SYNC with the file of one shard, and nothing follows it.
-func (s *Session) sendBackup(slot int) {
-	done := func() {}
-	if s.rdb.patient {
-		done = s.keepWaiting()
-	}
-	backup := s.srv.opts.Source.Backup
-	if source, ok := s.srv.opts.Source.(portableSource); ok && s.rdb.modules {
-		backup = source.PortableBackup
-	}
-	rdb, size, redirect, err := backup(slot)
-	done()
-	if err != nil {
-		s.srv.log.Warn("cannot create a snapshot for a backup", "client", s.addr, "reason", err)
-		s.Error("ERR Unable to perform background save")
-		return
-	}
-	if redirect != "" {
-		s.Error(redirect)
-		return
-	}
-	defer rdb.Close()
-	if !s.sendRDB(fmt.Appendf(nil, "$%d\r\n", size), rdb, size) {
-		s.kill()
-	}
-}
-
 // newlineEvery is the interval between keepalive newlines while the RDB file is created.
 const newlineEvery = time.Second
 
 // keepWaiting sends the pending replies, and then a newline every second until done is called. A
 // replica disconnects after repl-timeout of silence, so it would otherwise never get a large file.
+// A newline is left out if alive returns false.
 //
 // Source: replicationCron in Redis 7.0.
-func (s *Session) keepWaiting() (done func()) {
+func (s *Session) keepWaiting(alive func() bool) (done func()) {
 	s.out.beginStream()
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	// Owned by the session, which writes nothing meanwhile. Stops when the connection fails, or
@@ -173,7 +138,7 @@ func (s *Session) keepWaiting() (done func()) {
 			case <-stop:
 				return
 			case <-t.C:
-				if !s.out.queue.stream([]byte{'\n'}) {
+				if alive() && !s.out.queue.stream([]byte{'\n'}) {
 					s.kill()
 					return
 				}
