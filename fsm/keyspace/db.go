@@ -20,8 +20,9 @@ type DB struct {
 	labels *labelIndex      // nil while no key has a label
 
 	retention
-	compaction compaction
-	expirySum  [2]int64 // The sums of the high and low halves of all expiry times.
+	compaction   compaction
+	volatileUsed int64    // The part of used that has an expiry.
+	expirySum    [2]int64 // The sums of the high and low halves of all expiry times.
 
 	observers []observer // see Keyspace.ObserveOwner
 	tree      []uint32   // Fenwick tree over the slots' key counts, for random keys

@@ -261,13 +261,13 @@ func (ks *Keyspace) Delete(db int, slot uint16, key []byte) bool {
 	}
 	ks.touch(db, slot, Written{Entry: dict.At(i), Last: dict.At(dict.Len() - 1)})
 	e := dict.At(i)
+	ks.persist(d, e)
 	d.forget(e)
 	if e.Spare&openBit == 0 { // else Settle does
 		ks.freeOrRetain(d, slot, e, e.piece())
 	}
 	ks.freeOrRetain(d, slot, e, unsafe.Pointer(e.Name.p))
 	ks.moves++
-	ks.persist(d, dict.At(i))
 	if from := dict.Delete(i); from != i {
 		if moved := dict.At(i); moved.expires() {
 			d.due.item(moved.trailer().position()).pos = uint32(i)
@@ -298,6 +298,7 @@ func (ks *Keyspace) SetExpire(db int, slot uint16, key []byte, at int64) {
 		ks.mayExpire(db)
 	}
 	d.due.bySlot = ks.bySlot
+	d.volatileUsed += e.counted()
 	d.setExpiryTime(e, at)
 	d.due.push(due{at: at, slot: slot, pos: uint32(i)})
 }
@@ -316,6 +317,7 @@ func (ks *Keyspace) Persist(db int, slot uint16, key []byte) bool {
 
 func (ks *Keyspace) persist(d *DB, e *Entry) {
 	if e.expires() {
+		d.volatileUsed -= e.counted()
 		d.due.remove(e.trailer().position())
 		d.setExpiryTime(e, 0)
 		e.trailer().setPosition(-1)

@@ -179,6 +179,7 @@ func TestStringsInSlabs(t *testing.T) {
 			}
 		}
 		ks.Settle()
+		checkVolatileUsed(t, ks)
 		if ks.Used() != ks.Recount() {
 			t.Fatalf("step %d: %d bytes are used, counted anew %d", step, ks.Used(), ks.Recount())
 		}

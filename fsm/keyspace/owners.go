@@ -38,6 +38,9 @@ type observer struct {
 // charge counts a change of the memory that an entry takes.
 func (db *DB) charge(e *Entry, bytes int) {
 	db.used += int64(bytes)
+	if e.expires() {
+		db.volatileUsed += int64(bytes)
+	}
 	if db.owners == nil {
 		return
 	}

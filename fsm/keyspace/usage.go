@@ -207,6 +207,36 @@ func (e *Entry) Cost() int64 {
 	return int64(e.MemUsage())
 }
 
+// EstimateSlot estimates the bytes of a slot's keys in all databases, from a sample.
+func (ks *Keyspace) EstimateSlot(slot uint16) (bytes int64) {
+	const sample = 64
+	for _, d := range ks.all {
+		n := d.inSlot(slot)
+		for i, stride := 0, n/sample+1; i < n; i += stride {
+			bytes += int64(d.slots[slot].At(i).MemUsage()) * int64(min(stride, n-i))
+		}
+	}
+	return bytes
+}
+
+// VolatileUsed returns the part of Used that clients' keys with an expiry take.
+func (ks *Keyspace) VolatileUsed() (bytes int64) {
+	for _, db := range ks.expiring {
+		if d := ks.DB(db); db != Aside {
+			bytes += d.volatileUsed + int64(d.due.n)*expiryCost
+		}
+	}
+	return bytes
+}
+
+// counted returns what an entry adds to DB.used at the moment.
+func (e *Entry) counted() int64 {
+	if e.Spare&openBit != 0 {
+		return 0
+	}
+	return int64(e.MemUsage())
+}
+
 // Volatile returns the number of keys with an expiry, in all databases.
 func (ks *Keyspace) Volatile() int { return ks.VolatileAll() - ks.aside.Expires() }
 

@@ -151,8 +151,22 @@ func TestUsed(t *testing.T) {
 			}
 		}
 		ks.Settle()
+		checkVolatileUsed(t, ks)
 		if ks.Used() != ks.Recount() {
 			t.Fatalf("step %d: %d bytes are used, counted anew %d", step, ks.Used(), ks.Recount())
 		}
+	}
+}
+
+func checkVolatileUsed(t *testing.T, ks *Keyspace) {
+	t.Helper()
+	var want int64
+	for i := range ks.VolatileAll() {
+		if db, e := ks.VolatileAt(i); db != Aside {
+			want += e.Cost()
+		}
+	}
+	if got := ks.VolatileUsed(); got != want {
+		t.Fatalf("keys with an expiry take %d bytes, want %d", got, want)
 	}
 }

@@ -164,7 +164,7 @@ func (c *Cluster) follow(ctx context.Context, action string, moves []string, rig
 				ended++
 			case "cancelled", "failed":
 				return true, fmt.Errorf("the move of %d slots ended (%s) after %d had moved; those stay "+
-					"on the new node. %s. Repeat the command to move the rest",
+					"with their new owner. %s. Repeat the command to move the rest",
 					mv.Total, mv.State, mv.Total-mv.Left, orDash(cut(mv.Error, 300)))
 			}
 			there = append(there, mv)

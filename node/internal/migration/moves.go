@@ -9,7 +9,6 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/headroom"
-	"github.com/quorate/quorate/internal/knob"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/rules"
@@ -36,11 +35,6 @@ func NewMoves(n core.MapWriter, leaders *core.Leaders, steps *ActiveSteps) Moves
 // node and needs no coordinator.
 
 const (
-	partSlots = 2048  // Maximum slots per step.
-	partKeys  = 50000 // Maximum keys per step, unless it has only one slot.
-	// A large shard moves that share of its keys in a step, because each handover delays clients.
-	partShare, mostPartKeys = 48, 5 * partKeys
-
 	tendFor     = 30 * time.Second // Timeout for reconciling a shard against one map.
 	idleFor     = time.Minute      // How long a target waits for empty slots that never arrive.
 	RetryDelay  = time.Second      // Initial backoff after a failure.
@@ -255,12 +249,12 @@ func (mvs *Moves) moveAll(g *store.Group, group uint32) {
 	term, backoff := g.Serving(), retry.Backoff{Min: RetryDelay, Max: moveLast}
 	for term != 0 && g.Serving() == term && ctx.Err() == nil {
 		m := mvs.n.Map()
-		moved, failed := false, false
+		moved, failed, bytes := false, false, mvs.stepBytes(m, g)
 		for _, mv := range m.Moves {
 			if mv.Ended != 0 || mv.Paused || mv.To == group {
 				continue
 			}
-			part := mvs.nextPart(m, g, group, mv)
+			part := nextPart(m, g, mv, bytes)
 			if part == nil {
 				continue
 			}
@@ -302,7 +296,7 @@ func (mvs *Moves) movePart(ctx context.Context, g *store.Group, group uint32, mv
 		mvs.n.Log.Info("slots moved", append([]any{"move", mv.ID, "from", group, "to", mv.To}, line...)...)
 	}
 	// tend deletes this step's keys during the next step. Only those of earlier steps must be gone now.
-	if !headroom.Ample() {
+	if !headroom.Ample() || g.Eviction.Bounded() {
 		m = mvs.n.Map()
 	}
 	return mvs.tidySlots(ctx, m, g, group)
@@ -313,39 +307,13 @@ func hopeless(err error) bool {
 	return errors.Is(err, store.ErrTooLarge) || strings.Contains(err.Error(), "OOM ")
 }
 
-// nextPart returns the slots for a shard's next step of a migration, or nil.
-func (mvs *Moves) nextPart(m *slots.Map, g *store.Group, group uint32, mv *slots.Move) (part []slots.Range) {
-	count, keys := 0, 0
-	g.View(func(mm *fsm.Machine) {
-		limit := knob.MigrationKeys.Of(min(max(mm.Keyspace().Len()/partShare, partKeys), mostPartKeys))
-		for _, r := range mv.Slots {
-			for s := r.First; s <= r.Last; s++ {
-				if m.Slots[s] != group {
-					continue
-				}
-				more := mm.Keyspace().HeldInSlot(uint16(s))
-				if count == partSlots || count > 0 && keys+more > limit {
-					return
-				}
-				count, keys = count+1, keys+more
-				if last := len(part) - 1; last >= 0 && part[last].Last == s-1 {
-					part[last].Last = s
-				} else {
-					part = append(part, slots.Range{First: s, Last: s})
-				}
-			}
-		}
-	})
-	return part
-}
-
 // pace returns a function that enforces a migration's rate limit. The function returns false if the
 // migration is paused or ended, or leadership is lost.
 func (mvs *Moves) pace(ctx context.Context, g *store.Group, mv *slots.Move, p *moveProgress) func(int) bool {
 	began, sent, term := time.Now(), int64(0), g.Serving()
 	return func(bytes int) bool {
 		sent += int64(bytes)
-		p.sent(bytes)
+		p.sent(g.ID(), bytes)
 		mvs.underWay.rateOf(g.ID()).sent(bytes)
 		for {
 			now := mvs.n.Map().MoveOf(mv.ID)

@@ -40,7 +40,8 @@ type movesUnderWay struct {
 type moveProgress struct {
 	mu       sync.Mutex
 	now      MoveProgress
-	reported time.Time // Time of the last log line.
+	running  map[uint32]int64 // The parts of now.Sent, by source shard.
+	reported time.Time        // Time of the last log line.
 }
 
 // of returns the tracker of a migration, creating it if necessary.
@@ -52,7 +53,7 @@ func (m *movesUnderWay) of(id string) *moveProgress {
 		if m.moves == nil {
 			m.moves = map[string]*moveProgress{}
 		}
-		p = new(moveProgress)
+		p = &moveProgress{running: map[uint32]int64{}}
 		m.moves[id] = p
 	}
 	return p
@@ -87,18 +88,20 @@ func (m *movesUnderWay) rateOf(shard uint32) *transferRate {
 	return m.rates[shard]
 }
 
-// sent counts bytes sent by the running step.
-func (p *moveProgress) sent(bytes int) {
+// sent counts bytes sent by the running step of a shard.
+func (p *moveProgress) sent(shard uint32, bytes int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.now.Sent += int64(bytes)
+	p.running[shard] += int64(bytes)
 }
 
 // part records the end of a step.
 func (p *moveProgress) part(s *migrationStep, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.now.Sent, p.now.Held = 0, max(p.now.Held, s.held.Milliseconds())
+	p.now.Sent, p.now.Held = p.now.Sent-p.running[s.from], max(p.now.Held, s.held.Milliseconds())
+	delete(p.running, s.from)
 	if err != nil && err != errMoveEnded {
 		p.now.Tries, p.now.Error = p.now.Tries+1, err.Error()
 	}

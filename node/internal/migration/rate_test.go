@@ -24,3 +24,14 @@ func TestRateIncludesPauses(t *testing.T) {
 		}
 	})
 }
+
+// TestProgressOfSeveralSources checks that the end of one shard's step keeps what others have sent.
+func TestProgressOfSeveralSources(t *testing.T) {
+	p := new(movesUnderWay).of("move")
+	p.sent(1, 100)
+	p.sent(2, 30)
+	p.part(&migrationStep{from: 1}, nil)
+	if sent := p.shown().Sent; sent != 30 {
+		t.Errorf("the running steps have sent %d bytes, want 30", sent)
+	}
+}

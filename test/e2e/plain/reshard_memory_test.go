@@ -1,0 +1,23 @@
+package plain
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/quorate/quorate/test/e2e/internal/e2e"
+)
+
+// TestReshardingNearMaxmemory splits and merges shards with only a tenth of maxmemory free.
+func TestReshardingNearMaxmemory(t *testing.T) {
+	t.Parallel()
+	c := e2e.StartStandalone(t)
+	conn := e2e.Dial(t, c.Addr(0), e2e.Timeout)
+	e2e.Do(t, conn, "EVAL", "for i = 1, 2000 do redis.call('SETRANGE', i, 10000, 'v') end return 1", "0")
+	used := e2e.InfoNumber(t, c.Addr(0), "memory", "used_memory")
+	e2e.Do(t, conn, "CONFIG", "SET", "maxmemory", fmt.Sprint(used*10/9))
+	for _, shards := range []int{3, 6, 1} {
+		if err := c.Divide(t.Context(), shards); err != nil {
+			t.Fatalf("%d shards: %v", shards, err)
+		}
+	}
+}
