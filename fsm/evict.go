@@ -86,13 +86,17 @@ func (o *Op) Growth() (bytes int64) {
 // CanEvict reports whether there is a key that the policy may evict.
 func (m *Machine) CanEvict(l *MemoryLimit) bool { return m.candidates(l.Policy) > 0 }
 
-// Evictable estimates the bytes of the keys that the policy may evict, as if all keys had the same size.
+// Evictable estimates the bytes of the keys that the policy may evict, with their share of the indexes.
 func (m *Machine) Evictable(l *MemoryLimit) int64 {
-	keys := int64(m.candidates(l.Policy))
-	if keys == 0 {
+	candidates := int64(m.candidates(l.Policy))
+	if candidates == 0 {
 		return 0
 	}
-	return keys * ((m.Used()-StartupMemory)/int64(m.ks.Len()) + 1)
+	bytes, keys := m.ks.Used(), m.ks.Len()
+	if l.Policy.volatile() {
+		bytes, keys = m.ks.VolatileUsed(), m.ks.Volatile()
+	}
+	return candidates * (bytes/int64(keys) + m.indexes.MemUsage()/int64(m.ks.Len()) + 1)
 }
 
 // candidates returns the number of keys that a policy may evict.

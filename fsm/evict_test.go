@@ -344,3 +344,17 @@ func TestEvictionKeepsUpWithLargeWrites(t *testing.T) {
 		t.Error("the usage has never returned to the limit")
 	}
 }
+
+// TestEvictableOfLargeVolatileKeys checks that small permanent keys do not lower the estimate.
+func TestEvictableOfLargeVolatileKeys(t *testing.T) {
+	b := newEvictBench(t, MemoryLimit{})
+	for i := range 100 {
+		b.do(fmt.Sprintf("SET key:%d v", i))
+	}
+	before := b.m.Used()
+	b.do("SETRANGE large 100000 v")
+	b.do("EXPIRE large 1000")
+	if got, want := b.m.Evictable(&MemoryLimit{Policy: VolatileLRU}), b.m.Used()-before; got < want || got > want+1 {
+		t.Errorf("%d bytes can be evicted, want %d", got, want)
+	}
+}
