@@ -160,7 +160,12 @@ func setUp(t *testing.T, s *server, f mixed.Features) *mixed.Server {
 	m := &mixed.Server{Healthy: true, Addrs: func() []string { return slices.Clone(s.addrs) },
 		Dial: func(addr string) (*wire.Conn, error) { return wire.Dial(t.Context(), addr, 4*replyTimeout) }}
 	for _, command := range append([][]string{{"FLUSHALL"}}, f.Setup()...) {
-		if _, err := m.Ask(s.addrs[0], 0, command...); err != nil {
+		_, err := m.Ask(s.addrs[0], 0, command...)
+		// A shard that gets another primary during a migration may miss the library at first.
+		if command[0] == "FUNCTION" && err != nil && strings.Contains(err.Error(), "-UNCERTAIN") {
+			_, err = m.Ask(s.addrs[0], 0, command...)
+		}
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
