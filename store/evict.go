@@ -86,6 +86,9 @@ func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bo
 	e := ev.evictor.Evict(ev.state.machine, &limit, grows, now)
 	ev.evicted.Add(int64(e.Keys))
 	ev.gradual.Store(e.Gradual)
+	if ev.onGrowth != nil && (waited || e.Keys > 0) && (e.Left || limit.Elsewhere) {
+		ev.onGrowth()
+	}
 	if e.Left && waited && ev.rounds < fsm.EvictRounds {
 		ev.rounds++
 		return e.Ops, true

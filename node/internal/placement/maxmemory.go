@@ -104,7 +104,8 @@ func (mem *Memory) Uncounted() int64 {
 	return int64(max(0, len(mem.n.Groups())-1)) * fsm.StartupMemory
 }
 
-// ShareMemory returns fsm.Options.Share of a group.
+// ShareMemory returns fsm.Options.Share of a group. That must not trigger eviction: each check calls
+// it, so idle shards would keep waking each other.
 func (mem *Memory) ShareMemory(group uint32) func(l fsm.MemoryLimit, used, growth int64) fsm.MemoryLimit {
 	return func(l fsm.MemoryLimit, used, growth int64) fsm.MemoryLimit {
 		if !mem.perNode.Load() {
@@ -117,9 +118,6 @@ func (mem *Memory) ShareMemory(group uint32) func(l fsm.MemoryLimit, used, growt
 		l.Max, l.Others = shareOf(limit, used, others+used, growth, rivals)
 		if l.Elsewhere = evictable && mem.othersCanFree(group, others+used-limit, limit); evictable {
 			l.Ahead = limit / marginShare
-		}
-		if l.Others > 0 || growth > 0 && others+used+growth > limit {
-			mem.evictSoon(group)
 		}
 		if reported := mem.reported.Load(); reported != nil {
 			if s, ok := (*reported)[group]; ok {

@@ -6,8 +6,11 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/test/e2e/internal/e2e"
+	"github.com/quorate/quorate/test/harness"
+	"github.com/quorate/quorate/test/poll"
 )
 
 // TestExpiryKeepsUp sends commands that each add thousands of expiry times.
@@ -66,4 +69,24 @@ func TestEvictionKeepsUp(t *testing.T) {
 	if used := e2e.InfoNumber(t, addr, "memory", "used_memory"); used > limit*3/2 {
 		t.Errorf("%d bytes are used with a limit of %d", used, limit)
 	}
+}
+
+// TestFullCacheBecomesIdle fills one of three shards. The other two have nothing to evict.
+func TestFullCacheBecomesIdle(t *testing.T) {
+	t.Parallel()
+	c := e2e.StartStandalone(t, "--maxmemory", "10mb", "--maxmemory-policy", "allkeys-lru")
+	e2e.Must(t, c.Divide(t.Context(), 3))
+	conn := e2e.Dial(t, c.Addr(0), e2e.Timeout)
+	for i := range 600 {
+		e2e.Do(t, conn, "SETRANGE", fmt.Sprint("{c}", i), "20000", "v")
+	}
+	var before time.Duration
+	e2e.Must(t, poll.Every(t.Context(), time.Second, e2e.Timeout, func() error {
+		total, err := harness.CPUTime(c.Pids())
+		if err == nil && total-before > 30*time.Millisecond {
+			err = fmt.Errorf("the idle server used %v of CPU time in a second", total-before)
+		}
+		before = total
+		return err
+	}))
 }
