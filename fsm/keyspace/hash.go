@@ -160,6 +160,7 @@ func (h *Hash) TryConvert(args [][]byte, lim *Limits) {
 	for _, a := range args {
 		if len(a) > lim.HashMaxListpackValue {
 			h.convert()
+			h.big().Reserve(len(args) / 2) // Growing in steps would leave unused capacity.
 			return
 		}
 		sum += len(a)
