@@ -207,13 +207,11 @@ func (e *Entry) Cost() int64 {
 	return int64(e.MemUsage())
 }
 
-// EstimateSlot estimates the bytes of a slot's keys in all databases, from a sample.
-func (ks *Keyspace) EstimateSlot(slot uint16) (bytes int64) {
-	const sample = 64
+// UsedInSlot returns the bytes of a slot's keys in all databases. It visits each of them.
+func (ks *Keyspace) UsedInSlot(slot uint16) (bytes int64) {
 	for _, d := range ks.all {
-		n := d.inSlot(slot)
-		for i, stride := 0, n/sample+1; i < n; i += stride {
-			bytes += int64(d.slots[slot].At(i).MemUsage()) * int64(min(stride, n-i))
+		for i := range d.inSlot(slot) {
+			bytes += int64(d.slots[slot].At(i).MemUsage())
 		}
 	}
 	return bytes

@@ -43,30 +43,49 @@ func (mvs *Moves) stepBytes(m *slots.Map, source *store.Group) int64 {
 }
 
 // nextPart returns the slots for a shard's next step of a migration, or nil.
-func nextPart(m *slots.Map, g *store.Group, mv *slots.Move, bytes int64) (part []slots.Range) {
-	count, group := 0, g.ID()
-	g.View(func(mm *fsm.Machine) {
-		ks := mm.Keyspace()
-		keys := knob.MigrationKeys.Of(min(max(ks.Len()/partShare, partKeys), mostPartKeys))
-		withIndexes := float64(mm.Used()-fsm.StartupMemory) / float64(max(ks.Used(), 1))
-		for _, r := range mv.Slots {
-			for s := r.First; s <= r.Last; s++ {
-				if m.Slots[s] != group {
-					continue
-				}
-				keys -= ks.HeldInSlot(uint16(s))
-				bytes -= int64(withIndexes * float64(ks.EstimateSlot(uint16(s))))
-				if count == partSlots || count > 0 && (keys < 0 || bytes < 0) {
-					return
-				}
-				count++
-				if last := len(part) - 1; last >= 0 && part[last].Last == s-1 {
-					part[last].Last = s
-				} else {
-					part = append(part, slots.Range{First: s, Last: s})
-				}
+func nextPart(m *slots.Map, g *store.Group, mv *slots.Move, bytes int64) []slots.Range {
+	p := stepPlan{bytes: bytes}
+	for _, r := range mv.Slots {
+		for s := r.First; s <= r.Last && len(p.candidates) < partSlots; s++ {
+			if m.Slots[s] == g.ID() {
+				p.candidates = append(p.candidates, s)
 			}
 		}
-	})
-	return part
+	}
+	for more := len(p.candidates) > 0; more; {
+		more = false
+		g.View(func(mm *fsm.Machine) { more = p.extend(mm) })
+	}
+	return p.chosen
+}
+
+// A stepPlan chooses the slots of a step.
+type stepPlan struct {
+	candidates []int
+	chosen     []slots.Range
+	keys       int   // In the chosen slots.
+	bytes      int64 // What is left of the budget.
+}
+
+// extend adds slots for as long as writes may wait, and reports whether more may fit.
+func (p *stepPlan) extend(m *fsm.Machine) (more bool) {
+	const keysAtOnce = 8192
+	ks := m.Keyspace()
+	mostKeys := knob.MigrationKeys.Of(min(max(ks.Len()/partShare, partKeys), mostPartKeys))
+	withIndexes := float64(m.Used()-fsm.StartupMemory) / float64(max(ks.Used(), 1))
+	for end := p.keys + keysAtOnce; p.keys < end && len(p.candidates) > 0; p.candidates = p.candidates[1:] {
+		s, last := p.candidates[0], len(p.chosen)-1
+		if p.keys += ks.HeldInSlot(uint16(s)); p.keys <= mostKeys {
+			p.bytes -= int64(withIndexes * float64(ks.UsedInSlot(uint16(s))))
+		}
+		switch {
+		case last >= 0 && (p.keys > mostKeys || p.bytes < 0):
+			return false
+		case last >= 0 && p.chosen[last].Last == s-1:
+			p.chosen[last].Last = s
+		default:
+			p.chosen = append(p.chosen, slots.Range{First: s, Last: s})
+		}
+	}
+	return len(p.candidates) > 0
 }
