@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -71,6 +73,37 @@ func TestClustersMeet(t *testing.T) {
 			return true
 		})
 	}
+}
+
+// TestAllNodesOfClustersMeet sends CLUSTER MEET to every node of two clusters at once. Each node must
+// keep its slots.
+func TestAllNodesOfClustersMeet(t *testing.T) {
+	t.Parallel()
+	c := startLone(t, 4)
+	for i, n := range c.nodes {
+		err := n.Slots.AddSlots(t.Context(), []slots.Range{{First: 4096 * i, Last: 4096*i + 4095}})
+		if i%2 == 1 {
+			err = errors.Join(err, meet(n, c.nodes[i-1].core.Options.Self.PeerAddr()))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.wait("each pair serves its slots", func() bool {
+		return !slices.ContainsFunc(c.nodes, func(n *Node) bool { _, served := n.Map().Assigned(); return served != 8192 })
+	})
+	var all sync.WaitGroup
+	for i, n := range c.nodes {
+		addr := c.opts[(i+2)%4].Self.PeerAddr()
+		all.Go(func() {
+			if err := n.Join.Meet(t.Context(), addr); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	all.Wait()
+	c.one()
+	c.wait("all slots are served", func() bool { _, served := c.nodes[0].Map().Assigned(); return served == 16384 })
 }
 
 // TestClustersWithKeysMeet: the cluster without keys ends, whoever was asked, and of two with keys neither does.

@@ -83,9 +83,11 @@ func (n *Node) serveHello(_ context.Context, from string, req []byte) ([]byte, e
 		return nil, err
 	}
 	up, found := n.Addresses.AnswerHello(from, who)
-	self := n.Self()
-	return json.Marshal(core.Hello{Node: n.ID(), Cluster: n.core.CurrentCluster(), Process: n.core.ProcessID, Level: n.HighestLevel(), Self: &self, Up: up,
-		Free: n.Join.IsEmptyAndAlone() && n.core.CheckMayDiscard() == nil, Found: found, Supersedes: n.Replacement.Supersedes(), Displaced: n.core.IsSuperseded()})
+	self, mapped := n.Self(), n.Map().Cluster
+	free, joining := n.Join.IsEmptyAndAlone() && n.core.CheckMayDiscard() == nil, n.Join.IsJoining()
+	cluster := n.core.CurrentCluster() // Last, so that it reveals a change in the meantime.
+	return json.Marshal(core.Hello{Node: n.ID(), Cluster: cluster, Process: n.core.ProcessID, Level: n.HighestLevel(), Self: &self, Up: up,
+		Free: free, Unsettled: joining || mapped != cluster, Found: found, Supersedes: n.Replacement.Supersedes(), Displaced: n.core.IsSuperseded()})
 }
 
 // This literal does not compile if two services share a number.

@@ -18,6 +18,8 @@ type Hello struct {
 
 	// It is alone and empty, and could join a cluster in cluster mode.
 	Free bool `json:"free,omitempty"`
+	// It is changing its cluster or has no slot map yet, so it may be empty and alone without Free.
+	Unsettled bool `json:"unsettled,omitempty"`
 
 	// Found has the addresses of the nodes in HelloRequest.Find, by ID.
 	Found map[string][]string `json:"found,omitempty"`

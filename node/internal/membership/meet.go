@@ -30,10 +30,11 @@ type Join struct {
 	status    joinStatus
 	host      host
 
-	joining  atomic.Bool  // Whether a join is in progress in cluster mode.
-	level    atomic.Int64 // The joinReply.Level of the last enrollment, or zero.
-	meetings meetings
-	ahead    leftAhead
+	joining   atomic.Bool  // Whether a join is in progress in cluster mode.
+	level     atomic.Int64 // The joinReply.Level of the last enrollment, or zero.
+	meetings  meetings
+	ahead     leftAhead
+	departing atomic.Bool // Whether this node is leaving a cluster that is being dissolved.
 }
 
 // The methods of other parts that Join calls.
@@ -168,6 +169,8 @@ func (j *Join) meetNow(ctx context.Context, addr string) error {
 	switch {
 	case h.Node == j.n.ID():
 		return nil
+	case j.departing.Load():
+		return errNotYet
 	case j.n.Removed():
 		return never(true, "this node was removed from the cluster: run CLUSTER RESET so that it can rejoin as a new node")
 	case h.Cluster == "", m.Nodes[j.n.ID()] == nil:
@@ -190,6 +193,8 @@ func (j *Join) meetNow(ctx context.Context, addr string) error {
 		// The other node closes its connections when it joins, so an error is inconclusive.
 		err := core.CallJSON(within, mux, h.Node, addr, core.SvcInvite, Invitation{PeerAddr: self.PeerAddr(), Cluster: m.Cluster}, nil)
 		return errors.Join(errNotYet, err)
+	case h.Unsettled: // It may be about to join this cluster, which must then not be dissolved.
+		return errNotYet
 	}
 	return j.mergeWith(ctx, Invitation{PeerAddr: addr, Cluster: h.Cluster}, h, self)
 }

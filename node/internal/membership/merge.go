@@ -29,6 +29,9 @@ import (
 // command. Otherwise, two clusters that meet each other simultaneously would swap nodes. Each node
 // records its departure on disk and resumes it after a crash. If a client writes a key in the
 // meantime, the node that has it stays and logs the reason.
+//
+// Several nodes of a cluster may be in meetings, and must not send each other away. Such a node obeys
+// only one with a smaller ID, and its meetings pause while it is leaving.
 
 // errClusterHasKeys means that a cluster cannot be dissolved.
 var errClusterHasKeys = nodeerr.ErrClusterHasKeys
@@ -168,6 +171,11 @@ func (a *leftAhead) gone(ctx context.Context, n *core.Core) bool {
 func (rm *Removal) leaveWith(ctx context.Context, own []slots.Range) error {
 	rm.resetting.Store(true)
 	defer rm.resetting.Store(false)
+	stay := func(cause error) error {
+		ctx, cancel := context.WithTimeout(ctx, joins)
+		defer cancel()
+		return errors.Join(cause, rm.n.ReclaimFree(ctx, own))
+	}
 	hears, cancel := context.WithTimeout(ctx, core.ElectionWait)
 	core.Poll(hears, func() bool { return rm.n.Map().Cluster != "" || rm.n.Removed() || rm.n.Stopping() })
 	cancel()
@@ -178,9 +186,7 @@ func (rm *Removal) leaveWith(ctx context.Context, own []slots.Range) error {
 				continue
 			}
 			if err := rm.leaders.CallWithRetry(ctx, id, core.SvcGive, migration.GiveRequest{Group: id, Slots: its, Empty: true}); err != nil {
-				back, cancel := context.WithTimeout(context.Background(), joins)
-				defer cancel()
-				return errors.Join(err, rm.n.ReclaimFree(back, own))
+				return stay(err)
 			}
 		}
 		// A removed node receives no more updates, so it has to ask.
@@ -197,7 +203,7 @@ func (rm *Removal) leaveWith(ctx context.Context, own []slots.Range) error {
 		})
 		err := rm.Forget(ctx, rm.n.ID(), true)
 		if close(left); err != nil && !rm.n.Removed() {
-			return err
+			return stay(err)
 		}
 	}
 	// Keeping the ID is safe, because it was never used in the target cluster.

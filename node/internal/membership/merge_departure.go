@@ -35,7 +35,7 @@ type Departures struct {
 	join    departuresJoin
 	removal departuresRemoval
 
-	underWay atomic.Bool
+	underWay *atomic.Bool           // Join.departing.
 	master   atomic.Pointer[string] // The primary to replicate once it has arrived, or nil.
 }
 
@@ -43,6 +43,8 @@ type Departures struct {
 type (
 	departuresJoin interface {
 		beginMeeting(addr string, noted bool) (*meeting, error)
+		departureFlag() *atomic.Bool
+		Met() []string
 	}
 	departuresRemoval interface {
 		leaveWith(ctx context.Context, own []slots.Range) error
@@ -53,8 +55,10 @@ type (
 // NewDepartures returns the Departures of a node.
 func NewDepartures(n core.MapWriter, join departuresJoin,
 	removal departuresRemoval) Departures {
-	return Departures{n: n, join: join, removal: removal}
+	return Departures{n: n, join: join, removal: removal, underWay: join.departureFlag()}
 }
+
+func (j *Join) departureFlag() *atomic.Bool { return &j.departing }
 
 // RegisterServices registers this part's handlers on the peer port.
 func (dp *Departures) RegisterServices() {
@@ -64,7 +68,7 @@ func (dp *Departures) RegisterServices() {
 }
 
 // serve implements core.SvcDepart.
-func (dp *Departures) serve(_ context.Context, _ string, req []byte) ([]byte, error) {
+func (dp *Departures) serve(_ context.Context, from string, req []byte) ([]byte, error) {
 	var d departure
 	if err := json.Unmarshal(req, &d); err != nil {
 		return nil, err
@@ -77,6 +81,10 @@ func (dp *Departures) serve(_ context.Context, _ string, req []byte) ([]byte, er
 	if self == nil || m.Cluster != d.Cluster {
 		dp.underWay.Store(false)
 		return nil, errOther
+	}
+	if self.ID < from && dp.join.Met() != nil { // After underWay is set, which a new meeting checks.
+		dp.underWay.Store(false)
+		return nil, errNotYet
 	}
 	if d.Of = self.Of; d.Of == "" {
 		if of := dp.master.Load(); of != nil {
@@ -152,26 +160,26 @@ func (dp *Departures) arrive(ctx context.Context, d departure) error {
 	if err != nil {
 		return err
 	}
+	dp.master.Store(&d.Of)
+	// Another node may join this one, or the target cluster may itself be dissolved.
+	dp.underWay.Store(false)
 	select {
 	case <-m.done:
 	case <-dp.n.Stop:
 		return core.ErrStopping
 	}
-	if m.err != nil || d.Of == "" {
-		return m.err
-	}
-	dp.master.Store(&d.Of)
-	dp.underWay.Store(false) // The target cluster may itself merge before the primary arrives.
 	come, cancel := context.WithTimeout(ctx, goesOn)
 	defer cancel()
-	if !core.Poll(come, func() bool { return dp.n.Map().Nodes[d.Of] != nil || dp.underWay.Load() || dp.n.Stopping() }) {
-		dp.master.Store(nil)
-		return fmt.Errorf("its primary %s has not joined", d.Of)
+	if err = m.err; err == nil && d.Of != "" &&
+		!core.Poll(come, func() bool { return dp.n.Map().Nodes[d.Of] != nil || dp.underWay.Load() || dp.n.Stopping() }) {
+		err = fmt.Errorf("its primary %s has not joined", d.Of)
 	}
 	if !dp.underWay.CompareAndSwap(false, true) {
 		return errGoesOn
 	}
-	dp.master.Store(nil)
+	if dp.master.Store(nil); err != nil || d.Of == "" {
+		return err
+	}
 	if self := dp.n.Map().Nodes[dp.n.ID()]; self != nil && self.Of != "" {
 		return nil // The role was already restored.
 	}
