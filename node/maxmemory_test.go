@@ -234,3 +234,21 @@ func TestShardsDoNotRelyOnTinyKeys(t *testing.T) {
 		t.Error("a shard accepts writes at twice the limit")
 	}
 }
+
+// TestShardsEvictKeysThatWereRead fills a shard that has nothing to evict. The keys of the other two
+// were read, which their followers do not know.
+func TestShardsEvictKeysThatWereRead(t *testing.T) {
+	const limit, keys = emptyGroups + limitRoom, 100
+	c := limited(t, fsm.VolatileLFU, func(int) int64 { return limit })
+	for i := range 2 * keys {
+		key := fmt.Sprintf("{%c}%d", 'a'+i%2, i)
+		c.kilobyte(key)
+		for _, args := range [][]string{{"EXPIRE", key, "3600"}, {"GET", key}, {"GET", key}, {"GET", key}} {
+			c.wait("a command is answered", func() bool { _, err := c.do(args...); return err == nil })
+		}
+	}
+	for i := range 2 * keys {
+		c.kilobyte(fmt.Sprint("{c}", i))
+	}
+	c.wait("the node is within its limit", func() bool { return c.held(0) <= limit })
+}

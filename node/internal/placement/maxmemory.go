@@ -32,6 +32,8 @@ type Memory struct {
 	perNode atomic.Bool
 	// Shares on other nodes, by shard; nil if unknown. Copy on write.
 	reported atomic.Pointer[map[uint32]groupShare]
+	// See eviction_scores.go. It may be nil, and is copied on write.
+	scores atomic.Pointer[map[uint32]uint64]
 	// Whether the node started with replicas. Fixed after startup.
 	had bool
 	// Whether the per-shard meaning was logged. Owned by the reconcile loop.
@@ -132,26 +134,6 @@ func (mem *Memory) ShareMemory(group uint32) func(l fsm.MemoryLimit, used, growt
 	}
 }
 
-// rivals returns the memory usage of the other local shards whose eviction candidates are at least
-// as good as this shard's, and the best score among them (see fsm.Evictor.Typical). Their leaders
-// may be on nodes with free memory, in which case this shard soon stops relying on them.
-func (mem *Memory) rivals(group uint32) (bytes int64, least uint64) {
-	groups, own := mem.n.Groups(), uint64(0)
-	if g := groups[group]; g != nil {
-		own = g.Eviction.Typical()
-	}
-	for id, g := range groups {
-		if id == group || !g.Eviction.CanEvict() {
-			continue
-		}
-		typical := g.Eviction.Typical()
-		if least = max(least, typical); typical >= own {
-			bytes += g.Eviction.UsedMemory()
-		}
-	}
-	return bytes, least
-}
-
 // HandleGrowth triggers eviction in the other shards when one has grown, whichever node leads it.
 func (mem *Memory) HandleGrowth(group uint32) {
 	if !mem.perNode.Load() {
@@ -205,12 +187,13 @@ func (mem *Memory) shares() map[uint32]groupShare {
 	all, best := map[uint32]groupShare{}, uint64(0)
 	for _, g := range mem.n.Groups() {
 		if g.Eviction.CanEvict() {
-			best = max(best, g.Eviction.Typical())
+			score, _ := mem.scoreOf(g)
+			best = max(best, score)
 		}
 	}
 	for id, g := range mem.n.Groups() {
 		_, elsewhere := mem.holds(id)
-		if elsewhere && g.Eviction.Typical() < best && total <= limit+limit/marginShare {
+		if score, _ := mem.scoreOf(g); elsewhere && score < best && total <= limit+limit/marginShare {
 			continue // Shards with better candidates can still free enough.
 		}
 		// Otherwise it has nothing to evict and need not reject writes.
@@ -258,8 +241,11 @@ func (mem *Memory) WarnOfGroupMemory(m *slots.Map) {
 // LimitGroups makes maxmemory limit each shard again. See slots.Map.LimitsNodes.
 func (mem *Memory) LimitGroups() { mem.perNode.Store(false) }
 
-// learnShares records the shares on other nodes. The caller must not modify the map afterwards.
-func (mem *Memory) learnShares(shares *map[uint32]groupShare) { mem.reported.Store(shares) }
+// learn records the shares and scores of other nodes. The caller must not modify them afterwards.
+func (mem *Memory) learn(a *redundancyAnswer) {
+	mem.reported.Store(&a.Shares)
+	mem.scores.Store(&a.Scores)
+}
 
 // HadData reports whether the node had replicas when it was started.
 func (mem *Memory) HadData() bool { return mem.had }

@@ -37,7 +37,8 @@ type (
 	placementMemory interface {
 		HadData() bool
 		shares() map[uint32]groupShare
-		learnShares(*map[uint32]groupShare)
+		scoreToReport(group uint32) *uint64
+		learn(*redundancyAnswer)
 	}
 	placementHealth interface {
 		lookForRoom() store.Shortage

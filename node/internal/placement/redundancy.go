@@ -93,6 +93,7 @@ type groupReport struct {
 
 	Moving  bool     `json:"moving,omitempty"` // A membership change is in progress.
 	Removed []string `json:"former,omitempty"` // Nodes whose unassigned replica is still a member.
+	Score   *uint64  `json:"score,omitempty"`  // See eviction_scores.go.
 }
 
 // redundancyAnswer is the control leader's summary of all groups.
@@ -108,6 +109,8 @@ type redundancyAnswer struct {
 
 	// The smallest share of each shard with a replica on the node.
 	Shares map[uint32]groupShare `json:"shares,omitempty"`
+	// The eviction scores of those shards.
+	Scores map[uint32]uint64 `json:"scores,omitempty"`
 
 	Life time.Duration `json:"life,omitempty"` // See reportLife. Zero means one second.
 
@@ -158,7 +161,7 @@ func (p *Placement) RedundancyLoop() {
 			}
 			p.health.learnRoom(a.Disks, a.Brief)
 		}
-		p.memory.learnShares(&a.Shares)
+		p.memory.learn(a)
 		p.redundancy.answer.Store(a)
 	}
 }
@@ -240,7 +243,7 @@ func (p *Placement) redundancyReport(committed map[uint32]uint64) redundancyRepo
 		wg.Go(func() {
 			members := r.Members()
 			g := groupReport{Group: id, Term: term, Lacks: lacks(m, members, r.LastStatuses(), nodes, voters, term, before),
-				Moving: nextMemberStep(members, membersOf(m, nodes), voters).do != nothing}
+				Moving: nextMemberStep(members, membersOf(m, nodes), voters).do != nothing, Score: p.memory.scoreToReport(id)}
 			wanted := idSet(nodes)
 			for _, s := range members {
 				if !wanted[string(s.ID)] {
