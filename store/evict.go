@@ -40,6 +40,7 @@ type Eviction struct {
 	typical atomic.Pointer[typical] // nil before the first sample
 	// unhelped is when the other shards last failed to free memory in time. Owned by proposeLoop.
 	unhelped time.Time
+	share    keptShare    // owned by proposeLoop
 	evicted  atomic.Int64 // keys evicted since startup
 }
 
@@ -82,6 +83,9 @@ func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bo
 	}
 	if ev.rounds > fsm.EvictRounds {
 		limit.Tenacity = max(limit.Tenacity, catchUpTenacity)
+	}
+	if !waited {
+		ev.share.keep(&limit, ev.state.machine.Used()+grows, start)
 	}
 	e := ev.evictor.Evict(ev.state.machine, &limit, grows, now)
 	ev.evicted.Add(int64(e.Keys))
