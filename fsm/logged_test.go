@@ -115,6 +115,18 @@ func TestPfcountIsStored(t *testing.T) {
 	}
 }
 
+// TestLoggedReadKeepsItsWatch puts a read-only transaction into an entry, as happens while blocked
+// clients are due. The proposer does not decide its watch, so it must not become a write there.
+func TestLoggedReadKeepsItsWatch(t *testing.T) {
+	p, watch := newPair(t, Options{}), &Watch{}
+	p.leader.Waiting.Watch(watch, 0, []byte("k"), p.now)
+	p.doWords("PFADD k a")
+	if reply := p.apply(0, Op{Tx: []Op{p.op("PFCOUNT", "k")}, Watch: watch, Slot: -1}); string(reply) != "*-1\r\n" {
+		t.Errorf("EXEC after a change of the watched key replies %q", reply)
+	}
+	p.compare()
+}
+
 // TestSortUnpacks makes sure that a SORT that only reads leaves a small sorted
 // set in its large form on every replica, as redis-server does, and costs an
 // entry only then.

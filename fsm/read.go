@@ -107,7 +107,7 @@ func (m *Machine) read(u *Unit, now int64, seed uint64, a *attempt) (good bool) 
 			break
 		}
 	}
-	if c.aged && !planted.On(planted.ExpiredKeyComesBack) || c.NeedsLog && !u.Stale && !u.ReadOnly && (m.scratch != nil || u.storeReads()) {
+	if c.aged && !planted.On(planted.ExpiredKeyComesBack) || c.NeedsLog && !u.Stale && !u.ReadOnly && (m.scratch != nil || u.storeReads(len(u.Ops) == 1)) {
 		u.dropSteps()
 		u.Rewind(start)
 		return false

@@ -258,17 +258,17 @@ func (u *Unit) Watched() (*Watch, bool) {
 // that only reads runs the read, and becomes an entry if there is something to store.
 //
 // A stale read gives the same reply without storing anything. So does a read-only transaction with
-// a watch, because as a write it would have to be first in its entry. The exception is a
-// transaction that is alone in its batch, which is how sessions send them. With several shards, a
+// a watch, unless watched is set. As a write, the proposer must decide its watch, so it must be alone
+// in a batch that has not been proposed yet. With several shards, a
 // transaction stores nothing if its reads may request keys, which they cannot beside a write.
-func (u *Unit) storeReads() (found bool) {
+func (u *Unit) storeReads(watched bool) (found bool) {
 	sharded := u.Order == StopOnRetry && !u.Unsharded
 	for i := range u.Ops {
 		op := &u.Ops[i]
 		if op.storeRead() {
 			found = true
 		}
-		if op.Watch != nil && !op.Writes() && len(u.Ops) > 1 || (sharded || op.Borrowed != nil) && op.Tx != nil && onlyReads(op.Tx) && op.Reaches() {
+		if op.Watch != nil && !op.Writes() && !watched || (sharded || op.Borrowed != nil) && op.Tx != nil && onlyReads(op.Tx) && op.Reaches() {
 			continue
 		}
 		for j := range op.Tx {
