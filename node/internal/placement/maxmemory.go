@@ -34,6 +34,8 @@ type Memory struct {
 	reported atomic.Pointer[map[uint32]groupShare]
 	// See eviction_scores.go. It may be nil, and is copied on write.
 	scores atomic.Pointer[map[uint32]uint64]
+	// The revision of the shared settings that this node has applied.
+	applied atomic.Uint64
 	// Whether the node started with replicas. Fixed after startup.
 	had bool
 	// Whether the per-shard meaning was logged. Owned by the reconcile loop.
@@ -43,12 +45,6 @@ type Memory struct {
 // NewMemory returns the Memory of a node.
 func NewMemory(n *core.Core) Memory {
 	return Memory{n: n}
-}
-
-// groupShare is a shard's memory limit on a node that exceeds maxmemory.
-type groupShare struct {
-	Bytes     int64 `json:"bytes"`
-	Elsewhere bool  `json:"elsewhere,omitempty"` // Other replicas on that node have evictable keys.
 }
 
 // shareOf returns a shard's memory limit on a node, and how many bytes other shards should free for
@@ -121,13 +117,11 @@ func (mem *Memory) ShareMemory(group uint32) func(l fsm.MemoryLimit, used, growt
 		if l.Elsewhere = evictable && mem.othersCanFree(group, others+used-limit, limit); evictable {
 			l.Ahead = limit / marginShare
 		}
-		if reported := mem.reported.Load(); reported != nil {
-			if s, ok := (*reported)[group]; ok {
-				l.Elsewhere = (l.Elsewhere || used <= l.Max) && (s.Elsewhere || used <= s.Bytes)
-				if s.Bytes < l.Max {
-					// Evicting other shards here would not help on that node.
-					l.Max, l.Others, l.Least = s.Bytes, 0, 0
-				}
+		if s, ok := mem.reportedShare(group, limit); ok {
+			l.Elsewhere = (l.Elsewhere || used <= l.Max) && (s.Elsewhere || used <= s.Bytes)
+			if s.Bytes < l.Max {
+				// Evicting other shards here would not help on that node.
+				l.Max, l.Others, l.Least, l.Ahead = s.Bytes, 0, 0, min(l.Ahead, s.Bytes/marginShare)
 			}
 		}
 		return l
@@ -174,55 +168,10 @@ func (mem *Memory) MaxMemory(value int64) int64 {
 // LimitsNode reports whether maxmemory limits the data of the node, and not those of each group.
 func (mem *Memory) LimitsNode() bool { return !mem.n.ClusterMode() || mem.n.Map().LimitsNodes() }
 
-// shares returns the limits for the shards that other nodes lead, if this node exceeds maxmemory.
-func (mem *Memory) shares() map[uint32]groupShare {
-	limit := mem.maxMemory()
-	if limit > 0 {
-		limit += mem.Uncounted()
-	}
-	total, _ := mem.holds(core.ControlGroup)
-	if limit == 0 || total <= limit || !mem.perNode.Load() {
-		return nil
-	}
-	all, best := map[uint32]groupShare{}, uint64(0)
-	for _, g := range mem.n.Groups() {
-		if g.Eviction.CanEvict() {
-			score, _ := mem.scoreOf(g)
-			best = max(best, score)
-		}
-	}
-	for id, g := range mem.n.Groups() {
-		_, elsewhere := mem.holds(id)
-		if score, _ := mem.scoreOf(g); elsewhere && score < best && total <= limit+limit/marginShare {
-			continue // Shards with better candidates can still free enough.
-		}
-		// Otherwise it has nothing to evict and need not reject writes.
-		if g.Serving() == 0 && (g.Eviction.CanEvict() || !elsewhere) {
-			used := g.Eviction.UsedMemory()
-			rivals := int64(0)
-			if elsewhere {
-				rivals = total - used
-			}
-			share, _ := shareOf(limit, used, total, 0, rivals)
-			all[id] = groupShare{share, elsewhere}
-		}
-	}
-	return all
-}
-
-// smallest merges another node's shares into all, keeping the smaller limits.
-func smallest(all, more map[uint32]groupShare) {
-	for id, s := range more {
-		if known, ok := all[id]; ok {
-			s = groupShare{min(s.Bytes, known.Bytes), s.Elsewhere && known.Elsewhere}
-		}
-		all[id] = s
-	}
-}
-
 // UpdateLimitScope applies the map's meaning of maxmemory once the map's settings revision is
 // applied. A value meant for each shard must not limit the node while its replacement is pending.
 func (mem *Memory) UpdateLimitScope(settings uint64) {
+	mem.applied.Store(settings)
 	if m := mem.n.Map(); m.Settings == nil || settings >= m.Settings.Revision {
 		mem.perNode.Store(m.Sharded() && (m.LimitsNodes() || !mem.n.ClusterMode()) || mem.n.ClusterMode() && m.LimitsNodes())
 	}
