@@ -406,7 +406,7 @@ var table = []directive{
 		"environment variable overrides when garbage is collected.\n" +
 		"Keys are evicted when a log entry is built and before a read, so a pipeline may start " +
 		"evicting up to about one entry's size early. Eviction follows `maxmemory-policy` across " +
-		"all shards. With several shards, 1/128 of the limit is kept free.",
+		"all shards. With several shards, 1/128 to 1/64 of the limit is kept free.",
 		value: memory(0, maxInt64, func(s *Settings) *int64 { return &s.MaxMemory }),
 		doc: "The maximum size of the data on a node, in bytes, as measured by `used_memory`. At the " +
 			"limit, the node evicts keys or rejects writes, depending on `maxmemory-policy`. 0 means " +

@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,7 +17,13 @@ import (
 
 // limited starts a cluster of three nodes and three groups, whose node i may hold limit(i) bytes of data.
 func limited(t *testing.T, policy fsm.Policy, limit func(i int) int64) *cluster {
-	c := startClusterWith(t, 3, func(i int, o *Options) {
+	return limitedNodes(t, 3, policy, limit)
+}
+
+// limitedNodes is like limited, for any number of nodes.
+func limitedNodes(t *testing.T, nodes int, policy fsm.Policy, limit func(i int) int64) *cluster {
+	t.Helper()
+	c := startClusterWith(t, nodes, func(i int, o *Options) {
 		memory := &fsm.Memory{}
 		memory.Store(fsm.MemoryLimit{Max: limit(i), Policy: policy, Samples: 5, Tenacity: 10})
 		o.Group = func(g *store.GroupOptions) { g.Machine.Memory = memory }
@@ -251,4 +258,45 @@ func TestShardsEvictKeysThatWereRead(t *testing.T) {
 		c.kilobyte(fmt.Sprint("{c}", i))
 	}
 	c.wait("the node is within its limit", func() bool { return c.held(0) <= limit })
+}
+
+// TestDistantPrimaryMakesRoom nearly fills a node with two shards. The primary of the one with the
+// better candidates has no replica of the other, and must still evict before writes need the memory.
+func TestDistantPrimaryMakesRoom(t *testing.T) {
+	const limit = emptyGroups + limitRoom
+	c := limitedNodes(t, 5, fsm.VolatileTTL, func(int) int64 { return limit })
+	var idleTag, busyTag string
+	full := -1
+	c.wait("two such shards have their primaries", func() bool {
+		m := c.nodes[0].Map()
+		for i := range 400 {
+			idleTag, busyTag = fmt.Sprintf("{%d}", i/20), fmt.Sprintf("{%d}", i%20)
+			idle, busy := m.Serving(int(hashslot.Of([]byte(idleTag)))), m.Serving(int(hashslot.Of([]byte(busyTag))))
+			if idle.Leader == idle.Preferred && slices.Contains(idle.Members, busy.Leader) && !slices.Contains(busy.Members, idle.Leader) {
+				full = slices.IndexFunc(c.nodes, func(n *Node) bool { return n.ID() == busy.Leader })
+				return true
+			}
+		}
+		return false
+	})
+	set := func(key, seconds string) {
+		c.wait("a write is answered", func() bool {
+			r, err := c.do("SET", key, strings.Repeat("v", 1000), "EX", seconds)
+			return err == nil && r == "+OK\r\n"
+		})
+	}
+	const idleKeys = 150
+	for i := range idleKeys {
+		set(fmt.Sprint(idleTag, i), "1000")
+	}
+	idle := c.nodes[full].Router.GroupOf([]byte(idleTag))
+	c.wait("the idle keys are replicated", func() (all bool) {
+		idle.View(func(m *fsm.Machine) { all = m.Keyspace().Len() == idleKeys })
+		return all
+	})
+	before := idle.Eviction.UsedMemory()
+	for i := 0; c.held(full) < limit-limit/128 && idle.Eviction.UsedMemory() == before; i++ {
+		set(fmt.Sprint(busyTag, i), "100000")
+	}
+	c.wait("the idle shard has evicted", func() bool { return idle.Eviction.UsedMemory() < before })
 }

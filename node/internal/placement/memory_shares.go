@@ -1,18 +1,19 @@
 package placement
 
-// A node that exceeds maxmemory reports a limit for each shard that it follows. Reports are late and
+// A full node reports a limit for each shard that it follows. Reports are late and
 // mostly ignore which keys are in use, so a primary obeys one only if it refers to the current settings,
 // and says something that the primary cannot see on its own node.
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
 )
 
-// groupShare is a shard's memory limit on a node that exceeds maxmemory.
+// groupShare is a shard's memory limit on a node that is nearly full.
 type groupShare struct {
 	Bytes     int64 `json:"bytes"`
 	Elsewhere bool  `json:"elsewhere,omitempty"` // Other replicas on that node have evictable keys.
@@ -50,7 +51,7 @@ func (mem *Memory) isMirrored(group uint32) bool {
 	return true
 }
 
-// shares returns the limits for the shards that other nodes lead, if this node exceeds maxmemory.
+// shares returns the limits for the shards that other nodes lead, if this node is nearly full.
 func (mem *Memory) shares() map[uint32]groupShare {
 	until := mem.applied.Load() + 1 // First, so that the limit is at least as recent.
 	limit := mem.maxMemory()
@@ -58,8 +59,11 @@ func (mem *Memory) shares() map[uint32]groupShare {
 		limit += mem.Uncounted()
 	}
 	total, _ := mem.holds(core.ControlGroup)
-	if limit == 0 || total <= limit || !mem.perNode.Load() {
+	switch target := limit - 2*(limit/marginShare); {
+	case limit == 0 || total <= target || !mem.perNode.Load():
 		return nil
+	case total <= limit:
+		return mem.sharesAhead(target, total, until)
 	}
 	all, best := map[uint32]groupShare{}, uint64(0)
 	for _, g := range mem.n.Groups() {
@@ -85,6 +89,29 @@ func (mem *Memory) shares() map[uint32]groupShare {
 				share.Mirrored = limit
 			}
 			all[id] = share
+		}
+	}
+	return all
+}
+
+// sharesAhead asks the shards with the best candidates to bring this node down to target, if their
+// primaries cannot see that it is full. A busy shard would otherwise keep the node just within its limit
+// by evicting its own recent keys, and never get more memory. These shares refuse no writes.
+func (mem *Memory) sharesAhead(target, total int64, until uint64) map[uint32]groupShare {
+	all, worst := map[uint32]groupShare{}, uint64(math.MaxUint64)
+	for _, g := range mem.n.Groups() {
+		if score, known := mem.scoreOf(g); known && g.Eviction.CanEvict() {
+			worst = min(worst, score)
+		}
+	}
+	for id, g := range mem.n.Groups() {
+		score, _ := mem.scoreOf(g)
+		if score <= worst || g.Serving() != 0 || !g.Eviction.CanEvict() || mem.isMirrored(id) {
+			continue
+		}
+		if rivals, best := mem.rivals(id); score >= best {
+			bytes, _ := shareOf(target, g.Eviction.UsedMemory(), total, 0, rivals)
+			all[id] = groupShare{Bytes: bytes, Elsewhere: true, Until: until}
 		}
 	}
 	return all

@@ -78,7 +78,7 @@ type redundancyReport struct {
 	//
 	// The node had replicas when it was started.
 	Had bool `json:"had,omitempty"`
-	// Memory shares by shard, if the node exceeds maxmemory.
+	// Memory shares by shard, if the node is nearly full.
 	Shares map[uint32]groupShare `json:"shares,omitempty"`
 
 	came     time.Time
