@@ -406,7 +406,8 @@ var table = []directive{
 		"environment variable overrides when garbage is collected.\n" +
 		"Keys are evicted when a log entry is built and before a read, so a pipeline may start " +
 		"evicting up to about one entry's size early. Eviction follows `maxmemory-policy` across " +
-		"all shards. With several shards, 1/128 to 1/64 of the limit is kept free.",
+		"all shards. In cluster mode or with several shards, a node keeps up to 1/128 of the limit free, and " +
+		"up to 1/32 more for writes in progress.",
 		value: memory(0, maxInt64, func(s *Settings) *int64 { return &s.MaxMemory }),
 		doc: "The maximum size of the data on a node, in bytes, as measured by `used_memory`. At the " +
 			"limit, the node evicts keys or rejects writes, depending on `maxmemory-policy`. 0 means " +
@@ -435,7 +436,7 @@ var table = []directive{
 	{name: "maxmemory-eviction-tenacity", def: "10",
 		value: integer(0, 100, func(s *Settings) *int64 { return &s.MaxMemoryTenacity }),
 		doc: "How many keys may be evicted at a time, on a scale from 0 to 100. Each increment allows " +
-			"100 more keys."},
+			"100 more keys. In cluster mode or with several shards, values below 10 count as 10."},
 	{name: "lfu-log-factor", def: "10",
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.LFULogFactor }),
 		doc: "How slowly access counters grow under an LFU eviction policy. Higher values make them " +

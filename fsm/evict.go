@@ -84,11 +84,11 @@ func (o *Op) Growth() (bytes int64) {
 }
 
 // CanEvict reports whether there is a key that the policy may evict.
-func (m *Machine) CanEvict(l *MemoryLimit) bool { return m.candidates(l.Policy) > 0 }
+func (m *Machine) CanEvict(l *MemoryLimit) bool { return m.Candidates(l.Policy) > 0 }
 
 // Evictable estimates the bytes of the keys that the policy may evict, with their share of the indexes.
 func (m *Machine) Evictable(l *MemoryLimit) int64 {
-	candidates := int64(m.candidates(l.Policy))
+	candidates := int64(m.Candidates(l.Policy))
 	if candidates == 0 {
 		return 0
 	}
@@ -99,8 +99,8 @@ func (m *Machine) Evictable(l *MemoryLimit) int64 {
 	return candidates * (bytes/int64(keys) + m.indexes.MemUsage()/int64(m.ks.Len()) + 1)
 }
 
-// candidates returns the number of keys that a policy may evict.
-func (m *Machine) candidates(p Policy) int {
+// Candidates returns the number of keys that a policy may evict.
+func (m *Machine) Candidates(p Policy) int {
 	switch {
 	case p == NoEviction:
 		return 0
@@ -162,17 +162,40 @@ func (v *Evictor) Evict(m *Machine, l *MemoryLimit, growth, now int64) (e Evicti
 		return e
 	}
 	v.bytes = cmp.Or(v.bytes, m.Used())
-	excess, most := need, 1+100*l.Tenacity
-	candidates := m.candidates(l.Policy)
+	most := l.KeysPerEntry()
+	e, freed := v.choose(m, l, need, now, func(keys int, freed int64) bool {
+		perEntry, rest := freed/int64(keys)*int64(most), need-freed
+		return keys > most/4 && l.Max+rest < v.bytes-perEntry/4 && rest > EvictRounds*perEntry
+	})
+	need -= freed
+	v.lower(l.Max+need, l.Max)
+	e.Left = e.Left || l.Others > 0
+	if !e.Short && need > 0 && !l.Elsewhere {
+		// Replicas compare only their keys with the limit, because their indexes may differ.
+		e.Ops = append(e.Ops, denyAbove(min(l.Max, max(l.Max-m.indexes.MemUsage(), noMemory+1))))
+	}
+	return e
+}
+
+// Free returns evictions for the next entry that free up to about the given bytes, and how many they
+// free. It ignores l.Max.
+func (v *Evictor) Free(m *Machine, l *MemoryLimit, bytes, now int64) (ops []Op, freed int64) {
+	e, freed := v.choose(m, l, bytes, now, func(int, int64) bool { return false })
+	return e.Ops, freed
+}
+
+// KeysPerEntry returns how many keys one entry may evict. In Redis, the tenacity limits the time instead.
+func (l *MemoryLimit) KeysPerEntry() int { return 1 + 100*l.Tenacity }
+
+// mostMisses is how many more keys than it has chosen an entry may find below MemoryLimit.Least.
+const mostMisses = 64
+
+// choose picks keys until they cover need, the entry is full, or gradual returns true.
+func (v *Evictor) choose(m *Machine, l *MemoryLimit, need, now int64, gradual func(keys int, freed int64) bool) (e Eviction, freed int64) {
+	candidates, misses := m.Candidates(l.Policy), 0
 	chosen := map[*keyspace.Entry]struct{}{}
 	byDB := make([][][]byte, m.ks.Databases())
-	take := func(db int, k *keyspace.Entry) {
-		chosen[k] = struct{}{}
-		byDB[db] = append(byDB[db], []byte(k.Key()))
-		need -= k.Cost() + m.indexes.Cost(db, k.Key())
-	}
-	// Tenacity is the time that Redis spends at once; 10 is half a millisecond.
-	for need > 0 && len(chosen) < min(candidates, most) && !e.Gradual {
+	for freed < need && len(chosen) < min(candidates, l.KeysPerEntry()) && !e.Gradual && !e.Left {
 		db, k := v.next(m, l, now, chosen)
 		if k == nil {
 			if m.Transfer.strangers.Load() || m.leases.inUse() {
@@ -180,31 +203,24 @@ func (v *Evictor) Evict(m *Machine, l *MemoryLimit, growth, now int64) (e Evicti
 			}
 			break
 		}
-		if l.Least > 0 {
-			if score := l.score(k, accessAt(now, l), now); score < l.Least {
-				v.add(candidate{db, strings.Clone(k.Key()), score})
-				e.Left = true
-				break
-			}
+		if l.Least > 0 && l.score(k, accessAt(now, l), now) < l.Least {
+			misses++
+			e.Left = misses > mostMisses+len(chosen)
+			continue
 		}
-		take(db, k)
-		perEntry := (excess - need) / int64(len(chosen)) * int64(most)
-		e.Gradual = len(chosen) > most/4 && l.Max+need < v.bytes-perEntry/4 && need > EvictRounds*perEntry
+		chosen[k] = struct{}{}
+		byDB[db] = append(byDB[db], []byte(k.Key()))
+		freed += k.Cost() + m.indexes.Cost(db, k.Key())
+		e.Gradual = gradual(len(chosen), freed)
 	}
-	v.lower(l.Max+need, l.Max)
 	for db, keys := range byDB {
 		if len(keys) > 0 {
 			e.Ops = append(e.Ops, Op{Cmd: evictCommand, DB: db, Slot: -1, Args: append([][]byte{[]byte("DEL")}, keys...)})
 		}
 	}
 	e.Keys = len(chosen)
-	e.Short = need > 0 && e.Keys < candidates && !e.Left
-	e.Left = e.Left || l.Others > 0
-	if !e.Short && need > 0 && !l.Elsewhere {
-		// Replicas compare only their keys with the limit, because their indexes may differ.
-		e.Ops = append(e.Ops, denyAbove(min(l.Max, max(l.Max-m.indexes.MemUsage(), noMemory+1))))
-	}
-	return e
+	e.Short = freed < need && e.Keys < candidates && !e.Left
+	return e, freed
 }
 
 // next returns the best key that isn't chosen yet, or nil if luck has found none.
@@ -241,22 +257,22 @@ func (v *Evictor) next(m *Machine, l *MemoryLimit, now int64, chosen map[*keyspa
 	return 0, nil
 }
 
-// typicalOf is the number of keys whose median Typical returns. With few, a shard that mixes good
-// and bad candidates often seems to have only bad ones, and other shards evict worse keys instead.
-const typicalOf = 63
-
-// Typical returns how well a key of the machine usually suits the policy. Groups that share a limit compare themselves by that: whoever has
-// the best of these has keys to evict that are no worse than the others'. 0: there is no key, or one is as good as another.
-func (v *Evictor) Typical(m *Machine, l *MemoryLimit, now int64) uint64 {
-	if l.Policy == AllKeysRandom || l.Policy == VolatileRandom {
-		return 0
-	}
-	scores := make([]uint64, 0, typicalOf)
-	for range typicalOf {
+// Sample returns the scores of up to n random evictable keys. The policy evicts high scores first.
+func (v *Evictor) Sample(m *Machine, l *MemoryLimit, now int64, n int) (scores []uint64) {
+	for range n {
 		if _, k := v.draw(m, l, nil); k != nil {
 			scores = append(scores, l.score(k, accessAt(now, l), now))
 		}
 	}
+	return scores
+}
+
+// typicalOf is the number of keys whose median Typical returns.
+const typicalOf = 63
+
+// Typical returns the median of a Sample, or 0 if there is no evictable key.
+func (v *Evictor) Typical(m *Machine, l *MemoryLimit, now int64) uint64 {
+	scores := v.Sample(m, l, now, typicalOf)
 	if len(scores) == 0 {
 		return 0
 	}
@@ -273,7 +289,7 @@ const drawTries = 8
 
 // draw returns a random key that the policy may evict and that isn't chosen.
 func (v *Evictor) draw(m *Machine, l *MemoryLimit, chosen map[*keyspace.Entry]struct{}) (int, *keyspace.Entry) {
-	if m.candidates(l.Policy) == 0 {
+	if m.Candidates(l.Policy) == 0 {
 		return 0, nil
 	}
 	n, at := m.ks.Len(), m.anyKey
@@ -346,6 +362,8 @@ func (v *Evictor) add(c candidate) {
 // used, the first to expire.
 func (l *MemoryLimit) score(k *keyspace.Entry, at call.Access, now int64) uint64 {
 	switch {
+	case l.Policy == AllKeysRandom || l.Policy == VolatileRandom:
+		return 0
 	case l.Policy == VolatileTTL:
 		return ^uint64(0) - uint64(max(k.ExpireAt(), 0))
 	case l.Policy.lfu():

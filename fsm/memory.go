@@ -61,16 +61,14 @@ type MemoryLimit struct {
 	// the interpreter's own limit.
 	ScriptSteps, ScriptBytes int64
 
-	// Elsewhere means that other replicas on the node have keys to evict, so this shard refuses no
-	// command even if it has none.
+	// Elsewhere means that the node can evict keys, so this shard refuses no command even if it has
+	// none.
 	Elsewhere bool
-	// Others is the number of bytes that the other shards should free for the requested growth.
-	// This shard keeps keys whose score is below Least, because the others have better candidates
-	// for eviction. See Alone.
+	// Others is the number of bytes that the other shards should free. The server leaves it zero.
 	Others int64
-	Least  uint64
-	// Ahead is the number of bytes to free in advance, so that commands need not wait for other
-	// shards.
+	// Least is the score below which this shard keeps its keys, because others have better candidates.
+	Least uint64
+	// Ahead has no effect, and remains for compatibility.
 	Ahead int64
 }
 

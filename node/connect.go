@@ -3,6 +3,7 @@ package node
 import (
 	"github.com/quorate/quorate/node/internal/captures"
 	"github.com/quorate/quorate/node/internal/core"
+	"github.com/quorate/quorate/node/internal/eviction"
 	"github.com/quorate/quorate/node/internal/membership"
 	"github.com/quorate/quorate/node/internal/migration"
 	"github.com/quorate/quorate/node/internal/placement"
@@ -39,7 +40,8 @@ func newNode(o Options) *Node {
 	n.Restores = restores.New(c, n.leaders, n.Forwarder.CrossGroups().Do)
 	n.Messages = Messages{hub: n.delivery, await: n.Forwarder.AwaitDelivery}
 
-	n.Memory = placement.NewMemory(c)
+	n.evictions = eviction.New(c, n.leaders)
+	n.Memory = placement.NewMemory(c, n.evictions.Gauge)
 	n.Health = placement.NewHealth(c, n.leaders, n.replicas)
 
 	n.Settings = settings.NewSettings(w, &n.Startup, &n.Memory)

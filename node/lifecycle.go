@@ -79,7 +79,8 @@ func (n lifecycle) OpenMux() (err error) {
 // BeginClustered starts the background loops of a clustered node.
 func (n lifecycle) BeginClustered() {
 	// They exit when the node stops, and Close waits for them.
-	for _, loop := range []func(){n.Bootstrap.FormOrJoin, n.Addresses.AddressLoop, n.reconcileLoop, n.Placement.RedundancyLoop, n.Security.ProofLoop} {
+	for _, loop := range []func(){n.Bootstrap.FormOrJoin, n.Addresses.AddressLoop, n.reconcileLoop, n.Placement.RedundancyLoop, n.Security.ProofLoop,
+		n.evictions.Run} {
 		n.core.Spawn(loop)
 	}
 }

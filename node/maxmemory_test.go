@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/quorate/quorate/fsm"
-	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/node/internal/placement"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
@@ -47,8 +47,10 @@ func (c *cluster) kilobyte(key string) (reply string) {
 }
 
 // held returns how much memory the data on a node take.
-func (c *cluster) held(i int) int64 {
-	bytes, _ := placement.UsedMemoryForTest(&c.nodes[i].Memory, core.ControlGroup)
+func (c *cluster) held(i int) (bytes int64) {
+	for _, g := range c.nodes[i].core.Groups() {
+		bytes += g.Eviction.UsedMemory()
+	}
 	return bytes
 }
 
@@ -222,23 +224,27 @@ func TestMemoryKeepsMeaning(t *testing.T) {
 	set("maxmemory", true)
 }
 
-// TestShardsDoNotRelyOnTinyKeys gives each shard a few evictable keys, which cannot cover a large excess.
+// TestShardsDoNotRelyOnTinyKeys keeps adding tiny evictable keys beside large permanent ones. Writes
+// must be refused, also if only a follower's node is full.
 func TestShardsDoNotRelyOnTinyKeys(t *testing.T) {
 	const limit = emptyGroups + limitRoom
-	c := limited(t, fsm.VolatileLRU, func(int) int64 { return limit })
-	for i := range 20 {
-		c.wait("a write is answered", func() bool {
-			_, err := c.do("SET", fmt.Sprint("k", i), "v", "EX", "3600")
-			return err == nil
-		})
-	}
-	share := c.nodes[0].Memory.ShareMemory(c.nodes[0].Router.GroupOf([]byte("k")).ID())
-	relies := func(excess int64) bool {
-		return share(fsm.MemoryLimit{Max: limit}, fsm.StartupMemory+limitRoom+excess, 0).Elsewhere
-	}
-	c.wait("the other shards cover a small excess", func() bool { return relies(100) })
-	if relies(limit) {
-		t.Error("a shard accepts writes at twice the limit")
+	for _, others := range []int64{limit, 1000 * limit} {
+		c := limited(t, fsm.VolatileLRU, func(i int) int64 { return []int64{limit, others, others}[i] })
+		var writers sync.WaitGroup
+		for w := range 12 {
+			writers.Go(func() {
+				i := 0
+				c.wait("writes are refused", func() bool {
+					i++
+					key := fmt.Sprintf("{%d}%d", w, i)
+					_, err := c.do("SET", key+"tiny", "v", "EX", "3600")
+					return err == nil && strings.HasPrefix(c.kilobyte(key), "-OOM ")
+				})
+			})
+		}
+		if writers.Wait(); others == limit && c.held(0) > limit+limitRoom/4 {
+			t.Errorf("the node holds %d bytes of %d", c.held(0), limit)
+		}
 	}
 }
 
@@ -295,7 +301,7 @@ func TestDistantPrimaryMakesRoom(t *testing.T) {
 		return all
 	})
 	before := idle.Eviction.UsedMemory()
-	for i := 0; c.held(full) < limit-limit/128 && idle.Eviction.UsedMemory() == before; i++ {
+	for i := 0; c.held(full) < limit-limit/256 && idle.Eviction.UsedMemory() == before; i++ {
 		set(fmt.Sprint(busyTag, i), "100000")
 	}
 	c.wait("the idle shard has evicted", func() bool { return idle.Eviction.UsedMemory() < before })

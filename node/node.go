@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/node/forward"
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/node/internal/delivery"
+	"github.com/quorate/quorate/node/internal/eviction"
 	"github.com/quorate/quorate/node/internal/membership"
 	"github.com/quorate/quorate/node/internal/migration"
 	"github.com/quorate/quorate/node/internal/placement"
@@ -32,12 +33,13 @@ import (
 // Node is one process's membership in a cluster. It assembles the parts in its fields, which do not
 // refer back to it. Its methods are safe for concurrent use.
 type Node struct {
-	core     core.MapWriter
-	lock     *os.File
-	replicas *core.Replicas
-	leaders  *core.Leaders
-	swaps    migration.Swaps
-	delivery *delivery.Hub
+	core      core.MapWriter
+	lock      *os.File
+	replicas  *core.Replicas
+	leaders   *core.Leaders
+	evictions *eviction.Coordinator
+	swaps     migration.Swaps
+	delivery  *delivery.Hub
 
 	departures membership.Departures
 

@@ -161,7 +161,7 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 		n.core.Options.Group(&o)
 	}
 	n.deliverMessages(group, &o)
-	o.Machine.Share = n.Memory.ShareMemory(group)
+	o.Machine.Share, o.SharedMemory = n.Memory.ShareMemory(group), n.evictions.Admission(group)
 	return o
 }
 

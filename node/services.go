@@ -113,7 +113,7 @@ var _ = map[byte]struct{}{
 	forward.SvcRest: {}, forward.SvcSubscribe: {}, forward.SvcChanged: {},
 	forward.SvcRoom: {}, core.SvcCaptureStatus: {}, core.SvcCaptureItems: {},
 	forward.SvcOrphans: {}, forward.SvcKill: {}, core.SvcTrial: {},
-	core.SvcPadding: {}, core.SvcRestore: {},
+	core.SvcPadding: {}, core.SvcRestore: {}, core.SvcEvict: {},
 	// Package lending.
 	210: {}, 211: {}, 212: {}, 213: {}, 214: {}, 215: {}, 216: {}, 217: {}, 218: {}, 219: {},
 }

@@ -24,6 +24,7 @@ func evictInTime(cfg *config.Config, n *node.Node) {
 	soon := func(*config.Settings) {
 		for _, g := range n.Router.Led() {
 			g.Eviction.EvictSoon()
+			n.Memory.HandleGrowth(g.ID())
 		}
 	}
 	cfg.OnChange("maxmemory", soon)

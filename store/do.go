@@ -15,6 +15,9 @@ func (g *Group) Do(u *fsm.Unit) error {
 	if g.doAside(u) {
 		return nil
 	}
+	if growth := g.Eviction.admit(u); growth > 0 {
+		defer g.Eviction.shared.Release(growth)
+	}
 	if u.Held != 0 {
 		end, err := g.beginHeld(u.Held)
 		if err != nil {

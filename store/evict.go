@@ -31,17 +31,18 @@ type Eviction struct {
 	since time.Time     // when the limit was exceeded; zero while it is not
 	total time.Duration // duration of earlier periods above the limit
 
-	evictable atomic.Int64 // see Evictable
-	gradual   atomic.Bool  // see fsm.Eviction
-	rests     atomic.Bool  // evictLoop is checking only once a second
+	gradual atomic.Bool  // see fsm.Eviction
+	rests   atomic.Bool  // evictLoop is checking only once a second
+	evicted atomic.Int64 // keys that makeRoom has chosen for the shard's own limit
 
-	// For shards that share the limit; see node/internal/placement/maxmemory.go.
-	scout   *fsm.Evictor            // owned by evictLoop
-	typical atomic.Pointer[typical] // nil before the first sample
-	// unhelped is when the other shards last failed to free memory in time. Owned by proposeLoop.
-	unhelped time.Time
-	share    keptShare    // owned by proposeLoop
-	evicted  atomic.Int64 // keys evicted since startup
+	// Whether allkeys and volatile policies have candidates. The policy may change at any time.
+	anyKeys, anyVolatile atomic.Bool
+
+	// See evict_shared.go.
+	shared   SharedMemory
+	orders   orders
+	index    atomic.Uint64 // the entry that used refers to
+	expected atomic.Pointer[MemoryUsage]
 }
 
 // The primary keeps the shard within its share of maxmemory (fsm.Machine.Limit). The proposer sees
@@ -51,16 +52,6 @@ type Eviction struct {
 // catchUpTenacity replaces a lower maxmemory-eviction-tenacity that cannot keep up with the writes.
 const catchUpTenacity = 10
 
-// unhelpedFor is how long a shard evicts alone after the other shards have failed to free memory.
-const unhelpedFor = time.Second
-
-// typical is a sample of the typical eviction score of the shard's keys.
-type typical struct {
-	score uint64
-	at    time.Time
-	ages  bool
-}
-
 // makeRoom returns the operations that must come first in the next entry, and
 // whether they must be alone in it. The caller holds the shard's lock for reading.
 func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bool) {
@@ -69,44 +60,27 @@ func (ev *Eviction) makeRoom(reqs []*request, now int64) (ops []fsm.Op, alone bo
 		ev.evictor.Reset()
 		return nil, false
 	}
-	start := time.Now()
-	grows, waited := growth(reqs), true
-	if len(reqs) == 1 && len(reqs[0].unit.Ops) == 0 {
-		grows, waited = ev.state.machine.Limit(0).Ahead, false
-	}
+	start, grows := time.Now(), growth(reqs)
 	limit := ev.state.machine.Limit(grows)
-	if ev.rounds >= fsm.EvictRounds && (limit.Others > 0 || limit.Least > 0) {
-		ev.unhelped = start
-	}
-	if start.Sub(ev.unhelped) < unhelpedFor {
-		limit.Alone()
-	}
-	if ev.rounds > fsm.EvictRounds {
-		limit.Tenacity = max(limit.Tenacity, catchUpTenacity)
-	}
-	if !waited {
-		ev.share.keep(&limit, ev.state.machine.Used()+grows, start)
-	}
-	e := ev.evictor.Evict(ev.state.machine, &limit, grows, now)
-	ev.evicted.Add(int64(e.Keys))
-	ev.gradual.Store(e.Gradual)
-	if ev.onGrowth != nil && (waited || e.Keys > 0) && (e.Left || limit.Elsewhere) {
-		ev.onGrowth()
-	}
-	if e.Left && waited && ev.rounds < fsm.EvictRounds {
-		ev.rounds++
-		return e.Ops, true
-	}
-	if e.Keys == 0 {
-		ev.rounds = 0
-		return e.Ops, false
-	}
-	ev.latency.since(start, EvictionCycle)
 	// A watched key may be among those evicted, so decide the transaction after the eviction.
 	watched := false
 	if len(reqs) > 0 && reqs[0].from == 0 {
 		_, watched = reqs[0].unit.Watched()
 	}
+	if ops = ev.ordered(now); ops != nil {
+		return ops, watched || !limit.Elsewhere
+	}
+	if ev.rounds > fsm.EvictRounds {
+		limit.Tenacity = max(limit.Tenacity, catchUpTenacity)
+	}
+	e := ev.evictor.Evict(ev.state.machine, &limit, grows, now)
+	ev.evicted.Add(int64(e.Keys))
+	ev.gradual.Store(e.Gradual)
+	if e.Keys == 0 {
+		ev.rounds = 0
+		return e.Ops, false
+	}
+	ev.latency.since(start, EvictionCycle)
 	if ev.delays(&e, watched) {
 		ev.rounds++
 		return e.Ops, true
@@ -167,8 +141,7 @@ func (ev *Eviction) evictLoop(stopped <-chan struct{}) {
 		}
 		ev.rests.Store(false)
 		for p := newPacer(ev.state.clients, awaitedWork); ev.overLimit() && ev.primary.Serving() != 0 && !ev.state.paused(); {
-			// After an error (lost leadership or overload), the next tick retries. If no key was
-			// evicted, other shards have better candidates.
+			// After an error (lost leadership or overload), the next tick retries.
 			before := ev.evicted.Load()
 			if ev.primary.propose(&fsm.Unit{}) != nil || ev.evicted.Load() == before {
 				break
@@ -194,15 +167,9 @@ func (ev *Eviction) overLimit() bool {
 	over, can := false, false
 	if ev.Bounded() {
 		can = ev.state.usable(func(m *fsm.Machine) bool {
-			ev.account(m) // the policy may have changed
-			ev.look(m)
-			limit, used := m.Limit(0), m.Used()
-			over = used > limit.Max
-			if least := limit.Ahead / 2; least > 0 { // half, to make each entry worthwhile
-				limit = m.Limit(least)
-				used += least
-			}
-			return used > limit.Max && m.CanEvict(&limit)
+			limit := m.Limit(0)
+			over = m.Used() > limit.Max
+			return over && m.CanEvict(&limit)
 		})
 	}
 	ev.mu.Lock()
@@ -217,29 +184,14 @@ func (ev *Eviction) overLimit() bool {
 	return can
 }
 
-// lookEvery is the minimum interval between samples of the eviction score.
-const lookEvery = 10 * time.Millisecond
-
-// look samples the score that Typical returns. The caller holds the shard's lock.
-func (ev *Eviction) look(m *fsm.Machine) {
-	if t := ev.typical.Load(); t != nil && time.Since(t.at) < lookEvery {
-		return
-	}
-	l := ev.limits.Load()
-	ev.typical.Store(&typical{ev.scout.Typical(m, l, ev.state.now()), time.Now(), l.Policy.Ages()})
-}
-
 // Typical returns the typical score of this replica's keys under maxmemory-policy, as fsm.Evictor
-// defines it. It never blocks.
-func (ev *Eviction) Typical() uint64 {
-	t := ev.typical.Load()
-	switch {
-	case t == nil:
-		return 0
-	case t.ages:
-		return t.score + uint64(time.Since(t.at)/time.Second)
-	}
-	return t.score
+// defines it.
+func (ev *Eviction) Typical() (score uint64) {
+	ev.state.usable(func(m *fsm.Machine) bool {
+		score = fsm.NewEvictor(m.Index()).Typical(m, ev.limits.Load(), ev.state.now())
+		return true
+	})
+	return score
 }
 
 // Exceeded returns how long the memory limit has been exceeded, in total and in the current period.
@@ -265,6 +217,9 @@ func (ev *Eviction) resetStats() {
 // Short reports whether more memory is used than allowed and something can be
 // evicted, unless that happens gradually.
 func (ev *Eviction) Short() bool {
+	if ev.isShared() {
+		return ev.shared.Short()
+	}
 	return ev.Bounded() && !ev.gradual.Load() && ev.state.usable(func(m *fsm.Machine) bool {
 		limit := m.Limit(0)
 		return m.Used() > limit.Max && m.CanEvict(&limit)
@@ -288,7 +243,10 @@ func (ev *Eviction) report(bytes int64) { headroom.Account(bytes - ev.reported.S
 // account updates the results of UsedMemory and CanEvict. The caller holds the shard's lock.
 func (ev *Eviction) account(m *fsm.Machine) {
 	used := m.Used()
+	ev.anyKeys.Store(m.Candidates(fsm.AllKeysLRU) > 0)
+	ev.anyVolatile.Store(m.Candidates(fsm.VolatileLRU) > 0)
 	before := ev.used.Swap(used)
+	ev.index.Store(m.Index())
 	ev.state.sizes.note(used)
 	ev.report(used + m.Scripting.Footprint())
 	if used > before && ev.Bounded() {
@@ -299,22 +257,28 @@ func (ev *Eviction) account(m *fsm.Machine) {
 			ev.onGrowth()
 		}
 	}
-	ev.evictable.Store(m.Evictable(ev.limits.Load()))
 }
 
 // UsedMemory returns the estimated size of this replica's data in bytes. It never blocks.
 func (ev *Eviction) UsedMemory() int64 { return ev.used.Load() }
 
 // CanEvict reports whether this replica has keys that maxmemory-policy may evict. It never blocks.
-func (ev *Eviction) CanEvict() bool { return ev.Evictable() > 0 }
-
-// Evictable estimates the bytes of those keys. It never blocks.
-func (ev *Eviction) Evictable() int64 { return ev.evictable.Load() }
+func (ev *Eviction) CanEvict() bool {
+	switch ev.limits.Load().Policy {
+	case fsm.NoEviction:
+		return false
+	case fsm.AllKeysLRU, fsm.AllKeysLFU, fsm.AllKeysRandom:
+		return ev.anyKeys.Load()
+	}
+	return ev.anyVolatile.Load()
+}
 
 // MakeRoom evicts once, as before a write, if this replica leads. Redis does it
 // before reads, too.
 func (ev *Eviction) MakeRoom() {
-	if ev.primary.Serving() != 0 && !ev.state.paused() {
+	if ev.isShared() {
+		ev.shared.MakeRoom()
+	} else if ev.primary.Serving() != 0 && !ev.state.paused() {
 		// After an error, evictLoop retries at its next tick.
 		_ = ev.primary.propose(&fsm.Unit{})
 	}

@@ -80,9 +80,11 @@ type GroupOptions struct {
 	// OnWriteBack, if set, is called on the primary after a write-back for which the transaction's node
 	// waits. replies is for fsm.Delegation.Hear. It must not block.
 	OnWriteBack func(node, id string, replies []byte)
-	// OnGrowth, if set, is called on each replica when its data have grown while maxmemory is set,
-	// and on the primary when an entry may rely on other shards to evict. It must not block.
+	// OnGrowth, if set, is called on each replica when its data have grown while maxmemory is set.
+	// It must not block.
 	OnGrowth func()
+	// SharedMemory, if set, makes commands wait while the node evicts keys.
+	SharedMemory SharedMemory
 
 	// SnapshotTurn, if set, is called before a large snapshot, and end after it. Unless force is set,
 	// it may postpone the snapshot by returning false. It may block for a few seconds.

@@ -80,8 +80,7 @@ func (g *Group) fits(m *fsm.Machine, growth int64) bool {
 	if !planted.On(planted.GrowthInFlightIgnored) {
 		growth += g.flight.growth.Load()
 	}
-	limit := m.Limit(0)
-	return m.Used()+growth+limit.Ahead <= limit.Max
+	return g.Eviction.orders.next.Load() == nil && m.Used()+growth <= m.Limit(0).Max
 }
 
 // mayUnblock reports whether a waiter can be served now, or possibly after an entry in flight or

@@ -43,11 +43,11 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 	g.leaseClock = leaseClock{
 		state: g.expiry.state, primary: g, origin: g.origin | 1, open: &g.gate.clock, renewable: g.acceptsRenewals, wake: make(chan struct{}, 1),
 	}
-	seed := newOrigin()
 	g.Eviction = Eviction{
 		state: state, primary: g, limits: o.Machine.Memory, used: &g.sizeEstimate.used,
 		onGrowth: o.OnGrowth, latency: g.latency,
-		evictor: fsm.NewEvictor(seed), scout: fsm.NewEvictor(seed + 1), wake: wakeChannel(),
+		evictor: fsm.NewEvictor(newOrigin()), wake: wakeChannel(),
+		shared: o.SharedMemory, orders: orders{turn: wakeChannel(), pacer: newPacer(state.clients, awaitedWork)},
 	}
 	g.Blocked = Blocked{
 		state: state, primary: g, waiters: waiters,

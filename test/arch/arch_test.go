@@ -51,7 +51,7 @@ var layers = [][]string{
 	{"node"},
 	{"node/internal/membership"},
 	{"node/internal/placement"},
-	{"node/internal/captures", "node/internal/migration", "node/internal/queries", "node/internal/restores", "node/internal/routing", "node/internal/settings", "node/internal/storage"},
+	{"node/internal/captures", "node/internal/eviction", "node/internal/migration", "node/internal/queries", "node/internal/restores", "node/internal/routing", "node/internal/settings", "node/internal/storage"},
 	{"node/internal/core"},
 	{"node/forward", "node/lending", "node/offline"},
 	{"node/datadir", "node/internal/delivery", "node/internal/shardrpc", "internal/dispatch"},

@@ -153,6 +153,9 @@ const (
 // SvcRestore runs a step of an atomic restore: step, shard, ID and data -> status and error reply, as JSON.
 const SvcRestore byte = 236
 
+// SvcEvict surveys a shard or evicts from it: request -> reply, in package eviction.
+const SvcEvict byte = 237
+
 // Services of package queries.
 const (
 	// SvcQuery reads a shard's index: shard and question -> outcome, served slots and result.

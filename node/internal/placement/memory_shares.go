@@ -1,22 +1,21 @@
 package placement
 
-// A full node reports a limit for each shard that it follows. Reports are late and
-// mostly ignore which keys are in use, so a primary obeys one only if it refers to the current settings,
-// and says something that the primary cannot see on its own node.
+// A node that is full and has nothing to evict reports a limit for each shard that it follows, above
+// which the primary refuses writes. Reports are late, so a primary obeys one only if it refers to the
+// current settings, and says something that the primary cannot see on its own node.
 
 import (
 	"cmp"
-	"math"
 	"slices"
 
 	"github.com/quorate/quorate/node/internal/core"
 	"github.com/quorate/quorate/slots"
 )
 
-// groupShare is a shard's memory limit on a node that is nearly full.
+// groupShare is a shard's memory limit on a node that is full.
 type groupShare struct {
 	Bytes     int64 `json:"bytes"`
-	Elsewhere bool  `json:"elsewhere,omitempty"` // Other replicas on that node have evictable keys.
+	Elsewhere bool  `json:"elsewhere,omitempty"` // Only earlier releases set it. See refuses.
 
 	// Earlier releases omit the following fields.
 	//
@@ -31,6 +30,10 @@ func (s groupShare) binds(m *slots.Map, limit int64) bool {
 	outdated := s.Until != 0 && m.Settings != nil && m.Settings.Revision >= s.Until
 	return !outdated && s.Mirrored < limit
 }
+
+// refuses reports whether s refuses writes. Earlier releases also report shares to ask for eviction,
+// from this shard or, with Elsewhere, from others.
+func (s groupShare) refuses(evictable bool) bool { return !s.Elsewhere && (s.Until != 0 || !evictable) }
 
 // reportedShare returns the share of a shard on other nodes, if one binds this node.
 func (mem *Memory) reportedShare(group uint32, limit int64) (s groupShare, ok bool) {
@@ -51,67 +54,22 @@ func (mem *Memory) isMirrored(group uint32) bool {
 	return true
 }
 
-// shares returns the limits for the shards that other nodes lead, if this node is nearly full.
+// shares returns the limits for the shards that other nodes lead, if they must refuse writes.
 func (mem *Memory) shares() map[uint32]groupShare {
-	until := mem.applied.Load() + 1 // First, so that the limit is at least as recent.
-	limit := mem.maxMemory()
-	if limit > 0 {
-		limit += mem.Uncounted()
-	}
-	total, _ := mem.holds(core.ControlGroup)
-	switch target := limit - 2*(limit/marginShare); {
-	case limit == 0 || total <= target || !mem.perNode.Load():
+	settings, exhausted := mem.gauge.Exhausted()
+	limit, _ := mem.gauge.Limit()
+	total, _ := mem.gauge.Usage(core.ControlGroup)
+	if !exhausted || limit == 0 || total <= limit {
 		return nil
-	case total <= limit:
-		return mem.sharesAhead(target, total, until)
 	}
-	all, best := map[uint32]groupShare{}, uint64(0)
-	for _, g := range mem.n.Groups() {
-		if g.Eviction.CanEvict() {
-			score, _ := mem.scoreOf(g)
-			best = max(best, score)
-		}
-	}
+	all := map[uint32]groupShare{}
 	for id, g := range mem.n.Groups() {
-		_, elsewhere := mem.holds(id)
-		if score, _ := mem.scoreOf(g); elsewhere && score < best && total <= limit+limit/marginShare {
-			continue // Shards with better candidates can still free enough.
-		}
-		// Otherwise it has nothing to evict and need not reject writes.
-		if g.Serving() == 0 && (g.Eviction.CanEvict() || !elsewhere) {
-			used := g.Eviction.UsedMemory()
-			rivals := int64(0)
-			if elsewhere {
-				rivals = total - used
-			}
-			share := groupShare{Elsewhere: elsewhere, Until: until}
-			if share.Bytes, _ = shareOf(limit, used, total, 0, rivals); mem.isMirrored(id) {
+		if g.Serving() == 0 {
+			share := groupShare{Bytes: max(g.Eviction.UsedMemory()+limit-total, 1), Until: settings + 1}
+			if mem.isMirrored(id) {
 				share.Mirrored = limit
 			}
 			all[id] = share
-		}
-	}
-	return all
-}
-
-// sharesAhead asks the shards with the best candidates to bring this node down to target, if their
-// primaries cannot see that it is full. A busy shard would otherwise keep the node just within its limit
-// by evicting its own recent keys, and never get more memory. These shares refuse no writes.
-func (mem *Memory) sharesAhead(target, total int64, until uint64) map[uint32]groupShare {
-	all, worst := map[uint32]groupShare{}, uint64(math.MaxUint64)
-	for _, g := range mem.n.Groups() {
-		if score, known := mem.scoreOf(g); known && g.Eviction.CanEvict() {
-			worst = min(worst, score)
-		}
-	}
-	for id, g := range mem.n.Groups() {
-		score, _ := mem.scoreOf(g)
-		if score <= worst || g.Serving() != 0 || !g.Eviction.CanEvict() || mem.isMirrored(id) {
-			continue
-		}
-		if rivals, best := mem.rivals(id); score >= best {
-			bytes, _ := shareOf(target, g.Eviction.UsedMemory(), total, 0, rivals)
-			all[id] = groupShare{Bytes: bytes, Elsewhere: true, Until: until}
 		}
 	}
 	return all

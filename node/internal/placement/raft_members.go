@@ -37,7 +37,6 @@ type (
 	placementMemory interface {
 		HadData() bool
 		shares() map[uint32]groupShare
-		scoreToReport(group uint32) *uint64
 		learn(*redundancyAnswer)
 	}
 	placementHealth interface {

@@ -78,7 +78,7 @@ type redundancyReport struct {
 	//
 	// The node had replicas when it was started.
 	Had bool `json:"had,omitempty"`
-	// Memory shares by shard, if the node is nearly full.
+	// Memory shares by shard, if the node is full.
 	Shares map[uint32]groupShare `json:"shares,omitempty"`
 
 	came     time.Time
@@ -93,7 +93,6 @@ type groupReport struct {
 
 	Moving  bool     `json:"moving,omitempty"` // A membership change is in progress.
 	Removed []string `json:"former,omitempty"` // Nodes whose unassigned replica is still a member.
-	Score   *uint64  `json:"score,omitempty"`  // See eviction_scores.go.
 }
 
 // redundancyAnswer is the control leader's summary of all groups.
@@ -109,8 +108,6 @@ type redundancyAnswer struct {
 
 	// The smallest share of each shard with a replica on the node.
 	Shares map[uint32]groupShare `json:"shares,omitempty"`
-	// The eviction scores of those shards.
-	Scores map[uint32]uint64 `json:"scores,omitempty"`
 
 	Life time.Duration `json:"life,omitempty"` // See reportLife. Zero means one second.
 
@@ -243,7 +240,7 @@ func (p *Placement) redundancyReport(committed map[uint32]uint64) redundancyRepo
 		wg.Go(func() {
 			members := r.Members()
 			g := groupReport{Group: id, Term: term, Lacks: lacks(m, members, r.LastStatuses(), nodes, voters, term, before),
-				Moving: nextMemberStep(members, membersOf(m, nodes), voters).do != nothing, Score: p.memory.scoreToReport(id)}
+				Moving: nextMemberStep(members, membersOf(m, nodes), voters).do != nothing}
 			wanted := idSet(nodes)
 			for _, s := range members {
 				if !wanted[string(s.ID)] {

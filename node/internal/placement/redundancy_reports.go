@@ -50,7 +50,6 @@ type verdict struct {
 	common redundancyAnswer                 // The part that is the same for all nodes.
 	disks  map[string]store.Shortage        // All reported disk states, for older releases.
 	shares map[string]map[uint32]groupShare // By node, for the shards that it replicates.
-	scores map[string]map[uint32]uint64     // Likewise.
 }
 
 // firsthand is the control leader's own knowledge of other nodes.
@@ -77,7 +76,7 @@ func (r *reports) judge(m *slots.Map, from string, report redundancyReport, know
 	}
 	a := v.common
 	a.came = now
-	if a.Shares, a.Scores = v.shares[from], v.scores[from]; !report.Brief {
+	if a.Shares = v.shares[from]; !report.Brief {
 		a.Disks, a.Brief = v.disks, false
 	}
 	return &a
@@ -95,7 +94,6 @@ func (r *reports) outdate(node string) {
 
 func (r *reports) verdictLocked(m *slots.Map, now time.Time, known firsthand) *verdict {
 	v := &verdict{of: m, at: now, disks: map[string]store.Shortage{}, shares: map[string]map[uint32]groupShare{},
-		scores: map[string]map[uint32]uint64{},
 		common: redundancyAnswer{Version: m.Version, Life: lifeOfReports(m), Brief: true, Disks: map[string]store.Shortage{}}}
 	var why, unreported []string
 	groups, shares := map[uint32]groupReport{}, map[uint32]groupShare{}
@@ -132,11 +130,6 @@ func (r *reports) verdictLocked(m *slots.Map, now time.Time, known firsthand) *v
 	for group, share := range shares {
 		tellMembers(v.shares, m.Groups[group], share)
 	}
-	for group, g := range groups {
-		if g.Score != nil {
-			tellMembers(v.scores, m.Groups[group], *g.Score)
-		}
-	}
 	// The first release sends no reports.
 	if v.common.Lacks = lacking(m, groups, why); v.common.Lacks == "" && rules.OrFirst(m.Level) > rules.First {
 		v.common.Lacks = lacking(m, groups, unreported)
@@ -145,17 +138,17 @@ func (r *reports) verdictLocked(m *slots.Map, now time.Time, known firsthand) *v
 	return v
 }
 
-// tellMembers adds a value for a shard to the responses for its members.
-func tellMembers[T any](byNode map[string]map[uint32]T, g *slots.Group, value T) {
+// tellMembers adds a shard's memory share to the responses for its members.
+func tellMembers(byNode map[string]map[uint32]groupShare, g *slots.Group, share groupShare) {
 	if g == nil {
 		return
 	}
 	// The leader may no longer be a member in the map.
 	for _, id := range append([]string{g.Leader}, g.Members...) {
 		if byNode[id] == nil {
-			byNode[id] = map[uint32]T{}
+			byNode[id] = map[uint32]groupShare{}
 		}
-		byNode[id][g.ID] = value
+		byNode[id][g.ID] = share
 	}
 }
 

@@ -7,7 +7,6 @@ package placement
 var (
 	TransferForTest       = (*Leadership).transfer
 	AdvanceRemovalForTest = (*Placement).advanceRemoval
-	UsedMemoryForTest     = (*Memory).holds
 )
 
 // Private values that the tests use.
@@ -20,5 +19,5 @@ var (
 
 // LimitsNodeForTest reports whether the per-node meaning of maxmemory has been applied.
 func LimitsNodeForTest(mem *Memory) bool {
-	return mem.perNode.Load()
+	return mem.gauge.Shared.Load()
 }

@@ -1,0 +1,218 @@
+package eviction
+
+import (
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/node/internal/core"
+)
+
+// These divide the limit.
+const (
+	// marginShare gives the memory that is kept free, so that writes rarely wait for a round.
+	marginShare = 128
+	// demandShare gives the most that is also freed for writes in progress. Their growth is an
+	// estimate, which is too high if they replace values.
+	demandShare = 32
+	// roundShare gives the deficit above which a round covers only half of it, because other nodes
+	// may divide the same deficit differently.
+	roundShare = 32
+)
+
+const (
+	// retryEvery is the longest pause after a round that has freed nothing.
+	retryEvery = 100 * time.Millisecond
+	// stuckAfter is how long writes wait while nothing is freed. It covers an election.
+	stuckAfter = 2 * time.Second
+)
+
+// A Gauge tells how full a node is, and whether eviction is making progress. It is safe for
+// concurrent use.
+type Gauge struct {
+	// Shared is whether maxmemory limits the node instead of each shard.
+	Shared atomic.Bool
+	// Settings is the revision of the shared settings that the node has applied.
+	Settings atomic.Uint64
+
+	n         *core.Core
+	wake      chan struct{} // For Coordinator.Run.
+	allowance allowance
+	demand    atomic.Int64              // The estimated growth of writes that wait or are in progress.
+	progress  atomic.Pointer[time.Time] // When a round last freed memory; nil if none is needed.
+	exhausted atomic.Pointer[uint64]    // See Exhausted.
+
+	mu      sync.Mutex
+	changed chan struct{} // Closed when waiting commands should check again; nil if there are none.
+}
+
+// MaxMemory returns the applied maxmemory, or 0 if there is no limit or no replica.
+func (g *Gauge) MaxMemory() int64 {
+	for _, r := range g.n.Groups() {
+		return r.Eviction.MaxMemory()
+	}
+	return 0
+}
+
+// Uncounted returns the memory that is exempt from the limit. In plain mode, the fixed overhead of
+// a shard counts only once, so that the number of shards does not affect capacity.
+func (g *Gauge) Uncounted() int64 {
+	if g.n.ClusterMode() {
+		return 0
+	}
+	return int64(max(0, len(g.n.Groups())-1)) * fsm.StartupMemory
+}
+
+// Limit returns the limit for the usage of all shards, or zero if they share none. It is at least as
+// recent as the returned value of Settings.
+func (g *Gauge) Limit() (bytes int64, settings uint64) {
+	if settings = g.Settings.Load(); g.Shared.Load() {
+		if bytes = g.MaxMemory(); bytes > 0 {
+			bytes += min(g.Uncounted(), math.MaxInt64-bytes)
+		}
+	}
+	return bytes, settings
+}
+
+// Usage returns the memory usage of all local replicas except one, and whether any of those has
+// evictable keys.
+func (g *Gauge) Usage(without uint32) (bytes int64, evictable bool) {
+	for id, r := range g.n.Groups() {
+		if id != without {
+			used, can := r.Eviction.Expected()
+			bytes, evictable = bytes+used, evictable || can
+		}
+	}
+	return bytes, evictable
+}
+
+// A state describes the node's memory at one time.
+type state struct {
+	limit     int64
+	settings  uint64
+	excess    int64 // Negative if there is free memory.
+	evictable bool  // False without a limit.
+}
+
+func (g *Gauge) state() (s state) {
+	if s.limit, s.settings = g.Limit(); s.limit > 0 {
+		s.excess, s.evictable = g.Usage(core.ControlGroup)
+		s.excess -= s.limit
+	}
+	return s
+}
+
+func (s state) margin() int64 { return s.limit / marginShare }
+
+// deficit returns how many bytes should be evicted. It is zero until half the margin is used, so that
+// each round is worthwhile.
+func (g *Gauge) deficit(s state) int64 {
+	bytes := s.excess + s.margin() + min(g.demand.Load(), s.limit/demandShare)
+	if !s.evictable || bytes <= s.margin()/2 {
+		return 0
+	}
+	return bytes
+}
+
+// Check starts evicting if that is necessary. It must follow growth and changes of the settings, and
+// never blocks.
+func (g *Gauge) Check() { g.check(g.state()) }
+
+func (g *Gauge) check(s state) {
+	if g.deficit(s) > 0 || s.excess > 0 || g.exhausted.Load() != nil {
+		select {
+		case g.wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// stalled returns for how long rounds have freed nothing.
+func (g *Gauge) stalled() time.Duration {
+	if at := g.progress.Load(); at != nil {
+		return time.Since(*at)
+	}
+	return 0
+}
+
+// Stuck reports whether the shards with evictable keys have not freed any memory for some time.
+func (g *Gauge) Stuck() bool { return g.stalled() >= stuckAfter }
+
+// Exhausted reports whether the node has run out of evictable keys since it was last within its limit,
+// and under which revision of the shared settings.
+func (g *Gauge) Exhausted() (settings uint64, ok bool) {
+	if at := g.exhausted.Load(); at != nil {
+		return *at, true
+	}
+	return 0, false
+}
+
+// record notes the result of the last round, and reports whether another one is needed.
+func (g *Gauge) record(s state, freed int64) (needed bool) {
+	g.allowance.update(s.excess, freed, s.margin())
+	if s.excess <= 0 {
+		g.exhausted.Store(nil)
+	} else if !s.evictable {
+		g.exhausted.Store(&s.settings)
+	}
+	if needed = g.deficit(s) > 0 && !g.isPaused(); !needed {
+		g.progress.Store(nil)
+	} else if freed > 0 || g.progress.Load() == nil {
+		g.progress.Store(new(time.Now()))
+	}
+	return needed
+}
+
+// exceeds reports whether the node is more than allowed above its limit and can evict, unless that has
+// been stalled for the timeout. It starts the eviction.
+func (g *Gauge) exceeds(allowed int64, timeout time.Duration) bool {
+	s := g.state()
+	if !s.evictable {
+		return false
+	}
+	g.check(s)
+	return s.excess > allowed && g.stalled() < timeout && !g.isPaused()
+}
+
+// isPaused reports whether no local shard may delete keys, as in a secondary region.
+func (g *Gauge) isPaused() bool {
+	for _, r := range g.n.Groups() {
+		if !r.Eviction.Paused() {
+			return false
+		}
+	}
+	return true
+}
+
+// await waits until blocked returns false, or the node stops.
+func (g *Gauge) await(blocked func() bool) {
+	for {
+		g.mu.Lock()
+		if g.changed == nil {
+			g.changed = make(chan struct{})
+		}
+		changed := g.changed
+		g.mu.Unlock()
+		if !blocked() {
+			return
+		}
+		select {
+		case <-changed:
+		case <-time.After(retryEvery): // The conditions also depend on the time.
+		case <-g.n.Stop:
+			return
+		}
+	}
+}
+
+// notify makes await check again.
+func (g *Gauge) notify() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.changed != nil {
+		close(g.changed)
+		g.changed = nil
+	}
+}
