@@ -407,7 +407,7 @@ var table = []directive{
 		"Keys are evicted when a log entry is built and before a read, so a pipeline may start " +
 		"evicting up to about one entry's size early. Eviction follows `maxmemory-policy` across " +
 		"all shards. In cluster mode or with several shards, a node keeps up to 1/128 of the limit free, and " +
-		"up to 1/32 more for writes in progress.",
+		"up to 1/32 more for writes in progress. A value that moves to another shard, as with `RENAME`, briefly counts twice.",
 		value: memory(0, maxInt64, func(s *Settings) *int64 { return &s.MaxMemory }),
 		doc: "The maximum size of the data on a node, in bytes, as measured by `used_memory`. At the " +
 			"limit, the node evicts keys or rejects writes, depending on `maxmemory-policy`. 0 means " +

@@ -192,7 +192,7 @@ const mostMisses = 64
 
 // choose picks keys until they cover need, the entry is full, or gradual returns true.
 func (v *Evictor) choose(m *Machine, l *MemoryLimit, need, now int64, gradual func(keys int, freed int64) bool) (e Eviction, freed int64) {
-	candidates, misses := m.Candidates(l.Policy), 0
+	candidates, misses, indexes := m.Candidates(l.Policy), 0, m.indexes.Savings()
 	chosen := map[*keyspace.Entry]struct{}{}
 	byDB := make([][][]byte, m.ks.Databases())
 	for freed < need && len(chosen) < min(candidates, l.KeysPerEntry()) && !e.Gradual && !e.Left {
@@ -210,7 +210,7 @@ func (v *Evictor) choose(m *Machine, l *MemoryLimit, need, now int64, gradual fu
 		}
 		chosen[k] = struct{}{}
 		byDB[db] = append(byDB[db], []byte(k.Key()))
-		freed += k.Cost() + m.indexes.Cost(db, k.Key())
+		freed += k.Cost() + indexes.Add(db, k.Key())
 		e.Gradual = gradual(len(chosen), freed)
 	}
 	for db, keys := range byDB {
@@ -257,14 +257,21 @@ func (v *Evictor) next(m *Machine, l *MemoryLimit, now int64, chosen map[*keyspa
 	return 0, nil
 }
 
-// Sample returns the scores of up to n random evictable keys. The policy evicts high scores first.
-func (v *Evictor) Sample(m *Machine, l *MemoryLimit, now int64, n int) (scores []uint64) {
+// An EvictionSample describes a key that may be evicted.
+type EvictionSample struct {
+	Score uint64 `json:"s"` // The policy evicts high scores first.
+	Bytes int64  `json:"b"` // Its size, with an average share of the indexes.
+}
+
+// Sample describes up to n random evictable keys.
+func (v *Evictor) Sample(m *Machine, l *MemoryLimit, now int64, n int) (samples []EvictionSample) {
 	for range n {
 		if _, k := v.draw(m, l, nil); k != nil {
-			scores = append(scores, l.score(k, accessAt(now, l), now))
+			bytes := k.Cost() + m.indexes.MemUsage()/int64(m.ks.Len())
+			samples = append(samples, EvictionSample{l.score(k, accessAt(now, l), now), bytes})
 		}
 	}
-	return scores
+	return samples
 }
 
 // typicalOf is the number of keys whose median Typical returns.
@@ -272,7 +279,10 @@ const typicalOf = 63
 
 // Typical returns the median of a Sample, or 0 if there is no evictable key.
 func (v *Evictor) Typical(m *Machine, l *MemoryLimit, now int64) uint64 {
-	scores := v.Sample(m, l, now, typicalOf)
+	var scores []uint64
+	for _, s := range v.Sample(m, l, now, typicalOf) {
+		scores = append(scores, s.Score)
+	}
 	if len(scores) == 0 {
 		return 0
 	}

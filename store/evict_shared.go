@@ -6,7 +6,6 @@ package store
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -37,10 +36,10 @@ type MemoryUsage struct {
 // An EvictionSurvey describes what a primary could evict.
 type EvictionSurvey struct {
 	MemoryUsage
-	Evictable int64    `json:"evictable"` // The estimated bytes of Keys.
-	Scores    []uint64 `json:"scores"`    // See fsm.Evictor.Sample. Empty while eviction is paused.
-	Samples   int      `json:"samples"`   // maxmemory-samples
-	PerEntry  int      `json:"per_entry"` // The most keys that one order evicts.
+	Evictable int64                `json:"evictable"` // The estimated bytes of Keys.
+	Drawn     []fsm.EvictionSample `json:"drawn"`     // Empty while eviction is paused.
+	Samples   int                  `json:"samples"`   // maxmemory-samples
+	PerEntry  int                  `json:"per_entry"` // The most keys that one order evicts.
 }
 
 // An EvictionOrder asks a primary to evict keys in one log entry.
@@ -59,7 +58,7 @@ type orders struct {
 	chosen atomic.Int64 // bytes that the proposer has chosen for it
 }
 
-// surveySize is the number of scores in a survey.
+// surveySize is the number of samples in a survey.
 const surveySize = 64
 
 var errNotEvicted = errors.New("the chosen keys cannot be evicted")
@@ -80,13 +79,13 @@ func (ev *Eviction) isShared() bool { return ev.Bounded() && ev.shared != nil &&
 // Paused reports whether the shard must not evict at present.
 func (ev *Eviction) Paused() bool { return ev.state.paused() }
 
-// Survey samples the evictable keys.
+// Survey samples the evictable keys. Nodes that ask between the same entries get the same keys.
 func (ev *Eviction) Survey() (s EvictionSurvey) {
 	l := ev.orderSettings()
 	ev.state.usable(func(m *fsm.Machine) bool {
 		s = EvictionSurvey{MemoryUsage: ev.usage(m), Evictable: m.Evictable(l), Samples: l.Samples, PerEntry: l.KeysPerEntry()}
 		if !ev.Paused() {
-			s.Scores = fsm.NewEvictor(rand.Uint64()).Sample(m, l, ev.state.now(), surveySize)
+			s.Drawn = fsm.NewEvictor(m.Index()).Sample(m, l, ev.state.now(), surveySize)
 		}
 		return true
 	})

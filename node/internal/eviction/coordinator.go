@@ -1,7 +1,6 @@
 package eviction
 
 import (
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,7 +43,6 @@ func (c *Coordinator) shard(id uint32) *shard {
 
 // Run runs rounds whenever they are needed, until the node stops.
 func (c *Coordinator) Run() {
-	r := rand.New(rand.NewPCG(rand.Uint64(), 0))
 	for full := false; !c.n.Stopping(); {
 		s, freed := c.state(), c.freed.Swap(0)
 		needed := c.record(s, freed)
@@ -58,7 +56,7 @@ func (c *Coordinator) Run() {
 			}
 			continue
 		}
-		c.round(request{Limit: s.limit, Settings: s.settings, Full: full}, r)
+		c.round(request{Limit: s.limit, Settings: s.settings, Full: full})
 		if c.freed.Load() == 0 && c.deficit(c.state()) > 0 {
 			time.Sleep(min(c.stalled()/2, retryEvery))
 		}
@@ -66,12 +64,12 @@ func (c *Coordinator) Run() {
 }
 
 // round surveys the shards, and orders the evictions that are still needed by their replies.
-func (c *Coordinator) round(common request, r *rand.Rand) {
+func (c *Coordinator) round(common request) {
 	ids, surveys := c.survey(common)
 	s := c.state()
 	deficit, allowed := c.deficit(s), c.allowance.bytes.Load()
 	orders := map[uint32]store.EvictionOrder{}
-	for i, o := range plan(surveys, min(deficit, max(deficit/2, s.limit/roundShare)), r) {
+	for i, o := range plan(surveys, min(deficit, max(deficit/2, s.limit/roundShare))) {
 		if o.Paced = s.excess > 0 && s.excess <= allowed; o.Bytes > 0 {
 			orders[ids[i]] = o
 		}

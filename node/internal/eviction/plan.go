@@ -2,9 +2,11 @@ package eviction
 
 import (
 	"cmp"
+	"math"
 	"math/rand/v2"
 	"slices"
 
+	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/store"
 )
 
@@ -13,21 +15,25 @@ import (
 //
 // With a maxmemory-samples of n, Redis evicts from roughly the best nth of all keys. plan draws keys
 // from that part, so each shard gives in proportion to its good candidates.
-func plan(surveys []store.EvictionSurvey, bytes int64, r *rand.Rand) []store.EvictionOrder {
+func plan(surveys []store.EvictionSurvey, bytes int64) []store.EvictionOrder {
 	var evictable int64
+	var seed uint64
 	samples := 1
 	for _, s := range surveys {
-		evictable, samples = evictable+s.Evictable, max(samples, s.Samples)
+		evictable, samples, seed = evictable+s.Evictable, max(samples, s.Samples), seed+s.Index
 	}
-	weights, least := bestCandidates(surveys, max(1/float64(samples), float64(bytes)/float64(evictable)))
-	for i := 1; i < len(weights); i++ {
-		weights[i] += weights[i-1]
+	r := rand.New(rand.NewPCG(seed, 0)) // Nodes with the same surveys then choose the same shards.
+	best, least := bestCandidates(surveys, max(1/float64(samples), float64(bytes)/float64(evictable)))
+	weights, total := make([]float64, len(best)), 0.0
+	for i, c := range best {
+		total += c.keys
+		weights[i] = total
 	}
 	orders, drawn := make([]store.EvictionOrder, len(surveys)), make([]int, len(surveys))
 	for bytes > 0 && len(surveys) > 0 {
-		i, _ := slices.BinarySearch(weights, (1-r.Float64())*weights[len(weights)-1])
+		i, _ := slices.BinarySearch(weights, (1-r.Float64())*total)
 		s, o := &surveys[i], &orders[i]
-		size := min(max(s.Evictable/int64(s.Keys), 1), bytes)
+		size := min(max(int64(math.Round(best[i].bytes/best[i].keys)), 1), bytes)
 		if bytes -= size; drawn[i] == 0 {
 			size -= size / 2 // The primary rounds up to whole keys.
 		}
@@ -40,34 +46,39 @@ func plan(surveys []store.EvictionSurvey, bytes int64, r *rand.Rand) []store.Evi
 	return orders
 }
 
-// bestCandidates estimates how many keys each shard has in the best fraction of all candidates, and
+// candidates is the estimated number and total size of some keys.
+type candidates struct{ keys, bytes float64 }
+
+// bestCandidates estimates which keys each shard has in the best fraction of all candidates, and
 // returns the lowest score among those. Keys with that score count in part.
-func bestCandidates(surveys []store.EvictionSurvey, fraction float64) (keys []float64, least uint64) {
+func bestCandidates(surveys []store.EvictionSurvey, fraction float64) (best []candidates, least uint64) {
 	type sample struct {
+		fsm.EvictionSample
 		shard int
-		score uint64
 		keys  float64 // How many keys it stands for.
 	}
 	var all []sample
 	var wanted float64
 	for i, s := range surveys {
 		wanted += fraction * float64(s.Keys)
-		for _, score := range s.Scores {
-			all = append(all, sample{i, score, float64(s.Keys) / float64(len(s.Scores))})
+		for _, drawn := range s.Drawn {
+			all = append(all, sample{drawn, i, float64(s.Keys) / float64(len(s.Drawn))})
 		}
 	}
-	slices.SortFunc(all, func(a, b sample) int { return cmp.Compare(b.score, a.score) })
-	keys = make([]float64, len(surveys))
+	slices.SortFunc(all, func(a, b sample) int { return cmp.Compare(b.Score, a.Score) })
+	best = make([]candidates, len(surveys))
 	for wanted > 0 && len(all) > 0 {
-		least = all[0].score
+		least = all[0].Score
 		tied, n := 0.0, 0
-		for ; n < len(all) && all[n].score == least; n++ {
+		for ; n < len(all) && all[n].Score == least; n++ {
 			tied += all[n].keys
 		}
 		for _, s := range all[:n] {
-			keys[s.shard] += s.keys * min(wanted/tied, 1)
+			keys := s.keys * min(wanted/tied, 1)
+			best[s.shard].keys += keys
+			best[s.shard].bytes += keys * float64(s.Bytes)
 		}
 		wanted, all = wanted-tied, all[n:]
 	}
-	return keys, least
+	return best, least
 }

@@ -1,18 +1,21 @@
 package eviction
 
 import (
-	"math/rand/v2"
 	"slices"
 	"testing"
 
+	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/store"
-	"github.com/quorate/quorate/test/seeds"
 )
 
 func surveyOf(keys int, size int64, scores ...uint64) store.EvictionSurvey {
 	bytes := int64(keys) * size
+	var drawn []fsm.EvictionSample
+	for _, score := range scores {
+		drawn = append(drawn, fsm.EvictionSample{Score: score, Bytes: size})
+	}
 	return store.EvictionSurvey{MemoryUsage: store.MemoryUsage{Used: bytes, Keys: keys},
-		Evictable: bytes, Scores: scores, Samples: 5, PerEntry: 1000}
+		Evictable: bytes, Drawn: drawn, Samples: 5, PerEntry: 1000}
 }
 
 // TestPlan checks how many bytes each of two shards is ordered to free, to within a fifth.
@@ -34,11 +37,21 @@ func TestPlan(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			surveys := []store.EvictionSurvey{c.a, c.b}
-			for i, o := range plan(surveys, c.bytes, rand.New(rand.NewPCG(seeds.New(t), 0))) {
+			for i, o := range plan(surveys, c.bytes) {
 				if max(o.Bytes-c.want[i], c.want[i]-o.Bytes) > c.want[i]/5 || o.Bytes > 0 && o.Floor != surveys[i].Used-o.Bytes {
 					t.Errorf("shard %d: %+v, want %d bytes", i, o, c.want[i])
 				}
 			}
 		})
+	}
+}
+
+// TestPlanWithLargeOldKeys checks that one key's worth of memory does not cost each shard a key.
+func TestPlanWithLargeOldKeys(t *testing.T) {
+	s := surveyOf(4, 1, 9, 0, 0, 0)
+	s.Drawn[0].Bytes, s.Evictable = 1000, 1003
+	orders := plan(slices.Repeat([]store.EvictionSurvey{s}, 16), 1000)
+	if orders = slices.DeleteFunc(orders, func(o store.EvictionOrder) bool { return o.Bytes == 0 }); len(orders) != 1 {
+		t.Errorf("orders: %+v", orders)
 	}
 }

@@ -3,6 +3,7 @@ package eviction
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -73,15 +74,16 @@ type link struct {
 	slow atomic.Bool // The last request failed or was late, so rounds do not wait for the next one.
 }
 
-// survey returns the shards that have reported evictable keys in time, and their surveys.
+// survey returns the shards that have reported evictable keys in time, sorted, and their surveys.
 func (c *Coordinator) survey(common request) (ids []uint32, surveys []store.EvictionSurvey) {
 	var requests []request
 	for common.Group = range c.n.Groups() {
 		requests = append(requests, common)
 	}
 	c.exchange(requests, func(r reply) bool {
-		if r.Keys > 0 && r.Evictable > 0 && len(r.Scores) > 0 {
-			ids, surveys = append(ids, r.group), append(surveys, r.EvictionSurvey)
+		if r.Keys > 0 && r.Evictable > 0 && len(r.Drawn) > 0 {
+			i, _ := slices.BinarySearch(ids, r.group)
+			ids, surveys = slices.Insert(ids, i, r.group), slices.Insert(surveys, i, r.EvictionSurvey)
 		}
 		return len(ids) > 0
 	})
