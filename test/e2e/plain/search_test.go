@@ -134,6 +134,25 @@ func TestIndexesCountTowardMaxMemory(t *testing.T) {
 	})
 }
 
+// TestEvictionCountsIndexedWords halves the limit of a cache whose memory is mostly unique tags.
+func TestEvictionCountsIndexedWords(t *testing.T) {
+	c := e2e.StartStandalone(t, "--maxmemory-policy", "allkeys-lru")
+	e2e.Must(t, c.Divide(t.Context(), 4))
+	used := func() int64 { return e2e.InfoNumber(t, c.Addr(0), "memory", "used_memory") }
+	expectSteps(t, e2e.DialNode(t, c, 0), [][2]string{{"FT.CREATE i SCHEMA t TAG", "OK"}})
+	e2e.Pipelined(t, c.Addr(0), 3000, func(i int) []string {
+		return []string{"HSET", fmt.Sprint(i), "t", strings.ReplaceAll("a#,b#,c#,d#,e#,f#,g#,h#,i#,j#", "#", fmt.Sprint(i))}
+	})
+	limit := used() / 2
+	e2e.Text(t, c.Addr(0), "CONFIG", "SET", "maxmemory", fmt.Sprint(limit))
+	e2e.Eventually(t, "eviction has freed just enough", func() error {
+		if now := used(); now > limit || now < limit*9/10 {
+			return fmt.Errorf("%d of %d bytes are used", now, limit)
+		}
+		return nil
+	})
+}
+
 func TestGraphSurvivesRestart(t *testing.T) {
 	c := e2e.StartStandalone(t)
 	expectSteps(t, e2e.DialNode(t, c, 0), [][2]string{{"FT.CREATE i SCHEMA v VECTOR HNSW 6 TYPE UINT8 DIM 4 DISTANCE_METRIC L2", "OK"}})
