@@ -265,7 +265,9 @@ type EvictionSample struct {
 
 // Sample describes up to n random evictable keys.
 func (v *Evictor) Sample(m *Machine, l *MemoryLimit, now int64, n int) (samples []EvictionSample) {
-	for range n {
+	const mostSkipped = 4096 // If nearly all keys are leases, each draw skips many.
+	affordable := 1 + mostSkipped*int64(m.Candidates(l.Policy))/int64(1+m.Leases().protected(l.Policy))
+	for range min(int64(n), affordable) {
 		if _, k := v.draw(m, l, nil); k != nil {
 			bytes := k.Cost() + m.indexes.MemUsage()/int64(m.ks.Len())
 			samples = append(samples, EvictionSample{l.score(k, accessAt(now, l), now), bytes})

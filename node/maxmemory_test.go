@@ -306,3 +306,20 @@ func TestDistantPrimaryMakesRoom(t *testing.T) {
 	}
 	c.wait("the idle shard has evicted", func() bool { return idle.Eviction.UsedMemory() < before })
 }
+
+// TestMarginSparesFewVolatileKeys fills most of the margin with permanent keys.
+func TestMarginSparesFewVolatileKeys(t *testing.T) {
+	const limit, keys = 2 << 20, 20
+	c := limitedNodes(t, 1, fsm.VolatileLRU, func(int) int64 { return limit })
+	for i := 0; c.held(0) < limit-limit/300; i++ {
+		c.kilobyte(fmt.Sprint("permanent", i))
+	}
+	for i := range keys {
+		c.wait("a write is answered", func() bool { _, err := c.do("SET", fmt.Sprint(i), "v", "EX", "3600"); return err == nil })
+	}
+	for i := range keys {
+		if reply, err := c.do("EXISTS", fmt.Sprint(i)); reply != ":1\r\n" {
+			t.Fatalf("key %d was evicted: %v", i, err)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package eviction
 
 import (
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,6 +29,7 @@ type shard struct {
 // New returns the coordinator of a node, and adds its service to leaders.
 func New(n *core.Core, leaders *core.Leaders) *Coordinator {
 	c := &Coordinator{Gauge: &Gauge{n: n, wake: make(chan struct{}, 1)}, leaders: leaders, shards: map[uint32]*shard{}}
+	c.mostAhead.Store(math.MaxInt64)
 	leaders.AddService(core.SvcEvict, c.serve)
 	return c
 }
@@ -66,6 +68,7 @@ func (c *Coordinator) Run() {
 // round surveys the shards, and orders the evictions that are still needed by their replies.
 func (c *Coordinator) round(common request) {
 	ids, surveys := c.survey(common)
+	c.mostAhead.Store(evictable(surveys) / aheadShare)
 	s := c.state()
 	deficit, allowed := c.deficit(s), c.allowance.bytes.Load()
 	orders := map[uint32]store.EvictionOrder{}

@@ -22,6 +22,10 @@ const (
 	roundShare = 32
 )
 
+// aheadShare divides the evictable bytes of the last survey, and limits what is freed in advance. A few
+// keys with a time to live would otherwise all be evicted to keep the margin.
+const aheadShare = 4
+
 const (
 	// retryEvery is the longest pause after a round that has freed nothing.
 	retryEvery = 100 * time.Millisecond
@@ -41,6 +45,7 @@ type Gauge struct {
 	wake      chan struct{} // For Coordinator.Run.
 	allowance allowance
 	demand    atomic.Int64              // The estimated growth of writes that wait or are in progress.
+	mostAhead atomic.Int64              // See aheadShare.
 	progress  atomic.Pointer[time.Time] // When a round last freed memory; nil if none is needed.
 	exhausted atomic.Pointer[uint64]    // See Exhausted.
 
@@ -109,8 +114,9 @@ func (s state) margin() int64 { return s.limit / marginShare }
 // deficit returns how many bytes should be evicted. It is zero until half the margin is used, so that
 // each round is worthwhile.
 func (g *Gauge) deficit(s state) int64 {
-	bytes := s.excess + s.margin() + min(g.demand.Load(), s.limit/demandShare)
-	if !s.evictable || bytes <= s.margin()/2 {
+	ahead := min(s.margin()+min(g.demand.Load(), s.limit/demandShare), g.mostAhead.Load())
+	bytes := s.excess + ahead
+	if !s.evictable || bytes <= min(s.margin(), ahead)/2 {
 		return 0
 	}
 	return bytes

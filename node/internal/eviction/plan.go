@@ -16,14 +16,13 @@ import (
 // With a maxmemory-samples of n, Redis evicts from roughly the best nth of all keys. plan draws keys
 // from that part, so each shard gives in proportion to its good candidates.
 func plan(surveys []store.EvictionSurvey, bytes int64) []store.EvictionOrder {
-	var evictable int64
 	var seed uint64
 	samples := 1
 	for _, s := range surveys {
-		evictable, samples, seed = evictable+s.Evictable, max(samples, s.Samples), seed+s.Index
+		samples, seed = max(samples, s.Samples), seed+s.Index
 	}
 	r := rand.New(rand.NewPCG(seed, 0)) // Nodes with the same surveys then choose the same shards.
-	best, least := bestCandidates(surveys, max(1/float64(samples), float64(bytes)/float64(evictable)))
+	best, least := bestCandidates(surveys, max(1/float64(samples), float64(bytes)/float64(evictable(surveys))))
 	weights, total := make([]float64, len(best)), 0.0
 	for i, c := range best {
 		total += c.keys
@@ -44,6 +43,13 @@ func plan(surveys []store.EvictionSurvey, bytes int64) []store.EvictionOrder {
 		}
 	}
 	return orders
+}
+
+func evictable(surveys []store.EvictionSurvey) (bytes int64) {
+	for _, s := range surveys {
+		bytes += s.Evictable
+	}
+	return bytes
 }
 
 // candidates is the estimated number and total size of some keys.
