@@ -6,27 +6,33 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// Whether a write may run is asked in these places, on its way from the client into the state. Each knows what those before it couldn't: time
-// has passed, others have come in between, or it is the first that sees the very state on which the write will run.
+// A write passes the following admission checks on its way from the client to the state machine.
+// Each check knows something that the earlier ones could not: time has passed, other writes have
+// intervened, or it is the first to see the exact state on which the write will run.
 //
-//	asked by                  refuses                                                    why there
-//	transport/admission.go    what Redis refuses                                         the client hears the reason that Redis would give
-//	Group.Do                  whose client has gone while slots were on the move        who has kept a unit waiting asks
-//	Group.mayWrite            all where another replica leads or a state is loaded       before anybody tries it as a read, or has it wait
-//	Group.mayQueue            what nodes don't know yet, or there is no room for         once it is in the log no replica can refuse it
-//	Eviction.refused          what will certainly lack memory                            it needs no place in the log
-//	Group.affords             a step for which the process has no memory                 likewise
-//	queue.push                all while the queue is full and stalled                    only the queue knows
-//	Snapshots.dropTooLate     what there is no room for by now                           others have taken it in the meantime
-//	Participant.admit         who waits too long for lent keys, or has lost the leader   only what comes next knows whose turn it is
-//	dropAbandoned             whose client has gone                                      the last moment at which nothing has happened
-//	fsm/apply.go              commands for slots that the group has given away           entries in front of it may do that
-//	fsm/apply.go, again       what lacks memory, replicas or a saved file                steps in front may free some; Group.preface says so in the
-//	                                                                                     entry, so that all replicas do the same
+//  1. transport/admission.go refuses what Redis refuses, with the error that Redis would return.
+//  2. Group.Do drops a batch whose client disconnected while Do delayed it, for example during a
+//     slot migration.
+//  3. Group.mayWrite refuses writes on a follower and during loading, before they are tried as
+//     reads or can block.
+//  4. Group.mayQueue refuses a batch that needs a higher feature level, lacks disk space or is too
+//     large, because no replica can refuse it once it is in the log.
+//  5. Eviction.refused keeps commands that will certainly exceed maxmemory out of the log.
+//  6. Group.affords does the same for operations for which the process lacks memory.
+//  7. queue.push refuses requests while the queue is full and stalled.
+//  8. Snapshots.dropTooLate checks the disk space again, which other writes may have used up.
+//  9. Participant.admit, which orders the requests for locked keys, refuses those that time out or
+//     are still waiting when the leadership is lost.
+//  10. dropAbandoned drops the requests of disconnected clients, just before they would take
+//     effect.
+//  11. fsm/apply.go refuses commands for slots that an earlier entry has handed to another shard.
+//  12. fsm/apply.go also refuses commands for lack of memory (which earlier operations may free),
+//     of replicas, or of a saved RDB file. Group.preface records these restrictions in the entry,
+//     so that all replicas decide alike.
 //
-// Transactions over several groups take the same way from Participant.run on, which has reasons of its own.
+// Cross-shard transactions join this path at Participant.run, which has further checks.
 
-// mayWrite returns why clients' writes can't run here at all.
+// mayWrite returns an error if this replica accepts no client writes at present.
 func (g *Group) mayWrite(u *fsm.Unit) error {
 	if g.Serving() == 0 {
 		return ErrNotLeader
@@ -37,7 +43,7 @@ func (g *Group) mayWrite(u *fsm.Unit) error {
 	return nil
 }
 
-// mayQueue returns how many bytes a unit takes in an entry, or why it can't be in one.
+// mayQueue returns the size of a batch in an entry, or an error if it must not enter the log.
 func (g *Group) mayQueue(u *fsm.Unit) (size int64, err error) {
 	if err := u.CheckLevel(g.opt.Level()); err != nil {
 		return 0, err
@@ -51,12 +57,11 @@ func (g *Group) mayQueue(u *fsm.Unit) (size int64, err error) {
 	return size, nil
 }
 
-// maxUnitBytes bounds what one unit adds to an entry: above it the entry would
-// not fit into a frame between nodes (docs/divergence.md: Redis takes commands
-// of up to 512 MiB an argument).
+// maxUnitBytes limits what one batch adds to an entry, so that the entry fits into a frame of the
+// peer protocol. Redis accepts up to 512 MiB per argument; see docs/divergence.md.
 const maxUnitBytes = 128 << 20
 
-// unitBytes is about what a unit takes in an entry.
+// unitBytes estimates the size of a batch in an entry.
 func unitBytes(u *fsm.Unit) int {
 	n := 64
 	for i := range u.Ops {
@@ -82,8 +87,8 @@ func opBytes(o *fsm.Op) (n int) {
 	return n + 32
 }
 
-// dropTooLate refuses those for which there is no room any more: others may have
-// taken it while they were in the queue.
+// dropTooLate refuses the requests for which disk space ran out while they were queued, and returns
+// the others.
 func (sn *Snapshots) dropTooLate(reqs []*request) []*request {
 	kept := reqs[:0]
 	for _, q := range reqs {
@@ -96,16 +101,17 @@ func (sn *Snapshots) dropTooLate(reqs []*request) []*request {
 	return kept
 }
 
-// slowEntry is how long the last entry must have taken for clients to have given up meanwhile.
+// slowEntry is the commit time from which queued clients may have timed out and disconnected.
 const slowEntry = 100 * time.Millisecond
 
-// dropAbandoned answers the requests whose clients have closed their connections while they waited, for the last entry, which took so
-// long, or for lent keys. To ask takes a system call, so it isn't done where nobody can have waited for long.
+// dropAbandoned refuses the requests whose clients have disconnected, and returns the others. took
+// is the duration of the previous entry. Checking a connection costs a system call, so the check
+// runs only after a slow entry, or if requests may have waited for a backlog or a key lock.
 func dropAbandoned(reqs []*request, took time.Duration) []*request {
 	if len(reqs) == 0 || took < slowEntry && !reqs[0].delayed && reqs[0].number == 0 && reqs[len(reqs)-1].number == 0 {
 		return reqs
 	}
-	kept := make([]*request, 0, len(reqs)) // others may have the array
+	kept := make([]*request, 0, len(reqs)) // The array of reqs may be shared.
 	for _, q := range reqs {
 		if q.from == 0 && q.unit.Abandoned != nil && q.unit.Abandoned() {
 			q.answer(ErrAbandoned)

@@ -8,18 +8,22 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// The library refuses a candidate its vote that the voter's own configuration doesn't have as a voter. But a replica that was away
-// while members changed can't know who has come since: with two of three replicas there, one that is new and one that was away, nobody
-// would be elected. In Raft a voter looks at the candidate's log alone (thesis, 4.1), which is safe since a configuration differs
-// from the last one by one voter. So a candidate whose log is ahead of this replica's passes as one that is known. One whose log
-// isn't has no newer configuration either: if it isn't known it was removed.
+// hashicorp/raft refuses to vote for a candidate that is not a voter in the local configuration.
+// But a replica that was offline during a membership change does not know the new members. If it
+// and a new member were the only two of three replicas running, no leader could be elected.
+//
+// In Raft, a voter considers only the candidate's log (thesis, section 4.1). That is safe because
+// consecutive configurations differ by one voter. This file therefore presents an unknown candidate
+// to the library as a known voter if its log is ahead of the local one. Any other unknown candidate
+// cannot have a newer configuration, so it must have been removed.
 
-// balloted is a transport that shows requests for votes before Raft gets them.
+// balloted is a transport that passes vote requests to a hook before the library receives them.
 type balloted interface {
 	SetBallots(func(request any))
 }
 
-// Ballots returns what lets candidates pass that a replica doesn't know yet.
+// Ballots returns a hook that rewrites vote and pre-vote requests, so that r considers candidates
+// that it does not know yet.
 func Ballots(r *raft.Raft) func(request any) {
 	return func(request any) {
 		var head *raft.RPCHeader
@@ -44,7 +48,7 @@ func Ballots(r *raft.Raft) func(request any) {
 		// The library reports the term of its last entry nowhere else.
 		stats := r.Stats()
 		number := func(name string) uint64 {
-			n, _ := strconv.ParseUint(stats[name], 10, 64) // the library has written it
+			n, _ := strconv.ParseUint(stats[name], 10, 64) // The library always formats a valid number.
 			return n
 		}
 		lastTerm := max(number("last_log_term"), number("last_snapshot_term"))
@@ -52,7 +56,7 @@ func Ballots(r *raft.Raft) func(request any) {
 			return
 		}
 		if known != "" && (planted.On(planted.AnyCandidateKnown) || term > lastTerm || term == lastTerm && index > r.LastIndex()) {
-			head.ID = []byte(known) // by it alone the library looks whether the candidate is a voter
+			head.ID = []byte(known) // The library uses the ID only to check membership.
 		}
 	}
 }

@@ -134,7 +134,7 @@ func (g *Group) buildEntry(dst []byte, reqs []*request) (*proposal, []byte, []*r
 		return b, d.text, reqs
 	}
 	d.addOwn(s.limits)
-	d.addOwn(s.paid)
+	d.addOwn(s.writeBacks)
 	left := g.fillEntry(&d, reqs, decidable)
 	if len(b.requests)+len(b.served) == 0 && b.cut == nil {
 		b = nil // There were only aborted transactions.
@@ -145,12 +145,12 @@ func (g *Group) buildEntry(dst []byte, reqs []*request) (*proposal, []byte, []*r
 // preface is the beginning of an entry: the state on which it will run, and operations that the
 // group itself puts in front of clients' commands.
 type preface struct {
-	head      fsm.Header
-	clock     []fsm.Op // see lease_clock.go
-	databases []fsm.Op // database settings that replicas need
-	limits    []fsm.Op // evictions, and restrictions for the commands
-	alone     bool     // nothing may follow the limits
-	paid      []fsm.Op // see Participant.payments
+	head       fsm.Header
+	clock      []fsm.Op // see lease_clock.go
+	databases  []fsm.Op // database settings that replicas need
+	limits     []fsm.Op // evictions, and restrictions for the commands
+	alone      bool     // nothing may follow the limits
+	writeBacks []fsm.Op // see Participant.completedWriteBacks
 }
 
 // preface reads the current state. exact means that no other entry can change it before this one.
@@ -179,7 +179,7 @@ func (g *Group) preface(reqs []*request, exact bool) (s preface) {
 	if headroom.Limited() && slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.NeedsAllowance() }) {
 		s.limits = append(s.limits, fsm.Known([]fsm.Op{fsm.Allowance(g.allowance(reqs))}, level)...)
 	}
-	s.paid = g.Participant.payments(g.machine)
+	s.writeBacks = g.Participant.completedWriteBacks(g.machine)
 	s.databases = fsm.Known(g.machine.Databases.Say(), level)
 	if slices.ContainsFunc(reqs, func(q *request) bool { return q.unit.RunsScript() || q.unit.RecordsScript() }) {
 		s.limits = slices.Concat(s.limits, g.machine.Scripting.Renamed(), g.machine.Scripting.Budget(headroom.ScriptBudget()), g.machine.Scripting.AnyKey(),

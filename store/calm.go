@@ -8,40 +8,45 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A leader's library sends each member a heartbeat every 30 to 60 ms, and looks twice as rarely whether the member has yet to hear
-// what is committed. With many groups on a machine, most of which have nothing to do, that would be most of what they cost. Followers
-// probe a leader that misses one (silence.go), so a group in which nothing happens needs few heartbeats.
+// This file reduces the heartbeats of quiescent ("calm") groups. On a leader, the library sends
+// each member a heartbeat every 30 to 60 ms, and the commit index about half as often. On a node
+// with many idle groups, these messages would be most of the load. An idle group needs far fewer,
+// because a follower probes its leader when a heartbeat is overdue (silence.go).
 //
-// A group is calm when for a while no entry was written, and all members have answered and have the whole log. Then its leader's
-// failure detector has the heartbeats sent, at the same moments as those of all other groups in the process: they travel together
-// (transport/peer/beats.go). The first entry, and a member that doesn't answer or lacks something, ends the calm at once, before the
-// library looks at its timers again.
+// A group becomes quiescent when no entry has been written for calmAfter, and all members respond
+// and have the whole log. The leader's failure detector then triggers the heartbeats, at the same
+// time for all groups of the process, so that they are sent together (transport/peer/beats.go). A
+// new entry, or a member that fails to respond or lacks entries, ends quiescence immediately,
+// before the library reads its timeouts again.
 //
-// A member that has been away for some seconds doesn't keep the group from being calm, or a machine that fails would have the others work
-// for each of its groups. When it is back the calm ends.
+// A member that has been unreachable for awayAfter is ignored. Otherwise, one failed machine would
+// keep all of its groups active on the other nodes. Its return ends quiescence.
 
 const (
-	calmAfter = time.Second     // without anything new
-	calmBeat  = time.Second     // between two heartbeats at the most
-	awayAfter = 3 * time.Second // without an answer
-	calmNews  = 2 * time.Second // until a member hears the commit index again, or up to twice that: its replica may have been opened anew
+	calmAfter = time.Second     // idle time before a group becomes quiescent
+	calmBeat  = time.Second     // longest heartbeat interval while quiescent
+	awayAfter = 3 * time.Second // silence after which a member is ignored
+	// calmCommitTimeout, or up to twice that, is the interval at which a quiescent leader repeats
+	// the commit index. A member needs it again after its replica was reopened.
+	calmCommitTimeout = 2 * time.Second
 )
 
-// calm is whether a leader's group is calm. Safe for concurrent use.
+// calm is the quiescence state of a leader. It is safe for concurrent use.
 type calm struct {
-	on      atomic.Bool
-	stirred atomic.Bool                            // something has happened since the last look
-	away    atomic.Pointer[map[raft.ServerID]bool] // members that are; never changed; nil: none
+	on     atomic.Bool
+	active atomic.Bool                            // there was activity since the last check
+	away   atomic.Pointer[map[raft.ServerID]bool] // unreachable members, or nil; the map is immutable
 
-	mu    sync.Mutex
-	known map[string]Status // what the members have said since it began; nil: they weren't asked
-	asked time.Time
+	mu        sync.Mutex
+	statuses  map[string]Status // cached by LastStatuses in this quiescent period, or nil
+	fetchedAt time.Time
 }
 
-// calmPause returns the pause between the heartbeats of a calm group, given how long a leader may be silent.
+// calmPause returns the heartbeat interval of a quiescent group, given the limit on silence.
 func calmPause(limit time.Duration) time.Duration { return min(limit/(silenceSteps+1), calmBeat) }
 
-// Hears reports whether a member answers the rare heartbeats of a group that is led from here, and calm or a crowd.
+// Hears reports whether a member has responded to this leader's recent heartbeats. It returns false
+// unless heartbeats are infrequent because the group is quiescent or large (crowd.go).
 func (r *Replica) Hears(member string) bool {
 	pause := r.crowdPause()
 	if pause == 0 && r.timers.calm.on.Load() {
@@ -55,31 +60,32 @@ func (c *calm) isAway(id raft.ServerID) bool {
 	return away != nil && (*away)[id]
 }
 
-// tried notes what has come of a message to a member: behind says that it lacks entries.
+// tried ends quiescence if a request to a member shows that it has failed, has returned, or lacks
+// entries (behind).
 func (c *calm) tried(t *raftTimers, id raft.ServerID, err error, behind bool) {
 	if away := c.isAway(id); away && err == nil || !away && (err != nil || behind) {
 		t.stir()
 	}
 }
 
-func (c *calm) forget() {
+func (c *calm) clearStatuses() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.known = nil
+	c.statuses = nil
 }
 
-// calmAnswers is how long an answer of a calm group's members counts.
-const calmAnswers = 5 * time.Second
+// calmStatusTTL is how long LastStatuses caches its result.
+const calmStatusTTL = 5 * time.Second
 
-// LastStatuses is Statuses for the voters. While the group is calm nobody is asked again for some seconds: who answered then answers heartbeats and has
-// the whole log, or it wouldn't be.
+// LastStatuses is like Statuses, but only for the other voters. The result is cached while the
+// group is quiescent, because a voter that failed or fell behind would end quiescence.
 func (r *Replica) LastStatuses() map[string]Status {
 	c := &r.timers.calm
 	if !c.on.Load() {
 		return r.votersStatuses()
 	}
 	c.mu.Lock()
-	known, fresh := c.known, time.Since(c.asked) < calmAnswers
+	known, fresh := c.statuses, time.Since(c.fetchedAt) < calmStatusTTL
 	c.mu.Unlock()
 	if known != nil && fresh {
 		return known
@@ -87,8 +93,8 @@ func (r *Replica) LastStatuses() map[string]Status {
 	known = r.votersStatuses()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.known, c.asked = known, time.Now(); !c.on.Load() {
-		c.known = nil
+	if c.statuses, c.fetchedAt = known, time.Now(); !c.on.Load() {
+		c.statuses = nil
 	}
 	return known
 }
@@ -98,28 +104,28 @@ func (r *Replica) votersStatuses() map[string]Status {
 	return r.statusesOf(others)
 }
 
-// rest makes the group of this leader a calm one, with such a pause between its heartbeats.
-func (t *raftTimers) rest(pause time.Duration) {
-	t.calm.forget()
+// quiesce makes this leader's group quiescent, with pause as its heartbeat interval.
+func (t *raftTimers) quiesce(pause time.Duration) {
+	t.calm.clearStatuses()
 	t.calm.on.Store(true)
 	t.change(func(c *raft.Config) {
 		if t.known == t.self {
-			// The library sends heartbeats at a tenth of it by itself, which is too late to happen, and tries a member that doesn't
-			// answer again after a half of it.
-			c.HeartbeatTimeout, c.CommitTimeout = 15*pause, calmNews
+			// The library sends its own heartbeat after a tenth of HeartbeatTimeout, so the failure
+			// detector's comes first. It retries an unreachable member after half of that timeout.
+			c.HeartbeatTimeout, c.CommitTimeout = 15*pause, calmCommitTimeout
 			if t.calm.away.Load() != nil {
 				c.HeartbeatTimeout = 4 * pause
 			}
 		}
 	})
-	if t.calm.stirred.Load() { // meanwhile
+	if t.calm.active.Load() { // There was concurrent activity.
 		t.stir()
 	}
 }
 
-// stir ends the calm, if there is one.
+// stir records activity. If the group is quiescent, it restores the normal timeouts.
 func (t *raftTimers) stir() {
-	t.calm.stirred.Store(true)
+	t.calm.active.Store(true)
 	if !t.calm.on.Load() {
 		return
 	}
@@ -129,9 +135,8 @@ func (t *raftTimers) stir() {
 		}
 	})
 	t.calm.on.Store(false)
-	t.beat()
+	t.sendHeartbeats()
 	t.noteLost() // The failure detector has planned a long pause.
 }
 
-// beat has a leader send heartbeats now.
-func (t *raftTimers) beat() { t.lib.SendHeartbeats() }
+func (t *raftTimers) sendHeartbeats() { t.lib.SendHeartbeats() }

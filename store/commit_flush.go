@@ -2,20 +2,22 @@ package store
 
 import "time"
 
-// A follower hears with the leader's next message what of the last one is committed. While entries follow each other that is at
-// once. After the last one it would be up to twice CommitTimeout later, and a client that has written and reads at a replica, as
-// many do, would miss its write for so long. So the leader notifies the others when no other entry is on its way already.
+// A follower learns that an entry is committed from the leader's next message. Under load, that
+// message follows immediately. After the last entry, it can take up to twice CommitTimeout, and a
+// client that writes and then reads from a follower would miss its write for that long. The leader
+// therefore notifies the followers explicitly, unless another entry is already in flight.
 
-// commitFlush is for how long it waits for one that is.
+// commitFlush is how long a notification waits for an entry in flight to be applied.
 const commitFlush = 2 * time.Millisecond
 
-// FlushCommit waits until an entry behind the one at index known was applied and none follows it, and returns the
-// mark that replicas may Learn. False: one of the channels was closed before, or the group.
+// FlushCommit waits until an entry after the index known has been applied and no other follows
+// promptly. It returns a mark for followers to pass to Learn, or false if one of the channels or
+// the group is closed first.
 func (g *Group) FlushCommit(known uint64, ended, stop, news <-chan struct{}) (Mark, bool) {
 	g.applyWaiters.waiting.Add(1)
 	defer g.applyWaiters.waiting.Add(-1)
 	for {
-		coming := g.applyWaiters.coming()
+		coming := g.applyWaiters.nextApplied()
 		if g.applied() <= known {
 			select {
 			case <-coming:
@@ -29,7 +31,7 @@ func (g *Group) FlushCommit(known uint64, ended, stop, news <-chan struct{}) (Ma
 		}
 		last := g.applied()
 		for g.writing() {
-			coming := g.applyWaiters.coming()
+			coming := g.applyWaiters.nextApplied()
 			select {
 			case <-coming:
 			case <-time.After(commitFlush):
@@ -44,26 +46,27 @@ func (g *Group) FlushCommit(known uint64, ended, stop, news <-chan struct{}) (Ma
 		if m.Term != 0 && m.Entry != 0 {
 			return m, true
 		}
-		known = last // nobody can learn this one
+		known = last // Followers cannot use a mark without both terms.
 	}
 }
 
-// writing reports whether an entry is on its way to the others.
+// writing reports whether an entry is in flight.
 func (g *Group) writing() bool {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	return len(g.pending) > 0 && !g.pending[len(g.pending)-1].applied
 }
 
-// applied returns the index of the last entry of the state machine.
+// applied returns the index of the last entry that the state machine has applied.
 func (g *Group) applied() uint64 {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	return g.machine.Index()
 }
 
-// Learn has this replica apply what a leader has said to be committed. The notification can overtake
-// its entry on a follower outside the majority, so the latest one waits briefly for that entry.
+// Learn makes this follower apply the entries that the leader has reported as committed. The
+// notification can overtake its entry on a follower outside the majority, so the latest one waits
+// briefly for that entry.
 func (g *Group) Learn(m Mark) {
 	const poll, maxPolls = time.Millisecond, 10
 	g.notified.Store(m.Index)

@@ -5,22 +5,24 @@ import (
 	"fmt"
 )
 
-// A replica whose state isn't that of the others gives up all that the state was made of, log and snapshots, and gets it from
-// them. It keeps term and vote, and recovers: see recovering.go. What it is about to do is written down first, and done when its files are
-// opened, so that a crash in between leaves nothing half.
+// A replica that has diverged deletes its log and snapshots, and recovers the state from the other
+// replicas (recovering.go). It keeps its term and vote. The intent is persisted first, and carried
+// out when the files are next opened, so a deletion that a crash interrupts is repeated.
 
-// keyDiscard is where the stable store has the reason for that; empty or absent: there is none.
+// keyDiscard is the stable store's key for the reason of a pending discard. If the value is empty
+// or absent, none is pending.
 const keyDiscard = "quorate-discard"
 
-// SetDiscard has the replica give up its log and snapshots when its files are opened for the next time.
+// SetDiscard marks the replica's log and snapshots for deletion when its files are next opened.
 func (r *Replica) SetDiscard(reason string) error {
 	return r.files.Stable.Set([]byte(keyDiscard), []byte(reason))
 }
 
-// clearer is a log or a store of snapshots that can forget everything.
+// clearer is a log or snapshot store that can delete all of its content.
 type clearer interface{ Clear() error }
 
-// Discard does what SetDiscard has asked for. It returns the reason, "" if there was none.
+// Discard carries out a deletion that SetDiscard has requested, and returns its reason. It returns
+// "" if none is pending.
 func (f *Files) Discard() (reason string, err error) {
 	asked, err := f.Stable.Get([]byte(keyDiscard))
 	if err = unlessNotFound(err); err != nil || len(asked) == 0 {

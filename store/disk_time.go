@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// writeTimes is how long the last writes of the log have taken. The zero value works; safe for concurrent use.
+// writeTimes holds the durations of the latest log writes. The zero value is ready for concurrent
+// use.
 type writeTimes struct {
 	mu   sync.Mutex
 	took [8]time.Duration
@@ -22,8 +23,10 @@ func (w *writeTimes) note(began time.Time) {
 	w.n++
 }
 
-// WriteTime returns how long a write of the log takes at least, and when the last one was; 0 before there were some. That is the second shortest of the last
-// few: on a busy machine some wait for a processor, which says nothing of the disk.
+// WriteTime returns the disk's latency for log writes, or 0 if there are too few samples, and the
+// time of the last write. The latency is normally the second shortest recent sample, because on a
+// busy machine the longer ones include waiting for a processor. After a run of very slow writes, it
+// is the shortest of that run.
 func (d *Disk) WriteTime() (took time.Duration, last time.Time) { return d.writes.least() }
 
 // conclusiveWrites is the total time from which a few slow writes in a row suffice.

@@ -29,7 +29,7 @@ func (g *Group) Do(u *fsm.Unit) error {
 		defer g.awaitDelivery()
 		return g.Participant.run(u)
 	}
-	g.awaitPieces(u)
+	g.awaitDeltas(u)
 	if g.Search.graphs.anyCongested() && u.Held == 0 {
 		if g.Search.graphs.delay(u) && u.Abandoned != nil && u.Abandoned() {
 			return ErrAbandoned
@@ -120,7 +120,7 @@ func (g *Group) doRead(u *fsm.Unit) error {
 	}
 	u.InSteps = true
 	defer func() { u.InSteps = false }()
-	since := uint64(0) // see Participant.lentTo
+	since := uint64(0) // see Participant.beforeLockedRead
 	for alone := g.leased(); ; alone = false {
 		if !alone {
 			if err := g.Confirm(); err != nil {
@@ -153,7 +153,7 @@ func (g *Group) doRead(u *fsm.Unit) error {
 
 // beforeRead returns what must happen before a batch can read the state, or nil. The caller holds
 // g.mu, and calls first after releasing it; done means that the batch was answered. For since, see
-// Participant.lentTo.
+// Participant.beforeLockedRead.
 func (g *Group) beforeRead(u *fsm.Unit, since *uint64) (first func(*fsm.Unit) (done bool, err error), err error) {
 	if g.machine.Staging().Loading() && fsm.AsksMembership(u) {
 		return nil, g.unusable
@@ -171,7 +171,7 @@ func (g *Group) beforeRead(u *fsm.Unit, since *uint64) (first func(*fsm.Unit) (d
 		return func(*fsm.Unit) (bool, error) { return false, g.propose(&fsm.Unit{}) }, nil
 	}
 	if g.machine.KeyLoans.Open() > 0 {
-		first, *since = g.Participant.lentTo(u, *since)
+		first, *since = g.Participant.beforeLockedRead(u, *since)
 	}
 	return first, nil
 }
@@ -201,15 +201,15 @@ func (g *Group) commitFirst(u *fsm.Unit) (done bool, err error) {
 }
 
 // DoStale runs a batch that only reads on whatever state this replica has.
-func (g *Group) DoStale(u *fsm.Unit) error { return g.readCopy(u, 0) }
+func (g *Group) DoStale(u *fsm.Unit) error { return g.readLocal(u, 0) }
 
 // DoLinearizable runs a read-only batch on a replica that has applied all acknowledged writes (see
 // Reach). now is the time of the mark. It returns ErrNotLeader if a key has expired by now but not
 // by the committed time, because only the primary can answer then.
-func (g *Group) DoLinearizable(u *fsm.Unit, now int64) error { return g.readCopy(u, now) }
+func (g *Group) DoLinearizable(u *fsm.Unit, now int64) error { return g.readLocal(u, now) }
 
-// readCopy reads the local state at the time now, or at the shard's time if that is later.
-func (g *Group) readCopy(u *fsm.Unit, now int64) error {
+// readLocal reads the local state at the time now, or at the shard's time if that is later.
+func (g *Group) readLocal(u *fsm.Unit, now int64) error {
 	if g.doAside(u) {
 		return nil
 	}

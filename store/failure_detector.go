@@ -15,25 +15,29 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// The failure detector says when silence is a failure. A follower whose leader has been silent for too long (silence.go) forgets
-// it and stands for election; a leader that hasn't heard a majority for as long steps down. That a process has ended is seen much
-// sooner, by its connections: see Succeed.
+// The failure detector decides when silence means failure. A follower whose leader has been silent
+// for too long (silence.go) forgets that leader and campaigns. A leader that has not heard from a
+// majority for as long steps down. The exit of a process is detected much sooner, because its
+// connections close; see Succeed.
 //
-// A leader whose process was restarted, or that has stepped down, can say so itself: a follower that misses its heartbeats asks.
+// A follower that misses a heartbeat also probes the leader, so a leader that has restarted or
+// stepped down is replaced without waiting for the timeout.
 //
-// Time counts only as far as this process was running (RunningClock). Whoever stood still blames nobody.
+// Only the time during which this process was running counts (RunningClock), so a process that was
+// paused does not suspect its peers.
 
 // silenceSteps is the least number of heartbeats that fit into the configured limit on silence.
 const silenceSteps = 8
 
-// longestLook is the pause between two looks while all is well, but for calm groups.
-const longestLook = 250 * time.Millisecond
+// maxCheckInterval limits the interval between a leader's checks while its group is active.
+const maxCheckInterval = 250 * time.Millisecond
 
-// contacts are the members that have answered this leader. Safe for concurrent use; the zero value works.
+// contacts records which members have responded to this leader. The zero value is ready for
+// concurrent use.
 type contacts struct {
 	mu   sync.Mutex
-	ids  map[raft.ServerID]bool      // since the last look
-	last map[raft.ServerID]time.Time // at which look they had
+	ids  map[raft.ServerID]bool      // members that have responded since the last take
+	last map[raft.ServerID]time.Time // when take last returned each member
 }
 
 func (c *contacts) add(id raft.ServerID) {
@@ -45,7 +49,7 @@ func (c *contacts) add(id raft.ServerID) {
 	c.ids[id] = true
 }
 
-// take returns them, and begins anew.
+// take returns the members that have responded since the previous call.
 func (c *contacts) take() map[raft.ServerID]bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -60,35 +64,36 @@ func (c *contacts) take() map[raft.ServerID]bool {
 	return ids
 }
 
-// within reports whether a member has answered within a time.
+// within reports whether a member has responded in the last d.
 func (c *contacts) within(id raft.ServerID, d time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.ids[id] || time.Since(c.last[id]) < d
 }
 
-// failureDetector is what a replica knows of the silence of others. Only its own goroutine uses it.
+// failureDetector tracks how long a replica's peers have been silent. Only its own goroutine uses
+// it.
 type failureDetector struct {
 	r     *Replica
 	own   ownTransport
 	clock RunningClock
 
-	leader  raft.ServerID                   // as of the last look, "" for none
-	term    uint64                          // likewise
-	known   raft.ServerID                   // the last leader that was known
-	doubts  bool                            // the next heartbeat counts as overdue; see Doubt
-	probed  bool                            // the leader was probed since the last contact
-	silent  map[raft.ServerID]time.Duration // voters, while this replica leads
-	contact time.Time                       // a follower's last one with its leader
-	quiet   time.Duration                   // since then, or without a leader
-	stands  time.Duration                   // after so long without a leader a follower stands for election
-	deposed chan uint64                     // terms whose leader says that it doesn't lead; capacity 1
-	last    uint64                          // index of this leader's last entry
-	still   time.Duration                   // for which there was nothing new: see calm.go
-	away    map[raft.ServerID]time.Duration // for which members haven't answered, learners among them
+	leader        raft.ServerID                   // at the last check, or ""
+	term          uint64                          // at the last check
+	known         raft.ServerID                   // the last leader that was known
+	suspect       bool                            // the next heartbeat counts as overdue; see Doubt
+	probed        bool                            // the leader was probed since the last contact
+	silent        map[raft.ServerID]time.Duration // on a leader: each voter's silence
+	contact       time.Time                       // on a follower: last contact with the leader
+	quiet         time.Duration                   // time since contact, or time without a leader
+	campaignAfter time.Duration                   // randomized election timeout; 0 until chosen
+	deposed       chan uint64                     // terms whose leader denies leading; capacity 1
+	last          uint64                          // index of this leader's last entry
+	idle          time.Duration                   // time without activity; see calm.go
+	away          map[raft.ServerID]time.Duration // like silent, but including learners
 }
 
-// run looks until the replica is closed.
+// run repeats check until the replica is closed.
 func (d *failureDetector) run() {
 	defer d.r.wg.Done()
 	for {
@@ -103,23 +108,23 @@ func (d *failureDetector) run() {
 				d.r.succeed(context.Background(), leader)
 			}
 			continue
-		case <-d.r.timers.lost:
+		case <-d.r.timers.wake:
 		case <-time.After(pause):
 		}
 		d.clock.Longest = pause + d.r.opt.Timeout/4
 		passed, _ := d.clock.Passed(time.Now())
-		d.look(passed, limit)
+		d.check(passed, limit)
 	}
 }
 
 // pause returns the time until the next check. A follower sleeps until a heartbeat would be overdue.
 func (d *failureDetector) pause(limit time.Duration) time.Duration {
 	short := d.r.opt.Timeout / 4
-	usual := max(short, min(limit/(4*silenceSteps), longestLook))
+	usual := max(short, min(limit/(4*silenceSteps), maxCheckInterval))
 	switch {
 	case d.leader == "":
 		return ticks.Until(short)
-	case d.leader != d.r.id && d.doubts:
+	case d.leader != d.r.id && d.suspect:
 		return short
 	case d.leader != d.r.id:
 		return max(short, min(d.r.overdueAfter(d.contact)-d.quiet, limit/4))
@@ -131,13 +136,14 @@ func (d *failureDetector) pause(limit time.Duration) time.Duration {
 	return ticks.Until(max(usual, calmPause(limit)))
 }
 
-// look takes the time since the last look into account, as far as that counts.
-func (d *failureDetector) look(passed, limit time.Duration) {
+// check runs the check for the replica's current role. passed is the running time since the
+// previous check, and limit is the configured limit on silence.
+func (d *failureDetector) check(passed, limit time.Duration) {
 	r := d.r
 	_, leader := r.raft.LeaderWithID()
 	if term := r.raft.CurrentTerm(); leader != d.leader || term != d.term {
 		r.noteLeaderChange(d.leader, leader)
-		d.leader, d.term, d.quiet, d.silent, d.stands, d.still, d.away = leader, term, 0, map[raft.ServerID]time.Duration{}, 0, 0, nil
+		d.leader, d.term, d.quiet, d.silent, d.campaignAfter, d.idle, d.away = leader, term, 0, map[raft.ServerID]time.Duration{}, 0, 0, nil
 		r.progress.committed.Store(r.raft.CommitIndex())
 		passed = 0
 	}
@@ -154,31 +160,31 @@ func (d *failureDetector) look(passed, limit time.Duration) {
 		if lag >= r.stallLimit() && r.opt.OnStalled != nil {
 			r.opt.OnStalled(r)
 		}
-		d.lookAtVoters(passed, limit)
+		d.checkQuorum(passed, limit)
 	case r.raft.State() != raft.Follower:
-		d.quiet = 0 // the library repeats an election by itself
+		d.quiet = 0 // The library retries elections automatically.
 		if leader != "" && r.raft.State() == raft.Candidate {
-			r.forgetLeader(d.own, d.term) // or it would refuse its vote to others because of that leader
+			r.forgetLeader(d.own, d.term) // While it knows a leader, it refuses to vote.
 		}
 		r.timers.adapt(d.term)
 	case leader == "":
 		d.quiet += passed
-		if d.stands == 0 {
+		if d.campaignAfter == 0 {
 			r.timers.adapt(d.term)
 			pace := r.timers.pace(d.term)
-			d.stands = pace + rand.N(pace)
+			d.campaignAfter = pace + rand.N(pace)
 		}
-		if d.quiet > d.stands {
-			d.quiet, d.stands = 0, 0
-			r.timers.stand()
+		if d.quiet > d.campaignAfter {
+			d.quiet, d.campaignAfter = 0, 0
+			r.timers.campaign()
 		}
 	default:
-		d.lookAtLeader(passed)
+		d.checkLeader(passed)
 	}
 }
 
-// lookAtLeader probes a leader whose heartbeat is overdue, and replaces one that has failed.
-func (d *failureDetector) lookAtLeader(passed time.Duration) {
+// checkLeader probes a leader whose heartbeat is overdue, and replaces one that has failed.
+func (d *failureDetector) checkLeader(passed time.Duration) {
 	r := d.r
 	addr, _ := r.leader()
 	links, watched := r.trans.(linkWatcher)
@@ -186,11 +192,11 @@ func (d *failureDetector) lookAtLeader(passed time.Duration) {
 	d.quiet += passed
 	if contact := r.raft.LastContact(); contact != d.contact {
 		d.contact, d.quiet = contact, min(passed, max(time.Since(contact), 0))
-		d.doubts, d.probed = d.probed && cutOff(), false // A leader that cannot receive may still send.
+		d.suspect, d.probed = d.probed && cutOff(), false // A leader that cannot receive may still send.
 	}
-	d.doubts = r.doubted.Swap(false) || d.doubts
+	d.suspect = r.doubted.Swap(false) || d.suspect
 	overdue := r.overdueAfter(d.contact)
-	if d.doubts {
+	if d.suspect {
 		overdue = 0
 	}
 	if d.quiet < overdue {
@@ -208,19 +214,20 @@ func (d *failureDetector) lookAtLeader(passed time.Duration) {
 	}
 }
 
-// leaderAsker is a transport that can ask a leader whether it leads. answer is called once, from any goroutine, and doesn't block.
+// leaderAsker is a transport that can ask a peer whether it still leads. answer is called once,
+// from any goroutine, and must not block.
 type leaderAsker interface {
 	AskLeads(id raft.ServerID, addr raft.ServerAddress, limit time.Duration, answer func(leads bool, err error))
 }
 
-// Doubt has a follower ask its leader at once whether it leads: their connection has broken, though the leader's process lives or has
-// been started again.
+// Doubt makes a follower probe its leader immediately. Call it if their connection has broken, but
+// the leader's process is still running or has restarted.
 func (r *Replica) Doubt() {
 	r.doubted.Store(true)
 	r.timers.noteLost()
 }
 
-// askLeader finds out whether the leader knows that it leads.
+// askLeader probes the leader asynchronously, and signals d.deposed if it no longer leads.
 func (d *failureDetector) askLeader() {
 	t, ok := d.r.trans.(leaderAsker)
 	addr, leader := d.r.leader()
@@ -238,11 +245,11 @@ func (d *failureDetector) askLeader() {
 	})
 }
 
-// lookAtVoters has this leader step down if it hasn't heard a majority for too long.
-func (d *failureDetector) lookAtVoters(passed, limit time.Duration) {
+// checkQuorum makes this leader step down if it has not heard from a majority for too long.
+func (d *failureDetector) checkQuorum(passed, limit time.Duration) {
 	r := d.r
 	answered := r.contacts.take()
-	d.lookForCalm(passed, limit, answered)
+	d.checkQuiescence(passed, limit, answered)
 	others, need := r.voters()
 	links, watched := r.trans.(linkWatcher)
 	limit = r.tolerance()
@@ -261,15 +268,15 @@ func (d *failureDetector) lookAtVoters(passed, limit time.Duration) {
 	r.forgetLeader(d.own, d.term)
 }
 
-// lookForCalm has a calm group cost little.
-func (d *failureDetector) lookForCalm(passed, limit time.Duration, answered map[raft.ServerID]bool) {
+// checkQuiescence starts or ends quiescence (calm.go), and sends a quiescent group's heartbeats.
+func (d *failureDetector) checkQuiescence(passed, limit time.Duration, answered map[raft.ServerID]bool) {
 	r := d.r
 	if r.alone() {
 		return
 	}
-	d.still += passed
-	if last := r.raft.LastIndex(); r.timers.calm.stirred.Swap(false) || last != d.last {
-		d.last, d.still = last, 0
+	d.idle += passed
+	if last := r.raft.LastIndex(); r.timers.calm.active.Swap(false) || last != d.last {
+		d.last, d.idle = last, 0
 	}
 	silent, away := map[raft.ServerID]time.Duration{}, map[raft.ServerID]bool{}
 	slow := r.crowdPause()
@@ -279,14 +286,14 @@ func (d *failureDetector) lookForCalm(passed, limit time.Duration, answered map[
 		}
 		silent[s.ID] = d.away[s.ID] + passed
 		switch {
-		case slow > 0 && s.Suffrage != raft.Voter: // its heartbeats aren't those of the group
+		case slow > 0 && s.Suffrage != raft.Voter: // It gets fewer heartbeats; see crowd.go.
 			if silent[s.ID] >= slow+awayAfter {
 				away[s.ID] = true
 			}
 		case silent[s.ID] >= awayAfter:
 			away[s.ID] = true
 		default:
-			d.still = 0
+			d.idle = 0
 		}
 	}
 	if d.away = silent; len(away) > 0 {
@@ -296,25 +303,27 @@ func (d *failureDetector) lookForCalm(passed, limit time.Duration, answered map[
 	}
 	pause := calmPause(limit)
 	switch calm := r.timers.calm.on.Load(); {
-	case d.still == 0 && calm:
+	case d.idle == 0 && calm:
 		r.timers.stir()
-	case d.still >= calmAfter && !calm && pause >= r.opt.Timeout:
-		r.timers.rest(pause)
+	case d.idle >= calmAfter && !calm && pause >= r.opt.Timeout:
+		r.timers.quiesce(pause)
 	}
 	if r.timers.calm.on.Load() {
-		r.timers.beat()
+		r.timers.sendHeartbeats()
 	}
 }
 
-// stepDown ends the leadership of a replica that is about to lose its transport, if it needs others to commit anything: what is in
-// flight would wait for them, and nobody looks any more whether they are silent.
+// stepDown ends the leadership of a replica whose transport is about to close, unless it is the
+// only voter. Otherwise, entries in flight would wait forever for a majority, because the failure
+// detector no longer runs.
 func (r *Replica) stepDown() {
 	own, ok := r.trans.(ownTransport)
 	if _, need := r.voters(); !ok || need <= 0 || r.raft.State() != raft.Leader {
 		return
 	}
 	done := make(chan struct{})
-	// Ends with the answer, or when the transport is closed. The main loop may be busy with the disk; then it comes to this later.
+	// The goroutine ends when the library responds or the transport closes. If the main loop is
+	// waiting for the disk, it handles the request later.
 	go func() {
 		defer close(done)
 		r.forgetLeader(own, r.raft.CurrentTerm())

@@ -11,22 +11,25 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// gate holds back clients' commands for slots that are changing their group. They would be refused otherwise, in the middle
-// of a pipeline, with nobody yet to send them to.
+// gate delays client commands for slots that are being handed to another shard. They would
+// otherwise be refused in the middle of a pipeline, before there is a new owner to redirect them
+// to. The lock on all keys also uses the gate (all_keys_lock.go).
 //
-// Who closes it waits for those that came before, which must be in the log before the group gives the slots up. Commands
-// count themselves in and out, in one of two counters: new ones use the other from then on, so that the wait ends however
-// many come. A lock for reading and writing would hold back all slots for as long as the slowest command takes.
+// Closing the gate waits for the commands that have already entered, because they must be in the
+// log before the shard gives up the slots. Running commands are counted in one of two counters.
+// Closing switches new commands to the other one, so the old one reaches zero under any load. A
+// read-write lock would instead block all slots for the duration of the slowest command.
 //
-// Slots that the group has sealed without knowing who has them now are held back, too, but not for long: a new leader finds out.
+// Commands also wait, up to sealedTimeout, for slots that the shard has sealed without knowing
+// their current owner. A new leader soon resolves those.
 type gate struct {
 	needed atomic.Bool // false for the only shard of a server in plain mode, unless it has indexes
 	phase  atomic.Uint32
 	inside [2]atomic.Int64
 	queued atomic.Int64               // commands that wait for closed; see awaitGap
-	turn   chan struct{}              // whoever closes it has put something there
-	closed atomic.Pointer[closedGate] // nil: it is open
-	sealed atomic.Pointer[closedGate] // nil: no slots are
+	turn   chan struct{}              // a semaphore, held by the caller that closes the gate
+	closed atomic.Pointer[closedGate] // nil while the gate is open
+	sealed atomic.Pointer[closedGate] // nil if no slots are sealed
 
 	clock     openClock
 	drained   atomic.Int64 // how long it last waited for earlier commands
@@ -37,14 +40,14 @@ type gate struct {
 
 type closedGate struct {
 	slots  fsm.SlotSet
-	held   uint64 // fsm.Unit.Held of those who pass; 0: nobody does
+	held   uint64 // batches with this fsm.Unit.Held pass, unless it is 0
 	reads  bool   // reads pass
 	opened chan struct{}
 	since  time.Time
 	holding
 }
 
-// holds reports whether a unit has to wait. What may be about any slot does.
+// holds reports whether a batch must wait. That includes operations that may touch any slot.
 func (c *closedGate) holds(u *fsm.Unit) bool {
 	if c.reads && !u.Writes() {
 		return false
@@ -57,12 +60,12 @@ func (c *closedGate) holds(u *fsm.Unit) bool {
 	return false
 }
 
-// has reports whether a step has keys in one of the slots.
+// has reports whether an operation has keys in one of the slots.
 func (c *closedGate) has(op *fsm.Op) bool {
 	return c.slots.Has(uint16(op.Slot)) || slices.ContainsFunc(op.Across, c.slots.Has)
 }
 
-// names reports whether a unit has a command for one of the slots.
+// names reports whether a batch has a client command with keys in one of the slots.
 func (c *closedGate) names(u *fsm.Unit) bool {
 	for i := range u.Ops {
 		if op := &u.Ops[i]; (op.Slot > 0 || op.Across != nil) && !op.Internal() && c.has(op) {
@@ -72,10 +75,12 @@ func (c *closedGate) names(u *fsm.Unit) bool {
 	return false
 }
 
-// sealedFor is how long a command waits for a sealed slot: about the time of an election of the control group.
-const sealedFor = 1500 * time.Millisecond
+// sealedTimeout is how long a command waits for a sealed slot. It allows for about one election in
+// the control group.
+const sealedTimeout = 1500 * time.Millisecond
 
-// enter lets a unit pass, and reports whether it had to wait for that. leave must follow with the phase.
+// enter blocks until a batch may pass, and reports whether it had to wait. The caller must then
+// call leave with the returned phase.
 func (g *gate) enter(u *fsm.Unit, stopped <-chan struct{}) (phase uint32, waited bool) {
 	var late <-chan time.Time
 	queued := false
@@ -90,13 +95,13 @@ func (g *gate) enter(u *fsm.Unit, stopped <-chan struct{}) (phase uint32, waited
 	for {
 		phase = g.phase.Load() & 1
 		g.inside[phase].Add(1)
-		c := g.closed.Load() // behind the counting: who closes looks at the counter afterwards
+		c := g.closed.Load() // Count first: closeGate sets closed and then reads the counter.
 		if setQueued(c != nil && c.holds(u)); !queued {
 			if c = g.sealed.Load(); c == nil || !c.names(u) {
 				return phase, waited
 			}
 			if late == nil {
-				late = time.After(sealedFor)
+				late = time.After(sealedTimeout)
 			}
 		}
 		g.inside[phase].Add(-1)
@@ -108,8 +113,8 @@ func (g *gate) enter(u *fsm.Unit, stopped <-chan struct{}) (phase uint32, waited
 		select {
 		case <-c.opened:
 			continue
-		case <-timeout: // it hears TRYAGAIN
-		case <-stopped: // the group says so
+		case <-timeout: // The command will get TRYAGAIN.
+		case <-stopped: // The group will report that it is closed.
 		}
 		g.inside[phase].Add(1)
 		setQueued(false)
@@ -117,8 +122,8 @@ func (g *gate) enter(u *fsm.Unit, stopped <-chan struct{}) (phase uint32, waited
 	}
 }
 
-// pass lets a transaction over several groups pass, or reports false: it never waits for slots on the move. held names the hold that it belongs
-// to, if it does. leave must follow if it passes.
+// pass is like enter for a cross-shard transaction, but returns false instead of waiting. held is
+// the transaction's fsm.Unit.Held, or 0. If it passes, the caller must call leave.
 func (g *gate) pass(slots []uint16, held uint64, writes bool) (phase uint32, open bool) {
 	phase = g.phase.Load() & 1
 	g.inside[phase].Add(1)
@@ -132,7 +137,7 @@ func (g *gate) pass(slots []uint16, held uint64, writes bool) (phase uint32, ope
 	return phase, true
 }
 
-// seal has commands for the slots that are sealed now wait, nil for none. The group's applier calls it.
+// seal sets the sealed slots, or clears them if slots is nil. The apply loop calls it.
 func (g *gate) seal(slots *fsm.SlotSet) {
 	old := g.sealed.Load()
 	if old == nil && slots == nil || old != nil && slots != nil && old.slots == *slots {
@@ -157,16 +162,18 @@ func (g *gate) note(m *fsm.Machine) {
 
 func (g *gate) leave(phase uint32) { g.inside[phase].Add(-1) }
 
-// gatePoll is how often who has closed the gate looks whether the others are out.
+// gatePoll is how often closeGate checks whether earlier commands have finished.
 const gatePoll = 100 * time.Microsecond
 
-// Hold keeps clients' commands for slots waiting until open is called, and returns when those that came before are done, and no key of the
-// slots is lent, which may take limit at the most. After an error nothing waits. One caller after the other: the next one's limit begins with its turn.
+// Hold blocks client commands for slots until open is called. It returns once earlier commands have
+// finished and no key in the slots is locked. That wait times out after limit, plus a grace period
+// if a capture backlog is delaying writes. After an error, the gate is open. Callers take turns,
+// and each one's timeout starts with its turn.
 func (g *Group) Hold(ctx context.Context, limit time.Duration, slots *fsm.SlotSet) (open func(), err error) {
 	return g.HoldFor(ctx, limit, slots, 0)
 }
 
-// HoldFor is Hold for units that belong together, and pass (fsm.Unit.Held).
+// HoldFor is like Hold, but lets batches pass whose fsm.Unit.Held equals held.
 func (g *Group) HoldFor(ctx context.Context, limit time.Duration, slots *fsm.SlotSet, held uint64) (open func(), err error) {
 	return g.closeGate(ctx, limit, &closedGate{slots: *slots, held: held})
 }
@@ -203,11 +210,11 @@ func (g *Group) closeGate(ctx context.Context, limit time.Duration, c *closedGat
 		return nil
 	}
 	now := g.gate.phase.Load() & 1
-	if err = out(1 - now); err == nil { // those from before it was closed the last time
+	if err = out(1 - now); err == nil { // commands left from before the previous closing
 		g.gate.phase.Add(1)
 		err = out(now)
 	}
-	for err == nil && g.lentIn(&c.slots) { // and no new loans begin
+	for err == nil && g.hasKeyLocks(&c.slots) { // The closed gate prevents new key locks.
 		if !retry.Sleep(ctx, 10*gatePoll) {
 			err = ctx.Err()
 		}
@@ -222,26 +229,27 @@ func (g *Group) closeGate(ctx context.Context, limit time.Duration, c *closedGat
 	return open, nil
 }
 
-func (g *Group) lentIn(slots *fsm.SlotSet) (lent bool) {
+func (g *Group) hasKeyLocks(slots *fsm.SlotSet) (lent bool) {
 	g.View(func(m *fsm.Machine) { lent = m.KeyLoans.LentIn(slots) > 0 })
 	return lent
 }
 
-// BeginOutgoing begins to copy slots for another group. EndOutgoing must follow.
+// BeginOutgoing starts copying slots to another shard. The caller must call EndOutgoing.
 func (g *Group) BeginOutgoing(slots *fsm.SlotSet) *fsm.Outgoing {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.machine.Transfer.BeginOutgoing(slots)
 }
 
-// EndOutgoing ends the copying.
+// EndOutgoing ends a copy that BeginOutgoing has started.
 func (g *Group) EndOutgoing(o *fsm.Outgoing) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	o.End()
 }
 
-// SeenUntil has the group's time from now on not be before another group's: what has expired there doesn't come back here.
+// SeenUntil advances the shard's time to at least ms, the time of another shard, so that keys that
+// have expired there do not reappear here.
 func (g *Group) SeenUntil(ms int64) {
 	for {
 		seen := g.readTime.Load()

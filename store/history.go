@@ -14,8 +14,9 @@ import (
 	"github.com/quorate/quorate/internal/descriptors"
 )
 
-// History is a group's log and newest snapshot for who copies them elsewhere while the group works (package archive/keep). It only looks: the log
-// is shortened, and snapshots are replaced, as if nobody did. Safe for concurrent use.
+// History gives the log archive (package archive/keep) read access to a running shard's log and
+// newest snapshot. It delays neither log compaction nor the replacement of snapshots. It is safe
+// for concurrent use.
 type History struct{ g *Group }
 
 // HistoryOf returns the history of a group.
@@ -33,7 +34,7 @@ func (h History) Served() uint64 { return h.g.served.Load() }
 // Term returns the newest term that this replica knows.
 func (h History) Term() uint64 { return h.g.raft.CurrentTerm() }
 
-// Committed returns the last entry that this replica knows to be committed. At a leader it is never before one that was acknowledged.
+// Committed returns this replica's commit index. On a leader, it covers every acknowledged entry.
 func (h History) Committed() uint64 { return h.g.raft.CommitIndex() }
 
 // HeardPrimaryWithin reports whether this replica has recently heard from another node that leads.
@@ -41,8 +42,8 @@ func (h History) HeardPrimaryWithin(d time.Duration) bool {
 	return time.Since(h.g.raft.LastContact()) < d+h.g.beatPause()
 }
 
-// Entries returns the first entry that is in the log, and the last one there that is committed and written. The first is above the last if there
-// are none.
+// Entries returns the range of entries that are both committed and stored in the local log. If
+// there are none, first is greater than last.
 func (h History) Entries() (first, last uint64, err error) {
 	last = h.g.raft.AppliedIndex()
 	if first, err = h.g.logs.FirstIndex(); err != nil {
@@ -50,7 +51,7 @@ func (h History) Entries() (first, last uint64, err error) {
 	}
 	stored, err := h.g.logs.LastIndex()
 	if first == 0 || stored == 0 {
-		return last + 1, last, err // nothing is behind the snapshot
+		return last + 1, last, err // No entry follows the snapshot.
 	}
 	return first, min(last, stored), err
 }
@@ -58,7 +59,8 @@ func (h History) Entries() (first, last uint64, err error) {
 // ErrEntryGone is returned for an entry that was deleted from the log.
 var ErrEntryGone = errors.New("the entry is no longer in the log")
 
-// Entry returns the term of an entry, and what it has: nothing if it is none that changes the state. The data must not be changed.
+// Entry returns the term and data of an entry. The data is nil unless the entry is a command, and
+// must not be modified.
 func (h History) Entry(index uint64) (term uint64, data []byte, err error) {
 	var l raft.Log
 	if err := h.g.logs.GetLog(index, &l); errors.Is(err, raft.ErrLogNotFound) {
@@ -72,12 +74,12 @@ func (h History) Entry(index uint64) (term uint64, data []byte, err error) {
 	return l.Term, l.Data, nil
 }
 
-// Save has a snapshot taken. It returns ErrSaving if one is under way.
+// Save starts a snapshot. It returns ErrSaving if one is in progress.
 func (h History) Save() error { return h.g.Snapshots.SaveInBackground() }
 
 // Saved is a snapshot on the disk.
 type Saved struct {
-	Index, Term uint64    // of the last entry that it has
+	Index, Term uint64    // of the last entry that it covers
 	Size        int64     // of its content
 	Made        time.Time // by this machine's clock
 
@@ -112,13 +114,15 @@ func (h History) Newest() (*Saved, error) {
 }
 
 var (
-	// ErrReplaced is returned by Copy if a newer snapshot has taken this one's place before it could be opened, or needs its room.
+	// ErrReplaced is returned by Copy if a newer snapshot has replaced this one before it was
+	// opened, or during the copy while disk space is low.
 	ErrReplaced = errors.New("a newer snapshot has replaced this one")
 	errNoLeader = errors.New("this node doesn't lead the group any more")
 )
 
-// Copy writes what Restore of package fsm reads. It leaves the processor to those who use the group. A snapshot that is replaced meanwhile keeps its
-// room on the disk until the end: if others need that, this ends with ErrReplaced.
+// Copy writes the snapshot in the format of fsm.Restore, pausing in favor of client requests. A
+// snapshot that is replaced during the copy still occupies disk space, so Copy fails with
+// ErrReplaced if the log needs that space. It also fails if this replica is no longer the primary.
 func (s *Saved) Copy(w io.Writer) error {
 	r, err := s.open()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -127,18 +131,18 @@ func (s *Saved) Copy(w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(Pace(w, s.g), needed{r, s})
+	_, err = io.Copy(Pace(w, s.g), abortableSnapshotReader{r, s})
 	return errors.Join(err, r.Close())
 }
 
-// needed reads a snapshot until others need its room.
-type needed struct {
+// abortableSnapshotReader fails under the conditions that Saved.Copy describes.
+type abortableSnapshotReader struct {
 	io.Reader
 	s *Saved
 }
 
 // Read implements io.Reader.
-func (n needed) Read(b []byte) (int, error) {
+func (n abortableSnapshotReader) Read(b []byte) (int, error) {
 	g := n.s.g
 	if g.Serving() == 0 {
 		return 0, errNoLeader

@@ -122,7 +122,7 @@ func (g *Group) buildIndependent(reqs []*request) (*proposal, []byte) {
 	s := g.preface(reqs, false)
 	d := newDraft(&proposal{now: s.head.Time, requests: reqs}, nil, &s, reqs)
 	d.addOwn(s.limits)
-	d.addOwn(s.paid)
+	d.addOwn(s.writeBacks)
 	for _, q := range reqs {
 		d.addOrdered(q.unit, q.unit)
 	}

@@ -11,25 +11,27 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
-// A new leader serves when everything that earlier leaders have committed is applied here. The library writes an entry at
-// the beginning of its term, and what is before that is committed with it. To ask the library by a barrier takes one more entry
-// behind the first, with its syncs and messages, while clients wait. So this replica looks by itself, and asks only if it
-// can't find out.
+// A new leader may serve once it has applied everything that earlier leaders committed. The library
+// starts each term with a no-op entry, whose commit also commits all earlier entries. Waiting with
+// raft.Barrier would cost a second entry, with its syncs and messages, while clients wait. The
+// replica therefore watches the no-op entry, and uses a barrier only if that is inconclusive.
 
-// beginning is how far a new leader is.
+// beginning tracks a new leader's progress toward serving.
 type beginning struct {
-	first   atomic.Pointer[raft.Log] // the newest entry with which a term began that was written here
-	applied atomic.Uint64            // index of the last command that the state machine has run since the start
+	first   atomic.Pointer[raft.Log] // the latest start-of-term entry that this replica has written
+	applied atomic.Uint64            // index of the last command applied since startup
 }
 
-// beginPoll is the pause between two looks whether the first entry is committed. The library doesn't report it.
+// beginPoll is the polling interval for the first entry's commit, which the library does not
+// signal.
 const beginPoll = time.Millisecond / 4
 
-// fewEntries is among how many entries the last command is looked for.
+// fewEntries is how far appliedBefore searches backward for the last command.
 const fewEntries = 64
 
-// caughtUpInTerm waits until the first entry of this leader's term is committed, and reports whether everything before it
-// is certainly applied. It doesn't wait for longer than a barrier would need, should something else be wrong.
+// caughtUpInTerm waits until the first entry of this leader's term is committed, and reports
+// whether all earlier entries are known to be applied. It stops waiting for the commit after one
+// election timeout.
 func (r *Replica) caughtUpInTerm(ctx context.Context, term uint64) bool {
 	for deadline := time.Now().Add(r.opt.Timeout); r.leads(term) && time.Now().Before(deadline); {
 		first := r.begin.first.Load()
@@ -44,8 +46,8 @@ func (r *Replica) caughtUpInTerm(ctx context.Context, term uint64) bool {
 	return false
 }
 
-// appliedBefore reports whether the state machine has run the last command before an index. False also says that this
-// can't be seen, as after a start from a snapshot.
+// appliedBefore reports whether the state machine has applied the last command before index. It
+// also returns false if that is unknown, for example after starting from a snapshot.
 func (r *Replica) appliedBefore(index uint64) bool {
 	var l raft.Log
 	for i := index - 1; r.begin.applied.Load() < i; i-- {

@@ -42,8 +42,8 @@ func (r *Replica) campaignAfterRestart(own ownTransport) {
 	if !r.awaitVoters(ctx, term) {
 		return
 	}
-	voters, place := r.successors(ctx, "")
-	if place == 0 && ctx.Err() == nil && r.leaderless(term) && r.wouldWin(term, voters) && r.leaderless(term) {
+	voters, rank := r.successors(ctx, "")
+	if rank == 0 && ctx.Err() == nil && r.leaderless(term) && r.wouldWin(term, voters) && r.leaderless(term) {
 		r.log.Info("standing for election after a restart")
 		_, _ = own.Own(&raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}) // fails only when closing
 	}

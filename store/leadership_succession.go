@@ -10,40 +10,43 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// When the process of a leader ends, the systems of the others know it at once: their connections break, and nobody
-// listens at its address any more. By the silence that follows it would be noticed only after many seconds (failure_detector.go),
-// by each replica in its own time, and a replica that hasn't noticed yet refuses the others its vote. So whoever has seen the
-// process end notifies its replica by Succeed. What then happens is the library's election with its question before it, only
-// sooner: a leader that lives is safe as long as a majority can reach it.
+// This file speeds up the election after a leader has failed. If its process exits, the other nodes
+// notice immediately: their connections close, and nothing listens at its address. Each node then
+// calls Succeed. A timeout (failure_detector.go) would take longer and expire at a different time
+// on each replica, and a replica refuses to vote while it still knows a leader.
+//
+// The election is the usual one, including the pre-vote, and only starts earlier. It therefore
+// cannot depose a live leader that a majority can reach.
 
-// ownTransport is a transport that can hand this node's own Raft a request, as if another node had sent it.
+// ownTransport is a transport that can inject a request into the local Raft instance, as if a peer
+// had sent it.
 type ownTransport interface {
 	Own(request any) (raft.RPCResponse, error)
 }
 
-// askAgain is the pause between two questions whether the others would vote for this replica. They may see a moment
-// later that the leader is gone.
+// askAgain is the retry interval for pre-votes. The other voters may notice the leader's failure
+// slightly later.
 const askAgain = 5 * time.Millisecond
 
-// Succeed is to be called when the process of a node has certainly ended. If it led the group, this replica forgets
-// that, and stands for election unless another one does first. It returns when there is a leader, or the library begins an
-// election by itself.
+// Succeed handles the confirmed exit of the process of node gone. If that node was the leader, this
+// replica forgets it, and campaigns unless another replica does so first. Succeed returns when an
+// election has started or a leader is known, or after about one election timeout.
 func (r *Replica) Succeed(ctx context.Context, gone string) {
-	r.timers.stir() // it may be back in a moment, and then has to hear what is committed
+	r.timers.stir() // The node may restart soon, and then needs the commit index.
 	if _, leader := r.raft.LeaderWithID(); slots.NodeOf(string(leader)) == gone {
 		r.log.Info("the leader's process has ended", "leader", gone)
 		r.succeed(ctx, leader)
 	}
 }
 
-// forgetLeader has the main loop forget the leader of a term, also if that is this replica: by a heartbeat from nobody. One of the
-// leader, should it live, takes that back.
+// forgetLeader makes the library forget the leader of a term, even if that is this replica, by
+// injecting a heartbeat without a sender. A heartbeat from a live leader reverses the effect.
 func (r *Replica) forgetLeader(own ownTransport, term uint64) bool {
 	_, err := own.Own(&raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: term})
 	return err == nil
 }
 
-// succeed is Succeed for a leader that is gone, for whatever reason.
+// succeed is like Succeed for any kind of leader failure.
 func (r *Replica) succeed(ctx context.Context, leader raft.ServerID) {
 	own, ok := r.trans.(ownTransport)
 	term := r.raft.CurrentTerm()
@@ -55,21 +58,21 @@ func (r *Replica) succeed(ctx context.Context, leader raft.ServerID) {
 	if !r.forgetLeader(own, term) {
 		return
 	}
-	voters, place := r.successors(ctx, leader)
-	if place < 0 {
+	voters, rank := r.successors(ctx, leader)
+	if rank < 0 {
 		return
 	}
-	// One after the other, or the votes would be split. Each has time for an election.
-	for wait := time.Duration(place) * (r.opt.Timeout/2 + 2*r.distance()); r.leaderless(term); wait = askAgain {
+	// Voters campaign in order of rank, one election's time apart, to avoid a split vote.
+	for wait := time.Duration(rank) * (r.opt.Timeout/2 + 2*r.distance()); r.leaderless(term); wait = askAgain {
 		if !retry.SleepOrStop(ctx, r.stop, wait) {
 			return
 		}
 		if r.bound() {
-			continue // a leader that lives may count on it
+			continue // The leader may be alive and rely on its read lease.
 		}
 		if r.leaderless(term) && r.wouldWin(term, voters) && r.leaderless(term) {
 			r.log.Info("standing for election", "after", leader)
-			// What a leader says to its successor.
+			// TimeoutNow starts an election immediately, as in a leadership transfer.
 			_, _ = own.Own(&raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}})
 			return
 		}
@@ -82,12 +85,12 @@ func (r *Replica) leaderless(term uint64) bool {
 	return leader == "" && r.raft.State() == raft.Follower && r.raft.CurrentTerm() == term
 }
 
-// successors returns the other voters without the leader that is gone, and this replica's place among all of them; -1: it
-// doesn't vote. Who has more of the log comes first, as the others couldn't vote for somebody else: the leader's last entry
-// may have reached only some. Of those that have the same a witness comes last, and before others who ought to lead then: from
-// anybody else the leadership would move once more.
-func (r *Replica) successors(ctx context.Context, gone raft.ServerID) (others []raft.Server, place int) {
-	votes, before := false, map[raft.ServerID]bool{} // where both have the same of the log
+// successors returns the other voters except gone, and this replica's rank in the order of
+// campaigning, or -1 if it is not a voter. Longer logs rank first, because the leader's last entry
+// may have reached only some voters, and they refuse candidates without it. Among equal logs, the
+// preferred successor ranks first and a witness last, to avoid another leadership transfer.
+func (r *Replica) successors(ctx context.Context, gone raft.ServerID) (others []raft.Server, rank int) {
+	votes, before := false, map[raft.ServerID]bool{} // before breaks ties between equal logs.
 	self := r.claim(r.id)
 	for _, s := range r.members() {
 		switch {
@@ -117,13 +120,13 @@ func (r *Replica) successors(ctx context.Context, gone raft.ServerID) (others []
 	}
 	for range others {
 		if <-first {
-			place++
+			rank++
 		}
 	}
-	return others, place
+	return others, rank
 }
 
-// claim is how much a member ought to lead after the leader that is gone.
+// claim returns a member's priority as the next leader. Higher values are preferred.
 func (r *Replica) claim(id raft.ServerID) int {
 	switch {
 	case !r.serves(raft.Server{ID: id}):
@@ -134,18 +137,18 @@ func (r *Replica) claim(id raft.ServerID) int {
 	return 1
 }
 
-// wouldWin asks the others whether they would vote for this replica, as the library does before an election.
+// wouldWin runs a pre-vote, and reports whether a majority would elect this replica.
 func (r *Replica) wouldWin(term uint64, others []raft.Server) bool {
 	var last raft.Log
 	index := r.raft.LastIndex()
 	if r.logs.GetLog(index, &last) != nil {
-		return false // it is in a snapshot: the library's own election has to do
+		return false // The entry was compacted. Leave the election to the library.
 	}
 	q := &raft.RequestPreVoteRequest{Term: term + 1, LastLogIndex: index, LastLogTerm: last.Term,
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(r.id), Addr: r.trans.EncodePeer(r.id, r.trans.LocalAddr())}}
 	answers := make(chan bool, len(others))
 	for _, s := range others {
-		// Ends with the answer, or the transport's limit for it.
+		// The goroutine ends with the response or the transport's timeout.
 		go func() {
 			var a raft.RequestPreVoteResponse
 			err := r.votes.RequestPreVote(s.ID, s.Address, q, &a)

@@ -13,61 +13,67 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// A leader with a lease answers reads alone. It is the one place where clocks are trusted, and off unless an operator asks for
-// it (quorate-read-lease). In test/bench with 50 clients on two cores the question that it saves takes 15 % of the leader's processor
-// time, and of the follower a quarter of what the leader uses. With a lease 70 % of the leader's are system calls.
+// This file implements read leases, with which a leader answers reads without a confirmation round.
+// They are the only feature whose consistency depends on clocks, and are off unless
+// quorate-read-lease is set. In test/bench with 50 clients on two cores, the rounds take 15% of the
+// leader's CPU time, and cost the follower a quarter of what the leader uses. With a lease, 70% of
+// the leader's CPU time is system calls.
 //
-// With the question that confirms reads (confirm.go) the leader asks the voters for a promise: for so long, by its own clock, a
-// voter neither votes for another node nor asks for votes. From a majority of them the leader has its lease, counted from before
-// it asked and less a tenth, for clocks that run at different rates. It looks at its clock after it has executed a read: a
-// process that stood still in between asks again.
+// In each confirmation round (confirm.go), the leader asks the voters for a promise: for a given
+// time by its own clock, the voter neither votes for another node nor campaigns. Promises from a
+// majority form the lease. It runs from before the request, and is shortened by a tenth for clock
+// drift. The leader checks the lease again after executing a read, and repeats the read with a
+// round if the lease has expired, for example because the process was paused.
 //
-// A promise outlives the process that gave it: the longest one is written down, and a replica that starts waits that long before
-// it takes part in an election. A leader that hands over gives its lease up first, and takes the promises back. A leader whose
-// process has died is replaced when the promises are over, not before.
+// A promise must survive a restart. A replica persists the longest duration that it has promised,
+// and stays out of elections for that long after it starts. Before a leadership transfer, the
+// leader gives up its lease and releases the promises. A leader that has crashed is replaced only
+// after the promises have expired.
 
-// promiser is a transport by which promises are asked for and kept.
+// promiser is a transport that can request and enforce promises.
 type promiser interface {
-	// AskPromise is AskStatus with the question for a promise.
+	// AskPromise is like AskStatus, and also requests a promise.
 	AskPromise(id raft.ServerID, addr raft.ServerAddress, limit time.Duration, want Promise, answer func(Status, error))
-	// SetVoteGuard sets what is asked before a request for a vote reaches Raft. A refused one gets an error.
+	// SetVoteGuard installs a check that runs before a vote request reaches the library. A refused
+	// request gets an error.
 	SetVoteGuard(refuses func(candidate string) bool)
 }
 
-// Promise is what a leader asks of a voter.
+// Promise is a leader's request that a voter stay out of elections during a read lease.
 type Promise struct {
-	Term   uint64        // in which it leads
-	Number uint64        // of the question: an old one that comes late changes nothing
-	Hold   time.Duration // to take part in no election for so long; 0: the promise is taken back
+	Term   uint64        // the leader's term
+	Number uint64        // a sequence number, so that reordered requests are ignored
+	Hold   time.Duration // how long to stay out of elections; 0 releases the promise
 }
 
-// before reports whether a leader has asked for p before it has asked for another.
+// before reports whether p was requested before other.
 func (p Promise) before(other Promise) bool {
 	return p.Term < other.Term || p.Term == other.Term && p.Number < other.Number
 }
 
-// leaseMargin is the part of a lease by which clocks may differ.
+// leaseMargin allows for clock drift: a lease is 1/leaseMargin shorter than its promises.
 const leaseMargin = 10
 
-// keyPromised is where the stable store has the longest promise, in ns (8 bytes).
+// keyPromised is the stable store's key for the longest promised duration, in ns (8 bytes).
 const keyPromised = "quorate-promised"
 
-// lease is what a replica knows of promises, its own and those of others to it. Clock readings are those of ReplicaOptions.Clock.
+// lease holds a replica's read lease as a leader, and its promise as a voter. Points in time are
+// readings of ReplicaOptions.Clock.
 type lease struct {
-	mu       sync.Mutex
-	until    time.Duration // this replica may answer reads alone, while it leads in term
-	term     uint64
-	givenUp  bool          // it hands over
-	renewing bool          // a round is on its way that will make it longer
-	number   uint64        // of the last question that was asked
-	since    uint64        // questions before this one don't count: the group had other members
-	promised time.Duration // this replica takes part in no election before
-	to       string        // to whom it has promised that; "": before it started
-	heard    Promise       // the question that was answered last
-	longest  time.Duration // promise that is written down
+	mu          sync.Mutex
+	until       time.Duration // end of the lease, which is valid only while leading in term
+	term        uint64
+	released    bool          // a leadership transfer is in progress
+	renewing    bool          // a round was started to renew the lease
+	number      uint64        // Promise.Number of the last request sent
+	validFrom   uint64        // requests with lower numbers grant no lease; see endLease
+	promised    time.Duration // end of this replica's own promise
+	to          string        // the node that holds that promise; "" if it predates startup
+	lastRequest Promise       // the last request that this replica accepted
+	longest     time.Duration // the value stored under keyPromised
 }
 
-// leaseWanted returns how long promises are to be, 0 if none are wanted or can be had.
+// leaseWanted returns the duration of promises, or 0 if leases are disabled or unsupported.
 func (r *Replica) leaseWanted() time.Duration {
 	if _, ok := r.trans.(promiser); !ok || r.opt.Lease == nil {
 		return 0
@@ -75,7 +81,8 @@ func (r *Replica) leaseWanted() time.Duration {
 	return r.opt.Lease()
 }
 
-// loadPromise reads at the start what this replica may have promised.
+// loadPromise runs at startup. It assumes that the longest stored promise has just been made, and
+// installs the vote guard.
 func (r *Replica) loadPromise() error {
 	b, err := r.files.Stable.Get([]byte(keyPromised))
 	if err = unlessNotFound(err); err != nil {
@@ -96,23 +103,23 @@ func (r *Replica) loadPromise() error {
 	return nil
 }
 
-// Promise answers the question of the node that leads this replica, and reports whether it is bound now.
+// Promise handles a request from the leader on node to, and reports whether the promise was made.
 func (r *Replica) Promise(to string, want Promise) bool {
 	l := &r.lease
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.to == to && !l.heard.before(want) {
+	if l.to == to && !l.lastRequest.before(want) {
 		return false
 	}
 	if want.Hold == 0 {
 		if l.to == to && to != "" {
-			l.promised, l.heard = 0, want
+			l.promised, l.lastRequest = 0, want
 		}
 		return false
 	}
 	now := r.opt.Clock()
 	if now < l.promised && l.to != to || want.Hold > longestLease || !r.follows(to, want.Term) {
-		return false // another leader may still count on it
+		return false // An earlier leader may still rely on its promise.
 	}
 	if want.Hold > l.longest {
 		if err := r.files.Stable.Set([]byte(keyPromised), binary.BigEndian.AppendUint64(nil, uint64(want.Hold))); err != nil {
@@ -120,29 +127,30 @@ func (r *Replica) Promise(to string, want Promise) bool {
 		}
 		l.longest = want.Hold
 	}
-	l.promised, l.to, l.heard = max(l.promised, now+want.Hold), to, want
-	// Raft's own main loop may have gone on meanwhile. It takes a term before it votes in it, and no vote is written
-	// from here on (boundVotes).
+	l.promised, l.to, l.lastRequest = max(l.promised, now+want.Hold), to, want
+	// Check again, because the library runs concurrently. It enters a term before it votes in it,
+	// and boundVotes prevents any vote from here on.
 	return r.follows(to, want.Term)
 }
 
 func (r *Replica) follows(leader string, term uint64) bool {
 	_, known := r.raft.LeaderWithID()
-	id, _, _ := strings.Cut(string(known), ".") // behind the node's ID is how often it has come to the group
+	id, _, _ := strings.Cut(string(known), ".") // Strip the incarnation; see slots.ServerID.
 	return id == leader && r.raft.State() == raft.Follower && r.raft.CurrentTerm() == term
 }
 
-// longestLease is what a voter promises at the most: for so long nobody leads when a leader dies.
+// longestLease limits a promise, and thus how long it can delay a failover.
 const longestLease = 10 * time.Second
 
-// bound reports whether this replica may not take part in an election yet.
+// bound reports whether a promise still keeps this replica out of elections.
 func (r *Replica) bound() bool {
 	r.lease.mu.Lock()
 	defer r.lease.mu.Unlock()
 	return r.opt.Clock() < r.lease.promised
 }
 
-// leased reports whether this replica may answer reads alone at this moment. It sees to it that this goes on while reads come.
+// leased reports whether this replica holds a valid lease. If less than half of it remains, leased
+// starts a renewal in the background.
 func (r *Replica) leased() bool {
 	if r.opt.Lease == nil {
 		return false
@@ -151,7 +159,7 @@ func (r *Replica) leased() bool {
 	l.mu.Lock()
 	left := l.until - r.opt.Clock()
 	term, renew := l.term, false
-	if left > 0 && left < r.opt.Lease()/2 && !l.renewing && !l.givenUp {
+	if left > 0 && left < r.opt.Lease()/2 && !l.renewing && !l.released {
 		l.renewing, renew = true, true
 	}
 	l.mu.Unlock()
@@ -161,7 +169,8 @@ func (r *Replica) leased() bool {
 	return left > 0 && r.stillLeads(term) == nil
 }
 
-// question returns the promise that the next round asks for, and the moment from which it counts.
+// question returns the promise to request in the next round, and the time from which the resulting
+// lease runs.
 func (r *Replica) question(term uint64) (want Promise, asked time.Duration) {
 	l := &r.lease
 	l.mu.Lock()
@@ -170,7 +179,7 @@ func (r *Replica) question(term uint64) (want Promise, asked time.Duration) {
 	return Promise{Term: term, Number: l.number, Hold: r.leaseWanted()}, r.opt.Clock()
 }
 
-// extend notes that a majority has given a promise.
+// extend renews the lease after a majority has made the promise.
 func (r *Replica) extend(got Promise, asked time.Duration) {
 	l := &r.lease
 	l.mu.Lock()
@@ -178,27 +187,28 @@ func (r *Replica) extend(got Promise, asked time.Duration) {
 	if planted.On(planted.LeaseFromAnswer) {
 		asked = r.opt.Clock()
 	}
-	if l.renewing = false; l.givenUp || got.Number < l.since {
+	if l.renewing = false; l.released || got.Number < l.validFrom {
 		return
 	}
 	l.until, l.term = asked+got.Hold-got.Hold/leaseMargin, got.Term
 }
 
-// endLease ends the lease. Its voters may not be a majority of the group's members any more, or not for long.
+// endLease ends the lease, and keeps rounds in flight from renewing it. Membership changes need
+// this, because the voters that promised may no longer form a majority.
 func (r *Replica) endLease() {
 	l := &r.lease
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.until, l.since = 0, l.number+1
+	l.until, l.validFrom = 0, l.number+1
 }
 
-// giveUpLease has this replica ask for each read again, and the others take part in elections. keep must be called if it goes on
-// leading after all.
+// giveUpLease ends the lease before a leadership transfer, and releases the voters from their
+// promises. No new lease starts until keep is called.
 func (r *Replica) giveUpLease() (keep func()) {
 	l := &r.lease
 	l.mu.Lock()
 	had := l.until > 0
-	l.givenUp = true
+	l.released = true
 	l.mu.Unlock()
 	if !planted.On(planted.LeaseKeptAtHandOver) {
 		r.endLease()
@@ -218,12 +228,12 @@ func (r *Replica) giveUpLease() (keep func()) {
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.givenUp = false
+		l.released = false
 	}
 }
 
-// boundVotes is a stable store that takes no vote while this replica has promised not to give one. A vote that isn't written isn't
-// given.
+// boundVotes is a stable store that refuses to record a vote during a promise. The library does not
+// grant a vote that it cannot persist.
 type boundVotes struct {
 	raft.StableStore
 	r *Replica
@@ -237,7 +247,7 @@ func (s boundVotes) SetUint64(key []byte, n uint64) error {
 	return s.StableStore.SetUint64(key, n)
 }
 
-// boundTransport asks nobody for a vote while this replica has promised not to.
+// boundTransport keeps this replica from requesting votes during a promise.
 type boundTransport struct {
 	Transport
 	r *Replica
@@ -246,7 +256,7 @@ type boundTransport struct {
 // RequestPreVote implements raft.WithPreVote.
 func (t boundTransport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	if t.r.bound() || t.r.abstains() {
-		resp.Term = args.Term - 1 // refused, by a node that doesn't know more
+		resp.Term = args.Term - 1 // Simulate a refusal by a voter in the current term.
 		return nil
 	}
 	return t.Transport.RequestPreVote(id, addr, args, resp)

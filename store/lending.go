@@ -44,12 +44,12 @@ type Participant struct {
 	wake    chan struct{}
 	queueForKeys
 
-	debtMu sync.Mutex           // guards repaid and marks
-	repaid map[payment]struct{} // completed write-backs that the state still lists
-	marks  []mark
-	opened time.Time
+	debtMu      sync.Mutex               // guards writtenBack and marks
+	writtenBack map[writeBackID]struct{} // completed write-backs that the state still lists
+	marks       []mark
+	opened      time.Time
 
-	waitLimit time.Duration // mostWaiting, except in tests
+	waitLimit time.Duration // lockWaitTimeout, except in tests
 }
 
 // participantHost is what a Participant needs from its Group.
@@ -62,8 +62,8 @@ type participantHost interface {
 	WriteRefusal() fsm.WriteRefusal
 }
 
-// payment identifies the write-back of a transaction to one participant.
-type payment struct {
+// writeBackID identifies the write-back of a transaction to one participant.
+type writeBackID struct {
 	id     string
 	lender uint32
 }
@@ -74,12 +74,12 @@ type mark struct {
 	at    time.Time
 }
 
-// maxLoanBytes limits the small values that a shard transfers for one transaction, because they
+// maxTransferBytes limits the small values that a shard transfers for one transaction, because they
 // must fit into one entry of the coordinating shard.
-const maxLoanBytes = 64 << 20
+const maxTransferBytes = 64 << 20
 
-// maxLoanMemory limits their size in memory, which may exceed their encoded size.
-const maxLoanMemory = 2 * maxLoanBytes
+// maxTransferMemory limits their size in memory, which may exceed their encoded size.
+const maxTransferMemory = 2 * maxTransferBytes
 
 // Lend locks all of the keys for a transaction, or none, and returns their values. It waits for
 // earlier locks until ctx is done, and returns ErrLent if such a lock lasts too long. If watch is
@@ -88,7 +88,7 @@ const maxLoanMemory = 2 * maxLoanBytes
 // After ErrUncertain, the keys may be locked. A transaction that already holds the lock gets the
 // same result again.
 func (l *Participant) Lend(ctx context.Context, tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch) (lent fsm.Loan, err error) {
-	lent, _, err = l.lend(tx, keys, watch, math.MaxInt, &queuePosition{ctx: ctx, lends: true, node: tx.Node})
+	lent, _, err = l.lend(tx, keys, watch, math.MaxInt, &queuePosition{ctx: ctx, locks: true, node: tx.Node})
 	return lent, err
 }
 
@@ -96,7 +96,7 @@ func (l *Participant) Lend(ctx context.Context, tx fsm.Across, keys []fsm.Needed
 // instead of waiting for another node's transaction. If the values take more than most bytes of
 // memory, it locks nothing and returns their size, because the transaction should run here.
 func (l *Participant) LendNow(ctx context.Context, tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch, most int) (lent fsm.Loan, large Large, err error) {
-	return l.lend(tx, keys, watch, most, &queuePosition{ctx: ctx, lends: true, node: tx.Node, now: true})
+	return l.lend(tx, keys, watch, most, &queuePosition{ctx: ctx, locks: true, node: tx.Node, now: true})
 }
 
 func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch, most int, at *queuePosition) (lent fsm.Loan, large Large, err error) {
@@ -120,13 +120,13 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 		return lent, large, ErrUnserved
 	}
 	defer l.gate.leave(phase)
-	values, err := l.mayLend(keys, slots)
+	values, err := l.mayLock(keys, slots)
 	switch {
 	case err != nil:
 		return lent, large, err
 	case values.Bytes > most:
 		return lent, values, nil
-	case values.small > maxLoanMemory:
+	case values.small > maxTransferMemory:
 		return lent, large, ErrTooLarge
 	}
 	// Small values count twice, because they are copied into the answer.
@@ -165,7 +165,7 @@ func (l *Participant) lend(tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch
 	switch {
 	case !ok: // an earlier operation sealed the slot
 		return lent, large, ErrUnserved
-	case size > maxLoanBytes:
+	case size > maxTransferBytes:
 		return fsm.Loan{}, large, cmp.Or(l.TakeBack(tx.ID, 0, nil), ErrTooLarge)
 	}
 	return lent, large, nil
@@ -178,8 +178,8 @@ type Large struct {
 	kept       int // memory for the values that stay, which the other fields omit
 }
 
-// mayLend checks in advance whether the keys can be locked, and returns the size of their values.
-func (l *Participant) mayLend(keys []fsm.NeededKey, slots []uint16) (values Large, err error) {
+// mayLock checks in advance whether the keys can be locked, and returns the size of their values.
+func (l *Participant) mayLock(keys []fsm.NeededKey, slots []uint16) (values Large, err error) {
 	if l.primary.Serving() == 0 {
 		return values, ErrNotLeader
 	}
@@ -213,7 +213,7 @@ func (l *Participant) mayLend(keys []fsm.NeededKey, slots []uint16) (values Larg
 // TakeBack releases a transaction's lock. If number matches the lock, it stores the changed values
 // first. Duplicate and late calls have no effect.
 func (l *Participant) TakeBack(id string, number uint64, changed []fsm.HeldKey) error {
-	changed, err := l.bring(&fsm.Across{ID: id}, 0, number, changed)
+	changed, err := l.stageLargeValues(&fsm.Across{ID: id}, 0, number, changed)
 	if err != nil {
 		return err
 	}
@@ -309,7 +309,7 @@ func (l *Participant) run(u *fsm.Unit) error {
 		u.Reply.Raw(short) // an error reply, equivalent to a run without changes
 		return nil
 	}
-	if err := l.bringLoans(b); err == errRefused {
+	if err := l.stageTransferred(b); err == errRefused {
 		return l.refuse(b, fsm.TxUnserved)
 	} else if err != nil {
 		return err
@@ -388,24 +388,24 @@ func (l *Participant) Paid(id string, lender uint32) {
 	}
 	l.debtMu.Lock()
 	defer l.debtMu.Unlock()
-	if l.repaid == nil {
-		l.repaid = map[payment]struct{}{}
+	if l.writtenBack == nil {
+		l.writtenBack = map[writeBackID]struct{}{}
 	}
-	l.repaid[payment{id, lender}] = struct{}{}
-	l.rouse()
+	l.writtenBack[writeBackID{id, lender}] = struct{}{}
+	l.wakeLoop()
 }
 
-// payments returns the operations that drop completed write-backs. Every entry contains them until
-// they are applied. If a failover loses them, the write-backs are repeated, which is harmless. The
-// caller holds the shard's lock.
-func (l *Participant) payments(m *fsm.Machine) (steps []fsm.Op) {
+// completedWriteBacks returns the operations that drop completed write-backs. Every entry contains
+// them until they are applied. If a failover loses them, the write-backs are repeated, which is
+// harmless. The caller holds the shard's lock.
+func (l *Participant) completedWriteBacks(m *fsm.Machine) (steps []fsm.Op) {
 	l.debtMu.Lock()
 	defer l.debtMu.Unlock()
-	for p := range l.repaid {
+	for p := range l.writtenBack {
 		if number, _ := m.KeyLoans.Owed(p.id, p.lender); number != 0 {
 			steps = append(steps, fsm.Paid(p.id, p.lender))
 		} else {
-			delete(l.repaid, p)
+			delete(l.writtenBack, p)
 		}
 	}
 	return steps
@@ -454,8 +454,8 @@ func (l *Participant) age(index uint64) time.Duration {
 	return time.Since(l.marks[at].at)
 }
 
-// mostMarks limits the length of Participant.marks.
-const mostMarks = 8192
+// maxMarks limits the length of Participant.marks.
+const maxMarks = 8192
 
 // applied is called after an entry was applied or the state was replaced. The caller holds the
 // shard's lock.
@@ -469,19 +469,19 @@ func (l *Participant) applied(m *fsm.Machine) {
 		return
 	}
 	l.debtMu.Lock()
-	if len(l.marks) == knob.LockMarks.Of(mostMarks) {
+	if len(l.marks) == knob.LockMarks.Of(maxMarks) {
 		l.marks = slices.Delete(l.marks, 0, len(l.marks)/2)
 	}
 	l.marks = append(l.marks, mark{m.Index(), time.Now()})
 	l.debtMu.Unlock()
-	l.rouse()
+	l.wakeLoop()
 	if r := l.replica.Load(); l.onDebt != nil && r != nil && r.Serving() != 0 {
 		l.onDebt()
 	}
 }
 
-// rouse wakes loop.
-func (l *Participant) rouse() {
+// wakeLoop wakes loop.
+func (l *Participant) wakeLoop() {
 	select {
 	case l.wake <- struct{}{}:
 	default:
@@ -521,7 +521,7 @@ func (l *Participant) forgets() (any bool) {
 		return false
 	}
 	l.debtMu.Lock()
-	any = len(l.repaid) > 0
+	any = len(l.writtenBack) > 0
 	l.debtMu.Unlock()
 	l.state.View(func(m *fsm.Machine) { any = any || m.KeyLoans.Remembers() })
 	return any

@@ -8,21 +8,23 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// Large values of a transaction over several groups go ahead of the entry that needs them (fsm/lending_large.go).
+// The large values of a cross-shard transaction are logged in parts, before the entry that uses
+// them (fsm/lending_large.go).
 
-// errRefused says that a group has no use for a value: its transaction can't run any more.
+// errRefused means that the shard rejected a part, because its transaction can no longer run.
 var errRefused = errors.New("the transaction that this large value belongs to has ended")
 
-// bring has the large values of keys grow in this group, and returns the keys as the entry names them that comes next. lender is who has lent them, 0 if
-// this group has.
-func (l *Participant) bring(tx *fsm.Across, lender uint32, number uint64, keys []fsm.HeldKey) (left []fsm.HeldKey, err error) {
+// stageLargeValues commits the large values of keys to this shard's log. It returns the keys for
+// the following entry, with placeholders for those values. lender is the participant that the
+// values come from, or 0 for a write-back to this shard.
+func (l *Participant) stageLargeValues(tx *fsm.Across, lender uint32, number uint64, keys []fsm.HeldKey) (left []fsm.HeldKey, err error) {
 	left = keys
 	for i := range keys {
 		if !keys[i].InParts() {
 			continue
 		}
 		if &left[0] == &keys[0] {
-			left = slices.Clone(keys) // others have these
+			left = slices.Clone(keys) // The caller's slice is shared.
 		}
 		err := keys[i].Grow(tx, lender, number, func(op fsm.Op) error {
 			reply, err := l.always(op)
@@ -32,7 +34,7 @@ func (l *Participant) bring(tx *fsm.Across, lender uint32, number uint64, keys [
 			return err
 		})
 		if lags := new(rules.NeededError); errors.As(err, &lags) {
-			err = ErrNotLeader // it hears of the level in a moment
+			err = ErrNotLeader // Retryable: this node will soon learn the new feature level.
 		}
 		if err != nil {
 			return nil, err
@@ -42,11 +44,11 @@ func (l *Participant) bring(tx *fsm.Across, lender uint32, number uint64, keys [
 	return left, nil
 }
 
-// bringLoans is bring for all that a transaction has borrowed.
-func (l *Participant) bringLoans(b *fsm.Borrowed) error {
+// stageTransferred calls stageLargeValues for the keys from each participant of a transaction.
+func (l *Participant) stageTransferred(b *fsm.Borrowed) error {
 	for i := range b.Loans {
 		lo := &b.Loans[i]
-		left, err := l.bring(&b.Tx, lo.Group, lo.Number, lo.Keys)
+		left, err := l.stageLargeValues(&b.Tx, lo.Group, lo.Number, lo.Keys)
 		if err != nil {
 			return err
 		}

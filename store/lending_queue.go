@@ -22,8 +22,8 @@ import (
 
 // queueForKeys holds the requests that wait for locked keys.
 type queueForKeys struct {
-	look  atomic.Bool  // a request may be able to proceed, or may have timed out
-	waits atomic.Int64 // length of waiting
+	recheck atomic.Bool  // a request may be able to proceed, or may have timed out
+	waits   atomic.Int64 // length of waiting
 
 	vouched atomic.Pointer[vouched]
 
@@ -37,7 +37,7 @@ type queuePosition struct {
 	since time.Time // when it began to wait; zero if it has not waited
 
 	always bool            // it never waits
-	lends  bool            // it will lock the keys
+	locks  bool            // it will lock the keys
 	node   string          // the node that drives its transaction
 	now    bool            // it must not wait for other nodes' transactions; see turns.after
 	ctx    context.Context // cancels the wait; may be nil
@@ -52,12 +52,12 @@ type queuePosition struct {
 // always reports whether the request bypasses all waiting and limits.
 func (q *request) always() bool { return q.position != nil && q.position.always }
 
-// mostWaiting is how long a request waits for one lock before it fails. A transaction that waited
+// lockWaitTimeout is how long a request waits for one lock before it fails. A transaction that waited
 // longer would keep others from the keys that it has already locked.
-const mostWaiting = 5 * time.Second
+const lockWaitTimeout = 5 * time.Second
 
-// longestLock replaces mostWaiting while a lock's coordinating shard answers. Its transaction is then
-// only slow.
+// longestLock replaces lockWaitTimeout while a lock's coordinating shard answers. Its transaction
+// is then only slow.
 const longestLock = 30 * time.Second
 
 // Vouch lists the old locks whose coordinating shards have just answered.
@@ -114,13 +114,13 @@ func (l *Participant) await(keys []fsm.NeededKey, upTo uint64) error {
 	return l.queue.submit(&fsm.Unit{Reply: &resp.Writer{Discard: true}}, 64, &queuePosition{keys: keys, seen: upTo})
 }
 
-// lentTo returns what a read must do first, or nil if it can run now. The caller holds the shard's
-// lock, and calls first after releasing it; done means that the batch was answered.
+// beforeLockedRead returns what a read must do first, or nil if it can run now. The caller holds
+// the shard's lock, and calls first after releasing it; done means that the batch was answered.
 //
 // A read that names a locked key goes through the log, where contention cannot starve it. A read
 // that enumerates keys waits for the locks that existed when it arrived, and then runs normally.
 // since is the log index at that time: pass 0 at first, and upTo afterward.
-func (l *Participant) lentTo(u *fsm.Unit, since uint64) (first func(*fsm.Unit) (done bool, err error), upTo uint64) {
+func (l *Participant) beforeLockedRead(u *fsm.Unit, since uint64) (first func(*fsm.Unit) (done bool, err error), upTo uint64) {
 	m := l.state.machine
 	if upTo = since; upTo == 0 {
 		upTo = m.Index()
@@ -167,17 +167,17 @@ func keysOf(u *fsm.Unit) (keys []fsm.NeededKey) {
 
 // lookAgain makes the proposer recheck the waiting requests.
 func (l *Participant) lookAgain() {
-	l.look.Store(true)
+	l.recheck.Store(true)
 	l.queue.signal()
 }
 
 // admit returns the waiting and new requests that can be in the next entry, and queues the others.
 // Only the proposer calls it.
 func (l *Participant) admit(reqs []*request) []*request {
-	if !l.look.Load() && l.open.Load()+l.asking.Load() == 0 {
+	if !l.recheck.Load() && l.open.Load()+l.asking.Load() == 0 {
 		return reqs
 	}
-	l.look.Store(false)
+	l.recheck.Store(false)
 	l.queueMu.Lock()
 	defer l.queueMu.Unlock()
 	if len(l.waiting) == 0 && l.open.Load()+l.asking.Load() == 0 {
@@ -198,7 +198,7 @@ func (l *Participant) admit(reqs []*request) []*request {
 	}
 	l.state.mu.RLock()
 	defer l.state.mu.RUnlock()
-	t := turns{l: l, m: l.state.machine, wanted: map[wantedKey]wish{}, leads: l.primary.Serving() != 0}
+	t := turns{l: l, m: l.state.machine, wanted: map[wantedKey]keyDemand{}, leads: l.primary.Serving() != 0}
 	passed := reqs[:0:0]
 	l.waiting = l.waiting[:0:0]
 	for _, q := range all {
@@ -212,7 +212,7 @@ func (l *Participant) admit(reqs []*request) []*request {
 		}
 	}
 	if l.waits.Store(int64(len(l.waiting))); len(l.waiting) > 0 {
-		l.rouse()
+		l.wakeLoop()
 	}
 	return passed
 }
@@ -234,9 +234,9 @@ type turns struct {
 	m     *fsm.Machine
 	leads bool
 
-	wanted map[wantedKey]wish // keys that earlier requests need
-	all    bool               // an earlier request needs all keys
-	uses   []use              // keys of the current request
+	wanted map[wantedKey]keyDemand // keys that earlier requests need
+	all    bool                    // an earlier request needs all keys
+	uses   []use                   // keys of the current request
 
 	// after is the node for whose transactions the current request waits, or severalNodes, or "" if
 	// it does not wait. A transaction that asks all participants at once may hold other locks. It
@@ -259,10 +259,10 @@ func both(a, b string) string {
 	return severalNodes
 }
 
-// wish describes how earlier requests need a key.
-type wish struct {
-	alone bool   // exclusively, so others must not even read it
-	after string // as turns.after
+// keyDemand describes how earlier requests need a key.
+type keyDemand struct {
+	exclusive bool   // exclusively, so others must not even read it
+	after     string // as turns.after
 }
 
 type wantedKey struct {
@@ -272,10 +272,10 @@ type wantedKey struct {
 
 type use struct {
 	wantedKey
-	alone bool
+	exclusive bool
 }
 
-// errWaits says that a request has to wait.
+// errWaits means that a request must keep waiting for its keys.
 var errWaits = errors.New("the request waits for keys")
 
 // next returns nil if it is a request's turn, errWaits if it has to wait, or the error that it
@@ -301,12 +301,12 @@ func (t *turns) next(q *request) error {
 	if !p.since.IsZero() && !t.leads {
 		return ErrNotLeader
 	}
-	free, loan := t.free(q)
-	if free && !p.lends {
+	free, lock := t.free(q)
+	if free && !p.locks {
 		return nil
 	}
 	after := t.after
-	if p.lends {
+	if p.locks {
 		after = both(after, p.node)
 	} else if slices.ContainsFunc(t.uses, func(u use) bool { return u.wantedKey != t.uses[0].wantedKey }) {
 		// It links transactions that have no key in common, and their node has not ordered those.
@@ -314,7 +314,7 @@ func (t *turns) next(q *request) error {
 	}
 	for _, u := range t.uses {
 		w := t.wanted[u.wantedKey]
-		t.wanted[u.wantedKey] = wish{w.alone || u.alone || p.lends, both(w.after, after)}
+		t.wanted[u.wantedKey] = keyDemand{w.exclusive || u.exclusive || p.locks, both(w.after, after)}
 	}
 	switch {
 	case free:
@@ -327,15 +327,15 @@ func (t *turns) next(q *request) error {
 		return p.ctx.Err()
 	case p.since.IsZero():
 		p.since = time.Now()
-	case loan != 0 && time.Since(p.since) > t.l.waitLimit && t.l.age(loan) > t.l.waitLimit && !t.l.progresses(loan):
+	case lock != 0 && time.Since(p.since) > t.l.waitLimit && t.l.age(lock) > t.l.waitLimit && !t.l.progresses(lock):
 		return ErrLent
 	}
 	return errWaits
 }
 
-// free reports whether a request's keys are neither locked nor needed by an earlier request. loan
-// is the number of a lock that blocks it, if any.
-func (t *turns) free(q *request) (free bool, loan uint64) {
+// free reports whether a request's keys are neither locked nor needed by an earlier request. lock
+// is the number of a key lock that blocks it, if any.
+func (t *turns) free(q *request) (free bool, lock uint64) {
 	free, t.uses, t.after = true, t.uses[:0], ""
 	borrowed := map[wantedKey]bool{}
 	if b := q.unit.Borrowed(); b != nil {
@@ -351,10 +351,10 @@ func (t *turns) free(q *request) (free bool, loan uint64) {
 			return
 		}
 		t.uses = append(t.uses, use{k, u.Writes})
-		if number, node := t.m.KeyLoans.Borrower(db, key, u.Writes || q.position.lends); number != 0 {
-			free, loan, t.after = false, number, both(t.after, node)
+		if number, node := t.m.KeyLoans.Borrower(db, key, u.Writes || q.position.locks); number != 0 {
+			free, lock, t.after = false, number, both(t.after, node)
 		}
-		if w, wanted := t.wanted[k]; wanted && (w.alone || u.Writes) {
+		if w, wanted := t.wanted[k]; wanted && (w.exclusive || u.Writes) {
 			free, t.after = false, both(t.after, w.after)
 		}
 		if t.all {
@@ -381,15 +381,15 @@ func (t *turns) free(q *request) (free bool, loan uint64) {
 	switch {
 	case t.m.KeyLoans.AllLocked() != 0: // Even internal operations wait, such as the import of slots.
 		number, node := t.m.KeyLoans.Borrower(0, nil, true)
-		free, loan, t.after = false, number, both(t.after, node)
+		free, lock, t.after = false, number, both(t.after, node)
 	case reach == fsm.ChangesAll:
 		if number := t.m.KeyLoans.Oldest(); number != 0 {
-			free, loan = false, number
+			free, lock = false, number
 		}
 		free = free && len(t.wanted) == 0 && !t.all
 		t.all, t.after = t.all || !free, severalNodes
 	case q.position.seen != 0 && t.m.KeyLoans.HiddenUntil(q.position.seen):
-		free, loan, t.after = false, t.m.KeyLoans.Oldest(), severalNodes
+		free, lock, t.after = false, t.m.KeyLoans.Oldest(), severalNodes
 	}
-	return free, loan
+	return free, lock
 }

@@ -33,7 +33,7 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 	g.flight.landed = wakeChannel()
 	g.gate.turn = make(chan struct{}, 1)
 	g.gate.needed.Store(o.Machine.Cluster || o.Machine.Shard)
-	g.queue.init(o.QueueBytes, func() bool { return g.Blocked.urgent() || g.Participant.look.Load() })
+	g.queue.init(o.QueueBytes, func() bool { return g.Blocked.urgent() || g.Participant.recheck.Load() })
 
 	g.expiry = expiry{
 		state: state, primary: g, waiters: waiters, latency: g.latency,
@@ -56,7 +56,7 @@ func newGroup(o GroupOptions, machine *fsm.Machine) *Group {
 	g.Participant = Participant{
 		shard: g.ID(), state: state, primary: g, gate: &g.gate, queue: &g.queue,
 		serveBlocked: g.Blocked.next, onDebt: o.OnDebt, onWriteBack: o.OnWriteBack,
-		wake: wakeChannel(), opened: time.Now(), waitLimit: mostWaiting,
+		wake: wakeChannel(), opened: time.Now(), waitLimit: lockWaitTimeout,
 	}
 	g.Snapshots = Snapshots{
 		state: state, replica: g, disk: o.Replica.Disk, logStore: o.Replica.Files.Log,

@@ -193,8 +193,8 @@ func (q *queue) signal() { wakeUp(q.wake) }
 // take waits for requests and returns up to maxBytes of them, oldest first. The result is empty
 // only if an entry is urgent, and nil if the queue is closed. take calls want once with the current
 // number of requests, which it also returns, to learn how many to wait for. After the first
-// request, it waits for at most patience.
-func (q *queue) take(maxBytes int, want func(waiting int) int, patience time.Duration) (got []*request, waiting int) {
+// request, it waits for at most maxWait.
+func (q *queue) take(maxBytes int, want func(waiting int) int, maxWait time.Duration) (got []*request, waiting int) {
 	q.mu.Lock()
 	waiting = len(q.waiting)
 	q.want = want(waiting)
@@ -216,7 +216,7 @@ func (q *queue) take(maxBytes int, want func(waiting int) int, patience time.Dur
 			q.mu.Unlock()
 			return got, waiting
 		}
-		if n >= q.want || n > 0 && (patience <= 0 || q.bytes >= int64(maxBytes)) {
+		if n >= q.want || n > 0 && (maxWait <= 0 || q.bytes >= int64(maxBytes)) {
 			got := q.cut(maxBytes)
 			q.mu.Unlock()
 			return got, waiting
@@ -224,9 +224,9 @@ func (q *queue) take(maxBytes int, want func(waiting int) int, patience time.Dur
 		q.mu.Unlock()
 		if n > 0 && deadline == nil {
 			if q.timer == nil {
-				q.timer = time.NewTimer(patience)
+				q.timer = time.NewTimer(maxWait)
 			} else {
-				q.timer.Reset(patience)
+				q.timer.Reset(maxWait)
 			}
 			deadline = q.timer.C
 		}

@@ -24,8 +24,8 @@ import (
 // succeeds. The timeout therefore doubles with each lost election. It does not grow while a
 // majority is unreachable, because the pre-vote then prevents elections.
 
-// mostDoubled limits the doublings, to 4.8 s with the default timeout.
-const mostDoubled = 4
+// maxDoublings limits the doublings, to 4.8 s with the default timeout.
+const maxDoublings = 4
 
 // never is a timeout that does not expire.
 const never = time.Duration(1 << 60)
@@ -43,13 +43,13 @@ type raftTimers struct {
 
 	mu    sync.Mutex    // serializes changes of the configuration
 	known raft.ServerID // the leader for which the timeouts were last set; guarded by mu
-	lost  chan struct{} // capacity 1; wakes the failure detector
+	wake  chan struct{} // capacity 1; wakes the failure detector
 
 	onLeader func() // see ReplicaOptions.OnLeaderKnown
 }
 
 func newRaftTimers(r *raft.Raft, self raft.ServerID, election time.Duration, onLeader func()) *raftTimers {
-	t := &raftTimers{self: self, election: election, onLeader: onLeader, lost: make(chan struct{}, 1), lib: raftaccess.FieldsOf(r)}
+	t := &raftTimers{self: self, election: election, onLeader: onLeader, wake: make(chan struct{}, 1), lib: raftaccess.FieldsOf(r)}
 	t.commit = t.lib.Config().CommitTimeout
 	return t
 }
@@ -85,7 +85,7 @@ func (t *raftTimers) observe(o *raft.Observation) bool {
 // noteLost wakes the failure detector.
 func (t *raftTimers) noteLost() {
 	select {
-	case t.lost <- struct{}{}:
+	case t.wake <- struct{}{}:
 	default:
 	}
 }
@@ -96,7 +96,7 @@ func (t *raftTimers) pace(term uint64) time.Duration {
 	if led == 0 || term < led+2 { // the first election since there was a leader
 		return t.election
 	}
-	return t.election << min(term-led-1, mostDoubled)
+	return t.election << min(term-led-1, maxDoublings)
 }
 
 // adapt sets the timeouts to the term's pace while no leader is known.
@@ -128,6 +128,6 @@ func (t *raftTimers) follow(leader raft.ServerID) {
 	})
 }
 
-// stand makes a follower without a leader start an election, unless it had contact within the
+// campaign makes a follower without a leader start an election, unless it had contact within the
 // election timeout. It may still be waiting on the disabled timer from when it had a leader.
-func (t *raftTimers) stand() { t.lib.WakeFollower() }
+func (t *raftTimers) campaign() { t.lib.WakeFollower() }

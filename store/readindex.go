@@ -13,23 +13,27 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// A follower answers a read that must be new from its own memory. It asks the leader for its mark, which
-// needs the same proof as the leader's own reads (follower_confirm.go), and waits until it has applied as much.
+// This file implements linearizable reads at followers (Raft's ReadIndex). The follower asks the
+// leader for its log position, called a mark, waits until it has applied the log up to there, and
+// reads its own state. A mark needs the same proof of leadership as a read at the leader
+// (follower_confirm.go).
 //
-// A follower hears that entries are committed with the leader's next message, which may be a while in coming. The mark says
-// it too: the replica's own Raft gets it as a message of the leader would be, with the entry before it, so that an entry of a
-// replica whose log differs never counts.
+// The leader's next message with the commit index may take a while, so the follower passes the mark
+// to its own Raft instance as an empty AppendEntries request. The request names the marked entry's
+// index and term, so a follower with a conflicting log commits nothing.
 
-// Mark is how far a leader was when it had proved that it leads.
+// Mark is a read index: the log position of a leader after it has confirmed its leadership.
 type Mark struct {
-	Index uint64 // up to which it had applied the log
-	Entry uint64 // term of the entry there, 0 if it isn't known any more
-	Term  uint64 // in which it leads
-	Time  int64  // by its clock, Unix ms, after the question came: what expires, expires by that; 0: nobody has asked
+	Index uint64 // the leader's applied index
+	Entry uint64 // term of the entry at Index, or 0 if it was compacted
+	Term  uint64 // the leader's term
+	// Time is the leader's time after the request arrived, in Unix ms. It decides which keys have
+	// expired. It is 0 in an unsolicited mark (FlushCommit).
+	Time int64
 }
 
-// Mark returns how far a replica must have applied the log to have all that was acknowledged before this call. Only a
-// leader can say.
+// Mark returns a log position that covers all writes acknowledged before the call. It fails unless
+// this replica is the leader.
 func (g *Group) Mark() (m Mark, err error) { return g.MarkFor(0) }
 
 // MarkFor is like Mark for a follower that is in FetchMark. The result is valid only there.
@@ -43,8 +47,9 @@ func (g *Group) MarkFor(view View) (m Mark, err error) {
 		g.mu.RLock()
 		index, due, err := g.machine.Index(), g.Blocked.waiters.Due(), cmp.Or(g.unusable, g.copying())
 		g.mu.RUnlock()
-		if err == nil && due && handed < mostHanded && !planted.On(planted.ReadBeforeWaiter) {
-			err = g.propose(&fsm.Unit{}) // what is about to be handed to a waiter must not be seen: the next entry has it first
+		if err == nil && due && handed < maxWaiterRounds && !planted.On(planted.ReadBeforeWaiter) {
+			// Serve the blocked clients first. Reads must not see elements that are due to them.
+			err = g.propose(&fsm.Unit{})
 		} else if err == nil {
 			return Mark{Index: index, Entry: g.termOf(index), Term: m.Term, Time: g.now()}, nil
 		}
@@ -54,10 +59,11 @@ func (g *Group) MarkFor(view View) (m Mark, err error) {
 	}
 }
 
-// mostHanded is how often an element may go from one waiter to the next before a mark. Others may always be on their way.
-const mostHanded = 8
+// maxWaiterRounds limits the entries that serve blocked clients before a mark is returned. Elements
+// could otherwise pass from one blocked client to the next indefinitely.
+const maxWaiterRounds = 8
 
-// termOf returns the term of an entry, 0 if the log has it no more.
+// termOf returns the term of an entry, or 0 if it is no longer in the log.
 func (g *Group) termOf(index uint64) uint64 {
 	var l raft.Log
 	if g.logs.GetLog(index, &l) != nil {
@@ -88,7 +94,8 @@ func (g *Group) expect(m Mark) {
 	}
 }
 
-// learn has the library hear from this node what the leader would send it. It refuses what doesn't fit its log.
+// learn advances the commit index to a mark, by injecting the request that the leader would send.
+// The library rejects the request if it does not match the local log.
 func (g *Group) learn(m Mark) {
 	own, ok := g.trans.(interface{ Offer(request any) })
 	addr, leader := g.raft.LeaderWithID()
@@ -102,21 +109,20 @@ func (g *Group) learn(m Mark) {
 	})
 }
 
-// ReadIndex returns how far a replica must have applied the log to have all that was acknowledged before this call. Only a
-// leader can say.
+// ReadIndex is like Mark, but returns only the index.
 func (g *Group) ReadIndex() (uint64, error) {
 	m, err := g.Mark()
 	return m.Index, err
 }
 
-// applyWaiters wakes those who wait until an entry is applied.
+// applyWaiters wakes the goroutines that wait for an entry to be applied.
 type applyWaiters struct {
-	waiting atomic.Int32 // all that the applier looks at while nobody does
+	waiting atomic.Int32 // their number, so that notify needs no lock if there are none
 	mu      sync.Mutex
-	next    chan struct{} // closed with the next entry; nil: nobody waits for it
+	next    chan struct{} // closed when the next entry is applied; created on demand
 }
 
-// notify says that an entry was applied.
+// notify signals that an entry was applied.
 func (l *applyWaiters) notify() {
 	if l.waiting.Load() == 0 {
 		return
@@ -129,7 +135,7 @@ func (l *applyWaiters) notify() {
 	}
 }
 
-func (l *applyWaiters) coming() <-chan struct{} {
+func (l *applyWaiters) nextApplied() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.next == nil {
@@ -138,7 +144,8 @@ func (l *applyWaiters) coming() <-chan struct{} {
 	return l.next
 }
 
-// applyPoll is how often who waits looks by itself: the state machine doesn't get entries that are no commands.
+// applyPoll is the polling interval of awaitApplied. Entries other than commands bypass the state
+// machine, and so cause no notification.
 const applyPoll = 5 * time.Millisecond
 
 // AwaitApplied waits until this replica has applied the log up to an index of ReadIndex.
@@ -156,7 +163,7 @@ func (g *Group) awaitApplied(deadline time.Time, lacks func() bool) error {
 	g.applyWaiters.waiting.Add(1)
 	defer g.applyWaiters.waiting.Add(-1)
 	for {
-		coming := g.applyWaiters.coming()
+		coming := g.applyWaiters.nextApplied()
 		if !lacks() {
 			return nil
 		}
@@ -172,10 +179,12 @@ func (g *Group) awaitApplied(deadline time.Time, lacks func() bool) error {
 	}
 }
 
-// ReadHere runs a unit that only reads on this replica, which has all that was acknowledged before (Reach). now is the time of the mark: this
-// node's clock may be wrong. False: the leader has to run it, for a key has expired by then and not yet by the group's time, or
-// there is something to store, or keys are lent and come back with new values, or the shard stays
-// locked for MaxLocalLag.
+// ReadHere runs a read-only batch on a replica that has reached a mark (see Reach). now is the
+// mark's time, because the local clock may be wrong.
+//
+// It returns false if the leader must run the batch: a key has expired by now but not by the
+// committed time, the read has something to store, a cross-shard transaction has locked its keys
+// for writing, or the state is unusable or stays locked for MaxLocalLag.
 func (g *Group) ReadHere(u *fsm.Unit, now int64) bool {
 	if !g.readLockWithin(MaxLocalLag) {
 		return false

@@ -6,8 +6,10 @@ import (
 	"strconv"
 )
 
-// Refound makes a replica that isn't running the only member of its group, like MakeSole, in a term that no leader of the group
-// as it was before has had. The replica may have had to recover: nobody is left who could bring it up to date. It can be repeated.
+// Refound recovers a group that has lost its majority. Like MakeSole, it makes a stopped replica
+// the only member. It also raises the stored term to term, which must exceed that of any earlier
+// leader, and records that writes may be lost. It clears the recovering state, because no peer is
+// left to catch up from. Refound is idempotent.
 func (f *Files) Refound(id, addr string, term uint64) error {
 	now, right, err := readTerm(f.Stable)
 	if err != nil {
@@ -24,11 +26,12 @@ func (f *Files) Refound(id, addr string, term uint64) error {
 	return f.MakeSole(id, addr)
 }
 
-// LastEntry returns term and index of the last entry that this replica has, in its log or its snapshot; zeros: none.
+// LastEntry returns the term and index of the last entry in this replica's log or snapshot, or
+// zeros if there is none.
 func (r *Replica) LastEntry() (term, index uint64) {
 	stats := r.raft.Stats() // the library reports the term nowhere else
 	for _, name := range []string{"last_log_term", "last_snapshot_term"} {
-		n, _ := strconv.ParseUint(stats[name], 10, 64) // the library has written it
+		n, _ := strconv.ParseUint(stats[name], 10, 64) // The library always formats a valid number.
 		term = max(term, n)
 	}
 	return term, r.raft.LastIndex()

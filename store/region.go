@@ -31,22 +31,22 @@ func (g *Group) noteRegion(m *fsm.Machine) {
 	}
 }
 
-// piecesWait is how long another region's request waits for deltas before it gets an empty reply.
-const piecesWait = time.Second
+// deltaWait is how long another region's request waits for deltas before it gets an empty reply.
+const deltaWait = time.Second
 
-// awaitPieces delays another region's request until there are deltas. Periodic polling would either
+// awaitDeltas delays another region's request until there are deltas. Periodic polling would either
 // delay that region's clients or keep an idle shard busy.
-func (g *Group) awaitPieces(u *fsm.Unit) {
+func (g *Group) awaitDeltas(u *fsm.Unit) {
 	q := fsm.AwaitsPieces(u)
 	if q == nil {
 		return
 	}
 	g.applyWaiters.waiting.Add(1)
 	defer g.applyWaiters.waiting.Add(-1)
-	over := time.NewTimer(piecesWait)
+	over := time.NewTimer(deltaWait)
 	defer over.Stop()
 	for g.Serving() != 0 {
-		coming := g.applyWaiters.coming()
+		coming := g.applyWaiters.nextApplied()
 		if !g.usable(func(m *fsm.Machine) bool { return !fsm.RegionOf(m).HasNews(q) }) {
 			return
 		}

@@ -2,16 +2,18 @@ package store
 
 import "time"
 
-// RunningClock measures for how long others have been silent while this process was able to hear them. A process that has stood
-// still (a stopped container, a virtual machine that was moved, a machine with far too much to do) finds all its timers run out
-// when it goes on, and has yet to read what came meanwhile. So of the time between two looks no more counts than Longest. The
-// zero value but for Longest is ready. Not safe for concurrent use.
+// RunningClock measures elapsed time without the periods in which this process was paused, for
+// example by a frozen container, a VM migration or overload. A process that resumes finds its
+// timers expired before it has read its pending messages, and must not conclude that its peers have
+// failed. Each interval between two readings therefore counts as at most Longest.
+//
+// Only Longest needs to be set. A RunningClock is not safe for concurrent use.
 type RunningClock struct {
 	Longest time.Duration
 	last    time.Time
 }
 
-// Passed returns how much of the time since the last look counts, and how much doesn't.
+// Passed splits the time since the previous call into the part that counts and the excess.
 func (c *RunningClock) Passed(now time.Time) (counts, lost time.Duration) {
 	if c.last.IsZero() {
 		c.last = now

@@ -6,7 +6,8 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// signedTransport has the library sign what it sends with the replica's ID: see slots.Signature.
+// signedTransport adds the replica's ID to the sender address in Raft messages, because addresses
+// need not be unique. See slots.Signature.
 type signedTransport struct{ Transport }
 
 // EncodePeer implements raft.Transport.

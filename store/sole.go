@@ -6,12 +6,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// MakeSole makes a replica that isn't running the only member of its group: what it has in its log counts as committed from
-// then on, and nothing that only others have. It can be repeated. The others must be kept from it, as their votes would still
-// elect a leader among them.
+// MakeSole makes a stopped replica the only member of its group. Its whole log then counts as
+// committed, and entries that only other replicas have are lost. The caller must isolate the former
+// members, which could still elect a leader among themselves. MakeSole is idempotent.
 //
-// The library's way, raft.RecoverCluster, would write a snapshot of everything with the new configuration; an entry that says
-// it does the same in a moment, and a crash leaves it written or not.
+// raft.RecoverCluster would write a full snapshot with the new configuration. Appending a
+// configuration entry has the same effect, and is fast and atomic.
 func (f *Files) MakeSole(id, addr string) error {
 	sole := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(addr)}}}
 	term, _, err := readTerm(f.Stable)

@@ -6,28 +6,29 @@ import (
 	"time"
 )
 
-// An entry that too few others have room for waits in the leader's log until they do, however long that takes, as they still answer
-// heartbeats. Its clients get an uncertain outcome after a while; when the entry is committed at last this
-// replica applies it as the others do, without answering. Until then nothing else can be proposed, so all that comes is refused.
+// If too few replicas have disk space for an entry, it stays uncommitted indefinitely. The leader
+// does not step down, because its followers still answer heartbeats. After stuckTimeout, the
+// entry's clients get ErrUncertain. If the entry is committed later, the leader applies it like a
+// follower, without replies. Until then, nothing else can be proposed, so new writes are refused.
 
-// answerStuck is how long an entry may wait for room on the disks of others before its clients are answered.
-const answerStuck = 3 * time.Second
+// stuckTimeout is how long clients wait for an entry for which other replicas lack disk space.
+const stuckTimeout = 3 * time.Second
 
-// errLeft is what commit returns for an entry whose clients were answered before.
+// errLeft is returned by commit for an entry whose clients abandonStuck has already answered.
 var errLeft = errors.New("the clients were told that the outcome is unknown")
 
-// Limit gives the leader of a group what the disks of a majority of its voters have room for. It is to be called again and again:
-// this is also when clients of an entry are answered for which there is no room.
+// Limit tells a leader how short of disk space a majority of its voters is. It must be called
+// periodically, because it also enforces stuckTimeout.
 func (g *Group) Limit(s Shortage) {
 	g.sizeEstimate.majority.Store(int32(s))
 	if s != Enough {
-		g.leaveStuck(answerStuck)
+		g.abandonStuck(stuckTimeout)
 	}
 }
 
-// leaveStuck answers the clients of all unapplied entries if the oldest has been in flight for so
-// long, and refuses the requests that wait behind them.
-func (g *Group) leaveStuck(after time.Duration) {
+// abandonStuck answers the clients of all unapplied entries if the oldest has been in flight for
+// the given time, and refuses the requests that are queued after them.
+func (g *Group) abandonStuck(after time.Duration) {
 	var stuck []*proposal
 	g.mu.Lock()
 	oldest := slices.IndexFunc(g.pending, func(b *proposal) bool { return !b.applied })
@@ -55,7 +56,7 @@ func (g *Group) leaveStuck(after time.Duration) {
 	}
 }
 
-// refuse answers all that wait.
+// refuse fails all queued requests with err.
 func (q *queue) refuse(err error) {
 	q.mu.Lock()
 	waiting := q.waiting

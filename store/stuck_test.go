@@ -53,7 +53,7 @@ func TestStuckEntry(t *testing.T) {
 		defer g.queue.mu.Unlock()
 		return len(g.queue.waiting) > 0
 	})
-	g.leaveStuck(0)
+	g.abandonStuck(0)
 	if err := <-first; !errors.Is(err, ErrUncertain) {
 		t.Errorf("in the entry: %v", err)
 	}

@@ -15,22 +15,25 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
-// A witness is an ordinary voter to the library, whose state machine has no state. It has the log on its disk and, from a
-// data node, the newest snapshot as a file (witness_snapshot.go): all that a data node lacks.
+// To the Raft library, a witness is an ordinary voter with an empty state machine. It stores the
+// log, and a snapshot file that it fetches from a data node (witness_snapshot.go). With these, it
+// can bring any data node up to date.
 //
-// It wins an election when the data nodes that are left lack entries that it has, which under load is as likely as not: the
-// majority was the leader that died and the witness. It also wins when it is the first to notice that the leader is gone. A
-// longer election timeout for witnesses wouldn't prevent that, but it would prolong each failover: as long as
-// a follower believes in its leader it gives nobody else its vote, and in the library it stops believing only when its own
-// timeout ends. So a witness stands for election like all others, brings a data node up to date as any leader does, and
-// gives it the leadership at once, which takes two messages.
+// A witness must win an election if it has entries that the surviving data nodes lack. Under load,
+// that happens about half of the time, when the last majority consisted of the failed leader and
+// the witness. It can also win by noticing the failure first. A longer timeout for witnesses would
+// only delay failovers, because a follower refuses to vote until it has given up on its leader. A
+// witness therefore campaigns too, though last among equal logs (Replica.successors). If it wins,
+// it brings a data node up to date and transfers the leadership, which takes two messages.
 
 // WitnessOptions configure a witness.
 type WitnessOptions struct {
-	Replica ReplicaOptions // FSM and OnLeader are set by OpenWitness; Witness names those that are not to lead, itself among them
+	// Replica configures the underlying replica. OpenWitness sets its FSM and OnLeader. Its Witness
+	// option must identify all members that should not lead, including this one.
+	Replica ReplicaOptions
 	// SnapshotBytes is the size of the log that makes the witness look for a newer snapshot: see GroupOptions.
 	SnapshotBytes int64
-	// Sources returns where there may be snapshots.
+	// Sources returns the replicas from which snapshots can be fetched.
 	Sources func() []SnapshotSource
 }
 
@@ -39,8 +42,8 @@ type Witness struct {
 	*Replica
 	opt WitnessOptions
 
-	behind  atomic.Int64  // bytes of entries behind the newest snapshot, about
-	elected chan struct{} // of one: it has become leader
+	logBytes atomic.Int64  // approximate size of the entries after the newest snapshot
+	elected  chan struct{} // signaled when it becomes the leader; capacity 1
 
 	wg      sync.WaitGroup
 	stopped context.Context
@@ -48,11 +51,11 @@ type Witness struct {
 
 	fetching     context.Context // ends with stopped, or when no more snapshots are wanted
 	stopFetching context.CancelFunc
-	fetched      chan struct{} // closed when none is fetched any more
+	fetched      chan struct{} // closed when snapshotLoop has returned
 }
 
-// OpenWitness starts a witness on its files. They are those of any replica: a data node could go on with them, and
-// the other way round.
+// OpenWitness starts a witness. Witnesses and full replicas use the same file formats, so either
+// can open the other's files.
 func OpenWitness(o WitnessOptions) (*Witness, error) {
 	if o.SnapshotBytes == 0 {
 		o.SnapshotBytes = defaultSnapshotBytes
@@ -89,8 +92,8 @@ func (w *Witness) Close() error {
 	return w.Replica.Close()
 }
 
-// How long a witness that leads waits between two attempts to give that away: at first a data node may only lack an
-// entry, later it may be getting a snapshot, or there is none.
+// The backoff limits for a witness's leadership transfer. At first, a data node may lack only one
+// entry. If attempts keep failing, it may be receiving a snapshot, or be down.
 const (
 	handOverSoon  = 2 * time.Millisecond
 	handOverLater = 100 * time.Millisecond
@@ -125,20 +128,21 @@ type witnessFSM struct{ w *Witness }
 
 // Apply implements raft.FSM.
 func (f witnessFSM) Apply(l *raft.Log) any {
-	f.w.behind.Add(entrySize(l))
+	f.w.logBytes.Add(entrySize(l))
 	return nil
 }
 
 func entrySize(l *raft.Log) int64 { return int64(len(l.Data)) + 64 }
 
-// errNoState refuses what needs a state.
+// errNoState is returned by operations that need the data in memory.
 var errNoState = errors.New("a witness has no state")
 
-// Snapshot implements raft.FSM. Nobody asks for it.
+// Snapshot implements raft.FSM. A witness never triggers a snapshot.
 func (f witnessFSM) Snapshot() (raft.FSMSnapshot, error) { return nil, errNoState }
 
-// Restore implements raft.FSM. The file is where it is to be. What the log has behind it is applied next, also at a start.
+// Restore implements raft.FSM. The file is already stored, so there is nothing to load. Apply then
+// counts the entries after the snapshot, also at startup.
 func (f witnessFSM) Restore(snapshot io.ReadCloser) error {
-	f.w.behind.Store(0)
+	f.w.logBytes.Store(0)
 	return snapshot.Close()
 }

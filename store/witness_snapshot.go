@@ -12,24 +12,25 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
-// Only a snapshot makes a log shorter, and a witness has no state to make one of. When its log has grown as long as makes
-// a data node take a snapshot, it fetches the newest that one of them has, and does with it what the library does with one of
-// its own: puts it in place, and then deletes the log from before it. Like there this happens beside Raft's main loop, which
-// isn't held up however large the file is.
+// Log compaction needs a snapshot, but a witness has no state from which to take one. When its log
+// reaches the size at which a data node would take a snapshot, it fetches the newest one from a
+// data node, stores it, and deletes the entries that it covers. As with the library's own
+// snapshots, this runs outside Raft's main loop, so a large file does not block that loop.
 //
-// The other way, to hand the file to the library as if a leader had sent it (InstallSnapshot), was turned down. The main loop
-// would copy and read it, nobody would get a vote meanwhile, and the log would go back to the snapshot's index: entries that
-// this replica has acknowledged would be gone from its disk until a leader sends them again.
+// Passing the file to the library as an InstallSnapshot request would block the main loop, and with
+// it all voting, during the copy. It would also reset the log to the snapshot's index, so that
+// acknowledged entries would be missing from the disk until a leader sent them again.
 //
-// The library doesn't learn that there is a newer snapshot. It asks the store for the newest when it sends one, and needs its
-// own note of the last one only for the term of the entry at its end. So that entry stays in the log.
+// The library is not told about the fetched snapshot. To send a snapshot, it asks the store for the
+// newest one. It uses its own record of the last snapshot only for the term of the last covered
+// entry, so the witness keeps that entry in the log.
 
 // SnapshotSource is a replica on another node whose snapshots can be fetched.
 type SnapshotSource interface {
-	// Newest describes the newest snapshot; nil: there is none.
+	// Newest describes the newest snapshot, or returns nil if there is none.
 	Newest(ctx context.Context) (*raft.SnapshotMeta, error)
-	// Part returns some of what a snapshot has from an offset on. After ErrNoSuchSnapshot it can't be fetched any more, after other
-	// errors it may be.
+	// Part returns a chunk of a snapshot, starting at offset. ErrNoSuchSnapshot is permanent, and
+	// other errors may be retried.
 	Part(ctx context.Context, id string, offset int64) ([]byte, error)
 	// String names the node.
 	String() string
@@ -39,18 +40,18 @@ type SnapshotSource interface {
 var ErrNoSuchSnapshot = errors.New("there is no such snapshot")
 
 const (
-	// lookForSnapshots is the pause between two looks whether a snapshot is due.
-	lookForSnapshots = time.Second
-	// partTime is how long the next part may take: a file is read once as a whole before it is sent.
-	partTime = 30 * time.Second
-	// partPause is the pause before a part is asked for again, and partPatience how long that goes on.
-	partPause    = time.Second
-	partPatience = time.Minute
-	// reportFetch is how often the log says how far it is.
-	reportFetch = 10 * time.Second
+	// snapshotCheckInterval is how often the witness checks whether a snapshot is due.
+	snapshotCheckInterval = time.Second
+	// partTimeout limits one request. It allows for the source verifying the whole file first.
+	partTimeout = 30 * time.Second
+	// A failed request is retried every partRetryInterval, for up to partRetryTimeout.
+	partRetryInterval = time.Second
+	partRetryTimeout  = time.Minute
+	// fetchLogInterval is how often progress is logged.
+	fetchLogInterval = 10 * time.Second
 )
 
-// snapshotLoop keeps the log short.
+// snapshotLoop fetches snapshots and compacts the log until w.fetching is canceled.
 func (w *Witness) snapshotLoop() {
 	defer w.wg.Done()
 	defer close(w.fetched)
@@ -60,11 +61,11 @@ func (w *Witness) snapshotLoop() {
 		damaged = true
 		w.log.Error("cannot read this witness's snapshot: fetching another", "error", err)
 	case err == nil:
-		if err := w.compact(); err != nil { // a crash may have come before
+		if err := w.compact(); err != nil { // A crash may have prevented the last compaction.
 			w.log.Warn("deleting old log", "error", err)
 		}
 	}
-	t := time.NewTicker(lookForSnapshots)
+	t := time.NewTicker(snapshotCheckInterval)
 	defer t.Stop()
 	reported := ""
 	for {
@@ -82,7 +83,7 @@ func (w *Witness) snapshotLoop() {
 		case errors.Is(err, errNotDue):
 		case err.Error() != reported:
 			reported = err.Error()
-			w.log.Warn("no newer snapshot for the witness yet, so its log grows", "log-bytes", w.behind.Load(), "reason", err)
+			w.log.Warn("no newer snapshot for the witness yet, so its log grows", "log-bytes", w.logBytes.Load(), "reason", err)
 		}
 	}
 }
@@ -96,7 +97,8 @@ func (w *Witness) newest() (raft.SnapshotMeta, error) {
 	return *all[0], nil
 }
 
-// readNewest reads the snapshot that the witness has, which it otherwise would only when somebody needs it.
+// readNewest verifies the stored snapshot by reading it. Damage would otherwise go unnoticed until
+// another replica needs the file.
 func (w *Witness) readNewest() error {
 	have, err := w.newest()
 	if err != nil || have.ID == "" {
@@ -110,7 +112,7 @@ func (w *Witness) readNewest() error {
 	return errors.Join(err, r.Close())
 }
 
-// stoppable is a reader that ends with a context.
+// stoppable is a reader that fails once its context is done.
 type stoppable struct {
 	io.Reader
 	ctx context.Context
@@ -124,35 +126,36 @@ func (s stoppable) Read(b []byte) (int, error) {
 	return s.Reader.Read(b)
 }
 
-// errNotDue says that the log is short enough.
+// errNotDue means that no snapshot should be fetched yet.
 var errNotDue = errors.New("no snapshot is due")
 
-// refresh fetches a newer snapshot if the log is long, or in any case if the one here is damaged, and deletes the log from before it.
+// refresh fetches a snapshot and compacts the log, if the log is long or the stored snapshot is
+// damaged.
 func (w *Witness) refresh(damaged bool) error {
 	have, err := w.newest()
 	if err != nil {
 		return err
 	}
-	behind := w.behind.Load()
+	behind := w.logBytes.Load()
 	if !damaged && (behind < w.opt.SnapshotBytes || behind < have.Size) {
 		return errNotDue
 	}
 	from, next := w.choose()
 	if from == nil {
 		if !damaged && behind < busyLogs*w.opt.SnapshotBytes {
-			return errNotDue // the data nodes are about to take their first
+			return errNotDue // The data nodes will soon take their first snapshot.
 		}
 		return errors.New("no data node has reported a snapshot")
 	}
 	applied := w.raft.AppliedIndex()
 	switch {
 	case next.Index > applied:
-		return errNotDue // this replica is behind, and its leader is about to change that
+		return errNotDue // This replica must catch up with its leader first.
 	case damaged && next.Index < have.Index:
 		return fmt.Errorf("the newest snapshot of %s ends at entry %d but this node's log begins after entry %d", from, next.Index, have.Index)
 	case damaged:
 	case next.Index <= have.Index, next.Index-have.Index < applied-next.Index && behind < busyLogs*w.opt.SnapshotBytes:
-		return errNotDue // a data node is about to take one that is worth more
+		return errNotDue // A data node will soon take a snapshot that covers more of the log.
 	}
 	if next.Index != have.Index || next.Term != have.Term {
 		var at raft.Log
@@ -216,22 +219,22 @@ func (w *Witness) fetch(from SnapshotSource, meta *raft.SnapshotMeta) error {
 	return nil
 }
 
-// copy writes what a snapshot has, one part after the other. A connection that breaks doesn't matter as long as the other node comes
-// back with the file.
+// copy downloads a snapshot part by part. It resumes after a broken connection, if the source
+// returns in time and still has the file.
 func (w *Witness) copy(to io.Writer, from SnapshotSource, meta *raft.SnapshotMeta) error {
 	last, reported := time.Now(), time.Now()
 	for at := int64(0); at < meta.Size; {
-		ctx, cancel := context.WithTimeout(w.fetching, partTime)
+		ctx, cancel := context.WithTimeout(w.fetching, partTimeout)
 		part, err := from.Part(ctx, meta.ID, at)
 		cancel()
 		if err == nil && (len(part) == 0 || int64(len(part)) > meta.Size-at) {
 			err = fmt.Errorf("%w: it has another size", ErrNoSuchSnapshot)
 		}
 		if err != nil {
-			if errors.Is(err, ErrNoSuchSnapshot) || time.Since(last) > partPatience {
+			if errors.Is(err, ErrNoSuchSnapshot) || time.Since(last) > partRetryTimeout {
 				return err
 			}
-			if !retry.Sleep(w.fetching, partPause) {
+			if !retry.Sleep(w.fetching, partRetryInterval) {
 				return err
 			}
 			continue
@@ -241,7 +244,7 @@ func (w *Witness) copy(to io.Writer, from SnapshotSource, meta *raft.SnapshotMet
 		}
 		at += int64(len(part))
 		last = time.Now()
-		if last.Sub(reported) > reportFetch {
+		if last.Sub(reported) > fetchLogInterval {
 			reported = last
 			w.log.Info("fetching a snapshot", "node", from, "percent", 100*at/meta.Size)
 		}
@@ -249,8 +252,8 @@ func (w *Witness) copy(to io.Writer, from SnapshotSource, meta *raft.SnapshotMet
 	return nil
 }
 
-// compact deletes the log from before the newest snapshot, but for its end, from which a replica catches up that was
-// away for a moment, and the entry at which the snapshot ends.
+// compact deletes the entries that the newest snapshot covers. It keeps the last of them, and a
+// tail of the log from which a replica can catch up after a short absence.
 func (w *Witness) compact() error {
 	have, err := w.newest()
 	if err != nil || have.Index == 0 {
@@ -268,7 +271,7 @@ func (w *Witness) compact() error {
 	if err != nil {
 		return err
 	}
-	w.behind.Store(behind)
+	w.logBytes.Store(behind)
 	to, kept := have.Index-1, behind
 	for ; to >= first && kept < trailingBytes && last-to < trailingEntries; to-- {
 		size, err := w.sizeOf(to, to)
@@ -284,10 +287,10 @@ func (w *Witness) compact() error {
 	return w.logs.DeleteRange(first, to)
 }
 
-// trailingEntries is how many entries stay behind a snapshot at the most.
+// trailingEntries limits the tail of the log that compaction keeps for lagging replicas.
 const trailingEntries = 10240
 
-// sizeOf returns how large a part of the log is.
+// sizeOf returns the size in bytes of the entries from first to last.
 func (w *Witness) sizeOf(first, last uint64) (sum int64, err error) {
 	if log, ok := w.files.Log.(sizedLog); ok {
 		return log.Bytes(first, last), nil

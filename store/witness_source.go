@@ -13,10 +13,10 @@ import (
 	"github.com/quorate/quorate/internal/knob"
 )
 
-// What a data node does for witnesses that fetch its snapshots. A file stays open from one part to the next, so that it can be
-// fetched to its end although a newer snapshot has taken its place.
+// This file serves a data node's snapshots to witnesses (witness_snapshot.go). A file stays open
+// between requests, so a download can finish even if a newer snapshot replaces the file.
 
-// NewestSnapshot describes the newest snapshot of the replica; nil: there is none.
+// NewestSnapshot describes the replica's newest snapshot, or returns nil if there is none.
 func (r *Replica) NewestSnapshot() (*raft.SnapshotMeta, error) {
 	all, err := r.files.Snapshots.List()
 	if err != nil || len(all) == 0 {
@@ -26,33 +26,35 @@ func (r *Replica) NewestSnapshot() (*raft.SnapshotMeta, error) {
 }
 
 const (
-	partBytes  = 1 << 20         // size of a part
-	maxLent    = 8               // files that are being fetched
-	lentUnused = 2 * time.Minute // after which a file is closed that nobody has asked for
+	partBytes           = 1 << 20         // size of a part
+	maxDownloads        = 8               // limit on concurrent downloads
+	downloadIdleTimeout = 2 * time.Minute // an unused file is closed after this time
 )
 
-// Lent are snapshots that other nodes are fetching. The zero value has none. Safe for concurrent use.
+// Lent tracks the snapshot downloads that this node serves. The zero value is ready for concurrent
+// use.
 type Lent struct {
 	mu     sync.Mutex
-	by     map[string]*lent // by who fetches it
+	by     map[string]*snapshotDownload // by downloading node
 	closed bool
 }
 
-// lent is a snapshot that a node is fetching.
-type lent struct {
-	turn   chan struct{} // of one: who has put something in may use the rest
+// snapshotDownload is one node's position in a snapshot file.
+type snapshotDownload struct {
+	turn   chan struct{} // a semaphore of capacity 1 that guards the other fields
 	id     string
 	size   int64
-	r      io.ReadCloser // nil: not open
-	at     int64         // how far it was read
-	last   []byte        // the part before that
+	r      io.ReadCloser // nil if no file is open
+	at     int64         // read offset of r
+	last   []byte        // the last part sent, kept for a retry
 	unused *time.Timer
 }
 
 var errTooManyFetch = errors.New("too many nodes fetch snapshots")
 
-// Part returns the part of a replica's snapshot from an offset on, for a node that fetches it. A part whose answer was lost
-// can be asked for again. After an error that isn't of ctx the snapshot can't be fetched: ErrNoSuchSnapshot.
+// Part returns the chunk at offset of snapshot id, for the downloading node named by. A request may
+// be repeated if its response was lost. If the snapshot cannot be opened or read, the error wraps
+// ErrNoSuchSnapshot.
 func (l *Lent) Part(ctx context.Context, r *Replica, by, id string, offset int64) ([]byte, error) {
 	f, err := l.get(by)
 	if err != nil {
@@ -64,7 +66,7 @@ func (l *Lent) Part(ctx context.Context, r *Replica, by, id string, offset int64
 		return nil, ctx.Err()
 	}
 	defer func() { <-f.turn }()
-	f.unused.Reset(lentUnused)
+	f.unused.Reset(downloadIdleTimeout)
 	part, err := f.part(r.files.Snapshots, id, offset)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoSuchSnapshot, errors.Join(err, f.close()))
@@ -72,8 +74,8 @@ func (l *Lent) Part(ctx context.Context, r *Replica, by, id string, offset int64
 	return part, nil
 }
 
-// get returns what a node fetches.
-func (l *Lent) get(by string) (*lent, error) {
+// get returns a node's download, and creates it if necessary.
+func (l *Lent) get(by string) (*snapshotDownload, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f := l.by[by]
@@ -82,26 +84,26 @@ func (l *Lent) get(by string) (*lent, error) {
 		return f, nil
 	case l.closed:
 		return nil, ErrClosed
-	case len(l.by) >= maxLent:
+	case len(l.by) >= maxDownloads:
 		return nil, errTooManyFetch
 	case l.by == nil:
-		l.by = map[string]*lent{}
+		l.by = map[string]*snapshotDownload{}
 	}
-	f = &lent{turn: make(chan struct{}, 1)}
-	f.unused = time.AfterFunc(lentUnused, func() { l.end(by, f) })
+	f = &snapshotDownload{turn: make(chan struct{}, 1)}
+	f.unused = time.AfterFunc(downloadIdleTimeout, func() { l.end(by, f) })
 	l.by[by] = f
 	return f, nil
 }
 
-// end closes what a node fetches.
-func (l *Lent) end(by string, f *lent) {
+// end removes a download and closes its file.
+func (l *Lent) end(by string, f *snapshotDownload) {
 	l.mu.Lock()
 	if l.by[by] == f {
 		delete(l.by, by)
 	}
 	l.mu.Unlock()
 	f.unused.Stop()
-	f.turn <- struct{}{} // whoever is reading ends first
+	f.turn <- struct{}{} // Wait for a read in progress.
 	defer func() { <-f.turn }()
 	_ = f.close() // it was only read
 }
@@ -118,7 +120,7 @@ func (l *Lent) Close() {
 	}
 }
 
-func (f *lent) close() error {
+func (f *snapshotDownload) close() error {
 	if f.r == nil {
 		return nil
 	}
@@ -127,8 +129,8 @@ func (f *lent) close() error {
 	return r.Close()
 }
 
-// part reads on to the part from an offset on.
-func (f *lent) part(store raft.SnapshotStore, id string, offset int64) ([]byte, error) {
+// part reads the chunk at offset, and opens or reopens the snapshot if necessary.
+func (f *snapshotDownload) part(store raft.SnapshotStore, id string, offset int64) ([]byte, error) {
 	if f.r != nil && f.id == id && len(f.last) > 0 && offset == f.at-int64(len(f.last)) {
 		return f.last, nil // the answer was lost
 	}
@@ -136,7 +138,8 @@ func (f *lent) part(store raft.SnapshotStore, id string, offset int64) ([]byte, 
 		if err := f.close(); err != nil {
 			return nil, err
 		}
-		if all, err := store.List(); err != nil || len(all) == 0 || all[0].ID != id { // also a path
+		// This also rejects an id that is a path to some other file.
+		if all, err := store.List(); err != nil || len(all) == 0 || all[0].ID != id {
 			return nil, errors.Join(err, errors.New("the requested snapshot is not the newest"))
 		}
 		meta, r, err := store.Open(id)
@@ -148,7 +151,8 @@ func (f *lent) part(store raft.SnapshotStore, id string, offset int64) ([]byte, 
 	if offset < 0 || offset >= f.size {
 		return nil, fmt.Errorf("the snapshot has %d bytes, so offset %d is out of range", f.size, offset)
 	}
-	if _, err := io.CopyN(io.Discard, f.r, offset-f.at); err != nil { // this process has been started since the last part
+	// Skip ahead if the download resumes after this process has restarted.
+	if _, err := io.CopyN(io.Discard, f.r, offset-f.at); err != nil {
 		return nil, err
 	}
 	part := make([]byte, min(knob.WitnessPart.Of64(partBytes), f.size-offset))
@@ -157,7 +161,7 @@ func (f *lent) part(store raft.SnapshotStore, id string, offset int64) ([]byte, 
 	}
 	f.at, f.last = offset+int64(len(part)), part
 	if f.at == f.size {
-		if n, err := f.r.Read(make([]byte, 1)); n != 0 || err != io.EOF { // where its checksum is compared
+		if n, err := f.r.Read(make([]byte, 1)); n != 0 || err != io.EOF { // The checksum is verified at EOF.
 			return nil, fmt.Errorf("the snapshot failed the size or checksum check at its end: %w", err)
 		}
 	}

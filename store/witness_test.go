@@ -99,9 +99,9 @@ func TestLentRefuses(t *testing.T) {
 	if f := l.by["a"]; f.r != nil {
 		t.Error("a file is open")
 	}
-	for i := range maxLent + 1 {
+	for i := range maxDownloads + 1 {
 		_, err := l.Part(t.Context(), r, fmt.Sprint("n", i), id, 0)
-		if (err != nil) != (i >= maxLent-1) { // a is one
+		if (err != nil) != (i >= maxDownloads-1) { // a is one
 			t.Errorf("node %d: %v", i, err)
 		}
 	}

@@ -9,15 +9,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A disk without room for another segment is no failure of the log. The append that needs the segment is refused, nothing of
-// it is written, and the next one may succeed. What has to go on has a reserve for that: the end of the last segment, when no
-// spare is left, takes no clients' entries. There is room in it for the first entries of some terms, without which nobody
-// can lead, and for the marks that delete a beginning of the log, without which it never gets shorter.
+// A full disk does not put the log into a failed state. An append that needs a new segment is
+// refused without writing anything, and a later one may succeed.
+//
+// If no spare (a preallocated segment file) is left, the end of the last segment is a reserve that
+// client entries cannot use. It holds the first entries of new terms, without which no leader can
+// serve, and the records that truncate the start of the log, without which no space can be freed.
 
-// ErrNoRoom says that the disk has no room for what was to be appended. Nothing was written.
+// ErrNoRoom means that an append failed for lack of disk space. Nothing was written.
 var ErrNoRoom = fmt.Errorf("no disk space left to extend the log: %w", unix.ENOSPC)
 
-// outOfRoom has an error of a full disk be ErrNoRoom, too.
+// outOfRoom wraps err in ErrNoRoom if it reports a full disk or an exceeded quota.
 func outOfRoom(err error) error {
 	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
 		return fmt.Errorf("%w (%w)", ErrNoRoom, err)
@@ -25,13 +27,14 @@ func outOfRoom(err error) error {
 	return err
 }
 
-// reserveShare is the part of the last segment that clients' entries leave, up to maxReserve.
+// The reserve is 1/reserveShare of the last segment, but at most maxReserve bytes.
 const (
 	reserveShare = 16
 	maxReserve   = 64 << 10
 )
 
-// limitLocked returns up to where a batch may reach in the last segment.
+// limitLocked returns the offset up to which a batch may fill the last segment, s. clients is true
+// if the batch contains client entries.
 func (w *WAL) limitLocked(s *segment, clients bool) int64 {
 	if !clients || len(w.spares) > 0 {
 		return s.size
@@ -39,7 +42,7 @@ func (w *WAL) limitLocked(s *segment, clients bool) int64 {
 	return s.size - min(s.size/reserveShare, maxReserve)
 }
 
-// Room returns how many bytes of clients' entries fit into the files that are there, whatever becomes of the disk.
+// Room returns how many bytes of client entries fit into the files that are already allocated.
 func (w *WAL) Room() int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -51,14 +54,14 @@ func (w *WAL) roomLeftLocked() int64 {
 	return max(s.size-min(s.size/reserveShare, maxReserve)-s.end, 0) + int64(len(w.spares))*w.opt.SegmentBytes
 }
 
-// Room is that of the log that the group shares with others.
+// Room returns the free space of the shared log; see WAL.Room.
 func (l *Log) Room() int64 { return l.w.Room() }
 
-// Compact gives up the oldest segment if at most half of it is needed, where the disk is short of room. Otherwise that waits until the log has
-// grown, which it doesn't while writes are refused.
+// Compact frees the oldest segment if at most half of it is live. Call it when disk space is low:
+// normal compaction waits for the log to grow, which it cannot do while writes are refused.
 func (l *Log) Compact() error { return l.w.release(true) }
 
-// TrimSpares deletes all spares but one, where somebody else needs their room.
+// TrimSpares deletes all spares but one, to free disk space.
 func (l *Log) TrimSpares() error {
 	l.w.mu.Lock()
 	l.w.keep = 1
@@ -66,8 +69,8 @@ func (l *Log) TrimSpares() error {
 	return l.w.dropSpares()
 }
 
-// GiveSpares deletes all spares, and none is made before the last segment is full: the next snapshot, which makes the log
-// shorter, has no other room.
+// GiveSpares deletes all spares, and prevents new ones until the last segment is full. It is the
+// last resort to make space for a snapshot, after which the log can be truncated.
 func (l *Log) GiveSpares() error {
 	l.w.mu.Lock()
 	l.w.keep, l.w.failed = 0, l.w.segments[len(l.w.segments)-1]
@@ -75,18 +78,18 @@ func (l *Log) GiveSpares() error {
 	return l.w.dropSpares()
 }
 
-// SpareBytes returns what the spares take of the disk.
+// SpareBytes returns the disk space that the spares occupy.
 func (l *Log) SpareBytes() int64 {
 	l.w.mu.Lock()
 	defer l.w.mu.Unlock()
 	return int64(len(l.w.spares)) * l.w.opt.SegmentBytes
 }
 
-// scarceSpares is for how many spares there must be room on the disk for those of another run to be deleted.
+// scarceSpares is the free disk space, in segments, below which old spares are reused at startup.
 const scarceSpares = 8
 
-// reuseSpares keeps the spares that another run of the process has left, where the disk is nearly full: somebody else could
-// take the room before new ones are made. It deletes the others.
+// reuseSpares keeps spares from an earlier run if the disk is nearly full, because another process
+// could take the space before they are recreated. It deletes all others.
 func (w *WAL) reuseSpares() error {
 	names, err := w.opt.fs.list(w.dir)
 	scarce, looked := false, false
@@ -107,9 +110,10 @@ func (w *WAL) reuseSpares() error {
 	return err
 }
 
-var errUnfit = errors.New("the file has another size")
+var errWrongSize = errors.New("the file has another size")
 
-// renew gives a spare a head of its own. A crash may have kept it from getting one, and what it holds must not be valid.
+// renew writes a fresh header to a spare, which invalidates its old records. A crash may have
+// prevented that when the file became a spare.
 func (w *WAL) renew(path string) error {
 	f, err := w.opt.fs.open(path)
 	if err != nil {
@@ -117,7 +121,7 @@ func (w *WAL) renew(path string) error {
 	}
 	size, err := f.Size()
 	if err == nil && size != w.opt.SegmentBytes {
-		err = errUnfit
+		err = errWrongSize
 	}
 	if err == nil {
 		_, err = f.WriteAt(newHead(size), 0)
