@@ -7,21 +7,23 @@ import (
 	"strings"
 )
 
-// An address is data about a node and not its identity: one that comes back elsewhere keeps its place. But a node
-// that has lost its disk has a new ID, and what shows that it is to have the place of the old one is its name or its
-// address. Addresses are passed on, though, also to nodes that have nothing to do with the one before. So
-// from rules.NodeAddresses on a new node takes a place only if all of this holds:
+// A node is identified by its ID, so it keeps its membership if its address changes. A node that
+// has lost its disk has a new ID, and only its hostname or address shows which member it replaces.
+// But addresses are also reassigned to unrelated nodes. From rules.NodeAddresses on, a new node
+// therefore replaces a member only if all of these conditions hold:
 //
-//   - It has the address for other nodes of the old one, or the name that only the old one has, with the same port.
-//     Names count before addresses: two nodes that are called differently are two nodes.
-//   - The old one has failed. While it hasn't, a node with its address is refused and asks again: either the old
-//     one turns out to have failed, or it reports where it has gone.
-//   - It isn't found anywhere else. The leader of the control group looks for it before it proposes the entry
-//     (node/internal/core/join_check.go), as an entry can't look at the network.
+//   - It has the member's peer address, or the member's unique hostname and its peer port. Nodes
+//     with different hostnames are distinct even if their addresses match.
+//   - The member has failed. Until then, a node with its address is refused and retries.
+//     Eventually, the member is either marked as failed or reports a new address.
+//   - The member is not reachable elsewhere. The control group's leader checks this before it
+//     proposes the entry (node/internal/core/join_check.go), because applying an entry cannot use
+//     the network.
 //
-// Addresses for clients say nothing: nodes behind one proxy share them, and with port 0 so did nodes of one host.
+// Client addresses are ignored, because nodes can share them: behind a proxy, or on one host with
+// port 0.
 
-// address gives a node the address that it reports. Its place in the cluster stays.
+// address updates the address and other attributes that a node reports about itself.
 func (m *Map) address(n *Node) (*Map, error) {
 	old := m.Nodes[n.ID]
 	if old == nil {
@@ -32,7 +34,7 @@ func (m *Map) address(n *Node) (*Map, error) {
 	}
 	moved := *n
 	moved.Keep(old)
-	if old.Serves || moved.Serves { // the role may have changed since the node has looked
+	if old.Serves || moved.Serves { // The node may report an outdated witness role.
 		moved.Witness, moved.Serves = old.Witness, old.Serves
 	}
 	if moved == *old {
@@ -44,10 +46,10 @@ func (m *Map) address(n *Node) (*Map, error) {
 	return next, nil
 }
 
-// Claim is a member whose place a new node may have a claim to.
+// Claim is a member that a joining node might replace.
 type Claim struct {
 	*Node
-	Address bool // the new node has its address, else its name
+	Address bool // true if the peer address matches, false if only the hostname and port do
 }
 
 // Claims returns the members whose name or address a new node has, sorted by ID.
@@ -70,7 +72,7 @@ func (m *Map) Claims(n *Node) []Claim {
 			out = append(out, Claim{old, false})
 		}
 	}
-	if named > 1 { // it isn't the name of a node
+	if named > 1 { // A shared hostname identifies no node.
 		kept := out[:0]
 		for _, c := range out {
 			if c.Address {
@@ -82,8 +84,8 @@ func (m *Map) Claims(n *Node) []Claim {
 	return out
 }
 
-// enter adds a node by the rules above. It takes one place at the most: that of its address, if there is one. Slots that it
-// brings with it go to a group of its own.
+// enter adds a node by the rules above. The node replaces at most one member, preferably the one
+// with its address. The slots in brings are assigned to the node's own shard.
 func (m *Map) enter(n *Node, brings []Range) (*Map, error) {
 	if m.Nodes[n.ID] != nil {
 		return nil, nil
@@ -117,8 +119,9 @@ func (m *Map) enter(n *Node, brings []Range) (*Map, error) {
 	return next, nil
 }
 
-// Endpoint returns what clients are sent to, by cluster-preferred-endpoint-type: the node's address, its name, "?"
-// if it has none, or "", by which they go on with the host that they have used.
+// Endpoint returns the host for client redirects, according to cluster-preferred-endpoint-type: the
+// node's address, its hostname ("?" if it has none), or "", which tells clients to keep their
+// current host.
 func (n *Node) Endpoint(preferred string) string {
 	switch preferred {
 	case "hostname":
@@ -132,7 +135,7 @@ func (n *Node) Endpoint(preferred string) string {
 	return n.Host
 }
 
-// ClientPort returns the port for a client that speaks TLS or doesn't. Where there is none for it, it is the other.
+// ClientPort returns the TLS port if tls is set and the node has one, and Port otherwise.
 func (n *Node) ClientPort(tls bool) int {
 	if tls && n.TLSPort != 0 {
 		return n.TLSPort

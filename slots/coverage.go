@@ -2,8 +2,8 @@ package slots
 
 import "slices"
 
-// Covered reports whether each slot belongs to a group that can serve it: a majority of its nodes is up. So a group that elects
-// its next leader counts as well.
+// Covered reports whether every slot belongs to a shard with a majority of its members up. A shard
+// that is electing a leader counts as available.
 func (m *Map) Covered() bool {
 	lost := map[uint32]bool{0: true}
 	for id, g := range m.Groups {

@@ -5,20 +5,24 @@ import (
 	"slices"
 )
 
-// Where the leaders of groups are. Sparse has each node lead as many as the others, so that all of them execute writes. Dense has one lead all:
-// then the others are there to take over, and what concerns several groups stays on one machine. An operator chooses, at any time, and
-// leadership moves as it does when a node comes back.
+// This file defines the placement policies for primaries. Sparse spreads them evenly, so that all
+// nodes execute writes. Dense puts them on one node, so that cross-shard operations stay local and
+// the other nodes are standbys. An operator can change the policy at any time. Leadership then
+// moves as it does when a preferred node returns.
 //
-// In cluster mode each master needs a group of its own, also while it has no slots: there it runs scripts without keys, has functions, and
-// answers clients that have just seen it with slots. So a node gets a group without any before it gives its last one away, and groups that
-// nobody needs end.
+// In cluster mode, each master node needs a shard even if it has no slots. It uses the shard to run
+// scripts without keys, to store functions, and to answer clients with an outdated slot map. A node
+// therefore gets an empty shard before it hands over its last one, and empty shards that are no
+// longer needed are deleted.
 
-// Placement says where the leaders of groups with slots are to be.
+// Placement is the policy that distributes the primaries of shards with slots among the nodes.
 type Placement string
 
 // The placements.
 const (
-	Unplaced Placement = "" // nobody has chosen: sparse, and groups without slots count like the others, as they aren't made and ended here
+	// Unplaced is the default. It is like Sparse, but shards without slots count toward the
+	// balance, because they are not created and deleted automatically.
+	Unplaced Placement = ""
 	Sparse   Placement = "sparse"
 	Dense    Placement = "dense"
 )
@@ -36,11 +40,11 @@ func (p Placement) place(m *Map) (*Map, error) {
 	return nil, fmt.Errorf("the placement must be %s or %s, not %.40q", Dense, Sparse, p)
 }
 
-// mayLead reports whether a node could lead groups now.
+// mayLead reports whether a node is eligible as a preferred primary.
 func (n *Node) mayLead() bool { return n.Of == "" && !n.Witness && !n.Leaving && !n.Failed }
 
-// slotsToCome returns how many slots each group will serve when all moves have ended.
-func slotsToCome(m *Map) map[uint32]int {
+// plannedSlotCounts returns how many slots each shard will own after all running migrations.
+func plannedSlotCounts(m *Map) map[uint32]int {
 	owners := m.Slots
 	for _, mv := range m.Moves {
 		if mv.Ended != 0 {
@@ -64,18 +68,20 @@ func slotsToCome(m *Map) map[uint32]int {
 	return counts
 }
 
-// busyGroups returns the groups that will serve slots when all moves have ended: to give others a leader just before would be in vain.
+// busyGroups returns the shards that will own slots after all running migrations. Moving the
+// primary of any other shard would be wasted work.
 func busyGroups(m *Map) map[uint32]bool {
 	busy := map[uint32]bool{}
-	for id := range slotsToCome(m) {
+	for id := range plannedSlotCounts(m) {
 		busy[id] = true
 	}
 	return busy
 }
 
-// gathersAt returns the node that is to lead all groups, "" if none can: in plain mode the server's master, and in a cluster the node that
-// is to lead most of them already, or leads them.
-func (m *Map) gathersAt(plain bool, lost map[string]bool) string {
+// denseLeader returns the node that should lead all shards under Dense, or "" if none can. In plain
+// mode, that is the first shard's preferred primary. In cluster mode, it is the preferred primary
+// of the most shards, and current leadership breaks ties.
+func (m *Map) denseLeader(plain bool, lost map[string]bool) string {
 	if first := m.Groups[FirstGroup]; plain && first != nil {
 		if n := m.Nodes[first.Preferred]; n == nil || !n.mayLead() || lost[n.ID] {
 			return ""
@@ -98,9 +104,10 @@ func (m *Map) gathersAt(plain bool, lost map[string]bool) string {
 	return best
 }
 
-// gatherLeaders gives a group with slots to the node that is to lead all of them, with move also if that has no replica of it yet.
+// gatherLeaders returns a change that makes denseLeader the preferred primary of one more shard
+// with slots, or nil. Unless move is set, that node must already have a replica of the shard.
 func (m placer) gatherLeaders(move bool) *Members {
-	to := m.gathersAt(m.still, m.lost)
+	to := m.denseLeader(m.still, m.lost)
 	if to == "" {
 		return nil
 	}
@@ -119,8 +126,9 @@ func (m placer) gatherLeaders(move bool) *Members {
 	return nil
 }
 
-// Homeless returns a node of a cluster that is to get a group without slots, "" if there is none: it has no group, or would have none after a
-// change, which may be nil. Where nobody has chosen a placement, operators give nodes their groups.
+// Homeless returns a master node that needs an empty shard, or "". Such a node is not the preferred
+// primary of any shard once ch, which may be nil, is applied. Under Unplaced it returns "", because
+// operators assign the shards.
 func (m *Map) Homeless(ch *Members) string {
 	if m.Placement == Unplaced {
 		return ""
@@ -141,24 +149,26 @@ func (m *Map) Homeless(ch *Members) string {
 	return ""
 }
 
-// addHome returns the map with another group without slots, which a node is to lead.
+// addHome adds an empty shard with node as its preferred primary.
 func addHome(m *Map, node string) (*Map, error) {
 	if m.Nodes[node] == nil {
 		return nil, fmt.Errorf("no node %s", node)
 	}
 	next := m.Clone()
 	next.Epoch++
-	next.found(node)
+	next.createShard(node)
 	return next, nil
 }
 
-// Spare reports whether a cluster can do without a group: it has no slots and gets none, and the node that is to lead it keeps another one.
+// Spare reports whether a shard can be deleted in cluster mode: it neither owns nor is receiving
+// slots, and its preferred primary keeps another shard.
 func (m *Map) Spare(group uint32) bool {
 	if m.Placement == Unplaced || !m.Idle(group) {
 		return false
 	}
 	node, busy := m.Groups[group].Preferred, busyGroups(m)
-	stays := m.Placement == Sparse || m.gathersAt(false, nil) == node // the groups with slots that the node leads
+	// The node keeps its shards with slots.
+	stays := m.Placement == Sparse || m.denseLeader(false, nil) == node
 	for id, g := range m.Groups {
 		if id != group && g.Preferred == node && (busy[id] && stays || !busy[id] && id < group) {
 			return true

@@ -6,11 +6,12 @@ import (
 	"slices"
 )
 
-// Follow has a node be the replica of another one, or a master again.
+// Follow is a change that makes a node a replica of another node (CLUSTER REPLICATE), or a master
+// again.
 type Follow struct {
 	Node string `json:"node"`
-	Of   string `json:"of"` // "": of nobody
-	// Lead has the node take the other's place, whose replica that one becomes: CLUSTER FAILOVER.
+	Of   string `json:"of"` // the master, or "" for none
+	// Lead swaps the roles of the node and its master (CLUSTER FAILOVER).
 	Lead bool `json:"lead,omitempty"`
 }
 
@@ -52,7 +53,8 @@ func (m *Map) follow(f *Follow) (*Map, error) {
 	return next, nil
 }
 
-// promote gives a replica the groups of its master, whose replica that one becomes.
+// promote makes a replica node the preferred primary of its master's shards. The former master and
+// its other replicas become replicas of n.
 func (m *Map) promote(n *Node) (*Map, error) {
 	if n.Of == "" {
 		return nil, nil
@@ -77,7 +79,8 @@ func (m *Map) promote(n *Node) (*Map, error) {
 	return next, nil
 }
 
-// drop deletes a group without slots of a map that isn't published yet. Its number isn't used again.
+// drop deletes a shard and fails the migrations to it. Its ID is never reused. m must be
+// unpublished.
 func (m *Map) drop(group uint32) {
 	for id := range m.Groups {
 		m.Last = max(m.Last, id)
@@ -90,21 +93,24 @@ func (m *Map) drop(group uint32) {
 	}
 }
 
-// Leave has a node give up its replicas, which others get first.
+// Leave is a change that drains a node: its replicas are copied to other nodes and then removed.
 type Leave struct {
-	Node      string `json:"node"`
-	Stay      bool   `json:"stay,omitempty"`      // it gets replicas again after all
-	Keep      bool   `json:"keep,omitempty"`      // it stays in the cluster without replicas; else it is removed once it has none
-	By        string `json:"by,omitempty"`        // the node that gets its replicas and groups; "": any
-	OneServer bool   `json:"oneServer,omitempty"` // plain mode: an odd number of nodes votes, and those who vote here have the data
+	Node string `json:"node"`
+	Stay bool   `json:"stay,omitempty"` // cancels the drain
+	Keep bool   `json:"keep,omitempty"` // keeps the drained node in the cluster
+	By   string `json:"by,omitempty"`   // the node that takes over, or "" for any
+	// OneServer is set in plain mode, where an odd number of nodes vote, and the control group's
+	// voters also hold the data.
+	OneServer bool `json:"oneServer,omitempty"`
 }
 
-// leave has a node give up its replicas. Groups that it was to lead go to others; those without slots are deleted.
+// leave starts or cancels a drain. The shards of which the node is the preferred primary get
+// another one, or are deleted if they have no slots.
 func (m *Map) leave(l *Leave) (*Map, error) {
 	n := m.Nodes[l.Node]
 	switch {
 	case n == nil && slices.Contains(m.Gone, l.Node):
-		return nil, nil // redis-cli asks all nodes, some of which don't know yet that it has left
+		return nil, nil // redis-cli repeats the request on nodes that may have an outdated map.
 	case n == nil:
 		return nil, fmt.Errorf("no node %s", l.Node)
 	case l.Stay && !n.Leaving, !l.Stay && n.Leaving && n.Stays == l.Keep && n.Successor == l.By:
@@ -121,7 +127,7 @@ func (m *Map) leave(l *Leave) (*Map, error) {
 	if err := m.mayLeave(n, l); err != nil {
 		return nil, err
 	}
-	heir := l.By
+	successor := l.By
 	for _, id := range m.GroupIDs() {
 		g := next.Groups[id]
 		switch {
@@ -132,14 +138,14 @@ func (m *Map) leave(l *Leave) (*Map, error) {
 			g.Preferred = l.By
 		default:
 			g.Preferred = next.successor(g)
-			heir = g.Preferred
+			successor = g.Preferred
 		}
 	}
 	for id, other := range next.Nodes {
-		if id == heir {
+		if id == successor {
 			other.Of = ""
 		} else if other.Of == n.ID {
-			other.Of = heir
+			other.Of = successor
 		}
 	}
 	if l.By != "" && n.Of != "" && n.Of != l.By && next.HomeOf(l.By) == nil {
@@ -148,7 +154,7 @@ func (m *Map) leave(l *Leave) (*Map, error) {
 	return next, nil
 }
 
-// mayLeave returns why a node can't give up its replicas.
+// mayLeave returns an error if a node cannot be drained safely.
 func (m *Map) mayLeave(n *Node, l *Leave) error {
 	by := l.By
 	others, up := 0, 0
@@ -160,20 +166,20 @@ func (m *Map) mayLeave(n *Node, l *Leave) error {
 			up++
 		}
 	}
-	heir := m.Nodes[by]
+	successor := m.Nodes[by]
 	switch need := min(Replicas, others)/2 + 1; {
 	case others == 0:
 		return fmt.Errorf("node %s is the last one", n.ID)
 	case up < need:
 		return fmt.Errorf("without node %s only %d reachable nodes would remain, but its shards need %d", n.ID, up, need)
 	case by == "":
-	case heir == nil:
+	case successor == nil:
 		return fmt.Errorf("no node %s", by)
 	case by == n.ID:
 		return errors.New("a node cannot replace itself")
-	case heir.Failed:
+	case successor.Failed:
 		return fmt.Errorf("node %s is down", by)
-	case heir.Leaving || heir.Witness:
+	case successor.Leaving || successor.Witness:
 		return fmt.Errorf("node %s does not accept replicas", by)
 	}
 	for _, id := range m.GroupIDs() {
@@ -199,8 +205,9 @@ func (m *Map) mayLeave(n *Node, l *Leave) error {
 	return nil
 }
 
-// successor returns who is to lead a group in the place of the preferred node: one of its replicas, or else the node with a replica of
-// the group that has fewest groups.
+// successor chooses a new preferred primary for a shard, or returns "". It favors a replica node of
+// the current one, and otherwise the member that is the preferred primary of the fewest shards.
+// Non-members, replicas of other masters and failed nodes come last, in that order.
 func (m *Map) successor(g *Group) string {
 	groups := map[string]int{}
 	for _, other := range m.Groups {
@@ -231,7 +238,7 @@ func (m *Map) successor(g *Group) string {
 	return best
 }
 
-// Holds returns the number of a group of which a node is to have a replica, 0 if there is none.
+// Holds returns the ID of a shard that has node as a member, or 0 if there is none.
 func (m *Map) Holds(node string) uint32 {
 	for _, id := range m.GroupIDs() {
 		if slices.Contains(m.Groups[id].Members, node) {
@@ -241,10 +248,10 @@ func (m *Map) Holds(node string) uint32 {
 	return 0
 }
 
-// rememberedGone is how many removed nodes the map names.
+// rememberedGone limits the length of Map.Gone.
 const rememberedGone = 256
 
-// remove deletes a node that has no replica any more, or notes that of one that stays.
+// remove completes a drain. It deletes the node, or marks it as drained if it stays in the cluster.
 func (m *Map) remove(id string) (*Map, error) {
 	n := m.Nodes[id]
 	switch {

@@ -6,18 +6,22 @@ import (
 	"strings"
 )
 
-// A node can come back to a group that it has left. What its first replica has promised went with that one's files, so the next
-// one is another member to the group: its next life. The map counts them, as it remembers each replica that was given up
-// (Group.Former). Raft knows a member by the node's ID, followed from the second life on by a dot and the number of the life; and
-// messages between nodes name the life beside the group (GroupNumber). So what is meant for an old life never reaches a new one.
+// A node can rejoin a group that it has left. The votes and acknowledged entries of its earlier
+// replica were deleted with that replica's files, so Raft must treat the new replica as a different
+// member. Each replica is thus a new incarnation ("life") of the node in that group, which the map
+// counts in Group.Removed.
+//
+// A member's Raft ID is its node ID, followed from the second incarnation on by a dot and the
+// incarnation number. Peer messages also carry the incarnation (GroupNumber), so a message for an
+// old one never reaches a new one.
 
-// maxLife is the most lives that a node has in a group: see GroupNumber.
-const maxLife = 1 << 8
+// maxIncarnation is the highest incarnation that fits into a GroupNumber.
+const maxIncarnation = 1 << 8
 
-// groupBits are those of a GroupNumber that say the group.
+// groupBits is the number of low bits of a GroupNumber that hold the group ID.
 const groupBits = 24
 
-// Life returns which of its replicas of the group a node has, or would have next, from 1.
+// Life returns the incarnation of a node's current or next replica of the group, starting at 1.
 func (g *Group) Life(node string) int {
 	life := 1
 	for _, id := range g.Removed {
@@ -28,13 +32,13 @@ func (g *Group) Life(node string) int {
 	return life
 }
 
-// Had reports whether a life of a node in the group is over.
+// Had reports whether the given incarnation of a node has been removed from the group.
 func (g *Group) Had(node string, life int) bool { return g.Life(node) > life }
 
-// mayReturn reports whether a node can have a replica of the group once more.
-func (g *Group) mayReturn(node string) bool { return g.Life(node) <= maxLife }
+// mayReturn reports whether a node has an incarnation number left to rejoin the group.
+func (g *Group) mayReturn(node string) bool { return g.Life(node) <= maxIncarnation }
 
-// Servers returns the IDs by which the group knows the members that the map gives it.
+// Servers returns the Raft IDs of g.Members.
 func (g *Group) Servers() []string {
 	ids := make([]string, len(g.Members))
 	for i, node := range g.Members {
@@ -43,7 +47,7 @@ func (g *Group) Servers() []string {
 	return ids
 }
 
-// ServerID returns the ID by which a group knows a life of a node.
+// ServerID returns the Raft ID of an incarnation of a node.
 func ServerID(node string, life int) string {
 	if life <= 1 {
 		return node
@@ -51,13 +55,13 @@ func ServerID(node string, life int) string {
 	return node + "." + strconv.Itoa(life)
 }
 
-// NodeOf returns the node of a member of a group, given its ServerID.
+// NodeOf returns the node ID in a ServerID.
 func NodeOf(server string) string {
 	node, _, _ := strings.Cut(server, ".")
 	return node
 }
 
-// LifeOf returns the life of a member of a group, given its ServerID.
+// LifeOf returns the incarnation in a ServerID.
 func LifeOf(server string) int {
 	_, number, later := strings.Cut(server, ".")
 	if life, err := strconv.Atoi(number); later && err == nil {
@@ -66,8 +70,8 @@ func LifeOf(server string) int {
 	return 1
 }
 
-// GroupNumber returns the number by which nodes name a life of a replica to each other. That of a first life is the group's own,
-// which is all that earlier releases know.
+// GroupNumber combines a group ID and an incarnation into the number that addresses a replica in
+// peer messages. For the first incarnation it equals the group ID, as earlier releases expect.
 func GroupNumber(group uint32, life int) uint32 { return group | uint32(life-1)<<groupBits }
 
 // GroupAndLife is the inverse of GroupNumber.
@@ -75,7 +79,8 @@ func GroupAndLife(number uint32) (group uint32, life int) {
 	return number & (1<<groupBits - 1), int(number>>groupBits) + 1
 }
 
-// forgetRemoved deletes what a map that isn't published yet knows of the lives of a node that nobody remembers.
+// forgetRemoved deletes the incarnation records of a node that is dropped from Map.Gone. m must be
+// unpublished.
 func (m *Map) forgetRemoved(node string) {
 	for _, g := range m.Groups {
 		g.Removed = slices.DeleteFunc(g.Removed, func(id string) bool { return id == node })

@@ -6,32 +6,32 @@ import (
 	"slices"
 )
 
-// Move is slots on their way to another group. It is kept in the map, so that it goes on whoever dies: each group's leader
-// moves what its own group has of them (node/internal/migration/moves.go).
+// Move is a slot migration. It is stored in the map, so that it continues after any node fails. The
+// primary of each source shard migrates its own slots (node/internal/migration/moves.go).
 type Move struct {
 	ID    string  `json:"id"`    // 40 hexadecimal digits
-	Node  string  `json:"node"`  // to whose group the slots go
-	To    uint32  `json:"to"`    // that group
-	Slots []Range `json:"slots"` // that are still to be moved
+	Node  string  `json:"node"`  // the target node
+	To    uint32  `json:"to"`    // the target shard
+	Slots []Range `json:"slots"` // the slots that remain to be moved
 
-	// As it was at the beginning.
+	// The slots and their sources when the migration began.
 	All  []Range  `json:"all"`
-	From []string `json:"from"` // nodes that led the groups of the slots
+	From []string `json:"from"` // the primaries of the source shards
 
 	Keys  int64 `json:"keys,omitempty"` // moved so far
 	Bytes int64 `json:"bytes,omitempty"`
 
-	Rate   int64 `json:"rate,omitempty"` // bytes a second at the most, for each group that gives some; 0: as many as it can
+	Rate   int64 `json:"rate,omitempty"` // limit in bytes per second for each source shard, or 0
 	Paused bool  `json:"paused,omitempty"`
 
-	Began int64  `json:"began"`           // Unix ms, by the clock of who asked for it
-	Until int64  `json:"until,omitempty"` // the same of who ended it
-	Ended int64  `json:"ended,omitempty"` // version of the map in which it did; 0: it is under way
+	Began int64  `json:"began"`           // Unix ms, by the clock of the node that started it
+	Until int64  `json:"until,omitempty"` // Unix ms, by the clock of the node that ended it
+	Ended int64  `json:"ended,omitempty"` // the map version in which it ended; 0 while it runs
 	State string `json:"state,omitempty"` // at its end: completed, cancelled or failed
 	Error string `json:"error,omitempty"`
 }
 
-// EndMove ends a move before all slots are there. Those that are stay.
+// EndMove is a change that ends a migration early. Slots that have moved stay at the target.
 type EndMove struct {
 	ID    string `json:"id"`
 	State string `json:"state"`
@@ -39,10 +39,10 @@ type EndMove struct {
 	At    int64  `json:"at"` // Unix ms
 }
 
-// endedMoves is how many moves that have ended the map has.
+// endedMoves is how many finished migrations the map retains.
 const endedMoves = 16
 
-// MoveOf returns a move by its ID, nil if the map doesn't know it any more.
+// MoveOf returns the migration with the given ID, or nil if the map does not have it.
 func (m *Map) MoveOf(id string) *Move {
 	if i := slices.IndexFunc(m.Moves, func(mv *Move) bool { return mv.ID == id }); i >= 0 {
 		return m.Moves[i]
@@ -50,7 +50,7 @@ func (m *Map) MoveOf(id string) *Move {
 	return nil
 }
 
-// Moving returns the move under way of a slot, or nil.
+// Moving returns the running migration that has yet to move a slot, or nil.
 func (m *Map) Moving(slot int) *Move {
 	for _, mv := range m.Moves {
 		if mv.Ended == 0 && slices.ContainsFunc(mv.Slots, func(r Range) bool { return r.First <= slot && slot <= r.Last }) {
@@ -60,7 +60,7 @@ func (m *Map) Moving(slot int) *Move {
 	return nil
 }
 
-// move begins a move, or changes how one goes on.
+// move starts a migration, or updates Rate and Paused of a running one.
 func (m *Map) move(want *Move) (*Map, error) {
 	next := m.Clone()
 	if mv := next.MoveOf(want.ID); mv != nil {
@@ -84,7 +84,7 @@ func (m *Map) move(want *Move) (*Map, error) {
 	if err := m.check(want.Slots, func(group uint32) bool { return group != 0 }, "is unassigned"); err != nil {
 		return nil, err
 	}
-	group := next.home(want.Node).ID
+	group := next.ensureShard(want.Node).ID
 	for _, r := range want.Slots {
 		for s := r.First; s <= r.Last; s++ {
 			if other := m.Moving(s); other != nil {
@@ -125,7 +125,8 @@ func (m *Map) endMove(e *EndMove) (*Map, error) {
 	return next, nil
 }
 
-// end ends a move of a map that isn't published yet.
+// end marks a migration as finished, and deletes the oldest finished ones beyond endedMoves. m must
+// be unpublished.
 func (m *Map) end(mv *Move, state, why string) {
 	mv.Ended, mv.State, mv.Error = int64(m.Version), state, why
 	ended := 0

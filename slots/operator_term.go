@@ -7,11 +7,13 @@ import (
 	"strings"
 )
 
-// Who operates a server by programs, of which one leads, needs to be sure that one that has slept doesn't change anything after its
-// successor. So each leader has a term, higher than the one before. A change that a program causes carries its term, and is refused
-// when the map has seen a higher one. Raft's own terms can't do that: they are about nodes, which don't know who sends a command.
+// An operator term is a fencing token for programs that manage a server and elect a leader among
+// themselves. It keeps a paused former leader from making changes after its successor has taken
+// over. Each leader has a higher term than the previous one, and attaches it to its changes. The
+// map refuses a change if it has seen a higher term. Raft's terms cannot serve this purpose,
+// because they identify the leaders of nodes, not the senders of commands.
 
-// StaleTermError refuses a change by an operator whose term is over.
+// StaleTermError is returned for a change with an outdated operator term.
 type StaleTermError struct{ Term, Newest uint64 }
 
 // staleTerm is the code of the reply that a client gets.
@@ -22,7 +24,8 @@ func (e *StaleTermError) Error() string {
 	return fmt.Sprintf(staleTerm+"nothing was changed: this connection has operator term %d, and term %d has begun", e.Term, e.Newest)
 }
 
-// StaleTerm returns the refusal of a stale term that err is about, in the words for a client, or nil. Another node may have said it.
+// StaleTerm extracts the STALETERM reply for a client from err, or returns nil. It matches the
+// text, because the error may come from another node.
 func StaleTerm(err error) error {
 	if err == nil {
 		return nil
@@ -35,7 +38,7 @@ func StaleTerm(err error) error {
 	return errors.New(text)
 }
 
-// checkTerm refuses a change with a term that is over. 0 is none, as where no program operates the server.
+// checkTerm refuses an outdated operator term. A change without a term (0) is always accepted.
 func (m *Map) checkTerm(term uint64) error {
 	if term > 0 && term < m.OperatorTerm {
 		return &StaleTermError{term, m.OperatorTerm}
@@ -43,7 +46,8 @@ func (m *Map) checkTerm(term uint64) error {
 	return nil
 }
 
-// noteTerm returns next, the map after a change to m that may be nil, with the change's term.
+// noteTerm records a newer operator term in next, the result of a change to m, and returns it. next
+// is nil if the change had no other effect.
 func (m *Map) noteTerm(next *Map, term uint64) *Map {
 	if term <= m.OperatorTerm {
 		return next
@@ -57,7 +61,7 @@ func (m *Map) noteTerm(next *Map, term uint64) *Map {
 
 type termKey struct{}
 
-// WithTerm returns a context in which changes of the map are made by an operator of that term, or with 0 by none.
+// WithTerm returns a context whose map changes carry the given operator term, or none if it is 0.
 func WithTerm(ctx context.Context, term uint64) context.Context {
 	if term == TermOf(ctx) {
 		return ctx
@@ -65,7 +69,7 @@ func WithTerm(ctx context.Context, term uint64) context.Context {
 	return context.WithValue(ctx, termKey{}, term)
 }
 
-// TermOf returns the operator's term of a context, 0 if it has none.
+// TermOf returns the operator term of a context, or 0.
 func TermOf(ctx context.Context) uint64 {
 	term, _ := ctx.Value(termKey{}).(uint64)
 	return term

@@ -6,19 +6,24 @@ import (
 	"slices"
 )
 
-// Where replicas belong. A group has its voters on the node that is to lead it, in as many zones as there are, on nodes that
-// were made replicas of its leader, and on others. Zones count before what a node was made, as a zone may fail as a
-// whole. Whoever has a replica keeps it unless somebody has a better claim, since a replica that moves costs a copy of the
-// data. For the same reason a group changes one replica at a time, and load is evened out only where nodes differ by two.
+// This file decides which nodes host each shard's replicas. In order of priority, it chooses the
+// preferred primary, nodes in zones that the shard does not use yet, replica nodes of that primary
+// (CLUSTER REPLICATE), current members, and the least loaded nodes. Zones outrank configured roles
+// because a whole zone can fail.
+//
+// Moving a replica copies its data. A shard therefore replaces one replica at a time, and load is
+// rebalanced only between nodes whose counts differ by at least two.
 
-// placer finds the next change for a map. lost are nodes that have been away for so long that others are to take their places.
+// placer computes the next placement change. lost holds the nodes that have been down for so long
+// that their replicas should be replaced.
 type placer struct {
 	*Map
 	lost map[string]bool
 }
 
-// claim is how much a node belongs to a group apart from zones.
-func (m placer) claim(g *Group, n *Node) int {
+// affinity returns 1 if a node is a replica of the shard's preferred primary or the designated
+// successor of a leaving member, and 0 otherwise.
+func (m placer) affinity(g *Group, n *Node) int {
 	if n.Of != "" && n.Of == g.Preferred {
 		return 1
 	}
@@ -41,12 +46,13 @@ func (m *Map) load() map[string]int {
 	return load
 }
 
-// mayHave reports whether a node can have a replica of a group. One that is away keeps the replica that it has.
+// mayHave reports whether a node may host a replica of a shard. A node that is down may keep its
+// replica, but gets no new one.
 func (m placer) mayHave(g *Group, n *Node) bool {
 	return !n.Witness && !n.Leaving && (slices.Contains(g.Members, n.ID) || !n.Failed && !m.lost[n.ID] && g.mayReturn(n.ID))
 }
 
-// wanted returns the nodes that are to have the replicas of a group, so many or as many as there are.
+// wanted returns the best nodes for a shard's replicas, or all eligible ones if there are too few.
 func (m placer) wanted(g *Group, replicas int) []string {
 	load := m.load()
 	var left []*Node
@@ -60,10 +66,11 @@ func (m placer) wanted(g *Group, replicas int) []string {
 	for len(wanted) < replicas && len(left) > 0 {
 		best := slices.MinFunc(left, func(a, b *Node) int {
 			return cmp.Or(
-				compareBool(m.lost[a.ID], m.lost[b.ID]), // nobody else is there: its vote still counts
+				// A lost member stays only if no node can replace it.
+				compareBool(m.lost[a.ID], m.lost[b.ID]),
 				compareBool(a.ID != g.Preferred, b.ID != g.Preferred),
 				compareBool(zones[a.Zone], zones[b.Zone]),
-				cmp.Compare(m.claim(g, b), m.claim(g, a)),
+				cmp.Compare(m.affinity(g, b), m.affinity(g, a)),
 				compareBool(!slices.Contains(g.Members, a.ID), !slices.Contains(g.Members, b.ID)),
 				cmp.Compare(load[a.ID], load[b.ID]),
 				cmp.Compare(a.ID, b.ID))
@@ -77,35 +84,36 @@ func (m placer) wanted(g *Group, replicas int) []string {
 	return wanted
 }
 
-// Progress is how far a group has got with the members that the map gives it.
+// Progress describes how far a shard has got in adopting the membership that the map assigns to it.
 type Progress struct {
 	Known   bool     // its leader has reported
-	Settled bool     // there is nothing that it could do at the moment
-	Removed []string // nodes whose earlier replica is still a member: they can't have another one before it is gone
+	Settled bool     // it can make no further membership change at present
+	Removed []string // nodes that cannot rejoin yet, because their old replica is still a member
 }
 
-// Place returns the next change that brings replicas and leaders to where they belong, nil if all are there. Only settled groups
-// change, and replicas move only with even to nodes that have fewer. It is a pure function.
-func (m *Map) Place(lost map[string]bool, standing func(group uint32) Progress, even bool) *Members {
-	return placer{m, lost}.place(Replicas, standing, even)
+// Place returns the next change toward the desired placement of replicas and primaries, or nil.
+// Only settled shards change. Replicas are moved for load balancing only if even is set. Place is a
+// pure function.
+func (m *Map) Place(lost map[string]bool, progress func(group uint32) Progress, even bool) *Members {
+	return placer{m, lost}.place(Replicas, progress, even)
 }
 
-func (m placer) place(replicas int, standing func(group uint32) Progress, even bool) *Members {
-	homes, all := 0, true // homes are nodes that could have replicas now or before long
-	plain := true         // no node is a better place than another
+func (m placer) place(replicas int, progress func(group uint32) Progress, even bool) *Members {
+	eligible, all := 0, true // eligible counts the nodes that can host replicas now or soon.
+	uniform := true          // No zones, replica roles or drains affect the choice.
 	for id, n := range m.Nodes {
-		plain = plain && n.Zone == "" && n.Of == "" && !n.Leaving
+		uniform = uniform && n.Zone == "" && n.Of == "" && !n.Leaving
 		if !n.Leaving && !n.Witness && !m.lost[id] {
-			homes++
+			eligible++
 		}
 	}
 	for _, id := range m.movable() {
 		g := m.Groups[id]
-		st := standing(id)
+		st := progress(id)
 		if all = all && st.Settled && len(st.Removed) == 0; !st.Settled {
 			continue
 		}
-		if plain && len(st.Removed) == 0 && m.isPlaced(g, replicas) {
+		if uniform && len(st.Removed) == 0 && m.isPlaced(g, replicas) {
 			continue
 		}
 		away := map[string]bool{}
@@ -114,8 +122,8 @@ func (m placer) place(replicas int, standing func(group uint32) Progress, even b
 			away[node] = true
 		}
 		want := placer{m.Map, away}.wanted(g, replicas)
-		if len(want) < min(homes, replicas, len(g.Members)) {
-			continue // until those come back that could take the places
+		if len(want) < min(eligible, replicas, len(g.Members)) {
+			continue // Wait for eligible nodes to return, instead of shrinking the shard.
 		}
 		if next := step(g.Members, want); next != nil {
 			return &Members{Group: id, Nodes: next, Preferred: m.successorOfLost(g, next)}
@@ -124,24 +132,25 @@ func (m placer) place(replicas int, standing func(group uint32) Progress, even b
 	if !all {
 		return nil
 	}
-	arrange := m.evenLeaders
+	arrange := m.balanceLeaders
 	if m.Placement == Dense {
 		arrange = m.gatherLeaders
 	}
 	if ch := arrange(even); ch != nil || !even {
 		return ch
 	}
-	return m.evenReplicas()
+	return m.balanceReplicas()
 }
 
-// isPlaced reports whether a group has the members that wanted would return, where no node is a better place than another. It spares a look at all nodes
-// for each group.
+// isPlaced reports whether a shard already has the members that wanted would return, provided that
+// there are no zones, replica roles or drains. It avoids scanning all nodes for each shard.
 func (m placer) isPlaced(g *Group, replicas int) bool {
 	return len(g.Members) == replicas && slices.Contains(g.Members, g.Preferred) &&
 		!slices.ContainsFunc(g.Members, func(id string) bool { return m.Nodes[id] == nil || m.lost[id] || m.Nodes[id].Witness })
 }
 
-// step returns the members of a group that has come one step nearer to those that it should have, nil if they are the same.
+// step returns the next membership on the way from have to want, or nil if they are equal. It
+// replaces at most one member, but may add or remove several to reach the wanted size.
 func step(have, want []string) []string {
 	next := slices.Clone(have)
 	wanted := func(id string) bool { return slices.Contains(want, id) }
@@ -149,7 +158,7 @@ func step(have, want []string) []string {
 		if slices.Contains(have, id) {
 			continue
 		}
-		if len(next) < len(want) { // it lacks one
+		if len(next) < len(want) { // The shard has too few members.
 			next = append(next, id)
 			continue
 		}
@@ -165,7 +174,8 @@ func step(have, want []string) []string {
 	return next
 }
 
-// successorOfLost returns who is to lead a group instead of the preferred node if that has lost its replica for good, "" if it hasn't.
+// successorOfLost returns a new preferred primary if the current one is lost and not among members.
+// Otherwise, it returns "".
 func (m placer) successorOfLost(g *Group, members []string) string {
 	if !m.lost[g.Preferred] || slices.Contains(members, g.Preferred) {
 		return ""
@@ -175,11 +185,13 @@ func (m placer) successorOfLost(g *Group, members []string) string {
 	return after.successor(after.Groups[g.ID])
 }
 
-// evenLeaders gives a group from a node that is to lead at least two more than another one to that one, with move also if that has no replica
-// of it yet. A group with slots only goes where they make up for a difference: operators give nodes as many slots as others, in groups of any
-// size, and would find them elsewhere a moment later.
-func (m placer) evenLeaders(move bool) *Members {
-	leads, busy, has := map[string]int{}, slotsToCome(m.Map), map[string]int{}
+// balanceLeaders returns a change that moves a shard's preferred primary to a node with at least
+// two shards fewer, or nil. Unless move is set, that node must already have a replica of the shard.
+//
+// A shard with slots moves only if that also narrows the difference in slots between the two nodes.
+// Operators balance nodes by slots, in shards of any size, and placement must not undo their work.
+func (m placer) balanceLeaders(move bool) *Members {
+	leads, busy, has := map[string]int{}, plannedSlotCounts(m.Map), map[string]int{}
 	for id, n := range m.Nodes {
 		if n.mayLead() && !m.lost[id] {
 			leads[id] = 0
@@ -195,7 +207,7 @@ func (m placer) evenLeaders(move bool) *Members {
 		return nil
 	}
 	nodes := m.NodeIDs()
-	for _, member := range []bool{true, false} { // who has no replica of the group needs a copy of it first
+	for _, member := range []bool{true, false} { // Members come first, as they need no copy of the data.
 		var best *Members
 		most := 1
 		for _, id := range m.movable() {
@@ -220,14 +232,15 @@ func (m placer) evenLeaders(move bool) *Members {
 	return nil
 }
 
-// spread returns how much more the node with the most has than that with the least.
+// spread returns the difference between the highest and the lowest count.
 func spread(counts map[string]int) int {
 	all := slices.Collect(maps.Values(counts))
 	return slices.Max(all) - slices.Min(all)
 }
 
-// evenReplicas gives a replica from a node that has at least two more than another one to that one.
-func (m placer) evenReplicas() *Members {
+// balanceReplicas returns a change that moves a replica to a node with at least two replicas fewer,
+// or nil. It never reduces the number of a shard's zones.
+func (m placer) balanceReplicas() *Members {
 	load, nodes := m.load(), m.NodeIDs()
 	least := len(m.Groups)
 	for _, id := range nodes {
@@ -238,7 +251,7 @@ func (m placer) evenReplicas() *Members {
 	for _, id := range m.movable() {
 		g := m.Groups[id]
 		for i, from := range g.Members {
-			if old := m.Nodes[from]; from == g.Preferred || old == nil || old.Failed || m.claim(g, old) > 0 || load[from]-least <= most {
+			if old := m.Nodes[from]; from == g.Preferred || old == nil || old.Failed || m.affinity(g, old) > 0 || load[from]-least <= most {
 				continue
 			}
 			for _, to := range nodes {
@@ -257,7 +270,7 @@ func (m placer) evenReplicas() *Members {
 	return best
 }
 
-// zones returns in how many zones nodes are.
+// zones counts the distinct zones of nodes.
 func (m *Map) zones(nodes []string) int {
 	zones := map[string]bool{}
 	for _, id := range nodes {
@@ -279,8 +292,8 @@ func compareBool(a, b bool) int {
 	return 1
 }
 
-// LeaderWanted returns the node that is to lead a group as things are: the preferred one, or while that has failed one of its
-// replicas. nil: whoever does.
+// LeaderWanted returns the node that should lead a shard now: the preferred primary or, if that is
+// unavailable, one of its replica nodes. It returns nil if any leader will do.
 func (m *Map) LeaderWanted(g *Group) *Node {
 	up := func(n *Node) bool {
 		return n != nil && !n.Failed && !n.Leaving && slices.Contains(g.Members, n.ID)
@@ -296,8 +309,8 @@ func (m *Map) LeaderWanted(g *Group) *Node {
 	return nil
 }
 
-// MasterOf returns the master that a node replicates, nil for one that is a master itself. A replica that leads in the place of
-// its master is one.
+// MasterOf returns the master that a node replicates, or nil if the node is a master. A replica
+// node that currently leads a shard with slots counts as a master.
 func (m *Map) MasterOf(n *Node) *Node {
 	if n.Of == "" {
 		return nil

@@ -6,45 +6,50 @@ import (
 	"slices"
 )
 
-// A group whose majority is gone for good can go on from one replica that is left, while the other groups serve. Nobody can change its
-// members by Raft any more, so the control group, which has its majority, founds it a second time: with one member, which takes over
-// what that replica has. Other replicas come by the usual placement.
+// A shard that has permanently lost its majority can be recovered from one surviving replica, while
+// the other shards stay available. Raft can no longer change its membership, so the control group,
+// which still has a majority, recreates the shard with a single member that takes over the
+// survivor's data. Normal placement then adds replicas.
 //
-// The dead may come back, and two of three replicas could elect a leader among them who knows nothing of it. So
+// The lost replicas may return and elect a leader among themselves. Two rules fence them off:
 //
-//   - all replicas that the group has had are over, that of the survivor included: what they say to each other reaches no
-//     replica of the group as it is now (life.go), and they are deleted;
-//   - terms begin anew, higher than any that the old replicas could reach: the upper half of a term counts how often the group
-//     was founded (Founding). A leader of an earlier founding never gets into the map, and doesn't serve once it has the map.
+//   - All earlier incarnations are removed, including the survivor's. Their messages cannot reach
+//     the new replicas (life.go), and they are deleted.
+//   - Terms restart above any that the old replicas can reach: the upper 32 bits of a term count
+//     the shard's recoveries (Founding). A leader of an earlier generation is never recorded in the
+//     map, and stops serving once it sees the new map.
 //
-// A group of a new number, to which the slots move, was turned down: the survivor would have to copy all its data, and
-// moves of slots and the nodes' configuration go by the number.
+// Migrating the slots to a shard with a new ID would instead copy all data. Migrations and the
+// nodes' configuration also refer to the existing ID.
 
-// Regroup has a group without a majority go on from one replica, or drops one of which nothing is left.
+// Regroup is a change that recovers a shard without a majority from one replica, or deletes a shard
+// that has no replica left.
 type Regroup struct {
 	Group uint32 `json:"group"`
-	// Map is the version of the map by which the group has no majority. After any other change it has to be looked at again.
+	// Map is the map version in which the shard was found to lack a majority. If the map has
+	// changed since, the result is ErrChanged, and the caller must check again.
 	Map  uint64 `json:"map"`
-	Node string `json:"node,omitempty"` // that has the replica; "": there is none, and others serve the slots, without keys
-	Life int    `json:"life,omitempty"` // of that replica
+	Node string `json:"node,omitempty"` // the survivor; if "", the slots are reassigned without keys
+	Life int    `json:"life,omitempty"` // the incarnation of the surviving replica
 }
 
-// foundingBits are those of a term that count terms; the others count how often the group was founded.
+// foundingBits is the number of low bits of a term that count elections. The rest count recoveries.
 const foundingBits = 32
 
-// Founding returns which founding of its group a term belongs to, from 0.
+// Founding returns the generation of a term: how many recoveries of its shard preceded it.
 func Founding(term uint64) uint64 { return term >> foundingBits }
 
-// Superseded reports whether a leader of a term belongs to a group as it was before it was founded again, or was dropped.
+// Superseded reports whether a shard has been recovered or deleted since the given term.
 func (m *Map) Superseded(group uint32, term uint64) bool {
 	g := m.Groups[group]
 	if g == nil {
-		return group != 0 && group <= m.Last // the control group has no other founding
+		return group != 0 && group <= m.Last // The control group (0) is never recovered this way.
 	}
 	return Founding(term) < Founding(g.Term)
 }
 
-// GoesOnAs returns the life as which a node is to take over what its earlier replica of the group has; false: it isn't.
+// GoesOnAs reports whether node is the survivor from which the shard was recovered, and returns the
+// incarnation that takes over the data of its earlier replica.
 func (g *Group) GoesOnAs(node string) (life int, ok bool) {
 	life = g.Life(node)
 	return life, life > 1 && slices.Contains(g.Members, node) && slices.Contains(g.Initial, ServerID(node, life))
@@ -62,11 +67,11 @@ func (m *Map) regroup(r *Regroup) (*Map, error) {
 	case n == nil:
 		return nil, fmt.Errorf("no node %s", r.Node)
 	}
-	left := g.Life(n.ID) // of the replica that is there
+	left := g.Life(n.ID) // the incarnation of the surviving replica
 	if !slices.Contains(g.Members, n.ID) {
-		left-- // it was about to be given up
+		left-- // The map has already removed it, but its files still exist.
 	}
-	if r.Life != left || left < 1 || left == maxLife {
+	if r.Life != left || left < 1 || left == maxIncarnation {
 		return nil, fmt.Errorf("node %s doesn't have its replica number %d of group %d, or may have no other", n.ID, r.Life, g.ID)
 	}
 	next := m.Clone()
@@ -76,17 +81,17 @@ func (m *Map) regroup(r *Regroup) (*Map, error) {
 	ng.Members, ng.Initial = []string{n.ID}, []string{ServerID(n.ID, left+1)}
 	ng.Leader, ng.Term = "", (Founding(g.Term)+1)<<foundingBits
 	if old := next.Nodes[g.Preferred]; old == nil || old.Failed {
-		next.succeed(ng)
+		next.replacePreferred(ng)
 	}
 	return next, nil
 }
 
-// ErrChanged says that the map has changed since somebody has looked at it.
+// ErrChanged means that a change was based on an outdated version of the map.
 var ErrChanged = errors.New("TRYAGAIN the cluster has changed meanwhile")
 
-// succeed gives a group whose preferred node is gone another one, which takes that one's place among masters and replicas. m isn't
-// published yet.
-func (m *Map) succeed(g *Group) {
+// replacePreferred gives a shard a new preferred primary, which becomes a master node. If it was a
+// replica of the old one, they swap roles. m must be unpublished.
+func (m *Map) replacePreferred(g *Group) {
 	by := m.Nodes[m.successor(g)]
 	if by == nil {
 		return
@@ -97,8 +102,8 @@ func (m *Map) succeed(g *Group) {
 	g.Preferred, by.Of = by.ID, ""
 }
 
-// dropLost deletes a group of which no replica is left. Its slots go to the node that was to lead it, or if that is gone to the
-// group of another one.
+// dropLost deletes a shard that has no replica left. Its slots go to another shard of its preferred
+// primary, or of a successor if that node is unavailable. That shard is created if necessary.
 func (m *Map) dropLost(g *Group) (*Map, error) {
 	next := m.Clone()
 	next.Epoch++
@@ -112,7 +117,7 @@ func (m *Map) dropLost(g *Group) (*Map, error) {
 	ranges := m.RangesOf(g.ID)
 	next.drop(g.ID)
 	if len(ranges) > 0 {
-		next.set(ranges, next.home(by).ID)
+		next.set(ranges, next.ensureShard(by).ID)
 	}
 	return next, nil
 }

@@ -9,37 +9,39 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// Settings are the directives that hold on all nodes, at a revision: those that CONFIG SET has ever named. The
-// rest each node has from its own configuration.
+// Settings is a revision of the cluster-wide directives, which are those that CONFIG SET has ever
+// changed. Each node takes all other directives from its own configuration.
 type Settings struct {
 	Revision uint64            `json:"revision"`
-	Values   map[string][]byte `json:"values"` // by name, as CONFIG GET prints them: bytes, which need not be text
+	Values   map[string][]byte `json:"values"` // by name, as CONFIG GET prints them; may be binary
 
-	// Secrets are values that aren't sent in the clear: each is sealed several times, for nodes that know
-	// different keys. The control group doesn't know them.
+	// Secrets holds encrypted values. Each is encrypted several times, for nodes with different
+	// keys. The control group never sees the plaintext.
 	Secrets map[string][][]byte `json:"secrets,omitempty"`
 
-	// Users, in a change, are the next revision of the users of ACL, which follow from requirepass.
+	// Users is set only in a change. It is the next revision of the ACL users, if requirepass
+	// alters them.
 	Users *Users `json:"users,omitempty"`
 
-	// Changes name the latest changes, the last one at the end; in a change, itself. Who lost the answer to a
-	// change finds out by it whether that was made.
+	// Changes lists the IDs of the latest changes, oldest first. In a change, it holds that
+	// change's own ID. A proposer that has lost the response can thus check whether its change was
+	// applied.
 	Changes []string `json:"changes,omitempty"`
 
-	// GroupMemory, in a change that takes back another, has maxmemory be the limit of each group again.
+	// GroupMemory is set in a rollback that makes maxmemory a per-shard limit again.
 	GroupMemory bool `json:"group-memory,omitempty"`
 }
 
 // maxMemory is the directive whose meaning depends on when it was set: see Map.GroupMemory.
 const maxMemory = "maxmemory"
 
-// rememberedChanges is how many names of changes are kept.
+// rememberedChanges limits the length of Settings.Changes.
 const rememberedChanges = 16
 
-// ErrSettingsChanged refuses a change of settings that rests on an older revision.
+// ErrSettingsChanged is returned for a change that is based on an outdated revision.
 var ErrSettingsChanged = errors.New("the settings were changed meanwhile")
 
-// settings enters the next revision: the values that it names are put beside or in the place of those before.
+// settings merges the next revision into the current settings.
 func (m *Map) settings(s *Settings) (*Map, error) {
 	all := &Settings{Values: map[string][]byte{}, Secrets: map[string][][]byte{}}
 	if m.Settings != nil {
@@ -70,5 +72,5 @@ func (m *Map) settings(s *Settings) (*Map, error) {
 	return next, nil
 }
 
-// Made reports whether a change of that name was made, as far as the names go back.
+// Made reports whether the change with the given ID is among the latest ones that were applied.
 func (s *Settings) Made(change string) bool { return s != nil && slices.Contains(s.Changes, change) }

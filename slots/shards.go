@@ -10,32 +10,36 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// How many groups a server has. In plain mode its clients see none of them, and in cluster mode they follow the slots, so that it doesn't
-// matter which slots are where: operators name a number, and each group gets as many slots as the others. Naming nodes works as well.
+// This file changes the number of shards. Clients do not depend on which shard owns a slot: plain
+// mode hides the shards, and cluster clients follow redirects. An operator therefore only needs to
+// give a count, and the slots are divided evenly. Slots can also be moved to a named node
+// (moves.go).
 
-// FirstGroup is the group that a server in plain mode begins with. It always stays: the node that leads it is the server's master.
+// FirstGroup is the initial shard of a server in plain mode. It is never deleted, and its primary
+// is reported as the primary of the whole server.
 const FirstGroup uint32 = 1
 
 // Sharded reports whether a server in plain mode has several groups.
 func (m *Map) Sharded() bool { return len(m.Groups) > 1 }
 
-// Shards has a server have so many groups with slots.
+// Shards is a change that divides the slots evenly among Count shards.
 type Shards struct {
 	Count int      `json:"count"`
-	IDs   []string `json:"ids"`            // of the moves by which slots get there: as many as there may be groups
+	IDs   []string `json:"ids"`            // for the resulting migrations; at least Count
 	Rate  int64    `json:"rate,omitempty"` // as in Move
 	Began int64    `json:"began"`          // likewise
-	// Cluster is set in cluster mode, where all groups are alike; from rules.PlacesLeaders on.
+	// Cluster is set in cluster mode, where FirstGroup is not special. It requires
+	// rules.PlacesLeaders.
 	Cluster bool `json:"cluster,omitempty"`
 }
 
-// shard makes the groups that are missing, and has slots move until each of so many groups has the same number of them.
+// shard creates any missing shards, and starts the migrations that divide the slots evenly.
 func (m *Map) shard(want *Shards) (*Map, error) {
 	if slices.ContainsFunc(m.Moves, func(mv *Move) bool { return mv.Ended == 0 }) {
 		return nil, errors.New("slots are being moved already")
 	}
 	if slices.ContainsFunc(want.IDs, func(id string) bool { return m.MoveOf(id) != nil }) {
-		return nil, errors.New("this number of shards has already been requested") // an answer was lost
+		return nil, errors.New("this number of shards has already been requested") // a retry
 	}
 	if m.Swaps() {
 		return nil, errSwaps
@@ -48,7 +52,7 @@ func (m *Map) shard(want *Shards) (*Map, error) {
 		next.Placement = Sparse
 	}
 	isFirst := func(g *Group) bool { return !want.Cluster && g.ID == FirstGroup }
-	var stay []*Group // the first, those with most slots, and new ones
+	var stay []*Group // FirstGroup, then the shards with the most slots, then new ones
 	for _, id := range next.GroupIDs() {
 		if g := next.Groups[id]; isFirst(g) || len(m.RangesOf(id)) > 0 {
 			stay = append(stay, g)
@@ -59,13 +63,13 @@ func (m *Map) shard(want *Shards) (*Map, error) {
 	})
 	stay = stay[:min(len(stay), want.Count)]
 	for len(stay) < want.Count {
-		node := next.leadsNext(stay, want.Cluster)
+		node := next.nextPrimary(stay, want.Cluster)
 		if node == "" {
 			return nil, errors.New("no node can be the primary of another shard")
 		}
 		g := withoutSlots(next, node, stay)
 		if g == nil || !want.Cluster {
-			g = next.found(node)
+			g = next.createShard(node)
 		}
 		stay = append(stay, g)
 	}
@@ -73,10 +77,11 @@ func (m *Map) shard(want *Shards) (*Map, error) {
 	return next, nil
 }
 
-// leadsNext returns the node that is to lead one more group, "" if there is none: that of all the others, or the one that leads fewest of them.
-func (m *Map) leadsNext(groups []*Group, cluster bool) string {
+// nextPrimary returns the preferred primary for an additional shard, or "" if no node is eligible.
+// That is denseLeader under Dense, and otherwise the node with the fewest of groups.
+func (m *Map) nextPrimary(groups []*Group, cluster bool) string {
 	if m.Placement == Dense {
-		if node := m.gathersAt(!cluster, nil); node != "" {
+		if node := m.denseLeader(!cluster, nil); node != "" {
 			return node
 		}
 	}
@@ -93,7 +98,8 @@ func (m *Map) leadsNext(groups []*Group, cluster bool) string {
 	return best
 }
 
-// withoutSlots returns a group without slots that a node is to lead, nil if it has none but those that are named.
+// withoutSlots returns an empty shard whose preferred primary is node, or nil. It skips the shards
+// in named.
 func withoutSlots(m *Map, node string, named []*Group) *Group {
 	for _, id := range m.GroupIDs() {
 		if g := m.Groups[id]; g.Preferred == node && !slices.Contains(named, g) && len(m.RangesOf(id)) == 0 {
@@ -103,7 +109,7 @@ func withoutSlots(m *Map, node string, named []*Group) *Group {
 	return nil
 }
 
-// spread begins the moves by which each of some groups gets the same number of slots, and others none. m isn't published yet.
+// spread starts the migrations that divide all slots evenly among groups. m must be unpublished.
 func (m *Map) spread(groups []*Group, want *Shards) {
 	quota := map[uint32]int{}
 	for i, g := range groups {
@@ -112,7 +118,7 @@ func (m *Map) spread(groups []*Group, want *Shards) {
 		}
 	}
 	have := map[uint32]int{}
-	var free [hashslot.Count]bool // slots that go to others: whoever has too many keeps its first ones
+	var free [hashslot.Count]bool // The slots to move. A shard above its quota keeps its lowest ones.
 	for slot, id := range m.Slots {
 		if have[id]++; have[id] > quota[id] {
 			free[slot] = true
@@ -144,7 +150,7 @@ func (m *Map) spread(groups []*Group, want *Shards) {
 	}
 }
 
-// DataNodes returns how many nodes have data and are to keep them, one left out.
+// DataNodes counts the nodes that are neither witnesses nor leaving, except for the node without.
 func (m *Map) DataNodes(without string) (count int) {
 	for id, n := range m.Nodes {
 		if id != without && !n.Witness && !n.Leaving {
@@ -154,26 +160,26 @@ func (m *Map) DataNodes(without string) (count int) {
 	return count
 }
 
-// PlaceShards is Place for a server in plain mode. The first group, which is on all nodes, stays as it is, and counts for the node that
-// leads it.
+// PlaceShards is like Place for plain mode. It never changes the first shard, which is on all
+// nodes, but counts it toward the load of its current leader.
 //
-// While there are fewer nodes than a group has replicas, one node has all of the other groups: with two replicas each would need both
-// nodes. They only move then, from a node that leaves.
-func (m *Map) PlaceShards(lost map[string]bool, standing func(group uint32) Progress, even bool) *Members {
-	beside := *m
-	beside.still = true
+// With fewer than Replicas data nodes, one node hosts all other shards, because a shard with two
+// replicas would depend on both nodes. These shards then move only if a node is leaving.
+func (m *Map) PlaceShards(lost map[string]bool, progress func(group uint32) Progress, even bool) *Members {
+	view := *m
+	view.still = true
 	if first := m.Groups[FirstGroup]; first != nil && first.Leader != "" {
 		led := *first
 		led.Preferred = first.Leader
-		beside.Groups = maps.Clone(m.Groups)
-		beside.Groups[FirstGroup] = &led
+		view.Groups = maps.Clone(m.Groups)
+		view.Groups[FirstGroup] = &led
 	}
 	if m.DataNodes("") >= Replicas {
-		return placer{&beside, lost}.place(Replicas, standing, even)
+		return placer{&view, lost}.place(Replicas, progress, even)
 	}
 	for _, n := range m.Nodes {
 		if n.Leaving {
-			return placer{&beside, lost}.place(1, standing, false)
+			return placer{&view, lost}.place(1, progress, false)
 		}
 	}
 	return nil
@@ -188,7 +194,9 @@ func (m *Map) movable() []uint32 {
 	return ids
 }
 
-// FollowFirst returns the change by which slots that are to go to the node that leads the first group go to that group, nil if they do.
+// FollowFirst returns a change that makes the first shard's current leader its preferred primary,
+// or nil if none is needed or possible. Slots that are migrated to that node then go to the first
+// shard.
 func (m *Map) FollowFirst() *Members {
 	g := m.Groups[FirstGroup]
 	if g == nil || !m.Sharded() || g.Leader == "" || g.Leader == g.Preferred {
@@ -200,7 +208,8 @@ func (m *Map) FollowFirst() *Members {
 	return &Members{Group: FirstGroup, Nodes: g.Members, Preferred: g.Leader}
 }
 
-// Idle reports whether a group has no slots and gets none. Then a server in plain mode can do without it, unless it is the first.
+// Idle reports whether a shard other than FirstGroup neither owns nor is receiving slots. In plain
+// mode, such a shard can be deleted.
 func (m *Map) Idle(group uint32) bool {
 	return group != FirstGroup && m.Groups[group] != nil && len(m.RangesOf(group)) == 0 &&
 		!slices.ContainsFunc(m.Moves, func(mv *Move) bool { return mv.Ended == 0 && mv.To == group })

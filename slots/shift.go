@@ -10,26 +10,30 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// How slots change their group. A slot has one owner at every index of the control group's log, and a group serves a slot
-// only while its own log says so. The group that has the slots
+// This file transfers the ownership of slots. A slot has at most one owner at each index of the
+// control group's log, and a shard serves a slot only while its own log records the ownership. A
+// transfer has four steps:
 //
-//  1. seals them in its log: from that entry on it refuses them, whoever leads it (fsm/sealed.go);
-//  2. hears from the new owner's log that all their keys are there, and those of no other attempt;
-//  3. has the control group enter the new owner (Shift);
-//  4. and the new owner takes them over in its log, at once or when its leader sees the map.
+//  1. The source shard seals the slots in its log. From that entry on, it refuses commands for
+//     them, whichever replica leads it (fsm/sealed.go).
+//  2. The target shard confirms that its log has all of their keys, and none from another attempt.
+//  3. The source asks the control group to record the new owner (Shift).
+//  4. The target takes over the slots in its log, immediately or when its leader sees the map.
 //
-// If that is broken off between 1 and 3, nobody serves the slots, and nobody knows whether a Shift is still on its way. So the
-// next leader first raises the group's Guard, by which every Shift that was made before is refused, and goes by the map
-// of that very change or a later one. To keep the seal in the map instead would cost another entry for each shift.
+// If the transfer is interrupted between steps 1 and 3, no shard serves the slots, and a Shift may
+// still be in flight. The source's next leader therefore first increments Group.Guard, which fences
+// off all earlier Shifts, and then takes the owner from that version of the map or a later one.
+// Recording the seal in the map instead would cost another entry for each transfer.
 
-// Shift gives slots of a group to another one, or to none.
+// Shift is a slot migration step: a change that transfers slots to another shard, or unassigns
+// them.
 type Shift struct {
 	Slots []Range `json:"slots"`
 	From  uint32  `json:"from"`
-	Guard uint64  `json:"guard"`          // of the group From
-	To    uint32  `json:"to"`             // 0: nobody serves them any more
-	Move  string  `json:"move,omitempty"` // of which it is a part
-	Keys  int64   `json:"keys,omitempty"` // that were moved
+	Guard uint64  `json:"guard"`          // must equal Group.Guard of the source
+	To    uint32  `json:"to"`             // 0 unassigns the slots
+	Move  string  `json:"move,omitempty"` // ID of the migration that it belongs to, if any
+	Keys  int64   `json:"keys,omitempty"` // number of keys moved
 	Bytes int64   `json:"bytes,omitempty"`
 	At    int64   `json:"at"` // Unix ms
 }
@@ -77,7 +81,8 @@ func (m *Map) shift(s *Shift) (*Map, error) {
 	return next, nil
 }
 
-// check returns an error that names the first slot of which the group that serves it isn't right.
+// check validates ranges, and returns a SlotError for the first slot whose owner does not satisfy
+// right.
 func (m *Map) check(ranges []Range, right func(group uint32) bool, problem string) error {
 	if len(ranges) == 0 {
 		return errors.New("no slots")
@@ -95,7 +100,7 @@ func (m *Map) check(ranges []Range, right func(group uint32) bool, problem strin
 	return nil
 }
 
-// SlotError says what is wrong with a slot.
+// SlotError describes why a slot prevents a change.
 type SlotError struct {
 	Slot    int
 	Problem string
@@ -104,7 +109,7 @@ type SlotError struct {
 // Error implements error.
 func (e *SlotError) Error() string { return fmt.Sprintf("slot %d %s", e.Slot, e.Problem) }
 
-// set gives slots to a group of a map that isn't published yet.
+// set assigns slots to a shard. m must be unpublished.
 func (m *Map) set(ranges []Range, group uint32) {
 	for _, r := range ranges {
 		for s := r.First; s <= r.Last; s++ {
@@ -113,7 +118,7 @@ func (m *Map) set(ranges []Range, group uint32) {
 	}
 }
 
-// assign gives slots that nobody serves to a node.
+// assign gives unassigned slots to a node's shard.
 func (m *Map) assign(node string, ranges []Range) (*Map, error) {
 	next := m.Clone()
 	next.Epoch++
@@ -123,25 +128,25 @@ func (m *Map) assign(node string, ranges []Range) (*Map, error) {
 	return next, nil
 }
 
-// give is assign for a map that isn't published yet.
+// give is like assign, but modifies m, which must be unpublished.
 func (m *Map) give(node string, ranges []Range) error {
 	if m.Nodes[node] == nil {
 		return fmt.Errorf("no node %s", node)
 	}
-	if len(ranges) == 0 { // they will come
-		m.home(node)
+	if len(ranges) == 0 { // Create the shard for slots that arrive later.
+		m.ensureShard(node)
 		return nil
 	}
 	if err := m.check(ranges, func(group uint32) bool { return group == 0 }, "is already busy"); err != nil {
 		return err
 	}
-	m.set(ranges, m.home(node).ID)
+	m.set(ranges, m.ensureShard(node).ID)
 	m.Claimed = true
 	return nil
 }
 
-// HomeOf returns the group that a node is to lead, the first if there are several, nil if there is none: what Redis calls the
-// shard of a master.
+// HomeOf returns the first shard whose preferred primary is node, or nil. Redis would call it the
+// shard of that master.
 func (m *Map) HomeOf(node string) *Group {
 	for _, id := range m.GroupIDs() {
 		if g := m.Groups[id]; g.Preferred == node {
@@ -151,25 +156,27 @@ func (m *Map) HomeOf(node string) *Group {
 	return nil
 }
 
-// home is HomeOf with a new group if there is none. m isn't published yet.
-func (m *Map) home(node string) *Group {
+// ensureShard is like HomeOf, but creates a shard if there is none. m must be unpublished.
+func (m *Map) ensureShard(node string) *Group {
 	if g := m.HomeOf(node); g != nil {
 		return g
 	}
-	return m.found(node)
+	return m.createShard(node)
 }
 
-// found adds a group that a node is to lead. m isn't published yet.
-func (m *Map) found(node string) *Group {
+// createShard adds an empty shard with node as its preferred primary. m must be unpublished.
+func (m *Map) createShard(node string) *Group {
 	for id := range m.Groups {
 		m.Last = max(m.Last, id)
 	}
 	m.Last++
 	g := &Group{ID: m.Last, Preferred: node}
 	m.Groups[g.ID] = g
-	// All of them begin at once with nothing, so that the first write is on a majority of them.
+	// All members bootstrap the shard together, so that even the first write reaches a majority.
 	g.Members = placer{Map: m}.wanted(g, Replicas)
-	for _, id := range m.NodeIDs() { // two of three serve, and with the third one back any of them can be lost
+	// If one member is missing, add a failed node. Two of three are a majority, and the shard
+	// tolerates a failure as soon as the third returns.
+	for _, id := range m.NodeIDs() {
 		if n := m.Nodes[id]; len(g.Members) == Replicas-1 && m.Level.Has(rules.FoundsWithAway) && n.Failed && !n.Witness && !n.Leaving {
 			g.Members = append(g.Members, id)
 		}
@@ -199,14 +206,14 @@ func without(ranges, others []Range) []Range {
 	return RangesWhere(func(slot int) bool { return in[slot] })
 }
 
-// RangesWhere returns the slots for which something is so.
-func RangesWhere(so func(slot int) bool) (out []Range) {
+// RangesWhere returns the slots that satisfy match, as sorted, maximal ranges.
+func RangesWhere(match func(slot int) bool) (out []Range) {
 	for s := 0; s < hashslot.Count; s++ {
-		if !so(s) {
+		if !match(s) {
 			continue
 		}
 		first := s
-		for s+1 < hashslot.Count && so(s+1) {
+		for s+1 < hashslot.Count && match(s+1) {
 			s++
 		}
 		out = append(out, Range{first, s})
@@ -214,7 +221,7 @@ func RangesWhere(so func(slot int) bool) (out []Range) {
 	return out
 }
 
-// Count returns how many slots ranges have.
+// Count returns the number of slots in ranges.
 func Count(ranges []Range) (n int) {
 	for _, r := range ranges {
 		n += r.Len()

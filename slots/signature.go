@@ -6,12 +6,14 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// hashicorp/raft distinguishes candidates by the address in their requests alone: a voter that has granted its vote in a term grants
-// it again to whoever has the same address. But machines can have one name for themselves: with nothing configured each is 127.0.0.1.
-// So in Raft's messages a replica signs with its server ID and its address. Who receives a message replaces the signature by that of
-// the node at the other end of the connection, as nodes of the first releases sign with their address only.
+// hashicorp/raft identifies a candidate only by the address in its request: a voter that has voted
+// in a term grants its vote again to any candidate with the same address. But nodes can report the
+// same address, such as the default 127.0.0.1. Raft messages therefore name their sender by a
+// "signature" of the form ID@address, which is not cryptographic. The receiver replaces it with
+// that of the node at the other end of the connection, because early releases send only an address.
 
-// Signature returns what a replica calls itself in Raft's messages, given its ServerID and its address or an earlier signature.
+// Signature returns a replica's sender name in Raft messages, given its ServerID and either its
+// address or an earlier signature.
 func Signature(server, addr string) string {
 	if planted.On(planted.VoteByAddress) {
 		return Unsigned(addr)
@@ -19,5 +21,5 @@ func Signature(server, addr string) string {
 	return server + "@" + Unsigned(addr)
 }
 
-// Unsigned returns the address in a signature; an address stays as it is.
+// Unsigned returns the address in a signature. A plain address is returned unchanged.
 func Unsigned(signature string) string { return signature[strings.LastIndexByte(signature, '@')+1:] }

@@ -2,18 +2,20 @@ package slots
 
 import "slices"
 
-// Superseded is a cluster from which this one was recovered when most of its nodes were lost (node/offline). If they come back
-// they hear from this cluster that they don't serve any more (node/internal/membership/replacement.go). Nodes of releases that don't know it drop it from
-// their snapshots: then they don't hear it, as before.
+// Superseded describes a cluster that lost most of its nodes, and from which this one was recovered
+// (node/offline). If those nodes return, this cluster tells them to stop serving
+// (node/internal/membership/replacement.go). Older releases drop this record from their snapshots,
+// and send no such notice.
 type Superseded struct {
 	Cluster string   `json:"cluster"`      // its ID
-	At      []string `json:"at,omitempty"` // addresses for other nodes of its members, but of those at which nodes have joined this cluster since
+	At      []string `json:"at,omitempty"` // its members' peer addresses, unless reused by this cluster
 }
 
-// rememberedSuperseded is how many clusters a map remembers, the latest of those recovered from each other.
+// rememberedSuperseded limits Map.Supersedes to the most recent clusters.
 const rememberedSuperseded = 8
 
-// SupersededBy returns what the map of a cluster that a survivor founds remembers: this one, and those before it.
+// SupersededBy returns Map.Supersedes for a cluster that is recovered from the node survivor. It
+// lists m's predecessors and m's own cluster.
 func (m *Map) SupersededBy(survivor string) []Superseded {
 	s := Superseded{Cluster: m.Cluster}
 	for _, id := range m.NodeIDs() {
@@ -25,7 +27,8 @@ func (m *Map) SupersededBy(survivor string) []Superseded {
 	return all[max(0, len(all)-rememberedSuperseded):]
 }
 
-// joinedAt notes that a node has joined at an address: nobody is called there any more. It changes m, which isn't published yet.
+// joinedAt removes the address of a newly joined node from m.Supersedes, so that it is no longer
+// probed. m must be unpublished.
 func (m *Map) joinedAt(addr string) {
 	if !slices.ContainsFunc(m.Supersedes, func(s Superseded) bool { return slices.Contains(s.At, addr) }) {
 		return

@@ -5,15 +5,16 @@ import (
 	"fmt"
 )
 
-// Swap is a SWAPDB that is under way at the groups of a server in plain mode. Each group exchanges the databases in its own log, once for
-// each number. While that is so no slot changes its group: else the keys of one would be exchanged twice, or not at all. So it is
-// carried out whoever dies: any node can have the groups do what is missing, and then have the map say so.
+// Swap records a SWAPDB across the shards of a server in plain mode. Each shard swaps the databases
+// in its own log, once per Number. No slot changes its owner meanwhile, because its keys could be
+// swapped twice or not at all. The swap survives node failures: any node can apply it to the
+// remaining shards and then mark it as done.
 type Swap struct {
-	ID     string `json:"id"` // by which who has asked for it finds it again
+	ID     string `json:"id"` // lets the requester recognize its swap
 	Number uint64 `json:"number,omitempty"`
 	A      int    `json:"a"`
 	B      int    `json:"b"`
-	Done   bool   `json:"done,omitempty"` // it stays until the next one: who has asked for it may ask again
+	Done   bool   `json:"done,omitempty"` // The record stays until the next swap, to detect retries.
 }
 
 // Swaps reports whether a Swap is under way.
@@ -21,7 +22,7 @@ func (m *Map) Swaps() bool { return m.Swap != nil && !m.Swap.Done }
 
 var errSwaps = errors.New("databases are being swapped")
 
-// beginSwap enters a Swap, whose number is higher than that of all before.
+// beginSwap records a Swap, and gives it a higher number than all earlier ones.
 func (m *Map) beginSwap(s *Swap) (*Map, error) {
 	switch {
 	case m.Swap != nil && m.Swap.ID == s.ID:

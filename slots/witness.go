@@ -7,16 +7,18 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// Witnessing says that a server becomes a witness, or has its data in memory again.
+// Witnessing is a change that turns a data node into a witness, or back if On is false.
 type Witnessing struct {
 	Node string `json:"node"`
 	On   bool   `json:"on,omitempty"`
 }
 
-// Sentinel reports whether a node is the witness of a Sentinel's process, which has no clients of the server.
+// Sentinel reports whether a node is a witness inside a Sentinel process, which accepts no data
+// commands.
 func (n *Node) Sentinel() bool { return n.Witness && !n.Serves }
 
-// TakesWitness returns why no server among the nodes can be a witness, nil if one can.
+// TakesWitness returns an error if the feature level or the number of shards prevents a data node
+// from becoming a witness.
 func (m *Map) TakesWitness() error {
 	if now := rules.OrFirst(m.Level); !now.Has(rules.ServingWitness) {
 		return &rules.NeededError{What: "quorate-witness", Level: rules.ServingWitness, Now: now}
@@ -27,7 +29,8 @@ func (m *Map) TakesWitness() error {
 	return nil
 }
 
-// witness returns the map after a change of a server's role. Two others keep their data in memory, so that one can take over.
+// witness applies a Witnessing change. At least two data nodes must remain, so that failover is
+// still possible.
 func (m *Map) witness(w *Witnessing) (*Map, error) {
 	n := m.Nodes[w.Node]
 	switch {

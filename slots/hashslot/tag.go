@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// tags are made when the first is needed, which takes some milliseconds.
+// tags holds a hash tag for each slot. It is computed on first use, which takes a few milliseconds.
 var tags = sync.OnceValue(func() *[Count]string {
 	all := new([Count]string)
 	for n, left := int64(0), Count; left > 0; n++ {
@@ -18,5 +18,5 @@ var tags = sync.OnceValue(func() *[Count]string {
 	return all
 })
 
-// Tag returns a short word of letters and digits that lies in a slot: in braces at the beginning of a key it puts that there.
+// Tag returns a short alphanumeric hash tag for a slot. Keys that start with "{tag}" hash to it.
 func Tag(slot uint16) string { return tags()[slot] }
