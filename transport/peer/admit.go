@@ -8,11 +8,15 @@ import (
 	"unicode"
 )
 
-// Who is let in. A node of this machine needs no proof unless there is a secret. From elsewhere it takes a secret or
-// TLS, or both where both are set. There is one exception, for clusters that come from releases whose nodes
-// couldn't prove anything: until all nodes can, one that names the same cluster is let in, with a warning.
+// This file decides which peers are admitted. A peer on the same machine needs no authentication
+// unless a secret is set or TLS is required. A peer on another machine needs the secret or TLS, or
+// both if both are configured.
+//
+// There is one exception, for upgrades from releases that cannot authenticate. While such nodes may
+// still be members (Options.Earlier), an unauthenticated peer that presents this cluster's ID is
+// admitted with a warning.
 
-// The reasons for refusals. They are read at both ends, so they don't say "here" and "there".
+// Reasons for refusing a peer. Both ends log them, so their wording must make sense at either end.
 var (
 	errUnproven = errors.New("nodes on different machines must authenticate each other: set " +
 		"masterauth to the same secret on all nodes, or tls-cluster yes")
@@ -26,21 +30,23 @@ var (
 		"runs a release before 0.3.0, which cannot authenticate with it")
 )
 
-// askedForTLS is the error of a plain connection to a node that asks for TLS.
+// askedForTLS is the error for a plaintext connection to a node that requires TLS.
 type askedForTLS struct{ RemoteError }
 
-// proof is what one end of a connection knows of the other.
+// proof records how the other end of a connection has authenticated.
 type proof struct {
 	near   bool // it is on this machine
-	secure bool // it has shown a member's certificate
-	key    Key  // it has proved to know this one; none: no secret was asked for
-	old    bool // it runs a release that can't prove anything
+	secure bool // it has presented a member's TLS certificate
+	key    Key  // the key that it has proved to know; zero if no secret was used
+	old    bool // it runs a release before 0.3.0, which cannot authenticate
 }
 
-// protected says whether strangers could not have done the same.
+// protected reports whether the peer is local or authenticated, so that an arbitrary remote host
+// could not be impersonating it.
 func (p proof) protected() bool { return p.near || p.secure || !p.key.None() }
 
-// admit decides whether a node is let in, or dialled, by what it has proved.
+// admit returns an error if a peer's authentication is insufficient. It applies to both accepted
+// and dialed connections. The caller must already have checked the secret.
 func (m *Mux) admit(p proof, node, cluster string, addr net.Addr) error {
 	lacking := error(nil)
 	switch {
@@ -61,8 +67,8 @@ func (m *Mux) admit(p proof, node, cluster string, addr net.Addr) error {
 	return nil
 }
 
-// whyNoMatch says why two ends know no key together.
-func whyNoMatch(keys []Key, offers [][proofSize]byte) error {
+// keyMismatchError explains why the two ends have no key in common.
+func keyMismatchError(keys []Key, offers [][proofSize]byte) error {
 	theirs, ours := false, false
 	for _, o := range offers {
 		theirs = theirs || o != [proofSize]byte{}
@@ -79,8 +85,8 @@ func whyNoMatch(keys []Key, offers [][proofSize]byte) error {
 	return errWrongSecret
 }
 
-// OnThisMachine reports whether the other end of a connection is on this machine: at a loopback address, or at
-// the very address that this end has.
+// OnThisMachine reports whether the other end of a connection is on this machine: it has a loopback
+// address, or the same IP address as this end.
 func OnThisMachine(c net.Conn) bool {
 	remote := c.RemoteAddr()
 	theirs, err := netip.ParseAddrPort(remote.String())
@@ -94,7 +100,7 @@ func OnThisMachine(c net.Conn) bool {
 	return err == nil && ours.Addr().Unmap() == theirs.Addr().Unmap()
 }
 
-// printable returns what another end has sent so that it can stand in a log.
+// printable replaces unprintable characters in text from a peer, so that it is safe to log.
 func printable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) {

@@ -6,16 +6,17 @@ import (
 	"time"
 )
 
-// Connection describes one with another node, for people.
+// Connection describes a connection with another node, for diagnostics.
 type Connection struct {
 	Node     string
 	Incoming bool // the other node has dialled
 	Since    time.Time
-	Room     int // bytes allocated for what waits to be sent
-	Queued   int // bytes that do
+	Room     int // bytes allocated for the send buffers
+	Queued   int // bytes waiting to be sent
 }
 
-// Established returns the connections with other nodes, by their IDs, those that this node has dialled first.
+// Established returns the connections with other nodes, sorted by node ID. For each node, outgoing
+// connections come first.
 func (m *Mux) Established() []Connection {
 	m.mu.Lock()
 	out := make([]*outgoing, 0, len(m.links))

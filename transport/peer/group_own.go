@@ -2,7 +2,8 @@ package peer
 
 import "github.com/hashicorp/raft"
 
-// Own hands this node's own Raft a request, as if another node had sent it, and waits for the answer.
+// Own passes a request to the local Raft instance as if another node had sent it, and waits for the
+// answer. It fails if Raft's queue is full.
 func (g *GroupTransport) Own(request any) (raft.RPCResponse, error) {
 	answer := make(chan raft.RPCResponse, 1)
 	select {

@@ -6,12 +6,12 @@ import (
 )
 
 const (
-	pingIdle   = 5 * time.Second        // a connection on which nothing has come for so long is asked for a sign of life
-	pingsEvery = 100 * time.Millisecond // any connection is, on average, where there are many
-	heardLasts = 24 * time.Hour         // for which a node is remembered that is gone
+	pingIdle       = 5 * time.Second        // an outgoing connection is pinged after this much silence
+	pingsEvery     = 100 * time.Millisecond // with many connections, the mean interval between pings
+	heardRetention = 24 * time.Hour         // how long a silent node is remembered
 )
 
-// heard is when something last came from each node, to a tick of the monitor.
+// heard records when data last arrived from each node. Its resolution is one tick of Mux.monitor.
 type heard struct {
 	mu sync.Mutex
 	at map[string]time.Time
@@ -25,7 +25,7 @@ func (h *heard) note(node string, now time.Time) {
 	}
 	if _, known := h.at[node]; !known {
 		for id, at := range h.at {
-			if now.Sub(at) > heardLasts {
+			if now.Sub(at) > heardRetention {
 				delete(h.at, id)
 			}
 		}
@@ -33,7 +33,7 @@ func (h *heard) note(node string, now time.Time) {
 	h.at[node] = now
 }
 
-// Heard returns when something last came from a node, zero if that isn't known.
+// Heard returns when data last arrived from a node, or the zero time if that is unknown.
 func (m *Mux) Heard(nodeID string) time.Time {
 	m.heard.mu.Lock()
 	defer m.heard.mu.Unlock()

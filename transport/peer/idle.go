@@ -8,27 +8,31 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// A leader without new entries sends each follower every 50 to 100 ms up to where its log is committed, for followers that
-// haven't heard. That takes a turn in the follower's main loop. A follower that has answered the same question over the same
-// connection a moment ago isn't asked again: its answer would be the same. That it is there, heartbeats find out.
+// This file suppresses redundant commit index updates. An idle leader sends each follower an
+// AppendEntries without entries every 50 to 100 ms, in case the follower has missed the commit
+// index. Each one goes through the follower's main loop. If the follower has recently accepted an
+// identical request on the same connection, the transport returns the cached response instead of
+// sending it. Heartbeats still detect whether the follower is alive.
 
-// reported is the last message without entries that a follower has agreed to.
+// reported caches the last AppendEntries without entries that a follower has accepted.
 type reported struct {
-	by   *outgoing
+	conn *outgoing
 	at   time.Time
 	args raft.AppendEntriesRequest
 	resp raft.AppendEntriesResponse
 }
 
-// reportAgain is after what time a follower is asked again nevertheless: its replica may have been closed and opened anew.
-const reportAgain = time.Second
+// reportTTL limits how long a response is cached, because the follower's replica may have been
+// closed and reopened.
+const reportTTL = time.Second
 
-// knows returns the answer of a follower to a message without entries, if it is known.
+// knows copies the cached response to a request without entries into resp. It returns false if
+// there is no valid one.
 func (g *GroupTransport) knows(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	t := g.reported[id]
-	if t == nil || t.by != g.connection(id, target) || time.Since(t.at) > reportAgain || t.args.Term != args.Term ||
+	if t == nil || t.conn != g.connection(id, target) || time.Since(t.at) > reportTTL || t.args.Term != args.Term ||
 		t.args.PrevLogEntry != args.PrevLogEntry || t.args.PrevLogTerm != args.PrevLogTerm || t.args.LeaderCommitIndex != args.LeaderCommitIndex {
 		return false
 	}
@@ -36,7 +40,8 @@ func (g *GroupTransport) knows(id raft.ServerID, target raft.ServerAddress, args
 	return true
 }
 
-// remember notes the answer to a message that was sent over a connection.
+// remember caches a successful response to a request without entries that was sent on the
+// connection by. Any other exchange, or a nil connection, clears the follower's cache entry.
 func (g *GroupTransport) remember(id raft.ServerID, by *outgoing, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -47,10 +52,10 @@ func (g *GroupTransport) remember(id raft.ServerID, by *outgoing, args *raft.App
 	if g.reported == nil {
 		g.reported = map[raft.ServerID]*reported{}
 	}
-	g.reported[id] = &reported{by: by, at: time.Now(), args: *args, resp: *resp}
+	g.reported[id] = &reported{conn: by, at: time.Now(), args: *args, resp: *resp}
 }
 
-// connection returns the present connection to a node, nil if there is none.
+// connection returns the current outgoing connection to a member, or nil.
 func (g *GroupTransport) connection(id raft.ServerID, target raft.ServerAddress) *outgoing {
 	return g.m.link(g.m.opts.Resolve(slots.NodeOf(string(id)), string(target))).conn.Load()
 }

@@ -9,22 +9,22 @@ import (
 	"github.com/quorate/quorate/internal/keycost"
 )
 
-// A secret between nodes must change while they talk to each other, and no two nodes change it at the same
-// moment. So a node knows the secret in force and those before it, offers proofs by all, and accepts any. The one
-// in force comes first wherever both ends know it. The layer above says when all nodes have proved that
-// one, and has the others forgotten.
+// The nodes' shared secret can be rotated while they run, and they do not all change it at the same
+// instant. Each node therefore keeps the current key and the previous ones, offers a proof for
+// each, and accepts any. The current key is preferred. Package membership drops the previous keys
+// once all nodes have authenticated with the current one.
 
-// Key is what a secret has become; only keys are kept. The zero value stands for no secret.
+// A Key is derived from a secret, which is not kept itself. The zero value means no secret.
 type Key [sha256.Size]byte
 
-// keyRounds makes guessing dear for whoever has seen a proof. It takes this machine a moment, once for
-// each change of the secret.
+// keyRounds is the PBKDF2 iteration count. It slows down offline guessing from a captured proof. A
+// node pays the cost once for each change of the secret.
 const keyRounds = 200_000
 
-// keySalt is the same everywhere: two nodes that have never met must derive the same key.
+// keySalt is constant, because nodes must derive the same key before they have communicated.
 const keySalt = "quorate: links between nodes"
 
-// NewKey derives the key of a secret; "" is none.
+// NewKey derives the key for a secret. It returns the zero Key for "".
 func NewKey(secret string) Key {
 	if secret == "" {
 		return Key{}
@@ -39,23 +39,23 @@ func NewKey(secret string) Key {
 // None reports whether the key stands for no secret.
 func (k Key) None() bool { return k == Key{} }
 
-// MaxKeys is how many keys a Keyring holds: the one in force, and the last before it.
+// MaxKeys is the capacity of a Keyring, including the current key.
 const MaxKeys = 4
 
-// Keyring holds the keys by which nodes prove that they belong together. Its methods may be called
-// concurrently. The zero value has no secret.
+// A Keyring holds the keys with which nodes authenticate each other. It is safe for concurrent use,
+// but callers must serialize Set and Keep, or one update may be lost. The zero value has no secret.
 type Keyring struct {
 	mu   sync.Mutex
-	keys []Key // the first is in force, the latest before it follow; never changed, only replaced
+	keys []Key // newest first; the slice is replaced, never modified
 }
 
-// NewKeyring returns one with the key in force and those before it, latest first.
+// NewKeyring returns a Keyring with the current key and the previous ones, given newest first.
 func NewKeyring(present Key, former ...Key) *Keyring {
-	return &Keyring{keys: with(former, present)}
+	return &Keyring{keys: prependKey(former, present)}
 }
 
-// with returns keys with k in front.
-func with(keys []Key, k Key) []Key {
+// prependKey returns a copy of keys with k in front, without duplicates and limited to MaxKeys.
+func prependKey(keys []Key, k Key) []Key {
 	next := []Key{k}
 	for _, old := range keys {
 		if !slices.Contains(next, old) && len(next) < MaxKeys {
@@ -65,7 +65,7 @@ func with(keys []Key, k Key) []Key {
 	return next
 }
 
-// Keys returns all keys, the one in force first. The slice must not be changed.
+// Keys returns all keys, the current one first. The slice must not be changed.
 func (r *Keyring) Keys() []Key {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -76,9 +76,10 @@ func (r *Keyring) Keys() []Key {
 }
 
 // With returns what Keys will return after Set.
-func (r *Keyring) With(present Key) []Key { return with(r.Keys(), present) }
+func (r *Keyring) With(present Key) []Key { return prependKey(r.Keys(), present) }
 
-// Set puts a key in force. Those before it are accepted until Keep drops them.
+// Set makes a key the current one. Previous keys remain valid until Keep drops them or MaxKeys is
+// exceeded.
 func (r *Keyring) Set(present Key) {
 	next := r.With(present)
 	r.mu.Lock()
@@ -96,7 +97,8 @@ func (r *Keyring) Kept(none bool) []Key {
 	return next
 }
 
-// Keep forgets all keys but the one in force and, with none, the absence of a secret.
+// Keep drops all previous keys. If none is true, it retains the zero Key, if present, so that peers
+// without a secret can still connect.
 func (r *Keyring) Keep(none bool) {
 	next := r.Kept(none)
 	r.mu.Lock()

@@ -11,26 +11,28 @@ import (
 	"slices"
 )
 
-// The proofs. Once each end has the other's nonce, the dialling end sends
+// This file implements mutual challenge-response authentication with the shared secret. After both
+// ends have exchanged nonces (handshake.go), the dialer sends
 //
-//	u8 number of its keys, then 32 bytes for each: its proof, or zeros for no secret
+//	u8 number of keys, then 32 bytes for each: its proof, or zeros for no secret
 //
-// and the accepting end, which reads nothing else before it is content, answers
+// The acceptor reads nothing more until it has verified them, and answers
 //
-//	u8 status, u8 number of the key that counts, 32 bytes proof by it, cluster id, reason for refusal
+//	u8 status, u8 index of the chosen key, 32 bytes proof with it, cluster ID, reason for refusal
 //
-// A proof is an HMAC-SHA256 by a key of the Keyring. It covers who sends it and all that both have said: nonces, ids,
-// purpose, and what is unique to the TLS connection, if it is one. So it fits no other connection, no other
-// direction and no other purpose. The dialling end goes first: whoever connects from anywhere gets no proof that
-// could be tried on a list of words. The id of the cluster is sent to those only who belong here.
+// A proof is an HMAC-SHA256 with a key of the Keyring. It covers the sender's role and the
+// handshake transcript: nonces, IDs, purpose, and the TLS channel binding, if any. It therefore
+// cannot be replayed on another connection, in the other direction or for another purpose. The
+// dialer goes first, so that merely connecting yields no proof for a dictionary attack. The
+// acceptor reveals its cluster ID only to peers that pass authentication.
 //
-// A secret alone keeps strangers out. It doesn't protect what members send from someone who can change packets between
-// them: that takes TLS.
+// The secret only authenticates the handshake. Protecting later traffic from tampering requires
+// TLS.
 //
-// Signatures by keys of the nodes were turned down: somebody would have to bring each key to each node. A password
-// protocol, which gives listeners nothing to try words on, isn't in the standard library.
+// Per-node signing keys would have to be distributed to every node. A password-authenticated key
+// exchange would prevent dictionary attacks by eavesdroppers, but the standard library has none.
 
-// What a proof is for: an end never takes its own proof, sent back, for the other's.
+// Each proof covers its sender's role, which prevents reflection attacks.
 const (
 	roleDialler  = "dialler"
 	roleAcceptor = "acceptor"
@@ -39,29 +41,30 @@ const (
 // proofSize is the length of a proof.
 const proofSize = sha256.Size
 
-// said is what both ends have said, in the order in which it was sent. Each part has its length in front.
-func said(dialler, acceptor hello, binding []byte) []byte {
+// handshakeTranscript returns both hellos in the order in which they were sent, and the TLS channel
+// binding. Every variable field is length-prefixed.
+func handshakeTranscript(dialler, acceptor hello, binding []byte) []byte {
 	b := acceptor.append(dialler.append(nil))
 	return appendField(b, string(binding))
 }
 
-// prove returns the proof by a key, zeros for no secret.
-func (k Key) prove(role string, said []byte) (p [proofSize]byte) {
+// prove returns the HMAC of a role and a transcript, or zeros for the zero Key.
+func (k Key) prove(role string, transcript []byte) (p [proofSize]byte) {
 	if k.None() {
 		return p
 	}
 	h := hmac.New(sha256.New, k[:])
 	h.Write(appendField(nil, role))
-	h.Write(said)
+	h.Write(transcript)
 	h.Sum(p[:0])
 	return p
 }
 
 // appendOffers appends the dialling end's proofs.
-func appendOffers(dst []byte, keys []Key, said []byte) []byte {
+func appendOffers(dst []byte, keys []Key, transcript []byte) []byte {
 	dst = append(dst, byte(len(keys)))
 	for _, k := range keys {
-		p := k.prove(roleDialler, said)
+		p := k.prove(roleDialler, transcript)
 		dst = append(dst, p[:]...)
 	}
 	return dst
@@ -85,13 +88,13 @@ func readOffers(r io.Reader) ([][proofSize]byte, error) {
 	return offers, nil
 }
 
-// match returns which key both ends know, as its number here and there. The one in force at both ends comes first,
-// then any other, then the absence of a secret.
-func match(keys []Key, offers [][proofSize]byte, said []byte) (here, there int, ok bool) {
+// match finds a key that both ends know, and returns its indexes in keys and in offers. It prefers
+// a key that is current at both ends, then any other secret, and last the zero Key.
+func match(keys []Key, offers [][proofSize]byte, transcript []byte) (here, there int, ok bool) {
 	none := false
 	secret := false
 	for i, k := range keys {
-		want := k.prove(roleDialler, said)
+		want := k.prove(roleDialler, transcript)
 		for j := range offers {
 			if subtle.ConstantTimeCompare(want[:], offers[j][:]) != 1 {
 				continue
@@ -112,7 +115,7 @@ func match(keys []Key, offers [][proofSize]byte, said []byte) (here, there int, 
 // verdict is the accepting end's answer to the proofs.
 type verdict struct {
 	status  byte
-	key     byte // number of the dialling end's key that counts
+	key     byte // index of the chosen key among the dialer's offers
 	proof   [proofSize]byte
 	cluster string
 	reason  string
@@ -140,10 +143,13 @@ func readVerdict(r io.Reader) (v verdict, err error) {
 	return v, err
 }
 
-// answered is what the accepting end's proof covers beside what was said before.
-func answered(said []byte, cluster string) []byte { return appendField(said, cluster) }
+// acceptorTranscript returns what the acceptor's proof covers: the transcript and its cluster ID.
+func acceptorTranscript(transcript []byte, cluster string) []byte {
+	return appendField(transcript, cluster)
+}
 
-// greet is the dialling end's part of the handshake. p says what is known of the other end without it.
+// greet runs the dialer's side of the handshake. p holds what the peer's address and TLS have
+// already established.
 func (m *Mux) greet(conn net.Conn, purpose byte, p proof, binding []byte) (dialled, error) {
 	d := dialled{sent: m.cluster(), proof: p}
 	ours := hello{code: purpose, cluster: d.sent, node: *m.nodeID.Load(), last: withNonce(m.addr)}
@@ -166,7 +172,7 @@ func (m *Mux) greet(conn net.Conn, purpose byte, p proof, binding []byte) (diall
 	}
 	keys := m.opts.Keys.Keys()
 	if d.proves() {
-		err = m.offer(conn, &d, keys, said(ours, d.hello, binding))
+		err = m.exchangeProofs(conn, &d, keys, handshakeTranscript(ours, d.hello, binding))
 	} else {
 		d.proof.old = true
 		if !slices.Contains(keys, Key{}) {
@@ -182,9 +188,9 @@ func (m *Mux) greet(conn net.Conn, purpose byte, p proof, binding []byte) (diall
 	return d, err
 }
 
-// offer sends the proofs and checks the answer.
-func (m *Mux) offer(conn net.Conn, d *dialled, keys []Key, said []byte) error {
-	if _, err := conn.Write(appendOffers(nil, keys, said)); err != nil {
+// exchangeProofs sends the dialer's proofs and verifies the acceptor's.
+func (m *Mux) exchangeProofs(conn net.Conn, d *dialled, keys []Key, transcript []byte) error {
+	if _, err := conn.Write(appendOffers(nil, keys, transcript)); err != nil {
 		return err
 	}
 	v, err := readVerdict(conn)
@@ -200,20 +206,21 @@ func (m *Mux) offer(conn net.Conn, d *dialled, keys []Key, said []byte) error {
 	}
 	d.cluster = v.cluster
 	d.proof.key = keys[v.key]
-	if want := d.proof.key.prove(roleAcceptor, answered(said, v.cluster)); subtle.ConstantTimeCompare(want[:], v.proof[:]) != 1 {
+	if want := d.proof.key.prove(roleAcceptor, acceptorTranscript(transcript, v.cluster)); subtle.ConstantTimeCompare(want[:], v.proof[:]) != 1 {
 		return errWrongSecret
 	}
 	return nil
 }
 
-// visitor is who has connected.
+// visitor describes the peer of an accepted connection.
 type visitor struct {
 	hello
 	proof proof
 }
 
-// welcome is the accepting end's part of the handshake. p says what is known of the other end without it, flaw
-// what is wrong with its certificate.
+// welcome runs the acceptor's side of the handshake, and reads the hello from first. p holds what
+// the peer's address and TLS have already established. flaw is the error from verifying its
+// certificate, or nil.
 func (m *Mux) welcome(conn net.Conn, first io.Reader, p proof, binding []byte, flaw error) (visitor, error) {
 	v := visitor{proof: p}
 	var err error
@@ -231,7 +238,7 @@ func (m *Mux) welcome(conn net.Conn, first io.Reader, p proof, binding []byte, f
 	case v.node == "":
 		err = fmt.Errorf("%w: no node id", ErrProtocol)
 	case !v.proves():
-		return v, m.welcomeOld(conn, &v, ours)
+		return v, m.acceptLegacy(conn, &v, ours)
 	case !p.secure && m.wantsTLS():
 		ours.code, err = statusTLS, errPlain
 	}
@@ -248,7 +255,7 @@ func (m *Mux) welcome(conn net.Conn, first io.Reader, p proof, binding []byte, f
 	if err != nil {
 		return v, err
 	}
-	answer, err := m.judge(&v, offers, said(v.hello, ours, binding), conn.RemoteAddr())
+	answer, err := m.verifyOffers(&v, offers, handshakeTranscript(v.hello, ours, binding), conn.RemoteAddr())
 	if err != nil && answer.status == statusOK {
 		answer = verdict{status: statusRefused, reason: err.Error()}
 	}
@@ -256,12 +263,12 @@ func (m *Mux) welcome(conn net.Conn, first io.Reader, p proof, binding []byte, f
 	return v, errors.Join(err, werr)
 }
 
-// judge looks at the proofs of the dialling end and returns the answer to them.
-func (m *Mux) judge(v *visitor, offers [][proofSize]byte, said []byte, from net.Addr) (verdict, error) {
+// verifyOffers checks the dialer's proofs and returns the answer to them.
+func (m *Mux) verifyOffers(v *visitor, offers [][proofSize]byte, transcript []byte, from net.Addr) (verdict, error) {
 	keys := m.opts.Keys.Keys()
-	here, there, ok := match(keys, offers, said)
+	here, there, ok := match(keys, offers, transcript)
 	if !ok {
-		return verdict{}, whyNoMatch(keys, offers)
+		return verdict{}, keyMismatchError(keys, offers)
 	}
 	v.proof.key = keys[here]
 	ours := m.cluster()
@@ -271,11 +278,11 @@ func (m *Mux) judge(v *visitor, offers [][proofSize]byte, said []byte, from net.
 	if clustersDiffer(ours, v.cluster) {
 		return verdict{status: statusCluster, cluster: ours}, clusterError(ours, v.cluster)
 	}
-	return verdict{key: byte(there), cluster: ours, proof: v.proof.key.prove(roleAcceptor, answered(said, ours))}, nil
+	return verdict{key: byte(there), cluster: ours, proof: v.proof.key.prove(roleAcceptor, acceptorTranscript(transcript, ours))}, nil
 }
 
-// welcomeOld answers a node of a release that can't prove anything.
-func (m *Mux) welcomeOld(conn net.Conn, v *visitor, ours hello) error {
+// acceptLegacy admits or refuses a node of a release before 0.3.0, which cannot authenticate.
+func (m *Mux) acceptLegacy(conn net.Conn, v *visitor, ours hello) error {
 	v.proof.old = true
 	why := errOld
 	if slices.Contains(m.opts.Keys.Keys(), Key{}) {

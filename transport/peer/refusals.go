@@ -8,23 +8,24 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// refusals logs why connections were refused, here and by others. A node that is refused comes again at once, and a
-// stranger may come ten thousand times: each reason is logged once for each host, and after a while how often it
-// came up.
+// refusals is a rate-limited log of connections that this node or a peer has refused. A refused
+// node retries immediately, and an unauthenticated client may connect thousands of times. Each
+// reason is therefore logged once per host and refusalPeriod, and repetitions are summarized when
+// the period ends.
 type refusals struct {
 	log hclog.Logger
 
 	mu       sync.Mutex
-	since    time.Time // when the first of reported was logged
+	since    time.Time // start of the current period
 	reported map[refusal]int
-	more     int // that are in none of reported
+	more     int // refusals that did not fit into reported
 }
 
 type refusal struct{ what, host, why string }
 
 const (
 	refusalPeriod = 30 * time.Second
-	refusalKinds  = 32  // that are counted apart in one period
+	refusalKinds  = 32  // distinct refusals tracked per period
 	maxReason     = 500 // bytes
 )
 
@@ -47,7 +48,7 @@ func (r *refusals) note(what string, from net.Addr, node string, why error) {
 	}
 }
 
-// tick is called now and then and logs how many more there were.
+// tick logs the summary and resets the counts if the period has ended. Mux.monitor calls it.
 func (r *refusals) tick() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

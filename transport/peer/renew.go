@@ -7,27 +7,32 @@ import (
 	"time"
 )
 
-// A connection outlives the secret that it began with, and also the time without TLS. So both ends look at their
-// connections now and then. One whose proof isn't the one in force here is made anew, by the dialling end, while the
-// old one goes on until its calls are answered: nobody notices. One that would not be accepted any more, because its
-// secret is forgotten, is closed some time later.
+// A connection can outlive the secret or the TLS setting with which it was opened, so both ends
+// periodically review their multiplexed connections. If a connection's authentication is outdated,
+// the dialer opens a replacement. The old one stays open until its calls are answered, so callers
+// are not affected. A connection whose authentication is no longer valid at all, for example
+// because its key has been dropped, is closed after a grace period.
+//
+// Streams and snapshot transfers are not reviewed.
 
 const (
 	reviewTicks  = monitorTicks // monitor ticks between two reviews
-	expiry       = 5            // reviews after which a connection is closed that nobody would accept any more
-	renewPause   = time.Second  // the least between two new connections in place of old ones
+	graceReviews = 5            // reviews that a connection survives with invalid authentication
+	renewPause   = time.Second  // minimum interval between renewals of one link
 	retiredTicks = 2            // idle monitor ticks after which a replaced connection is closed
 )
 
-// errOutOfForce is why a connection is closed whose other end hasn't proved what is asked for now.
-var errOutOfForce = errors.New("its authentication is no longer sufficient: masterauth or TLS has changed on this node but not on the other")
+// errAuthOutdated is the reason for closing a connection after the grace period.
+var errAuthOutdated = errors.New("its authentication is no longer sufficient: masterauth or TLS has changed on this node but not on the other")
 
-// fits reports whether a proof is the one that this node asks for now. An old release can't give a better one.
-func (m *Mux) fits(p proof) bool {
+// upToDate reports whether a connection uses the current key, and TLS if that is required. It is
+// always true for a release that cannot authenticate, because reconnecting would not help.
+func (m *Mux) upToDate(p proof) bool {
 	return p.old || p.key == m.opts.Keys.Keys()[0] && (p.secure || !m.wantsTLS())
 }
 
-// valid reports whether a node would be let in by the proof now.
+// valid reports whether a connection may stay open. Its key must still be in the keyring. The other
+// requirements of admit apply only once Options.Earlier is false.
 func (m *Mux) valid(p proof) bool {
 	for _, k := range m.opts.Keys.Keys() {
 		if k == p.key {
@@ -37,7 +42,8 @@ func (m *Mux) valid(p proof) bool {
 	return false
 }
 
-// review looks at the proofs of all connections.
+// review renews connections whose authentication is outdated, and closes those whose grace period
+// has ended.
 func (m *Mux) review() {
 	m.mu.Lock()
 	in := make([]*incoming, 0, len(m.incoming))
@@ -52,20 +58,20 @@ func (m *Mux) review() {
 	}
 	m.mu.Unlock()
 	for _, s := range in {
-		if !m.fits(s.proof) {
+		if !m.upToDate(s.proof) {
 			s.askToRenew()
 		}
-		if s.expired = m.expired(s.proof, s.expired); s.expired > expiry {
-			s.m.refusals.note("connection of a node closed", s.conn.RemoteAddr(), s.node, errOutOfForce)
+		if s.expired = m.expired(s.proof, s.expired); s.expired > graceReviews {
+			s.m.refusals.note("connection of a node closed", s.conn.RemoteAddr(), s.node, errAuthOutdated)
 			s.conn.Close()
 		}
 	}
 	for _, c := range out {
-		if !m.fits(c.proof) {
+		if !m.upToDate(c.proof) {
 			c.link.renew(c)
 		}
-		if c.expired = m.expired(c.proof, c.expired); c.expired > expiry {
-			c.m.refusals.note("connection to a node closed", c.conn.RemoteAddr(), c.node, errOutOfForce)
+		if c.expired = m.expired(c.proof, c.expired); c.expired > graceReviews {
+			c.m.refusals.note("connection to a node closed", c.conn.RemoteAddr(), c.node, errAuthOutdated)
 			c.conn.Close()
 		}
 	}
@@ -79,7 +85,7 @@ func (m *Mux) expired(p proof, reviews int) int {
 	return reviews + 1
 }
 
-// askToRenew has the dialling end make the connection anew.
+// askToRenew asks the dialer to replace the connection.
 func (s *incoming) askToRenew() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,7 +99,7 @@ func (s *incoming) askToRenew() {
 	s.flushLocked(false)
 }
 
-// renew makes a connection that takes the place of c. Until then, and if that fails, c goes on.
+// renew dials a replacement for c in the background. c stays in use unless that succeeds.
 func (l *link) renew(c *outgoing) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -108,7 +114,7 @@ func (l *link) renew(c *outgoing) {
 	}
 }
 
-// retire lets a connection that was replaced end when all its calls are answered.
+// retire schedules a replaced connection to be closed once all its calls are answered.
 func (m *Mux) retire(c *outgoing) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -121,8 +127,8 @@ func (m *Mux) forgetRetired(c *outgoing) {
 	delete(m.retired, c)
 }
 
-// tickRetired closes the replaced connections that nobody uses any more. Who was about to use one when it was replaced
-// has done so meanwhile.
+// tickRetired closes replaced connections that have been idle for more than retiredTicks. The delay
+// covers callers that obtained a connection just before it was replaced.
 func (m *Mux) tickRetired() {
 	m.mu.Lock()
 	all := slices.Collect(maps.Keys(m.retired))
@@ -137,22 +143,23 @@ func (m *Mux) tickRetired() {
 	}
 }
 
-// isIdle reports whether nothing is sent or waited for.
+// isIdle reports whether the connection has no pending calls and no unsent data.
 func (c *outgoing) isIdle() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.pending) == 0 && c.queued == 0 && !c.writing
 }
 
-// ProofState is what a node has proved over the connections that there are.
+// ProofState describes how a node has authenticated. A field is true if it holds for any open
+// connection with the node.
 type ProofState struct {
 	Connected bool
 	Near      bool // it is on this machine
-	Present   bool // it knows the secret in force, or none is here and there
-	Protected bool // a stranger could not be in its place: it is on this machine, or has proved a secret or a certificate
+	Present   bool // it has used the current key, which may be the zero Key
+	Protected bool // it is local, or has authenticated with a secret or a certificate
 }
 
-// ProofState returns how a node stands.
+// ProofState returns the authentication state of a node.
 func (m *Mux) ProofState(nodeID string) ProofState {
 	var s ProofState
 	present := m.opts.Keys.Keys()[0]

@@ -14,26 +14,33 @@ import (
 	"time"
 )
 
-// TLS between nodes. Both ends show the certificate that clients see, too, whatever direction the connection has: the
-// certificates that people make for Redis are those of servers, often with nothing but a common name. So it isn't
-// compared with the address, as a browser would, nor asked for the role of a client. A certificate is
-// one of a node if it comes from the CA, is valid now, may be a server's, and has a name of a member.
+// This file implements mutual TLS between nodes. In both directions, a node presents the server
+// certificate that its clients see. Certificates made for Redis are server certificates, often with
+// only a common name, so neither hostname verification nor the client key usage is required. A
+// peer's certificate must be signed by a trusted CA, be currently valid, allow server use, and have
+// a name of a member or of this node's own certificate.
 //
-// Both ends look at it when the TLS handshake is through and not in it: only then can one send the other in words what
-// is wrong. Nothing is sent or read before but the reason.
+// Both ends verify the certificate after the TLS handshake instead of during it, so that they can
+// send the peer a readable reason for a refusal. Nothing but the hello and that reason is exchanged
+// with a peer that fails verification.
 
-// Certificates is what links with TLS rest on. Its functions are called for each connection.
+// Certificates configures TLS between nodes. Its functions are called for each connection.
 type Certificates struct {
-	Wanted func() bool                                       // whether connections without TLS are refused
-	Load   func() (own *tls.Certificate, cas *x509.CertPool) // nil: none, so that there can be no TLS
-	Names  func() []string                                   // of members: hosts, addresses, names in their certificates
+	// Wanted reports whether TLS is required.
+	Wanted func() bool
+	// Load returns this node's certificate and the trusted CAs. If either is nil, TLS is
+	// unavailable.
+	Load func() (own *tls.Certificate, cas *x509.CertPool)
+	// Names returns the members' host names, addresses and certificate names.
+	Names func() []string
 }
 
 func (m *Mux) wantsTLS() bool {
 	return m.opts.Certificates != nil && m.opts.Certificates.Wanted()
 }
 
-// certificate returns this node's certificate, nil without one.
+// certificate returns this node's certificate and the trusted CAs, or nil for both if either is
+// missing.
 func (m *Mux) certificate() (*tls.Certificate, *x509.CertPool) {
 	if m.opts.Certificates == nil {
 		return nil, nil
@@ -47,11 +54,12 @@ func (m *Mux) certificate() (*tls.Certificate, *x509.CertPool) {
 
 var errNoCertificate = errors.New("this node has no certificate for links with TLS: set tls-cert-file, tls-key-file and tls-ca-cert-file")
 
-// bindingLabel names what is unique to a TLS connection and known to its two ends.
+// bindingLabel is the TLS exporter label for the channel binding, which ties proofs to one TLS
+// session.
 const bindingLabel = "EXPORTER-quorate-link"
 
-// secureConn is a connection with TLS. It closes without a farewell, which could have to wait: the end of a
-// connection means nothing to nodes.
+// secureConn is a TLS connection that closes without sending close_notify, which could block. The
+// peer protocol does not depend on a clean end of the stream.
 type secureConn struct {
 	*tls.Conn
 	raw net.Conn
@@ -60,15 +68,16 @@ type secureConn struct {
 // Close implements net.Conn.
 func (c *secureConn) Close() error { return c.raw.Close() }
 
-// secure makes a connection one with TLS. flaw is what is wrong with the other end's certificate; the connection can
-// send it.
+// secure runs the TLS handshake on raw, and returns the connection and its channel binding. flaw is
+// the error from verifying the peer's certificate. If it is set, the caller must refuse the peer,
+// and can use c to send the reason.
 func (m *Mux) secure(ctx context.Context, raw net.Conn, dialled bool) (c net.Conn, binding []byte, flaw, err error) {
 	own, cas := m.certificate()
 	if own == nil {
 		return raw, nil, nil, errNoCertificate
 	}
 	conf := &tls.Config{
-		MinVersion: tls.VersionTLS13,                                   // all nodes know it
+		MinVersion: tls.VersionTLS13,                                   // all nodes support it
 		ClientAuth: tls.RequireAnyClientCert, InsecureSkipVerify: true, // verified below
 		SessionTicketsDisabled: true,
 		GetCertificate:         func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own, nil },
@@ -89,21 +98,22 @@ func (m *Mux) secure(ctx context.Context, raw net.Conn, dialled bool) (c net.Con
 	}
 	leaf := own.Leaf
 	if leaf == nil {
-		leaf, _ = x509.ParseCertificate(own.Certificate[0]) // without it there are fewer names
+		leaf, _ = x509.ParseCertificate(own.Certificate[0]) // on failure, only members' names match
 	}
 	return s, binding, checkMember(state.PeerCertificates, cas, leaf, m.opts.Certificates.Names(), time.Now()), nil
 }
 
-// checkMember says why a certificate isn't one of a member, in words for both ends.
+// checkMember verifies that a certificate chain belongs to a member. The error is worded for the
+// logs of both ends.
 func checkMember(chain []*x509.Certificate, cas *x509.CertPool, own *x509.Certificate, members []string, now time.Time) error {
 	if len(chain) == 0 {
 		return errors.New("no certificate was presented")
 	}
 	c := *chain[0]
 	c.UnhandledCriticalExtensions = slices.DeleteFunc(slices.Clone(c.UnhandledCriticalExtensions), oidCertType.Equal)
-	between := x509.NewCertPool()
+	intermediates := x509.NewCertPool()
 	for _, i := range chain[1:] {
-		between.AddCert(i)
+		intermediates.AddCert(i)
 	}
 	theirs := certificateNames(&c)
 	shown := slices.Compact(slices.Clone(theirs)) // The common name is usually the first DNS name too.
@@ -114,7 +124,7 @@ func checkMember(chain []*x509.Certificate, cas *x509.CertPool, own *x509.Certif
 	if now.Before(c.NotBefore) {
 		return fmt.Errorf("%s is not valid until %s", who, c.NotBefore.UTC().Format(time.DateTime))
 	}
-	_, err := c.Verify(x509.VerifyOptions{Roots: cas, Intermediates: between, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
+	_, err := c.Verify(x509.VerifyOptions{Roots: cas, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
 	var invalid x509.CertificateInvalidError
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
@@ -129,10 +139,10 @@ func checkMember(chain []*x509.Certificate, cas *x509.CertPool, own *x509.Certif
 	}
 	known := map[string]bool{}
 	for _, name := range members {
-		known[plainName(name)] = true
+		known[canonicalName(name)] = true
 	}
 	delete(known, "")
-	if !slices.ContainsFunc(theirs, func(name string) bool { return known[plainName(name)] }) {
+	if !slices.ContainsFunc(theirs, func(name string) bool { return known[canonicalName(name)] }) {
 		return fmt.Errorf("%s does not name a member: if it belongs to one, add its name to quorate-tls-node-names", who)
 	}
 	return nil
@@ -151,8 +161,8 @@ func certificateNames(c *x509.Certificate) []string {
 	return names
 }
 
-// plainName returns the one spelling of a name or address by which it is compared.
-func plainName(name string) string {
+// canonicalName normalizes a host name or IP address for comparison.
+func canonicalName(name string) string {
 	if ip, err := netip.ParseAddr(name); err == nil {
 		return ip.Unmap().String()
 	}

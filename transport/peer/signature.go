@@ -8,16 +8,22 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// A voter knows candidates by their signatures (slots.Signature). Nodes of earlier releases have none, only an address that several
-// may have. So whoever receives a request of Raft signs it with the ID of the node at the other end of the connection.
+// hashicorp/raft identifies a candidate by the address in its request, but several nodes may report
+// the same address. Requests therefore carry a "signature" in that field: "serverID@address"
+// (slots.Signature), which is an identifier and not cryptographic. Earlier releases send only the
+// address, so the receiver always rebuilds the signature from the identity of the connection's
+// peer.
 //
-// Requests for votes leave with their signature: an earlier release that receives them needs it. Others leave with the address
-// alone, by which an earlier release looks for the leader.
+// Vote requests are sent with the signature, because an earlier release does not rebuild it.
+// AppendEntries and snapshots are sent with the bare address, by which an earlier release finds the
+// leader.
 
-// signatures signs requests of one connection. It isn't safe for concurrent use.
-type signatures struct{ id, addr, signed []byte } // of the last request
+// signatures sets the signatures of one connection's requests, and caches the last one. It is not
+// safe for concurrent use.
+type signatures struct{ id, addr, signed []byte }
 
-// sign gives a request the signature of the node that has sent it. A member's ID in the header was compared with the node's.
+// sign replaces the header's address with the sender's signature. If the header has a server ID,
+// the caller must have checked that it belongs to node.
 func (s *signatures) sign(head *raft.RPCHeader, node string) {
 	if s.signed == nil || !bytes.Equal(s.id, head.ID) || !bytes.Equal(s.addr, head.Addr) {
 		id := node
@@ -29,7 +35,8 @@ func (s *signatures) sign(head *raft.RPCHeader, node string) {
 	head.Addr = s.signed
 }
 
-// unsign leaves the address of a signature in a header. One without a signature isn't written: several calls may share it.
+// unsign reduces a header's signature to the address. It does not write to a header without a
+// signature, because concurrent calls may share it.
 func unsign(head *raft.RPCHeader) {
 	if addr := unsigned(head.Addr); len(addr) < len(head.Addr) {
 		head.Addr = addr

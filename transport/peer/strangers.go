@@ -6,9 +6,9 @@ import (
 	"sync"
 )
 
-// strangers are the accepted connections that haven't proved anything yet. They are few, and whoever has most of them
-// loses its oldest to the next that comes. So a crowd of them can't keep a member out: to stand in its way takes
-// as many machines as there are places.
+// strangers limits the accepted connections that have not authenticated yet. When the limit is
+// exceeded, the host with the most such connections loses its oldest. A flood from a few hosts
+// therefore cannot lock a member out: that would take about as many hosts as the limit.
 type strangers struct {
 	limit int
 
@@ -19,10 +19,10 @@ type strangers struct {
 
 type stranger struct {
 	host string
-	came uint64 // the how-manyth it was
+	seq  uint64 // order of arrival
 }
 
-// add enters a connection. If there are too many it closes one of them and returns true.
+// add registers a connection. If that exceeds the limit, it closes one and returns true.
 func (s *strangers) add(c net.Conn) (closed bool) {
 	s.mu.Lock()
 	s.count++
@@ -39,7 +39,7 @@ func (s *strangers) add(c net.Conn) (closed bool) {
 				continue
 			}
 			best := s.conns[oldest]
-			if by[o.host] > by[best.host] || by[o.host] == by[best.host] && o.came < best.came {
+			if by[o.host] > by[best.host] || by[o.host] == by[best.host] && o.seq < best.seq {
 				oldest = c
 			}
 		}
@@ -52,7 +52,7 @@ func (s *strangers) add(c net.Conn) (closed bool) {
 	return oldest != nil
 }
 
-// remove takes a connection out and reports whether it was still there.
+// remove unregisters a connection. It returns false if add has already evicted it.
 func (s *strangers) remove(c net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -67,8 +67,8 @@ func (s *strangers) len() int {
 	return len(s.conns)
 }
 
-// hostOf returns what counts as one machine: an address, or a network of IPv6, of which one machine has all
-// addresses.
+// hostOf returns the host to which an address is attributed: the IPv4 address, or the IPv6 /64
+// prefix, because one machine can use all addresses of such a prefix.
 func hostOf(a net.Addr) string {
 	p, err := netip.ParseAddrPort(a.String())
 	if err != nil {

@@ -9,19 +9,24 @@ import (
 	"time"
 )
 
-// A stream is a connection of its own for one that a layer above serves: what it carries belongs to nobody here, may take long, and would
-// hold up heartbeats among frames. The accepting end says in one field whether it takes the stream: "" or why not. Whoever opens one can do
-// there what only a member may, so that a connection on which nothing was proved is none, also where earlier releases make it a link.
+// A stream is a dedicated peer connection that carries opaque bytes for a higher layer, such as a
+// relayed operator session. On the multiplexed connection, such long transfers would delay
+// heartbeats. After the handshake, the acceptor sends one field: "" to accept the stream, or the
+// reason for refusing it.
+//
+// A stream grants a member's privileges. The peer must therefore be local or authenticated: the
+// exception for upgrades in admit.go does not apply.
 
 var errNoStreams = errors.New("peer: this node serves no streams")
 
-// HandleStreams sets who serves streams. f must return soon; c is its own, and Close breaks it.
+// HandleStreams sets the handler for incoming streams. f owns c and must return promptly. Mux.Close
+// also closes c.
 func (m *Mux) HandleStreams(f func(c net.Conn)) { m.streams.Store(&f) }
 
-// unknownPurpose is in the refusal of a release that knows no streams.
+// unknownPurpose is part of the refusal from a release that does not support streams.
 var unknownPurpose = fmt.Sprintf("unknown purpose %d", purposeStream)
 
-// OpenStream connects with whoever serves streams at a node. Close breaks the connection.
+// OpenStream connects to a node's stream handler. Mux.Close also closes the connection.
 func (m *Mux) OpenStream(nodeID, addr string) (net.Conn, error) {
 	addr = m.opts.Resolve(nodeID, addr)
 	conn, d, err := m.dial(addr, purposeStream)
@@ -34,17 +39,17 @@ func (m *Mux) OpenStream(nodeID, addr string) (net.Conn, error) {
 	if d.node != nodeID {
 		err = fmt.Errorf("%w: %s is %s, want %s", ErrIdentity, addr, d.node, nodeID)
 	} else {
-		err = m.isTaken(conn)
+		err = m.awaitStreamAccept(conn)
 	}
 	if err != nil {
 		m.drop(conn)
 		return nil, err
 	}
-	return &stream{Conn: conn, ended: func() { m.drop(conn) }}, nil
+	return &stream{Conn: conn, onClose: func() { m.drop(conn) }}, nil
 }
 
-// isTaken waits for what the accepting end says to a stream.
-func (m *Mux) isTaken(conn net.Conn) error {
+// awaitStreamAccept waits up to DialTimeout for the peer to accept or refuse a stream.
+func (m *Mux) awaitStreamAccept(conn net.Conn) error {
 	timer := time.AfterFunc(m.opts.DialTimeout, func() { conn.Close() })
 	refusal, err := readField(conn)
 	switch inTime := timer.Stop(); {
@@ -56,7 +61,8 @@ func (m *Mux) isTaken(conn net.Conn) error {
 	return err
 }
 
-// serveStream is the accepting end; conn is closed by the caller.
+// serveStream passes an incoming stream to the handler and waits for it to end. The caller closes
+// conn.
 func (m *Mux) serveStream(conn net.Conn, v visitor) {
 	serve, refused := m.streams.Load(), error(nil)
 	switch ours := m.cluster(); {
@@ -78,22 +84,22 @@ func (m *Mux) serveStream(conn net.Conn, v visitor) {
 		return
 	}
 	ended := make(chan struct{})
-	(*serve)(&stream{Conn: conn, ended: func() { conn.Close(); close(ended) }})
+	(*serve)(&stream{Conn: conn, onClose: func() { conn.Close(); close(ended) }})
 	select {
 	case <-ended:
 	case <-m.ctx.Done():
 	}
 }
 
-// stream has somebody know when it is closed.
+// stream is a connection that runs a callback on its first Close.
 type stream struct {
 	net.Conn
-	once  sync.Once
-	ended func() // closes Conn
+	once    sync.Once
+	onClose func() // closes Conn
 }
 
 // Close implements net.Conn.
 func (s *stream) Close() error {
-	s.once.Do(s.ended)
+	s.once.Do(s.onClose)
 	return nil
 }
