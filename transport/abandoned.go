@@ -4,18 +4,21 @@ import (
 	"time"
 )
 
-// A client that has closed its connection can't hear the answers to what it has sent. What has arrived runs nevertheless, as in Redis:
-// some clients send their commands, close, and never read. But libraries close a connection when an answer takes too long, or when a
-// Sentinel names another master, and then repeat the command. So what has had to wait for long isn't begun once its client has gone,
-// and nor is what the client has sent behind it. Redis does so to clients that wait while a failover or CLIENT PAUSE holds them up.
+// Commands that have arrived normally run even if their client has disconnected, as in Redis: some
+// clients send commands and close without reading. But libraries also close a connection after a
+// timeout, or when a Sentinel reports a new primary, and then retry the command. To avoid running
+// it twice, a command that has waited long is dropped if its client has disconnected, along with
+// all later ones. Redis does the same for clients that a failover or CLIENT PAUSE has blocked.
 //
-// Nobody can tell a client that has closed its connection from one that has only said that it sends nothing more.
+// The server cannot distinguish a closed connection from a half-closed one.
 
-// abandonedAfter is how long a command must have waited. It begins sooner than that unless a disk, a link or an election holds it up.
+// abandonedAfter is how long a command must have waited before it can be dropped. Commands start
+// sooner unless a disk, the network or an election delays them.
 const abandonedAfter = 250 * time.Millisecond
 
-// abandoned reports whether the client has closed its connection while the session's unit waited for long, and ends the session then.
-// Safe for concurrent use, while a group has the unit.
+// abandoned reports whether the session's batch has waited for abandonedAfter and its client has
+// disconnected. If so, it ends the session. It is safe for concurrent use while a shard holds the
+// batch.
 func (s *Session) abandoned() bool {
 	if time.Now().UnixNano()-s.sentUnit.Load() < int64(abandonedAfter) || !s.left() {
 		return false

@@ -39,7 +39,8 @@ const (
 	firstUnit = 64      // limit for the operations in a session's first batch
 )
 
-// firstPerOp is the size that a new session expects of each reply. Lowered limits keep its proportion.
+// firstPerOp returns the reply size that a new session assumes for each operation. It scales with
+// the limits if those are lowered.
 func firstPerOp() int { return min(knob.BatchReply.Of(unitReply), 4*largeData()) / firstUnit }
 
 // add appends an operation of the given size in bytes.

@@ -21,7 +21,7 @@ func endedThere(b blockage, end fsm.End) bool {
 	if !ok || !w.IsElsewhere() {
 		return false
 	}
-	for deadline := time.Now().Add(othersPatience); !w.Ended() && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(othersTimeout); !w.Ended() && time.Now().Before(deadline); {
 		time.Sleep(time.Millisecond / 2)
 	}
 	how, _, _ := w.Result()

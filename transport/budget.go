@@ -22,10 +22,10 @@ import (
 func largeData() int { return knob.LargeData.Of(1 << 20) }
 
 const (
-	// crowdedPatience is how long a client that holds a share may move less than leastMove while
+	// contendedTimeout is how long a client that holds a share may move less than leastMove while
 	// others wait.
-	crowdedPatience = 10 * time.Second
-	leastMove       = 256 << 10
+	contendedTimeout = 10 * time.Second
+	leastMove        = 256 << 10
 )
 
 // share is a session's part of one of these budgets. The session's goroutine owns it.
@@ -52,7 +52,7 @@ func (s *share) take(n int64, patient bool) bool {
 // safe for concurrent use.
 func (s *share) stuck(now time.Time) bool {
 	since := s.slow.Load()
-	return since != 0 && now.Sub(time.Unix(0, since)) >= crowdedPatience && s.Delays()
+	return since != 0 && now.Sub(time.Unix(0, since)) >= contendedTimeout && s.Delays()
 }
 
 // await records that the session waits for its client to send or to read.

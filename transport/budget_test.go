@@ -31,7 +31,7 @@ func TestBudgetStuck(t *testing.T) {
 	still.take(5, true)
 	moves.await()
 	still.await()
-	later := time.Now().Add(crowdedPatience)
+	later := time.Now().Add(contendedTimeout)
 	if still.stuck(later) {
 		t.Error("a share is stuck although none waits")
 	}
@@ -40,7 +40,7 @@ func TestBudgetStuck(t *testing.T) {
 	eventually(t, "it waits", crowded(b))
 	still.progress(leastMove - 1)
 	time.Sleep(time.Millisecond) // the clock has to go on between the two
-	later = time.Now().Add(crowdedPatience)
+	later = time.Now().Add(contendedTimeout)
 	moves.progress(leastMove)
 	if !still.stuck(later) || moves.stuck(later) {
 		t.Error("the wrong share is stuck")
@@ -140,7 +140,7 @@ func TestShortReplyHoldsShare(t *testing.T) {
 	defer client.Close()
 	ended.Go(func() { s.write() })
 	ended.Go(func() { claimant(s.out.large.replies.Budget).take(20, true) })
-	eventually(t, "the client is stuck", func() bool { return s.out.large.replies.stuck(time.Now().Add(crowdedPatience)) })
+	eventually(t, "the client is stuck", func() bool { return s.out.large.replies.stuck(time.Now().Add(contendedTimeout)) })
 }
 
 // TestReplyPassesLargerOne checks that a reply that fits does not wait behind one that does not.

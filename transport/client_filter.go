@@ -7,18 +7,21 @@ import (
 	"time"
 )
 
-// clientFilter is what the options of CLIENT LIST and CLIENT KILL ask for; the zero value asks for nothing.
+// clientFilter holds the filters of CLIENT LIST and CLIENT KILL. The zero value matches all
+// clients.
 //
-// The options are those of Valkey 9, and their errors, but for what Redis 7.0 says about numbers of clients. Each but SKIPME, MAXAGE and IDLE also exists with NOT- in front. One that is
-// repeated replaces what it said before, but for ID, whose numbers add up.
+// Options and errors follow Valkey 9, except that errors about client IDs follow Redis 7.0. Every
+// option except SKIPME, MAXAGE and IDLE can be negated with the prefix NOT-. A repeated option
+// replaces its earlier value, but ID and NOT-ID accumulate.
 type clientFilter struct {
 	tests       map[string]clientTest // by the option in upper case
 	ids, notIDs map[int64]bool        // nil: any
 	skipMe      bool
-	list        bool // for CLIENT LIST, where the number 0 is nobody's
+	list        bool // CLIENT LIST: an ID below 1 matches nothing instead of being an error
 }
 
-// clientTest reports whether a session is one of those that an option asks for. i is what the session shows, and lib its library.
+// clientTest reports whether a session matches one option. i and lib are copies of the session's
+// published state and client library information.
 type clientTest func(c *Session, i *info, lib *library) bool
 
 // filterSyntax is the notation of the options for COMMAND DOCS.
@@ -28,13 +31,13 @@ func filterSyntax(between string) string {
 		"[LIB-NAME lib-name]", "[LIB-VER lib-ver]", "[DB db]", "[CAPA capa]", "[IP ip]"}, between)
 }
 
-// What FLAGS and CAPA can ask for, as letters of CLIENT LIST.
+// The letters that FLAGS and CAPA accept, as CLIENT LIST prints them.
 const (
 	knownFlags = "OSMPxbtRBdcuAUreThIiEHN"
 	knownCapa  = "r"
 )
 
-// parse reads options, and returns an error reply if one is wrong. s is who asks.
+// parse reads the options that session s has sent, and returns an error reply if one is invalid.
 func (f *clientFilter) parse(s *Session, args [][]byte) (problem string) {
 	f.tests = map[string]clientTest{}
 	for len(args) > 0 {
@@ -75,7 +78,7 @@ func (f *clientFilter) parse(s *Session, args [][]byte) (problem string) {
 	return ""
 }
 
-// parseIDs reads the numbers of ID or NOT-ID, and returns what stands behind them.
+// parseIDs reads the client IDs after ID or NOT-ID, and returns the remaining arguments.
 func (f *clientFilter) parseIDs(args [][]byte, wanted bool) (rest [][]byte, problem string) {
 	ids := &f.notIDs
 	if wanted {
@@ -104,7 +107,8 @@ func (f *clientFilter) parseIDs(args [][]byte, wanted bool) (rest [][]byte, prob
 	return nil, ""
 }
 
-// parseClientTest reads the value of an option. not says that NOT- stood in front of its name.
+// parseClientTest returns the test for an option and its value. not is set if the option had the
+// prefix NOT-. The caller negates the test.
 func parseClientTest(s *Session, option, value string, not bool) (test clientTest, problem string) {
 	switch option {
 	case "TYPE":
@@ -128,7 +132,7 @@ func parseClientTest(s *Session, option, value string, not bool) (test clientTes
 		return func(c *Session, _ *info, _ *library) bool { return c.laddr == value }, ""
 	case "IP":
 		return func(c *Session, _ *info, _ *library) bool { return hasIP(c.addr, value) }, ""
-	case "NAME": // an empty one is none, as with the library
+	case "NAME": // an empty value matches no client, here and for LIB-NAME and LIB-VER
 		return func(_ *Session, i *info, _ *library) bool { return i.name != "" && i.name == value }, ""
 	case "LIB-NAME":
 		return func(_ *Session, _ *info, lib *library) bool { return lib.name != "" && lib.name == value }, ""
@@ -153,7 +157,7 @@ func parseClientTest(s *Session, option, value string, not bool) (test clientTes
 	return agesTest(option, value)
 }
 
-// filterName is how an error calls the FLAGS or CAPA option.
+// filterName returns the name of the FLAGS or CAPA option in error replies.
 func filterName(option string, not bool) string {
 	if not {
 		return "NOT-" + option + " filter"
@@ -161,7 +165,7 @@ func filterName(option string, not bool) string {
 	return "provided filter"
 }
 
-// unknown reports whether some letters aren't among others.
+// unknown reports whether letters contains a character that is not in known.
 func unknown(letters, known string) bool {
 	for i := range len(letters) {
 		if strings.IndexByte(known, letters[i]) < 0 {
@@ -171,7 +175,8 @@ func unknown(letters, known string) bool {
 	return false
 }
 
-// hasIP reports whether an address in the form of CLIENT LIST has an IP address. That of a Unix socket has the port 0, and none.
+// hasIP reports whether an address, as CLIENT LIST prints it, has the given IP address. A Unix
+// socket has port 0 and never matches.
 func hasIP(addr, ip string) bool {
 	port, ok := strings.CutPrefix(strings.TrimPrefix(addr, "["), ip)
 	port = strings.TrimPrefix(port, "]")
@@ -193,7 +198,7 @@ func databaseTest(value string, not bool, databases int) (clientTest, string) {
 	return func(_ *Session, i *info, _ *library) bool { return int64(i.db) == db }, ""
 }
 
-// agesTest reads MAXAGE and IDLE, which both ask for at least so many seconds.
+// agesTest returns the test for MAXAGE or IDLE. Both give a minimum, in seconds.
 func agesTest(option, value string) (clientTest, string) {
 	if option != "MAXAGE" && option != "IDLE" {
 		return nil, errSyntax
@@ -214,7 +219,7 @@ func agesTest(option, value string) (clientTest, string) {
 	}, ""
 }
 
-// matches reports whether a session is one of those that the options ask for. by is the session that asks.
+// matches reports whether session c passes all filters. by is the session that sent the command.
 func (f *clientFilter) matches(by, c *Session) bool {
 	if f.skipMe && c == by || f.ids != nil && !f.ids[c.id] || f.notIDs[c.id] {
 		return false

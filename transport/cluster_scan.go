@@ -12,13 +12,15 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// CLUSTERSCAN walks through the keys of a whole cluster. Its cursor is a fingerprint, a text with the hash tag of the slot that
-// comes next, and the place in it, with "-" between them: clients send it to the node that serves the slot, as if it were a key. The
-// fingerprint says whose places these are; 0 has the walk begin with the slot anew.
+// CLUSTERSCAN iterates over the keys of a whole cluster. Its cursor has the form
+// "fingerprint-{tag}-position". The hash tag selects the next slot, so clients route the cursor
+// like a key. The fingerprint identifies the implementation that defined the position within the
+// slot. An unknown one, such as 0, restarts the scan of that slot.
 //
-// Here a place is good for all replicas, as they have the same order, and the walk is that of SCAN.
+// Each call runs at most one SCAN on one shard. A position is valid on all replicas, because they
+// iterate in the same order.
 
-// scanFingerprint begins the cursors whose place means something to this server.
+// scanFingerprint marks cursors whose position this server can interpret.
 const scanFingerprint = "quorate"
 
 func clusterScanCommand() *Command {
@@ -31,7 +33,8 @@ func clusterScanCommand() *Command {
 		Differs: "A cursor is valid on every replica of its slot, even after a failover."}}
 }
 
-// slotTags has the shortest text, and of these the first, that lies in each slot.
+// slotTags returns a hash tag for each slot: the first of the shortest alphanumeric strings that
+// hash to it.
 var slotTags = sync.OnceValue(func() *[hashslot.Count]string {
 	const letters = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	var tags [hashslot.Count]string
@@ -54,44 +57,44 @@ var slotTags = sync.OnceValue(func() *[hashslot.Count]string {
 	return &tags
 })
 
-// clusterCursor is where a walk stands.
+// clusterCursor is a decoded CLUSTERSCAN cursor.
 type clusterCursor struct {
-	slot  int
-	place uint64
+	slot     int
+	position uint64
 }
 
 func (c clusterCursor) String() string {
 	fingerprint := "0"
-	if c.place != 0 {
+	if c.position != 0 {
 		fingerprint = scanFingerprint
 	}
-	return fingerprint + "-{" + slotTags()[c.slot] + "}-" + strconv.FormatUint(c.place, 10)
+	return fingerprint + "-{" + slotTags()[c.slot] + "}-" + strconv.FormatUint(c.position, 10)
 }
 
 func parseClusterCursor(arg []byte) (c clusterCursor, ok bool) {
 	fingerprint, rest, _ := bytes.Cut(arg, []byte("-{"))
-	tag, place, ok := bytes.Cut(rest, []byte("}-"))
+	tag, position, ok := bytes.Cut(rest, []byte("}-"))
 	if !ok || len(fingerprint) == 0 || len(tag) == 0 {
 		return c, false
 	}
-	n, err := strconv.ParseUint(string(place), 10, 64)
+	n, err := strconv.ParseUint(string(position), 10, 64)
 	if err != nil {
 		return c, false
 	}
 	if string(fingerprint) == scanFingerprint && n < 1<<placeBits {
-		c.place = n
+		c.position = n
 	}
 	c.slot = int(hashslot.Of(tag))
 	return c, true
 }
 
-// clusterWalk is what the arguments of CLUSTERSCAN ask for.
+// clusterWalk holds the parsed arguments of CLUSTERSCAN.
 type clusterWalk struct {
 	clusterCursor
 	begins bool     // the cursor is 0
 	only   int      // SLOT; -1: any
 	match  int      // slot of all keys that the pattern can match; -1: there are several
-	scan   [][]byte // the same as SCAN, whose cursor is missing yet
+	scan   [][]byte // the equivalent SCAN command; its cursor is filled in later
 }
 
 // parseClusterWalk reads the arguments, or returns an error reply.
@@ -127,7 +130,8 @@ func parseClusterWalk(args [][]byte) (w clusterWalk, problem string) {
 	return w, ""
 }
 
-// scanOption takes an option that SCAN has, too, or returns an error reply: many steps of a walk run no SCAN that could judge it.
+// scanOption records an option of SCAN, or returns an error reply. Options are validated here
+// because many calls only advance the cursor and never run SCAN.
 func (w *clusterWalk) scanOption(name, value []byte) (problem string) {
 	switch {
 	case equalFold(name, "MATCH"):
@@ -149,9 +153,10 @@ func (w *clusterWalk) scanOption(name, value []byte) (problem string) {
 	return ""
 }
 
-// patternSlot returns the slot of all keys that a pattern can match, or -1: they have the same hash tag, or it matches one key.
+// patternSlot returns the only slot in which a pattern can match keys, or -1. There is such a slot
+// if the pattern has no wildcard, or a complete hash tag before the first one.
 func patternSlot(pattern []byte) int {
-	tag := -1 // where it begins
+	tag := -1 // start of the hash tag
 	for i, c := range pattern {
 		switch {
 		case bytes.IndexByte([]byte(`*?[\`), c) >= 0:
@@ -160,14 +165,15 @@ func patternSlot(pattern []byte) int {
 			tag = i + 1
 		case c == '}' && tag >= 0 && i > tag:
 			return int(hashslot.Of(pattern[tag:i]))
-		case c == '}' && tag >= 0: // an empty one is none
+		case c == '}' && tag >= 0: // an empty tag means that the whole key is hashed
 			tag = len(pattern) + 1
 		}
 	}
 	return int(hashslot.Of(pattern))
 }
 
-// jump returns the cursor that leads past slots which can't have what is asked for, if the walk isn't where it can be.
+// jump reports whether the call can be answered without scanning: the scan is just starting, or its
+// slot cannot have matching keys. If so, it returns the cursor of the first slot that can, or "0".
 func (w *clusterWalk) jump() (cursor string, jumps bool) {
 	at := func(slot int) string { return clusterCursor{slot: slot}.String() }
 	switch {
@@ -206,7 +212,7 @@ func clusterScan(s *Session, args [][]byte) {
 		s.Error(redirect)
 		return
 	}
-	w.scan[1] = strconv.AppendUint(nil, uint64(w.slot)<<placeBits|w.place, 10)
+	w.scan[1] = strconv.AppendUint(nil, uint64(w.slot)<<placeBits|w.position, 10)
 	reply, ok := s.askPart(Part{Group: g, Led: !stale}, s.srv.opts.Table.Find([]byte("SCAN")), w.scan)
 	if !ok {
 		return
@@ -223,7 +229,7 @@ func clusterScan(s *Session, args [][]byte) {
 		}
 		last++
 	}
-	// The group may have visited slots behind those that it serves in a row: their turn comes later.
+	// SCAN may have gone past the shard's contiguous slot range. Later calls return those keys.
 	keys = slices.DeleteFunc(keys, func(k []byte) bool { return int(hashslot.Of(k[resp.HeadLen(k):len(k)-2])) > last })
 	cursor := "0"
 	switch {
@@ -235,7 +241,7 @@ func clusterScan(s *Session, args [][]byte) {
 	s.replyWalk(cursor, keys)
 }
 
-// replyWalk replies a cursor and keys, each in the protocol's form.
+// replyWalk writes the reply of CLUSTERSCAN. The keys are already RESP-encoded.
 func (s *Session) replyWalk(cursor string, keys [][]byte) {
 	s.Array(2)
 	s.BulkString(cursor)
@@ -245,7 +251,7 @@ func (s *Session) replyWalk(cursor string, keys [][]byte) {
 	}
 }
 
-// scanReply takes the reply of a group's SCAN apart: the cursor, and the keys in the protocol's form.
+// scanReply splits a shard's SCAN reply into the cursor and the RESP-encoded keys.
 func scanReply(reply []byte) (next uint64, keys [][]byte, ok bool) {
 	reply = reply[resp.HeadLen(reply):] // *2 $<n> <cursor> *<keys> ...
 	n := resp.Len(reply)

@@ -62,7 +62,7 @@ func (s *Session) askDirectory(name, password string) (u *security.User, refusal
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	answers := make(chan directoryAnswer, 1)
-	// Owned by the session. Ends when the directory has answered, at the latest soon after cancel.
+	// Owned by the session. It ends when the directory answers, or soon after cancel.
 	go func() {
 		u, refusal, undecided := s.srv.opts.Directory.Login(ctx, name, password)
 		answers <- directoryAnswer{u, refusal, undecided}

@@ -16,12 +16,13 @@ func waitAOFCommand() *Command {
 			"The command fails unless `appendfsync` is `always`."}}
 }
 
-// errLazySync is instead of Redis's error for a server without append-only files.
+// errLazySync replaces Redis's error for a server with appendonly disabled.
 const errLazySync = "ERR WAITAOF cannot be used unless appendfsync is always: writes are answered before they are on stable storage."
 
-// waitAOF implements WAITAOF numlocal numreplicas timeout.
+// waitAOF implements WAITAOF numlocal numreplicas timeout. It never waits for numlocal, because the
+// primary acknowledges a write only after storing it in its own log.
 //
-// Source: Redis 7.2 docs for WAITAOF. The leader answers a write when its own log has it, so there is nothing to wait for here.
+// Source: Redis 7.2 docs for WAITAOF.
 func waitAOF(s *Session, args [][]byte) {
 	local, ok := parseLength(args[1])
 	if !ok {

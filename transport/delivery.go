@@ -68,7 +68,7 @@ func (s *Session) publishMessage(args [][]byte) (int64, error) {
 	return srv.hub.publish(channels, channel, payload) + s.others.count("PUBLISH", args[:2]), nil
 }
 
-// publishShardMessage is publish for SPUBLISH.
+// publishShardMessage is publishMessage for SPUBLISH.
 func (s *Session) publishShardMessage(args [][]byte) (int64, error) {
 	srv, channel, payload := s.srv, args[1], args[2]
 	if d := srv.orderedDelivery(); d != nil {
@@ -89,7 +89,7 @@ func (s *Session) publishShardMessage(args [][]byte) (int64, error) {
 // Listeners are a server's subscribers and tracking clients, as its Delivery sees them.
 type Listeners struct{ srv *Server }
 
-// ListenersOf returns those of a server.
+// ListenersOf returns a server's Listeners.
 func ListenersOf(s *Server) Listeners { return Listeners{s} }
 
 // Deliver queues a published message for this node's subscribers and returns their number.

@@ -10,34 +10,37 @@ import (
 	"github.com/quorate/quorate/internal/nonblock"
 )
 
-// A port can be for clients with TLS and for others at once, while these are changed one after the other. The first byte says which a
-// client is: a handshake begins with 22, a command never does. A client may leave it until it has something to say, and so the session's
-// goroutine waits for it, as for a command. Two ports would need two addresses in the configuration of each client.
+// A port can accept both TLS and plaintext, so that clients can migrate one at a time without
+// changing their address. The first byte decides: a TLS handshake begins with 22, and a command
+// never does. A client may send nothing until its first command, so the session's goroutine waits
+// for that byte instead of Accept.
 
-// Ways in which a port speaks TLS: quorate-client-tls.
+// The TLS modes of a port, which are the values of quorate-client-tls.
 const (
 	NoTLS       = "no"
 	OptionalTLS = "optional"
 	OnlyTLS     = "required"
 )
 
-// ListenEither returns l for a Server, with TLS as now says for each client that comes: who is there stays. With nil there is none.
+// ListenEither wraps l for a Server. It calls now for each new connection to get the TLS
+// configuration and mode, so changes do not affect existing connections. A nil configuration means
+// plaintext.
 func ListenEither(l net.Listener, now func() (*TLS, string)) net.Listener {
 	return &eitherListener{l, now}
 }
 
 type eitherListener struct {
 	net.Listener
-	now func() (*TLS, string)
+	config func() (*TLS, string)
 }
 
-// Accept implements net.Listener. It waits for nothing that the client sends.
+// Accept implements net.Listener. It does not wait for data from the client.
 func (l *eitherListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	switch t, how := l.now(); {
+	switch t, how := l.config(); {
 	case t == nil || how == NoTLS:
 		return c, nil
 	case how == OnlyTLS:
@@ -47,25 +50,26 @@ func (l *eitherListener) Accept() (net.Conn, error) {
 	}
 }
 
-// eitherConn is a connection of which the first byte says whether it has TLS. The session's goroutine finds that out; others may close it
-// or set deadlines at any time.
+// eitherConn is a connection that may be TLS or plaintext. The session's goroutine detects which.
+// Other goroutines may close it or set deadlines at any time.
 type eitherConn struct {
 	net.Conn
 	tls    *TLS
-	secure atomic.Pointer[tlsConn] // nil: it has none, or hasn't said
+	secure atomic.Pointer[tlsConn] // nil for plaintext, and before detection
 }
 
-// handshakeRecord is the first byte of a handshake.
+// handshakeRecord is the first byte of a TLS handshake.
 const handshakeRecord = 22
 
-// choose waits for the first byte, without reading it, and returns the connection with TLS if that is what comes, else nil. ends
-// says whether the session has to end when it is woken.
-func (c *eitherConn) choose(ends func() bool) *tlsConn {
+// detectTLS waits for the first byte without consuming it. It returns the TLS connection if that
+// byte begins a handshake, and nil otherwise. If the wait is interrupted, ends reports whether to
+// give up.
+func (c *eitherConn) detectTLS(ends func() bool) *tlsConn {
 	for {
 		err := nonblock.Await(c.Conn)
 		// Clear the deadline before calling ends, or a wake-up between the two would be lost.
 		if errors.Is(err, os.ErrDeadlineExceeded) && c.Conn.SetReadDeadline(time.Time{}) == nil && !ends() {
-			continue // somebody wanted it to give back memory
+			continue // the janitor interrupts idle sessions to release their buffers
 		}
 		if err != nil || nonblock.First(c.Conn) != handshakeRecord {
 			return nil
@@ -76,8 +80,8 @@ func (c *eitherConn) choose(ends func() bool) *tlsConn {
 	}
 }
 
-// now returns the connection as it is used.
-func (c *eitherConn) now() net.Conn {
+// current returns the TLS connection if TLS has been detected, and otherwise the raw one.
+func (c *eitherConn) current() net.Conn {
 	if t := c.secure.Load(); t != nil {
 		return t
 	}
@@ -85,22 +89,22 @@ func (c *eitherConn) now() net.Conn {
 }
 
 // Read implements net.Conn.
-func (c *eitherConn) Read(b []byte) (int, error) { return c.now().Read(b) }
+func (c *eitherConn) Read(b []byte) (int, error) { return c.current().Read(b) }
 
 // TryRead is what nonblock.TryRead does on this connection.
-func (c *eitherConn) TryRead(b []byte) (int, error) { return nonblock.TryRead(c.now(), b) }
+func (c *eitherConn) TryRead(b []byte) (int, error) { return nonblock.TryRead(c.current(), b) }
 
 // Write implements net.Conn.
-func (c *eitherConn) Write(b []byte) (int, error) { return c.now().Write(b) }
+func (c *eitherConn) Write(b []byte) (int, error) { return c.current().Write(b) }
 
 // Close implements net.Conn.
-func (c *eitherConn) Close() error { return c.now().Close() }
+func (c *eitherConn) Close() error { return c.current().Close() }
 
 // SetDeadline implements net.Conn.
-func (c *eitherConn) SetDeadline(t time.Time) error { return c.now().SetDeadline(t) }
+func (c *eitherConn) SetDeadline(t time.Time) error { return c.current().SetDeadline(t) }
 
 // SetReadDeadline implements net.Conn.
-func (c *eitherConn) SetReadDeadline(t time.Time) error { return c.now().SetReadDeadline(t) }
+func (c *eitherConn) SetReadDeadline(t time.Time) error { return c.current().SetReadDeadline(t) }
 
 // SetWriteDeadline implements net.Conn.
-func (c *eitherConn) SetWriteDeadline(t time.Time) error { return c.now().SetWriteDeadline(t) }
+func (c *eitherConn) SetWriteDeadline(t time.Time) error { return c.current().SetWriteDeadline(t) }

@@ -65,7 +65,7 @@ func (s *Session) fence(node *Node, args [][]byte, once *Node, id []byte) {
 		s.tx.fence, s.tx.fenceNode, s.tx.slot = fence, node, at.slot
 		s.tx.once, s.tx.wrapper = id, cmp.Or(once, node)
 	case once != nil:
-		s.runData(once, s.carried(id, args), s.reachingAnyKey(inner, at))
+		s.runData(once, s.onceArgs(id, args), s.reachingAnyKey(inner, at))
 	default:
 		s.runData(node, args, s.reachingAnyKey(inner, at))
 	}

@@ -27,7 +27,7 @@ func (s *Session) SetGuest(guest io.Closer, proven bool) {
 func (s *Session) Secured() *tls.ConnectionState {
 	conn := s.conn
 	if either, is := conn.(*eitherConn); is {
-		conn = either.now()
+		conn = either.current()
 	}
 	if t, is := conn.(*tlsConn); is {
 		state := t.ConnectionState()

@@ -14,75 +14,79 @@ import (
 	"github.com/quorate/quorate/internal/nonblock"
 )
 
-// A handshake takes a millisecond of a processor, a hundred times what a command takes. So only a part of the processors compute for
-// handshakes at a time, and the others wait in line, those that are nearly through in front: thousands of clients that come back together
-// don't hold up those that are served.
+// This file limits the CPU time and memory of clients' TLS handshakes.
 //
-// A program that opens a thousand connections goes on with each of them only when it has worked at all others, which takes it many
-// seconds. If the server lost patience meanwhile the program would begin anew, and the storm never end. So no client is cut off that goes
-// on within a minute, as long as there is room.
+// A handshake costs about a millisecond of CPU time, a hundred times as much as a command. At most
+// half of the processors therefore run handshakes, and nearly complete ones have priority.
+// Thousands of reconnecting clients then do not delay the connected ones.
 //
-// Clients that stop half way mustn't keep others out: only so many handshakes are under way at a time, and whoever comes then waits in
-// line, which takes no memory for TLS. Those that let the server wait for much longer than others, who got through lately, have to make
-// room, and first those that haven't even said hello.
+// A program that opens a thousand connections may take many seconds to return to each. A short
+// timeout would make it start over, and the reconnect storm would never end. A client may therefore
+// stall for a minute, unless others are queued.
+//
+// Stalled clients must not lock others out, however. The number of active handshakes is limited,
+// and further clients wait in a queue, where they need no TLS buffers. For their sake, the server
+// evicts handshakes that have stalled much longer than recent successful ones, beginning with those
+// whose ClientHello has not arrived.
 
-// handshakeIdle is for how long a client may let the server wait, or wait for room itself. Tests change it.
+// handshakeIdle limits each wait for the client, and the wait in the queue. Tests change it.
 var handshakeIdle = time.Minute
 
 const (
-	handshakeBytes = 64 << 10               // that a client may send for it: certificates take a few thousand
-	handshakesMost = 2500                   // under way at a time; fewer with a small maxclients
-	handshakesFree = 16                     // that are always allowed
-	handshakeLook  = 100 * time.Millisecond // between two looks whether somebody has to make room
+	handshakeBytes = 64 << 10               // input limit; certificates need a few KiB
+	maxHandshakes  = 2500                   // active at once; fewer with a small maxclients
+	minHandshakes  = 16                     // allowed however small maxclients is
+	handshakePoll  = 100 * time.Millisecond // interval between checks for stalled handshakes
 
-	helloStall   = time.Second     // who hasn't said hello after so long may have to go
-	answerStall  = 5 * time.Second // or who has, and then lets the server wait
-	stallFactor  = 4               // times what others took that got through, if that is longer
-	stallsLately = 10 * time.Second
+	helloStall  = time.Second     // minimum stall for eviction before the ClientHello
+	answerStall = 5 * time.Second // minimum stall for eviction after it
+	stallFactor = 4               // an evicted stall also exceeds recent ones by this factor
+	stallWindow = 10 * time.Second
 )
 
-// ousted is greeting.since of who has to make room.
-const ousted = -1
+// handshakeEvicted is the value of tlsHandshake.since after an eviction.
+const handshakeEvicted = -1
 
 var (
 	errLongHandshake  = errors.New("it sent too much data before the handshake completed")
 	errManyHandshakes = errors.New("too many handshakes are in progress")
 )
 
-// handshakes are those under way. The zero value has none.
+// handshakes tracks a server's active and queued TLS handshakes. The zero value is ready to use.
 type handshakes struct {
-	turns turns
+	cpu cpuLimiter
 
-	mu       sync.Mutex
-	most     int       // that may be under way
-	underWay list.List // of *greeting, in the order of their beginning
-	waiting  list.List // of *newcomer, first come first
-	stalls   stalls
+	mu      sync.Mutex
+	limit   int       // maximum length of active
+	active  list.List // of *tlsHandshake, oldest first
+	waiting list.List // of *queuedHandshake, oldest first
+	stalls  stalls
 
 	refusals refusals
 	failed   atomic.Int64
 }
 
-// newcomer is a client that waits for room.
-type newcomer struct {
-	g  *greeting
-	at chan *list.Element // capacity 1: its place in underWay
+// queuedHandshake is a handshake that waits to become active.
+type queuedHandshake struct {
+	g  *tlsHandshake
+	at chan *list.Element // capacity 1; receives its element of handshakes.active
 }
 
-// greeting is a handshake under way.
-type greeting struct {
-	session *Session
-	turns   *turns
-	since   atomic.Int64       // when it began to wait for its client; 0: it doesn't; ousted: it has to go
-	longest time.Duration      // that it has waited
-	bytes   int                // that have come
-	alert   certs.AlertScanner // what the client says against this server
-	greeted atomic.Bool        // the server has answered the hello
+// tlsHandshake is the state of one client's handshake.
+type tlsHandshake struct {
+	session       *Session
+	cpu           *cpuLimiter
+	since         atomic.Int64       // start of the wait for input in Unix ns, 0 or handshakeEvicted
+	longest       time.Duration      // longest wait for input
+	bytes         int                // received so far
+	alert         certs.AlertScanner // finds TLS alerts from the client
+	helloAnswered atomic.Bool        // the server has answered the ClientHello
 }
 
-// read is a read during the handshake: while it waits, others compute. What has arrived is the server's to deal with, however long
-// that takes: the time ends before it is read, so that makeRoomLocked finds either the input or no time.
-func (g *greeting) read(w *wire, b []byte) (int, error) {
+// read reads during the handshake, and releases the CPU permit while it waits. Delays of the server
+// must not count as a stall of the client. It therefore clears since before it consumes input, so
+// that evictStalledLocked sees either unread input or no wait.
+func (g *tlsHandshake) read(w *wire, b []byte) (int, error) {
 	if g.bytes > handshakeBytes {
 		return 0, errLongHandshake
 	}
@@ -97,21 +101,22 @@ func (g *greeting) read(w *wire, b []byte) (int, error) {
 }
 
 // readSince is one attempt of a read that has been waiting for the client since began.
-func (g *greeting) readSince(began time.Time, w *wire, b []byte) (int, error) {
+func (g *tlsHandshake) readSince(began time.Time, w *wire, b []byte) (int, error) {
 	if err := w.Conn.SetReadDeadline(began.Add(handshakeIdle)); err != nil {
 		return 0, err
 	}
-	if g.session.srv.closing.Load() || g.session.retired.Load() { // its deadline may have come before this one
+	// Close or Retire may have set a deadline that the call above has overwritten.
+	if g.session.srv.closing.Load() || g.session.retired.Load() {
 		return 0, net.ErrClosed
 	}
 	g.since.Store(began.UnixNano())
-	g.turns.give()
+	g.cpu.release()
 	err := nonblock.Await(w.Conn)
 	if !g.since.CompareAndSwap(began.UnixNano(), 0) {
 		err = net.ErrClosed
 	}
 	g.longest = max(g.longest, time.Since(began))
-	g.turns.take(g.greeted.Load())
+	g.cpu.acquire(g.helloAnswered.Load())
 	if err != nil {
 		return 0, err
 	}
@@ -121,39 +126,41 @@ func (g *greeting) readSince(began time.Time, w *wire, b []byte) (int, error) {
 	return n, err
 }
 
-// write is a write during the handshake. Sockets take what the server has to say there at once, unless a client is up to something.
-func (g *greeting) write(w *wire, b []byte) (int, error) {
+// write writes during the handshake. The socket normally accepts the data immediately, but a
+// malicious client could block it, so the CPU permit is released meanwhile.
+func (g *tlsHandshake) write(w *wire, b []byte) (int, error) {
 	if err := w.Conn.SetWriteDeadline(time.Now().Add(handshakeIdle)); err != nil {
 		return 0, err
 	}
-	g.turns.give()
+	g.cpu.release()
 	n, err := w.Conn.Write(b)
-	g.turns.take(true)
+	g.cpu.acquire(true)
 	return n, err
 }
 
-// reason says why a handshake has failed. Some clients refuse a certificate without a word.
-func (g *greeting) reason(err error) string {
+// reason explains a failed handshake. Some clients reject a certificate without sending an alert.
+func (g *tlsHandshake) reason(err error) string {
 	reason := certs.Reason(err)
-	if reason == certs.Gone && g.greeted.Load() {
+	if reason == certs.Gone && g.helloAnswered.Load() {
 		reason += ", after receiving this server's certificate, which it may not trust"
 	}
 	return reason
 }
 
-// begin enters a handshake when there is room for it; nil if there is none for too long, its client has gone, or ends says to end.
-func (h *handshakes) begin(g *greeting, most int, ends func() bool) *list.Element {
-	g.turns = &h.turns
+// begin waits until fewer than most handshakes are active, and registers g. It returns nil if the
+// wait times out, the client disconnects, or ends returns true.
+func (h *handshakes) begin(g *tlsHandshake, most int, ends func() bool) *list.Element {
+	g.cpu = &h.cpu
 	h.mu.Lock()
-	h.most = most
-	if h.waiting.Len() == 0 && h.underWay.Len() < most {
+	h.limit = most
+	if h.waiting.Len() == 0 && h.active.Len() < most {
 		defer h.mu.Unlock()
-		return h.underWay.PushBack(g)
+		return h.active.PushBack(g)
 	}
-	w := &newcomer{g, make(chan *list.Element, 1)}
+	w := &queuedHandshake{g, make(chan *list.Element, 1)}
 	place := h.waiting.PushBack(w)
 	h.mu.Unlock()
-	tick := time.NewTicker(handshakeLook)
+	tick := time.NewTicker(handshakePoll)
 	defer tick.Stop()
 	for end := time.Now().Add(handshakeIdle); ; {
 		select {
@@ -164,7 +171,7 @@ func (h *handshakes) begin(g *greeting, most int, ends func() bool) *list.Elemen
 		leaves := ends() || time.Now().After(end) || nonblock.Ended(socketOf(g.session.conn))
 		h.mu.Lock()
 		if h.waiting.Front() == place {
-			h.makeRoomLocked()
+			h.evictStalledLocked()
 			h.admitLocked()
 		}
 		if leaves && len(w.at) == 0 {
@@ -176,25 +183,25 @@ func (h *handshakes) begin(g *greeting, most int, ends func() bool) *list.Elemen
 	}
 }
 
-// admitLocked lets in who waits, as far as there is room.
+// admitLocked activates queued handshakes up to the limit.
 func (h *handshakes) admitLocked() {
-	for h.waiting.Len() > 0 && h.underWay.Len() < h.most {
-		w := h.waiting.Remove(h.waiting.Front()).(*newcomer)
-		w.at <- h.underWay.PushBack(w.g)
+	for h.waiting.Len() > 0 && h.active.Len() < h.limit {
+		w := h.waiting.Remove(h.waiting.Front()).(*queuedHandshake)
+		w.at <- h.active.PushBack(w.g)
 	}
 }
 
-// makeRoomLocked ends handshakes whose clients let the server wait, one for each that waits for room.
-func (h *handshakes) makeRoomLocked() {
+// evictStalledLocked closes stalled handshakes, at most one for each queued handshake.
+func (h *handshakes) evictStalledLocked() {
 	now := time.Now()
-	for _, greeted := range []bool{false, true} {
-		patience := h.stalls.patience(greeted, now)
-		for e := h.underWay.Front(); e != nil && h.underWay.Len()+h.waiting.Len() > h.most; {
-			g, next := e.Value.(*greeting), e.Next()
+	for _, helloAnswered := range []bool{false, true} {
+		timeout := h.stalls.timeout(helloAnswered, now)
+		for e := h.active.Front(); e != nil && h.active.Len()+h.waiting.Len() > h.limit; {
+			g, next := e.Value.(*tlsHandshake), e.Next()
 			since := g.since.Load()
-			if since > 0 && g.greeted.Load() == greeted && now.UnixNano()-since > int64(patience) &&
-				!nonblock.Arrived(socketOf(g.session.conn)) && g.since.CompareAndSwap(since, ousted) {
-				h.underWay.Remove(e)
+			if since > 0 && g.helloAnswered.Load() == helloAnswered && now.UnixNano()-since > int64(timeout) &&
+				!nonblock.Arrived(socketOf(g.session.conn)) && g.since.CompareAndSwap(since, handshakeEvicted) {
+				h.active.Remove(e)
 				g.session.kill()
 			}
 			e = next
@@ -202,55 +209,57 @@ func (h *handshakes) makeRoomLocked() {
 	}
 }
 
-// end takes a handshake away that begin has entered.
+// end unregisters a handshake that begin has registered. done is true if it succeeded.
 func (h *handshakes) end(at *list.Element, done bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if done {
-		h.stalls.note(at.Value.(*greeting).longest, time.Now())
+		h.stalls.note(at.Value.(*tlsHandshake).longest, time.Now())
 	}
-	h.underWay.Remove(at) // does nothing if makeRoomLocked has done it
+	h.active.Remove(at) // does nothing after an eviction
 	h.admitLocked()
 }
 
-// stalls is for how long clients that got through lately have let the server wait at the most. The zero value knows of none.
+// stalls tracks the longest wait for input among successful handshakes, in the current and the
+// previous stallWindow. The zero value is ready to use.
 type stalls struct {
-	began       time.Time // of the present stallsLately
+	began       time.Time // start of the current window
 	now, before time.Duration
 }
 
-func (s *stalls) turn(now time.Time) {
-	if past := now.Sub(s.began); past > 2*stallsLately {
+func (s *stalls) rotate(now time.Time) {
+	if past := now.Sub(s.began); past > 2*stallWindow {
 		s.began, s.now, s.before = now, 0, 0
-	} else if past > stallsLately {
+	} else if past > stallWindow {
 		s.began, s.now, s.before = now, 0, s.now
 	}
 }
 
 func (s *stalls) note(longest time.Duration, now time.Time) {
-	s.turn(now)
+	s.rotate(now)
 	s.now = max(s.now, longest)
 }
 
-// patience returns after how long a client may have to go that lets the server wait.
-func (s *stalls) patience(greeted bool, now time.Time) time.Duration {
-	s.turn(now)
+// timeout returns how long a handshake may stall before it can be evicted.
+func (s *stalls) timeout(helloAnswered bool, now time.Time) time.Duration {
+	s.rotate(now)
 	least := helloStall
-	if greeted {
+	if helloAnswered {
 		least = answerStall
 	}
 	return max(least, stallFactor*max(s.now, s.before))
 }
 
-// turns share out the part of the processors that computes for handshakes. The zero value is ready.
-type turns struct {
+// cpuLimiter is a semaphore with two priorities that limits handshakes to half of the processors.
+// The zero value is ready to use.
+type cpuLimiter struct {
 	mu      sync.Mutex
 	taken   int
-	waiting [2]list.List // of chan struct{}: those whose hello was answered already, and the others
+	waiting [2]list.List // of chan struct{}; index 0 has priority
 }
 
-// take waits until the caller may compute.
-func (t *turns) take(greeted bool) {
+// acquire waits for a permit. Handshakes whose ClientHello has been answered go first.
+func (t *cpuLimiter) acquire(helloAnswered bool) {
 	t.mu.Lock()
 	if t.taken < max(1, runtime.GOMAXPROCS(0)/2) {
 		t.taken++
@@ -258,7 +267,7 @@ func (t *turns) take(greeted bool) {
 		return
 	}
 	turn, line := make(chan struct{}), &t.waiting[1]
-	if greeted {
+	if helloAnswered {
 		line = &t.waiting[0]
 	}
 	line.PushBack(turn)
@@ -266,8 +275,8 @@ func (t *turns) take(greeted bool) {
 	<-turn
 }
 
-// give lets the next one compute.
-func (t *turns) give() {
+// release returns a permit, or passes it to the next waiter.
+func (t *cpuLimiter) release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range t.waiting {

@@ -8,15 +8,16 @@ import (
 	"github.com/quorate/quorate/command"
 )
 
-// hold keeps commands from a server that may turn out to belong to others: what it would answer by itself could be wrong, and what it
-// would write could be lost. Clients wait, as for a server that isn't there yet.
+// hold delays commands while a server checks whether it must replicate another server. Until then,
+// its replies could be wrong and its writes could be lost. Clients wait as they would for a server
+// that is still starting.
 type hold struct {
 	on    atomic.Bool
 	mu    sync.Mutex
 	ended chan struct{} // closed by Release; guarded by mu
 }
 
-// Hold has commands that need data wait until Release.
+// Hold makes commands that need data wait until Release.
 func (s *Server) Hold() {
 	h := &s.hold
 	h.mu.Lock()
@@ -39,8 +40,9 @@ func (s *Server) Release() {
 	}
 }
 
-// awaitRelease waits while commands are held back, but for those that also run while data is loaded, and PING: other nodes begin with
-// that. What came before is answered first. A command that needs data which is still being loaded is refused, as that may take long.
+// awaitRelease sends the replies to earlier commands and waits until the hold ends. Commands that
+// are allowed during loading do not wait. Nor does PING, with which other nodes begin their
+// handshake. If data is still being loaded, which may take long, the command is refused instead.
 func (s *Session) awaitRelease(node *Node) (refusal string) {
 	h := &s.srv.hold
 	if !h.on.Load() || node.Spec.Flags.Has(command.Loading) || node.Spec.Name == "PING" {

@@ -7,23 +7,24 @@ import (
 	"strings"
 )
 
-// JoinRequest is another node that wants to belong to this server.
+// A JoinRequest describes a node that asks to join this server.
 type JoinRequest struct {
 	ID      string // of the node, 40 hexadecimal digits
-	Level   int    // the highest feature level that it takes
+	Level   int    // the highest feature level that it supports
 	Witness bool   // it votes and serves no data; otherwise it is a replica
 }
 
-// NumberFrom has later clients numbered from first on, if that is more than any has: the server is about to be one with
-// others, whose clients have numbers, too.
+// NumberFrom raises the counters for client IDs and ACL LOG entries to at least first. It keeps IDs
+// unique when several nodes form one server.
 func (s *Server) NumberFrom(first int64) {
 	s.users.Log.NumberFrom(first)
 	for last := s.lastID.Load(); last < first && !s.lastID.CompareAndSwap(last, first); last = s.lastID.Load() {
 	}
 }
 
-// admitNode implements REPLCONF quorate-node ID level replica|witness, our own. Nodes meet here because the port for
-// clients is the one that replicaof names, and a server alone has no other. package follow has the asking side.
+// admitNode implements the Quorate extension REPLCONF quorate-node ID level replica|witness. Nodes
+// join through the client port, because replicaof names that port and a standalone server has no
+// peer port. Package follow implements the joining side.
 func (s *Session) admitNode(id, level, role []byte) {
 	who := JoinRequest{ID: string(id)}
 	raw, err := hex.DecodeString(who.ID)
@@ -36,7 +37,7 @@ func (s *Session) admitNode(id, level, role []byte) {
 		s.Error("ERR Invalid feature level")
 		return
 	}
-	if s.srv.hold.on.Load() { // two that joined each other would both give up their data
+	if s.srv.hold.on.Load() { // two servers that joined each other would both discard their data
 		s.Error("TRYAGAIN this server is still checking whether it must replicate another server")
 		return
 	}
@@ -61,8 +62,8 @@ func (s *Session) admitNode(id, level, role []byte) {
 	s.Simple("OK " + strconv.Itoa(port) + " " + cluster)
 }
 
-// isMissed implements REPLCONF quorate-missed host:port, our own: another server has lost the member that was at this one's address,
-// and can be reached there.
+// isMissed implements the Quorate extension REPLCONF quorate-missed host:port. The server at
+// host:port has lost a member that had this server's address, and asks this server to replicate it.
 func (s *Session) isMissed(addr string) {
 	host, port, err := net.SplitHostPort(addr)
 	n, _ := strconv.Atoi(port)

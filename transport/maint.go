@@ -12,44 +12,47 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// Client libraries ask by CLIENT MAINT_NOTIFICATIONS ON, which Redis's own server doesn't have, for messages of
-// RESP3 about planned changes. One of them says what they can't find out by themselves here: that this node of several in
-// plain mode stops, and where another one is.
+// This file implements CLIENT MAINT_NOTIFICATIONS, which open-source Redis lacks. Client libraries
+// use it to request RESP3 push messages about planned maintenance. Quorate sends only one, in plain
+// mode with several nodes, to announce that this node is stopping and to name another:
 //
 //	MOVING number seconds address
 //
-// It stands in front of the reply to the client's next command, and a connection without one doesn't get it: libraries
-// with a pool look at an idle connection only when they need it, and take one that has something to read for one that
-// lives. With a message in each, they would use several closed connections before they open a new one, and give up.
+// The message precedes the reply to the client's next command, and idle connections never get it.
+// Connection pools check an idle connection only when they need it, and consider it alive if it has
+// data to read. With a message in each, they would try several closed connections and then give up.
 //
-// FAILOVER sends none. The node goes on and passes commands to the new leader, so a connection that stays loses nothing but the
-// pause that all have. One that moves has to be made anew with all that belongs to it, and libraries come back after a while.
+// FAILOVER sends no message. The node keeps running and forwards commands to the new primary, so
+// its clients see only the pause that all clients see. Moving would force them to rebuild their
+// connection state, and libraries return to the original address later anyway.
 //
-// The other messages are for servers where clients are not redirected, or wait for long. In cluster mode MOVED says the
-// same as SMIGRATED at the same moment, and MIGRATING and FAILING_OVER have clients wait longer for replies than a planned
-// change here takes. So the command is refused there, and libraries go on without it.
+// The protocol's other messages are not needed. In cluster mode, MOVED gives the same information
+// as SMIGRATED at the same time. MIGRATING and FAILING_OVER extend clients' timeouts, but planned
+// changes here are too short to need that. The command is therefore refused in cluster mode, which
+// libraries tolerate.
 
-// maintenance knows who wants to be notified. Safe for concurrent use. The zero value is ready.
+// maintenance tracks the sessions that want notifications. It is safe for concurrent use, and the
+// zero value is ready.
 type maintenance struct {
-	moving atomic.Pointer[moving] // nil: this node doesn't stop
+	moving atomic.Pointer[moving] // nil unless this node is stopping
 
-	mu       sync.Mutex
-	asks     map[*Session]movingEndpoint
-	reported map[*Session]struct{} // and haven't left yet
+	mu          sync.Mutex
+	subscribers map[*Session]movingEndpoint
+	notified    map[*Session]struct{} // have been sent MOVING and are still connected
 }
 
-// movingEndpoint is in which form a client wants the address of MOVING.
+// movingEndpoint is the type of address that a client wants in MOVING.
 type movingEndpoint string
 
-// movingEndpoints are those that clients may ask for. Which address is inside of a network and which outside, a node
-// doesn't know: it has one that it announces.
+// movingEndpoints lists the valid types. A node announces only one address, so all except "none"
+// have the same effect.
 var movingEndpoints = []movingEndpoint{"internal-ip", "internal-fqdn", "external-ip", "external-fqdn", "none"}
 
-// moving is where clients are sent.
+// moving holds the content of the MOVING message.
 type moving struct {
-	number  int64 // clients ignore one that they have seen, also before a restart: it is a time
+	number  int64 // a timestamp, because clients ignore a repeated number even after a restart
 	seconds int64
-	to      [2]string // without TLS and with it
+	to      [2]string // the plaintext and TLS addresses
 }
 
 // clientMaintNotifications implements CLIENT MAINT_NOTIFICATIONS <ON [MOVING-ENDPOINT-TYPE type] | OFF>.
@@ -86,30 +89,31 @@ func clientMaintNotifications(s *Session, args [][]byte) {
 		return
 	}
 	m.mu.Lock()
-	if m.asks == nil {
-		m.asks = map[*Session]movingEndpoint{}
+	if m.subscribers == nil {
+		m.subscribers = map[*Session]movingEndpoint{}
 	}
-	m.asks[s] = endpoint
+	m.subscribers[s] = endpoint
 	m.mu.Unlock()
 	s.OK()
 }
 
-// forget removes a session that has ended, or wants to hear no more.
+// forget removes a session that has ended or has turned notifications off.
 func (m *maintenance) forget(s *Session) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.asks, s)
-	delete(m.reported, s)
+	delete(m.subscribers, s)
+	delete(m.notified, s)
 }
 
-// waiting returns how many were notified and are still here.
+// waiting returns the number of notified clients that are still connected.
 func (m *maintenance) waiting() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return len(m.reported)
+	return len(m.notified)
 }
 
-// sendAway notifies the client of a session that runs commands where to go, once, if it wants to know.
+// sendAway sends MOVING once, if the node is stopping and the client wants notifications. The
+// session calls it before it runs commands.
 func (s *Session) sendAway() {
 	m := &s.srv.maintenance
 	to := m.moving.Load()
@@ -117,12 +121,12 @@ func (s *Session) sendAway() {
 		return
 	}
 	m.mu.Lock()
-	endpoint, asks := m.asks[s]
-	if _, notified := m.reported[s]; notified || !asks {
+	endpoint, asks := m.subscribers[s]
+	if _, notified := m.notified[s]; notified || !asks {
 		m.mu.Unlock()
 		return
 	}
-	m.reported[s] = struct{}{}
+	m.notified[s] = struct{}{}
 	m.mu.Unlock()
 	address := to.to[0]
 	if s.TLS() {
@@ -133,7 +137,8 @@ func (s *Session) sendAway() {
 		w.BulkString("MOVING")
 		w.Int(to.number)
 		w.Int(to.seconds)
-		// Libraries split the address at its only colon: for IPv6 they get none, and connect to the configured one again.
+		// Libraries cannot parse an IPv6 address here. Given null, they reconnect to their
+		// configured address.
 		if endpoint == "none" || strings.Count(address, ":") != 1 {
 			w.Null()
 			return
@@ -142,19 +147,20 @@ func (s *Session) sendAway() {
 	})
 }
 
-// awaySeconds is for how long clients look for the server at the other address: longer than a restart takes. Then some,
-// such as redis-py, connect to the configured address again.
-const awaySeconds = 15
+// movingSeconds is how long clients should use the other address, which is longer than a restart
+// takes. Afterwards some, such as redis-py, return to their configured address.
+const movingSeconds = 15
 
-// SendAway has clients that asked for it go to another node, and returns when those that send commands have left, or ctx
-// ends. A client that sends none for pause counts as idle. to has the address without TLS and with it.
+// SendAway directs clients that want notifications to another node, whose plaintext and TLS
+// addresses are in to. It returns when the notified clients have disconnected or ctx ends. It does
+// not wait for idle clients, which send no command within pause.
 func (s *Server) SendAway(ctx context.Context, to [2]string, pause time.Duration) {
 	m := &s.maintenance
 	m.mu.Lock()
-	wanted := len(m.asks) > 0
-	m.reported = map[*Session]struct{}{}
+	wanted := len(m.subscribers) > 0
+	m.notified = map[*Session]struct{}{}
 	m.mu.Unlock()
-	m.moving.Store(&moving{time.Now().UnixMilli(), awaySeconds, to})
+	m.moving.Store(&moving{time.Now().UnixMilli(), movingSeconds, to})
 	if !wanted {
 		return
 	}

@@ -23,7 +23,7 @@ func TestMaintNotifications(t *testing.T) {
 		client.do("client maint_notifications on moving-endpoint-type internal-ip", "+OK\r\n")
 	}
 	s.maintenance.moving.Store(&moving{7, 1, [2]string{"10.0.0.1:6379", "10.0.0.1:6380"}})
-	s.maintenance.reported = map[*Session]struct{}{}
+	s.maintenance.notified = map[*Session]struct{}{}
 	c.do("ping", ">4\r\n$6\r\nMOVING\r\n:7\r\n:1\r\n$13\r\n10.0.0.1:6379\r\n+PONG\r\n")
 	c.do("ping", "+PONG\r\n")
 	other.do("ping", "+PONG\r\n")
@@ -31,6 +31,6 @@ func TestMaintNotifications(t *testing.T) {
 		t.Errorf("%d clients were notified and are there, want 1", n)
 	}
 	s.maintenance.moving.Store(&moving{8, 1, [2]string{"[fd00::1]:6379", "[fd00::1]:6380"}})
-	s.maintenance.reported = map[*Session]struct{}{}
+	s.maintenance.notified = map[*Session]struct{}{}
 	c.do("ping", ">4\r\n$6\r\nMOVING\r\n:8\r\n:1\r\n_\r\n+PONG\r\n")
 }

@@ -9,21 +9,23 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// MONITOR on a replica shows what its own clients send, and the stream of its master, as if the master were a client. The
-// stream is made from what the replica applies (fsm/feed.go), as for replicas of Redis's kind.
+// As in Redis, MONITOR on a replica shows the replication stream as if the primary were a client,
+// in addition to the commands of local clients. The stream is generated from the entries that the
+// replica applies (fsm/feed.go), in the same way as for Redis replicas.
 
-// streamShown is the stream as clients that monitor see it. Guarded by monitors.mu.
+// streamShown is the state of the replication stream that MONITOR shows. Guarded by monitors.mu.
 type streamShown struct {
 	db     int
-	pinged time.Time // when a PING was shown last, or the first of them came
+	pinged time.Time // when the last PING was shown, or beginStream was called
 }
 
-// showsStream reports whether a client monitors a replica.
+// showsStream reports whether this server is a replica and has monitoring clients.
 func (s *Server) showsStream() bool {
 	return s.monitors.n.Load() > 0 && s.role().Has(IsReplica) && s.monitors.here()
 }
 
-// beginStream has a new client that monitors see which database is selected, as the first that it sees is a SELECT.
+// beginStream makes the stream continue with a SELECT, so that a new monitoring client sees the
+// selected database. It also restarts the PING interval.
 func (s *Server) beginStream() {
 	f := &s.feeds
 	f.mu.Lock()
@@ -34,7 +36,7 @@ func (s *Server) beginStream() {
 	s.monitors.stream.pinged = time.Now()
 }
 
-// showStream shows commands of the stream.
+// showStream sends RESP-encoded commands of the replication stream to the monitoring clients.
 func (s *Server) showStream(commands []byte) {
 	m := &s.monitors
 	from, now := s.master(), time.Now()
@@ -62,7 +64,7 @@ func (s *Server) showStream(commands []byte) {
 	}
 }
 
-// showStreamed shows a command that is no part of the state, as a master sends it to replicas.
+// showStreamed shows a command that changes no data, but that a Redis primary would replicate.
 func (s *Server) showStreamed(words ...[]byte) {
 	if s.showsStream() {
 		b, _ := fsm.AppendEffect(nil, 0, 0, words...)
@@ -70,7 +72,7 @@ func (s *Server) showStreamed(words ...[]byte) {
 	}
 }
 
-// showPing shows the PINGs that a master sends.
+// showPing simulates the periodic PING of a Redis primary, while the primary is reachable.
 func (s *Server) showPing(now time.Time, period time.Duration) {
 	if period <= 0 || !s.showsStream() || s.role().Has(Cut|MasterDown) {
 		return

@@ -7,17 +7,17 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// The offset that INFO and ROLE show grows with what is written, and a replica shows the same as its master once it has
-// everything. While there are replicas of Redis's kind it counts the bytes of their stream, as they do themselves. That
-// stream is only made for them and for append-only files, so that the offset grows by one with each entry of the log while there
-// are neither. Nodes of one
-// group know their place in the log, and ask the leader which offset that is.
+// This file emulates the replication offset of INFO and ROLE. The offset grows with writes, and a
+// replica that has caught up reports the same value as its primary. While Redis replicas are
+// attached, it counts the bytes of their stream, as they do. That stream is generated only for them
+// and for append-only files. Without it, the offset grows by one for each log entry. Raft followers
+// know only their log index, and ask the primary which offset corresponds to it.
 
-// Offset is a place in what a master does.
+// Offset is a primary's replication offset.
 type Offset struct {
 	At    int64
-	Index uint64 // of the log, where At is
-	ID    string // what the master calls its history
+	Index uint64 // the Raft log index that corresponds to At
+	ID    string // the primary's replication ID
 }
 
 func (s *Server) applied() uint64 {
@@ -35,14 +35,14 @@ func (s *Server) offsetLocked() int64 {
 	return max(int64(s.applied())+s.feeds.ahead, s.feeds.offset)
 }
 
-// Offset returns this server's place as a master.
+// Offset returns the replication offset that this server reports as a primary.
 func (s *Server) Offset() Offset {
 	s.feeds.mu.Lock()
 	defer s.feeds.mu.Unlock()
 	return Offset{At: s.offsetLocked(), Index: s.applied(), ID: s.opts.ReplID}
 }
 
-// offsetHere answers the server of a replica.
+// offsetHere answers another node's OffsetOf.
 func offsetHere(s *Session, _ [][]byte) {
 	o := s.srv.Offset()
 	s.Array(3)
@@ -51,13 +51,13 @@ func offsetHere(s *Session, _ [][]byte) {
 	s.BulkString(o.ID)
 }
 
-// OffsetOf asks another node's server for its place. False: it doesn't answer.
+// OffsetOf asks another node for its Offset. It returns false if there is no valid answer in time.
 func (s *Server) OffsetOf(node string) (o Offset, ok bool) {
 	if s.opts.Others == nil {
 		return o, false
 	}
 	answer := make(chan []byte, 1)
-	s.opts.Others.Ask(node, appendRequest(nil, "OFFSET", nil), offsetPatience, func(b []byte, err error) {
+	s.opts.Others.Ask(node, appendRequest(nil, "OFFSET", nil), offsetTimeout, func(b []byte, err error) {
 		if err != nil {
 			b = nil
 		}
@@ -79,8 +79,8 @@ func (s *Server) OffsetOf(node string) (o Offset, ok bool) {
 	return Offset{At: at, Index: index, ID: words[2]}, err == nil && ierr == nil
 }
 
-// offsetPatience is how long INFO waits for the master of this server.
-const offsetPatience = 500 * time.Millisecond
+// offsetTimeout is how long INFO waits for the primary's offset.
+const offsetTimeout = 500 * time.Millisecond
 
-// On returns the offset at another place of the log.
+// On extrapolates the offset to another log index, counting one for each entry.
 func (o Offset) On(index uint64) int64 { return max(o.At+int64(index)-int64(o.Index), 0) }

@@ -67,7 +67,7 @@ func (s *Session) once(node *Node, args [][]byte) {
 			s.tx.once, s.tx.wrapper = id, node
 		}
 	default:
-		s.runData(node, s.carried(args[1], words), at)
+		s.runData(node, s.onceArgs(args[1], words), at)
 	}
 }
 
@@ -100,8 +100,8 @@ func hasKey(n *Node, args [][]byte) bool {
 	return len(keys) > 0
 }
 
-// carried returns the arguments that the state machine gets.
-func (s *Session) carried(id []byte, words [][]byte) [][]byte {
+// onceArgs returns the ONCE command in the form that the state machine expects.
+func (s *Session) onceArgs(id []byte, words [][]byte) [][]byte {
 	lim := s.srv.opts.Limits
 	head := onceHead{proto: s.out.Proto, ttl: lim.OnceTTL.Load(), memory: lim.OnceMemory.Load(), user: s.User().Name}
 	if head != s.onceHead {

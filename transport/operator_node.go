@@ -9,10 +9,13 @@ import (
 	"time"
 )
 
-// In a cluster a backup, for one, has to talk to each node, and the operator's socket leads to one. So that node passes the connection on:
-// from the reply to CLIENT OPERATOR-NODE on, another node serves it as the operator's. It comes there by the port for nodes, which let each
-// other in for what they can prove, and not by that for clients. A password for a moment, made by the operator for himself, would do without
-// this, but tenants would see a user come and go, and could end what he does; and the tool would need the cluster's certificates.
+// Tools such as backup must reach every node of a cluster, but the operator socket leads to only
+// one. After CLIENT OPERATOR-NODE, that node relays the connection to another, which serves it as
+// an operator connection. The relay uses the peer port, on which nodes already authenticate each
+// other.
+//
+// A temporary ACL user on the client port would need no relay. But tenants would see that user and
+// could kill its connections, and the tool would need the cluster's certificates.
 
 // clientOperatorNode implements CLIENT OPERATOR-NODE node.
 func clientOperatorNode(s *Session, args [][]byte) {
@@ -28,27 +31,27 @@ func clientOperatorNode(s *Session, args [][]byte) {
 			return
 		}
 		s.OK()
-		if to != nil { // else it is this node
+		if to != nil { // nil means that the target is this node
 			s.relayed, s.ending = to, true
 		}
 	}
 }
 
-// ServeOperator serves a connection by which the operator comes from another node.
+// ServeOperator serves an operator connection that another node relays.
 func (s *Server) ServeOperator(c net.Conn) { s.accept(operatorConn{c}) }
 
-// relay has another node serve the session from now on: it passes on what either of them sends until one closes.
+// relay copies bytes between the client and the other node until either closes its connection.
 func (s *Session) relay() {
 	to := s.relayed
 	s.leaveAll()
 	s.out.queue.close()
-	stop := context.AfterFunc(s.srv.changes, func() { to.Close() }) // the server waits no longer
+	stop := context.AfterFunc(s.srv.changes, func() { to.Close() }) // shutdown has stopped waiting
 	defer stop()
 	back := make(chan struct{})
 	// Owned by the session, which waits for it. Stops when either connection closes.
 	go func() {
 		defer close(back)
-		_, _ = io.Copy(s.conn, to) // whatever ends it, the other direction is over, too
+		_, _ = io.Copy(s.conn, to) // any end of this direction also ends the other
 		s.conn.Close()
 	}()
 	_, err := to.Write(s.in.buf[s.in.start:])
@@ -59,7 +62,9 @@ func (s *Session) relay() {
 		if n > 0 {
 			_, err = to.Write(chunk[:n])
 		}
-		if errors.Is(err, os.ErrDeadlineExceeded) && !s.srv.closing.Load() && !s.retired.Load() { // the janitor wants memory back
+		// The janitor interrupts idle sessions to release their buffers. That does not end the
+		// relay.
+		if errors.Is(err, os.ErrDeadlineExceeded) && !s.srv.closing.Load() && !s.retired.Load() {
 			s.conn.SetReadDeadline(time.Time{})
 			err = nil
 		}

@@ -10,16 +10,17 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// OperatorTerms remembers the terms of who operates the server by programs: slots.StaleTermError says what for.
+// OperatorTerms stores the highest operator term. The term is a fencing token: it lets the server
+// reject changes from a management program that has lost its leadership. See slots.StaleTermError.
 type OperatorTerms interface {
-	// Confirm takes note of the term of ctx. With an error nothing was changed.
+	// Confirm records the term that ctx carries. If it fails, the session does not adopt the term.
 	Confirm(ctx context.Context) error
 	// Newest returns the highest term that is known, 0 if there is none.
 	Newest(ctx context.Context) uint64
 }
 
-// Context returns the context in which the session's commands change the server: it has the operator's term,
-// and ends when the server can't wait for them any longer.
+// Context returns the context for the session's administrative changes. It carries the operator
+// term, and is canceled when shutdown stops waiting for them.
 func (s *Session) Context() context.Context {
 	return slots.WithTerm(s.srv.changes, s.operatorTerm)
 }
@@ -31,10 +32,11 @@ func (s *Session) MaySetConfig() bool {
 	return spec != nil && s.User().Rules().Check(spec, args, s.db).Reason == security.Allowed
 }
 
-// termWithin is how long the control group may take to note a term, which may need an election first.
-const termWithin = 8 * time.Second
+// termTimeout is how long the control group may take to record a term, including an election.
+const termTimeout = 8 * time.Second
 
-// clientOperatorTerm implements CLIENT OPERATOR-TERM [term]. Who has said a term keeps it until he says another, or RESET.
+// clientOperatorTerm implements CLIENT OPERATOR-TERM [term]. A session keeps its term until it sets
+// another or sends RESET. Without an argument, the command returns the highest known term.
 func clientOperatorTerm(s *Session, args [][]byte) {
 	terms := s.srv.opts.OperatorTerms
 	switch {
@@ -52,7 +54,7 @@ func clientOperatorTerm(s *Session, args [][]byte) {
 			s.Error("ERR an operator term must be a positive integer")
 			return
 		}
-		ctx, cancel := context.WithTimeout(slots.WithTerm(s.srv.changes, uint64(term)), termWithin)
+		ctx, cancel := context.WithTimeout(slots.WithTerm(s.srv.changes, uint64(term)), termTimeout)
 		defer cancel()
 		if err := terms.Confirm(ctx); err != nil {
 			s.Error(termProblem(err))
@@ -63,7 +65,8 @@ func clientOperatorTerm(s *Session, args [][]byte) {
 	}
 }
 
-// termProblem returns the reply for an error of OperatorTerms. Some begin with their code.
+// termProblem returns the reply for an error of OperatorTerms. It adds ERR unless the error already
+// has a code.
 func termProblem(err error) string {
 	if stale := slots.StaleTerm(err); stale != nil {
 		return stale.Error()

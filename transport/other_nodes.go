@@ -33,13 +33,13 @@ type Others interface {
 	Slow() string
 }
 
-// othersPatience is how long a command waits for the servers of other nodes.
-const othersPatience = time.Second
+// othersTimeout is how long a command waits for other nodes.
+const othersTimeout = time.Second
 
 // maxElsewhere is the size limit of a message to another node, in bytes.
 const maxElsewhere = 16 << 20
 
-// pubsubWords are the commands that list the names of a kind of subscriptions.
+// pubsubWords has, for each kind of subscription, the deputy command that lists its names.
 var pubsubWords = [kinds]string{channels: "PUBSUB CHANNELS", patterns: "PUBSUB NUMPAT", shardChannels: "PUBSUB SHARDCHANNELS"}
 
 // deputies are the commands that other nodes may request, by name. Each covers only local clients.
@@ -58,7 +58,7 @@ var deputies = map[string]func(*Session, [][]byte){
 	"PUBSUB SHARDNUMSUB":   func(s *Session, args [][]byte) { pubsubCounts(s, shardChannels, args[2:]) },
 	"ACL LOG":              refusalsHere,
 	"ACL LOG RESET":        forgetRefusalsHere,
-	"MONITOR":              shownHere,
+	"MONITOR":              answerMonitorPoll,
 	"OFFSET":               offsetHere,
 	"INVALID":              invalidHere,
 	"REGION":               answerRegion,
@@ -82,7 +82,7 @@ func deputyArgs(name string) int {
 
 var errRequest = errors.New("malformed request from another node")
 
-// Answer does this server's part of a command that a client of another node has sent.
+// Answer runs a request from another node's Others.Ask, and returns the RESP2 reply.
 func (s *Server) Answer(request []byte) ([]byte, error) {
 	var args [][]byte
 	for len(request) > 0 {
@@ -130,7 +130,7 @@ func (s *Server) busy() string {
 		return ""
 	}
 	answer := make(chan []byte, 1)
-	s.opts.Others.Ask(node, appendRequest(nil, "BUSY", nil), othersPatience, func(b []byte, _ error) { answer <- b })
+	s.opts.Others.Ask(node, appendRequest(nil, "BUSY", nil), othersTimeout, func(b []byte, _ error) { answer <- b })
 	b := <-answer
 	if n := resp.HeadLen(b); n > 0 && len(b) >= n+2 {
 		return string(b[n : len(b)-2])
@@ -153,7 +153,7 @@ func (s *Server) publishElsewhere(channel, payload []byte) {
 	}
 	request := appendRequest(nil, "SPUBLISH", [][]byte{nil, channel, payload})
 	for _, node := range s.opts.Others.Nodes() {
-		s.opts.Others.Ask(node, request, othersPatience, func([]byte, error) {})
+		s.opts.Others.Ask(node, request, othersTimeout, func([]byte, error) {})
 	}
 }
 
@@ -184,7 +184,7 @@ func (o otherNodes) ask(name string, args [][]byte) (replies [][]byte) {
 	nodes := o.link.Nodes()
 	answers := make(chan []byte, len(nodes))
 	for _, node := range nodes {
-		o.link.Ask(node, request, othersPatience, func(b []byte, err error) {
+		o.link.Ask(node, request, othersTimeout, func(b []byte, err error) {
 			if err != nil || len(b) == 0 || b[0] == '-' {
 				b = nil
 			}

@@ -17,10 +17,10 @@ import (
 // monitoring client.
 
 const (
-	shownLimit    = 8 << 20                // bytes buffered per node; further lines are dropped
-	shownWait     = 500 * time.Millisecond // how long a poll waits for lines
-	shownPatience = 5 * time.Second        // how long lines are kept for a node that stops polling
-	shownPause    = 100 * time.Millisecond // interval between retries and checks for new nodes
+	monitorBufferLimit   = 8 << 20                // bytes buffered per node; further lines are dropped
+	monitorPollWait      = 500 * time.Millisecond // how long a poll waits for lines
+	monitorRetention     = 5 * time.Second        // how long lines are kept for a node that stops polling
+	monitorRetryInterval = 100 * time.Millisecond // interval between retries and checks for new nodes
 )
 
 // watchers tracks the nodes that poll this one, and those that it polls. Acquire its lock after
@@ -31,7 +31,7 @@ type watchers struct {
 
 	self      []byte // this server's ID in its polls
 	following map[string]bool
-	gathers   bool // gatherShown is running
+	gathers   bool // startMonitorPollers is running
 }
 
 type watcher struct {
@@ -40,16 +40,16 @@ type watcher struct {
 	more  chan struct{} // capacity 1
 }
 
-// shownHere answers a poll. The arguments are MONITOR, the polling server's ID, and "wait" to fetch
-// lines or "announce" to register only.
-func shownHere(s *Session, args [][]byte) {
+// answerMonitorPoll answers a poll. The arguments are MONITOR, the polling server's ID, and "wait"
+// to fetch lines or "announce" to register only.
+func answerMonitorPoll(s *Session, args [][]byte) {
 	if s.srv.role().Has(IsReplica) {
 		s.Error("ERR a replica reports its clients' commands only to its own clients")
 		return
 	}
 	m := &s.srv.monitors
 	a := &m.away
-	id, deadline := string(args[1]), time.NewTimer(shownWait)
+	id, deadline := string(args[1]), time.NewTimer(monitorPollWait)
 	defer deadline.Stop()
 	a.mu.Lock()
 	w := a.byID[id]
@@ -88,12 +88,12 @@ func (a *watchers) show(line []byte) (gone int32) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for id, w := range a.byID {
-		if time.Since(w.asked) > shownPatience {
+		if time.Since(w.asked) > monitorRetention {
 			delete(a.byID, id)
 			gone++
 			continue
 		}
-		if len(w.lines)+len(line) <= shownLimit {
+		if len(w.lines)+len(line) <= monitorBufferLimit {
 			w.lines = append(w.lines, line...)
 		}
 		select {
@@ -118,7 +118,7 @@ func (s *Server) monitorOthers() {
 	a.gathers = true
 	a.mu.Unlock()
 	s.others.ask("MONITOR", [][]byte{[]byte("MONITOR"), a.self, []byte("announce")})
-	if first && !s.spawn(s.gatherShown) {
+	if first && !s.spawn(s.startMonitorPollers) {
 		a.mu.Lock()
 		a.gathers = false
 		a.mu.Unlock()
@@ -136,9 +136,9 @@ func (s *Server) spawn(f func()) bool {
 	return true
 }
 
-// gatherShown starts followShown for every other node, including those that join later. Owned by
-// Server. It stops when no client monitors or the server closes.
-func (s *Server) gatherShown() {
+// startMonitorPollers starts pollMonitor for every other node, including those that join later.
+// Owned by Server. It stops when no client monitors or the server closes.
+func (s *Server) startMonitorPollers() {
 	a := &s.monitors.away
 	for {
 		if !s.monitors.here() || s.closing.Load() {
@@ -161,17 +161,17 @@ func (s *Server) gatherShown() {
 			follows := a.following[node]
 			a.following[node] = true
 			a.mu.Unlock()
-			if !follows && !s.spawn(func() { s.followShown(node) }) {
+			if !follows && !s.spawn(func() { s.pollMonitor(node) }) {
 				return
 			}
 		}
-		retry.SleepOrStop(context.Background(), s.done, shownPause)
+		retry.SleepOrStop(context.Background(), s.done, monitorRetryInterval)
 	}
 }
 
-// followShown polls one node and forwards its lines. Owned by Server. It stops when no client
+// pollMonitor polls one node and forwards its lines. Owned by Server. It stops when no client
 // monitors, the node does not answer, or the server closes.
-func (s *Server) followShown(node string) {
+func (s *Server) pollMonitor(node string) {
 	a := &s.monitors.away
 	defer func() {
 		a.mu.Lock()
@@ -181,7 +181,7 @@ func (s *Server) followShown(node string) {
 	request := appendRequest(nil, "MONITOR", [][]byte{[]byte("MONITOR"), a.self, []byte("wait")})
 	for s.monitors.here() && !s.closing.Load() {
 		answer := make(chan []byte, 1)
-		s.opts.Others.Ask(node, request, shownWait+othersPatience, func(b []byte, err error) {
+		s.opts.Others.Ask(node, request, monitorPollWait+othersTimeout, func(b []byte, err error) {
 			if err != nil {
 				b = nil
 			}

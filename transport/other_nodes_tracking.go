@@ -15,7 +15,7 @@ func (s *Server) hasElsewhere(id int64) string {
 		return ""
 	}
 	there := make(chan bool, 1)
-	s.opts.Others.Ask(node, invalidRequest(id, "", nil), othersPatience, func(b []byte, err error) {
+	s.opts.Others.Ask(node, invalidRequest(id, "", nil), othersTimeout, func(b []byte, err error) {
 		there <- err == nil && string(b) == ":1\r\n"
 	})
 	if !<-there {
@@ -51,7 +51,7 @@ func (s *Server) notifyElsewhere(c *tracking, keys []string) {
 		})
 		return
 	}
-	s.opts.Others.Ask(c.away, request, othersPatience, func(b []byte, err error) {
+	s.opts.Others.Ask(c.away, request, othersTimeout, func(b []byte, err error) {
 		if err != nil || string(b) != ":1\r\n" {
 			c.breakRedirect()
 		}

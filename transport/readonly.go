@@ -9,19 +9,19 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A server can be a replica in its clients' eyes: then it refuses writes where redis-server does. Where it isn't the group's
-// leader but one of its nodes, reads and whatever else it takes are forwarded, and see every acknowledged write. Without the
-// primary there is only what the replica has.
+// A server can appear to its clients as a Redis replica, and then refuses the same writes as Redis.
+// If it is a Raft follower, the commands that it accepts still see every acknowledged write. While
+// the primary is unreachable, reads either use the local, possibly stale data or are refused.
 
-// Role is what a server is to its clients. Zero: a master.
+// Role is a set of flags for the replication role that clients see. Zero means a primary.
 type Role uint8
 
 const (
 	IsReplica Role = 1 << iota
 	RefusesWrites
-	Cut        // without its master: reads are answered from what is here
-	MasterDown // without its master, and reads are refused for that
-	Demoted    // it was the master a moment ago, and its clients have to look for the new one: see Retire
+	Cut        // the primary is unreachable, and reads use local data
+	MasterDown // the primary is unreachable, and reads are refused
+	Demoted    // recently the primary; clients must find the new one (see Retire)
 )
 
 // Has reports whether one of the flags is set.
@@ -42,8 +42,9 @@ func (s *Server) role() Role {
 	return s.opts.Role()
 }
 
-// masterElsewhere returns the error that sends a client to the master, if it has said that it understands that: CLIENT CAPA REDIRECT.
-// One that has said READONLY reads here. EXEC runs what was taken before.
+// masterElsewhere returns the REDIRECT error with which a replica sends a client to the primary, or
+// "". Only clients that have sent CLIENT CAPA REDIRECT get it. Reads are not redirected after
+// READONLY. Nor is EXEC, whose commands were checked when they were queued.
 func (s *Session) masterElsewhere(node *Node, args [][]byte) string {
 	if !s.redirects || !s.role.Has(IsReplica) || node.Item.Data == nil || s.srv.opts.Master == nil {
 		return ""
@@ -68,24 +69,26 @@ func (s *Session) refusesStale(node *Node) bool {
 	return needsMaster(node.Spec)
 }
 
-// needsMaster reports whether a command isn't for stale data. A script is for none, whatever its flags say: Redis lets those
-// with allow-stale run, and then refuses their reads.
+// needsMaster reports whether a command must not run on stale data. That includes all scripts.
+// Redis instead starts those with allow-stale, and then refuses their reads.
 func needsMaster(spec *command.Spec) bool {
 	return !spec.Flags.Has(command.Stale) || spec.Group == "scripting" && spec.Parent() == nil
 }
 
 func isExec(spec *command.Spec) bool { return spec.Name == "EXEC" && spec.Parent() == nil }
 
-// keepsScripts reports whether a command is about the cache of scripts, which every client may change: SCRIPT LOAD, SCRIPT FLUSH.
-// Writes were refused before.
+// keepsScripts reports whether a command changes the script cache, as SCRIPT LOAD and SCRIPT FLUSH
+// do, which even a read-only replica allows. It assumes that data writes have already been refused.
 func keepsScripts(c *fsm.Command) bool { return c != nil && c.Write != nil && !c.RunsScript() }
 
-// readsHere reports whether a command is answered from what this replica has, as its master can't be reached.
+// readsHere reports whether a command runs on the local replica because the primary is unreachable.
 func (s *Session) readsHere(c *fsm.Command) bool {
 	return s.role.Has(Cut) && (c.Write == nil || s.role.Has(RefusesWrites))
 }
 
-// withoutMaster answers a unit that the master should have run, and that only reads.
+// withoutMaster handles a read-only batch that has failed for lack of a primary or a quorum.
+// Depending on the role, it reruns the batch on local data or returns errMasterDown. Otherwise it
+// returns err.
 func (s *Session) withoutMaster(err error) error {
 	if s.batch.unit.Writes() || !errors.Is(err, store.ErrNotLeader) && !errors.Is(err, store.ErrNoQuorum) {
 		return err

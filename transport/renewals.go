@@ -74,7 +74,7 @@ func (r *renewals) admittedElsewhere(others Others, maxAge time.Duration) bool {
 	now := time.Now()
 	if last := r.asked.Load(); (last == nil || now.Sub(*last) >= maxAge/4) && r.asked.CompareAndSwap(last, &now) {
 		for _, node := range others.Nodes() {
-			others.Ask(node, appendRequest(nil, "RENEWALS", nil), othersPatience, r.noteAnswer)
+			others.Ask(node, appendRequest(nil, "RENEWALS", nil), othersTimeout, r.noteAnswer)
 		}
 	}
 	last := r.confirmed.Load()

@@ -2,10 +2,10 @@ package transport
 
 import "github.com/quorate/quorate/fsm"
 
-// A server that is no master any more closes the connections of those who took it for one: libraries ask a Sentinel for the
-// master when they connect, and not when they get -READONLY. Redis's Sentinel does that by CLIENT KILL TYPE normal and
-// TYPE pubsub. CLIENT KILL cuts a client off at once, and the reply to a write that is under way is lost. Here the session
-// ends behind the command that it runs, so that its client knows what has become of it.
+// A demoted primary closes its clients' connections, because libraries ask a Sentinel for the
+// primary when they connect, but not when they get -READONLY. Redis Sentinel uses CLIENT KILL TYPE
+// normal and TYPE pubsub for this, which loses the replies to writes in flight. Here, a session
+// ends after its running command, so that the client learns the outcome.
 
 // Retire closes the connections of ordinary clients and of subscribers, each once its running command is answered. It doesn't
 // wait for them.

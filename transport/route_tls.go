@@ -2,14 +2,14 @@ package transport
 
 import "crypto/tls"
 
-// SecureConn is a client's connection with TLS: that it has this method is how a session knows.
+// A SecureConn is a client connection with TLS. Sessions detect TLS by this interface.
 type SecureConn interface {
 	ConnectionState() tls.ConnectionState
 }
 
 var _ SecureConn = (*tlsConn)(nil)
 
-// TLS reports whether the client has come over TLS.
+// TLS reports whether the client is connected over TLS.
 func (s *Session) TLS() bool {
 	if c, ok := s.conn.(*eitherConn); ok {
 		return c.secure.Load() != nil
@@ -18,7 +18,7 @@ func (s *Session) TLS() bool {
 	return ok
 }
 
-// router returns the router for this session: its redirections lead to ports that the client can talk to.
+// router returns the session's router, which redirects a TLS client to other nodes' TLS ports.
 func (s *Session) router() Router {
 	if r := s.srv.opts.Router; !s.TLS() {
 		return r

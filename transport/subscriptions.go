@@ -24,8 +24,8 @@ func (s *subscriptions) any() bool {
 	return s.counts[channels].Load()|s.counts[patterns].Load()|s.counts[shardChannels].Load() != 0
 }
 
-// shown is the count that a reply to a kind's command ends with: channels and
-// patterns are counted together.
+// shown returns the subscription count for replies to SUBSCRIBE and related commands. Channels and
+// patterns are counted together, and shard channels separately.
 func (s *subscriptions) shown(kind int) int64 {
 	if kind == shardChannels {
 		return int64(s.counts[shardChannels].Load())

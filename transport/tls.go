@@ -6,22 +6,24 @@ import (
 	"time"
 )
 
-// A client with TLS is a session from the moment it is accepted, as in Redis: it counts for maxclients, and shows in
-// CLIENT LIST. The session's goroutine begins with the handshake: see handshakes.go.
+// As in Redis, a TLS client has a session as soon as it is accepted: it counts toward maxclients
+// and appears in CLIENT LIST. The session's goroutine runs the handshake, within the limits of
+// handshakes.go.
 
-// TLS is how a listener's clients speak it.
+// TLS is a listener's TLS configuration.
 type TLS struct {
 	Config *tls.Config
-	// UserByName has a client with a certificate begin as the user that its common name names.
+	// UserByName logs a client in as the ACL user that its certificate's common name identifies.
 	UserByName bool
 }
 
-// ListenTLS returns l with TLS for a Server. now is asked for each client; nil: it is turned away.
+// ListenTLS wraps l with TLS for a Server. It calls now for each connection to get the
+// configuration, and closes the connection if that is nil.
 func ListenTLS(l net.Listener, now func() *TLS) net.Listener { return &tlsListener{l, now} }
 
 type tlsListener struct {
 	net.Listener
-	now func() *TLS
+	config func() *TLS
 }
 
 // Accept implements net.Listener. It doesn't wait for the handshake.
@@ -31,14 +33,14 @@ func (l *tlsListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if t := l.now(); t != nil {
+		if t := l.config(); t != nil {
 			return newTLSConn(c, t.Config, t.UserByName), nil
 		}
 		_ = c.Close() // nothing was sent
 	}
 }
 
-// socketOf returns what is below TLS, or c.
+// socketOf returns the connection underneath TLS, or c if it is not wrapped.
 func socketOf(c net.Conn) net.Conn {
 	switch t := c.(type) {
 	case *tlsConn:
@@ -49,27 +51,28 @@ func socketOf(c net.Conn) net.Conn {
 	return c
 }
 
-// keepsAlive is a TCP connection, also one of nonblock.
+// keepsAlive is implemented by TCP connections, including those that package nonblock wraps.
 type keepsAlive interface {
 	SetKeepAlive(on bool) error
 	SetKeepAliveConfig(net.KeepAliveConfig) error
 }
 
-// errTLSHere answers a client that speaks TLS where that isn't spoken. It doesn't understand the words, but that
-// this isn't TLS. Without an answer it would wait.
+// errTLSHere is the reply to a TLS handshake on a plaintext port. The client cannot parse it, but
+// fails immediately instead of waiting.
 const errTLSHere = "Protocol error: this port is for clients without TLS"
 
-// greetsTLS reports whether input begins as a connection with TLS does.
+// greetsTLS reports whether b begins with a TLS handshake record.
 func greetsTLS(b []byte) bool { return len(b) > 2 && b[0] == 22 && b[1] == 3 && b[2] <= 4 }
 
-// FailedHandshakes returns how many clients haven't got through the handshake of TLS.
+// FailedHandshakes returns the number of failed TLS handshakes of clients.
 func (s *Server) FailedHandshakes() int64 { return s.handshakes.failed.Load() }
 
-// greet makes a session ready: with TLS there is a handshake first. It reports whether the client may come in.
+// greet runs a session's TLS handshake, if any, and applies protected mode on ports that accept
+// TLS. If the client is refused, it closes the session and returns false.
 func (s *Server) greet(c *Session) bool {
 	t, secure := c.conn.(*tlsConn)
 	if either, ok := c.conn.(*eitherConn); ok {
-		t = either.choose(func() bool { return s.closing.Load() || c.killed.Load() || c.retired.Load() })
+		t = either.detectTLS(func() bool { return s.closing.Load() || c.killed.Load() || c.retired.Load() })
 		if secure = t != nil; !secure && s.protects(c.conn) {
 			s.refuse(c.conn, denied)
 			c.close()
@@ -80,20 +83,20 @@ func (s *Server) greet(c *Session) bool {
 	if !secure {
 		return true
 	}
-	g := &greeting{session: c}
-	err := s.shakeHands(t, g)
+	g := &tlsHandshake{session: c}
+	err := s.runHandshake(t, g)
 	switch {
 	case s.closing.Load():
 	case err != nil:
 		s.handshakes.failed.Add(1)
-		if g.bytes > 0 { // a look whether the port is open isn't worth a line
+		if g.bytes > 0 { // do not log port probes
 			s.handshakes.refusals.note(s.log, c.addr, g.reason(err))
 		}
 	case s.protects(c.conn):
 		s.refuse(c.conn, denied)
 	default:
 		if t.byName {
-			c.beNamed(t.ConnectionState())
+			c.loginByCertificate(t.ConnectionState())
 		}
 		return true
 	}
@@ -101,36 +104,37 @@ func (s *Server) greet(c *Session) bool {
 	return false
 }
 
-// shakeHands runs the handshake in the session's goroutine.
-func (s *Server) shakeHands(t *tlsConn, g *greeting) (err error) {
-	most := min(handshakesMost, max(handshakesFree, int(s.opts.Limits.MaxClients.Load())/2))
+// runHandshake runs the TLS handshake in the session's goroutine.
+func (s *Server) runHandshake(t *tlsConn, g *tlsHandshake) (err error) {
+	most := min(maxHandshakes, max(minHandshakes, int(s.opts.Limits.MaxClients.Load())/2))
 	at := s.handshakes.begin(g, most, func() bool { return s.closing.Load() || g.session.killed.Load() })
 	if at == nil {
 		return errManyHandshakes
 	}
 	defer func() { s.handshakes.end(at, err == nil) }()
-	t.wire.greets = g
-	g.turns.take(false)
+	t.wire.handshake = g
+	g.cpu.acquire(false)
 	err = t.Handshake()
-	g.turns.give()
-	t.wire.greets = nil
+	g.cpu.release()
+	t.wire.handshake = nil
 	if err != nil {
 		return g.alert.Explain(err)
 	}
 	t.ready.Store(true)
 	g.session.quiet.Store(false)      // the handshake may have consumed the janitor's wake-up
-	return t.SetDeadline(time.Time{}) // closing is looked at behind this, as Close sets one
+	return t.SetDeadline(time.Time{}) // may erase Close's deadline, so the caller checks closing
 }
 
-// protects reports whether protected mode is against a client.
+// protects reports whether protected mode refuses a connection.
 func (s *Server) protects(conn net.Conn) bool {
 	return s.opts.Limits.ProtectedMode.Load() && s.users.Default().Rules().NoPass() && !loopback(conn.RemoteAddr())
 }
 
-// beNamed makes the session that of the user whom the client's certificate names, if there is one and he may come in.
+// loginByCertificate authenticates the session as the user in its certificate's common name, if
+// that user exists and is enabled.
 //
 // Source: tls-auth-clients-user of Valkey.
-func (s *Session) beNamed(state tls.ConnectionState) {
+func (s *Session) loginByCertificate(state tls.ConnectionState) {
 	if len(state.VerifiedChains) == 0 {
 		return
 	}
@@ -139,7 +143,7 @@ func (s *Session) beNamed(state tls.ConnectionState) {
 		return
 	}
 	s.auth.become(u, s.addr)
-	if u.Gone() { // deleted in this moment; who did that didn't see this session
+	if u.Gone() { // a concurrent deletion of the user may have missed this session
 		s.ending = true
 	}
 	s.publish(true)

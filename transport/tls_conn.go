@@ -11,40 +11,41 @@ import (
 	"github.com/quorate/quorate/internal/nonblock"
 )
 
-// tlsConn is a client's connection with TLS. A session uses it as any other: reads without waiting, deadlines and
-// Close from elsewhere do what they do on a socket. crypto/tls alone would wait in all of these, since it reads whole
-// records, and says goodbye before it closes.
+// tlsConn is a client's TLS connection. Nonblocking reads, deadlines and a Close from another
+// goroutine behave as on a plain socket. crypto/tls alone could block in these, because it reads
+// whole records and sends close_notify before it closes.
 type tlsConn struct {
 	*tls.Conn
 	wire   *wire
-	byName bool        // the certificate's common name may be a user's
+	byName bool        // see TLS.UserByName
 	ready  atomic.Bool // the handshake is done
 }
 
 // wire is the connection below TLS. Only the session's goroutine reads from it.
 type wire struct {
 	net.Conn
-	mode    readMode
-	got     int       // bytes that the socket has given since somebody set it to 0
-	full    bool      // it had more than crypto/tls had room for, maybe
-	greets  *greeting // nil once the handshake is done
-	closing atomic.Bool
+	mode      readMode
+	got       int           // bytes read from the socket during the current tlsConn.read
+	full      bool          // the last read filled its buffer, so the socket may have more
+	handshake *tlsHandshake // nil once the handshake is done
+	closing   atomic.Bool
 }
 
-// readMode is what a read does that finds nothing.
+// readMode selects how wire.Read uses the socket.
 type readMode uint8
 
 const (
-	waits    readMode = iota // it waits, as any read
-	looks                    // it looks at the socket once
-	leftover                 // it doesn't look: only what crypto/tls has already is wanted
+	readBlocking    readMode = iota // wait for data
+	readNonblocking                 // take only the data that has arrived
+	readBuffered                    // skip the socket, to drain the buffer of crypto/tls
 )
 
-// leastRecord is what a record has besides its content at the least: a header of 5 bytes and a tag of 16.
-const leastRecord = 21
+// minRecordOverhead is the minimum overhead of a TLS record: a 5-byte header and a 16-byte tag.
+const minRecordOverhead = 21
 
-// errNothing is what crypto/tls gets when nothing has arrived. To it that is a deadline, after which it goes on.
-var errNothing error = nothing{}
+// errWouldBlock tells crypto/tls that no data is available. It is a temporary timeout, so the
+// connection remains usable.
+var errWouldBlock error = nothing{}
 
 type nothing struct{}
 
@@ -59,14 +60,14 @@ func newTLSConn(c net.Conn, config *tls.Config, byName bool) *tlsConn {
 	return &tlsConn{Conn: tls.Server(w, config), wire: w, byName: byName}
 }
 
-// Read implements net.Conn. It returns all records that have come together: one who pipelines may send each
-// command in its own.
-func (c *tlsConn) Read(b []byte) (int, error) { return c.read(b, waits) }
+// Read implements net.Conn. It combines records that have arrived together, because a pipelining
+// client may send each command in a separate record.
+func (c *tlsConn) Read(b []byte) (int, error) { return c.read(b, readBlocking) }
 
 // TryRead is what nonblock.TryRead does on this connection.
 func (c *tlsConn) TryRead(b []byte) (int, error) {
-	n, err := c.read(b, looks)
-	if err == errNothing {
+	n, err := c.read(b, readNonblocking)
+	if err == errWouldBlock {
 		err = nil
 	}
 	return n, err
@@ -75,13 +76,14 @@ func (c *tlsConn) TryRead(b []byte) (int, error) {
 func (c *tlsConn) read(b []byte, mode readMode) (n int, err error) {
 	c.wire.mode, c.wire.got = mode, 0
 	n, err = c.Conn.Read(b)
-	// Mostly there was one record. Then it isn't asked for another, which takes an allocation; 0 bytes from the socket
-	// mean that the record was a leftover itself.
-	single := c.wire.got > 0 && c.wire.got-n < 2*leastRecord && !c.wire.full
+	// Usually only one record has arrived. If the byte count suggests that, skip the next read,
+	// which would allocate. If nothing came from the socket, the record was buffered, and more may
+	// follow.
+	single := c.wire.got > 0 && c.wire.got-n < 2*minRecordOverhead && !c.wire.full
 	for !single && n > 0 && n < len(b) && err == nil {
-		c.wire.mode = leftover
+		c.wire.mode = readBuffered
 		if c.wire.full {
-			c.wire.mode, c.wire.full = looks, false
+			c.wire.mode, c.wire.full = readNonblocking, false
 		}
 		var more int
 		if more, err = c.Conn.Read(b[n:]); more == 0 {
@@ -89,15 +91,15 @@ func (c *tlsConn) read(b []byte, mode readMode) (n int, err error) {
 		}
 		n += more
 	}
-	c.wire.mode = waits
+	c.wire.mode = readBlocking
 	if n > 0 {
-		err = nil // the next read has it again, if there is one
+		err = nil // a permanent error recurs on the next read
 	}
 	return n, err
 }
 
-// Write implements net.Conn. Before the handshake it fails: nobody may wait for a client then who only wants to say
-// why it is refused.
+// Write implements net.Conn. It fails before the handshake is complete, so that sending a refusal
+// cannot start a handshake and block on the client.
 func (c *tlsConn) Write(b []byte) (int, error) {
 	if !c.ready.Load() {
 		return 0, errNotReady
@@ -105,10 +107,10 @@ func (c *tlsConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Close implements net.Conn. It says goodbye if the socket takes that at once, and waits for nobody.
+// Close implements net.Conn. It sends close_notify only if that does not block.
 func (c *tlsConn) Close() error {
 	c.wire.closing.Store(true)
-	// A write that waits, maybe with a lock that the goodbye needs, ends by this.
+	// Abort any blocked write, which may hold a lock that sending close_notify needs.
 	_ = c.wire.Conn.SetWriteDeadline(time.Unix(1, 0)) // fails if it is closed
 	return c.Conn.Close()
 }
@@ -116,29 +118,29 @@ func (c *tlsConn) Close() error {
 // Read implements net.Conn.
 func (w *wire) Read(b []byte) (int, error) {
 	switch {
-	case w.greets != nil:
-		return w.greets.read(w, b)
-	case w.mode == waits:
+	case w.handshake != nil:
+		return w.handshake.read(w, b)
+	case w.mode == readBlocking:
 		n, err := w.Conn.Read(b)
 		w.got, w.full = w.got+n, n == len(b)
 		return n, err
-	case w.mode == leftover:
-		return 0, errNothing
+	case w.mode == readBuffered:
+		return 0, errWouldBlock
 	}
 	n, err := nonblock.TryRead(w.Conn, b)
 	w.got, w.full = w.got+n, n == len(b)
 	if n == 0 && err == nil {
-		err = errNothing
+		err = errWouldBlock
 	}
 	return n, err
 }
 
 // Write implements net.Conn.
 func (w *wire) Write(b []byte) (int, error) {
-	if !w.closing.Load() { // else it may be another goroutine, which has no business with greets
-		if w.greets != nil {
-			w.greets.greeted.Store(true)
-			return w.greets.write(w, b)
+	if !w.closing.Load() { // Close may run on another goroutine, which must not read w.handshake
+		if w.handshake != nil {
+			w.handshake.helloAnswered.Store(true)
+			return w.handshake.write(w, b)
 		}
 		return w.Conn.Write(b)
 	}

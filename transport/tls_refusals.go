@@ -11,22 +11,23 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// refusals writes to the log which clients didn't get through the handshake, and why: the first of a minute each, the
-// others as numbers at its end. The zero value is ready.
+// refusals is a rate-limited log of failed TLS handshakes. The first few of each minute are logged
+// individually, and the rest are counted by reason and summarized at its end. The zero value is
+// ready.
 type refusals struct {
 	mu     sync.Mutex
-	began  time.Time // of the minute
+	began  time.Time // start of the current minute
 	named  int
 	others map[string]int // by reason
 }
 
 const (
-	refusalsNamed  = 10 // clients with a line of their own in a minute
-	refusalsReason = 10 // reasons with a number of their own: some have words from the client
-	refusalsEvery  = time.Minute
+	maxLoggedRefusals = 10 // failures logged individually per minute
+	maxRefusalReasons = 10 // distinct reasons counted; some contain text from the client
+	refusalsEvery     = time.Minute
 )
 
-// note writes or counts a refusal.
+// note logs or counts a failed handshake.
 func (r *refusals) note(log hclog.Logger, addr, reason string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -34,27 +35,27 @@ func (r *refusals) note(log hclog.Logger, addr, reason string) {
 		r.sumLocked(log)
 		r.began, r.named = time.Now(), 0
 	}
-	if r.named < refusalsNamed {
+	if r.named < maxLoggedRefusals {
 		r.named++
 		log.Warn("client refused at the TLS handshake", "client", addr, "reason", reason)
 		return
 	}
 	if r.others == nil {
 		r.others = map[string]int{}
-		// Ends by itself at the end of the minute.
+		// The timer fires once, at the end of the minute, and is never stopped.
 		time.AfterFunc(time.Until(r.began.Add(refusalsEvery)), func() {
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			r.sumLocked(log)
 		})
 	}
-	if r.others[reason] == 0 && len(r.others) >= refusalsReason {
+	if r.others[reason] == 0 && len(r.others) >= maxRefusalReasons {
 		reason = "other reasons"
 	}
 	r.others[reason]++
 }
 
-// sumLocked writes what was counted.
+// sumLocked logs and resets the counts.
 func (r *refusals) sumLocked(log hclog.Logger) {
 	if len(r.others) == 0 {
 		return

@@ -269,7 +269,7 @@ func TestStoppedHandshakes(t *testing.T) {
 	t.Logf("slowest PING: %v", slowest)
 	waitFor(t, "those that have stopped end", func() bool { return s.sessions.users() <= 21 })
 	lines := strings.Count(s.log.String(), "\n")
-	if lines > 2*refusalsNamed {
+	if lines > 2*maxLoggedRefusals {
 		t.Errorf("%d lines in the log", lines)
 	}
 }
@@ -335,8 +335,8 @@ func TestPausedHandshake(t *testing.T) {
 func (s *secureServer) awaitsHandshake() bool {
 	s.handshakes.mu.Lock()
 	defer s.handshakes.mu.Unlock()
-	first := s.handshakes.underWay.Front()
-	return first != nil && first.Value.(*greeting).since.Load() > 0
+	first := s.handshakes.active.Front()
+	return first != nil && first.Value.(*tlsHandshake).since.Load() > 0
 }
 
 // TestManyHandshakes: more clients than may be in a handshake come at the same time, and all get in.
@@ -369,35 +369,35 @@ func TestStalls(t *testing.T) {
 	now := time.Now()
 	want := func(what string, hello, answer time.Duration) {
 		t.Helper()
-		if h, a := s.patience(false, now), s.patience(true, now); h != hello || a != answer {
+		if h, a := s.timeout(false, now), s.timeout(true, now); h != hello || a != answer {
 			t.Errorf("%s: %v and %v, want %v and %v", what, h, a, hello, answer)
 		}
 	}
 	want("nobody has got through", helloStall, answerStall)
 	s.note(3*time.Second, now)
 	want("a busy one has", 12*time.Second, 12*time.Second)
-	now = now.Add(stallsLately + 1)
+	now = now.Add(stallWindow + 1)
 	s.note(time.Second, now)
 	want("a while ago", 12*time.Second, 12*time.Second)
-	now = now.Add(stallsLately + 1)
+	now = now.Add(stallWindow + 1)
 	want("the busy one is forgotten", 4*time.Second, answerStall)
-	now = now.Add(2*stallsLately + 1)
+	now = now.Add(2*stallWindow + 1)
 	want("all are", helloStall, answerStall)
 }
 
 // TestTurnsOfThoseThatAreFurther: who is nearly through computes first.
 func TestTurnsOfThoseThatAreFurther(t *testing.T) {
-	var all turns
+	var all cpuLimiter
 	most := max(1, runtime.GOMAXPROCS(0)/2)
 	for range most {
-		all.take(false)
+		all.acquire(false)
 	}
 	order := make(chan string, 2)
 	for i, who := range []string{"new", "further"} {
 		go func() { // ends when it has had its turn
-			all.take(who == "further")
+			all.acquire(who == "further")
 			order <- who
-			all.give()
+			all.release()
 		}()
 		waitFor(t, who+" waits", func() bool {
 			all.mu.Lock()
@@ -405,12 +405,12 @@ func TestTurnsOfThoseThatAreFurther(t *testing.T) {
 			return all.waiting[1-i].Len() == 1
 		})
 	}
-	all.give()
+	all.release()
 	if first, second := <-order, <-order; first != "further" || second != "new" {
 		t.Errorf("first %s, then %s", first, second)
 	}
 	for range most - 1 {
-		all.give()
+		all.release()
 	}
 	waitFor(t, "all turns are free", func() bool {
 		all.mu.Lock()
@@ -484,7 +484,7 @@ func TestRefusalsAreSummed(t *testing.T) {
 	for i := range 1000 {
 		r.note(log, "client", fmt.Sprintf("reason %d", i%20))
 	}
-	if n := strings.Count(out.String(), "\n"); n != refusalsNamed {
+	if n := strings.Count(out.String(), "\n"); n != maxLoggedRefusals {
 		t.Errorf("%d lines", n)
 	}
 	r.mu.Lock()

@@ -31,7 +31,7 @@ type transaction struct {
 	queue   []queuedCommand
 	db      int // the selected database after the queued commands
 	bytes   int64
-	slot    int      // of the first command with a key, in cluster mode; -1: none yet
+	slot    int      // of the latest command with a key, in cluster mode; -1: none yet
 	slots   []uint16 // all slots, if there are several
 	once    []byte   // the ID given to ONCE, or nil
 	fence   [][]byte // the arguments of FENCE before MULTI, or nil
@@ -50,7 +50,7 @@ type queuedCommand struct {
 	receivers int64
 }
 
-// needsData reports whether a collected command can't run while data is loaded.
+// needsData reports whether any queued command is forbidden while the dataset is loading.
 func (t *transaction) needsData() bool {
 	return slices.ContainsFunc(t.queue, func(q queuedCommand) bool { return !q.node.Spec.Flags.Has(command.Loading) })
 }

@@ -34,7 +34,7 @@ func (s *Session) wrapTx(tx *transaction) (args [][]byte, problem string) {
 	case tx.once == nil:
 		return words, ""
 	}
-	return s.carried(tx.once, words), ""
+	return s.onceArgs(tx.once, words), ""
 }
 
 // executeWrapped runs a transaction that has an ID or a fence.
