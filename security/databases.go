@@ -10,16 +10,17 @@ import (
 	"github.com/quorate/quorate/command"
 )
 
-// errDatabase is in Valkey's words.
+// errDatabase has the same text as in Valkey.
 var errDatabase = errors.New("The provided database ID is out of range")
 
-// databases are those that a selector allows: since Valkey 9.1. The zero value allows all.
+// databases is the set of databases that an ACL selector allows, as in Valkey 9.1. The zero value
+// allows all.
 type databases struct {
 	limited bool
-	allowed []int // in their order
+	allowed []int // sorted
 }
 
-// apply changes them by a rule, and reports whether it was one about databases.
+// apply applies the rule alldbs, resetdbs or db=. known is false for any other rule.
 func (d *databases) apply(rule string) (known bool, err error) {
 	switch rule = strings.ToLower(rule); {
 	case rule == "alldbs":
@@ -47,7 +48,7 @@ func (d *databases) apply(rule string) (known bool, err error) {
 	return true, nil
 }
 
-// String returns the rule that allows them.
+// String returns the set as an ACL rule.
 func (d databases) String() string {
 	switch {
 	case !d.limited:
@@ -73,8 +74,9 @@ func (d *databases) has(n int) bool {
 	return !d.limited || found
 }
 
-// databasesOf returns which databases a command uses when db is selected. A number that can't be read is left out: the command
-// refuses it.
+// databasesOf returns the databases to check for a command when db is selected. db itself counts
+// only for commands that have keys or are in @keyspace. An invalid number is omitted, because the
+// command will reject it.
 func databasesOf(spec *command.Spec, args [][]byte, db int) (used []int) {
 	named := func(i int) {
 		if n, err := strconv.Atoi(string(args[i])); err == nil {
@@ -109,7 +111,8 @@ func databasesOf(spec *command.Spec, args [][]byte, db int) (used []int) {
 	return used
 }
 
-// LimitsDatabases reports whether rules, as String writes them, allow only some databases: earlier releases can't read these.
+// LimitsDatabases reports whether the text of ACL rules, in the form of Rules.String, restricts
+// databases. Earlier releases cannot parse such rules.
 func LimitsDatabases(rules string) bool {
 	return strings.Contains(rules, " db=") || strings.Contains(rules, " resetdbs")
 }

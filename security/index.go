@@ -1,14 +1,14 @@
 package security
 
-// index finds texts in a list of them. Rules may have very many passwords or patterns, and each new
-// one is looked for among the others; most have a few, for which a map would be a waste. So it is nil
-// until the list is long, and again whenever the list has changed otherwise than at its end.
+// index maps the strings of a list to their positions. A user may have very many passwords or
+// patterns, and each new one is checked for duplicates. Most lists are short, so the index stays
+// nil until the list is long. Its owner must reset it to nil after any change other than an append.
 type index map[string]int
 
-// longList is how many elements a list has when it gets a map.
+// longList is the list length at which the map is built.
 const longList = 64
 
-// find returns the place of a text in a list of n, or -1.
+// find returns the position of text in a list of n elements, or -1. at returns element i.
 func (x *index) find(n int, at func(i int) string, text string) int {
 	if *x == nil && n >= longList {
 		*x = make(index, 2*n)
@@ -30,12 +30,12 @@ func (x *index) find(n int, at func(i int) string, text string) int {
 	return -1
 }
 
-// findIn is find for a list of texts.
+// findIn is find for a slice of strings.
 func (x *index) findIn(list []string, text string) int {
 	return x.find(len(list), func(i int) string { return list[i] }, text)
 }
 
-// added notes that a text is now at place i, the last.
+// added records that text has been appended at position i.
 func (x *index) added(text string, i int) {
 	if *x != nil {
 		(*x)[text] = i

@@ -7,12 +7,14 @@ import (
 	"time"
 )
 
-// Several servers can be one to their clients, each with a log of its own. Whoever is asked for the log asks the others for theirs and makes one of them:
-// with a log that all of them keep together each wrong password would cost a message to all.
+// When several nodes appear as one server, each keeps its own ACL log. The node that receives ACL
+// LOG fetches the others' logs and merges them. With a replicated log, every wrong password would
+// cost a message to all nodes.
 //
-// What is sent has ages in place of times, as the servers' clocks may differ, and bytes for what may be no text.
+// The encoding uses ages instead of timestamps, because clocks may differ, and byte slices for
+// fields that may not be valid UTF-8.
 
-// sentEntry is an entry as other servers and operators get it.
+// sentEntry is the JSON form of an Entry, for other nodes and for operators.
 type sentEntry struct {
 	ID       int64  `json:"id"`
 	Count    int64  `json:"count"`
@@ -25,13 +27,13 @@ type sentEntry struct {
 	Created  int64  `json:"created"` // of the first event, likewise
 }
 
-// Encode returns entries in a form for others.
+// Encode serializes entries for Decode.
 func Encode(entries []Entry) []byte {
 	now, all := time.Now(), make([]sentEntry, len(entries))
 	for i, e := range entries {
 		all[i] = sentEntry{e.ID, e.Count, e.Reason.String(), e.Context, []byte(e.Object), []byte(e.Username), []byte(e.Client), now.Sub(e.At).Milliseconds(), now.Sub(e.Created).Milliseconds()}
 	}
-	b, _ := json.Marshal(all) // there is nothing in it that can't be written
+	b, _ := json.Marshal(all) // cannot fail for these types
 	return b
 }
 
@@ -47,14 +49,15 @@ func Decode(b []byte) ([]Entry, error) {
 		for reason < numReasons && reason.String() != e.Reason {
 			reason++
 		}
-		if reason < numReasons { // else it is of a later release
+		if reason < numReasons { // skip reasons that only a later release knows
 			entries = append(entries, Entry{e.ID, e.Count, reason, e.Context, string(e.Object), string(e.Username), string(e.Client), now.Add(-time.Duration(e.Age) * time.Millisecond), now.Add(-time.Duration(e.Created) * time.Millisecond)})
 		}
 	}
 	return entries, nil
 }
 
-// Merge returns the newest entries of several logs as one log has them, the newest first: what looks alike is one entry.
+// Merge returns up to most entries of several logs, newest first. It combines similar entries as a
+// single log would.
 func Merge(most int, logs ...[]Entry) []Entry {
 	all := slices.Concat(logs...)
 	slices.SortStableFunc(all, func(a, b Entry) int { return a.At.Compare(b.At) })

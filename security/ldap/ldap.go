@@ -24,11 +24,11 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
-// Directives are the names of those that Settings reads, but for the mapping.
+// Directives lists the configuration directives that Open reads.
 var Directives = []string{"quorate-ldap-servers", "quorate-ldap-starttls", "quorate-ldap-ca-cert", "quorate-ldap-bind-dn", config.LDAPBindPassword,
 	"quorate-ldap-user-dn", "quorate-ldap-user-search", "quorate-ldap-group-attribute", "quorate-ldap-group-search", "quorate-ldap-timeout", "quorate-ldap-cache-ttl"}
 
-// GroupsDirective is the name of the directive with the mapping.
+// GroupsDirective is the directive that maps directory groups to ACL users.
 const GroupsDirective = "quorate-ldap-groups"
 
 // Open returns the directory that a configuration describes, nil if there is none.
@@ -44,7 +44,7 @@ func Open(s *config.Settings) (*directory.Directory, error) {
 		return nil, errors.New("no way to find a user's groups is configured: set quorate-ldap-group-attribute or quorate-ldap-group-search")
 	}
 	if l.CACert != "" {
-		cas, err := authorities(s)
+		cas, err := loadCAs(s)
 		if err != nil {
 			return nil, err
 		}
@@ -57,8 +57,8 @@ func Open(s *config.Settings) (*directory.Directory, error) {
 	return d, nil
 }
 
-// authorities returns the CAs that the configuration has or names.
-func authorities(s *config.Settings) (*x509.CertPool, error) {
+// loadCAs returns the CAs of quorate-ldap-ca-cert, which is either PEM text or a file name.
+func loadCAs(s *config.Settings) (*x509.CertPool, error) {
 	if !strings.Contains(s.LDAP.CACert, "-----BEGIN ") {
 		return certs.Trust{File: s.Path(s.LDAP.CACert)}.Load()
 	}
@@ -69,7 +69,7 @@ func authorities(s *config.Settings) (*x509.CertPool, error) {
 	return cas, nil
 }
 
-// search reads the words of a directive, of which there are none, two or three.
+// search parses a search directive, which is empty or has a base, a filter and an optional scope.
 func search(words []string) directory.Search {
 	if len(words) == 0 {
 		return directory.Search{}
@@ -77,7 +77,7 @@ func search(words []string) directory.Search {
 	return directory.Search{Base: words[0], Filter: words[1], Scope: append(slices.Clone(words), "")[2]}
 }
 
-// Mappings returns which users stand for which groups.
+// Mappings returns the configured mapping from directory groups to ACL users.
 func Mappings(s *config.Settings) (all []directory.Mapping) {
 	for pair := range slices.Chunk(s.LDAP.Groups, 2) {
 		all = append(all, directory.Mapping{Group: pair[0], Role: pair[1]})
@@ -85,7 +85,8 @@ func Mappings(s *config.Settings) (all []directory.Mapping) {
 	return all
 }
 
-// Logins lets users of a directory in. It implements transport.Directory. Safe for concurrent use.
+// Logins authenticates directory users. It implements transport.Directory, and is safe for
+// concurrent use.
 type Logins struct {
 	users    *security.Users
 	warn     func(msg string, args ...any)
@@ -93,17 +94,18 @@ type Logins struct {
 	mappings atomic.Pointer[[]directory.Mapping]
 
 	mu     sync.Mutex
-	warned time.Time // of a directory that gives no answer; guarded by mu
+	warned time.Time // time of the last warning; guarded by mu
 }
 
-// source is whom logins ask: nobody, a directory, or one whose description is wrong.
+// source is the configured directory, or the error in its configuration. The zero value means that
+// LDAP is off.
 type source struct {
 	directory *directory.Directory
 	problem   error
 }
 
-// NewLogins returns the logins that a configuration describes. A description that is wrong at the start, for want of a file perhaps, keeps
-// those out whom the directory knows, and nobody else.
+// NewLogins returns the Logins for a configuration. If that is invalid, for example because a file
+// is missing, it logs a warning. Directory logins then fail, but ACL users are unaffected.
 func NewLogins(users *security.Users, s *config.Settings, warn func(msg string, args ...any)) *Logins {
 	l := &Logins{users: users, warn: warn}
 	if err := l.use(s); err != nil {
@@ -114,7 +116,8 @@ func NewLogins(users *security.Users, s *config.Settings, warn func(msg string, 
 	return l
 }
 
-// Follow has CONFIG SET take effect. review is called when members may have lost rights.
+// Follow applies later CONFIG SET changes of the LDAP directives. It calls review when logged-in
+// directory users may have lost permissions.
 func (l *Logins) Follow(cfg *config.Config, review func()) {
 	cfg.OnApply(func(_, next *config.Settings) error { return l.use(next) }, Directives...)
 	cfg.OnApply(func(_, next *config.Settings) error { l.mapGroups(next); return nil }, GroupsDirective)
@@ -123,7 +126,7 @@ func (l *Logins) Follow(cfg *config.Config, review func()) {
 	}
 }
 
-// use begins to ask the directory of a configuration.
+// use switches to the directory and group mapping of a configuration.
 func (l *Logins) use(s *config.Settings) error {
 	d, err := Open(s)
 	if err != nil {
@@ -134,7 +137,8 @@ func (l *Logins) use(s *config.Settings) error {
 	return nil
 }
 
-// mapGroups puts a mapping in force, for sessions that are open, too. Without a directory nobody stands for any group.
+// mapGroups applies the group mapping, including to open sessions. Without a directory, the mapping
+// is empty.
 func (l *Logins) mapGroups(s *config.Settings) {
 	var all []directory.Mapping
 	if len(s.LDAP.Servers) > 0 {
@@ -162,7 +166,7 @@ func (l *Logins) Login(ctx context.Context, name, password string) (u *security.
 	case from.directory == nil:
 		return nil, "", false
 	}
-	// A name that no user can have would be a riddle in CLIENT LIST and ACL LOG.
+	// Reject names that are invalid for ACL users, which would garble CLIENT LIST and ACL LOG.
 	if _, err := l.users.NewMember(name, nil); err != nil {
 		return nil, "", false
 	}
@@ -183,7 +187,7 @@ func (l *Logins) Login(ctx context.Context, name, password string) (u *security.
 	return u, "", false
 }
 
-// reportEvery is how often the log says that the directory gives no answer.
+// reportEvery is the minimum interval between warnings about an unavailable directory.
 const reportEvery = 10 * time.Second
 
 func (l *Logins) report(err error) {
