@@ -2,11 +2,12 @@ package command
 
 import "strings"
 
-// Family is a group of commands of other servers that this one doesn't have, so that their absence can be explained.
+// A Family is a group of commands that other servers have and Quorate lacks, with an explanation
+// for users.
 type Family struct {
-	Names []string // in upper case; one with a dot at its end stands for all names that begin with it
+	Names []string // in upper case; a name that ends with a dot is a prefix
 	About string
-	Why   string // it isn't there
+	Why   string // why the commands are unsupported
 }
 
 const (
@@ -15,7 +16,7 @@ const (
 	ofRedis8 = "This data type exists only in Redis 8. Valkey and earlier file formats do not support it."
 )
 
-// Absent are the families that clients may ask for.
+// Absent lists the known families of unsupported commands.
 var Absent = []Family{
 	{[]string{"FT.PROFILE"}, "query profiles", ofSearch},
 	{[]string{"FT.SPELLCHECK", "FT.DICTADD", "FT.DICTDEL", "FT.DICTDUMP"}, "spell checking", ofSearch},
@@ -27,7 +28,7 @@ var Absent = []Family{
 		"AROP", "ARRING", "ARSCAN", "ARSEEK", "ARSET"}, "arrays", ofRedis8},
 }
 
-// AbsentFamily returns the family of a command that clients call by name, in any case, or nil.
+// AbsentFamily returns the family of an unsupported command, or nil. It ignores the case of name.
 func AbsentFamily(name string) *Family {
 	name = upperText(name)
 	for i := range Absent {

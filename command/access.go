@@ -1,18 +1,19 @@
 package command
 
-// Access is what a command does to the data, as far as that matters to whoever may refuse it, hold it back or run it on a
-// replica. The order is that of how much it does, so that a transaction has the highest of its commands.
+// Access classifies a command's effect on data, which decides whether it is refused, paused or
+// allowed on a replica. The values are in ascending order of effect, so a transaction's access is
+// the maximum of its commands'.
 type Access uint8
 
 // The kinds of access.
 const (
 	AccessReads     Access = iota // it changes nothing
-	AccessPropagate               // it changes nothing that clients read, but other servers hear of it: PUBLISH, PFCOUNT
-	AccessMayWrite                // it runs a script that doesn't say what it does: its writes are refused one by one
-	AccessWrites                  // it is a write, or runs a script that says that it may write
+	AccessPropagate               // it changes no visible data, but is replicated: PUBLISH, PFCOUNT
+	AccessMayWrite                // a script without declared flags; each write is checked separately
+	AccessWrites                  // a write, or a script that declares that it may write
 )
 
-// Access returns what the table says about a command. Of one that runs a script, the script's flags may say more: see
+// Access returns a command's access according to its flags. A script's own flags may refine it: see
 // fsm.Machine.ScriptAccess.
 func (s *Spec) Access() Access {
 	switch {

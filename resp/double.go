@@ -6,20 +6,23 @@ import (
 	"strconv"
 )
 
-// Doubles are written as by Redis since 7.2 and by Valkey: with as few digits as tell which double it is. Those servers find the digits by
-// Grisu2 (Florian Loitsch, "Printing Floating-Point Numbers Quickly and Accurately with Integers", 2010), and so does this file. strconv has
-// an algorithm that always finds the shortest text. Grisu2 has one digit more, or another last one, in four of a thousand random doubles, and in
-// eight of a hundred multiples of 0.1: 5382.4000000000005 for 5382.400000000001. Clients compare texts, so these have to be the same.
+// This file formats doubles exactly like Redis 7.2 and later, and Valkey, because clients compare
+// the text. Those servers use Grisu2 (Florian Loitsch, "Printing Floating-Point Numbers Quickly and
+// Accurately with Integers", 2010), whose output round-trips but is not always the shortest.
+//
+// strconv always finds the shortest text, so it cannot be used. Grisu2 has an extra digit or a
+// different last digit for 0.4% of random doubles and 8% of the multiples of 0.1, such as
+// 5382.4000000000005 instead of 5382.400000000001.
 
-// AppendDouble appends f as commands reply it: 0.1, 1e+21, inf, -inf or nan.
+// AppendDouble appends f in the format of command replies: 0.1, 1e+21, inf, -inf or nan.
 func AppendDouble(dst []byte, f float64) []byte {
-	const integers = 1 << 62 // up to here integral numbers have all their digits
+	const integers = 1 << 62 // integers up to this magnitude are written in full
 	switch {
 	case f >= -integers && f <= integers && f == float64(int64(f)) && (f != 0 || !math.Signbit(f)):
 		return strconv.AppendInt(dst, int64(f), 10)
 	case f != f:
 		return append(dst, "nan"...)
-	case f < 0 || f == 0: // the zero is negative
+	case f < 0 || f == 0: // only negative zero gets here
 		dst = append(dst, '-')
 		f = -f
 	}
@@ -34,8 +37,9 @@ func AppendDouble(dst []byte, f float64) []byte {
 	return appendDecimal(dst, digits, exp)
 }
 
-// appendDecimal appends digits * 10^exp: as an integer if that has at most seven zeros at its end, as a decimal fraction if it has at most
-// six places behind the point or is between 0.001 and 10000, and else with an exponent.
+// appendDecimal appends digits * 10^exp. It writes an integer if that has at most seven trailing
+// zeros, and a decimal fraction if that has at most six decimal places or is between 0.001 and
+// 10000. Otherwise it uses exponent notation.
 func appendDecimal(dst, digits []byte, exp int) []byte {
 	const zeros = "000000000"
 	n := len(digits)
@@ -68,19 +72,20 @@ type binary struct {
 	exp  int
 }
 
-// normal returns b with its highest bit set.
+// normal normalizes b, so that the highest bit of frac is set.
 func (b binary) normal() binary {
 	shift := bits.LeadingZeros64(b.frac)
 	return binary{b.frac << shift, b.exp - shift}
 }
 
-// times returns the product of two normal numbers, rounded to 64 bits.
+// times returns the product of two normalized numbers, rounded to 64 bits.
 func (b binary) times(c binary) binary {
 	high, low := bits.Mul64(b.frac, c.frac)
 	return binary{high + low>>63, b.exp + c.exp + 64}
 }
 
-// shortest appends the digits of a positive finite number, which is digits * 10^exp.
+// shortest appends the Grisu2 digits of a positive finite f, and returns exp such that f is digits
+// * 10^exp.
 func shortest(digits []byte, f float64) ([]byte, int) {
 	const fractionBits, hidden = 52, 1 << 52
 	all := math.Float64bits(f)
@@ -92,7 +97,8 @@ func shortest(digits []byte, f float64) ([]byte, int) {
 	}
 	v.exp -= 1023 + fractionBits
 
-	// All numbers between low and high are read as f. Below a power of two the next double is only half as far away.
+	// All numbers between low and high parse as f. Below a power of two, the next double is only
+	// half as far away.
 	high := binary{2*v.frac + 1, v.exp - 1}.normal()
 	low := binary{2*v.frac - 1, v.exp - 1}
 	if v.frac == hidden {
@@ -100,25 +106,26 @@ func shortest(digits []byte, f float64) ([]byte, int) {
 	}
 	low = binary{low.frac << (low.exp - high.exp), high.exp}
 
-	// The power of ten brings them to where the integral part has at most 32 bits.
+	// Scale by a power of ten so that the integer part has at most 32 bits.
 	power, ten := powerFor(high.exp)
 	v, high, low = v.normal().times(power), high.times(power), low.times(power)
-	high.frac-- // what multiplication may have lost
+	high.frac-- // narrow the interval by the possible rounding error
 	low.frac++
 	digits, exp := generate(digits, v, high, high.frac-low.frac)
 	return digits, exp - ten
 }
 
-// generate appends the digits of a number between high-within and high, close to v, and returns the power of ten of the last.
+// generate appends the digits of a number between high-within and high that is close to v. It also
+// returns the decimal exponent of the last digit.
 func generate(digits []byte, v, high binary, within uint64) ([]byte, int) {
-	point := uint(-high.exp) // bits behind the binary point
+	point := uint(-high.exp) // number of fractional bits
 	one := uint64(1) << point
 	toV := high.frac - v.frac
 	integer, fraction := uint32(high.frac>>point), high.frac&(one-1)
 
 	exp, unit := 10, uint32(1e9)
 	for ; exp > 1 && integer < unit; unit /= 10 {
-		exp-- // zeros in front
+		exp-- // skip leading zeros
 	}
 	for ; exp > 0; unit /= 10 {
 		digit := integer / unit
@@ -148,8 +155,8 @@ func generate(digits []byte, v, high binary, within uint64) ([]byte, int) {
 	}
 }
 
-// approach lowers the last digit, which is worth unit, as long as that brings the number nearer to v. The number is rest below the upper
-// end of the interval, and v is toV below it.
+// approach decrements the last digit, whose weight is unit, while that brings the number closer to
+// v. rest and toV are the distances of the number and of v from the upper end of the interval.
 func approach(digits []byte, toV, within, rest, unit uint64) {
 	for rest < toV && within-rest >= unit && (rest+unit < toV || toV-rest > rest+unit-toV) {
 		digits[len(digits)-1]--
@@ -157,8 +164,8 @@ func approach(digits []byte, toV, within, rest, unit uint64) {
 	}
 }
 
-// powerFor returns the first power of ten of the table, and its exponent, that multiplies a normal number with this binary exponent
-// to one with an exponent of at least -60. That is then at most -32.
+// powerFor returns the smallest power of ten in the table that scales a normalized number with
+// binary exponent exp to an exponent between -60 and -32. ten is the power's decimal exponent.
 func powerFor(exp int) (power binary, ten int) {
 	ten = -((exp + 61) * 315653 >> 20) // log10(2) = 315653 / 2^20
 	i := (ten - firstPower + 7) / powerStep

@@ -5,8 +5,9 @@ import (
 	"strconv"
 )
 
-// Downgrade appends a reply of RESP3 as a client of RESP2 understands it. b is what a Writer has written. The types of RESP3 become those that
-// commands have for them in RESP2; an array of pairs stays one, where some commands would write a flat one.
+// Downgrade converts b, a RESP3 reply from a Writer, to RESP2 and appends it to dst. It converts
+// each type without knowing the command, so the result can differ from the command's own RESP2
+// reply: an array of pairs is not flattened, and every null becomes a null bulk string.
 func Downgrade(dst, b []byte) []byte {
 	for len(b) > 0 {
 		line, rest, _ := bytes.Cut(b, []byte("\r\n"))
