@@ -11,16 +11,19 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Steps of a transaction that only reads are answered by the groups that have their keys, if one has all of them: see fsm/answers.go.
+// In a read-only cross-shard transaction, a command whose keys are all in one shard runs in that
+// shard. The shard then sends the reply instead of the values. The code calls such a command a
+// question, and its reply an answer. See fsm/answers.go.
 
-// questions is what groups are asked for a transaction.
+// questions assigns the commands of a transaction to the shards that can answer them.
 type questions struct {
-	parts []part // with the keys as they are needed for the other steps
-	by    []int  // for each step, one more than the place of the part that answers it; 0: none does
+	parts []part // these request only the values that the remaining commands need
+	by    []int  // per command, 1 + the index of the part that answers it, or 0
 }
 
-// ask finds out which groups answer steps of a unit; nil: none can.
-func (l *Coordinator) ask(u *fsm.Unit, parts []part) *questions {
+// planQuestions assigns the commands of a unit to shards. It returns nil if no shard can answer any
+// command alone.
+func (l *Coordinator) planQuestions(u *fsm.Unit, parts []part) *questions {
 	op := &u.Ops[0]
 	if op.Tx == nil || !l.n.Map().Level.Has(rules.AnswersLooks) {
 		return nil
@@ -64,7 +67,8 @@ func (l *Coordinator) ask(u *fsm.Unit, parts []part) *questions {
 	return q
 }
 
-// answered returns the transaction with the answers in the places of their steps, and how many of these are errors.
+// answered returns a copy of tx in which the answered commands are replaced by their replies, and
+// the number of those replies that are errors.
 func (q *questions) answered(tx []fsm.Op, looks []*look) (with []fsm.Op, failed int) {
 	with, used := slices.Clone(tx), make([]int, len(looks))
 	for i, place := range q.by {
@@ -83,7 +87,7 @@ func (q *questions) answered(tx []fsm.Op, looks []*look) (with []fsm.Op, failed 
 	return with, failed
 }
 
-// appendAsked appends the commands that a group is asked to answer.
+// appendAsked encodes the commands that a shard must answer.
 func appendAsked(dst []byte, p *part) []byte {
 	if len(p.asked) == 0 {
 		return dst
@@ -91,7 +95,7 @@ func appendAsked(dst []byte, p *part) []byte {
 	return fsm.AppendForward(dst, &fsm.Unit{Ops: p.asked, Reply: &resp.Writer{Proto: p.proto}}, nil)
 }
 
-// asked reads what appendAsked has written, if there is anything.
+// asked decodes the output of appendAsked. It returns nil if there are no commands.
 func (r *reader) asked() (*fsm.Unit, error) {
 	if len(r.Rest) == 0 || r.Bad {
 		return nil, r.end()
@@ -99,7 +103,7 @@ func (r *reader) asked() (*fsm.Unit, error) {
 	return fsm.ParseForward(r.Rest, fsm.MostDatabases, nil, &fsm.Notification{})
 }
 
-// lookAndAsk is Group.Look, and has the group answer commands.
+// lookAndAsk is like Group.Look, but also runs the asked commands.
 func lookAndAsk(g Group, w *fsm.Watch, keys []fsm.NeededKey, asked []fsm.Op, proto int) (values []fsm.HeldKey, answers [][]byte, ok bool, err error) {
 	if len(asked) == 0 {
 		values, ok, err = g.Look(w, keys)
@@ -115,7 +119,7 @@ func appendAnswers(dst []byte, answers [][]byte) []byte {
 	return dst
 }
 
-// answers reads so many.
+// answers decodes n replies, which must end the message.
 func (r *reader) answers(n int) (answers [][]byte, err error) {
 	for range n {
 		answers = append(answers, r.Bytes())

@@ -21,12 +21,12 @@ func TestAnswers(t *testing.T) {
 		for _, line := range [][]string{{"STRLEN", "a"}, {"LLEN", "b"}, {"EXISTS", "a", "b"}, {"MGET", "a", "c"}, {"TYPE", "b"}} {
 			tx = append(tx, command(line...))
 		}
-		s := &step{Unit: &fsm.Unit{Ops: []fsm.Op{{Tx: tx, Slot: -1}}, Reply: &resp.Writer{Proto: 2}}}
+		s := &operation{Unit: &fsm.Unit{Ops: []fsm.Op{{Tx: tx, Slot: -1}}, Reply: &resp.Writer{Proto: 2}}}
 		parts, err := l.partsOf(s)
 		if err != nil || len(parts) != 3 {
 			t.Fatal(parts, err)
 		}
-		q := l.ask(s.Unit, parts)
+		q := l.planQuestions(s.Unit, parts)
 		var asked, valued []string
 		for i := range q.parts {
 			for _, op := range q.parts[i].asked {
@@ -43,7 +43,7 @@ func TestAnswers(t *testing.T) {
 		if !slices.Equal(asked, []string{"LLEN b", "STRLEN a", "TYPE b"}) || !slices.Equal(valued, []string{"a", "c"}) {
 			t.Errorf("%q are asked, and the values of %q travel", asked, valued)
 		}
-		if q := l.ask(&fsm.Unit{Ops: []fsm.Op{{Tx: tx[2:4], Slot: -1}}, Reply: &resp.Writer{Proto: 2}}, parts); q != nil {
+		if q := l.planQuestions(&fsm.Unit{Ops: []fsm.Op{{Tx: tx[2:4], Slot: -1}}, Reply: &resp.Writer{Proto: 2}}, parts); q != nil {
 			t.Errorf("%v are asked about keys of others", q.by)
 		}
 		c.settled()

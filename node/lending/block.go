@@ -14,39 +14,42 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A command that is blocked on keys of several groups waits at its client's node. If groups popped elements for it, two could do
-// so at the same time. They only say that a key was touched, and the node runs the command as a transaction that doesn't wait. It
-// looks at the keys after the groups have begun to watch them, so that nothing comes in between. Each group calls those who wait for a key one after
-// the other, in the order in which they came, and serves its own waiters in between (fsm/wait_remote.go).
+// A command such as BLPOP that blocks on keys of several shards waits at its client's node. If the
+// shards popped elements for it, two could do so at once. They therefore only send notifications,
+// and the node then runs the command as a non-blocking transaction.
+//
+// Each shard reads and watches the keys in one step (a look; see look.go), so no change is missed.
+// It serves a key's local waiters and notifies its remote ones one at a time, in order of arrival
+// (fsm/wait_remote.go).
 
-// blocked is a client's command that waits for keys of several groups.
+// blocked is a command that waits for keys of several shards.
 type blocked struct {
-	l        *Coordinator
-	waiter   *fsm.Waiter
-	what     *fsm.Blocked
-	looked   division       // of the keys that it waits for
-	position *queuePosition // in the line of those who take the same elements
-	place    *fsm.Place     // among all who wait for the keys; nil: it takes nothing from others
-	looks    []*look        // at the keys: they keep the place
-	reply    *resp.Writer   // the model for its replies
-	client   int64
+	l         *Coordinator
+	waiter    *fsm.Waiter
+	what      *fsm.Blocked
+	partition partition      // the awaited keys by shard
+	position  *queuePosition // in this node's queue for the same elements
+	place     *fsm.Place     // in the shards' queues; nil unless it pops a list or sorted set
+	looks     []*look        // current watches, which hold its place in the shards' queues
+	reply     *resp.Writer   // template for its reply writers
+	client    int64
 
-	wake  chan struct{} // capacity 1: a key was touched
-	turn  chan string   // capacity 1: it is the command's turn at this key
-	asked chan fsm.End  // capacity 1: the wait is to end
+	wake       chan struct{} // capacity 1: a key may have changed
+	turn       chan string   // capacity 1: it is the command's turn at this key
+	endRequest chan fsm.End  // capacity 1: the session wants to end the wait
 
-	next fsm.Op // the step that is worth running
+	next fsm.Op // the operation to run after waking
 }
 
-// reviewBlocked is after what time a command looks again although nobody has called it: a node that takes this one for gone forgets what it
-// watches for it.
-const reviewBlocked = 10 * time.Second
+// blockedRecheck is how often a command rereads its keys without a notification, because a node
+// that considers this one disconnected drops its watches.
+const blockedRecheck = 10 * time.Second
 
-// turnComes is how long a command waits for its turn at a key at which there is something.
-const turnComes = 20 * time.Millisecond
+// turnTimeout is how long a command waits for its turn at a non-empty key before it runs anyway.
+const turnTimeout = 20 * time.Millisecond
 
-// block runs a unit whose command may wait, or has it wait.
-func (l *Coordinator) block(s *step) error {
+// block runs a blocking command if it can be served now, and otherwise starts its wait.
+func (l *Coordinator) block(s *operation) error {
 	u := s.Unit
 	w, to := u.Waiter, u.Reply
 	defer func() { u.Waiter, u.Reply = w, to }()
@@ -59,11 +62,11 @@ func (l *Coordinator) block(s *step) error {
 			l.beginWait(u, w, what)
 			return nil
 		}
-		u.Waiter, u.Reply = nil, to.Derive() // what it finds counts also if nobody wants to know
+		u.Waiter, u.Reply = nil, to.Derive() // The reply is needed even if the client discards it.
 		if err := l.run(s); err != nil {
 			return err
 		}
-		if !isNull(u.Reply.Buf) { // else another client was faster
+		if !isNull(u.Reply.Buf) { // A null reply means that another client was faster.
 			to.Append(u.Reply)
 			return nil
 		}
@@ -82,9 +85,9 @@ func isNull(reply []byte) bool {
 // maxBlockedLooks is how often a blocking command may find its keys locked before it queues for them.
 const maxBlockedLooks = 20
 
-// wouldWait returns what a command waits for; nil: it doesn't wait. XREAD may say "what comes from now on", so this is as of one moment
-// if possible.
-func (l *Coordinator) wouldWait(s *step) (what *fsm.Blocked, err error) {
+// wouldWait returns what a command must wait for, or nil if it should run now. XREAD resolves "$"
+// here, so the keys are read at a single instant if possible.
+func (l *Coordinator) wouldWait(s *operation) (what *fsm.Blocked, err error) {
 	failed := 0
 	err = l.retryUntil(s.Budget, func() (time.Duration, error) {
 		if failed++; failed > maxBlockedLooks {
@@ -93,7 +96,7 @@ func (l *Coordinator) wouldWait(s *step) (what *fsm.Blocked, err error) {
 		}
 		parts, err := l.partsOf(s)
 		if err != nil || len(parts) == 0 {
-			return 0, err // its arguments are wrong
+			return 0, err // A command without keys has invalid arguments.
 		}
 		meter := l.ownReads.NewMeter(budget.Repeatable)
 		defer meter.Close()
@@ -102,15 +105,15 @@ func (l *Coordinator) wouldWait(s *step) (what *fsm.Blocked, err error) {
 			return 0, err
 		}
 		if !ok {
-			return 0, errAgain
+			return 0, errRetry
 		}
 		if what, _, err = l.scratchPool.Wait(&s.Ops[0], nil, valuesOf(looks), l.n.Map().Level, time.Now().UnixMilli()); err != nil || what == nil {
-			l.leave(looks) // a command that found something runs as a transaction, which looks again
+			l.unwatch(looks) // The command will read the keys again when it runs.
 			return 0, err
 		}
 		same, err := l.unchanged(looks)
 		if err == nil && !same && failed < maxLooks { // A busy stream would never be unchanged.
-			err = errAgain
+			err = errRetry
 		}
 		return 0, err
 	})
@@ -119,7 +122,7 @@ func (l *Coordinator) wouldWait(s *step) (what *fsm.Blocked, err error) {
 
 func (l *Coordinator) beginWait(u *fsm.Unit, w *fsm.Waiter, what *fsm.Blocked) {
 	b := &blocked{l: l, waiter: w, what: what, reply: u.Reply.Derive(), client: u.Client,
-		wake: make(chan struct{}, 1), turn: make(chan string, 1), asked: make(chan fsm.End, 1)}
+		wake: make(chan struct{}, 1), turn: make(chan string, 1), endRequest: make(chan fsm.End, 1)}
 	what.Op.Before = w.Before
 	b.place = what.Place(time.Now().UnixMilli(), w.Client)
 	together := 1
@@ -127,15 +130,16 @@ func (l *Coordinator) beginWait(u *fsm.Unit, w *fsm.Waiter, what *fsm.Blocked) {
 		b.place.Turn = func(key string) {
 			select {
 			case b.turn <- key:
-			default: // at another one
+			default: // A turn at another key is already pending.
 			}
 		}
-		together = l.places
+		together = l.activeWaiters
 	}
-	b.position = l.lines.enter(b.line(), together)                              // here: goroutines begin in any order
+	// Join the queue before Spawn, because goroutines start in any order.
+	b.position = l.waitQueues.enter(b.queueName(), together)
 	w.Elsewhere(int(hashslot.Of(what.Keys[0])), what.Timeout, func(e fsm.End) { // called under a lock
 		select {
-		case b.asked <- e:
+		case b.endRequest <- e:
 		default:
 		}
 	})
@@ -146,17 +150,18 @@ func (l *Coordinator) beginWait(u *fsm.Unit, w *fsm.Waiter, what *fsm.Blocked) {
 	}
 }
 
-// nobodyElse numbers lines of one.
-var nobodyElse atomic.Uint64
+// privateQueues numbers the queues that hold a single command.
+var privateQueues atomic.Uint64
 
-// line returns the name of the line in which the command waits: of those that take the same elements.
-func (b *blocked) line() string {
+// queueName returns the name of the command's waitQueue. Commands that compete for the same
+// elements share one.
+func (b *blocked) queueName() string {
 	op := &b.what.Op
 	var s strings.Builder
 	fmt.Fprintf(&s, "%s %d ", op.Cmd.Group, op.DB)
 	switch op.Cmd.Name {
-	case "XREAD": // takes nothing from the others
-		fmt.Fprintf(&s, "%d", nobodyElse.Add(1))
+	case "XREAD": // It consumes nothing, so it competes with no other command.
+		fmt.Fprintf(&s, "%d", privateQueues.Add(1))
 		return s.String()
 	case "XREADGROUP":
 		fmt.Fprintf(&s, "%q ", op.Args[2])
@@ -169,10 +174,10 @@ func (b *blocked) line() string {
 
 func (b *blocked) run() {
 	defer b.position.leave()
-	defer func() { b.l.leave(b.looks) }()
+	defer func() { b.l.unwatch(b.looks) }()
 	select {
 	case <-b.position.turn:
-	case e := <-b.asked:
+	case e := <-b.endRequest:
 		b.waiter.Finish(e, nil, 0, nil)
 		return
 	case <-b.l.n.Stopping():
@@ -183,7 +188,7 @@ func (b *blocked) run() {
 		reply, e, err := b.await()
 		u := &fsm.Unit{Ops: []fsm.Op{b.next}, Reply: b.reply.Derive(), Client: b.client}
 		if e == fsm.Waiting && err == nil && reply == nil {
-			if err = b.l.run(&step{Unit: u}); err == nil && isNull(u.Reply.Buf) {
+			if err = b.l.run(&operation{Unit: u}); err == nil && isNull(u.Reply.Buf) {
 				continue
 			}
 			reply = u.Reply.Buf
@@ -205,7 +210,8 @@ func (b *blocked) run() {
 	}
 }
 
-// await returns when there may be something for the command, when it is to end, or with the error reply that ends it.
+// await waits until the command is worth running, the session ends the wait (e), or the command
+// fails (an error reply, or err).
 func (b *blocked) await() (reply []byte, e fsm.End, err error) {
 	for e == fsm.Waiting && err == nil {
 		var nothing bool
@@ -220,9 +226,10 @@ func (b *blocked) await() (reply []byte, e fsm.End, err error) {
 	return reply, e, err
 }
 
-// watch looks at the keys, and if there is nothing it waits until one of them is touched.
+// watch is one round of await: it reads the keys and, if necessary, waits for a notification. If
+// nothing is true, another round must follow.
 func (b *blocked) watch() (nothing bool, reply []byte, e fsm.End, err error) {
-	select { // of an earlier look
+	select { // Discard notifications from earlier looks.
 	case <-b.wake:
 	default:
 	}
@@ -231,7 +238,7 @@ func (b *blocked) watch() (nothing bool, reply []byte, e fsm.End, err error) {
 	default:
 	}
 	b.next = b.what.Op
-	parts, err := b.looked.in(b.l.n.Map(), &b.what.Op, func() []fsm.NeededKey {
+	parts, err := b.partition.in(b.l.n.Map(), &b.what.Op, func() []fsm.NeededKey {
 		keys := make([]fsm.NeededKey, len(b.what.Keys))
 		for i, k := range b.what.Keys {
 			keys[i] = fsm.NeededKey{DB: b.what.Op.DB, Key: k}
@@ -252,9 +259,9 @@ func (b *blocked) watch() (nothing bool, reply []byte, e fsm.End, err error) {
 	if err != nil {
 		return false, nil, fsm.Waiting, err
 	}
-	review, there := knob.ReviewWaiters.Time(reviewBlocked), false
+	review, there := knob.ReviewWaiters.Time(blockedRecheck), false
 	if ok {
-		b.l.leave(b.looks) // behind the new ones, which take its place
+		b.l.unwatch(b.looks) // Only now, so that the new looks keep the queue position.
 		b.looks = looks
 		again, gone, err := b.l.scratchPool.Wait(&b.what.Op, b.what, valuesOf(looks), b.l.n.Map().Level, time.Now().UnixMilli())
 		for _, k := range looks {
@@ -264,10 +271,10 @@ func (b *blocked) watch() (nothing bool, reply []byte, e fsm.End, err error) {
 			return false, gone, fsm.Waiting, err
 		}
 		if there = again == nil; there {
-			review = turnComes
+			review = turnTimeout
 		}
 	} else {
-		review = retryAfter // the keys are on loan
+		review = retryAfter // The keys are locked.
 	}
 	meter.Close()
 	timer := time.NewTimer(review)
@@ -279,7 +286,7 @@ func (b *blocked) watch() (nothing bool, reply []byte, e fsm.End, err error) {
 		return false, nil, fsm.Waiting, nil
 	case <-timer.C:
 		return !there, nil, fsm.Waiting, nil
-	case e = <-b.asked:
+	case e = <-b.endRequest:
 		return false, nil, e, nil
 	case <-b.l.n.Stopping():
 		return false, nil, fsm.Waiting, store.ErrClosed

@@ -252,7 +252,7 @@ func TestAbandonedWaitExpires(t *testing.T) {
 		other := c.nodes[1]
 		w := await(c.nodes[0].l, "BLPOP a b 0")
 		synctest.Wait()
-		other.mux.Handle(svcUnchanged, func(context.Context, string, []byte) ([]byte, error) { return nil, errAgain })
+		other.mux.Handle(svcUnchanged, func(context.Context, string, []byte) ([]byte, error) { return nil, errRetry })
 		w.End(fsm.Left)
 		time.Sleep(time.Minute)
 		other.l.serving.mu.Lock()

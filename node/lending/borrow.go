@@ -16,74 +16,84 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// A group lends keys when all others that want them are done, which may take long. Meanwhile no call is under way: of these, a
-// connection has few, and those that bring keys back must get through. If it takes a moment, the lender answers that it will say so
-// by a call of its own.
+// This file has both sides of the request with which a transaction locks a participant's keys and
+// gets their values. A granted lock with its values is an fsm.Loan.
+//
+// Waiting for a lock can take long, and no RPC stays open for that: a connection allows only a few
+// concurrent calls, and the write-backs that release locks must get through. After inlineReplyWait,
+// the participant answers lockPending, and later sends the result in a call of its own (svcLent).
 
-// borrowing names the keys that a transaction wants of a group.
-type borrowing struct {
+// lockID identifies a transaction's lock request in one shard.
+type lockID struct {
 	id    string
 	group uint32
 }
 
-// lent is what a group has said.
-type lent struct {
+// lockResult is a participant's response to a lock request.
+type lockResult struct {
 	loan  fsm.Loan
-	large store.Large // if it isn't zero there is no loan
+	large store.Large // if non-zero, the values are too large and nothing was locked
 	err   error
 
-	declined bool // it would have had to wait
+	declined bool // the request would have had to wait
 }
 
 // mayBeLocked is false after the refusals that a transaction can meet many times a second.
-func (how *lent) mayBeLocked() bool {
+func (how *lockResult) mayBeLocked() bool {
 	return how.large.Bytes == 0 && !errors.Is(how.err, store.ErrLent) && !errors.Is(how.err, store.ErrUnserved)
 }
 
 const (
-	callLimit  = 5 * time.Second // for what the other node answers at once, or after an entry
-	reviewLent = 2 * time.Second // the pause between two questions to a lender that hasn't said anything
+	callTimeout      = 5 * time.Second // for calls that wait for at most one log entry
+	lockPollInterval = 2 * time.Second // between checks that a lock request is still pending
 )
 
-// failureCounts is how much of the time that a lender has kept a transaction waiting counts as failure if it is lost then.
-const failureCounts = time.Second
+// maxChargedWait is how much of a failed request's duration is charged to the retry budget. The
+// rest counts as waiting for locks.
+const maxChargedWait = time.Second
 
-// order is in which order the lenders of a transaction are asked.
-type order int
+// lockOrder is a strategy for acquiring a transaction's locks. A refusal leads to the next one.
+type lockOrder int
 
 const (
-	allAtOnce  order = iota // who refuses is asked again in another order
-	firstFirst              // the lowest has it wait for its turn. Those who want the same keys of several groups stand in line there, and so the others have their keys in a moment
-	oneByOne                // each has it wait for its turn, the lowest first: so two never wait for each other
+	// allAtOnce asks all participants concurrently, and does not wait for other nodes'
+	// transactions.
+	allAtOnce lockOrder = iota
+	// lowestFirst waits at the lowest shard, and then briefly at all others. Transactions that need
+	// the same keys queue at the lowest shard, so the other locks are usually free soon.
+	lowestFirst
+	// oneByOne waits at each shard in ascending order, which cannot deadlock.
+	oneByOne
 )
 
-// moment is how long a lender keeps a transaction waiting that has keys of others out of turn.
-const moment = 50 * time.Millisecond
+// briefWait is how long a transaction may wait for a lock that it requests out of order.
+const briefWait = 50 * time.Millisecond
 
-// terms are those on which a group lends keys.
-type terms struct {
-	most   int  // bytes of memory that their values may take, and it lends them now or not at all; 0: in their turn, whatever their size
-	moment bool // that turn must come in a moment
+// lockOptions limits a lock request. The zero value waits for the lock, and sets no size limit.
+type lockOptions struct {
+	maxBytes int  // if non-zero, use LendNow with this limit on the values' memory
+	brief    bool // wait for at most briefWait
 }
 
-// borrowAll has lenders lend their keys to a transaction that runs at a home. It returns how long it has waited for its turn. After an error the loans end.
-func (l *Coordinator) borrowAll(tx fsm.Across, lenders []part, to home, in order) (loans []fsm.Loan, waited time.Duration, err error) {
+// lockAll locks the keys of all participants, and returns the time spent waiting. After an error,
+// it releases the locks.
+func (l *Coordinator) lockAll(tx fsm.Across, lenders []part, to coordinatingShard, in lockOrder) (loans []fsm.Loan, waited time.Duration, err error) {
 	one := len(lenders)
 	switch in {
 	case allAtOnce:
-		return l.borrowTogether(tx, lenders, terms{most: l.large.most(to)})
-	case firstFirst:
+		return l.lockConcurrently(tx, lenders, lockOptions{maxBytes: l.large.transferLimit(to)})
+	case lowestFirst:
 		one = 1
 	}
 	for i := range lenders[:one] {
 		begun := time.Now()
-		how := l.borrow(tx, &lenders[i], terms{})
+		how := l.lock(tx, &lenders[i], lockOptions{})
 		took := time.Since(begun)
 		if how.err != nil {
-			if l.giveBack(tx, lenders[:i]); how.mayBeLocked() {
-				l.giveBack(tx, lenders[i:i+1])
+			if l.abortLocks(tx, lenders[:i]); how.mayBeLocked() {
+				l.abortLocks(tx, lenders[i:i+1])
 			}
-			return nil, waited + max(0, took-failureCounts), how.err
+			return nil, waited + max(0, took-maxChargedWait), how.err
 		}
 		waited += took
 		loans = append(loans, how.loan)
@@ -91,19 +101,19 @@ func (l *Coordinator) borrowAll(tx fsm.Across, lenders []part, to home, in order
 	if one == len(lenders) {
 		return loans, waited, nil
 	}
-	others, took, err := l.borrowTogether(tx, lenders[one:], terms{moment: true})
+	others, took, err := l.lockConcurrently(tx, lenders[one:], lockOptions{brief: true})
 	if err != nil {
-		l.giveBack(tx, lenders[:one])
+		l.abortLocks(tx, lenders[:one])
 	}
 	return append(loans, others...), waited + took, err
 }
 
-// borrowTogether asks all lenders at the same time.
-func (l *Coordinator) borrowTogether(tx fsm.Across, lenders []part, on terms) (loans []fsm.Loan, waited time.Duration, err error) {
+// lockConcurrently is like lockAll, and asks all participants at the same time.
+func (l *Coordinator) lockConcurrently(tx fsm.Across, lenders []part, on lockOptions) (loans []fsm.Loan, waited time.Duration, err error) {
 	begun := time.Now()
-	said := make([]lent, len(lenders))
+	said := make([]lockResult, len(lenders))
 	shardrpc.Each(len(lenders), func(i int) {
-		if said[i] = l.borrow(tx, &lenders[i], on); errors.Is(said[i].err, store.ErrLent) && time.Since(begun) < retryLimit {
+		if said[i] = l.lock(tx, &lenders[i], on); errors.Is(said[i].err, store.ErrLent) && time.Since(begun) < retryLimit {
 			said[i].declined = true // A stuck lock is reported only after that time.
 		}
 	})
@@ -114,11 +124,11 @@ func (l *Coordinator) borrowTogether(tx fsm.Across, lenders []part, on terms) (l
 		case how.large.Bytes > 0:
 			l.large.remember(&lenders[i].keys[how.large.Key], how.large.Bytes)
 			if err == nil || err == errRefused {
-				err = errAgain // with that home
+				err = errRetry // The shard with the large values can coordinate next time.
 			}
 		case how.declined:
 			err = cmp.Or(err, errRefused)
-		case how.err != nil && (err == nil || err == errRefused || err == errAgain):
+		case how.err != nil && (err == nil || err == errRefused || err == errRetry):
 			err = how.err
 		}
 		loans = append(loans, how.loan)
@@ -128,40 +138,40 @@ func (l *Coordinator) borrowTogether(tx fsm.Across, lenders []part, on terms) (l
 	}
 	for i := range said {
 		if said[i].mayBeLocked() {
-			l.giveBack(tx, lenders[i:i+1])
+			l.abortLocks(tx, lenders[i:i+1])
 		}
 	}
-	return nil, max(0, took-failureCounts), err
+	return nil, max(0, took-maxChargedWait), err
 }
 
-// borrow has a group lend the keys that a transaction needs of it, once nobody else has them. After an error that leaves that open they may be lent
-// all the same.
-func (l *Coordinator) borrow(tx fsm.Across, p *part, on terms) (how lent) {
+// lock locks a transaction's keys in one shard. After an error, the keys may still be locked; see
+// mayBeLocked.
+func (l *Coordinator) lock(tx fsm.Across, p *part, on lockOptions) (how lockResult) {
 	tx.WaitersBefore = p.waitersBefore
 	if g := l.n.Led(p.group); g != nil {
 		watch, err := l.watchHeld(l.n.ID(), p.watch)
 		if err != nil {
-			return lent{err: err}
+			return lockResult{err: err}
 		}
-		how = lendBy(context.Background(), g, tx, p.keys, watch, on) // ends when the group does
+		how = lockLocal(context.Background(), g, tx, p.keys, watch, on) // ends if the shard closes
 	} else if to := l.n.Leader(p.group); to == nil {
 		how.err = store.ErrNotLeader
 	} else if p.watch != nil && p.watch.Node != to.ID {
-		how.err = store.ErrWatched // what happened to the keys since isn't known there
+		how.err = store.ErrWatched // The new primary does not know whether the keys changed.
 	} else {
-		how = l.borrowFrom(to, tx, p, on)
+		how = l.lockRemote(to, tx, p, on)
 	}
-	how.err = lendingError(how.err)
+	how.err = lockError(how.err)
 	return how
 }
 
-// lendBy has a group that is led here lend keys.
-func lendBy(ctx context.Context, g Group, tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch, on terms) (how lent) {
+// lockLocal locks keys in a shard whose primary is on this node.
+func lockLocal(ctx context.Context, g Group, tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch, on lockOptions) (how lockResult) {
 	switch {
-	case on.most != 0:
-		how.loan, how.large, how.err = g.LendNow(ctx, tx, keys, watch, on.most)
-	case on.moment:
-		soon, cancel := context.WithTimeout(ctx, moment)
+	case on.maxBytes != 0:
+		how.loan, how.large, how.err = g.LendNow(ctx, tx, keys, watch, on.maxBytes)
+	case on.brief:
+		soon, cancel := context.WithTimeout(ctx, briefWait)
 		defer cancel()
 		if how.loan, how.err = g.Lend(soon, tx, keys, watch); errors.Is(how.err, context.DeadlineExceeded) {
 			how.err = store.ErrLent
@@ -172,15 +182,17 @@ func lendBy(ctx context.Context, g Group, tx fsm.Across, keys []fsm.NeededKey, w
 	return how
 }
 
-// lendingError returns what an error of a lender means here. If keys may be lent all the same, the transaction has another ID next time.
-func lendingError(err error) error {
+// lockError makes an uncertain lock request retryable. That is safe even if the keys were locked,
+// because the retry has a new ID.
+func lockError(err error) error {
 	if errors.Is(err, store.ErrUncertain) || errors.Is(err, store.ErrClosed) {
-		return errAgain
+		return errRetry
 	}
 	return err
 }
 
-// watchHeld returns the watch that this node holds for a session of another node, or of its own; nil: there is none.
+// watchHeld returns the watch that this node holds for a session of the given node, or nil if p is
+// nil. It returns store.ErrWatched if this node does not hold that watch.
 func (l *Coordinator) watchHeld(node string, p *WatchedPart) (*fsm.Watch, error) {
 	if p == nil {
 		return nil, nil
@@ -191,24 +203,24 @@ func (l *Coordinator) watchHeld(node string, p *WatchedPart) (*fsm.Watch, error)
 	return nil, store.ErrWatched
 }
 
-// borrowFrom is borrow for a group that another node leads.
-func (l *Coordinator) borrowFrom(to *slots.Node, tx fsm.Across, p *part, on terms) lent {
-	of, a := borrowing{tx.ID, p.group}, &asked{to.ID, make(chan lent, 1)}
+// lockRemote locks keys in a shard whose primary is on another node.
+func (l *Coordinator) lockRemote(to *slots.Node, tx fsm.Across, p *part, on lockOptions) lockResult {
+	of, a := lockID{tx.ID, p.group}, &pendingLock{to.ID, make(chan lockResult, 1)}
 	l.mu.Lock()
-	l.asked[of] = a
+	l.pendingLocks[of] = a
 	l.mu.Unlock()
 	defer func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		delete(l.asked, of)
+		delete(l.pendingLocks, of)
 	}()
 	req := appendTx(appendGroup(nil, p.group), tx)
-	req = append(req, byteOf(p.watch != nil)|byteOf(on.most != 0)<<1|byteOf(on.moment)<<2)
+	req = append(req, byteOf(p.watch != nil)|byteOf(on.maxBytes != 0)<<1|byteOf(on.brief)<<2)
 	if p.watch != nil {
 		req = appendNumber(req, p.watch.Number)
 	}
-	if on.most != 0 {
-		req = appendNumber(req, uint64(on.most))
+	if on.maxBytes != 0 {
+		req = appendNumber(req, uint64(on.maxBytes))
 	}
 	req = appendKeys(req, p.keys)
 	if l.n.Map().Level.Has(rules.LendsToClients) {
@@ -219,76 +231,76 @@ func (l *Coordinator) borrowFrom(to *slots.Node, tx fsm.Across, p *part, on term
 	}
 	r, err := l.call(to, svcLend, req)
 	if err != nil {
-		return lent{err: err}
+		return lockResult{err: err}
 	}
 	switch r.Byte() {
-	case lentNow:
+	case lockGranted:
 		loan, err := r.loan(p.group)
-		return lent{loan: loan, err: err}
-	case lentLarge:
+		return lockResult{loan: loan, err: err}
+	case lockTooLarge:
 		return r.large(len(p.keys))
 	}
-	review := time.NewTicker(knob.ReviewWaiters.Time(reviewLent))
+	review := time.NewTicker(knob.ReviewWaiters.Time(lockPollInterval))
 	defer review.Stop()
 	for {
 		select {
-		case how := <-a.said:
+		case how := <-a.result:
 			return how
 		case <-l.n.Stopping():
-			return lent{err: store.ErrClosed}
+			return lockResult{err: store.ErrClosed}
 		case <-review.C:
 			if there, err := l.isWaiting(to, of); there && err == nil {
 				continue
 			}
 			select {
-			case how := <-a.said: // just now
+			case how := <-a.result: // It arrived during the check.
 				return how
 			default:
-				return lent{err: store.ErrUncertain}
+				return lockResult{err: store.ErrUncertain}
 			}
 		}
 	}
 }
 
-// isWaiting asks a lender whether a transaction still waits for its turn there, or its loan is on its way.
-func (l *Coordinator) isWaiting(to *slots.Node, of borrowing) (bool, error) {
+// isWaiting asks a participant whether a lock request is still queued, or its result is being sent.
+func (l *Coordinator) isWaiting(to *slots.Node, of lockID) (bool, error) {
 	return l.question(to, askWaits, appendGroup(wire.AppendBytes(nil, of.id), of.group))
 }
 
-// lostLender ends the waiting for a node that is gone.
-func (l *Coordinator) lostLender(node string) {
+// failPendingLocks fails the lock requests to a disconnected node.
+func (l *Coordinator) failPendingLocks(node string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, a := range l.asked {
+	for _, a := range l.pendingLocks {
 		if a.node == node {
-			a.say(lent{err: store.ErrUncertain})
+			a.deliver(lockResult{err: store.ErrUncertain})
 		}
 	}
 }
 
-// asked is a lender that another node leads.
-type asked struct {
-	node string
-	said chan lent // capacity 1
+// pendingLock is an unanswered lock request to another node.
+type pendingLock struct {
+	node   string
+	result chan lockResult // capacity 1
 }
 
-// say says what has become of the question, unless that was said before.
-func (a *asked) say(how lent) {
+// deliver passes a result to the requester. Only the first result counts.
+func (a *pendingLock) deliver(how lockResult) {
 	select {
-	case a.said <- how:
+	case a.result <- how:
 	default:
 	}
 }
 
-// Answers of svcLend.
+// Response types of svcLend.
 const (
-	lentLater byte = iota
-	lentNow
-	lentLarge
+	lockPending byte = iota
+	lockGranted
+	lockTooLarge
 )
 
-// promptly is how long a lender keeps the call.
-const promptly = 20 * time.Millisecond
+// inlineReplyWait is how long a participant keeps the call open before it answers lockPending.
+const inlineReplyWait = 20 * time.Millisecond
 
 // maxQueued is how many transactions of other nodes may wait for keys here.
 const maxQueued = 1 << 16
@@ -296,21 +308,21 @@ const maxQueued = 1 << 16
 // queued is a transaction of another node that waits for keys here.
 type queued struct {
 	cancel context.CancelFunc
-	ended  chan struct{} // closed when the group has lent the keys, or won't
+	ended  chan struct{} // closed when the lock is granted or the request has failed
 }
 
-// serveLend lends keys to a transaction of another node.
+// serveLend implements svcLend: it locks keys for another node's transaction.
 func (l *Coordinator) serveLend(_ context.Context, from string, r *reader) ([]byte, error) {
 	group := r.group()
 	tx := r.tx()
 	var watched *WatchedPart
 	flags := r.Byte()
-	on := terms{moment: flags&4 != 0}
+	on := lockOptions{brief: flags&4 != 0}
 	if flags&1 != 0 {
 		watched = &WatchedPart{Number: r.Number()}
 	}
 	if flags&2 != 0 {
-		on.most = int(r.Number()&(1<<62-1)) | 1 // 0 is another question
+		on.maxBytes = int(r.Number()&(1<<62-1)) | 1 // Zero would allow waiting.
 	}
 	keys := r.keys()
 	if len(r.Rest) > 0 { // rules.LendsToClients
@@ -324,35 +336,36 @@ func (l *Coordinator) serveLend(_ context.Context, from string, r *reader) ([]by
 	}
 	g := l.n.Led(group)
 	switch {
-	case group == tx.Home, group > tx.Home && on.most == 0:
-		return nil, errMalformed // who waits for its turn at one lender after the other has the highest home
+	case group == tx.Home, group > tx.Home && on.maxBytes == 0:
+		return nil, errMalformed // Only shards below the coordinating one may wait, to avoid deadlock.
 	case g == nil:
 		return nil, store.ErrNotLeader
 	case l.n.Map().Groups[tx.Home] == nil:
-		return nil, store.ErrUnserved // nobody could be asked what has become of the loan
+		return nil, store.ErrUnserved // Recovery could not ask for the transaction's outcome.
 	}
 	watch, err := l.watchHeld(from, watched)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	of, s := borrowing{tx.ID, group}, &l.serving
+	of, s := lockID{tx.ID, group}, &l.serving
 	q := &queued{cancel, make(chan struct{})}
 	if !s.enqueue(from, of, q) {
 		cancel()
 		return nil, store.ErrOverloaded
 	}
-	now, later := make(chan lent), make(chan struct{})
-	// Owned by Node. It stops when the keys are lent, the coordinator has given up, or the group closes; Close waits.
+	now, later := make(chan lockResult), make(chan struct{})
+	// Owned by Node. It stops when the keys are locked, the requester cancels, or the shard closes;
+	// Close waits.
 	begun := l.n.Spawn(func() {
 		defer cancel()
 		defer s.dequeue(from, of)
-		how := lendBy(ctx, g, tx, keys, watch, on)
+		how := lockLocal(ctx, g, tx, keys, watch, on)
 		close(q.ended)
 		select {
 		case now <- how:
 		case <-later:
-			l.reportLent(from, of, how)
+			l.reportLockResult(from, of, how)
 		}
 	})
 	if !begun {
@@ -360,7 +373,7 @@ func (l *Coordinator) serveLend(_ context.Context, from string, r *reader) ([]by
 		cancel()
 		return nil, store.ErrClosed
 	}
-	timer := time.NewTimer(promptly)
+	timer := time.NewTimer(inlineReplyWait)
 	defer timer.Stop()
 	select {
 	case how := <-now:
@@ -368,20 +381,20 @@ func (l *Coordinator) serveLend(_ context.Context, from string, r *reader) ([]by
 			return nil, how.err
 		}
 		if how.large.Bytes > 0 {
-			return appendNumber(appendNumber([]byte{lentLarge}, uint64(how.large.Bytes)), uint64(how.large.Key)), nil
+			return appendNumber(appendNumber([]byte{lockTooLarge}, uint64(how.large.Bytes)), uint64(how.large.Key)), nil
 		}
-		return appendLoan([]byte{lentNow}, &how.loan), nil
+		return appendLoan([]byte{lockGranted}, &how.loan), nil
 	case <-timer.C:
 		close(later)
-		return []byte{lentLater}, nil
+		return []byte{lockPending}, nil
 	}
 }
 
-// reportLent says to a coordinator what a group lends. If it can't be reached, or has no use for the loan, the loan is ended by
-// what home says.
-func (l *Coordinator) reportLent(node string, of borrowing, how lent) {
+// reportLockResult sends a delayed result to the requester. If that node is unreachable or no
+// longer needs the lock, recovery resolves it (recover.go).
+func (l *Coordinator) reportLockResult(node string, of lockID, how lockResult) {
 	if how.large.Bytes > 0 {
-		how.err = store.ErrLent // it asks again
+		how.err = store.ErrLent // svcLent cannot carry the size, so the requester retries.
 	}
 	req := append(appendGroup(wire.AppendBytes(nil, of.id), of.group), codeOf(how.err))
 	if how.err == nil {
@@ -399,9 +412,9 @@ func (l *Coordinator) report(node string, svc byte, req []byte) {
 }
 
 func (l *Coordinator) serveLent(_ context.Context, _ string, r *reader) ([]byte, error) {
-	of := borrowing{id: r.text()}
+	of := lockID{id: r.text()}
 	of.group = r.group()
-	how := lent{err: errorOf(r.Byte())}
+	how := lockResult{err: errorOf(r.Byte())}
 	if how.err == nil {
 		how.loan, how.err = r.loan(of.group)
 	}
@@ -409,28 +422,28 @@ func (l *Coordinator) serveLent(_ context.Context, _ string, r *reader) ([]byte,
 		return nil, errMalformed
 	}
 	l.mu.Lock()
-	a := l.asked[of]
+	a := l.pendingLocks[of]
 	l.mu.Unlock()
 	if a != nil {
-		a.say(how)
+		a.deliver(how)
 	}
 	return nil, nil
 }
 
-// call has another node answer a request; large ones go in chunks. ErrNotLeader says that it hasn't got it, ErrUncertain that
-// it may have.
+// call sends a request to another node, in chunks if it is large, and returns the response. An
+// undelivered request yields store.ErrNotLeader, and one that may have arrived store.ErrUncertain.
 func (l *Coordinator) call(to *slots.Node, svc byte, req []byte) (*reader, error) {
 	req, err := l.wrap(to, req)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := l.n.Mux().TransferContext(context.Background(), to.ID, callLimit)
+	ctx, cancel := l.n.Mux().TransferContext(context.Background(), to.ID, callTimeout)
 	defer cancel()
 	b, err := l.n.Mux().Call(ctx, to.ID, to.PeerAddr(), svc, req)
 	return l.unwrap(to, b, err)
 }
 
-// callError returns what an error of a call says of the request.
+// callError converts a transport error to a store error.
 func callError(err error) error {
 	switch {
 	case errors.Is(err, peer.ErrTooLarge):
@@ -441,7 +454,7 @@ func callError(err error) error {
 	return store.ErrUncertain
 }
 
-// unwrap returns what another node has answered.
+// unwrap decodes the status of a response, and fetches any remaining chunks.
 func (l *Coordinator) unwrap(to *slots.Node, b []byte, err error) (*reader, error) {
 	switch {
 	case err != nil:

@@ -10,11 +10,12 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// This file encodes the messages that travel in pieces. See package shardrpc.
+// This file splits large requests and responses into chunks. The caller uploads a large request
+// before the call, and fetches the rest of a large response after it. See package shardrpc.
 
 const pieceBytes = shardrpc.PieceBytes
 
-// seal returns an answer to a node, or the first piece of it.
+// seal frames a response. If it is large, seal keeps it for fetching and returns its first chunk.
 func (l *Coordinator) seal(to string, answer []byte) ([]byte, error) {
 	if len(answer) <= knob.TransferPiece.Of(pieceBytes) {
 		return append([]byte{answerWhole}, answer...), nil
@@ -27,7 +28,7 @@ func (l *Coordinator) seal(to string, answer []byte) ([]byte, error) {
 	return append(head, answer[:knob.TransferPiece.Of(pieceBytes)]...), nil
 }
 
-// fetchChunks returns all of an answer that began with b.
+// fetchChunks returns the complete response whose first chunk is b.
 func (l *Coordinator) fetchChunks(to *slots.Node, b []byte) (*reader, error) {
 	r := reader{wire.Reader{Rest: b}}
 	number, size := r.Number(), r.Number()
@@ -40,20 +41,20 @@ func (l *Coordinator) fetchChunks(to *slots.Node, b []byte) (*reader, error) {
 	return &reader{wire.Reader{Rest: all}}, err
 }
 
-// Kinds of requests: whole, or the number of a chunked message that was brought before.
+// The first byte of a request tells whether its body follows, or the number of an uploaded message.
 const (
 	requestWhole byte = iota
 	requestChunked
 )
 
-// wrap returns a request as it is sent. A long one is brought to the node beforehand.
+// wrap frames a request. If it is large, wrap uploads it and returns a reference to it.
 func (l *Coordinator) wrap(to *slots.Node, req []byte) ([]byte, error) {
 	if len(req) <= knob.TransferPiece.Of(pieceBytes) {
 		return append([]byte{requestWhole}, req...), nil
 	}
 	number := shardrpc.NewNumber()
 	for at := 0; at < len(req); at += knob.TransferPiece.Of(pieceBytes) {
-		head := appendNumber(appendNumber([]byte{chunkBring}, number), uint64(len(req)))
+		head := appendNumber(appendNumber([]byte{chunkUpload}, number), uint64(len(req)))
 		if _, err := l.callPlain(to, svcChunk, append(appendNumber(head, uint64(at)), req[at:min(at+knob.TransferPiece.Of(pieceBytes), len(req))]...)); err != nil {
 			return nil, err
 		}
@@ -61,7 +62,7 @@ func (l *Coordinator) wrap(to *slots.Node, req []byte) ([]byte, error) {
 	return appendNumber([]byte{requestChunked}, number), nil
 }
 
-// open returns a request that wrap has made.
+// open is the receiver's counterpart of wrap.
 func (l *Coordinator) open(from string, req []byte) (*reader, error) {
 	r := &reader{wire.Reader{Rest: req}}
 	if r.Byte() == requestWhole {
@@ -76,12 +77,12 @@ func (l *Coordinator) open(from string, req []byte) (*reader, error) {
 
 // Request types of svcChunk.
 const (
-	chunkFetch byte = iota // number, offset -> piece of an answer
-	chunkBring             // number, size, offset, piece of a request -> nothing
+	chunkFetch  byte = iota // message number, offset -> chunk of a response
+	chunkUpload             // message number, size, offset, chunk of a request -> nothing
 )
 
 func (l *Coordinator) serveChunk(_ context.Context, from string, r *reader) ([]byte, error) {
-	if r.Byte() == chunkBring {
+	if r.Byte() == chunkUpload {
 		number, size, at := r.Number(), r.Number(), r.Number()
 		if r.Bad {
 			return nil, errMalformed
@@ -95,7 +96,7 @@ func (l *Coordinator) serveChunk(_ context.Context, from string, r *reader) ([]b
 	return l.chunked.Piece(from, number, at, knob.TransferPiece.Of(pieceBytes))
 }
 
-// callPlain sends a part of a chunked message.
+// callPlain is like call, but frames neither the request nor the response.
 func (l *Coordinator) callPlain(to *slots.Node, svc byte, req []byte) ([]byte, error) {
 	ctx, cancel := shardrpc.PieceContext(l.n.Mux(), to.ID)
 	defer cancel()

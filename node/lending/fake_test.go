@@ -136,7 +136,7 @@ func (n *fakeNode) open() {
 		n.c.t.Fatal(err)
 	}
 	n.l = New(n, Options{Machine: fsm.Options{Databases: 4}})
-	n.l.places = 1 // its groups call all who wait at once
+	n.l.activeWaiters = 1 // its groups call all who wait at once
 	n.l.Offer()
 	n.mux.OnDown(func(id string) { n.Spawn(func() { n.l.Lost(id) }) })
 }

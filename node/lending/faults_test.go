@@ -60,7 +60,7 @@ func (w *workload) chance(n int) int {
 // begin begins with clients of a node.
 func (w *workload) begin(l *Coordinator, ended func() bool) {
 	if w.chance(2) == 0 {
-		l.large.least = 100 // lists of some length stay where they are
+		l.large.threshold = 100 // lists of some length stay where they are
 	}
 	for range 5 {
 		w.clients.Go(func() {

@@ -8,48 +8,53 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// A transaction runs where its largest values are, so that these aren't sent to another group and back, through the logs of both. Only the lenders know
-// how large theirs are: one that has more than some kilobytes says so instead of lending, and the transaction begins anew with that group as its
-// home. This node remembers it, so that others that want the key go there at once. To ask beforehand would have made each transaction slower.
+// This file chooses the coordinating shard. A transaction runs in the shard with its largest
+// values, so that they do not pass to another shard and back through both logs.
+//
+// Only the participants know the sizes, and asking them first would slow down every transaction.
+// Instead, a participant with large values reports their size and locks nothing. The transaction
+// then restarts with that shard coordinating. This node caches the size, so that later transactions
+// on the key go there directly.
 
 const (
-	largeBytes = fsm.LargeValue // a value that takes more memory had better stay where it is
-	largeLasts = time.Minute    // until a lender is asked again
-	mostLarge  = 1024           // keys that are remembered
+	largeBytes   = fsm.LargeValue // larger values should not be transferred
+	largeTTL     = time.Minute    // how long a size is cached
+	maxLargeKeys = 1024           // capacity of the cache
 )
 
-// largeValues are keys whose values are known to be large. Safe for concurrent use.
+// largeValues caches the sizes of values that are known to be large. It is safe for concurrent use.
 type largeValues struct {
-	least int // largeBytes but in tests
+	threshold int // largeBytes, except in tests
 
 	mu sync.Mutex
 	of map[string]largeValue
 }
 
 type largeValue struct {
-	bytes   int
-	until   time.Time
-	travels bool // its shard could have kept it, and did not
+	bytes       int
+	until       time.Time
+	transferred bool // its shard could have kept it, and did not
 }
 
-// home is where transactions run.
-type home struct {
+// coordinatingShard is the shard chosen to run a transaction.
+type coordinatingShard struct {
 	group uint32
-	bytes int // of the values for which it was chosen; 0: it is the highest group
+	bytes int // size of the values for which it was chosen; 0 if chosen as the highest shard
 }
 
-// or returns the home of transactions that go together and would have had two: where the larger values are, or the highest.
-func (h home) or(other home) home {
+// or chooses between the shards of two transactions in a batch. It prefers the larger values, and
+// then the higher shard.
+func (h coordinatingShard) or(other coordinatingShard) coordinatingShard {
 	if other.bytes > h.bytes || other.bytes == h.bytes && other.group > h.group {
 		return other
 	}
 	return h
 }
 
-// most returns how much memory the values of a lender may take.
-func (v *largeValues) most(to home) int { return max(to.bytes, v.least) }
+// transferLimit returns how many bytes of values a participant may send to a coordinating shard.
+func (v *largeValues) transferLimit(to coordinatingShard) int { return max(to.bytes, v.threshold) }
 
-// remember notes that the values of a transaction's keys take so much memory, most of which is that of one key.
+// remember records the size of a participant's values under k, the key with the largest one.
 func (v *largeValues) remember(k *fsm.NeededKey, bytes int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -57,29 +62,29 @@ func (v *largeValues) remember(k *fsm.NeededKey, bytes int) {
 		v.of = map[string]largeValue{}
 	}
 	for old := range v.of {
-		if len(v.of) < mostLarge {
+		if len(v.of) < maxLargeKeys {
 			break
 		}
 		delete(v.of, old)
 	}
-	v.of[nameOf(k)] = largeValue{bytes, time.Now().Add(largeLasts), k.MayStay || k.Extents != nil}
+	v.of[nameOf(k)] = largeValue{bytes, time.Now().Add(largeTTL), k.MayStay || k.Extents != nil}
 }
 
 // avoidance is how a transaction avoids the transfer of large values.
 type avoidance struct{ excerpts, delegation bool }
 
-// homeOf returns the home of a transaction, as far as this node knows. If large values can stay in several
-// shards, it is the highest shard, where a transaction may wait for its turn.
-func (v *largeValues) homeOf(parts []part) (h home, by avoidance) {
+// chooseShard chooses a transaction's coordinating shard from the cached sizes. If large values can
+// stay in several shards, it chooses the highest shard, where a transaction may wait for locks.
+func (v *largeValues) chooseShard(parts []part) (h coordinatingShard, by avoidance) {
 	h.group = parts[len(parts)-1].group
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if len(v.of) == 0 {
 		return h, by
 	}
-	var staying []home
+	var staying []coordinatingShard
 	for i := range parts {
-		stays := home{group: parts[i].group}
+		stays := coordinatingShard{group: parts[i].group}
 		for j := range parts[i].keys {
 			k := &parts[i].keys[j]
 			name := nameOf(k)
@@ -87,12 +92,12 @@ func (v *largeValues) homeOf(parts []part) (h home, by avoidance) {
 			case !there || k.NoValue:
 			case time.Now().After(large.until):
 				delete(v.of, name)
-			case k.Extents != nil && !large.travels:
+			case k.Extents != nil && !large.transferred:
 				by.excerpts = true
-			case k.MayStay && !large.travels:
+			case k.MayStay && !large.transferred:
 				stays.bytes = max(stays.bytes, large.bytes)
 			default:
-				h = h.or(home{stays.group, large.bytes})
+				h = h.or(coordinatingShard{stays.group, large.bytes})
 			}
 		}
 		if stays.bytes > 0 {
@@ -103,7 +108,7 @@ func (v *largeValues) homeOf(parts []part) (h home, by avoidance) {
 		return staying[0], by
 	}
 	if by.delegation {
-		h.bytes = max(h.bytes, v.least)
+		h.bytes = max(h.bytes, v.threshold)
 	}
 	return h, by
 }
@@ -112,20 +117,20 @@ func (v *largeValues) homeOf(parts []part) (h home, by avoidance) {
 func (v *largeValues) learn(lo *fsm.Loan, asked []fsm.NeededKey) {
 	kept, _ := lo.Prepared()
 	for i := range min(len(lo.Keys), len(asked)) {
-		if size := len(lo.Keys[i].Value); size > v.least {
+		if size := len(lo.Keys[i].Value); size > v.threshold {
 			v.remember(&asked[i], size)
 		}
 	}
 	for _, k := range kept {
-		if k.Bytes > v.least {
+		if k.Bytes > v.threshold {
 			v.remember(&fsm.NeededKey{DB: k.DB, Key: k.Key}, k.Bytes)
 		}
 	}
 }
 
-// allTravel returns keys without MayStay. A participant with large values then asks to be the home, which
-// saves the client the wait for the write-back.
-func allTravel(keys []fsm.NeededKey) []fsm.NeededKey {
+// transferAll returns keys without MayStay. A participant with large values then asks to
+// coordinate, which saves the client the wait for the write-back.
+func transferAll(keys []fsm.NeededKey) []fsm.NeededKey {
 	keys = slices.Clone(keys)
 	for i := range keys {
 		keys[i].MayStay = false

@@ -19,47 +19,51 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// Node is what lending needs of this process's part of the cluster. All of it may be called from any goroutine.
+// Node is what a Coordinator needs from the local node. All methods are safe for concurrent use.
 type Node interface {
 	ID() string
-	// Map says which group serves a slot.
+	// Map returns the current slot map.
 	Map() *slots.Map
 	Mux() *peer.Mux
-	// Led returns this node's replica of a group if it leads and serves, else nil (and no interface with a nil pointer in it).
+	// Led returns the local replica of a shard if it is the serving primary. Otherwise it returns a
+	// nil interface, never one that holds a nil pointer.
 	Led(group uint32) Group
-	// Leader returns the other node that leads a group, nil if none is known.
+	// Leader returns the remote node that is a shard's primary, or nil if none is known.
 	Leader(group uint32) *slots.Node
-	// Shard returns a group as this node's sessions use it, wherever it is led.
+	// Shard returns a handle that sends commands to a shard's primary, whether local or remote.
 	Shard(group uint32) Shard
-	// Subscribe returns when this node's clients that cache keys have been notified of all that has changed in a group so far, and has
-	// them notified of what will. Where none caches keys it does nothing.
+	// Subscribe waits until this node's tracking clients have been notified of all changes in a
+	// shard so far, and subscribes to later ones. It does nothing if no client uses tracking.
 	Subscribe(group uint32) error
-	// Watched returns the parts of a session's watch, one for each group in which it has keys.
+	// Watched splits a session's WATCH state into one part per shard.
 	Watched(w *fsm.Watch) []WatchedPart
-	// HeldWatch returns the watch that this node holds for a session of a node, itself included; nil: it has none.
+	// HeldWatch returns the watch that this node holds for a session of the given node, which may
+	// be this one. It returns nil if there is none.
 	HeldWatch(node string, number uint64) *fsm.Watch
-	// Spawn runs f in a goroutine that the node's end waits for. Once the node is closed it returns false.
+	// Spawn runs f in a goroutine that shutdown waits for. It returns false if the node is closed.
 	Spawn(f func()) bool
-	// Stopping is closed when the node's end begins.
+	// Stopping returns a channel that is closed when shutdown begins.
 	Stopping() <-chan struct{}
 }
 
-// WatchedPart is what a session watches in one group.
+// WatchedPart describes the keys that a session watches in one shard.
 type WatchedPart struct {
 	Group  uint32
 	Keys   []fsm.NeededKey
-	Node   string // that holds the watch: the group's leader when it began
-	Number uint64 // by which that node knows it
-	Broken bool   // it is known that a key was touched
+	Node   string // holds the watch; the shard's primary when the watch began
+	Number uint64 // identifies the watch on that node
+	Broken bool   // a key is known to have changed
 }
 
-// Shard is a group wherever it is led.
+// Shard sends commands to a shard's primary, whether local or remote.
 type Shard interface {
-	// Do is transport.Group's. Of a transaction's Watch the group heeds the part that it holds.
+	// Do is like transport.Group.Do. The shard checks only its own part of a transaction's Watch.
 	Do(u *fsm.Unit) error
 }
 
-// Group is what a group's leader does for transactions over several groups: see store.Group.
+// Group is a primary's side of cross-shard transactions. store.Participant documents the methods:
+// Lend locks and transfers keys, TakeBack writes them back and unlocks them, Loans lists the key
+// locks, and Debts lists the pending write-backs.
 type Group interface {
 	Lend(ctx context.Context, tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch) (fsm.Loan, error)
 	LendNow(ctx context.Context, tx fsm.Across, keys []fsm.NeededKey, watch *fsm.Watch, most int) (fsm.Loan, store.Large, error)
@@ -77,49 +81,50 @@ type Group interface {
 
 var _ Group = (*store.Group)(nil)
 
-// Options are what a Coordinator needs besides its node.
+// Options configures a Coordinator.
 type Options struct {
-	Machine fsm.Options // as the node's groups have it: reads over several groups run on such a machine
+	Machine fsm.Options // the shards' options, for the scratch state machines that run reads
 	Logger  hclog.Logger
 }
 
-// Coordinator runs the transactions of this node's clients whose keys lie in several groups, and looks after what the groups that it leads have
-// lent and owe. Safe for concurrent use.
+// Coordinator drives the cross-shard transactions of this node's clients. It also completes the
+// write-backs and resolves the old key locks of the shards that this node leads. It is safe for
+// concurrent use.
 type Coordinator struct {
-	n           Node
-	opt         Options
-	scratchPool *fsm.ScratchPool
-	chunked     shardrpc.Messages
-	ticks       ticks
-	lines       lines
-	crowd       crowd
-	rejected    rejected
-	running     chan struct{} // see admit
-	backlogged  chan struct{} // See backlogTurn.
-	copying     atomic.Int64  // See copyingShare.
-	large       largeValues
-	links       knownLinks
-	serving     serving
-	later       later
-	transfers   transfers
-	completions sync.Map     // from a transaction's ID to its inbox.arrivals
-	places      int          // how many of a line wait at the groups, which keep them in order
-	values      atomic.Int64 // bytes of them that this node has for its transactions
+	n             Node
+	opt           Options
+	scratchPool   *fsm.ScratchPool
+	chunked       shardrpc.Messages
+	ticks         ticks
+	waitQueues    waitQueues
+	batcher       batcher
+	rejected      rejected
+	running       chan struct{} // see admit
+	backlogged    chan struct{} // See backlogTurn.
+	copying       atomic.Int64  // See copyingShare.
+	large         largeValues
+	links         knownLinks
+	serving       serving
+	later         later
+	transfers     transfers
+	completions   sync.Map     // from a transaction's ID to its inbox.arrivals
+	activeWaiters int          // blocked pops per waitQueue that also queue at the shards
+	values        atomic.Int64 // bytes of transferred values held for running transactions
 
 	// Budgets for the values that are copied for this node's reads, and for those of other nodes.
 	// They are separate, because a read holds its share while it waits for another node.
 	ownReads, servedReads *budget.Budget
 
-	mu         sync.Mutex            // nothing else is called while it is held
-	number     uint64                // of the last look at another node
-	ours       map[string]struct{}   // IDs of the transactions that this node coordinates
-	asked      map[borrowing]*asked  // other nodes that have yet to say what they lend
-	looks      map[uint64]*look      // at other nodes, those that blocked clients rely on
-	recoverers map[uint32]*recoverer // of groups that have lent something or owe something
+	mu           sync.Mutex              // guards the fields below; no other lock is taken under it, except later.mu
+	number       uint64                  // last number given to a remote look
+	ours         map[string]struct{}     // IDs of the transactions that this node is driving
+	pendingLocks map[lockID]*pendingLock // unanswered lock requests to other nodes
+	looks        map[uint64]*look        // remote looks of blocked commands
+	recoverers   map[uint32]*recoverer   // for shards with key locks or pending write-backs
 }
 
-// retryLimit is how long a command may fail for reasons that pass: several elections, as for commands on one group. While it waits
-// for its turn it doesn't count.
+// retryLimit is how long a command is retried after transient errors. As for single-shard commands,
+// it covers several elections. Time spent waiting for locks does not count.
 const retryLimit = retry.BudgetTime
 
 // retryAfter is the pause between two attempts.
@@ -131,35 +136,36 @@ func New(n Node, o Options) *Coordinator {
 		o.Logger = hclog.NewNullLogger()
 	}
 	limit := func() int64 { return min(maxValues, budget.Memory()/16) }
-	return &Coordinator{n: n, opt: o, scratchPool: fsm.NewScratchPool(o.Machine), later: later{wake: make(chan struct{}, 1)}, large: largeValues{least: knob.LargeValue.Of(largeBytes)}, places: 16,
+	return &Coordinator{n: n, opt: o, scratchPool: fsm.NewScratchPool(o.Machine), later: later{wake: make(chan struct{}, 1)}, large: largeValues{threshold: knob.LargeValue.Of(largeBytes)}, activeWaiters: 16,
 		// Other nodes may still hold the numbers of an earlier process.
 		number:  rand.Uint64() >> 2,
 		running: make(chan struct{}, maxRunningBatches), backlogged: make(chan struct{}, 1),
 		ownReads: budget.Following(limit), servedReads: budget.Following(limit),
-		ours: map[string]struct{}{}, asked: map[borrowing]*asked{}, looks: map[uint64]*look{}, recoverers: map[uint32]*recoverer{}}
+		ours: map[string]struct{}{}, pendingLocks: map[lockID]*pendingLock{}, looks: map[uint64]*look{}, recoverers: map[uint32]*recoverer{}}
 }
 
-// Do runs a unit of exactly one step, a command or a transaction, whose keys lie in several groups. On nil the replies are in u.Reply;
-// otherwise the error is one of store's, and nothing was written unless it is ErrUncertain. See transport.Group.
+// Do runs a unit with exactly one command or transaction, whose keys are in several shards. On
+// success, the replies are in u.Reply. After an error, nothing was written, unless the error is
+// store.ErrUncertain. See transport.Group.
 func (l *Coordinator) Do(u *fsm.Unit) error {
 	if at := rules.OrFirst(l.n.Map().Level); !at.Has(rules.LendsKeys) {
 		return &rules.NeededError{What: "a command with keys in several groups", Level: rules.LendsKeys, Now: at}
 	}
-	s := &step{Unit: u}
+	s := &operation{Unit: u}
 	if u.Waiter != nil {
 		return l.block(s)
 	}
 	return l.run(s)
 }
 
-// run runs a unit that doesn't wait.
-func (l *Coordinator) run(s *step) error {
+// run executes a non-blocking operation. It first tries a read-only one without locks.
+func (l *Coordinator) run(s *operation) error {
 	if s.Tracked() {
 		if err := l.subscribe(s); err != nil {
 			return err
 		}
 	}
-	if s.Ops[0].Movable() && s.Held == 0 { // The lock on all keys invalidates every look.
+	if s.Ops[0].Movable() && s.Held == 0 { // Optimistic reads fail under the lock on all keys.
 		if done, err := l.read(s); done {
 			return err
 		}
@@ -167,10 +173,11 @@ func (l *Coordinator) run(s *step) error {
 	return l.transact(s)
 }
 
-// subscribe has this node's clients notified of changes in all groups of a step before it reads there.
-func (l *Coordinator) subscribe(s *step) error {
+// subscribe subscribes to invalidations from all shards of an operation. It must precede a tracking
+// client's read.
+func (l *Coordinator) subscribe(s *operation) error {
 	return l.retryUntil(s.Budget, func() (time.Duration, error) {
-		parts, err := l.named(s)
+		parts, err := l.namedParts(s)
 		for i := range parts {
 			if err == nil {
 				err = l.n.Subscribe(parts[i].group)
@@ -180,7 +187,7 @@ func (l *Coordinator) subscribe(s *step) error {
 	})
 }
 
-// later runs functions that the caller can't run itself, as it holds a group's lock.
+// later queues functions that their callers cannot run because they hold a shard's mutex.
 type later struct {
 	mu   sync.Mutex
 	todo []func()
@@ -197,7 +204,8 @@ func (d *later) do(f func()) {
 	}
 }
 
-// runLater starts what comes to later. Owned by Node. It stops when n.Stopping() closes; Close waits.
+// runLater starts a goroutine for each queued function. Owned by Node. It stops when n.Stopping()
+// closes; Close waits.
 func (l *Coordinator) runLater() {
 	for {
 		select {

@@ -5,42 +5,43 @@ import (
 	"sync"
 )
 
-// lines are clients of this node that wait for the same keys. Only the first ones of a line ask the groups: else one element would
-// wake a thousand clients of whom one gets it, and each group would look through thousands of transactions again and again. Safe
-// for concurrent use.
-type lines struct {
+// waitQueues orders this node's clients that are blocked on the same keys. Only the first few in
+// each queue are active, which means that they contact the shards. Otherwise one pushed element
+// would wake a thousand clients, and each shard would repeatedly scan all their transactions. It is
+// safe for concurrent use.
+type waitQueues struct {
 	mu sync.Mutex
-	of map[string]*line
+	of map[string]*waitQueue
 }
 
-type line struct {
-	ahead   int        // those whose turn it is
-	waiting *list.List // of *place: the others, first come first
+type waitQueue struct {
+	active  int        // number of active clients
+	waiting *list.List // the others, as *queuePosition, in order of arrival
 }
 
-// queuePosition is a client's in its line.
+// queuePosition is a client's position in a waitQueue.
 type queuePosition struct {
-	lines *lines
-	name  string
-	elem  *list.Element // nil: it is the client's turn
-	turn  chan struct{} // closed when it is
+	queues *waitQueues
+	name   string
+	elem   *list.Element // nil once the client is active
+	turn   chan struct{} // closed when the client becomes active
 }
 
-// enter puts a client at the end of a line. So many at a time have their turn.
-func (s *lines) enter(name string, together int) *queuePosition {
+// enter appends a client to the named queue. together is the maximum number of active clients.
+func (s *waitQueues) enter(name string, together int) *queuePosition {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.of == nil {
-		s.of = map[string]*line{}
+		s.of = map[string]*waitQueue{}
 	}
 	n := s.of[name]
 	if n == nil {
-		n = &line{waiting: list.New()}
+		n = &waitQueue{waiting: list.New()}
 		s.of[name] = n
 	}
-	p := &queuePosition{lines: s, name: name, turn: make(chan struct{})}
-	if n.ahead < together {
-		n.ahead++
+	p := &queuePosition{queues: s, name: name, turn: make(chan struct{})}
+	if n.active < together {
+		n.active++
 		close(p.turn)
 	} else {
 		p.elem = n.waiting.PushBack(p)
@@ -48,9 +49,9 @@ func (s *lines) enter(name string, together int) *queuePosition {
 	return p
 }
 
-// leave gives the client's turn to the next one.
+// leave removes the client. If it was active, the next one becomes active.
 func (p *queuePosition) leave() {
-	s := p.lines
+	s := p.queues
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := s.of[p.name]
@@ -60,7 +61,7 @@ func (p *queuePosition) leave() {
 	}
 	first := n.waiting.Front()
 	if first == nil {
-		if n.ahead--; n.ahead == 0 {
+		if n.active--; n.active == 0 {
 			delete(s.of, p.name)
 		}
 		return

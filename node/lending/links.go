@@ -30,9 +30,9 @@ func (c *knownLinks) remember(name string, to []fsm.NeededKey) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.of == nil {
-		c.of, c.until = map[string][]fsm.NeededKey{}, time.Now().Add(largeLasts)
+		c.of, c.until = map[string][]fsm.NeededKey{}, time.Now().Add(largeTTL)
 	}
-	if size <= maxLinkBytes && len(c.of) < mostLarge {
+	if size <= maxLinkBytes && len(c.of) < maxLargeKeys {
 		c.of[name] = to
 	}
 }
@@ -55,10 +55,10 @@ func (c *knownLinks) foresee(parts []part) (linked []fsm.NeededKey) {
 	return linked
 }
 
-// link adds keys to those that the step locks.
-func (s *step) link(keys []fsm.NeededKey) {
+// link adds keys to those that the operation locks.
+func (s *operation) link(keys []fsm.NeededKey) {
 	if len(keys) > 0 {
-		s.linked, s.own = append(s.linked, keys...), division{}
+		s.linked, s.own = append(s.linked, keys...), partition{}
 	}
 }
 

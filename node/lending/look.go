@@ -18,42 +18,48 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A read over several groups writes nothing. It looks at all keys, and when it has all values it asks each group whether something has
-// changed since. If not, there was a moment, between the last look and the first question, at which all keys had these
-// values. The question is confirmed by a majority, so the looks needn't be.
+// This file implements optimistic cross-shard reads, which take no key locks. First, each shard
+// returns its values and watches the keys (a "look"). When all values have arrived, each shard
+// validates that its keys have not changed. If none has, all values were current at one instant
+// between the last look and the first validation. A majority confirms each validation, so the looks
+// need no confirmation.
+//
+// Blocked commands also use looks, to be notified of changes (block.go).
 
-// maxLooks is how often a read looks before it borrows the keys, which can't fail because others write.
+// maxLooks is the number of optimistic attempts before a read takes locks, so that concurrent
+// writes cannot starve it.
 const maxLooks = 3
 
-// look is what a group has shown.
+// A look holds the values read from one shard, and the watch on their keys.
 type look struct {
 	group  uint32
 	values []fsm.HeldKey
 
-	answers [][]byte // to what the group was asked
+	answers [][]byte // replies to part.asked
 
-	// Where the group watches the keys: here, or at another node.
-	here   Group
+	// A local primary uses local and watch, and a remote one uses remote and number.
+	local  Group
 	watch  *fsm.Watch
-	there  *slots.Node
+	remote *slots.Node
 	number uint64
 
-	touched func()     // called once when a key may have changed; nil: nobody wants to know
-	place   *fsm.Place // nil: it has none
+	touched func()     // if set, called once when a key may have changed
+	place   *fsm.Place // a blocked command's position in the keys' queues, or nil
 }
 
-// looksInPlace is added to what svcLook says of notices if the look has a place among those who wait.
-const looksInPlace = 1 << 1
+// lookHasPlace is the flag of svcLook for a request that includes an fsm.Place.
+const lookHasPlace = 1 << 1
 
-// answered is what another node has sent.
+// answered is the response to request i of callAll.
 type answered struct {
 	i   int
 	b   []byte
 	err error
 }
 
-// each has other nodes answer requests, all at once, and calls take with what they say. meanwhile runs when all are sent.
-func (l *Coordinator) each(n int, request func(i int) (to *slots.Node, svc byte, req []byte), meanwhile func(), take func(i int, r *reader, err error)) {
+// callAll sends up to n requests concurrently, skipping those without a node. It then runs
+// meanwhile, and passes each response to take. All callbacks run in the caller's goroutine.
+func (l *Coordinator) callAll(n int, request func(i int) (to *slots.Node, svc byte, req []byte), meanwhile func(), take func(i int, r *reader, err error)) {
 	got := make(chan answered, n)
 	waits := 0
 	to := make([]*slots.Node, n)
@@ -69,7 +75,7 @@ func (l *Coordinator) each(n int, request func(i int) (to *slots.Node, svc byte,
 			continue
 		}
 		waits++
-		l.n.Mux().GoTransfer(to[i].ID, to[i].PeerAddr(), svc, req, callLimit, func(b []byte, err error) { got <- answered{i, b, err} })
+		l.n.Mux().GoTransfer(to[i].ID, to[i].PeerAddr(), svc, req, callTimeout, func(b []byte, err error) { got <- answered{i, b, err} })
 	}
 	meanwhile()
 	for range waits {
@@ -79,38 +85,43 @@ func (l *Coordinator) each(n int, request func(i int) (to *slots.Node, svc byte,
 	}
 }
 
-// lookOnce looks at keys, all groups at once. False: some are lent, so that nobody knows their values. touched, if set, is called
-// when something may have changed, from any goroutine and under a lock; with a place only if something else than the keys has. The caller calls leave in the end.
+// lookOnce reads and watches the keys in all shards concurrently. ok is false if a key is locked
+// for writing, a shard cannot answer its commands, or the copies exceed the budget. On success, the
+// caller must end the looks with unwatch or unchanged.
+//
+// If touched is set, it is called when a key may have changed, from any goroutine and possibly
+// under a mutex. If place is set, changes to the keys lead to place.Turn instead, and touched
+// reports only other reasons to read again.
 func (l *Coordinator) lookOnce(meter *budget.Meter, parts []part, touched func(), place *fsm.Place) (looks []*look, ok bool, err error) {
 	looks, ok = make([]*look, len(parts)), true
-	l.each(len(parts), func(i int) (*slots.Node, byte, []byte) {
+	l.callAll(len(parts), func(i int) (*slots.Node, byte, []byte) {
 		k := &look{group: parts[i].group, touched: touched, place: place}
 		looks[i] = k
-		if k.here = l.n.Led(k.group); k.here != nil {
+		if k.local = l.n.Led(k.group); k.local != nil {
 			return nil, 0, nil
 		}
-		if k.there = l.n.Leader(k.group); k.there == nil {
+		if k.remote = l.n.Leader(k.group); k.remote == nil {
 			err = store.ErrNotLeader
 			return nil, 0, nil
 		}
 		l.enterLook(k)
 		how := byteOf(touched != nil)
 		if place != nil && l.n.Map().Level.Has(rules.LendsToClients) {
-			how |= looksInPlace
+			how |= lookHasPlace
 		}
 		req := appendKeys(appendGroup(append(appendNumber(nil, k.number), how), k.group), parts[i].keys)
-		if how&looksInPlace != 0 {
+		if how&lookHasPlace != 0 {
 			req = append(appendNumber(appendNumber(req, uint64(place.At)), uint64(place.Client)), byte(place.Kind))
 		}
-		return k.there, svcLook, appendAsked(req, &parts[i])
+		return k.remote, svcLook, appendAsked(req, &parts[i])
 	}, func() {
 		for i, k := range looks {
 			p := &parts[i]
-			if k.here == nil || err != nil || !ok {
+			if k.local == nil || err != nil || !ok {
 				continue
 			}
 			k.watch = &fsm.Watch{Touched: touched, Place: place}
-			k.values, k.answers, ok, err = lookAndAsk(k.here, k.watch, p.keys, p.asked, p.proto)
+			k.values, k.answers, ok, err = lookAndAsk(k.local, k.watch, p.keys, p.asked, p.proto)
 			k.charge(meter)
 			err = readError(err)
 		}
@@ -133,7 +144,7 @@ func (l *Coordinator) lookOnce(meter *budget.Meter, parts []part, touched func()
 		}
 	})
 	if err != nil || !ok || meter.Wanted() > 0 {
-		l.leave(looks)
+		l.unwatch(looks)
 		return nil, false, err
 	}
 	for i, k := range looks {
@@ -142,7 +153,7 @@ func (l *Coordinator) lookOnce(meter *budget.Meter, parts []part, touched func()
 	return looks, true, nil
 }
 
-// enterLook gives a look at another node its number.
+// enterLook numbers a remote look, and registers it if it expects notifications.
 func (l *Coordinator) enterLook(k *look) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -153,26 +164,26 @@ func (l *Coordinator) enterLook(k *look) {
 	}
 }
 
-// unchanged reports whether no key was touched since all were looked at. Afterwards the groups watch the keys no more.
+// unchanged reports whether all keys are unchanged since they were read, and ends the watches.
 func (l *Coordinator) unchanged(looks []*look) (same bool, err error) {
 	defer func() {
-		if err != nil { // other nodes may not have heard it
-			l.leave(looks)
+		if err != nil { // The request may not have reached every node.
+			l.unwatch(looks)
 			return
 		}
 		for _, k := range looks {
 			if k.watch != nil {
-				k.here.Unwatch(k.watch)
+				k.local.Unwatch(k.watch)
 			}
 		}
 	}()
 	same = true
-	l.each(len(looks), func(i int) (*slots.Node, byte, []byte) {
+	l.callAll(len(looks), func(i int) (*slots.Node, byte, []byte) {
 		k := looks[i]
-		if k.there == nil {
+		if k.remote == nil {
 			return nil, 0, nil
 		}
-		return k.there, svcUnchanged, append(appendNumber(nil, k.number), 1)
+		return k.remote, svcUnchanged, append(appendNumber(nil, k.number), 1)
 	}, func() {
 		here, failed := l.unchangedHere(looks)
 		if same = same && here; failed != nil {
@@ -191,26 +202,27 @@ func (l *Coordinator) unchanged(looks []*look) (same bool, err error) {
 // unchangedHere is unchanged for the shards that this node leads. Each waits for a majority, so all are
 // asked at once.
 func (l *Coordinator) unchangedHere(looks []*look) (bool, error) {
-	here := slices.DeleteFunc(slices.Clone(looks), func(k *look) bool { return k.here == nil })
+	here := slices.DeleteFunc(slices.Clone(looks), func(k *look) bool { return k.local == nil })
 	same, errs := make([]bool, len(here)), make([]error, len(here))
-	shardrpc.Each(len(here), func(i int) { same[i], errs[i] = here[i].here.Unchanged(here[i].watch) })
+	shardrpc.Each(len(here), func(i int) { same[i], errs[i] = here[i].local.Unchanged(here[i].watch) })
 	return !slices.Contains(same, false), readError(cmp.Or(errs...))
 }
 
-// leave has the groups watch the keys no more.
-func (l *Coordinator) leave(looks []*look) {
+// unwatch ends the watches of looks without validating them.
+func (l *Coordinator) unwatch(looks []*look) {
 	for _, k := range looks {
 		switch {
 		case k == nil:
 		case k.watch != nil:
-			k.here.Unwatch(k.watch)
-		case k.there != nil:
+			k.local.Unwatch(k.watch)
+		case k.remote != nil:
 			l.mu.Lock()
 			delete(l.looks, k.number)
 			l.mu.Unlock()
-			// Nobody waits for it: a look that stays is dropped with the connection.
+			// Do not wait. If this request is lost, the watch ends with the connection at the
+			// latest.
 			req := append(appendNumber([]byte{requestWhole}, k.number), 0)
-			l.n.Mux().Go(k.there.ID, k.there.PeerAddr(), svcUnchanged, req, time.Second, func([]byte, error) {})
+			l.n.Mux().Go(k.remote.ID, k.remote.PeerAddr(), svcUnchanged, req, time.Second, func([]byte, error) {})
 		}
 	}
 }
@@ -223,17 +235,19 @@ func valuesOf(looks []*look) []fsm.HeldKey {
 	return values
 }
 
-// read runs a step that only reads on values that belong together. It reports false if the keys have to be borrowed.
-func (l *Coordinator) read(s *step) (done bool, err error) {
+// read runs a read-only operation optimistically. It returns false if the caller must use transact
+// instead.
+func (l *Coordinator) read(s *operation) (done bool, err error) {
 	failed := 0
 	err = l.retryUntil(s.Budget, func() (time.Duration, error) {
 		parts, err := l.partsOf(s)
 		if err != nil || len(parts) < 2 {
-			return 0, err // transact sends it to the one
+			return 0, err // transact handles a single shard.
 		}
 		for ; failed < maxLooks && !done; failed++ {
 			if failed > 0 {
-				time.Sleep(time.Duration(rand.Int64N(int64(retryAfter)))) // keys on loan are back in a moment
+				// Locks are usually released quickly.
+				time.Sleep(time.Duration(rand.Int64N(int64(retryAfter))))
 			}
 			if done, err = l.readOnce(s.Unit, parts); err != nil {
 				return 0, err
@@ -259,7 +273,7 @@ func asCounted(parts []part) []part {
 }
 
 func (l *Coordinator) readOnce(u *fsm.Unit, parts []part) (done bool, err error) {
-	q := l.ask(u, parts)
+	q := l.planQuestions(u, parts)
 	if q != nil {
 		parts = q.parts
 	}
@@ -284,12 +298,12 @@ func (l *Coordinator) readOnce(u *fsm.Unit, parts []part) (done bool, err error)
 	}
 	report, ok, err := l.scratchPool.Read(u, values, l.n.Map().Level, time.Now().UnixMilli(), rand.Uint64())
 	if err != nil || !ok {
-		l.leave(looks)
+		l.unwatch(looks)
 		u.Rewind(mark)
 		return false, err
 	}
 	if u.Ops[0].Result.Status == fsm.Killed { // final, even if the keys have changed meanwhile
-		l.leave(looks)
+		l.unwatch(looks)
 		return true, nil
 	}
 	same, err := l.unchanged(looks)
@@ -306,12 +320,12 @@ func (l *Coordinator) readOnce(u *fsm.Unit, parts []part) (done bool, err error)
 	return true, nil
 }
 
-// lostLooks calls those who rely on looks at a node that is gone.
+// lostLooks wakes the blocked commands that have watches on a disconnected node.
 func (l *Coordinator) lostLooks(node string) {
 	l.mu.Lock()
 	var gone []*look
 	for number, k := range l.looks {
-		if k.there.ID == node {
+		if k.remote.ID == node {
 			gone = append(gone, k)
 			delete(l.looks, number)
 		}
@@ -322,7 +336,7 @@ func (l *Coordinator) lostLooks(node string) {
 	}
 }
 
-// serveTouched hears that a key has changed that was looked at.
+// serveTouched implements svcTouched: it wakes the blocked command that owns a look.
 func (l *Coordinator) serveTouched(_ context.Context, _ string, r *reader) ([]byte, error) {
 	number, turn := r.Number(), ""
 	if len(r.Rest) > 0 {
@@ -342,13 +356,13 @@ func (l *Coordinator) serveTouched(_ context.Context, _ string, r *reader) ([]by
 	return nil, r.end()
 }
 
-// lookOf names a look of another node.
-type lookOf struct {
+// lookID identifies another node's look.
+type lookID struct {
 	node   string
 	number uint64
 }
 
-// heldLook is a look of another node that this one watches.
+// heldLook is the watch that this node keeps for another node's look.
 type heldLook struct {
 	group  Group
 	watch  *fsm.Watch
@@ -357,17 +371,17 @@ type heldLook struct {
 
 // blockedLookLife removes a blocked command from the queue of its keys if the request to do so is lost.
 // A command that is still waiting replaces its look much sooner.
-const blockedLookLife = 3 * reviewBlocked
+const blockedLookLife = 3 * blockedRecheck
 
-// maxHeld is how many looks of other nodes this one watches at the most.
+// maxHeld limits the looks that this node holds for other nodes.
 const maxHeld = 1 << 17
 
 // serveLookOnce is one attempt of serveLook.
 func (l *Coordinator) serveLookOnce(meter *budget.Meter, from string, r *reader) ([]byte, error) {
-	of := lookOf{from, r.Number()}
+	of := lookID{from, r.Number()}
 	how, group, keys := r.Byte(), r.group(), r.keys()
 	var place *fsm.Place
-	if how&looksInPlace != 0 {
+	if how&lookHasPlace != 0 {
 		place = &fsm.Place{At: int64(r.Number()), Client: int64(r.Number()), Kind: keyspace.Kind(r.Byte())}
 	}
 	asked, err := r.asked()
@@ -389,7 +403,7 @@ func (l *Coordinator) serveLookOnce(meter *budget.Meter, from string, r *reader)
 	s.mu.Lock()
 	full := len(s.looks) >= maxHeld
 	if s.looks == nil {
-		s.looks = map[lookOf]heldLook{}
+		s.looks = map[lookID]heldLook{}
 	}
 	if !full {
 		held := heldLook{group: g, watch: w}
@@ -415,7 +429,7 @@ func (l *Coordinator) serveLookOnce(meter *budget.Meter, from string, r *reader)
 	return appendAnswers(appendValues([]byte{1}, values), answers), nil
 }
 
-func (l *Coordinator) dropLook(of lookOf) {
+func (l *Coordinator) dropLook(of lookID) {
 	s := &l.serving
 	s.mu.Lock()
 	h, there := s.looks[of]
@@ -430,7 +444,7 @@ func (l *Coordinator) dropLook(of lookOf) {
 }
 
 func (l *Coordinator) serveUnchanged(_ context.Context, from string, r *reader) ([]byte, error) {
-	of := lookOf{from, r.Number()}
+	of := lookID{from, r.Number()}
 	check := r.Byte() == 1
 	if err := r.end(); err != nil {
 		return nil, err
@@ -449,9 +463,10 @@ func (l *Coordinator) serveUnchanged(_ context.Context, from string, r *reader) 
 	return []byte{byteOf(same)}, err
 }
 
-// reportTouched says to a node that keys have changed which it relies on, or that it is the turn of a command at a key. If the node can't be reached,
-// it notices that by itself.
-func (l *Coordinator) reportTouched(of lookOf, turn string) {
+// reportTouched tells a node that watched keys have changed or, if turn is not empty, that its
+// blocked command is next at that key. An unreachable node notices the lost connection and reads
+// again.
+func (l *Coordinator) reportTouched(of lookID, turn string) {
 	req := appendNumber(nil, of.number)
 	if turn != "" {
 		req = wire.AppendBytes(req, turn)

@@ -8,9 +8,9 @@ import (
 	"github.com/quorate/quorate/internal/knob"
 )
 
-// A cross-shard read copies its values, and any number of clients can read the same large key at
-// once. Copies are therefore charged to a budget. If they do not fit, they are dropped, and the keys
-// are read again when there is room.
+// A cross-shard read copies its values (look.go), and any number of clients can read the same large
+// key at once. Copies are therefore charged to a budget. If they do not fit, they are dropped, and
+// the keys are read again when enough memory is free.
 
 // smallCopy is the size up to which the values from one shard are not charged, so that small reads
 // never wait for large ones.

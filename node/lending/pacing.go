@@ -71,7 +71,7 @@ const (
 // admit waits until another batch may run. done must follow.
 func (l *Coordinator) admit() (done func()) { return occupy(l.running, nil) }
 
-// occupy takes a place in a semaphore until done is called, but at most for batchCountsFor. It returns nil
+// occupy acquires a semaphore until done is called, but at most for batchCountsFor. It returns nil
 // after the timeout.
 func occupy(places chan struct{}, timeout <-chan time.Time) (done func()) {
 	select {
@@ -124,7 +124,7 @@ type backlogTurn struct {
 }
 
 // await follows an attempt that ended with errBacklog, and returns the result of that attempt.
-func (t *backlogTurn) await(s *step) error {
+func (t *backlogTurn) await(s *operation) error {
 	if t.deadline.IsZero() {
 		if t.deadline = time.Now().Add(longestBacklog); s.Held == 0 { // Others would wait for its lock.
 			t.release = occupy(t.l.backlogged, time.After(longestBacklog))

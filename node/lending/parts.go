@@ -15,50 +15,51 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// part is what a transaction has to do with one group.
+// A part is a transaction's share of one shard: the keys that it uses and watches there.
 type part struct {
 	group uint32
 	keys  []fsm.NeededKey
-	watch *WatchedPart // nil: none of the group's keys is watched
+	watch *WatchedPart // nil if no key in this shard is watched
 
 	waitersBefore uint64 // see fsm.Across
 
-	asked []fsm.Op // commands that the group answers by itself: see answers.go
-	proto int      // the version of RESP for that
+	asked []fsm.Op // commands that the shard answers alone; see answers.go
+	proto int      // RESP version of their replies
 }
 
-// step is a unit's only step on its way through its attempts. It keeps its parts from one to the next.
-type step struct {
+// An operation is a cross-shard command or transaction, with the state that it keeps across
+// retries.
+type operation struct {
 	*fsm.Unit
-	own    division        // of the keys that it names
+	own    partition       // its keys by shard, without those that are only watched
 	linked []fsm.NeededKey // See links.go.
 
 	pipeline *fsm.Pipeline // if set, Unit is the first of its units
 
-	alone  bool // it doesn't go with others: one of them was refused, and nobody knows which
-	inTurn bool // it asks one group after the other
+	alone       bool // do not batch it: its last batch failed because of an unknown member
+	lockInOrder bool // use oneByOne, and run in the highest shard
 }
 
-// division is how keys are divided among groups. It is found once for each slot map.
-type division struct {
-	by    *slots.Map // nil: not yet
-	parts []part
+// A partition caches the result of divide for one slot map.
+type partition struct {
+	slotMap *slots.Map // nil until first used
+	parts   []part
 }
 
-// in returns the parts that keys have in the groups of a slot map.
-func (d *division) in(m *slots.Map, op *fsm.Op, keys func() []fsm.NeededKey, linked ...fsm.NeededKey) ([]part, error) {
-	if d.by != m {
+// in returns the parts for slot map m, and recomputes them if the map has changed.
+func (d *partition) in(m *slots.Map, op *fsm.Op, keys func() []fsm.NeededKey, linked ...fsm.NeededKey) ([]part, error) {
+	if d.slotMap != m {
 		parts, err := divide(m, keys(), linked, op)
 		if err != nil {
 			return nil, err
 		}
-		d.by, d.parts = m, parts
+		d.slotMap, d.parts = m, parts
 	}
 	return d.parts, nil
 }
 
-// divide divides keys among the groups that serve them, lowest first: in that order they are asked to lend.
-// ops are the operations that use them, and linked are further keys that their values name.
+// divide splits keys by shard. The parts are in ascending order, which is the lock order. ops are
+// the operations that use the keys, and linked are further keys that their values name.
 func divide(m *slots.Map, keys, linked []fsm.NeededKey, ops ...*fsm.Op) ([]part, error) {
 	if m.Level.Has(rules.Delegation) {
 		fsm.Plan(keys, ops, func(key []byte) uint32 { return m.Slots[hashslot.Of(key)] })
@@ -67,7 +68,8 @@ func divide(m *slots.Map, keys, linked []fsm.NeededKey, ops ...*fsm.Op) ([]part,
 		}
 	}
 	keys = fsm.AppendLinked(keys, linked, ops)
-	without, touches := m.Level.Has(rules.LendsWithoutValues), m.Level.Has(rules.KeepsForm) // else other nodes don't know the form
+	// Nodes at lower feature levels do not understand these flags.
+	without, touches := m.Level.Has(rules.LendsWithoutValues), m.Level.Has(rules.KeepsForm)
 	var parts []part
 	for _, k := range keys {
 		if k.DB >= fsm.MostDatabases && !m.Level.Has(rules.OnceAcross) {
@@ -89,19 +91,20 @@ func divide(m *slots.Map, keys, linked []fsm.NeededKey, ops ...*fsm.Op) ([]part,
 	return parts, nil
 }
 
-// named returns the parts of a step by the keys that it names.
-func (l *Coordinator) named(s *step) ([]part, error) {
+// namedParts returns the parts of an operation, ignoring WATCH.
+func (l *Coordinator) namedParts(s *operation) ([]part, error) {
 	return s.own.in(l.n.Map(), &s.Ops[0], func() []fsm.NeededKey { return s.Ops[0].NeededKeys(fsm.MostDatabases) }, s.linked...)
 }
 
-// partsOf returns the parts of a step, watched keys included: of these something may have changed at any time.
-func (l *Coordinator) partsOf(s *step) ([]part, error) {
+// partsOf returns the parts of an operation, including its watched keys. These are not cached,
+// because a watch can break at any time.
+func (l *Coordinator) partsOf(s *operation) ([]part, error) {
 	if s.pipelined() {
 		return divide(l.n.Map(), keysOfAll(s.units()), s.linked)
 	}
 	op := &s.Ops[0]
 	if op.Watch == nil {
-		return l.named(s)
+		return l.namedParts(s)
 	}
 	watched := l.n.Watched(op.Watch)
 	var keys []fsm.NeededKey
@@ -110,7 +113,7 @@ func (l *Coordinator) partsOf(s *step) ([]part, error) {
 			return nil, store.ErrWatched
 		}
 		for _, k := range watched[i].Keys {
-			k.NoValue = true // whether it has changed is known where it is watched
+			k.NoValue = true // The shard that holds the watch detects changes.
 			keys = append(keys, k)
 		}
 	}
@@ -123,7 +126,7 @@ func (l *Coordinator) partsOf(s *step) ([]part, error) {
 		w := &watched[i]
 		for _, k := range w.Keys {
 			if m.Slots[hashslot.Of(k.Key)] != w.Group {
-				return nil, store.ErrWatched // the key has moved, and nobody watches it there
+				return nil, store.ErrWatched // The key has moved to a shard that does not watch it.
 			}
 		}
 		for j := range parts {
@@ -135,11 +138,12 @@ func (l *Coordinator) partsOf(s *step) ([]part, error) {
 	return parts, nil
 }
 
-// errAgain says that a transaction didn't run, for a reason that passes.
-var errAgain = errors.New("the transaction must be retried")
+// errRetry means that a transaction did not run, for a transient reason.
+var errRetry = errors.New("the transaction must be retried")
 
-// errAtOnce is errAgain for a transaction whose entry has run only earlier ones of its batch.
-var errAtOnce = errors.New("the transaction must be retried immediately")
+// errRetryNow is like errRetry, but needs no pause: the entry ran only earlier members of the
+// batch, or the transaction has found linked keys that it must also lock.
+var errRetryNow = errors.New("the transaction must be retried immediately")
 
 // retryUntil repeats an attempt after transient errors. try also returns how long it has waited for
 // locks. budget may be nil.
@@ -147,11 +151,11 @@ func (l *Coordinator) retryUntil(budget *retry.Budget, try func() (waited time.D
 	loop := dispatch.Loop{Budget: budget, Pause: dispatch.Every(retryAfter), Stop: l.n.Stopping()}
 	return loop.Run(func() dispatch.Verdict {
 		switch waited, err := try(); {
-		case err == errAtOnce:
+		case err == errRetryNow:
 			return dispatch.Advanced()
 		case err == store.ErrAllKeysLocked, err == errBacklog: // Both last for a limited time.
 			return dispatch.Blocked()
-		case err == errAgain, errors.Is(err, store.ErrUnserved):
+		case err == errRetry, errors.Is(err, store.ErrUnserved):
 			return dispatch.Failed(store.ErrNotLeader).After(waited)
 		case errors.Is(err, store.ErrNotLeader), errors.Is(err, store.ErrNoQuorum):
 			return dispatch.Failed(err).After(waited)

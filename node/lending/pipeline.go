@@ -19,19 +19,19 @@ func (l *Coordinator) DoPipeline(p *fsm.Pipeline) error {
 	keys := 0
 	for i, u := range p.Units {
 		keys += len(u.Ops[0].NeededKeys(fsm.MostDatabases))
-		if i > 0 && (keys > knob.TogetherKeys.Of(mostTogetherKeys) || headroom.Low(int64(keys)*keyCost)) {
+		if i > 0 && (keys > knob.TogetherKeys.Of(maxBatchKeys) || headroom.Low(int64(keys)*keyCost)) {
 			p.Units = p.Units[:i]
 			break
 		}
 	}
-	return l.transact(&step{Unit: p.Units[0], pipeline: p})
+	return l.transact(&operation{Unit: p.Units[0], pipeline: p})
 }
 
-// pipelined reports whether the step consists of several scripts.
-func (s *step) pipelined() bool { return s.pipeline != nil && len(s.pipeline.Units) > 1 }
+// pipelined reports whether the operation consists of several scripts.
+func (s *operation) pipelined() bool { return s.pipeline != nil && len(s.pipeline.Units) > 1 }
 
-// units returns the step's transactions.
-func (s *step) units() []*fsm.Unit {
+// units returns the operation's transactions.
+func (s *operation) units() []*fsm.Unit {
 	if s.pipeline != nil {
 		return s.pipeline.Units
 	}
@@ -40,7 +40,7 @@ func (s *step) units() []*fsm.Unit {
 
 // trim leaves those scripts to a later round that should not run with the first one. Large values
 // stay in their shard, so a round ends before a script that has them in another one.
-func (l *Coordinator) trim(s *step) {
+func (l *Coordinator) trim(s *operation) {
 	if !s.pipelined() {
 		return
 	}
@@ -62,8 +62,8 @@ func (l *Coordinator) trim(s *step) {
 
 // shardOfLarge returns the shard with the largest value that u is known to need, or 0.
 func (l *Coordinator) shardOfLarge(u *fsm.Unit) uint32 {
-	if parts, _ := l.named(&step{Unit: u}); len(parts) > 0 { // The attempt itself reports errors.
-		if h, _ := l.large.homeOf(parts); h.bytes > 0 {
+	if parts, _ := l.namedParts(&operation{Unit: u}); len(parts) > 0 { // The attempt itself reports errors.
+		if h, _ := l.large.chooseShard(parts); h.bytes > 0 {
 			return h.group
 		}
 	}
@@ -80,8 +80,8 @@ func waitersBefore(members []*member, shard uint32) (index uint64) {
 	return index
 }
 
-// noteLoans records the participants' entries in the step's pipeline, if it has one.
-func (s *step) noteLoans(loans []fsm.Loan) {
+// noteLoans records the log indexes of the participants' locks in the operation's pipeline, if any.
+func (s *operation) noteLoans(loans []fsm.Loan) {
 	if s.pipeline == nil {
 		return
 	}

@@ -464,7 +464,7 @@ func TestNextLeaderAttends(t *testing.T) {
 		}
 		l := c.nodes[0].l
 		tx := fsm.Across{ID: newID(), Node: c.nodes[0].id, Home: parts[1].group}
-		if how := l.borrow(tx, &parts[0], terms{}); how.err != nil {
+		if how := l.lock(tx, &parts[0], lockOptions{}); how.err != nil {
 			t.Fatal(how.err)
 		}
 		var clients sync.WaitGroup

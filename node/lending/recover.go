@@ -12,47 +12,53 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Whoever coordinates a transaction may die at any moment, and so may every leader. So the node that leads a group looks after what it has
-// lent and owes: it brings back what the group owes, again and again until the lender has it, and asks what has become of loans
-// that grow old. As long as there is nothing of both, nothing runs here.
+// This file completes transactions without relying on the client's node, because that node and any
+// primary may fail at any time. A shard's primary sends its pending write-backs (Debts) until the
+// participants acknowledge them. It also finds out the outcome for each old key lock (Loans).
+// Nothing runs for a shard that has neither.
 
 const (
-	loanOld       = time.Second            // an age at which a loan is asked about
-	loansLooked   = 250 * time.Millisecond // the pause between two looks for old loans
-	debtAgain     = 50 * time.Millisecond  // the pause before a lender that didn't confirm is tried again
-	paidAgain     = 3 * time.Second        // until a debt that is paid is offered again: nobody may have noted that, if the leader changed just then
-	maxRecovering = 8 * maxRunningBatches  // debts or loans of a group that are seen to at a time; it must keep up with the commits
+	oldLockAge       = time.Second            // age at which a lock's outcome is queried
+	lockScanInterval = 250 * time.Millisecond // pause between scans for old locks
+	writeBackRetry   = 50 * time.Millisecond  // pause after a failed write-back
+	// writeBackRepeat is the pause before an acknowledged write-back that is still listed is sent
+	// again, because a failover may have lost the acknowledgment.
+	writeBackRepeat = 3 * time.Second
+	// maxRecovering limits the concurrent tasks of a shard. They must keep up with the commits.
+	maxRecovering = 8 * maxRunningBatches
 )
 
-// recoverer looks after one group that this node leads.
+// A recoverer sends the write-backs and resolves the old locks of one shard that this node leads.
 type recoverer struct {
 	l     *Coordinator
 	group uint32
 	wake  chan struct{} // capacity 1
 
 	mu    sync.Mutex
-	busy  map[obligation]bool      // being seen to
-	pause map[obligation]time.Time // not before
+	busy  map[recoveryTask]bool      // running tasks
+	pause map[recoveryTask]time.Time // earliest time of the next attempt
 }
 
-// obligation is a debt to a lender, or, if that is 0, a loan. The zero value stands for vouch.
-type obligation struct {
-	id     string
-	lender uint32
+// recoveryTask identifies a write-back or, if participant is 0, a lock. The zero value stands for
+// vouch.
+type recoveryTask struct {
+	id          string
+	participant uint32
 }
 
-// Recover has this node look after what a group has lent and owes, if it leads it. It is called when an entry has made loans or
-// debts (GroupOptions.OnDebt) and when the node is about to lead (at the end of GroupOptions.OnLeader), from any goroutine, also
-// under the group's lock.
+// Recover starts or wakes the goroutine that handles a shard's key locks and pending write-backs
+// while this node is its primary. The node calls it when an entry has created either
+// (GroupOptions.OnDebt), and at the end of GroupOptions.OnLeader. The caller may hold the shard's
+// mutex.
 func (l *Coordinator) Recover(group uint32) {
 	l.mu.Lock()
 	a := l.recoverers[group]
 	if a == nil {
-		a = &recoverer{l: l, group: group, wake: make(chan struct{}, 1), busy: map[obligation]bool{}, pause: map[obligation]time.Time{}}
+		a = &recoverer{l: l, group: group, wake: make(chan struct{}, 1), busy: map[recoveryTask]bool{}, pause: map[recoveryTask]time.Time{}}
 		l.recoverers[group] = a
 		l.later.do(a.run)
 	}
-	a.poke() // under the lock: see ends
+	a.poke() // Under l.mu, so that tryStop cannot miss it.
 	l.mu.Unlock()
 }
 
@@ -63,8 +69,8 @@ func (a *recoverer) poke() {
 	}
 }
 
-// ends reports that the recoverer has nothing to do, unless it was called meanwhile.
-func (a *recoverer) ends() bool {
+// tryStop unregisters the recoverer and returns true, unless a wake-up is pending.
+func (a *recoverer) tryStop() bool {
 	a.l.mu.Lock()
 	defer a.l.mu.Unlock()
 	if len(a.wake) > 0 {
@@ -74,8 +80,8 @@ func (a *recoverer) ends() bool {
 	return true
 }
 
-// run sees to the group's loans and debts. Owned by Node. It stops when there are none or another node leads, or n.Stopping() closes; Close
-// waits.
+// run is the recoverer's loop. Owned by Node. It stops when no work is left, this node has not been
+// the primary for retryLimit, or n.Stopping() closes; Close waits.
 func (a *recoverer) run() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -89,30 +95,31 @@ func (a *recoverer) run() {
 		}
 		g := a.l.n.Led(a.group)
 		if g == nil {
-			if time.Since(led) > retryLimit && a.ends() {
+			if time.Since(led) > retryLimit && a.tryStop() {
 				return
 			}
-			timer.Reset(knob.OldLock.Time(loansLooked)) // it may be about to serve
+			timer.Reset(knob.OldLock.Time(lockScanInterval)) // The replica may be about to serve.
 			continue
 		}
 		led = time.Now()
 		next := time.Hour
-		left := a.returnDebts(g, &next)
-		if time.Since(looked) >= knob.OldLock.Time(loansLooked) {
+		left := a.sendWriteBacks(g, &next)
+		if time.Since(looked) >= knob.OldLock.Time(lockScanInterval) {
 			looked = time.Now()
-			if !a.askAboutLoans(g) && !left && a.ends() {
+			if !a.resolveOldLocks(g) && !left && a.tryStop() {
 				return
 			}
 		}
-		timer.Reset(min(next, knob.OldLock.Time(loansLooked)))
+		timer.Reset(min(next, knob.OldLock.Time(lockScanInterval)))
 	}
 }
 
-// begin reports whether something is to be seen to now, and not by anybody yet. next becomes shorter if it will have to be before.
-func (a *recoverer) begin(m obligation, next *time.Duration) bool {
+// begin marks a task as running. It returns false if the task is already running or paused, or the
+// limit is reached. For a paused task, it lowers next to the remaining pause.
+func (a *recoverer) begin(m recoveryTask, next *time.Duration) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.busy[m] || m != (obligation{}) && a.full() {
+	if a.busy[m] || m != (recoveryTask{}) && a.full() {
 		return false
 	}
 	if wait := time.Until(a.pause[m]); wait > 0 {
@@ -123,17 +130,19 @@ func (a *recoverer) begin(m obligation, next *time.Duration) bool {
 	return true
 }
 
-// full reports whether the limit is reached. vouch does not count, because it comes first in every look.
+// full reports whether maxRecovering is reached. vouch does not count, because it comes first in
+// every scan.
 func (a *recoverer) full() bool {
 	n := len(a.busy)
-	if a.busy[obligation{}] {
+	if a.busy[recoveryTask{}] {
 		n--
 	}
 	return n >= knob.Recoveries.Of(maxRecovering)
 }
 
-// end ends that. pause is how long it then rests; 0: it is over.
-func (a *recoverer) end(m obligation, pause time.Duration) {
+// end marks a task as no longer running. pause is the delay before its next attempt, or 0 if it is
+// complete.
+func (a *recoverer) end(m recoveryTask, pause time.Duration) {
 	a.mu.Lock()
 	full := a.full()
 	delete(a.busy, m)
@@ -143,34 +152,36 @@ func (a *recoverer) end(m obligation, pause time.Duration) {
 		delete(a.pause, m)
 	}
 	a.mu.Unlock()
-	if full || pause < loansLooked { // Otherwise the timer is early enough, and each look reads all debts.
+	// In other cases the timer is early enough, and each scan reads all pending write-backs.
+	if full || pause < lockScanInterval {
 		a.poke()
 	}
 }
 
-// do sees to something in a goroutine of its own. Owned by Node. It stops when the others have answered or their time is up; Close waits.
-func (a *recoverer) do(m obligation, f func() (pause time.Duration)) {
+// do runs a task in its own goroutine. Owned by Node. It stops when its requests are answered or
+// time out; Close waits.
+func (a *recoverer) do(m recoveryTask, f func() (pause time.Duration)) {
 	if !a.l.n.Spawn(func() { a.end(m, f()) }) {
-		a.end(m, knob.OldLock.Time(loanOld))
+		a.end(m, knob.OldLock.Time(oldLockAge))
 	}
 }
 
-// returnDebts brings the group's debts to their lenders and reports whether there are any.
-func (a *recoverer) returnDebts(g Group, next *time.Duration) bool {
+// sendWriteBacks starts the write-backs that are due, and reports whether any are pending.
+func (a *recoverer) sendWriteBacks(g Group, next *time.Duration) bool {
 	debts := g.Debts()
 	a.forget(debts)
 	for i := range debts {
 		d := &debts[i]
-		m := obligation{d.Tx.ID, d.Lender}
+		m := recoveryTask{d.Tx.ID, d.Lender}
 		if !a.begin(m, next) {
 			continue
 		}
 		a.do(m, func() time.Duration {
-			if a.l.isGone(d.Lender) || a.l.writeBack(d) == nil {
+			if a.l.isRemoved(d.Lender) || a.l.writeBack(d) == nil {
 				g.Paid(d.Tx.ID, d.Lender)
-				return knob.WriteBackAgain.Time(paidAgain)
+				return knob.WriteBackAgain.Time(writeBackRepeat)
 			}
-			return debtAgain
+			return writeBackRetry
 		})
 	}
 	return len(debts) > 0
@@ -199,37 +210,37 @@ func (l *Coordinator) writeBack(d *store.Debt) error {
 	return second()
 }
 
-// forget drops what is known of debts that the group has forgotten.
+// forget drops the pauses of write-backs that are no longer pending.
 func (a *recoverer) forget(debts []store.Debt) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.pause) == 0 {
 		return
 	}
-	left := make(map[obligation]bool, len(debts))
+	left := make(map[recoveryTask]bool, len(debts))
 	for i := range debts {
-		left[obligation{debts[i].Tx.ID, debts[i].Lender}] = true
+		left[recoveryTask{debts[i].Tx.ID, debts[i].Lender}] = true
 	}
-	maps.DeleteFunc(a.pause, func(m obligation, _ time.Time) bool { return m.lender != 0 && !left[m] })
+	maps.DeleteFunc(a.pause, func(m recoveryTask, _ time.Time) bool { return m.participant != 0 && !left[m] })
 }
 
-// askAboutLoans asks about the group's old loans and reports whether it has any.
-func (a *recoverer) askAboutLoans(g Group) bool {
+// resolveOldLocks starts to settle the shard's old locks, and reports whether it has any locks.
+func (a *recoverer) resolveOldLocks(g Group) bool {
 	loans := g.Loans()
-	if len(loans) > 0 && loans[0].Age >= loanOld && a.begin(obligation{}, new(time.Duration)) {
-		a.do(obligation{}, func() time.Duration { a.l.vouch(g, loans); return loansLooked })
+	if len(loans) > 0 && loans[0].Age >= oldLockAge && a.begin(recoveryTask{}, new(time.Duration)) {
+		a.do(recoveryTask{}, func() time.Duration { a.l.vouch(g, loans); return lockScanInterval })
 	}
 	for i := range loans {
 		o := &loans[i]
-		m := obligation{id: o.Tx.ID}
-		if o.Age < knob.OldLock.Time(loanOld) || !a.begin(m, new(time.Duration)) {
+		m := recoveryTask{id: o.Tx.ID}
+		if o.Age < knob.OldLock.Time(oldLockAge) || !a.begin(m, new(time.Duration)) {
 			continue
 		}
 		a.do(m, func() time.Duration {
 			if a.l.settle(a.group, g, &o.Tx) {
 				return 0
 			}
-			return knob.OldLock.Time(loanOld)
+			return knob.OldLock.Time(oldLockAge)
 		})
 	}
 	return len(loans) > 0
@@ -252,21 +263,22 @@ func (l *Coordinator) vouch(g Group, loans []store.OpenLoan) {
 	}
 }
 
-// settle ends an old loan if its transaction has run or never will, and reports whether it did. Whoever coordinates it is asked
-// first: it may have to wait for other keys, and what home says would end it.
+// settle releases an old lock if its transaction has run or never will, and reports whether it did.
+// It asks the client's node first, because the transaction may still be waiting for other locks,
+// and asking the coordinating shard would abort it.
 func (l *Coordinator) settle(group uint32, g Group, tx *fsm.Across) bool {
-	if l.isOn(tx) {
+	if l.inProgress(tx) {
 		return false
 	}
-	if l.isGone(tx.Home) {
+	if l.isRemoved(tx.Home) {
 		return g.TakeBack(tx.ID, 0, nil) == nil
 	}
 	number, changed, err := l.outcome(*tx, group)
 	return err == nil && g.TakeBack(tx.ID, number, changed) == nil
 }
 
-// isOn reports whether the coordinator of a transaction is there and hasn't done with it.
-func (l *Coordinator) isOn(tx *fsm.Across) bool {
+// inProgress reports whether the client's node is reachable and still driving the transaction.
+func (l *Coordinator) inProgress(tx *fsm.Across) bool {
 	if tx.Node == l.n.ID() {
 		return l.isOurs(tx.ID)
 	}
@@ -278,9 +290,10 @@ func (l *Coordinator) isOn(tx *fsm.Across) bool {
 	return on && err == nil
 }
 
-// isGone reports whether a group has been removed, which it can be only when it owes nothing. The map of this node may be older
-// than a group: that one has a higher number than all that the map knows of, as no number is used twice.
-func (l *Coordinator) isGone(group uint32) bool {
+// isRemoved reports whether a shard has been removed, which requires that it has no pending
+// write-backs. A shard may also be missing because the local slot map is outdated. Its number is
+// then higher than any in the map, because numbers are never reused.
+func (l *Coordinator) isRemoved(group uint32) bool {
 	m := l.n.Map()
 	if m.Groups[group] != nil {
 		return false

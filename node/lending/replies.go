@@ -23,14 +23,14 @@ type completion struct {
 // Completed implements store.GroupOptions.OnWriteBack for a shard.
 func (l *Coordinator) Completed(shard uint32, node, id string, replies []byte) {
 	if node == l.n.ID() {
-		l.hear(id, completion{shard, replies})
+		l.deliverCompletion(id, completion{shard, replies})
 		return
 	}
 	req := append(appendGroup(wire.AppendBytes([]byte{tellReplies}, id), shard), replies...)
 	l.n.Spawn(func() { l.report(node, svcAsk, req) })
 }
 
-func (l *Coordinator) hear(id string, c completion) {
+func (l *Coordinator) deliverCompletion(id string, c completion) {
 	if to, ok := l.completions.Load(id); ok {
 		select {
 		case to.(chan completion) <- c:
@@ -41,7 +41,7 @@ func (l *Coordinator) hear(id string, c completion) {
 
 // inbox collects the completions of one transaction.
 type inbox struct {
-	*ready
+	*prepared
 	delegation *fsm.Delegation // It may be nil.
 	arrivals   chan completion
 	heard      []uint32
@@ -50,8 +50,8 @@ type inbox struct {
 
 // runDelegating is runUnits for transactions that may have to wait for participants. It sets the error
 // of each member whose replies are lost.
-func (l *Coordinator) runDelegating(r *ready, units []*fsm.Unit) ([]fsm.Outcome, error) {
-	in := inbox{ready: r, delegation: fsm.Delegate(units, r.loans)}
+func (l *Coordinator) runDelegating(r *prepared, units []*fsm.Unit) ([]fsm.Outcome, error) {
+	in := inbox{prepared: r, delegation: fsm.Delegate(units, r.loans)}
 	if in.delegation == nil && !units[0].Ops[0].LocksAllKeys() {
 		return l.runUnits(r, units)
 	}

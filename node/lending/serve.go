@@ -12,46 +12,68 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// The services between nodes: what a coordinator asks the leaders of groups, and these each other. They are used from rules.LendsKeys on.
-// All numbers from 210 to 219 belong to this package. wire.go has the forms.
+// These are the RPC services for cross-shard transactions, shown as "request -> response". The
+// client's node calls the shards' primaries, and the primaries call each other. The services
+// require rules.LendsKeys, and own the numbers 210 to 219. wire.go describes the fields.
 const (
-	svcLend      byte = iota + 210 // group, transaction, flags, keys, client and hold -> u8 lentNow and the loan, lentLater, or lentLarge, bytes and the number of the largest key
-	svcLent                        // to the coordinator: ID, group, error, loan -> nothing
-	svcTakeBack                    // group, ID, loan's number, values that have changed -> nothing
-	svcOutcome                     // transaction, lender -> loan's number, values that have changed
-	svcTicks                       // group -> ticks
-	svcAsk                         // u8 question, and what it is about -> u8
-	svcLook                        // number of the look, u8 1 if the coordinator wants to hear of changes, group, keys, with looksInPlace the place -> u8 1 and values, or 0
-	svcUnchanged                   // number of a look, which ends, u8 1 if it is to be checked -> u8 1 if nothing has changed
-	svcTouched                     // to the coordinator: number of the look, and the key if it is the turn of its place -> nothing
-	svcChunk                       // see chunks.go.go
+	// svcLend locks keys: shard, transaction, flags, keys, optional fields (see below) -> u8
+	// lockGranted and the loan; lockPending; or lockTooLarge, the size and the largest key's index.
+	svcLend byte = iota + 210
+	// svcLent sends a delayed result to the client's node: ID, shard, error code, loan -> nothing.
+	svcLent
+	// svcTakeBack writes back and unlocks: shard, ID, lock number, changed values, optional passOn
+	// -> nothing.
+	svcTakeBack
+	// svcOutcome gets a write-back: transaction, participant -> lock number, changed values.
+	svcOutcome
+	// svcTicks reads a shard's logical clock: shard -> ticks.
+	svcTicks
+	// svcAsk carries small requests: u8 type, arguments -> u8 1 for yes; nothing for tellReplies.
+	svcAsk
+	// svcLook reads and watches keys: look number, u8 flags (1 requests svcTouched), shard, keys,
+	// the queue position if lookHasPlace is set, optional commands -> u8 1, values and replies; or
+	// u8 0.
+	svcLook
+	// svcUnchanged ends a look: its number, u8 1 to validate it -> u8 1 if no key has changed.
+	svcUnchanged
+	// svcTouched wakes a blocked command: look number, and the key if its turn has come -> nothing.
+	svcTouched
+	// svcChunk transfers part of a large message; see chunks.go.
+	svcChunk
 )
 
-// Flags of svcLend, a byte: 1 if keys are watched, then the watch's number; 2 if the group is to lend the keys now or not at all, then how many bytes their
-// values may take; 4 if it may keep the transaction waiting for a moment (both from rules.LendsAtOnce on). Client and hold are there from rules.LendsToClients on.
+// The flags of svcLend are one byte. Flags 2 and 4 require rules.LendsAtOnce.
+//
+//	1  keys are watched; the watch's number follows
+//	2  lock now or refuse; the limit on the values' size follows
+//	4  wait for at most briefWait
+//
+// The optional fields belong to fsm.Across: Client and Held from rules.LendsToClients on, and then
+// WaitersBefore if it is non-zero.
 
-// Questions of svcAsk.
+// Request types of svcAsk.
 const (
-	askOurs     byte = iota // ID: does this node coordinate the transaction?
-	askWaits                // ID, group: does it wait for its turn here, or is the loan on its way?
-	askOpen                 // ID, group, number: has the group this loan?
-	tellReplies             // ID, group, replies: see replies.go
+	askOurs     byte = iota // ID: is this node still driving the transaction?
+	askWaits                // ID, shard: is the lock request queued, or its result being sent?
+	askOpen                 // ID, shard, lock number: does the shard hold this lock?
+	tellReplies             // ID, shard, replies: see replies.go
 )
 
-// serving is what this node holds for transactions of others.
+// serving holds the lock requests and watches of other nodes.
 type serving struct {
 	mu     sync.Mutex
-	queues map[foreign]*queued
-	looks  map[lookOf]heldLook
+	queues map[remoteLockID]*queued
+	looks  map[lookID]heldLook
 }
 
-// foreign names a transaction of another node that wants keys.
-type foreign struct {
+// remoteLockID identifies another node's lock request.
+type remoteLockID struct {
 	node string
-	borrowing
+	lockID
 }
 
-// Offer registers what other nodes ask this one. Nothing else may be called before.
+// Offer registers the RPC handlers and starts the background goroutine. It must be called before
+// any other method.
 func (l *Coordinator) Offer() {
 	for svc, serve := range map[byte]func(context.Context, string, *reader) ([]byte, error){
 		svcLend: l.serveLend, svcLent: l.serveLent, svcTakeBack: l.serveTakeBack, svcOutcome: l.serveOutcome, svcTicks: l.serveTicks,
@@ -85,13 +107,13 @@ func (l *Coordinator) Offer() {
 		}
 		return group
 	})
-	// See there.
+	// See runLater for its owner and lifetime.
 	l.n.Spawn(l.runLater)
 }
 
-// Lost ends what was going on with a node to which there is no connection any more.
+// Lost cancels the lock requests, watches and chunked messages shared with a disconnected node.
 func (l *Coordinator) Lost(node string) {
-	l.lostLender(node)
+	l.failPendingLocks(node)
 	l.lostLooks(node)
 	l.chunked.Drop(node)
 	s := &l.serving
@@ -114,29 +136,29 @@ func (l *Coordinator) Lost(node string) {
 	}
 }
 
-func (s *serving) enqueue(node string, of borrowing, q *queued) bool {
+func (s *serving) enqueue(node string, of lockID, q *queued) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.queues) >= maxQueued {
 		return false
 	}
 	if s.queues == nil {
-		s.queues = map[foreign]*queued{}
+		s.queues = map[remoteLockID]*queued{}
 	}
-	s.queues[foreign{node, of}] = q
+	s.queues[remoteLockID{node, of}] = q
 	return true
 }
 
-func (s *serving) dequeue(node string, of borrowing) {
+func (s *serving) dequeue(node string, of lockID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.queues, foreign{node, of})
+	delete(s.queues, remoteLockID{node, of})
 }
 
-func (s *serving) waiting(node string, of borrowing) *queued {
+func (s *serving) waiting(node string, of lockID) *queued {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.queues[foreign{node, of}]
+	return s.queues[remoteLockID{node, of}]
 }
 
 func (l *Coordinator) serveTakeBack(_ context.Context, from string, r *reader) ([]byte, error) {
@@ -152,9 +174,9 @@ func (l *Coordinator) serveTakeBack(_ context.Context, from string, r *reader) (
 	if relayed {
 		return nil, l.takeBack(group, id, number, changed)
 	}
-	if q := l.serving.waiting(from, borrowing{id, group}); q != nil && number == 0 {
+	if q := l.serving.waiting(from, lockID{id, group}); q != nil && number == 0 {
 		q.cancel()
-		<-q.ended // else the keys might be lent after they were taken back
+		<-q.ended // Otherwise the lock could be granted after its release.
 	}
 	g := l.n.Led(group)
 	if g == nil {
@@ -163,7 +185,8 @@ func (l *Coordinator) serveTakeBack(_ context.Context, from string, r *reader) (
 	return nil, g.TakeBack(id, number, changed)
 }
 
-// takeBack has a group take back what it has lent to a transaction: see store.Group.
+// takeBack sends a write-back to a participant's primary, which unlocks the keys. Number 0 unlocks
+// them unchanged. See store.Participant.TakeBack.
 func (l *Coordinator) takeBack(group uint32, id string, number uint64, changed []fsm.HeldKey) error {
 	if g := l.n.Led(group); g != nil {
 		return g.TakeBack(id, number, changed)
@@ -183,7 +206,8 @@ func takeBackRequest(group uint32, id string, number uint64, changed []fsm.HeldK
 // passOn follows a request of svcTakeBack that the receiver should send to the shard's primary.
 const passOn byte = 1
 
-// outcome returns what home says of a transaction: see store.Group.
+// outcome asks the coordinating shard for a participant's pending write-back. This aborts the
+// transaction if it has not run yet. See store.Participant.Outcome.
 func (l *Coordinator) outcome(tx fsm.Across, lender uint32) (number uint64, changed []fsm.HeldKey, err error) {
 	if g := l.n.Led(tx.Home); g != nil {
 		return g.Outcome(tx, lender)
@@ -216,7 +240,7 @@ func (l *Coordinator) serveOutcome(_ context.Context, _ string, r *reader) ([]by
 	return appendValues(appendNumber(nil, number), changed), nil
 }
 
-// question asks another node something that it answers with yes or no.
+// question sends a yes-or-no request of svcAsk.
 func (l *Coordinator) question(to *slots.Node, what byte, about []byte) (bool, error) {
 	r, err := l.call(to, svcAsk, append([]byte{what}, about...))
 	if err != nil {
@@ -232,10 +256,10 @@ func (l *Coordinator) serveAsk(_ context.Context, from string, r *reader) ([]byt
 		return []byte{byteOf(l.isOurs(id))}, r.end()
 	case tellReplies:
 		shard := r.group()
-		l.hear(id, completion{shard, bytes.Clone(r.Rest)})
+		l.deliverCompletion(id, completion{shard, bytes.Clone(r.Rest)})
 		return nil, nil
 	case askWaits:
-		return []byte{byteOf(l.serving.waiting(from, borrowing{id, r.group()}) != nil)}, r.end()
+		return []byte{byteOf(l.serving.waiting(from, lockID{id, r.group()}) != nil)}, r.end()
 	case askOpen:
 		group, number := r.group(), r.Number()
 		if err := r.end(); err != nil {
@@ -251,7 +275,7 @@ func (l *Coordinator) serveAsk(_ context.Context, from string, r *reader) ([]byt
 	return nil, errMalformed
 }
 
-// isOpen reports whether it is confirmed that a group has a loan.
+// isOpen reports whether a shard still holds a lock. A majority confirms a positive answer.
 func (l *Coordinator) isOpen(group uint32, id string, number uint64) (bool, error) {
 	if g := l.n.Led(group); g != nil {
 		return isOpen(g, id, number)
@@ -266,7 +290,7 @@ func (l *Coordinator) isOpen(group uint32, id string, number uint64) (bool, erro
 func isOpen(g Group, id string, number uint64) (bool, error) {
 	for _, o := range g.Loans() {
 		if o.Tx.ID == id && o.Number == number {
-			_, err := g.Ticks() // which proves that this replica led when it was asked
+			_, err := g.Ticks() // This confirms that the replica was still the primary.
 			return err == nil, err
 		}
 	}

@@ -28,7 +28,7 @@ func TestMalformed(t *testing.T) {
 			append([]byte{requestWhole}, append(tx, 2)...),
 			{requestWhole, 2, 2, 'i', 'd', 1, 0},
 			{requestChunked, 7},
-			{chunkBring, 1, 200, 1, 0, 'x'},
+			{chunkUpload, 1, 200, 1, 0, 'x'},
 		}
 		for i := range 3000 {
 			req := append([]byte(nil), sound[r.IntN(len(sound))]...)

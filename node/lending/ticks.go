@@ -8,35 +8,38 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A transaction has its time from its home's ticks, which are about a second apart. It needs a value from before its first loan,
-// and an older one only makes its time shorter. So one question a second and group is enough. It is answered only by a leader with
-// a majority: nobody borrows keys for a home that couldn't run the transaction.
+// A transaction's deadline is measured in ticks of its coordinating shard's logical clock, which
+// are about a second apart (fsm/lending_home.go). The transaction needs a reading from before its
+// first lock. An older reading only brings the deadline forward, so this file caches one per shard.
+//
+// Only a primary with a majority answers. This avoids locking keys for a coordinating shard that
+// could not run the transaction.
 
-// tickAge is for how long a group isn't asked again.
+// tickAge is how long a reading is cached.
 const tickAge = time.Second
 
-// ticks are those of the groups that are homes.
+// ticks caches the clock readings of coordinating shards.
 type ticks struct {
 	mu sync.Mutex
 	of map[uint32]*tick
 }
 
-// tick is one group's answer, or a question that is under way.
+// tick is one reading, or a request for it that is in flight.
 type tick struct {
 	asked time.Time
-	done  chan struct{} // closed when there is an answer
+	done  chan struct{} // closed when value and err are set
 	value uint64
 	err   error
 }
 
-// forget has a group asked again: it may have no majority any more.
+// forget drops the reading of a shard that may have lost its majority.
 func (t *ticks) forget(group uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.of, group)
 }
 
-// tick returns a home's ticks. Those who come while it is asked wait for the same answer.
+// tick returns a recent reading of a shard's clock. Concurrent callers share one request.
 func (l *Coordinator) tick(group uint32) (uint64, error) {
 	s := &l.ticks
 	s.mu.Lock()
@@ -82,8 +85,8 @@ func (l *Coordinator) askTicks(group uint32) (uint64, error) {
 	return r.Number(), r.end()
 }
 
-// readError is what an error means to who has only asked: if nobody knows what became of it, or the replica was closed, another
-// one may lead.
+// readError converts the error of a request that is safe to repeat. An uncertain outcome, or an
+// error without a wire code such as a closed replica, becomes the retryable store.ErrNotLeader.
 func readError(err error) error {
 	if err != nil && codeOf(err) == codeOf(store.ErrUncertain) {
 		return store.ErrNotLeader

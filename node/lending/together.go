@@ -14,76 +14,80 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Transactions of this node that want the same keys of other groups follow each other: each would otherwise ask for keys that the one in front has yet to
-// give back. All that wait when their turn comes go together: one loan has the keys of all, and one entry at home runs them, one after the other
-// (fsm/lending_together.go). So fifty clients that want one counter wait as long as two. Who meets nobody waits for nobody.
+// This file batches the transactions of one node that need the same keys from participants. They
+// queue here, because each would otherwise request keys that the previous one has not released.
+// When the keys become free, the waiting transactions share one lock per participant, and one entry
+// that runs them in order (fsm/lending_together.go). Fifty clients that update one counter thus
+// wait as long as two. A transaction without conflicts starts immediately.
 //
-// Keys of home aren't lent, and so are no reason to wait: any number of transactions may run there at a time. And who has watched keys goes alone: an
-// entry decides about them once, before it runs anything.
+// Keys of the coordinating shard are not locked, so they cause no waiting. A transaction with WATCH
+// runs alone, because an entry checks watches only once, before it runs anything.
 
-// What goes together at the most: an entry keeps others waiting while it runs.
+// The size of a batch is limited, because its entry blocks the shard while it runs.
 const (
-	mostTogether      = 64
-	mostTogetherKeys  = 4096
-	mostTogetherBytes = 1 << 20 // of arguments
+	maxBatchMembers = 64
+	maxBatchKeys    = 4096
+	maxBatchBytes   = 1 << 20 // of arguments
 )
 
-// crowd is the transactions of this node that are under way, or wait for each other. Safe for concurrent use.
-type crowd struct {
-	mu     sync.Mutex
-	claims map[string]*claim  // by the names of keys that are lent, or that somebody waits for
-	led    map[*member]*batch // those that are under way, by their first ones
-	number uint64
+// batcher tracks this node's running and waiting transactions. It is safe for concurrent use.
+type batcher struct {
+	mu      sync.Mutex
+	claims  map[string]*claim  // by nameOf, for keys that are claimed or awaited
+	running map[*member]*batch // by their first member
+	number  uint64
 }
 
-// claim is who has a key, and who waits for it.
+// A claim is this node's local reservation of a key.
 type claim struct {
-	by      *batch    // nil: nobody
-	waiting []*member // first come first
+	holder  *batch    // nil if the key is free
+	waiting []*member // in order of arrival
 }
 
-// batch is transactions that go together. The goroutine of the first one leads: it does what is to be done for all.
+// A batch is a set of transactions that share their locks and entry. The first member is its
+// leader, whose goroutine does the work for all.
 type batch struct {
-	members     []*member
-	home        home
-	claimed     []string
-	keys, bytes int
-	began       time.Time
-	refused     int // so many batches after one that was refused still expect that others want the keys; 0: this one doesn't
+	members      []*member
+	coordinating coordinatingShard
+	claimed      []string
+	keys, bytes  int
+	began        time.Time
+	contendedFor int // if positive, contention is expected; counts down with each successor
 }
 
-// refusedLasts is for how many batches a refusal counts: then all lenders are asked at the same time again.
-const refusedLasts = 16
+// contendedBatches is the number of batches for which a refusal is remembered. After that, all
+// participants are asked at once again.
+const contendedBatches = 16
 
-// member is a transaction among others.
+// A member is a transaction that is in a batch, or waiting for one.
 type member struct {
-	s      *step
-	by     *slots.Map // that divides its keys
-	parts  []part
-	names  [][]string // of the keys of each part, once they were asked for
-	home   home
-	avoids avoidance
-	alone  bool
-	bytes  int
-	number uint64 // in the order in which they came
-	came   time.Time
+	s            *operation
+	slotMap      *slots.Map // from which parts was computed
+	parts        []part
+	names        [][]string // per part; cached by keyNames
+	coordinating coordinatingShard
+	avoids       avoidance
+	alone        bool
+	bytes        int
+	number       uint64 // order of arrival
+	arrived      time.Time
 
-	begun bool          // it is in a batch
-	late  bool          // it had to wait for that
-	turn  chan struct{} // closed when it leads its batch, or that has left
+	begun   bool          // it is in a batch
+	delayed bool          // it had to queue first
+	turn    chan struct{} // closed when it becomes a leader, or else when its batch ends
 
-	// What became of it, once its batch has left.
+	// The result, valid once the batch has ended.
 	err    error
 	waited time.Duration
 }
 
-// newMember returns the transaction of a step with keys in several groups.
-func (l *Coordinator) newMember(s *step, parts []part, by *slots.Map) *member {
-	m := &member{s: s, by: by, parts: parts, names: make([][]string, len(parts)), home: home{group: parts[len(parts)-1].group}, turn: make(chan struct{})}
-	if !s.inTurn {
-		m.home, m.avoids = l.large.homeOf(parts)
+// newMember prepares an operation for the batcher, and chooses its coordinating shard.
+func (l *Coordinator) newMember(s *operation, parts []part, by *slots.Map) *member {
+	m := &member{s: s, slotMap: by, parts: parts, names: make([][]string, len(parts)), coordinating: coordinatingShard{group: parts[len(parts)-1].group}, turn: make(chan struct{})}
+	if !s.lockInOrder {
+		m.coordinating, m.avoids = l.large.chooseShard(parts)
 	}
-	m.alone = s.alone || s.inTurn || s.Ops[0].Watch != nil || s.Ops[0].Bundles() || s.ReadOnly || s.Held != 0 || s.Tracked() || !by.Level.Has(rules.LendsAtOnce)
+	m.alone = s.alone || s.lockInOrder || s.Ops[0].Watch != nil || s.Ops[0].Bundles() || s.ReadOnly || s.Held != 0 || s.Tracked() || !by.Level.Has(rules.LendsAtOnce)
 	for i := range s.Ops[0].Tx {
 		m.bytes += bytesOf(s.Ops[0].Tx[i].Args)
 	}
@@ -100,8 +104,8 @@ func bytesOf(args [][]byte) (n int) {
 	return n
 }
 
-// in returns the names of the keys that the transaction has in a group, or in all others.
-func (m *member) in(group uint32, others bool) (names []string) {
+// keyNames returns the member's keys in the given shard or, if others is set, in all other shards.
+func (m *member) keyNames(group uint32, others bool) (names []string) {
 	for i := range m.parts {
 		if (m.parts[i].group == group) == others {
 			continue
@@ -120,35 +124,35 @@ func nameOf(k *fsm.NeededKey) string {
 	return string(wire.AppendBytes(appendNumber(nil, uint64(k.DB)), k.Key))
 }
 
-// lent returns the names of the keys that others lend it if it runs at a home.
-func (m *member) lent(h home) []string {
-	if h.group != m.home.group {
-		return m.in(0, true) // it may already wait for those that are there
+// keysToClaim returns the keys that the member must claim if h coordinates.
+func (m *member) keysToClaim(h coordinatingShard) []string {
+	if h.group != m.coordinating.group {
+		return m.keyNames(0, true) // All keys, because it may already be queued for those in h.
 	}
-	return m.in(h.group, true)
+	return m.keyNames(h.group, true)
 }
 
-// enter has a transaction take its turn, at once if nobody has one of its keys.
-func (c *crowd) enter(m *member) {
+// enter starts a batch for m if its keys are free, and queues m otherwise.
+func (c *batcher) enter(m *member) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.claims == nil {
-		c.claims, c.led = map[string]*claim{}, map[*member]*batch{}
+		c.claims, c.running = map[string]*claim{}, map[*member]*batch{}
 	}
 	c.number++
-	m.number, m.came = c.number, time.Now()
+	m.number, m.arrived = c.number, time.Now()
 	if c.begin(m, 0) {
 		return
 	}
-	m.late = true
-	for _, name := range m.lent(m.home) {
+	m.delayed = true
+	for _, name := range m.keysToClaim(m.coordinating) {
 		of := c.claim(name)
 		of.waiting = append(of.waiting, m)
 	}
 }
 
-// claim returns that of a key.
-func (c *crowd) claim(name string) *claim {
+// claim returns the claim for a key, creating it if necessary.
+func (c *batcher) claim(name string) *claim {
 	of := c.claims[name]
 	if of == nil {
 		of = &claim{}
@@ -157,71 +161,74 @@ func (c *crowd) claim(name string) *claim {
 	return of
 }
 
-// free reports whether a transaction that is to be in a batch may take keys: nobody has them, or waits for them in front of it.
-func (c *crowd) free(b *batch, m *member, names []string) bool {
+// canClaim reports whether m may claim the keys for b: no other batch holds them, and no member is
+// queued ahead of m.
+func (c *batcher) canClaim(b *batch, m *member, names []string) bool {
 	for _, name := range names {
-		if of := c.claims[name]; of != nil && (of.by != nil && of.by != b || len(of.waiting) > 0 && of.waiting[0] != m) {
+		if of := c.claims[name]; of != nil && (of.holder != nil && of.holder != b || len(of.waiting) > 0 && of.waiting[0] != m) {
 			return false
 		}
 	}
 	return true
 }
 
-// begin has a transaction begin if its keys are free, with all that can go with it.
-func (c *crowd) begin(m *member, refused int) bool {
-	b := &batch{home: m.home, began: time.Now(), refused: refused}
-	names := m.lent(m.home)
-	if !c.free(b, m, names) {
+// begin starts a batch with m and the waiting members that can join it. It returns false if m's
+// keys are not free.
+func (c *batcher) begin(m *member, refused int) bool {
+	b := &batch{coordinating: m.coordinating, began: time.Now(), contendedFor: refused}
+	names := m.keysToClaim(m.coordinating)
+	if !c.canClaim(b, m, names) {
 		return false
 	}
 	c.add(b, m, names)
-	for i := 0; i < len(b.claimed); i++ { // which becomes longer
+	for i := 0; i < len(b.claimed); i++ { // join appends to b.claimed.
 		for of := c.claims[b.claimed[i]]; len(of.waiting) > 0 && c.join(b, of.waiting[0]); {
 		}
 	}
-	c.led[m] = b
+	c.running[m] = b
 	close(m.turn)
 	return true
 }
 
-// ledBy returns the batch that a transaction leads whose turn it is; nil: another one has led it.
-func (c *crowd) ledBy(m *member) *batch {
+// ledBy returns the batch that m must lead once m.turn is closed, or nil if another member has
+// already run m.
+func (c *batcher) ledBy(m *member) *batch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.led[m]
+	return c.running[m]
 }
 
-// join has a transaction go with a batch, if it can.
-func (c *crowd) join(b *batch, m *member) bool {
-	if m.alone || b.members[0].alone || len(b.members) == knob.TogetherMembers.Of(mostTogether) || b.keys+keysIn(m.parts) > knob.TogetherKeys.Of(mostTogetherKeys) || b.bytes+m.bytes > knob.TogetherBytes.Of(mostTogetherBytes) {
+// join adds m to a batch if possible, and reports whether it did.
+func (c *batcher) join(b *batch, m *member) bool {
+	if m.alone || b.members[0].alone || len(b.members) == knob.TogetherMembers.Of(maxBatchMembers) || b.keys+keysIn(m.parts) > knob.TogetherKeys.Of(maxBatchKeys) || b.bytes+m.bytes > knob.TogetherBytes.Of(maxBatchBytes) {
 		return false
 	}
 	if m.avoids != b.members[0].avoids { // Together, they would need the whole values.
 		return false
 	}
-	home := b.home.or(m.home)
-	names := m.lent(home)
-	if home.group != b.home.group {
+	home := b.coordinating.or(m.coordinating)
+	names := m.keysToClaim(home)
+	if home.group != b.coordinating.group {
 		for _, other := range b.members {
-			names = append(names[:len(names):len(names)], other.in(b.home.group, false)...)
+			names = append(names[:len(names):len(names)], other.keyNames(b.coordinating.group, false)...)
 		}
 	}
-	if !c.free(b, m, names) {
+	if !c.canClaim(b, m, names) {
 		return false
 	}
-	b.home = home
+	b.coordinating = home
 	c.add(b, m, names)
 	return true
 }
 
-func (c *crowd) add(b *batch, m *member, names []string) {
+func (c *batcher) add(b *batch, m *member, names []string) {
 	for _, name := range names {
 		of := c.claim(name)
 		if len(of.waiting) > 0 && of.waiting[0] == m {
 			of.waiting = of.waiting[1:]
 		}
-		if of.by != b {
-			of.by = b
+		if of.holder != b {
+			of.holder = b
 			b.claimed = append(b.claimed, name)
 		}
 	}
@@ -237,26 +244,26 @@ func keysIn(parts []part) (n int) {
 	return n
 }
 
-// leave ends a batch, and has those begin that have waited for it.
-func (c *crowd) leave(b *batch) {
+// leave ends a batch, wakes its members, and starts the transactions that waited for its keys.
+func (c *batcher) leave(b *batch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, name := range b.claimed {
-		c.claims[name].by = nil
+		c.claims[name].holder = nil
 	}
-	delete(c.led, b.members[0])
-	c.next(b.claimed, max(0, b.refused-1))
+	delete(c.running, b.members[0])
+	c.startWaiting(b.claimed, max(0, b.contendedFor-1))
 	for _, m := range b.members[1:] {
 		close(m.turn)
 	}
 }
 
-// next has those begin who were kept only by keys that have become free.
-func (c *crowd) next(names []string, refused int) {
+// startWaiting tries to start the first waiter of each freed key, in order of arrival.
+func (c *batcher) startWaiting(names []string, refused int) {
 	var first []*member
 	for _, name := range names {
 		switch of := c.claims[name]; {
-		case of == nil || of.by != nil:
+		case of == nil || of.holder != nil:
 		case len(of.waiting) > 0:
 			first = append(first, of.waiting[0])
 		default:
@@ -271,23 +278,23 @@ func (c *crowd) next(names []string, refused int) {
 	}
 }
 
-// withdraw has a transaction wait no more. False: its turn has come.
-func (c *crowd) withdraw(m *member) bool {
+// withdraw removes m from its queues. It returns false if m is already in a batch.
+func (c *batcher) withdraw(m *member) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if m.begun {
 		return false
 	}
-	names := m.lent(m.home)
+	names := m.keysToClaim(m.coordinating)
 	for _, name := range names {
 		of := c.claims[name]
 		of.waiting = slices.DeleteFunc(of.waiting, func(other *member) bool { return other == m })
 	}
-	c.next(names, 0)
+	c.startWaiting(names, 0)
 	return true
 }
 
-// partsOfAll returns the parts that the transactions have together.
+// partsOfAll splits the combined keys of the members by shard.
 func (l *Coordinator) partsOfAll(members []*member) ([]part, error) {
 	if len(members) == 1 {
 		return l.partsOf(members[0].s)
@@ -323,13 +330,13 @@ func keysOfAll(units []*fsm.Unit) []fsm.NeededKey {
 		}
 	}
 	for i := range all {
-		all[i].NoValue = all[i].NoValue && !scripts // which may look at keys that others name
+		all[i].NoValue = all[i].NoValue && !scripts // A script may read the other members' keys.
 		all[i].Writes = all[i].Writes || writesAny && !planted.On(planted.ReadLockWritten)
 	}
 	return all
 }
 
-// unitsOf returns the transactions as one unit each.
+// unitsOf returns the members' units in order. A pipeline contributes several.
 func unitsOf(members []*member) []*fsm.Unit {
 	units := make([]*fsm.Unit, 0, len(members))
 	for _, m := range members {
@@ -338,8 +345,8 @@ func unitsOf(members []*member) []*fsm.Unit {
 	return units
 }
 
-// present returns those of a batch whose clients are still there.
-func (b *batch) present() (members []*member) {
+// connected returns the members whose clients are still connected, and fails the others.
+func (b *batch) connected() (members []*member) {
 	for _, m := range b.members {
 		if m.s.Abandoned != nil && m.s.Abandoned() {
 			m.err = store.ErrAbandoned

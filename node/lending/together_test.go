@@ -21,7 +21,7 @@ import (
 
 // visitor returns a transaction with keys "GROUP:NAME".
 func visitor(keys ...string) *member {
-	m := &member{s: &step{Unit: &fsm.Unit{Reply: &resp.Writer{Proto: 2}}}, turn: make(chan struct{})}
+	m := &member{s: &operation{Unit: &fsm.Unit{Reply: &resp.Writer{Proto: 2}}}, turn: make(chan struct{})}
 	for _, k := range keys {
 		group := uint32(k[0] - '0')
 		if len(m.parts) == 0 || m.parts[len(m.parts)-1].group != group {
@@ -30,7 +30,7 @@ func visitor(keys ...string) *member {
 		p := &m.parts[len(m.parts)-1]
 		p.keys = append(p.keys, needed(k)...)
 	}
-	m.names, m.home = make([][]string, len(m.parts)), home{group: m.parts[len(m.parts)-1].group}
+	m.names, m.coordinating = make([][]string, len(m.parts)), coordinatingShard{group: m.parts[len(m.parts)-1].group}
 	return m
 }
 
@@ -45,7 +45,7 @@ func (m *member) called() bool {
 
 // TestWhoGoesTogether: who shares no lent key with others begins at once, and those who wait for the same keys go together.
 func TestWhoGoesTogether(t *testing.T) {
-	var c crowd
+	var c batcher
 	first, stranger, atHome := visitor("1:a", "2:x", "3:h"), visitor("1:b", "3:h"), visitor("2:y", "3:h")
 	for _, m := range []*member{first, stranger, atHome} {
 		if c.enter(m); !m.called() {
@@ -62,7 +62,7 @@ func TestWhoGoesTogether(t *testing.T) {
 	}
 	c.leave(c.ledBy(first))
 	b := c.ledBy(second)
-	if b == nil || !slices.Equal(b.members, []*member{second, third}) || b.home.group != 4 {
+	if b == nil || !slices.Equal(b.members, []*member{second, third}) || b.coordinating.group != 4 {
 		t.Fatalf("they go as %+v", b)
 	}
 	own := visitor("3:own", "5:z") // which the second one had at home, and which is lent now
@@ -80,15 +80,15 @@ func TestWhoGoesTogether(t *testing.T) {
 	for _, m := range []*member{alone, last, own, stranger, atHome} {
 		c.leave(c.ledBy(m))
 	}
-	if len(c.claims)+len(c.led) > 0 {
-		t.Errorf("%d claims are left, and %d batches", len(c.claims), len(c.led))
+	if len(c.claims)+len(c.running) > 0 {
+		t.Errorf("%d claims are left, and %d batches", len(c.claims), len(c.running))
 	}
 }
 
 // TestCrowdAtRandom: whoever comes and goes in any order, no key is lent to two batches, nobody is overtaken by who wants the same keys, and all have their turn.
 func TestCrowdAtRandom(t *testing.T) {
 	r := rand.New(rand.NewPCG(seeds.New(t), 0))
-	var c crowd
+	var c batcher
 	var waiting, leading []*member
 	largest := 0
 	for n := range 20000 {
@@ -105,7 +105,7 @@ func TestCrowdAtRandom(t *testing.T) {
 			}
 			m := visitor(keys...)
 			if m.alone = r.IntN(10) == 0; r.IntN(10) == 0 {
-				m.home = home{m.parts[0].group, 1000 + r.IntN(5)}
+				m.coordinating = coordinatingShard{m.parts[0].group, 1000 + r.IntN(5)}
 			}
 			c.enter(m)
 			waiting = append(waiting, m)
@@ -128,7 +128,7 @@ func TestCrowdAtRandom(t *testing.T) {
 			m := waiting[i]
 			if !m.begun {
 				for _, other := range waiting[i+1:] {
-					if other.begun && slices.ContainsFunc(m.lent(m.home), func(name string) bool { return slices.Contains(other.lent(other.home), name) }) {
+					if other.begun && slices.ContainsFunc(m.keysToClaim(m.coordinating), func(name string) bool { return slices.Contains(other.keysToClaim(other.coordinating), name) }) {
 						t.Fatalf("%v was overtaken by %v", m.parts, other.parts)
 					}
 				}
@@ -143,7 +143,7 @@ func TestCrowdAtRandom(t *testing.T) {
 		for _, m := range leading {
 			b := c.ledBy(m)
 			for _, other := range b.members {
-				for _, name := range other.in(b.home.group, true) {
+				for _, name := range other.keyNames(b.coordinating.group, true) {
 					if lent[name] != nil && lent[name] != b {
 						t.Fatalf("%q is lent to two", name)
 					}
@@ -257,8 +257,8 @@ func TestOneGoesAway(t *testing.T) {
 		defer c.close()
 		l, lines := c.nodes[0].l, []string{"INCR " + keyIn(c.m, 1), "INCR " + keyIn(c.m, 2)}
 		parts, _ := divide(c.m, needed(keyIn(c.m, 1), keyIn(c.m, 2)), nil)
-		ahead := l.newMember(&step{Unit: &fsm.Unit{Ops: []fsm.Op{{}}}}, parts, c.m)
-		l.crowd.enter(ahead)
+		ahead := l.newMember(&operation{Unit: &fsm.Unit{Ops: []fsm.Op{{}}}}, parts, c.m)
+		l.batcher.enter(ahead)
 		var clients sync.WaitGroup
 		for i := range 4 {
 			clients.Go(func() {
@@ -276,7 +276,7 @@ func TestOneGoesAway(t *testing.T) {
 			})
 			synctest.Wait()
 		}
-		l.crowd.leave(l.crowd.ledBy(ahead))
+		l.batcher.leave(l.batcher.ledBy(ahead))
 		clients.Wait()
 		if got := run(l, "MGET "+keyIn(c.m, 1)+" "+keyIn(c.m, 2)+" "+keyIn(c.m, 3)); got != "*3 $1 2 $1 2 $-1" {
 			t.Error(got)

@@ -15,19 +15,29 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A transaction runs in the log of one group with keys of it, its home: the highest, or the one that has large values (large.go). First the others lend it their
-// keys. All are asked at the same time, and refuse if transactions of other nodes want the keys, too: who has some and waits for more would be in the way of
-// those who do the same. Then it has its turn: see order. Home gives the keys back by itself: see recover.go. A transaction that is refused begins anew with another ID: who has said no to one says so for ever.
+// This file drives a cross-shard transaction from the client's node. The transaction runs in the
+// log of its coordinating shard, which is its highest-numbered shard or the one with large values
+// (large.go). The other shards are participants.
+//
+//  1. The participants lock their keys and send the values (borrow.go). All are asked at once, and
+//     refuse if another node's transaction needs the keys, because waiting while holding other
+//     locks could deadlock. After a refusal, the locks are requested in order; see lockOrder.
+//  2. The coordinating shard runs the transaction in one entry, which is the commit point.
+//  3. That shard's primary writes the results back, which unlocks the keys (recover.go).
+//
+// Every attempt has a new ID, because a shard that has rejected an ID rejects it permanently.
 
-// maxValues is how many bytes of values this node may have for other transactions and reads when it gets those for one.
+// maxValues limits the bytes of transferred values on this node. A transaction fails with
+// store.ErrOverloaded if the others already hold more. It also caps each budget for reads.
 const maxValues = 1 << 30
 
 // keyCost bounds the memory that a key needs during a transaction, without its value, on a node that
 // leads all of its shards.
 const keyCost = 2 << 10
 
-// affords finds out whether the process has room for the keys of a step, and replies if it hasn't. Else release must follow.
-func affords(u *fsm.Unit) (release func(), ok bool) {
+// reserveKeyMemory reserves memory for the keys of an operation. On success, the caller must call
+// release. On failure, it writes an error reply.
+func reserveKeyMemory(u *fsm.Unit) (release func(), ok bool) {
 	op := u.Ops[0]
 	args := len(op.Args)
 	for i := range op.Tx {
@@ -49,9 +59,9 @@ func affords(u *fsm.Unit) (release func(), ok bool) {
 	return func() { headroom.Give(need) }, true
 }
 
-// transact runs a unit's step with keys that others lend.
-func (l *Coordinator) transact(s *step) error {
-	release, ok := affords(s.Unit)
+// transact runs an operation under key locks, and retries after transient errors.
+func (l *Coordinator) transact(s *operation) error {
+	release, ok := reserveKeyMemory(s.Unit)
 	if !ok {
 		return nil
 	}
@@ -87,13 +97,15 @@ func (l *Coordinator) transact(s *step) error {
 	return err
 }
 
-// errLockLost ends the retries of a transaction under the lock on all keys. It must take that again.
+// errLockLost ends the retries of a transaction under the lock on all keys. The caller must acquire
+// that lock again.
 var errLockLost = errors.New("the lock on all keys has ended")
 
 func newID() string { return fmt.Sprintf("%016x%016x", rand.Uint64(), rand.Uint64()) }
 
-// attempt runs a unit's step once, and returns how long it has waited for others that have its keys.
-func (l *Coordinator) attempt(s *step) (waited time.Duration, err error) {
+// attempt tries an operation once, as part of a batch. It returns the time spent waiting for other
+// transactions.
+func (l *Coordinator) attempt(s *operation) (waited time.Duration, err error) {
 	by := l.n.Map()
 	l.trim(s)
 	parts, err := l.partsOf(s)
@@ -106,79 +118,84 @@ func (l *Coordinator) attempt(s *step) (waited time.Duration, err error) {
 		return 0, err
 	}
 	if len(parts) < 2 {
-		return 0, l.runAtOne(s.Unit, parts)
+		return 0, l.runInOneShard(s.Unit, parts)
 	}
 	m := l.newMember(s, parts, by)
-	l.crowd.enter(m)
+	l.batcher.enter(m)
 	select {
 	case <-m.turn:
 	case <-l.n.Stopping():
-		if l.crowd.withdraw(m) {
+		if l.batcher.withdraw(m) {
 			return 0, store.ErrClosed
 		}
-		<-m.turn // who leads its batch hears it, too
+		<-m.turn // The batch's leader also notices the shutdown.
 	}
-	if b := l.crowd.ledBy(m); b != nil {
+	if b := l.batcher.ledBy(m); b != nil {
 		l.lead(b)
-		l.crowd.leave(b)
+		l.batcher.leave(b)
 	}
 	return m.waited, m.err
 }
 
-// lead runs the transactions of a batch, and notes what became of each.
+// lead runs a batch and records each member's result.
 func (l *Coordinator) lead(b *batch) {
 	if b.members[0].s.Held == 0 {
 		defer l.admit()()
 		b.began = time.Now()
 	}
-	members := b.present()
+	members := b.connected()
 	if len(members) == 0 {
 		return
 	}
 	waited, err := time.Duration(0), error(nil)
 	parts := members[0].parts
-	if len(members) > 1 || members[0].late { // watched keys may have changed meanwhile
+	if len(members) > 1 || members[0].delayed { // watched keys may have changed meanwhile
 		parts, err = l.partsOfAll(members)
 	}
-	if now := l.n.Map(); slices.ContainsFunc(members, func(m *member) bool { return m.by != now }) {
-		err = errAgain // slots have moved, and others would lend their keys than those that it has waited for
+	if now := l.n.Map(); slices.ContainsFunc(members, func(m *member) bool { return m.slotMap != now }) {
+		err = errRetry // Slots may have moved, so the batch may have claimed the wrong keys.
 	}
 	if err == nil {
-		waited, err = l.together(b, members, parts)
+		waited, err = l.runBatch(b, members, parts)
 	}
 	for _, m := range members {
-		m.waited = b.began.Sub(m.came) + waited
+		m.waited = b.began.Sub(m.arrived) + waited
 		if m.err = cmp.Or(err, m.err); m.err == store.ErrUncertain && !m.s.Ops[0].Writes() {
-			m.err = errAgain
+			m.err = errRetry
 		}
 		if (len(members) > 1 || m.s.pipelined()) && (errors.Is(m.err, store.ErrTooLarge) || errors.As(m.err, new(*rules.NeededError))) {
-			m.s.alone, m.err = true, errAgain // it may be about one of the others
+			m.s.alone, m.err = true, errRetry // Another transaction may have caused the error.
 		}
 	}
 }
 
-// errRefused says that others want a transaction's keys, too, and that it was to wait for nobody.
+// errRefused means that a shard refused a transaction because it may not wait there for locked
+// keys.
 var errRefused = errors.New("other transactions are using the keys")
 
-// mostRefused is how often a transaction with large values is refused before these go to where they needn't be: there it has its turn.
-const mostRefused = 20
+// maxRefusals limits the retries in the shard that has the large values. After that, the
+// transaction runs in its highest shard, where it may wait for locks, even if the values must be
+// transferred.
+const maxRefusals = 20
 
-// together has groups lend the keys of a batch's transactions, and home run them. It returns how long they have waited for others that have the keys.
-func (l *Coordinator) together(b *batch, members []*member, parts []part) (waited time.Duration, err error) {
-	to, highest := b.home, parts[len(parts)-1].group
-	if !slices.ContainsFunc(parts, func(p part) bool { return p.group == to.group }) { // who had keys there is gone
-		to = home{group: highest}
+// runBatch locks the keys of a batch and runs it. After a refusal, it retries, with a stricter
+// lockOrder if the highest shard coordinates. It returns the time spent waiting for locks.
+func (l *Coordinator) runBatch(b *batch, members []*member, parts []part) (waited time.Duration, err error) {
+	to, highest := b.coordinating, parts[len(parts)-1].group
+	// The clients with keys in the chosen shard may have disconnected.
+	if !slices.ContainsFunc(parts, func(p part) bool { return p.group == to.group }) {
+		to = coordinatingShard{group: highest}
 	}
 	in := allAtOnce
 	switch {
-	case members[0].s.inTurn || !l.n.Map().Level.Has(rules.LendsAtOnce):
+	case members[0].s.lockInOrder || !l.n.Map().Level.Has(rules.LendsAtOnce):
 		in = oneByOne
-	case b.refused > 0 && to.group == highest:
-		in = firstFirst
+	case b.contendedFor > 0 && to.group == highest:
+		in = lowestFirst
 	}
 	for tries := 0; ; tries++ {
 		begun := time.Now()
-		took, err := l.once(members, parts, to, in)
+		took, err := l.lockAndRun(members, parts, to, in)
 		if err != errRefused {
 			return waited + took, err
 		}
@@ -186,81 +203,84 @@ func (l *Coordinator) together(b *batch, members []*member, parts []part) (waite
 		switch {
 		case to.group == highest:
 			in++
-			b.refused = refusedLasts
-		case tries == mostRefused:
-			members[0].s.inTurn = true
-			return waited, errAgain
+			b.contendedFor = contendedBatches
+		case tries == maxRefusals:
+			members[0].s.lockInOrder = true
+			return waited, errRetry
 		default:
 			time.Sleep(time.Duration(rand.Int64N(int64(retryAfter))))
 		}
 	}
 }
 
-// once has keys lent to transactions under a new name, and home run them.
-func (l *Coordinator) once(members []*member, parts []part, to home, in order) (waited time.Duration, err error) {
+// lockAndRun makes one attempt with a new transaction ID: it locks the participants' keys, and runs
+// the members in the coordinating shard.
+func (l *Coordinator) lockAndRun(members []*member, parts []part, to coordinatingShard, in lockOrder) (waited time.Duration, err error) {
 	tick, err := l.tick(to.group)
 	if err != nil {
 		return 0, err
 	}
 	tx := fsm.Across{ID: newID(), Node: l.n.ID(), Home: to.group, Tick: tick, Held: members[0].s.Held}
-	if len(members) == 1 { // else all hear of changes: a client might have cached what another one changes
+	// A larger batch names no client, so that all get invalidations: one may have cached a key that
+	// another changes.
+	if len(members) == 1 {
 		tx.Client = members[0].s.Client
 	}
 	l.begin(tx.ID)
 	defer l.end(tx.ID)
-	r := ready{tx: tx, members: members}
+	r := prepared{tx: tx, members: members}
 	for i := range parts {
 		parts[i].waitersBefore = waitersBefore(members, parts[i].group)
 		if parts[i].group == to.group {
-			r.home = &parts[i]
+			r.coordinating = &parts[i]
 		} else {
-			r.lenders = append(r.lenders, parts[i])
+			r.participants = append(r.participants, parts[i])
 		}
 	}
-	for i := 0; in == allAtOnce && to.bytes == 0 && i < len(r.lenders); i++ {
-		r.lenders[i].keys = allTravel(r.lenders[i].keys)
+	for i := 0; in == allAtOnce && to.bytes == 0 && i < len(r.participants); i++ {
+		r.participants[i].keys = transferAll(r.participants[i].keys)
 	}
 	began := time.Now()
-	loans, waited, err := l.borrowAll(tx, r.lenders, to, in)
+	loans, waited, err := l.lockAll(tx, r.participants, to, in)
 	size := int64(0)
 	for i := range loans {
 		size += sizeOf(loans[i].Keys)
-		l.large.learn(&loans[i], r.lenders[i].keys)
+		l.large.learn(&loans[i], r.participants[i].keys)
 	}
 	defer l.values.Add(-size)
 	if l.values.Add(size) > maxValues+size && err == nil {
-		l.giveBack(tx, r.lenders)
+		l.abortLocks(tx, r.participants)
 		return 0, store.ErrOverloaded
 	}
 	if err != nil {
 		return waited, err
 	}
 	if l.learnLinks(members, loans) {
-		l.giveBack(tx, r.lenders)
-		return waited, errAtOnce
+		l.abortLocks(tx, r.participants)
+		return waited, errRetryNow
 	}
 	if headroom.Limited() {
-		own := size + copiedInPlace(loans, r.lenders)
+		own := size + copiedInPlace(loans, r.participants)
 		defer l.copying.Add(-own)
 		if l.copying.Add(own)-own > headroom.Allowance()/copyingShare && own > negligibleCopy {
-			l.giveBack(tx, r.lenders)
+			l.abortLocks(tx, r.participants)
 			return waited, errBacklog
 		}
 	}
-	r.loans, r.now = loans, to.group != parts[len(parts)-1].group
+	r.loans, r.noWait = loans, to.group != parts[len(parts)-1].group
 	sent := time.Now() // The coordinating shard, too, may wait for locks before it refuses.
 	var values []fsm.HeldKey
-	for i := 0; size > int64(l.large.least) && i < len(loans); i++ {
+	for i := 0; size > int64(l.large.threshold) && i < len(loans); i++ {
 		values = append(values, loans[i].Keys...)
 	}
-	err = l.runAtHome(&r)
+	err = l.commit(&r)
 	l.noteTransfers(unitsOf(members), values, began)
-	return waited + max(0, time.Since(sent)-failureCounts), err
+	return waited + max(0, time.Since(sent)-maxChargedWait), err
 }
 
-// runAtOne runs a step whose keys are in one group: the slots have come together meanwhile. Or it has none, as its arguments are
-// wrong, and any group can say so.
-func (l *Coordinator) runAtOne(u *fsm.Unit, parts []part) error {
+// runInOneShard runs an operation whose keys are now in one shard, because slots have moved. An
+// operation without keys has invalid arguments, which any shard can report.
+func (l *Coordinator) runInOneShard(u *fsm.Unit, parts []part) error {
 	if len(parts) == 1 {
 		return l.n.Shard(parts[0].group).Do(u)
 	}
@@ -277,7 +297,7 @@ func sizeOf(keys []fsm.HeldKey) (n int64) {
 	return n
 }
 
-// begin enters a transaction among those that may still run; end removes it.
+// begin registers a transaction as in progress, until end is called.
 func (l *Coordinator) begin(id string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -290,7 +310,7 @@ func (l *Coordinator) end(id string) {
 	delete(l.ours, id)
 }
 
-// isOurs reports whether this node still coordinates a transaction.
+// isOurs reports whether this node is still driving a transaction.
 func (l *Coordinator) isOurs(id string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -298,18 +318,19 @@ func (l *Coordinator) isOurs(id string) bool {
 	return there
 }
 
-// ready is transactions that have all keys that they need.
-type ready struct {
-	tx      fsm.Across
-	members []*member
-	home    *part
-	lenders []part
-	loans   []fsm.Loan
-	now     bool // home isn't the highest group, and so doesn't wait: see fsm.Borrowed
+// prepared is a batch that holds its locks at all participants.
+type prepared struct {
+	tx           fsm.Across
+	members      []*member
+	coordinating *part
+	participants []part
+	loans        []fsm.Loan
+	noWait       bool // the coordinating shard is not the highest; see fsm.Borrowed.Now
 }
 
-// runAtHome has home run the transactions. From here on home alone knows what became of them. An error is that of all: none has run.
-func (l *Coordinator) runAtHome(r *ready) error {
+// commit runs a batch in the coordinating shard, which alone decides the outcome. An error applies
+// to all members, and means that none has run, unless it is store.ErrUncertain.
+func (l *Coordinator) commit(r *prepared) error {
 	units := unitsOf(r.members)
 	marks := make([]fsm.ReplyMark, len(units))
 	for i, u := range units {
@@ -318,7 +339,7 @@ func (l *Coordinator) runAtHome(r *ready) error {
 	undeclared := func(u *fsm.Unit) bool { return u.Ops[0].Reaches() || u.WritesLinks() }
 	if l.n.Map().Level.Has(rules.KeyModes) && slices.ContainsFunc(units, undeclared) {
 		for i := range r.loans {
-			fsm.SetModes(r.loans[i].Keys, r.lenders[i].keys)
+			fsm.SetModes(r.loans[i].Keys, r.participants[i].keys)
 		}
 	}
 	outcomes, err := l.runDelegating(r, units)
@@ -335,18 +356,19 @@ func (l *Coordinator) runAtHome(r *ready) error {
 		return l.notRun(r, outcomes, err)
 	}
 	if len(outcomes) == 1 && units[0].Ops[0].Result.Status == fsm.Refused {
-		l.endLoans(r.tx, r.lenders)
+		l.resolveLocks(r.tx, r.participants)
 	}
 	for i := range r.loans {
-		_ = l.n.Subscribe(r.loans[i].Group) // of what was lent; where it isn't known, all keys count as changed
+		// Deliver the invalidations for the locked keys. After an error, all keys count as changed.
+		_ = l.n.Subscribe(r.loans[i].Group)
 	}
 	for _, m := range r.members {
 		switch outcomes[0] {
 		case fsm.TxRan:
 		case fsm.TxAgain:
-			m.err = errAtOnce
+			m.err = errRetryNow
 		default:
-			m.err = errAgain
+			m.err = errRetry
 		}
 		m.s.noteLoans(r.loans)
 		outcomes = outcomes[len(m.s.units()):]
@@ -354,18 +376,18 @@ func (l *Coordinator) runAtHome(r *ready) error {
 	return nil
 }
 
-// runUnits has home run the transactions' units, and returns their outcomes.
-func (l *Coordinator) runUnits(r *ready, units []*fsm.Unit) ([]fsm.Outcome, error) {
-	home, b := l.n.Shard(r.tx.Home), fsm.Borrowed{Tx: r.tx, Loans: r.loans, Now: r.now}
+// runUnits sends the units to the coordinating shard and returns their outcomes.
+func (l *Coordinator) runUnits(r *prepared, units []*fsm.Unit) ([]fsm.Outcome, error) {
+	home, b := l.n.Shard(r.tx.Home), fsm.Borrowed{Tx: r.tx, Loans: r.loans, Now: r.noWait}
 	if len(units) > 1 {
-		b.Tx.WaitersBefore, b.Awaited = r.home.waitersBefore, awaitedAt(r.loans)
+		b.Tx.WaitersBefore, b.Awaited = r.coordinating.waitersBefore, awaitedAt(r.loans)
 		all := fsm.Together(units, b)
 		err := home.Do(all)
 		return all.Apart(units), err
 	}
 	u := r.members[0].s.Unit
 	op, watch := &u.Ops[0], u.Ops[0].Watch
-	if r.home.watch == nil {
+	if r.coordinating.watch == nil {
 		op.Watch = nil
 	}
 	op.Borrowed = &b
@@ -374,18 +396,19 @@ func (l *Coordinator) runUnits(r *ready, units []*fsm.Unit) ([]fsm.Outcome, erro
 	return []fsm.Outcome{b.Outcome}, err
 }
 
-// notRun returns the error of transactions whose first one hasn't run, as far as home has said, and ends the loans if none has.
-func (l *Coordinator) notRun(r *ready, outcomes []fsm.Outcome, err error) error {
+// notRun handles a batch that the coordinating shard did not report as run. If the batch may have
+// run, it returns store.ErrUncertain. Otherwise it releases the locks and returns the cause.
+func (l *Coordinator) notRun(r *prepared, outcomes []fsm.Outcome, err error) error {
 	switch {
 	case errors.Is(err, store.ErrUncertain), err == nil && (outcomes[0] == fsm.TxUnknown || outcomes[0] == fsm.TxOver):
 		l.ticks.forget(r.tx.Home)
 		if !planted.On(planted.UncertainGivenBack) && !l.neverRan(r.tx, &r.loans[0]) {
 			return store.ErrUncertain
 		}
-		err = errAgain
-	case r.now && errors.Is(err, store.ErrLent):
+		err = errRetry
+	case r.noWait && errors.Is(err, store.ErrLent):
 		err = errRefused
-	case err != nil: // home has not taken it
+	case err != nil: // The coordinating shard did not accept the request.
 		l.ticks.forget(r.tx.Home)
 	case outcomes[0] == fsm.TxAgain:
 		err = errBacklog
@@ -394,34 +417,36 @@ func (l *Coordinator) notRun(r *ready, outcomes []fsm.Outcome, err error) error 
 	case outcomes[0] == fsm.TxUnserved:
 		err = store.ErrUnserved
 	}
-	l.giveBack(r.tx, r.lenders)
+	l.abortLocks(r.tx, r.participants)
 	return err
 }
 
-// giveBack has groups take back unchanged what they have lent to a transaction that never runs, or are about to lend. Nobody waits
-// for it: who doesn't hear it asks.
-func (l *Coordinator) giveBack(tx fsm.Across, from []part) {
+// abortLocks releases the granted or pending locks of a transaction that will never run. It does
+// not wait, because a participant that misses the message resolves the lock itself (recover.go).
+func (l *Coordinator) abortLocks(tx fsm.Across, from []part) {
 	for i := range from {
 		group := from[i].group
 		l.n.Spawn(func() { _ = l.takeBack(group, tx.ID, 0, nil) })
 	}
 }
 
-// endLoans ends the loans of a transaction as home says. Home may have answered that it has no memory for it, and then owes nothing: so
-// nobody would give the keys back before they are asked about.
-func (l *Coordinator) endLoans(tx fsm.Across, lenders []part) {
+// resolveLocks asks the coordinating shard for a transaction's outcome, and passes it to the
+// participants. If that shard refused the transaction for lack of memory, it has no write-backs, so
+// the keys would otherwise stay locked until recovery.
+func (l *Coordinator) resolveLocks(tx fsm.Across, lenders []part) {
 	for i := range lenders {
 		group := lenders[i].group
 		l.n.Spawn(func() {
 			if number, changed, err := l.outcome(tx, group); err == nil {
-				_ = l.takeBack(group, tx.ID, number, changed) // else it is asked about
+				_ = l.takeBack(group, tx.ID, number, changed) // Recovery handles a failure.
 			}
 		})
 	}
 }
 
-// neverRan reports whether it is certain that a transaction hasn't run and won't, although home was lost when it was about to.
-// What home says isn't enough: it is the same once all keys are back. But then the loan is over, too.
+// neverRan reports whether a transaction with an uncertain result has not run and never will. It is
+// not enough that the coordinating shard has no pending write-back, because that is also true after
+// the write-back has completed. The participant must also still hold the lock.
 func (l *Coordinator) neverRan(tx fsm.Across, loan *fsm.Loan) (never bool) {
 	_ = l.retryUntil(nil, func() (time.Duration, error) {
 		number, _, err := l.outcome(tx, loan.Group)

@@ -33,7 +33,7 @@ func (l *Coordinator) noteTransfers(units []*fsm.Unit, values []fsm.HeldKey, beg
 	var keys [][]byte
 	size := 0
 	for i := range values {
-		if n := len(values[i].Value); n > l.large.least {
+		if n := len(values[i].Value); n > l.large.threshold {
 			keys, size = append(keys, values[i].Key), size+n
 		}
 	}

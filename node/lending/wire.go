@@ -12,27 +12,28 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// What nodes say to each other about loans: numbers are uvarints, and bytes have their length, one of these, in front.
+// This file encodes the fields of the messages that serve.go lists. Numbers are uvarints, and
+// "bytes" is a string preceded by its length as a uvarint.
 //
-//	transaction  bytes ID, bytes node, home, tick
-//	keys         number of them; for each: database, u8 flags, bytes key, extents if there are any
-//	values       number of them; for each: database, expiry, bytes key, u8 1 if it exists, then bytes value
-//	loan         number, values
+//	transaction  bytes ID, bytes node, coordinating shard, tick
+//	keys         count; for each: database, u8 flags, bytes key, extents if there are any
+//	values       count; for each: database, expiry, bytes key, u8 1 if it exists, then bytes value
+//	loan         lock number, values, optional hashes of keys on which clients are blocked
 
-// errMalformed is returned for a message of another node that makes no sense here.
+// errMalformed reports an invalid message from another node.
 var errMalformed = errors.New("malformed cross-shard transaction message")
 
-// Kinds of answers: these, or an error's code.
+// The first byte of a response is one of these, or an index into errorCodes.
 const (
-	answerWhole   byte = 0   // what was asked for
-	answerChunked byte = 255 // the first piece of it: see chunks.go
+	answerWhole   byte = 0   // the complete response follows
+	answerChunked byte = 255 // its first chunk follows; see chunks.go
 )
 
-// errorCodes are the errors that a node may give to another; the first is none.
+// errorCodes lists the errors that can be sent to another node. The index is the wire code.
 var errorCodes = []error{nil, store.ErrUncertain, store.ErrNotLeader, store.ErrNoQuorum, store.ErrOverloaded, store.ErrNoSpace,
 	store.ErrTooLarge, store.ErrLoading, store.ErrWatched, store.ErrUnserved, store.ErrLent, store.ErrNoMemory, store.ErrAllKeysLocked}
 
-// codeOf returns the place of an error in errorCodes. What isn't there leaves the outcome open.
+// codeOf returns the wire code of an error. Unlisted errors become store.ErrUncertain.
 func codeOf(err error) byte {
 	if i := slices.Index(errorCodes, err); i >= 0 {
 		return byte(i)
@@ -114,16 +115,16 @@ func appendValues(dst []byte, values []fsm.HeldKey) []byte {
 
 func appendLoan(dst []byte, loan *fsm.Loan) []byte {
 	dst = appendValues(appendNumber(dst, loan.Number), loan.Keys)
-	for _, h := range loan.Awaited { // only for a node that has asked for them
+	for _, h := range loan.Awaited { // empty unless the requester set WaitersBefore
 		dst = appendNumber(dst, uint64(h))
 	}
 	return dst
 }
 
-// reader reads a message.
+// reader decodes a message.
 type reader struct{ wire.Reader }
 
-// end reports whether the message had what was read, and nothing else.
+// end returns errMalformed if decoding failed or bytes remain.
 func (r *reader) end() error {
 	if r.Bad || len(r.Rest) > 0 {
 		return errMalformed
@@ -146,7 +147,7 @@ func (r *reader) tx() fsm.Across {
 	return fsm.Across{ID: r.text(), Node: r.text(), Home: r.group(), Tick: r.Number()}
 }
 
-// database returns the number of a database. This node's configuration may have fewer.
+// database decodes a database number, which may exceed this node's configured databases.
 func (r *reader) database() int {
 	n := r.Number()
 	if n > math.MaxInt32 || !fsm.IsDatabase(int(n)) {
@@ -187,16 +188,16 @@ func (r *reader) values() []fsm.HeldKey {
 	return values
 }
 
-// large reads the rest of a message that says which values are large, of so many keys.
-func (r *reader) large(keys int) lent {
+// large decodes the rest of a lockTooLarge response. keys is the number of keys in the request.
+func (r *reader) large(keys int) lockResult {
 	bytes, key := r.Number(), r.Number()
 	if r.end() != nil || bytes == 0 || bytes > 1<<62 || key >= uint64(keys) {
-		return lent{err: store.ErrUncertain}
+		return lockResult{err: store.ErrUncertain}
 	}
-	return lent{large: store.Large{Bytes: int(bytes), Key: int(key)}}
+	return lockResult{large: store.Large{Bytes: int(bytes), Key: int(key)}}
 }
 
-// loan reads the rest of a message.
+// loan decodes a granted lock and its values, which must end the message.
 func (r *reader) loan(group uint32) (fsm.Loan, error) {
 	loan := fsm.Loan{Group: group, Number: r.Number(), Keys: r.values()}
 	for len(r.Rest) > 0 && !r.Bad {
