@@ -10,13 +10,14 @@ import (
 	"github.com/quorate/quorate/store/checksum"
 )
 
-// Known is where another node was found, and what leads to it.
+// Known holds the last known peer addresses of another node.
 type Known struct {
-	Found string `json:"found,omitempty"` // where it has answered last, for other nodes
-	Name  string `json:"name,omitempty"`  // that it announces, with its port for other nodes
+	Found string `json:"found,omitempty"` // the address at which it last answered
+	Name  string `json:"name,omitempty"`  // its announced host name, with its peer port
 }
 
-// ReadAddresses returns where the node with that data directory has found others, by ID. Without the file there is none.
+// ReadAddresses returns the peer addresses saved in a data directory, by node ID. It returns nil if
+// the file does not exist.
 func ReadAddresses(dir string) (map[string]Known, error) {
 	var saved struct {
 		Nodes map[string]Known `json:"nodes"`

@@ -26,10 +26,10 @@ func WriteFile(path string, text []byte) error {
 	})
 }
 
-// SyncDir makes a directory's names durable.
+// SyncDir makes a directory's entries durable.
 func SyncDir(dir string) error { return fsutil.SyncDir(dir) }
 
-// LockDir takes a directory for this process, or says that another has it.
+// LockDir creates a data directory if necessary, and locks it as TakeLock does.
 func LockDir(dir string) (*os.File, error) {
 	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -43,10 +43,11 @@ func LockDir(dir string) (*os.File, error) {
 	return TakeLock(dir, os.O_CREATE|os.O_RDWR)
 }
 
-// ErrInUse is why TakeLock fails while another process has the lock.
+// ErrInUse means that another process has locked the data directory.
 var ErrInUse = errors.New("in use by another process")
 
-// TakeLock opens the lock's file as mode says and takes the lock.
+// TakeLock opens the directory's lock file with the flags in mode, and locks it exclusively without
+// waiting. It returns ErrInUse if locking fails. Closing the file releases the lock.
 func TakeLock(dir string, mode int) (*os.File, error) {
 	f, err := descriptors.OpenFile(filepath.Join(dir, "lock"), mode, 0o600)
 	if err != nil {
@@ -59,8 +60,8 @@ func TakeLock(dir string, mode int) (*os.File, error) {
 	return f, nil
 }
 
-// KeepOwner gives what root has made in a directory to whom that belongs: the server may run as
-// another user.
+// KeepOwner gives everything below dir the owner and group of dir, if this process runs as root. A
+// server that runs as another user can then use the files that root has created.
 func KeepOwner(dir string) error {
 	var st unix.Stat_t
 	if os.Geteuid() != 0 {

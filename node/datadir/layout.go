@@ -5,31 +5,31 @@ import (
 	"strconv"
 )
 
-// The names of quorate-log-store.
+// Values of the quorate-log-store directive.
 const (
-	LogShared = "shared" // one log for all groups of the node (package wal)
-	LogBolt   = "boltdb" // one raft-boltdb file a group
+	LogShared = "shared" // one log for all Raft groups of the node (package wal)
+	LogBolt   = "boltdb" // one raft-boltdb file per group
 )
 
-// Files beside the identity.
+// Names in the data directory, next to node.json.
 const (
-	AddressesFile = "addresses.json" // where nodes were found, for a start at which the map can't be read yet
-	DisplacedFile = "displaced.json" // another cluster serves instead
-	NextIdentity  = "joining.json"   // the identity that the node is about to have
-	ReplacedDir   = "replaced"       // what it had before
-	PoisonFile    = "poison.json"    // in a group's directory: entries that are left out
+	AddressesFile = "addresses.json" // peer addresses, for use before the slot map is readable
+	DisplacedFile = "displaced.json" // records that another cluster has superseded this one
+	NextIdentity  = "joining.json"   // the node's next identity, while it joins another server
+	ReplacedDir   = "replaced"       // the node's data from before that join
+	PoisonFile    = "poison.json"    // in a group's directory: operations to skip after a panic
 )
 
-// ControlGroup is the number of the group that has the slot map.
+// ControlGroup is the number of the Raft group that stores the slot map.
 const ControlGroup = 0
 
-// SharedLogDir is where a node with that data directory has its shared log.
+// SharedLogDir returns the path of the shared log in a data directory.
 func SharedLogDir(dir string) string { return filepath.Join(dir, "log") }
 
-// GroupDir is where it has the replica of a group.
+// GroupDir returns the path of a group's replica in a data directory.
 func GroupDir(dir string, group uint32) string {
 	return filepath.Join(dir, GroupPrefix+strconv.FormatUint(uint64(group), 10))
 }
 
-// GroupPrefix begins the names of the directories of replicas.
+// GroupPrefix is the prefix of replica directory names.
 const GroupPrefix = "group-"

@@ -13,7 +13,7 @@ func EmptyLog(l raft.LogStore) error {
 	return l.DeleteRange(first, last)
 }
 
-// LogBounds returns the numbers of the first and the last entry of a log, 0 if it has none.
+// LogBounds returns the first and last index of a log, or zeros if it is empty.
 func LogBounds(l raft.LogStore) (first, last uint64, err error) {
 	if first, err = l.FirstIndex(); err == nil {
 		last, err = l.LastIndex()

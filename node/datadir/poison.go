@@ -10,7 +10,8 @@ import (
 	"github.com/quorate/quorate/store/checksum"
 )
 
-// ReadPoison reads which entries of a group are left out.
+// ReadPoison reads the list of logged operations that a shard must skip because they caused a
+// panic. It returns nil if the file does not exist.
 func ReadPoison(path string) ([]fsm.Poison, error) {
 	text, err := descriptors.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {

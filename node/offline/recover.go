@@ -23,50 +23,53 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// When the majority of a group's voters is gone for good, nobody can be elected any more and nothing is served. A survivor that is
-// stopped then becomes a cluster of its own: it has another ID, to which nodes of the old cluster don't connect, and this node is
-// the only member of every group. Data of other survivors can be added; the newest copy of each group counts, which by Raft's
-// rule is the one whose last entry has the highest term and then the highest index: it has every acknowledged write that any
-// of the copies has.
+// This file plans the recovery from the permanent loss of a Raft group's majority. A stopped
+// survivor becomes a new cluster, in which it is the only member of every group. The cluster gets a
+// new ID, so nodes of the old one do not connect to it.
 //
-// Recovery reads everything before it changes anything: the state of each group is loaded as at a start. That takes as long, and
-// what is announced to the operator is then known to be usable. It also shows which slots each group serves, since the slot map
-// here may be older than a group's own log.
+// The operator can add the data of other survivors. Recovery uses the most up-to-date replica of
+// each group, by Raft's rule: the highest last term, and then the highest last index. That replica
+// has every acknowledged write that any of the others has.
+//
+// Before it changes anything, recovery loads every shard. That takes as long as a server start, but
+// proves that the data reported to the operator is usable. It also shows which slots each shard
+// owns, because the surviving slot map may be older than the shard's log.
 
-// RecoverOptions say what a new cluster is made of.
+// RecoverOptions specifies the input of a recovery.
 type RecoverOptions struct {
 	Dir       string             // data directory of the node that becomes the new cluster
 	More      []string           // data directories of other survivors, or copies of them
-	Databases int                // as configured; in cluster mode there is one
-	Commands  *security.Commands // that rules of users in entries can name
+	Databases int                // the server's databases setting
+	Commands  *security.Commands // the commands that ACLs in log entries may name
 	Progress  io.Writer
 }
 
-// Recovery is what a survivor can go on with. Close lets others have the data.
+// Recovery is the plan for a new cluster, which Run carries out. It keeps the survivors' data
+// directories locked until Close.
 type Recovery struct {
-	Node    slots.Node // that becomes the new cluster
-	Cluster bool       // its mode
+	Node    slots.Node // the node that becomes the new cluster
+	Cluster bool       // whether it runs in cluster mode
 	Groups  []RecoveredGroup
-	Lost    []slots.Range // whose keys none of the copies has
+	Lost    []slots.Range // slots whose keys no surviving replica has
 
 	opt     RecoverOptions
-	sources []*Stopped // the first is that of Node
+	sources []*Stopped // the first belongs to Node
 	old     *slots.Map
 	next    *slots.Map
-	running map[string]string       // nodes that have answered, by ID, and where: see findRunning
-	Step    func(what string) error // called before each step; an error ends the run there. nil: none
+	running map[string]string       // addresses of running nodes by ID; see findRunning
+	Step    func(what string) error // if set, called before each step; an error aborts Run
 }
 
-// RecoveredGroup is the newest copy of a group.
+// RecoveredGroup describes the most up-to-date surviving replica of a group.
 type RecoveredGroup struct {
 	Group       uint32
-	Slots       []slots.Range // that it is going to serve
+	Slots       []slots.Range // the slots that it will serve
 	Keys        int
-	Dir         string // where the copy is
+	Dir         string // the data directory that holds the replica
 	Index, Term uint64 // of its last entry
 	Written     time.Time
-	Voters      int // of the group, as far as the copy says
-	Here        int // of these, how many have their copies here
+	Voters      int // number of voters in the replica's last Raft configuration
+	Here        int // how many of those voters are among the survivors
 	Learner     bool
 
 	owned, sealed *fsm.SlotSet
@@ -75,7 +78,7 @@ type RecoveredGroup struct {
 	members       []raft.Server
 }
 
-// voters returns the IDs of the replicas that vote, as far as the copy says.
+// voters returns the IDs of the voters in the replica's last Raft configuration.
 func (g *RecoveredGroup) voters() (ids []string) {
 	for _, m := range g.members {
 		if m.Suffrage == raft.Voter {
@@ -85,13 +88,14 @@ func (g *RecoveredGroup) voters() (ids []string) {
 	return ids
 }
 
-// Whole reports whether the copies here have every acknowledged write: each majority has one of them.
+// Whole reports whether the survivors include a majority of the voters, and therefore have every
+// acknowledged write.
 func (g *RecoveredGroup) Whole() bool { return 2*g.Here > g.Voters }
 
-// ErrNoRecovery says that nothing is lost that would need a recovery.
+// ErrNoRecovery means that the survivors can be started without a recovery.
 var ErrNoRecovery = errors.New("these nodes form a majority of every shard: start them as they are, and nothing is lost")
 
-// OpenRecovery reads what survivors have. It changes nothing.
+// OpenRecovery reads the survivors' data and plans a recovery. It changes nothing.
 func OpenRecovery(ctx context.Context, o RecoverOptions) (r *Recovery, err error) {
 	r = &Recovery{opt: o}
 	defer func() {
@@ -115,7 +119,7 @@ func OpenRecovery(ctx context.Context, o RecoverOptions) (r *Recovery, err error
 			return r, fmt.Errorf("%s: %w", dir, err)
 		}
 		r.sources = append(r.sources, s)
-		if err := r.belongs(s); err != nil {
+		if err := r.checkSource(s); err != nil {
 			return r, fmt.Errorf("%s: %w", dir, err)
 		}
 	}
@@ -125,7 +129,7 @@ func OpenRecovery(ctx context.Context, o RecoverOptions) (r *Recovery, err error
 		return r, err
 	}
 	if f := r.sources[0].id.Founding; control == nil && f != nil && len(f.Founded) == 1 {
-		return r, ErrNoRecovery // it was recovered, and not started since
+		return r, ErrNoRecovery // The node was already recovered, and has not started since.
 	}
 	if control == nil {
 		return r, errors.New("none of these nodes has ever received the slot map, so they have no data of the cluster")
@@ -158,7 +162,7 @@ func OpenRecovery(ctx context.Context, o RecoverOptions) (r *Recovery, err error
 		return r, errors.New("none of these nodes has data of any shard")
 	}
 	r.findRunning(ctx, control)
-	if err := r.mayEnd(control); err != nil {
+	if err := r.checkMajorityLost(control); err != nil {
 		return r, err
 	}
 	for i := range r.Groups {
@@ -166,11 +170,11 @@ func OpenRecovery(ctx context.Context, o RecoverOptions) (r *Recovery, err error
 			return r, err
 		}
 	}
-	r.share()
-	return r, r.mayLose()
+	r.assignSlots()
+	return r, r.checkLostSlots()
 }
 
-// Close lets others have the data.
+// Close unlocks the data directories.
 func (r *Recovery) Close() (err error) {
 	for _, s := range r.sources {
 		err = errors.Join(err, s.Close())
@@ -179,8 +183,8 @@ func (r *Recovery) Close() (err error) {
 	return err
 }
 
-// belongs returns why the last of the sources can't be one of them.
-func (r *Recovery) belongs(s *Stopped) error {
+// checkSource returns an error if s, the source added last, cannot be used in this recovery.
+func (r *Recovery) checkSource(s *Stopped) error {
 	first := r.sources[0]
 	if _, err := os.Stat(filepath.Join(s.Dir, datadir.NextIdentity)); err == nil {
 		return fmt.Errorf("this node was about to discard its data and join another server. Its "+
@@ -200,7 +204,7 @@ func (r *Recovery) belongs(s *Stopped) error {
 	return nil
 }
 
-// groups returns the numbers of the data groups that the map or one of the nodes names.
+// groups returns the shards that the slot map or any survivor lists, in ascending order.
 func (r *Recovery) groups() []uint32 {
 	all := r.old.GroupIDs()
 	for _, s := range r.sources {
@@ -210,7 +214,7 @@ func (r *Recovery) groups() []uint32 {
 	return slices.DeleteFunc(slices.Compact(all), func(id uint32) bool { return id == datadir.ControlGroup })
 }
 
-// newest returns the newest copy of a group, nil if none of the nodes has anything of it.
+// newest returns the most up-to-date replica of a group, or nil if no survivor has data for it.
 func (r *Recovery) newest(group uint32) (best *RecoveredGroup, err error) {
 	have := map[string]bool{}
 	for _, s := range r.sources {
@@ -249,7 +253,8 @@ func (r *Recovery) newest(group uint32) (best *RecoveredGroup, err error) {
 	return best, nil
 }
 
-// endOf returns the last entry of a replica, zeros if it has nothing, and the members of its group by then.
+// endOf returns the term and index of a replica's last entry, and the Raft configuration at that
+// entry. It returns zeros for an empty replica.
 func endOf(a *store.Archive) (term, index uint64, members []raft.Server, err error) {
 	first, last, err := a.Behind()
 	if err != nil {
@@ -270,7 +275,7 @@ func endOf(a *store.Archive) (term, index uint64, members []raft.Server, err err
 	return term, index, members, nil
 }
 
-// readMap returns the slot map of a copy of the control group, with all that is in its log.
+// readMap rebuilds the slot map from a replica of the control group, applying its whole log.
 func readMap(g *RecoveredGroup) (m *slots.Map, err error) {
 	a, err := g.source.Archive(datadir.ControlGroup)
 	if err != nil {
@@ -292,7 +297,7 @@ func readMap(g *RecoveredGroup) (m *slots.Map, err error) {
 	for i := first; i <= last && err == nil && unknown == nil; i++ {
 		var l raft.Log
 		if l, err = a.Entry(i); err == nil && l.Type == raft.LogCommand {
-			c.Apply(&l) // a change that was refused then is refused now
+			c.Apply(&l) // Changes that were rejected originally are rejected again.
 		}
 	}
 	if err = errors.Join(err, unknown); err != nil {
@@ -301,13 +306,13 @@ func readMap(g *RecoveredGroup) (m *slots.Map, err error) {
 	if c.Map().Cluster != "" {
 		return c.Map(), nil
 	}
-	if f := g.source.id.Founding; f != nil { // it ended before the first entry was made
+	if f := g.source.id.Founding; f != nil { // The node stopped before the first map was logged.
 		return f.Map()
 	}
 	return nil, errors.New("read the slot map: the node has none")
 }
 
-// load reads a group's state to its end, and drops it again.
+// load replays a shard's snapshot and log to fill in g, and then frees the state.
 func (r *Recovery) load(ctx context.Context, g *RecoveredGroup) (err error) {
 	fmt.Fprintf(r.opt.Progress, "reading shard %d\n", g.Group)
 	defer func() {
@@ -356,8 +361,8 @@ func (r *Recovery) load(ctx context.Context, g *RecoveredGroup) (err error) {
 	return nil
 }
 
-// share decides which group serves which slot, and makes the new map.
-func (r *Recovery) share() {
+// assignSlots builds the new cluster's slot map, and records the lost slots.
+func (r *Recovery) assignSlots() {
 	next := r.old.Clone()
 	next.Cluster, next.Moves, next.Gone, next.Supersedes = datadir.NewID(), nil, nil, r.old.SupersededBy(r.Node.ID)
 	self := r.Node
@@ -387,9 +392,10 @@ func (r *Recovery) share() {
 	r.next = next
 }
 
-// ownerOf returns the group that is to serve a slot, 0 if none of the copies has its keys. What the groups' own logs say comes
-// first, the latest by the epoch of the map that it followed: slots may have moved since the map here was written. A group that
-// has given up a slot, without knowing who has it, still has all its keys.
+// ownerOf returns the shard that will serve a slot, or 0 if no surviving replica has its keys. The
+// shards' own logs take precedence over the slot map, which may predate a migration, and the
+// highest epoch wins. If no shard owns the slot, one that has sealed it for a migration still has
+// all its keys.
 func (r *Recovery) ownerOf(slot int) uint32 {
 	var owner, keeper *RecoveredGroup
 	for i := range r.Groups {
@@ -400,7 +406,8 @@ func (r *Recovery) ownerOf(slot int) uint32 {
 		if g.sealed != nil && g.sealed.Has(uint16(slot)) && (keeper == nil || g.epoch > keeper.epoch) {
 			keeper = g
 		}
-		if g.epoch == 0 && r.old.Slots[slot] == g.Group && keeper == nil { // of plain mode, or it has never served
+		// Epoch 0 means plain mode, or a shard that has never served.
+		if g.epoch == 0 && r.old.Slots[slot] == g.Group && keeper == nil {
 			keeper = g
 		}
 	}

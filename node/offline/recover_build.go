@@ -20,37 +20,42 @@ import (
 	"github.com/quorate/quorate/store/wal"
 )
 
-// The new cluster's data is built in a directory below the node's own, whose identity is written last. From then on it counts:
-// what was there before moves to another directory, the new data takes its place, and the identity comes last again. Each step
-// can be repeated, by the next recovery or by the next start of the server. Before that point nothing has changed. What was
-// there before is never deleted.
+// This file carries out a recovery so that it survives a crash at any point:
+//
+//  1. The new data is built in a staging directory inside the data directory. Its identity file is
+//     written last, which is the commit point. Until then, the old data is unchanged.
+//  2. The old data moves to a backup directory. It is never deleted.
+//  3. The new data moves into place, again with the identity file last.
+//
+// After the commit point, the next recovery or server start completes the remaining steps.
 
 const (
-	recoveredDir = "recovered"       // where the new data is built
-	BeforePrefix = "before-recovery" // what was there before, with the first digits of the new cluster's ID
+	recoveredDir = "recovered" // the staging directory
+	// BeforePrefix, followed by the start of the new cluster's ID, names the old data's directory.
+	BeforePrefix = "before-recovery"
 )
 
-// Run makes the new cluster, and returns where the data from before is kept.
+// Run creates the new cluster, and returns the directory that keeps the old data.
 func (r *Recovery) Run(ctx context.Context) (kept string, err error) {
 	dir := r.sources[0].Dir
-	aside := filepath.Join(dir, recoveredDir)
-	if err := descriptors.RemoveAll(aside); err != nil { // an interrupted recovery has left it
+	staging := filepath.Join(dir, recoveredDir)
+	if err := descriptors.RemoveAll(staging); err != nil { // left over from an interrupted recovery
 		return "", err
 	}
-	if err := os.Mkdir(aside, 0o700); err != nil {
+	if err := os.Mkdir(staging, 0o700); err != nil {
 		return "", err
 	}
-	next, err := r.build(ctx, aside)
+	next, err := r.build(ctx, staging)
 	if err == nil {
 		err = datadir.KeepOwner(dir)
 	}
 	if err == nil {
-		err = errors.Join(syncTree(aside), r.at("identity"))
+		err = errors.Join(syncTree(staging), r.at("identity"))
 	}
 	if err != nil {
-		return "", errors.Join(err, descriptors.RemoveAll(aside)) // the disk may be full
+		return "", errors.Join(err, descriptors.RemoveAll(staging)) // the disk may be full
 	}
-	next.Path = datadir.IdentityPath(aside)
+	next.Path = datadir.IdentityPath(staging)
 	if err := errors.Join(next.Save(), datadir.KeepOwner(dir)); err != nil {
 		return "", fmt.Errorf("write the node's next identity: %w", err)
 	}
@@ -64,7 +69,7 @@ func (r *Recovery) at(step string) error {
 	return r.Step(step)
 }
 
-// copyBytes is about how much of a log is copied in one write.
+// copyBytes is the approximate size of each write when a log is copied.
 const copyBytes = 1 << 20
 
 // build writes the replicas of the new cluster into a directory, and returns the identity that goes with them.
@@ -101,7 +106,7 @@ func (r *Recovery) build(ctx context.Context, dir string) (next *datadir.Identit
 	return next, nil
 }
 
-// copyReplica makes this node the only member of a copy of a group.
+// copyReplica copies a replica into dir, and makes this node the only member of its group.
 func (r *Recovery) copyReplica(g *RecoveredGroup, dir string, w *wal.WAL) (err error) {
 	to := datadir.GroupDir(dir, g.Group)
 	if err := cloneReplica(datadir.GroupDir(g.source.Dir, g.Group), to); err != nil {
@@ -115,12 +120,12 @@ func (r *Recovery) copyReplica(g *RecoveredGroup, dir string, w *wal.WAL) (err e
 	if err != nil {
 		return errors.Join(err, f.Close())
 	}
-	err = datadir.EmptyLog(f.Log) // of a log in a file of its own
+	err = datadir.EmptyLog(f.Log) // A BoltDB log was copied with the directory.
 	if err == nil && w != nil {
 		f.Log = w.Group(g.Group)
 	}
 	if err == nil {
-		err = copyBehind(a, f.Log)
+		err = copyLogTail(a, f.Log)
 	}
 	if err == nil {
 		err = errors.Join(f.NoteLoss(), f.MakeSole(r.Node.ID, r.Node.PeerAddr()))
@@ -128,11 +133,11 @@ func (r *Recovery) copyReplica(g *RecoveredGroup, dir string, w *wal.WAL) (err e
 	if err := errors.Join(err, a.Close(), f.Close()); err != nil {
 		return err
 	}
-	return store.SetRecovering(to, "") // there is nobody left who could bring it up to date
+	return store.SetRecovering(to, "") // No other replica is left to catch up from.
 }
 
-// copyBehind appends what a replica has behind its snapshot to an empty log.
-func copyBehind(a *store.Archive, to raft.LogStore) error {
+// copyLogTail appends the entries after a replica's snapshot to an empty log.
+func copyLogTail(a *store.Archive, to raft.LogStore) error {
 	first, last, err := a.Behind()
 	if err != nil {
 		return err
@@ -156,7 +161,8 @@ func copyBehind(a *store.Archive, to raft.LogStore) error {
 	return nil
 }
 
-// cloneReplica copies a replica's directory. Snapshots never change, so they are linked where that can be done.
+// cloneReplica copies a replica's directory. Snapshots are immutable, so it hard-links them if
+// possible.
 func cloneReplica(from, to string) error {
 	return filepath.WalkDir(from, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -198,7 +204,7 @@ func copyFile(from, to string) error {
 	return errors.Join(err, out.Close())
 }
 
-// syncTree makes the names in a directory and those below it durable.
+// syncTree syncs a directory and all directories below it.
 func syncTree(dir string) error {
 	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.IsDir() {
@@ -208,8 +214,8 @@ func syncTree(dir string) error {
 	})
 }
 
-// FinishRecovery goes on with a recovery that was broken off when the new data was complete, and returns where the data from
-// before is kept, "" if there is none to go on with.
+// FinishRecovery completes a recovery that was interrupted after its commit point. It returns the
+// directory that keeps the old data, or "" if there is no such recovery.
 func FinishRecovery(dir string) (kept string, err error) {
 	if _, err := os.Stat(datadir.IdentityPath(dir)); errors.Is(err, fs.ErrNotExist) {
 		dir = filepath.Join(dir, datadir.Name)
@@ -225,17 +231,18 @@ func FinishRecovery(dir string) (kept string, err error) {
 	return FinishLocked(dir, nil)
 }
 
-// FinishLocked puts the new data in the place of the old, if it is complete. It can be repeated: what is still in the
-// directory of the new data isn't in its place yet, and the old identity stays until all else is.
+// FinishLocked is like FinishRecovery, for a data directory that the caller has locked. at is as
+// for Recovery.Step. It is safe to repeat: whatever remains in the staging directory has yet to be
+// moved, and the old identity is replaced last.
 func FinishLocked(dir string, at func(string) error) (kept string, err error) {
 	if at == nil {
 		at = func(string) error { return nil }
 	}
-	aside := filepath.Join(dir, recoveredDir)
-	if _, err := os.Stat(datadir.IdentityPath(aside)); errors.Is(err, fs.ErrNotExist) {
+	staging := filepath.Join(dir, recoveredDir)
+	if _, err := os.Stat(datadir.IdentityPath(staging)); errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
-	next, err := datadir.ReadIdentity(aside)
+	next, err := datadir.ReadIdentity(staging)
 	if err != nil {
 		return "", err
 	}
@@ -259,8 +266,8 @@ func FinishLocked(dir string, at func(string) error) (kept string, err error) {
 		if name != filepath.Base(datadir.SharedLogDir(dir)) && name != datadir.AddressesFile && name != datadir.DisplacedFile && !strings.HasPrefix(name, datadir.GroupPrefix) {
 			continue
 		}
-		if _, err := os.Stat(filepath.Join(aside, name)); isNew[name] && errors.Is(err, fs.ErrNotExist) {
-			continue // it is the new one
+		if _, err := os.Stat(filepath.Join(staging, name)); isNew[name] && errors.Is(err, fs.ErrNotExist) {
+			continue // An earlier attempt has already moved this new data into place.
 		}
 		if err := errors.Join(at("keep"), os.Rename(filepath.Join(dir, name), filepath.Join(kept, name))); err != nil {
 			return "", fmt.Errorf("move the node's previous data aside: %w", err)
@@ -272,7 +279,7 @@ func FinishLocked(dir string, at func(string) error) (kept string, err error) {
 	for name := range isNew {
 		err := at("place")
 		if err == nil {
-			err = os.Rename(filepath.Join(aside, name), filepath.Join(dir, name))
+			err = os.Rename(filepath.Join(staging, name), filepath.Join(dir, name))
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", fmt.Errorf("move the new data into place: %w", err)
@@ -281,8 +288,8 @@ func FinishLocked(dir string, at func(string) error) (kept string, err error) {
 	if err := errors.Join(datadir.SyncDir(dir), at("switch"), datadir.KeepOwner(dir)); err != nil {
 		return "", err
 	}
-	if err := os.Rename(datadir.IdentityPath(aside), datadir.IdentityPath(dir)); err != nil {
+	if err := os.Rename(datadir.IdentityPath(staging), datadir.IdentityPath(dir)); err != nil {
 		return "", err
 	}
-	return kept, errors.Join(datadir.SyncDir(dir), descriptors.RemoveAll(aside))
+	return kept, errors.Join(datadir.SyncDir(dir), descriptors.RemoveAll(staging))
 }

@@ -15,17 +15,20 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// A cluster of its own, recovered from one node, displaces the nodes of the old one. So nobody is to make it while these serve: they would
-// stop, and what they have would be given up. The directory says where the others are, and each is asked who it is. That needs no password
-// and no certificate (peer.Who), and it says enough: a node that lost its disk has another ID.
+// A recovered cluster supersedes the old one: the old nodes stop serving, and data that only they
+// have is lost. This file therefore checks which of them are still running, by asking each known
+// address for its node ID (peer.Who). That needs no password or certificate. The ID is sufficient,
+// because a node that has lost its disk has a new one.
 //
-// Who can't be reached from here counts as gone. That is what an operator says by this command, and nobody could recover anything
-// if the missing nodes had to agree. To have operators override a refusal was turned down: whoever wants to give up nodes that run stops them.
+// An unreachable node counts as lost. The operator asserts that by running the recovery, which
+// would be impossible if the missing nodes had to agree. There is deliberately no override: to
+// abandon running nodes, the operator stops them.
 
-// askWithin is how long the other nodes have to say who they are.
-const askWithin = 3 * time.Second
+// probeTimeout is how long findRunning waits for answers.
+const probeTimeout = 3 * time.Second
 
-// findRunning asks the nodes of the cluster whether they run, also those whose data is here: it may be a copy.
+// findRunning probes all nodes of the old cluster. That includes the survivors, because their
+// directories may be copies.
 func (r *Recovery) findRunning(ctx context.Context, control *RecoveredGroup) {
 	places := map[string][]string{} // by ID
 	add := func(id, addr string) {
@@ -54,7 +57,7 @@ func (r *Recovery) findRunning(ctx context.Context, control *RecoveredGroup) {
 			}
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	r.running = map[string]string{}
 	var mu sync.Mutex // guards r.running
@@ -85,8 +88,9 @@ func (r *Recovery) Running() (addrs []string) {
 	return addrs
 }
 
-// mayEnd returns an error while the cluster has the majority by which it goes on, or would have it with the nodes whose data is here.
-func (r *Recovery) mayEnd(control *RecoveredGroup) error {
+// checkMajorityLost returns an error if the running nodes form a majority of the control group,
+// alone or with the survivors, or if the node to be recovered is itself running.
+func (r *Recovery) checkMajorityLost(control *RecoveredGroup) error {
 	run, here := 0, 0
 	for _, voter := range control.voters() {
 		id := slots.NodeOf(voter)
@@ -102,18 +106,18 @@ func (r *Recovery) mayEnd(control *RecoveredGroup) error {
 		return fmt.Errorf("%s: that is a majority of the cluster, which is still working. Recovering this node as "+
 			"a new cluster would stop that cluster and lose the data that only the other nodes "+
 			"have. Start the node as it is. To recover shards that have lost their majority while "+
-			`the others keep serving, run "quorate cluster recover --all --server %s"`, theyRun(at), at[0])
+			`the others keep serving, run "quorate cluster recover --all --server %s"`, describeRunning(at), at[0])
 	case r.running[r.Node.ID] != "":
 		return fmt.Errorf("%s is running, and this is a copy of its data: stop it first", r.Node.Addr())
 	case run > 0 && 2*(run+here) > control.Voters:
 		return fmt.Errorf("%s: together with this node, that is a majority of the cluster. Start this node as it "+
-			"is, and nothing is lost. To abandon the running nodes anyway, stop them first", theyRun(at))
+			"is, and nothing is lost. To abandon the running nodes anyway, stop them first", describeRunning(at))
 	}
 	return nil
 }
 
-// mayLose returns an error if a node that runs may have keys that none of the copies here has.
-func (r *Recovery) mayLose() error {
+// checkLostSlots returns an error if a running node may have keys that no surviving replica has.
+func (r *Recovery) checkLostSlots() error {
 	var have []string
 	for _, id := range r.old.GroupIDs() {
 		if !slices.ContainsFunc(r.old.RangesOf(id), func(owned slots.Range) bool {
@@ -132,10 +136,10 @@ func (r *Recovery) mayLose() error {
 	}
 	slices.Sort(have)
 	return fmt.Errorf("%s, and may have the keys of slots that have no replica here: stop the running "+
-		"nodes, and pass their data directories, or copies of them, with --add", theyRun(have))
+		"nodes, and pass their data directories, or copies of them, with --add", describeRunning(have))
 }
 
-func theyRun(addrs []string) string {
+func describeRunning(addrs []string) string {
 	if len(addrs) == 1 {
 		return addrs[0] + " runs"
 	}
