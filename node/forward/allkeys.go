@@ -14,25 +14,26 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Commands that look at all keys of a server with several groups. A client gets everything that is there, or an error.
+// This file implements DBSIZE, KEYS, RANDOMKEY and SCAN across shards. A client gets a complete
+// result or an error, never a result that omits a shard.
 
-// refused is what a group has replied instead of running a transaction.
+// refused wraps a shard's error reply as an error.
 type refused struct{ reply []byte }
 
 func (r *refused) Error() string { return string(r.reply) }
 
-// part is what a group has replied, and the slots that it served at that moment.
+// part holds one shard's replies, and the slots that it served when it produced them.
 type part struct {
 	replies [][]byte
 	served  fsm.SlotSet
 	epoch   uint64
 }
 
-// lookAt runs steps that read at one group.
-func (e *allGroups) lookAt(f *Group, ops ...fsm.Op) (p part, err error) {
+// queryShard runs read-only operations as one transaction at one shard.
+func (e *allGroups) queryShard(f *Group, ops ...fsm.Op) (p part, err error) {
 	reply, err := e.do(f, withServed(ops))
 	if errors.Is(err, errGone) {
-		err = errPartly
+		err = errSlotsMoving
 	}
 	if err != nil {
 		return p, err
@@ -58,12 +59,12 @@ func parsePart(reply []byte) (p part, err error) {
 	return p, err
 }
 
-// look runs operations that can be repeated at all shards. It returns errPartly unless each slot was
+// queryAll runs idempotent operations at all shards. It returns errSlotsMoving unless each slot was
 // served by exactly one of them.
-func (e *allGroups) look(ops ...fsm.Op) ([]part, error) {
+func (e *allGroups) queryAll(ops ...fsm.Op) ([]part, error) {
 	replies, err := e.each(e.groups(), withServed(ops))
 	if errors.Is(err, errGone) {
-		err = errPartly
+		err = errSlotsMoving
 	}
 	if err != nil {
 		return nil, err
@@ -77,12 +78,12 @@ func (e *allGroups) look(ops ...fsm.Op) ([]part, error) {
 		covered.Add(&parts[i].served)
 	}
 	if !covered.Exact() {
-		return nil, errPartly
+		return nil, errSlotsMoving
 	}
 	return parts, nil
 }
 
-// replyOf turns what a group has refused into the reply.
+// replyOf converts a *refused error back into its reply, and passes anything else through.
 func replyOf(reply []byte, err error) ([]byte, error) {
 	if r := (*refused)(nil); errors.As(err, &r) {
 		return r.reply, nil
@@ -90,7 +91,7 @@ func replyOf(reply []byte, err error) ([]byte, error) {
 	return reply, err
 }
 
-// number returns the number in the head of a reply.
+// number parses the integer in the first line of a RESP reply.
 func number(reply []byte) int {
 	n, _ := strconv.Atoi(string(reply[1:max(resp.HeadLen(reply)-2, 1)]))
 	return n
@@ -98,7 +99,7 @@ func number(reply []byte) int {
 
 // merged runs a command that has a Merge function.
 func (e *allGroups) merged(op *fsm.Op) ([]byte, error) {
-	parts, err := e.look(*op)
+	parts, err := e.queryAll(*op)
 	if err != nil {
 		return replyOf(nil, err)
 	}
@@ -124,9 +125,9 @@ func (e *allGroups) merge(op *fsm.Op, parts []part) []byte {
 
 var dbsizeCommand = fsm.CommandOf("DBSIZE")
 
-// randomKey implements RANDOMKEY: each key is as likely as the others, in whichever group it is.
+// randomKey implements RANDOMKEY. It weights each shard by its number of keys.
 func (e *allGroups) randomKey(op *fsm.Op) ([]byte, error) {
-	parts, err := e.look(*op, fsm.Op{Cmd: dbsizeCommand, Args: [][]byte{[]byte("DBSIZE")}, DB: op.DB, Slot: -1})
+	parts, err := e.queryAll(*op, fsm.Op{Cmd: dbsizeCommand, Args: [][]byte{[]byte("DBSIZE")}, DB: op.DB, Slot: -1})
 	if err != nil {
 		return replyOf(nil, err)
 	}
@@ -145,31 +146,35 @@ func (e *allGroups) randomKey(op *fsm.Op) ([]byte, error) {
 
 func isNull(reply []byte) bool { return reply[0] == '_' || len(reply) > 1 && reply[1] == '-' }
 
-// A cursor of SCAN is that of a group: the slot where the walk stands, and the place in it. The slots come one after the other, whoever has
-// them by then, so that none is missed. A place means something only in the group that has given it, and only until slots
-// move: so in front of it stand 7 bits of the epoch of that group's slots. If they are others now the walk begins anew with that slot, as it
-// does with a place from when the server had one group (these bits are 0 there). With 53 bits in all a cursor is exact in JavaScript.
+// A SCAN cursor has 53 bits, so that JavaScript can represent it exactly:
+//
+//	epoch tag (7 bits) | slot (14 bits) | offset within the slot (32 bits)
+//
+// The lower 46 bits are a shard's own cursor. Slots are scanned in order, at whichever shard owns
+// them by then, so none is missed. An offset is valid only in the shard that issued it, and only
+// until slots move. If the tag does not match the epoch of the shard's slots, the scan restarts the
+// slot. That includes cursors from when the server had one shard, whose tag is 0.
 const (
-	placeBits  = 32
-	cursorBits = placeBits + 14
+	offsetBits = 32
+	cursorBits = offsetBits + 14
 	epochs     = 1<<7 - 1
 )
 
-func mark(epoch uint64) uint64 { return epoch%epochs + 1 }
+func epochTag(epoch uint64) uint64 { return epoch%epochs + 1 }
 
-// stretches is how many runs of slots one call goes through at the most, as long as they have fewer keys than it may visit.
-const stretches = 64
+// maxScanRanges limits how many contiguous slot ranges one SCAN call visits.
+const maxScanRanges = 64
 
 // scan implements SCAN.
 func (e *allGroups) scan(op *fsm.Op) ([]byte, error) {
 	cursor, err := strconv.ParseUint(string(op.Args[1]), 10, 64)
-	if err != nil { // the group says what is wrong
+	if err != nil { // Let a shard produce the error reply.
 		return e.do(e.s.fw.first, *op)
 	}
-	at := walk{slot: int(cursor >> placeBits & (hashslot.Count - 1)), place: cursor & (1<<placeBits - 1), mark: cursor >> cursorBits}
+	at := scanPosition{slot: int(cursor >> offsetBits & (hashslot.Count - 1)), offset: cursor & (1<<offsetBits - 1), tag: cursor >> cursorBits}
 	var found scanned
-	for range stretches {
-		next, full, err := e.step(op, at, &found)
+	for range maxScanRanges {
+		next, full, err := e.scanRange(op, at, &found)
 		if err != nil {
 			return replyOf(nil, err)
 		}
@@ -215,45 +220,45 @@ func (e *allGroups) fitsJoined(size int) bool {
 	return size < headroom.Asking || e.u.Reply.Room == nil || e.u.Reply.Room(int64(size))
 }
 
-// walk is where a SCAN stands.
-type walk struct {
-	slot  int
-	place uint64 // 0: at the slot's beginning
-	mark  uint64 // of the epoch in which place is right
+// scanPosition is a decoded SCAN cursor.
+type scanPosition struct {
+	slot   int
+	offset uint64 // 0 is the start of the slot.
+	tag    uint64 // The epochTag for which offset is valid.
 }
 
-func (w walk) cursor() uint64 {
+func (w scanPosition) cursor() uint64 {
 	switch {
 	case w.slot == hashslot.Count:
 		return 0
-	case w.place == 0:
-		return uint64(w.slot) << placeBits
+	case w.offset == 0:
+		return uint64(w.slot) << offsetBits
 	}
-	return w.mark<<cursorBits | uint64(w.slot)<<placeBits | w.place
+	return w.tag<<cursorBits | uint64(w.slot)<<offsetBits | w.offset
 }
 
-// step asks the group that has the slot where the walk stands for keys of the slots from there on. full says that there were as many as the
-// command may visit.
-func (e *allGroups) step(op *fsm.Op, at walk, found *scanned) (next walk, full bool, err error) {
+// scanRange scans from at, up to the end of the contiguous slot range that the same shard owns.
+// full reports that the shard stopped at the command's COUNT limit.
+func (e *allGroups) scanRange(op *fsm.Op, at scanPosition, found *scanned) (next scanPosition, full bool, err error) {
 	f := e.s.fw.Of(e.s.fw.n.Map().Slots[at.slot])
 	if e.hold != nil {
 		f = e.hold.groupOf(at.slot) // The map may be older than the pause.
 	}
 	own := *op
 	own.Args, own.Sent = append([][]byte{}, op.Args...), nil
-	own.Args[1] = strconv.AppendUint(nil, uint64(at.slot)<<placeBits|at.place, 10)
-	p, err := e.lookAt(f, own)
+	own.Args[1] = strconv.AppendUint(nil, uint64(at.slot)<<offsetBits|at.offset, 10)
+	p, err := e.queryShard(f, own)
 	switch {
 	case err != nil:
 		return at, false, err
 	case p.replies[0][0] == '-':
 		return at, false, &refused{p.replies[0]}
 	case !p.served.Has(uint16(at.slot)):
-		return at, false, errPartly
-	case at.place != 0 && at.mark != mark(p.epoch):
-		return e.step(op, walk{slot: at.slot}, found)
+		return at, false, errSlotsMoving
+	case at.offset != 0 && at.tag != epochTag(p.epoch):
+		return e.scanRange(op, scanPosition{slot: at.slot}, found)
 	}
-	last := at.slot // that the group has without a gap
+	last := at.slot // The end of the contiguous range.
 	for last+1 < hashslot.Count && p.served.Has(uint16(last+1)) {
 		last++
 	}
@@ -262,11 +267,11 @@ func (e *allGroups) step(op *fsm.Op, at walk, found *scanned) (next walk, full b
 	if err != nil {
 		return at, false, store.ErrUncertain
 	}
-	next = walk{slot: int(cursor >> placeBits), place: cursor & (1<<placeBits - 1), mark: mark(p.epoch)}
+	next = scanPosition{slot: int(cursor >> offsetBits), offset: cursor & (1<<offsetBits - 1), tag: epochTag(p.epoch)}
 	full = cursor != 0
 	if cursor == 0 || next.slot > last {
-		next = walk{slot: last + 1}
+		next = scanPosition{slot: last + 1}
 	}
-	found.add(reply[1], last) // The turn of later slots comes later.
+	found.add(reply[1], last) // Keys beyond the range are returned when the scan reaches them.
 	return next, full, nil
 }

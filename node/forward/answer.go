@@ -9,30 +9,35 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// answer is what the node that was to run a unit says: an error, or the replies.
+// answer is the primary's response to a forwarded batch. Its encoding is:
 //
-//	u8 error, u8 flags and outcome, uvarint error replies, uvarint index, uvarint time-out, uvarint slot,
-//	uvarint steps that have run, uvarint bytes that were only measured, uvarint length and number of what follows
-//	(large.go), uvarint heard, uvarint length of notifications, these,
-//	with answerResults: uvarint length of the results, these; then the replies
+//	u8       error code (see answerErrors)
+//	u8       flags and outcome
+//	uvarint  errors, index, timeout, slot, ran, missing, rest, number, noticeMark
+//	uvarint  length of the notifications, followed by them
+//	uvarint  length of the results, followed by them (only with answerResults)
+//	         replies, up to the end
 type answer struct {
-	err     error // one of store's
+	err error // One of answerErrors.
+	// errors is the number of error replies.
 	errors  int
 	index   uint64
 	flushed bool
 
-	waits   bool // the last command does
+	waits   bool // The last command has blocked.
 	timeout int64
 	slot    int
 
-	ran, missing int // fsm.Unit's
+	ran, missing int // See fsm.Unit.Ran and Missing.
 
-	outcome fsm.Outcome // of a transaction that has borrowed keys
+	outcome fsm.Outcome // Set for a cross-shard transaction.
 
-	heard    uint64 // 1 more than the number of changes that the asking node is to hear of first; 0: it hears of none
-	reported []byte // fsm.Notification
+	// noticeMark is 1 plus the number of notices (changes.go) that the receiver must process before
+	// it passes on the replies, or 0 if it is not subscribed.
+	noticeMark    uint64
+	notifications []byte // An encoded fsm.Notification.
 
-	rest, number uint64 // bytes of replies that have to be fetched, and under which number
+	rest, number uint64 // Reply bytes still to be fetched, and their handle; see large.go.
 
 	results []byte // See fsm.Unit.AppendResults. Releases up to 0.7.0 neither send nor get any.
 	replies []byte
@@ -42,14 +47,14 @@ const (
 	answerFlushed = 1 << iota
 	answerWaits
 	answerResults
-	answerOutcome = 4 // the bits from here on
+	answerOutcome = 4 // The outcome is shifted left by this many bits.
 )
 
-// answerErrors are the errors that a node may give to another; the first is none.
+// answerErrors lists the errors that can be sent to another node. The index is the wire code.
 var answerErrors = []error{nil, store.ErrUncertain, store.ErrNotLeader, store.ErrNoQuorum, store.ErrOverloaded,
 	store.ErrNoSpace, store.ErrTooLarge, store.ErrLoading, store.ErrClosed, store.ErrWatched, store.ErrUnserved, store.ErrLent, store.ErrAbandoned}
 
-// codeOf returns the place of an error in answerErrors. What isn't there leaves the outcome open.
+// codeOf returns the wire code of err. An unlisted error becomes store.ErrUncertain.
 func codeOf(err error) byte {
 	for i, e := range answerErrors {
 		if err == e {
@@ -79,16 +84,16 @@ func (a answer) append(dst []byte) []byte {
 	}
 	dst = append(dst, codeOf(a.err), flags|byte(a.outcome)<<answerOutcome)
 	for _, n := range []uint64{uint64(a.errors), a.index, uint64(a.timeout), uint64(a.slot),
-		uint64(a.ran), uint64(a.missing), a.rest, a.number, a.heard, uint64(len(a.reported))} {
+		uint64(a.ran), uint64(a.missing), a.rest, a.number, a.noticeMark, uint64(len(a.notifications))} {
 		dst = binary.AppendUvarint(dst, n)
 	}
-	if dst = append(dst, a.reported...); a.results != nil {
+	if dst = append(dst, a.notifications...); a.results != nil {
 		dst = wire.AppendBytes(dst, a.results)
 	}
 	return append(dst, a.replies...)
 }
 
-// parseAnswer returns an answer, or the error in it.
+// parseAnswer decodes an answer. If the answer carries an error, it returns that error.
 func parseAnswer(b []byte) (a answer, err error) {
 	if len(b) < 2 {
 		return a, fmt.Errorf("%w: an answer of %d bytes", fsm.ErrForward, len(b))
@@ -109,11 +114,11 @@ func parseAnswer(b []byte) (a answer, err error) {
 	}
 	a.errors, a.index, a.timeout, a.slot = int(numbers[0]), numbers[1], int64(numbers[2]), int(numbers[3])
 	a.ran, a.missing, a.rest, a.number = int(numbers[4]), int(numbers[5]), numbers[6], numbers[7]
-	a.heard = numbers[8]
+	a.noticeMark = numbers[8]
 	if numbers[9] > uint64(len(b)) {
 		return a, fmt.Errorf("%w: truncated response", fsm.ErrForward)
 	}
-	a.reported, a.replies = b[:numbers[9]], b[numbers[9]:]
+	a.notifications, a.replies = b[:numbers[9]], b[numbers[9]:]
 	if hasResults {
 		r := wire.Reader{Rest: a.replies}
 		if a.results = r.Bytes(); r.Bad {

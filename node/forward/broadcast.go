@@ -11,22 +11,23 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Commands that are about all keys, or about what all groups have, on a server in plain mode with several groups. Each group does its
-// part, and the client gets one reply.
+// This file runs commands that concern every shard in plain mode: those for all keys, and those for
+// scripts and functions. Each shard runs its part, and the client gets one reply.
 //
-// What changes all keys runs while nothing else does (hold.go). What only looks at them doesn't hold anybody up: each group is read at a
-// moment of its own, and says which slots it served then. If one is missing, or was counted twice, they are all read again.
+// A command that changes all keys takes the lock on all keys (hold.go). A read takes no lock: each
+// shard answers at a different time, and reports the slots that it served then. If a slot is
+// missing or reported twice, the whole read is retried.
 
-// broadcastMode is how a command is run at all groups.
+// broadcastMode describes how a command runs on all shards.
 type broadcastMode struct {
 	run  func(e *allGroups, op *fsm.Op) (reply []byte, err error)
-	held bool // while the groups run nothing else
-	// repeat says that it is retried as long as no shard can have run it. Any other retry would also
-	// affect the writes that were acknowledged between the attempts.
+	held bool // The command needs the lock on all keys.
+	// repeat allows a retry as long as no shard can have run the command. Any other retry would
+	// also affect the writes that were acknowledged between the attempts.
 	repeat bool
 }
 
-// broadcastModes has the commands that aren't for one group.
+// broadcastModes lists the commands that run on all shards.
 var broadcastModes = func() map[*fsm.Command]broadcastMode {
 	byName := map[string]broadcastMode{
 		"DBSIZE":    {run: (*allGroups).merged},
@@ -40,7 +41,7 @@ var broadcastModes = func() map[*fsm.Command]broadcastMode {
 		"SWAPDB":   {run: (*allGroups).swap, held: true},
 		"#SWITCH":  {run: (*allGroups).atAll, held: true},
 
-		// All groups get the changes of libraries in the same order.
+		// The lock makes all shards apply library changes in the same order.
 		"FUNCTION DELETE":  {run: (*allGroups).firstThenOthers, held: true, repeat: true},
 		"FUNCTION FLUSH":   {run: (*allGroups).firstThenOthers, held: true, repeat: true},
 		"FUNCTION LOAD":    {run: (*allGroups).firstThenOthers, held: true, repeat: true},
@@ -60,7 +61,7 @@ var broadcastModes = func() map[*fsm.Command]broadcastMode {
 	return all
 }()
 
-// isBroadcast reports whether a step isn't for one group, or for those of its keys.
+// isBroadcast reports whether op is, or contains, a command for all shards.
 func isBroadcast(op *fsm.Op) bool {
 	if op.Cmd != nil {
 		return op.Slot < 0 && broadcastModes[op.Cmd].run != nil
@@ -73,11 +74,11 @@ func isBroadcast(op *fsm.Op) bool {
 	return op.Bundles() && op.LocksAllKeys()
 }
 
-// allGroups runs one step at all groups.
+// allGroups is the context of one operation that needs several or all shards.
 type allGroups struct {
 	s    *Shards
-	u    *fsm.Unit // of which it is the first step
-	hold *hold     // nil: the groups go on with others' commands
+	u    *fsm.Unit // The batch that contains the operation.
+	hold *hold     // The lock on all keys, or nil if it is not held.
 
 	measure     int  // The fsm.Unit.Measure of its reads.
 	wrongRegion bool // A shard has refused its part with that status.
@@ -89,7 +90,8 @@ type allGroups struct {
 // fsm.Unit.Missing. The session waits for that much memory, and then repeats the read.
 var errMeasured = errors.New("the reply was only measured")
 
-// broadcast runs the only step of a unit, which isn't for one group. What fails is that step alone, so that the error is its reply.
+// broadcast runs a batch that consists of one operation for all shards. A failure becomes the
+// operation's error reply.
 func (s *Shards) broadcast(u *fsm.Unit) {
 	how := broadcastModes[u.Ops[0].Cmd]
 	if u.Ops[0].Tx != nil {
@@ -103,7 +105,7 @@ func (s *Shards) broadcast(u *fsm.Unit) {
 			e.answer(nil, err)
 			return
 		}
-		defer h.letGo()
+		defer h.release()
 		e.hold, e.measure = h, 0
 	}
 	if op := &u.Ops[0]; s.locksAllKeys() && (op.Tx != nil || op.Cmd.Reach == fsm.ChangesAll) {
@@ -129,7 +131,7 @@ func (e *allGroups) answer(reply []byte, err error) {
 	u := e.u
 	u.Missing = 0
 	switch {
-	case errors.Is(err, errPartly) && !errors.Is(err, store.ErrUncertain):
+	case errors.Is(err, errSlotsMoving) && !errors.Is(err, store.ErrUncertain):
 		u.Fail(u.Ops, e.s.fw.opt.Refusal(store.ErrNoQuorum))
 		u.Ops[0].Result.Status = fsm.Skipped
 	case err != nil:
@@ -144,7 +146,7 @@ func (e *allGroups) answer(reply []byte, err error) {
 
 func newReply(proto int) *resp.Writer { return &resp.Writer{Proto: proto} }
 
-// bulk returns the text of a reply that is one.
+// bulk returns the contents of a bulk string reply.
 func bulk(reply []byte) []byte {
 	if head := resp.HeadLen(reply); head > 0 && len(reply) >= head+2 {
 		return reply[head : len(reply)-2]
@@ -152,7 +154,7 @@ func bulk(reply []byte) []byte {
 	return nil
 }
 
-// items returns the members of a reply that is an array.
+// items returns the encoded elements of an array reply.
 func items(reply []byte) (all [][]byte) {
 	for rest := reply[resp.HeadLen(reply):]; len(rest) > 0; {
 		n := resp.Len(rest)
@@ -194,7 +196,7 @@ func (e *allGroups) take(part *fsm.Unit, err error) ([]byte, error) {
 	case len(part.Reply.Buf) == 0:
 		return nil, store.ErrUncertain
 	case status == fsm.Skipped:
-		return nil, errPartly
+		return nil, errSlotsMoving
 	case status == fsm.NeedsAnswers:
 		return errorReply(errQueryInBroadcast), nil
 	case status == fsm.WrongRegion:
@@ -209,7 +211,8 @@ func (e *allGroups) do(f *Group, op fsm.Op) ([]byte, error) {
 	return e.take(part, e.runAt(f, part))
 }
 
-// groups returns those that serve slots, the first one in front.
+// groups returns the locked shards if e holds the lock on all keys, and otherwise the current ones.
+// The first shard comes first.
 func (e *allGroups) groups() []*Group {
 	if e.hold != nil {
 		return e.hold.groups
@@ -231,7 +234,7 @@ func (e *allGroups) each(groups []*Group, op fsm.Op) (replies [][]byte, err erro
 	return replies, errors.Join(errs...)
 }
 
-// atAll runs a command that has the same reply at all groups.
+// atAll runs a command on all shards, which are expected to give the same reply.
 func (e *allGroups) atAll(op *fsm.Op) ([]byte, error) {
 	replies, err := e.each(e.groups(), *op)
 	ran := func(reply []byte) bool { return reply != nil && reply[0] != '-' }
@@ -250,7 +253,7 @@ func (e *allGroups) atAll(op *fsm.Op) ([]byte, error) {
 // flushScripts implements SCRIPT FLUSH. The command can be repeated, so it needs no pause to be sure
 // that it has reached every shard.
 func (e *allGroups) flushScripts(op *fsm.Op) ([]byte, error) {
-	parts, err := e.look(*op)
+	parts, err := e.queryAll(*op)
 	if r := (*refused)(nil); errors.As(err, &r) {
 		return e.atAll(op) // The shard has refused a transaction. This gets the command's own error.
 	}
@@ -260,7 +263,7 @@ func (e *allGroups) flushScripts(op *fsm.Op) ([]byte, error) {
 	return parts[0].replies[0], nil
 }
 
-// firstThenOthers runs a command that either fails at all groups or at none: the first one says which.
+// firstThenOthers runs a command on the first shard and, if it succeeds there, on the others.
 func (e *allGroups) firstThenOthers(op *fsm.Op) ([]byte, error) {
 	groups := e.groups()
 	reply, err := e.do(groups[0], *op)
@@ -274,7 +277,8 @@ func (e *allGroups) firstThenOthers(op *fsm.Op) ([]byte, error) {
 	return reply, nil
 }
 
-// scriptExists implements SCRIPT EXISTS: a script that one group knows is brought to the others when they need it.
+// scriptExists implements SCRIPT EXISTS. A script exists if any shard has it, because the others
+// get it on demand.
 func (e *allGroups) scriptExists(op *fsm.Op) ([]byte, error) {
 	replies, err := e.each(e.groups(), *op)
 	if err != nil {
@@ -306,7 +310,7 @@ func (e *allGroups) refusesSwap() (bool, error) {
 	return slices.ContainsFunc(counts, func(n []byte) bool { return string(n) != ":0\r\n" }), err
 }
 
-// swap implements SWAPDB. What it does at all groups has a record in the slot map, as it can't be repeated.
+// swap implements SWAPDB. The swap is recorded in the slot map, because it is not idempotent.
 func (e *allGroups) swap(op *fsm.Op) ([]byte, error) {
 	w := newReply(e.u.Reply.Proto)
 	a, b, problem := fsm.SwapArgs(op.Args, e.s.fw.opt.Databases)

@@ -14,7 +14,7 @@ func (e *allGroups) transaction(op *fsm.Op) ([]byte, error) {
 	// Unlike a derived writer, this one checks for memory before it grows.
 	w := &resp.Writer{Proto: e.u.Reply.Proto, Meter: e.u.Reply.Meter, Room: e.u.Reply.Room}
 	if op.Watch != nil {
-		holds, err := e.watchHolds(op.Watch)
+		holds, err := e.watchIntact(op.Watch)
 		if err != nil {
 			return nil, err
 		}
@@ -33,7 +33,7 @@ func (e *allGroups) transaction(op *fsm.Op) ([]byte, error) {
 		case fsm.ReplyDropped(refusal) || w.Overflows(mark):
 			// The remaining commands must run all the same.
 			w.Buf, w.Full, w.Discard = nil, true, true
-		case refusal != nil && i == 0: // the whole transaction is refused, as it would be at one group
+		case refusal != nil && i == 0: // Refuse it all, as a single shard would.
 			return refusal, nil
 		case refusal != nil:
 			for range n {
@@ -64,7 +64,7 @@ func (e *allGroups) nextPart(w *resp.Writer, commands []fsm.Op) (n int, refusal 
 		w.Raw(reply)
 		return 1, nil, err
 	}
-	f, n := e.run(commands)
+	f, n := e.sameShardPrefix(commands)
 	whole := fsm.Op{Tx: commands[:n:n]}
 	Locate(&whole)
 	reply, err = e.complete(f, whole)
@@ -78,8 +78,9 @@ func (e *allGroups) nextPart(w *resp.Writer, commands []fsm.Op) (n int, refusal 
 // errQueryInBroadcast is for a client in another region, which would have to repeat the whole transaction.
 const errQueryInBroadcast = "ERR Scripts cannot call PUBSUB or COMMAND in a transaction with a command about all keys"
 
-// run returns the group of the first step, and how many steps from there on it can run; nil and one if the keys of that lie in several.
-func (e *allGroups) run(steps []fsm.Op) (f *Group, n int) {
+// sameShardPrefix returns the number of leading commands that one shard can run, and that shard. If
+// the first command is itself cross-shard, it returns nil and 1.
+func (e *allGroups) sameShardPrefix(steps []fsm.Op) (f *Group, n int) {
 	for ; n < len(steps); n++ {
 		one := &steps[n]
 		if one.Raw != nil || broadcastModes[one.Cmd].run != nil && one.Slot < 0 {
@@ -105,7 +106,7 @@ func (e *allGroups) run(steps []fsm.Op) (f *Group, n int) {
 	return f, n
 }
 
-// uncertainAfter returns what an error says of a transaction of which so many commands have run.
+// uncertainAfter returns the error of a transaction that failed with err after ran commands.
 func uncertainAfter(ran int, err error) error {
 	if ran > 0 {
 		return store.ErrUncertain
@@ -113,8 +114,8 @@ func uncertainAfter(ran int, err error) error {
 	return err
 }
 
-// watchHolds reports whether no watched key has changed.
-func (e *allGroups) watchHolds(w *fsm.Watch) (bool, error) {
+// watchIntact reports whether no watched key has changed.
+func (e *allGroups) watchIntact(w *fsm.Watch) (bool, error) {
 	for _, id := range e.s.watchedIn(w) {
 		reply, err := e.do(e.s.fw.Of(id), fsm.Op{Tx: []fsm.Op{fsm.ServedSlots()}, Slot: -1, Watch: e.s.watches.part(w, id)})
 		if err != nil {

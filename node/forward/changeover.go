@@ -10,60 +10,68 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Clients that listen to a Sentinel close their connections when it names another master, and repeat at that one what they have no
-// answer to. Were the former master's node to go on forwarding their writes without a pause, one would always be under way when they
-// close, and run twice. So where somebody listens, the node that has led until now keeps writes for as long as the news takes, and
-// doesn't begin those whose client has gone. Others wait for that moment, too: which client listens isn't known.
+// This file delays writes after a change of primary, so that Sentinel clients do not execute them
+// twice.
+//
+// When a Sentinel announces a new master, its clients close their connections and resend unanswered
+// commands there. If the former primary kept forwarding their writes, one would always be in flight
+// at that point, and would run twice. It therefore holds writes until the announcement has spread,
+// and drops those whose client has disconnected. All of its clients are delayed, because it cannot
+// tell which of them use a Sentinel.
 
-// announcedAfter is when all clients that listen know of a new leader: a Sentinel looks ten times a second.
-const announcedAfter = 500 * time.Millisecond
+// announceDelay is the time allowed for Sentinel clients to learn of a new primary. A Sentinel
+// checks ten times per second.
+const announceDelay = 500 * time.Millisecond
 
-// changeover is what a node remembers of having led the first group. Safe for concurrent use.
+// changeover tracks when this node stopped being the first shard's primary. It is safe for
+// concurrent use.
 type changeover struct {
-	listened atomic.Bool
-	led      atomic.Bool  // when it was looked at last
-	lost     atomic.Int64 // since when it doesn't lead any more, Unix ns
+	enabled atomic.Bool
+	led     atomic.Bool  // The node was the primary at the last check.
+	lost    atomic.Int64 // When a write first noticed the loss of that role, in Unix ns.
 }
 
-// Listen says whether clients of this node may hear from a Sentinel who leads.
-func (fw *Forwarder) Listen(on bool) { fw.changeover.listened.Store(on) }
+// Listen sets whether this node's clients may be following a Sentinel's announcements. If so, their
+// writes are briefly delayed after the node stops being the primary.
+func (fw *Forwarder) Listen(on bool) { fw.changeover.enabled.Store(on) }
 
-// leads notes that this node leads the first group.
-func (c *changeover) leads() {
-	if !c.led.Load() { // each write asks
+// markPrimary records that this node is the first shard's primary.
+func (c *changeover) markPrimary() {
+	if !c.led.Load() { // Avoid a contended store on every batch.
 		c.led.Store(true)
 	}
 }
 
-// left returns for how long writes have to wait, as this node has led a moment ago.
-func (c *changeover) left() time.Duration {
+// remaining returns how much longer writes must wait. The first call after markPrimary starts the
+// delay.
+func (c *changeover) remaining() time.Duration {
 	if c.led.CompareAndSwap(true, false) {
 		c.lost.Store(time.Now().UnixNano())
 	}
 	lost := c.lost.Load()
-	if lost == 0 || !c.listened.Load() {
+	if lost == 0 || !c.enabled.Load() {
 		return 0
 	}
-	return announcedAfter - time.Duration(time.Now().UnixNano()-lost)
+	return announceDelay - time.Duration(time.Now().UnixNano()-lost)
 }
 
-// announce has a client's write wait until all know of the new leader. It reports whether the write had to wait, and returns
-// ErrAbandoned if its client has gone.
-func (fw *Forwarder) announce(u *fsm.Unit) (waited bool, err error) {
-	if u.Abandoned == nil { // of no session here
+// awaitAnnouncement delays a client's write until the new primary has been announced, and reports
+// whether it waited. It returns store.ErrAbandoned if the client has disconnected meanwhile.
+func (fw *Forwarder) awaitAnnouncement(u *fsm.Unit) (waited bool, err error) {
+	if u.Abandoned == nil { // The batch is not from a local session.
 		return false, nil
 	}
 	for {
 		if fw.first.Here() != nil {
-			fw.changeover.leads()
+			fw.changeover.markPrimary()
 			return waited, nil
 		}
-		left := fw.changeover.left()
+		left := fw.changeover.remaining()
 		if left <= 0 {
 			break
 		}
 		waited = true
-		if !retry.SleepOrStop(context.Background(), fw.n.Stopping(), min(left, announcedAfter/10)) {
+		if !retry.SleepOrStop(context.Background(), fw.n.Stopping(), min(left, announceDelay/10)) {
 			return true, store.ErrClosed
 		}
 	}

@@ -12,36 +12,41 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// In plain mode on several nodes the leader notifies the others of the keys that change, as far as these have clients
-// that cache what they have read (CLIENT TRACKING). A node's own replica would notice it, too, but later than the reply
-// to whoever made the change, and without his number, by which clients aren't notified of their own changes.
+// This file is the primary's side of CLIENT TRACKING in plain mode: it streams changed keys to the
+// nodes that have tracking clients. The receiving side is in invalidations.go. A node cannot use
+// its own replica for this, which may apply a write after the writer has its reply, and lacks the
+// writer's client ID, which NOLOOP needs.
 //
-// Changes are numbered. An answer to another node says how many there were (answer.heard), so that this node passes it on
-// only when it has notified its clients of all of them. The other end is in invalidations.go.
+// The stream consists of sequentially numbered notices. The response to a forwarded batch includes
+// the count so far (answer.noticeMark), and the receiver delivers those notices before the replies.
 
-// The services of this file.
+// Peer services for invalidations, described as request -> response.
 const (
-	SvcSubscribe byte = 130 // number that the asking node has drawn (8 bytes) -> nothing; again each renewHearing
-	SvcChanged   byte = 131 // to that node: its number, number of the first change (8 bytes each), changes -> nothing
+	// SvcSubscribe starts or renews a subscription: its random number (8 bytes) -> nothing. The
+	// subscriber repeats it at intervals of renewEvery.
+	SvcSubscribe byte = 130
+	// SvcChanged goes to the subscriber: subscription number, sequence number of the first notice
+	// (8 bytes each), notices -> nothing, or one byte to request SvcDelivered.
+	SvcChanged byte = 131
 )
 
-// Kinds of notices: each begins with one of these.
+// The first byte of a notice is its kind.
 const (
-	noticeKey      byte = iota // uvarint client, bytes key
-	noticeApplied              // an entry has come to its end
-	noticeReplaced             // any number of keys may have changed
-	noticeFound                // a blocked command has its reply: 8 bytes, its number
+	noticeKey      byte = iota // A key has changed: uvarint client ID, length-prefixed key.
+	noticeApplied              // A log entry has been applied completely.
+	noticeReplaced             // Any key may have changed.
+	noticeFound                // A blocked command has been served: its number (8 bytes).
 )
 
 const (
-	maxUnsent         = 4 << 20 // bytes of changes that wait to be sent; beyond that all keys count as changed
-	maxOnTheWay       = 16 << 20
-	largestKey        = 1 << 20 // a longer one isn't sent: all keys count as changed
-	renewEvery        = time.Second
-	subscriptionLasts = 5 * time.Second
+	maxUnsent        = 4 << 20 // Bytes. A longer queue collapses into one noticeReplaced.
+	maxInFlightBytes = 16 << 20
+	largestKey       = 1 << 20 // A longer key is reported as noticeReplaced.
+	renewEvery       = time.Second
+	subscriptionTTL  = 5 * time.Second
 )
 
-// subscriber is a node that is notified of changes, for its clients.
+// subscriber is the primary's state for one subscribed node.
 type subscriber struct {
 	of     *Group
 	node   string
@@ -49,33 +54,33 @@ type subscriber struct {
 
 	mu       sync.Mutex
 	unsent   []byte
-	first    uint64    // number of the first in unsent
-	next     uint64    // and of the one that comes after the last
-	onTheWay int       // bytes sent and not confirmed
-	acked    uint64    // so many notices have reached the node's clients
+	first    uint64    // Sequence number of the first notice in unsent.
+	next     uint64    // Sequence number of the next notice.
+	inFlight int       // Bytes sent but not yet acknowledged.
+	acked    uint64    // Number of notices that have reached the node's clients.
 	progress sync.Cond // signalled when acked or gone changes; its lock is mu
-	asked    time.Time
+	renewed  time.Time
 	gone     bool
 	wake     chan struct{} // capacity 1
 }
 
-// subscribers are the nodes that are notified of changes here. Safe for concurrent use.
+// subscribers is the set of nodes subscribed to a shard here. It is safe for concurrent use.
 type subscribers struct {
-	leads atomic.Bool // whether this node's clients are notified by its own replica
+	leads atomic.Bool // The local replica is the source of invalidations; see Group.Lead.
 
-	mu     sync.Mutex // held to change the list
+	mu     sync.Mutex // Serializes updates of byNode, which is copied on write.
 	byNode atomic.Pointer[map[string]*subscriber]
 }
 
-// changes notifies this node's clients and those of others of what its replica changes: it is the group's fsm.Tracker in
-// plain mode, also while the node is alone, as others may come.
+// changes is a shard's fsm.Tracker in plain mode. On the primary, it reports changed keys to local
+// clients and to subscribers. A single node uses it too, because others may join.
 type changes struct {
 	*subscribers
 	own fsm.Tracker
 	f   *Group
 }
 
-// Tracker returns what the machine of a group notifies of changed keys.
+// Tracker returns the tracker to which the shard's state machine must report changed keys.
 func (f *Group) Tracker() fsm.Tracker {
 	if f.fw.opt.Tracker == nil || f.fw.opt.Cluster {
 		return f.fw.opt.Tracker
@@ -112,7 +117,7 @@ func (c changes) Applied() {
 // Replaced implements fsm.Tracker.
 func (c changes) Replaced() {
 	if !c.leads.Load() {
-		return // the leader announces it
+		return // The primary reports it.
 	}
 	c.f.replaced()
 	for _, h := range c.all() {
@@ -121,8 +126,8 @@ func (c changes) Replaced() {
 	}
 }
 
-// replaced notifies this node's clients that any key of the group may have changed. A FLUSHALL has each group say so, and a tracker that
-// knows of groups makes one message of that.
+// replaced notifies local clients that any key of the shard may have changed. Every shard reports a
+// FLUSHALL, so a tracker can implement ReplacedIn to merge the reports into one message.
 func (f *Group) replaced() {
 	t := f.fw.opt.Tracker
 	if byGroup, ok := t.(interface{ ReplacedIn(group uint32) }); ok {
@@ -146,7 +151,7 @@ func (s *subscribers) all() map[string]*subscriber {
 	return nil
 }
 
-// of returns the subscriber that a node is under this number, else nil.
+// of returns a node's subscriber if it has that subscription number, and otherwise nil.
 func (s *subscribers) of(node string, number uint64) *subscriber {
 	if h := s.all()[node]; h != nil && h.number == number && number != 0 {
 		return h
@@ -154,7 +159,7 @@ func (s *subscribers) of(node string, number uint64) *subscriber {
 	return nil
 }
 
-// set puts a node's subscriber in the place of the one before; nil: none any more.
+// set ends a node's subscriber and replaces it with h, which may be nil.
 func (s *subscribers) set(node string, h *subscriber) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -176,12 +181,13 @@ func (s *subscribers) set(node string, h *subscriber) {
 	s.byNode.Store(&list)
 }
 
-// Lead has this node's clients, and other nodes, notified of changes by its own replica from now on: it is about to serve.
+// Lead makes the local replica the source of invalidations for local clients and other nodes. It is
+// called just before the replica starts serving as the primary.
 func (f *Group) Lead() {
 	f.subscribers.leads.Store(true)
 }
 
-// Follow ends that: whoever leads next notifies them.
+// Follow reverses Lead. It drops all subscribers and releases the shard's lock on all keys.
 func (f *Group) Follow() {
 	f.subscribers.leads.Store(false)
 	f.endHold("")
@@ -190,39 +196,39 @@ func (f *Group) Follow() {
 	}
 }
 
-// FollowAll is Follow for all groups.
+// FollowAll calls Follow for all shards.
 func (fw *Forwarder) FollowAll() {
 	for f := range fw.all() {
 		f.Follow()
 	}
 }
 
-// serveSubscribe has a node notified of changes from now on, or still.
+// serveSubscribe implements SvcSubscribe.
 func (f *Group) serveSubscribe(_ context.Context, from string, req []byte) ([]byte, error) {
 	if len(req) != 8 {
 		return nil, fsm.ErrForward
 	}
-	if !f.subscribers.leads.Load() { // it need not serve yet: see Lead
+	if !f.subscribers.leads.Load() { // The replica need not be serving yet; see Lead.
 		return nil, store.ErrNotLeader
 	}
 	number := binary.BigEndian.Uint64(req)
 	if h := f.subscribers.of(from, number); h != nil {
 		h.mu.Lock()
-		h.asked = time.Now()
+		h.renewed = time.Now()
 		h.mu.Unlock()
 		return nil, nil
 	}
-	h := &subscriber{of: f, node: from, number: number, asked: time.Now(), wake: make(chan struct{}, 1)}
+	h := &subscriber{of: f, node: from, number: number, renewed: time.Now(), wake: make(chan struct{}, 1)}
 	h.progress.L = &h.mu
 	f.subscribers.set(from, h)
-	// Owned by Node. It stops when the other node doesn't renew its wish or begins anew, or n.Stopping() closes; Close waits.
+	// Owned by Node. It stops when the subscription expires or ends, or on shutdown; Close waits.
 	if !f.fw.n.Spawn(h.send) {
 		f.subscribers.set(from, nil)
 	}
 	return nil, nil
 }
 
-// add appends a notice. It is called under the group's lock.
+// add queues a notice, whose payload rest appends. The caller holds the shard's lock.
 func (h *subscriber) add(kind byte, rest func([]byte) []byte) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -238,7 +244,7 @@ func (h *subscriber) add(kind byte, rest func([]byte) []byte) {
 	h.next++
 }
 
-// endEntry ends what an entry has changed, if it has changed something.
+// endEntry marks the end of a log entry and wakes the sender, if any notices are queued.
 func (h *subscriber) endEntry() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -257,15 +263,15 @@ func (h *subscriber) count() uint64 {
 	return h.next
 }
 
-// upTo is what an answer says of count: see answer.heard.
-func (h *subscriber) upTo() uint64 {
+// noticeMark returns the value for answer.noticeMark. h may be nil.
+func (h *subscriber) noticeMark() uint64 {
 	if h == nil {
 		return 0
 	}
 	return h.count() + 1
 }
 
-// found notes that a command of the node's client that has waited has its reply.
+// found queues the notice that a blocked command from the node has been served.
 func (h *subscriber) found(number uint64) {
 	h.add(noticeFound, func(b []byte) []byte { return binary.BigEndian.AppendUint64(b, number) })
 }
@@ -285,10 +291,10 @@ func (h *subscriber) end() {
 	h.poke()
 }
 
-// send sends the notices.
+// send streams the queued notices to the node until the subscription ends.
 func (h *subscriber) send() {
 	defer h.leave()
-	tick := time.NewTicker(subscriptionLasts / 2)
+	tick := time.NewTicker(subscriptionTTL / 2)
 	defer tick.Stop()
 	for {
 		select {
@@ -299,11 +305,11 @@ func (h *subscriber) send() {
 		}
 		to := h.of.fw.n.Map().Nodes[h.node]
 		h.mu.Lock()
-		if h.gone || to == nil || time.Since(h.asked) > subscriptionLasts {
+		if h.gone || to == nil || time.Since(h.renewed) > subscriptionTTL {
 			h.mu.Unlock()
 			return
 		}
-		if len(h.unsent) == 0 || h.onTheWay > maxOnTheWay {
+		if len(h.unsent) == 0 || h.inFlight > maxInFlightBytes {
 			h.mu.Unlock()
 			continue
 		}
@@ -311,20 +317,20 @@ func (h *subscriber) send() {
 		req = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(req, h.number), h.first)
 		req = append(req, h.unsent...)
 		h.unsent, h.first = h.unsent[:0], h.next
-		h.onTheWay += len(req)
+		h.inFlight += len(req)
 		upTo := h.next
 		h.mu.Unlock()
-		h.of.send(to, SvcChanged, req, subscriptionLasts, func(redirected []byte, err error) {
+		h.of.send(to, SvcChanged, req, subscriptionTTL, func(redirected []byte, err error) {
 			if err != nil || len(redirected) == 0 {
 				h.acknowledge(len(req), upTo, err)
 				return
 			}
-			h.of.send(to, SvcDelivered, nil, subscriptionLasts, func(_ []byte, err error) { h.acknowledge(len(req), upTo, err) })
+			h.of.send(to, SvcDelivered, nil, subscriptionTTL, func(_ []byte, err error) { h.acknowledge(len(req), upTo, err) })
 		})
 	}
 }
 
-// leave forgets the node, unless it has begun anew.
+// leave ends h and unregisters it, unless a newer subscription has replaced it.
 func (h *subscriber) leave() {
 	h.end()
 	s := &h.of.subscribers

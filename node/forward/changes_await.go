@@ -61,13 +61,14 @@ func (h *subscriber) awaitAcknowledged() {
 	}
 }
 
-// acknowledge records the outcome of sending so many bytes, with the notices before upTo.
+// acknowledge records the outcome of a request of the given size, which carried the notices before
+// upTo.
 func (h *subscriber) acknowledge(bytes int, upTo uint64, err error) {
 	defer h.poke()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	defer h.progress.Broadcast()
-	h.onTheWay -= bytes
+	h.inFlight -= bytes
 	switch {
 	case err == nil:
 		h.acked = max(h.acked, upTo)
@@ -89,7 +90,7 @@ func (f *Group) serveDelivered(context.Context, string, []byte) ([]byte, error) 
 // resubscribeWait is how long FollowPrimary waits for the new primary's answer.
 const resubscribeWait = 250 * time.Millisecond
 
-// FollowPrimary subscribes to the changes of a group's new primary, if clients of this node track
+// FollowPrimary subscribes to the changes of a shard's new primary, if clients of this node track
 // keys. The primary answers no write before this returns.
 func (f *Group) FollowPrimary(node string) {
 	to := f.fw.n.Map().Nodes[node]

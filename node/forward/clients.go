@@ -12,19 +12,21 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// In plain mode on several nodes their servers ask each other about their clients: see transport/other_nodes.go.
+// In plain mode, commands such as CLIENT LIST cover the clients of all nodes. This file carries the
+// requests for that (see transport/other_nodes.go), and maps client IDs to nodes.
 
-// silence is for how long a node isn't asked that has let a question time out. Who publishes would otherwise wait for it
-// with each message until it counts as failed.
-const silence = 2 * time.Second
+// unresponsiveBackoff is how long a node is skipped after a request to it has timed out. Otherwise
+// every published message would wait for that node until it is marked as failed.
+const unresponsiveBackoff = 2 * time.Second
 
-// silent is when nodes have let a question time out.
-type silent struct {
+// unresponsiveNodes records the time of each node's last timeout.
+type unresponsiveNodes struct {
 	mu    sync.Mutex
 	since map[string]time.Time
 }
 
-// Servers are those of plain mode's other nodes for this one's (transport.Others). While the node is alone there are none.
+// Servers gives access to the servers of the other nodes in plain mode. It implements
+// transport.Others.
 type Servers struct{ fw *Forwarder }
 
 // Servers returns the servers of the other nodes.
@@ -32,11 +34,11 @@ func (fw *Forwarder) Servers() *Servers { return &Servers{fw} }
 
 // Nodes implements transport.Others.
 func (s *Servers) Nodes() (ids []string) {
-	silent := &s.fw.silent
+	silent := &s.fw.unresponsive
 	silent.mu.Lock()
 	defer silent.mu.Unlock()
 	for id, to := range s.fw.n.Map().Nodes {
-		if id != s.fw.n.ID() && !to.Failed && !to.Sentinel() && time.Since(silent.since[id]) > silence {
+		if id != s.fw.n.ID() && !to.Failed && !to.Sentinel() && time.Since(silent.since[id]) > unresponsiveBackoff {
 			ids = append(ids, id)
 		}
 	}
@@ -52,7 +54,7 @@ func (s *Servers) Ask(node string, request []byte, limit time.Duration, done fun
 	}
 	s.fw.n.Mux().Go(node, to.PeerAddr(), SvcServer, request, limit, func(b []byte, err error) {
 		if errors.Is(err, peer.ErrTimeout) {
-			silent := &s.fw.silent
+			silent := &s.fw.unresponsive
 			silent.mu.Lock()
 			if silent.since == nil {
 				silent.since = map[string]time.Time{}
@@ -64,8 +66,8 @@ func (s *Servers) Ask(node string, request []byte, limit time.Duration, done fun
 	})
 }
 
-// Slow implements transport.Others. It omits silent nodes, because the clients of all shards wait for
-// the answer.
+// Slow implements transport.Others. It omits unresponsive nodes, because the clients of all shards
+// wait for the answer.
 func (s *Servers) Slow() string {
 	for f := range s.fw.all() {
 		if f.slow.Load() <= 0 {
@@ -85,12 +87,14 @@ func (fw *Forwarder) serveServer(_ context.Context, _ string, req []byte) ([]byt
 	return fw.opt.OnServer(req)
 }
 
-// clientBits is how many clients a node numbers before it might use a number of another node.
+// clientBits is the width of the per-node counter in a client ID. An overflow may run into the IDs
+// of another node.
 const clientBits = 32
 
-// FirstClient returns the number before that of this node's first client. On several nodes in plain mode clients find each
-// other by their numbers, so that the upper bits are drawn from the node's ID: 20, as some languages have integers
-// of 53 bits only. In one of 100,000 clusters of five nodes two draw the same.
+// FirstClient returns the ID that precedes this node's first client ID. In plain mode, clients
+// refer to each other by ID across nodes, so the upper bits come from the node ID. Only 20 bits are
+// used, because some languages have 53-bit integers. Two nodes collide in about one of 100,000
+// five-node clusters.
 func (fw *Forwarder) FirstClient() int64 {
 	if fw.Group() == nil {
 		return 0

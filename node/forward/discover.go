@@ -49,7 +49,7 @@ func (e *allGroups) dryRun(step fsm.Op, budget int64) (discovery, error) {
 	return discovery{keys, source.seen, run.Swapped}, err
 }
 
-// scriptsOf returns the steps that load the cached scripts and the functions which a step calls.
+// scriptsOf returns the operations that load the cached scripts and functions which step calls.
 func (e *allGroups) scriptsOf(step *fsm.Op) (loads []fsm.Op) {
 	digests, functions := step.Scripts()
 	for _, digest := range distinct(digests) {

@@ -15,7 +15,7 @@ func TestDryRunAnswersAreBounded(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer h.letGo()
+		defer h.release()
 		source := &copies{e: &allGroups{s: primary.fw.shards, u: unit("DBSIZE"), hold: h}, left: 4096, asked: map[string][]fsm.Answer{}}
 		for i := 0; i < 100 && err == nil; i++ {
 			_, err = source.Ask(&fsm.Question{Args: [][]byte{[]byte("KEYS"), fmt.Append(nil, i)}})

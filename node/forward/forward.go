@@ -25,66 +25,79 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// Node is what forwarding needs of this process's part of the cluster.
+// Node is the part of the local node that forwarding uses.
 type Node interface {
 	ID() string
 	Map() *slots.Map
 	Mux() *peer.Mux
-	// Replica returns this node's replica of a group, nil while it isn't open or if there is none.
+	// Replica returns this node's replica of a shard, or nil if none is open.
 	Replica(group uint32) *store.Group
-	// Leader returns the other node that leads a group, nil if none is known.
+	// Leader returns a shard's primary, or nil if that is this node or unknown.
 	Leader(group uint32) *slots.Node
-	// Several reports whether there are other nodes, or were.
+	// Several reports whether this node has, or has had, peers.
 	Several() bool
-	// Cut reports whether a replica is without its primary: then the session knows what to do.
+	// Cut reports whether this node is a replica that has lost its primary. Reads are then not
+	// retried, because the session decides how to answer them.
 	Cut() bool
-	// ReadHere answers a unit of reads from this node's replica once that has all that was acknowledged before.
+	// ReadHere answers a read-only batch from the local replica, once that has applied all
+	// previously acknowledged writes. It reports whether it has answered.
 	ReadHere(group uint32, u *fsm.Unit) bool
-	// Spawn runs f in a goroutine that the node's end waits for. Once the node is closed it returns false.
+	// Spawn runs f in a goroutine that shutdown waits for. It returns false if the node is closed.
 	Spawn(f func()) bool
-	// Stopping is closed when the node's end begins.
+	// Stopping returns a channel that is closed when shutdown begins.
 	Stopping() <-chan struct{}
 }
 
-// Options are what a Forwarder needs besides its node.
+// Options configures a Forwarder.
 type Options struct {
-	Cluster   bool // cluster mode: nothing is forwarded
+	Cluster   bool // In cluster mode, sessions use only CrossGroups.
 	Databases int
 	Logger    hclog.Logger
-	Tracker   fsm.Tracker                    // this node's clients that cache keys; may be nil
-	OnServer  func([]byte) ([]byte, error)   // answers what another node's server asks about clients; may be nil
-	OnUnit    func(u *fsm.Unit, from string) // is called with each unit that has run here for another node, and that node's address; may be nil
-	Refusal   func(error) string             // returns the reply to a command for which its group has returned an error
-	Pipeline  func(*fsm.Pipeline) error      // runs several such scripts of one client; may be nil
-	Across    Across                         // runs what has keys in several groups
-	Machine   fsm.Options                    // of the node's groups, for dry runs of scripts
-	Strict    func() bool                    // reports whether pipelines keep their order between keys, too; may be nil
-	Delivery  Delivery                       // may be nil
-	Swap      func(a, b int) error           // exchanges two databases at all groups, which this node holds
+	// Tracker sends invalidations to this node's CLIENT TRACKING clients. It may be nil.
+	Tracker fsm.Tracker
+	// OnServer answers another node's request about this node's clients. It may be nil.
+	OnServer func([]byte) ([]byte, error)
+	// OnUnit is called after a forwarded batch has run here, with the sender's address. It may be
+	// nil.
+	OnUnit func(u *fsm.Unit, from string)
+	// Refusal converts a shard's error into the error reply for the client.
+	Refusal func(error) string
+	// Pipeline runs consecutive cross-shard scripts of one client together. It may be nil.
+	Pipeline func(*fsm.Pipeline) error
+	// Across runs cross-shard operations.
+	Across Across
+	// Machine holds the options of the node's state machines, for dry runs and SCRIPT KILL.
+	Machine fsm.Options
+	// Strict reports whether pipelines must also keep their order across keys. It may be nil.
+	Strict func() bool
+	// Delivery lets replies wait for messages to other nodes' clients. It may be nil.
+	Delivery Delivery
+	// Swap exchanges two databases in all shards. The caller holds the lock on all keys.
+	Swap func(a, b int) error
 }
 
-// Forwarder has several nodes look like one server: it has what this node knows of the commands that it forwards, and what
-// it holds for the sessions of others. Safe for concurrent use.
+// A Forwarder makes several nodes appear as one server. It tracks the commands that this node
+// forwards, and the state that it keeps for other nodes' sessions. It is safe for concurrent use.
 type Forwarder struct {
 	n      Node
 	opt    Options
-	first  *Group // also while the node is alone: see Group
+	first  *Group // Exists in every mode.
 	shards *Shards
 
 	standalone atomic.Pointer[Standalone]
 
 	mu     sync.Mutex
-	others atomic.Pointer[map[uint32]*Group] // by ID, as far as they were needed
+	others atomic.Pointer[map[uint32]*Group] // By ID; created on demand, copied on write.
 
 	changeover changeover
 
-	next       atomic.Uint64 // number of the last watch or wait
-	places     chan struct{} // one for each unit under way to another node
-	renewals   chan struct{} // likewise; see maxRenewals
-	reads      chan struct{} // likewise; see extraReads
-	replies    replyBudgets
-	silent     silent // nodes that haven't answered for their clients
-	subscribed bool   // a goroutine keeps this node subscribed to changes; guarded by mu
+	next         atomic.Uint64 // The last number assigned to a watch or wait.
+	inFlight     chan struct{} // Semaphore for forwarded batches; see maxForwarded.
+	renewals     chan struct{} // Semaphore; see maxRenewals.
+	reads        chan struct{} // Semaphore; see extraReads.
+	replies      replyBudgets
+	unresponsive unresponsiveNodes
+	subscribed   bool // keepSubscribed is running. Guarded by mu.
 
 	retryLimiter atomic.Pointer[context.Context] // see LimitRetries; nil if there is no limit
 
@@ -93,7 +106,7 @@ type Forwarder struct {
 
 // New returns the forwarder of a node.
 func New(n Node, o Options) *Forwarder {
-	fw := &Forwarder{n: n, opt: o, places: make(chan struct{}, knob.ForwardedBatches.Of(maxForwarded)), replies: replyBudgets{limit: replyLimit}}
+	fw := &Forwarder{n: n, opt: o, inFlight: make(chan struct{}, knob.ForwardedBatches.Of(maxForwarded)), replies: replyBudgets{limit: replyLimit}}
 	fw.renewals, fw.reads = make(chan struct{}, maxRenewals), make(chan struct{}, extraReads)
 	fw.next.Store(rand.Uint64() >> 2) // Primaries may still hold the numbers of an earlier process.
 	fw.first = newGroup(fw, First)
@@ -101,27 +114,28 @@ func New(n Node, o Options) *Forwarder {
 	return fw
 }
 
-// First is the number of the group that a server in plain mode has from its beginning.
+// First is the ID of the shard that a server in plain mode starts with.
 const First = slots.FirstGroup
 
-// Group is one group as the sessions of this node use it (transport.Group), wherever it is led.
+// A Group gives this node's sessions access to one shard, whichever node is its primary. It
+// implements transport.Group.
 type Group struct {
 	fw *Forwarder
 	id uint32
 
 	mu      sync.Mutex
-	watches map[*fsm.Watch]watchThere // those that another node holds
-	waits   map[uint64]*waitThere     // blocked commands at other nodes
-	guarded bool                      // a goroutine looks after them
-	slow    atomic.Int32              // units of this node's clients that have been running for longer than slowAfter
+	watches map[*fsm.Watch]remoteWatch // Local sessions' watches at other nodes.
+	waits   map[uint64]*remoteWait     // Local sessions' blocked commands at other nodes.
+	guarded bool                       // guardWaits is running.
+	slow    atomic.Int32               // Counts forwarded batches older than slowAfter.
 
-	subscribers   subscribers        // nodes that get this one's changed keys
-	invalidations invalidationStream // and what it gets from the leader
-	serving       serving            // and of those that others have forwarded to it
-	watched       watched            // keys of sessions here
+	subscribers   subscribers        // Nodes to which this primary sends invalidations.
+	invalidations invalidationStream // Invalidations received from the primary.
+	serving       serving            // State kept for other nodes' sessions.
+	watched       watched            // Keys that local sessions watch.
 
-	offered sync.Once
-	offers  map[byte]service // see services
+	handlersOnce sync.Once
+	handlers     map[byte]service // see services
 }
 
 func newGroup(fw *Forwarder, id uint32) *Group {
@@ -130,7 +144,7 @@ func newGroup(fw *Forwarder, id uint32) *Group {
 	return f
 }
 
-// Of returns a group by its number.
+// Of returns the Group for a shard ID, creating it if necessary.
 func (fw *Forwarder) Of(id uint32) *Group {
 	if id == First {
 		return fw.first
@@ -155,7 +169,7 @@ func (fw *Forwarder) Of(id uint32) *Group {
 	return f
 }
 
-// groups returns those that serve slots now, the first one in front, which may serve none.
+// groups returns the first shard, even if it owns no slots, followed by all others that own slots.
 func (fw *Forwarder) groups() []*Group {
 	m := fw.n.Map()
 	if !m.Sharded() {
@@ -170,7 +184,7 @@ func (fw *Forwarder) groups() []*Group {
 	return all
 }
 
-// all returns the groups that were needed so far.
+// all iterates over the Groups created so far.
 func (fw *Forwarder) all() iter.Seq[*Group] {
 	return func(yield func(*Group) bool) {
 		if !yield(fw.first) {
@@ -186,38 +200,41 @@ func (fw *Forwarder) all() iter.Seq[*Group] {
 	}
 }
 
-// OutlivesLeader implements transport.Group: what waits for the group is asked for again at its next leader.
+// OutlivesLeader implements transport.Group. A blocked command is sent again to the next primary.
 func (f *Group) OutlivesLeader() bool { return true }
 
-// replica returns this node's replica of the group, nil while it isn't open or if there is none.
+// replica returns this node's replica of the shard, or nil if none is open.
 func (f *Group) replica() *store.Group { return f.fw.n.Replica(f.id) }
 
-// watchThere is a session's watch that another node holds.
-type watchThere struct {
+// remoteWatch identifies a local session's watch that is registered at another node.
+type remoteWatch struct {
 	node      string
 	number    uint64
 	confirmed bool // That node has acknowledged at least one key.
 }
 
-// retryLimit is how long a command may wait for a leader: several elections.
+// retryLimit is how long a command may wait for a primary. It allows for several elections.
 const retryLimit = retry.BudgetTime
 
 // retryAfter is the pause between two attempts.
 const retryAfter = 3 * time.Millisecond
 
-// slowAfter is how long a forwarded unit runs before others ask whether a script keeps the leader busy.
+// slowAfter is how long a forwarded batch may run before other sessions check whether a script is
+// keeping the primary busy (see Servers.Slow).
 const slowAfter = 100 * time.Millisecond
 
-// longestRun is how long a forwarded unit may take: the connection to its node is watched all the time.
-const longestRun = 24 * time.Hour
+// forwardTimeout is the deadline of a forwarded batch. It can be long because the peer connection
+// has its own failure detection.
+const forwardTimeout = 24 * time.Hour
 
-// unwatched is a context that ends in longestRun and needs no timer for it, which a small command would feel.
-type unwatched struct{ context.Context }
+// deadlineOnly is a context that reports a deadline of forwardTimeout without starting a timer,
+// which would be a noticeable cost for a small command.
+type deadlineOnly struct{ context.Context }
 
 // Deadline implements context.Context.
-func (unwatched) Deadline() (time.Time, bool) { return time.Now().Add(longestRun), true }
+func (deadlineOnly) Deadline() (time.Time, bool) { return time.Now().Add(forwardTimeout), true }
 
-// Group returns the first group for the sessions of plain mode on several nodes; nil in other modes.
+// Group returns the first shard in plain mode with several nodes, and otherwise nil.
 func (fw *Forwarder) Group() *Group {
 	if fw.n.Several() && !fw.opt.Cluster {
 		return fw.first
@@ -225,13 +242,14 @@ func (fw *Forwarder) Group() *Group {
 	return nil
 }
 
-// Here returns this node's replica of the first group if it leads, in any mode.
+// Here returns the local replica of the first shard if it is the primary, and otherwise nil. It
+// works in every mode.
 func (fw *Forwarder) Here() *store.Group { return fw.first.Here() }
 
-// Leader returns the other node that leads the first group, nil if none is known.
+// Leader returns the first shard's primary, or nil if that is this node or unknown.
 func (fw *Forwarder) Leader() *slots.Node { return fw.first.Leader() }
 
-// Here returns this node's replica if it leads.
+// Here returns the local replica if it is serving as the primary, and otherwise nil.
 func (f *Group) Here() *store.Group {
 	if g := f.replica(); g != nil && g.Serving() != 0 {
 		return g
@@ -239,7 +257,7 @@ func (f *Group) Here() *store.Group {
 	return nil
 }
 
-// Leader returns the other node that leads the group, nil if none is known.
+// Leader returns the shard's primary, or nil if that is this node or unknown.
 func (f *Group) Leader() *slots.Node { return f.fw.n.Leader(f.id) }
 
 // attempt runs a request at the shard's primary, and retries it while there is none. repeat allows a
@@ -297,10 +315,10 @@ func (fw *Forwarder) stopping() bool {
 	}
 }
 
-// errGone says that the group has ended, after another one has got its slots. Nothing was executed.
+// errGone means that the shard was removed after its slots had migrated. Nothing was executed.
 var errGone = fmt.Errorf("the group has ended: %w", store.ErrNotLeader)
 
-// gone reports whether the group has ended.
+// gone reports whether the shard has been removed from the slot map.
 func (f *Group) gone() bool { return f.id != First && f.fw.n.Map().Groups[f.id] == nil }
 
 // Do implements transport.Group.
@@ -317,7 +335,7 @@ func (f *Group) Do(u *fsm.Unit) error {
 	return f.attempt(dispatch.Loop{Budget: u.Budget, Abandoned: u.Abandoned}, !u.Writes(), func(g *store.Group) error {
 		begin()
 		if f.id == First {
-			f.fw.changeover.leads()
+			f.fw.changeover.markPrimary()
 		}
 		f.breakWatches(u)
 		return g.Do(u)
@@ -327,8 +345,8 @@ func (f *Group) Do(u *fsm.Unit) error {
 			return nil
 		}
 		if u.Writes() {
-			if waited, err := f.fw.announce(u); waited {
-				return cmp.Or(err, store.ErrNotLeader) // another one may lead by now
+			if waited, err := f.fw.awaitAnnouncement(u); waited {
+				return cmp.Or(err, store.ErrNotLeader) // Retry: the primary may have changed.
 			}
 		}
 		return f.forward(to, u)
@@ -361,21 +379,22 @@ func (f *Group) Acked(index uint64) int {
 	return int(binary.BigEndian.Uint64(b))
 }
 
-// ServedElsewhere reports whether another node runs the commands of this one's clients, in plain mode on several nodes:
-// then it doesn't matter to them what this node has.
+// ServedElsewhere reports whether another node is the first shard's primary in plain mode. Clients
+// then do not depend on the state of this node's replica.
 func (fw *Forwarder) ServedElsewhere() bool {
 	f := fw.Group()
 	return f != nil && f.Here() == nil && f.Leader() != nil
 }
 
-// CatchUp has this node's replicas catch up in plain mode on several nodes, for commands that look into it. It waits for
-// limit at the most, so that they answer without a leader, too.
+// CatchUp waits for this node's replicas to catch up, for commands that inspect them directly. It
+// gives up after limit, so that those commands also work without a primary. It does nothing except
+// in plain mode with several nodes.
 func (fw *Forwarder) CatchUp(limit time.Duration) {
 	if fw.Group() == nil {
 		return
 	}
 	done := make(chan struct{})
-	if !fw.n.Spawn(func() { defer close(done); _ = fw.shards.CatchUp() }) { // what it couldn't reach stays as it is
+	if !fw.n.Spawn(func() { defer close(done); _ = fw.shards.CatchUp() }) { // Best effort.
 		return
 	}
 	select {
@@ -384,15 +403,15 @@ func (fw *Forwarder) CatchUp(limit time.Duration) {
 	}
 }
 
-// Await waits until this node's replica has all that was acknowledged before, also while the node is alone.
+// Await calls Group.CatchUp for the first shard. It also works on a single node.
 func (fw *Forwarder) Await() error { return fw.first.CatchUp() }
 
-// CatchUp waits until this node's replica has all that was acknowledged before.
+// CatchUp waits until the local replica has applied all writes acknowledged before the call.
 func (f *Group) CatchUp() error {
 	return f.attempt(dispatch.Loop{}, true, func(g *store.Group) error { return g.Confirm() }, func(to *slots.Node) error {
 		g := f.replica()
 		if self := f.fw.n.Map().Nodes[f.fw.n.ID()]; g == nil && self != nil && self.Witness {
-			return nil // it has nothing that could be old
+			return nil // A witness has no data that could be stale.
 		}
 		if g == nil {
 			return store.ErrNotLeader
@@ -401,24 +420,24 @@ func (f *Group) CatchUp() error {
 		defer cancel()
 		b, err := f.call(ctx, to, SvcReadIndex, nil)
 		if err != nil || len(b) != 8 {
-			return store.ErrNotLeader // it was only a question
+			return store.ErrNotLeader // The request has no effect, so a retry is safe.
 		}
 		return g.AwaitApplied(binary.BigEndian.Uint64(b), retryLimit)
 	})
 }
 
-// forward has another node run a unit.
+// forward runs a batch at another node and copies the results into u. It makes one attempt.
 func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 	if u.Tracked() {
-		if err := f.subscribe(to, subscriptionLasts/2); err != nil {
+		if err := f.subscribe(to, subscriptionTTL/2); err != nil {
 			return err
 		}
 	}
-	var w *waitThere
+	var w *remoteWait
 	number := uint64(0)
 	subscription := f.invalidations.numberFor(to.ID)
 	if u.Waiter != nil {
-		number, w = f.expect(to.ID, subscription, u)
+		number, w = f.registerWait(to.ID, subscription, u)
 	}
 	svc, req := SvcUnit, []byte(nil)
 	if u.Held != 0 {
@@ -428,7 +447,7 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 	req = fsm.AppendForward(req, u, func(w *fsm.Watch) (uint64, bool) { return f.held(to.ID, w) })
 	leave := f.enter(u)
 	defer leave()
-	b, err := f.callWatched(to, svc, req, u.Abandoned)
+	b, err := f.callMonitored(to, svc, req, u.Abandoned)
 	var a answer
 	if err == nil {
 		a, err = parseAnswer(b)
@@ -446,15 +465,15 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 		}
 	}
 	if err != nil || !a.waits {
-		f.forget(number)
+		f.unregisterWait(number)
 	}
 	if err != nil {
 		if number != 0 && errors.Is(err, store.ErrUncertain) {
-			f.endWait(to, number, fsm.Left) // it may have begun to wait
+			f.endWait(to, number, fsm.Left) // The command may have blocked there.
 		}
 		return err
 	}
-	f.passOnUpTo(subscription, a.heard, a.reported, u)
+	f.deliverUpTo(subscription, a.noticeMark, a.notifications, u)
 	if a.ran < 0 || a.ran > len(u.Ops) || !u.TakeResults(a.results, a.replies) || !u.TakeReplies(a.replies) {
 		return store.ErrUncertain
 	}
@@ -466,16 +485,17 @@ func (f *Group) forward(to *slots.Node, u *fsm.Unit) error {
 		*u.Flushed = true
 	}
 	if a.waits {
-		f.begin(number, w, u.Waiter, a, func(e fsm.End) {
+		f.beginWait(number, w, u.Waiter, a, func(e fsm.End) {
 			f.fw.n.Spawn(func() { f.endWait(to, number, e) })
 		})
 	}
 	return nil
 }
 
-// callWatched has another node run a unit. Where that takes long, others ask why, and the unit isn't begun there any more once its client
-// has gone: the node that is called hears that nobody waits.
-func (f *Group) callWatched(to *slots.Node, svc byte, req []byte, abandoned func() bool) ([]byte, error) {
+// callMonitored sends a batch to another node. After slowAfter, it counts the call in f.slow and
+// starts polling abandoned. If the client has disconnected, it cancels the call, so that the other
+// node does not start the batch.
+func (f *Group) callMonitored(to *slots.Node, svc byte, req []byte, abandoned func() bool) ([]byte, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	var watch func()
@@ -492,14 +512,15 @@ func (f *Group) callWatched(to *slots.Node, svc byte, req []byte, abandoned func
 			watch()
 		}
 	})
-	b, err := f.call(unwatched{ctx}, to, svc, req)
+	b, err := f.call(deadlineOnly{ctx}, to, svc, req)
 	if !long.Stop() {
 		f.slow.Add(-1)
 	}
 	return b, err
 }
 
-// forwardError returns what an error of a call says of the unit that it was to run.
+// forwardError converts the error of a peer call into the batch's outcome. Unless the request is
+// known not to have been delivered, the outcome is uncertain.
 func forwardError(err error) error {
 	if errors.Is(err, peer.ErrTooLarge) {
 		return store.ErrTooLarge

@@ -22,20 +22,22 @@ import (
 // then checks that each slot is served by exactly one of them.
 
 const (
-	// SvcHold closes the group for others: number of the hold (8 bytes) -> what fsm.ParseServed reads; nothing if commands take long.
+	// SvcHold takes the shard's lock on all keys: hold number (8 bytes) -> the served slots (see
+	// fsm.ParseServed), or nothing if the attempt timed out.
 	SvcHold byte = iota + 135
-	// SvcHeldUnit runs a unit of a hold: its number (8 bytes), what SvcUnit gets -> answer.
+	// SvcHeldUnit runs a batch under the lock: hold number (8 bytes), SvcUnit request -> answer.
 	SvcHeldUnit
-	// SvcLetGo ends a hold: its number (8 bytes) -> one byte if the first shard should leave a gap. The
-	// number wantGap asks for that gap.
+	// SvcLetGo releases the lock: hold number (8 bytes) -> one byte if the lock has rejected a
+	// cross-shard transaction. The holder then sends the number wantGap to the first shard, which
+	// delays the next lock so that the transaction does not starve.
 	SvcLetGo
 )
 
 const (
-	holdLasts  = 20 * time.Second
-	holdTurn   = 2 * time.Second        // others may hold the group before, and slots change their group
-	holdAgain  = 200 * time.Millisecond // between two attempts
-	holdWithin = time.Minute            // and in all, as a script may run for long: who has asked hears of that before
+	holdLifetime       = 20 * time.Second
+	holdAttemptTimeout = 2 * time.Second // Allows for earlier holders and migrating slots.
+	holdRetryInterval  = 200 * time.Millisecond
+	holdTimeout        = time.Minute // For all attempts; a script may run for long.
 )
 
 // serveHold implements SvcHold.
@@ -45,22 +47,22 @@ func (f *Group) serveHold(ctx context.Context, from string, req []byte) ([]byte,
 		return nil, errors.Join(err, fsm.ErrForward)
 	}
 	number := binary.BigEndian.Uint64(req)
-	ctx, cancel := context.WithTimeout(ctx, holdTurn)
+	ctx, cancel := context.WithTimeout(ctx, holdAttemptTimeout)
 	defer cancel()
-	err = g.LockAllKeys(ctx, store.AllKeysLock{Holder: number, Node: from, Lifetime: holdLasts})
+	err = g.LockAllKeys(ctx, store.AllKeysLock{Holder: number, Node: from, Lifetime: holdLifetime})
 	if errors.Is(err, context.DeadlineExceeded) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	if ctx.Err() != nil { // nobody waits for it any more
-		f.letGo(number)
+	if ctx.Err() != nil { // The caller has given up.
+		f.releaseHold(number)
 		return nil, ctx.Err()
 	}
 	w := fsm.Unit{Ops: []fsm.Op{fsm.ServedSlots()}, Reply: newReply(3), Held: number}
 	if err := g.Do(&w); err != nil {
-		f.letGo(number)
+		f.releaseHold(number)
 		return nil, err
 	}
 	return bulk(w.Reply.Buf), nil
@@ -69,8 +71,8 @@ func (f *Group) serveHold(ctx context.Context, from string, req []byte) ([]byte,
 // wantGap is not the number of any hold, because those are odd.
 const wantGap = 2
 
-// letGo ends a hold, if it is the one that there is, and returns the reply of SvcLetGo.
-func (f *Group) letGo(number uint64) []byte {
+// releaseHold releases the lock if it has that number, and returns the response of SvcLetGo.
+func (f *Group) releaseHold(number uint64) []byte {
 	switch g := f.replica(); {
 	case g == nil:
 	case number == wantGap:
@@ -83,7 +85,7 @@ func (f *Group) letGo(number uint64) []byte {
 	return nil
 }
 
-// endHold ends the hold that a node has asked for; "": any.
+// endHold releases the lock if node holds it. An empty node matches any holder.
 func (f *Group) endHold(node string) {
 	if g := f.replica(); g != nil {
 		g.UnlockAllKeysOf(node)
@@ -95,7 +97,7 @@ func (f *Group) serveLetGo(_ context.Context, _ string, req []byte) ([]byte, err
 	if len(req) != 8 {
 		return nil, fsm.ErrForward
 	}
-	return f.letGo(binary.BigEndian.Uint64(req)), nil
+	return f.releaseHold(binary.BigEndian.Uint64(req)), nil
 }
 
 // serveHeldUnit implements SvcHeldUnit.
@@ -106,7 +108,7 @@ func (f *Group) serveHeldUnit(ctx context.Context, from string, req []byte) ([]b
 	return f.runUnit(ctx, from, req[8:], binary.BigEndian.Uint64(req))
 }
 
-// askHold has the group's leader, which may be this node, hold it, and returns who that is.
+// askHold takes the lock at the shard's primary. at is that primary, or nil for this node.
 func (f *Group) askHold(ctx context.Context, number uint64) (at *slots.Node, served fsm.SlotSet, err error) {
 	req := binary.BigEndian.AppendUint64(nil, number)
 	var b []byte
@@ -126,7 +128,7 @@ func (f *Group) askHold(ctx context.Context, number uint64) (at *slots.Node, ser
 	return at, served, err
 }
 
-// doHeld runs a unit that belongs to a hold, and doesn't try again.
+// doHeld runs a batch under the lock on all keys, without retries.
 func (f *Group) doHeld(u *fsm.Unit) error {
 	return f.atPrimary(func(g *store.Group) error {
 		f.breakWatches(u)
@@ -134,24 +136,24 @@ func (f *Group) doHeld(u *fsm.Unit) error {
 	}, func(to *slots.Node) error { return f.forward(to, u) })
 }
 
-// hold is all groups of the server held for one command.
+// hold is the lock on all keys, taken in every shard for one operation.
 type hold struct {
 	number uint64
 	groups []*Group
-	at     []*slots.Node // who holds them; nil: this node
+	at     []*slots.Node // The primary that granted each lock; nil for this node.
 	owners [hashslot.Count]uint32
 
-	firstSlots []uint16 // of each group that serves any
+	firstSlots []uint16 // The lowest slot of each shard that serves any.
 }
 
-// hold holds all groups back, and waits for that while they have no leader or run something long.
+// hold locks all shards. It retries while a shard has no primary or is busy.
 func (s *Shards) hold(budget *retry.Budget) (*hold, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), holdWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), holdTimeout)
 	defer cancel()
 	var held *hold
 	tried := s.fw.n.Map()
 	// The pause lets the commands run that an attempt has held back.
-	loop := dispatch.Loop{Budget: budget, Pause: dispatch.Every(holdAgain), Stop: s.fw.n.Stopping()}
+	loop := dispatch.Loop{Budget: budget, Pause: dispatch.Every(holdRetryInterval), Stop: s.fw.n.Stopping()}
 	err := loop.Run(func() dispatch.Verdict {
 		// An unavailable shard must not stop the others, so all have to answer before any is locked.
 		probe := &allGroups{s: s, u: &fsm.Unit{Reply: newReply(3), Budget: budget}}
@@ -169,7 +171,7 @@ func (s *Shards) hold(budget *retry.Budget) (*hold, error) {
 		}
 		before := tried
 		tried = s.fw.n.Map()
-		switch h.letGo(); {
+		switch h.release(); {
 		case ctx.Err() != nil:
 			return dispatch.Final(store.ErrOverloaded)
 		case errors.Is(err, errHoldBusy), tried.Slots != before.Slots: // A migration that advances is no outage.
@@ -181,14 +183,14 @@ func (s *Shards) hold(budget *retry.Budget) (*hold, error) {
 }
 
 var (
-	errHoldBusy = errors.New("the commands of a shard are taking too long")
-	errPartly   = errors.New("slots are moving between shards")
+	errHoldBusy    = errors.New("the commands of a shard are taking too long")
+	errSlotsMoving = errors.New("slots are moving between shards")
 )
 
-// take asks the groups, and makes sure that each slot is served by one of them.
+// take makes one attempt to lock all shards, and checks that exactly one serves each slot.
 func (h *hold) take(ctx context.Context) error {
-	if h.groups[0].fw.n.Map().Swaps() { // its node is gone: another one carries it out
-		return errPartly
+	if h.groups[0].fw.n.Map().Swaps() { // An unfinished SWAPDB must complete first.
+		return errSlotsMoving
 	}
 	ctx, cancel := context.WithTimeout(ctx, retryLimit)
 	defer cancel()
@@ -216,31 +218,32 @@ func (h *hold) take(ctx context.Context) error {
 		})
 	}
 	if !covered.Exact() {
-		return errPartly
+		return errSlotsMoving
 	}
 	return nil
 }
 
-// letGo ends the hold. Nobody waits for that: what isn't reached has ended it, or will.
-func (h *hold) letGo() {
+// release unlocks all shards without waiting. An unreachable primary drops the lock when the
+// connection is lost or the lock expires.
+func (h *hold) release() {
 	for i := range slices.Backward(h.groups) {
-		h.sendLetGo(i, h.number, func(rejected []byte, _ error) {
+		h.sendRelease(i, h.number, func(rejected []byte, _ error) {
 			if len(rejected) > 0 {
-				h.sendLetGo(0, wantGap, func([]byte, error) {})
+				h.sendRelease(0, wantGap, func([]byte, error) {})
 			}
 		})
 	}
 }
 
-func (h *hold) sendLetGo(i int, number uint64, done func([]byte, error)) {
+func (h *hold) sendRelease(i int, number uint64, done func([]byte, error)) {
 	if f, to := h.groups[i], h.at[i]; to != nil {
 		f.send(to, SvcLetGo, binary.BigEndian.AppendUint64(nil, number), time.Second, done)
 	} else {
-		done(f.letGo(number), nil)
+		done(f.releaseHold(number), nil)
 	}
 }
 
-// groupOf returns the group that serves a slot.
+// groupOf returns the shard that served a slot when it was locked.
 func (h *hold) groupOf(slot int) *Group {
 	i := 0
 	for i < len(h.groups)-1 && h.groups[i].id != h.owners[slot] {

@@ -27,7 +27,7 @@ func TestHeldBatchPassesWaitingOnes(t *testing.T) {
 				}
 			})
 		}
-		if synctest.Wait(); len(follower.fw.places) < maxForwarded {
+		if synctest.Wait(); len(follower.fw.inFlight) < maxForwarded {
 			t.Fatal("the batches do not wait")
 		}
 		u, began := unit("FLUSHALL"), time.Now()
@@ -35,7 +35,7 @@ func TestHeldBatchPassesWaitingOnes(t *testing.T) {
 		if err := f.doHeld(u); err != nil || time.Since(began) > time.Second {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
-		primary.fw.Group().letGo(number)
+		primary.fw.Group().releaseHold(number)
 	})
 }
 
@@ -43,7 +43,7 @@ func TestHeldBatchPassesWaitingOnes(t *testing.T) {
 func TestRenewalPassesWaitingBatches(t *testing.T) {
 	withPrimary(t, func(t *testing.T, follower, _ *fakeNode) {
 		for range maxForwarded {
-			follower.fw.places <- struct{}{}
+			follower.fw.inFlight <- struct{}{}
 		}
 		u := unit("LEASE", "RENEW", "lock", "1")
 		u.Ops[0].Cmd = fsm.CommandOf("LEASE RENEW")

@@ -16,34 +16,38 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// invalidationStream is what the leader says of changes, for the clients of this node: the other end of changes.go. Whoever
-// leads next is asked anew, and all keys count as changed then.
+// invalidationStream receives a shard's changed keys from its primary, for this node's CLIENT
+// TRACKING clients. The sending side is in changes.go. After a change of primary, the node
+// subscribes again and invalidates all keys.
 //
-// A client's keys are entered when the answer to its read has come. What was changed since the read ran is remembered
-// here and announced then, in its order, as if the keys had been entered where the read ran.
+// The keys of a forwarded read are tracked only once its response arrives, so their invalidations
+// may arrive first. The stream therefore retains recent changes, and replays in order those that
+// followed the read.
 type invalidationStream struct {
-	mu      sync.Mutex
-	more    sync.Cond // signalled when a notice has come or the stream has ended; its lock is mu
-	node    string    // that announces them; "": none
-	number  uint64    // drawn for it
-	agreed  bool      // it announces them from now on
+	mu        sync.Mutex
+	more      sync.Cond // signalled when a notice has come or the stream has ended; its lock is mu
+	node      string    // The primary, or "" if there is no subscription.
+	number    uint64    // The subscription's random number.
+	confirmed bool      // The primary has accepted the subscription.
+	// seen is the sequence number of the next expected notice.
 	seen    uint64
 	recent  []recentChange
-	size    int    // of recent
-	from    uint64 // recent has all that has come since
+	size    int    // Approximate bytes in recent.
+	from    uint64 // recent is complete from this sequence number on.
 	renewed time.Time
-	state   streamState     // of keepSubscribed
-	begin   simulated.Mutex // held while a node is asked to announce its changes; before mu
+	state   streamState     // Used only by keepSubscribed.
+	begin   simulated.Mutex // Held during a call of SvcSubscribe. Lock it before mu.
 }
 
 type recentChange struct {
-	at     uint64 // its number
+	at     uint64 // Sequence number.
 	client int64
-	key    []byte // nil: all
+	key    []byte // nil means all keys.
 }
 
 const (
-	maxRecent = 1 << 20 // bytes of changes that are remembered
+	maxRecent = 1 << 20 // Bytes of recent changes to retain.
+	// silentFor is how long renewals may fail before all keys are invalidated.
 	silentFor = 2 * time.Second
 )
 
@@ -54,12 +58,12 @@ func (s *Servers) Subscribe(wanted func() bool) error {
 	subscribed := fw.subscribed
 	fw.subscribed = true
 	fw.mu.Unlock()
-	// Owned by Node. It stops when nobody wants to know any more, or n.Stopping() closes; Close waits.
+	// Owned by Node. It stops when no client tracks keys, or on shutdown; Close waits.
 	if !subscribed && !fw.n.Spawn(func() { fw.keepSubscribed(wanted) }) {
 		return store.ErrClosed
 	}
 	if !fw.n.Several() {
-		return nil // all changes are made here, also while the node loads
+		return nil // All changes are local, so do not wait for a node that is loading.
 	}
 	for _, f := range fw.groups() {
 		if err := f.Subscribe(); err != nil {
@@ -69,15 +73,15 @@ func (s *Servers) Subscribe(wanted func() bool) error {
 	return nil
 }
 
-// Subscribe has this node's clients notified of what changes in the group from now on, if there are some that cache keys.
+// Subscribe ensures that this node receives the shard's invalidations, if it has tracking clients.
 func (f *Group) Subscribe() error {
 	if !f.fw.wantsChanges() {
 		return nil
 	}
-	return f.attempt(dispatch.Loop{}, true, func(*store.Group) error { return nil }, func(to *slots.Node) error { return f.subscribe(to, subscriptionLasts/2) })
+	return f.attempt(dispatch.Loop{}, true, func(*store.Group) error { return nil }, func(to *slots.Node) error { return f.subscribe(to, subscriptionTTL/2) })
 }
 
-// keepSubscribed follows the leaders.
+// keepSubscribed renews the subscriptions at all current primaries until wanted returns false.
 func (fw *Forwarder) keepSubscribed(wanted func() bool) {
 	tick := time.NewTicker(renewEvery / 10)
 	defer tick.Stop()
@@ -104,7 +108,7 @@ func (fw *Forwarder) keepSubscribed(wanted func() bool) {
 	}
 }
 
-// renewSubscription keeps this node subscribed to the group's changes. began is since when somebody wants to know them.
+// renewSubscription keeps this node subscribed to the shard. began is when keepSubscribed started.
 func (f *Group) renewSubscription(began time.Time) {
 	h := &f.invalidations
 	if h.state.last.Before(began) {
@@ -119,17 +123,18 @@ func (f *Group) renewSubscription(began time.Time) {
 		h.state = streamState{last: time.Now()}
 	} else if !h.state.reported && time.Since(h.state.last) > silentFor {
 		h.state.reported = true
-		f.fw.opt.Tracker.Replaced() // this node may be cut off from those that go on
+		f.fw.opt.Tracker.Replaced() // This node may be partitioned from a working primary.
 	}
 }
 
-// streamState is what keepSubscribed remembers of a group.
+// streamState is the per-shard state of keepSubscribed.
 type streamState struct {
-	last     time.Time // when the leader has agreed
-	reported bool      // that nobody has agreed for long
+	last     time.Time // When the subscription was last known to be valid.
+	reported bool      // All keys have been invalidated because silentFor has passed.
 }
 
-// subscribe has a node announce its changes, if it hasn't agreed to within the last age.
+// subscribe starts or renews the subscription at a node, unless that node confirmed it less than
+// age ago. A new subscription invalidates all keys.
 func (f *Group) subscribe(to *slots.Node, age time.Duration) error {
 	h := &f.invalidations
 	if h.freshFor(to.ID, age) {
@@ -141,7 +146,7 @@ func (f *Group) subscribe(to *slots.Node, age time.Duration) error {
 		return nil
 	}
 	h.mu.Lock()
-	anew := !h.agreed || h.node != to.ID
+	anew := !h.confirmed || h.node != to.ID
 	if anew {
 		h.endLocked()
 		h.node, h.number = to.ID, rand.Uint64()|1
@@ -159,7 +164,7 @@ func (f *Group) subscribe(to *slots.Node, age time.Duration) error {
 		}
 		return store.ErrNotLeader
 	}
-	h.agreed, h.renewed = true, time.Now()
+	h.confirmed, h.renewed = true, time.Now()
 	if anew {
 		f.fw.opt.Tracker.Replaced()
 	}
@@ -169,7 +174,7 @@ func (f *Group) subscribe(to *slots.Node, age time.Duration) error {
 func (h *invalidationStream) freshFor(node string, age time.Duration) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.agreed && h.node == node && time.Since(h.renewed) < age
+	return h.confirmed && h.node == node && time.Since(h.renewed) < age
 }
 
 func (h *invalidationStream) end() {
@@ -179,12 +184,12 @@ func (h *invalidationStream) end() {
 }
 
 func (h *invalidationStream) endLocked() {
-	h.node, h.number, h.agreed, h.seen, h.from = "", 0, false, 0, 0
+	h.node, h.number, h.confirmed, h.seen, h.from = "", 0, false, 0, 0
 	h.recent, h.size = nil, 0
 	h.more.Broadcast()
 }
 
-// numberFor returns under which number this node is subscribed to a node's changes, 0 if it isn't.
+// numberFor returns the number of the subscription at a node, or 0 if there is none.
 func (h *invalidationStream) numberFor(node string) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -194,8 +199,8 @@ func (h *invalidationStream) numberFor(node string) uint64 {
 	return h.number
 }
 
-// awaitLocked waits until everything up to a count has come. If it doesn't, the stream has to begin anew. The caller holds
-// h.mu.
+// awaitLocked waits until count notices of the subscription have arrived, and reports whether they
+// have. On a timeout, it ends the subscription. The caller holds h.mu.
 func (h *invalidationStream) awaitLocked(number, count uint64) bool {
 	if h.number == number && h.seen >= count {
 		return true
@@ -214,7 +219,8 @@ func (h *invalidationStream) awaitLocked(number, count uint64) bool {
 	return h.number == number
 }
 
-// serveChanged takes notices. It runs where the connection is read, so that they stay in order.
+// serveChanged implements SvcChanged. It runs on the connection's reader goroutine, which keeps the
+// notices in order. A gap in the sequence invalidates all keys.
 func (f *Group) serveChanged(from string, req, dst []byte) []byte {
 	h := &f.invalidations
 	if len(req) < 16 {
@@ -230,7 +236,7 @@ func (f *Group) serveChanged(from string, req, dst []byte) []byte {
 		h.keep(recentChange{at: at})
 		f.fw.opt.Tracker.Replaced()
 	}
-	next, err := f.passOn(at, req[16:])
+	next, err := f.deliverNotices(at, req[16:])
 	if err != nil {
 		f.fw.opt.Logger.Error("cannot decode another node's list of changed keys", "node", from, "error", err)
 		f.fw.opt.Tracker.Replaced()
@@ -247,8 +253,9 @@ func (f *Group) serveChanged(from string, req, dst []byte) []byte {
 
 var errChange = errors.New("malformed change")
 
-// passOn notifies this node's clients of changes, of which the first has the number at. It returns the number of the next one.
-func (f *Group) passOn(at uint64, list []byte) (uint64, error) {
+// deliverNotices passes encoded notices to local clients. at is the sequence number of the first.
+// It returns the number that follows the last.
+func (f *Group) deliverNotices(at uint64, list []byte) (uint64, error) {
 	h, t := &f.invalidations, f.fw.opt.Tracker
 	for ; len(list) > 0; at++ {
 		kind := list[0]
@@ -285,7 +292,7 @@ func (f *Group) passOn(at uint64, list []byte) (uint64, error) {
 	return at, nil
 }
 
-// keep remembers a change for reads whose answers are still to come.
+// keep retains a change for reads whose responses have not arrived yet.
 func (h *invalidationStream) keep(c recentChange) {
 	h.recent = append(h.recent, c)
 	h.size += len(c.key) + 64
@@ -296,9 +303,10 @@ func (h *invalidationStream) keep(c recentChange) {
 	}
 }
 
-// passOnUpTo passes on to this node's clients all that the leader had announced before it answered a unit, and to the unit's
-// session what its commands did there. number is under which the unit said that this node is subscribed.
-func (f *Group) passOnUpTo(number, heard uint64, notes []byte, u *fsm.Unit) {
+// deliverUpTo waits for the notices that precede the response to u, and then replays the session's
+// hooks from notes (see fsm.Notification). If notices or notes were lost, it invalidates the
+// client's whole cache. number is the subscription with which u was sent.
+func (f *Group) deliverUpTo(number, noticeMark uint64, notes []byte, u *fsm.Unit) {
 	if number == 0 && len(notes) == 0 {
 		return
 	}
@@ -307,10 +315,10 @@ func (f *Group) passOnUpTo(number, heard uint64, notes []byte, u *fsm.Unit) {
 	defer h.mu.Unlock()
 	lost := false
 	if number != 0 {
-		if heard == 0 && h.number == number {
-			h.endLocked() // the leader has forgotten this node
+		if noticeMark == 0 && h.number == number {
+			h.endLocked() // The primary has dropped the subscription.
 		}
-		lost = heard == 0 || !h.awaitLocked(number, heard-1)
+		lost = noticeMark == 0 || !h.awaitLocked(number, noticeMark-1)
 	}
 	tracked := number != 0 && u.Tracked()
 	from, begun := uint64(0), false
@@ -332,7 +340,8 @@ func (f *Group) passOnUpTo(number, heard uint64, notes []byte, u *fsm.Unit) {
 	}
 }
 
-// missed notifies a client of the changes from one number up to another that came after its read. The caller holds h.mu.
+// missed replays the changes with sequence numbers in [from, to) for a client whose read preceded
+// them. The caller holds f.invalidations.mu.
 func (f *Group) missed(client int64, from, to uint64) {
 	h := &f.invalidations
 	if from < h.from {

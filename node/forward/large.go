@@ -14,10 +14,13 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// What a client of another node may take from the leader is bounded as for its own clients. Units that only read are cut
-// and measured as the session wants it (fsm.Unit's Room and Measure), so that the session's node has found memory
-// for large replies before they are made. A reply that is too long for a frame travels in pieces: the leader keeps it until
-// the last was fetched, its node is gone, or nobody has asked for a while.
+// This file limits the number of forwarded batches in flight, and transfers large replies.
+//
+// The primary bounds replies to forwarded batches as it does for its own clients. It splits and
+// measures read-only batches as the session requests (fsm.Unit.Room and Measure), so that the
+// session's node can reserve memory before a large reply is built. A reply that exceeds one frame
+// is fetched in chunks. The primary keeps it until the last chunk is fetched, the node disconnects,
+// or it times out.
 
 // maxForwarded limits the batches under way from one node to another. Package peer runs at most 512
 // calls of one service at a time.
@@ -54,7 +57,7 @@ func (f *Group) serveRest(_ context.Context, from string, req []byte) ([]byte, e
 	return f.serving.large.Piece(from, binary.BigEndian.Uint64(req), binary.BigEndian.Uint64(req[8:]), knob.ReplyPiece.Of(shardrpc.PieceBytes))
 }
 
-// fetchRest returns all of an answer's replies, of which it has the first piece.
+// fetchRest fetches the remaining chunks of an answer's replies, and returns the complete replies.
 func (f *Group) fetchRest(to *slots.Node, a answer) ([]byte, error) {
 	size := int64(len(a.replies)) + int64(min(a.rest, shardrpc.MaxBytes))
 	request := func(offset uint64) []byte {
@@ -73,21 +76,21 @@ func (f *Group) fetchRest(to *slots.Node, a answer) ([]byte, error) {
 	})
 }
 
-// enter waits for its turn to have another node run a unit: more than so many at a time would be refused there. What may
-// end a script that keeps the others waiting goes first. The caller calls leave when the unit has been answered.
+// enter waits until another batch may be forwarded, because the receiver refuses too many
+// concurrent calls. The caller must call leave once the batch is answered.
 func (f *Group) enter(u *fsm.Unit) (leave func()) {
-	// Transactions with keys of other groups wait for others that may be among those that wait here. And the batches
-	// that have the places may be waiting for the end of a pause.
+	// These bypass the limit, because the batches that fill it may be waiting for them: commands
+	// such as SCRIPT KILL, cross-shard transactions, and batches under the lock on all keys.
 	if len(u.Ops) == 1 && u.Ops[0].Cmd != nil && u.Ops[0].Cmd.Aside != nil || u.Borrowed() != nil || u.Held != 0 {
 		return func() {}
 	}
-	places := f.fw.places
+	semaphore := f.fw.inFlight
 	if u.OnlyRenews() {
-		places = f.fw.renewals
+		semaphore = f.fw.renewals
 	}
 	select {
-	case places <- struct{}{}:
-		return func() { <-places }
+	case semaphore <- struct{}{}:
+		return func() { <-semaphore }
 	default:
 	}
 	var extra chan struct{}
@@ -95,15 +98,16 @@ func (f *Group) enter(u *fsm.Unit) (leave func()) {
 		extra = f.fw.reads
 	}
 	select {
-	case places <- struct{}{}:
+	case semaphore <- struct{}{}:
 	case extra <- struct{}{}:
 		return func() { <-extra }
 	}
-	return func() { <-places }
+	return func() { <-semaphore }
 }
 
-// WorthTrying has sessions send scripts apart from writes: see fsm.Op.Try. Only the leader knows which of them write, and
-// decides when it gets them.
+// WorthTrying reports whether a session should send a script separately from writes, so that it can
+// be tried as a read (see fsm.Op.Try). Only the primary knows which scripts write, so other nodes
+// return true and leave the decision to it.
 func (f *Group) WorthTrying(cmd *fsm.Command, args [][]byte) bool {
 	g := f.Here()
 	return g == nil || g.WorthTrying(cmd, args)

@@ -56,7 +56,7 @@ func (f *Group) copyLibraries() bool {
 	if err != nil {
 		return false
 	}
-	defer h.letGo()
+	defer h.release()
 	return f.sameLibraries(h)
 }
 
@@ -76,7 +76,8 @@ func (f *Group) lacksLibraries() bool {
 	return own != wanted
 }
 
-// sameLibraries reports whether the group has the libraries of the first one. With a hold it gets them.
+// sameLibraries reports whether the shard has the first shard's libraries. If they differ and h is
+// not nil, it copies them first.
 func (f *Group) sameLibraries(h *hold) bool {
 	e := &allGroups{s: f.fw.shards, u: &fsm.Unit{Reply: newReply(3)}, hold: h}
 	dump := fsm.Op{Cmd: functionDump, Args: [][]byte{[]byte("FUNCTION"), []byte("DUMP")}, Slot: -1}

@@ -18,13 +18,13 @@ import (
 // feature levels. No values travel then, but a failure leaves the transaction half done, and each command
 // runs at a different time.
 
-// locksAllKeys reports whether all nodes support that.
+// locksAllKeys reports whether the cluster's feature level allows runLocked.
 func (s *Shards) locksAllKeys() bool { return s.fw.n.Map().Level.Has(rules.AllKeysLock) }
 
 // lostLock reports whether an operation has failed without an effect, and may succeed under a new lock.
 func lostLock(err error) bool {
 	return !errors.Is(err, store.ErrUncertain) &&
-		(errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum) || errors.Is(err, errPartly))
+		(errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum) || errors.Is(err, errSlotsMoving))
 }
 
 // runLocked runs the only operation of e.u. changes means that it changes all keys through a script
@@ -79,13 +79,13 @@ func (p *preparation) prepare(changes bool) error {
 		changes = changes || fsm.ChangesAllShards(one.Cmd) && one.Cmd != scriptLoad
 		p.swapped = append(p.swapped, fsm.SwappedBy(one.Cmd, one.Args, p.s.fw.opt.Databases)...)
 		if one.Cmd == scriptExists {
-			if _, err := p.bring(slices.Clone(one.Args[2:])); err != nil {
+			if _, err := p.shareScripts(slices.Clone(one.Args[2:])); err != nil {
 				return store.ErrNotLeader // Whatever became of that, the operation has not run.
 			}
 		}
 	}
 	if changes && (p.op.Reaches() || (&fsm.Unit{Ops: []fsm.Op{p.op}}).WritesLinks()) {
-		if err := p.foresee(); err != nil {
+		if err := p.discoverKeys(); err != nil {
 			return err
 		}
 	}
@@ -104,8 +104,9 @@ func (p *preparation) prepare(changes bool) error {
 	return nil
 }
 
-// foresee finds the keys and answers that the operation does not name. It cannot ask after a flush.
-func (p *preparation) foresee() (err error) {
+// discoverKeys uses a dry run to find the undeclared keys and key listings that the operation
+// needs, because it cannot request them after a flush.
+func (p *preparation) discoverKeys() (err error) {
 	if p.prefix, err = p.pin(); err != nil {
 		return err
 	}

@@ -4,14 +4,17 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// Reads in plain mode on several nodes. A node that doesn't lead answers them from its own replica, when that has all that was
-// acknowledged before (node/internal/routing/follower_reads.go): the leader is asked once for all that wait, instead of running each command.
+// In plain mode, a follower answers reads from its own replica once that has applied all previously
+// acknowledged writes (node/internal/routing/follower_reads.go). One request to the primary then
+// covers all waiting reads.
 //
-// The leader still runs what needs more than the data: keys of clients that cache them, blocked commands, watched keys,
-// and scripts, which are ended and found again where they ran. Under an LRU or LFU eviction policy it
-// runs all reads, because it must know which keys are in use.
+// The primary still runs reads that need more than the data: those of tracking clients, blocking
+// commands, transactions with watched keys, and scripts, which are cached and killed where they
+// run. Under an LRU or LFU eviction policy it runs all reads, because it must know which keys are
+// in use.
 
-// readHere answers a unit that only reads from this node's replica. False: the leader has to run it.
+// readHere answers a read-only batch from the local replica. It returns false if the primary must
+// run the batch.
 func (f *Group) readHere(u *fsm.Unit) bool {
 	if u.Borrowed() != nil || u.Waiter != nil || u.Tracked() || u.Scripts() {
 		return false

@@ -52,7 +52,7 @@ func (r *retrying) Run(u *fsm.Unit) error {
 		u.Held, r.send = r.hold.number, (*Group).Do
 	}
 	r.sent = r.s.fw.n.Map()
-	r.bringToTx(&u.Ops[0])
+	r.shareTxScripts(&u.Ops[0])
 	return r.s.once(u, r.send)
 }
 
@@ -64,7 +64,7 @@ func (r *retrying) RunFlushing(u *fsm.Unit) error {
 	}
 	Locate(&u.Ops[0])
 	reply, err := e.script(&u.Ops[0])
-	if err != nil && !errors.Is(err, errPartly) {
+	if err != nil && !errors.Is(err, errSlotsMoving) {
 		return err
 	}
 	e.answer(reply, err)
@@ -88,7 +88,7 @@ func (r *retrying) ShareScripts(op *fsm.Op) bool {
 	}
 	r.searched = m
 	digests, _ := op.Scripts()
-	known, err := r.unmetered().bring(digests)
+	known, err := r.unmetered().shareScripts(digests)
 	if err != nil {
 		r.s.awaitMap(m)
 	}
@@ -126,6 +126,6 @@ func (r *retrying) Ask(q *fsm.Question) ([]fsm.Answer, error) { return r.unmeter
 
 func (r *retrying) Close() {
 	if r.ownPause {
-		r.hold.letGo()
+		r.hold.release()
 	}
 }

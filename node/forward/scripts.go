@@ -11,9 +11,12 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Cached scripts are those of the server, whichever of its groups has them: EVAL leaves its script at the group of its keys, and new groups
-// have none. So the groups get a script from the one that has it when EVALSHA doesn't find it. To send each new script to all groups at once was
-// turned down: it would cost an entry in every log, for scripts that are often made for one call.
+// Clients see one script cache, but EVAL caches a script only in the shard of its keys, and a new
+// shard starts with none. When EVALSHA misses, the script is therefore copied from a shard that has
+// it. Broadcasting every new script would cost an entry in every log, although many scripts are
+// called only once.
+//
+// This file also runs scripts that flush all shards, below rules.AllKeysLock.
 
 // learn remembers the keys that a script has requested, for later calls.
 func (s *Shards) learn(op *fsm.Op, keys []fsm.NeededKey) {
@@ -22,7 +25,7 @@ func (s *Shards) learn(op *fsm.Op, keys []fsm.NeededKey) {
 	}
 }
 
-// groupOf returns the group of a step's keys, which lie in one.
+// groupOf returns the shard of a single-shard operation, or the first shard if it has no keys.
 func (s *Shards) groupOf(op *fsm.Op) *Group {
 	if op.Slot < 0 {
 		return s.fw.first
@@ -34,9 +37,9 @@ func errorReply(text string) []byte { return []byte("-" + text + "\r\n") }
 
 var scriptLoad, scriptExists = fsm.CommandOf("SCRIPT LOAD"), fsm.CommandOf("SCRIPT EXISTS")
 
-// bring gives all groups the scripts with these digests, as far as one of them has them. It reports
-// whether all groups have one of them now.
-func (e *allGroups) bring(digests [][]byte) (known bool, err error) {
+// shareScripts copies the scripts with these digests to the shards that lack them. It reports
+// whether at least one of the scripts is now in all shards.
+func (e *allGroups) shareScripts(digests [][]byte) (known bool, err error) {
 	if digests = distinct(digests); len(digests) == 0 {
 		return false, nil
 	}
@@ -82,7 +85,7 @@ func (e *allGroups) withTargets(groups []*Group) []*Group {
 	return groups
 }
 
-// scriptLoader returns the step that loads the script with a digest, or nil if no group has it.
+// scriptLoader returns a SCRIPT LOAD for the script with a digest, or nil if no shard has it.
 func (e *allGroups) scriptLoader(digest []byte) (*fsm.Op, error) {
 	replies, err := e.each(e.groups(), fsm.ScriptText(digest))
 	if err != nil {
@@ -102,9 +105,9 @@ func distinct(words [][]byte) [][]byte {
 	return slices.CompactFunc(words, bytes.Equal)
 }
 
-// bringToTx gives all groups the scripts that a transaction or ONCE names. It may run at any of them,
-// and cannot run again after one of its commands has failed with NOSCRIPT.
-func (e *allGroups) bringToTx(op *fsm.Op) {
+// shareTxScripts gives all shards the scripts that a transaction or ONCE names. It may run at any
+// of them, and cannot run again after one of its commands has failed with NOSCRIPT.
+func (e *allGroups) shareTxScripts(op *fsm.Op) {
 	if scriptCalls[op.Cmd] {
 		return
 	}
@@ -115,9 +118,9 @@ func (e *allGroups) bringToTx(op *fsm.Op) {
 	const maxMapChanges = 30
 	own := e.unmetered()
 	own.u.ReadOnly = false    // Even such a client's scripts are cached.
-	for range maxMapChanges { // until the map is the same before and after
+	for range maxMapChanges { // Repeat if the slot map changes meanwhile.
 		m := e.s.fw.n.Map()
-		_, _ = own.bring(digests) // else EVALSHA says that it isn't there
+		_, _ = own.shareScripts(digests) // On failure, EVALSHA replies NOSCRIPT.
 		if e.s.fw.n.Map().Epoch == m.Epoch {
 			return
 		}
@@ -126,10 +129,10 @@ func (e *allGroups) bringToTx(op *fsm.Op) {
 
 const errFlushAcross = "ERR A script that calls FLUSHALL or FLUSHDB cannot have keys in several shards"
 
-// script runs a script that calls FLUSHALL or FLUSHDB, and has the other groups do the same.
+// script runs a script that calls FLUSHALL or FLUSHDB, and repeats the flushes in the other shards.
 func (e *allGroups) script(op *fsm.Op) ([]byte, error) {
 	if op.Watch != nil {
-		if holds, err := e.watchHolds(op.Watch); err != nil || !holds {
+		if holds, err := e.watchIntact(op.Watch); err != nil || !holds {
 			w := newReply(e.u.Reply.Proto)
 			w.NullArray()
 			return w.Buf, err
@@ -174,7 +177,7 @@ func (e *allGroups) repeatFlushes(here *Group, flushes []byte) error {
 	others := slices.DeleteFunc(slices.Clone(e.hold.groups), func(f *Group) bool { return f == here })
 	for _, call := range items(flushes) {
 		words := items(call)
-		db, _ := strconv.Atoi(string(bulk(words[0]))) // it has written a number
+		db, _ := strconv.Atoi(string(bulk(words[0]))) // The shard always sends a number.
 		flush := fsm.Op{DB: db, Slot: -1}
 		for _, w := range words[1:] {
 			flush.Args = append(flush.Args, bulk(w))

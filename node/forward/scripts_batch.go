@@ -101,7 +101,7 @@ func (s *Shards) retryAsBatch(m *slots.Map, u *fsm.Unit, mark, i int) bool {
 // runBatch answers at least one of the n operations that start at index from, and sets Unit.Ran. If
 // it returns an error, it has answered none.
 func (s *Shards) runBatch(u *fsm.Unit, from, n int) error {
-	if _, err := s.fw.announce(u); err != nil {
+	if _, err := s.fw.awaitAnnouncement(u); err != nil {
 		return err
 	}
 	defer s.fw.AwaitDelivery()

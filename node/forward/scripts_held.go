@@ -15,18 +15,19 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A script that asks which keys there are gets the answer of one moment: all groups are held meanwhile, as for FLUSHALL (hold.go), say what they have,
-// and the script runs with that in front of it. What it does with the keys that it has heard of may need more of them, and more questions:
-// then it has changed nothing, and runs again.
+// This file gives a script that calls KEYS, SCAN, DBSIZE or RANDOMKEY a consistent view of all
+// shards. Under the lock on all keys (hold.go), each shard answers the command, and the answers are
+// sent ahead of the script. If the script then needs further keys or answers, it is rolled back and
+// runs again.
 
-// pin returns the step that gives all runs under the hold the same random numbers and script time.
+// pin returns an operation that gives all runs under the lock the same random seed and script time.
 func (e *allGroups) pin() ([]fsm.Op, error) {
 	if !e.s.fw.n.Map().Level.Has(rules.KeyDiscovery) {
 		return nil, nil
 	}
 	times, err := e.each(e.hold.groups, fsm.ScriptTime(0))
 	if err != nil {
-		return nil, store.ErrNotLeader // whatever became of that, the script has not run
+		return nil, store.ErrNotLeader // The script has not run, so a retry is safe.
 	}
 	latest := time.Now().UnixMicro()
 	for _, t := range times {
@@ -38,10 +39,10 @@ func (e *allGroups) pin() ([]fsm.Op, error) {
 
 var keysCommand, scanCommand = fsm.CommandOf("KEYS"), fsm.CommandOf("SCAN")
 
-// answers returns what all groups say to a question.
+// answers runs the command in q on all shards, and returns an answer for each that serves slots.
 func (e *allGroups) answers(q *fsm.Question) ([]fsm.Answer, error) {
 	ask := fsm.Op{Cmd: fsm.CommandNamed(q.Args), Args: q.Args, DB: q.DB, Slot: -1}
-	if ask.Cmd == scanCommand && len(q.Args) > 1 { // all that there is, at once
+	if ask.Cmd == scanCommand && len(q.Args) > 1 { // Fetch all matching keys in one call.
 		ask.Args = append([][]byte{q.Args[0], []byte("0")}, q.Args[2:]...)
 		ask.Args = append(ask.Args, []byte("COUNT"), strconv.AppendInt(nil, math.MaxInt32, 10))
 	}
@@ -51,7 +52,7 @@ func (e *allGroups) answers(q *fsm.Question) ([]fsm.Answer, error) {
 		spare := fsm.Op{Cmd: scanCommand, Args: bytes.Fields([]byte("SCAN 0 COUNT 100")), DB: q.DB, Slot: -1}
 		ops = slices.Concat(ops[:1], slices.Repeat(ops[1:], fsm.RandomNames), []fsm.Op{spare})
 	}
-	parts, err := e.look(ops...)
+	parts, err := e.queryAll(ops...)
 	if r := (*refused)(nil); errors.As(err, &r) && fsm.ReplyDropped(r.reply) {
 		return nil, store.ErrNoMemory
 	}
@@ -103,7 +104,7 @@ func bulks(reply []byte) (all [][]byte) {
 
 // first returns the first slot of a set.
 func first(slots *fsm.SlotSet) (uint16, error) {
-	slot, err := uint16(0), errPartly
+	slot, err := uint16(0), errSlotsMoving
 	slots.Ranges(func(from, _ uint16) {
 		if err != nil {
 			slot, err = from, nil

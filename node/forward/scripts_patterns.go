@@ -14,22 +14,26 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// A script that wants keys of other groups has run once for nothing. Most of them build these names the same way each time, from their arguments:
-// KEYS[1] .. ':lock'. So a node remembers how, and sends the next call with those keys from the start. A wrong guess costs time and nothing else: the
-// script says what it lacks, as it does without one.
+// This file predicts the undeclared keys of scripts. A script that uses such a key in another shard
+// is rolled back and runs again. Most scripts derive the names from their arguments in a fixed way,
+// such as KEYS[1] .. ':lock', so the node learns these patterns and sends later calls with the
+// keys. A wrong guess only costs time, because the script still requests what it lacks.
 //
-// Nobody tells whether a key that was sent along was used. So now and then a call goes without, and a pattern that it doesn't ask for loses
-// credit. The alternative, to have replies say what was used, would have changed entries and messages for the sake of a guess.
+// Replies do not show whether a predicted key was used, and adding that would change log and
+// message formats. Instead, an occasional call is sent without predictions, and patterns whose keys
+// it does not request lose credit.
 
 const (
-	mostScripts  = 1024 // that have patterns; then all are forgotten
-	mostPatterns = 16   // of a script
-	mostSources  = 64   // arguments that are looked for in a name
-	longestName  = 512
+	maxScripts  = 1024 // Scripts with patterns. Beyond this, all are forgotten.
+	maxPatterns = 16   // Per script.
+	maxSources  = 64   // Arguments that are searched for in a key name.
+	longestName = 512
 
-	trusted    = 3 // the credit from which a pattern is used. Being wanted brings 2, a call without guesses takes 1
-	mostCredit = 5
-	probeEvery = 32 // so many calls have one without guesses
+	// trusted is the credit from which a pattern is used. A request for its key adds 2, and a call
+	// without predictions subtracts 1.
+	trusted    = 3
+	maxCredit  = 5
+	probeEvery = 32 // One in this many calls is sent without predictions.
 )
 
 // pattern is how a script builds the name of a key.
@@ -38,22 +42,22 @@ type pattern struct {
 	credit int
 }
 
-// piece is a part of a name: an argument of the call, or text if arg is 0.
+// piece is a part of a key name: the argument with index arg, or the literal text if arg is 0.
 type piece struct {
 	arg  int
 	text string
 }
 
-// firstSource is the place of KEYS[1] among the words of EVAL and FCALL.
+// firstSource is the index of KEYS[1] in the arguments of EVAL and FCALL.
 const firstSource = 3
 
-// piecesOf explains a name by the arguments that are in it, the longest first.
+// piecesOf splits a key name into arguments and literal text, matching the longest argument first.
 func piecesOf(name []byte, args [][]byte) []piece {
 	if len(name) == 0 {
 		return nil
 	}
 	best := 0
-	for i := firstSource; i < min(len(args), firstSource+mostSources); i++ {
+	for i := firstSource; i < min(len(args), firstSource+maxSources); i++ {
 		if len(args[i]) > 0 && (best == 0 || len(args[i]) > len(args[best])) && bytes.Contains(name, args[i]) {
 			best = i
 		}
@@ -65,7 +69,7 @@ func piecesOf(name []byte, args [][]byte) []piece {
 	return slices.Concat(piecesOf(before, args), []piece{{arg: best}}, piecesOf(behind, args))
 }
 
-// name returns the key that a call would use; nil if its arguments give none.
+// name builds the key name for a call. It returns nil if an argument is missing or too long.
 func (p *pattern) name(args [][]byte) (name []byte) {
 	for _, one := range p.pieces {
 		switch {
@@ -80,17 +84,18 @@ func (p *pattern) name(args [][]byte) (name []byte) {
 	return name
 }
 
-// habits are the patterns of one script.
-type habits struct {
+// scriptPatterns holds the patterns of one script.
+type scriptPatterns struct {
 	patterns []pattern
 	calls    int
 }
 
-// keyPatterns are the habits of all scripts that have wanted keys. The zero value is ready.
+// keyPatterns holds the patterns of all scripts that have requested keys. The zero value is ready
+// to use.
 type keyPatterns struct {
-	some    atomic.Bool // scripts that declare their keys take no lock
+	some    atomic.Bool // Avoids taking mu until some script has requested keys.
 	mu      sync.Mutex
-	scripts map[uint64]*habits
+	scripts map[uint64]*scriptPatterns
 }
 
 var (
@@ -101,7 +106,8 @@ var (
 	}
 )
 
-// scriptOf tells the script that a step calls from others, well enough for a guess.
+// scriptOf hashes the script, digest or function name that op calls. A collision only causes wrong
+// guesses.
 func scriptOf(op *fsm.Op) (id uint64, is bool) {
 	if !scriptCalls[op.Cmd] || len(op.Args) < firstSource {
 		return 0, false
@@ -109,7 +115,7 @@ func scriptOf(op *fsm.Op) (id uint64, is bool) {
 	return maphash.Bytes(scriptSeed, op.Args[1]), true
 }
 
-// learn notes the keys that a step has wanted.
+// learn records the undeclared keys that op has requested.
 func (k *keyPatterns) learn(op *fsm.Op, wanted []fsm.NeededKey) {
 	id, is := scriptOf(op)
 	if !is {
@@ -119,27 +125,28 @@ func (k *keyPatterns) learn(op *fsm.Op, wanted []fsm.NeededKey) {
 	defer k.mu.Unlock()
 	h := k.scripts[id]
 	if h == nil {
-		if k.scripts == nil || len(k.scripts) >= knob.KnownScripts.Of(mostScripts) {
-			k.scripts = map[uint64]*habits{}
+		if k.scripts == nil || len(k.scripts) >= knob.KnownScripts.Of(maxScripts) {
+			k.scripts = map[uint64]*scriptPatterns{}
 		}
-		h = &habits{}
+		h = &scriptPatterns{}
 		k.scripts[id] = h
 		k.some.Store(true)
 	}
-	for _, key := range wanted[:min(len(wanted), knob.KeyPatterns.Of(mostPatterns))] {
+	for _, key := range wanted[:min(len(wanted), knob.KeyPatterns.Of(maxPatterns))] {
 		if key.DB == op.DB && len(key.Key) <= longestName {
 			h.confirm(piecesOf(key.Key, op.Args))
 		}
 	}
 }
 
-// confirm gives a pattern credit. A new one takes the place of the oldest that isn't used: names that come from the data are never seen again.
-func (h *habits) confirm(pieces []piece) {
+// confirm adds credit to a pattern. If the list is full, a new pattern evicts the oldest untrusted
+// one, because names that are derived from stored data rarely recur.
+func (h *scriptPatterns) confirm(pieces []piece) {
 	if i := slices.IndexFunc(h.patterns, func(p pattern) bool { return slices.Equal(p.pieces, pieces) }); i >= 0 {
-		h.patterns[i].credit = min(h.patterns[i].credit+2, mostCredit)
+		h.patterns[i].credit = min(h.patterns[i].credit+2, maxCredit)
 		return
 	}
-	if len(h.patterns) == knob.KeyPatterns.Of(mostPatterns) {
+	if len(h.patterns) == knob.KeyPatterns.Of(maxPatterns) {
 		i := slices.IndexFunc(h.patterns, func(p pattern) bool { return p.credit < trusted })
 		if i < 0 {
 			return
@@ -149,8 +156,8 @@ func (h *habits) confirm(pieces []piece) {
 	h.patterns = append(h.patterns, pattern{pieces: pieces, credit: 2})
 }
 
-// foresee gives a step the keys that its script will probably want, once.
-func (k *keyPatterns) foresee(m *slots.Map, op *fsm.Op) {
+// predict adds the keys that op's script will probably need, unless op already has additional keys.
+func (k *keyPatterns) predict(m *slots.Map, op *fsm.Op) {
 	if !k.some.Load() || op.Also != nil {
 		return
 	}
@@ -159,7 +166,7 @@ func (k *keyPatterns) foresee(m *slots.Map, op *fsm.Op) {
 	}
 }
 
-// guess returns the keys that a call of a script is sent with.
+// guess returns the predicted keys for one call of a script.
 func (k *keyPatterns) guess(m *slots.Map, id uint64, op *fsm.Op) (keys []fsm.NeededKey) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -177,13 +184,14 @@ func (k *keyPatterns) guess(m *slots.Map, id uint64, op *fsm.Op) (keys []fsm.Nee
 		}
 	}
 	if keys == nil {
-		h.doubt(m, op)
+		h.decay(m, op)
 	}
 	return keys
 }
 
-// doubt takes credit from the patterns that a call without guesses will ask for if they are right: those whose keys its own group hasn't.
-func (h *habits) doubt(m *slots.Map, op *fsm.Op) {
+// decay reduces the credit of the patterns that a call without predictions tests. It spares those
+// whose key is in the call's own shard, because the script never has to request such a key.
+func (h *scriptPatterns) decay(m *slots.Map, op *fsm.Op) {
 	home := slots.FirstGroup
 	if Locate(op); op.Slot >= 0 {
 		home = m.Slots[op.Slot]

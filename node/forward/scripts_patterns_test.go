@@ -32,7 +32,7 @@ func (c *patternCaller) call(script string, args []string, uses ...string) (aske
 		op.Args = append(op.Args, []byte(a))
 	}
 	u := fsm.Unit{Ops: []fsm.Op{op}}
-	c.patterns.foresee(&c.m, &u.Ops[0])
+	c.patterns.predict(&c.m, &u.Ops[0])
 	var wanted []fsm.NeededKey
 	for _, key := range uses {
 		sent := slices.ContainsFunc(u.Ops[0].Also, func(k fsm.NeededKey) bool { return string(k.Key) == key && k.Writes })
@@ -82,15 +82,15 @@ func TestPatterns(t *testing.T) {
 // TestPatternsAreBounded: neither many scripts nor many or long names are kept without end.
 func TestPatternsAreBounded(t *testing.T) {
 	c := newPatternCaller()
-	for i := range 3 * mostScripts {
+	for i := range 3 * maxScripts {
 		c.call(fmt.Sprint("script", i), []string{"k"}, "a", "b", "c", "d")
 		c.call("one", []string{"k"}, fmt.Sprint("x", i), fmt.Sprint("y", i), string(bytes.Repeat([]byte("z"), longestName+i+1)))
 	}
-	if n := len(c.patterns.scripts); n == 0 || n > mostScripts {
+	if n := len(c.patterns.scripts); n == 0 || n > maxScripts {
 		t.Errorf("%d scripts are known", n)
 	}
 	for _, h := range c.patterns.scripts {
-		if len(h.patterns) > mostPatterns || slices.ContainsFunc(h.patterns, func(p pattern) bool { return len(p.name(nil)) > longestName }) {
+		if len(h.patterns) > maxPatterns || slices.ContainsFunc(h.patterns, func(p pattern) bool { return len(p.name(nil)) > longestName }) {
 			t.Fatalf("a script has %v", h.patterns)
 		}
 	}

@@ -84,7 +84,7 @@ func (k *keySequences) learn(ops []fsm.Op, round []*fsm.Unit) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.known == nil || len(k.known) >= knob.KnownScripts.Of(mostScripts) {
+	if k.known == nil || len(k.known) >= knob.KnownScripts.Of(maxScripts) {
 		k.known = map[sequenceID]*sequence{}
 	}
 	k.known[sequenceOf(&ops[len(ops)-1])] = &found[0]

@@ -10,12 +10,12 @@ import (
 // A connection's commands on one key take effect in the order in which they were sent. To keep that
 // order, a pipeline is cut into segments, and a segment starts when the one before it is complete:
 //
-//   - A step with keys in several shards, or about all keys, is a segment of its own. The
+//   - An operation with keys in several shards, or about all keys, is a segment of its own. The
 //     exception is consecutive cross-shard scripts (scripts_batch.go).
 //   - Commands that name all their keys may share a segment across shards. The shards run their
 //     parts in parallel, because most of a command's time is spent waiting for the commit.
-//   - A script may use any key, so it shares a segment only with steps of its own shard. If it must
-//     run again, that shard skips the steps behind it (fsm.Order). Many scripts that alternate
+//   - A script may use any key, so it shares a segment only with operations of its own shard. If it must
+//     run again, that shard skips the operations after it (fsm.Order). Many scripts that alternate
 //     between shards run like cross-shard scripts instead.
 //
 // With quorate-pipeline-order strict, no segment spans shards, so different keys keep their order
@@ -31,10 +31,10 @@ func (s *Shards) runSegment(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error
 	}
 	u.Ran = 0
 	var buf [16]uint32
-	var places []uint32
+	var shards []uint32
 	if m.Sharded() {
-		places = s.segment(m, u, buf[:0])
-		if length = len(places); length < len(u.Ops) {
+		shards = s.segment(m, u, buf[:0])
+		if length = len(shards); length < len(u.Ops) {
 			if n := s.batchLength(m, u, 0); n > 1 {
 				u.Window = widened(u.Window)
 				return s.runBatch(u, 0, n)
@@ -43,8 +43,8 @@ func (s *Shards) runSegment(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error
 	}
 	u.Window = widened(u.Window)
 	return u.RunFirst(length, func(u *fsm.Unit) (err error) {
-		if u.ClearResults(); places != nil {
-			err = s.onceAt(u, places, do)
+		if u.ClearResults(); shards != nil {
+			err = s.onceAt(u, shards, do)
 		} else {
 			err = s.unsharded(u, do)
 		}
@@ -55,7 +55,7 @@ func (s *Shards) runSegment(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error
 	})
 }
 
-// largestWindow is the size above which Unit.Window no longer limits a segment. Skipped steps are
+// largestWindow is the size above which Unit.Window no longer limits a segment. Skipped operations are
 // logged again, so without a window a pipeline of n scripts that all run twice would log n² of them.
 const largestWindow = 1024
 
@@ -67,8 +67,8 @@ func widened(window int) int {
 	return 2 * window
 }
 
-// segment appends to places the groups of the steps in the unit's first segment.
-func (s *Shards) segment(m *slots.Map, u *fsm.Unit, places []uint32) []uint32 {
+// segment appends to shards the groupNumber of each operation in the batch's first segment.
+func (s *Shards) segment(m *slots.Map, u *fsm.Unit, shards []uint32) []uint32 {
 	ops := u.Ops
 	if u.Window > 0 {
 		ops = ops[:min(len(ops), u.Window)]
@@ -79,7 +79,7 @@ func (s *Shards) segment(m *slots.Map, u *fsm.Unit, places []uint32) []uint32 {
 		op := &ops[i]
 		reaches := op.Reaches()
 		if reaches {
-			s.patterns.foresee(m, op)
+			s.patterns.predict(m, op)
 			oneShard = true
 		}
 		at := s.groupNumber(m, op)
@@ -90,14 +90,14 @@ func (s *Shards) segment(m *slots.Map, u *fsm.Unit, places []uint32) []uint32 {
 		if mixed = mixed || at != anywhere && at != first; i > 0 && (alone || mixed && oneShard) {
 			break
 		}
-		if places = append(places, at); reaches {
-			(&allGroups{s: s, u: u}).bringToTx(op)
+		if shards = append(shards, at); reaches {
+			(&allGroups{s: s, u: u}).shareTxScripts(op)
 		}
 		if alone || reaches && !stopsBehind(u, op) {
 			break
 		}
 	}
-	return places
+	return shards
 }
 
 // stopsBehind reports whether the shard runs nothing behind op if op must run again. A read runs on

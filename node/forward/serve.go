@@ -14,27 +14,28 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// The services by which the leader runs what other nodes forward (forward.go).
+// Peer services for forwarded commands, described as request -> response. This file has most of
+// their handlers.
 const (
-	SvcUnit      byte = iota + 32 // number of the wait, of changes.go (8 bytes each), unit -> answer
-	SvcEndWait                    // number (8 bytes), fsm.End -> nothing
-	SvcWaitEnded                  // to the session's node: number (8 bytes), waitEnd (with heard and notifications as an answer) -> nothing
+	SvcUnit      byte = iota + 32 // wait number, subscription number (8 bytes each), batch -> answer
+	SvcEndWait                    // wait number (8 bytes), fsm.End -> nothing
+	SvcWaitEnded                  // to the session's node: see reportWait -> nothing
 	SvcWatch                      // see appendWatch -> one byte if the watch is new, otherwise nothing
-	SvcUnwatch                    // number (8 bytes) -> nothing
+	SvcUnwatch                    // watch number (8 bytes) -> nothing
 	SvcAcked                      // index (8 bytes) -> number of replicas (8 bytes)
-	SvcServer                     // transport's request -> its answer; see others.go
-	SvcRest                       // number, offset (8 bytes each) -> piece of a large reply
-	SvcReadIndex                  // -> index (8 bytes)
+	SvcServer                     // request of package transport -> its response; see clients.go
+	SvcRest                       // reply handle, offset (8 bytes each) -> chunk of a large reply
+	SvcReadIndex                  // nothing -> index (8 bytes)
 )
 
-// Services for groups other than the first, whose requests are as above with the group's number (4 bytes) and that of the service in
-// front. Nodes that know none of these have no such groups.
+// Peer services that wrap a request for any shard but the first. They prefix it with the shard ID
+// (4 bytes) and the wrapped service (1 byte). Nodes that lack them have no such shards.
 const (
 	SvcShard        byte = 133
-	SvcShardChanged byte = 134 // SvcChanged, which is served where the connection is read
+	SvcShardChanged byte = 134 // Wraps SvcChanged, which runs on the connection's reader.
 )
 
-// Offer registers what other nodes ask this one, in plain mode.
+// Offer registers the handlers of this package's peer services.
 func (fw *Forwarder) Offer() {
 	mux := fw.n.Mux()
 	for svc, serve := range fw.first.services() {
@@ -70,17 +71,17 @@ func (fw *Forwarder) Offer() {
 
 type service = func(ctx context.Context, from string, req []byte) ([]byte, error)
 
-// services returns what this node does for sessions of others with the group, by number.
+// services returns the shard's handlers by service number.
 func (f *Group) services() map[byte]service {
-	f.offered.Do(func() {
-		f.offers = map[byte]service{SvcUnit: f.serveUnit, SvcEndWait: f.serveEndWait, SvcWaitEnded: f.serveWaitEnded, SvcWatch: f.serveWatch, SvcUnwatch: f.serveUnwatch,
+	f.handlersOnce.Do(func() {
+		f.handlers = map[byte]service{SvcUnit: f.serveUnit, SvcEndWait: f.serveEndWait, SvcWaitEnded: f.serveWaitEnded, SvcWatch: f.serveWatch, SvcUnwatch: f.serveUnwatch,
 			SvcAcked: f.serveAcked, SvcReadIndex: f.serveReadIndex, SvcRest: f.serveRest, SvcSubscribe: f.serveSubscribe, SvcRoom: f.serveRoom,
 			SvcHold: f.serveHold, SvcHeldUnit: f.serveHeldUnit, SvcLetGo: f.serveLetGo, SvcDelivered: f.serveDelivered, SvcOrphans: f.serveOrphans}
 	})
-	return f.offers
+	return f.handlers
 }
 
-// addressed returns for which group and which of its services a request is.
+// addressed unwraps a request of SvcShard or SvcShardChanged.
 func (fw *Forwarder) addressed(req []byte) (f *Group, svc byte, rest []byte, err error) {
 	if len(req) < 5 {
 		return nil, 0, nil, fsm.ErrForward
@@ -92,7 +93,7 @@ func (fw *Forwarder) addressed(req []byte) (f *Group, svc byte, rest []byte, err
 	return fw.Of(id), req[4], req[5:], nil
 }
 
-// address returns the service and the request by which another node finds the group.
+// address wraps a request with the shard's ID, unless it is for the first shard.
 func (f *Group) address(svc byte, req []byte) (byte, []byte) {
 	if f.id == First {
 		return svc, req
@@ -104,20 +105,20 @@ func (f *Group) address(svc byte, req []byte) (byte, []byte) {
 	return SvcShard, append(whole, req...)
 }
 
-// call asks another node for a service of the group.
+// call sends a request for this shard to another node, and waits for the response.
 func (f *Group) call(ctx context.Context, to *slots.Node, svc byte, req []byte) ([]byte, error) {
 	svc, req = f.address(svc, req)
 	return f.fw.n.Mux().Call(ctx, to.ID, to.PeerAddr(), svc, req)
 }
 
-// send is call for who doesn't wait for the answer.
+// send is the asynchronous form of call.
 func (f *Group) send(to *slots.Node, svc byte, req []byte, limit time.Duration, done func([]byte, error)) {
 	svc, req = f.address(svc, req)
 	f.fw.n.Mux().Go(to.ID, to.PeerAddr(), svc, req, limit, done)
 }
 
-// Lost ends what was going on with a node to which there is no connection any more. It waits for no
-// shard's lock, or the node's blocked commands would take elements while a script runs.
+// Lost ends the locks, watches and blocked commands that involve a disconnected node. It waits for
+// no shard's lock, or the node's blocked commands would take elements while a script runs.
 func (fw *Forwarder) Lost(id string) {
 	fw.replies.byNode.Delete(id)
 	for f := range fw.all() {
@@ -142,7 +143,7 @@ func (f *Group) lost(id string) {
 	}
 }
 
-// leading returns the group if this node leads it, or an error by which the caller looks elsewhere.
+// leading returns the local replica if it is the primary, and otherwise store.ErrNotLeader.
 func (f *Group) leading() (*store.Group, error) {
 	if g := f.Here(); g != nil {
 		return g, nil
@@ -155,12 +156,12 @@ func (f *Group) serveUnit(ctx context.Context, from string, req []byte) ([]byte,
 	return f.runUnit(ctx, from, req, 0)
 }
 
-// runUnit runs a unit of another node's client. held names the hold that it belongs to, 0 for none.
+// runUnit runs a forwarded batch. held is the number of its lock on all keys, or 0.
 func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint64) ([]byte, error) {
 	if len(req) < 16 {
 		return nil, fsm.ErrForward
 	}
-	of := foreign{from, binary.BigEndian.Uint64(req)}
+	of := remoteID{from, binary.BigEndian.Uint64(req)}
 	sub := f.subscribers.of(from, binary.BigEndian.Uint64(req[8:]))
 	notified := &fsm.Notification{}
 	if sub != nil {
@@ -171,7 +172,7 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 		return answer{err: err}.append(nil), nil
 	}
 	s := &f.serving
-	u, err := fsm.ParseForward(req[16:], fsm.MostDatabases, func(number uint64) *fsm.Watch { return s.watch(foreign{from, number}) }, notified)
+	u, err := fsm.ParseForward(req[16:], fsm.MostDatabases, func(number uint64) *fsm.Watch { return s.watch(remoteID{from, number}) }, notified)
 	if err != nil {
 		return nil, err
 	}
@@ -207,7 +208,7 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 		}
 	}()
 	if !u.Writes() {
-		makeRoom(g) // as sessions do
+		makeRoom(g) // Local sessions also evict before a read.
 	}
 	if err := g.Do(u); err != nil {
 		return answer{err: err}.append(nil), nil
@@ -220,7 +221,7 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 	}
 	u.PackReplies()
 	a := answer{replies: u.Reply.Buf, errors: u.Reply.Errors, index: u.Index, flushed: flushed, ran: u.Ran, missing: u.Missing,
-		heard: sub.upTo(), reported: notified.Take(), outcome: u.Outcome()}
+		noticeMark: sub.noticeMark(), notifications: notified.Take(), outcome: u.Outcome()}
 	if u.ReadsResults() {
 		a.results = u.AppendResults(nil)
 	}
@@ -236,7 +237,7 @@ func (f *Group) runUnit(ctx context.Context, from string, req []byte, held uint6
 			f.fw.n.Spawn(f.endOrphans)
 		}
 		kept = true
-		if ctx.Err() != nil { // the client's node will never know that it waits
+		if ctx.Err() != nil { // The client's node will never learn of the wait.
 			w.End(fsm.Left)
 		}
 	}
@@ -252,7 +253,7 @@ func abandonWait(w *fsm.Waiter, kept *bool) {
 
 // reportWait tells the session's node how a wait has ended. A repeated report has no effect. If none
 // arrives, that node gives up; see wait_orphans.go.
-func (f *Group) reportWait(of foreign, w *fsm.Waiter, sub *subscriber, notified *fsm.Notification) {
+func (f *Group) reportWait(of remoteID, w *fsm.Waiter, sub *subscriber, notified *fsm.Notification) {
 	defer f.serving.dropWait(of) // The other node gives up on a wait that is no longer listed.
 	f.fw.AwaitDelivery()
 	end, reply, err := w.TakeResult()
@@ -262,7 +263,7 @@ func (f *Group) reportWait(of foreign, w *fsm.Waiter, sub *subscriber, notified 
 	req := binary.BigEndian.AppendUint64(nil, of.number)
 	req = append(req, byte(end), codeOf(err))
 	req = binary.BigEndian.AppendUint64(req, w.Index())
-	req = binary.BigEndian.AppendUint64(req, sub.upTo())
+	req = binary.BigEndian.AppendUint64(req, sub.noticeMark())
 	req = append(appendSized(req, notified.Take()), reply...)
 	shardrpc.Report(f.fw.n, of.node, func(to *slots.Node) bool {
 		ctx, cancel := f.fw.n.Mux().TransferContext(context.Background(), to.ID, retryLimit)
@@ -281,8 +282,8 @@ func (f *Group) serveWaitEnded(_ context.Context, _ string, req []byte) ([]byte,
 		return nil, fsm.ErrForward
 	}
 	rest := req[26+size:]
-	f.finish(binary.BigEndian.Uint64(req), &waitEnd{end: fsm.End(req[8]), err: errorOf(req[9]),
-		index: binary.BigEndian.Uint64(req[10:]), heard: binary.BigEndian.Uint64(req[18:]), reported: rest[:length], reply: rest[length:]})
+	f.finishWait(binary.BigEndian.Uint64(req), &waitEnd{end: fsm.End(req[8]), err: errorOf(req[9]),
+		index: binary.BigEndian.Uint64(req[10:]), noticeMark: binary.BigEndian.Uint64(req[18:]), notifications: rest[:length], reply: rest[length:]})
 	return nil, nil
 }
 
@@ -290,7 +291,8 @@ func (f *Group) serveEndWait(_ context.Context, from string, req []byte) ([]byte
 	if len(req) != 9 {
 		return nil, fsm.ErrForward
 	}
-	if w := f.serving.wait(foreign{from, binary.BigEndian.Uint64(req)}); w != nil { // else the report is on its way
+	// If the wait is unknown, it has ended and reportWait sends the result.
+	if w := f.serving.wait(remoteID{from, binary.BigEndian.Uint64(req)}); w != nil {
 		w.End(fsm.End(req[8]))
 	}
 	return nil, nil
@@ -309,7 +311,7 @@ func (f *Group) serveWatch(_ context.Context, from string, req []byte) ([]byte, 
 		return nil, fmt.Errorf("%w: database %d", fsm.ErrForward, db)
 	}
 	fresh := &fsm.Watch{}
-	if w := f.serving.keepWatch(foreign{from, number}, fresh); w != fresh {
+	if w := f.serving.keepWatch(remoteID{from, number}, fresh); w != fresh {
 		return nil, g.Watch(w, db, keys)
 	}
 	return []byte{1}, g.Watch(fresh, db, keys)
@@ -319,7 +321,7 @@ func (f *Group) serveUnwatch(_ context.Context, from string, req []byte) ([]byte
 	if len(req) != 8 {
 		return nil, fsm.ErrForward
 	}
-	w := f.serving.dropWatch(foreign{from, binary.BigEndian.Uint64(req)})
+	w := f.serving.dropWatch(remoteID{from, binary.BigEndian.Uint64(req)})
 	if g := f.replica(); g != nil && w != nil {
 		g.Unwatch(w)
 	}
@@ -334,7 +336,7 @@ func (f *Group) serveAcked(_ context.Context, _ string, req []byte) ([]byte, err
 	return binary.BigEndian.AppendUint64(nil, uint64(g.Acked(binary.BigEndian.Uint64(req)))), nil
 }
 
-// serveReadIndex says how far a replica must be for a read that has begun before.
+// serveReadIndex returns the index that a replica must apply before it answers an earlier read.
 func (f *Group) serveReadIndex(context.Context, string, []byte) ([]byte, error) {
 	g, err := f.leading()
 	if err != nil {

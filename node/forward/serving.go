@@ -8,38 +8,39 @@ import (
 	"github.com/quorate/quorate/node/internal/shardrpc"
 )
 
-// serving is what this node holds for sessions of others, by node and number.
+// serving holds the watches, blocked commands and large replies that a primary keeps for other
+// nodes' sessions.
 type serving struct {
 	mu      sync.Mutex
-	watches map[foreign]*fsm.Watch
-	waits   map[foreign]*fsm.Waiter
+	watches map[remoteID]*fsm.Watch
+	waits   map[remoteID]*fsm.Waiter
 	guarded bool // endOrphans is running.
 	large   shardrpc.Messages
 }
 
-// watch returns the watch that is held under a name, nil if there is none.
-func (s *serving) watch(of foreign) *fsm.Watch {
+// watch returns a registered watch, or nil.
+func (s *serving) watch(of remoteID) *fsm.Watch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.watches[of]
 }
 
-// keepWatch holds a watch under a name, unless there is one, and returns the one that is held.
-func (s *serving) keepWatch(of foreign, w *fsm.Watch) *fsm.Watch {
+// keepWatch registers w unless the ID is in use, and returns the registered watch.
+func (s *serving) keepWatch(of remoteID, w *fsm.Watch) *fsm.Watch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if held := s.watches[of]; held != nil {
 		return held
 	}
 	if s.watches == nil {
-		s.watches = map[foreign]*fsm.Watch{}
+		s.watches = map[remoteID]*fsm.Watch{}
 	}
 	s.watches[of] = w
 	return w
 }
 
-// dropWatch holds a watch no longer, and returns it; nil: there was none.
-func (s *serving) dropWatch(of foreign) *fsm.Watch {
+// dropWatch unregisters a watch and returns it, or nil if there was none.
+func (s *serving) dropWatch(of remoteID) *fsm.Watch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w := s.watches[of]
@@ -47,19 +48,19 @@ func (s *serving) dropWatch(of foreign) *fsm.Watch {
 	return w
 }
 
-// wait returns who waits under a name, nil if nobody does any more.
-func (s *serving) wait(of foreign) *fsm.Waiter {
+// wait returns a registered blocked command, or nil.
+func (s *serving) wait(of remoteID) *fsm.Waiter {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.waits[of]
 }
 
 // keepWait registers a wait unless it has ended. It reports whether the caller must start endOrphans.
-func (s *serving) keepWait(of foreign, w *fsm.Waiter) (guard bool) {
+func (s *serving) keepWait(of remoteID, w *fsm.Waiter) (guard bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.waits == nil {
-		s.waits = map[foreign]*fsm.Waiter{}
+		s.waits = map[remoteID]*fsm.Waiter{}
 	}
 	if s.waits[of] = w; w.Ended() {
 		delete(s.waits, of)
@@ -68,13 +69,13 @@ func (s *serving) keepWait(of foreign, w *fsm.Waiter) (guard bool) {
 	return guard
 }
 
-func (s *serving) dropWait(of foreign) {
+func (s *serving) dropWait(of remoteID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.waits, of)
 }
 
-// dropNode forgets a node that is gone, and returns what it had here.
+// dropNode unregisters and returns the watches and blocked commands of a disconnected node.
 func (s *serving) dropNode(id string) (watches []*fsm.Watch, waits []*fsm.Waiter) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,8 +94,9 @@ func (s *serving) dropNode(id string) (watches []*fsm.Watch, waits []*fsm.Waiter
 	return watches, waits
 }
 
-// foreign names something of a session of another node.
-type foreign struct {
+// remoteID identifies a watch or blocked command by its session's node and the number assigned
+// there.
+type remoteID struct {
 	node   string
 	number uint64
 }

@@ -16,10 +16,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Shards are all groups of a server in plain mode as its sessions use them (transport.Group): one, or several among which the keys
-// are divided. Clients see no difference.
+// Shards presents all shards of a server in plain mode to sessions as one transport.Group. It
+// routes each operation by its keys and joins the replies in order.
 //
-// A pipeline is cut into segments that run one after the other: see segments.go.
+// A pipeline is split into segments that run one after another; see segments.go.
 type Shards struct {
 	fw        *Forwarder
 	watches   watchParts
@@ -29,12 +29,12 @@ type Shards struct {
 
 func newShards(fw *Forwarder) *Shards { return &Shards{fw: fw} }
 
-// Across runs a unit of one step whose keys lie in several groups.
+// Across runs a batch that consists of one cross-shard operation.
 type Across interface {
 	Do(u *fsm.Unit) error
 }
 
-// Sessions returns the server's groups for the sessions of plain mode on several nodes; nil in other modes.
+// Sessions returns the Shards for sessions in plain mode with several nodes, and otherwise nil.
 func (fw *Forwarder) Sessions() *Shards {
 	if fw.n.Several() && !fw.opt.Cluster {
 		return fw.shards
@@ -42,7 +42,7 @@ func (fw *Forwarder) Sessions() *Shards {
 	return nil
 }
 
-// CrossGroups returns the groups of a cluster for commands whose keys lie in several of them.
+// CrossGroups returns the Shards for cross-shard commands in cluster mode.
 func (fw *Forwarder) CrossGroups() *Shards { return fw.shards }
 
 // Do implements transport.Group.
@@ -50,7 +50,7 @@ func (s *Shards) Do(u *fsm.Unit) error {
 	return s.run(u, (*Group).Do)
 }
 
-// DoStale implements transport.Group. What this node has no replica of is read elsewhere.
+// DoStale implements transport.Group. A shard without a local replica is read at its primary.
 func (s *Shards) DoStale(u *fsm.Unit) error {
 	return s.run(u, func(f *Group, u *fsm.Unit) error {
 		if f.replica() == nil {
@@ -60,7 +60,7 @@ func (s *Shards) DoStale(u *fsm.Unit) error {
 	})
 }
 
-// run has the steps of a unit run, or the first ones: Unit.Ran says how many.
+// run runs a batch or a prefix of it. In the latter case, Unit.Ran is the length of the prefix.
 func (s *Shards) run(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	if s.fw.n.Map().Cluster == "" && s.awaitFirstMap(u) != nil {
 		return store.ErrLoading
@@ -94,14 +94,14 @@ func (s *Shards) unsharded(u *fsm.Unit, do func(*Group, *fsm.Unit) error) error 
 	return do(s.fw.first, u)
 }
 
-// onceAt is once for a segment, whose steps are for the groups in places.
-func (s *Shards) onceAt(u *fsm.Unit, places []uint32, do func(*Group, *fsm.Unit) error) error {
-	if s.refuseWrapped(u, places[0]) {
+// onceAt makes one attempt to run a segment. shards holds the groupNumber of each operation.
+func (s *Shards) onceAt(u *fsm.Unit, shards []uint32, do func(*Group, *fsm.Unit) error) error {
+	if s.refuseWrapped(u, shards[0]) {
 		return nil
 	}
 	writes := u.Writes()
 	if writes {
-		if _, err := s.fw.announce(u); err != nil {
+		if _, err := s.fw.awaitAnnouncement(u); err != nil {
 			return err
 		}
 	}
@@ -109,8 +109,8 @@ func (s *Shards) onceAt(u *fsm.Unit, places []uint32, do func(*Group, *fsm.Unit)
 	case isBroadcast(&u.Ops[0]) && u.Held == 0: // Otherwise, runLocked has prepared it.
 		s.broadcast(u)
 		return nil
-	case places[0] != several:
-		return s.divide(u, places, writes, do)
+	case shards[0] != several:
+		return s.divide(u, shards, writes, do)
 	case !s.fw.opt.Cluster && isDivisible(&u.Ops[0]):
 		return s.runDivided(u, do)
 	case s.watchLost(u):
@@ -118,17 +118,18 @@ func (s *Shards) onceAt(u *fsm.Unit, places []uint32, do func(*Group, *fsm.Unit)
 	case s.fw.opt.Across == nil:
 		return store.ErrClosed
 	}
-	defer s.fw.AwaitDelivery() // a read over several groups runs at this node
+	defer s.fw.AwaitDelivery() // A cross-shard read runs on this node, and may cause events.
 	return s.fw.opt.Across.Do(u)
 }
 
-// What stands for the group of a step in its place.
+// Results of groupNumber that are not shard IDs.
 const (
-	anywhere uint32 = 0 // it has no keys
+	anywhere uint32 = 0 // The operation has no keys.
 	several         = ^uint32(0)
 )
 
-// groupNumber returns the group of a step, and notes its slots in it.
+// groupNumber returns the shard of op's keys and watched keys, or anywhere or several. It also
+// calls Locate on op.
 func (s *Shards) groupNumber(m *slots.Map, op *fsm.Op) uint32 {
 	Locate(op)
 	at := anywhere
@@ -155,32 +156,33 @@ func (s *Shards) groupNumber(m *slots.Map, op *fsm.Op) uint32 {
 	return at
 }
 
-// watchLost replies null to a transaction if a key that it watches has changed, or the slot of one its group: then the keys may seem
-// to lie in several groups.
+// watchLost aborts a transaction with a null reply, and returns true, if its watch is broken or
+// cannot be checked. A watch also breaks when a slot migrates, which can make a single-shard
+// transaction appear to be cross-shard.
 func (s *Shards) watchLost(u *fsm.Unit) bool {
 	w := u.Ops[0].Watch
 	if w == nil {
 		return false
 	}
 	e := &allGroups{s: s, u: u}
-	if holds, err := e.watchHolds(w); err == nil && holds {
+	if holds, err := e.watchIntact(w); err == nil && holds {
 		return false
 	}
 	u.Reply.NullArray()
 	return true
 }
 
-// portion is the steps of a unit that are for one group.
+// portion holds the operations of a segment that go to one shard.
 type portion struct {
 	f     *Group
 	unit  *fsm.Unit
-	steps []int // of the whole
+	steps []int // Their indexes in the segment.
 	err   error
 }
 
-// divide runs the steps of a segment at their groups, which places has.
-func (s *Shards) divide(u *fsm.Unit, places []uint32, writes bool, do func(*Group, *fsm.Unit) error) error {
-	portions := s.portions(u, places)
+// divide splits a segment by shard, runs the portions, and joins their replies.
+func (s *Shards) divide(u *fsm.Unit, shards []uint32, writes bool, do func(*Group, *fsm.Unit) error) error {
+	portions := s.portions(u, shards)
 	if len(portions) == 1 {
 		return s.whole(u, portions[0].f, do)
 	}
@@ -190,7 +192,7 @@ func (s *Shards) divide(u *fsm.Unit, places []uint32, writes bool, do func(*Grou
 			p.unit.Ops[j] = u.Ops[step]
 		}
 		p.unit.Reply = portionReply(u.Reply)
-		if !writes { // else what has run can't be dropped
+		if !writes { // Only reads can be discarded and repeated.
 			p.unit.Room, p.unit.Measure = u.Room, u.Measure
 		}
 		if p.steps[len(p.steps)-1] == len(u.Ops)-1 {
@@ -207,14 +209,14 @@ func (s *Shards) divide(u *fsm.Unit, places []uint32, writes bool, do func(*Grou
 	return s.join(u, portions, writes)
 }
 
-// whole runs a unit at one group.
+// whole runs an entire batch at one shard.
 func (s *Shards) whole(u *fsm.Unit, f *Group, do func(*Group, *fsm.Unit) error) error {
 	watch := u.Ops[0].Watch
 	if watch != nil {
 		u.Ops[0].Watch = s.watches.part(watch, f.id)
 		defer func() { u.Ops[0].Watch = watch }()
 	}
-	if err := reach(f, u, do); err != nil {
+	if err := runOrSkip(f, u, do); err != nil {
 		return err
 	}
 	u.Index = positionOf(f.id, u.Index)
@@ -227,11 +229,12 @@ func (s *Shards) runPortion(p *portion, do func(*Group, *fsm.Unit) error) {
 			p.unit.Ops[i].Watch = s.watches.part(w, p.f.id)
 		}
 	}
-	p.err = reach(p.f, p.unit, do)
+	p.err = runOrSkip(p.f, p.unit, do)
 }
 
-// reach runs a unit at one group. If the server does without that by now, the replies are those of a group that has given the keys away.
-func reach(f *Group, u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
+// runOrSkip runs a batch at one shard. If the shard has been removed, it marks the operations as
+// skipped, so that they are routed again.
+func runOrSkip(f *Group, u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	err := do(f, u)
 	if !errors.Is(err, errGone) {
 		return err
@@ -240,13 +243,13 @@ func reach(f *Group, u *fsm.Unit, do func(*Group, *fsm.Unit) error) error {
 	return nil
 }
 
-// portions divides steps by their groups. Those without keys go with the step in front.
-func (s *Shards) portions(u *fsm.Unit, places []uint32) (all []*portion) {
+// portions groups operations by shard. An operation without keys joins the preceding one.
+func (s *Shards) portions(u *fsm.Unit, shards []uint32) (all []*portion) {
 	last := slots.FirstGroup
-	if i := slices.IndexFunc(places, func(at uint32) bool { return at != anywhere }); i >= 0 {
-		last = places[i]
+	if i := slices.IndexFunc(shards, func(at uint32) bool { return at != anywhere }); i >= 0 {
+		last = shards[i]
 	}
-	for i, at := range places {
+	for i, at := range shards {
 		if at == anywhere {
 			at = last
 		}
@@ -260,7 +263,8 @@ func (s *Shards) portions(u *fsm.Unit, places []uint32) (all []*portion) {
 	return all
 }
 
-// join puts the replies of portions together. writes says that some portion has written.
+// join merges the portions' replies into u in their original order. It returns an error only if all
+// portions have failed. writes indicates that the segment contains a write.
 func (s *Shards) join(u *fsm.Unit, portions []*portion, writes bool) error {
 	steps, failed := len(u.Ops), 0
 	var first error
@@ -288,7 +292,7 @@ func (s *Shards) join(u *fsm.Unit, portions []*portion, writes bool) error {
 		} else if !writes {
 			p.unit.MarkReported() // Large replies of another portion make this one run again.
 		}
-		if p.unit.Ran > 0 && writes { // the segment cannot end here: later steps have run elsewhere
+		if p.unit.Ran > 0 && writes { // Later operations have run elsewhere, so the segment cannot end here.
 			fsm.Skip(p.unit.Ops[p.unit.Ran:], p.unit.Reply)
 			p.unit.Ran = 0
 		}
@@ -303,7 +307,7 @@ func (s *Shards) join(u *fsm.Unit, portions []*portion, writes bool) error {
 				ran = min(ran, step)
 				continue
 			}
-			n := resp.Len(rest) // 0 for a command that waits
+			n := resp.Len(rest) // 0 for a blocked command.
 			replies[step], rest = rest[:n:n], rest[n:]
 		}
 		if p.unit.Missing > 0 && !planted.On(planted.MeasuredReplySent) {
@@ -332,9 +336,9 @@ func (s *Shards) awaitFirstMap(u *fsm.Unit) error {
 	})
 }
 
-// awaitMap waits a moment for a later map than m, which says where the slots are.
+// awaitMap waits briefly for a newer slot map than m.
 func (s *Shards) awaitMap(m *slots.Map) {
-	for range nextMap {
+	for range mapPolls {
 		if s.fw.n.Map() != m {
 			return
 		}
@@ -344,13 +348,15 @@ func (s *Shards) awaitMap(m *slots.Map) {
 	}
 }
 
-// nextMap is how often awaitMap looks.
-const nextMap = 5
+// mapPolls is how many times awaitMap checks.
+const mapPolls = 5
 
-// positionBits are those of a position (fsm.Unit.Index) that are an index in a log. In front of them stands the group.
+// positionBits is the width of the log index in a position (fsm.Unit.Index). The higher bits hold
+// the shard ID.
 const positionBits = 44
 
-// positionOf returns what names an entry among all groups. For the first group it is the index.
+// positionOf returns a position, which identifies a log entry across shards. For the first shard,
+// it equals the index.
 func positionOf(group uint32, index uint64) uint64 {
 	if group == First || index == 0 {
 		return index

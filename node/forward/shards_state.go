@@ -11,15 +11,17 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// What sessions ask all groups about their state, and the keys that they watch there.
+// This file implements WATCH across shards, and the sessions' queries about the state of all
+// shards.
 
-// watchParts are the watches of sessions at other groups than the first, which has the session's own. The zero value works.
+// watchParts maps a session's watch to a child watch for each shard. The first shard uses the
+// session's watch itself. The zero value is ready to use.
 type watchParts struct {
 	mu    sync.Mutex
 	parts map[*fsm.Watch]map[uint32]*fsm.Watch
 }
 
-// part returns what a group has of a watch.
+// part returns the watch that represents w in a shard, creating it if necessary.
 func (wp *watchParts) part(w *fsm.Watch, group uint32) *fsm.Watch {
 	if group == First {
 		return w
@@ -40,14 +42,14 @@ func (wp *watchParts) part(w *fsm.Watch, group uint32) *fsm.Watch {
 	return p
 }
 
-// has reports whether a watch has keys in another group than the first.
+// has reports whether w has keys outside the first shard.
 func (wp *watchParts) has(w *fsm.Watch) bool {
 	wp.mu.Lock()
 	defer wp.mu.Unlock()
 	return len(wp.parts[w]) > 0
 }
 
-// watchedIn returns the groups that have keys of a watch.
+// watchedIn returns the sorted IDs of the shards in which w has keys.
 func (s *Shards) watchedIn(w *fsm.Watch) (groups []uint32) {
 	if w.Any() || s.fw.first.watchedElsewhere(w) {
 		groups = append(groups, First)
@@ -71,7 +73,8 @@ func (wp *watchParts) take(w *fsm.Watch) map[uint32]*fsm.Watch {
 	return parts
 }
 
-// Watch implements transport.Group. If slots have moved meanwhile the watch is broken: nobody knows what happened to their keys.
+// Watch implements transport.Group. It breaks the watch if the slot map's epoch changes during the
+// call, because changes to migrated keys could go unnoticed.
 func (s *Shards) Watch(w *fsm.Watch, db int, keys [][]byte) error {
 	m := s.fw.n.Map()
 	if !m.Sharded() {
@@ -108,12 +111,13 @@ func (s *Shards) Unwatch(w *fsm.Watch) {
 // OutlivesLeader implements transport.Group.
 func (s *Shards) OutlivesLeader() bool { return true }
 
-// WriteRefusal implements transport.Group: what holds writes back is a matter of the server. A group that has a reason of its own says so
-// when it gets one.
-func (s *Shards) WriteRefusal() fsm.WriteRefusal { return s.informed().WriteRefusal() }
+// WriteRefusal implements transport.Group. It asks one shard, which suffices for server-wide
+// reasons. A shard with a reason of its own refuses the write when it arrives.
+func (s *Shards) WriteRefusal() fsm.WriteRefusal { return s.representative().WriteRefusal() }
 
-// informed returns the group that is asked about what all have. In cluster mode that is one of which this node has a replica.
-func (s *Shards) informed() *Group {
+// representative returns the shard to ask about state that all shards share. That is the first
+// shard, except that cluster mode prefers one with a local replica.
+func (s *Shards) representative() *Group {
 	if s.fw.opt.Cluster {
 		for _, f := range s.fw.groups() {
 			if f.replica() != nil {
@@ -139,17 +143,17 @@ func (s *Shards) MakeRoom() {
 	}
 }
 
-// ScriptAccess implements transport.Group. All groups have the same scripts.
+// ScriptAccess implements transport.Group. It consults only one shard's scripts.
 func (s *Shards) ScriptAccess(cmd *fsm.Command, args [][]byte) (a command.Access, known bool) {
-	return s.informed().ScriptAccess(cmd, args)
+	return s.representative().ScriptAccess(cmd, args)
 }
 
 // WorthTrying implements transport.Group.
 func (s *Shards) WorthTrying(cmd *fsm.Command, args [][]byte) bool {
-	return s.informed().WorthTrying(cmd, args)
+	return s.representative().WorthTrying(cmd, args)
 }
 
-// CatchUp waits until this node's replicas have all that was acknowledged before.
+// CatchUp waits until all local replicas have applied the writes acknowledged before the call.
 func (s *Shards) CatchUp() error {
 	for _, f := range s.fw.groups() {
 		if f.replica() == nil {
@@ -162,7 +166,7 @@ func (s *Shards) CatchUp() error {
 	return nil
 }
 
-// Here returns this node's replicas of the groups that it leads.
+// Here returns the local replicas that are primaries.
 func (s *Shards) Here() (led []*store.Group) {
 	for _, f := range s.fw.groups() {
 		if g := f.Here(); g != nil {
@@ -172,7 +176,7 @@ func (s *Shards) Here() (led []*store.Group) {
 	return led
 }
 
-// Locate notes the slots of a step's keys in it: sessions of plain mode know none.
+// Locate sets op.Slot and op.Across from op's keys. Sessions in plain mode do not compute slots.
 func Locate(op *fsm.Op) {
 	var all []uint16
 	if op.Cmd != nil {

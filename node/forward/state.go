@@ -12,13 +12,15 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// What sessions ask a group about its state before they send it commands. This node's own replica answers where a moment's
-// delay doesn't matter.
+// This file answers the queries that sessions make about a shard before they send it commands. The
+// local replica answers those for which slightly stale state is acceptable.
 
-// SvcRoom has the leader evict keys if it is short of memory: nothing -> what answer.heard is.
+// SvcRoom makes the primary evict keys if it is short of memory: subscription number (8 bytes) ->
+// answer.noticeMark (8 bytes).
 const SvcRoom byte = 132
 
-// ScriptAccess implements transport.Group. This node's replica may not have a script yet that was loaded just before.
+// ScriptAccess implements transport.Group. If a follower does not know the script, it catches up
+// and checks again, because the script may have just been loaded.
 func (f *Group) ScriptAccess(cmd *fsm.Command, args [][]byte) (a command.Access, known bool) {
 	g := f.replica()
 	if g == nil {
@@ -30,7 +32,8 @@ func (f *Group) ScriptAccess(cmd *fsm.Command, args [][]byte) (a command.Access,
 	return g.ScriptAccess(cmd, args)
 }
 
-// WriteRefusal implements transport.Group. Where another node leads, that one decides: it alone knows which replicas answer it.
+// WriteRefusal implements transport.Group. A follower leaves the decision to the primary, which
+// alone knows which replicas are responding.
 func (f *Group) WriteRefusal() fsm.WriteRefusal {
 	if g := f.Here(); g != nil {
 		return g.WriteRefusal()
@@ -44,8 +47,9 @@ func (f *Group) OutOfMemory() bool {
 	return g != nil && g.Eviction.OutOfMemory()
 }
 
-// Short reports whether keys may have to be evicted before a read, and this node's clients must hear of that first. Where
-// nobody here caches keys, the leader sees to it by itself.
+// Short reports whether a session should call MakeRoom before a read. A follower needs that only
+// for tracking clients, which must get the invalidations of evicted keys first. Otherwise it leaves
+// eviction to the primary.
 func (f *Group) Short() bool {
 	if g := f.Here(); g != nil {
 		return g.Eviction.Short()
@@ -58,9 +62,10 @@ func (f *Group) Short() bool {
 	return subscribed && g != nil && g.Eviction.Bounded()
 }
 
-// MakeRoom has keys evicted if need be, and this node's clients notified.
+// MakeRoom makes the primary evict keys if necessary, and waits for the resulting invalidations.
 func (f *Group) MakeRoom() {
-	_ = f.attempt(dispatch.Loop{}, true, func(g *store.Group) error { // an error: the next command tries again
+	// After an error, the next command tries again.
+	_ = f.attempt(dispatch.Loop{}, true, func(g *store.Group) error {
 		makeRoom(g)
 		return nil
 	}, func(to *slots.Node) error {
@@ -72,10 +77,10 @@ func (f *Group) MakeRoom() {
 		if err != nil || len(b) != 8 {
 			return store.ErrNotLeader
 		}
-		if heard := binary.BigEndian.Uint64(b); heard > 0 {
+		if noticeMark := binary.BigEndian.Uint64(b); noticeMark > 0 {
 			h.mu.Lock()
 			defer h.mu.Unlock()
-			h.awaitLocked(number, heard-1)
+			h.awaitLocked(number, noticeMark-1)
 		}
 		return nil
 	})
@@ -93,5 +98,5 @@ func (f *Group) serveRoom(_ context.Context, from string, req []byte) ([]byte, e
 		return nil, err
 	}
 	makeRoom(g)
-	return binary.BigEndian.AppendUint64(nil, f.subscribers.of(from, binary.BigEndian.Uint64(req)).upTo()), nil
+	return binary.BigEndian.AppendUint64(nil, f.subscribers.of(from, binary.BigEndian.Uint64(req)).noticeMark()), nil
 }

@@ -10,70 +10,75 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Blocked commands wait where they would be served: at the leader. It reports to the node of the session how the wait has
-// ended, and that node asks it to end the wait when the client's time is up or the client is gone. Who of two wins,
-// the push or the end, the leader alone decides, so nothing that was popped is lost on the way.
+// This file is the session's side of forwarded blocking commands such as BLPOP. Such a command
+// blocks at the primary, which reports the result to the session's node. On a timeout or
+// disconnect, that node asks the primary to end the wait. Only the primary decides a race between
+// that request and a push, so the race cannot lose a popped element.
 
-// waitThere is a session's command that another node runs and that may wait there.
-type waitThere struct {
+// remoteWait is a forwarded command that may block at another node.
+type remoteWait struct {
 	node string
-	// notify notifies the clients of what came before the wait's end. Fixed before the command is sent.
+	// notify delivers the notices that precede the result. It is set before the command is sent.
 	notify func(*waitEnd)
 
-	// Guarded by front.mu.
-	late   time.Time   // since when another node leads; zero: the one where it waits
-	waiter *fsm.Waiter // set once it is known that the command waits
-	ended  *waitEnd    // came before that
+	// Guarded by Group.mu.
+	late   time.Time   // When node was seen to be no longer the primary, or zero.
+	waiter *fsm.Waiter // Set once the command is known to have blocked.
+	ended  *waitEnd    // A result that arrived before waiter was set.
 
-	unmentioned time.Duration // by its primary; counted in ticks, so a pause of this process adds nothing
+	// unmentioned is the time since the primary last listed the wait in SvcOrphans. It is counted
+	// in ticks, so a pause of this process adds nothing.
+	unmentioned time.Duration
 }
 
-// waitEnd is how a wait has ended.
+// waitEnd is the result of a blocked command.
 type waitEnd struct {
 	end   fsm.End
 	index uint64
 	reply []byte
 	err   error
 
-	heard    uint64 // as in answer
-	reported []byte
+	noticeMark    uint64 // as in answer
+	notifications []byte
 }
 
-// expect makes a wait that the node may report on from now on.
-func (f *Group) expect(node string, subscription uint64, u *fsm.Unit) (uint64, *waitThere) {
+// registerWait registers a wait before its command is sent, because the result may overtake the
+// response to the batch. It returns the wait and its number.
+func (f *Group) registerWait(node string, subscription uint64, u *fsm.Unit) (uint64, *remoteWait) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	number := f.fw.next.Add(1)
 	ops := make([]fsm.Op, len(u.Ops))
 	ops[len(ops)-1].Before = u.Waiter.Before
-	unit := &fsm.Unit{Ops: ops, Client: u.Client} // the session's own is for its next commands then
-	w := &waitThere{node: node, notify: func(how *waitEnd) {
-		if how.heard > 0 || len(how.reported) > 0 {
-			f.passOnUpTo(subscription, how.heard, how.reported, unit)
+	unit := &fsm.Unit{Ops: ops, Client: u.Client} // The session reuses u.
+	w := &remoteWait{node: node, notify: func(how *waitEnd) {
+		if how.noticeMark > 0 || len(how.notifications) > 0 {
+			f.deliverUpTo(subscription, how.noticeMark, how.notifications, unit)
 		}
 	}}
 	if f.waits == nil {
-		f.waits = map[uint64]*waitThere{}
+		f.waits = map[uint64]*remoteWait{}
 	}
 	f.waits[number] = w
 	return number, w
 }
 
-// forget drops a wait that has not come about.
-func (f *Group) forget(number uint64) {
+// unregisterWait removes the wait of a command that has failed or did not block.
+func (f *Group) unregisterWait(number uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.waits, number)
 }
 
-// begin has the session wait for what the other node will report.
-func (f *Group) begin(number uint64, w *waitThere, waiter *fsm.Waiter, a answer, end func(fsm.End)) {
+// beginWait blocks the session's waiter until the primary reports the result, which may already
+// have arrived. end asks the primary to end the wait.
+func (f *Group) beginWait(number uint64, w *remoteWait, waiter *fsm.Waiter, a answer, end func(fsm.End)) {
 	waiter.Elsewhere(a.slot, a.timeout, end)
 	f.mu.Lock()
 	w.waiter = waiter
 	ended := w.ended
 	if f.waits[number] != w && ended == nil {
-		ended = &waitEnd{end: fsm.Failed, err: store.ErrUncertain} // its node was lost meanwhile
+		ended = &waitEnd{end: fsm.Failed, err: store.ErrUncertain} // The node was lost meanwhile.
 	}
 	if ended != nil {
 		delete(f.waits, number)
@@ -90,13 +95,16 @@ func (f *Group) begin(number uint64, w *waitThere, waiter *fsm.Waiter, a answer,
 	}
 }
 
-// lateAfter is how long a node that leads no more has to say what became of the commands that wait there.
-const lateAfter = 2 * time.Second
+// formerPrimaryTimeout is how long a former primary has to report the results of its blocked
+// commands.
+const formerPrimaryTimeout = 2 * time.Second
 
-// guardWaits ends commands that wait at a node that has stopped and not closed its connections: nobody serves them there.
-// Owned by Node. It stops when none wait elsewhere, or n.Stopping() closes; Close waits.
+// guardWaits fails blocked commands whose result will not arrive: those at a former primary that
+// hangs with its connections open, and those that the primary no longer lists (wait_orphans.go).
+//
+// Owned by Node. It stops when no remote wait is left, or on shutdown; Close waits.
 func (f *Group) guardWaits() {
-	tick := time.NewTicker(lateAfter / 4)
+	tick := time.NewTicker(formerPrimaryTimeout / 4)
 	defer tick.Stop()
 	for {
 		select {
@@ -117,7 +125,7 @@ func (f *Group) guardWaits() {
 			}
 			for number, w := range f.waits {
 				if mentions && w.waiter != nil {
-					w.unmentioned += lateAfter / 4
+					w.unmentioned += formerPrimaryTimeout / 4
 				}
 				switch {
 				case w.unmentioned > forgottenAfter:
@@ -127,13 +135,13 @@ func (f *Group) guardWaits() {
 					w.late = time.Time{}
 				case w.late.IsZero():
 					w.late = now
-				case now.Sub(w.late) > lateAfter:
+				case now.Sub(w.late) > formerPrimaryTimeout:
 					ended = append(ended, number)
 				}
 			}
 			f.mu.Unlock()
 			for _, number := range ended {
-				f.finish(number, &waitEnd{end: fsm.Failed, err: store.ErrUncertain})
+				f.finishWait(number, &waitEnd{end: fsm.Failed, err: store.ErrUncertain})
 			}
 		}
 	}
@@ -144,17 +152,17 @@ func (f *Group) endWait(to *slots.Node, number uint64, e fsm.End) {
 	req := append(binary.BigEndian.AppendUint64(nil, number), byte(e))
 	f.send(to, SvcEndWait, req, time.Second, func(_ []byte, err error) {
 		if err != nil {
-			f.finish(number, &waitEnd{end: fsm.Failed, err: store.ErrUncertain})
+			f.finishWait(number, &waitEnd{end: fsm.Failed, err: store.ErrUncertain})
 		}
 	})
 }
 
-// finish ends a wait of a session here.
-func (f *Group) finish(number uint64, how *waitEnd) {
+// finishWait passes the result of a blocked command to its session.
+func (f *Group) finishWait(number uint64, how *waitEnd) {
 	f.mu.Lock()
 	w := f.waits[number]
 	if w != nil && w.waiter == nil {
-		w.ended, w = how, nil // begin will see it
+		w.ended, w = how, nil // beginWait delivers it.
 	} else {
 		delete(f.waits, number)
 	}
@@ -165,7 +173,8 @@ func (f *Group) finish(number uint64, how *waitEnd) {
 	}
 }
 
-// found notifies a session that its command which waits has its reply: messages from now on come behind that.
+// found tells a session that its blocked command has been served, so that it queues later push
+// messages after the reply.
 func (f *Group) found(number uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -174,7 +183,7 @@ func (f *Group) found(number uint64) {
 	}
 }
 
-// endWaitsAt ends what was going on at a node that is gone: whether a command was served there isn't known.
+// endWaitsAt fails the commands blocked at a disconnected node. Their outcome is uncertain.
 func (f *Group) endWaitsAt(node string) {
 	f.mu.Lock()
 	var numbers []uint64
@@ -185,6 +194,6 @@ func (f *Group) endWaitsAt(node string) {
 	}
 	f.mu.Unlock()
 	for _, number := range numbers {
-		f.finish(number, &waitEnd{end: fsm.Failed, err: store.ErrUncertain})
+		f.finishWait(number, &waitEnd{end: fsm.Failed, err: store.ErrUncertain})
 	}
 }

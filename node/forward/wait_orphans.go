@@ -56,7 +56,7 @@ func (f *Group) endOrphans() {
 // endListed ends the waits of a node that have the encoded numbers.
 func (f *Group) endListed(node string, numbers []byte) {
 	for ; len(numbers) >= 8; numbers = numbers[8:] {
-		if w := f.serving.wait(foreign{node, binary.BigEndian.Uint64(numbers)}); w != nil {
+		if w := f.serving.wait(remoteID{node, binary.BigEndian.Uint64(numbers)}); w != nil {
 			w.End(fsm.Left)
 		}
 	}

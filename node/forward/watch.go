@@ -13,7 +13,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Watch implements transport.Group: whoever runs the transaction holds the watch.
+// Watch implements transport.Group. It registers the watch at the primary, which will run the
+// transaction. A change of primary breaks the watch, so that EXEC aborts.
 func (f *Group) Watch(w *fsm.Watch, db int, keys [][]byte) error {
 	return f.attempt(dispatch.Loop{}, true, func(g *store.Group) error {
 		f.mu.Lock()
@@ -29,18 +30,18 @@ func (f *Group) Watch(w *fsm.Watch, db int, keys [][]byte) error {
 		held, there := f.watches[w]
 		switch {
 		case there && held.node != to.ID, !there && w.Any():
-			w.Break() // another node had the first keys
+			w.Break() // The earlier keys were watched at another primary.
 		case !there:
-			held = watchThere{node: to.ID, number: f.fw.next.Add(1)}
+			held = remoteWatch{node: to.ID, number: f.fw.next.Add(1)}
 			if f.watches == nil {
-				f.watches = map[*fsm.Watch]watchThere{}
+				f.watches = map[*fsm.Watch]remoteWatch{}
 			}
 			f.watches[w] = held
 		}
 		f.mu.Unlock()
 		f.noteWatched(w, there, db, keys)
 		if w.Dirty() {
-			return nil // whatever else is watched: the transaction won't run
+			return nil // The transaction will abort anyway.
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), retryLimit)
 		defer cancel()
@@ -72,7 +73,7 @@ func (f *Group) Unwatch(w *fsm.Watch) {
 	}
 	*w = fsm.Watch{} // The session has no transaction in flight, and may reuse the watch.
 	if to := f.fw.n.Map().Nodes[held.node]; there && to != nil {
-		// Nobody waits for it: a watch that stays is dropped with the connection.
+		// Best effort: the primary also drops the watch when the connection closes.
 		f.send(to, SvcUnwatch, binary.BigEndian.AppendUint64(nil, held.number), time.Second, func([]byte, error) {})
 	}
 }
@@ -85,7 +86,7 @@ func (f *Group) watchedElsewhere(w *fsm.Watch) bool {
 	return there
 }
 
-// held returns the number of a watch that a node holds.
+// held returns the number of w, and whether w is registered at node and not known to be broken.
 func (f *Group) held(node string, w *fsm.Watch) (uint64, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -93,7 +94,8 @@ func (f *Group) held(node string, w *fsm.Watch) (uint64, bool) {
 	return held.number, there && held.node == node && !w.Dirty()
 }
 
-// breakWatches breaks those of a unit that another node holds: this one hasn't seen what became of the keys.
+// breakWatches breaks the batch's watches that are registered at another node, because this node
+// has not tracked changes to their keys.
 func (f *Group) breakWatches(u *fsm.Unit) {
 	for i := range u.Ops {
 		w := u.Ops[i].Watch
@@ -109,7 +111,8 @@ func (f *Group) breakWatches(u *fsm.Unit) {
 	}
 }
 
-// appendWatch writes the request for a watch: its number, the database, and the keys with their lengths in front.
+// appendWatch encodes a SvcWatch request: the watch number (8 bytes), the database (4 bytes), and
+// each key prefixed with its length (4 bytes).
 func appendWatch(dst []byte, number uint64, db int, keys [][]byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, number)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(db))

@@ -6,26 +6,27 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// A transaction over several groups runs only if none of its watched keys was touched: each group looks at those that it holds for the
-// session. For that it has to be known which keys these are, and under which number the group's leader has the watch.
+// A cross-shard transaction runs only if none of its watched keys has changed, which each shard
+// checks for its own keys. This file records what package lending needs for that: the watched keys
+// in each shard, and the number under which the primary has registered the watch.
 
-// WatchedPart is what a session watches in one group.
+// WatchedPart describes a session's watch in one shard.
 type WatchedPart struct {
 	Group  uint32
 	Keys   []fsm.NeededKey
-	Node   string // that holds the watch: the group's leader when it began
-	Number uint64 // by which that node knows it
-	Broken bool   // it is known that a key was touched
+	Node   string // Holds the watch; the shard's primary at the time of WATCH.
+	Number uint64 // Identifies the watch at Node.
+	Broken bool   // The transaction must abort.
 }
 
-// watched are the keys that sessions of this node watch in a group. The zero value works.
+// watched holds the keys that local sessions watch in one shard. The zero value is ready to use.
 type watched struct {
 	mu     sync.Mutex
-	keys   map[*fsm.Watch]map[keyOfDB]struct{} // each once, however often a client names it
-	number map[*fsm.Watch]uint64               // of those that this node holds itself, once somebody has asked
+	keys   map[*fsm.Watch]map[keyOfDB]struct{} // A set, so repeated WATCH calls do not grow it.
+	number map[*fsm.Watch]uint64               // For locally held watches; assigned by partOf.
 }
 
-// keyOfDB names a key of all databases.
+// keyOfDB is a key qualified by its database.
 type keyOfDB struct {
 	db  int
 	key string
@@ -61,7 +62,7 @@ func (wd *watched) note(w *fsm.Watch, db int, keys [][]byte) {
 	}
 }
 
-// forget drops a watch, and returns the number under which this node has held it, 0 if there is none.
+// forget removes a watch and returns its local number, or 0 if it has none.
 func (wd *watched) forget(w *fsm.Watch) (number uint64) {
 	wd.mu.Lock()
 	defer wd.mu.Unlock()
@@ -73,11 +74,11 @@ func (wd *watched) forget(w *fsm.Watch) (number uint64) {
 
 func (f *Group) forgetWatched(w *fsm.Watch) {
 	if number := f.watched.forget(w); number != 0 {
-		f.serving.dropWatch(foreign{f.fw.n.ID(), number})
+		f.serving.dropWatch(remoteID{f.fw.n.ID(), number})
 	}
 }
 
-// partOf returns what a watch has in the group.
+// partOf describes w in this shard. It registers a locally held watch so that HeldWatch finds it.
 func (f *Group) partOf(w *fsm.Watch) WatchedPart {
 	f.mu.Lock()
 	held, there := f.watches[w]
@@ -89,7 +90,7 @@ func (f *Group) partOf(w *fsm.Watch) WatchedPart {
 	for k := range wd.keys[w] {
 		p.Keys = append(p.Keys, fsm.NeededKey{DB: k.db, Key: []byte(k.key)})
 	}
-	if p.Keys == nil { // watched before the server had several groups: their keys aren't known any more
+	if p.Keys == nil { // The watch began with a single shard, so its keys were not recorded.
 		p.Broken = true
 		return p
 	}
@@ -100,12 +101,12 @@ func (f *Group) partOf(w *fsm.Watch) WatchedPart {
 	if p.Number == 0 {
 		p.Number = f.fw.next.Add(1)
 		wd.number[w] = p.Number
-		f.serving.keepWatch(foreign{p.Node, p.Number}, w)
+		f.serving.keepWatch(remoteID{p.Node, p.Number}, w)
 	}
 	return p
 }
 
-// Watched returns the parts of a session's watch, one for each group in which it has keys.
+// Watched returns the parts of a session's watch, one for each shard in which it has keys.
 func (fw *Forwarder) Watched(w *fsm.Watch) (parts []WatchedPart) {
 	s := fw.shards
 	for _, group := range s.watchedIn(w) {
@@ -114,17 +115,19 @@ func (fw *Forwarder) Watched(w *fsm.Watch) (parts []WatchedPart) {
 	return parts
 }
 
-// HeldWatch returns the watch that this node holds for a session of a node, itself included; nil: it has none.
+// HeldWatch returns the watch registered here for a session of node, which may be this node. It
+// returns nil if there is none.
 func (fw *Forwarder) HeldWatch(node string, number uint64) *fsm.Watch {
 	for f := range fw.all() {
-		if w := f.serving.watch(foreign{node, number}); w != nil {
+		if w := f.serving.watch(remoteID{node, number}); w != nil {
 			return w
 		}
 	}
 	return nil
 }
 
-// DoAt runs a unit at one group. Of the watch of its first step, if it has one, the group heeds the part that it holds.
+// DoAt runs a batch at one shard. If the first operation has a watch, the shard checks only its own
+// part of it.
 func (fw *Forwarder) DoAt(group uint32, u *fsm.Unit) error {
 	f := fw.Of(group)
 	if watch := u.Ops[0].Watch; watch != nil {

@@ -27,11 +27,11 @@ func wrappedBroadcast(op *fsm.Op) *fsm.Op {
 }
 
 // refuseWrapped replies with an error and returns true if the first operation of u wraps a command
-// for all shards. place is the shard of its keys. In cluster mode, such a command concerns only the
-// shard of this node, so it may run there.
-func (s *Shards) refuseWrapped(u *fsm.Unit, place uint32) bool {
+// for all shards. shard is the groupNumber of that operation. In cluster mode, such a command
+// concerns only the shard of this node, so it may run there.
+func (s *Shards) refuseWrapped(u *fsm.Unit, shard uint32) bool {
 	inner := wrappedBroadcast(&u.Ops[0])
-	if inner == nil || s.fw.opt.Cluster && place != several && s.fw.Of(place).Here() != nil {
+	if inner == nil || s.fw.opt.Cluster && shard != several && s.fw.Of(shard).Here() != nil {
 		return false
 	}
 	name := string(bytes.ToLower(inner.Args[0]))
