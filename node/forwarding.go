@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// forwarding is the node as package forward sees it.
+// forwarding adapts Node to forward.Node.
 type forwarding struct{ *Node }
 
 func newForwarder(n *Node) *forward.Forwarder {
@@ -17,7 +17,7 @@ func newForwarder(n *Node) *forward.Forwarder {
 		Machine: n.sharedOptions().Machine, Strict: n.core.Options.StrictPipelines, Delivery: n.delivery, Pipeline: n.Lending.DoPipeline})
 }
 
-// refusal returns the reply to a command for which its group has returned an error.
+// refusal converts a shard's error into the error reply for the client.
 func (n *Node) refusal(err error) string {
 	if n.core.Options.ErrorReply == nil {
 		return "ERR " + err.Error()
@@ -51,7 +51,7 @@ func (f forwarding) Leader(group uint32) *slots.Node {
 		return nil
 	}
 	to := m.Nodes[id]
-	if id == f.ID() || to == nil || to.Witness { // which is about to give the leadership away
+	if id == f.ID() || to == nil || to.Witness { // A witness is about to hand over leadership.
 		return nil
 	}
 	return to

@@ -8,9 +8,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// In plain mode on several nodes, the messages and keyspace events of shards go through package
-// delivery. A single node, cluster mode and entries below rules.OrderedMessages use the machine's
-// plain hooks instead: see package routing.
+// In plain mode with several nodes, the messages and keyspace events of shards go through package
+// delivery. A single node, cluster mode and entries below rules.OrderedMessages call the state
+// machine's hooks directly instead; see package routing.
 
 // Messages is how sessions send messages to the clients of all nodes.
 type Messages struct {
@@ -110,7 +110,8 @@ func (r receivers) Disconnect(reason string) {
 	}
 }
 
-// deliverMessages connects a group's machine to the hub. o must have its plain hooks already.
+// deliverMessages connects a shard's state machine to the hub. The direct hooks in o must already
+// be set.
 func (n *Node) deliverMessages(group uint32, o *store.GroupOptions) {
 	if n.core.ClusterMode() || n.core.Options.Clients == nil {
 		return
@@ -122,7 +123,7 @@ func (n *Node) deliverMessages(group uint32, o *store.GroupOptions) {
 	o.AwaitDelivery = func() { n.Forwarder.AwaitDelivery() }
 }
 
-// shardMessages passes the messages of one group's machine on (fsm.Messages).
+// shardMessages implements fsm.Messages for one shard's state machine.
 type shardMessages struct {
 	n       *core.Core
 	hub     *delivery.Hub

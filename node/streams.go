@@ -9,16 +9,19 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// The operator of a cluster's node gets to the servers of the others by the port for nodes: transport/operator_node.go says why.
+// In cluster mode, an operator who is connected to one node can reach the other nodes' servers
+// through the peer port. transport/operator_node.go explains why.
 
-// ServeStreams sets who serves the connections that other nodes open by OpenStream. In plain mode nobody opens any.
+// ServeStreams sets the handler for connections that other nodes open with OpenStream. It does
+// nothing in plain mode.
 func (n *Node) ServeStreams(f func(net.Conn)) {
 	if n.Router.Cluster() {
 		n.core.Mux.HandleStreams(f)
 	}
 }
 
-// OpenStream connects with who serves streams at another node, named by its ID or as clients find it. It returns nil for this node.
+// OpenStream connects to the stream handler of the node with the given ID or client address. It
+// returns nil, nil if that is this node.
 func (n *Node) OpenStream(name string) (net.Conn, error) {
 	to, err := findNode(n.Map(), name)
 	switch {
@@ -34,12 +37,12 @@ func (n *Node) OpenStream(name string) (net.Conn, error) {
 	return c, nil
 }
 
-// findNode returns the node that has an ID, or an address for clients.
+// findNode returns the node with the given ID or client address.
 func findNode(m *slots.Map, name string) (found *slots.Node, err error) {
 	if n := m.Nodes[name]; n != nil {
 		return n, nil
 	}
-	host, text, _ := net.SplitHostPort(name) // no node has the port 0
+	host, text, _ := net.SplitHostPort(name) // An invalid name yields port 0, which matches no node.
 	port, _ := strconv.Atoi(text)
 	for _, id := range m.NodeIDs() {
 		n := m.Nodes[id]

@@ -10,12 +10,12 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// transactions is the node as package lending sees it, which runs commands with keys of several groups.
+// transactions adapts Node to lending.Node, for cross-shard transactions.
 type transactions struct{ *Node }
 
 func newLending(n *Node) *lending.Coordinator {
 	o := n.sharedOptions()
-	if n.core.Options.OnEvent != nil { // reads over several groups cause keymiss events
+	if n.core.Options.OnEvent != nil { // Cross-shard reads cause keymiss events.
 		o.Machine.Listening = n.core.Options.Listening
 		o.Machine.Events = func(class byte, event string, db int, key []byte) {
 			if n.core.Options.WantsEvent(class) {
@@ -69,7 +69,7 @@ func (t transactions) Spawn(run func()) bool { return t.core.Spawn(run) }
 // Stopping implements lending.Node.
 func (t transactions) Stopping() <-chan struct{} { return t.core.Stop }
 
-// shardOf is a group as sessions use it.
+// shardOf implements lending.Shard by forwarding batches to the shard's primary.
 type shardOf struct {
 	n     *Node
 	group uint32
@@ -78,7 +78,7 @@ type shardOf struct {
 // Do implements lending.Shard.
 func (s shardOf) Do(u *fsm.Unit) error { return s.n.Forwarder.DoAt(s.group, u) }
 
-// sharedOptions returns what the options of all groups have in common, for machines outside them.
+// sharedOptions returns the options common to all shards, for state machines that belong to none.
 func (n *Node) sharedOptions() store.GroupOptions {
 	o := store.GroupOptions{Machine: fsm.Options{Databases: n.core.Options.Databases}}
 	if n.core.Options.Group != nil {

@@ -57,17 +57,17 @@ type Core struct {
 	later  []func() // See WhenClustered.
 
 	// These fields are read without a lock.
-	nodeID     atomic.Pointer[string] // See ID.
-	clusterID  atomic.Pointer[string] // See AdvertisedCluster.
-	several    atomic.Bool            // See Clustered.
-	level      atomic.Int64           // See Level.
-	tolerated  atomic.Int64           // See SetFailoverTimeout.
-	table      atomic.Pointer[groupTable]
-	control    atomic.Pointer[store.Replica] // Nil until this node belongs to a cluster.
-	witness    atomic.Pointer[store.Witness] // Nil unless this node is a witness.
-	expelled   atomic.Pointer[string]        // The MembershipKey that was removed, or nil.
-	superseded atomic.Pointer[Supersession]  // See SupersededBy.
-	waiting    atomic.Pointer[string]        // See JoinFailure.
+	nodeID      atomic.Pointer[string] // See ID.
+	clusterID   atomic.Pointer[string] // See AdvertisedCluster.
+	several     atomic.Bool            // See Clustered.
+	level       atomic.Int64           // See Level.
+	tolerated   atomic.Int64           // See SetFailoverTimeout.
+	table       atomic.Pointer[groupTable]
+	control     atomic.Pointer[store.Replica] // Nil until this node belongs to a cluster.
+	witness     atomic.Pointer[store.Witness] // Nil unless this node is a witness.
+	removedKey  atomic.Pointer[string]        // The MembershipKey that was removed, or nil.
+	superseded  atomic.Pointer[Supersession]  // See SupersededBy.
+	joinFailure atomic.Pointer[string]        // See JoinFailure.
 }
 
 // NewCore returns a Core. Call LoadIdentity and then Initialize before using it.

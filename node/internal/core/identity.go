@@ -81,7 +81,7 @@ func (c *Core) MembershipKey(id string) string { return id + " " + c.AdvertisedC
 
 // Removed reports whether this node was removed from its cluster.
 func (c *Core) Removed() bool {
-	gone := c.expelled.Load()
+	gone := c.removedKey.Load()
 	return gone != nil && *gone == c.MembershipKey(c.ID())
 }
 
@@ -136,16 +136,16 @@ func (c *Core) AdvertisedCluster() string { return *c.clusterID.Load() }
 func (c *Core) SetClusterID(id string) { c.clusterID.Store(&id) }
 
 // JoinFailure returns why the last attempt to form or join a cluster failed, or nil.
-func (c *Core) JoinFailure() *string { return c.waiting.Load() }
+func (c *Core) JoinFailure() *string { return c.joinFailure.Load() }
 
 // SetJoinFailure records why an attempt to form or join a cluster failed.
-func (c *Core) SetJoinFailure(reason string) { c.waiting.Store(&reason) }
+func (c *Core) SetJoinFailure(reason string) { c.joinFailure.Store(&reason) }
 
 // EnterRemoved records that the current cluster has removed the node with the given ID. It reports
 // whether this is new information.
 func (c *Core) EnterRemoved(id string) bool {
 	key := c.MembershipKey(id)
-	before := c.expelled.Swap(&key)
+	before := c.removedKey.Swap(&key)
 	return before == nil || *before != key
 }
 

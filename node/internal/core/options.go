@@ -155,7 +155,7 @@ type Options struct {
 	OnShardMessage func(channel, payload []byte)
 	// Handles requests from other nodes' servers. See transport.Server.Answer.
 	OnServer func(req []byte) ([]byte, error)
-	// Called after running a forwarded batch, with the client's address. It may be nil.
+	// Called after running a forwarded batch, with the forwarding node's address. It may be nil.
 	OnForwarded func(u *fsm.Unit, from string)
 	// Converts a shard's error to a reply.
 	ErrorReply func(error) string

@@ -31,10 +31,10 @@ type Replicas struct {
 
 	// mu guards the fields in this block. It is held while a replica's files are opened, which
 	// serializes that.
-	mu      simulated.Mutex
-	groups  map[uint32]*store.Group // The open shards.
-	busy    map[uint32]bool         // Groups whose replica is being opened or deleted.
-	resting bool                    // No replica may open, because the identity is changing.
+	mu     simulated.Mutex
+	groups map[uint32]*store.Group // The open shards.
+	busy   map[uint32]bool         // Groups whose replica is being opened or deleted.
+	paused bool                    // No replica may open, because the identity is changing.
 
 	// Fixed before the first replica is opened.
 	//
@@ -113,11 +113,11 @@ func (r *Replicas) filesLocked(group uint32, life int) (*store.Files, error) {
 // cause a restart loop in which the node leads nothing.
 func (r *Replicas) AwaitSpace(what string, err error) {
 	r.n.Log.Warn(what, "error", err)
-	r.n.Sleep(context.Background(), beginAgain)
+	r.n.Sleep(context.Background(), diskFullRetryDelay)
 }
 
-// beginAgain is the delay between attempts to create files on a full disk.
-const beginAgain = 5 * time.Second
+// diskFullRetryDelay is the delay between attempts to create files on a full disk.
+const diskFullRetryDelay = 5 * time.Second
 
 // OpenControl starts the replica of the control group.
 func (r *Replicas) OpenControl() error {
@@ -228,7 +228,7 @@ func (r *Replicas) Usable() map[uint32]*store.Group {
 func (r *Replicas) ClaimReplica(g *store.Group) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.resting || r.busy[g.ID()] || r.groups[g.ID()] != g {
+	if r.paused || r.busy[g.ID()] || r.groups[g.ID()] != g {
 		return false
 	}
 	r.busy[g.ID()] = true
@@ -293,7 +293,7 @@ func (r *Replicas) Reconcile(m *slots.Map, free, begins map[uint32]bool) {
 func (r *Replicas) compare(m *slots.Map, free, begins map[uint32]bool) (gone map[uint32]*store.Group) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.resting {
+	if r.paused {
 		return nil
 	}
 	gone = map[uint32]*store.Group{}
@@ -302,7 +302,7 @@ func (r *Replicas) compare(m *slots.Map, free, begins map[uint32]bool) (gone map
 		if r.busy[group] {
 			continue // Retry in the next round.
 		}
-		if !r.ShouldHave(&id, m, group) && free[group] && r.lostTo(&id, m, group) {
+		if !r.ShouldHave(&id, m, group) && free[group] && r.unassignedBy(&id, m, group) {
 			gone[group] = g
 			delete(r.groups, group)
 			r.busy[group] = true // Until it is deleted.
@@ -310,7 +310,7 @@ func (r *Replicas) compare(m *slots.Map, free, begins map[uint32]bool) (gone map
 	}
 	// Replicas that were unassigned while the node was down are not open.
 	for group := range id.Groups {
-		if r.groups[group] == nil && !r.busy[group] && free[group] && r.lostTo(&id, m, group) {
+		if r.groups[group] == nil && !r.busy[group] && free[group] && r.unassignedBy(&id, m, group) {
 			gone[group] = nil
 			r.busy[group] = true
 		}
@@ -359,9 +359,9 @@ func initialMembers(m *slots.Map, mg *slots.Group) (members []raft.Server) {
 	return members
 }
 
-// lostTo reports whether a map has unassigned the local replica. Absence from an old map proves
-// nothing, but a record as a former member is permanent.
-func (r *Replicas) lostTo(id *datadir.Identity, m *slots.Map, group uint32) bool {
+// unassignedBy reports whether a map has unassigned the local replica. Absence from an old map
+// proves nothing, but a record as a former member is permanent.
+func (r *Replicas) unassignedBy(id *datadir.Identity, m *slots.Map, group uint32) bool {
 	mg := m.Groups[group]
 	if mg == nil {
 		return group != ControlGroup && group <= m.Last // The whole shard was deleted.
@@ -405,17 +405,17 @@ func (r *Replicas) Halt(first func()) []io.Closer {
 func (r *Replicas) PauseOpening() (undo func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	was := r.resting
+	was := r.paused
 	r.pauseLocked()
 	return func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.resting = was
+		r.paused = was
 	}
 }
 
 func (r *Replicas) pauseLocked() {
-	r.resting = true
+	r.paused = true
 	for len(r.busy) > 0 {
 		r.mu.Unlock()
 		time.Sleep(time.Millisecond)
@@ -442,7 +442,7 @@ func (r *Replicas) takeLocked() (all []io.Closer) {
 func (r *Replicas) Resume() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.resting = false
+	r.paused = false
 	return r.openControlLocked()
 }
 
@@ -450,7 +450,7 @@ func (r *Replicas) Resume() error {
 // The files remain until the node is reset.
 func (r *Replicas) CloseRemoved() {
 	r.mu.Lock()
-	if r.resting || r.n.Stopping() || len(r.busy) > 0 {
+	if r.paused || r.n.Stopping() || len(r.busy) > 0 {
 		r.mu.Unlock()
 		return // Retry in the next round.
 	}
@@ -477,7 +477,7 @@ func (r *Replicas) ChangingIdentity() (m *slots.Map, id string, between bool) {
 	defer r.mu.Unlock()
 	m, id = r.n.Map(), r.n.ID()
 	now := r.n.Identity()
-	return m, id, r.resting || id != now.Node
+	return m, id, r.paused || id != now.Node
 }
 
 // VoterIDs returns the IDs of the voting members.

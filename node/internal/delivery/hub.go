@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// Node is what a Hub needs of its node. Safe for concurrent use.
+// Node is the part of the local node that a Hub uses. It must be safe for concurrent use.
 type Node interface {
 	ID() string
 	Map() *slots.Map
@@ -58,7 +58,7 @@ type Hub struct {
 	n         Node
 	clients   Clients
 	log       hclog.Logger
-	run       uint64 // tells this process from earlier ones of the node
+	run       uint64 // Distinguishes this process from the node's earlier ones.
 	inbox     inbox
 	primaries primaries
 	listener  *listener
@@ -95,7 +95,7 @@ func (h *Hub) Ordered() bool { return ordered(h.n) }
 
 func ordered(n Node) bool { return n.OneServer() && n.Map().Level.Has(rules.OrderedMessages) }
 
-// isPeer reports whether a node of the map is another one that may have clients.
+// isPeer reports whether a member is another node that may have clients.
 func isPeer(self Node, node *slots.Node) bool { return node.ID != self.ID() && !node.Sentinel() }
 
 // Listen must precede a subscription or CLIENT TRACKING. When it returns, the other nodes send their
@@ -112,7 +112,7 @@ func (h *Hub) Wanted() bool {
 	return h.wanted.Load()
 }
 
-// syncLocked makes the links those of the current map.
+// syncLocked adds and removes links to match the current slot map.
 func (h *Hub) syncLocked() {
 	m := h.n.Map()
 	if h.synced.Load() == m {
@@ -134,7 +134,7 @@ func (h *Hub) syncLocked() {
 	h.synced.Store(m)
 }
 
-// changedLocked follows every change of a link's state or progress.
+// changedLocked must be called after every change of a link's state or progress.
 func (h *Hub) changedLocked() {
 	pending, wanted := false, false
 	for _, l := range h.links {
@@ -251,7 +251,7 @@ func (h *Hub) Lead(group uint32) {
 	h.resendLocked(b)
 }
 
-// Follow ends what Lead began.
+// Follow must be called when this node stops being a shard's primary.
 func (h *Hub) Follow(group uint32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -297,7 +297,7 @@ func (h *Hub) Await() {
 	h.awaitLocked(targets)
 }
 
-// target is a number of messages that a link is to get acknowledged.
+// target is the number of acknowledged messages to wait for on a link.
 type target struct {
 	link *link
 	upTo uint64
@@ -311,7 +311,8 @@ func (h *Hub) awaitLocked(targets []target) {
 	}
 }
 
-// Drop gives up on a node that has missed something outside the streams.
+// Drop marks a node as dropped because it has missed invalidations, which package forward sends
+// separately.
 func (h *Hub) Drop(node string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

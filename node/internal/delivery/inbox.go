@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// inbox drops what this node has received before. The zero value is ready. Safe for concurrent use.
+// inbox filters out duplicate messages. The zero value is ready to use, and it is safe for
+// concurrent use.
 type inbox struct {
 	mu      sync.Mutex
 	senders map[string]*sender
@@ -24,11 +25,12 @@ type inbox struct {
 type delivered struct {
 	Position
 	from   string
-	lapses uint64 // Those of the inbox at that time.
+	lapses uint64 // The value of inbox.lapses at that time.
 }
 
 // repeats reports whether a message was delivered before, from another primary or from the same one
-// in an earlier term. The time tells a shard's log from an earlier one with the same number.
+// in an earlier term. The time distinguishes a shard's log from that of an earlier shard with the
+// same ID.
 func (d delivered) repeats(at Position, from string) bool {
 	return at.Time <= d.Time && (at.Index < d.Index || at.Index == d.Index && from != d.from)
 }
@@ -89,7 +91,7 @@ func (in *inbox) beginTerm(group uint32, primary string) {
 	}
 }
 
-// sender returns what has come from a node, and forgets the nodes that are not in the map.
+// sender returns the receive state for a node, and forgets the nodes that are not in the slot map.
 func (in *inbox) sender(node string, m *slots.Map) *sender {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -106,7 +108,7 @@ func (in *inbox) sender(node string, m *slots.Map) *sender {
 	return in.senders[node]
 }
 
-// sender is the last batch of a node. Its lock keeps that node's batches apart.
+// sender records the last batch from a node. Its lock serializes that node's batches.
 type sender struct {
 	mu          simulated.Mutex // A batch may wait for another node.
 	run, number uint64
@@ -114,7 +116,7 @@ type sender struct {
 }
 
 // receive passes the messages of a batch to handle, and returns the results of the counted ones. It
-// ignores a batch that comes again, or behind a later one.
+// ignores a duplicate batch, and one that a later batch has overtaken.
 func (s *sender) receive(batch []byte, handle func(*message) int64) (results []byte, err error) {
 	r := wire.Reader{Rest: batch}
 	run, number := r.Number(), r.Number()

@@ -10,21 +10,21 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// state is what a sender knows of another node.
+// state is the sender's view of whether another node needs messages.
 type state uint8
 
 const (
-	unknown   state = iota // it is sent messages until it says otherwise
-	listening              // it has listeners
-	idle                   // it has none, and announces its first one
-	dropped                // it did not answer, and misses messages until it does
+	unknown   state = iota // Gets messages until it reports that it has no listeners.
+	listening              // Has listeners.
+	idle                   // Has no listeners, and will announce its first one.
+	dropped                // Did not respond, and misses messages until it does.
 )
 
 const (
-	queueBytes = 64 << 20 // may wait for one node; with more, the node is dropped
-	batchBytes = 1 << 20  // are sent together
-	largeBytes = 16 << 10 // a larger message of a client waits for space in the queues
-	slowest    = 8 << 20  // bytes a second, by which a large batch gets more time
+	queueBytes = 64 << 20 // Limit of one node's queue. Exceeding it drops the node.
+	batchBytes = 1 << 20  // Target size of a batch.
+	largeBytes = 16 << 10 // A larger client message waits for space in the queues.
+	slowest    = 8 << 20  // Assumed bytes per second, to extend the timeout of a large batch.
 )
 
 var (
@@ -40,7 +40,7 @@ type link struct {
 	status   status    // the newest that the node has reported
 	since    time.Time // when its listeners became known; zero unless it is listening
 	heard    time.Time // when it last answered or announced itself
-	lapses   uint64    // how often it may have missed messages
+	lapses   uint64    // How often the node may have missed messages.
 	reported time.Time // when the other nodes were last told that it misses messages
 
 	queue    []byte    // encoded messages, each with its length
@@ -50,12 +50,12 @@ type link struct {
 
 	// Counts of messages.
 	queued, taken, acked uint64
-	awaited              uint64 // Hub.Await waits for so many
+	awaited              uint64 // Hub.Await waits until acked reaches this.
 }
 
-// receipt takes the result of a counted message.
+// receipt holds the callback for a counted message, that is, one whose sender wants its result.
 type receipt struct {
-	number uint64 // of the message on its link
+	number uint64 // The message's sequence number on its link.
 	done   func(int64)
 }
 
@@ -90,7 +90,8 @@ func (l *link) acknowledge(upTo uint64, results *wire.Reader) {
 	l.acked = max(l.acked, upTo)
 }
 
-// learn records what the node says of its listeners. An answer can be overtaken by an announcement.
+// learn records the node's listener status. It ignores an older one, because an announcement can
+// overtake a response.
 func (l *link) learn(s status) {
 	l.heard = time.Now()
 	if s.run == l.status.run && s.epoch < l.status.epoch {
@@ -124,8 +125,8 @@ func (h *Hub) learnLocked(l *link, s status) {
 	}
 }
 
-// timeout returns how long a batch of so many bytes may take. A node that should have announced
-// itself meanwhile has used part of its time already.
+// timeout returns the time limit for a batch of the given size. It is shorter if the node's
+// heartbeat is already overdue.
 func (l *link) timeout(bytes int) time.Duration {
 	left := ackLimit
 	if l.state == listening {
@@ -194,7 +195,8 @@ func (h *Hub) dropLocked(l *link, reason error) {
 	h.changedLocked()
 }
 
-// reportLocked tells the other nodes that one misses messages. It may still reach them.
+// reportLocked tells the other nodes that a node is missing messages. That node may still reach
+// them, and then learns of the gap from them.
 func (h *Hub) reportLocked(missing *link) {
 	missing.reported = time.Now()
 	for _, l := range h.links {
@@ -211,7 +213,7 @@ func (h *Hub) send(l *link) {
 	for len(l.queue) > 0 {
 		l.batches++
 		batch := appendNumbers(nil, h.run, l.batches)
-		if l.state == dropped { // its listeners must be gone before any message from after the gap arrives
+		if l.state == dropped { // Disconnect its listeners before any message from after the gap.
 			batch = (&message{kind: kindLapse, channel: []byte(l.node)}).append(batch)
 		}
 		batch = append(batch, l.take()...)
@@ -266,7 +268,7 @@ func (h *Hub) serveAnnounce(_ context.Context, from string, req []byte) ([]byte,
 		return appendNumbers(nil, h.run, 0), nil
 	}
 	if l.state == dropped && s.listening() {
-		// That it reaches this node does not mean that this node reaches it.
+		// The link may work in only one direction, so test the other one.
 		h.probeLocked(l)
 		if h.awaitLocked([]target{{l, l.queued}}); l.state == dropped {
 			return appendNumbers(nil, h.run, l.lapses), nil

@@ -35,10 +35,10 @@ type listener struct {
 
 // contact is what a listener knows of another node.
 type contact struct {
-	told        uint64 // the epoch of the last announcement that has an outcome
-	asked       uint64 // that of the one in flight; 0: none is
-	failed      bool   // the last one got no answer
-	run, lapses uint64 // its last answer
+	told        uint64 // The epoch of the last completed or failed announcement.
+	asked       uint64 // The epoch of the announcement in flight, or 0.
+	failed      bool   // The last announcement got no response.
+	run, lapses uint64 // From the last response; see svcAnnounce.
 }
 
 func newListener(n Node, clients Clients, in *inbox, run uint64) *listener {
@@ -94,7 +94,7 @@ func (l *listener) allToldLocked() bool {
 	return true
 }
 
-// syncLocked makes the contacts those of the current map.
+// syncLocked adds and removes contacts to match the current slot map.
 func (l *listener) syncLocked() {
 	m := l.n.Map()
 	maps.DeleteFunc(l.peers, func(id string, _ *contact) bool { return m.Nodes[id] == nil || !isPeer(l.n, m.Nodes[id]) })
@@ -149,8 +149,9 @@ func (l *listener) stop() {
 	l.answered.Broadcast()
 }
 
-// plan returns the status and the nodes to announce it to: those that do not know it, or with beat
-// all. It also reports whether messages were missed, and whether watch has more to do.
+// plan returns the status and the nodes to announce it to: all nodes if beat is set, and otherwise
+// those that do not know it yet. It also reports whether messages were missed, and whether watch
+// must continue.
 func (l *listener) plan(beat bool) (s status, due []*slots.Node, missed, more bool) {
 	used := l.clients.Listening()
 	l.mu.Lock()
@@ -171,7 +172,7 @@ func (l *listener) plan(beat bool) (s status, due []*slots.Node, missed, more bo
 		if c.asked == 0 && (c.told != l.status.epoch || beat && l.status.listening()) {
 			c.asked, due = l.status.epoch, append(due, to)
 		}
-		if to.Failed && c.told != l.status.epoch { // no client waits for it
+		if to.Failed && c.told != l.status.epoch { // Clients do not wait for a failed node.
 			c.told = l.status.epoch
 			l.answered.Broadcast()
 		}
@@ -222,7 +223,7 @@ func (l *listener) isolated() bool {
 	return primary != l.n.ID() && 2*reached <= len(l.peers)+1
 }
 
-// isolation tells a lasting isolation from the pause of a failover.
+// isolation distinguishes a lasting partition from the brief pause of a failover.
 type isolation struct {
 	since    time.Time
 	reported bool

@@ -17,7 +17,7 @@ type primary struct {
 	epoch uint64 // Of this node's status. Without listeners, it does not learn of new primaries.
 }
 
-// primaries has the last known one of each shard. The zero value is ready for concurrent use.
+// primaries holds the last known primary of each shard. The zero value is ready for concurrent use.
 type primaries struct {
 	mu sync.Mutex
 	of map[uint32]primary

@@ -83,9 +83,9 @@ func readMessage(batch *wire.Reader) (m message, ok bool) {
 	return m, !batch.Bad && !r.Bad
 }
 
-// status says whether a node has listeners.
+// status describes whether a node has listeners.
 type status struct {
-	run   uint64 // of its process
+	run   uint64 // Identifies the node's process.
 	epoch uint64 // rises with each change, and is odd while it has listeners
 }
 

@@ -61,7 +61,7 @@ func (t *settledGroups) readyFor(ticket string) time.Duration {
 	defer t.mu.Unlock()
 	since, known := t.ready[ticket]
 	if !known {
-		if t.ready == nil || len(t.ready) == mostReady {
+		if t.ready == nil || len(t.ready) == maxOpenTickets {
 			t.ready = map[string]time.Time{}
 		}
 		since = time.Now()
@@ -70,8 +70,8 @@ func (t *settledGroups) readyFor(ticket string) time.Duration {
 	return time.Since(since)
 }
 
-// mostReady is the number of tickets at which the table is cleared.
-const mostReady = 100
+// maxOpenTickets is the number of tickets at which the table is cleared.
+const maxOpenTickets = 100
 
 // settledAt is the term and map version at which a shard's slots needed no more work.
 type settledAt struct{ term, version uint64 }
@@ -287,7 +287,7 @@ func (mvs *Moves) movePart(ctx context.Context, g *store.Group, group uint32, mv
 			return err
 		}
 		mvs.n.Log.Info("the slot migration is stalled", "move", mv.ID, "from", group, "slots", part, "reason", err)
-		if hopeless(err) {
+		if isPermanent(err) {
 			mvs.n.TryPropose(ctx, slots.Change{EndMove: &slots.EndMove{ID: mv.ID, State: "failed", Error: err.Error(), At: time.Now().UnixMilli()}})
 		}
 		return err
@@ -302,8 +302,8 @@ func (mvs *Moves) movePart(ctx context.Context, g *store.Group, group uint32, mv
 	return mvs.tidySlots(ctx, m, g, group)
 }
 
-// hopeless reports whether a migration error is permanent.
-func hopeless(err error) bool {
+// isPermanent reports whether a migration error is permanent.
+func isPermanent(err error) bool {
 	return errors.Is(err, store.ErrTooLarge) || strings.Contains(err.Error(), "OOM ")
 }
 

@@ -67,14 +67,14 @@ func (mvs *Moves) settle(ctx context.Context, g *store.Group, group uint32) erro
 			return mvs.own(g, group, sealed)
 		}
 		// Clients are waiting, so keep retrying through a control group election.
-		if mvs.n.Sleep(ctx, tryGuard); ctx.Err() != nil || mvs.n.Stopping() || g.Serving() == 0 {
+		if mvs.n.Sleep(ctx, fenceRetryDelay); ctx.Err() != nil || mvs.n.Stopping() || g.Serving() == 0 {
 			return err
 		}
 	}
 }
 
-// tryGuard is the delay between attempts to fence off a handover.
-const tryGuard = 10 * time.Millisecond
+// fenceRetryDelay is the delay between attempts to fence off a handover.
+const fenceRetryDelay = 10 * time.Millisecond
 
 // own proposes the shard's slots from the map. If sealed is not 0, it also lifts that seal, whose
 // outcome the map must already show.

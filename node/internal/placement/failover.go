@@ -83,7 +83,7 @@ func (ld *Leadership) Failover(to string, limit time.Duration) bool {
 	if !ld.n.Spawn(func() {
 		defer ld.failover.end(a)
 		defer cancel()
-		ld.fail(ctx, to)
+		ld.runFailover(ctx, to)
 	}) {
 		cancel() // Shutdown transfers all leaderships anyway.
 		ld.failover.end(a)
@@ -145,7 +145,7 @@ func (ld *Leadership) confirm(ctx context.Context, r leadRequest) error {
 
 var errNoMember = errors.New("the node is no longer a member")
 
-func (ld *Leadership) fail(ctx context.Context, to string) {
+func (ld *Leadership) runFailover(ctx context.Context, to string) {
 	try := ld.transfer(to)
 	for {
 		err := try(ctx)

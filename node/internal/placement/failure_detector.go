@@ -121,7 +121,7 @@ func (w *FailureDetector) failed(m *slots.Map, node *slots.Node, now time.Time) 
 		w.health.lastContacts.add(id, n.ID())
 	} else if now.Sub(w.greeted[id]) >= core.ReconcileInterval {
 		w.greeted[id] = now
-		w.health.greet(node)
+		w.health.ping(node)
 	}
 	if at := w.health.lastContacts.last(id, n.ID()); at.After(w.seen[id]) {
 		w.seen[id] = at

@@ -81,8 +81,8 @@ func (s *lastContacts) keep(nodes map[string]*slots.Node) {
 	maps.DeleteFunc(s.by, func(id string, _ map[string]time.Time) bool { return nodes[id] == nil })
 }
 
-// greet pings a node without blocking. Any response counts as contact.
-func (h *Health) greet(node *slots.Node) {
+// ping contacts a node without blocking. Any response counts as contact.
+func (h *Health) ping(node *slots.Node) {
 	h.n.Mux.Go(node.ID, node.PeerAddr(), core.SvcStatus, make([]byte, 4), h.n.Options.NodeTimeout, func(_ []byte, err error) {
 		if err == nil {
 			h.lastContacts.add(node.ID, h.n.ID())

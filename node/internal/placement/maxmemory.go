@@ -44,8 +44,8 @@ func NewMemory(n *core.Core, gauge *eviction.Gauge) Memory {
 // Uncounted returns the memory that is exempt from the limit. See eviction.Gauge.Uncounted.
 func (mem *Memory) Uncounted() int64 { return mem.gauge.Uncounted() }
 
-// ShareMemory returns fsm.Options.Share of a group. A share has the policy NoEviction, because the
-// shard evicts only for orders.
+// ShareMemory returns fsm.Options.Share of a shard. A share has the policy NoEviction, because the
+// shard evicts only when package eviction tells it to.
 func (mem *Memory) ShareMemory(group uint32) func(l fsm.MemoryLimit, used, growth int64) fsm.MemoryLimit {
 	return func(l fsm.MemoryLimit, used, _ int64) fsm.MemoryLimit {
 		if !mem.gauge.Shared.Load() {

@@ -18,7 +18,7 @@ import (
 // leaving.
 func (w *FailureDetector) placeReplicas(ctx context.Context, m *slots.Map, now time.Time) {
 	n := w.n
-	if w.looksStill(m, now) {
+	if w.stillProbing(m, now) {
 		return
 	}
 	place := m.Place
@@ -51,9 +51,9 @@ func (w *FailureDetector) placeReplicas(ctx context.Context, m *slots.Map, now t
 	}
 }
 
-// looksStill reports whether a new control leader has yet to learn the state of some node. Until
+// stillProbing reports whether a new control leader has yet to learn the state of some node. Until
 // then, a dead node is not marked as failed and could be assigned replicas.
-func (w *FailureDetector) looksStill(m *slots.Map, now time.Time) bool {
+func (w *FailureDetector) stillProbing(m *slots.Map, now time.Time) bool {
 	for id, node := range m.Nodes {
 		if id != w.n.ID() && !node.Failed && w.health.lastContacts.last(id, w.n.ID()).IsZero() && now.Sub(w.seen[id]) <= w.n.Options.NodeTimeout {
 			return true

@@ -17,7 +17,7 @@ var errMalformed = errors.New("malformed search message")
 // A Kind is what a shard is asked to do. The values are part of the wire format.
 type Kind byte
 
-// Each comment says what the body of the answer has.
+// The kinds of questions. Each comment describes the body of the answer.
 const (
 	Search    Kind = 's' // A part for pipeline.Merger.
 	Aggregate Kind = 'a' // Likewise.
@@ -35,7 +35,7 @@ type question struct {
 	settings request.Settings
 	args     []string
 
-	wantsStatistics bool // The answer has those instead of rows.
+	wantsStatistics bool // Requests statistics instead of rows.
 	statistics      []byte
 }
 

@@ -12,13 +12,15 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// A server accepts the write that takes it over its limit, so the backup of a full database is too large.
+// A server accepts the write that takes it over maxmemory, so the backup of a full database can
+// exceed that limit. A restore therefore allows some excess.
 const (
-	tolerance    = 50       // It divides maxmemory, and gives an excess that always fits.
+	tolerance    = 50       // An excess of maxmemory/tolerance is always allowed.
 	maxLastWrite = 32 << 20 // A restore by commands can exceed the limit by this much too.
 )
 
-// lastWrite returns the further excess that fits: one key, unless that would cause evictions.
+// lastWrite returns the additional excess that is allowed: the size of the largest key, or 0 if the
+// excess would cause evictions.
 func lastWrite(all []staging.Status) (bytes int64) {
 	for _, st := range all {
 		if st.Evictable {
@@ -31,7 +33,7 @@ func lastWrite(all []staging.Status) (bytes int64) {
 
 // verdict describes data that fits.
 type verdict struct {
-	trim bool // Only without the entries of captures.
+	trim bool // The data fits only without the entries of capture streams.
 	full bool // It leaves hardly any memory free.
 }
 

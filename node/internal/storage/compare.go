@@ -21,13 +21,13 @@ import (
 
 // Repair detects replicas that have failed or diverged, and rebuilds them.
 type Repair struct {
-	n         *core.Core
-	replicas  *core.Replicas
-	comparing comparing
-	snapshots snapshotClaims
-	givingUp  sync.Map // Shards whose local replica is about to discard its data.
-	refusals  sync.Map // A *refusal for each shard whose local replica has stopped at an entry.
-	renewals  sync.Map // Origins of the replicas that were rebuilt.
+	n          *core.Core
+	replicas   *core.Replicas
+	comparing  comparing
+	snapshots  snapshotClaims
+	discarding sync.Map // Shards whose local replica is about to discard its data.
+	refusals   sync.Map // A *refusal for each shard whose local replica has stopped at an entry.
+	renewals   sync.Map // Origins of the replicas that were rebuilt.
 }
 
 // NewRepair returns the Repair of a node.
@@ -88,7 +88,7 @@ type renewRequest struct {
 }
 
 const (
-	compareLook  = time.Second // Polling interval for the schedule and for digests.
+	comparePoll  = time.Second // Polling interval for the schedule and for digests.
 	compareLimit = time.Hour   // Time for all replicas to read a small state.
 	compareRate  = 4 << 20     // Bytes that add a second to it. Comparisons give way to clients.
 )
@@ -120,7 +120,7 @@ func (rp *Repair) CompareLoop(ctx context.Context, g *store.Group) {
 			return
 		case <-rp.n.Stop:
 			return
-		case <-ticks.After(compareLook):
+		case <-ticks.After(comparePoll):
 		}
 		every := rp.n.Options.CompareEvery()
 		if every <= 0 || time.Since(last) < max(every, pause) || g.Serving() == 0 {
@@ -151,7 +151,7 @@ func (rp *Repair) compare(ctx context.Context, g *store.Group) error {
 		return err
 	}
 	for len(waiting) > 0 {
-		if !rp.n.Sleep(ctx, compareLook) {
+		if !rp.n.Sleep(ctx, comparePoll) {
 			if rp.n.Stopping() {
 				return nil
 			}
@@ -189,7 +189,7 @@ func (rp *Repair) compare(ctx context.Context, g *store.Group) error {
 	rp.n.Log.Error("a replica differs from the majority and will be rebuilt from the others", "group", g.ID(), "replica", odd[0], "digests", fmt.Sprint(sums))
 	reason := "its state differed from that of the majority of the replicas"
 	if odd[0] != g.Self() {
-		id, addr := rp.placeOf(odd[0], members)
+		id, addr := rp.nodeAddrOf(odd[0], members)
 		// The next comparison handles any other diverged replica.
 		return rp.n.Call(ctx, id, addr, core.SvcRenew, renewRequest{Group: g.ID(), Reason: reason}, nil)
 	}
@@ -237,8 +237,8 @@ func judge(members []raft.Server, sums map[string]uint64) (odd []string, decided
 	return odd, decided
 }
 
-// placeOf returns the ID and address of a replica's node.
-func (rp *Repair) placeOf(replica string, members []raft.Server) (id, addr string) {
+// nodeAddrOf returns the ID and address of a replica's node.
+func (rp *Repair) nodeAddrOf(replica string, members []raft.Server) (id, addr string) {
 	id = slots.NodeOf(replica)
 	if node := rp.n.Map().Nodes[id]; node != nil {
 		return id, node.PeerAddr()
@@ -253,7 +253,7 @@ func (rp *Repair) placeOf(replica string, members []raft.Server) (id, addr strin
 
 // sumOf requests a replica's digest.
 func (rp *Repair) sumOf(ctx context.Context, of raft.Server, req sumRequest) (r sumReply, err error) {
-	if id, addr := rp.placeOf(string(of.ID), []raft.Server{of}); id == rp.n.ID() {
+	if id, addr := rp.nodeAddrOf(string(of.ID), []raft.Server{of}); id == rp.n.ID() {
 		r, err = rp.sumHere(req)
 	} else {
 		limited, cancel := context.WithTimeout(ctx, rp.n.Options.NodeTimeout)

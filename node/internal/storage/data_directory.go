@@ -41,20 +41,20 @@ type Place struct {
 	made bool // Whether the directory was newly created.
 
 	mu   sync.Mutex
-	note placeNote // Guarded by mu.
+	note lockFileInfo // Guarded by mu.
 }
 
-// placeNote is the content of the lock file, one line per field. Older releases, which leave the
+// lockFileInfo is the content of the lock file, one line per field. Older releases, which leave the
 // file empty, may use the directory in between.
-type placeNote struct {
-	port     int
-	pid      int
-	master   string // The primary's "host port", if the data is a replica.
-	removed  []int  // Ports of servers that have used the data before.
-	stopping bool
+type lockFileInfo struct {
+	port        int
+	pid         int
+	master      string // The primary's "host port", if the data is a replica.
+	formerPorts []int  // Ports of servers that have used the data before.
+	stopping    bool
 }
 
-const maxRemoved = 16
+const maxFormerPorts = 16
 
 // Server describes the server whose data FindPlace looks for.
 type Server struct {
@@ -77,7 +77,7 @@ func FindPlace(ctx context.Context, shared string, s Server, log hclog.Logger) (
 		if p != nil || err != nil {
 			if p != nil && p.Dir == own {
 				log.Info("using a separate directory for this server's data", "directory", own, "reason", why)
-				notifyOthers(shared, log)
+				logOtherDirs(shared, log)
 			}
 			return p, err
 		}
@@ -102,7 +102,7 @@ func choose(shared, own string, s Server) (p *Place, why string, err error) {
 	if err != nil && !errors.Is(err, datadir.ErrInUse) {
 		return nil, "", err
 	}
-	note := readPlace(shared)
+	note := readLockFile(shared)
 	if lock == nil {
 		holder := fmt.Sprintf("a server on port %d uses %s", note.port, filepath.Base(shared))
 		switch {
@@ -111,14 +111,14 @@ func choose(shared, own string, s Server) (p *Place, why string, err error) {
 			return &Place{Dir: shared}, "", nil
 		case note.port == 0, note.stopping, dying(note.pid):
 			return nil, holder, nil
-		case slices.Contains(note.removed, s.Port):
+		case slices.Contains(note.formerPorts, s.Port):
 			return nil, "", fmt.Errorf("%s, which holds this server's previous data: stop that server, or set quorate-data-dir to another directory", holder)
 		}
 		return &Place{Dir: own}, holder, nil
 	}
 	if note.port != 0 && note.port != s.Port {
 		switch {
-		case slices.Contains(note.removed, s.Port): // This server has used the data before.
+		case slices.Contains(note.formerPorts, s.Port): // This server has used the data before.
 		case names(s.Master, note.port), exists(shared, s.Master):
 			why = "this server is a replica of a server that keeps its data in the same dir"
 		case names(note.master, s.Port):
@@ -127,13 +127,13 @@ func choose(shared, own string, s Server) (p *Place, why string, err error) {
 		if why != "" {
 			return &Place{Dir: own}, why, lock.Close()
 		}
-		note.removed = append(slices.DeleteFunc(note.removed, func(p int) bool { return p == note.port || p == s.Port }), note.port)
-		note.removed = note.removed[max(len(note.removed)-maxRemoved, 0):]
+		note.formerPorts = append(slices.DeleteFunc(note.formerPorts, func(p int) bool { return p == note.port || p == s.Port }), note.port)
+		note.formerPorts = note.formerPorts[max(len(note.formerPorts)-maxFormerPorts, 0):]
 	}
 	if _, err := os.Stat(datadir.IdentityPath(shared)); err == nil && note.master == "" {
 		s.Master = "" // Clients have written to this data, whatever the configuration says.
 	}
-	p = &Place{Dir: shared, Lock: lock, made: made, note: placeNote{port: s.Port, pid: os.Getpid(), master: s.Master, removed: note.removed}}
+	p = &Place{Dir: shared, Lock: lock, made: made, note: lockFileInfo{port: s.Port, pid: os.Getpid(), master: s.Master, formerPorts: note.formerPorts}}
 	if err := p.writeLocked(); err != nil {
 		p.Close()
 		return nil, "", err
@@ -182,7 +182,7 @@ func (p *Place) writeLocked() error {
 	if p.note.master != "" {
 		fmt.Fprintf(&b, "replicaof %s\n", p.note.master)
 	}
-	for _, port := range p.note.removed {
+	for _, port := range p.note.formerPorts {
 		fmt.Fprintf(&b, "former %d\n", port)
 	}
 	if p.note.stopping {
@@ -199,8 +199,8 @@ func (p *Place) writeLocked() error {
 	return nil
 }
 
-// readPlace parses a directory's lock file. An unreadable file counts as empty.
-func readPlace(dir string) (n placeNote) {
+// readLockFile parses a directory's lock file. An unreadable file counts as empty.
+func readLockFile(dir string) (n lockFileInfo) {
 	text, err := descriptors.ReadFile(filepath.Join(dir, "lock"))
 	if err != nil {
 		return n
@@ -215,8 +215,8 @@ func readPlace(dir string) (n placeNote) {
 			n.pid = number
 		case word == "replicaof" && n.master == "":
 			n.master = rest
-		case word == "former" && len(n.removed) < maxRemoved:
-			n.removed = append(n.removed, number)
+		case word == "former" && len(n.formerPorts) < maxFormerPorts:
+			n.formerPorts = append(n.formerPorts, number)
 		case word == "stopping":
 			n.stopping = true
 		}
@@ -281,9 +281,9 @@ func names(master string, port int) bool {
 	})
 }
 
-// notifyOthers logs the data directories of other ports, because a server whose port was changed
+// logOtherDirs logs the data directories of other ports, because a server whose port was changed
 // may have its data in one.
-func notifyOthers(shared string, log hclog.Logger) {
+func logOtherDirs(shared string, log hclog.Logger) {
 	others, _ := filepath.Glob(shared + "-*") // A path with brackets only suppresses the log line.
 	if len(others) > 0 {
 		log.Info("found data of servers with other ports: if you changed this server's port, set quorate-data-dir to its previous directory",

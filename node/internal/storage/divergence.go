@@ -65,7 +65,7 @@ func (rp *Repair) HandleDivergence(g *store.Group, e *fsm.DivergedError) {
 			until = time.Now().Add(divergedWait)
 		}
 		if said == unknown {
-			rp.n.Sleep(context.Background(), compareLook/10)
+			rp.n.Sleep(context.Background(), comparePoll/10)
 		}
 	}
 	switch {
@@ -91,7 +91,7 @@ const (
 // pollVoters returns the majority's verdict on an entry. A replica that has lost data may not vote
 // in Raft and is ignored here too. unsound reports whether there was such a replica.
 func (rp *Repair) pollVoters(ctx context.Context, g *store.Group, r *refusal) (said opinion, unsound bool) {
-	ctx, cancel := context.WithTimeout(ctx, compareLook)
+	ctx, cancel := context.WithTimeout(ctx, comparePoll)
 	defer cancel()
 	var lacks atomic.Bool
 	said = majority(g.Members(), func(m raft.Server) opinion {
@@ -163,13 +163,13 @@ func (rp *Repair) reportDiverged(g *store.Group, members []raft.Server, r *refus
 				continue
 			}
 			all = false
-			id, addr := rp.placeOf(string(m.ID), members)
-			rp.n.Mux.Go(id, addr, core.SvcRenew, req, compareLook, func(_ []byte, err error) { reported[i].Store(err == nil) })
+			id, addr := rp.nodeAddrOf(string(m.ID), members)
+			rp.n.Mux.Go(id, addr, core.SvcRenew, req, comparePoll, func(_ []byte, err error) { reported[i].Store(err == nil) })
 		}
 		if all {
 			return
 		}
-		if !rp.n.Sleep(context.Background(), compareLook) {
+		if !rp.n.Sleep(context.Background(), comparePoll) {
 			return
 		}
 	}

@@ -30,7 +30,7 @@ func (rp *Repair) rebuildReplica(g *store.Group, reason string) {
 	}
 	rp.n.Log.Error("this node's replica of a shard has diverged: discarding "+
 		"its data and rebuilding it from the other replicas", "group", g.ID(), "reason", reason)
-	defer rp.givingUp.Delete(g.ID())
+	defer rp.discarding.Delete(g.ID())
 	for reported := false; !rp.othersSound(g); reported = true {
 		if !reported && !rp.n.Stopping() {
 			rp.n.Log.Warn("a diverged replica keeps its data until a majority of the other replicas is healthy", "group", g.ID())
@@ -52,7 +52,7 @@ func (rp *Repair) rebuildReplica(g *store.Group, reason string) {
 
 // unsound reports whether the local replica is recovering or about to discard its data.
 func (rp *Repair) unsound(g *store.Group) bool {
-	_, soon := rp.givingUp.Load(g.ID())
+	_, soon := rp.discarding.Load(g.ID())
 	return soon || g.Recovering()
 }
 
@@ -62,8 +62,8 @@ func (rp *Repair) othersSound(g *store.Group) bool {
 	if planted.On(planted.AllGiveUp) {
 		return true
 	}
-	rp.givingUp.Store(g.ID(), true)
-	ctx, cancel := context.WithTimeout(context.Background(), compareLook)
+	rp.discarding.Store(g.ID(), true)
+	ctx, cancel := context.WithTimeout(context.Background(), comparePoll)
 	defer cancel()
 	said := majority(g.Members(), func(m raft.Server) opinion {
 		if string(m.ID) == g.Self() {
@@ -75,7 +75,7 @@ func (rp *Repair) othersSound(g *store.Group) bool {
 		return accepted
 	})
 	if said != accepted {
-		rp.givingUp.Delete(g.ID())
+		rp.discarding.Delete(g.ID())
 	}
 	return said == accepted
 }

@@ -49,6 +49,6 @@ func (rp *Repair) SnapshotTurn(g *store.Group, force bool) (end func(), ok bool)
 func (rp *Repair) takesSnapshot(m raft.Server) (busy bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	id, addr := rp.placeOf(string(m.ID), []raft.Server{m})
+	id, addr := rp.nodeAddrOf(string(m.ID), []raft.Server{m})
 	return id != rp.n.ID() && rp.n.Call(ctx, id, addr, core.SvcSnapshotting, nil, &busy) == nil && busy
 }

@@ -9,7 +9,7 @@ import (
 
 // DiscardingForTest returns the set of shards whose replica is about to discard its data.
 func DiscardingForTest(rp *Repair) *sync.Map {
-	return &rp.givingUp
+	return &rp.discarding
 }
 
 // RefusalsForTest returns the entries at which replicas have stopped, by shard.
