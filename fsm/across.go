@@ -11,23 +11,28 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// A transaction whose keys lie in several groups runs in the log of one of them, its home, in one piece. The others lend it their
-// keys and get them back with their new values. This file has what travels between groups.
+// This file defines the data that shards exchange for a cross-shard transaction. Such a transaction
+// runs as one entry in the log of the coordinating shard ("home" in names). The other shards are
+// participants ("lenders"). They lock and transfer their keys, and receive the new values in a
+// write-back.
 //
-// Many commands don't care what a key holds: DEL, EXISTS, a SET that overwrites it. Their keys are lent as usual, but a short string stands
-// in for each value (NeededKey.NoValue): else deleting two large keys would need memory for a copy of both, which a full process doesn't
-// have. Home notices nothing: what it replaces or deletes it returns so, and of what it leaves alone the lender has the value. The other
-// choice was a form of its own for "there is something" in the entries of home. It would have let EXPIRE do without the value, too, but each
-// command would have had to expect a key without one, and old logs have none.
+// Many commands, such as DEL, EXISTS and a plain SET, ignore a key's value. Their keys are locked
+// as usual, but a small stand-in is transferred instead of the value (NeededKey.NoValue).
+// Otherwise, deleting large keys would need memory for copies, which a full process lacks. The
+// coordinating shard treats a stand-in like any value: if it stays unchanged, it is not written
+// back, and the participant keeps the original.
+//
+// The alternative was to log only that the key exists. EXPIRE could then do without the value too,
+// but every command would have to handle keys without values, and the log would need a new format.
 
-// Across names a transaction over several groups.
+// Across identifies a cross-shard transaction.
 type Across struct {
-	ID   string // 32 hexadecimal digits, drawn for it and never used again
-	Node string // ID of the node that coordinates it
-	Home uint32 // the group in whose log it runs
-	Tick uint64 // of that group, from before the first loan
+	ID   string // 32 random hexadecimal digits, never reused.
+	Node string // The ID of the node that drives the protocol.
+	Home uint32 // The coordinating shard.
+	Tick uint64 // That shard's logical clock before the first key was locked.
 
-	// As in Unit, and no part of what is logged.
+	// These have the same meaning as in Unit, and are not logged.
 	Client int64
 	Held   uint64
 
@@ -40,12 +45,13 @@ type Across struct {
 type NeededKey struct {
 	DB     int
 	Key    []byte
-	Writes bool // the transaction may change it; else others may read it meanwhile
+	Writes bool // The transaction may change the key. Otherwise, others may read it meanwhile.
 
-	// NoValue says that the transaction neither sees nor keeps the value that the key has, so that any will do.
+	// NoValue means that the transaction neither reads nor keeps the current value, so a stand-in
+	// suffices.
 	NoValue bool
 
-	// Touches says that the transaction accesses the key, as far as an eviction policy is concerned.
+	// Touches means that the use counts as an access for LRU and LFU eviction.
 	Touches bool
 
 	// Counted keeps KeyLoans.Look from counting a hit or a miss. Releases before 0.8.0 ignore it.
@@ -60,81 +66,89 @@ type NeededKey struct {
 	Links bool
 }
 
-// HeldKey is a key and its value, between two groups.
+// HeldKey is a key with its value, in transit between two shards.
 type HeldKey struct {
 	DB       int
 	Key      []byte
-	Value    []byte // as rdb.AppendWholeDump returns it, or in parts; nil: there is no such key
+	Value    []byte // From rdb.AppendWholeDump or appendInParts. Nil if the key is missing.
 	ExpireAt int64  // Unix ms; 0: never
 
-	Aside *keyspace.Value // instead of Value: a large one that home has for the lender; nobody changes it
+	Aside *keyspace.Value // Replaces Value for a large value in a write-back. It is read-only.
 
 	mode keyMode // See SetModes.
 }
 
-// Loan is keys that a group has lent to a transaction.
+// Loan holds the keys that one participant has locked and transferred for a transaction.
 type Loan struct {
 	Group  uint32
-	Number uint64 // index of the entry that has lent them
+	Number uint64 // The lock number: the index of the entry that locked the keys.
 	Keys   []HeldKey
 
 	Awaited []KeyHash // those of Keys on which clients are blocked; see Across.WaitersBefore
 }
 
-// Borrowed is what a transaction over several groups has with it when it runs at its home: see Op.
+// Borrowed holds the transferred keys and other context with which a cross-shard transaction runs
+// at the coordinating shard. See Op.Borrowed.
 type Borrowed struct {
 	Tx    Across
 	Loans []Loan
 
-	// Now says that home refuses it if it would have to wait for keys there: it has those of other groups out of turn, and others might wait for it.
+	// Now makes the coordinating shard reject the transaction instead of waiting for its own keys.
+	// The participants' keys were locked out of order, so waiting could deadlock.
 	Now bool
 
 	// Awaited lists the keys of all shards whose change stops a Pipeline.
 	Awaited []KeyHash
 
-	// Outcome says what became of it, once its unit is answered. There are replies only with TxRan.
+	// Outcome is set once the batch has been answered. There are replies only with TxRan.
 	Outcome Outcome
 
-	slots     []uint16 // of home, in which it has keys: its entry names them
-	loanSlots *SlotSet // caches lentSlots
+	slots     []uint16 // The slots of the coordinating shard's own keys. They are logged.
+	loanSlots *SlotSet // Caches transferredSlots.
 
-	// In a unit of several clients (Together): how many steps follow the first one, whose loans are theirs, and who has each.
+	// These are set in a batch of several clients' transactions (see Together). joiners counts the
+	// operations after the first, which share its keys. to and client identify the operation's
+	// client.
 	joiners int
-	first   *Borrowed // nil: this is that one
+	first   *Borrowed // That of the first operation, or nil in the first itself.
 	to      *resp.Writer
 	client  int64
-	follows bool // it continues the Pipeline of the previous step
+	follows bool // The operation continues the Pipeline of the previous one.
 }
 
-// Outcome is what became of a transaction at its home. A refused one has changed nothing, and will never run.
+// Outcome is the result of a transaction at the coordinating shard. A rejected transaction has
+// changed nothing, and will never run under the same ID.
 type Outcome uint8
 
-// The outcomes. TxOver says nothing of an earlier attempt with the same ID: that one may have run.
+// These are the outcomes. With TxOver, an earlier attempt with the same ID may have committed.
 const (
 	TxUnknown  Outcome = iota
-	TxRan              // it has run now
-	TxOver             // it has run before, was refused before, or its time is over
-	TxUnserved         // home doesn't serve one of its keys any more
-	TxChanged          // a key of home that it watches has changed
-	TxAgain            // an earlier step of its unit lacks keys or has stopped its Pipeline, or write-backs are behind; it may be retried
+	TxRan              // This attempt has committed.
+	TxOver             // It was committed or aborted earlier, or has timed out.
+	TxUnserved         // The coordinating shard no longer serves one of its keys.
+	TxChanged          // A watched key in the coordinating shard has changed.
+	// TxAgain permits a retry. An earlier operation of the batch lacks keys or has stopped its
+	// Pipeline, or too many write-backs are pending.
+	TxAgain
 )
 
-// Debt is the new values of keys that a home has for a lender.
+// Debt is a pending write-back: the new values that the coordinating shard must send to the
+// participant Lender.
 type Debt struct {
 	Tx      Across
 	Lender  uint32
-	Number  uint64 // of the loan
+	Number  uint64 // See Loan.Number.
 	Changed []HeldKey
 }
 
-// OpenLoan is a loan whose keys aren't back.
+// OpenLoan identifies a set of key locks that has not been released yet.
 type OpenLoan struct {
 	Tx     Across
 	Number uint64
 }
 
-// hold returns a key with its value as it is now.
-func (m *Machine) hold(db int, key []byte) HeldKey {
+// dumpKey returns a key with its serialized value and expiry.
+func (m *Machine) dumpKey(db int, key []byte) HeldKey {
 	h := HeldKey{DB: db, Key: key}
 	if e := m.ks.DB(db).Find(hashslot.Of(key), key); e != nil {
 		h.Value, h.ExpireAt = rdb.AppendWholeDump(nil, &e.Value), e.ExpireAt()
@@ -142,8 +156,9 @@ func (m *Machine) hold(db int, key []byte) HeldKey {
 	return h
 }
 
-// holdFor is hold for a transaction.
-func (m *Machine) holdFor(k *NeededKey, o Offer) HeldKey {
+// dumpForTx is like dumpKey, but returns only what a transaction gets: the value, a stand-in, an
+// excerpt or nothing.
+func (m *Machine) dumpForTx(k *NeededKey, o Offer) HeldKey {
 	h := HeldKey{DB: k.DB, Key: k.Key}
 	if e := m.ks.DB(k.DB).Find(hashslot.Of(k.Key), k.Key); e != nil && o.sends != sendsNothing {
 		if h.ExpireAt = e.ExpireAt(); k.NoValue {
@@ -157,8 +172,9 @@ func (m *Machine) holdFor(k *NeededKey, o Offer) HeldKey {
 	return h
 }
 
-// accessedAt notes that a key is accessed for a transaction, at a time in Unix ms: with a value that goes elsewhere no command here does.
-func (m *Machine) accessedAt(k *NeededKey, now int64) {
+// recordAccess updates a key's LRU or LFU data, which no command does here if the value is used
+// elsewhere. now is in Unix ms.
+func (m *Machine) recordAccess(k *NeededKey, now int64) {
 	if !k.Touches {
 		return
 	}
@@ -168,11 +184,12 @@ func (m *Machine) accessedAt(k *NeededKey, now int64) {
 	}
 }
 
-// value returns the value of a key that exists, held as it was.
+// value decodes the value of an existing key, and preserves its encoding.
 func (h *HeldKey) value() (keyspace.Value, error) { return h.valueAs(nil) }
 
-// valueHere is value by the rules of the running entry.
-func (m *Machine) valueHere(h *HeldKey) (keyspace.Value, error) {
+// decodeValue is like HeldKey.value. Below rules.KeepsForm, this shard's limits choose the
+// encoding.
+func (m *Machine) decodeValue(h *HeldKey) (keyspace.Value, error) {
 	if m.runs.Has(rules.KeepsForm) {
 		return h.value()
 	}
@@ -181,7 +198,7 @@ func (m *Machine) valueHere(h *HeldKey) (keyspace.Value, error) {
 
 func (h *HeldKey) valueAs(limits *keyspace.Limits) (v keyspace.Value, err error) {
 	if h.InParts() {
-		v, err = joined(h.Value)
+		v, err = joinParts(h.Value)
 	} else {
 		v, err = rdb.ParseDump(h.Value, limits)
 	}

@@ -6,15 +6,18 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// A transaction that only reads, and has keys in several groups, runs on none of them: see scratch.go. But most of its commands have their keys in one
-// group. That one answers them itself while it looks at the keys, so that an answer comes to the client's node, and no value. All answers belong to one
-// moment, as the values would: that is what the watch of the look is for. So a question about a value, such as HLEN, costs what it costs elsewhere.
+// This file lets a shard answer single commands of a read-only cross-shard transaction.
 //
-// The other choice was a stand-in for each fact that a command may ask for, as in across.go: a length, a type, an encoding. It would have to be right for
-// every command that looks at such a key, and wouldn't help GETRANGE.
+// Such a transaction runs on the client's node, on copies of the values (scratch.go). However, most
+// of its commands have all their keys in one shard. That shard runs them itself and sends only the
+// replies, so a command such as HLEN does not transfer a whole hash. The read watches all its keys,
+// which ensures that replies and values are from one point in time.
+//
+// The alternative was a stand-in (across.go) that preserves a property such as the length, type or
+// encoding. It would have to suit every command on the key, and would not help GETRANGE.
 
-// AnswerableBy returns, for each step of a transaction, the group that can answer it alone, as placeOf says of its keys, and whether there is any;
-// 0: none can.
+// AnswerableBy returns, for each command of a transaction, the shard that can answer it alone, or
+// 0. placeOf maps a key to its shard. any reports whether there is such a command.
 func (o *Op) AnswerableBy(placeOf func(db int, key []byte) int) (places []int, any bool) {
 	places = make([]int, len(o.Tx))
 	var buf [16]int
@@ -40,13 +43,14 @@ func (o *Op) AnswerableBy(placeOf func(db int, key []byte) int) (places []int, a
 	return places, any
 }
 
-// Question returns a command as another group gets it that answers it.
+// Question returns a copy of the command to send to the shard that answers it.
 func (o *Op) Question() Op {
 	return Op{Cmd: o.Cmd, Args: o.Args, DB: o.DB, Slot: -1, NoTouch: o.NoTouch, RunAs: o.RunAs}
 }
 
-// Answer returns the replies to commands that only read, at the time now (Unix ms). False: a key counts as expired by now, and not yet by the time that the
-// group has committed, or a command needs more than a read of this shard.
+// Answer runs read commands at the time now (Unix ms), and returns their replies. It returns false
+// if a key has expired by now but not by the shard's committed time, or if a command needs more
+// than a read of this shard.
 func (l *KeyLoans) Answer(questions []Op, proto int, now int64, seed uint64) (replies [][]byte, ok bool) {
 	w, ends := &resp.Writer{Proto: proto, Room: l.m.room}, []int{0} // One buffer, so that Room sees the total.
 	for i := range questions {
@@ -63,7 +67,7 @@ func (l *KeyLoans) Answer(questions []Op, proto int, now int64, seed uint64) (re
 		ends = append(ends, len(w.Buf))
 	}
 	for i, end := range ends[1:] {
-		_, reply, _ := bytes.Cut(w.Buf[ends[i]:end:end], []byte("\r\n")) // behind the header of EXEC's array
+		_, reply, _ := bytes.Cut(w.Buf[ends[i]:end:end], []byte("\r\n")) // Skip the header of EXEC's array.
 		replies = append(replies, reply)
 	}
 	return replies, true

@@ -75,7 +75,7 @@ func (c Captures) annotate(lent *Loan, offers []Offer) {
 }
 
 // borrowed reads the notes of all participants, before their transaction runs.
-func (c Captures) borrowed(b *borrowing) {
+func (c Captures) borrowed(b *runningTx) {
 	for i := range b.loans {
 		c.hearNotes(b.loans[i].Keys)
 		for _, facts := range notesIn(b.loans[i].Keys, factsName) {
@@ -84,7 +84,7 @@ func (c Captures) borrowed(b *borrowing) {
 	}
 }
 
-func (b *borrowing) readFacts(r wire.Reader) {
+func (b *runningTx) readFacts(r wire.Reader) {
 	for len(r.Rest) > 0 {
 		switch k := b.keys[watchedKey{int(r.Number()), string(r.Bytes())}]; {
 		case k == nil:
@@ -100,7 +100,7 @@ func (b *borrowing) readFacts(r wire.Reader) {
 }
 
 // original returns the real state of a key that is still a stand-in, or nil. b may be nil.
-func (b *borrowing) original(db int, key []byte) *capture.State {
+func (b *runningTx) original(db int, key []byte) *capture.State {
 	if b == nil {
 		return nil
 	}
@@ -110,9 +110,9 @@ func (b *borrowing) original(db int, key []byte) *capture.State {
 	return nil
 }
 
-// returning records a transaction while its keys are still here, including those that giveUp is about
-// to expire.
-func (c Captures) returning(b *borrowing) {
+// returning records a transaction while its keys are still here, including those that extractKeys
+// is about to expire.
+func (c Captures) returning(b *runningTx) {
 	m := c.m
 	for _, k := range b.order {
 		if e := m.ks.DB(k.DB).Find(hashslot.Of(k.Key), k.Key); e != nil && m.KeyLoans.expiresHere(e.ExpireAt()) {
@@ -126,7 +126,7 @@ func (c Captures) returning(b *borrowing) {
 }
 
 // appendVectors adds the note to each write-back that changes a key.
-func (c Captures) appendVectors(b *borrowing, back [][]HeldKey) {
+func (c Captures) appendVectors(b *runningTx, back [][]HeldKey) {
 	v := c.vectors()
 	for i := range back {
 		if v != nil && len(back[i]) > 0 && !planted.On(planted.WriteBackWithoutVector) {
@@ -143,7 +143,7 @@ func (c Captures) defersFieldExpiry(db int, key []byte) bool {
 }
 
 // unlocking resumes the expiry of such fields.
-func (c Captures) unlocking(lo *loan) {
+func (c Captures) unlocking(lo *lockSet) {
 	for _, k := range lo.keys {
 		key := []byte(k.key)
 		e := c.m.ks.DB(k.db).Find(hashslot.Of(key), key)
@@ -158,5 +158,5 @@ func (o *Outgoing) appendCaptures(dst []byte) []byte {
 	if !o.sealed || o.m.catalog.Version == 0 || planted.On(planted.MigrationWithoutCatalog) {
 		return dst
 	}
-	return appendPiece(append(dst, capturesKind), append(HearCatalog(o.m.Catalog()), o.m.Captures().vectors()...))
+	return appendField(append(dst, capturesKind), append(HearCatalog(o.m.Catalog()), o.m.Captures().vectors()...))
 }

@@ -16,17 +16,19 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// onceCommands has ONCE, which runs a command and keeps its reply under an ID that the client has chosen: who sends both again, as he doesn't know whether the
-// command ran, gets the first reply. So a retry is safe that would count twice else.
+// onceCommands defines ONCE, which makes retries idempotent. It runs a command and stores the reply
+// under an ID that the client has chosen. A retry with the same ID and command gets that reply.
 //
-// What is kept lies aside of the databases (keyspace.Aside) in the slot of the command's first key, so that it is where the command goes,
-// and moves with its slot. The other choice was a session for each client with numbered commands, as in the thesis on Raft: it needs less
-// memory, but clients that lose no session, and there are none with this protocol.
+// The reply is stored in the hidden metadata database (keyspace.Aside), in the slot of the
+// command's first key. It is thus in the shard that receives the retry, even after slot migration.
+// Client sessions with numbered commands, as in the Raft dissertation, would need less memory, but
+// a Redis client loses its session with its connection.
 //
-// Sessions take the command apart to see what it does (transport/once.go), and put what the state machine has to know behind the ID:
+// The session checks the inner command (transport/once.go), and inserts the parameters for the
+// state machine after the ID. The second form is a transaction, where n counts a command's words:
 //
 //	ONCE id #proto:ttl:memory:owner command [arg ...]
-//	ONCE id #proto:ttl:memory:owner EXEC n command [arg ...] n command [arg ...]     a transaction; n: words of each command
+//	ONCE id #proto:ttl:memory:owner EXEC n command [arg ...] n command [arg ...]
 var onceCommands = []*Command{
 	{Write: onWrite(once), Needs: wrappedNeeds, Level: rules.Once, Spec: command.Spec{
 		Name: "ONCE", Arity: -3, Flags: command.Write | command.NoScript | command.MovableKeys, ACL: command.Transaction,
@@ -41,8 +43,9 @@ var onceCommands = []*Command{
 	}},
 }
 
-// OnceHead returns what sessions put behind the ID: the client's version of RESP, how long the reply is kept in ms, how many bytes all
-// that is kept for its user may take, and who that is. IDs of others are others.
+// OnceHead returns the argument that sessions insert after the ID. It holds the client's RESP
+// version, the reply's TTL in milliseconds, the limit in bytes for the user's stored replies, and a
+// hash of the user name. Each user has a separate namespace of IDs.
 func OnceHead(proto int, ttl, memory int64, user string) []byte {
 	sum := sha256.Sum256([]byte(user))
 	b := strconv.AppendInt([]byte{'#'}, int64(proto), 10)
@@ -55,31 +58,31 @@ const onceHeadPrefix = '#'
 
 // Errors of ONCE.
 const (
-	errOnceOther   = "ERR this ID stands for another command: each needs one of its own"
-	errOnceFull    = "ONCEFULL all that quorate-once-memory allows a user is taken by replies that are kept: nothing was executed. quorate-once-ttl says how long they are"
-	errOnceTooLong = "ONCEDONE the command was executed, and its reply was too long to be kept: it had "
-	errOnceFar     = "ERR ONCE needs keys of one shard: nothing was executed"
-	errOnceCommand = "ERR ONCE takes commands that write, and MULTI"
+	errOnceReused     = "ERR this ID stands for another command: each needs one of its own"
+	errOnceFull       = "ONCEFULL all that quorate-once-memory allows a user is taken by replies that are kept: nothing was executed. quorate-once-ttl says how long they are"
+	errOnceTooLong    = "ONCEDONE the command was executed, and its reply was too long to be kept: it had "
+	errOnceCrossShard = "ERR ONCE needs keys of one shard: nothing was executed"
+	errOnceCommand    = "ERR ONCE takes commands that write, and MULTI"
 )
 
 const (
 	maxOnceID    = 256     // bytes
-	maxOnceReply = 1 << 20 // bytes that are kept of one
-	onceOwner    = 8       // bytes that stand for a user
+	maxOnceReply = 1 << 20 // bytes of the longest reply that is stored
+	onceOwner    = 8       // bytes of the hash of a user name
 )
 
-// onced is what a ONCE has been taken apart to.
-type onced struct {
+// onceRequest holds the parsed arguments of ONCE.
+type onceRequest struct {
 	id          []byte
 	proto       int
 	ttl, memory int64
 	owner       uint64
-	commands    [][][]byte // with their names
+	commands    [][][]byte // The words of each command, including its name.
 	exec        bool
 }
 
-// parseOnce reads the arguments as sessions put them together.
-func parseOnce(args [][]byte) (o onced, ok bool) {
+// parseOnce parses the arguments in the form that sessions produce.
+func parseOnce(args [][]byte) (o onceRequest, ok bool) {
 	if len(args) < 4 || len(args[2]) == 0 || args[2][0] != onceHeadPrefix {
 		return o, false
 	}
@@ -97,12 +100,13 @@ func parseOnce(args [][]byte) (o onced, ok bool) {
 	if err != nil {
 		return o, false
 	}
-	o = onced{id: args[1], proto: int(n[0]), ttl: n[1], memory: n[2], owner: owner}
+	o = onceRequest{id: args[1], proto: int(n[0]), ttl: n[1], memory: n[2], owner: owner}
 	o.commands, o.exec, _ = splitWrapped(args[3:])
 	return o, len(o.commands) > 0
 }
 
-// onceKeys finds the keys of the commands that a ONCE carries, also in the form that clients send.
+// onceKeys returns the key positions of the wrapped commands, with or without the result of
+// OnceHead among the arguments.
 func onceKeys(args [][]byte) (keys []int, ok bool) {
 	at := 2
 	if len(args) > 3 && len(args[2]) > 0 && args[2][0] == onceHeadPrefix {
@@ -116,7 +120,7 @@ func onceKeys(args [][]byte) (keys []int, ok bool) {
 
 // wellFormed reports whether ONCE can run all the commands. Unlike onceKeys, whose result is fixed by
 // earlier feature levels, it accepts a script with numkeys 0.
-func (o *onced) wellFormed() bool {
+func (o *onceRequest) wellFormed() bool {
 	ops := wrappedOps(o.commands, 0)
 	for i := range ops {
 		op := &ops[i]
@@ -131,12 +135,12 @@ func (o *onced) wellFormed() bool {
 
 // once implements ONCE id command [arg ...]. Reply: that of the command.
 func once(c *frame) {
-	c.PropagateNothing() // the commands do, if they run
+	c.PropagateNothing() // The wrapped commands propagate their own effects.
 	o, ok := parseOnce(c.Args)
 	keys, known := onceKeys(c.Args)
 	known = known || c.Rules().Has(rules.OnceKeylessScripts) && o.wellFormed()
 	if !ok || !known || len(keys) == 0 || len(o.id) == 0 || len(o.id) > maxOnceID {
-		c.Error(call.ErrSyntax) // sessions say more
+		c.Error(call.ErrSyntax) // Sessions report more specific errors.
 		return
 	}
 	for _, k := range keys {
@@ -145,15 +149,15 @@ func once(c *frame) {
 			if ops, ok := (&Op{Cmd: lookupCommand(c.Args), Args: c.Args, DB: c.DB}).Wrapped(); ok && c.Rules().Has(rules.OnceDatabases) && c.m.hasDeclared(ops) {
 				break // The key is in another database.
 			}
-			c.Error(errOnceFar)
+			c.Error(errOnceCrossShard)
 			return
 		}
 	}
 	slot := hashslot.Of(c.Args[keys[0]])
-	name := keptAs(slot, &o)
-	sum := o.sum(c.DB)
+	name := replyKey(slot, &o)
+	sum := o.digest(c.DB)
 	if e := c.Visit(keyspace.Aside, slot, name); e != nil {
-		o.replyKept(c, e.Str(nil), sum)
+		o.replyStored(c, e.Str(nil), sum)
 		return
 	}
 	if c.m.ks.DB(keyspace.Aside).UsedBy(o.owner) >= o.memory {
@@ -175,34 +179,34 @@ func once(c *frame) {
 		status = runCarried(c, args, &reply.Writer)
 	}
 	if c.m.savepoint != nil && c.m.savepoint.wanted.any() {
-		return // nothing has happened
+		return // The operation will be rolled back.
 	}
 	reply.passTo(c.Writer)
 	if !o.exec && !reply.huge && len(reply.Buf) > 0 && reply.Buf[0] == '-' && c.m.changes() == before {
 		c.status = status
-		return // nothing has happened: what was wrong may be right when it is sent again
+		return // An error without an effect is not stored, because a retry may succeed.
 	}
-	keepAside(c.m, slot, name, append(sum, reply.kept()...), c.Time+max(1, min(o.ttl, math.MaxInt64-c.Time)))
+	storeHidden(c.m, slot, name, append(sum, reply.kept()...), c.Time+max(1, min(o.ttl, math.MaxInt64-c.Time)))
 }
 
-// keptAs returns the name under which a reply is kept in a slot.
-func keptAs(slot uint16, o *onced) []byte {
+// replyKey returns the hidden key under which the reply is stored in a slot.
+func replyKey(slot uint16, o *onceRequest) []byte {
 	return keyspace.AsideKey(hashslot.Tag(slot), o.owner, o.id)
 }
 
-// onceName returns the name under which the reply to a ONCE is kept: where its keys lie in several groups, that is one more key that it
-// needs. nil: it has none.
+// onceName returns the hidden key for the reply to ONCE, or nil if the arguments are invalid or
+// have no key. A cross-shard transaction must lock that key too.
 func onceName(args [][]byte) []byte {
 	o, ok := parseOnce(args)
 	keys, _ := onceKeys(args)
 	if !ok || len(keys) == 0 {
 		return nil
 	}
-	return keptAs(hashslot.Of(args[keys[0]]), &o)
+	return replyKey(hashslot.Of(args[keys[0]]), &o)
 }
 
-// sum returns what tells the commands from others.
-func (o *onced) sum(db int) []byte {
+// digest returns a hash of the database and the commands, which detects the reuse of an ID.
+func (o *onceRequest) digest(db int) []byte {
 	h := sha256.New()
 	var n [8]byte
 	word := func(b []byte) {
@@ -222,17 +226,18 @@ func (o *onced) sum(db int) []byte {
 	return h.Sum(nil)[:onceSum]
 }
 
-// What is kept of a command: its sum, the version of RESP, and the reply, or its length if that is too long.
+// A stored record consists of onceSum bytes of digest, the RESP version, and the reply. If the
+// reply is too long, the record has only its length.
 const (
 	onceSum  = 16
-	onceLong = 'L' // in the place of the version
+	onceLong = 'L' // Replaces the version if only the length is stored.
 )
 
-// replyKept replies what was kept, if it is of the same commands.
-func (o *onced) replyKept(c *frame, b, sum []byte) {
+// replyStored writes the reply in the record b, or an error if its digest differs from sum.
+func (o *onceRequest) replyStored(c *frame, b, sum []byte) {
 	switch {
 	case len(b) <= onceSum || !bytes.Equal(b[:onceSum], sum):
-		c.Error(errOnceOther)
+		c.Error(errOnceReused)
 	case b[onceSum] == onceLong:
 		c.Error(errOnceTooLong + string(b[onceSum+1:]) + " bytes")
 	case b[onceSum] == '3' && o.proto < 3:
@@ -242,8 +247,8 @@ func (o *onced) replyKept(c *frame, b, sum []byte) {
 	}
 }
 
-// keepAside stores something aside until a time.
-func keepAside(m *Machine, slot uint16, name, b []byte, until int64) {
+// storeHidden stores a string in the hidden metadata database, with an expiry in Unix ms.
+func storeHidden(m *Machine, slot uint16, name, b []byte, until int64) {
 	aside := keyspace.Aside
 	if m.savepoint != nil {
 		m.savepoint.keys.Save(m.ks, aside, slot, name)

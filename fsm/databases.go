@@ -7,29 +7,33 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// How many databases clients have is a matter of a node's configuration. What MOVE, COPY, SWAPDB and scripts do with the number of
-// one must not depend on whose replica runs them, nor on the configuration that a later start has. So the leader says how many there are
-// wherever the log has said something else, as a line
+// This file replicates the number of databases.
+//
+// Each node has its own setting, but MOVE, COPY, SWAPDB and scripts must accept the same database
+// indexes on every replica and in every replay. If the primary's setting differs from the
+// replicated number, it therefore starts an entry with
 //
 //	#databases <number>
 //
-// in front of an entry's commands, and it is part of the state from then on. Before the first one, in the log of earlier releases, each
-// node goes by its own configuration, and there is one in cluster mode. Keys of databases beyond the number stay where they are: they are back when it is high enough again.
+// Before the first such line, as in logs of earlier releases, each node uses its own setting, or 1
+// in cluster mode. Lowering the number deletes no keys. They reappear when it is raised again.
 
-// MostDatabases is how many there can be. Nodes take from each other what has to do with any of them.
+// MostDatabases is the maximum number of databases. Nodes accept any index below it from each
+// other, regardless of their own setting.
 const MostDatabases = keyspace.MostDatabases
 
-// IsDatabase reports whether keys that groups lend each other can be in a database: also in the one that clients don't see.
+// IsDatabase reports whether n is a valid database for a key that shards exchange. That includes
+// the hidden metadata database.
 func IsDatabase(n int) bool { return n >= 0 && n < MostDatabases || n == keyspace.Aside }
 
-// Databases is how many databases commands go by.
+// Databases tracks the number of databases that commands may use.
 type Databases struct {
 	own   int // Options.Databases
-	early int // until a leader has said it: in cluster mode there was one
-	said  int // 0: by none yet
+	early int // Applies until a number is logged. It is 1 in cluster mode.
+	said  int // The last logged number, or 0.
 }
 
-// number returns how many databases the commands of an entry find.
+// number returns the number of databases for logged commands.
 func (d *Databases) number() int {
 	if d.said > 0 {
 		return d.said
@@ -37,7 +41,8 @@ func (d *Databases) number() int {
 	return d.early
 }
 
-// Say returns the steps that must come first in an entry to have its commands find as many databases as this node's configuration has.
+// Say returns the operations that log this node's setting, or nil if it is already in effect. They
+// must come first in the entry.
 func (d *Databases) Say() []Op {
 	if d.said == d.own {
 		return nil
@@ -45,7 +50,8 @@ func (d *Databases) Say() []Op {
 	return []Op{internalOp("#databases", strconv.Itoa(d.own))}
 }
 
-// Hidden returns the highest number of a database that has keys and that clients of this node can't select, or -1.
+// Hidden returns the highest index of a non-empty database that this node's clients cannot select,
+// or -1.
 func (d *Databases) Hidden(ks *keyspace.Keyspace) int {
 	for i := ks.Databases() - 1; i >= d.own; i-- {
 		if ks.DB(i).Len() > 0 {

@@ -29,7 +29,7 @@ type DataSource interface {
 	Ask(q *Question) ([]Answer, error)
 }
 
-// DryRun is a step to run on copies, and what it needs for that.
+// DryRun is an operation to run on copies, and what it needs for that.
 type DryRun struct {
 	Step    Op
 	Prepare []Op // loads the step's scripts and functions
@@ -47,8 +47,8 @@ type DryRun struct {
 // ErrKilled is returned for a dry run that SCRIPT KILL or FUNCTION KILL has stopped.
 var ErrKilled = errors.New(killedPrefix)
 
-// Discover returns the keys that a step uses in a dry run. After an error of the source, it returns
-// the keys found so far together with that error. o are the options of the node's shards.
+// Discover returns the keys that an operation uses in a dry run. After an error of the source, it
+// returns the keys found so far together with that error. o are the options of the node's shards.
 func Discover(o Options, run *DryRun) ([]NeededKey, error) {
 	limit := o.Memory.Load()
 	m := New(Options{Databases: o.Databases, Commands: o.Commands, Names: o.Names, Running: o.Running, Room: o.Room, Limited: o.Limited,
@@ -127,8 +127,8 @@ func (d *dryRun) fetch(m *Machine, db int, key []byte, writes bool) bool {
 var peekCommand = &Command{Read: onRead(peekKey), Level: rules.KeyDiscovery,
 	Forwardable: true, Spec: command.Spec{Name: "#PEEK", Arity: 3, Keys: command.FirstArg(command.KeyRO)}}
 
-// Peek returns the step that replies a copy of a key, unless its value takes more than most bytes of
-// memory. It does not count as an access to the key. ParsePeek reads the reply.
+// Peek returns the operation that replies a copy of a key, unless its value takes more than most
+// bytes of memory. It does not count as an access to the key. ParsePeek reads the reply.
 func Peek(db int, key []byte, most int64) Op {
 	return Op{Cmd: peekCommand, DB: db, Slot: -1, Args: [][]byte{[]byte(peekCommand.Name), key, strconv.AppendInt(nil, most, 10)}}
 }
@@ -152,8 +152,8 @@ func peekKey(c *frame) {
 	c.Bulk(b)
 }
 
-// ParsePeek returns the value and expiry in the string that Peek's step has replied, and the value's
-// size in memory. The value is nil if it was too large.
+// ParsePeek returns the value and expiry in the string that Peek's operation has replied, and the
+// value's size in memory. The value is nil if it was too large.
 func ParsePeek(text []byte) (h HeldKey, size int64) {
 	r := wire.Reader{Rest: text}
 	size, _ = keyspace.ParseInt(r.Bytes())
@@ -164,8 +164,8 @@ func ParsePeek(text []byte) (h HeldKey, size int64) {
 	return h, size
 }
 
-// Scripts returns the SHA-1 digests of the cached scripts that a step calls, and whether it calls a
-// function.
+// Scripts returns the SHA-1 digests of the cached scripts that an operation calls, and whether it
+// calls a function.
 func (o *Op) Scripts() (digests [][]byte, functions bool) {
 	steps := o.Tx
 	if o.Cmd != nil {

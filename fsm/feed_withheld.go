@@ -86,7 +86,7 @@ func (x exports) settle() {
 	}
 	for _, k := range m.withheld.order {
 		if key := []byte(k.key); !x.marked(k.db, key) && m.ks.DB(k.db).Find(hashslot.Of(key), key) != nil {
-			h := m.hold(k.db, key)
+			h := m.dumpKey(k.db, key)
 			m.feed.export(k.db, h.op().Args...)
 		} else if m.withheld.known[k] {
 			m.feed.export(k.db, wordDel, key)

@@ -12,45 +12,48 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// A state can follow another server: it takes what that server's stream of replication says, until it is asked to go on
-// alone. The place in the stream is part of the state, and changes in the same log entry as the effects that lead to
-// it. So whoever leads next, or this node after a crash, goes on exactly there. With the place in a file beside the log,
-// a crash between the two writes would have commands run twice or never.
+// This file lets a shard follow an external server: it applies that server's replication stream, as
+// a Redis replica does.
 //
-// Two internal commands do it:
+// The position in the stream is replicated state, and changes in the same log entry as the data. A
+// new primary, or this node after a crash, therefore resumes at exactly that position. If it were
+// in a separate file, a crash between the two writes would repeat or skip commands.
 //
-//	#follow <host> <port>                                             or #follow none
-//	#stream <step> <id> <offset> <database> <loaded> <failed>         first in a transaction
+// There are two internal commands:
 //
-// What comes from the stream is a transaction that begins with #stream. It runs only if the state is at the step that it
-// names, so an entry whose outcome wasn't known can be proposed again. As in Redis, the other server alone
-// decides what expires: commands of the stream see keys whose time is up, and nothing is expired or evicted here.
+//	#follow <host> <port>     or   #follow none
+//	#stream <step> <id> <offset> <database> <loaded> <failed>
+//
+// Commands from the stream are logged as a transaction that begins with #stream. It runs only if
+// <step> equals Following.Step, so an entry with an unknown outcome can safely be proposed again.
+// As in Redis, only the followed server expires and evicts keys, so its commands also see keys
+// whose TTL has passed.
 
-// Following is the other server and the place in its stream that the state has reached. It never changes: the
-// machine replaces it.
+// Following identifies the followed server and the position in its replication stream. It is
+// immutable: the machine replaces it.
 type Following struct {
 	Host string
 	Port int
 
-	ID     string // of the stream; "" if nothing has come yet
-	Offset int64  // of the stream's bytes that are in the state
-	DB     int    // selected at this place
+	ID     string // The replication ID, or "" if nothing has arrived yet.
+	Offset int64  // The replication offset that has been applied.
+	DB     int    // The database that the stream has selected.
 
-	// Loaded is how many keys of the server's file are here, -1 once all are. Before that the state isn't one that
-	// the server ever had.
+	// Loaded counts the keys loaded during a full synchronization, and is -1 once that is complete.
+	// Until then, the data is not a consistent copy.
 	Loaded int64
-	Failed int64 // commands that failed here and not there
+	Failed int64 // Counts the stream's commands that failed here.
 
-	Step uint64 // grows with each change
+	Step uint64 // A version that rises with each change.
 }
 
-// Loading reports whether the state is an unfinished copy. f may be nil.
+// Loading reports whether a full synchronization is incomplete. f may be nil.
 func (f *Following) Loading() bool { return f != nil && f.Loaded >= 0 }
 
 // noID stands for an empty ID, noHost for no server.
 const noID, noHost = "-", "none"
 
-// words returns the place as #stream names it.
+// words returns the position as the arguments of #stream.
 func (f *Following) words() []string {
 	id := f.ID
 	if id == "" {
@@ -60,10 +63,10 @@ func (f *Following) words() []string {
 		strconv.FormatInt(f.Loaded, 10), strconv.FormatInt(f.Failed, 10)}
 }
 
-// setPlace reads what words returns, but for the server.
-func (f *Following) setPlace(words []string) error {
+// parsePosition is the inverse of words. It leaves Host and Port unchanged.
+func (f *Following) parsePosition(words []string) error {
 	if len(words) != 6 {
-		return errPlace
+		return errPosition
 	}
 	var errs [5]error
 	f.Step, errs[0] = strconv.ParseUint(words[0], 10, 64)
@@ -78,12 +81,12 @@ func (f *Following) setPlace(words []string) error {
 	return errors.Join(errs[:]...)
 }
 
-var errPlace = errors.New("malformed place in a stream")
+var errPosition = errors.New("malformed place in a stream")
 
-// ErrHost is returned for the name of a server that can't be one.
+// ErrHost is returned for an invalid host name.
 var ErrHost = errors.New("Invalid master host")
 
-// Follow returns the step that has the state follow a server.
+// Follow returns the operation that makes the shard follow a server.
 func Follow(host string, port int) (Op, error) {
 	if host == "" || len(host) > 255 || host == noHost || strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || r >= 0x7f }) {
 		return Op{}, ErrHost
@@ -91,7 +94,7 @@ func Follow(host string, port int) (Op, error) {
 	return internalOp("#follow", host, strconv.Itoa(port)), nil
 }
 
-// FollowNobody returns the step that has the state go on alone.
+// FollowNobody returns the operation that stops following, like REPLICAOF NO ONE.
 func FollowNobody() Op { return internalOp("#follow", noHost) }
 
 func internalOp(words ...string) Op {
@@ -102,8 +105,8 @@ func internalOp(words ...string) Op {
 	return Op{Cmd: writeNamed(strings.ToUpper(words[0])), Args: args, Slot: -1}
 }
 
-// Streamed returns the step that runs commands of the stream, if the state is still at the place from, and takes it to
-// the place to. Its reply is an array of theirs with one in front, or an error if the state is elsewhere.
+// Streamed returns the operation that runs ops and advances the position from from to to. It
+// replies with an array of OK and the replies to ops, or with an error if the shard is not at from.
 func Streamed(from, to *Following, ops []Op) Op {
 	place := *to
 	place.Step = from.Step
@@ -111,8 +114,9 @@ func Streamed(from, to *Following, ops []Op) Op {
 	return Op{Tx: append([]Op{first}, ops...), Slot: -1}
 }
 
-// StreamStep returns the step for a command of a stream. False: this server has no such command. A step without a Cmd
-// has no effect. names are those by which clients call commands here, as the other server sends the ones its clients use.
+// StreamStep converts a command of a replication stream to an operation. known is false if this
+// server does not support it. An operation with a nil Cmd has no effect. names resolves renamed
+// commands, because the stream uses the same names as clients.
 func StreamStep(args [][]byte, db int, names command.Names) (op Op, known bool) {
 	if own, renamed := names.Original(args[0]); renamed && own != "" {
 		args[0] = []byte(own)
@@ -127,14 +131,14 @@ func StreamStep(args [][]byte, db int, names command.Names) (op Op, known bool) 
 	return Op{Cmd: cmd, Args: args, DB: db, Slot: -1}, cmd.ArityOK(len(args))
 }
 
-// Following returns whom the state follows and where it is, nil if it stands alone.
+// Following returns the followed server and the position in its stream, or nil if there is none.
 func (m *Machine) Following() *Following { return m.following }
 
 // follow implements #follow.
 func follow(c *frame) {
 	host := string(c.Args[1])
 	if len(c.Args) == 2 && host == noHost {
-		if c.m.following.Loading() { // half of another server's data is nobody's
+		if c.m.following.Loading() { // Discard an incomplete copy.
 			for db := range c.m.ks.Databases() {
 				c.flush(db)
 			}
@@ -159,31 +163,31 @@ func follow(c *frame) {
 			c.OK()
 			return
 		}
-		now = *f // the other may have the same stream
+		now = *f // The new server may be able to continue the same stream.
 	}
-	// No place before had so high a step: each took an entry.
+	// The log index exceeds every earlier Step, because each increment took an entry.
 	now.Host, now.Port, now.Step = host, port, c.m.index
 	c.m.following = &now
 	c.OK()
 }
 
 const (
-	errElsewhere     = "ERR the state is at another place of the stream"
+	errWrongPosition = "ERR the state is at another place of the stream"
 	errFollowRegions = "ERR a database with regions follows no other server"
 )
 
-// streams reports whether a transaction comes from the stream that the state follows.
+// streams reports whether a transaction begins with #stream.
 func streams(tx []Op) bool { return len(tx) > 0 && tx[0].Cmd != nil && tx[0].Cmd.Name == "#STREAM" }
 
-// runStream runs such a transaction.
+// runStream runs a transaction from the replication stream, and advances the position.
 func (m *Machine) runStream(tx []Op, reply *resp.Writer, seed *Rand) {
 	words := make([]string, len(tx[0].Args)-1)
 	for i := range words {
 		words[i] = string(tx[0].Args[i+1])
 	}
 	next := Following{}
-	if err := next.setPlace(words); err != nil || m.following == nil || m.following.Step != next.Step {
-		reply.Error(errElsewhere)
+	if err := next.parsePosition(words); err != nil || m.following == nil || m.following.Step != next.Step {
+		reply.Error(errWrongPosition)
 		return
 	}
 	next.Host, next.Port, next.Step = m.following.Host, m.following.Port, next.Step+1
@@ -201,10 +205,11 @@ func (m *Machine) runStream(tx []Op, reply *resp.Writer, seed *Rand) {
 	m.following = &next
 }
 
-// streamed implements #stream, whose work runStream does. Elsewhere than in front of its transaction it does nothing.
+// streamed is the handler of #stream. It only replies, because runStream does the work.
 func streamed(c *frame) { c.OK() }
 
-// standing returns why clients may not write whatever the leader says.
+// standing returns the write refusal that follows from the shard's role: it follows another server,
+// or is in a secondary region. It applies regardless of what the primary logs.
 func (m *Machine) standing() WriteRefusal {
 	if m.following != nil {
 		return Follows
@@ -219,7 +224,7 @@ func (f *Following) format() string {
 	return strings.Join(append([]string{f.Host, strconv.Itoa(f.Port)}, f.words()...), " ")
 }
 
-// parseFollowing reads what format wrote; "" is nil.
+// parseFollowing is the inverse of format. It returns nil for "".
 func parseFollowing(text string) (*Following, error) {
 	if text == "" {
 		return nil, nil
@@ -230,7 +235,7 @@ func parseFollowing(text string) (*Following, error) {
 	}
 	f := &Following{Host: words[0]}
 	port, err := strconv.Atoi(words[1])
-	if err = errors.Join(err, f.setPlace(words[2:])); err != nil {
+	if err = errors.Join(err, f.parsePosition(words[2:])); err != nil {
 		return nil, fmt.Errorf("%w: field %s is %.80q", ErrSnapshot, auxFollowing, text)
 	}
 	f.Port = port

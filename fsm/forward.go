@@ -10,63 +10,67 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// A unit can run on another node than the one whose client has sent it: in plain mode on several nodes each
-// takes every command, and the group's leader runs it. What travels is the unit itself, so that the leader does with it
-// what it does with a unit of its own clients, and the session, with all that belongs to it, stays where its
-// connection is. Nothing of it is lost with a leader.
+// This file encodes batches for forwarding to another node. In plain mode, every node accepts all
+// commands, and forwards them to the shard's primary, which treats them like those of its own
+// clients. The session stays on the client's node, so it survives a change of primary.
 //
-//	u8 protocol, uvarint client, u8 flags of the unit, uvarint Room, uvarint Measure,
-//	if a flag says so, ID, node, uvarint home and tick of a transaction, and uvarint loans: uvarint group and number, keys (AppendHeldKeys);
-//	if another one does, what appendClients says,
-//	uvarint steps, then for each step
-//	u8 kind: command: u8 flags, uvarint database, bytes name, uvarint arguments and their bytes, bytes rules of RunAs
-//	         transaction: u8 watch, uvarint number of the watch, uvarint steps, and these
-//	         reply that is known: bytes
-//	         keys that the step needs, too (rules.ScriptKeys), and then its own kind: as in undeclared_keys.go
-//	and last, the modes of transferred keys (rules.KeyModes)
+// A batch has this format, where "bytes" is a uvarint length followed by the data:
 //
-// Bytes have their length, a uvarint, in front.
+//	u8 protocol, uvarint client, u8 batch flags, uvarint Room, uvarint Measure
+//	with forwardBorrowed: the transaction and its transferred keys (Borrowed.append)
+//	with forwardTogether: the output of appendClients
+//	uvarint number of operations, and the operations
+//	the modes of the transferred keys (rules.KeyModes)
+//
+// An operation starts with a u8 kind:
+//
+//	forwardCommand  u8 flags, uvarint database, bytes name, uvarint count, bytes per argument,
+//	                and with forwardAs, bytes ACL rules
+//	forwardTx       u8 watch state, uvarint watch number, uvarint count, the operations
+//	forwardRaw      bytes of a reply that is already known
+//	forwardAlso     Op.Also (appendNeededKeys, rules.ScriptKeys), then one of the other kinds
 
-// ErrForward is returned for a unit of another node that makes no sense here.
+// ErrForward is returned for a malformed batch from another node.
 var ErrForward = errors.New("malformed unit from another node")
 
 const (
 	forwardCommand byte = iota
 	forwardTx
 	forwardRaw
-	forwardAlso // keys that the next step needs, too
+	forwardAlso // Undeclared keys of the next operation.
 )
 
-// Flags of a unit. Releases before ReadOnly only know forwardWaits.
+// These are the flags of a batch. Releases without Unit.ReadOnly know only forwardWaits.
 const (
-	forwardWaits    = 1 << iota // the last step may wait
-	forwardReadOnly             // see Unit.ReadOnly
-	forwardBorrowed             // the unit has borrowed keys, which follow Measure
-	forwardTogether             // there is more to say about them: see appendClients
-	forwardOrder                // Unit.Order takes this bit and the next
+	forwardWaits    = 1 << iota // The last operation may block.
+	forwardReadOnly             // See Unit.ReadOnly.
+	forwardBorrowed             // Transferred keys follow Measure.
+	forwardTogether             // The output of appendClients follows them.
+	forwardOrder                // Unit.Order takes this bit and the next.
 	_
 	forwardUnsharded // See Unit.Unsharded. Releases before 0.8.0 ignore it.
 	forwardResults   // See Unit.ReadsResults. They also ignore this.
 )
 
+// These are the flags of a command.
 const (
 	forwardNoTouch = 1 << iota
 	forwardAs
-	forwardTracked  // the session notes what it reads
-	forwardNested   // it wants to hear of the script's commands
-	forwardShown    // and to see them whole
+	forwardTracked  // The session tracks the keys that it reads.
+	forwardNested   // The session observes the script's commands.
+	forwardShown    // It also needs their full arguments.
 	forwardReported // See Unit.MarkReported. Releases before 0.8.0 ignore it.
 )
 
-// What a transaction's watch is for who gets it.
+// These are the watch states of a forwarded transaction.
 const (
 	unwatched   byte = iota
-	watchedHere      // the receiver holds the watch of this number
+	watchedHere      // The receiver holds the watch with this number.
 	watchBroken
 )
 
-// AppendForward appends a unit for the node that runs it. watch returns the number under which that node holds a
-// watch, or false if it doesn't: then the transaction must not run.
+// AppendForward encodes a batch for the node that will run it. watch returns the number under which
+// that node holds a watch. If it returns false, the transaction aborts as if a key had changed.
 func AppendForward(dst []byte, u *Unit, watch func(*Watch) (uint64, bool)) []byte {
 	dst = append(dst, byte(u.Reply.Proto))
 	dst = binary.AppendUvarint(dst, uint64(u.Client))
@@ -121,7 +125,7 @@ func appendForwardOps(dst []byte, ops []Op, watch func(*Watch) (uint64, bool)) [
 				bitIf(op.Before != nil, forwardTracked)|bitIf(op.Nested != nil, forwardNested)|
 				bitIf(op.Nested != nil && op.Nested.Shown, forwardShown)|bitIf(op.reported, forwardReported))
 			dst = binary.AppendUvarint(dst, uint64(op.DB))
-			dst = wire.AppendBytes(dst, nameOf(op.Cmd)) // of another form of it the receiver asks Command.For again
+			dst = wire.AppendBytes(dst, nameOf(op.Cmd)) // The receiver selects the variant with Command.For.
 			dst = binary.AppendUvarint(dst, uint64(len(op.Args)))
 			for _, a := range op.Args {
 				dst = wire.AppendBytes(dst, a)
@@ -134,8 +138,9 @@ func appendForwardOps(dst []byte, ops []Op, watch func(*Watch) (uint64, bool)) [
 	return dst
 }
 
-// ParseForward returns the unit that AppendForward has written, with an empty Reply and, if its last step may wait,
-// an empty Waiter. It refers to b. held returns the watch of a number, or nil; notes gets what is for the unit's hooks.
+// ParseForward is the inverse of AppendForward. The batch refers to b. It has an empty Reply, and a
+// new Waiter if its last operation may block. held returns the watch with a number, or nil. notes
+// records the calls of the batch's hooks.
 func ParseForward(b []byte, databases int, held func(number uint64) *Watch, notes *Notification) (*Unit, error) {
 	r := forwardReader{Reader: wire.Reader{Rest: b}, databases: uint64(databases), reported: notes}
 	u := &Unit{Reply: &resp.Writer{Proto: int(r.Byte())}}
@@ -147,7 +152,7 @@ func ParseForward(b []byte, databases int, held func(number uint64) *Watch, note
 		u.Waiter = &Waiter{Client: u.Client}
 	}
 	u.Room, u.Measure = int(r.Number()&(1<<62-1)), int(r.Number()&(1<<62-1))
-	var borrowed []*Borrowed // by each step
+	var borrowed []*Borrowed // One for each operation.
 	if flags&forwardBorrowed != 0 {
 		borrowed = []*Borrowed{r.borrowed()}
 		if flags&forwardTogether != 0 {
@@ -176,14 +181,14 @@ func ParseForward(b []byte, databases int, held func(number uint64) *Watch, note
 	return u, nil
 }
 
-// forwardReader reads a unit.
+// forwardReader decodes a forwarded batch or its components.
 type forwardReader struct {
 	wire.Reader
 	databases uint64
 	reported  *Notification
 }
 
-// ops reads steps: those of the transaction that is step tx, or of the unit, if that is -1.
+// ops decodes the operations of the transaction at index tx, or those of the batch if tx is -1.
 func (r *forwardReader) ops(held func(uint64) *Watch, tx int) []Op {
 	n := r.Count()
 	ops := make([]Op, 0, min(n, 1024))
@@ -219,7 +224,8 @@ func (r *forwardReader) ops(held func(uint64) *Watch, tx int) []Op {
 	return ops
 }
 
-// command reads one, which only in a bundle can be about what lies aside.
+// command decodes one command. Only a command in a bundle (region_bundles.go) may use the hidden
+// metadata database.
 func (r *forwardReader) command(op *Op, bundled bool) (flags byte) {
 	flags = r.Byte()
 	op.NoTouch, op.reported = flags&forwardNoTouch != 0, flags&forwardReported != 0

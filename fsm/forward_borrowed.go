@@ -6,7 +6,10 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
-// Borrowed returns what the unit has borrowed from other groups, nil if it is none that has.
+// This file handles the parts of a forwarded batch (forward.go) that belong to a cross-shard
+// transaction.
+
+// Borrowed returns the transferred keys of a cross-shard transaction, or nil for any other batch.
 func (u *Unit) Borrowed() *Borrowed {
 	if len(u.Ops) == 0 {
 		return nil
@@ -14,8 +17,8 @@ func (u *Unit) Borrowed() *Borrowed {
 	return u.Ops[0].Borrowed
 }
 
-// Outcome returns what became of a transaction over several groups; TxUnknown: the unit is none. The node that has run the unit for another one sends
-// it with the replies, and SetOutcome notes it there.
+// Outcome returns the outcome of a cross-shard transaction, or TxUnknown for any other batch. A
+// node that runs a forwarded batch sends it back with the replies.
 func (u *Unit) Outcome() Outcome {
 	if b := u.Borrowed(); b != nil {
 		return b.Outcome
@@ -23,14 +26,14 @@ func (u *Unit) Outcome() Outcome {
 	return TxUnknown
 }
 
-// SetOutcome notes what Outcome returned elsewhere.
+// SetOutcome stores the outcome that another node has reported.
 func (u *Unit) SetOutcome(o Outcome) {
 	if b := u.Borrowed(); b != nil {
 		b.Outcome = o
 	}
 }
 
-// append appends what a transaction takes along to the node that leads its home.
+// append encodes the transaction and its transferred keys for the coordinating shard's primary.
 func (b *Borrowed) append(dst []byte) []byte {
 	dst = b.Tx.Append(dst)
 	dst = binary.AppendUvarint(dst, uint64(len(b.Loans)))
@@ -48,7 +51,7 @@ func (r *forwardReader) borrowed() *Borrowed {
 	return b
 }
 
-// Append appends the transaction's name: ID, node, home, tick.
+// Append encodes the transaction's ID, node, coordinating shard and tick.
 func (t *Across) Append(dst []byte) []byte {
 	dst = wire.AppendBytes(wire.AppendBytes(dst, t.ID), t.Node)
 	return binary.AppendUvarint(binary.AppendUvarint(dst, uint64(t.Home)), t.Tick)
@@ -58,7 +61,7 @@ func (r *forwardReader) across() Across {
 	return Across{ID: string(r.Bytes()), Node: string(r.Bytes()), Home: uint32(r.Number()), Tick: r.Number()}
 }
 
-// Append appends the loan: group, number, keys.
+// Append encodes the participant, the lock number and the keys.
 func (lo *Loan) Append(dst []byte) []byte {
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(lo.Group)), lo.Number)
 	return AppendHeldKeys(dst, lo.Keys)

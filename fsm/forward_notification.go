@@ -9,39 +9,44 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
-// Notification has what the hooks of a unit get while another node runs it: that steps whose session notes what it reads
-// have begun, and what the scripts of others have done. It travels back with the replies, and Unit.Notify calls the hooks
-// with it. Safe for concurrent use.
+// Notification records the calls of a forwarded batch's hooks, which belong to a session on another
+// node. Op.Before reports that a tracked read has begun, and Op.Nested reports the commands of a
+// script. The records return with the replies, and Unit.Notify replays them. It is safe for
+// concurrent use.
 //
-//	u8 kind, uvarint step, uvarint step of the transaction, then for
-//	begun:  uvarint Place
-//	before: uvarint Place, uvarint database, bytes name of the command, uvarint arguments and their bytes
-//	after:  u8 end, u8 whether there is an error, bytes error, uvarint arguments and their bytes
-//	cut:    nothing; there was more than is kept
+// A record starts with a u8 kind, the uvarint index of the operation, and the uvarint index within
+// its transaction. The rest depends on the kind:
+//
+//	noteBegun      uvarint Place
+//	noteBefore     uvarint Place, uvarint database, bytes command name, arguments (appendArgs)
+//	noteAfter      u8 NestedEnd, u8 1 if it failed, bytes error, arguments
+//	noteTruncated  nothing; later records were dropped
 type Notification struct {
-	// Place returns how many changes were announced by now: see Unit.Notify. It may be nil.
+	// Place returns the number of invalidations announced so far, which orders a read among them.
+	// It may be nil.
 	Place func() uint64
 
-	mu    sync.Mutex // nothing in the replicated state depends on what it guards
-	buf   []byte
-	cut   bool
-	begun int64 // position of the last step that has begun: see hook; 0: none has
+	mu        sync.Mutex // No replicated state depends on what it guards.
+	buf       []byte
+	truncated bool
+	begun     int64 // The position of the last tracked operation (see hook), or 0.
 }
 
 const (
 	noteBegun byte = iota
 	noteBefore
 	noteAfter
-	noteCut
+	noteTruncated
 )
 
-// maxNotification is how many bytes are kept of what a unit's scripts do.
+// maxNotification is the size in bytes above which further records are dropped.
 const maxNotification = 1 << 20
 
-// maxArg is how many bytes of an argument are kept if nobody wants to see it whole: names of commands are shorter.
+// maxArg is the length to which arguments are truncated unless Nested.Shown needs them. It exceeds
+// that of any command name.
 const maxArg = 64
 
-// Take returns what was noted since the last call.
+// Take returns and clears the records.
 func (t *Notification) Take() []byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -53,11 +58,11 @@ func (t *Notification) Take() []byte {
 func (t *Notification) add(kind byte, step, inTx int, rest func([]byte) []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.cut {
+	if t.truncated {
 		return
 	}
 	if len(t.buf) > knob.Notification.Of(maxNotification) {
-		t.cut, kind, rest = true, noteCut, nil
+		t.truncated, kind, rest = true, noteTruncated, nil
 	}
 	t.buf = binary.AppendUvarint(binary.AppendUvarint(append(t.buf, kind), uint64(step)), uint64(inTx))
 	if rest != nil {
@@ -65,12 +70,13 @@ func (t *Notification) add(kind byte, step, inTx int, rest func([]byte) []byte) 
 	}
 }
 
-// again forgets what an attempt has noted if the unit begins anew, as it does when it has met expired keys.
-func (t *Notification) again(begun int64) {
+// resetOnRetry discards the records if the position begun has not advanced. The batch has then
+// restarted, as it does after finding expired keys.
+func (t *Notification) resetOnRetry(begun int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if begun <= t.begun {
-		t.buf, t.cut = t.buf[:0], false
+		t.buf, t.truncated = t.buf[:0], false
 	}
 	t.begun = begun
 }
@@ -82,12 +88,12 @@ func (t *Notification) place() uint64 {
 	return t.Place()
 }
 
-// hook has a step note what its session's hooks want to know.
+// hook gives an operation recording hooks in place of those that flags lists.
 func (t *Notification) hook(op *Op, flags byte, step, inTx int) {
 	if flags&forwardTracked != 0 {
 		op.Before = func() {
 			at := t.place()
-			t.again(int64(step)<<32 + int64(inTx) + 1)
+			t.resetOnRetry(int64(step)<<32 + int64(inTx) + 1)
 			t.add(noteBegun, step, inTx, func(b []byte) []byte { return binary.AppendUvarint(b, at) })
 		}
 	}
@@ -127,8 +133,8 @@ func appendArgs(dst []byte, args [][]byte, limit int) []byte {
 	return dst
 }
 
-// Notify calls the unit's hooks with what Notification.Take has returned on another node. at is called before each that
-// may note what was read, with the Place where that ran; cut, if some of it is missing.
+// Notify replays the result of Notification.Take into the batch's hooks. Before each hook that may
+// track a read, it calls at with the recorded Place. It calls cut if records were dropped.
 func (u *Unit) Notify(notes []byte, at func(place uint64), cut func()) error {
 	r := forwardReader{Reader: wire.Reader{Rest: notes}}
 	for len(r.Rest) > 0 && !r.Bad {
@@ -170,7 +176,7 @@ func (u *Unit) Notify(notes []byte, at func(place uint64), cut func()) error {
 			if args := r.args(); op.Nested != nil && !r.Bad {
 				op.Nested.After(args, end, failure)
 			}
-		case noteCut:
+		case noteTruncated:
 			cut()
 		default:
 			r.Fail()

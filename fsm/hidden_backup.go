@@ -59,7 +59,7 @@ func (h hiddenKeys) restore(v staging.Hidden) {
 			m.Leases().takeToken(slot, token/tokensPerMillisecond+1)
 		}
 	case isReply(v.Key) && v.ExpireAt > m.now && h.get(v.Key) == nil:
-		keepAside(m, slot, v.Key, bytes.Clone(v.Value), v.ExpireAt)
+		storeHidden(m, slot, v.Key, bytes.Clone(v.Value), v.ExpireAt)
 	}
 }
 

@@ -75,7 +75,7 @@ func (r *chunkReader) key(kind byte) {
 		}
 	}
 	switch key := r.bytes(r.number()); kind &^ (accessedKey | inOtherDB) {
-	case goneKey:
+	case deletedKey:
 		r.ops = append(r.ops, Op{Cmd: writeNamed("DEL"), DB: int(db), Args: [][]byte{[]byte("DEL"), key}, Slot: -1})
 	case wholeKey, partOfKey:
 		r.value(kind, int(db), key)

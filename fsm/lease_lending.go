@@ -63,7 +63,7 @@ func (l Leases) hidesWhileLocked(k watchedKey) bool {
 }
 
 // locked is called when a transaction has locked a key.
-func (l Leases) locked(k *lentKey) {
+func (l Leases) locked(k *lockedKey) {
 	if r := l.index.Find(k.db, []byte(k.key)); r != nil && r.Running() && k.writes {
 		l.setDeadline(r, r.Deadline)
 	}
@@ -71,7 +71,7 @@ func (l Leases) locked(k *lentKey) {
 
 // unlocked is called when a transaction has returned a key. A lease that is due expires at once, so
 // that the next transaction cannot postpone it again.
-func (l Leases) unlocked(k *lentKey) {
+func (l Leases) unlocked(k *lockedKey) {
 	r := l.index.Find(k.db, []byte(k.key))
 	if r == nil {
 		return
@@ -92,7 +92,7 @@ func (l Leases) unlocked(k *lentKey) {
 const recreatedName = "recreated"
 
 // noteCreated records that the transaction has created a key. b may be nil.
-func (b *borrowing) noteCreated(db int, key []byte) {
+func (b *runningTx) noteCreated(db int, key []byte) {
 	if b == nil {
 		return
 	}
@@ -102,14 +102,14 @@ func (b *borrowing) noteCreated(db int, key []byte) {
 }
 
 // appendRecreated adds that note to the write-back of each participant that needs it.
-func (b *borrowing) appendRecreated(back [][]HeldKey) {
+func (b *runningTx) appendRecreated(back [][]HeldKey) {
 	if len(b.recreated) == 0 {
 		return
 	}
-	keys, seen := make([][]NeededKey, len(back)), map[*borrowedKey]bool{}
+	keys, seen := make([][]NeededKey, len(back)), map[*transferredKey]bool{}
 	for _, k := range b.recreated {
 		if !seen[k] {
-			seen[k], keys[k.lender] = true, append(keys[k.lender], NeededKey{DB: k.DB, Key: k.Key})
+			seen[k], keys[k.participant] = true, append(keys[k.participant], NeededKey{DB: k.DB, Key: k.Key})
 		}
 	}
 	for i := range back {

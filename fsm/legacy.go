@@ -20,7 +20,7 @@ func (u *Unit) inferResults(replies []byte) {
 	r := wire.Reader{Rest: replies}
 	for i := range u.Ops {
 		var reply []byte
-		if u.ofSeveral() { // See PackReplies.
+		if u.multiClient() { // See PackReplies.
 			r.Byte()
 			r.Number()
 			reply = r.Bytes()

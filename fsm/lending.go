@@ -11,88 +11,91 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// KeyLoans is what the state machine knows of keys that groups lend each other for transactions over several of them
-// (across.go): the keys that are lent, and, in lending_home.go, the transactions that have run here.
+// KeyLoans is a shard's state for cross-shard transactions (across.go). This file has the
+// participant's side, which locks keys and applies write-backs. lending_home.go has the
+// coordinating shard's side. In names, to "lend" a key is to lock and transfer it, and a "loan" is
+// a lock set.
 //
-// A lent key stays in the keyspace with the value that it had, and nothing changes it: whoever makes the entries lets commands that
-// need it wait (store/lending_queue.go). Its expiry is kept here instead, so that it neither expires nor counts as volatile, and
-// nobody has to ask at each look whether a key is lent.
+// A locked key stays in the keyspace with its old value. The proposer delays conflicting commands
+// (store/lending_queue.go). The key's expiry moves into its lock, so that it neither expires nor
+// counts as volatile, and ordinary lookups need not check for locks.
 type KeyLoans struct {
 	m *Machine
 
-	loans []*loan // in the order of their entries
-	lent  map[watchedKey]*lentKey
-	all   *loan // the one that locks all keys, or nil; see lending_all_keys.go
-	there int   // lent keys that exist
-	made  bool  // there is something new to look after, since TakeMade
+	locks   []*lockSet // In log order.
+	locked  map[watchedKey]*lockedKey
+	all     *lockSet // The set that locks all keys, or nil.
+	there   int      // The number of locked client keys that exist.
+	newWork bool     // See TakeMade.
 
-	returning *loan // The one whose write-back is running commands, or nil.
+	returning *lockSet // The set whose write-back is running commands, or nil.
 
-	apart  []*grown          // see lending_large.go
-	loaded []*keyspace.Value // of a snapshot, whose places aren't known yet
+	staged []*stagedValue    // See lending_large.go.
+	loaded []*keyspace.Value // Large values from a snapshot, until parseStaged assigns them.
 
-	home
+	coordinatorState
 }
 
-// loan is keys that were lent by one entry.
-type loan struct {
+// lockSet holds the keys that one entry has locked for a transaction.
+type lockSet struct {
 	tx     Across
-	number uint64 // index of the entry
-	keys   []*lentKey
-	hides  bool   // others may not read some of its keys
-	parts  []byte // of the new values, as far as they have come in parts
+	number uint64 // The lock number, which is the index of that entry.
+	keys   []*lockedKey
+	hides  bool   // Some of the keys are unreadable; see lockedKey.hidden.
+	parts  []byte // The received parts of a write-back that spans several entries.
 }
 
-// lentKey is a key of a loan.
-type lentKey struct {
+// lockedKey is the lock on one key.
+type lockedKey struct {
 	watchedKey
-	loan     *loan
+	set      *lockSet
 	writes   bool
-	there    bool  // it exists
+	exists   bool
 	expireAt int64 // Unix ms; 0: never
 }
 
-// counts reports whether it is one of the keys that clients have.
-func (k *lentKey) counts() bool { return k.there && k.db != keyspace.Aside }
+// counts reports whether the key exists in a client database.
+func (k *lockedKey) counts() bool { return k.exists && k.db != keyspace.Aside }
 
-// hidden reports whether others may not read the key meanwhile: it may come back changed, or as expired.
-func (k *lentKey) hidden() bool { return k.writes || k.expireAt != 0 }
+// hidden reports whether the lock blocks reads, because the transaction may change or expire the
+// key.
+func (k *lockedKey) hidden() bool { return k.writes || k.expireAt != 0 }
 
-// Open returns how many loans there are.
-func (l *KeyLoans) Open() int { return len(l.loans) }
+// Open returns the number of lock sets.
+func (l *KeyLoans) Open() int { return len(l.locks) }
 
-// Oldest returns the number of the oldest loan, 0 if there is none.
+// Oldest returns the lowest lock number, or 0 if no keys are locked.
 func (l *KeyLoans) Oldest() uint64 {
-	if len(l.loans) == 0 {
+	if len(l.locks) == 0 {
 		return 0
 	}
-	return l.loans[0].number
+	return l.locks[0].number
 }
 
-// LentTo returns the number of the loan for which others may not use a key, 0 if they may. What they only read may be lent to one who only
-// reads it.
+// LentTo returns the number of the lock that blocks an access to a key, or 0. A read lock permits
+// reads, unless the key has an expiry.
 func (l *KeyLoans) LentTo(db int, key []byte, writes bool) uint64 {
 	number, _ := l.Borrower(db, key, writes)
 	return number
 }
 
-// Borrower is LentTo that also says which node coordinates the transaction.
+// Borrower is like LentTo, and also returns the node that drives the transaction.
 func (l *KeyLoans) Borrower(db int, key []byte, writes bool) (number uint64, node string) {
-	if len(l.loans) == 0 || planted.On(planted.LentKeyUsed) {
+	if len(l.locks) == 0 || planted.On(planted.LentKeyUsed) {
 		return 0, ""
 	}
 	if l.all != nil {
 		return l.all.number, l.all.tx.Node
 	}
-	if k := l.lent[watchedKey{db, string(key)}]; k != nil && (writes || k.hidden()) {
-		return k.loan.number, k.loan.tx.Node
+	if k := l.locked[watchedKey{db, string(key)}]; k != nil && (writes || k.hidden()) {
+		return k.set.number, k.set.tx.Node
 	}
 	return 0, ""
 }
 
-// Keeps reports whether a unit surely or perhaps has to wait for lent keys.
+// Keeps reports whether a batch may have to wait for key locks.
 func (l *KeyLoans) Keeps(u *Unit) (kept bool) {
-	if len(l.loans) == 0 {
+	if len(l.locks) == 0 {
 		return false
 	}
 	if u.Borrowed() != nil {
@@ -105,10 +108,11 @@ func (l *KeyLoans) Keeps(u *Unit) (kept bool) {
 	return kept
 }
 
-// Hides reports whether a unit that reads has to wait for lent keys: for one that it names, or, as it looks which keys there are, for the loans of the
-// entries up to an index.
+// Hides reports whether a read-only batch must wait for key locks. named means that one of its keys
+// is unreadable. any means that all keys are locked, or that it may read any key and
+// HiddenUntil(upTo) is true.
 func (l *KeyLoans) Hides(u *Unit, upTo uint64) (named, any bool) {
-	if len(l.loans) == 0 {
+	if len(l.locks) == 0 {
 		return false, false
 	}
 	for i := range u.Ops {
@@ -118,15 +122,15 @@ func (l *KeyLoans) Hides(u *Unit, upTo uint64) (named, any bool) {
 	return named, any
 }
 
-// lentEntry reports whether a key that exists is lent.
+// lentEntry reports whether a key has its own lock.
 func (l *KeyLoans) lentEntry(db int, key string) bool {
-	return len(l.loans) > 0 && l.lent[watchedKey{db, key}] != nil
+	return len(l.locks) > 0 && l.locked[watchedKey{db, key}] != nil
 }
 
-// expiries returns when the lent keys expire that do, nil if there are none.
+// expiries returns the suspended expiry times of locked keys, or nil if there are none.
 func (l *KeyLoans) expiries() (at map[watchedKey]int64) {
-	for name, k := range l.lent {
-		if k.there && k.expireAt != 0 {
+	for name, k := range l.locked {
+		if k.exists && k.expireAt != 0 {
 			if at == nil {
 				at = map[watchedKey]int64{}
 			}
@@ -136,12 +140,13 @@ func (l *KeyLoans) expiries() (at map[watchedKey]int64) {
 	return at
 }
 
-// LentIn returns how many keys of slots are lent.
+// LentIn returns the number of locked keys in the slots. While all keys are locked, it counts the
+// locks of all slots.
 func (l *KeyLoans) LentIn(slots *SlotSet) (n int) {
 	if l.all != nil {
-		return len(l.lent)
+		return len(l.locked)
 	}
-	for k := range l.lent {
+	for k := range l.locked {
 		if slots.Has(hashslot.Of([]byte(k.key))) {
 			n++
 		}
@@ -149,20 +154,22 @@ func (l *KeyLoans) LentIn(slots *SlotSet) (n int) {
 	return n
 }
 
-// HiddenUntil reports whether a loan of the entries up to an index has keys that others may not read.
+// HiddenUntil reports whether reads are blocked by a lock taken at or before a log index, or by the
+// lock on all keys.
 func (l *KeyLoans) HiddenUntil(index uint64) bool {
-	return l.all != nil || len(l.loans) > 0 && slices.ContainsFunc(l.loans, func(lo *loan) bool { return lo.hides && lo.number <= index })
+	return l.all != nil || len(l.locks) > 0 && slices.ContainsFunc(l.locks, func(lo *lockSet) bool { return lo.hides && lo.number <= index })
 }
 
-// TakeMade reports, once, that there are new loans or debts, or more to remember.
+// TakeMade reports, once, that there are new locks, pending write-backs, decisions or staged
+// values.
 func (l *KeyLoans) TakeMade() bool {
-	made := l.made
-	l.made = false
+	made := l.newWork
+	l.newWork = false
 	return made
 }
 
-func (l *KeyLoans) loanOf(id string) *loan {
-	for _, lo := range l.loans {
+func (l *KeyLoans) lockSetOf(id string) *lockSet {
+	for _, lo := range l.locks {
 		if lo.tx.ID == id {
 			return lo
 		}
@@ -170,15 +177,15 @@ func (l *KeyLoans) loanOf(id string) *loan {
 	return nil
 }
 
-// Loan returns the keys that are lent to a transaction, with the values that it needs, in the order in which it has asked for them. asked is
-// what it has asked for. False: none are.
+// Loan returns a transaction's locked keys in the order of its request, with the values that asked
+// requires. It returns false if the transaction holds no locks here.
 func (l *KeyLoans) Loan(id string, asked []NeededKey) (lent Loan, ok bool) {
 	return l.Prepare(id, asked, func() Refusals { return Refusals{} })
 }
 
 // Prepare is like Loan, and also reports the shard's refusals if it may have to run commands.
 func (l *KeyLoans) Prepare(id string, asked []NeededKey, refusals func() Refusals) (lent Loan, ok bool) {
-	lo := l.loanOf(id)
+	lo := l.lockSetOf(id)
 	if lo == nil {
 		return lent, false
 	}
@@ -195,9 +202,9 @@ func (l *KeyLoans) Prepare(id string, asked []NeededKey, refusals func() Refusal
 	offers := l.Offers(keys)
 	lent = Loan{Number: lo.number, Keys: make([]HeldKey, len(keys))}
 	for i, k := range lo.keys {
-		if lent.Keys[i] = l.m.holdFor(&keys[i], offers[i]); offers[i].sends != sendsNothing {
+		if lent.Keys[i] = l.m.dumpForTx(&keys[i], offers[i]); offers[i].sends != sendsNothing {
 			lent.Keys[i].ExpireAt = k.expireAt
-			l.m.accessedAt(&keys[i], l.m.now)
+			l.m.recordAccess(&keys[i], l.m.now)
 		}
 	}
 	if l.m.captures.inUse() {
@@ -208,15 +215,16 @@ func (l *KeyLoans) Prepare(id string, asked []NeededKey, refusals func() Refusal
 	return lent, true
 }
 
-// Look returns a key with its value, if that is needed, at a time in Unix ms, for a command that runs elsewhere.
+// Look returns a key for a cross-shard read at the time now (Unix ms), with its value if that is
+// needed. It takes no lock.
 func (l *KeyLoans) Look(k *NeededKey, now int64) HeldKey {
-	h := l.m.holdFor(k, l.Offer(k))
+	h := l.m.dumpForTx(k, l.Offer(k))
 	if h.ExpireAt != 0 && h.ExpireAt <= now {
 		h.Value, h.ExpireAt = nil, 0
 	}
-	l.m.accessedAt(k, now)
+	l.m.recordAccess(k, now)
 	switch {
-	case k.Writes, k.Counted: // only commands that read count
+	case k.Writes, k.Counted: // Only reads count as hits or misses.
 	case h.Value == nil:
 		l.m.Stats.Misses.Add(1)
 		l.m.Stats.LoggedMisses.Add(1)
@@ -227,9 +235,9 @@ func (l *KeyLoans) Look(k *NeededKey, now int64) HeldKey {
 	return h
 }
 
-// HidesWatched reports whether a watched key is lent, and may come back changed.
+// HidesWatched reports whether a watched key is locked, and may change with the write-back.
 func (l *KeyLoans) HidesWatched(w *Watch) bool {
-	if len(l.loans) > 0 {
+	if len(l.locks) > 0 {
 		for k := range w.keys {
 			if l.LentTo(k.db, []byte(k.key), false) != 0 {
 				return true
@@ -239,8 +247,8 @@ func (l *KeyLoans) HidesWatched(w *Watch) bool {
 	return false
 }
 
-// AheadOfTime reports whether a watched key counted as expired when it was looked at, and is not yet by the time that the group has committed: a later
-// leader with a slower clock could show it again.
+// AheadOfTime reports whether a watched key was seen as expired, but has not expired by the shard's
+// committed time. A later primary with a slower clock could revive it.
 func (l *KeyLoans) AheadOfTime(w *Watch) bool {
 	for k, expired := range w.keys {
 		if e := l.m.ks.DB(k.db).Find(hashslot.Of([]byte(k.key)), []byte(k.key)); expired && e != nil && e.ExpireAt() > l.m.now {
@@ -250,29 +258,29 @@ func (l *KeyLoans) AheadOfTime(w *Watch) bool {
 	return false
 }
 
-// Loans calls visit for each loan, oldest first.
+// Loans calls visit for the lock set of each transaction, oldest first.
 func (l *KeyLoans) Loans(visit func(OpenLoan)) {
-	for _, lo := range l.loans {
+	for _, lo := range l.locks {
 		if lo.tx.ID != loadingLock { // No transaction can end that one.
 			visit(OpenLoan{Tx: lo.tx, Number: lo.number})
 		}
 	}
 }
 
-// lend implements a transaction that #lend begins: all of its keys are lent, or none.
+// lend implements a transaction that begins with #lend. It locks all of the keys or none.
 func (l *KeyLoans) lend(tx []Op) {
 	t, err := parseTx(tx[0].Args[1:])
-	if err != nil || l.loanOf(t.ID) != nil {
+	if err != nil || l.lockSetOf(t.ID) != nil {
 		return
 	}
 	for i := range tx[1:] {
-		if op := &tx[1+i]; !op.Internal() && (l.lent[watchedKey{op.DB, string(op.Args[1])}] != nil || !l.m.serves(int(hashslot.Of(op.Args[1])))) {
+		if op := &tx[1+i]; !op.Internal() && (l.locked[watchedKey{op.DB, string(op.Args[1])}] != nil || !l.m.serves(int(hashslot.Of(op.Args[1])))) {
 			return
 		}
 	}
-	lo := &loan{tx: t, number: l.m.index}
-	if l.lent == nil {
-		l.lent = map[watchedKey]*lentKey{}
+	lo := &lockSet{tx: t, number: l.m.index}
+	if l.locked == nil {
+		l.locked = map[watchedKey]*lockedKey{}
 	}
 	writes := true
 	for i := range tx[1:] {
@@ -282,11 +290,11 @@ func (l *KeyLoans) lend(tx []Op) {
 			continue
 		}
 		k := watchedKey{op.DB, string(op.Args[1])}
-		if twice := l.lent[k]; twice != nil {
+		if twice := l.locked[k]; twice != nil {
 			twice.writes = twice.writes || writes
 			continue
 		}
-		l.add(lo, &lentKey{watchedKey: k, writes: writes || l.m.Leases().hidesWhileLocked(k)}, op.Args[1])
+		l.add(lo, &lockedKey{watchedKey: k, writes: writes || l.m.Leases().hidesWhileLocked(k)}, op.Args[1])
 	}
 	for _, k := range lo.keys {
 		lo.hides = lo.hides || k.hidden()
@@ -296,19 +304,20 @@ func (l *KeyLoans) lend(tx []Op) {
 			l.m.tracker.Changed(-l.m.client, []byte(k.key))
 		}
 	}
-	l.loans, l.made = append(l.loans, lo), true
+	l.locks, l.newWork = append(l.locks, lo), true
 }
 
-// add lends one key.
-func (l *KeyLoans) add(lo *loan, k *lentKey, key []byte) {
+// add locks one key, and suspends its expiry.
+func (l *KeyLoans) add(lo *lockSet, k *lockedKey, key []byte) {
 	ks, slot := l.m.ks, hashslot.Of(key)
 	e := ks.DB(k.db).Find(slot, key)
-	if e != nil && e.ExpireAt() != 0 && e.ExpireAt() <= l.m.now && l.m.standing() == NoRefusal { // else another server says when
-		l.m.expire(k.db, slot, key) // clients here may have seen that
+	// A shard that replicates another server or region leaves expiry to that one.
+	if e != nil && e.ExpireAt() != 0 && e.ExpireAt() <= l.m.now && l.m.standing() == NoRefusal {
+		l.m.expire(k.db, slot, key) // Clients may already have seen it as expired.
 		e = nil
 	}
 	if e != nil {
-		k.there, k.expireAt = true, e.ExpireAt()
+		k.exists, k.expireAt = true, e.ExpireAt()
 		ks.Persist(k.db, slot, key)
 		if k.counts() {
 			l.there++
@@ -318,28 +327,31 @@ func (l *KeyLoans) add(lo *loan, k *lentKey, key []byte) {
 }
 
 // enter records the lock on one key.
-func (l *KeyLoans) enter(lo *loan, k *lentKey) {
-	k.loan = lo
-	l.lent[k.watchedKey], lo.keys = k, append(lo.keys, k)
+func (l *KeyLoans) enter(lo *lockSet, k *lockedKey) {
+	k.set = lo
+	l.locked[k.watchedKey], lo.keys = k, append(lo.keys, k)
 	if k.db == keyspace.Aside && isAllKeys(k.db, []byte(k.key)) {
 		l.all = lo
 	}
 }
 
-// takeBack implements a transaction that #back begins: a loan ends, with the values that stand there if they are of this very loan. False: parts
-// of them are missing, and nothing ends. If the transaction's node waits for the write-back, the reply
-// consists of those to its commands, followed by the ID of that node.
-func (l *KeyLoans) takeBack(tx []Op, reply *resp.Writer, seed *Rand) bool {
-	id, _ := unescapeAs(string(tx[0].Args[1])) // what is no ID has no loan
+// applyWriteBack implements a transaction that begins with #back. It stores the new values if the
+// lock number matches, and releases the locks whether or not it does. If parts of the values are
+// missing, it keeps the locks and returns false.
+//
+// If the transaction's node waits for the write-back, the reply consists of those to its commands,
+// followed by the ID of that node.
+func (l *KeyLoans) applyWriteBack(tx []Op, reply *resp.Writer, seed *Rand) bool {
+	id, _ := unescapeAs(string(tx[0].Args[1])) // A malformed ID matches no lock set.
 	number, _ := strconv.ParseUint(string(tx[0].Args[2]), 10, 64)
-	lo := l.loanOf(id)
+	lo := l.lockSetOf(id)
 	if lo == nil {
 		return true
 	}
 	if l.m.captures.inUse() || l.m.level.Has(rules.Delegation) {
 		l.m.Captures().unlocking(lo)
 	}
-	back := map[*lentKey]bool{}
+	back := map[*lockedKey]bool{}
 	var bundled [][]byte
 	if number == lo.number || number != 0 && planted.On(planted.OtherLoanReturned) {
 		changed := make([]HeldKey, len(tx)-1)
@@ -350,9 +362,9 @@ func (l *KeyLoans) takeBack(tx []Op, reply *resp.Writer, seed *Rand) bool {
 			if string(tx[0].Args[3]) != strconv.Itoa(len(lo.parts)) {
 				return false
 			}
-			changed, _, _ = ParseHeldKeys(lo.parts) // as AppendHeldKeys has written them
+			changed, _, _ = ParseHeldKeys(lo.parts) // AppendHeldKeys has encoded them.
 		}
-		if !l.fetch(id, changed) {
+		if !l.fillPlaceholders(id, changed) {
 			return false
 		}
 		bundled = notesIn(changed, bundleName)
@@ -366,7 +378,7 @@ func (l *KeyLoans) takeBack(tx []Op, reply *resp.Writer, seed *Rand) bool {
 			l.runSent(lo, note, reply, seed)
 		}
 		l.putAll(lo, changed, back)
-		Region{l.m}.bindReturn(effects, changed)
+		Region{l.m}.bindWriteBack(effects, changed)
 		if reply.Overflows(mark) {
 			reply.Refuse(mark, errNoReply)
 			reply.Buf = reply.Buf[:mark]
@@ -380,11 +392,11 @@ func (l *KeyLoans) takeBack(tx []Op, reply *resp.Writer, seed *Rand) bool {
 	if l.all == lo {
 		l.all = nil
 	}
-	l.loans = slices.DeleteFunc(l.loans, func(other *loan) bool { return other == lo })
-	l.forgetApart(func(a *grown) bool { return a.id == id && a.group == 0 })
+	l.locks = slices.DeleteFunc(l.locks, func(other *lockSet) bool { return other == lo })
+	l.dropStaged(func(a *stagedValue) bool { return a.id == id && a.group == 0 })
 	l.m.Waiting.waiters.returned()
 	for _, k := range lo.keys {
-		delete(l.lent, k.watchedKey)
+		delete(l.locked, k.watchedKey)
 		if k.counts() {
 			l.there--
 		}
@@ -396,16 +408,16 @@ func (l *KeyLoans) takeBack(tx []Op, reply *resp.Writer, seed *Rand) bool {
 			waiters.touch(k.db, key) // Time has passed.
 		}
 		if l.m.Transfer.outgoing != nil {
-			l.m.Transfer.outgoing.changed(k.db, key) // it was copied without its expiry
+			l.m.Transfer.outgoing.changed(k.db, key) // It was copied without its expiry.
 		}
 		l.m.Leases().unlocked(k)
 	}
-	Region{l.m}.takeBundled(bundled, seed)
+	Region{l.m}.applyBundled(bundled, seed)
 	return true
 }
 
-// putAll gives the keys of a loan the values with which they have come back, and notes in back which have.
-func (l *KeyLoans) putAll(lo *loan, changed []HeldKey, back map[*lentKey]bool) {
+// putAll stores the values of a write-back, and marks their keys in back.
+func (l *KeyLoans) putAll(lo *lockSet, changed []HeldKey, back map[*lockedKey]bool) {
 	r := Region{l.m}
 	if r.State().Merges() {
 		r.acceptMutations(lo, changed)
@@ -413,8 +425,8 @@ func (l *KeyLoans) putAll(lo *loan, changed []HeldKey, back map[*lentKey]bool) {
 	}
 	quiet := quietKeys(changed)
 	for i := range changed {
-		k := l.lent[watchedKey{changed[i].DB, string(changed[i].Key)}]
-		if _, note := ownName(&changed[i]); k == nil || k.loan != lo || note {
+		k := l.locked[watchedKey{changed[i].DB, string(changed[i].Key)}]
+		if _, note := metadataName(&changed[i]); k == nil || k.set != lo || note {
 			continue
 		}
 		tracker := l.m.tracker
@@ -427,11 +439,12 @@ func (l *KeyLoans) putAll(lo *loan, changed []HeldKey, back map[*lentKey]bool) {
 	}
 }
 
-// takePart implements a transaction that #part begins: a part of the new values, for a later #back. It may come twice.
-func (l *KeyLoans) takePart(tx []Op) {
+// addWriteBackPart implements a transaction that begins with #part. It buffers a part of a
+// write-back for a later #back, and ignores duplicates.
+func (l *KeyLoans) addWriteBackPart(tx []Op) {
 	id, _ := unescapeAs(string(tx[0].Args[1]))
 	number, _ := strconv.ParseUint(string(tx[0].Args[2]), 10, 64)
-	lo := l.loanOf(id)
+	lo := l.lockSetOf(id)
 	if lo == nil || lo.number != number || len(tx) != 2 || len(tx[1].Args) != 4 {
 		return
 	}
@@ -441,7 +454,7 @@ func (l *KeyLoans) takePart(tx []Op) {
 	}
 }
 
-// put gives a key the value with which it has come back. Events were announced at home.
+// put stores one key of a write-back. The coordinating shard has already sent the keyspace events.
 // quiet means that WATCH ignores the change.
 func (l *KeyLoans) put(h *HeldKey, quiet bool) {
 	m, slot := l.m, hashslot.Of(h.Key)
@@ -455,9 +468,9 @@ func (l *KeyLoans) put(h *HeldKey, quiet bool) {
 			return
 		}
 	} else {
-		v, err := m.valueHere(h)
+		v, err := m.decodeValue(h)
 		if err != nil {
-			return // TakeBack has looked
+			return // The primary has run HeldKey.Check before logging it.
 		}
 		m.ks.Set(h.DB, slot, h.Key, v, false)
 	}
@@ -465,7 +478,7 @@ func (l *KeyLoans) put(h *HeldKey, quiet bool) {
 	if (h.Value != nil || h.Aside != nil) && h.ExpireAt != 0 {
 		m.ks.SetExpire(h.DB, slot, h.Key, h.ExpireAt)
 	}
-	if h.DB == keyspace.Aside { // nobody hears of it
+	if h.DB == keyspace.Aside { // Hidden metadata raises no notifications.
 		m.mix(h.Key)
 		m.Transfer.copyAgain(h.DB, h.Key)
 		Region{m}.noteAside(h.Key)

@@ -24,11 +24,11 @@ const allKeysName = "all"
 // AllKeys returns the key that stands for all keys of the shard with the given slot. Put one for each
 // shard into Op.Also. It requires rules.AllKeysLock.
 func AllKeys(slot uint16) NeededKey {
-	return NeededKey{DB: keyspace.Aside, Key: asideName(nil, slot, allKeysName), Writes: true}
+	return NeededKey{DB: keyspace.Aside, Key: metadataKey(nil, slot, allKeysName), Writes: true}
 }
 
 func isAllKeys(db int, key []byte) bool {
-	name, own := ownName(&HeldKey{DB: db, Key: key})
+	name, own := metadataName(&HeldKey{DB: db, Key: key})
 	return own && name == allKeysName
 }
 
@@ -51,7 +51,7 @@ func ChangesAllShards(c *Command) bool {
 }
 
 // everywhere reports whether the running transaction has locked all keys. b may be nil.
-func (b *borrowing) everywhere() bool { return b != nil && b.allKeys }
+func (b *runningTx) everywhere() bool { return b != nil && b.allKeys }
 
 // origins tracks the flushes and swaps of an operation. The zero value means that there were none.
 type origins struct {
@@ -92,7 +92,7 @@ func (o *origins) apply(cmd *Command, args [][]byte, db, databases int) {
 }
 
 // origin is origins.of for the running transaction. b may be nil.
-func (b *borrowing) origin(db int) int {
+func (b *runningTx) origin(db int) int {
 	if b == nil {
 		return db
 	}
@@ -145,7 +145,7 @@ func (l *KeyLoans) runEverywhere(c *frame, cmd *Command) {
 
 // swappedKeys returns the transferred keys that a swap changes. complete is false if one of them is
 // locked in only one of the databases.
-func (b *borrowing) swappedKeys(ks *keyspace.Keyspace, pair []int) (keys []*borrowedKey, complete bool) {
+func (b *runningTx) swappedKeys(ks *keyspace.Keyspace, pair []int) (keys []*transferredKey, complete bool) {
 	for _, k := range b.order {
 		if i := slices.Index(pair, k.DB); i >= 0 {
 			twin := b.keys[watchedKey{pair[1-i], string(k.Key)}]
@@ -173,7 +173,7 @@ func (l *KeyLoans) appendUsed(dst []byte) []byte {
 }
 
 // usedElsewhere returns the memory of a database in all participants.
-func (b *borrowing) usedElsewhere(db int) (bytes int64) {
+func (b *runningTx) usedElsewhere(db int) (bytes int64) {
 	for i := range b.loans {
 		for _, text := range notesIn(b.loans[i].Keys, usedName) {
 			for r := (wire.Reader{Rest: text}); len(r.Rest) > 0; {
@@ -196,7 +196,7 @@ func (l *KeyLoans) flushTransferred(db int, flush func()) {
 	if l.m.ceiling > 0 {
 		l.m.ceiling += b.usedElsewhere(b.origin(db)) // The participants are about to free that.
 	}
-	var streams []*borrowedKey
+	var streams []*transferredKey
 	for _, k := range b.order {
 		slot := hashslot.Of(k.Key)
 		if e := ks.DB(db).Find(slot, k.Key); k.DB == db && e != nil {

@@ -24,11 +24,11 @@ func (l *KeyLoans) backlogged(loans []Loan) bool {
 }
 
 // outgrown reports whether the later transactions of a batch have added too much to its write-backs.
-func (l *KeyLoans) outgrown(b *borrowing) bool {
+func (l *KeyLoans) outgrown(b *runningTx) bool {
 	return l.m.allowance > 0 && l.changedBytes(b)-b.firstBytes > l.m.backlog
 }
 
-func (l *KeyLoans) changedBytes(b *borrowing) (bytes int64) {
+func (l *KeyLoans) changedBytes(b *runningTx) (bytes int64) {
 	for _, k := range b.order {
 		if !k.changed {
 			continue
@@ -44,8 +44,8 @@ func (l *KeyLoans) changedBytes(b *borrowing) (bytes int64) {
 func (l *KeyLoans) OwedBytes() int64 { return l.owedTo(func(uint32) bool { return true }) }
 
 func (l *KeyLoans) owedTo(counts func(shard uint32) bool) (bytes int64) {
-	for _, d := range l.debts {
-		if !counts(d.lender) {
+	for _, d := range l.writeBacks {
+		if !counts(d.participant) {
 			continue
 		}
 		for i := range d.changed {

@@ -87,12 +87,12 @@ func splitCommands(note []byte) (c conditions, commands []byte) {
 }
 
 // repeat adds a command that has run here to the write-back of a participant.
-func (b *borrowing) repeat(lender, db int, args [][]byte) {
+func (b *runningTx) repeat(lender, db int, args [][]byte) {
 	b.commands[lender] = (&sentCommand{Op: Op{DB: db, Args: args, NoTouch: true}}).append(b.commands[lender])
 }
 
 // appendCommands adds the note to each write-back that has commands.
-func (l *KeyLoans) appendCommands(b *borrowing, back [][]HeldKey) {
+func (l *KeyLoans) appendCommands(b *runningTx, back [][]HeldKey) {
 	for i, text := range b.commands {
 		if len(text) > 0 {
 			_, prepared := b.loans[i].Prepared()
@@ -104,7 +104,7 @@ func (l *KeyLoans) appendCommands(b *borrowing, back [][]HeldKey) {
 
 // runSent runs the commands in a note. Their keys are still locked, and have their expiry again.
 // Each delegated command adds its tag and its reply to reply.
-func (l *KeyLoans) runSent(lo *loan, note []byte, reply *resp.Writer, seed *Rand) {
+func (l *KeyLoans) runSent(lo *lockSet, note []byte, reply *resp.Writer, seed *Rand) {
 	m, nobody := l.m, &resp.Writer{Discard: true}
 	now, runs, heard, tracker := m.now, m.runs, m.heard, m.tracker
 	defer func() { m.now, m.runs, m.heard, m.tracker, l.returning = now, runs, heard, tracker, nil }()
@@ -136,8 +136,8 @@ func (l *KeyLoans) runSent(lo *loan, note []byte, reply *resp.Writer, seed *Rand
 func (m *Machine) committed() bool { return m.KeyLoans.returning != nil }
 
 // restoreExpiry undoes the suspension of a locked key's expiry.
-func (k *lentKey) restoreExpiry(ks *keyspace.Keyspace) {
-	if key := []byte(k.key); k.there && k.expireAt != 0 {
+func (k *lockedKey) restoreExpiry(ks *keyspace.Keyspace) {
+	if key := []byte(k.key); k.exists && k.expireAt != 0 {
 		ks.SetExpire(k.db, hashslot.Of(key), key, k.expireAt)
 	}
 }

@@ -33,7 +33,7 @@ func delegate(c *frame) {
 }
 
 // delegates reports whether a participant will run a command. b may be nil.
-func (b *borrowing) delegates(op *Op) (is bool) {
+func (b *runningTx) delegates(op *Op) (is bool) {
 	if b != nil && b.hasKept {
 		op.Uses(func(db int, key []byte, _ Use) { is = is || b.sent(db, key) == sendsNothing })
 	}

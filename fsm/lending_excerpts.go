@@ -23,14 +23,14 @@ func (l *KeyLoans) runSplit(c *frame, cmd *Command) {
 	m.feed = s.feed
 	for _, x := range extents {
 		if k := b.keys[watchedKey{c.DB, string(x.Key)}]; s.repeats && k != nil && k.sent == sendsExcerpt && k.command == b.command {
-			b.repeat(k.lender, c.DB, x.Repeat)
+			b.repeat(k.participant, c.DB, x.Repeat)
 		}
 	}
 }
 
 // noteQuiet records that the running command has changed a key in a way that WATCH ignores. b may be
 // nil.
-func (b *borrowing) noteQuiet(db int, key []byte) {
+func (b *runningTx) noteQuiet(db int, key []byte) {
 	if b.sent(db, key) == sendsExcerpt {
 		b.keys[watchedKey{db, string(key)}].command = b.command
 	}
@@ -66,6 +66,6 @@ func (s *effectSplitter) route(key []byte, args [][]byte) {
 	case k == nil && s.feed != nil:
 		s.feed.add(s.db, args...)
 	case k != nil && k.sent == sendsExcerpt && !s.repeats:
-		b.repeat(k.lender, s.db, args)
+		b.repeat(k.participant, s.db, args)
 	}
 }

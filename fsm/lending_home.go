@@ -16,110 +16,114 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// home is what a group knows as the home of transactions over several groups. One entry runs such a transaction. For that
-// moment the borrowed keys are in the keyspace, where all commands find them; afterwards their new values lie here until each lender has
-// them. Tables of their own for borrowed keys would need every command to look in two places.
+// coordinatorState is the state of a shard as the coordinating shard of cross-shard transactions.
 //
-// An ID must not run twice, nor after somebody was told that it never will. So home remembers it until its time is over, and refuses it
-// from then on. That time is counted in ticks, which home's leader puts into the log: by the clock, a leader whose clock is ahead would refuse all,
-// and one whose clock stands still would forget nothing.
-type home struct {
-	ticks uint64
-	words []word // in the order in which they were given
-	given map[string]struct{}
-	debts []*debt
-	step  *borrowing // of the transaction that runs, or of those that go together; nil: none does
+// One entry runs the whole transaction. Meanwhile, the transferred keys are in the ordinary
+// keyspace, so that commands need not look in two places. Their new values are then kept as pending
+// write-backs until each participant has them.
+//
+// A transaction must not run twice, or after it was reported as aborted. The shard therefore
+// remembers each decided ID until the transaction times out, and then rejects it by its age. Age is
+// measured in ticks, a logical clock that the primary advances through the log. With wall time, a
+// fast clock would reject all transactions, and a stopped one would never let IDs be forgotten.
+type coordinatorState struct {
+	ticks      uint64
+	decisions  []decision // In log order.
+	decided    map[string]struct{}
+	writeBacks []*pendingWriteBack
+	step       *runningTx // The running transaction or batch of transactions, or nil.
 }
 
-// rememberedTicks is how many ticks a transaction has from before its first loan until it is refused.
+// rememberedTicks is the timeout of a transaction, counted from Across.Tick.
 const rememberedTicks = 60
 
-// word is what home remembers of a transaction that has run, or never will.
-type word struct {
+// decision records that a transaction has been committed or aborted.
+type decision struct {
 	id   string
 	tick uint64
 }
 
-// debt is the new values that a lender has yet to get.
-type debt struct {
-	tx      Across
-	lender  uint32
-	number  uint64 // of the loan
-	at      uint64 // index of the entry
-	changed []HeldKey
+// pendingWriteBack holds the new values that a participant has not acknowledged yet.
+type pendingWriteBack struct {
+	tx          Across
+	participant uint32
+	number      uint64 // The participant's lock number.
+	at          uint64 // The log index of the commit.
+	changed     []HeldKey
 }
 
-// Ticks returns the time by which transactions are remembered here.
+// Ticks returns the logical clock by which transactions time out.
 func (l *KeyLoans) Ticks() uint64 { return l.ticks }
 
-// Remembers reports whether there are transactions to forget some day.
-func (l *KeyLoans) Remembers() bool { return len(l.words)+len(l.apart) > 0 }
+// Remembers reports whether the shard holds decisions or staged values, and so needs further ticks.
+func (l *KeyLoans) Remembers() bool { return len(l.decisions)+len(l.staged) > 0 }
 
-// Over reports whether a transaction can't run any more.
+// Over reports whether a transaction can no longer run, because it is decided or has timed out.
 func (l *KeyLoans) Over(tx *Across) bool {
-	_, given := l.given[tx.ID]
-	return given || l.late(tx.Tick)
+	_, given := l.decided[tx.ID]
+	return given || l.timedOut(tx.Tick)
 }
 
-func (l *KeyLoans) late(tick uint64) bool { return l.ticks > tick+rememberedTicks }
+func (l *KeyLoans) timedOut(tick uint64) bool { return l.ticks > tick+rememberedTicks }
 
 func (l *KeyLoans) remember(tx *Across) {
 	if l.Over(tx) {
 		return
 	}
-	if l.given == nil {
-		l.given = map[string]struct{}{}
+	if l.decided == nil {
+		l.decided = map[string]struct{}{}
 	}
-	l.given[tx.ID] = struct{}{}
-	l.words, l.made = append(l.words, word{tx.ID, tx.Tick}), true
+	l.decided[tx.ID] = struct{}{}
+	l.decisions, l.newWork = append(l.decisions, decision{tx.ID, tx.Tick}), true
 }
 
 // tick implements #tick.
 func (l *KeyLoans) tick() {
 	l.ticks++
-	l.words = slices.DeleteFunc(l.words, func(w word) bool {
-		if !l.late(w.tick) {
+	l.decisions = slices.DeleteFunc(l.decisions, func(w decision) bool {
+		if !l.timedOut(w.tick) {
 			return false
 		}
-		delete(l.given, w.id)
+		delete(l.decided, w.id)
 		return true
 	})
-	l.forgetApart(func(a *grown) bool { return a.group != 0 && l.late(a.tick) })
+	l.dropStaged(func(a *stagedValue) bool { return a.group != 0 && l.timedOut(a.tick) })
 }
 
-// Debts calls visit for what the group owes, oldest first, with the index of the entry since which it does.
+// Debts calls visit for each pending write-back, oldest first, with the log index of its commit.
 func (l *KeyLoans) Debts(visit func(d Debt, since uint64)) {
-	for _, d := range l.debts {
-		visit(Debt{Tx: d.tx, Lender: d.lender, Number: d.number, Changed: d.changed}, d.at)
+	for _, d := range l.writeBacks {
+		visit(Debt{Tx: d.tx, Lender: d.participant, Number: d.number, Changed: d.changed}, d.at)
 	}
 }
 
-// Owed returns what the group owes to a lender after a transaction, and the number of its loan; 0: nothing.
+// Owed returns the lock number and keys of a transaction's pending write-back to a participant. The
+// number is 0 if there is none.
 func (l *KeyLoans) Owed(id string, lender uint32) (number uint64, changed []HeldKey) {
-	for _, d := range l.debts {
-		if d.tx.ID == id && d.lender == lender {
+	for _, d := range l.writeBacks {
+		if d.tx.ID == id && d.participant == lender {
 			return d.number, d.changed
 		}
 	}
 	return 0, nil
 }
 
-// paid implements #paid.
-func (l *KeyLoans) paid(id string, lender uint32) {
-	l.debts = slices.DeleteFunc(l.debts, func(d *debt) bool { return d.tx.ID == id && d.lender == lender })
+// dropWriteBack implements #paid.
+func (l *KeyLoans) dropWriteBack(id string, lender uint32) {
+	l.writeBacks = slices.DeleteFunc(l.writeBacks, func(d *pendingWriteBack) bool { return d.tx.ID == id && d.participant == lender })
 }
 
-// borrowing is a transaction that runs with borrowed keys.
-type borrowing struct {
+// runningTx is the state of a cross-shard transaction while it runs at the coordinating shard.
+type runningTx struct {
 	tx      Across
 	loans   []Loan
-	joiners int // so many steps of the entry are yet to have the keys: see Together
-	effects int // how many the entry had for other regions before it
+	joiners int // The remaining operations that share the keys; see Together.
+	effects int // The number of the entry's effects for other regions when it began.
 
 	pipeline   pipelineState
-	recreated  []*borrowedKey // see lease_lending.go
-	firstBytes int64          // see lending_backlog.go
-	hasStreams bool           // see capture_transfer.go
+	recreated  []*transferredKey // see lease_lending.go
+	firstBytes int64             // see lending_backlog.go
+	hasStreams bool              // see capture_transfer.go
 
 	hasKept  bool     // see lending_prepare.go
 	refusals Refusals // of the participants
@@ -130,36 +134,38 @@ type borrowing struct {
 	counts   map[int]int // see existed
 	tracked  bool        // its client caches what it reads
 
-	keys   map[watchedKey]*borrowedKey
-	order  []*borrowedKey
-	noting bool         // what changes of home's own keys
-	noted  []watchedKey // these, while a command runs that has borrowed keys, too
+	keys   map[watchedKey]*transferredKey
+	order  []*transferredKey
+	noting bool         // Set during runMixed.
+	noted  []watchedKey // The shard's own keys that have changed meanwhile.
 }
 
-type borrowedKey struct {
+// transferredKey is a participant's key while it is in this shard's keyspace.
+type transferredKey struct {
 	*HeldKey
-	lender  int // of the loans
-	value   keyspace.Value
-	changed bool
-	sent    sending
-	command int // see noteQuiet
+	participant int // An index into runningTx.loans.
+	value       keyspace.Value
+	changed     bool
+	sent        sending
+	command     int // see noteQuiet
 
 	// See Captures.annotate.
 	stream   *catalog.Capture
 	original *capture.State
 
-	// What the group itself has under that name: the key's slot may be on its way here.
-	below   *keyspace.Value
-	belowAt int64
+	// These save the shard's own copy of the key, which can exist while its slot is migrating here.
+	shadowed       *keyspace.Value
+	shadowedExpiry int64
 }
 
-// has reports whether a key is borrowed.
-func (b *borrowing) has(db int, key []byte) bool {
+// has reports whether a key was transferred. b may be nil.
+func (b *runningTx) has(db int, key []byte) bool {
 	return b != nil && b.keys[watchedKey{db, string(key)}] != nil
 }
 
-// note notes that a key was changed, and reports whether it is borrowed: then its lender notifies who watches it or waits for it.
-func (b *borrowing) note(db int, key []byte) bool {
+// note records a change to a key, and reports whether the key was transferred. If so, its
+// participant will notify watching and blocked clients.
+func (b *runningTx) note(db int, key []byte) bool {
 	k := b.keys[watchedKey{db, string(key)}]
 	if k != nil {
 		k.changed = true
@@ -207,15 +213,16 @@ func (l *KeyLoans) runBorrowing(op *Op, reply *resp.Writer, seed *Rand, last uin
 	return result
 }
 
-// run runs a transaction with the keys that it has borrowed. slots are those of home's own keys, and unchanged says that the watched
-// ones are as they were. So many steps follow it with the same keys.
+// run commits or rejects a transaction. slots are those of this shard's own keys, and unchanged
+// means that no watched key has changed. joiners is the number of later operations that share the
+// transferred keys.
 func (l *KeyLoans) run(tx *Across, loans []Loan, joiners int, slots []uint16, unchanged bool, commands func()) Outcome {
-	l.endBorrowing() // of one whose joiners are missing, which no home has written
+	l.endBorrowing() // Only a malformed entry leaves a transaction open.
 	if l.Over(tx) {
 		return TxOver
 	}
 	l.remember(tx)
-	defer l.forgetApart(func(a *grown) bool { return a.id == tx.ID && a.group != 0 })
+	defer l.dropStaged(func(a *stagedValue) bool { return a.id == tx.ID && a.group != 0 })
 	if !l.servesAll(slots) {
 		return TxUnserved
 	}
@@ -225,9 +232,9 @@ func (l *KeyLoans) run(tx *Across, loans []Loan, joiners int, slots []uint16, un
 	if l.backlogged(loans) {
 		return TxAgain
 	}
-	b, ok := l.borrow(tx.ID, loans)
+	b, ok := l.installKeys(tx.ID, loans)
 	if !ok {
-		return TxOver // store.Do has looked
+		return TxOver // The primary has checked the values before logging them.
 	}
 	b.tx, b.loans, b.joiners, b.effects, l.step = *tx, loans, joiners, len(l.m.region.effects.all), b
 	l.m.Captures().borrowed(b)
@@ -240,7 +247,8 @@ func (l *KeyLoans) run(tx *Across, loans []Loan, joiners int, slots []uint16, un
 	return TxRan
 }
 
-// endBorrowing has the new values of borrowed keys lie here until their lenders have them.
+// endBorrowing ends the running transaction, if any, and turns its transferred keys into pending
+// write-backs.
 func (l *KeyLoans) endBorrowing() {
 	b := l.step
 	if b == nil {
@@ -253,45 +261,46 @@ func (l *KeyLoans) endBorrowing() {
 		l.m.Captures().returning(b)
 	}
 	l.step = nil
-	back := l.giveUp(b, len(b.loans))
+	back := l.extractKeys(b, len(b.loans))
 	l.appendCommands(b, back)
 	l.m.Captures().appendVectors(b, back)
 	if l.m.region.state.Merges() {
 		Region{l.m}.attachMutations(b, back)
 	}
 	if l.m.region.state.Has() {
-		Region{l.m}.bindBorrowing(b, back)
+		Region{l.m}.bindTx(b, back)
 	}
 	if l.m.level.Has(rules.Leases) {
 		b.appendRecreated(back)
 	}
-	for i, changed := range back { // also where nothing has changed: the lender waits to hear that it is over
+	for i, changed := range back { // Even an empty write-back is needed to release the locks.
 		if !planted.On(planted.DebtForgotten) {
-			l.debts = append(l.debts, &debt{tx: b.tx, lender: b.loans[i].Group, number: b.loans[i].Number, at: l.m.index, changed: changed})
-			l.made = true
+			l.writeBacks = append(l.writeBacks, &pendingWriteBack{tx: b.tx, participant: b.loans[i].Group, number: b.loans[i].Number, at: l.m.index, changed: changed})
+			l.newWork = true
 		}
 	}
 }
 
-// borrow puts borrowed keys into the keyspace. False: one isn't what a group has lent.
-func (l *KeyLoans) borrow(id string, loans []Loan) (b *borrowing, ok bool) {
-	b = &borrowing{keys: map[watchedKey]*borrowedKey{}, commands: make([][]byte, len(loans))}
+// installKeys puts the transferred keys into the keyspace. It returns false if a key is invalid, a
+// staged value is missing, or hearPrepared rejects the transaction.
+func (l *KeyLoans) installKeys(id string, loans []Loan) (b *runningTx, ok bool) {
+	b = &runningTx{keys: map[watchedKey]*transferredKey{}, commands: make([][]byte, len(loans))}
 	for i := range loans {
 		for j := range loans[i].Keys {
 			h := &loans[i].Keys[j]
-			k := &borrowedKey{HeldKey: h, lender: i}
+			k := &transferredKey{HeldKey: h, participant: i}
 			name := watchedKey{h.DB, string(h.Key)}
 			if !IsDatabase(h.DB) || b.keys[name] != nil {
 				return nil, false
 			}
-			if h.isApart() {
-				v := l.takeApart(id, loans[i].Group, h.DB, h.Key)
+			if h.isPlaceholder() {
+				v := l.takeStaged(id, loans[i].Group, h.DB, h.Key)
 				if v == nil {
 					return nil, false
 				}
 				k.value = *v
 			} else if h.Value != nil {
-				v, err := l.m.valueHere(h)
+				v, err := l.m.decodeValue(h)
 				if err != nil {
 					return nil, false
 				}
@@ -309,7 +318,7 @@ func (l *KeyLoans) borrow(id string, loans []Loan) (b *borrowing, ok bool) {
 		slot := hashslot.Of(k.Key)
 		if e := ks.DB(k.DB).Find(slot, k.Key); e != nil {
 			below := e.Clone()
-			k.below, k.belowAt = &below, e.ExpireAt()
+			k.shadowed, k.shadowedExpiry = &below, e.ExpireAt()
 			ks.Delete(k.DB, slot, k.Key)
 		}
 		if k.Value != nil {
@@ -328,9 +337,10 @@ func (l *KeyLoans) place(db int, slot uint16, key []byte, v keyspace.Value, expi
 	}
 }
 
-// giveUp takes the borrowed keys out of the keyspace, and returns for each loan those that have changed. One whose time is over by the clock
-// of home is deleted: clients of home may have seen that.
-func (l *KeyLoans) giveUp(b *borrowing, loans int) [][]HeldKey {
+// extractKeys removes the transferred keys from the keyspace, and returns the changed ones for each
+// participant. A key that has expired by this shard's clock is returned as deleted, because clients
+// may have seen it as expired.
+func (l *KeyLoans) extractKeys(b *runningTx, loans int) [][]HeldKey {
 	m, changed, quiet := l.m, make([][]HeldKey, loans), make([][]NeededKey, loans)
 	for _, k := range slices.Backward(b.order) {
 		slot := hashslot.Of(k.Key)
@@ -346,22 +356,23 @@ func (l *KeyLoans) giveUp(b *borrowing, loans int) [][]HeldKey {
 				m.notify('x', "expired", k.DB, k.Key)
 			}
 		}
-		// Groups of a stream change without a word to those who watch it, and so do keys that are flushed.
+		// Flushes and changes to consumer groups do not set k.changed, so compare with the
+		// original.
 		if k.sent != sendsValue {
 			k.changed = k.sent == sendsExcerpt && e == nil // It has expired. Commands describe all else.
 		} else if (e == nil) != (k.Value == nil) || e != nil && e.Kind() == keyspace.KindStream && !bytes.Equal(rdb.AppendWholeDump(nil, &e.Value), k.Value) {
 			if !k.changed && e != nil && k.Value != nil {
-				quiet[k.lender] = append(quiet[k.lender], NeededKey{DB: k.DB, Key: k.Key})
+				quiet[k.participant] = append(quiet[k.participant], NeededKey{DB: k.DB, Key: k.Key})
 			}
 			k.changed = true
 		}
 		if k.changed {
 			l.give(&now, slot, e)
-			changed[k.lender] = append(changed[k.lender], now)
+			changed[k.participant] = append(changed[k.participant], now)
 		}
 		m.ks.Delete(k.DB, slot, k.Key)
-		if k.below != nil {
-			l.place(k.DB, slot, k.Key, *k.below, k.belowAt)
+		if k.shadowed != nil {
+			l.place(k.DB, slot, k.Key, *k.shadowed, k.shadowedExpiry)
 		}
 	}
 	m.ks.Settle()
@@ -394,7 +405,7 @@ func quietKeys(changed []HeldKey) (quiet map[watchedKey]bool) {
 	return quiet
 }
 
-// mixes reports whether a command uses borrowed keys.
+// mixes reports whether a command uses transferred keys.
 func (l *KeyLoans) mixes(cmd *Command, args [][]byte, db int) bool {
 	if l.step == nil || !cmd.ArityOK(len(args)) {
 		return false
@@ -404,13 +415,16 @@ func (l *KeyLoans) mixes(cmd *Command, args [][]byte, db int) bool {
 	return slices.ContainsFunc(keys, func(i int) bool { return l.step.has(db, args[i]) })
 }
 
-// runMixed runs a command that uses borrowed keys while somebody wants the effects of entries: that are the new values of home's own keys.
-// Who gets them doesn't have the others, or gets those from their lender.
+// runMixed runs a command that uses transferred keys while the feed is active. The feed gets the
+// new values of this shard's own keys instead of the command, because its consumers lack the other
+// keys, or get them from the participants.
 func (l *KeyLoans) runMixed(c *frame, cmd *Command) {
 	m, b := l.m, l.step
 	f := m.feed
 	m.feed, b.noting, b.noted = nil, true, nil
-	if m.region.state.Merges() { // deeds are wanted of all keys, and the new values below are none
+	// Mutation records must come from the command and cover all keys. The values that are exported
+	// below must not add any.
+	if m.region.state.Merges() {
 		m.feed = &feed{tap: f.tap, mute: true}
 		runFed(c, cmd)
 		defer Region{m}.suppressMutations()()
@@ -420,7 +434,7 @@ func (l *KeyLoans) runMixed(c *frame, cmd *Command) {
 	m.feed, b.noting = f, false
 	var buf [16]command.KeyUse
 	uses, _ := cmd.AppendKeyUses(buf[:0], c.Args)
-	for _, u := range uses { // see giveUp
+	for _, u := range uses { // Changes to consumer groups are not noted; see extractKeys.
 		e := m.ks.DB(c.DB).Find(hashslot.Of(c.Args[u.Index]), c.Args[u.Index])
 		if e != nil && e.Kind() == keyspace.KindStream && !b.has(c.DB, c.Args[u.Index]) {
 			b.noted = append(b.noted, watchedKey{c.DB, string(c.Args[u.Index])})
@@ -428,7 +442,7 @@ func (l *KeyLoans) runMixed(c *frame, cmd *Command) {
 	}
 	for i, k := range b.noted {
 		if !slices.Contains(b.noted[:i], k) {
-			h := m.hold(k.db, []byte(k.key))
+			h := m.dumpKey(k.db, []byte(k.key))
 			f.add(k.db, h.op().Args...)
 			if cmd.Name == "TS.CREATERULE" || isRename(cmd, nil) {
 				exports{m}.noteLinks(k.db, h.Key, nil)
@@ -437,11 +451,12 @@ func (l *KeyLoans) runMixed(c *frame, cmd *Command) {
 	}
 }
 
-// busy reports whether keys are lent, or a transaction runs with borrowed ones.
-func (l *KeyLoans) busy() bool { return len(l.loans) > 0 || l.step != nil }
+// busy reports whether keys are locked, or a cross-shard transaction is running.
+func (l *KeyLoans) busy() bool { return len(l.locks) > 0 || l.step != nil }
 
-// checkScript makes sure that a command of a script doesn't use keys that are lent: the script hasn't declared them, or it would have
-// waited for them. It returns the keys that aren't borrowed.
+// checkScript refuses a script's command that conflicts with a key lock or a key's mode. Only
+// undeclared keys can be locked, because the script has waited for the others. It returns the
+// positions in keys of those that were not transferred.
 func (l *KeyLoans) checkScript(cmd *Command, args [][]byte, db int, keys []int) (own []int, refused string) {
 	op := Op{Cmd: cmd, Args: args, DB: db}
 	lent := false

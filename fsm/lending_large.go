@@ -14,34 +14,42 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// Large values between a lender and the home of a transaction have log entries of their own, in parts like those of keys that move to another group
-// (moved_parts.go). So an entry needn't hold them, and each group has them once: the parts grow together, apart from all tables, until the entry comes that
-// runs the transaction, or gives its keys back. It has an empty payload in the place of each. What can't run any more takes its values along.
+// This file transfers large values between a participant and the coordinating shard in parts, as
+// slot migration does (moved_parts.go). Each part has its own log entry, with a RESTORE after
 //
-//	#grow <id> <tick> <group> <number> <part> <room>     RESTORE has a part of a value. At home group is the lender; at that it is 0
+//	#grow <id> <tick> <group> <number> <part> <room>
 //
-// Parts are counted, as two may bring the same value back at a time. Snapshots have the values behind all keys, as keys of a database that nobody has: in
-// the field for lent keys they would be in memory once more, while the group waits.
+// At the coordinating shard, <group> is the participant. In a write-back, it is 0. <number> is the
+// lock number, and <room> the result of seedSize. Parts are numbered, because two senders may
+// deliver the same write-back concurrently.
+//
+// The receiver assembles the parts into a staged value outside the keyspace, so it holds the value
+// only once. The entry that commits the transaction or applies the write-back has an empty payload
+// as a placeholder. Staged values are dropped if their transaction can no longer run.
+//
+// Snapshots store these values after all keys, in the pseudo-database loansDB. Putting them into
+// the field of lending_snapshot.go would copy them in memory while the shard is blocked.
 
 var growCommand = &Command{Write: replyOK, Level: rules.LendsInParts, Spec: command.Spec{Name: "#GROW", Arity: 7}}
 
-// grown is a value of a transaction that grows, or waits for it.
-type grown struct {
+// stagedValue is a large value that is being assembled, or is waiting for its transaction.
+type stagedValue struct {
 	id    string
-	tick  uint64 // of the transaction, at its home
-	group uint32 // that has lent the key; 0: this one, which gets it back
+	tick  uint64 // Across.Tick
+	group uint32 // The participant that sent it, or 0 in a write-back.
 	db    int
 	key   string
-	parts uint64 // that have come
+	parts uint64 // The number of parts received.
 	value *keyspace.Value
 }
 
-// inParts is how a payload begins that has a value in parts: each with its length in front. No type of RDB has this number.
+// inParts is the first byte of a payload in parts. No RDB type has this number. The result of
+// seedSize follows, and then each part with its length.
 const inParts = 0xff
 
-// appendInParts appends such a payload.
+// appendInParts encodes a value as a payload in parts.
 func appendInParts(dst []byte, v *keyspace.Value) []byte {
-	dst = binary.AppendUvarint(append(dst, inParts), uint64(roomFor(v)))
+	dst = binary.AppendUvarint(append(dst, inParts), uint64(seedSize(v)))
 	_ = eachPart(v, func(part []byte) error {
 		dst = wire.AppendBytes(dst, part)
 		return nil
@@ -49,15 +57,16 @@ func appendInParts(dst []byte, v *keyspace.Value) []byte {
 	return dst
 }
 
-// roomFor returns what rdb.Seed needs to begin with a value.
-func roomFor(v *keyspace.Value) int {
+// seedSize returns the capacity that rdb.Seed needs for a value. It is 1 for all but strings.
+func seedSize(v *keyspace.Value) int {
 	if v.Kind() == keyspace.KindString {
 		return v.StrLen()
 	}
 	return 1
 }
 
-// eachPart calls visit with each part of a large value that nobody changes. A part is valid until visit returns, unless that is an error.
+// eachPart calls visit with each part of a large value, which must not change meanwhile. The buffer
+// is reused after visit returns nil.
 func eachPart(v *keyspace.Value, visit func(part []byte) error) error {
 	freezing.Lock()
 	p := rdb.NewParts(v.View())
@@ -77,12 +86,12 @@ func eachPart(v *keyspace.Value, visit func(part []byte) error) error {
 	return nil
 }
 
-// splits reports whether a value goes between groups in parts.
+// splits reports whether a value is large enough to be transferred in parts.
 func splits(v *keyspace.Value) bool {
 	return v.MemUsage() >= knob.PartsFrom.Of(partsFrom) && v.Large()
 }
 
-// payloadOf returns a value on its way to another group.
+// payloadOf serializes a value for another shard.
 func (l *KeyLoans) payloadOf(v *keyspace.Value) []byte {
 	if l.m.level.Has(rules.LendsInParts) && splits(v) {
 		return appendInParts(make([]byte, 0, v.MemUsage()+partBytes), v)
@@ -90,7 +99,8 @@ func (l *KeyLoans) payloadOf(v *keyspace.Value) []byte {
 	return rdb.AppendWholeDump(nil, v)
 }
 
-// give puts the value of an entry, if there is one, into a key that goes back to its lender. The entry is about to be deleted.
+// give stores the value of e, which may be nil, in h. A large value is moved instead
+// of serialized, so the caller must delete the entry.
 func (l *KeyLoans) give(h *HeldKey, slot uint16, e *keyspace.Entry) {
 	switch {
 	case e == nil:
@@ -103,20 +113,21 @@ func (l *KeyLoans) give(h *HeldKey, slot uint16, e *keyspace.Entry) {
 	}
 }
 
-// InParts reports whether the key has a value that goes through logs in parts.
+// InParts reports whether the value must be logged in parts.
 func (h *HeldKey) InParts() bool { return h.Aside != nil || len(h.Value) > 0 && h.Value[0] == inParts }
 
-// Apart returns the key as it is in the entry that needs it, when all of its parts have gone ahead.
+// Apart returns the placeholder that stands for the key in an entry, once all parts are logged.
 func (h *HeldKey) Apart() HeldKey {
 	return HeldKey{DB: h.DB, Key: h.Key, Value: []byte{}, ExpireAt: h.ExpireAt, mode: h.mode}
 }
 
-// isApart reports whether a key is one that Apart has returned.
-func (h *HeldKey) isApart() bool { return h.Value != nil && len(h.Value) == 0 && h.Aside == nil }
+// isPlaceholder reports whether h is a result of Apart.
+func (h *HeldKey) isPlaceholder() bool { return h.Value != nil && len(h.Value) == 0 && h.Aside == nil }
 
 var errParts = errors.New("malformed value on its way between groups")
 
-// Grow calls propose with the steps that bring the value's parts to a group: see #grow. After an error there may be more of the last step to come.
+// Grow calls propose with a #grow operation for each part of the value. After an error, the last
+// operation may still be applied.
 func (h *HeldKey) Grow(tx *Across, lender uint32, number uint64, propose func(Op) error) error {
 	n, room := 0, 0
 	send := func(part []byte) error {
@@ -127,7 +138,7 @@ func (h *HeldKey) Grow(tx *Across, lender uint32, number uint64, propose func(Op
 		return propose(Op{Tx: []Op{line, restore}, Slot: -1})
 	}
 	if h.Aside != nil {
-		room = roomFor(h.Aside)
+		room = seedSize(h.Aside)
 		return eachPart(h.Aside, send)
 	}
 	r := wire.Reader{Rest: h.Value[1:]}
@@ -147,8 +158,8 @@ func (h *HeldKey) Grow(tx *Across, lender uint32, number uint64, propose func(Op
 	return nil
 }
 
-// joined returns the value of a payload in parts.
-func joined(payload []byte) (v keyspace.Value, err error) {
+// joinParts decodes a payload in parts.
+func joinParts(payload []byte) (v keyspace.Value, err error) {
 	r := wire.Reader{Rest: payload[1:]}
 	room := int(r.Number())
 	for first := true; len(r.Rest) > 0; first = false {
@@ -166,7 +177,7 @@ func joined(payload []byte) (v keyspace.Value, err error) {
 	return v, nil
 }
 
-// Payload returns the key's value as it is sent to another process, nil if there is no such key.
+// Payload returns the serialized value for another process, or nil if the key is missing.
 func (h *HeldKey) Payload() []byte {
 	if h.Aside != nil {
 		return appendInParts(make([]byte, 0, h.Aside.MemUsage()+partBytes), h.Aside)
@@ -174,12 +185,14 @@ func (h *HeldKey) Payload() []byte {
 	return h.Value
 }
 
-// Travels reports whether a key's value goes through logs in parts, so that it doesn't count where many are together.
+// Travels reports whether a value is logged in parts, and so does not add to the size of its
+// transaction's entry.
 func (l *KeyLoans) Travels(e *keyspace.Entry) bool {
 	return l.m.level.Has(rules.LendsInParts) && splits(&e.Value)
 }
 
-// grow implements a transaction that #grow begins. It reports false if the transaction can't run any more, or a part is missing.
+// grow implements a transaction that begins with #grow. It returns false if the cross-shard
+// transaction can no longer run, or a part is missing or invalid.
 func (l *KeyLoans) grow(tx []Op) bool {
 	if len(tx) != 2 || len(tx[1].Args) != 4 {
 		return false
@@ -188,29 +201,29 @@ func (l *KeyLoans) grow(tx []Op) bool {
 	for i := range n {
 		n[i], _ = strconv.ParseUint(string(tx[0].Args[2+i]), 10, 64)
 	}
-	a := &grown{tick: n[0], group: uint32(n[1]), db: tx[1].DB, key: string(tx[1].Args[1])}
+	a := &stagedValue{tick: n[0], group: uint32(n[1]), db: tx[1].DB, key: string(tx[1].Args[1])}
 	a.id, _ = unescapeAs(string(tx[0].Args[1]))
 	if a.group == 0 {
-		if lo := l.loanOf(a.id); lo == nil || lo.number != n[2] {
-			return true // it is over, or ends without this value
+		if lo := l.lockSetOf(a.id); lo == nil || lo.number != n[2] {
+			return true // The locks are released, or will be without this value.
 		}
 	} else if l.Over(&Across{ID: a.id, Tick: a.tick}) {
 		return false
 	}
 	part, number, room := tx[1].Args[3], n[3], int(n[4])
-	known := l.apartOf(a.id, a.group, a.db, a.key)
+	known := l.findStaged(a.id, a.group, a.db, a.key)
 	switch {
 	case known == nil && number > 0 || known != nil && number > known.parts:
 		return false
 	case known != nil && number < known.parts:
-		return true // it has come before
+		return true // A duplicate.
 	case known == nil:
 		v := rdb.Seed(part, room)
 		a.value, known = &v, a
-		l.apart, l.made = append(l.apart, a), true
+		l.staged, l.newWork = append(l.staged, a), true
 	}
 	if err := rdb.Grow(known.value, part); err != nil {
-		l.forgetApart(func(other *grown) bool { return other == known })
+		l.dropStaged(func(other *stagedValue) bool { return other == known })
 		return false
 	}
 	known.parts++
@@ -218,8 +231,8 @@ func (l *KeyLoans) grow(tx []Op) bool {
 	return true
 }
 
-func (l *KeyLoans) apartOf(id string, group uint32, db int, key string) *grown {
-	for _, a := range l.apart {
+func (l *KeyLoans) findStaged(id string, group uint32, db int, key string) *stagedValue {
+	for _, a := range l.staged {
 		if a.id == id && a.group == group && a.db == db && a.key == key {
 			return a
 		}
@@ -227,42 +240,46 @@ func (l *KeyLoans) apartOf(id string, group uint32, db int, key string) *grown {
 	return nil
 }
 
-// takeApart returns the value that has come for a key, which is the caller's from then on; nil: there is none.
-func (l *KeyLoans) takeApart(id string, group uint32, db int, key []byte) *keyspace.Value {
-	a := l.apartOf(id, group, db, string(key))
+// takeStaged removes and returns the staged value of a key, or nil if there is none.
+func (l *KeyLoans) takeStaged(id string, group uint32, db int, key []byte) *keyspace.Value {
+	a := l.findStaged(id, group, db, string(key))
 	if a == nil {
 		return nil
 	}
-	l.forgetApart(func(other *grown) bool { return other == a })
+	l.dropStaged(func(other *stagedValue) bool { return other == a })
 	return a.value
 }
 
-// fetch puts the values that have grown for keys into the keys. False: one is missing, and nothing has changed.
-func (l *KeyLoans) fetch(id string, keys []HeldKey) bool {
+// fillPlaceholders moves staged values into the keys of a write-back. If one is missing, it changes
+// nothing and returns false.
+func (l *KeyLoans) fillPlaceholders(id string, keys []HeldKey) bool {
 	for i := range keys {
-		if h := &keys[i]; h.isApart() && l.apartOf(id, 0, h.DB, string(h.Key)) == nil {
+		if h := &keys[i]; h.isPlaceholder() && l.findStaged(id, 0, h.DB, string(h.Key)) == nil {
 			return false
 		}
 	}
 	for i := range keys {
-		if h := &keys[i]; h.isApart() {
-			h.Value, h.Aside = nil, l.takeApart(id, 0, h.DB, h.Key)
+		if h := &keys[i]; h.isPlaceholder() {
+			h.Value, h.Aside = nil, l.takeStaged(id, 0, h.DB, h.Key)
 		}
 	}
 	return true
 }
 
-func (l *KeyLoans) forgetApart(which func(*grown) bool) { l.apart = slices.DeleteFunc(l.apart, which) }
+func (l *KeyLoans) dropStaged(which func(*stagedValue) bool) {
+	l.staged = slices.DeleteFunc(l.staged, which)
+}
 
-// loansDB is the database in which snapshots have the values that lie apart from all tables.
+// loansDB is the pseudo-database in which snapshots store the result of KeyLoans.kept.
 const loansDB = keyspace.Aside - 1
 
-// kept returns these values in an order that replicas agree on.
+// kept returns the staged values and the large values of pending write-backs, in the same
+// order on all replicas.
 func (l *KeyLoans) kept() (all []*keyspace.Value) {
-	for _, a := range l.apart {
+	for _, a := range l.staged {
 		all = append(all, a.value)
 	}
-	for _, d := range l.debts {
+	for _, d := range l.writeBacks {
 		for i := range d.changed {
 			if v := d.changed[i].Aside; v != nil {
 				all = append(all, v)
@@ -272,7 +289,7 @@ func (l *KeyLoans) kept() (all []*keyspace.Value) {
 	return all
 }
 
-// freeze returns them as they are now, for a snapshot. It needs the machine alone.
+// freeze returns frozen views of KeyLoans.kept for a snapshot. It needs exclusive access.
 func (l *KeyLoans) freeze() (all []*keyspace.Frozen) {
 	freezing.Lock()
 	defer freezing.Unlock()
@@ -282,17 +299,18 @@ func (l *KeyLoans) freeze() (all []*keyspace.Frozen) {
 	return all
 }
 
-// encodeLoan begins with the next of these values.
+// encodeLoan starts to write the next value from KeyLoans.freeze.
 func (s *Snapshot) encodeLoan() {
 	s.walker.SelectDB(loansDB)
 	s.large = &largeKey{pieces: s.walker.BeginKey("", 0, rdb.Unknown, s.loans[0])}
 	s.loans = s.loans[1:]
 }
 
-// appendApart appends what a snapshot says of values that lie apart, but for debts: number of them; ID, tick, group, database, key, parts.
-func (l *KeyLoans) appendApart(b []byte) []byte {
-	b = binary.AppendUvarint(b, uint64(len(l.apart)))
-	for _, a := range l.apart {
+// appendStaged describes the staged values for a snapshot: their number, and for each the
+// transaction ID, tick, participant, database, key and number of parts.
+func (l *KeyLoans) appendStaged(b []byte) []byte {
+	b = binary.AppendUvarint(b, uint64(len(l.staged)))
+	for _, a := range l.staged {
 		b = binary.AppendUvarint(wire.AppendBytes(b, a.id), a.tick)
 		b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(a.group)), uint64(a.db))
 		b = binary.AppendUvarint(wire.AppendBytes(b, a.key), a.parts)
@@ -300,12 +318,13 @@ func (l *KeyLoans) appendApart(b []byte) []byte {
 	return b
 }
 
-// parseApart reads what appendApart wrote, and gives the values that have been loaded their places.
-func (l *KeyLoans) parseApart(r *forwardReader) {
-	if len(r.Rest) > 0 { // else nothing lay apart
+// parseStaged is the inverse of appendStaged. It then assigns the values loaded from loansDB, in
+// the order of KeyLoans.kept.
+func (l *KeyLoans) parseStaged(r *forwardReader) {
+	if len(r.Rest) > 0 { // The list is omitted if it is empty.
 		for range r.Count() {
-			a := &grown{id: string(r.Bytes()), tick: r.Number(), group: uint32(r.Number()), db: int(r.Number()), key: string(r.Bytes()), parts: r.Number()}
-			l.apart = append(l.apart, a)
+			a := &stagedValue{id: string(r.Bytes()), tick: r.Number(), group: uint32(r.Number()), db: int(r.Number()), key: string(r.Bytes()), parts: r.Number()}
+			l.staged = append(l.staged, a)
 		}
 	}
 	next := func() *keyspace.Value {
@@ -317,12 +336,12 @@ func (l *KeyLoans) parseApart(r *forwardReader) {
 		l.loaded = l.loaded[1:]
 		return v
 	}
-	for _, a := range l.apart {
+	for _, a := range l.staged {
 		a.value = next()
 	}
-	for _, d := range l.debts {
+	for _, d := range l.writeBacks {
 		for i := range d.changed {
-			if h := &d.changed[i]; h.isApart() {
+			if h := &d.changed[i]; h.isPlaceholder() {
 				h.Value, h.Aside = nil, next()
 			}
 		}

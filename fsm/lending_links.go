@@ -132,6 +132,6 @@ func AppendLinked(keys, linked []NeededKey, ops []*Op) []NeededKey {
 
 // writesBack reports whether the running write-back has locked a key in a sufficient mode.
 func (l *KeyLoans) writesBack(db int, key []byte, writes bool) bool {
-	k := l.lent[watchedKey{db, string(key)}]
-	return k != nil && k.loan == l.returning && (k.writes || !writes)
+	k := l.locked[watchedKey{db, string(key)}]
+	return k != nil && k.set == l.returning && (k.writes || !writes)
 }

@@ -71,6 +71,6 @@ func (b *Borrowed) takeModes(digits []byte) bool {
 
 // forbids reports whether a key is transferred, but in a mode that does not permit the access. b may be
 // nil.
-func (b *borrowing) forbids(db int, key []byte, writes bool) bool {
+func (b *runningTx) forbids(db int, key []byte, writes bool) bool {
 	return b.has(db, key) && (!b.keys[watchedKey{db, string(key)}].mode.permits(writes) || b.sent(db, key) != sendsValue)
 }

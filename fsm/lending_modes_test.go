@@ -50,7 +50,7 @@ func TestStandInIsNotRead(t *testing.T) {
 	p.doWords("MSET a 1 b hello")
 	for _, absent := range []bool{false, true} {
 		keys := []NeededKey{{Key: []byte("a")}, {Key: []byte("b"), NoValue: absent}}
-		values := []HeldKey{p.leader.holdFor(&keys[0], Offer{}), p.leader.holdFor(&keys[1], Offer{})}
+		values := []HeldKey{p.leader.dumpForTx(&keys[0], Offer{}), p.leader.dumpForTx(&keys[1], Offer{})}
 		SetModes(values, keys)
 		u := &Unit{Ops: []Op{step(t, 0, "EVAL_RO", "return redis.call('get', 'b')", "1", "a")}, Reply: &resp.Writer{Proto: 2}}
 		if _, ok, err := NewScratchPool(Options{Databases: 1}).Read(u, values, rules.Newest, p.now, 1); ok == absent || err != nil {

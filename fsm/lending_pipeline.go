@@ -67,7 +67,7 @@ func (p *pipelineState) continues(follows, tentative bool) bool {
 }
 
 // stopPipeline skips the scripts that follow the current step. b may be nil.
-func (b *borrowing) stopPipeline() {
+func (b *runningTx) stopPipeline() {
 	if b != nil && !planted.On(planted.PipelineOvertakes) {
 		b.pipeline.stopped = true
 	}

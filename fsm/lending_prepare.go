@@ -117,7 +117,7 @@ const preparedName = "prepared"
 
 // notePrepared adds that note if the write-back may contain commands. Refusals count only if those
 // may write.
-func (l *KeyLoans) notePrepared(lent *Loan, lo *loan, offers []Offer, refusals func() Refusals) {
+func (l *KeyLoans) notePrepared(lent *Loan, lo *lockSet, offers []Offer, refusals func() Refusals) {
 	var kept []byte
 	writes := l.all == lo
 	for i, o := range offers {
@@ -163,7 +163,7 @@ func (lo *Loan) Prepared() (kept []KeptKey, refusals Refusals) {
 // hearPrepared reads the participants' notes at the coordinating shard. It returns false if that shard
 // has a capture of which a participant did not know yet, or if a kept value links to a key that is not
 // locked.
-func (l *KeyLoans) hearPrepared(b *borrowing, loans []Loan) bool {
+func (l *KeyLoans) hearPrepared(b *runningTx, loans []Loan) bool {
 	for i := range loans {
 		kept, r := loans[i].Prepared()
 		if kept != nil && loans[i].MissingLinks(false) != nil {
@@ -190,7 +190,7 @@ func (m *Machine) adopt(r Refusals) (restore func()) {
 }
 
 // sent returns what a key's participant has sent. b may be nil, and the key may be the shard's own.
-func (b *borrowing) sent(db int, key []byte) sending {
+func (b *runningTx) sent(db int, key []byte) sending {
 	if b != nil && b.hasKept {
 		if k := b.keys[watchedKey{db, string(key)}]; k != nil {
 			return k.sent

@@ -94,11 +94,11 @@ func TestRefusedTransactions(t *testing.T) {
 	for range rememberedTicks {
 		home.run(lendingNow, Tick())
 	}
-	if len(home.lead.KeyLoans.given) != 4 {
-		t.Errorf("home remembers %d transactions", len(home.lead.KeyLoans.given))
+	if len(home.lead.KeyLoans.decided) != 4 {
+		t.Errorf("home remembers %d transactions", len(home.lead.KeyLoans.decided))
 	}
 	home.run(lendingNow, Tick())
-	if home.lead.KeyLoans.Remembers() || len(home.lead.KeyLoans.given) > 0 {
+	if home.lead.KeyLoans.Remembers() || len(home.lead.KeyLoans.decided) > 0 {
 		t.Error("home remembers transactions for ever")
 	}
 	home.across(lendingNow, txOf(1), nil, TxOver, incr)

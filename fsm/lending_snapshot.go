@@ -9,31 +9,32 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// What a snapshot says about lent keys is one field in binary, as keys and values are bytes. Numbers are uvarints, and bytes have their
-// length in front:
+// A snapshot stores the state of cross-shard transactions in one binary auxiliary field. Numbers
+// are uvarints, byte strings start with their length, and lists with their count:
 //
 //	ticks
-//	number of transactions that home remembers: ID, tick
-//	number of loans: transaction, number, parts of the new values, keys: database, key, 1 if it may be changed, expiry
-//	number of debts: transaction, lender, number of the loan, entry, keys: database, key, expiry, 1 if it exists, value
-//	perhaps values that lie apart: see appendApart
+//	decisions:            ID, tick
+//	lock sets:            transaction, lock number, received parts of the write-back,
+//	                      keys (database, key, 1 for a write lock, expiry)
+//	pending write-backs:  transaction, participant, lock number, log index, keys (AppendHeldKeys)
+//	staged values:        only if there are any; see appendStaged
 //
-// A transaction is ID, node, home, tick.
+// Across.Append encodes a transaction.
 
-// format returns the field, "" if there is nothing to say.
+// format returns the field, or "" if there is no state.
 func (l *KeyLoans) format() string {
-	if l.ticks == 0 && len(l.words)+len(l.loans)+len(l.debts)+len(l.apart) == 0 {
+	if l.ticks == 0 && len(l.decisions)+len(l.locks)+len(l.writeBacks)+len(l.staged) == 0 {
 		return ""
 	}
 	b := binary.AppendUvarint(nil, l.ticks)
 	number := func(n uint64) { b = binary.AppendUvarint(b, n) }
-	number(uint64(len(l.words)))
-	for _, w := range l.words {
+	number(uint64(len(l.decisions)))
+	for _, w := range l.decisions {
 		b = wire.AppendBytes(b, w.id)
 		number(w.tick)
 	}
-	number(uint64(len(l.loans)))
-	for _, lo := range l.loans {
+	number(uint64(len(l.locks)))
+	for _, lo := range l.locks {
 		b = lo.tx.Append(b)
 		number(lo.number)
 		b = wire.AppendBytes(b, lo.parts)
@@ -44,10 +45,10 @@ func (l *KeyLoans) format() string {
 			number(uint64(k.expireAt))
 		}
 	}
-	number(uint64(len(l.debts)))
-	for _, d := range l.debts {
+	number(uint64(len(l.writeBacks)))
+	for _, d := range l.writeBacks {
 		b = d.tx.Append(b)
-		number(uint64(d.lender))
+		number(uint64(d.participant))
 		number(d.number)
 		number(d.at)
 		changed := slices.Clone(d.changed)
@@ -58,13 +59,13 @@ func (l *KeyLoans) format() string {
 		}
 		b = AppendHeldKeys(b, changed)
 	}
-	if len(l.apart) > 0 {
-		b = l.appendApart(b)
+	if len(l.staged) > 0 {
+		b = l.appendStaged(b)
 	}
 	return string(b)
 }
 
-// parse reads what format wrote, when all keys are there.
+// parse is the inverse of format. All keys of the snapshot must already be loaded.
 func (l *KeyLoans) parse(text string) error {
 	if text == "" {
 		return nil
@@ -75,37 +76,38 @@ func (l *KeyLoans) parse(text string) error {
 		tx := Across{ID: string(r.Bytes()), Tick: r.Number()}
 		l.remember(&tx)
 	}
-	l.lent = map[watchedKey]*lentKey{}
+	l.locked = map[watchedKey]*lockedKey{}
 	for range r.Count() {
-		lo := &loan{tx: r.across(), number: r.Number(), parts: r.Bytes()}
+		lo := &lockSet{tx: r.across(), number: r.Number(), parts: r.Bytes()}
 		for range r.Count() {
-			k := &lentKey{watchedKey: watchedKey{int(r.Number()), string(r.Bytes())}, writes: r.Byte() == 1, expireAt: int64(r.Number())}
-			if !IsDatabase(k.db) || l.lent[k.watchedKey] != nil {
+			k := &lockedKey{watchedKey: watchedKey{int(r.Number()), string(r.Bytes())}, writes: r.Byte() == 1, expireAt: int64(r.Number())}
+			if !IsDatabase(k.db) || l.locked[k.watchedKey] != nil {
 				r.Fail()
 				break
 			}
-			if k.there = l.m.ks.DB(k.db).Find(hashslot.Of([]byte(k.key)), []byte(k.key)) != nil; k.counts() {
+			if k.exists = l.m.ks.DB(k.db).Find(hashslot.Of([]byte(k.key)), []byte(k.key)) != nil; k.counts() {
 				l.there++
 			}
 			lo.hides = lo.hides || k.hidden()
 			l.enter(lo, k)
 		}
-		l.loans = append(l.loans, lo)
+		l.locks = append(l.locks, lo)
 	}
 	for range r.Count() {
-		d := &debt{tx: r.across(), lender: uint32(r.Number()), number: r.Number(), at: r.Number()}
+		d := &pendingWriteBack{tx: r.across(), participant: uint32(r.Number()), number: r.Number(), at: r.Number()}
 		d.changed = r.heldKeys()
-		l.debts = append(l.debts, d)
+		l.writeBacks = append(l.writeBacks, d)
 	}
-	l.parseApart(&r)
+	l.parseStaged(&r)
 	if r.Bad || len(r.Rest) > 0 {
 		return fmt.Errorf("%w: field %s is %.80q", ErrSnapshot, auxLending, text)
 	}
-	l.made = len(l.loans)+len(l.debts)+len(l.words) > 0
+	l.newWork = len(l.locks)+len(l.writeBacks)+len(l.decisions) > 0
 	return nil
 }
 
-// AppendHeldKeys appends keys on their way between groups: database, key, expiry, 1 if it exists, value.
+// AppendHeldKeys encodes the number of keys, and for each its database, name, expiry, a byte that
+// is 1 if it exists, and its value.
 func AppendHeldKeys(dst []byte, keys []HeldKey) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(keys)))
 	for i := range keys {
@@ -117,7 +119,8 @@ func AppendHeldKeys(dst []byte, keys []HeldKey) []byte {
 	return dst
 }
 
-// ParseHeldKeys reads what AppendHeldKeys has written, and returns what follows. The keys refer to b.
+// ParseHeldKeys is the inverse of AppendHeldKeys, and also returns the remaining bytes. The keys
+// refer to b.
 func ParseHeldKeys(b []byte) (keys []HeldKey, rest []byte, err error) {
 	r := forwardReader{Reader: wire.Reader{Rest: b}}
 	if keys = r.heldKeys(); r.Bad {

@@ -15,32 +15,35 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// What the log says about lent keys. In that of the lender, as transactions:
+// These internal commands record cross-shard transactions in the log. <home> is the coordinating
+// shard, <group> a participant, and <number> a lock number, which is never 0.
 //
-//	#lend <id> <node> <home> <tick>     PERSIST names each key; behind #reads they are only read, behind #writes they may change
-//	#back <id> <number>                 RESTORE and DEL have the keys that have changed; 0 is no loan's number
-//	#part <id> <number>                 SETRANGE has a part of what AppendHeldKeys makes of such keys, if they are too large for one entry
-//	#back <id> <number> <bytes>         all parts are there
+// In a participant's log, each of these begins a MULTI block:
 //
-// In that of the home, a transaction with all that it has borrowed, and then its commands:
+//	#lend <id> <node> <home> <tick>  locks the key of each following PERSIST, for reading after
+//	                                 #reads, and for writing at first and after #writes
+//	#back <id> <number>              a write-back, with RESTORE or DEL for each changed key
+//	#part <id> <number>              a SETRANGE holds a part of a write-back that is too large
+//	                                 for one entry, encoded by AppendHeldKeys
+//	#back <id> <number> <bytes>      applies the write-back in those parts
+//
+// In the coordinating shard's log, one MULTI block holds the transferred keys and the commands:
 //
 //	#borrow <id> <node> <home> <tick>
-//	#loan <group> <number>              RESTORE has each key that was lent, DEL one that doesn't exist
-//	#home <slot> ...                    in which home has keys of its own
-//	#together <number>                  so many transactions of other clients come next, which have the same keys
-//	#awaited <hash> ..., #follows       see lending_pipeline.go
-//	#modes <digits>                     see lending_modes.go
-//	#run                                the commands follow
+//	#loan <group> <number>           RESTORE follows for each key, or DEL if it is missing
+//	#home <slot> ...                 the slots of the coordinating shard's own keys
+//	#modes <digits>                  see lending_modes.go
+//	#together <count>                so many following transactions share the keys
+//	#awaited <hash> ..., #follows    see lending_pipeline.go
+//	#run                             the commands follow
 //
-// which these begin with, if there are any:
+// Transactions that share the keys begin with #join <id> instead of #borrow and #loan.
 //
-//	#join <id>                          the transaction in front whose keys they have; then #home and #run
+// The coordinating shard also logs these single commands:
 //
-// and as steps of their own:
-//
-//	#never <id> <node> <home> <tick>    it won't run any more
-//	#paid <id> <group>                  the lender has its keys back
-//	#tick                               time passes: see home
+//	#never <id> <node> <home> <tick> aborts the transaction, unless it is already decided
+//	#paid <id> <group>               the participant has acknowledged its write-back
+//	#tick                            advances the logical clock; see coordinatorState
 var (
 	lendCommand     = lendingCommand("#LEND", 5, nil)
 	readsCommand    = lendingCommand("#READS", 1, nil)
@@ -56,7 +59,7 @@ var (
 	neverCommand    = lendingCommand("#NEVER", 5, func(c *frame) {
 		if tx, err := parseTx(c.Args[1:]); err == nil && !c.m.KeyLoans.Over(&tx) {
 			c.m.KeyLoans.remember(&tx)
-			c.m.KeyLoans.forgetApart(func(a *grown) bool { return a.id == tx.ID && a.group != 0 })
+			c.m.KeyLoans.dropStaged(func(a *stagedValue) bool { return a.id == tx.ID && a.group != 0 })
 			c.Int(1)
 			return
 		}
@@ -65,7 +68,7 @@ var (
 	paidCommand = lendingCommand("#PAID", 3, func(c *frame) {
 		id, _ := unescapeAs(string(c.Args[1]))
 		lender, _ := strconv.ParseUint(string(c.Args[2]), 10, 32)
-		c.m.KeyLoans.paid(id, uint32(lender))
+		c.m.KeyLoans.dropWriteBack(id, uint32(lender))
 	})
 	tickCommand = lendingCommand("#TICK", 1, func(c *frame) { c.m.KeyLoans.tick() })
 )
@@ -73,7 +76,8 @@ var (
 var lendingCommands = []*Command{lendCommand, readsCommand, writesCommand, backCommand, partCommand, borrowCommand, loanCommand, homeCommand, togetherCommand, joinCommand,
 	runCommand, neverCommand, paidCommand, tickCommand, growCommand}
 
-// lendingCommand returns an internal command. One that is a part of a transaction's beginning does nothing elsewhere.
+// lendingCommand defines an internal command. If write is nil, the command is only a marker within
+// a MULTI block, and has no effect by itself.
 func lendingCommand(name string, arity int, write func(*frame)) *Command {
 	if write == nil {
 		write = func(c *frame) { c.OK() }
@@ -104,7 +108,7 @@ func (t *Across) words() []string {
 	return []string{escapeAs(t.ID), "n" + escapeAs(t.Node), strconv.FormatUint(uint64(t.Home), 10), strconv.FormatUint(t.Tick, 10)}
 }
 
-// parseTx reads what words returns.
+// parseTx is the inverse of Across.words.
 func parseTx(args [][]byte) (t Across, err error) {
 	if len(args) != 4 || len(args[1]) == 0 {
 		return t, fmt.Errorf("%w: transaction %.80q", ErrEntry, args)
@@ -119,7 +123,8 @@ func parseTx(args [][]byte) (t Across, err error) {
 	return Across{ID: id, Node: node, Home: uint32(home), Tick: tick}, nil
 }
 
-// Lend returns the step that lends keys to a transaction. With a watch it is one that writes and has watched keys: see Op.Tx.
+// Lend returns the operation that locks keys for a transaction. If watch is not nil, it runs only
+// if no watched key has changed, like any transaction that writes (see Op.Tx).
 func Lend(tx *Across, keys []NeededKey, watch *Watch) Op {
 	ops, writes := append(make([]Op, 0, len(keys)+2), lendingOp(lendCommand, tx.words()...)), true
 	for _, k := range keys {
@@ -135,7 +140,8 @@ func Lend(tx *Across, keys []NeededKey, watch *Watch) Op {
 	return Op{Tx: ops, Slot: -1, Watch: watch}
 }
 
-// TakeBack returns the step that ends a loan: see KeyLoans.takeBack.
+// TakeBack returns the operation that applies a write-back and releases its locks. See
+// KeyLoans.applyWriteBack.
 func TakeBack(id string, number uint64, changed []HeldKey) Op {
 	ops := append(make([]Op, 0, len(changed)+1), lendingOp(backCommand, escapeAs(id), strconv.FormatUint(number, 10)))
 	for i := range changed {
@@ -144,29 +150,30 @@ func TakeBack(id string, number uint64, changed []HeldKey) Op {
 	return Op{Tx: ops, Slot: -1}
 }
 
-// TakePart returns the step that brings a part of the keys that have changed, which AppendHeldKeys has written.
+// TakePart returns the operation that logs a part of a large write-back. at is its offset in the
+// output of AppendHeldKeys.
 func TakePart(id string, number uint64, at int, part []byte) Op {
 	return Op{Slot: -1, Tx: []Op{lendingOp(partCommand, escapeAs(id), strconv.FormatUint(number, 10)),
 		{Cmd: writeNamed("SETRANGE"), Args: [][]byte{[]byte("SETRANGE"), []byte(id), strconv.AppendInt(nil, int64(at), 10), part}, Slot: -1}}}
 }
 
-// TakeParts returns the step that ends a loan when all parts are there, so many bytes.
+// TakeParts is like TakeBack for a write-back that TakePart has logged. bytes is its total size.
 func TakeParts(id string, number uint64, bytes int) Op {
 	return Op{Tx: []Op{lendingOp(backCommand, escapeAs(id), strconv.FormatUint(number, 10), strconv.Itoa(bytes))}, Slot: -1}
 }
 
-// Never returns the step by which a transaction won't run any more at its home.
+// Never returns the operation that aborts an undecided transaction at the coordinating shard.
 func Never(tx *Across) Op { return lendingOp(neverCommand, tx.words()...) }
 
-// Paid returns the step by which home forgets what it owes to a lender.
+// Paid returns the operation that drops a pending write-back once its participant has applied it.
 func Paid(id string, lender uint32) Op {
 	return lendingOp(paidCommand, escapeAs(id), strconv.FormatUint(uint64(lender), 10))
 }
 
-// Tick returns the step by which time passes for what home remembers.
+// Tick returns the operation that advances the logical clock by which transactions time out.
 func Tick() Op { return lendingOp(tickCommand) }
 
-// op returns the command that gives a key its value.
+// op returns the RESTORE or DEL that reproduces the key.
 func (h *HeldKey) op() Op {
 	value := h.Value
 	if h.Aside != nil {
@@ -179,7 +186,7 @@ func (h *HeldKey) op() Op {
 		Args: [][]byte{[]byte("RESTORE"), h.Key, strconv.AppendInt(nil, h.ExpireAt, 10), value, []byte("REPLACE"), []byte("ABSTTL")}}
 }
 
-// heldBy returns the key of such a command.
+// heldBy is the inverse of HeldKey.op.
 func heldBy(op *Op) HeldKey {
 	h := HeldKey{DB: op.DB, Key: op.Args[1]}
 	if len(op.Args) > 3 {
@@ -189,25 +196,25 @@ func heldBy(op *Op) HeldKey {
 	return h
 }
 
-// Check returns an error if a key can't be what a group has lent, or has got back.
+// Check returns an error if the value cannot be decoded.
 func (h *HeldKey) Check() error {
-	if h.Value == nil || h.InParts() || h.isApart() { // parts are looked at when they grow
+	if h.Value == nil || h.InParts() || h.isPlaceholder() { // KeyLoans.grow checks the parts.
 		return nil
 	}
 	_, err := h.value()
 	return err
 }
 
-// neverDecided is the index for a decision about watched keys that never holds.
+// neverDecided is an index for #watch that matches no entry, so that the transaction aborts.
 const neverDecided = math.MaxInt64
 
-// appendBorrowed appends a transaction with all that it has borrowed.
+// appendBorrowed appends a cross-shard transaction and its transferred keys to a log entry.
 func appendBorrowed(dst []byte, op *Op, db int, now int64, applied uint64) ([]byte, int) {
 	b := op.Borrowed
 	op.OwnSlots()
 	if op.Watch != nil {
 		if op.decided = applied; op.Watch.Dirty() {
-			op.decided = neverDecided // it is home that remembers the refusal
+			op.decided = neverDecided // It is still logged, so that the shard records the abort.
 		}
 		dst = append(strconv.AppendUint(append(dst, "#watch "...), op.decided, 10), '\r', '\n')
 	}
@@ -255,13 +262,13 @@ func appendBorrowed(dst []byte, op *Op, db int, now int64, applied uint64) ([]by
 	return append(dst, "*1\r\n$4\r\nEXEC\r\n"...), db
 }
 
-// OwnSlots returns the slots of those keys of a transaction that it hasn't borrowed. The first call needs the machine for reading, because of
-// watched keys.
+// OwnSlots returns the slots of the transaction's keys that were not transferred. The first call
+// needs the shard's read lock, because it reads the watched keys.
 func (o *Op) OwnSlots() []uint16 {
 	if o.Borrowed.slots != nil {
 		return o.Borrowed.slots
 	}
-	slots, seen := []uint16{}, *o.Borrowed.lentSlots()
+	slots, seen := []uint16{}, *o.Borrowed.transferredSlots()
 	o.Uses(func(_ int, key []byte, _ Use) {
 		if s := hashslot.Of(key); !seen.Has(s) {
 			seen.Add(s, s)
@@ -274,7 +281,8 @@ func (o *Op) OwnSlots() []uint16 {
 
 const errPartsMissing = "ERR parts of the values are missing"
 
-// lendingStep runs a transaction that is about lent keys, and reports whether it is one.
+// lendingStep runs a transaction that begins with #lend, #back, #part or #grow. It returns false
+// for any other.
 func (l *KeyLoans) lendingStep(tx []Op, reply *resp.Writer, seed *Rand) bool {
 	if len(tx) == 0 || tx[0].Cmd == nil || !tx[0].Internal() {
 		return false
@@ -283,11 +291,11 @@ func (l *KeyLoans) lendingStep(tx []Op, reply *resp.Writer, seed *Rand) bool {
 	case lendCommand:
 		l.lend(tx)
 	case backCommand:
-		if !l.takeBack(tx, reply, seed) {
+		if !l.applyWriteBack(tx, reply, seed) {
 			reply.Error(errPartsMissing)
 		}
 	case partCommand:
-		l.takePart(tx)
+		l.addWriteBackPart(tx)
 	case growCommand:
 		if !l.grow(tx) {
 			reply.Error(errPartsMissing)
@@ -298,7 +306,7 @@ func (l *KeyLoans) lendingStep(tx []Op, reply *resp.Writer, seed *Rand) bool {
 	return true
 }
 
-// borrows reports whether a transaction from an entry's text has borrowed keys.
+// borrows reports whether a transaction decoded from the log is a cross-shard transaction.
 func borrows(tx []Op) bool {
 	return len(tx) > 0 && (tx[0].Cmd == borrowCommand || tx[0].Cmd == joinCommand)
 }
@@ -344,5 +352,5 @@ func (o *Op) parseBorrowed() {
 	o.Tx, o.Borrowed = tx[min(at+1, len(tx)):], b
 }
 
-// Returns reports whether the step gives lent keys back.
+// Returns reports whether the operation is a write-back.
 func (o *Op) Returns() bool { return len(o.Tx) > 0 && o.Tx[0].Cmd == backCommand }

@@ -200,7 +200,7 @@ func TestTransactionAcrossGroups(t *testing.T) {
 	names := map[uint32][]string{}
 	home.lead.KeyLoans.Debts(func(d Debt, _ uint64) {
 		for _, k := range d.Changed {
-			if _, note := ownName(&k); !note {
+			if _, note := metadataName(&k); !note {
 				names[d.Lender] = append(names[d.Lender], string(k.Key))
 			}
 		}

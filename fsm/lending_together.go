@@ -10,17 +10,20 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Transactions of several clients that want the same keys of other groups go together: one loan has the keys of all, and one entry at home runs
-// them, one after the other. Each is a step of its own behind the first one, which has the loans, and takes its turn as if it were alone: with its
-// own client, user, database, replies and outcome. So one that is refused, or that leaves no trace, doesn't touch the others. The borrowed keys stay in the
-// keyspace from the first step to the last, and nothing runs in between.
+// This file batches the cross-shard transactions of several clients that need the same keys. They
+// share one lock set per participant, and one entry in the coordinating shard.
 //
-// The other form was one step with the commands of all, and marks between them: then whatever is decided for a step, such as whether there is memory
-// for it, would have needed a second way for a part of one. To leave the keys at home for later entries, too, would save more
-// waiting while clients keep coming, but who else wants them would have to call them back.
+// Each transaction is a separate operation with its own client, user, database, replies and
+// outcome. The first carries the transferred keys, which stay in the keyspace until the last has
+// run. Nothing else runs in between. If the first is rejected, all are. If one is rolled back, so
+// are the later ones (savepoint.go).
+//
+// The alternative was one operation with markers between the transactions. Every decision about an
+// operation, such as the check for memory, would then need a variant for a part of one. Keeping the
+// keys for later entries would save more waiting, but other nodes would have to recall them.
 
-// Together returns the unit by which the transactions of several clients, each the only step of its unit, run at their home with the keys that were lent to
-// all of them under one name. What ran is in the units when Apart was called.
+// Together combines units, each of which has one operation, into a batch that runs with the
+// transaction ID and keys of b. Call Apart afterwards to distribute the results.
 func Together(units []*Unit, b Borrowed) *Unit {
 	u := &Unit{Ops: make([]Op, len(units)), Reply: &resp.Writer{Proto: 2}, Flushed: units[0].Flushed}
 	for i, of := range units {
@@ -32,7 +35,8 @@ func Together(units []*Unit, b Borrowed) *Unit {
 	return u
 }
 
-// Apart gives units back what has become of them in the one that Together has made of them, and returns the outcome of each.
+// Apart copies the results of a batch from Together to its original units, and returns their
+// outcomes.
 func (u *Unit) Apart(units []*Unit) []Outcome {
 	outcomes := make([]Outcome, len(units))
 	for i, of := range units {
@@ -43,22 +47,23 @@ func (u *Unit) Apart(units []*Unit) []Outcome {
 	return outcomes
 }
 
-// ofSeveral reports whether the unit has steps of several clients.
-func (u *Unit) ofSeveral() bool {
+// multiClient reports whether the batch was built by Together.
+func (u *Unit) multiClient() bool {
 	b := u.Borrowed()
 	return b != nil && b.to != nil
 }
 
-// join runs a transaction with the keys that the step before it has borrowed. slots are those of home's own keys.
+// join runs a later transaction of a batch on the keys that the first has installed. slots are
+// those of the coordinating shard's own keys.
 func (l *KeyLoans) join(id string, slots []uint16, follows bool, commands func()) Outcome {
 	b := l.step
 	if b == nil || b.tx.ID != id || b.joiners == 0 {
-		return TxOver // the first one was refused
+		return TxOver // The first transaction was rejected.
 	}
 	b.joiners--
 	outcome, s := TxUnserved, l.m.savepoint
 	if s != nil {
-		s.wanted = wantedKeys{} // of the one in front
+		s.wanted = wantedKeys{} // Those were the previous transaction's.
 		s.held = attempt{}      // The rollback is certain, and too many reports would be made early.
 	}
 	switch {
@@ -81,16 +86,19 @@ func (l *KeyLoans) join(id string, slots []uint16, follows bool, commands func()
 	return outcome
 }
 
-// joined reports whether others follow the transaction that runs, with the same keys.
+// joined reports whether further transactions will share the keys of the running one.
 func (l *KeyLoans) joined() bool { return l.step != nil && l.step.joiners > 0 }
 
-// Between nodes a unit of several clients has, behind what it has borrowed, u8 1 if home doesn't wait, and for each step u8 protocol and uvarint client. Its
-// replies are, for each step, u8 outcome, uvarint error replies, bytes of the replies.
-// If a step's protocol has followsBit, the output of appendPipeline comes after the last client.
+// In a forwarded batch, appendClients adds a u8 for Borrowed.Now, a uvarint count, and for each
+// operation u8 protocol and uvarint client. The count is 0 unless the batch is from Together. If a
+// protocol has followsBit, the output of appendPipeline comes last.
+//
+// The response has, for each operation, u8 outcome, uvarint number of errors, and the replies with
+// their length.
 
 func (u *Unit) appendClients(dst []byte) []byte {
 	dst = append(dst, bitIf(u.Borrowed().Now, 1))
-	if !u.ofSeveral() {
+	if !u.multiClient() {
 		return binary.AppendUvarint(dst, 0)
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(u.Ops)))
@@ -104,7 +112,7 @@ func (u *Unit) appendClients(dst []byte) []byte {
 	return dst
 }
 
-// clients reads what appendClients has written, and returns what each step has borrowed.
+// clients decodes the output of appendClients, and returns Op.Borrowed for each operation.
 func (r *forwardReader) clients(first *Borrowed) (steps []*Borrowed) {
 	first.Now = r.Byte() == 1
 	for range r.Count() {
@@ -120,7 +128,7 @@ func (r *forwardReader) clients(first *Borrowed) (steps []*Borrowed) {
 		b.to, b.client = &resp.Writer{Proto: proto}, client
 		steps = append(steps, b)
 	}
-	if len(steps) == 0 { // of one
+	if len(steps) == 0 { // A single transaction.
 		return []*Borrowed{first}
 	}
 	if slices.ContainsFunc(steps, func(b *Borrowed) bool { return b.follows }) {
@@ -134,15 +142,16 @@ func (r *forwardReader) clients(first *Borrowed) (steps []*Borrowed) {
 // another node.
 func (u *Unit) LimitReplies(meter resp.Meter, room func(bytes int64) bool) {
 	u.Reply.Meter, u.Reply.Room = meter, room
-	for i := 0; u.ofSeveral() && i < len(u.Ops); i++ {
+	for i := 0; u.multiClient() && i < len(u.Ops); i++ {
 		to := u.Ops[i].Borrowed.to
 		to.Meter, to.Room = meter, room
 	}
 }
 
-// PackReplies has the unit's Reply hold the replies to all its clients, if it is one of several.
+// PackReplies encodes the outcomes and replies of all clients into u.Reply, if the batch is from
+// Together.
 func (u *Unit) PackReplies() {
-	if !u.ofSeveral() {
+	if !u.multiClient() {
 		return
 	}
 	size := 0
@@ -162,9 +171,10 @@ func (u *Unit) PackReplies() {
 	}
 }
 
-// TakeReplies gives the unit's clients what PackReplies has made of their replies on another node; those of one client are as they are. False: they make no sense.
+// TakeReplies is the inverse of PackReplies, on the node that has forwarded the batch. It returns
+// false if packed is malformed. The replies of an ordinary batch are copied unchanged.
 func (u *Unit) TakeReplies(packed []byte) bool {
-	if !u.ofSeveral() {
+	if !u.multiClient() {
 		u.Reply.Raw(packed)
 		return true
 	}
@@ -178,7 +188,7 @@ func (u *Unit) TakeReplies(packed []byte) bool {
 	return !r.Bad && len(r.Rest) == 0
 }
 
-// servesAll reports whether the group serves slots.
+// servesAll reports whether the shard serves all of the slots.
 func (l *KeyLoans) servesAll(slots []uint16) bool {
 	for _, s := range slots {
 		if !l.m.serves(int(s)) {
@@ -188,10 +198,10 @@ func (l *KeyLoans) servesAll(slots []uint16) bool {
 	return true
 }
 
-// lentSlots returns the slots of the keys that participants have transferred.
-func (b *Borrowed) lentSlots() *SlotSet {
+// transferredSlots returns the slots of the keys that participants have transferred.
+func (b *Borrowed) transferredSlots() *SlotSet {
 	if b.first != nil {
-		return b.first.lentSlots()
+		return b.first.transferredSlots()
 	}
 	if b.loanSlots == nil {
 		b.loanSlots = &SlotSet{}

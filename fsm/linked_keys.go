@@ -91,7 +91,7 @@ func (h callHost) AcquireNewest(key []byte, from int64) (whole, ok bool) {
 
 func (h callHost) RepeatAtOwner(key []byte, args [][]byte) {
 	if b, db := h.f.m.KeyLoans.step, h.f.DB; b.sent(db, key) == sendsExcerpt {
-		b.repeat(b.keys[watchedKey{db, string(key)}].lender, db, args)
+		b.repeat(b.keys[watchedKey{db, string(key)}].participant, db, args)
 	}
 }
 

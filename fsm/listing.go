@@ -223,11 +223,11 @@ func (c *frame) transferredKeys(o *call.ScanOptions) (names [][]byte) {
 }
 
 // in returns the transferred keys of a database. b may be nil.
-func (b *borrowing) in(db int) []*borrowedKey {
+func (b *runningTx) in(db int) []*transferredKey {
 	if b == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(b.order), func(k *borrowedKey) bool { return k.DB != db })
+	return slices.DeleteFunc(slices.Clone(b.order), func(k *transferredKey) bool { return k.DB != db })
 }
 
 func passesScan(o *call.ScanOptions, name []byte, e *keyspace.Entry) bool {
@@ -257,7 +257,7 @@ func (c *frame) countAll(n int, others []Answer) int {
 }
 
 // existed returns how many transferred keys of a database existed when they were locked.
-func (b *borrowing) existed(db int) int {
+func (b *runningTx) existed(db int) int {
 	if b.counts == nil {
 		b.counts = map[int]int{}
 		for _, k := range b.order {

@@ -11,34 +11,39 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// A large value moves to another group in parts, one piece of its own for each. There it grows aside (keyspace.Aside) in the slot of its key, with which
-// it is in snapshots, and goes when the slot's keys do; the last part gives it to its key. If it changes on its way it is copied anew. One that changes
-// each time is left until nobody can change it, and its slot moves alone: clients wait for it, as they do for MIGRATE of Redis.
+// This file migrates large values in parts, one per chunk.
 //
-// Each part has elements, and is added at once to what has come before. The other choice was to put bytes of one payload aside, and to read them as a
-// value with the last. That is less to write, and works without looking at types. But the group that gets the key would have it
-// twice in memory in the end, and its clients would wait while half a gigabyte becomes a hash.
+// The target shard assembles the value under a hidden key (keyspace.Aside) in the same slot, so it
+// is included in snapshots and purged with the slot. The last part moves it to its real key. If the
+// value changes at the source meanwhile, the copy restarts. A hot key, which keeps changing, is
+// copied only once its slot is sealed. That slot migrates separately, and its clients wait as they
+// do for MIGRATE in Redis.
+//
+// Each part holds whole elements, and is added to the value at once. Buffering the bytes of one
+// payload would be simpler and independent of types. However, the target would then hold the value
+// twice, and block its clients while it decodes up to half a gigabyte.
 
 const (
-	partsFrom = 1 << 20   // bytes of memory that a value takes which is worth parts
-	partBytes = 512 << 10 // of one part: the other group's clients wait while it is added
+	partsFrom = 1 << 20   // The memory in bytes from which a value is split.
+	partBytes = 512 << 10 // The size of a part. The target's clients wait while it is added.
 )
 
-// movedParts is a value on its way.
+// movedParts is the progress of a value that is being sent in parts.
 type movedParts struct {
 	key    watchedKey
 	frozen *rdb.Parts
-	room   int    // what Seed wants; 0 behind the first part
-	head   []byte // what stands before each part
-	bytes  int    // that the value takes
+	room   int    // The capacity for rdb.Seed, or 0 after the first part.
+	head   []byte // The header of each part.
+	bytes  int    // The memory of the value.
 }
 
-// splits reports whether a value goes in parts.
+// splits reports whether a value must be sent in parts.
 func (o *Outgoing) splits(e *keyspace.Entry) bool {
 	return o.InParts && e.MemUsage() >= knob.PartsFrom.Of(partsFrom) && e.Large()
 }
 
-// beginParts begins with a key that goes in parts. False: it has changed already, and is copied later anyway.
+// beginParts starts to send a value in parts. It returns false if the key is already dirty, because
+// Again will copy it anyway.
 func (o *Outgoing) beginParts(db int, e *keyspace.Entry) bool {
 	p := &movedParts{key: watchedKey{db, strings.Clone(e.Key())}, room: 1, head: o.appendHead(nil, partOfKey, db, e), bytes: e.MemUsage()}
 	if _, changed := o.dirty[p.key]; changed {
@@ -48,13 +53,14 @@ func (o *Outgoing) beginParts(db int, e *keyspace.Entry) bool {
 		p.room = e.StrLen()
 	}
 	freezing.Lock()
-	p.frozen = rdb.NewParts(e.View()) // whatever changes it makes it dirty
+	p.frozen = rdb.NewParts(e.View()) // Any change makes the key dirty, which ends this copy.
 	freezing.Unlock()
 	o.parts = p
 	return true
 }
 
-// partsLeft reports whether there is a next part. If the value has changed there isn't.
+// partsLeft reports whether a part remains to be sent. If the value has changed, it abandons the
+// copy and counts a restart.
 func (o *Outgoing) partsLeft() bool {
 	if o.parts == nil {
 		return false
@@ -74,25 +80,26 @@ func (o *Outgoing) partsLeft() bool {
 	return o.parts != nil
 }
 
-// hotKey is a key that has changed while its value was on its way.
+// hotKey describes a key that has changed while it was being sent in parts.
 type hotKey struct {
-	changed int // times
-	bytes   int // that the value takes
+	changed int // The number of abandoned copies.
+	bytes   int // The memory of the value.
 }
 
-// mostChanges is how often a value may change on its way before it is left until the end.
-const mostChanges = 3
+// maxRestarts is the number of abandoned copies after which a key is deferred until the seal.
+const maxRestarts = 3
 
-// tooHot reports whether a key is left until the end, and that isn't now.
+// tooHot reports whether a key is currently deferred.
 func (o *Outgoing) tooHot(key watchedKey) bool {
 	h := o.hot[key]
-	return h != nil && h.changed >= mostChanges && !o.sealed
+	return h != nil && h.changed >= maxRestarts && !o.sealed
 }
 
-// Seal says that nobody changes the keys any more: Again has all that are left.
+// Seal records that the slots no longer accept writes. Again then also returns the hot keys.
 func (o *Outgoing) Seal() { o.sealed = true }
 
-// Hot returns the slots of keys that change too often to be copied before, and the bytes that their values take.
+// Hot returns the slots of the keys that are deferred until the seal, and the memory of their
+// values.
 func (o *Outgoing) Hot() (slots SlotSet, bytes int) {
 	for key := range o.dirty {
 		if o.tooHot(key) {
@@ -104,7 +111,7 @@ func (o *Outgoing) Hot() (slots SlotSet, bytes int) {
 	return slots, bytes
 }
 
-// Leave has slots stay for now.
+// Leave removes slots from this migration step.
 func (o *Outgoing) Leave(slots *SlotSet) {
 	for i := range o.slots {
 		o.slots[i] &^= slots[i]
@@ -128,7 +135,7 @@ func (o *Outgoing) dropParts() {
 	}
 }
 
-// appendPart appends the next part. The key counts with the last.
+// appendPart appends the next part. keys is 1 for the last part, and otherwise 0.
 func (o *Outgoing) appendPart(dst []byte) (_ []byte, keys int) {
 	p, more := o.parts, false
 	dst = binary.AppendUvarint(append(dst, p.head...), uint64(p.room))
@@ -145,7 +152,7 @@ func (o *Outgoing) appendPart(dst []byte) (_ []byte, keys int) {
 	return dst, 1
 }
 
-// partOp returns the line that says that the RESTORE behind it has a part of a value.
+// partOp returns the #some or #rest that marks the next RESTORE as a part of a value.
 func partOp(room, last uint64) Op {
 	word := "#some"
 	if last == 1 {
@@ -154,13 +161,13 @@ func partOp(room, last uint64) Op {
 	return internalOp(word, strconv.FormatUint(room, 10))
 }
 
-// valuePart is what a line says of the RESTORE behind it.
+// valuePart holds what #some or #rest states about the next RESTORE.
 type valuePart struct {
-	room int // what Seed wants, with the first part; else 0
+	room int // The capacity for rdb.Seed in the first part, and otherwise 0.
 	last bool
 }
 
-// notePart returns the implementation of #some and #rest. Outside of a move they do nothing.
+// notePart returns the handler of #some or #rest. They have no effect outside of #into.
 func notePart(last bool) func(*frame) {
 	return func(c *frame) {
 		room, err := strconv.Atoi(string(c.Args[1]))
@@ -171,15 +178,16 @@ func notePart(last bool) func(*frame) {
 	}
 }
 
-// growing returns the name of the value that grows in a slot. There is one at the most.
-func growing(slot uint16) []byte {
+// partialValueKey returns the hidden key of the value that is being assembled in a slot. A slot has
+// at most one.
+func partialValueKey(slot uint16) []byte {
 	return keyspace.AsideKey(hashslot.Tag(slot), 0, []byte("moves here"))
 }
 
-// forgetParts deletes what has come of a value that has changed since.
+// forgetParts deletes a slot's partial value, whose copy the source has abandoned.
 func (tr *Transfer) forgetParts(slot uint16) {
-	if ks := tr.m.ks; ks.DB(keyspace.Aside).Len() > 0 && ks.Delete(keyspace.Aside, slot, growing(slot)) {
-		tr.m.mix(growing(slot))
+	if ks := tr.m.ks; ks.DB(keyspace.Aside).Len() > 0 && ks.Delete(keyspace.Aside, slot, partialValueKey(slot)) {
+		tr.m.mix(partialValueKey(slot))
 	}
 }
 
@@ -188,7 +196,7 @@ func (tr *Transfer) takePart(c *frame) {
 	part, ks, key := tr.part, tr.m.ks, c.Args[1]
 	tr.part = nil
 	slot := hashslot.Of(key)
-	name := growing(slot)
+	name := partialValueKey(slot)
 	if part.room > 0 {
 		tr.forgetParts(slot)
 	}
@@ -197,7 +205,7 @@ func (tr *Transfer) takePart(c *frame) {
 	case part.room > 0:
 		e = ks.Add(keyspace.Aside, slot, name, rdb.Seed(c.Args[3], part.room))
 	case e == nil:
-		c.Error(errNoPiece)
+		c.Error(errMissingChunk)
 		return
 	default:
 		ks.Modify(keyspace.Aside, slot, e)

@@ -8,16 +8,16 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// manyKeys is from how many keys on a map finds those that a step names twice.
+// manyKeys is the number of keys from which neededKeys uses a map instead of a linear search.
 const manyKeys = 16
 
-// NeededKeys returns the keys that a command or a transaction may look up, each once, and whether it may change them; others come first
-// among them, such as those that are watched. Keys that no argument names, which SORT finds by a pattern, aren't there.
-// They refer to the arguments.
+// NeededKeys returns the distinct keys of a command or transaction and how it uses them, so that
+// they can be locked or fetched. The result starts with others, such as watched keys. It omits keys
+// that SORT derives from a pattern. The names refer to the arguments.
 func (o *Op) NeededKeys(databases int, others ...NeededKey) []NeededKey {
 	n, reach := neededKeys{}, NamedKeys
 	add := func(db int, key []byte, use Use) {
-		if db >= 0 && db < databases || db == keyspace.Aside { // else the command fails
+		if db >= 0 && db < databases || db == keyspace.Aside { // Otherwise, the command will fail.
 			n.add(db, key, use)
 		}
 	}
@@ -40,7 +40,7 @@ func (o *Op) NeededKeys(databases int, others ...NeededKey) []NeededKey {
 			add(k.DB, k.Key, Use{Writes: k.Writes})
 		}
 	}
-	if reach != NamedKeys || o.ReadsByScript() { // which may look at keys that others of its steps name
+	if reach != NamedKeys || o.ReadsByScript() { // It may read keys that only other commands name.
 		for i := range n.keys {
 			n.keys[i].NoValue = false
 		}
@@ -55,11 +55,11 @@ func (o *Op) NeededKeys(databases int, others ...NeededKey) []NeededKey {
 	return n.keys
 }
 
-// neededKeys collects the keys of steps, in the order in which these run.
+// neededKeys merges the uses of each key. They must be added in execution order.
 type neededKeys struct {
-	keys     []NeededKey
-	replaced []bool             // the value that the key had before is gone by now
-	places   map[watchedKey]int // of keys, once they are many
+	keys      []NeededKey
+	replaced  []bool             // By position: an earlier command has replaced the value.
+	positions map[watchedKey]int // Positions in keys, once there are many.
 }
 
 func (n *neededKeys) add(db int, key []byte, use Use) {
@@ -70,14 +70,14 @@ func (n *neededKeys) add(db int, key []byte, use Use) {
 		n.replaced[i] = n.replaced[i] || use.value == replacesValue
 		return
 	}
-	if n.places != nil {
-		n.places[watchedKey{db, string(key)}] = len(n.keys)
+	if n.positions != nil {
+		n.positions[watchedKey{db, string(key)}] = len(n.keys)
 	}
 	n.keys = append(n.keys, NeededKey{DB: db, Key: key, Writes: use.Writes, NoValue: use.value != seesValue, Touches: !use.quiet})
 	n.replaced = append(n.replaced, use.value == replacesValue)
 }
 
-// find returns the place of a key, or -1.
+// find returns the position of a key, or -1.
 func (n *neededKeys) find(db int, key []byte) int {
 	if len(n.keys) < knob.ManyKeys.Of(manyKeys) {
 		for i := range n.keys {
@@ -87,13 +87,13 @@ func (n *neededKeys) find(db int, key []byte) int {
 		}
 		return -1
 	}
-	if n.places == nil {
-		n.places = make(map[watchedKey]int, 2*len(n.keys))
+	if n.positions == nil {
+		n.positions = make(map[watchedKey]int, 2*len(n.keys))
 		for i := range n.keys {
-			n.places[watchedKey{n.keys[i].DB, string(n.keys[i].Key)}] = i
+			n.positions[watchedKey{n.keys[i].DB, string(n.keys[i].Key)}] = i
 		}
 	}
-	if i, there := n.places[watchedKey{db, string(key)}]; there {
+	if i, there := n.positions[watchedKey{db, string(key)}]; there {
 		return i
 	}
 	return -1

@@ -9,44 +9,44 @@ import (
 )
 
 // A script that needs keys of another shard, or that this shard has not cached, changes nothing and
-// is sent again. The commands behind it in a pipeline must not run before that. So the primary
-// brackets such a unit in the log:
+// is sent again. The commands after it in a pipeline must not run before that. So the primary
+// brackets such a batch in the log:
 //
-//	#ordered <order>    the steps up to the next such line belong to one unit; 0 ends the unit
+//	#ordered <order>    the operations up to the next such line belong to one batch; 0 ends the batch
 //
-// Once a script of the unit must run again, every replica skips the rest. Those steps get the
+// Once a script of the batch must run again, every replica skips the rest. Those operations get the
 // status Skipped.
 //
-// Two alternatives were rejected. Ending a unit after each script costs one commit per script, even
-// when all its keys are here. Running the unit as one transaction would let a later command take an
-// element that Redis hands to a blocked client first.
+// Two alternatives were rejected. Ending a batch after each script costs one commit per script,
+// even when all its keys are here. Running the batch as one transaction would let a later command
+// take an element that Redis hands to a blocked client first.
 
-// Order says after which steps the rest of a unit is skipped.
+// Order says after which operations the rest of a batch is skipped.
 type Order uint8
 
 const (
-	// Unordered units run all their steps.
+	// Unordered batches run all their operations.
 	Unordered Order = iota
 	// StopOnWants stops after an operation that requests keys or answers: see Result.Wants.
 	StopOnWants
-	// StopOnRetry also stops after a script that is not cached, and before a step whose slot has
+	// StopOnRetry also stops after a script that is not cached, and before an operation whose slot has
 	// left the shard.
 	StopOnRetry
 )
 
-// ordering is the state of the unit that runs in the current entry.
+// ordering is the state of the batch that runs in the current entry.
 type ordering struct {
 	order   Order
 	stopped bool
 }
 
-// stop skips the rest of the running unit if its order asks for that.
+// stop skips the rest of the running batch if its order asks for that.
 func (o *ordering) stop(least Order) { o.stopped = o.stopped || o.order >= least }
 
 var orderedCommand = &Command{Write: onWrite(beginOrdered), Level: rules.OrderedUnits, Spec: command.Spec{Name: "#ORDERED", Arity: 2}}
 
-// Ordered returns the step that precedes the steps of a unit with that order in an entry.
-// Ordered(Unordered) follows them.
+// Ordered returns the operation that precedes the operations of a batch with that order in an
+// entry. Ordered(Unordered) follows them.
 func Ordered(order Order) Op {
 	return Op{Cmd: orderedCommand, Slot: -1, Args: [][]byte{[]byte("#ordered"), {'0' + byte(order)}}}
 }
@@ -86,22 +86,23 @@ func (m *Machine) moved(reply *resp.Writer, slot int) Result {
 	return Result{Status: Skipped}
 }
 
-// Reaches reports whether the step may use keys that it does not name.
+// Reaches reports whether the operation may use keys that it does not name.
 func (o *Op) Reaches() bool { return o.has(reachesKeys) }
 
 func reachesKeys(c *Command, args [][]byte) bool {
 	return c.RunsScript() || isReadOnlyScript(c, args) || c.ByPattern != nil && c.ByPattern(args)
 }
 
-// ReadsByScript reports whether the step has EVAL_RO, EVALSHA_RO or FCALL_RO.
+// ReadsByScript reports whether the operation has EVAL_RO, EVALSHA_RO or FCALL_RO.
 func (o *Op) ReadsByScript() bool { return o.has(isReadOnlyScript) }
 
-// StopsUnit reports whether all replicas skip the rest of an ordered unit if the step must run
-// again. That is true of scripts that may write, of writes to linked keys, and of transactions with one.
+// StopsUnit reports whether all replicas skip the rest of an ordered batch if the operation must
+// run again. That is true of scripts that may write, of writes to linked keys, and of transactions
+// with one.
 func (o *Op) StopsUnit() bool { return o.runsScript() || o.has(mayChangeLinks) }
 
-// ServedSteps returns how many steps at the beginning of a unit have all their keys in slots that
-// the shard serves. It returns 0 for a misrouted batch.
+// ServedSteps returns how many operations at the beginning of a batch have all their keys in slots
+// that the shard serves. It returns 0 for a misrouted batch.
 func (tr *Transfer) ServedSteps(u *Unit) int {
 	if tr.Misrouted(u) {
 		return 0

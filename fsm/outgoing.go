@@ -11,42 +11,43 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Outgoing copies the keys of slots for another group, while this one goes on serving them. It walks the slots, and then
-// copies again what has changed since it was there. No part of the replicated state: it ends with the leadership.
+// Outgoing copies the keys of migrating slots while this shard continues to serve them. Next scans
+// the slots once, and Again then resends the keys that have changed. It is not replicated, and ends
+// if the primary changes.
 //
-// A stream of the changes themselves was the other choice (feed). It would need their order kept against the walk, and a
-// counter that is incremented a thousand times would be sent a thousand times.
+// The alternative was to stream the changes from the feed. They would have to be ordered against
+// the scan, and a counter that is incremented a thousand times would be sent a thousand times.
 //
-// Next needs the machine for reading, alone among those who use the Outgoing.
+// Next and Again need the shard's read lock. An Outgoing is not safe for concurrent use.
 type Outgoing struct {
 	m     *Machine
 	slots SlotSet
-	db    int                     // that is walked
-	slot  int                     // of it
-	at    int                     // keys of it that are still to come, -1: not begun
-	dirty map[watchedKey]struct{} // changed since the copying began
-	lost  bool                    // changes were missed
+	db    int                     // The database being scanned.
+	slot  int                     // The slot being scanned.
+	at    int                     // Its remaining keys, or -1 before its scan.
+	dirty map[watchedKey]struct{} // Changed keys that Again must send.
+	lost  bool                    // The copy was aborted, and misses changes.
 
-	// InParts says that the other group takes large values in parts: see moved_parts.go.
-	InParts bool
-	parts   *movedParts // of the key whose value is on its way; nil: of none
-	hot     map[watchedKey]*hotKey
-	sealed  bool   // see Seal
-	told    uint64 // the epoch of the last standing that was sent: see region.go
+	// InParts means that the target accepts large values in parts; see moved_parts.go.
+	InParts   bool
+	parts     *movedParts // The value that is being sent in parts, or nil.
+	hot       map[watchedKey]*hotKey
+	sealed    bool   // See Seal.
+	sentEpoch uint64 // The epoch of the last Standing that was sent.
 
 	scriptsSent int            // the length of the script cache's prefix that was sent: see script_moved.go
 	lastScript  *script.Script // the last script of that prefix
 }
 
-// copyAgain has a key that has changed copied once more, if its slot is on its way to another group. For what counts as a change
-// everywhere modified does that.
+// copyAgain marks a key as dirty if its slot is being copied. Machine.modified does that for
+// ordinary changes.
 func (tr *Transfer) copyAgain(db int, key []byte) {
 	if tr.outgoing != nil {
 		tr.outgoing.changed(db, key)
 	}
 }
 
-// BeginOutgoing begins to copy slots. Another one that is there is lost. It needs the machine alone.
+// BeginOutgoing starts to copy slots, and aborts any earlier copy. It needs exclusive access.
 func (tr *Transfer) BeginOutgoing(slots *SlotSet) *Outgoing {
 	if tr.outgoing != nil {
 		tr.outgoing.lose()
@@ -55,7 +56,7 @@ func (tr *Transfer) BeginOutgoing(slots *SlotSet) *Outgoing {
 	return tr.outgoing
 }
 
-// End ends the copying. It needs the machine alone.
+// End stops the copy. It needs exclusive access.
 func (o *Outgoing) End() {
 	if o.m.Transfer.outgoing == o {
 		o.m.Transfer.outgoing = nil
@@ -74,7 +75,7 @@ func (o *Outgoing) changed(db int, key []byte) {
 	}
 }
 
-// Dirty returns how many keys have changed since they were copied, but for those that change too often: see Hot.
+// Dirty returns the number of keys that Again has to send, excluding those that Hot reports.
 func (o *Outgoing) Dirty() int {
 	n := len(o.dirty)
 	for key := range o.hot {
@@ -85,14 +86,14 @@ func (o *Outgoing) Dirty() int {
 	return n
 }
 
-// ErrOutgoingLost says that changes were missed: the copying has to begin anew.
+// ErrOutgoingLost means that changes were missed, so the copy must restart.
 var ErrOutgoingLost = errors.New("the state was replaced while keys were copied")
 
-// Next appends the next keys to dst, about so many bytes and at least one, and returns how many. more is false when
-// all slots are copied but for what Again has.
+// Next appends keys until dst has about the given size, and returns their number. It appends at
+// least one key or part, if any remain. more is false once the scan is complete.
 //
-// A slot is walked from its last key to its first: whatever is deleted meanwhile, no key moves to a place that is still to come but
-// from one that is.
+// A slot is scanned backwards. A deletion moves the slot's last key into the gap, so a key may be
+// sent twice, but is never skipped.
 func (o *Outgoing) Next(dst []byte, bytes int) (_ []byte, keys int, more bool, err error) {
 	if o.lost {
 		return dst, 0, false, ErrOutgoingLost
@@ -105,7 +106,7 @@ func (o *Outgoing) Next(dst []byte, bytes int) (_ []byte, keys int, more bool, e
 	var warmer keyspace.Warmer
 	for {
 		if o.db >= o.m.ks.Databases() {
-			o.db = keyspace.Aside // the last one; keys of databases that come later are changes
+			o.db = keyspace.Aside // This comes last. Keys of databases created later are dirty.
 		}
 		for ; o.slot < hashslot.Count && o.m.ks.DB(o.db).Len() > 0; o.slot++ {
 			if !o.slots.Has(uint16(o.slot)) {
@@ -130,7 +131,7 @@ func (o *Outgoing) Next(dst []byte, bytes int) (_ []byte, keys int, more bool, e
 						dst, keys = o.appendPart(dst)
 						return dst, keys, true, nil
 					}
-					continue // it has changed, and comes with what has
+					continue // The key is dirty, so Again will send it.
 				}
 				dst = o.append(dst, o.db, e)
 				keys++
@@ -152,7 +153,7 @@ func (o *Outgoing) Again(dst []byte, bytes int) (_ []byte, keys int, more bool, 
 	dst = o.appendCaptures(o.appendScriptTime(o.appendStanding(dst)))
 	if o.parts != nil {
 		if !o.partsLeft() {
-			return dst, 1, true, nil // it has changed meanwhile: others get their turn first
+			return dst, 1, true, nil // The value has changed. Let other keys go first.
 		}
 		dst, keys = o.appendPart(dst)
 		return dst, keys, o.parts != nil || o.Dirty() > 0, nil
@@ -174,22 +175,25 @@ func (o *Outgoing) Again(dst []byte, bytes int) (_ []byte, keys int, more bool, 
 		if e != nil {
 			dst = o.append(dst, key.db, e)
 		} else {
-			dst = appendPiece(appendKind(dst, goneKey, key.db), []byte(key.key))
+			dst = appendField(appendKind(dst, deletedKey, key.db), []byte(key.key))
 		}
 		keys++
 	}
 	return dst, keys, false, nil
 }
 
-// Kinds of what is on its way: a deleted key, which is followed by its name, and one with its value, which is followed by the name, when
-// it expires, and the length (8 bytes) and payload of rdb.AppendWholeDump. Keys of other databases than 0 have the number of theirs behind the kind:
-// only a server in plain mode has them, and all of its nodes know that.
+// These are the kinds of records in a chunk:
 //
-// A part of a value has two numbers more in front of the length: what rdb.Seed needs for the first or 0, and 1 for the last.
+//	deletedKey  name
+//	wholeKey    name, expiry, length (8 bytes), payload of rdb.AppendWholeDump
+//	partOfKey   like wholeKey, with two numbers before the length: the capacity for rdb.Seed
+//	            (0 except in the first part), and 1 in the last part or else 0
+//
+// For a database other than 0, inOtherDB is added to the kind, and the database precedes the name.
 const (
-	goneKey byte = iota
+	deletedKey byte = iota
 	wholeKey
-	inOtherDB // with one of the others
+	inOtherDB
 	_
 	partOfKey
 )
@@ -208,11 +212,11 @@ func (o *Outgoing) appendScriptTime(dst []byte) []byte {
 	return binary.AppendUvarint(append(dst, scriptTimeKind), uint64(o.m.Scripting.lastMicros))
 }
 
-// accessedKey is added to the kind of a key with a value if what is known about the accesses to it stands behind its expiry: for how
-// many seconds there was none, and the counter of how many there were, each plus one, or 0. From rules.KeepsForm on.
+// accessedKey is a flag in the kind, from rules.KeepsForm on. It means that the idle time in
+// seconds and the LFU counter follow the expiry. Each is incremented by one, and 0 means unknown.
 const accessedKey byte = 1 << 7
 
-// appendKind appends what is said before the name of a key.
+// appendKind appends the kind of a record, and its database unless that is 0.
 func appendKind(dst []byte, kind byte, db int) []byte {
 	if db == 0 {
 		return append(dst, kind)
@@ -226,12 +230,12 @@ func (o *Outgoing) append(dst []byte, db int, e *keyspace.Entry) []byte {
 	return appendSized(dst, func(dst []byte) []byte { return rdb.AppendWholeDump(dst, &e.Value) })
 }
 
-// appendHead appends what stands before the payload of a whole value.
+// appendHead appends the kind, name, expiry and access data of a key.
 func (o *Outgoing) appendHead(dst []byte, kind byte, db int, e *keyspace.Entry) []byte {
 	if o.m.level.Has(rules.KeepsForm) {
 		kind |= accessedKey
 	}
-	dst = appendPiece(appendKind(dst, kind, db), []byte(e.Key()))
+	dst = appendField(appendKind(dst, kind, db), []byte(e.Key()))
 	dst = binary.AppendUvarint(dst, uint64(e.ExpireAt()))
 	if kind&accessedKey != 0 {
 		usage := o.m.usageAt(o.m.now, true)(e)
@@ -240,7 +244,8 @@ func (o *Outgoing) appendHead(dst []byte, kind byte, db int, e *keyspace.Entry) 
 	return dst
 }
 
-// appendSized appends a payload behind its length, in its place at once: it may be large.
+// appendSized appends a payload after its 8-byte length. The payload may be large, so it is written
+// in place.
 func appendSized(dst []byte, payload func([]byte) []byte) []byte {
 	at := len(dst)
 	dst = payload(append(dst, make([]byte, 8)...))
@@ -248,7 +253,7 @@ func appendSized(dst []byte, payload func([]byte) []byte) []byte {
 	return dst
 }
 
-func appendPiece(dst, piece []byte) []byte {
+func appendField(dst, piece []byte) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(piece))), piece...)
 }
 
@@ -265,8 +270,8 @@ func (tr *Transfer) KeysIn(slots *SlotSet) (n int) {
 // Libraries returns the code of the function libraries.
 func (tr *Transfer) Libraries() []string { return tr.m.libraries.codes() }
 
-// ReplaceLibraries returns the steps by which a group has these function libraries and no others.
-// Unlike FUNCTION LOAD, FUNCTION RESTORE accepts a library that only the other Lua engine can load.
+// ReplaceLibraries returns the operations that replace all function libraries of a shard. Unlike
+// FUNCTION LOAD, FUNCTION RESTORE accepts a library that only the other Lua engine can load.
 func ReplaceLibraries(codes []string) []Op {
 	args := [][]byte{[]byte("FUNCTION"), []byte("RESTORE"), rdb.AppendFunctions(nil, codes), []byte("FLUSH")}
 	return []Op{{Tx: []Op{{Cmd: findWrite(args), Args: args, Slot: -1}}, Slot: -1}}

@@ -300,13 +300,13 @@ func TestLateAttempts(t *testing.T) {
 	run("*", Into(first, 1, pieceOf(t, "k", "old")))
 	run("+OK", Take(second, &slot)...)
 	run(":1", Clear(second, 10))
-	run(errNoPiece, Into(second, 2, nil))
+	run(errMissingChunk, Into(second, 2, nil))
 	run("*", Into(second, 1, pieceOf(t, "k", "new")))
 	run("*", Into(second, 2, nil))
 
 	run(errTakesLate, Take(first, &slot)...)
 	run(":0", Clear(first, 10))
-	run(errNoTaking, Into(first, 2, pieceOf(t, "k", "old")))
+	run(errNoImport, Into(first, 2, pieceOf(t, "k", "old")))
 	run("+OK", Drop(first))
 	run("+OK", Into(second, 1, pieceOf(t, "k", "old"))) // it has come before
 	run("+OK", Take(second, &slot)...)
@@ -394,7 +394,7 @@ func TestIncomingRefuses(t *testing.T) {
 			t.Fatalf("%d of %d bytes: %v", n, len(b), err)
 		}
 	}
-	for _, b := range []string{"\x07", string(appendPiece(appendKind(nil, goneKey, MostDatabases), []byte("key")))} {
+	for _, b := range []string{"\x07", string(appendField(appendKind(nil, deletedKey, MostDatabases), []byte("key")))} {
 		if _, err := Incoming([]byte(b)); !errors.Is(err, ErrOutgoing) {
 			t.Errorf("%q: %v", b, err)
 		}

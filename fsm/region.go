@@ -22,28 +22,35 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// A database can be in several regions, of which one writes: the home (package regions). Each slot then has a vector, which says what it has of whom. The home's
-// groups make pieces of what entries do (region_deltas.go), say what they have (region_answers.go), and those of other regions take that in (region_arrivals.go).
+// This file holds a shard's state for replication between regions (package regions). Each slot has
+// a version vector, which records the writes of each region that it contains. A shard turns its
+// writes into deltas (region_deltas.go), serves them to other regions (region_answers.go), and
+// applies theirs (region_arrivals.go).
 //
-// A vector lies aside of the databases in its slot. So it changes in the entry that changes the data, is in snapshots, and moves with the slot to another
-// group. A table in the machine would be smaller, and would need a form of its own for each of these.
+// A vector is a hidden key in its slot. It therefore changes atomically with the data, is included
+// in snapshots, and migrates with the slot. A table in the machine would be smaller, but would need
+// separate code for each of these.
 //
-// While only one region has ever written, keys have no stamps: a slot's states are a chain, of two regions one has all that the other has, and to merge is to
-// take the newer slot (test/regions checks that). So a copy costs no memory for each key. Once several write, keys have stamps for good (region_merges.go), and
-// commands leave deeds in the place of effects (region_mutations.go).
+// With a single primary region, a slot's history is linear, so merging means taking the newer slot
+// (test/regions checks this). Keys then need no timestamps, and no extra memory. Once a database
+// has been active-active, keys permanently have timestamps (region_merges.go), and deltas are built
+// from mutation records instead of effects (region_mutations.go).
 //
-//	#roster <epoch>    the group goes by a standing if it is at that epoch, or with * if that is newer; first in a transaction, whose
-//	#text <base64>     lines have the standing, and behind it the roster, which only the first group keeps
+// A transaction of these lines installs a newer RegionState:
+//
+//	#roster <epoch>    the epoch that the shard must currently have, or * for any
+//	#text <base64>     repeated; the Standing, and for the first shard the region membership
 
-// Standing is what a group has to know of the regions.
+// Standing is the part of the region membership that every shard needs: this region's identity and
+// role.
 type Standing struct {
-	Epoch  uint64      `json:"epoch"`           // counts the changes of the roster in this region
-	Since  uint64      `json:"since"`           // the epoch at which the region has begun: vectors from before don't count
-	View   uint64      `json:"view"`            // the same in all regions that agree on who is there, and who is the home
-	Life   stamp.Life  `json:"life"`            // this region's; 0: there are no regions
-	Base   stamp.Stamp `json:"base"`            // of slots without a vector; 0: they haven't arrived
-	Writes bool        `json:"writes"`          // it is the home, or one of several that write
-	Homes  *Homes      `json:"homes,omitempty"` // nil: one region writes at a time, and always has
+	Epoch  uint64      `json:"epoch"`           // Counts membership changes in this region.
+	Since  uint64      `json:"since"`           // The region's first epoch. Older vectors are void.
+	View   uint64      `json:"view"`            // Equal where regions agree on members and primary.
+	Life   stamp.Life  `json:"life"`            // This region's incarnation, or 0 without regions.
+	Base   stamp.Stamp `json:"base"`            // For slots without a vector; 0: not yet received.
+	Writes bool        `json:"writes"`          // This region accepts writes.
+	Homes  *Homes      `json:"homes,omitempty"` // Nil if the database was never active-active.
 }
 
 func (s *Standing) text() string {
@@ -51,7 +58,8 @@ func (s *Standing) text() string {
 	return string(text)
 }
 
-// RegionState is a group's standing, and in the first group the roster that it follows from. It never changes: the machine replaces it.
+// RegionState is a shard's Standing. In the first shard, it also has the region membership (Roster)
+// from which that is derived. It is immutable: the machine replaces it.
 type RegionState struct {
 	Standing
 	Roster string
@@ -60,7 +68,8 @@ type RegionState struct {
 // Has reports whether the database has regions. s may be nil.
 func (s *RegionState) Has() bool { return s != nil && s.Life != 0 }
 
-// IsCopy reports whether another region decides what the group has: nothing is written, expired or evicted here. s may be nil.
+// IsCopy reports whether this is a secondary region, which does not write, expire or evict keys on
+// its own. s may be nil.
 func (s *RegionState) IsCopy() bool { return s.Has() && !s.Writes }
 
 // At returns the epoch, 0 for nil.
@@ -71,12 +80,12 @@ func (s *RegionState) At() uint64 {
 	return s.Epoch
 }
 
-// Merges reports whether several regions write, or have. s may be nil.
+// Merges reports whether the database is or has been active-active. s may be nil.
 func (s *RegionState) Merges() bool { return s != nil && s.Homes != nil }
 
 func (s *RegionState) format() string { return s.text() + "\n" + s.Roster }
 
-// ParseRegionState reads what a snapshot has, or ReadRoster replies; "" is nil.
+// ParseRegionState parses a snapshot's field or the reply to ReadRoster. It returns nil for "".
 func ParseRegionState(text string) (*RegionState, error) {
 	if text == "" {
 		return nil, nil
@@ -89,42 +98,43 @@ func ParseRegionState(text string) (*RegionState, error) {
 	return s, nil
 }
 
-// regionPart is what a machine has for regions. Only state is replicated.
+// regionPart is what a machine keeps about regions. Only state is replicated.
 type regionPart struct {
-	state   *RegionState // nil: there never were any
-	effects slotEffects  // of the running entry
+	state   *RegionState // Nil if there have never been regions.
+	effects slotEffects  // Those of the running entry.
 	recent  pieces.Recent
-	said    bool // effects are no deeds: the running command says its own
-	quiet   feed // brings the effects while nobody else wants them
+	said    bool // Effects are ignored; see suppressMutations.
+	quiet   feed // Supplies the effects while the feed has no other consumer.
 
-	complete atomic.Int64                  // see pieces.Answer
-	brought  int64                         // the same of slots on their way here
-	progress atomic.Pointer[pieces.Answer] // with the View and Since for which it holds
-	held     atomic.Pointer[pieces.Answer] // likewise
-	totals   atomic.Pointer[pieces.Answer] // as they were at its Index
+	complete         atomic.Int64                  // See Region.Complete.
+	incomingComplete int64                         // The same for slots that are migrating here.
+	progress         atomic.Pointer[pieces.Answer] // Valid only for its View and Since.
+	held             atomic.Pointer[pieces.Answer] // Likewise.
+	totals           atomic.Pointer[pieces.Answer] // A cache, valid only at its Index.
 }
 
-// Region is a machine as far as regions concern it.
+// Region is the machine's API for replication between regions.
 type Region struct{ m *Machine }
 
-// RegionOf returns that view of a machine.
+// RegionOf returns that API.
 func RegionOf(m *Machine) Region { return Region{m} }
 
-// State returns what the group knows of regions, nil if there never were any.
+// State returns the shard's region state, or nil if there have never been regions.
 func (r Region) State() *RegionState { return r.m.region.state }
 
-// KeepsExpired reports whether keys whose time is over stay until a command meets them: at a copy, and while slots come from another group. Of these it can
-// make no pieces yet, so other regions would keep for ever what it deletes there.
+// KeepsExpired reports whether active expiry is suspended. That is so in a secondary region, and in
+// any region while slots are migrating to this shard. The shard cannot create deltas for those
+// slots yet, so other regions would never learn of the deletions.
 func (r Region) KeepsExpired() bool {
 	return r.State().IsCopy() || r.State().Has() && len(r.m.Transfer.taking) > 0
 }
 
-// evicts reports whether the group may evict a key, for the same reasons.
+// evicts reports whether the shard may evict a key. See KeepsExpired for the reasons.
 func (r Region) evicts(db int, key []byte) bool {
 	return !r.State().Has() || !r.State().IsCopy() && r.stamps(db, hashslot.Of(key), key)
 }
 
-// regionCommands are the lines of entries about regions, and the reads by which a group is asked.
+// regionCommands lists the internal writes and reads for regions.
 var regionCommands = []*Command{
 	forwardableRegionLine("#ROSTER", 2), forwardableRegionLine("#TEXT", 2),
 	{Write: replyOK, Reach: ChangesAll, Level: rules.Regions, Spec: command.Spec{Name: "#FROM", Arity: 4}},
@@ -135,7 +145,7 @@ var regionCommands = []*Command{
 	{Read: onRead(readRoster), Level: rules.Regions, Forwardable: true, Spec: command.Spec{Name: "#READROSTER", Arity: 1}},
 }
 
-// regionLine is a line of a transaction that Region.run reads. Elsewhere it does nothing.
+// regionLine defines a marker that Region.run interprets. It has no effect by itself.
 func regionLine(name string, arity int) *Command {
 	return &Command{Write: replyOK, Level: rules.Regions, Spec: command.Spec{Name: name, Arity: arity}}
 }
@@ -147,10 +157,11 @@ func forwardableRegionLine(name string, arity int) *Command {
 	return c
 }
 
-// Stand returns the step that has a group go by a standing, unless it has a newer one.
+// Stand returns the operation that installs s if it is newer than the shard's Standing.
 func Stand(s Standing) Op { return rosterStep(anyEpoch, &RegionState{Standing: s}) }
 
-// SetRoster returns the step that gives the first group a roster, if it is still at an epoch. Its reply is 1 if it was.
+// SetRoster returns the operation that sets the region membership in the first shard, if its epoch
+// is still at. The reply is 1 on success.
 func SetRoster(at uint64, next *RegionState) Op { return rosterStep(strconv.FormatUint(at, 10), next) }
 
 const anyEpoch = "*"
@@ -164,7 +175,7 @@ func rosterStep(at string, next *RegionState) Op {
 	return Op{Tx: tx, Slot: -1}
 }
 
-// ReadRoster returns the step that replies the first group's state, for ParseRegionState.
+// ReadRoster returns the operation that reads the region state, for ParseRegionState.
 func ReadRoster() Op {
 	return Op{Cmd: CommandOf("#READROSTER"), Args: [][]byte{[]byte("#readroster")}, Slot: -1}
 }
@@ -177,17 +188,19 @@ func readRoster(c *frame) {
 	c.BulkString(text)
 }
 
-// hear takes a state if it is newer, and reports whether it is. The first group always has the newest.
-func (r Region) hear(text string) bool {
+// acceptState installs an encoded state if it is newer, and reports whether it did. The first shard
+// always has the newest, so a state without the membership never replaces its own.
+func (r Region) acceptState(text string) bool {
 	s, err := ParseRegionState(text)
 	if err != nil || s.At() <= r.State().At() {
 		return false
 	}
-	r.become(s)
+	r.setState(s)
 	return true
 }
 
-// run runs a transaction that is about regions, and reports whether it is one.
+// run runs a transaction that begins with #roster, #from or #bundle. It returns false for any
+// other.
 func (r Region) run(tx []Op, reply *resp.Writer, seed *Rand) bool {
 	if len(tx) == 0 || !tx[0].Internal() || !tx[0].Cmd.ArityOK(len(tx[0].Args)) {
 		return false
@@ -214,11 +227,11 @@ func (r Region) setRoster(tx []Op) bool {
 	}
 	state, err := base64.StdEncoding.DecodeString(string(text))
 	at := string(tx[0].Args[1])
-	return err == nil && (at == anyEpoch || at == strconv.FormatUint(r.State().At(), 10) && r.m.following == nil) && r.hear(string(state))
+	return err == nil && (at == anyEpoch || at == strconv.FormatUint(r.State().At(), 10) && r.m.following == nil) && r.acceptState(string(state))
 }
 
-// become has the rest of the entry run by another standing.
-func (r Region) become(next *RegionState) {
+// setState completes the deltas under the old state, and applies next to the rest of the entry.
+func (r Region) setState(next *RegionState) {
 	m, before := r.m, r.State()
 	r.makePieces()
 	m.region.state = next
@@ -231,12 +244,12 @@ func (r Region) become(next *RegionState) {
 	}
 	if anew {
 		m.region.complete.Store(0)
-	} else if before.Writes && !before.Merges() { // nobody else has acknowledged anything so far
+	} else if before.Writes && !before.Merges() { // No other region has acknowledged writes so far.
 		m.region.complete.Store(m.now)
 	}
 	for slot := uint16(0); before.Has() && (anew || before.Merges() != next.Merges()) && slot < hashslot.Count; slot++ {
 		if r.dropMarks(slot); !next.Has() {
-			r.dropAside(slot, vectorName(nil, slot))
+			r.deleteHidden(slot, vectorName(nil, slot))
 		}
 	}
 	if m.writeRefusal == NoRefusal || m.writeRefusal == Elsewhere {
@@ -245,26 +258,29 @@ func (r Region) become(next *RegionState) {
 	r.listen()
 }
 
-func asideName(dst []byte, slot uint16, name string) []byte {
+// metadataKey appends the hidden key under which a slot stores the replication metadata with the
+// given name.
+func metadataKey(dst []byte, slot uint16, name string) []byte {
 	dst = append(append(append(dst, '{'), hashslot.Tag(slot)...), '}')
 	return append(binary.BigEndian.AppendUint64(dst, converge.Owner), name...)
 }
 
-// ownAside returns the name that asideName was given; false: the key isn't of it.
-func ownAside(slot uint16, key []byte) (name string, own bool) {
+// parseMetadataKey is the inverse of metadataKey. It returns false for any other key.
+func parseMetadataKey(slot uint16, key []byte) (name string, own bool) {
 	var buf [32]byte
-	return strings.CutPrefix(string(key), string(asideName(buf[:0], slot, "")))
+	return strings.CutPrefix(string(key), string(metadataKey(buf[:0], slot, "")))
 }
 
-func vectorName(dst []byte, slot uint16) []byte { return asideName(dst, slot, "v") }
+func vectorName(dst []byte, slot uint16) []byte { return metadataKey(dst, slot, "v") }
 
-// Vector appends that of a slot to dst. The database has regions.
+// Vector appends a slot's version vector to dst. The database must have regions.
 func (r Region) Vector(dst stamp.Vector, slot uint16) stamp.Vector {
 	dst, _ = r.vectorAndOrigin(dst, slot)
 	return dst
 }
 
-// vectorAndOrigin is Vector with the newest stamp that the slot had when several regions began to write.
+// vectorAndOrigin is like Vector, and also returns the slot's origin: its newest timestamp when the
+// database became active-active.
 func (r Region) vectorAndOrigin(dst stamp.Vector, slot uint16) (stamp.Vector, stamp.Stamp) {
 	var name, number [32]byte
 	s := r.State()
@@ -291,10 +307,10 @@ func (r Region) setVectorAndOrigin(slot uint16, v stamp.Vector, origin stamp.Sta
 	if origin != 0 {
 		text = binary.AppendUvarint(text, uint64(origin))
 	}
-	r.putAside(slot, vectorName(name[:0], slot), text)
+	r.putHidden(slot, vectorName(name[:0], slot), text)
 }
 
-func (r Region) putAside(slot uint16, name, value []byte) {
+func (r Region) putHidden(slot uint16, name, value []byte) {
 	m := r.m
 	if e := m.ks.DB(keyspace.Aside).Find(slot, name); e != nil {
 		m.ks.Overwrite(keyspace.Aside, slot, e, value)
@@ -308,7 +324,7 @@ func (r Region) putAside(slot uint16, name, value []byte) {
 	}
 }
 
-func (r Region) dropAside(slot uint16, name []byte) bool {
+func (r Region) deleteHidden(slot uint16, name []byte) bool {
 	if !r.m.ks.Delete(keyspace.Aside, slot, name) {
 		return false
 	}
@@ -317,36 +333,38 @@ func (r Region) dropAside(slot uint16, name []byte) bool {
 	return true
 }
 
-// travelling begins the name of a key that is gone, as which a standing travels with slots that move, behind up to when they are complete. Else the group that gets them might not have heard yet that its region
-// isn't the home any more, and write them behind the back of the one that has taken over.
-const travelling = "standing "
+// migratedStatePrefix marks the record that carries the source's Standing in a slot migration. It
+// is encoded as the deletion of a hidden key, whose name continues with the time of Region.Complete
+// and the Standing. Without it, the target might not know yet that another region has become the
+// primary region, and accept writes to the slots.
+const migratedStatePrefix = "standing "
 
-// appendStanding appends the group's standing to keys on their way, if the other group hasn't got it yet.
+// appendStanding adds the shard's Standing to a migration chunk, unless it was already sent.
 func (o *Outgoing) appendStanding(dst []byte) []byte {
 	s := o.m.region.state
-	if s.At() == o.told || planted.On(planted.StandingStaysBehind) {
+	if s.At() == o.sentEpoch || planted.On(planted.StandingStaysBehind) {
 		return dst
 	}
-	o.told = s.Epoch
-	name := asideName(nil, 0, travelling+strconv.FormatInt(o.m.region.complete.Load(), 10)+" "+s.text())
-	return appendPiece(appendKind(dst, goneKey, keyspace.Aside), name)
+	o.sentEpoch = s.Epoch
+	name := metadataKey(nil, 0, migratedStatePrefix+strconv.FormatInt(o.m.region.complete.Load(), 10)+" "+s.text())
+	return appendField(appendKind(dst, deletedKey, keyspace.Aside), name)
 }
 
-// brought takes the standing that comes with keys of another group, and reports whether a step is that.
-func (r Region) brought(op *Op) bool {
+// acceptMigrated applies the record from appendStanding. It returns false for any other operation.
+func (r Region) acceptMigrated(op *Op) bool {
 	if op.DB != keyspace.Aside || len(op.Args) != 2 {
 		return false
 	}
-	name, own := ownAside(0, op.Args[1])
-	text, is := strings.CutPrefix(name, travelling)
+	name, own := parseMetadataKey(0, op.Args[1])
+	text, is := strings.CutPrefix(name, migratedStatePrefix)
 	if !own || !is {
 		return false
 	}
 	time, standing, _ := strings.Cut(text, " ")
-	complete, _ := strconv.ParseInt(time, 10, 64) // else it isn't known
-	if part := &r.m.region; len(r.m.Transfer.taking) <= 1 || complete < part.brought {
-		part.brought = complete
+	complete, _ := strconv.ParseInt(time, 10, 64) // Zero means unknown.
+	if part := &r.m.region; len(r.m.Transfer.taking) <= 1 || complete < part.incomingComplete {
+		part.incomingComplete = complete
 	}
-	r.hear(standing)
+	r.acceptState(standing)
 	return true
 }

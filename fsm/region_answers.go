@@ -15,24 +15,28 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// What a group is asked about regions is a read with a key, which only says the slot. So it finds the leader of whichever group has that slot, from any node,
-// as the reads of clients do, and sees all that was acknowledged.
+// This file answers the queries of replication between regions, such as those for deltas, version
+// vectors and full copies of slots.
+//
+// A query is a read command whose key only selects a slot. Any node therefore routes it to the
+// right shard like a client's read, and it sees all acknowledged writes.
 
 var askCommand = &Command{Read: onRead(answerRegion), Forwardable: true, Level: rules.Regions,
 	Spec: command.Spec{Name: "#ASK", Arity: 3, Flags: command.ReadOnly, Keys: command.FirstArg(command.KeyRO)}}
 
-// answerBytes is the size behind which nothing more is put into an answer.
+// answerBytes is the size above which nothing more is added to an answer.
 const answerBytes = 2 << 20
 
-// Ask returns the step that has the group of a slot answer a question, which pieces.Question.Append has written. Its reply is a string for pieces.ParseAnswer.
-func Ask(slot uint16, question []byte) Op { return AskOfKey(0, asideName(nil, slot, ""), question) }
+// Ask returns the operation that sends an encoded pieces.Question to the shard of a slot. The reply
+// is a string for pieces.ParseAnswer.
+func Ask(slot uint16, question []byte) Op { return AskOfKey(0, metadataKey(nil, slot, ""), question) }
 
-// AskOfKey is Ask for the slot of a key. If that is lent, the answer comes when it is back.
+// AskOfKey is like Ask for the slot of a key. Like any read, it waits for a lock on the key.
 func AskOfKey(db int, key, question []byte) Op {
 	return Op{Cmd: askCommand, Args: [][]byte{[]byte("#ask"), key, question}, DB: db, Slot: -1, NoTouch: true}
 }
 
-// AwaitsPieces returns the question of a unit that wants to wait for pieces, else nil.
+// AwaitsPieces returns the query of a batch that long-polls for deltas, or nil.
 func AwaitsPieces(u *Unit) *pieces.Question {
 	if !AsksRegion(u) {
 		return nil
@@ -53,7 +57,7 @@ func AsksMembership(u *Unit) bool {
 	return len(u.Ops) == 1 && u.Ops[0].Cmd == ReadRoster().Cmd || AsksRegion(u) && bytes.HasPrefix(u.Ops[0].Args[2], []byte{byte(pieces.Totals)})
 }
 
-// AsksLeader reports whether a unit asks what only the leader of a group knows.
+// AsksLeader reports whether a batch is a query that only the shard's primary can answer.
 func AsksLeader(u *Unit) bool {
 	if !AsksRegion(u) || len(u.Ops[0].Args[2]) == 0 {
 		return false
@@ -62,13 +66,14 @@ func AsksLeader(u *Unit) bool {
 	return kind == pieces.Progressed || kind == pieces.Held
 }
 
-// HasNews reports whether the group has something to say to who waits with a question.
+// HasNews reports whether a long poll should end, because there are new deltas, or the region
+// membership or the shard's slots no longer match the query.
 func (r Region) HasNews(q *pieces.Question) bool {
 	served, _ := r.Serves()
 	return !r.State().Has() || r.State().View != q.View || r.m.region.recent.Newer(q.After) || q.Slots.And(&served) != q.Slots
 }
 
-// Serves returns the group's slots, and a number that changes with them.
+// Serves returns the shard's slots, and a fingerprint that changes with them.
 func (r Region) Serves() (slots pieces.Slots, since uint64) {
 	if r.m.owned == nil {
 		return pieces.AllSlots(), 0
@@ -81,7 +86,7 @@ func (r Region) Serves() (slots pieces.Slots, since uint64) {
 	return pieces.Slots(*r.m.owned), since
 }
 
-// Functions returns a digest of the function libraries, whatever their order is.
+// Functions returns a digest of the function libraries that does not depend on their order.
 func (r Region) Functions() (digest uint64) {
 	for _, lib := range r.m.libraries.list {
 		digest += xxhash.Sum64String(lib.Code)
@@ -89,38 +94,44 @@ func (r Region) Functions() (digest uint64) {
 	return digest
 }
 
-// Complete notes that the group has all that others had acknowledged at a time, in Unix ms, if it has the slots that it had (Serves); 0 says nothing. The last
-// word counts, and not the highest, which a wrong clock may have said. Safe beside reads.
+// Complete records that the shard has all writes that other regions had acknowledged by the time at
+// (Unix ms). It does nothing if at is 0, or since no longer matches Serves. The latest call wins,
+// because the highest time may come from a wrong clock. The read lock suffices.
 func (r Region) Complete(at int64, since uint64) {
 	if _, now := r.Serves(); at > 0 && since == now {
 		r.m.region.complete.Store(at)
 	}
 }
 
-// DoubtComplete forgets what Complete has noted if that is later than a time. It would hide behind the time of the next slots that come. Safe beside reads.
+// DoubtComplete clears the time of Complete if it is after latest. Otherwise, gained could lower
+// that wrong time to a plausible one. The read lock suffices.
 func (r Region) DoubtComplete(latest int64) {
 	if at := r.m.region.complete.Load(); at > latest {
 		r.m.region.complete.CompareAndSwap(at, 0)
 	}
 }
 
-// gained notes that the group has got slots, perhaps its first: they are no more complete than they were where they come from.
+// gained limits the time of Complete to that of the shard from which slots have just migrated.
+// first means that this shard had no slots before.
 func (r Region) gained(first bool) {
 	part := &r.m.region
 	if first {
-		part.complete.Store(part.brought)
+		part.complete.Store(part.incomingComplete)
 	}
-	part.complete.Store(min(part.complete.Load(), part.brought))
+	part.complete.Store(min(part.complete.Load(), part.incomingComplete))
 }
 
-// Progressed notes how far the group is with what other regions have, while it has a view and its slots are the same. Safe beside reads.
+// Progressed records how far the shard has replicated the other regions. The record is valid while
+// the view and the shard's slots stay the same. The read lock suffices.
 func (r Region) Progressed(view, since uint64, all []pieces.Progress) {
 	r.m.region.progress.Store(&pieces.Answer{View: view, Since: since, Progress: all})
 }
 
-// Holds notes what waits at the leader: Pieces and Rounds, with the View and Since for which they hold. Safe beside reads.
+// Holds publishes the primary's reorder buffer: Pieces and Rounds, with the View and Since for
+// which they are valid. The read lock suffices.
 func (r Region) Holds(held *pieces.Answer) { r.m.region.held.Store(held) }
 
+// held answers with the buffered deltas that have not been applied yet.
 func (r Region) held(a *pieces.Answer, q *pieces.Question) {
 	held := r.m.region.held.Load()
 	if held == nil || held.View != a.View || held.Since != a.Since {
@@ -194,14 +205,14 @@ func (r Region) answer(q *pieces.Question) *pieces.Answer {
 			unbindFlushes(a.Pieces)
 		}
 	case pieces.Whole:
-		r.whole(a, q)
+		r.copySlots(a, q)
 	case pieces.Libraries:
 		a.Codes = m.libraries.codes()
 	}
 	return a
 }
 
-// totals counts what all slots of the group have, once for each entry at the most.
+// totals sums the version vectors of the shard's slots. The result is cached until the next entry.
 func (r Region) totals(a *pieces.Answer) {
 	known := r.m.region.totals.Load()
 	if known == nil || known.Index != r.m.index {
@@ -218,11 +229,13 @@ func (r Region) totals(a *pieces.Answer) {
 	a.Writes, a.Missing, a.Complete = known.Writes, known.Missing, r.m.region.complete.Load()
 }
 
+// compare answers with the slots that recent deltas cannot bring up to date in the asking region,
+// and the log index from which to fetch deltas for the others.
 func (r Region) compare(a *pieces.Answer, q *pieces.Question) {
 	behind, i := map[uint16]stamp.Stamp{}, 0
 	var room [4]stamp.Seen
 	newest := stamp.Vector.Newest
-	if s := r.State(); s.Merges() { // the pieces of this life are all that it has
+	if s := r.State(); s.Merges() { // The shard has only the deltas of its own incarnation.
 		newest = func(v stamp.Vector) stamp.Stamp { return v.Of(s.Life).Stamp }
 	}
 	for slot := range q.Slots.All() {
@@ -241,8 +254,9 @@ func (r Region) compare(a *pieces.Answer, q *pieces.Question) {
 	}
 }
 
-// whole copies slots. Writers of the group wait meanwhile, which they notice only of a slot with many megabytes.
-func (r Region) whole(a *pieces.Answer, q *pieces.Question) {
+// copySlots answers with full copies of slots. It blocks the shard's writes, which is noticeable
+// only for a slot of many megabytes.
+func (r Region) copySlots(a *pieces.Answer, q *pieces.Question) {
 	bytes, has := 0, q.Has
 	for slot := range q.Slots.All() {
 		var theirs stamp.Vector
@@ -256,8 +270,8 @@ func (r Region) whole(a *pieces.Answer, q *pieces.Question) {
 		switch c.Vector, c.Origin = r.vectorAndOrigin(nil, slot); {
 		case !r.State().Merges():
 			r.eachKey(slot, func(db int, key []byte) {
-				h := r.m.hold(db, key)
-				if k := r.m.KeyLoans.lent[watchedKey{db, string(key)}]; k != nil {
+				h := r.m.dumpKey(db, key)
+				if k := r.m.KeyLoans.locked[watchedKey{db, string(key)}]; k != nil {
 					h.ExpireAt = k.expireAt
 				}
 				c.Body = pieces.AppendCommand(c.Body, db, h.op().Args...)
@@ -269,8 +283,8 @@ func (r Region) whole(a *pieces.Answer, q *pieces.Question) {
 	}
 }
 
-// mostConflicts is how many are in an answer, and conflictBytes how much of each value.
-const mostConflicts, conflictBytes = 1000, 1024
+// maxConflicts limits the conflicts in an answer, and conflictBytes the length of each value.
+const maxConflicts, conflictBytes = 1000, 1024
 
 func (r Region) conflicts(a *pieces.Answer, slots *pieces.Slots) {
 	for slot := range slots.All() {
@@ -278,7 +292,7 @@ func (r Region) conflicts(a *pieces.Answer, slots *pieces.Slots) {
 			return
 		}
 		r.slot(slot, nil).Conflicts(func(c pieces.Conflict) {
-			if a.Count++; len(a.Conflicts) < mostConflicts {
+			if a.Count++; len(a.Conflicts) < maxConflicts {
 				c.Value = c.Value[:min(len(c.Value), conflictBytes)]
 				a.Conflicts = append(a.Conflicts, c)
 			}
@@ -286,7 +300,8 @@ func (r Region) conflicts(a *pieces.Answer, slots *pieces.Slots) {
 	}
 }
 
-// eachKey calls visit for the keys of a slot in all databases, and for what lies aside for clients.
+// eachKey calls visit for a slot's keys in all databases. That includes hidden keys, except for
+// replication metadata.
 func (r Region) eachKey(slot uint16, visit func(db int, key []byte)) {
 	for i := range r.m.ks.Databases() + 1 {
 		db := i
@@ -299,7 +314,7 @@ func (r Region) eachKey(slot uint16, visit func(db int, key []byte)) {
 		for d, at := r.m.ks.DB(db).Slot(slot), 0; at < d.Len(); at++ {
 			key := []byte(d.At(at).Key())
 			if db == keyspace.Aside {
-				if _, own := ownAside(slot, key); own {
+				if _, own := parseMetadataKey(slot, key); own {
 					continue
 				}
 			}

@@ -18,26 +18,36 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// What comes from another region goes through the log as a transaction, so that data and vector change together, and it counts once whoever leads:
+// This file applies deltas and full copies of slots from another region. They are logged as a
+// transaction, so data and version vector change atomically, and nothing is applied twice after a
+// change of primary:
 //
-//	#from <epoch> <complete> <since>                  first: nothing of it runs at a group with another standing
-//	#piece <slot> <before> <stamp> <writes>           the commands behind it run if the slot's newest stamp is before
-//	#merge <slot> <before> <vector> <parts> <digest>  likewise, in the emptied slot. They may have come before, in so many parts:
-//	#stage <slot> <part>                              the SET behind it has one, which waits aside
-//	#empty <database>                                 among the commands: the slot has no keys there
-//	#functions                                        the commands behind it replace the libraries
+//	#from <epoch> <complete> <since>
+//	    comes first; the transaction runs only at this membership epoch
+//	#piece <slot> <before> <stamp> <writes>
+//	    a delta; the following commands run if the slot's newest timestamp is <before>
+//	#merge <slot> <before> <vector> <parts> <digest>
+//	    likewise, but they replace the slot; if <parts> is not 0, they were staged earlier
+//	#stage <slot> <part>
+//	    the following SET holds one such part, which is stored as a hidden key
+//	#empty <database>
+//	    among the commands; deletes the slot's keys in a database
+//	#functions
+//	    the following commands replace the function libraries
 //
-// As with a server that is followed, the other region alone decides what expires.
+// As with a followed server (following.go), these commands expire no keys. The other region decides
+// that.
 
-const errOtherStanding = "ERR the regions have changed meanwhile"
+const errMembershipChanged = "ERR the regions have changed meanwhile"
 
-// stageBytes is the size of a part, and above which a slot comes in parts.
+// stageBytes is the size of the parts into which a larger copy of a slot is split.
 const stageBytes = 4 << 20
 
-// Arrival collects what came from another region for one entry.
+// Arrival builds the transaction that applies data from another region in one entry.
 type Arrival struct{ tx []Op }
 
-// NewArrival begins one for a group that is at an epoch. It tells all replicas, and those that start again, what the leader knows of Complete.
+// NewArrival starts a transaction for a shard at the given membership epoch. It logs the arguments
+// for Region.Complete, so that all replicas know them, even after a restart.
 func NewArrival(epoch uint64, complete int64, since uint64) *Arrival {
 	return &Arrival{[]Op{internalOp("#from", strconv.FormatUint(epoch, 10), strconv.FormatInt(complete, 10), hexWord(since))}}
 }
@@ -45,10 +55,11 @@ func NewArrival(epoch uint64, complete int64, since uint64) *Arrival {
 // Empty reports whether nothing was added.
 func (a *Arrival) Empty() bool { return len(a.tx) == 1 }
 
-// Op returns the step. Its reply is for Untaken.
+// Op returns the transaction. Pass its reply to Untaken.
 func (a *Arrival) Op() Op { return Op{Tx: a.tx, Slot: -1} }
 
-// Untaken returns the slots of an arrival that need a copy, from the string that it has replied.
+// Untaken decodes the reply to an Arrival: the slots whose data was rejected, and which need a full
+// copy.
 func Untaken(reply []byte) (slots []uint16) {
 	for ; len(reply) >= 2; reply = reply[2:] {
 		slots = append(slots, binary.BigEndian.Uint16(reply)%hashslot.Count)
@@ -56,7 +67,7 @@ func Untaken(reply []byte) (slots []uint16) {
 	return slots
 }
 
-// Pieces adds pieces that have bodies; with merges, several regions write.
+// Pieces adds deltas, which must have bodies. merges means that the database is active-active.
 func (a *Arrival) Pieces(all []*pieces.Piece, merges bool) error {
 	if merges {
 		a.deltas(all)
@@ -70,7 +81,7 @@ func (a *Arrival) Pieces(all []*pieces.Piece, merges bool) error {
 	return nil
 }
 
-// Piece adds one where one region writes.
+// Piece adds a delta from a single primary region.
 func (a *Arrival) Piece(p *pieces.Piece) (err error) {
 	if !p.Stamp.Life().Valid() || p.Stamp <= p.Before {
 		return pieces.ErrForm
@@ -80,7 +91,8 @@ func (a *Arrival) Piece(p *pieces.Piece) (err error) {
 	return err
 }
 
-// Merge adds a copy that takes the place of a slot whose newest stamp is before. Of a large one it returns the parts, each for an entry in front of this one.
+// Merge adds a full copy, which replaces the slot if its newest timestamp equals before. For a
+// large copy, it returns parts that the caller must commit first, each in its own entry.
 func (a *Arrival) Merge(c *pieces.Copy, before stamp.Stamp) (parts []Op, err error) {
 	commands, err := appendBody(nil, c.Slot, c.Body)
 	if err != nil {
@@ -95,7 +107,8 @@ func (a *Arrival) Merge(c *pieces.Copy, before stamp.Stamp) (parts []Op, err err
 	return parts, nil
 }
 
-// stage returns the steps that bring what is too large for one, and its digest.
+// stage splits text into #stage operations, and returns its digest. It returns nil if text fits
+// into one entry.
 func (a *Arrival) stage(slot uint16, text []byte) (parts []Op, digest uint64) {
 	if len(text) <= knob.RegionStage.Of(stageBytes) {
 		return nil, 0
@@ -108,12 +121,13 @@ func (a *Arrival) stage(slot uint16, text []byte) (parts []Op, digest uint64) {
 
 func slotWord(slot uint16) string { return strconv.Itoa(int(slot)) }
 
-// Functions adds that the group has these function libraries and no others.
+// Functions adds the replacement of all function libraries.
 func (a *Arrival) Functions(codes []string) {
 	a.tx = append(append(a.tx, internalOp("#functions")), ReplaceLibraries(codes)[0].Tx...)
 }
 
-// TakeLibraries returns the steps by which the group gets the function libraries of another one of its server. A copy refuses what clients would send for that.
+// TakeLibraries returns the operations that install the function libraries of another shard of this
+// server. They form an Arrival if this region might refuse a client's FUNCTION RESTORE.
 func (r Region) TakeLibraries(codes []string) []Op {
 	if !r.State().IsCopy() && !r.State().Merges() {
 		return ReplaceLibraries(codes)
@@ -123,9 +137,10 @@ func (r Region) TakeLibraries(codes []string) []Op {
 	return []Op{a.Op()}
 }
 
-func partName(slot uint16, n int) []byte { return asideName(nil, slot, "p"+strconv.Itoa(n)) }
+func partName(slot uint16, n int) []byte { return metadataKey(nil, slot, "p"+strconv.Itoa(n)) }
 
-// appendBody appends the commands of a body as steps. They must be plain writes that stay in their slot: the log takes nothing else.
+// appendBody appends the commands of a delta or copy as operations. It accepts only plain writes
+// within the slot, so that nothing else reaches the log.
 func appendBody(tx []Op, slot uint16, body []byte) (_ []Op, err error) {
 	err = pieces.ErrForm
 	whole := pieces.Commands(body, func(db uint64, args [][]byte) bool {
@@ -150,6 +165,7 @@ func appendBody(tx []Op, slot uint16, body []byte) (_ []Op, err error) {
 	return tx, err
 }
 
+// staysIn reports whether op is a plain write whose keys are all in the slot.
 func staysIn(op *Op, slot uint16) bool {
 	cmd := op.Cmd
 	if op.Internal() || !cmd.ArityOK(len(op.Args)) || cmd.RunsScript() || Wraps(cmd) || cmd.Flags&(command.Blocking|command.NoMulti) != 0 || op.looksUp() {
@@ -158,26 +174,26 @@ func staysIn(op *Op, slot uint16) bool {
 	var buf [16]int
 	keys, _ := cmd.AppendKeys(buf[:0], op.Args)
 	if op.DB == keyspace.Aside {
-		if _, own := ownAside(slot, op.Args[1]); own || cmd.Name != "RESTORE" && cmd.Name != "DEL" {
+		if _, own := parseMetadataKey(slot, op.Args[1]); own || cmd.Name != "RESTORE" && cmd.Name != "DEL" {
 			return false
 		}
 	}
 	return len(keys) > 0 && !slices.ContainsFunc(keys, func(i int) bool { return hashslot.Of(op.Args[i]) != slot })
 }
 
-// arriving is a transaction of that kind while it runs.
+// arriving is the state of a #from transaction while it runs.
 type arriving struct {
 	Region
-	seed    Rand        // a copy: a pointer would put that of every entry on the heap
-	replies resp.Writer // the same on all replicas, which so agree on what has failed
-	untaken []byte
+	seed     Rand        // A pointer would make every entry's seed escape to the heap.
+	replies  resp.Writer // Written on all replicas, so that they agree on failures.
+	rejected []byte
 }
 
-// arrive runs such a transaction.
+// arrive runs a transaction that begins with #from.
 func (r Region) arrive(tx []Op, reply *resp.Writer, seed *Rand) {
 	m := r.m
 	if !r.State().IsCopy() && !r.State().Merges() || string(tx[0].Args[1]) != strconv.FormatUint(r.State().Epoch, 10) && !planted.On(planted.LatePieceTaken) {
-		reply.Error(errOtherStanding)
+		reply.Error(errMembershipChanged)
 		return
 	}
 	if complete, err := strconv.ParseInt(string(tx[0].Args[2]), 10, 64); err == nil {
@@ -196,10 +212,10 @@ func (r Region) arrive(tx []Op, reply *resp.Writer, seed *Rand) {
 		rest = rest[n:]
 	}
 	m.streaming, m.writeRefusal, m.deny, *seed = false, refusal, deny, a.seed
-	reply.Bulk(a.untaken)
+	reply.Bulk(a.rejected)
 }
 
-// take runs a line with the commands behind it.
+// take applies one marker, such as #piece, and the commands that follow it.
 func (a *arriving) take(head *Op, commands []Op) {
 	if !head.Internal() || !head.Cmd.ArityOK(len(head.Args)) {
 		return
@@ -208,13 +224,13 @@ func (a *arriving) take(head *Op, commands []Op) {
 	case head.Cmd.Name == "#FUNCTIONS":
 		a.runAll(0, commands)
 	case head.Cmd.Name == "#DELTAS" && merges:
-		a.deltas(carriedBy(commands))
+		a.mergeDeltas(carriedBy(commands))
 	case len(head.Args) > 1:
 		a.takeInSlot(head, commands, merges)
 	}
 }
 
-// takeInSlot is take for a line that is about a slot.
+// takeInSlot is take for a marker whose first argument is a slot.
 func (a *arriving) takeInSlot(head *Op, commands []Op, merges bool) {
 	n, _ := strconv.ParseUint(string(head.Args[1]), 10, 14) // Arrival has written the numbers
 	slot, taken := uint16(n), false
@@ -223,11 +239,11 @@ func (a *arriving) takeInSlot(head *Op, commands []Op, merges bool) {
 	case name == "#STAGE":
 		taken = a.stage(slot, int(hexNumber(head.Args[2])), commands)
 	case name == "#PIECE" && !merges:
-		taken = a.piece(slot, head.Args[2:], commands)
+		taken = a.applyDelta(slot, head.Args[2:], commands)
 	case name == "#MERGE" && !merges:
-		taken = a.merge(slot, head.Args[2:], commands)
+		taken = a.replaceSlot(slot, head.Args[2:], commands)
 	case name == "#BLEND" && merges:
-		taken = a.blend(slot, head.Args[2:], commands)
+		taken = a.mergeSlot(slot, head.Args[2:], commands)
 	case name == "#TIDY" && merges:
 		a.slot(slot, a).Untidy(a.tidies(slot))
 		taken = true
@@ -235,7 +251,7 @@ func (a *arriving) takeInSlot(head *Op, commands []Op, merges bool) {
 		taken = a.settle(slot, carriedBy(commands))
 	}
 	if !taken {
-		a.untaken = binary.BigEndian.AppendUint16(a.untaken, slot)
+		a.rejected = binary.BigEndian.AppendUint16(a.rejected, slot)
 	}
 }
 
@@ -244,7 +260,7 @@ func hexNumber(word []byte) uint64 {
 	return n
 }
 
-func (a *arriving) piece(slot uint16, words [][]byte, commands []Op) (taken bool) {
+func (a *arriving) applyDelta(slot uint16, words [][]byte, commands []Op) (taken bool) {
 	var room [4]stamp.Seen
 	v := a.Vector(room[:0], slot)
 	before, at := stamp.Stamp(hexNumber(words[0])), stamp.Stamp(hexNumber(words[1]))
@@ -258,7 +274,8 @@ func (a *arriving) piece(slot uint16, words [][]byte, commands []Op) (taken bool
 	return a.finish(slot, v.With(at, hexNumber(words[2])), a.runAll(slot, commands))
 }
 
-// finish gives a slot its vector. If a command has failed here that didn't there the slot is none that a region has had: it counts as not arrived.
+// finish stores a slot's new vector. If a command has failed (ran is false), the slot has diverged.
+// It then gets an empty vector, so that it is copied again.
 func (a *arriving) finish(slot uint16, v stamp.Vector, ran bool) bool {
 	if !ran {
 		v = nil
@@ -267,7 +284,7 @@ func (a *arriving) finish(slot uint16, v stamp.Vector, ran bool) bool {
 	return ran
 }
 
-func (a *arriving) merge(slot uint16, words [][]byte, commands []Op) (taken bool) {
+func (a *arriving) replaceSlot(slot uint16, words [][]byte, commands []Op) (taken bool) {
 	v, err := stamp.Parse(string(words[1]))
 	if err != nil || a.Vector(nil, slot).Newest() != stamp.Stamp(hexNumber(words[0])) && !planted.On(planted.LateCopyTaken) {
 		return false
@@ -298,11 +315,11 @@ func (a *arriving) stage(slot uint16, n int, commands []Op) (taken bool) {
 	if n == 0 {
 		a.dropParts(slot)
 	}
-	a.putAside(slot, partName(slot, n), carriedBy(commands))
+	a.putHidden(slot, partName(slot, n), carriedBy(commands))
 	return true
 }
 
-// staged returns the first so many parts of a slot, or nil if these haven't the digest.
+// staged concatenates the staged parts of a slot. It returns nil if they do not match the digest.
 func (a *arriving) staged(slot uint16, parts int, digest uint64) (body []byte) {
 	for n := range parts {
 		e := a.m.ks.DB(keyspace.Aside).Find(slot, partName(slot, n))
@@ -318,12 +335,12 @@ func (a *arriving) staged(slot uint16, parts int, digest uint64) (body []byte) {
 }
 
 func (a *arriving) dropParts(slot uint16) {
-	for n := 0; a.dropAside(slot, partName(slot, n)); {
+	for n := 0; a.deleteHidden(slot, partName(slot, n)); {
 		n++
 	}
 }
 
-// empty deletes some of a slot's keys.
+// empty deletes the keys of a slot for which goes returns true.
 func (a *arriving) empty(slot uint16, goes func(watchedKey) bool) {
 	var all []Op
 	a.eachKey(slot, func(db int, key []byte) {
@@ -342,7 +359,7 @@ func (a *arriving) runAll(slot uint16, commands []Op) bool {
 		case op.Internal():
 			db, _ := strconv.Atoi(string(op.Args[len(op.Args)-1])) // appendBody has written it
 			a.empty(slot, func(k watchedKey) bool { return k.db == db && m.Captures().StreamAt(db, []byte(k.key)) == nil })
-		case op.DB == keyspace.Aside: // nobody hears of it
+		case op.DB == keyspace.Aside: // Hidden metadata raises no notifications.
 			feed, heard, tracker := m.feed, m.heard, m.tracker
 			m.feed, m.heard, m.tracker = nil, false, nil
 			m.runCmd(op, &a.replies, nil, &a.seed)

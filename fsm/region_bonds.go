@@ -15,50 +15,55 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// The pieces of a step that has written several slots have a bond, by which other regions know to take them together (region_bundles.go). All such steps of
-// an entry share one. A transaction over several groups has its own, which goes back to the lenders with their keys: their pieces are made then.
+// This file assigns transaction tags (pieces.Bond). If an operation writes several slots, their
+// deltas get a common tag, so that other regions apply them atomically (region_bundles.go). All
+// such operations of an entry share one tag. A cross-shard transaction has its own, which is sent
+// with the write-backs, because the participants create their deltas only then.
+//
+// The end of the file implements notes, which carry such metadata among transferred keys.
 
-// ofEntry stands for the bond of the entry, whose parts are counted at its end.
-var ofEntry = pieces.Bond{ID: 1}
+// tagOfEntry is a placeholder for the entry's tag, whose slots can be counted only at its end.
+var tagOfEntry = pieces.Bond{ID: 1}
 
-// ofFlushes is ofEntry for the steps with a flush. It is separate, because some regions do not get it.
-var ofFlushes = pieces.Bond{ID: 2}
+// tagOfFlushes is tagOfEntry for operations with a flush. It is separate, because some regions do
+// not get it.
+var tagOfFlushes = pieces.Bond{ID: 2}
 
-// endStep binds the effects of a step.
+// endStep tags the effects of the operation that has just ended, if they span several slots.
 func (e *slotEffects) endStep() {
 	step := e.all[min(e.step, len(e.all)):]
 	first := slices.IndexFunc(step, slotEffect.binds)
 	if slices.ContainsFunc(step, func(one slotEffect) bool { return one.binds() && one.slot != step[first].slot }) {
-		bond := ofEntry
+		bond := tagOfEntry
 		if e.sweeps {
-			bond = ofFlushes
+			bond = tagOfFlushes
 		}
 		bind(step, bond)
 	}
 	e.step, e.sweeps = len(e.all), false
 }
 
-// binds reports whether the effect can have a bond.
+// binds reports whether the effect can have a tag.
 func (one slotEffect) binds() bool { return !one.looks && !one.sweeps }
 
-// bind gives effects a bond, unless they have that of a transaction over several groups.
+// bind tags effects, unless they already have the tag of a cross-shard transaction.
 func bind(some []slotEffect, b pieces.Bond) {
 	for i := range some {
-		if one := &some[i]; one.binds() && one.bond.Parts == 0 {
-			one.bond = b
+		if one := &some[i]; one.binds() && one.tag.Parts == 0 {
+			one.tag = b
 		}
 	}
 }
 
-// entryBond returns what ofEntry or ofFlushes stands for. The effects are in the order of their slots.
-func (r Region) entryBond(of pieces.Bond) (b pieces.Bond) {
-	if of == ofFlushes && !r.m.level.Has(rules.AllKeysLock) {
+// entryTag resolves the placeholder tagOfEntry or tagOfFlushes. The effects must be sorted by slot.
+func (r Region) entryTag(of pieces.Bond) (b pieces.Bond) {
+	if of == tagOfFlushes && !r.m.level.Has(rules.AllKeysLock) {
 		return b
 	}
 	last := -1
 	for _, one := range r.m.region.effects.all {
-		if one.bond == of && int(one.slot) != last {
-			if last = int(one.slot); b.Parts == 0 { // a slot never has the same vector twice
+		if one.tag == of && int(one.slot) != last {
+			if last = int(one.slot); b.Parts == 0 { // The ID is unique, as a slot's vector never repeats.
 				who := binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(nil, uint16(r.State().Life)), one.slot)
 				b.ID = xxhash.Sum64(pieces.AppendVector(who, r.Vector(nil, one.slot)))
 			}
@@ -68,13 +73,13 @@ func (r Region) entryBond(of pieces.Bond) (b pieces.Bond) {
 	return b
 }
 
-// appendBond appends that of an effect to those of its piece.
-func (one slotEffect) appendBond(bonds []pieces.Bond, entry, flushes pieces.Bond) []pieces.Bond {
-	b := one.bond
+// appendTag adds the effect's tag to those of its delta.
+func (one slotEffect) appendTag(bonds []pieces.Bond, entry, flushes pieces.Bond) []pieces.Bond {
+	b := one.tag
 	switch b {
-	case ofEntry:
+	case tagOfEntry:
 		b = entry
-	case ofFlushes:
+	case tagOfFlushes:
 		b = markFlush(flushes)
 	}
 	if b.Parts < 2 || slices.Contains(bonds, b) {
@@ -83,10 +88,10 @@ func (one slotEffect) appendBond(bonds []pieces.Bond, entry, flushes pieces.Bond
 	return append(bonds, b)
 }
 
-const bondName = "bond"
+const tagName = "bond"
 
-// bindBorrowing binds what transactions have done here to the keys that their lenders get back changed.
-func (r Region) bindBorrowing(b *borrowing, changed [][]HeldKey) {
+// bindTx gives one tag to a cross-shard transaction's effects in this shard and to its write-backs.
+func (r Region) bindTx(b *runningTx, changed [][]HeldKey) {
 	e, slots := &r.m.region.effects, map[uint16]bool{}
 	for _, keys := range changed {
 		addChangedSlots(slots, keys)
@@ -107,7 +112,7 @@ func (r Region) bindBorrowing(b *borrowing, changed [][]HeldKey) {
 	bind(own, bond)
 	for lender, keys := range changed {
 		if len(keys) > 0 {
-			changed[lender] = append(keys, noteFor(&b.loans[lender], bondName, pieces.AppendBond(nil, bond)))
+			changed[lender] = append(keys, noteFor(&b.loans[lender], tagName, pieces.AppendBond(nil, bond)))
 		}
 	}
 }
@@ -115,7 +120,7 @@ func (r Region) bindBorrowing(b *borrowing, changed [][]HeldKey) {
 // addChangedSlots adds the slots that a write-back may change, other than by a flush or swap.
 func addChangedSlots(slots map[uint16]bool, changed []HeldKey) {
 	for _, h := range changed {
-		if _, own := ownName(&h); !own {
+		if _, own := metadataName(&h); !own {
 			slots[hashslot.Of(h.Key)] = true
 		}
 	}
@@ -131,11 +136,12 @@ func addChangedSlots(slots map[uint16]bool, changed []HeldKey) {
 	}
 }
 
-// bindReturn binds the effects from an index on, which are those of a write-back. Other regions wait for
-// exactly the slots that the commit has counted, so one without an effect gets an empty change.
-func (r Region) bindReturn(from int, changed []HeldKey) {
+// bindWriteBack tags the effects from an index on, which are those of a write-back. Other regions
+// wait for exactly the slots that the commit has counted, so one without an effect gets an empty
+// change.
+func (r Region) bindWriteBack(from int, changed []HeldKey) {
 	e := &r.m.region.effects
-	for _, text := range notesIn(changed, bondName) {
+	for _, text := range notesIn(changed, tagName) {
 		bond, counted := pieces.ReadBond(&wire.Reader{Rest: text}), map[uint16]bool{}
 		if !r.m.runs.Has(rules.Delegation) {
 			bind(e.all[from:], bond)
@@ -159,7 +165,7 @@ func (r Region) bindReturn(from int, changed []HeldKey) {
 	}
 }
 
-// sweep marks the effects from an index on as those of a flush or swap. They get no bond, because a
+// sweep marks the effects from an index on as those of a flush or swap. They get no tag, because a
 // region would have to hold back all slots.
 func (e *slotEffects) sweep(from int) {
 	for e.sweeps = true; from < len(e.all); from++ {
@@ -167,7 +173,7 @@ func (e *slotEffects) sweep(from int) {
 	}
 }
 
-// flushMark is the upper half of the ID of a bond whose transaction has a flush.
+// flushMark is the upper half of the ID of a tag whose transaction has a flush.
 const flushMark = 0xf1a5f1a5
 
 func markFlush(b pieces.Bond) pieces.Bond {
@@ -175,33 +181,34 @@ func markFlush(b pieces.Bond) pieces.Bond {
 	return b
 }
 
-// unbindFlushes removes such bonds. A region at an earlier feature level would hold their pieces back
-// until it gives up.
+// unbindFlushes removes the tags with flushMark. A region at an earlier feature level would hold
+// their deltas back until it gives up.
 func unbindFlushes(all []pieces.Piece) {
 	for i := range all {
 		all[i].Bonds = slices.DeleteFunc(all[i].Bonds, func(b pieces.Bond) bool { return b.ID>>32 == flushMark })
 	}
 }
 
-// noteFor returns a text for a lender, as the value of a key aside that nobody has lent.
+// noteFor returns a note: named metadata for or from the participant of lo, encoded as a hidden key
+// that is not locked.
 func noteFor(lo *Loan, name string, text []byte) HeldKey {
 	value := keyspace.NewRawString(text)
-	return HeldKey{DB: keyspace.Aside, Key: asideName(nil, hashslot.Of(lo.Keys[0].Key), name), Value: rdb.AppendWholeDump(nil, &value)}
+	return HeldKey{DB: keyspace.Aside, Key: metadataKey(nil, hashslot.Of(lo.Keys[0].Key), name), Value: rdb.AppendWholeDump(nil, &value)}
 }
 
-// ownName is ownAside for a key between groups.
-func ownName(h *HeldKey) (name string, own bool) {
+// metadataName is parseMetadataKey for a transferred key.
+func metadataName(h *HeldKey) (name string, own bool) {
 	if h.DB != keyspace.Aside {
 		return "", false
 	}
-	return ownAside(hashslot.Of(h.Key), h.Key)
+	return parseMetadataKey(hashslot.Of(h.Key), h.Key)
 }
 
-// notesIn returns the texts with a name among keys that have come back.
+// notesIn returns the contents of the notes with the given name.
 func notesIn(changed []HeldKey, name string) (texts [][]byte) {
 	for i := range changed {
 		h := &changed[i]
-		if its, own := ownName(h); !own || its != name {
+		if its, own := metadataName(h); !own || its != name {
 			continue
 		}
 		value := h.Aside

@@ -13,17 +13,25 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Pieces that belong together and are for several groups come as a transaction over these groups (package node/lending):
+// This file applies bundles. A bundle holds deltas from another region that must become visible
+// atomically in several shards. It runs as a cross-shard transaction (package node/lending) that
+// begins with
 //
-//	#bundle <epoch>    a SET for each slot has its pieces, and DEL names the keys that these write. None of them runs
+//	#bundle <epoch>
 //
-// Its home takes the pieces of its own slots. The others go back to the lenders as the values of borrowed keys, and each takes them in the entry that ends its
-// loan. So nobody reads one of the keys in between, whoever dies. To merge at the home instead, the marks and vectors of whole slots would have to be lent.
+// A SET for each slot carries its deltas, and a DEL names each key that they write, so that the key
+// is locked. Neither is executed as a command.
+//
+// The coordinating shard applies the deltas of its own slots. The others reach the participants in
+// the write-backs, and are applied in the entry that releases the locks. No client can thus read a
+// partial result, even if a node fails. Merging everything at the coordinating shard would require
+// transferring the CRDT metadata and version vectors of whole slots.
 
 const bundleName = "bundle"
 
-// Bundle returns the step that has this region take pieces as one, if its groups are at an epoch. They are in the order of their slots. Or it returns those that
-// can't be in a bundle, as they don't name their keys.
+// Bundle returns the operation that applies deltas atomically, if the shards are at the given
+// membership epoch. The deltas must be sorted by slot. unfit lists those that cannot be bundled
+// because they do not name their keys. If there are any, op must not be used.
 func Bundle(epoch uint64, all []*pieces.Piece) (op Op, unfit []*pieces.Piece) {
 	tx := []Op{internalOp("#bundle", strconv.FormatUint(epoch, 10))}
 	for len(all) > 0 {
@@ -35,17 +43,17 @@ func Bundle(epoch uint64, all []*pieces.Piece) (op Op, unfit []*pieces.Piece) {
 				unfit = append(unfit, all[0])
 			}
 		}
-		tx = append(tx, Op{Cmd: writeNamed("SET"), Args: [][]byte{wordSet, asideName(nil, slot, bundleName), text}, DB: keyspace.Aside, Slot: -1})
+		tx = append(tx, Op{Cmd: writeNamed("SET"), Args: [][]byte{wordSet, metadataKey(nil, slot, bundleName), text}, DB: keyspace.Aside, Slot: -1})
 	}
 	return Op{Tx: tx, Slot: -1}, unfit
 }
 
-// Bundles reports whether the step is such.
+// Bundles reports whether the operation is a result of Bundle.
 func (o *Op) Bundles() bool {
 	return len(o.Tx) > 0 && o.Tx[0].Cmd != nil && o.Tx[0].Cmd.Name == "#BUNDLE"
 }
 
-// eachKeyOf calls visit for the keys that a piece writes, and reports whether it names them all.
+// eachKeyOf calls visit for the keys that a delta writes, and reports whether it names them all.
 func eachKeyOf(p *pieces.Piece, visit func(db int, key []byte)) bool {
 	if len(p.Seen) > 0 {
 		body, ok := parseBody(p.Slot, p.Body, p.Stamp)
@@ -59,7 +67,7 @@ func eachKeyOf(p *pieces.Piece, visit func(db int, key []byte)) bool {
 	return true
 }
 
-// bundle runs such a transaction.
+// bundle runs a #bundle transaction at the coordinating shard.
 func (r Region) bundle(tx []Op, reply *resp.Writer, seed *Rand) {
 	m, epoch := r.m, tx[0].Args[1]
 	var own [][]byte
@@ -77,12 +85,13 @@ func (r Region) bundle(tx []Op, reply *resp.Writer, seed *Rand) {
 		m.ks.Settle()
 		m.KeyLoans.step.note(op.DB, name)
 	}
-	r.takeBundled(own, seed)
+	r.applyBundled(own, seed)
 	reply.Int(int64(len(own)))
 }
 
-// takeBundled takes the pieces of slots, which have their epoch in front. Who has sent them sees by the vectors which were taken.
-func (r Region) takeBundled(texts [][]byte, seed *Rand) {
+// applyBundled applies texts, each of which holds an epoch and the deltas of one slot. It reports
+// no result, because the sender checks the version vectors.
+func (r Region) applyBundled(texts [][]byte, seed *Rand) {
 	if len(texts) == 0 || !r.State().Has() {
 		return
 	}

@@ -21,8 +21,8 @@ import (
 // slot, and effects with keys in several slots are split. If several regions write, deltas are
 // built from mutation records instead (region_mutations.go).
 
-// largestPiece is the size above which a delta has no body. Larger values are not even serialized.
-const largestPiece = converge.LargestPiece
+// largestDelta is the size above which a delta has no body. Larger values are not even serialized.
+const largestDelta = converge.LargestPiece
 
 // slotEffects are the effects of the running entry.
 type slotEffects struct {
@@ -41,7 +41,7 @@ type slotEffect struct {
 	borrowed bool        // The key is another shard's, and the record returns with it.
 	looks    bool        // The record may result in no change.
 	sweeps   bool        // It is part of a flush or swap.
-	bond     pieces.Bond // The transaction tag; see region_bonds.go.
+	tag      pieces.Bond // The transaction tag; see region_bonds.go.
 }
 
 // listen subscribes to the entry's effects if there are regions, and unsubscribes otherwise.
@@ -83,7 +83,7 @@ func (e *slotEffects) add(slot uint16, db int, args [][]byte) {
 		size += len(a)
 	}
 	from := len(e.text)
-	if size <= largestPiece {
+	if size <= largestDelta {
 		e.text = pieces.AppendCommand(e.text, db, args...)
 	}
 	e.all = append(e.all, slotEffect{slot: slot, from: from, to: len(e.text)})
@@ -95,11 +95,11 @@ func (r Region) noteWhole(db int, key []byte) {
 	if !r.stamps(db, slot, key) {
 		return
 	}
-	if e := r.m.ks.DB(db).Find(slot, key); e != nil && e.MemUsage() > largestPiece {
+	if e := r.m.ks.DB(db).Find(slot, key); e != nil && e.MemUsage() > largestDelta {
 		r.m.region.effects.all = append(r.m.region.effects.all, slotEffect{slot: slot})
 		return
 	}
-	h := r.m.hold(db, key)
+	h := r.m.dumpKey(db, key)
 	r.m.region.effects.add(slot, db, h.op().Args)
 }
 
@@ -200,23 +200,23 @@ func (r Region) makePieces() {
 	}
 	slices.SortStableFunc(e.all, func(a, b slotEffect) int { return cmp.Compare(a.slot, b.slot) })
 	var body []byte
-	made := make([]byte, 0, min(len(e.text), largestPiece)+24*len(e.all))
-	merges, bond, flushes := r.State().Merges(), r.entryBond(ofEntry), r.entryBond(ofFlushes)
+	made := make([]byte, 0, min(len(e.text), largestDelta)+24*len(e.all))
+	merges, bond, flushes := r.State().Merges(), r.entryTag(tagOfEntry), r.entryTag(tagOfFlushes)
 	for rest := e.all; len(rest) > 0; {
 		p, whole := pieces.Piece{Slot: rest[0].slot}, true
 		for body = body[:0]; len(rest) > 0 && rest[0].slot == p.Slot; rest = rest[1:] {
 			one := e.text[rest[0].from:rest[0].to]
-			if whole = merges || whole && len(one) > 0 && len(made)+len(body)+len(one) <= 2*largestPiece; whole {
+			if whole = merges || whole && len(one) > 0 && len(made)+len(body)+len(one) <= 2*largestDelta; whole {
 				body = append(body, one...)
 			}
-			p.Writes, p.Bonds = p.Writes+1, rest[0].appendBond(p.Bonds, bond, flushes)
+			p.Writes, p.Bonds = p.Writes+1, rest[0].appendTag(p.Bonds, bond, flushes)
 		}
 		if merges {
-			r.stampDeeds(&p, body)
+			r.stampMutations(&p, body)
 		} else if r.stampEffects(&p); whole {
 			p.Body = body
 		}
-		if len(made)+len(p.Body) > 2*largestPiece {
+		if len(made)+len(p.Body) > 2*largestDelta {
 			p.Body = nil
 		}
 		if p.Writes > 0 {

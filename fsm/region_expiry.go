@@ -16,7 +16,7 @@ import (
 // converge/expiry.go has the design. Only a shard's primary knows what has arrived from the other
 // regions, so it logs that with a line among those of region_arrivals.go:
 //
-//	#settle <slot>   the SET behind it has a converge.Horizon for each region to wait for
+//	#settle <slot>   the following SET has a converge.Horizon for each region to wait for
 
 // Horizon is what a shard's primary knows about another region.
 type Horizon = converge.Horizon
@@ -63,7 +63,7 @@ func (a *arriving) settle(slot uint16, text []byte) bool {
 }
 
 // renewableElsewhere reports whether another region's EXPIRE may be on its way for a key of this
-// shard. That excludes keys that are borrowed or have a primary region.
+// shard. That excludes keys that are transferred or have a primary region.
 func (r Region) renewableElsewhere(db int, key []byte) bool {
 	s := r.State()
 	return s.Merges() && r.m.runs.Has(rules.DeferredExpiry) && db != keyspace.Aside &&

@@ -10,17 +10,19 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// Sessions send a command to the home of its keys. But what counts is what the group knows when it applies it: a new home begins when all groups of all regions
-// have heard of it.
+// In an active-active database, keys that match a pattern can have a primary region ("home"), which
+// alone writes them. Sessions route commands to that region, but the check in this file is
+// authoritative, because it runs when the command is applied. A new primary region starts to write
+// only once all shards of all regions know of the change.
 
-// Writer says who writes some keys.
+// Writer identifies the regions that may write a key.
 type Writer uint8
 
-// The writers.
+// These are the values of Writer.
 const (
 	Everybody Writer = iota
 	ThisRegion
-	OtherRegion // or this one, which hasn't begun yet
+	OtherRegion // Also used while this region is waiting to take over.
 )
 
 // KeyHome is the writer of the keys that match a pattern.
@@ -29,11 +31,12 @@ type KeyHome struct {
 	Writer  Writer `json:"writer"`
 }
 
-// Homes is the part of a standing that is there once several regions have written.
+// Homes assigns keys to their primary regions. It is part of the Standing once the database has
+// been active-active.
 type Homes struct {
-	Patterns []KeyHome `json:"patterns,omitempty"` // the first that matches counts
+	Patterns []KeyHome `json:"patterns,omitempty"` // The first match applies.
 	Rest     Writer    `json:"rest"`
-	// Steward says that this region changes functions, which have one writer.
+	// Steward means that this is the one region that may change function libraries.
 	Steward  bool         `json:"steward,omitempty"`
 	Inherits []stamp.Life `json:"inherits,omitempty"` // see converge.Slot
 }
@@ -47,17 +50,19 @@ func (h *Homes) writer(key []byte) Writer {
 	return h.Rest
 }
 
-// errForeignKey is for a command of a script: all else is refused before anything has run.
+// errForeignKey is the error for a script's write to another region's key. Other operations are
+// refused before they start.
 const errForeignKey = "ERR Another region is the home of that: scripts run where the keys that they declare have theirs"
 
 func writesStream(cmd *Command) bool { return cmd.Write != nil && cmd.Group == "stream" }
 
-// writesFunctions doesn't ask for the command's parent: only the table of sessions knows that, which has copies.
+// writesFunctions reports whether cmd is a write subcommand of FUNCTION. It cannot use the
+// command's parent, which is set only in the sessions' copy of the table.
 func writesFunctions(cmd *Command) bool {
 	return cmd.Group == "scripting" && writeNamed("FUNCTION "+cmd.Name) == cmd
 }
 
-// eachCommand calls visit for the commands of a step, those that ONCE carries in its place.
+// eachCommand calls visit for each command of an operation. It unwraps ONCE and FENCE.
 func (o *Op) eachCommand(visit func(*Op)) {
 	for i := range o.Tx {
 		o.Tx[i].eachCommand(visit)
@@ -74,13 +79,14 @@ func (o *Op) eachCommand(visit func(*Op)) {
 	}
 }
 
-// Stewarded reports whether a step changes functions.
+// Stewarded reports whether an operation changes function libraries; see Homes.Steward.
 func (o *Op) Stewarded() (is bool) {
 	o.eachCommand(func(op *Op) { is = is || writesFunctions(op.Cmd) })
 	return is
 }
 
-// refuses reports whether a step of a client writes what another region is the home of. Several regions write.
+// refuses reports whether a client's operation uses SWAPDB, or changes keys or functions that
+// another region must write. The database must be active-active.
 func (r Region) refuses(step *Op) (refused bool) {
 	h := r.State().Homes
 	if r.m.streaming || r.m.Transfer.bringing || planted.On(planted.CopyWrites) {
@@ -104,7 +110,8 @@ func (r Region) refuses(step *Op) (refused bool) {
 	return refused
 }
 
-// WithScripts has steps bring the scripts along that they name and this group has: another region may not.
+// WithScripts replaces EVALSHA and EVALSHA_RO with EVAL and EVAL_RO if this shard has cached the
+// script. The region to which they are forwarded may not have it.
 func (r Region) WithScripts(ops []Op) {
 	for i := range ops {
 		op := &ops[i]

@@ -16,16 +16,21 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Where several regions write, pieces and copies are merged with what is here (package converge). Among the lines of region_arrivals.go:
+// In an active-active database, incoming deltas and copies of slots are merged with the local data
+// as CRDTs (package converge). This file adds these markers to those of region_arrivals.go:
 //
-//	#deltas                          the SET behind it has pieces. Each is merged if the slot has all that its writer had seen
-//	#blend <slot> <parts> <digest>   the SET behind it has a copy: its origin, vector and body. Or that has come before, in parts
-//	#tidy <slot>                     this region ends what it looks after there
+//	#deltas
+//	    the following SET holds deltas; each is merged only if the slot has all writes that
+//	    its region had seen
+//	#blend <slot> <parts> <digest>
+//	    merges a full copy (origin, vector and body) from the following SET or from staged parts
+//	#tidy <slot>
+//	    removes the obsolete CRDT metadata for which this region is responsible
 
-// marksHost is the machine for package converge.
+// marksHost implements converge.Host. "Marks" are the timestamps and other CRDT metadata of keys.
 type marksHost struct {
 	Region
-	arriving *arriving // nil: no command is run
+	arriving *arriving // Nil if Run is not needed.
 }
 
 // slot returns a slot for package converge.
@@ -48,29 +53,30 @@ func (h marksHost) Run(db int, args [][]byte) bool {
 
 func (h marksHost) ExpireAt(db int, e *keyspace.Entry) int64 {
 	if loans := &h.m.KeyLoans; loans.lentEntry(db, e.Key()) {
-		return loans.lent[watchedKey{db, e.Key()}].expireAt
+		return loans.locked[watchedKey{db, e.Key()}].expireAt
 	}
 	return e.ExpireAt()
 }
 
 func (h marksHost) EachKey(slot uint16, visit func(db int, key []byte)) { h.eachKey(slot, visit) }
 
-// dropMarks forgets the stamps of a slot's keys.
+// dropMarks deletes the CRDT metadata of a slot's keys.
 func (r Region) dropMarks(slot uint16) {
 	var names [][]byte
 	for d, i := r.m.ks.DB(keyspace.Aside).Slot(slot), 0; i < d.Len(); i++ {
 		key := []byte(d.At(i).Key())
-		if name, own := ownAside(slot, key); own && converge.IsMarks(name) {
+		if name, own := parseMetadataKey(slot, key); own && converge.IsMarks(name) {
 			names = append(names, key)
 		}
 	}
 	for _, name := range names {
-		r.dropAside(slot, name)
+		r.deleteHidden(slot, name)
 	}
 }
 
-// stampDeeds completes the piece of a slot that has had deeds. It has no writes if they have changed nothing for other regions.
-func (r Region) stampDeeds(p *pieces.Piece, text []byte) {
+// stampMutations builds a slot's delta from the mutation records in text, and timestamps it.
+// p.Writes is 0 if they have changed nothing that other regions need.
+func (r Region) stampMutations(p *pieces.Piece, text []byte) {
 	s := r.slot(p.Slot, nil)
 	p.Seen = r.Vector(nil, p.Slot)
 	p.Before, p.Stamp = p.Seen.Of(s.Life).Stamp, stamp.Next(r.m.now, p.Seen.Newest(), s.Life)
@@ -79,11 +85,12 @@ func (r Region) stampDeeds(p *pieces.Piece, text []byte) {
 	}
 }
 
+// carrier returns a SET that only carries binary data for the preceding marker.
 func carrier(slot uint16, n int, b []byte) Op {
 	return Op{Cmd: writeNamed("SET"), Args: [][]byte{wordSet, partName(slot, n), b}, DB: keyspace.Aside, Slot: -1}
 }
 
-// carriedBy returns what a carrier has.
+// carriedBy returns the data of a carrier, or nil if commands is not a single carrier.
 func carriedBy(commands []Op) []byte {
 	if len(commands) != 1 || len(commands[0].Args) != 3 {
 		return nil
@@ -99,7 +106,7 @@ func (a *Arrival) deltas(all []*pieces.Piece) {
 	a.tx = append(a.tx, internalOp("#deltas"), carrier(0, 0, text))
 }
 
-// Blend is Merge where several regions write.
+// Blend is like Merge for an active-active database: the copy is merged into the slot.
 func (a *Arrival) Blend(c *pieces.Copy) (parts []Op) {
 	text := append(pieces.AppendVector(binary.AppendUvarint(nil, uint64(c.Origin)), c.Vector), c.Body...)
 	parts, digest := a.stage(c.Slot, text)
@@ -109,19 +116,20 @@ func (a *Arrival) Blend(c *pieces.Copy) (parts []Op) {
 	return parts
 }
 
-// Tidy adds that a slot is tidied.
+// Tidy adds the removal of a slot's obsolete CRDT metadata.
 func (a *Arrival) Tidy(slot uint16) { a.tx = append(a.tx, internalOp("#tidy", slotWord(slot))) }
 
-// Untidy reports whether that would do something. The group writes, as others do.
+// Untidy reports whether Arrival.Tidy would have an effect. This must be a writing region of an
+// active-active database.
 func (r Region) Untidy(slot uint16) (is bool) {
-	if !r.m.serves(int(slot)) { // it has moved meanwhile, and only some of its keys and marks may be left
+	if !r.m.serves(int(slot)) { // It has migrated, and may be partly purged.
 		return false
 	}
 	r.slot(slot, nil).Untidy(func(int, []byte, converge.Deed) { is = true })
 	return is
 }
 
-// tidies returns what notes the deeds that follow a merge.
+// tidies returns the callback that records the cleanup after a merge as this region's mutations.
 func (a *arriving) tidies(slot uint16) func(db int, key []byte, d converge.Deed) {
 	return func(db int, key []byte, d converge.Deed) {
 		if a.State().Writes {
@@ -130,15 +138,15 @@ func (a *arriving) tidies(slot uint16) func(db int, key []byte, d converge.Deed)
 	}
 }
 
-func (a *arriving) deltas(text []byte) {
+func (a *arriving) mergeDeltas(text []byte) {
 	for r := (wire.Reader{Rest: text}); len(r.Rest) > 0; {
-		if p := pieces.ReadPiece(&r); !r.Bad && (!a.m.serves(int(p.Slot)) || !a.delta(&p)) {
-			a.untaken = binary.BigEndian.AppendUint16(a.untaken, p.Slot)
+		if p := pieces.ReadPiece(&r); !r.Bad && (!a.m.serves(int(p.Slot)) || !a.mergeDelta(&p)) {
+			a.rejected = binary.BigEndian.AppendUint16(a.rejected, p.Slot)
 		}
 	}
 }
 
-func (a *arriving) delta(p *pieces.Piece) (taken bool) {
+func (a *arriving) mergeDelta(p *pieces.Piece) (taken bool) {
 	own := a.Vector(nil, p.Slot)
 	switch {
 	case own.Has(p.Stamp):
@@ -155,7 +163,7 @@ func (a *arriving) delta(p *pieces.Piece) (taken bool) {
 	return true
 }
 
-func (a *arriving) blend(slot uint16, words [][]byte, commands []Op) (taken bool) {
+func (a *arriving) mergeSlot(slot uint16, words [][]byte, commands []Op) (taken bool) {
 	text := carriedBy(commands)
 	if parts := int(hexNumber(words[0])); parts > 0 {
 		text = a.staged(slot, parts, hexNumber(words[1]))
@@ -168,7 +176,7 @@ func (a *arriving) blend(slot uint16, words [][]byte, commands []Op) (taken bool
 	}
 	a.dropParts(slot)
 	own, s := a.Vector(nil, slot), a.slot(slot, a)
-	if len(own) == 0 { // what is here is of a region that was given up
+	if len(own) == 0 { // Any local data is left from a removed region.
 		a.empty(slot, func(watchedKey) bool { return true })
 		a.dropMarks(slot)
 		s.Origin = origin
@@ -180,10 +188,11 @@ func (a *arriving) blend(slot uint16, words [][]byte, commands []Op) (taken bool
 	return true
 }
 
-// parseBody lets in only keys of the slot, and commands that are patches of them.
+// parseBody decodes the body of a delta or copy. It accepts only keys of the slot, and only
+// commands that patch their own key.
 func parseBody(slot uint16, b []byte, at stamp.Stamp) (converge.Body, bool) {
 	return converge.ParseBody(b, at, func(db int, key []byte, command [][]byte) bool {
-		if _, own := ownAside(slot, key); !IsDatabase(db) || hashslot.Of(key) != slot || db == keyspace.Aside && own {
+		if _, own := parseMetadataKey(slot, key); !IsDatabase(db) || hashslot.Of(key) != slot || db == keyspace.Aside && own {
 			return false
 		}
 		if command == nil {
@@ -198,7 +207,8 @@ func parseBody(slot uint16, b []byte, at stamp.Stamp) (converge.Body, bool) {
 	})
 }
 
-// Insert implements converge.Host. Redis has no command for that, so replicas of its kind get the whole stream.
+// Insert implements converge.Host. Redis has no command that inserts into the middle of a stream,
+// so the feed gets the whole stream.
 func (h marksHost) Insert(db int, key []byte, entries []keyspace.StreamItem) {
 	m, slot := h.m, hashslot.Of(key)
 	e := m.ks.DB(db).Find(slot, key)
@@ -208,7 +218,7 @@ func (h marksHost) Insert(db int, key []byte, entries []keyspace.StreamItem) {
 	m.modified(db, key)
 	m.notify('t', "xadd", db, key)
 	if m.feed != nil && !m.feed.mute {
-		whole := m.hold(db, key)
+		whole := m.dumpKey(db, key)
 		m.feed.add(db, whole.op().Args...)
 	}
 }

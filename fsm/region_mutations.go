@@ -99,20 +99,20 @@ func (r Region) shares(key []byte) bool {
 }
 
 // In a cross-shard transaction, mutation records return to the participants with their keys, in a
-// note named deedsName. Otherwise, a participant would see an increment as a new value, which would
-// conflict with another region's increment instead of adding to it.
+// note named mutationsName. Otherwise, a participant would see an increment as a new value, which
+// would conflict with another region's increment instead of adding to it.
 
-const deedsName = "deeds"
+const mutationsName = "deeds"
 
 // attachMutations moves the records for other shards' keys into changed, which holds the write-back
 // for each participant.
-func (r Region) attachMutations(b *borrowing, changed [][]HeldKey) {
+func (r Region) attachMutations(b *runningTx, changed [][]HeldKey) {
 	e, texts := &r.m.region.effects, make([][]byte, len(changed))
 	e.all = slices.DeleteFunc(e.all, func(one slotEffect) bool {
 		if one.borrowed {
 			converge.EachDeed(e.text[one.from:one.to], func(db int, key []byte, _ converge.Deed) {
 				if k := b.keys[watchedKey{db, string(key)}]; k.sent == sendsValue { // Commands make their own.
-					texts[k.lender] = append(texts[k.lender], e.text[one.from:one.to]...)
+					texts[k.participant] = append(texts[k.participant], e.text[one.from:one.to]...)
 				}
 			})
 		}
@@ -120,20 +120,20 @@ func (r Region) attachMutations(b *borrowing, changed [][]HeldKey) {
 	})
 	for lender, text := range texts {
 		if len(text) > 0 {
-			changed[lender] = append(changed[lender], noteFor(&b.loans[lender], deedsName, text))
+			changed[lender] = append(changed[lender], noteFor(&b.loans[lender], mutationsName, text))
 		}
 	}
 }
 
 // acceptMutations records the mutations that arrive with the write-back of lo. It must run before
 // the keys get their new values.
-func (r Region) acceptMutations(lo *loan, changed []HeldKey) {
+func (r Region) acceptMutations(lo *lockSet, changed []HeldKey) {
 	told := map[watchedKey]bool{}
 	isLent := func(db int, key []byte) bool {
-		k := r.m.KeyLoans.lent[watchedKey{db, string(key)}]
-		return k != nil && k.loan == lo
+		k := r.m.KeyLoans.locked[watchedKey{db, string(key)}]
+		return k != nil && k.set == lo
 	}
-	for _, text := range notesIn(changed, deedsName) {
+	for _, text := range notesIn(changed, mutationsName) {
 		converge.EachDeed(text, func(db int, key []byte, deed converge.Deed) {
 			if isLent(db, key) {
 				told[watchedKey{db, string(key)}] = told[watchedKey{db, string(key)}] || deed.Writes()
@@ -142,7 +142,7 @@ func (r Region) acceptMutations(lo *loan, changed []HeldKey) {
 		})
 	}
 	for _, h := range changed {
-		switch _, note := ownName(&h); {
+		switch _, note := metadataName(&h); {
 		case note, !isLent(h.DB, h.Key):
 		case r.holdsOwnObject(&h): // A change through a link has left no record.
 			r.record(h.DB, h.Key, converge.Replace())

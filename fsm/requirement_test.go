@@ -70,7 +70,7 @@ func TestWholeValuesAreConverted(t *testing.T) {
 	m := p.leader
 	m.Record(true, 0)
 	export := func(key string) Effects {
-		h := m.hold(0, []byte(key))
+		h := m.dumpKey(0, []byte(key))
 		m.feed.add(0, h.op().Args...)
 		m.feed.end()
 		return m.TakeEffects()

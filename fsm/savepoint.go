@@ -24,20 +24,20 @@ import (
 // Refusing the script at its first unavailable key would usually suffice. However, a script that
 // has already written would be left half done, which Redis clients do not expect.
 type savepoint struct {
-	wanted wantedKeys
-	keys   keyspace.Savepoint
-	held   attempt // The notifications that are held back.
-	feed   feed    // A copy of the feed. Only the lengths of its buffers are used.
-	pieces struct{ effects, bytes int }
-	stats  struct{ changed, hits, misses int64 }
-	lent   []bool // Which keys from other shards had already changed.
+	wanted      wantedKeys
+	keys        keyspace.Savepoint
+	held        attempt // The notifications that are held back.
+	feed        feed    // A copy of the feed. Only the lengths of its buffers are used.
+	deltas      struct{ effects, bytes int }
+	stats       struct{ changed, hits, misses int64 }
+	transferred []bool // Which keys from other shards had already changed.
 
 	retained retention
 
 	everywhere bool // The operation has locked all keys.
 
-	commands  [][]byte // A shallow copy of borrowing.commands.
-	recreated int      // The length of borrowing.recreated.
+	commands  [][]byte // A shallow copy of runningTx.commands.
+	recreated int      // The length of runningTx.recreated.
 }
 
 // modified holds back the WATCH and tracking invalidations for a changed key.
@@ -113,12 +113,12 @@ func (m *Machine) beginSavepoint() *savepoint {
 	if m.feed != nil {
 		s.feed = *m.feed
 	}
-	s.pieces.effects, s.pieces.bytes = len(m.region.effects.all), len(m.region.effects.text)
+	s.deltas.effects, s.deltas.bytes = len(m.region.effects.all), len(m.region.effects.text)
 	if b := m.KeyLoans.step; b != nil {
-		s.lent, s.recreated = make([]bool, len(b.order)), len(b.recreated)
+		s.transferred, s.recreated = make([]bool, len(b.order)), len(b.recreated)
 		s.commands = slices.Clone(b.commands)
 		for i, k := range b.order {
-			s.lent[i] = k.changed
+			s.transferred[i] = k.changed
 		}
 	}
 	m.savepoint = s
@@ -170,10 +170,10 @@ func (m *Machine) rollBack() {
 	if !planted.On(planted.RollbackRecorded) {
 		m.captures.step.clear()
 	}
-	m.region.effects.back(s.pieces.effects, s.pieces.bytes)
+	m.region.effects.back(s.deltas.effects, s.deltas.bytes)
 	if b := m.KeyLoans.step; b != nil {
 		for i, k := range b.order {
-			k.changed = s.lent[i]
+			k.changed = s.transferred[i]
 		}
 		b.recreated, b.commands = b.recreated[:s.recreated], s.commands
 	}

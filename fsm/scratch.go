@@ -12,31 +12,33 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// A read whose keys lie in several groups runs on none of them: their values come to the node of the client, and a machine there that
-// has nothing else runs the command as a group would. So whatever a command says about types, options and memory, it says here, too.
+// This file runs cross-shard reads. The client's node fetches the values, loads them into an empty
+// scratch machine, and runs the command there. Replies and errors are therefore the same as in a
+// shard.
 //
-// A table of slots takes longer to make than most commands need. So the machines are used again, and each forgets only the keys
-// that it was given.
+// Creating a machine's slot tables takes longer than most commands. The machines are therefore
+// pooled, and only the loaded keys are deleted after each use.
 
-// keptScratches is how many machines wait for their next command. One that has been used holds about a megabyte for each database.
+// keptScratches limits the idle machines. Each holds about a megabyte per database that it has
+// used.
 const keptScratches = 8
 
-// ScratchPool runs commands on values that came from elsewhere. Safe for concurrent use.
+// ScratchPool runs commands on values that were fetched from shards. It is safe for concurrent use.
 type ScratchPool struct {
 	opt    Options
 	limits *Memory // the node's; a scratch machine takes only the budget of scripts from it
 	free   chan *scratch
 }
 
-// NewScratchPool returns an empty one. Of the options a machine has those of a group of the node, but for Cluster and what is about one
-// group: trackers, limits of its data, steps to skip.
+// NewScratchPool returns an empty pool. o are the options of the node's shards. It ignores Cluster
+// and those that concern a single shard, such as the tracker and the memory limit.
 func NewScratchPool(o Options) *ScratchPool {
 	limits := o.Memory
 	o.Cluster, o.Redirect, o.Tracker, o.Skip, o.Memory, o.Share, o.Loaded = false, nil, nil, nil, nil, nil, nil
 	return &ScratchPool{opt: o, limits: limits, free: make(chan *scratch, keptScratches)}
 }
 
-// scratch is a machine that has only what it was given.
+// scratch is a machine that holds only the keys of one read.
 type scratch struct {
 	*Machine
 	given  map[watchedKey]struct{}
@@ -57,7 +59,7 @@ func (p *ScratchPool) take() *scratch {
 	}
 }
 
-// give takes a machine back that has run a command.
+// give clears a machine and returns it to the pool.
 func (p *ScratchPool) give(s *scratch) {
 	s.clear()
 	select {
@@ -67,7 +69,7 @@ func (p *ScratchPool) give(s *scratch) {
 	}
 }
 
-// fill puts the values in place.
+// fill loads the values into a machine.
 func (p *ScratchPool) fill(s *scratch, level rules.Level, values []HeldKey) error {
 	s.level, s.runs = level, level
 	for i := range values {
@@ -165,7 +167,8 @@ func movable(c *Command, args [][]byte) bool {
 	return c.ByPattern == nil || !c.ByPattern(args)
 }
 
-// Movable reports whether the step only reads, and nothing but the values of its keys: then a ScratchPool can run it.
+// Movable reports whether the operation only reads the values of its keys, so that a ScratchPool
+// can run it.
 func (o *Op) Movable() bool {
 	if o.Cmd != nil {
 		return movable(o.Cmd, o.Args) || o.Cmd.Read != nil && o.looksUp() && len(o.Also) > 0
@@ -178,9 +181,10 @@ func (o *Op) Movable() bool {
 	return o.Tx != nil && o.Watch == nil
 }
 
-// Read runs a unit of Movable steps on the values of its keys, at the time now (Unix ms), and reports true if that was possible: a script
-// may want other keys. All keys were there when they were read, so none counts as expired by this node's clock. What others are to
-// hear of it they hear from report, which the caller calls when it is sure that the values belong together.
+// Read runs a batch of Movable operations on values, at the time now (Unix ms). ok is false if that
+// was not possible, as when a script needs other keys. The keys existed when they were fetched, so
+// none is treated as expired. report sends the read's notifications. Call it only after confirming
+// that the values are from one point in time.
 func (p *ScratchPool) Read(u *Unit, values []HeldKey, level rules.Level, now int64, seed uint64) (report func(), ok bool, err error) {
 	s := p.take()
 	defer p.give(s)
@@ -188,11 +192,11 @@ func (p *ScratchPool) Read(u *Unit, values []HeldKey, level rules.Level, now int
 		return nil, false, err
 	}
 	a := &attempt{}
-	return a.notify, s.read(u, before(values, now), seed, a), nil
+	return a.notify, s.read(u, beforeExpiry(values, now), seed, a), nil
 }
 
-// before returns a time at which no value has expired, now if that is one.
-func before(values []HeldKey, now int64) int64 {
+// beforeExpiry returns the latest time up to now at which none of the values has expired.
+func beforeExpiry(values []HeldKey, now int64) int64 {
 	for i := range values {
 		if at := values[i].ExpireAt; at != 0 {
 			now = min(now, at-1)
@@ -203,22 +207,23 @@ func before(values []HeldKey, now int64) int64 {
 
 // Blocked is a blocking command that has found nothing.
 type Blocked struct {
-	Op      Op       // to run from now on
-	Keys    [][]byte // at which there can be something for it
-	Timeout int64    // ms; 0: for ever
+	Op      Op       // The command to run in later attempts.
+	Keys    [][]byte // The keys on which it blocks.
+	Timeout int64    // In milliseconds, or 0 for none.
 
 	wait Wait
 }
 
-// Wait runs a blocking command on the values of its keys and returns what it waits for; nil: it doesn't wait, as there is
-// something for it or something is wrong. Nothing that it does counts. If it has waited before, waited is what for. Then the error
-// reply may come with it that ends the wait because a key is gone.
+// Wait tries a blocking command on values, discards its effects, and returns what it would block
+// on. b is nil if the command can be served or fails. waited is the previous result if the command
+// is already blocked. gone may then be the error reply that ends the wait because a key was
+// deleted.
 func (p *ScratchPool) Wait(o *Op, waited *Blocked, values []HeldKey, level rules.Level, now int64) (b *Blocked, gone []byte, err error) {
 	s := p.take()
 	defer func() {
 		if v := recover(); v != nil {
 			panics.Report(v, "in", "a blocking command")
-			s.Drop() // the group that runs it will see to that
+			s.Drop() // The shard that runs the command will handle the panic.
 			return
 		}
 		p.give(s)
@@ -235,7 +240,7 @@ func (p *ScratchPool) Wait(o *Op, waited *Blocked, values []HeldKey, level rules
 			}
 		}
 	}
-	s.now = before(values, now)
+	s.now = beforeExpiry(values, now)
 	s.setClock()
 	w := &Waiter{}
 	step := Op{Cmd: o.Cmd, Args: o.Args, DB: o.DB, Slot: -1}

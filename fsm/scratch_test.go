@@ -29,7 +29,7 @@ func TestScratch(t *testing.T) {
 		}
 		var values []HeldKey
 		for _, k := range op.NeededKeys(3) {
-			h := m.hold(k.DB, k.Key)
+			h := m.dumpKey(k.DB, k.Key)
 			if h.ExpireAt != 0 && h.ExpireAt <= now {
 				h.Value, h.ExpireAt = nil, 0
 			}
@@ -100,7 +100,7 @@ func BenchmarkScratch(b *testing.B) {
 	args := [][]byte{[]byte("MGET"), []byte("a"), []byte("b"), []byte("c"), []byte("d")}
 	var values []HeldKey
 	for _, k := range args[1:] {
-		values = append(values, m.hold(0, k))
+		values = append(values, m.dumpKey(0, k))
 	}
 	u := &Unit{Ops: []Op{{Cmd: lookupCommand(args), Args: args}}, Reply: &resp.Writer{Proto: 2}}
 	b.ReportAllocs()

@@ -14,13 +14,16 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// A script may ask which keys there are: KEYS, SCAN, DBSIZE, RANDOMKEY. On a server with several groups each knows only its own. So the script
-// goes on with these, and is undone (savepoint.go); its reply has the questions. Whoever has sent it asks all groups while they are held, and
-// sends it again with what they have said, in front of it in the log:
+// This file lets scripts call KEYS, SCAN, DBSIZE and RANDOMKEY on a server with several shards.
 //
-//	#seen <database> <words> <word> ... <slot> <keys> <name> ...    one group's answer: a slot that it serves, how many keys it has, and those asked for
+// A shard knows only its own keys. The script continues with those, is rolled back (savepoint.go),
+// and reports the calls as questions in its Result. The sender asks all shards under the lock on
+// all keys, and retries the script after one line for each shard's Answer:
 //
-// SCAN replies everything at once: a cursor would have to mean something in several groups, and within a script nothing waits meanwhile.
+//	#seen <database> <word count> <command word> ... <slot> <key count> <name> ...
+//
+// SCAN returns all keys at once. A cursor would have to span shards, and paging gains nothing
+// within an atomic script.
 
 // Question is a command about all keys that a script has called.
 type Question struct {
@@ -28,19 +31,19 @@ type Question struct {
 	Args [][]byte
 }
 
-// Answer is what one group has said to a question.
+// Answer is one shard's response to a Question.
 type Answer struct {
-	Slot  uint16 // one that it serves
-	Keys  int    // how many it has in the database
+	Slot  uint16 // Identifies the shard by a slot that it serves.
+	Keys  int    // The number of its keys in the database.
 	Names [][]byte
 }
 
-var seenCommand = &Command{Write: onWrite(hearSeen), Binary: true, Level: rules.ScriptKeys, Forwardable: true, Spec: command.Spec{Name: "#SEEN", Arity: -5}}
+var seenCommand = &Command{Write: onWrite(recordSeen), Binary: true, Level: rules.ScriptKeys, Forwardable: true, Spec: command.Spec{Name: "#SEEN", Arity: -5}}
 
-// answered is a question with the answers of all groups.
+// answered is a question with the answers of all shards.
 type answered struct {
 	Question
-	groups []Answer
+	shards []Answer
 }
 
 // SeenSteps returns the steps that give the answers to a question to the rest of a transaction.
@@ -65,8 +68,8 @@ func Seen(op Op, questions []Question, answers [][]Answer) (tx Op, first int) {
 	return Prefixed(op, steps), len(steps)
 }
 
-// hearSeen implements #seen.
-func hearSeen(c *frame) {
+// recordSeen implements #seen.
+func recordSeen(c *frame) {
 	words := 0
 	n := func(i int) int {
 		if i < len(c.Args) {
@@ -76,7 +79,7 @@ func hearSeen(c *frame) {
 		return 0
 	}
 	if words = n(2); words < 1 || words > len(c.Args)-5 {
-		c.Error(call.ErrSyntax) // no group has written that
+		c.Error(call.ErrSyntax) // No primary has logged that.
 		return
 	}
 	q := Question{DB: n(1), Args: c.Args[3 : 3+words]}
@@ -84,7 +87,7 @@ func hearSeen(c *frame) {
 	sc := &c.m.Scripting
 	for i := range sc.m.shardAnswers {
 		if sc.m.shardAnswers[i].same(&q) {
-			known := &sc.m.shardAnswers[i].groups // A dry run may have repeated the question.
+			known := &sc.m.shardAnswers[i].shards // A dry run may have repeated the question.
 			if !c.m.runs.Has(rules.AllKeysLock) || !slices.ContainsFunc(*known, func(k Answer) bool { return k.Slot == a.Slot }) {
 				*known = append(*known, a)
 			}
@@ -100,8 +103,8 @@ func (q *Question) same(other *Question) bool {
 	return q.DB == other.DB && slices.EqualFunc(q.Args, other.Args, bytes.Equal)
 }
 
-// ask notes a question, and returns what other groups have answered; nil: nothing yet. ok is false if
-// the answers are missing and cannot be requested.
+// ask returns the shards' answers to a command. If there are none yet, it records the question and
+// returns nil. ok is false if the answers are missing and cannot be requested.
 func (h *scriptHost) ask(args [][]byte) (answers []Answer, ok bool) {
 	m := h.read.m
 	q, d := Question{DB: m.KeyLoans.step.origin(h.db), Args: args}, m.Scripting.dryRun
@@ -113,7 +116,7 @@ func (h *scriptHost) ask(args [][]byte) (answers []Answer, ok bool) {
 	}
 	for i := range m.shardAnswers {
 		if s := &m.shardAnswers[i]; m.inTx && s.same(&q) {
-			return s.groups, true
+			return s.shards, true
 		}
 	}
 	if d != nil {
@@ -164,7 +167,8 @@ func (h *scriptHost) runAll(c *frame) {
 	}
 }
 
-// replyRandomKey replies one of the keys of all groups, of which each that isn't here has named one.
+// replyRandomKey implements RANDOMKEY below rules.AllKeysLock. It chooses among the shard's own
+// keys, the transferred ones, and one sample from each other shard.
 func (c *frame) replyRandomKey(own, lent [][]byte, groups []Answer, total int) {
 	here := slices.Concat(own, lent)
 	at := 0

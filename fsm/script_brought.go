@@ -6,9 +6,10 @@ import (
 	"github.com/quorate/quorate/fsm/script"
 )
 
-// BroughtScripts are the scripts that clients have brought to a replica of a cluster: it can't put them into the log, and client
-// libraries send SCRIPT LOAD to every node. As in Redis they are this process's own. Only reads that may be stale find them, so
-// that nothing in the log depends on them. Safe for concurrent use; the zero value is empty.
+// BroughtScripts is a process-local cache of the scripts that clients have sent to a replica in
+// cluster mode. Client libraries send SCRIPT LOAD to every node, but a replica cannot log it. Only
+// reads that may be stale use this cache, so no replicated state depends on it. It is safe for
+// concurrent use, and the zero value is empty.
 type BroughtScripts struct {
 	mu    sync.RWMutex
 	cache scriptCache
@@ -53,7 +54,7 @@ func scriptLoadHere(c *frame) {
 	c.BulkString(s.SHA)
 }
 
-// scriptFlushHere is SCRIPT FLUSH on a replica. The scripts of the log stay.
+// scriptFlushHere is SCRIPT FLUSH on a replica. It leaves the replicated script cache unchanged.
 func scriptFlushHere(c *frame) {
 	if !flushWords(c.Args) {
 		c.Error(errScriptFlush)

@@ -7,16 +7,17 @@ import (
 	"github.com/quorate/quorate/fsm/script"
 )
 
-// What a script may use up is a matter of the configuration: quorate-script-steps and quorate-script-memory. Where a
-// script fails for want of it must not depend on whose replica runs it, so the leader says it in every entry that runs scripts, as a line
+// The settings quorate-script-steps and quorate-script-memory limit a script. Every replica must
+// stop a script at the same point, so the primary starts each entry that runs scripts with its own
+// limits:
 //
 //	#budget <steps> <bytes>
 //
-// in front of the commands. Entries without it are of early releases, whose scripts have the interpreter's own bounds. Scripts on
-// the read path go by this node's configuration.
+// Entries without this line, such as those of early releases, use the interpreter's defaults.
+// Scripts on the read path use this node's settings.
 
-// Budget returns the steps that must come first in an entry with scripts to have them use up as much as this node's
-// configuration says, and allocate no more than most bytes.
+// Budget returns the operations that log this node's limits, with the memory capped at most bytes.
+// They must come first in an entry with scripts.
 func (sc *Scripting) Budget(most int64) []Op {
 	l := sc.m.memory.Load()
 	if l.ScriptSteps == 0 && l.ScriptBytes == 0 {
@@ -26,7 +27,7 @@ func (sc *Scripting) Budget(most int64) []Op {
 		strconv.AppendInt(nil, l.ScriptSteps, 10), strconv.AppendInt(nil, min(l.ScriptBytes, most), 10)}}}
 }
 
-// scriptBudget is what a script may use up; 0: the interpreter's own bounds.
+// scriptBudget holds the limits of a script. Zero selects the interpreter's default.
 type scriptBudget struct{ steps, bytes int64 }
 
 // budget implements #budget steps bytes.
@@ -38,7 +39,7 @@ func budget(c *frame) {
 	}
 }
 
-// give lets a run use up what it may, by the rules of what runs it.
+// give sets the feature level and the limits for a run of a script.
 func (h *scriptHost) give(call *script.Call) {
 	if call.Level, call.Logged = h.rules(), h.logged(); call.Logged {
 		call.Steps, call.Bytes = h.read.m.budget.steps, h.read.m.budget.bytes
@@ -51,11 +52,12 @@ func (h *scriptHost) give(call *script.Call) {
 	call.Steps, call.Bytes = l.ScriptSteps, l.ScriptBytes
 }
 
-// smallScript is how much memory each script on the read path may allocate, however many there are, and smallest where memory is
-// limited: beyond it there has to be room.
+// smallScript is how much each of any number of concurrent scripts on the read path may allocate.
+// smallestScript replaces it under a memory limit. See inTurn for larger allocations.
 const smallScript, smallestScript = 256 << 20, 32 << 20
 
-// inTurn has a script on the read path allocate more than others when it is its turn. end must be called after it.
+// inTurn lets only one script on the read path at a time exceed smallScript, and only if the
+// process has the memory. The caller must call end after the script.
 func (sc *Scripting) inTurn(call *script.Call, s *local.Script) (end func()) {
 	mine := false
 	call.First = smallScript

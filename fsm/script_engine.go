@@ -48,7 +48,7 @@ func (sc *Scripting) warn(text string) {
 	}
 }
 
-// NeedsEngine reports whether a unit would run or compile a script on the old engine, although the
+// NeedsEngine reports whether a batch would run or compile a script on the old engine, although the
 // cluster's level already selects the new one. An entry of that level must then be applied first.
 func (sc *Scripting) NeedsEngine(u *Unit, level rules.Level) bool {
 	return !sc.m.level.Has(rules.LuaEngine) && level.Has(rules.LuaEngine) && usesScripts(u.Ops)

@@ -26,8 +26,9 @@ var (
 	scriptCommand     = &Command{Read: onRead(scriptText), Level: rules.Shards, Forwardable: true, Spec: command.Spec{Name: "#SCRIPT", Arity: 2}}
 )
 
-// Everywhere returns the transaction that runs a script, or a transaction with scripts, which may call FLUSHALL and FLUSHDB. Behind the first reply
-// stand its own, and then the ones that it has called, as an array of arrays: the number of the database, and the command's arguments.
+// Everywhere wraps a script, or a transaction with scripts, so that it may call FLUSHALL and
+// FLUSHDB. The reply is an array of OK, the wrapped replies, and a list of the flushes. Each flush
+// is an array of the database index and the command's words.
 func Everywhere(script Op) Op {
 	begin := Op{Cmd: everywhereCommand, Args: [][]byte{[]byte("#everywhere")}, Slot: -1}
 	steps := []Op{script}
@@ -62,7 +63,7 @@ func flushedEverywhere(c *frame) {
 	}
 }
 
-// ScriptText returns the step that replies the text of a cached script, or null.
+// ScriptText returns the operation that replies with the source of a cached script, or null.
 func ScriptText(sha []byte) Op {
 	return Op{Cmd: scriptCommand, Args: [][]byte{[]byte(scriptCommand.Name), sha}, Slot: -1}
 }
@@ -76,7 +77,10 @@ func scriptText(c *frame) {
 	}
 }
 
-// checkAllKeys refuses a command about all keys where this group has only some of them.
+// checkAllKeys checks a script's keyless command in plain mode with several shards, and returns ""
+// if it may run. A read such as KEYS may if the other shards' answers are present or can be
+// requested (script_all.go). A flush or swap needs the lock on all keys, and requests it if
+// possible.
 func (h *scriptHost) checkAllKeys(args [][]byte) (refused string) {
 	m := h.read.m
 	if m.owned == nil || m.slotted || len(h.cmd.Keys) > 0 || h.cmd.Extract != nil || h.cmd.Name == "HELP" || m.owned.All() {

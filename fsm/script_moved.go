@@ -50,7 +50,7 @@ func (o *Outgoing) NextScripts(dst []byte, bytes int) (_ []byte, keys int, more 
 	for o.scriptsSent < len(order) {
 		o.lastScript = order[o.scriptsSent]
 		o.scriptsSent++
-		if dst = appendPiece(append(dst, movedScriptKind), []byte(o.lastScript.Body)); len(dst) >= bytes {
+		if dst = appendField(append(dst, movedScriptKind), []byte(o.lastScript.Body)); len(dst) >= bytes {
 			break
 		}
 	}

@@ -19,7 +19,8 @@ import (
 
 var pinCommand = &Command{Write: onWrite(pin), Level: rules.KeyDiscovery, Forwardable: true, Spec: command.Spec{Name: "#PIN", Arity: 3}}
 
-// Pin returns the step that fixes the random numbers and the script time of a transaction's later steps.
+// Pin returns the operation that fixes the random numbers and the script time of a transaction's
+// later operations.
 func Pin(seed uint64, micros int64) Op {
 	return Op{Cmd: pinCommand, Slot: -1, Args: [][]byte{[]byte("#pin"), strconv.AppendUint(nil, seed, 10), strconv.AppendInt(nil, micros, 10)}}
 }
@@ -34,7 +35,8 @@ func pin(c *frame) {
 	c.OK()
 }
 
-// txScope is what the internal steps of a transaction set for its scripts. It ends with the transaction.
+// txScope is what the internal operations of a transaction set for its scripts. It ends with the
+// transaction.
 type txScope struct {
 	seed    *Rand             // see #pin; nil: the entry's
 	micros  int64             // see #pin; 0: the shard's script time
@@ -53,7 +55,7 @@ func onlyReads(tx []Op) bool {
 	return true
 }
 
-// Prefixed returns a transaction that runs internal steps and then a command or a transaction.
+// Prefixed returns a transaction that runs internal operations and then a command or a transaction.
 func Prefixed(op Op, steps []Op) Op {
 	tx := Op{Slot: op.Slot, Across: op.Across, Also: op.Also, Watch: op.Watch, Tx: steps[:len(steps):len(steps)]}
 	if op.Tx != nil {
@@ -65,7 +67,8 @@ func Prefixed(op Op, steps []Op) Op {
 	return tx
 }
 
-// Unprefixed returns the reply of op from that of Prefixed(op, steps), where there were so many steps.
+// Unprefixed extracts the reply of op from that of Prefixed, given the number of prefixed
+// operations.
 func Unprefixed(reply []byte, op *Op, steps int) []byte {
 	if steps == 0 || len(reply) == 0 || reply[0] != '*' || reply[1] == '-' {
 		if text, is := bytes.CutPrefix(reply, []byte("-"+errExecRefused)); is && op.Tx == nil {

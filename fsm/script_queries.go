@@ -10,10 +10,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// PUBSUB and COMMAND depend on a node's clients and on its build, so replicas cannot answer them for
-// a script. The client's session does. The script goes on with an empty reply, is undone, and reports
-// its queries as it reports keys of other shards (undeclared_keys.go). The session sends it again, in a
-// transaction that logs the replies:
+// PUBSUB and COMMAND depend on a node's clients and on its build, so replicas cannot answer them
+// for a script. The client's session does. The script continues with an empty reply, is undone, and
+// reports its queries as it reports keys of other shards (undeclared_keys.go). The session sends it
+// again, in a transaction that logs the replies:
 //
 //	#answer <query> <reply>
 //
@@ -38,7 +38,7 @@ func (q *Query) key() []byte {
 // queryWord begins a Question that stands for a Query. Its key follows.
 const queryWord = "#query"
 
-// Queries returns the calls of PUBSUB and COMMAND that a step wants answered.
+// Queries returns the calls of PUBSUB and COMMAND that an operation wants answered.
 func (w *Wants) Queries() (queries []Query) {
 	if w == nil {
 		return nil
@@ -59,15 +59,15 @@ func (w *Wants) Queries() (queries []Query) {
 	return queries
 }
 
-// The two forms of #answer: for a step that may write, and for one that must stay a read.
+// The two forms of #answer: for an operation that may write, and for one that must stay a read.
 var (
 	answerCommand = &Command{Write: onWrite(takeAnswer), Binary: true, Level: rules.ServerQueries,
 		Forwardable: true, Spec: command.Spec{Name: "#ANSWER", Arity: 3}}
 	readAnswerCommand = &Command{Read: onRead(takeAnswer), Level: rules.ServerQueries, Forwardable: true, Spec: command.Spec{Name: "#READANSWER", Arity: 3}}
 )
 
-// Answer returns the step that gives the query's reply to the later steps of a transaction. writes
-// says that those are logged.
+// Answer returns the operation that gives the query's reply to the later operations of a
+// transaction. writes says that those are logged.
 func (q *Query) Answer(reply []byte, writes bool) Op {
 	cmd := readAnswerCommand
 	if writes {
@@ -98,7 +98,7 @@ func answersOf(c *frame) *map[string][]byte {
 	return &c.answers
 }
 
-// mayQuery reports whether a logged step runs a script that may call PUBSUB or COMMAND.
+// mayQuery reports whether a logged operation runs a script that may call PUBSUB or COMMAND.
 func (sc *Scripting) mayQuery(op *Op) bool {
 	if op.Cmd == nil || !sc.m.runs.Has(rules.ServerQueries) {
 		return false
@@ -176,8 +176,8 @@ func irreversible(cmd *Command) bool {
 }
 
 // allows reports whether a command may run under the savepoint. An irreversible one may only if the
-// step is not going to be undone, and from then on it cannot be. With several shards, such commands
-// first need the lock on all keys: see script_everywhere.go.
+// operation is not going to be undone, and from then on it cannot be. With several shards, such
+// commands first need the lock on all keys: see script_everywhere.go.
 func (s *savepoint) allows(cmd *Command) bool {
 	if s == nil || !s.wanted.queriesOnly && !s.everywhere || !irreversible(cmd) {
 		return true

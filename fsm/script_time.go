@@ -23,7 +23,7 @@ import (
 
 var clockCommand = &Command{Write: onWrite(raiseScriptTime), Level: rules.ScriptMicros, Forwardable: true, Spec: command.Spec{Name: "#CLOCK", Arity: 2}}
 
-// ScriptTime returns the step after which logged scripts see a later time than micros.
+// ScriptTime returns the operation after which logged scripts see a later time than micros.
 func ScriptTime(micros int64) Op {
 	return Op{Cmd: clockCommand, Slot: -1, Args: [][]byte{[]byte("#clock"), strconv.AppendInt(nil, micros, 10)}}
 }

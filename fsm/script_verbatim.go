@@ -8,23 +8,23 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
-// Servers before Redis 5, and later ones with "lua-replicate-commands no", have their replicas and their append-only files
-// run scripts themselves. So that all come to the same result, scripts there get members of sets and fields of hashes in the
-// order of their bytes, and each run has the same random numbers. A script that another server has sent runs here by these
-// rules.
+// Redis before version 5, or with "lua-replicate-commands no", replicates scripts verbatim to
+// replicas and append-only files. To make them deterministic, it sorts the replies of commands such
+// as SMEMBERS, and seeds math.random identically for each run. This file reproduces that behavior
+// for scripts that come from another server.
 //
 // Source: Redis 4.0.14, src/scripting.c: luaSortArray and redisSrand48(0).
 
 // verbatimSeed is the state of math.random after the seed 0.
 const verbatimSeed = 0x330e
 
-// verbatim reports whether what runs was executed by another server before.
+// verbatim reports whether the running command is replayed from another server.
 func (sc *Scripting) verbatim() bool { return sc.m.streaming || sc.m.foreign != nil }
 
 // sortedForScripts are the commands with the flag S of Redis 4.0.
 var sortedForScripts = map[string]bool{"SMEMBERS": true, "SINTER": true, "SUNION": true, "SDIFF": true, "HKEYS": true, "HVALS": true, "KEYS": true}
 
-// sortReply sorts the strings of a reply that is an array of them.
+// sortReply sorts a reply that is an array of bulk strings, and leaves any other unchanged.
 func sortReply(w *resp.Writer) {
 	if len(w.Buf) == 0 || w.Buf[0] != '*' {
 		return

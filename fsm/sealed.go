@@ -14,63 +14,68 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Transfer is what the state machine knows of slots that leave this group or come to it.
+// Transfer is a shard's state for slot migration, both as the source and as the target.
 type Transfer struct {
 	m         *Machine
-	outgoing  *Outgoing   // nil: no keys are copied for another group
-	bringing  bool        // the running transaction has keys that another group has copied
-	part      *valuePart  // of the next value there is only a part; nil: it is whole
-	sealed    *SlotSet    // slots that the group has given up, and nobody may have yet: see sealed.go
-	sealedAt  uint64      // index of the last entry that has sealed some, 0 when none are
-	strangers atomic.Bool // there may be keys in slots that the group doesn't serve
-	taking    []*taking   // slots of which keys come
-	decoder   rdb.Decoder // Used during RESTORE, to save an allocation for each key.
+	outgoing  *Outgoing     // The copy to another shard, or nil.
+	bringing  bool          // An #into transaction is running.
+	part      *valuePart    // Set if the next RESTORE holds only a part of a value.
+	sealed    *SlotSet      // Slots that are no longer served, and may have no new owner yet.
+	sealedAt  uint64        // The log index of the last #seal, or 0 if no slots are sealed.
+	strangers atomic.Bool   // There may be keys in slots that the shard does not serve.
+	taking    []*slotImport // The imports in progress.
+	decoder   rdb.Decoder   // Used during RESTORE, to save an allocation for each key.
 }
 
-// Slots that change their group (slots/shift.go says how, node/internal/migration/step.go does it). In the log of the group that gives them up:
+// This file implements the log commands of slot migration. slots/shift.go describes the protocol,
+// and node/internal/migration/step.go drives it. The source shard logs:
 //
-//	#seal <first>-<last> ...              it serves these no more, until #own lifts this very seal
-//	#purge <keys> <first>-<last> ...      deletes so many keys of slots that it has nothing to do with any more
+//	#seal <first>-<last> ...           stops serving the slots, until #own lifts this seal
+//	#purge <keys> <first>-<last> ...   deletes up to <keys> keys of slots that have left
 //
-// and in that of the group that gets them:
+// The target shard logs:
 //
-//	#take <ticket> <first>-<last> ...     keys of these slots will come
-//	#clear <ticket> <keys>                deletes so many that are there already, before the first come
-//	#into <ticket> <piece>                first in a transaction, whose commands put keys there
-//	#some <room>                          of the value in the RESTORE behind it this is a part: see moved_parts.go
-//	#rest <room>                          and this the last one
-//	#drop <ticket>                        none will come any more; those that have are purged
+//	#take <ticket> <first>-<last> ...  starts to import the slots
+//	#clear <ticket> <keys>             deletes up to <keys> leftover keys, before the first chunk
+//	#into <ticket> <chunk>             begins a transaction that stores a chunk of keys
+//	#some <room>                       the next RESTORE has a part of a value (moved_parts.go)
+//	#rest <room>                       the next RESTORE has the last part
+//	#drop <ticket>                     cancels the import; its keys can then be purged
 //
-// A ticket names one attempt. A later attempt for the same slots takes the place of an earlier one, whose pieces are refused from
-// then on, and never the other way round: so neither a leader who was replaced, and doesn't know, nor a message that was late can
-// bring back what has changed since. Pieces are counted, so that one that comes twice counts once. Keys of
-// slots that a group doesn't serve are in its state and its snapshots; no client sees them, and no file for others has them.
+// A ticket identifies one attempt, and acts as a fencing token. A later attempt for a slot
+// supersedes an earlier one, whose chunks are then refused. Neither a deposed primary nor a delayed
+// message can thus restore outdated values. Chunks are numbered, so duplicates are ignored.
+//
+// Keys in slots that a shard does not serve are part of its state and snapshots, but are hidden
+// from clients and omitted from exported files.
 
-// taking is slots of which keys come.
-type taking struct {
+// slotImport is one attempt to migrate slots to this shard.
+type slotImport struct {
 	ticket string
-	pieces uint64 // that have come
+	chunks uint64 // The number of chunks received.
 	slots  SlotSet
 }
 
-// Ticket names an attempt to move slots. Among those for one slot the later one has the higher order: epoch is that of the giving
-// group's slots, which rises each time that a slot changes its group, term that of its leader, and try counts this leader's.
+// Ticket returns the ID of a migration attempt. Tickets for a slot are ordered by epoch, term and
+// try. epoch is that of the source's slots, and rises whenever a slot changes its owner. term is
+// the Raft term of the source's primary, and try counts that primary's attempts.
 func Ticket(move string, from uint32, epoch, term uint64, try uint32) string {
 	return fmt.Sprintf("%s/%d/%016x.%016x.%08x", move, from, epoch, term, try)
 }
 
-// MoveOf returns the move of a ticket.
+// MoveOf returns the ID of the migration to which a ticket belongs.
 func MoveOf(ticket string) string {
 	move, _, _ := strings.Cut(ticket, "/")
 	return move
 }
 
-// later reports whether a ticket is of a later attempt than another one.
+// later reports whether ticket belongs to a later attempt than other.
 func later(ticket, other string) bool {
 	return ticket[strings.LastIndexByte(ticket, '/')+1:] > other[strings.LastIndexByte(other, '/')+1:]
 }
 
-// slotOps returns the steps of a command about slots: a line of an entry is limited.
+// slotOps appends slot ranges to a command. It may return several operations, because the length of
+// a line in an entry is limited.
 func slotOps(words []string, slots *SlotSet) (ops []Op) {
 	line := slices.Clone(words)
 	slots.Ranges(func(first, last uint16) {
@@ -85,25 +90,26 @@ func slotOps(words []string, slots *SlotSet) (ops []Op) {
 	return ops
 }
 
-// Seal returns the steps that have the group refuse slots.
+// Seal returns the operations that make the shard stop serving slots.
 func Seal(slots *SlotSet) []Op { return slotOps([]string{"#seal"}, slots) }
 
-// Purge returns the steps that delete keys of slots that the group doesn't serve, up to keys for each step. Their replies
-// are the numbers of deleted ones.
+// Purge returns the operations that delete keys in slots that the shard no longer needs. Each
+// deletes up to the given number, and replies with its count.
 func Purge(slots *SlotSet, keys int) []Op {
 	return slotOps([]string{"#purge", strconv.Itoa(keys)}, slots)
 }
 
-// Take returns the steps that have the group take keys of slots that it doesn't serve.
+// Take returns the operations that start an import of slots.
 func Take(ticket string, slots *SlotSet) []Op { return slotOps([]string{"#take", ticket}, slots) }
 
-// Clear returns the step that deletes up to so many keys of slots that Take has named, as long as none have come.
+// Clear returns the operation that deletes up to the given number of leftover keys in an import's
+// slots. It has no effect after the first chunk.
 func Clear(ticket string, keys int) Op { return internalOp("#clear", ticket, strconv.Itoa(keys)) }
 
-// Drop returns the step that ends the taking.
+// Drop returns the operation that cancels an import.
 func Drop(ticket string) Op { return internalOp("#drop", ticket) }
 
-// Into returns the step that puts keys into slots that Take has named. Pieces count from 1.
+// Into returns the operation that stores a chunk of an import. piece is its number, starting at 1.
 func Into(ticket string, piece uint64, ops []Op) Op {
 	return Op{Tx: append([]Op{internalOp("#into", ticket, strconv.FormatUint(piece, 10))}, ops...), Slot: -1}
 }
@@ -140,8 +146,8 @@ func seal(c *frame) {
 	}
 	m.owned, m.Transfer.sealed, m.Transfer.sealedAt = &owned, &sealed, m.index
 	m.Transfer.strangers.Store(true)
-	m.Waiting.watches.breakIn(&set) // what happens to the keys elsewhere isn't seen here
-	m.notifyReplaced()              // before another group can answer a write to them
+	m.Waiting.watches.breakIn(&set) // This shard will not see further changes to the keys.
+	m.notifyReplaced()              // Invalidate client caches before another shard accepts writes.
 	c.OK()
 }
 
@@ -168,13 +174,13 @@ func take(c *frame) {
 			return
 		}
 	}
-	m.Transfer.taking = slices.DeleteFunc(m.Transfer.taking, func(t *taking) bool { return t.ticket != ticket && t.slots.meets(&set) })
-	t := m.Transfer.takingOf(ticket)
+	m.Transfer.taking = slices.DeleteFunc(m.Transfer.taking, func(t *slotImport) bool { return t.ticket != ticket && t.slots.meets(&set) })
+	t := m.Transfer.importOf(ticket)
 	if t == nil {
-		t = &taking{ticket: ticket}
+		t = &slotImport{ticket: ticket}
 		m.Transfer.taking = append(m.Transfer.taking, t)
 	}
-	if t.pieces == 0 {
+	if t.chunks == 0 {
 		for i := range set {
 			t.slots[i] |= set[i]
 		}
@@ -184,14 +190,14 @@ func take(c *frame) {
 }
 
 const (
-	errTakesOwn    = "ERR the group serves some of the slots"
-	errTakesSealed = "ERR the group hasn't finished giving some of the slots away"
-	errTakesLate   = "ERR the group takes some of the slots in a later attempt"
-	errNoTaking    = "ERR the group takes no keys for this attempt any more"
-	errNoPiece     = "ERR the piece before this one is missing"
+	errTakesOwn     = "ERR the group serves some of the slots"
+	errTakesSealed  = "ERR the group hasn't finished giving some of the slots away"
+	errTakesLate    = "ERR the group takes some of the slots in a later attempt"
+	errNoImport     = "ERR the group takes no keys for this attempt any more"
+	errMissingChunk = "ERR the piece before this one is missing"
 )
 
-func (tr *Transfer) takingOf(ticket string) *taking {
+func (tr *Transfer) importOf(ticket string) *slotImport {
 	for _, t := range tr.taking {
 		if t.ticket == ticket {
 			return t
@@ -203,8 +209,8 @@ func (tr *Transfer) takingOf(ticket string) *taking {
 // clearTaken implements #clear.
 func clearTaken(c *frame) {
 	budget, err := strconv.Atoi(string(c.Args[2]))
-	t := c.m.Transfer.takingOf(string(c.Args[1]))
-	if err != nil || t == nil || t.pieces > 0 {
+	t := c.m.Transfer.importOf(string(c.Args[1]))
+	if err != nil || t == nil || t.chunks > 0 {
 		c.Int(0)
 		return
 	}
@@ -213,48 +219,49 @@ func clearTaken(c *frame) {
 
 // drop implements #drop.
 func drop(c *frame) {
-	c.m.Transfer.taking = slices.DeleteFunc(c.m.Transfer.taking, func(t *taking) bool { return t.ticket == string(c.Args[1]) })
+	c.m.Transfer.taking = slices.DeleteFunc(c.m.Transfer.taking, func(t *slotImport) bool { return t.ticket == string(c.Args[1]) })
 	c.OK()
 }
 
-// moves reports whether a transaction brings keys of slots that are on their way here.
+// moves reports whether a transaction begins with #into.
 func moves(tx []Op) bool { return len(tx) > 0 && tx[0].Cmd != nil && tx[0].Cmd.Name == "#INTO" }
 
-// runInto runs such a transaction. What holds clients' writes back doesn't hold for it, but for the lack of memory.
+// runInto stores a chunk of migrating keys. Of the reasons to refuse a client's writes, only a lack
+// of memory applies.
 func (tr *Transfer) runInto(tx []Op, reply *resp.Writer, seed *Rand) {
-	t := tr.takingOf(string(tx[0].Args[1]))
+	t := tr.importOf(string(tx[0].Args[1]))
 	piece, err := strconv.ParseUint(string(tx[0].Args[2]), 10, 64)
 	switch {
 	case t == nil:
-		reply.Error(errNoTaking)
+		reply.Error(errNoImport)
 		return
-	case err != nil || piece > t.pieces+1:
-		reply.Error(errNoPiece)
+	case err != nil || piece > t.chunks+1:
+		reply.Error(errMissingChunk)
 		return
-	case piece <= t.pieces && !planted.On(planted.PieceAppliedTwice): // it has come before
+	case piece <= t.chunks && !planted.On(planted.PieceAppliedTwice): // A duplicate.
 		reply.OK()
 		return
 	case tr.m.deny > 0 && tr.m.refusesTx(tx):
 		reply.Error(errExecOOM)
 		return
 	}
-	t.pieces = piece
+	t.chunks = piece
 	reply.Array(len(tx))
-	if len(tx) > 1 && (Region{tr.m}).brought(&tx[1]) {
+	if len(tx) > 1 && (Region{tr.m}).acceptMigrated(&tx[1]) {
 		reply.OK()
 		tx = append(tx[:1:1], tx[2:]...)
 	}
 	refusal, feed, heard, tracker := tr.m.writeRefusal, tr.m.feed, tr.m.heard, tr.m.tracker
 	tr.bringing = true
-	tr.m.writeRefusal, tr.m.feed = NoRefusal, nil // who follows hears of the slots when the group serves them
-	tr.m.tracker = nil                            // and who caches keys when the other group doesn't serve them any more
-	tr.m.heard = heard && tr.m.slotted            // where clients see no slots nothing has happened to the keys
+	tr.m.writeRefusal, tr.m.feed = NoRefusal, nil // The feed learns of the slots once they are served.
+	tr.m.tracker = nil                            // The source invalidates client caches at the seal.
+	tr.m.heard = heard && tr.m.slotted            // In plain mode, migration raises no events.
 	reserved := 0
 	for i := range tx {
 		if !tx[i].Internal() {
 			slot := hashslot.Of(tx[i].Args[1])
 			if !t.slots.Has(slot) {
-				reply.Error(errNoTaking)
+				reply.Error(errNoImport)
 				continue
 			}
 			if tr.part == nil {
@@ -270,7 +277,7 @@ func (tr *Transfer) runInto(tx []Op, reply *resp.Writer, seed *Rand) {
 	tr.m.writeRefusal, tr.m.feed, tr.m.heard, tr.m.tracker, tr.bringing = refusal, feed, heard, tracker, false
 }
 
-// into implements #into, whose work runInto does. Elsewhere than in front of its transaction it does nothing.
+// into is the handler of #into. It only replies, because runInto does the work.
 func into(c *frame) { c.OK() }
 
 // purge implements #purge.
@@ -282,11 +289,12 @@ func purge(c *frame) {
 	}
 	var set SlotSet
 	parseSlots(&set, c.Args[2:])
-	m.Transfer.keep(&set)
+	m.Transfer.excludeNeeded(&set)
 	c.Int(int64(m.Transfer.deleteAll(&set, budget)))
 }
 
-// deleteAll deletes up to budget keys of slots that the group doesn't serve, and returns how many.
+// deleteAll deletes up to budget keys in the slots, which the shard must not serve, and returns
+// their number.
 func (tr *Transfer) deleteAll(set *SlotSet, budget int) (deleted int) {
 	for db := range tr.m.ks.Databases() {
 		deleted += tr.deleteIn(db, set, budget-deleted)
@@ -315,7 +323,7 @@ func (tr *Transfer) deleteIn(db int, set *SlotSet, budget int) (deleted int) {
 	return deleted
 }
 
-// callOff ends the copying of keys from and to other groups. It begins anew.
+// callOff aborts all incoming and outgoing copies, so that their migrations must restart.
 func (tr *Transfer) callOff() {
 	tr.taking = nil
 	if tr.outgoing != nil {
@@ -323,8 +331,8 @@ func (tr *Transfer) callOff() {
 	}
 }
 
-// keep takes out of a set the slots whose keys the group needs.
-func (tr *Transfer) keep(set *SlotSet) {
+// excludeNeeded removes from set the slots that are served, sealed or being imported.
+func (tr *Transfer) excludeNeeded(set *SlotSet) {
 	for i := range set {
 		set[i] &^= tr.m.owned[i]
 		if tr.sealed != nil {
@@ -336,11 +344,11 @@ func (tr *Transfer) keep(set *SlotSet) {
 	}
 }
 
-// Sealed returns the slots that the group has given up without knowing who has them now, nil for none, and the index of
-// the last seal, which names it to Lift.
+// Sealed returns the sealed slots or nil, and the log index of the last seal, which identifies it
+// for Lift.
 func (tr *Transfer) Sealed() (slots *SlotSet, at uint64) { return tr.sealed, tr.sealedAt }
 
-// Takes returns the tickets for which keys come.
+// Takes returns the tickets of the imports in progress.
 func (tr *Transfer) Takes() (tickets []string) {
 	for _, t := range tr.taking {
 		tickets = append(tickets, t.ticket)
@@ -348,7 +356,7 @@ func (tr *Transfer) Takes() (tickets []string) {
 	return tickets
 }
 
-// coming returns the slots whose keys come, nil for none.
+// coming returns the slots that are being imported, or nil.
 func (tr *Transfer) coming() *SlotSet {
 	if len(tr.taking) == 0 {
 		return nil
@@ -362,14 +370,14 @@ func (tr *Transfer) coming() *SlotSet {
 	return &set
 }
 
-// Strangers returns the slots of which the group has keys that it has no use for.
+// Strangers returns the slots that hold leftover keys to purge, or nil.
 func (tr *Transfer) Strangers() *SlotSet {
 	if tr.m.owned == nil || !tr.strangers.Load() {
 		return nil
 	}
 	var set SlotSet
 	set.Add(0, hashslot.Count-1)
-	tr.keep(&set)
+	tr.excludeNeeded(&set)
 	found := false
 	for slot := range uint16(hashslot.Count) {
 		if set.Has(slot) && tr.m.ks.HeldInSlot(slot) == 0 {
@@ -379,17 +387,16 @@ func (tr *Transfer) Strangers() *SlotSet {
 	}
 	if !found {
 		if tr.sealed == nil && len(tr.taking) == 0 {
-			tr.strangers.Store(false) // nobody looks again before slots change
+			tr.strangers.Store(false) // Skip the search until the slots change again.
 		}
 		return nil
 	}
 	return &set
 }
 
-// Foreign returns how many keys of a database are copies: another group serves them, or still does.
+// Foreign returns how many keys of a database are in slots that the shard does not serve.
 func (tr *Transfer) Foreign(db int) int { return tr.foreignKeys(db) }
 
-// foreignKeys returns how many keys of a database are in slots that the group doesn't serve.
 func (tr *Transfer) foreignKeys(db int) (n int) {
 	if tr.m.owned == nil || !tr.strangers.Load() {
 		return 0
@@ -402,14 +409,15 @@ func (tr *Transfer) foreignKeys(db int) (n int) {
 	return n
 }
 
-// shows reports whether clients may see a key that they haven't named.
+// shows reports whether commands such as KEYS and SCAN may return a key.
 func (tr *Transfer) shows(e *keyspace.Entry) bool {
 	return tr.m.owned == nil || !tr.strangers.Load() || tr.m.owned.Has(hashslot.Of([]byte(e.Key())))
 }
 
-// settleTaken ends the taking of slots that the group serves now.
+// settleTaken removes the slots that the shard now serves from the imports, and drops empty
+// imports.
 func (tr *Transfer) settleTaken() {
-	tr.taking = slices.DeleteFunc(tr.taking, func(t *taking) bool {
+	tr.taking = slices.DeleteFunc(tr.taking, func(t *slotImport) bool {
 		left := uint64(0)
 		for i := range t.slots {
 			t.slots[i] &^= tr.m.owned[i]
@@ -419,15 +427,15 @@ func (tr *Transfer) settleTaken() {
 	})
 }
 
-func formatTaking(all []*taking) string {
+func formatTaking(all []*slotImport) string {
 	words := make([]string, len(all))
 	for i, t := range all {
-		words[i] = t.ticket + "=" + strconv.FormatUint(t.pieces, 10) + "," + strings.ReplaceAll(formatOwned(&t.slots), " ", ",")
+		words[i] = t.ticket + "=" + strconv.FormatUint(t.chunks, 10) + "," + strings.ReplaceAll(formatOwned(&t.slots), " ", ",")
 	}
 	return strings.Join(words, " ")
 }
 
-// parseMoving reads what a snapshot says about slots on their way.
+// parseMoving restores the sealed slots and the imports from a snapshot's fields.
 func (tr *Transfer) parseMoving(sealed, takings string) error {
 	bad := func(name, text string) error { return fmt.Errorf("%w: field %s is %.80q", ErrSnapshot, name, text) }
 	if at, ranges, ok := strings.Cut(sealed, " "); ok {
@@ -447,14 +455,14 @@ func (tr *Transfer) parseMoving(sealed, takings string) error {
 		if !ok || !ok2 || err != nil {
 			return bad(auxTaking, takings)
 		}
-		t := &taking{ticket: ticket, pieces: n}
+		t := &slotImport{ticket: ticket, chunks: n}
 		parseSlots(&t.slots, bytesOf(strings.Split(ranges, ",")))
 		tr.taking = append(tr.taking, t)
 	}
 	return nil
 }
 
-// formatSealed is what a snapshot says about sealed slots.
+// formatSealed encodes the sealed slots for a snapshot.
 func (tr *Transfer) formatSealed() string {
 	return strconv.FormatUint(tr.sealedAt, 10) + " " + formatOwned(tr.sealed)
 }

@@ -9,12 +9,13 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
-// FetchedPart is what WriteFile wrote of one group on another node, for a file of several groups. Its keys are taken as they came.
+// FetchedPart is the RDB file of one shard, which WriteFile has written on another node. Its keys
+// are copied into a combined file of several shards without being decoded.
 type FetchedPart struct {
-	Slots     SlotSet // whose keys are there
+	Slots     SlotSet // The slots that the file covers.
 	functions []string
 	indexes   []catalog.Index
-	timed     bool // fields of hashes expire
+	timed     bool // Some hash fields have an expiry.
 	form      rdb.Form
 	keys      *io.SectionReader
 	firstDB   int // database of the first key
@@ -32,12 +33,12 @@ func (p *FetchedPart) writeKeys(w io.Writer) error {
 	return err
 }
 
-// fileEnd is how many bytes an RDB file has behind its keys: the end and a checksum.
+// fileEnd is the size of an RDB file's trailer: the EOF opcode and the checksum.
 const fileEnd = 1 + 8
 
-// ReadPart reads the head of a file of one group, of so many bytes, and checks that it came as it was written.
+// ReadPart verifies the checksum of one shard's file, and reads the records before its keys.
 func ReadPart(f io.ReaderAt, size int64) (*FetchedPart, error) {
-	if err := mustBeSound(f, size); err != nil {
+	if err := verifyChecksum(f, size); err != nil {
 		return nil, err
 	}
 	p, known := &FetchedPart{}, false
@@ -77,8 +78,8 @@ func ReadPart(f io.ReaderAt, size int64) (*FetchedPart, error) {
 	}
 }
 
-// mustBeSound compares a file with the checksum at its end.
-func mustBeSound(f io.ReaderAt, size int64) error {
+// verifyChecksum compares a file with the checksum at its end.
+func verifyChecksum(f io.ReaderAt, size int64) error {
 	if size < fileEnd {
 		return errors.New("the file ends too soon")
 	}

@@ -186,10 +186,10 @@ func (s Staging) grow(body []byte) error {
 	ks, slot := s.m.ks, hashslot.Of(p.Key)
 	if p.Memory > 0 && !s.expired(p.ExpireAt) {
 		s.m.Transfer.forgetParts(slot)
-		ks.Add(keyspace.Aside, slot, growing(slot), rdb.Seed(p.Payload, p.Length))
+		ks.Add(keyspace.Aside, slot, partialValueKey(slot), rdb.Seed(p.Payload, p.Length))
 		ks.Settle()
 	}
-	e := ks.DB(keyspace.Aside).Find(slot, growing(slot))
+	e := ks.DB(keyspace.Aside).Find(slot, partialValueKey(slot))
 	if e != nil {
 		ks.Modify(keyspace.Aside, slot, e)
 		err = rdb.Grow(&e.Value, p.Payload)
@@ -222,7 +222,7 @@ func (s Staging) endEntry() {
 	case s.Loading() && l.all == nil:
 		l.lend(Lend(&Across{ID: loadingLock}, []NeededKey{AllKeys(s.firstSlot())}, nil).Tx)
 	case !s.Loading() && l.all != nil && l.all.tx.ID == loadingLock:
-		l.takeBack(TakeBack(loadingLock, 0, nil).Tx, nil, nil)
+		l.applyWriteBack(TakeBack(loadingLock, 0, nil).Tx, nil, nil)
 		for db := range m.ks.Databases() {
 			m.Waiting.touchDB(db, m.ks.DB(db))
 		}

@@ -2,18 +2,24 @@ package fsm
 
 import "container/list"
 
-// Waiters that are served in the entry of the push. An entry that ends behind each push to a key with waiters,
-// so that the next can begin with theirs, serves one waiter a round of the log: with thousands in BLPOP and as
-// many pushes that is seconds. So the proposer puts the commands of the waiters right behind the push, where Redis runs them.
+// This file serves blocked clients in the same log entry as the push that unblocks them. Normally,
+// an entry ends after such a push, and the next begins with the waiter's command. That costs one
+// Raft round per push, or seconds for thousands of clients in BLPOP. Where possible, the proposer
+// therefore puts the waiters' commands directly after the push, where Redis runs them.
 //
-// That has to be known before any of it runs. It is where the push surely adds as many elements as it names, the key
-// is missing before, and each of the first waiters takes one element and nothing else. All others go the long way. The other design,
-// a step with which every replica serves waiters that the entry names, would foresee nothing; but it
-// would be a second place where blocking commands run, and a new form of entries.
+// It must predict the result before the entry runs. It can if the key is missing beforehand, the
+// push certainly adds all its elements, and each of the first waiters only takes one element. All
+// other cases use the normal path.
+//
+// The alternative was an operation with which every replica serves the waiters that the entry
+// lists. That needs no prediction, but a new entry format and a second path for blocking commands.
 
-// ClaimAhead takes the waiters whom a write of the entry that is being built will serve: their units are to run right
-// behind it. False: who they are isn't known, or they are more than limit, and nothing may follow the write in the entry. In an
-// entry it is asked about every write to a key with waiters whose command has Adds, in their order. Safe beside reads.
+// ClaimAhead claims the waiters that op will serve, and returns their batches, which must directly
+// follow op in the entry. It returns false if they cannot be predicted or exceed limit. The entry
+// must then end after op.
+//
+// The proposer must call it, in order, for each write with Command.Adds to a key that has waiters.
+// The read lock suffices.
 func (wt *WaitingClients) ClaimAhead(op *Op, now int64, limit int) (units []*Unit, ok bool) {
 	added := op.Cmd.Adds(op.Args)
 	if added.Frees != nil && limit > 0 {
