@@ -7,13 +7,14 @@ import (
 	"github.com/quorate/quorate/fsm/stamp"
 )
 
-// Bond says that a piece has a part of a transaction, a script or a command that has written several slots.
+// Bond is a transaction tag. It links the deltas of a transaction, script or command that wrote to
+// several slots, so that other regions can apply them atomically.
 type Bond struct {
 	ID    uint64
-	Parts uint64 // how many pieces have this bond, one for each slot
+	Parts uint64 // The number of deltas with this tag, one per slot.
 }
 
-// Follows reports whether a slot with a vector has all that the piece needs.
+// Follows reports whether a slot with version vector v has all writes that the delta depends on.
 func (p *Piece) Follows(v stamp.Vector) bool {
 	if len(p.Seen) == 0 {
 		return v.Newest() == p.Before
@@ -21,12 +22,17 @@ func (p *Piece) Follows(v stamp.Vector) bool {
 	return v.Covers(p.Seen)
 }
 
-// Cut returns the most of some pieces that can be taken together, in an order for that: each with all in front of it in its slot, and with all others of its
-// bonds. Two transactions may have one order in one slot and the other in another, so there may be no way to take them one by one. has returns the vector
-// of a slot, which Cut may change.
+// Cut returns the largest subset of all that can be applied atomically, sorted by slot and
+// timestamp. It includes a delta only with all earlier deltas of its slot and all other deltas of
+// its transactions. Deltas that are already applied are omitted.
+//
+// Transactions cannot always be applied one by one, because two of them may have opposite orders in
+// two slots.
+//
+// has returns the version vector of a slot, which Cut may modify.
 func Cut(all []*Piece, has func(slot uint16) stamp.Vector) []*Piece {
 	all = slices.SortedFunc(slices.Values(all), func(a, b *Piece) int { return cmp.Or(cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.Stamp, b.Stamp)) })
-	var in []*Piece // nil in the place of those that turn out to wait
+	var in []*Piece // Candidates. Those that have to wait are set to nil below.
 	parts := map[Bond][]int{}
 	var v stamp.Vector
 	waits := false
@@ -44,19 +50,21 @@ func Cut(all []*Piece, has func(slot uint16) stamp.Vector) []*Piece {
 			in, v = append(in, p), v.With(p.Stamp, 0)
 		}
 	}
-	var broken []Bond
+	var incomplete []Bond
 	for b, its := range parts {
 		if uint64(len(its)) < b.Parts {
-			broken = append(broken, b)
+			incomplete = append(incomplete, b)
 		}
 	}
-	for ; len(broken) > 0; broken = broken[1:] {
-		for _, i := range parts[broken[0]] {
+	// Drop each incomplete transaction and the later deltas of its slots. That can make further
+	// transactions incomplete.
+	for ; len(incomplete) > 0; incomplete = incomplete[1:] {
+		for _, i := range parts[incomplete[0]] {
 			for first := in[i]; i < len(in) && in[i] != nil && in[i].Slot == first.Slot; i++ {
-				broken, in[i] = append(broken, in[i].Bonds...), nil
+				incomplete, in[i] = append(incomplete, in[i].Bonds...), nil
 			}
 		}
-		delete(parts, broken[0])
+		delete(parts, incomplete[0])
 	}
 	return slices.DeleteFunc(in, func(p *Piece) bool { return p == nil })
 }

@@ -26,25 +26,28 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Piece takes a slot from one stamp to the next.
+// Piece is a delta: the changes that advance a slot from timestamp Before to Stamp.
+//
+// In an active-active database, Seen is the writer's version vector before the write, and Before is
+// the previous timestamp of the writer's own incarnation.
 type Piece struct {
 	Slot          uint16
 	Before, Stamp stamp.Stamp
-	Seen          stamp.Vector // where several regions write: the vector before. Before is that of its own life then
+	Seen          stamp.Vector
 	Writes        uint64
 	Bonds         []Bond
-	Body          []byte // empty: it was too large to be kept, and who needs it gets a copy
+	Body          []byte // Empty if too large. The receiver must then fetch a Copy.
 }
 
-// Copy is a slot as it is in a region.
+// Copy is the state of a whole slot in one region.
 type Copy struct {
 	Slot   uint16
 	Vector stamp.Vector
-	Origin stamp.Stamp // with a body where several regions write: see converge.Slot
-	Body   []byte      // if it was asked for
+	Origin stamp.Stamp // See converge.Slot. Only used with an active-active Body.
+	Body   []byte      // Only in answers to Whole.
 }
 
-// Append appends the piece.
+// Append appends the encoded delta to dst.
 func (p *Piece) Append(dst []byte) []byte {
 	dst = appendStamp(appendStamp(binary.AppendUvarint(dst, uint64(p.Slot)), p.Before), p.Stamp)
 	dst = appendNumbers(AppendVector(dst, p.Seen), p.Writes, uint64(len(p.Bonds)))
@@ -54,7 +57,7 @@ func (p *Piece) Append(dst []byte) []byte {
 	return wire.AppendBytes(dst, p.Body)
 }
 
-// AppendBond appends a bond.
+// AppendBond appends an encoded transaction tag to dst.
 func AppendBond(dst []byte, b Bond) []byte { return appendNumbers(dst, b.ID, b.Parts) }
 
 // ReadBond reads what AppendBond has written.
@@ -79,7 +82,8 @@ func AppendCommand(dst []byte, db int, args ...[]byte) []byte {
 	return dst
 }
 
-// Commands calls visit for the commands of a body as long as it returns true, and reports whether it has come to the end.
+// Commands calls visit for each command in body. It stops and returns false if visit does, or if
+// body is malformed.
 func Commands(body []byte, visit func(db uint64, args [][]byte) bool) bool {
 	for r := (wire.Reader{Rest: body}); len(r.Rest) > 0; {
 		db := r.Number()
@@ -103,7 +107,7 @@ func AppendVector(dst []byte, v stamp.Vector) []byte {
 	return dst
 }
 
-// ReadVector appends what AppendVector has written to dst.
+// ReadVector decodes the output of AppendVector and appends its entries to dst.
 func ReadVector(r *wire.Reader, dst stamp.Vector) stamp.Vector {
 	for n := r.Count(); n > 0 && !r.Bad; n-- {
 		dst = append(dst, stamp.Seen{Stamp: readStamp(r), Writes: r.Number()})

@@ -10,44 +10,64 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
-// Kind is what a question is about.
+// Kind is the type of a request.
 type Kind byte
 
-// The kinds. Each is answered for those of Question.Slots that the group serves.
+// The request types, and what each returns for those of Question.Slots that the shard serves.
 const (
-	Totals     Kind = iota // the figures of Answer
-	Vectors                // a Copy without a body for each slot
-	Compare                // where pieces begin for who has Question.Newest, and a Copy without a body for each slot that they don't bring
-	Pieces                 // those behind Question.After
-	Whole                  // a Copy with its body for the first slots, at least one
-	Libraries              // the code of the functions
-	Progressed             // Answer.Progress
-	Conflicts              // those of the slots, as far as there is room, and their number
-	Held                   // the pieces that wait at the leader, with a Copy without a body for each of their slots, and Answer.Rounds. See Question.After
+	// Totals returns the shard's metrics, such as Answer.Writes and Answer.Missing.
+	Totals Kind = iota
+	// Vectors returns a Copy without a body for each slot.
+	Vectors
+	// Compare returns the log index from which a region at Question.Newest should fetch deltas, and
+	// a Copy without a body for each slot that the buffered deltas cannot bring up to date.
+	Compare
+	// Pieces returns the deltas after the log index Question.After.
+	Pieces
+	// Whole returns a Copy with a body for as many slots as fit, and for at least one.
+	Whole
+	// Libraries returns the source code of the function libraries.
+	Libraries
+	// Progressed returns Answer.Progress.
+	Progressed
+	// Conflicts returns the number of conflicts, and as many of them as fit.
+	Conflicts
+	// Held returns the deltas in the primary's reorder buffer, a Copy without a body for each of
+	// their slots, and Answer.Rounds. See also Question.After.
+	Held
 	kinds
 )
 
-// Question is what a region asks a group, its own or another's.
+// Question is a replication request to a shard in the same or another region.
 type Question struct {
-	Kind   Kind
-	View   uint64 // of the roster by which it is asked; a group that goes by another one says only that. 0: any
-	Slots  Slots
-	After  uint64         // an index in the group's log. With Held a slot: a group that has a lower one only counts the pieces
-	Wait   bool           // for a while, if there is nothing behind that yet
-	Newest []stamp.Stamp  // for each of the slots; where several regions write, of the life that is asked
-	Has    []stamp.Vector // with Whole, where several regions write: for each of the slots
+	Kind Kind
+	// View is the sender's version of the region membership, or 0 to accept any. A shard with a
+	// different version only reports its own.
+	View  uint64
+	Slots Slots
+	// After is an index in the shard's log. With Held, it is a slot number instead: a shard that
+	// serves a lower slot only counts its deltas.
+	After uint64
+	// Wait requests a long poll if there are no deltas after that index yet.
+	Wait bool
+	// Newest is, with Compare, the sender's newest timestamp for each slot. In an active-active
+	// database, only timestamps of the responding incarnation count.
+	Newest []stamp.Stamp
+	// Has is, with Whole in an active-active database, the sender's version vector for each slot.
+	Has []stamp.Vector
 
-	// BundlesFlushes means that the asking region can apply a flush together with other pieces.
+	// BundlesFlushes means that the sender can apply a flush together with other deltas.
 	BundlesFlushes bool
 }
 
-// Progress says that a group has all pieces of a group of another region up to an index of that one's log.
+// Progress records that a shard has applied all deltas of a remote shard up to Index in the remote
+// log. Life and Since (see Answer.Since) identify the remote shard.
 type Progress struct {
 	Life         stamp.Life
 	Since, Index uint64
 }
 
-// Conflict is a value that has lost against a later one.
+// Conflict is a value that is hidden by a concurrent write with a later timestamp.
 type Conflict struct {
 	DB          int
 	Key         []byte
@@ -56,33 +76,42 @@ type Conflict struct {
 	Stamp       stamp.Stamp
 }
 
-// Answer is what the group says.
+// Answer is a shard's response to a [Question].
 type Answer struct {
-	View      uint64 // by which it goes; 0: it knows of no regions yet
+	View      uint64 // The shard's version of the region membership, or 0 if it has none yet.
 	Serves    Slots
-	Since     uint64 // changes whenever Serves does
-	Libraries uint64 // a digest of the functions
+	Since     uint64 // Changes whenever Serves does.
+	Libraries uint64 // A digest of the function libraries.
 
-	Index      uint64 // behind which the next pieces come
-	More, Lost bool   // there are some already; those that were asked for aren't kept any more
+	Index      uint64 // The Question.After for the next request.
+	More, Lost bool   // More deltas are ready; the requested deltas are no longer buffered.
 	Pieces     []Piece
 	Copies     []Copy
 	Codes      []string
 
 	Conflicts []Conflict
-	Count     uint64 // of conflicts; with Held, of pieces that have bonds
+	Count     uint64 // The number of conflicts or, with Held, of deltas with transaction tags.
 
-	Loan     uint64                // index of the oldest entry whose keys are still lent, and may come back changed; 0: none are
-	Last     uint64                // index behind which there are no pieces so far
-	Progress []Progress            // for each region either of all that it fetches from, or of none
-	Rounds   map[stamp.Life]uint64 // grows each time that the group has heard all that a life had begun to write
-	Keys     uint64                // that clients see
-	Writes   stamp.Vector          // the totals of the slots
-	Missing  uint64                // slots that haven't arrived
-	Complete int64                 // Unix ms up to which all that the home has acknowledged is here; 0: not known
+	// Loan is the index of the oldest entry whose keys a cross-shard transaction still has locked
+	// and may change, or 0.
+	Loan uint64
+	// Last is a log index after which there are no deltas yet.
+	Last uint64
+	// Progress covers, for each remote region, either all shards that this one fetches from or
+	// none.
+	Progress []Progress
+	// Rounds has a counter for each remote incarnation. It increases whenever the shard has
+	// received all writes that the incarnation had started.
+	Rounds  map[stamp.Life]uint64
+	Keys    uint64       // The number of keys visible to clients.
+	Writes  stamp.Vector // The sum of the slots' version vectors.
+	Missing uint64       // The number of slots not yet replicated to this region.
+	// Complete is the time (Unix ms) up to which all writes acknowledged by the primary region have
+	// arrived, or 0 if unknown.
+	Complete int64
 }
 
-// ErrForm says that a message isn't what it should be.
+// ErrForm is returned for a malformed message.
 var ErrForm = errors.New("malformed message of another region")
 
 func flags(all ...bool) (b byte) {
@@ -101,7 +130,7 @@ func appendNumbers(dst []byte, all ...uint64) []byte {
 	return dst
 }
 
-// Append appends the question.
+// Append appends the encoded request to dst.
 func (q *Question) Append(dst []byte) []byte {
 	dst = appendNumbers(append(dst, byte(q.Kind), flags(q.Wait, q.BundlesFlushes)), q.View, q.After)
 	dst = appendNumbers(q.Slots.append(dst), uint64(len(q.Newest)))
@@ -132,7 +161,7 @@ func ParseQuestion(b []byte) (*Question, error) {
 	return q, nil
 }
 
-// Append appends the answer.
+// Append appends the encoded response to dst.
 func (a *Answer) Append(dst []byte) []byte {
 	dst = appendNumbers(append(dst, flags(a.More, a.Lost)), a.View, a.Since, a.Libraries, a.Index, a.Keys, a.Loan, a.Last, a.Count, a.Missing, uint64(a.Complete))
 	dst = appendNumbers(a.Serves.append(AppendVector(dst, a.Writes)), uint64(len(a.Pieces)))
@@ -159,7 +188,7 @@ func (a *Answer) Append(dst []byte) []byte {
 	return dst
 }
 
-// ParseAnswer reads what Append has written. The answer refers to b.
+// ParseAnswer decodes the output of [Answer.Append]. The result aliases b.
 func ParseAnswer(b []byte) (*Answer, error) {
 	r := &wire.Reader{Rest: b}
 	on := r.Byte()
@@ -191,7 +220,7 @@ func ParseAnswer(b []byte) (*Answer, error) {
 	return a, nil
 }
 
-// AppendProgress appends a list.
+// AppendProgress appends an encoded list of Progress values to dst.
 func AppendProgress(dst []byte, all []Progress) []byte {
 	dst = appendNumbers(dst, uint64(len(all)))
 	for _, p := range all {

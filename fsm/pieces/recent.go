@@ -8,38 +8,42 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
-// Nobody keeps a backlog for a region that is away: who is further behind than this gets copies of the slots that have changed.
+// Limits of the buffer. There is no backlog for a disconnected region: if it falls further behind,
+// it fetches full copies of the slots that have changed.
 const (
 	keepBytes = 32 << 20
 	keepFor   = 10 * 60_000 // ms
 
-	keepShare, mostBytes = 256, 256 << 20 // For large shards, whose copy takes long.
+	// A large shard takes long to copy, so it buffers a fraction of its data size, up to a maximum.
+	dataDivisor, maxKeepBytes = 256, 256 << 20
 
-	entryCost = 48 // beside its pieces
+	entryCost = 48 // Overhead per entry, in bytes.
 )
 
-// Recent are the newest pieces of a group. All replicas make the same, so that a new leader goes on where the last one was. They are in no snapshot.
+// Recent buffers the newest deltas of a shard. All replicas produce the same deltas, so replication
+// continues after a failover. The buffer is not part of snapshots.
 type Recent struct {
 	entries []entry
 	bytes   int
 	limit   int    // See Scale.
-	floor   uint64 // the pieces of all entries behind this one are here
+	floor   uint64 // The deltas of all entries after this index are buffered.
 }
 
-// entry has the pieces of a log entry.
+// entry holds encoded deltas of one log entry.
 type entry struct {
 	index  uint64
 	at     int64
 	pieces []byte
 }
 
-// Reset forgets all pieces: the next ones are of entries behind an index.
+// Reset empties the buffer. The next deltas must belong to entries after index.
 func (r *Recent) Reset(index uint64) { *r = Recent{floor: index} }
 
 // Scale sets how much Add keeps, from the bytes of the shard's data.
-func (r *Recent) Scale(data int64) { r.limit = int(min(data/keepShare, mostBytes)) }
+func (r *Recent) Scale(data int64) { r.limit = int(min(data/dataDivisor, maxKeepBytes)) }
 
-// Add keeps what Piece.Append has written for the pieces of an entry, at a time in Unix ms.
+// Add buffers encoded deltas (see Piece.Append) of a log entry, and evicts the oldest ones that
+// exceed the limits. now is in Unix ms.
 func (r *Recent) Add(index uint64, now int64, pieces []byte) {
 	r.entries, r.bytes = append(r.entries, entry{index, now, pieces}), r.bytes+cap(pieces)+entryCost
 	for len(r.entries) > 1 && (r.bytes > max(keepBytes, r.limit) || now-r.entries[0].at > keepFor) {
@@ -48,10 +52,10 @@ func (r *Recent) Add(index uint64, now int64, pieces []byte) {
 	}
 }
 
-// Newer reports whether there is something to say to who has all up to an index.
+// Newer reports whether there may be deltas after index, whether buffered or evicted.
 func (r *Recent) Newer(index uint64) bool { return r.Last() > index }
 
-// Last returns an index behind which there are no pieces.
+// Last returns a log index after which there are no deltas.
 func (r *Recent) Last() uint64 {
 	if len(r.entries) == 0 {
 		return r.floor
@@ -59,8 +63,8 @@ func (r *Recent) Last() uint64 {
 	return r.entries[len(r.entries)-1].index
 }
 
-// After puts the pieces of some slots into an answer that come behind an index: those of whole entries, until they have so many bytes. applied is the
-// group's last entry.
+// After adds to a the deltas for slots that follow index. It adds whole entries until their size
+// reaches bytes. applied is the shard's last applied index.
 func (r *Recent) After(a *Answer, index, applied uint64, slots *Slots, bytes int) {
 	if a.Index, a.Lost = applied, index < r.floor || index > applied; a.Lost {
 		return
@@ -79,12 +83,12 @@ func (r *Recent) After(a *Answer, index, applied uint64, slots *Slots, bytes int
 	}
 }
 
-// Follow takes the slots of has from their stamps as far as pieces lead without a gap. It returns the index behind which the first of these comes, or
-// applied if there is none.
+// Follow advances each slot's timestamp in has as far as the buffered deltas reach without a gap.
+// It returns the log index just before the first delta used, or applied if it used none.
 func (r *Recent) Follow(has map[uint16]stamp.Stamp, applied uint64) (index uint64) {
 	index = applied
 	for _, e := range r.entries {
-		if e.index <= r.floor { // only some of that entry's pieces are here, and After gives none
+		if e.index <= r.floor { // The entry is partly evicted, so After cannot return it.
 			continue
 		}
 		for rest := (wire.Reader{Rest: e.pieces}); len(rest.Rest) > 0; {

@@ -12,7 +12,7 @@ import (
 // Slots is a set of hash slots.
 type Slots [hashslot.Count / 64]uint64
 
-// AllSlots returns the set of all.
+// AllSlots returns the set of all hash slots.
 func AllSlots() (s Slots) {
 	for i := range s {
 		s[i] = ^uint64(0)
@@ -66,7 +66,7 @@ func (s *Slots) Len() (n int) {
 	return n
 }
 
-// First returns the lowest slot; false: there is none.
+// First returns the lowest slot, or false if the set is empty.
 func (s *Slots) First() (uint16, bool) {
 	for slot := range s.All() {
 		return slot, true
@@ -74,7 +74,7 @@ func (s *Slots) First() (uint16, bool) {
 	return 0, false
 }
 
-// append appends the set's words, each with how often it comes in a row: groups mostly have a few long ranges.
+// append appends the bitmap with run-length encoding, since most shards serve a few long ranges.
 func (s *Slots) append(dst []byte) []byte {
 	for i := 0; i < len(s); {
 		n := 1

@@ -15,36 +15,40 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// Life is a region until it is restored, or given up: six bits for the region, and six that count its lives from 1. 0 is none.
+// Life identifies an incarnation of a region, which lasts until the region is restored or removed.
+// It has six bits for the region number, and six for the incarnation number, which starts at 1. The
+// zero value means no incarnation.
 type Life uint16
 
 const (
-	// Regions is how many numbers there are for regions, and LivesEach how many lives each of them can have.
+	// Regions is the maximum number of regions, and LivesEach that of incarnations per region.
 	Regions, LivesEach = 64, 63
 
 	lifeBits    = 12
 	counterBits = 10
 )
 
-// LifeOf returns the nth life of a region.
+// LifeOf returns the nth incarnation of a region.
 func LifeOf(region, n int) Life { return Life(region<<6 | n) }
 
-// Region returns the number of the life's region.
+// Region returns the region number.
 func (l Life) Region() int { return int(l >> 6) }
 
-// Count returns which of its region's lives it is.
+// Count returns the incarnation number within the region.
 func (l Life) Count() int { return int(l & LivesEach) }
 
-// Valid reports whether there can be such a life.
+// Valid reports whether both numbers are in range.
 func (l Life) Valid() bool { return l.Region() < Regions && l.Count() > 0 }
 
-// Stamp is 42 bits of Unix milliseconds, 10 of a counter, and the life. No slot has one twice. 0 is none.
+// Stamp is a hybrid logical timestamp: 42 bits of Unix milliseconds, a 10-bit counter, and the
+// writer's incarnation. Timestamps are unique within a hash slot. Zero means no timestamp.
 type Stamp uint64
 
-// First returns the stamp of what a database had when it became its first region.
+// First returns the timestamp of the data that a database held before it became multi-region.
 func First(l Life) Stamp { return 1<<lifeBits | Stamp(l) }
 
-// Next returns the stamp of a write at a time, in a slot whose newest one is above: it is higher, however wrong the clock is.
+// Next returns the timestamp for a write at now (Unix ms) to a slot whose newest timestamp is
+// above. The result is greater than above even if the clock is behind.
 func Next(now int64, above Stamp, l Life) Stamp {
 	if planted.On(planted.StampFromClock) {
 		above = 0
@@ -52,22 +56,25 @@ func Next(now int64, above Stamp, l Life) Stamp {
 	return max(Stamp(now)<<counterBits, above>>lifeBits+1)<<lifeBits | Stamp(l)
 }
 
-// Life returns who has written.
+// Life returns the writer's incarnation.
 func (s Stamp) Life() Life { return Life(s & (1<<lifeBits - 1)) }
 
-// Time returns when that was, in Unix ms: by its writer's clock, unless that had seen later ones.
+// Time returns the time of the write in Unix ms. It is the writer's clock reading, unless the slot
+// already had a later timestamp.
 func (s Stamp) Time() int64 { return int64(s >> (lifeBits + counterBits)) }
 
-// Seen is what a slot has of one life: all up to a stamp, which are so many writes.
+// Seen is an entry of a version vector: the slot has received all writes of one incarnation up to
+// Stamp, and Writes is their number.
 type Seen struct {
 	Stamp  Stamp
 	Writes uint64
 }
 
-// Vector is what a slot has of each life, in the order of the lives. Methods leave it alone. An empty one is of a slot that hasn't arrived.
+// Vector is the version vector of a slot, sorted by incarnation. An empty vector means that the
+// slot has not been replicated to this region yet. Only With, Join and Plus modify the receiver.
 type Vector []Seen
 
-// Of returns what there is of a life.
+// Of returns the entry for an incarnation, or the zero value.
 func (v Vector) Of(l Life) Seen {
 	for _, s := range v {
 		if s.Stamp.Life() == l {
@@ -77,10 +84,11 @@ func (v Vector) Of(l Life) Seen {
 	return Seen{}
 }
 
-// Has reports whether what was written with a stamp is in the slot, or was deleted.
+// Has reports whether the slot has received the write with timestamp s. The value may have been
+// overwritten or deleted since.
 func (v Vector) Has(s Stamp) bool { return v.Of(s.Life()).Stamp >= s }
 
-// Newest returns the highest stamp. Where one region writes at a time it says all that the slot has.
+// Newest returns the highest timestamp. With one primary region, it identifies the slot's state.
 func (v Vector) Newest() (newest Stamp) {
 	for _, s := range v {
 		newest = max(newest, s.Stamp)
@@ -96,7 +104,7 @@ func (v Vector) Writes() (n uint64) {
 	return n
 }
 
-// Covers reports whether v has all that other has.
+// Covers reports whether v includes every write that other includes.
 func (v Vector) Covers(other Vector) bool {
 	return !slices.ContainsFunc(other, func(s Seen) bool { return !v.Has(s.Stamp) })
 }
@@ -109,7 +117,7 @@ func (v Vector) Beyond(other Vector) (n uint64) {
 	return n
 }
 
-// With returns the vector behind so many more writes, which have a stamp. It uses v's memory.
+// With returns v advanced to timestamp s, with writes added to the count. It may modify v.
 func (v Vector) With(s Stamp, writes uint64) Vector {
 	i, there := slices.BinarySearchFunc(v, s.Life(), func(seen Seen, l Life) int { return int(seen.Stamp.Life()) - int(l) })
 	if !there {
@@ -119,7 +127,7 @@ func (v Vector) With(s Stamp, writes uint64) Vector {
 	return v
 }
 
-// Join returns the vector of a slot that has all of both. It uses v's memory.
+// Join returns the vector that includes the writes of both v and other. It may modify v.
 func (v Vector) Join(other Vector) Vector {
 	for _, s := range other {
 		if !v.Has(s.Stamp) {
@@ -129,7 +137,8 @@ func (v Vector) Join(other Vector) Vector {
 	return v
 }
 
-// Plus returns the totals of several slots: for each life the highest stamp, and the sum of the writes. It uses v's memory.
+// Plus aggregates the vectors of different slots: for each incarnation, it takes the highest
+// timestamp and the sum of the writes. It may modify v.
 func (v Vector) Plus(other Vector) Vector {
 	for _, s := range other {
 		v = v.With(max(s.Stamp, v.Of(s.Stamp.Life()).Stamp), s.Writes)
@@ -137,7 +146,8 @@ func (v Vector) Plus(other Vector) Vector {
 	return v
 }
 
-// String returns the vector as one word of a log entry: stamp:writes,... with hexadecimal stamps, or "-".
+// String encodes the vector as one argument of a log entry: "timestamp:writes,..." with hexadecimal
+// timestamps, or "-" if it is empty.
 func (v Vector) String() string {
 	if len(v) == 0 {
 		return "-"
@@ -149,10 +159,10 @@ func (v Vector) String() string {
 	return strings.Join(words, ",")
 }
 
-// ErrVector says that something is no vector.
+// ErrVector is returned for a malformed vector.
 var ErrVector = errors.New("malformed vector of a slot")
 
-// Parse reads what String returns.
+// Parse decodes the result of [Vector.String].
 func Parse(text string) (v Vector, err error) {
 	if text == "-" {
 		return nil, nil
@@ -169,7 +179,7 @@ func Parse(text string) (v Vector, err error) {
 	return v, v.Check()
 }
 
-// Check returns an error unless the lives are such, and in order.
+// Check returns an error unless the incarnations are valid and strictly ascending.
 func (v Vector) Check() error {
 	for i, s := range v {
 		if !s.Stamp.Life().Valid() || i > 0 && s.Stamp.Life() <= v[i-1].Stamp.Life() {
