@@ -29,42 +29,46 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// Stamps say when a value was written.
+// Stamps are the two timestamps of a value.
 type Stamps struct {
-	At   stamp.Stamp // who has seen this one can replace or delete it
-	Made stamp.Stamp // of the command that had the value: before At if EXPIRE has written it again
+	At   stamp.Stamp // Identifies the version. A region that has seen it can replace or delete it.
+	Made stamp.Stamp // When the value was first written. Earlier than At if EXPIRE has renewed it.
 }
 
-// Version is what a write has put into a cell.
+// Version is the value that one write stored in an element.
 type Version struct {
 	Stamps
-	Value []byte // a score as ScoreText has it, the fields and values of an entry each with its length; nothing for a member of a set
+	// Value is ScoreText for a sorted set member, the length-prefixed fields and values for a
+	// stream entry, and empty for a set member.
+	Value []byte
 }
 
-// Share is what one life has added to a counter. Sums are exact decimal numbers.
+// Share is one incarnation's contribution to a counter. Its current amount is Sum minus Taken, both
+// of which are exact decimal numbers.
 type Share struct {
-	From, At stamp.Stamp // of the first and the last addition
+	From, At stamp.Stamp // The first and the last increment.
 	Sum      string
-	Gone     stamp.Stamp // up to this one it was taken away,
-	Taken    string      // and this was the sum then
+	Gone     stamp.Stamp // The last increment that a reset has cancelled.
+	Taken    string      // The value of Sum at Gone.
 }
 
-// Spent reports whether all of it was taken away. It is kept until its life knows, which would go on counting from there otherwise.
+// Spent reports whether resets have cancelled all increments. A spent share is kept until its owner
+// learns of the reset, because the owner would otherwise continue from its old sum.
 func (s Share) Spent() bool { return s.Gone == s.At }
 
-// Never is the time of a write that has said that there is none.
+// Never is the deadline of a write that explicitly removed the expiry, such as PERSIST.
 const Never = math.MaxInt64
 
-// Time is when a key or field expires, as one write has said.
+// Time is the deadline that one write set for a key or hash field.
 type Time struct {
 	At    stamp.Stamp
 	Until int64 // Unix ms
 }
 
-// Times are those of writes that haven't seen each other, in the order of their stamps.
+// Times holds the deadlines of concurrent writes, sorted by timestamp.
 type Times []Time
 
-// Longest returns the one that counts; the zero value if there is none.
+// Longest returns the latest deadline, which wins, or the zero value if there is none.
 func (ts Times) Longest() (longest Time) {
 	for _, t := range ts {
 		if t.Until >= longest.Until {
@@ -82,24 +86,25 @@ func (ts Times) Until() int64 {
 	return 0
 }
 
-// Cell is a string, which has no name, a field, member or element of a key, or a part of a stream. An element's name is its place.
+// Cell is a CRDT element: a whole string or object (with an empty name), a hash field, a member of
+// a set or sorted set, a list element (named by its position, see Place), or a part of a stream.
 type Cell struct {
 	Kind     keyspace.Kind
 	Name     []byte
-	Versions []Version // in the order of their stamps
-	Shares   []Share   // in the order of their lives
-	Times    Times     // of a field
+	Versions []Version // Sorted by timestamp.
+	Shares   []Share   // Sorted by incarnation.
+	Times    Times     // Only for hash fields.
 }
 
-// Compare orders the cells of a key.
+// Compare orders the elements of a key by type and name.
 func Compare(a, b Cell) int {
 	return cmp.Or(cmp.Compare(a.Kind, b.Kind), bytes.Compare(a.Name, b.Name))
 }
 
-// Empty reports whether there is nothing to keep.
+// Empty reports whether the element has no state to store.
 func (c *Cell) Empty() bool { return len(c.Versions)+len(c.Shares)+len(c.Times) == 0 }
 
-// Latest returns the stamp of the last command of which something is there, 0 if nothing is.
+// Latest returns the timestamp of the last write that still contributes to the element, or 0.
 func (c *Cell) Latest() stamp.Stamp {
 	latest := c.winner().Made
 	for _, s := range c.Shares {
@@ -119,15 +124,16 @@ func (c *Cell) winner() (best Version) {
 	return best
 }
 
-func (c *Cell) counts() bool {
+func (c *Cell) hasIncrements() bool {
 	return slices.ContainsFunc(c.Shares, func(s Share) bool { return !s.Spent() })
 }
 
-// Value returns what clients see. Beside a text that is no number, what was counted isn't seen.
+// Value returns the value that clients see, and whether there is one. Increments are hidden while
+// the winning version is not a number.
 func (c *Cell) Value() (value []byte, there bool) {
-	if c.counts() {
+	if c.hasIncrements() {
 		if sum, ok := c.sum(); ok {
-			return shown(c.Kind, sum), true
+			return formatSum(c.Kind, sum), true
 		}
 	}
 	if union := c.union(); union != nil {
@@ -136,10 +142,11 @@ func (c *Cell) Value() (value []byte, there bool) {
 	return c.winner().Value, len(c.Versions) > 0
 }
 
-// sparseBytes is up to which size a union is sparse. It can't be a setting: regions have their own.
+// sparseBytes is the size up to which a HyperLogLog union uses the sparse encoding. It is not
+// configurable, because regions with different settings would diverge.
 const sparseBytes = 3000
 
-// union returns that of several versions if all are HyperLogLogs, else nil.
+// union returns the union of concurrent versions if all are HyperLogLogs, and nil otherwise.
 func (c *Cell) union() []byte {
 	if len(c.Versions) < 2 || c.Kind != keyspace.KindString || slices.ContainsFunc(c.Versions, func(v Version) bool { return !hyperloglog.Valid(v.Value) }) {
 		return nil
@@ -150,11 +157,12 @@ func (c *Cell) union() []byte {
 			return nil
 		}
 	}
-	union, _ := hyperloglog.RaiseAll(hyperloglog.New(), &all, sparseBytes) // a new one isn't corrupt
+	union, _ := hyperloglog.RaiseAll(hyperloglog.New(), &all, sparseBytes) // Fails only for a corrupt input.
 	return union
 }
 
-// Lost returns the values that commands have written, and that aren't shown because of a later one.
+// Lost returns the concurrent versions whose value differs from the winner's, except for those that
+// Renew wrote.
 func (c *Cell) Lost() (lost []Version) {
 	if len(c.Versions) < 2 || c.union() != nil {
 		return nil
@@ -168,7 +176,8 @@ func (c *Cell) Lost() (lost []Version) {
 	return lost
 }
 
-// Clear takes away all that is there, for a life.
+// Clear deletes the element on behalf of incarnation by. The counter shares of other incarnations
+// remain, marked as spent.
 func (c *Cell) Clear(by stamp.Life) {
 	c.Versions, c.Times = nil, nil
 	c.Shares = slices.DeleteFunc(c.Shares, func(s Share) bool { return s.At.Life() == by || planted.On(planted.TakenShareForgotten) })
@@ -178,26 +187,29 @@ func (c *Cell) Clear(by stamp.Life) {
 	}
 }
 
-// Put replaces all that is there.
+// Put overwrites the element with value.
 func (c *Cell) Put(at stamp.Stamp, value []byte) {
 	c.Clear(at.Life())
 	c.Versions = []Version{{Stamps{at, at}, value}}
 }
 
-// Renew writes the value again, as old as it is, so that a deletion which hasn't seen that leaves it. Sums aren't written: both of two regions would.
+// Renew rewrites the value so that it survives a concurrent deletion. It keeps the Made timestamp,
+// and thus its rank among concurrent writes. Increments are not folded into the value, because two
+// regions could do so at once.
 func (c *Cell) Renew(at stamp.Stamp) {
 	value, there := c.Value()
 	switch winner := c.winner(); {
-	case there && (planted.On(planted.ExpireWritesSums) && c.counts() || planted.On(planted.ExpireMakesValuesNew)):
+	case there && (planted.On(planted.ExpireWritesSums) && c.hasIncrements() || planted.On(planted.ExpireMakesValuesNew)):
 		c.Put(at, value)
-	case len(c.Versions) > 0 && c.counts():
+	case len(c.Versions) > 0 && c.hasIncrements():
 		c.Versions = []Version{{Stamps{at, winner.Made}, winner.Value}}
-	case there && !c.counts():
+	case there && !c.hasIncrements():
 		c.Versions = []Version{{Stamps{at, winner.Made}, value}}
 	}
 }
 
-// Count adds what it takes for the cell to show a number. Where no sum can, as with infinities, it is Put.
+// Count records the increment that makes the element's value equal to number. If no increment can,
+// as with infinities, it falls back to Put.
 func (c *Cell) Count(at stamp.Stamp, number []byte) {
 	before, ok := c.sum()
 	if !ok || !isNumber(string(number)) {
@@ -215,7 +227,7 @@ func (c *Cell) Count(at stamp.Stamp, number []byte) {
 	}
 }
 
-// sum returns the exact number that the cell has; false: its value is none.
+// sum returns the winning value plus all increments, or false if that value is not a number.
 func (c *Cell) sum() (sum string, ok bool) {
 	if sum = string(c.winner().Value); len(c.Versions) > 0 && !isNumber(sum) {
 		return "", false
@@ -226,13 +238,14 @@ func (c *Cell) sum() (sum string, ok bool) {
 	return sum, true
 }
 
-// Key is a key, or some cells of it.
+// Key is the CRDT state of a key, with all or some of its elements.
 type Key struct {
 	Times Times
-	Cells []Cell // in the order of Compare
+	Cells []Cell // Sorted by Compare.
 }
 
-// Shown returns the type that clients see: that of the latest write. False: nothing is there. mixed says that there are values of another one, too.
+// Shown returns the type that clients see, which is that of the latest write. there reports whether
+// the key has any value, and mixed whether it also has values of another type.
 func (k *Key) Shown() (kind keyspace.Kind, there, mixed bool) {
 	var latest stamp.Stamp
 	for i := range k.Cells {

@@ -27,7 +27,7 @@ func TestPlaces(t *testing.T) {
 			i := where(len(all) - 1)
 			at = stamp.Next(0, at, life)
 			place, ok := Place(all[i], all[i+1], at, 0)
-			if !ok || !isPlace(place) || bytes.Compare(all[i], place) >= 0 || all[i+1] != nil && bytes.Compare(place, all[i+1]) >= 0 {
+			if !ok || !isPosition(place) || bytes.Compare(all[i], place) >= 0 || all[i+1] != nil && bytes.Compare(place, all[i+1]) >= 0 {
 				t.Fatalf("%s: %x, %t between %x and %x", name, place, ok, all[i], all[i+1])
 			}
 			all = slices.Insert(all, i+1, place)

@@ -10,39 +10,40 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
-// Cells are written alike between regions and where a region keeps them. Numbers are uvarints, and lists and bytes have their length in front:
+// This file defines the binary encoding of CRDT elements, for both replication and local storage.
+// Numbers are uvarints. Lists, shown in brackets, and byte strings are prefixed with their length:
 //
-//	key      times, cells: type, bytes name, state
-//	state    versions: at, made, bytes value; shares: from, at, bytes sum, bytes taken and, if there is one, gone; for fields, times
-//	times    at, until (0: never)
+//	key     times, [type, name, state]
+//	state   [At, Made, Value], [From, At, Sum, Taken, Gone if Taken is set], times if a hash field
+//	times   [At, Until or 0 for Never]
 //
-// A stamp is written as its difference in bits to the one before, which mostly is the same.
+// Each timestamp is XORed with the previous one, because they are usually equal.
 
-// Writer appends to Buf.
+// Writer encodes CRDT state and appends it to Buf.
 type Writer struct {
 	Buf  []byte
 	Last stamp.Stamp
-	Seen stamp.Vector // values that it covers are left out
+	Seen stamp.Vector // The receiver's version vector. Values that it covers are omitted.
 }
 
-// Number appends a number.
+// Number appends a uvarint.
 func (w *Writer) Number(n int) { w.Buf = binary.AppendUvarint(w.Buf, uint64(n)) }
 
-// Bytes appends bytes.
+// Bytes appends a length-prefixed byte string.
 func (w *Writer) Bytes(b []byte) { w.Buf = wire.AppendBytes(w.Buf, b) }
 
-// Stamp appends a stamp.
+// Stamp appends a timestamp.
 func (w *Writer) Stamp(s stamp.Stamp) {
 	w.Buf, w.Last = binary.AppendUvarint(w.Buf, uint64(s^w.Last)), s
 }
 
-// Stamps appends both.
+// Stamps appends the two timestamps of a value.
 func (w *Writer) Stamps(s Stamps) {
 	w.Stamp(s.At)
 	w.Stamp(s.Made)
 }
 
-// Times appends times.
+// Times appends a list of deadlines.
 func (w *Writer) Times(ts Times) {
 	w.Number(len(ts))
 	for _, t := range ts {
@@ -51,7 +52,7 @@ func (w *Writer) Times(ts Times) {
 	}
 }
 
-// State appends a cell without its type and name.
+// State appends an element without its type and name.
 func (w *Writer) State(c *Cell) {
 	w.Number(len(c.Versions))
 	for _, v := range c.Versions {
@@ -74,7 +75,7 @@ func (w *Writer) State(c *Cell) {
 	}
 }
 
-// Key appends a key. Of a whole one, empty cells are left out.
+// Key appends a key. If whole is set, k has all of the key's elements, so empty ones are omitted.
 func (w *Writer) Key(k *Key, whole bool) {
 	w.Times(k.Times)
 	n := 0
@@ -93,26 +94,26 @@ func (w *Writer) Key(k *Key, whole bool) {
 	}
 }
 
-// Reader reads what a Writer has written, and fails for what no region writes. What it returns refers to what it reads.
+// Reader decodes and validates the output of a Writer. Its results alias the input.
 type Reader struct {
 	wire.Reader
 	Last stamp.Stamp
 }
 
-// NewReader returns one for b.
+// NewReader returns a Reader for b.
 func NewReader(b []byte) Reader { return Reader{Reader: wire.Reader{Rest: b}} }
 
-// Stamp reads a stamp.
+// Stamp reads a timestamp.
 func (r *Reader) Stamp() stamp.Stamp {
 	r.Last ^= stamp.Stamp(r.Number())
 	return r.Last
 }
 
-// Stamps reads both.
+// Stamps reads the two timestamps of a value.
 func (r *Reader) Stamps() Stamps { return Stamps{r.Stamp(), r.Stamp()} }
 
-// few reads the length of a list that has at most one thing for each life.
-func (r *Reader) few() int {
+// boundedCount reads the length of a list that has at most one item per incarnation.
+func (r *Reader) boundedCount() int {
 	n := r.Count()
 	if n > stamp.Regions*stamp.LivesEach {
 		r.Fail()
@@ -127,9 +128,9 @@ func (r *Reader) check(ok bool) {
 	}
 }
 
-// Times reads times.
+// Times reads a list of deadlines.
 func (r *Reader) Times() (ts Times) {
-	for i := range r.few() {
+	for i := range r.boundedCount() {
 		t := Time{r.Stamp(), int64(r.Number())}
 		if r.check(t.Until >= 0 && (i == 0 || t.At > ts[i-1].At)); t.Until == 0 {
 			t.Until = Never
@@ -139,14 +140,14 @@ func (r *Reader) Times() (ts Times) {
 	return ts
 }
 
-// State reads into a cell that has its type.
+// State reads an element's state into c, whose Kind must be set.
 func (r *Reader) State(c *Cell) {
-	for i := range r.few() {
+	for i := range r.boundedCount() {
 		v := Version{r.Stamps(), r.Bytes()}
 		r.check(v.Made != 0 && (i == 0 || v.At > c.Versions[i-1].At))
 		c.Versions = append(c.Versions, v)
 	}
-	for i := range r.few() {
+	for i := range r.boundedCount() {
 		s := Share{From: r.Stamp(), At: r.Stamp(), Sum: string(r.Bytes()), Taken: string(r.Bytes())}
 		if s.Taken != "" {
 			s.Gone = r.Stamp()
@@ -169,9 +170,9 @@ func (r *Reader) Key() (k Key) {
 		case keyspace.KindString, keyspace.KindObject:
 			r.check(len(c.Name) == 0)
 		case keyspace.KindStream:
-			r.check(isOfStream(c.Name))
+			r.check(isStreamCellName(c.Name))
 		case keyspace.KindList:
-			r.check(isPlace(c.Name))
+			r.check(isPosition(c.Name))
 		case keyspace.KindSet, keyspace.KindZSet, keyspace.KindHash: // Any name is valid.
 		default:
 			r.check(false)

@@ -8,11 +8,12 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// Meeting is what two regions have seen of a slot when one takes in what the other has.
+// Meeting is the context of a merge: the local and the remote version vector of the slot.
 type Meeting struct{ Own, Theirs stamp.Vector }
 
-// Merge takes in the cells of another region, and reports whether that has changed anything. With whole it has no others. Cells that lose all stay, empty.
-// Values that this region has seen aren't looked at, and needn't be there.
+// Merge merges another region's elements into k, and reports whether k changed. If whole is set,
+// theirs is the complete key, so elements that it lacks are treated as empty there. Deleted
+// elements remain in k as empty ones. theirs may omit the values that m.Own covers.
 func (k *Key) Merge(theirs *Key, whole bool, m Meeting) (changed bool) {
 	k.Times, changed = m.Times(k.Times, theirs.Times)
 	own, rest := k.Cells, theirs.Cells
@@ -47,12 +48,13 @@ func (c *Cell) merge(theirs *Cell, m Meeting) bool {
 	return versions || times || !slices.Equal(before, c.Shares)
 }
 
-// Times returns those that are left of both, and whether these are others than own.
+// Times merges two sets of deadlines, and reports whether the result differs from own.
 func (m Meeting) Times(own, theirs Times) (Times, bool) {
 	return mergeWrites(own, theirs, m, func(t Time) stamp.Stamp { return t.At })
 }
 
-// mergeWrites keeps what both have, and what one has that the other hasn't seen. It leaves its arguments alone.
+// mergeWrites keeps the writes that both sides have, and those that one side has and the other has
+// not seen. It does not modify its arguments.
 func mergeWrites[S ~[]W, W any](own, theirs S, m Meeting, at func(W) stamp.Stamp) (left S, changed bool) {
 	deleted := func(w W) bool {
 		return m.Theirs.Has(at(w)) && !slices.ContainsFunc(theirs, func(other W) bool { return at(other) == at(w) })
@@ -93,7 +95,8 @@ func mergeShares(own, theirs []Share, m Meeting) (left []Share) {
 	return left
 }
 
-// join returns what two regions know of the share of a life together. One that has begun later follows the end of the other.
+// join merges two states of one incarnation's counter share. If they start at different timestamps,
+// the owner has deleted the older share, so the newer one replaces it.
 func (s Share) join(other Share) Share {
 	if s.From != other.From {
 		if other.From > s.From {

@@ -10,11 +10,12 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// Shares are added as exact decimal numbers, and rounded only to be shown. With floating point the order of regions would count, and taking a sum away would
-// leave a rest. "" is 0.
+// This file implements counter arithmetic on exact decimal strings, which are rounded only for
+// clients. With floating point, the result would depend on the order of the additions, and a reset
+// could leave a remainder. The empty string means 0.
 
-// longestNumber has room for the sum of the largest and the smallest number that decimal lets in.
-const longestNumber = 32 << 10
+// maxSumBytes is enough for the sum of the largest and the smallest number that isNumber accepts.
+const maxSumBytes = 32 << 10
 
 var (
 	decimal = regexp.MustCompile(`^[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?[0-4]?\d{1,3})?$`)
@@ -32,21 +33,21 @@ func integer(text string) (int64, bool) {
 	return n, err == nil
 }
 
-// isNumber reports whether a value can be counted on.
+// isNumber reports whether text is a number to which increments can be added.
 func isNumber(text string) bool {
 	_, small := integer(text)
-	return text != "" && (small || len(text) <= longestNumber/6 && decimal.MatchString(text))
+	return text != "" && (small || len(text) <= maxSumBytes/6 && decimal.MatchString(text))
 }
 
-// isSum reports whether a text is one that plus returns.
+// isSum reports whether text has the format of a result of plus.
 func isSum(text string) bool {
 	_, small := integer(text)
-	return small || len(text) <= longestNumber && exact.MatchString(text)
+	return small || len(text) <= maxSumBytes && exact.MatchString(text)
 }
 
 func fraction(text string) *big.Rat {
 	r, ok := new(big.Rat).SetString(text)
-	if !ok { // ""
+	if !ok { // text is empty.
 		return new(big.Rat)
 	}
 	return r
@@ -58,32 +59,32 @@ func plus(a, b string) string {
 			return strconv.FormatInt(x+y, 10)
 		}
 	}
-	return written(new(big.Rat).Add(fraction(a), fraction(b)))
+	return formatExact(new(big.Rat).Add(fraction(a), fraction(b)))
 }
 
 func minus(a, b string) string {
 	if y, ok := integer(b); ok && y != math.MinInt64 {
 		return plus(a, strconv.FormatInt(-y, 10))
 	}
-	return written(new(big.Rat).Sub(fraction(a), fraction(b)))
+	return formatExact(new(big.Rat).Sub(fraction(a), fraction(b)))
 }
 
-func written(r *big.Rat) string {
-	digits, _ := r.FloatPrec() // sums of decimal numbers end
+func formatExact(r *big.Rat) string {
+	digits, _ := r.FloatPrec() // A sum of decimals has finitely many digits.
 	return r.FloatString(digits)
 }
 
-// shownDigits is how many INCRBYFLOAT writes behind the point.
-const shownDigits = 17
+// displayDigits is the number of decimal places that INCRBYFLOAT prints.
+const displayDigits = 17
 
-// shown returns a sum as a value of a type.
-func shown(kind keyspace.Kind, sum string) []byte {
+// formatSum rounds a sum to the value that clients see in a key of the given type.
+func formatSum(kind keyspace.Kind, sum string) []byte {
 	if kind == keyspace.KindZSet {
-		score, _ := strconv.ParseFloat(sum, 64) // beyond the range it is infinite
+		score, _ := strconv.ParseFloat(sum, 64) // Overflow yields an infinity.
 		return ScoreText(score)
 	}
-	if point := strings.IndexByte(sum, '.'); point >= 0 && len(sum)-point-1 > shownDigits {
-		sum = strings.TrimSuffix(strings.TrimRight(fraction(sum).FloatString(shownDigits), "0"), ".")
+	if point := strings.IndexByte(sum, '.'); point >= 0 && len(sum)-point-1 > displayDigits {
+		sum = strings.TrimSuffix(strings.TrimRight(fraction(sum).FloatString(displayDigits), "0"), ".")
 	}
 	if sum == "-0" {
 		sum = "0"
@@ -91,7 +92,7 @@ func shown(kind keyspace.Kind, sum string) []byte {
 	return []byte(sum)
 }
 
-// ScoreText returns the value of a member of a sorted set.
+// ScoreText returns the canonical text of a score, which is the value of a sorted set element.
 func ScoreText(score float64) []byte {
 	if score == math.Trunc(score) && math.Abs(score) < 1<<53 {
 		return strconv.AppendFloat(nil, score, 'f', 0, 64)

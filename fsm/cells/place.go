@@ -7,16 +7,22 @@ import (
 	"github.com/quorate/quorate/fsm/stamp"
 )
 
-// The elements of a list stand in the order of their places, compared as bytes. A place is a path of steps, each a side, a stamp, and a number that counts what
-// the stamp has put into the list. To the right later steps are higher, to the left lower. As a stamp is above all that was seen, one step is enough at both
-// ends, and what one command has pushed stays together. Between two elements the path grows.
+// This file generates the position identifiers of the list CRDT. List elements are ordered by
+// comparing their positions as bytes.
+//
+// A position is a path of steps. Each step has a side, a timestamp, and a sequence number among the
+// elements inserted with that timestamp. Later steps sort higher on the right side and lower on the
+// left. A new timestamp exceeds all that the region has seen, so a push at either end needs only
+// one step, and the elements of one command stay together. An insertion between two elements needs
+// a longer path.
 
 const (
 	toLeft, toRight = 0x40, 0x80
 	stepBytes       = 1 + 8 + 4
 
-	// longestPlace is reached by inserting again and again between the last two that were inserted. Then the list is written anew.
-	longestPlace = 40 * stepBytes
+	// maxPositionBytes is reached by repeatedly inserting between the two newest elements. The
+	// caller then rewrites the list with new positions.
+	maxPositionBytes = 40 * stepBytes
 )
 
 func appendStep(path []byte, side byte, at stamp.Stamp, n int) []byte {
@@ -28,21 +34,22 @@ func appendStep(path []byte, side byte, at stamp.Stamp, n int) []byte {
 	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(place, when), nth)
 }
 
-// Place returns that of the nth element of a stamp, between two others; nil is an end of the list. False: there is no room.
-func Place(before, behind []byte, at stamp.Stamp, n int) (place []byte, ok bool) {
+// Place returns a position between before and after for the nth element inserted with timestamp at.
+// A nil neighbor is an end of the list. It returns false if the position would be too long.
+func Place(before, after []byte, at stamp.Stamp, n int) (place []byte, ok bool) {
 	switch {
-	case behind == nil:
+	case after == nil:
 		return appendStep(nil, toRight, at, n), true
 	case before == nil:
 		return appendStep(nil, toLeft, at, n), true
 	}
-	for depth := stepBytes; depth < longestPlace; depth += stepBytes {
-		for _, path := range [...][]byte{before, behind} {
+	for depth := stepBytes; depth < maxPositionBytes; depth += stepBytes {
+		for _, path := range [...][]byte{before, after} {
 			for _, side := range [...]byte{toRight, toLeft} {
 				if len(path) < depth {
 					continue
 				}
-				if place = appendStep(path[:depth], side, at, n); bytes.Compare(before, place) < 0 && bytes.Compare(place, behind) < 0 {
+				if place = appendStep(path[:depth], side, at, n); bytes.Compare(before, place) < 0 && bytes.Compare(place, after) < 0 {
 					return place, true
 				}
 			}
@@ -51,7 +58,7 @@ func Place(before, behind []byte, at stamp.Stamp, n int) (place []byte, ok bool)
 	return nil, false
 }
 
-// isPlace reports whether a name can be one.
-func isPlace(name []byte) bool {
-	return len(name) > 0 && len(name) <= longestPlace && len(name)%stepBytes == 0
+// isPosition reports whether name has a valid length for a position.
+func isPosition(name []byte) bool {
+	return len(name) > 0 && len(name) <= maxPositionBytes && len(name)%stepBytes == 0
 }

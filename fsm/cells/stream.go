@@ -6,7 +6,8 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// A stream has a cell for each entry, one for each consumer group, and one without a name, which says that it exists: it may be empty. Only entries have values.
+// This file names the CRDT elements of a stream. There is one for each entry, one for each consumer
+// group, and an unnamed one that lets an empty stream exist. Only entries have values.
 
 const (
 	entryCell, groupCell = 'e', 'g'
@@ -15,7 +16,7 @@ const (
 	IDBytes = 16
 )
 
-// AppendID appends an ID so that its bytes have its order.
+// AppendID appends a stream ID in an encoding that preserves its sort order.
 func AppendID(dst []byte, id keyspace.StreamID) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, id.MS), id.Seq)
 }
@@ -25,15 +26,15 @@ func ReadID(b []byte) keyspace.StreamID {
 	return keyspace.StreamID{MS: binary.BigEndian.Uint64(b), Seq: binary.BigEndian.Uint64(b[IDBytes/2:])}
 }
 
-// EntryName returns the name of an entry's cell.
+// EntryName returns the element name for a stream entry.
 func EntryName(id keyspace.StreamID) []byte {
 	return AppendID(append(make([]byte, 0, 1+IDBytes), entryCell), id)
 }
 
-// GroupName returns the name of a group's cell.
+// GroupName returns the element name for a consumer group.
 func GroupName(group []byte) []byte { return append([]byte{groupCell}, group...) }
 
-// EntryOf returns the entry that a cell of a stream is; false: it is none.
+// EntryOf is the inverse of EntryName. It returns false for other names.
 func EntryOf(name []byte) (id keyspace.StreamID, is bool) {
 	if len(name) != 1+IDBytes || name[0] != entryCell {
 		return id, false
@@ -42,7 +43,7 @@ func EntryOf(name []byte) (id keyspace.StreamID, is bool) {
 	return id, !id.IsZero()
 }
 
-// GroupOf returns the group that a cell of a stream is; false: it is none.
+// GroupOf is the inverse of GroupName. It returns false for other names.
 func GroupOf(name []byte) (group []byte, is bool) {
 	if len(name) == 0 || name[0] != groupCell {
 		return nil, false
@@ -50,7 +51,7 @@ func GroupOf(name []byte) (group []byte, is bool) {
 	return name[1:], true
 }
 
-func isOfStream(name []byte) bool {
+func isStreamCellName(name []byte) bool {
 	_, entry := EntryOf(name)
 	_, group := GroupOf(name)
 	return entry || group || len(name) == 0

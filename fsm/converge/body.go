@@ -10,16 +10,25 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// The body of a piece or a copy is records in the forms of package cells, each with its kind and a database in front. The stamp before the first one is that of
-// the piece, or 0.
+// The body of a delta or slot copy is a sequence of records, encoded with cells.Writer. Each starts
+// with one of these kinds and a database number. The first timestamp is encoded relative to that of
+// the delta, or to 0 in a copy.
 const (
-	someCells  = iota // bytes key, key: these cells of it
-	wholeKey          // likewise: it has no others
-	patchedKey        // bytes key, the stamp of its one version before, the stamps of the new one, times, commands: words
-	emptiedDB         // the database has no keys but those that are named, and these are whole
-	streamNews        // behind a record of a stream: bytes state, which may be empty, groups: bytes name, bytes IDs that it is done with
+	// someCells has a key name and a cells.Key with some of the key's elements.
+	someCells = iota
+	// wholeKey has a key name and a cells.Key with all of the key's elements.
+	wholeKey
+	// patchedKey has a key name, the timestamp of the base version, the timestamps of the new
+	// version, the deadlines, and the commands that turn the base version into the new one.
+	patchedKey
+	// flushedDB means that the body has all remaining keys of this slot and database, each in full.
+	flushedDB
+	// streamUpdate follows the record of a stream. It has the stream's state (see stream.go), which
+	// may be empty, and a list of consumer group names, each with acknowledged IDs.
+	streamUpdate
 )
 
+// bodyWriter encodes a body.
 type bodyWriter struct {
 	cells.Writer
 	tooLarge bool
@@ -34,7 +43,7 @@ func (w *bodyWriter) begin(kind, db int) {
 func (w *bodyWriter) emptied(db int) {
 	if !slices.Contains(w.flushed, db) {
 		w.flushed = append(w.flushed, db)
-		w.begin(emptiedDB, db)
+		w.begin(flushedDB, db)
 	}
 }
 
@@ -61,7 +70,7 @@ func (w *bodyWriter) stream(k *key, withState bool, done []acks) {
 	if withState {
 		state = dumpOf(k.value.Stream().Bare())
 	}
-	w.begin(streamNews, k.db)
+	w.begin(streamUpdate, k.db)
 	w.Bytes(state)
 	w.Number(len(done))
 	for _, a := range done {
@@ -77,7 +86,7 @@ func (w *bodyWriter) patch(k *key, from stamp.Stamp, commands [][][]byte) {
 	w.begin(patchedKey, k.db)
 	w.Bytes(k.name)
 	w.Stamp(from)
-	w.Stamps(k.head.rest)
+	w.Stamps(k.head.defaults)
 	w.Times(k.head.times)
 	w.Number(len(commands))
 	for _, words := range commands {
@@ -88,7 +97,7 @@ func (w *bodyWriter) patch(k *key, from stamp.Stamp, commands [][][]byte) {
 	}
 }
 
-// record is one about a key.
+// record is the decoded record of one key, including its streamUpdate.
 type record struct {
 	kind, db int
 	name     []byte
@@ -98,11 +107,11 @@ type record struct {
 	stamps   cells.Stamps
 	commands [][][]byte
 
-	state *keyspace.Stream // without entries; nil: there is none
+	state *keyspace.Stream // The stream without entries, or nil.
 	done  []acks
 }
 
-// readStream reads the news of a stream, and reports whether they are such.
+// readStream decodes a streamUpdate. It returns false if the state is invalid.
 func (rec *record) readStream(r *cells.Reader) bool {
 	if state := r.Bytes(); len(state) > 0 {
 		value, err := rdb.ParseDump(state, nil)
@@ -121,23 +130,26 @@ func (rec *record) readStream(r *cells.Reader) bool {
 	return true
 }
 
-// Body is what another region says about a slot.
+// Body is a decoded delta or slot copy from another region.
 type Body struct {
 	records []record
 	emptied []int
 }
 
-// ParseBody reads that of a piece with a stamp, or with 0 of a copy. It refers to b. allowed says whether a key is one of the slot, and a command, if there is
-// one, changes nothing else. False: it is none that a region writes.
+// ParseBody decodes the body of a delta with timestamp at, or of a slot copy if at is 0. It returns
+// false if the body is invalid. The result aliases b.
+//
+// allowed must report whether key belongs to the slot and command, unless nil, changes only that
+// key.
 func ParseBody(b []byte, at stamp.Stamp, allowed func(db int, key []byte, command [][]byte) bool) (body Body, ok bool) {
 	r := cells.NewReader(b)
 	for r.Last = at; len(r.Rest) > 0 && !r.Bad; {
 		rec := record{kind: int(r.Number()), db: int(r.Number())}
-		if rec.kind == emptiedDB {
+		if rec.kind == flushedDB {
 			body.emptied = append(body.emptied, rec.db)
 			continue
 		}
-		if rec.kind == streamNews {
+		if rec.kind == streamUpdate {
 			if len(body.records) == 0 || !body.records[len(body.records)-1].readStream(&r) {
 				return body, false
 			}
@@ -168,7 +180,8 @@ func ParseBody(b []byte, at stamp.Stamp, allowed func(db int, key []byte, comman
 	return body, !r.Bad
 }
 
-// EachKey calls visit for the keys that it names, and reports whether it is about no others.
+// EachKey calls visit for each key in the body. It returns false if the body contains a flush,
+// which also affects other keys.
 func (b *Body) EachKey(visit func(db int, key []byte)) bool {
 	for i := range b.records {
 		visit(b.records[i].db, b.records[i].name)
@@ -176,8 +189,9 @@ func (b *Body) EachKey(visit func(db int, key []byte)) bool {
 	return len(b.emptied) == 0
 }
 
-// canShow reports whether the values of a record that are new to this region are such as commands take.
-func (rec *record) canShow(own stamp.Vector, level rules.Level) bool {
+// isApplicable reports whether the record's values that are new to this region are valid for the
+// commands that will store them.
+func (rec *record) isApplicable(own stamp.Vector, level rules.Level) bool {
 	for i := range rec.Cells {
 		c := &rec.Cells[i]
 		for _, v := range c.Versions {

@@ -57,7 +57,7 @@ func (q queued) awaits(h Horizon) bool {
 	return h.Received-clockAllowanceMs < q.deadline && q.created-contactAllowanceMs <= h.Contact
 }
 
-func (q queued) form() []byte {
+func (q queued) encode() []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(nil, uint64(q.deadline)), uint64(q.created))
 }
 
@@ -78,7 +78,7 @@ func (k *key) nameInQueue(field ...[]byte) []byte {
 // Deletable calls visit for each queued deletion that no other region can prevent any more, with
 // the mutation record that carries it out. It stops when visit returns false, and only reads.
 func (s *Slot) Deletable(others []Horizon, visit func(db int, key []byte, d Deed) bool) {
-	e := s.find(s.aside(queueName, nil))
+	e := s.find(s.metaKey(queueName, nil))
 	if e == nil {
 		return
 	}
@@ -88,7 +88,7 @@ func (s *Slot) Deletable(others []Horizon, visit func(db int, key []byte, d Deed
 			return true
 		}
 		r := wire.Reader{Rest: name}
-		db, key, d := int(r.Number()), r.Bytes(), deed{kind: didSettle, a: q.deadline}
+		db, key, d := int(r.Number()), r.Bytes(), mutation{kind: didDeleteExpired, a: q.deadline}
 		if len(r.Rest) > 0 {
 			d.words = [][]byte{r.Bytes()}
 		}
@@ -97,7 +97,7 @@ func (s *Slot) Deletable(others []Horizon, visit func(db int, key []byte, d Deed
 }
 
 // deletesExpired reports whether a deadline has passed and this region is the one that deletes.
-func (s *Slot) deletesExpired(ts cells.Times) bool { return s.isOver(ts) && s.deletes(ts) }
+func (s *Slot) deletesExpired(ts cells.Times) bool { return s.isExpired(ts) && s.deletes(ts) }
 
 // hasQueueable reports whether enqueue would queue something.
 func (k *key) hasQueueable(some []cells.Cell) bool {
@@ -107,7 +107,7 @@ func (k *key) hasQueueable(some []cells.Cell) bool {
 func (k *key) queuesKey() bool { return k.head.is(hidden) && k.deletesExpired(k.head.times) }
 
 func (k *key) queuesField(c *cells.Cell) bool {
-	return k.deletesExpired(c.Times) && c.Latest() != 0 && !k.shownCell(c.Kind, c.Name).there
+	return k.deletesExpired(c.Times) && c.Latest() != 0 && !k.shownCell(c.Kind, c.Name).exists
 }
 
 // enqueue queues the deletion of the key and of some of its cells, as far as they are hidden and
@@ -118,14 +118,14 @@ func (k *key) enqueue(some []cells.Cell) {
 	}
 	var names, texts [][]byte
 	if k.queuesKey() {
-		names, texts = append(names, k.nameInQueue()), append(texts, queued{k.head.times.Until(), k.created()}.form())
+		names, texts = append(names, k.nameInQueue()), append(texts, queued{k.head.times.Until(), k.created()}.encode())
 	}
 	for i := range some {
 		if c := &some[i]; k.queuesField(c) {
-			names, texts = append(names, k.nameInQueue(c.Name)), append(texts, queued{c.Times.Until(), createdAt(c)}.form())
+			names, texts = append(names, k.nameInQueue(c.Name)), append(texts, queued{c.Times.Until(), createdAt(c)}.encode())
 		}
 	}
-	k.editHash(k.aside(queueName, nil), func(h *keyspace.Hash) {
+	k.editHash(k.metaKey(queueName, nil), func(h *keyspace.Hash) {
 		for i := range names {
 			h.Set(names[i], texts[i], &k.Keyspace.Limits)
 		}
@@ -147,12 +147,12 @@ func createdAt(c *cells.Cell) int64 {
 // created returns a time that is not later than the oldest write in the key.
 func (k *key) created() int64 {
 	oldest := int64(math.MaxInt64)
-	if k.head.rest.Made != 0 {
-		oldest = k.head.rest.Made.Time()
+	if k.head.defaults.Made != 0 {
+		oldest = k.head.defaults.Made.Time()
 	}
 	k.eachMark(func(kind keyspace.Kind, name, mark []byte) {
 		if len(mark) > 0 {
-			c := k.cellOf(kind, name, mark, shown{there: true})
+			c := k.cellOf(kind, name, mark, shown{exists: true})
 			oldest = min(oldest, createdAt(&c))
 		}
 	})
@@ -160,11 +160,11 @@ func (k *key) created() int64 {
 }
 
 // park hides a key that has expired. Its marks stay as they are.
-func (k *key) park(lapse *deed) {
-	if k.until = lapse.a; !k.known {
+func (k *key) park(lapse *mutation) {
+	if k.until = lapse.a; !k.hasHead {
 		k.fromOrigin()
 	}
-	name := k.aside(parkedName, k.field)
+	name := k.metaKey(parkedName, k.field)
 	k.drop(name)
 	k.Keyspace.AddString(keyspace.Aside, k.Number, name, lapse.words[0])
 	k.Changed(name)
@@ -178,7 +178,7 @@ func (k *key) parkedDump() []byte {
 	if !k.head.is(parked) {
 		return nil
 	}
-	if e := k.find(k.aside(parkedName, k.field)); e != nil {
+	if e := k.find(k.metaKey(parkedName, k.field)); e != nil {
 		return e.Str(nil)
 	}
 	return nil
@@ -211,7 +211,7 @@ func (k *key) unparkFor(rec *record) {
 	}
 	k.run("RESTORE", number(k.head.times.Until()), bytes.Clone(k.parkedDump()), []byte("REPLACE"), []byte("ABSTTL"))
 	if k.value != nil {
-		k.drop(k.aside(parkedName, k.field))
+		k.drop(k.metaKey(parkedName, k.field))
 		k.head.set(hidden|parked, false)
 		k.storeHead()
 	}
@@ -219,7 +219,7 @@ func (k *key) unparkFor(rec *record) {
 
 // hideFields moves the values of a hash's expired fields into their marks. If the entry has also
 // replaced the key, or the key has values of several types, the fields are removed instead.
-func (k *key) hideFields(d *draft) {
+func (k *key) hideFields(d *keyChanges) {
 	hides := !k.head.is(mixed) && (d.writes == 0 || !d.replaced && k.shows(keyspace.KindHash))
 	var some []cells.Cell
 	for _, f := range d.expiredFields {
@@ -230,7 +230,7 @@ func (k *key) hideFields(d *draft) {
 		case hides:
 			some = append(some, k.cellOf(keyspace.KindHash, name, k.markOf(keyspace.KindHash, name), shown{f.words[1], f.a, true}))
 		default:
-			d.add(Put(keyspace.KindHash, name).deed)
+			d.add(Put(keyspace.KindHash, name).mutation)
 		}
 	}
 	if len(some) == 0 {
@@ -242,9 +242,10 @@ func (k *key) hideFields(d *draft) {
 	k.enqueue(some)
 }
 
-// settle carries out queued deletions that are still valid, and reports whether there were any.
-func (k *key) settle(d *draft, at stamp.Stamp, out *bodyWriter) bool {
-	wholly, fields := k.dequeue(d.settled)
+// deleteQueued carries out queued deletions that are still valid, and reports whether there were
+// any.
+func (k *key) deleteQueued(d *keyChanges, at stamp.Stamp, out *bodyWriter) bool {
+	wholly, fields := k.dequeue(d.deletions)
 	switch {
 	case wholly && k.queuesKey():
 		k.head.times = nil
@@ -252,7 +253,7 @@ func (k *key) settle(d *draft, at stamp.Stamp, out *bodyWriter) bool {
 	case len(fields) == 0 || k.head.is(parked):
 		return false
 	case k.head.is(mixed): // as any write, this drops the type that is not shown
-		k.head.times = k.timesBehind(d, at)
+		k.head.times = k.deadlinesAfter(d, at)
 		k.rewrite(d, at, out)
 	case k.value == nil:
 		all := k.whole()
@@ -270,8 +271,8 @@ func (k *key) settle(d *draft, at stamp.Stamp, out *bodyWriter) bool {
 
 // dequeue takes deletions out of the queue. It reports whether the key's own is among them, and
 // returns the hash fields that are still to be deleted, cleared and in order.
-func (k *key) dequeue(settled []deed) (wholly bool, fields []cells.Cell) {
-	queue := k.aside(queueName, nil)
+func (k *key) dequeue(settled []mutation) (wholly bool, fields []cells.Cell) {
+	queue := k.metaKey(queueName, nil)
 	var names [][]byte
 	for _, d := range settled {
 		name := k.nameInQueue(d.words...)

@@ -8,23 +8,30 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// A consumer group is done with an entry that isn't above its last ID and isn't pending. What it is done with in one region it is in all: pieces name these
-// entries, and of a copy the state says them. That only grows, and so needs no stamps. Who has an entry pending is each region's own matter.
+// This file replicates the progress of stream consumer groups.
 //
-// An entry that a group has passed without reading it, as it came late or others have acknowledged later ones, is pending for a consumer of its own, whose
-// entries XREADGROUP gives out first. A last ID for each region would need a form in snapshots, and would fail for IDs that programs choose.
+// A group is "done" with an entry that is neither above its last delivered ID nor pending. An entry
+// that is done in one region becomes done in all: deltas list such entries, and a slot copy implies
+// them in the stream's state. The set only grows, so it needs no timestamps. Which consumer has an
+// entry pending is local to each region.
+//
+// A group's last ID can pass an entry that it has not delivered, if the entry arrives late or
+// another region acknowledges later ones. Such an entry becomes pending for a reserved consumer,
+// whose entries XREADGROUP delivers first. The alternative, a last ID per region, would need a new
+// snapshot format and would fail for IDs that clients choose.
 
-// Unread is the name of that consumer.
+// Unread is the name of the reserved consumer that holds skipped entries.
 const Unread = "(unread)"
 
-// EachUnread calls visit for these entries of a group in their order, until it returns false. It changes nothing meanwhile.
+// EachUnread calls visit for the group's skipped entries in ID order, until it returns false. visit
+// must not modify the stream.
 func EachUnread(s *keyspace.Stream, g *keyspace.StreamGroup, visit func(keyspace.StreamID) bool) {
 	if c := g.Consumer([]byte(Unread)); c != nil && s.Len() > 0 {
 		c.Each(s.FirstID(), func(id keyspace.StreamID) bool { return !s.Has(id) || visit(id) })
 	}
 }
 
-// acks are entries that a group is done with, in their order.
+// acks lists entries that a consumer group is done with.
 type acks struct {
 	group []byte
 	ids   []keyspace.StreamID
@@ -34,8 +41,9 @@ func isDone(g *keyspace.StreamGroup, id keyspace.StreamID) bool {
 	return g != nil && !g.LastID.Less(id) && g.Find(id) == nil
 }
 
-// acksOf returns what deeds name, as far as the groups are still done with it at the end of the entry.
-func acksOf(s *keyspace.Stream, deeds []deed) (all []acks) {
+// acksOf returns the stream entries in the mutation records that their groups are still done with
+// at the end of the log entry.
+func acksOf(s *keyspace.Stream, deeds []mutation) (all []acks) {
 	for _, d := range deeds {
 		if len(d.words) == 0 {
 			continue
@@ -55,11 +63,12 @@ func acksOf(s *keyspace.Stream, deeds []deed) (all []acks) {
 
 func (k *key) runGroup(command string, words ...[]byte) {
 	k.Run(k.db, append([][]byte{[]byte("XGROUP"), []byte(command), k.name}, words...))
-	k.look()
+	k.reload()
 }
 
-// pass has a group go on to an ID, which are so many entries more, and keep some that it hasn't read.
-func (k *key) pass(g *keyspace.StreamGroup, to keyspace.StreamID, more int, unread []keyspace.StreamID) {
+// advanceGroup sets the group's last ID, adds more to its count of entries read, and assigns the
+// entries in unread to the Unread consumer.
+func (k *key) advanceGroup(g *keyspace.StreamGroup, to keyspace.StreamID, more int, unread []keyspace.StreamID) {
 	name, read := []byte(g.Name()), g.Read
 	if read != keyspace.UnknownRead {
 		read += int64(more)
@@ -76,20 +85,21 @@ func (k *key) keepUnread(group []byte, ids []keyspace.StreamID) {
 	}
 }
 
-// cameLate has the groups keep new entries that they have passed.
-func (k *key) cameLate(ids []keyspace.StreamID) {
+// keepLateUnread assigns newly inserted entries to the Unread consumer of each group whose last ID
+// has already passed them. ids must be sorted.
+func (k *key) keepLateUnread(ids []keyspace.StreamID) {
 	for _, g := range slices.Clone(k.value.Stream().Groups()) {
 		n, _ := slices.BinarySearchFunc(ids, g.LastID, keyspace.StreamID.Compare)
 		if n < len(ids) && ids[n] == g.LastID {
 			n++
 		}
 		if n > 0 {
-			k.pass(g, g.LastID, n, ids[:n])
+			k.advanceGroup(g, g.LastID, n, ids[:n])
 		}
 	}
 }
 
-// acknowledge has a group be done with entries.
+// acknowledge applies another region's acknowledgements to the local group.
 func (k *key) acknowledge(a acks) {
 	s := k.value.Stream()
 	g := s.Group(a.group)
@@ -100,7 +110,7 @@ func (k *key) acknowledge(a acks) {
 	pending := slices.DeleteFunc(slices.Clone(ids), func(id keyspace.StreamID) bool { return g.Find(id) == nil })
 	if last := ids[len(ids)-1]; g.LastID.Less(last) {
 		var unread []keyspace.StreamID
-		next, _ := g.LastID.Next() // there is a higher one
+		next, _ := g.LastID.Next() // Cannot overflow, because last is higher.
 		more := 0
 		s.Walk(next, last, false, func(e *keyspace.StreamEntry) bool {
 			if _, done := slices.BinarySearchFunc(ids, e.ID, keyspace.StreamID.Compare); !done {
@@ -109,14 +119,15 @@ func (k *key) acknowledge(a acks) {
 			more++
 			return true
 		})
-		k.pass(g, last, more, unread)
+		k.advanceGroup(g, last, more, unread)
 	}
 	if len(pending) > 0 {
 		k.run("XACK", append([][]byte{a.group}, idWords(pending)...)...)
 	}
 }
 
-// forgetUnread drops what was trimmed before it was read here: in a region without consumers nothing else would.
+// forgetUnread removes trimmed entries from the Unread consumers. They would otherwise accumulate
+// in a region where no client reads the group.
 func (k *key) forgetUnread() {
 	s := k.value.Stream()
 	for _, g := range slices.Clone(s.Groups()) {
@@ -140,16 +151,18 @@ func (k *key) forgetUnread() {
 	}
 }
 
-// showGroups has a stream whose entries are shown have the groups of its cells, and these be done with what they are in the state of a record.
-func (t *taking) showGroups(k *key, all []cells.Cell, rec *record) {
+// showGroups creates and destroys consumer groups to match the merged elements, and applies the
+// remote groups' progress from rec.state. The stream's entries must already be up to date.
+func (t *merger) showGroups(k *key, all []cells.Cell, rec *record) {
 	for i := range all {
 		c := &all[i]
 		name, is := cells.GroupOf(c.Name)
 		if !is {
 			continue
 		}
-		theirs := theirGroup{Meeting: t.Meeting, all: all}
-		if rec.state != nil && slices.ContainsFunc(cellIn(rec.Cells, c.Name).Versions, func(v cells.Version) bool { // else it was made anew here since
+		theirs := remoteGroup{Meeting: t.Meeting, all: all}
+		// Ignore the remote progress if the group has since been recreated in this region.
+		if rec.state != nil && slices.ContainsFunc(cellIn(rec.Cells, c.Name).Versions, func(v cells.Version) bool {
 			return slices.ContainsFunc(c.Versions, func(left cells.Version) bool { return left.Made == v.Made })
 		}) {
 			theirs.StreamGroup = rec.state.Group(name)
@@ -164,28 +177,29 @@ func (t *taking) showGroups(k *key, all []cells.Cell, rec *record) {
 		case own == nil && theirs.StreamGroup == nil:
 			k.runGroup("CREATE", name, number(0))
 		case own == nil:
-			k.beginGroup(name, theirs)
+			k.createGroup(name, theirs)
 		case theirs.StreamGroup != nil:
 			k.acknowledge(acks{name, theirs.beyond(k.value.Stream(), own)})
 		}
 	}
 }
 
-// theirGroup is a group as another region has it.
-type theirGroup struct {
+// remoteGroup is another region's state of a consumer group.
+type remoteGroup struct {
 	*keyspace.StreamGroup
 	cells.Meeting
-	all []cells.Cell // of the stream, merged
+	all []cells.Cell // The stream's elements after the merge.
 }
 
-// isDone reports whether it is done with an entry, which it can't be with one that hadn't arrived there.
-func (g theirGroup) isDone(id keyspace.StreamID) bool {
+// isDone reports whether the remote group is done with an entry. That requires its region to have
+// received the entry.
+func (g remoteGroup) isDone(id keyspace.StreamID) bool {
 	c := cellIn(g.all, cells.EntryName(id))
 	return isDone(g.StreamGroup, id) && (len(c.Versions) == 0 || anyMade([]cells.Cell{*c}, g.Theirs, true))
 }
 
-// beyond returns the entries that it is done with, and the group here isn't.
-func (g theirGroup) beyond(s *keyspace.Stream, own *keyspace.StreamGroup) (ids []keyspace.StreamID) {
+// beyond returns the entries that the remote group is done with and the local group is not.
+func (g remoteGroup) beyond(s *keyspace.Stream, own *keyspace.StreamGroup) (ids []keyspace.StreamID) {
 	note := func(id keyspace.StreamID) bool {
 		if g.isDone(id) {
 			ids = append(ids, id)
@@ -199,16 +213,16 @@ func (g theirGroup) beyond(s *keyspace.Stream, own *keyspace.StreamGroup) (ids [
 	return ids
 }
 
-// beginGroup makes a group that is done with what another region's is.
-func (k *key) beginGroup(name []byte, theirs theirGroup) {
+// createGroup creates a local group that is done with the same entries as the remote one.
+func (k *key) createGroup(name []byte, theirs remoteGroup) {
 	var unread []keyspace.StreamID
-	var done keyspace.StreamID // the last one, which has so many of those in front of it
+	var done keyspace.StreamID // The last done entry. unread[:passed] precede it.
 	passed, last, read := 0, theirs.LastID, theirs.Read
 	k.value.Stream().Walk(keyspace.StreamID{}, last, false, func(e *keyspace.StreamEntry) bool {
 		if theirs.isDone(e.ID) {
 			done, passed = e.ID, len(unread)
 		} else if unread = append(unread, e.ID); theirs.Find(e.ID) == nil {
-			read++ // it hadn't arrived there
+			read++ // The remote region had not received this entry.
 		}
 		return true
 	})

@@ -12,9 +12,12 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
-// A list has its places in another list, each at the index of its element: so a push or a pop costs as little as it does there. One that was written at once, or
-// was there before, gets that when it first changes.
+// This file replicates lists. The position identifiers of a list's elements (see cells.Place) are
+// stored in a parallel metadata list, at the same indexes, so pushes and pops stay cheap. A list
+// that predates active-active replication, or was too large for a delta when it was written, gets
+// its position list on its first change.
 
+// item encodes an item of the position list: the element's position and its mark.
 func (k *key) item(c *cells.Cell) []byte {
 	return appendMark(wire.AppendBytes(nil, c.Name), c, k.isPlain(c))
 }
@@ -24,42 +27,43 @@ func splitItem(item []byte) (place, mark []byte) {
 	return r.Bytes(), r.Rest
 }
 
-func (k *key) places() *keyspace.List { return k.find(k.aside(placesName, k.field)).List() }
+func (k *key) positions() *keyspace.List { return k.find(k.metaKey(positionsName, k.field)).List() }
 
-func (k *key) editPlaces(do func(*keyspace.List)) {
-	k.editList(k.aside(placesName, k.field), func(l *keyspace.List) {
+func (k *key) editPositions(do func(*keyspace.List)) {
+	k.editList(k.metaKey(positionsName, k.field), func(l *keyspace.List) {
 		do(l)
-		k.head.set(placed, l.Len() > 0)
+		k.head.set(positioned, l.Len() > 0)
 	})
 }
 
-// firstPlace returns that of an element of a list that has no places yet.
-func (k *key) firstPlace(i int) []byte {
-	place, _ := cells.Place(nil, nil, k.head.rest.Made, i) // at the end there is room
+// initialPosition returns the implicit position of element i in a list without a position list.
+func (k *key) initialPosition(i int) []byte {
+	place, _ := cells.Place(nil, nil, k.head.defaults.Made, i) // Appending cannot fail.
 	return place
 }
 
-// needPlaces gives a list of so many elements its places, and reports whether it has as many.
-func (k *key) needPlaces(n int) bool {
-	if k.head.is(placed) {
-		return k.places().Len() == n
+// ensurePositions creates the position list for n elements if it is missing. It reports whether
+// that list now exists and has n items.
+func (k *key) ensurePositions(n int) bool {
+	if k.head.is(positioned) {
+		return k.positions().Len() == n
 	}
 	if n <= 0 {
 		return false
 	}
-	k.editPlaces(func(l *keyspace.List) {
+	k.editPositions(func(l *keyspace.List) {
 		for i := range n {
-			l.PushRight(wire.AppendBytes(nil, k.firstPlace(i)), &k.Keyspace.Limits)
+			l.PushRight(wire.AppendBytes(nil, k.initialPosition(i)), &k.Keyspace.Limits)
 		}
 	})
 	return true
 }
 
-// eachElement calls visit for those that are shown. visit may keep what it gets.
+// eachElement calls visit for each visible list element. visit may keep its arguments.
 func (k *key) eachElement(visit func(place, mark []byte, s shown)) {
 	var items [][]byte
-	if k.head.is(placed) {
-		items = elements(k.places(), 0, k.places().Len())
+	if k.head.is(positioned) {
+		items = elements(k.positions(), 0, k.positions().Len())
 	}
 	i := 0
 	k.eachShown(func(_ []byte, s shown) {
@@ -67,13 +71,13 @@ func (k *key) eachElement(visit func(place, mark []byte, s shown)) {
 			place, mark := splitItem(items[i])
 			visit(place, mark, s)
 		} else {
-			visit(k.firstPlace(i), nil, s)
+			visit(k.initialPosition(i), nil, s)
 		}
 		i++
 	})
 }
 
-// elements returns copies of those from one index up to another.
+// elements returns copies of the elements in the index range [from, to).
 func elements(l *keyspace.List, from, to int) (all [][]byte) {
 	if from < to {
 		l.Range(from, to-1, func(value []byte) bool {
@@ -84,7 +88,7 @@ func elements(l *keyspace.List, from, to int) (all [][]byte) {
 	return all
 }
 
-// element returns a copy of one; nil beyond the ends.
+// element returns a copy of element i, or nil if i is out of range.
 func element(l *keyspace.List, i int) []byte {
 	if i < 0 {
 		return nil
@@ -94,7 +98,7 @@ func element(l *keyspace.List, i int) []byte {
 	return bytes.Clone(value)
 }
 
-func placeAt(l *keyspace.List, i int) []byte {
+func positionAt(l *keyspace.List, i int) []byte {
 	item := element(l, i)
 	if item == nil {
 		return nil
@@ -103,12 +107,13 @@ func placeAt(l *keyspace.List, i int) []byte {
 	return place
 }
 
-// search returns the index that a place has, or would have.
+// search returns the index at which a position is, or would be inserted, in the position list l.
 func search(l *keyspace.List, place []byte) (i int, there bool) {
 	n := l.Len()
-	notBelow := func(i int) bool { return bytes.Compare(placeAt(l, i), place) >= 0 }
+	notBelow := func(i int) bool { return bytes.Compare(positionAt(l, i), place) >= 0 }
 	from, to := 0, n
-	for step := 1; from+step <= to; step *= 2 { // most are near an end, where an index is cheap
+	// Gallop inwards from both ends: most changes are near an end, where indexing is cheap.
+	for step := 1; from+step <= to; step *= 2 {
 		if notBelow(from + step - 1) {
 			to = from + step - 1
 			break
@@ -123,16 +128,16 @@ func search(l *keyspace.List, place []byte) (i int, there bool) {
 		to -= step
 	}
 	i = from + sort.Search(to-from, func(j int) bool { return notBelow(from + j) })
-	return i, i < n && bytes.Equal(placeAt(l, i), place)
+	return i, i < n && bytes.Equal(positionAt(l, i), place)
 }
 
-// splice puts values in the place of n elements from an index on.
+// splice replaces n list elements, starting at index at, with values.
 type splice struct {
 	at, n  int
 	values [][]byte
 }
 
-// atEnd says how it is done at the nearer end of a list: so many elements are popped, and then the others pushed, in this order.
+// atEnd expresses the splice as pops followed by pushes at the nearer end of l.
 func (s splice) atEnd(l *keyspace.List) (left bool, pop int, push [][]byte) {
 	if behind := l.Len() - s.at - s.n; behind <= s.at {
 		return false, s.n + behind, slices.Concat(s.values, elements(l, s.at+s.n, l.Len()))
@@ -165,26 +170,27 @@ func (s splice) apply(l *keyspace.List, limits *keyspace.Limits) {
 	}
 }
 
-// listWriter does to the places what commands have done to the elements, and notes the cells.
+// listWriter replays local list edits on the position list, and collects the changed elements.
 type listWriter struct {
 	*key
 	l     *keyspace.List
 	at    stamp.Stamp
-	made  int // places
+	made  int // The number of positions generated.
 	cells []cells.Cell
 }
 
-// writeList returns the cells that a draft has touched. False: the list has to be written anew.
-func (k *key) writeList(d *draft, at stamp.Stamp) (touched []cells.Cell, ok bool) {
-	if !k.needPlaces(d.length) {
+// writeList applies the edits in d to the position list and returns the changed elements. It
+// returns false if the whole list must be rewritten instead.
+func (k *key) writeList(d *keyChanges, at stamp.Stamp) (touched []cells.Cell, ok bool) {
+	if !k.ensurePositions(d.length) {
 		return nil, false
 	}
 	w := listWriter{key: k, at: at}
-	k.editPlaces(func(l *keyspace.List) {
+	k.editPositions(func(l *keyspace.List) {
 		w.l = l
-		ok = !slices.ContainsFunc(d.edits, func(e deed) bool { return !w.edit(e) }) && l.Len() == k.length()
+		ok = !slices.ContainsFunc(d.edits, func(e mutation) bool { return !w.edit(e) }) && l.Len() == k.length()
 	})
-	slices.Reverse(w.cells) // the last word about each counts
+	slices.Reverse(w.cells) // Keep only the last change to each element.
 	slices.SortStableFunc(w.cells, cells.Compare)
 	return slices.CompactFunc(w.cells, func(a, b cells.Cell) bool { return cells.Compare(a, b) == 0 }), ok
 }
@@ -194,14 +200,14 @@ func (w *listWriter) note(place []byte) *cells.Cell {
 	return &w.cells[len(w.cells)-1]
 }
 
-// put returns the item of an element that is written.
+// put records a write to an element and returns its item for the position list.
 func (w *listWriter) put(place, value []byte) []byte {
 	c := w.note(place)
 	c.Put(w.at, value)
 	return w.item(c)
 }
 
-func (w *listWriter) edit(d deed) (ok bool) {
+func (w *listWriter) edit(d mutation) (ok bool) {
 	s := splice{at: int(d.a), n: min(int(d.b), w.l.Len())}
 	if d.a == End {
 		s.at = w.l.Len() - s.n
@@ -210,17 +216,17 @@ func (w *listWriter) edit(d deed) (ok bool) {
 		return false
 	}
 	switch {
-	case d.kind == didThin:
-		w.thin(d.words)
+	case d.kind == didRemove:
+		w.remove(d.words)
 		return true
 	case s.n == 1 && len(d.words) == 1:
-		s.values = [][]byte{w.put(placeAt(w.l, s.at), d.words[0])}
+		s.values = [][]byte{w.put(positionAt(w.l, s.at), d.words[0])}
 	default:
 		for _, item := range elements(w.l, s.at, s.at+s.n) {
 			place, _ := splitItem(item)
 			w.note(place)
 		}
-		if s.values, ok = w.insert(placeAt(w.l, s.at-1), placeAt(w.l, s.at+s.n), d.words); !ok {
+		if s.values, ok = w.insert(positionAt(w.l, s.at-1), positionAt(w.l, s.at+s.n), d.words); !ok {
 			return false
 		}
 	}
@@ -228,7 +234,7 @@ func (w *listWriter) edit(d deed) (ok bool) {
 	return true
 }
 
-// insert returns the items of new elements between two places.
+// insert records new elements between two positions and returns their items.
 func (w *listWriter) insert(before, behind []byte, values [][]byte) (items [][]byte, ok bool) {
 	items = make([][]byte, len(values))
 	leftwards := before == nil && behind != nil
@@ -247,8 +253,8 @@ func (w *listWriter) insert(before, behind []byte, values [][]byte) (items [][]b
 	return items, true
 }
 
-// thin removes the elements at some indexes, which are in order.
-func (w *listWriter) thin(indexes [][]byte) {
+// remove deletes the items at indexes, which are ascending uvarints.
+func (w *listWriter) remove(indexes [][]byte) {
 	all := elements(w.l, 0, w.l.Len())
 	w.l.Trim(1, 0)
 	for i, item := range all {
@@ -262,22 +268,23 @@ func (w *listWriter) thin(indexes [][]byte) {
 	}
 }
 
-// mostSplices is up to how many a list takes one by one. Each may move half of it.
-const mostSplices = 8
+// maxSplices limits the splices of an incremental merge, because each may move half of the list.
+const maxSplices = 8
 
-// takeElements merges some cells of a list that is shown. False: nothing has changed, and the whole key has to be merged.
-func (k *key) takeElements(theirs *cells.Key, m cells.Meeting) (ok bool) {
-	if !k.needPlaces(k.length()) {
+// mergeListCells merges remote elements into a visible list. If it returns false, no element has
+// changed, and the caller must merge the whole key.
+func (k *key) mergeListCells(theirs *cells.Key, m cells.Meeting) (ok bool) {
+	if !k.ensurePositions(k.length()) {
 		return false
 	}
-	places, list := k.places(), k.value.List()
+	places, list := k.positions(), k.value.List()
 	own, at := cells.Key{Cells: make([]cells.Cell, len(theirs.Cells))}, make([]int, len(theirs.Cells))
 	had := make([]bool, len(at))
 	for i, c := range theirs.Cells {
 		own.Cells[i] = cells.Cell{Kind: c.Kind, Name: c.Name}
 		if at[i], had[i] = search(places, c.Name); had[i] {
 			_, mark := splitItem(element(places, at[i]))
-			own.Cells[i] = k.cellOf(c.Kind, c.Name, mark, shown{value: element(list, at[i]), there: true})
+			own.Cells[i] = k.cellOf(c.Kind, c.Name, mark, shown{value: element(list, at[i]), exists: true})
 		}
 	}
 	own.Merge(theirs, false, m)
@@ -298,10 +305,10 @@ func (k *key) takeElements(theirs *cells.Key, m cells.Meeting) (ok bool) {
 			v.values, p.values = append(v.values, value), append(p.values, k.item(&own.Cells[i]))
 		}
 	}
-	if len(ofValues) > mostSplices {
+	if len(ofValues) > maxSplices {
 		return false
 	}
-	k.editPlaces(func(l *keyspace.List) {
+	k.editPositions(func(l *keyspace.List) {
 		for _, s := range slices.Backward(ofPlaces) {
 			s.apply(l, &k.Keyspace.Limits)
 		}

@@ -11,16 +11,17 @@ import (
 	"github.com/quorate/quorate/fsm/stamp"
 )
 
-// shown is a cell as the keyspace has it.
+// shown is the visible state of an element, as stored in the keyspace. This file rebuilds CRDT
+// elements from that state and their metadata records (marks).
 type shown struct {
-	value []byte
-	until int64 // of a field
-	there bool
+	value  []byte
+	until  int64 // The deadline of a hash field, or 0.
+	exists bool
 }
 
 func (k *key) shows(kind keyspace.Kind) bool { return k.value != nil && k.value.Kind() == kind }
 
-// length returns how many cells are shown.
+// length returns the number of visible elements.
 func (k *key) length() int {
 	if k.value == nil {
 		return 0
@@ -41,24 +42,25 @@ func (k *key) length() int {
 	return 1
 }
 
-// shownCell returns a cell that isn't a list's. A string isn't copied.
+// shownCell looks up an element in the keyspace. It does not support lists. The value of a string
+// aliases the keyspace.
 func (k *key) shownCell(kind keyspace.Kind, name []byte) (s shown) {
 	if !k.shows(kind) {
 		return s
 	}
 	switch v := k.value; kind {
 	case keyspace.KindString:
-		return shown{value: v.Str(nil), there: true}
+		return shown{value: v.Str(nil), exists: true}
 	case keyspace.KindObject: // The whole object is one element, so the latest write wins.
-		return shown{value: rdb.AppendWholeDump(nil, v), there: true}
+		return shown{value: rdb.AppendWholeDump(nil, v), exists: true}
 	case keyspace.KindList: // Its elements have no names.
 	case keyspace.KindStream:
 		return streamCell(v.Stream(), name)
 	case keyspace.KindSet:
-		s.there = v.Set().Contains(name)
+		s.exists = v.Set().Contains(name)
 	case keyspace.KindZSet:
 		if score, there := v.ZSet().Score(name); there {
-			return shown{value: cells.ScoreText(score), there: true}
+			return shown{value: cells.ScoreText(score), exists: true}
 		}
 	case keyspace.KindHash:
 		var scratch listpack.Scratch
@@ -69,7 +71,8 @@ func (k *key) shownCell(kind keyspace.Kind, name []byte) (s shown) {
 	return s
 }
 
-// eachShown calls visit for all cells that are shown, those of a list in their order and without a name. visit may keep what it gets.
+// eachShown calls visit for each visible element. List elements come in order and have no name. The
+// arguments are copies, except for the value of a string (see shownCell).
 func (k *key) eachShown(visit func(name []byte, s shown)) {
 	if k.value == nil {
 		return
@@ -94,21 +97,21 @@ func (k *key) eachShown(visit func(name []byte, s shown)) {
 	}
 }
 
-// markOf returns the mark of a cell that isn't a list's, or nil.
+// markOf returns the mark of an element, or nil. It does not support lists.
 func (k *key) markOf(kind keyspace.Kind, name []byte) []byte {
 	switch {
 	case kind == keyspace.KindString:
-		return k.head.text
+		return k.head.stringMark
 	case !k.head.is(marked):
 		return nil
 	}
-	return k.lookUp(k.aside(cellsName, k.field), markName(kind, name))
+	return k.lookUp(k.metaKey(cellsName, k.field), markName(kind, name))
 }
 
-// stampsOf returns the stamps of the value and of the deadline of a cell whose mark isn't full.
+// stampsOf returns the timestamps of an element's value and deadline, given a plain or empty mark.
 func (k *key) stampsOf(mark []byte) (value cells.Stamps, deadline stamp.Stamp) {
 	if len(mark) == 0 {
-		return k.head.rest, k.head.rest.At
+		return k.head.defaults, k.head.defaults.At
 	}
 	r := cells.NewReader(mark[1:])
 	if value = r.Stamps(); len(r.Rest) > 0 {
@@ -117,14 +120,14 @@ func (k *key) stampsOf(mark []byte) (value cells.Stamps, deadline stamp.Stamp) {
 	return value, value.At
 }
 
-// cellOf puts a cell together. It refers to its arguments.
+// cellOf builds an element from its mark and its visible state. The result aliases the arguments.
 func (k *key) cellOf(kind keyspace.Kind, name, mark []byte, s shown) cells.Cell {
 	c := cells.Cell{Kind: kind, Name: name}
 	switch {
 	case isFull(mark):
 		r := cells.NewReader(mark[1:])
 		r.State(&c)
-	case s.there:
+	case s.exists:
 		stamps, timed := k.stampsOf(mark)
 		c.Versions = []cells.Version{{Stamps: stamps, Value: s.value}}
 		if s.until != 0 {
@@ -134,12 +137,12 @@ func (k *key) cellOf(kind keyspace.Kind, name, mark []byte, s shown) cells.Cell 
 	return c
 }
 
-// cell returns one that isn't a list's.
+// cell loads one element. It does not support lists.
 func (k *key) cell(kind keyspace.Kind, name []byte) cells.Cell {
 	return k.cellOf(kind, name, k.markOf(kind, name), k.shownCell(kind, name))
 }
 
-// fullCells returns those of which the marks have all, in no order.
+// fullCells returns the elements that are stored entirely in their marks, unsorted.
 func (k *key) fullCells() (all []cells.Cell) {
 	k.eachMark(func(kind keyspace.Kind, name, mark []byte) {
 		if isFull(mark) {
@@ -155,19 +158,19 @@ func (k *key) eachMark(visit func(kind keyspace.Kind, name, mark []byte)) {
 		visit(kind, name, mark)
 		return true
 	}
-	add(keyspace.KindString, nil, k.head.text)
+	add(keyspace.KindString, nil, k.head.stringMark)
 	if k.head.is(marked) {
-		k.find(k.aside(cellsName, k.field)).Hash().Each(func(name, mark []byte) bool { return add(keyspace.Kind(name[0]), name[1:], mark) })
+		k.find(k.metaKey(cellsName, k.field)).Hash().Each(func(name, mark []byte) bool { return add(keyspace.Kind(name[0]), name[1:], mark) })
 	}
-	if k.head.is(placed) {
-		k.places().Each(func(_ int, item []byte) bool {
+	if k.head.is(positioned) {
+		k.positions().Each(func(_ int, item []byte) bool {
 			place, mark := splitItem(item)
 			return add(keyspace.KindList, place, mark)
 		})
 	}
 }
 
-// whole returns all of the key.
+// whole loads the complete CRDT state of the key.
 func (k *key) whole() *cells.Key {
 	k = k.unparked()
 	all := &cells.Key{Times: k.head.times, Cells: slices.Grow(k.fullCells(), k.length())}

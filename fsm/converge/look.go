@@ -10,9 +10,10 @@ import (
 	"github.com/quorate/quorate/fsm/stamp"
 )
 
-// What is here only reads.
+// This file contains the read-only scans of a slot: full copies, obsolete metadata and conflicts.
 
-// Copy returns the body with all keys, for a region that has seen so much: of that it gets only the stamps.
+// Copy encodes all keys of the slot for a region with version vector seen. For versions that the
+// region has seen, it includes only the timestamps.
 func (s *Slot) Copy(seen stamp.Vector) []byte {
 	out := &bodyWriter{Writer: cells.Writer{Seen: seen}}
 	s.eachKnown(func(db int, name []byte) {
@@ -22,28 +23,30 @@ func (s *Slot) Copy(seen stamp.Vector) []byte {
 	return out.Buf
 }
 
-// eachOdd calls visit for the keys that have more than plain cells may, or aren't shown, with the cells of which the marks have all.
-func (s *Slot) eachOdd(visit func(k *key, full *cells.Key)) {
+// eachIrregular calls visit for each key that may have conflicts, counters or hidden state. full
+// holds the elements that are stored entirely in the metadata.
+func (s *Slot) eachIrregular(visit func(k *key, full *cells.Key)) {
 	s.eachHead(func(db int, name []byte, h *head) {
-		if h.flags != 0 || len(h.text) > 0 || h.times.Until() != 0 && s.Keyspace.DB(db).Find(s.Number, name) == nil || h.rest.At == 0 {
+		if h.flags != 0 || len(h.stringMark) > 0 || h.times.Until() != 0 && s.Keyspace.DB(db).Find(s.Number, name) == nil || h.defaults.At == 0 {
 			k := s.open(db, bytes.Clone(name))
 			visit(k, &cells.Key{Times: k.head.times, Cells: k.fullCells()})
 		}
 	})
 }
 
-// Untidy calls visit for the keys of which this region has something to end, with the deed that does.
+// Untidy calls visit for each key with metadata that this region should garbage-collect or queue
+// for deletion, and passes the mutation record that does so.
 func (s *Slot) Untidy(visit func(db int, key []byte, d Deed)) {
-	s.eachOdd(func(k *key, full *cells.Key) {
+	s.eachIrregular(func(k *key, full *cells.Key) {
 		if k.hasQueueable(full.Cells) || k.value == nil && !k.head.is(parked) && s.tidyWhole(full) || k.value != nil && slices.ContainsFunc(full.Cells, func(c cells.Cell) bool { return s.tidyCell(&c) }) {
 			visit(k.db, k.name, Tidy(0))
 		}
 	})
 }
 
-// Conflicts calls visit for the values that have lost against a later one, and aren't overwritten yet.
+// Conflicts calls visit for each value that lost to a concurrent write and is not overwritten yet.
 func (s *Slot) Conflicts(visit func(pieces.Conflict)) {
-	s.eachOdd(func(k *key, full *cells.Key) {
+	s.eachIrregular(func(k *key, full *cells.Key) {
 		if k.value == nil || k.db == keyspace.Aside {
 			return
 		}

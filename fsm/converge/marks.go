@@ -14,45 +14,49 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Owner is for whom things about regions lie aside. The owners of others are digests of users' names.
+// Owner is the owner ID of region metadata in the hidden metadata database (see keyspace.AsideKey).
+// The owner IDs of clients are digests of their user names.
 const Owner = 0x726567696f6e73
 
-// What lies aside begins with one of these. A key is named by its database, a uvarint, and itself.
+// Name prefixes of the metadata keys. In per-key metadata, the prefix is followed by the database
+// number as a uvarint and the key (see fieldOf).
 const (
-	headsName  = 'H' // a hash of the slot: key -> head
-	cellsName  = 'C' // and a key: a hash, type and name of a cell -> mark
-	placesName = 'L' // and a key: a list beside the one that is shown, bytes place and mark
-	parkedName = 'P' // and a key: the dump of its expired value
-	queueName  = 'Q' // a hash of the slot: key or hash field -> queued deletion
+	headsName     = 'H' // per slot: a hash from key to header
+	cellsName     = 'C' // per key: a hash from element type and name to mark
+	positionsName = 'L' // per key: a list of positions and marks, see list.go
+	parkedName    = 'P' // per key: the dump of its expired value
+	queueName     = 'Q' // per slot: a hash from key or hash field to queued deletion
 )
 
-// IsMarks reports whether a name behind Owner is of this package.
+// IsMarks reports whether a metadata key belongs to this package. name is the part after Owner.
 func IsMarks(name string) bool {
-	return name != "" && slices.Contains([]byte{headsName, cellsName, placesName, parkedName, queueName}, name[0])
+	return name != "" && slices.Contains([]byte{headsName, cellsName, positionsName, parkedName, queueName}, name[0])
 }
 
-// Host is the state machine.
+// Host is this package's interface to the state machine.
 type Host interface {
-	// Changed hears of each change of what lies aside.
+	// Changed is called after each change to a metadata key.
 	Changed(name []byte)
-	// Run runs a command that leaves no deeds, and reports whether it has succeeded.
+	// Run runs a command without creating mutation records, and reports whether it succeeded.
 	Run(db int, args [][]byte) bool
 	// Insert is keyspace.Stream.Insert for a key that is a stream.
 	Insert(db int, key []byte, entries []keyspace.StreamItem)
-	// ExpireAt returns that of a key that exists, also while it is lent.
+	// ExpireAt returns the deadline of an existing key, even if a cross-shard transaction has
+	// locked it.
 	ExpireAt(db int, e *keyspace.Entry) int64
-	// EachKey calls visit for the keys of a slot, and for what lies aside for clients. visit may keep the key.
+	// EachKey calls visit for each key of a slot, including hidden keys that are stored on behalf
+	// of clients. visit may keep the key.
 	EachKey(slot uint16, visit func(db int, key []byte))
 }
 
-// Slot is a hash slot of a group, for one step.
+// Slot gives access to the CRDT state of one hash slot for the duration of one operation.
 type Slot struct {
 	Host
 	Keyspace *keyspace.Keyspace
 	Number   uint16
-	Origin   stamp.Stamp  // of what was there before several regions wrote
-	Life     stamp.Life   // this region's
-	Inherits []stamp.Life // those that are over, if this region looks after what they have left
+	Origin   stamp.Stamp  // The timestamp of data that predates active-active replication.
+	Life     stamp.Life   // This region's incarnation.
+	Inherits []stamp.Life // Ended incarnations whose successor is this region.
 	Now      int64        // Unix ms
 	Level    rules.Level  // The feature level of the running entry.
 
@@ -60,20 +64,22 @@ type Slot struct {
 	SignsZeros   bool // see key.showZeroSigns
 }
 
-// looksAfter reports whether this region ends what a stamp's life has begun.
-func (s *Slot) looksAfter(at stamp.Stamp) bool {
+// isResponsibleFor reports whether this region cleans up after the write with timestamp at, as its
+// writer or the writer's successor.
+func (s *Slot) isResponsibleFor(at stamp.Stamp) bool {
 	return at.Life() == s.Life || slices.Contains(s.Inherits, at.Life())
 }
 
-// deletes reports whether this region deletes a key with such times when they are over.
+// deletes reports whether this region is the one that deletes a key when these deadlines pass.
 func (s *Slot) deletes(ts cells.Times) bool {
-	return s.looksAfter(ts.Longest().At) || planted.On(planted.EverybodyExpires)
+	return s.isResponsibleFor(ts.Longest().At) || planted.On(planted.EverybodyExpires)
 }
 
-// Deletes reports whether this region deletes a key whose time is over, and doesn't hide it.
+// Deletes reports whether this region is the one that deletes the key once it has expired. The
+// other regions only hide it.
 func (s *Slot) Deletes(db int, name []byte) bool { return s.deletes(s.open(db, name).head.times) }
 
-func (s *Slot) aside(kind byte, key []byte) []byte {
+func (s *Slot) metaKey(kind byte, key []byte) []byte {
 	tag := hashslot.Tag(s.Number)
 	name := append(append(append(make([]byte, 0, len(tag)+11+len(key)), '{'), tag...), '}')
 	return append(append(binary.BigEndian.AppendUint64(name, Owner), kind), key...)
@@ -83,7 +89,8 @@ func (s *Slot) find(name []byte) *keyspace.Entry {
 	return s.Keyspace.DB(keyspace.Aside).Find(s.Number, name)
 }
 
-// edit changes a hash or list that lies aside, and is there only while it isn't empty. do returns its length.
+// edit modifies a metadata hash or list, creating it if needed. do returns the new length, and the
+// key is deleted if that is 0.
 func (s *Slot) edit(name []byte, empty func() keyspace.Value, do func(*keyspace.Entry) int) {
 	ks, e := s.Keyspace, s.find(name)
 	if e == nil {
@@ -119,7 +126,7 @@ func (s *Slot) drop(name []byte) {
 	}
 }
 
-// lookUp returns a copy of a field of a hash that lies aside, or nil.
+// lookUp returns a copy of a field's value in a metadata hash, or nil.
 func (s *Slot) lookUp(name, field []byte) []byte {
 	e := s.find(name)
 	if e == nil {
@@ -130,20 +137,21 @@ func (s *Slot) lookUp(name, field []byte) []byte {
 	return bytes.Clone(value)
 }
 
-// head is what is known of a key as a whole.
+// head is the metadata header of a key.
 type head struct {
-	flags int
-	rest  cells.Stamps // of the cells that are shown and have no mark
-	times cells.Times
-	text  []byte // the mark of its string; empty: it has none
+	flags      int
+	defaults   cells.Stamps // The timestamps of visible elements that have no mark.
+	times      cells.Times
+	stringMark []byte // The mark of the key's string element, if any.
 }
 
+// The flags of a header.
 const (
-	hidden = 1 << iota // it has expired, or all its fields have, and it is not deleted yet
-	mixed              // it has values of a type that isn't shown
-	marked             // there is a hash of marks
-	placed             // there is a list of places
-	parked             // it is hidden, and its value is in a dump instead of the marks
+	hidden     = 1 << iota // The key or all its fields have expired, and await deletion.
+	mixed                  // The key also has hidden values of another type.
+	marked                 // The key has a hash of marks.
+	positioned             // The key has a position list.
+	parked                 // The key is hidden, and its value is in a dump instead of the marks.
 )
 
 func (h *head) is(flag int) bool { return h.flags&flag != 0 }
@@ -154,40 +162,42 @@ func (h *head) set(flag int, on bool) {
 	}
 }
 
-func (h *head) form() []byte {
-	w := cells.Writer{Buf: make([]byte, 0, 32+len(h.text))}
+func (h *head) encode() []byte {
+	w := cells.Writer{Buf: make([]byte, 0, 32+len(h.stringMark))}
 	w.Number(h.flags)
-	w.Stamps(h.rest)
+	w.Stamps(h.defaults)
 	w.Times(h.times)
-	return append(w.Buf, h.text...)
+	return append(w.Buf, h.stringMark...)
 }
 
 func parseHead(b []byte) head {
 	r := cells.NewReader(b)
-	h := head{flags: int(r.Number()), rest: r.Stamps(), times: r.Times()}
-	h.text = r.Rest
+	h := head{flags: int(r.Number()), defaults: r.Stamps(), times: r.Times()}
+	h.stringMark = r.Rest
 	return h
 }
 
-// A mark begins with one of these.
+// A mark is the metadata record of one element. Its first byte selects the format.
 const (
-	plainMark = iota // the stamps of the one value, which is shown, and the stamp of a field's deadline if that differs
-	fullMark         // the state of the cell
+	plainMark = iota // The timestamps of the visible value, and of a field's deadline if different.
+	fullMark         // The element's complete state, including values.
 )
 
-// isPlain reports whether the keyspace has all of a cell but its stamps, if the cell is shown.
+// isPlain reports whether the keyspace can represent everything about c except its timestamps.
 func isPlain(c *cells.Cell) bool {
 	return len(c.Versions) == 1 && len(c.Shares) == 0 && (len(c.Times) == 0 || len(c.Times) == 1 && c.Times.Until() != 0)
 }
 
-// timedApart reports whether a plain cell got its deadline from another write than its value.
-func timedApart(c *cells.Cell) bool { return len(c.Times) > 0 && c.Times[0].At != c.Versions[0].At }
+// hasSeparateDeadline reports whether different writes set a plain element's deadline and value.
+func hasSeparateDeadline(c *cells.Cell) bool {
+	return len(c.Times) > 0 && c.Times[0].At != c.Versions[0].At
+}
 
 func appendMark(dst []byte, c *cells.Cell, plain bool) []byte {
 	w := cells.Writer{Buf: dst}
 	if plain {
 		w.Number(plainMark)
-		if w.Stamps(c.Versions[0].Stamps); timedApart(c) {
+		if w.Stamps(c.Versions[0].Stamps); hasSeparateDeadline(c) {
 			w.Stamp(c.Times[0].At)
 		}
 	} else {
@@ -199,19 +209,19 @@ func appendMark(dst []byte, c *cells.Cell, plain bool) []byte {
 
 func isFull(mark []byte) bool { return len(mark) > 0 && mark[0] == fullMark }
 
-// markName returns under which a cell's mark lies.
+// markName returns an element's field name in the hash of marks.
 func markName(kind keyspace.Kind, name []byte) []byte { return append([]byte{byte(kind)}, name...) }
 
-// key is a key of the slot while it is worked on.
+// key is a handle for reading and updating one key and its metadata.
 type key struct {
 	*Slot
-	db    int
-	name  []byte
-	field []byte // of its head
-	head  head
-	known bool // it has one
+	db      int
+	name    []byte
+	field   []byte // The key's field in the hash of headers.
+	head    head
+	hasHead bool // Whether a header is stored.
 
-	value *keyspace.Value // that is shown, or nil; valid until a command runs
+	value *keyspace.Value // The visible value, or nil. Valid until a command runs.
 	until int64
 }
 
@@ -221,34 +231,37 @@ func fieldOf(db int, name []byte) []byte {
 
 func (s *Slot) open(db int, name []byte) *key {
 	k := &key{Slot: s, db: db, name: name, field: fieldOf(db, name)}
-	k.look()
-	if text := s.lookUp(s.aside(headsName, nil), k.field); text != nil {
-		k.head, k.known = parseHead(text), true
+	k.reload()
+	if text := s.lookUp(s.metaKey(headsName, nil), k.field); text != nil {
+		k.head, k.hasHead = parseHead(text), true
 	} else {
 		k.fromOrigin()
 	}
 	return k
 }
 
-// look looks what is shown.
-func (k *key) look() {
+// reload reads the key's value and deadline from the keyspace.
+func (k *key) reload() {
 	k.value, k.until = nil, 0
 	if e := k.Keyspace.DB(k.db).Find(k.Number, k.name); e != nil {
-		value := e.Value // entries move when others come and go in their slot, as marks do beside what lies aside for clients
+		// Copy the value, because entries move when their slot gains or loses keys. For a key in
+		// the hidden metadata database, storing its marks can cause that.
+		value := e.Value
 		k.value, k.until = &value, k.ExpireAt(k.db, e)
 	}
 }
 
-// fromOrigin gives a key that has no head the one that it would have.
+// fromOrigin sets the implicit header of a key that has no stored one.
 func (k *key) fromOrigin() {
-	if k.head = (head{rest: cells.Stamps{At: k.Origin, Made: k.Origin}}); k.until != 0 {
+	if k.head = (head{defaults: cells.Stamps{At: k.Origin, Made: k.Origin}}); k.until != 0 {
 		k.head.times = cells.Times{{At: k.Origin, Until: k.until}}
 	}
 }
 
-// eachHead calls visit for the keys that have a head. It changes nothing meanwhile, and copies what it keeps.
+// eachHead calls visit for each key with a header. visit must not modify the metadata, and must
+// copy what it keeps.
 func (s *Slot) eachHead(visit func(db int, name []byte, h *head)) {
-	if e := s.find(s.aside(headsName, nil)); e != nil {
+	if e := s.find(s.metaKey(headsName, nil)); e != nil {
 		e.Hash().Each(func(field, text []byte) bool {
 			db, n := binary.Uvarint(field)
 			h := parseHead(text)

@@ -9,10 +9,13 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// run runs a command for the key, with words behind that. None of those here can fail.
+// This file makes the result of a merge visible ("shows" it) by running ordinary commands.
+
+// run runs a command with the key as its first argument, and reloads the key. It ignores errors:
+// callers pass valid arguments, and must inspect k.value if the command can still fail.
 func (k *key) run(command string, words ...[]byte) {
 	k.Run(k.db, append([][]byte{[]byte(command), k.name}, words...))
-	k.look()
+	k.reload()
 }
 
 // runIfAny is run unless there are no words.
@@ -24,7 +27,9 @@ func (k *key) runIfAny(command string, words [][]byte) {
 
 func number[N int | int64](n N) []byte { return strconv.AppendInt(nil, int64(n), 10) }
 
-// show has the keyspace show the cells of a type that isn't a stream, and the time of the head. It has no value of another type. Of a list these are all cells.
+// show updates the keyspace to match the elements of type kind in some, and the header's deadline.
+// The key must not hold another type, and kind must not be a stream. For a list, some must contain
+// all elements.
 func (k *key) show(kind keyspace.Kind, some []cells.Cell) {
 	from := slices.IndexFunc(some, func(c cells.Cell) bool { return c.Kind == kind })
 	to := from
@@ -61,7 +66,7 @@ func (k *key) showTime() {
 func (k *key) showValue(c *cells.Cell) {
 	value, _ := c.Value()
 	switch now, until := k.shownCell(c.Kind, nil), k.head.times.Until(); {
-	case now.there && bytes.Equal(now.value, value):
+	case now.exists && bytes.Equal(now.value, value):
 	case until != 0:
 		k.run("SET", value, []byte("PXAT"), number(until))
 	default:
@@ -76,7 +81,8 @@ func (k *key) showObject(c *cells.Cell) {
 	}
 }
 
-// showMembers adds before it removes: else the key might be gone in between.
+// showMembers updates a set, sorted set or hash. It adds before it removes, so that the key is not
+// deleted in between for being empty.
 func (k *key) showMembers(kind keyspace.Kind, some []cells.Cell) {
 	var add, remove [][]byte
 	var timed []*cells.Cell
@@ -85,10 +91,10 @@ func (k *key) showMembers(kind keyspace.Kind, some []cells.Cell) {
 		value, there := c.Value()
 		now := k.shownCell(kind, c.Name)
 		switch {
-		case !there && now.there:
+		case !there && now.exists:
 			remove = append(remove, c.Name)
-		case !there, now.there && bytes.Equal(now.value, value) && now.until == c.Times.Until():
-		case !now.there && k.DefersExpiry && k.isOver(c.Times): // an expired field stays hidden
+		case !there, now.exists && bytes.Equal(now.value, value) && now.until == c.Times.Until():
+		case !now.exists && k.DefersExpiry && k.isExpired(c.Times): // an expired field stays hidden
 		case kind == keyspace.KindSet:
 			add = append(add, c.Name)
 		case kind == keyspace.KindZSet:
@@ -142,7 +148,7 @@ func (k *key) showList(all []cells.Cell) {
 	k.showSplice(s)
 }
 
-// showSplice leaves alone what is the same at both ends of it.
+// showSplice applies a splice to the visible list, skipping its unchanged prefix and suffix.
 func (k *key) showSplice(s splice) {
 	if k.value == nil {
 		k.runIfAny("RPUSH", s.values)

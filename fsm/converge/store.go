@@ -5,30 +5,32 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// Cells are stored when the keyspace shows what it should: what it has needn't be in the marks.
+// This file writes a key's CRDT metadata: its header and its per-element records (marks). The
+// keyspace must be updated first, because marks omit the values that it holds.
 
+// isPlain reports whether c can be rebuilt from the keyspace and its timestamps alone.
 func (k *key) isPlain(c *cells.Cell) bool {
 	if !k.shows(c.Kind) || !isPlain(c) {
 		return false
 	}
 	if !k.DefersExpiry {
-		return !timedApart(c)
+		return !hasSeparateDeadline(c)
 	}
-	return !k.isOver(c.Times) || k.shownCell(c.Kind, c.Name).there
+	return !k.isExpired(c.Times) || k.shownCell(c.Kind, c.Name).exists
 }
 
-// needsMark reports whether the keyspace and the head lack something of a cell.
+// needsMark reports whether c has state that neither the keyspace nor the header holds.
 func (k *key) needsMark(c *cells.Cell) bool {
-	return !c.Empty() && (!k.isPlain(c) || c.Versions[0].Stamps != k.head.rest || timedApart(c))
+	return !c.Empty() && (!k.isPlain(c) || c.Versions[0].Stamps != k.head.defaults || hasSeparateDeadline(c))
 }
 
-// storeWhole replaces all marks of the key.
+// storeWhole replaces all metadata of the key.
 func (k *key) storeWhole(all *cells.Key) {
 	k.dropMarks()
 	_, there, several := all.Shown()
 	k.head.set(hidden, there && k.value == nil)
 	k.head.set(mixed, several)
-	k.head.times, k.head.rest = all.Times, k.usualStamps(all.Cells)
+	k.head.times, k.head.defaults = all.Times, k.majorityStamps(all.Cells)
 	var elements, others []cells.Cell
 	for _, c := range all.Cells {
 		switch {
@@ -40,7 +42,7 @@ func (k *key) storeWhole(all *cells.Key) {
 		}
 	}
 	if len(elements) > 0 {
-		k.editPlaces(func(l *keyspace.List) {
+		k.editPositions(func(l *keyspace.List) {
 			for i := range elements {
 				l.PushRight(k.item(&elements[i]), &k.Keyspace.Limits)
 			}
@@ -51,8 +53,9 @@ func (k *key) storeWhole(all *cells.Key) {
 	k.enqueue(others)
 }
 
-// usualStamps returns those that most of the plain cells have, if there are such.
-func (k *key) usualStamps(all []cells.Cell) (usual cells.Stamps) {
+// majorityStamps returns the timestamps shared by a majority of the plain elements, if there is one
+// (Boyer-Moore vote). Elements with these timestamps usually need no mark.
+func (k *key) majorityStamps(all []cells.Cell) (usual cells.Stamps) {
 	lead := 0
 	for i := range all {
 		switch c := &all[i]; {
@@ -70,18 +73,19 @@ func (k *key) usualStamps(all []cells.Cell) (usual cells.Stamps) {
 
 func (k *key) dropMarks() {
 	if k.head.is(marked) {
-		k.drop(k.aside(cellsName, k.field))
+		k.drop(k.metaKey(cellsName, k.field))
 	}
-	if k.head.is(placed) {
-		k.drop(k.aside(placesName, k.field))
+	if k.head.is(positioned) {
+		k.drop(k.metaKey(positionsName, k.field))
 	}
 	if k.head.is(parked) {
-		k.drop(k.aside(parkedName, k.field))
+		k.drop(k.metaKey(parkedName, k.field))
 	}
 	k.head = head{}
 }
 
-// storeCells replaces the marks of some cells, which aren't a list's. storeHead must follow.
+// storeCells replaces the marks of the given elements, which must not be list elements. The caller
+// must call storeHead afterwards.
 func (k *key) storeCells(some []cells.Cell) {
 	markOf := func(c *cells.Cell) []byte {
 		if k.needsMark(c) {
@@ -90,12 +94,12 @@ func (k *key) storeCells(some []cells.Cell) {
 		return nil
 	}
 	if len(some) > 0 && some[0].Kind == keyspace.KindString {
-		k.head.text, some = markOf(&some[0]), some[1:]
+		k.head.stringMark, some = markOf(&some[0]), some[1:]
 	}
 	if len(some) == 0 {
 		return
 	}
-	k.editHash(k.aside(cellsName, k.field), func(h *keyspace.Hash) {
+	k.editHash(k.metaKey(cellsName, k.field), func(h *keyspace.Hash) {
 		for i := range some {
 			if name, mark := markName(some[i].Kind, some[i].Name), markOf(&some[i]); mark != nil {
 				h.Set(name, mark, &k.Keyspace.Limits)
@@ -107,19 +111,20 @@ func (k *key) storeCells(some []cells.Cell) {
 	})
 }
 
-// storeHead ends each change.
+// storeHead writes the header, or deletes it if nothing is left of the key. Every change to the
+// metadata must call it.
 func (k *key) storeHead() {
 	h := &k.head
-	needed := k.value != nil || h.flags != 0 || len(h.times)+len(h.text) > 0
-	if !needed && !k.known {
+	needed := k.value != nil || h.flags != 0 || len(h.times)+len(h.stringMark) > 0
+	if !needed && !k.hasHead {
 		return
 	}
-	k.editHash(k.aside(headsName, nil), func(heads *keyspace.Hash) {
+	k.editHash(k.metaKey(headsName, nil), func(heads *keyspace.Hash) {
 		if needed {
-			heads.Set(k.field, h.form(), &k.Keyspace.Limits)
+			heads.Set(k.field, h.encode(), &k.Keyspace.Limits)
 		} else {
 			heads.Delete(k.field)
 		}
 	})
-	k.known = needed
+	k.hasHead = needed
 }

@@ -11,16 +11,20 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
-// The entries and groups of a stream are cells. What groups have read is none (groups.go), nor are its counters: these travel as its state, a dump without
-// entries. Where all of a stream is new to a region, that takes the state as it is. So a stream with a home is the same everywhere, pending entries included:
-// each of its writes is a patch, which gives all cells a new stamp.
+// This file replicates streams. Entries and consumer groups are CRDT elements. The groups' progress
+// (see groups.go) and the stream's counters are not: they are sent as the stream's "state", a dump
+// without entries.
+//
+// If a whole stream is new to a region, the region adopts that state unchanged. A stream that only
+// its primary region may write is therefore identical everywhere, including pending entries: each
+// write is a Patch, which gives all elements a new timestamp.
 
 func entryValue(e *keyspace.StreamEntry) (value []byte) {
 	e.Each(func(field, its []byte) { value = wire.AppendBytes(wire.AppendBytes(value, field), its) })
 	return value
 }
 
-// pairsOf returns the fields and values of an entry's cell, nil if it has none that XADD takes.
+// pairsOf decodes the fields and values of an entry. It returns nil if XADD would reject them.
 func pairsOf(value []byte) (pairs [][]byte) {
 	r := wire.Reader{Rest: value}
 	for len(r.Rest) > 0 && !r.Bad {
@@ -35,27 +39,27 @@ func pairsOf(value []byte) (pairs [][]byte) {
 func streamCell(s *keyspace.Stream, name []byte) (cell shown) {
 	if id, is := cells.EntryOf(name); is {
 		s.Walk(id, id, false, func(e *keyspace.StreamEntry) bool {
-			cell = shown{value: entryValue(e), there: true}
+			cell = shown{value: entryValue(e), exists: true}
 			return false
 		})
 		return cell
 	}
 	group, is := cells.GroupOf(name)
-	return shown{there: len(name) == 0 || is && s.Group(group) != nil}
+	return shown{exists: len(name) == 0 || is && s.Group(group) != nil}
 }
 
 func eachStreamCell(s *keyspace.Stream, visit func(name []byte, s shown)) {
-	visit(nil, shown{there: true})
-	var last keyspace.StreamID // RESTORE takes entries in any order
+	visit(nil, shown{exists: true})
+	var last keyspace.StreamID // RESTORE accepts entries that are out of order. Skip those.
 	s.Walk(last, keyspace.MaxStreamID, false, func(e *keyspace.StreamEntry) bool {
 		if last.Less(e.ID) {
 			last = e.ID
-			visit(cells.EntryName(e.ID), shown{value: entryValue(e), there: true})
+			visit(cells.EntryName(e.ID), shown{value: entryValue(e), exists: true})
 		}
 		return true
 	})
 	for _, g := range s.Groups() {
-		visit(cells.GroupName([]byte(g.Name())), shown{there: true})
+		visit(cells.GroupName([]byte(g.Name())), shown{exists: true})
 	}
 }
 
@@ -73,13 +77,14 @@ func idWords(ids []keyspace.StreamID) (words [][]byte) {
 	return words
 }
 
-// ofStream returns those of some cells that are a stream's.
+// ofStream returns the sorted elements from the first stream element on. That includes an object
+// element, which sorts last.
 func ofStream(all []cells.Cell) []cells.Cell {
 	from, _ := slices.BinarySearchFunc(all, cells.Cell{Kind: keyspace.KindStream}, cells.Compare)
 	return all[from:]
 }
 
-// cellIn returns one of some cells of a stream, or an empty one.
+// cellIn returns the named stream element from a sorted slice, or an empty element.
 func cellIn(all []cells.Cell, name []byte) *cells.Cell {
 	if i, there := slices.BinarySearchFunc(all, cells.Cell{Kind: keyspace.KindStream, Name: name}, cells.Compare); there {
 		return &all[i]
@@ -87,15 +92,17 @@ func cellIn(all []cells.Cell, name []byte) *cells.Cell {
 	return &cells.Cell{}
 }
 
-// anyMade reports whether a vector has, or hasn't, the command that has made a version of one of some cells.
+// anyMade reports whether the elements have a version whose original write v includes (if has is
+// true) or lacks (if has is false).
 func anyMade(some []cells.Cell, v stamp.Vector, has bool) bool {
 	return slices.ContainsFunc(some, func(c cells.Cell) bool {
 		return slices.ContainsFunc(c.Versions, func(one cells.Version) bool { return v.Has(one.Made) == has })
 	})
 }
 
-// showStream has the keyspace show all cells of a stream, which were others before a record was merged.
-func (t *taking) showStream(k *key, before, all []cells.Cell, rec *record) {
+// showStream updates the keyspace after rec was merged into a stream. before and all are the key's
+// elements before and after the merge.
+func (t *merger) showStream(k *key, before, all []cells.Cell, rec *record) {
 	before, all = ofStream(before), ofStream(all)
 	switch theirs := rec.kind == wholeKey && rec.state != nil && !anyMade(all, t.Theirs, false); {
 	case theirs && (k.value == nil || !anyMade(all, t.Own, true)):
@@ -106,7 +113,7 @@ func (t *taking) showStream(k *key, before, all []cells.Cell, rec *record) {
 	default:
 		k.showEntries(before, all)
 	}
-	if !k.shows(keyspace.KindStream) { // it is larger than RESTORE takes
+	if !k.shows(keyspace.KindStream) { // The stream is too large for RESTORE.
 		return
 	}
 	t.showGroups(k, all, rec)
@@ -116,7 +123,7 @@ func (t *taking) showStream(k *key, before, all []cells.Cell, rec *record) {
 	}
 }
 
-// restoreStream has the key be a stream that has no entries so far, with those of some cells.
+// restoreStream adds the entries in all to s, which must have none, and stores s in the key.
 func (k *key) restoreStream(s *keyspace.Stream, all []cells.Cell) {
 	last, added := s.LastID(), s.Added()
 	for i := range all {
@@ -131,7 +138,7 @@ func (k *key) restoreStream(s *keyspace.Stream, all []cells.Cell) {
 	k.run("RESTORE", number(k.head.times.Until()), dumpOf(s), []byte("REPLACE"), []byte("ABSTTL"))
 }
 
-// showEntries has a stream that is shown get and lose the entries in which some cells differ from what they were.
+// showEntries adds, replaces and removes the stream entries that differ between before and now.
 func (k *key) showEntries(before, now []cells.Cell) {
 	var late []keyspace.StreamItem
 	var passed, gone []keyspace.StreamID
@@ -153,13 +160,14 @@ func (k *key) showEntries(before, now []cells.Cell) {
 	}
 	if len(late) > 0 {
 		k.Insert(k.db, k.name, late)
-		k.look()
-		k.cameLate(passed)
+		k.reload()
+		k.keepLateUnread(passed)
 	}
 	k.removeEntries(gone)
 }
 
-// removeEntries removes some that the stream has. The first ones are trimmed: behind XDEL, groups don't know their lag.
+// removeEntries removes existing entries, given in ID order. It uses XTRIM for those at the start
+// of the stream, because consumer groups cannot compute their lag after XDEL.
 func (k *key) removeEntries(ids []keyspace.StreamID) {
 	s, first := k.value.Stream(), 0
 	s.Walk(keyspace.StreamID{}, keyspace.MaxStreamID, false, func(e *keyspace.StreamEntry) bool {

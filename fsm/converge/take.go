@@ -8,41 +8,45 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// taking is a body while it is merged.
-type taking struct {
+// merger holds the context for merging one delta or slot copy from another region.
+type merger struct {
 	*Slot
 	cells.Meeting
 	tidy func(db int, key []byte, d Deed)
 }
 
-// Take merges what another region has of some keys, or with all of all. It hands tidy the deeds that should follow. False: a copy is needed, as a patch is for
-// another value than the one here, or a value can't be read. No cell has changed then.
+// Take merges a delta from another region or, if all is set, a copy of the whole slot. It calls
+// tidy with the mutation records for any garbage collection that should follow.
+//
+// It returns false if a value is invalid, or a patch fails or does not match the local version. The
+// caller must then fetch a copy of the slot. The metadata is unchanged in that case, but patch
+// commands that ran before a failing one are not undone.
 func (s *Slot) Take(b *Body, all bool, m cells.Meeting, tidy func(db int, key []byte, d Deed)) bool {
 	for i := range b.records {
-		if rec := &b.records[i]; !rec.canShow(m.Own, s.Level) || rec.kind == patchedKey && !s.open(rec.db, rec.name).fits(rec) {
+		if rec := &b.records[i]; !rec.isApplicable(m.Own, s.Level) || rec.kind == patchedKey && !s.open(rec.db, rec.name).matchesPatch(rec) {
 			return false
 		}
 	}
 	for i := range b.records {
 		if rec := &b.records[i]; slices.ContainsFunc(rec.commands, func(words [][]byte) bool { return !s.Run(rec.db, words) }) {
-			return false // the value of the copy will replace it
+			return false // The slot copy will replace the partly patched value.
 		}
 	}
-	t := taking{s, m, tidy}
-	for _, rec := range s.unnamed(b, all) {
-		t.whole(s.open(rec.db, rec.name), &rec)
+	t := merger{s, m, tidy}
+	for _, rec := range s.impliedDeletions(b, all) {
+		t.mergeWhole(s.open(rec.db, rec.name), &rec)
 	}
 	for i := range b.records {
 		rec := &b.records[i]
 		k := s.open(rec.db, rec.name)
 		switch k.unparkFor(rec); {
 		case rec.kind == patchedKey:
-			k.head.rest = rec.stamps
+			k.head.defaults = rec.stamps
 			k.head.times, _ = m.Times(k.head.times, rec.Times)
 			k.showTime()
 			k.storeHead()
-		case rec.kind == wholeKey || !t.deadline(k, rec) && !t.some(k, rec):
-			t.whole(k, rec)
+		case rec.kind == wholeKey || !t.mergeDeadline(k, rec) && !t.mergeCells(k, rec):
+			t.mergeWhole(k, rec)
 		}
 		if rec.kind != patchedKey && k.shows(keyspace.KindStream) {
 			for _, a := range rec.done {
@@ -54,10 +58,13 @@ func (s *Slot) Take(b *Body, all bool, m cells.Meeting, tidy func(db int, key []
 	return true
 }
 
-func (k *key) fits(patch *record) bool { return k.isPatchable() && k.head.rest.At == patch.from }
+func (k *key) matchesPatch(patch *record) bool {
+	return k.isPatchable() && k.head.defaults.At == patch.from
+}
 
-// unnamed returns an empty record for each key here of which a body says that it isn't there by not naming it.
-func (s *Slot) unnamed(b *Body, all bool) (gone []record) {
+// impliedDeletions returns an empty record for each local key that is missing from a slot copy, or
+// from a database that the delta flushes.
+func (s *Slot) impliedDeletions(b *Body, all bool) (gone []record) {
 	if !all && len(b.emptied) == 0 {
 		return nil
 	}
@@ -73,7 +80,7 @@ func (s *Slot) unnamed(b *Body, all bool) (gone []record) {
 	return gone
 }
 
-// eachKnown calls visit for the keys that are shown or have a head. It may keep the names.
+// eachKnown calls visit for each key that is visible or has a header. visit may keep the name.
 func (s *Slot) eachKnown(visit func(db int, name []byte)) {
 	s.EachKey(s.Number, visit)
 	s.eachHead(func(db int, name []byte, _ *head) {
@@ -83,19 +90,20 @@ func (s *Slot) eachKnown(visit func(db int, name []byte)) {
 	})
 }
 
-func (s *Slot) isOver(ts cells.Times) bool { return ts.Until() != 0 && ts.Until() <= s.Now }
+func (s *Slot) isExpired(ts cells.Times) bool { return ts.Until() != 0 && ts.Until() <= s.Now }
 
-// whole merges a record with all of a key.
-func (t *taking) whole(k *key, rec *record) {
+// mergeWhole loads the complete key, merges rec into it, and stores the result.
+func (t *merger) mergeWhole(k *key, rec *record) {
 	all := k.whole()
 	before := all.Cells
 	if !all.Merge(&rec.Key, rec.kind == wholeKey, t.Meeting) {
-		if rec.state != nil && k.shows(keyspace.KindStream) { // its groups may have read
+		if rec.state != nil && k.shows(keyspace.KindStream) { // Consumer groups may have advanced.
 			t.showStream(k, before, all.Cells, rec)
 		}
 		return
 	}
-	if len(all.Cells) > 0 && k.shows(keyspace.KindString) { // which is about to be overwritten
+	// The local version of a string aliases the keyspace, where it is about to be overwritten.
+	if len(all.Cells) > 0 && k.shows(keyspace.KindString) {
 		for i, v := range all.Cells[0].Versions {
 			if t.Own.Has(v.At) {
 				all.Cells[0].Versions[i].Value = bytes.Clone(v.Value)
@@ -103,7 +111,7 @@ func (t *taking) whole(k *key, rec *record) {
 		}
 	}
 	kind, there, _ := all.Shown()
-	there = there && (!t.isOver(all.Times) || t.showsExpired(kind))
+	there = there && (!t.isExpired(all.Times) || t.showsExpired(kind))
 	if k.value != nil && (!there || !k.shows(kind)) {
 		k.run("DEL")
 	}
@@ -119,11 +127,11 @@ func (t *taking) whole(k *key, rec *record) {
 	}
 }
 
-// deadline merges a record that has only the deadline of a key, without a look at the value.
-// False: the record has more, or the key is hidden before or afterwards; nothing has changed.
-func (t *taking) deadline(k *key, rec *record) bool {
+// mergeDeadline merges a record that has only the key's deadline, without loading the value. It
+// does nothing and returns false if the record has more, or the key is hidden before or afterwards.
+func (t *merger) mergeDeadline(k *key, rec *record) bool {
 	times, _ := t.Times(k.head.times, rec.Times)
-	if !t.DefersExpiry || len(rec.Cells) > 0 || rec.state != nil || k.value == nil || t.isOver(times) {
+	if !t.DefersExpiry || len(rec.Cells) > 0 || rec.state != nil || k.value == nil || t.isExpired(times) {
 		return false
 	}
 	k.head.times = times
@@ -132,17 +140,18 @@ func (t *taking) deadline(k *key, rec *record) bool {
 	return true
 }
 
-// some merges a record with only those cells of a collection that it names. False: nothing has changed, as more has to be looked at.
-func (t *taking) some(k *key, rec *record) bool {
+// mergeCells merges rec into a collection, loading only the elements that rec names. If it returns
+// false, no element has changed, and the caller must use mergeWhole.
+func (t *merger) mergeCells(k *key, rec *record) bool {
 	times, _ := t.Times(k.head.times, rec.Times)
-	if k.value == nil || k.head.is(mixed) || t.isOver(times) && !t.showsExpired(k.value.Kind()) || k.shows(keyspace.KindString) || rec.state != nil ||
+	if k.value == nil || k.head.is(mixed) || t.isExpired(times) && !t.showsExpired(k.value.Kind()) || k.shows(keyspace.KindString) || rec.state != nil ||
 		k.shows(keyspace.KindObject) ||
 		slices.ContainsFunc(rec.Cells, func(c cells.Cell) bool { return !k.shows(c.Kind) }) {
 		return false
 	}
 	kind := k.value.Kind()
 	if kind == keyspace.KindList {
-		if !k.takeElements(&rec.Key, t.Meeting) {
+		if !k.mergeListCells(&rec.Key, t.Meeting) {
 			return false
 		}
 		k.head.times = times
@@ -171,7 +180,7 @@ func (t *taking) some(k *key, rec *record) bool {
 			}
 		}
 	}
-	if k.storeHead(); k.value == nil && k.known {
+	if k.storeHead(); k.value == nil && k.hasHead {
 		t.tidy(k.db, k.name, Tidy(0))
 	}
 	return true

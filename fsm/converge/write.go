@@ -12,18 +12,21 @@ import (
 )
 
 const (
-	// LargestPiece is the size above which a piece has no body, and who needs it gets a copy of the slot.
+	// LargestPiece is the maximum size of a delta's body. A larger body is omitted, and other
+	// regions fetch a copy of the slot instead.
 	LargestPiece = 8 << 20
 
-	// patchesFrom is the length from which on a string travels as the commands that have changed it. HyperLogLogs are shorter: where two regions have changed the
-	// same string, commands need a copy of the slot.
-	patchesFrom = 16 << 10
+	// minPatchBytes is the length from which a string is replicated as the commands that changed
+	// it. It exceeds the size of a HyperLogLog, because concurrent patches force a copy of the
+	// slot.
+	minPatchBytes = 16 << 10
 )
 
-// Write gives a stamp to what the deeds of an entry have touched. It returns the body of the piece, nil if that would be too large, and how many writes it has.
-// Without any there is no piece.
+// Write gives timestamp at to the local changes in deeds, the encoded mutation records of one log
+// entry. It returns the body of the delta, or nil if that is too large, and the number of writes.
+// If that number is 0, there is no delta.
 func (s *Slot) Write(deeds []byte, at stamp.Stamp) (body []byte, writes uint64) {
-	var ds drafts
+	var ds slotChanges
 	out := &bodyWriter{Writer: cells.Writer{Last: at}}
 	EachDeed(deeds, func(db int, name []byte, d Deed) {
 		if d.kind == didFlush {
@@ -31,23 +34,23 @@ func (s *Slot) Write(deeds []byte, at stamp.Stamp) (body []byte, writes uint64) 
 			out.emptied(db)
 			writes++
 		} else {
-			ds.of(db, name).add(d.deed)
+			ds.of(db, name).add(d.mutation)
 		}
 	})
 	for _, d := range ds.all {
-		if d.writes == 0 && !d.replaced && len(d.tidy)+len(d.expiredFields)+len(d.settled) == 0 {
+		if d.writes == 0 && !d.replaced && len(d.tidy)+len(d.expiredFields)+len(d.deletions) == 0 {
 			continue
 		}
 		k := s.open(d.db, d.name)
 		switch k.hideFields(d); {
-		case d.writes == 0 && d.lapse != nil && k.hide(d.lapse):
+		case d.writes == 0 && d.expiry != nil && k.hide(d.expiry):
 		case d.writes == 0 && !d.replaced:
-			if len(d.settled) > 0 && k.settle(d, at, out) || len(d.tidy) > 0 && k.tidy(d.tidy, out) {
+			if len(d.deletions) > 0 && k.deleteQueued(d, at, out) || len(d.tidy) > 0 && k.tidy(d.tidy, out) {
 				writes++
 			}
 		default:
 			k.write(d, at, out)
-			if writes += d.writes; d.lapse != nil {
+			if writes += d.writes; d.expiry != nil {
 				writes++
 			}
 		}
@@ -58,8 +61,8 @@ func (s *Slot) Write(deeds []byte, at stamp.Stamp) (body []byte, writes uint64) 
 	return out.Buf, writes
 }
 
-// flush has all keys of a database replaced that have a head or a draft.
-func (s *Slot) flush(ds *drafts, db int) {
+// flush flags as replaced every key of db that has a header or earlier changes in this log entry.
+func (s *Slot) flush(ds *slotChanges, db int) {
 	s.eachHead(func(its int, name []byte, _ *head) {
 		if its == db {
 			ds.of(db, bytes.Clone(name))
@@ -72,8 +75,9 @@ func (s *Slot) flush(ds *drafts, db int) {
 	}
 }
 
-// hide keeps the values of a key whose time is over, unless this region deletes it.
-func (k *key) hide(lapse *deed) bool {
+// hide moves the value of an expired key into the metadata. It returns false if the record has no
+// valid dump, in which case the caller deletes the key.
+func (k *key) hide(lapse *mutation) bool {
 	if k.DefersExpiry && len(lapse.words[0]) > 0 {
 		k.park(lapse)
 		return true
@@ -82,42 +86,44 @@ func (k *key) hide(lapse *deed) bool {
 	if err != nil {
 		return false
 	}
-	if k.value, k.until = &value, lapse.a; !k.known {
+	if k.value, k.until = &value, lapse.a; !k.hasHead {
 		k.fromOrigin()
 	}
 	all := k.whole()
-	k.look()
+	k.reload()
 	k.storeWhole(all)
 	return true
 }
 
-// write stamps what was done to a key, and adds that to a piece.
-func (k *key) write(d *draft, at stamp.Stamp, out *bodyWriter) {
+// write timestamps the changes to one key, stores its metadata, and adds the key to the delta.
+func (k *key) write(d *keyChanges, at stamp.Stamp, out *bodyWriter) {
 	if k.DefersExpiry && d.onlyDeadlines() && k.value != nil && !k.head.is(hidden) {
-		k.head.times = k.timesBehind(d, at)
+		k.head.times = k.deadlinesAfter(d, at)
 		fields := k.writeCells(d, at)
 		k.storeCells(fields)
 		k.storeHead()
 		out.key(k, &cells.Key{Times: k.head.times, Cells: fields}, false)
 		return
 	}
-	if k.head.is(mixed) && !d.replaced { // what wasn't shown is overwritten, and may have the names of what was
+	// A write deletes the hidden values of other types. Rewrite the key, because they may have the
+	// same names as the changed elements.
+	if k.head.is(mixed) && !d.replaced {
 		d.replaced, d.touched = true, nil
 	}
 	if k.value == nil || k.head.is(hidden) {
 		d.replaced = true
 	}
-	k.head.times = k.timesBehind(d, at)
+	k.head.times = k.deadlinesAfter(d, at)
 	if !d.replaced && k.patch(d, at, out) {
 		return
 	}
 	if len(d.patches) > 0 && (k.shows(keyspace.KindStream) || k.shows(keyspace.KindObject)) {
 		d.replaced = true
 	} else if len(d.patches) > 0 && k.value != nil {
-		*d.touch(k.value.Kind(), nil) = touch{kind: k.value.Kind(), put: true}
+		*d.touch(k.value.Kind(), nil) = cellChange{kind: k.value.Kind(), put: true}
 	}
 	var some []cells.Cell
-	if !d.replaced && (len(d.edits) > 0 || k.head.is(placed) && !k.shows(keyspace.KindList)) {
+	if !d.replaced && (len(d.edits) > 0 || k.head.is(positioned) && !k.shows(keyspace.KindList)) {
 		ok := false
 		if k.shows(keyspace.KindList) {
 			some, ok = k.writeList(d, at)
@@ -142,13 +148,13 @@ func (k *key) write(d *draft, at stamp.Stamp, out *bodyWriter) {
 		k.storeHead()
 		out.key(k, &cells.Key{Times: k.head.times, Cells: overlay(others, some)}, false)
 		if k.shows(keyspace.KindStream) {
-			out.stream(k, d.state, acksOf(k.value.Stream(), d.reads))
+			out.stream(k, d.state, acksOf(k.value.Stream(), d.acked))
 		}
 	}
 }
 
-// timesBehind returns the times that a key has behind a write.
-func (k *key) timesBehind(d *draft, at stamp.Stamp) cells.Times {
+// deadlinesAfter returns the key's deadlines after the changes in d.
+func (k *key) deadlinesAfter(d *keyChanges, at stamp.Stamp) cells.Times {
 	switch before := k.head.times; {
 	case k.value == nil:
 		return nil
@@ -165,35 +171,37 @@ func (k *key) timesBehind(d *draft, at stamp.Stamp) cells.Times {
 	}
 }
 
-// patch stamps a stream, an object or a long string that only commands have changed which can run elsewhere, without a look at its value. False: it is no such.
-func (k *key) patch(d *draft, at stamp.Stamp, out *bodyWriter) bool {
-	if !k.isPatchable() || len(d.touched)+len(d.edits)+len(d.reads) > 0 || !k.known || k.shows(keyspace.KindString) && k.value.StrLen() < patchesFrom {
+// patch replicates changes to a stream, object or long string as commands to replay, without
+// reading the value. It returns false if the key or its changes do not qualify.
+func (k *key) patch(d *keyChanges, at stamp.Stamp, out *bodyWriter) bool {
+	if !k.isPatchable() || len(d.touched)+len(d.edits)+len(d.acked) > 0 || !k.hasHead || k.shows(keyspace.KindString) && k.value.StrLen() < minPatchBytes {
 		return false
 	}
-	from := k.head.rest.At
-	if k.head.rest.At = at; len(d.patches) > 0 {
-		k.head.rest.Made = at
+	from := k.head.defaults.At
+	if k.head.defaults.At = at; len(d.patches) > 0 {
+		k.head.defaults.Made = at
 	}
 	k.storeHead()
 	out.patch(k, from, d.patches)
 	return true
 }
 
-// isPatchable reports whether the key is a string, stream or object, all of which has the stamps of its head.
+// isPatchable reports whether the key is a string, stream or object whose elements all have the
+// header's timestamps.
 func (k *key) isPatchable() bool {
 	return (k.shows(keyspace.KindStream) || k.shows(keyspace.KindString) || k.shows(keyspace.KindObject)) &&
-		k.head.flags == 0 && len(k.head.text) == 0
+		k.head.flags == 0 && len(k.head.stringMark) == 0
 }
 
-// writeCells returns the cells that a draft has touched, in their order.
-func (k *key) writeCells(d *draft, at stamp.Stamp) (some []cells.Cell) {
+// writeCells returns the new state of the elements that d changed, sorted.
+func (k *key) writeCells(d *keyChanges, at stamp.Stamp) (some []cells.Cell) {
 	for _, t := range d.touched {
 		c := k.cellOf(t.kind, t.name, k.markOf(t.kind, t.name), t.before)
 		now := k.shownCell(t.kind, t.name)
-		if !t.put && !t.counted { // it has the value that it had
+		if !t.put && !t.counted { // Only the deadline changed.
 			c = k.cellOf(t.kind, t.name, k.markOf(t.kind, t.name), now)
 		}
-		if k.DefersExpiry && t.counted && !t.before.there && k.isOver(c.Times) {
+		if k.DefersExpiry && t.counted && !t.before.exists && k.isExpired(c.Times) {
 			t.put = true // the count starts from zero, not from the hidden value
 		}
 		if t.write(&c, now, at); t.newTimes && !k.DefersExpiry {
@@ -205,15 +213,15 @@ func (k *key) writeCells(d *draft, at stamp.Stamp) (some []cells.Cell) {
 	return some
 }
 
-// write has a cell show what the keyspace has.
-func (t *touch) write(c *cells.Cell, now shown, at stamp.Stamp) {
+// write applies the change to c, so that c matches now, its state in the keyspace.
+func (t *cellChange) write(c *cells.Cell, now shown, at stamp.Stamp) {
 	switch {
-	case !now.there:
+	case !now.exists:
 		c.Clear(at.Life())
 		return
 	case t.put && !t.counted:
 		c.Put(at, now.value)
-	case t.put && t.before.there:
+	case t.put && t.before.exists:
 		c.Put(at, t.before.value)
 	case t.put:
 		c.Clear(at.Life())
@@ -231,26 +239,27 @@ func (t *touch) write(c *cells.Cell, now shown, at stamp.Stamp) {
 	}
 }
 
-// rewrite takes away all that the key had, and writes all that it shows.
-func (k *key) rewrite(d *draft, at stamp.Stamp, out *bodyWriter) {
+// rewrite clears the key's CRDT state and records all visible elements as newly written.
+func (k *key) rewrite(d *keyChanges, at stamp.Stamp, out *bodyWriter) {
 	all := &cells.Key{Times: k.head.times}
 	for _, c := range k.fullCells() {
 		if c.Clear(k.Life); !c.Empty() {
 			all.Cells = append(all.Cells, c)
 		}
 	}
-	if len(all.Cells) == 0 && k.value != nil && k.value.MemUsage() > LargestPiece && !d.counts() { // nothing need be copied
+	// If the value is too large for a delta and needs no marks, avoid copying its elements.
+	if len(all.Cells) == 0 && k.value != nil && k.value.MemUsage() > LargestPiece && !d.counts() {
 		k.dropMarks()
-		k.head, out.tooLarge = head{rest: cells.Stamps{At: at, Made: at}, times: all.Times}, true
+		k.head, out.tooLarge = head{defaults: cells.Stamps{At: at, Made: at}, times: all.Times}, true
 		k.storeHead()
 		return
 	}
 	slices.SortFunc(all.Cells, cells.Compare)
 	written := make([]cells.Cell, 0, k.length())
 	k.eachShown(func(name []byte, now shown) {
-		c, t := cells.Cell{Kind: k.value.Kind(), Name: name}, touch{}
+		c, t := cells.Cell{Kind: k.value.Kind(), Name: name}, cellChange{}
 		if c.Kind == keyspace.KindList {
-			c.Name, _ = cells.Place(nil, nil, at, len(written)) // at the end there is room
+			c.Name, _ = cells.Place(nil, nil, at, len(written)) // Appending cannot fail.
 		} else if len(d.touched) > 0 && d.touched[string(markName(c.Kind, name))] != nil {
 			t = *d.touched[string(markName(c.Kind, name))]
 		}
@@ -269,7 +278,7 @@ func (k *key) rewrite(d *draft, at stamp.Stamp, out *bodyWriter) {
 	k.storeWhole(all)
 }
 
-func (d *draft) counts() bool {
+func (d *keyChanges) counts() bool {
 	for _, t := range d.touched {
 		if t.counted {
 			return true
@@ -278,7 +287,7 @@ func (d *draft) counts() bool {
 	return false
 }
 
-// overlay returns the cells of both, and where both have one the newer. All are in order.
+// overlay merges two sorted slices of elements. If both have an element, newer wins.
 func overlay(older, newer []cells.Cell) []cells.Cell {
 	if len(older) == 0 {
 		return newer
@@ -293,9 +302,10 @@ func overlay(older, newer []cells.Cell) []cells.Cell {
 	return append(all, older...)
 }
 
-// tidy ends what this region looks after, and nobody needs any more. It reports whether there was something.
-func (k *key) tidy(where []deed, out *bodyWriter) (did bool) {
-	if k.value == nil || slices.ContainsFunc(where, func(d deed) bool { return len(d.words) == 0 }) {
+// tidy garbage-collects the obsolete metadata that this region is responsible for, and reports
+// whether there was any.
+func (k *key) tidy(where []mutation, out *bodyWriter) (did bool) {
+	if k.value == nil || slices.ContainsFunc(where, func(d mutation) bool { return len(d.words) == 0 }) {
 		all := &cells.Key{Times: k.head.times, Cells: k.fullCells()}
 		slices.SortFunc(all.Cells, cells.Compare)
 		if k.enqueue(all.Cells); k.value != nil || k.head.is(parked) {
@@ -317,7 +327,7 @@ func (k *key) tidy(where []deed, out *bodyWriter) (did bool) {
 	return k.tidyCells(slices.CompactFunc(some, func(a, b cells.Cell) bool { return cells.Compare(a, b) == 0 }), out)
 }
 
-// tidyCells is tidy for some cells of a key that is shown or parked.
+// tidyCells is tidy for some elements of a visible or parked key.
 func (k *key) tidyCells(some []cells.Cell, out *bodyWriter) bool {
 	var tidied []cells.Cell
 	for i := range some {
@@ -334,10 +344,11 @@ func (k *key) tidyCells(some []cells.Cell, out *bodyWriter) bool {
 	return true
 }
 
-// tidyCell ends shares that were all taken away, and a time without a field. It reports whether there were any.
+// tidyCell removes spent counter shares and the deadline of a deleted field from c, if this region
+// is responsible for them. It reports whether c changed.
 func (s *Slot) tidyCell(c *cells.Cell) bool {
-	ends := func(x cells.Share) bool { return x.Spent() && s.looksAfter(x.At) }
-	timeless := c.Latest() == 0 && len(c.Times) > 0 && s.looksAfter(c.Times.Longest().At)
+	ends := func(x cells.Share) bool { return x.Spent() && s.isResponsibleFor(x.At) }
+	timeless := c.Latest() == 0 && len(c.Times) > 0 && s.isResponsibleFor(c.Times.Longest().At)
 	if !timeless && !slices.ContainsFunc(c.Shares, ends) {
 		return false
 	}
@@ -347,7 +358,8 @@ func (s *Slot) tidyCell(c *cells.Cell) bool {
 	return true
 }
 
-// tidyWhole is tidyCell for a key that isn't shown. Without DefersExpiry it also deletes an expired key.
+// tidyWhole is tidyCell for a whole key that is not visible. Without DefersExpiry, it also deletes
+// an expired key.
 func (s *Slot) tidyWhole(all *cells.Key) (did bool) {
 	_, there, _ := all.Shown()
 	if len(all.Times) > 0 && s.deletes(all.Times) && (there && !s.DefersExpiry || !there && !planted.On(planted.TimeWithoutKeyStays)) {
