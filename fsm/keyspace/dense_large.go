@@ -2,32 +2,33 @@ package keyspace
 
 import "slices"
 
-// largeDense is a dictionary of many elements. It grows and shrinks a piece at a time: where all elements lie in one
-// slice and all cells of the index in one table, each time these double everybody waits until everything is moved,
-// a second for ten million elements.
+// largeDense is the representation of a Dense dictionary with many elements. It resizes
+// incrementally, because doubling a single slice and hash table blocks all clients for about a
+// second per ten million elements.
 //
-// The elements lie in chunks. The index is extendible hashing: the highest bits of a key's hash lead through a
-// directory to a segment, which is an open-addressing table, and a segment that is full is split by one bit more. The
-// other way, that of Redis, has two tables for a while and moves some cells with each command. Lookups would then need two
-// accesses to memory instead of one, and the index half as much memory again.
+// Elements are stored in fixed-size chunks. The index uses extendible hashing: the high bits of a
+// key's hash select a directory entry, which points to a segment, an open-addressing table. A full
+// segment is split on the next bit. Incremental rehashing between two tables, as in Redis, would
+// need two memory accesses per lookup instead of one, and 50% more memory for the index.
 type largeDense[E named] struct {
 	chunks    []*[largeChunk]E
 	n         int
 	directory []segment
-	shift     uint8         // what a hash is shifted by to find its place in the directory
-	views     *denseView[E] // of what the dictionary was like, see frozen_dense.go
-	journal   *journal[E]   // of its changes; nil: nobody will undo them
+	shift     uint8         // hash>>shift is the directory index.
+	views     *denseView[E] // Snapshots of earlier states, see frozen_dense.go.
+	journal   *journal[E]   // The undo log, or nil without a savepoint.
 }
 
-// largeChunk is how many elements lie beside each other. Of all types of elements they take what the allocator
-// has a size for.
+// largeChunk is the number of elements per chunk. For every element type, a chunk then matches an
+// allocation size of the Go runtime.
 const largeChunk = 512
 
-// segment is a part of the index. In the directory it has a run of places if others are split by more bits.
+// segment is one hash table of the index. It occupies a run of consecutive directory entries if it
+// has been split on fewer bits than the directory uses.
 type segment struct {
 	cells *[segmentCells]largeCell
-	used  uint16 // of the cells; right in the first place of the run
-	bits  uint8  // of the hash that all keys of the segment have in common
+	used  uint16 // Occupied cells. Only valid in the first directory entry of the run.
+	bits  uint8  // The length of the hash prefix that all its keys share.
 }
 
 const (
@@ -36,8 +37,8 @@ const (
 	segmentFull  = segmentCells * 3 / 4
 )
 
-// largeCell is one place of the index: the key's hash and the element's position plus one. A zero pos means a free
-// cell. The home of a key is at its lowest bits.
+// largeCell is a bucket of the index: the key's hash and the element's position plus one, or zero
+// if the bucket is free. Linear probing starts at the low bits of the hash.
 type largeCell struct{ hash, pos uint32 }
 
 // newLarge returns a dictionary of these elements.
@@ -81,11 +82,11 @@ func (l *largeDense[E]) guess(hash uint32) *E {
 // add is Dense.Add.
 func (l *largeDense[E]) add(e E) int {
 	l.extend(e)
-	l.enter(l.n - 1)
+	l.addToIndex(l.n - 1)
 	return l.n - 1
 }
 
-// extend puts an element behind the last one, and leaves the index alone.
+// extend appends an element without indexing it.
 func (l *largeDense[E]) extend(e E) {
 	if l.n == len(l.chunks)*largeChunk {
 		l.chunks = append(l.chunks, new([largeChunk]E))
@@ -94,15 +95,15 @@ func (l *largeDense[E]) extend(e E) {
 	*l.at(l.n - 1) = e
 }
 
-// enter enters the element at a position into the index.
-func (l *largeDense[E]) enter(pos int) {
+// addToIndex indexes the element at pos.
+func (l *largeDense[E]) addToIndex(pos int) {
 	hash := l.hashAt(pos)
 	s := l.segmentOf(hash)
-	for l.directory[s].used == segmentFull { // once, unless thousands of keys have the next bit in common
+	for l.directory[s].used == segmentFull { // Repeats only if all keys share the next bit.
 		l.split(s)
 		s = l.segmentOf(hash)
 	}
-	l.directory[s].place(largeCell{hash, uint32(pos + 1)})
+	l.directory[s].insert(largeCell{hash, uint32(pos + 1)})
 }
 
 // delete removes the element at position i and puts the last one in its place.
@@ -110,7 +111,7 @@ func (l *largeDense[E]) delete(i int) {
 	last := l.n - 1
 	hash := l.hashAt(i)
 	s := l.segmentOf(hash)
-	l.directory[s].unplace(l.directory[s].cellOf(hash, i))
+	l.directory[s].remove(l.directory[s].cellOf(hash, i))
 	if last != i {
 		hash := l.hashAt(last)
 		t := &l.directory[l.segmentOf(hash)]
@@ -154,16 +155,16 @@ func (l *largeDense[E]) clone() *largeDense[E] {
 	return c
 }
 
-// segmentOf returns the first place of the segment to which a hash belongs.
+// segmentOf returns the first directory index of the segment for hash.
 func (l *largeDense[E]) segmentOf(hash uint32) int {
 	i := int(hash >> l.shift)
 	return i &^ (l.places(i) - 1)
 }
 
-// places returns how many places the segment at a place of the directory has there.
+// places returns the number of directory entries that share the segment at index i.
 func (l *largeDense[E]) places(i int) int { return 1 << (32 - l.shift - l.directory[i].bits) }
 
-// split makes two segments of the one whose first place is s.
+// split splits the segment whose first directory index is s, doubling the directory if needed.
 func (l *largeDense[E]) split(s int) {
 	if l.places(s) == 1 {
 		twice := make([]segment, 0, 2*len(l.directory))
@@ -181,7 +182,7 @@ func (l *largeDense[E]) split(s int) {
 	}
 	for _, c := range old.cells {
 		if c.pos != 0 {
-			halves[c.hash>>(31-old.bits)&1].place(c)
+			halves[c.hash>>(31-old.bits)&1].insert(c)
 		}
 	}
 	for i := range n {
@@ -189,13 +190,13 @@ func (l *largeDense[E]) split(s int) {
 	}
 }
 
-// merge makes one segment of the one whose first place is s and the one that it was split from, if that is
-// nearly empty, too.
+// merge joins the segment whose first directory index is s with its buddy, if both are nearly
+// empty.
 func (l *largeDense[E]) merge(s int) {
 	n := l.places(s)
 	first, second := s&^n, s|n
 	if second >= len(l.directory) {
-		return // there is no other
+		return // This is the only segment.
 	}
 	a, b := l.directory[first], l.directory[second]
 	if a.bits != b.bits || a.used+b.used > segmentFull/4 {
@@ -203,7 +204,7 @@ func (l *largeDense[E]) merge(s int) {
 	}
 	for _, c := range b.cells {
 		if c.pos != 0 {
-			a.place(c)
+			a.insert(c)
 		}
 	}
 	a.bits--
@@ -212,8 +213,8 @@ func (l *largeDense[E]) merge(s int) {
 	}
 }
 
-// place enters a cell.
-func (s *segment) place(c largeCell) {
+// insert stores c in the first free cell of its probe sequence.
+func (s *segment) insert(c largeCell) {
 	i := c.hash & segmentMask
 	for s.cells[i].pos != 0 {
 		i = (i + 1) & segmentMask
@@ -231,8 +232,8 @@ func (s *segment) cellOf(hash uint32, pos int) uint32 {
 	return i
 }
 
-// unplace frees a cell and closes the gap in the probe sequences through it.
-func (s *segment) unplace(i uint32) {
+// remove frees cell i and shifts later cells back to keep their probe sequences intact.
+func (s *segment) remove(i uint32) {
 	for j := (i + 1) & segmentMask; s.cells[j].pos != 0; j = (j + 1) & segmentMask {
 		if home := s.cells[j].hash & segmentMask; closes(home, i, j, segmentMask) {
 			s.cells[i] = s.cells[j]

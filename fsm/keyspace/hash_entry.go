@@ -5,12 +5,13 @@ import (
 	"unsafe"
 )
 
-// hashEntry is a field of a dictionary with its value, in one allocation:
+// hashEntry is a hash field and its value in one allocation, in one of two layouts:
 //
 //	field value
-//	field expiry(8) length(8) value     of a field that expires, or of a value of 2 GiB and more
+//	field expiry(8) length(8) value     if the field expires, or the value has 2 GiB or more
 //
-// Spare is the length of the value, or extended for the second form: fields that stay take no more for those that don't.
+// Spare is the length of the value in the first layout, and the constant extended in the second.
+// Fields without an expiry thus need no memory for one.
 type hashEntry struct{ Name }
 
 const (

@@ -11,44 +11,47 @@ import (
 	"github.com/quorate/quorate/fsm/listpack"
 )
 
-// Fields that expire, each at a time of its own. A hash that has one is a dictionary, as in Valkey 9, whose entries have the times; beside
-// them a heap says which field comes due next. An index that each entry knows its place in, as keys have one, would cost fields that
-// stay something. So what is in the heap may be outdated: the field is gone, or has another time since. A later one is looked up when the
-// entry comes to the top, so that a field whose time is put off again and again costs nothing; for an earlier one there is another entry.
-// What is at the top always holds. The rest is brought up to date when there is much more of it than there are fields.
+// This file implements the expiry of hash fields. As in Valkey 9, a hash with an expiring field is
+// always a dictionary, whose entries hold the deadlines. A min-heap finds the next field to expire.
 //
-// Fields that have come due stay until somebody removes them, which may be a million at once. Reads have to know how many there are, so that number is
-// kept until another field comes due, and changes with the fields.
+// Entries do not store their heap position, because that would also cost memory for fields without
+// a deadline. Heap items can therefore be stale: the field may be deleted or have another deadline.
+// An earlier deadline adds a new item. A later one is only picked up when the item reaches the top,
+// so extending a deadline repeatedly is cheap. The top item is always accurate, and the heap is
+// rebuilt when it has far more items than there are expiring fields.
+//
+// Expired ("due") fields stay in the hash until they are deleted, and a million may expire at once.
+// Reads need their number, so it is cached until the next field expires, and writes adjust it.
 
-// fieldExpiry is the heap of a dictionary.
+// fieldExpiry is the expiry index of one hash.
 type fieldExpiry struct {
-	fields int // that expire
-	heap   fieldHeap
-	noted  *timedHash   // see timed_hashes.go
-	living atomic.Int64 // where AllDue has last found a field that had not expired
+	fields   int // The number of fields with a deadline.
+	heap     fieldHeap
+	noted    *timedHash   // See timed_hashes.go.
+	liveHint atomic.Int64 // The position at which AllDue last found an unexpired field.
 
-	latest  int64 // none expires after that
-	putOff  bool  // the heap may have a field at an earlier time than the one that it has
-	counted atomic.Pointer[dueFields]
+	latest    int64 // An upper bound on all deadlines.
+	postponed bool  // A heap item may be earlier than its field's deadline.
+	counted   atomic.Pointer[dueFields]
 }
 
-// dueFields is how many fields are due from the time at which the last of them came due until the next one does.
+// dueFields caches the number of expired fields. It is valid for times in [last, next).
 type dueFields struct {
 	n          int
 	last, next int64
 }
 
-// fieldDue says that a field came due at a time when that was noted.
+// fieldDue is a heap item: a field and its deadline, which may be stale.
 type fieldDue struct {
 	at    int64
 	field string
 }
 
-// fieldExpiryCost is about what the expiry of a field takes beside its entry's.
+// fieldExpiryCost is the approximate extra memory, in bytes, of a field with a deadline.
 const fieldExpiryCost = extension + 24
 
-// fieldHeap has the field first that comes due first, and of several the one that sorts first: the sequence is the same on all replicas,
-// whatever the heap looks like inside.
+// fieldHeap orders fields by deadline and then by name, so that they expire in the same order on
+// all replicas regardless of the heap's layout.
 type fieldHeap []fieldDue
 
 func (h fieldHeap) Len() int           { return len(h) }
@@ -73,10 +76,10 @@ func (x *fieldExpiry) clone() *fieldExpiry {
 	if x == nil {
 		return nil
 	}
-	return &fieldExpiry{fields: x.fields, heap: slices.Clone(x.heap), latest: x.latest, putOff: x.putOff}
+	return &fieldExpiry{fields: x.fields, heap: slices.Clone(x.heap), latest: x.latest, postponed: x.postponed}
 }
 
-// schedule notes that a field expires at another time than before, 0 for never.
+// schedule updates the index after a field's deadline changed from old to at. 0 means no deadline.
 func (t *hashTable) schedule(field []byte, old, at int64) {
 	if old == 0 && at == 0 {
 		return
@@ -95,32 +98,32 @@ func (t *hashTable) schedule(field []byte, old, at int64) {
 		if old == 0 || at < old {
 			heap.Push(&x.heap, fieldDue{at, string(field)})
 		} else if at > old {
-			x.putOff = true
+			x.postponed = true
 		}
 	}
 	if x.fields == 0 {
 		t.due = nil
 		return
 	}
-	if c := x.counted.Load(); c != nil { // who changes the hash is alone with it
+	if c := x.counted.Load(); c != nil { // Safe, because writers have exclusive access.
 		c.change(old, -1)
 		c.change(at, 1)
 	}
 	if first {
-		t.settleDue()
+		t.fixHeapTop()
 	}
 	if len(x.heap) > 3*x.fields+16 {
 		for i := range x.heap {
 			x.heap[i].at = t.dueAt(x.heap[i].field)
 		}
 		x.heap = slices.DeleteFunc(x.heap, func(d fieldDue) bool { return d.at == 0 })
-		slices.SortFunc(x.heap, compareDue) // which makes a heap of it
+		slices.SortFunc(x.heap, compareDue) // A sorted slice is a valid heap.
 		x.heap = slices.Compact(x.heap)
-		x.putOff = false
+		x.postponed = false
 	}
 }
 
-// change notes that a field more or less expires at a time, 0 for never.
+// change updates the cache for an added (by = 1) or removed (by = -1) deadline. It ignores at = 0.
 func (c *dueFields) change(at int64, by int) {
 	switch {
 	case at == 0:
@@ -131,8 +134,8 @@ func (c *dueFields) change(at int64, by int) {
 	}
 }
 
-// settleDue has the top of the heap hold.
-func (t *hashTable) settleDue() {
+// fixHeapTop drops or updates stale items until the top of the heap is accurate.
+func (t *hashTable) fixHeapTop() {
 	h := &t.due.heap
 	for {
 		switch at := t.dueAt((*h)[0].field); {
@@ -155,7 +158,7 @@ func (t *hashTable) dueAt(field string) int64 {
 	return 0
 }
 
-// Volatile returns how many fields expire.
+// Volatile returns the number of fields with a deadline.
 func (h *Hash) Volatile() int {
 	if t := h.big(); t != nil && t.due != nil {
 		return t.due.fields
@@ -163,7 +166,7 @@ func (h *Hash) Volatile() int {
 	return 0
 }
 
-// NextExpiry returns when the next field comes due, Unix ms, or 0 if none does.
+// NextExpiry returns the earliest field deadline in Unix ms, or 0 if there is none.
 func (h *Hash) NextExpiry() int64 {
 	if t := h.big(); t != nil && t.due != nil {
 		return t.due.heap[0].at
@@ -171,7 +174,7 @@ func (h *Hash) NextExpiry() int64 {
 	return 0
 }
 
-// NextFieldExpiry is NextExpiry of a value that may be no hash: then it is 0.
+// NextFieldExpiry returns Hash.NextExpiry, or 0 if the value is not a hash.
 func (v *Value) NextFieldExpiry() int64 {
 	if v.kind != KindHash || v.cap != 0 {
 		return 0
@@ -179,7 +182,7 @@ func (v *Value) NextFieldExpiry() int64 {
 	return v.Hash().NextExpiry()
 }
 
-// NextExpired returns the field that comes due first, if it is due at now.
+// NextExpired returns the field with the earliest deadline, if it has expired by now.
 func (h *Hash) NextExpired(now int64) (field []byte, ok bool) {
 	if at := h.NextExpiry(); at == 0 || at > now {
 		return nil, false
@@ -187,13 +190,14 @@ func (h *Hash) NextExpired(now int64) (field []byte, ok bool) {
 	return keyBytes(h.big().due.heap[0].field), true
 }
 
-// Due returns at which positions fields are that are due at now, in order. It takes as long as there are such fields.
+// Due returns the sorted positions of the fields that have expired by now. Its cost grows with
+// their number.
 func (h *Hash) Due(now int64) (positions []int) {
 	t := h.big()
 	if t == nil || t.due == nil {
 		return nil
 	}
-	if n, _ := h.CountDue(now); n > t.Len()/8 { // to look at all in order is quicker than to find each
+	if n, _ := h.CountDue(now); n > t.Len()/8 { // A full scan is faster than that many lookups.
 		positions = make([]int, 0, n)
 		for i := range t.Len() {
 			if at := t.At(i).expireAt(); at != 0 && at <= now {
@@ -202,12 +206,13 @@ func (h *Hash) Due(now int64) (positions []int) {
 		}
 		return positions
 	}
-	positions, _, _ = t.lookAtDue(now)
+	positions, _, _ = t.findDue(now)
 	return positions
 }
 
-// lookAtDue is Due, with when the last of them came due and the next one will.
-func (t *hashTable) lookAtDue(now int64) (positions []int, last, next int64) {
+// findDue implements Due with the heap. It also returns the latest deadline that has passed, and a
+// lower bound on the next one.
+func (t *hashTable) findDue(now int64) (positions []int, last, next int64) {
 	later := int64(math.MaxInt64)
 	next = t.due.eachDue(now, func(d *fieldDue) {
 		j := t.Find(keyBytes(d.field))
@@ -225,8 +230,9 @@ func (t *hashTable) lookAtDue(now int64) (positions []int, last, next int64) {
 	return slices.Compact(positions), last, min(next, later)
 }
 
-// CountDue returns how many fields are due at now, and a time not before the last of them came due. It takes as long as there are such fields
-// only for the first one who asks after a field has come due, and not if all that expire are. Reads may ask at the same time.
+// CountDue returns the number of fields that have expired by now, and an upper bound on their
+// deadlines. Only the first call after a field expires has to count them, and not even that if all
+// deadlines have passed. Reads may call it concurrently.
 func (h *Hash) CountDue(now int64) (n int, last int64) {
 	t := h.big()
 	if t == nil || t.due == nil || t.due.heap[0].at > now {
@@ -244,16 +250,17 @@ func (h *Hash) CountDue(now int64) (n int, last int64) {
 		c.n++
 		c.last = max(c.last, d.at)
 	})
-	if x.putOff || len(x.heap) != x.fields { // else each field is there once, at its time
+	if x.postponed || len(x.heap) != x.fields { // The heap may have stale items.
 		var positions []int
-		positions, c.last, c.next = t.lookAtDue(now)
+		positions, c.last, c.next = t.findDue(now)
 		c.n = len(positions)
 	}
 	x.counted.Store(c)
 	return c.n, c.last
 }
 
-// eachDue calls visit with all in the heap that say that they are due at now, and returns when the next one does.
+// eachDue calls visit for each heap item, stale or not, whose time is at most now. It returns the
+// earliest time of the other items.
 func (x *fieldExpiry) eachDue(now int64, visit func(*fieldDue)) (next int64) {
 	next = math.MaxInt64
 	for ahead := []int{0}; len(ahead) > 0; {
@@ -262,7 +269,7 @@ func (x *fieldExpiry) eachDue(now int64, visit func(*fieldDue)) (next int64) {
 		if i >= len(x.heap) {
 			continue
 		}
-		if d := &x.heap[i]; d.at > now { // and so are all below it
+		if d := &x.heap[i]; d.at > now { // Its descendants are no earlier.
 			next = min(next, d.at)
 			continue
 		}
@@ -283,7 +290,7 @@ func (h *Hash) ExpireAt(field []byte) int64 {
 	return 0
 }
 
-// SetExpiring is Set for a field that expires, or doesn't if at is 0.
+// SetExpiring is Set with a deadline in Unix ms, or 0 for none.
 func (h *Hash) SetExpiring(field, value []byte, at int64, lim *Limits) (added bool) {
 	if at == 0 {
 		return h.Set(field, value, lim)
@@ -294,7 +301,7 @@ func (h *Hash) SetExpiring(field, value []byte, at int64, lim *Limits) (added bo
 	return h.big().set(field, value, at)
 }
 
-// SetExpire has a field that is there expire, or not any more if at is 0.
+// SetExpire sets the deadline of an existing field, or removes it if at is 0.
 func (h *Hash) SetExpire(field []byte, at int64) {
 	if h.big() == nil {
 		if at == 0 {
@@ -308,7 +315,7 @@ func (h *Hash) SetExpire(field []byte, at int64) {
 	}
 }
 
-// Living returns a copy of the hash without the fields that are due at now.
+// Living returns a copy of the hash without the fields that have expired by now.
 func (h *Hash) Living(now int64) *Hash {
 	c := h.Clone()
 	for {
@@ -326,9 +333,9 @@ func (h *Hash) AllDue(now int64) bool {
 		return h.Len() == 0
 	}
 	t := h.big()
-	for i, left := int(t.due.living.Load()), t.Len(); left > 0 && t.due.latest > now; i, left = i+1, left-1 {
+	for i, left := int(t.due.liveHint.Load()), t.Len(); left > 0 && t.due.latest > now; i, left = i+1, left-1 {
 		if i %= t.Len(); t.At(i).expireAt() > now {
-			t.due.living.Store(int64(i))
+			t.due.liveHint.Store(int64(i))
 			return false
 		}
 	}

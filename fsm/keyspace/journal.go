@@ -2,18 +2,19 @@ package keyspace
 
 import "slices"
 
-// journal is what has happened to a large dictionary since somebody wanted to be able to undo it. Undone in reverse, it leaves the elements where they
-// were: which ones a random choice or a scan meets must not depend on what was undone, as a replica that has restored a snapshot may have the
-// dictionary in another form.
+// journal is the undo log of a large dictionary under a Savepoint. Undoing it in reverse restores
+// every element to its original position. Scans and random choices depend on positions, and must
+// agree with a replica that was restored from a snapshot and holds the dictionary in another
+// representation.
 type journal[E named] struct {
 	chunks  [][]denseChange[E] // One growing slice would need more memory than removals free.
-	undoing bool               // nothing is noted
+	undoing bool               // Suspends recording.
 }
 
 type denseChange[E named] struct {
 	kind changeKind
 	at   uint32 // position
-	was  E      // what was there before; nothing if it was added
+	was  E      // The previous element. Unset for elementAdded.
 }
 
 type changeKind uint8
@@ -24,7 +25,7 @@ const (
 	elementDeleted
 )
 
-// beginJournal has the changes of a large dictionary be noted. endJournal must follow.
+// beginJournal starts recording changes to a large dictionary. endJournal or undo must follow.
 func (d *Dense[E]) beginJournal() { d.large.journal = &journal[E]{} }
 
 func (d *Dense[E]) endJournal() {
@@ -33,7 +34,7 @@ func (d *Dense[E]) endJournal() {
 	}
 }
 
-// note notes a change that is about to happen.
+// note records an imminent change at position i, if a journal is active.
 func (l *largeDense[E]) note(kind changeKind, i int) {
 	if j := l.journal; j != nil && !j.undoing {
 		c := denseChange[E]{kind: kind, at: uint32(i)}
@@ -61,7 +62,7 @@ func (d *Dense[E]) changing(i int) {
 	}
 }
 
-// undo calls back for each change, last one first, to have it undone.
+// undo calls back to revert each change, newest first, and ends the journal.
 func (d *Dense[E]) undo(back func(c *denseChange[E])) {
 	j := d.large.journal
 	j.undoing = true
@@ -74,8 +75,9 @@ func (d *Dense[E]) undo(back func(c *denseChange[E])) {
 	d.endJournal()
 }
 
-// bringBack is the inverse of Delete: e lies at position i again, and what lies there now at the end.
-func (d *Dense[E]) bringBack(i int, e E) {
+// undelete is the inverse of Delete: it moves the element at position i to the end and puts e
+// there.
+func (d *Dense[E]) undelete(i int, e E) {
 	l := d.large
 	if i == l.n {
 		l.add(e)
@@ -87,7 +89,7 @@ func (d *Dense[E]) bringBack(i int, e E) {
 	s.cells[s.cellOf(hash, i)].pos = uint32(l.n + 1)
 	l.extend(*l.at(i))
 	*l.at(i) = e
-	l.enter(i)
+	l.addToIndex(i)
 }
 
 func (t *hashTable) undo() {
@@ -110,7 +112,7 @@ func (t *hashTable) undo() {
 			t.schedule(keyBytes(c.was.Key()), at, was)
 		case elementDeleted:
 			t.bytes += int(c.was.n) + len(c.was.value())
-			t.bringBack(int(c.at), c.was)
+			t.undelete(int(c.at), c.was)
 			t.schedule(keyBytes(c.was.Key()), 0, was)
 		}
 	})
@@ -125,7 +127,7 @@ func (s *Set) undo() {
 			return
 		}
 		s.bytes += int(c.was.n)
-		s.dict.bringBack(int(c.at), c.was)
+		s.dict.undelete(int(c.at), c.was)
 	})
 }
 
@@ -143,14 +145,14 @@ func (z *bigZSet) undo() {
 			if n := z.dict.Len(); int(c.at) != n {
 				z.treeMove(int(c.at), n)
 			}
-			z.dict.bringBack(int(c.at), c.was)
+			z.dict.undelete(int(c.at), c.was)
 			z.memberBytes += int64(c.was.n)
 			z.treeInsert(int(c.at))
 		}
 	})
 }
 
-// journaled reports whether the value is a collection that notes its changes, or can.
+// journaled returns the value's collection if it supports a journal. At most one result is non-nil.
 func (v *Value) journaled() (table *hashTable, set *Set, zset *bigZSet) {
 	switch v.kind {
 	case KindHash:

@@ -2,10 +2,11 @@ package keyspace
 
 import "encoding/binary"
 
-// What lies aside is kept for clients, so that each may have a share of its own: the keys there say for whom they are. How much everybody has is
-// counted as it comes and goes, as to look for it would take as long as there is much.
+// Each key in the hidden metadata database (Aside) contains the ID of its owner, so that each owner
+// can have a memory quota. Usage is tracked on every change, which avoids scanning the database.
 
-// AsideKey returns the name of what is kept for an owner in a slot, of which tag is the word that puts it there.
+// AsideKey returns the hidden key for an owner and a name. tag is the hash tag that selects its
+// slot.
 func AsideKey(tag string, owner uint64, name []byte) []byte {
 	key := append(append([]byte{'{'}, tag...), '}')
 	return append(binary.BigEndian.AppendUint64(key, owner), name...)
@@ -21,7 +22,7 @@ func OwnerOf(key []byte) uint64 {
 	return 0
 }
 
-// UsedBy returns how many of Used's bytes are an owner's, but for what expiries take.
+// UsedBy returns the owner's part of Used in bytes, excluding the expiry index.
 func (db *DB) UsedBy(owner uint64) int64 { return db.owners[owner] }
 
 // ObserveOwner makes the keyspace call changed whenever one of an owner's keys in Aside is added,
@@ -55,7 +56,7 @@ func (db *DB) charge(e *Entry, bytes int) {
 	}
 }
 
-// newAside returns a database that counts its owners.
+// newAside returns a database that tracks memory per owner.
 func newAside() *DB {
 	db := newDB()
 	db.owners = map[uint64]int64{}

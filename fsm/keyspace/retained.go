@@ -19,7 +19,7 @@ type retention struct {
 	sharers map[unsafe.Pointer]int // For a block that several views have, their number minus one.
 }
 
-// retainedBlocks are those of a closed view.
+// retainedBlocks are the blocks that a closed view had taken over.
 type retainedBlocks struct {
 	db     *DB
 	blocks []unsafe.Pointer

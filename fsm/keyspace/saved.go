@@ -6,8 +6,11 @@ import (
 	"github.com/quorate/quorate/internal/pin"
 )
 
-// Savepoint is keys as they were, for somebody who may want that back: Undo or Forget must follow, and end it. Of lists and streams, whose versions can share
-// what neither changes, next to nothing is copied, and of large dictionaries only what is changed (journal.go). The zero value is empty.
+// Savepoint holds the earlier state of keys for a rollback. The caller must end it with Undo or
+// Forget. The zero value is empty.
+//
+// Saving a large collection is cheap: lists and streams are copy-on-write, and large dictionaries
+// record only their changes (journal.go).
 type Savepoint struct {
 	keys  []savedKey
 	saved map[savedName]int // The position in keys.
@@ -23,23 +26,24 @@ type savedName struct {
 
 type savedKey struct {
 	savedName
-	slot             uint16
-	there, journaled bool
-	pinned           bool // The value is a long string, which is copied only if it is changed.
-	released         bool // Patches have taken its place.
-	value            Value
-	at               int64 // expiry, Unix ms; 0: none
-	access           uint32
+	slot               uint16
+	existed, journaled bool
+	pinned             bool // The value is a long string, which is copied only if it is changed.
+	released           bool // Patches have taken its place.
+	value              Value
+	at                 int64 // expiry, Unix ms; 0: none
+	access             uint32
 }
 
-// Save saves a key, whether it is there or not, unless it was saved before. The next to change it is the caller.
+// Save records the state or absence of a key that the caller is about to change. It does nothing if
+// the key is already saved.
 func (p *Savepoint) Save(ks *Keyspace, db int, slot uint16, key []byte) {
 	if _, saved := p.saved[savedName{db, string(key)}]; saved {
 		return
 	}
 	k := savedKey{savedName: savedName{db, string(key)}, slot: slot}
 	if e := ks.DB(db).Find(slot, key); e != nil {
-		k.there, k.at, k.access = true, e.ExpireAt(), e.Access()
+		k.existed, k.at, k.access = true, e.ExpireAt(), e.Access()
 		k.save(e)
 	}
 	if p.saved == nil {
@@ -73,7 +77,7 @@ func (k *savedKey) save(e *Entry) {
 	k.journaled = true
 }
 
-// Forget says that nobody will want the keys back.
+// Forget releases the savepoint and keeps the changes.
 func (p *Savepoint) Forget() {
 	for i := range p.keys {
 		p.keys[i].end(false)
@@ -104,10 +108,12 @@ func (k *savedKey) end(undo bool) {
 	}
 }
 
-// Undo makes the keys what they were. Settle must follow.
+// Undo restores the saved keys. The caller must call Keyspace.Settle afterwards.
 func (p *Savepoint) Undo(ks *Keyspace) {
 	p.keys = slices.DeleteFunc(p.keys, func(k savedKey) bool { return k.released })
-	for i := range p.keys { // before their values change: a value may be another key's by now
+	// Announce all modifications before undoing any journal, because a value may have moved to
+	// another key.
+	for i := range p.keys {
 		k := &p.keys[i]
 		if e := ks.DB(k.db).Find(k.slot, []byte(k.key)); e != nil {
 			ks.Modify(k.db, k.slot, e)
@@ -119,7 +125,7 @@ func (p *Savepoint) Undo(ks *Keyspace) {
 	for i := range p.keys {
 		k := &p.keys[i]
 		key := []byte(k.key)
-		if !k.there {
+		if !k.existed {
 			ks.Delete(k.db, k.slot, key)
 			continue
 		}

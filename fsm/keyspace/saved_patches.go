@@ -15,7 +15,7 @@ type savedPatch struct {
 	savedName
 	slot           uint16
 	at             int64
-	offset, length int // The second is that of the whole string.
+	offset, length int // length is the old length of the whole string.
 	old            []byte
 }
 

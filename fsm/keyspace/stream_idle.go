@@ -7,11 +7,12 @@ import (
 	"slices"
 )
 
-// Pending entries lie in the order of their IDs. To find those that have waited longest all are looked at, unless it is known that none
-// has waited long enough: each group keeps a time before which none was delivered. An index by time would make every delivery dearer
-// for the sake of consumers that ask for idle entries, who find none most of the time.
+// This file finds the pending entries of a consumer group that have been idle longest. Pending
+// entries are sorted by ID, so that takes a full scan. Each group keeps a lower bound on their
+// delivery times, which avoids the scan in the usual case that none has been idle long enough. An
+// index by time would slow down every delivery.
 
-// idleEntry is a pending entry that may be the answer of Idle.
+// idleEntry is a candidate for the result of Idle.
 type idleEntry struct {
 	id   StreamID
 	time int64
@@ -34,8 +35,8 @@ func (h *idleHeap) Pop() any {
 	return last
 }
 
-// Idle returns the pending entries of a group that are still in the stream and were delivered by the time until (Unix ms), the earliest
-// first: up to count, 0 for all. The caller delivers them at the time now.
+// Idle returns up to count pending entries (all if count is 0) that are still in the stream and
+// were delivered at or before until (Unix ms), oldest first. The caller must redeliver them at now.
 func (s *Stream) Idle(g *StreamGroup, until, now, count int64) []StreamID {
 	return g.Idle(until, now, count, s.Has)
 }
@@ -71,8 +72,8 @@ func (g *StreamGroup) Idle(until, now, count int64, deliverable func(StreamID) b
 	return ids
 }
 
-// Earliest returns a time before which no pending entry was delivered that is still in the stream; the largest there is if nothing is
-// pending. Most of the time it is a good guess.
+// Earliest returns a lower bound, usually tight, on the delivery times of the pending entries that
+// are still in the stream. It returns math.MaxInt64 if nothing is pending.
 func (g *StreamGroup) Earliest() int64 {
 	if g.pel.len() == 0 {
 		return math.MaxInt64
@@ -80,5 +81,5 @@ func (g *StreamGroup) Earliest() int64 {
 	return g.earliest
 }
 
-// Backdate says that a pending entry counts as delivered at a time that is past.
+// Backdate must be called when a pending entry's delivery time is set to a time in the past.
 func (g *StreamGroup) Backdate(time int64) { g.earliest = min(g.earliest, time) }

@@ -8,18 +8,19 @@ import (
 // StreamItem is an entry outside of its stream.
 type StreamItem struct {
 	ID    StreamID
-	Pairs [][]byte // fields and values by turns
+	Pairs [][]byte // Alternating fields and values.
 }
 
-// Insert puts in entries that aren't above LastID, which no command can: another region has added them meanwhile. They are in order, fit, and take the place of
-// those with the same IDs. Each node that gets some is written anew.
+// Insert adds entries at or below LastID, which XADD cannot do. It serves entries that another
+// region added concurrently. The items must be sorted and satisfy Fits. They replace entries with
+// the same IDs. Every affected listpack node is rebuilt.
 func (s *Stream) Insert(items []StreamItem, lim *Limits) {
 	for len(items) > 0 {
 		p, end, before := s.nodeOf(items[0].ID, s.nodes.first()), MaxStreamID, s.length
 		var old []StreamItem
 		if n := s.nodes.at(p); n != nil {
 			if next := s.nodes.at(s.nodes.after(p)); next != nil {
-				end, _ = next.id.Prev() // it is above another node's
+				end, _ = next.id.Prev() // Cannot underflow, because a node precedes it.
 			}
 			old = s.items(n.id, end)
 			s.bytes, s.length = s.bytes-len(n.v.lp), s.length-int(newStreamHeader(n.v.lp).count)
@@ -48,7 +49,8 @@ func (s *Stream) items(start, end StreamID) (all []StreamItem) {
 	return all
 }
 
-// putNodes gives entries nodes of their own, of about the same length: else each insertion into a full one would split off one entry.
+// putNodes stores items in new nodes of about equal length. If it filled the nodes instead, every
+// later insertion would split off a single entry.
 func (s *Stream) putNodes(items []StreamItem, lim Limits) {
 	fill := func() (made Stream) {
 		for _, item := range items {
@@ -65,7 +67,7 @@ func (s *Stream) putNodes(items []StreamItem, lim Limits) {
 	s.bytes, s.length = s.bytes+made.bytes, s.length+made.length
 }
 
-// Bare returns the stream without its entries, to be read while this one doesn't change.
+// Bare returns a read-only view of the stream without its entries, valid until s changes.
 func (s *Stream) Bare() *Stream {
 	return &Stream{last: s.last, maxDeleted: s.maxDeleted, added: s.added, groups: s.groups, producers: s.producers}
 }

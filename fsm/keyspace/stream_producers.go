@@ -8,11 +8,12 @@ import (
 	"slices"
 )
 
-// Producers that may send a message twice give it an ID: the stream remembers for a while which entry it has become, and adds no second
-// one.
+// This file deduplicates messages for idempotent XADD. A producer gives each message an ID. The
+// stream remembers the resulting entry for a limited time, so that a retry adds no second entry.
 //
-// Of producers and their IDs only digests are kept, so that a million takes the same memory whatever clients call them. They lie in the
-// indexes that streams have anyway, whose copies share what doesn't change: by the digest of both, by age, and by age for each producer.
+// Only digests of producer names and message IDs are stored, so memory does not depend on their
+// length. The indexes reuse the stream's copy-on-write idIndex, with StreamID as a generic 128-bit
+// key.
 //
 // Source: "Idempotent message processing" in the Redis 8.6 docs.
 
@@ -22,10 +23,10 @@ type ProducedID struct {
 	message  StreamID // 128 bits of a digest
 }
 
-// NewProducedID returns what identifies the message that a producer has given an ID.
+// NewProducedID identifies a message by the ID that its producer gave it.
 func NewProducedID(producer, id []byte) ProducedID { return producedID(producer, 'i', id) }
 
-// ContentID returns what identifies a message of a producer by its fields and values, in whatever order the fields come.
+// ContentID identifies a producer's message by its field-value pairs, regardless of their order.
 func ContentID(producer []byte, pairs [][]byte) ProducedID {
 	sums := make([][sha256.Size]byte, 0, len(pairs)/2)
 	for i := 0; i+1 < len(pairs); i += 2 {
@@ -44,7 +45,7 @@ func producedID(producer []byte, kind byte, id []byte) ProducedID {
 	return ProducedID{binary.BigEndian.Uint64(whose[:]), StreamID{binary.BigEndian.Uint64(both[:]), binary.BigEndian.Uint64(both[8:])}}
 }
 
-// digestOf returns a digest of parts, which tells them apart.
+// digestOf hashes parts with length prefixes, so that their boundaries affect the digest.
 func digestOf(parts ...[]byte) (sum [sha256.Size]byte) {
 	h := sha256.New()
 	var size [8]byte
@@ -57,103 +58,107 @@ func digestOf(parts ...[]byte) (sum [sha256.Size]byte) {
 	return sum
 }
 
-// Defaults and limits of what a stream remembers.
+// Defaults and limits of deduplication.
 const (
-	ProducedSeconds = 100 // how long
-	ProducedMost    = 100 // how many messages of a producer
+	ProducedSeconds = 100 // The default retention time.
+	ProducedMost    = 100 // The default number of messages per producer.
 
 	MostProducedSeconds = 86_400
 	MostProduced        = 10_000
 
-	// producedAtAll is how many messages a stream remembers of all producers: some 200 MB.
-	producedAtAll = 1 << 20
-	// forgetAtOnce is how many an addition forgets at the most because of their age.
-	forgetAtOnce = 256
+	// maxTrackedMessages limits the messages of all producers of a stream, to about 200 MB.
+	maxTrackedMessages = 1 << 20
+	// maxExpiredPerAdd limits how many old messages one call of Remember removes.
+	maxExpiredPerAdd = 256
 )
 
-// StreamProducers is what a stream remembers of producers.
+// StreamProducers is the deduplication state of a stream.
 type StreamProducers struct {
-	Seconds, Most     int64 // how long, and how many messages of a producer
+	Seconds, Most     int64 // The retention time, and the maximum messages per producer.
 	Added, Duplicates uint64
 
-	known  idIndex[Produced]   // by the digest
-	age    idIndex[ProducedID] // by 0 and number
-	turns  idIndex[struct{}]   // by producer and number
-	counts idIndex[uint32]     // by producer and 0: how many messages it has here
-	number uint64              // of the last one
+	known      idIndex[Produced]   // Keyed by message digest.
+	age        idIndex[ProducedID] // Keyed by (0, sequence number).
+	byProducer idIndex[struct{}]   // Keyed by (producer, sequence number).
+	counts     idIndex[uint32]     // Message counts, keyed by (producer, 0).
+	number     uint64              // The last sequence number.
 }
 
 // Produced is a message that a stream remembers.
 type Produced struct {
-	Time  int64 // when it came, Unix ms
+	Time  int64 // When it was added, in Unix ms.
 	Entry StreamID
 
 	producer, number uint64
 }
 
-// Producers returns what the stream remembers of producers, to be read; nil: nothing.
+// Producers returns the deduplication state for reading, or nil if there is none.
 func (s *Stream) Producers() *StreamProducers { return s.producers }
 
-// ModifyProducers is Producers for who is going to change it; there is something then.
+// ModifyProducers returns the deduplication state for writing. It creates the state if it is
+// missing, and copies it if it is shared.
 func (s *Stream) ModifyProducers() *StreamProducers {
 	switch p := s.producers; {
 	case p == nil:
 		s.producers = &StreamProducers{Seconds: ProducedSeconds, Most: ProducedMost}
-		s.producers.begin(s.nodes.epoch)
+		s.producers.reset(s.nodes.epoch)
 	case p.known.epoch != s.nodes.epoch:
 		own, epoch := *p, s.nodes.epoch
-		own.known, own.age, own.turns, own.counts = p.known.in(epoch), p.age.in(epoch), p.turns.in(epoch), p.counts.in(epoch)
+		own.known, own.age, own.byProducer, own.counts = p.known.in(epoch), p.age.in(epoch), p.byProducer.in(epoch), p.counts.in(epoch)
 		s.producers = &own
 	}
 	return s.producers
 }
 
-// ForgetProducers drops what the stream remembers of producers.
+// ForgetProducers drops the deduplication state.
 func (s *Stream) ForgetProducers() { s.producers = nil }
 
-// begin forgets all messages.
-func (p *StreamProducers) begin(epoch uint32) {
-	p.known, p.age, p.turns, p.counts = idIndex[Produced]{epoch: epoch}, idIndex[ProducedID]{epoch: epoch}, idIndex[struct{}]{epoch: epoch}, idIndex[uint32]{epoch: epoch}
+// reset forgets all messages.
+func (p *StreamProducers) reset(epoch uint32) {
+	p.known, p.age, p.byProducer, p.counts = idIndex[Produced]{epoch: epoch}, idIndex[ProducedID]{epoch: epoch}, idIndex[struct{}]{epoch: epoch}, idIndex[uint32]{epoch: epoch}
 }
 
-// Limit sets for how many seconds messages are remembered, and how many of a producer. If that is a change, all are forgotten.
+// Limit sets the retention time and the maximum messages per producer. Changing either forgets all
+// messages.
 func (p *StreamProducers) Limit(seconds, most int64) {
 	if seconds != p.Seconds || most != p.Most {
 		p.Seconds, p.Most = seconds, most
-		p.begin(p.known.epoch)
+		p.reset(p.known.epoch)
 	}
 }
 
-// Find returns the entry that a message has become, if that is remembered.
+// Find returns the entry that was added for a message, unless the message is unknown or has
+// expired.
 func (p *StreamProducers) Find(id ProducedID, now int64) (StreamID, bool) {
 	m := p.known.find(id.message)
-	if m == nil || p.old(m, now) {
+	if m == nil || p.expired(m, now) {
 		return StreamID{}, false
 	}
 	return m.Entry, true
 }
 
-func (p *StreamProducers) old(m *Produced, now int64) bool { return now-m.Time >= 1000*p.Seconds }
+func (p *StreamProducers) expired(m *Produced, now int64) bool { return now-m.Time >= 1000*p.Seconds }
 
-// Remember notes that a message has become an entry at a time, and forgets others for it.
+// Remember records the entry that was added for a message at time (Unix ms). It evicts messages
+// that have expired or exceed the limits.
 func (p *StreamProducers) Remember(id ProducedID, entry StreamID, time int64) {
-	p.forget(id) // one that is too old
-	for range forgetAtOnce {
+	p.forget(id) // An expired record of it may remain.
+	for range maxExpiredPerAdd {
 		oldest := p.age.at(p.age.first())
-		if oldest == nil || p.age.len() < producedAtAll && !p.old(p.known.find(oldest.v.message), time) {
+		if oldest == nil || p.age.len() < maxTrackedMessages && !p.expired(p.known.find(oldest.v.message), time) {
 			break
 		}
 		p.forget(oldest.v)
 	}
 	whose := StreamID{MS: id.producer}
 	if n := p.counts.find(whose); n != nil && int64(*n) >= p.Most {
-		first := p.turns.at(p.turns.seek(whose)).id
+		first := p.byProducer.at(p.byProducer.seek(whose)).id
 		p.forget(*p.age.find(StreamID{Seq: first.Seq}))
 	}
 	p.add(id, entry, time)
 }
 
-// Load adds a message to a stream that is being loaded, behind all others.
+// Load appends a message while a stream is being loaded, without applying the limits.
 func (p *StreamProducers) Load(id ProducedID, entry StreamID, time int64) error {
 	if p.known.find(id.message) != nil {
 		return fmt.Errorf("%w: a producer has sent a message twice", ErrStream)
@@ -166,7 +171,7 @@ func (p *StreamProducers) add(id ProducedID, entry StreamID, time int64) {
 	p.number++
 	p.known.put(id.message, Produced{time, entry, id.producer, p.number})
 	p.age.put(StreamID{Seq: p.number}, id)
-	p.turns.put(StreamID{id.producer, p.number}, struct{}{})
+	p.byProducer.put(StreamID{id.producer, p.number}, struct{}{})
 	whose, count := StreamID{MS: id.producer}, uint32(0)
 	if n := p.counts.find(whose); n != nil {
 		count = *n
@@ -183,7 +188,7 @@ func (p *StreamProducers) forget(id ProducedID) {
 	producer, number := m.producer, m.number
 	p.known.delete(id.message)
 	p.age.delete(StreamID{Seq: number})
-	p.turns.delete(StreamID{producer, number})
+	p.byProducer.delete(StreamID{producer, number})
 	whose := StreamID{MS: producer}
 	if n := *p.counts.find(whose); n > 1 {
 		p.counts.put(whose, n-1)
@@ -192,13 +197,13 @@ func (p *StreamProducers) forget(id ProducedID) {
 	}
 }
 
-// Count returns how many messages are remembered, and of how many producers.
+// Count returns the number of unexpired messages, and of producers that have any.
 func (p *StreamProducers) Count(now int64) (messages, producers int) {
 	messages, producers = p.known.len(), p.counts.len()
-	left := map[uint64]uint32{} // of producers of whom some are too old
+	left := map[uint64]uint32{} // Remaining messages of the producers that have expired ones.
 	for at := p.age.first(); p.age.at(at) != nil; at = p.age.after(at) {
 		id := p.age.at(at).v
-		if !p.old(p.known.find(id.message), now) {
+		if !p.expired(p.known.find(id.message), now) {
 			break
 		}
 		messages--
@@ -214,7 +219,8 @@ func (p *StreamProducers) Count(now int64) (messages, producers int) {
 	return messages, producers
 }
 
-// Each calls fn with the messages from number on, in the order in which they came, until it returns false. They have numbers that grow.
+// Each calls fn for the messages in arrival order, starting at a sequence number, until it returns
+// false.
 func (p *StreamProducers) Each(number uint64, fn func(number uint64, id ProducedID, m *Produced) bool) {
 	for at := p.age.seek(StreamID{Seq: number}); p.age.at(at) != nil; at = p.age.after(at) {
 		e := p.age.at(at)
@@ -224,7 +230,7 @@ func (p *StreamProducers) Each(number uint64, fn func(number uint64, id Produced
 	}
 }
 
-// Len returns how many messages there are for Each.
+// Len returns the number of stored messages, including expired ones.
 func (p *StreamProducers) Len() int { return p.known.len() }
 
 // Raw returns the digests of which an ID consists.

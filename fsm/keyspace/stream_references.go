@@ -2,24 +2,24 @@ package keyspace
 
 import "math"
 
-// StreamReferences says what happens to consumer groups that refer to an entry which is to be deleted. A group refers to what it has
-// pending, and to what it is still to read.
+// StreamReferences is the policy for deleting an entry that consumer groups refer to. A group
+// refers to its pending entries and to those that it has not read yet.
 type StreamReferences uint8
 
-// The choices.
+// The deletion policies.
 const (
-	KeepReferences   StreamReferences = iota // what is pending stays so
-	DeleteReferences                         // the entry is no longer pending
-	OnlyAcknowledged                         // the entry stays if a group refers to it
+	KeepReferences   StreamReferences = iota // KEEPREF: the ID stays pending.
+	DeleteReferences                         // DELREF: the ID is removed from all pending lists.
+	OnlyAcknowledged                         // ACKED: the entry stays if a group refers to it.
 )
 
-// Referred reports whether a group has id pending, or is still to read the entry.
+// Referred reports whether any group has id pending or has yet to read that entry.
 func (s *Stream) Referred(id StreamID) bool {
 	pending, unread := s.referred(id)
 	return pending || unread && s.Has(id)
 }
 
-// referred reports whether id is pending in a group, and whether one is still to read it if there is such an entry.
+// referred reports whether id is pending in any group, and whether it is above any group's last ID.
 func (s *Stream) referred(id StreamID) (pending, unread bool) {
 	for _, g := range s.groups {
 		pending = pending || g.pel.find(id) != nil
@@ -28,7 +28,7 @@ func (s *Stream) referred(id StreamID) (pending, unread bool) {
 	return pending, unread
 }
 
-// DeleteReferences makes id no longer pending, and returns the groups in which it was.
+// DeleteReferences removes id from all pending lists, and returns the groups that had it.
 func (s *Stream) DeleteReferences(id StreamID) (were []*StreamGroup) {
 	for i := range s.groups {
 		if s.groups[i].pel.find(id) == nil {
@@ -41,9 +41,9 @@ func (s *Stream) DeleteReferences(id StreamID) (were []*StreamGroup) {
 	return were
 }
 
-// TrimReferred is Trim that looks at what groups refer to, and calls gone for each entry that it removes. With OnlyAcknowledged it
-// leaves out what a group refers to and goes on behind it, so the stream may stay longer. An approximate trimming removes single
-// entries, too: who asks for more than whole nodes has them looked at one by one anyway.
+// TrimReferred is Trim with a deletion policy. It calls gone for each removed entry. With
+// OnlyAcknowledged, it skips referenced entries, so the stream may remain longer than requested.
+// Even approximate trimming removes individual entries, because each has to be examined anyway.
 func (s *Stream) TrimReferred(t StreamTrim, gone func(id StreamID)) (removed int64) {
 	maxLen := int(min(t.MaxLen, math.MaxInt))
 	for from, more := (StreamID{}), true; more; {
@@ -80,7 +80,7 @@ func (s *Stream) TrimReferred(t StreamTrim, gone func(id StreamID)) (removed int
 	return removed
 }
 
-// removable returns the entries of a node that a trimming removes.
+// removable returns the entries of node n that t removes.
 func (s *Stream) removable(n *idItem[streamNode], t *StreamTrim, maxLen int) (ids []StreamID) {
 	h := newStreamHeader(n.v.lp)
 	for at := h.entries(n.v.lp); at >= 0; {
@@ -102,7 +102,7 @@ func (s *Stream) removable(n *idItem[streamNode], t *StreamTrim, maxLen int) (id
 	return ids
 }
 
-// removeIn removes entries, which are in their order, of a node that has count of them.
+// removeIn removes the sorted ids from the node at p, which has count entries.
 func (s *Stream) removeIn(p idPos, ids []StreamID, count int) {
 	if len(ids) == 0 {
 		return

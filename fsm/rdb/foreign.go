@@ -7,8 +7,9 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// ReadForeign reads a file that another server of Redis's kind may have written, and calls visit with each record and the number of bytes that
-// it has in the file. A record is valid until visit returns, whose error ends the reading.
+// ReadForeign reads an RDB file that may come from Redis or a compatible server. It calls visit
+// with each record and its size in the file, and stops if visit returns an error. A record is only
+// valid during the call.
 func ReadForeign(r io.Reader, visit func(rec *Record, size int64) error) error {
 	limits := keyspace.DefaultLimits()
 	d := NewDecoder(r)

@@ -9,24 +9,26 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// Parts is a large value on its way to another group, in payloads like those of DUMP that have some of its elements each. Grow puts them together,
-// one after the other, so that nobody ever needs the whole value but as what it is: neither to send it nor to take it.
+// Parts splits a large value for transfer to another shard. Each part is a DUMP-like payload with
+// some of the elements, and the receiver adds it to the value with Grow. Neither side ever holds
+// the whole serialized value.
 //
-// The other choice was to cut one payload of the value into pieces of bytes, and to read them when all are there. It would need the memory twice
-// at the end, and the one who reads could do nothing else for seconds.
+// Splitting a single payload into byte ranges and decoding it at the end would need twice the
+// memory, and would block the receiver for seconds.
 type Parts struct{ pieces Pieces }
 
-// NewParts begins with the first part of a value that nobody changes until the last. Release must follow.
+// NewParts starts splitting a value, which must not change until the last part. The caller must
+// call Release.
 func NewParts(value *keyspace.Frozen) *Parts {
 	e := Encoder{}
 	return &Parts{Pieces{value: value, form: e.frozenType(value)}}
 }
 
-// Release gives the value back.
+// Release releases the frozen value.
 func (p *Parts) Release() { p.pieces.Release() }
 
-// Next appends the next part to dst, of about so many bytes and with at least one element, and reports whether there are more. What a stream has beside
-// its entries stands in the last one.
+// Next appends the next part to dst, and reports whether more follow. A part has about size bytes
+// and at least one element. A stream's metadata and consumer groups are in the last part.
 func (p *Parts) Next(dst []byte, size int) (_ []byte, more bool) {
 	start := len(dst)
 	e, v := Encoder{buf: append(dst, p.pieces.form), Uncompressed: true}, p.pieces.value
@@ -52,22 +54,23 @@ func (p *Parts) Next(dst []byte, size int) (_ []byte, more bool) {
 	return e.footed(start), more
 }
 
-// Grow adds the next part of a value, as Parts has written it, to what the parts before have made; Seed returns what there is before the first.
+// Grow adds the next part from Parts.Next to v, which starts as the result of Seed.
 func Grow(v *keyspace.Value, part []byte) error {
 	_, err := (&Decoder{grows: v}).Dump(part)
 	return err
 }
 
-// Seed returns a value without elements for the parts of one: this is the first. A string has room for so many bytes.
-func Seed(part []byte, room int) keyspace.Value {
+// Seed returns an empty value of the right type, given the first part. For a string, it reserves
+// capacity bytes.
+func Seed(part []byte, capacity int) keyspace.Value {
 	if len(part) == 0 {
 		return keyspace.Value{}
 	}
-	return seedOf(part[0], room)
+	return seedOf(part[0], capacity)
 }
 
-// seedOf returns an empty value of a type, held as large ones are.
-func seedOf(valueType byte, room int) keyspace.Value {
+// seedOf returns an empty value of an RDB type, in the encoding for large values.
+func seedOf(valueType byte, capacity int) keyspace.Value {
 	switch valueType {
 	case typeListQuick2:
 		return keyspace.NewListValue(&keyspace.List{})
@@ -82,10 +85,10 @@ func seedOf(valueType byte, room int) keyspace.Value {
 	case typeModule2:
 		return keyspace.NewObjectValue(&incoming{})
 	}
-	return keyspace.NewOwnedString(make([]byte, 0, min(room, keyspace.MaxString)))
+	return keyspace.NewOwnedString(make([]byte, 0, min(capacity, keyspace.MaxString)))
 }
 
-// grow reads a part into the value that grows.
+// grow decodes a part into d.grows.
 func (d *Decoder) grow(valueType byte) error {
 	v, its := d.grows, seedOf(valueType, 0)
 	if v.Kind() != its.Kind() {
@@ -110,5 +113,5 @@ func (d *Decoder) grow(valueType byte) error {
 	return malformed("a part of type %d", valueType)
 }
 
-// ends reports whether a part of a stream ends here: there are more.
+// ends reports whether a stream's part ends after its entries, which means that it is not the last.
 func (d *Decoder) ends() bool { return d.grows != nil && errors.Is(d.src.fill(), io.EOF) }

@@ -8,18 +8,19 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
-// What a stream remembers of producers stands behind its groups:
+// This file encodes a stream's deduplication state for idempotent XADD, which follows its consumer
+// groups. Sizes in parentheses are in bytes:
 //
-//	between our nodes:  <seconds> <most> <added> <duplicates> <n>, n times <producer, 8 bytes> <message, 16 bytes> <time, 8 bytes> <entry, 16 bytes>
-//	of Redis 8.6:       <seconds> <most> <n>, n times <producer> <m>, m times <ID> <ms> <seq>, and then <added> <duplicates>
+//	Quorate    seconds, limit, added, duplicates, n, n * {producer(8), message(16), time(8), entry(16)}
+//	Redis 8.6  seconds, limit, n, n * {producer, m, m * {ID, ms, seq}}, added, duplicates
 //
-// Redis keeps the IDs themselves, and takes the time from the entry's ID.
+// Quorate stores digests. Redis stores the IDs themselves, and takes the time from the entry's ID.
 
-// producerPieces are messages of producers on their way to a file.
+// producerPieces encodes the deduplication state incrementally.
 type producerPieces struct {
-	of    *keyspace.StreamProducers // nil: there are none
+	of    *keyspace.StreamProducers // May be nil.
 	begun bool
-	from  uint64 // where to go on
+	from  uint64 // The sequence number of the next message.
 }
 
 // write writes messages until the Encoder holds size bytes, and reports whether there is more.
@@ -48,7 +49,7 @@ func (p *producerPieces) write(e *Encoder, size int) (more bool) {
 	return more
 }
 
-// streamProducers reads what the type of a stream has of producers.
+// streamProducers reads the deduplication state, if the RDB type has one.
 func (d *Decoder) streamProducers(s *keyspace.Stream, valueType byte) error {
 	switch valueType {
 	case typeStreamOwn:
@@ -67,7 +68,7 @@ func (d *Decoder) ownProducers(p *keyspace.StreamProducers) error {
 		return err
 	}
 	return d.times(func() error {
-		whose, err := d.rawID() // and half of the message's digest
+		whose, err := d.rawID() // The producer's digest and the first half of the message's.
 		if err != nil {
 			return err
 		}
@@ -88,7 +89,7 @@ func (d *Decoder) ownProducers(p *keyspace.StreamProducers) error {
 	})
 }
 
-// producerLimits reads for how long messages are remembered, and how many.
+// producerLimits reads the retention time and the maximum messages per producer.
 func (d *Decoder) producerLimits(p *keyspace.StreamProducers) error {
 	var seconds, most uint64
 	if err := d.counts(&seconds, &most); err != nil {
@@ -101,7 +102,8 @@ func (d *Decoder) producerLimits(p *keyspace.StreamProducers) error {
 	return nil
 }
 
-// redisProducers reads the section that Redis 8.6 writes for every stream. One that says nothing leaves no trace.
+// redisProducers reads the section that Redis 8.6 writes for every stream. If it is unused and has
+// the default limits, the stream gets no deduplication state.
 func (d *Decoder) redisProducers(s *keyspace.Stream) error {
 	type message struct {
 		id    keyspace.ProducedID
@@ -144,8 +146,8 @@ func (d *Decoder) redisProducers(s *keyspace.Stream) error {
 	return nil
 }
 
-// streamReleased reads the pending entries of a group that XNACK of Redis 8.8 has released. They belong to nobody there, which it shows
-// as a consumer without a name; here they belong to that one.
+// streamReleased reads the pending entries that XNACK of Redis 8.8 has released. In Redis they have
+// no owner, which it reports as an empty consumer name. Here, a consumer with that name owns them.
 func (d *Decoder) streamReleased(g *keyspace.StreamGroup) error {
 	var ids []keyspace.StreamID
 	err := d.times(func() error {

@@ -7,17 +7,18 @@ import (
 	"github.com/quorate/quorate/fsm/listpack"
 )
 
-// Hashes of Redis 8.10 and later can share the names of their fields: a template has them, and its number stands in the place of the names.
-// Payloads of DUMP have the names with each hash. Here they are hashes like others.
+// Since Redis 8.10, hashes can share their field names through a numbered template. An RDB file
+// defines each template once, whereas a DUMP payload has the names inline. This file decodes both
+// into ordinary hashes.
 //
-//	opcode 242   number, count, (field)*          in front of the keys
+//	opcode 242   number, count, (field)*                           a template, before the keys
 //	type 30      a listpack of the number and the values
 //	type 32      number, (value)*
-//	type 29      names, a listpack of the number and the values     in payloads
-//	type 31      names, (value)*                                    likewise
+//	type 29      names, a listpack of the number and the values    in DUMP payloads
+//	type 31      names, (value)*                                   in DUMP payloads
 //	names        0, a listpack of the fields; or 1, count, (field)*
 
-// template reads the names of fields that hashes of the file share.
+// template reads the definition of a template.
 func (d *Decoder) template() error {
 	var number uint64
 	if err := d.counts(&number); err != nil {
@@ -48,8 +49,8 @@ func (d *Decoder) namesOf(number uint64) ([][]byte, error) {
 	return names, nil
 }
 
-// namesThere reads the names that a payload has.
-func (d *Decoder) namesThere() (names [][]byte, err error) {
+// inlineNames reads the field names in a DUMP payload.
+func (d *Decoder) inlineNames() (names [][]byte, err error) {
 	const packed, single = 0, 1
 	var form uint64
 	if err := d.counts(&form); err != nil {
@@ -81,7 +82,7 @@ func (d *Decoder) namesThere() (names [][]byte, err error) {
 	return names, nil
 }
 
-// hashOf makes a hash of names and of as many values.
+// hashOf builds a hash, calling value once for each field name.
 func (d *Decoder) hashOf(names [][]byte, value func() ([]byte, error)) (keyspace.Value, error) {
 	h, limits := &keyspace.Hash{}, d.limits()
 	for _, name := range names {
@@ -96,13 +97,14 @@ func (d *Decoder) hashOf(names [][]byte, value func() ([]byte, error)) (keyspace
 	return keyspace.NewHashValue(h), nil
 }
 
-// hashOfTemplate reads a hash whose values stand one after the other. there says that its names do, too.
-func (d *Decoder) hashOfTemplate(there bool) (keyspace.Value, error) {
+// hashOfTemplate reads a hash whose values are separate strings. If inline is set, the field names
+// precede them instead of a template number.
+func (d *Decoder) hashOfTemplate(inline bool) (keyspace.Value, error) {
 	var number uint64
 	var names [][]byte
 	var err error
-	if there {
-		names, err = d.namesThere()
+	if inline {
+		names, err = d.inlineNames()
 	} else if err = d.counts(&number); err == nil {
 		names, err = d.namesOf(number)
 	}
@@ -112,12 +114,12 @@ func (d *Decoder) hashOfTemplate(there bool) (keyspace.Value, error) {
 	return d.hashOf(names, func() ([]byte, error) { return d.bytes(&d.room) })
 }
 
-// hashOfTemplatePacked reads a small one, whose values are in a listpack.
-func (d *Decoder) hashOfTemplatePacked(there bool) (keyspace.Value, error) {
+// hashOfTemplatePacked is hashOfTemplate for values in a listpack.
+func (d *Decoder) hashOfTemplatePacked(inline bool) (keyspace.Value, error) {
 	var names [][]byte
 	var err error
-	if there {
-		if names, err = d.namesThere(); err != nil {
+	if inline {
+		if names, err = d.inlineNames(); err != nil {
 			return keyspace.Value{}, err
 		}
 	}
@@ -133,7 +135,7 @@ func (d *Decoder) hashOfTemplatePacked(there bool) (keyspace.Value, error) {
 	if !ok || number < 0 {
 		return keyspace.Value{}, malformed("a hash of template %.20q", lp.Get(p, &scratch))
 	}
-	if !there {
+	if !inline {
 		if names, err = d.namesOf(uint64(number)); err != nil {
 			return keyspace.Value{}, err
 		}

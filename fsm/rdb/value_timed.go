@@ -8,24 +8,25 @@ import (
 	"github.com/quorate/quorate/fsm/listpack"
 )
 
-// Valkey from 9.0 on has a form for hashes whose fields expire, and Redis from 7.4 on two others. Neither reads what the other writes, and who
-// is older knows no such thing. All are read, and between our nodes Valkey's is used.
+// This file encodes hashes with expiring fields. Valkey 9.0 and Redis 7.4 introduced incompatible
+// formats for them, and older servers have none. Quorate reads all three formats, and uses Valkey's
+// between its own nodes. Below, min is the earliest expiry, as 8 bytes.
 //
-//	Valkey 9.0  type 22       count, (field, value, expiry as 8 bytes, -1 for none)*
-//	Redis 7.4   type 24       first expiry as 8 bytes, count, (expiry less that plus 1 as a length, 0 for none; field, value)*
-//	            type 25       first expiry as 8 bytes, a listpack of (field, value, expiry, 0 for none)*
+//	Valkey 9.0  type 22  count, (field, value, expiry as 8 bytes or -1 for none)*
+//	Redis 7.4   type 24  min, count, (expiry-min+1 as a length or 0 for none, field, value)*
+//	Redis 7.4   type 25  min, a listpack of (field, value, expiry or 0 for none)*
 
-// A Form says how hashes whose fields expire are written.
+// A Form selects the output format for hashes with expiring fields.
 type Form uint8
 
-// The forms. With the last one such fields are written without their expiry.
+// The formats, by the server that will read them.
 const (
 	ForValkey    Form = iota // 9.0 and later, and our own nodes
 	ForRedis                 // 7.4 and later
-	ForOldServer             // who knows no such fields
+	ForOldServer             // fields are written without their expiry
 )
 
-// hashForm returns the type as which a hash is written whose first field expires at a time, 0 for never.
+// hashForm returns the RDB type for a hash whose earliest field expiry is first, or 0 for none.
 func (e *Encoder) hashForm(first int64) byte {
 	switch {
 	case first == 0 || e.Form == ForOldServer:
@@ -36,15 +37,15 @@ func (e *Encoder) hashForm(first int64) byte {
 	return typeHashTimed
 }
 
-// firstExpiry writes what stands in front of the fields of a typeHashMetadata.
+// firstExpiry writes the earliest expiry, which precedes the fields in typeHashMetadata.
 func (e *Encoder) firstExpiry(at int64) {
 	e.buf = binary.LittleEndian.AppendUint64(e.buf, uint64(at))
 }
 
-// stays is the expiry of a field without one.
-const stays = -1
+// noExpiry marks a field without an expiry in Valkey's format.
+const noExpiry = -1
 
-// field writes a field of a hash of a type, with its expiry if that has them.
+// field writes a hash field for the RDB type form, with its expiry if the type supports that.
 func (e *Encoder) field(form byte, field, value []byte, at, first int64) {
 	if form == typeHashMetadata {
 		after := uint64(0)
@@ -57,13 +58,13 @@ func (e *Encoder) field(form byte, field, value []byte, at, first int64) {
 	e.text(value)
 	if form == typeHashTimed {
 		if at == 0 {
-			at = stays
+			at = noExpiry
 		}
 		e.buf = binary.LittleEndian.AppendUint64(e.buf, uint64(at))
 	}
 }
 
-// takesTimed reports whether a value is a hash whose fields may expire, and is taken.
+// takesTimed reports whether the decoder accepts valueType as a hash with expiring fields.
 func (d *Decoder) takesTimed(valueType byte) bool {
 	switch valueType {
 	case typeHashTimed:
@@ -110,7 +111,7 @@ func (d *Decoder) hashTimed(valueType byte) (keyspace.Value, error) {
 			if err != nil {
 				return err
 			}
-			if at = int64(n); at < stays {
+			if at = int64(n); at < noExpiry {
 				return malformed("field %.80q expires at %d", field, at)
 			}
 			at = max(at, 0)
@@ -123,7 +124,7 @@ func (d *Decoder) hashTimed(valueType byte) (keyspace.Value, error) {
 	return keyspace.NewHashValue(h), err
 }
 
-// expiryAfter reads an expiry that is counted from the first of its hash.
+// expiryAfter reads an expiry that is relative to first, the earliest in the hash.
 func (d *Decoder) expiryAfter(first uint64) (int64, error) {
 	n, err := d.src.count()
 	if err != nil || n == 0 {
@@ -135,7 +136,8 @@ func (d *Decoder) expiryAfter(first uint64) (int64, error) {
 	return int64(first + n - 1), nil
 }
 
-// hashTriples reads a small hash of Redis 7.4. One in which no field expires any more is a hash like others.
+// hashTriples reads type 25, the listpack format. If no field expires, the result is an ordinary
+// hash.
 func (d *Decoder) hashTriples() (keyspace.Value, error) {
 	if _, err := d.src.uint64(); err != nil {
 		return keyspace.Value{}, err
