@@ -56,7 +56,7 @@ func MultiPopExtents(kind keyspace.Kind, at int) func([][]byte) []Extent {
 		if n < 1 || n >= int64(len(rest)) {
 			return nil
 		}
-		count, _ := keyspace.ParseInt(rest[len(rest)-1]) // Without COUNT, that is no number.
+		count, _ := keyspace.ParseInt(rest[len(rest)-1]) // Without COUNT, the last argument is not a number.
 		return Ends(kind, rest[:n], count)
 	}
 }

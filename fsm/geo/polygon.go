@@ -2,16 +2,17 @@ package geo
 
 import "math"
 
-// A polygon is one on the map: its sides are straight lines in degrees, and none crosses the line where longitudes end.
+// This file implements searches by polygon. Edges are straight lines in longitude and latitude, not
+// great circles, and never cross the antimeridian.
 
-// NewPolygon returns the shape with these vertices, at least three of them, the last joined to the first. Its centre, from which distances
-// are measured, is that of the vertices on the sphere. Its unit is the metre.
+// NewPolygon returns the closed polygon with these vertices, of which there must be at least three.
+// Distances are measured in metres from the vertices' centroid on the sphere.
 func NewPolygon(vertices []Point) Shape {
-	return Shape{Vertices: vertices, Unit: 1, Center: middle(vertices)}
+	return Shape{Vertices: vertices, Unit: 1, Center: centroid(vertices)}
 }
 
-// middle returns the direction of the sum of the points as vectors from the middle of the earth.
-func middle(points []Point) Point {
+// centroid sums the points as vectors from the earth's centre, and returns the sum's direction.
+func centroid(points []Point) Point {
 	var x, y, z float64
 	for _, p := range points {
 		lon, lat := radians(p.Longitude), radians(p.Latitude)
@@ -20,7 +21,7 @@ func middle(points []Point) Point {
 		z += sin(lat)
 	}
 	p := Point{angle(y, x) / degree, angle(z, math.Sqrt(float64(x*x)+float64(y*y))) / degree}
-	// A point in the grid: its eastern and northern edges are in no cell.
+	// Clamp to the geohash grid, which excludes its eastern and northern edges.
 	const nearEdge = 1e-10
 	return Point{min(max(p.Longitude, MinLongitude), MaxLongitude-nearEdge), min(max(p.Latitude, MinLatitude), MaxLatitude-nearEdge)}
 }
@@ -60,15 +61,16 @@ func (s *Shape) polygonReach() float64 {
 		Distance(s.Center, Point{a.west, a.south}), Distance(s.Center, Point{a.east, a.south}))
 }
 
-// reaches reports whether a rectangle lies in the cell and the eight around it. Distances on the sphere don't say so: near a pole they are
-// short across many cells.
+// reaches reports whether the cell and its eight neighbors cover a rectangle. Comparing distances
+// is not enough, because a short distance spans many cells near a pole.
 func (c cell) reaches(far area) bool {
 	last := uint32(1)<<c.step - 1
 	return (c.lon == last || c.moved(1, 0).area().east >= far.east) && (c.lon == 0 || c.moved(-1, 0).area().west <= far.west) &&
 		(c.lat == last || c.moved(0, 1).area().north >= far.north) && (c.lat == 0 || c.moved(0, -1).area().south <= far.south)
 }
 
-// inside reports whether a line from p to the east crosses an odd number of sides. Points on a side may belong to either side of it.
+// inside reports whether p is in the polygon: a ray from p to the east then crosses an odd number
+// of edges. The result for a point on an edge is unspecified.
 func inside(vertices []Point, p Point) bool {
 	in := false
 	a := vertices[len(vertices)-1]

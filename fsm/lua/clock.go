@@ -2,14 +2,14 @@ package lua
 
 import glua "github.com/yuin/gopher-lua"
 
-// stepTime is about how long a step takes, in seconds.
+// stepTime is the approximate duration of an interpreter step, in seconds.
 const stepTime = 20e-9
 
-// serverName is what the server calls itself to clients, too.
+// serverName is the value of redis.SERVER_NAME. It matches the name that clients see.
 const serverName = "redis"
 
-// openClock makes the os table, of which scripts have os.clock alone. The script's own steps are the clock: each replica has to see the same
-// time, however fast it is.
+// openClock creates the os table, which has only os.clock. The clock counts the script's steps
+// instead of real time, so that all replicas get the same result.
 func (e *env) openClock() {
 	e.os = e.L.NewTable()
 	e.os.RawSetString("clock", e.L.NewFunction(func(L *glua.LState) int {
@@ -19,8 +19,9 @@ func (e *env) openClock() {
 	e.L.G.Global.RawSetString("os", e.os)
 }
 
-// showClock has scripts and functions find the os table and the server's name, or not. As the redis table, libraries don't see them while they are
-// loaded: each replica that restores a snapshot has to come to the same functions.
+// showClock exposes or hides the os table and redis.SERVER_NAME, depending on e.clock. Like the
+// redis table, they are never visible while a library loads, so that a replica that restores a
+// snapshot registers the same functions.
 func (e *env) showClock() {
 	clock, name := glua.LValue(glua.LNil), glua.LValue(glua.LNil)
 	if e.clock {

@@ -47,7 +47,7 @@ func parseMultiMove(c *call.Request, at int) (m multiMove, ok bool) {
 func moveExtents(args [][]byte) []call.Extent { return call.Ends(keyspace.KindList, args[1:3], 1) }
 
 func multiMoveExtents(args [][]byte) []call.Extent {
-	count, _ := keyspace.ParseInt(args[len(args)-2]) // Without the option, that is no number.
+	count, _ := keyspace.ParseInt(args[len(args)-2]) // Without the option, this argument is not a number.
 	return append(call.Ends(keyspace.KindList, args[1:2], count), call.Ends(keyspace.KindList, args[2:3], 1)...)
 }
 

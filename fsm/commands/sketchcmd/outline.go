@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/sketch"
 )
 
-// Outline writes what is the same in Quorate and in Redis after the same commands. It returns false
-// for the types whose whole state is.
+// Outline writes the part of the state that is equal in Quorate and Redis after the same commands.
+// It returns false for types whose whole state is equal.
 func (o *object) Outline(w io.Writer, _ []byte, _ bool) bool {
 	switch s := o.content.(type) {
 	case *sketch.TDigest:

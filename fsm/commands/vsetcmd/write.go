@@ -29,7 +29,7 @@ func parseAddition(args [][]byte) (a addition, failure string) {
 	}
 	for a.name = p.next(); p.more(); {
 		switch {
-		case p.flag("CAS"): // It moves work to a background thread, where ours always is.
+		case p.flag("CAS"): // Ignored: the graph is always linked in the background.
 		case p.flag("NOQUANT"):
 			a.quantization = unquantized
 		case p.flag("Q8"):

@@ -38,7 +38,7 @@ func sampleBytes(c *call.ReadCall, _ *call.Command) int64 {
 	return 0
 }
 
-// bytes assumes that all members match which lie in the cells that the search scans.
+// bytes estimates the memory of a search, assuming that every member in the scanned cells matches.
 func (f geoForm) bytes(c *call.ReadCall, _ *call.Command) int64 {
 	z, memberBytes := largeZSet(c, c.Args[f.source()])
 	if z == nil {
