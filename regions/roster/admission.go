@@ -52,7 +52,7 @@ func (a *Admission) check() error {
 	return err
 }
 
-func (a *Admission) join(other *Admission) {
+func (a *Admission) merge(other *Admission) {
 	if other.Version > a.Version || other.Version == a.Version && slices.Compare(other.Names, a.Names) < 0 {
 		*a = *other
 	}

@@ -10,17 +10,18 @@ import (
 	"github.com/quorate/quorate/glob"
 )
 
-// Keys that match a pattern can have a home of their own, or be written by all. See removed.go for how a pattern is deleted.
+// A key pattern can have its own primary region ("home"), or be written by all regions. See
+// removed.go for how a pattern is deleted.
 
-// KeyHome is the home of the keys that match a pattern.
+// KeyHome assigns a primary region to the keys that match a pattern.
 type KeyHome struct {
 	Pattern string     `json:"pattern"`
-	Region  stamp.Life `json:"region"` // its ID; 0: all regions write
-	Term    uint64     `json:"term"`   // counts its homes
-	Ready   bool       `json:"ready"`  // it has all that the others had, and writes
+	Region  stamp.Life `json:"region"` // The region's ID, or 0 if all regions write.
+	Term    uint64     `json:"term"`   // Increases with each assignment.
+	Ready   bool       `json:"ready"`  // The region has caught up and accepts writes.
 }
 
-// MostPatterns is how many there can be: each key is tried with each.
+// MostPatterns limits the number of patterns, because each key is matched against all of them.
 const MostPatterns = 64
 
 var patternForm = regexp.MustCompile(`^[!-~]{1,128}$`)
@@ -32,7 +33,8 @@ func checkPattern(pattern string) error {
 	return nil
 }
 
-// SetHome gives the keys that match a pattern a home, which writes once it has all; with 0 all regions write them.
+// SetHome assigns a pattern to a primary region, which starts writing once it has caught up. If to
+// is 0, all regions write the matching keys.
 func (r *Roster) SetHome(pattern string, to stamp.Life) error {
 	if err := checkPattern(pattern); err != nil {
 		return err
@@ -45,7 +47,7 @@ func (r *Roster) SetHome(pattern string, to stamp.Life) error {
 		return fmt.Errorf("there are already %d patterns, which is the limit", len(r.Homes))
 	default:
 		r.Homes = append(r.Homes, KeyHome{Pattern: pattern, Region: to, Term: r.removedTerm(pattern) + 1})
-		r.settle()
+		r.normalize()
 	}
 	return nil
 }
@@ -59,7 +61,7 @@ func (r *Roster) homeOfPattern(pattern string) *KeyHome {
 	return nil
 }
 
-// HomeOf returns that of the longest pattern that matches a key, or nil.
+// HomeOf returns the assignment of the longest pattern that matches key, or nil.
 func (r *Roster) HomeOf(key []byte) *KeyHome {
 	for i := range r.Homes {
 		if glob.Match([]byte(r.Homes[i].Pattern), key, false) {
@@ -69,10 +71,11 @@ func (r *Roster) HomeOf(key []byte) *KeyHome {
 	return nil
 }
 
-// Switching reports whether several regions are to write for the first time. They begin when all have the same, and until then nobody writes.
+// Switching reports whether the database is changing from one writing region to several. Writes
+// pause during the change, until all regions have the same data.
 func (r *Roster) Switching() bool { return !r.Merges && (r.All || len(r.Homes) > 0) }
 
-// Over returns the lives that have ended.
+// Over returns the incarnations that have ended.
 func (r *Roster) Over() (over []stamp.Life) {
 	for _, last := range r.Lives {
 		for n := 1; n <= last.Count(); n++ {
@@ -84,7 +87,7 @@ func (r *Roster) Over() (over []stamp.Life) {
 	return over
 }
 
-// Living returns the region that has a life now, or nil.
+// Living returns the member whose current incarnation is life, or nil.
 func (r *Roster) Living(life stamp.Life) *Member {
 	if i := slices.IndexFunc(r.Members, func(m Member) bool { return m.Life == life }); i >= 0 {
 		return &r.Members[i]
@@ -92,8 +95,9 @@ func (r *Roster) Living(life stamp.Life) *Member {
 	return nil
 }
 
-// settleHomes drops removed patterns, puts the others in order, and gives those of a region that is gone to the home.
-func (r *Roster) settleHomes() {
+// normalizePatterns drops removed patterns, sorts the rest, and reassigns those of removed regions
+// to the primary region.
+func (r *Roster) normalizePatterns() {
 	if r.Homes = slices.DeleteFunc(r.Homes, func(h KeyHome) bool { return h.Term <= r.removedTerm(h.Pattern) }); len(r.Homes) == 0 {
 		r.Homes = nil
 	}
@@ -105,9 +109,9 @@ func (r *Roster) settleHomes() {
 	}
 }
 
-func (r *Roster) joinHomes(other *Roster) {
+func (r *Roster) mergePatterns(other *Roster) {
 	for _, t := range other.Removed {
-		r.bury(t)
+		r.addTombstone(t)
 	}
 	for _, theirs := range other.Homes {
 		switch mine := r.homeOfPattern(theirs.Pattern); {
@@ -123,17 +127,18 @@ func (r *Roster) joinHomes(other *Roster) {
 
 func (r *Region) awaits(h KeyHome) bool { return h.Region == r.ID && !h.Ready }
 
-// AwaitsKeys reports whether the region is the home of a pattern, and hasn't begun.
+// AwaitsKeys reports whether a pattern is assigned to this region but not yet ready.
 func (r *Region) AwaitsKeys() bool { return r.Merges && slices.ContainsFunc(r.Homes, r.awaits) }
 
-// BeginKeys has it begin.
+// BeginKeys marks the patterns assigned to this region as ready.
 func (r *Region) BeginKeys() {
 	for i := range r.Homes {
 		r.Homes[i].Ready = r.Homes[i].Ready || r.awaits(r.Homes[i])
 	}
 }
 
-// hasForgotten reports whether the region, which was like before, has heard of something that only it can have done.
+// hasForgotten reports whether a merge has revealed a step that required this region's own action,
+// such as becoming ready, but that is missing from before. The region must then have lost state.
 func (r *Region) hasForgotten(before *Region) bool {
 	begun := func(h KeyHome) bool { return h.Region == r.ID && h.Ready && !slices.Contains(before.Homes, h) }
 	return r.Writes() && (!before.Writes() || r.Term != before.Term) || slices.ContainsFunc(r.Homes, begun) ||

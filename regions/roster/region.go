@@ -8,31 +8,43 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// Region is a roster as one region has it, with what that one knows of itself.
+// Region is one region's copy of the membership, together with its local state.
 type Region struct {
 	Roster
-	ID    stamp.Life `json:"id"` // 0: the database has no regions
-	Name  string     `json:"name"`
+	ID   stamp.Life `json:"id"` // 0: the database has no regions
+	Name string     `json:"name"`
+	// Life is the current incarnation. It changes when the region recovers from lost writes.
 	Life  stamp.Life `json:"life"`
-	First bool       `json:"first,omitempty"` // it had the data before there were regions
-	Seeds []string   `json:"seeds,omitempty"` // addresses that people have named
+	First bool       `json:"first,omitempty"` // This region had the data before there were regions.
+	Seeds []string   `json:"seeds,omitempty"` // Addresses supplied by the operator.
 
-	Joining   bool   `json:"joining,omitempty"`   // some slots haven't arrived yet
-	Restored  bool   `json:"restored,omitempty"`  // it writes, and may have lost writes: it hears all others, and then gets another life
-	Regains   bool   `json:"regains,omitempty"`   // it has that life, and before it writes fetches what the others have of its former ones
-	Recovered string `json:"recovered,omitempty"` // names the last recovery of the cluster that it has dealt with
+	// Joining means that the initial copy of the data is not complete.
+	Joining bool `json:"joining,omitempty"`
+	// Restored means that this writing region may have lost writes. It must contact all other
+	// regions, and then starts a new incarnation.
+	Restored bool `json:"restored,omitempty"`
+	// Regains means that it has started that incarnation, but must fetch the writes of its former
+	// ones before it writes again.
+	Regains bool `json:"regains,omitempty"`
+	// Recovered identifies the server's last recovery from a minority that has been handled.
+	Recovered string `json:"recovered,omitempty"`
 
-	Inherited []stamp.Life `json:"inherited,omitempty"` // lives that are over, of which it has seen as the home that all have the same
+	// Inherited lists the ended incarnations for which this region, as the primary region, has
+	// verified that all regions have the same writes.
+	Inherited []stamp.Life `json:"inherited,omitempty"`
 
-	// Out says that the others have given it up. The roster is theirs then, and Aside how many writes they lack; -1: not counted yet.
+	// Out means that this region was removed. Roster is then that of the remaining regions, and
+	// Aside is the number of writes that they lack, or -1 until these are counted.
 	Out   bool  `json:"out,omitempty"`
 	Aside int64 `json:"aside,omitempty"`
 
-	// Unaware are regions that were given up and may not know. They are greeted until they do: two that have given each other up would never meet otherwise.
+	// Unaware lists removed regions that may not know of their removal. They keep getting
+	// heartbeats, because two regions that have removed each other would otherwise never make
+	// contact again.
 	Unaware []Member `json:"unaware,omitempty"`
 }
 
-// Found returns the first region of a database.
+// Found creates the first region of a database, which is its primary region.
 func Found(database, name string, addrs []string) (Region, error) {
 	r := Region{Roster: Roster{Database: database}, Name: name, First: true}
 	id, err := r.Admit(name, addrs)
@@ -43,7 +55,7 @@ func Found(database, name string, addrs []string) (Region, error) {
 	return r, nil
 }
 
-// Joined returns a region that a home has admitted.
+// Joined returns the initial state of a region that the primary region has admitted.
 func Joined(theirs Roster, id stamp.Life, seed string) (Region, error) {
 	r := Region{Roster: theirs.Clone(), ID: id, Life: id, Seeds: []string{seed}, Joining: true}
 	self := r.Member(id)
@@ -60,10 +72,10 @@ func (r Region) Clone() Region {
 	return r
 }
 
-// mostUnaware is how many are remembered: some never answer again.
-const mostUnaware = 8
+// maxUnaware limits Region.Unaware, because some regions never reply again.
+const maxUnaware = 8
 
-// NoteGone remembers the regions that have been given up since an earlier roster.
+// NoteGone adds the regions that were removed since before to Unaware.
 func (r *Region) NoteGone(before *Region) {
 	if r.Out || r.ID != before.ID {
 		r.Unaware = nil
@@ -71,10 +83,10 @@ func (r *Region) NoteGone(before *Region) {
 	}
 	for _, m := range before.Others() {
 		if r.Member(m.ID) == nil {
-			r.Unaware = append(r.Unaware[max(0, len(r.Unaware)+1-mostUnaware):], m)
+			r.Unaware = append(r.Unaware[max(0, len(r.Unaware)+1-maxUnaware):], m)
 		}
 	}
-	r.forget(func(m Member) bool { return r.Named(m.Name) != nil }) // it is back
+	r.forget(func(m Member) bool { return r.Named(m.Name) != nil }) // It has rejoined.
 }
 
 func (r *Region) forget(aware func(Member) bool) {
@@ -83,13 +95,13 @@ func (r *Region) forget(aware func(Member) bool) {
 	}
 }
 
-// IsHome reports whether the region is named as the home. Writes says whether it has begun.
+// IsHome reports whether this is the designated primary region, which may not be ready yet.
 func (r *Region) IsHome() bool { return r.ID != 0 && !r.Out && r.Home == r.ID }
 
-// Writes reports whether the region is the home, and has begun.
+// Writes reports whether this is the primary region and is ready.
 func (r *Region) Writes() bool { return r.IsHome() && r.Ready }
 
-// Takes reports whether the region takes any writes.
+// Takes reports whether this region executes writes to any keys.
 func (r *Region) Takes() bool {
 	if r.Merges {
 		return !r.Out && !r.Joining && !r.Restored && !r.Regains
@@ -97,22 +109,25 @@ func (r *Region) Takes() bool {
 	return r.Writes()
 }
 
-// Others returns the other regions that take part.
+// Others returns all members except this region.
 func (r *Region) Others() []Member {
 	return slices.DeleteFunc(slices.Clone(r.Members), func(m Member) bool { return m.ID == r.ID })
 }
 
-// Lost notes that the region may have lost what it had acknowledged. A copy just fetches that again.
+// Lost records that the region may have lost acknowledged writes. It has no effect on a secondary
+// region, which simply fetches them again.
 func (r *Region) Lost() {
 	if (r.IsHome() || r.Merges && !r.Out) && !planted.On(planted.RestoredHomeGoesOn) {
 		r.Restored, r.Ready = true, r.Ready && !r.IsHome()
 	}
 }
 
-// Renew gives a region that was restored another life. Of what it is the home, it waits for what the others have. Where several write, it waits for its own
-// writes, too: else it would push in front of its elements, and choose the IDs of a stream again, which no other region does.
+// Renew starts a new incarnation of a restored region. For keys of which it is the primary region,
+// it must catch up with the others again. If several regions write, it must also recover its own
+// lost writes first. Otherwise it could push list elements ahead of its earlier ones, or generate
+// the same stream IDs again.
 func (r *Region) Renew() error {
-	life, ok := r.nextLife(r.ID.Region())
+	life, ok := r.nextIncarnation(r.ID.Region())
 	if !ok {
 		return ErrNoLives
 	}
@@ -129,13 +144,13 @@ func (r *Region) Renew() error {
 	return nil
 }
 
-// Resign has the region give itself up. There are others.
+// Resign removes this region from the membership. There must be other members.
 func (r *Region) Resign() {
 	r.GiveUp(r.ID)
-	r.stepAside(&r.Roster)
+	r.markRemoved(&r.Roster)
 }
 
-// Appoint names the home, and says whether all regions write what matches no pattern.
+// Appoint sets the primary region, and whether all regions write the keys that match no pattern.
 func (r *Region) Appoint(home stamp.Life, all bool) {
 	if r.Home != home || r.All != all {
 		r.Restored = r.Restored && (r.Merges || home == r.ID)
@@ -144,7 +159,7 @@ func (r *Region) Appoint(home stamp.Life, all bool) {
 	}
 }
 
-// SetAddrs says where the region is reached.
+// SetAddrs updates the addresses that this region announces.
 func (r *Region) SetAddrs(addrs []string) {
 	if self := r.Member(r.ID); !r.Out && self != nil && !slices.Equal(self.Addrs, addrs) {
 		self.Addrs, self.Said = addrs, self.Said+1
@@ -154,28 +169,32 @@ func (r *Region) SetAddrs(addrs []string) {
 // ErrOtherDatabase says that a region belongs to another database.
 var ErrOtherDatabase = errors.New("it is a region of another database")
 
-// Hear takes in the roster of another region, which has an ID and a life.
+// Hear merges the membership sent by the region with ID from and incarnation life. If that
+// membership has removed or superseded this region, this region marks itself as removed.
 //
-// Who was given up isn't listened to. Two that have given each other up have both written, and one must go: the one with the earlier home.
+// A removed or superseded sender is ignored. But if two regions have removed each other, both may
+// have written and one must yield: the one whose primary region ranks lower (see outranks).
 func (r *Region) Hear(theirs *Roster, from, life stamp.Life) error {
 	if theirs.Database != r.Database {
 		return ErrOtherDatabase
 	}
 	sender, self := r.Member(from), theirs.Member(r.ID)
-	theyAreOver := r.isGone(from) || sender != nil && sender.Life > life
-	weAreOver := theirs.isGone(r.ID) || self != nil && (self.Life > r.Life || self.Name != r.Name)
+	senderRemoved := r.isRemoved(from) || sender != nil && sender.Life > life
+	selfRemoved := theirs.isRemoved(r.ID) || self != nil && (self.Life > r.Life || self.Name != r.Name)
 	switch {
-	case r.Out, theirs.Member(from) == nil, theyAreOver && (!weAreOver || !theirs.outranks(&r.Roster)):
-	case weAreOver:
-		r.stepAside(theirs)
+	case r.Out, theirs.Member(from) == nil, senderRemoved && (!selfRemoved || !theirs.outranks(&r.Roster)):
+	case selfRemoved:
+		r.markRemoved(theirs)
 	default:
 		r.learn(theirs)
 	}
 	return nil
 }
 
-// Recall has a region that hasn't written since it started go on from a later life of its own, if another one knows of one: it was put back to before the last
-// time that it was restored. One that has written is given up then (Hear), so that two that run at once don't outbid each other for ever.
+// Recall adopts a later incarnation of this region if theirs lists one. That happens when the
+// region was restored to a state that predates an earlier restore. Call it only if the region has
+// not written since it started, or does not accept writes. Otherwise Hear removes the region, so
+// that two running instances cannot keep superseding each other.
 func (r *Region) Recall(theirs *Roster) {
 	if self := theirs.Member(r.ID); !r.Out && theirs.Database == r.Database && self != nil && self.Name == r.Name && self.Life > r.Life {
 		r.Life = self.Life
@@ -184,7 +203,8 @@ func (r *Region) Recall(theirs *Roster) {
 	}
 }
 
-// HearOut is Hear for a region that says that it was given up. The roster is that of who has done so, whom this one may not know.
+// HearOut is like Hear, for a sender that reports its own removal. theirs is the membership of the
+// region that removed it, which this region may not know.
 func (r *Region) HearOut(theirs *Roster, from, life stamp.Life) error {
 	if theirs.Database != r.Database {
 		return ErrOtherDatabase
@@ -193,23 +213,23 @@ func (r *Region) HearOut(theirs *Roster, from, life stamp.Life) error {
 	case r.Out:
 	case sender == nil || sender.Life != life:
 		r.forget(func(m Member) bool { return m.ID == from })
-	case self != nil && self.Name == r.Name && self.Life <= r.Life && !r.isGone(theirs.Home):
+	case self != nil && self.Name == r.Name && self.Life <= r.Life && !r.isRemoved(theirs.Home):
 		r.learn(theirs)
 	case from == r.Home:
-		r.stepAside(theirs)
+		r.markRemoved(theirs)
 	default:
 		r.GiveUp(from)
 	}
 	return nil
 }
 
-func (r *Region) stepAside(theirs *Roster) {
+func (r *Region) markRemoved(theirs *Roster) {
 	r.Roster, r.Out, r.Aside, r.Restored, r.Regains = theirs.Clone(), true, -1, false, false
 }
 
 func (r *Region) learn(theirs *Roster) {
 	before := r.Clone()
-	r.join(theirs)
+	r.merge(theirs)
 	if r.Restored = r.Restored && (r.IsHome() || r.Merges); r.hasForgotten(&before) {
 		r.Lost()
 	}

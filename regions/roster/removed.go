@@ -20,9 +20,9 @@ type RemovedPattern struct {
 // MostRemoved is how many different patterns can be removed.
 const MostRemoved = 1024
 
-// RemoveHome deletes a pattern. Its keys then follow a shorter pattern, or *. Each home that may
-// get some of them starts a new term, so it writes only when it has what the other regions wrote.
-// Removing a pattern again has no effect.
+// RemoveHome deletes a pattern. Its keys then follow a shorter pattern, or *. Each primary region
+// that may get some of them starts a new term, so it writes only when it has what the other regions
+// wrote. Removing a pattern again has no effect.
 func (r *Roster) RemoveHome(pattern string) error {
 	i := slices.IndexFunc(r.Homes, func(h KeyHome) bool { return h.Pattern == pattern })
 	switch known := r.removedTerm(pattern) > 0; {
@@ -41,13 +41,13 @@ func (r *Roster) RemoveHome(pattern string) error {
 	if !r.All {
 		r.MoveHome(r.Home)
 	}
-	r.bury(RemovedPattern{pattern, r.Homes[i].Term + 1})
-	r.settle()
+	r.addTombstone(RemovedPattern{pattern, r.Homes[i].Term + 1})
+	r.normalize()
 	return nil
 }
 
 // CanDrop reports whether a pattern can be removed instead of being given to all regions: it has or
-// had a home, and all regions write its keys without it.
+// had a primary region, and all regions write its keys without it.
 func (r *Roster) CanDrop(pattern string) bool {
 	h := r.homeOfPattern(pattern)
 	hadHome := h != nil && h.Region != 0 || h == nil && r.removedTerm(pattern) > 0
@@ -84,8 +84,8 @@ func (r *Roster) findRemoved(pattern string) (int, bool) {
 	return slices.BinarySearchFunc(r.Removed, pattern, func(t RemovedPattern, p string) int { return cmp.Compare(t.Pattern, p) })
 }
 
-// bury adds a tombstone, or raises its term.
-func (r *Roster) bury(t RemovedPattern) {
+// addTombstone adds a tombstone, or raises its term.
+func (r *Roster) addTombstone(t RemovedPattern) {
 	if i, found := r.findRemoved(t.Pattern); found {
 		r.Removed[i].Term = max(r.Removed[i].Term, t.Term)
 	} else {

@@ -17,15 +17,15 @@ func TestRemovedPatternStaysRemoved(t *testing.T) {
 	if err := r.RemoveHome("a:b:*"); err != nil {
 		t.Fatal(err)
 	}
-	r.join(&older)
-	older.join(&r.Roster)
+	r.merge(&older)
+	older.merge(&r.Roster)
 	if h := r.HomeOf([]byte("a:b:1")); h.Pattern != "a:*" || h.Ready || !r.HomeOf([]byte("c:1")).Ready || older.View() != r.View() {
 		t.Fatalf("after the removal: %+v and %+v", r.Homes, older.Homes)
 	}
 	if err := r.SetHome("a:b:*", r.ID); err != nil {
 		t.Fatal(err)
 	}
-	if older.join(&r.Roster); older.HomeOf([]byte("a:b:1")).Pattern != "a:b:*" {
+	if older.merge(&r.Roster); older.HomeOf([]byte("a:b:1")).Pattern != "a:b:*" {
 		t.Errorf("the pattern was not added again: %+v", older.Homes)
 	}
 }
