@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// ownAddrs returns where other regions reach this one.
+// ownAddrs returns the addresses at which other regions can reach this one.
 func (ls *links) ownAddrs() []string {
 	cfg := ls.opt.Config.Current()
 	all := slices.Clone(cfg.Region.Addresses)

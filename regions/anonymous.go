@@ -23,11 +23,11 @@ func (ss *sessions) opensPrimary(s *state, u *fsm.Unit) bool {
 	if s.Home == s.ID || s.Out || u.ReadOnly || !slices.ContainsFunc(u.Ops, writesData) || ss.opt.Config.Current().Region.Open {
 		return false
 	}
-	primary := ss.home.greeter.of(s.Home)
-	if primary.heard.IsZero() && !s.All && !primary.lost() && ss.opt.Clients.Anonymous(u.Client) {
+	primary := ss.forwarder.heartbeats.of(s.Home)
+	if primary.heard.IsZero() && !s.All && !primary.unreachable() && ss.opt.Clients.Anonymous(u.Client) {
 		// This node has just started. If the heartbeat fails, the write fails too.
-		_ = ss.home.greeter.greet(ss.home.ctx, s.Member(s.Home), &greeting{})
-		primary = ss.home.greeter.of(s.Home)
+		_ = ss.forwarder.heartbeats.send(ss.forwarder.ctx, s.Member(s.Home), &heartbeat{})
+		primary = ss.forwarder.heartbeats.of(s.Home)
 	}
 	return primary.protected && ss.opt.Clients.Anonymous(u.Client)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// runOne runs a step at this region, and returns its reply, a string or a number.
+// runOne executes an operation in this region, and returns its string or integer reply.
 func runOne(server Server, op fsm.Op) ([]byte, error) {
 	groups := server.Groups()
 	if groups == nil {
@@ -28,7 +28,7 @@ func runOne(server Server, op fsm.Op) ([]byte, error) {
 	return contentOf(u.Reply.Buf)
 }
 
-// contentOf returns what a reply says that is a string or a number.
+// contentOf returns the content of a RESP string or integer. An error reply becomes an error.
 func contentOf(reply []byte) ([]byte, error) {
 	head := resp.HeadLen(reply)
 	switch {
@@ -42,24 +42,28 @@ func contentOf(reply []byte) ([]byte, error) {
 	return reply[1 : head-2], nil
 }
 
-// asker has the group of a slot in some region answer a question.
+// asker sends an encoded pieces.Question to the shard that serves a slot, in this region
+// (askLocal) or in another (links.at). Its methods query replication state, such as version
+// vectors, without knowing how that region is sharded.
 type asker func(ctx context.Context, slot uint16, question []byte) (answer []byte, err error)
 
-// here asks this region.
-func here(server Server) asker {
+// askLocal returns an asker for this region.
+func askLocal(server Server) asker {
 	return func(_ context.Context, slot uint16, question []byte) ([]byte, error) {
 		return runOne(server, fsm.Ask(slot, question))
 	}
 }
 
-// loansWithin is how long settled waits.
-const loansWithin = 10 * time.Second
+// writeBackTimeout limits the wait in afterWriteBacks.
+const writeBackTimeout = 10 * time.Second
 
-// settled returns an asker that waits for the keys that a group has lent: a transaction over several groups is answered before its pieces are made.
-func (ask asker) settled() asker {
+// afterWriteBacks returns an asker that repeats a question until the shard has released the key
+// locks that it held at the first answer. A cross-shard transaction is acknowledged before its
+// write-backs produce their deltas, so an earlier answer could omit acknowledged writes.
+func (ask asker) afterWriteBacks() asker {
 	return func(ctx context.Context, slot uint16, question []byte) ([]byte, error) {
 		var first uint64
-		for b, began := backoff(time.Millisecond, lookSoon), time.Now(); time.Since(began) < loansWithin; {
+		for b, began := backoff(time.Millisecond, pollFast), time.Now(); time.Since(began) < writeBackTimeout; {
 			text, err := ask(ctx, slot, question)
 			if err != nil {
 				return nil, err
@@ -79,10 +83,10 @@ func (ask asker) settled() asker {
 	}
 }
 
-// errOtherView says that a group goes by another roster, so far.
+// errOtherView means that a shard currently uses a different membership (see roster.Roster.View).
 var errOtherView = errors.New("the regions do not agree yet on the membership and the primary region")
 
-// one asks the group that has the first of a question's slots.
+// one asks the shard that serves the first of the question's slots.
 func (ask asker) one(ctx context.Context, q *pieces.Question) (*pieces.Answer, error) {
 	slot, _ := q.Slots.First()
 	b, err := ask(ctx, slot, q.Append(nil))
@@ -101,7 +105,8 @@ func (ask asker) one(ctx context.Context, q *pieces.Question) (*pieces.Answer, e
 	return a, nil
 }
 
-// all asks each group that has some of the slots. question returns what is asked about those that are left; visit gets the answer, and those that it is about.
+// all asks each shard that serves any slot in left. question builds the request for the remaining
+// slots. visit receives each answer and the slots that it covers.
 func (ask asker) all(ctx context.Context, left pieces.Slots, question func(left *pieces.Slots) *pieces.Question, visit func(*pieces.Answer, pieces.Slots) error) error {
 	for left != (pieces.Slots{}) {
 		a, err := ask.one(ctx, question(&left))
@@ -116,26 +121,28 @@ func (ask asker) all(ctx context.Context, left pieces.Slots, question func(left 
 	return nil
 }
 
-// asking returns a question of a kind for all.
+// asking returns a question builder for asker.all.
 func asking(kind pieces.Kind, view uint64) func(*pieces.Slots) *pieces.Question {
 	return func(left *pieces.Slots) *pieces.Question {
 		return &pieces.Question{Kind: kind, View: view, Slots: *left}
 	}
 }
 
-// latestComplete returns the time, in Unix ms, behind which only a clock that was wrong has said that a group is complete.
+// latestComplete returns the latest plausible pieces.Answer.Complete, in Unix ms. A later value was
+// recorded while the clock was wrong.
 func latestComplete() int64 { return time.Now().Add(time.Second).UnixMilli() }
 
-// totals returns the figures of all groups together. While slots move, keys may count twice.
+// totals sums the metrics of all shards. Complete is the earliest of their times, and Libraries is
+// the digest of the shard with slot 0. During a slot migration, keys may be counted twice.
 func (ask asker) totals(ctx context.Context, view uint64) (sum pieces.Answer, err error) {
 	first := true
 	err = ask.all(ctx, pieces.AllSlots(), asking(pieces.Totals, view), func(a *pieces.Answer, its pieces.Slots) error {
-		if its != a.Serves { // it has got slots meanwhile that were counted
+		if its != a.Serves { // The shard has since received slots that were already counted.
 			if err := ask.recount(ctx, view, a, its); err != nil {
 				return err
 			}
 		}
-		if a.Complete > latestComplete() { // the other groups' times don't hold for this one
+		if a.Complete > latestComplete() { // The region's time is then unknown too.
 			a.Complete = 0
 		}
 		if first {
@@ -150,7 +157,7 @@ func (ask asker) totals(ctx context.Context, view uint64) (sum pieces.Answer, er
 	return sum, err
 }
 
-// recount has the writes of an answer be those of some of its slots.
+// recount recomputes total.Writes and total.Missing from the given slots only.
 func (ask asker) recount(ctx context.Context, view uint64, total *pieces.Answer, slots pieces.Slots) error {
 	total.Writes, total.Missing = nil, 0
 	return ask.all(ctx, slots, asking(pieces.Vectors, view), func(a *pieces.Answer, _ pieces.Slots) error {
@@ -163,7 +170,7 @@ func (ask asker) recount(ctx context.Context, view uint64, total *pieces.Answer,
 	})
 }
 
-// vectors returns those of all slots.
+// vectors returns the version vectors of all slots, indexed by slot.
 func (ask asker) vectors(ctx context.Context, view uint64) (all []stamp.Vector, err error) {
 	all = make([]stamp.Vector, hashslot.Count)
 	err = ask.all(ctx, pieces.AllSlots(), asking(pieces.Vectors, view), func(a *pieces.Answer, _ pieces.Slots) error {
@@ -182,7 +189,7 @@ func vectorQuestion(slot uint16) *pieces.Question {
 	return q
 }
 
-// vector returns that of a slot.
+// vector returns the version vector of a slot.
 func (ask asker) vector(ctx context.Context, slot uint16) (stamp.Vector, error) {
 	a, err := ask.one(ctx, vectorQuestion(slot))
 	if err != nil || len(a.Copies) != 1 {

@@ -28,23 +28,23 @@ type headAnswer struct {
 // have caught up, because the client may scan the keys next. The text of an error is the reply.
 func (r *Regions) ForwardHead(ctx context.Context, db int, name []byte) (string, error) {
 	began := time.Now()
-	for b := backoff(2*time.Millisecond, lookOften); ; {
+	for b := backoff(2*time.Millisecond, pollNormal); ; {
 		id, err := r.tryHead(ctx, &headRequest{db, name})
-		if !errors.Is(err, errNotHome) {
+		if !errors.Is(err, errNotPrimary) {
 			return id, err
 		}
-		if time.Since(began) > homeWithin || !b.Sleep(ctx) {
-			return "", notRun(errNoHomeYet)
+		if time.Since(began) > clientWaitTimeout || !b.Sleep(ctx) {
+			return "", notRun(errPrimaryNotReady)
 		}
-		_, _ = r.ledger.fresh() // After an error, the next attempt uses the known state.
+		_, _ = r.membership.fresh() // After an error, the next attempt uses the known state.
 	}
 }
 
-// tryHead returns errNotHome during a switchover.
+// tryHead returns errNotPrimary during a switchover.
 func (r *Regions) tryHead(ctx context.Context, request *headRequest) (string, error) {
-	s := r.ledger.now()
-	if !s.has() || !s.Ready && !s.Out {
-		return "", errNotHome
+	s := r.membership.now()
+	if !s.hasRegions() || !s.Ready && !s.Out {
+		return "", errNotPrimary
 	}
 	a, err := r.askHead(ctx, s, request)
 	if err != nil {
@@ -54,7 +54,7 @@ func (r *Regions) tryHead(ctx context.Context, request *headRequest) (string, er
 		return "", errors.New(a.Error)
 	}
 	if t, err := parseToken(s, []byte(a.Token)); err == nil {
-		if arrived, _ := r.await(ctx, t, homeWithin); arrived {
+		if arrived, _ := r.await(ctx, t, clientWaitTimeout); arrived {
 			return a.ID, nil
 		}
 	}
@@ -62,13 +62,13 @@ func (r *Regions) tryHead(ctx context.Context, request *headRequest) (string, er
 }
 
 func (r *Regions) askHead(ctx context.Context, s *state, request *headRequest) (*headAnswer, error) {
-	switch primary := r.greeter.of(s.Home); {
+	switch primary := r.heartbeats.of(s.Home); {
 	case s.Home == s.ID && !s.Out:
 		return r.serveHead(request)
 	case !primary.heard.IsZero() && !primary.level.Has(rules.ForwardedHead):
 		return nil, notRun(fsm.ErrCaptureSecondary)
 	}
-	l, err := r.sessions.home.reach(ctx, s, s.Home)
+	l, err := r.sessions.forwarder.connect(ctx, s, s.Home)
 	if err != nil {
 		return nil, err
 	}
@@ -76,31 +76,31 @@ func (r *Regions) askHead(ctx context.Context, s *state, request *headRequest) (
 	encoded, _ := json.Marshal(request) // It cannot fail for this type.
 	encoded, err = l.call(ctx, callHead, encoded)
 	if _, refused := errors.AsType[refusal](err); refused {
-		return nil, errNotHome
+		return nil, errNotPrimary
 	}
 	var a headAnswer
 	if err != nil || json.Unmarshal(encoded, &a) != nil {
-		return nil, notRun(errNoHome)
+		return nil, notRun(errPrimaryUnreachable)
 	}
 	return &a, nil
 }
 
-// serveHead implements callHead. Its only error is errNotHome, after which the caller retries.
+// serveHead implements callHead. Its only error is errNotPrimary, after which the caller retries.
 func (r *Regions) serveHead(request *headRequest) (*headAnswer, error) {
-	s, _, err := r.atHome(func(*state) bool { return true })
+	s, _, err := r.requirePrimary(func(*state) bool { return true })
 	if err != nil || r.opt.CaptureHead == nil {
-		return nil, errNotHome
+		return nil, errNotPrimary
 	}
 	id, secondary, err := r.opt.CaptureHead(r.ctx, request.DB, string(request.Name))
 	if secondary {
-		return nil, errNotHome
+		return nil, errNotPrimary
 	}
 	if err != nil {
 		return &headAnswer{Error: err.Error()}, nil
 	}
 	t, err := r.token(r.ctx, s)
 	if err != nil {
-		return nil, errNotHome
+		return nil, errNotPrimary
 	}
 	return &headAnswer{ID: id, Token: t.text(s)}, nil
 }

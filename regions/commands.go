@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// Command returns REGIONS. of returns the server's part for regions, which is made later than the table of commands.
+// Command returns the REGIONS command. Its handlers call of to get the node's Regions, which is
+// created after the command table.
 func Command(of func() *Regions) *transport.Command {
 	const client = command.NoScript | command.NoMulti
 	const order = client | command.Admin | command.Stale
@@ -27,24 +28,25 @@ func Command(of func() *Regions) *transport.Command {
 				do(of(), s, args)
 			}}
 	}
-	// What is taken from a user of the command is taken of all its subcommands. It shows no more than CLUSTER NODES does.
+	// REGIONS itself is not an admin command, because an ACL that denies a command also denies all
+	// of its subcommands. It reveals no more than CLUSTER NODES does.
 	c := entry("REGIONS", -1, client|command.Stale, "", "Manages the regions of the database, and shows the primary region, replication lag and unreplicated writes.", (*Regions).show)
 	c.Sub = []*transport.Command{
 		entry("JSON", 2, client|command.Stale, "", "Returns the status of the regions as JSON.", (*Regions).show),
-		entry("CREATE", 3, order, "name", "Makes the database the first region, and the primary region.", ordering(func(r *Regions, _ *transport.Session, words []string) error {
+		entry("CREATE", 3, order, "name", "Makes the database the first region, and the primary region.", okHandler(func(r *Regions, _ *transport.Session, words []string) error {
 			return r.create(words[0])
 		})),
-		entry("JOIN", 4, order, "name address", "Makes an empty database or a removed region a secondary region of the database at HOST:PORT.", ordering(func(r *Regions, s *transport.Session, words []string) error {
+		entry("JOIN", 4, order, "name address", "Makes an empty database or a removed region a secondary region of the database at HOST:PORT.", okHandler(func(r *Regions, s *transport.Session, words []string) error {
 			return r.join(s.Context(), words[0], words[1])
 		})),
 		entry("HOME", 4, order, "pattern name", "Sets the primary region of matching keys without losing writes or, with ALL, lets every region write them. All regions must be reachable.",
 			(*Regions).setHome),
 		entry("UNHOME", 3, order, "pattern", "Removes a pattern, so that its keys follow a shorter pattern or *. All regions must be reachable.",
-			ordering(func(r *Regions, s *transport.Session, words []string) error {
+			okHandler(func(r *Regions, s *transport.Session, words []string) error {
 				return r.removeHome(s.Context(), words[0])
 			})),
 		entry("ADMIT", -3, order, "name [name ...]", "Lets only regions with these names join, or with ALL any region that knows the secret.",
-			ordering(func(r *Regions, s *transport.Session, words []string) error {
+			okHandler(func(r *Regions, s *transport.Session, words []string) error {
 				return r.restrict(s.Context(), words)
 			})),
 		entry("CONFLICTS", -2, order, "[count]", "Counts the values that lost a conflict with another region and have not been overwritten, and lists some of them.", (*Regions).showConflicts),
@@ -52,10 +54,10 @@ func Command(of func() *Regions) *transport.Command {
 		entry("AWAIT", 4, client, "token milliseconds", "Waits until this region has the writes that a token covers.", (*Regions).awaitToken),
 		entry("CONFIRM", 4, client, "regions milliseconds", "Waits until the given number of other regions have all writes made in this region so far.", (*Regions).awaitOthers),
 		entry("PROMOTE", 2, order, "", "Makes this the primary region, removes unreachable regions, and reports which writes may be lost.", (*Regions).takeOver),
-		entry("REMOVE", 3, order, "name", "Removes a secondary region.", ordering(func(r *Regions, s *transport.Session, words []string) error {
+		entry("REMOVE", 3, order, "name", "Removes a secondary region.", okHandler(func(r *Regions, s *transport.Session, words []string) error {
 			return r.remove(s.Context(), words[0])
 		})),
-		entry("LEAVE", 2, order, "", "Makes the last region, or a removed region, a database without regions.", ordering(func(r *Regions, _ *transport.Session, _ []string) error {
+		entry("LEAVE", 2, order, "", "Makes the last region, or a removed region, a database without regions.", okHandler(func(r *Regions, _ *transport.Session, _ []string) error {
 			return r.leave()
 		})),
 		entry("LINK", 4, between, "version proof", "Internal: authenticates a connection from another region.", (*Regions).serveLink),
@@ -65,7 +67,7 @@ func Command(of func() *Regions) *transport.Command {
 	return c
 }
 
-// unavailable returns why a server can have no regions.
+// unavailable returns the error reply if the server cannot use regions, or "".
 func unavailable(s *transport.Session) string {
 	if s.Router().Cluster() {
 		return "ERR regions require plain mode (with any number of shards)"
@@ -73,8 +75,8 @@ func unavailable(s *transport.Session) string {
 	return s.NeedsLevel("REGIONS", rules.Regions)
 }
 
-// ordering returns the handler of a subcommand that replies OK.
-func ordering(do func(r *Regions, s *transport.Session, words []string) error) func(*Regions, *transport.Session, [][]byte) {
+// okHandler returns the handler of a subcommand that replies OK.
+func okHandler(do func(r *Regions, s *transport.Session, words []string) error) func(*Regions, *transport.Session, [][]byte) {
 	return func(r *Regions, s *transport.Session, args [][]byte) {
 		var words []string
 		for _, a := range args[2:] {
@@ -105,7 +107,7 @@ func (r *Regions) show(s *transport.Session, args [][]byte) {
 	case err != nil:
 		fail(s, err)
 	case len(args) > 1:
-		text, _ := json.Marshal(st) // it has only strings and numbers
+		text, _ := json.Marshal(st) // It cannot fail for this type.
 		s.Bulk(text)
 	case st == nil:
 		s.Null()

@@ -12,15 +12,17 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// The subcommands of REGIONS that programs send: tokens, and conflicts.
+// This file implements the REGIONS subcommands for applications: TOKEN, AWAIT, CONFIRM and
+// CONFLICTS.
 
-// serving returns the roster for a client's command, or replies why there is none.
+// serving returns the membership for a client's command. If this region is not a member, it replies
+// with an error and returns nil.
 func (r *Regions) serving(s *transport.Session) *state {
-	now := r.ledger.now()
-	if now.has() && !now.Out {
+	now := r.membership.now()
+	if now.hasRegions() && !now.Out {
 		return now
 	}
-	now, err := r.taking()
+	now, err := r.requireMember()
 	if err != nil {
 		fail(s, err)
 	}
@@ -46,7 +48,8 @@ func (r *Regions) giveToken(s *transport.Session, _ [][]byte) {
 	}
 }
 
-// awaitToken implements REGIONS AWAIT token milliseconds. Reply: 1 if this region has it, else 0.
+// awaitToken implements REGIONS AWAIT token milliseconds. Reply: 1 if this region has the token's
+// writes, or 0 after the timeout.
 func (r *Regions) awaitToken(s *transport.Session, args [][]byte) {
 	now := r.serving(s)
 	if now == nil {
@@ -68,7 +71,8 @@ func (r *Regions) awaitToken(s *transport.Session, args [][]byte) {
 	}
 }
 
-// awaitOthers implements REGIONS CONFIRM regions milliseconds. Reply: how many other regions have all, as WAIT says of replicas.
+// awaitOthers implements REGIONS CONFIRM regions milliseconds, the equivalent of WAIT for regions.
+// Reply: the number of other regions that have confirmed the writes.
 func (r *Regions) awaitOthers(s *transport.Session, args [][]byte) {
 	now := r.serving(s)
 	if now == nil {
@@ -87,7 +91,8 @@ func (r *Regions) awaitOthers(s *transport.Session, args [][]byte) {
 	s.Int(int64(have))
 }
 
-// conflicts returns how many there are, and the first so many. It looks through all keys, some slots at a time.
+// conflicts counts the values that have lost a conflict, and returns the first ones, up to the
+// limit most. It scans all keys, slotsAtOnce slots at a time.
 func (r *Regions) conflicts(ctx context.Context, most int) (count uint64, first []pieces.Conflict, err error) {
 	all := pieces.AllSlots()
 	for some := range slices.Chunk(slices.Collect(all.All()), slotsAtOnce) {
@@ -95,7 +100,7 @@ func (r *Regions) conflicts(ctx context.Context, most int) (count uint64, first 
 		for _, slot := range some {
 			slots.Add(slot)
 		}
-		err = here(r.opt.Server).all(ctx, slots, asking(pieces.Conflicts, 0), func(a *pieces.Answer, _ pieces.Slots) error {
+		err = askLocal(r.opt.Server).all(ctx, slots, asking(pieces.Conflicts, 0), func(a *pieces.Answer, _ pieces.Slots) error {
 			count, first = count+a.Count, append(first, a.Conflicts[:min(len(a.Conflicts), most-len(first))]...)
 			return ctx.Err()
 		})

@@ -16,16 +16,16 @@ func acquiresLease(op fsm.Op) bool { return op.AcquiresLease() }
 // that region became the primary region, the lease would not expire until it was upgraded. A region
 // that has not answered yet does not count, so that its outage cannot block all leases.
 func (ss *sessions) lacksLeases(s *state, u *fsm.Unit) bool {
-	return slices.ContainsFunc(u.Ops, acquiresLease) && ss.home.greeter.anyLacks(s, rules.Leases)
+	return slices.ContainsFunc(u.Ops, acquiresLease) && ss.forwarder.heartbeats.anyLacks(s, rules.Leases)
 }
 
 // AnyLacks reports whether another region is known to be below a feature level.
 func (r *Regions) AnyLacks(level rules.Level) bool {
-	s := r.ledger.now()
-	return s.has() && r.greeter.anyLacks(s, level)
+	s := r.membership.now()
+	return s.hasRegions() && r.heartbeats.anyLacks(s, level)
 }
 
-func (g *greeter) anyLacks(s *state, level rules.Level) bool {
+func (g *heartbeater) anyLacks(s *state, level rules.Level) bool {
 	for _, m := range s.Members {
 		if a := g.of(m.ID); m.ID != s.ID && !a.heard.IsZero() && !a.level.Has(level) {
 			return true

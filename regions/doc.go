@@ -9,7 +9,7 @@
 // Each node has one [Regions], which implements the REGIONS command, routes the commands of
 // sessions, and runs the background tasks. The region membership (package roster) is stored in the
 // first shard. Regions authenticate with a shared secret, and exchange their memberships in
-// heartbeats ("greetings").
+// heartbeats.
 //
 // # Replication
 //
@@ -17,7 +17,7 @@
 // regions, and then fetches their deltas ("pieces"). If it has missed deltas, it fetches the whole
 // slot. After any error or change, it starts again with the comparison.
 //
-// A delta waits in a reorder buffer ("room") until the rest of its transaction, and the writes that
+// A delta waits in a reorder buffer until the rest of its transaction, and the writes that
 // it depends on, have arrived. Other slots proceed meanwhile. Complete transactions are applied
 // atomically, even across shards. The wait is bounded: if a part cannot arrive, for example because
 // a slot copy has replaced it, the other parts are applied without it (see release.go).
@@ -39,5 +39,5 @@
 //     the vectors to resume.
 //   - No writes are queued for a disconnected region. Only expired keys that it may have renewed
 //     are retained.
-//   - Nothing is ever accepted again from a removed region.
+//   - Nothing is ever replicated again directly from a removed region.
 package regions

@@ -8,57 +8,64 @@ import (
 	"github.com/quorate/quorate/fsm/stamp"
 )
 
-// While slots move all the time, on either side, streams and rooms end sooner than rounds show that a part won't come. So a node remembers for a while which
-// pieces it has dropped. One that it fetches again and again goes on without its bonds: else its slot would get no further until the moves end.
+// During continuous slot migration in either region, streams and their reorder buffers can restart
+// before they have established that the rest of a transaction will never arrive (release.go). A
+// node therefore remembers the buffered deltas that it has recently dropped. A delta that keeps
+// being dropped and fetched again loses its transaction tags and is applied alone. Otherwise its
+// slot would make no progress until the migrations end.
 
 const (
-	// mostDrops is how often that has to happen, within tangledFrom or longer. Once or twice it does when a leader or a link is lost.
-	mostDrops = 3
-	// dropsKept is for how long a piece is remembered that doesn't come again.
-	dropsKept = 10 * time.Second
+	// maxDrops is the number of drops after which a delta loses its tags, provided that it first
+	// arrived more than starvationTimeout ago. A failover or a broken link causes one or two drops.
+	maxDrops = 3
+	// dropRetention is how long a dropped delta is remembered if it does not arrive again.
+	dropRetention = 10 * time.Second
 )
 
-type pieceName struct {
+type deltaID struct {
 	slot  uint16
 	stamp stamp.Stamp
 }
 
-// wait is how long a piece has waited in rooms.
-type wait struct {
+// waitHistory records when a delta was first buffered, and when and how often it was dropped.
+type waitHistory struct {
 	first, dropped time.Time
 	drops          int
 }
 
-func (w wait) inVain() bool { return w.drops >= mostDrops && time.Since(w.first) > tangledFrom }
+func (w waitHistory) starved() bool {
+	return w.drops >= maxDrops && time.Since(w.first) > starvationTimeout
+}
 
-// droppedPieces are those of a node. The zero value has none. Safe for concurrent use.
-type droppedPieces struct {
+// droppedDeltas holds the histories of a node's dropped deltas. The zero value is empty. Safe for
+// concurrent use.
+type droppedDeltas struct {
 	mu    sync.Mutex
-	all   map[pieceName]wait
+	all   map[deltaID]waitHistory
 	swept time.Time
 }
 
-// note notes that a piece is dropped.
-func (d *droppedPieces) note(name pieceName, w wait) {
+// note records that a delta was dropped.
+func (d *droppedDeltas) note(name deltaID, w waitHistory) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := time.Now()
 	if d.all == nil {
-		d.all = map[pieceName]wait{}
+		d.all = map[deltaID]waitHistory{}
 	}
-	if now.Sub(d.swept) > dropsKept {
-		maps.DeleteFunc(d.all, func(_ pieceName, old wait) bool { return now.Sub(old.dropped) > dropsKept })
+	if now.Sub(d.swept) > dropRetention {
+		maps.DeleteFunc(d.all, func(_ deltaID, old waitHistory) bool { return now.Sub(old.dropped) > dropRetention })
 		d.swept = now
 	}
-	d.all[name] = wait{w.first, now, w.drops + 1}
+	d.all[name] = waitHistory{w.first, now, w.drops + 1}
 }
 
-// of returns the wait of a piece that comes now.
-func (d *droppedPieces) of(name pieceName, now time.Time) wait {
+// of returns the history of an arriving delta, which starts now unless it was dropped recently.
+func (d *droppedDeltas) of(name deltaID, now time.Time) waitHistory {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if w, known := d.all[name]; known && now.Sub(w.dropped) <= dropsKept {
+	if w, known := d.all[name]; known && now.Sub(w.dropped) <= dropRetention {
 		return w
 	}
-	return wait{first: now}
+	return waitHistory{first: now}
 }

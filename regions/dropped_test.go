@@ -7,17 +7,17 @@ import (
 
 // TestDroppedPieces: a piece waits in vain when it has come several times for long, and not after a lost leader or a long cut.
 func TestDroppedPieces(t *testing.T) {
-	var d droppedPieces
-	name := pieceName{1, 2}
-	w := d.of(name, time.Now().Add(-2*tangledFrom))
-	for drops := range mostDrops {
-		if w.inVain() {
+	var d droppedDeltas
+	name := deltaID{1, 2}
+	w := d.of(name, time.Now().Add(-2*starvationTimeout))
+	for drops := range maxDrops {
+		if w.starved() {
 			t.Fatalf("so it does after %d drops", drops)
 		}
 		d.note(name, w)
 		w = d.of(name, time.Now())
 	}
-	if later := d.of(name, time.Now().Add(2*dropsKept)); !w.inVain() || later.drops > 0 {
+	if later := d.of(name, time.Now().Add(2*dropRetention)); !w.starved() || later.drops > 0 {
 		t.Errorf("it has waited %+v, and after a cut %+v", w, later)
 	}
 }

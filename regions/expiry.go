@@ -10,15 +10,16 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
-// Where all regions write, an expired key stays hidden until no other region can have renewed it
-// (fsm/converge/expiry.go). This file has the primary of each shard log when that is so.
+// In an active-active database, an expired key stays hidden until no other region can have renewed
+// it (fsm/converge/expiry.go). The primary of each shard scans for keys that have reached that
+// point, and commits their deletion.
 
 const (
-	// settleEvery is the shortest pause between two looks at all slots of a shard.
+	// settleEvery is the shortest pause between two scans of a shard's slots.
 	settleEvery = time.Second
 
-	// settleRestFactor is how many times longer than a look the pause after it is, at least. During
-	// an outage each look passes over all keys that wait for the missing region.
+	// settleRestFactor is the minimum ratio of a pause to the duration of the preceding scan.
+	// During an outage, each scan visits all keys that wait for the missing region.
 	settleRestFactor = 20
 
 	// silentAfter is how long a shard that is short of memory waits for a region.
@@ -61,7 +62,7 @@ func (f *fetcher) horizons(began time.Time, received map[stamp.Life]time.Time) (
 	return all
 }
 
-// settleSlots logs the deletions that are due, and returns how long it has looked for them.
+// settleSlots commits the deletions that are due, and returns the time spent scanning.
 func (f *fetcher) settleSlots(ctx context.Context, others []fsm.Horizon) (looked time.Duration) {
 	for slots := range slices.Chunk(slices.Collect(f.slots.All()), slotsAtOnce) {
 		in := fsm.NewArrival(f.state.epoch(), 0, 0)
@@ -79,7 +80,7 @@ func (f *fetcher) settleSlots(ctx context.Context, others []fsm.Horizon) (looked
 		}
 		// This frees memory, so it does not go through f.propose, which refuses when that is low.
 		if !in.Empty() && f.g.Propose(&fsm.Unit{Ops: []fsm.Op{in.Op()}, Reply: newReply()}) != nil {
-			break // the next look finds the same keys
+			break // The next scan finds the same keys.
 		}
 	}
 	return looked
@@ -90,7 +91,7 @@ func (p *progress) noteReceived(received map[stamp.Life]time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for life, streams := range p.known {
-		slowest := slices.MinFunc(streams, func(a, b reach) int { return a.at.Compare(b.at) })
+		slowest := slices.MinFunc(streams, func(a, b streamPosition) int { return a.at.Compare(b.at) })
 		if slowest.at.After(received[life]) {
 			received[life] = slowest.at
 		}

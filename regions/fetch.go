@@ -19,13 +19,18 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// The leader of each group of a copy fetches for its slots. It compares vectors with each of the home's groups that has some of them, and then asks that one
-// for piece after piece. Slots that pieces don't bring, because they are no longer kept, come whole in between. Whatever goes wrong or changes, on either side,
-// it begins with comparing again.
+// In a secondary region, the primary of each shard pulls the writes to its slots. It compares
+// version vectors with each shard of the primary region that serves some of these slots, and then
+// streams that shard's deltas. If the deltas of a slot are no longer retained, it copies the whole
+// slot between two requests for deltas. After any error or change, in either region, it starts
+// again with the comparison.
 //
-// While there is no home that answers, it does the same with the other copies: they may have got more. Where several regions write, see fetch_merge.go.
+// While the primary region is unreachable or not yet active, the shard fetches from the other
+// regions in the same way, because they may have received more. For active-active replication, see
+// fetch_merge.go.
 
-// fetchTasks adds what this node does for the groups that it leads.
+// fetchTasks adds a task for each shard of which this node is the primary. The task commits the
+// current membership to the shard if the shard is behind, and otherwise runs a fetcher if needed.
 func (r *Regions) fetchTasks(s *state, wanted map[any]func(context.Context)) {
 	if s == nil {
 		return
@@ -36,21 +41,21 @@ func (r *Regions) fetchTasks(s *state, wanted map[any]func(context.Context)) {
 		fetches            bool
 	}
 	for _, g := range r.opt.Server.Replicas() {
-		if s.has() {
+		if s.hasRegions() {
 			g.View(func(m *fsm.Machine) { fsm.RegionOf(m).DoubtComplete(latestComplete()) })
 		}
 		switch t, at := (task{g: g, term: g.Serving(), epoch: s.epoch()}), g.Region.Now().At(); {
 		case t.term == 0:
 		case at < t.epoch:
 			wanted[t] = func(ctx context.Context) {
-				for b := backoff(lookSoon, time.Second); g.Propose(&fsm.Unit{Ops: []fsm.Op{fsm.Stand(s.standing)}}) != nil && b.Sleep(ctx); {
+				for b := backoff(pollFast, time.Second); g.Propose(&fsm.Unit{Ops: []fsm.Op{fsm.Stand(s.standing)}}) != nil && b.Sleep(ctx); {
 				}
 			}
-		case at == t.epoch && s.has() && !s.Out && (s.Merges && !s.Restored && !r.Asleep() || !s.Merges && !s.Writes()):
-			f := &fetcher{state: s, g: g, opt: r.opt, links: r.links, greeter: r.greeter, ends: &r.ends}
+		case at == t.epoch && s.hasRegions() && !s.Out && (s.Merges && !s.Restored && !r.Asleep() || !s.Merges && !s.Writes()):
+			f := &fetcher{state: s, g: g, opt: r.opt, links: r.links, heartbeats: r.heartbeats, ends: &r.ends}
 			g.View(func(m *fsm.Machine) { f.slots, t.since = fsm.RegionOf(m).Serves() })
 			f.progress = &progress{g: g, view: s.standing.View, since: t.since, sources: 1}
-			f.room = newRoom(g, s.standing.View, t.since, &r.dropped)
+			f.buffer = newReorderBuffer(g, s.standing.View, t.since, &r.dropped)
 			if t.fetches = true; f.slots != (pieces.Slots{}) {
 				wanted[t] = f.run
 			}
@@ -58,22 +63,24 @@ func (r *Regions) fetchTasks(s *state, wanted map[any]func(context.Context)) {
 	}
 }
 
-// fetcher fetches for a group, as long as it has the same leader, slots and roster.
+// A fetcher replicates other regions' writes into one shard. It is replaced when the shard's
+// primary, its slots or the membership change.
 type fetcher struct {
-	state   *state
-	g       *store.Group
-	slots   pieces.Slots
-	opt     Options
-	links   *links
-	greeter *greeter
-	ends    *logEnds
+	state      *state
+	g          *store.Group
+	slots      pieces.Slots
+	opt        Options
+	links      *links
+	heartbeats *heartbeater
+	ends       *logEnds
 
 	progress *progress
-	room     *room
+	buffer   *reorderBuffer
 }
 
-// troubleAfter is how long fetching may fail before people hear of it: leaders change, and slots move.
-const troubleAfter = 5 * time.Second
+// warnAfter is how long a background task may keep failing before that is reported. Brief failures
+// are normal during elections and slot migration.
+const warnAfter = 5 * time.Second
 
 func (f *fetcher) run(ctx context.Context) {
 	s := f.state
@@ -85,13 +92,13 @@ func (f *fetcher) run(ctx context.Context) {
 		f.runAll(ctx)
 		return
 	}
-	f.insist(ctx, 0, func() (err error) {
+	f.retryLoop(ctx, 0, func() (err error) {
 		if s.Ready {
 			err = f.from(ctx, s.Member(s.Home), true)
 		}
-		if home := f.greeter.of(s.Home); !s.Ready || home.lost() {
+		if home := f.heartbeats.of(s.Home); !s.Ready || home.unreachable() {
 			for _, m := range s.Others() {
-				if a := f.greeter.of(m.ID); !a.lost() && (m.ID != s.Home || !s.Ready) {
+				if a := f.heartbeats.of(m.ID); !a.unreachable() && (m.ID != s.Home || !s.Ready) {
 					err = errors.Join(err, f.from(ctx, &m, false))
 				}
 			}
@@ -100,23 +107,25 @@ func (f *fetcher) run(ctx context.Context) {
 	})
 }
 
-// insist fetches again and again, and has people hear if that keeps failing.
-func (f *fetcher) insist(ctx context.Context, from stamp.Life, fetch func() error) {
-	b := backoff(lookSoon, 2*time.Second)
+// retryLoop calls fetch repeatedly until ctx ends. Persistent failures are logged and shown by
+// REGIONS. from is the key in heartbeater.fetchErrors.
+func (f *fetcher) retryLoop(ctx context.Context, from stamp.Life, fetch func() error) {
+	b := backoff(pollFast, 2*time.Second)
 	for failing := time.Now(); ctx.Err() == nil; b.Sleep(ctx) {
 		began := time.Now()
 		err := fetch()
-		if errors.Is(err, errAgain) || time.Since(began) > 2*time.Second && !errors.Is(err, errFull) { // slots may move there several times a second
+		// A change of shards is not a failure: slots may migrate several times a second.
+		if errors.Is(err, errShardsChanged) || time.Since(began) > 2*time.Second && !errors.Is(err, errFull) {
 			b.Reset()
 			failing = time.Now()
 		}
-		if err != nil && ctx.Err() == nil && time.Since(failing) > troubleAfter && f.greeter.fetching(from, err) {
+		if err != nil && ctx.Err() == nil && time.Since(failing) > warnAfter && f.heartbeats.noteFetchResult(from, err) {
 			f.opt.Logger.Warn("this region cannot replicate from the other regions", "group", f.g.ID(), "reason", err)
 		}
 	}
 }
 
-// vector returns what the group has of a slot.
+// vector returns the local version vector of a slot.
 func (f *fetcher) vector(slot uint16) (v stamp.Vector) {
 	f.g.View(func(m *fsm.Machine) {
 		if r := fsm.RegionOf(m); r.State().Has() {
@@ -126,7 +135,8 @@ func (f *fetcher) vector(slot uint16) (v stamp.Vector) {
 	return v
 }
 
-// eachVector calls visit with what the group has of some slots, which it mustn't keep. Writers wait for a few of them at a time.
+// eachVector calls visit with the local version vector of each slot. visit must not retain the
+// vector. Writes are blocked for only slotsAtOnce slots at a time.
 func (f *fetcher) eachVector(slots *pieces.Slots, visit func(slot uint16, v stamp.Vector)) {
 	for some := range slices.Chunk(slices.Collect(slots.All()), slotsAtOnce) {
 		f.g.View(func(m *fsm.Machine) {
@@ -141,7 +151,9 @@ func (f *fetcher) eachVector(slots *pieces.Slots, visit func(slot uint16, v stam
 	}
 }
 
-// from gets what a region has: from one that writes all that is to come, too, until something goes wrong.
+// from replicates from region m, with one stream for each of its shards that shares slots with this
+// one. If writes is set, it follows m until an error occurs. Otherwise it returns once it has
+// caught up.
 func (f *fetcher) from(ctx context.Context, m *roster.Member, writes bool) error {
 	var missing pieces.Slots
 	ask := f.links.at(m, f.state.Seeds)
@@ -160,13 +172,13 @@ func (f *fetcher) from(ctx context.Context, m *roster.Member, writes bool) error
 	}
 	var streams []*stream
 	err := ask.all(ctx, f.slots, compare, func(a *pieces.Answer, its pieces.Slots) error {
-		s := &stream{fetcher: f, from: m, writes: writes, ask: ask, its: its, lacks: missing.And(&its), since: a.Since, after: a.Index, number: len(streams)}
+		s := &stream{fetcher: f, from: m, writes: writes, ask: ask, shared: its, needsCopy: missing.And(&its), since: a.Since, after: a.Index, number: len(streams)}
 		streams = append(streams, s)
 		for i := range a.Copies {
 			if _, wanted, err := s.wants(ctx, &a.Copies[i]); err != nil {
 				return err
 			} else if wanted {
-				s.lacks.Add(a.Copies[i].Slot)
+				s.needsCopy.Add(a.Copies[i].Slot)
 			}
 		}
 		return nil
@@ -178,11 +190,11 @@ func (f *fetcher) from(ctx context.Context, m *roster.Member, writes bool) error
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	var wg sync.WaitGroup
-	for i, q := range f.room.begin(m.Life, len(streams)) {
+	for i, q := range f.buffer.begin(m.Life, len(streams)) {
 		s := streams[i]
 		s.queue = q
 		wg.Go(func() { // Ends with ctx; waited for below.
-			defer f.room.end(q)
+			defer f.buffer.end(q)
 			if err := s.run(ctx); err != nil {
 				end(err)
 			}
@@ -192,30 +204,30 @@ func (f *fetcher) from(ctx context.Context, m *roster.Member, writes bool) error
 	return context.Cause(ctx)
 }
 
-// stream is what comes from one group of another region.
+// A stream replicates from one shard of another region, the source.
 type stream struct {
 	*fetcher
 	from   *roster.Member
-	writes bool // that region does
+	writes bool // The source region executes writes.
 	ask    asker
 
-	its   pieces.Slots // that both groups have
-	since uint64       // pieces.Answer.Since
-	after uint64       // index of the other's log up to which pieces have come
-	lacks pieces.Slots // that have to come whole
+	shared    pieces.Slots // The slots that both shards serve.
+	since     uint64       // Identifies the source's set of slots (pieces.Answer.Since).
+	after     uint64       // The source's log index up to which deltas have been fetched.
+	needsCopy pieces.Slots // The slots that must be copied in full.
 
-	number int       // among those of the region
-	heard  time.Time // see hearsay
+	number          int       // The index among the streams from the source region.
+	indirectChecked time.Time // See checkIndirect.
 
 	queue            *queue
-	round, roundFrom uint64 // see heardRound
+	round, roundFrom uint64 // See advanceRound.
 }
 
 var (
-	errAgain = errors.New("the other region's shards have changed")
-	errLost  = errors.New("the other region no longer has the next deltas")
-	errFull  = errors.New("this node has no memory left")
-	errAhead = errors.New("this region has writes that the primary region has lost")
+	errShardsChanged = errors.New("the other region's shards have changed")
+	errLost          = errors.New("the other region no longer has the next deltas")
+	errFull          = errors.New("this node has no memory left")
+	errAhead         = errors.New("this region has writes that the primary region has lost")
 )
 
 // drainRounds is how many answers with deltas may precede each copy of slots. With only one, the stream
@@ -225,19 +237,20 @@ const drainRounds = 16
 func (s *stream) run(ctx context.Context) error {
 	log, start, told := logName{s.state.standing.View, s.since, s.from.Life}, s.after, !s.writes
 	drained := 0
-	for first := true; ctx.Err() == nil; first = false { // the first answer says how far it is, before slots move again
-		round, err := s.makeRoom(ctx)
+	// The first request does not long-poll, so that progress is recorded before slots move again.
+	for first := true; ctx.Err() == nil; first = false {
+		round, err := s.awaitBufferSpace(ctx)
 		if err != nil {
 			return err
 		}
-		asked, none := time.Now(), s.lacks == pieces.Slots{}
-		if none && !told { // the group has all up to where the stream began
+		asked, none := time.Now(), s.needsCopy == pieces.Slots{}
+		if none && !told { // The shard has everything up to the stream's starting index.
 			told = true
 			if at := s.ends.timeOf(log, start); !at.IsZero() {
-				s.progress.reach(s.number, pieces.Progress{Life: s.from.Life, Since: s.since, Index: start}, at)
+				s.progress.advance(s.number, pieces.Progress{Life: s.from.Life, Since: s.since, Index: start}, at)
 			}
 		}
-		a, err := s.question(ctx, &pieces.Question{Kind: pieces.Pieces, Slots: s.its, After: s.after, Wait: s.writes && none && !first,
+		a, err := s.question(ctx, &pieces.Question{Kind: pieces.Pieces, Slots: s.shared, After: s.after, Wait: s.writes && none && !first,
 			BundlesFlushes: s.bundlesFlushes()})
 		if err != nil {
 			return err
@@ -245,30 +258,30 @@ func (s *stream) run(ctx context.Context) error {
 		if !a.More {
 			s.ends.note(log, logEnd{a.Index, asked})
 		}
-		if err := errors.Join(s.takePieces(ctx, a), s.takeFunctions(ctx, a)); err != nil {
+		if err := errors.Join(s.receiveDeltas(ctx, a), s.syncFunctions(ctx, a)); err != nil {
 			return err
 		}
-		s.heardRound(round, a)
-		waiting, _ := s.room.load(s.queue)
+		s.advanceRound(round, a)
+		waiting, _ := s.buffer.load(s.queue)
 		switch s.after = a.Index; {
-		case s.lacks != pieces.Slots{} && a.More && drained < drainRounds:
+		case s.needsCopy != pieces.Slots{} && a.More && drained < drainRounds:
 			drained++
-		case s.lacks != pieces.Slots{}:
+		case s.needsCopy != pieces.Slots{}:
 			drained = 0
-			if err := s.takeCopies(ctx); err != nil {
+			if err := s.copySlots(ctx); err != nil {
 				return err
 			}
 		case s.writes:
-			s.reached(asked, !a.More && none)
+			s.reportProgress(asked, !a.More && none)
 		case a.More || !none:
 		case waiting > 0:
-			retry.Sleep(ctx, lookSoon)
+			retry.Sleep(ctx, pollFast)
 		default:
-			s.room.finish(s.queue, math.MaxUint64)
+			s.buffer.finish(s.queue, math.MaxUint64)
 			return nil
 		}
 		if s.state.Merges {
-			if err := s.hearsay(ctx); err != nil {
+			if err := s.checkIndirect(ctx); err != nil {
 				return err
 			}
 		}
@@ -276,19 +289,20 @@ func (s *stream) run(ctx context.Context) error {
 	return nil
 }
 
-// reached notes how far the stream is, and with all that this is all that there was when it has asked.
-func (s *stream) reached(asked time.Time, all bool) {
+// reportProgress publishes the stream's position once its buffered deltas have been applied. all
+// means that the source had no further deltas at the time asked.
+func (s *stream) reportProgress(asked time.Time, all bool) {
 	from := stamp.Life(0)
 	if s.state.Merges {
 		from = s.from.ID
 	}
 	if !all {
 		asked = time.Time{}
-	} else if s.greeter.fetching(from, nil) {
+	} else if s.heartbeats.noteFetchResult(from, nil) {
 		s.opt.Logger.Info("replication from another region has resumed", "region", s.from.Name)
 	}
 	to := pieces.Progress{Life: s.from.Life, Since: s.since, Index: s.after}
-	s.room.behind(s.queue, func() { s.progress.reach(s.number, to, asked) })
+	s.buffer.afterApplied(s.queue, func() { s.progress.advance(s.number, to, asked) })
 }
 
 func (s *stream) question(ctx context.Context, q *pieces.Question) (*pieces.Answer, error) {
@@ -298,8 +312,8 @@ func (s *stream) question(ctx context.Context, q *pieces.Question) (*pieces.Answ
 	case err != nil:
 		return nil, err
 	case a.Since != s.since:
-		return nil, errAgain
-	case a.Lost: // comparing mends that; if it doesn't, people have to hear of it
+		return nil, errShardsChanged
+	case a.Lost: // A new comparison should fix this. If not, retryLoop reports it.
 		return nil, errLost
 	}
 	return a, nil
@@ -309,7 +323,8 @@ func (f *fetcher) arrival() *fsm.Arrival {
 	return fsm.NewArrival(f.state.epoch(), f.progress.complete(), f.progress.since)
 }
 
-// propose has the group take something of so many bytes in, and returns the slots that it couldn't.
+// propose commits an operation with replicated data of the given size, and returns the slots for
+// which the shard could not apply it.
 func (f *fetcher) propose(op fsm.Op, bytes int) ([]uint16, error) {
 	if headroom.Low(int64(bytes)) {
 		return nil, errFull
@@ -322,7 +337,7 @@ func (f *fetcher) propose(op fsm.Op, bytes int) ([]uint16, error) {
 	return fsm.Untaken(reply), err
 }
 
-// commit is propose, and notes these slots.
+// commit is like propose, and schedules a full copy of the slots that failed.
 func (s *stream) commit(op fsm.Op, bytes int) error {
 	untaken, err := s.propose(op, bytes)
 	for _, slot := range untaken {
@@ -331,16 +346,21 @@ func (s *stream) commit(op fsm.Op, bytes int) error {
 	return err
 }
 
+// miss schedules a full copy of a slot.
 func (s *stream) miss(slot uint16) {
 	if !planted.On(planted.GapIgnored) {
-		s.lacks.Add(slot)
+		s.needsCopy.Add(slot)
 	}
 }
 
-// wants reports whether a copy of a slot is to take the place of the one here, whose newest stamp it returns. The home's always does, unless the home has lost
-// something: what else is only here was written by a region that had been put back from a backup, and didn't know.
+// wants reports whether the source's version of a slot is needed. With a single writing region,
+// that version replaces the local one, whose newest timestamp is returned as before.
+//
+// The primary region's version always wins, unless that region has lost writes of its own. Any
+// other writes that exist only here came from a region that had been restored from a backup and had
+// not noticed.
 func (s *stream) wants(ctx context.Context, c *pieces.Copy) (before stamp.Stamp, wanted bool, err error) {
-	if !s.its.Has(c.Slot) {
+	if !s.shared.Has(c.Slot) {
 		return 0, false, pieces.ErrForm
 	}
 	own := s.vector(c.Slot)
@@ -351,15 +371,15 @@ func (s *stream) wants(ctx context.Context, c *pieces.Copy) (before stamp.Stamp,
 	case own.Newest() == c.Vector.Newest():
 		return 0, false, nil
 	case s.writes && own.Of(life).Stamp > c.Vector.Of(life).Stamp:
-		return 0, false, errors.Join(errAhead, s.greeter.greet(ctx, s.from, &greeting{Ahead: &pieces.Copy{Slot: c.Slot, Vector: own}}))
+		return 0, false, errors.Join(errAhead, s.heartbeats.send(ctx, s.from, &heartbeat{Ahead: &pieces.Copy{Slot: c.Slot, Vector: own}}))
 	}
 	return own.Newest(), s.writes || c.Vector.Covers(own), nil
 }
 
-// takeCopies gets some of the slots that have to come whole.
-func (s *stream) takeCopies(ctx context.Context) error {
+// copySlots fetches and commits some of the slots in needsCopy.
+func (s *stream) copySlots(ctx context.Context) error {
 	q := &pieces.Question{Kind: pieces.Whole}
-	for slot := range s.lacks.All() {
+	for slot := range s.needsCopy.All() {
 		if q.Slots.Add(slot); s.state.Merges {
 			if q.Has = append(q.Has, s.vector(slot)); len(q.Has) == slotsAtOnce {
 				break
@@ -376,7 +396,7 @@ func (s *stream) takeCopies(ctx context.Context) error {
 	in, bytes := s.arrival(), 0
 	for i := range a.Copies {
 		c := &a.Copies[i]
-		s.lacks.Remove(c.Slot)
+		s.needsCopy.Remove(c.Slot)
 		before, wanted, err := s.wants(ctx, c)
 		if err != nil {
 			return err
@@ -400,19 +420,20 @@ func (s *stream) takeCopies(ctx context.Context) error {
 	if in.Empty() {
 		return nil
 	}
-	lacked := s.lacks
+	lacked := s.needsCopy
 	if err := s.commit(in.Op(), bytes); err != nil {
 		return err
 	}
-	if failed := s.lacks.Without(&lacked); failed != (pieces.Slots{}) {
+	if failed := s.needsCopy.Without(&lacked); failed != (pieces.Slots{}) {
 		slot, _ := failed.First()
 		return fmt.Errorf("cannot accept the copy of slot %d: it is moving to another shard, or has a value that this release cannot read", slot)
 	}
 	return nil
 }
 
-// takeFunctions gives the group the libraries of the home, or a new home those of the last one. They belong to no slot, and all groups have them.
-func (s *stream) takeFunctions(ctx context.Context, theirs *pieces.Answer) error {
+// syncFunctions copies the function libraries from the primary region or, in a new primary region,
+// from the former one. Libraries belong to no slot, and every shard stores all of them.
+func (s *stream) syncFunctions(ctx context.Context, theirs *pieces.Answer) error {
 	own := uint64(0)
 	s.g.View(func(m *fsm.Machine) { own = fsm.RegionOf(m).Functions() })
 	source := s.state.Home
@@ -422,7 +443,7 @@ func (s *stream) takeFunctions(ctx context.Context, theirs *pieces.Answer) error
 	if own == theirs.Libraries || s.number > 0 || s.from.ID != source || !s.state.Ready && !s.state.IsHome() {
 		return nil
 	}
-	a, err := s.question(ctx, &pieces.Question{Kind: pieces.Libraries, Slots: s.its})
+	a, err := s.question(ctx, &pieces.Question{Kind: pieces.Libraries, Slots: s.shared})
 	if err != nil {
 		return err
 	}

@@ -14,13 +14,14 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// Where several regions write, a group fetches from each other region the pieces that this has written. What a region has of lives that are over, or aren't
-// reached from here, it gets as copies of the slots.
+// When several regions write, a shard fetches from each other region only the deltas that this
+// source wrote itself. Writes of ended incarnations and of unreachable regions arrive indirectly,
+// in slot copies from any region that has them.
 
 const (
-	// hearsayEvery is how often a region is asked for what it has of others.
-	hearsayEvery = time.Second
-	// slotsAtOnce is how many are asked for, or looked through, at a time.
+	// indirectInterval is how often a source is checked for writes of third regions.
+	indirectInterval = time.Second
+	// slotsAtOnce is the number of slots that are requested or scanned in one batch.
 	slotsAtOnce = 256
 )
 
@@ -29,22 +30,24 @@ func (f *fetcher) runAll(ctx context.Context) {
 	var wg sync.WaitGroup
 	for _, m := range f.state.Others() {
 		wg.Go(func() { // Ends with ctx; waited for below.
-			f.insist(ctx, m.ID, func() error {
+			f.retryLoop(ctx, m.ID, func() error {
 				err := f.from(ctx, &m, true)
-				if a := f.greeter.of(m.ID); a.lost() {
-					return nil // the greeter says so
+				if a := f.heartbeats.of(m.ID); a.unreachable() {
+					return nil // Heartbeats report unreachable regions.
 				}
 				return err
 			})
 		})
 	}
 	wg.Go(func() { f.settleExpired(ctx) }) // Ends with ctx; waited for below.
-	for b := backoff(lookOften, 10*time.Second); f.state.Takes() && f.sweep(ctx) != nil && b.Sleep(ctx); {
+	for b := backoff(pollNormal, 10*time.Second); f.state.Takes() && f.sweep(ctx) != nil && b.Sleep(ctx); {
 	}
 	wg.Wait()
 }
 
-// sweep has the group end what it looks after and hasn't come across: what lives that are over have left, and what came while it didn't write.
+// sweep cleans up the CRDT state for which this region is responsible, but which normal processing
+// has not visited: state left by ended incarnations, and state that arrived while this region was
+// not writing. See fsm.Region.Untidy.
 func (f *fetcher) sweep(ctx context.Context) error {
 	for slots := range slices.Chunk(slices.Collect(f.slots.All()), slotsAtOnce/4) {
 		in := fsm.NewArrival(f.state.epoch(), 0, 0)
@@ -67,14 +70,15 @@ func (f *fetcher) sweep(ctx context.Context) error {
 	return nil
 }
 
-// comesFrom reports whether the pieces of a life come here.
-func (f *fetcher) comesFrom(life stamp.Life) bool {
+// receivesFrom reports whether an incarnation's deltas arrive directly: it is current, and its
+// region is not known to be unreachable.
+func (f *fetcher) receivesFrom(life stamp.Life) bool {
 	m := f.state.Living(life)
 	if m == nil {
 		return false
 	}
-	a := f.greeter.of(m.ID)
-	return !a.lost()
+	a := f.heartbeats.of(m.ID)
+	return !a.unreachable()
 }
 
 var (
@@ -82,13 +86,14 @@ var (
 	errForked = errors.New("the region has lost writes and has since made new ones in their place")
 )
 
-// forked gives the other region up if that is the error. Nobody could tell any more what it has deleted from what it has lost.
-func (s *stream) forked(err error) error {
+// removeIfForked removes the source region if err is errForked, and returns err. After such a fork,
+// the data that the region has lost cannot be distinguished from data that it has deleted.
+func (s *stream) removeIfForked(err error) error {
 	if !errors.Is(err, errForked) {
 		return err
 	}
 	s.opt.Logger.Error("removing a region: it was restored from older files while it could not reach the other regions", "region", s.from.Name)
-	_, failed := s.greeter.ledger.change(func(r *roster.Region) error {
+	_, failed := s.heartbeats.membership.change(func(r *roster.Region) error {
 		if !r.Out && r.Living(s.from.Life) != nil {
 			r.GiveUp(s.from.ID)
 		}
@@ -97,41 +102,44 @@ func (s *stream) forked(err error) error {
 	return errors.Join(err, failed)
 }
 
-// wantsMerged reports whether a copy has something that the slot here, with a vector, lacks.
+// wantsMerged reports whether c has writes that the local slot, with vector own, lacks. It also
+// detects whether either region has lost writes of its own.
 func (s *stream) wantsMerged(ctx context.Context, c *pieces.Copy, own stamp.Vector) (bool, error) {
 	theirs, ofThem := c.Vector.Of(s.from.Life), own.Of(s.from.Life)
 	switch {
 	case len(c.Vector) == 0:
 		return false, nil
 	case theirs.Stamp > ofThem.Stamp && theirs.Writes <= ofThem.Writes && theirs.Writes > 0:
-		return false, s.forked(errForked)
-	case theirs.Stamp < ofThem.Stamp: // or a third region has brought what it has written since
-		_ = s.greeter.greet(ctx, s.from, &greeting{Ahead: &pieces.Copy{Slot: c.Slot, Vector: own}}) // it finds out by itself, too
+		return false, s.removeIfForked(errForked)
+	case theirs.Stamp < ofThem.Stamp: // The source lost writes, or a third region relayed newer ones.
+		// An error is harmless, because the source also detects a loss itself.
+		_ = s.heartbeats.send(ctx, s.from, &heartbeat{Ahead: &pieces.Copy{Slot: c.Slot, Vector: own}})
 	case len(own) > 0 && !own.Has(c.Vector.Of(s.state.Life).Stamp):
-		if err := s.greeter.suspect(ctx, s.state.standing.View, c); err != nil {
+		if err := s.heartbeats.checkLostWrites(ctx, s.state.standing.View, c); err != nil {
 			return false, err
 		}
 	}
 	return !own.Covers(c.Vector), nil
 }
 
-// hearsay notes the slots in which the other region has more of lives whose pieces don't come here.
-func (s *stream) hearsay(ctx context.Context) error {
-	if time.Since(s.heard) < hearsayEvery {
+// checkIndirect schedules a copy of each slot in which the source has more writes of an incarnation
+// whose deltas do not arrive directly.
+func (s *stream) checkIndirect(ctx context.Context) error {
+	if time.Since(s.indirectChecked) < indirectInterval {
 		return nil
 	}
-	s.heard = time.Now()
-	lives := slices.DeleteFunc(slices.Clone(s.greeter.of(s.from.ID).figures.Writes), func(seen stamp.Seen) bool { return s.comesFrom(seen.Stamp.Life()) })
-	if lives.Beyond(s.greeter.lastFigures().Writes) == 0 {
+	s.indirectChecked = time.Now()
+	lives := slices.DeleteFunc(slices.Clone(s.heartbeats.of(s.from.ID).metrics.Writes), func(seen stamp.Seen) bool { return s.receivesFrom(seen.Stamp.Life()) })
+	if lives.Beyond(s.heartbeats.lastMetrics().Writes) == 0 {
 		return nil
 	}
-	a, err := s.question(ctx, &pieces.Question{Kind: pieces.Vectors, Slots: s.its})
+	a, err := s.question(ctx, &pieces.Question{Kind: pieces.Vectors, Slots: s.shared})
 	if err != nil {
 		return err
 	}
 	for _, c := range a.Copies {
 		has := s.vector(c.Slot)
-		if s.its.Has(c.Slot) && slices.ContainsFunc(lives, func(l stamp.Seen) bool { return !has.Has(c.Vector.Of(l.Stamp.Life()).Stamp) }) {
+		if s.shared.Has(c.Slot) && slices.ContainsFunc(lives, func(l stamp.Seen) bool { return !has.Has(c.Vector.Of(l.Stamp.Life()).Stamp) }) {
 			s.miss(c.Slot)
 		}
 	}

@@ -14,14 +14,15 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
-// Of the pieces that a stream brings, the group takes at once those that it can. The others wait in its room, or their slots come whole.
+// This file handles the deltas (pieces.Piece) that a stream receives. Each is applied immediately
+// if possible. Otherwise it waits in the reorder buffer, or its slot is copied in full.
 
-// vectors are those of some slots.
+// vectors maps slots to their version vectors.
 type vectors map[uint16]stamp.Vector
 
 func (vs vectors) of(slot uint16) stamp.Vector { return slices.Clone(vs[slot]) }
 
-// vectors returns what the group has of the slots of pieces.
+// vectors returns the local version vectors of the deltas' slots.
 func (f *fetcher) vectors(all []*pieces.Piece) vectors {
 	has := vectors{}
 	f.g.View(func(m *fsm.Machine) {
@@ -35,8 +36,9 @@ func (f *fetcher) vectors(all []*pieces.Piece) vectors {
 	return has
 }
 
-// take has the group take pieces in one entry, and returns the slots that it couldn't.
-func (f *fetcher) take(all []*pieces.Piece) ([]uint16, error) {
+// applyDeltas commits deltas in one log entry, and returns the slots for which they could not be
+// applied.
+func (f *fetcher) applyDeltas(all []*pieces.Piece) ([]uint16, error) {
 	in, bytes := f.arrival(), 0
 	for _, p := range all {
 		bytes += len(p.Body)
@@ -47,8 +49,9 @@ func (f *fetcher) take(all []*pieces.Piece) ([]uint16, error) {
 	return f.propose(in.Op(), bytes)
 }
 
-func (s *stream) takePieces(ctx context.Context, a *pieces.Answer) error {
-	waiting, missed := s.room.state(s.queue)
+// receiveDeltas applies, buffers or discards each delta of an answer.
+func (s *stream) receiveDeltas(ctx context.Context, a *pieces.Answer) error {
+	waiting, missed := s.buffer.state(s.queue)
 	for slot := range missed.All() {
 		s.miss(slot)
 	}
@@ -59,35 +62,35 @@ func (s *stream) takePieces(ctx context.Context, a *pieces.Answer) error {
 			p.Bonds = nil
 		}
 		switch {
-		case !s.its.Has(p.Slot):
+		case !s.shared.Has(p.Slot):
 			return pieces.ErrForm
 		case len(p.Body) == 0 && !s.state.Merges:
 			s.miss(p.Slot)
-		case !s.lacks.Has(p.Slot): // else the copy will have it
+		case !s.needsCopy.Has(p.Slot): // Otherwise the slot copy will include the delta.
 			now, plain = append(now, p), plain && len(p.Bonds) == 0
 		}
 	}
 	var later []*pieces.Piece
 	if !plain && len(now) > 0 {
 		has := s.vectors(now)
-		next, err := s.follow(ctx, now, has, maps.Clone(waiting))
+		next, err := s.inSequence(ctx, now, has, maps.Clone(waiting))
 		if err != nil {
-			return s.forked(err)
+			return s.removeIfForked(err)
 		}
 		now = pieces.Cut(slices.DeleteFunc(slices.Clone(next), func(p *pieces.Piece) bool { return waiting[p.Slot] != 0 }), has.of)
 		later = without(next, now)
 	}
-	untaken, err := s.take(now)
+	untaken, err := s.applyDeltas(now)
 	for _, slot := range untaken {
 		s.miss(slot)
 	}
 	if err == nil {
-		s.room.add(s.queue, slices.DeleteFunc(later, func(p *pieces.Piece) bool { return s.lacks.Has(p.Slot) }))
+		s.buffer.add(s.queue, slices.DeleteFunc(later, func(p *pieces.Piece) bool { return s.needsCopy.Has(p.Slot) }))
 	}
 	return err
 }
 
-// without returns all but some.
+// without removes the subset some from all, in place.
 func without(all, some []*pieces.Piece) []*pieces.Piece {
 	if len(some) == len(all) {
 		return nil
@@ -99,8 +102,10 @@ func without(all, some []*pieces.Piece) []*pieces.Piece {
 	return slices.DeleteFunc(all, func(p *pieces.Piece) bool { return out[p] })
 }
 
-// follow returns the pieces that come next in their slots, behind those that the group has and the last that wait. The slots of others have to come whole.
-func (s *stream) follow(ctx context.Context, all []*pieces.Piece, has vectors, last map[uint16]stamp.Stamp) (next []*pieces.Piece, err error) {
+// inSequence returns the deltas that continue their slots without a gap, given the local vectors
+// (has) and each slot's last buffered timestamp (last). It skips duplicates, and schedules a copy
+// of a slot after a gap or if a dependency cannot arrive as a delta.
+func (s *stream) inSequence(ctx context.Context, all []*pieces.Piece, has vectors, last map[uint16]stamp.Stamp) (next []*pieces.Piece, err error) {
 	for _, p := range all {
 		v := has[p.Slot]
 		before := v.Newest()
@@ -108,16 +113,16 @@ func (s *stream) follow(ctx context.Context, all []*pieces.Piece, has vectors, l
 			before = v.Of(p.Stamp.Life()).Stamp
 		}
 		lost := func(cause stamp.Seen) bool {
-			return !v.Has(cause.Stamp) && cause.Stamp.Life() != p.Stamp.Life() && !s.comesFrom(cause.Stamp.Life())
+			return !v.Has(cause.Stamp) && cause.Stamp.Life() != p.Stamp.Life() && !s.receivesFrom(cause.Stamp.Life())
 		}
 		switch before = max(before, last[p.Slot]); {
-		case s.lacks.Has(p.Slot), v.Has(p.Stamp):
+		case s.needsCopy.Has(p.Slot), v.Has(p.Stamp):
 		case before > p.Before && s.state.Merges:
 			return nil, errForked
 		case len(p.Body) == 0, before != p.Before, len(v) == 0:
 			s.miss(p.Slot)
 		case !v.Has(p.Seen.Of(s.state.Life).Stamp):
-			return nil, errors.Join(errBehind, s.greeter.suspect(ctx, s.state.standing.View, &pieces.Copy{Slot: p.Slot, Vector: p.Seen}))
+			return nil, errors.Join(errBehind, s.heartbeats.checkLostWrites(ctx, s.state.standing.View, &pieces.Copy{Slot: p.Slot, Vector: p.Seen}))
 		case slices.ContainsFunc(p.Seen, lost):
 			s.miss(p.Slot)
 		default:
@@ -127,29 +132,33 @@ func (s *stream) follow(ctx context.Context, all []*pieces.Piece, has vectors, l
 	return next, nil
 }
 
-// mostHeld is how many bytes of a stream may wait before it fetches no more.
-const mostHeld = 1 << 20
+// maxBufferedBytes is the size of a stream's buffered deltas above which it stops fetching.
+const maxBufferedBytes = 1 << 20
 
-// makeRoom waits until the stream may go on, and returns the round that is running. While it can't hear more it has heard all.
-func (s *stream) makeRoom(ctx context.Context) (round uint64, err error) {
-	for b, since := backoff(time.Millisecond, lookSoon), time.Now(); ; {
-		bytes, round := s.room.load(s.queue)
-		if bytes <= knob.RegionHeld.Of(mostHeld) || !b.Sleep(ctx) {
+// awaitBufferSpace waits until the stream may fetch again, and returns the current round (see
+// source). A blocked stream cannot deliver missing transaction parts, so it finishes a round every
+// second, which lets the releaser stop waiting for them.
+func (s *stream) awaitBufferSpace(ctx context.Context) (round uint64, err error) {
+	for b, since := backoff(time.Millisecond, pollFast), time.Now(); ; {
+		bytes, round := s.buffer.load(s.queue)
+		if bytes <= knob.RegionHeld.Of(maxBufferedBytes) || !b.Sleep(ctx) {
 			return round, ctx.Err()
 		}
 		if time.Since(since) < time.Second {
 			continue
 		}
-		if _, err := s.question(ctx, &pieces.Question{Kind: pieces.Progressed, Slots: s.its}); err != nil {
+		if _, err := s.question(ctx, &pieces.Question{Kind: pieces.Progressed, Slots: s.shared}); err != nil {
 			return 0, err
 		}
-		s.room.finish(s.queue, round)
+		s.buffer.finish(s.queue, round)
 		since = time.Now()
 	}
 }
 
-// heardRound notes an answer to what was asked in a round. That is finished when the keys are back that were lent at its beginning: their pieces are made then.
-func (s *stream) heardRound(round uint64, a *pieces.Answer) {
+// advanceRound handles the answer to a request sent during a round. The stream finishes the round
+// when it has caught up, and the source has released the key locks that it held at the round's
+// first complete answer. Locked keys produce their deltas only at the write-back.
+func (s *stream) advanceRound(round uint64, a *pieces.Answer) {
 	if a.More {
 		return
 	}
@@ -157,6 +166,6 @@ func (s *stream) heardRound(round uint64, a *pieces.Answer) {
 		s.round, s.roundFrom = round, a.Index
 	}
 	if a.Loan == 0 || a.Loan > s.roundFrom {
-		s.room.finish(s.queue, round)
+		s.buffer.finish(s.queue, round)
 	}
 }

@@ -21,15 +21,15 @@ func TestLostPiecesAreTrouble(t *testing.T) {
 	}{{pieces.Answer{Serves: all, Lost: true}, errLost}, {pieces.Answer{Serves: all, Lost: true, Since: 1}, nil}} {
 		synctest.Test(t, func(t *testing.T) {
 			opt := Options{Logger: hclog.NewNullLogger()}
-			f := &fetcher{state: &state{}, g: &store.Group{}, opt: opt, greeter: newGreeter(opt, nil, nil)}
+			f := &fetcher{state: &state{}, g: &store.Group{}, opt: opt, heartbeats: newHeartbeater(opt, nil, nil)}
 			s := &stream{fetcher: f, ask: func(context.Context, uint16, []byte) ([]byte, error) { return c.answer.Append(nil), nil }}
-			ctx, cancel := context.WithTimeout(t.Context(), 2*troubleAfter)
+			ctx, cancel := context.WithTimeout(t.Context(), 2*warnAfter)
 			defer cancel()
-			f.insist(ctx, 0, func() error {
+			f.retryLoop(ctx, 0, func() error {
 				_, err := s.question(ctx, &pieces.Question{Kind: pieces.Pieces, Slots: all})
 				return err
 			})
-			if got := f.greeter.trouble[0]; !errors.Is(got, c.trouble) {
+			if got := f.heartbeats.fetchErrors[0]; !errors.Is(got, c.trouble) {
 				t.Errorf("slots since %d: the trouble is %v, want %v", c.answer.Since, got, c.trouble)
 			}
 		})

@@ -16,35 +16,37 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Each node greets each other region once a second, and at once when its roster has changed. So whichever node people ask knows how the others were when they
-// were last heard. Both ends hear the other's roster: it is enough that one knows where the other is.
+// Each node sends a heartbeat to each other region once a second, and immediately when its
+// membership changes. Any node can therefore report the last known status of all regions. Both the
+// request and the reply carry a membership, so only one side needs to know the other's address.
 
 const (
-	greetEvery  = time.Second
-	greetWithin = 6 * time.Second
-	// remindEvery is how often a region is greeted that was given up, and hasn't answered for long.
+	heartbeatInterval = time.Second
+	heartbeatTimeout  = 6 * time.Second
+	// remindEvery is the longest interval between heartbeats to a removed region.
 	remindEvery = 10 * time.Second
-	// reachedFor is for how long a region counts as reached whose greeting is on its way.
-	reachedFor = greetEvery + greetWithin
+	// reachableFor is how long a region counts as reachable after its last reply.
+	reachableFor = heartbeatInterval + heartbeatTimeout
 )
 
-// figures are how far a region is.
-type figures struct {
-	Writes  stamp.Vector  `json:"writes"`  // the totals of its slots
-	Missing uint64        `json:"missing"` // slots that haven't arrived
-	Late    time.Duration `json:"late"`    // since when it may lack what the home has; -1: not known
+// metrics describe a region's replication progress.
+type metrics struct {
+	Writes  stamp.Vector  `json:"writes"`  // The sum of its slots' version vectors.
+	Missing uint64        `json:"missing"` // The number of slots that it has not received.
+	Late    time.Duration `json:"late"`    // The replication lag, or -1 if unknown.
 }
 
-// greeting is what a region says of itself.
-type greeting struct {
+// A heartbeat describes its sender. Requests and replies have the same form.
+type heartbeat struct {
 	ID      stamp.Life    `json:"id"`
 	Life    stamp.Life    `json:"life"`
 	Roster  roster.Roster `json:"roster"`
-	Out     bool          `json:"out,omitempty"` // it was given up, and the roster is that of the others
-	Figures *figures      `json:"figures,omitempty"`
+	Out     bool          `json:"out,omitempty"` // The sender was removed; Roster is the others'.
+	Figures *metrics      `json:"figures,omitempty"`
 	Clock   int64         `json:"clock"`           // Unix ms
-	Fresh   bool          `json:"fresh,omitempty"` // somebody waits for the figures of this moment
-	// Ahead is a slot in which it has more of the home's writes than the home seems to have.
+	Fresh   bool          `json:"fresh,omitempty"` // Requests current metrics, not cached ones.
+	// Ahead is a slot in which the sender has more of the receiver's writes than the receiver
+	// itself seems to have.
 	Ahead *pieces.Copy `json:"ahead,omitempty"`
 	// Level is the region's feature level, and Protected says that its clients must authenticate to
 	// write. Release 0.6.0 sends neither.
@@ -52,83 +54,92 @@ type greeting struct {
 	Protected bool        `json:"protected,omitempty"`
 }
 
-// acquaintance is what this node knows of another region.
-type acquaintance struct {
-	figures figures
-	told    time.Time     // when it has said them; zero: never
-	heard   time.Time     // when it has last answered
-	clock   time.Duration // by which its clock is ahead
-	problem error         // of the last greeting
+// peerStatus is what this node has learned from its heartbeats to another region.
+type peerStatus struct {
+	metrics   metrics
+	metricsAt time.Time     // When metrics were received, or zero.
+	heard     time.Time     // When the region last replied.
+	clock     time.Duration // How far the region's clock is ahead.
+	problem   error         // The error of the last heartbeat.
 
-	level     rules.Level // see greeting
+	level     rules.Level // See heartbeat.
 	protected bool
 }
 
-func (a *acquaintance) reached() bool { return a.problem == nil && time.Since(a.heard) < reachedFor }
+func (a *peerStatus) reachable() bool { return a.problem == nil && time.Since(a.heard) < reachableFor }
 
-// lost reports whether it has been tried, and isn't reached.
-func (a *acquaintance) lost() bool { return a.problem != nil || !a.heard.IsZero() && !a.reached() }
+// unreachable reports whether heartbeats are failing. Until the first one has finished, a region is
+// neither reachable nor unreachable.
+func (a *peerStatus) unreachable() bool {
+	return a.problem != nil || !a.heard.IsZero() && !a.reachable()
+}
 
-// greeter greets, and answers greetings. Safe for concurrent use.
-type greeter struct {
-	opt    Options
-	ledger *ledger
-	links  *links
-	waking waking
+// A heartbeater sends and answers heartbeats. Safe for concurrent use.
+type heartbeater struct {
+	opt        Options
+	membership *membershipStore
+	links      *links
+	startup    startupCheck
 
 	mu       sync.Mutex
-	others   map[stamp.Life]acquaintance
-	own      figures
-	counted  time.Time            // when these were
-	complete time.Time            // up to when this region has all that the home had acknowledged
-	trouble  map[stamp.Life]error // of fetching from a region; with 0 of all else
+	others   map[stamp.Life]peerStatus
+	own      metrics
+	counted  time.Time // When own was computed.
+	complete time.Time // All writes acknowledged before this time have arrived.
+	// fetchErrors holds persistent replication errors, by source region if several regions write.
+	// Key 0 is for all other cases, including a failure to join.
+	fetchErrors map[stamp.Life]error
 }
 
-func newGreeter(o Options, l *ledger, ls *links) *greeter {
-	return &greeter{opt: o, ledger: l, links: ls, waking: make(waking), others: map[stamp.Life]acquaintance{}, trouble: map[stamp.Life]error{}}
+func newHeartbeater(o Options, l *membershipStore, ls *links) *heartbeater {
+	return &heartbeater{opt: o, membership: l, links: ls, startup: make(startupCheck), others: map[stamp.Life]peerStatus{}, fetchErrors: map[stamp.Life]error{}}
 }
 
-// tasks adds one for each other region.
-func (g *greeter) tasks(s *state, wanted map[any]func(context.Context)) {
-	if !s.has() {
+// tasks adds a heartbeat task for each other member, and for each removed region that may not know
+// of its removal.
+func (g *heartbeater) tasks(s *state, wanted map[any]func(context.Context)) {
+	if !s.hasRegions() {
 		return
 	}
-	type greets struct {
+	type heartbeatKey struct {
 		to    stamp.Life
 		epoch uint64
 	}
 	for _, m := range s.Others() {
-		wanted[greets{m.ID, s.epoch()}] = func(ctx context.Context) {
-			for ok := true; ok; ok = retry.Sleep(ctx, greetEvery) {
-				_ = g.greet(ctx, &m, &greeting{Fresh: g.of(m.ID).told.IsZero()}) // it is noted; wake.go goes by the first figures
+		wanted[heartbeatKey{m.ID, s.epoch()}] = func(ctx context.Context) {
+			for ok := true; ok; ok = retry.Sleep(ctx, heartbeatInterval) {
+				// send records the error. The startup check (wake.go) relies on the first metrics,
+				// so they must be current.
+				_ = g.send(ctx, &m, &heartbeat{Fresh: g.of(m.ID).metricsAt.IsZero()})
 			}
 		}
 	}
 	for _, m := range s.Unaware {
-		wanted[greets{m.ID, s.epoch()}] = func(ctx context.Context) {
-			for b := backoff(greetEvery, remindEvery); !s.Out && ctx.Err() == nil; b.Sleep(ctx) {
-				_ = g.greet(ctx, &m, &greeting{}) // its answer ends this
+		wanted[heartbeatKey{m.ID, s.epoch()}] = func(ctx context.Context) {
+			for b := backoff(heartbeatInterval, remindEvery); !s.Out && ctx.Err() == nil; b.Sleep(ctx) {
+				_ = g.send(ctx, &m, &heartbeat{}) // The reply deletes m from Unaware, which ends the task.
 			}
 		}
 	}
 }
 
-// of returns what is known of a region.
-func (g *greeter) of(id stamp.Life) acquaintance {
+// of returns the last known status of a region.
+func (g *heartbeater) of(id stamp.Life) peerStatus {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.others[id]
 }
 
-// figures returns this region's, which unless fresh may be a moment old.
-func (g *greeter) figures(ctx context.Context, fresh bool) (figures, error) {
+// metrics returns this region's metrics. Unless fresh is set, they may come from a short-lived
+// cache.
+func (g *heartbeater) metrics(ctx context.Context, fresh bool) (metrics, error) {
 	g.mu.Lock()
 	own, age := g.own, time.Since(g.counted)
 	g.mu.Unlock()
-	if !fresh && age < greetEvery/2 {
+	if !fresh && age < heartbeatInterval/2 {
 		return own, nil
 	}
-	sum, err := here(g.opt.Server).totals(ctx, 0)
+	sum, err := askLocal(g.opt.Server).totals(ctx, 0)
 	if err != nil {
 		return own, err
 	}
@@ -140,50 +151,54 @@ func (g *greeter) figures(ctx context.Context, fresh bool) (figures, error) {
 	if g.complete.UnixMilli() > latestComplete() {
 		g.complete = time.Time{}
 	}
-	g.own, g.counted = figures{Writes: sum.Writes, Missing: min(sum.Missing, hashslot.Count), Late: -1}, time.Now()
+	g.own, g.counted = metrics{Writes: sum.Writes, Missing: min(sum.Missing, hashslot.Count), Late: -1}, time.Now()
 	if !g.complete.IsZero() {
 		g.own.Late = max(time.Since(g.complete), 0)
 	}
 	return g.own, nil
 }
 
-// lastFigures returns this region's as they were for the last greeting. To count anew asks all groups, which takes long while slots move.
-func (g *greeter) lastFigures() figures {
+// lastMetrics returns the cached metrics, however old. Recomputing them queries all shards, which
+// is slow during slot migration.
+func (g *heartbeater) lastMetrics() metrics {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.own
 }
 
-// fetching notes how that goes, and reports whether that is news.
-func (g *greeter) fetching(from stamp.Life, trouble error) (news bool) {
+// noteFetchResult records a replication error or nil, and reports whether replication has changed
+// between working and failing.
+func (g *heartbeater) noteFetchResult(from stamp.Life, trouble error) (news bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	before := g.trouble[from]
-	g.trouble[from] = trouble
+	before := g.fetchErrors[from]
+	g.fetchErrors[from] = trouble
 	return (before == nil) != (trouble == nil)
 }
 
-// fetched returns up to when this region has all, and what keeps it from getting more.
-func (g *greeter) fetched() (complete time.Time, trouble error) {
+// fetchStatus returns the time before which all acknowledged writes have arrived, and any errors
+// that block replication.
+func (g *heartbeater) fetchStatus() (complete time.Time, trouble error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s := g.ledger.now()
-	if !s.has() || !s.Merges {
-		return g.complete, g.trouble[0]
+	s := g.membership.now()
+	if !s.hasRegions() || !s.Merges {
+		return g.complete, g.fetchErrors[0]
 	}
 	for _, m := range s.Others() {
-		trouble = errors.Join(trouble, g.trouble[m.ID])
+		trouble = errors.Join(trouble, g.fetchErrors[m.ID])
 	}
 	return g.complete, trouble
 }
 
-// present fills in what this region says of itself.
-func (g *greeter) present(ctx context.Context, mine *greeting) error {
-	if own, err := g.figures(ctx, mine.Fresh); err == nil { // else the roster is still worth telling
+// fill adds this region's state to a heartbeat.
+func (g *heartbeater) fill(ctx context.Context, mine *heartbeat) error {
+	// The membership is worth sending even without metrics.
+	if own, err := g.metrics(ctx, mine.Fresh); err == nil {
 		mine.Figures = &own
 	}
-	s := g.ledger.now()
-	if !s.has() {
+	s := g.membership.now()
+	if !s.hasRegions() {
 		return errNoRegions
 	}
 	mine.ID, mine.Life, mine.Roster, mine.Out, mine.Clock = s.ID, s.Life, s.Roster, s.Out, time.Now().UnixMilli()
@@ -191,19 +206,20 @@ func (g *greeter) present(ctx context.Context, mine *greeting) error {
 	return nil
 }
 
-// greet greets a region, with what mine has already.
-func (g *greeter) greet(ctx context.Context, to *roster.Member, mine *greeting) error {
-	within, cancel := context.WithTimeout(ctx, greetWithin)
+// send exchanges heartbeats with a region, and records the outcome. The caller may set Fresh and
+// Ahead in mine.
+func (g *heartbeater) send(ctx context.Context, to *roster.Member, mine *heartbeat) error {
+	within, cancel := context.WithTimeout(ctx, heartbeatTimeout)
 	defer cancel()
 	theirs, ahead, err := g.exchange(within, to, mine)
 	if err == nil {
-		err = g.hear(theirs)
+		err = g.mergeMembership(theirs)
 	}
-	if s := g.ledger.now(); err == nil && theirs.Out && s.has() && !s.Out && s.Member(to.ID) != nil {
+	if s := g.membership.now(); err == nil && theirs.Out && s.hasRegions() && !s.Out && s.Member(to.ID) != nil {
 		err = errors.New("it was restored from older files and has stepped down")
 	}
 	if ctx.Err() != nil {
-		return err // nobody has waited for it to the end
+		return err // Cancellation says nothing about the region.
 	}
 	if err != nil && within.Err() != nil {
 		err = errors.New("it does not respond")
@@ -214,7 +230,7 @@ func (g *greeter) greet(ctx context.Context, to *roster.Member, mine *greeting) 
 	if a.problem = err; err == nil {
 		a.level, a.protected = theirs.Level, theirs.Protected
 		if a.heard, a.clock = time.Now(), ahead; theirs.Figures != nil {
-			a.figures, a.told = *theirs.Figures, a.heard
+			a.metrics, a.metricsAt = *theirs.Figures, a.heard
 		}
 	}
 	g.others[to.ID] = a
@@ -230,33 +246,35 @@ func (g *greeter) greet(ctx context.Context, to *roster.Member, mine *greeting) 
 	return err
 }
 
-// exchange returns the answer to a greeting, and by how much the other's clock is ahead.
-func (g *greeter) exchange(ctx context.Context, to *roster.Member, mine *greeting) (theirs *greeting, ahead time.Duration, err error) {
-	if err := g.present(ctx, mine); err != nil {
+// exchange sends a heartbeat, and returns the reply and how far the other region's clock is ahead.
+func (g *heartbeater) exchange(ctx context.Context, to *roster.Member, mine *heartbeat) (theirs *heartbeat, ahead time.Duration, err error) {
+	if err := g.fill(ctx, mine); err != nil {
 		return nil, 0, err
 	}
 	request, err := json.Marshal(mine)
 	if err != nil {
 		return nil, 0, err
 	}
-	l, err := g.links.take(ctx, to, g.ledger.now().Seeds)
+	l, err := g.links.take(ctx, to, g.membership.now().Seeds)
 	if err != nil {
 		return nil, 0, err
 	}
 	defer g.links.give(l)
 	sent := time.Now()
-	answer, err := l.call(ctx, callGreet, request)
+	answer, err := l.call(ctx, callHeartbeat, request)
 	if errors.Is(err, errAbandoned) {
 		return g.exchange(ctx, to, mine)
 	}
 	if err != nil {
 		return nil, 0, err
 	}
-	theirs = &greeting{}
+	theirs = &heartbeat{}
 	if json.Unmarshal(answer, theirs) != nil || theirs.ID != to.ID {
 		return nil, 0, errors.New("a different region responds at its address")
 	}
-	switch clock := time.UnixMilli(theirs.Clock); { // it was read while the greeting was away: only what lies outside is certain
+	// The remote clock was read at some point during the round trip, so only an offset beyond that
+	// interval is certain.
+	switch clock := time.UnixMilli(theirs.Clock); {
 	case clock.Before(sent.Add(-time.Millisecond)):
 		ahead = clock.Sub(sent)
 	case clock.After(time.Now()):
@@ -265,8 +283,8 @@ func (g *greeter) exchange(ctx context.Context, to *roster.Member, mine *greetin
 	return theirs, ahead, nil
 }
 
-// hear takes another region's roster into this one's.
-func (g *greeter) hear(theirs *greeting) error {
+// mergeMembership validates a heartbeat, and merges its membership into this region's.
+func (g *heartbeater) mergeMembership(theirs *heartbeat) error {
 	if err := theirs.Roster.Check(); err != nil {
 		return err
 	}
@@ -277,43 +295,45 @@ func (g *greeter) hear(theirs *greeting) error {
 		if theirs.Out {
 			return r.HearOut(&theirs.Roster, theirs.ID, theirs.Life)
 		}
-		if !g.waking.over() || !r.Takes() {
+		if !g.startup.done() || !r.Takes() {
 			r.Recall(&theirs.Roster)
 		}
 		return r.Hear(&theirs.Roster, theirs.ID, theirs.Life)
 	}
-	if s := g.ledger.now(); s.has() { // mostly there is no news, and the first group is left alone
+	// Usually nothing changes, and no request to the first shard is needed.
+	if s := g.membership.now(); s.hasRegions() {
 		next := s.Region.Clone()
 		if err := edit(&next); err != nil || reflect.DeepEqual(next, s.Region) {
 			return err
 		}
 	}
-	_, err := g.ledger.change(edit)
+	_, err := g.membership.change(edit)
 	return err
 }
 
-// answer answers a greeting.
-func (g *greeter) answer(ctx context.Context, theirs *greeting) (*greeting, error) {
-	if err := g.hear(theirs); err != nil {
+// answer handles a heartbeat from another region, and returns the reply.
+func (g *heartbeater) answer(ctx context.Context, theirs *heartbeat) (*heartbeat, error) {
+	if err := g.mergeMembership(theirs); err != nil {
 		return nil, err
 	}
 	if theirs.Ahead != nil && theirs.Ahead.Slot < hashslot.Count {
-		if err := g.suspect(ctx, theirs.Roster.View(), theirs.Ahead); err != nil {
+		if err := g.checkLostWrites(ctx, theirs.Roster.View(), theirs.Ahead); err != nil {
 			return nil, err
 		}
 	}
-	mine := &greeting{Fresh: theirs.Fresh}
-	return mine, g.present(ctx, mine)
+	mine := &heartbeat{Fresh: theirs.Fresh}
+	return mine, g.fill(ctx, mine)
 }
 
-// suspect looks whether this region has lost writes of its own that another one has: its files were put back from a backup, or a power failure took
-// what wasn't synced.
-func (g *greeter) suspect(ctx context.Context, view uint64, theirs *pieces.Copy) error {
-	own, err := here(g.opt.Server).vector(ctx, theirs.Slot)
+// checkLostWrites marks this region as restored if another region's version of a slot has writes of
+// this region that the local slot lacks. That happens after a restore from a backup, or when a
+// power failure loses unsynced writes.
+func (g *heartbeater) checkLostWrites(ctx context.Context, view uint64, theirs *pieces.Copy) error {
+	own, err := askLocal(g.opt.Server).vector(ctx, theirs.Slot)
 	if err != nil {
 		return err
 	}
-	_, err = g.ledger.change(func(r *roster.Region) error {
+	_, err = g.membership.change(func(r *roster.Region) error {
 		if r.Takes() && r.View() == view && !own.Has(theirs.Vector.Of(r.Life).Stamp) {
 			r.Lost()
 		}
@@ -322,13 +342,13 @@ func (g *greeter) suspect(ctx context.Context, view uint64, theirs *pieces.Copy)
 	return err
 }
 
-// all greets all other regions now, and returns why not each has answered.
-func (g *greeter) all(ctx context.Context, s *state) map[stamp.Life]error {
+// sendAll sends heartbeats to all other regions in parallel, and returns the failures by region ID.
+func (g *heartbeater) sendAll(ctx context.Context, s *state) map[stamp.Life]error {
 	others := s.Others()
 	errs := make([]error, len(others))
 	var wg sync.WaitGroup
 	for i := range others {
-		wg.Go(func() { errs[i] = g.greet(ctx, &others[i], &greeting{Fresh: true}) }) // Ends within greetWithin; waited for below.
+		wg.Go(func() { errs[i] = g.send(ctx, &others[i], &heartbeat{Fresh: true}) }) // Ends within heartbeatTimeout; waited for below.
 	}
 	wg.Wait()
 	silent := map[stamp.Life]error{}

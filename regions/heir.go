@@ -13,24 +13,26 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// What a region has to do as a whole, the leader of its first group does. Each step ends with a change of the roster, which fails if that isn't what the step
-// began with: so it doesn't matter who else has tried.
+// This file drives a region's role changes: joining, becoming the primary region, and recovering
+// from lost writes. The primary of the first shard runs them step by step. Each step ends with a
+// membership change that applies only if the membership is still the one with which the step began,
+// so concurrent attempts by other nodes are harmless.
 
-// ownTasks adds that, if this node leads.
-func (r *Regions) ownTasks(s *state, wanted map[any]func(context.Context)) {
+// roleTasks adds the task that calls step, if this node is the primary of the first shard.
+func (r *Regions) roleTasks(s *state, wanted map[any]func(context.Context)) {
 	first, cfg := r.opt.Server.First(), r.opt.Config.Current()
-	if first == nil || first.Serving() == 0 || !s.has() && (s != nil || cfg.Region.Name == "" || cfg.ReplicaOf != "" || first.Startup.Following() != nil) {
+	if first == nil || first.Serving() == 0 || !s.hasRegions() && (s != nil || cfg.Region.Name == "" || cfg.ReplicaOf != "" || first.Startup.Following() != nil) {
 		return
 	}
-	type affairs struct{ epoch uint64 }
-	wanted[affairs{s.epoch()}] = func(ctx context.Context) {
+	type roleKey struct{ epoch uint64 }
+	wanted[roleKey{s.epoch()}] = func(ctx context.Context) {
 		began, said := time.Now(), ""
-		for b := backoff(lookSoon, time.Second); ctx.Err() == nil; b.Sleep(ctx) {
+		for b := backoff(pollFast, time.Second); ctx.Err() == nil; b.Sleep(ctx) {
 			err := r.step(ctx, s)
 			if s == nil && ctx.Err() == nil {
-				r.greeter.fetching(0, err)
+				r.heartbeats.noteFetchResult(0, err)
 			}
-			if err != nil && ctx.Err() == nil && time.Since(began) > troubleAfter && err.Error() != said {
+			if err != nil && ctx.Err() == nil && time.Since(began) > warnAfter && err.Error() != said {
 				said = err.Error()
 				r.opt.Logger.Warn("this region cannot finish joining or changing its role yet; retrying", "for", said)
 			}
@@ -38,7 +40,7 @@ func (r *Regions) ownTasks(s *state, wanted map[any]func(context.Context)) {
 	}
 }
 
-// step does the next thing, or says why it can't.
+// step performs the next pending step, if any. An error describes what the step is waiting for.
 func (r *Regions) step(ctx context.Context, s *state) error {
 	if s == nil {
 		if named := r.opt.Config.Current().Region; named.Of != "" {
@@ -50,35 +52,35 @@ func (r *Regions) step(ctx context.Context, s *state) error {
 	next := s.Region.Clone()
 	switch next.SetAddrs(r.links.ownAddrs()); {
 	case s.Out && s.Aside < 0:
-		return r.countAside(ctx, s)
+		return r.countUnreplicated(ctx, s)
 	case s.Out:
 		return nil
 	case known && recovered != s.Recovered:
-		return r.conclude(s, func(region *roster.Region) error { region.Recovered = recovered; region.Lost(); return nil })
+		return r.changeIfCurrent(s, func(region *roster.Region) error { region.Recovered = recovered; region.Lost(); return nil })
 	case next.Member(s.ID).Said != s.Member(s.ID).Said:
-		return r.conclude(s, func(region *roster.Region) error { *region = next; return nil })
-	case s.Restored: // first, as it fetches nothing until then
+		return r.changeIfCurrent(s, func(region *roster.Region) error { *region = next; return nil })
+	case s.Restored: // This comes first, because a restored region may not fetch until it is renewed.
 		return r.renew(ctx, s)
 	case s.Joining:
 		return r.finishJoining(ctx, s)
 	case s.Regains:
 		return r.regain(ctx, s)
 	case s.IsHome() && !s.Ready:
-		return r.inherit(ctx, s)
+		return r.activatePrimary(ctx, s)
 	case s.IsHome() && s.Switching():
-		return r.conclude(s, func(region *roster.Region) error { region.MoveHome(s.ID); return nil })
+		return r.changeIfCurrent(s, func(region *roster.Region) error { region.MoveHome(s.ID); return nil })
 	case s.AwaitsKeys():
-		return r.beginKeys(ctx, s)
+		return r.activatePatterns(ctx, s)
 	case s.IsHome() && s.Merges && !slices.Equal(s.Over(), s.Inherited):
-		return r.inheritLives(ctx, s)
+		return r.adoptIncarnations(ctx, s)
 	}
 	return nil
 }
 
-// conclude changes the roster if it still is s.
-func (r *Regions) conclude(s *state, edit func(*roster.Region) error) error {
-	_, err := r.ledger.change(func(region *roster.Region) error {
-		if r.ledger.now().epoch() != s.epoch() {
+// changeIfCurrent edits the membership if it is still s, and otherwise does nothing.
+func (r *Regions) changeIfCurrent(s *state, edit func(*roster.Region) error) error {
+	_, err := r.membership.change(func(region *roster.Region) error {
+		if r.membership.now().epoch() != s.epoch() {
 			return nil
 		}
 		return edit(region)
@@ -86,23 +88,27 @@ func (r *Regions) conclude(s *state, edit func(*roster.Region) error) error {
 	return err
 }
 
-// finishJoining lets clients in when all slots have arrived.
+// finishJoining opens the region to clients once all slots have arrived.
 func (r *Regions) finishJoining(ctx context.Context, s *state) error {
-	sum, err := here(r.opt.Server).totals(ctx, s.standing.View)
+	sum, err := askLocal(r.opt.Server).totals(ctx, s.standing.View)
 	if err != nil || sum.Missing > 0 {
 		return err
 	}
-	if s.Merges && s.Life.Count() > 1 { // the IDs of streams that it chooses were those of a region that is gone
+	// A region that reuses a removed region's number needs that region's writes first, because
+	// generated stream IDs contain the number.
+	if s.Merges && s.Life.Count() > 1 {
 		if err := r.compare(ctx, s, hasOwnWrites(s)); err != nil {
 			return err
 		}
 	}
-	return r.conclude(s, func(region *roster.Region) error { region.Joining = false; return nil })
+	return r.changeIfCurrent(s, func(region *roster.Region) error { region.Joining = false; return nil })
 }
 
-// renew gives a region that has lost writes another life, when it has heard from all others: who is given up, who is the home, and which lives were used.
+// renew gives a region that has lost writes a new incarnation, or removes it if its history has
+// forked. All other regions must reply first, so that it knows of all removals, the primary region,
+// and the incarnations already used.
 func (r *Regions) renew(ctx context.Context, s *state) error {
-	for id, err := range r.greeter.all(ctx, s) {
+	for id, err := range r.heartbeats.sendAll(ctx, s) {
 		return fmt.Errorf("region %s, which may have writes that were lost here: %w", s.Member(id).Name, err)
 	}
 	forked, err := r.hasForked(ctx, s)
@@ -111,29 +117,33 @@ func (r *Regions) renew(ctx context.Context, s *state) error {
 	}
 	if forked {
 		r.opt.Logger.Error("this region steps down: it was restored from older files and accepted writes before it noticed")
-		return r.conclude(s, func(region *roster.Region) error { region.Resign(); return nil })
+		return r.changeIfCurrent(s, func(region *roster.Region) error { region.Resign(); return nil })
 	}
-	return r.conclude(s, func(region *roster.Region) error { return region.Renew() })
+	return r.changeIfCurrent(s, func(region *roster.Region) error { return region.Renew() })
 }
 
-// regain has a region that was restored write again, when it has all that the others have of its former lives, and they take no more of these.
+// regain lets a restored region write again, once it has all writes of its former incarnations that
+// the others have, and they have stopped accepting more of them.
 func (r *Regions) regain(ctx context.Context, s *state) error {
 	if err := r.compare(ctx, s, hasOwnWrites(s)); err != nil {
 		return err
 	}
-	own, err := r.greeter.figures(ctx, true)
+	own, err := r.heartbeats.metrics(ctx, true)
 	if err != nil {
 		return err
 	}
-	return r.conclude(s, func(region *roster.Region) error {
-		if region.Regains = false; own.Writes.Of(s.Life).Writes > 0 { // it was put back once more, to a backup from this very step
+	return r.changeIfCurrent(s, func(region *roster.Region) error {
+		// If the new incarnation already has writes, the region was restored again, from a backup
+		// taken during this step.
+		if region.Regains = false; own.Writes.Of(s.Life).Writes > 0 {
 			region.Lost()
 		}
 		return nil
 	})
 }
 
-// hasOwnWrites returns whether a slot has all that another region's has of the lives with this region's number.
+// hasOwnWrites returns a predicate for compare: the local slot has all of the other region's writes
+// that were made under this region's number, by any incarnation.
 func hasOwnWrites(s *state) func(mine, theirs stamp.Vector) bool {
 	return func(mine, theirs stamp.Vector) bool {
 		return !slices.ContainsFunc(theirs, func(seen stamp.Seen) bool {
@@ -142,20 +152,22 @@ func hasOwnWrites(s *state) func(mine, theirs stamp.Vector) bool {
 	}
 }
 
-// forkAfter is how much later than a lost write, in ms, another one must be to have come after the restore. A backup doesn't have all shards at one moment.
+// forkAfter is how much later than a lost write, in ms, another write must be to count as made
+// after the restore. A backup does not capture all shards at the same instant.
 const forkAfter = 1000
 
-// hasForked reports whether one of several regions that write has gone on with a life of which it had lost writes. Its vectors cover these then, and the others
-// would take them for deleted.
+// hasForked reports whether this region, as one of several writers, continued to write under an
+// incarnation of which it had lost writes. Its vectors then cover the lost writes, so the other
+// regions would treat them as deleted.
 func (r *Regions) hasForked(ctx context.Context, s *state) (bool, error) {
 	if !s.Merges {
 		return false, nil
 	}
-	own := here(r.opt.Server)
+	own := askLocal(r.opt.Server)
 	if _, err := own.totals(ctx, s.standing.View); err != nil {
 		return false, err
 	}
-	mine, err := own.settled().vectors(ctx, s.standing.View)
+	mine, err := own.afterWriteBacks().vectors(ctx, s.standing.View)
 	if err != nil {
 		return false, err
 	}
@@ -180,9 +192,10 @@ func (r *Regions) hasForked(ctx context.Context, s *state) (bool, error) {
 	return newest > firstLost+forkAfter, nil
 }
 
-// inherit has a new home begin to write, when no other region has anything that it lacks, or can still get it. Where several are to write for the first time, they
-// begin with it.
-func (r *Regions) inherit(ctx context.Context, s *state) error {
+// activatePrimary lets a new primary region start writing, once no other region has, or can still
+// receive, writes that it lacks. On the first switch to several writers, all regions must have
+// identical data, and this step enables writing in all of them.
+func (r *Regions) activatePrimary(ctx context.Context, s *state) error {
 	if !planted.On(planted.HeirDoesNotWait) {
 		if err := r.compare(ctx, s, func(mine, theirs stamp.Vector) bool {
 			return mine.Covers(theirs) && (!s.Switching() || len(theirs) == 0 || theirs.Covers(mine))
@@ -190,24 +203,25 @@ func (r *Regions) inherit(ctx context.Context, s *state) error {
 			return err
 		}
 	}
-	return r.conclude(s, func(region *roster.Region) error {
+	return r.changeIfCurrent(s, func(region *roster.Region) error {
 		region.Ready, region.Merges = true, region.Merges || region.Switching()
 		return nil
 	})
 }
 
-// beginKeys is inherit for the keys of patterns.
-func (r *Regions) beginKeys(ctx context.Context, s *state) error {
+// activatePatterns is like activatePrimary, for the key patterns assigned to this region.
+func (r *Regions) activatePatterns(ctx context.Context, s *state) error {
 	if !planted.On(planted.HomeBeginsAtOnce) {
 		if err := r.compare(ctx, s, stamp.Vector.Covers); err != nil {
 			return err
 		}
 	}
-	return r.conclude(s, func(region *roster.Region) error { region.BeginKeys(); return nil })
+	return r.changeIfCurrent(s, func(region *roster.Region) error { region.BeginKeys(); return nil })
 }
 
-// inheritLives has the home look after what lives that are over have left, when all regions have the same of them.
-func (r *Regions) inheritLives(ctx context.Context, s *state) error {
+// adoptIncarnations makes the primary region responsible for cleaning up after ended incarnations,
+// once all regions have the same writes from them.
+func (r *Regions) adoptIncarnations(ctx context.Context, s *state) error {
 	over := s.Over()
 	if err := r.compare(ctx, s, func(mine, theirs stamp.Vector) bool {
 		differs := func(seen stamp.Seen) bool {
@@ -218,19 +232,21 @@ func (r *Regions) inheritLives(ctx context.Context, s *state) error {
 	}); err != nil {
 		return err
 	}
-	return r.conclude(s, func(region *roster.Region) error { region.Inherited = over; return nil })
+	return r.changeIfCurrent(s, func(region *roster.Region) error { region.Inherited = over; return nil })
 }
 
-// catchesUpWithin is how long compare waits for what is on its way, where others go on writing.
-const catchesUpWithin = 3 * time.Second
+// catchUpTimeout is how long compare waits for writes in transit when several regions write.
+const catchUpTimeout = 3 * time.Second
 
-// compare returns nil if all groups of all regions go by this roster, and each slot here fits what each other region has had since.
+// compare returns nil if all shards of all regions use membership s, and fits holds for each slot's
+// local vector and the vector that each other region reported after adopting s.
 //
-// All groups are asked twice. The first time shows that none runs a write any more that the roster forbids. But a transaction over several of them that has run
-// may still have to bring keys back, for which the second time waits.
+// Each shard is asked twice. The first query shows that it no longer executes writes that s
+// forbids. The second waits for the write-backs of cross-shard transactions that have already
+// executed.
 func (r *Regions) compare(ctx context.Context, s *state, fits func(mine, theirs stamp.Vector) bool) error {
-	view, own := s.standing.View, here(r.opt.Server)
-	if i := slices.IndexFunc(s.Others(), func(m roster.Member) bool { a := r.greeter.of(m.ID); return a.lost() }); i >= 0 {
+	view, own := s.standing.View, askLocal(r.opt.Server)
+	if i := slices.IndexFunc(s.Others(), func(m roster.Member) bool { a := r.heartbeats.of(m.ID); return a.unreachable() }); i >= 0 {
 		return fmt.Errorf("region %s, which is unreachable: REGIONS PROMOTE removes it", s.Others()[i].Name)
 	}
 	sum, err := own.totals(ctx, view)
@@ -243,19 +259,19 @@ func (r *Regions) compare(ctx context.Context, s *state, fits func(mine, theirs 
 		if err != nil {
 			return fmt.Errorf("region %s: %w", m.Name, err)
 		}
-		theirs, err := ask.settled().vectors(ctx, view)
+		theirs, err := ask.afterWriteBacks().vectors(ctx, view)
 		if err != nil {
 			return fmt.Errorf("region %s: %w", m.Name, err)
 		}
-		for b, began := backoff(lookSoon, lookOften), time.Now(); ; {
-			mine, err := own.settled().vectors(ctx, view)
+		for b, began := backoff(pollFast, pollNormal), time.Now(); ; {
+			mine, err := own.afterWriteBacks().vectors(ctx, view)
 			if err != nil {
 				return err
 			}
 			if slices.EqualFunc(mine, theirs, fits) && (s.Ready || m.ID != s.Former || their.Libraries == sum.Libraries) {
 				break
 			}
-			if !s.Merges || time.Since(began) > catchesUpWithin || !b.Sleep(ctx) {
+			if !s.Merges || time.Since(began) > catchUpTimeout || !b.Sleep(ctx) {
 				return fmt.Errorf("the last writes to be exchanged between this region and %s", m.Name)
 			}
 		}
@@ -263,10 +279,12 @@ func (r *Regions) compare(ctx context.Context, s *state, fits func(mine, theirs 
 	return nil
 }
 
-// countAside counts the writes of a region that was given up that the others don't have.
-func (r *Regions) countAside(ctx context.Context, s *state) error {
-	own := here(r.opt.Server)
-	if _, err := own.totals(ctx, s.standing.View); err != nil { // a group may still write
+// countUnreplicated counts the writes of this removed region that the others lack, and stores the
+// result in roster.Region.Aside.
+func (r *Regions) countUnreplicated(ctx context.Context, s *state) error {
+	own := askLocal(r.opt.Server)
+	// All shards must have adopted the removal, or one might still be writing.
+	if _, err := own.totals(ctx, s.standing.View); err != nil {
 		return err
 	}
 	mine, err := own.vectors(ctx, s.standing.View)
@@ -275,7 +293,7 @@ func (r *Regions) countAside(ctx context.Context, s *state) error {
 	}
 	err = errors.New("the other regions have no primary region")
 	for _, m := range s.Others() {
-		if m.ID != s.Home && r.greeter.of(s.Home).problem == nil {
+		if m.ID != s.Home && r.heartbeats.of(s.Home).problem == nil {
 			continue
 		}
 		theirs, failure := r.links.at(&m, s.Seeds).vectors(ctx, 0)
@@ -286,7 +304,7 @@ func (r *Regions) countAside(ctx context.Context, s *state) error {
 		for slot := range mine {
 			aside += int64(r.started.Load().onlyHere(slot, mine[slot], theirs[slot]))
 		}
-		return r.conclude(s, func(region *roster.Region) error { region.Aside = aside; return nil })
+		return r.changeIfCurrent(s, func(region *roster.Region) error { region.Aside = aside; return nil })
 	}
 	return err
 }

@@ -15,18 +15,19 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// The roster is in the state of the first group. The slot map would be the other place, but a server of one node has none; and it belongs to the data, with
-// which it has to be recovered.
+// The region membership is stored in the state machine of the first shard. The slot map is not
+// suitable: a single-node server has none, and the membership must be recovered together with the
+// data.
 
-// state is the roster of this region at an epoch. It never changes.
+// state is an immutable snapshot of this region's membership. Each change increments the epoch.
 type state struct {
 	roster.Region
 	standing fsm.Standing
-	heard    time.Time // at this node
+	heard    time.Time // When this node learned of it.
 }
 
-// has reports whether the database has regions. s may be nil.
-func (s *state) has() bool { return s != nil && s.ID != 0 }
+// hasRegions reports whether the database has regions. s may be nil.
+func (s *state) hasRegions() bool { return s != nil && s.ID != 0 }
 
 func (s *state) epoch() uint64 {
 	if s == nil {
@@ -35,31 +36,34 @@ func (s *state) epoch() uint64 {
 	return s.standing.Epoch
 }
 
-// ledger reads and changes the roster. Safe for concurrent use.
-type ledger struct {
+// A membershipStore reads, caches and changes the membership. Safe for concurrent use.
+type membershipStore struct {
 	server  Server
 	log     hclog.Logger
 	known   atomic.Pointer[state]
-	changed chan struct{} // for the loop
+	changed chan struct{} // Wakes Regions.run.
 }
 
-func newLedger(server Server, log hclog.Logger) *ledger {
-	return &ledger{server: server, log: log, changed: make(chan struct{}, 1)}
+func newMembershipStore(server Server, log hclog.Logger) *membershipStore {
+	return &membershipStore{server: server, log: log, changed: make(chan struct{}, 1)}
 }
 
-// now returns the newest that this node has heard of, without waiting; nil: there never were regions.
-func (l *ledger) now() *state {
+// now returns the newest membership known to this node, without blocking. It returns nil if the
+// database is not known to have ever had regions.
+func (l *membershipStore) now() *state {
 	s := l.known.Load()
 	if g := l.server.First(); g != nil {
 		if stored := g.Region.Now(); stored.At() > s.epoch() && stored.Roster != "" {
-			s, _ = l.note(stored) // what can't be read leaves what was known: groups refuse writes by their own standing
+			// After a decoding error, the previous state stays in use. That is safe, because each
+			// shard checks writes against its own fsm.Standing.
+			s, _ = l.note(stored)
 		}
 	}
 	return s
 }
 
-// note takes what the first group had at some time, and returns the newest.
-func (l *ledger) note(stored *fsm.RegionState) (*state, error) {
+// note caches a state read from the first shard if it is newer, and returns the newest known state.
+func (l *membershipStore) note(stored *fsm.RegionState) (*state, error) {
 	known := l.known.Load()
 	if stored.At() <= known.epoch() {
 		return known, nil
@@ -78,16 +82,16 @@ func (l *ledger) note(stored *fsm.RegionState) (*state, error) {
 	return s, nil
 }
 
-// nudge has the loop look soon.
-func (l *ledger) nudge() {
+// nudge wakes Regions.run.
+func (l *membershipStore) nudge() {
 	select {
 	case l.changed <- struct{}{}:
 	default:
 	}
 }
 
-// fresh returns one that has all changes so far.
-func (l *ledger) fresh() (*state, error) {
+// fresh reads the membership from the first shard, including all committed changes.
+func (l *membershipStore) fresh() (*state, error) {
 	text, err := runOne(l.server, fsm.ReadRoster())
 	if err != nil {
 		return nil, err
@@ -99,17 +103,19 @@ func (l *ledger) fresh() (*state, error) {
 	return l.note(stored)
 }
 
-// refreshIfBlind asks for the roster if this node has no replica that would hear of it, and there may be one.
-func (l *ledger) refreshIfBlind(mayHave bool) {
+// refreshIfNoReplica polls the membership if the database may have regions, and this node has no
+// replica of the first shard from which to learn of changes.
+func (l *membershipStore) refreshIfNoReplica(mayHave bool) {
 	if mayHave && l.server.First() == nil {
-		_, _ = l.fresh() // the loop comes again
+		_, _ = l.fresh() // Regions.run retries.
 	}
 }
 
 var errNoRegions = errors.New("this database has no regions: use REGIONS CREATE to make it the first region, or REGIONS JOIN to add it to others")
 
-// change has the roster of a database with regions edited. edit may be called again, with a newer one.
-func (l *ledger) change(edit func(*roster.Region) error) (*state, error) {
+// change edits the membership with a compare-and-swap on its epoch. After a conflict, it calls edit
+// again with the newer membership. It fails if the database has no regions.
+func (l *membershipStore) change(edit func(*roster.Region) error) (*state, error) {
 	return l.replace(func(r *roster.Region) error {
 		if r.ID == 0 {
 			return errNoRegions
@@ -118,11 +124,11 @@ func (l *ledger) change(edit func(*roster.Region) error) (*state, error) {
 	})
 }
 
-// changeTries is how often others may be faster.
+// changeTries limits the attempts when changes conflict.
 const changeTries = 20
 
-// replace is change for any database.
-func (l *ledger) replace(edit func(*roster.Region) error) (*state, error) {
+// replace is like change, but also works for a database without regions.
+func (l *membershipStore) replace(edit func(*roster.Region) error) (*state, error) {
 	for range changeTries {
 		s, err := l.fresh()
 		if err != nil {
@@ -153,7 +159,8 @@ func (l *ledger) replace(edit func(*roster.Region) error) (*state, error) {
 	return nil, errors.New("cannot change the regions: this server is a replica of another server, or the regions keep being changed concurrently")
 }
 
-// standingOf returns what groups have to know of the roster that follows another.
+// standingOf returns the part of membership r that every shard stores. before is the state that r
+// replaces.
 func standingOf(r *roster.Region, before *state) fsm.Standing {
 	s := fsm.Standing{Epoch: before.epoch() + 1}
 	if r.ID == 0 {
@@ -163,18 +170,19 @@ func standingOf(r *roster.Region, before *state) fsm.Standing {
 	if r.Merges {
 		s.Homes = homesOf(r)
 	}
-	if before.has() && before.Database == r.Database && before.ID == r.ID {
+	if before.hasRegions() && before.Database == r.Database && before.ID == r.ID {
 		s.Since = before.standing.Since
 	}
 	if r.First {
 		s.Base = stamp.First(r.ID)
 	}
-	if r.Out { // nobody goes by that
+	if r.Out { // A removed region's view must not match that of the members.
 		s.View = ^s.View | 1
 	}
 	return s
 }
 
+// homesOf tells the shards which keys this region may write when several regions write.
 func homesOf(r *roster.Region) *fsm.Homes {
 	writer := func(all, here bool) fsm.Writer {
 		switch {

@@ -38,19 +38,19 @@ const (
 	linkVersion = "1"
 	nonceBytes  = 24
 
-	dialWithin = 4 * time.Second
-	// silence is how long a call may make no progress. Its total time is not limited.
-	silence = 15 * time.Second
+	dialTimeout = 4 * time.Second
+	// stallTimeout is how long a call may make no progress. Its total time is not limited.
+	stallTimeout = 15 * time.Second
 
-	idleLinks   = 64 // to one region
-	idleFor     = time.Minute
-	mostUnknown = 1 << 10 // bytes of a reply before the other end is authenticated
+	idleLinks         = 64 // to one region
+	idleFor           = time.Minute
+	maxHandshakeReply = 1 << 10 // bytes of a reply before the other end is authenticated
 )
 
 // challenge holds the inputs of the proofs on one connection.
 type challenge struct {
-	callers, calleds []byte // nonces
-	binding          []byte // TLS channel binding, which prevents relaying of proofs (RFC 9266)
+	dialerNonce, listenerNonce []byte // nonces
+	binding                    []byte // TLS channel binding, which prevents relaying of proofs (RFC 9266)
 }
 
 // bind sets the channel binding if the connection uses TLS.
@@ -64,7 +64,7 @@ func (c *challenge) bind(secured *tls.ConnectionState) (err error) {
 // proof returns the value by which one end shows that it knows the secret.
 func (c *challenge) proof(secret, end string) []byte {
 	mac := hmac.New(sha256.New, []byte(secret))
-	mac.Write(slices.Concat([]byte("quorate regions "+end), c.callers, c.calleds, c.binding))
+	mac.Write(slices.Concat([]byte("quorate regions "+end), c.dialerNonce, c.listenerNonce, c.binding))
 	return mac.Sum(nil)
 }
 
@@ -76,15 +76,15 @@ func newNonce() []byte {
 
 // link is a connection to another region. One goroutine uses it at a time.
 type link struct {
-	socket, conn net.Conn // conn is socket, or TLS on top of it
-	client       *respclient.Conn
-	id           stamp.Life    // the other region's ID, or 0 if it has none yet
-	patient      bool          // replies have no timeout
-	timeout      time.Duration // if not 0, replaces silence until the link returns to the pool
-	addr         string        // the address that was dialed
-	broken       bool
-	refused      bool // the last request was answered with an error
-	rested       time.Time
+	socket, conn   net.Conn // conn is socket, or TLS on top of it
+	client         *respclient.Conn
+	id             stamp.Life // the other region's ID, or 0 if it has none yet
+	noReplyTimeout bool
+	timeout        time.Duration // If not 0, replaces stallTimeout until the link returns to the pool.
+	addr           string        // the address that was dialed
+	broken         bool
+	refused        bool // the last request was answered with an error
+	idleSince      time.Time
 
 	pool      *sync.Map   // links.open, or nil
 	abandoned atomic.Bool // see links.abandon
@@ -135,7 +135,7 @@ func (l *link) ask(ctx context.Context, most int64, words ...[]byte) (reply []by
 }
 
 func (l *link) exchange(most int64, words [][]byte) ([]byte, error) {
-	if timeout := cmp.Or(l.timeout, silence); l.patient {
+	if timeout := cmp.Or(l.timeout, stallTimeout); l.noReplyTimeout {
 		l.client.SetIdleTimeouts(0, timeout)
 	} else {
 		l.client.SetIdleTimeouts(timeout, timeout)
@@ -154,7 +154,7 @@ func (l *link) exchange(most int64, words [][]byte) ([]byte, error) {
 	return l.client.ReadBulk(line, most)
 }
 
-// call sends a request of a kind.
+// call sends REGIONS CALL with one of the kinds in serve.go.
 func (l *link) call(ctx context.Context, kind string, request []byte) ([]byte, error) {
 	return l.ask(ctx, 1<<40, []byte("CALL"), []byte(kind), request)
 }
@@ -183,15 +183,15 @@ func newLinks(o Options) *links {
 
 var errNoSecret = errors.New("quorate-region-secret is not set: set the same secret in all regions")
 
-// dial connects with whichever region is at an address.
+// dial opens an authenticated link to whichever region listens at addr.
 func (ls *links) dial(ctx context.Context, addr string) (*link, error) {
 	secret := ls.opt.Config.Current().Region.Secret
 	if secret == "" {
 		return nil, errNoSecret
 	}
-	ctx, cancel := context.WithTimeout(ctx, dialWithin)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	d := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: silence / 3, Interval: silence / 3, Count: 3}}
+	d := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: stallTimeout / 3, Interval: stallTimeout / 3, Count: 3}}
 	dial := func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) }
 	if host := simulated.At(ls.opt.Config.Current().DataPath()); host != nil {
 		dial = host.Dial
@@ -233,11 +233,11 @@ func (l *link) tlsHint(err error) string {
 }
 
 func (l *link) prove(ctx context.Context, secret string) (err error) {
-	c := challenge{callers: newNonce()}
-	if c.calleds, err = l.ask(ctx, mostUnknown, []byte("LINK"), []byte(linkVersion), c.callers); err != nil {
+	c := challenge{dialerNonce: newNonce()}
+	if c.listenerNonce, err = l.ask(ctx, maxHandshakeReply, []byte("LINK"), []byte(linkVersion), c.dialerNonce); err != nil {
 		return err
 	}
-	if len(c.calleds) != nonceBytes { // a longer one could stand in for the binding
+	if len(c.listenerNonce) != nonceBytes { // a longer one could stand in for the binding
 		return errors.New("it is not a region: its reply is invalid")
 	}
 	if secure, is := l.conn.(*tls.Conn); is {
@@ -245,7 +245,7 @@ func (l *link) prove(ctx context.Context, secret string) (err error) {
 			return err
 		}
 	}
-	answer, err := l.ask(ctx, mostUnknown, []byte("LINK"), []byte(linkVersion), c.proof(secret, "caller"))
+	answer, err := l.ask(ctx, maxHandshakeReply, []byte("LINK"), []byte(linkVersion), c.proof(secret, "caller"))
 	if err != nil {
 		return err
 	}
@@ -279,7 +279,7 @@ func (ls *links) take(ctx context.Context, to *roster.Member, seeds []string) (*
 	return ls.dialAny(ctx, to, slices.Concat(addrs[first:], addrs[:first]))
 }
 
-// nextAddrAfter is how long an address has before the next one is tried, too.
+// nextAddrAfter is the delay before the next address is dialed in parallel.
 const nextAddrAfter = 300 * time.Millisecond
 
 func (ls *links) dialAny(ctx context.Context, to *roster.Member, addrs []string) (*link, error) {
@@ -344,7 +344,7 @@ func (ls *links) give(l *link) {
 		}
 	}
 	idle := slices.DeleteFunc(ls.idle[l.id], func(other *link) bool {
-		if l.broken && other.addr == l.addr || time.Since(other.rested) > idleFor {
+		if l.broken && other.addr == l.addr || time.Since(other.idleSince) > idleFor {
 			other.close()
 		}
 		return other.broken
@@ -352,7 +352,7 @@ func (ls *links) give(l *link) {
 	if l.broken || ls.closed || len(idle) >= idleLinks {
 		l.close()
 	} else {
-		l.rested, l.patient, l.timeout, idle = time.Now(), false, 0, append(idle, l)
+		l.idleSince, l.noReplyTimeout, l.timeout, idle = time.Now(), false, 0, append(idle, l)
 	}
 	ls.idle[l.id] = idle
 }
@@ -367,7 +367,7 @@ func (ls *links) call(ctx context.Context, to *roster.Member, seeds []string, ki
 	return l.call(ctx, kind, request)
 }
 
-// at asks another region.
+// at returns an asker for another region.
 func (ls *links) at(to *roster.Member, seeds []string) asker {
 	return func(ctx context.Context, slot uint16, question []byte) ([]byte, error) {
 		return ls.call(ctx, to, seeds, callAsk, append(binary.BigEndian.AppendUint16(nil, slot), question...))

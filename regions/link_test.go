@@ -28,13 +28,13 @@ func fakeNode(t *testing.T, refuses bool) string {
 		begun, ok := c.Context().(*challenge)
 		switch link := string(cmd.Args[1]) == "LINK"; {
 		case link && !ok:
-			begun = &challenge{callers: append([]byte(nil), cmd.Args[3]...), calleds: newNonce()}
+			begun = &challenge{dialerNonce: append([]byte(nil), cmd.Args[3]...), listenerNonce: newNonce()}
 			c.SetContext(begun)
-			c.WriteBulk(begun.calleds)
+			c.WriteBulk(begun.listenerNonce)
 		case link:
 			c.WriteBulk(binary.BigEndian.AppendUint16(begun.proof(testSecret, "called"), testRegion))
 		case refuses:
-			c.WriteError("ERR " + errNotHome.Error())
+			c.WriteError("ERR " + errNotPrimary.Error())
 		default:
 			c.WriteBulkString("answer")
 		}

@@ -9,39 +9,44 @@ import (
 	"github.com/quorate/quorate/fsm/stamp"
 )
 
-// A stream knows that it has brought all up to a time when the pieces that it had then are taken. While slots move all the time it may end before, again and
-// again: the group gets on, seconds behind, and would never know up to when it has all. So a node remembers where the logs of other regions' groups have ended
-// at which times. A stream that begins hears from which entry on it lacks something, and looks that up.
+// To report its lag, a shard needs the time up to which it has all of a source's writes. A stream
+// normally learns that time when it has caught up and its buffered deltas are applied. During
+// continuous slot migration, streams may always restart before then, so the lag would be unknown
+// although the shard makes progress. A node therefore remembers where each source's log ended at
+// various times. A new stream looks up the time for its starting index.
 //
-// The stamps of pieces would say it without a memory, but by the clock of another region, which may be an hour off.
+// The timestamps of deltas would need no such history, but they come from another region's clock,
+// which may be far off.
 
 const (
-	// endsEvery is how far apart the times are that are remembered, and mostEnds how many of them for each log.
-	endsEvery, mostEnds = 250 * time.Millisecond, 256
-	// endsKept is for how long a log is remembered that isn't asked any more.
-	endsKept = endsEvery * mostEnds
+	// endsEvery is the interval between samples, and maxEnds the number of samples kept per log.
+	endsEvery, maxEnds = 250 * time.Millisecond, 256
+	// endsKept is how long a log is remembered after its last sample.
+	endsKept = endsEvery * maxEnds
 )
 
-// logName names the log of a group of another region, while it has the same slots.
+// logName identifies the log of a source shard, for as long as its slots and the membership stay
+// the same.
 type logName struct {
 	view, since uint64
 	life        stamp.Life
 }
 
-// logEnd says that all that a group had acknowledged at a time is in its log up to an index.
+// A logEnd is a sample: all writes that the shard had acknowledged at the time are at or before
+// index.
 type logEnd struct {
 	index uint64
 	at    time.Time
 }
 
-// logEnds are those that a node has heard. The zero value has none. Safe for concurrent use.
+// logEnds holds a node's samples. The zero value is empty. Safe for concurrent use.
 type logEnds struct {
 	mu    sync.Mutex
 	all   map[logName][]logEnd // the oldest first; never empty
 	swept time.Time
 }
 
-// note remembers one.
+// note records a sample.
 func (l *logEnds) note(name logName, end logEnd) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -54,15 +59,16 @@ func (l *logEnds) note(name logName, end logEnd) {
 	}
 	ends := l.all[name]
 	switch n := len(ends); {
-	case n > 0 && !end.at.After(ends[n-1].at): // another group of this node has asked later
+	case n > 0 && !end.at.After(ends[n-1].at): // Another local shard has recorded a newer sample.
 	case n > 0 && end.index == ends[n-1].index, n > 1 && ends[n-1].at.Sub(ends[n-2].at) < endsEvery:
 		ends[n-1] = end
 	default:
-		l.all[name] = append(ends[max(0, n+1-mostEnds):], end)
+		l.all[name] = append(ends[max(0, n+1-maxEnds):], end)
 	}
 }
 
-// timeOf returns the latest time at which a log is known to have had nothing behind an index, or zero.
+// timeOf returns the latest time at which a log is known to have had no entries after index, or
+// zero.
 func (l *logEnds) timeOf(name logName, index uint64) time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()

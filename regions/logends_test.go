@@ -20,7 +20,7 @@ func TestLogEnds(t *testing.T) {
 			t.Fatalf("the time of entry %d is %s too early", index, early)
 		}
 	}
-	if n := len(l.all[name]); n > mostEnds || !l.timeOf(name, 1).IsZero() || !l.timeOf(logName{view: 1, since: 9, life: 3}, entries).IsZero() {
+	if n := len(l.all[name]); n > maxEnds || !l.timeOf(name, 1).IsZero() || !l.timeOf(logName{view: 1, since: 9, life: 3}, entries).IsZero() {
 		t.Errorf("%d ends are kept, or there is a time of what is too old or was never heard", n)
 	}
 

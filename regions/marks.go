@@ -15,10 +15,13 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// marks say how far the home was behind a write, so that a copy can wait for it.
+// marks are replication watermarks: the position of the executing region after a forwarded write or
+// WATCH. The forwarding region waits until it has reached them, so that clients read their own
+// writes.
 type marks struct {
-	slots map[uint16]stamp.Vector // of the keys that it names
-	// After a change of functions: the totals of all slots, and the digest of the functions.
+	slots map[uint16]stamp.Vector // The version vectors of the affected slots.
+	// These are set after a change to the function libraries: the sum of all slots' vectors, and
+	// the digest of the libraries.
 	writes    stamp.Vector
 	functions uint64
 }
@@ -36,13 +39,14 @@ func (m *marks) slotSet() (all pieces.Slots) {
 	return all
 }
 
-// namedKey is a key of a database.
+// namedKey is a key with its database number.
 type namedKey struct {
 	db  int
 	key []byte
 }
 
-// vectorsOf returns those of the slots of keys at this region. Of a key that is lent it is that behind its return.
+// vectorsOf returns the local version vectors of the keys' slots. If a cross-shard transaction has
+// locked a key, the vector is read after the write-back.
 func vectorsOf(server Server, keys []namedKey) (map[uint16]stamp.Vector, error) {
 	u := &fsm.Unit{Reply: newReply()}
 	for _, k := range keys {
@@ -92,12 +96,12 @@ func readMarks(r *wire.Reader) marks {
 	return m
 }
 
-// reached reports whether this region is that far, and deletes the marks that it has reached.
+// reached deletes the marks that this region has reached, and reports whether none remain.
 func (m *marks) reached(ctx context.Context, server Server) bool {
 	has, err := m.localVectors(ctx, server)
 	maps.DeleteFunc(m.slots, func(slot uint16, v stamp.Vector) bool { return has[slot].Covers(v) })
 	if err == nil && m.hasFunctions() {
-		if sum, err := here(server).totals(ctx, 0); err == nil && sum.Libraries == m.functions && m.writes.Beyond(sum.Writes) == 0 {
+		if sum, err := askLocal(server).totals(ctx, 0); err == nil && sum.Libraries == m.functions && m.writes.Beyond(sum.Writes) == 0 {
 			m.writes, m.functions = nil, 0
 		}
 	}
@@ -114,7 +118,7 @@ func (m *marks) localVectors(ctx context.Context, server Server) (map[uint16]sta
 		return vectorsOf(server, keys)
 	}
 	has := map[uint16]stamp.Vector{}
-	return has, here(server).all(ctx, m.slotSet(), asking(pieces.Vectors, 0), func(a *pieces.Answer, _ pieces.Slots) error {
+	return has, askLocal(server).all(ctx, m.slotSet(), asking(pieces.Vectors, 0), func(a *pieces.Answer, _ pieces.Slots) error {
 		for _, c := range a.Copies {
 			has[c.Slot] = c.Vector
 		}

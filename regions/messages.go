@@ -9,32 +9,34 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
-// The node at which a message is published hands it to one node of each other region, which spreads it there. As with subscribers, who isn't reached misses it:
-// nothing is kept, and nothing is sent twice.
+// This file relays Pub/Sub messages. The node that receives PUBLISH sends the message to one node
+// of each other region, which distributes it there. Delivery is at most once, as for subscribers:
+// an unreachable region misses the message.
 
-// messageBytes is how many may wait for a region. One message may be larger.
+// messageBytes is the size of a region's outbox at which further messages are dropped. The last
+// accepted message may exceed it.
 const messageBytes = 8 << 20
 
-// outbox has the messages that wait for a region: bytes channel, bytes payload.
+// outbox holds the messages queued for a region, each as a length-prefixed channel and payload.
 type outbox struct {
 	waiting []byte
 	filled  chan struct{}
 }
 
-// messages are this node's on their way. Safe for concurrent use.
+// messages holds this node's outboxes by region ID. Safe for concurrent use.
 type messages struct {
 	mu    sync.Mutex
 	boxes map[stamp.Life]*outbox
 }
 
-// Publish hands a message to the other regions, if there are any. It doesn't wait.
+// Publish queues a message for the other regions, if there are any. It does not block.
 func (r *Regions) Publish(channel, payload []byte) {
-	s := r.ledger.now()
-	if !s.has() || s.Out {
+	s := r.membership.now()
+	if !s.hasRegions() || s.Out {
 		return
 	}
 	for _, m := range s.Members {
-		if a := r.greeter.of(m.ID); m.ID != s.ID && !a.lost() {
+		if a := r.heartbeats.of(m.ID); m.ID != s.ID && !a.unreachable() {
 			r.messages.with(m.ID, func(box *outbox) {
 				if len(box.waiting) < messageBytes {
 					box.waiting = wire.AppendBytes(wire.AppendBytes(box.waiting, channel), payload)
@@ -60,9 +62,9 @@ func (ms *messages) with(to stamp.Life, do func(*outbox)) {
 	do(ms.boxes[to])
 }
 
-// messageTasks adds one for each other region.
+// messageTasks adds a task for each other region, which sends the contents of its outbox.
 func (r *Regions) messageTasks(s *state, wanted map[any]func(context.Context)) {
-	if !s.has() || s.Out {
+	if !s.hasRegions() || s.Out {
 		return
 	}
 	type sends struct{ to stamp.Life }
@@ -84,13 +86,13 @@ func (r *Regions) messageTasks(s *state, wanted map[any]func(context.Context)) {
 }
 
 func (r *Regions) send(ctx context.Context, to stamp.Life, all []byte) {
-	s := r.ledger.now()
-	if len(all) == 0 || !s.has() || s.Member(to) == nil {
+	s := r.membership.now()
+	if len(all) == 0 || !s.hasRegions() || s.Member(to) == nil {
 		return
 	}
 	if l, err := r.links.take(ctx, s.Member(to), s.Seeds); err == nil {
 		defer r.links.give(l)
-		_, _ = l.call(ctx, callPublish, all) // then they are missed
+		_, _ = l.call(ctx, callPublish, all) // After an error, the messages are lost.
 	}
 }
 

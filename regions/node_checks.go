@@ -48,7 +48,7 @@ func (r *Regions) serveCheck() []byte {
 
 // checkTasks adds a task for each other region that has several nodes.
 func (ls *links) checkTasks(s *state, wanted map[any]func(context.Context)) {
-	if !s.has() {
+	if !s.hasRegions() {
 		return
 	}
 	type checks struct {

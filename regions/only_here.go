@@ -21,7 +21,7 @@ type startingPoint struct {
 // noteStartingPoint remembers the present state, before clients can write.
 func (r *Regions) noteStartingPoint(ctx context.Context) {
 	at := time.Now()
-	if vectors, err := here(r.opt.Server).vectors(ctx, 0); err == nil { // else the count is a lower bound
+	if vectors, err := askLocal(r.opt.Server).vectors(ctx, 0); err == nil { // else the count is a lower bound
 		r.started.Store(&startingPoint{at, vectors})
 	}
 }

@@ -18,19 +18,20 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// What people have regions do.
+// This file implements the administrative subcommands of REGIONS, which change the membership.
 
 const (
-	// beginsWithin is how long an order waits for a new home to write.
-	beginsWithin = 30 * time.Second
-	// reportsWithin is how long a promotion does. What may be lost is said only once, and a manager waits for ten seconds.
-	reportsWithin = 9 * time.Second
+	// activationTimeout is how long a command waits for a new primary region to accept writes.
+	activationTimeout = 30 * time.Second
+	// promoteTimeout limits REGIONS PROMOTE. Its reply reports possible data loss only once, so it
+	// must arrive within the manager's timeout of ten seconds.
+	promoteTimeout = 9 * time.Second
 )
 
-var errNotBegun = errors.New("the new primary region is set, and starts accepting writes once it has caught up: REGIONS shows the progress")
+var errNotActiveYet = errors.New("the new primary region is set, and starts accepting writes once it has caught up: REGIONS shows the progress")
 
-// mayBegin returns why this server can't become a region of that name.
-func (r *Regions) mayBegin(name string) error {
+// checkSetup returns an error if this server cannot become a region with the given name.
+func (r *Regions) checkSetup(name string) error {
 	if r.opt.Config.Current().Region.Secret == "" {
 		return errNoSecret
 	}
@@ -39,10 +40,10 @@ func (r *Regions) mayBegin(name string) error {
 
 // create makes this database the first region.
 func (r *Regions) create(name string) error {
-	if err := r.mayBegin(name); err != nil {
+	if err := r.checkSetup(name); err != nil {
 		return err
 	}
-	_, err := r.ledger.replace(func(region *roster.Region) (err error) {
+	_, err := r.membership.replace(func(region *roster.Region) (err error) {
 		if region.ID != 0 {
 			return fmt.Errorf("this database is already region %s", region.Name)
 		}
@@ -53,23 +54,24 @@ func (r *Regions) create(name string) error {
 	return err
 }
 
-// join makes this database a copy of the one at an address. It must be empty, or a region that was given up: then its data go into a file first.
+// join makes this database a secondary region of the database at addr. It must be empty, or a
+// removed region.
 func (r *Regions) join(ctx context.Context, name, addr string) error {
-	if err := errors.Join(r.mayBegin(name), roster.CheckAddr(addr)); err != nil {
+	if err := errors.Join(r.checkSetup(name), roster.CheckAddr(addr)); err != nil {
 		return err
 	}
-	before, err := r.ledger.fresh()
+	before, err := r.membership.fresh()
 	if err != nil {
 		return err
 	}
-	if err := r.makeRoom(ctx, before); err != nil {
+	if err := r.prepareJoin(ctx, before); err != nil {
 		return err
 	}
 	a, err := r.askToJoin(ctx, name, addr)
 	if err != nil {
 		return err
 	}
-	_, err = r.ledger.replace(func(region *roster.Region) (err error) {
+	_, err = r.membership.replace(func(region *roster.Region) (err error) {
 		if region.ID != 0 && !region.Out {
 			return fmt.Errorf("this database is already region %s", region.Name)
 		}
@@ -80,25 +82,27 @@ func (r *Regions) join(ctx context.Context, name, addr string) error {
 	return err
 }
 
-// makeRoom makes sure that nothing is lost when another region's data take the place of those here.
-func (r *Regions) makeRoom(ctx context.Context, s *state) error {
+// prepareJoin guards against data loss before another region's data replaces the local data. It
+// refuses a non-empty database, and saves a removed region's data if it may have unreplicated
+// writes.
+func (r *Regions) prepareJoin(ctx context.Context, s *state) error {
 	switch {
-	case s.has() && !s.Out:
+	case s.hasRegions() && !s.Out:
 		return fmt.Errorf("this database is already region %s", s.Name)
-	case s.has() && s.Aside == 0:
+	case s.hasRegions() && s.Aside == 0:
 		return nil
-	case s.has():
-		return r.setAside(s)
+	case s.hasRegions():
+		return r.saveRemovedData(s)
 	}
-	sum, err := here(r.opt.Server).totals(ctx, 0)
+	sum, err := askLocal(r.opt.Server).totals(ctx, 0)
 	if err == nil && sum.Keys > 0 {
 		return fmt.Errorf("a new region must be empty, but this database has %d keys", sum.Keys)
 	}
 	return err
 }
 
-// setAside writes the data of a region that was given up into a file on this node.
-func (r *Regions) setAside(s *state) (err error) {
+// saveRemovedData writes a removed region's data to an RDB file on this node.
+func (r *Regions) saveRemovedData(s *state) (err error) {
 	path := r.opt.Config.Current().Path(fmt.Sprintf("given-up-%s-%d.rdb", s.Name, s.epoch()))
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -111,7 +115,8 @@ func (r *Regions) setAside(s *state) (err error) {
 	return nil
 }
 
-// askToJoin has the home admit a region. Another one says where that is.
+// askToJoin asks the primary region to admit this one. If addr belongs to another region, it finds
+// the primary region in that region's reply.
 func (r *Regions) askToJoin(ctx context.Context, name, addr string) (*joinAnswer, error) {
 	l, err := r.links.dial(ctx, addr)
 	if err != nil {
@@ -145,13 +150,14 @@ func (r *Regions) askToJoin(ctx context.Context, name, addr string) (*joinAnswer
 	return nil, errors.New("the primary region, which admits new regions, is not active yet")
 }
 
-// taking returns the roster of a region that takes part.
-func (r *Regions) taking() (*state, error) {
-	s, err := r.ledger.fresh()
+// requireMember returns the current membership, or an error if the database has no regions or this
+// region was removed.
+func (r *Regions) requireMember() (*state, error) {
+	s, err := r.membership.fresh()
 	switch {
 	case err != nil:
 		return nil, err
-	case !s.has():
+	case !s.hasRegions():
 		return nil, errNoRegions
 	case s.Out:
 		return nil, errors.New("this region was removed: use REGIONS JOIN to rejoin as a secondary region, or REGIONS LEAVE to continue without regions")
@@ -166,9 +172,10 @@ func named(r *roster.Region, name string) (*roster.Member, error) {
 	return nil, fmt.Errorf("there is no region %.40q", name)
 }
 
-// moveHome makes a region, or with ALL each, the home of the keys that match a pattern, without a loss.
+// moveHome implements a planned switchover, which loses no writes. It makes the named region the
+// primary region of the keys that match pattern. The name ALL lets every region write them.
 func (r *Regions) moveHome(ctx context.Context, pattern, name string) error {
-	s, err := r.taking()
+	s, err := r.requireMember()
 	if err != nil {
 		return err
 	}
@@ -183,21 +190,21 @@ func (r *Regions) moveHome(ctx context.Context, pattern, name string) error {
 		}
 		to = m.ID
 	}
-	if s, err = r.hearAll(ctx, s); err != nil {
+	if s, err = r.contactAll(ctx, s); err != nil {
 		return err
 	}
-	if to == s.ID && s.Joining || r.greeter.of(to).figures.Missing > 0 {
+	if to == s.ID && s.Joining || r.heartbeats.of(to).metrics.Missing > 0 {
 		return fmt.Errorf("region %s has not received all the data yet", name)
 	}
 	if to == 0 {
-		r.ledger.log.Warn("leases, time series, probabilistic types, vector sets and suggestions refuse writes "+
+		r.membership.log.Warn("leases, time series, probabilistic types, vector sets and suggestions refuse writes "+
 			"if all regions write their keys: assign a primary region to them with REGIONS HOME", "pattern", pattern)
 	}
 	if to == 0 && s.CanDrop(pattern) && r.checkLevels(s) == nil {
 		return r.dropPattern(ctx, pattern)
 	}
 	if pattern != "*" {
-		return r.order(ctx, func(region *roster.Region) error { return region.SetHome(pattern, to) }, func(s *state) (stamp.Life, bool) {
+		return r.assignPrimary(ctx, func(region *roster.Region) error { return region.SetHome(pattern, to) }, func(s *state) (stamp.Life, bool) {
 			i := slices.IndexFunc(s.Homes, func(h roster.KeyHome) bool { return h.Pattern == pattern })
 			if i < 0 { // it was removed meanwhile
 				return ^to, false
@@ -205,7 +212,7 @@ func (r *Regions) moveHome(ctx context.Context, pattern, name string) error {
 			return s.Homes[i].Region, s.Merges && (s.Homes[i].Ready || to == 0)
 		}, to)
 	}
-	return r.order(ctx, func(region *roster.Region) error {
+	return r.assignPrimary(ctx, func(region *roster.Region) error {
 		region.Appoint(cmp.Or(to, region.Home), to == 0)
 		return nil
 	}, func(s *state) (stamp.Life, bool) {
@@ -216,31 +223,32 @@ func (r *Regions) moveHome(ctx context.Context, pattern, name string) error {
 	}, to)
 }
 
-// hearAll returns the membership after a heartbeat to every region, or an error if one is silent.
-func (r *Regions) hearAll(ctx context.Context, s *state) (*state, error) {
-	for id, err := range r.greeter.all(ctx, s) {
+// contactAll returns the membership after a heartbeat to every region, or an error if one is silent.
+func (r *Regions) contactAll(ctx context.Context, s *state) (*state, error) {
+	for id, err := range r.heartbeats.sendAll(ctx, s) {
 		return nil, fmt.Errorf("region %s is unreachable and may have the newest writes: "+
 			"%w. Use REGIONS PROMOTE to continue without it", s.Member(id).Name, err)
 	}
-	return r.taking()
+	return r.requireMember()
 }
 
-// promote makes this region the home, and gives up those that don't answer.
+// promote makes this the primary region, and removes the regions that do not reply. The report
+// describes which writes may be lost.
 func (r *Regions) promote(ctx context.Context) (report string, err error) {
-	s, err := r.taking()
+	s, err := r.requireMember()
 	if err != nil {
 		return "", err
 	}
 	if s.Joining {
 		return "", errors.New("this region has not received all the data yet")
 	}
-	ctx, cancel := context.WithTimeout(ctx, reportsWithin)
+	ctx, cancel := context.WithTimeout(ctx, promoteTimeout)
 	defer cancel()
-	silent := r.greeter.all(ctx, s)
-	if s, err = r.taking(); err != nil { // the others may have said something
+	silent := r.heartbeats.sendAll(ctx, s)
+	if s, err = r.requireMember(); err != nil { // The heartbeats may have changed the membership.
 		return "", err
 	}
-	own, err := r.greeter.figures(ctx, true)
+	own, err := r.heartbeats.metrics(ctx, true)
 	if err != nil {
 		return "", err
 	}
@@ -250,44 +258,46 @@ func (r *Regions) promote(ctx context.Context) (report string, err error) {
 	}
 	for _, m := range s.Others() {
 		if silent[m.ID] != nil {
-			report += " " + r.loss(s, &m, own)
+			report += " " + r.describeLoss(s, &m, own)
 		}
 	}
-	err = r.order(ctx, func(region *roster.Region) error {
+	err = r.assignPrimary(ctx, func(region *roster.Region) error {
 		region.Appoint(s.ID, region.All)
 		for id := range silent {
 			region.GiveUp(id)
 		}
 		return nil
 	}, func(s *state) (stamp.Life, bool) { return s.Home, s.Ready && !s.AwaitsKeys() }, s.ID)
-	if errors.Is(err, errNotBegun) {
+	if errors.Is(err, errNotActiveYet) {
 		return report + " It starts accepting writes once it has caught up: REGIONS shows the progress.", nil
 	}
 	return report, err
 }
 
-// loss says what may be lost with a region.
-func (r *Regions) loss(s *state, m *roster.Member, own figures) string {
+// describeLoss describes the writes that may be lost by removing region m.
+func (r *Regions) describeLoss(s *state, m *roster.Member, own metrics) string {
 	if !s.Merges && (m.ID != s.Home && m.ID != s.Former && !s.Restored || s.Writes()) {
 		return m.Name + " was removed."
 	}
 	text := m.Name + " was removed, along with any writes that only it has."
-	if complete, _ := r.greeter.fetched(); !complete.IsZero() {
+	if complete, _ := r.heartbeats.fetchStatus(); !complete.IsZero() {
 		text += " All writes acknowledged before " + complete.UTC().Format(timeForm) + " are here."
 	} else {
 		text += " It is unknown which writes are missing, because this region has restarted since it was last fully caught up."
 	}
-	if a := r.greeter.of(m.ID); !a.told.IsZero() {
-		text += fmt.Sprintf(" At the last contact, %s ago, it had %d writes that are not here.", time.Since(a.told).Round(time.Second/10), a.figures.Writes.Beyond(own.Writes))
+	if a := r.heartbeats.of(m.ID); !a.metricsAt.IsZero() {
+		text += fmt.Sprintf(" At the last contact, %s ago, it had %d writes that are not here.", time.Since(a.metricsAt).Round(time.Second/10), a.metrics.Writes.Beyond(own.Writes))
 	}
 	return text
 }
 
 const timeForm = "2006-01-02T15:04:05.000Z"
 
-// order changes the roster so that a region, or with 0 each, is a home, and waits until it writes. home returns who is that, and whether it does.
-func (r *Regions) order(ctx context.Context, edit func(*roster.Region) error, home func(*state) (stamp.Life, bool), wanted stamp.Life) error {
-	ordered, err := r.ledger.change(func(region *roster.Region) error {
+// assignPrimary applies edit, which assigns keys to the region wanted (0 for all regions), and
+// waits until they are writable. home returns the region to which a membership assigns these keys,
+// and whether it is ready.
+func (r *Regions) assignPrimary(ctx context.Context, edit func(*roster.Region) error, home func(*state) (stamp.Life, bool), wanted stamp.Life) error {
+	ordered, err := r.membership.change(func(region *roster.Region) error {
 		if region.Out || wanted != 0 && region.Member(wanted) == nil {
 			return errors.New("the region was removed in the meantime")
 		}
@@ -296,10 +306,10 @@ func (r *Regions) order(ctx context.Context, edit func(*roster.Region) error, ho
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, beginsWithin)
+	ctx, cancel := context.WithTimeout(ctx, activationTimeout)
 	defer cancel()
-	for ok := true; ok; ok = retry.Sleep(ctx, lookSoon) {
-		s, err := r.ledger.fresh()
+	for ok := true; ok; ok = retry.Sleep(ctx, pollFast) {
+		s, err := r.membership.fresh()
 		switch {
 		case err != nil:
 			continue
@@ -312,12 +322,12 @@ func (r *Regions) order(ctx context.Context, edit func(*roster.Region) error, ho
 			return nil
 		}
 	}
-	return errNotBegun
+	return errNotActiveYet
 }
 
 // restrict lets only regions with these names join, or any region if the only name is ALL.
 func (r *Regions) restrict(ctx context.Context, names []string) error {
-	if _, err := r.taking(); err != nil {
+	if _, err := r.requireMember(); err != nil {
 		return err
 	}
 	if level := r.opt.Server.Level(); !level.Has(rules.RegionRemovals) {
@@ -326,22 +336,22 @@ func (r *Regions) restrict(ctx context.Context, names []string) error {
 	if slices.Equal(names, []string{roster.All}) {
 		names = nil
 	}
-	s, err := r.ledger.change(func(region *roster.Region) error { return region.Restrict(names) })
+	s, err := r.membership.change(func(region *roster.Region) error { return region.Restrict(names) })
 	if err == nil {
-		within, cancel := context.WithTimeout(ctx, statusWithin)
+		within, cancel := context.WithTimeout(ctx, statusTimeout)
 		defer cancel()
-		r.greeter.all(within, s) // regions that do not answer get the list with a later heartbeat
+		r.heartbeats.sendAll(within, s) // regions that do not answer get the list with a later heartbeat
 	}
 	return err
 }
 
-// remove gives up another region.
+// remove removes another region from the membership.
 func (r *Regions) remove(ctx context.Context, name string) error {
-	if _, err := r.taking(); err != nil {
+	if _, err := r.requireMember(); err != nil {
 		return err
 	}
 	var gone roster.Member
-	_, err := r.ledger.change(func(region *roster.Region) error {
+	_, err := r.membership.change(func(region *roster.Region) error {
 		m, err := named(region, name)
 		switch {
 		case err != nil:
@@ -356,14 +366,14 @@ func (r *Regions) remove(ctx context.Context, name string) error {
 		return nil
 	})
 	if err == nil {
-		_ = r.greeter.greet(ctx, &gone, &greeting{}) // else it hears that when it comes back
+		_ = r.heartbeats.send(ctx, &gone, &heartbeat{}) // Later heartbeats retry the notification.
 	}
 	return err
 }
 
-// leave makes this a database without regions, with the data that it has.
+// leave turns this region into a database without regions, keeping its data.
 func (r *Regions) leave() error {
-	_, err := r.ledger.change(func(region *roster.Region) error {
+	_, err := r.membership.change(func(region *roster.Region) error {
 		if !region.Out && len(region.Others()) > 0 {
 			return errors.New("there are other regions: remove them with REGIONS REMOVE, or remove this region from one of them")
 		}

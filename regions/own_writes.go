@@ -23,27 +23,27 @@ func (ss *sessions) neededBy(s *state, u *fsm.Unit, op *fsm.Op) (marks, time.Tim
 	if op.Raw != nil || op.Internal() || op.Writes() && !u.ReadOnly {
 		return marks{}, time.Time{}
 	}
-	return ss.home.pending.neededBy(op, u.Client, u.Nearby || s.All)
+	return ss.forwarder.pending.neededBy(op, u.Client, u.Nearby || s.All)
 }
 
 // afterOwnWrites calls run for a batch, or for its first operations, unless they could miss a
 // pending write.
 func (ss *sessions) afterOwnWrites(s *state, u *fsm.Unit, run func(*fsm.Unit) error) error {
-	if !ss.home.pending.some.Load() {
+	if !ss.forwarder.pending.some.Load() {
 		return run(u)
 	}
 	var need marks
 	var until time.Time
 	n := slices.IndexFunc(u.Ops, func(op fsm.Op) bool {
 		need, until = ss.neededBy(s, u, &op)
-		return !need.empty() && !need.reached(ss.home.ctx, ss.opt.Server)
+		return !need.empty() && !need.reached(ss.forwarder.ctx, ss.opt.Server)
 	})
 	if n < 0 {
 		return run(u)
 	}
-	deadline := time.Now().Add(arrivesWithin)
-	if !s.Merges && !u.ReadOnly && s.Ready && !s.Out && !ss.home.homeLost(s) && !slices.ContainsFunc(u.Ops, staysHere) {
-		err := ss.home.read(s, u, deadline)
+	deadline := time.Now().Add(arrivalTimeout)
+	if !s.Merges && !u.ReadOnly && s.Ready && !s.Out && !ss.forwarder.primaryUnreachable(s) && !slices.ContainsFunc(u.Ops, staysHere) {
+		err := ss.forwarder.read(s, u, deadline)
 		if _, refused := errors.AsType[notRun](err); !refused {
 			return err
 		}
@@ -54,7 +54,7 @@ func (ss *sessions) afterOwnWrites(s *state, u *fsm.Unit, run func(*fsm.Unit) er
 	if until.After(deadline) {
 		until = deadline
 	}
-	switch arrived := ss.home.awaitUntil(&need, until); {
+	switch arrived := ss.forwarder.awaitUntil(&need, until); {
 	case !arrived:
 		u.Reply.Error(errWritePending)
 		u.Ran = min(1, len(u.Ops)-1)
@@ -67,17 +67,17 @@ func (ss *sessions) afterOwnWrites(s *state, u *fsm.Unit, run func(*fsm.Unit) er
 
 // read sends a batch of reads to the primary region, whose answer must begin by the deadline. After
 // a timeout, pipelines are not sent for a while: each of their reads would wait again.
-func (t *through) read(s *state, u *fsm.Unit, deadline time.Time) error {
+func (t *forwarder) read(s *state, u *fsm.Unit, deadline time.Time) error {
 	switch last := len(u.Ops) - 1; {
 	case last == 0:
-	case time.Since(time.Unix(0, t.stalled.Load())) < arrivesWithin:
-		return notRun(errNoHome)
+	case time.Since(time.Unix(0, t.stalled.Load())) < arrivalTimeout:
+		return notRun(errPrimaryUnreachable)
 	case u.Waiter != nil: // the other replies must not wait for a blocking read
 		return u.RunFirst(last, func(part *fsm.Unit) error { return t.read(s, part, deadline) })
 	}
 	ctx, cancel := context.WithDeadline(t.ctx, deadline)
 	defer cancel()
-	l, err := t.reach(ctx, s, s.Home)
+	l, err := t.connect(ctx, s, s.Home)
 	if err == nil {
 		defer t.links.give(l)
 		l.timeout = max(time.Until(deadline), time.Millisecond)
@@ -92,7 +92,7 @@ func (t *through) read(s *state, u *fsm.Unit, deadline time.Time) error {
 // staysHere reports whether a read cannot be sent to the primary region: a cursor is valid only in
 // the region that returned it.
 func staysHere(op fsm.Op) bool {
-	return stepNeedsHome(op) || anyCommand(&op, func(c *fsm.Command) bool { return strings.HasSuffix(c.Name, "SCAN") })
+	return opNeedsPrimary(op) || anyCommand(&op, func(c *fsm.Command) bool { return strings.HasSuffix(c.Name, "SCAN") })
 }
 
 // readLocally answers a batch of reads from this region's data.
@@ -103,7 +103,7 @@ func (ss *sessions) readLocally(s *state, u *fsm.Unit) error {
 // missesPendingWrite reports whether a batch depends on a pending write. It is for a replica that
 // has lost its shard's primary, and so cannot find out whether the write has arrived.
 func (ss *sessions) missesPendingWrite(s *state, u *fsm.Unit) bool {
-	return s.has() && ss.home.pending.some.Load() && slices.ContainsFunc(u.Ops, func(op fsm.Op) bool {
+	return s.hasRegions() && ss.forwarder.pending.some.Load() && slices.ContainsFunc(u.Ops, func(op fsm.Op) bool {
 		need, _ := ss.neededBy(s, u, &op)
 		return !need.empty()
 	})
@@ -116,12 +116,12 @@ func (r *Regions) AwaitAllKeys(client int64, nearby bool) string {
 	if r.Sessions() == nil {
 		return ""
 	}
-	if ss.asleep() && ss.awaitWaking() != nil || ss.loads(ss.ledger.now()) {
+	if ss.starting() && ss.awaitStartupCheck() != nil || ss.loads(ss.membership.now()) {
 		return "LOADING This region does not have all data yet"
 	}
-	s, scan := ss.ledger.now(), fsm.Op{Cmd: fsm.CommandOf("SCAN"), Args: [][]byte{[]byte("SCAN"), []byte("0")}, Slot: -1}
+	s, scan := ss.membership.now(), fsm.Op{Cmd: fsm.CommandOf("SCAN"), Args: [][]byte{[]byte("SCAN"), []byte("0")}, Slot: -1}
 	u := &fsm.Unit{Ops: []fsm.Op{scan}, Reply: &resp.Writer{Proto: 2}, Client: client, Nearby: nearby}
-	if !s.has() || !s.Merges && ss.writesHere(s) {
+	if !s.hasRegions() || !s.Merges && ss.writesHere(s) {
 		return ""
 	}
 	if ss.afterOwnWrites(s, u, func(*fsm.Unit) error { return nil }) != nil || u.Reply.Errors > 0 {

@@ -19,11 +19,11 @@ func (r *Regions) removeHome(ctx context.Context, pattern string) error {
 	if pattern == "*" {
 		return errors.New("the pattern * cannot be removed: use REGIONS HOME * to name a region or ALL")
 	}
-	s, err := r.taking()
+	s, err := r.requireMember()
 	if err != nil {
 		return err
 	}
-	if s, err = r.hearAll(ctx, s); err != nil {
+	if s, err = r.contactAll(ctx, s); err != nil {
 		return err
 	}
 	if err := r.checkLevels(s); err != nil {
@@ -38,7 +38,7 @@ func (r *Regions) checkLevels(s *state) error {
 	for _, m := range s.Members {
 		level := r.opt.Server.Level()
 		if m.ID != s.ID {
-			level = r.greeter.of(m.ID).level
+			level = r.heartbeats.of(m.ID).level
 		}
 		if !level.Has(rules.RegionRemovals) {
 			return fmt.Errorf("removing a pattern needs feature level %d, and region %s has a lower one: upgrade it first", rules.RegionRemovals, m.Name)
@@ -47,9 +47,9 @@ func (r *Regions) checkLevels(s *state) error {
 	return nil
 }
 
-// dropPattern removes a pattern, and waits until the homes that get its keys accept writes.
+// dropPattern removes a pattern, and waits until the regions that get its keys accept writes.
 func (r *Regions) dropPattern(ctx context.Context, pattern string) error {
-	return r.order(ctx, func(region *roster.Region) error { return region.RemoveHome(pattern) }, func(s *state) (stamp.Life, bool) {
+	return r.assignPrimary(ctx, func(region *roster.Region) error { return region.RemoveHome(pattern) }, func(s *state) (stamp.Life, bool) {
 		return 0, s.Ready && !slices.ContainsFunc(s.Homes, func(h roster.KeyHome) bool { return h.Region != 0 && !h.Ready })
 	}, 0)
 }
@@ -62,7 +62,7 @@ func (r *Regions) setHome(s *transport.Session, args [][]byte) {
 		fail(s, err)
 		return
 	}
-	if now := r.ledger.now(); pattern == "*" && now.has() {
+	if now := r.membership.now(); pattern == "*" && now.hasRegions() {
 		if others := roster.WrittenElsewhere(homeRows(now), name); others != "" {
 			r.opt.Logger.Warn("other regions still write some key patterns: REGIONS UNHOME removes a pattern", "primary", name, "patterns", others)
 		}

@@ -26,8 +26,8 @@ import (
 // element, for example) would be lost, and a lagging region could not write at all. Storing the
 // vectors in the region membership was also rejected: each change of it restarts replication.
 
-// mostWriters limits the number of remembered connections. Beyond it, all count as writers.
-const mostWriters = 1 << 16
+// maxWriters limits the number of remembered connections. Beyond it, all count as writers.
+const maxWriters = 1 << 16
 
 // pendingWrites are acknowledged writes that this region may still lack. There is at most one
 // vector for each slot. The zero value is empty. Safe for concurrent use.
@@ -40,7 +40,7 @@ type pendingWrites struct {
 	newest  time.Time          // when a write last became pending
 }
 
-// add makes the writes behind m pending.
+// add makes the writes that m covers pending.
 func (p *pendingWrites) add(m marks) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -65,7 +65,7 @@ func (p *pendingWrites) addWriter(client int64) {
 	if p.writers == nil {
 		p.writers = map[int64]struct{}{}
 	}
-	if len(p.writers) < knob.RegionWriters.Of(mostWriters) {
+	if len(p.writers) < knob.RegionWriters.Of(maxWriters) {
 		p.writers[client] = struct{}{}
 	}
 }
@@ -110,7 +110,7 @@ func (p *pendingWrites) neededBy(op *fsm.Op, client int64, toleratesStale bool) 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_, wrote := p.writers[client]
-	if wrote = wrote || len(p.writers) >= knob.RegionWriters.Of(mostWriters); toleratesStale && !wrote {
+	if wrote = wrote || len(p.writers) >= knob.RegionWriters.Of(maxWriters); toleratesStale && !wrote {
 		return need, until
 	}
 	need.slots = map[uint16]stamp.Vector{}
@@ -126,7 +126,7 @@ func (p *pendingWrites) neededBy(op *fsm.Op, client int64, toleratesStale bool) 
 	if anyCommand(op, usesFunctions) {
 		need.writes, need.functions = p.marks.writes, p.marks.functions
 	}
-	return need, p.newest.Add(arrivesWithin)
+	return need, p.newest.Add(arrivalTimeout)
 }
 
 // anyCommand reports whether an operation or its transaction has a command that matches.
@@ -142,7 +142,7 @@ func usesFunctions(c *fsm.Command) bool {
 }
 
 // sharePending sends marks to the other nodes of this region, and adds the marks in their answers.
-func (t *through) sharePending(m marks, wantsTheirs bool) {
+func (t *forwarder) sharePending(m marks, wantsTheirs bool) {
 	request := []byte{0}
 	if wantsTheirs {
 		request[0] = 1
@@ -153,16 +153,16 @@ func (t *through) sharePending(m marks, wantsTheirs bool) {
 			t.pending.add(theirs)
 		}
 	}
-	t.ledger.nudge()
+	t.membership.nudge()
 }
 
 // AnswerNode handles a request that another node of this region has sent with Clients.AskNodes.
 func (r *Regions) AnswerNode(request []byte) (answer []byte) {
-	in, pending := wire.Reader{Rest: request}, &r.sessions.home.pending
+	in, pending := wire.Reader{Rest: request}, &r.sessions.forwarder.pending
 	wantsOurs, theirs := in.Byte() == 1, readMarks(&in)
 	if !in.Bad {
 		pending.add(theirs)
-		r.ledger.nudge()
+		r.membership.nudge()
 	}
 	var ours marks
 	if wantsOurs {
@@ -173,20 +173,20 @@ func (r *Regions) AnswerNode(request []byte) (answer []byte) {
 
 // pendingTask adds the task that forgets pending writes when they have arrived or are lost.
 func (r *Regions) pendingTask(s *state, wanted map[any]func(context.Context)) {
-	pending := &r.sessions.home.pending
+	pending := &r.sessions.forwarder.pending
 	if !pending.some.Load() {
 		return
 	}
-	if s != nil && !s.has() { // the region has left
+	if s != nil && !s.hasRegions() { // the region has left
 		pending.replace(pending.all(), marks{})
 		return
 	}
 	wanted[pending] = func(ctx context.Context) {
-		for b, checked := backoff(time.Millisecond, lookOften), time.Now(); b.Sleep(ctx); {
+		for b, checked := backoff(time.Millisecond, pollNormal), time.Now(); b.Sleep(ctx); {
 			before := pending.all()
 			left := before.clone()
-			if !left.reached(ctx, r.opt.Server) && time.Since(checked) > greetEvery {
-				r.sessions.home.sharePending(left, false) // for nodes that were unreachable
+			if !left.reached(ctx, r.opt.Server) && time.Since(checked) > heartbeatInterval {
+				r.sessions.forwarder.sharePending(left, false) // for nodes that were unreachable
 				r.dropLost(ctx, &left)
 				checked = time.Now()
 			}
@@ -199,8 +199,8 @@ func (r *Regions) pendingTask(s *state, wanted map[any]func(context.Context)) {
 // acknowledged write may exist nowhere, and reads must not wait for it forever. The marks stay as
 // they are if one of these regions does not answer.
 func (r *Regions) dropLost(ctx context.Context, m *marks) {
-	s := r.ledger.now()
-	if !s.has() || s.Out || !s.Ready {
+	s := r.membership.now()
+	if !s.hasRegions() || s.Out || !s.Ready {
 		return
 	}
 	writers := []roster.Member{*s.Member(s.Home)}
@@ -209,13 +209,13 @@ func (r *Regions) dropLost(ctx context.Context, m *marks) {
 	}
 	exists, primary := map[uint16]stamp.Vector{}, pieces.Answer{}
 	for _, w := range writers {
-		ask := here(r.opt.Server)
-		if a := r.greeter.of(w.ID); w.ID != s.ID && a.lost() {
+		ask := askLocal(r.opt.Server)
+		if a := r.heartbeats.of(w.ID); w.ID != s.ID && a.unreachable() {
 			return
 		} else if w.ID != s.ID {
 			ask = r.links.at(&w, s.Seeds)
 		}
-		err := ask.settled().all(ctx, m.slotSet(), asking(pieces.Vectors, s.standing.View), func(a *pieces.Answer, _ pieces.Slots) error {
+		err := ask.afterWriteBacks().all(ctx, m.slotSet(), asking(pieces.Vectors, s.standing.View), func(a *pieces.Answer, _ pieces.Slots) error {
 			for _, c := range a.Copies {
 				exists[c.Slot] = exists[c.Slot].Join(c.Vector)
 			}

@@ -11,42 +11,44 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// progress is how far a group is with the regions that it follows. The group says so to who asks it. Safe for concurrent use.
+// progress tracks how far a shard has replicated from its sources. It publishes that in the state
+// machine, where queries for tokens and replication lag read it. Safe for concurrent use.
 type progress struct {
 	g           *store.Group
 	view, since uint64
-	sources     int // regions
+	sources     int // The number of source regions.
 
 	mu      sync.Mutex
-	streams map[stamp.Life][]reach // that run
-	known   map[stamp.Life][]reach // the last that all had come somewhere
+	streams map[stamp.Life][]streamPosition // The running streams, by source incarnation.
+	known   map[stamp.Life][]streamPosition // The latest set in which every stream has reported.
 }
 
-// reach is how far a stream has brought all.
-type reach struct {
+// A streamPosition is the point up to which all deltas of a stream have been applied.
+type streamPosition struct {
 	pieces.Progress
-	at time.Time // zero: not known
+	at time.Time // All writes acknowledged before this time are included. Zero if unknown.
 }
 
-// begin notes that so many streams begin for a life.
+// begin registers a new set of streams from an incarnation.
 func (p *progress) begin(life stamp.Life, streams int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.streams == nil {
-		p.streams, p.known = map[stamp.Life][]reach{}, map[stamp.Life][]reach{}
+		p.streams, p.known = map[stamp.Life][]streamPosition{}, map[stamp.Life][]streamPosition{}
 	}
-	p.streams[life] = make([]reach, streams)
+	p.streams[life] = make([]streamPosition, streams)
 }
 
-// reach notes how far one of them is, and unless at is zero that this is all that there was then.
-func (p *progress) reach(stream int, to pieces.Progress, at time.Time) {
+// advance records a stream's position. Unless at is zero, the source had no further deltas at that
+// time.
+func (p *progress) advance(stream int, to pieces.Progress, at time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	its := p.streams[to.Life]
 	if its[stream].Progress = to; !at.IsZero() {
 		its[stream].at = at
 	}
-	if slices.ContainsFunc(its, func(r reach) bool { return r.Life == 0 }) {
+	if slices.ContainsFunc(its, func(r streamPosition) bool { return r.Life == 0 }) {
 		return
 	}
 	p.known[to.Life] = its
@@ -62,14 +64,16 @@ func (p *progress) reach(stream int, to pieces.Progress, at time.Time) {
 	})
 }
 
-// complete returns up to when all streams have brought all, in Unix ms; 0: not known.
+// complete returns the time up to which all streams have delivered every write, in Unix ms, or 0 if
+// it is unknown.
 func (p *progress) complete() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.earliest()
 }
 
-// earliest goes by how long ago the streams were that far, and not by what the clock said then: a time from when it was ahead would never be the earliest.
+// earliest implements complete with mu held. It uses monotonic ages rather than recorded wall-clock
+// times, because a time recorded while the clock was ahead would never be the earliest.
 func (p *progress) earliest() int64 {
 	var times []time.Time
 	for _, known := range p.known {

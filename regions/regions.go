@@ -18,17 +18,19 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// Server is what regions need of the server that this node is a part of. Safe for concurrent use.
+// Server gives access to the local server, of which this node is a part. Safe for concurrent use.
 type Server interface {
-	// Groups returns all groups as sessions use them; nil while they can't be used, and in cluster mode.
+	// Groups returns the interface through which sessions use all shards. It returns nil while they
+	// are unavailable, and in cluster mode.
 	Groups() transport.Group
-	// First returns this node's replica of the first group, or nil.
+	// First returns this node's replica of the first shard, or nil.
 	First() *store.Group
-	// Replicas returns those of all groups.
+	// Replicas returns all of this node's shard replicas.
 	Replicas() map[uint32]*store.Group
-	// Addresses returns where clients reach the nodes.
+	// Addresses returns the client addresses of the nodes.
 	Addresses() []string
-	// Recovered names the last time that the server was recovered from fewer nodes than a majority; "": never. False: that isn't known yet.
+	// Recovered identifies the server's last recovery from a minority of its nodes, or returns ""
+	// if there was none. The second result is false while that is still unknown.
 	Recovered() (string, bool)
 	// Dump writes an RDB file with the data.
 	Dump(w io.Writer) error
@@ -36,7 +38,7 @@ type Server interface {
 	Level() rules.Level
 }
 
-// Clients is what regions need of this node's server for clients. Safe for concurrent use.
+// Clients gives access to this node's client-facing server. Safe for concurrent use.
 type Clients interface {
 	// Anonymous reports whether the client with an ID has not authenticated.
 	Anonymous(client int64) bool
@@ -47,13 +49,13 @@ type Clients interface {
 	AskNodes(request []byte) (answers [][]byte)
 }
 
-// Options are what Regions needs.
+// Options holds the dependencies of Regions.
 type Options struct {
 	Server  Server
 	Clients Clients
 	Config  *config.Config
-	TLS     func() *tls.Config            // for links with other regions; it returns nil for none
-	Deliver func(channel, payload []byte) // a message of another region, to the subscribers of all nodes
+	TLS     func() *tls.Config            // For links to other regions. It returns nil without TLS.
+	Deliver func(channel, payload []byte) // Publishes another region's message on all nodes.
 	Logger  hclog.Logger
 
 	// CaptureHead runs CHANGES HEAD in this region. The text of an error is the reply. secondary
@@ -63,92 +65,97 @@ type Options struct {
 	Serves func(context.Context) error
 }
 
-// Regions is this node's part in a database with several regions, or one that may get them.
+// Regions is this node's part of multi-region replication. It also exists while the database has no
+// regions.
 type Regions struct {
-	opt      Options
-	ledger   *ledger
-	links    *links
-	greeter  *greeter
-	sessions *sessions
-	messages messages
-	dropped  droppedPieces
-	ends     logEnds
-	started  atomic.Pointer[startingPoint] // nil: the other regions answered when this node started
+	opt        Options
+	membership *membershipStore
+	links      *links
+	heartbeats *heartbeater
+	sessions   *sessions
+	messages   messages
+	dropped    droppedDeltas
+	ends       logEnds
+	started    atomic.Pointer[startingPoint] // nil: the other regions answered when this node started
 
 	ctx  context.Context // ends with Close
 	stop context.CancelFunc
 	wg   sync.WaitGroup
 }
 
-// New returns one that does nothing by itself before Begin.
+// New returns a Regions whose background tasks do not run until Begin is called.
 func New(o Options) *Regions {
-	r := &Regions{opt: o, ledger: newLedger(o.Server, o.Logger)}
+	r := &Regions{opt: o, membership: newMembershipStore(o.Server, o.Logger)}
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	r.links = newLinks(o)
-	r.greeter = newGreeter(o, r.ledger, r.links)
-	r.sessions = &sessions{opt: o, ledger: r.ledger, waking: r.greeter.waking, home: newThrough(r.ctx, r.ledger, r.links, r.greeter)}
-	r.sessions.home.clients = o.Clients
+	r.heartbeats = newHeartbeater(o, r.membership, r.links)
+	r.sessions = &sessions{opt: o, membership: r.membership, startup: r.heartbeats.startup, forwarder: newForwarder(r.ctx, r.membership, r.links, r.heartbeats)}
+	r.sessions.forwarder.clients = o.Clients
 	return r
 }
 
-// Begin has the node look after its regions.
+// Begin starts the background tasks.
 func (r *Regions) Begin() {
 	r.wg.Go(r.run) // Owned by Regions. Ends with Close, which waits.
 }
 
-// Close ends that, and what clients wait for at the home.
+// Close stops the background tasks, and interrupts commands that were forwarded to other regions.
 func (r *Regions) Close() {
 	r.stop()
 	r.wg.Wait()
 	r.links.close()
 }
 
-// How often the loop looks: while something is about to change, with regions, and without.
+// The polling intervals of run: around a membership change, with regions, and without regions. They
+// also serve as retry delays.
 const (
-	lookSoon   = 20 * time.Millisecond
-	lookOften  = 200 * time.Millisecond
-	lookRarely = time.Second
+	pollFast   = 20 * time.Millisecond
+	pollNormal = 200 * time.Millisecond
+	pollSlow   = time.Second
 )
 
-// run keeps going what the roster asks of this node: greetings, fetching for the groups that it leads, and, at the first group's leader, the region's own
-// affairs.
+// run keeps the background tasks in line with the membership and this node's roles. These include
+// heartbeats, replication into the shards of which it is the primary, and the region's role
+// changes.
 func (r *Regions) run() {
 	var tasks tasks
 	defer tasks.keep(r.ctx, nil)
 	for {
-		r.ledger.refreshIfBlind(r.opt.Config.Current().Region.Secret != "")
-		s, wanted := r.ledger.now(), map[any]func(context.Context){}
-		r.greeter.tasks(s, wanted)
+		r.membership.refreshIfNoReplica(r.opt.Config.Current().Region.Secret != "")
+		s, wanted := r.membership.now(), map[any]func(context.Context){}
+		r.heartbeats.tasks(s, wanted)
 		r.links.checkTasks(s, wanted)
-		r.wakeTask(wanted)
+		r.startupTask(wanted)
 		r.messageTasks(s, wanted)
 		r.pendingTask(s, wanted)
 		r.fetchTasks(s, wanted)
-		r.ownTasks(s, wanted)
+		r.roleTasks(s, wanted)
 		tasks.keep(r.ctx, wanted)
-		every := lookRarely
+		every := pollSlow
 		switch {
-		case s.has() && !s.Out && (!s.Ready || time.Since(s.heard) < time.Second):
-			every = lookSoon
-		case s.has():
-			every = lookOften
+		case s.hasRegions() && !s.Out && (!s.Ready || time.Since(s.heard) < time.Second):
+			every = pollFast
+		case s.hasRegions():
+			every = pollNormal
 		}
 		select {
 		case <-r.ctx.Done():
 			return
-		case <-r.ledger.changed:
+		case <-r.membership.changed:
 		case <-ticks.After(every):
 		}
 	}
 }
 
-// tasks are goroutines, each named by all that it depends on: when any of that changes it is ended, and another one begins.
+// tasks is a set of goroutines. The key of each contains everything that it depends on, so a change
+// cancels the goroutine and starts a new one.
 type tasks struct {
 	running map[any]context.CancelFunc
 	wg      sync.WaitGroup
 }
 
-// keep has those run that are wanted, and no others. With nil it waits for their end.
+// keep starts the wanted tasks that are new, and cancels those no longer wanted. If wanted is nil,
+// it also waits for all tasks to return.
 func (t *tasks) keep(ctx context.Context, wanted map[any]func(context.Context)) {
 	for name, cancel := range t.running {
 		if wanted[name] == nil {

@@ -13,48 +13,62 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// The parts of a transaction may come from several groups, and be for several. Each waits in the room of its group. The leader of the lowest group where some
-// do asks the others for theirs, and has all that are complete taken as one bundle (fsm/region_bundles.go). Pieces count once, so it does no harm if two do that.
+// This file applies buffered deltas so that replicated transactions become visible atomically.
 //
-// One node that fetches for the whole region would need no asking, and all writes of other regions would pass it. To take pieces as they come, and have readers
-// wait for the rest, would keep keys from them while the link is cut.
+// The deltas of a transaction share a tag (pieces.Bond). They may come from several source shards
+// and belong to several local shards, each of which holds its part in its reorder buffer. Of the
+// shards with tagged deltas, the one with the lowest slot collects them from the others, and
+// applies all complete transactions as one cross-shard "bundle" (fsm/region_bundles.go). Applying a
+// delta is idempotent, so it is harmless if two shards do this at once.
 //
-// A part never comes if its slot has come whole meanwhile. That is certain when all groups have had a round since the others came, and these go on alone then.
+// A single fetching node per region would need no collection, but all replicated writes would pass
+// through it. Applying deltas on arrival and making readers wait for the rest would leave keys
+// unreadable while the link is down.
+//
+// A part never arrives if a copy of its slot has replaced it. That is certain once every shard has
+// completed a fetch round (see source) since the other parts arrived. Those parts then lose their
+// tag and are applied alone.
 
 const (
-	// causeWithin is how long a piece waits for what its writer had seen of a third region. Then its slot comes whole, with that.
-	causeWithin = time.Second
-	// lateFrom is from when on a group looks by itself whether the other parts can come.
-	lateFrom = 100 * time.Millisecond
-	// tangledFrom is how long complete transactions wait behind ever new ones: under load on few slots there may be no moment when none is half there.
-	tangledFrom = 5 * time.Second
-	// longestHold is how long a piece waits for a group of this region that doesn't get its part.
-	longestHold = 30 * time.Second
+	// dependencyTimeout is how long a delta waits for a third region's writes that its writer had
+	// seen. After that its slot is copied in full, which includes those writes.
+	dependencyTimeout = time.Second
+	// lateAfter is the wait after which any shard checks whether the missing parts can still
+	// arrive.
+	lateAfter = 100 * time.Millisecond
+	// starvationTimeout is how long a complete transaction waits behind incomplete ones. Under load
+	// on a few slots, there may always be an incomplete one.
+	starvationTimeout = 5 * time.Second
+	// maxHold is how long a delta waits for another local shard to receive its part. After that its
+	// slot is copied in full.
+	maxHold = 30 * time.Second
 )
 
-// releaser has the pieces in a group's room taken.
+// A releaser applies the deltas in a shard's reorder buffer.
 type releaser struct {
 	*fetcher
 	marks map[stamp.Life]roundMark
 }
 
-// roundMark is the rounds that the groups, named by their first slots, had had of a life at a time.
+// A roundMark records each shard's round number for one source at a point in time. Shards are
+// identified by their first slot.
 type roundMark struct {
 	at     time.Time
 	rounds map[uint16]uint64
 }
 
+// release applies buffered deltas as they become ready, until ctx ends.
 func (f *fetcher) release(ctx context.Context) {
 	r := releaser{f, map[stamp.Life]roundMark{}}
-	for b := backoff(time.Millisecond/2, lookSoon); ctx.Err() == nil; {
+	for b := backoff(time.Millisecond/2, pollFast); ctx.Err() == nil; {
 		switch held := r.sweep(); {
 		case len(held) == 0:
 			select {
 			case <-ctx.Done():
-			case <-f.room.wake:
+			case <-f.buffer.wake:
 			}
 			b.Reset()
-		case r.takeOwn(held), r.takeAll(ctx, held):
+		case r.applyLocal(held), r.applyCrossShard(ctx, held):
 			b.Reset()
 		default:
 			b.Sleep(ctx)
@@ -62,74 +76,76 @@ func (f *fetcher) release(ctx context.Context) {
 	}
 }
 
-func piecesOf(held []*heldPiece) (all []*pieces.Piece) {
+func deltasOf(held []*heldDelta) (all []*pieces.Piece) {
 	for _, h := range held {
 		all = append(all, &h.Piece)
 	}
 	return all
 }
 
-// sweep removes the pieces that the group has got, or waits for in vain, and returns the others.
-func (r releaser) sweep() []*heldPiece {
+// sweep removes the deltas that have been applied or have timed out, and returns the rest.
+func (r releaser) sweep() []*heldDelta {
 	type of struct {
 		slot uint16
 		life stamp.Life
 	}
-	held, last := r.room.all(), map[of]stamp.Stamp{}
-	has := r.vectors(piecesOf(held))
+	held, last := r.buffer.all(), map[of]stamp.Stamp{}
+	has := r.vectors(deltasOf(held))
 	for _, h := range held {
 		last[of{h.Slot, h.Stamp.Life()}] = h.Stamp
 	}
-	taken := func(h *heldPiece) bool { return has[h.Slot].Has(h.Stamp) }
-	lost := map[*heldPiece]bool{}
+	taken := func(h *heldDelta) bool { return has[h.Slot].Has(h.Stamp) }
+	lost := map[*heldDelta]bool{}
 	for _, h := range held {
 		lacks := func(cause stamp.Seen) bool {
 			return !has[h.Slot].Has(cause.Stamp) && last[of{h.Slot, cause.Stamp.Life()}] < cause.Stamp
 		}
-		switch age := time.Since(h.came); {
+		switch age := time.Since(h.arrived); {
 		case taken(h):
-		case age > causeWithin && slices.ContainsFunc(h.Seen, lacks), age > longestHold:
+		case age > dependencyTimeout && slices.ContainsFunc(h.Seen, lacks), age > maxHold:
 			lost[h] = true
 		}
 	}
 	if len(lost) == 0 && !slices.ContainsFunc(held, taken) {
 		return held
 	}
-	r.room.remove(taken, func(h *heldPiece) bool { return lost[h] })
-	return r.room.all()
+	r.buffer.remove(taken, func(h *heldDelta) bool { return lost[h] })
+	return r.buffer.all()
 }
 
-// takeOwn has the group take the pieces that need no other group, and reports whether there were any.
-func (r releaser) takeOwn(held []*heldPiece) bool {
-	all := piecesOf(held)
+// applyLocal applies the deltas that depend on no other shard, and reports whether it committed
+// any.
+func (r releaser) applyLocal(held []*heldDelta) bool {
+	all := deltasOf(held)
 	now := pieces.Cut(all, r.vectors(all).of)
 	if len(now) == 0 {
 		return false
 	}
-	untaken, err := r.take(now)
+	untaken, err := r.applyDeltas(now)
 	var whole pieces.Slots
 	for _, slot := range untaken {
 		whole.Add(slot)
 	}
-	r.room.remove(func(*heldPiece) bool { return false }, func(h *heldPiece) bool { return whole.Has(h.Slot) })
+	r.buffer.remove(func(*heldDelta) bool { return false }, func(h *heldDelta) bool { return whole.Has(h.Slot) })
 	return err == nil
 }
 
-// gathered is what waits in all groups.
+// gathered is the content of all shards' reorder buffers.
 type gathered struct {
-	pieces []*pieces.Piece
+	deltas []*pieces.Piece
 	has    vectors
-	rounds map[uint16]map[stamp.Life]uint64 // by the first slot of the group
-	lowest bool                             // no lower group than this one has pieces with bonds
+	rounds map[uint16]map[stamp.Life]uint64 // By the shard's first slot.
+	lowest bool                             // No shard with a lower first slot has tagged deltas.
 }
 
 var errNotLowest = errors.New("a shard with a lower number receives the deltas")
 
-// gather asks all groups. Unless all is wanted it gives up when this one isn't the lowest.
+// gather collects the buffered deltas of all shards. Unless wantsAll is set, it stops with
+// errNotLowest if a lower shard is responsible for them.
 func (r releaser) gather(ctx context.Context, wantsAll bool) (*gathered, error) {
 	own, _ := r.slots.First()
 	g := &gathered{has: vectors{}, rounds: map[uint16]map[stamp.Life]uint64{}, lowest: true}
-	return g, here(r.opt.Server).all(ctx, pieces.AllSlots(), func(left *pieces.Slots) *pieces.Question {
+	return g, askLocal(r.opt.Server).all(ctx, pieces.AllSlots(), func(left *pieces.Slots) *pieces.Question {
 		q := asking(pieces.Held, r.state.standing.View)(left)
 		if !wantsAll {
 			q.After = uint64(own)
@@ -141,7 +157,7 @@ func (r releaser) gather(ctx context.Context, wantsAll bool) (*gathered, error) 
 			return errNotLowest
 		}
 		for i := range a.Pieces {
-			g.pieces = append(g.pieces, &a.Pieces[i])
+			g.deltas = append(g.deltas, &a.Pieces[i])
 		}
 		for _, c := range a.Copies {
 			g.has[c.Slot] = c.Vector
@@ -151,10 +167,11 @@ func (r releaser) gather(ctx context.Context, wantsAll bool) (*gathered, error) 
 	})
 }
 
-// takeAll has the region take the transactions that are complete, if that is up to this group, and reports whether there were any.
-func (r releaser) takeAll(ctx context.Context, held []*heldPiece) bool {
-	bound := slices.DeleteFunc(slices.Clone(held), func(h *heldPiece) bool { return len(h.Bonds) == 0 })
-	late := slices.ContainsFunc(bound, func(h *heldPiece) bool { return time.Since(h.first) > lateFrom })
+// applyCrossShard applies the complete transactions if this shard is responsible for them, and
+// reports whether it made progress. It also untags this shard's stuck deltas.
+func (r releaser) applyCrossShard(ctx context.Context, held []*heldDelta) bool {
+	bound := slices.DeleteFunc(slices.Clone(held), func(h *heldDelta) bool { return len(h.Bonds) == 0 })
+	late := slices.ContainsFunc(bound, func(h *heldDelta) bool { return time.Since(h.first) > lateAfter })
 	if len(bound) == 0 || !late && r.slots.Len() == hashslot.Count {
 		return false
 	}
@@ -164,42 +181,45 @@ func (r releaser) takeAll(ctx context.Context, held []*heldPiece) bool {
 		return false
 	}
 	if late {
-		r.letGo(bound, g, asked)
+		r.untagStuck(bound, g, asked)
 	}
 	return g.lowest && r.bundle(ctx, g)
 }
 
-// letGo takes the bonds away from pieces that wait in vain.
-func (r releaser) letGo(bound []*heldPiece, g *gathered, asked time.Time) {
+// untagStuck removes the tags of transactions that cannot be applied atomically: a part will never
+// arrive, cannot be bundled, or is starved. It considers only deltas that have waited for a full
+// round.
+func (r releaser) untagStuck(bound []*heldDelta, g *gathered, asked time.Time) {
 	heard := map[stamp.Life]time.Time{}
 	for _, h := range bound {
 		if _, looked := heard[h.life]; !looked {
-			heard[h.life] = r.heardUpTo(h.life, g, asked)
+			heard[h.life] = r.fetchedUpTo(h.life, g, asked)
 		}
 	}
-	if bound = slices.DeleteFunc(bound, func(h *heldPiece) bool { return h.first.After(heard[h.life]) }); len(bound) == 0 {
+	if bound = slices.DeleteFunc(bound, func(h *heldDelta) bool { return h.first.After(heard[h.life]) }); len(bound) == 0 {
 		return
 	}
 	parts := map[pieces.Bond]uint64{}
-	for _, p := range g.pieces {
+	for _, p := range g.deltas {
 		for _, b := range p.Bonds {
 			parts[b]++
 		}
 	}
 	ready, unfit := map[pieces.Bond]bool{}, map[pieces.Bond]bool{}
-	for _, p := range pieces.Cut(g.pieces, g.has.of) {
+	for _, p := range pieces.Cut(g.deltas, g.has.of) {
 		for _, b := range p.Bonds {
-			_, flushes := r.bundleOf([]*pieces.Piece{p}) // No bundle will ever take such a piece.
+			_, flushes := r.bundleOf([]*pieces.Piece{p}) // No bundle will ever include such a delta.
 			ready[b], unfit[b] = true, unfit[b] || flushes != nil
 		}
 	}
-	r.room.unbind(bound, func(h *heldPiece, b pieces.Bond) bool {
-		return parts[b] < b.Parts || unfit[b] || !ready[b] && time.Since(h.came) > tangledFrom
+	r.buffer.untag(bound, func(h *heldDelta, b pieces.Bond) bool {
+		return parts[b] < b.Parts || unfit[b] || !ready[b] && time.Since(h.arrived) > starvationTimeout
 	})
 }
 
-// heardUpTo returns a time since which all groups have had a whole round of a life, or zero.
-func (r releaser) heardUpTo(life stamp.Life, g *gathered, asked time.Time) time.Time {
+// fetchedUpTo returns a time since which every shard has completed a full round for a source, or
+// zero.
+func (r releaser) fetchedUpTo(life stamp.Life, g *gathered, asked time.Time) time.Time {
 	mark, next, over := r.marks[life], roundMark{asked, map[uint16]uint64{}}, true
 	for first, its := range g.rounds {
 		before, known := mark.rounds[first]
@@ -208,7 +228,7 @@ func (r releaser) heardUpTo(life stamp.Life, g *gathered, asked time.Time) time.
 			return time.Time{}
 		case !known:
 			mark.at = time.Time{}
-		case its[life]-before < 2: // the first may have begun before
+		case its[life]-before < 2: // The first round may have begun before the mark.
 			over = false
 		}
 	}
@@ -232,10 +252,11 @@ func (r releaser) bundleOf(deltas []*pieces.Piece) (op fsm.Op, unfit []*pieces.P
 	return op, unfit
 }
 
-// bundle has the groups take what they can together, and reports whether there was something.
+// bundle applies the complete transactions in g as one cross-shard transaction, and reports whether
+// a delta of this shard was applied.
 func (r releaser) bundle(ctx context.Context, g *gathered) bool {
 	var slots pieces.Slots
-	now := pieces.Cut(g.pieces, g.has.of)
+	now := pieces.Cut(g.deltas, g.has.of)
 	for _, p := range now {
 		if len(p.Bonds) > 0 {
 			slots.Add(p.Slot)
@@ -245,15 +266,15 @@ func (r releaser) bundle(ctx context.Context, g *gathered) bool {
 		return false
 	}
 	op, unfit := r.bundleOf(now)
-	if len(unfit) > 0 { // their own groups take them, when it is their turn
-		g.pieces = without(g.pieces, unfit)
+	if len(unfit) > 0 { // Their own shards apply these later.
+		g.deltas = without(g.deltas, unfit)
 		return r.bundle(ctx, g)
 	}
 	if _, err := runOne(r.opt.Server, op); err != nil {
 		r.opt.Logger.Debug("retrying transactions from another region", "error", err)
 		return false
 	}
-	// Else the lenders' pieces would be seen once more.
-	err := here(r.opt.Server).settled().all(ctx, slots, asking(pieces.Progressed, 0), func(*pieces.Answer, pieces.Slots) error { return nil })
+	// Wait for the write-backs, or the participants' deltas would be gathered again.
+	err := askLocal(r.opt.Server).afterWriteBacks().all(ctx, slots, asking(pieces.Progressed, 0), func(*pieces.Answer, pieces.Slots) error { return nil })
 	return err == nil && slices.ContainsFunc(now, func(p *pieces.Piece) bool { return r.slots.Has(p.Slot) && r.vector(p.Slot).Has(p.Stamp) })
 }

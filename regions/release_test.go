@@ -26,7 +26,7 @@ var primaryLife = stamp.LifeOf(0, 1)
 // two shards of the primary region. The test delivers the deltas, on a simulated clock.
 type secondary struct {
 	Server // nil: only Groups is called
-	nowhere
+	loadingShards
 
 	t       *testing.T
 	shard   *store.Group
@@ -87,10 +87,10 @@ func withSecondary(t *testing.T, test func(*testing.T, *secondary)) {
 			state: &state{standing: standing}, g: s.shard, slots: pieces.AllSlots(),
 			opt:      Options{Server: s, Logger: hclog.NewNullLogger()},
 			progress: &progress{g: s.shard, view: standing.View, sources: 1},
-			room:     newRoom(s.shard, standing.View, 0, &droppedPieces{}),
+			buffer:   newReorderBuffer(s.shard, standing.View, 0, &droppedDeltas{}),
 		}
-		for _, q := range f.room.begin(primaryLife, 2) {
-			s.streams = append(s.streams, &stream{fetcher: f, its: f.slots, queue: q})
+		for _, q := range f.buffer.begin(primaryLife, 2) {
+			s.streams = append(s.streams, &stream{fetcher: f, shared: f.slots, queue: q})
 		}
 		go f.release(t.Context()) // Ends with the test; synctest waits for it.
 		test(t, s)
@@ -111,10 +111,10 @@ func (s *secondary) set(key, value string, transactions ...pieces.Bond) pieces.P
 // receive delivers deltas on a stream, and gives the release loop time to act on them.
 func (s *secondary) receive(stream int, deltas ...pieces.Piece) {
 	s.t.Helper()
-	if err := s.streams[stream].takePieces(s.t.Context(), &pieces.Answer{Pieces: deltas}); err != nil {
+	if err := s.streams[stream].receiveDeltas(s.t.Context(), &pieces.Answer{Pieces: deltas}); err != nil {
 		s.t.Fatal(err)
 	}
-	time.Sleep(2 * lateFrom)
+	time.Sleep(2 * lateAfter)
 	synctest.Wait()
 }
 
@@ -133,7 +133,7 @@ func (s *secondary) expect(values string) {
 // expectCopyOf checks that the first stream will fetch the whole slot of a key, and no other slot.
 func (s *secondary) expectCopyOf(key string) {
 	s.t.Helper()
-	got, want := slices.Collect(s.streams[0].lacks.All()), []uint16{hashslot.Of([]byte(key))}
+	got, want := slices.Collect(s.streams[0].needsCopy.All()), []uint16{hashslot.Of([]byte(key))}
 	if !slices.Equal(got, want) {
 		s.t.Errorf("slots to copy: %v, want %v", got, want)
 	}
@@ -190,7 +190,7 @@ func TestProgressWaitsForHeldDeltas(t *testing.T) {
 	withSecondary(t, func(t *testing.T, s *secondary) {
 		tx, reports := pieces.Bond{ID: 1, Parts: 2}, make(chan struct{}, 2)
 		s.receive(0, s.set("a", "1", tx))
-		s.streams[0].room.behind(s.streams[0].queue, func() { reports <- struct{}{} })
+		s.streams[0].buffer.afterApplied(s.streams[0].queue, func() { reports <- struct{}{} })
 		if len(reports) != 0 {
 			t.Error("progress was reported while a delta was held")
 		}
@@ -206,8 +206,8 @@ func TestProgressWaitsForHeldDeltas(t *testing.T) {
 func TestHeldDeltaTimesOut(t *testing.T) {
 	withSecondary(t, func(t *testing.T, s *secondary) {
 		s.receive(0, s.set("a", "1", pieces.Bond{ID: 1, Parts: 2}))
-		s.streams[0].room.behind(s.streams[0].queue, func() { t.Error("a dropped delta counted as progress") })
-		time.Sleep(longestHold)
+		s.streams[0].buffer.afterApplied(s.streams[0].queue, func() { t.Error("a dropped delta counted as progress") })
+		time.Sleep(maxHold)
 		s.receive(0)
 		s.expect("a=")
 		s.expectCopyOf("a")
@@ -221,8 +221,8 @@ func TestReleaseWhenNoPartCanArrive(t *testing.T) {
 		answer := func(second pieces.Answer) {
 			for range 5 {
 				for i, a := range []pieces.Answer{{Index: 9}, second} {
-					_, round := s.streams[i].room.load(s.streams[i].queue)
-					s.streams[i].heardRound(round, &a)
+					_, round := s.streams[i].buffer.load(s.streams[i].queue)
+					s.streams[i].advanceRound(round, &a)
 					s.receive(i)
 				}
 			}

@@ -12,57 +12,63 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// room is where pieces wait at a group's leader: for the other parts of their transaction, for what their writer had seen of a third region, or behind one that
-// does (release.go). Those of other slots go on meanwhile. Nothing of it is kept: who leads next fetches them again. Safe for concurrent use.
-type room struct {
+// A reorderBuffer holds the deltas that a shard's primary cannot apply yet. A delta waits for the
+// rest of its transaction, for a third region's writes that it depends on, or for an earlier delta
+// of its slot (release.go). Other slots proceed meanwhile. The buffer is not persisted: the next
+// primary fetches the deltas again. Safe for concurrent use.
+type reorderBuffer struct {
 	g           *store.Group
 	view, since uint64
-	base        uint64        // of the rounds that others see: no other room has these
-	wake        chan struct{} // capacity 1: there are pieces
-	dropped     *droppedPieces
+	base        uint64        // Added to published round numbers, to make them unique to this buffer.
+	wake        chan struct{} // Signals new deltas. Capacity 1.
+	dropped     *droppedDeltas
 
 	mu      sync.Mutex
 	sources map[stamp.Life]*source
 }
 
-// source has the queues for the streams from a life. A round is over when each has heard all that the life had begun to write before it.
+// A source holds the queues of the streams from one incarnation of a region, and counts their
+// rounds. A round ends when every stream has fetched all writes that the source had begun before
+// the round started.
 type source struct {
-	queues []*queue
-	round  uint64 // that is running, from 1
-	heard  bool   // there was one, and nothing that it has brought was dropped since
+	queues     []*queue
+	round      uint64 // The current round, starting at 1.
+	roundValid bool   // A round has ended, and no stream has since ended with buffered deltas.
 }
 
-// queue has the pieces of one stream.
+// A queue holds the buffered deltas of one stream.
 type queue struct {
 	life    stamp.Life
-	held    []*heldPiece // in the order in which they came
-	added   uint64       // so far
+	held    []*heldDelta // In order of arrival.
+	added   uint64       // The number of deltas ever added.
 	bytes   int
-	missed  pieces.Slots // whose pieces were dropped, which the stream hasn't heard yet
+	missed  pieces.Slots // Slots whose deltas were dropped, until the stream learns of it.
 	reports []report
-	round   uint64 // the last that it has finished
+	round   uint64 // The last round that the stream has finished.
 }
 
-type heldPiece struct {
+type heldDelta struct {
 	pieces.Piece
-	life   stamp.Life // of its queue
-	number uint64
-	came   time.Time // by this stream
-	wait
+	life    stamp.Life // The source incarnation.
+	number  uint64
+	arrived time.Time // On the current stream; see waitHistory for earlier ones.
+	waitHistory
 }
 
-// report says how far a stream is, when the first so many pieces of its queue are taken.
+// A report is a progress callback, which is due when the queue's deltas up to number after have
+// been applied.
 type report struct {
-	behind uint64
-	say    func()
+	after  uint64
+	notify func()
 }
 
-func newRoom(g *store.Group, view, since uint64, dropped *droppedPieces) *room {
-	return &room{g: g, view: view, since: since, dropped: dropped, base: uint64(time.Now().UnixNano()), wake: make(chan struct{}, 1), sources: map[stamp.Life]*source{}}
+func newReorderBuffer(g *store.Group, view, since uint64, dropped *droppedDeltas) *reorderBuffer {
+	return &reorderBuffer{g: g, view: view, since: since, dropped: dropped, base: uint64(time.Now().UnixNano()), wake: make(chan struct{}, 1), sources: map[stamp.Life]*source{}}
 }
 
-// begin returns the queues for so many streams that begin for a life. Those before have ended.
-func (r *room) begin(life stamp.Life, streams int) []*queue {
+// begin returns the queues for new streams from an incarnation. Its previous streams must have
+// ended.
+func (r *reorderBuffer) begin(life stamp.Life, streams int) []*queue {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.sources[life]
@@ -77,23 +83,23 @@ func (r *room) begin(life stamp.Life, streams int) []*queue {
 	return s.queues
 }
 
-// end drops the pieces of a stream.
-func (r *room) end(q *queue) {
+// end drops the deltas of a stream that has ended.
+func (r *reorderBuffer) end(q *queue) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.sources[q.life]
 	if len(q.held) > 0 {
-		q.round, s.heard = 0, false
+		q.round, s.roundValid = 0, false
 	}
 	for _, h := range q.held {
-		r.dropped.note(pieceName{h.Slot, h.Stamp}, h.wait)
+		r.dropped.note(deltaID{h.Slot, h.Stamp}, h.waitHistory)
 	}
 	q.held, q.reports = nil, nil
 	r.publish()
 }
 
-// add has pieces wait.
-func (r *room) add(q *queue, some []*pieces.Piece) {
+// add buffers deltas. Those that have been dropped too often lose their tags (dropped.go).
+func (r *reorderBuffer) add(q *queue, some []*pieces.Piece) {
 	if len(some) == 0 {
 		return
 	}
@@ -101,9 +107,9 @@ func (r *room) add(q *queue, some []*pieces.Piece) {
 	defer r.mu.Unlock()
 	now := time.Now()
 	for _, p := range some {
-		q.added, q.bytes = q.added+1, q.bytes+len(p.Body)+pieceCost
-		h := &heldPiece{Piece: *p, life: q.life, number: q.added, came: now, wait: r.dropped.of(pieceName{p.Slot, p.Stamp}, now)}
-		if q.held = append(q.held, h); h.inVain() {
+		q.added, q.bytes = q.added+1, q.bytes+len(p.Body)+deltaOverhead
+		h := &heldDelta{Piece: *p, life: q.life, number: q.added, arrived: now, waitHistory: r.dropped.of(deltaID{p.Slot, p.Stamp}, now)}
+		if q.held = append(q.held, h); h.starved() {
 			h.Bonds = nil
 		}
 	}
@@ -114,11 +120,12 @@ func (r *room) add(q *queue, some []*pieces.Piece) {
 	}
 }
 
-// pieceCost is about what a piece takes beside its body.
-const pieceCost = 100
+// deltaOverhead is the approximate size of a delta without its body, in bytes.
+const deltaOverhead = 100
 
-// state returns the last stamp that waits in each slot of a queue, and, once, the slots that have to come whole.
-func (r *room) state(q *queue) (last map[uint16]stamp.Stamp, missed pieces.Slots) {
+// state returns the last buffered timestamp of each slot in a queue. It also returns and clears the
+// set of slots that need a full copy.
+func (r *reorderBuffer) state(q *queue) (last map[uint16]stamp.Stamp, missed pieces.Slots) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	last = map[uint16]stamp.Stamp{}
@@ -129,41 +136,42 @@ func (r *room) state(q *queue) (last map[uint16]stamp.Stamp, missed pieces.Slots
 	return last, missed
 }
 
-// load returns how many bytes wait in a queue, and the round that is running.
-func (r *room) load(q *queue) (bytes int, round uint64) {
+// load returns the size of a queue and the current round.
+func (r *reorderBuffer) load(q *queue) (bytes int, round uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return q.bytes, r.sources[q.life].round
 }
 
-// finish notes that a stream has finished the rounds up to one.
-func (r *room) finish(q *queue, round uint64) {
+// finish records that a stream has finished all rounds up to the given one.
+func (r *reorderBuffer) finish(q *queue, round uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.sources[q.life]
 	if q.round = round; !slices.ContainsFunc(s.queues, func(other *queue) bool { return other.round < s.round }) {
-		s.round, s.heard = s.round+1, true
+		s.round, s.roundValid = s.round+1, true
 		r.publish()
 	}
 }
 
-// behind calls say when all is taken that waits in a queue, unless something is dropped meanwhile.
-func (r *room) behind(q *queue, say func()) {
+// afterApplied calls say once all deltas now in q have been applied. It omits the call if a delta
+// is dropped first, or if a later callback waits for the same deltas.
+func (r *reorderBuffer) afterApplied(q *queue, say func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch last := len(q.reports) - 1; {
 	case q.missed != pieces.Slots{}:
 	case len(q.held) == 0:
 		say()
-	case last >= 0 && q.reports[last].behind == q.added:
-		q.reports[last].say = say
+	case last >= 0 && q.reports[last].after == q.added:
+		q.reports[last].notify = say
 	default:
 		q.reports = append(q.reports, report{q.added, say})
 	}
 }
 
-// all returns the pieces that wait.
-func (r *room) all() (all []*heldPiece) {
+// all returns the buffered deltas.
+func (r *reorderBuffer) all() (all []*heldDelta) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, s := range r.sources {
@@ -174,8 +182,9 @@ func (r *room) all() (all []*heldPiece) {
 	return all
 }
 
-// remove removes the pieces that were taken, and those of slots that have to come whole.
-func (r *room) remove(taken, lost func(*heldPiece) bool) {
+// remove deletes the applied (taken) deltas, and runs the callbacks that are due. For a lost delta,
+// it drops all of the queue's deltas for that slot, and marks the slot for a full copy.
+func (r *reorderBuffer) remove(taken, lost func(*heldDelta) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, s := range r.sources {
@@ -186,15 +195,15 @@ func (r *room) remove(taken, lost func(*heldPiece) bool) {
 					q.reports = nil
 				}
 			}
-			q.held = slices.DeleteFunc(q.held, func(h *heldPiece) bool {
+			q.held = slices.DeleteFunc(q.held, func(h *heldDelta) bool {
 				goes := q.missed.Has(h.Slot) || taken(h)
 				if goes {
-					q.bytes -= len(h.Body) + pieceCost
+					q.bytes -= len(h.Body) + deltaOverhead
 				}
 				return goes
 			})
-			for len(q.reports) > 0 && (len(q.held) == 0 || q.held[0].number > q.reports[0].behind) {
-				q.reports[0].say()
+			for len(q.reports) > 0 && (len(q.held) == 0 || q.held[0].number > q.reports[0].after) {
+				q.reports[0].notify()
 				q.reports = q.reports[1:]
 			}
 		}
@@ -202,8 +211,9 @@ func (r *room) remove(taken, lost func(*heldPiece) bool) {
 	r.publish()
 }
 
-// unbind takes bonds away from pieces. Only who calls it may read them without the lock.
-func (r *room) unbind(some []*heldPiece, goes func(*heldPiece, pieces.Bond) bool) {
+// untag removes the transaction tags for which goes returns true. Only the goroutine that calls it
+// may read tags without holding mu.
+func (r *reorderBuffer) untag(some []*heldDelta, goes func(*heldDelta, pieces.Bond) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, h := range some {
@@ -212,12 +222,13 @@ func (r *room) unbind(some []*heldPiece, goes func(*heldPiece, pieces.Bond) bool
 	r.publish()
 }
 
-// publish has the group say to who asks what waits here.
-func (r *room) publish() {
+// publish gives the state machine a snapshot of the buffer, with which it answers pieces.Held
+// queries. The caller holds mu.
+func (r *reorderBuffer) publish() {
 	held := &pieces.Answer{View: r.view, Since: r.since, Rounds: map[stamp.Life]uint64{}}
 	for _, life := range slices.Sorted(maps.Keys(r.sources)) {
 		s := r.sources[life]
-		if s.heard {
+		if s.roundValid {
 			held.Rounds[life] = r.base + s.round
 		}
 		for _, q := range s.queues {

@@ -9,39 +9,46 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// Where several regions write, each step of a client runs where its keys have their home, and here if they have none. Groups refuse a write if that isn't so any
-// more. A read of keys that have a home by pattern counts if the roster is the same afterwards: a new home waits for the first group, too.
+// When several regions write, each operation runs in the primary region of its keys, or locally if
+// they have none. Shards refuse a write whose route is outdated. A read of keys that a pattern
+// assigns to a region must be linearizable, so it is valid only if the membership is unchanged
+// afterwards. That check suffices because a new primary region waits for all shards, including the
+// one that stores the membership.
 
 const (
-	errTwoHomes  = "ERR The keys have different primary regions"
-	errWatchHere = "ERR A transaction that runs in another region, the primary region of its keys, cannot watch only keys that have no primary region"
+	errTwoPrimaries = "ERR The keys have different primary regions"
+	errWatchHere    = "ERR A transaction that runs in another region, the primary region of its keys, cannot watch only keys that have no primary region"
 )
 
-// route says where a step runs.
+// A route determines where an operation runs.
 type route struct {
-	to       stamp.Life // the ID of a region; 0: wherever its neighbours do
-	waits    bool       // that region hasn't begun yet
-	confirms bool       // it only reads, and must see all
-	refusal  string     // it can't run anywhere
+	to       stamp.Life // A region ID, or 0 to run with the adjacent operations of the batch.
+	waits    bool       // That region is not ready yet.
+	confirms bool       // A linearizable read, after which the membership is checked.
+	refusal  string     // The error reply if the operation cannot run anywhere.
 }
 
 func (r *route) bind(to stamp.Life, ready bool) {
 	if r.to != 0 && r.to != to {
-		r.refusal = errTwoHomes
+		r.refusal = errTwoPrimaries
 	}
 	r.to, r.waits = to, r.waits || !ready
 }
 
-// isFree reports whether all regions write a key, which may have a home by pattern.
-func isFree(s *state, h *roster.KeyHome) bool { return h == nil && s.All || h != nil && h.Region == 0 }
+// isActiveActive reports whether all regions write a key. h is its matching pattern, or nil.
+func isActiveActive(s *state, h *roster.KeyHome) bool {
+	return h == nil && s.All || h != nil && h.Region == 0
+}
 
-// routeOfKeys returns that of a step with some keys, and whether one of these is free. The home of all keys is only for writes: the others are copies.
+// routeOfKeys returns the route for an operation's keys, and whether any of them is active-active.
+// Keys that match no pattern need the primary region only for writes; secondary regions read them
+// locally.
 func routeOfKeys(s *state, writes bool, each func(visit func(key []byte))) (r route, free bool) {
 	named := false
 	each(func(key []byte) {
 		named = true
 		switch h := s.HomeOf(key); {
-		case isFree(s, h):
+		case isActiveActive(s, h):
 			free = true
 		case h != nil:
 			r.bind(h.Region, h.Ready)
@@ -56,9 +63,10 @@ func routeOfKeys(s *state, writes bool, each func(visit func(key []byte))) (r ro
 	return r, free || !named && s.All
 }
 
-// routeOf returns that of a step.
+// routeOf returns the route of an operation. nearby means that the client accepts stale local
+// reads.
 func (ss *sessions) routeOf(s *state, op *fsm.Op, nearby bool) route {
-	writes := stepNeedsHome(*op)
+	writes := opNeedsPrimary(*op)
 	switch {
 	case op.Raw != nil:
 		return route{}
@@ -69,7 +77,7 @@ func (ss *sessions) routeOf(s *state, op *fsm.Op, nearby bool) route {
 		if len(s.Homes) == 0 {
 			return
 		}
-		for _, key := range ss.home.keysOf(op.Watch) {
+		for _, key := range ss.forwarder.keysOf(op.Watch) {
 			visit(key)
 		}
 		op.Uses(func(db int, key []byte, _ fsm.Use) {
@@ -87,18 +95,18 @@ func (ss *sessions) routeOf(s *state, op *fsm.Op, nearby bool) route {
 	if r.to == s.ID && (writes || r.confirms) && !ss.writesHere(s) {
 		r.waits = true
 	}
-	if r.to != s.ID && op.Watch != nil && op.Watch.Any() && watchesFree(s, op.Watch) {
+	if r.to != s.ID && op.Watch != nil && op.Watch.Any() && watchesActiveActive(s, op.Watch) {
 		r.refusal = errWatchHere
 	}
 	return r
 }
 
-func watchesFree(s *state, w *fsm.Watch) (free bool) {
-	(&fsm.Op{Watch: w}).Uses(func(_ int, key []byte, _ fsm.Use) { free = free || isFree(s, s.HomeOf(key)) })
+func watchesActiveActive(s *state, w *fsm.Watch) (free bool) {
+	(&fsm.Op{Watch: w}).Uses(func(_ int, key []byte, _ fsm.Use) { free = free || isActiveActive(s, s.HomeOf(key)) })
 	return free
 }
 
-// routeOfUnit returns that of the first n steps, which go together.
+// routeOfUnit returns the route of a batch's first n operations, which can run together.
 func (ss *sessions) routeOfUnit(s *state, u *fsm.Unit) (r route, n int) {
 	for n = range u.Ops {
 		switch next := ss.routeOf(s, &u.Ops[n], u.Nearby); {
@@ -111,18 +119,18 @@ func (ss *sessions) routeOfUnit(s *state, u *fsm.Unit) (r route, n int) {
 	return r, len(u.Ops)
 }
 
-// run runs a unit by its route.
+// run executes a batch according to its route.
 func (ss *sessions) run(s *state, local transport.Group, u *fsm.Unit, r route) error {
 	switch {
 	case r.refusal != "":
 		return notRun(r.refusal)
 	case s.Out && (r.waits || r.to != 0 && r.to != s.ID):
-		return notRun(errGivenUp)
+		return notRun(errRemoved)
 	case r.waits:
-		return notRun(errNoHomeYet)
-	case r.to != 0 && r.to != s.ID || ss.home.watches(u):
-		return ss.home.do(s, r.to, u)
-	case slices.ContainsFunc(u.Ops, stepNeedsHome):
+		return notRun(errPrimaryNotReady)
+	case r.to != 0 && r.to != s.ID || ss.forwarder.watches(u):
+		return ss.forwarder.do(s, r.to, u)
+	case slices.ContainsFunc(u.Ops, opNeedsPrimary):
 		return ss.afterOwnWrites(s, u, local.Do)
 	case !r.confirms:
 		return ss.readLocally(s, u)
@@ -132,14 +140,14 @@ func (ss *sessions) run(s *state, local transport.Group, u *fsm.Unit, r route) e
 	if err != nil || u.Waiter != nil && u.Waiter.Blocked() {
 		return err
 	}
-	if now, err := ss.ledger.fresh(); err != nil || now.epoch() != s.epoch() {
+	if now, err := ss.membership.fresh(); err != nil || now.epoch() != s.epoch() {
 		u.Rewind(mark)
-		return notRun(errNoHomeYet)
+		return notRun(errPrimaryNotReady)
 	}
 	return nil
 }
 
-// watchesAt returns the region that watches keys, and whether it has begun.
+// watchesAt returns the region in which keys must be watched, and whether it is ready.
 func watchesAt(s *state, keys [][]byte) (stamp.Life, bool) {
 	if !s.Merges {
 		return s.Home, s.Ready

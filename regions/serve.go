@@ -20,29 +20,30 @@ import (
 
 // The kinds of REGIONS CALL.
 const (
-	callAsk     = "ask"     // u16 slot, pieces.Question -> pieces.Answer
-	callGreet   = "greet"   // greeting as JSON -> the same
-	callJoin    = "join"    // joinRequest as JSON -> joinAnswer as JSON
-	callRun     = "run"     // a unit -> see through_serve.go
-	callWatch   = "watch"   // likewise
-	callUnwatch = "unwatch" // nothing -> nothing
-	callPublish = "publish" // messages -> nothing
-	callAwait   = "await"   // a token -> a byte if the region has it, else nothing
-	callCheck   = "check"   // padding -> padding if the node can serve, else nothing
-	callHead    = "head"    // headRequest as JSON -> headAnswer as JSON
+	callAsk       = "ask"     // u16 slot, pieces.Question -> pieces.Answer
+	callHeartbeat = "greet"   // heartbeat as JSON -> the same
+	callJoin      = "join"    // joinRequest as JSON -> joinAnswer as JSON
+	callRun       = "run"     // a batch -> see through_serve.go
+	callWatch     = "watch"   // likewise
+	callUnwatch   = "unwatch" // nothing -> nothing
+	callPublish   = "publish" // messages -> nothing
+	callAwait     = "await"   // a token -> one byte if the region has its writes, else nothing
+	callCheck     = "check"   // padding -> padding if the node can serve, else nothing
+	callHead      = "head"    // headRequest as JSON -> headAnswer as JSON
 )
 
-// guest is another region at a session of this node, or who says so.
-type guest struct {
+// inboundLink is the state of a session that has sent REGIONS LINK. It may not be authenticated
+// yet.
+type inboundLink struct {
 	challenge
-	secret string // that it has proved; "": none yet
+	secret string // The secret with which it has authenticated, or "".
 
-	watch   *fsm.Watch // of the client for whom it speaks; nil: none
+	watch   *fsm.Watch // The WATCH state of the remote client that uses the link, or nil.
 	watched transport.Group
 }
 
 // Close implements io.Closer.
-func (g *guest) Close() error {
+func (g *inboundLink) Close() error {
 	if g.watch != nil {
 		g.watched.Unwatch(g.watch)
 		g.watch, g.watched = nil, nil
@@ -55,18 +56,18 @@ const errNotProven = "NOAUTH regions must authenticate with quorate-region-secre
 // serveLink implements REGIONS LINK version nonce-or-proof.
 func (r *Regions) serveLink(s *transport.Session, args [][]byte) {
 	secret := r.opt.Config.Current().Region.Secret
-	g, begun := s.Guest().(*guest)
+	g, begun := s.Guest().(*inboundLink)
 	switch {
 	case string(args[2]) != linkVersion:
 		s.Error("ERR the other region runs an incompatible release")
 	case !begun && len(args[3]) == nonceBytes:
-		g = &guest{challenge: challenge{callers: append([]byte(nil), args[3]...), calleds: newNonce()}}
+		g = &inboundLink{challenge: challenge{dialerNonce: append([]byte(nil), args[3]...), listenerNonce: newNonce()}}
 		if err := g.bind(s.Secured()); err != nil {
 			s.Error("ERR regions need TLS 1.3")
 			return
 		}
 		s.SetGuest(g, false)
-		s.Bulk(g.calleds)
+		s.Bulk(g.listenerNonce)
 	case !begun || secret == "" || !hmac.Equal(args[3], g.proof(secret, "caller")):
 		s.Error(errNotProven)
 		s.End()
@@ -74,7 +75,7 @@ func (r *Regions) serveLink(s *transport.Session, args [][]byte) {
 		g.secret = secret
 		s.SetGuest(g, true)
 		id := stamp.Life(0)
-		if now := r.ledger.now(); now.has() {
+		if now := r.membership.now(); now.hasRegions() {
 			id = now.ID
 		}
 		s.Bulk(binary.BigEndian.AppendUint16(g.proof(secret, "called"), uint16(id)))
@@ -83,7 +84,7 @@ func (r *Regions) serveLink(s *transport.Session, args [][]byte) {
 
 // serveCall implements REGIONS CALL kind request.
 func (r *Regions) serveCall(s *transport.Session, args [][]byte) {
-	g, _ := s.Guest().(*guest)
+	g, _ := s.Guest().(*inboundLink)
 	if g == nil || g.secret == "" || g.secret != r.opt.Config.Current().Region.Secret {
 		s.Error(errNotProven)
 		s.End()
@@ -94,8 +95,8 @@ func (r *Regions) serveCall(s *transport.Session, args [][]byte) {
 	switch request := args[3]; string(args[2]) {
 	case callAsk:
 		answer, err = r.serveAsk(request)
-	case callGreet:
-		answer, err = serveJSON(request, func(theirs *greeting) (*greeting, error) { return r.greeter.answer(r.ctx, theirs) })
+	case callHeartbeat:
+		answer, err = serveJSON(request, func(theirs *heartbeat) (*heartbeat, error) { return r.heartbeats.answer(r.ctx, theirs) })
 	case callJoin:
 		answer, err = serveJSON(request, r.serveJoin)
 	case callRun:
@@ -134,8 +135,9 @@ func serveJSON[R, A any](request []byte, serve func(*R) (*A, error)) ([]byte, er
 	return json.Marshal(out)
 }
 
-// soonest is how long a question takes at the least that wants to wait and finds nothing: a replica that answers in the leader's place doesn't wait.
-const soonest = 10 * time.Millisecond
+// minPollTime is the minimum duration of a long poll that finds no deltas. A replica that answers
+// in place of the primary does not wait, so the caller would otherwise spin.
+const minPollTime = 10 * time.Millisecond
 
 func (r *Regions) serveAsk(request []byte) ([]byte, error) {
 	if len(request) < 2 || binary.BigEndian.Uint16(request) >= hashslot.Count {
@@ -146,8 +148,8 @@ func (r *Regions) serveAsk(request []byte) ([]byte, error) {
 		return nil, err
 	}
 	began := time.Now()
-	answer, err := here(r.opt.Server)(r.ctx, binary.BigEndian.Uint16(request), request[2:])
-	if early := soonest - time.Since(began); err == nil && q.Wait && early > 0 {
+	answer, err := askLocal(r.opt.Server)(r.ctx, binary.BigEndian.Uint16(request), request[2:])
+	if early := minPollTime - time.Since(began); err == nil && q.Wait && early > 0 {
 		if a, err := pieces.ParseAnswer(answer); err == nil && a.Index == q.After {
 			retry.Sleep(r.ctx, early)
 		}
@@ -155,7 +157,7 @@ func (r *Regions) serveAsk(request []byte) ([]byte, error) {
 	return answer, err
 }
 
-// joinRequest is what a server says that wants to become a region.
+// A joinRequest is sent by a server that wants to become a region.
 type joinRequest struct {
 	Name      string   `json:"name"`
 	Addrs     []string `json:"addrs"`
@@ -164,7 +166,7 @@ type joinRequest struct {
 	Level rules.Level `json:"level,omitempty"`
 }
 
-// joinAnswer has no ID if another region is the home.
+// A joinAnswer has ID 0 unless it comes from the active primary region.
 type joinAnswer struct {
 	Roster roster.Roster `json:"roster"`
 	ID     stamp.Life    `json:"id"`
@@ -181,7 +183,7 @@ func (r *Regions) serveJoin(who *joinRequest) (*joinAnswer, error) {
 		return nil, fmt.Errorf("the database has search indexes, which need feature level %d: upgrade the new region first", rules.Search)
 	}
 	a := &joinAnswer{}
-	s, err := r.ledger.change(func(region *roster.Region) (err error) {
+	s, err := r.membership.change(func(region *roster.Region) (err error) {
 		if err := region.Admission.Check(who.Name); err != nil {
 			return err
 		}

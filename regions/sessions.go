@@ -13,28 +13,32 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// What clients hear where their commands can't run.
+// Error replies for commands that cannot run.
 const (
-	errGivenUp   = "READONLY This region was removed and does not accept writes: see REGIONS"
-	errNoHome    = "TRYAGAIN The primary region is unreachable, nothing was executed"
-	errNoHomeYet = "TRYAGAIN The new primary region is not active yet, nothing was executed"
-	errSwap      = "ERR SWAPDB is not allowed in a database with regions"
+	errRemoved            = "READONLY This region was removed and does not accept writes: see REGIONS"
+	errPrimaryUnreachable = "TRYAGAIN The primary region is unreachable, nothing was executed"
+	errPrimaryNotReady    = "TRYAGAIN The new primary region is not active yet, nothing was executed"
+	errSwap               = "ERR SWAPDB is not allowed in a database with regions"
 )
 
-// homeWithin limits the waits of wake.go and written.go.
-const homeWithin = 5 * time.Second
+// clientWaitTimeout limits a command's wait for the startup check, for the marks of its writes, and
+// for CHANGES HEAD.
+const clientWaitTimeout = 5 * time.Second
 
-// sessions are the groups of a database with regions as its sessions use them (transport.Group). They run writes at the home, and reads here.
+// sessions is the transport.Group through which clients use a database with regions. It runs each
+// command on the local shards, or forwards it to the primary region of its keys.
 type sessions struct {
-	opt    Options
-	ledger *ledger
-	home   *through
-	waking waking
+	opt        Options
+	membership *membershipStore
+	forwarder  *forwarder
+	startup    startupCheck
 }
 
-// Sessions returns what sessions use in the place of the server's groups; nil: it has no regions, and isn't about to. It is called for each command.
+// Sessions returns the Group that sessions must use instead of the server's shards. It returns nil
+// if the database has no regions, is not about to join any, and has no startup check pending. It is
+// called for each command.
 func (r *Regions) Sessions() transport.Group {
-	if s := r.ledger.now(); s.has() || s == nil && r.opt.Config.Current().Region.Of != "" || r.Asleep() {
+	if s := r.membership.now(); s.hasRegions() || s == nil && r.opt.Config.Current().Region.Of != "" || r.Asleep() {
 		return r.sessions
 	}
 	return nil
@@ -42,47 +46,48 @@ func (r *Regions) Sessions() transport.Group {
 
 // SharesWrites reports whether another region writes some keys, or all.
 func (r *Regions) SharesWrites() bool {
-	s := r.ledger.now()
-	return s.has() && (!s.IsHome() || s.All || slices.ContainsFunc(s.Homes, func(h roster.KeyHome) bool { return h.Region != s.ID }))
+	s := r.membership.now()
+	return s.hasRegions() && (!s.IsHome() || s.All || slices.ContainsFunc(s.Homes, func(h roster.KeyHome) bool { return h.Region != s.ID }))
 }
 
-// writesHere reports whether this region takes writes. A recovery may have lost some before the roster says so.
+// writesHere reports whether this region executes writes. It also returns false after a recovery
+// from a minority, which may have lost writes, until the membership reflects that recovery.
 func (ss *sessions) writesHere(s *state) bool {
-	if !s.has() {
+	if !s.hasRegions() {
 		return true
 	}
 	recovered, known := ss.opt.Server.Recovered()
 	return s.Takes() && (!known || recovered == s.Recovered)
 }
 
-// loads reports whether the data are yet to come from another region.
+// loads reports whether the initial data has yet to arrive from another region.
 func (ss *sessions) loads(s *state) bool {
 	return s == nil && ss.opt.Config.Current().Region.Of != "" || s != nil && s.Joining
 }
 
 // Loading reports whether clients get LOADING, because the data has yet to come from another region.
-func (r *Regions) Loading() bool { return r.sessions.loads(r.ledger.now()) }
+func (r *Regions) Loading() bool { return r.sessions.loads(r.membership.now()) }
 
 // ForwardsWrites reports whether some writes of this node's clients run in another region.
 func (r *Regions) ForwardsWrites() bool {
-	s := r.ledger.now()
-	return s.has() && (s.Merges || !r.sessions.writesHere(s))
+	s := r.membership.now()
+	return s.hasRegions() && (s.Merges || !r.sessions.writesHere(s))
 }
 
 // Do implements transport.Group.
 func (ss *sessions) Do(u *fsm.Unit) error {
 	waiter, retrying := u.Waiter, false
 	loop := dispatch.Loop{Budget: u.Budget, Pause: backoff(2*time.Millisecond, 50*time.Millisecond),
-		Stop: ss.home.ctx.Done(), Abandoned: u.Abandoned}
+		Stop: ss.forwarder.ctx.Done(), Abandoned: u.Abandoned}
 	err := loop.Run(func() dispatch.Verdict {
 		if retrying {
 			if waiter != nil {
 				u.Waiter = waiter.Again()
 			}
-			_, _ = ss.ledger.fresh() // After an error, the attempt uses the known membership.
+			_, _ = ss.membership.fresh() // After an error, the attempt uses the known membership.
 		}
 		err := ss.attempt(u)
-		if retrying = errors.Is(err, notRun(errNoHomeYet)); retrying {
+		if retrying = errors.Is(err, notRun(errPrimaryNotReady)); retrying {
 			return dispatch.Failed(err)
 		}
 		return dispatch.Final(err)
@@ -100,24 +105,24 @@ func (ss *sessions) attempt(u *fsm.Unit) error {
 	checkRegion := func(err error) error {
 		if err == nil && misdirected(u) {
 			u.Rewind(mark)
-			return notRun(errNoHomeYet)
+			return notRun(errPrimaryNotReady)
 		}
 		return err
 	}
-	s, local := ss.ledger.now(), ss.opt.Server.Groups()
+	s, local := ss.membership.now(), ss.opt.Server.Groups()
 	switch {
 	case local == nil:
 		return store.ErrLoading
 	case u.Ops[0].Internal():
 		return local.Do(u)
-	case ss.asleep():
-		if err := ss.awaitWaking(); err != nil {
+	case ss.starting():
+		if err := ss.awaitStartupCheck(); err != nil {
 			return err
 		}
 		return ss.attempt(u)
 	case ss.loads(s):
 		return store.ErrLoading
-	case !s.has():
+	case !s.hasRegions():
 		return local.Do(u)
 	case u.Ops[0].Cmd == swapdb:
 		u.Reply.Error(errSwap)
@@ -143,41 +148,43 @@ func (ss *sessions) attempt(u *fsm.Unit) error {
 			return u.RunFirst(n, ss.Do)
 		}
 		return checkRegion(ss.run(s, local, u, r))
-	case s.Merges && ss.writesHere(s) && !ss.home.watches(u):
+	case s.Merges && ss.writesHere(s) && !ss.forwarder.watches(u):
 		return checkRegion(ss.afterOwnWrites(s, u, local.Do))
-	case ss.writesHere(s) && !ss.home.watches(u):
+	case ss.writesHere(s) && !ss.forwarder.watches(u):
 		return checkRegion(local.Do(u))
-	case !needsHome(u):
+	case !needsPrimary(u):
 		return ss.readLocally(s, u)
 	default:
-		if n := slices.IndexFunc(u.Ops, stepNeedsHome); n > 0 && (s.Out || !s.Ready || ss.home.homeLost(s)) {
+		if n := slices.IndexFunc(u.Ops, opNeedsPrimary); n > 0 && (s.Out || !s.Ready || ss.forwarder.primaryUnreachable(s)) {
 			return u.RunFirst(n, ss.Do) // the reads before the first write can still be answered
 		}
-		return checkRegion(ss.home.do(s, s.Home, u))
+		return checkRegion(ss.forwarder.do(s, s.Home, u))
 	}
 }
 
-// notRun is the reply to the steps of a unit of which nothing was executed.
+// notRun is the error reply for a batch of which nothing was executed.
 type notRun string
 
 func (n notRun) Error() string { return string(n) }
 
 var (
 	swapdb = fsm.CommandOf("SWAPDB")
-	// What a copy has of scripts are its functions. The cache is the home's.
-	scriptsAtHome = []*fsm.Command{fsm.CommandOf("EVALSHA_RO"), fsm.CommandOf("SCRIPT EXISTS")}
+	// Functions are replicated, but the script cache is not, so these reads need the primary
+	// region.
+	scriptCacheReads = []*fsm.Command{fsm.CommandOf("EVALSHA_RO"), fsm.CommandOf("SCRIPT EXISTS")}
 )
 
-// needsHome reports whether a unit can't run at a copy.
-func needsHome(u *fsm.Unit) bool {
-	return !u.ReadOnly && slices.ContainsFunc(u.Ops, stepNeedsHome)
+// needsPrimary reports whether a batch cannot run in a secondary region.
+func needsPrimary(u *fsm.Unit) bool {
+	return !u.ReadOnly && slices.ContainsFunc(u.Ops, opNeedsPrimary)
 }
 
-func stepNeedsHome(op fsm.Op) bool {
-	return op.Writes() || op.Watch != nil || slices.Contains(scriptsAtHome, op.Cmd) || slices.ContainsFunc(op.Tx, stepNeedsHome)
+func opNeedsPrimary(op fsm.Op) bool {
+	return op.Writes() || op.Watch != nil || slices.Contains(scriptCacheReads, op.Cmd) || slices.ContainsFunc(op.Tx, opNeedsPrimary)
 }
 
-// readHere reads at a copy, where not even a read may store something.
+// readHere runs a batch locally in read-only mode. In a secondary region, a read must not store
+// anything as a side effect.
 func readHere(local transport.Group, u *fsm.Unit) error {
 	before := u.ReadOnly
 	u.ReadOnly = true
@@ -199,13 +206,14 @@ func misdirected(u *fsm.Unit) (all bool) {
 	return all
 }
 
-// refuse answers the steps of a unit up to its next one that needs no home.
+// refuse replies with an error to the first operation of a batch, and to the following ones up to
+// the next read that can run locally.
 func refuse(u *fsm.Unit, why string) {
 	for i := range u.Ops {
 		switch op := &u.Ops[i]; {
 		case op.Raw != nil:
 			u.Reply.Raw(op.Raw)
-		case op.Cmd != nil && op.Cmd.Write == nil && !slices.Contains(scriptsAtHome, op.Cmd) && i > 0:
+		case op.Cmd != nil && op.Cmd.Write == nil && !slices.Contains(scriptCacheReads, op.Cmd) && i > 0:
 			u.Ran = i
 			return
 		default:
@@ -214,17 +222,18 @@ func refuse(u *fsm.Unit, why string) {
 	}
 }
 
-// groups returns those of this region. Sessions have found them a moment ago.
+// groups returns the local shards, or a stub if they have become unavailable since the session last
+// checked.
 func (ss *sessions) groups() transport.Group {
 	if local := ss.opt.Server.Groups(); local != nil {
 		return local
 	}
-	return nowhere{}
+	return loadingShards{}
 }
 
 // DoStale implements transport.Group.
 func (ss *sessions) DoStale(u *fsm.Unit) error {
-	if s := ss.ledger.now(); ss.loads(s) {
+	if s := ss.membership.now(); ss.loads(s) {
 		return store.ErrLoading
 	} else if ss.missesPendingWrite(s, u) {
 		return store.ErrNoQuorum
@@ -232,24 +241,25 @@ func (ss *sessions) DoStale(u *fsm.Unit) error {
 	return ss.groups().DoStale(u)
 }
 
-// Watch implements transport.Group. Where that can't be done the transaction won't run.
+// Watch implements transport.Group. If the keys cannot be watched in their primary region, WATCH
+// succeeds and the transaction is aborted later.
 func (ss *sessions) Watch(w *fsm.Watch, db int, keys [][]byte) error {
-	s := ss.ledger.now()
+	s := ss.membership.now()
 	here := ss.writesHere(s)
-	if s.has() && s.Merges {
+	if s.hasRegions() && s.Merges {
 		at, _ := watchesAt(s, keys)
 		here = at == s.ID
 	}
-	if here && !ss.home.has(w) {
+	if here && !ss.forwarder.has(w) {
 		return ss.groups().Watch(w, db, keys)
 	}
-	ss.home.watch(s, w, db, keys)
+	ss.forwarder.watch(s, w, db, keys)
 	return nil
 }
 
 // Unwatch implements transport.Group.
 func (ss *sessions) Unwatch(w *fsm.Watch) {
-	ss.home.unwatch(w)
+	ss.forwarder.unwatch(w)
 	ss.groups().Unwatch(w)
 }
 
@@ -262,13 +272,14 @@ func (ss *sessions) OutlivesLeader() bool { return true }
 // WriteRefusal implements transport.Group.
 func (ss *sessions) WriteRefusal() fsm.WriteRefusal { return ss.groups().WriteRefusal() }
 
-// OutOfMemory implements transport.Group. Of a copy it is the home's memory that counts.
+// OutOfMemory implements transport.Group. A secondary region leaves this check to the primary
+// region.
 func (ss *sessions) OutOfMemory() bool {
-	return ss.writesHere(ss.ledger.now()) && ss.groups().OutOfMemory()
+	return ss.writesHere(ss.membership.now()) && ss.groups().OutOfMemory()
 }
 
 // Short implements transport.Group.
-func (ss *sessions) Short() bool { return ss.writesHere(ss.ledger.now()) && ss.groups().Short() }
+func (ss *sessions) Short() bool { return ss.writesHere(ss.membership.now()) && ss.groups().Short() }
 
 // MakeRoom implements transport.Group.
 func (ss *sessions) MakeRoom() { ss.groups().MakeRoom() }
@@ -280,23 +291,23 @@ func (ss *sessions) ScriptAccess(cmd *fsm.Command, args [][]byte) (command.Acces
 
 // WorthTrying implements transport.Group.
 func (ss *sessions) WorthTrying(cmd *fsm.Command, args [][]byte) bool {
-	return ss.writesHere(ss.ledger.now()) && ss.groups().WorthTrying(cmd, args)
+	return ss.writesHere(ss.membership.now()) && ss.groups().WorthTrying(cmd, args)
 }
 
-// nowhere are the groups of a node that loads.
-type nowhere struct{}
+// loadingShards stands in for the shards while the node is loading.
+type loadingShards struct{}
 
-func (nowhere) Do(*fsm.Unit) error                      { return store.ErrLoading }
-func (nowhere) DoStale(*fsm.Unit) error                 { return store.ErrLoading }
-func (nowhere) Watch(*fsm.Watch, int, [][]byte) error   { return store.ErrLoading }
-func (nowhere) Unwatch(*fsm.Watch)                      {}
-func (nowhere) Acked(uint64) int                        { return 0 }
-func (nowhere) OutlivesLeader() bool                    { return false }
-func (nowhere) WriteRefusal() fsm.WriteRefusal          { return fsm.NoRefusal }
-func (nowhere) OutOfMemory() bool                       { return false }
-func (nowhere) Short() bool                             { return false }
-func (nowhere) MakeRoom()                               {}
-func (nowhere) WorthTrying(*fsm.Command, [][]byte) bool { return false }
-func (nowhere) ScriptAccess(c *fsm.Command, _ [][]byte) (command.Access, bool) {
+func (loadingShards) Do(*fsm.Unit) error                      { return store.ErrLoading }
+func (loadingShards) DoStale(*fsm.Unit) error                 { return store.ErrLoading }
+func (loadingShards) Watch(*fsm.Watch, int, [][]byte) error   { return store.ErrLoading }
+func (loadingShards) Unwatch(*fsm.Watch)                      {}
+func (loadingShards) Acked(uint64) int                        { return 0 }
+func (loadingShards) OutlivesLeader() bool                    { return false }
+func (loadingShards) WriteRefusal() fsm.WriteRefusal          { return fsm.NoRefusal }
+func (loadingShards) OutOfMemory() bool                       { return false }
+func (loadingShards) Short() bool                             { return false }
+func (loadingShards) MakeRoom()                               {}
+func (loadingShards) WorthTrying(*fsm.Command, [][]byte) bool { return false }
+func (loadingShards) ScriptAccess(c *fsm.Command, _ [][]byte) (command.Access, bool) {
 	return c.Access(), false
 }

@@ -13,12 +13,14 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Slots count the writes of each life, which come in their order. So how many a region lacks is a difference of sums, whatever shards both have.
+// This file builds the reply of REGIONS. Each slot counts the writes of each incarnation, and
+// receives them in order. The number of writes that a region lacks is therefore a difference of
+// sums, however the regions are sharded.
 
-// statusWithin is how long REGIONS waits for the figures of this moment. Then it shows the last ones.
-const statusWithin = time.Second
+// statusTimeout is how long REGIONS waits for current metrics before it shows the last known ones.
+const statusTimeout = time.Second
 
-// roleOf returns what a region is: one word.
+// roleOf returns a region's roster.Row.Role. missing means that it lacks some slots.
 func roleOf(s *state, m *roster.Member, missing bool) string {
 	switch {
 	case m.ID == s.ID && (s.Restored && s.Merges || s.Regains):
@@ -35,10 +37,10 @@ func roleOf(s *state, m *roster.Member, missing bool) string {
 	return "copy"
 }
 
-// describe returns a line for the log.
+// describe summarizes the membership for the log.
 func describe(s *state) string {
 	switch {
-	case !s.has():
+	case !s.hasRegions():
 		return "none"
 	case s.Out:
 		return s.Name + " was removed and does not accept writes"
@@ -54,32 +56,32 @@ func describe(s *state) string {
 	return strings.Join(all, ", ")
 }
 
-// report returns how the regions are; nil: there are none.
+// report returns the status of all regions, or nil if the database has none.
 func (r *Regions) report(ctx context.Context) (*roster.Status, error) {
-	now, err := r.ledger.fresh()
+	now, err := r.membership.fresh()
 	if err != nil {
 		return nil, err
 	}
-	if now.has() {
+	if now.hasRegions() {
 		return r.status(ctx, now)
 	}
 	name := r.opt.Config.Current().Region.Name
-	if _, trouble := r.greeter.fetched(); trouble != nil && now == nil && name != "" {
+	if _, trouble := r.heartbeats.fetchStatus(); trouble != nil && now == nil && name != "" {
 		return nil, fmt.Errorf("region %s is not active yet: %s", name, trouble.Error())
 	}
 	return nil, nil
 }
 
 func (r *Regions) status(ctx context.Context, s *state) (*roster.Status, error) {
-	within, cancel := context.WithTimeout(ctx, statusWithin)
+	within, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	r.greeter.all(within, s)
-	own, err := r.greeter.figures(ctx, true)
-	if s = r.ledger.now(); !s.has() {
+	r.heartbeats.sendAll(within, s)
+	own, err := r.heartbeats.metrics(ctx, true)
+	if s = r.membership.now(); !s.hasRegions() {
 		return nil, errNoRegions
 	}
-	for b := backoff(lookSoon, lookOften); err != nil && b.Sleep(within); { // slots are on their way
-		own, err = r.greeter.figures(ctx, true)
+	for b := backoff(pollFast, pollNormal); err != nil && b.Sleep(within); { // Slots may be migrating.
+		own, err = r.heartbeats.metrics(ctx, true)
 	}
 	if err != nil {
 		return nil, err
@@ -87,31 +89,31 @@ func (r *Regions) status(ctx context.Context, s *state) (*roster.Status, error) 
 	var elsewhere stamp.Vector
 	certain := true
 	for _, m := range s.Others() {
-		a := r.greeter.of(m.ID)
-		elsewhere, certain = mostOf(elsewhere, a.figures.Writes), certain && (a.reached() || !s.Merges && m.ID != s.Home)
+		a := r.heartbeats.of(m.ID)
+		elsewhere, certain = maxWrites(elsewhere, a.metrics.Writes), certain && (a.reachable() || !s.Merges && m.ID != s.Home)
 	}
 	st := &roster.Status{Name: s.Name, Home: s.Member(s.Home).Name, Writes: int64(own.Writes.Writes()), OnlyHere: int64(own.Writes.Beyond(elsewhere)), Homes: homeRows(s)}
 	st.Level, st.Admits = int(r.opt.Server.Level()), s.Admission.Names
-	most := mostOf(slices.Clone(elsewhere), own.Writes)
+	most := maxWrites(slices.Clone(elsewhere), own.Writes)
 	self := roster.Row{Name: s.Name, Role: "given-up", Reached: true, Lacks: -1, Late: -1, Slots: hashslot.Count - int64(own.Missing)}
 	if s.Out {
 		st.OnlyHere, most = s.Aside, elsewhere
 	} else {
-		self = rowOf(s, s.Member(s.ID), acquaintance{figures: own, told: time.Now(), heard: time.Now()}, most, certain)
+		self = rowOf(s, s.Member(s.ID), peerStatus{metrics: own, metricsAt: time.Now(), heard: time.Now()}, most, certain)
 		self.Heard = 0
 	}
-	if _, trouble := r.greeter.fetched(); trouble != nil && (s.Merges || !s.Writes()) && !s.Out {
+	if _, trouble := r.heartbeats.fetchStatus(); trouble != nil && (s.Merges || !s.Writes()) && !s.Out {
 		self.Problem = trouble.Error()
 	}
 	st.Role, st.Regions = self.Role, []roster.Row{self}
 	for _, m := range s.Others() {
-		st.Regions = append(st.Regions, rowOf(s, &m, r.greeter.of(m.ID), most, true))
+		st.Regions = append(st.Regions, rowOf(s, &m, r.heartbeats.of(m.ID), most, true))
 	}
 	return st, nil
 }
 
-// mostOf returns for each life the totals with more writes. It uses v's memory.
-func mostOf(v, other stamp.Vector) stamp.Vector {
+// maxWrites returns the higher write count of each incarnation in two vectors. It may modify v.
+func maxWrites(v, other stamp.Vector) stamp.Vector {
 	for _, seen := range other {
 		if has := v.Of(seen.Stamp.Life()).Writes; seen.Writes > has {
 			v = v.With(seen.Stamp, seen.Writes-has)
@@ -135,7 +137,8 @@ func homeRows(s *state) (rows []roster.HomeRow) {
 	return rows
 }
 
-// nameOfLife returns that of the region which has or had a life, "" if it was given up.
+// nameOfLife returns the name of the region to which an incarnation belongs, or "" if that region
+// was removed.
 func nameOfLife(s *state, life stamp.Life) string {
 	for _, m := range s.Members {
 		if m.ID.Region() == life.Region() && m.ID <= life {
@@ -145,10 +148,11 @@ func nameOfLife(s *state, life stamp.Life) string {
 	return ""
 }
 
-// rowOf describes a region. most is how many writes there are, as far as that is known, and certain that there are no more.
-func rowOf(s *state, m *roster.Member, a acquaintance, most stamp.Vector, certain bool) roster.Row {
-	f := a.figures
-	r := roster.Row{Name: m.Name, Role: roleOf(s, m, f.Missing > 0 || m.Said == 0), Reached: a.reached(), Addresses: m.Addrs, Clock: a.clock.Milliseconds(),
+// rowOf returns a region's status. most holds the highest known write counts, and certain means
+// that no region can have more.
+func rowOf(s *state, m *roster.Member, a peerStatus, most stamp.Vector, certain bool) roster.Row {
+	f := a.metrics
+	r := roster.Row{Name: m.Name, Role: roleOf(s, m, f.Missing > 0 || m.Said == 0), Reached: a.reachable(), Addresses: m.Addrs, Clock: a.clock.Milliseconds(),
 		Heard: -1, Late: -1, Lacks: -1, Slots: -1}
 	if a.problem != nil {
 		r.Problem = a.problem.Error()
@@ -156,7 +160,7 @@ func rowOf(s *state, m *roster.Member, a acquaintance, most stamp.Vector, certai
 	if !a.heard.IsZero() {
 		r.Heard = time.Since(a.heard).Milliseconds()
 	}
-	if a.told.IsZero() {
+	if a.metricsAt.IsZero() {
 		return r
 	}
 	r.Lacks, r.Slots = int64(most.Beyond(f.Writes)), hashslot.Count-int64(f.Missing)
@@ -166,12 +170,12 @@ func rowOf(s *state, m *roster.Member, a acquaintance, most stamp.Vector, certai
 	case r.Lacks == 0 && f.Missing == 0 && certain:
 		r.Late = 0
 	case f.Late >= 0:
-		r.Late = (f.Late + time.Since(a.told)).Milliseconds()
+		r.Late = (f.Late + time.Since(a.metricsAt)).Milliseconds()
 	}
 	return r
 }
 
-// fields writes those of a map.
+// fields writes the entries of a RESP map.
 type fields struct{ *resp.Writer }
 
 func (w fields) text(name, value string)     { w.BulkString(name); w.BulkString(value) }

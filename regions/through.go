@@ -16,48 +16,52 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A copy sends a unit that writes to the home as a node sends one to its leader, with the rules of its user, so that a pipeline costs one round trip. The
-// reply waits until the copy has the write: programs write on one connection and read on another.
+// A secondary region forwards a batch with writes to the primary region in the same form as a node
+// forwards one to a shard's primary, including the user's ACL. A pipeline therefore costs one round
+// trip. The reply is delayed until the writes have been replicated back, because applications write
+// on one connection and read on another.
 
 const (
-	// arrivesWithin is how long a reply waits for that. Then the region counts as late for lateFor:
-	// replies don't wait, and their writes are pending (pending.go).
-	arrivesWithin = 2 * time.Second
-	lateFor       = 5 * time.Second
+	// arrivalTimeout limits that delay. After a timeout, the region counts as lagging for lateFor:
+	// replies are not delayed, and their writes become pending (pending.go).
+	arrivalTimeout = 2 * time.Second
+	lateFor        = 5 * time.Second
 
-	withdrawWithin = 5 * time.Second // how long the other region has to end a withdrawn command
+	withdrawTimeout = 5 * time.Second // how long the other region has to end a withdrawn command
 
-	guardEvery = 200 * time.Millisecond // while the home has a unit: whether its client is still there, and the home
+	guardEvery = 200 * time.Millisecond // the interval of the checks in guard
 )
 
-// through runs units of this node's clients at the home. Safe for concurrent use.
-type through struct {
-	ctx     context.Context
-	ledger  *ledger
-	links   *links
-	greeter *greeter
-	clients Clients
-	pending pendingWrites
+// A forwarder runs the batches of this node's clients in other regions. Safe for concurrent use.
+type forwarder struct {
+	ctx        context.Context
+	membership *membershipStore
+	links      *links
+	heartbeats *heartbeater
+	clients    Clients
+	pending    pendingWrites
 
-	late    atomic.Int64 // when a write hasn't arrived in time, Unix ns
+	late    atomic.Int64 // when a write last failed to arrive in time, Unix ns
 	stalled atomic.Int64 // when a forwarded read last timed out, Unix ns
 	watched atomic.Int32 // len(held)
 	mu      sync.Mutex
 	held    map[*fsm.Watch]heldWatch
 }
 
-// heldWatch is a watch that a home has.
+// A heldWatch is a client's WATCH in another region. It has its own link, on which EXEC must
+// follow.
 type heldWatch struct {
-	link *link               // nil: it is broken
-	keys map[string]struct{} // guarded by through.mu
+	link *link               // nil if the watch has failed
+	keys map[string]struct{} // guarded by forwarder.mu
 }
 
-func newThrough(ctx context.Context, l *ledger, ls *links, g *greeter) *through {
-	return &through{ctx: ctx, ledger: l, links: ls, greeter: g, held: map[*fsm.Watch]heldWatch{}}
+func newForwarder(ctx context.Context, l *membershipStore, ls *links, g *heartbeater) *forwarder {
+	return &forwarder{ctx: ctx, membership: l, links: ls, heartbeats: g, held: map[*fsm.Watch]heldWatch{}}
 }
 
-// linkOf returns the link of a watch, and whether a home has that watch or had it.
-func (t *through) linkOf(w *fsm.Watch) (l *link, elsewhere bool) {
+// linkOf returns the link of a watch, and whether the watch is remote. A failed remote watch has no
+// link.
+func (t *forwarder) linkOf(w *fsm.Watch) (l *link, elsewhere bool) {
 	if w == nil || t.watched.Load() == 0 {
 		return nil, false
 	}
@@ -67,8 +71,8 @@ func (t *through) linkOf(w *fsm.Watch) (l *link, elsewhere bool) {
 	return h.link, elsewhere
 }
 
-// keysOf returns those that a home watches, each once and in no order.
-func (t *through) keysOf(w *fsm.Watch) (keys [][]byte) {
+// keysOf returns the distinct keys of a remote watch, in no particular order.
+func (t *forwarder) keysOf(w *fsm.Watch) (keys [][]byte) {
 	if w == nil || t.watched.Load() == 0 {
 		return nil
 	}
@@ -80,17 +84,18 @@ func (t *through) keysOf(w *fsm.Watch) (keys [][]byte) {
 	return keys
 }
 
-// has reports whether a watch was begun while this region was a copy.
-func (t *through) has(w *fsm.Watch) bool {
+// has reports whether w is a remote watch, including a failed one.
+func (t *forwarder) has(w *fsm.Watch) bool {
 	_, elsewhere := t.linkOf(w)
 	return elsewhere
 }
 
-// watches reports whether a unit begins with a transaction that has such a watch. It is the first step of its unit.
-func (t *through) watches(u *fsm.Unit) bool { return t.has(u.Ops[0].Watch) }
+// watches reports whether a batch has a transaction with a remote watch. Such a transaction is
+// always the first operation of its batch.
+func (t *forwarder) watches(u *fsm.Unit) bool { return t.has(u.Ops[0].Watch) }
 
-// hold notes the link of a watch, and that it has more keys.
-func (t *through) hold(w *fsm.Watch, l *link, keys ...[]byte) {
+// hold sets the link of a remote watch, and adds keys to it.
+func (t *forwarder) hold(w *fsm.Watch, l *link, keys ...[]byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	h := heldWatch{l, t.held[w].keys}
@@ -104,29 +109,31 @@ func (t *through) hold(w *fsm.Watch, l *link, keys ...[]byte) {
 	t.watched.Store(int32(len(t.held)))
 }
 
-// reach returns a link with a home, or why nothing can run there.
-func (t *through) reach(ctx context.Context, s *state, id stamp.Life) (*link, error) {
-	switch home := t.greeter.of(id); {
+// connect returns a link to a primary region, or a notRun error.
+func (t *forwarder) connect(ctx context.Context, s *state, id stamp.Life) (*link, error) {
+	switch home := t.heartbeats.of(id); {
 	case s.Out:
-		return nil, notRun(errGivenUp)
+		return nil, notRun(errRemoved)
 	case id == s.ID || !s.Merges && !s.Ready:
-		return nil, notRun(errNoHomeYet)
-	case home.lost():
-		return nil, notRun(errNoHome)
+		return nil, notRun(errPrimaryNotReady)
+	case home.unreachable():
+		return nil, notRun(errPrimaryUnreachable)
 	}
 	l, err := t.links.take(ctx, s.Member(id), s.Seeds)
 	if err != nil {
-		return nil, notRun(errNoHome)
+		return nil, notRun(errPrimaryUnreachable)
 	}
 	return l, nil
 }
 
-// watch has the home watch keys. They are read here, so the watch only holds if this region then has what the home had of them.
-func (t *through) watch(s *state, w *fsm.Watch, db int, keys [][]byte) {
+// watch watches keys in their primary region. The client may read them locally, so the watch fails
+// unless this region catches up with their state at the start of the watch.
+func (t *forwarder) watch(s *state, w *fsm.Watch, db int, keys [][]byte) {
 	l, begun := t.linkOf(w)
-	if !begun && s.has() && !w.Any() { // else it was begun here, when this region was the home
+	// A watch that already has local keys cannot continue remotely, and so fails.
+	if !begun && s.hasRegions() && !w.Any() {
 		id, _ := watchesAt(s, keys)
-		l, _ = t.reach(t.ctx, s, id)
+		l, _ = t.connect(t.ctx, s, id)
 	}
 	if t.hold(w, l, keys...); l == nil {
 		return
@@ -142,7 +149,7 @@ func (t *through) watch(s *state, w *fsm.Watch, db int, keys [][]byte) {
 	}
 }
 
-func (t *through) unwatch(w *fsm.Watch) {
+func (t *forwarder) unwatch(w *fsm.Watch) {
 	l, elsewhere := t.linkOf(w)
 	if !elsewhere {
 		return
@@ -154,7 +161,7 @@ func (t *through) unwatch(w *fsm.Watch) {
 	if l == nil {
 		return
 	}
-	go func() { // Ends with the answer, for which there is a limit, or with t.ctx.
+	go func() { // Ends with the reply, its timeout, or t.ctx.
 		if _, err := l.call(t.ctx, callUnwatch, nil); err != nil {
 			l.close()
 		}
@@ -162,9 +169,10 @@ func (t *through) unwatch(w *fsm.Watch) {
 	}()
 }
 
-// do runs a unit at a home, or its first steps.
-func (t *through) do(s *state, home stamp.Life, u *fsm.Unit) error {
-	if last := len(u.Ops) - 1; u.Waiter != nil && last > 0 { // their replies are not to wait
+// do runs a batch, or its first operations, in the region with ID home.
+func (t *forwarder) do(s *state, home stamp.Life, u *fsm.Unit) error {
+	// The other replies must not wait for the blocking command.
+	if last := len(u.Ops) - 1; u.Waiter != nil && last > 0 {
 		return u.RunFirst(last, func(part *fsm.Unit) error { return t.do(s, home, part) })
 	}
 	l, elsewhere := t.linkOf(u.Ops[0].Watch)
@@ -175,7 +183,7 @@ func (t *through) do(s *state, home stamp.Life, u *fsm.Unit) error {
 		u.Ran = min(1, len(u.Ops)-1)
 		return nil
 	case l == nil:
-		if l, err = t.reach(t.ctx, s, home); err != nil {
+		if l, err = t.connect(t.ctx, s, home); err != nil {
 			return err
 		}
 		defer t.links.give(l)
@@ -183,23 +191,24 @@ func (t *through) do(s *state, home stamp.Life, u *fsm.Unit) error {
 	return t.send(s, l, u)
 }
 
-func (t *through) homeLost(s *state) bool {
-	home := t.greeter.of(s.Home)
-	return home.lost()
+func (t *forwarder) primaryUnreachable(s *state) bool {
+	home := t.heartbeats.of(s.Home)
+	return home.unreachable()
 }
 
-// send has the other end of a link run a unit.
-func (t *through) send(s *state, l *link, u *fsm.Unit) error {
+// send runs a batch in the region at the other end of a link.
+func (t *forwarder) send(s *state, l *link, u *fsm.Unit) error {
 	sent := u.Part(withoutHooks(u.Ops)...)
 	sent.Waiter = u.Waiter
-	if first := t.ledger.server.First(); s.Merges && first != nil && u.Scripts() { // they were loaded here
+	// The scripts were loaded in this region, so send their source too.
+	if first := t.membership.server.First(); s.Merges && first != nil && u.Scripts() {
 		first.View(func(m *fsm.Machine) { fsm.RegionOf(m).WithScripts(sent.Ops) })
 	}
 	request := fsm.AppendForward(nil, sent, func(*fsm.Watch) (uint64, bool) { return 1, true })
 	ctx, cancel := context.WithCancel(t.ctx)
 	defer cancel()
 	done := t.guard(l, u, cancel)
-	l.patient = u.Waiter != nil
+	l.noReplyTimeout = u.Waiter != nil
 	answer, err := l.call(ctx, callRun, request)
 	withdrawn := done()
 	if withdrawn {
@@ -208,14 +217,14 @@ func (t *through) send(s *state, l *link, u *fsm.Unit) error {
 	if _, refused := errors.AsType[refusal](err); refused && withdrawn {
 		return store.ErrAbandoned
 	} else if refused {
-		return notRun(errNoHomeYet)
+		return notRun(errPrimaryNotReady)
 	}
 	r := wire.Reader{Rest: answer}
 	ran, failed, replies, marks := int(r.Number()), int(r.Number()), r.Bytes(), readMarks(&r)
 	if err != nil || r.Bad || ran < 0 || ran >= len(u.Ops) || !u.TakeResults(r.Rest, replies) {
 		u.ClearResults()
 		if !u.Writes() {
-			return notRun(errNoHome) // a read has no outcome to be uncertain about
+			return notRun(errPrimaryUnreachable) // a read has no outcome to be uncertain about
 		}
 		return store.ErrUncertain
 	}
@@ -226,7 +235,7 @@ func (t *through) send(s *state, l *link, u *fsm.Unit) error {
 }
 
 // awaitOrDefer returns when this region has the writes of a batch, or has recorded them as pending.
-func (t *through) awaitOrDefer(m marks, u *fsm.Unit) {
+func (t *forwarder) awaitOrDefer(m marks, u *fsm.Unit) {
 	if !slices.ContainsFunc(u.Ops, func(op fsm.Op) bool { return op.Stewarded() }) && len(m.writes) > 0 {
 		t.await(m) // release 0.6.0 reports only totals for FLUSHALL, which cannot become pending
 		m.writes, m.functions = nil, 0
@@ -235,7 +244,7 @@ func (t *through) awaitOrDefer(m marks, u *fsm.Unit) {
 		return
 	}
 	if time.Since(time.Unix(0, t.late.Load())) > lateFor {
-		if t.awaitUntil(&m, time.Now().Add(arrivesWithin)) {
+		if t.awaitUntil(&m, time.Now().Add(arrivalTimeout)) {
 			return
 		}
 		t.late.Store(time.Now().UnixNano())
@@ -245,13 +254,15 @@ func (t *through) awaitOrDefer(m marks, u *fsm.Unit) {
 	t.sharePending(m, false)
 }
 
-// guard calls end when a unit's client has gone, or the home, until done is called.
+// guard calls end if the batch's client disconnects or the other region becomes unreachable, until
+// done is called.
 //
-// It withdraws a blocked command by closing only the sending side of the link. The other region then
-// ends the wait as for a disconnection, but can still reply with an element that it has just popped.
-func (t *through) guard(l *link, u *fsm.Unit, end func()) (done func() (withdrawn bool)) {
+// It withdraws a blocked command by closing only the sending side of the link. The other region
+// then ends the wait as for a disconnection, but can still reply with an element that it has just
+// popped.
+func (t *forwarder) guard(l *link, u *fsm.Unit, end func()) (done func() (withdrawn bool)) {
 	var withdrawnAt time.Time
-	var mu sync.Mutex // held while u is looked at
+	var mu sync.Mutex // held while u is accessed
 	var timer *time.Timer
 	over := false
 	mu.Lock()
@@ -259,11 +270,11 @@ func (t *through) guard(l *link, u *fsm.Unit, end func()) (done func() (withdraw
 	timer = time.AfterFunc(guardEvery, func() {
 		mu.Lock()
 		defer mu.Unlock()
-		switch home := t.greeter.of(l.id); {
+		switch home := t.heartbeats.of(l.id); {
 		case over:
-		case u.Abandoned != nil && u.Abandoned(), home.lost() && time.Since(home.heard) > reachedFor:
+		case u.Abandoned != nil && u.Abandoned(), home.unreachable() && time.Since(home.heard) > reachableFor:
 			end()
-		case !withdrawnAt.IsZero() && time.Since(withdrawnAt) > withdrawWithin:
+		case !withdrawnAt.IsZero() && time.Since(withdrawnAt) > withdrawTimeout:
 			end()
 		default:
 			if withdrawnAt.IsZero() && u.Waiter != nil && u.Withdrawn != nil && u.Withdrawn() {
@@ -282,7 +293,8 @@ func (t *through) guard(l *link, u *fsm.Unit, end func()) (done func() (withdraw
 	}
 }
 
-// withoutHooks returns steps as the home gets them. Who caches keys hears of changes from this region, when they arrive.
+// withoutHooks runs the Before hooks of ops, and returns copies without hooks for forwarding. With
+// client-side caching, invalidations come from this region when the replicated changes arrive.
 func withoutHooks(ops []fsm.Op) []fsm.Op {
 	ops = slices.Clone(ops)
 	for i := range ops {
@@ -295,14 +307,14 @@ func withoutHooks(ops []fsm.Op) []fsm.Op {
 	return ops
 }
 
-// await waits until this region is as far as marks say, and reports whether it is.
-func (t *through) await(m marks) bool { return t.awaitUntil(&m, time.Now().Add(arrivesWithin)) }
+// await waits up to arrivalTimeout for this region to reach m, and reports whether it has.
+func (t *forwarder) await(m marks) bool { return t.awaitUntil(&m, time.Now().Add(arrivalTimeout)) }
 
 // awaitUntil is await with a deadline. It leaves in m what has not arrived.
-func (t *through) awaitUntil(m *marks, deadline time.Time) bool {
+func (t *forwarder) awaitUntil(m *marks, deadline time.Time) bool {
 	ctx, cancel := context.WithDeadline(t.ctx, deadline)
 	defer cancel()
-	for b := backoff(500*time.Microsecond, 20*time.Millisecond); !m.reached(ctx, t.ledger.server); {
+	for b := backoff(500*time.Microsecond, 20*time.Millisecond); !m.reached(ctx, t.membership.server); {
 		if !b.Sleep(ctx) {
 			return false
 		}
@@ -310,5 +322,5 @@ func (t *through) awaitUntil(m *marks, deadline time.Time) bool {
 	return true
 }
 
-// newReply is a writer for replies that aren't a client's.
+// newReply returns a writer for the reply to an internal operation.
 func newReply() *resp.Writer { return &resp.Writer{Proto: 2} }

@@ -14,28 +14,31 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// The home runs what a copy sends. An error says that nothing was executed, and the copy tries again; else the answer is
+// This file executes the batches and watches that other regions forward. An error reply to a batch
+// means that nothing was executed, so the sender retries. Otherwise the answer is:
 //
-//	uvarint steps that have run (0: all), uvarint errors among the replies, bytes replies, marks, results
+//	uvarint operations executed (0: all), uvarint error replies, bytes replies, marks, results
 //
 // Releases up to 0.7.0 send no results, and ignore them.
 
-var errNotHome = errors.New("this region is not the primary region")
+var errNotPrimary = errors.New("this region is not the primary region")
 
-// atHome returns this region's roster and groups if it takes writes, and fits says that it is the one for them.
-func (r *Regions) atHome(fits func(*state) bool) (*state, transport.Group, error) {
-	s, local := r.ledger.now(), r.opt.Server.Groups()
-	is := func() bool { return s.has() && r.sessions.writesHere(s) && (!s.Merges || fits(s)) }
+// requirePrimary returns the membership and the local shards if this region executes writes. When
+// several regions write, fits must also confirm that the request belongs here.
+func (r *Regions) requirePrimary(fits func(*state) bool) (*state, transport.Group, error) {
+	s, local := r.membership.now(), r.opt.Server.Groups()
+	is := func() bool { return s.hasRegions() && r.sessions.writesHere(s) && (!s.Merges || fits(s)) }
 	if !is() {
-		s, _ = r.ledger.fresh() // the other region may have heard of it sooner than this node
+		s, _ = r.membership.fresh() // The sender may know of a change before this node does.
 	}
 	if !is() || local == nil || r.Asleep() {
-		return nil, nil, errNotHome
+		return nil, nil, errNotPrimary
 	}
 	return s, local, nil
 }
 
-// readAnywhere returns those of some keys that other regions read by themselves, and so have to wait for.
+// readAnywhere filters keys, in place, to those that other regions read locally and must therefore
+// wait for.
 func readAnywhere(s *state, keys []namedKey) []namedKey {
 	return slices.DeleteFunc(keys, func(k namedKey) bool {
 		h := s.HomeOf(k.key)
@@ -43,8 +46,9 @@ func readAnywhere(s *state, keys []namedKey) []namedKey {
 	})
 }
 
-// serveWatch has keys watched for a copy's client: uvarint database and the bytes of each -> marks.
-func (r *Regions) serveWatch(g *guest, request []byte) ([]byte, error) {
+// serveWatch implements callWatch. The request is a uvarint database number followed by
+// length-prefixed keys. The answer is the marks of the keys.
+func (r *Regions) serveWatch(g *inboundLink, request []byte) ([]byte, error) {
 	in := wire.Reader{Rest: request}
 	db := in.Number()
 	var keys [][]byte
@@ -56,15 +60,15 @@ func (r *Regions) serveWatch(g *guest, request []byte) ([]byte, error) {
 	if in.Bad || db >= uint64(r.opt.Config.Current().DatabaseCount()) {
 		return nil, pieces.ErrForm
 	}
-	s, local, err := r.atHome(func(s *state) bool { at, ready := watchesAt(s, keys); return at == s.ID && ready })
+	s, local, err := r.requirePrimary(func(s *state) bool { at, ready := watchesAt(s, keys); return at == s.ID && ready })
 	if err != nil {
 		return nil, err
 	}
 	if g.watch == nil {
 		g.watch, g.watched = &fsm.Watch{}, local
 	}
-	if g.watched != local { // the server has got other nodes
-		return nil, errNotHome
+	if g.watched != local { // The server has gained other nodes since the watch began.
+		return nil, errNotPrimary
 	}
 	if err := local.Watch(g.watch, int(db), keys); err != nil {
 		return nil, err
@@ -73,7 +77,8 @@ func (r *Regions) serveWatch(g *guest, request []byte) ([]byte, error) {
 	return (&marks{slots: newest}).append(nil), err
 }
 
-func (r *Regions) serveRun(s *transport.Session, g *guest, request []byte) ([]byte, error) {
+// serveRun implements callRun.
+func (r *Regions) serveRun(s *transport.Session, g *inboundLink, request []byte) ([]byte, error) {
 	held := func(uint64) *fsm.Watch {
 		if g.watched != r.opt.Server.Groups() {
 			return nil
@@ -81,11 +86,11 @@ func (r *Regions) serveRun(s *transport.Session, g *guest, request []byte) ([]by
 		return g.watch
 	}
 	u, err := fsm.ParseForward(request, r.opt.Config.Current().DatabaseCount(), held, &fsm.Notification{})
-	if err != nil || slices.ContainsFunc(u.Ops, notOfClients) || u.Waiter != nil && len(u.Ops) > 1 {
+	if err != nil || slices.ContainsFunc(u.Ops, isNodeOnly) || u.Waiter != nil && len(u.Ops) > 1 {
 		return nil, errors.Join(err, pieces.ErrForm)
 	}
 	var its route
-	now, local, err := r.atHome(func(now *state) bool {
+	now, local, err := r.requirePrimary(func(now *state) bool {
 		var n int
 		its, n = r.sessions.routeOfUnit(now, u)
 		return n == len(u.Ops) && its.to == now.ID && !its.waits
@@ -112,8 +117,8 @@ func (r *Regions) serveRun(s *transport.Session, g *guest, request []byte) ([]by
 	if err == nil && u.Waiter != nil && u.Waiter.Blocked() {
 		err = r.wait(s, u, over)
 	}
-	if _, refused := errors.AsType[notRun](err); refused || errors.Is(err, errNotHome) || err == nil && misdirected(u) {
-		return nil, errNotHome
+	if _, refused := errors.AsType[notRun](err); refused || errors.Is(err, errNotPrimary) || err == nil && misdirected(u) {
+		return nil, errNotPrimary
 	}
 	var after marks
 	if err == nil {
@@ -135,9 +140,9 @@ func (r *Regions) serveRun(s *transport.Session, g *guest, request []byte) ([]by
 	return u.AppendResults(after.append(answer)), nil
 }
 
-// notOfClients reports whether a step is one that only the nodes of a server send each other.
-func notOfClients(op fsm.Op) bool {
-	return op.Internal() && !op.AnswersQuery() || op.Borrowed != nil || op.Before != nil || op.Nested != nil || slices.ContainsFunc(op.Tx, notOfClients)
+// isNodeOnly reports whether an operation may be sent only between the nodes of one server.
+func isNodeOnly(op fsm.Op) bool {
+	return op.Internal() && !op.AnswersQuery() || op.Borrowed != nil || op.Before != nil || op.Nested != nil || slices.ContainsFunc(op.Tx, isNodeOnly)
 }
 
 // wait lets a blocking command wait, as a session would, and writes its reply.
@@ -170,7 +175,7 @@ func (r *Regions) wait(s *transport.Session, u *fsm.Unit, over <-chan struct{}) 
 	case end == fsm.Failed && !errors.Is(err, store.ErrNotLeader):
 		return err
 	default:
-		return errNotHome // it begins again
+		return errNotPrimary // The sender retries.
 	}
 	return nil
 }

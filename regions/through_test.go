@@ -11,7 +11,7 @@ import (
 
 // TestWatchedKeysAreASet: a client that watches the same keys again and again, in another region, takes no more memory here.
 func TestWatchedKeysAreASet(t *testing.T) {
-	through, w := newThrough(t.Context(), nil, nil, nil), &fsm.Watch{}
+	through, w := newForwarder(t.Context(), nil, nil, nil), &fsm.Watch{}
 	key := []byte("a")
 	for range 100 {
 		through.hold(w, nil, key, []byte("b"), key)

@@ -17,13 +17,15 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// A token stands for all that a region had written at a moment, on whatever connection: for each of its groups the index of the last piece. A region has it when
-// each of its groups has come that far with each of those that it fetches from. Stamps would need all groups to go on in step while nobody writes, and wait for a
-// clock that is wrong.
+// A token covers all writes that one region had executed at some point, on any connection. It holds
+// the log index of the last delta of each of that region's shards. Another region has reached the
+// token when each of its shards has replicated that far from each of its source shards. A timestamp
+// would instead require idle shards to keep advancing, and a wrong clock would prolong the wait.
 //
-// Where the writer's slots have moved since, its groups are others. Then it is asked for a new token, which stands for no less.
+// If the writer's slots have migrated since, the token no longer matches its shards. The waiting
+// region then asks the writer for a new token, which covers at least the same writes.
 
-// longestAwait is how long a client may wait for one.
+// longestAwait is the maximum timeout of REGIONS AWAIT and REGIONS CONFIRM.
 const longestAwait = time.Minute
 
 type token []pieces.Progress
@@ -44,7 +46,8 @@ func parseToken(s *state, text []byte) (token, error) {
 	return t, nil
 }
 
-// writerFor returns the region whose pieces bring what a region has written: while one writes at a time, the home.
+// writerFor returns the region whose deltas carry m's writes: m itself if several regions write,
+// and otherwise the primary region.
 func writerFor(s *state, m *roster.Member) *roster.Member {
 	if !s.Merges {
 		return s.Member(s.Home)
@@ -52,7 +55,8 @@ func writerFor(s *state, m *roster.Member) *roster.Member {
 	return m
 }
 
-// token returns one for all that this region's clients have written so far.
+// token returns a token for the writes so far of the region that executes this region's commands
+// for keys without a pattern.
 func (r *Regions) token(ctx context.Context, s *state) (token, error) {
 	if s.All {
 		return r.tokenOf(ctx, s, writerFor(s, s.Member(s.ID)))
@@ -61,25 +65,26 @@ func (r *Regions) token(ctx context.Context, s *state) (token, error) {
 }
 
 func (r *Regions) tokenOf(ctx context.Context, s *state, m *roster.Member) (t token, err error) {
-	ask := here(r.opt.Server)
+	ask := askLocal(r.opt.Server)
 	if m.ID != s.ID {
 		ask = r.links.at(m, s.Seeds)
 	}
-	err = ask.settled().all(ctx, pieces.AllSlots(), asking(pieces.Progressed, 0), func(a *pieces.Answer, _ pieces.Slots) error {
+	err = ask.afterWriteBacks().all(ctx, pieces.AllSlots(), asking(pieces.Progressed, 0), func(a *pieces.Answer, _ pieces.Slots) error {
 		t = append(t, pieces.Progress{Life: m.Life, Since: a.Since, Index: a.Last})
 		return nil
 	})
 	return t, err
 }
 
-// await waits until this region has what a token stands for, and reports whether it has. It looks at least once.
+// await waits until this region has the writes that t covers, and reports whether it has. It checks
+// at least once.
 func (r *Regions) await(ctx context.Context, t token, within time.Duration) (bool, error) {
 	waiting, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	var renewed time.Time
-	for b := backoff(time.Millisecond/2, lookSoon); ; {
-		s := r.ledger.now()
-		if !s.has() || s.Out || s.Living(t[0].Life) == nil {
+	for b := backoff(time.Millisecond/2, pollFast); ; {
+		s := r.membership.now()
+		if !s.hasRegions() || s.Out || s.Living(t[0].Life) == nil {
 			return false, errors.New("the token's region or this region was removed or restored, so the token's writes may be lost")
 		}
 		writer := writerFor(s, s.Living(t[0].Life))
@@ -87,8 +92,8 @@ func (r *Regions) await(ctx context.Context, t token, within time.Duration) (boo
 		if writer.ID != s.ID && !old {
 			has, old = r.has(ctx, s, t)
 		}
-		if !has && old && writer.ID != s.ID && time.Since(renewed) > lookOften && (s.Merges || s.Ready) {
-			if newer, err := r.tokenOf(waiting, s, writer); err == nil { // else it is tried again
+		if !has && old && writer.ID != s.ID && time.Since(renewed) > pollNormal && (s.Merges || s.Ready) {
+			if newer, err := r.tokenOf(waiting, s, writer); err == nil { // A later iteration retries.
 				t = newer
 			}
 			renewed = time.Now()
@@ -99,10 +104,11 @@ func (r *Regions) await(ctx context.Context, t token, within time.Duration) (boo
 	}
 }
 
-// has reports whether all groups have come as far as a token says, and whether they fetch from others than it names.
+// has reports whether all local shards have reached t. old means that one of them replicates from a
+// source shard that t does not list.
 func (r *Regions) has(ctx context.Context, s *state, t token) (has, old bool) {
 	all, some := true, false
-	err := here(r.opt.Server).all(ctx, pieces.AllSlots(), asking(pieces.Progressed, s.standing.View), func(a *pieces.Answer, _ pieces.Slots) error {
+	err := askLocal(r.opt.Server).all(ctx, pieces.AllSlots(), asking(pieces.Progressed, s.standing.View), func(a *pieces.Answer, _ pieces.Slots) error {
 		its := slices.DeleteFunc(a.Progress, func(p pieces.Progress) bool { return p.Life != t[0].Life })
 		all = all && len(its) > 0
 		for _, p := range its {
@@ -115,7 +121,8 @@ func (r *Regions) has(ctx context.Context, s *state, t token) (has, old bool) {
 	return err == nil && (all || some && planted.On(planted.TokenOfOneShard)), old
 }
 
-// confirm waits until so many other regions have all that this one's clients have written so far, and returns how many have.
+// confirm takes a token, waits until wanted other regions have reached it or the time is up, and
+// returns how many have.
 func (r *Regions) confirm(ctx context.Context, s *state, wanted int, within time.Duration) (int, error) {
 	t, err := r.token(ctx, s)
 	if err != nil {
@@ -128,7 +135,7 @@ func (r *Regions) confirm(ctx context.Context, s *state, wanted int, within time
 	have := 0
 	for _, m := range s.Others() {
 		wg.Go(func() { // Ends with ctx; waited for below.
-			for b := backoff(time.Millisecond, lookOften); !r.confirms(ctx, s, &m, t); {
+			for b := backoff(time.Millisecond, pollNormal); !r.confirms(ctx, s, &m, t); {
 				if !b.Sleep(ctx) {
 					return
 				}
@@ -144,7 +151,7 @@ func (r *Regions) confirm(ctx context.Context, s *state, wanted int, within time
 	return have, nil
 }
 
-// confirms reports whether another region has what a token stands for, now or in a moment.
+// confirms reports whether region m reaches t within the short wait of serveAwait.
 func (r *Regions) confirms(ctx context.Context, s *state, m *roster.Member, t token) bool {
 	l, err := r.links.take(ctx, m, s.Seeds)
 	if err != nil {
@@ -155,10 +162,10 @@ func (r *Regions) confirms(ctx context.Context, s *state, m *roster.Member, t to
 	return err == nil && len(answer) > 0
 }
 
-// serveAwait answers nothing unless this region has it.
+// serveAwait implements callAwait. It waits up to a second for the token.
 func (r *Regions) serveAwait(request []byte) ([]byte, error) {
-	s := r.ledger.now()
-	if !s.has() {
+	s := r.membership.now()
+	if !s.hasRegions() {
 		return nil, errNoRegions
 	}
 	t, err := parseToken(s, request)

@@ -11,20 +11,25 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A node that starts can't tell whether its files are the newest, or were put back from a backup. So before it lets clients in at a region that writes, it
-// asks the others whether that is still so, and whether they have writes of this region that it lacks. It doesn't insist: a region that is cut off has to be
-// able to start. What it finds out only later, it finds out in greet.go. Until it has read its log it doesn't even know whether there are regions, so this
-// holds for all nodes that have their secret. Without a majority it can't find out: then its clients hear what they would without the secret.
+// A starting node cannot tell whether its files are current or were restored from a backup. Before
+// it serves clients in a writing region, it therefore checks with the other regions that its region
+// still has that role, and has not lost writes that they have received. This startup check times
+// out, because a disconnected region must be able to start. Heartbeats (greet.go) handle a loss
+// that is discovered later.
+//
+// A node does not know whether there are regions until it has read its log, so every node with a
+// region secret runs the check. Without a local majority the check cannot finish, and clients get
+// the same errors as they would without the secret.
 
 const (
-	wakeWithin       = 3 * time.Second  // the others are asked while they aren't reached,
-	wakeSlowlyWithin = 20 * time.Second // and while they or this region's own shards are only slow
+	startupUnreachableTimeout = 3 * time.Second  // While other regions are unreachable.
+	startupSlowTimeout        = 20 * time.Second // While they, or the local shards, are only slow.
 )
 
-// waking is whether this node has done that.
-type waking chan struct{}
+// startupCheck is closed when this node has finished the check.
+type startupCheck chan struct{}
 
-func (w waking) over() bool {
+func (w startupCheck) done() bool {
 	select {
 	case <-w:
 		return true
@@ -33,88 +38,96 @@ func (w waking) over() bool {
 	}
 }
 
-// wait reports whether it is over in the time that a client waits.
-func (w waking) wait(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, homeWithin)
+// wait waits up to clientWaitTimeout for the check, and reports whether it has finished.
+func (w startupCheck) wait(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, clientWaitTimeout)
 	defer cancel()
 	select {
 	case <-w:
 	case <-ctx.Done():
 	}
-	return w.over()
+	return w.done()
 }
 
-// Asleep reports whether the node hasn't asked yet, and so must write nothing by itself either: in old files much has expired.
-func (r *Regions) Asleep() bool { return r.sessions.asleep() }
+// Asleep reports whether the startup check is still pending. Until it has finished, the node must
+// not make background writes either, such as deleting the many expired keys in restored files.
+func (r *Regions) Asleep() bool { return r.sessions.starting() }
 
-func (ss *sessions) asleep() bool { return MayBeRegion(ss.opt.Config.Current()) && !ss.waking.over() }
+func (ss *sessions) starting() bool {
+	return MayBeRegion(ss.opt.Config.Current()) && !ss.startup.done()
+}
 
-// awaitWaking has a client wait until the node has asked, or returns why its commands can't run. They aren't tried at the groups to find that out: a
-// majority might come meanwhile, and run them.
-func (ss *sessions) awaitWaking() error {
-	if _, err := ss.ledger.fresh(); errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum) || errors.Is(err, store.ErrLoading) {
+// awaitStartupCheck blocks a client until the check has finished, or returns why its commands
+// cannot run. It gets that error from a membership read rather than by trying the commands, which
+// would execute if a majority appeared meanwhile.
+func (ss *sessions) awaitStartupCheck() error {
+	if _, err := ss.membership.fresh(); errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrNoQuorum) || errors.Is(err, store.ErrLoading) {
 		return err
 	}
-	if ss.ledger.nudge(); !ss.waking.wait(ss.home.ctx) {
+	if ss.membership.nudge(); !ss.startup.wait(ss.forwarder.ctx) {
 		return store.ErrLoading
 	}
 	return nil
 }
 
-// MayBeRegion reports whether a node with some settings can take part in regions.
+// MayBeRegion reports whether a node with these settings can be part of a region.
 func MayBeRegion(s *config.Settings) bool { return s.Region.Secret != "" && !s.ClusterEnabled }
 
-// wakeTask adds it, once.
-func (r *Regions) wakeTask(wanted map[any]func(context.Context)) {
+// startupTask adds the task that runs the check, unless it has finished.
+func (r *Regions) startupTask(wanted map[any]func(context.Context)) {
 	if !r.Asleep() {
 		return
 	}
-	wanted[r.sessions.waking] = func(ctx context.Context) {
-		for b := backoff(lookSoon, lookOften); !planted.On(planted.RestoredDoesNotAsk) && r.wake(ctx) != nil && b.Sleep(ctx); {
+	wanted[r.sessions.startup] = func(ctx context.Context) {
+		for b := backoff(pollFast, pollNormal); !planted.On(planted.RestoredDoesNotAsk) && r.checkAtStartup(ctx) != nil && b.Sleep(ctx); {
 		}
-		if ctx.Err() == nil && !r.sessions.waking.over() {
-			close(r.sessions.waking)
-			r.ledger.nudge()
+		if ctx.Err() == nil && !r.sessions.startup.done() {
+			close(r.sessions.startup)
+			r.membership.nudge()
 		}
 	}
 }
 
-// wake returns an error while this region itself doesn't answer.
-func (r *Regions) wake(ctx context.Context) error {
-	s, err := r.ledger.fresh()
-	if err != nil || !s.has() {
+// checkAtStartup runs the check. It returns an error if the check must be repeated, because the
+// first shard is unavailable or the membership has changed.
+func (r *Regions) checkAtStartup(ctx context.Context) error {
+	s, err := r.membership.fresh()
+	if err != nil || !s.hasRegions() {
 		return err
 	}
-	if r.sessions.home.sharePending(marks{}, true); !s.Takes() {
+	if r.sessions.forwarder.sharePending(marks{}, true); !s.Takes() {
 		return nil
 	}
 	began := time.Now()
-	within, cancel := context.WithTimeout(ctx, wakeSlowlyWithin)
+	within, cancel := context.WithTimeout(ctx, startupSlowTimeout)
 	defer cancel()
-	for b := backoff(lookSoon, lookOften); ; {
+	for b := backoff(pollFast, pollNormal); ; {
 		silent, slow := false, false
 		var theirs uint64
-		for _, m := range s.Others() { // the greeter asks them
-			switch a := r.greeter.of(m.ID); {
-			case !a.told.IsZero():
-				theirs = max(theirs, a.figures.Writes.Of(s.Life).Writes)
+		for _, m := range s.Others() { // The heartbeat tasks contact them.
+			switch a := r.heartbeats.of(m.ID); {
+			case !a.metricsAt.IsZero():
+				theirs = max(theirs, a.metrics.Writes.Of(s.Life).Writes)
 			case m.Said > 0:
-				silent, slow = true, slow || !a.lost()
+				silent, slow = true, slow || !a.unreachable()
 			}
 		}
-		own, err := r.greeter.figures(ctx, true) // after theirs, which were no more at any time
+		// Read the local count last: unless writes were lost, it is at least any earlier remote
+		// count.
+		own, err := r.heartbeats.metrics(ctx, true)
 		switch {
 		case err == nil && theirs > own.Writes.Of(s.Life).Writes:
-			_, err := r.ledger.change(func(region *roster.Region) error { // whatever else the greetings have changed
+			// This must apply even if heartbeats have changed the epoch meanwhile.
+			_, err := r.membership.change(func(region *roster.Region) error {
 				if region.Life == s.Life && region.Takes() {
 					region.Lost()
 				}
 				return nil
 			})
 			return err
-		case r.ledger.now().epoch() != s.epoch():
+		case r.membership.now().epoch() != s.epoch():
 			return errOtherView
-		case err == nil && !slow && (!silent || time.Since(began) > wakeWithin), !b.Sleep(within):
+		case err == nil && !slow && (!silent || time.Since(began) > startupUnreachableTimeout), !b.Sleep(within):
 			if silent {
 				r.noteStartingPoint(ctx)
 			}

@@ -15,7 +15,7 @@ import (
 // minority is a server whose groups refuse everything. It counts the commands of clients that reach them.
 type minority struct {
 	Server
-	nowhere
+	loadingShards
 	refusal error
 	reached int
 }

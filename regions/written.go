@@ -15,8 +15,8 @@ import (
 // changed, or the client could miss its own write. Commands name their keys. Scripts may also write
 // keys that they do not declare, so their commands are observed.
 
-// mostWrittenKeys is the number of keys above which it is cheaper to report all slots.
-const mostWrittenKeys = 2048
+// maxWrittenKeys is the number of keys above which it is cheaper to report all slots.
+const maxWrittenKeys = 2048
 
 // writtenKeys collects what a batch may have changed. Safe for concurrent use.
 type writtenKeys struct {
@@ -53,21 +53,21 @@ func (w *writtenKeys) add(op *fsm.Op) {
 		return
 	}
 	reach := op.Uses(func(db int, key []byte, use fsm.Use) {
-		if use.Writes && db < fsm.MostDatabases && len(w.keys) <= knob.WrittenKeys.Of(mostWrittenKeys) {
+		if use.Writes && db < fsm.MostDatabases && len(w.keys) <= knob.WrittenKeys.Of(maxWrittenKeys) {
 			w.keys = append(w.keys, namedKey{db, slices.Clone(key)})
 		}
 	})
-	w.allSlots = w.allSlots || reach == fsm.ChangesAll || len(w.keys) > knob.WrittenKeys.Of(mostWrittenKeys)
+	w.allSlots = w.allSlots || reach == fsm.ChangesAll || len(w.keys) > knob.WrittenKeys.Of(maxWrittenKeys)
 	w.functions = w.functions || op.Stewarded()
 }
 
-// marks returns how far this region is after the writes. It retries during a short election.
+// marks returns this region's position after the writes. It retries during a short election.
 func (w *writtenKeys) marks(ctx context.Context, server Server) (marks, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, homeWithin)
+	ctx, cancel := context.WithTimeout(ctx, clientWaitTimeout)
 	defer cancel()
-	for b := backoff(time.Millisecond, lookOften); ; {
+	for b := backoff(time.Millisecond, pollNormal); ; {
 		if m, err := w.readMarksLocked(ctx, server); err == nil || !b.Sleep(ctx) {
 			return m, err
 		}
@@ -76,7 +76,7 @@ func (w *writtenKeys) marks(ctx context.Context, server Server) (marks, error) {
 
 func (w *writtenKeys) readMarksLocked(ctx context.Context, server Server) (m marks, err error) {
 	if w.functions {
-		sum, err := here(server).totals(ctx, 0)
+		sum, err := askLocal(server).totals(ctx, 0)
 		if err != nil {
 			return m, err
 		}
@@ -86,7 +86,7 @@ func (w *writtenKeys) readMarksLocked(ctx context.Context, server Server) (m mar
 		m.slots, err = vectorsOf(server, w.keys)
 		return m, err
 	}
-	all, err := here(server).settled().vectors(ctx, 0)
+	all, err := askLocal(server).afterWriteBacks().vectors(ctx, 0)
 	m.slots = map[uint16]stamp.Vector{}
 	for slot, v := range all {
 		if v.Writes() > 0 {
