@@ -16,60 +16,66 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
-// Snapshot is a group's newest one on this node's disk.
+// Snapshot is a shard's snapshot on this node's disk.
 type Snapshot struct {
-	Index uint64 // of the last entry that it has
+	Index uint64 // the last entry that it covers
 	Copy  func(io.Writer) error
 }
 
-// A restore reads a base and the entries behind it. So there is a new base every day, and sooner when the entries are some times as large: then a
-// restore takes a few times as long as to read the base, and bases are a small part of what is sent.
+// A restore loads a base and replays the entries after it. A shard with new entries gets a new base
+// every baseAge, or sooner once its log files are baseFactor times as large as the base. This
+// limits a restore to a few times the cost of loading the base, and keeps bases a small share of
+// the uploads.
 const (
-	baseAge    = 24 * time.Hour
-	baseFactor = 4
-	fewEntries = 64 << 20 // bytes in the archive for which there is no new base before that
+	baseAge     = 24 * time.Hour
+	baseFactor  = 4
+	minLogBytes = 64 << 20 // fewer bytes of log files never cause an early base
 
-	// snapshotWithin is for how long other groups wait for a snapshot that was asked for. A larger one is there at the next attempt.
-	snapshotWithin = 10 * time.Minute
-	// snapshotRate is how many bytes of the last, compressed base add a second to that.
+	// snapshotTimeout bounds the wait for a requested snapshot, which delays the bases of other
+	// shards. A later attempt picks up a snapshot that takes longer.
+	snapshotTimeout = 10 * time.Minute
+	// snapshotRate is the number of bytes of the last compressed base that add one second to
+	// snapshotTimeout.
 	snapshotRate = 2 << 20
 )
 
 var errNoSnapshot = errors.New("there is no snapshot yet to use as a base")
 
-// bases brings snapshots of a group into the archive. They are read back: what doesn't come back as it was sent is deleted, and doesn't count.
+// bases uploads one shard's snapshots to the archive as bases, and deletes its expired files. Each
+// base is read back after the upload, and deleted if that verification fails.
 type bases struct {
 	t    *Target
 	g    Group
-	self archive.File // what the names of this leader's files have in common
-	turn chan struct{}
+	self archive.File // template for the names of this leader's files
+	slot chan struct{}
 	log  hclog.Logger
-	look time.Duration // between two looks whether one is due
+	poll time.Duration // interval between checks whether a base is due
 
 	header   func(name string, begun time.Time) archive.Header
 	exists   func(group uint32) bool
-	caughtUp atomic.Bool // the entries in the log have been sent: a snapshot has it shortened
+	caughtUp atomic.Bool // all entries are uploaded, so a snapshot may compact the Raft log
 
-	marking sync.Mutex // held while the mark is written or deleted
+	marking sync.Mutex // held while the marker file is written or deleted
 
 	mu       sync.Mutex
-	known    bool         // what the archive has
-	marked   bool         // a mark may be there: see markName
-	needed   bool         // the entries in the archive can't do without the next one
+	known    bool         // the leader has listed the archive and chosen its first entry
+	marked   bool         // the marker file may exist: see markName
+	needed   bool         // the newest entries cannot be restored without a new base
 	breaks   uint64       // counts the times that a base became needed
-	from     uint64       // the last entry that it must have at the least
-	last     archive.File // the newest that is complete; no Kind: there is none
+	from     uint64       // the entry that the needed base must cover
+	last     archive.File // the newest complete base; Kind is "" if there is none
 	size     int64
 	made     time.Time
-	logBytes int64 // of the files of entries behind it
+	logBytes int64 // size of the log files after that base
 }
 
-// markName returns the name of a group's mark. That is in the archive while a base is missing which the entries need, or while one wasn't read back
-// yet, which the mark names then. So entries can be sent before the base in front of them is complete, which may take hours, and a leader that finds
-// the mark knows what to do.
+// markName returns the name of a shard's marker file. The marker exists while the archived entries
+// lack a base, or while a base has not been read back; in that case it contains the base's name.
+// Entries can thus be uploaded before their base is complete, which may take hours. A new leader
+// that finds the marker deletes the unverified base and uploads another.
 func markName(group uint32) string { return fmt.Sprintf("unfinished-g%d", group) }
 
-// mark writes the mark. The caller holds marking.
+// mark writes the marker file. base names the unverified base, if any. The caller holds marking.
 func (b *bases) mark(ctx context.Context, base string) error {
 	b.mu.Lock()
 	b.marked = true
@@ -78,7 +84,8 @@ func (b *bases) mark(ctx context.Context, base string) error {
 	return err
 }
 
-// unmark deletes the mark when nothing is missing. A leader that found it later would delete a sound base.
+// unmark deletes the marker file unless a base is still needed. A leftover marker would make the
+// next leader delete a valid base.
 func (b *bases) unmark(ctx context.Context) error {
 	b.marking.Lock()
 	defer b.marking.Unlock()
@@ -97,7 +104,8 @@ func (b *bases) unmark(ctx context.Context) error {
 	return nil
 }
 
-// dropMarked deletes the base that a leader before this one hasn't read back, and returns its name.
+// dropMarked deletes the base that the marker file names, which an earlier leader may not have
+// verified. It returns that name, or "" if there is none.
 func (b *bases) dropMarked(ctx context.Context) (name string, err error) {
 	r, err := b.t.Place.Open(ctx, markName(b.g.ID()))
 	if err != nil {
@@ -114,8 +122,9 @@ func (b *bases) dropMarked(ctx context.Context) (name string, err error) {
 	return name, errors.Join(b.t.Place.Remove(ctx, archive.LabelPrefix+name), b.t.Place.Remove(ctx, name))
 }
 
-// found notes what the archive has, and with which entry the log goes on; 0: need will say that.
-func (b *bases) found(h holdings, next uint64) {
+// initFrom initializes b from the archive's inventory. next is the first entry to upload, or 0 if
+// the caller is about to call markAndRequire.
+func (b *bases) initFrom(h inventory, next uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.last, b.size, b.made, b.logBytes = h.base, h.baseSize, h.baseMade, h.logSize
@@ -126,8 +135,9 @@ func (b *bases) found(h holdings, next uint64) {
 	b.known, b.needed, b.from = next != 0, h.mark || h.base.Kind == "", max(next, 1)-1
 }
 
-// need says that entries will come which only a new base connects with the state: one that has all up to an entry.
-func (b *bases) need(ctx context.Context, from uint64) error {
+// markAndRequire writes the marker file and then calls require. The leader calls it before
+// uploading entries that do not continue the archived log.
+func (b *bases) markAndRequire(ctx context.Context, from uint64) error {
 	b.marking.Lock()
 	defer b.marking.Unlock()
 	if err := b.mark(ctx, ""); err != nil {
@@ -137,7 +147,7 @@ func (b *bases) need(ctx context.Context, from uint64) error {
 	return nil
 }
 
-// require asks for a base that has all up to an entry.
+// require requests a base that covers at least the entry from.
 func (b *bases) require(from uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -156,14 +166,14 @@ func (b *bases) settled(term, sent uint64) (breaks uint64, ok bool) {
 	return b.breaks, b.known && !b.needed && (b.last.Term != term || b.last.Index <= sent)
 }
 
-// grew notes that so many bytes of entries came to the archive.
+// grew records that the shard's log files have grown by n bytes.
 func (b *bases) grew(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.logBytes += n
 }
 
-// due reports whether it is time for a base, and which entry it must have at the least.
+// due reports whether a new base is due, and returns the entry that it must cover.
 func (b *bases) due(now time.Time) (from uint64, due bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -171,18 +181,19 @@ func (b *bases) due(now time.Time) (from uint64, due bool) {
 		return b.from, b.known
 	}
 	changed := b.g.Committed() > b.last.Index
-	return b.last.Index + 1, changed && (now.Sub(b.made) >= baseAge || b.logBytes >= max(baseFactor*b.size, fewEntries))
+	return b.last.Index + 1, changed && (now.Sub(b.made) >= baseAge || b.logBytes >= max(baseFactor*b.size, minLogBytes))
 }
 
-// run makes bases when they are due, until ctx ends. failed is told how each attempt has ended.
+// run uploads bases when they are due and deletes expired files, until ctx ends. It calls failed
+// after each attempt, with nil on success.
 func (b *bases) run(ctx context.Context, failed func(error)) {
 	expired := time.Time{}
-	backoff := retry.Backoff{Min: b.look, Max: longestPause}
+	backoff := retry.Backoff{Min: b.poll, Max: maxBackoff}
 	for backoff.Sleep(ctx) {
 		from, due := b.due(time.Now())
 		var err error
 		if due {
-			err = b.make(ctx, from)
+			err = b.upload(ctx, from)
 		}
 		if err == nil {
 			err = b.unmark(ctx)
@@ -201,16 +212,16 @@ func (b *bases) run(ctx context.Context, failed func(error)) {
 	}
 }
 
-// make brings a snapshot into the archive.
-func (b *bases) make(ctx context.Context, from uint64) error {
+// upload stores, verifies and labels a base that covers at least the entry from.
+func (b *bases) upload(ctx context.Context, from uint64) error {
 	select {
-	case b.turn <- struct{}{}: // one of all groups at a time
-		defer func() { <-b.turn }()
+	case b.slot <- struct{}{}: // A node uploads one base at a time.
+		defer func() { <-b.slot }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	b.mu.Lock()
-	timeout := snapshotWithin + time.Duration(b.size/snapshotRate)*time.Second
+	timeout := snapshotTimeout + time.Duration(b.size/snapshotRate)*time.Second
 	b.mu.Unlock()
 	within, cancel := context.WithTimeoutCause(ctx, timeout, errNoSnapshot)
 	s, err := b.snapshot(within, from)
@@ -247,16 +258,17 @@ func (b *bases) make(ctx context.Context, from uint64) error {
 		return err
 	}
 	b.mu.Lock()
-	b.needed = b.needed && s.Index < b.from // by now there may be another gap
+	b.needed = b.needed && s.Index < b.from // Another gap may have opened during the upload.
 	b.last, b.size, b.made, b.logBytes = name, out.size, began, 0
 	b.mu.Unlock()
 	b.log.Info("added a new base snapshot to the log archive", "group", b.g.ID(), "entry", s.Index, "bytes", out.size, "took", time.Since(began).Round(time.Millisecond))
 	return nil
 }
 
-// snapshot returns one that has an entry. If there is none it asks for one, and waits.
+// snapshot waits for a snapshot that covers the entry from. If necessary it requests one, but only
+// once the log upload has caught up.
 func (b *bases) snapshot(ctx context.Context, from uint64) (*Snapshot, error) {
-	backoff := retry.Backoff{Min: b.look, Max: longestPause}
+	backoff := retry.Backoff{Min: b.poll, Max: maxBackoff}
 	for {
 		wait := backoff.Next()
 		if s, err := b.covering(from); err != nil || s != nil {
@@ -267,7 +279,7 @@ func (b *bases) snapshot(ctx context.Context, from uint64) (*Snapshot, error) {
 				b.log.Debug("no snapshot for the archive yet", "group", b.g.ID(), "reason", err)
 			}
 		}
-		for range 10 { // it may be there at once
+		for range 10 { // Poll often, because a small snapshot finishes quickly.
 			if !retry.Sleep(ctx, wait/10) {
 				return nil, context.Cause(ctx)
 			}

@@ -12,21 +12,23 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
-// holdings are what an archive has of one group, by the names of its files.
-type holdings struct {
-	log, base archive.File // the newest ones; no Kind: there is none
+// inventory summarizes one shard's files in a listing of the archive. A new leader uses it to
+// decide where to resume archiving.
+type inventory struct {
+	log, base archive.File // the newest of each; Kind is "" if there is none
 	baseSize  int64
 	baseMade  time.Time
-	logSize   int64 // of the files of entries behind that base
+	logSize   int64 // size of the log files that start after base
 	mark      bool
 }
 
-// newer reports whether a file is of a later leader than another one, or a later one of the same. An old leader's may have higher entries.
+// newer reports whether a is newer than b, or b is unset. Terms are compared first, because an
+// earlier leader's file may have a higher index.
 func newer(a, b archive.File) bool {
 	return b.Kind == "" || a.Term > b.Term || a.Term == b.Term && a.Index > b.Index
 }
 
-func holdingsOf(group uint32, files []place.File) (h holdings) {
+func inventoryOf(group uint32, files []place.File) (h inventory) {
 	for _, f := range files {
 		name, ok := archive.ParseName(f.Name)
 		h.mark = h.mark || f.Name == markName(group)
@@ -46,7 +48,8 @@ func holdingsOf(group uint32, files []place.File) (h holdings) {
 	return h
 }
 
-// begin finds out with which entry this leader goes on.
+// begin checks that the archive belongs to this server, and chooses the first entry to upload. It
+// continues the archived log if possible, and otherwise starts from a new base.
 func (l *leader) begin(ctx context.Context) error {
 	s, known := l.o.Server()
 	if !known {
@@ -59,7 +62,7 @@ func (l *leader) begin(ctx context.Context) error {
 	if err := claim(ctx, l.t.Place, files, s); err != nil {
 		return err
 	}
-	h := holdingsOf(l.g.ID(), files)
+	h := inventoryOf(l.g.ID(), files)
 	if h.mark {
 		dropped, err := l.bases.dropMarked(ctx)
 		if err != nil {
@@ -69,46 +72,53 @@ func (l *leader) begin(ctx context.Context) error {
 			h.base = archive.File{}
 		}
 	}
-	next, err := l.follow(h.log)
+	next, err := l.resumeIndex(h.log)
 	if err != nil {
 		return err
 	}
 	if next == h.log.Index && next != 0 && !h.log.Encrypted {
-		if next, err = l.behind(ctx, h.log); err != nil {
+		if next, err = l.firstUnarchived(ctx, h.log); err != nil {
 			return err
 		}
 	}
-	l.bases.found(h, next)
+	l.bases.initFrom(h, next)
 	if next != 0 {
 		l.start(next)
 		return nil
 	}
-	return l.beginAnew(ctx)
+	return l.startFromSnapshot(ctx)
 }
 
-// start has the next file begin with an entry.
+// start makes the next log file begin at the entry next.
 func (l *leader) start(next uint64) {
 	l.next, l.file = next, nil
 	if next > 1 {
-		l.moments.take(next - 2) // what they name is behind a gap, or in other files with moments of their own
+		// Discard older restore points. Their entries either precede a gap, or are in files that
+		// have their own restore points.
+		l.moments.take(next - 2)
 	}
 }
 
-// follow returns with which entry the log goes on behind the newest file of the archive, 0 if it doesn't. Everything before that file's first entry is in the
-// archive. If the entry in front of it, here, is of a later term than the file, it is another one than there: a server that has lost its last writes, or
-// a group that was founded again from an old replica, gives their indexes to others.
-func (l *leader) follow(newest archive.File) (uint64, error) {
+// resumeIndex returns the entry from which the local log can continue the archive, or 0 if it
+// cannot. That is normally the first entry of the newest log file, because all earlier ones are
+// archived.
+//
+// If the preceding local entry has a higher term than that file, the histories have diverged.
+// Indexes are reused when a server loses its last writes, or a shard is recreated from a stale
+// replica.
+func (l *leader) resumeIndex(newest archive.File) (uint64, error) {
 	first, last, err := l.g.Entries()
 	if err != nil || newest.Kind == "" {
 		return 0, err
 	}
 	next := newest.Index
-	if newest.Term == l.term && l.before.log == newest && l.before.next >= next {
-		next = l.before.next // the file is this leader's, with moments that nobody else has
+	if newest.Term == l.term && l.previous.log == newest && l.previous.next >= next {
+		// This node wrote the file in this term. Overwriting it would lose its restore points.
+		next = l.previous.next
 	}
 	at := next - 1
 	if at < first {
-		at = next // the snapshot has it
+		at = next // The preceding entry has been compacted.
 	}
 	if next == 0 || next < first || at > last {
 		return 0, nil
@@ -120,9 +130,9 @@ func (l *leader) follow(newest archive.File) (uint64, error) {
 	return next, nil
 }
 
-// behind returns the first entry that a file doesn't have, or has otherwise than the log here. Two logs that have the same term at an entry are the same up to
-// there.
-func (l *leader) behind(ctx context.Context, f archive.File) (next uint64, err error) {
+// firstUnarchived returns the first entry that f lacks, or in which it differs from the local log.
+// Raft's log matching property allows a binary search on the terms.
+func (l *leader) firstUnarchived(ctx context.Context, f archive.File) (next uint64, err error) {
 	text, err := l.t.Place.Open(ctx, f.Name())
 	if err != nil {
 		return 0, err
@@ -130,7 +140,7 @@ func (l *leader) behind(ctx context.Context, f archive.File) (next uint64, err e
 	defer func() { err = errors.Join(err, text.Close()) }()
 	r, err := archive.NewReader(text)
 	if err != nil {
-		return f.Index, nil // it is damaged: all that it has is sent again
+		return f.Index, nil // The file is unreadable, so upload its entries again.
 	}
 	defer r.Close()
 	var terms []uint64
@@ -159,8 +169,9 @@ func (l *leader) behind(ctx context.Context, f archive.File) (next uint64, err e
 	return f.Index + uint64(same), err
 }
 
-// beginAnew goes on behind the newest snapshot, which becomes a base. The archive has a gap before it, unless it is new.
-func (l *leader) beginAnew(ctx context.Context) error {
+// startFromSnapshot resumes archiving after the newest local snapshot, and requests a base. Unless
+// the archive is new, this leaves a gap before that base.
+func (l *leader) startFromSnapshot(ctx context.Context) error {
 	first, last, err := l.g.Entries()
 	if err != nil {
 		return err
@@ -176,7 +187,7 @@ func (l *leader) beginAnew(ctx context.Context) error {
 	if next < first || next > last+1 {
 		return fmt.Errorf("the log begins with entry %d, and there is no snapshot of the earlier entries", first)
 	}
-	if err := l.bases.need(ctx, next-1); err != nil {
+	if err := l.bases.markAndRequire(ctx, next-1); err != nil {
 		return err
 	}
 	l.start(next)

@@ -27,11 +27,11 @@ const (
 type verdict struct {
 	at      time.Time
 	breaks  uint64        // bases.breaks at that time: a later break voids the verdict
-	since   time.Duration // a restore point of the intact chain, as moments have it; 0: no chain
+	since   time.Duration // time (as in moment.at) of a restore point in the intact chain, or 0
 	problem error         // damage that is not repaired yet
 }
 
-// checker checks the files of one shard for one leader. Only keeping.checks uses it.
+// checker checks the files of one shard for one leader. Only archiver.checks uses it.
 type checker struct {
 	read     map[string]readFile
 	listed   []place.File // the shard's files and labels at the last check
@@ -60,9 +60,9 @@ func (l *leader) subject() subject {
 }
 
 // checks checks the archive regularly, and soon after a leader needs a verdict, until ctx ends.
-func (n *keeping) checks(ctx context.Context) {
+func (n *archiver) checks(ctx context.Context) {
 	var next time.Time
-	for wait := n.habits.look; retry.Sleep(ctx, wait); {
+	for wait := n.tuning.poll; retry.Sleep(ctx, wait); {
 		var all []subject
 		due, leaders := time.Now().After(next), n.leaders()
 		for _, l := range leaders {
@@ -72,26 +72,26 @@ func (n *keeping) checks(ctx context.Context) {
 			}
 		}
 		if len(leaders) == 0 {
-			n.note(trouble{kind: checking}, nil)
+			n.recordResult(task{kind: checking}, nil)
 		}
-		if wait = n.habits.look; !due || len(all) == 0 {
+		if wait = n.tuning.poll; !due || len(all) == 0 {
 			continue
 		}
 		listing, err := n.check(ctx, all)
 		if ctx.Err() != nil {
 			return
 		}
-		n.note(trouble{kind: checking}, err)
+		n.recordResult(task{kind: checking}, err)
 		n.checked.Store(true)
-		next, wait = time.Now().Add(max(n.habits.check, listingShare*listing)), n.habits.send/2
+		next, wait = time.Now().Add(max(n.tuning.check, listingShare*listing)), n.tuning.send/2
 		if err != nil {
-			next, wait = time.Now(), max(2*n.habits.send, listing)
+			next, wait = time.Now(), max(2*n.tuning.send, listing)
 		}
 	}
 }
 
 // check checks all shards with one listing, and returns how long that took.
-func (n *keeping) check(ctx context.Context, all []subject) (listing time.Duration, err error) {
+func (n *archiver) check(ctx context.Context, all []subject) (listing time.Duration, err error) {
 	began := time.Now()
 	files, err := n.t.Place.List(ctx)
 	if listing = time.Since(began); err != nil {
@@ -113,7 +113,7 @@ func (n *keeping) check(ctx context.Context, all []subject) (listing time.Durati
 }
 
 // checkShard gives a shard its verdict, and starts the repair of a broken chain.
-func (n *keeping) checkShard(ctx context.Context, s subject, files []place.File) error {
+func (n *archiver) checkShard(ctx context.Context, s subject, files []place.File) error {
 	listed := make(map[string]place.File, len(files))
 	var names []archive.File
 	for _, f := range files {
@@ -228,7 +228,7 @@ func (c *checker) vanished(l *leader, listed map[string]place.File) error {
 	}
 	if len(gone) > 0 && l.t.Keep > 0 {
 		expired := map[string]bool{}
-		for _, name := range withLabels(needless(l.g.ID(), c.listed, l.t.horizon()), c.listed, l.t.horizon()) {
+		for _, name := range withLabels(expiredFiles(l.g.ID(), c.listed, l.t.horizon()), c.listed, l.t.horizon()) {
 			expired[name] = true
 		}
 		gone = slices.DeleteFunc(gone, func(name string) bool { return expired[name] })

@@ -17,39 +17,39 @@ import (
 // unpacedReads is the number of checkpoints that a node reads without pauses between them.
 const unpacedReads = 16
 
-// checkpoints writes this node's checkpoint until ctx ends: every habits.send while any shard may
+// checkpoints writes this node's checkpoint until ctx ends: every tuning.send while any shard may
 // be written to, and every idleEvery otherwise.
-func (n *keeping) checkpoints(ctx context.Context) {
+func (n *archiver) checkpoints(ctx context.Context) {
 	var last time.Time
 	var written []archive.Position
 	var seen uint64
-	for wait := n.habits.look; retry.Sleep(ctx, wait); {
+	for wait := n.tuning.poll; retry.Sleep(ctx, wait); {
 		own, activity, pending := n.positions(), n.activity.Load(), n.figures().Pending
 		changed := !slices.EqualFunc(own, written, func(a, b archive.Position) bool { a.Until = b.Until; return a == b })
 		due := n.checked.Swap(false) || changed || activity != seen || time.Since(last) >= idleEvery || pending || !n.hostsAll()
-		if wait = n.habits.look; !due || len(own) == 0 {
+		if wait = n.tuning.poll; !due || len(own) == 0 {
 			continue
 		}
 		err := n.writeCheckpoint(ctx, own)
 		if ctx.Err() != nil {
 			return
 		}
-		if n.note(trouble{kind: checkpointing}, err); err == nil {
+		if n.recordResult(task{kind: checkpointing}, err); err == nil {
 			last, written, seen = time.Now(), own, activity
 		}
-		wait = n.habits.send
+		wait = n.tuning.send
 	}
 }
 
 // watchOthers reads the checkpoints of the other primaries until ctx ends.
-func (n *keeping) watchOthers(ctx context.Context) {
+func (n *archiver) watchOthers(ctx context.Context) {
 	var seen uint64
 	var active, last time.Time
-	for retry.Sleep(ctx, n.habits.send) {
+	for retry.Sleep(ctx, n.tuning.send) {
 		if activity := n.activity.Load(); activity != seen || n.figures().Until == 0 || !n.hostsAll() {
 			seen, active = activity, time.Now()
 		}
-		if time.Since(active) < 3*n.habits.send || time.Since(last) >= n.habits.check/3 {
+		if time.Since(active) < 3*n.tuning.send || time.Since(last) >= n.tuning.check/3 {
 			last = time.Now()
 			n.readCheckpoints(ctx)
 		}
@@ -57,7 +57,7 @@ func (n *keeping) watchOthers(ctx context.Context) {
 }
 
 // hostsAll reports whether this node has a replica of every shard, and therefore sees every write.
-func (n *keeping) hostsAll() bool {
+func (n *archiver) hostsAll() bool {
 	shards := n.o.Shards()
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -70,7 +70,7 @@ func (n *keeping) hostsAll() bool {
 }
 
 // positions returns how far the archive reaches for the shards that this node leads or has led.
-func (n *keeping) positions() (all []archive.Position) {
+func (n *archiver) positions() (all []archive.Position) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, g := range n.groups {
@@ -88,7 +88,7 @@ func (n *keeping) positions() (all []archive.Position) {
 }
 
 // positionOf returns a leader's position, or false if it has not sent a restore point yet.
-func (n *keeping) positionOf(l *leader) (archive.Position, bool) {
+func (n *archiver) positionOf(l *leader) (archive.Position, bool) {
 	sent := l.state.position()
 	until, known := n.unixMilli(sent.until)
 	if !known || sent.index == 0 {
@@ -106,16 +106,16 @@ func (n *keeping) positionOf(l *leader) (archive.Position, bool) {
 		}
 		p.Since = min(l.sinceConverted.ms, until)
 	}
-	if err := cmp.Or(v.problem, n.troubles[trouble{p.Shard, entries}], n.troubles[trouble{p.Shard, base}], n.troubles[trouble{kind: checking}]); err != nil {
+	if err := cmp.Or(v.problem, n.failures[task{p.Shard, entries}], n.failures[task{p.Shard, base}], n.failures[task{kind: checking}]); err != nil {
 		p.Problem = err.Error()
 	}
 	return p, true
 }
 
-// unixMilli converts a time since keeping began to the clock that the nodes share.
-func (n *keeping) unixMilli(at time.Duration) (int64, bool) { return n.o.At(n.began.Add(at)) }
+// unixMilli converts a time relative to n.began to the clock that the nodes share.
+func (n *archiver) unixMilli(at time.Duration) (int64, bool) { return n.o.At(n.began.Add(at)) }
 
-func (n *keeping) writeCheckpoint(ctx context.Context, own []archive.Position) error {
+func (n *archiver) writeCheckpoint(ctx context.Context, own []archive.Position) error {
 	if len(own) == 0 {
 		return nil
 	}
@@ -131,12 +131,12 @@ func (n *keeping) writeCheckpoint(ctx context.Context, own []archive.Position) e
 
 // writeLastCheckpoint records the positions at a clean stop. It includes the shards of which this
 // node is a replica, because their primaries may have stopped a little earlier.
-func (n *keeping) writeLastCheckpoint(ctx context.Context) {
+func (n *archiver) writeLastCheckpoint(ctx context.Context) {
 	own := n.positions()
 	now, known := n.unixMilli(time.Since(n.began))
 	if known && len(own) > 0 {
 		for _, r := range n.o.Groups() {
-			if r.Serving() == 0 && r.HeardPrimaryWithin(farewell) {
+			if r.Serving() == 0 && r.HeardPrimaryWithin(flushTimeout) {
 				own = append(own, archive.Position{Shard: r.ID(), Index: r.Committed(), Until: now})
 			}
 		}
@@ -147,7 +147,7 @@ func (n *keeping) writeLastCheckpoint(ctx context.Context) {
 }
 
 // readCheckpoints reads the checkpoints of the other primaries.
-func (n *keeping) readCheckpoints(ctx context.Context) {
+func (n *archiver) readCheckpoints(ctx context.Context) {
 	self := n.o.Node()
 	nodes := map[string]bool{self: true}
 	var failed error
@@ -156,7 +156,7 @@ func (n *keeping) readCheckpoints(ctx context.Context) {
 			continue
 		}
 		nodes[node] = true
-		if len(nodes) > unpacedReads && !retry.Sleep(ctx, n.habits.send/unpacedReads) {
+		if len(nodes) > unpacedReads && !retry.Sleep(ctx, n.tuning.send/unpacedReads) {
 			break
 		}
 		c, err := archive.ReadCheckpoint(ctx, n.t.Place, archive.CheckpointName(shortID(node)))

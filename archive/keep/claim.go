@@ -13,20 +13,21 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
-// Server is whose archive it is.
+// Server identifies the owner of an archive.
 type Server struct {
 	archive.About
-	// Former are IDs that it has had before, as that of a node alone which others have joined.
+	// Former lists the server's earlier IDs, such as its ID as a single node before others joined.
 	Former []string
 }
 
-// ErrForeign is returned for a place with the archive of another server: two would delete each other's files, and restore a mixture.
+// ErrForeign means that a backup location contains another server's archive. Two servers that
+// shared one would delete each other's files, and a restore would mix their data.
 var ErrForeign = errors.New("the log archive at that location belongs to another server. Choose an empty location")
 
 var errNoAbout = fmt.Errorf("the location has log archive files but no %s to identify their server. Choose an empty location", archive.AboutName)
 
-// claim makes sure that the archive is this server's. An empty place becomes it. A lost or damaged
-// archive.json is written again if the labels show that the files are this server's.
+// claim checks that the archive belongs to s, and claims an empty location by writing archive.json.
+// It rewrites a lost or damaged archive.json if the labels show that the files belong to s.
 func claim(ctx context.Context, p Place, files []place.File, s Server) error {
 	if slices.ContainsFunc(files, func(f place.File) bool { return f.Name == archive.AboutName }) {
 		if err := check(ctx, p, s); !archive.IsLost(err) {
@@ -44,10 +45,10 @@ func claim(ctx context.Context, p Place, files []place.File, s Server) error {
 	if _, err := put(ctx, p, nil, archive.AboutName, func(w io.Writer) error { _, err := w.Write(append(text, '\n')); return err }); err != nil {
 		return err
 	}
-	return check(ctx, p, s) // another server may have been faster
+	return check(ctx, p, s) // Another server may have claimed the location concurrently.
 }
 
-// checkLabels returns an error unless the place has no files of an archive, or a label names s.
+// checkLabels returns an error unless the location has no base or log files, or a label names s.
 func checkLabels(ctx context.Context, p Place, files []place.File, s Server) (unknown error) {
 	for _, f := range slices.Backward(files) {
 		if _, ok := archive.ParseName(f.Name); !ok {
@@ -73,7 +74,8 @@ func (s Server) is(about archive.About) bool {
 	return about.Server == s.Server || slices.Contains(s.Former, about.Server)
 }
 
-// Check returns an error if a place has the archive of another server. One without an archive is right for every one.
+// Check returns an error if a location's archive.json names another server, has a newer format or
+// cannot be read. A location without that file passes.
 func Check(ctx context.Context, p Place, s Server) error {
 	if err := check(ctx, p, s); !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -154,7 +154,7 @@ func (v *victim) start() {
 		At:     func(m time.Time) (int64, bool) { return m.UnixMilli(), true },
 		Log:    hclog.NewNullLogger(),
 	})
-	v.keeper.habits = habits{most: 2000, send: 4 * time.Millisecond, look: time.Millisecond, base: 2 * time.Millisecond, check: 15 * time.Millisecond}
+	v.keeper.tuning = tuning{maxSent: 2000, send: 4 * time.Millisecond, poll: time.Millisecond, base: 2 * time.Millisecond, check: 15 * time.Millisecond}
 	v.configure()
 }
 

@@ -11,13 +11,16 @@ import (
 
 const (
 	expireEvery = time.Hour
-	// spare is for how much longer than asked for files are kept: so the last moment before the first one that counts is there, too.
-	spare = time.Hour
-	// leftOver is after what time a file that was begun and never finished belongs to nobody any more.
-	leftOver = 24 * time.Hour
+	// retentionMargin extends the retention period, because restoring to the start of that period
+	// needs the last restore point before it.
+	retentionMargin = time.Hour
+	// partialFileAge is how long the temporary file of an unfinished upload is kept beyond the
+	// retention period.
+	partialFileAge = 24 * time.Hour
 )
 
-// expire deletes what no moment within the time to keep needs.
+// expire deletes the files that no restore point in the retention period needs. It does nothing
+// while the shard lacks a base.
 func (b *bases) expire(ctx context.Context) error {
 	b.mu.Lock()
 	needed := b.needed
@@ -30,7 +33,7 @@ func (b *bases) expire(ctx context.Context) error {
 		return err
 	}
 	since := b.t.horizon()
-	names := withLabels(append(needless(b.g.ID(), files, since), deserted(b.exists, files, since)...), files, since)
+	names := withLabels(append(expiredFiles(b.g.ID(), files, since), removedShardFiles(b.exists, files, since)...), files, since)
 	for _, f := range files {
 		if archive.IsCheckpoint(f.Name) && !f.Changed.IsZero() && f.Changed.Before(since) {
 			names = append(names, f.Name) // its node has not led a shard since
@@ -48,7 +51,7 @@ func (b *bases) expire(ctx context.Context) error {
 }
 
 // horizon returns the time before which restore points are not kept.
-func (t *Target) horizon() time.Time { return time.Now().Add(-t.Keep - spare) }
+func (t *Target) horizon() time.Time { return time.Now().Add(-t.Keep - retentionMargin) }
 
 // withLabels adds the labels of the named files, and old labels whose files are gone.
 func withLabels(names []string, files []place.File, since time.Time) (all []string) {
@@ -71,8 +74,9 @@ func withLabels(names []string, files []place.File, since time.Time) (all []stri
 	return append(all, names...) // labels first: one without its file would look like a loss
 }
 
-// deserted names the files of groups that the server doesn't have any more, once all that a group has left is old: no leader does it for them.
-func deserted(exists func(group uint32) bool, files []place.File, since time.Time) (names []string) {
+// removedShardFiles returns the files of each removed shard whose files all predate since. Such a
+// shard has no leader of its own to delete them.
+func removedShardFiles(exists func(group uint32) bool, files []place.File, since time.Time) (names []string) {
 	left := map[uint32][]string{}
 	recent := map[uint32]bool{}
 	for _, f := range files {
@@ -89,18 +93,23 @@ func deserted(exists func(group uint32) bool, files []place.File, since time.Tim
 	return names
 }
 
-// needless names the files of a group that no moment since a time needs. There must be a base that was complete before that. Of the entries those
-// files go that were last written before, if a later file begins at that base or before it: then this has all that the base needs.
-func needless(group uint32, files []place.File, since time.Time) (names []string) {
+// expiredFiles returns the files of a shard that are not needed to restore to since or later. The
+// newest base completed before since is kept, and these files expire:
+//
+//   - older bases;
+//   - log files last written before since, if a later log file starts early enough to continue the
+//     kept base;
+//   - abandoned temporary files, even if there is no such base.
+func expiredFiles(group uint32, files []place.File, since time.Time) (names []string) {
 	old := func(f place.File) bool { return !f.Changed.IsZero() && f.Changed.Before(since) }
-	var first place.File // the newest base of those
+	var first place.File // the oldest base to keep
 	var at archive.File
 	for _, f := range files {
 		if name, ok := archive.ParseName(f.Name); ok && name.Group == group && name.Kind == archive.Base && old(f) && (at.Kind == "" || f.Changed.After(first.Changed)) {
 			first, at = f, name
 		}
 	}
-	var logs []archive.File // that begin at it or before
+	var logs []archive.File // those that start early enough to continue that base
 	for _, f := range files {
 		if name, ok := archive.ParseName(f.Name); ok && name.Group == group && name.Kind == archive.Log && name.Index <= at.Index+1 {
 			logs = append(logs, name)
@@ -120,7 +129,7 @@ func needless(group uint32, files []place.File, since time.Time) (names []string
 		case !ok:
 			if inner, _, partial := strings.Cut(strings.TrimPrefix(f.Name, "."), ".partial-"); partial {
 				of, ok := described(inner)
-				if ok && of.Group == group && old(place.File{Changed: f.Changed.Add(leftOver)}) {
+				if ok && of.Group == group && old(place.File{Changed: f.Changed.Add(partialFileAge)}) {
 					names = append(names, f.Name)
 				}
 			}

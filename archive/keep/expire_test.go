@@ -27,7 +27,7 @@ func TestNeedless(t *testing.T) {
 	add(archive.Base, 2, 1, 1, 99)
 	files = append(files, place.File{Name: archive.AboutName, Changed: now.AddDate(-1, 0, 0)}, place.File{Name: "monday.rdb", Changed: now.AddDate(-1, 0, 0)},
 		place.File{Name: "." + oldLog + ".partial-1", Changed: now.AddDate(0, 0, -9)}, place.File{Name: "." + oldLog + ".partial-2", Changed: now})
-	got := needless(1, files, now.AddDate(0, 0, -7).Add(time.Hour))
+	got := expiredFiles(1, files, now.AddDate(0, 0, -7).Add(time.Hour))
 	slices.Sort(got)
 	want := []string{oldBase, oldLog, older, "." + oldLog + ".partial-1"}
 	if slices.Sort(want); !slices.Equal(got, want) {
@@ -36,7 +36,7 @@ func TestNeedless(t *testing.T) {
 	if slices.Contains(got, deposed) {
 		t.Error("moments of a leader that was replaced two days ago are gone")
 	}
-	if got := needless(1, files, now.AddDate(0, 0, -20)); len(got) > 0 {
+	if got := expiredFiles(1, files, now.AddDate(0, 0, -20)); len(got) > 0 {
 		t.Errorf("there is no base so old, and these go: %q", got)
 	}
 }
@@ -53,7 +53,7 @@ func TestDeserted(t *testing.T) {
 	add(2, 30)
 	add(2, 3)
 	want := []string{add(3, 30), add(3, 20)}
-	if got := deserted(func(group uint32) bool { return group == 1 }, files, now.AddDate(0, 0, -7)); !slices.Equal(got, want) {
+	if got := removedShardFiles(func(group uint32) bool { return group == 1 }, files, now.AddDate(0, 0, -7)); !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -13,30 +13,33 @@ import (
 )
 
 const (
-	// largestFile is what a file of entries has at the most, but for the last entry: places take so much in one request (place.Writer).
-	largestFile = 8<<20 - 256<<10
-	// mostSent is how many bytes are sent of a file, with those that were sent before, until the next one begins. Where 10 KB/s are written that is
-	// every minute and a half, with 200 KB/s on the way; with 100 bytes/s every quarter of an hour. Half as much on the way takes twice as
-	// many files.
-	mostSent = 16 << 20
-	// slowFile is from what size on the next file begins if sending this one has taken longer than the pause between two: then each byte goes once.
-	slowFile = 256 << 10
-	// mostVersions bounds the versions in a label: the last one stored, and later attempts.
-	mostVersions = 4
+	// maxFileSize is the compressed size at which a log file is full; its last entry may exceed it.
+	// A backup location accepts a file of this size in one request (place.Writer).
+	maxFileSize = 8<<20 - 256<<10
+	// maxSent is the total size of a file's repeated uploads after which a new file starts. Writes
+	// of 10 KB/s give a new file every 90 seconds and 200 KB/s of traffic; 100 bytes/s give one
+	// every 15 minutes. Halving the traffic would double the number of files.
+	maxSent = 16 << 20
+	// slowFileSize is the size from which a new file starts if an upload took longer than the
+	// upload interval. On a slow link, each byte is then sent only once.
+	slowFileSize = 256 << 10
+	// maxVersions bounds the versions in a label: the last one stored, and later attempts.
+	maxVersions = 4
 )
 
-// logFile is the file of entries that is being written. What it has is in memory, compressed, until the next one begins.
+// logFile is a shard's current log file. Its compressed content stays in memory, because each
+// upload replaces the whole file.
 type logFile struct {
-	name archive.File
-	text bytes.Buffer
-	w    *archive.Writer
-	news bool  // something in it isn't in the archive yet
-	size int64 // that it has in the archive
-	sent int64 // bytes, of all times that it was sent
-	done bool  // the next entry belongs into another file
+	name  archive.File
+	text  bytes.Buffer
+	w     *archive.Writer
+	dirty bool  // it must be uploaded again
+	size  int64 // its size in the archive
+	sent  int64 // total bytes of all uploads
+	done  bool  // the next entry must start a new file
 
 	begun    time.Time
-	versions []archive.Version // that the archive may have
+	versions []archive.Version // the versions that may be stored in the archive
 }
 
 func newLogFile(name archive.File) (*logFile, error) {
@@ -47,17 +50,17 @@ func newLogFile(name archive.File) (*logFile, error) {
 }
 
 func (f *logFile) write(r archive.Record) error {
-	f.news = true
+	f.dirty = true
 	return f.w.Write(r)
 }
 
-// full reports whether the next entry belongs into another file.
+// full reports whether the next entry must start a new file.
 func (f *logFile) full() bool {
-	return f.done || f.text.Len() >= largestFile
+	return f.done || f.text.Len() >= maxFileSize
 }
 
 // send stores the label and then the file, whose last entry is given.
-func (f *logFile) send(ctx context.Context, t *Target, h habits, header archive.Header, last uint64) error {
+func (f *logFile) send(ctx context.Context, t *Target, h tuning, header archive.Header, last uint64) error {
 	began := time.Now()
 	end, err := f.w.End()
 	if err != nil {
@@ -72,7 +75,7 @@ func (f *logFile) send(ctx context.Context, t *Target, h habits, header archive.
 		return err
 	}
 	version := archive.Version{SHA256: fmt.Sprintf("%x", sha256.Sum256(stored.Bytes())), Last: last}
-	if len(f.versions) == mostVersions {
+	if len(f.versions) == maxVersions {
 		f.versions = slices.Delete(f.versions, 1, 2)
 	}
 	f.versions = append(f.versions, version)
@@ -80,10 +83,10 @@ func (f *logFile) send(ctx context.Context, t *Target, h habits, header archive.
 		return err
 	}
 	out, err := put(ctx, t.Place, nil, f.name.Name(), func(w io.Writer) error { _, err := w.Write(stored.Bytes()); return err })
-	f.sent += out.size // also what has failed took its time
+	f.sent += out.size // An upload that fails in Close has also used bandwidth.
 	if err == nil {
-		f.news, f.size, f.versions = false, out.size, []archive.Version{version}
-		f.done = f.sent >= h.most || f.text.Len() >= slowFile && time.Since(began) > h.send
+		f.dirty, f.size, f.versions = false, out.size, []archive.Version{version}
+		f.done = f.sent >= h.maxSent || f.text.Len() >= slowFileSize && time.Since(began) > h.send
 	}
 	return err
 }

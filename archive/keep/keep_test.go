@@ -198,7 +198,7 @@ func startNode(t *testing.T, id, server string, r *replica) *node {
 	n.Keeper = New(Options{Node: func() string { return id }, Server: func() (Server, bool) { return Server{About: archive.About{Server: server}}, true },
 		Shards: func() Shards { return Shards{Primaries: map[uint32]string{3: id}} },
 		Groups: func() []Group { return []Group{r} }, Exists: func(group uint32) bool { return group == 3 }, At: func(m time.Time) (int64, bool) { return m.UnixMilli(), true }, Log: hclog.New(&hclog.LoggerOptions{Output: &n.log})})
-	n.habits = habits{most: mostSent, send: 2 * time.Millisecond, look: time.Millisecond, base: 2 * time.Millisecond, check: 20 * time.Millisecond}
+	n.tuning = tuning{maxSent: maxSent, send: 2 * time.Millisecond, poll: time.Millisecond, base: 2 * time.Millisecond, check: 20 * time.Millisecond}
 	t.Cleanup(func() { n.Close(context.Background()) })
 	return n
 }
@@ -312,9 +312,9 @@ func whole(t *testing.T, n *node) {
 	t.Helper()
 	await(t, "everything is in the archive", func() bool {
 		f := n.Figures()
-		n.now.mu.Lock()
-		defer n.now.mu.Unlock()
-		g := n.now.groups[3]
+		n.current.mu.Lock()
+		defer n.current.mu.Unlock()
+		g := n.current.groups[3]
 		if g == nil || g.leader == nil || f.Behind > 0 || f.Err != "" {
 			return false
 		}
@@ -324,7 +324,7 @@ func whole(t *testing.T, n *node) {
 		s := &g.leader.state
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return s.said == g.leader.g.Committed() && b.known && !b.needed && len(b.turn) == 0
+		return s.archived == g.leader.g.Committed() && b.known && !b.needed && len(b.slot) == 0
 	})
 }
 
@@ -527,7 +527,7 @@ func TestFileEnds(t *testing.T) {
 	r := &replica{history: h}
 	r.term.Store(1)
 	n := startNode(t, "a", "s", r)
-	n.habits.most = 20_000
+	n.tuning.maxSent = 20_000
 	n.Set(&Target{Place: at(t, dir), Shown: dir})
 	await(t, "there are several files", func() bool {
 		h.add(1, 200)

@@ -11,20 +11,21 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Group is a replica of a group on this node, which may lead it or not.
+// Group is this node's replica of a shard, whether or not it is the primary.
 type Group interface {
 	ID() uint32
-	// Serving returns the term in which this replica leads the group, or 0.
+	// Serving returns the term in which this replica is the primary, or 0.
 	Serving() uint64
-	// Committed returns the last entry that is known to be committed. At a leader it is never before one that was acknowledged.
+	// Committed returns the known commit index. On a primary, it covers all acknowledged writes.
 	Committed() uint64
-	// Entries returns the first entry in the log and the last committed one there. The first is above the last if there are none.
+	// Entries returns the first index in the log and the last committed one. first exceeds last if
+	// the log has no committed entries.
 	Entries() (first, last uint64, err error)
 	// Entry returns an entry, without data if it changes nothing. The data must not be changed.
 	Entry(index uint64) (term uint64, data []byte, err error)
 	// Newest returns the newest snapshot, nil if there is none.
 	Newest() (*Snapshot, error)
-	// Save asks for another one.
+	// Save requests a new snapshot.
 	Save() error
 	// HeardPrimaryWithin reports whether this replica has recently heard from another node that leads.
 	HeardPrimaryWithin(d time.Duration) bool
@@ -36,62 +37,63 @@ type Shards struct {
 	AllReport bool              // all nodes run a release that writes checkpoints
 }
 
-// Options are what a Keeper knows of its server.
+// Options connect a Keeper to its server.
 type Options struct {
 	Node   func() string           // ID of this node
-	Server func() (Server, bool)   // false: this node doesn't know yet to which one it belongs
-	Groups func() []Group          // with a replica here
-	Exists func(group uint32) bool // whether the server has a group; true while that isn't known
+	Server func() (Server, bool)   // false until this node knows which server it belongs to
+	Groups func() []Group          // the replicas on this node
+	Exists func(group uint32) bool // whether the server has the shard; true if unknown
 	Shards func() Shards           // must be cheap
-	// At returns what time it was at a moment of this process, in Unix ms by a clock that all nodes share. False: there is none yet.
+	// At converts a local time to Unix ms on the clock that all nodes share. It returns false until
+	// that clock is known.
 	At  func(moment time.Time) (ms int64, known bool)
 	Log hclog.Logger
 }
 
-// Target is where an archive is to be, and how.
+// Target is the location and the settings of an archive.
 type Target struct {
 	Place      Place
-	Patient    Place           // the same one for bases, trying again for longer before it fails; nil: Place
-	Shown      string          // for people, without secrets
+	Patient    Place           // the same location with longer retries, for bases; nil: use Place
+	Shown      string          // the location for display, without secrets
 	Recipients []age.Recipient // none: files aren't encrypted
 	Key        string          // fingerprint of the recipients
-	Keep       time.Duration   // for which moments can be restored; 0: for ever
+	Keep       time.Duration   // retention period of restore points; 0: unlimited
 }
 
-// Keeper keeps the archive of one server, as far as this node leads its groups. Safe for concurrent use.
+// Keeper archives the shards of which this node is the primary. It is safe for concurrent use.
 type Keeper struct {
 	o      Options
-	habits habits
+	tuning tuning
 
-	mu     sync.Mutex
-	now    *keeping                   // nil: there is no archive
-	ended  map[string]<-chan struct{} // by place: closed when the last that has written there has ended
-	closed bool
+	mu      sync.Mutex
+	current *archiver                  // nil if archiving is off
+	ended   map[string]<-chan struct{} // by location; closed when its latest archiver has stopped
+	closed  bool
 
-	far far
+	progress progressTable
 }
 
-// habits are pauses and sizes, which tests make smaller.
-type habits struct {
-	most  int64         // bytes that are sent of a file until the next one begins
-	send  time.Duration // between two times that a file is sent
-	look  time.Duration // between two moments, and looks at who leads
-	base  time.Duration // between two looks whether a base is due
-	check time.Duration // between two checks of the files
+// tuning holds the intervals and sizes that tests reduce.
+type tuning struct {
+	maxSent int64         // total bytes uploaded for one log file before the next starts
+	send    time.Duration // between uploads of a log file
+	poll    time.Duration // between polls of commit indexes and leadership
+	base    time.Duration // between checks whether a base is due
+	check   time.Duration // between integrity checks
 }
 
 const (
-	sendEvery = 2 * time.Second
-	baseLook  = time.Second
-	together  = 4 // files of entries that are under way at a time, each with its copy in memory
+	sendEvery     = 2 * time.Second
+	basePollEvery = time.Second
+	maxUploads    = 4 // concurrent uploads of log files; each holds a copy of its file in memory
 )
 
 // New returns a Keeper that does nothing before Set.
 func New(o Options) *Keeper {
-	return &Keeper{o: o, habits: habits{mostSent, sendEvery, lookEvery, baseLook, checkEvery}, ended: map[string]<-chan struct{}{}}
+	return &Keeper{o: o, tuning: tuning{maxSent, sendEvery, pollEvery, basePollEvery, checkEvery}, ended: map[string]<-chan struct{}{}}
 }
 
-// Close ends connections.
+// Close closes the connections to the backup location.
 func (t *Target) Close() error {
 	if t.Patient == nil {
 		return t.Place.Close()
@@ -99,27 +101,28 @@ func (t *Target) Close() error {
 	return errors.Join(t.Place.Close(), t.Patient.Close())
 }
 
-// Set has the archive be somewhere else from now on, or nowhere. The previous one still gets the writes so far, but Set doesn't wait for that. The places are closed when they aren't used any more.
+// Set switches to a new target, or turns archiving off if t is nil. The previous target receives
+// the remaining committed entries in the background, and is then closed.
 func (k *Keeper) Set(t *Target) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.now != nil {
-		k.now.finish()
-		k.now = nil
+	if k.current != nil {
+		k.current.finish()
+		k.current = nil
 	}
 	if t == nil || k.closed {
 		return
 	}
-	n := newKeeping(k.o, k.habits, t, &k.far)
+	n := newArchiver(k.o, k.tuning, t, &k.progress)
 	for place, ended := range k.ended {
 		select {
 		case <-ended:
 			delete(k.ended, place)
-		default: // a file system that hangs keeps nobody from another place
+		default: // Do not wait: a hung file system must not block a switch to another location.
 		}
 	}
 	before := k.ended[t.Shown]
-	k.now, k.ended[t.Shown] = n, n.done
+	k.current, k.ended[t.Shown] = n, n.done
 	// Owned by Keeper. Stops with ctx, or when n.stop closes; Close waits.
 	go n.run(before)
 }
@@ -128,7 +131,7 @@ func (k *Keeper) Set(t *Target) {
 // replaced and that are still being completed, but no longer than ctx allows.
 func (k *Keeper) Close(ctx context.Context) {
 	k.mu.Lock()
-	n, before := k.now, k.closed
+	n, before := k.current, k.closed
 	k.closed = true
 	running := maps.Clone(k.ended)
 	k.mu.Unlock()
@@ -147,10 +150,10 @@ func (k *Keeper) Close(ctx context.Context) {
 	}
 }
 
-// Figures returns how the archive is doing.
+// Figures returns the archive's status and metrics.
 func (k *Keeper) Figures() Figures {
 	k.mu.Lock()
-	n := k.now
+	n := k.current
 	k.mu.Unlock()
 	if n == nil {
 		return Figures{}

@@ -12,115 +12,119 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
-// keeping is an archive in one place: it looks who leads, and has a leader work for each group that this node does.
-type keeping struct {
-	o       Options
-	habits  habits
-	t       *Target
-	far     *far
-	began   time.Time
-	ctx     context.Context
-	cancel  context.CancelFunc
-	stop    chan struct{} // closed when what is left is to be sent
-	done    chan struct{} // closed when nothing is written any more
-	uploads chan struct{}
-	bases   chan struct{}
+// An archiver does this node's work for one Target. It polls the local replicas, records their
+// restore points, and runs a leader for each shard of which this node is the primary. It also runs
+// the integrity checks and writes the node's checkpoint.
+type archiver struct {
+	o        Options
+	tuning   tuning
+	t        *Target
+	progress *progressTable
+	began    time.Time
+	ctx      context.Context
+	cancel   context.CancelFunc
+	stop     chan struct{} // closed to request a final flush
+	done     chan struct{} // closed when all writing has stopped
+	uploads  chan struct{}
+	baseSlot chan struct{}
 
-	finish   func()        // closes stop, and cancels ctx if the end takes too long
-	activity atomic.Uint64 // counts the looks at which a replica on this node had new entries
+	finish   func()        // closes stop, and cancels ctx if the flush takes too long
+	activity atomic.Uint64 // incremented when a poll finds new entries in a local replica
 	checked  atomic.Bool   // a check has ended: the checkpoint is rewritten, as it may be lost
 	damage   atomic.Int64
 
 	mu          sync.Mutex
 	groups      map[uint32]*group
-	troubles    map[trouble]error
+	failures    map[task]error
 	shardSets   []shardSet                    // the latest changes, oldest first
 	reported    map[string][]archive.Position // the stored checkpoints, by node
 	unreadable  error                         // why another node's checkpoint could not be read
 	silentSince map[uint32]int64              // Unix ms of each shard's last known position
 }
 
-// shardSet lists the shards that own slots, from a time since keeping began.
+// shardSet lists the shards that own slots from a time on, which is relative to archiver.began.
 type shardSet struct {
 	since time.Duration
 	ids   []uint32
 }
 
-// mostShardSets bounds the changes that a file's header lists.
-const mostShardSets = 32
+// maxShardSets bounds the changes that a file's header lists.
+const maxShardSets = 32
 
-// group is what a node knows of one, whether it leads it or not.
+// group is the archiver's state for one local replica.
 type group struct {
 	moments   moments
-	leader    *leader          // nil: this node doesn't lead it
-	retire    func()           // has the leader send what is left, and end
-	committed uint64           // at the last look
+	leader    *leader          // nil unless this node is archiving the shard
+	retire    func()           // tells leader to flush and stop
+	committed uint64           // commit index at the last poll
 	position  archive.Position // of this node's last leader
 	ended     chan struct{}    // closed when leader has ended
 }
 
-// trouble is what a leader can't do.
-type trouble struct {
+// task identifies an activity whose latest error is kept in archiver.failures.
+type task struct {
 	group uint32
-	kind  work
+	kind  taskKind
 }
 
-// work is a task that can fail.
-type work int
+type taskKind int
 
 const (
-	entries work = iota
+	entries taskKind = iota
 	base
-	checking      // for all groups
-	checkpointing // for all groups
+	checking      // not specific to a shard
+	checkpointing // not specific to a shard
 )
 
-// far is how far leaders have come that have ended in this process. Safe for concurrent use.
-type far struct {
+// progressTable remembers the progress of stopped leaders, so that a leader that Keeper.Set
+// restarts in the same term and location does not overwrite its own file. It is safe for concurrent
+// use.
+type progressTable struct {
 	mu sync.Mutex
-	by map[farKey]progress
+	by map[progressKey]progress
 }
 
-type farKey struct {
-	shown string // the place
-	group uint32
-	term  uint64
+type progressKey struct {
+	location string // Target.Shown
+	group    uint32
+	term     uint64
 }
 
-func (f *far) get(k farKey) progress {
+func (f *progressTable) get(k progressKey) progress {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.by[k]
 }
 
-func (f *far) note(k farKey, p progress) {
+func (f *progressTable) note(k progressKey, p progress) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for old := range f.by { // leaders of earlier terms never come back
+	for old := range f.by { // Earlier terms never resume.
 		if old.group == k.group && old.term < k.term {
 			delete(f.by, old)
 		}
 	}
 	if f.by == nil {
-		f.by = map[farKey]progress{}
+		f.by = map[progressKey]progress{}
 	}
 	f.by[k] = p
 }
 
-func newKeeping(o Options, h habits, target *Target, far *far) *keeping {
+func newArchiver(o Options, h tuning, target *Target, far *progressTable) *archiver {
 	ctx, cancel := context.WithCancel(context.Background())
-	n := &keeping{o: o, habits: h, t: target, far: far, began: time.Now(), ctx: ctx, cancel: cancel, stop: make(chan struct{}), done: make(chan struct{}),
-		uploads: make(chan struct{}, together), bases: make(chan struct{}, 1), groups: map[uint32]*group{}, troubles: map[trouble]error{},
+	n := &archiver{o: o, tuning: h, t: target, progress: far, began: time.Now(), ctx: ctx, cancel: cancel, stop: make(chan struct{}), done: make(chan struct{}),
+		uploads: make(chan struct{}, maxUploads), baseSlot: make(chan struct{}, 1), groups: map[uint32]*group{}, failures: map[task]error{},
 		reported: map[string][]archive.Position{}, silentSince: map[uint32]int64{}}
 	n.finish = sync.OnceFunc(func() {
 		close(n.stop)
-		time.AfterFunc(2*farewell, cancel)
+		time.AfterFunc(2*flushTimeout, cancel)
 	})
 	return n
 }
 
-// run works until ctx ends or stop closes, once what was before has ended.
-func (n *keeping) run(before <-chan struct{}) {
+// run archives until ctx ends or stop closes. It first waits for before, which closes when the
+// previous archiver of the same location has stopped.
+func (n *archiver) run(before <-chan struct{}) {
 	defer close(n.done)
 	defer func() {
 		if err := n.t.Close(); err != nil {
@@ -140,20 +144,20 @@ func (n *keeping) run(before <-chan struct{}) {
 	readers.Go(func() { n.checks(watching) })
 	readers.Go(func() { n.watchOthers(watching) })
 	for running := true; running; {
-		n.look()
-		running = retry.SleepOrStop(n.ctx, n.stop, n.habits.look)
+		n.poll()
+		running = retry.SleepOrStop(n.ctx, n.stop, n.tuning.poll)
 	}
 	endWatching()
-	n.look() // the last restore point, which is the same for all shards
-	n.await()
+	n.poll() // the last restore point, which is the same for all shards
+	n.stopLeaders()
 	writer.Wait()
 	if n.ctx.Err() == nil {
 		n.writeLastCheckpoint(n.ctx)
 	}
 }
 
-// leaders returns those that work at present.
-func (n *keeping) leaders() (all []*leader) {
+// leaders returns the leaders whose replicas are still primaries in the same term.
+func (n *archiver) leaders() (all []*leader) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, g := range n.groups {
@@ -165,14 +169,14 @@ func (n *keeping) leaders() (all []*leader) {
 }
 
 // header returns the header of a file that was begun at a time.
-func (n *keeping) header(name string, begun time.Time) archive.Header {
+func (n *archiver) header(name string, begun time.Time) archive.Header {
 	server, _ := n.o.Server()
 	server.Format = archive.Format
 	h := archive.Header{Name: name, About: server.About}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for i, s := range n.shardSets {
-		if last := i+1 == len(n.shardSets); last || n.shardSets[i+1].since > begun.Sub(n.began)-longestPause {
+		if last := i+1 == len(n.shardSets); last || n.shardSets[i+1].since > begun.Sub(n.began)-maxBackoff {
 			since, _ := n.unixMilli(s.since)
 			h.Shards = append(h.Shards, archive.ShardSet{Since: since, IDs: s.ids})
 		}
@@ -181,20 +185,20 @@ func (n *keeping) header(name string, begun time.Time) archive.Header {
 }
 
 // noteShards records a change in the shards that own slots. The caller holds mu.
-func (n *keeping) noteShards(now time.Duration) {
+func (n *archiver) noteShards(now time.Duration) {
 	primaries := n.o.Shards().Primaries
 	if last := len(n.shardSets) - 1; last >= 0 && len(n.shardSets[last].ids) == len(primaries) &&
 		!slices.ContainsFunc(n.shardSets[last].ids, func(id uint32) bool { _, owns := primaries[id]; return !owns }) {
 		return
 	}
 	if len(primaries) > 0 {
-		n.shardSets = append(n.shardSets[max(0, len(n.shardSets)+1-mostShardSets):], shardSet{now, slices.Sorted(maps.Keys(primaries))})
+		n.shardSets = append(n.shardSets[max(0, len(n.shardSets)+1-maxShardSets):], shardSet{now, slices.Sorted(maps.Keys(primaries))})
 	}
 	maps.DeleteFunc(n.silentSince, func(id uint32, _ int64) bool { _, owns := primaries[id]; return !owns })
 }
 
-// await has the leaders send what is left, and waits for them.
-func (n *keeping) await() {
+// stopLeaders tells all leaders to flush and stop, and waits for them.
+func (n *archiver) stopLeaders() {
 	n.mu.Lock()
 	all := make([]<-chan struct{}, 0, len(n.groups))
 	for _, g := range n.groups {
@@ -209,8 +213,9 @@ func (n *keeping) await() {
 	}
 }
 
-// look notes how far the groups are, and begins and ends leaders.
-func (n *keeping) look() {
+// poll records a restore point for each local replica, and starts and stops leaders as primaries
+// change.
+func (n *archiver) poll() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	all, here := n.o.Groups(), map[uint32]bool{}
@@ -218,9 +223,9 @@ func (n *keeping) look() {
 	for i, r := range all {
 		committed[i] = r.Committed()
 	}
-	n.o.At(n.began) // so it is known when it is needed
+	n.o.At(n.began) // Prime the shared clock before a leader needs it.
 	now := time.Since(n.began)
-	clear := now-began < lookEvery // else this process was held up between the two
+	timely := now-began < pollEvery // After a stall, the indexes are too old for this time.
 	n.noteShards(now)
 	for i, r := range all {
 		here[r.ID()] = true
@@ -230,7 +235,7 @@ func (n *keeping) look() {
 			n.groups[r.ID()] = g
 		}
 		term := r.Serving()
-		if clear {
+		if timely {
 			g.moments.note(moment{now, committed[i]}, term != 0)
 		}
 		if committed[i] != g.committed {
@@ -242,12 +247,12 @@ func (n *keeping) look() {
 		case g.leader.term != term:
 			g.retire()
 		default:
-			if clear {
+			if timely {
 				g.leader.state.observe(moment{now, committed[i]})
 			}
 		}
-		if n.ended(g) && term != 0 {
-			n.lead(g, r, term)
+		if n.reapLeader(g) && term != 0 {
+			n.startLeader(g, r, term)
 		}
 	}
 	for id, g := range n.groups {
@@ -255,15 +260,16 @@ func (n *keeping) look() {
 			if g.retire != nil {
 				g.retire()
 			}
-			if n.ended(g) {
+			if n.reapLeader(g) {
 				delete(n.groups, id)
 			}
 		}
 	}
 }
 
-// ended reports whether nobody writes entries of a group.
-func (n *keeping) ended(g *group) bool {
+// reapLeader removes g's leader if it has stopped, and reports whether g now has none. The caller
+// holds mu.
+func (n *archiver) reapLeader(g *group) bool {
 	if g.leader == nil {
 		return true
 	}
@@ -272,8 +278,8 @@ func (n *keeping) ended(g *group) bool {
 		if p, ok := n.positionOf(g.leader); ok {
 			g.position = p
 		}
-		delete(n.troubles, trouble{g.leader.g.ID(), entries})
-		delete(n.troubles, trouble{g.leader.g.ID(), base})
+		delete(n.failures, task{g.leader.g.ID(), entries})
+		delete(n.failures, task{g.leader.g.ID(), base})
 		g.leader = nil
 		return true
 	default:
@@ -281,52 +287,55 @@ func (n *keeping) ended(g *group) bool {
 	}
 }
 
-// lead begins to write the entries of a group, and its bases.
-func (n *keeping) lead(g *group, r Group, term uint64) {
+// startLeader starts uploading a shard's entries and bases. The caller holds mu.
+func (n *archiver) startLeader(g *group, r Group, term uint64) {
 	self := archive.File{Group: r.ID(), Node: shortID(n.o.Node()), Term: term, Encrypted: len(n.t.Recipients) > 0}.WithKey(n.t.Key)
-	key := farKey{n.t.Shown, r.ID(), term}
-	l := &leader{o: &n.o, keeping: n.began, t: n.t, g: r, term: term, moments: &g.moments, uploads: n.uploads, log: n.o.Log, habits: n.habits, before: n.far.get(key), header: n.header,
-		bases: bases{t: n.t, g: r, self: self, exists: n.o.Exists, turn: n.bases, log: n.o.Log, look: n.habits.base, header: n.header}}
+	key := progressKey{n.t.Shown, r.ID(), term}
+	l := &leader{o: &n.o, origin: n.began, t: n.t, g: r, term: term, moments: &g.moments, uploads: n.uploads, log: n.o.Log, tuning: n.tuning, previous: n.progress.get(key), header: n.header,
+		bases: bases{t: n.t, g: r, self: self, exists: n.o.Exists, slot: n.baseSlot, log: n.o.Log, poll: n.tuning.base, header: n.header}}
 	l.state.began = time.Since(n.began)
 	ctx, cancel := context.WithCancel(n.ctx)
 	ended, stop := make(chan struct{}), make(chan struct{})
 	g.leader, g.ended = l, ended
 	g.retire = sync.OnceFunc(func() {
 		close(stop)
-		time.AfterFunc(farewell, cancel)
+		time.AfterFunc(flushTimeout, cancel)
 	})
 	var both sync.WaitGroup
-	// Owned by keeping, which waits for ended. Both stop with ctx; entries also when stop closes, and bases after them.
-	both.Go(func() { l.bases.run(ctx, func(err error) { n.note(trouble{r.ID(), base}, err) }) })
+	// Owned by the archiver, which waits for ended. Both goroutines stop with ctx. When stop
+	// closes, the one for entries flushes and then cancels the one for bases.
+	both.Go(func() { l.bases.run(ctx, func(err error) { n.recordResult(task{r.ID(), base}, err) }) })
 	go func() {
-		l.run(ctx, stop, func(err error) { n.note(trouble{r.ID(), entries}, err) })
+		l.run(ctx, stop, func(err error) { n.recordResult(task{r.ID(), entries}, err) })
 		cancel()
 		both.Wait()
 		if p := l.state.progress(); p.next != 0 {
-			n.far.note(key, p)
+			n.progress.note(key, p)
 		}
 		close(ended)
 	}()
 }
 
-// shortID returns the part of a node's ID that names of files have. In one term of a group there is one leader.
+// shortID returns the prefix of a node ID that is used in file names. Names of bases and log files
+// remain unique, because a shard has only one leader per term.
 func shortID(node string) string { return node[:min(len(node), 8)] }
 
-// note notes how an attempt has ended. That something can't be written is logged once, and when it can again.
-func (n *keeping) note(of trouble, err error) {
+// recordResult stores the outcome of a task's latest attempt. It logs only the first failure, and
+// the recovery of all tasks.
+func (n *archiver) recordResult(of task, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	before := len(n.troubles)
+	before := len(n.failures)
 	if err != nil {
-		n.troubles[of] = err
+		n.failures[of] = err
 	} else {
-		delete(n.troubles, of)
+		delete(n.failures, of)
 	}
 	switch {
 	case before == 0 && err != nil:
 		n.o.Log.Warn("cannot write to the log archive: retrying; new entries will be sent later if they are still in the Raft log",
 			"place", n.t.Shown, "reason", err)
-	case before > 0 && len(n.troubles) == 0:
+	case before > 0 && len(n.failures) == 0:
 		n.o.Log.Info("the log archive is writable again", "place", n.t.Shown)
 	}
 }

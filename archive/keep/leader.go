@@ -14,34 +14,36 @@ import (
 )
 
 const (
-	longestPause = time.Minute     // between two attempts while the place takes nothing
-	farewell     = 3 * time.Second // for what is left when the server stops
-	restAfter    = 1 << 20         // bytes of entries after which others get the processor for as long as those took
+	maxBackoff    = time.Minute     // between retries while the backup location fails
+	flushTimeout  = 3 * time.Second // for the last uploads of a leader that stops
+	throttleBytes = 1 << 20         // after this many bytes, fill sleeps as long as it worked
 )
 
-// leader writes the entries of one group as long as this node leads it. One goroutine uses it, but for the fields from bases on.
+// A leader copies one shard's committed entries and restore points to the archive, during one term
+// in which this node is the primary. Only the goroutine in run uses next and file. The fields from
+// bases on are shared with other goroutines.
 type leader struct {
 	o       *Options
 	t       *Target
 	g       Group
 	term    uint64
 	moments *moments
-	keeping time.Time     // since when there are moments
-	uploads chan struct{} // bounds how many files are under way at a time
+	origin  time.Time     // archiver.began, to which moment.at is relative
+	uploads chan struct{} // semaphore for the node's concurrent uploads
 	log     hclog.Logger
-	habits  habits
+	tuning  tuning
 	header  func(name string, begun time.Time) archive.Header
 
-	next   uint64 // entry that is written next; 0: it isn't known yet
-	file   *logFile
-	before progress // of this term, when another leader of it has ended: the place had changed
-	bases  bases
-	state  state
+	next     uint64 // the next entry to write; 0 until begin has succeeded
+	file     *logFile
+	previous progress // of an earlier leader with the same term and location: see progressTable
+	bases    bases
+	state    state
 
 	resend  atomic.Bool // a check has found the newest log file missing or damaged
 	checker checker
 	verdict atomic.Pointer[verdict]
-	// sinceConverted is verdict.since by the shared clock. keeping.mu guards it.
+	// sinceConverted is verdict.since on the shared clock. archiver.mu guards it.
 	sinceConverted struct {
 		at time.Duration
 		ms int64
@@ -55,25 +57,28 @@ type position struct {
 	until time.Duration // the last time at which no later entry was committed
 }
 
-// progress is how far a leader has come in the archive.
+// progress records how much a leader has uploaded.
 type progress struct {
-	log  archive.File // the newest that it has written
-	next uint64       // entry behind it
+	log  archive.File // the newest uploaded log file
+	next uint64       // the first entry after that file
 }
 
-// state is what others see of a leader. Safe for concurrent use.
+// state is a leader's progress as checks, checkpoints and metrics see it. Times are relative to
+// leader.origin. It is safe for concurrent use.
 type state struct {
-	mu    sync.Mutex
-	began time.Duration // as moments have it
-	read  uint64        // the last entry that a moment in the file names
-	said  uint64        // and one that is in the archive: up to there all can be restored; 0: no moment is there yet
-	since time.Duration // when the first entry was committed behind that, of those in the file; 0: there is none
-	at    progress
+	mu           sync.Mutex
+	began        time.Duration // when the leader started
+	buffered     uint64        // index of the newest restore point in the in-memory file
+	archived     uint64        // index of the newest uploaded restore point, or 0
+	pendingSince time.Duration // time of the first buffered restore point above archived, or 0
+	at           progress
 
-	readUntil, saidUntil time.Duration // the last times at which read and said were the last committed entries
+	// These are the last times at which buffered and archived were the commit index.
+	bufferedUntil, archivedUntil time.Duration
 }
 
-// run writes until ctx ends. When stop closes it sends what is left. failed is told how each attempt has ended.
+// run uploads new entries periodically until ctx ends. If stop closes, it flushes and returns. It
+// calls failed after each attempt, with nil on success.
 func (l *leader) run(ctx context.Context, stop <-chan struct{}, failed func(error)) {
 	failures := 0
 	for {
@@ -83,10 +88,10 @@ func (l *leader) run(ctx context.Context, stop <-chan struct{}, failed func(erro
 		}
 		failed(err)
 		l.bases.caughtUp.Store(err == nil && !more)
-		wait := l.habits.send
+		wait := l.tuning.send
 		switch {
 		case err != nil:
-			wait = min(l.habits.send<<min(failures, 10), longestPause)
+			wait = min(l.tuning.send<<min(failures, 10), maxBackoff)
 			failures++
 		case more:
 			wait, failures = 0, 0
@@ -108,23 +113,24 @@ func (l *leader) run(ctx context.Context, stop <-chan struct{}, failed func(erro
 // may be stopping as well.
 func (l *leader) flush(ctx context.Context) {
 	committed := l.g.Committed()
-	l.moments.note(moment{time.Since(l.keeping), committed}, true)
+	l.moments.note(moment{time.Since(l.origin), committed}, true)
 	for {
 		_, err := l.step(ctx)
 		if err == nil && l.state.position().index >= committed {
-			if l.g.Serving() == l.term { // even if the last look was held up
-				l.state.observe(moment{time.Since(l.keeping), l.g.Committed()})
+			if l.g.Serving() == l.term { // The last poll may have stalled and skipped this.
+				l.state.observe(moment{time.Since(l.origin), l.g.Committed()})
 			}
 			return
 		}
-		if err != nil || !retry.Sleep(ctx, l.habits.look/10) {
+		if err != nil || !retry.Sleep(ctx, l.tuning.poll/10) {
 			l.log.Info("the last entries of a shard were not archived: its next primary sends them", "shard", l.g.ID(), "reason", cmp.Or(err, ctx.Err()))
 			return
 		}
 	}
 }
 
-// step sends what is new. more says that there was too much for one file.
+// step uploads new entries and restore points. If the next entry has been compacted, it restarts
+// from a snapshot. more reports that the caller should call it again without a pause.
 func (l *leader) step(ctx context.Context) (more bool, err error) {
 	if l.next == 0 {
 		if err := l.begin(ctx); err != nil {
@@ -137,10 +143,12 @@ func (l *leader) step(ctx context.Context) (more bool, err error) {
 	}
 	gone := l.next < first
 	if l.resend.Swap(false) && l.file != nil {
-		l.file.news = true
+		l.file.dirty = true
 	}
-	if l.file != nil && l.file.full() && !l.file.news && l.next <= last {
-		l.file = nil // the next one begins with an entry, or who follows this leader couldn't tell whether it has the same
+	if l.file != nil && l.file.full() && !l.file.dirty && l.next <= last {
+		// Start a new file only when there is an entry for it. The next leader needs one to compare
+		// the file with its own log.
+		l.file = nil
 	}
 	if err = l.writeMoments(l.next - 1); err == nil && !gone {
 		more, err = l.fill(ctx, last)
@@ -152,7 +160,7 @@ func (l *leader) step(ctx context.Context) (more bool, err error) {
 		return more, err
 	}
 	from := l.next
-	if err := l.beginAnew(ctx); err != nil {
+	if err := l.startFromSnapshot(ctx); err != nil {
 		return false, err
 	}
 	if from+1 == first {
@@ -165,7 +173,9 @@ func (l *leader) step(ctx context.Context) (more bool, err error) {
 	return true, nil
 }
 
-// fill puts entries and moments into the file until it is full. An entry that is deleted meanwhile is found missing by the next step.
+// fill appends the entries up to last and their restore points to the current file. It stops early
+// and returns true if the file is full or an entry has just been compacted; the next step handles
+// both.
 func (l *leader) fill(ctx context.Context, last uint64) (more bool, err error) {
 	read, began := 0, time.Now()
 	for ; l.next <= last; l.next++ {
@@ -185,7 +195,7 @@ func (l *leader) fill(ctx context.Context, last uint64) (more bool, err error) {
 		if err := l.writeMoments(l.next); err != nil {
 			return false, err
 		}
-		if read += len(data); read >= restAfter {
+		if read += len(data); read >= throttleBytes {
 			if !retry.Sleep(ctx, time.Since(began)) {
 				return false, ctx.Err()
 			}
@@ -206,17 +216,17 @@ func (l *leader) write(r archive.Record) (err error) {
 	return l.file.write(r)
 }
 
-// writeMoments writes those that name nothing behind an entry.
+// writeMoments appends the queued restore points up to index to the current file.
 func (l *leader) writeMoments(index uint64) error {
 	if !l.moments.has(index) {
 		return nil
 	}
-	if _, known := l.o.At(l.keeping); !known {
-		return nil // later
+	if _, known := l.o.At(l.origin); !known {
+		return nil // They stay queued until the shared clock is known.
 	}
 	for _, m := range l.moments.take(index) {
-		l.state.reads(m)
-		at, _ := l.o.At(l.keeping.Add(m.at))
+		l.state.noteBuffered(m)
+		at, _ := l.o.At(l.origin.Add(m.at))
 		if err := l.write(archive.Record{At: at, Index: m.index}); err != nil {
 			return err
 		}
@@ -224,9 +234,9 @@ func (l *leader) writeMoments(index uint64) error {
 	return nil
 }
 
-// send brings the file into the archive if there is something new in it.
+// send uploads the current file if it is dirty.
 func (l *leader) send(ctx context.Context) error {
-	if l.file == nil || !l.file.news {
+	if l.file == nil || !l.file.dirty {
 		return nil
 	}
 	select {
@@ -236,23 +246,23 @@ func (l *leader) send(ctx context.Context) error {
 		return ctx.Err()
 	}
 	before := l.file.size
-	if err := l.file.send(ctx, l.t, l.habits, l.header(l.file.name.Name(), l.file.begun), l.next-1); err != nil {
+	if err := l.file.send(ctx, l.t, l.tuning, l.header(l.file.name.Name(), l.file.begun), l.next-1); err != nil {
 		return err
 	}
 	l.bases.grew(l.file.size - before)
-	l.state.note(progress{l.file.name, l.next})
+	l.state.noteUploaded(progress{l.file.name, l.next})
 	return nil
 }
 
-// reads notes a moment that is about to be sent.
-func (s *state) reads(m moment) {
+// noteBuffered records that a restore point is being added to the current file.
+func (s *state) noteBuffered(m moment) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.since == 0 && m.index > s.said {
-		s.since = m.at
+	if s.pendingSince == 0 && m.index > s.archived {
+		s.pendingSince = m.at
 	}
-	if m.index >= s.read {
-		s.read, s.readUntil = m.index, max(s.readUntil, m.at)
+	if m.index >= s.buffered {
+		s.buffered, s.bufferedUntil = m.index, max(s.bufferedUntil, m.at)
 	}
 }
 
@@ -260,11 +270,11 @@ func (s *state) reads(m moment) {
 func (s *state) observe(m moment) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if m.index == s.read {
-		s.readUntil = m.at
+	if m.index == s.buffered {
+		s.bufferedUntil = m.at
 	}
-	if m.index == s.said {
-		s.saidUntil = m.at
+	if m.index == s.archived {
+		s.archivedUntil = m.at
 	}
 }
 
@@ -272,33 +282,34 @@ func (s *state) observe(m moment) {
 func (s *state) position() position {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return position{s.at.log, s.said, s.saidUntil}
+	return position{s.at.log, s.archived, s.archivedUntil}
 }
 
-// note notes how far the archive goes.
-func (s *state) note(p progress) {
+// noteUploaded records a successful upload, which includes all buffered restore points.
+func (s *state) noteUploaded(p progress) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.at, s.said, s.saidUntil, s.since = p, s.read, s.readUntil, 0
+	s.at, s.archived, s.archivedUntil, s.pendingSince = p, s.buffered, s.bufferedUntil, 0
 }
 
-// progress returns how far the leader has come; zero: it has sent nothing.
+// progress returns the zero value until the first upload.
 func (s *state) progress() progress {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.at
 }
 
-// behind returns for how long something has been committed that can't be restored yet.
-func (s *state) behind(now time.Duration, m *moments) time.Duration {
+// lag returns the age of the oldest committed entry that no uploaded restore point covers. Until
+// one is uploaded, it returns the time since the leader started.
+func (s *state) lag(now time.Duration, m *moments) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	from := s.since
-	if s.said == 0 {
+	from := s.pendingSince
+	if s.archived == 0 {
 		from = s.began
 	} else if from == 0 {
 		var waits bool
-		if from, waits = m.after(s.said); !waits {
+		if from, waits = m.after(s.archived); !waits {
 			return 0
 		}
 	}

@@ -6,37 +6,39 @@ import (
 	"time"
 )
 
-// moment says that everything up to an entry was committed at a time.
+// A moment is a restore point: all entries up to index were committed at the time at.
 type moment struct {
-	at    time.Duration // since keeping began: the clock that nodes share may only be known later
+	at    time.Duration // relative to archiver.began, because the shared clock may not be known yet
 	index uint64
 }
 
-// moments are when what was committed in a group, oldest first, until that is written. Replicas that don't lead collect them, too: a leader that dies
-// takes those of its last seconds with it, and who follows has the entries. Safe for concurrent use.
+// moments queues a shard's restore points, oldest first, until they are written to a log file.
+// Followers collect them too: a primary that crashes loses those of its last seconds, and its
+// successor needs restore points for these entries. It is safe for concurrent use.
 //
-// A moment may name too few entries, as that of a replica which hears late what is committed, and never more than were. That is why the
-// time is read behind the index.
+// A restore point's index may be too low, as on a follower that learns of commits late, but never
+// too high. Callers must therefore read the commit index before the time.
 type moments struct {
-	mu    sync.Mutex
-	all   []moment
-	apart time.Duration // between two at the least: more after a long time in which nothing could be written
-	last  moment
+	mu          sync.Mutex
+	all         []moment
+	minInterval time.Duration // between restore points; grows during a long archive outage
+	last        moment
 }
 
 const (
-	lookEvery   = 100 * time.Millisecond // between two moments
-	idleEvery   = 30 * time.Second       // while nothing is written: people see that the archive is whole
-	followerAge = 10 * time.Minute       // for which those of a replica are kept that doesn't lead
-	mostMoments = 1 << 16                // 1 MiB: almost two hours. From then on they are twice as far apart
+	pollEvery   = 100 * time.Millisecond // between restore points
+	idleEvery   = 30 * time.Second       // the same for an idle shard, to show that archiving works
+	followerAge = 10 * time.Minute       // how long a follower keeps its restore points
+	maxMoments  = 1 << 16                // 1 MiB, or almost two hours; a longer queue is thinned
 )
 
-// note adds a moment if it says something new.
+// note queues a restore point unless it follows the last one too closely: within minInterval, or
+// within idleEvery if the index is unchanged.
 func (m *moments) note(now moment, leads bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	since := now.at - m.last.at
-	if now.index == 0 || m.last.index != 0 && (since < m.apart || now.index == m.last.index && since < idleEvery) {
+	if now.index == 0 || m.last.index != 0 && (since < m.minInterval || now.index == m.last.index && since < idleEvery) {
 		return
 	}
 	m.last = now
@@ -46,14 +48,14 @@ func (m *moments) note(now moment, leads bool) {
 			m.all = m.all[1:]
 		}
 	}
-	if len(m.all) > mostMoments {
+	if len(m.all) > maxMoments {
 		m.thin()
 	}
 }
 
-// thin drops every second one.
+// thin drops every second restore point, and doubles the interval between future ones.
 func (m *moments) thin() {
-	m.apart = max(2*m.apart, 2*lookEvery)
+	m.minInterval = max(2*m.minInterval, 2*pollEvery)
 	kept := m.all[:0]
 	for i, one := range m.all {
 		if i%2 == 1 {
@@ -63,14 +65,14 @@ func (m *moments) thin() {
 	m.all = kept
 }
 
-// has reports whether there is one of an entry up to this one.
+// has reports whether a restore point at or below index is queued.
 func (m *moments) has(index uint64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.all) > 0 && m.all[0].index <= index
 }
 
-// take returns those of entries up to one, and forgets them.
+// take removes and returns the restore points at or below index.
 func (m *moments) take(index uint64) []moment {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -80,12 +82,12 @@ func (m *moments) take(index uint64) []moment {
 	}
 	taken := slices.Clone(m.all[:n])
 	if m.all = slices.Delete(m.all, 0, n); len(m.all) == 0 {
-		m.apart = 0
+		m.minInterval = 0
 	}
 	return taken
 }
 
-// after returns when the first entry behind one was committed; false: none was.
+// after returns the time of the first queued restore point above index, or false if there is none.
 func (m *moments) after(index uint64) (time.Duration, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

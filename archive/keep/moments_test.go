@@ -30,21 +30,21 @@ func TestMoments(t *testing.T) {
 // TestManyMoments: while a place is away memory is bounded, and what is left covers all the time.
 func TestManyMoments(t *testing.T) {
 	var m, follower moments
-	const count = 10 * mostMoments
+	const count = 10 * maxMoments
 	for i := range count {
-		m.note(moment{time.Duration(i) * lookEvery, uint64(i + 1)}, true)
-		follower.note(moment{time.Duration(i) * lookEvery, uint64(i + 1)}, false)
+		m.note(moment{time.Duration(i) * pollEvery, uint64(i + 1)}, true)
+		follower.note(moment{time.Duration(i) * pollEvery, uint64(i + 1)}, false)
 	}
 	got := m.take(count)
-	if len(got) > mostMoments || len(got) < mostMoments/4 {
+	if len(got) > maxMoments || len(got) < maxMoments/4 {
 		t.Fatalf("%d moments", len(got))
 	}
 	for i := 1; i < len(got); i++ {
-		if got[i].at-got[i-1].at > 32*lookEvery {
+		if got[i].at-got[i-1].at > 32*pollEvery {
 			t.Fatalf("nothing between %v and %v", got[i-1], got[i])
 		}
 	}
-	if n := time.Duration(len(follower.all)); n > 1+followerAge/lookEvery {
+	if n := time.Duration(len(follower.all)); n > 1+followerAge/pollEvery {
 		t.Errorf("%d moments of a replica that doesn't lead", n)
 	}
 }

@@ -15,13 +15,13 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
-// Place is where an archive is: place.Place by way of In, or a test's.
+// Place is the backup location that stores an archive. [In] returns the real implementation.
 type Place interface {
-	// Create begins a file, which is there under its name, as a whole, when Close has returned nil.
+	// Create starts a file, which appears atomically under its name when Close succeeds.
 	Create(ctx context.Context, name string) (File, error)
 	Open(ctx context.Context, name string) (io.ReadCloser, error)
 	List(ctx context.Context) ([]place.File, error)
-	// Remove deletes a file. One that isn't there is no error.
+	// Remove deletes a file. A missing file is not an error.
 	Remove(ctx context.Context, name string) error
 	Close() error
 }
@@ -30,36 +30,37 @@ type Place interface {
 type File interface {
 	io.Writer
 	Close() error
-	Abort() error // leaves nothing of it, unless Close has succeeded
+	Abort() error // discards the file, unless Close has succeeded
 }
 
-// In is an archive in a place for backups. room is asked before a file begins and for every few megabytes of it: an error ends the file. nil: there is room.
-func In(p *place.Place, room func() error) Place {
-	if room == nil {
-		room = func() error { return nil }
+// In adapts a backup location to Place. If checkSpace is not nil, it is called before each file is
+// created and after every few megabytes, and an error from it fails the write.
+func In(p *place.Place, checkSpace func() error) Place {
+	if checkSpace == nil {
+		checkSpace = func() error { return nil }
 	}
-	return inPlace{p, room}
+	return backupLocation{p, checkSpace}
 }
 
-type inPlace struct {
+type backupLocation struct {
 	*place.Place
-	room func() error
+	checkSpace func() error
 }
 
 // Create implements Place.
-func (p inPlace) Create(ctx context.Context, name string) (File, error) {
-	if err := p.room(); err != nil {
+func (p backupLocation) Create(ctx context.Context, name string) (File, error) {
+	if err := p.checkSpace(); err != nil {
 		return nil, err
 	}
 	w, err := p.Place.Create(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	return &roomy{File: w, room: p.room}, nil
+	return &spaceCheckedFile{File: w, checkSpace: p.checkSpace}, nil
 }
 
 // Open implements Place.
-func (p inPlace) Open(ctx context.Context, name string) (io.ReadCloser, error) {
+func (p backupLocation) Open(ctx context.Context, name string) (io.ReadCloser, error) {
 	r, err := p.Place.Open(ctx, name, 0)
 	if err != nil {
 		return nil, err
@@ -67,34 +68,34 @@ func (p inPlace) Open(ctx context.Context, name string) (io.ReadCloser, error) {
 	return r, nil
 }
 
-// askEvery is after how many bytes a file asks again whether there is room for more.
-const askEvery = 4 << 20
+// spaceCheckBytes is the number of bytes written between checks for free space.
+const spaceCheckBytes = 4 << 20
 
-// roomy is a file that ends when there is no room.
-type roomy struct {
+// spaceCheckedFile is a File whose writes fail when free space runs low.
+type spaceCheckedFile struct {
 	File
-	room  func() error
-	since int
+	checkSpace func() error
+	since      int
 }
 
 // Write implements io.Writer.
-func (r *roomy) Write(b []byte) (int, error) {
-	if r.since += len(b); r.since >= askEvery {
+func (r *spaceCheckedFile) Write(b []byte) (int, error) {
+	if r.since += len(b); r.since >= spaceCheckBytes {
 		r.since = 0
-		if err := r.room(); err != nil {
+		if err := r.checkSpace(); err != nil {
 			return 0, err
 		}
 	}
 	return r.File.Write(b)
 }
 
-// sent is what has gone to a place: its size and a checksum of it.
+// sent is the size and checksum of an uploaded file.
 type sent struct {
 	size int64
 	sum  string // SHA-256
 }
 
-// meter counts what passes.
+// meter counts and hashes the bytes written to it.
 type meter struct {
 	size int64
 	sum  hash.Hash
@@ -110,7 +111,8 @@ func (m *meter) Write(b []byte) (int, error) {
 
 func (m *meter) sent() sent { return sent{m.size, fmt.Sprintf("%x", m.sum.Sum(nil))} }
 
-// put writes a file, encrypted if there are recipients. None appears after ctx has ended, also where the place doesn't look at that.
+// put writes a file, encrypted if there are recipients. It aborts the file if ctx ends before the
+// content is written, even if the location ignores ctx.
 func put(ctx context.Context, p Place, recipients []age.Recipient, name string, write func(io.Writer) error) (sent, error) {
 	if ctx.Err() != nil {
 		return sent{}, ctx.Err()

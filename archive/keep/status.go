@@ -18,7 +18,7 @@ const (
 	uncheckedAfter = time.Hour
 )
 
-// Figures describe the state of an archive.
+// Figures are the status and metrics of an archive.
 type Figures struct {
 	On     bool
 	Place  string        // without secrets
@@ -32,18 +32,18 @@ type Figures struct {
 	Damage  int64     // how often this node has found files missing or damaged
 }
 
-func (n *keeping) figures() Figures {
+func (n *archiver) figures() Figures {
 	now, shards := time.Since(n.began), n.o.Shards()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	f := Figures{On: true, Place: n.t.Shown, Damage: n.damage.Load()}
 	var problems []string
-	for _, err := range n.troubles {
+	for _, err := range n.failures {
 		problems = append(problems, err.Error())
 	}
 	for _, g := range n.groups {
 		if g.leader != nil {
-			f.Behind = max(f.Behind, g.leader.state.behind(now, &g.moments))
+			f.Behind = max(f.Behind, g.leader.state.lag(now, &g.moments))
 		}
 	}
 	since, until, checked := int64(0), int64(math.MaxInt64), int64(math.MaxInt64)
@@ -79,7 +79,7 @@ func (n *keeping) figures() Figures {
 }
 
 // silence explains that a shard's position does not advance. The caller holds mu.
-func (n *keeping) silence(shard uint32) string {
+func (n *archiver) silence(shard uint32) string {
 	if n.unreadable != nil {
 		return fmt.Sprintf("the checkpoint of shard %d cannot be read: %v", shard, n.unreadable)
 	}
@@ -89,7 +89,7 @@ func (n *keeping) silence(shard uint32) string {
 
 // confirmed returns each shard's position from the stored checkpoint of its primary. For shards
 // that this node leads, damage found since then counts at once. The caller holds mu.
-func (n *keeping) confirmed(shards Shards) map[uint32]archive.Position {
+func (n *archiver) confirmed(shards Shards) map[uint32]archive.Position {
 	positions := map[uint32]archive.Position{}
 	for node, all := range n.reported {
 		for _, p := range all {
