@@ -16,43 +16,44 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
-// Report says what an archive has.
+// Report is the result of [Archive.Check].
 type Report struct {
 	Groups   []GroupReport
-	Spans    []Span // in which data can be brought back to any moment, oldest first
+	Spans    []Span // the restorable periods, oldest first
 	Bytes    int64
 	Unsound  []string // files that can't be used, and why
 	Locked   int      // files that the identities do not open
 	Problems []error  // other damage
 }
 
-// GroupReport is what there is of a group.
+// GroupReport describes the archived data of one shard.
 type GroupReport struct {
 	ID          uint32
 	Bases, Logs int
 	Bytes       int64
-	First, Last uint64 // entries; both 0: none
+	First, Last uint64 // range of archived entries; both 0 if there are none
 	Gaps        []Gap
-	Ended       bool // it served nothing any more
+	Ended       bool // the shard no longer owns slots
 
 	spans []Span
-	runs  []run // for each span
-	last  sight // the last restore point
+	runs  []run        // for each span
+	last  restorePoint // the last restore point
 }
 
 // run is an unbroken range of entries.
 type run struct{ first, last uint64 }
 
-// Span is from one moment to another, in Unix ms.
+// Span is an inclusive range of times, in Unix ms.
 type Span struct{ From, To int64 }
 
-// Check reads all that the archive has.
+// Check reads and decodes all bases and log files, and reports the restorable periods and any
+// damage.
 func (a *Archive) Check(ctx context.Context) (*Report, error) {
 	r := &Report{Bytes: a.size()}
 	a.o.Progress.Begin("verify", r.Bytes)
 	for _, g := range a.groups {
 		for _, f := range g.bases {
-			if a.unsound[f.name] != nil {
+			if a.excluded[f.name] != nil {
 				continue
 			}
 			if err := a.checkBase(ctx, f); err != nil && !errors.Is(err, errAgain) {
@@ -67,10 +68,10 @@ func (a *Archive) Check(ctx context.Context) (*Report, error) {
 			return nil, err
 		}
 		for _, f := range g.logs { // those whose entries a later leader has repeated
-			if !f.whole && a.unsound[f.name] == nil {
-				sights, err := a.sightsOf(ctx, f)
+			if !f.whole && a.excluded[f.name] == nil {
+				points, err := a.pointsOf(ctx, f)
 				if err == nil {
-					a.extendSpans(g, &of, sights)
+					a.extendSpans(g, &of, points)
 				} else if !errors.Is(err, errAgain) {
 					return nil, err
 				}
@@ -84,7 +85,7 @@ func (a *Archive) Check(ctx context.Context) (*Report, error) {
 	if err := a.confirmSpans(ctx, r); err != nil {
 		return nil, err
 	}
-	for name, why := range a.unsound {
+	for name, why := range a.excluded {
 		if needsKey(why) {
 			r.Locked++
 		} else {
@@ -99,7 +100,7 @@ func (a *Archive) Check(ctx context.Context) (*Report, error) {
 func (a *Archive) conclude(ctx context.Context, r *Report) error {
 	sets := a.shardSets()
 	current := archive.ShardsAt(sets, endless)
-	newest, latest := int64(0), sight{}
+	newest, latest := int64(0), restorePoint{}
 	for i, g := range a.groups {
 		if last := r.Groups[i].last; last.at != 0 {
 			newest = max(newest, a.until(g, last))
@@ -142,7 +143,7 @@ func (a *Archive) conclude(ctx context.Context, r *Report) error {
 			}
 			r.Problems = append(r.Problems, a.lostTail(g, highest))
 		}
-		all = both(all, spans)
+		all = intersect(all, spans)
 	}
 	for i, set := range sets {
 		if err := a.missingShards(set); err != nil {
@@ -153,12 +154,12 @@ func (a *Archive) conclude(ctx context.Context, r *Report) error {
 			if i == 0 {
 				from = 0
 			}
-			if rest := both(all, []Span{{0, from - 1}, {to, endless}}); !slices.Equal(rest, all) {
+			if rest := intersect(all, []Span{{0, from - 1}, {to, endless}}); !slices.Equal(rest, all) {
 				all, r.Problems = rest, append(r.Problems, err)
 			}
 		}
 	}
-	r.Spans = both(all, []Span{{first, endless}})
+	r.Spans = intersect(all, []Span{{first, endless}})
 	if latest.at != 0 && a.checkpointErr == nil {
 		r.Problems = append(r.Problems, a.lostCheckpoint(latest))
 	}
@@ -168,7 +169,7 @@ func (a *Archive) conclude(ctx context.Context, r *Report) error {
 	return errors.Join(err, err2)
 }
 
-// openEnded returns the spans together with all times from one on.
+// openEnded returns the union of spans and all times starting at from.
 func openEnded(spans []Span, from int64) []Span {
 	for i, s := range spans {
 		if s.To >= from {
@@ -238,14 +239,14 @@ func (a *Archive) checkBase(ctx context.Context, f *file) error {
 		_, err = d.Next()
 	}
 	if errors.Is(err, io.EOF) {
-		_, err = io.Copy(io.Discard, z) // zstd's checksum stands at the end
+		_, err = io.Copy(io.Discard, z) // Read to the end to verify zstd's checksum.
 	}
-	return a.ended(ctx, f, c, err)
+	return a.finishRead(ctx, f, c, err)
 }
 
-// checkLogs reads the entries of a group, in the order in which a restore does.
+// checkLogs reads a shard's entries in the same order as a restore, and records its spans and gaps.
 func (a *Archive) checkLogs(ctx context.Context, g *group, of *GroupReport) error {
-	of.First, of.Last, of.Gaps, of.spans, of.runs, of.Ended, of.last = 0, 0, nil, nil, nil, false, sight{}
+	of.First, of.Last, of.Gaps, of.spans, of.runs, of.Ended, of.last = 0, 0, nil, nil, nil, false, restorePoint{}
 	if len(g.logs) == 0 {
 		return nil
 	}
@@ -264,7 +265,7 @@ func (a *Archive) checkLogs(ctx context.Context, g *group, of *GroupReport) erro
 				return err
 			}
 			if r.At >= of.last.at {
-				of.last = sight{r.At, r.Index, a.reading.Term, a.reading.Index, a.reading.header}
+				of.last = restorePoint{r.At, r.Index, a.reading.Term, a.reading.Index, a.reading.header}
 			}
 			if span.From != 0 || start == 1 || a.hasBase(g, start, r.Index, a.reading.Term) {
 				if span.From == 0 {
@@ -288,9 +289,9 @@ func (a *Archive) checkLogs(ctx context.Context, g *group, of *GroupReport) erro
 }
 
 // extendSpans adds the restore points of a file whose entries a later leader has repeated.
-func (a *Archive) extendSpans(g *group, of *GroupReport, sights []sight) {
+func (a *Archive) extendSpans(g *group, of *GroupReport, points []restorePoint) {
 	for i, r := range of.runs {
-		for _, s := range sights {
+		for _, s := range points {
 			inRun := s.first >= r.first && s.index <= r.last
 			if inRun && s.at < of.spans[i].From && (r.first == 1 || a.hasBase(g, r.first, s.index, s.term)) {
 				of.spans[i].From = s.at
@@ -303,19 +304,19 @@ func (a *Archive) extendSpans(g *group, of *GroupReport, sights []sight) {
 // continue.
 func (a *Archive) hasBase(g *group, start, index, term uint64) bool {
 	return slices.ContainsFunc(g.bases, func(f *file) bool {
-		return a.unsound[f.name] == nil && f.Index+1 >= start && f.Index <= index && f.Term <= term
+		return a.excluded[f.name] == nil && f.Index+1 >= start && f.Index <= index && f.Term <= term
 	})
 }
 
 // onlyLocked reports whether the file with the end of a gap is there, but needs another key.
 func (a *Archive) onlyLocked(g *group, gap *Gap) bool {
 	return slices.ContainsFunc(g.logs, func(f *file) bool {
-		return needsKey(a.unsound[f.name]) && f.Index <= gap.To && (f.next == nil || f.next.Index > gap.To)
+		return needsKey(a.excluded[f.name]) && f.Index <= gap.To && (f.next == nil || f.next.Index > gap.To)
 	})
 }
 
-// both returns what two lists of spans have in common.
-func both(a, b []Span) (all []Span) {
+// intersect returns the periods that both lists cover, oldest first.
+func intersect(a, b []Span) (all []Span) {
 	for _, s := range a {
 		for _, o := range b {
 			if c := (Span{max(s.From, o.From), min(s.To, o.To)}); c.From <= c.To {

@@ -12,20 +12,21 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// Wish is the moment that somebody wants. The zero value is the latest that there is.
+// Wish is a restore target: either a time, or the point just before one entry. The zero value
+// requests the latest restore point.
 type Wish struct {
-	At     int64  // Unix ms; 0: not said
-	Group  uint32 // just before an entry of this group,
-	Before uint64 // which has this index; 0: not said
+	At     int64  // Unix ms; 0: unset
+	Group  uint32 // the shard to which Before refers
+	Before uint64 // index of the first entry to exclude; 0: unset
 }
 
-// Moment is one to which an archive can bring back all data.
+// Moment is a restore point that is consistent across all shards.
 type Moment struct {
 	At  int64 // Unix ms
-	Cut Cut   // up to which entry of each group; 0: the group had none yet
-	// terms are those of the leaders whose files have these entries.
+	Cut Cut   // 0 for a shard that had no entries yet
+	// terms holds, for each shard, the term of the file that contains its restore point: see walk.
 	terms map[uint32]uint64
-	// Ended are groups that had no slots any more.
+	// Ended marks the shards that no longer owned slots.
 	Ended map[uint32]bool
 	// shards owned slots at that time. A gap in the log of any other shard loses nothing.
 	shards archive.ShardSet
@@ -34,17 +35,20 @@ type Moment struct {
 	from  map[uint32]uint64
 }
 
-// EndError says that an archive ends before the moment that is wanted. It may go on.
+// EndError means that the archive ends before the requested time. A retry may succeed if a server
+// is still writing the archive.
 type EndError struct{ text string }
 
 // Error implements error.
 func (e *EndError) Error() string { return e.text }
 
-// slack is how far the logs are read around a moment at least. Messages between groups take less, and the clocks of the nodes differ by less.
-const slack = 2 * time.Second
+// minScanWindow is how far the logs are at least scanned before and after a restore point. It is
+// assumed to exceed the latency of cross-shard messages and the clock skew between nodes.
+const minScanWindow = 2 * time.Second
 
-// Find finds out up to which entry each group has to come for a moment that is wanted, or the last before it at which nothing was on its way half
-// done.
+// Find returns the restore point for a target. It takes each shard's last entry at the requested
+// time, and lowers these indexes until no cross-shard message is included without the entry that
+// sent it.
 func (a *Archive) Find(ctx context.Context, w Wish) (m *Moment, err error) {
 	err = retry(func() error {
 		m, err = a.find(ctx, w)
@@ -53,21 +57,23 @@ func (a *Archive) Find(ctx context.Context, w Wish) (m *Moment, err error) {
 	return m, err
 }
 
+// find is one attempt of Find. If the cut falls below the scanned entries, it may have further
+// dependencies, so the scan is repeated with a wider window.
 func (a *Archive) find(ctx context.Context, w Wish) (*Moment, error) {
 	if w.Before != 0 {
 		at, err := a.timeOf(ctx, w.Group, w.Before)
 		if err != nil {
 			return nil, err
 		}
-		w.At = at + 1 // what came in the same millisecond counts
+		w.At = at + 1 // Include other entries of the same millisecond.
 	}
 	m := &Moment{At: w.At, Ended: map[uint32]bool{}}
-	if err := a.within(ctx, m, w.Before != 0); err != nil {
+	if err := a.resolveTime(ctx, m, w.Before != 0); err != nil {
 		return nil, err
 	}
 	var seen map[uint32]uint64
-	for around := slack.Milliseconds() + max(0, w.At-m.At); ; around *= 8 {
-		steps, from, err := a.around(ctx, m, around)
+	for around := minScanWindow.Milliseconds() + max(0, w.At-m.At); ; around *= 8 {
+		steps, from, err := a.scanAround(ctx, m, around)
 		if err != nil {
 			return nil, err
 		}
@@ -77,7 +83,7 @@ func (a *Archive) find(ctx context.Context, w Wish) (*Moment, error) {
 		seen = from
 		if _, there := m.Cut[w.Group]; there && w.Before != 0 {
 			m.Cut[w.Group] = w.Before - 1
-			m.Cut.excludeCommits(steps, place{w.Group, w.Before})
+			m.Cut.excludeCommits(steps, entryRef{w.Group, w.Before})
 		}
 		before := maps.Clone(m.Cut)
 		m.Cut.Lower(Links(steps))
@@ -93,15 +99,16 @@ func (a *Archive) find(ctx context.Context, w Wish) (*Moment, error) {
 	}
 }
 
-// within makes sure that the archive has a moment, or takes the last that it has: where none was named, and, with near, if the one that was named is later.
-// Just after an accident most groups have nothing new.
-func (a *Archive) within(ctx context.Context, m *Moment, near bool) error {
+// resolveTime checks that the archive covers m.At, and sets m.Ended and m.shards. It sets m.At to
+// the latest restorable time if m.At is 0, or if it is too late and near is set. near serves a
+// restore to just before a recent entry, when most shards have archived nothing newer.
+func (a *Archive) resolveTime(ctx context.Context, m *Moment, near bool) error {
 	shards, err := a.shardsAt(ctx, cmp.Or(m.At, endless))
 	if err != nil {
 		return err
 	}
 	first, earliest, newest := int64(0), int64(endless), int64(0)
-	ends, latest := map[uint32]sight{}, sight{}
+	ends, latest := map[uint32]restorePoint{}, restorePoint{}
 	for _, g := range a.groups {
 		end, found, err := a.at(ctx, g, endless)
 		begin, whole := int64(0), false
@@ -116,7 +123,7 @@ func (a *Archive) within(ctx context.Context, m *Moment, near bool) error {
 			m.Ended[g.id] = true
 			continue
 		case whole && len(g.bases) == 0 && a.causes(g) == "":
-			continue // it has just begun
+			continue // The shard is new.
 		default:
 			return a.unusable(g)
 		}
@@ -124,7 +131,7 @@ func (a *Archive) within(ctx context.Context, m *Moment, near bool) error {
 		if end.at > latest.at {
 			latest = end
 		}
-		if !whole { // it was there before the archive was
+		if !whole { // The shard is older than the archive.
 			first = max(first, begin)
 		}
 	}
@@ -174,11 +181,11 @@ func (a *Archive) within(ctx context.Context, m *Moment, near bool) error {
 	}
 	for _, g := range a.groups {
 		if s, found := ends[g.id]; found && a.reach(g, s, newest) >= m.At {
-			m.Ended[g.id] = false // it ended only after the moment
+			m.Ended[g.id] = false // It lost its slots only after the restore point.
 		}
 	}
 	for _, id := range shards.IDs {
-		if m.Ended[id] { // it has lost its slots only since
+		if m.Ended[id] { // It still owned slots at the restore point.
 			g, _ := a.groupOf(id)
 			return a.unusable(g)
 		}
@@ -189,22 +196,23 @@ func (a *Archive) within(ctx context.Context, m *Moment, near bool) error {
 
 // unusable returns the error for a shard that cannot be restored to any moment.
 func (a *Archive) unusable(g *group) error {
-	if n := len(g.logs); n > 0 && needsKey(a.unsound[g.logs[n-1].name]) {
-		return fmt.Errorf("%s: %w", g.logs[n-1].name, a.unsound[g.logs[n-1].name])
+	if n := len(g.logs); n > 0 && needsKey(a.excluded[g.logs[n-1].name]) {
+		return fmt.Errorf("%s: %w", g.logs[n-1].name, a.excluded[g.logs[n-1].name])
 	}
 	return fmt.Errorf("the archive has no data from which shard %d can be restored%s", g.id, a.causes(g))
 }
 
 // reach returns the last time to which a shard can be restored, given its last restore point and
 // the newest time of any shard.
-func (a *Archive) reach(g *group, last sight, newest int64) int64 {
+func (a *Archive) reach(g *group, last restorePoint, newest int64) int64 {
 	if last.header == nil && last.at >= newest-Idle.Milliseconds() {
-		return max(last.at, newest-sending.Milliseconds())
+		return max(last.at, newest-uploadDelay.Milliseconds())
 	}
 	return a.until(g, last)
 }
 
-// hasEnded reports whether a shard is not needed after the end of its log, when the set is valid.
+// hasEnded reports whether a shard is not needed after the end of its log. It consults the set of
+// slot owners, or the shard's log if the archive records no such set.
 func (a *Archive) hasEnded(ctx context.Context, g *group, shards archive.ShardSet) (bool, error) {
 	if len(shards.IDs) > 0 {
 		return retired(shards, g.id), nil
@@ -216,23 +224,24 @@ func (a *Archive) hasEnded(ctx context.Context, g *group, shards archive.ShardSe
 // checkpoints, so in their archives a shard that ends a little before the others counts as idle,
 // except for the last seconds, whose writes may not have been sent.
 const (
-	Idle    = 40 * time.Second
-	sending = 5 * time.Second
+	Idle        = 40 * time.Second
+	uploadDelay = 5 * time.Second
 )
 
-// around sets the cut to the last entries up to the moment, and returns the steps of all groups for some time before and after it. from says
-// behind which entry of each group they begin; 0: there is nothing earlier.
-func (a *Archive) around(ctx context.Context, m *Moment, ms int64) (steps map[uint32][]Step, from map[uint32]uint64, err error) {
+// scanAround sets m.Cut to each shard's last entry at m.At, and returns the cross-shard steps
+// within ms milliseconds of that time. from holds the entry after which each shard's scan started,
+// or 0 if it started at the beginning of the log.
+func (a *Archive) scanAround(ctx context.Context, m *Moment, ms int64) (steps map[uint32][]Step, from map[uint32]uint64, err error) {
 	m.Cut = Cut{}
 	m.terms = map[uint32]uint64{}
-	at := map[uint32]sight{}
+	at := map[uint32]restorePoint{}
 	for _, g := range a.groups {
 		s, found, err := a.at(ctx, g, m.At)
 		if err != nil {
 			return nil, nil, err
 		}
 		at[g.id], m.terms[g.id] = s, s.term
-		if !found { // it is new
+		if !found { // The shard has no restore point that early.
 			m.terms[g.id] = endless
 		}
 	}
@@ -243,15 +252,15 @@ func (a *Archive) around(ctx context.Context, m *Moment, ms int64) (steps map[ui
 			return nil, nil, err
 		}
 		from[g.id] = min(s.index, at[g.id].index)
-		if err := a.look(ctx, g, m, ms, at[g.id], from, steps); err != nil {
+		if err := a.scanShard(ctx, g, m, ms, at[g.id], from, steps); err != nil {
 			return nil, nil, err
 		}
 	}
 	return steps, from, nil
 }
 
-// look does around's work for one group, of which a moment is known.
-func (a *Archive) look(ctx context.Context, g *group, m *Moment, ms int64, known sight, from map[uint32]uint64, steps map[uint32][]Step) error {
+// scanShard does the work of scanAround for one shard. known is its last restore point up to m.At.
+func (a *Archive) scanShard(ctx context.Context, g *group, m *Moment, ms int64, known restorePoint, from map[uint32]uint64, steps map[uint32][]Step) error {
 	for {
 		cut, seen, later := known.index, known.at, false
 		var found []Step
@@ -261,11 +270,13 @@ func (a *Archive) look(ctx context.Context, g *group, m *Moment, ms int64, known
 					cut, seen = max(cut, r.Index), max(seen, r.At)
 				}
 				if r.At > m.At+ms {
-					return errEnough
+					return errStopWalk
 				}
 				return nil
 			}
-			// Between two moments the time of the entry itself has to do. What has that of the moment may have come some microseconds later.
+			// Between two restore points, only the entry's own timestamp is available. An entry
+			// with exactly the requested millisecond is excluded, because it may be some
+			// microseconds too late.
 			if !later && r.Index == cut+1 {
 				if len(r.Data) == 0 {
 					cut++
@@ -281,13 +292,14 @@ func (a *Archive) look(ctx context.Context, g *group, m *Moment, ms int64, known
 		})
 		var missing *Gap
 		if errors.As(err, &missing) && missing.To != 0 && missing.To <= known.index {
-			from[g.id] = missing.To // the archive goes on behind it
+			from[g.id] = missing.To // The gap precedes the restore point, so scan from its end.
 			continue
 		}
 		switch {
 		case err != nil && missing == nil:
 			return err
-		case missing != nil && !later && seen < m.At && !m.Ended[g.id] && !retired(m.shards, g.id): // the moment is in the gap
+		// The requested time is inside the gap.
+		case missing != nil && !later && seen < m.At && !m.Ended[g.id] && !retired(m.shards, g.id):
 			missing.Before = seen
 			return missing
 		}
@@ -296,7 +308,7 @@ func (a *Archive) look(ctx context.Context, g *group, m *Moment, ms int64, known
 	}
 }
 
-// timeOf returns the time of an entry, by its own clock as far as that is between the moments around it.
+// timeOf returns an entry's timestamp, clamped to the times of the restore points around it.
 func (a *Archive) timeOf(ctx context.Context, id uint32, index uint64) (at int64, err error) {
 	g, err := a.groupOf(id)
 	if err != nil {
@@ -304,7 +316,7 @@ func (a *Archive) timeOf(ctx context.Context, id uint32, index uint64) (at int64
 	}
 	begin := uint64(0)
 	for _, f := range g.logs {
-		if a.unsound[f.name] == nil && f.Index <= index {
+		if a.excluded[f.name] == nil && f.Index <= index {
 			begin = f.Index
 		}
 	}
@@ -312,8 +324,8 @@ func (a *Archive) timeOf(ctx context.Context, id uint32, index uint64) (at int64
 		return 0, fmt.Errorf("the archive doesn't have entry %d of shard %d", index, id)
 	}
 	before, after, found := int64(0), int64(0), false
-	for _, f := range g.logs { // the moment in front may stand in the file before
-		if f.next != nil && f.next.Index == begin && a.unsound[f.name] == nil {
+	for _, f := range g.logs { // The preceding restore point may be in the previous file.
+		if f.next != nil && f.next.Index == begin && a.excluded[f.name] == nil {
 			begin = f.Index
 			break
 		}
@@ -324,7 +336,7 @@ func (a *Archive) timeOf(ctx context.Context, id uint32, index uint64) (at int64
 			before = max(before, r.At)
 		case r.At != 0:
 			after = r.At
-			return errEnough
+			return errStopWalk
 		case r.Index == index:
 			found = true
 			if len(r.Data) > 0 {

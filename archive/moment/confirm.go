@@ -130,7 +130,7 @@ func (a *Archive) checkSoleOwner(ctx context.Context, g *group, m *Moment) error
 			served = without(served, s.Slots)
 		}
 	}
-	if meets(served, &others) {
+	if overlaps(served, &others) {
 		return fmt.Errorf("slots were migrating to shard %d, and the archive lacks its earlier entries", g.id)
 	}
 	return nil

@@ -5,10 +5,11 @@ import (
 	"slices"
 )
 
-// Cut says up to which entry there is how much of each group.
+// Cut maps each shard to the index of the last log entry that a restore includes.
 type Cut map[uint32]uint64
 
-// Link says that who has an entry of one group needs one of another group, or of the same, too: what the first is about came from there.
+// Link is a causal dependency: a cut that includes entry Index of shard Group must also include
+// entry Needs of shard Other. The two shards may be the same.
 type Link struct {
 	Group uint32
 	Index uint64
@@ -16,11 +17,11 @@ type Link struct {
 	Needs uint64
 }
 
-// Lower makes the cut consistent: of what a group has got from another one, that one has to have given it. It returns the greatest cut for
-// which that holds and that is nowhere above this one. There is only one, so that the order doesn't matter. Groups without a place in the cut
-// have everything.
+// Lower reduces c in place to the greatest cut that satisfies all links, so that no shard has
+// received a message that its sender has not sent. That cut is unique, so the order of the links
+// does not matter. A shard that is absent from c counts as including all of its entries.
 func (c Cut) Lower(links []Link) {
-	of := map[uint32][]Link{} // by the group that is needed, the last entry at the end
+	of := map[uint32][]Link{} // keyed by Other, sorted by Needs
 	for _, l := range links {
 		of[l.Other] = append(of[l.Other], l)
 	}

@@ -11,11 +11,13 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// servesNothing reports whether a group served nothing any more at the end of its log: by its last base, and what came behind.
+// servesNothing reports whether a shard owns no slots at the end of its log, according to its last
+// usable base and the entries after it. The end of such a log does not limit restores of the other
+// shards.
 func (a *Archive) servesNothing(ctx context.Context, g *group) (ended bool, err error) {
 	from := uint64(0)
 	for _, f := range slices.Backward(g.bases) {
-		if a.unsound[f.name] != nil {
+		if a.excluded[f.name] != nil {
 			continue
 		}
 		slots, err := a.servedIn(ctx, f)
@@ -36,7 +38,7 @@ func (a *Archive) servesNothing(ctx context.Context, g *group) (ended bool, err 
 		}
 		return err
 	})
-	if errors.As(err, &gap) { // it goes on behind that, whatever it served
+	if errors.As(err, &gap) { // The log continues after the gap, so the shard may own slots.
 		return false, nil
 	}
 	return ended, err
@@ -55,12 +57,13 @@ func (a *Archive) servedIn(ctx context.Context, f *file) (*fsm.SlotSet, error) {
 	defer z.Close()
 	slots, err := fsm.ServedIn(z)
 	if err != nil {
-		return nil, a.ended(ctx, f, c, err)
+		return nil, a.finishRead(ctx, f, c, err)
 	}
 	return slots, c.body.Close()
 }
 
-// servesNothingAfter reports whether a group serves no slots after a step, by whether it did before.
+// servesNothingAfter reports whether a shard owns no slots after s, given whether it owned none
+// before.
 func servesNothingAfter(s Step, before bool) bool {
 	if s.Word != "#own" {
 		return before

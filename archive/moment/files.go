@@ -30,7 +30,7 @@ func (c counting) Open(ctx context.Context, name string) (io.ReadCloser, error) 
 	return struct {
 		io.Reader
 		io.Closer
-	}{watched{&content{body: body, o: &c.a.o}}, body}, nil
+	}{trackedReader{&content{body: body, o: &c.a.o}}, body}, nil
 }
 
 // CheckFiles compares all files with the checksums recorded at writing, and checks that each shard
@@ -85,7 +85,7 @@ func (a *Archive) checkChain(g *group, last map[archive.File]uint64) error {
 	if !sound {
 		return fmt.Errorf("shard %d: its newest file, %s, has no matching checksum", g.id, newest.name)
 	}
-	if err := a.lostTail(g, sight{index: end, term: newest.Term, first: newest.Index}); err != nil {
+	if err := a.lostTail(g, restorePoint{index: end, term: newest.Term, first: newest.Index}); err != nil {
 		return err
 	}
 	var files []archive.File

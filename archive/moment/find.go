@@ -11,30 +11,32 @@ import (
 	"github.com/quorate/quorate/archive"
 )
 
-// Which entries were committed at a time is in the files and not in their names. Each leader's files are in order, also by time, so that few of
-// them have to be looked at: an archive can have those of years.
+// This file looks up a shard's restore points by time. File names contain no times, and an archive
+// may span years. Each leader's files are in time order, however, so a binary search opens only a
+// few.
 
-// Text returns a moment for people.
+// Text formats a time in Unix ms for display.
 func Text(at int64) string { return time.UnixMilli(at).UTC().Format("2006-01-02 15:04:05.000 UTC") }
 
-// sightsOf returns the moments that a file has.
-func (a *Archive) sightsOf(ctx context.Context, f *file) ([]sight, error) {
+// pointsOf returns the restore points in a log file, and caches them.
+func (a *Archive) pointsOf(ctx context.Context, f *file) ([]restorePoint, error) {
 	if f.read {
-		return f.sights, nil
+		return f.points, nil
 	}
-	f.sights = nil
+	f.points = nil
 	_, err := a.records(ctx, f, func(r archive.Record) error {
 		if r.At != 0 {
-			f.sights = append(f.sights, sight{r.At, r.Index, f.Term, f.Index, f.header})
+			f.points = append(f.points, restorePoint{r.At, r.Index, f.Term, f.Index, f.header})
 		}
 		return nil
 	})
 	f.read = err == nil
-	return f.sights, err
+	return f.points, err
 }
 
-// firstOf returns the first moment that a file has, -1 if it has none, and reads no more than it must.
-func (a *Archive) firstOf(ctx context.Context, f *file) (at int64, err error) {
+// firstPointTime returns the time of a log file's first restore point, or -1 if it has none. It
+// reads the file only that far.
+func (a *Archive) firstPointTime(ctx context.Context, f *file) (at int64, err error) {
 	if f.first != 0 {
 		return f.first, nil
 	}
@@ -44,13 +46,13 @@ func (a *Archive) firstOf(ctx context.Context, f *file) (at int64, err error) {
 	}
 	r, err := archive.NewReader(c)
 	if err != nil {
-		return 0, a.ended(ctx, f, c, err)
+		return 0, a.finishRead(ctx, f, c, err)
 	}
 	defer r.Close()
 	for at == 0 {
 		rec, err := r.Next()
 		if err != nil && !errors.Is(err, io.EOF) {
-			return 0, a.ended(ctx, f, c, err)
+			return 0, a.finishRead(ctx, f, c, err)
 		}
 		if at = rec.At; err != nil {
 			at = -1
@@ -60,14 +62,16 @@ func (a *Archive) firstOf(ctx context.Context, f *file) (at int64, err error) {
 	return at, c.body.Close()
 }
 
-// at returns the last moment of a group up to a time. False: there is none.
-func (a *Archive) at(ctx context.Context, g *group, when int64) (best sight, found bool, err error) {
+// at returns the restore point of a shard that applies at the time when, or false if there is none
+// that early.
+func (a *Archive) at(ctx context.Context, g *group, when int64) (best restorePoint, found bool, err error) {
 	err = retry(func() error {
-		best, found = sight{}, false
-		// A new leader may not know at once what the one before has committed.
+		best, found = restorePoint{}, false
+		// A new leader's commit index may briefly lag behind its predecessor's, so take the higher
+		// index of the last two leaders.
 		looked := 0
 		for _, files := range g.writers {
-			s, ok, err := a.atOne(ctx, files, when)
+			s, ok, err := a.atWriter(ctx, files, when)
 			if err != nil {
 				return err
 			}
@@ -86,26 +90,26 @@ func (a *Archive) at(ctx context.Context, g *group, when int64) (best sight, fou
 	return best, found, err
 }
 
-// atOne is at for the files of one leader.
-func (a *Archive) atOne(ctx context.Context, files []*file, when int64) (last sight, found bool, err error) {
+// atWriter returns the last restore point up to when in the files of one leader.
+func (a *Archive) atWriter(ctx context.Context, files []*file, when int64) (last restorePoint, found bool, err error) {
 	later := sort.Search(len(files), func(i int) bool {
 		for ; i < len(files) && err == nil; i++ {
-			if a.unsound[files[i].name] != nil {
+			if a.excluded[files[i].name] != nil {
 				continue
 			}
 			var first int64
-			if first, err = a.firstOf(ctx, files[i]); first > 0 {
+			if first, err = a.firstPointTime(ctx, files[i]); first > 0 {
 				return first > when
 			}
 		}
 		return true
 	})
 	for i := later - 1; i >= 0 && err == nil && !found; i-- {
-		if a.unsound[files[i].name] != nil {
+		if a.excluded[files[i].name] != nil {
 			continue
 		}
-		var all []sight
-		all, err = a.sightsOf(ctx, files[i])
+		var all []restorePoint
+		all, err = a.pointsOf(ctx, files[i])
 		for _, s := range all {
 			if s.at <= when {
 				last, found = s, true
@@ -115,17 +119,17 @@ func (a *Archive) atOne(ctx context.Context, files []*file, when int64) (last si
 	return last, found, err
 }
 
-// endless is later than every moment.
+// endless is greater than every time and term.
 const endless = 1<<63 - 1
 
-// beginning returns the first moment to which a group can be brought back, as far as moments say,
-// or 0 if there is none. whole reports that its log is there from the first entry on.
+// beginning returns the time of a shard's first restore point that has a usable base or needs none,
+// or 0 if there is no such point. whole reports that the archived log starts at entry 1.
 func (a *Archive) beginning(ctx context.Context, g *group) (first int64, whole bool, err error) {
 	err = retry(func() error {
 		first, whole = 0, false
 		base, found := uint64(0), false
 		for _, f := range slices.Concat(g.logs, g.bases) {
-			if found || a.unsound[f.name] != nil || f.Kind == archive.Log && f.Index > 1 {
+			if found || a.excluded[f.name] != nil || f.Kind == archive.Log && f.Index > 1 {
 				continue
 			}
 			if err := a.readable(ctx, f); err != nil {
@@ -141,14 +145,14 @@ func (a *Archive) beginning(ctx context.Context, g *group) (first int64, whole b
 			if first != 0 && f.Index > covered+1 {
 				break
 			}
-			if !found || a.unsound[f.name] != nil || f.next != nil && f.next.Index <= base {
+			if !found || a.excluded[f.name] != nil || f.next != nil && f.next.Index <= base {
 				continue
 			}
-			all, err := a.sightsOf(ctx, f)
+			all, err := a.pointsOf(ctx, f)
 			if err != nil {
 				return err
 			}
-			if i := slices.IndexFunc(all, func(s sight) bool { return s.index >= base }); i >= 0 && (first == 0 || all[i].at < first) {
+			if i := slices.IndexFunc(all, func(s restorePoint) bool { return s.index >= base }); i >= 0 && (first == 0 || all[i].at < first) {
 				first, covered = all[i].at, all[i].index
 			}
 		}

@@ -2,24 +2,25 @@ package moment
 
 import "github.com/quorate/quorate/fsm"
 
-// Links returns what entries of groups need of each other, by the steps of each in the order of its log. It is enough to have the steps around a cut:
-// of what came long before the links hold anyway.
+// Links returns the dependencies between the shards' entries, given each shard's steps in log
+// order. The steps around a cut suffice, because the dependencies of much earlier entries are
+// already satisfied.
 //
 // The messages of captures need no links: a restore omits their streams, and takes all definitions
 // from one shard.
 func Links(steps map[uint32][]Step) (all []Link) {
-	return append(append(loans(steps), together(steps)...), owners(steps)...)
+	return append(append(transactionLinks(steps), allKeysLinks(steps)...), migrationLinks(steps)...)
 }
 
-// place is an entry of a group.
-type place struct {
+// entryRef identifies an entry in a shard's log.
+type entryRef struct {
 	group uint32
 	index uint64
 }
 
 // excludeCommits lowers a cut to before the transactions whose write-backs are in an entry. A restore would
 // otherwise complete them.
-func (c Cut) excludeCommits(steps map[uint32][]Step, entry place) {
+func (c Cut) excludeCommits(steps map[uint32][]Step, entry entryRef) {
 	written := map[string]bool{}
 	for _, s := range steps[entry.group] {
 		if s.Index == entry.index && s.Word == "#back" && s.Number != 0 {
@@ -35,20 +36,27 @@ func (c Cut) excludeCommits(steps map[uint32][]Step, entry place) {
 	}
 }
 
-// loans returns the links of transactions over several groups: the loan comes before the run at home, that before the return, and that before home
-// has heard of it. What returns unchanged needs nothing.
-func loans(steps map[uint32][]Step) (all []Link) {
+// transactionLinks returns the dependencies of cross-shard transactions. Each of these phases
+// depends on the previous one:
+//
+//  1. A participant locks its keys.
+//  2. The coordinating shard commits (#borrow, with a #loan that names each lock's entry).
+//  3. The participant applies the write-back (#back).
+//  4. The coordinating shard drops the pending write-back (#paid).
+//
+// A #back with the number 0 only unlocks the keys, and has no dependency.
+func transactionLinks(steps map[uint32][]Step) (all []Link) {
 	type back struct {
 		id     string
 		lender uint32
 	}
-	ran, returned := map[string]place{}, map[back]uint64{}
+	ran, returned := map[string]entryRef{}, map[back]uint64{}
 	for group, log := range steps {
 		for _, s := range log {
 			switch s.Word {
 			case "#borrow":
-				if _, twice := ran[s.ID]; !twice { // it runs only once
-					ran[s.ID] = place{group, s.Index}
+				if _, twice := ran[s.ID]; !twice { // Only the first attempt executes.
+					ran[s.ID] = entryRef{group, s.Index}
 				}
 			case "#back":
 				if b := (back{s.ID, group}); returned[b] == 0 {
@@ -63,8 +71,8 @@ func loans(steps map[uint32][]Step) (all []Link) {
 			case "#loan":
 				all = append(all, Link{group, s.Index, s.Group, s.Number})
 			case "#back":
-				if home := ran[s.ID]; s.Number != 0 && home.index != 0 {
-					all = append(all, Link{group, s.Index, home.group, home.index})
+				if commit := ran[s.ID]; s.Number != 0 && commit.index != 0 {
+					all = append(all, Link{group, s.Index, commit.group, commit.index})
 				}
 			case "#paid":
 				if at := returned[back{s.ID, s.Group}]; at != 0 {
@@ -76,8 +84,9 @@ func loans(steps map[uint32][]Step) (all []Link) {
 	return all
 }
 
-// together returns the links of commands about all keys, such as FLUSHALL: no group has a part of one without all the others.
-func together(steps map[uint32][]Step) (all []Link) {
+// allKeysLinks returns the dependencies of commands on all keys, such as FLUSHALL. The shards'
+// parts are linked in a ring, so a cut includes either all of them or none.
+func allKeysLinks(steps map[uint32][]Step) (all []Link) {
 	type part struct {
 		group       uint32
 		first, last uint64
@@ -105,9 +114,11 @@ func together(steps map[uint32][]Step) (all []Link) {
 	return all
 }
 
-// owners returns the links of slots that change their group. The one that gives them up seals them before the other one serves them. And it keeps
-// the seal until then: it may forget it earlier, as the slot map knows where they are, but that isn't in the archive.
-func owners(steps map[uint32][]Step) (all []Link) {
+// migrationLinks returns the dependencies of slot migrations. The new owner's takeover (#own)
+// depends on the old owner's #seal. The entry in which the old owner drops its seal depends in turn
+// on the takeover. A live shard may drop it earlier, because the slot map records the new owner,
+// but the archive does not contain the slot map.
+func migrationLinks(steps map[uint32][]Step) (all []Link) {
 	for group, log := range steps {
 		epoch, sealed, since := uint64(0), &fsm.SlotSet{}, uint64(0)
 		for _, s := range log {
@@ -124,7 +135,7 @@ func owners(steps map[uint32][]Step) (all []Link) {
 					}
 				}
 				if s.Whole && s.Number != 0 {
-					if next := heir(steps, group, without(sealed, s.Slots), since); next.index != 0 {
+					if next := nextOwner(steps, group, without(sealed, s.Slots), since); next.index != 0 {
 						all = append(all, Link{group, s.Index, next.group, next.index})
 					}
 					sealed = &fsm.SlotSet{}
@@ -136,27 +147,28 @@ func owners(steps map[uint32][]Step) (all []Link) {
 	return all
 }
 
-// lastSeal returns the entry by which a group has given up slots that another one serves since own; 0: there is none. What it sealed when it had
-// them again belongs to a later epoch.
+// lastSeal returns the last entry in log that sealed any slot that another shard takes over in own,
+// or 0. It stops at the epoch of own, because later seals belong to later migrations.
 func lastSeal(log []Step, own Step) (at uint64) {
 	for _, s := range log {
 		if s.Word == "#own" && s.Epoch >= own.Epoch {
 			break
 		}
-		if s.Word == "#seal" && meets(s.Slots, own.Slots) {
+		if s.Word == "#seal" && overlaps(s.Slots, own.Slots) {
 			at = s.Index
 		}
 	}
 	return at
 }
 
-// heir returns the entry by which the next group serves slots that one has lost after an epoch. An index of 0: there is none.
-func heir(steps map[uint32][]Step, from uint32, lost *fsm.SlotSet, after uint64) (next place) {
+// nextOwner returns the entry in which a shard other than from takes over any of the lost slots,
+// with the lowest epoch above after. Its index is 0 if there is none.
+func nextOwner(steps map[uint32][]Step, from uint32, lost *fsm.SlotSet, after uint64) (next entryRef) {
 	first := uint64(1<<64 - 1)
 	for group, log := range steps {
 		for _, s := range log {
-			if group != from && s.Word == "#own" && s.Epoch > after && s.Epoch < first && meets(s.Slots, lost) {
-				first, next = s.Epoch, place{group, s.Index}
+			if group != from && s.Word == "#own" && s.Epoch > after && s.Epoch < first && overlaps(s.Slots, lost) {
+				first, next = s.Epoch, entryRef{group, s.Index}
 			}
 		}
 	}
@@ -171,7 +183,7 @@ func without(a, b *fsm.SlotSet) *fsm.SlotSet {
 	return &rest
 }
 
-func meets(a, b *fsm.SlotSet) bool {
+func overlaps(a, b *fsm.SlotSet) bool {
 	for i := range a {
 		if a[i]&b[i] != 0 {
 			return true

@@ -8,14 +8,15 @@ import (
 	"github.com/quorate/quorate/archive"
 )
 
-// Part says which entries are wanted. The zero value is all of them.
+// Part selects entries by time and index. The zero value selects all.
 type Part struct {
-	Since, Until int64  // Unix ms; 0: not said
-	From, To     uint64 // entries; 0: not said
+	Since, Until int64  // Unix ms; 0: no limit
+	From, To     uint64 // inclusive range of indexes; 0: no limit
 }
 
-// Each passes the entries of a group to visit that were committed in a time, in their order, and some around it: moments lie up to half a minute apart.
-// What a record has is valid until visit returns.
+// Each calls visit with the selected entries of a shard, in log order, and skips gaps. It may
+// include entries just outside the period, because restore points can be half a minute apart. A
+// record's data is valid until visit returns.
 func (a *Archive) Each(ctx context.Context, id uint32, p Part, visit func(r archive.Record) error) error {
 	g, err := a.groupOf(id)
 	if err != nil {
@@ -37,7 +38,7 @@ func (a *Archive) Each(ctx context.Context, id uint32, p Part, visit func(r arch
 		for {
 			err := a.walk(ctx, g, next, endless, func(r archive.Record) error {
 				if r.At != 0 && p.Until != 0 && r.At > p.Until && r.Index >= first || r.At == 0 && p.To != 0 && r.Index > p.To {
-					return errEnough
+					return errStopWalk
 				}
 				if r.At != 0 {
 					return nil
@@ -55,7 +56,7 @@ func (a *Archive) Each(ctx context.Context, id uint32, p Part, visit func(r arch
 			next = gap.To + 1
 		}
 	})
-	if err == nil && next == first && len(g.logs) > 0 && needsKey(a.unsound[g.logs[len(g.logs)-1].name]) {
+	if err == nil && next == first && len(g.logs) > 0 && needsKey(a.excluded[g.logs[len(g.logs)-1].name]) {
 		return a.unusable(g)
 	}
 	return err

@@ -174,7 +174,7 @@ func TestBefore(t *testing.T) {
 
 // TestMistakes: the test above notices when a kind of link is forgotten.
 func TestMistakes(t *testing.T) {
-	kinds := map[string]func(map[uint32][]Step) []Link{"loans": loans, "together": together, "owners": owners}
+	kinds := map[string]func(map[uint32][]Step) []Link{"loans": transactionLinks, "together": allKeysLinks, "owners": migrationLinks}
 	for forgotten := range kinds {
 		if !noticed(t, forgotten, kinds) {
 			t.Errorf("nobody notices that %s are forgotten", forgotten)
@@ -188,7 +188,7 @@ func noticed(t *testing.T, forgotten string, kinds map[string]func(map[uint32][]
 		a := open(t, w.archive())
 		for range 40 {
 			m := &Moment{At: w.now - 200 - w.r.Int64N(4000), Ended: map[uint32]bool{}}
-			steps, _, err := a.around(context.Background(), m, 2000)
+			steps, _, err := a.scanAround(context.Background(), m, 2000)
 			if err != nil {
 				t.Fatal(err)
 			}

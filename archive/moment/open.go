@@ -20,37 +20,38 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// Place is where an archive lies. What breaks there is tried again by the place itself.
+// Place is the backup location that stores an archive. It retries transient failures itself.
 type Place interface {
-	// Files returns the sizes of the files that are there, by their names.
+	// Files returns the size of each file, by name.
 	Files(ctx context.Context) (map[string]int64, error)
-	// Open reads a file. One that isn't there is an fs.ErrNotExist.
+	// Open opens a file. It returns fs.ErrNotExist if the file is missing.
 	Open(ctx context.Context, name string) (io.ReadCloser, error)
 }
 
-// Progress is told how far long work has come. Sizes are those of the archive's files.
+// Progress receives progress reports and warnings. Sizes count the bytes of files as stored.
 type Progress interface {
 	Begin(what string, total int64)
 	Add(bytes int64)
 	Say(format string, args ...any)
 }
 
-// Options say how an archive is read.
+// Options configure how an archive is read.
 type Options struct {
-	Identities []age.Identity // that open encrypted files
-	// Machine is for the machines that entries are applied to. What the archive says of them counts instead of what stands there.
+	Identities []age.Identity // private keys for encrypted files
+	// Machine configures the state machines for replay. Replay overrides Databases, Cluster, Shard
+	// and Skip.
 	Machine  fsm.Options
 	Progress Progress
 }
 
-// Archive is one that is read. It is for one goroutine.
+// Archive is a log archive that is open for reading. It is not safe for concurrent use.
 type Archive struct {
 	About archive.About
 
-	place   Place
-	o       Options
-	groups  []*group         // by their numbers
-	unsound map[string]error // files that can't be used, and why
+	place    Place
+	o        Options
+	groups   []*group         // sorted by ID
+	excluded map[string]error // files that can't be used, and why
 
 	files     map[string]int64              // the listing
 	orphans   []string                      // files of which only the label is there
@@ -60,16 +61,16 @@ type Archive struct {
 	aboutErr, checkpointErr error
 }
 
-// group is what an archive has of a group.
+// group holds the files of one shard.
 type group struct {
 	id    uint32
-	bases []*file // by their indexes
+	bases []*file // sorted by index, then term
 	logs  []*file // likewise
 
-	writers [][]*file // the logs of each leader, those of the latest first
+	writers [][]*file // the log files of each leader, newest leader first
 }
 
-// file is one of an archive's.
+// file is a base or log file, with cached results of reading it.
 type file struct {
 	archive.File
 	name string
@@ -79,27 +80,28 @@ type file struct {
 	header *archive.Header // once it was opened; nil if an earlier release wrote it
 	whole  bool            // it was read to its end
 
-	sights []sight // the moments that it has, once it was read to its end
+	points []restorePoint // complete only if read is set
 	read   bool
-	first  int64 // the first of them; 0: not looked for, -1: there is none
+	first  int64 // time of the first restore point; 0: not read yet, -1: none
 }
 
-// sight is a moment at which everything up to an entry was committed.
-type sight struct {
+// A restorePoint states that a shard's entries up to index were committed at a time.
+type restorePoint struct {
 	at    int64 // Unix ms
 	index uint64
-	term  uint64 // of the leader in whose file it stands
+	term  uint64 // term of the log file that contains it
 	// first and header are the first entry and the header of that file.
 	first  uint64
 	header *archive.Header
 }
 
-// maxAbout bounds what is read as an archive's first file.
+// maxAbout is the size limit of archive.json, in bytes.
 const maxAbout = 1 << 20
 
-// Open looks at what a place has. It returns an fs.ErrNotExist if that is no archive.
+// Open lists an archive and reads its metadata. The error wraps fs.ErrNotExist if the location
+// contains no archive.
 func Open(ctx context.Context, p Place, o Options) (*Archive, error) {
-	a := &Archive{place: p, o: o, unsound: map[string]error{}, positions: map[uint32][]archive.Position{}}
+	a := &Archive{place: p, o: o, excluded: map[string]error{}, positions: map[uint32][]archive.Position{}}
 	if a.aboutErr = a.readAbout(ctx); a.aboutErr != nil && !archive.IsLost(a.aboutErr) {
 		return nil, a.aboutErr
 	}
@@ -115,7 +117,7 @@ func Open(ctx context.Context, p Place, o Options) (*Archive, error) {
 		return nil, err
 	}
 	a.files = files
-	if err := a.sort(files); err != nil {
+	if err := a.groupFiles(files); err != nil {
 		return nil, cmp.Or(a.aboutErr, err)
 	}
 	if a.aboutErr != nil && !a.recoverAbout(ctx) {
@@ -162,7 +164,7 @@ func (a *Archive) recoverAbout(ctx context.Context) bool {
 
 // readable opens a file and reads only its header. It returns errAgain if the file is unusable.
 func (a *Archive) readable(ctx context.Context, f *file) error {
-	if a.unsound[f.name] != nil {
+	if a.excluded[f.name] != nil {
 		return errAgain
 	}
 	if f.header != nil || f.whole {
@@ -175,8 +177,8 @@ func (a *Archive) readable(ctx context.Context, f *file) error {
 	return c.body.Close()
 }
 
-// sort finds out which files belong together.
-func (a *Archive) sort(files map[string]int64) error {
+// groupFiles builds a.groups and a.orphans from the listing.
+func (a *Archive) groupFiles(files map[string]int64) error {
 	groups := map[uint32]*group{}
 	for name, size := range files {
 		f, ok := archive.ParseName(name)
@@ -186,7 +188,7 @@ func (a *Archive) sort(files map[string]int64) error {
 			if _, ours := archive.ParseName(of); isLabel && ours && !there {
 				a.orphans = append(a.orphans, of)
 			}
-			continue // another program's, or one that isn't there as a whole yet
+			continue // metadata, an unfinished upload or an unrelated file
 		}
 		g := groups[f.Group]
 		if g == nil {
@@ -208,7 +210,7 @@ func (a *Archive) sort(files map[string]int64) error {
 		}
 		slices.SortFunc(g.bases, byIndex)
 		slices.SortFunc(g.logs, byIndex)
-		g.divide()
+		g.groupByWriter()
 	}
 	if len(a.groups) == 0 {
 		return errors.New("the archive has no data yet")
@@ -216,8 +218,8 @@ func (a *Archive) sort(files map[string]int64) error {
 	return nil
 }
 
-// divide finds out which logs are of one leader: a node in a term.
-func (g *group) divide() {
+// groupByWriter groups the log files by the leader (node and term) that wrote them.
+func (g *group) groupByWriter() {
 	type leader struct {
 		term uint64
 		node string
@@ -236,7 +238,7 @@ func (g *group) divide() {
 	})
 }
 
-// Groups returns the groups of which the archive has something.
+// Groups returns the IDs of the shards that have files in the archive, in ascending order.
 func (a *Archive) Groups() (all []uint32) {
 	for _, g := range a.groups {
 		all = append(all, g.id)
@@ -244,7 +246,7 @@ func (a *Archive) Groups() (all []uint32) {
 	return all
 }
 
-// groupOf returns a group of which the archive has something.
+// groupOf returns a shard's files, or an error if it has none.
 func (a *Archive) groupOf(id uint32) (*group, error) {
 	for _, g := range a.groups {
 		if g.id == id {
@@ -254,38 +256,39 @@ func (a *Archive) groupOf(id uint32) (*group, error) {
 	return nil, fmt.Errorf("the archive has no data of shard %d: it has shards %d", id, a.Groups())
 }
 
-// content is what a file has, in clear and still compressed.
+// content reads an open file, decrypted but still compressed.
 type content struct {
 	io.Reader
 	body   io.ReadCloser
-	failed error // why the place couldn't go on
+	failed error // a read error of the storage, as opposed to damaged content
 	o      *Options
 }
 
-// open opens a file.
+// open opens and decrypts a file, and consumes its header. It returns errAgain if it has excluded
+// the file.
 func (a *Archive) open(ctx context.Context, f *file) (*content, error) {
 	body, err := a.place.Open(ctx, f.name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, a.leaveOut(f, errors.New("it was deleted meanwhile"))
+		return nil, a.exclude(f, errors.New("it was deleted meanwhile"))
 	}
 	if err != nil {
 		return nil, storageError{fmt.Errorf("%s: %w", f.name, err)}
 	}
 	c := &content{body: body, o: &a.o}
-	c.Reader = watched{c}
+	c.Reader = trackedReader{c}
 	if f.Encrypted {
-		c.Reader, err = agekeys.Decrypt(watched{c}, a.o.Identities)
+		c.Reader, err = agekeys.Decrypt(trackedReader{c}, a.o.Identities)
 		if needsKey(err) {
 			return nil, errors.Join(a.lock(ctx, f, err), body.Close())
 		}
 		if err != nil {
-			return nil, a.ended(ctx, f, c, err)
+			return nil, a.finishRead(ctx, f, c, err)
 		}
 	}
 	buffered := bufio.NewReader(c.Reader)
 	c.Reader = buffered
 	if f.header, err = archive.ReadHeader(buffered, f.name); err != nil {
-		return nil, a.ended(ctx, f, c, err)
+		return nil, a.finishRead(ctx, f, c, err)
 	}
 	if f.header != nil { // unlike archive.json, it has a checksum
 		a.About.Cluster, a.About.Databases = f.header.About.Cluster, max(a.About.Databases, f.header.About.Databases)
@@ -304,30 +307,30 @@ func (a *Archive) lock(ctx context.Context, f *file, why error) error {
 	if f.Key() == "" && len(a.positions) == 0 { // an archive of an earlier release has one key
 		return fmt.Errorf("%s: %w", f.name, why)
 	}
-	a.unsound[f.name] = why
+	a.excluded[f.name] = why
 	if f.Key() == "" {
 		return errAgain
 	}
 	// A damaged or misplaced file looks like one for other recipients, so its label must vouch.
 	if _, _, err := archive.Verify(ctx, a.place, f.name); errors.Is(err, archive.ErrDamaged) {
-		return a.leaveOut(f, err)
+		return a.exclude(f, err)
 	} else if err != nil {
 		return errAgain
 	}
 	for _, g := range a.groups {
 		for _, other := range slices.Concat(g.bases, g.logs) {
-			if other.Key() == f.Key() && a.unsound[other.name] == nil {
-				a.unsound[other.name] = why
+			if other.Key() == f.Key() && a.excluded[other.name] == nil {
+				a.excluded[other.name] = why
 			}
 		}
 	}
 	return errAgain
 }
 
-// watched is what comes of the place.
-type watched struct{ c *content }
+// trackedReader reads a file as stored, reports progress and records storage errors.
+type trackedReader struct{ c *content }
 
-func (w watched) Read(b []byte) (int, error) {
+func (w trackedReader) Read(b []byte) (int, error) {
 	n, err := w.c.body.Read(b)
 	w.c.o.Progress.Add(int64(n))
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -336,18 +339,20 @@ func (w watched) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// errAgain is returned when a file turned out to be unsound: what was read of it counts for nothing, and others may have the same.
+// errAgain means that the operation must discard its results and restart, usually because a file
+// has just been excluded. Other files may contain the same entries.
 var errAgain = errors.New("a file of the archive is invalid")
 
-// leaveOut has a file not be used any more.
-func (a *Archive) leaveOut(f *file, why error) error {
-	a.unsound[f.name] = why
+// exclude marks a file as unusable, warns the user and returns errAgain.
+func (a *Archive) exclude(f *file, why error) error {
+	a.excluded[f.name] = why
 	a.o.Progress.Say("%s: %v: skipping it", f.name, why)
 	return errAgain
 }
 
-// ended says what an error means with which the reading of a file has ended.
-func (a *Archive) ended(ctx context.Context, f *file, c *content, err error) error {
+// finishRead closes a file and classifies the error that ended the read, if any. Cancellation and
+// storage failures are returned. Any other error counts as damage, and excludes the file.
+func (a *Archive) finishRead(ctx context.Context, f *file, c *content, err error) error {
 	closed := c.body.Close()
 	switch {
 	case ctx.Err() != nil:
@@ -355,12 +360,12 @@ func (a *Archive) ended(ctx context.Context, f *file, c *content, err error) err
 	case c.failed != nil:
 		return storageError{fmt.Errorf("%s: %w", f.name, c.failed)}
 	case err != nil:
-		return a.leaveOut(f, err)
+		return a.exclude(f, err)
 	}
 	return closed
 }
 
-// retry runs something until all files that it has met are sound.
+// retry calls do until it returns something other than errAgain.
 func retry(do func() error) error {
 	for {
 		if err := do(); !errors.Is(err, errAgain) {

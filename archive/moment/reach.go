@@ -40,7 +40,7 @@ func (a *Archive) readCheckpoints(ctx context.Context, files map[string]int64) (
 		case errors.Is(err, fs.ErrNotExist):
 			continue // it has expired since the listing
 		case errors.Is(err, archive.ErrDamaged):
-			a.unsound[name], a.checkpointErr = err, fmt.Errorf("%s: %w", name, err)
+			a.excluded[name], a.checkpointErr = err, fmt.Errorf("%s: %w", name, err)
 			continue
 		case err != nil:
 			return false, fmt.Errorf("%s: %w", name, err)
@@ -55,7 +55,7 @@ func (a *Archive) readCheckpoints(ctx context.Context, files map[string]int64) (
 }
 
 // until returns the last time at which a shard still had the state of its last restore point.
-func (a *Archive) until(g *group, last sight) int64 {
+func (a *Archive) until(g *group, last restorePoint) int64 {
 	until := last.at
 	for _, p := range a.positions[g.id] {
 		if p.Index <= last.index {
@@ -66,9 +66,9 @@ func (a *Archive) until(g *group, last sight) int64 {
 }
 
 // lostTail returns an error if a shard's log continued after its last usable restore point.
-func (a *Archive) lostTail(g *group, last sight) error {
+func (a *Archive) lostTail(g *group, last restorePoint) error {
 	for _, f := range slices.Backward(g.logs) {
-		if why := a.unsound[f.name]; why != nil && (f.Term > last.term || f.Term == last.term && f.Index > last.first) {
+		if why := a.excluded[f.name]; why != nil && (f.Term > last.term || f.Term == last.term && f.Index > last.first) {
 			return fmt.Errorf("shard %d: %s: %w", g.id, f.name, why)
 		}
 	}
@@ -81,7 +81,7 @@ func (a *Archive) lostTail(g *group, last sight) error {
 }
 
 // lostCheckpoint returns an error if the end of the archive cannot be established.
-func (a *Archive) lostCheckpoint(newest sight) error {
+func (a *Archive) lostCheckpoint(newest restorePoint) error {
 	if a.checkpointErr == nil && len(a.positions) == 0 && newest.header != nil {
 		return errors.New("the archive has no checkpoint file, so later writes may be missing")
 	}
@@ -91,7 +91,7 @@ func (a *Archive) lostCheckpoint(newest sight) error {
 // shardsAt returns the shards that owned slots at a time, according to the file with the latest
 // restore point up to then. The set is empty for files of earlier releases.
 func (a *Archive) shardsAt(ctx context.Context, at int64) (archive.ShardSet, error) {
-	var latest sight
+	var latest restorePoint
 	for _, g := range a.groups {
 		s, found, err := a.at(ctx, g, at)
 		if err != nil {

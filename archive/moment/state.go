@@ -15,13 +15,14 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// State is what a group had at a moment.
+// State is a shard's data at a restore point.
 type State struct {
 	Group   uint32
-	Machine *fsm.Machine // gone when the visitor returns
+	Machine *fsm.Machine // valid only until Replay's visit function returns
 
-	// Sealed are slots that the group had given up. It has their keys, and they count if no other group served the slots yet. The machine serves
-	// them, too.
+	// Sealed holds the slots that the shard had sealed for migration. Machine still has their keys
+	// and serves them. These keys must be restored unless another shard had already taken over the
+	// slots.
 	Sealed *fsm.SlotSet
 }
 
@@ -29,7 +30,7 @@ type State struct {
 // largest has to be in memory. A participant needs the write-backs of its coordinating shards. Those
 // usually have higher numbers, and so come first. Otherwise, the participant is replayed again at the end.
 func (a *Archive) Replay(ctx context.Context, m *Moment, visit func(s *State) error) error {
-	owed, queue := map[uint32][]fsm.Debt{}, slices.Clone(a.groups)
+	writeBacks, queue := map[uint32][]fsm.Debt{}, slices.Clone(a.groups)
 	slices.Reverse(queue)
 	for i := 0; i < len(queue); i++ {
 		g := queue[i]
@@ -43,7 +44,7 @@ func (a *Archive) Replay(ctx context.Context, m *Moment, visit func(s *State) er
 			return err
 		}
 		s := &State{Group: g.id, Machine: r.machine}
-		r.machine.KeyLoans.Debts(func(d fsm.Debt, _ uint64) { owed[d.Lender] = append(owed[d.Lender], d) })
+		r.machine.KeyLoans.Debts(func(d fsm.Debt, _ uint64) { writeBacks[d.Lender] = append(writeBacks[d.Lender], d) })
 		early := false
 		r.machine.KeyLoans.Loans(func(l fsm.OpenLoan) { early = early || l.Tx.Home < g.id })
 		if early && i < len(a.groups) {
@@ -51,7 +52,7 @@ func (a *Archive) Replay(ctx context.Context, m *Moment, visit func(s *State) er
 			queue = append(queue, g)
 			continue
 		}
-		err := s.settle(m.At, owed[g.id])
+		err := s.resolvePending(m.At, writeBacks[g.id])
 		if err == nil {
 			err = visit(s)
 		}
@@ -63,19 +64,20 @@ func (a *Archive) Replay(ctx context.Context, m *Moment, visit func(s *State) er
 	return nil
 }
 
-// replay is a group on its way to an entry.
+// replay rebuilds one shard's state up to the entry to.
 type replay struct {
-	a       *Archive
-	g       *group
-	from    *file // the base; nil: there is none
-	to      uint64
-	term    uint64 // see walk
-	fits    bool   // what is said of the state in an entry behind the base was right
-	machine *fsm.Machine
-	skip    []fsm.Poison
+	a            *Archive
+	g            *group
+	from         *file // the base, or nil to start from an empty state
+	to           uint64
+	term         uint64 // see walk
+	baseVerified bool   // there is no base, or a later entry's hash chain has matched it
+	machine      *fsm.Machine
+	skip         []fsm.Poison
 }
 
-// run applies the entries behind the last base to it. errAgain: it has to begin anew.
+// run loads the newest usable base and applies the entries after it. If it returns errAgain, the
+// caller must run it again.
 func (r *replay) run(ctx context.Context) error {
 	if r.machine != nil {
 		r.machine.Drop()
@@ -84,7 +86,7 @@ func (r *replay) run(ctx context.Context) error {
 	o := r.a.o.Machine
 	o.Databases, o.Cluster, o.Shard, o.Skip = max(r.a.About.Databases, 1), r.a.About.Cluster, !r.a.About.Cluster && r.g.id != slots.FirstGroup, r.skip
 	from := r.base()
-	r.from, r.fits = from, from == nil
+	r.from, r.baseVerified = from, from == nil
 	index, size := uint64(0), int64(0)
 	if from != nil {
 		index, size = from.Index, from.size
@@ -117,7 +119,7 @@ func (r *replay) run(ctx context.Context) error {
 			}
 		}
 		if rec.Index == r.to {
-			return errEnough
+			return errStopWalk
 		}
 		return nil
 	})
@@ -127,10 +129,10 @@ func (r *replay) run(ctx context.Context) error {
 	return err
 }
 
-// base returns the newest sound base up to the entry, nil if there is none.
+// base returns the newest usable base up to r.to and r.term, or nil.
 func (r *replay) base() (newest *file) {
 	for _, f := range r.g.bases {
-		if f.Index <= r.to && f.Term <= r.term && r.a.unsound[f.name] == nil {
+		if f.Index <= r.to && f.Term <= r.term && r.a.excluded[f.name] == nil {
 			newest = f
 		}
 	}
@@ -148,23 +150,26 @@ func (r *replay) restore(ctx context.Context, from *file, o fsm.Options) error {
 	}
 	defer z.Close()
 	m, err := fsm.Restore(bufio.NewReaderSize(z, 1<<20), o)
-	if errors.Is(err, fsm.ErrSnapshot) { // it is sound as a file
+	if errors.Is(err, fsm.ErrSnapshot) { // The file is not damaged, so do not exclude it.
 		return errors.Join(fmt.Errorf("%s: %w", from.name, err), c.body.Close())
 	}
-	if err == nil && m.Index() > from.Index { // below it are entries that change nothing, or a state that has taken this one's place
+	// A lower index is valid: the machine's index does not advance over no-op entries, or when its
+	// state is replaced.
+	if err == nil && m.Index() > from.Index {
 		err = fmt.Errorf("it has the state after entry %d", m.Index())
 	}
 	r.machine = m
-	return r.a.ended(ctx, from, c, err)
+	return r.a.finishRead(ctx, from, c, err)
 }
 
-// apply applies an entry as replicas do: a step that panics is left out everywhere, and so is what a proposer says of its state if that is another one
-// than here (fsm/poison.go).
+// apply applies an entry as replicas do (fsm/poison.go). If an operation panics, or a proposer's
+// hash chain differs from this state's, the replay restarts and skips that operation or comparison.
+// A mismatch before the base is verified excludes the base instead.
 func (r *replay) apply(rec archive.Record) error {
-	if !r.fits {
+	if !r.baseVerified {
 		h, _, err := fsm.ParseHeader(rec.Data)
 		chain, known := r.machine.ChainAfter(h.Applied)
-		r.fits = err == nil && known && h.Chain == chain
+		r.baseVerified = err == nil && known && h.Chain == chain
 	}
 	err := r.machine.Apply(rec.Index, rec.Data, nil)
 	var panicked *fsm.PanicError
@@ -172,8 +177,8 @@ func (r *replay) apply(rec archive.Record) error {
 	switch {
 	case errors.As(err, &panicked) && !slices.Contains(r.skip, panicked.Poison):
 		r.skip = append(r.skip, panicked.Poison)
-	case errors.As(err, &diverged) && !r.fits:
-		return r.a.leaveOut(r.from, errors.New("it does not match the entries that follow it"))
+	case errors.As(err, &diverged) && !r.baseVerified:
+		return r.a.exclude(r.from, errors.New("it does not match the entries that follow it"))
 	case errors.As(err, &diverged) && !slices.Contains(r.skip, fsm.Poison{Origin: diverged.Origin}):
 		r.skip = append(r.skip, fsm.Poison{Origin: diverged.Origin})
 	case err != nil:
@@ -185,12 +190,13 @@ func (r *replay) apply(rec archive.Record) error {
 	return errAgain
 }
 
-// settle ends what was under way at the moment: lent keys are back, with the values that they have got where the transaction has run, slots
-// that were sealed count, and keys whose time was over are gone.
-func (s *State) settle(now int64, owed []fsm.Debt) error {
+// resolvePending completes the operations that were in progress at the restore point. It applies
+// the write-backs of committed transactions, releases all key locks, serves sealed slots again, and
+// deletes the keys that had expired.
+func (s *State) resolvePending(now int64, writeBacks []fsm.Debt) error {
 	m := s.Machine
 	s.Sealed, _ = m.Transfer.Sealed()
-	if _, err := m.Complete(owed); err != nil || m.Following() != nil { // Another server decides what expires.
+	if _, err := m.Complete(writeBacks); err != nil || m.Following() != nil { // Another server decides what expires.
 		return err
 	}
 	return m.Apply(m.Index()+1, fsm.AppendHeader(nil, fsm.Header{Rules: m.Level(), Time: now, Expire: math.MaxInt}), nil)

@@ -88,7 +88,7 @@ func TestForeignBase(t *testing.T) {
 	if problem := w.wrong(state, at); err != nil || problem != "" {
 		t.Errorf("%v, %s", err, problem)
 	}
-	if why := a.unsound[base]; why == nil || errors.Is(why, archive.ErrDamaged) {
+	if why := a.excluded[base]; why == nil || errors.Is(why, archive.ErrDamaged) {
 		t.Errorf("the base counts as %v", why)
 	}
 }

@@ -9,19 +9,21 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// Step is what an entry says that has to do with other groups: see fsm/lending_steps.go, fsm/sealed.go and fsm/internal.go.
+// Step is an internal operation in a log entry that involves other shards: part of a cross-shard
+// transaction, a slot migration or a command on all keys. [Links] derives dependencies from steps.
+// Their formats are in fsm/lending_steps.go, fsm/sealed.go and fsm/internal.go.
 type Step struct {
 	Index  uint64
-	Word   string // of the line
-	ID     string // of a transaction, a hold or an exchange of databases
-	Group  uint32 // that has lent, or was paid
-	Number uint64 // of the loan, or the seal that is lifted
-	Epoch  uint64 // of the slot map
-	Whole  bool   // the slots are all that the group serves
+	Word   string // the operation's name, such as "#seal"
+	ID     string // identifies the transaction, lock on all keys or SWAPDB
+	Group  uint32 // #loan, #paid: the participant
+	Number uint64 // #loan, #back: the key lock's number; #own: the seal that it lifts
+	Epoch  uint64 // #own: the epoch of the slot map
+	Whole  bool   // #own: Slots replaces the shard's slots instead of adding to them
 	Slots  *fsm.SlotSet
 }
 
-// Steps returns the steps of an entry, nothing if it has none.
+// Steps returns the cross-shard operations in an entry, if any.
 func Steps(r archive.Record) (all []Step, err error) {
 	if len(r.Data) == 0 {
 		return nil, nil
@@ -30,7 +32,7 @@ func Steps(r archive.Record) (all []Step, err error) {
 	if err != nil || !bytes.HasPrefix(body, []byte("#")) && !bytes.Contains(body, []byte("\r\n#")) {
 		return nil, err
 	}
-	tx := "" // that borrows
+	tx := "" // ID from the last #borrow, to which the following #loan lines belong
 	err = fsm.Steps(body, func(args [][]byte) {
 		if len(args) < 2 || args[0][0] != '#' {
 			return
@@ -53,7 +55,7 @@ func Steps(r archive.Record) (all []Step, err error) {
 			s.Epoch, s.Slots, s.Whole = number(args[1]), slotsOf(args[3:]), how[0] == '='
 			s.Number = number(args[2][1:])
 			if last := len(all) - 1; !s.Whole && last >= 0 && all[last].Word == s.Word && all[last].Epoch == s.Epoch {
-				all[last].Slots.Join(s.Slots) // the line before went on
+				all[last].Slots.Join(s.Slots) // This line continues the previous one.
 				return
 			}
 		default:
@@ -64,7 +66,7 @@ func Steps(r archive.Record) (all []Step, err error) {
 	return all, err
 }
 
-// number returns what a leader has written as a number, 0 for what is none.
+// number parses a decimal number, and returns 0 if text is not one.
 func number(text []byte) uint64 {
 	n, _ := strconv.ParseUint(string(text), 10, 64)
 	return n

@@ -12,16 +12,16 @@ import (
 	"github.com/quorate/quorate/archive"
 )
 
-// errEnough ends a walk from within.
-var errEnough = errors.New("enough was read")
+// errStopWalk is returned by a visit function to end a walk without an error.
+var errStopWalk = errors.New("enough was read")
 
-// Gap says that an archive lacks entries.
+// Gap is the error for a range of entries that the archive lacks.
 type Gap struct {
 	Group  uint32
-	From   uint64 // the first that is missing
-	To     uint64 // the last; 0: all that follow are
-	Before int64  // the last moment in front of the gap, Unix ms; 0: not known
-	Causes string // files that can't be used, in brackets
+	From   uint64 // the first missing entry
+	To     uint64 // the last missing entry; 0 if the log does not resume
+	Before int64  // Unix ms of the last restore point before the gap; 0: unknown
+	Causes string // the unusable files, in parentheses
 }
 
 // Error implements error.
@@ -42,12 +42,13 @@ func (a *Archive) gap(g *group, from, to uint64, before int64) *Gap {
 	return &Gap{Group: g.id, From: from, To: to, Before: before, Causes: a.causes(g)}
 }
 
-// causes names the files of a group that can't be used, in brackets; "": all can.
+// causes lists a shard's unusable files in parentheses, for an error message. It returns "" if
+// there are none.
 func (a *Archive) causes(g *group) string {
 	var all []string
 	var locked error
 	for _, f := range slices.Concat(g.bases, g.logs) {
-		if why := a.unsound[f.name]; needsKey(why) {
+		if why := a.excluded[f.name]; needsKey(why) {
 			locked = why
 		} else if why != nil {
 			all = append(all, fmt.Sprintf("%s: %v", f.name, why))
@@ -62,11 +63,13 @@ func (a *Archive) causes(g *group) string {
 	return " (" + strings.Join(all, "; ") + ")"
 }
 
-// walk passes the entries of a group from one on to visit, and the moments between them, until that returns an error; errEnough is none. Files of
-// several leaders may overlap, so that a moment can be one that was passed before. It returns a *Gap if entries are missing while there are later ones.
-// What a record has is valid until visit returns.
+// walk calls visit with a shard's entries, starting at from, and with the restore points in their
+// files, until visit returns an error. Each entry is visited once, but restore points may repeat,
+// because the files of different leaders can overlap. It returns a *Gap if entries are missing
+// before a later file. A record's data is valid until visit returns.
 //
-// Where several files have an entry, that of the latest leader up to term counts: a server that has lost its last writes gives their indexes to others.
+// Whenever walk needs another file, it prefers that of the newest leader up to term, because a
+// server that has lost its last writes reuses their indexes. It then reads that file to its end.
 func (a *Archive) walk(ctx context.Context, g *group, from, term uint64, visit func(r archive.Record) error) error {
 	next, before := from, int64(0)
 	read := map[*file]bool{}
@@ -74,7 +77,7 @@ func (a *Archive) walk(ctx context.Context, g *group, from, term uint64, visit f
 		f := a.pick(g, next, term, read)
 		if f == nil {
 			for _, f := range g.logs {
-				if f.Index > next && a.unsound[f.name] == nil {
+				if f.Index > next && a.excluded[f.name] == nil {
 					return a.gap(g, next, f.Index-1, before)
 				}
 			}
@@ -102,11 +105,12 @@ func (a *Archive) walk(ctx context.Context, g *group, from, term uint64, visit f
 	}
 }
 
-// pick returns the file that may have an entry and wasn't read yet, nil if there is none.
+// pick returns an unread file that may contain the entry index, or nil. It prefers the newest
+// leader up to term, and falls back to the oldest leader after it.
 func (a *Archive) pick(g *group, index, term uint64, read map[*file]bool) (best *file) {
 	for _, files := range g.writers {
 		i := sort.Search(len(files), func(i int) bool { return files[i].Index > index }) - 1
-		if i < 0 || read[files[i]] || a.unsound[files[i].name] != nil {
+		if i < 0 || read[files[i]] || a.excluded[files[i].name] != nil {
 			continue
 		}
 		if best = files[i]; best.Term <= term {
@@ -116,7 +120,8 @@ func (a *Archive) pick(g *group, index, term uint64, read map[*file]bool) (best 
 	return best
 }
 
-// records passes all records of a file to visit. It goes on to the end of the file when visit has enough: the checksum stands there.
+// records calls visit with each record of a file. After errStopWalk, it still reads the rest to
+// verify the checksum, and then returns true.
 func (a *Archive) records(ctx context.Context, f *file, visit func(r archive.Record) error) (enough bool, err error) {
 	c, err := a.open(ctx, f)
 	if err != nil {
@@ -124,7 +129,7 @@ func (a *Archive) records(ctx context.Context, f *file, visit func(r archive.Rec
 	}
 	r, err := archive.NewReader(c)
 	if err != nil {
-		return false, a.ended(ctx, f, c, err)
+		return false, a.finishRead(ctx, f, c, err)
 	}
 	defer r.Close()
 	a.reading = f
@@ -132,19 +137,19 @@ func (a *Archive) records(ctx context.Context, f *file, visit func(r archive.Rec
 		rec, err := r.Next()
 		if errors.Is(err, io.EOF) {
 			f.whole = true
-			return enough, a.ended(ctx, f, c, nil)
+			return enough, a.finishRead(ctx, f, c, nil)
 		}
 		if err != nil || ctx.Err() != nil {
-			return false, a.ended(ctx, f, c, err)
+			return false, a.finishRead(ctx, f, c, err)
 		}
 		if enough {
 			continue
 		}
 		switch err := visit(rec); {
-		case errors.Is(err, errEnough):
+		case errors.Is(err, errStopWalk):
 			enough = true
 		case errors.Is(err, archive.ErrDamaged):
-			return false, a.ended(ctx, f, c, err)
+			return false, a.finishRead(ctx, f, c, err)
 		case err != nil:
 			return false, errors.Join(err, c.body.Close())
 		}

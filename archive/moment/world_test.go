@@ -53,8 +53,8 @@ type member struct {
 type written struct {
 	number      int
 	keys        []string
-	sent, acked int64 // 0: it was refused
-	part        place // of a command about all groups: one of its entries
+	sent, acked int64    // 0: it was refused
+	part        entryRef // of a command about all groups: one of its entries
 }
 
 func newWorld(t testing.TB, seed uint64) *world {
@@ -250,7 +250,7 @@ func (w *world) everywhere(wait func(int64)) {
 					tx.keys = append(tx.keys, k)
 					w.groups[n].runHeld(uint64(i+1), push(k, tx.number))
 					if tx.part.index == 0 {
-						tx.part = place{w.groups[n].id, w.groups[n].machine.Index()}
+						tx.part = entryRef{w.groups[n].id, w.groups[n].machine.Index()}
 					}
 				}
 			}
