@@ -13,11 +13,11 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// maxKeys bounds the size of a file with keys.
-const maxKeys = 1 << 20
+// maxKeyFileSize is the size limit of a key file, in bytes.
+const maxKeyFileSize = 1 << 20
 
-// Recipients returns those that the texts name: each is a recipient, such as age1..., or the path of a file with one a line. For no texts there
-// are none.
+// Recipients parses public keys. Each text is either a recipient, such as age1..., or the path of a
+// file with one recipient per line. It returns nil for no texts.
 func Recipients(texts ...string) (all []age.Recipient, err error) {
 	for _, text := range texts {
 		if isRecipient(text) {
@@ -34,7 +34,7 @@ func Recipients(texts ...string) (all []age.Recipient, err error) {
 		}
 		all = append(all, more...)
 	}
-	if len(all) > 0 { // not all kinds go together, which shows only now
+	if len(all) > 0 { // age rejects incompatible kinds of recipients only when it encrypts.
 		if _, err := age.Encrypt(io.Discard, all...); err != nil {
 			return nil, fmt.Errorf("recipients: %w", err)
 		}
@@ -56,7 +56,8 @@ func parseRecipient(text string) (age.Recipient, error) {
 	return age.ParseX25519Recipient(text)
 }
 
-// recipientsIn reads a file. Its errors have nothing of its text: it may be one with secrets.
+// recipientsIn parses a file of recipients. Its errors never quote the content, because the user
+// may have named a file of secrets by mistake.
 func recipientsIn(path string) (all []age.Recipient, err error) {
 	text, err := read(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -87,7 +88,8 @@ func recipientsIn(path string) (all []age.Recipient, err error) {
 	return all, nil
 }
 
-// Identities returns those in files, as age-keygen or ssh-keygen writes them. For no files there are none.
+// Identities reads private keys from files written by age-keygen or ssh-keygen. It returns nil for
+// no paths.
 func Identities(paths ...string) (all []age.Identity, err error) {
 	for _, path := range paths {
 		text, err := read(path)
@@ -108,7 +110,7 @@ func parseIdentities(text []byte) ([]age.Identity, error) {
 		return nil, errors.New("the identity file is itself encrypted: decrypt it into another file with age -d")
 	}
 	if !bytes.HasPrefix(text, []byte("-----BEGIN")) {
-		return age.ParseIdentities(bytes.NewReader(text)) // its errors have none of them
+		return age.ParseIdentities(bytes.NewReader(text)) // Its errors do not quote the keys.
 	}
 	key, err := agessh.ParseIdentity(text)
 	if errors.As(err, new(*ssh.PassphraseMissingError)) {
@@ -117,15 +119,15 @@ func parseIdentities(text []byte) ([]age.Identity, error) {
 	return []age.Identity{key}, err
 }
 
-// read reads a small file.
+// read returns the content of a key file, or an error if it exceeds maxKeyFileSize.
 func read(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxKeys+1))
-	if err == nil && len(text) > maxKeys {
+	text, err := io.ReadAll(io.LimitReader(f, maxKeyFileSize+1))
+	if err == nil && len(text) > maxKeyFileSize {
 		err = fmt.Errorf("%s is too large to be a key file", path)
 	}
 	return text, err

@@ -98,7 +98,7 @@ func TestBadKeys(t *testing.T) {
 		"has a secret identity in line 2":    {file(t, "#\n"+secret)},
 		"has no recipient in line 1":         {file(t, "hush-hush")},
 		"has no recipients":                  {file(t, "\n# none\n")},
-		"too large":                          {file(t, strings.Repeat("#", maxKeys+1))},
+		"too large":                          {file(t, strings.Repeat("#", maxKeyFileSize+1))},
 		"incompatible recipients":            {identity(t).Recipient().String(), pq.Recipient().String()},
 		"malformed recipient \"age1yubikey1": {"age1yubikey1qwt50d05nh5vutpdzmlg5wn80xq5negm4uj9ghv0snvdd3yysf5yw3rhl3t"},
 	} {

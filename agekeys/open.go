@@ -9,21 +9,21 @@ import (
 	"filippo.io/age"
 )
 
-// Header is how everything begins that is encrypted. Files that age has written as text (--armor) begin otherwise.
+// Header is the first line of a binary age file. ASCII-armored files (--armor) start differently.
 const Header = "age-encryption.org/v1\n"
 
-// IsEncrypted reports whether a file that begins so is encrypted.
+// IsEncrypted reports whether begin is the start of a binary age file.
 func IsEncrypted(begin []byte) bool { return bytes.HasPrefix(begin, []byte(Header)) }
 
 var (
-	// ErrNoIdentity is returned for what is encrypted when there are no identities.
+	// ErrNoIdentity means that a file is encrypted and no identities were given.
 	ErrNoIdentity = errors.New("it is encrypted: specify the key with --identity FILE")
-	// ErrWrongIdentity is returned when it was encrypted for others.
+	// ErrWrongIdentity means that none of the given identities can decrypt a file.
 	ErrWrongIdentity = errors.New("it was not encrypted for any of the given identities")
 )
 
-// Decrypt returns what r has in clear. An error of what it returns other than io.EOF means that r is damaged or not all of it there, or is one of
-// r's own.
+// Decrypt returns a reader of r's plaintext. A read error other than io.EOF either comes from r, or
+// means that the ciphertext is damaged or truncated.
 func Decrypt(r io.Reader, identities []age.Identity) (io.Reader, error) {
 	if len(identities) == 0 {
 		return nil, ErrNoIdentity

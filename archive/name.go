@@ -6,36 +6,36 @@ import (
 	"strings"
 )
 
-// AboutName is the name of the file that says whose an archive is.
+// AboutName is the name of the file that contains an archive's About.
 const AboutName = "archive.json"
 
-// About says whose an archive is. It is never encrypted, and has nothing secret.
+// About identifies the server that owns an archive. It contains no secrets and is never encrypted.
 type About struct {
-	Format    int    `json:"format"`              // of the archive: Format or less
-	Server    string `json:"server"`              // an ID that all nodes of a server or cluster have, and no other one
+	Format    int    `json:"format"`              // format version, at most Format
+	Server    string `json:"server"`              // unique ID of the server or cluster
 	Cluster   bool   `json:"cluster,omitempty"`   // cluster mode
-	Databases int    `json:"databases,omitempty"` // that it had in the beginning
+	Databases int    `json:"databases,omitempty"` // number of databases when this was written
 }
 
-// Format is that of archives which this build writes, and the highest that it reads.
+// Format is the archive format version that this build writes, and the highest that it reads.
 const Format = 1
 
-// Kind is what a file has.
+// Kind distinguishes base snapshots from log files.
 type Kind string
 
-// The kinds of files, each with entries of one group.
+// The kinds of files. Each file belongs to one shard.
 const (
-	Base Kind = "base" // the state behind an entry
-	Log  Kind = "log"  // entries from one on
+	Base Kind = "base" // a snapshot of the state after an entry
+	Log  Kind = "log"  // consecutive entries, and restore points
 )
 
-// File is what a file's name says of it.
+// File is the parsed name of a base or log file.
 type File struct {
 	Kind      Kind
 	Group     uint32
-	Index     uint64 // of the last entry that a base has, or the first of a log
-	Node      string // who has written it: letters, digits and "_" of its ID
-	Term      uint64 // in which that node led the group
+	Index     uint64 // the last entry of a base, or the first entry of a log file
+	Node      string // a prefix of the writer's node ID; see also WithKey
+	Term      uint64 // the term in which that node was the shard's primary
 	Encrypted bool
 }
 
@@ -50,7 +50,8 @@ func (f File) Name() string {
 	return name
 }
 
-// ParseName reads such a name, and reports whether it is one.
+// ParseName is the inverse of File.Name. It returns false if name is not that of a base or log
+// file.
 func ParseName(name string) (f File, ok bool) {
 	rest, secret := strings.CutSuffix(name, encrypted)
 	rest, whole := strings.CutSuffix(rest, compressed)

@@ -13,41 +13,41 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// A file of entries is text, compressed, so that a person can read it. An entry's own text begins with "#", too, and is that of the log
-// (fsm/entry.go):
+// A log file is zstd-compressed text, so that an operator can read it with standard tools:
 //
 //	#archive 1
-//	#entry <index> <term> <bytes>      and the entry. It has none if it was no command
-//	#moment <Unix ms> <index>
+//	#entry <index> <term> <bytes>      followed by the entry's data; 0 bytes unless it is a command
+//	#moment <Unix ms> <index>          a restore point
 //
-// Lines end with \r\n. zstd adds a checksum.
+// Lines end with \r\n, and zstd adds a checksum. An entry's data is copied from the Raft log, and
+// also starts with "#" (fsm/entry.go).
 
-// Record is an entry, or a moment.
+// Record is a Raft entry or, if At is not 0, a restore point.
 type Record struct {
-	Index uint64 // of the entry, or the last one that was committed at the moment
-	Term  uint64 // of the entry
-	Data  []byte // of the entry, valid until the next record is read; empty: it changes nothing
-	At    int64  // of a moment, Unix ms by the clock that all nodes share; 0: this is an entry
+	Index uint64 // the entry's index, or the commit index at the restore point
+	Term  uint64 // entries only
+	Data  []byte // entries only; empty for a no-op; valid until the next record is read
+	At    int64  // Unix ms on the clock that all nodes share
 }
 
-// Writer writes a file of entries.
+// Writer encodes a log file.
 type Writer struct {
 	z    *zstd.Encoder
-	sum  *xxhash.Digest // of all text, as zstd has it at the end of a file
+	sum  *xxhash.Digest // checksum of the uncompressed text, for the zstd trailer that End builds
 	line []byte
 }
 
-// NewWriter begins a file. Close ends it, and leaves w open.
+// NewWriter starts a log file in w.
 func NewWriter(w io.Writer) (*Writer, error) {
 	z, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20))
 	if err != nil {
 		return nil, err
 	}
 	writer := &Writer{z: z, sum: xxhash.New()}
-	return writer, writer.write(fmt.Appendf(nil, "%s %d\r\n", beginning, Format))
+	return writer, writer.write(fmt.Appendf(nil, "%s %d\r\n", archiveWord, Format))
 }
 
-const beginning, entryWord, momentWord = "#archive", "#entry", "#moment"
+const archiveWord, entryWord, momentWord = "#archive", "#entry", "#moment"
 
 // Write appends a record.
 func (w *Writer) Write(r Record) error {
@@ -68,37 +68,38 @@ func (w *Writer) write(b []byte) error {
 	return err
 }
 
-// End hands on all that was written so far, and returns what makes a whole file of it. More may be written behind that, instead of the end: so a
-// file that grows is compressed once, however often it is sent.
+// End flushes the records so far, and returns a trailer that turns a copy of the output into a
+// complete file. It does not write the trailer, so more records may follow. A growing file is thus
+// compressed only once, however often it is uploaded.
 func (w *Writer) End() ([]byte, error) {
 	if err := w.z.Flush(); err != nil {
 		return nil, err
 	}
-	end := []byte{1, 0, 0} // a block that is the last one, and empty (RFC 8878, 3.1.1.2)
+	end := []byte{1, 0, 0} // an empty last block (RFC 8878, 3.1.1.2)
 	return binary.LittleEndian.AppendUint32(end, uint32(w.sum.Sum64())), nil
 }
 
-// Close writes what is left.
+// Close completes the file. It does not close the underlying writer.
 func (w *Writer) Close() error { return w.z.Close() }
 
-// Reader reads a file of entries.
+// Reader decodes a log file.
 type Reader struct {
 	z    *zstd.Decoder
 	b    *bufio.Reader
 	data bytes.Buffer
 }
 
-// ErrDamaged is returned for a file that isn't one of entries, or is damaged.
+// ErrDamaged means that a file of the archive is corrupt, truncated or not in the expected format.
 var ErrDamaged = errors.New("the file is damaged")
 
-// NewReader reads the beginning of a file.
+// NewReader reads the first line of a log file and checks its format version.
 func NewReader(r io.Reader) (*Reader, error) {
 	z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(8<<20), zstd.WithDecoderLowmem(true))
 	if err != nil {
 		return nil, err
 	}
 	reader := &Reader{z: z, b: bufio.NewReaderSize(z, 64<<10)}
-	format, err := reader.numbers(beginning, 1)
+	format, err := reader.numbers(archiveWord, 1)
 	switch {
 	case err != nil:
 		z.Close()
@@ -110,7 +111,8 @@ func NewReader(r io.Reader) (*Reader, error) {
 	return reader, nil
 }
 
-// numbers reads a line that has the word and so many numbers. The end of the file is one only before a line.
+// numbers parses a line that consists of word and count numbers. If word is "", it accepts the line
+// of any record, and returns io.EOF if the file ends before that line.
 func (r *Reader) numbers(word string, count int) ([]uint64, error) {
 	line, err := r.b.ReadSlice('\n')
 	if err != nil {
@@ -147,7 +149,8 @@ func (r *Reader) numbers(word string, count int) ([]uint64, error) {
 	return n, nil
 }
 
-// damaged says of what the library has found that it is the file's fault, unless reading has failed.
+// damaged converts an early end of file or an overlong line to ErrDamaged. Other errors, including
+// zstd's checksum errors, are returned unchanged.
 func damaged(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, bufio.ErrBufferFull) {
 		return fmt.Errorf("%w: it is truncated", ErrDamaged)
@@ -168,12 +171,12 @@ func (r *Reader) Next() (Record, error) {
 		return Record{At: int64(n[0]), Index: n[1]}, nil
 	}
 	r.data.Reset()
-	// Memory grows with what is there, and not with what the line says.
+	// The declared length may be corrupt, so the buffer grows only as data arrives.
 	if _, err := io.CopyN(&r.data, r.b, int64(n[2])); err != nil {
 		return Record{}, damaged(err)
 	}
 	return Record{Index: n[0], Term: n[1], Data: r.data.Bytes()}, nil
 }
 
-// Close frees what the reader has. The file stays open.
+// Close releases the decoder. It does not close the underlying reader.
 func (r *Reader) Close() { r.z.Close() }
