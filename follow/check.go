@@ -29,7 +29,7 @@ func (s *session) check(ctx context.Context, f *file) error {
 		return err
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %w", errUseless, err)
+		return fmt.Errorf("%w: %w", errUnusableFile, err)
 	}
 	if f.listedIndexes {
 		f.skipped.Modules = f.skipped.Modules.WithoutSearch()

@@ -18,11 +18,11 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
-// file is the other server's RDB file on this disk.
+// file is the local copy of the RDB file that the source sends for a full synchronization.
 type file struct {
 	path  string
 	keys  int64
-	codes []string // of the function libraries
+	codes []string // source code of the function libraries
 
 	// These are further results of check.
 	indexes       []catalog.Index
@@ -34,7 +34,7 @@ type file struct {
 
 func (f *file) remove() { os.Remove(f.path) }
 
-// fetch receives the file.
+// fetch downloads the RDB file into Options.Dir.
 func (s *session) fetch() (*file, error) {
 	f := &file{path: filepath.Join(s.f.o.Dir, "following.rdb")}
 	if err := s.receive(f.path); err != nil {
@@ -44,24 +44,25 @@ func (s *session) fetch() (*file, error) {
 	return f, nil
 }
 
-// lead waits until this node leads, if it has lost that while the file came. It fails if another node has put something
-// into the log meanwhile.
-func (s *session) lead(ctx context.Context) error {
+// awaitLeadership waits until this node is the primary, in case it lost leadership during the
+// download. It fails if the source or the replication position has changed meanwhile.
+func (s *session) awaitLeadership(ctx context.Context) error {
 	if err := s.confirm(ctx); err != nil {
 		return err
 	}
-	if now := s.g.Startup.Following(); !same(now, &s.at) || now.Step != s.at.Step {
+	if now := s.g.Startup.Following(); !sameSource(now, &s.at) || now.Step != s.at.Step {
 		return errEnded
 	}
 	return nil
 }
 
-// endMark is how long the mark is that ends a file of unknown length.
-const endMark = 40
+// endMarkLen is the length of the delimiter that ends an RDB file of unknown size.
+const endMarkLen = 40
 
-// receive writes what comes into a file.
+// receive copies the RDB file from the connection to path.
 //
-// Source: Redis 7.0, readSyncBulkPayload: "$<length>", or "$EOF:<mark>" for a file that ends with the mark.
+// Source: Redis 7.0, readSyncBulkPayload: "$<length>", or "$EOF:<mark>" for a file that ends with
+// the mark.
 func (s *session) receive(path string) error {
 	s.f.update(func(st *Status) { st.State = Syncing; st.Total, st.Read, st.Keys = 0, 0, 0 })
 	text, err := s.link.line()
@@ -70,7 +71,7 @@ func (s *session) receive(path string) error {
 	}
 	var mark []byte
 	size := int64(-1)
-	if m, ok := strings.CutPrefix(text, "$EOF:"); ok && len(m) == endMark {
+	if m, ok := strings.CutPrefix(text, "$EOF:"); ok && len(m) == endMarkLen {
 		mark = []byte(m)
 	} else if size, err = strconv.ParseInt(strings.TrimPrefix(text, "$"), 10, 64); err != nil || text[0] != '$' || size < 0 {
 		return fmt.Errorf("the server sent %.120q instead of an RDB file", text)

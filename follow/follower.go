@@ -31,18 +31,18 @@ import (
 
 // Options configure a Follower.
 type Options struct {
-	// Group returns the group; nil while there is none.
+	// Group returns this node's replica of the shard, or nil if it has none.
 	Group func() *store.Group
-	// Access returns what the other server gets to know. It is asked for each connection.
+	// Access returns the current connection settings. It is called for each connection.
 	Access func() Access
-	// Join has this server join the one at an address, "host:port", if that one takes in other nodes; else the error wraps
-	// ErrNotOurs, and it is followed by its stream. nil: all are.
+	// Join makes this node a member of the Quorate server at addr ("host:port"). If Join is nil or
+	// its error wraps ErrNotOurs, the Follower uses Redis replication instead.
 	Join      func(ctx context.Context, addr string) error
 	RunID     string // of this server
 	Databases int
-	Names     command.Names // by which clients call commands here
-	Dir       string        // for the file and what waits; it exists
-	// Publish hands a message of the stream to subscribers.
+	Names     command.Names // the command names that this server's clients use
+	Dir       string        // an existing directory for the RDB file and the spool
+	// Publish delivers a replicated Pub/Sub message to local subscribers.
 	Publish func(shard bool, channel, payload []byte)
 	Logger  hclog.Logger
 	// SkipUnsupported reports whether a full synchronization may omit what this server cannot
@@ -50,29 +50,30 @@ type Options struct {
 	SkipUnsupported func() bool
 }
 
-// Access is how this server gets into another one, and how it presents itself.
+// Access holds the settings for connecting to another server, and the address announced to it.
 type Access struct {
 	User, Password string
-	TLS            *tls.Config // nil: without
-	Port           int         // of this server's clients
-	IP             string      // "": the one that the connection comes from
+	TLS            *tls.Config // nil disables TLS
+	Port           int         // this server's client port
+	IP             string      // "": the connection's source address
 	Timeout        time.Duration
 }
 
-// Follower follows whom the group's state names, while this node leads. Safe for concurrent use.
+// Follower replicates the server named in the shard's state (the source) while this node is the
+// shard's primary. It is safe for concurrent use.
 type Follower struct {
 	o      Options
 	log    hclog.Logger
 	cancel context.CancelFunc
 	done   chan struct{}
 
-	mu     sync.Mutex
-	status Status
-	moved  time.Time     // when the group's place was last seen to change
-	place  fsm.Following // then
+	mu       sync.Mutex
+	status   Status
+	moved    time.Time     // when position last changed
+	position fsm.Following // the last observed replication position
 }
 
-// New returns a follower at work. Close ends it.
+// New starts a Follower, which runs until Close.
 func New(o Options) *Follower {
 	ctx, cancel := context.WithCancel(context.Background())
 	f := &Follower{o: o, log: o.Logger, cancel: cancel, done: make(chan struct{})}
@@ -82,32 +83,36 @@ func New(o Options) *Follower {
 	return f
 }
 
-// Close ends the connection and waits.
+// Close disconnects from the source and waits for the Follower to stop.
 func (f *Follower) Close() {
 	f.cancel()
 	<-f.done
 }
 
 const (
-	lookEvery    = 50 * time.Millisecond // while there is somebody to follow: whether still the same
-	firstPause   = 100 * time.Millisecond
-	longestPause = 5 * time.Second
-	longestAway  = 10 * time.Second // without the lead while the whole state comes: to begin it anew may take minutes
-	uselessPause = time.Minute      // after a file that can't be used: each costs the other server a process and its memory
+	pollEvery  = 50 * time.Millisecond // between checks for a change of source or leadership
+	minBackoff = 100 * time.Millisecond
+	maxBackoff = 5 * time.Second
+	// leadershipGrace is how long a full synchronization survives a loss of leadership. Restarting
+	// it could take minutes.
+	leadershipGrace = 10 * time.Second
+	// unusableFileBackoff is the delay after an unusable RDB file. Each attempt costs the source a
+	// fork and its memory.
+	unusableFileBackoff = time.Minute
 )
 
-// run follows whenever there is somebody to follow. What its log has in common with Redis's has the same words, as scripts look
-// for them.
+// run replicates whenever a source is set and this node is the primary, and reconnects with
+// backoff. Log messages that Redis also has use its wording, because scripts search for them.
 func (f *Follower) run(ctx context.Context) {
 	defer close(f.done)
-	backoff := retry.Backoff{Min: firstPause, Max: longestPause}
+	backoff := retry.Backoff{Min: minBackoff, Max: maxBackoff}
 	last := ""
 	for ctx.Err() == nil {
 		g := f.o.Group()
 		var at *fsm.Following
 		if g != nil {
 			at = g.Startup.Following()
-			f.look(at)
+			f.notePosition(at)
 		}
 		if at == nil {
 			backoff.Reset()
@@ -118,7 +123,7 @@ func (f *Follower) run(ctx context.Context) {
 		if g.Serving() == 0 {
 			backoff.Reset()
 			last = ""
-			retry.Sleep(ctx, lookEvery)
+			retry.Sleep(ctx, pollEvery)
 			continue
 		}
 		if last == "" {
@@ -126,11 +131,11 @@ func (f *Follower) run(ctx context.Context) {
 		}
 		began, skipped := time.Now(), f.skipsUnsupported()
 		err := f.follow(ctx, g, at)
-		if ctx.Err() != nil || g.Serving() == 0 || !same(g.Startup.Following(), at) {
+		if ctx.Err() != nil || g.Serving() == 0 || !sameSource(g.Startup.Following(), at) {
 			f.update(func(s *Status) { *s = Status{State: Connect, Down: time.Now()} })
 			continue
 		}
-		if time.Since(began) > longestPause {
+		if time.Since(began) > maxBackoff {
 			backoff.Reset()
 		}
 		text := err.Error()
@@ -149,20 +154,21 @@ func (f *Follower) run(ctx context.Context) {
 		}
 		last = text
 		wait := backoff.Next()
-		if errors.Is(err, errUseless) {
-			wait = uselessPause
+		if errors.Is(err, errUnusableFile) {
+			wait = unusableFileBackoff
 		}
 		now := g.Startup.Following()
 		for until := time.Now().Add(wait); ctx.Err() == nil && time.Now().Before(until) && g.Startup.Following() == now; {
 			if !skipped && f.skipsUnsupported() {
 				break
 			}
-			retry.Sleep(ctx, min(lookEvery, time.Until(until)))
+			retry.Sleep(ctx, min(pollEvery, time.Until(until)))
 		}
 	}
 }
 
-// await waits until the group begins to follow somebody, or the node may have another replica of it.
+// await waits until the shard gets a source. It also returns about once a second, because the
+// node's replica may have been replaced.
 func (f *Follower) await(ctx context.Context, g *store.Group) {
 	var follows <-chan struct{}
 	if g != nil {
@@ -175,42 +181,44 @@ func (f *Follower) await(ctx context.Context, g *store.Group) {
 	}
 }
 
-// same reports whether both follow the same server.
-func same(a, b *fsm.Following) bool {
+// sameSource reports whether a and b are both set and name the same server.
+func sameSource(a, b *fsm.Following) bool {
 	return a != nil && b != nil && a.Host == b.Host && a.Port == b.Port
 }
 
-// errUseless is returned for a file that was refused when it was complete.
-var errUseless = errors.New("cannot use the primary's RDB file; this server's data is unchanged")
+// errUnusableFile means that an RDB file was received completely but cannot be loaded.
+var errUnusableFile = errors.New("cannot use the primary's RDB file; this server's data is unchanged")
 
 var errEnded = errors.New("the connection is no longer needed")
 
-// follow connects and goes on until something fails, or this node isn't to follow that server any more.
+// follow replicates over one connection, until it fails, the source changes or this node loses
+// leadership. It always returns an error.
 func (f *Follower) follow(ctx context.Context, g *store.Group, at *fsm.Following) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	var whole atomic.Bool
+	var fullSync atomic.Bool
 	// Owned by follow, which waits. Stops with ctx.
 	wg.Go(func() {
-		for led := time.Now(); ctx.Err() == nil; retry.Sleep(ctx, lookEvery) {
+		for led := time.Now(); ctx.Err() == nil; retry.Sleep(ctx, pollEvery) {
 			leads := g.Serving() != 0
 			if leads {
 				led = time.Now()
 			}
-			if !same(g.Startup.Following(), at) || !leads && !(whole.Load() && time.Since(led) < longestAway) {
+			if !sameSource(g.Startup.Following(), at) || !leads && !(fullSync.Load() && time.Since(led) < leadershipGrace) {
 				cancel()
 			}
 		}
 	})
-	if f.o.Join != nil && at.ID == "" { // there is nothing of its stream yet
+	if f.o.Join != nil && at.ID == "" { // Nothing has been replicated from this source yet.
 		if err := f.o.Join(ctx, address(at)); !errors.Is(err, ErrNotOurs) {
 			return cmp.Or(err, errEnded)
 		}
 	}
 	if at.ID == "" {
-		if err := f.Probe(at.Host, at.Port, f.o.RunID); err != nil { // nobody has asked yet if the configuration names it
+		// A source from the configuration file has not been probed by REPLICAOF.
+		if err := f.Probe(at.Host, at.Port, f.o.RunID); err != nil {
 			return err
 		}
 	}
@@ -220,15 +228,16 @@ func (f *Follower) follow(ctx context.Context, g *store.Group, at *fsm.Following
 	}
 	defer l.close()
 	defer context.AfterFunc(ctx, l.close)()
-	// A state that was left half-way, or by a former leader, is what it is once this node has confirmed that it leads.
+	// An earlier session or primary may have left entries in flight. The replication position is
+	// reliable only after this node has confirmed its leadership.
 	if err := g.Confirm(); err != nil {
 		return err
 	}
 	now := g.Startup.Following()
-	if !same(now, at) {
+	if !sameSource(now, at) {
 		return errEnded
 	}
-	s := &session{f: f, g: g, link: l, at: *now, whole: &whole}
+	s := &session{f: f, g: g, link: l, at: *now, fullSync: &fullSync}
 	s.sourceLevel = sync.OnceValues(func() (rules.Level, error) { return f.readLevel(ctx, address(at)) })
 	s.seriesDefaults = sync.OnceValues(func() (seriesDefaults, error) { return f.readSeriesDefaults(ctx, address(at)) })
 	err = s.run(ctx, &wg)

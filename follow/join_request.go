@@ -10,39 +10,40 @@ import (
 	"strings"
 )
 
-// Nodes of ours find each other over the port for clients, the one that replicaof and sentinel monitor name: whoever
-// wants to belong to a server introduces itself there. A server that was alone until then opens its port for nodes and
-// founds a cluster of one before it answers.
+// A Quorate node asks to join a server over that server's client port, because this is the only
+// address that "replicaof" and "sentinel monitor" provide. Before a standalone server replies, it
+// opens its peer port and bootstraps a single-node cluster.
 
-// JoinRequest is a node that introduces itself.
+// JoinRequest describes a node that asks to join a server.
 type JoinRequest struct {
 	ID      string // of the node, 40 hexadecimal digits
-	Level   int    // the highest feature level that it takes
-	Witness bool   // it votes and serves no data; otherwise it is a replica
+	Level   int    // the highest feature level that it supports
+	Witness bool   // it votes but serves no data; otherwise it is a replica
 }
 
-// Place is where a newcomer joins.
+// Place is the peer address and cluster that a new node should join.
 type Place struct {
-	PeerAddr string // where the server that was asked listens for other nodes, "host:port"
+	PeerAddr string // "host:port" on which the server listens for other nodes
 	Cluster  string // the ID of its cluster
 }
 
-// ErrNotOurs says that a server is none of ours, or of a release that takes in nobody: it can only be followed.
+// ErrNotOurs means that a server is not Quorate, or runs a release that does not accept join
+// requests. Only Redis replication can be used with it.
 var ErrNotOurs = errors.New("that server does not accept other nodes")
 
-// strangerWords are in what servers of other kinds say to an option that they don't know.
-var strangerWords = []string{"Unrecognized REPLCONF option", "unknown command", "syntax error"}
+// unknownOptionErrors are substrings of other servers' replies to an unknown REPLCONF option.
+var unknownOptionErrors = []string{"Unrecognized REPLCONF option", "unknown command", "syntax error"}
 
-// RequestJoin presents a node to the server at an address for clients, "host:port", with the user and password of a, and
-// returns where the node can join it. Nothing has changed for the node then. The error wraps ErrNotOurs if the server is
-// of another kind; any other error may pass, or says what is wrong.
+// RequestJoin asks the server at the client address addr ("host:port") where a node can join it. It
+// changes nothing on the requesting node. The error wraps ErrNotOurs if the server does not support
+// the request. Other errors may be transient: see [Refused].
 func RequestJoin(ctx context.Context, addr string, a Access, who JoinRequest) (Place, error) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		return Place{}, err
 	}
 	if a.Timeout == 0 {
-		a.Timeout = probeLimit
+		a.Timeout = probeTimeout
 	}
 	l, err := connect(ctx, addr, a)
 	if err != nil {
@@ -56,13 +57,13 @@ func RequestJoin(ctx context.Context, addr string, a Access, who JoinRequest) (P
 	}
 	text, err := l.ask("REPLCONF", "quorate-node", who.ID, strconv.Itoa(who.Level), role)
 	switch {
-	case errors.Is(err, errRefused) && slices.ContainsFunc(strangerWords, func(w string) bool { return strings.Contains(err.Error(), w) }):
+	case errors.Is(err, errRefused) && slices.ContainsFunc(unknownOptionErrors, func(w string) bool { return strings.Contains(err.Error(), w) }):
 		return Place{}, fmt.Errorf("%w: %w", ErrNotOurs, err)
 	case err != nil:
 		return Place{}, err
 	}
 	words := strings.Fields(text)
-	if len(words) == 1 && words[0] == "OK" { // as some servers say to options that they don't know
+	if len(words) == 1 && words[0] == "OK" { // Some servers accept any unknown option.
 		return Place{}, fmt.Errorf("%w: it replied only OK", ErrNotOurs)
 	}
 	if len(words) != 3 || words[0] != "OK" || checkID(words[2]) != nil {
@@ -74,8 +75,9 @@ func RequestJoin(ctx context.Context, addr string, a Access, who JoinRequest) (P
 	return Place{net.JoinHostPort(host, words[1]), words[2]}, nil
 }
 
-// Call informs the server at an address for clients that this one misses the member that was there, and where it is itself. A server of
-// ours that has just begun without data follows it then.
+// Call tells the server at the client address addr that the caller, at host and port, is missing a
+// member that had this address. A Quorate server that has just started there without data then
+// follows the caller.
 func Call(ctx context.Context, addr string, a Access, host string, port int) error {
 	l, err := connect(ctx, addr, a)
 	if err != nil {
@@ -87,7 +89,7 @@ func Call(ctx context.Context, addr string, a Access, host string, port int) err
 	return err
 }
 
-// Refused reports whether an error of RequestJoin says that a server of ours doesn't take in this node, now or later.
+// Refused reports whether an error from RequestJoin is a permanent rejection by a Quorate server.
 func Refused(err error) bool {
 	return errors.Is(err, errRefused) && !errors.Is(err, ErrNotOurs) && strings.Contains(err.Error(), errRefused.Error()+": ERR ")
 }

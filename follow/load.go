@@ -12,35 +12,37 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// entryBytes is about how much of the file, or of the stream, one entry of the log has.
+// entryBytes is the approximate amount of RDB or stream data in one Raft entry.
 const entryBytes = 1 << 20
 
-// chunk is what one entry has of the file.
+// chunk is the part of the RDB file that goes into one Raft entry.
 type chunk struct {
 	ops  []fsm.Op
 	keys int64
 }
 
-// load puts the file in the place of the data: an entry drops what was there, and more bring the keys. The state is
-// no server's until the last has come, and clients get -LOADING. If that is interrupted it begins
-// anew, with another file.
-func (s *session) load(ctx context.Context, f *file, whole fsm.Following) error {
+// load replaces the shard's data with the RDB file, which is the source's state at position. The
+// first Raft entry deletes the old data, and later ones restore the keys. Until the last entry, the
+// data is incomplete and clients get -LOADING. An interrupted load requires a new full
+// synchronization.
+func (s *session) load(ctx context.Context, f *file, position fsm.Following) error {
 	began := time.Now()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	chunks, failed := make(chan chunk, 2), make(chan error, 1)
 	db := 0 // selected in the stream when the file was made
-	// Owned by load. Stops at the end of the file, at an error, or with ctx; load has its result then.
+	// Owned by load, which waits for its result. Stops at the end of the file, on an error, or with
+	// ctx.
 	go func() {
 		err := s.chunks(ctx, f, &db, chunks)
 		failed <- err
 		close(chunks)
 	}()
-	next := whole
+	next := position
 	next.Loaded, next.Failed = 0, 0
-	first := []fsm.Op{s.own("FLUSHALL"), s.own("FUNCTION", "FLUSH")}
+	first := []fsm.Op{s.builtinOp("FLUSHALL"), s.builtinOp("FUNCTION", "FLUSH")}
 	for _, code := range f.codes {
-		first = append(first, s.own("FUNCTION", "LOAD", code))
+		first = append(first, s.builtinOp("FUNCTION", "LOAD", code))
 	}
 	replies, err := s.commit(ctx, next, first)
 	if err == nil {
@@ -49,7 +51,7 @@ func (s *session) load(ctx context.Context, f *file, whole fsm.Following) error 
 	for c := range chunks {
 		if err != nil {
 			cancel()
-			continue // until the other goroutine has stopped
+			continue // Drain the channel until the reader has stopped.
 		}
 		next.Loaded += c.keys
 		if replies, err = s.commit(ctx, next, c.ops); err == nil {
@@ -74,8 +76,8 @@ func (s *session) load(ctx context.Context, f *file, whole fsm.Following) error 
 	return err
 }
 
-// own returns the step for a command that this server has for certain.
-func (s *session) own(words ...string) fsm.Op {
+// builtinOp returns the operation for a command that is known to exist on this server.
+func (s *session) builtinOp(words ...string) fsm.Op {
 	args := make([][]byte, len(words))
 	for i, w := range words {
 		args[i] = []byte(w)
@@ -84,7 +86,8 @@ func (s *session) own(words ...string) fsm.Op {
 	return op
 }
 
-// chunks reads the file and makes entries of it.
+// chunks converts the RDB file to operations, and sends them to out in chunks of about entryBytes.
+// It sets db to the stream's selected database if the file records it.
 func (s *session) chunks(ctx context.Context, f *file, db *int, out chan<- chunk) error {
 	var c chunk
 	bytesIn := 0
@@ -118,8 +121,9 @@ func (s *session) chunks(ctx context.Context, f *file, db *int, out chan<- chunk
 				s.f.log.Warn("the feature level is too low for a stream's deduplication state", "key", fmt.Sprintf("%.80s", rec.Key))
 			}
 			return add(fsm.RestoreRecord(rec, s.g.Startup.Level()))
-		case rec.Kind == rdb.AuxField && string(rec.Name) == "lua": // a script that EVALSHA may name: servers before Redis 7
-			return add(s.own("SCRIPT", "LOAD", string(rec.Text)))
+		// Before Redis 7, the stream may call these scripts with EVALSHA.
+		case rec.Kind == rdb.AuxField && string(rec.Name) == "lua":
+			return add(s.builtinOp("SCRIPT", "LOAD", string(rec.Text)))
 		case rec.Kind == rdb.AuxField && string(rec.Name) == "repl-stream-db":
 			if n, err := strconv.Atoi(string(rec.Text)); err == nil && n >= 0 && n < s.f.o.Databases {
 				*db = n

@@ -18,23 +18,24 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// session is one connection that follows.
+// session replicates the source server into the shard over one connection.
 type session struct {
 	f    *Follower
 	g    *store.Group
 	link *link
-	at   fsm.Following // the group's place
+	at   fsm.Following // the shard's committed replication position
 
-	committed atomic.Int64 // the same place's offset, for REPLCONF ACK
-	wait      *spool
-	whole     *atomic.Bool // the whole state comes: see longestAway
+	committed atomic.Int64 // the offset to report in REPLCONF ACK
+	spool     *spool
+	fullSync  *atomic.Bool // a full synchronization is in progress: see leadershipGrace
 
 	seriesDefaults func() (seriesDefaults, error) // Asks the server once, when they are first needed.
 	sourceLevel    func() (rules.Level, error)    // Likewise.
 	searchWarning  sync.Once
 }
 
-// run asks for the stream and puts it into the log until something fails.
+// run sends PSYNC, performs a full synchronization if the source requires one, and then commits the
+// replication stream until an error occurs.
 func (s *session) run(ctx context.Context, wg *sync.WaitGroup) error {
 	next, full, err := s.link.psync(s.at)
 	if err != nil {
@@ -42,8 +43,8 @@ func (s *session) run(ctx context.Context, wg *sync.WaitGroup) error {
 	}
 	var file *file
 	if full {
-		s.whole.Store(true)
-		defer s.whole.Store(false)
+		s.fullSync.Store(true)
+		defer s.fullSync.Store(false)
 		s.f.log.Info(fmt.Sprintf("Full resync from master: %s:%d", next.ID, next.Offset), "server", address(&s.at))
 		if file, err = s.fetch(); err != nil {
 			return err
@@ -52,25 +53,27 @@ func (s *session) run(ctx context.Context, wg *sync.WaitGroup) error {
 	} else {
 		s.committed.Store(next.Offset)
 	}
-	s.wait = newSpool(filepath.Join(s.f.o.Dir, "following.stream"))
-	defer s.wait.close()
+	s.spool = newSpool(filepath.Join(s.f.o.Dir, "following.stream"))
+	defer s.spool.close()
 	s.f.update(func(st *Status) { st.ReadOffset = next.Offset })
-	// The other server closes the connection if it hears nothing for its repl-timeout, or if too much of its stream waits there. To
-	// read the file may take longer. Until its keys are in the log 0 is acknowledged, so that WAIT there doesn't count this server.
+	// Checking and loading the file can take long, and the source disconnects a replica that is
+	// silent for repl-timeout or lets its output buffer overflow. So acknowledging and spooling
+	// start now. The acknowledged offset is 0 until the load is committed, so that WAIT on the
+	// source does not count this server.
 	if err := s.ack(); err != nil {
 		return err
 	}
 	// Both are owned by follow, which waits. They stop when the connection or the spool closes, or with ctx.
-	wg.Go(func() { s.wait.end(s.pump()) })
+	wg.Go(func() { s.spool.end(s.pump()) })
 	wg.Go(func() { s.acknowledge(ctx) })
 	if full {
-		if err = s.check(ctx, file); err == nil { // nothing has changed before
-			err = s.lead(ctx)
+		if err = s.check(ctx, file); err == nil { // No data has changed yet.
+			err = s.awaitLeadership(ctx)
 		}
 		if err == nil {
 			err = s.load(ctx, file, next)
 		}
-		s.whole.Store(false)
+		s.fullSync.Store(false)
 		file.remove()
 	} else if next.ID != s.at.ID {
 		_, err = s.commit(ctx, next, nil)
@@ -87,13 +90,13 @@ func (s *session) run(ctx context.Context, wg *sync.WaitGroup) error {
 	return s.stream(ctx)
 }
 
-// pump takes from the connection whatever comes. It returns why it ended.
+// pump copies the stream from the connection to the spool, and returns the error that ended it.
 func (s *session) pump() error {
 	b := make([]byte, 64<<10)
 	for {
 		n, err := s.link.read(b)
 		if n > 0 {
-			if _, werr := s.wait.Write(b[:n]); werr != nil {
+			if _, werr := s.spool.Write(b[:n]); werr != nil {
 				return werr
 			}
 			s.f.update(func(st *Status) {
@@ -110,7 +113,7 @@ func (s *session) pump() error {
 	}
 }
 
-// acknowledge reports to the other server each second what is in the log of a majority here.
+// acknowledge sends the committed offset to the source once a second.
 func (s *session) acknowledge(ctx context.Context) {
 	for ctx.Err() == nil && s.ack() == nil {
 		retry.Sleep(ctx, time.Second)
@@ -121,21 +124,23 @@ func (s *session) ack() error {
 	return s.link.write("REPLCONF", "ACK", strconv.FormatInt(s.committed.Load(), 10))
 }
 
-// confirm makes sure that this node leads, with all that was committed. While the whole state comes it waits for that.
+// confirm checks that this node is the primary and has applied all committed entries. During a full
+// synchronization, it retries until ctx ends.
 func (s *session) confirm(ctx context.Context) error {
 	for {
 		err := s.g.Confirm()
-		if err == nil || ctx.Err() != nil || !s.whole.Load() {
+		if err == nil || ctx.Err() != nil || !s.fullSync.Load() {
 			return err
 		}
-		retry.Sleep(ctx, lookEvery)
+		retry.Sleep(ctx, pollEvery)
 	}
 }
 
 const retryCommit = 20 * time.Millisecond
 
-// commit takes the state to the next place by commands, and returns their replies. As long as this node leads it tries
-// again: the entry has its effect once at the most.
+// commit proposes one entry that runs ops and advances the replication position to next. It retries
+// while this node is the primary, which is safe because the entry applies only at the position
+// s.at. It returns the replies, or nil if the entry was applied but they were lost.
 func (s *session) commit(ctx context.Context, next fsm.Following, ops []fsm.Op) ([]byte, error) {
 	for {
 		reply := &resp.Writer{Proto: 2}
@@ -143,12 +148,12 @@ func (s *session) commit(ctx context.Context, next fsm.Following, ops []fsm.Op) 
 		replies := reply.Buf
 		switch {
 		case err == nil && len(replies) > 0 && replies[0] == '*':
-		case err == nil, errors.Is(err, store.ErrUncertain), errors.Is(err, store.ErrNotLeader) && s.whole.Load():
+		case err == nil, errors.Is(err, store.ErrUncertain), errors.Is(err, store.ErrNotLeader) && s.fullSync.Load():
 			if cerr := s.confirm(ctx); cerr != nil {
 				return nil, cerr
 			}
 			now := s.g.Startup.Following()
-			if !same(now, &s.at) {
+			if !sameSource(now, &s.at) {
 				return nil, errEnded
 			}
 			if now.Step != s.at.Step+1 || now.Offset != next.Offset || now.Loaded != next.Loaded {
@@ -157,10 +162,12 @@ func (s *session) commit(ctx context.Context, next fsm.Following, ops []fsm.Op) 
 				}
 				continue
 			}
-			if next.Loaded == 0 { // another node may have begun to load in the same words; later places show whose they are
+			// Another primary may have started its own load with an identical position, so this
+			// entry may not be ours. Later positions are unambiguous.
+			if next.Loaded == 0 {
 				return nil, errEnded
 			}
-			replies = nil // it was executed, and nobody knows what it said
+			replies = nil // The entry was applied, but its replies are lost.
 		case errors.Is(err, store.ErrOverloaded), errors.Is(err, store.ErrNoSpace):
 			if s.g.Serving() == 0 {
 				return nil, err

@@ -39,14 +39,14 @@ func TestAcknowledgesBeforeChecking(t *testing.T) {
 		_, _ = in.ReadString(0) // until the other side closes
 	}()
 	l := newLink(near, 10*time.Second)
-	s := &session{f: &Follower{o: Options{Dir: t.TempDir(), Databases: 16}, log: hclog.NewNullLogger()}, link: l, at: fsm.Following{Host: "h", Port: 1}, whole: &atomic.Bool{}}
+	s := &session{f: &Follower{o: Options{Dir: t.TempDir(), Databases: 16}, log: hclog.NewNullLogger()}, link: l, at: fsm.Following{Host: "h", Port: 1}, fullSync: &atomic.Bool{}}
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	err := s.run(ctx, &wg)
 	cancel()
 	l.close()
 	wg.Wait()
-	if !errors.Is(err, errUseless) {
+	if !errors.Is(err, errUnusableFile) {
 		t.Errorf("the file is refused by %v", err)
 	}
 	if got := <-said; got != "REPLCONF ACK 0" {

@@ -9,22 +9,24 @@ import (
 	"github.com/quorate/quorate/store/wal"
 )
 
-// spool holds what the other server has sent until the log takes it: a little in memory, more in a file. A server drops
-// a replica that lets too much wait at its side (client-output-buffer-limit), and with that the replica begins anew:
-// under load it would never get through. One goroutine writes and one reads.
+// spool is a FIFO buffer for the replication stream until the Raft log accepts it. It overflows
+// from memory to a file. Without it, the backlog would build up on the source, which disconnects a
+// replica at client-output-buffer-limit, so a synchronization under load might never finish. One
+// goroutine writes and one reads.
 type spool struct {
 	path string
 
 	mu      sync.Mutex
 	changed sync.Cond
-	mem     []byte // comes before what is in the file
+	mem     []byte // unread data that precedes the data in the file
 	file    *os.File
-	r, w    int64 // of the file: what lies between them waits
-	err     error // after all that waits
+	r, w    int64 // read and write offsets in the file
+	err     error // returned by Read after all buffered data
 	closed  bool
 }
 
-// spoolMemory is how much waits in memory, spoolFile how large the file may always get.
+// spoolMemory is the size limit of the memory buffer. The file may grow to spoolFile regardless of
+// free space: see full.
 const (
 	spoolMemory = 4 << 20
 	spoolFile   = 16 << 30
@@ -63,14 +65,14 @@ func (s *spool) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// full reports whether the other server has to wait. Loading a large dataset takes long, so the file may
-// use a quarter of the free space.
+// full reports whether Write must wait for the reader. Loading a large dataset takes long, so the
+// file may grow beyond spoolFile, up to a quarter of the free space.
 func (s *spool) full() bool {
 	var st unix.Statfs_t
 	return s.w > spoolFile && (unix.Statfs(s.path, &st) != nil || 3*s.w > wal.Available(&st))
 }
 
-// Read implements io.Reader. It waits until there is something.
+// Read implements io.Reader. It blocks until data is available or the stream ends.
 func (s *spool) Read(b []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -103,7 +105,7 @@ func (s *spool) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// end says that nothing more will come, and why.
+// end marks the end of the stream. Read returns err once the spool is drained.
 func (s *spool) end(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,7 +113,7 @@ func (s *spool) end(err error) {
 	s.changed.Broadcast()
 }
 
-// close drops what waits.
+// close discards the buffered data, and unblocks Read and Write.
 func (s *spool) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

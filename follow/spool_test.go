@@ -88,7 +88,7 @@ func TestJudge(t *testing.T) {
 		"# R\r\nrun_id:x\r\nrole:slave\r\nmaster_replid:other\r\n":                       nil,
 		"": nil,
 	} {
-		if got := judge(info, "own"); !errors.Is(got, want) {
+		if got := checkInfo(info, "own"); !errors.Is(got, want) {
 			t.Errorf("%q: %v, want %v", info, got, want)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// State is how far the connection with the other server has got, in Redis's words of ROLE.
+// State is the state of the replication link, as Redis names it in the reply to ROLE.
 type State string
 
 // The states.
@@ -20,42 +20,42 @@ const (
 	Connected  State = "connected"
 )
 
-// Status is what a person wants to know of the connection.
+// Status describes the replication link to the source server, for INFO and ROLE.
 type Status struct {
 	State  State
-	LastIO time.Time // zero: nothing has come
-	Down   time.Time // since when there is no connection; zero: there is one
-	Error  string    // why the last one failed, "" if none has since
-	Links  int64     // connections that have failed
+	LastIO time.Time // zero if nothing has been received
+	Down   time.Time // when the link went down; zero while it is up
+	Error  string    // the last connection, commit or command failure; cleared on reconnection
+	Links  int64     // number of failed connections
 
-	Total, Read int64 // bytes of the file; Total is -1 if the other server doesn't say it
-	Keys        int64 // of the file, once it was read
-	ReadOffset  int64 // of the stream: what has come
+	Total, Read int64 // bytes of the RDB file; Total is -1 if the source does not announce it
+	Keys        int64 // keys in the RDB file, once it has been checked
+	ReadOffset  int64 // the stream offset received so far
 	FullSyncs   int64
 }
 
-// update changes the status.
+// update calls change with the status locked.
 func (f *Follower) update(change func(*Status)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	change(&f.status)
 }
 
-// look notes when the group's place was last seen to change.
-func (f *Follower) look(at *fsm.Following) {
+// notePosition records when the shard's replication position was last seen to change.
+func (f *Follower) notePosition(at *fsm.Following) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if at != nil && *at != f.place {
-		f.place, f.moved = *at, time.Now()
+	if at != nil && *at != f.position {
+		f.position, f.moved = *at, time.Now()
 	}
 }
 
-// quiet is after how long without a change of the place the connection of another node counts as broken: servers
-// send something every ten seconds.
-const quiet = 15 * time.Second
+// stallTimeout is how long the position may stand still before other nodes report the primary's
+// link as down. By default, a source sends a PING every ten seconds.
+const stallTimeout = 15 * time.Second
 
-// Status returns the state of the connection. On a node that doesn't lead the group it is judged by what gets into
-// the state.
+// Status returns the state of the link. Only the shard's primary has a connection, so other nodes
+// infer the state from changes in the replicated position.
 func (f *Follower) Status() Status {
 	g := f.o.Group()
 	f.mu.Lock()
@@ -67,7 +67,7 @@ func (f *Follower) Status() Status {
 	at := g.Startup.Following()
 	s = Status{State: Connected, LastIO: f.moved}
 	switch {
-	case at == nil || time.Since(f.moved) > quiet:
+	case at == nil || time.Since(f.moved) > stallTimeout:
 		s.State, s.Down = Connect, f.moved
 		s.Error = "only the primary node connects to that server: run INFO replication there to see the reason"
 	case at.Loading() || at.ID == "":

@@ -15,19 +15,20 @@ import (
 	"github.com/quorate/quorate/internal/indexedit"
 )
 
-// The stream has commands, one after the other. While an entry is on its way into the log the next one grows, so there are
-// as many entries as the log takes, however many commands there are. An entry never ends within a transaction.
+// This file turns the source's replication stream into Raft entries. One goroutine parses commands
+// into the next batch while another commits the previous one, so the batch size adapts to the speed
+// of the log. A batch never ends inside a transaction.
 
-// batch is what one entry has of the stream.
+// batch is the part of the stream that goes into one Raft entry.
 type batch struct {
-	ops      []fsm.Op
-	bytes    int
-	offset   int64 // behind the last command
-	db       int
-	edits    []indexedit.Edit
-	failures []failure
-	wanted   bool // the server asks for REPLCONF ACK
-	notices  []notice
+	ops          []fsm.Op
+	bytes        int
+	offset       int64 // replication offset after the last command
+	db           int
+	edits        []indexedit.Edit
+	failures     []failure
+	ackRequested bool // the source has sent REPLCONF GETACK
+	publications []publication
 }
 
 // failure is a command that did not have the same effect here as on the other server.
@@ -59,23 +60,24 @@ func (b *batch) add(args [][]byte, names command.Names) {
 	}
 }
 
-// notice is a PUBLISH.
-type notice struct {
+// publication is a PUBLISH or SPUBLISH, which is delivered after its batch commits.
+type publication struct {
 	shard            bool
 	channel, payload []byte
 }
 
-// gatherer hands batches from who reads to who commits.
-type gatherer struct {
+// batcher passes batches from the parser to the committer, and merges them while the committer is
+// busy.
+type batcher struct {
 	mu      sync.Mutex
 	changed sync.Cond
-	now     *batch // nil: nothing has come
+	pending *batch // nil if no commands are waiting
 	err     error
 }
 
-// stream puts the stream into the log until something fails.
+// stream commits the spooled replication stream to the Raft log until an error occurs.
 func (s *session) stream(ctx context.Context) error {
-	g := &gatherer{}
+	g := &batcher{}
 	g.changed.L = &g.mu
 	defer context.AfterFunc(ctx, func() { g.end(errEnded) })()
 	stopped := make(chan struct{})
@@ -87,7 +89,7 @@ func (s *session) stream(ctx context.Context) error {
 	}()
 	defer func() {
 		g.end(errEnded)
-		s.wait.close()
+		s.spool.close()
 		<-stopped
 	}()
 	for {
@@ -104,10 +106,10 @@ func (s *session) stream(ctx context.Context) error {
 		if err := s.commitBatch(ctx, next, b); err != nil {
 			return err
 		}
-		for _, n := range b.notices {
+		for _, n := range b.publications {
 			s.f.o.Publish(n.shard, n.channel, n.payload)
 		}
-		if b.wanted {
+		if b.ackRequested {
 			if err := s.ack(); err != nil {
 				return err
 			}
@@ -142,35 +144,36 @@ func (s *session) commitBatch(ctx context.Context, next fsm.Following, b *batch)
 	return err
 }
 
-// logFailures is how many failed commands are in the log, each.
-const logFailures = 20
+// maxLoggedFailures is the number of failed commands that are reported in the server log.
+const maxLoggedFailures = 20
 
-// diverged says in the log and in INFO what is different here from now on.
+// diverged reports in INFO and the server log that a replicated command failed, so the data may
+// differ from the source's.
 func (s *session) diverged(name, why string) {
 	s.f.update(func(st *Status) { st.Error = fmt.Sprintf("the data differs: %.64q failed here: %.200s", name, why) })
-	if s.at.Failed <= logFailures {
+	if s.at.Failed <= maxLoggedFailures {
 		s.f.log.Error("a command that succeeded on the primary failed here: the data differs", "command", name, "reason", why, "so-far", s.at.Failed)
 	}
 }
 
 // take waits for the next batch.
-func (g *gatherer) take() (*batch, error) {
+func (g *batcher) take() (*batch, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for g.now == nil && g.err == nil {
+	for g.pending == nil && g.err == nil {
 		g.changed.Wait()
 	}
-	b := g.now
+	b := g.pending
 	if b == nil {
 		return nil, g.err
 	}
-	g.now = nil
+	g.pending = nil
 	g.changed.Broadcast()
 	return b, nil
 }
 
-// end says that no more will come.
-func (g *gatherer) end(err error) {
+// end stops the batcher. After any pending batch, take returns the first error passed to end.
+func (g *batcher) end(err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.err == nil {
@@ -179,41 +182,42 @@ func (g *gatherer) end(err error) {
 	g.changed.Broadcast()
 }
 
-// add puts what was read behind what waits, when there is room. It returns false once nobody takes it.
-func (g *gatherer) add(b *batch) bool {
+// add merges b into the pending batch, and blocks while that is full. It returns false after end.
+func (g *batcher) add(b *batch) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for g.now != nil && g.now.bytes >= entryBytes && g.err == nil {
+	for g.pending != nil && g.pending.bytes >= entryBytes && g.err == nil {
 		g.changed.Wait()
 	}
 	if g.err != nil {
 		return false
 	}
-	if g.now == nil {
-		g.now = b
+	if g.pending == nil {
+		g.pending = b
 		g.changed.Broadcast()
 		return true
 	}
-	n := g.now
+	n := g.pending
 	n.ops, n.bytes, n.offset, n.db = append(n.ops, b.ops...), n.bytes+b.bytes, b.offset, b.db
 	n.edits, n.failures = append(n.edits, b.edits...), append(n.failures, b.failures...)
-	n.notices, n.wanted = append(n.notices, b.notices...), n.wanted || b.wanted
+	n.publications, n.ackRequested = append(n.publications, b.publications...), n.ackRequested || b.ackRequested
 	return true
 }
 
 // largestTransaction bounds what the other server may send between MULTI and EXEC: it goes into one entry.
 const largestTransaction = 100 << 20
 
-// parse reads the stream from a place on.
-func (s *session) parse(g *gatherer, start int64, db int) error {
-	in := bufio.NewReaderSize(s.wait, 64<<10)
+// parse reads commands from the spool and passes them to g in batches. start and db are the
+// replication offset and the selected database at the first command.
+func (s *session) parse(g *batcher, start int64, db int) error {
+	in := bufio.NewReaderSize(s.spool, 64<<10)
 	r := aof.NewReader(in)
 	open := false
 	b := &batch{db: db}
 	for {
 		args, err := r.Next()
 		if err != nil {
-			return streamError(err, s.wait)
+			return streamError(err, s.spool)
 		}
 		switch name := strings.ToUpper(string(args[0][:min(len(args[0]), 16)])); {
 		case name == "SELECT" && len(args) == 2:
@@ -226,9 +230,9 @@ func (s *session) parse(g *gatherer, start int64, db int) error {
 			open = false
 		case name == "PING":
 		case name == "REPLCONF":
-			b.wanted = len(args) > 1 && strings.EqualFold(string(args[1]), "GETACK")
+			b.ackRequested = len(args) > 1 && strings.EqualFold(string(args[1]), "GETACK")
 		case (name == "PUBLISH" || name == "SPUBLISH") && len(args) == 3:
-			b.notices = append(b.notices, notice{name == "SPUBLISH", args[1], args[2]})
+			b.publications = append(b.publications, publication{name == "SPUBLISH", args[1], args[2]})
 			b.bytes += len(args[1]) + len(args[2])
 		default:
 			b.add(args, s.f.o.Names)
@@ -240,8 +244,8 @@ func (s *session) parse(g *gatherer, start int64, db int) error {
 			continue
 		}
 		b.offset = start + r.Offset()
-		// Commands that are here already come along, so that the two goroutines meet once for many.
-		if in.Buffered() > 0 && b.bytes < entryBytes/8 && !b.wanted {
+		// Include commands that are already buffered, to reduce synchronization with the committer.
+		if in.Buffered() > 0 && b.bytes < entryBytes/8 && !b.ackRequested {
 			continue
 		}
 		if !g.add(b) {
@@ -251,7 +255,8 @@ func (s *session) parse(g *gatherer, start int64, db int) error {
 	}
 }
 
-// streamError returns why the stream has ended.
+// streamError returns the reason why parsing stopped. It prefers the connection's error, unless the
+// stream was malformed.
 func streamError(err error, w *spool) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
