@@ -2,34 +2,38 @@ package aof
 
 import "time"
 
-// unrest is when the data has changed in ways that no effects express. While slots move between nodes that happens several
-// times a second, for as long as there are slots to move, and each base would be in vain, or of use for a moment. So the more
-// often it has happened in a row, the longer it has to be quiet before the next base.
+// unrest debounces the AOF rewrites that breaks cause. A break is a change to the data that cannot
+// be appended as commands, and so requires a new base file. A slot migration causes several breaks
+// per second, each of which would make the latest base obsolete. The quiet period required before a
+// rewrite therefore doubles with each consecutive break.
 type unrest struct {
+	// last is the time of the latest break.
 	last    time.Time
-	row     int       // how often in a row
-	rewrote time.Time // when the last base was begun
+	streak  int       // number of consecutive breaks
+	rewrote time.Time // start of the last rewrite
 }
 
 const (
-	sameBreak  = 10 * time.Millisecond // several groups say it of one thing
-	firstQuiet = 50 * time.Millisecond
-	rowEnds    = 10 * time.Second
-	noBaseFor  = time.Minute // at the most, on account of this
+	sameBreakWindow = 10 * time.Millisecond // several shards may report the same event
+	firstQuiet      = 50 * time.Millisecond
+	// streakTimeout is the time without a break that resets the streak.
+	streakTimeout   = 10 * time.Second
+	maxRewriteDelay = time.Minute // measured from the start of the last rewrite
 )
 
+// note records a break.
 func (u *unrest) note(now time.Time) {
-	if now.Sub(u.last) > rowEnds {
-		u.row = 0
+	if now.Sub(u.last) > streakTimeout {
+		u.streak = 0
 	}
-	if now.Sub(u.last) > sameBreak {
-		u.row++
+	if now.Sub(u.last) > sameBreakWindow {
+		u.streak++
 	}
 	u.last = now
 }
 
-// over reports whether a base is worth while. longQuiet is after how long it is in any case.
+// over reports whether a rewrite may start. longQuiet caps the required quiet period.
 func (u *unrest) over(now time.Time, longQuiet time.Duration) bool {
-	quiet := min(longQuiet, firstQuiet<<min(u.row, 10))
-	return u.row < 2 || now.Sub(u.last) >= quiet || now.Sub(u.rewrote) > noBaseFor
+	quiet := min(longQuiet, firstQuiet<<min(u.streak, 10))
+	return u.streak < 2 || now.Sub(u.last) >= quiet || now.Sub(u.rewrote) > maxRewriteDelay
 }
