@@ -11,13 +11,13 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// KeyLoans is a shard's state for cross-shard transactions (across.go). This file has the
-// participant's side, which locks keys and applies write-backs. lending_home.go has the
+// KeyLoans is a shard's state for cross-shard transactions (cross_shard.go). This file has the
+// participant's side, which locks keys and applies write-backs. lending_coordinator.go has the
 // coordinating shard's side. In names, to "lend" a key is to lock and transfer it, and a "loan" is
 // a lock set.
 //
 // A locked key stays in the keyspace with its old value. The proposer delays conflicting commands
-// (store/lending_queue.go). The key's expiry moves into its lock, so that it neither expires nor
+// (store/participant_queue.go). The key's expiry moves into its lock, so that it neither expires nor
 // counts as volatile, and ordinary lookups need not check for locks.
 type KeyLoans struct {
 	m *Machine

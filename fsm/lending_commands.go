@@ -27,7 +27,7 @@ import (
 //   - Captures record the whole transaction at the commit, so captured keys are never delegated.
 //   - Leases may end while their keys are locked, so marked keys always travel (lease_lending.go).
 //   - Regions expect a delta for every slot that the commit has counted, so each delegated write
-//     produces one (region_bonds.go).
+//     produces one (region_tx_tags.go).
 //   - Restore points, snapshots and recovery see an ordinary write-back, because the commands are a
 //     note among its keys.
 //   - Slot migration waits for key locks, which last until the commands have run.

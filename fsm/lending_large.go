@@ -15,7 +15,7 @@ import (
 )
 
 // This file transfers large values between a participant and the coordinating shard in parts, as
-// slot migration does (moved_parts.go). Each part has its own log entry, with a RESTORE after
+// slot migration does (migration_large_values.go). Each part has its own log entry, with a RESTORE after
 //
 //	#grow <id> <tick> <group> <number> <part> <room>
 //

@@ -9,7 +9,7 @@ import (
 )
 
 // One client's pipelined cross-shard scripts share their key locks and their entry, like the
-// transactions of several clients (lending_together.go). Two lines before #run keep their order:
+// transactions of several clients (lending_batch.go). Two lines before #run keep their order:
 //
 //	#follows               this script runs only if the previous step has run
 //	#awaited <hash> ...    nor does it run after that step has changed one of these keys

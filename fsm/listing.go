@@ -20,7 +20,7 @@ import (
 // operation has changed since is on the shard that runs it, which corrects the answers accordingly. A dry
 // run uses the same code, so that it takes the same course.
 //
-// A script gets the answers from #seen (script_all.go). A command in a transaction is replaced with
+// A script gets the answers from #seen (script_listing.go). A command in a transaction is replaced with
 //
 //	#listed <listings> <command> <argument> ...
 //

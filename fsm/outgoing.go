@@ -28,7 +28,7 @@ type Outgoing struct {
 	dirty map[watchedKey]struct{} // Changed keys that Again must send.
 	lost  bool                    // The copy was aborted, and misses changes.
 
-	// InParts means that the target accepts large values in parts; see moved_parts.go.
+	// InParts means that the target accepts large values in parts; see migration_large_values.go.
 	InParts   bool
 	parts     *movedParts // The value that is being sent in parts, or nil.
 	hot       map[watchedKey]*hotKey

@@ -24,8 +24,8 @@ import (
 
 // This file holds a shard's state for replication between regions (package regions). Each slot has
 // a version vector, which records the writes of each region that it contains. A shard turns its
-// writes into deltas (region_deltas.go), serves them to other regions (region_answers.go), and
-// applies theirs (region_arrivals.go).
+// writes into deltas (region_deltas.go), serves them to other regions (region_queries.go), and
+// applies theirs (region_apply.go).
 //
 // A vector is a hidden key in its slot. It therefore changes atomically with the data, is included
 // in snapshots, and migrates with the slot. A table in the machine would be smaller, but would need

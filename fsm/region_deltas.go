@@ -41,7 +41,7 @@ type slotEffect struct {
 	borrowed bool        // The key is another shard's, and the record returns with it.
 	looks    bool        // The record may result in no change.
 	sweeps   bool        // It is part of a flush or swap.
-	tag      pieces.Bond // The transaction tag; see region_bonds.go.
+	tag      pieces.Bond // The transaction tag; see region_tx_tags.go.
 }
 
 // listen subscribes to the entry's effects if there are regions, and unsubscribes otherwise.

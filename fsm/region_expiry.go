@@ -14,7 +14,7 @@ import (
 
 // Where all regions write, expired keys and hash fields are first hidden and later deleted;
 // converge/expiry.go has the design. Only a shard's primary knows what has arrived from the other
-// regions, so it logs that with a line among those of region_arrivals.go:
+// regions, so it logs that with a line among those of region_apply.go:
 //
 //	#settle <slot>   the following SET has a converge.Horizon for each region to wait for
 

@@ -17,7 +17,7 @@ import (
 )
 
 // In an active-active database, incoming deltas and copies of slots are merged with the local data
-// as CRDTs (package converge). This file adds these markers to those of region_arrivals.go:
+// as CRDTs (package converge). This file adds these markers to those of region_apply.go:
 //
 //	#deltas
 //	    the following SET holds deltas; each is merged only if the slot has all writes that

@@ -16,7 +16,7 @@ import (
 // saved before the first command that may change it, and notifications are held back until the
 // operation ends.
 //
-// If one of several batched cross-shard transactions (lending_together.go) lacks keys, the later
+// If one of several batched cross-shard transactions (lending_batch.go) lacks keys, the later
 // ones still run on its result, and are then rolled back too. Each thereby discovers the keys that
 // it needs after its predecessors. Otherwise, workers that take jobs from one list would advance
 // only one at a time.

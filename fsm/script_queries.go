@@ -177,7 +177,7 @@ func irreversible(cmd *Command) bool {
 
 // allows reports whether a command may run under the savepoint. An irreversible one may only if the
 // operation is not going to be undone, and from then on it cannot be. With several shards, such
-// commands first need the lock on all keys: see script_everywhere.go.
+// commands first need the lock on all keys: see script_flush.go.
 func (s *savepoint) allows(cmd *Command) bool {
 	if s == nil || !s.wanted.queriesOnly && !s.everywhere || !irreversible(cmd) {
 		return true

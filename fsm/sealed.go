@@ -38,7 +38,7 @@ type Transfer struct {
 //	#take <ticket> <first>-<last> ...  starts to import the slots
 //	#clear <ticket> <keys>             deletes up to <keys> leftover keys, before the first chunk
 //	#into <ticket> <chunk>             begins a transaction that stores a chunk of keys
-//	#some <room>                       the next RESTORE has a part of a value (moved_parts.go)
+//	#some <room>                       the next RESTORE has a part of a value (migration_large_values.go)
 //	#rest <room>                       the next RESTORE has the last part
 //	#drop <ticket>                     cancels the import; its keys can then be purged
 //

@@ -177,7 +177,7 @@ func (s Staging) add(rec *rdb.Record) {
 }
 
 // grow loads a part of a large value. The value grows in the hidden metadata database, as it does in a
-// slot migration (moved_parts.go).
+// slot migration (migration_large_values.go).
 func (s Staging) grow(body []byte) error {
 	p, err := staging.ParsePart(body)
 	if err != nil {

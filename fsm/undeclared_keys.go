@@ -26,7 +26,7 @@ import (
 type wantedKeys struct {
 	neededKeys
 	calls     int        // The number of commands called since the first unavailable key.
-	questions []Question // Queries about all keys; see script_all.go.
+	questions []Question // Queries about all keys; see script_listing.go.
 	flushes   bool       // The script calls FLUSHALL or FLUSHDB, which must pause all shards.
 	memory    bool       // A write has exceeded the allowance of its entry.
 

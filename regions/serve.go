@@ -23,7 +23,7 @@ const (
 	callAsk       = "ask"     // u16 slot, pieces.Question -> pieces.Answer
 	callHeartbeat = "greet"   // heartbeat as JSON -> the same
 	callJoin      = "join"    // joinRequest as JSON -> joinAnswer as JSON
-	callRun       = "run"     // a batch -> see through_serve.go
+	callRun       = "run"     // a batch -> see forward_serve.go
 	callWatch     = "watch"   // likewise
 	callUnwatch   = "unwatch" // nothing -> nothing
 	callPublish   = "publish" // messages -> nothing

@@ -44,7 +44,7 @@
 //     by then is complete on disk and has a verified checksum.
 //   - In the term in which a replica starts, it votes only for the candidate that it is known to
 //     have voted for.
-//   - A voter judges a candidate by its log, not by the voter's own configuration (ballot.go), and
+//   - A voter judges a candidate by its log, not by the voter's own configuration (unknown_candidates.go), and
 //     identifies it by ID, never by address (signed.go).
 //   - The Raft library is shut down only when no caller waits for it, because it may never answer
 //     afterward.

@@ -89,7 +89,7 @@ type failureDetector struct {
 	campaignAfter time.Duration                   // randomized election timeout; 0 until chosen
 	deposed       chan uint64                     // terms whose leader denies leading; capacity 1
 	last          uint64                          // index of this leader's last entry
-	idle          time.Duration                   // time without activity; see calm.go
+	idle          time.Duration                   // time without activity; see quiescence.go
 	away          map[raft.ServerID]time.Duration // like silent, but including learners
 }
 
@@ -268,7 +268,7 @@ func (d *failureDetector) checkQuorum(passed, limit time.Duration) {
 	r.forgetLeader(d.own, d.term)
 }
 
-// checkQuiescence starts or ends quiescence (calm.go), and sends a quiescent group's heartbeats.
+// checkQuiescence starts or ends quiescence (quiescence.go), and sends a quiescent group's heartbeats.
 func (d *failureDetector) checkQuiescence(passed, limit time.Duration, answered map[raft.ServerID]bool) {
 	r := d.r
 	if r.alone() {

@@ -14,7 +14,7 @@ import (
 )
 
 // This file implements read leases, with which a leader answers reads without a confirmation round.
-// They are the only feature whose consistency depends on clocks, and are off unless
+// Their consistency depends on the rates of clocks, so they are off unless
 // quorate-read-lease is set. In test/bench with 50 clients on two cores, the rounds take 15% of the
 // leader's CPU time, and cost the follower a quarter of what the leader uses. With a lease, 70% of
 // the leader's CPU time is system calls.

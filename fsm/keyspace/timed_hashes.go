@@ -72,7 +72,7 @@ func (e *Entry) takeTimed() (n *timedHash) {
 }
 
 // noteTimed updates the heap for a new or changed entry, whose item was n or nil. A hidden hash is still
-// incomplete, and does not expire: see fsm/moved_parts.go.
+// incomplete, and does not expire: see fsm/migration_large_values.go.
 func (ks *Keyspace) noteTimed(d *DB, slot uint16, e *Entry, n *timedHash) {
 	if e.timedFields() == 0 || d == ks.aside {
 		d.timed.remove(n)

@@ -13,7 +13,7 @@ import (
 
 // In a read-only cross-shard transaction, a command whose keys are all in one shard runs in that
 // shard. The shard then sends the reply instead of the values. The code calls such a command a
-// question, and its reply an answer. See fsm/answers.go.
+// question, and its reply an answer. See fsm/cross_shard_reads.go.
 
 // questions assigns the commands of a transaction to the shards that can answer them.
 type questions struct {

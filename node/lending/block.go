@@ -18,7 +18,7 @@ import (
 // shards popped elements for it, two could do so at once. They therefore only send notifications,
 // and the node then runs the command as a non-blocking transaction.
 //
-// Each shard reads and watches the keys in one step (a look; see look.go), so no change is missed.
+// Each shard reads and watches the keys in one step (a look; see read.go), so no change is missed.
 // It serves a key's local waiters and notifies its remote ones one at a time, in order of arrival
 // (fsm/wait_remote.go).
 

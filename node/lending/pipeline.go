@@ -11,7 +11,7 @@ import (
 )
 
 // A round of an fsm.Pipeline takes its turn like one transaction that needs the keys of all its
-// scripts, and may share its locks with other clients' transactions (together.go).
+// scripts, and may share its locks with other clients' transactions (batches.go).
 
 // DoPipeline runs one round of p, and may shorten p.Units for that. On success, at least the first
 // unit has a reply. Errors are as for Do. The feature level must have rules.ScriptBatches.

@@ -9,7 +9,7 @@ import (
 )
 
 // A transaction's deadline is measured in ticks of its coordinating shard's logical clock, which
-// are about a second apart (fsm/lending_home.go). The transaction needs a reading from before its
+// are about a second apart (fsm/lending_coordinator.go). The transaction needs a reading from before its
 // first lock. An older reading only brings the deadline forward, so this file caches one per shard.
 //
 // Only a primary with a majority answers. This avoids locking keys for a coordinating shard that

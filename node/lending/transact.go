@@ -19,7 +19,7 @@ import (
 // log of its coordinating shard, which is its highest-numbered shard or the one with large values
 // (large.go). The other shards are participants.
 //
-//  1. The participants lock their keys and send the values (borrow.go). All are asked at once, and
+//  1. The participants lock their keys and send the values (locks.go). All are asked at once, and
 //     refuse if another node's transaction needs the keys, because waiting while holding other
 //     locks could deadlock. After a refusal, the locks are requested in order; see lockOrder.
 //  2. The coordinating shard runs the transaction in one entry, which is the commit point.

@@ -61,6 +61,7 @@ var overrides = map[string]int{
 // criticalFromCall lists functions that are conservatively treated as critical although no rule
 // applies. Each is critical from its first statement that makes the named call.
 var criticalFromCall = map[string]string{
+	"node/forward/forward.go Do":                            "attempt",
 	"node/internal/core/fanout.go Next":                     "pause",
 	"node/internal/core/leader_requests.go CallWithRetry":   "Sleep",
 	"node/internal/core/map_retry.go NewestHas":             "end",
@@ -81,6 +82,8 @@ var criticalFromCall = map[string]string{
 	"node/internal/storage/rebuild.go rebuildReplica":       "Sleep",
 	"node/internal/storage/sync_snapshot.go follow":         "begin",
 	"node/open_group.go openGroup":                          "IgnoreLoad",
+	"regions/fetch_deltas.go receiveDeltas":                 "applyDeltas",
+	"regions/release.go applyLocal":                         "applyDeltas",
 }
 
 // function is what the rules need to know about a declaration, including its closures. Positions

@@ -17,7 +17,7 @@ import (
 
 // A shard that has lost its majority can be recovered from a surviving replica while the other
 // shards serve. The operator requests that (see shard_recovery_plan.go), and the control group
-// records it (see slots/regroup.go). This file carries it out.
+// records it (see slots/shard_recovery.go). This file carries it out.
 //
 // The survivor closes its replica, makes it the group's only member, and reopens it as a new
 // incarnation. Each step is idempotent, and the replica cannot serve before the last one, so

@@ -17,7 +17,7 @@ import (
 // This file batches the transactions of one node that need the same keys from participants. They
 // queue here, because each would otherwise request keys that the previous one has not released.
 // When the keys become free, the waiting transactions share one lock per participant, and one entry
-// that runs them in order (fsm/lending_together.go). Fifty clients that update one counter thus
+// that runs them in order (fsm/lending_batch.go). Fifty clients that update one counter thus
 // wait as long as two. A transaction without conflicts starts immediately.
 //
 // Keys of the coordinating shard are not locked, so they cause no waiting. A transaction with WATCH

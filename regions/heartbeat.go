@@ -108,7 +108,7 @@ func (g *heartbeater) tasks(s *state, wanted map[any]func(context.Context)) {
 	for _, m := range s.Others() {
 		wanted[heartbeatKey{m.ID, s.epoch()}] = func(ctx context.Context) {
 			for ok := true; ok; ok = retry.Sleep(ctx, heartbeatInterval) {
-				// send records the error. The startup check (wake.go) relies on the first metrics,
+				// send records the error. The startup check (startup.go) relies on the first metrics,
 				// so they must be current.
 				_ = g.send(ctx, &m, &heartbeat{Fresh: g.of(m.ID).metricsAt.IsZero()})
 			}

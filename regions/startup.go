@@ -14,7 +14,7 @@ import (
 // A starting node cannot tell whether its files are current or were restored from a backup. Before
 // it serves clients in a writing region, it therefore checks with the other regions that its region
 // still has that role, and has not lost writes that they have received. This startup check times
-// out, because a disconnected region must be able to start. Heartbeats (greet.go) handle a loss
+// out, because a disconnected region must be able to start. Heartbeats (heartbeat.go) handle a loss
 // that is discovered later.
 //
 // A node does not know whether there are regions until it has read its log, so every node with a

@@ -79,7 +79,7 @@ func scriptText(c *frame) {
 
 // checkAllKeys checks a script's keyless command in plain mode with several shards, and returns ""
 // if it may run. A read such as KEYS may if the other shards' answers are present or can be
-// requested (script_all.go). A flush or swap needs the lock on all keys, and requests it if
+// requested (script_listing.go). A flush or swap needs the lock on all keys, and requests it if
 // possible.
 func (h *scriptHost) checkAllKeys(args [][]byte) (refused string) {
 	m := h.read.m

@@ -13,7 +13,7 @@ import (
 // replies, so a command such as HLEN does not transfer a whole hash. The read watches all its keys,
 // which ensures that replies and values are from one point in time.
 //
-// The alternative was a stand-in (across.go) that preserves a property such as the length, type or
+// The alternative was a stand-in (cross_shard.go) that preserves a property such as the length, type or
 // encoding. It would have to suit every command on the key, and would not help GETRANGE.
 
 // AnswerableBy returns, for each command of a transaction, the shard that can answer it alone, or

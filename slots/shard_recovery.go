@@ -14,7 +14,7 @@ import (
 // The lost replicas may return and elect a leader among themselves. Two rules fence them off:
 //
 //   - All earlier incarnations are removed, including the survivor's. Their messages cannot reach
-//     the new replicas (life.go), and they are deleted.
+//     the new replicas (incarnation.go), and they are deleted.
 //   - Terms restart above any that the old replicas can reach: the upper 32 bits of a term count
 //     the shard's recoveries (Founding). A leader of an earlier generation is never recorded in the
 //     map, and stops serving once it sees the new map.

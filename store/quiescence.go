@@ -15,7 +15,7 @@ import (
 //
 // A group becomes quiescent when no entry has been written for calmAfter, and all members respond
 // and have the whole log. The leader's failure detector then triggers the heartbeats, at the same
-// time for all groups of the process, so that they are sent together (transport/peer/beats.go). A
+// time for all groups of the process, so that they are sent together (transport/peer/heartbeats.go). A
 // new entry, or a member that fails to respond or lacks entries, ends quiescence immediately,
 // before the library reads its timeouts again.
 //

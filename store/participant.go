@@ -17,11 +17,11 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Participant is a shard's side of cross-shard transactions (fsm/across.go). It locks and transfers
+// Participant is a shard's side of cross-shard transactions (fsm/cross_shard.go). It locks and transfers
 // keys ("lends" them), and runs the transactions for which it is the coordinating shard. Package
 // node/lending drives the protocol. Group embeds it.
 //
-// Requests that need locked keys wait in lending_queue.go. An operation that releases a lock always
+// Requests that need locked keys wait in participant_queue.go. An operation that releases a lock always
 // enters the log, because the requests that wait for it could otherwise keep it out.
 type Participant struct {
 	shard        uint32

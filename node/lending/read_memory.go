@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/internal/knob"
 )
 
-// A cross-shard read copies its values (look.go), and any number of clients can read the same large
+// A cross-shard read copies its values (read.go), and any number of clients can read the same large
 // key at once. Copies are therefore charged to a budget. If they do not fit, they are dropped, and
 // the keys are read again when enough memory is free.
 
