@@ -7,21 +7,23 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// What a cluster agrees on is in the control group's log and state, and goes to every node whole with each change. And the
-// rules of a user who may not do everything stand in front of each of his scripts in a group's log. So there is a limit to
-// what a change may add. What is larger already, from an earlier release or a node's own configuration, stays and can be made
-// smaller.
+// Size limits for cluster-wide settings and users. Both are stored in the control group's log and
+// state, and are sent in full to every node with each change. The rules of a restricted user also
+// precede each of that user's scripts in a shard's log.
+//
+// Anything that already exceeds a limit, because it came from an earlier release or a node's own
+// configuration, is kept and can be made smaller.
 const (
-	largestSetting = 64 << 10 // bytes of one directive's value
-	largestRules   = 64 << 10 // of one user's name and rules
-	largestUsers   = 4 << 20  // of all users together
+	maxSettingBytes  = 64 << 10 // One directive's value.
+	maxUserBytes     = 64 << 10 // One user's name and rules.
+	maxAllUsersBytes = 4 << 20
 )
 
-// fitSettings returns an error if a value is too large to be agreed on.
-func fitSettings(values map[string]string) error {
+// checkSettingSizes returns an error if a value is too large for a cluster-wide setting.
+func checkSettingSizes(values map[string]string) error {
 	for name, value := range values {
-		if len(value) > largestSetting {
-			return config.Refused(name, fmt.Errorf("the value has %d bytes, but a cluster-wide setting is limited to %d", len(value), largestSetting))
+		if len(value) > maxSettingBytes {
+			return config.Refused(name, fmt.Errorf("the value has %d bytes, but a cluster-wide setting is limited to %d", len(value), maxSettingBytes))
 		}
 	}
 	return nil
@@ -38,13 +40,13 @@ func fitUsers(before, next slots.Users) error {
 	for _, u := range next.All {
 		n := size(u)
 		total += n
-		if n > largestRules && n > old[string(u.Name)] {
+		if n > maxUserBytes && n > old[string(u.Name)] {
 			return fmt.Errorf("the rules of user '%.64s' would take %d bytes, but a "+
-				"cluster allows %d per user: use fewer, broader patterns", u.Name, n, largestRules)
+				"cluster allows %d per user: use fewer, broader patterns", u.Name, n, maxUserBytes)
 		}
 	}
-	if total > largestUsers && total > oldTotal {
-		return fmt.Errorf("the rules of all users would take %d bytes, but a cluster allows %d", total, largestUsers)
+	if total > maxAllUsersBytes && total > oldTotal {
+		return fmt.Errorf("the rules of all users would take %d bytes, but a cluster allows %d", total, maxAllUsersBytes)
 	}
 	return nil
 }

@@ -51,8 +51,8 @@ func TestLargeUsersBefore(t *testing.T) {
 		before, next slots.Users
 		fits         bool
 	}{
-		{users(), users(largestRules / 2), true},
-		{users(), users(largestRules), false},
+		{users(), users(maxUserBytes / 2), true},
+		{users(), users(maxUserBytes), false},
 		{users(100_000), users(100_000, 10), true},
 		{users(100_000), users(90_000), true},
 		{users(100_000), users(100_001), false},

@@ -18,25 +18,27 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// The subcommands of CLUSTER that change the cluster, as redis-cli --cluster sends them. The checks, their order and their words
-// are those of redis-server 7.0.15. What they change is the slot map, at once and for all nodes, where Redis's nodes hear of it
-// from each other.
+// This file has the CLUSTER subcommands with which redis-cli --cluster changes a cluster. The
+// checks, their order and their error texts match redis-server 7.0.15. Redis spreads changes by
+// gossip. Here, they are committed to the slot map, which all nodes share.
 //
-// redis-cli moves a slot key by key, and would have clients ask two nodes for it. Here a slot moves as a whole: MIGRATING and
-// IMPORTING are only noted, the first MIGRATE of one of its keys moves it, and SETSLOT NODE finds that this is done.
+// redis-cli moves a slot key by key, and expects ASK redirects in the meantime. Here, a slot moves
+// as a whole: SETSLOT MIGRATING and IMPORTING only record a mark, the first MIGRATE moves the
+// entire slot, and SETSLOT NODE then finds nothing left to do.
 
-// changeWithin is how long a change of the cluster may take before the client hears of it.
+// changeWithin is the timeout of a command that changes the cluster.
 const changeWithin = 30 * time.Second
 
-// leaveWithin is the same of a node that leaves: others copy its data first. The cluster goes on with it.
-const leaveWithin = 2 * time.Minute
+// leaveTimeout is the timeout for removing a node, whose data must first be copied to other nodes.
+// The removal continues in the background after a timeout.
+const leaveTimeout = 2 * time.Minute
 
-// slotMarks are the slots that were marked on this node. Like marks of Redis they say what an operator is about to do; they are
-// gone with the process.
+// slotMarks holds the MIGRATING and IMPORTING states that SETSLOT has set on this node. They only
+// record an operator's intent, and do not survive a restart.
 type slotMarks struct {
 	mu        sync.Mutex
-	migrating map[int]string // to which node
-	importing map[int]string // from which node
+	migrating map[int]string // Slot to target node ID.
+	importing map[int]string // Slot to source node ID.
 }
 
 func (m *slotMarks) set(slot int, migrating, importing string) {
@@ -63,8 +65,9 @@ func (m *slotMarks) forgetAll() {
 	clear(m.importing)
 }
 
-// forget deletes marks of what has happened: redis-cli, if it was ended after its last MIGRATE, doesn't know that the slot has moved
-// by then, and can't mend one that is marked as leaving a node that doesn't have it. Marks of slots that nobody serves stay, as in Redis.
+// forget deletes the marks of slots that have already moved. A redis-cli that was interrupted after
+// its last MIGRATE leaves such marks behind, and cannot fix a slot that is marked as leaving a node
+// that no longer owns it. Marks of unassigned slots are kept, as in Redis.
 func (m *slotMarks) forget(where func(slot int) (served, here bool)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -78,7 +81,7 @@ func (m *slotMarks) migratingTo(slot int) string {
 	return m.migrating[slot]
 }
 
-// text returns the marks as CLUSTER NODES has them.
+// text formats the marks for CLUSTER NODES.
 func (m *slotMarks) text() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -96,7 +99,7 @@ func (m *slotMarks) text() string {
 	return b.String()
 }
 
-// clusterChanges are the table entries.
+// clusterChanges returns the command table entries of the subcommands that change the cluster.
 func (cc *ClusterCommands) clusterChanges() []*transport.Command {
 	sub := func(name string, arity int, since, complexity, summary, syntax string, run func(*transport.Session, [][]byte)) *transport.Command {
 		return &transport.Command{Run: cc.inCluster(cc.a.inTerm(run)), Spec: command.Spec{Name: name, Arity: arity, Flags: command.Stale | command.Admin | command.NoAsyncLoading,
@@ -107,7 +110,7 @@ func (cc *ClusterCommands) clusterChanges() []*transport.Command {
 	reset := sub("RESET", -2, "3.0.0", "O(N) where N is the number of known nodes. The command may execute a FLUSHALL as a side effect.", "Resets this node, so that it is empty and belongs to no cluster.", "[HARD | SOFT]", cc.clusterReset)
 	reset.Flags = command.Stale | command.Admin | command.NoScript
 	forget := sub("FORGET", 3, "3.0.0", "O(1)", "Removes a node from the cluster.", "node-id", nil)
-	forget.Run = cc.a.inTerm(cc.clusterForget) // for plain nodes, too
+	forget.Run = cc.a.inTerm(cc.clusterForget) // Also available in plain mode.
 	bump := sub("BUMPEPOCH", 2, "3.0.0", "O(1)", "Returns this node's configuration epoch, which advances automatically.", "", cc.clusterBumpEpoch)
 	bump.Tips = []string{"nondeterministic_output"}
 	return []*transport.Command{
@@ -127,8 +130,8 @@ func (cc *ClusterCommands) clusterChanges() []*transport.Command {
 	}
 }
 
-// changing runs a change of the cluster and writes OK or why it wasn't made.
-func changing(s *transport.Session, change func(ctx context.Context) error) {
+// runClusterChange calls change with a timeout, and replies with OK or the error.
+func runClusterChange(s *transport.Session, change func(ctx context.Context) error) {
 	ctx, cancel := context.WithTimeout(s.Context(), changeWithin)
 	defer cancel()
 	if err := change(ctx); err != nil {
@@ -138,7 +141,7 @@ func changing(s *transport.Session, change func(ctx context.Context) error) {
 	s.OK()
 }
 
-// problemOf returns the reply for an error. Some begin with their code.
+// problemOf converts err to an error reply. Stale-term and TRYAGAIN errors keep their own codes.
 func problemOf(err error) string {
 	if stale := slots.StaleTerm(err); stale != nil {
 		return stale.Error()
@@ -154,12 +157,13 @@ func problemOf(err error) string {
 	return "ERR " + text
 }
 
-// wrongClusterArgs writes Redis's error for a subcommand whose arguments it can't make out.
+// wrongClusterArgs writes Redis's error for a subcommand with unrecognized arguments.
 func wrongClusterArgs(s *transport.Session, args [][]byte) {
 	s.Error("ERR unknown subcommand or wrong number of arguments for '" + string(args[1]) + "'. Try CLUSTER HELP.")
 }
 
-// slotsCommand returns the handler of a command about slots that somebody serves, with del, or nobody.
+// slotsCommand returns the handler of ADDSLOTS, or of DELSLOTS if del is set. ranges selects the
+// RANGE variant of the command.
 func (cc *ClusterCommands) slotsCommand(run func(*node.Slots, context.Context, []slots.Range) error, del, ranges bool) func(*transport.Session, [][]byte) {
 	return func(s *transport.Session, args [][]byte) {
 		if ranges && len(args)%2 == 1 {
@@ -176,7 +180,8 @@ func (cc *ClusterCommands) slotsCommand(run func(*node.Slots, context.Context, [
 		}
 		var wanted [hashslot.Count]bool
 		m := cc.a.Node.Map()
-		free := !m.Claimed && cc.a.Node.Join.Pristine() // it serves all by default
+		// A new node serves all slots by default, but they can still be assigned.
+		free := !m.Claimed && cc.a.Node.Join.Pristine()
 		mark := func(first, last uint16) bool {
 			for slot := int(first); slot <= int(last); slot++ {
 				problem := ""
@@ -224,7 +229,7 @@ func (cc *ClusterCommands) slotsCommand(run func(*node.Slots, context.Context, [
 				return
 			}
 		}
-		changing(s, func(ctx context.Context) error {
+		runClusterChange(s, func(ctx context.Context) error {
 			return run(&cc.a.Node.Slots, ctx, slots.RangesWhere(func(slot int) bool { return wanted[slot] }))
 		})
 	}
@@ -251,7 +256,7 @@ func (cc *ClusterCommands) clusterFlushSlots(s *transport.Session, _ [][]byte) {
 		s.OK()
 		return
 	}
-	changing(s, func(ctx context.Context) error { return cc.a.Node.Slots.DelSlots(ctx, own) })
+	runClusterChange(s, func(ctx context.Context) error { return cc.a.Node.Slots.DelSlots(ctx, own) })
 }
 
 // clusterSlot parses a slot, or writes the error.
@@ -264,7 +269,8 @@ func clusterSlot(s *transport.Session, arg []byte) (uint16, bool) {
 	return uint16(n), true
 }
 
-// nodeArg finds a node by its ID, or writes the error with that text in front of the ID.
+// nodeArg returns the node whose ID is arg. If there is none, it replies "ERR <unknown> <arg>" and
+// returns nil.
 func (cc *ClusterCommands) nodeArg(s *transport.Session, arg []byte, unknown string) *slots.Node {
 	if n := cc.a.Node.Map().Nodes[strings.ToLower(string(arg))]; n != nil {
 		return n
@@ -351,7 +357,7 @@ func (cc *ClusterCommands) takenForMaster(action []byte) bool {
 	return word(action, "NODE") && time.Since(cc.a.Node.Reads.LedSlotsUntil()) < formerMasterFor
 }
 
-// masterArg is nodeArg for a master.
+// masterArg is like nodeArg, but also rejects replicas.
 func (cc *ClusterCommands) masterArg(s *transport.Session, m *slots.Map, arg []byte, unknown string) *slots.Node {
 	n := cc.nodeArg(s, arg, unknown)
 	if n != nil && m.MasterOf(n) != nil {
@@ -361,8 +367,8 @@ func (cc *ClusterCommands) masterArg(s *transport.Session, m *slots.Map, arg []b
 	return n
 }
 
-// MigrateSlot moves the slot of keys that redis-cli moves with MIGRATE, if it was marked as migrating to the node at that
-// address. False: this is no such command.
+// MigrateSlot handles a MIGRATE from redis-cli by moving the whole slot, if the slot is marked as
+// migrating to the node at host and port. Otherwise, done is false and MIGRATE should run as usual.
 func (cc *ClusterCommands) MigrateSlot(ctx context.Context, slot int, host, port string) (done bool, problem string) {
 	to := cc.a.Node.Map().Nodes[cc.a.marks.migratingTo(slot)]
 	n, _ := strconv.Atoi(port)
@@ -380,7 +386,8 @@ func sameHost(a, b string) bool {
 	return x != nil && y != nil && x.Equal(y)
 }
 
-// clusterForget implements CLUSTER FORGET, also for several nodes in plain mode, where it is answered when the next one may be stopped.
+// clusterForget implements CLUSTER FORGET. It also works with several nodes in plain mode, where it
+// replies only once it is safe to stop another node.
 func (cc *ClusterCommands) clusterForget(s *transport.Session, args [][]byte) {
 	id, m := strings.ToLower(string(args[2])), cc.a.Node.Map()
 	plain := !cc.a.Node.Router.Cluster()
@@ -397,7 +404,7 @@ func (cc *ClusterCommands) clusterForget(s *transport.Session, args [][]byte) {
 		s.Error("ERR Can't forget my master!")
 		return
 	}
-	ctx, cancel := context.WithTimeout(s.Context(), leaveWithin)
+	ctx, cancel := context.WithTimeout(s.Context(), leaveTimeout)
 	defer cancel()
 	err := cc.a.Node.Removal.Forget(ctx, id, plain)
 	if err == nil && plain {
@@ -433,7 +440,7 @@ func (cc *ClusterCommands) clusterReplicate(s *transport.Session, args [][]byte)
 		s.Error("ERR To set a master the node must be empty and without assigned slots.")
 		return
 	}
-	changing(s, func(ctx context.Context) error { return cc.a.Node.Removal.ReplicateNode(ctx, n.ID) })
+	runClusterChange(s, func(ctx context.Context) error { return cc.a.Node.Removal.ReplicateNode(ctx, n.ID) })
 }
 
 // clusterReset implements CLUSTER RESET [HARD | SOFT].
@@ -446,7 +453,7 @@ func (cc *ClusterCommands) clusterReset(s *transport.Session, args [][]byte) {
 		s.Error("ERR syntax error")
 		return
 	}
-	ctx, cancel := context.WithTimeout(s.Context(), leaveWithin)
+	ctx, cancel := context.WithTimeout(s.Context(), leaveTimeout)
 	defer cancel()
 	switch err := cc.a.Node.Removal.Reset(ctx); {
 	case errors.Is(err, node.ErrMasterHasKeys):
@@ -459,7 +466,8 @@ func (cc *ClusterCommands) clusterReset(s *transport.Session, args [][]byte) {
 	}
 }
 
-// clusterBumpEpoch implements CLUSTER BUMPEPOCH. Epochs are terms of Raft, which nobody needs to help.
+// clusterBumpEpoch implements CLUSTER BUMPEPOCH. It changes nothing, because epochs are Raft terms,
+// which advance automatically.
 func (cc *ClusterCommands) clusterBumpEpoch(s *transport.Session, _ [][]byte) {
 	s.Simple("STILL " + strconv.FormatUint(epochOf(cc.a.Node.Map(), cc.a.Node.ID()), 10))
 }

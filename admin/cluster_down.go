@@ -5,9 +5,10 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// The errors that clients get while the cluster doesn't serve all slots: cluster-require-full-coverage and the like, with the conditions
-// and words of getNodeByQuery in Redis 7.0.15, followed by the nodes that are missing. On the side of a minority it is the groups themselves that can't answer: see
-// node.Route.
+// This file produces the CLUSTERDOWN errors for a cluster that does not serve all slots, as
+// configured by cluster-require-full-coverage and related directives. The conditions and texts
+// match getNodeByQuery in Redis 7.0.15, with the missing nodes appended. In a minority partition,
+// the shards themselves fail requests (see node.Router.Route).
 
 const (
 	errClusterReadOnly = "CLUSTERDOWN The cluster is down and only accepts read commands"
@@ -22,7 +23,8 @@ func (cc *ClusterCommands) ClusterDown(slot int, use transport.Use) string {
 	c := cc.a.Config.Current()
 	switch {
 	case use == transport.Waits && c.ClusterFullCoverage:
-		return cc.a.Node.Health.DownReply() // even with reads allowed: it would take a write to end the wait
+		// Blocking commands fail even if reads are allowed, since only a write could unblock them.
+		return cc.a.Node.Health.DownReply()
 	case slot != transport.AssignedSlot && cc.a.Node.Map().Slots[slot] == 0:
 		return errSlotUnserved
 	case !c.ClusterFullCoverage:
@@ -40,8 +42,8 @@ func (cc *ClusterCommands) ClusterDown(slot int, use transport.Use) string {
 	return cc.a.Node.Health.DownReply()
 }
 
-// majority reports whether this node hears of the control group's leader. If not it is cut off from the majority, and what its map
-// says is of the past.
+// majority reports whether this node knows a leader of the control group. If not, it may be cut off
+// from the majority, and its slot map may be stale.
 func (cc *ClusterCommands) majority() bool {
 	c := cc.a.Node.Control()
 	if c == nil {
@@ -51,7 +53,8 @@ func (cc *ClusterCommands) majority() bool {
 	return leader != ""
 }
 
-// failureReports returns how many nodes say that another one has failed. Only the leader of the control group decides that.
+// failureReports returns the number of failure reports for n. It is at most 1, because only the
+// control group's leader marks nodes as failed.
 func failureReports(n *slots.Node) int64 {
 	if n.Failed {
 		return 1

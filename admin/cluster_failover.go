@@ -17,10 +17,12 @@ func (cc *ClusterCommands) clusterFailoverCommand() *transport.Command {
 			"up to ten seconds for its primary's data.", Syntax: "[FORCE | TAKEOVER]"}}
 }
 
-// clusterFailover implements CLUSTER FAILOVER [FORCE | TAKEOVER]. The checks and their words are those of redis-server 7.0.15.
+// clusterFailover implements CLUSTER FAILOVER [FORCE | TAKEOVER]. The checks and error texts match
+// redis-server 7.0.15.
 //
-// Leadership goes only to who has all acknowledged writes, and a majority decides. So FORCE and TAKEOVER are one thing here, and
-// they matter only while the master is down: then a replica leads in its place already, and keeps the place for good.
+// A new leader always needs all acknowledged writes and a majority, so FORCE and TAKEOVER are
+// equivalent. They matter only while the master is down. A replica is then already leading in its
+// place, and the command makes the promotion permanent.
 func (cc *ClusterCommands) clusterFailover(s *transport.Session, args [][]byte) {
 	force := len(args) == 3 && (word(args[2], "FORCE") || word(args[2], "TAKEOVER"))
 	if len(args) > 3 {
@@ -41,12 +43,12 @@ func (cc *ClusterCommands) clusterFailover(s *transport.Session, args [][]byte) 
 	switch {
 	case of == nil:
 		s.Error("ERR I'm a replica but my master is unknown to me")
-	case master == nil && !(force && of.Failed): // it leads in the place of its master
+	case master == nil && !(force && of.Failed): // This node already leads in its master's place.
 		s.Error("ERR You should send CLUSTER FAILOVER to a replica")
 	case !force && down(master):
 		s.Error("ERR Master is down or failed, please use CLUSTER FAILOVER FORCE")
 	default:
-		changing(s, cc.a.Node.Leadership.TakeOver)
+		runClusterChange(s, cc.a.Node.Leadership.TakeOver)
 	}
 }
 

@@ -16,35 +16,38 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// cluster-config-file, by default nodes.conf in dir: what CLUSTER NODES replies, as redis-server keeps it, for tools that read it.
-// The node never reads it back but to see whose it is.
+// This file maintains cluster-config-file (by default nodes.conf in dir) for external tools. As in
+// Redis, it contains the output of CLUSTER NODES. The node reads it only to check who wrote it.
 //
-// The file that is in place is locked, as redis-server does: so of two nodes with one name for it in one directory one
-// notices it, and does without. The next text is written beside it, locked, and then takes the name.
+// The node holds a lock on the file, as Redis does. If two nodes are configured with the same path,
+// the second one detects the lock and runs without the file. Updates go to a temporary file, which
+// is locked and then renamed.
 
-// nodesFileEvery is how often the file is compared with the state while that changes; otherwise it is done once a second.
+// nodesFileEvery is the interval between checks for an outdated file while the cluster is changing.
+// Otherwise, the interval is one second.
 const nodesFileEvery = 100 * time.Millisecond
 
-// errNodesFileTaken says what redis-server logs before it refuses to start.
+// errNodesFileTaken follows the message that redis-server logs when it cannot lock the file.
 var errNodesFileTaken = errors.New("the cluster configuration file is already used by a different node: different nodes need different cluster configuration files")
 
-// nodesFile is the file as this node has written it last. The zero value is ready.
+// nodesFile tracks the file that this node last wrote. The zero value is ready to use.
 type nodesFile struct {
 	mu      sync.Mutex
 	path    string
-	held    *os.File // the file in place, locked; nil: not this node's yet
-	text    string   // in it
-	of      nodesState
-	problem string // that was logged
+	held    *os.File // The locked file, or nil if it has not been acquired.
+	text    string   // Its content.
+	state   nodesState
+	problem string // The last error that was logged.
 }
 
-// nodesState is what the text is made of, to see whether it has changed.
+// nodesState holds the inputs of the file's content, so that changes can be detected cheaply.
 type nodesState struct {
 	m     *slots.Map
 	marks string
 }
 
-// manyNodes is from where on the file is written once a second at the most, and more rarely with more: both its length and the changes grow with the nodes.
+// manyNodes is the cluster size above which writes are throttled, to one every 1 to 10 seconds.
+// Both the file's length and the rate of changes grow with the number of nodes.
 const manyNodes = 16
 
 // KeepNodesFile keeps cluster-config-file up to date until stop closes.
@@ -85,8 +88,8 @@ func (cc *ClusterCommands) clusterSaveConfig(s *transport.Session, _ [][]byte) {
 	s.OK()
 }
 
-// writeNodesFile writes the file if it isn't as it should be, or with now in any case, and then waits for the disk.
-func (cc *ClusterCommands) writeNodesFile(now bool) error {
+// writeNodesFile rewrites the file if it is outdated. With force, it always writes and syncs it.
+func (cc *ClusterCommands) writeNodesFile(force bool) error {
 	f, c := &cc.a.nodesFile, cc.a.Config.Current()
 	state := nodesState{cc.a.Node.Map(), cc.a.marks.text()}
 	f.mu.Lock()
@@ -96,21 +99,21 @@ func (cc *ClusterCommands) writeNodesFile(now bool) error {
 		f.release()
 		f.path = path
 	}
-	if !now && f.held != nil && state == f.of {
+	if !force && f.held != nil && state == f.state {
 		return nil
 	}
 	if f.held == nil {
-		if err := f.take(cc.a.Node.ID(), cc.a.RDB.MoveFound); err != nil {
+		if err := f.acquire(cc.a.Node.ID(), cc.a.RDB.MoveFound); err != nil {
 			return err
 		}
 	}
 	text := cc.nodesText(false, false, false) + fmt.Sprintf("vars currentEpoch %d lastVoteEpoch %d\n", currentEpoch(state.m), cc.lastTerm())
-	if now || text != f.text {
-		if err := f.replace(text, now); err != nil {
+	if force || text != f.text {
+		if err := f.replace(text, force); err != nil {
 			return err
 		}
 	}
-	f.of = state
+	f.state = state
 	return nil
 }
 
@@ -122,8 +125,9 @@ func (cc *ClusterCommands) lastTerm() uint64 {
 	return 0
 }
 
-// take locks the file in place. One that another node has left, such as one of redis-server, is put aside first.
-func (f *nodesFile) take(id string, aside func(path string) error) error {
+// acquire opens and locks the file. If it was written by a node other than id, such as a
+// redis-server, it is moved aside first.
+func (f *nodesFile) acquire(id string, moveAside func(path string) error) error {
 	for {
 		held, err := lockedFile(f.path, os.O_RDWR|os.O_CREATE)
 		if err != nil {
@@ -131,7 +135,7 @@ func (f *nodesFile) take(id string, aside func(path string) error) error {
 		}
 		there, err := os.Stat(f.path)
 		if mine, merr := held.Stat(); err != nil || merr != nil || !os.SameFile(there, mine) {
-			held.Close() // it was replaced meanwhile
+			held.Close() // The file was replaced before it was locked.
 			if err == nil {
 				continue
 			}
@@ -144,7 +148,7 @@ func (f *nodesFile) take(id string, aside func(path string) error) error {
 		}
 		if owner := nodesFileOwner(string(text)); owner != "" && owner != id {
 			held.Close()
-			if err := aside(f.path); err != nil {
+			if err := moveAside(f.path); err != nil {
 				return err
 			}
 			continue
@@ -154,10 +158,10 @@ func (f *nodesFile) take(id string, aside func(path string) error) error {
 	}
 }
 
-// nodesFileLimit is how much of a file is looked at to see whose it is.
+// nodesFileLimit is the number of bytes to read when looking for a file's owner.
 const nodesFileLimit = 4 << 20
 
-// nodesFileOwner returns the ID of the node that has written a file, "" if it isn't known.
+// nodesFileOwner returns the ID on the file's "myself" line, or "" if there is none.
 func nodesFileOwner(text string) string {
 	for _, line := range strings.Split(text, "\n") {
 		if fields := strings.Fields(line); len(fields) > 2 && strings.HasPrefix(fields[2], "myself") {
@@ -167,7 +171,7 @@ func nodesFileOwner(text string) string {
 	return ""
 }
 
-// lockedFile opens a file that no other process has locked.
+// lockedFile opens and locks a file. It fails if another process holds the lock.
 func lockedFile(path string, how int) (*os.File, error) {
 	file, err := os.OpenFile(path, how, 0o644)
 	if err != nil {
@@ -222,7 +226,7 @@ func (f *nodesFile) replace(text string, sync bool) error {
 
 func (f *nodesFile) release() {
 	if f.held != nil {
-		f.held.Close() // and unlocked
+		f.held.Close() // This also releases the lock.
 	}
-	f.held, f.text, f.of = nil, "", nodesState{}
+	f.held, f.text, f.state = nil, "", nodesState{}
 }

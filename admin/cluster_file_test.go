@@ -21,14 +21,14 @@ func TestNodesFile(t *testing.T) {
 		return string(b)
 	}
 	one, two := &nodesFile{path: path}, &nodesFile{path: path}
-	if err := one.take("one", aside); err != nil {
+	if err := one.acquire("one", aside); err != nil {
 		t.Fatal(err)
 	}
 	for _, more := range []string{"", "vars\n", ""} {
 		if err := one.replace(text("one")+more, false); err != nil {
 			t.Fatal(err)
 		}
-		if err := two.take("two", aside); !errors.Is(err, errNodesFileTaken) {
+		if err := two.acquire("two", aside); !errors.Is(err, errNodesFileTaken) {
 			t.Fatalf("another node's file: %v", err)
 		}
 		if got := read(path); got != text("one")+more {
@@ -38,7 +38,7 @@ func TestNodesFile(t *testing.T) {
 	one.release()
 
 	// The first has stopped: what it has left is another node's.
-	if err := two.take("two", aside); err != nil {
+	if err := two.acquire("two", aside); err != nil {
 		t.Fatal(err)
 	}
 	if got := read(path + ".found"); got != text("one") {
@@ -57,7 +57,7 @@ func TestNodesFile(t *testing.T) {
 		if err := os.WriteFile(path, []byte(damaged), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := two.take("two", aside); err != nil {
+		if err := two.acquire("two", aside); err != nil {
 			t.Fatal(err)
 		}
 		if err := two.replace(text("two"), false); err != nil || read(path) != text("two") {

@@ -6,8 +6,8 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// clusterHelp are the lines of CLUSTER HELP for each subcommand, in the words and the order of Redis. Those of Redis 7.0 come
-// first.
+// clusterHelp holds the CLUSTER HELP lines of each subcommand, in Redis's wording and order. The
+// subcommands of Redis 7.0 come first.
 var clusterHelp = [][]string{
 	{"ADDSLOTS <slot> [<slot> ...]", "Assign slots to current node."},
 	{"ADDSLOTSRANGE <start slot> <end slot> [<start slot> <end slot> ...]", "Assign slots which are between <start-slot> and <end-slot> to current node."},
@@ -41,7 +41,7 @@ var clusterHelp = [][]string{
 		"Move slots with their keys to the current node, and return or end such moves."},
 }
 
-// clusterHelpFor returns the handler of CLUSTER HELP for the subcommands that there are.
+// clusterHelpFor returns a CLUSTER HELP handler that describes only the subcommands in subs.
 func clusterHelpFor(subs []*transport.Command) func(*transport.Session, [][]byte) {
 	var lines []string
 	for _, about := range clusterHelp {

@@ -34,17 +34,18 @@ func (cc *ClusterCommands) clusterMeet(s *transport.Session, args [][]byte) {
 		s.Error("ERR Invalid node address specified: " + host + ":" + string(args[3]))
 		return
 	}
-	changing(s, func(ctx context.Context) error {
+	runClusterChange(s, func(ctx context.Context) error {
 		return cc.a.Node.Join.Meet(ctx, net.JoinHostPort(host, strconv.FormatInt(bus, 10)))
 	})
 }
 
-// metWithin is how long a command waits for a node that isn't known yet.
-const metWithin = 10 * time.Second
+// meetTimeout is how long a command waits for a node that is not in the slot map yet.
+const meetTimeout = 10 * time.Second
 
-// awaitMet waits for a node that this one may be about to meet: CLUSTER MEET is answered earlier than that.
+// awaitMet waits for a node that may still be joining. CLUSTER MEET replies before the join is
+// complete, so the next command can name a node that is not known yet.
 func (cc *ClusterCommands) awaitMet(id []byte) {
-	ctx, cancel := context.WithTimeout(context.Background(), metWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), meetTimeout)
 	defer cancel()
 	cc.a.Node.Join.AwaitMet(ctx, strings.ToLower(string(id)))
 }

@@ -14,13 +14,13 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// CLUSTER MIGRATION, as Redis 8.4 has it: slots move with their keys to the node that is asked. PAUSE, RESUME, RATE, SHARDS and PLACEMENT are our
-// own.
-// Every node knows all moves, and can steer them.
+// This file implements CLUSTER MIGRATION of Redis 8.4, which moves slots and their keys to the node
+// that receives the command. PAUSE, RESUME, RATE, SHARDS and PLACEMENT are Quorate extensions.
+// Migrations (slots.Move) are recorded in the slot map, so any node can show and control them.
 //
 // Source: Redis 8.4 docs for CLUSTER MIGRATION.
 
-// clusterMigration is the table entry.
+// clusterMigration returns the command table entry.
 func (cc *ClusterCommands) clusterMigration() *transport.Command {
 	return &transport.Command{Run: cc.migration, Spec: command.Spec{Name: "MIGRATION", Arity: -3,
 		Flags: command.Stale | command.Admin | command.NoAsyncLoading, Group: "cluster", Since: "8.4.0", Complexity: "O(N) where N is the number of slots",
@@ -102,7 +102,7 @@ func (cc *ClusterCommands) migration(s *transport.Session, args [][]byte) {
 			err = cc.a.Node.Slots.SteerMove(ctx, mv.ID, mv.Rate, word(what, "PAUSE"))
 		}
 		if now := cc.a.Node.Map().MoveOf(mv.ID); err != nil && (now == nil || now.Ended != 0) {
-			continue // it has just ended
+			continue // The migration ended concurrently.
 		}
 		if err != nil {
 			s.Error(problemOf(err))
@@ -113,7 +113,7 @@ func (cc *ClusterCommands) migration(s *transport.Session, args [][]byte) {
 	s.Int(int64(changed))
 }
 
-// movesNamed returns the moves that ID and its argument or ALL mean, or the text of the error.
+// movesNamed returns the migrations selected by "ID task-id" or "ALL", or an error reply.
 func (cc *ClusterCommands) movesNamed(args [][]byte) (moves []*slots.Move, errText string) {
 	m := cc.a.Node.Map()
 	switch {
@@ -191,7 +191,7 @@ func (cc *ClusterCommands) migrationImport(s *transport.Session, args [][]byte) 
 	s.BulkString(id)
 }
 
-// migrationShards implements SHARDS: it returns the IDs of the moves that it begins.
+// migrationShards implements SHARDS. It replies with the IDs of the migrations that it starts.
 func (cc *ClusterCommands) migrationShards(s *transport.Session, args [][]byte) {
 	if len(args) != 1 {
 		s.Error(errMigrationArity)
@@ -215,7 +215,7 @@ func (cc *ClusterCommands) migrationShards(s *transport.Session, args [][]byte) 
 	}
 }
 
-// migrationPlacement implements PLACEMENT. Leadership moves after the answer.
+// migrationPlacement implements PLACEMENT. It replies before any leadership is transferred.
 func (cc *ClusterCommands) migrationPlacement(s *transport.Session, args [][]byte) {
 	if len(args) != 1 {
 		s.Error(errMigrationArity)
@@ -249,7 +249,7 @@ func (cc *ClusterCommands) migrationStatus(s *transport.Session, moves []*slots.
 	}
 }
 
-// writeMove writes a move as one of its nodes, self, reports it.
+// writeMove writes the status of a migration from the viewpoint of the node with the ID self.
 func writeMove(s *resp.Writer, self string, mv *slots.Move, now node.MoveProgress) {
 	operation, state, problem := "migrate", mv.State, mv.Error
 	if mv.Node == self {
@@ -271,7 +271,7 @@ func writeMove(s *resp.Writer, self string, mv *slots.Move, now node.MoveProgres
 		all[i] = strconv.Itoa(r.First) + "-" + strconv.Itoa(r.Last)
 	}
 	left := slots.Count(mv.Slots)
-	bytesLeft, secondsLeft := max(now.Bytes-now.Sent, 0), int64(-1) // it isn't known
+	bytesLeft, secondsLeft := max(now.Bytes-now.Sent, 0), int64(-1) // -1 means unknown.
 	switch {
 	case mv.Ended != 0:
 		now.Keys, bytesLeft, now.Sent, now.Rate, secondsLeft = 0, 0, 0, 0, 0

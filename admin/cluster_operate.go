@@ -10,16 +10,19 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// Subcommands of CLUSTER that Redis doesn't have, for "quorate cluster" and other tools of operators. CLUSTER DRAIN answers when it has
-// begun: the cluster goes on with it by itself, whoever dies, and CLUSTER STATE shows how far it is.
+// This file has CLUSTER subcommands that Redis lacks, for "quorate cluster" and other operator
+// tools. CLUSTER DRAIN may reply before the work is complete. The cluster continues it
+// automatically, even if nodes fail, and CLUSTER STATE shows the progress.
 
-// beginWithin is how long such a command waits for its change, which may need an election first. "quorate cluster" waits for ten seconds.
-const beginWithin = 8 * time.Second
+// drainStartTimeout is how long CLUSTER DRAIN waits for its change. It allows for an election, but
+// is below the ten seconds that "quorate cluster" waits for a reply.
+const drainStartTimeout = 8 * time.Second
 
-// notInRedis is a version that no redis-server of 7.0 has: see command.Spec.Newer.
+// notInRedis is the Since version of Quorate's own subcommands. It marks them as absent from Redis
+// 7.0 (see command.Spec.Newer).
 const notInRedis = "8.4.0"
 
-// clusterOperations are the table entries.
+// clusterOperations returns the command table entries of STATE, DRAIN and RECOVER.
 func (cc *ClusterCommands) clusterOperations() []*transport.Command {
 	sub := func(name string, arity int, flags command.Flags, summary, syntax string, run func(*transport.Session, [][]byte)) *transport.Command {
 		return &transport.Command{Run: run, Spec: command.Spec{Name: name, Arity: arity, Flags: command.Stale | flags, Group: "cluster", Since: notInRedis,
@@ -43,9 +46,9 @@ func (cc *ClusterCommands) clusterState(s *transport.Session, _ [][]byte) {
 	s.Verbatim("txt", string(text))
 }
 
-// clusterDrain implements CLUSTER DRAIN node-id [REMOVE | BY node-id | STOP]. Without a word the node stays a member without
-// replicas; with REMOVE it leaves when it has none, with BY another node takes its place first; STOP gives it replicas again. It is for
-// several nodes in plain mode, too.
+// clusterDrain implements CLUSTER DRAIN node-id [REMOVE | BY node-id | STOP], also for several
+// nodes in plain mode. By default, the node remains a member without replicas. REMOVE removes it
+// once it is drained, and BY first replaces it with another node. STOP lets it host replicas again.
 func (cc *ClusterCommands) clusterDrain(s *transport.Session, args [][]byte) {
 	n := cc.nodeArg(s, args[2], "Unknown node")
 	if n == nil {
@@ -69,17 +72,17 @@ func (cc *ClusterCommands) clusterDrain(s *transport.Session, args [][]byte) {
 		s.Error("ERR syntax error")
 		return
 	}
-	ctx, cancel := context.WithTimeout(s.Context(), beginWithin)
+	ctx, cancel := context.WithTimeout(s.Context(), drainStartTimeout)
 	defer cancel()
-	if err := change(ctx); err != nil && !cc.begun(n.ID, err) {
+	if err := change(ctx); err != nil && !cc.removalStarted(n.ID, err) {
 		s.Error(problemOf(err))
 		return
 	}
 	s.OK()
 }
 
-// begun reports whether a node is leaving and only its replicas are still on their way.
-func (cc *ClusterCommands) begun(id string, err error) bool {
+// removalStarted reports whether err only means that the node's replicas are still being moved.
+func (cc *ClusterCommands) removalStarted(id string, err error) bool {
 	n := cc.a.Node.Map().Nodes[id]
 	return strings.HasPrefix(err.Error(), "TRYAGAIN ") && (n == nil || n.Leaving)
 }

@@ -10,10 +10,11 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// CLUSTER RECOVER is for "quorate cluster recover", which asks the operator first.
+// CLUSTER RECOVER revives a shard that has permanently lost its majority. It is meant to be sent by
+// "quorate cluster recover", which first asks the operator for confirmation.
 
-// recoverWithin is how long the command may look for what is left, and wait for its change.
-const recoverWithin = 10 * time.Second
+// recoverTimeout limits the time for finding the surviving replicas and committing the change.
+const recoverTimeout = 10 * time.Second
 
 // clusterRecoverCommand is the table entry.
 func (cc *ClusterCommands) clusterRecoverCommand() *transport.Command {
@@ -23,10 +24,11 @@ func (cc *ClusterCommands) clusterRecoverCommand() *transport.Command {
 		Summary:    "Lists shards without a primary as JSON, or recovers a shard that has lost its majority.", Syntax: "[group <node-id | EMPTY>]"}}
 }
 
-// clusterRecover implements CLUSTER RECOVER [group <node-id | EMPTY>]. Without arguments it changes nothing. The node must have the
-// newest replica that is left; with EMPTY there must be none, and the group's slots are served without keys.
+// clusterRecover implements CLUSTER RECOVER [group <node-id | EMPTY>]. Without arguments, it only
+// lists the lost shards. The named node must have the newest surviving replica. EMPTY requires that
+// no replica survives, and restarts the shard without keys.
 func (cc *ClusterCommands) clusterRecover(s *transport.Session, args [][]byte) {
-	ctx, cancel := context.WithTimeout(s.Context(), recoverWithin)
+	ctx, cancel := context.WithTimeout(s.Context(), recoverTimeout)
 	defer cancel()
 	switch len(args) {
 	case 2:

@@ -14,15 +14,17 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// What redis-server has learnt after 7.0: CLUSTER MYSHARDID and CLUSTER SLOT-STATS, in the words of Redis 8.2.
+// This file has CLUSTER MYSHARDID and CLUSTER SLOT-STATS, which Redis added after 7.0. The replies
+// match Redis 8.2.
 
 // clusterMyShardID implements CLUSTER MYSHARDID.
 func (cc *ClusterCommands) clusterMyShardID(s *transport.Session, _ [][]byte) {
 	s.BulkString(shardID(cc.a.Node.Map(), cc.a.Node.ID()))
 }
 
-// shardID returns what a master and its replicas have in common. It stays when another of them becomes the master, as the group
-// stays. A master that has never had slots has no group yet.
+// shardID returns the ID that a master shares with its replicas. It is derived from the Raft
+// group's ID, so it survives failovers. A master that has never had slots has no group, and its
+// node ID is used instead.
 func shardID(m *slots.Map, node string) string {
 	master := node
 	if n := m.Nodes[node]; n != nil {
@@ -34,7 +36,7 @@ func shardID(m *slots.Map, node string) string {
 	if g := m.HomeOf(master); g != nil {
 		what = strconv.Itoa(int(g.ID))
 	}
-	sum := sha1.Sum([]byte(m.Cluster + "/" + what)) // a name, and no secret
+	sum := sha1.Sum([]byte(m.Cluster + "/" + what)) // Only an identifier, so SHA-1 is sufficient.
 	return hex.EncodeToString(sum[:])
 }
 
@@ -124,7 +126,8 @@ func slotStatsOrder(args [][]byte) (limit, order int, problem string) {
 	return limit, order, ""
 }
 
-// slotStats counts the keys of the slots between two that this node's shard serves, or returns an error reply.
+// slotStats counts the keys of each slot in [first, last] that this node's shard serves, or returns
+// an error reply.
 func (cc *ClusterCommands) slotStats(first, last int) (stats []slotStat, problem string) {
 	m := cc.a.Node.Map()
 	for _, id := range m.GroupIDs() {

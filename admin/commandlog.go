@@ -8,13 +8,15 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// LargeLogs keep the commands whose requests and replies were large. They are the observer that feeds COMMANDLOG.
+// LargeLogs records commands with large requests or replies for COMMANDLOG. It implements
+// transport.SizeObserver.
 type LargeLogs struct {
 	a                 *Admin
 	requests, replies slowLog
 }
 
-// Limits is called for every unit of every client.
+// Limits returns the sizes from which requests and replies are logged. It is called for every batch
+// of client commands, so it must be cheap.
 func (l *LargeLogs) Limits() (request, reply int64) {
 	s := l.a.Config.Current()
 	limit := func(bytes, entries int64) int64 {
@@ -42,7 +44,7 @@ func (l *LargeLogs) Large(c transport.LargeCommand) {
 	}
 }
 
-// commandlogCommand is COMMANDLOG, which Valkey has since 8.1. SLOWLOG is the same for what was slow.
+// commandlogCommand returns COMMANDLOG, as in Valkey 8.1. Its "slow" log is shared with SLOWLOG.
 func (l *LargeLogs) commandlogCommand() *transport.Command {
 	const types = "<slow | large-request | large-reply>"
 	sub := func(name string, arity int, syntax, complexity, summary string, run func(*transport.Session, [][]byte), tips ...string) *transport.Command {
@@ -67,7 +69,7 @@ func (l *LargeLogs) commandlogCommand() *transport.Command {
 	}
 }
 
-// logOf returns the log that an argument names, or nil: then the client has its answer.
+// logOf returns the log with the given name, or writes an error reply and returns nil.
 func (l *LargeLogs) logOf(s *transport.Session, name []byte) *slowLog {
 	switch {
 	case word(name, "slow"):
@@ -81,7 +83,7 @@ func (l *LargeLogs) logOf(s *transport.Session, name []byte) *slowLog {
 	return nil
 }
 
-// ofLog is a command about the log that its last argument names.
+// ofLog returns a handler that calls run with the log named by the command's last argument.
 func (l *LargeLogs) ofLog(run func(*transport.Session, *slowLog)) func(*transport.Session, [][]byte) {
 	return func(s *transport.Session, args [][]byte) {
 		if log := l.logOf(s, args[len(args)-1]); log != nil {

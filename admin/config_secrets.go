@@ -9,13 +9,15 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// secretConfigs are the directives that Redis calls sensitive. SLOWLOG and MONITOR don't show what CONFIG SET gives them, and CONFIG
-// GET shows it only to who may change it: a user with +config|get would otherwise read the password of every other.
+// secretConfigs lists the directives that Redis calls sensitive, and Quorate's own secrets. SLOWLOG
+// and MONITOR redact their values. CONFIG GET shows them only to users who may run CONFIG SET,
+// because +config|get would otherwise reveal the passwords of other users.
 var secretConfigs = []string{"masteruser", "masterauth", "primaryuser", "primaryauth", "requirepass", "tls-key-file-pass", "tls-client-key-file-pass",
 	config.LDAPBindPassword, config.RegionSecret}
 
-// hidesPaths reports whether the session's user has no business on the machine: a program operates the server, for others (CLIENT
-// OPERATOR-TERM), and he can't change it.
+// hidesPaths reports whether file paths must be hidden from the session's user. This is the case if
+// a program such as the manager operates the server (CLIENT OPERATOR-TERM), and the user is only a
+// tenant who may not run CONFIG SET.
 func (a *Admin) hidesPaths(s *transport.Session) bool {
 	return a.Node != nil && a.Node.Map().OperatorTerm > 0 && !s.MaySetConfig()
 }
@@ -23,7 +25,7 @@ func (a *Admin) hidesPaths(s *transport.Session) bool {
 // shownConfig returns the values of directives as the session's user may see them.
 func (a *Admin) shownConfig(s *transport.Session, pairs []config.Pair, patterns []string) ([]config.Pair, error) {
 	if s.MaySetConfig() {
-		return truePassword(pairs, patterns, s.Server().Users())
+		return omitStalePassword(pairs, patterns, s.Server().Users())
 	}
 	for i := range pairs {
 		if slices.Contains(secretConfigs, strings.ToLower(pairs[i].Name)) || filepath.IsAbs(pairs[i].Value) && a.hidesPaths(s) {

@@ -10,9 +10,9 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// failover implements FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]: another node leads from then on.
-// The order of the checks and their words are those of redis-server 7.0.15. FORCE changes nothing: leadership never
-// goes to a node that lacks writes.
+// failover implements FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds] as a
+// leadership transfer. The order of the checks and the error texts match redis-server 7.0.15. FORCE
+// has no effect, because a node that lacks writes never becomes the leader.
 func (rp *Replication) failover(s *transport.Session, args [][]byte) {
 	if rp.a.Node.Router.Cluster() {
 		s.Error("ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.")
@@ -102,7 +102,7 @@ func parseFailover(args [][]byte) (o failoverOptions, problem string) {
 	return o, ""
 }
 
-// nodeAt returns the node that clients find at an address, nil if there is none.
+// nodeAt returns the node with the given client address, or nil.
 func nodeAt(nodes []*slots.Node, host string, port int64) *slots.Node {
 	for _, n := range nodes {
 		if (strings.EqualFold(n.Host, host) || n.Hostname != "" && strings.EqualFold(n.Hostname, host)) &&

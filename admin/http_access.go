@@ -10,23 +10,23 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
-// Who may read the pages. Readers on this machine may, and with protected-mode off all others. Else
-// these prove by HTTP's basic authentication that they are a user of ACL who may run the command that
-// would say the same: INFO, and DEBUG for profiles. While the default user needs no password there is
-// nobody whom they could be, and the reply says what to do, as clients are.
+// This file controls access to the HTTP endpoints. Local clients are always allowed, and so is
+// everyone if protected-mode is off. Other clients must authenticate, with HTTP basic
+// authentication or a client certificate, as an ACL user who may run the equivalent command: INFO
+// for metrics, and DEBUG for profiles. While the default user has no password, they are refused
+// with instructions, as on the client port.
 //
-// /health asks nobody: load balancers and orchestrators often can't log in, and a node must not count
-// as dead because a password has changed. So it has only its status for strangers. What is missing, as
-// slots without a leader or room on a disk, would show them when the cluster is weak.
+// /health and /ready need no authentication. Load balancers and orchestrators often cannot log in,
+// and a password change must not make a node appear dead. Untrusted clients get only the status,
+// because details such as leaderless slots or a full disk would reveal when the cluster is weak.
 //
-// A password is tried as AUTH tries it, and a failure is in ACL LOG. It is answered at a set time after
-// the request came, which doesn't reveal whether the user exists, and costs whoever tries many
-// passwords more than this node.
+// Passwords are checked as by AUTH, and failures are recorded in ACL LOG. A failure is answered a
+// fixed time after the request, which hides whether the user exists and slows down guessing.
 
-// refusalTime is when a wrong user or password is answered. A check takes microseconds.
-const refusalTime = 50 * time.Millisecond
+// authFailureDelay is the response time for wrong credentials. The check itself takes microseconds.
+const authFailureDelay = 50 * time.Millisecond
 
-// maxLoggedName is how much of a name goes into ACL LOG: a header is longer than any user's name.
+// maxLoggedName limits the length of a user name in ACL LOG, since HTTP headers can be very long.
 const maxLoggedName = 256
 
 const (
@@ -37,9 +37,9 @@ const (
 	errNeedsHTTPS = "Requests from other machines must use HTTPS."
 )
 
-// only serves a page to those who may run a command.
+// only restricts page to trusted clients and to users who may run command.
 func (p *Pages) only(command string, page http.Handler) http.Handler {
-	return p.inTime(func(w http.ResponseWriter, r *http.Request) {
+	return p.guard(func(w http.ResponseWriter, r *http.Request) {
 		k := linkOf(r)
 		switch {
 		case p.trusted(k):
@@ -57,17 +57,18 @@ func (p *Pages) only(command string, page http.Handler) http.Handler {
 	})
 }
 
-// anybody serves a page to everybody, who may know all of it or not.
+// anybody serves page without authentication. mayKnow is true if the client may see details.
 func (p *Pages) anybody(page func(w http.ResponseWriter, mayKnow bool)) http.Handler {
-	return p.inTime(func(w http.ResponseWriter, r *http.Request) { page(w, p.trusted(linkOf(r))) })
+	return p.guard(func(w http.ResponseWriter, r *http.Request) { page(w, p.trusted(linkOf(r))) })
 }
 
-// inTime refuses what isn't to be in the clear, and bounds the time for a request's body, which no
-// page reads.
-func (p *Pages) inTime(page http.HandlerFunc) http.Handler {
+// guard refuses remote plaintext requests if the server is TLS-only (port 0). It also sets a
+// deadline for the request body, which no endpoint reads.
+func (p *Pages) guard(page http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength != 0 {
-			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(headerTime)) // a link can
+			// The error is ignored because a link always supports deadlines.
+			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(headerTime))
 		}
 		if k := linkOf(r); k.secure == nil && !k.local && p.admin.Config.Current().Port == 0 && p.tls() != nil {
 			http.Error(w, errNeedsHTTPS, http.StatusForbidden)
@@ -77,23 +78,24 @@ func (p *Pages) inTime(page http.HandlerFunc) http.Handler {
 	})
 }
 
-// trusted reports whether a reader needs no password.
+// trusted reports whether a client is exempt from authentication.
 func (p *Pages) trusted(k *link) bool { return k.local || !p.admin.Config.Current().ProtectedMode }
 
-// mayRun reports whether the reader is a user who may run a command. It logs who isn't.
+// mayRun reports whether the client authenticates as a user who may run the named command. If it
+// refuses basic authentication credentials, it records that in ACL LOG.
 func (p *Pages) mayRun(k *link, r *http.Request, name string) bool {
 	begun := time.Now()
 	given, password, ok := r.BasicAuth()
 	if !ok {
-		return p.shownCertificate(k, name)
+		return p.certificateAllows(k, name)
 	}
-	if given == "" { // as AUTH with a password alone
+	if given == "" { // As in AUTH with only a password.
 		given = security.DefaultName
 	}
 	u := p.users.Authenticate(given, password)
 	if u == nil {
 		p.log(k, security.Auth, r.Pattern, given)
-		retry.Sleep(r.Context(), time.Until(begun.Add(refusalTime)))
+		retry.Sleep(r.Context(), time.Until(begun.Add(authFailureDelay)))
 		return false
 	}
 	if !p.allows(u, name) {
@@ -103,9 +105,9 @@ func (p *Pages) mayRun(k *link, r *http.Request, name string) bool {
 	return true
 }
 
-// shownCertificate reports whether the reader's certificate names a user who may run a command, where
-// clients are users by their certificates.
-func (p *Pages) shownCertificate(k *link, name string) bool {
+// certificateAllows reports whether the client's certificate names a user who may run the named
+// command. It requires tls-auth-clients-user CN.
+func (p *Pages) certificateAllows(k *link, name string) bool {
 	if k.secure == nil || len(k.secure.VerifiedChains) == 0 || p.admin.Config.Current().TLS.AuthUser != "CN" {
 		return false
 	}
@@ -117,7 +119,7 @@ func (p *Pages) allows(u *security.User, name string) bool {
 	return u.Rules().Check(p.users.Commands.Named(name), [][]byte{[]byte(name)}, 0).Reason == security.Allowed
 }
 
-// log enters a refusal into ACL LOG. The client has all fields of CLIENT LIST, as programs expect them.
+// log records a refusal in ACL LOG. The entry has all CLIENT LIST fields, which parsers expect.
 func (p *Pages) log(k *link, reason security.Reason, object, user string) {
 	p.users.Log.Add(security.Entry{Reason: reason, Context: security.TopLevel, Object: object, Username: user[:min(len(user), maxLoggedName)], At: time.Now(),
 		Client: fmt.Sprintf("id=0 addr=%s laddr=%s fd=-1 name=metrics-page age=0 idle=0 flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 "+

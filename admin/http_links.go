@@ -16,57 +16,58 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// The port of the pages takes several protocols, and the first byte of a connection says which:
-// a handshake of TLS begins with one that no text begins with. What comes out of TLS is sorted
-// like what came without. links accepts, sorts and counts the connections, and each protocol gets
-// its own from a listener that has nothing else. Without a Sentinel's clients (http_sentinel.go) everything is HTTP.
+// This file accepts connections on the HTTP port, which serves both HTTP and Sentinel clients
+// (http_sentinel.go), with or without TLS. The first byte identifies a TLS handshake, and the first
+// plaintext bytes distinguish RESP from HTTP. Each protocol's server then receives its connections
+// through its own chanListener.
 //
-// Others may connect as they like, so nothing that they do holds up more than their own
-// connection, and of these there are only so many. When all places are taken the one that has been
-// waiting for longest goes: who connects and is silent can't keep others out. Readers on this
-// machine have places of their own.
+// Anyone can connect, so a client must be able to block only its own connection, and the number of
+// connections is limited. At the limit, the oldest connection that is not being served is closed,
+// so silent clients cannot lock others out. Local and remote clients are counted separately.
 //
-// Clients that look for a Sentinel may come by the hundred, when their servers have failed over, and take many seconds
-// for a handshake of TLS then. So for that there are more places, and time.
+// After a failover, hundreds of Sentinel clients may connect at once, and their TLS handshakes can
+// take many seconds. Handshakes therefore have a higher limit and a longer timeout.
 
 const (
-	places    = 32          // connections from this machine, and as many from others
-	greeting  = 500         // as many again that are in a handshake of TLS, or have just ended it
-	greetTime = time.Minute // for a handshake
+	maxHTTPConns     = 32  // Applies separately to local and remote clients.
+	maxHandshakes    = 500 // Likewise, for TLS connections not yet dispatched.
+	handshakeTimeout = time.Minute
 )
 
-// firstOfTLS is the first byte of a handshake: the record's type.
-const firstOfTLS = 0x16
+// tlsHandshakeByte is the type of a TLS handshake record. No text protocol starts with this byte.
+const tlsHandshakeByte = 0x16
 
-// links are the connections of a port. Safe for concurrent use.
+// links tracks and dispatches the connections of the HTTP port. It is safe for concurrent use.
 type links struct {
-	tls    func() *tls.Config
-	sorted *inbox
-	resp   func(*link) // serves who speaks Redis's protocol; nil: nobody does
-	// oneServer reports whether there is anything to ask by that protocol yet. Not nil with resp.
+	tls func() *tls.Config
+	// sorted passes connections to the HTTP server.
+	sorted *chanListener
+	resp   func(*link) // Serves a RESP connection. Nil without an embedded Sentinel.
+	// oneServer reports whether the node is one of several in plain mode, and thus acts as a
+	// Sentinel. It must be set if resp is.
 	oneServer func() bool
-	wg        sync.WaitGroup // goroutines of links
+	wg        sync.WaitGroup // The goroutines that serve the port.
 
 	mu        sync.Mutex
 	closed    bool
 	listeners map[net.Listener]struct{}
-	open      []*link // in the order in which they came
+	open      []*link // Oldest first.
 }
 
 func newLinks(config func() *tls.Config) *links {
-	return &links{tls: config, sorted: newInbox(), listeners: map[net.Listener]struct{}{}}
+	return &links{tls: config, sorted: newChanListener(), listeners: map[net.Listener]struct{}{}}
 }
 
-// link is a connection as its protocol sees it: what is behind TLS if there is any.
+// link is an accepted connection. After a TLS handshake, Conn is the TLS connection on top of raw.
 type link struct {
 	net.Conn
-	in     *bufio.Reader // of Conn
-	raw    net.Conn
-	of     *links
-	local  bool                 // from this machine
-	secure *tls.ConnectionState // nil without TLS
-	busy   atomic.Bool          // it is being answered
-	greets bool                 // it counts as one in a handshake; guarded by links.mu
+	in          *bufio.Reader // Buffers Conn.
+	raw         net.Conn
+	owner       *links
+	local       bool                 // The client is on this machine.
+	secure      *tls.ConnectionState // Nil without TLS.
+	busy        atomic.Bool          // An authorized request is being served.
+	handshaking bool                 // Counts toward maxHandshakes. Guarded by links.mu.
 }
 
 // Read implements net.Conn.
@@ -74,11 +75,11 @@ func (k *link) Read(b []byte) (int, error) { return k.in.Read(b) }
 
 // Close implements net.Conn.
 func (k *link) Close() error {
-	k.of.forget(k)
+	k.owner.forget(k)
 	return k.Conn.Close()
 }
 
-// first returns the first byte, which stays to be read.
+// first returns the next byte without consuming it.
 func (k *link) first() (byte, error) {
 	b, err := k.in.Peek(1)
 	if err != nil {
@@ -87,7 +88,7 @@ func (k *link) first() (byte, error) {
 	return b[0], nil
 }
 
-// Serve accepts connections from l until that or the server closes, and returns nil then.
+// Serve accepts connections until l or the server is closed, and then returns nil.
 func (p *links) Serve(l net.Listener) error {
 	p.mu.Lock()
 	if p.closed {
@@ -107,7 +108,7 @@ func (p *links) Serve(l net.Listener) error {
 		if errors.Is(err, net.ErrClosed) {
 			return nil
 		}
-		if err != nil { // out of descriptors, or the reader is gone already
+		if err != nil { // Out of file descriptors, or the client has already disconnected.
 			if !retry.SleepOrStop(context.Background(), p.sorted.done, backoff.Next()) {
 				return nil
 			}
@@ -115,21 +116,22 @@ func (p *links) Serve(l net.Listener) error {
 		}
 		backoff.Reset()
 		if k := p.admit(c); k != nil {
-			// Owned by links. Stops when the connection is sorted, or has let the server wait for too long.
+			// Owned by links. Stops when the connection is dispatched or times out.
 			go func() {
 				defer p.wg.Done()
-				p.sort(k)
+				p.dispatch(k)
 			}()
 		}
 	}
 }
 
-// admit gives a connection a place, for which another may have to go, or closes it and returns nil.
+// admit registers a connection, evicting another if necessary. If it cannot, it closes c and
+// returns nil.
 func (p *links) admit(c net.Conn) *link {
-	k := &link{Conn: c, in: bufio.NewReaderSize(c, 16), raw: c, of: p, local: peer.OnThisMachine(c)}
+	k := &link{Conn: c, in: bufio.NewReaderSize(c, 16), raw: c, owner: p, local: peer.OnThisMachine(c)}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed || !p.makePlaceLocked(k, places) {
+	if p.closed || !p.enforceLimitLocked(k, maxHTTPConns) {
 		_ = c.Close() // nothing was sent
 		return nil
 	}
@@ -138,11 +140,12 @@ func (p *links) admit(c net.Conn) *link {
 	return k
 }
 
-// makePlaceLocked closes the oldest connection of k's kind if there are so many others. False: none of them can go.
-func (p *links) makePlaceLocked(k *link, most int) bool {
+// enforceLimitLocked makes room for k if its class (local or remote, handshaking or not) is full,
+// by closing the oldest connection that is not busy. It returns false if all of them are busy.
+func (p *links) enforceLimitLocked(k *link, most int) bool {
 	same, oldest := 0, -1
 	for i, other := range p.open {
-		if other == k || other.local != k.local || other.greets != k.greets {
+		if other == k || other.local != k.local || other.handshaking != k.handshaking {
 			continue
 		}
 		same++
@@ -151,24 +154,24 @@ func (p *links) makePlaceLocked(k *link, most int) bool {
 		}
 	}
 	if same >= most && oldest >= 0 {
-		_ = p.open[oldest].raw.Close() // whoever reads from it finds out
+		_ = p.open[oldest].raw.Close() // Its reader gets an error.
 		p.open = slices.Delete(p.open, oldest, oldest+1)
 	}
 	return same < most || oldest >= 0
 }
 
-// greet has a connection count as one in a handshake, or not any more. False: there is no place for it.
-func (p *links) greet(k *link, on bool) bool {
+// setHandshaking selects the limit that k counts toward. It returns false if k does not fit.
+func (p *links) setHandshaking(k *link, on bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if k.greets == on {
+	if k.handshaking == on {
 		return true
 	}
-	k.greets = on
+	k.handshaking = on
 	if on {
-		return p.makePlaceLocked(k, greeting)
+		return p.enforceLimitLocked(k, maxHandshakes)
 	}
-	return p.makePlaceLocked(k, places)
+	return p.enforceLimitLocked(k, maxHTTPConns)
 }
 
 func (p *links) forget(k *link) {
@@ -177,25 +180,25 @@ func (p *links) forget(k *link) {
 	p.open = slices.DeleteFunc(p.open, func(other *link) bool { return other == k })
 }
 
-// sort finds out what a connection speaks and hands it on.
-func (p *links) sort(k *link) {
-	_ = k.raw.SetDeadline(time.Now().Add(headerTime)) // fails only where reading does
+// dispatch detects a connection's protocol and passes it to that protocol's server.
+func (p *links) dispatch(k *link) {
+	_ = k.raw.SetDeadline(time.Now().Add(headerTime)) // If this fails, so does the read.
 	first, err := k.first()
-	if config := p.tls(); err == nil && first == firstOfTLS && config != nil {
-		_ = k.raw.SetDeadline(time.Now().Add(greetTime))
-		if err = net.ErrClosed; p.greet(k, true) {
+	if config := p.tls(); err == nil && first == tlsHandshakeByte && config != nil {
+		_ = k.raw.SetDeadline(time.Now().Add(handshakeTimeout))
+		if err = net.ErrClosed; p.setHandshaking(k, true) {
 			err = k.handshake(config)
 		}
 	}
 	if err != nil {
-		_ = k.raw.Close() // there is nobody to report it to
+		_ = k.raw.Close() // Best effort.
 		p.forget(k)
 		return
 	}
 	redis := false
 	if p.resp != nil && p.oneServer() {
 		if k.secure != nil {
-			_ = k.raw.SetDeadline(time.Now().Add(greetTime)) // for the first byte behind the handshake
+			_ = k.raw.SetDeadline(time.Now().Add(handshakeTimeout)) // For the first plaintext byte.
 		}
 		redis = k.speaksRESP()
 	}
@@ -204,14 +207,14 @@ func (p *links) sort(k *link) {
 		p.resp(k)
 		return
 	}
-	if !p.greet(k, false) {
+	if !p.setHandshaking(k, false) {
 		_ = k.Close()
 		return
 	}
-	p.sorted.take(k)
+	p.sorted.deliver(k)
 }
 
-// handshake makes the link one over TLS.
+// handshake upgrades the link to TLS.
 func (k *link) handshake(config *tls.Config) error {
 	c := tls.Server(&buffered{k.raw, k.in}, config)
 	if err := c.Handshake(); err != nil {
@@ -231,12 +234,12 @@ func (p *links) close() {
 		_ = l.Close() // Serve returns
 	}
 	for _, k := range p.open {
-		_ = k.raw.Close() // whoever reads from it finds out
+		_ = k.raw.Close() // Its reader gets an error.
 	}
 	p.sorted.stop()
 }
 
-// buffered is a connection of which something was read already.
+// buffered is a connection that reads through a buffer, so that peeked bytes are not lost.
 type buffered struct {
 	net.Conn
 	in *bufio.Reader
@@ -245,16 +248,18 @@ type buffered struct {
 // Read implements net.Conn.
 func (b *buffered) Read(p []byte) (int, error) { return b.in.Read(p) }
 
-// inbox is the listener of one protocol.
-type inbox struct {
+// chanListener is a net.Listener that accepts the connections passed to deliver.
+type chanListener struct {
 	conns chan net.Conn
 	once  sync.Once
 	done  chan struct{}
 }
 
-func newInbox() *inbox { return &inbox{conns: make(chan net.Conn), done: make(chan struct{})} }
+func newChanListener() *chanListener {
+	return &chanListener{conns: make(chan net.Conn), done: make(chan struct{})}
+}
 
-func (s *inbox) take(c net.Conn) {
+func (s *chanListener) deliver(c net.Conn) {
 	select {
 	case s.conns <- c:
 	case <-s.done:
@@ -262,10 +267,10 @@ func (s *inbox) take(c net.Conn) {
 	}
 }
 
-func (s *inbox) stop() { s.once.Do(func() { close(s.done) }) }
+func (s *chanListener) stop() { s.once.Do(func() { close(s.done) }) }
 
 // Accept implements net.Listener.
-func (s *inbox) Accept() (net.Conn, error) {
+func (s *chanListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-s.conns:
 		return c, nil
@@ -275,17 +280,17 @@ func (s *inbox) Accept() (net.Conn, error) {
 }
 
 // Close implements net.Listener.
-func (s *inbox) Close() error {
+func (s *chanListener) Close() error {
 	s.stop()
 	return nil
 }
 
 // Addr implements net.Listener.
-func (s *inbox) Addr() net.Addr { return &net.TCPAddr{} }
+func (s *chanListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 type linkKey struct{}
 
-// withLink has requests know their connection.
+// withLink stores the connection in the context of its requests, for linkOf.
 func withLink(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, linkKey{}, c)
 }

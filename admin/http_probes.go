@@ -54,7 +54,7 @@ func (p *probe) start() *probeRun {
 	return run
 }
 
-// serve answers a request. It gives the reason for a failure only to readers who may know it.
+// serve answers a request. It includes the reason for a failure only for trusted clients.
 func (p *probe) serve(w http.ResponseWriter, mayKnow bool) {
 	err := errors.New("the node is too busy to complete the check")
 	run := p.start()

@@ -19,7 +19,7 @@ import (
 // sentinelPort passes the RESP connections of the HTTP port to the node's embedded Sentinel.
 type sentinelPort struct {
 	servers [2]*transport.Server // Without TLS, and with TLS.
-	conns   [2]*inbox            // The listeners of the servers.
+	conns   [2]*chanListener     // The listeners of the servers.
 	cfg     *config.Config
 	config  func() *tls.Config
 }
@@ -33,7 +33,7 @@ func (p *Pages) openSentinel(log hclog.Logger) *sentinelPort {
 	}
 	port := &sentinelPort{servers: s.AttachPort(p.users, log), cfg: p.admin.Config, config: p.tls}
 	for i, server := range port.servers {
-		port.conns[i] = newInbox()
+		port.conns[i] = newChanListener()
 		p.wg.Go(func() { // Owned by Pages. Stops when the server closes.
 			if err := server.Serve(port.conns[i]); err != nil && !errors.Is(err, net.ErrClosed) {
 				log.Error("the Sentinel port has stopped serving clients", "error", err)
@@ -55,9 +55,9 @@ func (p *sentinelPort) close() {
 
 // take serves a connection.
 func (p *sentinelPort) take(k *link) {
-	k.of.forget(k) // Long-lived subscribers must not count toward the HTTP connection limit.
+	k.owner.forget(k) // Long-lived subscribers must not count toward the HTTP connection limit.
 	if k.secure != nil {
-		p.conns[1].take(secureLink{k})
+		p.conns[1].deliver(secureLink{k})
 		return
 	}
 	if !k.local && p.cfg.Current().Port == 0 && p.config() != nil {
@@ -67,14 +67,14 @@ func (p *sentinelPort) take(k *link) {
 		_ = k.Close()
 		return
 	}
-	p.conns[0].take(plainLink{k})
+	p.conns[0].deliver(plainLink{k})
 }
 
 // speaksRESP reports whether a client uses RESP: either its first byte starts no HTTP method, or it
 // sends an inline PING.
 func (k *link) speaksRESP() bool {
 	first, err := k.first()
-	if err != nil || first == firstOfTLS {
+	if err != nil || first == tlsHandshakeByte {
 		return false
 	}
 	if first == 'P' {

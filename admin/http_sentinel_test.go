@@ -125,9 +125,9 @@ func TestSentinelPortStorm(t *testing.T) {
 	cert := selfSigned(t, "pages")
 	p := startPages(t, func() *tls.Config { return &tls.Config{Certificates: []tls.Certificate{cert}} }, severalNodes)
 	var all []net.Conn
-	for range 3 * places {
+	for range 3 * maxHTTPConns {
 		c := dial(t, p.here)
-		if _, err := c.Write([]byte{firstOfTLS}); err != nil {
+		if _, err := c.Write([]byte{tlsHandshakeByte}); err != nil {
 			// The rest follows when all are connected.
 			t.Fatal(err)
 		}
@@ -136,7 +136,7 @@ func TestSentinelPortStorm(t *testing.T) {
 			p.mu.Lock()
 			n := 0
 			for _, k := range p.open {
-				if k.greets {
+				if k.handshaking {
 					n++
 				}
 			}
@@ -174,7 +174,7 @@ func (b *begun) Write(p []byte) (int, error) {
 func TestSentinelPlaces(t *testing.T) {
 	p := startPages(t, nil, severalNodes)
 	first := dial(t, p.here)
-	for i := range 2 * places {
+	for i := range 2 * maxHTTPConns {
 		c := first
 		if i > 0 {
 			c = dial(t, p.here)
@@ -183,7 +183,7 @@ func TestSentinelPlaces(t *testing.T) {
 			t.Fatalf("client %d: %q", i, got)
 		}
 	}
-	for range 2 * places {
+	for range 2 * maxHTTPConns {
 		if status, _ := get(t, "http://"+p.here+"/metrics", ""); status != 200 {
 			t.Fatalf("the figures: %d", status)
 		}

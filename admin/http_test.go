@@ -209,7 +209,7 @@ func TestPagesRefuseInTime(t *testing.T) {
 	}
 	for _, who := range []string{"default:wrong", "nobody:wrong"} {
 		begun := time.Now()
-		if status, _ := get(t, "http://"+p.there+"/metrics", who); status != 401 || time.Since(begun) < refusalTime {
+		if status, _ := get(t, "http://"+p.there+"/metrics", who); status != 401 || time.Since(begun) < authFailureDelay {
 			t.Errorf("%s: %d after %v", who, status, time.Since(begun))
 		}
 	}
@@ -280,7 +280,7 @@ func TestPagesCrowded(t *testing.T) {
 		t.Fatal(err)
 	}
 	var silent []net.Conn
-	for i := range 3 * places {
+	for i := range 3 * maxHTTPConns {
 		c, err := net.Dial("tcp", p.there)
 		if err != nil {
 			t.Fatal(err)
@@ -299,7 +299,7 @@ func TestPagesCrowded(t *testing.T) {
 		t.Errorf("from this machine: %d", status)
 	}
 	p.mu.Lock()
-	if n := len(p.open); n > 3*places { // a third is in a handshake
+	if n := len(p.open); n > 3*maxHTTPConns { // a third is in a handshake
 		t.Errorf("%d connections are open", n)
 	}
 	p.mu.Unlock()

@@ -5,17 +5,17 @@ import "time"
 // ArchiveFigures describe the state of this server's log archive.
 type ArchiveFigures struct {
 	On     bool
-	Place  string        // without secrets
+	Place  string        // the archive's location, without secrets
 	Behind time.Duration // age of the oldest write that is not archived, in the shards that this node leads
 	Err    string        // why writing or restoring fails, or why a configured archive is not on
 
 	Pending bool      // there is no error, but no check has found all shards restorable either
 	Until   int64     // Unix ms of the newest restore point; 0: none is known
-	Checked time.Time // the oldest of the shards' last checks; zero: one has had none
+	Checked time.Time // the oldest of the shards' last checks; zero if a shard was never checked
 	Damage  int64     // how often this node has found files missing or damaged
 }
 
-// infoArchive adds the archive to what INFO says of persistence.
+// infoArchive adds the log archive's fields to INFO persistence.
 func infoArchive(a *Admin, f *fields) {
 	var now ArchiveFigures
 	if a.Archive != nil {

@@ -6,13 +6,13 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// TLSFigures say until when certificates are accepted: their own end or that of the CA's, whichever comes first.
-// Zero: there is none.
+// TLSFigures holds the expiry times of the server and client certificates, or of their CA
+// certificates if those expire first. A zero time means that there is no such certificate.
 type TLSFigures struct {
 	ServerEnds, ClientEnds time.Time
 }
 
-// infoTLS adds what is known about TLS to the section of this server's own.
+// infoTLS adds the TLS fields to Quorate's own INFO section.
 func infoTLS(a *Admin, s *transport.Session, f *fields) {
 	if a.TLS == nil {
 		return
@@ -30,7 +30,7 @@ func infoTLS(a *Admin, s *transport.Session, f *fields) {
 	f.add("tls_failed_handshakes", s.Server().FailedHandshakes()) // failed TLS handshakes with clients
 }
 
-// daysUntil returns the whole days that are left, less than 0 behind the end.
+// daysUntil returns the number of whole days until end. It is negative once end has passed.
 func daysUntil(end time.Time) int {
 	left := time.Until(end)
 	if left < 0 {

@@ -15,8 +15,9 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// infoTotals writes what monitoring makes its rates of. A manager asks each of its busy servers for it every second. So it asks no other node, reads no
-// figures of the heap, for which all threads stop, and is about this node's copies alone, as they are.
+// infoTotals writes the counters from which monitoring computes rates. The manager polls each busy
+// server every second, so this must be cheap. It reports only the local replicas, contacts no other
+// node, and avoids heap statistics, which stop the world.
 func infoTotals(a *Admin, s *transport.Session, f *fields) {
 	infoCPU(a, s, f)
 	st := s.Server().Stats()
@@ -90,7 +91,7 @@ func (c *Counters) latencyBuckets() string {
 	return strings.Join(pairs, ",")
 }
 
-// kinds returns the figures of the commands that read data, of those that may write, and of the others.
+// kinds returns the totals of read, write and other commands, excluding replication traffic.
 func (c *Counters) kinds() (all [3]CommandFigures) {
 	c.byName.Range(func(spec, v any) bool {
 		kind, k := 2, v.(*counter)

@@ -7,8 +7,11 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// confirmTerm has the control group confirm the operator's term of a session, if it has one. Changes that the session makes itself carry
-// the term. This is for those of one node alone, and for what other nodes do on its behalf.
+// confirmTerm checks with the control group that the session's operator term, if any, is current.
+// The term is a fencing token (CLIENT OPERATOR-TERM) that stops a superseded operator program.
+//
+// Changes that the session proposes itself carry the term. This check covers the rest: node-local
+// changes, and work that other nodes do on the session's behalf.
 func (a *Admin) confirmTerm(s *transport.Session) error {
 	if slots.TermOf(s.Context()) == 0 {
 		return nil
@@ -18,7 +21,7 @@ func (a *Admin) confirmTerm(s *transport.Session) error {
 	return a.Node.OperatorTerms.Confirm(ctx)
 }
 
-// inTerm returns a command that runs only while the operator's term isn't over.
+// inTerm wraps a handler so that it fails if the session's operator term has been superseded.
 func (a *Admin) inTerm(run func(*transport.Session, [][]byte)) func(*transport.Session, [][]byte) {
 	return func(s *transport.Session, args [][]byte) {
 		if err := a.confirmTerm(s); err != nil {

@@ -15,10 +15,12 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// REPLICAOF has a server in plain mode follow another one of Redis's kind: package follow does the work, and the group's
-// state says whom (fsm/following.go), on all nodes.
+// This file implements REPLICAOF in plain mode. If the target is another node of this server, the
+// command only changes roles. Otherwise, it records the target in the shard's replicated state
+// (fsm/following.go), so that all nodes know it. Package follow then joins the target if it is a
+// Quorate server, or replicates it with the Redis protocol.
 
-// following returns whom this server follows, nil if it goes on alone.
+// following returns the external primary that this server replicates, or nil.
 func (rp *Replication) following() *fsm.Following {
 	if rp.a.Node.Router.Cluster() {
 		return nil
@@ -41,7 +43,7 @@ func (rp *Replication) replicaof(s *transport.Session, args [][]byte) {
 			s.Error("ERR syntax error")
 			return
 		}
-		rp.goAlone(s)
+		rp.forceStandalone(s)
 		return
 	}
 	if noOne {
@@ -79,11 +81,11 @@ func (rp *Replication) replicaof(s *transport.Session, args [][]byte) {
 	}
 	switch err := rp.followServer(host, port); {
 	case errors.Is(err, node.ErrMember) && rp.a.Node.Removal.Removed():
-		ctx, cancel := context.WithTimeout(s.Context(), roleLimit)
+		ctx, cancel := context.WithTimeout(s.Context(), roleChangeTimeout)
 		defer cancel()
 		rp.rejoin(ctx, s)
 		return
-	case errors.Is(err, node.ErrMember): // it has just joined that one
+	case errors.Is(err, node.ErrMember): // This node has just joined the target.
 		s.Simple("OK Already connected to specified master")
 		return
 	case err != nil:
@@ -94,11 +96,12 @@ func (rp *Replication) replicaof(s *transport.Session, args [][]byte) {
 	s.OK()
 }
 
-// memberAt returns the ID of the one of several plain nodes, connected with this one, that clients find at an address, "" if it is none of them.
+// memberAt returns the ID of this server's node with the given client address, or "". It ignores
+// disconnected nodes, unless this node has itself been removed.
 func (rp *Replication) memberAt(host string, port int) string {
 	for id, n := range rp.a.Node.Map().Nodes {
 		if id != rp.a.Node.ID() && !rp.a.Node.Linked(id) && !rp.a.Node.Removal.Removed() {
-			continue // it may have gone on alone, or be another server now
+			continue // It may have become standalone, or another server may have its address.
 		}
 		if (n.Port == port || n.TLSPort != 0 && n.TLSPort == port) && follow.SameHost(n.Host, host) {
 			return id
@@ -107,12 +110,12 @@ func (rp *Replication) memberAt(host string, port int) string {
 	return ""
 }
 
-// roleLimit is how long REPLICAOF may take between nodes that are one server.
-const roleLimit = 10 * time.Second
+// roleChangeTimeout is the timeout of REPLICAOF between nodes of the same server.
+const roleChangeTimeout = 10 * time.Second
 
-// lead answers REPLICAOF NO ONE on a server that follows no other: it may be one of several.
+// lead implements REPLICAOF NO ONE without an external primary, by making this node the leader.
 func (rp *Replication) lead(s *transport.Session) {
-	ctx, cancel := context.WithTimeout(s.Context(), roleLimit)
+	ctx, cancel := context.WithTimeout(s.Context(), roleChangeTimeout)
 	defer cancel()
 	switch err := rp.a.Node.Replication.Lead(ctx); {
 	case errors.Is(err, node.ErrNoPrimary):
@@ -126,18 +129,19 @@ func (rp *Replication) lead(s *transport.Session) {
 	}
 }
 
-// masterMode is what Redis's log says of REPLICAOF NO ONE, and scripts look for.
+// masterMode returns Redis's log line for REPLICAOF NO ONE, which scripts search for.
 func masterMode(s *transport.Session) string {
 	return "MASTER MODE enabled (user request from '" + s.Addr() + "')"
 }
 
-// goAlone answers REPLICAOF NO ONE FORCE, our own.
-func (rp *Replication) goAlone(s *transport.Session) {
+// forceStandalone implements REPLICAOF NO ONE FORCE, a Quorate extension. The node continues alone
+// with the data that it has, which may lack acknowledged writes.
+func (rp *Replication) forceStandalone(s *transport.Session) {
 	if rp.following() != nil {
 		s.Error("ERR This server uses the Redis replication protocol and does not need FORCE: use REPLICAOF NO ONE")
 		return
 	}
-	ctx, cancel := context.WithTimeout(s.Context(), roleLimit)
+	ctx, cancel := context.WithTimeout(s.Context(), roleChangeTimeout)
 	defer cancel()
 	if err := rp.a.Node.Replication.GoAlone(ctx); err != nil {
 		s.Error(problemOf(err))
@@ -147,13 +151,13 @@ func (rp *Replication) goAlone(s *transport.Session) {
 	s.OK()
 }
 
-// followMember answers REPLICAOF with the address of a node that is one server with this one.
+// followMember implements REPLICAOF for a target that is a node of the same server.
 func (rp *Replication) followMember(s *transport.Session, id string) {
 	if id == rp.a.Node.ID() {
 		s.Error("ERR Cannot replicate that server: " + follow.ErrItself.Error())
 		return
 	}
-	ctx, cancel := context.WithTimeout(s.Context(), roleLimit)
+	ctx, cancel := context.WithTimeout(s.Context(), roleChangeTimeout)
 	defer cancel()
 	if rp.a.Node.Removal.Removed() {
 		rp.rejoin(ctx, s)
@@ -168,7 +172,7 @@ func (rp *Replication) followMember(s *transport.Session, id string) {
 	s.OK()
 }
 
-// rejoin has this node, which was removed from the others, join them again.
+// rejoin makes this node join the server from which it was removed.
 func (rp *Replication) rejoin(ctx context.Context, s *transport.Session) {
 	if err := rp.a.Node.Removal.Rejoin(ctx); err != nil {
 		s.Error("ERR " + err.Error())
@@ -177,8 +181,8 @@ func (rp *Replication) rejoin(ctx context.Context, s *transport.Session) {
 	s.OK()
 }
 
-// followStep returns the step by which the state follows a server.
-func (rp *Replication) followStep(host string, port int) (fsm.Op, error) {
+// followOp returns the operation that records host and port as the external primary.
+func (rp *Replication) followOp(host string, port int) (fsm.Op, error) {
 	step, err := fsm.Follow(host, port)
 	if err == nil {
 		err = step.Cmd.CheckLevel("REPLICAOF", step.Args, rp.a.Node.Level())
@@ -186,9 +190,9 @@ func (rp *Replication) followStep(host string, port int) (fsm.Op, error) {
 	return step, err
 }
 
-// followServer has the state follow a server, unless it is known that this can't be.
+// followServer starts replicating another server, unless a probe shows that this cannot succeed.
 func (rp *Replication) followServer(host string, port int) error {
-	step, err := rp.followStep(host, port)
+	step, err := rp.followOp(host, port)
 	if err != nil {
 		return err
 	}
@@ -204,17 +208,18 @@ func (rp *Replication) followServer(host string, port int) error {
 	if cluster == "" && rp.a.captureFigures().Defined > 0 { // Another Quorate server brings its own.
 		return errors.New("replicating this server would remove all captures: drop them with CHANGES DROP first")
 	}
-	// Once this node has joined the other one, the log is that one's, too: the step there would have it follow itself.
+	// If this node has joined the target in the meantime, they share a log, and the operation would
+	// make the target replicate itself. Outside prevents that.
 	return rp.a.Node.Replication.Outside(cluster, func() error { return rp.follow(step) })
 }
 
-// follow puts a step into the log, wherever the leader is.
+// follow commits an operation to the log, forwarding it to the leader if necessary.
 func (rp *Replication) follow(step fsm.Op) error {
 	u := &fsm.Unit{Ops: []fsm.Op{step}, Reply: &resp.Writer{Proto: 2}}
 	var err error
 	if f := rp.a.Node.Forwarder.Group(); f != nil {
 		err = f.Do(u)
-		rp.a.Node.Reads.Refresh() // the client's next command goes by it
+		rp.a.Node.Reads.Refresh() // The client's next command must see the change.
 	} else {
 		err = rp.a.Node.Router.Local(0).Do(u)
 	}
@@ -224,10 +229,12 @@ func (rp *Replication) follow(step fsm.Op) error {
 	return err
 }
 
-// FollowConfigured begins to follow the server that the configuration names, if there is no data yet: after REPLICAOF NO
-// ONE the line may still be there, and a restart must not drop what was written since. Nobody waits for an answer, as with
-// REPLICAOF. So whatever is in the way, such as a wrong masterauth, this server is a replica that goes on trying and takes no writes,
-// as in Redis: else there would be two masters.
+// FollowConfigured applies the replicaof directive at startup, but only if the server is empty. The
+// directive may be left over after REPLICAOF NO ONE, and a restart must not discard later writes.
+//
+// Unlike REPLICAOF, it does not probe the primary, since there is no client to receive an error. If
+// replication fails, for example because masterauth is wrong, the server remains a read-only
+// replica and retries, as in Redis. Otherwise, there would be two primaries.
 func (rp *Replication) FollowConfigured() {
 	host, text, named := strings.Cut(rp.a.Config.Current().ReplicaOf, " ")
 	if !named || rp.a.Node.Router.Clustered() || rp.following() != nil {
@@ -238,8 +245,8 @@ func (rp *Replication) FollowConfigured() {
 			"has data of its own: run REPLICAOF to make it a replica", "server", host, "port", text)
 		return
 	}
-	port, _ := strconv.Atoi(text) // it was checked
-	step, err := rp.followStep(host, port)
+	port, _ := strconv.Atoi(text) // Already validated.
+	step, err := rp.followOp(host, port)
 	if err == nil {
 		err = rp.a.Node.Replication.Outside("", func() error { return rp.follow(step) })
 	}
@@ -248,7 +255,7 @@ func (rp *Replication) FollowConfigured() {
 	}
 }
 
-// empty reports whether there is neither a key nor a function.
+// empty reports whether the server has no keys and no function libraries.
 func (rp *Replication) empty() (none bool) {
 	if g := rp.a.Node.Router.Local(0); g != nil {
 		g.View(func(m *fsm.Machine) { none = m.Keyspace().Len() == 0 && m.Stats.Libraries.Load() == 0 })
@@ -266,7 +273,7 @@ func (rp *Replication) slaveRole(s *transport.Session, at *fsm.Following) {
 	s.Int(shownOffset(at))
 }
 
-// shownOffset is the place in the stream, -1 before there is one.
+// shownOffset returns the replication offset, or -1 before the first synchronization.
 func shownOffset(at *fsm.Following) int64 {
 	if at.ID == "" {
 		return -1
@@ -274,9 +281,9 @@ func shownOffset(at *fsm.Following) int64 {
 	return at.Offset
 }
 
-// infoFollowing shows the connection with the server that is followed.
+// infoFollowing adds the INFO fields that describe the link to the external primary.
 //
-// Source: genRedisInfoString of Redis 7.0.15, for a replica. The fields of our own follow.
+// Source: genRedisInfoString of Redis 7.0.15, for a replica. Quorate's own fields come last.
 func (rp *Replication) infoFollowing(f *fields, at *fsm.Following) {
 	st := rp.a.Follower.Status()
 	since := func(t time.Time) int64 {

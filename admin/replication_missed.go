@@ -12,25 +12,27 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// A server in plain mode that has lost its disk comes back empty. The configuration of the first primary names nobody to follow, so
-// it would take writes by itself. The other nodes call it at its port for clients (node/internal/membership/replacement.go), and it follows the one that calls.
-// Clients of a new server wait a moment for that, where other machines can reach it.
+// This file lets a plain-mode node rejoin its server after losing its disk. The original primary
+// has no replicaof directive, so it would restart empty and accept writes on its own. To prevent
+// that, the other nodes probe the missing member's client port
+// (node/internal/membership/replacement.go), and the empty node becomes a replica of the caller. A
+// new server that other machines can reach briefly delays its clients to wait for such a probe.
 
-// Decides reports whether this server has yet to find out whom it follows.
+// Decides reports whether this server must still determine, with Decide, if it is a replica.
 func (rp *Replication) Decides() bool {
-	return !rp.a.Node.Router.Cluster() && !rp.a.Node.Router.Clustered() && rp.following() == nil && (rp.a.Config.Current().ReplicaOf != "" || rp.mayBeCalled())
+	return !rp.a.Node.Router.Cluster() && !rp.a.Node.Router.Clustered() && rp.following() == nil && (rp.a.Config.Current().ReplicaOf != "" || rp.mayBeLostMember())
 }
 
-// mayBeCalled reports whether this is a new server that others can reach.
-func (rp *Replication) mayBeCalled() bool {
+// mayBeLostMember reports whether this is an unused server that other machines can reach.
+func (rp *Replication) mayBeLostMember() bool {
 	s := rp.a.Config.Current()
 	return s.ReplicaOf == "" && rp.unused() && !s.LoopbackOnly() && (!s.ProtectedMode || s.RequirePass != "")
 }
 
-// Decide follows the server that the configuration names, or waits for a call until the given moment.
+// Decide applies the replicaof directive, or waits until the deadline for another node's probe.
 func (rp *Replication) Decide(ctx context.Context, until time.Time) {
 	rp.FollowConfigured()
-	for rp.mayBeCalled() && rp.following() == nil && time.Now().Before(until) && ctx.Err() == nil {
+	for rp.mayBeLostMember() && rp.following() == nil && time.Now().Before(until) && ctx.Err() == nil {
 		time.Sleep(10 * time.Millisecond)
 	}
 	if rp.following() == nil {
@@ -40,7 +42,8 @@ func (rp *Replication) Decide(ctx context.Context, until time.Time) {
 	}
 }
 
-// unused reports whether no client has ever changed anything here. A server that is only empty, as a cache may be, belongs to somebody.
+// unused reports whether the server is new and no client has ever written to it. Being empty is not
+// enough, because a cache that is in use may be empty too.
 func (rp *Replication) unused() bool {
 	g := rp.a.Node.Router.Local(0)
 	if g == nil || !rp.a.Node.Replacement.Unserved() || !rp.empty() {
@@ -50,7 +53,9 @@ func (rp *Replication) unused() bool {
 	return changes == 0
 }
 
-// Missed has this server follow the one at an address, which misses a member here. One that is in use, or belongs to others, goes on.
+// Missed handles a probe from the server at host and port, which is missing a member at this node's
+// address. An unused server becomes its replica. A server that is in use returns an error, and one
+// that is already a member or a replica ignores the probe.
 func (rp *Replication) Missed(clients *transport.Server, host string, port int) error {
 	if rp.a.Node.Router.Cluster() || rp.a.Node.Router.Clustered() || rp.following() != nil || rp.a.Node.Startup.Loading() {
 		return nil
@@ -58,7 +63,7 @@ func (rp *Replication) Missed(clients *transport.Server, host string, port int) 
 	if !rp.unused() {
 		return errors.New(node.OwnData)
 	}
-	step, err := rp.followStep(host, port)
+	step, err := rp.followOp(host, port)
 	if err != nil {
 		return err
 	}
@@ -66,9 +71,9 @@ func (rp *Replication) Missed(clients *transport.Server, host string, port int) 
 	defer clients.Release()
 	return rp.a.Node.Replication.Outside("", func() error {
 		if rp.a.Node.Router.Clustered() || rp.following() != nil {
-			return nil // another one has called at the same time
+			return nil // A concurrent probe was handled first.
 		}
-		// What clients have sent before is in the log when this is.
+		// This no-op is a barrier: once it commits, earlier client writes are in the log too.
 		if err := rp.follow(fsm.FollowNobody()); err != nil {
 			return err
 		}

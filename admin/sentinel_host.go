@@ -11,9 +11,9 @@ import (
 
 // This file connects package sentinelapi to an Admin, and exports what other packages use of it.
 
-// OneServer reports whether the node is started as one of several in plain mode. One that becomes
-// that while it runs answers SENTINEL on the port of the pages only: to clients on its own port the
-// commands of a server never change.
+// OneServer reports whether the node was started as one of several in plain mode. A node that joins
+// others later answers SENTINEL only on its HTTP port, because the command table of the client port
+// never changes at runtime.
 func (a *Admin) OneServer() bool {
 	if a.Config == nil {
 		return false

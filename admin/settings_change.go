@@ -16,10 +16,13 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// CONFIG SET in a cluster has pairs of two kinds (config/everywhere.go). Those about this node are put in force first, since only
-// that shows whether they can be, and taken back if the others can't be agreed on. Those that hold on all nodes go through the
-// control group as the next revision, and come back to this node as to all others (ClusterSettings). Of two changes at
-// the same time the second is made again, from the values of the first.
+// This file implements CONFIG SET with several nodes. A directive is either node-local or
+// cluster-wide (config/everywhere.go). Node-local values are applied first, because only applying
+// them shows whether they work. They are rolled back if the cluster-wide part definitely fails.
+//
+// Cluster-wide values are committed to the control group as the next settings revision. Every node,
+// including this one, then applies them through ClusterSettings. If two changes race for a
+// revision, the loser is retried on top of the winner.
 
 var (
 	errSettingsUnknown = errors.New("UNCERTAIN the settings may or may not have been changed: the control group did not respond in time")
@@ -28,7 +31,7 @@ var (
 	errOtherAuth       = errors.New("this node's masterauth differs from the cluster's: send the command to another node")
 )
 
-// setConfig is CONFIG SET.
+// setConfig implements CONFIG SET.
 func (a *Admin) setConfig(s *transport.Session, args []string) (err error) {
 	if err := a.confirmTerm(s); err != nil {
 		return err
@@ -70,32 +73,32 @@ func (a *Admin) setInCluster(ctx context.Context, users *security.Users, args []
 	if err != nil {
 		return err
 	}
-	if err := fitSettings(draft.Everywhere); err != nil {
+	if err := checkSettingSizes(draft.Everywhere); err != nil {
 		return err
 	}
 	if err := a.Config.Probe(args, local); err != nil { // may take longer than changeLimit
 		return err
 	}
 	// Sealing derives and caches keys, which takes seconds on a busy machine. Do that before the
-	// time limit starts. If it fails, agree reports the error.
+	// time limit starts. If it fails, replicateSettings reports the error.
 	_ = a.sealSecrets(&slots.Settings{Secrets: map[string][][]byte{}}, draft.Everywhere)
 	ctx, cancel := context.WithTimeout(ctx, changeLimit)
 	defer cancel()
-	if err := a.Node.Settings.CheckSettings(ctx, openValues(draft.Everywhere)); err != nil {
+	if err := a.Node.Settings.CheckSettings(ctx, nonSecretValues(draft.Everywhere)); err != nil {
 		return err
 	}
-	takeBack, err := a.setOwn(draft.Own, local)
+	undo, err := a.setNodeLocal(draft.Own, local)
 	if err != nil {
 		return err
 	}
-	if err = a.agree(ctx, users, draft.Shared, local); err != nil && !errors.Is(err, errSettingsUnknown) {
-		takeBack()
+	if err = a.replicateSettings(ctx, users, draft.Shared, local); err != nil && !errors.Is(err, errSettingsUnknown) {
+		undo()
 	}
 	return err
 }
 
-// setOwn puts the pairs about this node in force, and returns what takes them back.
-func (a *Admin) setOwn(own []string, local bool) (takeBack func(), err error) {
+// setNodeLocal applies node-local name-value pairs, and returns a function that undoes the change.
+func (a *Admin) setNodeLocal(own []string, local bool) (undo func(), err error) {
 	if len(own) == 0 {
 		return func() {}, nil
 	}
@@ -112,8 +115,9 @@ func (a *Admin) setOwn(own []string, local bool) (takeBack func(), err error) {
 	}, a.Config.Set(own, local)
 }
 
-// agree has the cluster take the pairs that hold on all nodes.
-func (a *Admin) agree(ctx context.Context, users *security.Users, args []string, local bool) error {
+// replicateSettings commits cluster-wide name-value pairs, retrying after conflicts. It rolls them
+// back if a node cannot apply them.
+func (a *Admin) replicateSettings(ctx context.Context, users *security.Users, args []string, local bool) error {
 	for range changeTries {
 		revision := a.Node.Settings.SettingsRevision()
 		draft, err := a.Config.Draft(args, local)
@@ -137,7 +141,7 @@ func (a *Admin) agree(ctx context.Context, users *security.Users, args []string,
 		case errors.Is(err, slots.ErrUsersChanged):
 			awaitRevision(ctx, users.Revision, next.Users.Revision-1)
 		case errors.As(err, &refused):
-			return a.goBack(slots.WithTerm(ctx, 0), users, before, refused)
+			return a.rollBackSettings(slots.WithTerm(ctx, 0), users, before, refused)
 		case slots.StaleTerm(err) != nil:
 			return slots.StaleTerm(err)
 		case errors.Is(err, node.ErrSettingsNotMade):
@@ -153,14 +157,14 @@ func (a *Admin) agree(ctx context.Context, users *security.Users, args []string,
 	return errSettingsRace
 }
 
-// awaitRevision waits until this node knows a later revision, from which the next change begins.
+// awaitRevision waits until this node has a revision newer than old, on which a retry can build.
 func awaitRevision(ctx context.Context, now func() uint64, old uint64) {
 	for now() <= old && ctx.Err() == nil {
 		time.Sleep(time.Millisecond)
 	}
 }
 
-// settingsNow returns the values in force of the directives that a change names.
+// settingsNow returns the current values of the directives in change.
 func (a *Admin) settingsNow(change map[string]string) map[string]string {
 	now := map[string]string{}
 	for name := range change {
@@ -171,20 +175,20 @@ func (a *Admin) settingsNow(change map[string]string) map[string]string {
 	return now
 }
 
-// settingsBefore is what a change may have to be taken back to.
+// settingsBefore holds the state needed to roll back a change.
 type settingsBefore struct {
 	values      map[string]string
-	standard    string // the rules of the default user
-	groupMemory bool   // maxmemory was the limit of each group
+	defaultUser string // The default user's ACL rules.
+	groupMemory bool   // maxmemory applied per shard instead of per node.
 }
 
-// goBack undoes a change that a node can't follow, and returns the error for the client.
-func (a *Admin) goBack(ctx context.Context, users *security.Users, before settingsBefore, refused *node.SettingsRefusedError) error {
+// rollBackSettings undoes a change that a node cannot apply, and returns the error for the client.
+func (a *Admin) rollBackSettings(ctx context.Context, users *security.Users, before settingsBefore, refused *node.SettingsRefusedError) error {
 	failed := config.Refused(refused.Directive, refused)
 	for range changeTries {
 		revision := a.Node.Settings.SettingsRevision()
 		next, err := a.nextSettings(users, revision, before.values, func(u *security.Users) error {
-			_, err := u.Set(security.DefaultName, append([]string{"reset"}, strings.Split(before.standard, " ")...))
+			_, err := u.Set(security.DefaultName, append([]string{"reset"}, strings.Split(before.defaultUser, " ")...))
 			return err
 		})
 		if next.GroupMemory = before.groupMemory; err == nil {
@@ -206,16 +210,17 @@ func (a *Admin) goBack(ctx context.Context, users *security.Users, before settin
 	return errSettingsUnknown
 }
 
-// openValues are those that may be sent in the clear.
-func openValues(values map[string]string) map[string][]byte {
+// nonSecretValues returns the values that may be sent unencrypted.
+func nonSecretValues(values map[string]string) map[string][]byte {
 	out := bytesOf(values)
 	maps.DeleteFunc(out, func(name string, _ []byte) bool { return slices.Contains(secretSettings, name) })
 	return out
 }
 
-// nextSettings words a change of the settings as the next revision. With requirepass comes what edit makes of the users.
+// nextSettings builds the revision that sets values. If they include requirepass, the revision also
+// carries the ACL users, as modified by edit.
 func (a *Admin) nextSettings(users *security.Users, revision uint64, values map[string]string, edit func(*security.Users) error) (slots.Settings, error) {
-	next := slots.Settings{Revision: revision + 1, Values: openValues(values), Secrets: map[string][][]byte{}}
+	next := slots.Settings{Revision: revision + 1, Values: nonSecretValues(values), Secrets: map[string][][]byte{}}
 	if _, named := values[requirePass]; named {
 		draft, at := users.Copy()
 		before := draft.Text()
@@ -231,14 +236,15 @@ func (a *Admin) nextSettings(users *security.Users, revision uint64, values map[
 	return next, a.sealSecrets(&next, values)
 }
 
-// sealSecrets adds the secrets to a change. With another masterauth all that was sealed is sealed anew.
+// sealSecrets encrypts the secret values and adds them to next. If masterauth changes, it also
+// re-encrypts all existing secrets with the new key.
 func (a *Admin) sealSecrets(next *slots.Settings, values map[string]string) (err error) {
 	auth, newAuth := values[masterAuth]
 	if !newAuth && !slices.ContainsFunc(sealedSettings, func(name string) bool { _, named := values[name]; return named }) {
 		return nil
 	}
 	keys, now := &a.Settings.keys, a.Config.Current()
-	keys.in(a.Node.Map().Cluster)
+	keys.setCluster(a.Node.Map().Cluster)
 	var agreed map[string][][]byte
 	if s := a.Node.Map().Settings; s != nil {
 		agreed = s.Secrets

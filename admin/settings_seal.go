@@ -9,26 +9,30 @@ import (
 	"sync"
 )
 
-// Values of directives that are secrets go through the control group sealed, by AES-GCM with a key that is derived from
-// masterauth: the links between nodes need not be encrypted. A new masterauth is sealed twice: with the key of the
-// one before, for those that have it, and with its own, by which a node knows that it has the newest. A few former ones stay, so that a
-// node that was away during several changes goes from one to the next. Where there was no masterauth the key is worth nothing, and all
-// nodes are on one machine or have TLS between them; what was sealed with it is left out of the next change.
+// Links between nodes may be unencrypted, so secret settings are encrypted ("sealed") before they
+// enter the control group. The cipher is AES-GCM, with a key derived from masterauth.
+//
+// A new masterauth is sealed twice: with the previous key, so that nodes can learn it, and with its
+// own key, so that a node can verify that it has the newest. The ciphertexts of recent changes are
+// kept, so that a node that missed several can follow the chain.
+//
+// The key of an empty masterauth protects nothing, but in that case all nodes are on one machine or
+// use TLS. The next change drops the ciphertexts made with that key.
 
 const (
-	sealIterations = 100_000 // of PBKDF2, some 20 ms; once for each masterauth
-	formerSeals    = 8       // changes of masterauth that a node can miss
+	sealIterations = 100_000 // PBKDF2 iterations. They take about 20 ms, once per masterauth.
+	formerSeals    = 8       // The number of masterauth changes that a node can miss.
 )
 
-// sealKeys derives keys from secrets, and keeps the latest.
+// sealKeys derives encryption keys from secrets, and caches the recent ones.
 type sealKeys struct {
 	mu      sync.Mutex
-	cluster string // ID, the salt: each cluster has other keys from the same secret
+	cluster string // The cluster ID. As the salt, it gives each cluster different keys.
 	keys    map[string]cipher.AEAD
 }
 
-// in says which cluster the keys are of.
-func (k *sealKeys) in(cluster string) {
+// setCluster sets the cluster ID, and clears the cache if it has changed.
+func (k *sealKeys) setCluster(cluster string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.cluster != cluster {
@@ -36,7 +40,7 @@ func (k *sealKeys) in(cluster string) {
 	}
 }
 
-func (k *sealKeys) of(secret string) (cipher.AEAD, error) {
+func (k *sealKeys) cipherFor(secret string) (cipher.AEAD, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if a := k.keys[secret]; a != nil {
@@ -61,9 +65,9 @@ func (k *sealKeys) of(secret string) (cipher.AEAD, error) {
 	return a, nil
 }
 
-// seal encrypts a value of a directive with the key of a secret.
+// seal encrypts a directive's value with the key derived from secret.
 func (k *sealKeys) seal(secret, directive, value string) ([]byte, error) {
-	a, err := k.of(secret)
+	a, err := k.cipherFor(secret)
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +76,7 @@ func (k *sealKeys) seal(secret, directive, value string) ([]byte, error) {
 
 // open decrypts a value that seal has made with the same secret.
 func (k *sealKeys) open(secret, directive string, sealed []byte) (string, bool) {
-	a, err := k.of(secret)
+	a, err := k.cipherFor(secret)
 	if err != nil {
 		return "", false
 	}
@@ -82,7 +86,7 @@ func (k *sealKeys) open(secret, directive string, sealed []byte) (string, bool) 
 
 var errSealed = errors.New("it is encrypted with a masterauth that this node does not have")
 
-// openAuth returns the newest masterauth, for a node that has it or one of those before.
+// openAuth follows the chain of ciphertexts from own, the node's masterauth, to the newest one.
 func (k *sealKeys) openAuth(own string, seals [][]byte) (string, error) {
 	known := false
 	for _, s := range seals {
@@ -96,7 +100,7 @@ func (k *sealKeys) openAuth(own string, seals [][]byte) (string, error) {
 	return own, nil
 }
 
-// nextAuth returns the seals of a new masterauth, given the present one and its seals.
+// nextAuth extends the chain of ciphertexts for a change of masterauth from own to next.
 func (k *sealKeys) nextAuth(own, next string, seals [][]byte) ([][]byte, error) {
 	var all [][]byte
 	for _, s := range seals {

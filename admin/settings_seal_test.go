@@ -9,7 +9,7 @@ import (
 // there was none is gone with the next change.
 func TestSealedAuth(t *testing.T) {
 	k := &sealKeys{}
-	k.in("cluster")
+	k.setCluster("cluster")
 	secrets := []string{"", "one", "two", "one", "three"}
 	var seals [][]byte
 	var err error
@@ -46,7 +46,7 @@ func TestSealedAuth(t *testing.T) {
 		t.Errorf("%d seals are kept", len(seals))
 	}
 	other := &sealKeys{}
-	other.in("another cluster")
+	other.setCluster("another cluster")
 	if _, err := other.openAuth("three", seals); err == nil {
 		t.Error("another cluster with the same masterauth opens it")
 	}

@@ -16,41 +16,42 @@ import (
 	"github.com/quorate/quorate/store/checksum"
 )
 
-// Names of directives that are treated on their own.
+// Directives that need special handling.
 const (
 	masterAuth  = "masterauth"
 	requirePass = "requirepass"
 )
 
-// sealedSettings are the directives that hold on all nodes and are sent sealed with masterauth, which is one itself: secretSettings has all.
+// sealedSettings lists the cluster-wide directives that are encrypted with masterauth
+// (settings_seal.go). secretSettings also includes masterauth itself.
 var (
 	sealedSettings = []string{requirePass, config.LDAPBindPassword, config.RegionSecret}
 	secretSettings = append([]string{masterAuth}, sealedSettings...)
 )
 
-// ClusterSettings puts the directives in force on this node that the control group has agreed on. It keeps them in a
-// file, too: a node that starts again must not serve by other values before it has heard from the others.
+// ClusterSettings applies the control group's cluster-wide settings to this node. It also saves
+// them in a file, so that a restarted node uses them even before it reaches the other nodes.
 type ClusterSettings struct {
 	Config *config.Config
-	Path   string // of the file
+	Path   string // The file for the saved settings.
 	Warn   func(msg string, args ...any)
 	Info   func(msg string, args ...any)
 
 	keys    sealKeys
-	kept    keptSettings
-	written bool              // this process has stored kept in the file
-	refused map[string]string // by the last Apply, so that a retry logs only what is new
+	saved   savedSettings
+	written bool              // This process has written saved to the file.
+	refused map[string]string // The last Apply's errors, so that a retry logs only new ones.
 }
 
-// keptSettings is the content of the file: what this node has in force, secrets included. It is for the owner's eyes only,
-// as the configuration is.
-type keptSettings struct {
+// savedSettings is the content of the file: the values in effect on this node. It includes secrets,
+// so only its owner should be able to read it, like the configuration file.
+type savedSettings struct {
 	Revision uint64            `json:"revision"`
 	Values   map[string][]byte `json:"values"`
 }
 
-// Restore puts the settings in force that this node knew when it stopped, before anybody has read the configuration. The log
-// names those that differ in the file of the configuration.
+// Restore applies the saved settings, and logs those that override the configuration file. It must
+// be called before other components read the configuration.
 func (c *ClusterSettings) Restore() error {
 	data, err := descriptors.ReadFile(c.Path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -58,7 +59,7 @@ func (c *ClusterSettings) Restore() error {
 	}
 	var state checksum.State
 	if err == nil {
-		state, err = checksum.DecodeJSON(data, &c.kept)
+		state, err = checksum.DecodeJSON(data, &c.saved)
 	}
 	if err != nil {
 		return fmt.Errorf("cluster settings in %s: %w. If you delete this file, the node uses "+
@@ -67,20 +68,20 @@ func (c *ClusterSettings) Restore() error {
 	if state == checksum.Repaired {
 		c.Warn("repaired a flipped bit in the file with the cluster's settings", "file", c.Path)
 	}
-	c.reportOverruled(c.Config.Begin(texted(c.kept.Values)))
+	c.reportOverruled(c.Config.Begin(stringsOf(c.saved.Values)))
 	return nil
 }
 
-// Revision returns the revision that Restore has found; 0: none.
-func (c *ClusterSettings) Revision() uint64 { return c.kept.Revision }
+// Revision returns the revision that Restore loaded, or 0.
+func (c *ClusterSettings) Revision() uint64 { return c.saved.Revision }
 
 const (
 	overruled    = "the cluster's setting overrides the one in this node's configuration"
 	overruledFix = "CONFIG REWRITE on this node saves the cluster's value; CONFIG SET changes it on all nodes"
 )
 
-// reportOverruled logs which directives have another value in this node's configuration. Where that has the default
-// there is probably no line, and nobody has to do anything.
+// reportOverruled logs the directives whose configured value the cluster overrides. Overriding a
+// default is not a warning, because the configuration file probably does not set that directive.
 func (c *ClusterSettings) reportOverruled(all []config.Overruled) {
 	for _, o := range all {
 		file, inForce := o.File, o.InForce
@@ -99,11 +100,11 @@ func (c *ClusterSettings) reportOverruled(all []config.Overruled) {
 	}
 }
 
-// Apply puts a revision in force and returns why single directives can't be, by name. cluster is the cluster's ID.
-// It may be called again with the same revision to retry those.
+// Apply applies a revision and returns the errors by directive name. cluster is the cluster's ID.
+// Calling it again with the same revision retries the directives that failed.
 func (c *ClusterSettings) Apply(cluster string, s *slots.Settings) map[string]string {
-	c.keys.in(cluster)
-	values, refused := texted(s.Values), map[string]string{}
+	c.keys.setCluster(cluster)
+	values, refused := stringsOf(s.Values), map[string]string{}
 	c.openSecrets(s, values, refused)
 	before := c.inForce(values)
 	for name, err := range c.Config.Adopt(values) {
@@ -130,13 +131,13 @@ func (c *ClusterSettings) Apply(cluster string, s *slots.Settings) map[string]st
 	if len(refused) > 0 || len(after) < len(s.Values)+len(s.Secrets) {
 		revision-- // the next start tries again
 	}
-	if err := c.keep(revision, after); err != nil {
+	if err := c.save(revision, after); err != nil {
 		c.Warn("cannot save the cluster's settings on this node", "error", err)
 	}
 	return refused
 }
 
-// inForce returns the present values of directives.
+// inForce returns the current values of the directives named in values.
 func (c *ClusterSettings) inForce(values map[string]string) map[string]string {
 	now := map[string]string{}
 	for name := range values {
@@ -147,8 +148,8 @@ func (c *ClusterSettings) inForce(values map[string]string) map[string]string {
 	return now
 }
 
-// openSecrets adds what is sealed to values. A node that can't read the password of the default user enforces it all the same: the
-// users are no secret.
+// openSecrets decrypts the secret settings and adds them to values. A node that cannot decrypt
+// requirepass still enforces it, because ACL users and their hashes are replicated unencrypted.
 func (c *ClusterSettings) openSecrets(s *slots.Settings, values, refused map[string]string) {
 	auth := c.Config.Current().MasterAuth
 	if seals := s.Secrets[masterAuth]; seals != nil {
@@ -168,13 +169,13 @@ func (c *ClusterSettings) openSecrets(s *slots.Settings, values, refused map[str
 	}
 }
 
-// keep writes what is in force to the file.
-func (c *ClusterSettings) keep(revision uint64, values map[string]string) error {
-	if c.written && c.kept.Revision == revision && maps.Equal(texted(c.kept.Values), values) {
+// save writes the values to the file, unless this process has already written the same ones.
+func (c *ClusterSettings) save(revision uint64, values map[string]string) error {
+	if c.written && c.saved.Revision == revision && maps.Equal(stringsOf(c.saved.Values), values) {
 		return nil
 	}
-	c.kept, c.written = keptSettings{revision, bytesOf(values)}, false
-	data, err := json.Marshal(c.kept)
+	c.saved, c.written = savedSettings{revision, bytesOf(values)}, false
+	data, err := json.Marshal(c.saved)
 	if err != nil {
 		return err
 	}
@@ -183,11 +184,11 @@ func (c *ClusterSettings) keep(revision uint64, values map[string]string) error 
 	return err
 }
 
-// probeWait is how long Check waits for probes. The node that asks waits no longer for the answer.
+// probeWait is how long Check waits for probes. The requesting node would not wait any longer.
 const probeWait = time.Second
 
-// Check reports whether this node can take values, as far as that can be known before.
-// A probe that is still running after probeWait is no objection.
+// Check validates values on this node without applying them. A probe that is still running after
+// probeWait counts as passed.
 func (c *ClusterSettings) Check(values map[string][]byte) error {
 	var args []string
 	for _, name := range slices.Sorted(maps.Keys(values)) {
@@ -210,7 +211,7 @@ func (c *ClusterSettings) Check(values map[string][]byte) error {
 	}
 }
 
-func texted(values map[string][]byte) map[string]string {
+func stringsOf(values map[string][]byte) map[string]string {
 	out := make(map[string]string, len(values))
 	for name, v := range values {
 		out[name] = string(v)

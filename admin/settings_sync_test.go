@@ -48,7 +48,7 @@ func TestClusterSettings(t *testing.T) {
 	path := func(i int) string { return filepath.Join(dir, fmt.Sprint(i)) }
 	same, behind, other := settingsOf(t, path(0), "masterauth one\nmaxmemory 1mb\n"), settingsOf(t, path(1), "masterauth zero\n"), settingsOf(t, path(2), "masterauth alien\n")
 	keys := &sealKeys{}
-	keys.in("c")
+	keys.setCluster("c")
 	seals, err := keys.nextAuth("zero", "one", nil)
 	if err == nil {
 		seals, err = keys.nextAuth("one", "two", seals)

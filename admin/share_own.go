@@ -10,20 +10,21 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// A server alone has its users and settings for itself. When it takes in others they lead its data one day, and clients are to find
-// what they found before: so these come along. Other nodes of Redis's kind keep what their files say. Of all settings only those are handed
-// on that change what is stored or sent; the rest, such as save, may well be meant for one machine.
+// A standalone server keeps its users and settings locally. Once other nodes join it, any of them
+// can become the primary, and clients should notice no difference. So, unlike in Redis, the joining
+// nodes inherit the users, and the settings that affect what is stored or published. Other
+// settings, such as save, may be meant for one machine and are not shared.
 
-// sharedByFirst are those settings, with what they are where nobody has set them.
-var sharedByFirst = map[string]string{"maxmemory": "0", "maxmemory-policy": "noeviction", "notify-keyspace-events": ""}
+// inheritedSettings maps the settings that joining nodes inherit to their defaults.
+var inheritedSettings = map[string]string{"maxmemory": "0", "maxmemory-policy": "noeviction", "notify-keyspace-events": ""}
 
-// shareLimit is short, as the node that wants to join waits.
-const shareLimit = 2 * time.Second
+// shareTimeout is short because the joining node is waiting.
+const shareTimeout = 2 * time.Second
 
-// ShareOwn has the cluster that this server has just founded for others agree on its users and settings. The default user stays with
-// each node: its password is in the configuration.
+// ShareOwn commits this server's users and settings to the cluster that it has just formed. It
+// omits the default user, whose password comes from each node's own configuration.
 func (a *Admin) ShareOwn(srv *transport.Server) {
-	ctx, cancel := context.WithTimeout(context.Background(), shareLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), shareTimeout)
 	defer cancel()
 	users, revision := srv.Users().Copy()
 	own := clusterUsers(users, revision+1)
@@ -34,7 +35,7 @@ func (a *Admin) ShareOwn(srv *transport.Server) {
 		}
 	}
 	var values []string
-	for name, unset := range sharedByFirst {
+	for name, unset := range inheritedSettings {
 		if value, ok := a.Config.Value(name); ok && value != unset {
 			values = append(values, name, value)
 		}
@@ -42,7 +43,7 @@ func (a *Admin) ShareOwn(srv *transport.Server) {
 	if a.Node.Settings.SettingsRevision() > 0 || len(values) == 0 || !a.Node.Settings.AwaitSharing(ctx) {
 		return
 	}
-	if err := a.agree(ctx, srv.Users(), values, true); err != nil {
+	if err := a.replicateSettings(ctx, srv.Users(), values, true); err != nil {
 		a.Node.Log().Warn("this server's settings were not shared with the other nodes: CONFIG SET shares them", "settings", values, "reason", err)
 	}
 }

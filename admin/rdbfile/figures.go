@@ -6,19 +6,19 @@ import (
 	"github.com/quorate/quorate/fsm"
 )
 
-// Figures is what INFO and the metrics page show about saves.
+// Figures holds the RDB statistics for INFO and /metrics.
 type Figures struct {
-	Changes  int64         // since the last
-	Running  time.Duration // of the one in the background that runs; negative: none does
+	Changes  int64         // Changes since the last save.
+	Running  time.Duration // Elapsed time of the current background save; negative if none.
 	Failed   bool
-	Took     time.Duration // of the last one in the background; 0: there was none
-	Copied   int64         // bytes that it had copied at once
-	Saves    int64         // that have begun
-	LastSave time.Time     // when the file was written; the start of the server if it wasn't yet
-	Loaded   fsm.Loaded    // what the last file that was loaded had
+	Took     time.Duration // Duration of the last background save, or 0.
+	Copied   int64         // Peak copy-on-write bytes of that save.
+	Saves    int64         // Number of saves started.
+	LastSave time.Time     // Time of the last save; initially the server's start time.
+	Loaded   fsm.Loaded    // Statistics of the last file loaded.
 }
 
-// Figures returns the figures of now.
+// Figures returns the current statistics.
 func (k *Keeper) Figures() Figures {
 	now := k.counted()
 	f := Figures{Failed: k.failing.Load(), Running: -1, Loaded: k.lastLoad()}
@@ -31,10 +31,10 @@ func (k *Keeper) Figures() Figures {
 	return f
 }
 
-// Progress is that of the file that is being written.
+// Progress returns the progress of the current save.
 func (k *Keeper) Progress() *fsm.Progress { return &k.progress }
 
-// ResetStats is for CONFIG RESETSTAT.
+// ResetStats resets the save counter for CONFIG RESETSTAT.
 func (k *Keeper) ResetStats() {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
-// Form returns how files have hashes whose fields expire, as quorate-rdb-format says. named: the operator has named a server that knows such
-// fields.
+// Form returns the RDB encoding that quorate-rdb-format selects for hashes with expiring fields.
+// named is true if the operator explicitly chose a format that supports such fields.
 func Form(s *config.Settings) (form rdb.Form, named bool) {
 	switch s.RDBFormat {
 	case "redis-7.0":
@@ -23,20 +23,21 @@ func Form(s *config.Settings) (form rdb.Form, named bool) {
 	return rdb.ForValkey, false
 }
 
-// Kind returns what RDB files for others are like, as configured.
+// Kind returns the configured options for RDB files that other programs read.
 func Kind(s *config.Settings, n *Notice) fsm.File {
 	form, named := Form(s)
 	file := fsm.File{Uncompressed: !s.RDBCompression, NoChecksum: !s.RDBChecksum, Form: form}
 	if !named {
 		file.Notice = func(key string) error {
-			n.say(form, key)
+			n.report(form, key)
 			return nil
 		}
 	}
 	return file
 }
 
-// Payload returns what DUMP replies. There is no place to say that fields lose their expiry, so they never do.
+// Payload returns the options for DUMP. Its payloads always keep the expiry of hash fields, because
+// the reply could not warn of the loss.
 func Payload(s *config.Settings) rdb.Payload {
 	p := rdb.Payload{Uncompressed: !s.RDBCompression}
 	if form, named := Form(s); named {
@@ -45,23 +46,23 @@ func Payload(s *config.Settings) rdb.Payload {
 	return p
 }
 
-// Notice says in the log which key keeps redis-server 7.0 from reading a file, or from reading all of it. The zero value with a Warn is ready.
-// Safe for concurrent use.
+// Notice logs a rate-limited warning when a key makes an RDB file unreadable for Redis, or loses
+// the expiry of its fields. Only Warn needs to be set. It is safe for concurrent use.
 type Notice struct {
 	Warn func(text string, pairs ...any)
 
-	mu   sync.Mutex
-	said time.Time
+	mu         sync.Mutex
+	lastLogged time.Time
 }
 
-// noticeEvery is the pause between two notices: save points may write a file each minute.
+// noticeEvery is the minimum interval between warnings. Save points may write a file every minute.
 const noticeEvery = time.Hour
 
-func (n *Notice) say(form rdb.Form, key string) {
+func (n *Notice) report(form rdb.Form, key string) {
 	n.mu.Lock()
-	again := time.Since(n.said) < noticeEvery
+	again := time.Since(n.lastLogged) < noticeEvery
 	if !again {
-		n.said = time.Now()
+		n.lastLogged = time.Now()
 	}
 	n.mu.Unlock()
 	switch {

@@ -21,25 +21,27 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Several nodes or regions can't take a file in one piece (store.Group.Import), so DEBUG RELOAD NOSAVE
-// stages it (load_staged.go). If it merges, or below feature level 8, it writes the keys as a client
-// would. It reads the whole file first, so that a damaged one changes nothing.
+// This file loads an RDB file into a running server, for DEBUG RELOAD NOSAVE. A standalone node
+// with enough memory imports it directly (store.Group.Import). Otherwise, or with regions, the data
+// goes through the Raft log as a staged restore (load_staged.go). With MERGE, or below feature
+// level 8, the keys are written with commands instead. Both methods validate the whole file first,
+// so that a damaged file changes nothing.
 
-// runner is one shard, or all of them.
+// runner executes a batch of commands, either on one shard or routed by key.
 type runner interface {
 	Do(*fsm.Unit) error
 }
 
-// dumpWriter makes writes of the records of an RDB file.
+// dumpWriter executes the commands that load an RDB file, in batches.
 type dumpWriter struct {
 	front  runner
-	groups []runner // each gets what isn't about keys
+	groups []runner // All shards, for keyless commands.
 	ops    []fsm.Op
-	size   int // bytes of ops, about
+	size   int // Approximate size of ops in bytes.
 }
 
-// dumpUnit is about how much of a file is written at a time.
-const dumpUnit = 1 << 20
+// batchBytes is the size at which a batch is flushed.
+const batchBytes = 1 << 20
 
 // importReplicated replaces the data with a file, or merges the two, through the log.
 func (k *Keeper) importReplicated(w *dumpWriter, f *os.File, merge bool) (n fsm.Loaded, err error) {
@@ -114,24 +116,24 @@ func (k *Keeper) importByWrites(w *dumpWriter, f *os.File, codes []string, merge
 	return errors.Join(err, w.flush())
 }
 
-// add has a command run with the next ones.
+// add appends a command to the batch, and flushes the batch if it is full.
 func (w *dumpWriter) add(op fsm.Op) error {
 	for _, arg := range op.Args {
 		w.size += len(arg) + 16
 	}
-	if w.ops = append(w.ops, op); w.size < dumpUnit {
+	if w.ops = append(w.ops, op); w.size < batchBytes {
 		return nil
 	}
 	return w.flush()
 }
 
-// everywhere runs a command that isn't about keys, in each group.
+// everywhere runs a keyless command on every shard.
 func (w *dumpWriter) everywhere(words ...string) error {
 	args := make([][]byte, len(words))
 	for i, word := range words {
 		args[i] = []byte(word)
 	}
-	op, _ := fsm.StreamStep(args, 0, nil) // this server has them all
+	op, _ := fsm.StreamStep(args, 0, nil) // Callers pass only known commands.
 	for _, g := range w.groups {
 		err := w.add(op)
 		if err == nil {
@@ -144,7 +146,7 @@ func (w *dumpWriter) everywhere(words ...string) error {
 	return nil
 }
 
-// flush runs what was added, in the groups that have the keys.
+// flush runs the pending commands on the shards that own their keys.
 func (w *dumpWriter) flush() error { return w.run(w.front.Do) }
 
 func (w *dumpWriter) run(do func(*fsm.Unit) error) error {
@@ -171,7 +173,7 @@ func eachRecord(f *os.File, visit func(*rdb.Record) error) error {
 	return rdb.ReadForeign(f, func(rec *rdb.Record, _ int64) error { return visit(rec) })
 }
 
-// Load puts the file in the place of the data, or with merge beside it.
+// Load replaces the data with the contents of the RDB file, or adds them if merge is set.
 func (k *Keeper) Load(merge bool) error {
 	if k.Node.Router.Cluster() {
 		return errors.New("a cluster node does not load its RDB file")
@@ -239,7 +241,8 @@ func fitsBeside(g *store.Group, f *os.File) bool {
 	return err == nil && headroom.Left()/3 > bestCompression*info.Size()+g.Eviction.UsedMemory()
 }
 
-// lastLoad returns what the last file that was loaded had: the first clients may ask before Served.
+// lastLoad returns the statistics of the last file loaded. For the load at startup, it asks the
+// node, because clients may run INFO before Served is called.
 func (k *Keeper) lastLoad() fsm.Loaded {
 	k.mu.Lock()
 	again := k.reloaded

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// counts are the changes that each replica on the node has counted in this process.
+// counts holds each local replica's number of changes since the process started.
 type counts map[*fsm.Stats]int64
 
 func (k *Keeper) counted() counts {
@@ -20,8 +20,8 @@ func (k *Keeper) counted() counts {
 	return all
 }
 
-// since returns how many of them came after others. A replica that has come or gone in
-// between is a change.
+// since returns the number of changes between before and c. Each replica that was added or removed
+// in between counts as one more change.
 func (c counts) since(before counts) (n int64) {
 	for of, now := range c {
 		then, had := before[of]
@@ -55,8 +55,8 @@ func (k *Keeper) SavePoints(stop <-chan struct{}) {
 	}
 }
 
-// saveInTurn returns false if the file should wait for another node's snapshot. All replicas reach their
-// save points together.
+// saveInTurn saves the file, or returns false if it should wait for another node's snapshot. Saves
+// are staggered because all replicas reach their save points at the same time.
 func (k *Keeper) saveInTurn(due time.Duration) bool {
 	for _, g := range k.Node.Groups() {
 		end, ok := g.Snapshots.FileTurn(due)
@@ -71,8 +71,9 @@ func (k *Keeper) saveInTurn(due time.Duration) bool {
 	return true
 }
 
-// countFromHere has the first replicas be those that the last file had. A node that has none yet waits for them: they would
-// count as changes when they come, and a new server would save before anybody has written.
+// countFromHere records the node's initial replicas as the baseline for counting changes. It does
+// nothing until the node has them. Otherwise, their arrival would count as a change, and a new
+// server would save before its first write.
 func (k *Keeper) countFromHere() {
 	k.mu.Lock()
 	known := k.changes != nil
