@@ -8,27 +8,31 @@ import (
 	"github.com/quorate/quorate/internal/process"
 )
 
-// Before clients come a server makes sure of who they may be: users may have lost their rights while it was away. Its cluster knows, and is asked for
-// the newest users (node.AwaitUsers). Where all nodes were away only the operator can know, and a server with quorate-await-operator waits for his word.
+// A restarted node delays its clients until its ACL users are current, because permissions may have
+// been revoked while it was down. It gets the newest users from its cluster
+// (node.Settings.AwaitUsers). If all nodes were down, only the operator can know of changes, so
+// with quorate-await-operator the node also waits for the operator's confirmation.
 //
-// Clients that come meanwhile are connected by the system, and get their first answer later. They could have got -LOADING. But go-redis gives up after
-// some 0.7 s of that, redis-py at once, and ioredis if it gets it for its AUTH; all three wait for a connection that is silent for 5 s.
+// In the meantime, new connections wait in the kernel's listen queue. Replying -LOADING would be
+// worse: go-redis gives up after about 0.7 s, redis-py immediately, and ioredis if AUTH gets that
+// reply. All three tolerate a connection that is silent for 5 s.
 
-// admission is what the operator says about clients.
+// admission records the operator's confirmation that clients may be served.
 type admission struct {
 	once sync.Once
-	open chan struct{} // closed when he has said that they may come
+	open chan struct{} // Closed by confirm.
 }
 
 func newAdmission() *admission { return &admission{open: make(chan struct{})} }
 
-// now is his word. It may come again.
-func (a *admission) now() { a.once.Do(func() { close(a.open) }) }
+// confirm admits clients. It is idempotent.
+func (a *admission) confirm() { a.once.Do(func() { close(a.open) }) }
 
-// awaitUsers returns when the users are as they should be, or nobody can say so in time.
+// awaitUsers waits until the ACL users are known to be current. After a timeout, it logs a warning
+// and returns.
 func (s *server) awaitUsers(ctx context.Context) {
-	if !s.returns {
-		return // nobody else can have changed them
+	if !s.wasMember {
+		return // No other node can have changed the users.
 	}
 	if !s.node.Settings.AwaitUsers(ctx) && ctx.Err() == nil {
 		s.log.Warn("cannot confirm with a majority of nodes that the users are current: serving clients with the users that this node knows")

@@ -14,13 +14,13 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// appendOnlyDir is where the append-only files are.
+// appendOnlyDir returns the location of the append-only files.
 func appendOnlyDir(s *config.Settings) aof.Dir {
 	return aof.Dir{Path: s.Path(s.AppendDirName), Name: s.AppendName()}
 }
 
-// appendOnlyKeeper keeps the append-only files of a node, whose base write writes when there
-// is data.
+// appendOnlyKeeper returns the keeper of a node's append-only files. It calls write to produce a
+// base file, once data reports that the node has its data.
 func appendOnlyKeeper(cfg *config.Config, write func(w io.Writer, begin func(group uint32), all func()) error, data func() bool, log hclog.Logger) *aof.Keeper {
 	return aof.NewKeeper(aof.Options{
 		Base: write, Ready: data,
@@ -33,9 +33,10 @@ func appendOnlyKeeper(cfg *config.Config, write func(w io.Writer, begin func(gro
 	})
 }
 
-// canKeep returns what says whether a node has all that append-only files need. One goroutine calls it: while shards are missing that is
-// logged once.
-func canKeep(files func() *node.Files, log hclog.Logger) func() bool {
+// appendOnlyReady returns a function that reports whether the node has all the data that
+// append-only files need. The function warns once whenever shards become missing. It is not safe
+// for concurrent use.
+func appendOnlyReady(files func() *node.Files, log hclog.Logger) func() bool {
 	missing := false
 	return func() bool {
 		err := files().Whole()
@@ -47,10 +48,12 @@ func canKeep(files func() *node.Files, log hclog.Logger) func() bool {
 	}
 }
 
-// keepAppendOnly has CONFIG SET appendonly begin and end the append-only files. begin does what the configuration says at the start: once this
-// server has its data, part of which may come from files that it found. CONFIG SET waits for that, as clients are served some milliseconds before.
+// keepAppendOnly makes CONFIG SET appendonly start and stop the append-only files. The returned
+// function applies the initial setting. Call it only once the data is loaded, since that may come
+// from existing append-only files. Clients are served slightly earlier, so CONFIG SET waits for it.
 //
-// A node that lacks replicas of some shards can't keep them: CONFIG SET says so. At a start that is only logged, as it may get them.
+// A node that lacks replicas of some shards cannot write the files, and CONFIG SET fails. At
+// startup, this is only logged, because the replicas may still arrive.
 func keepAppendOnly(cfg *config.Config, adm *admin.Admin, log hclog.Logger) (begin func() error) {
 	set := func(s *config.Settings) error {
 		if !s.AppendOnly {
@@ -69,7 +72,7 @@ func keepAppendOnly(cfg *config.Config, adm *admin.Admin, log hclog.Logger) (beg
 	cfg.OnApply(func(_, next *config.Settings) error {
 		select {
 		case <-begun:
-		case <-time.After(time.Second): // other changes of the configuration wait as well
+		case <-time.After(time.Second): // This wait blocks other configuration changes too.
 			return errors.New("this server has not received its data yet. Try again later")
 		}
 		if next.AppendOnly {

@@ -28,20 +28,28 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
-// archiveDirectives are those about the archive.
+// archiveDirectives lists the directives that configure the log archive.
 var archiveDirectives = []string{"quorate-archive", "quorate-archive-recipient", "quorate-archive-keep"}
 
 const (
-	tryPlace    = 30 * time.Second // for the whole test of a location by CONFIG SET, which takes dozens of round trips with SFTP
-	trySilence  = 3 * time.Second  // for which nothing may move on a connection during that test
-	reopenAfter = 2 * time.Second  // between attempts to read the files that the directives name
-	slowPlace   = 30 * time.Second // for which nothing may move on a connection
-	againWithin = 5 * time.Second  // for which a place tries again by itself: the archive does so anyway, and says that it has to. Bases may take hours
+	// probeTimeout limits CONFIG SET's test of a location. With SFTP, that takes dozens of round
+	// trips.
+	probeTimeout = 30 * time.Second
+	// probeIdleTimeout is how long a connection may stall during that test.
+	probeIdleTimeout = 3 * time.Second
+	// reopenAfter is the delay between attempts to read the files that the directives name.
+	reopenAfter = 2 * time.Second
+	// archiveIdleTimeout is how long a connection may stall during archiving.
+	archiveIdleTimeout = 30 * time.Second
+	// archiveRetryTimeout limits the storage client's own retries. It is short because the archiver
+	// retries too, and reports the failure. It does not apply to base snapshots, whose upload can
+	// take hours.
+	archiveRetryTimeout = 5 * time.Second
 )
 
-// archiveKeeper keeps the archive of the server to which a node belongs. Nothing is written before begin is called.
-// A node accepts what its cluster has agreed on even if it cannot use it: it then reports an error
-// and retries, instead of writing to the previous location.
+// archiveKeeper creates the node's log archiver and connects it to the configuration. Nothing is
+// written before begin is called. A node accepts a cluster-wide setting even if it cannot use it.
+// It then reports an error and retries, instead of writing to the previous location.
 func archiveKeeper(cfg *config.Config, n *node.Node, log hclog.Logger) (k *keep.Keeper, figures func() admin.ArchiveFigures, begin func()) {
 	log = log.Named("archive")
 	memory := &archiveMemory{log: log}
@@ -59,7 +67,7 @@ func archiveKeeper(cfg *config.Config, n *node.Node, log hclog.Logger) (k *keep.
 		s := cfg.Current()
 		same := reflect.DeepEqual(now, s.Archive)
 		if same && failure == nil {
-			return // another directive of the same CONFIG SET has done it
+			return // Already applied for another directive of the same CONFIG SET.
 		}
 		t, err := archiveTarget(s, cfg, n)
 		if retry != nil {
@@ -88,11 +96,11 @@ func archiveKeeper(cfg *config.Config, n *node.Node, log hclog.Logger) (k *keep.
 		if old.Archive.Place == next.Archive.Place {
 			return nil
 		}
-		text, err := archivePlace(next)
+		text, err := archiveLocation(next)
 		if err != nil {
 			return err
 		}
-		return tryArchive(cfg, n, text, t.Place)
+		return probeArchive(cfg, n, text, t.Place)
 	}, archiveDirectives...)
 	return k, func() admin.ArchiveFigures { return archiveFigures(k, memory) }, func() {
 		memory.load(cfg.Current().DataPath(), n.Router.Clustered())
@@ -103,14 +111,15 @@ func archiveKeeper(cfg *config.Config, n *node.Node, log hclog.Logger) (k *keep.
 	}
 }
 
-// tryArchive returns why an archive can't be in a place. A file system that hangs isn't waited for.
-func tryArchive(cfg *config.Config, n *node.Node, text string, p keep.Place) error {
-	ctx, cancel := context.WithTimeout(context.Background(), tryPlace)
+// probeArchive tests whether a location can hold this server's archive. It returns after
+// probeTimeout even if the file system hangs.
+func probeArchive(cfg *config.Config, n *node.Node, text string, p keep.Place) error {
+	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
 	result := make(chan error, 1)
 	// Ends with ctx, or when the file system answers.
 	go func() {
-		err := place.Try(ctx, text, false, place.Options{Timeout: trySilence, Patience: time.Millisecond}, func(string) {})
+		err := place.Try(ctx, text, false, place.Options{Timeout: probeIdleTimeout, Patience: time.Millisecond}, func(string) {})
 		if s, known := serverOf(cfg, n); err == nil && known {
 			err = keep.Check(ctx, p, s)
 		}
@@ -123,11 +132,11 @@ func tryArchive(cfg *config.Config, n *node.Node, text string, p keep.Place) err
 		}
 	case <-ctx.Done():
 	}
-	return fmt.Errorf("cannot write to %s within %v: check the connection to it", place.Shown(text), tryPlace)
+	return fmt.Errorf("cannot write to %s within %v: check the connection to it", place.Shown(text), probeTimeout)
 }
 
-// archivePlace returns the place that a configuration names.
-func archivePlace(s *config.Settings) (string, error) {
+// archiveLocation resolves quorate-archive to a URL or a path. "@FILE" reads it from a file.
+func archiveLocation(s *config.Settings) (string, error) {
 	text := s.Archive.Place
 	if file, named := strings.CutPrefix(text, "@"); named {
 		text, _, err := place.Named(s.Path(file))
@@ -139,27 +148,27 @@ func archivePlace(s *config.Settings) (string, error) {
 	return s.Path(text), nil
 }
 
-// archiveTarget returns where the archive is to be, nil if there is to be none.
+// archiveTarget opens the configured archive location. It returns nil if archiving is off.
 func archiveTarget(s *config.Settings, cfg *config.Config, n *node.Node) (*keep.Target, error) {
 	recipients, key, err := recipientsOf(s)
 	if err != nil {
 		return nil, err
 	}
-	text, err := archivePlace(s)
+	text, err := archiveLocation(s)
 	if err != nil || text == "" {
 		return nil, err
 	}
-	p, err := place.Open(text, place.Options{Timeout: slowPlace, Patience: againWithin})
+	p, err := place.Open(text, place.Options{Timeout: archiveIdleTimeout, Patience: archiveRetryTimeout})
 	if err != nil {
 		return nil, err
 	}
-	patient, err := place.Open(text, place.Options{Timeout: slowPlace})
+	patient, err := place.Open(text, place.Options{Timeout: archiveIdleTimeout})
 	if err != nil {
 		return nil, errors.Join(err, p.Close())
 	}
 	var room func() error
 	if !place.IsURL(text) {
-		room = func() error { return roomFor(text, cfg.Current(), n) }
+		room = func() error { return checkArchiveSpace(text, cfg.Current(), n) }
 	}
 	return &keep.Target{Place: keep.In(p, room), Patient: keep.In(patient, room), Shown: place.Shown(text), Recipients: recipients, Key: key, Keep: time.Duration(s.Archive.KeepDays) * 24 * time.Hour}, nil
 }
@@ -180,22 +189,24 @@ func recipientsOf(s *config.Settings) ([]age.Recipient, string, error) {
 	return recipients, key, err
 }
 
-// longLogs is how many times as long as quorate-snapshot-log-bytes says a log may become before its next snapshot: store has the same.
-const longLogs = 4
+// logGrowthFactor is how far a Raft log is assumed to grow before its next snapshot, as a multiple
+// of quorate-snapshot-log-bytes.
+const logGrowthFactor = 4
 
-// roomFor returns why a directory gets no more. The archive never takes what quorate-min-free-bytes keeps free. On the disk of the data it ends long
-// before writes would be refused: the log has to grow until the next snapshot, and that has to fit.
-func roomFor(dir string, s *config.Settings, n *node.Node) error {
+// checkArchiveSpace returns an error if the archive must stop writing to dir. It always leaves
+// quorate-min-free-bytes free. On the data disk, it stops long before client writes would be
+// refused, to leave space for the Raft log's growth and the next snapshot.
+func checkArchiveSpace(dir string, s *config.Settings, n *node.Node) error {
 	if free, known := node.FreeAbove(dir); known && free < s.MinFreeSize {
 		return fmt.Errorf("%s: only %d bytes are free on the disk, but quorate-min-free-bytes is %d", dir, free, s.MinFreeSize)
 	}
-	if d := n.Disk(); d != nil && d.LogRoom() < longLogs*s.SnapshotLogSize && sameDisk(dir, s.DataPath()) {
+	if d := n.Disk(); d != nil && d.LogRoom() < logGrowthFactor*s.SnapshotLogSize && sameDisk(dir, s.DataPath()) {
 		return fmt.Errorf("%s: this disk also holds the node's data, and the free space is needed for its log and next snapshot", dir)
 	}
 	return nil
 }
 
-// sameDisk reports whether two directories are in one file system. The first may not be there yet.
+// sameDisk reports whether two directories are on the same file system. a need not exist yet.
 func sameDisk(a, b string) bool {
 	var one, other unix.Stat_t
 	err := unix.Stat(a, &one)
@@ -206,7 +217,9 @@ func sameDisk(a, b string) bool {
 	return err == nil && unix.Stat(b, &other) == nil && one.Dev == other.Dev
 }
 
-// serverOf says whose archive it is. A node alone has its own ID, and the first of several that of their cluster, which names those that have founded it.
+// serverOf returns the identity of the archive's owner, and whether it is known yet. A standalone
+// node uses its node ID. A cluster uses its cluster ID, and lists its founding nodes as former
+// identities, so that it can continue an archive that one of them started.
 func serverOf(cfg *config.Config, n *node.Node) (keep.Server, bool) {
 	s := cfg.Current()
 	about := archive.About{Server: n.ID(), Cluster: s.ClusterEnabled, Databases: int(s.Databases)}
@@ -221,7 +234,7 @@ func serverOf(cfg *config.Config, n *node.Node) (keep.Server, bool) {
 	return keep.Server{About: about, Former: slices.Collect(maps.Keys(m.Founded))}, m.Cluster != ""
 }
 
-// history is a group as the archive sees it.
+// history adapts a shard's log and snapshots to keep.Group.
 type history struct{ store.History }
 
 // Newest implements keep.Group.
@@ -242,7 +255,7 @@ func groupsOf(n *node.Node) []keep.Group {
 	return all
 }
 
-// hasGroup reports whether the server has a group, as far as this node knows.
+// hasGroup reports whether a shard exists. It assumes so until the node has received the slot map.
 func hasGroup(n *node.Node, group uint32) bool {
 	m := n.Map()
 	return n.Groups()[group] != nil || m.Groups[group] != nil || n.Router.Clustered() && m.Cluster == ""
@@ -255,7 +268,7 @@ func archivedShards(n *node.Node) func() keep.Shards {
 	var of *slots.Map
 	var shards keep.Shards
 	return func() keep.Shards {
-		if !n.Router.Clustered() { // a node alone has no slot map
+		if !n.Router.Clustered() { // A standalone node has no slot map.
 			return keep.Shards{Primaries: map[uint32]string{slots.FirstGroup: n.ID()}, AllReport: true}
 		}
 		m := n.Map()
@@ -277,7 +290,7 @@ func archivedShards(n *node.Node) func() keep.Shards {
 	}
 }
 
-// archiveFigures are those of INFO and /metrics.
+// archiveFigures returns the archive's status for INFO and /metrics.
 func archiveFigures(k *keep.Keeper, memory *archiveMemory) admin.ArchiveFigures {
 	f := k.Figures()
 	if !f.On {

@@ -18,7 +18,7 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// clientOptions join the server's parts with what serves clients.
+// clientOptions connects the client-facing transport server to the other components.
 func (s *server) clientOptions() transport.Options {
 	cfg, adm, n := s.cfg, s.adm, s.node
 	return transport.Options{
@@ -40,7 +40,7 @@ func (s *server) clientOptions() transport.Options {
 		CrossGroups:  crossGroups(n, cfg),
 		Maintenance:  func() bool { return n.Forwarder.Group() != nil },
 		Role:         adm.Replication().Role, SaysReplica: adm.Replication().IsReplica, Master: adm.Replication().Master, ReplID: adm.RunID,
-		OperatorTerms: n.OperatorTerms, OperatorAt: operatorAt(n), OperatorReady: s.admits.now,
+		OperatorTerms: n.OperatorTerms, OperatorAt: operatorAt(n), OperatorReady: s.admits.confirm,
 		Applied: n.Replication.Applied, Loading: loading(n), Source: source{n, cfg, adm.RDB.Notice}, FileForm: func() (rdb.Form, bool) { return rdbfile.Form(cfg.Current()) }, TargetTLS: s.secure.ToServers,
 		Joining:        func() bool { return joining(n) },
 		ReplicaModules: func() []string { return strings.Split(cfg.Current().ReplicaModules, ",") },
@@ -56,7 +56,7 @@ func joining(n *node.Node) bool {
 	return n.Router.Clustered() && (m.Cluster == "" || n.Level() < m.Level)
 }
 
-// router returns how sessions find their groups.
+// router returns the router that maps slots to shards for client sessions.
 func (s *server) router() *router {
 	if s.node.Router.Cluster() {
 		return &router{n: s.node}
@@ -69,7 +69,8 @@ func (s *server) routes() bool {
 	return s.node.Router.Cluster() || s.node.Replacement.Refusal() == "" && !s.asleep()
 }
 
-// crossGroups returns what runs commands with keys of several groups in cluster mode, if the operator has them run.
+// crossGroups returns a function that provides the executor of cross-shard commands in cluster
+// mode, or nil unless quorate-cross-slot is yes.
 func crossGroups(n *node.Node, cfg *config.Config) func() transport.Group {
 	return func() transport.Group {
 		if cfg.Current().CrossSlot != "yes" {
@@ -79,7 +80,8 @@ func crossGroups(n *node.Node, cfg *config.Config) func() transport.Group {
 	}
 }
 
-// clientLimits are the limits on clients, kept as configured.
+// clientLimits returns the client limits, and updates them when the listed directives or the memory
+// limit change.
 func clientLimits(sizes *sizing) *transport.Limits {
 	l := transport.NewLimits()
 	set := func(s *config.Settings, capacity int64) {
@@ -147,7 +149,8 @@ func (s *server) busyShard(shard transport.Group) bool {
 // partlyBusy implements transport.Options.PartlyBusy.
 func (s *server) partlyBusy() bool { return len(s.node.Map().Groups) > 1 || s.regions.ForwardsWrites() }
 
-// admit adapts a node to what sessions ask that speak for another one. shareOwn is called when it has taken in its first.
+// admit returns the handler for join requests, which other nodes send to the client port. It calls
+// shareOwn when a standalone node admits its first peer.
 func admit(n *node.Node, shareOwn func()) func(transport.JoinRequest) (int, string, error) {
 	return func(who transport.JoinRequest) (int, string, error) {
 		alone := !n.Router.Clustered()
@@ -159,10 +162,11 @@ func admit(n *node.Node, shareOwn func()) func(transport.JoinRequest) (int, stri
 	}
 }
 
-// loading adapts a node to what sessions ask while it loads.
+// loading returns a function that reports whether commands for a slot must get -LOADING. A negative
+// slot stands for the whole node.
 func loading(n *node.Node) func(slot int) bool {
 	return func(slot int) bool {
-		// Each command asks this, so that what is nearly always false comes first.
+		// This runs for every command, so check the common case first.
 		if slot < 0 && !n.Startup.Loading() || slot >= 0 && !n.Startup.LoadingSlot(slot) {
 			return false
 		}
@@ -170,7 +174,7 @@ func loading(n *node.Node) func(slot int) bool {
 	}
 }
 
-// source adapts a node to what sessions that follow it need.
+// source provides a node's RDB streams to replication and backup clients.
 type source struct {
 	n      *node.Node
 	cfg    *config.Config
@@ -197,7 +201,8 @@ func (s source) BackupAs(slot int, file fsm.File) (io.ReadCloser, int64, string,
 	return s.n.Files.Backup(slot, file)
 }
 
-// replicas returns what clients that have said READONLY read from, as configured.
+// replicas returns a function that selects the replica for READONLY clients. Its reads are
+// linearizable only if the configuration requires it.
 func replicas(n *node.Node, cfg *config.Config) func(slot int) transport.Group {
 	return func(slot int) transport.Group {
 		if cfg.Current().ReplicaReads != "linearizable" {
@@ -211,7 +216,8 @@ func replicas(n *node.Node, cfg *config.Config) func(slot int) transport.Group {
 	}
 }
 
-// operatorAt returns how the operator gets from this node to others, nil where he needn't.
+// operatorAt returns the function that tunnels an operator's connection to another node. It returns
+// nil in plain mode, where no tunnel is needed.
 func operatorAt(n *node.Node) func(name string) (net.Conn, error) {
 	if !n.Router.Cluster() {
 		return nil
@@ -219,7 +225,8 @@ func operatorAt(n *node.Node) func(name string) (net.Conn, error) {
 	return n.OpenStream
 }
 
-// others returns the servers that are one with this node's, or may come to be.
+// others gives sessions access to the other nodes of a plain-mode server, including nodes that join
+// later. It returns nil in cluster mode.
 func others(n *node.Node) transport.Others {
 	if n.Router.Cluster() {
 		return nil

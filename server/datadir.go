@@ -11,20 +11,22 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// placeData finds where this server's data is, which several servers may have in one directory, and has the configuration say
-// so. Nobody may have read it before.
-func placeData(ctx context.Context, cfg *config.Config, log hclog.Logger) (*node.Place, error) {
+// chooseDataDir selects this server's data directory and records it in cfg. Several servers may
+// share a working directory, and are then distinguished by their ports. It must run before other
+// components read the configuration.
+func chooseDataDir(ctx context.Context, cfg *config.Config, log hclog.Logger) (*node.Place, error) {
 	s := cfg.Current()
 	if err := node.AwaitRoom(ctx, s.DataPath(), log); err != nil {
 		return nil, err
 	}
 	if s.DataDir != "" || s.ClientPort() == 0 {
-		return &node.Place{Dir: s.DataPath()}, nil // its own in any case, or without a port that would distinguish it from others
+		// The directory was set explicitly, or there is no port to identify the server by.
+		return &node.Place{Dir: s.DataPath()}, nil
 	}
 	p, err := node.FindPlace(ctx, s.DataPath(), node.Server{Port: int(s.ClientPort()), Master: s.ReplicaOf}, log)
 	if err != nil {
 		if why := process.CheckDataFiles(s.DataPath()); why != nil {
-			return nil, why // it names the files that are another user's
+			return nil, why // This error names the files that another user owns.
 		}
 		return nil, err
 	}

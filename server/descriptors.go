@@ -9,12 +9,13 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// ownDescriptors returns how many descriptors a node needs for its replicas and its links to other nodes: by what its directory has, or else by what it is to
-// begin with. What it needs later on, it takes from clients (package descriptors).
+// ownDescriptors estimates how many file descriptors a node needs for its replicas and peer
+// connections. It uses the data directory, or the initial configuration for a new node. If the node
+// needs more later, it takes them from the clients' share (package descriptors).
 func ownDescriptors(s *config.Settings) uint64 {
-	known, _ := datadir.ReadAddresses(s.DataPath()) // the node says what is wrong with the file
+	known, _ := datadir.ReadAddresses(s.DataPath()) // Opening the node reports any error.
 	others := max(len(known), len(s.InitialNodes)-1)
-	entries, _ := os.ReadDir(s.DataPath()) // a new node has none
+	entries, _ := os.ReadDir(s.DataPath()) // A new node has no directory.
 	groups := 0
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), datadir.GroupPrefix) {

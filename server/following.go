@@ -19,11 +19,11 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// replTimeout is after how long without a sign of life a connection with a followed server counts as broken: the
-// default of Redis's repl-timeout.
+// replTimeout is how long an external primary may be silent before the link counts as broken. It is
+// the default of Redis's repl-timeout.
 const replTimeout = time.Minute
 
-// followOptions are for following another server in plain mode.
+// followOptions returns the options for replicating another server (REPLICAOF) in plain mode.
 func followOptions(cfg *config.Config, n *node.Node, clients *transport.Server, secure *network.TLS, names command.Names, runID string, log hclog.Logger) follow.Options {
 	return follow.Options{
 		Group:     func() *store.Group { return n.Router.Local(0) },
@@ -41,17 +41,18 @@ func accessTo(cfg *config.Config, secure *network.TLS, timeout time.Duration) fo
 	return follow.Access{User: s.MasterUser, Password: s.MasterAuth, TLS: secure.ToFollowed(), Port: int(s.ClientPort()), Timeout: timeout}
 }
 
-// joinTimeout is for the first words with a server that may be one of ours.
+// joinTimeout limits the handshake with a server that may be a Quorate server.
 const joinTimeout = 5 * time.Second
 
-// requestJoin presents a node to the server at an address.
+// requestJoin asks the server at addr to admit this node.
 func requestJoin(ctx context.Context, addr string, cfg *config.Config, n *node.Node, secure *network.TLS) (follow.Place, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	return follow.RequestJoin(ctx, addr, accessTo(cfg, secure, joinTimeout), follow.JoinRequest{ID: n.ID(), Level: int(n.HighestLevel())})
 }
 
-// callMissed calls a member of this server's at its port for clients: see node/internal/membership/replacement.go.
+// callMissed returns a function that probes a missing member's client port, in case it has
+// restarted without its data. See node/internal/membership/replacement.go.
 func callMissed(cfg *config.Config, secure *network.TLS) func(ctx context.Context, member, self slots.Node) error {
 	return func(ctx context.Context, member, self slots.Node) error {
 		if cfg.Current().TLS.Replication {
@@ -61,21 +62,22 @@ func callMissed(cfg *config.Config, secure *network.TLS) func(ctx context.Contex
 	}
 }
 
-// joinServer has a node join the server that it is to follow, if that one is of our kind.
+// joinServer returns a function that joins the target of REPLICAOF as a member, if that target is a
+// Quorate server.
 func joinServer(cfg *config.Config, n *node.Node, secure *network.TLS) func(context.Context, string) error {
 	return func(ctx context.Context, addr string) error {
 		ctx, cancel := context.WithTimeout(ctx, 2*joinTimeout)
 		defer cancel()
 		nobody := func() error { return n.Router.Local(0).Propose(&fsm.Unit{Ops: []fsm.Op{fsm.FollowNobody()}}) }
 		if self := n.Self(); n.Router.Clustered() && follow.SameServer(addr, self.Host, self.Port, self.TLSPort) {
-			return nobody() // a node was sent REPLICAOF again while it joined this one
+			return nobody() // Another node received a second REPLICAOF while it was joining this one.
 		}
 		to, err := requestJoin(ctx, addr, cfg, n, secure)
 		if err != nil {
 			return err
 		}
 		err = n.Join.Accept(ctx, node.Invitation{PeerAddr: to.PeerAddr, Cluster: to.Cluster})
-		if errors.Is(err, node.ErrMember) { // it was away when REPLICAOF came
+		if errors.Is(err, node.ErrMember) { // The target is a member that was offline during REPLICAOF.
 			return nobody()
 		}
 		if errors.Is(err, node.ErrOthersThere) {

@@ -11,16 +11,17 @@ import (
 var memoryDirectives = []string{"maxmemory", "maxmemory-policy", "maxmemory-samples", "maxmemory-eviction-tenacity",
 	"lfu-log-factor", "lfu-decay-time", "quorate-script-steps", "quorate-script-memory"}
 
-// memoryLimit is the groups' limits of memory. No script may allocate more than so many bytes.
+// memoryLimit returns the shards' memory settings. script caps the bytes that a script may
+// allocate.
 func memoryLimit(s *config.Settings, script int64) fsm.MemoryLimit {
-	policy, _ := fsm.PolicyNamed(s.MaxMemoryPolicy) // the table takes the eight names only
+	policy, _ := fsm.PolicyNamed(s.MaxMemoryPolicy) // Already validated.
 	return fsm.MemoryLimit{Max: s.MaxMemory, Policy: policy, Samples: int(s.MaxMemorySamples), Tenacity: int(s.MaxMemoryTenacity),
 		LogFactor: int(s.LFULogFactor), DecayTime: int(s.LFUDecayTime),
 		ScriptSteps: s.ScriptSteps, ScriptBytes: min(s.ScriptMemory, script)}
 }
 
-// evictInTime has the groups look for keys to evict as soon as they may use less.
-func evictInTime(cfg *config.Config, n *node.Node) {
+// evictOnLimitChange triggers eviction as soon as maxmemory or its policy changes.
+func evictOnLimitChange(cfg *config.Config, n *node.Node) {
 	soon := func(*config.Settings) {
 		for _, g := range n.Router.Led() {
 			g.Eviction.EvictSoon()
@@ -31,7 +32,7 @@ func evictInTime(cfg *config.Config, n *node.Node) {
 	cfg.OnChange("maxmemory-policy", soon)
 }
 
-// warnOfMaxMemory logs that a new limit is below what the data take already, as redis-server does.
+// warnOfMaxMemory warns whenever maxmemory is set below the memory in use, as Redis does.
 func warnOfMaxMemory(cfg *config.Config, n *node.Node, used func() int64, log hclog.Logger) {
 	cfg.OnChange("maxmemory", func(s *config.Settings) {
 		if now := used(); s.MaxMemory > 0 && n.Memory.MaxMemory(s.MaxMemory) < now {

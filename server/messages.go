@@ -5,15 +5,16 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// delivery returns what carries the messages of sessions to other nodes; nil in cluster mode.
+// delivery returns the component that sends Pub/Sub messages to other nodes, or nil in cluster
+// mode.
 func (s *server) delivery() transport.Delivery {
 	if s.node.Router.Cluster() {
 		return nil
 	}
-	return messages{&s.node.Messages, &s.hears}
+	return messages{&s.node.Messages, &s.events}
 }
 
-// messages is transport.Delivery: the node's, which also reaches other regions.
+// messages implements transport.Delivery. It extends the node's delivery to other regions.
 type messages struct {
 	*node.Messages
 	hears *listener

@@ -80,9 +80,11 @@ func nodeOptions(cfg *config.Config, sizes *sizing, m *metrics.Metrics, running 
 		g.Observer = m
 	}
 	if !s.Several() && s.ReplicaOf != "" {
-		return o, nil // the data comes from there, and files beside may be the other server's own
+		// Load no RDB or AOF files. The data comes from the primary, which may even own the files
+		// in this directory.
+		return o, nil
 	}
-	if !s.Several() { // at the start, at least: see node.Options.Meet
+	if !s.Several() { // Standalone, although it may join others later (node.Options.Meet).
 		o.Seed = node.Seed{RDB: s.Path(s.DBFilename), Truncated: s.AOFLoadTruncated, SkipUnsupported: s.SkipUnsupported}
 		if s.AppendOnly {
 			o.Seed.AOF = appendOnlyDir(s)
@@ -96,7 +98,7 @@ func nodeOptions(cfg *config.Config, sizes *sizing, m *metrics.Metrics, running 
 	return o, nil
 }
 
-// reportLatency has LATENCY know what clients have waited for beside commands.
+// reportLatency reports log writes and the shards' internal delays to the LATENCY monitor.
 func reportLatency(o *node.Options, adm *admin.Admin) {
 	written, group := o.OnSync, o.Group
 	o.OnSync = func(took time.Duration) {

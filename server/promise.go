@@ -9,27 +9,28 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// sayPromise logs which acknowledged writes are safe against what, now and whenever CONFIG SET
-// changes it. redis.conf of Redis has a line that gives up part of it. voters returns how many nodes vote; the node itself logs
-// changes (node/internal/placement/voter_changes.go).
-func sayPromise(cfg *config.Config, voters func() int, log hclog.Logger) {
+// reportDurability logs which failures acknowledged writes survive, now and whenever appendfsync
+// changes. This matters because Redis's stock redis.conf weakens durability with appendfsync
+// everysec. voters returns the number of voting nodes. The node itself logs changes of that number
+// (node/internal/placement/voter_changes.go).
+func reportDurability(cfg *config.Config, voters func() int, log hclog.Logger) {
 	s := cfg.Current()
 	change := "CONFIG SET appendfsync always"
 	if line := cfg.LineOf("appendfsync"); line > 0 {
 		change = fmt.Sprintf("write 'appendfsync always' in line %d of %s", line, cfg.File())
 	}
-	promise(s, voters(), change, log)
-	cfg.OnChange("appendfsync", func(s *config.Settings) { promise(s, voters(), "CONFIG SET appendfsync always", log) })
+	logDurability(s, voters(), change, log)
+	cfg.OnChange("appendfsync", func(s *config.Settings) { logDurability(s, voters(), "CONFIG SET appendfsync always", log) })
 }
 
-func promise(s *config.Settings, voters int, change string, log hclog.Logger) {
+func logDurability(s *config.Settings, voters int, change string, log hclog.Logger) {
 	where, failure := "on the disk", "a power failure"
 	if voters > 1 {
 		where, failure = "on the disks of a majority", "a power failure of a majority"
 	}
 	policy := s.AppendFsync
 	if s.LogStore == "boltdb" {
-		policy = "always" // that store knows nothing else
+		policy = "always" // BoltDB syncs every write.
 	}
 	switch policy {
 	case "everysec":
@@ -42,12 +43,12 @@ func promise(s *config.Settings, voters int, change string, log hclog.Logger) {
 	}
 }
 
-// votersOf returns how many nodes have a say in what is acknowledged.
+// votersOf returns a function that counts the voting nodes.
 func votersOf(n *node.Node) func() int {
 	return func() int {
 		if votes := n.Placement.Voters(); votes > 0 || !n.Router.Clustered() {
 			return votes
 		}
-		return 3 // or as many as there are
+		return 3 // Unknown. logDurability only needs to know that there are several.
 	}
 }

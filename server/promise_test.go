@@ -47,14 +47,14 @@ func TestPromise(t *testing.T) {
 		"appendfsync everysec\nquorate-log-store boltdb": "[INFO]  Acknowledged writes are on the disk",
 	} {
 		cfg, log, out := configured(t, lines+"\n")
-		sayPromise(cfg, votersIn(cfg), log)
+		reportDurability(cfg, votersIn(cfg), log)
 		if got := out.String(); !strings.Contains(got, want) || strings.Count(got, "\n") != 1 {
 			t.Errorf("%q: %s", lines, got)
 		}
 	}
 	cfg, log, out := configured(t, "port 7000\n")
 	cfg.OnApply(func(_, _ *config.Settings) error { return nil }, "appendfsync")
-	sayPromise(cfg, votersIn(cfg), log)
+	reportDurability(cfg, votersIn(cfg), log)
 	for _, c := range [][2]string{{"everysec", "To prevent that: CONFIG SET appendfsync always\n"}, {"always", "neither a crash nor"}} {
 		out.Reset()
 		if err := cfg.Set([]string{"appendfsync", c[0]}, true); err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// region adapts a node to what its part in a database with regions needs.
+// region adapts a node to the interface that package regions needs for multi-region replication.
 type region struct {
 	n      *node.Node
 	cfg    *config.Config
@@ -45,7 +45,7 @@ func (r region) Replicas() map[uint32]*store.Group { return r.n.Groups() }
 func (r region) Addresses() (all []string) {
 	cfg := r.cfg.Current()
 	add := func(n *slots.Node) {
-		if n.Port+n.TLSPort == 0 { // a server by itself has never had to say where it is
+		if n.Port+n.TLSPort == 0 { // A standalone node has not announced an address.
 			n = &slots.Node{Port: int(cmp.Or(cfg.Announce.Port, cfg.Port)), TLSPort: int(cmp.Or(cfg.Announce.TLSPort, cfg.TLS.Port))}
 		}
 		all = append(all, net.JoinHostPort(n.Host, strconv.Itoa(n.ClientPort(cfg.Region.TLS))))
@@ -76,7 +76,7 @@ func (r region) Dump(w io.Writer) error {
 
 func (r region) Level() rules.Level { return r.n.Level() }
 
-// regionClients adapts the server for clients, which is built later than the part for regions.
+// regionClients gives package regions access to the client server, which is created after it.
 type regionClients struct{ s *server }
 
 func (c regionClients) Anonymous(client int64) bool { return c.s.clients.Anonymous(client) }
@@ -91,7 +91,7 @@ func (c regionClients) Protected() bool {
 	return onlyTLS && cfg.TLS.AuthClients == "yes" || !c.s.clients.AnonymousMayWrite()
 }
 
-// spread hands a message that a client has published to the other nodes, and to the other regions.
+// spread forwards a client's Pub/Sub message to the other nodes and regions.
 func (s *server) spread(channel, payload []byte) error {
 	if err := s.node.PubSub.Spread(channel, payload); err != nil {
 		return err
@@ -100,15 +100,17 @@ func (s *server) spread(channel, payload []byte) error {
 	return nil
 }
 
-// deliver hands one of another region to the subscribers of this one.
+// deliver publishes a message from another region to this region's subscribers.
 func (s *server) deliver(channel, payload []byte) {
-	_ = s.node.PubSub.Spread(channel, payload) // too large for them: its publisher has had his reply
+	// The message may be too large for other nodes, but its publisher already has a reply.
+	_ = s.node.PubSub.Spread(channel, payload)
 	s.clients.Publish(channel, payload)
 }
 
-// asleep reports whether the node has yet to ask other regions. Groups ask that before there is a server for clients, and with it the part for regions.
+// asleep reports whether the node has yet to contact the other regions after startup, and so must
+// not write. Shards may call it before s.regions exists, and the configuration then decides.
 func (s *server) asleep() bool {
-	if s.hears.srv.Load() == nil {
+	if s.events.srv.Load() == nil {
 		return regions.MayBeRegion(s.cfg.Current())
 	}
 	return s.regions.Asleep()

@@ -1,6 +1,6 @@
 package server
 
-// errRemoved ends the process of a node that was removed, with quorate-when-removed exit.
+// errRemoved is the exit error of a removed node if quorate-when-removed is exit.
 type errRemoved struct{}
 
 // Error implements error.
@@ -9,19 +9,20 @@ func (errRemoved) Error() string {
 		"is exit: start it with an empty data directory to rejoin as a new node"
 }
 
-// ExitStatus is EX_UNAVAILABLE. Whoever starts servers again when they fail can leave this one alone by it.
+// ExitStatus returns EX_UNAVAILABLE, so that a supervisor can be configured not to restart the
+// node.
 func (errRemoved) ExitStatus() int { return 69 }
 
-// endRemoved ends the server when the node was removed, if the configuration says so.
-func (s *server) endRemoved() {
+// stopWhenRemoved stops the server once the node is removed, if quorate-when-removed is exit.
+func (s *server) stopWhenRemoved() {
 	select {
 	case <-s.node.Removal.MemberRemoved():
 		s.stop()
-	case <-s.over:
+	case <-s.done:
 	}
 }
 
-// removed reports whether that has happened.
+// removed reports whether the server is exiting because the node was removed.
 func (s *server) removed() bool {
 	select {
 	case <-s.node.Removal.MemberRemoved():

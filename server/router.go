@@ -9,10 +9,10 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// router adapts a node to what sessions need.
+// router adapts a node to transport.Router, with which client sessions find the shard for a slot.
 type router struct {
 	n       *node.Node
-	regions *regions.Regions // nil: the groups themselves are wanted
+	regions *regions.Regions // Nil to bypass multi-region routing.
 }
 
 func (r *router) Cluster() bool { return r.n.Router.Cluster() }
@@ -34,7 +34,8 @@ func (r *router) Route(slot int) (g transport.Group, redirect string) {
 	return r.inRegions(r.n.Forwarder.Standalone(replica)), ""
 }
 
-// inRegions returns what sessions use in the place of a plain server's groups, which may be nil.
+// inRegions returns the multi-region layer in place of g if the server is one of several regions.
+// Otherwise, or if g is nil, it returns g.
 func (r *router) inRegions(g transport.Group) transport.Group {
 	if g != nil && r.regions != nil {
 		if several := r.regions.Sessions(); several != nil {
@@ -72,7 +73,7 @@ func (r *router) Led() []transport.Group {
 	return out
 }
 
-// routed keeps a group that isn't there from being an interface that is.
+// routed converts g to an interface, so that a nil pointer becomes a nil interface.
 func routed(g *store.Group, redirect string) (transport.Group, string) {
 	if g == nil {
 		return nil, redirect
@@ -80,7 +81,8 @@ func routed(g *store.Group, redirect string) (transport.Group, string) {
 	return g, ""
 }
 
-// tlsRouter is a router for clients with TLS. As it is one pointer, it becomes an interface without an allocation.
+// tlsRouter redirects clients to TLS ports. It holds a single pointer, so converting it to an
+// interface does not allocate.
 type tlsRouter struct{ *router }
 
 func (r tlsRouter) Redirect(slot int) string { return r.n.Router.RedirectTLS(slot) }
@@ -92,7 +94,7 @@ func (r tlsRouter) Route(slot int) (transport.Group, string) {
 	return r.router.Route(slot)
 }
 
-// parts adapts a node to what sessions ask in cluster mode without naming a key.
+// parts provides the local shards on which keyless commands run in cluster mode.
 type parts struct {
 	n   *node.Node
 	cfg *config.Config
@@ -116,7 +118,7 @@ func (p parts) Followed() ([]transport.Part, string) {
 	return toSessions(p.n.Reads.PartsFollowed(p.linearizable()))
 }
 
-// toSessions returns parts as sessions see them.
+// toSessions converts node.Part values to transport.Part values.
 func toSessions(parts []node.Part, problem string) ([]transport.Part, string) {
 	all := make([]transport.Part, len(parts))
 	for i, p := range parts {

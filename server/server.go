@@ -33,11 +33,12 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// isolated in the environment tells a server that it is in a container of its own. The Dockerfile sets it and says why.
+// isolated is the environment variable that tells a server that it has its own container. The
+// Dockerfile sets it and explains why.
 const isolated = "QUORATE_ISOLATED"
 
-// Run is the life of a server. It returns when ctx ends or stop, which ends ctx, is called, and the node has handed over what it
-// leads.
+// Run runs a server until ctx is done, and returns after it has handed over its leadership and shut
+// down. stop must cancel ctx; SHUTDOWN calls it.
 func Run(ctx context.Context, stop func(), in config.Invocation, stdin io.Reader) error {
 	cfg, err := config.Load(in, stdin, config.Options{Version: version.Number, Check: admin.CheckLines(), Isolated: os.Getenv(isolated) != ""})
 	if err != nil {
@@ -46,20 +47,20 @@ func Run(ctx context.Context, stop func(), in config.Invocation, stdin io.Reader
 	return process.Run(cfg, func(log hclog.Logger) error { return serve(ctx, stop, cfg, log) })
 }
 
-// server is what the parts of a running server share. build fills it from the top of the struct to its end.
+// server holds the components of a running server, roughly in the order of their creation.
 type server struct {
 	cfg   *config.Config
 	log   hclog.Logger
-	stop  func()      // ends the server in an orderly way; returns at once
-	place *node.Place // of the data
+	stop  func()      // Starts an orderly shutdown and returns immediately.
+	place *node.Place // The data directory.
 
 	agreed *admin.ClusterSettings
-	start  *config.Settings // those that the server starts with
+	start  *config.Settings // The settings at startup.
 	sizes  sizing
 
 	adm     *admin.Admin
-	figures *metrics.Metrics
-	running *fsm.Running // scripts
+	metrics *metrics.Metrics
+	running *fsm.Running // The running scripts.
 	table   *transport.Table
 	users   *security.Users
 	names   command.Names
@@ -68,37 +69,37 @@ type server struct {
 	secure    *network.TLS
 	links     *network.Links
 	listening *network.Listeners
-	hears     listener
+	events    listener
 	node      *node.Node
 	removePid func()
 
-	regions *regions.Regions
-	clients *transport.Server
-	admits  *admission
-	returns bool // it was in a cluster when it started: a new one has no users that others could have changed
+	regions   *regions.Regions
+	clients   *transport.Server
+	admits    *admission
+	wasMember bool // The node started as a cluster member, so its ACL users may be outdated.
 
-	manager process.Supervisor
-	pages   *admin.Pages // nil without a port for them
+	supervisor process.Supervisor
+	pages      *admin.Pages // The HTTP server, or nil.
 
 	archive      *keep.Keeper
 	beginArchive func()
 
-	over chan struct{}  // closed when nobody is served any more
-	wg   sync.WaitGroup // what ends with over, and who listens
+	done chan struct{}  // Closed once all clients are disconnected.
+	wg   sync.WaitGroup // The listeners, and the goroutines that stop with done.
 }
 
 func serve(ctx context.Context, stop func(), cfg *config.Config, log hclog.Logger) error {
-	place, err := placeData(ctx, cfg, log)
+	place, err := chooseDataDir(ctx, cfg, log)
 	if err != nil {
 		return err
 	}
 	defer place.Close()
-	s := &server{cfg: cfg, log: log, stop: stop, place: place, over: make(chan struct{}), admits: newAdmission()}
+	s := &server{cfg: cfg, log: log, stop: stop, place: place, done: make(chan struct{}), admits: newAdmission()}
 	if err := s.build(); err != nil {
 		return err
 	}
 	defer s.removePid()
-	s.wg.Go(func() { s.sizes.watch(s.over, log) })
+	s.wg.Go(func() { s.sizes.watch(s.done, log) })
 	err = s.run(ctx)
 	err = errors.Join(err, s.close())
 	if s.removed() {
@@ -107,7 +108,8 @@ func serve(ctx context.Context, stop func(), cfg *config.Config, log hclog.Logge
 	return err
 }
 
-// build makes the parts, each of those below it: commands and metrics, node (files, Raft groups, peer port), clients.
+// build creates the components in dependency order: commands and metrics, the node (files, Raft
+// groups and peer port), and the client server.
 func (s *server) build() (err error) {
 	if err := process.Prepare(s.cfg, ownDescriptors(s.cfg.Current()), s.log); err != nil {
 		return err
@@ -129,15 +131,15 @@ func (s *server) build() (err error) {
 	return nil
 }
 
-// buildCommands makes the table of commands, who may run them, and what counts them.
+// buildCommands creates the command table, the ACL users and the metrics.
 func (s *server) buildCommands() (err error) {
 	adm := &admin.Admin{Config: s.cfg, Settings: s.agreed, Version: version.Number, Commit: version.Commit(), Started: time.Now(), RunID: process.RunID(), Stop: s.stop, Warn: s.log.Warn,
 		Supervised: process.SupervisedBy(s.start, hclog.NewNullLogger()).Name()}
 	adm.RDB = &rdbfile.Keeper{Config: s.cfg, Started: adm.Started, Warn: adm.Warn, Notice: &rdbfile.Notice{Warn: adm.Warn}}
 	s.adm = adm
-	s.figures = metrics.New(adm.GroupFigures, func() metrics.ServerFigures { return adm.ServerFigures(s.clients) })
-	s.figures.Build(version.Number, version.Commit(), s.cfg.Current().RedisVersion)
-	adm.Counters = admin.NewCounters(s.figures, s.cfg)
+	s.metrics = metrics.New(adm.GroupFigures, func() metrics.ServerFigures { return adm.ServerFigures(s.clients) })
+	s.metrics.Build(version.Number, version.Commit(), s.cfg.Current().RedisVersion)
+	adm.Counters = admin.NewCounters(s.metrics, s.cfg)
 	s.running = &fsm.Running{}
 	s.table = transport.NewTable(adm.Commands()...)
 	s.users = security.NewUsers(transport.SecurityCommands(s.table))
@@ -149,10 +151,10 @@ func (s *server) buildCommands() (err error) {
 	return admin.LoadUsers(s.users, s.start)
 }
 
-// buildNode opens what the node has on the disk and its port for other nodes.
+// buildNode binds the client ports, and opens the node's files and peer port.
 func (s *server) buildNode() error {
 	cfg, log, adm := s.cfg, s.log, s.adm
-	opts, err := nodeOptions(cfg, &s.sizes, s.figures, s.running, s.users.Commands, s.names, adm.RDB.NotSaved, log)
+	opts, err := nodeOptions(cfg, &s.sizes, s.metrics, s.running, s.users.Commands, s.names, adm.RDB.NotSaved, log)
 	if err != nil {
 		return err
 	}
@@ -176,8 +178,8 @@ func (s *server) buildNode() error {
 		return s.node.Files.Dump(w, file, func(m node.LogPosition) {
 			begin(m.Group)
 		}, all)
-	}, canKeep(func() *node.Files { return &s.node.Files }, log), log)
-	s.hears.aof = adm.AOF
+	}, appendOnlyReady(func() *node.Files { return &s.node.Files }, log), log)
+	s.events.aof = adm.AOF
 	agreed := &admin.ClusterUsers{Users: s.users, Path: filepath.Join(opts.Dir, "users.json"), Warn: log.Warn}
 	if err := agreed.Restore(); err != nil {
 		s.listening.Close()
@@ -187,22 +189,22 @@ func (s *server) buildNode() error {
 	if s.start.ClusterSettingsIgnored {
 		log.Warn("ignoring the value of quorate-cluster-settings, which is read-only: remove it from the configuration")
 	}
-	s.hears.asleep = s.asleep
-	s.hears.feedsModules = func() bool { return cfg.Current().ReplicaModules != "none" }
-	s.hears.attach(&opts, agreed)
+	s.events.asleep = s.asleep
+	s.events.feedsModules = func() bool { return cfg.Current().ReplicaModules != "none" }
+	s.events.attach(&opts, agreed)
 	opts.Lock = s.place.Lock
 	if s.node, err = node.Open(opts); err != nil {
 		s.listening.Close()
 		return err
 	}
-	s.returns = s.node.Settings.OfCluster() // before it founds one
+	s.wasMember = s.node.Settings.OfCluster() // Read this before a new node forms a cluster.
 	process.Milestone(log, "starting", "version", version.Release(), "pid", os.Getpid(), "config", cmp.Or(cfg.File(), "none"))
-	s.removePid = process.WritePid(s.start, log) // now that the port and the data are this process's
+	s.removePid = process.WritePid(s.start, log) // Only now does it own the port and the data.
 	adm.Node, adm.RDB.Node = s.node, s.node
 	return nil
 }
 
-// buildClients makes what serves clients. Nobody listens yet.
+// buildClients creates the client server, which does not accept connections yet.
 func (s *server) buildClients() {
 	cfg, log, adm, n := s.cfg, s.log, s.adm, s.node
 	adm.Busy = busyWith(s.running, cfg)
@@ -223,58 +225,60 @@ func (s *server) buildClients() {
 	}
 }
 
-// followConfiguration has CONFIG SET, and then the cluster's settings, take effect on the parts.
+// followConfiguration registers the components' CONFIG SET hooks, and then starts applying the
+// cluster-wide settings.
 func (s *server) followConfiguration() {
 	cfg, n := s.cfg, s.node
 	s.links.Follow(n)
-	putLimitsInForce(cfg, n)
+	replicateEncodingLimits(cfg, n)
 	syncAsConfigured(cfg, n)
 	keepFree(cfg, n)
-	evictInTime(cfg, n)
+	evictOnLimitChange(cfg, n)
 	warnOfMaxMemory(cfg, s.node, s.adm.UsedMemory, s.log)
-	replicasInTime(cfg, n)
+	probeReplicasOnChange(cfg, n)
 	network.RenameNode(cfg, n)
 	s.logins.Follow(cfg, s.clients.ReviewUsers)
 	s.archive, s.adm.Archive, s.beginArchive = archiveKeeper(cfg, n, s.log)
-	s.hears.toRegions = s.regions.Publish
-	s.hears.listen(s.clients, cfg)
+	s.events.toRegions = s.regions.Publish
+	s.events.listen(s.clients, cfg)
 	followSettings(n, s.agreed)
 }
 
-// run serves until ctx ends, or returns why that can't begin.
+// run serves clients until ctx is done. It returns an error if startup fails.
 func (s *server) run(ctx context.Context) error {
 	cfg, log, adm, clients, n := s.cfg, s.log, s.adm, s.clients, s.node
-	// All owned by the server. They stop when over closes; close waits.
-	s.wg.Go(func() { adm.Sample(clients, s.over) })
+	// These goroutines are owned by the server. They stop when s.done is closed; close waits.
+	s.wg.Go(func() { adm.Sample(clients, s.done) })
 	if host := simulated.At(s.start.DataPath()); host != nil {
 		host.Started(n) // It omits the tasks that belong to the whole process.
 	} else {
-		s.wg.Go(func() { process.ReturnMemory(&n.Startup, s.over) })
-		s.wg.Go(func() { process.ShareProcessors(s.over) })
-		s.wg.Go(func() { store.LinkVectorSets(n, s.start.DataPath(), n.Startup.Loading, s.over) })
+		s.wg.Go(func() { process.ReturnMemory(&n.Startup, s.done) })
+		s.wg.Go(func() { process.ShareProcessors(s.done) })
+		s.wg.Go(func() { store.LinkVectorSets(n, s.start.DataPath(), n.Startup.Loading, s.done) })
 	}
-	s.wg.Go(func() { adm.RDB.SavePoints(s.over) })
-	s.wg.Go(func() { s.secure.Watch(s.over) })
-	s.wg.Go(func() { adm.WatchNodes(clients, s.over) })
-	s.wg.Go(func() { adm.Cluster().KeepNodesFile(s.over) })
-	s.wg.Go(s.endRemoved)
+	s.wg.Go(func() { adm.RDB.SavePoints(s.done) })
+	s.wg.Go(func() { s.secure.Watch(s.done) })
+	s.wg.Go(func() { adm.WatchNodes(clients, s.done) })
+	s.wg.Go(func() { adm.Cluster().KeepNodesFile(s.done) })
+	s.wg.Go(s.stopWhenRemoved)
 	readyToServe := make(chan struct{})
-	s.manager = process.SupervisedBy(s.start, log)
-	s.wg.Go(func() { s.manager.AwaitReady(readyToServe, s.over) }) // or when the manager was notified
+	s.supervisor = process.SupervisedBy(s.start, log)
+	s.wg.Go(func() { s.supervisor.AwaitReady(readyToServe, s.done) }) // Also ends once it has notified.
 	var err error
-	s.pages, err = network.ServePages(&s.wg, cfg, adm, s.figures, s.users, s.secure.ToPages, log)
+	s.pages, err = network.ServePages(&s.wg, cfg, adm, s.metrics, s.users, s.secure.ToPages, log)
 	n.Startup.AwaitClients(ctx)
 	if adm.Replication().Decides() {
 		clients.Hold()
 	}
-	network.MoveListeners(cfg, s.listening, n.Router.Clustered) // a command may come at once, so that CONFIG SET has to be able to do all by now
+	// Register the remaining CONFIG SET hooks before the first command can arrive.
+	network.MoveListeners(cfg, s.listening, n.Router.Clustered)
 	beginAppendOnly := keepAppendOnly(cfg, adm, log)
 	s.beginArchive()
 	s.listening.BeginOperator(clients, &s.wg)
 	s.awaitUsers(ctx)
 	s.listening.Begin(clients, &s.wg)
 	listeningSince := time.Now()
-	ready := false // clients may have been served, however soon the end comes
+	ready := false // Whether clients may have been served, even if shutdown follows immediately.
 	if err == nil {
 		ready, err = n.Opened(ctx)
 	}
@@ -288,7 +292,7 @@ func (s *server) run(ctx context.Context) error {
 		adm.RDB.ReportFound()
 		adm.Replication().MasterKnown()
 		s.regions.Begin()
-		sayPromise(cfg, votersOf(n), log)
+		reportDurability(cfg, votersOf(n), log)
 		fields := []any{"version", version.Release(), "port", s.start.Port, "mode", mode(s.start), "node", n.ID(), "pid", os.Getpid()}
 		if port := s.start.TLS.Port; port != 0 {
 			fields = append(fields, "tls-port", port)
@@ -308,18 +312,18 @@ const (
 	drainTimeout    = 5 * time.Second
 )
 
-// close ends the parts from the top. Whoever may depend on this server hears of its end first: the service manager, and the
-// server that starts next in its place.
+// close shuts the server down in this order:
 //
-// Clients that asked for it go to another node before leadership moves. Then leadership, while the others are still
-// connected: they are redirected instead of meeting a closed port. Then the clients, then the node.
-//
-// The files for other servers come between those: an RDB file that is being written is given up, as it lacks the last writes. When
-// no client writes any more, the append-only files are complete, and the last RDB file has everything. Both need the node,
-// and so does what follows another server.
+//  1. Notify the service manager, and any new server that wants this data directory.
+//  2. Redirect the clients that asked for maintenance notifications, and transfer leadership. The
+//     other clients are still connected, so they get redirects instead of a closed port.
+//  3. Close the client sessions.
+//  4. Complete the log archive and the append-only files. Abandon any running RDB save, which lacks
+//     the last writes, and write the final RDB file.
+//  5. Stop replicating an external primary, and close the node, which all earlier steps need.
 func (s *server) close() error {
 	log, adm, clients, n := s.log, s.adm, s.clients, s.node
-	s.manager.Stopping()
+	s.supervisor.Stopping()
 	if err := s.place.Leaves(); err != nil {
 		log.Warn("cannot mark the data directory for the next server while this one shuts down", "error", err)
 	}
@@ -339,11 +343,11 @@ func (s *server) close() error {
 	flush, cancelFlush := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancelFlush()
 	s.archive.Close(flush) // after the clients, so that the last write is restorable
-	close(s.over)
+	close(s.done)
 	adm.RDB.Abandon()
 	s.wg.Wait()
 	adm.AOF.Stop()
-	if err := s.manager.WhileAdvancing(adm.RDB.Progress().Keys.Load, adm.RDB.SaveAtEnd); err != nil {
+	if err := s.supervisor.WhileAdvancing(adm.RDB.Progress().Keys.Load, adm.RDB.SaveAtEnd); err != nil {
 		log.Warn("cannot write the RDB file at shutdown; the data is in the Raft log", "error", err)
 	}
 	if adm.Follower != nil {

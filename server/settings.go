@@ -13,24 +13,24 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// clusterSettings puts the settings in force that this node's cluster has agreed on, as far as the node knows. Nobody may
-// have read the configuration before.
+// clusterSettings applies the cluster-wide settings that this node saved during its last run. It
+// must run before other components read the configuration.
 func clusterSettings(cfg *config.Config, log hclog.Logger) (*admin.ClusterSettings, error) {
 	s := cfg.Current()
 	c := &admin.ClusterSettings{Config: cfg, Path: filepath.Join(s.DataPath(), "settings.json"), Warn: log.Warn, Info: log.Info}
-	return c, c.Restore() // there is nothing where a node has always been alone
+	return c, c.Restore() // A node that has always been standalone has no such file.
 }
 
-// followSettings has the cluster's settings take effect on this node from now on. All that follows the
-// configuration must have said so.
+// followSettings starts applying changes of the cluster-wide settings to this node. All
+// configuration hooks must already be registered.
 func followSettings(n *node.Node, c *admin.ClusterSettings) {
 	apply := func(s *slots.Settings) map[string]string { return c.Apply(n.Map().Cluster, s) }
 	n.Settings.FollowSettings(c.Revision(), apply, c.Check)
 }
 
-// replicasInTime has the groups that this node leads know their replicas before
-// min-replicas-to-write is in force.
-func replicasInTime(cfg *config.Config, n *node.Node) {
+// probeReplicasOnChange makes the shards that this node leads contact their replicas before a new
+// min-replicas-to-write takes effect, so that it is checked against current information.
+func probeReplicasOnChange(cfg *config.Config, n *node.Node) {
 	cfg.OnApply(func(_, next *config.Settings) error {
 		for _, g := range n.Router.Led() {
 			if next.MinReplicasToWrite > 0 {
@@ -41,16 +41,16 @@ func replicasInTime(cfg *config.Config, n *node.Node) {
 	}, "min-replicas-to-write", "min-replicas-max-lag")
 }
 
-// putLimitsInForce has a CONFIG SET of an encoding threshold go through the log
-// of the groups that this node leads.
-func putLimitsInForce(cfg *config.Config, n *node.Node) {
+// replicateEncodingLimits makes CONFIG SET commit changed encoding thresholds to the logs of the
+// shards that this node leads, so that all replicas apply them at the same entry.
+func replicateEncodingLimits(cfg *config.Config, n *node.Node) {
 	var names []string
 	for name := range cfg.Current().EncodingLimits() {
 		names = append(names, name)
 	}
 	cfg.OnApply(func(old, next *config.Settings) error {
 		if n.Settings.SharesSettings() {
-			return nil // the node does it when all know the new values
+			return nil // The node proposes them itself once all nodes have the new values.
 		}
 		before := old.EncodingLimits()
 		var ops []fsm.Op
@@ -68,12 +68,12 @@ func putLimitsInForce(cfg *config.Config, n *node.Node) {
 	}, names...)
 }
 
-// syncAsConfigured has a CONFIG SET appendfsync take effect before it is answered.
+// syncAsConfigured makes CONFIG SET appendfsync take effect before it replies.
 func syncAsConfigured(cfg *config.Config, n *node.Node) {
 	cfg.OnApply(func(_, next *config.Settings) error { return n.SetFsync(network.FsyncPolicy(next.AppendFsync)) }, "appendfsync")
 }
 
-// keepFree has CONFIG SET quorate-min-free-bytes take effect.
+// keepFree passes changes of quorate-min-free-bytes to the node.
 func keepFree(cfg *config.Config, n *node.Node) {
 	cfg.OnChange("quorate-min-free-bytes", func(s *config.Settings) { n.Disk().SetMinFree(s.MinFreeSize) })
 }

@@ -12,15 +12,15 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// peerNetwork is TCP between nodes, with one listener for all addresses of bind.
+// peerNetwork is the TCP network between nodes. It listens on all addresses of the bind directive.
 type peerNetwork struct {
 	peer.TCP
-	addrs  []string      // to listen on, as listenAddrs names them
+	addrs  []string      // The listen addresses, from listenAddrs.
 	source func() string // bind-source-addr
 }
 
-// Listen implements peer.Network: where to listen is known already. Without bind it is the loopback address, as a
-// node must be able to talk to itself.
+// Listen implements peer.Network. It listens on n.addrs. If there are none, it uses addr's port on
+// the loopback address, because a node must be able to connect to itself.
 func (n peerNetwork) Listen(addr string) (net.Listener, error) {
 	addrs := n.addrs
 	if len(addrs) == 0 {
@@ -47,7 +47,8 @@ func (n peerNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", addr)
 }
 
-// listenAll listens on several addresses as on one, and on none if one fails that must not be missing.
+// listenAll returns one listener for all addrs. It skips an address with the prefix "-" if the
+// machine does not have it. After any other failure, it closes all listeners.
 func listenAll(addrs []string) (net.Listener, error) {
 	l := &joined{conns: make(chan net.Conn), errs: make(chan error), done: make(chan struct{})}
 	for _, a := range addrs {
@@ -68,7 +69,7 @@ func listenAll(addrs []string) (net.Listener, error) {
 		return l.all[0], nil
 	}
 	for _, one := range l.all {
-		// Owned by l. Stops when one closes; Close waits. Errors go to whoever accepts.
+		// Owned by l. Stops when its listener closes; Close waits. Errors are passed to Accept.
 		l.wg.Go(func() { l.accept(one) })
 	}
 	return l, nil
@@ -79,7 +80,7 @@ func isMissing(err error) bool {
 	return errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EAFNOSUPPORT) || errors.Is(err, syscall.EPROTONOSUPPORT)
 }
 
-// joined is several listeners that look like one.
+// joined merges several listeners into one.
 type joined struct {
 	all   []net.Listener
 	conns chan net.Conn
@@ -97,7 +98,7 @@ func (l *joined) accept(one net.Listener) {
 		}
 		if err != nil {
 			select {
-			case l.errs <- err: // who accepts pauses then
+			case l.errs <- err: // The caller of Accept backs off.
 			case <-l.done:
 			}
 			continue
@@ -105,7 +106,7 @@ func (l *joined) accept(one net.Listener) {
 		select {
 		case l.conns <- conn:
 		case <-l.done:
-			_ = conn.Close() // nobody has used it
+			_ = conn.Close() // The connection was never used.
 		}
 	}
 }
@@ -135,5 +136,5 @@ func (l *joined) Close() error {
 	return errors.Join(errs...)
 }
 
-// Addr implements net.Listener: the first address.
+// Addr implements net.Listener. It returns the first address.
 func (l *joined) Addr() net.Addr { return l.all[0].Addr() }

@@ -16,19 +16,23 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// The port for other nodes is the client port plus 10000 unless the configuration names one. From 22768 on, as with a Sentinel's 26379,
-// that lies where Linux takes ports for outgoing connections. So another program may have it, or a connection that has just ended, for
-// a minute. A node that joins others by itself, a Sentinel or one that came by REPLICAOF, sends them its port. So it takes another one
-// then, below that range, and keeps it: others may look for it there after a restart. Nodes of quorate-initial-nodes are called at
-// ports that their configurations agree on, and stay there.
+// The peer port defaults to the client port plus 10000. For client ports from 22768, such as
+// Sentinel's 26379, that falls in Linux's ephemeral port range. An outgoing connection may thus
+// occupy it, even for a minute after it has closed.
+//
+// A Sentinel, or a node that joins through REPLICAOF, announces its peer port, so it can fall back
+// to a port below that range. It saves its choice, because peers will look for it there after a
+// restart. Nodes in quorate-initial-nodes never move, since their ports are in each other's
+// configurations.
 
-// portStep is how far the ports are apart that are tried.
+// portStep is the distance between candidate ports.
 const portStep = 1000
 
-// peerPortFile has the port of a node that took another one than the usual.
+// peerPortFile is the file in the data directory that stores the fallback port.
 const peerPortFile = "peer-port"
 
-// MovePeerPort has a node that NameNode has named take a port that is free. fixed: the configuration names it.
+// MovePeerPort selects a free peer port for o. Call it after NameNode. It does nothing if fixed is
+// set, which means that the configuration determines the port.
 func MovePeerPort(o *node.Options, cfg *config.Config, fixed bool, log hclog.Logger) {
 	s, usual := cfg.Current(), o.Self.PeerPort
 	if fixed || simulated.At(o.Dir) != nil {
@@ -39,7 +43,7 @@ func MovePeerPort(o *node.Options, cfg *config.Config, fixed bool, log hclog.Log
 		if err != nil {
 			return errors.Is(err, syscall.EADDRINUSE)
 		}
-		_ = l.Close() // nobody has connected
+		_ = l.Close() // The listener was only a test.
 		return false
 	}
 	path := filepath.Join(o.Dir, peerPortFile)
@@ -57,7 +61,7 @@ func MovePeerPort(o *node.Options, cfg *config.Config, fixed bool, log hclog.Log
 			}
 		}
 		if taken(port) {
-			return // to listen at the usual one says why
+			return // Listening on the default port will report the error.
 		}
 		log.Warn("the default peer port is in use, so this node uses another; set quorate-peer-port to choose one", "port", port, "taken", before)
 		if err := os.WriteFile(path, []byte(strconv.Itoa(port)+"\n"), 0o640); err != nil {
@@ -68,7 +72,7 @@ func MovePeerPort(o *node.Options, cfg *config.Config, fixed bool, log hclog.Log
 	o.Network = peerNetwork{addrs: listenAddrs(s, int64(port)), source: func() string { return cfg.Current().BindSourceAddr }}
 }
 
-// portsBelow returns ports to try that are below a limit, the nearest above the client port first.
+// portsBelow returns candidate ports below limit: first upwards from client, and then downwards.
 func portsBelow(client, limit int) (ports []int) {
 	for p := client + portStep; p < limit; p += portStep {
 		ports = append(ports, p)
@@ -79,7 +83,7 @@ func portsBelow(client, limit int) (ports []int) {
 	return ports
 }
 
-// firstOutgoingPort returns where the ports begin that the system takes for outgoing connections.
+// firstOutgoingPort returns the start of the system's ephemeral port range.
 func firstOutgoingPort() int {
 	text, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range")
 	if words := strings.Fields(string(text)); err == nil && len(words) == 2 {

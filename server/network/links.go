@@ -16,30 +16,32 @@ import (
 	"github.com/quorate/quorate/transport/peer"
 )
 
-// Links is what the configuration says of the links between nodes: the secret, and the certificate for TLS. A node has
-// its certificate ready also while tls-cluster is no, because others may ask for TLS already, or still.
+// Links provides the credentials for connections between nodes: the shared secret and the TLS
+// certificate. It loads the certificate even with tls-cluster no, because other nodes may require
+// TLS while that setting is being changed.
 type Links struct {
 	cfg *config.Config
 	log hclog.Logger
 
 	mu       sync.Mutex
-	files    *certs.Keeper // nil: there is no certificate
-	read     time.Time     // when the files were read
-	reported string        // the last error of reading them again
+	files    *certs.Keeper // Nil without a certificate.
+	read     time.Time     // When the files were last read.
+	reported string        // The last reload error that was logged.
 }
 
-// readAgain is how old what the files say may be when a connection begins.
-const readAgain = 5 * time.Second
+// linkReloadInterval is the age after which a new connection reloads the certificate files.
+const linkReloadInterval = 5 * time.Second
 
-// linkFiles are the directives that name the files.
+// linkFiles lists the directives that select the certificate, key and CA files.
 var linkFiles = []string{"tls-cert-file", "tls-key-file", "tls-key-file-pass", "tls-ca-cert-file", "tls-ca-cert-dir",
 	"quorate-peer-tls-cert-file", "quorate-peer-tls-key-file", "quorate-peer-tls-ca-cert-file"}
 
-// ownLinkFiles reports whether links between nodes have a certificate of their own: clients and nodes needn't trust the same CAs. One
-// that certifies anybody may be good for clients, and would let strangers in as nodes.
+// ownLinkFiles reports whether peer connections have a separate certificate. A public CA may be
+// suitable for clients, but would let any of its customers authenticate as a node.
 func ownLinkFiles(s *config.Settings) bool { return s.TLS.PeerCertFile != "" }
 
-// ProtectLinks has the node prove to others that it belongs to the cluster, and ask them to, as soon as there can be any.
+// ProtectLinks configures mutual authentication between nodes in o. For a standalone node, this is
+// deferred until it first meets another node.
 func ProtectLinks(cfg *config.Config, o *node.Options, log hclog.Logger) (*Links, error) {
 	l := &Links{cfg: cfg, log: log.Named("links")}
 	if o.Cluster {
@@ -56,8 +58,9 @@ func ProtectLinks(cfg *config.Config, o *node.Options, log hclog.Logger) (*Links
 	return l, nil
 }
 
-// linkSecret is the secret by which nodes know each other: masterauth, and in plain mode without it requirepass, since the
-// first of several is often configured as a primary of Redis's, whose replicas have its password as masterauth.
+// linkSecret returns the secret with which nodes authenticate each other. It is masterauth, which
+// in plain mode defaults to requirepass. A Redis primary often sets only requirepass, while its
+// replicas have that password as masterauth.
 func linkSecret(s *config.Settings) string {
 	if s.MasterAuth == "" && !s.ClusterEnabled {
 		return s.RequirePass
@@ -79,7 +82,8 @@ func (l *Links) protect(o *node.Options) error {
 	return nil
 }
 
-// wantsSecureLinks reports whether links between nodes must have TLS. They carry what Redis has in two kinds of links.
+// wantsSecureLinks reports whether peer connections require TLS. Either directive enables it,
+// because these connections replace both Redis's cluster bus and its replication links.
 func wantsSecureLinks(s *config.Settings) bool { return s.TLS.Cluster || s.TLS.Replication }
 
 // report logs how links are protected.
@@ -98,7 +102,7 @@ func (l *Links) report(s *config.Settings) {
 	}
 }
 
-// open reads the files that the directives name. It fails only if TLS is asked for.
+// open loads the certificate files. It ignores errors unless TLS is required.
 func (l *Links) open(s *config.Settings) error {
 	files, err := openLinkFiles(s)
 	if err != nil && wantsSecureLinks(s) {
@@ -123,7 +127,7 @@ func openLinkFiles(s *config.Settings) (*certs.Keeper, error) {
 		return nil, errors.New("quorate-peer-tls-cert-file needs quorate-peer-tls-key-file")
 	case t.CertFile == "" || t.KeyFile == "":
 		return nil, errors.New("tls-cluster and tls-replication need tls-cert-file and tls-key-file")
-	case t.CACertFile == "" && t.CACertDir == "": // the system's CAs certify anybody
+	case t.CACertFile == "" && t.CACertDir == "": // The system's CAs would admit anyone.
 		return nil, errors.New("tls-cluster and tls-replication need tls-ca-cert-file or tls-ca-cert-dir")
 	}
 	return certs.Open(certs.Options{
@@ -132,12 +136,12 @@ func openLinkFiles(s *config.Settings) (*certs.Keeper, error) {
 	})
 }
 
-// load returns the node's certificate and the CAs of others, nil without any. It reads the files again when they may
-// have changed; while they can't be read, what they said before stays in force.
+// load returns the node's certificate and the CAs for verifying peers, or nil if there are none. It
+// reloads the files periodically, and keeps the previous certificates if that fails.
 func (l *Links) load() (*tls.Certificate, *x509.CertPool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if time.Since(l.read) > readAgain {
+	if time.Since(l.read) > linkReloadInterval {
 		l.read = time.Now()
 		s := l.cfg.Current()
 		files, err := openLinkFiles(s)
@@ -155,11 +159,11 @@ func (l *Links) load() (*tls.Certificate, *x509.CertPool) {
 	return l.files.Server(), l.files.CAs()
 }
 
-// Follow has CONFIG SET change how the links of a node are protected.
+// Follow applies future CONFIG SET changes of the secret and the TLS settings to n.
 func (l *Links) Follow(n *node.Node) {
 	l.cfg.OnApply(func(old, next *config.Settings) error {
 		if !n.Router.Clustered() {
-			return nil // there are no Links yet
+			return nil // There are no peer connections yet.
 		}
 		before, secret := linkSecret(old), linkSecret(next)
 		if secret == "" && !wantsSecureLinks(next) {
@@ -191,21 +195,22 @@ func (l *Links) Follow(n *node.Node) {
 	}, append([]string{"masterauth", "requirepass", "tls-cluster", "tls-replication", "quorate-tls-node-names"}, linkFiles...)...)
 }
 
-// linkEnd knows when the certificate for links ends, where that is one of its own. One goroutine owns it.
-type linkEnd struct{ read, ends time.Time }
+// linkExpiry caches the expiry time of the separate peer certificate. Only one goroutine may use
+// it.
+type linkExpiry struct{ read, expires time.Time }
 
-// linkLook is how often the file is read for that.
-const linkLook = time.Hour
+// linkExpiryInterval is how often linkExpiry rereads the certificate.
+const linkExpiryInterval = time.Hour
 
-// end returns when the certificate ends, zero if there is none.
-func (l *linkEnd) end(s *config.Settings, now time.Time) time.Time {
+// expiry returns when the peer certificate expires, or zero if there is no separate one.
+func (l *linkExpiry) expiry(s *config.Settings, now time.Time) time.Time {
 	if !ownLinkFiles(s) {
-		*l = linkEnd{}
-	} else if now.Sub(l.read) >= linkLook {
+		*l = linkExpiry{}
+	} else if now.Sub(l.read) >= linkExpiryInterval {
 		l.read = now
 		if files, err := openLinkFiles(s); err == nil { // load reports errors
-			l.ends, _ = files.Ends()
+			l.expires, _ = files.Ends()
 		}
 	}
-	return l.ends
+	return l.expires
 }

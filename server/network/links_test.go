@@ -29,6 +29,6 @@ func TestUnusableLinkFiles(t *testing.T) {
 		if own, cas := l.load(); own != nil || cas != nil {
 			t.Error("there is a certificate")
 		}
-		l.read = l.read.Add(-2 * readAgain)
+		l.read = l.read.Add(-2 * linkReloadInterval)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/store/wal"
 )
 
-// NodeOptions are what the configuration says of every node, a server's as well as a Sentinel's.
+// NodeOptions returns the node options that servers and Sentinels have in common.
 func NodeOptions(s *config.Settings, log hclog.Logger) node.Options {
 	return node.Options{Dir: s.DataPath(), Databases: s.DatabaseCount(), Fsync: FsyncPolicy(s.AppendFsync), LogStore: s.LogStore,
 		Timeout:     electionTimeout(s.ClusterNodeTimeout),
@@ -20,8 +20,9 @@ func NodeOptions(s *config.Settings, log hclog.Logger) node.Options {
 		Logger: log, Release: version.Release()}
 }
 
-// electionTimeout is the pace of elections: 300 ms up to the default of cluster-node-timeout, 15 s. Who allows for more has a slow
-// network. When an election begins, cluster-node-timeout says: see node.Options.ReplaceWithin.
+// electionTimeout derives Raft's election timeout from cluster-node-timeout. It is 300 ms up to the
+// default of 15 s. Larger values suggest a slow network, so it then grows, up to 5 s. How soon a
+// silent leader is replaced is set separately, by node.Options.ReplaceWithin.
 func electionTimeout(nodeTimeoutMs int64) time.Duration {
 	return min(max(time.Duration(nodeTimeoutMs)*time.Millisecond/50, 300*time.Millisecond), 5*time.Second)
 }

@@ -19,12 +19,14 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
-// The pages for machines are where clients are, on all addresses of bind, and follow it. In protected
-// mode they are on the loopback address too, whatever bind says: an agent on this machine looks there.
-// An address that can't be had is a warning as long as there is another. Something may stand in front
-// of the page there, and the data matters more than its figures.
+// The HTTP endpoints ("pages"), such as /metrics and /health, listen on all addresses of the bind
+// directive, and follow changes to it. In protected mode, they also listen on the loopback address,
+// where local monitoring agents expect them.
+//
+// An address that cannot be bound only causes a warning if another one works. A proxy may be
+// listening there, and serving data matters more than serving metrics.
 
-// pageListeners are the open addresses of the pages.
+// pageListeners holds the open listeners of the HTTP port.
 type pageListeners struct {
 	log   hclog.Logger
 	serve func(net.Listener)
@@ -33,8 +35,9 @@ type pageListeners struct {
 	open map[string]net.Listener // by address
 }
 
-// ServePages serves /metrics and /health, if they have a port. It returns nil without one. certificates
-// returns the configuration for the next handshake of TLS, nil while there are none; it may be nil itself.
+// ServePages starts the HTTP server. It returns nil if the port is disabled, or if it is the
+// default port and cannot be bound. certificates is optional. It returns the configuration for the
+// next TLS handshake, or nil while the server has no certificates.
 func ServePages(wg *sync.WaitGroup, cfg *config.Config, adm *admin.Admin, figures *metrics.Metrics, users *security.Users,
 	certificates func() *tls.Config, log hclog.Logger) (*admin.Pages, error) {
 	s := cfg.Current()
@@ -44,7 +47,7 @@ func ServePages(wg *sync.WaitGroup, cfg *config.Config, adm *admin.Admin, figure
 	pages := adm.Pages(admin.PagesOptions{Figures: figures, Users: users, TLS: certificates, Logger: log.Named("pages")})
 	l := &pageListeners{log: log, open: map[string]net.Listener{}, serve: func(one net.Listener) {
 		wg.Add(1)
-		// Owned by who waits for wg. Stops when pages or the listener closes.
+		// Owned by the caller, through wg. Stops when pages or the listener closes.
 		go func() {
 			defer wg.Done()
 			if err := pages.Serve(descriptors.Guard(one)); err != nil {
@@ -59,7 +62,7 @@ func ServePages(wg *sync.WaitGroup, cfg *config.Config, adm *admin.Admin, figure
 			log.Warn("cannot serve metrics on one of the addresses", "reason", err)
 		}
 	case s.MetricsPort < 0:
-		// Nobody asked for this port: it is only where the page would be by default.
+		// The port is only a default, so its failure must not stop the server.
 		log.Warn("cannot serve metrics", "reason", errors.Join(failed...))
 		return nil, pages.Close()
 	default:
@@ -75,8 +78,7 @@ func ServePages(wg *sync.WaitGroup, cfg *config.Config, adm *admin.Admin, figure
 	return pages, nil
 }
 
-// follow closes the listeners that the settings don't want any more and opens those that they do. It
-// returns why some can't be had.
+// follow closes and opens listeners to match s, and returns the errors of those that fail to open.
 func (l *pageListeners) follow(s *config.Settings) (failed []error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -87,9 +89,10 @@ func (l *pageListeners) follow(s *config.Settings) (failed []error) {
 		want = append(want, net.JoinHostPort(bindHost(b), port))
 	}
 	ownToo := (s.ProtectedMode || len(want) == 0) && !slices.Contains(want, all)
-	for addr, one := range l.open { // first: all addresses and one of them exclude each other
+	// Close first, because a wildcard address conflicts with a specific one on the same port.
+	for addr, one := range l.open {
 		if !slices.Contains(want, addr) && !(ownToo && addr == own) {
-			_ = one.Close() // nobody is to come any more
+			_ = one.Close() // Best effort.
 			delete(l.open, addr)
 		}
 	}

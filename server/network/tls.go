@@ -17,33 +17,33 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// TLS is what the directives about TLS, and the files that they name, say now. Clients get it with their
-// handshake: those that are connected stay as they are.
+// TLS holds the current TLS configuration, built from the tls-* directives and their files. Changes
+// apply to new handshakes, and do not affect established connections.
 type TLS struct {
 	cfg   *config.Config
 	log   hclog.Logger
 	files *certs.Keeper
 
-	mu       sync.Mutex // held while something changes
+	mu       sync.Mutex // Serializes changes.
 	settings *config.Settings
-	now      atomic.Pointer[transport.TLS] // nil: there is no TLS
+	now      atomic.Pointer[transport.TLS] // Nil while TLS is off.
 
-	links linkEnd // for Watch
+	links linkExpiry // Used only by Watch.
 }
 
 const (
-	lookAtFiles  = time.Second         // how often files are compared with what was read
-	warnOfTheEnd = 30 * 24 * time.Hour // before a certificate ends
-	warnAgain    = 24 * time.Hour
+	reloadInterval        = time.Second         // Between checks for changed files.
+	expiryWarningPeriod   = 30 * 24 * time.Hour // Warnings start this long before expiry.
+	expiryWarningInterval = 24 * time.Hour
 )
 
-// tlsDirectives are those that can be set while the server runs. tls-cluster is one for MIGRATE in plain mode; in a
-// cluster it is up to the nodes.
+// tlsDirectives lists the directives whose change at runtime reloads the TLS configuration. In
+// plain mode, OpenTLS adds tls-cluster, which MIGRATE uses. In cluster mode, Links handles it.
 var tlsDirectives = []string{"tls-port", "tls-auth-clients", "tls-cert-file", "tls-key-file", "tls-key-file-pass",
 	"tls-client-cert-file", "tls-client-key-file", "tls-client-key-file-pass", "tls-ca-cert-file", "tls-ca-cert-dir",
 	"tls-protocols", "tls-ciphers", "tls-ciphersuites", "tls-session-caching", "tls-session-cache-timeout", "quorate-client-tls"}
 
-// OpenTLS reads the files and has CONFIG SET change what they are.
+// OpenTLS loads the TLS files, and registers a hook that reloads them on CONFIG SET.
 func OpenTLS(cfg *config.Config, log hclog.Logger) (*TLS, error) {
 	files, err := certs.Open(certs.Options{})
 	if err != nil {
@@ -67,7 +67,7 @@ func OpenTLS(cfg *config.Config, log hclog.Logger) (*TLS, error) {
 	return t, nil
 }
 
-// usesTLS reports whether anybody needs the files. As in Redis, nobody looks at them before.
+// usesTLS reports whether the TLS files are needed. As in Redis, they are not read until then.
 func usesTLS(s *config.Settings) bool {
 	links := s.TLS.Cluster || s.TLS.Replication && !s.ClusterEnabled
 	return s.TLS.Port != 0 || s.TLS.Clients != transport.NoTLS || links && !ownLinkFiles(s)
@@ -83,7 +83,7 @@ func tlsFiles(s *config.Settings) certs.Options {
 	}
 }
 
-// set puts settings in force, or changes nothing.
+// set validates and applies s. Invalid settings change nothing.
 func (t *TLS) set(s *config.Settings) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -96,7 +96,7 @@ func (t *TLS) set(s *config.Settings) error {
 	if err := o.Check(s.TLS.AuthClients != "no" || s.TLS.Cluster && !ownLinkFiles(s)); err != nil {
 		return err
 	}
-	files, err := certs.Open(o) // on trial: others use t.files
+	files, err := certs.Open(o) // Validate separately, because t.files is in use.
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (t *TLS) set(s *config.Settings) error {
 	return t.renewLocked()
 }
 
-// renewLocked has clients meet what the files say now.
+// renewLocked rebuilds the configuration for new handshakes from the loaded files.
 func (t *TLS) renewLocked() error {
 	c, err := t.files.Config(tlsPolicy(t.settings))
 	if err == nil {
@@ -125,7 +125,7 @@ func tlsPolicy(s *config.Settings) certs.Policy {
 		Sessions: t.SessionCaching, SessionAge: time.Duration(t.SessionCacheTimeout) * time.Second}
 }
 
-// Watch has files that change take effect, and warns before certificates end, until stop closes.
+// Watch reloads changed files and warns of expiring certificates, until stop is closed.
 func (t *TLS) Watch(stop <-chan struct{}) {
 	if s := t.cfg.Current(); t.now.Load() != nil {
 		server, _ := t.files.Ends()
@@ -133,11 +133,11 @@ func (t *TLS) Watch(stop <-chan struct{}) {
 	}
 	var warned time.Time
 	for {
-		if now := time.Now(); now.Sub(warned) >= warnAgain && t.warnOfEnds(now) {
+		if now := time.Now(); now.Sub(warned) >= expiryWarningInterval && t.warnOfExpiry(now) {
 			warned = now
 		}
 		select {
-		case <-ticks.After(lookAtFiles):
+		case <-ticks.After(reloadInterval):
 			if t.refresh() {
 				warned = time.Time{}
 			}
@@ -147,7 +147,7 @@ func (t *TLS) Watch(stop <-chan struct{}) {
 	}
 }
 
-// refresh looks at the files and reports whether there is something new.
+// refresh reloads the files if they have changed, and reports whether new ones took effect.
 func (t *TLS) refresh() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -165,15 +165,15 @@ func (t *TLS) refresh() bool {
 	return changed && err == nil
 }
 
-// warnOfEnds writes to the log which certificates end soon, if any do.
-func (t *TLS) warnOfEnds(now time.Time) (warned bool) {
+// warnOfExpiry logs the certificates that have expired or expire soon.
+func (t *TLS) warnOfExpiry(now time.Time) (warned bool) {
 	server, client := t.files.Ends()
 	for _, c := range []struct {
 		directive string
 		end       time.Time
-	}{{"tls-cert-file", server}, {"tls-client-cert-file", client}, {"quorate-peer-tls-cert-file", t.links.end(t.cfg.Current(), now)}} {
+	}{{"tls-cert-file", server}, {"tls-client-cert-file", client}, {"quorate-peer-tls-cert-file", t.links.expiry(t.cfg.Current(), now)}} {
 		switch left := c.end.Sub(now); {
-		case c.end.IsZero() || left > warnOfTheEnd:
+		case c.end.IsZero() || left > expiryWarningPeriod:
 			continue
 		case left <= 0:
 			t.log.Error("the certificate or its CA certificate has expired: clients and other nodes will reject it", "directive", c.directive, "ended", c.end.UTC().Format(time.DateTime))
@@ -186,13 +186,14 @@ func (t *TLS) warnOfEnds(now time.Time) (warned bool) {
 	return warned
 }
 
-// ToPort returns what clients of port meet, and whether they must have TLS, may or can't: quorate-client-tls.
+// ToPort returns the TLS configuration for the main client port, and the value of
+// quorate-client-tls, which makes TLS required, optional or unavailable there.
 func (t *TLS) ToPort() (*transport.TLS, string) { return t.now.Load(), t.cfg.Current().TLS.Clients }
 
-// ToClients returns what clients of tls-port meet, nil without TLS.
+// ToClients returns the configuration for tls-port, or nil without TLS.
 func (t *TLS) ToClients() *transport.TLS { return t.now.Load() }
 
-// ToPages returns what readers of the metrics page meet, nil without TLS: what clients do.
+// ToPages returns the configuration for the HTTP port, or nil without TLS. It is that of tls-port.
 func (t *TLS) ToPages() *tls.Config {
 	if now := t.now.Load(); now != nil {
 		return now.Config
@@ -200,16 +201,18 @@ func (t *TLS) ToPages() *tls.Config {
 	return nil
 }
 
-// ToServers returns how MIGRATE speaks with other servers: as in Redis 7.0, with TLS if the links of a cluster have it.
-// Their names aren't compared, as redis-server and redis-cli don't.
+// ToServers returns the client configuration for MIGRATE, or nil for plaintext. As in Redis 7.0,
+// tls-cluster enables it. Like redis-server and redis-cli, it does not verify host names.
 func (t *TLS) ToServers() *tls.Config {
-	if !t.cfg.Current().TLS.Cluster || t.now.Load() == nil { // links may have files of their own
+	// No files may be loaded if peer connections have a separate certificate.
+	if !t.cfg.Current().TLS.Cluster || t.now.Load() == nil {
 		return nil
 	}
 	return certs.ClientOf(t.files.Client(), t.files.CAs(), "")
 }
 
-// ToFollowed returns how this server speaks with one that it follows.
+// ToFollowed returns the client configuration for connecting to a primary, or nil unless
+// tls-replication is on.
 func (t *TLS) ToFollowed() *tls.Config {
 	if !t.cfg.Current().TLS.Replication {
 		return nil
@@ -217,8 +220,9 @@ func (t *TLS) ToFollowed() *tls.Config {
 	return certs.ClientOf(t.files.Client(), t.files.CAs(), "")
 }
 
-// ToRegion is for links with other regions; nil: they have no TLS. Whose certificate the other end shows doesn't matter: it proves that it knows the
-// regions' secret, in a way that holds for this connection only.
+// ToRegion returns the client configuration for links to other regions, or nil without TLS. The
+// peer's certificate is not verified. Instead, the peer proves that it knows the regions' secret,
+// and that proof is bound to the TLS connection.
 func (t *TLS) ToRegion() *tls.Config {
 	if !t.cfg.Current().Region.TLS {
 		return nil
@@ -228,7 +232,7 @@ func (t *TLS) ToRegion() *tls.Config {
 	return c
 }
 
-// Figures are for INFO and the metrics page.
+// Figures returns the certificates' expiry times for INFO and /metrics.
 func (t *TLS) Figures() admin.TLSFigures {
 	server, client := t.files.Ends()
 	return admin.TLSFigures{ServerEnds: server, ClientEnds: client}

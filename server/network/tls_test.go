@@ -72,11 +72,11 @@ func TestTLSDirectives(t *testing.T) {
 		t.Error("MIGRATE speaks no TLS")
 	}
 
-	if !secure.warnOfEnds(time.Now()) {
+	if !secure.warnOfExpiry(time.Now()) {
 		t.Error("no warning ten days before the end")
 	}
 	said("days=10")
-	if !secure.warnOfEnds(soon.Until.Add(time.Hour)) {
+	if !secure.warnOfExpiry(soon.Until.Add(time.Hour)) {
 		t.Error("no warning behind the end")
 	}
 	said("has expired")
@@ -100,7 +100,7 @@ func TestTLSDirectives(t *testing.T) {
 	if !secure.refresh() || secure.now.Load() == now {
 		t.Error("the new file isn't in use")
 	}
-	if secure.warnOfEnds(time.Now()) {
+	if secure.warnOfExpiry(time.Now()) {
 		t.Error("a warning a year before the end")
 	}
 	if set(false, "tls-port", "0", "tls-cluster", "no"); secure.now.Load() != nil {
