@@ -23,32 +23,33 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A Sentinel's way into the servers that it watches. It asks the port that "sentinel monitor" names where other nodes join,
-// and starts a witness that does. A witness that has joined once finds its server again by what it knows itself, so the
-// process can start while the master is down.
+// This file joins the servers that a Sentinel monitors. The Sentinel asks the address in "sentinel
+// monitor" for the server's peer address, and starts a witness node that joins there. A witness
+// that has joined before finds its peers from its own files, so the Sentinel can start while the
+// primary is down.
 
-// memberships are the nodes of a Sentinel, one for each server.
+// memberships creates and discards a Sentinel's witness nodes, one per monitored server.
 type memberships struct {
 	cfg    *config.Config
 	secure *network.TLS
 	log    hclog.Logger
 }
 
-// introduceLimit is how long a server may take to say where others join it.
-const introduceLimit = 5 * time.Second
+// joinRequestTimeout is how long a server may take to reply with its peer address.
+const joinRequestTimeout = 5 * time.Second
 
-// placeStep is how far the ports for other nodes are apart from each other, so that Sentinels with neighbouring ports on one
-// machine don't meet.
-const placeStep = 1000
+// peerPortStep is the distance between the peer ports of a Sentinel's witnesses. It is large so
+// that Sentinels with adjacent ports on one machine do not collide.
+const peerPortStep = 1000
 
-// errOtherServer is for a server that belongs to Redis.
+// errOtherServer means that the monitored server is not a Quorate server.
 var errOtherServer = errors.New("that server is not Quorate: Redis and Valkey must be monitored by their own Sentinel (redis-sentinel)")
 
-// introduce asks the master, or one of its replicas, where the process can join it.
-func (s *memberships) introduce(ctx context.Context, m *config.SentinelMaster) (at node.Address, err error) {
+// requestJoin asks the primary, and then each known replica, for the address at which to join.
+func (s *memberships) requestJoin(ctx context.Context, m *config.SentinelMaster) (at node.Address, err error) {
 	places := append([]config.SentinelPeer{{Host: m.Host, Port: m.Port}}, m.Replicas...)
 	for i, p := range places {
-		ctx, cancel := context.WithTimeout(ctx, introduceLimit)
+		ctx, cancel := context.WithTimeout(ctx, joinRequestTimeout)
 		place, failed := follow.RequestJoin(ctx, net.JoinHostPort(p.Host, strconv.Itoa(p.Port)),
 			follow.Access{User: m.AuthUser, Password: m.AuthPass, TLS: s.secure.ToFollowed(), Port: int(s.cfg.Current().ClientPort())},
 			follow.JoinRequest{ID: s.cfg.Current().Sentinel.ID, Level: int(rules.Newest), Witness: true})
@@ -65,13 +66,13 @@ func (s *memberships) introduce(ctx context.Context, m *config.SentinelMaster) (
 			failed = errors.New(`the server rejected the credentials in "sentinel auth-pass" and "sentinel auth-user"`)
 		}
 		if i == 0 {
-			err = failed // the others are asked only because they may live
+			err = failed // Report the primary's error. The replicas are only fallbacks.
 		}
 	}
 	return at, err
 }
 
-// addressOf returns where a server has its clients and the other nodes.
+// addressOf combines a server's client port and peer address into a node.Address.
 func addressOf(p config.SentinelPeer, peerAddr string) (at node.Address, err error) {
 	host, port, err := net.SplitHostPort(peerAddr)
 	if err != nil {
@@ -86,20 +87,21 @@ func addressOf(p config.SentinelPeer, peerAddr string) (at node.Address, err err
 func (s *memberships) join(ctx context.Context, m *config.SentinelMaster, place int) (*node.Node, error) {
 	now := s.cfg.Current()
 	dir := admin.SentinelDir(now, m.Name)
-	at, err := s.introduce(ctx, m)
+	at, err := s.requestJoin(ctx, m)
 	if err != nil {
 		if _, known := os.Stat(filepath.Join(dir, "node.json")); known != nil {
 			return nil, err
 		}
-		at = node.Address{Host: m.Host, Port: m.Port, PeerPort: min(m.Port+10000, 65535)} // what it knows itself counts
+		// A guess is enough, because the witness uses the addresses that it has stored.
+		at = node.Address{Host: m.Host, Port: m.Port, PeerPort: min(m.Port+10000, 65535)}
 	}
 	port, err := now.EffectivePeerPort()
 	if err != nil {
 		return nil, err
 	}
-	if port += int64(place) * placeStep; port > 65535 {
+	if port += int64(place) * peerPortStep; port > 65535 {
 		return nil, fmt.Errorf("no peer port above %d is available for another monitored "+
-			"server: set quorate-peer-port, or use another process", port-placeStep)
+			"server: set quorate-peer-port, or use another process", port-peerPortStep)
 	}
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return nil, err
@@ -108,7 +110,7 @@ func (s *memberships) join(ctx context.Context, m *config.SentinelMaster, place 
 		c.DataDir, c.PeerPort = dir, port
 		c.InitialNodes = []string{net.JoinHostPort(at.Host, strconv.Itoa(at.Port))}
 		if c.MasterAuth == "" {
-			c.MasterAuth = m.AuthPass // as servers that replicate each other have the same for both
+			c.MasterAuth = m.AuthPass // Replicated servers usually use one password for both.
 		}
 		if c.Announce.IP == "" {
 			c.Announce.IP = c.Sentinel.AnnounceIP
@@ -137,8 +139,8 @@ func (s *memberships) join(ctx context.Context, m *config.SentinelMaster, place 
 	return node.Open(o)
 }
 
-// forget implements admin.SentinelOptions.Forget. The files may have the last writes of a server that is gone, so they are
-// kept until the next one of the name is forgotten.
+// forget implements admin.SentinelOptions.Forget. The files may hold the last writes of a lost
+// server, so they are kept until another witness with the same name is forgotten.
 func (s *memberships) forget(name string) error {
 	dir := admin.SentinelDir(s.cfg.Current(), name)
 	if err := os.RemoveAll(dir + ".removed"); err != nil {

@@ -22,20 +22,20 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// Run is the life of such a process. It returns when ctx ends or stop, which ends ctx, is called.
+// Run runs a Sentinel until ctx is done. stop must cancel ctx; SHUTDOWN calls it.
 func Run(ctx context.Context, stop func(), in config.Invocation, stdin io.Reader) error {
 	cfg, err := config.Load(in, stdin, config.Options{Version: version.Number, Check: admin.CheckLines(), Sentinel: true})
 	if err != nil {
 		return err
 	}
-	if err := keepsState(cfg.File()); err != nil {
+	if err := checkConfigWritable(cfg.File()); err != nil {
 		return err
 	}
 	return process.Run(cfg, func(log hclog.Logger) error { return serve(ctx, stop, cfg, log) })
 }
 
-// keepsState makes sure that there is a file that can be written: a Sentinel keeps there what it has to know.
-func keepsState(path string) error {
+// checkConfigWritable requires a writable configuration file, in which a Sentinel stores its state.
+func checkConfigWritable(path string) error {
 	if path == "" {
 		return errors.New("Sentinel needs config file on disk to save state. Exiting...")
 	}
@@ -45,7 +45,8 @@ func keepsState(path string) error {
 	return nil
 }
 
-// serve builds, from below: what answers, clients, the nodes; waits; and closes in the opposite order.
+// serve sets up the commands, the client server and the witnesses, waits until ctx is done, and
+// shuts them down in reverse order.
 func serve(ctx context.Context, stop func(), cfg *config.Config, log hclog.Logger) error {
 	s := cfg.Current()
 	if err := process.FitMaxClients(cfg, 0, log); err != nil {
