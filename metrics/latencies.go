@@ -9,8 +9,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// latencies is a histogram for each command. The library's takes values one by one, and finds the place of each anew: for commands that
-// were answered together that was a fortieth of a busy server's processor time.
+// latencies collects a latency histogram for each command. Unlike prometheus.Histogram, it can
+// record a batch of commands with one bucket lookup. Observing them one by one costs about 2.5% of
+// a busy server's CPU time.
 type latencies struct {
 	desc *prometheus.Desc
 
@@ -18,16 +19,16 @@ type latencies struct {
 	byCommand map[string]*latency
 }
 
-// latency counts one command by how long it took.
+// latency is the histogram of one command.
 type latency struct {
-	counts [classes + 1]atomic.Uint64 // the last: longer than all
-	sum    atomic.Int64               // ns
+	counts [bucketCount + 1]atomic.Uint64 // The last bucket is +Inf.
+	sum    atomic.Int64                   // ns
 }
 
-// The first class is up to shortest, and each of the others up to twice as long as the one before.
+// The buckets' upper bounds start at firstBound and double each time.
 const (
-	shortest = 25 * time.Microsecond
-	classes  = 18 // up to 3.3 s
+	firstBound  = 25 * time.Microsecond
+	bucketCount = 18 // up to 3.3 s
 )
 
 func newLatencies(name, help string) *latencies {
@@ -45,8 +46,8 @@ func (l *latencies) of(command string) *latency {
 
 // observe counts n commands that took d each.
 func (l *latency) observe(n int, d time.Duration) {
-	class := bits.Len64(uint64(max(d, 1)-1) / uint64(shortest))
-	l.counts[min(class, classes)].Add(uint64(n))
+	class := bits.Len64(uint64(max(d, 1)-1) / uint64(firstBound))
+	l.counts[min(class, bucketCount)].Add(uint64(n))
 	l.sum.Add(int64(n) * int64(d))
 }
 
@@ -64,10 +65,12 @@ func (l *latencies) Collect(out chan<- prometheus.Metric) {
 			count += c.counts[i].Load()
 			upTo[bound] = count
 		}
-		count += c.counts[classes].Load()
+		count += c.counts[bucketCount].Load()
 		out <- prometheus.MustNewConstHistogram(l.desc, count, time.Duration(c.sum.Load()).Seconds(), upTo, command)
 	}
 }
 
-// durations returns the ends of the classes in seconds.
-func durations() []float64 { return prometheus.ExponentialBuckets(shortest.Seconds(), 2, classes) }
+// durations returns the buckets' upper bounds in seconds.
+func durations() []float64 {
+	return prometheus.ExponentialBuckets(firstBound.Seconds(), 2, bucketCount)
+}
