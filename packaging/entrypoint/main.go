@@ -1,15 +1,19 @@
-// Entrypoint is docker-entrypoint.sh of the container image: it begins a container as that of the images of Redis and Valkey does.
+// Entrypoint is the container image's docker-entrypoint.sh. It accepts the same arguments as the
+// entrypoints of the Redis and Valkey images:
 //
 //	docker run IMAGE --appendonly yes            a server with options
-//	docker run IMAGE /etc/redis.conf             a server with a file
-//	docker run IMAGE redis-cli -h other          a program of the image
-//	docker run IMAGE cluster status              a command of quorate
+//	docker run IMAGE /etc/redis.conf             a server with a configuration file
+//	docker run IMAGE redis-cli -h other          a program in the image
+//	docker run IMAGE cluster status              a quorate subcommand
 //
-// "-v ./data:/data" has Docker make a directory that belongs to root. The images of Redis run as root first, give the directory to their own user,
-// and go on as that one. Here the image's user is that one from the beginning, because files and charts rely on it that take all capabilities from
-// the container, or refuse to run what begins as root. So this program alone is root's, by its mode: it takes over what its user may not write to in
-// /data, and in no other place, and gives that right back before anything else runs. Where a container may not gain rights
-// (no-new-privileges) it does nothing, and whoever runs the container gives the directory away: docs/containers.md.
+// With "-v ./data:/data", Docker creates a directory owned by root. The Redis images start as root,
+// chown it, and then switch users. This image starts as the unprivileged user, because many
+// manifests and Helm charts drop all capabilities or refuse to run as root. Instead, this program
+// is setuid root. It changes the owner of the files under /data that the user cannot write, and
+// drops its privileges before it runs anything else.
+//
+// With no-new-privileges, setuid has no effect, and the operator must chown the directory. See
+// docs/containers.md.
 package main
 
 import (
@@ -24,7 +28,7 @@ import (
 	"syscall"
 )
 
-// data is where a container's server has its files, and redis who runs it.
+// data is the server's data directory, and redis is the UID and GID of the image's user.
 const (
 	data  = "/data"
 	redis = 999
@@ -37,7 +41,7 @@ func main() {
 	}
 }
 
-// run becomes what the arguments name.
+// run replaces this process with the program that the arguments select.
 func run(words []string) error {
 	words = command(words, func(word string) bool { _, err := exec.LookPath(word); return err == nil })
 	server := isServer(words[0])
@@ -49,9 +53,9 @@ func run(words []string) error {
 		user, group = redis, redis
 	}
 	if os.Geteuid() == 0 && user != 0 && os.Getenv("SKIP_FIX_PERMS") == "" {
-		takeOver(data, user, group, server)
+		fixOwnership(data, user, group, server)
 	}
-	if err := become(user, group); err != nil {
+	if err := dropPrivileges(user, group); err != nil {
 		return err
 	}
 	program, err := exec.LookPath(words[0])
@@ -61,7 +65,8 @@ func run(words []string) error {
 	return fmt.Errorf("%s: %w", program, syscall.Exec(program, words, os.Environ()))
 }
 
-// command returns the program that the words of "docker run IMAGE ..." stand for, and its arguments.
+// command translates the arguments of "docker run IMAGE ..." into a command line. there reports
+// whether a program is installed.
 func command(words []string, there func(program string) bool) []string {
 	switch {
 	case len(words) == 0 || strings.HasPrefix(words[0], "-") || strings.HasSuffix(words[0], ".conf"):
@@ -76,22 +81,24 @@ func isServer(program string) bool {
 	return slices.Contains([]string{"redis-server", "valkey-server", "redis-sentinel", "valkey-sentinel", "quorate"}, filepath.Base(program))
 }
 
-// takeOver gives a user what he may not use in a directory. For a server that is every file, such as a dump.rdb that root has copied there. What else
-// runs, such as a shell that starts a server later, gets an empty directory of root's only: so Docker makes them, and others have files of somebody.
-func takeOver(dir string, user, group int, server bool) {
+// fixOwnership makes user the owner of the files in dir that it cannot use. For a server, this
+// covers every file, such as a dump.rdb that root has copied there. For other programs, such as a
+// shell that starts a server later, it covers only an empty directory owned by root, as Docker
+// creates it. Any other directory may hold someone else's files.
+func fixOwnership(dir string, user, group int, server bool) {
 	if !server {
 		files, err := os.ReadDir(dir)
 		if info, bad := os.Lstat(dir); err != nil || bad != nil || len(files) > 0 || owner(info) != 0 {
 			return
 		}
 	}
-	// Whoever changes the directory meanwhile can't have this give away a file outside of it.
+	// os.Root prevents a concurrent change from redirecting the chown to a file outside dir.
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return
 	}
 	defer root.Close()
-	// What can't be given away, as in a volume that may only be read, is left to the server: it says what it needs.
+	// Errors, as on a read-only volume, are ignored. The server reports any access that it lacks.
 	_ = fs.WalkDir(root.FS(), ".", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return nil
@@ -110,7 +117,8 @@ func owner(info fs.FileInfo) int {
 	return -1
 }
 
-// usable reports whether a user may read and write a file, or everything in a directory.
+// usable reports whether the user owns a file, or may read and write it. A directory must also be
+// searchable.
 func usable(info fs.FileInfo, user, group int) bool {
 	s, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
@@ -122,15 +130,15 @@ func usable(info fs.FileInfo, user, group int) bool {
 	}
 	switch {
 	case int(s.Uid) == user:
-		return true // the mode is his own affair
+		return true // The owner can change the mode.
 	case int(s.Gid) == group:
 		return info.Mode().Perm()>>3&needed == needed
 	}
 	return info.Mode().Perm()&needed == needed
 }
 
-// become gives up all rights but those of a user, for good.
-func become(user, group int) error {
+// dropPrivileges permanently switches to the given user and group.
+func dropPrivileges(user, group int) error {
 	if os.Getuid() == 0 && user != 0 {
 		if err := syscall.Setgroups(nil); err != nil {
 			return fmt.Errorf("drop root's supplementary groups: %w", err)

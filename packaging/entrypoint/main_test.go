@@ -46,7 +46,7 @@ func TestTakeOver(t *testing.T) {
 	if err := os.Chmod(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	takeOver(dir, user, user, false)
+	fixOwnership(dir, user, user, false)
 	if got := owners(dir); !slices.Equal(got, []int{user}) {
 		t.Errorf("an empty directory for a shell: %v", got)
 	}
@@ -62,11 +62,11 @@ func TestTakeOver(t *testing.T) {
 	if err := os.Symlink("/etc/passwd", filepath.Join(dir, "link")); err != nil {
 		t.Fatal(err)
 	}
-	takeOver(dir, user, user, false)
+	fixOwnership(dir, user, user, false)
 	if got := owners(dir); !slices.Equal(got, []int{user, 0, 0, 0}) {
 		t.Errorf("files for a shell: %v", got)
 	}
-	takeOver(dir, user, user, true)
+	fixOwnership(dir, user, user, true)
 	if got := owners(dir); !slices.Equal(got, []int{user, user, 0, 0}) {
 		t.Errorf("files for a server: %v", got)
 	}

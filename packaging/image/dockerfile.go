@@ -11,20 +11,20 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 )
 
-// description is what the last stage of a Dockerfile says.
+// description is the parsed final stage of a Dockerfile.
 type description struct {
 	config v1.Config
-	copies []from
+	copies []copyInstruction
 }
 
-// from is a COPY from the stage before.
-type from struct {
+// copyInstruction is a COPY from the build stage.
+type copyInstruction struct {
 	source, target string
 	uid, gid       int
 }
 
-// parse reads the last stage of a Dockerfile that is written as this project's is: one that runs nothing, with lists in JSON. Anything
-// else is an error, so the image can't lack what the file has.
+// parse reads the final stage of a Dockerfile. It supports only what this project's file uses: no
+// RUN, and lists in JSON form. Anything else is an error, so that no instruction is silently lost.
 func parse(text string, args map[string]string) (d description, err error) {
 	_, text, found := strings.Cut(text, "\nFROM scratch\n")
 	if !found {
@@ -88,7 +88,7 @@ func (d *description) instruction(word, rest string, args map[string]string) (er
 	return err
 }
 
-// pairs reads NAME="VALUE" NAME="VALUE" with ARGs in the values.
+// pairs parses a list of NAME="VALUE" pairs, and expands ARG variables in the values.
 func pairs(text string, args map[string]string, each func(name, value string)) error {
 	for text != "" {
 		name, rest, found := strings.Cut(text, "=")
@@ -108,7 +108,7 @@ func pairs(text string, args map[string]string, each func(name, value string)) e
 
 // copyOf reads --from=build [--chown=UID:GID] /image/SOURCE TARGET.
 func (d *description) copyOf(words []string) error {
-	var c from
+	var c copyInstruction
 	if len(words) == 4 {
 		if _, err := fmt.Sscanf(words[1], "--chown=%d:%d", &c.uid, &c.gid); err != nil {
 			return err

@@ -15,13 +15,14 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 )
 
-// pack returns the files as one layer. It has nothing of the machine that builds: no times, names or numbers of users.
-func pack(copies []from, tree string, created time.Time) (v1.Layer, error) {
+// pack returns the files as one layer. To be reproducible, it omits the build machine's timestamps,
+// user names and user IDs.
+func pack(copies []copyInstruction, tree string, created time.Time) (v1.Layer, error) {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	for _, c := range copies {
 		source := filepath.Join(tree, c.source)
-		// In the order of the names.
+		// WalkDir uses lexical order, so the output is deterministic.
 		err := filepath.WalkDir(source, func(file string, entry fs.DirEntry, err error) error {
 			if err != nil {
 				return err
@@ -47,7 +48,7 @@ func pack(copies []from, tree string, created time.Time) (v1.Layer, error) {
 }
 
 // add writes one file, directory or link.
-func add(w *tar.Writer, file, name string, c from, created time.Time) error {
+func add(w *tar.Writer, file, name string, c copyInstruction, created time.Time) error {
 	info, err := os.Lstat(file)
 	if err != nil {
 		return err

@@ -1,5 +1,5 @@
-// Image builds the container image of the Dockerfile from a program that is compiled already, without a container engine: the same
-// input gives the same bytes. "docker load -i FILE" takes the result.
+// Image builds the Dockerfile's container image from precompiled binaries, without a container
+// engine. The output is reproducible, and can be imported with "docker load -i FILE".
 package main
 
 import (
@@ -63,7 +63,8 @@ func build(dockerfile, tree, arch, version string, tags []string, out string, cr
 		if err != nil {
 			return err
 		}
-		// One for each name: of a single one the library writes the names in the order of a map.
+		// Use a separate image value per tag. The library writes the tags of a single image in map
+		// order, which is not reproducible.
 		if images[ref], err = mutate.ConfigFile(image, file); err != nil {
 			return err
 		}
