@@ -18,16 +18,18 @@ import (
 // It is short because a proxy sends the same replies for a host that does not exist.
 const firstRetries = 4 * time.Second
 
-// again does something until it succeeds, fails for good, or has failed for too long. A place that has never answered isn't waited for: most
-// likely its name is wrong. Errors are those of files, so that nobody takes them for those of another connection.
-func (p *Place) again(ctx context.Context, op, name string, do func() error) error {
+// withRetries calls do until it succeeds, fails permanently, or has failed for Options.Patience.
+// Local operations are not retried. Neither is a location that has never replied, because its
+// address is probably wrong. The error wraps an *fs.PathError, so that callers can tell it from a
+// failure of their connection to the database.
+func (p *Place) withRetries(ctx context.Context, op, name string, do func() error) error {
 	var since, told time.Time
 	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
 	for {
 		wait := backoff.Next()
 		err := do()
 		if err == nil || errors.Is(err, fs.ErrNotExist) {
-			p.met.Store(true)
+			p.reached.Store(true)
 		}
 		if err == nil {
 			return nil
@@ -38,29 +40,29 @@ func (p *Place) again(ctx context.Context, op, name string, do func() error) err
 		if since.IsZero() {
 			since = time.Now()
 		}
-		reachable := p.met.Load() || errors.As(err, new(temporaryReply)) && time.Since(since)+wait < firstRetries
-		if ctx.Err() != nil || p.local || !passing(err) || !reachable || time.Since(since)+wait > p.o.Patience {
-			return p.fault(op, name, err)
+		reachable := p.reached.Load() || errors.As(err, new(temporaryReply)) && time.Since(since)+wait < firstRetries
+		if ctx.Err() != nil || p.local || !isTemporary(err) || !reachable || time.Since(since)+wait > p.o.Patience {
+			return p.pathError(op, name, err)
 		}
 		if time.Since(told) > 30*time.Second {
-			p.o.Say("%v: trying again", p.fault(op, name, err))
+			p.o.Say("%v: trying again", p.pathError(op, name, err))
 			told = time.Now()
 		}
 		retry.Sleep(ctx, wait)
 	}
 }
 
-// fault returns an error about a file.
-func (p *Place) fault(op, name string, err error) error {
+// pathError adds the operation and the file's path to err.
+func (p *Place) pathError(op, name string, err error) error {
 	var file *fs.PathError
 	if p.local && errors.As(err, &file) {
-		return err // it has the path
+		return err // It already includes the path.
 	}
-	return &fs.PathError{Op: op, Path: p.Path(name), Err: bare(err)}
+	return &fs.PathError{Op: op, Path: p.Path(name), Err: withoutURL(err)}
 }
 
-// bare returns an error without the URL that the HTTP library puts in front of it.
-func bare(err error) error {
+// withoutURL removes the URL, which may contain secrets, from an error of net/http.
+func withoutURL(err error) error {
 	var u *url.Error
 	if errors.As(err, &u) {
 		return u.Err
@@ -68,10 +70,10 @@ func bare(err error) error {
 	return err
 }
 
-// busy is an error that may soon be over, though the connection is in order.
-type busy struct{ error }
+// temporaryError marks an error as worth retrying.
+type temporaryError struct{ error }
 
-func (b busy) Unwrap() error { return b.error }
+func (b temporaryError) Unwrap() error { return b.error }
 
 // temporaryReply is a reply in which a server asks the client to try again.
 type temporaryReply struct{ error }
@@ -79,25 +81,25 @@ type temporaryReply struct{ error }
 func (t temporaryReply) Unwrap() error { return t.error }
 
 // retryLater marks the error for such a reply.
-func retryLater(err error) error { return busy{temporaryReply{err}} }
+func retryLater(err error) error { return temporaryError{temporaryReply{err}} }
 
-// denied is an error of who isn't let in or may not do something: an fs.ErrPermission.
-type denied struct{ error }
+// permissionError is a failed login or a denied request. It matches fs.ErrPermission.
+type permissionError struct{ error }
 
-func (d denied) Unwrap() error { return d.error }
+func (d permissionError) Unwrap() error { return d.error }
 
 // Is is for errors.Is.
-func (d denied) Is(target error) bool { return target == fs.ErrPermission }
+func (d permissionError) Is(target error) bool { return target == fs.ErrPermission }
 
-// passing reports whether an error may soon be over.
-func passing(err error) bool {
+// isTemporary reports whether a retry may succeed.
+func isTemporary(err error) bool {
 	if errors.As(err, new(*tls.CertificateVerificationError)) || errors.Is(err, syscall.ENOSPC) {
 		return false
 	}
-	if errors.As(err, new(busy)) {
+	if errors.As(err, new(temporaryError)) {
 		return true
 	}
-	err = bare(err)
+	err = withoutURL(err)
 	var network net.Error
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed) || errors.As(err, &network)
 }

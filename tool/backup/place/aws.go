@@ -153,7 +153,7 @@ func awsProfile(name string) (map[string]string, error) {
 func awsSections(variable, file string, sections ...string) (map[string]string, error) {
 	path := os.Getenv(variable)
 	if path == "" {
-		home, _ := os.UserHomeDir() // without one there is no such file
+		home, _ := os.UserHomeDir() // Without a home directory, the path is relative.
 		path = filepath.Join(home, ".aws", file)
 	}
 	settings := map[string]string{}

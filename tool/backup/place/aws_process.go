@@ -27,7 +27,7 @@ func runCredentialProcess(ctx context.Context, line string) (credentials.Value, 
 	out, err := cmd.Output()
 	if err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		// Such programs usually call a network service, so a failure may be temporary.
-		return credentials.Value{}, busy{fmt.Errorf("credential_process %s failed: %w; run it by hand to see why", args[0], err)}
+		return credentials.Value{}, temporaryError{fmt.Errorf("credential_process %s failed: %w; run it by hand to see why", args[0], err)}
 	}
 	var printed awsTemporaryKeys
 	if json.Unmarshal(out, &printed) != nil || !printed.complete() {

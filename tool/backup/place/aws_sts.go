@@ -57,7 +57,7 @@ func (l *awsLogin) assume(role awsRole) (*credentials.Credentials, error) {
 			keys, err = l.stsKeys(r)
 		}
 		if err != nil {
-			return credentials.Value{}, fmt.Errorf("assume role %s: %w", role.arn, bare(err))
+			return credentials.Value{}, fmt.Errorf("assume role %s: %w", role.arn, withoutURL(err))
 		}
 		return keys.value(), nil
 	}), nil
@@ -143,7 +143,7 @@ func (l *awsLogin) stsKeys(r *http.Request) (awsTemporaryKeys, error) {
 	malformed := xml.Unmarshal(text, &reply)
 	if a.StatusCode != http.StatusOK {
 		code := reply.Error.Code
-		err := refused(a, strings.TrimSpace(code+" "+reply.Error.Message))
+		err := statusError(a, strings.TrimSpace(code+" "+reply.Error.Message))
 		if retryableCodes[code] || code == "IDPCommunicationError" {
 			err = retryLater(err)
 		}

@@ -15,8 +15,8 @@ import (
 	"strings"
 )
 
-// azureContainer is a path in a container of Azure Blob Storage. Its library brings 8 MB into the program, for lists in a format of databases, so
-// the five requests are made here.
+// azureContainer is the store for a path in an Azure Blob Storage container. It sends the five REST
+// requests that it needs itself, because the Azure SDK would add 8 MB to the binary.
 type azureContainer struct {
 	client    *http.Client
 	container *url.URL
@@ -25,7 +25,7 @@ type azureContainer struct {
 
 func openAzure(u *url.URL, o Options) (store, error) {
 	query := u.Query()
-	if err := only(query, "account=NAME and endpoint=URL", "account", "endpoint"); err != nil {
+	if err := checkQuery(query, "account=NAME and endpoint=URL", "account", "endpoint"); err != nil {
 		return nil, err
 	}
 	login, err := newAzureLogin(u.User, query.Get("account"))
@@ -53,8 +53,8 @@ func (a *azureContainer) file(name string) *url.URL {
 	return u
 }
 
-// ask sends a request and reads the answer.
-func (a *azureContainer) ask(ctx context.Context, method string, u *url.URL, query url.Values, content []byte) ([]byte, error) {
+// request sends a request and returns the response body.
+func (a *azureContainer) request(ctx context.Context, method string, u *url.URL, query url.Values, content []byte) ([]byte, error) {
 	to := *u
 	to.RawQuery = query.Encode()
 	r, err := http.NewRequestWithContext(ctx, method, to.String(), bytes.NewReader(content))
@@ -70,13 +70,13 @@ func (a *azureContainer) ask(ctx context.Context, method string, u *url.URL, que
 	case code == "BlobNotFound":
 		return nil, fs.ErrNotExist
 	case answer.StatusCode >= 400:
-		return nil, refused(answer, code)
+		return nil, statusError(answer, code)
 	}
 	return io.ReadAll(io.LimitReader(answer.Body, 64<<20))
 }
 
 func (a *azureContainer) open(ctx context.Context, name string, at int64) (io.ReadCloser, int64, error) {
-	if a.path == "" && name == "" { // all of a container is no file
+	if a.path == "" && name == "" { // The container itself is not a file.
 		return nil, 0, fs.ErrNotExist
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, a.file(name).String(), nil)
@@ -87,10 +87,10 @@ func (a *azureContainer) open(ctx context.Context, name string, at int64) (io.Re
 }
 
 func (a *azureContainer) list(ctx context.Context, dir string) (files []File, err error) {
-	prefix := under(a.path, dir)
+	prefix := listPrefix(a.path, dir)
 	query := url.Values{"restype": {"container"}, "comp": {"list"}, "prefix": {prefix}, "delimiter": {"/"}}
 	for {
-		text, err := a.ask(ctx, http.MethodGet, a.container, query, nil)
+		text, err := a.request(ctx, http.MethodGet, a.container, query, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -110,11 +110,11 @@ func (a *azureContainer) list(ctx context.Context, dir string) (files []File, er
 			files = append(files, File{Name: strings.TrimSuffix(strings.TrimPrefix(p, prefix), "/"), Dir: true})
 		}
 		for _, b := range page.Blobs {
-			changed, _ := http.ParseTime(b.Changed) // zero: it says none
+			changed, _ := http.ParseTime(b.Changed) // Zero if the store reports no time.
 			files = append(files, File{Name: strings.TrimPrefix(b.Name, prefix), Size: b.Size, Changed: changed})
 		}
-		if len(files) > mostFiles {
-			return nil, fmt.Errorf("there are more than %d files", mostFiles)
+		if len(files) > maxFiles {
+			return nil, fmt.Errorf("there are more than %d files", maxFiles)
 		}
 		if page.NextMarker == "" {
 			return files, nil
@@ -124,7 +124,7 @@ func (a *azureContainer) list(ctx context.Context, dir string) (files []File, er
 }
 
 func (a *azureContainer) remove(ctx context.Context, name string) error {
-	if _, err := a.ask(ctx, http.MethodDelete, a.file(name), nil, nil); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := a.request(ctx, http.MethodDelete, a.file(name), nil, nil); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -135,7 +135,8 @@ func (a *azureContainer) close() error {
 	return nil
 }
 
-// azureFile is a list of blocks. Those of an upload that was given up the store deletes after a week.
+// azureFile uploads a block blob, one block per piece. An aborted upload needs no cleanup, because
+// Azure deletes uncommitted blocks after a week.
 type azureFile struct {
 	a      *azureContainer
 	url    *url.URL
@@ -151,7 +152,7 @@ func (f *azureFile) put(ctx context.Context, p piece) error {
 		return nil // an empty file has no blocks
 	}
 	block := base64.StdEncoding.EncodeToString(fmt.Appendf(nil, "%06d", p.number))
-	if _, err := f.a.ask(ctx, http.MethodPut, f.url, url.Values{"comp": {"block"}, "blockid": {block}}, p.bytes); err != nil {
+	if _, err := f.a.request(ctx, http.MethodPut, f.url, url.Values{"comp": {"block"}, "blockid": {block}}, p.bytes); err != nil {
 		return err
 	}
 	f.blocks = append(f.blocks, block)
@@ -166,7 +167,7 @@ func (f *azureFile) finish(ctx context.Context, _ int64) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.a.ask(ctx, http.MethodPut, f.url, url.Values{"comp": {"blocklist"}}, list)
+	_, err = f.a.request(ctx, http.MethodPut, f.url, url.Values{"comp": {"blocklist"}}, list)
 	return err
 }
 

@@ -16,16 +16,17 @@ import (
 	"time"
 )
 
-// azureLogin signs requests with the key of an account (learn.microsoft.com/rest/api/storageservices/authorize-with-shared-key), or adds a token
-// to their URLs.
+// azureLogin signs requests with an account key, or adds a SAS token to their URLs. See
+// learn.microsoft.com/rest/api/storageservices/authorize-with-shared-key.
 type azureLogin struct {
 	account string
 	key     []byte
-	token   url.Values // without a key
+	token   url.Values // The SAS token, used if there is no key.
 	base    *http.Transport
 }
 
-// newAzureLogin takes what the URL has as ACCOUNT:KEY@ or ACCOUNT:TOKEN@, and the rest from the environment.
+// newAzureLogin reads ACCOUNT:KEY or ACCOUNT:TOKEN from the URL's user information, and takes
+// missing values from the environment.
 func newAzureLogin(given *url.Userinfo, account string) (*azureLogin, error) {
 	l := &azureLogin{account: cmp.Or(given.Username(), account, os.Getenv("AZURE_STORAGE_ACCOUNT"))}
 	key, token := os.Getenv("AZURE_STORAGE_KEY"), os.Getenv("AZURE_STORAGE_SAS_TOKEN")
@@ -45,7 +46,7 @@ func newAzureLogin(given *url.Userinfo, account string) (*azureLogin, error) {
 		return nil, errors.New("invalid Azure storage key (in AZURE_STORAGE_KEY or the URL): expected base64")
 	}
 	if key == "" {
-		// A token in a URL may have been decoded once too often. It never has spaces, for which a + would stand.
+		// A token from a URL may already be decoded. Tokens contain no spaces, so a + is literal.
 		if l.token, err = url.ParseQuery(strings.ReplaceAll(strings.TrimPrefix(token, "?"), "+", "%2B")); err != nil {
 			return nil, errors.New("invalid SAS token (in AZURE_STORAGE_SAS_TOKEN or the URL): expected the query string of a URL")
 		}
@@ -68,7 +69,7 @@ func (l *azureLogin) RoundTrip(r *http.Request) (*http.Response, error) {
 	return l.base.RoundTrip(r)
 }
 
-// CloseIdleConnections is what http.Client looks for.
+// CloseIdleConnections is called by the http.Client method of the same name.
 func (l *azureLogin) CloseIdleConnections() { l.base.CloseIdleConnections() }
 
 func (l *azureLogin) sign(r *http.Request) string {
@@ -88,6 +89,6 @@ func (l *azureLogin) sign(r *http.Request) string {
 		lines = append(lines, name+":"+query.Get(name))
 	}
 	h := hmac.New(sha256.New, l.key)
-	_, _ = h.Write([]byte(strings.Join(lines, "\n"))) // a hash takes everything
+	_, _ = h.Write([]byte(strings.Join(lines, "\n"))) // Writing to a hash cannot fail.
 	return base64.StdEncoding.EncodeToString(h.Sum(nil))
 }

@@ -14,12 +14,14 @@ import (
 	"time"
 )
 
-// dial connects, within the time for which nothing may move.
+// dial opens a TCP connection within timeout, or 30 seconds if that is shorter.
 func dial(ctx context.Context, addr string, timeout time.Duration) (net.Conn, error) {
 	return (&net.Dialer{Timeout: min(timeout, 30*time.Second), Control: func(_, addr string, _ syscall.RawConn) error { return noMetadata(addr) }}).DialContext(ctx, "tcp", addr)
 }
 
-// noMetadata refuses the addresses at which clouds tell a machine its secrets. Neither a library nor a redirection may lead there.
+// noMetadata rejects the addresses of cloud metadata services, which serve the machine's
+// credentials. It runs when dialing, so it also covers redirects and requests by libraries. With an
+// HTTP proxy, it sees only the proxy's address.
 func noMetadata(addr string) error {
 	at, err := netip.ParseAddrPort(addr)
 	if err != nil {
@@ -32,14 +34,15 @@ func noMetadata(addr string) error {
 	return nil
 }
 
-// idleConn gives up when nothing moves for too long, in neither direction: who sends for long waits meanwhile for the answer.
+// idleConn is a connection with an idle timeout. Writes also extend the read deadline, because the
+// read for the response is already pending during a long upload.
 type idleConn struct {
 	net.Conn
 	timeout time.Duration
 }
 
 func (c idleConn) Read(b []byte) (int, error) {
-	_ = c.SetReadDeadline(time.Now().Add(c.timeout)) // fails only where Read does
+	_ = c.SetReadDeadline(time.Now().Add(c.timeout)) // If this fails, so does Read.
 	return c.Conn.Read(b)
 }
 
@@ -47,13 +50,14 @@ func (c idleConn) Write(b []byte) (sent int, err error) {
 	for sent < len(b) && err == nil {
 		_ = c.SetDeadline(time.Now().Add(c.timeout))
 		var n int
-		n, err = c.Conn.Write(b[sent:min(len(b), sent+64<<10)]) // each part has its own time
+		n, err = c.Conn.Write(b[sent:min(len(b), sent+64<<10)]) // Each chunk gets a new deadline.
 		sent += n
 	}
 	return sent, err
 }
 
-// transport is how HTTP is spoken. bundle is a file with certificates of CAs, "" for those of the system.
+// transport returns an HTTP transport with an idle timeout. bundle is a file of CA certificates, or
+// "" for those of the system.
 func transport(timeout time.Duration, bundle string) (*http.Transport, error) {
 	t := &http.Transport{
 		Proxy: http.ProxyFromEnvironment,
@@ -67,7 +71,7 @@ func transport(timeout time.Duration, bundle string) (*http.Transport, error) {
 		TLSHandshakeTimeout: min(timeout, 30*time.Second),
 		IdleConnTimeout:     timeout / 2,
 		MaxIdleConnsPerHost: 8,
-		DisableCompression:  true, // files are taken as they are
+		DisableCompression:  true, // Read files exactly as stored.
 	}
 	if bundle == "" {
 		return t, nil
@@ -83,8 +87,8 @@ func transport(timeout time.Duration, bundle string) (*http.Transport, error) {
 	return t, nil
 }
 
-// only returns an error for a word of a URL's query that its kind doesn't know.
-func only(query map[string][]string, words string, known ...string) error {
+// checkQuery rejects unknown and repeated URL parameters. words describes the valid ones.
+func checkQuery(query map[string][]string, words string, known ...string) error {
 	for word, values := range query {
 		found := false
 		for _, k := range known {

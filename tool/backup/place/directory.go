@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/fsutil"
 )
 
-// directory is a place in a file system of this machine.
+// directory is the store for a path in the local file system.
 type directory struct {
 	path string
 	pin  bool // See Options.Pin.
@@ -76,7 +76,7 @@ func (d *directory) list(_ context.Context, dir string) (files []File, err error
 	for _, e := range all {
 		info, err := e.Info()
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // somebody has deleted or renamed it meanwhile
+			continue // It was deleted or renamed after ReadDir.
 		}
 		if err != nil {
 			return nil, err
@@ -93,13 +93,13 @@ func (d *directory) remove(_ context.Context, name string) error {
 	return nil
 }
 
-// close deletes the directory again if it was made for files that aren't there any more.
+// close closes the pinned files. It removes the directory if this store created it and it is empty.
 func (d *directory) close() error {
 	for _, f := range d.pinned {
 		_ = f.Close() // It was only read.
 	}
 	if d.made {
-		_ = os.Remove(d.path) // fails if something is in it
+		_ = os.Remove(d.path) // Fails unless it is empty.
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func (d *directory) begin(name string) (upload, error) {
 	return &localFile{d: d, path: d.file(name), inside: name != ""}, nil
 }
 
-// mkdir makes the place's directory, and dir if that is one in it.
+// mkdir creates the location's directory, and dir if that is a subdirectory of it.
 func (d *directory) mkdir(dir string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -120,7 +120,7 @@ func (d *directory) mkdir(dir string) error {
 	return err
 }
 
-// makeDir makes a directory that isn't there.
+// makeDir durably creates a directory unless it exists.
 func makeDir(path string) (made bool, err error) {
 	err = os.Mkdir(path, 0o700)
 	if errors.Is(err, fs.ErrExist) {
@@ -135,12 +135,12 @@ func makeDir(path string) (made bool, err error) {
 // SyncDir makes a directory's entries durable.
 func SyncDir(path string) error { return fsutil.SyncDirNoWait(path) }
 
-// localFile is a file under another name until it is there.
+// localFile is an upload that writes a temporary file and then renames it.
 type localFile struct {
 	d      *directory
 	path   string
-	inside bool         // the place's directory
-	f      *fsutil.File // nil: nothing was put yet
+	inside bool         // False if the location itself is the file.
+	f      *fsutil.File // Nil until the first put.
 }
 
 func (l *localFile) put(_ context.Context, p piece) (err error) {

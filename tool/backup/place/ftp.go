@@ -18,15 +18,16 @@ import (
 	"github.com/jlaffaye/ftp"
 )
 
-// ftpDir is a directory of an FTP server. A connection does one thing at a time, so there are as many as things to do.
+// ftpDir is the store for a directory on an FTP server. An FTP connection runs one operation at a
+// time, so ftpDir keeps a pool with one connection per concurrent operation.
 type ftpDir struct {
 	login *ftpLogin
-	path  string // relative to where the user is after the login, or absolute
+	path  string // Absolute, or relative to the login directory.
 	o     Options
 
 	mu   sync.Mutex
 	idle []*ftpConn
-	made bool // the directory
+	made bool // This store created the directory.
 
 	restarts atomic.Pointer[bool] // whether the server accepts REST before STOR; nil: not yet known
 	times    ftpTimes
@@ -48,23 +49,23 @@ func (d *ftpDir) file(on *ftpConn, name string) string {
 	return path.Join(on.home, d.path, name)
 }
 
-// do does something with a connection of its own.
+// do calls f with exclusive use of a connection, which is closed if ctx ends.
 func (d *ftpDir) do(ctx context.Context, f func(*ftpConn) error) error {
-	on, err := d.take(ctx)
+	on, err := d.acquire(ctx)
 	if err != nil {
-		return ftpFault(err)
+		return classifyFTPError(err)
 	}
-	stop := context.AfterFunc(ctx, on.cut)
+	stop := context.AfterFunc(ctx, on.disconnect)
 	err = f(on)
 	if !stop() {
-		on.cut()
+		on.disconnect()
 		return errors.Join(ctx.Err(), err)
 	}
-	d.give(on, err)
-	return ftpFault(err)
+	d.release(on, err)
+	return classifyFTPError(err)
 }
 
-func (d *ftpDir) take(ctx context.Context) (*ftpConn, error) {
+func (d *ftpDir) acquire(ctx context.Context) (*ftpConn, error) {
 	d.mu.Lock()
 	if n := len(d.idle); n > 0 {
 		on := d.idle[n-1]
@@ -76,10 +77,11 @@ func (d *ftpDir) take(ctx context.Context) (*ftpConn, error) {
 	return d.login.connect(ctx)
 }
 
-// give takes a connection back. After an error that isn't just an answer nobody knows what comes next on it.
-func (d *ftpDir) give(on *ftpConn, err error) {
-	if answer, ok := err.(*textproto.Error); err != nil && (!ok || answer.Code == ftp.StatusNotAvailable) { //nolint:errorlint // one that is wrapped has others beside it
-		on.cut()
+// release returns a connection to the pool. After any error other than an ordinary error reply, the
+// protocol state is unknown, so it closes the connection instead.
+func (d *ftpDir) release(on *ftpConn, err error) {
+	if answer, ok := err.(*textproto.Error); err != nil && (!ok || answer.Code == ftp.StatusNotAvailable) { //nolint:errorlint // a wrapped reply is joined with transfer errors
+		on.disconnect()
 		return
 	}
 	d.mu.Lock()
@@ -87,38 +89,39 @@ func (d *ftpDir) give(on *ftpConn, err error) {
 	d.idle = append(d.idle, on)
 }
 
-// ftpFault says what an answer means for who may ask again.
-func ftpFault(err error) error {
+// classifyFTPError marks an error reply as temporary or as a permission error, by its code.
+func classifyFTPError(err error) error {
 	var answer *textproto.Error
 	if !errors.As(err, &answer) {
 		return err
 	}
 	switch {
 	case answer.Code == ftp.StatusNotLoggedIn:
-		return denied{fmt.Errorf("login failed: %w", err)}
-	case answer.Code == 452: // no room
+		return permissionError{fmt.Errorf("login failed: %w", err)}
+	case answer.Code == 452: // Insufficient storage.
 		return err
 	case answer.Code < 500:
-		return busy{err}
+		return temporaryError{err}
 	}
 	return err
 }
 
-// isNone reports whether an answer may mean that something isn't there. The protocol has the same for what isn't allowed.
-func isNone(err error) bool {
+// isFileUnavailable reports whether err is reply 550, which FTP uses both for a missing file and
+// for denied access.
+func isFileUnavailable(err error) bool {
 	var answer *textproto.Error
 	return errors.As(err, &answer) && answer.Code == ftp.StatusFileUnavailable
 }
 
 func (d *ftpDir) open(ctx context.Context, name string, at int64) (body io.ReadCloser, size int64, err error) {
-	on, err := d.take(ctx)
+	on, err := d.acquire(ctx)
 	if err != nil {
-		return nil, 0, ftpFault(err)
+		return nil, 0, classifyFTPError(err)
 	}
-	stop := context.AfterFunc(ctx, on.cut)
+	stop := context.AfterFunc(ctx, on.disconnect)
 	file := d.file(on, name)
 	size, err = on.FileSize(file)
-	if err != nil && !isNone(err) && errors.As(err, new(*textproto.Error)) { // it doesn't know the command
+	if err != nil && !isFileUnavailable(err) && errors.As(err, new(*textproto.Error)) { // No SIZE command.
 		size, err = -1, nil
 	}
 	var r *ftp.Response
@@ -127,16 +130,16 @@ func (d *ftpDir) open(ctx context.Context, name string, at int64) (body io.ReadC
 	}
 	if err != nil {
 		stop()
-		d.give(on, err)
-		if isNone(err) {
+		d.release(on, err)
+		if isFileUnavailable(err) {
 			err = fmt.Errorf("%w (%w)", fs.ErrNotExist, err)
 		}
-		return nil, 0, ftpFault(err)
+		return nil, 0, classifyFTPError(err)
 	}
 	return &ftpBody{d: d, on: on, r: r, stop: stop}, size, nil
 }
 
-// ftpBody is a file that is read, with the connection that it takes meanwhile.
+// ftpBody is a download. It holds its connection until it is closed.
 type ftpBody struct {
 	d     *ftpDir
 	on    *ftpConn
@@ -152,27 +155,27 @@ func (b *ftpBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Close implements io.Closer. What wasn't read to its end takes the connection with it.
+// Close implements io.Closer. If the download is incomplete, it also closes the connection.
 func (b *ftpBody) Close() error {
 	if !b.stop() || !b.ended {
-		b.on.cut()
+		b.on.disconnect()
 		return nil
 	}
 	err := b.r.Close()
-	b.d.give(b.on, err)
-	return ftpFault(err)
+	b.d.release(b.on, err)
+	return classifyFTPError(err)
 }
 
 func (d *ftpDir) list(ctx context.Context, dir string) (files []File, err error) {
 	err = d.do(ctx, func(on *ftpConn) error {
 		files = nil
 		if err := on.ChangeDir(d.file(on, dir)); err != nil {
-			if isNone(err) {
+			if isFileUnavailable(err) {
 				return nil
 			}
 			return err
 		}
-		hidden := "" // MLSD shows all files, LIST doesn't without this
+		hidden := "" // Unlike MLSD, LIST shows hidden files only with -a.
 		if !on.IsTimePreciseInList() {
 			hidden = "-a"
 		}
@@ -203,7 +206,7 @@ func (d *ftpDir) remove(ctx context.Context, name string) error {
 	return d.do(ctx, func(on *ftpConn) error {
 		file := d.file(on, name)
 		err := on.Delete(file)
-		if !isNone(err) {
+		if !isFileUnavailable(err) {
 			return err
 		}
 		if on.ChangeDir(file) == nil { // it is a directory
@@ -212,41 +215,43 @@ func (d *ftpDir) remove(ctx context.Context, name string) error {
 			}
 			return on.RemoveDir(file)
 		}
-		if _, there := on.FileSize(file); there == nil { // it may not be deleted
+		if _, there := on.FileSize(file); there == nil { // It exists, so deletion was denied.
 			return err
 		}
 		return nil
 	})
 }
 
-// close deletes the directory again if it was made for files that aren't there any more.
+// close closes the idle connections. It removes the directory if this store created it and it is
+// empty.
 func (d *ftpDir) close() error {
 	if d.made {
-		_ = d.do(context.Background(), func(on *ftpConn) error { return on.RemoveDir(d.file(on, "")) }) // fails if something is in it
+		// This fails unless the directory is empty.
+		_ = d.do(context.Background(), func(on *ftpConn) error { return on.RemoveDir(d.file(on, "")) })
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, on := range d.idle {
-		_ = on.Quit() // it ends anyway
+		_ = on.Quit() // Quit closes the connection even if it fails.
 	}
 	d.idle = nil
 	return nil
 }
 
-// ftpFile has another name, beside its own, until it is there.
+// ftpFile is an upload that writes a temporary file in the same directory and then renames it.
 type ftpFile struct {
-	d           *ftpDir
-	name, aside string
-	begun       bool
-	stream      *ftpStream // nil: each piece has a transfer of its own
+	d          *ftpDir
+	name, temp string
+	begun      bool
+	stream     *ftpStream // nil: each piece has a transfer of its own
 }
 
 func (d *ftpDir) begin(name string) (upload, error) {
-	aside := ".partial-" + strings.ToLower(rand.Text()[:8])
+	temp := ".partial-" + strings.ToLower(rand.Text()[:8])
 	if name == "" {
-		return &ftpFile{d: d, aside: "../." + path.Base("/"+d.path) + aside}, nil
+		return &ftpFile{d: d, temp: "../." + path.Base("/"+d.path) + temp}, nil
 	}
-	return &ftpFile{d: d, name: name, aside: path.Join(path.Dir(name), "."+path.Base(name)+aside)}, nil
+	return &ftpFile{d: d, name: name, temp: path.Join(path.Dir(name), "."+path.Base(name)+temp)}, nil
 }
 
 func (f *ftpFile) put(ctx context.Context, p piece) error {
@@ -269,7 +274,7 @@ func (f *ftpFile) put(ctx context.Context, p piece) error {
 				return err
 			}
 		}
-		return on.StorFrom(f.d.file(on, f.aside), bytes.NewReader(p.bytes), uint64(p.at))
+		return on.StorFrom(f.d.file(on, f.temp), bytes.NewReader(p.bytes), uint64(p.at))
 	})
 	if err != nil || piecewise {
 		return err
@@ -277,7 +282,7 @@ func (f *ftpFile) put(ctx context.Context, p piece) error {
 	return f.putStreamed(ctx, p)
 }
 
-// mkdir makes the place's directory, and dir if that is one in it.
+// mkdir creates the location's directory, and dir if that is a subdirectory of it.
 func (d *ftpDir) mkdir(on *ftpConn, dir string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -299,9 +304,9 @@ func (d *ftpDir) mkdir(on *ftpConn, dir string) error {
 
 func (f *ftpFile) finish(ctx context.Context, size int64) error {
 	return f.d.do(ctx, func(on *ftpConn) error {
-		aside, file := f.d.file(on, f.aside), f.d.file(on, f.name)
-		has, err := on.FileSize(aside)
-		if isNone(err) { // it was renamed, and the answer was lost
+		temp, file := f.d.file(on, f.temp), f.d.file(on, f.name)
+		has, err := on.FileSize(temp)
+		if isFileUnavailable(err) { // An earlier rename may have succeeded without a reply.
 			if has, bad := on.FileSize(file); bad == nil && has == size {
 				return nil
 			}
@@ -309,19 +314,19 @@ func (f *ftpFile) finish(ctx context.Context, size int64) error {
 		if err == nil && has != size {
 			return fmt.Errorf("the server stored only %d of %d bytes", has, size)
 		}
-		if err != nil && (isNone(err) || !errors.As(err, new(*textproto.Error))) {
+		if err != nil && (isFileUnavailable(err) || !errors.As(err, new(*textproto.Error))) {
 			return err
 		}
-		if err := f.d.times.learnZone(on, aside); err != nil {
+		if err := f.d.times.learnZone(on, temp); err != nil {
 			return err
 		}
-		if err = on.Rename(aside, file); err == nil || !errors.As(err, new(*textproto.Error)) {
+		if err = on.Rename(temp, file); err == nil || !errors.As(err, new(*textproto.Error)) {
 			return err
 		}
-		if on.Delete(file) != nil { // some servers replace nothing
+		if on.Delete(file) != nil { // Some servers do not rename onto an existing file.
 			return err
 		}
-		return on.Rename(aside, file)
+		return on.Rename(temp, file)
 	})
 }
 
@@ -332,5 +337,5 @@ func (f *ftpFile) abort(ctx context.Context) error {
 	if f.stream != nil {
 		f.stream.stop()
 	}
-	return f.d.remove(ctx, f.aside)
+	return f.d.remove(ctx, f.temp)
 }

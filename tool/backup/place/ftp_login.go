@@ -16,18 +16,19 @@ import (
 	"github.com/jlaffaye/ftp"
 )
 
-// ftpLogin is how to get into an FTP server. ftpes:// begins without TLS and asks for it, ftps:// begins with it, unless the port is the one of
-// servers that know only the other way. The protocol has a connection for each file, and each is checked like the first.
+// ftpLogin holds the settings for connecting to an FTP server. ftpes:// uses explicit TLS (AUTH
+// TLS). ftps:// uses implicit TLS, except on port 21, where servers offer only explicit TLS. Data
+// connections verify the certificate just as the control connection does.
 type ftpLogin struct {
 	addr, user, password string
-	tls                  *tls.Config // nil: without
+	tls                  *tls.Config // Nil for plain FTP.
 	implicit             bool
 	o                    Options
 }
 
 func newFTPLogin(u *url.URL, o Options) (*ftpLogin, error) {
 	query := u.Query()
-	if err := only(query, "cacert=FILE", "cacert"); err != nil {
+	if err := checkQuery(query, "cacert=FILE", "cacert"); err != nil {
 		return nil, err
 	}
 	l := &ftpLogin{user: u.User.Username(), password: os.Getenv(PasswordVariable), o: o, implicit: u.Scheme == "ftps" && u.Port() != "21"}
@@ -56,11 +57,12 @@ func newFTPLogin(u *url.URL, o Options) (*ftpLogin, error) {
 		l.tls = &tls.Config{}
 	}
 	l.tls.ServerName = u.Hostname()
-	l.tls.ClientSessionCache = tls.NewLRUClientSessionCache(0) // servers want to see that the connection for a file is of who has logged in
+	// Servers may require data connections to resume the control connection's TLS session.
+	l.tls.ClientSessionCache = tls.NewLRUClientSessionCache(0)
 	return l, nil
 }
 
-// ftpConn is a connection that is logged in, with the one for a file that it may have beside it.
+// ftpConn is an authenticated control connection and its current data connection, if any.
 type ftpConn struct {
 	*ftp.ServerConn
 	home string // the directory after the login
@@ -69,19 +71,19 @@ type ftpConn struct {
 	control, data net.Conn
 }
 
-// cut ends both connections at once.
-func (c *ftpConn) cut() {
+// disconnect closes both connections immediately.
+func (c *ftpConn) disconnect() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, c := range []net.Conn{c.control, c.data} {
 		if c != nil {
-			_ = c.Close() // it ends anyway
+			_ = c.Close() // It may already be closed.
 		}
 	}
 }
 
-// keep remembers a connection, to cut it, and reports whether it is the first.
-func (c *ftpConn) keep(tcp net.Conn) (first bool) {
+// track records a socket for disconnect, and reports whether it is the control connection.
+func (c *ftpConn) track(tcp net.Conn) (first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if first = c.control == nil; first {
@@ -95,7 +97,7 @@ func (c *ftpConn) keep(tcp net.Conn) (first bool) {
 // connect logs in.
 func (l *ftpLogin) connect(ctx context.Context) (*ftpConn, error) {
 	on := &ftpConn{}
-	stop := context.AfterFunc(ctx, on.cut)
+	stop := context.AfterFunc(ctx, on.disconnect)
 	defer stop()
 	o := []ftp.DialOption{ftp.DialWithDialFunc(func(_, addr string) (net.Conn, error) { return l.dial(ctx, on, addr) })}
 	switch {
@@ -115,22 +117,22 @@ func (l *ftpLogin) connect(ctx context.Context) (*ftpConn, error) {
 		}
 	}
 	if err != nil {
-		on.cut()
+		on.disconnect()
 		return nil, errors.Join(ctx.Err(), err)
 	}
 	return on, nil
 }
 
-// dial is called first for the connection with commands, then for each file.
+// dial opens the control connection on the first call, and a data connection on each later one.
 func (l *ftpLogin) dial(ctx context.Context, on *ftpConn, addr string) (net.Conn, error) {
-	if on.ServerConn != nil { // ctx was that of the login
+	if on.ServerConn != nil { // ctx applies only to the login.
 		ctx = context.Background()
 	}
 	tcp, err := dial(ctx, addr, l.o.Timeout)
 	if err != nil {
 		return nil, err
 	}
-	first := on.keep(tcp)
+	first := on.track(tcp)
 	c := idleConn{tcp, l.o.Timeout}
 	switch {
 	case l.tls != nil && !first:
@@ -141,15 +143,15 @@ func (l *ftpLogin) dial(ctx context.Context, on *ftpConn, addr string) (net.Conn
 	return c, nil
 }
 
-// ftpData is a connection with TLS for a file.
+// ftpData is a data connection with TLS.
 type ftpData struct {
 	*tls.Conn
 	tcp net.Conn
 }
 
-// Close says that the file has ended, and waits for the server to say so, too. A server sends tickets for other connections meanwhile. If
-// nobody read them the system would break the connection, and with it the end of the file. What goes wrong here doesn't matter: whether the
-// file is there the server says on the other connection.
+// Close half-closes the connection and drains it. Closing with unread TLS session tickets would
+// reset the connection, and the server could lose the end of the file. Errors are ignored, because
+// the server reports the transfer's result on the control connection.
 func (d *ftpData) Close() error {
 	_ = d.CloseWrite()
 	if half, ok := d.tcp.(interface{ CloseWrite() error }); ok {

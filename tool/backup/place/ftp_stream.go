@@ -25,7 +25,7 @@ func (f *ftpFile) canRestart(on *ftpConn) (bool, error) {
 	if known := f.d.restarts.Load(); known != nil {
 		return *known, nil
 	}
-	file := f.d.file(on, f.aside)
+	file := f.d.file(on, f.temp)
 	if err := on.Stor(file, strings.NewReader("?")); err != nil {
 		return false, err
 	}
@@ -43,7 +43,7 @@ func (f *ftpFile) canRestart(on *ftpConn) (bool, error) {
 	}
 	f.d.restarts.Store(&can)
 	// ProFTPD does not overwrite files either, unless AllowOverwrite is set.
-	if err := on.Delete(file); err != nil && !isNone(err) {
+	if err := on.Delete(file); err != nil && !isFileUnavailable(err) {
 		return false, err
 	}
 	return can, nil
@@ -74,7 +74,7 @@ func (f *ftpFile) startStream(ctx context.Context) *ftpStream {
 	go func() {
 		defer close(s.done)
 		defer cancel()
-		s.err = f.d.do(ctx, func(on *ftpConn) error { return on.Stor(f.d.file(on, f.aside), r) })
+		s.err = f.d.do(ctx, func(on *ftpConn) error { return on.Stor(f.d.file(on, f.temp), r) })
 	}()
 	return s
 }
@@ -89,7 +89,7 @@ func (s *ftpStream) stop() {
 func (f *ftpFile) putStreamed(ctx context.Context, p piece) error {
 	if p.number == 0 {
 		if f.stream != nil { // the previous attempt may have left a file that cannot be overwritten
-			if err := f.d.remove(ctx, f.aside); err != nil {
+			if err := f.d.remove(ctx, f.temp); err != nil {
 				return err
 			}
 		}
@@ -104,7 +104,7 @@ func (f *ftpFile) putStreamed(ctx context.Context, p piece) error {
 	if f.stream.err != nil {
 		err = f.stream.err
 	}
-	if err != nil && p.number > 0 && passing(err) {
+	if err != nil && p.number > 0 && isTemporary(err) {
 		// The cause is not wrapped, so that the piece is not retried.
 		return fmt.Errorf("the upload was interrupted (%s), and the server does not allow resuming it: try again, or enable restarts on the server (ProFTPD: AllowStoreRestart on)", err.Error())
 	}

@@ -19,7 +19,8 @@ import (
 	"golang.org/x/oauth2"
 )
 
-// googleBucket is a path in a bucket of Google Cloud Storage, which has an API of its own for uploads that go on where they broke off.
+// googleBucket is the store for a path in a Google Cloud Storage bucket. It uses the JSON API,
+// which has resumable uploads.
 type googleBucket struct {
 	client       *http.Client
 	endpoint     string
@@ -28,7 +29,7 @@ type googleBucket struct {
 
 func openGCS(u *url.URL, o Options) (store, error) {
 	query := u.Query()
-	if err := only(query, "credentials=FILE and endpoint=URL", "credentials", "endpoint"); err != nil {
+	if err := checkQuery(query, "credentials=FILE and endpoint=URL", "credentials", "endpoint"); err != nil {
 		return nil, err
 	}
 	if u.User != nil {
@@ -39,7 +40,8 @@ func openGCS(u *url.URL, o Options) (store, error) {
 		return nil, err
 	}
 	g := &googleBucket{client: &http.Client{Transport: t}, bucket: u.Host, path: strings.Trim(u.Path, "/")}
-	emulator := os.Getenv("STORAGE_EMULATOR_HOST") // Google's own libraries ask it without a login, too
+	// As in Google's libraries, an emulator needs no credentials.
+	emulator := os.Getenv("STORAGE_EMULATOR_HOST")
 	if emulator != "" && !strings.Contains(emulator, "://") {
 		emulator = "http://" + emulator
 	}
@@ -60,23 +62,24 @@ func openGCS(u *url.URL, o Options) (store, error) {
 
 func (g *googleBucket) file(name string) string { return strings.Trim(g.path+"/"+name, "/") }
 
-// ask sends a request. what stands behind the bucket's path; a status above 399 is an error.
-func (g *googleBucket) ask(ctx context.Context, method, above, what string, query url.Values, body io.Reader) (*http.Response, error) {
+// request sends a request for the bucket's objects. above is a prefix of the API path, and what a
+// suffix. A status of 400 or higher is an error.
+func (g *googleBucket) request(ctx context.Context, method, above, what string, query url.Values, body io.Reader) (*http.Response, error) {
 	to := g.endpoint + above + "/storage/v1/b/" + url.PathEscape(g.bucket) + "/o" + what + "?" + query.Encode()
 	r, err := http.NewRequestWithContext(ctx, method, to, body)
 	if err != nil {
 		return nil, err
 	}
-	return answered(g.client.Do(r))
+	return checkResponse(g.client.Do(r))
 }
 
-// answered returns an error for an answer that is one.
-func answered(a *http.Response, err error) (*http.Response, error) {
+// checkResponse converts a response with an error status to an error.
+func checkResponse(a *http.Response, err error) (*http.Response, error) {
 	if err != nil || a.StatusCode < 400 {
 		return a, err
 	}
 	defer a.Body.Close()
-	text, _ := io.ReadAll(io.LimitReader(a.Body, 64<<10)) // it only explains
+	text, _ := io.ReadAll(io.LimitReader(a.Body, 64<<10)) // The body only adds detail.
 	var said struct {
 		Error struct{ Message string }
 	}
@@ -84,11 +87,11 @@ func answered(a *http.Response, err error) (*http.Response, error) {
 	if a.StatusCode == http.StatusNotFound { // the caller knows whether it named an object or only the bucket
 		return nil, fs.ErrNotExist
 	}
-	return nil, refused(a, said.Error.Message)
+	return nil, statusError(a, said.Error.Message)
 }
 
 func (g *googleBucket) open(ctx context.Context, name string, at int64) (io.ReadCloser, int64, error) {
-	if g.file(name) == "" { // all of a bucket is no file
+	if g.file(name) == "" { // The bucket itself is not a file.
 		return nil, 0, fs.ErrNotExist
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, g.endpoint+"/storage/v1/b/"+url.PathEscape(g.bucket)+"/o/"+url.PathEscape(g.file(name))+"?alt=media", nil)
@@ -99,10 +102,10 @@ func (g *googleBucket) open(ctx context.Context, name string, at int64) (io.Read
 }
 
 func (g *googleBucket) list(ctx context.Context, dir string) (files []File, err error) {
-	prefix := under(g.path, dir)
+	prefix := listPrefix(g.path, dir)
 	query := url.Values{"prefix": {prefix}, "delimiter": {"/"}, "fields": {"items(name,size,updated),prefixes,nextPageToken"}}
 	for {
-		a, err := g.ask(ctx, http.MethodGet, "", "", query, nil)
+		a, err := g.request(ctx, http.MethodGet, "", "", query, nil)
 		if err != nil {
 			if errors.Is(err, fs.ErrNotExist) {
 				err = errors.New("there is no such bucket")
@@ -126,12 +129,12 @@ func (g *googleBucket) list(ctx context.Context, dir string) (files []File, err 
 			files = append(files, File{Name: strings.TrimSuffix(strings.TrimPrefix(p, prefix), "/"), Dir: true})
 		}
 		for _, i := range page.Items {
-			if i.Name != prefix { // an empty object with which some programs make a directory
+			if i.Name != prefix { // Skip the empty object that some programs use as a directory marker.
 				files = append(files, File{Name: strings.TrimPrefix(i.Name, prefix), Size: i.Size, Changed: i.Updated})
 			}
 		}
-		if len(files) > mostFiles {
-			return nil, fmt.Errorf("there are more than %d files", mostFiles)
+		if len(files) > maxFiles {
+			return nil, fmt.Errorf("there are more than %d files", maxFiles)
 		}
 		if page.NextPageToken == "" {
 			return files, nil
@@ -141,7 +144,7 @@ func (g *googleBucket) list(ctx context.Context, dir string) (files []File, err 
 }
 
 func (g *googleBucket) remove(ctx context.Context, name string) error {
-	a, err := g.ask(ctx, http.MethodDelete, "", "/"+url.PathEscape(g.file(name)), nil, nil)
+	a, err := g.request(ctx, http.MethodDelete, "", "/"+url.PathEscape(g.file(name)), nil, nil)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -156,12 +159,12 @@ func (g *googleBucket) close() error {
 	return nil
 }
 
-// googleFile is an upload that the store knows by a URL. The file is there with its last piece.
+// googleFile is a resumable upload, identified by its session URL. Its last piece commits it.
 type googleFile struct {
 	g       *googleBucket
 	name    string
 	session string
-	tried   int // the piece that may be there in part, counted from 1
+	tried   int // 1 + the number of the last piece attempted, which may be partly stored.
 }
 
 func (g *googleBucket) begin(name string) (upload, error) {
@@ -170,7 +173,7 @@ func (g *googleBucket) begin(name string) (upload, error) {
 
 func (f *googleFile) put(ctx context.Context, p piece) error {
 	if f.session == "" {
-		a, err := f.g.ask(ctx, http.MethodPost, "/upload", "", url.Values{"uploadType": {"resumable"}, "name": {f.name}}, nil)
+		a, err := f.g.request(ctx, http.MethodPost, "/upload", "", url.Values{"uploadType": {"resumable"}, "name": {f.name}}, nil)
 		if err != nil {
 			if errors.Is(err, fs.ErrNotExist) {
 				err = errors.New("there is no such bucket")
@@ -203,12 +206,13 @@ func (f *googleFile) put(ctx context.Context, p piece) error {
 	}
 	have, err := f.send(ctx, p.bytes[have-p.at:], part, end)
 	if err == nil && have < end {
-		err = busy{fmt.Errorf("the store accepted only %d of %d bytes", have, end)}
+		err = temporaryError{fmt.Errorf("the store accepted only %d of %d bytes", have, end)}
 	}
 	return err
 }
 
-// send sends a part, or asks by an empty one, and returns how much the store has: more than end if the file is complete.
+// send uploads part with the Content-Range which. An empty part queries the upload's status. send
+// returns the number of bytes stored, or end+1 if the object is complete.
 func (f *googleFile) send(ctx context.Context, part []byte, which string, end int64) (int64, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPut, f.session, bytes.NewReader(part))
 	if err != nil {
@@ -219,8 +223,8 @@ func (f *googleFile) send(ctx context.Context, part []byte, which string, end in
 	if err != nil {
 		return 0, err
 	}
-	if a.StatusCode != http.StatusPermanentRedirect { // that means: go on
-		if a, err = answered(a, nil); err != nil {
+	if a.StatusCode != http.StatusPermanentRedirect { // 308 means "Resume Incomplete".
+		if a, err = checkResponse(a, nil); err != nil {
 			return 0, err
 		}
 		return end + 1, a.Body.Close()
@@ -230,7 +234,7 @@ func (f *googleFile) send(ctx context.Context, part []byte, which string, end in
 	}
 	_, last, found := strings.Cut(a.Header.Get("Range"), "-")
 	if !found {
-		return 0, nil // it has nothing
+		return 0, nil // No bytes are stored yet.
 	}
 	n, err := strconv.ParseInt(last, 10, 64)
 	return n + 1, err
@@ -246,7 +250,8 @@ func (f *googleFile) abort(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a, err := f.g.client.Do(r) // it answers 499, whatever it did; without this it forgets the upload after a week
+	// The status is always 499. Without this request, the upload expires after a week.
+	a, err := f.g.client.Do(r)
 	if err != nil {
 		return err
 	}

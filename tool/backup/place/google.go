@@ -16,12 +16,13 @@ import (
 
 const googleTokenURL = "https://oauth2.googleapis.com/token"
 
-// googleTokens logs in with a file, "" for the one that Google's own tools use: that of a service account, or of somebody who has logged in with gcloud. Other
-// kinds of file name addresses to ask for secrets, and aren't taken.
+// googleTokens returns an OAuth token source for the credentials file at path, or for the
+// application default credentials if path is "". It accepts service account keys and gcloud user
+// credentials. Other types are rejected, because they name addresses from which to fetch secrets.
 func googleTokens(ctx context.Context, path string) (oauth2.TokenSource, error) {
 	path = cmp.Or(path, os.Getenv("GOOGLE_APPLICATION_CREDENTIALS"))
 	if path == "" {
-		dir, _ := os.UserConfigDir() // without one there is no such file
+		dir, _ := os.UserConfigDir() // If this fails, the path is relative.
 		path = filepath.Join(dir, "gcloud", "application_default_credentials.json")
 	}
 	text, err := os.ReadFile(path)
@@ -39,7 +40,7 @@ func googleTokens(ctx context.Context, path string) (oauth2.TokenSource, error) 
 		ClientSecret string `json:"client_secret"`
 		RefreshToken string `json:"refresh_token"`
 	}
-	if json.Unmarshal(text, &key) != nil { // its error may have a part of the text
+	if json.Unmarshal(text, &key) != nil { // The parser's error could quote a secret.
 		return nil, fmt.Errorf("%s is not valid JSON", path)
 	}
 	if key.TokenURL == "" {
@@ -68,9 +69,9 @@ func (s retryableTokens) Token() (*oauth2.Token, error) {
 	case err == nil:
 		return token, nil
 	case errors.As(err, &reply):
-		err = refused(reply.Response, strings.Join(strings.Fields(string(reply.Body)), " "))
+		err = statusError(reply.Response, strings.Join(strings.Fields(string(reply.Body)), " "))
 	case strings.HasPrefix(err.Error(), "oauth2: cannot fetch token"):
-		err = busy{err} // the library keeps only the text of a network error
+		err = temporaryError{err} // the library keeps only the text of a network error
 	}
-	return nil, fmt.Errorf("get an access token from Google: %w", bare(err))
+	return nil, fmt.Errorf("get an access token from Google: %w", withoutURL(err))
 }

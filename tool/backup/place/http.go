@@ -13,7 +13,8 @@ import (
 	"strings"
 )
 
-// web is a place that can only be read from. Its query belongs to each file: it may be what opens it.
+// web is the read-only store for HTTP and HTTPS URLs. It sends the URL's query with every request,
+// because the query may contain an access token.
 type web struct {
 	url    *url.URL
 	client *http.Client
@@ -46,7 +47,7 @@ func (w *web) open(ctx context.Context, name string, at int64) (io.ReadCloser, i
 	return getFile(w.client, r, at)
 }
 
-// getFile asks for a file from an offset on, and returns how large all of it is, -1 if the server doesn't say.
+// getFile downloads a file from offset at. It also returns the total size, or -1 if unknown.
 func getFile(client *http.Client, r *http.Request, at int64) (io.ReadCloser, int64, error) {
 	if at > 0 {
 		r.Header.Set("Range", fmt.Sprintf("bytes=%d-", at))
@@ -58,10 +59,10 @@ func getFile(client *http.Client, r *http.Request, at int64) (io.ReadCloser, int
 	return bodyOf(a, at)
 }
 
-// bodyOf returns what an answer has of a file from an offset on, and how large all of it is.
+// bodyOf returns a response's body, positioned at offset at of the file, and the total size.
 func bodyOf(a *http.Response, at int64) (io.ReadCloser, int64, error) {
 	size, err := sizeOf(a, at)
-	if err == nil && a.StatusCode == http.StatusOK && at > 0 { // it knows no ranges
+	if err == nil && a.StatusCode == http.StatusOK && at > 0 { // The server ignored Range.
 		_, err = io.CopyN(io.Discard, a.Body, at)
 	}
 	if err != nil {
@@ -70,7 +71,8 @@ func bodyOf(a *http.Response, at int64) (io.ReadCloser, int64, error) {
 	return a.Body, size, nil
 }
 
-// sizeOf returns how large a file is by the answer for what stands behind at, -1 if the answer doesn't say.
+// sizeOf checks the response to a request from offset at. It returns the file's total size, or -1
+// if unknown.
 func sizeOf(a *http.Response, at int64) (int64, error) {
 	switch {
 	case a.StatusCode == http.StatusOK:
@@ -87,11 +89,12 @@ func sizeOf(a *http.Response, at int64) (int64, error) {
 	case a.StatusCode == http.StatusNotFound || a.StatusCode == http.StatusGone:
 		return 0, fs.ErrNotExist
 	}
-	return 0, refused(a, "")
+	return 0, statusError(a, "")
 }
 
-// refused returns the error that an answer is. why is what the server says about it.
-func refused(a *http.Response, why string) error {
+// statusError converts an HTTP status to an error, marked as temporary or as a permission error
+// where that applies. why is the server's explanation, if any.
+func statusError(a *http.Response, why string) error {
 	err := fmt.Errorf("the server responded with %.80q", a.Status)
 	if why != "" {
 		err = fmt.Errorf("%w: %.300s", err, why)
@@ -100,7 +103,7 @@ func refused(a *http.Response, why string) error {
 		return retryLater(err)
 	}
 	if a.StatusCode == http.StatusUnauthorized || a.StatusCode == http.StatusForbidden {
-		return denied{err}
+		return permissionError{err}
 	}
 	return err
 }

@@ -9,10 +9,11 @@ import (
 	"strings"
 )
 
-// maxNamed bounds what is read as the name of a place.
+// maxNamed is the maximum number of bytes that Named reads.
 const maxNamed = 64 << 10
 
-// Named returns the path or URL in the first line of a file, where others don't see its keys. open says that they may all the same.
+// Named reads a backup location (a path or URL) from the first line of a file, which keeps its
+// credentials off the command line. open reports whether other users can access the file.
 func Named(file string) (text string, open bool, err error) {
 	f, err := os.Open(file)
 	if err != nil {

@@ -15,32 +15,32 @@ import (
 	"time"
 )
 
-// store is what each kind of place can do. A name is that of a file in the place, or in a directory of it as in "dir/file", or "" for the place
-// itself as a file. What has failed may be
-// asked for again. Errors have no secrets in them.
+// store is the backend for one kind of location. A name is "file", "dir/file", or "" if the
+// location itself is a file. Failed calls must be safe to retry, and errors must not contain
+// secrets.
 type store interface {
-	// begin begins a file. Nobody sees it under its name before its last piece is there.
+	// begin starts an upload. The file is not visible under its name until it is complete.
 	begin(name string) (upload, error)
-	// open reads a file from an offset on, and returns how large all of it is.
+	// open reads a file from offset at, and returns its total size, or -1 if unknown.
 	open(ctx context.Context, name string, at int64) (io.ReadCloser, int64, error)
-	// list returns what is in the place, or in a directory of it; nothing if that isn't there.
+	// list returns the entries of the location or of a subdirectory. A missing directory is empty.
 	list(ctx context.Context, dir string) ([]File, error)
-	// remove deletes a file, or a directory in which nothing is. One that isn't there is no error.
+	// remove deletes a file or an empty directory. A missing one is not an error.
 	remove(ctx context.Context, name string) error
-	// close ends connections.
+	// close closes the connections.
 	close() error
 }
 
 // upload is a file that is being written.
 type upload interface {
 	put(ctx context.Context, p piece) error
-	// finish has the file appear with its size, instead of one that has its name, unless the last piece has done so.
+	// finish commits the file, unless the last put has done so. It replaces any file of that name.
 	finish(ctx context.Context, size int64) error
-	// abort leaves nothing of it.
+	// abort discards the uploaded data.
 	abort(ctx context.Context) error
 }
 
-// piece is a part of a file. They come one after the other, and each again until it is there.
+// piece is one part of an upload. Pieces are sent in order, and each may be retried.
 type piece struct {
 	number int // from 0
 	at     int64
@@ -51,33 +51,33 @@ type piece struct {
 // ErrDirectory is returned when a directory on an SFTP server is opened as a file.
 var ErrDirectory = errors.New("it is a directory")
 
-// File is a file in a place, or a directory.
+// File is an entry in the listing of a location.
 type File struct {
 	Name    string
 	Size    int64
 	Dir     bool
-	Changed time.Time // when it was written, by the place's clock; zero: it doesn't say
+	Changed time.Time // Modification time by the location's clock; zero if unknown.
 }
 
-// Options say how a place is dealt with.
+// Options configure access to a location.
 type Options struct {
-	Timeout  time.Duration                    // for which nothing may move on a connection; 0: two minutes
-	Patience time.Duration                    // for which what fails is tried again; 0: ten minutes
-	Say      func(format string, args ...any) // is told that something is tried again; nil: nobody
+	Timeout  time.Duration                    // Idle timeout; 0 means two minutes.
+	Patience time.Duration                    // Time limit for retries; 0 means ten minutes.
+	Say      func(format string, args ...any) // Reports retries and warnings; may be nil.
 	// Pin keeps local files open until Close, so that replacing or deleting them does not affect reads.
 	Pin bool
 }
 
-// Place is a directory, or a file, here or elsewhere. Safe for concurrent use.
+// Place is a backup location: a local or remote directory or file. It is safe for concurrent use.
 type Place struct {
-	store store
-	shown string
-	local bool
-	o     Options
-	met   atomic.Bool // something has succeeded
+	store   store
+	shown   string
+	local   bool
+	o       Options
+	reached atomic.Bool // The location has replied, so network errors are worth retrying.
 }
 
-// kinds are those of URLs.
+// kinds maps URL schemes to their backends.
 var kinds = []struct {
 	schemes []string
 	form    string
@@ -92,7 +92,7 @@ var kinds = []struct {
 	{[]string{"http", "https"}, "https://HOST/PATH (read-only)", openHTTP},
 }
 
-// Forms returns the URLs that there are.
+// Forms returns the syntax of each supported kind of URL, for help and error messages.
 func Forms() (all []string) {
 	for _, k := range kinds {
 		all = append(all, k.form)
@@ -100,10 +100,11 @@ func Forms() (all []string) {
 	return all
 }
 
-// PasswordVariable is the variable of the environment with the password for places that want one.
+// PasswordVariable is the environment variable with the password for SFTP, FTP and HTTP.
 const PasswordVariable = "QUORATE_PLACE_PASSWORD"
 
-// IsURL reports whether a text names a place by a URL. Else it is a path, even one such as "s3://backups/monday", if there is a directory "s3:".
+// IsURL reports whether text is a URL rather than a path. Even "s3://backups/monday" is a path if a
+// directory named "s3:" exists.
 func IsURL(text string) bool {
 	scheme, _, found := strings.Cut(text, "://")
 	isLetter := func(r rune) bool { return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' }
@@ -113,13 +114,13 @@ func IsURL(text string) bool {
 		return false
 	}
 	if first, _, _ := strings.Cut(filepath.Clean(text), "/"); first != scheme+":" {
-		return false // such as "s3://../monday", which has been the path "monday"
+		return false // For compatibility, "s3://../monday" is the path "monday".
 	}
 	_, err := os.Lstat(scheme + ":")
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// Open returns the place that a path or a URL names. That it can be reached shows when it is used.
+// Open returns the location for a path or URL. It does not check that the location is reachable.
 func Open(text string, o Options) (*Place, error) {
 	if o.Timeout <= 0 {
 		o.Timeout = 2 * time.Minute
@@ -149,7 +150,7 @@ func Open(text string, o Options) (*Place, error) {
 	return nil, fmt.Errorf("unsupported backup location %s://: expected a path, %s", u.Scheme, strings.Join(Forms(), ", "))
 }
 
-// parse reads a URL. Its errors have nothing of what may be a password.
+// parse parses a URL. Its errors never include text that could be a password.
 func parse(text string) (*url.URL, error) {
 	scheme, rest, _ := strings.Cut(text, "://")
 	host, path := rest, ""
@@ -157,7 +158,8 @@ func parse(text string) (*url.URL, error) {
 		host, path = rest[:i], rest[i:]
 	}
 	var user *url.Userinfo
-	if at := strings.LastIndexByte(host, '@'); at >= 0 { // the library wants more characters encoded than people do
+	// Split off the credentials, because net/url rejects characters that users rarely escape.
+	if at := strings.LastIndexByte(host, '@'); at >= 0 {
 		name, password, both := strings.Cut(host[:at], ":")
 		name, err := url.PathUnescape(name)
 		password, bad := url.PathUnescape(password)
@@ -170,7 +172,8 @@ func parse(text string) (*url.URL, error) {
 		host = host[at+1:]
 	}
 	u, err := url.Parse(strings.ToLower(scheme) + "://" + host + path)
-	if err != nil || u.Host == "" || u.Port() != "" && user == nil && slices.Contains([]string{"s3", "az", "gs", "swift"}, u.Scheme) { // a bucket has no port: that is half of a key
+	// Buckets have no port. What looks like one is the start of a secret with an unescaped slash.
+	if err != nil || u.Host == "" || u.Port() != "" && user == nil && slices.Contains([]string{"s3", "az", "gs", "swift"}, u.Scheme) {
 		return nil, fmt.Errorf("invalid URL: expected %s://HOST/PATH; in the user, password and "+
 			"path, write %%2F for /, %%3F for ?, %%23 for # and %%25 for %%", scheme)
 	}
@@ -181,12 +184,12 @@ func parse(text string) (*url.URL, error) {
 	return u, nil
 }
 
-// shown returns a URL for people: without user, password and what is behind the question mark, which may be a key to it.
+// shown formats a URL for display, without the user, password and query, which may be secret.
 func shown(u *url.URL) string {
 	return (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).Redacted()
 }
 
-// Shown returns a path or a URL as it may be printed.
+// Shown returns a path or URL with its credentials removed, for display.
 func Shown(text string) string {
 	if !IsURL(text) {
 		return text
@@ -198,7 +201,7 @@ func Shown(text string) string {
 	return scheme + "://..."
 }
 
-// Secret reports whether a text may have a secret: a password, or a key in its query.
+// Secret reports whether text may contain a secret, such as a password or a token in the query.
 func Secret(text string) bool {
 	if !IsURL(text) {
 		return false
@@ -211,7 +214,7 @@ func Secret(text string) bool {
 	return password || slices.Contains([]string{"http", "https"}, u.Scheme) && (u.User != nil || u.RawQuery != "")
 }
 
-// Path returns the name of a file with that of its place, for people. "" is the place itself.
+// Path returns a file's full path or URL for display. The name "" means the location itself.
 func (p *Place) Path(name string) string {
 	if name == "" {
 		return p.shown
@@ -222,21 +225,21 @@ func (p *Place) Path(name string) string {
 	return strings.TrimSuffix(p.shown, "/") + "/" + name
 }
 
-// List returns what is in the place, nothing if it isn't there.
+// List returns the entries of the location. A missing directory is empty.
 func (p *Place) List(ctx context.Context) (files []File, err error) {
-	err = p.again(ctx, "list", "", func() (err error) {
+	err = p.withRetries(ctx, "list", "", func() (err error) {
 		files, err = p.store.list(ctx, "")
 		return err
 	})
 	return files, err
 }
 
-// Remove deletes a file. One that isn't there is no error.
+// Remove deletes a file or an empty directory. A missing one is not an error.
 func (p *Place) Remove(ctx context.Context, name string) error {
-	return p.again(ctx, "delete", name, func() error { return p.store.remove(ctx, name) })
+	return p.withRetries(ctx, "delete", name, func() error { return p.store.remove(ctx, name) })
 }
 
-// Size returns how large a file is, and an fs.ErrNotExist if there is none.
+// Size returns a file's size, or -1 if unknown. The error for a missing file is fs.ErrNotExist.
 func (p *Place) Size(ctx context.Context, name string) (int64, error) {
 	r, err := p.Open(ctx, name, 0)
 	if err != nil {
@@ -245,5 +248,5 @@ func (p *Place) Size(ctx context.Context, name string) (int64, error) {
 	return r.Size(), r.Close()
 }
 
-// Close ends connections.
+// Close closes the connections to the location.
 func (p *Place) Close() error { return p.store.close() }

@@ -8,25 +8,26 @@ import (
 	"io/fs"
 )
 
-// Reader reads a file, and goes on where it was when a connection breaks. One goroutine uses it.
+// Reader reads a file, and resumes at the same offset after a broken connection. It detects a
+// replaced file only by its size. It is not safe for concurrent use.
 type Reader struct {
 	ctx      context.Context
 	p        *Place
 	name     string
-	body     io.ReadCloser // nil: it broke
-	at, size int64         // -1: the server doesn't say
+	body     io.ReadCloser // Nil after a read error.
+	at, size int64         // size is -1 if unknown.
 	restarts int
 }
 
-// mostRestarts is how often a file is opened again if the server fails to send its first bytes.
-// Some servers fail so when the file has been replaced since it was opened, as the newest file of
-// a log archive is all the time.
-const mostRestarts = 5
+// maxRestarts is how many times a file is reopened if the server fails to send its first bytes.
+// Some servers fail this way if the file was replaced after it was opened, which happens constantly
+// to the newest file of a log archive.
+const maxRestarts = 5
 
-// Open reads a file from an offset on.
+// Open opens a file for reading from offset at.
 func (p *Place) Open(ctx context.Context, name string, at int64) (*Reader, error) {
 	r := &Reader{ctx: ctx, p: p, name: name, at: at}
-	return r, p.again(ctx, "read", name, func() (err error) {
+	return r, p.withRetries(ctx, "read", name, func() (err error) {
 		r.body, r.size, err = p.store.open(ctx, name, at)
 		return err
 	})
@@ -36,13 +37,13 @@ func (p *Place) Open(ctx context.Context, name string, at int64) (*Reader, error
 // the file has been replaced.
 func (r *Reader) Size() int64 { return r.size }
 
-// Read implements io.Reader. What ends before its size is an error.
+// Read implements io.Reader. A file that ends before its reported size is an error.
 func (r *Reader) Read(b []byte) (n int, err error) {
 	if len(b) == 0 {
 		return 0, nil
 	}
 	ended := false
-	err = r.p.again(r.ctx, "read", r.name, func() error {
+	err = r.p.withRetries(r.ctx, "read", r.name, func() error {
 		if r.size >= 0 && r.at >= r.size {
 			ended = true
 			return nil
@@ -52,26 +53,26 @@ func (r *Reader) Read(b []byte) (n int, err error) {
 				return err
 			}
 		}
-		for range 100 { // a Reader may return nothing, but not for ever
+		for range 100 { // Limit consecutive empty reads.
 			var err error
 			n, err = r.body.Read(b)
 			r.at += int64(n)
 			if n > 0 {
-				return nil // an error comes again
+				return nil // The next Read repeats any error.
 			}
 			if errors.Is(err, io.EOF) && r.size <= 0 {
 				ended = true
 				return nil
 			}
 			if err != nil {
-				_ = r.body.Close() // it broke
+				_ = r.body.Close() // It has already failed.
 				r.body = nil
 				if errors.Is(err, io.EOF) {
 					err = fmt.Errorf("received only %d of %d bytes: %w", r.at, r.size, io.ErrUnexpectedEOF)
 				}
-				if r.at == 0 && r.restarts < mostRestarts && !errors.Is(err, fs.ErrPermission) {
+				if r.at == 0 && r.restarts < maxRestarts && !errors.Is(err, fs.ErrPermission) {
 					r.restarts++
-					return busy{err}
+					return temporaryError{err}
 				}
 				return err
 			}

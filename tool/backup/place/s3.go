@@ -21,7 +21,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// bucket is a path in a bucket of S3, or of a store that speaks its protocol. What looks like a directory are names with a common beginning.
+// bucket is the store for a path in an S3 or S3-compatible bucket. Directories are key prefixes.
 type bucket struct {
 	client       minio.Core
 	keys         *credentials.Credentials
@@ -31,7 +31,7 @@ type bucket struct {
 
 func openS3(u *url.URL, o Options) (store, error) {
 	query := u.Query()
-	if err := only(query, "endpoint=URL, region=NAME and part_size=SIZE", "endpoint", "region", "part_size"); err != nil {
+	if err := checkQuery(query, "endpoint=URL, region=NAME and part_size=SIZE", "endpoint", "region", "part_size"); err != nil {
 		return nil, err
 	}
 	profile, err := awsConfig(awsProfileName())
@@ -64,7 +64,8 @@ func openS3(u *url.URL, o Options) (store, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := minio.NewCore(host, &minio.Options{Creds: keys, Secure: secure, Region: region, Transport: t, MaxRetries: 1}) // see again
+	// The library makes only one attempt, because withRetries handles retries.
+	c, err := minio.NewCore(host, &minio.Options{Creds: keys, Secure: secure, Region: region, Transport: t, MaxRetries: 1})
 	if err != nil {
 		return nil, err
 	}
@@ -86,15 +87,15 @@ var retryableCodes = map[string]bool{
 // statusClientClosed is nginx's status for a request that it saw end early.
 const statusClientClosed = 499
 
-// fault says what an answer means for who may ask again.
-func (b *bucket) fault(err error) error {
+// classifyError marks an S3 error as temporary, as a permission error or as a missing file.
+func (b *bucket) classifyError(err error) error {
 	a := minio.ToErrorResponse(err)
 	if strings.HasPrefix(a.Code, "ExpiredToken") {
 		b.keys.Expire() // the retry fetches new credentials
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist): // a file with credentials, which must not pass for a missing object
-		return busy{errors.New(err.Error())}
+		return temporaryError{errors.New(err.Error())}
 	case err == nil || errors.As(err, new(renewalError)):
 		return err
 	case a.Code == minio.NoSuchKey:
@@ -103,15 +104,15 @@ func (b *bucket) fault(err error) error {
 		a.StatusCode == http.StatusTooManyRequests, a.StatusCode == http.StatusRequestTimeout, a.StatusCode == statusClientClosed:
 		return retryLater(fmt.Errorf("%w (%s)", err, a.Code))
 	case a.StatusCode == http.StatusUnauthorized || a.StatusCode == http.StatusForbidden:
-		return denied{fmt.Errorf("%w (%s)", err, a.Code)}
+		return permissionError{fmt.Errorf("%w (%s)", err, a.Code)}
 	case a.Code != "":
 		return fmt.Errorf("%w (%s)", err, a.Code)
 	}
-	return busy{err} // no answer came: the library hides what kind of error that was
+	return temporaryError{err} // There was no response, and the library hides the error's type.
 }
 
 func (b *bucket) open(ctx context.Context, name string, at int64) (io.ReadCloser, int64, error) {
-	if b.file(name) == "" { // all of a bucket is no file
+	if b.file(name) == "" { // The bucket itself is not a file.
 		return nil, 0, fs.ErrNotExist
 	}
 	var o minio.GetObjectOptions
@@ -122,7 +123,7 @@ func (b *bucket) open(ctx context.Context, name string, at int64) (io.ReadCloser
 	}
 	body, info, header, err := b.client.GetObject(ctx, b.bucket, b.file(name), o)
 	if err != nil {
-		return nil, 0, b.fault(err)
+		return nil, 0, b.classifyError(err)
 	}
 	if at > 0 && header.Get("Content-Range") == "" {
 		return nil, 0, errors.Join(errors.New("the store sent the whole file instead of the requested range"), body.Close())
@@ -130,28 +131,28 @@ func (b *bucket) open(ctx context.Context, name string, at int64) (io.ReadCloser
 	return body, at + info.Size, nil
 }
 
-// mostFiles bounds how much is listed. A backup has few files, an archive of many shards some hundred thousand.
-const mostFiles = 1_000_000
+// maxFiles limits a listing. A log archive of many shards can have several hundred thousand files.
+const maxFiles = 1_000_000
 
 func (b *bucket) list(ctx context.Context, dir string) (files []File, err error) {
-	prefix := under(b.path, dir)
+	prefix := listPrefix(b.path, dir)
 	for o := range b.client.ListObjectsIter(ctx, b.bucket, minio.ListObjectsOptions{Prefix: prefix}) {
 		if o.Err != nil {
-			return nil, b.fault(o.Err)
+			return nil, b.classifyError(o.Err)
 		}
 		name, dir := strings.CutSuffix(strings.TrimPrefix(o.Key, prefix), "/")
 		if name == "" && dir || o.Key == prefix {
-			continue // an empty object with which some programs make a directory
+			continue // Some programs create an empty object as a directory marker.
 		}
-		if files = append(files, File{Name: name, Size: o.Size, Dir: dir, Changed: o.LastModified}); len(files) > mostFiles {
-			return nil, fmt.Errorf("there are more than %d files", mostFiles)
+		if files = append(files, File{Name: name, Size: o.Size, Dir: dir, Changed: o.LastModified}); len(files) > maxFiles {
+			return nil, fmt.Errorf("there are more than %d files", maxFiles)
 		}
 	}
 	return files, nil
 }
 
 func (b *bucket) remove(ctx context.Context, name string) error {
-	err := b.fault(b.client.RemoveObject(ctx, b.bucket, b.file(name), minio.RemoveObjectOptions{}))
+	err := b.classifyError(b.client.RemoveObject(ctx, b.bucket, b.file(name), minio.RemoveObjectOptions{}))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -160,64 +161,65 @@ func (b *bucket) remove(ctx context.Context, name string) error {
 
 func (b *bucket) close() error { return nil }
 
-// s3File is one request if it is one piece, else as many, of which the store makes a file in the end.
+// s3File uploads a file with PutObject if it has one piece, and otherwise as a multipart upload.
 type s3File struct {
 	b     *bucket
 	name  string
-	id    string // of the upload in pieces; "": there is none
+	id    string // The multipart upload's ID, or "" if none has started.
 	parts []minio.CompletePart
 }
 
 func (b *bucket) begin(name string) (upload, error) { return &s3File{b: b, name: b.file(name)}, nil }
 
-// kind is that of all files.
-var kind = minio.PutObjectOptions{ContentType: "application/octet-stream", DisableContentSha256: true}
+// putOptions applies to all uploads.
+var putOptions = minio.PutObjectOptions{ContentType: "application/octet-stream", DisableContentSha256: true}
 
 func (f *s3File) put(ctx context.Context, p piece) (err error) {
 	if p.number >= maxParts {
 		return fmt.Errorf("the file is larger than the %d bytes that fit into %d parts: %s", p.at, maxParts, partSizeUsage)
 	}
-	sum := sha256.Sum256(p.bytes) // with which the store checks what it gets
+	sum := sha256.Sum256(p.bytes) // The store verifies the data against this.
 	// A bucket with Object Lock requires Content-MD5 or an x-amz-checksum header, and every store
 	// understands the first.
 	digest := md5.Sum(p.bytes)
 	contentMD5 := base64.StdEncoding.EncodeToString(digest[:])
 	body, size, checksum := bytes.NewReader(p.bytes), int64(len(p.bytes)), hex.EncodeToString(sum[:])
 	if p.last && p.number == 0 {
-		_, err = f.b.client.PutObject(ctx, f.b.bucket, f.name, body, size, contentMD5, checksum, kind)
-		return f.b.fault(err)
+		_, err = f.b.client.PutObject(ctx, f.b.bucket, f.name, body, size, contentMD5, checksum, putOptions)
+		return f.b.classifyError(err)
 	}
 	if f.id == "" {
-		if f.id, err = f.b.client.NewMultipartUpload(ctx, f.b.bucket, f.name, kind); err != nil {
-			return f.b.fault(err)
+		if f.id, err = f.b.client.NewMultipartUpload(ctx, f.b.bucket, f.name, putOptions); err != nil {
+			return f.b.classifyError(err)
 		}
 	}
 	part, err := f.b.client.PutObjectPart(ctx, f.b.bucket, f.name, f.id, p.number+1, body, size, minio.PutObjectPartOptions{Md5Base64: contentMD5, Sha256Hex: checksum, DisableContentSha256: true})
 	if err == nil {
 		f.parts = append(f.parts, minio.CompletePart{PartNumber: p.number + 1, ETag: part.ETag})
 	}
-	return f.b.fault(err)
+	return f.b.classifyError(err)
 }
 
 func (f *s3File) finish(ctx context.Context, size int64) error {
 	if f.id == "" {
 		return nil
 	}
-	_, err := f.b.client.CompleteMultipartUpload(ctx, f.b.bucket, f.name, f.id, f.parts, kind)
-	if minio.ToErrorResponse(err).Code == minio.NoSuchUpload { // it was completed, and the answer was lost
+	_, err := f.b.client.CompleteMultipartUpload(ctx, f.b.bucket, f.name, f.id, f.parts, putOptions)
+	// An earlier attempt may have completed the upload, although its response was lost.
+	if minio.ToErrorResponse(err).Code == minio.NoSuchUpload {
 		if info, bad := f.b.client.StatObject(ctx, f.b.bucket, f.name, minio.StatObjectOptions{}); bad == nil && info.Size == size {
 			return nil
 		}
 	}
 	if minio.ToErrorResponse(err).Code == "InvalidPart" && f.pieceSize(len(f.parts)-1) != f.pieceSize(0) {
-		return fmt.Errorf("%w: if the store requires parts of equal size, %s", f.b.fault(err), partSizeUsage)
+		return fmt.Errorf("%w: if the store requires parts of equal size, %s", f.b.classifyError(err), partSizeUsage)
 	}
-	return f.b.fault(err)
+	return f.b.classifyError(err)
 }
 
 func (f *s3File) abort(ctx context.Context) error {
 	if f.id == "" {
 		return nil
 	}
-	return f.b.fault(f.b.client.AbortMultipartUpload(ctx, f.b.bucket, f.name, f.id))
+	return f.b.classifyError(f.b.client.AbortMultipartUpload(ctx, f.b.bucket, f.name, f.id))
 }

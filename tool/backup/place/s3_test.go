@@ -119,7 +119,7 @@ func TestS3PartSizes(t *testing.T) {
 		if equal < want.equal || total < want.total {
 			t.Errorf("%s: equal parts up to %d GiB, files up to %d GiB", query, equal/gib, total/gib)
 		}
-		if err := w.up.put(t.Context(), w.next); err == nil || !strings.Contains(err.Error(), "part_size") || passing(err) {
+		if err := w.up.put(t.Context(), w.next); err == nil || !strings.Contains(err.Error(), "part_size") || isTemporary(err) {
 			t.Errorf("%s: one part too many: %v", query, err)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/pkg/sftp"
 )
 
-// remote is a directory of a machine that has an SSH server.
+// remote is the store for a directory on an SFTP server.
 type remote struct {
 	login *login
 	path  string
@@ -25,7 +25,7 @@ type remote struct {
 
 	mu   sync.Mutex
 	on   *session // nil: not connected
-	made bool     // the directory
+	made bool     // This store created the directory.
 
 	warnMode sync.Once // the server refuses chmod
 }
@@ -37,7 +37,7 @@ func openSFTP(u *url.URL, o Options) (store, error) {
 	}
 	p := path.Clean("/" + u.Path)
 	if home, inside := strings.CutPrefix(p+"/", "/~/"); inside {
-		p = path.Clean(home) // relative to where the user is after his login
+		p = path.Clean(home) // Relative to the login directory.
 	}
 	return &remote{login: l, path: p, o: o}, nil
 }
@@ -49,7 +49,7 @@ func (r *remote) file(name string) string {
 	return path.Join(r.path, name)
 }
 
-// do does something with a connection, which all share until it breaks.
+// do calls f with the shared session, and first reconnects if that has been lost.
 func (r *remote) do(ctx context.Context, f func(*session) error) error {
 	r.mu.Lock()
 	if r.on == nil || r.on.isLost() {
@@ -62,7 +62,7 @@ func (r *remote) do(ctx context.Context, f func(*session) error) error {
 	}
 	on := r.on
 	r.mu.Unlock()
-	return on.during(ctx, func() error { return f(on) })
+	return on.withWatchdog(ctx, func() error { return f(on) })
 }
 
 func (r *remote) open(ctx context.Context, name string, at int64) (body io.ReadCloser, size int64, err error) {
@@ -87,7 +87,8 @@ func (r *remote) open(ctx context.Context, name string, at int64) (body io.ReadC
 			return errors.Join(err, f.Close())
 		}
 		size = info.Size()
-		body = remoteBody{bufio.NewReaderSize(&watched{ctx, on, f}, 1<<20), on, f} // a large buffer is asked for by many requests at once
+		// With a large buffer, the library sends many read requests concurrently.
+		body = remoteBody{bufio.NewReaderSize(&watchedFile{ctx, on, f}, 1<<20), on, f}
 		return nil
 	})
 	return body, size, err
@@ -102,22 +103,22 @@ type remoteBody struct {
 // Close implements io.Closer. A failure is ignored, because it does not affect what has been read:
 // rclone reports one if the file has been replaced since it was opened.
 func (b remoteBody) Close() error {
-	_ = b.on.during(context.Background(), b.f.Close)
+	_ = b.on.withWatchdog(context.Background(), b.f.Close)
 	return nil
 }
 
-// watched reads a file while somebody looks whether anything moves.
-type watched struct {
+// watchedFile applies the session's idle timeout and ctx to each read.
+type watchedFile struct {
 	ctx context.Context
 	on  *session
 	f   *sftp.File
 }
 
-func (w *watched) Read(b []byte) (n int, err error) {
+func (w *watchedFile) Read(b []byte) (n int, err error) {
 	ended := false
-	err = w.on.during(w.ctx, func() (err error) {
+	err = w.on.withWatchdog(w.ctx, func() (err error) {
 		n, err = w.f.Read(b)
-		if ended = errors.Is(err, io.EOF); ended { // the connection goes on
+		if ended = errors.Is(err, io.EOF); ended { // EOF must not be taken for a lost connection.
 			return nil
 		}
 		if err != nil {
@@ -163,7 +164,7 @@ func (r *remote) remove(ctx context.Context, name string) error {
 	})
 }
 
-// close deletes the directory again if it was made for files that aren't there any more.
+// close closes the session. It removes the directory if this store created it and it is empty.
 func (r *remote) close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -171,32 +172,34 @@ func (r *remote) close() error {
 		return nil
 	}
 	if r.made && !r.on.isLost() {
-		_ = r.on.during(context.Background(), func() error { return r.on.RemoveDirectory(r.path) }) // fails if something is in it
+		// This fails unless the directory is empty.
+		_ = r.on.withWatchdog(context.Background(), func() error { return r.on.RemoveDirectory(r.path) })
 	}
 	r.on.end()
 	r.on = nil
 	return nil
 }
 
-// remoteFile has another name, beside its own, until it is there.
+// remoteFile is an upload that writes a temporary file in the same directory and then renames it.
 type remoteFile struct {
-	r           *remote
-	path, aside string
-	inside      bool // the place's directory
-	f           *sftp.File
-	on          *session // that f belongs to
-	closed      bool     // the server has confirmed that f is closed, so only the rename is left
-	renaming    bool     // a rename may have been sent
+	r          *remote
+	path, temp string
+	inside     bool // False if the location itself is the file.
+	f          *sftp.File
+	on         *session // The session in which f is open.
+	closed     bool     // the server has confirmed that f is closed, so only the rename is left
+	renaming   bool     // a rename may have been sent
 }
 
 func (r *remote) begin(name string) (upload, error) {
 	p := r.file(name)
-	aside := path.Join(path.Dir(p), "."+path.Base(p)+".partial-"+strings.ToLower(rand.Text()[:8]))
-	return &remoteFile{r: r, path: p, aside: aside, inside: name != ""}, nil
+	temp := path.Join(path.Dir(p), "."+path.Base(p)+".partial-"+strings.ToLower(rand.Text()[:8]))
+	return &remoteFile{r: r, path: p, temp: temp, inside: name != ""}, nil
 }
 
-// opened makes sure that f is open on a connection. After a lost one it is the same file again, with what is in it.
-func (u *remoteFile) opened(on *session) error {
+// ensureOpen opens the temporary file in the given session. After a reconnect, it reopens the file
+// without truncating it.
+func (u *remoteFile) ensureOpen(on *session) error {
 	if u.on == on {
 		return nil
 	}
@@ -205,7 +208,7 @@ func (u *remoteFile) opened(on *session) error {
 			return err
 		}
 	}
-	f, err := on.OpenFile(u.aside, os.O_WRONLY|os.O_CREATE)
+	f, err := on.OpenFile(u.temp, os.O_WRONLY|os.O_CREATE)
 	if err != nil {
 		return missing(err)
 	}
@@ -237,7 +240,7 @@ func missing(err error) error {
 	return err
 }
 
-// mkdir makes the place's directory, and dir if that is one in it.
+// mkdir creates the location's directory, and dir if that is a subdirectory of it.
 func (r *remote) mkdir(on *session, dir string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -255,7 +258,7 @@ func (r *remote) makeMissing(on *session, path string) (made bool, err error) {
 		return false, err
 	}
 	if err := on.Mkdir(path); err != nil {
-		if _, there := on.Stat(path); there == nil { // somebody was faster
+		if _, there := on.Stat(path); there == nil { // Another client has just created it.
 			return false, nil
 		}
 		return false, missing(err)
@@ -265,22 +268,23 @@ func (r *remote) makeMissing(on *session, path string) (made bool, err error) {
 
 func (u *remoteFile) put(ctx context.Context, p piece) error {
 	return u.r.do(ctx, func(on *session) error {
-		err := u.opened(on)
+		err := u.ensureOpen(on)
 		if err == nil {
 			_, err = u.f.WriteAt(p.bytes, p.at)
 		}
-		return u.full(on, err)
+		return u.explainDiskFull(on, err)
 	})
 }
 
-// full says that a disk is full: the protocol only knows "failure".
-func (u *remoteFile) full(on *session, err error) error {
+// explainDiskFull adds the cause to err if the server's disk is full, which SFTP reports only as a
+// generic failure.
+func (u *remoteFile) explainDiskFull(on *session, err error) error {
 	var status *sftp.StatusError
 	if !errors.As(err, &status) {
 		return err
 	}
 	if _, known := on.HasExtension("statvfs@openssh.com"); known {
-		if disk, bad := on.StatVFS(path.Dir(u.aside)); bad == nil && disk.Bavail*disk.Frsize < 1<<20 {
+		if disk, bad := on.StatVFS(path.Dir(u.temp)); bad == nil && disk.Bavail*disk.Frsize < 1<<20 {
 			return fmt.Errorf("the server's disk is full: %w", err)
 		}
 	}
@@ -292,12 +296,12 @@ func (u *remoteFile) flush(on *session) error {
 	if u.closed {
 		return nil
 	}
-	if err := u.opened(on); err != nil {
+	if err := u.ensureOpen(on); err != nil {
 		return err
 	}
 	if _, known := on.HasExtension("fsync@openssh.com"); known {
 		if err := u.f.Sync(); err != nil {
-			return u.full(on, err)
+			return u.explainDiskFull(on, err)
 		}
 	}
 	err := u.f.Close()
@@ -310,8 +314,8 @@ func (u *remoteFile) finish(ctx context.Context, size int64) error {
 		if err := u.flush(on); err != nil {
 			return err
 		}
-		info, err := on.Stat(u.aside)
-		if errors.Is(err, fs.ErrNotExist) && u.renaming { // it was renamed, and the answer was lost
+		info, err := on.Stat(u.temp)
+		if errors.Is(err, fs.ErrNotExist) && u.renaming { // The reply to an earlier rename was lost.
 			if info, err := on.Stat(u.path); err == nil && info.Size() == size {
 				return nil
 			}
@@ -324,24 +328,25 @@ func (u *remoteFile) finish(ctx context.Context, size int64) error {
 		}
 		u.renaming = true
 		if _, known := on.HasExtension("posix-rename@openssh.com"); known {
-			return on.PosixRename(u.aside, u.path)
+			return on.PosixRename(u.temp, u.path)
 		}
-		if err := on.Remove(u.path); err != nil && !errors.Is(err, fs.ErrNotExist) { // it couldn't be replaced
+		// A standard SFTP rename cannot overwrite a file, so this replacement is not atomic.
+		if err := on.Remove(u.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		return on.Rename(u.aside, u.path)
+		return on.Rename(u.temp, u.path)
 	})
 }
 
 func (u *remoteFile) abort(ctx context.Context) error {
 	if u.f == nil {
-		return nil // it was never begun
+		return nil // The file was never opened.
 	}
 	return u.r.do(ctx, func(on *session) error {
 		if u.on == on {
-			_ = u.f.Close() // it goes anyway
+			_ = u.f.Close() // The file is deleted next.
 		}
-		if err := on.Remove(u.aside); !errors.Is(err, fs.ErrNotExist) {
+		if err := on.Remove(u.temp); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		return nil

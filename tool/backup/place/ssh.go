@@ -19,17 +19,18 @@ import (
 	"golang.org/x/crypto/ssh/agent"
 )
 
-// login is how to get into a machine with SSH. A machine shows its key, which has to be among the known hosts, as for the command ssh:
-// whoever is in between could else read a backup, and give another one back. The file ~/.ssh/config isn't read.
+// login holds the settings for connecting to an SSH server. The server's host key must be in a
+// known_hosts file, because a man in the middle could otherwise read or substitute backups.
+// ~/.ssh/config is not read.
 type login struct {
 	addr, user, password string
-	key                  string // the file of the only private key; "": those that ssh would take
+	key                  string // The private key file; "" selects the agent and default keys.
 	known                []string
 }
 
 func newLogin(u *url.URL) (*login, error) {
 	query := u.Query()
-	if err := only(query, "key=FILE and known_hosts=FILE", "key", "known_hosts"); err != nil {
+	if err := checkQuery(query, "key=FILE and known_hosts=FILE", "key", "known_hosts"); err != nil {
 		return nil, err
 	}
 	l := &login{addr: u.Host, user: u.User.Username(), password: os.Getenv(PasswordVariable), key: query.Get("key")}
@@ -60,11 +61,11 @@ func newLogin(u *url.URL) (*login, error) {
 
 // inHome returns the path of a file of the user's SSH client.
 func inHome(name string) string {
-	home, _ := os.UserHomeDir() // without one there is no such file
+	home, _ := os.UserHomeDir() // Without a home directory, the path is relative.
 	return filepath.Join(home, ".ssh", name)
 }
 
-// methods are the ways to show who one is. closes ends what they need.
+// methods returns the available authentication methods. closes disconnects from the SSH agent.
 func (l *login) methods() (all []ssh.AuthMethod, closes func(), err error) {
 	closes = func() {}
 	var signers []ssh.Signer
@@ -110,27 +111,27 @@ func (l *login) methods() (all []ssh.AuthMethod, closes func(), err error) {
 	return all, closes, err
 }
 
-// session is a connection that is logged in.
+// session is an authenticated SFTP connection.
 type session struct {
 	*sftp.Client
-	conn    *moving
+	conn    *activityConn
 	timeout time.Duration
 	lost    atomic.Bool
 }
 
-// moving remembers when something has moved.
-type moving struct {
+// activityConn records the time of the last read or write, in Unix nanoseconds.
+type activityConn struct {
 	net.Conn
 	last atomic.Int64
 }
 
-func (m *moving) Read(b []byte) (int, error) {
+func (m *activityConn) Read(b []byte) (int, error) {
 	n, err := m.Conn.Read(b)
 	m.last.Store(time.Now().UnixNano())
 	return n, err
 }
 
-func (m *moving) Write(b []byte) (int, error) {
+func (m *activityConn) Write(b []byte) (int, error) {
 	n, err := m.Conn.Write(b)
 	m.last.Store(time.Now().UnixNano())
 	return n, err
@@ -150,8 +151,8 @@ func (l *login) connect(ctx context.Context, timeout time.Duration) (*session, e
 	if err != nil {
 		return nil, err
 	}
-	s := &session{conn: &moving{Conn: tcp}, timeout: timeout}
-	err = s.during(ctx, func() error {
+	s := &session{conn: &activityConn{Conn: tcp}, timeout: timeout}
+	err = s.withWatchdog(ctx, func() error {
 		c, channels, requests, err := ssh.NewClientConn(s.conn, l.addr, &ssh.ClientConfig{User: l.user, Auth: methods, HostKeyCallback: known.verify, HostKeyAlgorithms: known.algorithms()})
 		if err != nil {
 			return err
@@ -171,15 +172,16 @@ func (l *login) connect(ctx context.Context, timeout time.Duration) (*session, e
 		return nil, host
 	}
 	if strings.Contains(err.Error(), "unable to authenticate") {
-		return nil, denied{fmt.Errorf("login failed for user %s: %w", l.user, err)}
+		return nil, permissionError{fmt.Errorf("login failed for user %s: %w", l.user, err)}
 	}
 	return nil, err
 }
 
-// during does something, and ends the connection when nothing moves on it for too long or ctx ends: the library's calls would wait for ever.
-func (s *session) during(ctx context.Context, do func() error) error {
+// withWatchdog calls do, and closes the connection if it stays idle for too long or ctx ends. The
+// library's calls would otherwise block forever.
+func (s *session) withWatchdog(ctx context.Context, do func() error) error {
 	began, done, watching := time.Now().UnixNano(), make(chan struct{}), make(chan error)
-	// Ends when do has, and hands over why it ended the connection.
+	// Ends when do returns, and sends its reason for closing the connection, if any.
 	go func() {
 		tick := time.NewTicker(max(s.timeout/8, time.Millisecond))
 		defer tick.Stop()
@@ -195,7 +197,7 @@ func (s *session) during(ctx context.Context, do func() error) error {
 				if why != nil || time.Duration(now.UnixNano()-max(began, s.conn.last.Load())) < s.timeout {
 					continue
 				}
-				why = busy{fmt.Errorf("no data was transferred for %v", s.timeout)}
+				why = temporaryError{fmt.Errorf("no data was transferred for %v", s.timeout)}
 			}
 			s.end()
 			<-done
@@ -211,9 +213,9 @@ func (s *session) during(ctx context.Context, do func() error) error {
 		return nil
 	case why != nil:
 		return why
-	case passing(err) || errors.Is(err, sftp.ErrSSHFxConnectionLost):
+	case isTemporary(err) || errors.Is(err, sftp.ErrSSHFxConnectionLost):
 		s.end()
-		return busy{err}
+		return temporaryError{err}
 	}
 	return err
 }

@@ -8,46 +8,46 @@ import (
 	"strings"
 )
 
-// Sub returns a directory in the place. They share connections, which Close of the directory leaves as they are.
+// Sub returns a subdirectory as a location. It shares p's connections, and its Close does nothing.
 func (p *Place) Sub(dir string) *Place {
-	s := &Place{store: inside{p.store, dir}, shown: p.Path(dir), local: p.local, o: p.o}
-	s.met.Store(p.met.Load())
+	s := &Place{store: subStore{p.store, dir}, shown: p.Path(dir), local: p.local, o: p.o}
+	s.reached.Store(p.reached.Load())
 	return s
 }
 
-// inside is a directory in a store.
-type inside struct {
+// subStore is the store for a subdirectory of another store.
+type subStore struct {
 	store
 	dir string
 }
 
-func (i inside) file(name string) string { return strings.TrimSuffix(i.dir+"/"+name, "/") }
+func (i subStore) file(name string) string { return strings.TrimSuffix(i.dir+"/"+name, "/") }
 
-func (i inside) begin(name string) (upload, error) { return i.store.begin(i.file(name)) }
+func (i subStore) begin(name string) (upload, error) { return i.store.begin(i.file(name)) }
 
-func (i inside) open(ctx context.Context, name string, at int64) (io.ReadCloser, int64, error) {
+func (i subStore) open(ctx context.Context, name string, at int64) (io.ReadCloser, int64, error) {
 	return i.store.open(ctx, i.file(name), at)
 }
 
-func (i inside) list(ctx context.Context, dir string) ([]File, error) {
+func (i subStore) list(ctx context.Context, dir string) ([]File, error) {
 	return i.store.list(ctx, i.file(dir))
 }
 
-func (i inside) remove(ctx context.Context, name string) error {
+func (i subStore) remove(ctx context.Context, name string) error {
 	return i.store.remove(ctx, i.file(name))
 }
 
-func (i inside) close() error { return nil }
+func (i subStore) close() error { return nil }
 
-// under returns how the names of what is in a directory of a bucket begin.
-func under(path, dir string) string {
+// listPrefix returns the key prefix of the objects in a directory of a bucket.
+func listPrefix(path, dir string) string {
 	if all := strings.Trim(path+"/"+dir, "/"); all != "" {
 		return all + "/"
 	}
 	return ""
 }
 
-// Join returns the path or the URL of something in the place that text names.
+// Join appends name to a location's path or URL, and preserves the URL's query.
 func Join(text, name string) string {
 	if !IsURL(text) {
 		return filepath.Join(text, name)

@@ -21,7 +21,8 @@ import (
 	"github.com/ncw/swift/v2"
 )
 
-// swiftContainer is a path in a container of OpenStack's object store. The library logs in and lists; files are written here.
+// swiftContainer is the store for a path in an OpenStack Swift container. The library handles
+// authentication and listings, and this file implements uploads.
 type swiftContainer struct {
 	c               *swift.Connection
 	container, path string
@@ -30,7 +31,7 @@ type swiftContainer struct {
 
 func openSwift(u *url.URL, o Options) (store, error) {
 	query := u.Query()
-	if err := only(query, "auth_url=URL, project=NAME, domain=NAME and region=NAME", "auth_url", "project", "domain", "region"); err != nil {
+	if err := checkQuery(query, "auth_url=URL, project=NAME, domain=NAME and region=NAME", "auth_url", "project", "domain", "region"); err != nil {
 		return nil, err
 	}
 	t, err := transport(o.Timeout, os.Getenv("OS_CACERT"))
@@ -38,7 +39,8 @@ func openSwift(u *url.URL, o Options) (store, error) {
 		return nil, err
 	}
 	c := &swift.Connection{AuthUrl: query.Get("auth_url"), Tenant: query.Get("project"), Domain: query.Get("domain"), Region: query.Get("region"),
-		Transport: t, Timeout: o.Timeout, ConnectTimeout: o.Timeout, Retries: 1} // for a login that has expired; else see again
+		// One retry, for expired tokens.
+		Transport: t, Timeout: o.Timeout, ConnectTimeout: o.Timeout, Retries: 1}
 	c.UserName = u.User.Username()
 	c.ApiKey, _ = u.User.Password()
 	if err := c.ApplyEnvironment(); err != nil {
@@ -53,8 +55,8 @@ func openSwift(u *url.URL, o Options) (store, error) {
 
 func (s *swiftContainer) file(name string) string { return strings.Trim(s.path+"/"+name, "/") }
 
-// swiftFault says what an answer means for who may ask again.
-func swiftFault(err error) error {
+// classifySwiftError marks an error as temporary, as a permission error or as a missing file.
+func classifySwiftError(err error) error {
 	var answer *swift.Error
 	if !errors.As(err, &answer) {
 		return err
@@ -65,7 +67,7 @@ func swiftFault(err error) error {
 	case code == http.StatusNotFound:
 		return fs.ErrNotExist
 	case code == http.StatusUnauthorized || code == http.StatusForbidden:
-		return denied{err}
+		return permissionError{err}
 	case code == http.StatusTooManyRequests || code == http.StatusRequestTimeout || code == 498 || code >= 500 && code != http.StatusInsufficientStorage:
 		return retryLater(err)
 	}
@@ -76,7 +78,7 @@ func swiftFault(err error) error {
 func (s *swiftContainer) call(ctx context.Context, method, object string, query url.Values, headers swift.Headers, body []byte) (*http.Response, error) {
 	at, err := s.c.GetStorageUrl(ctx)
 	if err != nil {
-		return nil, swiftFault(err)
+		return nil, classifySwiftError(err)
 	}
 	o := swift.RequestOpts{Container: s.container, ObjectName: object, Operation: method, Parameters: query, Headers: headers,
 		OnReAuth: func() (string, error) { return s.c.StorageUrl, nil }}
@@ -84,17 +86,17 @@ func (s *swiftContainer) call(ctx context.Context, method, object string, query 
 		o.Body = bytes.NewReader(body)
 		o.Headers = swift.Headers{"Content-Length": strconv.Itoa(len(body)), "Content-Type": "application/octet-stream"}
 		if query == nil {
-			o.Headers["Etag"] = etag(body) // with which the store checks what it gets
+			o.Headers["Etag"] = etag(body) // The store verifies the data against this.
 		}
 	}
 	a, _, err := s.c.Call(ctx, at, o)
-	return a, swiftFault(err)
+	return a, classifySwiftError(err)
 }
 
 func etag(b []byte) string { return fmt.Sprintf("%x", md5.Sum(b)) }
 
-// ask is call for a small answer.
-func (s *swiftContainer) ask(ctx context.Context, method, object string, query url.Values, body []byte) ([]byte, error) {
+// request is like call, but reads and returns the response body.
+func (s *swiftContainer) request(ctx context.Context, method, object string, query url.Values, body []byte) ([]byte, error) {
 	a, err := s.call(ctx, method, object, query, swift.Headers{"Accept": "application/json"}, body)
 	if err != nil {
 		return nil, err
@@ -104,7 +106,7 @@ func (s *swiftContainer) ask(ctx context.Context, method, object string, query u
 }
 
 func (s *swiftContainer) open(ctx context.Context, name string, at int64) (io.ReadCloser, int64, error) {
-	if s.file(name) == "" { // all of a container is no file
+	if s.file(name) == "" { // The container itself is not a file.
 		return nil, 0, fs.ErrNotExist
 	}
 	headers := swift.Headers{}
@@ -119,11 +121,11 @@ func (s *swiftContainer) open(ctx context.Context, name string, at int64) (io.Re
 }
 
 func (s *swiftContainer) list(ctx context.Context, dir string) (files []File, err error) {
-	o := &swift.ObjectsOpts{Prefix: under(s.path, dir), Delimiter: '/'}
+	o := &swift.ObjectsOpts{Prefix: listPrefix(s.path, dir), Delimiter: '/'}
 	for {
 		page, err := s.c.Objects(ctx, s.container, o)
 		if err != nil {
-			return nil, swiftFault(err)
+			return nil, classifySwiftError(err)
 		}
 		if len(page) == 0 {
 			return files, nil
@@ -135,22 +137,22 @@ func (s *swiftContainer) list(ctx context.Context, dir string) (files []File, er
 	}
 }
 
-// add adds what a page of a list has.
+// add appends one page of a listing to files, without the segments directory.
 func (s *swiftContainer) add(ctx context.Context, files []File, page []swift.Object, prefix string) ([]File, error) {
 	for _, o := range page {
 		f := File{Name: strings.TrimSuffix(strings.TrimPrefix(o.Name, prefix), "/"), Size: o.Bytes, Dir: o.PseudoDirectory, Changed: o.LastModified}
 		if f.Name == "" || o.Name == segments+"/" {
 			continue
 		}
-		if o.ObjectType == swift.StaticLargeObjectType { // not every release lists the size of all segments
+		if o.ObjectType == swift.StaticLargeObjectType { // Some Swift releases do not list the total size.
 			whole, _, err := s.c.Object(ctx, s.container, o.Name)
 			if err != nil {
-				return nil, swiftFault(err)
+				return nil, classifySwiftError(err)
 			}
 			f.Size = whole.Bytes
 		}
-		if files = append(files, f); len(files) > mostFiles {
-			return nil, fmt.Errorf("there are more than %d files", mostFiles)
+		if files = append(files, f); len(files) > maxFiles {
+			return nil, fmt.Errorf("there are more than %d files", maxFiles)
 		}
 	}
 	return files, nil
@@ -163,19 +165,19 @@ func (s *swiftContainer) remove(ctx context.Context, name string) error {
 // delete deletes an object, with its segments if it has some.
 func (s *swiftContainer) delete(ctx context.Context, object string) error {
 	_, headers, err := s.c.Object(ctx, s.container, object)
-	if err = swiftFault(err); errors.Is(err, fs.ErrNotExist) {
+	if err = classifySwiftError(err); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
 	}
 	if !headers.IsLargeObjectSLO() {
-		_, err = s.ask(ctx, http.MethodDelete, object, nil, nil)
+		_, err = s.request(ctx, http.MethodDelete, object, nil, nil)
 	} else {
 		var text []byte
 		var said struct {
 			Status string `json:"Response Status"`
 		}
-		text, err = s.ask(ctx, http.MethodDelete, object, url.Values{"multipart-manifest": {"delete"}}, nil)
+		text, err = s.request(ctx, http.MethodDelete, object, url.Values{"multipart-manifest": {"delete"}}, nil)
 		if err == nil && json.Unmarshal(text, &said) == nil && said.Status != "" && !strings.HasPrefix(said.Status, "200") {
 			err = fmt.Errorf("the file was only partly deleted: %.80s", said.Status)
 		}
@@ -196,69 +198,70 @@ func (s *swiftContainer) close() error {
 const (
 	// segments is the directory in the container with the parts of large files.
 	segments = ".segments"
-	// mostSegments is how many a list of segments may have. A segment may have a list itself.
-	mostSegments = 1000
+	// maxSegments is Swift's limit on the segments in one manifest. Manifests can be nested.
+	maxSegments = 1000
 )
 
-// segment is an entry of such a list.
+// segment is an entry in the manifest of a static large object (SLO).
 type segment struct {
 	Path string `json:"path"`
 	Etag string `json:"etag,omitempty"`
 	Size int64  `json:"size_bytes"`
 }
 
-// swiftFile is one object if it is one piece, else a list of segments.
+// swiftFile uploads a file as a plain object if it has one piece, and otherwise as a static large
+// object with one segment per piece.
 type swiftFile struct {
-	s       *swiftContainer
-	name    string
-	own     string // how the names of its segments begin
-	lists   int
-	done    []segment // that are lists themselves
-	current []segment
-	before  []string // segments of the file that has the name
-	looked  bool
-	listed  bool // the file may be there
+	s                *swiftContainer
+	name             string
+	segmentPrefix    string
+	lists            int
+	done             []segment // Nested manifests.
+	current          []segment
+	oldSegments      []string // Segments of the file that is being replaced.
+	oldSegmentsKnown bool
+	manifestSent     bool // The file may have been committed.
 }
 
 func (s *swiftContainer) begin(name string) (upload, error) {
 	file := s.file(name)
-	return &swiftFile{s: s, name: file, own: path.Join(segments, file, strings.ToLower(rand.Text()[:8])) + "/"}, nil
+	return &swiftFile{s: s, name: file, segmentPrefix: path.Join(segments, file, strings.ToLower(rand.Text()[:8])) + "/"}, nil
 }
 
 func (f *swiftFile) put(ctx context.Context, p piece) error {
 	if p.last && p.number == 0 {
-		if err := f.look(ctx); err != nil {
+		if err := f.findOldSegments(ctx); err != nil {
 			return err
 		}
-		if _, err := f.s.ask(ctx, http.MethodPut, f.name, nil, append([]byte{}, p.bytes...)); err != nil {
+		if _, err := f.s.request(ctx, http.MethodPut, f.name, nil, append([]byte{}, p.bytes...)); err != nil {
 			return err
 		}
-		f.clean(ctx)
+		f.deleteOldSegments(ctx)
 		return nil
 	}
-	if len(f.current) == mostSegments-1 {
-		if err := f.fold(ctx); err != nil {
+	if len(f.current) == maxSegments-1 {
+		if err := f.nestSegments(ctx); err != nil {
 			return err
 		}
 	}
 	if len(p.bytes) == 0 {
-		return nil // a segment has at least a byte
+		return nil // Swift does not allow empty segments.
 	}
-	name := fmt.Sprintf("%s%06d", f.own, p.number)
-	if _, err := f.s.ask(ctx, http.MethodPut, name, nil, p.bytes); err != nil {
+	name := fmt.Sprintf("%s%06d", f.segmentPrefix, p.number)
+	if _, err := f.s.request(ctx, http.MethodPut, name, nil, p.bytes); err != nil {
 		return err
 	}
 	f.current = append(f.current, segment{Path: f.s.container + "/" + name, Etag: etag(p.bytes), Size: int64(len(p.bytes))})
 	return nil
 }
 
-// fold makes one segment of those that are there.
-func (f *swiftFile) fold(ctx context.Context) error {
-	name, size := fmt.Sprintf("%slist-%03d", f.own, f.lists), int64(0)
+// nestSegments moves the current segments into a nested manifest, to stay below maxSegments.
+func (f *swiftFile) nestSegments(ctx context.Context) error {
+	name, size := fmt.Sprintf("%slist-%03d", f.segmentPrefix, f.lists), int64(0)
 	for _, s := range f.current {
 		size += s.Size
 	}
-	if err := f.write(ctx, name, f.current); err != nil {
+	if err := f.putManifest(ctx, name, f.current); err != nil {
 		return err
 	}
 	f.lists++
@@ -267,13 +270,13 @@ func (f *swiftFile) fold(ctx context.Context) error {
 	return nil
 }
 
-// write has segments be an object.
-func (f *swiftFile) write(ctx context.Context, name string, all []segment) error {
+// putManifest creates a static large object from the segments.
+func (f *swiftFile) putManifest(ctx context.Context, name string, all []segment) error {
 	text, err := json.Marshal(all)
 	if err != nil {
 		return err
 	}
-	_, err = f.s.ask(ctx, http.MethodPut, name, url.Values{"multipart-manifest": {"put"}}, text)
+	_, err = f.s.request(ctx, http.MethodPut, name, url.Values{"multipart-manifest": {"put"}}, text)
 	return err
 }
 
@@ -281,28 +284,29 @@ func (f *swiftFile) finish(ctx context.Context, _ int64) error {
 	if len(f.done)+len(f.current) == 0 {
 		return nil
 	}
-	if err := f.look(ctx); err != nil {
+	if err := f.findOldSegments(ctx); err != nil {
 		return err
 	}
-	f.listed = true
-	if err := f.write(ctx, f.name, append(append([]segment{}, f.done...), f.current...)); err != nil {
+	f.manifestSent = true
+	if err := f.putManifest(ctx, f.name, append(append([]segment{}, f.done...), f.current...)); err != nil {
 		return err
 	}
-	f.clean(ctx)
+	f.deleteOldSegments(ctx)
 	return nil
 }
 
-// look remembers the segments of the file that will be replaced. It does so once: later it might see the new one.
-func (f *swiftFile) look(ctx context.Context) error {
-	if f.looked {
+// findOldSegments records the segments of the file that will be replaced. It does so only once,
+// because a retry could see the new file.
+func (f *swiftFile) findOldSegments(ctx context.Context) error {
+	if f.oldSegmentsKnown {
 		return nil
 	}
 	_, headers, err := f.s.c.Object(ctx, f.s.container, f.name)
-	if err = swiftFault(err); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err = classifySwiftError(err); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if err == nil && headers.IsLargeObjectSLO() {
-		text, err := f.s.ask(ctx, http.MethodGet, f.name, url.Values{"multipart-manifest": {"get"}}, nil)
+		text, err := f.s.request(ctx, http.MethodGet, f.name, url.Values{"multipart-manifest": {"get"}}, nil)
 		if err != nil {
 			return err
 		}
@@ -312,18 +316,19 @@ func (f *swiftFile) look(ctx context.Context) error {
 		}
 		for _, o := range old {
 			container, name, _ := strings.Cut(strings.TrimPrefix(o.Name, "/"), "/")
-			if container == f.s.container && strings.HasPrefix(name, segments+"/") { // others may be somebody else's
-				f.before = append(f.before, name)
+			// Segments outside this directory may belong to another program.
+			if container == f.s.container && strings.HasPrefix(name, segments+"/") {
+				f.oldSegments = append(f.oldSegments, name)
 			}
 		}
 	}
-	f.looked = true
+	f.oldSegmentsKnown = true
 	return nil
 }
 
-// clean deletes the segments of the file that was replaced.
-func (f *swiftFile) clean(ctx context.Context) {
-	for _, name := range f.before {
+// deleteOldSegments deletes the segments of the replaced file. Failures only cause warnings.
+func (f *swiftFile) deleteOldSegments(ctx context.Context) {
+	for _, name := range f.oldSegments {
 		if err := f.s.delete(ctx, name); err != nil {
 			f.s.say("warning: the file was written, but a part of the previous file could not be deleted: %s: %v", name, err)
 		}
@@ -331,8 +336,8 @@ func (f *swiftFile) clean(ctx context.Context) {
 }
 
 func (f *swiftFile) abort(ctx context.Context) (err error) {
-	if f.listed { // the answer may have been lost, and the file needs them
-		return fmt.Errorf("cannot tell whether the file was written, so its segments in %s are kept", f.own)
+	if f.manifestSent { // The file may exist and need its segments.
+		return fmt.Errorf("cannot tell whether the file was written, so its segments in %s are kept", f.segmentPrefix)
 	}
 	for _, s := range append(f.done, f.current...) {
 		_, name, _ := strings.Cut(s.Path, "/")

@@ -92,7 +92,7 @@ func (s *swiftStore) put(w http.ResponseWriter, r *http.Request, name string, bo
 	}
 	var list []segment
 	whole := []byte{}
-	if json.Unmarshal(body, &list) != nil || len(list) > mostSegments {
+	if json.Unmarshal(body, &list) != nil || len(list) > maxSegments {
 		w.WriteHeader(http.StatusBadRequest)
 		return
 	}
@@ -149,9 +149,9 @@ func TestSwiftSegments(t *testing.T) {
 		}
 		return len(all)
 	}
-	for _, pieces := range []int{3, 1, mostSegments + 2} {
+	for _, pieces := range []int{3, 1, maxSegments + 2} {
 		before := firstPiece
-		if pieces > mostSegments {
+		if pieces > maxSegments {
 			firstPiece = 16
 		}
 		write(t, p, "x", content(pieces*firstPiece))
@@ -160,7 +160,7 @@ func TestSwiftSegments(t *testing.T) {
 			t.Error("it is empty")
 		}
 	}
-	if n := count(); n != mostSegments+2+1+1 { // a list in between, and the file
+	if n := count(); n != maxSegments+2+1+1 { // a list in between, and the file
 		t.Errorf("there are %d objects", n)
 	}
 	if err := p.Remove(t.Context(), "x"); err != nil || count() != 0 {

@@ -12,8 +12,9 @@ import (
 	"strings"
 )
 
-// Try writes a file where a backup would be, finds, reads and deletes it. It tells of each step that has succeeded; the error says which one
-// hasn't. With single the place is one file, and what is tried is one beside it.
+// Try tests a backup location by writing, listing, reading and deleting a small file. It calls tell
+// after each successful step. If single is set, the location names one file, so Try uses a file
+// beside it and skips the listing.
 func Try(ctx context.Context, text string, single bool, o Options, tell func(step string)) (err error) {
 	name := "quorate-test-" + strings.ToLower(rand.Text()[:8])
 	if single {
@@ -41,7 +42,7 @@ func Try(ctx context.Context, text string, single bool, o Options, tell func(ste
 	}
 	tell("write")
 	err = p.tryReading(ctx, name, content, tell)
-	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), farewell)
+	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	removal := p.Remove(cleanup, name)
 	if err != nil && removal != nil {
@@ -61,7 +62,7 @@ func (p *Place) tryReading(ctx context.Context, name string, content []byte, tel
 			return err
 		}
 		if !slices.ContainsFunc(files, func(f File) bool { return f.Name == name && f.Size == int64(len(content)) }) {
-			return p.fault("list", "", errors.New("the file that was just written is missing"))
+			return p.pathError("list", "", errors.New("the file that was just written is missing"))
 		}
 		tell("list")
 	}
@@ -75,7 +76,7 @@ func (p *Place) tryReading(ctx context.Context, name string, content []byte, tel
 			return err
 		}
 		if !bytes.Equal(got, content[at:]) {
-			return p.fault("read", name, fmt.Errorf("the data read back from byte %d differs from what was just written", at))
+			return p.pathError("read", name, fmt.Errorf("the data read back from byte %d differs from what was just written", at))
 		}
 	}
 	tell("read")

@@ -15,7 +15,7 @@ var firstPiece = 8 << 20
 const (
 	samePieces       = 1250
 	directoryRetries = 3
-	farewell         = 15 * time.Second // for cleaning up after a request to stop
+	cleanupTimeout   = 15 * time.Second // Limits the cleanup after cancellation.
 )
 
 // pieceSizer is an upload that chooses the sizes of its pieces.
@@ -32,25 +32,27 @@ func (w *Writer) pieceSize() int {
 	return firstPiece << min(w.next.number/samePieces, 7)
 }
 
-// Writer writes a file. While a piece is under way the next one is collected: that is all that it has in memory. One goroutine uses it.
+// Writer uploads a file in pieces. It fills one piece while the previous one is being sent, so it
+// buffers at most two. It is not safe for concurrent use.
 type Writer struct {
-	ctx    context.Context
-	p      *Place
-	name   string
-	up     upload
-	next   piece
-	size   int64
-	flying chan error // the result of the piece that is under way; nil: there is none
-	spare  []byte
-	err    error
-	done   bool
+	ctx      context.Context
+	p        *Place
+	name     string
+	up       upload
+	next     piece
+	size     int64
+	inFlight chan error // Delivers the result of the piece being sent; nil if there is none.
+	spare    []byte
+	err      error
+	done     bool
 }
 
-// Create begins a file, which is there under its name, as a whole, when Close has returned nil. Until then one of that name stays.
+// Create starts an upload. The file appears under its name only when Close commits it. Until then,
+// an existing file of that name is unchanged.
 func (p *Place) Create(ctx context.Context, name string) (*Writer, error) {
 	up, err := p.store.begin(name)
 	if err != nil {
-		return nil, p.fault("write", name, err)
+		return nil, p.pathError("write", name, err)
 	}
 	return &Writer{ctx: ctx, p: p, name: name, up: up}, nil
 }
@@ -71,16 +73,16 @@ func (w *Writer) Write(b []byte) (n int, err error) {
 	return n, w.err
 }
 
-// send sends what was collected once the piece before is there.
+// send waits for the previous piece, and then starts to upload the buffered one.
 func (w *Writer) send() {
 	if w.wait(); w.err != nil {
 		return
 	}
 	now, result := w.next, make(chan error, 1)
 	w.next = piece{number: now.number + 1, at: now.at + int64(len(now.bytes)), bytes: w.spare[:0]}
-	w.spare, w.flying = now.bytes, result
-	// Ends with its result, which wait takes.
-	go func() { result <- w.p.again(w.ctx, "write", w.name, func() error { return w.put(now) }) }()
+	w.spare, w.inFlight = now.bytes, result
+	// Ends after sending its result, which wait receives.
+	go func() { result <- w.p.withRetries(w.ctx, "write", w.name, func() error { return w.put(now) }) }()
 }
 
 // put sends a piece. The first one creates the directory if necessary. Another client that closes
@@ -94,16 +96,17 @@ func (w *Writer) put(p piece) error {
 }
 
 func (w *Writer) wait() {
-	if w.flying != nil {
-		w.err = errors.Join(w.err, <-w.flying)
-		w.flying = nil
+	if w.inFlight != nil {
+		w.err = errors.Join(w.err, <-w.inFlight)
+		w.inFlight = nil
 	}
 }
 
-// Size returns how much was written.
+// Size returns the number of bytes written.
 func (w *Writer) Size() int64 { return w.size }
 
-// Close sends the rest and has the file appear. If it fails nothing has.
+// Close uploads the remaining data and commits the file. After an error it aborts the upload, but
+// the file may still have been committed if only the server's reply was lost.
 func (w *Writer) Close() error {
 	if w.done {
 		return w.err
@@ -113,7 +116,7 @@ func (w *Writer) Close() error {
 		w.send()
 	}
 	if w.wait(); w.err == nil {
-		w.err = w.p.again(w.ctx, "write", w.name, func() error { return w.up.finish(w.ctx, w.size) })
+		w.err = w.p.withRetries(w.ctx, "write", w.name, func() error { return w.up.finish(w.ctx, w.size) })
 	}
 	if w.err != nil {
 		if err := w.Abort(); err != nil {
@@ -125,7 +128,7 @@ func (w *Writer) Close() error {
 	return nil
 }
 
-// Abort leaves nothing of the file, unless Close has succeeded.
+// Abort discards the upload. It does nothing after Close.
 func (w *Writer) Abort() error {
 	if w.done {
 		return nil
@@ -135,10 +138,10 @@ func (w *Writer) Abort() error {
 	if w.err == nil {
 		w.err = errors.New("the upload was aborted")
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), farewell)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), cleanupTimeout)
 	defer cancel()
 	if err := w.up.abort(ctx); err != nil {
-		return w.p.fault("clean up", w.name, err)
+		return w.p.pathError("clean up", w.name, err)
 	}
 	return nil
 }
