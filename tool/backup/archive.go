@@ -18,15 +18,16 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
-// ArchiveOptions say how an archive is read.
+// ArchiveOptions configure the reading of a log archive.
 type ArchiveOptions struct {
-	Timeout    time.Duration  // for which nothing may move on a connection to where it is
-	Identities []age.Identity // that open it if it is encrypted
-	Machine    fsm.Options    // for the machines that its entries are applied to
+	Timeout    time.Duration  // Idle timeout for connections to the location.
+	Identities []age.Identity // Private keys for an encrypted archive.
+	Machine    fsm.Options    // For the state machines that replay the entries.
 	Progress   io.Writer
 }
 
-// Archive is what a server writes all the time, so that its data come back as they were at any second. Close must follow.
+// Archive is an open log archive: the snapshots and log entries that a server saves continuously
+// for point-in-time restores. The caller must close it.
 type Archive struct {
 	*moment.Archive
 	place *place.Place
@@ -34,8 +35,9 @@ type Archive struct {
 	o     moment.Options
 }
 
-// ErrNoArchive is returned, with the reason, for a place without an archive. It may have a backup: who may read that needn't have the right to hear
-// that there is nothing else.
+// ErrNoArchive is wrapped by the error for a location in which no log archive was found. That
+// includes access errors, because a user who may read a backup may lack the permission to learn
+// that other files do not exist.
 var ErrNoArchive = errors.New("not a log archive")
 
 // OpenArchive opens an archive by a path or a URL.
@@ -50,7 +52,7 @@ func OpenArchive(ctx context.Context, from string, o ArchiveOptions) (*Archive, 
 	}
 	r, err := p.Open(ctx, archive.AboutName, 0)
 	if err == nil {
-		_ = r.Close() // it is read again
+		_ = r.Close() // moment.Open reads it.
 	} else if !errors.Is(err, fs.ErrNotExist) || !hasArchiveFiles(ctx, p) {
 		return nil, errors.Join(fmt.Errorf("%w: %w", ErrNoArchive, err), p.Close())
 	}
@@ -68,13 +70,13 @@ func hasArchiveFiles(ctx context.Context, p *place.Place) bool {
 	return slices.ContainsFunc(files, func(f place.File) bool { _, ok := archive.ParseName(f.Name); return ok })
 }
 
-// Close ends connections.
+// Close ends the progress display and closes the connections to the location.
 func (a *Archive) Close() error {
 	a.show.end()
 	return a.place.Close()
 }
 
-// archivePlace is a place as the reader of an archive sees it.
+// archivePlace adapts a backup location to moment.Place.
 type archivePlace struct{ p *place.Place }
 
 // Files implements moment.Place.
@@ -98,7 +100,7 @@ func (a archivePlace) Open(ctx context.Context, name string) (io.ReadCloser, err
 	return r, nil
 }
 
-// archiveProgress shows how far the reading has come.
+// archiveProgress adapts the progress display to moment.Progress.
 type archiveProgress struct{ p *progress }
 
 // Begin implements moment.Progress.
@@ -110,7 +112,7 @@ func (a archiveProgress) Add(bytes int64) { a.p.add(bytes, 0) }
 // Say implements moment.Progress.
 func (a archiveProgress) Say(format string, args ...any) { a.p.warn(format, args...) }
 
-// Reach makes sure that a server can be reached, and takes what the access says.
+// Reach checks that a server is reachable and accepts the credentials.
 func Reach(ctx context.Context, to Access, progress io.Writer) error {
 	show := newProgress(progress)
 	defer show.end()

@@ -37,7 +37,7 @@ type Refusal struct{ Addr, Text string }
 // Error implements error.
 func (r *Refusal) Error() string { return r.Addr + ": " + strings.TrimPrefix(r.Text, "ERR ") }
 
-// Passing reports whether the same command may succeed in a moment.
+// Passing reports whether the error is temporary, so that a retry may succeed.
 func (r *Refusal) Passing() bool {
 	return isPassing(refusal{r.Addr, r.Text}) || strings.Contains(r.Text, "has no leader") || strings.Contains(r.Text, "not the leader")
 }

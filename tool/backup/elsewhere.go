@@ -15,44 +15,48 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
-// elsewhere is a destination that a URL names. What places have in common is that a file appears as a whole, so a backup appears with its last
-// one: the manifest, or the one file that it is. Making all files under another name and renaming the directory, as on this machine, was the
-// other way: a bucket would copy everything, and every kind of place would need a way of its own.
+// remoteDestination writes a backup through package place. It is used for URLs and for all backups
+// of a series.
 //
-// The other files have names that no other backup has. So an older one stays whole until the manifest is another, and only then are the files
-// deleted that the old manifest names, no others: they may be of a backup that is being taken.
-type elsewhere struct {
+// Locations can only commit one file at a time, so a backup is committed by its last file: the
+// manifest, or the only file of a single-file backup. Renaming a temporary directory, as other
+// local backups do, would copy every object in a bucket and need separate code for each backend.
+//
+// All other files have unique names, so the previous backup stays intact until its manifest is
+// replaced. Only the files in that old manifest are then deleted, because any others may belong to
+// a backup in progress.
+type remoteDestination struct {
 	ctx    context.Context
 	place  *place.Place
 	single bool
 	force  bool
-	mark   string        // in the names of files
-	last   *place.Writer // the file with which the backup appears
+	suffix string        // Makes the file names unique.
+	last   *place.Writer // The file that commits the backup.
 	say    func(format string, args ...any)
 	done   bool
 
 	mu    sync.Mutex
-	files map[string]int64 // that are there, with their sizes
+	files map[string]int64 // The sizes of the uploaded files, by name.
 }
 
-func openElsewhere(ctx context.Context, to string, force bool, o place.Options) (*elsewhere, error) {
+func openElsewhere(ctx context.Context, to string, force bool, o place.Options) (*remoteDestination, error) {
 	p, err := place.Open(to, o)
 	if err != nil {
 		return nil, err
 	}
-	return beginElsewhere(ctx, p, Single(to), force, o.Say)
+	return beginRemote(ctx, p, Single(to), force, o.Say)
 }
 
-// beginElsewhere begins a backup at a place, which is closed with it.
-func beginElsewhere(ctx context.Context, p *place.Place, single, force bool, say func(format string, args ...any)) (e *elsewhere, err error) {
-	e = &elsewhere{ctx: ctx, place: p, single: single, force: force, say: say, files: map[string]int64{}}
-	e.mark = time.Now().UTC().Format("20060102T150405-") + strings.ToLower(rand.Text()[:8])
+// beginRemote starts a backup in p, and takes responsibility for closing p.
+func beginRemote(ctx context.Context, p *place.Place, single, force bool, say func(format string, args ...any)) (e *remoteDestination, err error) {
+	e = &remoteDestination{ctx: ctx, place: p, single: single, force: force, say: say, files: map[string]int64{}}
+	e.suffix = time.Now().UTC().Format("20060102T150405-") + strings.ToLower(rand.Text()[:8])
 	name := manifestName
 	if e.single {
 		name = ""
 	}
-	if e.last, err = p.Create(ctx, name); err == nil { // at once, as there are places that can only be read from
-		_, err = e.before()
+	if e.last, err = p.Create(ctx, name); err == nil { // Fail early if the location is read-only.
+		_, err = e.previousFiles()
 	}
 	if err != nil {
 		return nil, errors.Join(err, p.Close())
@@ -60,8 +64,9 @@ func beginElsewhere(ctx context.Context, p *place.Place, single, force bool, say
 	return e, nil
 }
 
-// before returns the files of the backup that is there. If it isn't to be replaced, or something else is there, that is an error.
-func (e *elsewhere) before() (old []string, err error) {
+// previousFiles returns the files that the existing backup's manifest names. It returns an error if
+// a backup exists and force is not set, or if the location contains unrelated files.
+func (e *remoteDestination) previousFiles() (old []string, err error) {
 	if e.single {
 		_, err := e.place.Size(e.ctx, "")
 		if err == nil && !e.force {
@@ -91,7 +96,7 @@ func (e *elsewhere) before() (old []string, err error) {
 	}
 	s := &source{place: e.place, path: e.place.Path("")}
 	if err := s.readManifest(e.ctx); errors.Is(err, errManifest) {
-		return nil, nil // it is replaced; which files are its own nobody knows
+		return nil, nil // Replace the invalid manifest. Its files are unknown, so they stay.
 	} else if err != nil {
 		return nil, err
 	}
@@ -104,12 +109,12 @@ func (e *elsewhere) before() (old []string, err error) {
 	return slices.DeleteFunc(old, func(name string) bool { return !isPart(name) || path.Base(name) != name }), nil
 }
 
-func (e *elsewhere) Name(name string) string {
+func (e *remoteDestination) Name(name string) string {
 	end := path.Ext(name)
-	return strings.TrimSuffix(name, end) + "-" + e.mark + end
+	return strings.TrimSuffix(name, end) + "-" + e.suffix + end
 }
 
-func (e *elsewhere) Create(name string) (object, error) {
+func (e *remoteDestination) Create(name string) (object, error) {
 	if name == "" || name == manifestName {
 		return lastObject{e.last}, nil
 	}
@@ -117,7 +122,7 @@ func (e *elsewhere) Create(name string) (object, error) {
 	return remoteObject{w, e, name}, err
 }
 
-// lastObject is the file with which the backup appears: Commit closes it.
+// lastObject is the file that commits the backup, so only Commit really closes it.
 type lastObject struct{ *place.Writer }
 
 func (lastObject) Close() error  { return nil }
@@ -125,7 +130,7 @@ func (o lastObject) Drop() error { return o.Abort() }
 
 type remoteObject struct {
 	*place.Writer
-	e    *elsewhere
+	e    *remoteDestination
 	name string
 }
 
@@ -134,22 +139,22 @@ func (o remoteObject) Drop() error { return o.Abort() }
 func (o remoteObject) Close() error {
 	err := o.Writer.Close()
 	if err == nil {
-		o.e.has(o.name, o.Size())
+		o.e.recordUpload(o.name, o.Size())
 	}
 	return err
 }
 
-// has remembers that a file is there.
-func (e *elsewhere) has(name string, size int64) {
+// recordUpload notes a finished file for checkUploads and Abort.
+func (e *remoteDestination) recordUpload(name string, size int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.files[name] = size
 }
 
-func (e *elsewhere) Commit() error {
-	old, err := e.before() // another may have come meanwhile
+func (e *remoteDestination) Commit() error {
+	old, err := e.previousFiles() // Another backup may have been committed meanwhile.
 	if err == nil && !e.single {
-		err = e.complete()
+		err = e.checkUploads()
 	}
 	if err == nil {
 		err = e.last.Close()
@@ -166,8 +171,8 @@ func (e *elsewhere) Commit() error {
 	return e.place.Close()
 }
 
-// complete returns an error if the place doesn't have what it has taken.
-func (e *elsewhere) complete() error {
+// checkUploads verifies that the location lists every uploaded file with the right size.
+func (e *remoteDestination) checkUploads() error {
 	files, err := e.place.List(e.ctx)
 	if err != nil {
 		return err
@@ -184,9 +189,9 @@ func (e *elsewhere) complete() error {
 	return nil
 }
 
-func (e *elsewhere) Size() (int64, error) { return e.last.Size(), nil }
+func (e *remoteDestination) Size() (int64, error) { return e.last.Size(), nil }
 
-func (e *elsewhere) Abort() error {
+func (e *remoteDestination) Abort() error {
 	if e.done {
 		return nil
 	}
@@ -197,7 +202,7 @@ func (e *elsewhere) Abort() error {
 	for name := range e.files {
 		err = errors.Join(err, e.place.Remove(ctx, name))
 	}
-	if err != nil { // what has gone wrong before says more
+	if err != nil { // Only warn: the error that caused the abort matters more.
 		e.say("warning: files of the incomplete backup may remain: %v", err)
 	}
 	return e.place.Close()

@@ -11,8 +11,9 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
-// Other servers export a database in several RDB files, one a shard, maybe compressed, and without a manifest. They are one data set: what is
-// looked at before anything is changed is looked at for all of them, and no key may be in two.
+// This file reads several RDB files as one source. Other servers export a database as one file per
+// shard, possibly compressed, without a manifest. A restore checks all of the files before it
+// changes anything, and no key may occur in two of them.
 
 // isRDB reports whether a file has the name of an RDB file, which may be compressed and encrypted.
 func isRDB(name string) bool {
@@ -20,7 +21,7 @@ func isRDB(name string) bool {
 	return strings.HasSuffix(name, ".rdb") && !strings.HasPrefix(name, ".")
 }
 
-// openSources is openSource for a data set in several files. Whoever calls it closes the source.
+// openSources is like openSource, but accepts additional files. The caller must close the source.
 func openSources(ctx context.Context, from string, more []string, o place.Options) (*source, error) {
 	first, err := openSource(ctx, from, o)
 	if err != nil || len(more) == 0 {
@@ -43,7 +44,7 @@ func openSources(ctx context.Context, from string, more []string, o place.Option
 	return all, nil
 }
 
-// close ends connections to where the source is.
+// close closes the connections to the source's locations.
 func (s *source) close() (err error) {
 	for _, f := range s.files {
 		if f.place != s.place {
@@ -56,11 +57,13 @@ func (s *source) close() (err error) {
 	return err
 }
 
-// lookForFiles has the RDB files in a directory be the source, if there are some. Those of a backup aren't taken without their manifest: some
-// may be missing.
+// lookForFiles uses the RDB files in a directory as the source, and reports whether there are any.
+// It rejects the files of a Quorate backup, because without the manifest a missing file would go
+// unnoticed.
 func (s *source) lookForFiles(ctx context.Context) (found bool) {
 	files, err := s.place.List(ctx)
-	if err != nil || slices.ContainsFunc(files, func(f place.File) bool { return isPart(f.Name) }) { // not every place has a list
+	// Some locations cannot be listed.
+	if err != nil || slices.ContainsFunc(files, func(f place.File) bool { return isPart(f.Name) }) {
 		return false
 	}
 	slices.SortFunc(files, func(a, b place.File) int { return strings.Compare(a.Name, b.Name) })

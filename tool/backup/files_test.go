@@ -68,7 +68,7 @@ func TestFiles(t *testing.T) {
 		{[]string{filepath.Join(dir, "more")}, 2, nil},
 		{[]string{begin + "all/more" + end}, 2, nil},
 		{[]string{begin + "all/part" + end}, 0, os.ErrNotExist}, // a backup without its manifest
-		{[]string{filepath.Join(dir, "b.rdb"), begin + "all/b.rdb" + end}, 0, errTwice},
+		{[]string{filepath.Join(dir, "b.rdb"), begin + "all/b.rdb" + end}, 0, errDuplicateKey},
 		{[]string{filepath.Join(dir, "b.rdb"), begin + "all/none.rdb" + end}, 0, os.ErrNotExist},
 	} {
 		v, err := Verify(t.Context(), VerifyOptions{From: c.from[0], More: c.from[1:], DB: -1, Progress: io.Discard})

@@ -77,7 +77,7 @@ func TestDamagedNewest(t *testing.T) {
 			if _, err := Verify(t.Context(), VerifyOptions{From: place.Join(to, newer), FilesOnly: true, Progress: io.Discard}); err == nil {
 				t.Errorf("%s: the files are reported as complete", kind)
 			}
-			if err := tidy(t.Context(), p, Series{"a", time.Hour}, time.Now().Add(2*time.Hour), newProgress(io.Discard)); err != nil {
+			if err := prune(t.Context(), p, Series{"a", time.Hour}, time.Now().Add(2*time.Hour), newProgress(io.Discard)); err != nil {
 				t.Fatal(err)
 			}
 			if all := inventory(t, to).Backups; len(all) != 1 || all[0].ID != older || all[0].State != Good {

@@ -11,9 +11,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// needs is what the check of a source has found about what is to be restored.
+// needs describes what the source's keys require of the server. A restore collects it in a first
+// pass over the source, before it changes anything.
 type needs struct {
-	memory [hashslot.Count]int64 // about what the keys of each slot will take
+	memory [hashslot.Count]int64 // The estimated bytes for each slot's keys.
 	// persistent is the part of memory for keys without a TTL. It omits the source's last key,
 	// because a server accepts the write that takes it over its limit, unless that key is large.
 	persistent [hashslot.Count]int64

@@ -25,19 +25,22 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// A moment of an archive becomes a usual backup in a directory of this machine, which is restored, compared and checked as every other one. So the
-// target may have other shards, and nothing is changed there before all of the archive that is needed was read and found sound.
+// This file converts a restore point of a log archive into an ordinary backup in a local temporary
+// directory, which is then restored and verified like any other. The target can therefore have
+// different shards, and is not changed until all required archive files have been checked.
 
-// Moment is what the manifest says of a backup that was made of an archive. Such a backup lasts as long as the command that has made it.
+// Moment describes the restore point in the manifest of a backup made from a log archive. Such a
+// backup exists only while the command that created it runs.
 type Moment struct {
 	At int64 `json:"at"` // Unix ms
-	// Later is by how many ms keys and fields expire later than they would have. What a user wants back are the keys of that moment, and almost all of
-	// those that expire soon would be gone.
+	// Later is the number of milliseconds to add to the expiry times of keys and hash fields.
+	// Without it, most short-lived keys of the restore point would already have expired.
 	Later int64 `json:"later,omitempty"`
 }
 
-// AsOf writes the data of a moment as a backup into a new directory, which the caller deletes. Keys have as long to live as they had then, or, with dates, end
-// when they would have.
+// AsOf writes the data at restore point w as a backup into a new directory, which the caller must
+// delete. Keys get the TTL that they had at that point or, if dates is set, keep their original
+// expiry times.
 func (a *Archive) AsOf(ctx context.Context, w moment.Wish, dates bool) (dir string, m *Manifest, err error) {
 	a.show.begin("search", 0)
 	found, err := a.find(ctx, w)
@@ -52,10 +55,10 @@ func (a *Archive) AsOf(ctx context.Context, w moment.Wish, dates bool) (dir stri
 			err = errors.Join(err, os.RemoveAll(dir))
 		}
 	}()
-	b := &bringing{dir: dir, at: found.At, show: a.show}
+	b := &pointWriter{dir: dir, at: found.At, show: a.show}
 	m = &Manifest{Format: manifestFormat, Began: time.Now().UTC().Truncate(time.Millisecond), Moment: &Moment{At: found.At}}
 	if err = a.Replay(ctx, found, b.write); err == nil {
-		err = b.share(a.About.Cluster)
+		err = b.assignSlots(a.About.Cluster)
 	}
 	if err != nil {
 		return "", nil, err
@@ -71,10 +74,11 @@ func (a *Archive) AsOf(ctx context.Context, w moment.Wish, dates bool) (dir stri
 	return dir, m, os.WriteFile(filepath.Join(dir, manifestName), m.encode(), 0o600)
 }
 
-// lookAgain is how long to wait before an archive is looked at again.
-const lookAgain = time.Second
+// archivePollInterval is the pause between two checks for a new restore point.
+const archivePollInterval = time.Second
 
-// find finds a moment. While nothing is written a server's archive has one only now and then, so that one of the last seconds may still come.
+// find returns the restore point for w. An idle server records restore points only occasionally, so
+// find waits if the requested time is recent and the archive has not reached it yet.
 func (a *Archive) find(ctx context.Context, w moment.Wish) (*moment.Moment, error) {
 	for waits := false; ; waits = true {
 		found, err := a.Find(ctx, w)
@@ -85,7 +89,7 @@ func (a *Archive) find(ctx context.Context, w moment.Wish) (*moment.Moment, erro
 		if !waits {
 			a.show.say("the log archive has not reached that time yet: without writes, this takes up to %v", moment.Idle)
 		}
-		if !retry.Sleep(ctx, lookAgain) {
+		if !retry.Sleep(ctx, archivePollInterval) {
 			return nil, ctx.Err()
 		}
 		now, err := moment.Open(ctx, archivePlace{a.place}, a.o)
@@ -96,28 +100,29 @@ func (a *Archive) find(ctx context.Context, w moment.Wish) (*moment.Moment, erro
 	}
 }
 
-// bringing is a moment on its way into a directory.
-type bringing struct {
+// pointWriter writes the shards of a restore point into a directory.
+type pointWriter struct {
 	dir   string
 	at    int64
-	parts []*broughtPart
+	parts []*shardFile
 	show  *progress
 }
 
-// broughtPart is what there is of a group.
-type broughtPart struct {
+// shardFile is one shard's manifest entry, with the slots that the shard served.
+type shardFile struct {
 	Part
 	serves fsm.SlotSet
-	// Slots that the group had given up count if no other one served them yet.
+	// sealed has the slots that the shard had sealed for a migration. They are restored from this
+	// shard only if no other shard served them yet.
 	sealed map[uint16]sealedSlot
 }
 
-// sealedSlot is how many keys a slot has.
+// sealedSlot counts the keys of a sealed slot, and those with an expiry.
 type sealedSlot struct{ keys, expires int64 }
 
-// write writes a group's file.
-func (b *bringing) write(s *moment.State) error {
-	p := &broughtPart{Part: Part{File: fmt.Sprintf("shard-%d.rdb", s.Group)}, sealed: map[uint16]sealedSlot{}}
+// write writes a shard's RDB file.
+func (b *pointWriter) write(s *moment.State) error {
+	p := &shardFile{Part: Part{File: fmt.Sprintf("shard-%d.rdb", s.Group)}, sealed: map[uint16]sealedSlot{}}
 	if serves, _ := s.Machine.Owned(); serves != nil {
 		p.serves = *serves
 	} else {
@@ -155,7 +160,7 @@ func (b *bringing) write(s *moment.State) error {
 
 // countSealed counts the keys of the sealed slots in the shard's file. The keyspace has more,
 // because files omit leases, attached keys and the streams of captures.
-func (p *broughtPart) countSealed(path string) error {
+func (p *shardFile) countSealed(path string) error {
 	if len(p.sealed) == 0 {
 		return nil
 	}
@@ -184,12 +189,12 @@ func (p *broughtPart) countSealed(path string) error {
 	}
 }
 
-// share settles which group counts for each slot.
-func (b *bringing) share(cluster bool) error {
+// assignSlots decides from which shard each slot is restored, and corrects the key counts.
+func (b *pointWriter) assignSlots(cluster bool) error {
 	var all fsm.SlotSet
 	for _, p := range b.parts {
 		if !all.Join(&p.serves) {
-			return errShared
+			return errSlotOwnership
 		}
 	}
 	for _, p := range b.parts {
@@ -207,17 +212,18 @@ func (b *bringing) share(cluster bool) error {
 		})
 		p.Slots = strings.Join(ranges, " ")
 	}
-	if !cluster && !all.All() { // a cluster may have slots that nobody serves
-		return errShared
+	if !cluster && !all.All() { // Only a cluster may have unassigned slots.
+		return errSlotOwnership
 	}
-	slices.SortFunc(b.parts, func(a, b *broughtPart) int { return int(int64(a.Group) - int64(b.Group)) })
+	slices.SortFunc(b.parts, func(a, b *shardFile) int { return int(int64(a.Group) - int64(b.Group)) })
 	return nil
 }
 
-var errShared = errors.New("slots were moving between shards at that time, and the log archive does not record " +
+var errSlotOwnership = errors.New("slots were moving between shards at that time, and the log archive does not record " +
 	"which shard had them: choose a restore point a few seconds earlier or later")
 
-// bring makes a record what it is to be, and reports whether the group counts for it.
+// bring delays a record's expiry times by m.Later, and reports whether the record should be
+// restored from shard p.
 func (m *Moment) bring(p *Part, rec *rdb.Record) bool {
 	if rec.Kind == rdb.AuxField && string(rec.Name) == auxCapture || catalog.IsIndexRecord(rec) {
 		return p.has(fsm.CatalogSlot) // Other shards may have outdated definitions.
@@ -239,13 +245,13 @@ func (m *Moment) bring(p *Part, rec *rdb.Record) bool {
 		rec.ExpireAt += m.Later
 	}
 	if rec.Value.Kind() == keyspace.KindHash && m.Later != 0 {
-		later(rec.Value.Hash(), m.Later)
+		delayFieldExpiry(rec.Value.Hash(), m.Later)
 	}
 	return true
 }
 
-// later has the fields of a hash expire later.
-func later(h *keyspace.Hash, ms int64) {
+// delayFieldExpiry adds ms to the expiry times of a hash's fields.
+func delayFieldExpiry(h *keyspace.Hash, ms int64) {
 	at := map[string]int64{}
 	h.EachTimed(func(field, _ []byte, expireAt int64) bool {
 		if expireAt != 0 {
@@ -258,7 +264,7 @@ func later(h *keyspace.Hash, ms int64) {
 	}
 }
 
-// has reports whether the slots of a part have one.
+// has reports whether slot is in p.Slots.
 func (p *Part) has(slot uint16) bool {
 	if p.slots == nil {
 		p.slots = &fsm.SlotSet{}

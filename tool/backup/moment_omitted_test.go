@@ -25,13 +25,13 @@ func TestMigratedSlotWithOmittedKeys(t *testing.T) {
 	}
 	var all fsm.SlotSet
 	all.Add(0, hashslot.Count-1)
-	b := &bringing{show: newProgress(nil), dir: t.TempDir(), at: 1}
+	b := &pointWriter{show: newProgress(nil), dir: t.TempDir(), at: 1}
 	for _, s := range []*moment.State{{Group: 1, Machine: m, Sealed: &all}, {Group: 2, Machine: m}} {
 		if err := b.write(s); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := b.share(false); err != nil {
+	if err := b.assignSlots(false); err != nil {
 		t.Fatal(err)
 	}
 	for i, p := range b.parts {

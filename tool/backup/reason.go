@@ -12,10 +12,10 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
-// errDamaged is wrapped by errors about files that aren't what they were, or not all of it.
+// errDamaged is wrapped by errors about corrupt or truncated files.
 var errDamaged = errors.New("the file is damaged")
 
-// damage returns an error about a file's content, unless it is one of where the file is.
+// damage wraps err in errDamaged, unless it is an I/O error of the backup location.
 func damage(err error) error {
 	if errors.As(err, new(*fs.PathError)) {
 		return err
@@ -23,7 +23,8 @@ func damage(err error) error {
 	return fmt.Errorf("%w: %w", errDamaged, err)
 }
 
-// tooLarge is the error for keys that don't fit into a server's memory, before anything was changed.
+// tooLarge is the error for data that would exceed the server's memory limit. It is returned before
+// anything is changed.
 type tooLarge struct {
 	text         string
 	needs, limit int64 // bytes
@@ -31,8 +32,8 @@ type tooLarge struct {
 
 func (t tooLarge) Error() string { return t.text }
 
-// ReasonOfRestore returns a word for programs about why a restore has failed. Except for
-// unsupported-data, the words are those that Redis Enterprise has for imports.
+// ReasonOfRestore returns a machine-readable code for a failed restore. Except for
+// unsupported-data, the codes are those of Redis Enterprise's imports.
 func ReasonOfRestore(err error) string {
 	var large tooLarge
 	var refused refusal
@@ -47,17 +48,18 @@ func ReasonOfRestore(err error) string {
 		return "general-error"
 	case errors.As(err, new(*moment.DamageError)) || errors.As(err, new(*moment.Gap)):
 		return "file-corrupted"
-	case errors.Is(err, fs.ErrNotExist) || errors.As(err, new(*fs.PathError)): // of a place: other files are read before
+	// These come from the backup location, because other files are read before the restore.
+	case errors.Is(err, fs.ErrNotExist) || errors.As(err, new(*fs.PathError)):
 		return "download-error"
 	case errors.Is(err, errUnmovable) || errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, errDamaged):
 		return "unsupported-data"
-	case errors.As(err, new(*rdb.Error)) || errors.Is(err, errDamaged) || errors.Is(err, errManifest) || errors.Is(err, errTwice) || errors.Is(err, rdb.ErrChecksum):
+	case errors.As(err, new(*rdb.Error)) || errors.Is(err, errDamaged) || errors.Is(err, errManifest) || errors.Is(err, errDuplicateKey) || errors.Is(err, rdb.ErrChecksum):
 		return "file-corrupted"
 	}
 	return "general-error"
 }
 
-// ReasonOfBackup returns a word for programs about why a backup has failed: those that Redis Enterprise has.
+// ReasonOfBackup returns Redis Enterprise's machine-readable code for a failed backup.
 func ReasonOfBackup(err error) string {
 	switch {
 	case errors.Is(err, fs.ErrPermission):

@@ -60,7 +60,7 @@ func (r *restoring) announce() {
 	}
 }
 
-// functions loads the libraries where they belong: on every server.
+// functions loads the backup's function libraries on every primary.
 func (r *restoring) functions(ctx context.Context) error {
 	if len(r.done.Contents.Libraries) == 0 {
 		return nil
@@ -77,7 +77,7 @@ func (r *restoring) functions(ctx context.Context) error {
 				busy[name] = true
 				continue
 			}
-			// Also where it is there: of several groups that a server leads, one may lack it.
+			// Load it even if it is listed, because one of the node's shards may lack it.
 			if _, err := c.do("FUNCTION", "LOAD", "REPLACE", code); err != nil && !r.skipsLibrary(name, err) {
 				return err
 			}
@@ -175,7 +175,7 @@ func (r *restoring) take(_ context.Context, _ *conn, it *item, answers []answer)
 		r.written.Add(1)
 		return true, nil
 	case errors.As(err, &refused) && strings.HasPrefix(refused.text, "BUSYKEY"):
-		if it.unsure { // perhaps it was this
+		if it.unsure { // An attempt whose reply was lost may have created the key.
 			it.compares = true
 			return false, nil
 		}

@@ -14,25 +14,27 @@ import (
 	"github.com/quorate/quorate/agekeys"
 )
 
-// A backup for recipients is encrypted as it is sent. In a directory manifest.json stays in clear: it has sizes, numbers of keys, slots and
-// versions, with which a place can be looked after without a key. Its checksums are those of the encrypted files then, as one of the users' file
-// would show whether a password was guessed.
+// This file encrypts backups with age as they are written, and decrypts them when they are read.
+//
+// manifest.json stays unencrypted, so that backups can be listed, checked and pruned without a key.
+// It reveals sizes, key counts, slots and versions. Its checksums are those of the ciphertext,
+// because a checksum of the plain users file would let an attacker test password guesses.
 
-// sealedEnd is how the names of encrypted files end.
+// sealedEnd is the file name suffix of encrypted files.
 const sealedEnd = ".age"
 
 var errSealedName = errors.New("a single-file backup must have a name ending in .rdb.age if it " +
 	"is encrypted with --recipient, and must not otherwise")
 
-// sentFile is a file of a backup on its way. It knows what of it is stored.
+// sentFile writes one file of a backup, and tracks the size and checksum of the stored bytes.
 type sentFile struct {
-	o     object
-	clear io.WriteCloser // encrypts; nil: the file stays as it is
-	size  int64
-	sum   hash.Hash
+	o         object
+	encryptor io.WriteCloser // Nil if the backup is not encrypted.
+	size      int64
+	sum       hash.Hash
 }
 
-// create begins a file at the destination, encrypted if the backup is for recipients.
+// create starts a file at the destination, and encrypts it if the backup has recipients.
 func (t *taking) create(name string) (*sentFile, error) {
 	o, err := t.to.Create(name)
 	if err != nil {
@@ -40,14 +42,14 @@ func (t *taking) create(name string) (*sentFile, error) {
 	}
 	f := &sentFile{o: o, sum: sha256.New()}
 	if len(t.recipients) > 0 {
-		if f.clear, err = age.Encrypt(storing{f}, t.recipients...); err != nil {
+		if f.encryptor, err = age.Encrypt(storedWriter{f}, t.recipients...); err != nil {
 			return nil, errors.Join(err, o.Drop())
 		}
 	}
 	return f, nil
 }
 
-// name returns the name that a file gets.
+// name returns the name under which a file is stored.
 func (t *taking) name(name string) string {
 	name = t.to.Name(name)
 	if len(t.recipients) > 0 {
@@ -56,45 +58,46 @@ func (t *taking) name(name string) string {
 	return name
 }
 
-// storing takes what is stored of a file.
-type storing struct{ f *sentFile }
+// storedWriter writes, counts and hashes a file's bytes after any encryption.
+type storedWriter struct{ f *sentFile }
 
-func (s storing) Write(b []byte) (int, error) {
+func (s storedWriter) Write(b []byte) (int, error) {
 	n, err := s.f.o.Write(b)
 	s.f.size += int64(n)
-	_, _ = s.f.sum.Write(b[:n]) // a hash takes everything
+	_, _ = s.f.sum.Write(b[:n]) // Writing to a hash cannot fail.
 	return n, err
 }
 
 func (f *sentFile) Write(b []byte) (int, error) {
-	if f.clear != nil {
-		return f.clear.Write(b)
+	if f.encryptor != nil {
+		return f.encryptor.Write(b)
 	}
-	return storing{f}.Write(b)
+	return storedWriter{f}.Write(b)
 }
 
-// Close returns when the file is there.
+// Close finishes the encryption and closes the file.
 func (f *sentFile) Close() error {
-	if f.clear != nil {
-		if err := f.clear.Close(); err != nil {
+	if f.encryptor != nil {
+		if err := f.encryptor.Close(); err != nil {
 			return errors.Join(err, f.o.Drop())
 		}
 	}
 	return f.o.Close()
 }
 
-// Drop gives the file up.
+// Drop discards the file.
 func (f *sentFile) Drop() error { return f.o.Drop() }
 
-// stored returns what the manifest says about the file: its size if it is encrypted, and its checksum.
+// stored returns the stored size (0 unless encrypted) and the checksum, for the manifest.
 func (f *sentFile) stored() (size int64, sum string) {
-	if f.clear != nil {
+	if f.encryptor != nil {
 		size = f.size
 	}
 	return size, sumText(f.sum)
 }
 
-// open returns what a file of the source has in clear, not encrypted and not compressed by gzip. What is read from r it must be possible to read to its end.
+// open returns a reader that decrypts and decompresses r, if its first bytes show age or gzip. The
+// reader buffers, so it may consume r up to its end.
 func (s *source) open(r io.Reader) (io.Reader, error) {
 	b := bufio.NewReaderSize(r, 1<<20)
 	begin, err := b.Peek(len(agekeys.Header))

@@ -13,11 +13,11 @@ import (
 	"time"
 )
 
-// Connections with TLS, and what is wrong when two sides don't understand each other: one of them speaks TLS
-// and the other doesn't, or one doesn't take the other's certificate. The library's errors are those of somebody
-// who has read the protocol; here they say what to do.
+// This file performs the TLS handshake with a server, and turns errors of crypto/tls into advice.
+// The usual causes are that only one side uses TLS, or that one side rejects the other's
+// certificate.
 
-// mismatch is an error that stays until somebody changes something: there is no use in trying again.
+// mismatch is a TLS configuration error. It is permanent, so it is not retried.
 type mismatch struct {
 	text  string
 	cause error
@@ -27,12 +27,12 @@ func (m mismatch) Error() string { return m.text }
 
 func (m mismatch) Unwrap() error { return m.cause }
 
-// handshakeTime is how long a handshake may take at the most.
-const handshakeTime = 10 * time.Second
+// handshakeTimeout limits the TLS handshake.
+const handshakeTimeout = 10 * time.Second
 
-// handshake returns a connection with TLS over c, which it closes after an error.
+// handshake starts TLS on c. It closes c if the handshake fails.
 func (a Access) handshake(ctx context.Context, c net.Conn) (net.Conn, error) {
-	limit := min(a.Timeout, handshakeTime)
+	limit := min(a.Timeout, handshakeTimeout)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	secure := tls.Client(c, a.TLS)
@@ -66,11 +66,11 @@ func (a Access) handshake(ctx context.Context, c net.Conn) (net.Conn, error) {
 	return nil, refusedCertificate(err)
 }
 
-// firstOfAlert is the first byte of the record by which a server with TLS says that it didn't understand.
-const firstOfAlert = 0x15
+// tlsAlertRecord is the first byte of a TLS alert, which a TLS server may send in reply to RESP.
+const tlsAlertRecord = 0x15
 
-// explain returns an error of reading or writing, with what probably is the cause if it was the first answer. got is
-// what was read before it.
+// explain adds the likely cause to an I/O error that suggests a TLS misconfiguration. got holds the
+// bytes read before the error.
 func (c *conn) explain(got []byte, err error) error {
 	_, secure := c.client.Socket.(*tls.Conn)
 	switch {
@@ -78,10 +78,10 @@ func (c *conn) explain(got []byte, err error) error {
 		return fmt.Errorf("%s: the server closed the connection after the TLS handshake: if "+
 			"it requires a client certificate, use --cert and --key: %w", c.addr, err)
 	case secure:
-		return refusedCertificate(err) // with TLS 1.3 that comes after the handshake
+		return refusedCertificate(err) // TLS 1.3 rejects client certificates after the handshake.
 	case c.answered:
 		return err
-	case len(got) > 0 && got[0] == firstOfAlert:
+	case len(got) > 0 && got[0] == tlsAlertRecord:
 		return mismatch{c.addr + ": the server uses TLS on this port: add --tls", err}
 	case isHungUp(err):
 		return fmt.Errorf("%s: the server closed the connection without a reply (%w): if it uses TLS on this port, add --tls", c.addr, err)
@@ -89,7 +89,7 @@ func (c *conn) explain(got []byte, err error) error {
 	return err
 }
 
-// refusedCertificate explains the error if it is one that the server has sent.
+// refusedCertificate adds advice about client certificates if err is a TLS alert from the server.
 func refusedCertificate(err error) error {
 	var sent *net.OpError
 	if errors.As(err, &sent) && sent.Op == "remote error" {

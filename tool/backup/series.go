@@ -16,37 +16,40 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
-// A series is the backups that were taken one after the other into one place. Each has a directory of its own there, which is a backup like any
-// other, with the series and the time in its name: orders-20261223T140320Z. When its files were read back there is a mark beside it, a small file
-// whose name says how much is in it: orders-20261223T140320Z.good-2000-1048576. So one listing of the place, without what is in the directories,
-// shows all backups, while a list in a file would have to be changed by several runs at once.
+// A series is a named sequence of backups in one location. Each is an ordinary backup in a
+// directory named after the series and the time, such as orders-20261223T140320Z.
 //
-// Names give the order: a backup is never older by its name than those before it, even if a clock went back.
+// Once a backup has been read back and verified, a marker file is written beside its directory. The
+// marker's name includes the numbers of keys and bytes: orders-20261223T140320Z.good-2000-1048576.
+// One non-recursive listing thus describes all backups, without an index file that concurrent runs
+// would have to update.
+//
+// Names define the order. A new backup always gets a later time, even if the clock has gone back.
 
 const (
-	stampForm   = "20060102T150405Z"
-	markWord    = ".good-"
-	sealedWord  = "-encrypted"
-	longestName = 100 // bytes of a series' name: a file's has at most 255 in most places
+	timestampLayout = "20060102T150405Z"
+	markWord        = ".good-"
+	encryptedWord   = "-encrypted"
+	maxSeriesName   = 100 // In bytes. Most locations limit file names to 255.
 )
 
-// Saved is a backup of a series, as the listing of its place shows it.
+// Saved is a backup of a series, as the listing of its location shows it.
 type Saved struct {
 	ID     string    `json:"id"` // the name of its directory
 	Series string    `json:"series"`
 	Time   time.Time `json:"time"`
-	// State is "good" when all files were read back and found right. Else it is "unfinished": it is being taken, was interrupted, or wasn't
-	// right. One whose mark is there without its files is "missing".
+	// State is Good if the backup has a marker, and Missing if only the marker is left. Without a
+	// marker it is Unfinished: still running, interrupted, or rejected by the verification.
 	State     SavedState `json:"state"`
-	Keys      int64      `json:"keys"`  // of a good one
-	Bytes     int64      `json:"bytes"` // of a good one, as Manifest has them
+	Keys      int64      `json:"keys"`  // From the marker, if there is one.
+	Bytes     int64      `json:"bytes"` // Manifest.Bytes, from the marker.
 	Encrypted bool       `json:"encrypted"`
 	Problem   string     `json:"problem,omitempty"` // why it is Damaged or Unreadable
 
-	mark string // the name of the file; "": there is none
+	mark string // The marker's file name, or "" if there is none.
 }
 
-// SavedState says what a backup of a series is worth.
+// SavedState tells whether a backup of a series is usable.
 type SavedState string
 
 // The states: see Saved.
@@ -60,12 +63,12 @@ const (
 	Unreadable SavedState = "unreadable"
 )
 
-// CheckSeries returns an error if a series can't have that name.
+// CheckSeries returns an error if name is not a valid series name.
 func CheckSeries(name string) error {
 	_, _, stamped := parseID(name)
 	switch {
-	case name == "" || len(name) > longestName:
-		return fmt.Errorf("a series name must be 1 to %d bytes long", longestName)
+	case name == "" || len(name) > maxSeriesName:
+		return fmt.Errorf("a series name must be 1 to %d bytes long", maxSeriesName)
 	case name[0] == '.' || !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return r == '/' || r == '\\' || unicode.IsControl(r) }):
 		return fmt.Errorf("invalid series name %.40q: it is used in directory names, so it must "+
 			"not contain slashes or control characters, or begin with a dot", name)
@@ -75,34 +78,34 @@ func CheckSeries(name string) error {
 	return nil
 }
 
-func idOf(series string, at time.Time) string { return series + "-" + at.UTC().Format(stampForm) }
+func idOf(series string, at time.Time) string { return series + "-" + at.UTC().Format(timestampLayout) }
 
 // parseID reads the name of a backup's directory.
 func parseID(id string) (series string, at time.Time, ok bool) {
-	i := len(id) - len(stampForm) - 1
+	i := len(id) - len(timestampLayout) - 1
 	if i < 1 || id[i] != '-' {
 		return "", at, false
 	}
-	at, err := time.Parse(stampForm, id[i+1:])
+	at, err := time.Parse(timestampLayout, id[i+1:])
 	return id[:i], at, err == nil
 }
 
-// markOf returns the name of the file that says that a backup is good.
+// markOf returns the file name for the backup's marker.
 func (s *Saved) markOf() string {
 	name := fmt.Sprintf("%s%s%d-%d", s.ID, markWord, s.Keys, s.Bytes)
 	if s.Encrypted {
-		name += sealedWord
+		name += encryptedWord
 	}
 	return name
 }
 
-// parseMark reads what markOf returns.
+// parseMark parses a marker's file name.
 func parseMark(name string) (s Saved, ok bool) {
 	i := strings.LastIndex(name, markWord)
 	if i < 0 {
 		return s, false
 	}
-	facts, sealed := strings.CutSuffix(name[i+len(markWord):], sealedWord)
+	facts, sealed := strings.CutSuffix(name[i+len(markWord):], encryptedWord)
 	keys, size, _ := strings.Cut(facts, "-")
 	k, bad1 := strconv.ParseInt(keys, 10, 64)
 	b, bad2 := strconv.ParseInt(size, 10, 64)
@@ -111,7 +114,7 @@ func parseMark(name string) (s Saved, ok bool) {
 	return s, ok && bad1 == nil && bad2 == nil
 }
 
-// List returns the backups of all series in a place, by series and time. It does not look into
+// List returns the backups of all series in a location, by series and time. It does not look into
 // their directories, so Good only means that a backup was good when written: see TakeInventory.
 func List(ctx context.Context, from string, o place.Options) ([]Saved, error) {
 	p, err := place.Open(from, o)
@@ -157,13 +160,13 @@ func seriesIn(files []place.File) []Saved {
 	return all
 }
 
-// ErrSeries is returned for a place that has backups of series and is none itself.
+// ErrSeries is returned for a location that contains a series instead of a single backup.
 var ErrSeries = errors.New("contains a series of backups: use --series NAME to select the newest good backup of a series, or one backup by its name")
 
-// mayBeSeries returns ErrSeries if that is what the source is.
+// mayBeSeries returns ErrSeries if the source contains backups of a series.
 func (s *source) mayBeSeries(ctx context.Context) error {
 	all, err := listSeries(ctx, s.place)
-	if err != nil || len(all) == 0 { // not every place has a list
+	if err != nil || len(all) == 0 { // Some locations cannot be listed.
 		return nil
 	}
 	return fmt.Errorf("%s %w, such as %q", s.path, ErrSeries, exampleOf(all).ID)
@@ -184,11 +187,11 @@ func exampleOf(all []Saved) Saved {
 	return slices.MaxFunc(all, func(a, b Saved) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), a.Time.Compare(b.Time)) })
 }
 
-// newest returns the newest backup of a series, nil if there is none.
+// newest returns the newest backup of a series that satisfies the predicate, or nil.
 func newest(all []Saved, series string, is func(*Saved) bool) (last *Saved) {
 	for i := range all {
 		if s := &all[i]; s.Series == series && is(s) {
-			last = s // they are in order
+			last = s // Each series is sorted by time.
 		}
 	}
 	return last
@@ -238,7 +241,8 @@ func suggest(older *Saved) string {
 	return fmt.Sprintf("To use the newest good backup before it, pass --series %q", older.ID)
 }
 
-// Find returns the path or URL of a backup in a place: of the newest good one of a series, or of the one that has the name itself.
+// Find returns the path or URL of a backup in a location. name is either a backup's ID, or a
+// series, which selects its newest good backup.
 func Find(ctx context.Context, from, name string, o place.Options) (string, error) {
 	id, err := FindID(ctx, from, name, o)
 	if err != nil {

@@ -10,20 +10,21 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
-// unfinishedFor is for how long a backup may be under way. What is unfinished then is deleted.
+// unfinishedFor is the age at which an unfinished backup counts as abandoned and is deleted.
 const unfinishedFor = 24 * time.Hour
 
 // KeepAll as Series.Keep disables all deletion, including that of unfinished backups.
 const KeepAll time.Duration = -1
 
-// Series says of which series a backup is.
+// Series names a series of backups and sets its retention.
 type Series struct {
 	Name string
-	Keep time.Duration // for which others of the series stay when there is a newer good one; 0: for ever
+	Keep time.Duration // Maximum age, except for the newest good backup; 0 means no limit.
 }
 
-// TakeSeries takes a backup as Take does, into a directory of its own in the place that o.To names, and reads its files back. It returns nil if
-// there is no good backup. Only behind a good one are others deleted: an error beside a backup is about that.
+// TakeSeries takes a backup as Take does, into a new directory in o.To, and verifies it by reading
+// it back. Only then does it delete expired backups. If the backup fails, both pointers are nil. An
+// error with non-nil results means that only the cleanup failed.
 func TakeSeries(ctx context.Context, o TakeOptions, series Series) (*Manifest, *Saved, error) {
 	show := newProgress(o.Progress)
 	defer show.end()
@@ -46,7 +47,7 @@ func takeSeries(ctx context.Context, p *place.Place, o TakeOptions, series Serie
 	s := &Saved{Series: series.Name, Time: nextTime(all, series.Name, time.Now(), show), State: Good, Encrypted: len(o.Recipients) > 0}
 	s.ID = idOf(s.Series, s.Time)
 	dir := p.Sub(s.ID)
-	to, err := beginElsewhere(ctx, dir, false, false, show.say)
+	to, err := beginRemote(ctx, dir, false, false, show.say)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -57,7 +58,7 @@ func takeSeries(ctx context.Context, p *place.Place, o TakeOptions, series Serie
 		}
 	}
 	if err != nil {
-		_ = p.Remove(context.WithoutCancel(ctx), s.ID) // the directory, if nothing is in it
+		_ = p.Remove(context.WithoutCancel(ctx), s.ID) // Removes the directory if it is empty.
 		if errors.Is(err, errExists) {
 			err = fmt.Errorf("%s was created by another run that started in the same second: give "+
 				"each database its own series, and each series only one schedule", dir.Path(""))
@@ -68,13 +69,13 @@ func takeSeries(ctx context.Context, p *place.Place, o TakeOptions, series Serie
 	if err := mark(ctx, p, s, m); err != nil {
 		return nil, nil, err
 	}
-	if err := tidy(ctx, p, series, time.Now(), show); err != nil {
+	if err := prune(ctx, p, series, time.Now(), show); err != nil {
 		return m, s, fmt.Errorf("the backup succeeded, but older backups could not be deleted: %w", err)
 	}
 	return m, s, nil
 }
 
-// nextTime returns the time in the name of the next backup. It is behind that of each one that is there.
+// nextTime returns the time for the next backup's name, which is later than all in the series.
 func nextTime(all []Saved, series string, now time.Time, show *progress) time.Time {
 	now = now.UTC().Truncate(time.Second)
 	last := newest(all, series, func(*Saved) bool { return true })
@@ -88,7 +89,8 @@ func nextTime(all []Saved, series string, now time.Time, show *progress) time.Ti
 	return last.Time.Add(time.Second)
 }
 
-// mark writes the file that says that a backup is good. It has the manifest's checksum, as sha256sum -c reads it.
+// mark writes the marker of a verified backup. The marker contains the manifest's checksum in the
+// format of sha256sum.
 func mark(ctx context.Context, p *place.Place, s *Saved, m *Manifest) error {
 	s.mark = s.markOf()
 	w, err := p.Create(ctx, s.mark)
@@ -101,12 +103,12 @@ func mark(ctx context.Context, p *place.Place, s *Saved, m *Manifest) error {
 	return w.Close()
 }
 
-// tidy deletes what is too old of a series, in which there is a good backup now.
-func tidy(ctx context.Context, p *place.Place, series Series, now time.Time, show *progress) error {
+// prune deletes the expired backups of a series. It runs after a successful backup.
+func prune(ctx context.Context, p *place.Place, series Series, now time.Time, show *progress) error {
 	if series.Keep == KeepAll {
 		return nil
 	}
-	all, err := listSeries(ctx, p) // it may have taken long, and another run may have been faster
+	all, err := listSeries(ctx, p) // Another run may have finished meanwhile.
 	if err != nil {
 		return err
 	}
@@ -120,7 +122,8 @@ func tidy(ctx context.Context, p *place.Place, series Series, now time.Time, sho
 	return nil
 }
 
-// outdated returns the backups of a series that aren't to stay at a time.
+// outdated returns the backups to delete. It never includes the newest good backup, and returns
+// none if the series has no good backup.
 func outdated(all []Saved, series Series, now time.Time) (old []Saved) {
 	last := newest(all, series.Name, isGood)
 	for _, s := range all {
@@ -139,7 +142,8 @@ func outdated(all []Saved, series Series, now time.Time) (old []Saved) {
 	return old
 }
 
-// removeSaved deletes a backup. Its mark goes first: when this is interrupted the rest is unfinished.
+// removeSaved deletes a backup. It deletes the marker first, so that a partly deleted backup is
+// never listed as good.
 func removeSaved(ctx context.Context, p *place.Place, s Saved) error {
 	if s.mark != "" {
 		if err := p.Remove(ctx, s.mark); err != nil {

@@ -10,11 +10,13 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
-// A file with a key twice, as tools that merge RDB files make it, would stop a restore in the middle, and nobody knows which value is meant.
-// redis-server refuses it, too. To find one, eight bytes a key are kept while the file is read, a small part of what the keys take in a
-// server. Only if two are equal is the file read again, for their names.
+// This file detects duplicate keys in a source, which tools that merge RDB files can produce. A
+// duplicate has an ambiguous value and would stop a restore halfway. redis-server rejects it too.
+//
+// The first pass keeps only an 8-byte hash per key. If two hashes are equal, a second pass compares
+// the key names.
 
-// fingerprints are those of the keys of a file.
+// fingerprints holds a hash of the database number and name of each key.
 type fingerprints struct {
 	seed maphash.Seed
 	all  []uint64
@@ -33,8 +35,8 @@ func (f *fingerprints) of(rec *rdb.Record) uint64 {
 
 func (f *fingerprints) add(rec *rdb.Record) { f.all = append(f.all, f.of(rec)) }
 
-// equal returns those that are there more than once.
-func (f *fingerprints) equal() map[uint64]bool {
+// duplicates returns the hashes that occur more than once.
+func (f *fingerprints) duplicates() map[uint64]bool {
 	slices.Sort(f.all)
 	twice := map[uint64]bool{}
 	for i := 1; i < len(f.all); i++ {
@@ -47,7 +49,7 @@ func (f *fingerprints) equal() map[uint64]bool {
 
 // mustBeUnique returns an error if a key is in the file twice.
 func (s *source) mustBeUnique(ctx context.Context, f *fingerprints, show *progress) error {
-	suspects := f.equal()
+	suspects := f.duplicates()
 	f.all = nil
 	if len(suspects) == 0 {
 		return nil
@@ -65,9 +67,9 @@ func (s *source) mustBeUnique(ctx context.Context, f *fingerprints, show *progre
 		}
 		n := name{rec.DB, string(rec.Key)}
 		if seen[n] && len(s.files) > 1 {
-			return fmt.Errorf("%s: %w: %.80q in database %d (%w)", s.path, errTwice, rec.Key, rec.DB, errOverlap)
+			return fmt.Errorf("%s: %w: %.80q in database %d (%w)", s.path, errDuplicateKey, rec.Key, rec.DB, errOverlap)
 		} else if seen[n] {
-			return fmt.Errorf("%s: %w: %.80q in database %d", s.path, errTwice, rec.Key, rec.DB)
+			return fmt.Errorf("%s: %w: %.80q in database %d", s.path, errDuplicateKey, rec.Key, rec.DB)
 		}
 		seen[n] = true
 		return nil
@@ -78,4 +80,4 @@ func (s *source) mustBeUnique(ctx context.Context, f *fingerprints, show *progre
 // errOverlap marks a duplicate key in a source with several files, which does not imply corruption.
 var errOverlap = errors.New("several files are read as one")
 
-var errTwice = errors.New("the file contains the same key twice, so its value is ambiguous")
+var errDuplicateKey = errors.New("the file contains the same key twice, so its value is ambiguous")
