@@ -58,11 +58,11 @@ func (s *session) connect(ctx context.Context) error {
 		socket = secure
 	}
 	s.conn = &conn{Conn: respclient.New(socket, replyLimits), forget: forget}
-	return s.enter()
+	return s.handshake()
 }
 
-// enter applies the session's login, database and protocol version to a new connection.
-func (s *session) enter() error {
+// handshake applies the session's login, database and protocol version to a new connection.
+func (s *session) handshake() error {
 	s.selected = 0
 	if s.Login {
 		auth := []string{"AUTH", s.Password}
@@ -73,15 +73,15 @@ func (s *session) enter() error {
 			return err
 		}
 	}
-	if err := s.choose(); err != nil || !s.RESP3 {
+	if err := s.selectDB(); err != nil || !s.RESP3 {
 		return err
 	}
 	_, err := s.prepare("HELLO 3", "HELLO", "3")
 	return err
 }
 
-// choose selects the database.
-func (s *session) choose() error {
+// selectDB sends SELECT unless the connection already uses s.DB.
+func (s *session) selectDB() error {
 	if s.DB == s.selected {
 		return nil
 	}

@@ -21,10 +21,11 @@ const (
 	CSV                 // --csv
 )
 
-// print appends a reply in the session's format. As it is: what people read as a text, such as INFO, has no quotes.
-func (s *session) print(out []byte, v reply, asItIs bool) []byte {
+// print appends a reply in the session's format. verbatim overrides the format, for text replies
+// such as that of INFO.
+func (s *session) print(out []byte, v reply, verbatim bool) []byte {
 	switch {
-	case asItIs:
+	case verbatim:
 		return s.raw(out, v)
 	case s.Format == CSV:
 		return append(csv(out, v), '\n')
@@ -65,7 +66,7 @@ func truth(v reply, yes, no string) string {
 	return no
 }
 
-// csv appends a flat list.
+// csv appends a reply as comma-separated values, and flattens nested replies.
 func csv(out []byte, v reply) []byte {
 	switch v.Kind {
 	case respclient.Null:
@@ -88,7 +89,7 @@ func csv(out []byte, v reply) []byte {
 	return append(out, v.Text...)
 }
 
-// typed appends a reply for people. Lines other than its first begin with indent.
+// typed appends a reply in redis-cli's terminal format. Lines after the first begin with indent.
 func typed(out []byte, v reply, indent string) []byte {
 	switch v.Kind {
 	case respclient.Null:
@@ -143,7 +144,7 @@ func typedElements(out []byte, v reply, indent string) []byte {
 	return out
 }
 
-// severalLines reports whether typed needs more than one for a reply.
+// severalLines reports whether typed prints v on more than one line.
 func severalLines(v reply) bool {
 	step := 1
 	if v.Kind == respclient.Map {

@@ -16,49 +16,51 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
-// Options say which server is meant, and how its replies are printed.
+// Options select the server and the output format.
 type Options struct {
 	Host   string
 	Port   int
-	Socket string      // "": Host and Port
-	TLS    *tls.Config // nil: without
-	// Login: AUTH is sent, with the user if there is one. An empty password is one, too.
+	Socket string      // A Unix socket, which overrides Host and Port.
+	TLS    *tls.Config // Nil disables TLS.
+	// Login enables AUTH, even if Password is empty. User is optional.
 	Login          bool
 	User, Password string
 	DB             int
 	RESP3          bool
 
 	Format          Format
-	BetweenElements string // of an array, in the format Raw
-	BetweenReplies  string // in the format Raw
+	BetweenElements string // Separates array elements in the Raw format.
+	BetweenReplies  string // Ends each reply in the Raw format.
 
-	Repeat   int64 // how often a command from the arguments is sent; below 0: for ever
+	Repeat   int64 // How many times Run sends the command; negative means forever.
 	Interval time.Duration
-	Redirect bool // follows MOVED and ASK
-	Strict   bool // an error reply ends the program as a failure
+	Redirect bool // Follow MOVED and ASK redirections.
+	Strict   bool // Run fails on an error reply.
 }
 
-// session is a connection, and what survives its loss.
+// session holds the current connection and the settings with which to reconnect.
 type session struct {
 	Options
 	out, errors io.Writer
-	conn        *conn // nil: none
-	selected    int   // the connection's database
-	typing      bool  // commands come from the input
-	moved       bool  // the last command belongs to the server that Host and Port name now
-	asking      bool  // and that server is to be told so
+	conn        *conn // Nil while disconnected.
+	selected    int   // The connection's database.
+	interactive bool  // Commands come from Lines.
+	moved       bool  // The last command was redirected to Host and Port.
+	asking      bool  // The redirection was ASK, so ASKING must be sent first.
 }
 
-// Run sends a command and prints the reply. Its error is the line that redis-cli writes to standard error before it ends with status 1.
+// Run sends a command and prints the reply. The error's text is what redis-cli prints to standard
+// error before it exits with status 1.
 func Run(ctx context.Context, o Options, args []string, out, errors io.Writer) error {
 	s := &session{Options: o, out: out, errors: errors}
 	defer s.close()
 	return s.command(ctx, args, o.Repeat)
 }
 
-// Lines sends the commands that lines returns, a line each, until it returns io.EOF. What fails is printed, and the next one is sent.
+// Lines runs one command per line until lines returns io.EOF. If a command fails, Lines prints the
+// error and continues.
 func Lines(ctx context.Context, o Options, lines func(prompt string) (string, error), out, errors io.Writer) error {
-	s := &session{Options: o, out: out, errors: errors, typing: true}
+	s := &session{Options: o, out: out, errors: errors, interactive: true}
 	defer s.close()
 	if err := s.connect(ctx); err != nil {
 		fmt.Fprintln(errors, err)
@@ -100,12 +102,12 @@ func Lines(ctx context.Context, o Options, lines func(prompt string) (string, er
 	return ctx.Err()
 }
 
-// Reader returns the lines of an input that is no terminal.
+// Reader returns a line source for Lines that reads from a file or pipe, without a prompt.
 func Reader(in io.Reader) func(string) (string, error) {
 	r := bufio.NewReader(in)
 	return func(string) (string, error) {
 		line, err := r.ReadString('\n')
-		if errors.Is(err, io.EOF) && line != "" { // the last one has no end
+		if errors.Is(err, io.EOF) && line != "" { // The last line has no newline.
 			err = nil
 		}
 		return strings.TrimSuffix(line, "\n"), err
@@ -129,7 +131,8 @@ func (s *session) database() string {
 	return "[" + strconv.Itoa(s.selected) + "]"
 }
 
-// command sends a command as often as it is to be sent, to the server that has its keys.
+// command sends a command repeat times. It connects if necessary, and starts over after a
+// redirection.
 func (s *session) command(ctx context.Context, args []string, repeat int64) error {
 	for {
 		if s.conn == nil || s.moved {
@@ -152,13 +155,13 @@ func (s *session) command(ctx context.Context, args []string, repeat int64) erro
 
 // send sends a command and prints the replies.
 func (s *session) send(ctx context.Context, args []string, repeat int64) error {
-	asItIs, name := isText(args), strings.ToLower(args[0])
+	verbatim, name := isText(args), strings.ToLower(args[0])
 	for ; repeat != 0; repeat-- {
 		if err := s.conn.Send(args...); err != nil {
 			return s.lost(err)
 		}
 		if isStream(name) {
-			return s.stream(ctx, name, asItIs)
+			return s.stream(ctx, name, verbatim)
 		}
 		v, err := s.receive()
 		if err != nil && name == "shutdown" {
@@ -171,14 +174,14 @@ func (s *session) send(ctx context.Context, args []string, repeat int64) error {
 		if s.Redirect && s.redirect(v) {
 			return nil
 		}
-		if s.Strict && !s.typing && v.Kind == respclient.Error {
+		if s.Strict && !s.interactive && v.Kind == respclient.Error {
 			return errors.New(string(v.Text))
 		}
-		if _, err := s.out.Write(s.print(nil, v, asItIs)); err != nil {
+		if _, err := s.out.Write(s.print(nil, v, verbatim)); err != nil {
 			return err
 		}
 		if v.Kind != respclient.Error {
-			if err := s.follow(name, args); err != nil {
+			if err := s.trackDB(name, args); err != nil {
 				return err
 			}
 		}
@@ -191,7 +194,7 @@ func (s *session) send(ctx context.Context, args []string, repeat int64) error {
 	return nil
 }
 
-// receive returns the next reply that answers a command.
+// receive returns the next reply, skipping push messages.
 func (s *session) receive() (reply, error) {
 	for {
 		if v, err := s.conn.ReadReply(); err != nil || v.Kind != respclient.Push {
@@ -206,13 +209,13 @@ func (s *session) lost(err error) error {
 	return fmt.Errorf("Error: %s", cause(err))
 }
 
-// isStream reports whether a command has replies without end.
+// isStream reports whether a command produces an endless stream of replies.
 func isStream(name string) bool {
 	return name == "monitor" || name == "subscribe" || name == "psubscribe" || name == "ssubscribe"
 }
 
-// stream prints what comes until the connection ends, or the user has seen enough.
-func (s *session) stream(ctx context.Context, name string, asItIs bool) error {
+// stream prints replies until an error occurs or ctx ends.
+func (s *session) stream(ctx context.Context, name string, verbatim bool) error {
 	if name != "monitor" && s.Format != Raw {
 		fmt.Fprintln(s.out, "Reading messages... (press Ctrl-C to quit)")
 	}
@@ -224,35 +227,36 @@ func (s *session) stream(ctx context.Context, name string, asItIs bool) error {
 		if err != nil {
 			return s.lost(err)
 		}
-		if _, err := s.out.Write(s.print(nil, v, asItIs)); err != nil || v.Kind == respclient.Error {
+		if _, err := s.out.Write(s.print(nil, v, verbatim)); err != nil || v.Kind == respclient.Error {
 			return err
 		}
 	}
 }
 
-// redirect reports whether a reply names another server, which the next connection leads to.
+// redirect reports whether v is MOVED or ASK, and if so points the session at the new node.
 func (s *session) redirect(v reply) bool {
 	words := strings.Fields(string(v.Text))
 	if v.Kind != respclient.Error || len(words) != 3 || words[0] != "MOVED" && words[0] != "ASK" {
 		return false
 	}
-	at := strings.LastIndexByte(words[2], ':') // addresses of IPv6 have no brackets here
+	at := strings.LastIndexByte(words[2], ':') // IPv6 addresses have no brackets here.
 	port, err := strconv.Atoi(words[2][at+1:])
 	if at < 0 || err != nil {
 		return false
 	}
-	if at > 0 { // else the host that was asked
+	if at > 0 { // An empty host means the current one.
 		s.Host = words[2][:at]
 	}
 	s.Port, s.moved, s.asking = port, true, words[0] == "ASK"
-	if s.typing {
+	if s.interactive {
 		fmt.Fprintf(s.out, "-> Redirected to slot [%s] located at %s:%d\n", words[1], s.Host, s.Port)
 	}
 	return true
 }
 
-// follow notes what a command has changed about the connection, so that the next one is like it.
-func (s *session) follow(name string, args []string) error {
+// trackDB updates the selected database after a successful command, so that a reconnect restores
+// it. Changes of the login or protocol are not restored.
+func (s *session) trackDB(name string, args []string) error {
 	switch {
 	case name == "select" && len(args) == 2:
 		if db, err := strconv.Atoi(args[1]); err == nil {
@@ -261,12 +265,12 @@ func (s *session) follow(name string, args []string) error {
 	case name == "reset" && len(args) == 1:
 		s.DB, s.selected = 0, 0
 	case name == "auth" && s.DB != s.selected: // SELECT was refused before
-		return s.choose()
+		return s.selectDB()
 	}
 	return nil
 }
 
-// isText reports whether a command's reply is a text for people, which is printed as it is.
+// isText reports whether a command's reply is human-readable text, which is printed verbatim.
 func isText(args []string) bool {
 	words := make([]string, 2)
 	for i := range min(len(args), 2) {

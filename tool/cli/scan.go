@@ -10,7 +10,8 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
-// Scan prints the names of all keys that match a pattern, a line each; "" is all. It waits for Interval behind each part.
+// Scan prints the keys that match pattern, one per line, or all keys if pattern is "". It waits for
+// o.Interval between SCAN calls.
 func Scan(ctx context.Context, o Options, pattern string, out, said io.Writer) error {
 	s := &session{Options: o, out: out, errors: said}
 	defer s.close()
