@@ -20,24 +20,25 @@ import (
 	"github.com/quorate/quorate/tool/backup"
 )
 
-// Cluster is a running cluster. One goroutine uses it.
+// Cluster is an administrative client for a running cluster. It is not safe for concurrent use.
 type Cluster struct {
 	Access backup.Access
-	Out    io.Writer // gets results
-	Show   io.Writer // gets what is under way
-	JSON   bool      // results and what is under way are JSON, a line each, on Out
+	Out    io.Writer // Receives results.
+	Show   io.Writer // Receives progress.
+	JSON   bool      // Write both results and progress to Out, as JSON.
 
-	known []string // where nodes have answered or are known to be, the last one that has answered first
-	last  string   // line about what is under way
-	shown bool     // a line is there to be replaced
+	known []string // Node addresses, starting with the one that replied last.
+	last  string   // The last progress line.
+	shown bool     // A progress line is displayed, and the next one replaces it.
 
 	secondary bool // It stands for a node other than the one that --server names.
 }
 
-// patience is how long something is tried again that may succeed in a moment.
-const patience = 30 * time.Second
+// retryTimeout limits the retries after temporary failures.
+const retryTimeout = 30 * time.Second
 
-// ask sends a command to one of the nodes, but for one that is left out, and again while none can do it.
+// ask tries a command on each known node, except the one at the address without, until it succeeds.
+// It retries temporary failures for retryTimeout, so the command may run more than once.
 func (c *Cluster) ask(ctx context.Context, without string, args ...string) (string, error) {
 	if len(c.known) == 0 {
 		c.known = []string{c.Access.Addr}
@@ -70,9 +71,9 @@ func (c *Cluster) ask(ctx context.Context, without string, args ...string) (stri
 			return "", ctx.Err()
 		case first == nil:
 			return "", errors.New("no other known node to ask")
-		case !answers && len(c.known) == 1: // it may be mistyped
+		case !answers && len(c.known) == 1: // Fail at once: the address may be mistyped.
 			return "", c.withAddressHint(first)
-		case time.Since(began) > patience:
+		case time.Since(began) > retryTimeout:
 			return "", first
 		}
 		if !retry.Sleep(ctx, 200*time.Millisecond) {
@@ -81,7 +82,7 @@ func (c *Cluster) ask(ctx context.Context, without string, args ...string) (stri
 	}
 }
 
-// askAt sends a command to the node at an address, and again while it can't do it.
+// askAt is like ask, but uses only the node at addr.
 func (c *Cluster) askAt(ctx context.Context, addr string, args ...string) (string, error) {
 	one := &Cluster{Access: c.Access, known: []string{addr}, secondary: true}
 	return one.ask(ctx, "", args...)
@@ -96,7 +97,7 @@ func (c *Cluster) withAddressHint(err error) error {
 	return fmt.Errorf("%w. Check that a server is running there, or specify another with --server HOST:PORT", err)
 }
 
-// explain says what to do about an error reply.
+// explain adds advice to common error replies.
 func explain(r *backup.Refusal) error {
 	switch {
 	case strings.Contains(r.Text, "unknown subcommand"), strings.Contains(r.Text, "unknown command"):
@@ -113,15 +114,16 @@ func (c *Cluster) prefer(addr string) {
 	c.known = append([]string{addr}, slices.DeleteFunc(c.known, func(a string) bool { return a == addr })...)
 }
 
-// State asks how the cluster is, and learns where its nodes are.
+// State returns the reply of CLUSTER STATE, and remembers the addresses of the nodes that are up.
 func (c *Cluster) State(ctx context.Context) (*node.State, error) { return c.stateWithout(ctx, "") }
 
-// newest is State, and waits for a while until a majority has confirmed it: what is decided by an old slot map would be wrong.
-func (c *Cluster) newest(ctx context.Context) (*node.State, error) {
+// confirmedState is like State, but waits up to retryTimeout for a state that a majority has
+// confirmed, so that decisions are not based on a stale slot map.
+func (c *Cluster) confirmedState(ctx context.Context) (*node.State, error) {
 	for began := time.Now(); ; {
 		s, err := c.State(ctx)
-		if err != nil || s.Confirmed != "no" || time.Since(began) > patience {
-			return s, err // without a majority the change itself says why it can't be made
+		if err != nil || s.Confirmed != "no" || time.Since(began) > retryTimeout {
+			return s, err // Without a majority, the change fails with its own explanation.
 		}
 		if !retry.Sleep(ctx, pollEvery) {
 			return nil, ctx.Err()
@@ -129,7 +131,7 @@ func (c *Cluster) newest(ctx context.Context) (*node.State, error) {
 	}
 }
 
-// stateWithout is State, and doesn't ask the node at an address.
+// stateWithout is like State, but does not query the node at the given address.
 func (c *Cluster) stateWithout(ctx context.Context, without string) (*node.State, error) {
 	text, err := c.ask(ctx, without, "CLUSTER", "STATE")
 	if err != nil {
@@ -147,7 +149,7 @@ func (c *Cluster) stateWithout(ctx context.Context, without string) (*node.State
 	return s, nil
 }
 
-// addressOf returns where this tool reaches a node.
+// addressOf returns a node's client address, with its TLS port if this client uses TLS.
 func (c *Cluster) addressOf(n *node.NodeState) string {
 	if c.Access.TLS != nil && n.TLSPort != 0 {
 		host, _, _ := net.SplitHostPort(n.Address)
@@ -156,7 +158,7 @@ func (c *Cluster) addressOf(n *node.NodeState) string {
 	return n.Address
 }
 
-// find returns the node that an operator names by its address or the first characters of its ID.
+// find returns the node with the given address or unique ID prefix.
 func find(s *node.State, name string) (*node.NodeState, error) {
 	var found []*node.NodeState
 	for i := range s.Nodes {
@@ -174,13 +176,13 @@ func find(s *node.State, name string) (*node.NodeState, error) {
 	case 1:
 		return found[0], nil
 	case 0:
-		return nil, fmt.Errorf(`there is no node %s: "quorate cluster status" lists the nodes`, plain(name))
+		return nil, fmt.Errorf(`there is no node %s: "quorate cluster status" lists the nodes`, printable(name))
 	}
-	return nil, fmt.Errorf("%d nodes have an ID that begins with %s: use a longer prefix", len(found), plain(name))
+	return nil, fmt.Errorf("%d nodes have an ID that begins with %s: use a longer prefix", len(found), printable(name))
 }
 
-// sameAddress reports whether a name leads to where a node is, like localhost:6379 to 127.0.0.1:6379, or is the address to which the
-// node's own name leads.
+// sameAddress reports whether name and host:port resolve to a common address, as localhost:6379 and
+// 127.0.0.1:6379 do.
 func sameAddress(name, host, port string) bool {
 	h, p, err := net.SplitHostPort(name)
 	if err != nil || p != port {

@@ -13,33 +13,34 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// How a node becomes a member. The map may still name another one at its address, and CLUSTER MEET is answered before the nodes have met. So
-// the node itself says who it is, and it counts as a member when it and the cluster both say so.
+// This file adds a node to a cluster. The slot map may still list an earlier node at the same
+// address, and CLUSTER MEET replies before the node has joined. The node is therefore asked for its
+// ID, and counts as a member only when both it and the cluster report the membership.
 
-// join makes the node at an address a member, if it isn't, and returns it.
+// join adds the node at addr unless it is already a member, and returns its state.
 func (c *Cluster) join(ctx context.Context, s *node.State, addr string) (*node.NodeState, error) {
 	if _, _, err := net.SplitHostPort(addr); err != nil {
-		return nil, fmt.Errorf("invalid address %s: expected host:port", plain(addr))
+		return nil, fmt.Errorf("invalid address %s: expected host:port", printable(addr))
 	}
 	if s.Mode != "cluster" {
 		return c.joinPlain(ctx, s, addr)
 	}
-	// A member may have had the address before: the node itself says who it is.
-	id, err := c.lookAt(ctx, s, addr)
+	id, err := c.identify(ctx, s, addr)
 	if err != nil {
 		return nil, err
 	}
-	return c.joined(ctx, s, id, addr)
+	return c.awaitJoin(ctx, s, id, addr)
 }
 
 const (
-	meetAgain  = 10 * time.Second // until a node gets the request again, with another member's address
-	joinsIn    = 3 * time.Minute  // a node, on a busy machine, too
-	asksJoined = 5 * time.Second  // a node that joins may take to say how it is
+	meetInterval = 10 * time.Second // Between attempts of CLUSTER MEET.
+	joinTimeout  = 3 * time.Minute  // For the whole join, allowing for a busy machine.
+	probeTimeout = 5 * time.Second  // For querying the joining node.
 )
 
-// joined has a node join, and returns it when the cluster and the node itself both say that it is a member.
-func (c *Cluster) joined(ctx context.Context, s *node.State, id, addr string) (*node.NodeState, error) {
+// awaitJoin repeats CLUSTER MEET until the cluster lists the node, and waits until the node
+// confirms its membership.
+func (c *Cluster) awaitJoin(ctx context.Context, s *node.State, id, addr string) (*node.NodeState, error) {
 	var asked time.Time
 	warned := false
 	for began, turn := time.Now(), 0; ; {
@@ -48,10 +49,10 @@ func (c *Cluster) joined(ctx context.Context, s *node.State, id, addr string) (*
 		}
 		switch {
 		case ctx.Err() != nil:
-			return nil, errGoesOn
-		case time.Since(began) > joinsIn:
-			return nil, fmt.Errorf("%s has not joined after %s and is still trying: see its log for the cause", addr, joinsIn)
-		case byID(s, id) == nil && time.Since(asked) > meetAgain:
+			return nil, errDetached
+		case time.Since(began) > joinTimeout:
+			return nil, fmt.Errorf("%s has not joined after %s and is still trying: see its log for the cause", addr, joinTimeout)
+		case byID(s, id) == nil && time.Since(asked) > meetInterval:
 			c.report(Event{Action: "add", Node: id, Text: "adding " + addr})
 			if err := c.meet(ctx, s, addr, turn); err != nil {
 				return nil, fmt.Errorf("%w. To add a node that has data, first run FLUSHALL and CLUSTER RESET on it, which deletes that data", err)
@@ -63,7 +64,7 @@ func (c *Cluster) joined(ctx context.Context, s *node.State, id, addr string) (*
 				"Check that it has the cluster's masterauth and certificates, and that its peer port is reachable."})
 		}
 		if !retry.Sleep(ctx, pollEvery) {
-			return nil, errGoesOn
+			return nil, errDetached
 		}
 		if now, err := c.stateWithout(ctx, addr); err == nil {
 			s = now
@@ -71,9 +72,9 @@ func (c *Cluster) joined(ctx context.Context, s *node.State, id, addr string) (*
 	}
 }
 
-// belongs reports whether the node at an address is that member of a cluster, as it says itself.
+// belongs reports whether the node at addr has the given ID and considers itself a member of s.
 func (c *Cluster) belongs(ctx context.Context, s *node.State, id, addr string) bool {
-	ctx, cancel := context.WithTimeout(ctx, asksJoined)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	itself, err := c.askAt(ctx, addr, "CLUSTER", "MYID")
 	if err != nil || itself != id {
@@ -83,7 +84,8 @@ func (c *Cluster) belongs(ctx context.Context, s *node.State, id, addr string) b
 	return err == nil && its.Cluster == s.Cluster && byID(its, id) != nil
 }
 
-// meet has the node at an address join a member, at each turn another one: one that has just died counts as up for a while.
+// meet sends CLUSTER MEET to the node at addr. Each turn names a different member, because a member
+// that has just failed is still reported as up for a while.
 func (c *Cluster) meet(ctx context.Context, s *node.State, addr string, turn int) error {
 	up := slices.DeleteFunc(slices.Clone(s.Nodes), func(n node.NodeState) bool { return !n.Up || c.addressOf(&n) == addr })
 	if len(up) == 0 {
@@ -98,8 +100,8 @@ func (c *Cluster) meet(ctx context.Context, s *node.State, addr string, turn int
 	return err
 }
 
-// lookAt asks the node at an address who it is, and returns its ID if it is a member or can become one.
-func (c *Cluster) lookAt(ctx context.Context, s *node.State, addr string) (id string, err error) {
+// identify returns the ID of the node at addr, or an error if it is not a member and cannot join.
+func (c *Cluster) identify(ctx context.Context, s *node.State, addr string) (id string, err error) {
 	other := &Cluster{Access: c.Access, Show: c.Show, Out: c.Out, secondary: true}
 	other.Access.Addr = addr
 	for began := time.Now(); ; {
@@ -112,14 +114,14 @@ func (c *Cluster) lookAt(ctx context.Context, s *node.State, addr string) (id st
 			return "", fmt.Errorf("%s is in plain mode: start it with cluster-enabled yes and an empty dir", addr)
 		case err != nil:
 			return "", fmt.Errorf("the node at %s does not respond: start it with "+
-				"cluster-enabled yes and the same passwords as the other nodes (%w)", plain(addr), err)
+				"cluster-enabled yes and the same passwords as the other nodes (%w)", printable(addr), err)
 		case len(its.Nodes) > 1 && its.Cluster != s.Cluster:
 			return "", fmt.Errorf(`%s belongs to another cluster: run "quorate cluster remove %[1]s" in that cluster, then CLUSTER RESET on the node`, addr)
 		case byID(its, id) != nil:
 			return id, nil
-		case len(its.Nodes) > 0 && time.Since(began) > patience:
+		case len(its.Nodes) > 0 && time.Since(began) > retryTimeout:
 			return "", fmt.Errorf("%s was removed from the cluster: run CLUSTER RESET on it to add it as a new node", addr)
-		case time.Since(began) > patience:
+		case time.Since(began) > retryTimeout:
 			return "", fmt.Errorf("%s is waiting for the nodes in its quorate-initial-nodes: start it without that directive", addr)
 		}
 		if !retry.Sleep(ctx, pollEvery) {
@@ -128,7 +130,7 @@ func (c *Cluster) lookAt(ctx context.Context, s *node.State, addr string) (id st
 	}
 }
 
-// resolve returns the IP address that CLUSTER MEET asks for.
+// resolve converts addr to an IP address, as CLUSTER MEET requires. It prefers IPv4.
 func resolve(ctx context.Context, addr string) (ip, port string, err error) {
 	host, port, _ := net.SplitHostPort(addr)
 	found, err := net.DefaultResolver.LookupIPAddr(ctx, host)

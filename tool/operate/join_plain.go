@@ -32,7 +32,7 @@ func (c *Cluster) joinPlain(ctx context.Context, s *node.State, addr string) (*n
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("the server at %s does not respond: start it in plain mode, "+
-			"with the same passwords as the other nodes (%w)", plain(addr), err)
+			"with the same passwords as the other nodes (%w)", printable(addr), err)
 	case its.Mode == "cluster":
 		return nil, fmt.Errorf("%s is in cluster mode, but this server is in plain mode: "+
 			"start it without cluster-enabled and with an empty dir", addr)
@@ -52,7 +52,7 @@ func (c *Cluster) awaitAutomaticJoin(ctx context.Context, other *Cluster, addr s
 			added = n
 			return true, nil
 		}
-		if time.Since(began) < patience {
+		if time.Since(began) < retryTimeout {
 			c.report(Event{Action: "add", Text: "waiting for " + addr + " to join"})
 			return false, nil
 		}
@@ -60,7 +60,7 @@ func (c *Cluster) awaitAutomaticJoin(ctx context.Context, other *Cluster, addr s
 		if its, err := other.State(ctx); err == nil && len(its.Nodes) == 0 {
 			reason = cut(its.Reason, 600)
 		}
-		return true, fmt.Errorf("%s has not joined after %s: %s", addr, patience, reason)
+		return true, fmt.Errorf("%s has not joined after %s: %s", addr, retryTimeout, reason)
 	})
 	return added, err
 }
@@ -112,7 +112,7 @@ func (c *Cluster) joinAsReplica(ctx context.Context, addr string) (added *node.N
 // has been failing for several seconds.
 func (c *Cluster) connectionProblem(ctx context.Context, addr string) string {
 	const seconds = 5
-	ctx, cancel := context.WithTimeout(ctx, asksJoined)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	info, err := c.askAt(ctx, addr, "INFO", "replication")
 	if err != nil {
@@ -130,9 +130,9 @@ func (c *Cluster) connectionProblem(ctx context.Context, addr string) string {
 	return field("quorate_follow_last_error")
 }
 
-// hasFirst reports whether a node has the data of the first group of a server in plain mode.
+// hasFirst reports whether a node has an up-to-date replica of a plain server's first shard.
 func hasFirst(s *node.State, id string) bool {
 	return slices.ContainsFunc(s.Groups, func(g node.GroupState) bool {
-		return g.ID == slots.FirstGroup && slices.ContainsFunc(g.Members, func(m node.MemberState) bool { return m.Node == id && m.Up && m.Behind <= behindByWrites })
+		return g.ID == slots.FirstGroup && slices.ContainsFunc(g.Members, func(m node.MemberState) bool { return m.Node == id && m.Up && m.Behind <= maxNormalLag })
 	})
 }

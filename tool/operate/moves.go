@@ -13,13 +13,13 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// MoveOptions say how slots move.
+// MoveOptions configure a slot migration.
 type MoveOptions struct {
-	Rate   int64 // bytes a second at the most, for each group that gives some; 0: as many as it can; below 0: as it is
-	Detach bool  // don't wait
+	Rate   int64 // Bytes per second for each source shard. 0 means no limit; negative keeps it.
+	Detach bool  // Return without waiting for the migration.
 }
 
-// ParseSlots reads slots as people write them: "0-100 200,300-400".
+// ParseSlots parses slots and ranges, such as "0-100 200,300-400".
 func ParseSlots(words []string) ([]slots.Range, error) {
 	var in [hashslot.Count]bool
 	for _, word := range strings.FieldsFunc(strings.Join(words, " "), func(r rune) bool { return r == ' ' || r == ',' }) {
@@ -30,7 +30,7 @@ func ParseSlots(words []string) ([]slots.Range, error) {
 		first, err := strconv.ParseUint(from, 10, 32)
 		last, lerr := strconv.ParseUint(to, 10, 32)
 		if err != nil || lerr != nil || first > last || last >= hashslot.Count {
-			return nil, fmt.Errorf("invalid slot range %s: expected slots from 0 to %d, such as 0-100", plain(word), hashslot.Count-1)
+			return nil, fmt.Errorf("invalid slot range %s: expected slots from 0 to %d, such as 0-100", printable(word), hashslot.Count-1)
 		}
 		for s := first; s <= last; s++ {
 			in[s] = true
@@ -43,7 +43,8 @@ func ParseSlots(words []string) ([]slots.Range, error) {
 	return ranges, nil
 }
 
-// Move moves slots with their keys to a node. If it is under way already, it shows that.
+// Move migrates slots and their keys to a node. For slots that are already migrating there, it
+// follows the existing migration.
 func (c *Cluster) Move(ctx context.Context, ranges []slots.Range, to string, o MoveOptions) error {
 	s, n, err := c.named(ctx, to)
 	if err != nil {
@@ -56,7 +57,7 @@ func (c *Cluster) Move(ctx context.Context, ranges []slots.Range, to string, o M
 		return errors.New(`with "--placement dense", one node is the primary of all shards, so moved slots would return to ` +
 			`it: run "quorate cluster shards N --placement sparse" to spread the shards over the nodes`)
 	}
-	var left [hashslot.Count]bool // what isn't there and not on its way there
+	var left [hashslot.Count]bool // Slots that are neither on the node nor migrating to it.
 	each(ranges, func(slot int) { left[slot] = true })
 	for _, g := range s.Groups {
 		if g.Preferred == n.ID {
@@ -64,7 +65,7 @@ func (c *Cluster) Move(ctx context.Context, ranges []slots.Range, to string, o M
 		}
 	}
 	var moves []string
-	for _, mv := range underWay(s) {
+	for _, mv := range activeMoves(s) {
 		mine := false
 		each(mv.Slots, func(slot int) {
 			if mv.To == n.ID && left[slot] {
@@ -90,7 +91,7 @@ func (c *Cluster) Move(ctx context.Context, ranges []slots.Range, to string, o M
 	return c.await(ctx, "move", moves, o.Detach, fmt.Sprintf("All of these slots are on %s.", n.Address), nil)
 }
 
-// leadsMost returns the node that is the master of most slots, "" if nobody has any.
+// leadsMost returns the ID of the primary with the most slots, or "" if no node has any.
 func leadsMost(s *node.State) (id string) {
 	most := 0
 	for _, n := range s.Nodes {
@@ -101,7 +102,7 @@ func leadsMost(s *node.State) (id string) {
 	return id
 }
 
-// begin begins a move and returns its ID. The node that is to get the slots is asked for it.
+// begin starts a migration at the destination node, and returns its ID.
 func (c *Cluster) begin(ctx context.Context, to *node.NodeState, ranges []slots.Range, o MoveOptions) (string, error) {
 	args := []string{"CLUSTER", "MIGRATION", "IMPORT"}
 	for _, r := range ranges {
@@ -117,44 +118,45 @@ func (c *Cluster) begin(ctx context.Context, to *node.NodeState, ranges []slots.
 	return id, err
 }
 
-// limit has a move take no more than so many bytes a second.
+// limit sets a migration's rate limit in bytes per second.
 func (c *Cluster) limit(ctx context.Context, id string, rate int64) error {
 	_, err := c.ask(ctx, "", "CLUSTER", "MIGRATION", "RATE", "ID", id, strconv.FormatInt(rate, 10))
 	return err
 }
 
-// await waits for moves, and says then what through says. right looks at how the cluster is in the end; nil: it is as it should be.
-func (c *Cluster) await(ctx context.Context, action string, moves []string, detach bool, through string, right func(*node.State) error) error {
+// await waits for the migrations, unless detach is set, and then reports doneText. If check is not
+// nil, it validates the final state.
+func (c *Cluster) await(ctx context.Context, action string, moves []string, detach bool, doneText string, check func(*node.State) error) error {
 	if detach && len(moves) > 0 {
 		c.report(Event{Action: action, Done: true, Text: `The slots are moving in the background. "quorate cluster status" ` +
 			`shows the progress, and "quorate cluster move --cancel ` + moves[0] + `" cancels the move.`})
 		return nil
 	}
-	e, err := c.follow(ctx, action, moves, right)
+	e, err := c.follow(ctx, action, moves, check)
 	if err == nil {
-		c.moved(e, through)
+		c.moved(e, doneText)
 	}
 	return err
 }
 
-// moved says that moves have ended, of which e is the sum.
-func (c *Cluster) moved(e Event, through string) {
+// moved reports the end of the migrations, with the totals in e.
+func (c *Cluster) moved(e Event, doneText string) {
 	e.Done = true
-	if e.Text = through; e.Total > 0 {
+	if e.Text = doneText; e.Total > 0 {
 		e.Text += fmt.Sprintf(" Moved: %s, %s.", count(e.Total, "slot"), count(int(e.Keys), "key"))
 	}
 	c.report(e)
 }
 
-// follow waits for moves and returns what has moved. right is as in await.
-func (c *Cluster) follow(ctx context.Context, action string, moves []string, right func(*node.State) error) (last Event, err error) {
+// follow shows progress until the migrations end, and returns their totals. check is as in await.
+func (c *Cluster) follow(ctx context.Context, action string, moves []string, check func(*node.State) error) (last Event, err error) {
 	var p pace
 	err = c.until(ctx, "", func(s *node.State) (bool, error) {
 		var there []*node.MoveState
 		ended := 0
 		for _, id := range moves {
 			i := slices.IndexFunc(s.Moves, func(mv *node.MoveState) bool { return mv.ID == id })
-			if i < 0 { // the map remembers the last ones that have ended
+			if i < 0 { // The slot map keeps only the most recent finished migrations.
 				ended++
 				continue
 			}
@@ -171,8 +173,8 @@ func (c *Cluster) follow(ctx context.Context, action string, moves []string, rig
 		}
 		last = moving(action, there, &p)
 		switch {
-		case ended == len(moves) && right != nil:
-			return true, right(s)
+		case ended == len(moves) && check != nil:
+			return true, check(s)
 		case ended == len(moves):
 			return true, nil
 		}
@@ -182,20 +184,20 @@ func (c *Cluster) follow(ctx context.Context, action string, moves []string, rig
 	return last, err
 }
 
-// Steer changes how a move goes on, which is named by the first characters of its ID. how is PAUSE, RESUME or CANCEL.
+// Steer applies how (PAUSE, RESUME or CANCEL) to the active migration whose ID starts with name.
 func (c *Cluster) Steer(ctx context.Context, name, how string) error {
-	s, err := c.newest(ctx)
+	s, err := c.confirmedState(ctx)
 	if err != nil {
 		return err
 	}
 	var found []*node.MoveState
-	for _, mv := range underWay(s) {
+	for _, mv := range activeMoves(s) {
 		if strings.HasPrefix(mv.ID, strings.ToLower(name)) {
 			found = append(found, mv)
 		}
 	}
 	if len(found) != 1 {
-		return fmt.Errorf(`%s in progress have an ID that begins with %s: "quorate cluster status" lists the moves`, count(len(found), "move"), plain(name))
+		return fmt.Errorf(`%s in progress have an ID that begins with %s: "quorate cluster status" lists the moves`, count(len(found), "move"), printable(name))
 	}
 	if _, err := c.ask(ctx, "", "CLUSTER", "MIGRATION", how, "ID", found[0].ID); err != nil {
 		return err

@@ -111,7 +111,7 @@ func TestFirstDivision(t *testing.T) {
 		if err := c.Shards(t.Context(), shardsAfter(states[1]), MoveOptions{Rate: -1}); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
-		if said := strings.Count(out.String(), firstDivision); (said == 1) != (states[0] == one) || said > 1 {
+		if said := strings.Count(out.String(), shardingNotice); (said == 1) != (states[0] == one) || said > 1 {
 			t.Errorf("from %d to %d shards it is said %d times:\n%s", shardsAfter(states[0]), shardsAfter(states[1]), said, out)
 		}
 	}

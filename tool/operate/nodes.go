@@ -14,26 +14,27 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// pollEvery is the pause between two looks at what is under way.
+// pollEvery is the interval for polling the cluster's state.
 const pollEvery = 300 * time.Millisecond
 
-// errGoesOn is returned when somebody doesn't want to wait any longer.
-var errGoesOn = errors.New("the operation continues in the background. Repeat the command to see its progress")
+// errDetached is returned if the user interrupts the wait for an operation.
+var errDetached = errors.New("the operation continues in the background. Repeat the command to see its progress")
 
-// until looks at the cluster until done says so. Nodes that are about to leave aren't asked: their map may be old.
+// until polls the cluster's confirmed state until done returns true or an error. It does not query
+// the address without, which is that of a leaving node whose slot map may be stale.
 func (c *Cluster) until(ctx context.Context, without string, done func(*node.State) (bool, error)) error {
 	for {
 		s, err := c.stateWithout(ctx, without)
 		if err == nil && s.Confirmed == "no" {
 			c.report(Event{Action: "wait", Text: "waiting for a majority of the cluster to report its state"})
 		} else if err == nil {
-			var through bool
-			if through, err = done(s); through {
+			var finished bool
+			if finished, err = done(s); finished {
 				return err
 			}
 		}
 		if ctx.Err() != nil || !retry.Sleep(ctx, pollEvery) {
-			return errGoesOn
+			return errDetached
 		}
 		if err != nil {
 			return err
@@ -41,9 +42,10 @@ func (c *Cluster) until(ctx context.Context, without string, done func(*node.Sta
 	}
 }
 
-// Add makes a node that was started alone a member, and with replicaOf the replica of a master.
+// Add joins the standalone node at addr to the cluster. If replicaOf names a primary, the node
+// becomes its replica.
 func (c *Cluster) Add(ctx context.Context, addr, replicaOf string) error {
-	s, err := c.newest(ctx)
+	s, err := c.confirmedState(ctx)
 	if err != nil {
 		return err
 	}
@@ -75,7 +77,7 @@ func (c *Cluster) Add(ctx context.Context, addr, replicaOf string) error {
 		if n == nil {
 			return true, fmt.Errorf("%s is no longer in the cluster", addr)
 		}
-		if n.ReplicaOf == "" || !hasCopy(s, n.ID, n.ReplicaOf) && s.Complete != "yes" {
+		if n.ReplicaOf == "" || !replicatesAll(s, n.ID, n.ReplicaOf) && s.Complete != "yes" {
 			c.report(Event{Action: "add", Node: n.ID, Text: "copying data to " + addr + " from " + master.Address})
 			return false, nil
 		}
@@ -84,11 +86,11 @@ func (c *Cluster) Add(ctx context.Context, addr, replicaOf string) error {
 	})
 }
 
-// replicate has the node at an address be a master's replica. It may not know that one yet.
+// replicate sends CLUSTER REPLICATE to addr. It retries while the node does not know the primary.
 func (c *Cluster) replicate(ctx context.Context, addr, master string) error {
 	for began := time.Now(); ; {
 		_, err := c.askAt(ctx, addr, "CLUSTER", "REPLICATE", master)
-		if err == nil || ctx.Err() != nil || time.Since(began) > patience || !strings.Contains(err.Error(), "Unknown node") {
+		if err == nil || ctx.Err() != nil || time.Since(began) > retryTimeout || !strings.Contains(err.Error(), "Unknown node") {
 			return err
 		}
 		if !retry.Sleep(ctx, pollEvery) {
@@ -97,8 +99,9 @@ func (c *Cluster) replicate(ctx context.Context, addr, master string) error {
 	}
 }
 
-// hasCopy reports whether a node votes in every group of a master, and has its data.
-func hasCopy(s *node.State, id, master string) bool {
+// replicatesAll reports whether node id is up and a voter in every shard of the given primary. It
+// returns false if that primary has no shards.
+func replicatesAll(s *node.State, id, master string) bool {
 	found := false
 	for _, g := range s.Groups {
 		if g.ID == 0 || g.Preferred != master {
@@ -113,19 +116,20 @@ func hasCopy(s *node.State, id, master string) bool {
 	return found
 }
 
-// Remove has a node give everything to others and leave the cluster. With force also if the rest can't do without a node then.
+// Remove moves a node's replicas to other nodes and removes it from the cluster. With force, it
+// does so even if too few nodes remain to tolerate a failure.
 func (c *Cluster) Remove(ctx context.Context, name string, force bool) error {
 	s, n, err := c.named(ctx, name)
 	if err != nil {
 		return err
 	}
-	if err := enough(s, n, force); err != nil {
+	if err := checkRemaining(s, n, force); err != nil {
 		return err
 	}
-	if err := c.vacate(ctx, "remove", n, "REMOVE"); err != nil {
+	if err := c.drainNode(ctx, "remove", n, "REMOVE"); err != nil {
 		return err
 	}
-	if err := c.settled(ctx, "remove", n.ID, "", ""); err != nil {
+	if err := c.awaitSettled(ctx, "remove", n.ID, "", ""); err != nil {
 		return err
 	}
 	again := "; to reuse it as it is, send it CLUSTER RESET first."
@@ -137,16 +141,16 @@ func (c *Cluster) Remove(ctx context.Context, name string, force bool) error {
 	return nil
 }
 
-// Drain has a node give everything to others and stay a member.
+// Drain moves a node's replicas to other nodes, but keeps it as a member. force is as in Remove.
 func (c *Cluster) Drain(ctx context.Context, name string, force bool) error {
 	s, n, err := c.named(ctx, name)
 	if err != nil {
 		return err
 	}
-	if err := enough(s, n, force); err != nil {
+	if err := checkRemaining(s, n, force); err != nil {
 		return err
 	}
-	if err := c.vacate(ctx, "drain", n); err != nil {
+	if err := c.drainNode(ctx, "drain", n); err != nil {
 		return err
 	}
 	c.report(Event{Action: "drain", Done: true, Node: n.ID,
@@ -154,7 +158,7 @@ func (c *Cluster) Drain(ctx context.Context, name string, force bool) error {
 	return nil
 }
 
-// Resume has a node that was drained, or that is about to leave, get replicas again.
+// Resume lets a drained or leaving node host replicas again.
 func (c *Cluster) Resume(ctx context.Context, name string) error {
 	s, n, err := c.named(ctx, name)
 	if err != nil {
@@ -171,37 +175,38 @@ func (c *Cluster) Resume(ctx context.Context, name string) error {
 	return nil
 }
 
-// Replace has one node take the place of another, which may be gone for good. The new one is added if it isn't a member.
+// Replace replaces the node dead, which may be permanently lost, with the node by. It first adds
+// that node if necessary.
 func (c *Cluster) Replace(ctx context.Context, dead, by string) error {
 	s, old, err := c.named(ctx, dead)
 	if err != nil {
 		return err
 	}
-	heir, err := find(s, by)
+	successor, err := find(s, by)
 	at := by
-	if err == nil && heir.ID != old.ID {
-		at = c.addressOf(heir)
+	if err == nil && successor.ID != old.ID {
+		at = c.addressOf(successor)
 	}
-	if heir, err = c.join(ctx, s, at); err != nil { // also if it is a member: it has to be there
+	if successor, err = c.join(ctx, s, at); err != nil { // For a member, this checks that it is up.
 		return err
 	}
-	if heir.ID == old.ID {
+	if successor.ID == old.ID {
 		return fmt.Errorf("%s cannot replace itself: specify another node", old.Address)
 	}
-	if err := c.vacate(ctx, "replace", old, "BY", heir.ID); err != nil {
+	if err := c.drainNode(ctx, "replace", old, "BY", successor.ID); err != nil {
 		return err
 	}
-	if err := c.settled(ctx, "replace", old.ID, heir.ID, heir.Address); err != nil {
+	if err := c.awaitSettled(ctx, "replace", old.ID, successor.ID, successor.Address); err != nil {
 		return err
 	}
-	c.report(Event{Action: "replace", Done: true, Node: heir.ID,
+	c.report(Event{Action: "replace", Done: true, Node: successor.ID,
 		Text: fmt.Sprintf("%s has replaced %s. Do not restart the replaced node "+
-			"with its old data: it is no longer in the cluster.", heir.Address, old.Address)})
+			"with its old data: it is no longer in the cluster.", successor.Address, old.Address)})
 	return nil
 }
 
 func (c *Cluster) named(ctx context.Context, name string) (*node.State, *node.NodeState, error) {
-	s, err := c.newest(ctx)
+	s, err := c.confirmedState(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -209,8 +214,9 @@ func (c *Cluster) named(ctx context.Context, name string) (*node.State, *node.No
 	return s, n, err
 }
 
-// enough returns an error if the cluster couldn't do without a node any more when this one has given up its replicas.
-func enough(s *node.State, leaving *node.NodeState, force bool) error {
+// checkRemaining returns an error if too few data nodes would remain to tolerate a failure. Members
+// count even if they are down. force skips the check, except for the last data node.
+func checkRemaining(s *node.State, leaving *node.NodeState, force bool) error {
 	others := 0
 	for _, n := range s.Nodes {
 		if n.ID != leaving.ID && n.State == "member" && n.Role != "witness" {
@@ -220,7 +226,8 @@ func enough(s *node.State, leaving *node.NodeState, force bool) error {
 	if others == 0 {
 		return fmt.Errorf(`%s is the last node that has the data: add another with "quorate cluster add" first`, leaving.Address)
 	}
-	gone := s.Mode == "plain" && !leaving.Up // the others do without it already, and need fewer votes then
+	// Removing a node that is already down costs no availability, and can shrink the quorum.
+	gone := s.Mode == "plain" && !leaving.Up
 	if force || gone || others >= slots.Replicas || leaving.State != "member" {
 		return nil
 	}
@@ -229,8 +236,9 @@ func enough(s *node.State, leaving *node.NodeState, force bool) error {
 		count(others, "node"), slots.Replicas)
 }
 
-// vacate has a node give up its replicas, and waits until it has none.
-func (c *Cluster) vacate(ctx context.Context, action string, n *node.NodeState, how ...string) error {
+// drainNode sends CLUSTER DRAIN with the arguments in how, and waits until the node is drained or
+// removed.
+func (c *Cluster) drainNode(ctx context.Context, action string, n *node.NodeState, how ...string) error {
 	at := c.addressOf(n)
 	if _, err := c.ask(ctx, at, append([]string{"CLUSTER", "DRAIN", n.ID}, how...)...); err != nil {
 		return err
@@ -255,9 +263,9 @@ func (c *Cluster) vacate(ctx context.Context, action string, n *node.NodeState, 
 	})
 }
 
-// settled waits until no group counts on the vote of a node that has left, and the one in its place, if there is one, votes and has the
-// data wherever the map wants it.
-func (c *Cluster) settled(ctx context.Context, action, left, by, addr string) error {
+// awaitSettled waits until no Raft group includes the node left, and its successor by, if any, is a
+// voter in all shards assigned to it. addr is the successor's address.
+func (c *Cluster) awaitSettled(ctx context.Context, action, left, by, addr string) error {
 	return c.until(ctx, "", func(s *node.State) (bool, error) {
 		why := unsettled(s, left, by)
 		if why == "" && s.Mode == "plain" {
@@ -274,7 +282,7 @@ func (c *Cluster) settled(ctx context.Context, action, left, by, addr string) er
 	})
 }
 
-// unsettled returns what is still to come after a node has left, "" if nothing. It is a pure function.
+// unsettled returns the reason for which awaitSettled must keep waiting, or "".
 func unsettled(s *node.State, left, by string) string {
 	votes := 0
 	for _, g := range s.Groups {
@@ -285,7 +293,7 @@ func unsettled(s *node.State, left, by string) string {
 			switch {
 			case m.Node == left:
 				return fmt.Sprintf("shard %d still needs the node that is leaving", g.ID)
-			case m.Node != by || g.ID == 0: // not all nodes vote about the slot map
+			case m.Node != by || g.ID == 0: // Not every node votes in the control group.
 			case !m.Voter || !m.Up:
 				return fmt.Sprintf("copying shard %d to the new node", g.ID)
 			default:
@@ -299,13 +307,14 @@ func unsettled(s *node.State, left, by string) string {
 	return ""
 }
 
-// settling is how long the cluster may need after a change to know whether it is complete.
-const settling = 1500 * time.Millisecond
+// settleTimeout is how long Status waits for a cluster whose nodes are all up to report full
+// redundancy, which takes a moment after a change.
+const settleTimeout = 1500 * time.Millisecond
 
-// Status prints how the cluster is, once.
+// Status prints the cluster's state once.
 func (c *Cluster) Status(ctx context.Context) error {
 	s, err := c.State(ctx)
-	for began := time.Now(); err == nil && s.Complete != "yes" && time.Since(began) < settling && allUp(s); s, err = c.State(ctx) {
+	for began := time.Now(); err == nil && s.Complete != "yes" && time.Since(began) < settleTimeout && allUp(s); s, err = c.State(ctx) {
 		if !retry.Sleep(ctx, pollEvery) {
 			return ctx.Err()
 		}

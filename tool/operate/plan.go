@@ -10,18 +10,19 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Step is slots that are to move from one node to another.
+// Step is one part of a rebalancing plan: the slots to move from one node to another.
 type Step struct {
-	From  string        `json:"from"` // ID
-	To    string        `json:"to"`   // ID
+	From  string        `json:"from"` // Node ID.
+	To    string        `json:"to"`   // Node ID.
 	Slots []slots.Range `json:"slots"`
 	Count int           `json:"count"`
 }
 
-// tolerance is by which part nodes may differ from what they should have before slots move.
+// tolerance is the fraction by which a node's slot count may miss its target without a rebalance.
 const tolerance = 0.02
 
-// masters returns the nodes that slots can be given to, sorted by ID. In plain mode each node with data may lead a shard.
+// masters returns the sorted IDs of the nodes that can receive slots. In plain mode this includes
+// replicas, because any data node can be the primary of a shard.
 func masters(s *node.State) (ids []string) {
 	for _, n := range s.Nodes {
 		if n.Up && (n.Role == "master" || s.Mode == "plain" && n.Role == "replica") && n.State == "member" {
@@ -32,16 +33,16 @@ func masters(s *node.State) (ids []string) {
 	return ids
 }
 
-// plan returns what has to move for each master to have slots by its weight, which is 1 where nothing is said. Slots that are on their
-// way count where they go. It is a pure function.
+// plan returns the moves that give each primary slots in proportion to its weight, which defaults
+// to 1. Slots that are already migrating count for their destination.
 func plan(s *node.State, weights map[string]float64) ([]Step, error) {
 	var owner [hashslot.Count]string
-	var fixed [hashslot.Count]bool // on their way
+	var fixed [hashslot.Count]bool // Already migrating, so they cannot be moved again.
 	for _, g := range s.Groups {
 		each(g.Slots, func(slot int) { owner[slot] = g.Preferred })
 	}
 	for _, mv := range s.Moves {
-		if going(mv) {
+		if isActive(mv) {
 			each(mv.Slots, func(slot int) { owner[slot], fixed[slot] = mv.To, true })
 		}
 	}
@@ -58,7 +59,7 @@ func plan(s *node.State, weights map[string]float64) ([]Step, error) {
 	if sum <= 0 {
 		return nil, fmt.Errorf("no node is left to take the slots: at least one needs a weight above 0")
 	}
-	// What is left over by rounding goes to those that have most: fewer slots move.
+	// The rounding remainder goes to the nodes with the largest surplus, so that fewer slots move.
 	want, rest := map[string]int{}, total
 	for _, id := range nodes {
 		want[id] = int(float64(total) * weightOf(weights, id) / sum)
@@ -105,7 +106,7 @@ func weightOf(weights map[string]float64, id string) float64 {
 	return 1
 }
 
-// add puts a slot, which is below those that came before, into the step between two nodes.
+// add adds a slot to the step between two nodes. Slots must be added in descending order.
 func add(steps []Step, from, to string, slot int) []Step {
 	i := slices.IndexFunc(steps, func(s Step) bool { return s.From == from && s.To == to })
 	if i < 0 {
@@ -121,7 +122,7 @@ func add(steps []Step, from, to string, slot int) []Step {
 	return steps
 }
 
-// each calls do for each slot. Ranges from a server may be anything.
+// each calls do for each slot in ranges. It skips invalid slots, as the ranges come from a server.
 func each(ranges []slots.Range, do func(slot int)) {
 	for _, r := range ranges {
 		for s := max(0, r.First); s <= min(r.Last, hashslot.Count-1); s++ {

@@ -118,7 +118,7 @@ func TestPrint(t *testing.T) {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(b.String()) {
-		if len(line) > screen+1 || strings.ContainsRune(line, '\x1b') {
+		if len(line) > screenWidth+1 || strings.ContainsRune(line, '\x1b') {
 			t.Errorf("%d characters: %q", len(line)-1, line)
 		}
 	}

@@ -10,45 +10,47 @@ import (
 	"github.com/quorate/quorate/tool/backup"
 )
 
-// Event is what is under way or has ended, a line of JSON with --json.
+// Event reports an operation's progress or result. With --json, each is printed as one line.
 type Event struct {
-	Action string `json:"action"` // add, remove, drain, resume, replace, move, rebalance, shards or recover; wait while nobody says how it is
+	// Action is add, remove, drain, resume, replace, move, rebalance, shards or recover. It is wait
+	// while the operation is blocked on a majority or on a joining node.
+	Action string `json:"action"`
 	Done   bool   `json:"done"`
-	Text   string `json:"text"` // for people
+	Text   string `json:"text"` // Human-readable.
 
-	Node string `json:"node,omitempty"` // ID of the node that it is about
+	Node string `json:"node,omitempty"` // The ID of the affected node.
 
-	// Of slots that move.
-	Slots       int   `json:"slots,omitempty"`        // that have moved
-	Total       int   `json:"total,omitempty"`        // that were to move
-	Keys        int64 `json:"keys,omitempty"`         // that have moved
-	Bytes       int64 `json:"bytes,omitempty"`        // likewise
-	Rate        int64 `json:"rate,omitempty"`         // bytes a second
-	SecondsLeft int64 `json:"seconds_left,omitempty"` // as it looks
+	// The progress of slot migrations.
+	Slots       int   `json:"slots,omitempty"`        // Slots moved so far.
+	Total       int   `json:"total,omitempty"`        // Slots to move in total.
+	Keys        int64 `json:"keys,omitempty"`         // Keys moved so far.
+	Bytes       int64 `json:"bytes,omitempty"`        // Bytes moved so far.
+	Rate        int64 `json:"rate,omitempty"`         // Bytes per second.
+	SecondsLeft int64 `json:"seconds_left,omitempty"` // An estimate.
 }
 
-// report shows what is under way, when that has changed.
+// report prints a result, or a progress line if its text has changed.
 func (c *Cluster) report(e Event) {
 	if e.Text == c.last && !e.Done {
 		return
 	}
 	c.last = e.Text
 	if c.JSON {
-		_ = json.NewEncoder(c.Out).Encode(e) // who doesn't listen doesn't stop the cluster
+		_ = json.NewEncoder(c.Out).Encode(e) // An output error must not stop the operation.
 		return
 	}
 	switch terminal := c.clearLine(); {
 	case e.Done:
 		fmt.Fprintln(c.Out, e.Text)
 	case terminal:
-		fmt.Fprint(c.Show, cut(e.Text, screen-1))
+		fmt.Fprint(c.Show, cut(e.Text, screenWidth-1))
 	default:
 		fmt.Fprintln(c.Show, e.Text)
 	}
 	c.shown = !e.Done
 }
 
-// notice says something that stays on the screen while there is more to come.
+// notice prints a message that later progress lines do not overwrite.
 func (c *Cluster) notice(e Event) {
 	if c.JSON {
 		c.report(e)
@@ -91,7 +93,7 @@ func (p *pace) average(bytes int64) int64 {
 	return 0
 }
 
-// moving describes moves of slots.
+// moving returns the combined progress of the migrations.
 func moving(action string, moves []*node.MoveState, p *pace) Event {
 	e, left := Event{Action: action}, int64(0)
 	for _, mv := range moves {
@@ -107,7 +109,7 @@ func moving(action string, moves []*node.MoveState, p *pace) Event {
 	return e
 }
 
-// timeLeft returns how long so many bytes take, "" if that isn't known.
+// timeLeft formats the time needed to move bytes at rate, or returns "" if it is unknown.
 func timeLeft(bytes, rate int64) string {
 	if bytes <= 0 || rate <= 0 {
 		return ""

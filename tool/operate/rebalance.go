@@ -11,19 +11,22 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// Slots move here as operators say, and groups get other leaders by themselves: one node leads all of them, or each as many as the others
-// (slots/leaders.go). Both decide how many slots a node has. So where one node is to have all of them nothing moves: it would come back. And
-// elsewhere this waits until nodes have their groups, before and after, and looks again.
+// Two things determine how many slots a node serves: the migrations that this file starts, and the
+// automatic placement of primaries (slots/leaders.go). With dense placement one node leads all
+// shards, so rebalancing does nothing. Otherwise each round waits for the primaries to settle and
+// then moves slots, until a round finds nothing to move.
 
-// rebalances is how often slots move until it says that something works against it.
-const rebalances = 5
+// maxRounds is the number of rounds of migrations after which Rebalance fails.
+const maxRounds = 5
 
-// leadersRest is for how long the slot map has to stay as it is to show that groups don't get other leaders at the moment, though they could.
-const leadersRest = 5 * time.Second
+// stableMapTime is how long the slot map must stay unchanged before leadersPlaced stops waiting for
+// an expected change of primary.
+const stableMapTime = 5 * time.Second
 
-// Rebalance gives all masters slots by their weights, which nodes are named for.
+// Rebalance distributes the slots among the primaries by weight. The keys of weights are node
+// addresses or ID prefixes. With dry, it only prints the plan.
 func (c *Cluster) Rebalance(ctx context.Context, weights map[string]float64, dry bool, o MoveOptions) error {
-	s, err := c.newest(ctx)
+	s, err := c.confirmedState(ctx)
 	if err != nil {
 		return err
 	}
@@ -50,7 +53,7 @@ func (c *Cluster) Rebalance(ctx context.Context, weights map[string]float64, dry
 	}
 	var sum Event
 	var moves []string
-	for _, mv := range underWay(s) {
+	for _, mv := range activeMoves(s) {
 		moves = append(moves, mv.ID)
 	}
 	for round := 0; ; round++ {
@@ -65,9 +68,9 @@ func (c *Cluster) Rebalance(ctx context.Context, weights map[string]float64, dry
 			sum.Action = "rebalance"
 			c.moved(sum, "The slots are balanced.")
 			return nil
-		case round == rebalances:
+		case round == maxRounds:
 			return fmt.Errorf("the slots are still unbalanced after %d rounds of moves, because shards keep "+
-				`changing their primaries. "quorate cluster status" shows where the slots are`, rebalances)
+				`changing their primaries. "quorate cluster status" shows where the slots are`, maxRounds)
 		}
 		begun, err := c.beginSteps(ctx, s, steps, o)
 		if err != nil {
@@ -85,7 +88,7 @@ func (c *Cluster) Rebalance(ctx context.Context, weights map[string]float64, dry
 	}
 }
 
-// staysDense says that nothing moves where one node is to lead all shards.
+// staysDense explains that dense placement leaves nothing to rebalance. Weights are an error.
 func (c *Cluster) staysDense(weighted, dry bool) error {
 	const why = `one node is the primary of all shards ("--placement dense"), so moved slots would return to it. ` +
 		`Run "quorate cluster shards N --placement sparse" to spread the shards over the nodes`
@@ -141,29 +144,31 @@ func (c *Cluster) beginSteps(ctx context.Context, s *node.State, steps []Step, o
 	return moves, nil
 }
 
-// leadersPlaced waits until no group is about to get another leader, and returns how the cluster is then.
+// leadersPlaced waits until no shard is about to change its primary, and returns that state.
 func (c *Cluster) leadersPlaced(ctx context.Context) (*node.State, error) {
 	version, since := uint64(0), time.Now()
 	for {
-		s, err := c.newest(ctx)
+		s, err := c.confirmedState(ctx)
 		if err != nil {
 			return nil, err
 		}
 		if s.Version != version {
 			version, since = s.Version, time.Now()
 		}
-		if !leadersMove(s) || time.Since(since) > leadersRest { // an operator may have nodes keep their groups: cluster-allow-replica-migration
+		// The timeout is needed because cluster-allow-replica-migration can disable such changes.
+		if !leadersMove(s) || time.Since(since) > stableMapTime {
 			return s, nil
 		}
 		c.report(Event{Action: "rebalance", Text: "waiting for shards to change their primaries"})
 		if !retry.Sleep(ctx, pollEvery) {
-			return nil, errGoesOn
+			return nil, errDetached
 		}
 	}
 }
 
-// leadersMove reports whether a group is to lead elsewhere before long: a node leads two more than another one, and more slots by at least those of
-// one of them. It is a pure function, and what slots.Map.Place does for nodes that are all up.
+// leadersMove predicts whether slots.Map.Place will move a shard's primary, if all nodes are up. It
+// will if the shard's node leads at least two more shards than another node, and their slot counts
+// differ by more than the shard's slots.
 func leadersMove(s *node.State) bool {
 	leads, has := map[string]int{}, map[string]int{}
 	for _, id := range masters(s) {

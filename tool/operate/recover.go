@@ -16,19 +16,20 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
-// RecoverOptions say which groups go on without their majority.
+// RecoverOptions select the shards to recover after the loss of their majority.
 type RecoverOptions struct {
-	Groups []string // their numbers, as "quorate cluster status" shows them; none: all that have lost it
-	Empty  bool     // also those of which no replica is left, without keys
-	// Confirm asks the operator, who has seen what would be lost.
+	Groups []string // Shard numbers. Empty selects all shards without a majority.
+	Empty  bool     // Also recover shards that have no replica left, without their keys.
+	// Confirm is called before anything is changed. An error cancels the recovery.
 	Confirm func() error
 }
 
-// stillUp is how long a node that has just died may count as one that answers, and its group as one with a leader: cluster-node-timeout, which is
-// 15 seconds by default, and some more.
-const stillUp = 30 * time.Second
+// failureDetectionTime is how long a failed node may still be reported as up: the default
+// cluster-node-timeout of 15 seconds, plus a margin.
+const failureDetectionTime = 30 * time.Second
 
-// Recover has groups whose majority is gone for good go on from the replica that is left, while the others serve. It can be repeated.
+// Recover restarts each shard that has permanently lost its majority from its newest surviving
+// replica. Acknowledged writes may be lost. Other shards keep serving. It is safe to repeat.
 func (c *Cluster) Recover(ctx context.Context, o RecoverOptions) error {
 	lost, err := c.lostGroups(ctx, o)
 	if err != nil {
@@ -54,7 +55,7 @@ func (c *Cluster) Recover(ctx context.Context, o RecoverOptions) error {
 		if from == "" {
 			from = "EMPTY"
 		}
-		// Repeated after an answer that was lost, it finds that the group has a majority.
+		// A retry after a lost reply finds that the shard already has a majority.
 		if _, err := c.ask(ctx, "", "CLUSTER", "RECOVER", strconv.Itoa(int(l.Group)), from); err != nil && !strings.Contains(err.Error(), "has a majority") {
 			return fmt.Errorf("shard %d: %w", l.Group, err)
 		}
@@ -79,7 +80,8 @@ func areOrIs(groups int) string {
 	return "The shards are"
 }
 
-// lostGroups returns the groups without a leader that an operator means. Nodes that have died a moment ago are waited for.
+// lostGroups returns the selected shards that have no primary. It waits up to failureDetectionTime
+// while any of them may still regain its majority.
 func (c *Cluster) lostGroups(ctx context.Context, o RecoverOptions) (lost []node.LostGroup, err error) {
 	s, err := c.State(ctx)
 	if err != nil {
@@ -87,7 +89,7 @@ func (c *Cluster) lostGroups(ctx context.Context, o RecoverOptions) (lost []node
 	}
 	for _, name := range o.Groups {
 		if !slices.ContainsFunc(s.Groups, func(g node.GroupState) bool { return g.ID != 0 && strconv.Itoa(int(g.ID)) == name }) {
-			return nil, fmt.Errorf(`there is no shard %s: "quorate cluster status" lists the shards`, plain(name))
+			return nil, fmt.Errorf(`there is no shard %s: "quorate cluster status" lists the shards`, printable(name))
 		}
 	}
 	for began := time.Now(); ; {
@@ -102,17 +104,17 @@ func (c *Cluster) lostGroups(ctx context.Context, o RecoverOptions) (lost []node
 			lost = slices.DeleteFunc(lost, func(l node.LostGroup) bool { return !slices.Contains(o.Groups, strconv.Itoa(int(l.Group))) })
 		}
 		unclear := slices.IndexFunc(lost, func(l node.LostGroup) bool { return l.Reason != "" })
-		if unclear < 0 || time.Since(began) > stillUp {
+		if unclear < 0 || time.Since(began) > failureDetectionTime {
 			return lost, nil
 		}
-		c.report(Event{Action: "recover", Text: fmt.Sprintf("waiting to see whether shard %d regains its majority: %s", lost[unclear].Group, plain(lost[unclear].Reason))})
+		c.report(Event{Action: "recover", Text: fmt.Sprintf("waiting to see whether shard %d regains its majority: %s", lost[unclear].Group, printable(lost[unclear].Reason))})
 		if !retry.Sleep(ctx, pollEvery) {
 			return nil, ctx.Err()
 		}
 	}
 }
 
-// mayRecover returns why some of the groups can't go on. Then none does.
+// mayRecover returns an error if any of the shards cannot be recovered. None is recovered then.
 func mayRecover(lost []node.LostGroup, empty bool) error {
 	var why []string
 	for _, l := range lost {
@@ -131,7 +133,7 @@ func mayRecover(lost []node.LostGroup, empty bool) error {
 	return errors.New(strings.Join(why, "; ") + ". Nothing was changed")
 }
 
-// showLost says what groups would go on with.
+// showLost prints the data that each shard would keep, and warns of what would be lost.
 func (c *Cluster) showLost(lost []node.LostGroup) error {
 	fmt.Fprint(c.Out, "These shards have lost their majority and can be recovered from the remaining replicas:\n\n")
 	w := tabwriter.NewWriter(c.Out, 0, 0, 2, ' ', 0)
@@ -147,11 +149,11 @@ func (c *Cluster) showLost(lost []node.LostGroup) error {
 		}
 		missing := slices.Clone(l.Missing)
 		for i, name := range missing {
-			if !strings.Contains(name, ":") { // the ID of a node that is no member any more
+			if !strings.Contains(name, ":") { // The ID of a former member.
 				missing[i] = fmt.Sprintf("%.8s", name)
 			}
 		}
-		fmt.Fprintf(w, "%d\t%s\t%d\t%s\t%s\t%s\n", l.Group, rangesText(l.Slots, 3), l.Keys, written, from, plain(strings.Join(missing, " ")))
+		fmt.Fprintf(w, "%d\t%s\t%d\t%s\t%s\t%s\n", l.Group, rangesText(l.Slots, 3), l.Keys, written, from, printable(strings.Join(missing, " ")))
 	}
 	if err := w.Flush(); err != nil {
 		return err

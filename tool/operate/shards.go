@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// Place has the leaders of the shards be on one node (dense) or on as many as there are (sparse).
+// Place sets the placement policy for primaries: dense (on one node) or sparse (spread evenly).
 func (c *Cluster) Place(ctx context.Context, placement string) error {
 	if _, err := c.ask(ctx, "", "CLUSTER", "MIGRATION", "PLACEMENT", placement); err != nil {
 		return err
@@ -20,29 +20,32 @@ func (c *Cluster) Place(ctx context.Context, placement string) error {
 	return nil
 }
 
-// firstDivision says what clients notice of it: see docs/divergence.md.
-const firstDivision = "With several shards, commands, transactions and scripts that use keys of more than one are slower, most of all scripts that don't declare their keys. " +
+// shardingNotice is shown when a plain server goes from one shard to several. See
+// docs/divergence.md.
+const shardingNotice = "With several shards, commands, transactions and scripts that use keys of more than one are slower, most of all scripts that don't declare their keys. " +
 	"Keys with the same {tag} stay together. REPLICAOF is refused."
 
-// Shards has a server divide its keys evenly among so many shards. If that is under way already, it shows it.
+// Shards divides the slots evenly among count shards. If that migration is already in progress,
+// Shards follows it.
 func (c *Cluster) Shards(ctx context.Context, count int, o MoveOptions) error {
-	s, err := c.newest(ctx)
+	s, err := c.confirmedState(ctx)
 	if err != nil {
 		return err
 	}
-	if len(underWay(s)) == 0 {
+	if len(activeMoves(s)) == 0 {
 		if s.Mode == "plain" && count > 1 && shardsAfter(s) <= 1 {
-			c.notice(Event{Action: "shards", Text: firstDivision})
+			c.notice(Event{Action: "shards", Text: shardingNotice})
 		}
+		// "being moved already" can be the reply to a retry after a lost reply.
 		if _, err = c.ask(ctx, "", "CLUSTER", "MIGRATION", "SHARDS", strconv.Itoa(count)); err != nil && !strings.Contains(err.Error(), "being moved already") {
-			return err // else an answer was lost
+			return err
 		}
-		if s, err = c.newest(ctx); err != nil {
+		if s, err = c.confirmedState(ctx); err != nil {
 			return err
 		}
 	}
 	var moves []string
-	for _, mv := range underWay(s) {
+	for _, mv := range activeMoves(s) {
 		if to := shardsAfter(s); to != count {
 			return fmt.Errorf("a slot migration to %s is in progress: wait for it to finish, "+
 				`or cancel it with "quorate cluster move --cancel %.8s"`, shardsText(to), mv.ID)
@@ -53,9 +56,10 @@ func (c *Cluster) Shards(ctx context.Context, count int, o MoveOptions) error {
 			}
 		}
 	}
-	through := fmt.Sprintf("The server has %s.", shardsText(count))
-	return c.await(ctx, "shards", moves, o.Detach, through, func(s *node.State) error {
-		if has := shardsAfter(s); has != count && len(s.Nodes) > 0 { // a server alone that was never divided says nothing of slots
+	doneText := fmt.Sprintf("The server has %s.", shardsText(count))
+	return c.await(ctx, "shards", moves, o.Detach, doneText, func(s *node.State) error {
+		// A standalone server that was never sharded reports no nodes or slots.
+		if has := shardsAfter(s); has != count && len(s.Nodes) > 0 {
 			return fmt.Errorf("the slots have moved, but the server has %s because of a "+
 				"concurrent change. Repeat the command to set the number again", shardsText(has))
 		}
@@ -65,16 +69,16 @@ func (c *Cluster) Shards(ctx context.Context, count int, o MoveOptions) error {
 
 func shardsText(shards int) string { return count(shards, "shard") }
 
-// shardsAfter returns among how many groups the slots are divided once all moves under way have ended. It is a pure function.
+// shardsAfter returns the number of shards that will have slots after the active migrations.
 func shardsAfter(s *node.State) int { return len(slotsAfter(s)) }
 
-// slotsAfter returns how many slots each group has then, for those that have any.
+// slotsAfter returns each shard's slot count after the active migrations. It omits empty shards.
 func slotsAfter(s *node.State) map[uint32]int {
 	var owner [hashslot.Count]uint32
 	for _, g := range s.Groups {
 		each(g.Slots, func(slot int) { owner[slot] = g.ID })
 	}
-	for _, mv := range underWay(s) {
+	for _, mv := range activeMoves(s) {
 		each(mv.Slots, func(slot int) { owner[slot] = mv.Group })
 	}
 	groups := map[uint32]int{}

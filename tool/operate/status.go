@@ -16,10 +16,10 @@ import (
 	"github.com/quorate/quorate/tool/backup"
 )
 
-// screen is how wide the tables are at the most.
-const screen = 100
+// screenWidth is the maximum width of the output, in columns.
+const screenWidth = 100
 
-// Print writes how a cluster is, as tables for people.
+// Print writes the cluster's state as tables, for "quorate cluster status".
 func Print(out io.Writer, s *node.State) error {
 	if len(s.Nodes) == 0 {
 		_, err := fmt.Fprintln(out, wrap(withoutCluster(s)))
@@ -35,7 +35,7 @@ func Print(out io.Writer, s *node.State) error {
 	table := func(write func(w io.Writer)) {
 		w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 		write(w)
-		_ = w.Flush() // a Builder takes everything
+		_ = w.Flush() // Writing to a Builder cannot fail.
 		b.WriteByte('\n')
 	}
 	table(func(w io.Writer) {
@@ -49,7 +49,7 @@ func Print(out io.Writer, s *node.State) error {
 			if n.ReplicaOf != "" {
 				role = "replica of " + short(n.ReplicaOf)
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\n", short(n.ID), cut(n.Address, 34), orDash(cut(n.Zone, 10)), standing(n), role, slotsOf(s, n), n.Groups)
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\n", short(n.ID), cut(n.Address, 34), orDash(cut(n.Zone, 10)), stateText(n), role, slotsOf(s, n), n.Groups)
 		}
 	})
 	table(func(w io.Writer) {
@@ -67,7 +67,7 @@ func Print(out io.Writer, s *node.State) error {
 			fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\t%s\n", g.ID, ranges, keys, size, orDash(short(g.Leader)), voters, behind)
 		}
 	})
-	if moves := underWay(s); len(moves) > 0 {
+	if moves := activeMoves(s); len(moves) > 0 {
 		table(func(w io.Writer) {
 			fmt.Fprintln(w, "MOVE\tTO\tSTATE\tSLOTS\tKEYS\tSIZE\tRATE\tTIME LEFT")
 			for _, mv := range moves {
@@ -77,7 +77,7 @@ func Print(out io.Writer, s *node.State) error {
 		})
 	}
 	for line := range strings.Lines(strings.TrimRight(b.String(), "\n") + "\n") {
-		if _, err := fmt.Fprintln(out, cut(strings.TrimRight(line, " \n"), screen)); err != nil {
+		if _, err := fmt.Fprintln(out, cut(strings.TrimRight(line, " \n"), screenWidth)); err != nil {
 			return err
 		}
 	}
@@ -110,27 +110,28 @@ func slotsOf(s *node.State, n *node.NodeState) (total int) {
 	return total
 }
 
-// PrintJSON writes it for programs: see node.State.
+// PrintJSON writes the cluster's state as indented JSON.
 func PrintJSON(out io.Writer, s *node.State) error {
 	e := json.NewEncoder(out)
 	e.SetIndent("", "  ")
 	return e.Encode(s)
 }
 
-// advice is what an operator has to know first.
+// advice returns the summary above the tables: any lost majority, and whether a node may be
+// stopped.
 func advice(s *node.State) string {
 	var lines []string
 	for _, line := range withoutMajority(s) {
 		lines = append(lines, wrap(line))
 	}
 	if lines == nil || s.Complete != "unknown" {
-		lines = append(lines, wrap(canDoWithout(s)))
+		lines = append(lines, wrap(faultToleranceText(s)))
 	}
 	return strings.Join(lines, "\n")
 }
 
-// withoutMajority says which nodes can't be reached, which groups have no majority for that, and what can be done. It returns
-// nothing while all groups have one.
+// withoutMajority describes the Raft groups without a majority, the unreachable nodes and the
+// remedy. It returns nil if every group has a majority.
 func withoutMajority(s *node.State) []string {
 	var down, groups []string
 	first, all := int64(0), 0
@@ -154,7 +155,7 @@ func withoutMajority(s *node.State) []string {
 	}
 	for i := range s.Nodes {
 		if !s.Nodes[i].Up {
-			down = append(down, plain(s.Nodes[i].Address))
+			down = append(down, printable(s.Nodes[i].Address))
 		}
 	}
 	lines := []string{fmt.Sprintf("No majority since %s in shard %s, so %s.", time.UnixMilli(first).UTC().Format("2006-01-02 15:04:05 UTC"),
@@ -166,8 +167,9 @@ func withoutMajority(s *node.State) []string {
 		"back. Only if they and their disks are permanently lost, "+lastResort(s)+".")
 }
 
-// lastResort says how those go on that are left. "quorate recover" makes a new cluster and ends this one: it is only for when the slot map has no
-// majority, as without that "quorate cluster recover" can't do anything.
+// lastResort names the recovery command for permanently lost nodes. "quorate cluster recover" needs
+// a majority in the control group. "quorate recover" replaces the cluster with a new one, so it is
+// suggested only if that majority is lost too.
 func lastResort(s *node.State) string {
 	control := slices.IndexFunc(s.Groups, func(g node.GroupState) bool { return g.ID == 0 })
 	switch {
@@ -179,7 +181,7 @@ func lastResort(s *node.State) string {
 	return `stop all remaining nodes and run "quorate recover" to create a new cluster from their data`
 }
 
-// notServed says how many slots aren't.
+// notServed describes the effect of a lost majority on the given number of slots.
 func notServed(slots int) string {
 	switch slots {
 	case 0:
@@ -190,11 +192,11 @@ func notServed(slots int) string {
 	return count(slots, "slot") + " cannot be served"
 }
 
-// fromLog puts what a server says in the words of its log into those of docs/modes.md.
+// fromLog translates the terms of the server's log into those of docs/modes.md.
 var fromLog = strings.NewReplacer("control group", "slot map", "group ", "shard ", "leader", "primary")
 
-// canDoWithout is the line that says whether a node may be stopped.
-func canDoWithout(s *node.State) string {
+// faultToleranceText returns the line that tells whether a node may be stopped.
+func faultToleranceText(s *node.State) string {
 	reason := fromLog.Replace(cut(s.Reason, 400))
 	switch {
 	case s.Complete == "yes" && len(s.Nodes) < 3:
@@ -215,7 +217,7 @@ func wrap(text string) string {
 	width := 0
 	for i, word := range strings.Fields(text) {
 		n := len([]rune(word))
-		if i > 0 && width+1+n > screen {
+		if i > 0 && width+1+n > screenWidth {
 			b.WriteByte('\n')
 			width = 0
 		} else if i > 0 {
@@ -233,7 +235,7 @@ func fullNodes(s *node.State) bool {
 	return slices.ContainsFunc(s.Nodes, func(n node.NodeState) bool { return n.Full })
 }
 
-func standing(n *node.NodeState) string {
+func stateText(n *node.NodeState) string {
 	switch {
 	case !n.Up:
 		return "down"
@@ -245,8 +247,9 @@ func standing(n *node.NodeState) string {
 	return n.State
 }
 
-// behindByWrites is how many entries a replica may lack that has everything: they are on their way while clients write.
-const behindByWrites = 16
+// maxNormalLag is the number of entries by which a replica may lag and still count as caught up.
+// Some entries are always in flight while clients write.
+const maxNormalLag = 16
 
 // membersText names the voters of a group, and those members that are behind.
 func membersText(g *node.GroupState, short func(string) string) (voters, behind string) {
@@ -259,7 +262,7 @@ func membersText(g *node.GroupState, short func(string) string) (voters, behind 
 		case g.Leader == "":
 		case !m.Up:
 			down = append(down, short(m.Node)+" down")
-		case m.Behind > behindByWrites:
+		case m.Behind > maxNormalLag:
 			late = append(late, fmt.Sprintf("%s by %d", short(m.Node), m.Behind))
 		case !m.Voter && g.ID != 0:
 			late = append(late, short(m.Node)+" new")
@@ -274,19 +277,19 @@ func membersText(g *node.GroupState, short func(string) string) (voters, behind 
 	return strings.Join(all, " "), orDash(strings.Join(append(down, late...), ", "))
 }
 
-// underWay returns the moves that haven't ended.
-func underWay(s *node.State) (moves []*node.MoveState) {
+// activeMoves returns the migrations that are running or paused.
+func activeMoves(s *node.State) (moves []*node.MoveState) {
 	for _, mv := range s.Moves {
-		if going(mv) {
+		if isActive(mv) {
 			moves = append(moves, mv)
 		}
 	}
 	return moves
 }
 
-func going(mv *node.MoveState) bool { return mv.State == "moving" || mv.State == "paused" }
+func isActive(mv *node.MoveState) bool { return mv.State == "moving" || mv.State == "paused" }
 
-// shortIDs returns what shortens IDs of nodes as far as they stay different.
+// shortIDs returns a function that shortens node IDs to unique prefixes of at least six digits.
 func shortIDs(s *node.State) func(id string) string {
 	digits, seen := 6, map[string]bool{}
 	for i := 0; i < len(s.Nodes) && digits < 40; i++ {
@@ -300,7 +303,7 @@ func shortIDs(s *node.State) func(id string) string {
 	return func(id string) string { return id[:min(digits, len(id))] }
 }
 
-// rangesText names ranges of slots, up to so many of them.
+// rangesText formats the first most ranges, followed by the number of remaining slots.
 func rangesText(ranges []slots.Range, most int) string {
 	var words []string
 	for i, r := range ranges {
@@ -334,8 +337,8 @@ func count(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// plain returns text that a terminal shows and doesn't obey.
-func plain(text string) string {
+// printable replaces unprintable characters, so that text cannot inject terminal escape sequences.
+func printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) {
 			return '?'
@@ -344,9 +347,9 @@ func plain(text string) string {
 	}, text)
 }
 
-// cut is plain for a column of that width.
+// cut is like printable, but also truncates text to width.
 func cut(text string, width int) string {
-	runes := []rune(plain(text))
+	runes := []rune(printable(text))
 	if len(runes) <= width {
 		return string(runes)
 	}
