@@ -22,21 +22,21 @@ import (
 	"github.com/quorate/quorate/tool/backup"
 )
 
-// How a tool gets into a server. The options have the names and the meaning that they have for redis-cli.
+// This file defines the options with which tools connect to a server. They follow redis-cli.
 //
-// Who else is on a machine can see the command line of every process. So a password there is overwritten as
-// soon as it was read (args_linux.go), and there is a warning all the same: for a moment it was to be seen,
-// and the shell may keep it. REDISCLI_AUTH and --askpass have no such moment.
+// Other users of a machine can see every command line, so a password there is overwritten once it
+// has been read (args_linux.go). It still causes a warning, because it was briefly visible and may
+// be in the shell's history. REDISCLI_AUTH and --askpass avoid that exposure.
 
 const passwordWarning = "Warning: other users of this machine may see a password on the command line, and the shell may save it in its history. " +
 	"Use the environment variable REDISCLI_AUTH or --askpass instead (--askpass < FILE reads it from a file)."
 
-// accessFlags are the flags about the server.
+// accessFlags holds the connection options.
 type accessFlags struct {
 	set                             *call
-	name                            string // of the flag that takes host and port together
+	name                            string // The flag that takes HOST:PORT.
 	addr, url, host, user, password string
-	socket                          string // its path
+	socket                          string // The path of a Unix socket.
 	port                            int
 	timeout                         float64
 	ask, quiet                      bool
@@ -107,15 +107,16 @@ func (a *accessFlags) readURL(text string) (server, error) {
 
 const askpassUsage = "Prompt for the password, or read it from standard input if that is not a terminal"
 
-// named reports whether a flag says which server is meant.
+// named reports whether the command line specifies a server.
 func (a *accessFlags) named() bool { return given(a.set, a.name, "url", "host", "port", "socket") }
 
-// access returns what the flags say, and asks for the password if they say so.
+// access validates the options and returns the connection settings. With --askpass, it prompts for
+// the password.
 func (a *accessFlags) access(ctx context.Context) (to backup.Access, err error) {
 	if given(a.set, "socket") && given(a.set, "fallback") {
 		return to, misused(a.set, "--fallback cannot be combined with -s")
 	}
-	// What is hidden below is the memory of the arguments: everything that is used is a copy.
+	// hide overwrites the original arguments, so continue with copies.
 	typed := []string{a.password, a.url}
 	if strings.Contains(a.addr, "://") {
 		typed = append(typed, a.addr)
@@ -170,11 +171,11 @@ func (a *accessFlags) access(ctx context.Context) (to backup.Access, err error) 
 	return to, nil
 }
 
-// tlsConfig returns how to connect with TLS, nil for without.
+// tlsConfig returns the TLS configuration, or nil if TLS is off.
 func (a *accessFlags) tlsConfig() (*tls.Config, error) {
 	if !a.tls {
 		for _, name := range []string{"cacert", "cacertdir", "cert", "key", "sni", "insecure"} {
-			if given(a.set, name) { // a password would go out in the clear though TLS was meant
+			if given(a.set, name) { // The user expects TLS, so do not send a password without it.
 				return nil, fmt.Errorf("--%s requires --tls", name)
 			}
 		}
@@ -191,7 +192,7 @@ func (a *accessFlags) tlsConfig() (*tls.Config, error) {
 	return c, err
 }
 
-// server is what a URL says.
+// server is a parsed server URL.
 type server struct {
 	addr, user, password string
 	tls                  bool
@@ -206,15 +207,15 @@ func parseServer(text string) (server, error) {
 	return s, err
 }
 
-// parseURL reads redis://[[user:]password@]host[:port][/db], and rediss:// for TLS. Its errors have nothing of
-// what may be a password.
+// parseURL parses redis://[[user:]password@]host[:port][/db], or rediss:// for TLS. Its errors
+// never include text that could be a password.
 func parseURL(text string) (s server, db string, err error) {
 	scheme, rest, _ := strings.Cut(text, "://")
 	if scheme != "redis" && scheme != "rediss" {
 		return s, "", errors.New("invalid server URL: it must start with redis:// or, for TLS, rediss://")
 	}
 	s.tls = scheme == "rediss"
-	if at := strings.LastIndexByte(rest, '@'); at >= 0 { // the library wants more characters encoded than redis-cli
+	if at := strings.LastIndexByte(rest, '@'); at >= 0 { // net/url needs more escaping than redis-cli.
 		user, password, both := strings.Cut(rest[:at], ":")
 		if !both {
 			user, password = "", user
@@ -235,15 +236,15 @@ func parseURL(text string) (s server, db string, err error) {
 	return s, strings.Trim(u.Path, "/"), nil
 }
 
-// maxPassword bounds what is read as a password.
+// maxPassword is the maximum number of bytes read from a file or pipe as a password.
 const maxPassword = 64 << 10
 
-// askPassword reads a line from standard input, without showing it where that is a terminal.
+// askPassword reads a line from standard input. On a terminal, it prompts and disables echo.
 func askPassword(ctx context.Context, prompt io.Writer) (string, error) {
 	return askSecret(ctx, prompt, "Please input password: ")
 }
 
-// askSecret is askPassword with another text at a terminal.
+// askSecret is like askPassword, with text as the prompt.
 func askSecret(ctx context.Context, prompt io.Writer, text string) (string, error) {
 	type answer struct {
 		text string
@@ -253,7 +254,7 @@ func askSecret(ctx context.Context, prompt io.Writer, text string) (string, erro
 	read := func() answer {
 		line, err := bufio.NewReader(byteByByte{io.LimitReader(os.Stdin, maxPassword)}).ReadString('\n')
 		switch {
-		case errors.Is(err, io.EOF) && line != "": // a file without an end of line
+		case errors.Is(err, io.EOF) && line != "": // The file has no final newline.
 			err = nil
 		case errors.Is(err, io.EOF):
 			err = errors.New("standard input is empty and is not a terminal")
@@ -263,13 +264,13 @@ func askSecret(ctx context.Context, prompt io.Writer, text string) (string, erro
 	if state, err := term.GetState(fd); err == nil {
 		fmt.Fprint(prompt, text)
 		defer fmt.Fprintln(prompt)
-		defer func() { _ = term.Restore(fd, state) }() // it may have gone meanwhile
+		defer func() { _ = term.Restore(fd, state) }() // The terminal may have been closed.
 		read = func() answer {
 			b, err := term.ReadPassword(fd)
 			return answer{string(b), err}
 		}
 	}
-	// Ends with the line, or with the process: a terminal can't be asked to stop.
+	// Ends with the line or with the process, because a terminal read cannot be canceled.
 	go func() { got <- read() }()
 	select {
 	case a := <-got:

@@ -7,11 +7,11 @@ import (
 	"unsafe"
 )
 
-// hide overwrites arguments of this process, so that /proc and ps don't show them any more. The texts must be
-// parts of os.Args, not copies. Where that isn't possible it does nothing.
+// hide overwrites command-line arguments, so that ps and /proc no longer show them. The texts must
+// be substrings of os.Args. Copies are ignored, as are all errors.
 func hide(texts []string) {
-	// The system shows the memory that it has written the arguments to, and Go's strings lie there. Anything
-	// else, a constant for instance, must not be written to: the bounds say what is what.
+	// The strings in os.Args point into the memory that /proc/PID/cmdline shows. Other strings may
+	// be read-only, so each text is checked against arg_start and arg_end.
 	stat, err := os.ReadFile("/proc/self/stat")
 	if err != nil {
 		return

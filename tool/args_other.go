@@ -2,5 +2,6 @@
 
 package tool
 
-// hide does nothing here: the system has no way that would be safe.
+// hide does nothing, because only Linux offers a safe way to overwrite passwords in the command
+// line.
 func hide([]string) {}

@@ -25,12 +25,12 @@ import (
 // cliOption is an option of redis-cli.
 type cliOption struct {
 	names []string
-	value string // what it takes, "" for nothing
+	value string // The name of its value in help, or "" if it takes none.
 	usage string
 	set   func(c *cliCall, value string) error
 }
 
-// cliCall is what the options say.
+// cliCall holds the parsed options of "quorate cli".
 type cliCall struct {
 	cli.Options
 	identity          certs.Identity
@@ -41,11 +41,11 @@ type cliCall struct {
 	lastFromInput     bool
 	tag               string // the argument that standard input replaces
 	quoted            bool
-	script            string // file with the text of an EVAL
+	script            string // The script file of --eval.
 	scan              bool
 	pattern           string
 	resp2             bool
-	secrets           []string // what to hide of the command line
+	secrets           []string // Arguments to overwrite with hide.
 	version, wantHelp bool
 }
 
@@ -102,8 +102,8 @@ var cliOptions = []cliOption{
 	{[]string{"--help"}, "", "Show this help", func(c *cliCall, _ string) error { c.wantHelp = true; return nil }},
 }
 
-// cliElsewhere are options of redis-cli 7.0 that are left to it.
-var cliElsewhere = []string{"--bigkeys", "--cluster", "--functions-rdb", "--hotkeys", "--intrinsic-latency", "--json", "--latency", "--latency-dist",
+// cliUnsupported lists the options of redis-cli 7.0 that are not implemented.
+var cliUnsupported = []string{"--bigkeys", "--cluster", "--functions-rdb", "--hotkeys", "--intrinsic-latency", "--json", "--latency", "--latency-dist",
 	"--latency-history", "--ldb", "--ldb-sync-mode", "--lru-test", "--memkeys", "--memkeys-samples", "--pipe", "--pipe-timeout", "--quoted-json",
 	"--quoted-pattern", "--rdb", "--replica", "--show-pushes", "--slave", "--stat", "--tls-ciphers", "--tls-ciphersuites", "--verbose"}
 
@@ -129,14 +129,14 @@ func (c *cliCall) url(text string) error {
 	return err
 }
 
-// parseCLI reads the options, and returns the words behind them.
+// parseCLI parses the options, and returns the remaining arguments as the command.
 func parseCLI(args []string) (c *cliCall, command []string, err error) {
 	c = &cliCall{Options: cli.Options{Host: "127.0.0.1", Port: 6379, Repeat: 1, BetweenElements: "\n", BetweenReplies: "\n"}}
 	for len(args) > 0 && strings.HasPrefix(args[0], "-") {
 		name := args[0]
 		i := slices.IndexFunc(cliOptions, func(o cliOption) bool { return slices.Contains(o.names, name) })
 		switch {
-		case slices.Contains(cliElsewhere, name):
+		case slices.Contains(cliUnsupported, name):
 			return nil, nil, fmt.Errorf("%s is not supported: use Redis's own redis-cli, or \"quorate cluster\" for most of --cluster", name)
 		case name == "-h" && len(args) == 1:
 			c.wantHelp = true
@@ -150,7 +150,7 @@ func parseCLI(args []string) (c *cliCall, command []string, err error) {
 		}
 		var number *strconv.NumError
 		if err := o.set(c, value); errors.As(err, &number) {
-			return nil, nil, fmt.Errorf("%s needs a number", name) // the library's text may have a part of a URL
+			return nil, nil, fmt.Errorf("%s needs a number", name) // err could quote part of a URL.
 		} else if err != nil {
 			return nil, nil, err
 		}
@@ -158,7 +158,7 @@ func parseCLI(args []string) (c *cliCall, command []string, err error) {
 	return c, args, c.check()
 }
 
-// check returns an error for options that don't go together.
+// check rejects conflicting options.
 func (c *cliCall) check() error {
 	switch {
 	case c.Redirect && c.Socket != "":
@@ -168,7 +168,7 @@ func (c *cliCall) check() error {
 	case c.lastFromInput && c.tag != "":
 		return errors.New("Options -x and -X are mutually exclusive.")
 	case !c.tls && (c.insecure || c.sni != "" || c.identity != certs.Identity{} || c.trust != certs.Trust{}):
-		return errors.New("the TLS options require --tls") // else a password goes out in the clear
+		return errors.New("the TLS options require --tls") // Do not send a password unencrypted.
 	}
 	return nil
 }
@@ -242,7 +242,7 @@ func runClient(ctx context.Context, args []string, out, progress io.Writer) erro
 	return cli.Run(ctx, c.Options, command, out, progress)
 }
 
-// evalOf returns the command that runs the script of a file.
+// evalOf builds the EVAL command for --eval. A comma in words separates keys from arguments.
 func evalOf(file string, words []string) ([]string, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -255,7 +255,7 @@ func evalOf(file string, words []string) ([]string, error) {
 	return slices.Concat([]string{"EVAL", string(text), strconv.Itoa(len(keys))}, keys, args), nil
 }
 
-// arguments returns a command's words with what standard input has for them.
+// arguments applies --quoted-input, -x and -X to a command's arguments.
 func (c *cliCall) arguments(words []string) ([]string, error) {
 	words = slices.Clone(words)
 	if c.quoted {
@@ -285,7 +285,8 @@ func (c *cliCall) arguments(words []string) ([]string, error) {
 	return words, nil
 }
 
-// cliLines returns where commands come from: a terminal with a prompt, or a file.
+// cliLines returns a function that reads commands from standard input, with a prompt and line
+// editing if that is a terminal.
 func cliLines() func(prompt string) (string, error) {
 	fd := int(os.Stdin.Fd())
 	if !term.IsTerminal(fd) {
@@ -296,11 +297,11 @@ func cliLines() func(prompt string) (string, error) {
 		io.Writer
 	}{os.Stdin, os.Stdout}, "")
 	return func(prompt string) (string, error) {
-		state, err := term.MakeRaw(fd) // while somebody types: commands are interrupted as elsewhere
+		state, err := term.MakeRaw(fd) // Only while reading, so that Ctrl-C can interrupt commands.
 		if err != nil {
 			return "", err
 		}
-		defer func() { _ = term.Restore(fd, state) }() // it may have gone meanwhile
+		defer func() { _ = term.Restore(fd, state) }() // The terminal may have been closed.
 		t.SetPrompt(prompt)
 		return t.ReadLine()
 	}

@@ -16,7 +16,8 @@ import (
 	"github.com/quorate/quorate/tool/operate"
 )
 
-// clusterFlags are those that all of them have.
+// clusterFlags holds the options shared by the "quorate cluster" commands. This file parses their
+// arguments, and package operate implements them.
 type clusterFlags struct {
 	*call
 	access *accessFlags
@@ -27,7 +28,7 @@ func newClusterFlags(c *call) *clusterFlags {
 	return &clusterFlags{call: c, access: access(c, "server"), json: c.Bool("json", false, "Print the result as JSON")}
 }
 
-// on runs something on the cluster that the flags name.
+// on calls do with a client for the cluster, and adds the command's name to any error.
 func (f *clusterFlags) on(ctx context.Context, do func(*operate.Cluster) error) error {
 	a, err := f.access.access(ctx)
 	if err == nil {
@@ -39,14 +40,14 @@ func (f *clusterFlags) on(ctx context.Context, do func(*operate.Cluster) error) 
 	return nil
 }
 
-// watchEvery is the pause between two looks of --watch.
+// watchEvery is the refresh interval of --watch.
 const watchEvery = 2 * time.Second
 
 func clusterStatus(c *call) action {
 	f := newClusterFlags(c)
 	watch := f.Bool("watch", false, "Refresh the display every two seconds")
 	return func(ctx context.Context, _ []string, out, _ io.Writer) error {
-		var screen strings.Builder // drawn at once
+		var screen strings.Builder // Buffers each refresh, to avoid flicker.
 		f.out = &screen
 		before := ""
 		if file, ok := out.(*os.File); ok && *watch && !*f.json {
@@ -64,7 +65,7 @@ func clusterStatus(c *call) action {
 				case err != nil && !*watch:
 					return err
 				case err != nil:
-					fmt.Fprintln(&screen, err) // it may be back in a moment
+					fmt.Fprintln(&screen, err) // Keep watching: the cluster may recover.
 				}
 				if _, err := io.WriteString(out, before+screen.String()); err != nil || !*watch {
 					return err
@@ -114,7 +115,7 @@ func clusterDrain(c *call) action {
 	}
 }
 
-// moveFlags adds the flags about how slots move.
+// moveFlags adds the options for slot migrations.
 func moveFlags(f *clusterFlags) (rate *string, detach *bool) {
 	return f.String("rate", "", "Limit each source shard to this many `bytes` per second, such as 50mb; 0 means no limit"),
 		f.Bool("detach", false, "Return immediately and let the cluster finish in the background")

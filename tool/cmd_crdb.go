@@ -12,16 +12,17 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
-// crdbCall is a command of crdb-cli with what was typed.
+// crdbCall is one invocation of crdb-cli, the replacement for Redis Enterprise's tool of that name.
+// It manages active-active databases (CRDBs) through the manager's REST API.
 type crdbCall struct {
 	*call
 	ctx context.Context
 
-	needed []string // options that must be given
-	guid   string
-	noWait bool
-	later  []func() error // read the values of options: see option
-	client *remote.Client
+	needed  []string // options that must be given
+	guid    string
+	noWait  bool
+	parsers []func() error // Deferred parsing of values; see option.
+	client  *remote.Client
 }
 
 // crdbCommand returns the setup of a crdb-cli command. define adds the options, and returns the
@@ -40,12 +41,13 @@ func crdbCommand(define func(*crdbCall) func() error) setup {
 	}
 }
 
-// option adds one whose value is read when all are known. The errors of the parser would show it, and many have passwords. ps doesn't show it either.
+// option adds an option whose value may contain a password. It hides the value from ps, and defers
+// read until begin, because pflag would quote the value in its error.
 func (c *crdbCall) option(name, usage string, read func(string) error) {
 	c.Func(name, usage, func(typed string) error {
 		value := strings.Clone(typed)
 		hide([]string{typed})
-		c.later = append(c.later, func() error {
+		c.parsers = append(c.parsers, func() error {
 			if err := read(value); err != nil {
 				return misused(c.call, "--%s: %v", name, err)
 			}
@@ -55,13 +57,13 @@ func (c *crdbCall) option(name, usage string, read func(string) error) {
 	})
 }
 
-// about adds the option that names a database.
-func (c *crdbCall) about() {
+// addGUIDFlag adds the option that selects a database.
+func (c *crdbCall) addGUIDFlag() {
 	c.StringVar(&c.guid, "crdb-guid", "", "The database's `GUID`, as shown by \"crdb list\"")
 }
 
-// waits adds the options of commands that make a task.
-func (c *crdbCall) waits() {
+// addWaitFlags adds the options of commands that start a task.
+func (c *crdbCall) addWaitFlags() {
 	c.BoolVar(&c.noWait, "no-wait", false, "Return once the task is accepted")
 	c.Bool("wait", true, "Wait until the task has finished (the default)")
 }
@@ -76,7 +78,7 @@ func (c *crdbCall) begin() (err error) {
 			return misused(c.call, "--%s is missing", name)
 		}
 	}
-	for _, read := range c.later {
+	for _, read := range c.parsers {
 		if err := read(); err != nil {
 			return err
 		}
@@ -85,10 +87,11 @@ func (c *crdbCall) begin() (err error) {
 	return err
 }
 
-// ask sends a request to the database that is named, or else to all of them.
+// ask sends a request to a path below /v1/crdbs, or below the database that --crdb-guid selects.
 func (c *crdbCall) ask(method, below string, in, out any) error {
 	if c.guid != "" {
-		below = "/" + url.PathEscape(strings.TrimPrefix(c.guid, "crdb:")) + below // create shows it with that
+		// "crdb create" prints the GUID with this prefix.
+		below = "/" + url.PathEscape(strings.TrimPrefix(c.guid, "crdb:")) + below
 	}
 	return failedCRDB(c.client.Ask(c.ctx, method, "/v1/crdbs"+below, in, out))
 }
@@ -100,7 +103,7 @@ func failedCRDB(err error) error {
 	return fmt.Errorf("ERROR: %w", err)
 }
 
-// task sends a request that makes one, and follows that.
+// task sends a request that starts a task, and waits for the task unless --no-wait is set.
 func (c *crdbCall) task(method, below string, in any) error {
 	t := &remote.CRDBTask{}
 	if err := c.ask(method, below, in, t); err != nil {
@@ -115,14 +118,14 @@ func (c *crdbCall) task(method, below string, in any) error {
 // crdbPlainTask defines a command whose request has no body.
 func crdbPlainTask(method, below string) func(*crdbCall) func() error {
 	return func(c *crdbCall) func() error {
-		c.about()
-		c.waits()
+		c.addGUIDFlag()
+		c.addWaitFlags()
 		return func() error { return c.task(method, below, nil) }
 	}
 }
 
 func crdbCreate(c *crdbCall) func() error {
-	c.waits()
+	c.addWaitFlags()
 	name := c.String("name", "", "The database's `name` in all clusters")
 	w := c.settings(true)
 	c.instances(w)
@@ -135,8 +138,8 @@ func crdbCreate(c *crdbCall) func() error {
 }
 
 func crdbUpdate(c *crdbCall) func() error {
-	c.about()
-	c.waits()
+	c.addGUIDFlag()
+	c.addWaitFlags()
 	force := c.Bool("force", false, "Apply all fields again, even those that have not changed")
 	w := c.settings(false)
 	c.credentials(w)
@@ -157,9 +160,9 @@ func crdbUpdate(c *crdbCall) func() error {
 }
 
 func crdbAdd(c *crdbCall) func() error {
-	c.about()
-	c.waits()
-	w := &crdbWish{}
+	c.addGUIDFlag()
+	c.addWaitFlags()
+	w := &crdbRequest{}
 	c.compression(w)
 	c.instances(w)
 	c.needed = []string{"instance"}
@@ -171,8 +174,8 @@ func crdbAdd(c *crdbCall) func() error {
 const instanceUsage = "The instance's `number`, shown as REPL-ID by \"crdb list\""
 
 func crdbRemove(c *crdbCall) func() error {
-	c.about()
-	c.waits()
+	c.addGUIDFlag()
+	c.addWaitFlags()
 	id := c.Int("instance-id", 0, instanceUsage)
 	force := c.Bool("force", false, "Remove the instance without contacting it. Writes that only it has are lost, and its database remains until purge-instance")
 	c.needed = []string{"instance-id"}
@@ -182,8 +185,8 @@ func crdbRemove(c *crdbCall) func() error {
 }
 
 func crdbPurge(c *crdbCall) func() error {
-	c.about()
-	c.waits()
+	c.addGUIDFlag()
+	c.addWaitFlags()
 	id := c.Int("instance-id", 0, instanceUsage)
 	c.needed = []string{"instance-id"}
 	return func() error {
@@ -202,7 +205,7 @@ func crdbList(c *crdbCall) func() error {
 }
 
 func crdbGet(c *crdbCall) func() error {
-	c.about()
+	c.addGUIDFlag()
 	return func() error {
 		var d remote.CRDB
 		if err := c.ask(http.MethodGet, "", nil, &d); err != nil {
@@ -214,7 +217,7 @@ func crdbGet(c *crdbCall) func() error {
 }
 
 func crdbHealth(c *crdbCall) func() error {
-	c.about()
+	c.addGUIDFlag()
 	return func() error {
 		var all json.RawMessage
 		if err := c.ask(http.MethodGet, "/health_report", nil, &all); err != nil {

@@ -15,25 +15,27 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
-// The options of crdb-cli that describe a database. Those for what no database here can have are passed on: the manager says why it can't.
+// This file converts the database options of crdb-cli into a REST request. Some unsupported options
+// are rejected here. Others are passed on, so that the manager can explain why it rejects their
+// values.
 
-// crdbWish is what they say.
-type crdbWish struct {
-	top, config map[string]any // fields of the database, and of its default_db_config
-	given       map[string]any // the latter as JSON: other options count more
+// crdbRequest collects the fields of the request.
+type crdbRequest struct {
+	top, config map[string]any // Top-level fields, and those of default_db_config.
+	given       map[string]any // From --default-db-config; config overrides it.
 	instances   []map[string]any
 	compression *int
 }
 
-// object returns it as the API takes it, but for its instances.
-func (w *crdbWish) object() map[string]any {
+// object returns the request body without the instances.
+func (w *crdbRequest) object() map[string]any {
 	maps.Copy(w.given, w.config)
 	w.top["default_db_config"] = w.given
 	return w.top
 }
 
-// compressed returns the instances, with what --compression says.
-func (w *crdbWish) compressed() []map[string]any {
+// compressed returns the instances with --compression applied to each.
+func (w *crdbRequest) compressed() []map[string]any {
 	for _, in := range w.instances {
 		in["compression"] = w.compression
 	}
@@ -52,7 +54,7 @@ func asNumber(text string) (any, error) {
 	return n, nil
 }
 
-func asTruth(text string) (any, error) {
+func asBool(text string) (any, error) {
 	is, known := map[string]bool{"true": true, "yes": true, "false": false, "no": false}[strings.ToLower(text)]
 	if !known {
 		return nil, errors.New("expected true or false")
@@ -61,8 +63,8 @@ func asTruth(text string) (any, error) {
 }
 
 // settings adds the options of create, or those of update.
-func (c *crdbCall) settings(create bool) *crdbWish {
-	w := &crdbWish{top: map[string]any{}, config: map[string]any{}, given: map[string]any{}}
+func (c *crdbCall) settings(create bool) *crdbRequest {
+	w := &crdbRequest{top: map[string]any{}, config: map[string]any{}, given: map[string]any{}}
 	field := func(of map[string]any, name, usage string, read func(string) (any, error)) {
 		c.option(name, usage, func(text string) (err error) {
 			of[strings.ReplaceAll(name, "-", "_")], err = read(text)
@@ -76,9 +78,9 @@ func (c *crdbCall) settings(create bool) *crdbWish {
 	}
 	field(w.config, "memory-size", "Limit each instance's memory to `SIZE`, such as 1gb", asBytes)
 	field(w.config, "eviction-policy", "Eviction `policy`, initially noeviction. A key that one instance evicts is deleted from all", asText)
-	field(w.config, "oss-cluster", "Accepted for compatibility; the `value` must be false", asTruth)
-	field(w.top, "causal-consistency", "Accepted for compatibility; the `value` must be false", asTruth)
-	field(w.top, "encryption", "Use TLS between instances and for clients (`boolean`)", asTruth)
+	field(w.config, "oss-cluster", "Accepted for compatibility; the `value` must be false", asBool)
+	field(w.top, "causal-consistency", "Accepted for compatibility; the `value` must be false", asBool)
+	field(w.top, "encryption", "Use TLS between instances and for clients (`boolean`)", asBool)
 	refused("all data is in memory", "bigstore-ram-size")
 	c.compression(w)
 	c.option("default-db-config", "Set fields of /v1/bdbs for all instances, as a `JSON` object", func(text string) error { return w.read([]byte(text)) })
@@ -95,12 +97,12 @@ func (c *crdbCall) settings(create bool) *crdbWish {
 		return w
 	}
 	field(w.config, "port", "The database's `port` in all clusters. By default, each cluster chooses one", asNumber)
-	field(w.config, "replication", "Run each instance on three machines (`boolean`)", asTruth)
-	field(w.config, "sharding", "Allow more than one shard (`boolean`)", asTruth)
+	field(w.config, "replication", "Run each instance on three machines (`boolean`)", asBool)
+	field(w.config, "sharding", "Allow more than one shard (`boolean`)", asBool)
 	field(w.config, "shards-count", "The `number` of shards in each instance", asNumber)
-	field(w.config, "oss-sharding", "Accepted for compatibility (`boolean`); keys are always divided by hash slot", asTruth)
+	field(w.config, "oss-sharding", "Accepted for compatibility (`boolean`); keys are always divided by hash slot", asBool)
 	field(w.config, "proxy-policy", "Accepted for compatibility; with any `policy`, every machine accepts clients", asText)
-	field(w.config, "bigstore", "Accepted for compatibility; the `value` must be false", asTruth)
+	field(w.config, "bigstore", "Accepted for compatibility; the `value` must be false", asBool)
 	refused("there are no modules to choose, because every database has the built-in ones", "with-module")
 	refused("keys are divided by their hash slots, with {tags}", "shard-key-regex")
 	c.option("password", "The `password` that clients must use", func(text string) error {
@@ -110,7 +112,7 @@ func (c *crdbCall) settings(create bool) *crdbWish {
 	return w
 }
 
-func (w *crdbWish) read(text []byte) error {
+func (w *crdbRequest) read(text []byte) error {
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(text, &fields) != nil {
 		return errors.New(`expected a JSON object, such as {"shards_count": 2}`)
@@ -121,7 +123,7 @@ func (w *crdbWish) read(text []byte) error {
 	return nil
 }
 
-func (c *crdbCall) compression(w *crdbWish) {
+func (c *crdbCall) compression(w *crdbRequest) {
 	c.option("compression", "Compression `level` from 0 to 6. It is displayed, but has no effect", func(text string) error {
 		n, err := strconv.Atoi(text)
 		w.compression = &n
@@ -129,8 +131,8 @@ func (c *crdbCall) compression(w *crdbWish) {
 	})
 }
 
-// instances adds the option that names a cluster.
-func (c *crdbCall) instances(w *crdbWish) {
+// instances adds --instance, which names a participating cluster.
+func (c *crdbCall) instances(w *crdbRequest) {
 	c.option("instance", "A participating cluster, as a `list` of the form fqdn=HOST,username=EMAIL,password=PASSWORD. Add url=https://HOST:PORT if its API is not at that name and port 9443. Can be repeated", func(text string) error {
 		parts, cluster, err := clusterOf(text)
 		if err != nil || parts["fqdn"] == "" {
@@ -142,8 +144,8 @@ func (c *crdbCall) instances(w *crdbWish) {
 	})
 }
 
-// credentials adds the option that names a user of an instance's cluster.
-func (c *crdbCall) credentials(w *crdbWish) {
+// credentials adds --credentials, which gives the login for an instance's cluster.
+func (c *crdbCall) credentials(w *crdbRequest) {
 	c.option("credentials", "Credentials for this update, as a `list` of the form id=NUMBER,username=EMAIL,password=PASSWORD. They are optional, and are not stored", func(text string) error {
 		parts, cluster, err := clusterOf(text)
 		if err != nil {
@@ -158,10 +160,11 @@ func (c *crdbCall) credentials(w *crdbWish) {
 	})
 }
 
-// partName is how a part begins. Other commas belong to a value, such as a password.
+// partName matches the start of a NAME=VALUE pair. Other commas belong to a value, such as a
+// password.
 var partName = regexp.MustCompile(`(?:^|,)(id|fqdn|url|username|password|replication_endpoint|replication_tls_sni|client_cert|client_key|trusted_ca)=`)
 
-// clusterOf returns the parts of NAME=VALUE,..., and the cluster that they describe as the API takes it.
+// clusterOf parses NAME=VALUE pairs, and also returns them as the API's cluster object.
 func clusterOf(text string) (parts map[string]string, cluster map[string]any, err error) {
 	found := partName.FindAllStringSubmatchIndex(text, -1)
 	if len(found) == 0 || found[0][0] != 0 {

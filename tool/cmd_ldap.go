@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/tool/ldap"
 )
 
-// ldap: docs/ldap.md.
+// This file implements "quorate ldap". See docs/ldap.md.
 
 func testDirectory(f *call) action {
 	from := access(f, "server")

@@ -22,6 +22,7 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// runManager defines the options of "quorate manager", and returns the action that runs a manager.
 func runManager(f *call) action {
 	dir := managerDirFlag(f)
 	address := f.String("address", "", "Listen only on this `address`, if the machine has several")
@@ -57,7 +58,8 @@ func runManager(f *call) action {
 // fractionalSize matches a size such as 0.5gb, which Redis's own syntax lacks.
 var fractionalSize = regexp.MustCompile(`^(\d{1,6}\.\d{1,9})((?i:[kmg]b?))$`)
 
-// parseMemory reads a number of bytes. Redis takes "" and "gb" for 0, which is no limit here: they come from a variable that isn't set.
+// parseMemory parses a size in bytes. Unlike Redis, it rejects "" and a bare unit such as "gb":
+// they usually come from an unset shell variable, and 0 would mean no limit.
 func parseMemory(text string) (int64, error) {
 	if parts := fractionalSize.FindStringSubmatch(text); parts != nil {
 		factor, _ := strconv.ParseFloat(parts[1], 64) // the pattern matches only numbers
@@ -80,7 +82,7 @@ func managerDirFlag(f *call) *string {
 	return f.String("dir", managerDir(), "The local manager's `directory`, which holds its state and databases. The default is QUORATE_MANAGER_DIR, or /var/lib/quorate-manager for root and ~/.local/share/quorate-manager for other users")
 }
 
-// managerDir is where a manager works if nobody says it: as a service in /var/lib, else in the user's own directory.
+// managerDir returns the default for the manager's --dir.
 func managerDir() string {
 	home, err := os.UserHomeDir()
 	if os.Geteuid() == 0 {

@@ -13,9 +13,11 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
+// managerAction implements "quorate manager action", which lists, starts and cancels the manager's
+// long-running operations, and prints their logs.
 func managerAction(c *call) action {
-	f := newAskFlags(c)
-	f.waits()
+	f := newManagerFlags(c)
+	f.addWaitFlag()
 	job := remote.JobRequest{Settings: map[string]string{}}
 	database := f.String("database", "", "Run the job for this `database` (name or number)")
 	f.IntVar(&job.Machine, "machine", 0, "Run the job on the machine with this `number`. By default, the manager chooses")
@@ -54,7 +56,7 @@ func managerAction(c *call) action {
 			return nil
 		case action == "cancel" && which != "":
 			a, err := c.CancelAction(ctx, which, f.wait, f.tell)
-			return f.failed(f.ended(a, err))
+			return f.failed(f.printAction(a, err))
 		case action == "run" && which != "":
 			job.Kind = which
 			return f.failed(f.run(ctx, c, *database, job))
@@ -63,7 +65,7 @@ func managerAction(c *call) action {
 	}
 }
 
-func (f *askFlags) listActions(ctx context.Context, c *remote.Client) error {
+func (f *managerFlags) listActions(ctx context.Context, c *remote.Client) error {
 	all, err := c.Actions(ctx)
 	switch {
 	case err != nil:
@@ -74,8 +76,9 @@ func (f *askFlags) listActions(ctx context.Context, c *remote.Client) error {
 	return remote.ActionTable(all).Write(f.out)
 }
 
-// showRunning shows what hasn't ended, below the status of the cluster. Managers of earlier releases don't say it.
-func (f *askFlags) showRunning(ctx context.Context, c *remote.Client) error {
+// showRunning prints the unfinished actions below the cluster's status. It prints nothing if the
+// manager is too old to list them.
+func (f *managerFlags) showRunning(ctx context.Context, c *remote.Client) error {
 	all, err := c.Actions(ctx)
 	var refused *remote.Refusal
 	if errors.As(err, &refused) && refused.Status == http.StatusNotFound {
@@ -90,8 +93,8 @@ func (f *askFlags) showRunning(ctx context.Context, c *remote.Client) error {
 	return t.Write(f.out)
 }
 
-// run has a job run, and says what has come of it.
-func (f *askFlags) run(ctx context.Context, c *remote.Client, database string, job remote.JobRequest) error {
+// run starts a job and prints its status.
+func (f *managerFlags) run(ctx context.Context, c *remote.Client, database string, job remote.JobRequest) error {
 	if database != "" {
 		d, err := c.Find(ctx, database)
 		if err != nil {
@@ -100,11 +103,11 @@ func (f *askFlags) run(ctx context.Context, c *remote.Client, database string, j
 		job.Database = d.ID
 	}
 	a, err := c.RunJob(ctx, job, f.wait, f.tell)
-	return f.ended(a, err)
+	return f.printAction(a, err)
 }
 
-// ended describes an action.
-func (f *askFlags) ended(a *remote.Action, err error) error {
+// printAction prints an action's status, or returns err if that is not nil.
+func (f *managerFlags) printAction(a *remote.Action, err error) error {
 	switch {
 	case err != nil:
 		return err
@@ -116,8 +119,9 @@ func (f *askFlags) ended(a *remote.Action, err error) error {
 	return err
 }
 
-// backup saves a database, without a path where that is done by itself. A path means the same as in any other command if the manager is that of this machine.
-func (f *askFlags) backup(ctx context.Context, database, to string, force bool) error {
+// backup backs up a database to the path to or, if that is empty, to its configured location. For a
+// local manager, a relative path is resolved against the working directory.
+func (f *managerFlags) backup(ctx context.Context, database, to string, force bool) error {
 	c, err := f.client(ctx, false)
 	if err != nil {
 		return err
@@ -128,7 +132,7 @@ func (f *askFlags) backup(ctx context.Context, database, to string, force bool) 
 			return err
 		}
 		a, err := c.BackUp(ctx, d.ID, f.wait, f.tell)
-		return f.ended(a, err)
+		return f.printAction(a, err)
 	}
 	if f.Server == "" {
 		if to, err = filepath.Abs(to); err != nil {

@@ -13,8 +13,8 @@ import (
 // managerAdopt turns a running server into a managed database. --user and --askpass are the
 // administrator's, so the server's credentials use the option names of "database create".
 func managerAdopt(c *call) action {
-	f, a := newAskFlags(c), remote.Adoption{}
-	f.waits()
+	f, a := newManagerFlags(c), remote.Adoption{}
+	f.addWaitFlag()
 	f.StringVar(&a.Name, "name", "", "The `name` of the new database")
 	f.StringVar(&a.User, "client-user", "", "Connect to the server as this `user`, who needs all permissions. The default is the user \"default\"")
 	protected := f.Bool("client-password", false, "Prompt for the password of that user")

@@ -11,8 +11,9 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
+// managerAlerts implements "quorate manager alerts", which lists, configures and tests alerts.
 func managerAlerts(c *call) action {
-	f := newAskFlags(c)
+	f := newManagerFlags(c)
 	database := f.String("database", "", "Use the settings of this `database` (name or number) instead of the cluster's")
 	secret := f.Bool("smtp-password", false, "Prompt for the mail server's password")
 	way, email := f.String("way", "", "Test only this `channel`: mail or webhook. By default, all configured channels are tested"), f.String("email", "", "Send the test mail to `ADDRESS`. The default is that of --user, or of the first user who subscribes to the cluster's alerts")
@@ -64,7 +65,7 @@ func managerAlerts(c *call) action {
 	}
 }
 
-func (f *askFlags) listAlerts(ctx context.Context, c *remote.Client) error {
+func (f *managerFlags) listAlerts(ctx context.Context, c *remote.Client) error {
 	a, err := c.Alerts(ctx)
 	if err != nil {
 		return err
@@ -84,7 +85,7 @@ func (f *askFlags) listAlerts(ctx context.Context, c *remote.Client) error {
 	return nil
 }
 
-func (f *askFlags) alertSettings(ctx context.Context, c *remote.Client, database int) error {
+func (f *managerFlags) alertSettings(ctx context.Context, c *remote.Client, database int) error {
 	all, err := c.AlertSettings(ctx, database)
 	switch {
 	case err != nil:
@@ -95,7 +96,7 @@ func (f *askFlags) alertSettings(ctx context.Context, c *remote.Client, database
 	return remote.SettingsTable(all).Write(f.out)
 }
 
-func (f *askFlags) setAlerts(ctx context.Context, c *remote.Client, database int, words []string, password string) error {
+func (f *managerFlags) setAlerts(ctx context.Context, c *remote.Client, database int, words []string, password string) error {
 	all := map[string]string{}
 	for _, word := range words {
 		name, value, ok := strings.Cut(word, "=")
@@ -113,8 +114,9 @@ func (f *askFlags) setAlerts(ctx context.Context, c *remote.Client, database int
 	return f.answer(ctx, c, "", "The settings are saved. To test notifications, run: quorate manager alerts test")
 }
 
-// subscribe has somebody get mails about some things, and no others.
-func (f *askFlags) subscribe(ctx context.Context, c *remote.Client, user string, about []string) error {
+// subscribe replaces a user's alert mail subscriptions. Each element of about is a database, "all"
+// (databases) or "cluster".
+func (f *managerFlags) subscribe(ctx context.Context, c *remote.Client, user string, about []string) error {
 	u, err := c.FindUser(ctx, user)
 	if err != nil {
 		return err
@@ -144,7 +146,7 @@ func (f *askFlags) subscribe(ctx context.Context, c *remote.Client, user string,
 	return f.answer(ctx, c, "", remote.Clean(user+text))
 }
 
-func (f *askFlags) testAlerts(ctx context.Context, c *remote.Client, way, email string) error {
+func (f *managerFlags) testAlerts(ctx context.Context, c *remote.Client, way, email string) error {
 	if email == "" && strings.Contains(f.User, "@") {
 		email = f.User
 	}

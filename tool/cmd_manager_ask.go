@@ -15,18 +15,18 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
-// askFlags are those that all of them have.
-type askFlags struct {
+// managerFlags holds the options shared by the "quorate manager" commands that call the REST API.
+type managerFlags struct {
 	*call
 	remote.Access
 	dir             *string
 	ask, json, wait bool
-	fresh           bool // the administrator's password is a new one
+	fresh           bool // The password is being set, so prompt for it twice.
 	typed           string
 }
 
-func newAskFlags(c *call) *askFlags {
-	f := &askFlags{call: c}
+func newManagerFlags(c *call) *managerFlags {
+	f := &managerFlags{call: c}
 	f.dir = managerDirFlag(f.call)
 	f.StringVar(&f.Server, "server", os.Getenv("QUORATE_MANAGER_SERVER"), "Connect to the manager at `URL` (https://HOST:9443), or set QUORATE_MANAGER_SERVER. The default is the local manager, which needs no password from the system user that runs it")
 	f.StringVar(&f.User, "user", os.Getenv("QUORATE_MANAGER_USER"), "Log in as the user with this `email` address or name, or set QUORATE_MANAGER_USER")
@@ -39,13 +39,14 @@ func newAskFlags(c *call) *askFlags {
 	return f
 }
 
-// waits adds the flag of commands that take time.
-func (f *askFlags) waits() {
+// addWaitFlag adds --wait, for long-running commands.
+func (f *managerFlags) addWaitFlag() {
 	f.BoolVar(&f.wait, "wait", true, "Wait until the operation has finished (the default). With --wait=false, return once it is accepted")
 }
 
-// client returns how the manager that the flags name is asked. With login a user is needed in any case.
-func (f *askFlags) client(ctx context.Context, login bool) (*remote.Client, error) {
+// client returns a client for the selected manager. A local manager needs credentials only if login
+// is set.
+func (f *managerFlags) client(ctx context.Context, login bool) (*remote.Client, error) {
 	f.Dir, f.Password = *f.dir, os.Getenv("QUORATE_MANAGER_PASSWORD")
 	if f.typed != "" {
 		f.Password = strings.Clone(f.typed)
@@ -64,25 +65,25 @@ func (f *askFlags) client(ctx context.Context, login bool) (*remote.Client, erro
 	return remote.Open(f.Access)
 }
 
-// failed is how all of them end. What a manager refuses comes with what can be done about it.
-func (f *askFlags) failed(err error) error {
+// failed adds the command's name to err, and advice if the manager has rejected the request.
+func (f *managerFlags) failed(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("quorate %s: %w", f.Name(), inOurWords{remote.WithNext(err)})
+	return fmt.Errorf("quorate %s: %w", f.Name(), rewordedError{remote.WithNext(err)})
 }
 
-// inOurWords is an error of a manager whose text says machine for one.
-type inOurWords struct{ error }
+// rewordedError replaces the API's term "node" with "machine" in a manager's error.
+type rewordedError struct{ error }
 
-func (e inOurWords) Error() string { return remote.InOurWords(e.error.Error()) }
-func (e inOurWords) Unwrap() error { return e.error }
+func (e rewordedError) Error() string { return remote.InOurWords(e.error.Error()) }
+func (e rewordedError) Unwrap() error { return e.error }
 
-func (f *askFlags) tell(text string) { fmt.Fprintln(f.progress, remote.InOurWords(text)) }
+func (f *managerFlags) tell(text string) { fmt.Fprintln(f.progress, remote.InOurWords(text)) }
 
 // answer prints text. With --json it prints the resource at path instead or, if path is empty, the
 // response to the command's change.
-func (f *askFlags) answer(ctx context.Context, c *remote.Client, path, text string) error {
+func (f *managerFlags) answer(ctx context.Context, c *remote.Client, path, text string) error {
 	if !f.json {
 		_, err := fmt.Fprintln(f.out, remote.InOurWords(text))
 		return err
@@ -97,7 +98,7 @@ func (f *askFlags) answer(ctx context.Context, c *remote.Client, path, text stri
 	return f.print(raw)
 }
 
-func (f *askFlags) print(v any) error {
+func (f *managerFlags) print(v any) error {
 	e := json.NewEncoder(f.out)
 	e.SetIndent("", "  ")
 	return e.Encode(v)
@@ -107,24 +108,25 @@ func (f *askFlags) print(v any) error {
 var statusSections = []string{"machines", "databases", "endpoints", "copies"}
 
 func managerStatus(c *call) action {
-	f := newAskFlags(c)
+	f := newManagerFlags(c)
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {
 		section := strings.Join(words, "")
-		switch section { // the API's words, which are taken, too
+		switch section { // Translate to the API's terms, which are also accepted.
 		case "machines":
 			section = "nodes"
 		case "copies":
 			section = "shards"
 		}
 		if section != "" && !slices.Contains(remote.Sections, section) {
-			return misused(f.call, "unknown section: expected %s", oneOf(statusSections)) // it may be a password
+			// The argument is not shown, because it may be a password.
+			return misused(f.call, "unknown section: expected %s", oneOf(statusSections))
 		}
 		return f.failed(f.show(ctx, section))
 	}
 }
 
-// show shows the cluster or a section of it.
-func (f *askFlags) show(ctx context.Context, section string) error {
+// show prints the cluster's status, or one section of it.
+func (f *managerFlags) show(ctx context.Context, section string) error {
 	c, err := f.client(ctx, false)
 	if err != nil {
 		return err
@@ -156,20 +158,20 @@ func (f *askFlags) show(ctx context.Context, section string) error {
 		}
 	}
 	if v.Health.Status == "error" {
-		return unwell{}
+		return unavailableError{}
 	}
 	return nil
 }
 
-// unwell is the end of a command that has shown that clients aren't served. Its status is another one than that of a command that failed, as
-// monitoring expects.
-type unwell struct{}
+// unavailableError is the result of "manager status" if a database is unavailable. Its exit status
+// lets monitoring tell an outage from a failure of the command.
+type unavailableError struct{}
 
-func (unwell) Error() string   { return "at least one database is unavailable" }
-func (unwell) ExitStatus() int { return 2 }
+func (unavailableError) Error() string   { return "at least one database is unavailable" }
+func (unavailableError) ExitStatus() int { return 2 }
 
-// membership adds the flags about a machine that comes to a cluster.
-func (f *askFlags) membership(m *remote.Membership) {
+// membership adds the options for a machine that creates or joins a cluster.
+func (f *managerFlags) membership(m *remote.Membership) {
 	f.StringVar(&m.Address, "address", "", "The `address` at which other machines reach this one, if it has several")
 	f.StringVar(&m.Zone, "zone", "", "This machine's availability `zone`, such as a rack or a building. The replicas of a database are spread across zones")
 	f.Func("external", "An `address` at which external clients reach this machine. Can be repeated", func(text string) error {
@@ -179,7 +181,7 @@ func (f *askFlags) membership(m *remote.Membership) {
 }
 
 func managerCreate(c *call) action {
-	f, m := newAskFlags(c), remote.Membership{}
+	f, m := newManagerFlags(c), remote.Membership{}
 	f.fresh = true
 	f.membership(&m)
 	f.StringVar(&m.Name, "name", "cluster.local", "The cluster's domain `name` (default cluster.local)")
@@ -190,7 +192,7 @@ func managerCreate(c *call) action {
 }
 
 func managerJoin(c *call) action {
-	f, m := newAskFlags(c), remote.Membership{}
+	f, m := newManagerFlags(c), remote.Membership{}
 	f.membership(&m)
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {
 		m.Nodes = words
@@ -198,7 +200,7 @@ func managerJoin(c *call) action {
 	}
 }
 
-func (f *askFlags) enter(ctx context.Context, m *remote.Membership, how func(*remote.Client, context.Context, remote.Membership, remote.Notify) error, done string) error {
+func (f *managerFlags) enter(ctx context.Context, m *remote.Membership, how func(*remote.Client, context.Context, remote.Membership, remote.Notify) error, done string) error {
 	c, err := f.client(ctx, true)
 	if err != nil {
 		return err
@@ -207,7 +209,7 @@ func (f *askFlags) enter(ctx context.Context, m *remote.Membership, how func(*re
 	if err := how(c, ctx, *m, f.tell); err != nil {
 		return err
 	}
-	if v, err := c.Look(ctx); err == nil && v.Nodes[v.Here] != nil { // else everybody knows what ADDRESS is
+	if v, err := c.Look(ctx); err == nil && v.Nodes[v.Here] != nil { // Otherwise keep the placeholder.
 		done = strings.ReplaceAll(done, "ADDRESS", remote.Clean(v.Nodes[v.Here].Where()))
 		if warning := v.ZoneWarning(); warning != "" {
 			f.tell(warning)
@@ -217,8 +219,8 @@ func (f *askFlags) enter(ctx context.Context, m *remote.Membership, how func(*re
 }
 
 func managerMachine(c *call) action {
-	f := newAskFlags(c)
-	f.waits()
+	f := newManagerFlags(c)
+	f.addWaitFlag()
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {
 		if words[0] == "list" {
 			return f.failed(f.show(ctx, "nodes"))

@@ -9,8 +9,8 @@ import (
 )
 
 func managerAuthority(c *call) action {
-	f := newAskFlags(c)
-	f.waits()
+	f := newManagerFlags(c)
+	f.addWaitFlag()
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {
 		c, err := f.client(ctx, false)
 		if err != nil {

@@ -17,9 +17,11 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
-// Backups of databases that the manager runs: docs/manager.md.
+// This file implements the commands that back up, restore, export and import managed databases. See
+// docs/manager.md.
 
-// backupFlags are what can be said of a database's backups. The place is read when all flags are known: a path is one of this machine or of another one.
+// backupFlags adds the options for scheduled backups, which set API fields in fields. It returns
+// --backup-to unresolved, because the meaning of a path depends on --server.
 func backupFlags(f *call, fields map[string]any) (to *string) {
 	f.Func("backup-every", "Take a backup at this `interval`, such as 12h. The default is one day", func(v string) error {
 		every := age(0)
@@ -53,8 +55,9 @@ func backupFlags(f *call, fields map[string]any) (to *string) {
 
 const day = 24 * time.Hour
 
-// place returns what the API takes for a place that somebody has typed. A path means the same as in any other command if the manager is that of this machine.
-func (f *askFlags) place(text string) (string, error) {
+// place converts a backup location from the command line for the API. For a local manager, a
+// relative path is resolved against the working directory.
+func (f *managerFlags) place(text string) (string, error) {
 	text, err := placeOf(text, f.progress, false)
 	if err != nil || place.IsURL(text) || f.Server != "" {
 		return text, err
@@ -62,8 +65,8 @@ func (f *askFlags) place(text string) (string, error) {
 	return filepath.Abs(text)
 }
 
-// savedAt adds the place for backups to the fields of a database.
-func (f *askFlags) savedAt(to string, fields map[string]any) (err error) {
+// setBackupLocation sets the API fields for the value of --backup-to.
+func (f *managerFlags) setBackupLocation(to string, fields map[string]any) (err error) {
 	switch to {
 	case "":
 		return nil
@@ -77,7 +80,7 @@ func (f *askFlags) savedAt(to string, fields map[string]any) (err error) {
 }
 
 // find connects to the manager and looks a database up.
-func (f *askFlags) find(ctx context.Context, name string) (*remote.Client, *remote.Database, error) {
+func (f *managerFlags) find(ctx context.Context, name string) (*remote.Client, *remote.Database, error) {
 	c, err := f.client(ctx, false)
 	if err != nil {
 		return nil, nil, f.failed(err)
@@ -91,7 +94,7 @@ func (f *askFlags) find(ctx context.Context, name string) (*remote.Client, *remo
 
 // selection returns the API fields for the flags that choose what to restore. An empty value, as
 // from an unset variable, is an error: ignoring it would restore other data.
-func (f *askFlags) selection() (fields map[string]any, err error) {
+func (f *managerFlags) selection() (fields map[string]any, err error) {
 	fields = map[string]any{}
 	f.Visit(func(set *pflag.Flag) {
 		field := map[string]string{"at": "time", "backup": "backup", "series": "backup", "archive": "archive"}[set.Name]
@@ -114,7 +117,7 @@ func (f *askFlags) selection() (fields map[string]any, err error) {
 }
 
 // listLocation prints the backups and log archives in a location.
-func (f *askFlags) listLocation(ctx context.Context, from string) error {
+func (f *managerFlags) listLocation(ctx context.Context, from string) error {
 	from, err := f.place(from)
 	if err != nil {
 		return err
@@ -143,20 +146,20 @@ func (f *askFlags) listLocation(ctx context.Context, from string) error {
 }
 
 func databaseTestRestore(c *call) action {
-	f := newAskFlags(c)
-	f.waits()
+	f := newManagerFlags(c)
+	f.addWaitFlag()
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {
 		c, d, err := f.find(ctx, words[0])
 		if err != nil {
 			return err
 		}
 		a, err := c.TestRestore(ctx, d.ID, f.wait, f.tell)
-		return f.failed(f.ended(a, err))
+		return f.failed(f.printAction(a, err))
 	}
 }
 
 func databaseBackups(c *call) action {
-	f := newAskFlags(c)
+	f := newManagerFlags(c)
 	from := f.String("from", "", "List all backups and log archives in `LOCATION` (a path, a URL or @FILE), including those of deleted databases and other clusters")
 	return func(ctx context.Context, words []string, out, _ io.Writer) error {
 		switch {
@@ -189,8 +192,8 @@ func databaseBackups(c *call) action {
 }
 
 func databaseExport(c *call) action {
-	f := newAskFlags(c)
-	f.waits()
+	f := newManagerFlags(c)
+	f.addWaitFlag()
 	to := f.String("to", "", "Write the file to `LOCATION`: a path, a URL or @FILE, as for \"quorate backup\"")
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {
 		c, d, err := f.find(ctx, words[0])
@@ -204,13 +207,13 @@ func databaseExport(c *call) action {
 			return f.failed(err)
 		}
 		a, err := c.Export(ctx, d.ID, *to, f.wait, f.tell)
-		return f.failed(f.ended(a, err))
+		return f.failed(f.printAction(a, err))
 	}
 }
 
 func databaseImport(c *call) action {
-	f := newAskFlags(c)
-	f.waits()
+	f := newManagerFlags(c)
+	f.addWaitFlag()
 	var from []string
 	f.Func("from", "Read the RDB file or backup at `LOCATION`, as for \"quorate restore\". Repeat the option if the source has a file for each shard", func(v string) error {
 		from = append(from, v)
@@ -245,13 +248,13 @@ func databaseImport(c *call) action {
 			}
 		}
 		a, err := c.ImportSelected(ctx, d.ID, from, selection, f.wait, f.tell)
-		return f.failed(f.ended(a, err))
+		return f.failed(f.printAction(a, err))
 	}
 }
 
 func databaseRestore(c *call) action {
-	f := newAskFlags(c)
-	f.waits()
+	f := newManagerFlags(c)
+	f.addWaitFlag()
 	at := f.String("at", "", "Restore to this `time`, such as '2026-12-21 14:03:20' (local) or '2026-12-21 14:03:20 UTC'. Requires a log archive (--backup-continuous)")
 	which := f.String("backup", "", "Restore the backup with this `name`, as listed by \"backups\". The default is the newest good backup")
 	f.StringVar(which, "series", "", "The same as --backup `name`")
@@ -282,16 +285,19 @@ func databaseRestore(c *call) action {
 		if err != nil {
 			return f.failed(err)
 		}
-		return f.failed(f.made(ctx, c, made, ""))
+		return f.failed(f.printDatabase(ctx, c, made, ""))
 	}
 }
 
-// lastBackup takes one before a database is deleted, if it has a place for it. Without wait nothing is deleted before that is done, either.
-func (f *askFlags) lastBackup(ctx context.Context, c *remote.Client, d *remote.Database, wanted, unwanted bool) error {
+// lastBackup takes the final backup before a database is deleted, and waits for it even with
+// --wait=false. If the database has a backup location, the user must choose --backup (wanted) or
+// --no-backup (unwanted).
+func (f *managerFlags) lastBackup(ctx context.Context, c *remote.Client, d *remote.Database, wanted, unwanted bool) error {
 	b, _, err := c.Backups(ctx, d.ID)
 	var refused *remote.Refusal
 	switch {
-	case unwanted, errors.As(err, &refused) && refused.Status == http.StatusNotFound && !wanted: // a manager of an earlier release
+	// An older manager replies with 404.
+	case unwanted, errors.As(err, &refused) && refused.Status == http.StatusNotFound && !wanted:
 		return nil
 	case err != nil:
 		return err

@@ -8,8 +8,9 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
+// managerCopy implements "quorate manager copy", which moves shard replicas or fails them over.
 func managerCopy(c *call) action {
-	f := newAskFlags(c)
+	f := newManagerFlags(c)
 	to := f.Int("to", 0, "Move the replicas to the `machine` with this number")
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {
 		if (words[0] == "move") != (*to > 0) {
@@ -33,7 +34,7 @@ func managerCopy(c *call) action {
 		}
 		begun := false
 		progressed := func(text string) {
-			if begun { // the first is the number of the action
+			if begun { // Skip the first message, which is the action's ID.
 				f.tell(text)
 			}
 			begun = true

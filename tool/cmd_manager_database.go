@@ -12,7 +12,8 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
-// databaseFlags are what can be said of a database, by the fields of the API.
+// databaseFlags adds the options for a database's settings. Parsing them fills the returned map
+// with API fields.
 func databaseFlags(f *call) map[string]any {
 	fields := map[string]any{}
 	text := func(name, field, usage string) {
@@ -56,7 +57,7 @@ func databaseFlags(f *call) map[string]any {
 	return fields
 }
 
-// readInto adds a flag that names a file.
+// readInto adds a flag that names a file, and passes the file's content to set.
 func readInto(f *call, name, usage string, set func(text string)) {
 	f.Func(name, usage, func(path string) error {
 		text, err := os.ReadFile(path)
@@ -69,8 +70,8 @@ func readInto(f *call, name, usage string, set func(text string)) {
 }
 
 func managerDatabase(c *call) action {
-	f := newAskFlags(c)
-	f.waits()
+	f := newManagerFlags(c)
+	f.addWaitFlag()
 	fields := databaseFlags(f.call)
 	saved := backupFlags(f.call, fields)
 	protect := f.Bool("client-password", false, "Prompt for the password that clients must use. To rotate a password without downtime, use add-password")
@@ -83,7 +84,7 @@ func managerDatabase(c *call) action {
 	of := f.String("of", "", "Create a secondary region of the database at `HOST:PORT`. Requires --region. Prompts for the region secret before the client password")
 	return func(ctx context.Context, words []string, _, progress io.Writer) error {
 		action, which := words[0], strings.Join(words[1:], "")
-		about := strings.HasSuffix(action, "-password") // which asks for one in any case
+		passwordAction := strings.HasSuffix(action, "-password") // These always prompt for a password.
 		switch {
 		case action == "list":
 			return f.failed(f.show(ctx, "databases"))
@@ -97,29 +98,29 @@ func managerDatabase(c *call) action {
 			return misused(f.call, "--backup and --no-backup apply only to \"delete\", and cannot be combined")
 		case *protect && *open:
 			return misused(f.call, "--client-password cannot be combined with --no-client-password")
-		case action != "create" && action != "change" && (len(fields) > 0 || *saved != "" || *open || *protect && !about):
+		case action != "create" && action != "change" && (len(fields) > 0 || *saved != "" || *open || *protect && !passwordAction):
 			return misused(f.call, "%s does not change settings: use \"quorate manager database change\"", action)
 		case action == "change" && len(fields) == 0 && *saved == "" && !*open && !*protect:
 			return misused(f.call, "nothing to change: pass an option such as --memory 2gb")
 		case *of != "" && (action != "create" || fields["region"] == nil || f.ask):
 			return misused(f.call, "--of applies only to \"create\" with --region, and cannot be combined with --askpass")
-		case (*protect || about) && f.ask:
+		case (*protect || passwordAction) && f.ask:
 			return misused(f.call, "--askpass cannot be used when the command reads a client password: put your own password in QUORATE_MANAGER_PASSWORD")
 		}
 		if action == "backup" {
 			return f.failed(f.backup(ctx, which, *to, *force))
 		}
 		if *of != "" {
-			if err := copyOf(ctx, progress, *of, fields); err != nil {
+			if err := addRegionSource(ctx, progress, *of, fields); err != nil {
 				return f.failed(err)
 			}
 		}
 		if *open {
 			fields[remote.ClientPassword] = remote.NoPassword
 		}
-		if *protect || about {
+		if *protect || passwordAction {
 			password, err := readPassword(ctx, progress, "clients of "+which, action != "remove-password")
-			if errors.Is(err, errNoPassword) && !about {
+			if errors.Is(err, errNoPassword) && !passwordAction {
 				err = fmt.Errorf("%w: to allow access without a password, pass --no-client-password", err)
 			}
 			if err != nil {
@@ -127,7 +128,7 @@ func managerDatabase(c *call) action {
 			}
 			fields[remote.ClientPassword] = password
 		}
-		if err := f.savedAt(*saved, fields); err != nil {
+		if err := f.setBackupLocation(*saved, fields); err != nil {
 			return f.failed(err)
 		}
 		c, err := f.client(ctx, false)
@@ -141,14 +142,14 @@ func managerDatabase(c *call) action {
 	}
 }
 
-func (f *askFlags) database(ctx context.Context, c *remote.Client, action, which string, fields map[string]any) error {
+func (f *managerFlags) database(ctx context.Context, c *remote.Client, action, which string, fields map[string]any) error {
 	if action == "create" {
 		fields["name"] = which
 		d, err := c.CreateDatabase(ctx, fields, f.wait, f.tell)
 		if err != nil {
 			return err
 		}
-		return f.made(ctx, c, d, "")
+		return f.printDatabase(ctx, c, d, "")
 	}
 	d, err := c.Find(ctx, which)
 	if err != nil {
@@ -172,11 +173,11 @@ func (f *askFlags) database(ctx context.Context, c *remote.Client, action, which
 	if err != nil {
 		return err
 	}
-	return f.made(ctx, c, d, also)
+	return f.printDatabase(ctx, c, d, also)
 }
 
-// delete deletes a database, if it may go without a last backup or has one.
-func (f *askFlags) delete(ctx context.Context, c *remote.Client, which string, saved, unsaved bool) error {
+// delete deletes a database, after any final backup. saved is --backup, and unsaved --no-backup.
+func (f *managerFlags) delete(ctx context.Context, c *remote.Client, which string, saved, unsaved bool) error {
 	d, err := c.Find(ctx, which)
 	if err == nil {
 		err = f.lastBackup(ctx, c, d, saved, unsaved)
@@ -190,9 +191,9 @@ func (f *askFlags) delete(ctx context.Context, c *remote.Client, which string, s
 	return f.answer(ctx, c, "", d.Name+" is deleted.")
 }
 
-// made describes a database, with what its owner may not expect.
-func (f *askFlags) made(ctx context.Context, c *remote.Client, d *remote.Database, also string) error {
-	if f.json { // which has the database as it is
+// printDatabase prints a database's description and the manager's notices, followed by also.
+func (f *managerFlags) printDatabase(ctx context.Context, c *remote.Client, d *remote.Database, also string) error {
+	if f.json { // The JSON output does not include the notices.
 		for _, notice := range d.Notices {
 			f.tell(remote.Clean(notice))
 		}

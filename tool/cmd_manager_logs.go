@@ -10,7 +10,7 @@ import (
 )
 
 func managerLog(c *call) action {
-	f := newAskFlags(c)
+	f := newManagerFlags(c)
 	last := f.Int("last", 50, "Show at most this `number` of events")
 	since := f.Duration("since", 0, "Show only events within this `duration`, such as 1h")
 	return func(ctx context.Context, _ []string, out, _ io.Writer) error {
@@ -38,7 +38,7 @@ func managerLog(c *call) action {
 }
 
 func databaseSlow(c *call) action {
-	f := newAskFlags(c)
+	f := newManagerFlags(c)
 	last := f.Int("last", 50, "Show at most this `number` of commands")
 	search := f.String("search", "", "Show only entries with `TEXT` in the command, or in the client's address or name")
 	reset := f.Bool("reset", false, "Clear the slow log")
@@ -76,7 +76,7 @@ func databaseSlow(c *call) action {
 }
 
 func databaseLog(c *call) action {
-	f := newAskFlags(c)
+	f := newManagerFlags(c)
 	last := f.Int("last", 50, "Show this `number` of lines from each node")
 	machine := f.Int("machine", 0, "Show only the node on the machine with this `number`")
 	return func(ctx context.Context, words []string, out, _ io.Writer) error {
@@ -109,7 +109,7 @@ func databaseLog(c *call) action {
 }
 
 func databaseRefused(c *call) action {
-	f := newAskFlags(c)
+	f := newManagerFlags(c)
 	last := f.Int("last", 50, "Show at most this `number` of entries")
 	return func(ctx context.Context, words []string, out, _ io.Writer) error {
 		c, err := f.client(ctx, false)

@@ -14,8 +14,9 @@ import (
 // errNoPassword is returned for an empty line.
 var errNoPassword = errors.New("the password is empty, so nothing was changed")
 
-// readPassword reads a password of somebody or something. At a terminal a new one is asked for twice, as nobody sees what is typed. An empty line is
-// none: it comes from a variable that isn't set, or from a slip, and would open what it has to protect.
+// readPassword reads the password for whose. On a terminal, a new (fresh) password must be typed
+// twice. An empty password is rejected: it usually comes from an unset variable or a typing error,
+// and would disable authentication.
 func readPassword(ctx context.Context, progress io.Writer, whose string, fresh bool) (string, error) {
 	kind := "Password for "
 	if fresh {
@@ -27,7 +28,7 @@ func readPassword(ctx context.Context, progress io.Writer, whose string, fresh b
 		return "", fmt.Errorf("read the password: %w", err)
 	case password == "":
 		return "", errNoPassword
-	case !utf8.ValidString(password): // JSON has no other characters, and would replace them
+	case !utf8.ValidString(password): // JSON encoding would replace the invalid bytes.
 		return "", errors.New("the password is not valid UTF-8, so nothing was changed")
 	}
 	if fresh && term.IsTerminal(int(os.Stdin.Fd())) {

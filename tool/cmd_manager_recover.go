@@ -7,8 +7,8 @@ import (
 )
 
 func managerRecover(c *call) action {
-	f := newAskFlags(c)
-	f.waits()
+	f := newManagerFlags(c)
+	f.addWaitFlag()
 	yes := f.Bool("yes", false, "Perform the recovery. Data that only the lost machines had is lost")
 	return func(ctx context.Context, _ []string, _, _ io.Writer) error {
 		c, err := f.client(ctx, false)

@@ -12,18 +12,19 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
-// regionOrders has, for each, the field of the word behind it; "": there is none.
-var regionOrders = map[string]string{"secret": "", "promote": "", "leave": "", "home": "region", "unhome": "pattern", "remove": "region", "join": "address"}
+// regionActions maps each action of "quorate manager database regions" to the API field for its
+// argument, or to "" if it takes none.
+var regionActions = map[string]string{"secret": "", "promote": "", "leave": "", "home": "region", "unhome": "pattern", "remove": "region", "join": "address"}
 
 func managerRegions(c *call) action {
-	f := newAskFlags(c)
+	f := newManagerFlags(c)
 	yes := f.Bool("yes", false, "With promote, confirm that writes that only an unreachable primary region has will be lost")
 	keys := f.String("keys", "", "With home, apply only to keys that match `PATTERN`, such as lock:*. The default is all keys that match no other pattern")
 	return func(ctx context.Context, words []string, out, _ io.Writer) error {
 		order, fields := "", map[string]string{}
 		if len(words) > 1 {
 			order = words[1]
-			field, known := regionOrders[order]
+			field, known := regionActions[order]
 			if !known || (field != "") != (len(words) == 3) {
 				return misused(f.call, "invalid action: expected secret, home REGION, home ALL, unhome PATTERN, promote, remove REGION, join HOST:PORT or leave")
 			}
@@ -68,7 +69,7 @@ func managerRegions(c *call) action {
 	}
 }
 
-func (f *askFlags) regions(ctx context.Context, c *remote.Client, d *remote.Database, out io.Writer) error {
+func (f *managerFlags) regions(ctx context.Context, c *remote.Client, d *remote.Database, out io.Writer) error {
 	now, err := c.Regions(ctx, d.ID)
 	switch {
 	case err != nil:
@@ -79,7 +80,7 @@ func (f *askFlags) regions(ctx context.Context, c *remote.Client, d *remote.Data
 	if err := remote.RegionsTable(now).Write(out); err != nil {
 		return err
 	}
-	if len(now.Homes) > 1 { // else the roles say it
+	if len(now.Homes) > 1 { // With one primary region, the table above already shows it.
 		if err := remote.HomesTable(now).Write(out); err != nil {
 			return err
 		}
@@ -92,8 +93,9 @@ func (f *askFlags) regions(ctx context.Context, c *remote.Client, d *remote.Data
 	return err
 }
 
-// copyOf adds to the fields of a new database that it is a copy of the region at an address. It asks for the secret, which doesn't belong on a command line.
-func copyOf(ctx context.Context, progress io.Writer, address string, fields map[string]any) error {
+// addRegionSource sets the fields that make a new database a secondary region of the one at
+// address. It prompts for the region secret, to keep it off the command line.
+func addRegionSource(ctx context.Context, progress io.Writer, address string, fields map[string]any) error {
 	secret, err := askSecret(ctx, progress, "Region secret: ")
 	if secret = strings.TrimSpace(secret); err == nil && secret == "" {
 		err = errors.New(`it is empty: to get it, run "quorate manager database regions DATABASE secret" in the other cluster`)

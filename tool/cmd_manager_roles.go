@@ -11,8 +11,9 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
-// refused is how the commands about roles end. What else can be typed belongs to databases.
-func (f *askFlags) refused(err error) error {
+// refused is like failed, for the commands that manage users, roles and ACLs. For validation errors
+// it omits the advice, which is written for database commands.
+func (f *managerFlags) refused(err error) error {
 	var r *remote.Refusal
 	if errors.As(err, &r) && slices.Contains([]string{"invalid_param", "name_already_exists", "too_many_passwords", "cannot_delete_last_password", "missing_field", "illegal_fields_combination", "invalid_dn_param",
 		"sso_not_configured", "ldap_not_configured"}, r.Code) {
@@ -21,8 +22,8 @@ func (f *askFlags) refused(err error) error {
 	return f.failed(err)
 }
 
-// texts is a flag that can be repeated.
-func (f *askFlags) texts(name, usage string) *[]string {
+// texts adds a string flag that can be repeated.
+func (f *managerFlags) texts(name, usage string) *[]string {
 	var all []string
 	f.Func(name, usage, func(text string) error {
 		all = append(all, text)
@@ -31,8 +32,9 @@ func (f *askFlags) texts(name, usage string) *[]string {
 	return &all
 }
 
-// chosen reads a password that somebody has chosen, or returns "" for one that is to be drawn.
-func (f *askFlags) chosen(ctx context.Context, choose, fresh bool, whose string) (string, error) {
+// promptPassword reads a password if choose is set. Otherwise it returns "", so that the manager
+// generates one.
+func (f *managerFlags) promptPassword(ctx context.Context, choose, fresh bool, whose string) (string, error) {
 	if !choose {
 		return "", nil
 	}
@@ -42,17 +44,17 @@ func (f *askFlags) chosen(ctx context.Context, choose, fresh bool, whose string)
 	return readPassword(ctx, f.progress, whose, fresh)
 }
 
-// says prints what was done, and a password that was drawn.
-func (f *askFlags) says(ctx context.Context, c *remote.Client, text, drawn string) error {
-	if drawn == "" || f.json { // The response includes the password.
+// printWithPassword prints a command's result, and the generated password if there is one.
+func (f *managerFlags) printWithPassword(ctx context.Context, c *remote.Client, text, generated string) error {
+	if generated == "" || f.json { // The response includes the password.
 		return f.answer(ctx, c, "", text)
 	}
-	_, err := fmt.Fprintf(f.out, "%s The password is shown only once: %s\n", text, drawn)
+	_, err := fmt.Fprintf(f.out, "%s The password is shown only once: %s\n", text, generated)
 	return err
 }
 
 func managerPeople(c *call) action {
-	f := newAskFlags(c)
+	f := newManagerFlags(c)
 	roles := f.texts("role", "Give the user this `role`. Repeat the option to list all of the user's roles")
 	email, name := f.String("email", "", "The user's email `address`, which also works as a login name"), f.String("name", "", "Rename it to `NAME`")
 	choose := f.Bool("choose", false, "Prompt for the password, or read it from standard input, instead of generating one")
@@ -60,7 +62,7 @@ func managerPeople(c *call) action {
 		var password string
 		var err error
 		if strings.HasSuffix(words[0], "password") || words[0] == "create" {
-			if password, err = f.chosen(ctx, *choose || words[0] == "remove-password", words[0] != "remove-password", strings.Join(words[1:], "")); err != nil {
+			if password, err = f.promptPassword(ctx, *choose || words[0] == "remove-password", words[0] != "remove-password", strings.Join(words[1:], "")); err != nil {
 				return f.refused(err)
 			}
 		}
@@ -86,12 +88,12 @@ func managerPeople(c *call) action {
 			}
 			fields["role_uids"] = ids
 		}
-		return f.refused(f.people(ctx, c, words, fields, password))
+		return f.refused(f.runUserCommand(ctx, c, words, fields, password))
 	}
 }
 
-// people does what a command about users says.
-func (f *askFlags) people(ctx context.Context, c *remote.Client, words []string, fields map[string]any, password string) error {
+// runUserCommand executes a subcommand of "quorate manager user".
+func (f *managerFlags) runUserCommand(ctx context.Context, c *remote.Client, words []string, fields map[string]any, password string) error {
 	if words[0] == "list" {
 		all, err := c.Users(ctx)
 		if err != nil || f.json {
@@ -108,11 +110,11 @@ func (f *askFlags) people(ctx context.Context, c *remote.Client, words []string,
 		if password != "" {
 			fields["password"] = password
 		}
-		drawn, err := c.CreateUser(ctx, fields)
+		generated, err := c.CreateUser(ctx, fields)
 		if err != nil {
 			return err
 		}
-		return f.says(ctx, c, remote.Clean(words[1])+" can log in.", drawn)
+		return f.printWithPassword(ctx, c, remote.Clean(words[1])+" can log in.", generated)
 	}
 	u, err := c.FindUser(ctx, words[1])
 	if err != nil {
@@ -130,23 +132,23 @@ func (f *askFlags) people(ctx context.Context, c *remote.Client, words []string,
 		err = c.Drop(ctx, "user", u.ID)
 		return errors.Join(err, f.answerIf(ctx, c, err == nil, who+" was deleted, and the user's database connections were closed."))
 	}
-	drawn, err := c.ChangePassword(ctx, words[0], words[1], password)
+	generated, err := c.ChangePassword(ctx, words[0], words[1], password)
 	if err != nil {
 		return err
 	}
-	return f.says(ctx, c, map[string]string{"password": who + " has a new password.", "add-password": who + " has an additional password.", "remove-password": "That password of " + who + " was removed."}[words[0]], drawn)
+	return f.printWithPassword(ctx, c, map[string]string{"password": who + " has a new password.", "add-password": who + " has an additional password.", "remove-password": "That password of " + who + " was removed."}[words[0]], generated)
 }
 
-// printIf prints something unless there was an error before.
-func (f *askFlags) printIf(ok bool, v any) error {
+// printIf prints v as JSON if ok is set.
+func (f *managerFlags) printIf(ok bool, v any) error {
 	if !ok {
 		return nil
 	}
 	return f.print(v)
 }
 
-// answerIf says what was done unless there was an error before.
-func (f *askFlags) answerIf(ctx context.Context, c *remote.Client, ok bool, text string) error {
+// answerIf prints a command's result if ok is set.
+func (f *managerFlags) answerIf(ctx context.Context, c *remote.Client, ok bool, text string) error {
 	if !ok {
 		return nil
 	}
@@ -154,7 +156,7 @@ func (f *askFlags) answerIf(ctx context.Context, c *remote.Client, ok bool, text
 }
 
 func managerRole(c *call) action {
-	f := newAskFlags(c)
+	f := newManagerFlags(c)
 	management := f.String("management", "", "Management permission `level`: none, db_viewer, db_member, cluster_viewer, cluster_member, user_manager or admin")
 	databases := f.texts("database", "Limit the role to this `database` instead of all. Can be repeated")
 	name := f.String("name", "", "Rename it to `NAME`")
@@ -185,8 +187,8 @@ func managerRole(c *call) action {
 	}
 }
 
-// role does what a command about roles says.
-func (f *askFlags) role(ctx context.Context, c *remote.Client, words []string, fields map[string]any) error {
+// role executes a subcommand of "quorate manager role".
+func (f *managerFlags) role(ctx context.Context, c *remote.Client, words []string, fields map[string]any) error {
 	switch words[0] {
 	case "list":
 		all, err := c.Roles(ctx)
@@ -247,7 +249,7 @@ func grantRole(ctx context.Context, c *remote.Client, r remote.Role, database st
 }
 
 func managerACL(c *call) action {
-	f := newAskFlags(c)
+	f := newManagerFlags(c)
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {
 		c, err := f.client(ctx, false)
 		if err != nil {
@@ -257,8 +259,8 @@ func managerACL(c *call) action {
 	}
 }
 
-// acl does what a command about rules says.
-func (f *askFlags) acl(ctx context.Context, c *remote.Client, words []string) error {
+// acl executes a subcommand of "quorate manager acl".
+func (f *managerFlags) acl(ctx context.Context, c *remote.Client, words []string) error {
 	if words[0] == "list" {
 		all, err := c.ACLs(ctx)
 		if err != nil || f.json {

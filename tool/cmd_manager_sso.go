@@ -12,12 +12,13 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
-// People who have their account elsewhere: in a directory, or at a provider of single sign-on. Both are settings, and groups that stand for roles.
+// This file implements the commands for external logins: "manager ldap" and "manager sso" edit and
+// test the settings, and "manager group" maps external groups to roles.
 
-// elsewhere returns the command about settings.
-func elsewhere(s *remote.Settings) setup {
+// externalLoginCommand returns the setup for the LDAP or SSO commands, depending on s.
+func externalLoginCommand(s *remote.Settings) setup {
 	return func(c *call) action {
-		f := newAskFlags(c)
+		f := newManagerFlags(c)
 		secret := f.Bool("secret", false, "Prompt for "+s.Secret+", or read it from standard input")
 		person := s == remote.LDAP
 		without := new(bool)
@@ -35,7 +36,7 @@ func elsewhere(s *remote.Settings) setup {
 				if asks {
 					whose = words[1]
 				}
-				if typed, err = f.chosen(ctx, true, false, whose); err != nil {
+				if typed, err = f.promptPassword(ctx, true, false, whose); err != nil {
 					return f.refused(err)
 				}
 			}
@@ -43,13 +44,13 @@ func elsewhere(s *remote.Settings) setup {
 			if err != nil {
 				return f.refused(err)
 			}
-			return f.refused(f.elsewhere(ctx, c, s, words, typed))
+			return f.refused(f.runExternalLogin(ctx, c, s, words, typed))
 		}
 	}
 }
 
-// elsewhere does what such a command says.
-func (f *askFlags) elsewhere(ctx context.Context, c *remote.Client, s *remote.Settings, words []string, secret string) error {
+// runExternalLogin sets, tests, deletes or shows the LDAP or SSO settings.
+func (f *managerFlags) runExternalLogin(ctx context.Context, c *remote.Client, s *remote.Settings, words []string, secret string) error {
 	switch words[0] {
 	case "set":
 		fields, err := s.Read(words[1:], secret)
@@ -85,8 +86,8 @@ func (f *askFlags) elsewhere(ctx context.Context, c *remote.Client, s *remote.Se
 	return s.Table(now).Write(f.out)
 }
 
-// steps shows those of a login.
-func (f *askFlags) steps(all []remote.Step) error {
+// steps prints the result of each step of a login test.
+func (f *managerFlags) steps(all []remote.Step) error {
 	if f.json {
 		return f.print(all)
 	}
@@ -105,7 +106,7 @@ func (f *askFlags) steps(all []remote.Step) error {
 }
 
 func managerGroup(c *call) action {
-	f := newAskFlags(c)
+	f := newManagerFlags(c)
 	roles := f.texts("role", "Give the group's members this `role`. Can be repeated")
 	dn, group := f.String("dn", "", "The group's `DN` in the LDAP directory"), f.String("group", "", "The group's `name` at the single sign-on provider")
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {

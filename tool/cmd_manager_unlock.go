@@ -6,7 +6,7 @@ import (
 )
 
 func managerUnlock(c *call) action {
-	f := newAskFlags(c)
+	f := newManagerFlags(c)
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {
 		c, err := f.client(ctx, false)
 		if err != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 func managerUser(c *call) action {
-	f := newAskFlags(c)
+	f := newManagerFlags(c)
 	acl := f.String("acl", "", "Give the user the ACL with this `name`. By default, the user has the same access to data as the user \"default\"")
 	choose := f.Bool("choose", false, "Prompt for the password, or read it from standard input, instead of generating one")
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {
@@ -21,7 +21,7 @@ func managerUser(c *call) action {
 		var password string
 		var err error
 		if slices.Contains([]string{"create", "password", "add-password", "remove-password"}, words[0]) {
-			if password, err = f.chosen(ctx, *choose || words[0] == "password" || words[0] == "remove-password", words[0] != "remove-password", words[2]); err != nil {
+			if password, err = f.promptPassword(ctx, *choose || words[0] == "password" || words[0] == "remove-password", words[0] != "remove-password", words[2]); err != nil {
 				return f.failed(err)
 			}
 		}
@@ -46,19 +46,20 @@ func managerUser(c *call) action {
 	}
 }
 
-// clientUser does what a command about a user of a database says.
-func (f *askFlags) clientUser(ctx context.Context, c *remote.Client, d *remote.Database, words []string, acl int, password string) (err error) {
-	name, text, drawn := words[2], "", ""
+// clientUser executes a subcommand of "quorate manager client-user", which manages the users of one
+// database.
+func (f *managerFlags) clientUser(ctx context.Context, c *remote.Client, d *remote.Database, words []string, acl int, password string) (err error) {
+	name, text, generated := words[2], "", ""
 	switch words[0] {
 	case "create":
-		drawn, err = c.CreateAccount(ctx, d.ID, name, acl, password)
+		generated, err = c.CreateAccount(ctx, d.ID, name, acl, password)
 		text = fmt.Sprintf("%s can connect to %s.", name, d.Name)
 	case "acl":
 		err, text = c.SetAccountACL(ctx, d.ID, name, acl), name+" has a new ACL."
 	case "password":
 		err, text = c.SetAccountPassword(ctx, d.ID, name, password), name+" has a new password."
 	case "add-password":
-		drawn, err = c.AddAccountPassword(ctx, d.ID, name, password)
+		generated, err = c.AddAccountPassword(ctx, d.ID, name, password)
 		text = name + " has a second password. Once the application uses it, run: quorate manager client-user remove-password " + d.Name + " " + name + "."
 	case "remove-password":
 		err, text = c.RemoveAccountPassword(ctx, d.ID, name, password), "That password of "+name+" was removed."
@@ -68,11 +69,11 @@ func (f *askFlags) clientUser(ctx context.Context, c *remote.Client, d *remote.D
 	if err != nil {
 		return err
 	}
-	return f.says(ctx, c, remote.Clean(text), drawn)
+	return f.printWithPassword(ctx, c, remote.Clean(text), generated)
 }
 
 // accounts shows the users of a database.
-func (f *askFlags) accounts(ctx context.Context, c *remote.Client, d *remote.Database) error {
+func (f *managerFlags) accounts(ctx context.Context, c *remote.Client, d *remote.Database) error {
 	all, err := c.Accounts(ctx, d.ID)
 	switch {
 	case err != nil:
@@ -86,8 +87,8 @@ func (f *askFlags) accounts(ctx context.Context, c *remote.Client, d *remote.Dat
 	return remote.AccountTable(all).Write(f.out)
 }
 
-// warnOfAccounts shows who else can connect to a database that has taken the place of a server.
-func (f *askFlags) warnOfAccounts(ctx context.Context, c *remote.Client, d *remote.Database) error {
+// warnOfAccounts lists the users that a database has inherited from an adopted server.
+func (f *managerFlags) warnOfAccounts(ctx context.Context, c *remote.Client, d *remote.Database) error {
 	all, err := c.Accounts(ctx, d.ID)
 	if err != nil || len(all) == 0 {
 		return err

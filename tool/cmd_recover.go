@@ -17,6 +17,8 @@ import (
 	"github.com/quorate/quorate/slots"
 )
 
+// recoverNode implements "quorate recover", which turns the data of stopped nodes into a new
+// single-node cluster after the permanent loss of a majority.
 func recoverNode(f *call) action {
 	var more []string
 	dir := f.String("dir", "", "The node's `directory`: the value of its dir or quorate-data-dir directive")
@@ -45,7 +47,7 @@ func recoverNode(f *call) action {
 			return writeRecovery(out, nil, kept)
 		} else if kept != "" {
 			fmt.Fprintln(out, "An interrupted recovery has now been completed.")
-			sayRecovered(out, kept, nil)
+			printNextSteps(out, kept, nil)
 			return nil
 		}
 		r, err := offline.OpenRecovery(ctx, offline.RecoverOptions{Dir: *dir, More: more, Databases: *databases, Commands: allCommands(), Progress: progress})
@@ -71,19 +73,20 @@ func recoverNode(f *call) action {
 		if *forPrograms {
 			return writeRecovery(out, r, kept)
 		}
-		sayRecovered(out, kept, r.Lost)
+		printNextSteps(out, kept, r.Lost)
 		return nil
 	}
 }
 
-// writeRecovery writes what a recovery has found for a program: nil if it was done before, or if nothing is lost.
+// writeRecovery prints the result as JSON. r is nil if an interrupted recovery was completed, or if
+// no recovery was needed.
 func writeRecovery(out io.Writer, r *offline.Recovery, kept string) error {
 	all := struct {
 		Keys    int           `json:"keys"`
-		Written *time.Time    `json:"written,omitempty"` // when the last write was made that is there
-		Whole   bool          `json:"whole"`             // nothing is lost
+		Written *time.Time    `json:"written,omitempty"` // The time of the last recovered write.
+		Whole   bool          `json:"whole"`             // No data was lost.
 		Lost    []slots.Range `json:"lost_slots,omitempty"`
-		Kept    string        `json:"kept,omitempty"` // where the data from before is
+		Kept    string        `json:"kept,omitempty"` // The directory with the previous data.
 	}{Whole: r == nil && kept == "", Kept: kept}
 	if r != nil {
 		all.Whole, all.Lost = r.Lost == nil, r.Lost
@@ -97,8 +100,9 @@ func writeRecovery(out io.Writer, r *offline.Recovery, kept string) error {
 	return json.NewEncoder(out).Encode(all)
 }
 
-// sayRecovered says how it goes on. lost are slots of which there was no copy.
-func sayRecovered(out io.Writer, kept string, lost []slots.Range) {
+// printNextSteps tells the operator what to do after a recovery. lost has the slots without a
+// surviving replica.
+func printNextSteps(out io.Writer, kept string, lost []slots.Range) {
 	fmt.Fprintf(out, "This node is now a cluster of its own: start it.\nIts previous data is kept in %s until you delete it.\n", kept)
 	if lost != nil {
 		fmt.Fprintf(out, "Slots %s are missing: if another node's disk has survived, keep its data, which may be the only copy.\n", rangesText(lost, 8))
@@ -107,11 +111,11 @@ func sayRecovered(out io.Writer, kept string, lost []slots.Range) {
 		"A node that still has its old data stops serving once it reaches this node. Delete the old data only after checking that nothing is missing here.\n")
 }
 
-// confirm asks a person.
+// confirm returns an error unless the user types yes.
 func confirm(ctx context.Context, out io.Writer) error {
 	fmt.Fprint(out, "Type yes to continue: ")
 	got := make(chan string, 1)
-	// Ends with the line, or with the process: a terminal can't be asked to stop.
+	// Ends with the line or with the process, because a terminal read cannot be canceled.
 	go func() {
 		line, _ := bufio.NewReader(io.LimitReader(os.Stdin, 80)).ReadString('\n')
 		got <- strings.TrimSpace(line)
@@ -127,7 +131,7 @@ func confirm(ctx context.Context, out io.Writer) error {
 	}
 }
 
-// printRecovery says what there is, and what isn't.
+// printRecovery shows which data a recovery would keep and which it would lose.
 func printRecovery(out io.Writer, r *offline.Recovery) {
 	fmt.Fprintf(out, "Node %.8s at %s would continue alone, as a new cluster, with this data:\n\n", r.Node.ID, r.Node.Addr())
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
@@ -143,7 +147,7 @@ func printRecovery(out io.Writer, r *offline.Recovery) {
 		}
 		fmt.Fprintf(w, "%d\t%s\t%d\t%s\t%d of %d\t%s\n", g.Group, served, g.Keys, written, g.Here, g.Voters, g.Dir)
 	}
-	_ = w.Flush() // an error of out shows at the next line
+	_ = w.Flush() // Output errors are ignored throughout.
 	fmt.Fprintln(out)
 	for _, g := range r.Groups {
 		switch {
@@ -166,7 +170,7 @@ func printRecovery(out io.Writer, r *offline.Recovery) {
 	fmt.Fprintln(out)
 }
 
-// rangesText names ranges of slots, up to so many of them.
+// rangesText formats the first most ranges, followed by the number of remaining slots.
 func rangesText(ranges []slots.Range, most int) string {
 	if len(ranges) == 0 {
 		return "none"

@@ -19,7 +19,7 @@ func runRLAdmin(ctx context.Context, args []string, out, _ io.Writer) error {
 	if len(args) == 1 && (args[0] == "--help" || args[0] == "-h") {
 		return pflag.ErrHelp
 	}
-	words := make([]string, len(args)) // what is hidden below is the memory of the arguments
+	words := make([]string, len(args)) // Copy the arguments, because hide overwrites the originals.
 	for i, word := range args {
 		words[i] = strings.Clone(word)
 	}
@@ -37,7 +37,7 @@ func runRLAdmin(ctx context.Context, args []string, out, _ io.Writer) error {
 	return s.Run(ctx, words)
 }
 
-// managerOfEnvironment returns how the manager is asked that the environment names.
+// managerOfEnvironment returns a client configured by the QUORATE_MANAGER_* variables.
 func managerOfEnvironment() (*remote.Client, error) {
 	return remote.Open(remote.Access{Dir: managerDir(), Server: os.Getenv("QUORATE_MANAGER_SERVER"), CAFile: os.Getenv("QUORATE_MANAGER_CACERT"),
 		User: os.Getenv("QUORATE_MANAGER_USER"), Password: os.Getenv("QUORATE_MANAGER_PASSWORD")})

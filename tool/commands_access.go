@@ -146,7 +146,7 @@ func settingsHelp(s *remote.Settings) string {
 
 // managerLDAPCommand is "quorate manager ldap".
 func managerLDAPCommand() *cobra.Command {
-	ldap := elsewhere(remote.LDAP)
+	ldap := externalLoginCommand(remote.LDAP)
 	return group(&cobra.Command{
 		Use: "ldap", Short: "Configure LDAP login to the managers and databases",
 		Long: settingsHelp(remote.LDAP), Example: "quorate manager ldap show",
@@ -166,7 +166,7 @@ func managerLDAPCommand() *cobra.Command {
 
 // ssoCommand is "quorate manager sso".
 func ssoCommand() *cobra.Command {
-	sso := elsewhere(remote.SSO)
+	sso := externalLoginCommand(remote.SSO)
 	return group(&cobra.Command{
 		Use: "sso", Short: "Configure single sign-on with OpenID Connect",
 		Long: settingsHelp(remote.SSO), Example: "quorate manager sso show",

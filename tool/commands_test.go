@@ -183,7 +183,7 @@ func checkReleasedWord(t *testing.T, path []string, word string) {
 		return
 	}
 	line := strings.Replace(form, "%s", word, 1)
-	if regionOrders[word] != "" {
+	if regionActions[word] != "" {
 		line += " value"
 	} else if word == "promote" {
 		line += " --yes"
@@ -273,7 +273,7 @@ func sampleValue(t *testing.T, option string) string {
 func checkReleasedVariable(t *testing.T, name string) {
 	t.Setenv(name, "from-the-environment")
 	defer os.Unsetenv(name) // Setenv restores it when the test ends
-	server, manager := access(newTestCall(io.Discard), "server"), newAskFlags(newTestCall(io.Discard))
+	server, manager := access(newTestCall(io.Discard), "server"), newManagerFlags(newTestCall(io.Discard))
 	_, _ = manager.client(t.Context(), false) // collects the settings, and does not connect
 	got := map[string]string{
 		"REDISCLI_AUTH": server.password, "QUORATE_MANAGER_DIR": manager.Dir, "QUORATE_MANAGER_SERVER": manager.Server,

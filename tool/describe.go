@@ -11,7 +11,7 @@ import (
 // A Description is what help, the manual pages and docs/cli.md say about a command.
 type Description struct {
 	Name    string // "backup", "cluster status"; "" for the program itself
-	Usage   string // of its arguments
+	Usage   string // the syntax of its arguments
 	Summary string // one line, without a full stop
 	Words   []Description
 	Options []Option
@@ -22,7 +22,7 @@ type Description struct {
 	Group   string   // the heading under which the parent command lists it, if any
 }
 
-// An Option is one that a command takes.
+// An Option describes a command-line option.
 type Option struct {
 	Name    string // with its dashes
 	Value   string // what follows it, such as "PATH"; "" if nothing does

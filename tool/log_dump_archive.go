@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/tool/backup"
 )
 
-// archiveFlags say what of an archive "log dump" prints.
+// archiveFlags holds the options with which "quorate log dump" reads a log archive.
 type archiveFlags struct {
 	set                 *call
 	place, since, until string
@@ -32,7 +32,7 @@ func archiveOf(f *call) *archiveFlags {
 	return a
 }
 
-// dump prints the entries of an archive in the form that those of a node have.
+// dump prints a log archive's entries in the same format as those of a node's log.
 func (f *archiveFlags) dump(ctx context.Context, group int64, from, to uint64, w *dumper, progress io.Writer) (err error) {
 	p := moment.Part{From: from}
 	if to != math.MaxUint64 {
@@ -78,7 +78,7 @@ func (f *archiveFlags) dump(ctx context.Context, group int64, from, to uint64, w
 		if err := a.Each(ctx, g, p, func(r archive.Record) error {
 			l := raft.Log{Index: r.Index, Term: r.Term, Data: r.Data}
 			if len(r.Data) == 0 {
-				l.Type = raft.LogNoop // or another one that changes nothing
+				l.Type = raft.LogNoop // Stands for any entry without commands.
 			}
 			return w.entry(g, &l, false)
 		}); err != nil {

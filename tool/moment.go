@@ -16,9 +16,9 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
-// The options by which restore takes a moment of an archive: docs/backup.md.
+// This file implements "quorate restore" and "quorate verify" for log archives. See docs/backup.md.
 
-// momentFlags say which moment.
+// momentFlags holds the options that select a restore point.
 type momentFlags struct {
 	set        *call
 	at, before string
@@ -33,8 +33,8 @@ func momentOf(f *call) *momentFlags {
 	return m
 }
 
-// wish returns what the flags say.
-func (m *momentFlags) wish() (w moment.Wish, err error) {
+// target returns the restore point that the options request.
+func (m *momentFlags) target() (w moment.Wish, err error) {
 	if m.at != "" && m.before != "" {
 		return w, errors.New("--at cannot be combined with --before")
 	}
@@ -56,15 +56,16 @@ func (m *momentFlags) wish() (w moment.Wish, err error) {
 	return w, nil
 }
 
-// openArchive opens an archive.
+// openArchive opens a log archive with the full command table, which replaying it requires.
 func openArchive(ctx context.Context, from string, o backup.ArchiveOptions) (*backup.Archive, error) {
 	o.Machine = fsm.Options{Commands: allCommands()}
 	return backup.OpenArchive(ctx, from, o)
 }
 
-// bring has a moment of an archive lie on this machine as a backup, and returns where. done deletes it. What isn't an archive stays where it is.
+// bring converts the selected restore point into a temporary local backup, and returns its path.
+// done deletes it. If from is not a log archive, bring returns it unchanged.
 func (m *momentFlags) bring(ctx context.Context, from string, o backup.ArchiveOptions, to backup.Access, out io.Writer) (path string, done func() error, err error) {
-	wish, err := m.wish()
+	wish, err := m.target()
 	if err != nil {
 		return "", nil, err
 	}
@@ -82,7 +83,7 @@ func (m *momentFlags) bring(ctx context.Context, from string, o backup.ArchiveOp
 	if given(m.set, "users") {
 		return "", nil, fmt.Errorf("%s is a log archive, which has no users: omit --users", place.Shown(from))
 	}
-	if err := backup.Reach(ctx, to, o.Progress); err != nil { // else that would show after all the work
+	if err := backup.Reach(ctx, to, o.Progress); err != nil { // Fail before the long replay.
 		return "", nil, err
 	}
 	dir, manifest, err := a.AsOf(ctx, wish, m.original)
@@ -94,7 +95,8 @@ func (m *momentFlags) bring(ctx context.Context, from string, o backup.ArchiveOp
 	return dir, func() error { return os.RemoveAll(dir) }, nil
 }
 
-// verifyArchive says what an archive has, and to which moments it can bring data back.
+// verifyArchive checks a log archive, and prints its contents and the time ranges that can be
+// restored. err is the result of opening it.
 func verifyArchive(ctx context.Context, a *backup.Archive, o backup.VerifyOptions, out io.Writer, err error) error {
 	if err != nil {
 		return fmt.Errorf("quorate verify: %w", err)

@@ -37,7 +37,7 @@ func TestWish(t *testing.T) {
 		if err := parse(f, strings.FieldsFunc(args, func(r rune) bool { return r == '|' })); err != nil {
 			t.Fatal(err)
 		}
-		got, err := m.wish()
+		got, err := m.target()
 		if text, bad := want.(string); bad && (err == nil || !strings.Contains(err.Error(), text)) || !bad && (err != nil || got != want) {
 			t.Errorf("%s: %+v, %v, want %v", args, got, err, want)
 		}

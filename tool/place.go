@@ -13,13 +13,15 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
-// How --to and --from of backups name a place: by a path, a URL, or a file that has one of both in its first line. The
-// file is for URLs with keys in them, as others on the machine may see a command line.
+// This file resolves the backup locations in --to and --from. Each is a path, a URL, or @FILE for a
+// file with either in its first line. @FILE keeps credentials off the command line, which other
+// users can see.
 
 const placeWarning = "Warning: other users of this machine may see a password in a URL on the command line, and the shell may save it in its history. " +
 	"Put the URL in a file and pass @FILE, or set " + place.PasswordVariable + " in the environment."
 
-// placeOf returns the path or URL of a place. One with a password on the command line is hidden from others on the machine.
+// placeOf resolves a location argument to a path or URL. If the argument contains a secret, placeOf
+// hides it from ps, and warns unless quiet is set.
 func placeOf(text string, progress io.Writer, quiet bool) (string, error) {
 	if file, named := strings.CutPrefix(text, "@"); named && !exists(text) {
 		return placeIn(file, progress)
@@ -35,7 +37,7 @@ func placeOf(text string, progress io.Writer, quiet bool) (string, error) {
 	return own, nil
 }
 
-// sources are what --from names: a backup, or RDB files that belong together.
+// sources holds the values of --from: one backup, or several RDB files that form one data set.
 type sources struct {
 	set   *call
 	all   []string
@@ -43,14 +45,14 @@ type sources struct {
 	more  []string
 }
 
-// sourcesOf adds the flag.
+// sourcesOf adds --from to f.
 func sourcesOf(f *call) *sources {
 	s := &sources{set: f}
 	f.Func("from", "Read from `LOCATION`: a path, a URL or @FILE. An RDB file may be compressed with gzip. Repeat the option for RDB files that form one data set", add(&s.all))
 	return s
 }
 
-// complete reads what stands in files, and hides what has a password.
+// complete validates the values and resolves each with placeOf.
 func (s *sources) complete(series string, progress io.Writer, quiet bool) error {
 	if len(s.all) == 0 || s.all[0] == "" {
 		return misused(s.set, "--from is missing")
@@ -69,7 +71,7 @@ func (s *sources) complete(series string, progress io.Writer, quiet bool) error 
 	return nil
 }
 
-// shown returns what the sources are for people.
+// shown describes the sources for display, without credentials.
 func (s *sources) shown() string {
 	text := place.Shown(s.first)
 	if len(s.more) > 0 {
@@ -83,7 +85,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// placeIn returns the first line of a file.
+// placeIn reads the location for @FILE, and warns if other users can access the file.
 func placeIn(file string, progress io.Writer) (string, error) {
 	line, open, err := place.Named(file)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -15,9 +15,9 @@ import (
 	"github.com/quorate/quorate/tool/backup/place"
 )
 
-// What the tools for backups do with a place that has series of them.
+// This file selects and lists the backups of a series, for "quorate restore" and "quorate verify".
 
-// placeOptions are those of a tool that looks at a place before it does something.
+// placeOptions returns the options for accessing a backup location. timeout is in seconds.
 func placeOptions(timeout float64, progress io.Writer) place.Options {
 	return place.Options{Timeout: time.Duration(timeout * float64(time.Second)), Say: func(format string, args ...any) { fmt.Fprintf(progress, format+"\n", args...) }}
 }
@@ -136,7 +136,7 @@ func printArchives(out io.Writer, all []backup.SavedArchive) error {
 	return w.Flush()
 }
 
-// printable returns a name that others may have written, for a terminal and a table.
+// printable quotes an untrusted name if it has characters that could disrupt a terminal or table.
 func printable(name string) string {
 	if q := strconv.Quote(name); q != `"`+name+`"` {
 		return q

@@ -23,10 +23,10 @@ import (
 	"github.com/quorate/quorate/tool/backup"
 )
 
-// Source has the settings.
+// Source holds LDAP settings read from a server or a configuration file.
 type Source struct {
 	settings *config.Settings
-	server   *redis.Client // nil: they are from a file
+	server   *redis.Client // Nil if the settings come from a file.
 }
 
 // FromFile reads the configuration of a server.
@@ -42,7 +42,7 @@ func FromFile(path string) (*Source, error) {
 	return &Source{settings: c.Current()}, nil
 }
 
-// FromServer asks a server for what is in force there. The directory is asked from this machine all the same.
+// FromServer reads a running server's settings. Test still queries LDAP from this machine.
 func FromServer(ctx context.Context, a backup.Access) (*Source, error) {
 	network := "tcp"
 	if filepath.IsAbs(a.Addr) {
@@ -57,7 +57,7 @@ func FromServer(ctx context.Context, a backup.Access) (*Source, error) {
 	if err == nil {
 		s.settings, err = read(values)
 	}
-	if err == nil && s.settings.LDAP.CACert != "" { // it may be the name of a file there
+	if err == nil && s.settings.LDAP.CACert != "" { // The path may be relative to the server's dir.
 		var dir map[string]string
 		dir, err = client.ConfigGet(ctx, "dir").Result()
 		own := *s.settings
@@ -69,7 +69,7 @@ func FromServer(ctx context.Context, a backup.Access) (*Source, error) {
 	return s, nil
 }
 
-// read returns the settings that a server shows.
+// read parses the reply of CONFIG GET.
 func read(values map[string]string) (*config.Settings, error) {
 	if len(values) == 0 {
 		return nil, errors.New("this server's release does not support LDAP: upgrade it first")
@@ -97,7 +97,8 @@ func (s *Source) Close() error {
 	return s.server.Close()
 }
 
-// Test prints how each step of a login goes. Without a password it finds out what the user may do.
+// Test prints the result of each step of a login. Without a password, it only looks up the user's
+// roles.
 func (s *Source) Test(ctx context.Context, name, password string, out io.Writer) error {
 	d, err := ldap.Open(s.settings)
 	if err != nil {
@@ -145,7 +146,8 @@ func (s *Source) Test(ctx context.Context, name, password string, out io.Writer)
 	return nil
 }
 
-// missing returns why a user of ACL stands for nobody, as far as the server says so.
+// missing returns why the ACL user that a group maps to is unusable. It returns "" if the user is
+// usable or cannot be checked.
 func (s *Source) missing(ctx context.Context, role string) string {
 	if s.server == nil {
 		return ""
@@ -155,7 +157,7 @@ func (s *Source) missing(ctx context.Context, role string) string {
 	case errors.Is(err, redis.Nil):
 		return "no such ACL user exists"
 	case err != nil || len(user) < 2:
-		return "" // who asks may not know
+		return "" // The caller may lack the permission for ACL GETUSER.
 	}
 	if flags, ok := user[1].([]any); ok && !slices.Contains(flags, any("on")) {
 		return "that ACL user is disabled"
@@ -163,7 +165,7 @@ func (s *Source) missing(ctx context.Context, role string) string {
 	return ""
 }
 
-// local reports whether the server knows a name itself.
+// local reports whether name is an ACL user on the server, which takes precedence over LDAP.
 func (s *Source) local(ctx context.Context, name string) bool {
 	if s.server == nil {
 		return slices.ContainsFunc(s.settings.Users, func(words []string) bool { return words[0] == name })
