@@ -6,13 +6,14 @@ import (
 	"io"
 )
 
-// AlertScanner finds the alert by which a client ends a handshake, in what it sends. With TLS 1.3 clients that use OpenSSL refuse a
-// certificate in plain text, since they haven't changed their keys yet. crypto/tls has by then, and says that somebody has damaged a
-// record. The zero value is ready.
+// AlertScanner finds the plaintext alert with which a client aborts a handshake. In TLS 1.3, an
+// OpenSSL client rejects a certificate before it has switched to the handshake keys. crypto/tls has
+// switched by then, so it reports a corrupt record instead of the alert. The zero value is ready to
+// use.
 type AlertScanner struct {
-	head  [7]byte // of a record: type, version, length, and of an alert its level and number
-	have  int     // bytes of it
-	skip  int     // bytes until the next record
+	head  [7]byte // A record's type, version and length, then an alert's level and code.
+	have  int     // The bytes of head that are filled.
+	skip  int     // The bytes until the next record.
 	found bool
 	alert tls.AlertError
 }
@@ -22,7 +23,7 @@ const (
 	alertRecord = 21
 )
 
-// Scan looks at the next bytes that have come.
+// Scan processes the next bytes received from the client.
 func (a *AlertScanner) Scan(b []byte) {
 	for len(b) > 0 {
 		if n := min(a.skip, len(b)); n > 0 {
@@ -36,7 +37,7 @@ func (a *AlertScanner) Scan(b []byte) {
 		length := int(a.head[3])<<8 | int(a.head[4])
 		switch {
 		case a.have < recordHead:
-		case a.head[0] != alertRecord || length != 2: // one that is encrypted is longer
+		case a.head[0] != alertRecord || length != 2: // An encrypted alert is longer.
 			a.have, a.skip = 0, length
 		case a.have == len(a.head):
 			a.have, a.found, a.alert = 0, true, tls.AlertError(a.head[6])
@@ -44,7 +45,7 @@ func (a *AlertScanner) Scan(b []byte) {
 	}
 }
 
-// Explain returns the alert in the place of the error of a handshake that it has ended, or err if there was none.
+// Explain returns the client's alert as an error, or the handshake's err if there was no alert.
 func (a *AlertScanner) Explain(err error) error {
 	switch {
 	case !a.found:

@@ -200,7 +200,7 @@ func TestKeysOfOpenSSL(t *testing.T) {
 			}
 		}
 	}
-	if _, err := openKey([]byte("no key"), ""); !errors.Is(err, errNoKey) {
+	if _, err := decryptKey([]byte("no key"), ""); !errors.Is(err, errNoKey) {
 		t.Errorf("no key: %v", err)
 	}
 }

@@ -17,13 +17,14 @@ import (
 	"github.com/quorate/quorate/internal/descriptors"
 )
 
-// Identity is a certificate with what leads to its CA, and its private key. The zero value is none.
+// Identity names the files of a certificate chain and its private key. The zero value means no
+// certificate.
 type Identity struct {
 	CertFile, KeyFile string // in PEM form
-	Passphrase        string // of the key; "": none
+	Passphrase        string // empty if the key is not encrypted
 }
 
-// Load reads the files; nil without error for none.
+// Load reads the certificate and its key. It returns nil and no error if neither file is set.
 func (id Identity) Load() (*tls.Certificate, error) {
 	switch {
 	case id.CertFile == "" && id.KeyFile == "":
@@ -41,7 +42,7 @@ func (id Identity) Load() (*tls.Certificate, error) {
 	if err != nil {
 		return nil, fmt.Errorf("private key: %w", err)
 	}
-	key, err := openKey(text, id.Passphrase)
+	key, err := decryptKey(text, id.Passphrase)
 	if err != nil {
 		return nil, fmt.Errorf("private key %s: %w", id.KeyFile, err)
 	}
@@ -52,13 +53,13 @@ func (id Identity) Load() (*tls.Certificate, error) {
 	return &cert, nil
 }
 
-// Trust names the CAs that certificates of others must come from.
+// Trust names the CAs against which peers' certificates are verified.
 type Trust struct {
-	File string // of certificates in PEM form
-	Dir  string // of such files
+	File string // A PEM file of CA certificates.
+	Dir  string // A directory of such files.
 }
 
-// Load reads the files. Without any these are the CAs of the system.
+// Load reads the CA certificates. If neither File nor Dir is set, it returns the system's CAs.
 func (t Trust) Load() (*x509.CertPool, error) {
 	if t.File == "" && t.Dir == "" {
 		return x509.SystemCertPool()
@@ -84,7 +85,7 @@ func (t Trust) Load() (*x509.CertPool, error) {
 	for _, n := range names {
 		text, err := descriptors.ReadFile(filepath.Join(t.Dir, n.Name()))
 		if err == nil && pool.AppendCertsFromPEM(certificates(text)) {
-			found = true // other files may lie beside them
+			found = true // Files without certificates are ignored.
 		}
 	}
 	if !found {
@@ -93,9 +94,9 @@ func (t Trust) Load() (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// Client returns a configuration for connections to a server whose certificate comes from one of the CAs. Its
-// names are compared with serverName only if that is given, as redis-cli does: many certificates of Redis servers
-// have no names, or others than the address.
+// Client returns a TLS configuration for outgoing connections. It always verifies the server's
+// chain, but checks the host name only if serverName is set. This follows redis-cli: many Redis
+// servers have certificates that do not name their address.
 func Client(id Identity, t Trust, serverName string) (*tls.Config, error) {
 	cert, err := id.Load()
 	if err != nil {
@@ -108,16 +109,17 @@ func Client(id Identity, t Trust, serverName string) (*tls.Config, error) {
 	return ClientOf(cert, cas, serverName), nil
 }
 
-// ClientOf is Client with what the files say: for who has a Keeper. cert may be nil.
+// ClientOf is like Client for certificates that are already loaded, as by a Keeper. cert may be
+// nil.
 func ClientOf(cert *tls.Certificate, cas *x509.CertPool, serverName string) *tls.Config {
 	c := &tls.Config{RootCAs: cas, ServerName: serverName, MinVersion: tls.VersionTLS12}
 	if cert != nil {
-		// Not Certificates: crypto/tls would show none if the server names other CAs, and the server's log would say
-		// that there is none, instead of which CA is wrong.
+		// With Certificates, crypto/tls would send nothing if the server asks for other CAs. The
+		// server would then log a missing certificate instead of an unknown CA.
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cert, nil }
 	}
 	if serverName == "" {
-		c.InsecureSkipVerify = true // of the name; the chain is verified below
+		c.InsecureSkipVerify = true // Skips the name check. VerifyConnection checks the chain.
 		c.VerifyConnection = func(s tls.ConnectionState) error {
 			return verifyChain(s.PeerCertificates, cas, x509.ExtKeyUsageServerAuth)
 		}
@@ -125,18 +127,18 @@ func ClientOf(cert *tls.Certificate, cas *x509.CertPool, serverName string) *tls
 	return c
 }
 
-// verifyChain reports why the first certificate, with those behind it on the way, doesn't come from one of the CAs
-// or isn't for this use.
+// verifyChain checks that certs[0] chains to one of the CAs and is valid for the given use. The
+// other certificates serve as intermediates.
 func verifyChain(certs []*x509.Certificate, cas *x509.CertPool, use x509.ExtKeyUsage) error {
 	if len(certs) == 0 {
 		return errors.New("no certificate was presented")
 	}
-	between := x509.NewCertPool()
+	intermediates := x509.NewCertPool()
 	for _, c := range certs[1:] {
-		between.AddCert(c)
+		intermediates.AddCert(c)
 	}
-	if _, err := certs[0].Verify(x509.VerifyOptions{Roots: cas, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{use}}); err != nil {
+	if _, err := certs[0].Verify(x509.VerifyOptions{Roots: cas, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{use}}); err != nil {
 		return err
 	}
-	return fits(certs[0], use)
+	return checkPurpose(certs[0], use)
 }

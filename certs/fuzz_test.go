@@ -28,7 +28,7 @@ func FuzzPEM(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		x509.NewCertPool().AppendCertsFromPEM(certificates(text))
 		for _, pass := range []string{"", "secret"} {
-			if key, err := openKey(text, pass); err == nil {
+			if key, err := decryptKey(text, pass); err == nil {
 				_, _ = tls.X509KeyPair(text, key)
 			}
 		}

@@ -13,46 +13,46 @@ import (
 	"github.com/quorate/quorate/internal/descriptors"
 )
 
-// Options name the files of a server.
+// Options names a server's certificate, key and CA files.
 type Options struct {
-	Server Identity // shown to clients and to other nodes
-	Client Identity // shown to other servers; the zero value: Server
+	Server Identity // Presented to clients and to other nodes.
+	Client Identity // Presented to other servers. It defaults to Server.
 	Trust  Trust
 }
 
-// Keeper has what a server's files say. Its methods are safe for concurrent use, and what they return never
-// changes: ask again for each handshake.
+// Keeper holds a server's certificates and CAs, and can reload them. It is safe for concurrent use.
+// Its methods return immutable values, so call them again for each handshake.
 //
-// Files are compared by their content, and all of them at a time. So it doesn't matter how they are replaced: by
-// renaming, by a symbolic link to another directory, or in place, one after the other.
+// It detects changes by a digest of the contents of all files. They may therefore be replaced in
+// any way: by renaming, by switching a symbolic link, or in place one after the other.
 type Keeper struct {
 	current atomic.Pointer[contents]
 
 	mu      sync.Mutex
 	options Options
-	tried   [sha256.Size]byte // the files' state when they were last read
+	tried   [sha256.Size]byte // The files' digest at the last Refresh or successful Change.
 }
 
-// contents is what one reading of the files has given.
+// contents is the result of loading the files once.
 type contents struct {
 	server, client *tls.Certificate
 	cas            *x509.CertPool
 }
 
-// Open reads the files.
+// Open loads the files into a new Keeper.
 func Open(o Options) (*Keeper, error) {
 	k := &Keeper{}
 	if err := k.Change(o); err != nil {
-		return nil, err // an empty one has nothing to return
+		return nil, err
 	}
 	return k, nil
 }
 
-// Change reads other files. After an error everything is as it was.
+// Change switches to the files in o. After an error, the Keeper is unchanged.
 func (k *Keeper) Change(o Options) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	state := o.state() // before the files are read: what changes meanwhile is read again
+	state := o.digest() // Before loading, so that Refresh notices a concurrent change.
 	c, err := o.load()
 	if err != nil {
 		return err
@@ -62,12 +62,12 @@ func (k *Keeper) Change(o Options) error {
 	return nil
 }
 
-// Refresh reads the files again if they have changed. An error is returned once for each state of the files; what
-// they said before stays in use.
+// Refresh reloads the files if they have changed. If they are invalid, the previous certificates
+// stay in use, and the error is not returned again until the files change.
 func (k *Keeper) Refresh() (changed bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	state := k.options.state()
+	state := k.options.digest()
 	if state == k.tried {
 		return false, nil
 	}
@@ -82,7 +82,7 @@ func (k *Keeper) Refresh() (changed bool, err error) {
 
 func (o Options) load() (c *contents, err error) {
 	if o == (Options{}) {
-		return &contents{cas: x509.NewCertPool()}, nil // nobody uses TLS: nobody is trusted
+		return &contents{cas: x509.NewCertPool()}, nil // TLS is off, so no CA is trusted.
 	}
 	c = &contents{}
 	if c.server, err = o.Server.Load(); err != nil {
@@ -98,8 +98,8 @@ func (o Options) load() (c *contents, err error) {
 	return c, err
 }
 
-// state returns a digest of what all files say, and of those that can't be read.
-func (o Options) state() (sum [sha256.Size]byte) {
+// digest hashes the names, contents and read errors of all files.
+func (o Options) digest() (sum [sha256.Size]byte) {
 	files := []string{o.Server.CertFile, o.Server.KeyFile, o.Client.CertFile, o.Client.KeyFile, o.Trust.File}
 	if o.Trust.Dir != "" {
 		names, err := descriptors.ReadDir(o.Trust.Dir)
@@ -123,45 +123,46 @@ func (o Options) state() (sum [sha256.Size]byte) {
 	return sum
 }
 
-// Server returns the certificate that is shown to clients and to other nodes, nil if there is none.
+// Server returns the certificate to present to clients and other nodes, or nil.
 func (k *Keeper) Server() *tls.Certificate { return k.current.Load().server }
 
-// Client returns the certificate that is shown to other servers, nil if there is none.
+// Client returns the certificate to present to other servers, or nil.
 func (k *Keeper) Client() *tls.Certificate { return k.current.Load().client }
 
-// CAs returns the CAs that certificates of others must come from.
+// CAs returns the CAs against which peers' certificates are verified.
 func (k *Keeper) CAs() *x509.CertPool { return k.current.Load().cas }
 
-// Ends returns when the certificates that are shown stop being accepted, server's and client's; zero for none.
+// Ends returns the expiry times of the server certificate and of a separate client certificate. A
+// time is zero if there is no such certificate.
 func (k *Keeper) Ends() (server, client time.Time) {
 	c := k.current.Load()
-	server = c.ends(c.server)
+	server = c.expiry(c.server)
 	if c.client != c.server {
-		client = c.ends(c.client)
+		client = c.expiry(c.client)
 	}
 	return server, client
 }
 
-// ends returns when a certificate, or what it needs on the way to its CA, is valid no longer.
-func (c *contents) ends(cert *tls.Certificate) (end time.Time) {
+// expiry returns when cert, or a certificate in its chain, expires.
+func (c *contents) expiry(cert *tls.Certificate) (end time.Time) {
 	if cert == nil {
 		return end
 	}
-	between := x509.NewCertPool()
+	intermediates := x509.NewCertPool()
 	for _, der := range cert.Certificate[1:] {
-		if above, err := x509.ParseCertificate(der); err == nil {
-			between.AddCert(above)
+		if issuer, err := x509.ParseCertificate(der); err == nil {
+			intermediates.AddCert(issuer)
 		}
 	}
-	chains, err := cert.Leaf.Verify(x509.VerifyOptions{Roots: c.cas, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
-	if err != nil { // expired already, or of a CA that others know
+	chains, err := cert.Leaf.Verify(x509.VerifyOptions{Roots: c.cas, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
+	if err != nil { // It has expired, or only peers trust its CA.
 		return cert.Leaf.NotAfter
 	}
-	for _, chain := range chains { // the one that holds for longest counts
+	for _, chain := range chains { // Use the chain that stays valid longest.
 		first := chain[0].NotAfter
-		for _, above := range chain[1:] {
-			if above.NotAfter.Before(first) {
-				first = above.NotAfter
+		for _, issuer := range chain[1:] {
+			if issuer.NotAfter.Before(first) {
+				first = issuer.NotAfter
 			}
 		}
 		if first.After(end) {

@@ -10,8 +10,9 @@ import (
 	"github.com/youmark/pkcs8"
 )
 
-// Keys with a passphrase come in two forms. OpenSSL 3 writes PKCS#8 ("ENCRYPTED PRIVATE KEY"), which the standard
-// library doesn't read; earlier releases write PKCS#1 with "Proc-Type: 4,ENCRYPTED", which it reads still.
+// This file reads private keys, which may be encrypted in two formats. OpenSSL 3 writes PKCS#8
+// ("ENCRYPTED PRIVATE KEY"), which the standard library cannot decrypt. Earlier releases write
+// PKCS#1 with "Proc-Type: 4,ENCRYPTED", which it still can.
 
 var (
 	errNoKey      = errors.New("the file has no private key in PEM form")
@@ -21,11 +22,11 @@ var (
 		"certificates: use an ordinary RSA key (openssl genrsa) or an elliptic curve key")
 )
 
-// rsaPSS is the type of keys that may sign by RSA-PSS only.
+// rsaPSS identifies keys that are restricted to RSA-PSS signatures.
 var rsaPSS = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 1, 10}
 
-// usable returns why a key that can be read can't be used.
-func usable(key *pem.Block) error {
+// checkKeyType returns errPSS for such a key, which crypto/tls cannot use.
+func checkKeyType(key *pem.Block) error {
 	var info struct {
 		Version   int
 		Algorithm struct {
@@ -40,10 +41,10 @@ func usable(key *pem.Block) error {
 	return nil
 }
 
-// openKey returns the private key of a PEM file without its passphrase, as PEM. A passphrase for a key that has none
-// is ignored, as OpenSSL does.
-func openKey(text []byte, passphrase string) ([]byte, error) {
-	text = withoutMarks(text)
+// decryptKey returns the first private key of a PEM file as unencrypted PEM. Like OpenSSL, it
+// ignores the passphrase if the key is not encrypted.
+func decryptKey(text []byte, passphrase string) ([]byte, error) {
+	text = stripBOMs(text)
 	for {
 		block, rest := pem.Decode(text)
 		if block == nil {
@@ -55,10 +56,10 @@ func openKey(text []byte, passphrase string) ([]byte, error) {
 			if passphrase == "" {
 				return nil, errNeedsPass
 			}
-			switch plain, err := openPKCS12Key(block.Bytes, passphrase); {
+			switch plain, err := decryptPKCS12Key(block.Bytes, passphrase); {
 			case err == nil:
 				block = &pem.Block{Type: "PRIVATE KEY", Bytes: plain}
-				return pem.EncodeToMemory(block), usable(block)
+				return pem.EncodeToMemory(block), checkKeyType(block)
 			case !errors.Is(err, errOtherScheme):
 				return nil, fmt.Errorf("%w (%w)", errPassphrase, err)
 			}
@@ -72,10 +73,10 @@ func openKey(text []byte, passphrase string) ([]byte, error) {
 			}
 			return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: plain}), nil
 		case block.Type != "PRIVATE KEY" && block.Type != "RSA PRIVATE KEY" && block.Type != "EC PRIVATE KEY":
-			continue // certificates, parameters of curves
+			continue // Skip certificates and EC parameters.
 		//lint:ignore SA1019 whoever can read the file and the passphrase has the key anyway
 		case !x509.IsEncryptedPEMBlock(block):
-			return pem.EncodeToMemory(block), usable(block)
+			return pem.EncodeToMemory(block), checkKeyType(block)
 		case passphrase == "":
 			return nil, errNeedsPass
 		}

@@ -6,23 +6,24 @@ import (
 	"encoding/pem"
 )
 
-// Files of certificates come in forms that OpenSSL reads and crypto/tls doesn't: with the byte order mark of an editor, and as
-// "TRUSTED CERTIFICATE", where behind the certificate stands what it is trusted for. Bundles of Red Hat have those, and name
-// certificates there that nobody may trust any more.
+// This file converts PEM files that OpenSSL accepts but crypto/tls does not: those with a byte
+// order mark, and those with "TRUSTED CERTIFICATE" blocks, in which trust settings follow the
+// certificate. Red Hat's bundles use such blocks, also to mark certificates as distrusted.
 
-// certAux is what stands behind a trusted certificate (OpenSSL, crypto/x509/x_x509a.c).
+// certAux holds the trust settings of such a block (OpenSSL, crypto/x509/x_x509a.c).
 type certAux struct {
 	Trust  []asn1.ObjectIdentifier `asn1:"optional"`
 	Reject []asn1.ObjectIdentifier `asn1:"optional,tag:0"`
 }
 
-// uses are those for which TLS needs a certificate: for servers, for clients, for all.
-var uses = []asn1.ObjectIdentifier{{1, 3, 6, 1, 5, 5, 7, 3, 1}, {1, 3, 6, 1, 5, 5, 7, 3, 2}, {2, 5, 29, 37, 0}}
+// tlsPurposes are the OIDs of serverAuth, clientAuth and anyExtendedKeyUsage.
+var tlsPurposes = []asn1.ObjectIdentifier{{1, 3, 6, 1, 5, 5, 7, 3, 1}, {1, 3, 6, 1, 5, 5, 7, 3, 2}, {2, 5, 29, 37, 0}}
 
-// certificates returns the certificates of a PEM file in the form that crypto/tls reads. Those that may not be trusted for TLS are left out.
+// certificates returns the certificates of a PEM file in the form that crypto/tls reads. It omits
+// those whose trust settings exclude TLS.
 func certificates(text []byte) []byte {
 	var out []byte
-	text = withoutMarks(text)
+	text = stripBOMs(text)
 	for {
 		block, rest := pem.Decode(text)
 		if block == nil {
@@ -32,7 +33,7 @@ func certificates(text []byte) []byte {
 		der := block.Bytes
 		switch block.Type {
 		case "CERTIFICATE":
-		case "X509 CERTIFICATE": // of very old tools
+		case "X509 CERTIFICATE": // Written by very old tools.
 		case "TRUSTED CERTIFICATE":
 			var cert asn1.RawValue
 			more, err := asn1.Unmarshal(der, &cert)
@@ -41,13 +42,14 @@ func certificates(text []byte) []byte {
 			}
 			der = cert.FullBytes
 		default:
-			continue // keys, parameters of curves
+			continue // Skip keys and EC parameters.
 		}
 		out = append(out, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}
 }
 
-// trusted reports whether what stands behind a trusted certificate lets TLS use it.
+// trusted reports whether the trust settings in aux allow TLS. They must reject none of
+// tlsPurposes, and include one of them if they list any trusted purposes.
 func trusted(aux []byte) bool {
 	if len(aux) == 0 {
 		return true
@@ -58,7 +60,7 @@ func trusted(aux []byte) bool {
 	}
 	names := func(list []asn1.ObjectIdentifier) bool {
 		for _, id := range list {
-			for _, use := range uses {
+			for _, use := range tlsPurposes {
 				if id.Equal(use) {
 					return true
 				}
@@ -69,6 +71,5 @@ func trusted(aux []byte) bool {
 	return !names(a.Reject) && (len(a.Trust) == 0 || names(a.Trust))
 }
 
-// withoutMarks returns a text without the byte order marks that some editors write at the beginning of a file: several files may have been
-// joined to one.
-func withoutMarks(text []byte) []byte { return bytes.ReplaceAll(text, []byte("\xef\xbb\xbf"), nil) }
+// stripBOMs removes UTF-8 byte order marks. They can occur anywhere in concatenated files.
+func stripBOMs(text []byte) []byte { return bytes.ReplaceAll(text, []byte("\xef\xbb\xbf"), nil) }

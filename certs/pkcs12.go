@@ -10,8 +10,9 @@ import (
 	"unicode/utf16"
 )
 
-// Keys that Java, and openssl before 1.1, have encrypted are PKCS#8 as well, but by the scheme of PKCS#12 (RFC 7292, appendices B and C),
-// which no library opens without a whole PKCS#12 file around it.
+// Java, and OpenSSL before 1.1, encrypt PKCS#8 keys with the password-based scheme of PKCS#12 (RFC
+// 7292, appendices B and C). This file implements it, because libraries support it only inside a
+// complete PKCS#12 file.
 
 var (
 	tripleDES    = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 1, 3} // pbeWithSHAAnd3-KeyTripleDES-CBC
@@ -21,11 +22,11 @@ var (
 	errPadding     = errors.New("the decrypted key has no padding")
 )
 
-// maxIterations is how often a file may have the passphrase hashed: some seconds.
+// maxIterations limits the key derivation to a few seconds.
 const maxIterations = 10_000_000
 
-// openPKCS12Key decrypts such a key and returns it as PKCS#8.
-func openPKCS12Key(der []byte, passphrase string) ([]byte, error) {
+// decryptPKCS12Key returns the key as unencrypted PKCS#8, or errOtherScheme.
+func decryptPKCS12Key(der []byte, passphrase string) ([]byte, error) {
 	var info struct {
 		Algorithm struct {
 			ID     asn1.ObjectIdentifier
@@ -71,14 +72,15 @@ func openPKCS12Key(der []byte, passphrase string) ([]byte, error) {
 	return plain[:len(plain)-pad], nil
 }
 
-// deriveKey returns n bytes for a purpose, 1 for the key and 2 for the initial vector (RFC 7292, appendix B.2, with SHA-1).
+// deriveKey derives n bytes as in RFC 7292, appendix B.2, with SHA-1. purpose is 1 for the key and
+// 2 for the initialization vector.
 func deriveKey(passphrase string, salt []byte, iterations int, purpose byte, n int) []byte {
 	const block = sha1.BlockSize
 	var secret []byte
 	for _, unit := range append(utf16.Encode([]rune(passphrase)), 0) {
 		secret = append(secret, byte(unit>>8), byte(unit))
 	}
-	fill := func(b []byte) []byte { // up to whole blocks
+	fill := func(b []byte) []byte { // Repeats b to fill whole blocks.
 		if len(b) == 0 {
 			return nil
 		}
@@ -95,7 +97,7 @@ func deriveKey(passphrase string, salt []byte, iterations int, purpose byte, n i
 		if out = append(out, sum[:]...); len(out) >= n {
 			return out[:n]
 		}
-		for at := 0; at < len(state); at += block { // each block plus the sum plus one
+		for at := 0; at < len(state); at += block { // Add the repeated hash, plus one, to each block.
 			carry := 1
 			for i := block - 1; i >= 0; i-- {
 				carry += int(state[at+i]) + int(sum[i%len(sum)])

@@ -8,24 +8,25 @@ import (
 	"time"
 )
 
-// Policy says how a server speaks TLS with its clients. The texts are those of the directives.
+// Policy holds the TLS settings for client connections. The strings are the directives' values.
 type Policy struct {
 	AuthClients  string // tls-auth-clients: yes, no or optional
 	Protocols    string // tls-protocols
 	Ciphers      string // tls-ciphers
 	CipherSuites string // tls-ciphersuites
-	Sessions     bool   // clients may go on with a session
+	Sessions     bool   // tls-session-caching
 	SessionAge   time.Duration
 }
 
-// Errors of redis-server for what is missing.
+// These errors have the texts of redis-server.
 var (
 	errNoCert = errors.New("No tls-cert-file configured!")
 	errNoKeys = errors.New("No tls-key-file configured!")
 	errNoCA   = errors.New("Either tls-ca-cert-file or tls-ca-cert-dir must be specified when tls-cluster, tls-replication or tls-auth-clients are enabled!")
 )
 
-// Check looks for what a server with TLS can't do without. auth: certificates of others are looked at.
+// Check returns an error if a file that a TLS server needs is not configured. auth means that the
+// server verifies peers' certificates, and so needs a CA.
 func (o Options) Check(auth bool) error {
 	switch {
 	case o.Server.CertFile == "":
@@ -38,15 +39,16 @@ func (o Options) Check(auth bool) error {
 	return nil
 }
 
-// Config returns the configuration for connections of clients, with what the files say now. Sessions of
-// another configuration can't be gone on with, so nobody is let in by a CA that isn't trusted any more.
+// Config returns a configuration for accepting clients, with the current certificates. Sessions
+// from an earlier configuration cannot be resumed, so resumption never admits a client whose CA is
+// no longer trusted.
 func (k *Keeper) Config(p Policy) (*tls.Config, error) {
 	now := k.current.Load()
 	if now.server == nil {
 		return nil, errNoCert
 	}
 	c := &tls.Config{Certificates: []tls.Certificate{*now.server}, ClientCAs: now.cas, SessionTicketsDisabled: !p.Sessions,
-		DynamicRecordSizingDisabled: true} // small records are for browsers that begin to draw; here each costs a system call
+		DynamicRecordSizingDisabled: true} // Small records help browsers, but each costs a system call.
 	var err error
 	if c.MinVersion, c.MaxVersion, err = protocols(p.Protocols); err != nil {
 		return nil, err
@@ -65,9 +67,9 @@ func (k *Keeper) Config(p Policy) (*tls.Config, error) {
 	}
 	c.VerifyConnection = func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 {
-			return nil // ClientAuth has decided
+			return nil // ClientAuth has already enforced whether one is required.
 		}
-		return fits(s.PeerCertificates[0], x509.ExtKeyUsageClientAuth)
+		return checkPurpose(s.PeerCertificates[0], x509.ExtKeyUsageClientAuth)
 	}
 	if p.SessionAge > 0 {
 		limitSessions(c, p.SessionAge)
@@ -75,7 +77,7 @@ func (k *Keeper) Config(p Policy) (*tls.Config, error) {
 	return c, nil
 }
 
-// limitSessions has tickets hold for age only; crypto/tls knows a week.
+// limitSessions makes session tickets expire after age. crypto/tls has a fixed limit of one week.
 func limitSessions(c *tls.Config, age time.Duration) {
 	c.WrapSession = func(s tls.ConnectionState, state *tls.SessionState) ([]byte, error) {
 		state.Extra = append(state.Extra, binary.BigEndian.AppendUint64(nil, uint64(time.Now().Unix())))
@@ -87,9 +89,9 @@ func limitSessions(c *tls.Config, age time.Duration) {
 			return nil, err
 		}
 		made := time.Unix(int64(binary.BigEndian.Uint64(state.Extra[len(state.Extra)-1])), 0)
-		state.Extra = nil // the next ticket has its own
+		state.Extra = nil // The next ticket gets its own timestamp.
 		if time.Since(made) > age {
-			return nil, nil // a full handshake
+			return nil, nil // Fall back to a full handshake.
 		}
 		return state, nil
 	}

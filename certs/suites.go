@@ -8,16 +8,16 @@ import (
 	"strings"
 )
 
-// named is a version or a suite, by the name that OpenSSL has for it.
+// named pairs a TLS version or cipher suite with its name in OpenSSL, which Redis's directives use.
 type named struct {
 	name string
 	id   uint16
 }
 
-// versions are the names of tls-protocols.
+// versions lists the values of tls-protocols in ascending order.
 var versions = []named{{"TLSv1", tls.VersionTLS10}, {"TLSv1.1", tls.VersionTLS11}, {"TLSv1.2", tls.VersionTLS12}, {"TLSv1.3", tls.VersionTLS13}}
 
-// protocols returns the first and the last version that a value of tls-protocols names.
+// protocols returns the lowest and the highest version in a value of tls-protocols.
 func protocols(value string) (first, last uint16, err error) {
 	asked := map[uint16]bool{}
 	for _, word := range strings.Fields(value) {
@@ -45,8 +45,8 @@ func protocols(value string) (first, last uint16, err error) {
 	return first, last, nil
 }
 
-// suites are the cipher suites up to TLS 1.2 by OpenSSL's names, without those that OpenSSL 3 doesn't have
-// any more by default either.
+// suites lists the supported cipher suites for TLS 1.2 and earlier. It omits those that OpenSSL 3
+// disables by default.
 var suites = []named{
 	{"ECDHE-ECDSA-AES256-GCM-SHA384", tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384},
 	{"ECDHE-RSA-AES256-GCM-SHA384", tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384},
@@ -67,7 +67,8 @@ var suites = []named{
 	{"AES128-SHA", tls.TLS_RSA_WITH_AES_128_CBC_SHA},
 }
 
-// matches reports whether one word of a cipher string means a suite: its name, or what it is made of.
+// matches reports whether a word of a cipher string selects a suite, by name or by an alias such as
+// AESGCM.
 //
 // Source: ciphers(1) of OpenSSL 3.
 func matches(word, suite string) bool {
@@ -77,7 +78,7 @@ func matches(word, suite string) bool {
 	switch word {
 	case suite, "ALL", "HIGH":
 		return true
-	case "DEFAULT": // what holds without the directive
+	case "DEFAULT": // The suites that are enabled without tls-ciphers.
 		return has("ECDHE") && (has("GCM") || parts[len(parts)-1] != "SHA256")
 	case "ECDHE", "kECDHE", "EECDH", "kEECDH":
 		return has("ECDHE")
@@ -107,8 +108,8 @@ func matches(word, suite string) bool {
 	return false
 }
 
-// ciphers returns the suites of a cipher string of OpenSSL, nil for an empty one. Their order doesn't matter:
-// crypto/tls takes the best that both know.
+// ciphers returns the suites that an OpenSSL cipher string selects, or nil if the string is empty.
+// It ignores their order, because crypto/tls chooses the best suite that both sides support.
 func ciphers(value string) (ids []uint16, err error) {
 	if value == "" {
 		return nil, nil
@@ -124,7 +125,7 @@ func ciphers(value string) (ids []uint16, err error) {
 					banned[s.id] = true
 				case '-':
 					delete(chosen, s.id)
-				case '+', '@': // about the order, and levels of security
+				case '+', '@': // Reordering and security levels are ignored.
 				default:
 					chosen[s.id] = true
 				}
@@ -142,15 +143,15 @@ func ciphers(value string) (ids []uint16, err error) {
 	return ids, nil
 }
 
-// checkSuites13 accepts a value of tls-ciphersuites if it names all suites of TLS 1.3, or if that isn't spoken:
-// crypto/tls lets nobody choose among them.
+// checkSuites13 validates tls-ciphersuites. crypto/tls cannot disable TLS 1.3 suites, so the value
+// must be empty or list all three, unless last, the highest enabled version, is below TLS 1.3.
 func checkSuites13(value string, last uint16) error {
 	asked := map[string]bool{}
 	for word := range strings.SplitSeq(strings.Trim(value, ":"), ":") {
 		switch word {
 		case "TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256":
 			asked[word] = true
-		case "", "TLS_AES_128_CCM_SHA256", "TLS_AES_128_CCM_8_SHA256": // nobody is offered them
+		case "", "TLS_AES_128_CCM_SHA256", "TLS_AES_128_CCM_8_SHA256": // Accepted, but never offered.
 		default:
 			return fmt.Errorf("Failed to configure ciphersuites: %s", value)
 		}

@@ -12,11 +12,12 @@ import (
 	"strings"
 )
 
-// OpenSSL looks at more than crypto/x509 does before it takes a certificate for a client's or a server's: at its key
-// usage, and at nsCertType, an extension from before extended key usage that scripts for Redis still write. Who is
-// refused by redis-server is refused here.
+// OpenSSL checks a certificate's purpose more strictly than crypto/x509. It also checks the key
+// usage and nsCertType, a legacy extension that Redis's certificate scripts still write. This file
+// adds those checks, to reject the same certificates as redis-server, and explains failed
+// handshakes.
 
-// WrongRole is the error for a certificate that isn't made for how it is used.
+// WrongRole is the error for a certificate that is not valid for the purpose in Use.
 type WrongRole struct{ Use x509.ExtKeyUsage }
 
 func (e WrongRole) Error() string {
@@ -28,10 +29,11 @@ func (e WrongRole) Error() string {
 
 var nsCertType = asn1.ObjectIdentifier{2, 16, 840, 1, 113730, 1, 1}
 
-// fits reports whether a certificate is made for a use, ExtKeyUsageClientAuth or ExtKeyUsageServerAuth.
+// checkPurpose returns WrongRole unless c is valid for use, which is ExtKeyUsageClientAuth or
+// ExtKeyUsageServerAuth.
 //
 // Source: x509v3_purp of OpenSSL 3: check_purpose_ssl_client and check_purpose_ssl_server.
-func fits(c *x509.Certificate, use x509.ExtKeyUsage) error {
+func checkPurpose(c *x509.Certificate, use x509.ExtKeyUsage) error {
 	usage, bit := x509.KeyUsageDigitalSignature|x509.KeyUsageKeyAgreement, 0
 	if use == x509.ExtKeyUsageServerAuth {
 		usage, bit = usage|x509.KeyUsageKeyEncipherment, 1
@@ -53,22 +55,22 @@ func fits(c *x509.Certificate, use x509.ExtKeyUsage) error {
 	return nil
 }
 
-// Gone is what Reason says of a client that has closed the connection.
+// Gone is the result of Reason for a client that has closed the connection.
 const Gone = "it disconnected during the handshake"
 
-// Reason says in plain words why a handshake with a client has failed.
+// Reason explains to an operator why the handshake with a client has failed.
 func Reason(err error) string {
 	var (
-		stranger x509.UnknownAuthorityError
-		invalid  x509.CertificateInvalidError
-		role     WrongRole
-		record   tls.RecordHeaderError
-		alert    tls.AlertError
-		timeout  net.Error
+		unknownCA x509.UnknownAuthorityError
+		invalid   x509.CertificateInvalidError
+		role      WrongRole
+		record    tls.RecordHeaderError
+		alert     tls.AlertError
+		timeout   net.Error
 	)
 	text := err.Error()
 	switch {
-	case errors.As(err, &stranger):
+	case errors.As(err, &unknownCA):
 		return "its certificate is not signed by a CA in tls-ca-cert-file or tls-ca-cert-dir"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && strings.Contains(text, "is before"):
 		return "its certificate is not valid yet: check the clocks of both machines"

@@ -24,12 +24,13 @@ type CA struct {
 	key  *ecdsa.PrivateKey
 }
 
-// Leaf is what a certificate says besides its name. The zero value is good for everything, for a day.
+// Leaf holds a certificate's attributes other than its name. The zero value is valid for all
+// purposes, for one day.
 type Leaf struct {
-	From, Until time.Time // zero: an hour ago; in a day
+	From, Until time.Time // The defaults are an hour ago and a day from now.
 	KeyUsage    x509.KeyUsage
 	Uses        []x509.ExtKeyUsage
-	// NSCertType is the old extension: 0x80 for clients, 0x40 for servers, 0 for none.
+	// NSCertType is the legacy Netscape extension: NSClient, NSServer, or 0 to omit it.
 	NSCertType byte
 	Hosts      []string
 }
@@ -40,7 +41,7 @@ const (
 	NSServer = 0x40
 )
 
-// must is for calls that fail only if the arguments are wrong, which are in this file.
+// must panics on an error. It wraps calls that fail only with invalid arguments.
 func must[T any](v T, err error) T {
 	if err != nil {
 		panic(fmt.Sprintf("certtest: %v", err))
@@ -64,7 +65,7 @@ func (l Leaf) template(name string) *x509.Certificate {
 	return t
 }
 
-// NewCA makes an authority.
+// NewCA generates a self-signed CA.
 func NewCA(name string, l Leaf) *CA {
 	t := l.template(name)
 	t.IsCA, t.BasicConstraintsValid, t.KeyUsage = true, true, x509.KeyUsageCertSign
@@ -73,7 +74,7 @@ func NewCA(name string, l Leaf) *CA {
 	return &CA{Cert: must(x509.ParseCertificate(der)), PEM: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), key: key}
 }
 
-// Issue makes a certificate and its key, in PEM form.
+// Issue generates a certificate and its key, in PEM form.
 func (ca *CA) Issue(name string, l Leaf) (cert, key []byte) {
 	k := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	der := must(x509.CreateCertificate(rand.Reader, l.template(name), ca.Cert, k.Public(), ca.key))
@@ -81,7 +82,7 @@ func (ca *CA) Issue(name string, l Leaf) (cert, key []byte) {
 		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(k))})
 }
 
-// Write writes the authority's certificate to dir/ca.crt.
+// Write writes the CA's certificate to dir/ca.crt.
 func (ca *CA) Write(dir string) error {
 	return os.WriteFile(filepath.Join(dir, "ca.crt"), ca.PEM, 0o600)
 }
