@@ -6,18 +6,20 @@ import (
 	"slices"
 )
 
-// In a cluster a CONFIG SET of what holds on all nodes is checked and worded here (Draft), agreed on elsewhere, and put in force
-// on each node (Adopt). At a start the values that were agreed on come before those of the file (Begin).
+// A CONFIG SET of a cluster-wide directive (see everywhere.go) has three stages. Draft validates
+// and normalizes the values, the control group commits them, and Adopt applies them on each node.
+// At startup, Begin overrides the configuration file with the committed values.
 
-// Draft is a CONFIG SET that was checked and has had no effect.
+// Draft is a CONFIG SET that has been validated but not applied.
 type Draft struct {
-	// Everywhere has the values of directives that hold on all nodes, by name and as CONFIG GET prints them.
+	// Everywhere maps the cluster-wide directives to their values, as CONFIG GET prints them.
 	Everywhere map[string]string
-	// Shared are the pairs that these come from, Own those about this node, as they were given.
+	// Shared and Own are the cluster-wide and the node-local name-value pairs, with the values as
+	// the client sent them.
 	Shared, Own []string
 }
 
-// Draft checks a CONFIG SET as Set does, but for what only probes and hooks can check.
+// Draft validates a CONFIG SET like Set, but runs no probes or hooks and changes nothing.
 func (c *Config) Draft(args []string, local bool) (*Draft, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -45,9 +47,11 @@ func (c *Config) Draft(args []string, local bool) (*Draft, error) {
 	return d, nil
 }
 
-// Adopt puts values in force that a cluster has agreed on. The hooks are asked as for Set, but for those of OnApplyLast: what
-// can't go back on one node the cluster has agreed on as well. What can't be taken
-// stays as it is: the errors are returned by name.
+// Adopt applies values that the cluster has committed. It runs the same hooks as Set, except that
+// of OnApplyLast, because the cluster has already agreed on the irreversible part of the change.
+//
+// If the values cannot be applied together, it tries each separately. Directives that fail keep
+// their values, and their errors are returned by name.
 func (c *Config) Adopt(values map[string]string) map[string]error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -85,15 +89,15 @@ func (c *Config) adoptLocked(values map[string]string) error {
 	return nil
 }
 
-var errNotEverywhere = errors.New("is not a cluster-wide directive")
+var errNotClusterWide = errors.New("is not a cluster-wide directive")
 
-// withLocked returns the present values with others in their place.
+// withLocked returns a copy of the current settings with the given cluster-wide values.
 func (c *Config) withLocked(values map[string]string) (*Settings, []assignment, error) {
 	next, assignments := c.Current().clone(), make([]assignment, 0, len(values))
 	for name, value := range values {
 		d := byName[name]
 		if d == nil || !d.everywhere() {
-			return nil, nil, fmt.Errorf("%s %w", name, errNotEverywhere)
+			return nil, nil, fmt.Errorf("%s %w", name, errNotClusterWide)
 		}
 		if err := c.assignRaw(d, next, value); err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", name, err)
@@ -103,15 +107,17 @@ func (c *Config) withLocked(values map[string]string) (*Settings, []assignment, 
 	return next, assignments, nil
 }
 
-// Overruled is a directive whose value in the configuration doesn't count.
+// Overruled describes a directive whose value in the file conflicts with the cluster's. The
+// cluster's value applies unless Err is set.
 type Overruled struct {
 	Name, File, InForce string
-	Default             bool // the file has the default, so perhaps no line
+	Default             bool // File is the default, so the file may not mention the directive.
 	Err                 error
 }
 
-// Begin puts values in the place of the file's at the start: no hook is called. It returns those that differ in the file, and, with
-// an error, those that this build can't take.
+// Begin overrides the file's values with the cluster's at startup, without running hooks. It
+// returns the directives that differ, and those whose value this build rejects. It ignores unknown
+// names.
 func (c *Config) Begin(values map[string]string) (all []Overruled) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -139,7 +145,8 @@ func (c *Config) Begin(values map[string]string) (all []Overruled) {
 	return all
 }
 
-// Everywhere reports whether CONFIG SET of a directive holds on all nodes of a cluster.
+// Everywhere reports whether a directive is cluster-wide, so that CONFIG SET changes it on all
+// nodes.
 func Everywhere(name string) bool {
 	d := named(name)
 	return d != nil && d.everywhere()

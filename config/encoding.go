@@ -1,6 +1,6 @@
 package config
 
-// EncodingLimits are the thresholds that belong to the replicated state.
+// EncodingLimits returns the size thresholds that are part of the replicated state, by directive.
 func (s *Settings) EncodingLimits() map[string]int {
 	return map[string]int{
 		"hash-max-listpack-entries": int(s.HashMaxListpackEntries), "hash-max-listpack-value": int(s.HashMaxListpackValue),

@@ -5,56 +5,61 @@ import (
 	"strings"
 )
 
-// A cluster is one server to its clients. So what a client would notice when another node answers it, or leads the group of
-// its key, holds on all nodes: CONFIG SET of such a directive goes through the control group. What is about one machine,
-// its network, its disk or its process belongs to the node that gets the command. Directives without effect follow the same
-// rule, as CONFIG GET shows them. To have each node forward CONFIG SET to the others was turned down: those that are down would
-// keep other values than the rest.
+// This file divides the directives into cluster-wide and node-local ones.
 //
-// Whoever adds a directive gets one that holds everywhere, unless it is named here.
+// A cluster must look like one server. A directive is therefore cluster-wide if a client could
+// notice a difference when another node answers it or becomes the primary for its key. CONFIG SET
+// of such a directive goes through the control group. Forwarding the command to each node instead
+// would miss the nodes that are down.
+//
+// Directives about one machine's network, disk or process apply only to the node that receives the
+// command. Directives without effect follow the same rule, because CONFIG GET shows them. A new
+// directive is cluster-wide unless it is listed here.
 
-// nodeDirectives belong to a node, each for the reason that stands above it.
+// nodeDirectives lists the node-local directives, grouped by reason.
 var nodeDirectives = []string{
-	// Where the node is, and the address that others get.
+	// The node's listening and advertised addresses.
 	"port", "bind", "bind-source-addr",
 	"cluster-announce-ip", "cluster-announce-hostname", "cluster-announce-port", "cluster-announce-tls-port", "cluster-announce-bus-port",
 	"replica-announce-ip", "replica-announce-port", "replica-announced", "availability-zone",
-	// What it does as a replica.
+	// Its behavior as a replica.
 	"replica-read-only", "replica-serve-stale-data", "replica-priority", "quorate-witness",
-	// What the Redis and Valkey servers that follow it can load.
+	// What the Redis and Valkey servers that replicate from it can load.
 	"quorate-replica-modules",
-	// Its files. Append-only files are a copy of the data, which one node may keep for all.
+	// Its files. One node may keep append-only files for the whole cluster.
 	"dir", "dbfilename", "appendonly", "aof-load-truncated", "auto-aof-rewrite-percentage", "auto-aof-rewrite-min-size",
 	// What it may omit when it imports data.
 	"quorate-skip-unsupported",
-	// What the machine allows: descriptors, disk space, the kernel's judgement.
+	// The machine's limits: file descriptors, disk space and the OOM killer.
 	"maxclients", "quorate-min-free-bytes", "oom-score-adj", "oom-score-adj-values",
-	// How long a script may keep its processors, and how much of its memory it may take, while it leads.
+	// The CPU time and memory that a script may use while the node is the primary.
 	"quorate-script-steps", "quorate-script-memory",
 	// Its process and its log.
 	"quorate-when-removed", "loglevel", "proc-title-template", "shutdown-on-sigint", "shutdown-on-sigterm", "shutdown-timeout", "crash-log-enabled", "crash-memcheck-enabled",
-	// What its build may do: the least that any node allows counts.
+	// The highest feature level that it allows. The cluster uses the minimum over all nodes.
 	"quorate-feature-level",
-	// Each node gives back the groups that it leads itself.
+	// Each node transfers the leadership of its own shards.
 	"quorate-spread-leaders-after",
-	// Which commands it takes beyond those of Redis Cluster, which large ones it logs, and how it has replies to ONCE kept, and whom its files are for. They would belong
-	// to all nodes, but programs know the released list of these.
+	// Stored replies of ONCE, the RDB format, cross-slot commands and the log of large commands.
+	// These should be cluster-wide, but programs depend on the released list of cluster-wide
+	// directives.
 	"quorate-once-ttl", "quorate-once-memory", "quorate-rdb-format",
 	"quorate-cross-slot", "commandlog-request-larger-than", "commandlog-large-request-max-len", "commandlog-reply-larger-than", "commandlog-large-reply-max-len",
-	// It fits the certificates, too; see nodePrefix.
+	// TLS settings; see nodePrefix.
 	"quorate-tls-node-names", "quorate-client-tls", "quorate-peer-tls-cert-file", "quorate-peer-tls-key-file", "quorate-peer-tls-ca-cert-file",
 }
 
-// nodePrefix begins the names of directives that belong to a node because they fit its certificates: a set of them is
-// taken or refused as a whole.
+// nodePrefix starts the names of the TLS directives. They are node-local because they must match
+// the node's certificates, and are accepted or rejected together.
 const nodePrefix = "tls-"
 
-// everywhere reports whether CONFIG SET of a directive holds on all nodes of a cluster.
+// everywhere reports whether the directive is cluster-wide.
 func (d *directive) everywhere() bool {
 	return d.flags&(immutable|lineOnly|foreign) == 0 && !strings.HasPrefix(d.name, nodePrefix) && !slices.Contains(nodeDirectives, d.name)
 }
 
-// everywhereNames is the value of quorate-cluster-settings: the names of the directives that hold on all nodes.
+// everywhereNames is the value of quorate-cluster-settings, which lists the cluster-wide
+// directives.
 type everywhereNames struct{}
 
 func (everywhereNames) names() []string {

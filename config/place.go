@@ -25,8 +25,9 @@ func (c *Config) LineOf(name string) int {
 	return places[len(places)-1] + 1
 }
 
-// PlaceData says under which name in dir the data of this server is, where quorate-data-dir says nothing: a second server in
-// the same directory has another one than DataName. It is for the start, before anybody reads the configuration.
+// PlaceData sets the name of the data directory within dir, which applies if quorate-data-dir is
+// not set. It differs from DataName for a second server in the same directory. Call it at startup,
+// before other code reads the configuration.
 func (c *Config) PlaceData(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -35,8 +36,8 @@ func (c *Config) PlaceData(name string) {
 	c.current.Store(next)
 }
 
-// AppendName is the name of the append-only files: with the port in it where a second server in the same directory would
-// write over the first one's.
+// AppendName returns the base name of the append-only files. A second server in the same directory
+// adds its port to the default name, so that it does not overwrite the first server's files.
 func (s *Settings) AppendName() string {
 	if port, ok := strings.CutPrefix(s.place, DataName); ok && s.AppendFilename == defaultAppendName {
 		return strings.TrimSuffix(defaultAppendName, ".aof") + port + ".aof"
@@ -46,8 +47,8 @@ func (s *Settings) AppendName() string {
 
 const defaultAppendName = "appendonly.aof"
 
-// Follows says which server this one follows now, "host port" or "", as REPLICAOF does in Redis: CONFIG GET shows it, and
-// CONFIG REWRITE writes it.
+// Follows sets the replicaof directive to "host port" or "", as REPLICAOF does in Redis, so that
+// CONFIG GET shows it and CONFIG REWRITE saves it.
 func (c *Config) Follows(master string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

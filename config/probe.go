@@ -13,9 +13,9 @@ type probe struct {
 	run   func(old, next *Settings) error
 }
 
-// OnProbe has run called before a CONFIG SET changes one of the named directives. An error refuses
-// the whole command. run may be slow, may be called concurrently, and must not put anything in
-// force: use OnChange for that. Adopt does not call it.
+// OnProbe registers run to be called before a CONFIG SET changes one of the named directives. An
+// error rejects the whole command. run may be slow, may be called concurrently, and must not apply
+// anything: use OnChange for that. Adopt does not call it.
 func (c *Config) OnProbe(run func(old, next *Settings) error, names ...string) {
 	p := probe{run: run}
 	for _, name := range names {

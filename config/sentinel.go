@@ -9,36 +9,38 @@ import (
 	"strings"
 )
 
-// The lines "sentinel ..." of a process that watches servers (--sentinel). Such a process keeps in them what it has to
-// know after a restart, so they are written back (sentinel_rewrite.go).
+// This file parses the "sentinel ..." lines of a process that runs with --sentinel. They are also
+// its persistent state, so sentinel_rewrite.go writes them back.
 //
-// Source: sentinel.conf of Redis 7.0.15. Numbers must be numbers here, where Redis takes what it can read of them.
+// Source: sentinel.conf of Redis 7.0.15. Malformed numbers are rejected here, whereas Redis uses
+// their numeric prefix.
 
-// Sentinel is what these lines say. A published value never changes: see Config.SetSentinel.
+// Sentinel is a Sentinel's configuration and persistent state. It must not be modified after it has
+// been published; see Config.SetSentinel.
 type Sentinel struct {
-	ID           string // "myid": 40 hexadecimal digits, "" before it was drawn
+	ID           string // "myid": 40 hexadecimal digits, or "" until it is generated
 	CurrentEpoch uint64
 
-	DenyScriptsReconfig bool // SENTINEL SET doesn't change scripts
-	ResolveHostnames    bool // names are taken beside addresses
-	AnnounceHostnames   bool // and sent to clients
+	DenyScriptsReconfig bool // SENTINEL SET may not change scripts.
+	ResolveHostnames    bool // Host names are accepted as well as IP addresses.
+	AnnounceHostnames   bool // Host names are sent to clients.
 	AnnounceIP          string
 	AnnouncePort        int
-	User, Pass          string // for other Sentinels
+	User, Pass          string // The credentials for other Sentinels.
 
 	Masters []*SentinelMaster // in the order of their lines
 }
 
-// SentinelMaster is a server that is watched.
+// SentinelMaster is a monitored master.
 type SentinelMaster struct {
 	Name   string
-	Host   string // of the server that was the master last
+	Host   string // of the last known master
 	Port   int
 	Quorum int
 
 	DownAfter       int64 // milliseconds
 	FailoverTimeout int64 // milliseconds
-	RebootDownAfter int64 // milliseconds; 0: a restart is no reason for a failover
+	RebootDownAfter int64 // milliseconds; 0 means that a restart triggers no failover
 	ParallelSyncs   int
 
 	NotificationScript   string // run with an event and its text
@@ -49,17 +51,17 @@ type SentinelMaster struct {
 
 	Replicas  []SentinelPeer
 	Sentinels []SentinelPeer
-	Renamed   [][2]string // commands of the server, and their names there
+	Renamed   [][2]string // pairs of a command and its name on the monitored server
 }
 
-// SentinelPeer is a server that belongs to a master, or another Sentinel.
+// SentinelPeer is a master's replica, or another Sentinel.
 type SentinelPeer struct {
 	Host string
 	Port int
-	ID   string // of a Sentinel
+	ID   string // set only for a Sentinel
 }
 
-// What a master has that says nothing else.
+// Defaults and limits of the Sentinel configuration.
 const (
 	SentinelPort            = 26379
 	DefaultDownAfter        = 30_000
@@ -74,13 +76,13 @@ const (
 
 func newSentinel() *Sentinel { return &Sentinel{DenyScriptsReconfig: true} }
 
-// NewSentinelMaster returns a master with the usual settings.
+// NewSentinelMaster returns a master with the default settings.
 func NewSentinelMaster(name, host string, port, quorum int) *SentinelMaster {
 	return &SentinelMaster{Name: name, Host: host, Port: port, Quorum: quorum, DownAfter: DefaultDownAfter,
 		FailoverTimeout: DefaultFailoverTimeout, ParallelSyncs: defaultParallelSyncs}
 }
 
-// Master returns the master of a name, or nil.
+// Master returns the master with the given name, or nil.
 func (s *Sentinel) Master(name string) *SentinelMaster {
 	for _, m := range s.Masters {
 		if m.Name == name {
@@ -102,7 +104,7 @@ func (s *Sentinel) Clone() *Sentinel {
 	return &c
 }
 
-// Errors of SENTINEL MONITOR and of the line, in Redis's words.
+// Errors of SENTINEL MONITOR and of configuration lines. The texts are Redis's where it has them.
 var (
 	ErrSentinelQuorum    = errors.New("Quorum must be 1 or greater.")
 	ErrSentinelDuplicate = errors.New("Duplicate master name.")
@@ -116,7 +118,7 @@ var (
 	errSentinelLines     = errors.New("too many \"sentinel\" lines")
 )
 
-// Add has a further master watched.
+// Add validates m and adds it to the monitored masters.
 func (s *Sentinel) Add(m *SentinelMaster) error {
 	switch {
 	case m.Quorum < 1:
@@ -125,7 +127,7 @@ func (s *Sentinel) Add(m *SentinelMaster) error {
 		return ErrSentinelDuplicate
 	case m.Port < 0 || m.Port > 65535:
 		return ErrSentinelPort
-	case !s.takes(m.Host):
+	case !s.acceptsHost(m.Host):
 		return ErrSentinelHost
 	case m.Name == "" || len(m.Name) > maxSentinelMasterName || strings.ContainsFunc(m.Name, func(r rune) bool { return r <= ' ' || r == 0x7f }):
 		return fmt.Errorf("invalid master name: expected at most %d characters and no spaces", maxSentinelMasterName)
@@ -136,32 +138,34 @@ func (s *Sentinel) Add(m *SentinelMaster) error {
 	return nil
 }
 
-// takes reports whether a host may be given: an address, or a name where these are allowed.
-func (s *Sentinel) takes(host string) bool {
+// acceptsHost reports whether host is an IP address, or a name while resolve-hostnames is on.
+func (s *Sentinel) acceptsHost(host string) bool {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return true
 	}
 	return s.ResolveHostnames && host != "" && !strings.ContainsAny(host, " \t\r\n")
 }
 
-// sentinelLine is a line that waits until all are known: lines about a master may stand in front of it.
+// sentinelLine is a line that is applied only after the whole file has been read, because a
+// master's options may precede its "monitor" line.
 type sentinelLine struct {
-	words []string // behind "sentinel"
+	words []string // the words after "sentinel"
 	at    Problem
 }
 
-// sentinelFirst are the options that others depend on.
-var sentinelFirst = []string{"announce-ip", "announce-port", "deny-scripts-reconfig", "sentinel-user", "sentinel-pass", "current-epoch",
+// sentinelGlobals lists the options that name no master. Other options depend on them.
+var sentinelGlobals = []string{"announce-ip", "announce-port", "deny-scripts-reconfig", "sentinel-user", "sentinel-pass", "current-epoch",
 	"myid", "resolve-hostnames", "announce-hostnames"}
 
-// readSentinel reads the lines in the order in which Redis does, and returns what is wrong with them.
+// readSentinel applies the lines in Redis's order: global options, then "monitor" lines, then the
+// masters' options. It returns the problems sorted by line number.
 func readSentinel(lines []sentinelLine) (*Sentinel, []Problem) {
 	s := newSentinel()
 	var problems []Problem
 	for phase := range 3 {
 		for _, l := range lines {
 			option, of := strings.ToLower(l.words[0]), 2
-			if slices.Contains(sentinelFirst, option) {
+			if slices.Contains(sentinelGlobals, option) {
 				of = 0
 			} else if option == "monitor" {
 				of = 1
@@ -169,7 +173,7 @@ func readSentinel(lines []sentinelLine) (*Sentinel, []Problem) {
 			if of != phase {
 				continue
 			}
-			if err := s.line(option, l.words[1:]); err != nil {
+			if err := s.applyLine(option, l.words[1:]); err != nil {
 				l.at.Err = err
 				problems = append(problems, l.at)
 			}
@@ -179,9 +183,9 @@ func readSentinel(lines []sentinelLine) (*Sentinel, []Problem) {
 	return s, problems
 }
 
-// line takes one line over.
-func (s *Sentinel) line(option string, args []string) error {
-	if slices.Contains(sentinelFirst, option) {
+// applyLine applies one configuration line.
+func (s *Sentinel) applyLine(option string, args []string) error {
+	if slices.Contains(sentinelGlobals, option) {
 		if len(args) != 1 {
 			return errSentinelLine
 		}
@@ -205,10 +209,10 @@ func (s *Sentinel) line(option string, args []string) error {
 	if m == nil {
 		return errSentinelMaster
 	}
-	return m.line(s, option, args[1:])
+	return m.applyLine(s, option, args[1:])
 }
 
-// Announce changes an option of the process, as a line of the file and SENTINEL CONFIG SET name it.
+// Announce sets any global option, by its name in the file and in SENTINEL CONFIG SET.
 func (s *Sentinel) Announce(option, value string) (err error) {
 	yesNo := func(to *bool) error {
 		switch strings.ToLower(value) {
@@ -251,8 +255,8 @@ func (s *Sentinel) Announce(option, value string) (err error) {
 	return nil
 }
 
-// line takes over an option of the master. Numbers that SENTINEL SET refuses are refused here, too.
-func (m *SentinelMaster) line(s *Sentinel, option string, args []string) (err error) {
+// applyLine applies one of the master's options. It rejects the same numbers as SENTINEL SET.
+func (m *SentinelMaster) applyLine(s *Sentinel, option string, args []string) (err error) {
 	one := len(args) == 1
 	epoch := func(to *uint64) error {
 		if *to, err = strconv.ParseUint(args[0], 10, 64); err != nil {
@@ -275,7 +279,7 @@ func (m *SentinelMaster) line(s *Sentinel, option string, args []string) (err er
 			if len(m.Replicas) < maxSentinelPeers && !slices.Contains(m.Replicas, p) {
 				m.Replicas = append(m.Replicas, p)
 			}
-		} else if len(args) == 3 && len(m.Sentinels) < maxSentinelPeers { // old files have lines without an ID, which nobody needs
+		} else if len(args) == 3 && len(m.Sentinels) < maxSentinelPeers { // Old lines without an ID are ignored.
 			p.ID = args[2]
 			m.Sentinels = append(m.Sentinels, p)
 		}

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// SentinelArgs reports whether a command line, with the program's name, asks for a Sentinel, and returns its arguments
-// without the option that says so. As in Redis the program's name does, too. With a value behind it, --sentinel is the
-// directive of a data node.
+// SentinelArgs reports whether a command line selects Sentinel mode, either by --sentinel or, as in
+// Redis, by the program's name in args[0]. It returns the other arguments. If a value follows
+// --sentinel, that is a data node's directive instead.
 func SentinelArgs(args []string) (rest []string, sentinel bool) {
 	if len(args) == 0 {
 		return nil, false

@@ -8,14 +8,15 @@ import (
 	"strings"
 )
 
-// A Sentinel's file is its memory: its ID, and where master, replicas and other Sentinels are. Lines stay where they are as
-// long as they hold, and keep their place when their value changes; what is new comes at the end, as with CONFIG REWRITE.
+// A Sentinel persists its ID and the addresses of masters, replicas and other Sentinels in its
+// configuration file. As with CONFIG REWRITE, existing lines are updated in place, obsolete ones
+// are removed, and new ones are appended.
 
-// sentinelEntry is a line of the file as it should be.
+// sentinelEntry is a line that the rewritten file should have.
 type sentinelEntry struct {
-	key   string // says which line of the file it takes the place of: option and master
-	words []string
-	usual bool // it says what holds anyway: it needs no line, but may have one
+	key       string // The option and the master's name, which identify the line to replace.
+	words     []string
+	isDefault bool // An existing line is kept, but none is added.
 }
 
 // entries returns all lines, in Redis's order.
@@ -69,13 +70,14 @@ func (m *SentinelMaster) entries() (all []sentinelEntry) {
 	return all
 }
 
-// keyOf returns the key of a line in a file, "" for a line that is about something else.
+// keyOf returns a line's sentinelEntry.key and its words after "sentinel". The key is empty for
+// other directives.
 func keyOf(line string) (key string, words []string) {
 	words, err := Split(trimLine(line))
 	if err != nil || len(words) < 2 || !strings.EqualFold(words[0], "sentinel") {
 		return "", nil
 	}
-	if len(words) == 2 { // all in one word
+	if len(words) == 2 { // The arguments are quoted as one word.
 		if words, err = Split("sentinel " + words[1]); err != nil || len(words) < 2 {
 			return "", nil
 		}
@@ -85,11 +87,11 @@ func keyOf(line string) (key string, words []string) {
 	switch key {
 	case "known-slave":
 		key = "known-replica"
-	case "primary-reboot-down-after-period": // the line keeps Valkey's name as long as it holds
+	case "primary-reboot-down-after-period": // The line keeps Valkey's name until its value changes.
 		key = "master-reboot-down-after-period"
 		words = append([]string{key}, words[1:]...)
 	}
-	for _, own := range sentinelFirst {
+	for _, own := range sentinelGlobals {
 		if key == own {
 			return key, words
 		}
@@ -100,7 +102,7 @@ func keyOf(line string) (key string, words []string) {
 	return key + " " + words[1], words
 }
 
-// rewriteSentinel returns content with the lines that s needs.
+// rewriteSentinel returns content with its "sentinel" lines updated to match s.
 func rewriteSentinel(content string, s *Sentinel) string {
 	left := map[string][]sentinelEntry{}
 	all := s.entries()
@@ -128,7 +130,7 @@ func rewriteSentinel(content string, s *Sentinel) string {
 	}
 	var more []string
 	for _, e := range all {
-		if waiting := left[e.key]; len(waiting) > 0 && !e.usual && reflect.DeepEqual(waiting[0], e) {
+		if waiting := left[e.key]; len(waiting) > 0 && !e.isDefault && reflect.DeepEqual(waiting[0], e) {
 			more = append(more, e.line())
 			left[e.key] = waiting[1:]
 		}
@@ -137,7 +139,7 @@ func rewriteSentinel(content string, s *Sentinel) string {
 	return doc.String()
 }
 
-// sameWords reports whether two lines say the same. Options have no case.
+// sameWords reports whether two lines are equal, ignoring the case of the option's name.
 func sameWords(a, b []string) bool {
 	return len(a) == len(b) && strings.EqualFold(a[0], b[0]) && strings.Join(a[1:], "\x00") == strings.Join(b[1:], "\x00")
 }
@@ -150,8 +152,8 @@ func (e *sentinelEntry) line() string {
 	return line
 }
 
-// SetSentinel puts other values in force and writes them into the file, with all that CONFIG REWRITE would write. On an
-// error they are in force, and the file is as before.
+// SetSentinel publishes s, and rewrites the whole file as CONFIG REWRITE does. After an error, s is
+// still in effect, but may not have been saved.
 func (c *Config) SetSentinel(s *Sentinel) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -161,7 +163,8 @@ func (c *Config) SetSentinel(s *Sentinel) error {
 	return c.rewriteLocked()
 }
 
-// sentinelText is rewriteText for these lines.
+// sentinelText is like rewriteText for the "sentinel" lines. It verifies that the result parses
+// back to the same state.
 func (c *Config) sentinelText(content string) (string, error) {
 	s := c.Current().Sentinel
 	if s == nil {

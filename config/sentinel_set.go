@@ -9,13 +9,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrSentinelOption says that there is no such option of a master.
+// ErrSentinelOption is returned for an unknown option of a master.
 var ErrSentinelOption = errors.New("unknown option")
 
-// ErrSentinelValue says that a value doesn't fit its option.
+// ErrSentinelValue is returned for a value that is invalid for its option.
 var ErrSentinelValue = errors.New("invalid value")
 
-// Set changes one option of a master, as a line of the file and SENTINEL SET name it. Only Rename has two values.
+// Set changes one option of a master, by its name in the file and in SENTINEL SET. For
+// rename-command, which takes two values, use Rename.
 func (m *SentinelMaster) Set(option, value string) error {
 	number := func(least int64) (int64, error) {
 		n, err := strconv.ParseInt(value, 10, 64)
@@ -70,7 +71,7 @@ func (m *SentinelMaster) Set(option, value string) error {
 	return err
 }
 
-// mayRun reports whether a script can be executed, or none is named.
+// mayRun reports whether path is empty or names an executable file.
 func mayRun(path string) bool {
 	if path == "" {
 		return true
@@ -79,10 +80,11 @@ func mayRun(path string) bool {
 	return err == nil && !info.IsDir() && unix.Access(path, unix.X_OK) == nil
 }
 
-// maxSentinelRenames is more than there are commands.
+// maxSentinelRenames bounds a master's renamed commands. It exceeds the number of commands.
 const maxSentinelRenames = 1000
 
-// Rename notes the name that a command has on the watched server.
+// Rename records the name that a command has on the monitored server. Renaming a command to itself
+// removes the entry.
 func (m *SentinelMaster) Rename(command, name string) error {
 	if command == "" || name == "" {
 		return ErrSentinelValue

@@ -1,10 +1,10 @@
 package config
 
-// OOMScore are oom-score-adj and its values: how soon the kernel ends the process when memory is short.
+// OOMScore holds oom-score-adj and oom-score-adj-values, which bias the kernel's OOM killer.
 type OOMScore struct {
-	// Mode is no, yes (the value is added to what the process began with) or absolute.
+	// Mode is no, yes (relative to the process's initial score) or absolute.
 	Mode string
-	// Values are for a master, a replica and a child that saves, in Redis's order. This server has
-	// one process, which plays the master's part.
+	// Values are Redis's scores for a master, a replica and a background child. Quorate has one
+	// process, and always uses the first.
 	Values [3]int64
 }

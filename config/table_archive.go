@@ -5,17 +5,17 @@ import (
 	"strings"
 )
 
-// Archive are the directives about the archive that a server keeps of its log; package archive/keep writes it.
+// Archive holds the directives for the log archive, which package archive/keep writes.
 type Archive struct {
-	Place      string   // a URL, or a directory: see Settings.Path; "": there is none
-	Recipients []string // of age, or files of them: see Settings.Path
+	Place      string   // A URL, @FILE or a directory (see Settings.Path). Empty disables archiving.
+	Recipients []string // Public age keys, or files of them (see Settings.Path).
 	KeepDays   int64
 }
 
-// archiveTable lists them.
+// archiveTable lists the directives for the log archive.
 var archiveTable = []directive{
 	{name: "quorate-archive", def: `""`, flags: needsHook,
-		value: scalar[string]{at: func(s *Settings) *string { return &s.Archive.Place }, parse: openURL, format: asIs, file: Quote},
+		value: scalar[string]{at: func(s *Settings) *string { return &s.Archive.Place }, parse: parseLocation, format: asIs, file: Quote},
 		doc: "The location of the [log archive](backup.md#an-archive). The server continuously copies " +
 			"the log of every shard there, so that you can restore the data as of any second. If " +
 			"empty, archiving is disabled.\n" +
@@ -37,8 +37,8 @@ var archiveTable = []directive{
 			"deleted. 0 keeps all files."},
 }
 
-// openURL refuses a URL with a password: CONFIG GET and the log of a cluster would have it.
-func openURL(arg string) (string, error) {
+// parseLocation rejects a URL with a password, which would appear in CONFIG GET and the Raft log.
+func parseLocation(arg string) (string, error) {
 	if _, rest, isURL := strings.Cut(arg, "://"); isURL && !strings.HasPrefix(arg, "@") {
 		if end := strings.IndexAny(rest, "/?"); end >= 0 {
 			rest = rest[:end]

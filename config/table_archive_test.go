@@ -11,7 +11,7 @@ func TestArchivePlace(t *testing.T) {
 		"": true, "/backups/orders": true, "s3://bucket/orders?endpoint=https://host:9000": true, "sftp://ann@vault:22/a:b@c": true, "@/etc/quorate/place": true,
 		"s3://KEY:SECRET@bucket/x": false, "sftp://ann:a@b@vault": false,
 	} {
-		got, err := openURL(text)
+		got, err := parseLocation(text)
 		if taken != (err == nil) || taken && got != text || err != nil && strings.Contains(err.Error(), "SECRET") {
 			t.Errorf("%q: %q, %v", text, got, err)
 		}

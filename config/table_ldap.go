@@ -6,17 +6,18 @@ import (
 	"strings"
 )
 
-// LDAP are the directives about a directory of users; package security/ldap explains them to package directory.
+// LDAP holds the directives for LDAP authentication. Package security/ldap converts them to a
+// directory.Config.
 type LDAP struct {
 	Servers              []string
 	StartTLS             bool
-	CACert               string // in PEM form, or a file: see Settings.Path
+	CACert               string // PEM text, or a file (see Settings.Path)
 	BindDN, BindPassword string
 	UserDN               string
-	UserSearch           []string // base, filter, and perhaps scope
+	UserSearch           []string // base DN, filter and optional scope
 	GroupAttribute       string
 	GroupSearch          []string // as UserSearch
-	Groups               []string // pairs of a group and the user of ACL that stands for it
+	Groups               []string // pairs of a group and the ACL user whose permissions it gets
 	Timeout              int64    // seconds
 	CacheTTL             int64    // seconds
 }
@@ -24,8 +25,8 @@ type LDAP struct {
 // LDAPBindPassword is the name of the directive whose value is a secret.
 const LDAPBindPassword = "quorate-ldap-bind-password"
 
-// ldapTable lists the directives about a directory of users. Without quorate-ldap-servers none has an effect, and none is checked for more
-// than its form.
+// ldapTable lists the LDAP directives. Without quorate-ldap-servers they have no effect, and only
+// their syntax is checked.
 var ldapTable = []directive{
 	{name: "quorate-ldap-servers", def: `""`, flags: multi | quoted | needsHook,
 		value: quotedWords{func(s *Settings) *[]string { return &s.LDAP.Servers }, anyNumber},
@@ -91,7 +92,8 @@ var ldapTable = []directive{
 			"sooner."},
 }
 
-// quotedWords is a directive with several arguments that may have spaces in them: they stand in quotes then, also in CONFIG SET and CONFIG GET.
+// quotedWords is a list of arguments that may contain spaces. Such arguments are quoted, also in
+// CONFIG SET and CONFIG GET.
 type quotedWords struct {
 	at    func(*Settings) *[]string
 	check func(words []string) error

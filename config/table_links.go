@@ -7,10 +7,9 @@ import (
 	"unicode/utf8"
 )
 
-// linksTable lists the directives about TLS, about the addresses that others get, and about who may
-// talk to it from outside.
+// linksTable lists the directives for advertised addresses, authentication between nodes, and TLS.
 var linksTable = []directive{
-	// The addresses that other nodes and clients get.
+	// Advertised addresses.
 	{name: "cluster-port", def: "0", flags: immutable,
 		value: integer(0, 65535, func(s *Settings) *int64 { return &s.ClusterPort }),
 		doc: "The TCP port for connections between nodes. `quorate-peer-port` has the same purpose and " +
@@ -49,7 +48,7 @@ var linksTable = []directive{
 		doc: "The source address of connections to other nodes. If empty, the operating system chooses " +
 			"it."},
 
-	// Who belongs to the cluster.
+	// Authentication between nodes.
 	{name: "masterauth", others: []string{"primaryauth"}, def: `""`, flags: needsHook,
 		value: text(func(s *Settings) *string { return &s.MasterAuth }),
 		doc: "The shared secret with which nodes authenticate each other. It is never sent between " +
@@ -183,7 +182,7 @@ var (
 
 var errBadZone = errors.New("a zone name must be a single line of less than 256 characters")
 
-// parseZone checks the name of a zone, which stands in a line of INFO and in the slot map.
+// parseZone validates a zone's name, which appears in a line of INFO and in the slot map.
 func parseZone(arg string) (string, error) {
 	if len(arg) >= 256 || strings.ContainsFunc(arg, unicode.IsControl) || !utf8.ValidString(arg) {
 		return "", errBadZone
@@ -191,7 +190,8 @@ func parseZone(arg string) (string, error) {
 	return arg, nil
 }
 
-// parseAddress checks an address that all nodes get. Nothing longer leads anywhere, and the slot map would have it.
+// parseAddress limits the length of an advertised address, because it is stored in the slot map. No
+// valid address is longer.
 func parseAddress(arg string) (string, error) {
 	if len(arg) >= 256 {
 		return "", errLongAddress
@@ -199,7 +199,7 @@ func parseAddress(arg string) (string, error) {
 	return arg, nil
 }
 
-// IsHostname reports whether cluster-announce-hostname would take a name.
+// IsHostname reports whether name is a valid, nonempty value for cluster-announce-hostname.
 func IsHostname(name string) bool {
 	_, err := parseHostname(name)
 	return name != "" && err == nil

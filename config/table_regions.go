@@ -5,7 +5,7 @@ import (
 	"net"
 )
 
-// Region are the directives by which a database is in several regions; package regions does that.
+// Region holds the directives for multi-region replication, which package regions implements.
 type Region struct {
 	Name, Of  string
 	Secret    string
@@ -17,10 +17,11 @@ type Region struct {
 // RegionSecret is the name of the directive whose value is a secret.
 const RegionSecret = "quorate-region-secret"
 
-// shortestRegionSecret is what makes guessing hopeless for who has seen a region prove that it knows the secret.
-const shortestRegionSecret = 16
+// minRegionSecretLen protects the secret against offline guessing by someone who has observed the
+// authentication between regions.
+const minRegionSecretLen = 16
 
-// regionsTable lists them.
+// regionsTable lists the directives for regions.
 var regionsTable = []directive{
 	{name: "quorate-region", def: `""`,
 		value: text(func(s *Settings) *string { return &s.Region.Name }),
@@ -63,7 +64,7 @@ func regionAddress(addr string) (string, error) {
 }
 
 func regionSecret(secret string) (string, error) {
-	if secret != "" && len(secret) < shortestRegionSecret {
+	if secret != "" && len(secret) < minRegionSecretLen {
 		return "", errors.New("the secret must be at least 16 characters long")
 	}
 	return secret, nil

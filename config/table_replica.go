@@ -1,6 +1,6 @@
 package config
 
-// replicaTable has what a server of plain mode does for its clients while it is another one's replica.
+// replicaTable lists the directives that control how a replica behaves in plain (non-cluster) mode.
 var replicaTable = []directive{
 	{name: "replica-read-only", aliases: []string{"slave-read-only"}, def: "yes",
 		value: boolean(func(s *Settings) *bool { return &s.ReplicaReadOnly }),

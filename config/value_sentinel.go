@@ -5,15 +5,16 @@ import (
 	"strconv"
 )
 
-// insteadOfSentinel is why lines about Sentinel are refused.
+// insteadOfSentinel explains why a data node rejects most "sentinel" lines.
 const insteadOfSentinel = "built-in failover replaces Sentinel: a majority of the nodes elects a new primary. " +
 	"Only \"sentinel monitor NAME ADDRESS PORT QUORUM\" is accepted, to name a server of several nodes in plain mode"
 
-// sentinelValue is the sentinel directive: of the lines that Sentinel's own file has, the one that names the service.
+// sentinelValue is the sentinel directive of a data node. It accepts only "sentinel monitor", and
+// keeps only the master's name.
 type sentinelValue struct{}
 
 func (sentinelValue) set(s *Settings, args []string, _ bool) error {
-	if len(args) == 1 { // as one word of the command line
+	if len(args) == 1 { // The command line passes all arguments as one word.
 		words, err := Split(args[0])
 		if err != nil {
 			return err
@@ -36,5 +37,5 @@ func (sentinelValue) set(s *Settings, args []string, _ bool) error {
 
 func (sentinelValue) get(*Settings) string { return "" }
 
-// lines has none: the line stays in the file.
+// lines returns nil, because CONFIG REWRITE leaves the existing line in the file.
 func (sentinelValue) lines(*Settings, string) []string { return nil }

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// oomMode is oom-score-adj. Redis shows relative by its other name.
+// oomMode returns the value type of oom-score-adj. Like Redis, it reports "relative" as "yes".
 func oomMode(at func(*Settings) *string) value {
 	parse := enumParser("no", "yes", "relative", "absolute")
 	return scalar[string]{at: at, format: asIs, parse: func(arg string) (string, error) {
@@ -31,7 +31,7 @@ func (oomValues) set(s *Settings, args []string, _ bool) error {
 	for i, arg := range args {
 		n, err := strconv.ParseInt(arg, 10, 64)
 		if arg == "" {
-			n, err = 0, nil // as strtoll says, which Redis asks
+			n, err = 0, nil // Redis uses strtoll, which parses "" as 0.
 		}
 		if err != nil || n < -2000 || n > 2000 {
 			return errOOMValues
@@ -73,7 +73,7 @@ func (v percentiles) set(s *Settings, args []string, _ bool) error {
 		if f < 0 || f > 100 {
 			return errPercentileRange
 		}
-		// Redis shows six digits after the point, without zeros at the end.
+		// Redis prints six decimals, without trailing zeros.
 		words[i] = strings.TrimRight(strings.TrimRight(strconv.FormatFloat(f, 'f', 6, 64), "0"), ".")
 	}
 	*v.at(s) = words

@@ -1,7 +1,7 @@
 package config
 
-// With returns a configuration that belongs to no file, with the values of now as change leaves them: that of one of several
-// nodes in a process. It doesn't follow c.
+// With returns a copy of the current configuration, modified by change, for one of several nodes in
+// a process. The copy has no file and no hooks, and does not see later changes to c.
 func (c *Config) With(change func(*Settings)) *Config {
 	next := c.Current().clone()
 	change(next)
