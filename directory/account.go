@@ -37,7 +37,7 @@ func checkBindName(text string) error {
 func (a *attempt) fillAccountName() error {
 	a.dn = fill(a.conf.UserDN, func(name string) string { return name }, a.name, "")
 	if !isAccountName(a.dn) { // such names have no escape syntax
-		a.why = `the name contains @, \ or =: enter it without a domain`
+		a.rejection = `the name contains @, \ or =: enter it without a domain`
 		return ErrWrong
 	}
 	return nil
@@ -54,10 +54,10 @@ func (a *attempt) resolveAccount() error {
 		return err
 	}
 	a.dn = dn
-	if a.dry {
+	if a.skipPassword {
 		return nil
 	}
-	if err := a.prove(); err != nil {
+	if err := a.bindUser(); err != nil {
 		return err
 	}
 	return a.rebindService()
@@ -91,11 +91,11 @@ func (a *attempt) accountEntry() (dn string, err error) {
 		case err != nil:
 			return "", err
 		case len(found) > 1 || len(found) == 1 && found[0].DN == "":
-			return "", fmt.Errorf("%s does not identify exactly one entry below %s", short(filter), short(domain.Base))
+			return "", fmt.Errorf("%s does not identify exactly one entry below %s", oneLine(filter), oneLine(domain.Base))
 		case len(found) == 1:
 			return found[0].DN, nil
 		}
 	}
-	a.why = "no entry below " + short(domain.Base) + " belongs to " + short(a.dn)
+	a.rejection = "no entry below " + oneLine(domain.Base) + " belongs to " + oneLine(a.dn)
 	return "", ErrWrong
 }

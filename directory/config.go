@@ -13,47 +13,48 @@ import (
 	"github.com/go-ldap/ldap/v3"
 )
 
-// Config says where a directory is, and how users and their groups are found in it.
+// Config describes the LDAP servers, and how to find users and their groups there.
 //
-// Texts with placeholders have %u for the name that somebody gives, %D for the DN of the user that was found, and %% for a percent sign.
-// What stands in their place is escaped, so that it can't be anything but a name.
+// In templates and filters, %u is the login name, %D is the user's DN, and %% is a percent sign.
+// Values are escaped in DNs and filters, to prevent injection.
 type Config struct {
-	// Servers are ldap://host:port and ldaps://host:port, all with the same entries. They are asked in this order.
+	// Servers lists ldap://host:port and ldaps://host:port URLs in the order in which they are
+	// tried. All servers must have the same entries.
 	Servers  []string
-	StartTLS bool        // has connections to ldap:// encrypted before anything is said
-	TLS      *tls.Config // whom to trust; without ServerName certificates are for the host of the URL. nil: the system's CAs
+	StartTLS bool        // Upgrades ldap:// connections to TLS before any other request.
+	TLS      *tls.Config // Nil trusts the system's CAs. ServerName defaults to the URL's host.
 
-	// The account that searches: a DN, NAME@DOMAIN or DOMAIN\NAME. Empty: searches are anonymous.
+	// The service account for searches: a DN, NAME@DOMAIN or DOMAIN\NAME. Without one, searches are
+	// anonymous before the user's bind, and run as the user after it.
 	BindDN, BindPassword string
 
-	// A user is found by one of them.
-	UserDN     string // with %u, in one of the forms of BindDN
-	UserSearch Search // its filter has %u
+	// Exactly one of these locates the user.
+	UserDN     string // A template with %u, in one of the forms of BindDN.
+	UserSearch Search // Its filter contains %u.
 
-	// His groups are found by one of them.
-	GroupAttribute string // of the user's entry, such as memberOf
-	GroupSearch    Search // its filter has %D or %u
+	// At most one of these locates the user's groups.
+	GroupAttribute string // An attribute of the user's entry, such as memberOf.
+	GroupSearch    Search // Its filter contains %D or %u.
 
-	Timeout  time.Duration // for a login at one server; 0: 5 s
-	CacheFor time.Duration // for which a login that was right is right without asking; 0: it is asked for each
+	Timeout  time.Duration // The limit for a login at one server. Zero means 5 s.
+	CacheFor time.Duration // How long a successful login is cached. Zero disables that.
 }
 
 // Search finds entries below a DN.
 type Search struct {
 	Base   string
-	Filter string // with or without the parentheses around all of it
-	Scope  string // base, one or subtree; "": subtree
+	Filter string // The outer parentheses are optional.
+	Scope  string // base, one or subtree (the default)
 }
 
-// IsZero reports whether nothing was said.
+// IsZero reports whether the search is not configured.
 func (s Search) IsZero() bool { return s == Search{} }
 
-// defaultTimeout is that of Config.Timeout.
 const defaultTimeout = 5 * time.Second
 
 var scopes = map[string]int{"base": ldap.ScopeBaseObject, "one": ldap.ScopeSingleLevel, "subtree": ldap.ScopeWholeSubtree, "": ldap.ScopeWholeSubtree}
 
-// Check returns what is wrong with the configuration, as far as it shows without asking the directory.
+// Check validates the configuration without contacting a server.
 func (c *Config) Check() error {
 	if len(c.Servers) == 0 {
 		return errors.New("no server is configured")
@@ -90,7 +91,7 @@ func (c *Config) checkUsers() error {
 		}
 		return nil
 	}
-	if err := checkText(c.UserDN, "u"); err != nil {
+	if err := checkPlaceholders(c.UserDN, "u"); err != nil {
 		return fmt.Errorf("template for the DN of users: %w", err)
 	}
 	if err := checkBindName(fill(c.UserDN, ldap.EscapeDN, "x", "")); err != nil {
@@ -114,9 +115,10 @@ func (c *Config) checkGroups() error {
 	return nil
 }
 
-// check looks at a search. It must have one of the placeholders in letters, and no others.
+// check validates a search. Its filter must have at least one of the placeholders in letters, and
+// no others.
 func (s Search) check(letters string) error {
-	if err := checkText(s.Filter, letters); err != nil {
+	if err := checkPlaceholders(s.Filter, letters); err != nil {
 		return err
 	}
 	if err := checkDN(s.Base); err != nil {
@@ -147,8 +149,9 @@ func checkDN(dn string) error {
 	return nil
 }
 
-// checkText looks at the placeholders of a text: those in letters may be there, and one must.
-func checkText(text, letters string) error {
+// checkPlaceholders requires that text has at least one of the placeholders in letters, and no
+// others.
+func checkPlaceholders(text, letters string) error {
 	found := false
 	for i := 0; i < len(text); i++ {
 		if text[i] != '%' {
@@ -169,12 +172,13 @@ func checkText(text, letters string) error {
 	return nil
 }
 
-// fill puts a name and a DN in the place of placeholders, each once: what they bring isn't looked at.
+// fill substitutes the escaped name and DN in one pass, so placeholders inside them are not
+// expanded.
 func fill(text string, escape func(string) string, name, dn string) string {
 	return strings.NewReplacer("%%", "%", "%u", escape(name), "%D", escape(dn)).Replace(text)
 }
 
-// parseServer reads the URL of a server.
+// parseServer parses a server's URL, which may have only a scheme, a host and a port.
 func parseServer(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
 	bare := err == nil && u.User == nil && strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment == ""
@@ -184,7 +188,7 @@ func parseServer(text string) (*url.URL, error) {
 	return u, nil
 }
 
-// address is where a server listens.
+// address returns a server's host:port, with the scheme's default port if the URL has none.
 func address(u *url.URL) string {
 	port := u.Port()
 	if port == "" {

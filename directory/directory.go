@@ -12,55 +12,60 @@ import (
 	"unicode/utf8"
 )
 
-// A program with a hundred connections logs in a hundred times when its server has come back. So logins with the same name and password
-// are one question to the directory while it is under way, and for CacheFor after it was right. One that was wrong stays so for a moment
-// only: long enough that a program with an old password doesn't have the directory lock its user, and not so long that anybody would
-// notice who has just got a new one. An error isn't kept; see server.go for servers that don't answer.
+// This file coalesces and caches logins, because a connection pool repeats the same login many
+// times when it reconnects. Concurrent logins with the same name and password share one query. How
+// long its result is cached depends on the outcome:
 //
-// A login is known by a digest with a key of this process: neither names nor passwords are kept.
+//   - A success is cached for Config.CacheFor.
+//   - A rejection is cached briefly, so that a client with an old password does not get the account
+//     locked, while a user who has just changed the password notices no delay.
+//   - An error is not cached. server.go backs off from servers that do not respond.
+//
+// The cache key is an HMAC with a random key, so the cache stores neither names nor passwords.
 
 const (
-	maxConns    = 16               // logins that are being asked for at the same time
-	maxWaiting  = 4096             // and that wait for it
-	maxKept     = 16384            // logins that are known
-	maxGroups   = 32 << 20         // bytes of the names of their groups
-	wrongFor    = 2 * time.Second  // how long a wrong one is
-	sweepEvery  = 30 * time.Second // how often those that are over are looked for
-	maxName     = 1 << 10          // bytes
-	maxPassword = 64 << 10         // bytes
+	maxConns      = 16               // concurrent queries
+	maxWaiting    = 4096             // unfinished queries, including the running ones
+	maxCached     = 16384            // cached logins; eviction starts at maxCached+maxWaiting
+	maxGroupBytes = 32 << 20         // total size of the cached group names
+	rejectionTTL  = 2 * time.Second  // how long a rejection is cached
+	sweepEvery    = 30 * time.Second // how often expired logins are removed
+	maxName       = 1 << 10          // bytes
+	maxPassword   = 64 << 10         // bytes
 )
 
 // ErrBusy is returned when too many logins wait for the directory.
 var ErrBusy = errors.New("too many logins are waiting for the LDAP directory")
 
-// Directory is a directory of users. Safe for concurrent use.
+// Directory is a caching client for a set of LDAP servers. It is safe for concurrent use.
 type Directory struct {
 	conf    Config
 	servers []*server
-	conns   chan struct{} // has an element for each login that is being asked for
+	conns   chan struct{} // A semaphore for running queries.
 	key     [32]byte
 
 	mu      sync.Mutex
 	logins  map[digest]*login
-	size    int // of the logins that are done
-	waiting int // logins that aren't
+	size    int // The sum of login.size over the cached logins.
+	waiting int // The number of unfinished logins.
 	swept   time.Time
 }
 
 type digest [sha256.Size]byte
 
-// login is a name with a password that somebody asks for, or has. What is behind done doesn't change when that is closed.
+// A login is a pending or cached query for one name and password. The fields after done are
+// immutable once it is closed.
 type login struct {
-	cancel context.CancelFunc
-	people int // who wait for it; guarded by Directory.mu
+	cancel  context.CancelFunc
+	waiters int // Guarded by Directory.mu.
 
-	done   chan struct{}
-	groups []string
-	err    error
-	until  time.Time
+	done    chan struct{}
+	groups  []string
+	err     error
+	expires time.Time
 }
 
-// Open returns the directory that a configuration describes. It asks nobody yet.
+// Open validates conf and returns a client for it. It does not connect yet.
 func Open(conf Config) (*Directory, error) {
 	if err := conf.Check(); err != nil {
 		return nil, err
@@ -71,16 +76,17 @@ func Open(conf Config) (*Directory, error) {
 	d := &Directory{conf: conf, conns: make(chan struct{}, maxConns), logins: map[digest]*login{}, swept: time.Now()}
 	_, _ = rand.Read(d.key[:]) // never fails (crypto/rand)
 	for _, text := range conf.Servers {
-		u, _ := parseServer(text) // Check has read it
+		u, _ := parseServer(text) // Check has validated it.
 		d.servers = append(d.servers, &server{url: u})
 	}
 	return d, nil
 }
 
-// Authenticate returns the groups of a user whose password is right, as the directory names them. The error is ErrWrong if the directory says
-// that it isn't, and tells otherwise why nobody knows. It returns early when ctx ends.
+// Authenticate verifies a password and returns the user's groups, as the directory spells them. It
+// returns ErrWrong for invalid credentials. Any other error means that they could not be checked.
+// It returns early when ctx ends.
 func (d *Directory) Authenticate(ctx context.Context, name, password string) (groups []string, err error) {
-	if !possible(name, password) {
+	if !wellFormed(name, password) {
 		return nil, ErrWrong
 	}
 	key := d.digest(name, password)
@@ -97,8 +103,10 @@ func (d *Directory) Authenticate(ctx context.Context, name, password string) (gr
 	}
 }
 
-// possible reports whether anybody can have a name and a password. An empty password is right for everybody in LDAP (RFC 4513, 5.1.2).
-func possible(name, password string) bool {
+// wellFormed reports whether the credentials may be sent to a server. An empty password must not
+// be, because LDAP treats it as an unauthenticated bind, which succeeds for any name (RFC 4513,
+// 5.1.2).
+func wellFormed(name, password string) bool {
 	return name != "" && len(name) <= maxName && utf8.ValidString(name) && password != "" && len(password) <= maxPassword
 }
 
@@ -111,31 +119,30 @@ func (d *Directory) digest(name, password string) (sum digest) {
 	return sum
 }
 
-// join returns the login, which begins if nobody has asked for it.
+// join adds the caller to the pending or cached login for key, or starts a new one.
 func (d *Directory) join(key digest, name, password string) (*login, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := time.Now()
 	d.sweepLocked(now)
-	if l := d.logins[key]; l != nil && (!l.over() || now.Before(l.until)) {
-		l.people++
+	if l := d.logins[key]; l != nil && (!l.finished() || now.Before(l.expires)) {
+		l.waiters++
 		return l, nil
 	}
 	if d.waiting >= maxWaiting {
 		return nil, ErrBusy
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &login{cancel: cancel, people: 1, done: make(chan struct{})}
+	l := &login{cancel: cancel, waiters: 1, done: make(chan struct{})}
 	d.forgetLocked(key)
 	d.logins[key] = l
 	d.waiting++
-	// Ends when the directory has answered, its time is over or nobody waits any more.
+	// The goroutine ends on an answer, on a timeout, or when the last waiter leaves.
 	go d.run(ctx, key, l, name, password)
 	return l, nil
 }
 
-// over reports whether the login is done.
-func (l *login) over() bool {
+func (l *login) finished() bool {
 	select {
 	case <-l.done:
 		return true
@@ -144,11 +151,11 @@ func (l *login) over() bool {
 	}
 }
 
-// leave gives a login up if nobody else waits for it.
+// leave removes a waiter, and cancels an unfinished login if that was the last one.
 func (d *Directory) leave(key digest, l *login) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if l.people--; l.people > 0 || l.over() {
+	if l.waiters--; l.waiters > 0 || l.finished() {
 		return
 	}
 	l.cancel()
@@ -157,7 +164,7 @@ func (d *Directory) leave(key digest, l *login) {
 	}
 }
 
-// size is what a login takes, about.
+// size estimates the memory of the login's groups, in bytes.
 func (l *login) size() (n int) {
 	for _, g := range l.groups {
 		n += len(g) + 16
@@ -166,67 +173,69 @@ func (l *login) size() (n int) {
 }
 
 func (d *Directory) forgetLocked(key digest) {
-	if l := d.logins[key]; l != nil && l.over() {
+	if l := d.logins[key]; l != nil && l.finished() {
 		d.size -= l.size()
 	}
 	delete(d.logins, key)
 }
 
-// run asks the directory for a login.
+// run queries the directory and publishes the result to the login's waiters.
 func (d *Directory) run(ctx context.Context, key digest, l *login, name, password string) {
 	defer l.cancel()
-	groups, err := d.inTurn(ctx, name, password)
+	groups, err := d.queryLimited(ctx, name, password)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.waiting--
 	l.groups, l.err = groups, err
 	switch {
 	case err == nil:
-		l.until = time.Now().Add(d.conf.CacheFor)
+		l.expires = time.Now().Add(d.conf.CacheFor)
 	case errors.Is(err, ErrWrong):
-		l.until = time.Now().Add(wrongFor)
+		l.expires = time.Now().Add(rejectionTTL)
 	case d.logins[key] == l:
 		d.forgetLocked(key)
 	}
 	close(l.done)
-	if d.logins[key] == l { // nobody has given it up
+	if d.logins[key] == l { // It is still in the cache.
 		d.size += l.size()
 	}
 }
 
-// inTurn asks when there is a connection for it.
-func (d *Directory) inTurn(ctx context.Context, name, password string) ([]string, error) {
-	patience := time.NewTimer(d.conf.Timeout)
-	defer patience.Stop()
+// queryLimited queries the servers once fewer than maxConns queries are running. It returns ErrBusy
+// if that takes longer than the timeout.
+func (d *Directory) queryLimited(ctx context.Context, name, password string) ([]string, error) {
+	timeout := time.NewTimer(d.conf.Timeout)
+	defer timeout.Stop()
 	select {
 	case d.conns <- struct{}{}:
-	case <-patience.C:
+	case <-timeout.C:
 		return nil, ErrBusy
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 	defer func() { <-d.conns }()
-	groups, _, err := d.ask(ctx, name, password, false, func(Step, string) {})
+	groups, _, err := d.queryServers(ctx, name, password, false, func(Step, string) {})
 	return groups, err
 }
 
-// sweepLocked forgets logins that are over, and some that aren't if there are too many.
+// sweepLocked periodically removes expired logins. If the cache is full, it also evicts arbitrary
+// finished ones, down to three quarters of the limits.
 func (d *Directory) sweepLocked(now time.Time) {
-	full := len(d.logins) >= maxKept+maxWaiting || d.size >= maxGroups
+	full := len(d.logins) >= maxCached+maxWaiting || d.size >= maxGroupBytes
 	if !full && now.Sub(d.swept) < sweepEvery {
 		return
 	}
 	d.swept = now
 	for key, l := range d.logins {
-		if l.over() && !now.Before(l.until) {
+		if l.finished() && !now.Before(l.expires) {
 			d.forgetLocked(key)
 		}
 	}
 	for key, l := range d.logins {
-		if len(d.logins) < maxKept*3/4 && d.size < maxGroups*3/4 {
+		if len(d.logins) < maxCached*3/4 && d.size < maxGroupBytes*3/4 {
 			break
 		}
-		if full && l.over() {
+		if full && l.finished() {
 			d.forgetLocked(key)
 		}
 	}

@@ -193,10 +193,10 @@ func TestCache(t *testing.T) {
 	}
 	for _, l := range d.logins {
 		if errors.Is(l.err, ErrWrong) {
-			if time.Until(l.until) > wrongFor {
-				t.Errorf("a wrong login stays wrong for %s", time.Until(l.until))
+			if time.Until(l.expires) > rejectionTTL {
+				t.Errorf("a wrong login stays wrong for %s", time.Until(l.expires))
 			}
-			l.until = time.Now() // its time is over
+			l.expires = time.Now() // its time is over
 		}
 	}
 	if err := login("blue"); err != nil {
@@ -210,7 +210,7 @@ func TestCache(t *testing.T) {
 		t.Errorf("another password without the directory: %v", err)
 	}
 	for _, l := range d.logins {
-		l.until = time.Now()
+		l.expires = time.Now()
 	}
 	if err := login("blue"); err == nil || errors.Is(err, ErrWrong) {
 		t.Errorf("behind the cache's time: %v", err)

@@ -171,7 +171,7 @@ func TestOneQuestionForMany(t *testing.T) {
 		defer d.mu.Unlock()
 		waiting := 0
 		for _, l := range d.logins {
-			waiting += l.people
+			waiting += l.waiters
 		}
 		return waiting == 100
 	})
@@ -202,7 +202,7 @@ func TestKeptLoginsAreBounded(t *testing.T) {
 	long := strings.Repeat("g", 1<<20)
 	for i := range 1000 {
 		d.mu.Lock()
-		l := &login{done: done, until: time.Now().Add(time.Hour), groups: []string{long}}
+		l := &login{done: done, expires: time.Now().Add(time.Hour), groups: []string{long}}
 		d.logins[d.digest(fmt.Sprint("large", i), "x")] = l
 		d.size += l.size()
 		d.sweepLocked(time.Now())
@@ -219,7 +219,7 @@ func TestKeptLoginsAreBounded(t *testing.T) {
 	for _, l := range d.logins {
 		size += l.size()
 	}
-	if size != d.size || size > maxGroups || size < maxGroups/4 {
+	if size != d.size || size > maxGroupBytes || size < maxGroupBytes/4 {
 		t.Errorf("%d bytes are kept, and %d are known", size, d.size)
 	}
 }

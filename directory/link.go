@@ -13,31 +13,33 @@ import (
 	"github.com/go-ldap/ldap/v3"
 )
 
-// maxAnswer is how much a server may send for one request. Ten thousand groups with long names take one MiB.
+// maxAnswer limits the bytes of one response. Ten thousand groups with long names take one MiB.
 const maxAnswer = 4 << 20
 
 var errMaxAnswer = fmt.Errorf("its answer is longer than %d MiB", maxAnswer>>20)
 
-// link is the connection below that of the library, which reads on its own goroutine, without a limit, and keeps only a text of what went
-// wrong. It ends with the context of its login.
+// link wraps the TCP connection under go-ldap, to limit the size of responses and to record the
+// first I/O error. The library reads without a limit on its own goroutine, and keeps only the text
+// of an error. I/O fails once the login's context ends.
 type link struct {
 	net.Conn
-	left    atomic.Int64 // bytes that the server may still send
-	problem atomic.Pointer[error]
-	release func() bool // the context's hold on it
-	secure  bool
+	left     atomic.Int64 // bytes that the server may still send
+	firstErr atomic.Pointer[error]
+	release  func() bool // stops watching the context
+	secure   bool
 }
 
-// connect opens a connection to the server, with TLS if that is wanted.
+// connect connects to the server, with TLS if configured. It returns a link even after an error, so
+// that the caller can explain the failure.
 func (s *server) connect(ctx context.Context, conf *Config) (*link, *ldap.Conn, error) {
 	l := &link{}
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address(s.url))
 	if err != nil {
-		l.problem.Store(&err)
+		l.firstErr.Store(&err)
 		return l, nil, err
 	}
 	l.Conn = conn
-	l.expect()
+	l.resetReadLimit()
 	deadline, _ := ctx.Deadline()
 	if err := conn.SetDeadline(deadline); err != nil {
 		return l, nil, errors.Join(err, conn.Close())
@@ -55,7 +57,7 @@ func (s *server) connect(ctx context.Context, conf *Config) (*link, *ldap.Conn, 
 		secured := tls.Client(l, trust)
 		if err := secured.HandshakeContext(ctx); err != nil {
 			l.close()
-			l.problem.CompareAndSwap(nil, &err)
+			l.firstErr.CompareAndSwap(nil, &err)
 			return l, nil, fmt.Errorf("no TLS: %w", err)
 		}
 		c = ldap.NewConn(secured, true)
@@ -63,19 +65,19 @@ func (s *server) connect(ctx context.Context, conf *Config) (*link, *ldap.Conn, 
 		c = ldap.NewConn(l, false)
 	}
 	l.secure = s.url.Scheme == "ldaps" || conf.StartTLS
-	c.SetTimeout(2 * conf.Timeout) // the deadline above comes first; this is for what the library waits for itself
+	c.SetTimeout(2 * conf.Timeout) // Bounds the library's internal waits. The deadline comes first.
 	c.Start()
 	if conf.StartTLS {
 		if err := c.StartTLS(trust); err != nil {
 			l.end(c)
-			l.problem.CompareAndSwap(nil, &err)
+			l.firstErr.CompareAndSwap(nil, &err)
 			return l, nil, fmt.Errorf("no STARTTLS: %w", err)
 		}
 	}
 	return l, c, nil
 }
 
-// encryption returns what is worth knowing about the connection.
+// encryption describes the connection's encryption for Directory.Test.
 func (l *link) encryption() string {
 	if l.secure {
 		return ", with TLS"
@@ -83,20 +85,20 @@ func (l *link) encryption() string {
 	return ", without TLS: passwords are sent unencrypted"
 }
 
-// expect lets the server send the answer to another request.
-func (l *link) expect() { l.left.Store(maxAnswer) }
+// resetReadLimit allows maxAnswer bytes for the response to the next request.
+func (l *link) resetReadLimit() { l.left.Store(maxAnswer) }
 
 // Read implements net.Conn.
 func (l *link) Read(b []byte) (int, error) {
 	if l.left.Load() <= 0 {
 		err := error(errMaxAnswer)
-		l.problem.CompareAndSwap(nil, &err)
+		l.firstErr.CompareAndSwap(nil, &err)
 		return 0, err
 	}
 	n, err := l.Conn.Read(b)
 	l.left.Add(int64(-n))
 	if err != nil {
-		l.problem.CompareAndSwap(nil, &err)
+		l.firstErr.CompareAndSwap(nil, &err)
 	}
 	return n, err
 }
@@ -105,35 +107,36 @@ func (l *link) Read(b []byte) (int, error) {
 func (l *link) Write(b []byte) (int, error) {
 	n, err := l.Conn.Write(b)
 	if err != nil {
-		l.problem.CompareAndSwap(nil, &err)
+		l.firstErr.CompareAndSwap(nil, &err)
 	}
 	return n, err
 }
 
 func (l *link) close() {
 	l.release()
-	_ = l.Conn.Close() // nothing that was sent matters any more
+	_ = l.Conn.Close() // Unsent data no longer matters.
 }
 
-// end closes the connection under the library, so that this doesn't wait for the server.
+// end closes the socket before c, so that the library does not wait for the server.
 func (l *link) end(c *ldap.Conn) {
 	l.close()
-	_ = c.Close() // it says that the connection is closed
+	_ = c.Close() // It only reports that the socket is closed.
 }
 
-// failed reports whether the connection has. An answer that is too long would be so elsewhere, too.
+// failed reports whether the connection has failed, so that another server is worth trying. An
+// oversized response does not count, because the other servers would send the same.
 func (l *link) failed() bool {
-	p := l.problem.Load()
+	p := l.firstErr.Load()
 	return p != nil && !errors.Is(*p, errMaxAnswer)
 }
 
 // explain returns why a request has failed, given the library's error.
 func (l *link) explain(ctx context.Context, err error) error {
 	var timeout net.Error
-	p := l.problem.Load()
+	p := l.firstErr.Load()
 	switch {
-	case p == nil && code(err) != none:
-		return errors.New(said(err))
+	case p == nil && code(err) != noResultCode:
+		return errors.New(resultText(err))
 	case p == nil:
 		return err
 	case errors.Is(*p, os.ErrDeadlineExceeded), errors.Is(*p, context.DeadlineExceeded), errors.As(*p, &timeout) && timeout.Timeout():

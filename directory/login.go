@@ -11,12 +11,13 @@ import (
 	"github.com/go-ldap/ldap/v3"
 )
 
-// A login takes these steps at one server, on a connection of its own, which is closed behind it. Connections that are kept were turned
-// down: a server closes them when it likes, each has somebody bound who must not be taken for the next one, and with the cache there
-// is nothing to gain that a user would notice.
+// This file performs one login at one server. Each attempt has its own connection. A pool would
+// have to handle connections that the server has closed, and must never reuse the previous user's
+// bind. With the cache, it would not be noticeably faster.
 //
-// Whatever a server answers to the password counts as a refusal unless it says that it can't tell now. Everything else that goes wrong is
-// an error of its own: a service account that was locked must not look like a wrong password.
+// Any error result of the user's bind counts as a wrong password, except the codes in undecided.
+// Other errors are reported as a Failure: a locked service account must not look like a wrong
+// password.
 
 // Step is a part of a login.
 type Step int
@@ -31,22 +32,22 @@ const (
 	Roles
 )
 
-// String returns what is so after the step.
+// String describes the step as completed, for reports.
 func (s Step) String() string {
 	return [...]string{"server reached", "service account bound", "user found", "password right", "groups found", "roles that follow"}[s]
 }
 
-// ErrWrong is returned for a name that the directory doesn't have, and for a password that isn't right.
+// ErrWrong is returned for an unknown user or a wrong password.
 var ErrWrong = errors.New("there is no such user in the directory, or the password is wrong")
 
-// Failure is why a directory gave no answer.
+// Failure is an error that kept a server from accepting or rejecting a login.
 type Failure struct {
 	Step   Step
 	Server string // its URL
 	Err    error
 
-	elsewhere bool // another server may do better
-	silent    bool // the server has answered nothing at all
+	tryNext bool // Another server may succeed.
+	silent  bool // The server has answered no bind or search of this attempt.
 }
 
 // Error implements error.
@@ -57,20 +58,20 @@ func (f *Failure) Unwrap() error { return f.Err }
 
 // attempt is a login at one server.
 type attempt struct {
-	conf           *Config
-	server         *server
-	name, password string
-	dry            bool               // whatever the password is, only the user's groups are wanted
-	say            func(Step, string) // hears of each step that went well
-	before         string             // why others weren't asked
-	why            string             // what the server said with a refusal
-	answered       bool               // the server has answered something
+	conf            *Config
+	server          *server
+	name, password  string
+	skipPassword    bool               // Only look up the groups, for Directory.Test.
+	onStep          func(Step, string) // Called after each successful step.
+	earlierFailures string             // Why the preceding servers failed or were skipped.
+	rejection       string             // The reason for ErrWrong.
+	answered        bool               // The server has answered a bind or search.
 
-	link *link
-	conn *ldap.Conn
-	dn   string
-	own  []string // groups that the user's entry names
-	refs []string // continuation references of the last search
+	link        *link
+	conn        *ldap.Conn
+	dn          string
+	entryGroups []string // groups listed in the user's entry
+	refs        []string // continuation references of the last search
 }
 
 // run returns the user's groups, ErrWrong or a *Failure.
@@ -82,13 +83,13 @@ func (a *attempt) run(ctx context.Context) (groups []string, err error) {
 		}
 		c := code(err)
 		return &Failure{Step: step, Server: a.server.url.String(), Err: a.link.explain(ctx, err), silent: !a.answered,
-			elsewhere: a.link.failed() || c == ldap.LDAPResultBusy || c == ldap.LDAPResultUnavailable}
+			tryNext: a.link.failed() || c == ldap.LDAPResultBusy || c == ldap.LDAPResultUnavailable}
 	}
 	if a.link, a.conn, err = a.server.connect(ctx, a.conf); err != nil {
 		return nil, fail(err)
 	}
 	defer a.link.end(a.conn)
-	a.say(step, a.server.url.String()+a.link.encryption()+a.before)
+	a.onStep(step, a.server.url.String()+a.link.encryption()+a.earlierFailures)
 
 	step = Bind
 	if err := a.bindService(); err != nil {
@@ -98,36 +99,36 @@ func (a *attempt) run(ctx context.Context) (groups []string, err error) {
 	if err := a.find(); err != nil {
 		return nil, fail(err)
 	}
-	a.say(step, a.dn)
+	a.onStep(step, a.dn)
 	step = Password
-	if !a.dry {
-		if err := a.prove(); err != nil {
+	if !a.skipPassword {
+		if err := a.bindUser(); err != nil {
 			return nil, fail(err)
 		}
-		a.say(step, "")
+		a.onStep(step, "")
 	}
 	step = Groups
 	if groups, err = a.groups(); err != nil {
 		return nil, fail(err)
 	}
 	if len(groups) == 0 {
-		a.say(step, list(groups)+a.unfollowed())
+		a.onStep(step, list(groups)+a.unfollowed())
 	} else {
-		a.say(step, list(groups))
+		a.onStep(step, list(groups))
 	}
 	return groups, nil
 }
 
-// bindService makes the service account ask what follows.
+// bindService binds as the service account, if one is configured.
 func (a *attempt) bindService() error {
 	if a.conf.BindDN == "" {
-		a.say(Bind, "none is configured: searches are anonymous")
+		a.onStep(Bind, "none is configured: searches are anonymous")
 		return nil
 	}
 	if err := a.bind(a.conf.BindDN, a.conf.BindPassword); err != nil {
 		return err
 	}
-	a.say(Bind, a.conf.BindDN)
+	a.onStep(Bind, a.conf.BindDN)
 	return nil
 }
 
@@ -140,9 +141,9 @@ func (a *attempt) rebindService() error {
 }
 
 func (a *attempt) bind(dn, password string) error {
-	a.link.expect()
+	a.link.resetReadLimit()
 	err := a.conn.Bind(dn, password)
-	a.answered = a.answered || err == nil || code(err) != none
+	a.answered = a.answered || err == nil || code(err) != noResultCode
 	return err
 }
 
@@ -163,36 +164,37 @@ func (a *attempt) find() error {
 	case err != nil:
 		return err
 	case len(found) == 0:
-		a.why = "no entry below " + named(s.Base) + " matches " + s.filled(a.name, "") + a.unfollowed()
+		a.rejection = "no entry below " + displayDN(s.Base) + " matches " + s.filled(a.name, "") + a.unfollowed()
 		return ErrWrong
-	case found[0].DN == "": // whoever binds without a name is let in
+	case found[0].DN == "": // A bind with an empty DN could succeed anonymously.
 		return errors.New("the search found an entry without a DN")
 	}
-	a.dn, a.own = found[0].DN, found[0].GetEqualFoldAttributeValues(a.conf.GroupAttribute)
+	a.dn, a.entryGroups = found[0].DN, found[0].GetEqualFoldAttributeValues(a.conf.GroupAttribute)
 	return nil
 }
 
-// undecided are the answers to a password that say nothing about it.
+// undecided lists the result codes of a bind that do not tell whether the password is correct.
 var undecided = []uint16{ldap.LDAPResultOperationsError, ldap.LDAPResultProtocolError, ldap.LDAPResultTimeLimitExceeded, ldap.LDAPResultConfidentialityRequired,
 	ldap.LDAPResultStrongAuthRequired, ldap.LDAPResultReferral, ldap.LDAPResultBusy, ldap.LDAPResultUnavailable, ldap.LDAPResultOther}
 
-// prove binds as the user. An empty password never gets here: a server takes it for somebody who wants to be nobody, and agrees.
-func (a *attempt) prove() error {
+// bindUser verifies the password by binding as the user. The password must not be empty; see
+// wellFormed.
+func (a *attempt) bindUser() error {
 	err := a.bind(a.dn, a.password)
-	if c := code(err); err == nil || c == none {
+	if c := code(err); err == nil || c == noResultCode {
 		return err
 	} else if !slices.Contains(undecided, c) {
-		a.why = said(err)
+		a.rejection = resultText(err)
 		return ErrWrong
 	}
-	return referred(err)
+	return explainReferral(err)
 }
 
-// groups returns the names of the user's groups, as the directory has them.
+// groups returns the names of the user's groups, as the directory spells them.
 func (a *attempt) groups() ([]string, error) {
 	byEntry := a.conf.GroupAttribute != ""
 	if byEntry && a.conf.UserDN == "" || !byEntry && a.conf.GroupSearch.IsZero() {
-		return a.own, nil
+		return a.entryGroups, nil
 	}
 	if err := a.rebindService(); err != nil {
 		return nil, err
@@ -219,17 +221,18 @@ func (a *attempt) groups() ([]string, error) {
 	return groups, nil
 }
 
-// search returns entries with one attribute, or none.
+// search returns the matching entries, with the given attribute unless that is empty. most is the
+// size limit, or 0 for no limit.
 func (a *attempt) search(s Search, filter string, most int, attribute string) ([]*ldap.Entry, error) {
 	if attribute == "" {
 		attribute = "1.1" // RFC 4511: no attributes
 	}
-	a.link.expect()
+	a.link.resetReadLimit()
 	r, err := a.conn.Search(ldap.NewSearchRequest(s.Base, scopes[s.Scope], ldap.NeverDerefAliases, most, int(a.conf.Timeout.Seconds())+1, false,
 		filter, []string{attribute}, nil))
-	a.answered = a.answered || err == nil || code(err) != none
+	a.answered = a.answered || err == nil || code(err) != noResultCode
 	if err != nil {
-		return nil, referred(err)
+		return nil, explainReferral(err)
 	}
 	// Continuation references (RFC 4511, 4.5.3) are no failure, even without entries: Active Directory
 	// adds them to every search from the root of a domain.
@@ -245,45 +248,45 @@ func (a *attempt) unfollowed() string {
 	return " (references to other servers are not followed: " + list(a.refs) + ")"
 }
 
-// none is the code of an error that the server hasn't sent.
-const none = ^uint16(0)
+// noResultCode is the code of an error that did not come from the server.
+const noResultCode = ^uint16(0)
 
-// code returns the server's result code, or none.
+// code returns the LDAP result code in err, or noResultCode.
 func code(err error) uint16 {
 	var e *ldap.Error
 	if errors.As(err, &e) && e.ResultCode < ldap.ErrorNetwork {
 		return e.ResultCode
 	}
-	return none
+	return noResultCode
 }
 
-// said returns what a server has answered, in one line.
-func said(err error) string {
+// resultText formats an LDAP result code and its diagnostic message as one line.
+func resultText(err error) string {
 	var e *ldap.Error
 	if !errors.As(err, &e) {
 		return err.Error()
 	}
 	text := ldap.LDAPResultCodeMap[e.ResultCode]
 	if detail := strings.TrimSpace(e.Err.Error()); detail != "" {
-		text += " (" + short(detail) + ")"
+		text += " (" + oneLine(detail) + ")"
 	}
 	return text
 }
 
-// referred explains an error that sends us to another server.
-func referred(err error) error {
+// explainReferral converts a referral with referralError, and returns other errors unchanged.
+func explainReferral(err error) error {
 	if code(err) != ldap.LDAPResultReferral {
 		return err
 	}
 	var e *ldap.Error
 	errors.As(err, &e)
-	return otherServer(referrals(e.Packet))
+	return referralError(referrals(e.Packet))
 }
 
-// referralTag is that of the referral in an LDAPResult (RFC 4511, 4.1.9).
+// referralTag is the BER tag of the referral field in an LDAPResult (RFC 4511, 4.1.9).
 const referralTag = 3
 
-// referrals returns the URLs in an answer.
+// referrals returns the referral URLs in a response.
 func referrals(p *ber.Packet) (urls []string) {
 	if p == nil || len(p.Children) < 2 {
 		return nil
@@ -299,13 +302,14 @@ func referrals(p *ber.Packet) (urls []string) {
 	return urls
 }
 
-// otherServer is the error for a referral. To follow it was turned down: it would have passwords sent wherever an answer says.
-func otherServer(urls []string) error {
+// referralError returns the error for a referral. Referrals are never followed, because that would
+// send passwords to any server that a response names.
+func referralError(urls []string) error {
 	return fmt.Errorf("the directory refers to another server, %s: passwords are sent "+
 		"only to configured servers, so add it to the configuration", list(urls))
 }
 
-// list joins texts of a directory for people.
+// list joins strings from the directory for a message, and abbreviates a long list.
 func list(texts []string) string {
 	const most = 20
 	if len(texts) == 0 {
@@ -316,13 +320,13 @@ func list(texts []string) string {
 	}
 	quoted := make([]string, len(texts))
 	for i, t := range texts {
-		quoted[i] = short(t)
+		quoted[i] = oneLine(t)
 	}
 	return strings.Join(quoted, "; ")
 }
 
-// short returns a text of a directory so that it fits into a line.
-func short(text string) string {
+// oneLine sanitizes and truncates a string from the directory for a one-line message.
+func oneLine(text string) string {
 	const most = 300
 	text = strings.Map(func(r rune) rune {
 		if r < ' ' || r == 0x7f {
@@ -336,8 +340,8 @@ func short(text string) string {
 	return text
 }
 
-// named returns a DN for people.
-func named(dn string) string {
+// displayDN formats a possibly empty DN for a message.
+func displayDN(dn string) string {
 	if dn == "" {
 		return "the root"
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Result is how a step of a login went.
+// Result is the outcome of one step of Directory.Test.
 type Result struct {
 	Step    Step
 	OK      bool
@@ -15,20 +15,21 @@ type Result struct {
 	Text    string // what was found, or why it failed
 }
 
-// Test logs somebody in, without the cache, and says how each step went, up to the one that fails. Without a password it goes on behind that
-// step all the same: who looks for somebody else's rights doesn't know his password. roles returns what follows from groups.
+// Test performs a login without the cache, and returns the result of each step up to the first
+// failure. An empty password skips the password check, so that an administrator can inspect another
+// user's permissions. roles maps groups to roles.
 func (d *Directory) Test(ctx context.Context, name, password string, roles func(groups []string) []string) (results []Result) {
 	note := func(s Step, ok bool, text string) {
-		// The next server begins again.
+		// A retry at the next server replaces the results from this step on.
 		results = append(cut(results, s), Result{Step: s, OK: ok, Text: text})
 	}
-	say := func(s Step, text string) {
+	onStep := func(s Step, text string) {
 		if s == Groups && password == "" {
 			results = append(cut(results, Password), Result{Step: Password, Skipped: true, Text: "skipped because no password was given"})
 		}
 		note(s, true, text)
 	}
-	if !possible(name, "x") {
+	if !wellFormed(name, "x") {
 		note(Reach, false, "invalid user name: it is empty, too long or not UTF-8")
 		return results
 	}
@@ -36,7 +37,7 @@ func (d *Directory) Test(ctx context.Context, name, password string, roles func(
 		note(Reach, false, "invalid password: it is too long")
 		return results
 	}
-	groups, why, err := d.ask(ctx, name, password, true, say)
+	groups, why, err := d.queryServers(ctx, name, password, true, onStep)
 	var f *Failure
 	var all *unreachable
 	switch {
@@ -58,7 +59,7 @@ func (d *Directory) Test(ctx context.Context, name, password string, roles func(
 	return results
 }
 
-// Passed reports whether all steps went well, but for a password that wasn't given.
+// Passed reports whether the test reached the last step, and each step succeeded or was skipped.
 func Passed(results []Result) bool {
 	for _, r := range results {
 		if !r.OK && !r.Skipped {
@@ -78,13 +79,13 @@ func cut(results []Result, s Step) []Result {
 	return results
 }
 
-// hints are what Active Directory means by the numbers in its refusals.
+// hints explains the "data" codes in Active Directory's bind errors.
 var hints = map[string]string{
 	"52e": "the password is wrong", "525": "there is no such user", "530": "login is not allowed at this time of day", "531": "login is not allowed from this machine", "532": "the password has expired",
 	"533": "the user is disabled", "701": "the account has expired", "773": "the password must be changed first", "775": "the user is locked",
 }
 
-// hint explains a refusal.
+// hint prefixes a bind error with the explanation of its code, if there is one.
 func hint(why string) string {
 	if _, rest, ok := strings.Cut(why, ", data "); ok {
 		if number, _, _ := strings.Cut(rest, ","); hints[number] != "" {

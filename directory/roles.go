@@ -6,14 +6,14 @@ import (
 	"github.com/go-ldap/ldap/v3"
 )
 
-// Mapping says what a group stands for.
+// Mapping assigns a role to the members of an LDAP group.
 type Mapping struct {
-	Group string // its DN, or its name as the directory has it
+	Group string // Its DN, or its name as the directory reports it.
 	Role  string
 }
 
-// RolesOf returns the roles that follow from groups, in the order of the mappings and each once. DNs are the same in any case of letters, and
-// with any spaces around their commas.
+// RolesOf returns the distinct roles of the groups, in the order of the mappings. It ignores case,
+// and spaces around the commas of a DN.
 func RolesOf(mappings []Mapping, groups []string) (roles []string) {
 	in := map[string]bool{}
 	for _, g := range groups {
@@ -29,7 +29,7 @@ func RolesOf(mappings []Mapping, groups []string) (roles []string) {
 	return roles
 }
 
-// SameGroup reports whether two names are of one group.
+// SameGroup reports whether two names denote the same group, by the rules of RolesOf.
 func SameGroup(a, b string) bool { return canonical(a) == canonical(b) }
 
 func canonical(group string) string {
@@ -39,7 +39,7 @@ func canonical(group string) string {
 	return strings.ToLower(group)
 }
 
-// IsDN reports whether a text is the DN of an entry.
+// IsDN reports whether text is a valid, nonempty distinguished name.
 func IsDN(text string) bool {
 	dn, err := ldap.ParseDN(text)
 	return err == nil && len(dn.RDNs) > 0

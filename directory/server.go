@@ -9,28 +9,32 @@ import (
 	"time"
 )
 
-// Servers are asked in their order. One that has answered nothing isn't asked again for a while, at first for a second, then for twice as
-// long each time: without that each login would wait for its time-out. When the time is over one login tries it, and the others go on
-// without it until that one knows. One that is slow only for some has no such rest: a single user could have all others refused.
+// This file implements failover between LDAP servers, which are tried in the configured order. A
+// server that answers no request of a login is skipped with exponential backoff, so that later
+// logins do not each wait for the timeout. After the backoff, one login probes the server while the
+// others still skip it.
+//
+// A server that has answered part of a login is not skipped. Otherwise one user with a slow query
+// could make all other logins fail.
 
 const (
-	firstRest = time.Second
-	longRest  = 30 * time.Second
+	minBackoff = time.Second
+	maxBackoff = 30 * time.Second
 )
 
-// server is one of a directory's.
+// server tracks the availability of one LDAP server.
 type server struct {
 	url *url.URL
 
-	mu     sync.Mutex
-	failed error         // why it has answered nothing; nil: it does
-	rest   time.Duration // how long it isn't asked for that
-	since  time.Time
-	until  time.Time
+	mu      sync.Mutex
+	failed  error         // The last failure, or nil if the server responds.
+	backoff time.Duration // How long the server is skipped after that failure.
+	since   time.Time
+	until   time.Time
 }
 
-// take reports whether a login may ask the server now, or why not.
-func (s *server) take(now time.Time, timeout time.Duration) error {
+// admit returns nil if a login may try the server now, and otherwise the server's last failure.
+func (s *server) admit(now time.Time, timeout time.Duration) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failed == nil {
@@ -39,12 +43,12 @@ func (s *server) take(now time.Time, timeout time.Duration) error {
 	if now.Before(s.until) {
 		return s.failed
 	}
-	s.until = now.Add(timeout) // the others wait for what this one finds
+	s.until = now.Add(timeout) // This login is the probe. Others skip the server meanwhile.
 	return nil
 }
 
-// note keeps how it went with a login that began at a time; nil: the server has answered.
-func (s *server) note(began time.Time, err error) {
+// recordResult updates the backoff after an attempt. A nil err means that the server has responded.
+func (s *server) recordResult(began time.Time, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
@@ -53,45 +57,45 @@ func (s *server) note(began time.Time, err error) {
 		s.failed = nil
 		return
 	case s.failed == nil:
-		s.rest = firstRest
-	case began.Before(s.since): // one of many that were under way
+		s.backoff = minBackoff
+	case began.Before(s.since): // Concurrent attempts count as one failure.
 		return
 	default:
-		s.rest = min(2*s.rest, longRest)
+		s.backoff = min(2*s.backoff, maxBackoff)
 	}
-	s.failed, s.since, s.until = err, now, now.Add(s.rest)
+	s.failed, s.since, s.until = err, now, now.Add(s.backoff)
 }
 
-// ask has the servers answer, one after the other. why is what a server said with a refusal. A test asks also those that were silent a moment
-// ago, and can do without a password.
-func (d *Directory) ask(ctx context.Context, name, password string, test bool, say func(Step, string)) (groups []string, why string, err error) {
+// queryServers tries the servers in order until one gives a final result. why is the reason for
+// ErrWrong. With test, it ignores the backoff, and an empty password skips the password check.
+func (d *Directory) queryServers(ctx context.Context, name, password string, test bool, onStep func(Step, string)) (groups []string, why string, err error) {
 	var failed []error
 	for _, s := range d.servers {
 		began := time.Now()
-		if err := s.take(began, d.conf.Timeout); err != nil && !test {
+		if err := s.admit(began, d.conf.Timeout); err != nil && !test {
 			failed = append(failed, err)
 			continue
 		}
 		limited, cancel := context.WithTimeout(ctx, d.conf.Timeout)
-		a := attempt{conf: &d.conf, server: s, name: name, password: password, dry: test && password == "", say: say}
+		a := attempt{conf: &d.conf, server: s, name: name, password: password, skipPassword: test && password == "", onStep: onStep}
 		if len(failed) > 0 {
-			a.before = "; before it: " + errors.Join(failed...).Error()
+			a.earlierFailures = "; before it: " + errors.Join(failed...).Error()
 		}
 		groups, err = a.run(limited)
 		cancel()
 		var f *Failure
-		if !errors.As(err, &f) || !f.elsewhere {
-			s.note(began, nil)
-			return groups, a.why, err
+		if !errors.As(err, &f) || !f.tryNext {
+			s.recordResult(began, nil)
+			return groups, a.rejection, err
 		}
-		if ctx.Err() != nil { // nobody waits any more: that says nothing about the server
+		if ctx.Err() != nil { // A canceled login does not count against the server.
 			s.release()
 			return nil, "", ctx.Err()
 		}
 		if !f.silent {
-			s.note(began, nil)
+			s.recordResult(began, nil)
 		} else {
-			s.note(began, err)
+			s.recordResult(began, err)
 		}
 		failed = append(failed, err)
 	}
@@ -101,7 +105,7 @@ func (d *Directory) ask(ctx context.Context, name, password string, test bool, s
 	return nil, "", &unreachable{failed}
 }
 
-// release lets others try a server that a login has taken and hasn't asked to the end.
+// release lets another login probe the server after an attempt was canceled.
 func (s *server) release() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -110,7 +114,7 @@ func (s *server) release() {
 	}
 }
 
-// unreachable says of each server why it gave no answer.
+// unreachable holds each server's error after all of them have failed.
 type unreachable struct{ all []error }
 
 // Error implements error.

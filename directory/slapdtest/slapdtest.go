@@ -22,7 +22,7 @@ import (
 	"github.com/quorate/quorate/test/ports"
 )
 
-// What every directory has: the tree and the account that searches, and its manager, who may change it.
+// The entries of every test directory. Service may search it, and Manager may change it.
 const (
 	Base            = "dc=ldap-demo,dc=test"
 	Users           = "ou=users," + Base
@@ -62,25 +62,27 @@ access to dn.base="%[2]s" by dn.exact="%[5]s" read by users search by * none
 access to * by dn.exact="%[5]s" read by self read by * none
 `
 
-// Server is a directory that runs until its test ends, or Stop.
+// Server is a slapd process that runs until its test ends or Stop is called.
 type Server struct {
 	URL, SecureURL string // for ldap:// and ldaps://
-	CA             string // file with the certificate that its own comes from
+	CA             string // the file of the CA that issued the server's certificate
 
 	t       testing.TB
 	program string
 	dir     string
-	slapd   *exec.Cmd     // nil: it doesn't run
-	ended   chan struct{} // closed when the process has
+	slapd   *exec.Cmd     // nil while stopped
+	ended   chan struct{} // closed when the process exits
 }
 
-// Start runs a directory with nobody but the service account. The test is skipped where there is no slapd.
+// Start starts a directory with a service account and no users. It skips the test if slapd is not
+// installed.
 func Start(t testing.TB) *Server {
 	t.Helper()
 	return StartAt(t, "localhost")
 }
 
-// StartAt is Start at another address of this machine, for programs that have a network of their own.
+// StartAt is like Start, but listens on the given local address, for clients in another network
+// namespace.
 func StartAt(t testing.TB, host string) *Server {
 	t.Helper()
 	program, err := find("slapd")
@@ -110,7 +112,7 @@ func StartAt(t testing.TB, host string) *Server {
 	return s
 }
 
-// find looks for a program also where users that aren't root have no path to.
+// find locates a program in PATH or in /usr/sbin, which only root's PATH usually includes.
 func find(name string) (string, error) {
 	if path, err := exec.LookPath(name); err == nil {
 		return path, nil
@@ -118,7 +120,7 @@ func find(name string) (string, error) {
 	return exec.LookPath("/usr/sbin/" + name)
 }
 
-// Run starts the process, once more after Stop, and waits until it answers.
+// Run starts the process, or restarts it after Stop, and waits until it accepts connections.
 func (s *Server) Run() {
 	s.t.Helper()
 	local := strings.NewReplacer("localhost", "127.0.0.1")
@@ -150,12 +152,12 @@ func (s *Server) Stop() {
 	if s.slapd == nil {
 		return
 	}
-	_ = s.slapd.Process.Kill() // nobody needs its data, and it may have ended
+	_ = s.slapd.Process.Kill() // Its data is disposable, and it may have exited already.
 	<-s.ended
 	s.slapd = nil
 }
 
-// Do runs something as the directory's manager.
+// Do calls what with a connection that is bound as Manager.
 func (s *Server) Do(what func(*ldap.Conn) error) {
 	s.t.Helper()
 	c, err := ldap.DialURL(s.URL)
@@ -168,7 +170,7 @@ func (s *Server) Do(what func(*ldap.Conn) error) {
 	}
 }
 
-// Add enters an entry with attributes, as pairs of name and value.
+// Add creates an entry. pairs holds alternating attribute names and values.
 func (s *Server) Add(dn string, pairs ...string) {
 	s.t.Helper()
 	r := ldap.NewAddRequest(dn, nil)
@@ -182,7 +184,7 @@ func (s *Server) Add(dn string, pairs ...string) {
 	s.Do(func(c *ldap.Conn) error { return c.Add(r) })
 }
 
-// AddUser enters a user and returns the DN.
+// AddUser creates a user and returns its DN.
 func (s *Server) AddUser(name, password string) string {
 	s.t.Helper()
 	dn := "uid=" + ldap.EscapeDN(name) + "," + Users
@@ -190,7 +192,7 @@ func (s *Server) AddUser(name, password string) string {
 	return dn
 }
 
-// AddGroup enters a group of users and returns its DN.
+// AddGroup creates a group with the given member DNs, and returns its DN.
 func (s *Server) AddGroup(name string, members ...string) string {
 	s.t.Helper()
 	pairs := []string{"objectClass", "groupOfUniqueNames", "cn", name}
