@@ -8,15 +8,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Call is struct iocb of linux/aio_abi.h on little-endian machines; what isn't used has no name.
+// Call is one I/O request: struct iocb of linux/aio_abi.h, in its little-endian layout. Unused
+// fields are blank.
 type Call struct {
-	Data      uint64 // comes back in Event
+	Data      uint64 // returned in Event.Data
 	_         uint32
 	Flags     uint32 // RWF_NOWAIT ...
 	Op        uint16
 	_         int16
 	FD        uint32
-	Buf       uint64 // an address: the caller keeps the memory alive, and where it is
+	Buf       uint64 // an address; the memory must stay alive and must not move
 	Bytes     uint64
 	Offset    int64
 	_         uint64
@@ -24,42 +25,43 @@ type Call struct {
 	resultsFD uint32
 }
 
-// What Call.Op can be.
+// The values of Call.Op.
 const (
 	Read  = 0
 	Write = 1
 )
 
-// Notify has each end of the call counted by an eventfd.
+// Notify makes the kernel increment an eventfd whenever the call completes.
 func (c *Call) Notify(eventfd int) { c.flags, c.resultsFD = 1, uint32(eventfd) }
 
-// Event is struct io_event: a call that has ended.
+// Event is the completion of a call: struct io_event.
 type Event struct {
 	Data, object uint64
 	Result       int64 // bytes, or a negative error number
 	_            int64
 }
 
-// Context is a queue of the kernel's for calls. One goroutine at a time may use it. It must not be copied.
+// Context is a kernel AIO context. One goroutine at a time may use it. It must not be copied.
 type Context struct {
 	ring *ring
 }
 
-// ring is the beginning of struct aio_ring, where the kernel writes events. Behind it are as many as there is room for.
+// ring is the header of struct aio_ring, the kernel's completion ring. The events follow it in
+// memory.
 type ring struct {
 	_          uint32
-	count      uint32 // events that there is room for
-	head       uint32 // of the next event to be taken
-	tail       uint32 // behind the last one
+	count      uint32 // capacity in events
+	head       uint32 // index of the next event to read
+	tail       uint32 // index after the last event
 	magic      uint32
 	_          uint32
-	unknown    uint32 // properties without which nobody may read the ring
+	incompat   uint32 // incompat_features; the ring is readable only if this is zero
 	headerSize uint32
 }
 
 const ringMagic = 0xa10a10a1
 
-// Open asks for room for n calls under way. The system has a limit for that of all processes (fs.aio-max-nr).
+// Open creates a context for n calls in flight. fs.aio-max-nr limits the total over all processes.
 func (c *Context) Open(n int) error {
 	if !littleEndian {
 		return unix.ENOSYS
@@ -72,14 +74,14 @@ func (c *Context) Open(n int) error {
 
 var littleEndian = func() bool { n := uint16(1); return *(*byte)(unsafe.Pointer(&n)) == 1 }()
 
-// Close gives the context back, when all calls have ended.
+// Close waits for the calls in flight, and destroys the context.
 func (c *Context) Close() {
 	_, _, _ = unix.Syscall(unix.SYS_IO_DESTROY, uintptr(unsafe.Pointer(c.ring)), 0, 0)
 	c.ring = nil
 }
 
-// Submit hands calls to the kernel, and returns how many it has taken: from the first on. It doesn't notify Go's scheduler, so none may
-// take long.
+// Submit submits calls in order, and returns how many the kernel has accepted. It does not notify
+// Go's scheduler, so the calls must not block.
 func (c *Context) Submit(calls []*Call) int {
 	n, _, errno := unix.RawSyscall(unix.SYS_IO_SUBMIT, uintptr(unsafe.Pointer(c.ring)), uintptr(len(calls)), uintptr(unsafe.Pointer(unsafe.SliceData(calls))))
 	if errno != 0 {
@@ -99,9 +101,10 @@ func (c *Context) SubmitToFile(calls []*Call) int {
 	return int(n)
 }
 
-// Ended takes the calls that have ended, as many as fit into events. With wait it returns when these are all there.
+// Ended stores completions in events, and returns their number. With wait, it blocks until events
+// is full or io_getevents fails.
 func (c *Context) Ended(events []Event, wait bool) int {
-	n := c.take(events)
+	n := c.readRing(events)
 	for n < len(events) {
 		rest := events[n:]
 		var now unix.Timespec
@@ -124,10 +127,10 @@ func (c *Context) Ended(events []Event, wait bool) int {
 	return n
 }
 
-// take reads events from the ring, as other libraries do, too: a system call less.
-func (c *Context) take(events []Event) (n int) {
+// readRing reads completions directly from the ring, as other libraries do, to save a system call.
+func (c *Context) readRing(events []Event) (n int) {
 	r := c.ring
-	if r.magic != ringMagic || r.unknown != 0 || uintptr(r.headerSize) != unsafe.Sizeof(*r) {
+	if r.magic != ringMagic || r.incompat != 0 || uintptr(r.headerSize) != unsafe.Sizeof(*r) {
 		return 0
 	}
 	all := unsafe.Slice((*Event)(unsafe.Add(unsafe.Pointer(r), r.headerSize)), r.count)

@@ -4,7 +4,7 @@ package bytesize
 
 import "strconv"
 
-// Text writes a number of bytes with two decimals at the most, such as 1.67GB.
+// Text formats a byte count with at most two decimals, such as 1.67GB.
 func Text(n int64) string {
 	v, unit := float64(n), "B"
 	for _, next := range []string{"KB", "MB", "GB", "TB"} {

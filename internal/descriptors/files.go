@@ -12,10 +12,13 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
-// The functions below are those of package os, but they wait while this process or the whole machine is short of
-// descriptors. A shortage says nothing about a file, and it passes: others are closed, by those who look at Missing
-// if need be. Who took it for a failure of the file would end the process, lose a promise, or go on without a
-// certificate that is there. Files that only answer a client's command are opened by package os: he can try again.
+// These functions wrap those of package os, and wait while the process or the machine is out of
+// file descriptors. A shortage is temporary, because code that checks Missing closes connections if
+// necessary. A caller that treated it as a file error would end the process, fail to persist its
+// state, or continue without a valid certificate.
+//
+// Files that only serve a client's command are opened with package os, because the client can
+// retry.
 
 // Open is os.Open.
 func Open(name string) (*os.File, error) {
@@ -48,24 +51,25 @@ func RemoveAll(path string) error {
 	return err
 }
 
-// Short reports whether an operation failed for want of a descriptor.
+// Short reports whether an operation failed because no file descriptor was available.
 func Short(err error) bool { return errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) }
 
-// waiting is how many calls of Patiently wait.
+// waiting counts the calls of Patiently that are retrying.
 var waiting atomic.Int64
 
-// Waiting reports whether somebody waits for a descriptor: what takes long then isn't the disk's fault.
+// Waiting reports whether any goroutine is waiting for a descriptor. If so, a slow file operation
+// does not indicate a slow disk.
 func Waiting() bool { return waiting.Load() > 0 }
 
-// reportEvery is after how long somebody who waits says so, and how often.
+// reportEvery is the interval at which each waiting call reports the shortage.
 const reportEvery = 5 * time.Second
 
 var onShortage atomic.Pointer[func(error)]
 
-// OnShortage has f called every few seconds while somebody waits for a descriptor.
+// OnShortage registers f to be called every few seconds while a call waits for a descriptor.
 func OnShortage(f func(error)) { onShortage.Store(&f) }
 
-// Patiently repeats what opens a file while there is no descriptor for it.
+// Patiently retries open, without a time limit, while it fails for lack of file descriptors.
 func Patiently[T any](open func() (T, error)) (T, error) {
 	f, err := open()
 	if !Short(err) {

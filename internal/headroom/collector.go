@@ -48,19 +48,19 @@ func heapSizes() (live, outside int64) {
 // processor time, and growth outside the heap triggers none.
 func Collect(needed int64) { process.collectFor(needed) }
 
-func (r *room) collectFor(needed int64) {
+func (r *tracker) collectFor(needed int64) {
 	if r.collectIfShort(); needed >= Asking {
 		r.fits(needed, 0, r.reserve())
 	}
 }
 
-// started is the origin of the times in a room.
+// started is the origin of tracker.safeUntil.
 var started = time.Now()
 
 // fastestGrowth bounds the bytes that all goroutines together make resident in a nanosecond.
 const fastestGrowth = 32
 
-func (r *room) collectIfShort() {
+func (r *tracker) collectIfShort() {
 	if !r.limited() || int64(time.Since(started)) < r.safeUntil.Load() {
 		return
 	}

@@ -19,7 +19,7 @@ func Account(bytes int64) {
 	}
 }
 
-func (r *room) account(bytes int64) {
+func (r *tracker) account(bytes int64) {
 	if r.used.Add(max(bytes, -bytes)); r.deleted.Add(-bytes) < 0 {
 		r.deleted.Store(0)
 	}
@@ -27,8 +27,8 @@ func (r *room) account(bytes int64) {
 
 // collectDeleted frees deleted data if that adds much to what is left. The runtime collects only after
 // allocations, and a full process refuses those.
-func (r *room) collectDeleted() {
-	if n := r.deleted.Load(); n > r.reserve()/8 && n > r.least()/4 && r.deleted.CompareAndSwap(n, 0) {
+func (r *tracker) collectDeleted() {
+	if n := r.deleted.Load(); n > r.reserve()/8 && n > r.remaining()/4 && r.deleted.CompareAndSwap(n, 0) {
 		r.collect()
 	}
 }
@@ -54,17 +54,17 @@ func Growth() int64 {
 }
 
 // available returns the bytes that any allocation can get, also one outside the heap.
-func (u usage) available() int64 { return u.left - u.held + u.idle/idlePieces }
+func (u usage) available() int64 { return u.left - u.held + u.idle/idleFragments }
 
 // Exhausted reports whether half of the reserve is gone. Writes are refused well before that, so
 // the caller should free what it can rebuild.
 func Exhausted() bool { return process.untilExhausted(0) < 0 }
 
 // Ample reports whether at least four times the reserve is left. It measures the process.
-func Ample() bool { return !process.limited() || process.least() >= 4*process.reserve() }
+func Ample() bool { return !process.limited() || process.remaining() >= 4*process.reserve() }
 
 // Tight reports whether at most twice the reserve is left. It measures the process.
-func Tight() bool { return process.limited() && process.least() < 2*process.reserve() }
+func Tight() bool { return process.limited() && process.remaining() < 2*process.reserve() }
 
 // InReserve reports whether live data had taken a quarter of the reserve at the last measurement.
 func InReserve() bool { return process.limited() && process.reclaimable.Load() < process.reserve()/4*3 }
@@ -75,7 +75,7 @@ func InReserve() bool { return process.limited() && process.reclaimable.Load() <
 func Spare(n int64) int64 { return process.untilExhausted(n + process.reserve()/8) }
 
 // untilExhausted returns the distance to Exhausted after n more bytes have been allocated.
-func (r *room) untilExhausted(n int64) int64 {
+func (r *tracker) untilExhausted(n int64) int64 {
 	if !r.limited() {
 		return math.MaxInt64
 	}

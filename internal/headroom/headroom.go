@@ -18,26 +18,26 @@ import (
 	"github.com/quorate/quorate/internal/slab"
 )
 
-// Asking is from how many bytes on it is worth to ask.
+// Asking is the allocation size, in bytes, from which callers should check with Fits or Take.
 const Asking = 4 << 20
 
-// limits are those of the process, 0: none.
+// limits holds the process's memory limits in bytes. Zero means no limit.
 type limits struct {
-	addresses int64 // ulimit -v: also what is only reserved counts
-	memory    int64 // of the control group: what is in use counts
+	addresses int64 // ulimit -v, which also counts unused address space.
+	memory    int64 // The cgroup's limit, which counts resident memory.
 }
 
-// room answers for a process with such limits. Safe for concurrent use.
-type room struct {
-	limits  atomic.Pointer[limits]
-	look    func(limits) usage
-	collect func()
+// A tracker decides which allocations fit under a process's limits. It is safe for concurrent use.
+type tracker struct {
+	limits    atomic.Pointer[limits]
+	readUsage func(limits) usage
+	collect   func()
 
-	promised atomic.Int64 // to those who have asked and aren't done
-	used     atomic.Int64 // since the last look of low
+	promised atomic.Int64 // The bytes reserved by Take and not yet released.
+	used     atomic.Int64 // The bytes used since low last measured the process.
 	isLow    atomic.Bool
 	deleted  atomic.Int64 // By how much the data has shrunk since collectDeleted ran.
-	spare    atomic.Int64 // The usable bytes at that look.
+	spare    atomic.Int64 // The usable bytes when low last measured the process.
 
 	safeUntil   atomic.Int64 // When Collect must measure again, in nanoseconds.
 	reclaimable atomic.Int64 // What a collection would have left at the last measurement.
@@ -52,26 +52,26 @@ type room struct {
 	}
 
 	mu        sync.Mutex
-	collected uint64 // bytes allocated since the start, at the last collection that was made for want of room
+	collected uint64 // usage.allocated at the last collection that a shortage forced.
 }
 
-// usage is what the process takes.
+// usage is a measurement of the process's memory, in bytes.
 type usage struct {
-	left      int64  // until the narrower of the limits
-	held      int64  // of that, what the runtime would have to give back first: it does so for the heap, and not for slabs
-	idle      int64  // more than that, on the heap, in pieces of any size
-	slabs     int64  // and in slabs, for keys and strings
-	garbage   int64  // the most that a collection would add to left
-	allocated uint64 // since the start
+	left      int64  // The distance to the nearest limit.
+	held      int64  // The part of left that the runtime holds. The heap can use it, but slabs cannot.
+	idle      int64  // Free heap in addition to left, in fragments of unknown size.
+	slabs     int64  // Free slab space in addition to left, for keys and strings.
+	garbage   int64  // The most that a collection would add to left.
+	allocated uint64 // All heap allocations since the start.
 }
 
-var process = func() *room {
-	l, _ := find()
-	return (&room{look: look, collect: debug.FreeOSMemory}).limit(l)
+var process = func() *tracker {
+	l, _ := readLimits()
+	return (&tracker{readUsage: readUsage, collect: debug.FreeOSMemory}).limit(l)
 }()
 
 // limit sets the limits, and makes the next call of low measure the process. It returns r.
-func (r *room) limit(l limits) *room {
+func (r *tracker) limit(l limits) *tracker {
 	if r.limits.Store(&l); r.limited() {
 		r.measure()
 	} else {
@@ -82,9 +82,9 @@ func (r *room) limit(l limits) *room {
 	return r
 }
 
-func (r *room) measure() usage {
-	u := r.look(*r.limits.Load())
-	r.reclaimable.Store(u.left + u.idle/idlePieces + u.garbage)
+func (r *tracker) measure() usage {
+	u := r.readUsage(*r.limits.Load())
+	r.reclaimable.Store(u.left + u.idle/idleFragments + u.garbage)
 	scratch.Scarce.Store(r.reclaimable.Load() < r.reserve()/2*3)
 	return u
 }
@@ -92,35 +92,36 @@ func (r *room) measure() usage {
 // Limited reports whether there is a limit.
 func Limited() bool { return process.limited() }
 
-// Left returns how much the process may still take: MaxInt64 without a limit.
-func Left() int64 { return process.least() }
+// Left returns how many bytes the process can still allocate, or math.MaxInt64 without a limit.
+func Left() int64 { return process.remaining() }
 
-// Fits reports whether there is room for so many bytes in one piece.
+// Fits reports whether a single allocation of n bytes fits.
 func Fits(n int64) bool { return process.grant(n) }
 
-// Take is Fits for who needs them a moment later: others don't get them until Give.
+// Take is like Fits, but also reserves the bytes until the caller releases them with Give.
 func Take(n int64) bool { return process.take(n, process.reserve()) }
 
-// TakeReserve is Take for what needs small pieces and is over in a moment, such as deleting many keys: it may use up the reserve.
+// TakeReserve is like Take, but may use up the reserve. It is for brief work with small
+// allocations, such as deleting many keys.
 func TakeReserve(n int64) bool { return process.take(n, 0) }
 
-// Give ends what Take has promised: the bytes are in use, or not needed.
+// Give releases a reservation of Take, once the bytes are allocated or no longer needed.
 func Give(n int64) { process.promised.Add(-n) }
 
-// Promised returns the bytes that have been taken and not given back.
+// Promised returns the bytes that Take has reserved and Give has not released.
 func Promised() int64 { return process.promised.Load() }
 
-// Low reports whether so little is left that also what needs little must be refused. more is how much the caller has used since it last
-// asked.
+// Low reports whether memory is so short that even small requests must be refused. more is the
+// number of bytes that the caller has used since its last call.
 func Low(more int64) bool { return process.low(more) }
 
-func (r *room) limited() bool { return *r.limits.Load() != limits{} }
+func (r *tracker) limited() bool { return *r.limits.Load() != limits{} }
 
 // smallReserve is the reserve under small limits, because unchecked allocations do not shrink with them.
 const smallReserve = 8 * Asking
 
-// reserve is what is left for small pieces, stacks, and the collector itself.
-func (r *room) reserve() int64 {
+// reserve returns the bytes kept free for small allocations, stacks and the garbage collector.
+func (r *tracker) reserve() int64 {
 	least, both := int64(math.MaxInt64), r.limits.Load()
 	for _, l := range [2]int64{both.addresses, both.memory} {
 		if l > 0 {
@@ -130,42 +131,42 @@ func (r *room) reserve() int64 {
 	return max(least/16, min(least/8, smallReserve))
 }
 
-func (r *room) least() int64 {
+func (r *tracker) remaining() int64 {
 	if !r.limited() {
 		return math.MaxInt64
 	}
 	u := r.measure()
-	return max(u.left+u.idle/idlePieces, 0)
+	return max(u.left+u.idle/idleFragments, 0)
 }
 
-// idlePieces is into how many pieces, about, what is idle has fallen.
-const idlePieces = 3
+// idleFragments is the assumed number of fragments in usage.idle. An allocation must fit into one.
+const idleFragments = 3
 
-// again is how much must have been allocated since the last collection for another one to be worth its while.
-const again = 16 << 20
+// collectAfterBytes is how much must be allocated before another forced collection is worthwhile.
+const collectAfterBytes = 16 << 20
 
-func (r *room) fits(n, promised, reserve int64) bool {
+func (r *tracker) fits(n, promised, reserve int64) bool {
 	if !r.limited() {
 		return true
 	}
 	enough := func(u usage) bool {
-		// Of what is idle nobody knows how large its largest piece is.
-		return n+promised <= max(u.left-reserve, (u.left+u.idle-reserve)/idlePieces)
+		// The size of the largest idle fragment is unknown, so estimate it.
+		return n+promised <= max(u.left-reserve, (u.left+u.idle-reserve)/idleFragments)
 	}
 	return enough(r.measure()) || r.afterCollection(enough)
 }
 
 // grant implements Fits. The bytes of a recent answer may not be resident yet, so if the two do not
 // fit together, it first gives the earlier caller time to use them.
-func (r *room) grant(n int64) bool {
+func (r *tracker) grant(n int64) bool {
 	if n < Asking || !r.limited() {
 		r.collectIfShort()
-		return r.fits(n, 0, r.reserve()/2) // The reserve is meant for such pieces.
+		return r.fits(n, 0, r.reserve()/2) // The reserve is meant for small allocations.
 	}
 	g := &r.granted
 	g.Lock()
 	defer g.Unlock()
-	if wait := time.Until(g.usedBy); wait <= 0 || g.bytes+n+r.promised.Load() > r.least()-r.reserve() {
+	if wait := time.Until(g.usedBy); wait <= 0 || g.bytes+n+r.promised.Load() > r.remaining()-r.reserve() {
 		time.Sleep(wait)
 		g.bytes = 0
 	}
@@ -180,13 +181,14 @@ func (r *room) grant(n int64) bool {
 	return true
 }
 
-// afterCollection reports whether there is enough once garbage is collected, if that is worth its while.
-func (r *room) afterCollection(enough func(usage) bool) bool {
+// afterCollection forces a garbage collection if one is needed and worthwhile, and reports whether
+// enough then holds.
+func (r *tracker) afterCollection(enough func(usage) bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.collectDeleted()
-	u := r.measure() // somebody else may have collected
-	if enough(u) || u.allocated-r.collected < again {
+	u := r.measure() // Another goroutine may have collected meanwhile.
+	if enough(u) || u.allocated-r.collected < collectAfterBytes {
 		return enough(u)
 	}
 	r.collect()
@@ -195,15 +197,16 @@ func (r *room) afterCollection(enough func(usage) bool) bool {
 	return enough(u)
 }
 
-func (r *room) low(more int64) bool {
+func (r *tracker) low(more int64) bool {
 	if !r.limited() || r.used.Add(more) < r.reserve()/16 && !r.isLow.Load() {
 		return false
 	}
 	r.used.Store(0)
 	r.collectDeleted()
-	// Where there is room in slabs the heap needs less: for entries, and what clients send. New slabs need what nobody holds.
+	// If slabs have free space for the data, the heap needs only enough for log entries and client
+	// input. New slabs need memory that the runtime does not hold.
 	enough := func(u usage) bool {
-		heap := u.left + u.idle/idlePieces
+		heap := u.left + u.idle/idleFragments
 		r.spare.Store(heap + u.slabs)
 		return heap > r.reserve()/2 && heap+u.slabs > r.reserve() && (u.held == 0 || u.left-u.held > r.reserve()/2)
 	}
@@ -212,7 +215,7 @@ func (r *room) low(more int64) bool {
 	return low
 }
 
-func (r *room) take(n, reserve int64) bool {
+func (r *tracker) take(n, reserve int64) bool {
 	if !r.limited() {
 		return true
 	}
@@ -224,8 +227,8 @@ func (r *room) take(n, reserve int64) bool {
 	return false
 }
 
-// look measures this process.
-func look(l limits) usage {
+// readUsage measures this process against the limits.
+func readUsage(l limits) usage {
 	samples := [...]metrics.Sample{{Name: "/memory/classes/heap/free:bytes"}, {Name: "/memory/classes/heap/released:bytes"}, {Name: "/gc/heap/allocs:bytes"},
 		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/heap/live:bytes"}}
 	metrics.Read(samples[:])
@@ -237,7 +240,7 @@ func look(l limits) usage {
 		u.left, u.idle, u.slabs = l.addresses-size, free+released, slab.Free()
 	}
 	if l.memory > 0 {
-		// Any room counts here: the runtime gives back what is idle when it needs other pages.
+		// Fragmentation does not matter here: the runtime releases idle pages when it needs others.
 		if left := l.memory - resident + free; left < u.left {
 			u.left, u.held, u.idle, u.slabs = left, free, 0, 0
 		}

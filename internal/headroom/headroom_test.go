@@ -12,11 +12,11 @@ type fakeProcess struct {
 	collections          int
 }
 
-func (p *fakeProcess) room(limit int64) *room {
-	return (&room{collect: func() {
+func (p *fakeProcess) room(limit int64) *tracker {
+	return (&tracker{collect: func() {
 		p.collections++
 		p.idle, p.garbage = p.idle+p.garbage, 0
-	}, look: func(l limits) usage {
+	}, readUsage: func(l limits) usage {
 		return usage{left: l.addresses - p.taken, idle: p.idle, allocated: p.allocated}
 	}}).limit(limits{addresses: limit})
 }
@@ -74,7 +74,7 @@ func TestLow(t *testing.T) {
 // TestHeldCounts: idle memory of the heap is no room for slabs until the system has it.
 func TestHeldCounts(t *testing.T) {
 	held, collections := int64(300<<20), 0
-	r := (&room{collect: func() { collections++; held = 0 }, look: func(limits) usage {
+	r := (&tracker{collect: func() { collections++; held = 0 }, readUsage: func(limits) usage {
 		return usage{left: 310 << 20, held: held, allocated: 800 << 20}
 	}}).limit(limits{memory: 1600 << 20})
 	if r.low(20<<20) || collections != 1 {
@@ -87,8 +87,8 @@ func TestHeldCounts(t *testing.T) {
 
 // TestWithoutLimit: then there is always room, and nobody looks.
 func TestWithoutLimit(t *testing.T) {
-	r := new(room).limit(limits{})
-	if !r.fits(math.MaxInt64, 0, r.reserve()) || !r.take(math.MaxInt64, r.reserve()) || r.low(math.MaxInt64) || r.least() != math.MaxInt64 {
+	r := new(tracker).limit(limits{})
+	if !r.fits(math.MaxInt64, 0, r.reserve()) || !r.take(math.MaxInt64, r.reserve()) || r.low(math.MaxInt64) || r.remaining() != math.MaxInt64 {
 		t.Error("a process without a limit has too little")
 	}
 	if size, resident := pages(); size < resident || resident < 0 {

@@ -14,9 +14,9 @@ import (
 	"github.com/quorate/quorate/internal/knob"
 )
 
-// find returns the limits of this process. ok is false if some may be missing, because the process
-// has run out of file descriptors.
-func find() (l limits, ok bool) {
+// readLimits returns the limits of this process. ok is false if some may be missing, because the
+// process has run out of file descriptors.
+func readLimits() (l limits, ok bool) {
 	var as unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_AS, &as); err == nil && uint64(as.Cur) < math.MaxInt64 {
 		l.addresses = int64(as.Cur)
@@ -24,7 +24,7 @@ func find() (l limits, ok bool) {
 	if mebibytes := knob.ProcessMemory.Of64(math.MaxInt64); mebibytes < math.MaxInt64 {
 		l.memory = mebibytes << 20
 	}
-	own, err := os.ReadFile("/proc/self/cgroup") // other systems have none
+	own, err := os.ReadFile("/proc/self/cgroup") // It exists only on Linux.
 	for _, path := range limitFiles(string(own)) {
 		err = errors.Join(err, l.lower(path))
 		if group, ok := strings.CutSuffix(path, ".max"); ok {
@@ -44,8 +44,9 @@ func (l *limits) lower(path string) error {
 	return err
 }
 
-// limitFiles returns where the limits of a process stand, given the lines of /proc/self/cgroup: those of its control group, as systemd's
-// MemoryMax sets them, and of all above, by version 2 and 1 of control groups. A container sees its own as the root.
+// limitFiles returns the files that may hold memory limits, given the content of /proc/self/cgroup.
+// They cover the process's cgroup, where systemd sets MemoryMax, and all its ancestors, in cgroup
+// v2 and v1. A container sees its own cgroup as the root.
 func limitFiles(own string) (paths []string) {
 	const root = "/sys/fs/cgroup"
 	add := func(base, group, file string) {
@@ -69,17 +70,18 @@ func limitFiles(own string) (paths []string) {
 	return append(paths, root+"/memory.max", root+"/memory/memory.limit_in_bytes")
 }
 
-// pages returns the bytes of addresses that the process has, and those of memory but for files that it reads.
+// pages returns the process's virtual size, and its resident size without file-backed pages, in
+// bytes.
 func pages() (size, resident int64) {
 	n, _ := numbers("/proc/self/statm")
 	if len(n) < 3 {
-		return 0, 0 // another system
+		return 0, 0 // Not Linux.
 	}
 	page := int64(os.Getpagesize())
 	return n[0] * page, (n[1] - n[2]) * page
 }
 
-// numbers returns the numbers at the beginning of a file of the system.
+// numbers returns the leading integers of a file in /proc or /sys.
 func numbers(path string) (all []int64, _ error) {
 	text, err := os.ReadFile(path)
 	if err != nil {

@@ -13,7 +13,7 @@ const longestTurn = time.Second
 // theirs. The caller must call end after its step.
 func Begin(needed int64) (end func()) { return process.begin(needed) }
 
-func (r *room) begin(needed int64) (end func()) {
+func (r *tracker) begin(needed int64) (end func()) {
 	bytes := needed + 2*min(needed, Asking) // Estimates omit garbage.
 	r.turn.Lock()
 	defer r.turn.Unlock()
@@ -26,7 +26,7 @@ func (r *room) begin(needed int64) (end func()) {
 }
 
 // crowded reports whether other steps are running, and leave too little for that many bytes.
-func (r *room) crowded(bytes int64) bool {
+func (r *tracker) crowded(bytes int64) bool {
 	others := r.running.Load()
 	return others > 0 && r.limited() && r.measure().available()-others-bytes < r.reserve()/2
 }

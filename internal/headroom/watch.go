@@ -30,7 +30,7 @@ func Watch(stop <-chan struct{}, changed func()) {
 			return
 		case <-tick:
 		}
-		l, ok := find()
+		l, ok := readLimits()
 		if !ok {
 			continue
 		}

@@ -11,11 +11,13 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// systemd's journal takes what a service writes to its standard output and error line by line, and a number in angle brackets at the beginning as the severity:
-// journalctl -p warning finds it then. The journal's own socket would take fields, too, but not every sandbox and no container has it, and a service whose
-// log goes there has none if somebody sends its output elsewhere.
+// The journal reads a service's output line by line, and takes a prefix such as "<4>" as the
+// severity, which "journalctl -p warning" filters by. Its native socket would also accept
+// structured fields. But containers and some sandboxes lack that socket, and redirecting the output
+// would no longer capture the log.
 
-// Writer returns a writer for a log that goes to the journal as this process's output, so that it knows how bad each line is. Others stay as they are.
+// Writer returns a writer that prefixes each line with its severity if the destination is connected
+// to the journal. It returns any other destination unchanged.
 func Writer(to io.Writer) io.Writer {
 	f, ok := to.(*os.File)
 	if !ok {
@@ -26,13 +28,13 @@ func Writer(to io.Writer) io.Writer {
 		return to
 	}
 	s, ok := at.Sys().(*syscall.Stat_t)
-	if !ok || os.Getenv("JOURNAL_STREAM") != fmt.Sprintf("%d:%d", s.Dev, s.Ino) { // which systemd.exec(5) describes
+	if !ok || os.Getenv("JOURNAL_STREAM") != fmt.Sprintf("%d:%d", s.Dev, s.Ino) { // See systemd.exec(5).
 		return to
 	}
 	return leveled(to)
 }
 
-// Write writes a line to a writer that may want to know its level, as that of Writer does.
+// Write writes a line, and passes its level if the destination is an hclog.LevelWriter.
 func Write(to io.Writer, level hclog.Level, line []byte) (int, error) {
 	if l, ok := to.(hclog.LevelWriter); ok {
 		return l.LevelWrite(level, line)
@@ -42,22 +44,22 @@ func Write(to io.Writer, level hclog.Level, line []byte) (int, error) {
 
 // leveled returns a writer that puts the severity before each line of a logger.
 func leveled(to io.Writer) io.Writer {
-	return hclog.NewLeveledWriter(severe{to, "<6>"}, map[hclog.Level]io.Writer{
-		hclog.Error: severe{to, "<3>"}, hclog.Warn: severe{to, "<4>"}, hclog.Debug: severe{to, "<7>"}, hclog.Trace: severe{to, "<7>"},
+	return hclog.NewLeveledWriter(prefixWriter{to, "<6>"}, map[hclog.Level]io.Writer{
+		hclog.Error: prefixWriter{to, "<3>"}, hclog.Warn: prefixWriter{to, "<4>"}, hclog.Debug: prefixWriter{to, "<7>"}, hclog.Trace: prefixWriter{to, "<7>"},
 	})
 }
 
-// severe puts the same before each line.
-type severe struct {
-	to   io.Writer
-	mark string
+// prefixWriter adds a fixed prefix to each line.
+type prefixWriter struct {
+	to     io.Writer
+	prefix string
 }
 
-// Write writes whole lines.
-func (w severe) Write(b []byte) (int, error) {
+// Write implements io.Writer. b must consist of whole lines.
+func (w prefixWriter) Write(b []byte) (int, error) {
 	var all []byte
 	for line := range bytes.Lines(b) {
-		all = append(append(all, w.mark...), line...)
+		all = append(append(all, w.prefix...), line...)
 	}
 	if _, err := w.to.Write(all); err != nil {
 		return 0, err

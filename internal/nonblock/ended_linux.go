@@ -7,8 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Ended reports whether the other end of c has closed it, or at least says nothing any more: those can't be told apart. What it has sent
-// before may still wait to be read. On a connection without a descriptor only the connection itself can tell.
+// Ended reports whether the peer has closed c or shut down its sending side, which TCP cannot
+// distinguish. Earlier input may still be unread. For a connection without a descriptor, it calls
+// the connection's own Ended method, if any.
 func Ended(c net.Conn) (yes bool) {
 	sc, ok := c.(syscall.Conn)
 	if !ok {
@@ -24,5 +25,5 @@ func Ended(c net.Conn) (yes bool) {
 		n, failure := unix.Poll(p[:], 0)
 		yes = failure == nil && n > 0 && p[0].Revents&(unix.POLLRDHUP|unix.POLLHUP|unix.POLLERR) != 0
 	})
-	return yes || err != nil // that one is closed here
+	return yes || err != nil // Control fails if c was closed locally.
 }

@@ -7,8 +7,9 @@ import (
 	"syscall"
 )
 
-// Ended reports whether the other end of c has closed it, as far as that shows while nothing of it waits to be read. On a connection
-// without a descriptor only the connection itself can tell.
+// Ended reports whether the peer has closed c. On this platform, it detects that only after all
+// input has been read. For a connection without a descriptor, it calls the connection's own Ended
+// method, if any.
 func Ended(c net.Conn) (yes bool) {
 	sc, ok := c.(syscall.Conn)
 	if !ok {

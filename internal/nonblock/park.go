@@ -11,30 +11,32 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A goroutine that waits for a connection keeps its stack, which is most of what an idle client costs. So a connection can be parked: its goroutine ends,
-// and one for the whole process waits for all of them, with an epoll of its own that the runtime's poller watches. Whatever would have ended a read begins
-// another goroutine: input, the other end's close, Close, and a deadline.
+// Most of an idle client's memory is the stack of the goroutine that waits for its input. Parking a
+// connection lets that goroutine end. One goroutine then waits for all parked connections, on a
+// separate epoll instance that the runtime's poller watches, and starts a new goroutine for each
+// connection that becomes ready.
 
 var lot parkingLot
 
-// parkingLot has the parked connections.
+// parkingLot holds the parked connections, by the number in their epoll events.
 type parkingLot struct {
 	once  sync.Once
-	epoll int // -1: there is none
+	epoll int // -1 if parking is unavailable
 
 	mu     sync.Mutex
 	last   int32
 	parked map[int32]*conn
 }
 
-// parking is a connection's stay there.
+// parking is the registration of a parked connection.
 type parking struct {
 	number int32
 	resume func()
 }
 
-// Park has resume called in a goroutine of its own when a read of c would return, also because a deadline is set. False: that can't be done for c, and
-// resume isn't called. Nobody may read meanwhile.
+// Park calls resume on a new goroutine when c has input, is closed by either side, or has its read
+// deadline set. The expiry of a deadline set before Park does not resume it. Nothing may read from
+// c meanwhile. If c cannot be parked, Park returns false and never calls resume.
 func Park(c net.Conn, resume func()) bool {
 	q, ok := c.(*conn)
 	if !ok {
@@ -43,10 +45,12 @@ func Park(c net.Conn, resume func()) bool {
 	if lot.once.Do(openLot); lot.epoll < 0 {
 		return false
 	}
-	return lot.enter(q, &parking{resume: resume}) || lot.leave(q) == nil // or somebody else has resumed it
+	// If enter fails and leave finds nothing, another goroutine has already resumed the connection.
+	return lot.enter(q, &parking{resume: resume}) || lot.leave(q) == nil
 }
 
-// enter has the lock all the time, so that a connection isn't taken out before it is in. False: it was closed, or its deadline has come.
+// enter registers c. It holds the lock throughout, so that leave cannot remove c from epoll before
+// it is added. It returns false if c is closed, its deadline has passed, or epoll_ctl fails.
 func (l *parkingLot) enter(c *conn, p *parking) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -63,7 +67,7 @@ func (l *parkingLot) enter(c *conn, p *parking) bool {
 	return err == nil && failure == nil
 }
 
-// leave takes a connection out, and returns its stay if it was parked.
+// leave unregisters c and returns its registration, or nil if it was not parked.
 func (l *parkingLot) leave(c *conn) *parking {
 	p := c.parking.Swap(nil)
 	if p == nil {
@@ -72,7 +76,8 @@ func (l *parkingLot) leave(c *conn) *parking {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.parked, p.number)
-	_ = c.raw.Control(func(fd uintptr) { _ = unix.EpollCtl(l.epoll, unix.EPOLL_CTL_DEL, int(fd), nil) }) // one that is closed is out
+	// Errors do not matter, because closing a socket removes it from epoll.
+	_ = c.raw.Control(func(fd uintptr) { _ = unix.EpollCtl(l.epoll, unix.EPOLL_CTL_DEL, int(fd), nil) })
 	return p
 }
 
@@ -84,7 +89,7 @@ func (l *parkingLot) at(number int32) *conn {
 
 func (c *conn) unpark() {
 	if p := lot.leave(c); p != nil {
-		go p.resume() // owned by who has parked it
+		go p.resume() // The caller of Park owns this goroutine.
 	}
 }
 
@@ -112,20 +117,21 @@ func openLot() {
 	if err != nil {
 		return
 	}
-	_ = unix.SetNonblock(fd, true) // else it has no deadline, below
+	_ = unix.SetNonblock(fd, true) // If this fails, so does SetReadDeadline below.
 	f := os.NewFile(uintptr(fd), "epoll")
 	raw, err := f.SyscallConn()
-	if err != nil || f.SetReadDeadline(time.Time{}) != nil { // the runtime's poller doesn't take it
-		_ = f.Close() // nothing is in it
+	if err != nil || f.SetReadDeadline(time.Time{}) != nil { // The runtime cannot poll the file.
+		_ = f.Close() // Nothing is registered yet.
 		return
 	}
 	lot.epoll = fd
-	// Owned by the process, with which it ends: nobody closes the file.
+	// The goroutine runs until the process exits, because the file is never closed.
 	go func() { _ = raw.Read(func(fd uintptr) bool { return wakeReady(int(fd)) }) }()
 }
 
-// wakeReady resumes the connections that have something to read. It never is through.
-func wakeReady(epoll int) (through bool) {
+// wakeReady resumes the connections that are ready. It always returns false, so that RawConn.Read
+// keeps waiting for events.
+func wakeReady(epoll int) (done bool) {
 	var events [64]unix.EpollEvent
 	for {
 		n, err := unix.EpollWait(epoll, events[:], 0)

@@ -12,36 +12,39 @@ import (
 	"github.com/quorate/quorate/internal/aio"
 )
 
-// A GET takes one system call to read and one to answer, and these were two thirds of its cost: on some virtual machines it takes a
-// microsecond to enter the kernel. So the calls for clients that are ready at the same moment are made with one. For 25 sockets a write
-// then takes 1.4 us instead of 3.0 there, and a read 0.35 instead of 1.4.
+// This file batches the socket reads and writes of several clients into one io_submit. Entering the
+// kernel takes a microsecond on some virtual machines, where one read and one write are two thirds
+// of the cost of a GET. With 25 sockets in a batch, a write there takes 1.4 µs instead of 3.0, and
+// a read 0.35 instead of 1.4.
 //
-// Who has a call to make leaves it in a queue and lets all others go first that can run. These leave theirs, and the first that has its
-// turn again makes all. Nobody waits for a time or a number: a client that is alone is served at once, with a usual call.
+// A goroutine queues its call and yields, so that other runnable goroutines can queue theirs. The
+// first one to run again submits the whole queue. There is no timer or minimum size: a single call
+// is made at once, as an ordinary system call.
 //
-// A reply may so wait for a slow command of another client, as in Redis, which answers when it has run what all ready clients have sent.
+// A reply may therefore wait for another client's slow command. The same happens in Redis, which
+// replies after it has run the commands of all ready clients.
 //
-// Who finds a queue in use, because another processor makes its calls, takes the next, and in the end none. With a single queue two
-// processors answer 15 % fewer GET.
+// A goroutine that finds a queue locked tries the next, and makes its call directly if all are
+// locked. With a single queue, two processors serve 15% fewer GETs.
 
 const (
-	queued    = 64        // calls in a queue at the most
-	longQueue = quick / 2 // bytes of them
-	patience  = 20        // how often somebody lets others run whose call is being made
+	maxQueueCalls = 64        // calls in one queue
+	maxQueueBytes = quick / 2 // total size of their buffers
+	maxYields     = 20        // yields before a waiter blocks on the queue's lock
 )
 
-// queue is calls that wait to be made.
+// A queue collects the calls for one batch.
 type queue struct {
-	mu      sync.Mutex // held while they are made; nobody waits for it for long
-	waiting [queued]*half
+	mu      sync.Mutex // Held during submission, which is brief.
+	waiting [maxQueueCalls]*half
 	n       int
 	bytes   int
 
 	context  aio.Context
 	state    contextState
-	calls    [queued]aio.Call
-	pointers [queued]*aio.Call
-	events   [queued]aio.Event
+	calls    [maxQueueCalls]aio.Call
+	pointers [maxQueueCalls]*aio.Call
+	events   [maxQueueCalls]aio.Event
 }
 
 type contextState uint8
@@ -49,30 +52,31 @@ type contextState uint8
 const (
 	unopened contextState = iota
 	opened
-	denied // the kernel doesn't give one, or not for sockets: not asked again
+	denied // AIO is unavailable, at least for sockets. It is not tried again.
 )
 
-// queues are few, as all processes of a machine share the kernel's room for such calls.
+// queues are few, because all processes of a machine share the limit fs.aio-max-nr.
 var queues [4]queue
 
-// Together is Conn for one of many connections that are served alike: their short reads and writes are made together.
+// Together is like Conn, but batches short reads and writes with those of other such connections.
+// Use it where many connections are served alike.
 func Together(c net.Conn) net.Conn {
 	c = Conn(c)
-	if q, ok := c.(*conn); ok && q.in.alone == nil { // else it is one already
-		q.in.together(aio.Read)
-		q.out.together(aio.Write)
+	if q, ok := c.(*conn); ok && q.in.alone == nil { // Otherwise it batches already.
+		q.in.enableBatching(aio.Read)
+		q.out.enableBatching(aio.Write)
 	}
 	return c
 }
 
-// together changes what is called when the socket is ready.
-func (h *half) together(op uint16) {
+// enableBatching replaces h.try with a version that queues the call. h.alone keeps the original.
+func (h *half) enableBatching(op uint16) {
 	h.op, h.alone = op, h.try
 	h.try = func(fd uintptr) bool {
-		if h.once || h.len > longQueue {
+		if h.once || h.len > maxQueueBytes {
 			return h.alone(fd)
 		}
-		h.fd = fd // which stays open until this returns
+		h.fd = fd // It stays open until this function returns.
 		h.done.Store(false)
 		if q := h.join(); q != nil {
 			h.wait(q)
@@ -83,14 +87,14 @@ func (h *half) together(op uint16) {
 	}
 }
 
-// join leaves the call in a queue, or returns nil if all are in use.
+// join adds the call to a queue and returns that queue, or nil if all are locked.
 func (h *half) join() *queue {
 	for i := range queues {
 		q := &queues[i]
 		if !q.mu.TryLock() {
 			continue
 		}
-		if q.n == queued || q.bytes+h.len > longQueue {
+		if q.n == maxQueueCalls || q.bytes+h.len > maxQueueBytes {
 			q.submit()
 		}
 		q.waiting[q.n] = h
@@ -102,14 +106,14 @@ func (h *half) join() *queue {
 	return nil
 }
 
-// wait returns when the call has been made, by whoever comes first.
+// wait returns once the call is done. It submits the queue unless another goroutine does so first.
 func (h *half) wait(q *queue) {
 	runtime.Gosched()
 	for tries := 0; !h.done.Load(); tries++ {
-		if tries == patience {
+		if tries == maxYields {
 			q.mu.Lock()
 		} else if !q.mu.TryLock() {
-			runtime.Gosched() // the call is being made: that takes less time than to fall asleep and wake up
+			runtime.Gosched() // A submission takes less time than sleeping on the lock.
 			continue
 		}
 		if !h.done.Load() {
@@ -119,11 +123,11 @@ func (h *half) wait(q *queue) {
 	}
 }
 
-// submit makes all calls. The caller has the lock.
+// submit makes all queued calls, individually if AIO does not take them. The caller holds q.mu.
 func (q *queue) submit() {
 	waiting, made := q.waiting[:q.n], 0
 	if len(waiting) > 1 && q.ready() {
-		made = q.hand(waiting)
+		made = q.submitAIO(waiting)
 	}
 	for i, h := range waiting {
 		if i >= made || notForSockets(h.errno) {
@@ -135,12 +139,13 @@ func (q *queue) submit() {
 	q.n, q.bytes = 0, 0
 }
 
-// hand has the kernel make calls, from the first on, and returns how many it has made.
-func (q *queue) hand(waiting []*half) int {
+// submitAIO submits the calls in order, waits for them, and returns how many the kernel has
+// accepted.
+func (q *queue) submitAIO(waiting []*half) int {
 	for i, h := range waiting {
 		c := &q.calls[i]
 		c.Op, c.FD, c.Buf, c.Bytes = h.op, uint32(h.fd), uint64(uintptr(h.at)), uint64(h.len)
-		h.n, h.errno = 0, unix.EIO // if nobody says how it has ended
+		h.n, h.errno = 0, unix.EIO // The result if no completion arrives.
 	}
 	made := q.context.Submit(q.pointers[:len(waiting)])
 	ended := q.events[:q.context.Ended(q.events[:made], true)]
@@ -151,22 +156,23 @@ func (q *queue) hand(waiting []*half) int {
 		works = works && !notForSockets(h.errno)
 	}
 	if !works {
-		q.context.Close() // what is left in it must not be taken for later calls
+		q.context.Close() // Leftover completions must not be matched to later calls.
 		q.state = denied
 	}
 	return made
 }
 
-// notForSockets reports whether an error says that the kernel, or what takes its place in a sandbox, makes such calls for files only.
+// notForSockets reports whether errno means that the kernel, or a sandbox that emulates it,
+// supports AIO only for files.
 func notForSockets(errno unix.Errno) bool {
 	return errno == unix.ESPIPE || errno == unix.EINVAL || errno == unix.EOPNOTSUPP || errno == unix.ENOSYS
 }
 
-// ready reports whether the queue has a context.
+// ready opens the queue's AIO context on first use, and reports whether it is usable.
 func (q *queue) ready() bool {
 	if q.state == unopened {
 		q.state = opened
-		if q.context.Open(queued) != nil {
+		if q.context.Open(maxQueueCalls) != nil {
 			q.state = denied
 		}
 		for i := range q.calls {

@@ -2,8 +2,8 @@
 
 package planted
 
-// Tests says that the program is one for tests.
+// Tests reports whether this is a test build.
 const Tests = false
 
-// On reports whether the program has the bug: never.
+// On reports whether the bug is enabled, which it never is in this build.
 func On(Bug) bool { return false }

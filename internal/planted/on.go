@@ -6,8 +6,8 @@ import "os"
 
 var chosen = Bug(os.Getenv("QUORATE_PLANTED"))
 
-// Tests says that the program is one for tests, and may check what costs time.
+// Tests reports whether this is a test build, which may run expensive checks.
 const Tests = true
 
-// On reports whether the program has the bug.
+// On reports whether QUORATE_PLANTED enables the bug.
 func On(b Bug) bool { return b == chosen }

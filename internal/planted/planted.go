@@ -100,12 +100,12 @@ const (
 	FollowerWithoutMajority Bug = "a follower confirms a read with only the leader and itself"
 )
 
-// Transactions over several groups.
+// Cross-shard transactions.
 const (
 	UncertainGivenBack Bug = "keys go back as they were although their transaction may have run"
 )
 
-// The state.
+// The state machine and snapshots.
 const (
 	TimeGoesBack          Bug = "the machine's time goes back with a leader whose clock is behind"
 	ReadDrawsForWrites    Bug = "a read draws from the random numbers of the writes in its entry"
@@ -122,7 +122,8 @@ const (
 	GapInFile             Bug = "commands follow a gap in an append-only file that the manifest names"
 )
 
-// Slots that move.
+// Slot migration. A group is a shard, a shift is a migration step, and a shard seals the slots that
+// it hands over.
 const (
 	SealedSlotServed     Bug = "a group goes on serving slots that it is giving away"
 	SlotUnchecked        Bug = "a group runs commands for slots that it doesn't serve"
@@ -134,7 +135,8 @@ const (
 	LeftKeysStay         Bug = "keys that an attempt to move slots has left come back with the slots"
 )
 
-// Keys that are lent.
+// Key locks of cross-shard transactions. A participant locks and transfers ("lends") its keys to
+// the coordinating shard ("home"), whose pending write-back is a "debt".
 const (
 	LentKeyUsed       Bug = "a group lets others use keys that it has lent"
 	LentKeyShown      Bug = "a replica that doesn't lead shows keys that are lent"
@@ -154,7 +156,7 @@ const (
 	LogAgainstSnapshot  Bug = "a log that disagrees with the newest snapshot is kept (hashicorp/raft 697)"
 )
 
-// Votes.
+// Elections and membership.
 const (
 	VoteNotWritten        Bug = "a vote is kept in memory only"
 	OldVoteInNewTerm      Bug = "after a crash the last term's vote counts in the new term (hashicorp/raft 661)"
@@ -173,7 +175,7 @@ const (
 	VoteByAddress         Bug = "two candidates whose nodes call themselves alike get the same vote"
 )
 
-// What nodes agree on.
+// Cluster formation, users and settings.
 const (
 	LostDiskFounds           Bug = "a node that lost its disk founds a second cluster"
 	OldNodesServe            Bug = "nodes from before a recovery serve beside the recovered cluster"
@@ -193,7 +195,8 @@ const (
 	UncertainBatchAgain Bug = "a batch of cross-shard scripts is sent again although it may have run"
 )
 
-// Regions. The numbers are those of the rules in test/regions/model.
+// Regions. The numbers are those of the rules in test/regions/model. A piece is a delta, a stamp is
+// a timestamp, the home is the primary region, and an heir is its successor.
 const (
 	PieceOutOfOrder     Bug = "a region takes a piece without the one before"                           // 1
 	RepeatedPieceTaken  Bug = "a piece that comes again is taken again"                                 // 2
@@ -213,7 +216,7 @@ const (
 	JoinerComesFirst    Bug = "a region that joins is the first heir"                                   // 29
 )
 
-// Regions that all write.
+// Active-active regions. A share is one region's contribution to a counter.
 const (
 	LoserDropped         Bug = "a value that has lost against another region's is forgotten"      // 5
 	UnseenSumTaken       Bug = "a deletion takes away what another region has counted meanwhile"  // 6

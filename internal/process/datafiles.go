@@ -12,13 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// CheckDataFiles makes sure that the files in the directory of the data are this server's own,
-// before any of them is opened: a start by another user would otherwise fail at any of them. A link
-// may lead to another disk, as long as that is there.
+// CheckDataFiles verifies that the server can read and write the files in the data directory.
+// Without it, a server started as the wrong user would fail later, at an arbitrary file. Symbolic
+// links, such as to another disk, are allowed if their targets exist.
 func CheckDataFiles(dir string) error {
 	top, err := filepath.EvalSymlinks(dir)
 	if err != nil {
-		return nil // there is none yet, or opening it says what is wrong
+		return nil // It does not exist yet, or opening it will report the error.
 	}
 	return filepath.WalkDir(top, func(path string, entry fs.DirEntry, err error) error {
 		name := filepath.Base(path)
@@ -27,11 +27,11 @@ func CheckDataFiles(dir string) error {
 			return nil // removed meanwhile
 		case path != top && (name == "lost+found" || name[0] == '.'):
 			if entry != nil && entry.IsDir() {
-				return fs.SkipDir // a file system's own
+				return fs.SkipDir // It belongs to the file system.
 			}
 			return nil
 		case err != nil:
-			return notOurs(path, err)
+			return accessError(path, err)
 		}
 		isDir := entry.IsDir()
 		if entry.Type()&fs.ModeSymlink != 0 {
@@ -46,15 +46,15 @@ func CheckDataFiles(dir string) error {
 			mode |= unix.X_OK
 		}
 		if err := unix.Access(path, mode); err != nil && !os.IsNotExist(err) {
-			return notOurs(path, err)
+			return accessError(path, err)
 		}
 		return nil
 	})
 }
 
-// notOurs is the error for a file that the server can't use: mostly it has been run by another
-// user, root for example.
-func notOurs(path string, err error) error {
+// accessError explains why the server cannot access a file. Usually the server was once run as
+// another user, such as root.
+func accessError(path string, err error) error {
 	info, statErr := os.Stat(path)
 	if statErr != nil {
 		return err

@@ -27,14 +27,14 @@ func openLog(cfg *config.Config) (hclog.Logger, func(), error) {
 		}
 		out, closeLog = f, func() { _ = f.Close() }
 	}
-	out = formed(journal.Writer(out), s)
+	out = withLogFormat(journal.Writer(out), s)
 	if s.SyslogEnabled {
 		out = newSyslogWriter(out, s)
 	}
 	queue := &logQueue{out: out}
 	openedLog.Store(queue)
 	log := hclog.New(&hclog.LoggerOptions{Name: "quorate", Output: queue, Level: logLevel(s.LogLevel), TimeFormat: logTime,
-		Exclude: leftOut(cfg)})
+		Exclude: logFilter(cfg)})
 	cfg.OnChange("loglevel", func(s *config.Settings) { log.SetLevel(logLevel(s.LogLevel)) })
 	panics.LogTo(log)
 	return log, func() {
@@ -57,25 +57,25 @@ func logLevel(name string) hclog.Level {
 	return hclog.Info
 }
 
-// ownElection are the lines by which the Raft library reports how a replica became a leader. A
-// node alone elects itself, at each start, and a warning that there is no leader yet is about
-// nothing that a person could do.
-var ownElection = []string{
+// electionMessages are the Raft library's log messages about an election. A single node elects
+// itself at every start, so they tell an operator nothing.
+var electionMessages = []string{
 	"initial configuration", "entering follower state", "heartbeat timeout reached, starting election",
 	"Election timeout reached, restarting election", "entering candidate state", "pre-vote successful, starting election",
 	"election won", "entering leader state",
 }
 
-// leftOut returns what hclog asks before each line: whether it is one that a node in plain mode
-// has only with loglevel verbose and debug.
-func leftOut(cfg *config.Config) func(hclog.Level, string, ...any) bool {
+// logFilter returns hclog's Exclude function. It drops electionMessages unless cluster mode is
+// enabled or loglevel is verbose or debug.
+func logFilter(cfg *config.Config) func(hclog.Level, string, ...any) bool {
 	return func(_ hclog.Level, text string, _ ...any) bool {
 		s := cfg.Current()
-		return !s.ClusterEnabled && logLevel(s.LogLevel) >= hclog.Info && slices.Contains(ownElection, text)
+		return !s.ClusterEnabled && logLevel(s.LogLevel) >= hclog.Info && slices.Contains(electionMessages, text)
 	}
 }
 
-// Milestone logs what an operator looks for even with loglevel warning, as redis-server does: start and end.
+// Milestone logs an event such as startup or shutdown. As in redis-server, the line appears even
+// with loglevel warning.
 func Milestone(log hclog.Logger, text string, pairs ...any) {
 	if log.IsInfo() {
 		log.Info(text, pairs...)

@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// logFile is the server's log, found by its name for each line, as in Redis: whoever moves the file away for a rotation gets a new one
-// without a signal. It is safe for concurrent use.
+// logFile is a log file that is reopened if it has been moved or deleted. It checks before each
+// line, so log rotation needs no signal, as in Redis. It is safe for concurrent use.
 type logFile struct {
 	path string
 
@@ -34,7 +34,7 @@ func (l *logFile) open() (*os.File, error) {
 	return f, nil
 }
 
-// Write implements io.Writer. Without a new file the lines go on to the one that was moved.
+// Write implements io.Writer. If reopening fails, it keeps writing to the old file.
 func (l *logFile) Write(line []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

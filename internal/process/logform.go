@@ -14,17 +14,17 @@ import (
 	"github.com/quorate/quorate/internal/journal"
 )
 
-// logForm writes the log's lines in another form: log-format and log-timestamp-format of Valkey, by whose names a program that collects
-// logs finds the time, the level and the text. It gets one line at a time.
-type logForm struct {
+// logFormatter converts hclog's lines according to Valkey's log-format and log-timestamp-format. It
+// uses Valkey's field names, which log collectors expect. Each write must be one line.
+type logFormatter struct {
 	out    io.Writer
 	format string // "", "logfmt" or "json"
 	millis bool   // times are milliseconds since 1970
 }
 
-// formed returns a writer as the directives say: out itself, unless they ask for another form.
-func formed(out io.Writer, s *config.Settings) io.Writer {
-	f := &logForm{out: out, millis: s.LogTimes == "milliseconds"}
+// withLogFormat wraps out in a logFormatter, unless the settings select the default format.
+func withLogFormat(out io.Writer, s *config.Settings) io.Writer {
+	f := &logFormatter{out: out, millis: s.LogTimes == "milliseconds"}
 	if s.LogFormat != "legacy" {
 		f.format = s.LogFormat
 	}
@@ -34,14 +34,14 @@ func formed(out io.Writer, s *config.Settings) io.Writer {
 	return f
 }
 
-// logLevels are Redis's names for the levels of the log.
+// logLevels maps hclog's level tags to Redis's level names.
 var logLevels = map[string]string{"[TRACE]": "debug", "[DEBUG]": "verbose", "[INFO]": "notice", "[WARN]": "warning", "[ERROR]": "warning"}
 
 // Write implements io.Writer.
-func (f *logForm) Write(line []byte) (int, error) { return f.LevelWrite(hclog.Info, line) }
+func (f *logFormatter) Write(line []byte) (int, error) { return f.LevelWrite(hclog.Info, line) }
 
 // LevelWrite implements hclog.LevelWriter.
-func (f *logForm) LevelWrite(severity hclog.Level, line []byte) (int, error) {
+func (f *logFormatter) LevelWrite(severity hclog.Level, line []byte) (int, error) {
 	when, rest, _ := bytes.Cut(line, []byte(" "))
 	at := string(when)
 	if t, err := time.Parse(logTime, at); err == nil && f.millis {
@@ -52,7 +52,7 @@ func (f *logForm) LevelWrite(severity hclog.Level, line []byte) (int, error) {
 	var b []byte
 	switch f.format {
 	case "json":
-		b, _ = json.Marshal(struct { // strings and a number can always be written
+		b, _ = json.Marshal(struct { // It cannot fail for strings and an int.
 			PID       int    `json:"pid"`
 			Timestamp string `json:"timestamp"`
 			Level     string `json:"level"`

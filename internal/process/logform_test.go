@@ -25,7 +25,7 @@ func TestLogForm(t *testing.T) {
 	} {
 		var out bytes.Buffer
 		log := hclog.New(&hclog.LoggerOptions{Name: "quorate", TimeFormat: logTime,
-			Output: formed(&out, &config.Settings{LogFormat: c.format, LogTimes: c.times})})
+			Output: withLogFormat(&out, &config.Settings{LogFormat: c.format, LogTimes: c.times})})
 		log.Named("a").Warn(`"two" words`, "path", "a b")
 		if !regexp.MustCompile(c.want).Match(out.Bytes()) {
 			t.Errorf("%s, %s: %s", c.format, c.times, out.Bytes())
@@ -40,7 +40,7 @@ func TestLogForm(t *testing.T) {
 func TestLevelGoesOn(t *testing.T) {
 	for _, s := range []*config.Settings{{}, {LogFormat: "json"}, {SyslogEnabled: true}, {LogFormat: "logfmt", SyslogEnabled: true}} {
 		var others, errs bytes.Buffer
-		out := formed(hclog.NewLeveledWriter(&others, map[hclog.Level]io.Writer{hclog.Error: &errs}), s)
+		out := withLogFormat(hclog.NewLeveledWriter(&others, map[hclog.Level]io.Writer{hclog.Error: &errs}), s)
 		if s.SyslogEnabled {
 			w := newSyslogWriter(out, s)
 			w.dial = func(syslog.Priority, string) (*syslog.Writer, error) { return nil, errors.New("no syslog") }

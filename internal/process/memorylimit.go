@@ -1,21 +1,24 @@
 package process
 
-// A request is there several times on its way through the log, and a Go process that is refused memory ends. So where
-// the process has a limit (ulimit -v, or of its container) one client's request may take a part of what is left at the
-// start, and who sends more is disconnected. Large requests of all clients together may take as much, and so may large
-// replies; there clients wait for their turn. Small ones aren't counted: many clients would reach any limit.
+// A request is copied several times on its way through the Raft log, and a Go process ends if an
+// allocation fails. Under ulimit -v or a container's limit, one request may therefore use only a
+// fraction of the process's capacity (headroom.Capacity). A client that sends more is disconnected.
+//
+// server/clients.go derives the shared budgets for large requests and large replies from the same
+// value. Clients wait for those budgets. Small requests are not counted, because enough clients
+// would reach any limit.
 
-// requestShare is which part that is.
+// requestShare divides the capacity to give the limit for one request or script.
 const requestShare = 8
 
-// leastRequest is what a request always may take.
-const leastRequest = 8 << 20
+// minRequestMemory is the lower bound of that limit.
+const minRequestMemory = 8 << 20
 
-// RequestMemory returns how large a client's request may be, given what is left to the process.
+// RequestMemory returns the size limit for a client's request, given the process's capacity.
 func RequestMemory(left int64) int64 {
-	return max(left/requestShare, leastRequest)
+	return max(left/requestShare, minRequestMemory)
 }
 
-// ScriptMemory returns how much a script may allocate at the most, given what is left to the process: the collector, and tables that
-// grow, need several times that.
-func ScriptMemory(left int64) int64 { return max(left/requestShare, leastRequest) }
+// ScriptMemory returns a script's allocation limit, given the process's capacity. With garbage and
+// growing tables, the actual use is several times higher.
+func ScriptMemory(left int64) int64 { return max(left/requestShare, minRequestMemory) }

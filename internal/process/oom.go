@@ -12,21 +12,21 @@ import (
 	"github.com/quorate/quorate/config"
 )
 
-// oomScore is how soon the kernel ends the process when memory is short: directive oom-score-adj.
-// CONFIG SET calls it, one call at a time.
+// oomScore applies the directive oom-score-adj, which biases the kernel's OOM killer. It needs no
+// lock, because CONFIG SET runs its hooks one at a time.
 type oomScore struct {
-	path string // of the kernel's file
+	path string // of oom_score_adj in /proc
 	log  hclog.Logger
 
 	changed bool
-	before  int64 // the value that the process began with, once changed
+	before  int64 // the original score, valid while changed is set
 }
 
-// adjustOOMScore applies oom-score-adj now and whenever CONFIG SET changes it. As in Redis a
-// server that may not do that starts all the same. root is where the system's files are.
+// adjustOOMScore applies oom-score-adj now and whenever CONFIG SET changes it. As in Redis, a
+// failure does not prevent startup. root is "/" except in tests.
 func adjustOOMScore(root string, cfg *config.Config, log hclog.Logger) {
 	o := &oomScore{path: filepath.Join(root, "proc/self/oom_score_adj"), log: log}
-	_ = o.set(cfg.Current().OOMScore) // the log has it
+	_ = o.set(cfg.Current().OOMScore) // set logs the error.
 	cfg.OnApply(func(_, next *config.Settings) error {
 		if o.set(next.OOMScore) != nil {
 			return errors.New("Failed to set current oom_score_adj. Check server logs.")
@@ -35,8 +35,8 @@ func adjustOOMScore(root string, cfg *config.Config, log hclog.Logger) {
 	}, "oom-score-adj", "oom-score-adj-values")
 }
 
-// set has the kernel's value be what the directives say, or what it was before them. Errors are in
-// the log, too.
+// set writes the configured score, or restores the original one in mode "no". It logs errors as
+// well as returning them.
 func (o *oomScore) set(to config.OOMScore) error {
 	if to.Mode == "no" && !o.changed {
 		return nil

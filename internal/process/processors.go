@@ -13,48 +13,52 @@ import (
 	"github.com/quorate/quorate/internal/ticks"
 )
 
-// A Go program has a thread at work for each processor. Where other programs keep some of these busy, that costs more than it
-// brings: the system takes the processor from a thread with others' work in its queue, and each hand-over from one goroutine to the
-// next wakes a thread that finds no processor. On a machine with two, three nodes that each use both take 29,000 SET/s from 50 clients,
-// and with this rule 40,000.
+// This file lowers GOMAXPROCS while other processes keep the CPUs busy. One thread per CPU is then
+// harmful: the kernel preempts threads that have goroutines queued, and each handoff between
+// goroutines wakes a thread that finds no free CPU. Three nodes on two CPUs serve 29,000 SET/s to
+// 50 clients without this adjustment, and 40,000 with it.
 //
-// So the program leaves processors that others use, unless its goroutines work for long at a time. It never gives up more than half, as
-// what others do may matter less than the data. Processors that nobody else needs it keeps, however little there is to do: a snapshot or
-// a long script then holds up no client. To try from time to time whether one more is of use was turned down: it is so only for some
-// commands, and these may be over by then. To ask the system for the processor sooner and for shorter (sched_setattr) brought no gain.
+// The process gives up CPUs less readily if its goroutines run for long at a time. It keeps at
+// least half, because the other processes may be less important. It also keeps the CPUs that no
+// other process needs, even when idle, so that a snapshot or a long script delays no client.
+//
+// Two alternatives were rejected. Periodically trying one more CPU helps only some commands, which
+// may have ended by then. Asking the kernel for shorter time slices (sched_setattr) brought no
+// gain.
 
-// looksBusy is how often it is looked while this program works, and looksIdle is what that becomes while it doesn't.
-const looksBusy, looksIdle = 100 * time.Millisecond, 10 * time.Second
+// The sampling interval is busyInterval under load, and doubles up to idleInterval otherwise.
+const busyInterval, idleInterval = 100 * time.Millisecond, 10 * time.Second
 
-// usage is processor time since some moment.
+// usage is a sample of cumulative CPU counters.
 type usage struct {
 	at       time.Time
-	all, own time.Duration // of all programs, of this one
-	turns    uint64        // how often a goroutine of this program began to work
-	count    int           // processors of the machine
+	all, own time.Duration // CPU time of all processes, and of this one
+	runs     uint64        // how often this process has scheduled a goroutine
+	count    int           // CPUs of the machine
 }
 
-// errNotSaid says that the system doesn't tell how busy it is.
-var errNotSaid = errors.New("no usage in " + statFile)
+// errNoCPUStats means that statFile has no usable CPU times.
+var errNoCPUStats = errors.New("no usage in " + statFile)
 
-// statFile is where Linux says how busy the processors are.
+// statFile is where Linux reports CPU times.
 const statFile = "/proc/stat"
 
-// statTick is the unit of times in statFile: USER_HZ, which is the same on all machines that the program runs on.
+// statTick is the unit of statFile: USER_HZ, which is the same on all supported platforms.
 const statTick = 10 * time.Millisecond
 
-// turnsCounted is of how many turns the runtime counts one.
-const turnsCounted = 8
+// runsPerSample is the runtime's sampling period for its histogram of scheduling latencies.
+const runsPerSample = 8
 
-// ShareProcessors looks until stop closes, unless GOMAXPROCS says how many processors to use.
+// ShareProcessors adjusts GOMAXPROCS until stop is closed. It returns at once if the GOMAXPROCS
+// environment variable is set, there is only one CPU, or CPU times are unavailable.
 func ShareProcessors(stop <-chan struct{}) {
-	s := sharing{most: runtime.GOMAXPROCS(0)}
+	s := sharing{limit: runtime.GOMAXPROCS(0)}
 	last, err := measure()
-	if err != nil || s.most < 2 || os.Getenv("GOMAXPROCS") != "" {
+	if err != nil || s.limit < 2 || os.Getenv("GOMAXPROCS") != "" {
 		return
 	}
-	s.now, s.free = s.most, float64(last.count)
-	for wait := looksBusy; ; {
+	s.current, s.free = s.limit, float64(last.count)
+	for wait := busyInterval; ; {
 		select {
 		case <-stop:
 			return
@@ -64,17 +68,17 @@ func ShareProcessors(stop <-chan struct{}) {
 		if err != nil {
 			return
 		}
-		switch n := s.look(last, next); {
-		case n == s.most:
-			runtime.SetDefaultGOMAXPROCS() // which follows the limits of a container
-			s.most = runtime.GOMAXPROCS(0)
-			s.now = s.most
+		switch n := s.adjust(last, next); {
+		case n == s.limit:
+			runtime.SetDefaultGOMAXPROCS() // The default follows a container's CPU limit.
+			s.limit = runtime.GOMAXPROCS(0)
+			s.current = s.limit
 		case n > 0:
 			runtime.GOMAXPROCS(n)
 		}
-		wait = min(2*wait, looksIdle)
+		wait = min(2*wait, idleInterval)
 		if next.own-last.own > next.at.Sub(last.at)/10 {
-			wait = looksBusy
+			wait = busyInterval
 		}
 		last = next
 	}
@@ -82,43 +86,45 @@ func ShareProcessors(stop <-chan struct{}) {
 
 // sharing decides how many processors to use.
 type sharing struct {
-	most int // that the program may use
-	now  int // that it uses
+	limit   int // the default GOMAXPROCS
+	current int // the GOMAXPROCS in effect
 
-	// Averages of the last moments.
-	free float64 // processors that others leave
-	turn float64 // processor time that a goroutine takes at a time, ns
+	// Moving averages over averagingWindow.
+	free    float64 // CPUs that other processes leave free
+	runTime float64 // CPU time of a goroutine each time it is scheduled, in ns
 }
 
 const (
-	averaged  = 300 * time.Millisecond
-	shortTurn = float64(50 * time.Microsecond) // pipelines of small reads and writes take 10 to 40, scripts 30 to 60, SORT and GEOSEARCH 100 and more
-	longTurn  = float64(80 * time.Microsecond)
+	averagingWindow = 300 * time.Millisecond
+	// A run takes 10 to 40 µs for pipelines of small reads and writes, 30 to 60 for scripts, and
+	// 100 or more for SORT and GEOSEARCH.
+	shortRun = float64(50 * time.Microsecond)
+	longRun  = float64(80 * time.Microsecond)
 )
 
-// look returns another number of processors, or 0 if it stays as it is.
-func (s *sharing) look(last, next usage) int {
+// adjust updates the averages, and returns the new GOMAXPROCS, or 0 for no change.
+func (s *sharing) adjust(last, next usage) int {
 	passed := next.at.Sub(last.at)
 	if passed <= 0 {
 		return 0
 	}
 	own := next.own - last.own
 	others := max(0, next.all-last.all-own)
-	weight := min(1, float64(passed)/float64(averaged))
+	weight := min(1, float64(passed)/float64(averagingWindow))
 	s.free += (float64(next.count) - float64(others)/float64(passed) - s.free) * weight
-	if own > passed/20 { // else it is housekeeping
-		s.turn += (float64(own)/float64(max(next.turns-last.turns, 1)) - s.turn) * weight
+	if own > passed/20 { // Less than that is only background work.
+		s.runTime += (float64(own)/float64(max(next.runs-last.runs, 1)) - s.runTime) * weight
 	}
-	n := float64(s.now)
-	switch { // the limits of the two are apart, so that it doesn't go back and forth
-	case s.now < s.most && (s.free > n+0.85 || s.free > n+0.3 && s.turn > longTurn):
-		s.now++
-	case s.now > (s.most+1)/2 && (s.free < n-0.8 || s.free < n-0.25 && s.turn < shortTurn):
-		s.now--
+	n := float64(s.current)
+	switch { // The gap between the thresholds prevents oscillation.
+	case s.current < s.limit && (s.free > n+0.85 || s.free > n+0.3 && s.runTime > longRun):
+		s.current++
+	case s.current > (s.limit+1)/2 && (s.free < n-0.8 || s.free < n-0.25 && s.runTime < shortRun):
+		s.current--
 	default:
 		return 0
 	}
-	return s.now
+	return s.current
 }
 
 // measure returns the usage up to now.
@@ -135,13 +141,13 @@ func measure() (u usage, err error) {
 	waits := []metrics.Sample{{Name: "/sched/latencies:seconds"}}
 	metrics.Read(waits)
 	for _, n := range waits[0].Value.Float64Histogram().Counts {
-		u.turns += n * turnsCounted
+		u.runs += n * runsPerSample
 	}
 	u.all, u.count, err = parseStat(stat)
 	return u, err
 }
 
-// parseStat returns how long all processors have worked for programs, and how many they are.
+// parseStat returns the total busy time of all CPUs, and their number.
 func parseStat(stat []byte) (busy time.Duration, count int, err error) {
 	for line := range bytes.Lines(stat) {
 		f := bytes.Fields(line)
@@ -153,14 +159,14 @@ func parseStat(stat []byte) (busy time.Duration, count int, err error) {
 			for _, text := range f[1:4] { // user, nice, system
 				n, err := strconv.ParseInt(string(text), 10, 64)
 				if err != nil {
-					return 0, 0, errNotSaid
+					return 0, 0, errNoCPUStats
 				}
 				busy += time.Duration(n) * statTick
 			}
 		}
 	}
 	if count == 0 || busy == 0 {
-		return 0, 0, errNotSaid
+		return 0, 0, errNoCPUStats
 	}
 	return busy, count, nil
 }

@@ -25,16 +25,16 @@ func TestSharing(t *testing.T) {
 		{"one processor", 1, 1, 1, 0.5, 10 * time.Microsecond, 1},
 	} {
 		for _, begins := range []int{c.most, (c.most + 1) / 2} {
-			s := sharing{most: c.most, now: begins, free: float64(c.count)}
+			s := sharing{limit: c.most, current: begins, free: float64(c.count)}
 			for u, i := (usage{count: c.count}), 0; i < 100; i++ {
-				next := usage{at: u.at.Add(looksBusy), own: u.own + time.Duration(c.used*float64(looksBusy)), count: c.count}
-				next.all = u.all + next.own - u.own + time.Duration(c.others*float64(looksBusy))
-				next.turns = u.turns + uint64((next.own-u.own)/c.turn)
-				s.look(u, next)
+				next := usage{at: u.at.Add(busyInterval), own: u.own + time.Duration(c.used*float64(busyInterval)), count: c.count}
+				next.all = u.all + next.own - u.own + time.Duration(c.others*float64(busyInterval))
+				next.runs = u.runs + uint64((next.own-u.own)/c.turn)
+				s.adjust(u, next)
 				u = next
 			}
-			if s.now != c.want {
-				t.Errorf("%s: from %d to %d processors, not %d", c.name, begins, s.now, c.want)
+			if s.current != c.want {
+				t.Errorf("%s: from %d to %d processors, not %d", c.name, begins, s.current, c.want)
 			}
 		}
 	}

@@ -7,12 +7,14 @@ import (
 	"syscall"
 )
 
-// The system maps 16 pages of the program file for each one that is used, and they count for the process from then on: 22 MB after a
-// start, of which an idle server uses a part. So once little happens all of them are given back. Those that are used come again, from the
-// system's cache, in about a millisecond altogether. A smaller program would do the same for good, but half of this one is tables of
-// the runtime and code of the standard library.
+// Linux maps 16 pages of the executable for each one that is touched, and they all count as
+// resident. That is 22 MB after startup, of which an idle server uses only a part. The process
+// therefore releases them once it is mostly idle. Those that it needs fault back in from the page
+// cache, in about a millisecond in total. A smaller executable would save the memory permanently,
+// but half of it is runtime tables and the standard library.
 
-// returnProgram gives the pages of the program file back. What the system doesn't take stays, and costs nothing but memory.
+// returnProgram releases the executable's resident pages. It ignores errors, which only leave pages
+// resident.
 func returnProgram() {
 	maps, err := os.ReadFile("/proc/self/smaps")
 	if err != nil {
@@ -22,7 +24,7 @@ func returnProgram() {
 	if err != nil {
 		return
 	}
-	for _, p := range untouched(string(maps), program) {
+	for _, p := range cleanMappings(string(maps), program) {
 		_, _, _ = syscall.Syscall(syscall.SYS_MADVISE, p.from, p.to-p.from, syscall.MADV_DONTNEED)
 	}
 }
@@ -30,9 +32,10 @@ func returnProgram() {
 // mapping is a part of the address space.
 type mapping struct{ from, to uintptr }
 
-// untouched returns where /proc/self/smaps has the program file as it is on the disk: nobody can write there, and nobody has. A loader
-// may have put addresses into pages that are only readable now, and they would be lost.
-func untouched(smaps, program string) (found []mapping) {
+// cleanMappings returns the executable's read-only mappings in /proc/self/smaps that have no
+// modified pages. Being read-only is not enough: the loader may have applied relocations first, and
+// releasing those pages would lose them.
+func cleanMappings(smaps, program string) (found []mapping) {
 	var now *mapping
 	for line := range strings.Lines(smaps) {
 		f := strings.Fields(line)

@@ -25,7 +25,7 @@ Anonymous:             0 kB
 Anonymous:             0 kB
 `
 	want := []mapping{{0x400000, 0xfe5000}, {0x1d42000, 0x1d43000}}
-	if got := untouched(smaps, "/opt/my dir/quorate"); !slices.Equal(got, want) {
+	if got := cleanMappings(smaps, "/opt/my dir/quorate"); !slices.Equal(got, want) {
 		t.Errorf("%x, want %x", got, want)
 	}
 }

@@ -2,5 +2,5 @@
 
 package process
 
-// returnProgram does nothing here: there was no need.
+// returnProgram does nothing. The executable's resident pages are released only on Linux.
 func returnProgram() {}

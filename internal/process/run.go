@@ -15,11 +15,10 @@ import (
 	"github.com/quorate/quorate/config"
 )
 
-// Run is the life of a process that serves: in the background if the configuration says so, with its log, in which it says why
-// it ends.
+// Run opens the log, daemonizes if configured, and calls serve. It logs and returns serve's error.
 func Run(cfg *config.Config, serve func(log hclog.Logger) error) error {
 	s := cfg.Current()
-	// First, so that who starts a daemon hears of a log that can't be written.
+	// Open the log before daemonizing, so that the user sees the error if that fails.
 	log, closeLog, err := openLog(cfg)
 	if err != nil {
 		return err
@@ -30,18 +29,18 @@ func Run(cfg *config.Config, serve func(log hclog.Logger) error) error {
 	}
 	ignoreSignals()
 	if err := serve(log); err != nil {
-		return sayWhy(err, s, log)
+		return logExitReason(err, s, log)
 	}
 	return nil
 }
 
-// saidError is an error that is in the log already, where the log is what a person reads.
-type saidError struct{ error }
+// loggedError marks an error that has been logged to standard output.
+type loggedError struct{ error }
 
 // Unwrap is for errors.As.
-func (e saidError) Unwrap() error { return e.error }
+func (e loggedError) Unwrap() error { return e.error }
 
-// ExitStatus returns the status with which the process ends after an error: 1, unless the error has one of its own.
+// ExitStatus returns the exit status for err: the result of its ExitStatus method, or else 1.
 func ExitStatus(err error) int {
 	if own := (interface{ ExitStatus() int })(nil); errors.As(err, &own) {
 		return own.ExitStatus()
@@ -49,18 +48,18 @@ func ExitStatus(err error) int {
 	return 1
 }
 
-// sayWhy logs why the server ends, and returns the error for who has started it, who sees the log
-// if that is standard output.
-func sayWhy(err error, s *config.Settings, log hclog.Logger) error {
+// logExitReason logs and returns the error that ends the server. If the log is standard output, it
+// marks the error so that the caller does not print it again.
+func logExitReason(err error, s *config.Settings, log hclog.Logger) error {
 	log.Error("cannot continue: " + Brief(err))
 	if s.LogFile == "" {
-		return saidError{err}
+		return loggedError{err}
 	}
 	return err
 }
 
-// Brief returns an error's text without the middle of what is very long, such as a path that was meant to be something else:
-// the beginning says what failed and the end why.
+// Brief returns an error's text, and omits the middle if it is very long, as when other data was
+// given as a path. The beginning tells what failed, and the end tells why.
 func Brief(err error) string {
 	const head, tail = 1000, 300
 	text := err.Error()
@@ -70,5 +69,5 @@ func Brief(err error) string {
 	return strings.ToValidUTF8(text[:head], "") + "..." + strings.ToValidUTF8(text[len(text)-tail:], "")
 }
 
-// InLog reports whether whoever has started the process can read the error in the log already.
-func InLog(err error) bool { return errors.As(err, &saidError{}) }
+// InLog reports whether Run has already logged err to standard output.
+func InLog(err error) bool { return errors.As(err, &loggedError{}) }

@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 )
 
-// RunID returns what distinguishes one run of the program from others: 40 hexadecimal digits.
+// RunID generates a random identifier for one run of the process: 40 hexadecimal digits.
 func RunID() string {
 	var b [20]byte
 	_, _ = rand.Read(b[:]) // never fails (crypto/rand)

@@ -12,16 +12,16 @@ import (
 	"github.com/quorate/quorate/config"
 )
 
-// What a start says besides errors is what somebody has to know or to change, a line for each.
-// Of redis-server's warnings these are left out:
+// At startup, the server warns only about what an operator needs to know or change. It omits two of
+// redis-server's warnings, because it never forks:
 //
-//   - Overcommit that is off by vm.overcommit_memory 0: it is about the child of a save. Nothing
-//     here forks. Only 2 matters, where memory is refused while there is some.
-//   - Transparent huge pages: they make the copying of pages after a fork dear. Without one, resident
-//     memory is somewhat larger where the kernel puts a huge page over memory that was given back.
+//   - vm.overcommit_memory=0 affects only the child of a background save. Only mode 2 matters here,
+//     because it can refuse allocations while memory is free.
+//   - Transparent huge pages make copy-on-write expensive after a fork. Without one, they only add
+//     some resident memory where a huge page covers memory that was released.
 
-// Prepare fits the process to the system and the system's limits to what is configured, and looks at
-// what is there, before anything is opened. own is as for FitMaxClients.
+// Prepare adjusts the open-file limit and the OOM score, warns about system settings, and checks
+// access to the data files. Call it before opening them. own is as for FitMaxClients.
 func Prepare(cfg *config.Config, own uint64, log hclog.Logger) error {
 	if err := FitMaxClients(cfg, own, log); err != nil {
 		return err
@@ -31,9 +31,9 @@ func Prepare(cfg *config.Config, own uint64, log hclog.Logger) error {
 	return CheckDataFiles(cfg.Current().DataPath())
 }
 
-// warnOfSystem warns of what the system doesn't allow the server, and of a maxmemory without its unit,
-// in the words of redis-server 7.0.15 where these are true. root is where the system's files are, "/" but in tests; where
-// there is no such file nothing is known, and nothing said.
+// warnOfSystem warns about kernel settings that restrict the server, and about a maxmemory that
+// seems to lack its unit. It uses the texts of redis-server 7.0.15 where they apply, and skips
+// settings that it cannot read. root is "/" except in tests.
 func warnOfSystem(root string, s *config.Settings, log hclog.Logger) {
 	if most, ok := systemNumber(root, "proc/sys/net/core/somaxconn"); ok && most > 0 && most < s.TCPBacklog {
 		log.Warn(fmt.Sprintf("WARNING: The TCP backlog setting of %d cannot be enforced because /proc/sys/net/core/somaxconn is set to the lower value of %d.", s.TCPBacklog, most))

@@ -27,7 +27,7 @@ func configured(t *testing.T, lines string) (*config.Config, hclog.Logger, *byte
 		t.Fatal(err)
 	}
 	log := &bytes.Buffer{}
-	return cfg, hclog.New(&hclog.LoggerOptions{Output: log, Exclude: leftOut(cfg)}), log
+	return cfg, hclog.New(&hclog.LoggerOptions{Output: log, Exclude: logFilter(cfg)}), log
 }
 
 // systemFile writes a file of the system below root.

@@ -8,15 +8,16 @@ import (
 	"unsafe"
 )
 
-// Bytes returns an empty slice with room for n bytes at least. What is in the room isn't defined: make and slices.Grow clear it first, which in lists
-// that grow took longer than all the rest. Only the builders of strings get memory from the runtime that isn't cleared.
+// Bytes returns an empty slice with a capacity of at least n, whose memory is not zeroed. make and
+// slices.Grow zero it, which dominates the cost of growing a list. strings.Builder is used because
+// it gets uninitialized memory from the runtime.
 func Bytes(n int) []byte {
 	if n <= 0 {
 		return nil
 	}
 	var b strings.Builder
 	b.Grow(n)
-	b.WriteByte(0) // an empty string needn't say where it is
+	b.WriteByte(0) // The data pointer of an empty string is unspecified.
 	return unsafe.Slice(unsafe.StringData(b.String()), b.Cap())[:0]
 }
 

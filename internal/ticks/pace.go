@@ -5,25 +5,25 @@ import (
 	"time"
 )
 
-// Pace is how often loops look that have to notice soon what has changed: often for a while after something has, and rarely
-// otherwise. Whoever knows of a change says so by Stir, and the loops look at once. The zero value looks rarely. Safe for concurrent
-// use.
+// Pace sets the interval of polling loops: short for a while after a change, and long otherwise.
+// Code that knows of a change calls Stir. The zero value starts with the long interval. It is safe
+// for concurrent use.
 type Pace struct {
-	mu      sync.Mutex
-	stirred time.Time
-	wake    chan struct{} // closed at the next change; nil: nobody waits for it
+	mu         sync.Mutex
+	lastChange time.Time
+	wake       chan struct{} // Closed at the next change. Next creates it on demand.
 }
 
-// livelyFor is how long loops look often after a change: what follows from it comes in several steps.
-const livelyFor = 5 * time.Second
+// activeFor is how long loops poll often after a change, whose consequences take several steps.
+const activeFor = 5 * time.Second
 
-// Stir says that something has changed.
+// Stir reports a change, and wakes the loops that are waiting with the long interval.
 func (p *Pace) Stir() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	was := p.livelyLocked()
-	p.stirred = time.Now()
-	if p.wake != nil && !was { // else they look soon enough
+	was := p.activeLocked()
+	p.lastChange = time.Now()
+	if p.wake != nil && !was { // Otherwise they poll soon anyway.
 		close(p.wake)
 		p.wake = nil
 	}
@@ -33,16 +33,19 @@ func (p *Pace) Stir() {
 func (p *Pace) Quiet() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return !p.livelyLocked()
+	return !p.activeLocked()
 }
 
-func (p *Pace) livelyLocked() bool { return !p.stirred.IsZero() && time.Since(p.stirred) < livelyFor }
+func (p *Pace) activeLocked() bool {
+	return !p.lastChange.IsZero() && time.Since(p.lastChange) < activeFor
+}
 
-// Next returns when to look next, and what says that something has changed before.
+// Next returns a timer for the next poll. With the long interval, it also returns a channel that
+// Stir closes.
 func (p *Pace) Next(often, rarely time.Duration) (at <-chan time.Time, changed <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.livelyLocked() {
+	if p.activeLocked() {
 		return After(often), nil
 	}
 	if p.wake == nil {

@@ -10,22 +10,24 @@ import (
 	"time"
 )
 
-// phase is drawn by each process, so that those of one machine don't all wake up at the same moment.
+// phase is random for each process, so that the processes of a machine do not wake up together.
 var phase = time.Duration(rand.Int64N(int64(time.Hour)))
 
-// soon is how near the next moment may be for the one behind it to be taken: a timer may run out a little early.
-const soon = time.Millisecond
+// minWait is the distance below which a tick is skipped. A timer may fire slightly early, and must
+// not yield the same tick twice.
+const minWait = time.Millisecond
 
-// After returns a channel that gets the time at the next moment of a period, which is at most that and a millisecond away. It
-// takes the place of a ticker in a loop. Periods that divide each other have moments in common.
+// After returns a channel that receives the time at the period's next tick, at most period plus a
+// millisecond from now. Use it in a loop instead of a ticker. If one period divides another, their
+// ticks coincide.
 func After(period time.Duration) <-chan time.Time { return time.After(Until(period)) }
 
-// Until returns how long it is until the next moment of a period.
+// Until returns the time until the period's next tick.
 func Until(period time.Duration) time.Duration { return until(time.Now(), period) }
 
 func until(now time.Time, period time.Duration) time.Duration {
 	left := period - (time.Duration(now.UnixNano())+phase)%period
-	if left < min(soon, period/2) {
+	if left < min(minWait, period/2) {
 		left += period
 	}
 	return left

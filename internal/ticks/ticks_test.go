@@ -11,7 +11,7 @@ import (
 func TestUntil(t *testing.T) {
 	now := time.Now()
 	next := now.Add(until(now, time.Second))
-	for _, early := range []time.Duration{time.Second - 2*soon, 300 * time.Millisecond, 2 * soon} {
+	for _, early := range []time.Duration{time.Second - 2*minWait, 300 * time.Millisecond, 2 * minWait} {
 		at := next.Add(-early)
 		if got := at.Add(until(at, time.Second)); !got.Equal(next) {
 			t.Errorf("%v before a moment the next is %v from it", early, got.Sub(next))
@@ -20,7 +20,7 @@ func TestUntil(t *testing.T) {
 			t.Errorf("a longer period has its moment %v from one of the shorter", got.Sub(next))
 		}
 	}
-	if got := until(next.Add(-soon/2), time.Second); got != time.Second+soon/2 {
+	if got := until(next.Add(-minWait/2), time.Second); got != time.Second+minWait/2 {
 		t.Errorf("a timer that ran out early waits %v for the next moment", got)
 	}
 	if got := until(next, time.Second); got != time.Second {

@@ -15,8 +15,9 @@ const Number = "0.8.0"
 // they need 7.4 to let hash fields expire, and expect our defaults for search and time series from 8.0.
 const Redis = "8.0.0"
 
-// Commit returns the first digits of the commit that the program was built from, followed by "-dirty" if more was changed: "go build" says it in
-// a checkout. "go install ...@VERSION" knows the module's version instead, which has the commit or is its tag. Otherwise it is "".
+// Commit returns the abbreviated commit of this build, or "" if it is unknown. After "go build" in
+// a modified checkout, it ends with "-dirty". After "go install ...@VERSION", it is the commit or
+// tag in the module's version.
 var Commit = sync.OnceValue(func() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -25,7 +26,7 @@ var Commit = sync.OnceValue(func() string {
 	return cmp.Or(commitIn(info.Settings), commitOf(info.Main.Version))
 })
 
-// untagged is a module's version where the commit has no tag: it ends with its time and first digits.
+// untagged matches a pseudo-version, which ends with the commit's time and hash.
 var untagged = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{8})[0-9a-f]{4}$`)
 
 // commitOf returns the commit that a module's version names, or its tag.
@@ -33,7 +34,7 @@ func commitOf(module string) string {
 	if found := untagged.FindStringSubmatch(module); found != nil {
 		return found[1]
 	}
-	if module == "(devel)" { // built from files of which Go knows no more
+	if module == "(devel)" { // The build has no version information.
 		return ""
 	}
 	return module
@@ -55,7 +56,8 @@ func commitIn(settings []debug.BuildSetting) string {
 	return revision + dirty
 }
 
-// Release distinguishes this build from others: nodes exchange it.
+// Release returns the version that nodes exchange. It includes the commit, unless that is unknown
+// or the release's tag.
 func Release() string {
 	if c := Commit(); c != "" && c != "v"+Number {
 		return Number + "+" + c

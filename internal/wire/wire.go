@@ -5,13 +5,13 @@ package wire
 
 import "encoding/binary"
 
-// Reader reads a message. Once something was wrong it returns zeros.
+// Reader decodes a message. After an error, its methods return zero values.
 type Reader struct {
-	Rest []byte // what hasn't been read yet
-	Bad  bool   // something was wrong
+	Rest []byte // The unread bytes.
+	Bad  bool   // The message is malformed.
 }
 
-// Fail notes that something is wrong.
+// Fail marks the message as malformed, and discards the rest.
 func (r *Reader) Fail() { r.Rest, r.Bad = nil, true }
 
 // Byte reads a byte.
@@ -25,7 +25,7 @@ func (r *Reader) Byte() byte {
 	return b
 }
 
-// Number reads a number.
+// Number reads a uvarint.
 func (r *Reader) Number() uint64 {
 	n, size := binary.Uvarint(r.Rest)
 	if size <= 0 {
@@ -36,7 +36,8 @@ func (r *Reader) Number() uint64 {
 	return n
 }
 
-// Count reads a number of things that take at least a byte each: it is never above what the message has.
+// Count reads a length or an element count. It fails if that exceeds the remaining bytes, so each
+// element must take at least one byte.
 func (r *Reader) Count() int {
 	n := r.Number()
 	if n > uint64(len(r.Rest)) {
@@ -46,7 +47,7 @@ func (r *Reader) Count() int {
 	return int(n)
 }
 
-// Bytes reads bytes, which are those of the message.
+// Bytes reads a length-prefixed byte string. The result refers to the message's memory.
 func (r *Reader) Bytes() []byte {
 	n := r.Count()
 	b := r.Rest[:n:n]
