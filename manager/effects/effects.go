@@ -16,10 +16,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Effect is what comes of one field.
+// Effect describes the consequences of changing one field.
 type Effect struct {
-	Field string `json:"field"` // in the words of the API
-	Text  string `json:"text"`  // sentences
+	Field string `json:"field"` // its name in the REST API
+	Text  string `json:"text"`  // one or more sentences
 	// Destructive is set if the change deletes data, locks clients out or lets anyone in.
 	Destructive bool `json:"destructive,omitempty"`
 }
@@ -27,7 +27,7 @@ type Effect struct {
 // CustomHashing explains what a custom hashing policy does.
 const CustomHashing = "The hashing policy is stored, but does not affect where keys are placed. Multi-key commands, transactions and scripts work across shards without it."
 
-// OfNew returns what a database takes that isn't there yet. It has its members.
+// OfNew describes the resources that a new database needs. Its members must already be placed.
 func OfNew(d *state.Database) []Effect {
 	on, beside := machines(inMemory(d)), ""
 	if w := d.Witness(); w != nil {
@@ -45,7 +45,8 @@ func OfNew(d *state.Database) []Effect {
 	return []Effect{{Field: "memory_size", Text: text + beside}}
 }
 
-// Of returns what comes of a change. d has what was wanted, and used are the bytes of its data.
+// Of returns the effects of replacing d.Wanted with the settings in is. used is the size of the
+// database's data in bytes, and up reports whether a machine is reachable.
 func Of(s *state.State, d *state.Database, is *state.Wanted, used int64, up func(machine int) bool) []Effect {
 	was, all := &d.Wanted, []Effect{}
 	add := func(differs bool, field, format string, args ...any) {
@@ -66,10 +67,10 @@ func Of(s *state.State, d *state.Database, is *state.Wanted, used int64, up func
 	add(was.Name != is.Name, "name", "Clients are not affected: they connect by address and port.")
 	more := place.Need(is) - place.Need(was)
 	add(was.Size != is.Size && is.Size == 0, "memory_size", "The database can use all the memory of its machines.")
-	add(was.Size != is.Size && is.Size != 0 && more > 0, "memory_size", "Reserves another %s.%s", each(d, more), unnoticed)
-	add(was.Size != is.Size && is.Size != 0 && more < 0, "memory_size", "Frees %s for other databases.%s", each(d, -more), unnoticed)
+	add(was.Size != is.Size && is.Size != 0 && more > 0, "memory_size", "Reserves another %s.%s", perMachine(d, more), unnoticed)
+	add(was.Size != is.Size && is.Size != 0 && more < 0, "memory_size", "Frees %s for other databases.%s", perMachine(d, -more), unnoticed)
 	add(was.Size != is.Size && is.Size != 0 && more == 0, "memory_size", "Holds up to %s of data.%s", bytesize.Text(is.Memory()), unnoticed)
-	add(!was.Replicated && is.Replicated, "replication", "%s", copies(s, d, is, used, up))
+	add(!was.Replicated && is.Replicated, "replication", "%s", describeReplication(s, d, is, used, up))
 	warn(was.Replicated && !is.Replicated, "replication", "Deletes the replicas on other machines. If its machine fails, the database becomes unavailable.")
 	then := *d
 	then.Wanted = *is
@@ -124,8 +125,8 @@ func evictsAtOnce(was, is *state.Wanted, used int64) string {
 	return ""
 }
 
-// copies says where a database gets copies.
-func copies(s *state.State, d *state.Database, is *state.Wanted, used int64, up func(int) bool) string {
+// describeReplication describes where a database gets replicas when replication is enabled.
+func describeReplication(s *state.State, d *state.Database, is *state.Wanted, used int64, up func(int) bool) string {
 	then := *d
 	then.Wanted = *is
 	ids, problem := place.Members(s, &then, up)
@@ -157,20 +158,20 @@ func eviction(is *state.Wanted, used int64) string {
 	return "When the database is full, any key can be evicted. Use this only for data that you can recreate." + soon
 }
 
-// each writes how much every machine of a database has.
-func each(d *state.Database, bytes int64) string {
+// perMachine formats an amount of memory as in "1GB on each of machines 1 and 2".
+func perMachine(d *state.Database, bytes int64) string {
 	if len(d.Members) == 1 {
 		return fmt.Sprintf("%s on %s", bytesize.Text(bytes), machines(d.Members))
 	}
 	return fmt.Sprintf("%s on each of %s", bytesize.Text(bytes), machines(inMemory(d)))
 }
 
-// inMemory returns the members that are no witness.
+// inMemory returns the members that are not witnesses.
 func inMemory(d *state.Database) []*state.Member {
 	return slices.DeleteFunc(slices.Clone(d.Members), func(m *state.Member) bool { return m.Witness })
 }
 
-// machines writes "machines 1, 2 and 3".
+// machines formats the members' machines as in "machines 1, 2 and 3".
 func machines(members []*state.Member) string {
 	var ids []int
 	for _, m := range members {
