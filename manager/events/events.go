@@ -14,10 +14,10 @@ import (
 	"unicode/utf8"
 )
 
-// Severity is how bad an event is, with the words of Redis Enterprise.
+// Severity is the severity of an event, as Redis Enterprise names it.
 type Severity string
 
-// The severities, the least first.
+// The severities, in ascending order.
 const (
 	Debug    Severity = "DEBUG"
 	Info     Severity = "INFO"
@@ -29,13 +29,13 @@ const (
 // Type is what all events of a kind have in common.
 type Type struct {
 	Name     string
-	Severity Severity // of those that don't say another one
-	Text     string   // what has happened; "": the event says it in a sentence
+	Severity Severity // the default; an event can override it
+	Text     string   // the start of the message; empty if each event supplies the whole message
 }
 
 var types = map[string]Type{}
 
-// declare adds a type, and returns its name: that is what events have.
+// declare registers a type and returns its name, by which events refer to it.
 func declare(name string, severity Severity, text string) string {
 	if _, twice := types[name]; twice {
 		panic("events: " + name + " is declared twice")
@@ -44,7 +44,7 @@ func declare(name string, severity Severity, text string) string {
 	return name
 }
 
-// Endings of the types of jobs, which begin with the name of the job.
+// The type of a job's event is the job's name followed by one of these suffixes.
 const (
 	Started   = "_started"
 	Succeeded = "_succeeded"
@@ -54,7 +54,8 @@ const (
 	Warned    = "_warning"
 )
 
-// Of returns a type by its name, and whether there is such a one. Others are of earlier or later releases.
+// Of looks up a type by name, and reports whether it is known. Unknown types come from other
+// releases, and get the severity Info.
 func Of(name string) (Type, bool) {
 	if t, known := types[name]; known {
 		return t, true
@@ -73,7 +74,7 @@ func Of(name string) (Type, bool) {
 	return t, true
 }
 
-// Names returns all types that are declared, in the order of the alphabet.
+// Names returns the sorted names of all declared types.
 func Names() (all []string) {
 	for name := range types {
 		all = append(all, name)
@@ -82,7 +83,7 @@ func Names() (all []string) {
 	return all
 }
 
-// Say returns what people read of an event that says details, or "" if it says nothing more.
+// Say returns an event's message: the type's text, followed by details if there are any.
 func (t Type) Say(details string) string {
 	if t.Text == "" || details == "" {
 		return t.Text + details
@@ -90,7 +91,8 @@ func (t Type) Say(details string) string {
 	return t.Text + ": " + details
 }
 
-// Sentence returns what people read of an event by its text in the log: earlier releases have noted the details alone, such as a name.
+// Sentence returns the message to display for an event's stored text. Earlier releases stored a
+// different wording, or only the details, such as a name.
 func (t Type) Sentence(noted string) string {
 	if strings.HasPrefix(noted, t.Text) {
 		return noted
@@ -101,7 +103,8 @@ func (t Type) Sentence(noted string) string {
 	return t.Say(noted)
 }
 
-// Line returns a text so that it is one line of a log or a mail, whatever it has: what can't be seen, or would end the line, is written as in Go's strings.
+// Line makes text safe for a single line of a log or an email. It escapes line breaks and other
+// unprintable characters as in a Go string literal.
 func Line(text string) string {
 	if strings.IndexFunc(text, func(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) }) < 0 {
 		return text
@@ -110,7 +113,8 @@ func Line(text string) string {
 	return strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
 }
 
-// alert is declare for a condition, whose events say in a sentence what holds, or doesn't any more.
+// alert declares the event type of an alert, unless it already exists. The type has no text,
+// because each event describes the condition that was raised or cleared.
 func alert(name string) string {
 	if _, declared := types[name]; declared {
 		return name

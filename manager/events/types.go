@@ -1,11 +1,13 @@
 package events
 
-// The types, by what they are about. Names that Redis Enterprise has are its own; agents know them.
+// This file lists the event types by subject. Where Redis Enterprise has an equivalent, its name is
+// used, so that existing monitoring agents recognize it.
 //
-// Each is a word for programs, with how bad it is and what people read. Behind that text comes what the event says itself, such as a name; without a text
-// that is a sentence already.
+// Each type has a machine-readable name, a default severity and a text. An event appends its
+// details, such as a user name, to the text. If the text is empty, the event supplies the whole
+// message.
 
-// Of the cluster and its managers.
+// Events of the cluster and its managers.
 var (
 	ClusterCreated    = declare("cluster_created", Info, "the cluster was created")
 	ClusterUpdated    = declare("cluster_updated", Info, "")
@@ -41,7 +43,7 @@ var (
 	SignOnDeleted     = declare("sso_deleted", Info, "the single sign-on configuration was deleted")
 )
 
-// Of databases.
+// Events of databases.
 var (
 	DatabaseCreated       = declare("cluster_bdb_created", Info, "database creation was requested")
 	DatabaseReady         = declare("bdb_ready", Info, "the database is ready")
@@ -89,7 +91,7 @@ var (
 	SlowLogReset          = declare("bdb_slowlog_reset", Info, "the slow log was reset")
 )
 
-// Of people, roles and ACLs.
+// Events of users, roles and ACLs.
 var (
 	UserCreated     = declare("user_created", Info, "a user was created")
 	UserUpdated     = declare("user_updated", Info, "a user was changed")
@@ -109,9 +111,9 @@ var (
 	ACLDeleted      = declare("redis_acl_deleted", Info, "an ACL was deleted")
 )
 
-// Alerts: conditions that begin and end, with the names that Redis Enterprise has for its own. Package health says what they are.
+// Alerts, which are raised and later cleared. Package health defines their conditions.
 var (
-	MachineDown         = alert(MachineFailed) // which has another event when it ends
+	MachineDown         = alert(MachineFailed) // its end is logged as MachineReturned
 	MachineMemory       = alert("node_memory")
 	MachineProcessors   = alert("node_cpu_utilization")
 	MachineTraffic      = alert("node_net_throughput")
