@@ -22,7 +22,7 @@ var coordinationMetrics = map[string]struct{ field, help string }{
 
 // coordination exports a database's leases and captures, with each shard counted once.
 func (s *scrape) coordination(d *state.Database) {
-	now := cmp.Or(s.present.Databases[d.ID], nothing).Now
+	now := cmp.Or(s.present.Databases[d.ID], noMetrics).Now
 	for name, m := range coordinationMetrics {
 		s.gauge(name, now[m.field], s.database(d))
 	}

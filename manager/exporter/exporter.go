@@ -14,22 +14,23 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// Port is where Prometheus asks.
+// Port is the port that Prometheus scrapes.
 const Port = 8070
 
-// Cluster is what is shown.
+// Cluster supplies the data to export.
 type Cluster interface {
-	State() *state.State // nil: this machine isn't in one
+	State() *state.State // nil if this machine is not in a cluster
 	Machine() int
 	Figures() *figures.Keeper
 	Survey(ctx context.Context) *survey.Survey
-	// Unserved returns why clients of a database aren't served, "" if they are.
+	// Unserved returns why a database is unavailable, or "" if it is available.
 	Unserved(ctx context.Context, s *state.State, d *state.Database) string
-	// Regions returns how these are, by the IDs of databases.
+	// Regions returns the status of each multi-region database, by database ID.
 	Regions(ctx context.Context) map[int]*roster.Status
 }
 
-// Handler returns the pages: / and /metrics, /v2, and /v2/node of this machine alone.
+// Handler serves the v1 metrics at / and /metrics, the v2 metrics at /v2, and the v2 metrics of
+// this machine alone at /v2/node.
 func Handler(c Cluster, log hclog.Logger) http.Handler {
 	mux := http.NewServeMux()
 	page := func(pattern string, collect func(*scrape)) {
@@ -44,7 +45,7 @@ func Handler(c Cluster, log hclog.Logger) http.Handler {
 				collect(&scrape{ctx: r.Context(), out: out, c: c, key: "bdb", state: s, present: c.Figures().Present(r.Context()), survey: c.Survey(r.Context()),
 					regions: c.Regions(r.Context())})
 			}))
-			// A metric that can't be shown is no reason to show none.
+			// One invalid metric must not fail the whole scrape.
 			promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError, ErrorLog: logger{log}}).ServeHTTP(w, r)
 		})
 	}
@@ -55,7 +56,8 @@ func Handler(c Cluster, log hclog.Logger) http.Handler {
 	return mux
 }
 
-// collector is a function that returns metrics. Which there are depends on the databases, so it describes none.
+// collector adapts a function to prometheus.Collector. The set of metrics depends on the databases,
+// so it is an unchecked collector that describes none in advance.
 type collector func(chan<- prometheus.Metric)
 
 // Describe implements prometheus.Collector.
@@ -69,7 +71,7 @@ type logger struct{ hclog.Logger }
 // Println implements promhttp.Logger.
 func (l logger) Println(all ...any) { l.Warn("cannot export all metrics", "reason", all) }
 
-// scrape is one request.
+// scrape holds the data for one scrape request.
 type scrape struct {
 	ctx     context.Context
 	out     chan<- prometheus.Metric
@@ -78,14 +80,14 @@ type scrape struct {
 	present *figures.Present
 	survey  *survey.Survey
 	regions map[int]*roster.Status
-	key     string // the label with a database's number
-	bare    bool   // without the labels that all would have on one machine
+	key     string // name of the label with the database ID
+	bare    bool   // omit constantLabels
 }
 
-// labels are names and their values, by turns.
+// labels holds alternating label names and values.
 type labels []string
 
-// add shows a value.
+// add exports a sample with the given labels and the cluster's name.
 func (s *scrape) add(kind prometheus.ValueType, name string, v float64, of labels) {
 	var names, values []string
 	for all := append(labels{"cluster", s.state.Cluster.Name}, of...); len(all) > 1; all = all[2:] {
@@ -111,7 +113,7 @@ func (s *scrape) database(d *state.Database) labels {
 	return of
 }
 
-func truth(is bool) float64 {
+func boolValue(is bool) float64 {
 	if is {
 		return 1
 	}

@@ -90,7 +90,7 @@ func TestFromTheFirstSecond(t *testing.T) {
 		t.Errorf("%v", up)
 	}
 	for _, up := range all["quorate_machine_up"].GetMetric() {
-		if want := truth(label(up, "node") == "1"); up.GetGauge().GetValue() != want {
+		if want := boolValue(label(up, "node") == "1"); up.GetGauge().GetValue() != want {
 			t.Errorf("%v, want %v", up, want)
 		}
 	}

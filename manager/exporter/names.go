@@ -6,28 +6,30 @@ import (
 	"strings"
 )
 
-// bdbStates are metrics of databases that are states: the number now.
-var bdbStates = []string{"conns", "monitor_sessions_count", "used_memory", "mem_size_lua", "mem_frag_ratio", "mem_not_counted_for_evict", "no_of_keys", "no_of_expires", "instantaneous_ops_per_sec"}
+// bdbGauges are the database metrics that are exported only with their current value.
+var bdbGauges = []string{"conns", "monitor_sessions_count", "used_memory", "mem_size_lua", "mem_frag_ratio", "mem_not_counted_for_evict", "no_of_keys", "no_of_expires", "instantaneous_ops_per_sec"}
 
-// bdbRates are metrics of databases for which there is the highest value, too.
+// bdbRates are the database metrics that also have a _max variant.
 var bdbRates = []string{"total_req", "read_req", "write_req", "other_req", "total_res", "read_res", "write_res", "other_res", "total_connections_received", "ingress_bytes", "egress_bytes",
 	"read_hits", "read_misses", "write_hits", "write_misses", "evicted_objects", "expired_objects", "pubsub_channels", "pubsub_patterns", "shard_cpu_user", "shard_cpu_system",
 	"main_thread_cpu_user", "main_thread_cpu_system", "fork_cpu_user", "fork_cpu_system"}
 
-// latencies are only there with traffic, and in seconds. The REST API has microseconds.
+// latencies are exported only while there is traffic. They are in seconds, whereas the REST API
+// uses microseconds.
 var latencies = []string{"avg_latency", "avg_read_latency", "avg_write_latency", "avg_other_latency"}
 
-// listenerRates are what clients do at one machine.
+// listenerRates measure a database's client traffic on one machine.
 var listenerRates = []string{"total_req", "read_req", "write_req", "other_req", "total_res", "read_res", "write_res", "other_res", "total_connections_received", "max_connections_exceeded", "ingress_bytes", "egress_bytes"}
 
-// nodeRates are metrics of machines of which there are also the highest, lowest and middle second.
+// nodeRates are the machine metrics that also have _max, _min and _median variants, which are
+// computed from one-second samples.
 var nodeRates = []string{"cpu_user", "cpu_system", "cpu_idle", "cpu_iowait", "cpu_irqs", "cpu_nice", "cpu_steal", "ingress_bytes", "egress_bytes"}
 
-// nodeStates are the others.
-var nodeStates = []string{"free_memory", "available_memory", "available_memory_no_overbooking", "provisional_memory", "provisional_memory_no_overbooking",
+// nodeGauges are the machine metrics that are exported only with their current value.
+var nodeGauges = []string{"free_memory", "available_memory", "available_memory_no_overbooking", "provisional_memory", "provisional_memory_no_overbooking",
 	"persistent_storage_free", "persistent_storage_avail", "ephemeral_storage_free", "ephemeral_storage_avail", "conns", "total_req", "cur_aof_rewrites"}
 
-// shardInfo are the fields of INFO that a shard's metrics have, under the same names.
+// shardInfo lists the INFO fields that are exported as shard metrics under the same names.
 var shardInfo = strings.Fields(`acl_access_denied_auth acl_access_denied_channel acl_access_denied_cmd acl_access_denied_key active_defrag_running allocator_active allocator_allocated
 	allocator_resident aof_current_size aof_delayed_fsync aof_last_cow_size aof_rewrite_in_progress aof_rewrites aof_rewrites_consecutive_failures blocked_clients connected_clients
 	connected_slaves current_eviction_exceeded_time dump_payload_sanitizations evicted_clients evicted_keys expire_cycle_cpu_milliseconds expired_keys instantaneous_input_kbps
@@ -38,11 +40,11 @@ var shardInfo = strings.Fields(`acl_access_denied_auth acl_access_denied_channel
 	total_net_repl_output_bytes tracking_clients tracking_total_keys tracking_total_prefixes uptime_in_seconds used_memory used_memory_dataset used_memory_functions used_memory_lua
 	used_memory_overhead used_memory_peak used_memory_rss used_memory_scripts used_memory_scripts_eval used_memory_startup used_memory_vm_eval used_memory_vm_functions used_memory_vm_total`)
 
-// renamed are fields that have other names in metrics.
+// renamed maps INFO fields to metric names where the two differ.
 var renamed = map[string]string{"keyspace_hits": "keyspace_read_hits", "keyspace_misses": "keyspace_read_misses"}
 
-// explained says what those metrics are that the name doesn't explain.
-var explained = map[string]string{
+// helpTexts describes the metrics whose names are not self-explanatory.
+var helpTexts = map[string]string{
 	"bdb_up":                     "1 if the database is available to clients.",
 	"bdb_status":                 "Always 1. The status label holds the database's status.",
 	"bdb_memory_limit":           "Memory limit of the database, in bytes. A replicated database's data counts twice. 0 means no limit.",
@@ -66,9 +68,9 @@ var explained = map[string]string{
 	"cluster_shards_limit":            "Always 2147483647, because the number of shards is not limited by a license.",
 }
 
-// help returns the line above a metric.
+// help returns a metric's HELP text.
 func help(name string) string {
-	if text := cmp.Or(explained[name], coordinationMetrics[name].help); text != "" {
+	if text := cmp.Or(helpTexts[name], coordinationMetrics[name].help); text != "" {
 		return text
 	}
 	switch base := strings.TrimSuffix(name, "_max"); {

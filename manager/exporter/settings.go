@@ -14,7 +14,7 @@ type Changer interface {
 	Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error)
 }
 
-// Set changes how metrics are shown.
+// Set changes the exporter's settings in the cluster state.
 func Set(ctx context.Context, c Changer, who string, edit func(*state.Metrics)) (*state.State, error) {
 	return c.Change(ctx, who, func(s *state.State) ([]system.Event, error) {
 		now := state.Metrics{}

@@ -12,29 +12,30 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// v2 shows counters, of which Prometheus makes rates. Of the latencies there are sum and count, and no histogram.
-func (s *scrape) v2() { s.second(0) }
+// v2 exports Redis Enterprise's v2 metrics, which use counters and leave rates to Prometheus. The
+// latency histograms have a sum and a count, but no buckets.
+func (s *scrape) v2() { s.collectV2(0) }
 
-// v2Node is v2 of this machine alone, without the labels that it would have everywhere.
+// v2Node exports the v2 metrics of this machine alone, without constantLabels.
 func (s *scrape) v2Node() {
 	s.bare = true
-	s.second(s.c.Machine())
+	s.collectV2(s.c.Machine())
 }
 
 func (s *scrape) counter(name string, v float64, of labels) {
 	s.add(prometheus.CounterValue, name, v, of)
 }
 
-// statuses are the numbers that stand for them.
+// statuses maps a database's status to the value of db_status.
 var statuses = map[state.Status]float64{state.Active: 0, state.Changing: 1, state.Pending: 2, state.Deleting: 4, state.Recovering: 5, state.Failed: 99}
 
-// second shows all of v2 that is about a machine; 0: the whole cluster.
-func (s *scrape) second(machine int) {
+// collectV2 exports the v2 metrics of one machine, or of the whole cluster if machine is 0.
+func (s *scrape) collectV2(machine int) {
 	s.key = "db"
 	here := func(id int) bool { return machine == 0 || machine == id }
 	for _, id := range s.state.MachineIDs() {
 		if here(id) {
-			s.secondNode(id)
+			s.machineV2(id)
 		}
 	}
 	for _, id := range s.state.DatabaseIDs() {
@@ -49,8 +50,8 @@ func (s *scrape) second(machine int) {
 			if d.Wanted.TLS {
 				tls = "enabled"
 			}
-			s.saved(d)
-			s.inRegions(d)
+			s.backups(d)
+			s.regionMetrics(d)
 			s.percentiles(d)
 			s.coordination(d)
 			s.gauge("db_memory_limit_bytes", float64(d.Wanted.Size), of)
@@ -78,18 +79,18 @@ func (s *scrape) second(machine int) {
 	}
 	s.gauge("total_nodes_count", float64(len(s.state.Machines)), nil)
 	s.gauge("total_live_nodes_count", float64(len(s.survey.Machines)), nil)
-	s.gauge("has_quorum", truth(2*len(s.survey.Machines) > len(s.state.Machines)), nil)
+	s.gauge("has_quorum", boolValue(2*len(s.survey.Machines) > len(s.state.Machines)), nil)
 	s.gauge("license_shards_limit", math.MaxInt32, nil)
 	s.gauge("users_count", float64(len(s.state.Cluster.Users)), nil)
 }
 
-func (s *scrape) secondNode(id int) {
+func (s *scrape) machineV2(id int) {
 	of, r, n := labels{"node", number(id)}, s.survey.Machines[id], s.present.Machines[id]
-	s.gauge("quorate_machine_up", truth(r != nil), of)
+	s.gauge("quorate_machine_up", boolValue(r != nil), of)
 	if r != nil {
 		s.gauge("node_metrics_up", 1, of)
 	}
-	s.gauge("is_primary", truth(s.state.Leader == id), of)
+	s.gauge("is_primary", boolValue(s.state.Leader == id), of)
 	if r != nil && !r.CertificateEnds.IsZero() {
 		s.gauge("node_cert_expires_in_seconds", time.Until(r.CertificateEnds).Round(time.Second).Seconds(), append(of, "logical_name", "api"))
 	}
@@ -106,7 +107,7 @@ func (s *scrape) secondNode(id int) {
 	}
 }
 
-// endpoint shows what clients have done at one of a database's machines since its server began.
+// endpoint exports a database's client traffic on one machine, counted since the server started.
 func (s *scrape) endpoint(d *state.Database, member *state.Member) {
 	info := s.info(d, member.Machine)
 	if info == nil {
@@ -114,7 +115,7 @@ func (s *scrape) endpoint(d *state.Database, member *state.Member) {
 	}
 	of := append(s.database(d), "node", number(member.Machine), "proxy", number(member.Machine))
 	value := func(text string) float64 {
-		v, _ := strconv.ParseFloat(text, 64) // the server has written it; "" from an earlier release
+		v, _ := strconv.ParseFloat(text, 64) // 0 if an earlier release lacks the field
 		return v
 	}
 	for _, kind := range []string{"read", "write", "other"} {
@@ -135,7 +136,7 @@ func (s *scrape) endpoint(d *state.Database, member *state.Member) {
 	s.counter("endpoint_egress", value(info["total_net_output_bytes"]), of)
 }
 
-// everywhere are the labels that a page about one machine leaves out.
-var everywhere = []string{"cluster", "node"}
+// constantLabels are the same for all metrics of one machine, so /v2/node omits them.
+var constantLabels = []string{"cluster", "node"}
 
-func (s *scrape) shown(label string) bool { return !s.bare || !slices.Contains(everywhere, label) }
+func (s *scrape) shown(label string) bool { return !s.bare || !slices.Contains(constantLabels, label) }
