@@ -7,11 +7,15 @@ import (
 	"github.com/quorate/quorate/internal/histogram"
 )
 
-// Columns of databases and their shards: numbers that can be added up, so that the figures of a database are the sum of those of its members, and those
-// of an hour the mean of its quarters. So a rate is of events a second, and a latency the time that all of them took: who looks divides.
+// The columns of database and shard metrics, as indexes into row.values. Event counts are rates per
+// second.
+//
+// Columns are chosen so that they can be summed over members and averaged over time. For example,
+// latency is stored as the total time of all commands, which readers divide by the number of
+// commands.
 const (
 	clients   = iota
-	connected // a second, as all that has no other unit below
+	connected // new connections
 	refused
 	reads
 	writes
@@ -21,33 +25,33 @@ const (
 	otherTime
 	received // bytes
 	sent     // bytes
-	cpuUser  // processors
+	cpuUser  // cores
 	cpuSystem
 	childUser
 	childSystem
 	resident // bytes
 	blocked  // clients
-	monitors // clients that see what others do
+	monitors // clients that run MONITOR
 	channels
 	patterns
-	fullSyncs // since the server's start
+	fullSyncs // since the server started
 	changes   // since lastSave
-	rewriting // an append-only file is being written anew
+	rewriting // 1 during an AOF rewrite
 	lastSave  // Unix time
 	lastUsed  // Unix time of the last command
-	keys      // from here on it is of the data: every copy of a shard has the same
+	keys      // from here to evicted, columns describe the data, which a shard's replicas share
 	expires
 	averageTTL // ms
 	data       // bytes
-	dataPeak   // the most that data was in the time
+	dataPeak   // the maximum of data in the interval
 	scripts    // bytes
 	hits
 	misses
 	expired
 	evicted
-	copied // bytes of data, with all copies
-	used   // bytes of data as the size of a database counts them: a replicated one has them twice, as in Redis Enterprise
-	leads  // 1 for the copy that clients' writes go to
+	copied // bytes of data, summed over all replicas
+	used   // bytes that count toward the limit: twice the data if replicated, as in Redis Enterprise
+	leads  // 1 for a shard's primary
 
 	loggedHits // the part of hits that every replica may count
 	loggedMisses
@@ -71,39 +75,41 @@ const (
 
 // Columns of machines and the whole cluster.
 const (
-	machines = iota // how many
-	busyUser        // parts of all processors' time
+	machines = iota // the number of machines that the row covers
+	busyUser        // fraction of the total CPU time, as are the columns up to idle
 	busyNice
 	busySystem
 	busyIRQ
-	waiting // for a disk
+	waiting // I/O wait
 	stolen
 	idle
 	memory         // bytes
-	freeMemory     // that programs could still get
-	usableMemory   // that databases there could still get
-	promisable     // that further databases can be promised
-	diskSize       // of the manager's directory
-	diskFree       // for root
-	diskAvailable  // for others
-	tempSize       // of temporary files
+	freeMemory     // bytes available to any process
+	usableMemory   // bytes still available to the databases
+	reservable     // bytes that no database has reserved
+	diskSize       // the file system of the manager's directory
+	diskFree       // including the blocks reserved for root
+	diskAvailable  // to unprivileged users
+	tempSize       // the file system of the temporary directory
 	tempFree       //
 	tempAvailable  //
-	machineClients // of databases
+	machineClients // client connections to all databases
 	machineCommands
 	machineTime // microseconds that commands took
 	machineReceived
 	machineSent
 	machineResident // bytes of the databases' servers
-	rewrites        // snapshots that are being written
+	rewrites        // AOF rewrites in progress
 )
 
-// kind is a kind of objects that have the same columns.
+// kind is the schema of a series: dataKind for databases and shards, machineKind for machines and
+// the cluster.
 type kind struct {
-	// columns are their names in files and among managers: another release may have others, or in another order.
+	// columns holds the names used in files and between managers. Another release may have
+	// different columns, or a different order.
 	columns []string
-	// most: of a longer time the highest value counts, and not the mean.
-	most []int
+	// maxColumns are downsampled by their maximum instead of their mean.
+	maxColumns []int
 }
 
 // latencyBounds names the latency buckets by their upper bounds, as columns and in INFO.
@@ -118,30 +124,33 @@ var dataKind = &kind{
 	columns: slices.Concat([]string{"clients", "connected", "refused", "reads", "writes", "others", "read_us", "write_us", "other_us", "received", "sent", "cpu_user", "cpu_system", "child_user", "child_system",
 		"resident", "blocked", "monitors", "channels", "patterns", "full_syncs", "changes", "rewriting", "last_save", "last_used", "keys", "expires", "ttl_ms", "data", "data_peak", "scripts", "hits", "misses", "expired",
 		"evicted", "copied", "used", "leads", "logged_hits", "logged_misses", "counts_by_shard", "shard_calls", "shard_us"}, coordinationColumns, latencyBounds),
-	most: []int{lastSave, lastUsed, dataPeak, fullSyncs, captureBacklog},
+	maxColumns: []int{lastSave, lastUsed, dataPeak, fullSyncs, captureBacklog},
 }
 
 var machineKind = &kind{columns: []string{"machines", "user", "nice", "system", "irq", "iowait", "steal", "idle", "memory", "free_memory", "usable_memory", "promisable", "disk", "disk_free",
 	"disk_available", "temp", "temp_free", "temp_available", "clients", "commands", "command_us", "received", "sent", "resident", "rewrites"}}
 
-// Ring is how long each value of a ring is of, and how many there are.
+// Ring describes a ring buffer of metrics: it holds Rows rows, each of which covers Seconds
+// seconds.
 type Ring struct {
 	Name    string // as Redis Enterprise calls it
 	Seconds int64
 	Rows    int
 }
 
-// Rings have the same values, ever longer. Each has room for what one value of the next is made of.
+// Rings lists the resolutions of every series, finest first. Each ring holds enough rows to compute
+// one row of the next.
 var Rings = []Ring{{"1sec", 1, 10}, {"10sec", 10, 30}, {"5min", 300, 12}, {"15min", 900, 96}, {"1hour", 3600, 168}, {"12hour", 43200, 62}, {"1week", 604800, 53}}
 
-// row is what was measured in a time.
+// row holds the metrics of one interval.
 type row struct {
 	start   int64   // Unix time, a multiple of its ring's seconds
-	seconds float64 // of that time that were measured: the rest is a gap
+	seconds float64 // how much of the interval was measured; the rest is a gap
 	values  []float64
 }
 
-// mean returns what several rows are together, as a row of a longer time. Of rows that overlap the time isn't longer than the whole.
+// mean combines rows into one for an interval of whole seconds, weighted by their measured time.
+// Rows may overlap, so the result's measured time is capped at whole.
 func (k *kind) mean(start int64, whole float64, rows []row) row {
 	sum := row{start: start, values: make([]float64, len(k.columns))}
 	for _, r := range rows {
@@ -152,10 +161,10 @@ func (k *kind) mean(start int64, whole float64, rows []row) row {
 	}
 	for i := range sum.values {
 		if sum.values[i] /= max(sum.seconds, 1e-9); !slices.ContainsFunc(rows, func(r row) bool { return r.values[i] != rows[0].values[i] }) {
-			sum.values[i] = rows[0].values[i] // 100 keys stay 100, and don't become 100.00000000000001
+			sum.values[i] = rows[0].values[i] // avoids rounding errors such as 100.00000000000001 keys
 		}
 	}
-	for _, i := range k.most {
+	for _, i := range k.maxColumns {
 		sum.values[i] = 0
 		for _, r := range rows {
 			sum.values[i] = max(sum.values[i], r.values[i])
@@ -165,12 +174,13 @@ func (k *kind) mean(start int64, whole float64, rows []row) row {
 	return sum
 }
 
-// read takes over values with the names that another release has for them.
-func (k *kind) read(names []string, values []float64) []float64 {
+// remap converts values with the given column names, possibly from another release, to this
+// release's columns. Missing columns are 0.
+func (k *kind) remap(names []string, values []float64) []float64 {
 	all := make([]float64, len(k.columns))
 	for i, name := range k.columns {
 		if i < len(names) && names[i] == name && i < len(values) {
-			all[i] = values[i] // as usual
+			all[i] = values[i] // fast path: same position
 			continue
 		}
 		for j, other := range names {

@@ -18,7 +18,7 @@ func readCoordination(v []float64, was, now map[string]float64, seconds float64)
 		if column := leases + i; column < leasesGranted {
 			v[column] = now[name]
 		} else {
-			v[column] = since(was, now, name, seconds)
+			v[column] = counterRate(was, now, name, seconds)
 		}
 	}
 }

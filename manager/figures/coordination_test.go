@@ -17,9 +17,9 @@ func TestCoordination(t *testing.T) {
 		now := parse(fmt.Sprintf("shard1:leases=3,captures=2,capture_backlog_bytes=%.0f,leases_granted=14\n", 100+age.Seconds()) +
 			"shard2:leases=4,captures=2,capture_backlog_bytes=700,leases_granted=16,capture_rejections=8\n")
 		before.at = now.at.Add(-2 * time.Second)
-		machine := &known{at: time.Now().Add(-age), members: map[int]map[int]row{}}
+		machine := &machineSample{at: time.Now().Add(-age), members: map[int]map[int]row{}}
 		for shard, values := range now.rows(before) {
-			machine.of(id)[shard] = row{values: values}
+			machine.shardsOf(id)[shard] = row{values: values}
 		}
 		d.Members, all[id] = append(d.Members, &state.Member{ID: id, Machine: id}), machine.latest()
 	}

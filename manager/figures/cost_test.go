@@ -97,7 +97,7 @@ func TestYearsCost(t *testing.T) {
 	})
 	k := New(Options{Dir: t.TempDir(), Cluster: c, Log: hclog.Default(), Operator: func(string) *redis.Client { return nil }})
 	all := make([][]row, len(Rings))
-	for ring := firstKept; ring < len(Rings); ring++ {
+	for ring := firstOnDisk; ring < len(Rings); ring++ {
 		last := time.Now().Unix() / Rings[ring].Seconds * Rings[ring].Seconds
 		for i := range int64(Rings[ring].Rows) {
 			r := secondWith(last-i*Rings[ring].Seconds, 1.5, 7)
@@ -109,7 +109,7 @@ func TestYearsCost(t *testing.T) {
 	}
 	size := int64(0)
 	for id := range c.State().Databases {
-		f := &k.of(databaseName(id)).file
+		f := &k.seriesFor(databaseName(id)).file
 		if err := f.create(all); err != nil {
 			t.Fatal(err)
 		}

@@ -15,18 +15,22 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Each machine asks the others every ten seconds for their last figures, and makes of all what databases and the cluster are. It keeps those of the cluster
-// and of databases with a member here. So their history is on every machine where their data is: it goes on when one is lost, and the next one that gets
-// the data asks for it. Only what one machine is about stands only there: its own figures, and those of the shards that it has.
+// Every ten seconds, each machine fetches the latest metrics of all machines, and aggregates them
+// for the cluster and for each database that has a member on it. A database's history is thus
+// stored wherever its data is. It survives the loss of a machine, and a machine that gets a new
+// member backfills it from the others. The history of a machine and of its shard replicas is stored
+// only on that machine.
 
-// othersIn is how long other machines may take to answer.
-const othersIn = 3 * time.Second
+// peerTimeout is the timeout for a query to another machine.
+const peerTimeout = 3 * time.Second
 
-// table is how managers tell each other values. The names of columns come first, as releases have different ones.
+// table is the format in which managers exchange metrics. Data and Machine hold the column names,
+// which differ between releases.
 type table struct {
 	Data    []string `json:"data"`
 	Machine []string `json:"machine"`
-	// Series has the rings of objects by the names of their files. A value is its start, its seconds, and the columns.
+	// Series is indexed by series name, ring and row. A row consists of its start, its measured
+	// seconds and its columns.
 	Series map[string][][][]float64 `json:"series"`
 }
 
@@ -39,7 +43,7 @@ func (t *table) add(name string, ring int, rows []row) {
 	}
 }
 
-// rows returns a ring of an object as another machine has told it. It may be of another release.
+// rows returns one ring of a series, converted to this release's columns.
 func (t *table) rows(name string, ring int) (all []row) {
 	what, names := dataKind, t.Data
 	if name == machineName || name == clusterName {
@@ -50,22 +54,22 @@ func (t *table) rows(name string, ring int) (all []row) {
 	}
 	for _, v := range t.Series[name][ring] {
 		if len(v) > 2 {
-			all = append(all, row{start: int64(v[0]), seconds: v[1], values: what.read(names, v[2:])})
+			all = append(all, row{start: int64(v[0]), seconds: v[1], values: what.remap(names, v[2:])})
 		}
 	}
 	return all
 }
 
-// question is what one machine asks another.
-type question struct {
+// peerQuery is a request for another machine's metrics.
+type peerQuery struct {
 	names    []string // of series; "shard-" for all shards
 	rings    []int
-	from, to int64 // Unix time; 0: all that is kept
-	last     bool  // only the newest values
-	fresh    bool  // servers that weren't asked in this second are
+	from, to int64 // Unix time; 0 means unbounded
+	last     bool  // return only the newest row
+	fresh    bool  // first sample the servers that were not sampled in this second
 }
 
-func (q *question) path() string {
+func (q *peerQuery) path() string {
 	v := url.Values{"names": {strings.Join(q.names, ",")}, "from": {strconv.FormatInt(q.from, 10)}, "to": {strconv.FormatInt(q.to, 10)}}
 	for _, ring := range q.rings {
 		v.Add("ring", Rings[ring].Name)
@@ -79,10 +83,10 @@ func (q *question) path() string {
 	return "/figures?" + v.Encode()
 }
 
-// ServeHTTP answers keepers of other machines.
+// ServeHTTP answers a peerQuery from another machine.
 func (k *Keeper) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	v := r.URL.Query()
-	q := &question{names: strings.Split(v.Get("names"), ","), last: v.Has("last"), fresh: v.Has("fresh")}
+	q := &peerQuery{names: strings.Split(v.Get("names"), ","), last: v.Has("last"), fresh: v.Has("fresh")}
 	q.from, _ = strconv.ParseInt(v.Get("from"), 10, 64) // 0: from the beginning
 	q.to, _ = strconv.ParseInt(v.Get("to"), 10, 64)
 	for _, name := range v["ring"] {
@@ -91,25 +95,25 @@ func (k *Keeper) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(k.answer(r.Context(), q)) // who has asked is gone
+	_ = json.NewEncoder(w).Encode(k.answer(r.Context(), q)) // fails if the caller has disconnected
 }
 
-// answer returns what this machine has.
-func (k *Keeper) answer(ctx context.Context, q *question) *table {
+// answer runs a query against this machine's series.
+func (k *Keeper) answer(ctx context.Context, q *peerQuery) *table {
 	if q.fresh {
 		k.refresh(ctx)
 	}
 	t := &table{Data: dataKind.columns, Machine: machineKind.columns, Series: map[string][][][]float64{}}
 	now := time.Now().Unix()
 	for _, name := range k.names(q.names) {
-		s := k.of(name)
+		s := k.seriesFor(name)
 		for _, ring := range q.rings {
 			from, to := q.from, q.to
 			if to == 0 {
 				to = now + 1
 			}
-			if q.last { // by the clock here: that of who asks may be another
-				from, to = now-2*Rings[1].Seconds-exchangeAt, now+1
+			if q.last { // use the local clock, because the caller's may differ
+				from, to = now-2*Rings[1].Seconds-exchangeDelay, now+1
 			}
 			rows := s.since(ring, from, to)
 			if q.last && len(rows) > 1 {
@@ -121,7 +125,8 @@ func (k *Keeper) answer(ctx context.Context, q *question) *table {
 	return t
 }
 
-// names returns those that are known here, with all shards for "shard-".
+// names returns the wanted series names that are valid here, and expands "shard-" to all local
+// shards.
 func (k *Keeper) names(wanted []string) (all []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -146,16 +151,16 @@ func (k *Keeper) names(wanted []string) (all []string) {
 	return all
 }
 
-// refresh asks the servers here that weren't asked in this second.
+// refresh samples the local servers that have not been sampled in this second.
 func (k *Keeper) refresh(ctx context.Context) {
-	k.arrange(k.Cluster.State()) // a database may have come a moment ago
+	k.syncServers(k.Cluster.State()) // a database may just have been created
 	k.mu.Lock()
 	servers := maps.Clone(k.servers)
 	k.mu.Unlock()
 	var wg sync.WaitGroup
-	turns := make(chan struct{}, atOnce)
+	turns := make(chan struct{}, maxConcurrentSamples)
 	for name, one := range servers {
-		wg.Go(func() { // ends with its answer, after askedFor at the latest
+		wg.Go(func() { // bounded by sampleTimeout for each server
 			turns <- struct{}{}
 			defer func() { <-turns }()
 			k.measure(ctx, name, one)
@@ -164,15 +169,16 @@ func (k *Keeper) refresh(ctx context.Context) {
 	wg.Wait()
 }
 
-// everybody asks all machines the same, this one included. Those that don't answer are missing.
-func (k *Keeper) everybody(ctx context.Context, q *question) map[int]*table {
-	ctx, cancel := context.WithTimeout(ctx, othersIn)
+// queryAll sends a query to all machines, including this one. It returns the results by machine ID,
+// and omits machines that do not respond.
+func (k *Keeper) queryAll(ctx context.Context, q *peerQuery) map[int]*table {
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	all := map[int]*table{}
 	for _, id := range k.Cluster.State().MachineIDs() {
-		wg.Go(func() { // ends with the answer, at the latest when ctx does
+		wg.Go(func() { // ends with the response or with ctx
 			t, err := &table{}, error(nil)
 			if id == k.Cluster.Machine() {
 				t = k.answer(ctx, q)
@@ -190,38 +196,38 @@ func (k *Keeper) everybody(ctx context.Context, q *question) map[int]*table {
 	return all
 }
 
-// exchange learns the last figures of all machines, and adds them up.
+// exchange fetches the latest ten-second rows of all machines, and stores their aggregates.
 func (k *Keeper) exchange(ctx context.Context) {
 	now := time.Now()
-	answers := k.everybody(ctx, &question{names: []string{machineName, "shard-"}, rings: []int{1}, last: true})
+	answers := k.queryAll(ctx, &peerQuery{names: []string{machineName, "shard-"}, rings: []int{1}, last: true})
 	start := now.Unix()/Rings[1].Seconds*Rings[1].Seconds - Rings[1].Seconds
 	all := k.learn(now, answers, 1)
-	s := k.Cluster.State() // a database may have been deleted while somebody was waited for
+	s := k.Cluster.State() // a database may have been deleted during the query
 	for _, id := range s.DatabaseIDs() {
 		if d := s.Databases[id]; d.MemberOn(k.Cluster.Machine()) != nil {
 			if r, ok := all.database(d, start); ok {
-				k.of(databaseName(id)).add(1, r)
+				k.seriesFor(databaseName(id)).add(1, r)
 			}
 		}
 	}
 	if r, ok := all.cluster(start); ok {
-		k.of(clusterName).add(1, r)
+		k.seriesFor(clusterName).add(1, r)
 	}
 	k.fillGaps(ctx, s, answers)
 }
 
-// learn remembers what machines have said, and returns it.
+// learn caches and returns the newest rows in each machine's response.
 func (k *Keeper) learn(now time.Time, answers map[int]*table, ring int) snapshot {
 	all := snapshot{}
 	for id, t := range answers {
-		one := &known{at: now, members: map[int]map[int]row{}}
+		one := &machineSample{at: now, members: map[int]map[int]row{}}
 		if rows := t.rows(machineName, ring); len(rows) > 0 {
 			one.machine = rows[len(rows)-1]
 		}
 		for name := range t.Series {
 			shard := shardNumber(name)
 			if rows := t.rows(name, ring); shard != 0 && len(rows) > 0 {
-				one.of(shard / shardsOfMember)[shard%shardsOfMember] = rows[len(rows)-1]
+				one.shardsOf(shard / shardsOfMember)[shard%shardsOfMember] = rows[len(rows)-1]
 			}
 		}
 		all[id] = one
@@ -230,18 +236,20 @@ func (k *Keeper) learn(now time.Time, answers map[int]*table, ring int) snapshot
 	defer k.mu.Unlock()
 	for id, one := range all {
 		switch {
-		case one.machine.values == nil: // it has just begun
+		case one.machine.values == nil: // its manager has just started
 		case id == k.Cluster.Machine():
 			k.here = one
 		default:
 			k.known[id] = one
 		}
 	}
-	maps.DeleteFunc(k.known, func(id int, _ *known) bool { return k.Cluster.State().Machines[id] == nil })
+	maps.DeleteFunc(k.known, func(id int, _ *machineSample) bool { return k.Cluster.State().Machines[id] == nil })
 	return all
 }
 
-// fillGaps asks other machines, once after the beginning, for what they have measured of the cluster and of databases here when this machine didn't.
+// fillGaps backfills the cluster and database series with rows that other machines recorded and
+// this one missed. It does so once per series after the manager starts, as soon as another machine
+// is up. A failed request is not retried.
 func (k *Keeper) fillGaps(ctx context.Context, s *state.State, up map[int]*table) {
 	var names []string
 	k.mu.Lock()
@@ -255,10 +263,10 @@ func (k *Keeper) fillGaps(ctx context.Context, s *state.State, up map[int]*table
 	if len(names) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, 5*othersIn)
+	ctx, cancel := context.WithTimeout(ctx, 5*peerTimeout)
 	defer cancel()
-	q := &question{names: names, to: time.Now().Unix()}
-	for ring := firstKept; ring < len(Rings); ring++ {
+	q := &peerQuery{names: names, to: time.Now().Unix()}
+	for ring := firstOnDisk; ring < len(Rings); ring++ {
 		q.rings = append(q.rings, ring)
 	}
 	for id := range up {
@@ -273,7 +281,7 @@ func (k *Keeper) fillGaps(ctx context.Context, s *state.State, up map[int]*table
 		for _, name := range names {
 			for _, ring := range q.rings {
 				if rows := t.rows(name, ring); len(rows) > 0 {
-					k.of(name).fill(ring, rows)
+					k.seriesFor(name).fill(ring, rows)
 				}
 			}
 		}

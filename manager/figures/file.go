@@ -16,19 +16,22 @@ import (
 	"github.com/quorate/quorate/internal/fsutil"
 )
 
-// A file has a head, which says what is in it, and one place for each value of each ring but the first: that is only kept in memory. It has its full size
-// from the beginning, so that a disk that fills up meanwhile stops nothing. A value's place follows from its time, so nothing has to say where a ring
-// begins, and a value that was never measured, or that a crash has cut, is a gap. Two other ways were open. A log with a summary now and then is
-// written with fewer seeks, but has to be cleaned up, and grows until then. SQLite would be a second storage engine in the program, for 400 rows.
+// A metrics file stores one series. It has a header, and a fixed slot for each row of every ring
+// except the first, which is kept in memory. The file is created at its full size, so recording
+// continues if the disk fills up later. A row's slot follows from its start time, so no write
+// position is stored. A row that was never written, or that a crash has torn, reads as a gap.
+//
+// An append-only log would need fewer seeks, but would grow until it is compacted. SQLite would add
+// a second storage engine for about 400 rows.
 
 const (
-	magic     = "quorate figures 1\n"
-	headBytes = 4096
-	rowHead   = 4 + 4 + 8 // checksum, seconds, start
-	firstKept = 1         // of Rings
+	magic       = "quorate figures 1\n"
+	headBytes   = 4096
+	rowHead     = 4 + 4 + 8 // checksum, seconds, start
+	firstOnDisk = 1         // index of the first of Rings that is stored in the file
 )
 
-// head describes a file.
+// head is a file's header. It is stored as JSON after magic, and padded with zeros to headBytes.
 type head struct {
 	Columns []string `json:"columns"`
 	Rings   []Ring   `json:"rings"`
@@ -36,7 +39,8 @@ type head struct {
 
 func (h *head) rowBytes() int64 { return rowHead + 8*int64(len(h.Columns)) }
 
-// offset returns where a ring begins; that behind the last one is the size of the file.
+// offset returns the position of h.Rings[ring] in the file. offset(len(h.Rings)) is the file's
+// size.
 func (h *head) offset(ring int) int64 {
 	at := int64(headBytes)
 	for _, r := range h.Rings[:ring] {
@@ -45,49 +49,51 @@ func (h *head) offset(ring int) int64 {
 	return at
 }
 
-// leaveFree is how many bytes a disk has to have for a new file: the last ones are for databases.
+// leaveFree is the free disk space, in bytes, below which no file is created. The rest is left to
+// the databases.
 const leaveFree = 100 << 20
 
-var errNoRoom = errors.New("the disk has less than 100 MB free, which is reserved for databases")
+var errLowDisk = errors.New("the disk has less than 100 MB free, which is reserved for databases")
 
-// errForeign is returned for a file that isn't one of these.
-var errForeign = errors.New("not a metrics file, or damaged")
+// errBadFile is returned for a file with an invalid header.
+var errBadFile = errors.New("not a metrics file, or damaged")
 
-// file keeps the rings of an object. It isn't open between two calls: there may be thousands.
+// file stores the rings of one series. It is opened for each call, because there may be thousands.
 type file struct {
 	path  string
 	kind  *kind
-	ready bool // it was looked at, and has the present columns
+	ready bool // the header is known to match this release
 }
 
-func (f *file) head() *head { return &head{Columns: f.kind.columns, Rings: Rings[firstKept:]} }
+func (f *file) head() *head { return &head{Columns: f.kind.columns, Rings: Rings[firstOnDisk:]} }
 
-// readHead reads what a file has, and refuses what can't be one.
+// readHead reads and validates a file's header.
 func readHead(r io.ReaderAt) (*head, error) {
 	b := make([]byte, headBytes)
 	if _, err := r.ReadAt(b, 0); err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
 	if len(bytes.Trim(b, "\x00")) == 0 {
-		return nil, fs.ErrNotExist // the power failed before the disk had it
+		return nil, fs.ErrNotExist // the power failed before the file reached the disk
 	}
 	text, ok := bytes.CutPrefix(b, []byte(magic))
 	if !ok {
-		return nil, errForeign
+		return nil, errBadFile
 	}
 	h := &head{}
 	if err := json.Unmarshal(bytes.TrimRight(text, "\x00"), h); err != nil || len(h.Columns) == 0 {
-		return nil, errForeign
+		return nil, errBadFile
 	}
 	for _, ring := range h.Rings {
 		if ring.Rows < 1 || ring.Rows > 10_000 || ring.Seconds < 1 {
-			return nil, errForeign
+			return nil, errBadFile
 		}
 	}
 	return h, nil
 }
 
-// prepare returns nil if the file is there with the present columns. One of an earlier release is written anew with its values.
+// prepare checks that the file exists, and converts it if its columns or rings differ from this
+// release's.
 func (f *file) prepare() error {
 	if f.ready {
 		return nil
@@ -101,20 +107,20 @@ func (f *file) prepare() error {
 	if err != nil {
 		return err
 	}
-	if f.ready = slices.Equal(h.Columns, f.kind.columns) && slices.Equal(h.Rings, Rings[firstKept:]); f.ready {
+	if f.ready = slices.Equal(h.Columns, f.kind.columns) && slices.Equal(h.Rings, Rings[firstOnDisk:]); f.ready {
 		return nil
 	}
 	all := make([][]row, len(Rings))
 	for i, ring := range h.Rings {
 		to := slices.IndexFunc(Rings, func(r Ring) bool { return r.Seconds == ring.Seconds })
-		if to < firstKept {
+		if to < firstOnDisk {
 			continue
 		}
 		if all[to], err = readRing(old, h, i); err != nil {
 			return err
 		}
 		for j, r := range all[to] {
-			all[to][j].values = f.kind.read(h.Columns, r.values)
+			all[to][j].values = f.kind.remap(h.Columns, r.values)
 		}
 	}
 	return f.create(all)
@@ -123,7 +129,7 @@ func (f *file) prepare() error {
 // create writes the whole file.
 func (f *file) create(all [][]row) error {
 	if _, _, available := disk(filepath.Dir(filepath.Dir(filepath.Dir(f.path)))); available < leaveFree {
-		return errNoRoom
+		return errLowDisk
 	}
 	h := f.head()
 	b := make([]byte, h.offset(len(h.Rings)))
@@ -132,15 +138,15 @@ func (f *file) create(all [][]row) error {
 		return err
 	}
 	copy(b[copy(b, magic):], text)
-	for ring := firstKept; ring < len(all); ring++ {
+	for ring := firstOnDisk; ring < len(all); ring++ {
 		for _, r := range all[ring] {
-			copy(b[f.place(h, ring, r.start):], encode(r))
+			copy(b[f.rowOffset(h, ring, r.start):], encode(r))
 		}
 	}
 	if err := os.MkdirAll(filepath.Dir(f.path), 0o700); err != nil {
 		return err
 	}
-	// Nobody waits for the disk: after a power failure there may be no such file, or an empty one.
+	// There is no fsync, so the file may be missing or empty after a power failure.
 	o := fsutil.Options{Temp: f.path + ".new", Durability: fsutil.SyncNothing}
 	if err := fsutil.WriteFile(f.path, b, o); err != nil {
 		return err
@@ -149,20 +155,20 @@ func (f *file) create(all [][]row) error {
 	return nil
 }
 
-func (f *file) place(h *head, ring int, start int64) int64 {
+func (f *file) rowOffset(h *head, ring int, start int64) int64 {
 	r := Rings[ring]
 	at := start / r.Seconds % int64(r.Rows)
-	return h.offset(ring-firstKept) + at*h.rowBytes()
+	return h.offset(ring-firstOnDisk) + at*h.rowBytes()
 }
 
-// write keeps a value.
+// write stores a row, and creates the file if necessary.
 func (f *file) write(ring int, r row) error {
 	err := f.prepare()
 	var w *os.File
 	if err == nil {
 		w, err = os.OpenFile(f.path, os.O_WRONLY, 0)
 	}
-	if errors.Is(err, fs.ErrNotExist) { // also if somebody has deleted it
+	if errors.Is(err, fs.ErrNotExist) { // never created, or deleted since
 		if err = f.create(nil); err == nil {
 			w, err = os.OpenFile(f.path, os.O_WRONLY, 0)
 		}
@@ -170,11 +176,11 @@ func (f *file) write(ring int, r row) error {
 	if err != nil {
 		return err
 	}
-	_, err = w.WriteAt(encode(r), f.place(f.head(), ring, r.start))
+	_, err = w.WriteAt(encode(r), f.rowOffset(f.head(), ring, r.start))
 	return errors.Join(err, w.Close())
 }
 
-// read returns the values of a ring, the oldest first.
+// read returns the rows of a ring, oldest first.
 func (f *file) read(ring int) ([]row, error) {
 	err := f.prepare()
 	var r *os.File
@@ -189,7 +195,7 @@ func (f *file) read(ring int) ([]row, error) {
 		return nil, err
 	}
 	defer r.Close()
-	return readRing(r, f.head(), ring-firstKept)
+	return readRing(r, f.head(), ring-firstOnDisk)
 }
 
 func readRing(r io.ReaderAt, h *head, ring int) (all []row, err error) {
@@ -219,7 +225,7 @@ func encode(r row) []byte {
 	return b
 }
 
-// decode reads a value; false: there is none, or not all of it.
+// decode parses a row. It returns false if the slot is empty or corrupt.
 func decode(b []byte) (row, bool) {
 	start := int64(binary.LittleEndian.Uint64(b[8:]))
 	if start <= 0 || binary.LittleEndian.Uint32(b) != crc32.ChecksumIEEE(b[4:]) {
@@ -238,7 +244,7 @@ func decode(b []byte) (row, bool) {
 
 const damaged = ".damaged"
 
-// setAside renames a file that can't be read, so that another one can take its place.
+// setAside renames an unreadable file, so that a new one can be created.
 func (f *file) setAside() (string, error) {
 	to := f.path + damaged
 	return to, errors.Join(os.RemoveAll(to), os.Rename(f.path, to))

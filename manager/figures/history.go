@@ -10,13 +10,14 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// span says which values are wanted.
+// span selects the resolutions and the time range of a history query.
 type span struct {
 	rings    []int
-	from, to int64 // Unix time; 0: as long as they are kept, and until now
+	from, to int64 // Unix time; 0 means unbounded
 }
 
-// of returns the times of a ring that are meant. What is older than a ring is left over from before the machine was away.
+// of returns the time range, limited to a ring's retention period. A ring can still hold older
+// rows, in slots that were not overwritten because the machine was down.
 func (w *span) of(ring int) (from, to int64) {
 	now := time.Now().Unix()
 	from, to = max(w.from, now-int64(Rings[ring].Rows+1)*Rings[ring].Seconds), now+1
@@ -26,46 +27,47 @@ func (w *span) of(ring int) (from, to int64) {
 	return from, to
 }
 
-// rings are the values of an object, by the numbers of the rings that are wanted.
+// rings holds the rows of one series, by index in Rings.
 type rings map[int][]row
 
-func (k *Keeper) kept(name string, w *span) rings {
+func (k *Keeper) localHistory(name string, w *span) rings {
 	all := rings{}
 	for _, ring := range w.rings {
 		from, to := w.of(ring)
-		all[ring] = k.of(name).since(ring, from, to)
+		all[ring] = k.seriesFor(name).since(ring, from, to)
 	}
 	return all
 }
 
-// cluster returns what was measured of the whole cluster.
+// cluster returns the history of the whole cluster.
 func (k *Keeper) cluster(ctx context.Context, w *span) rings {
-	all := k.kept(clusterName, w)
+	all := k.localHistory(clusterName, w)
 	if slices.Contains(w.rings, 0) {
 		from, to := w.of(0)
-		all[0] = k.lately(ctx, machineName).cluster(from, to)
+		all[0] = k.fetchRecent(ctx, machineName).cluster(from, to)
 	}
 	return all
 }
 
-// databases returns what was measured of databases, by their numbers. Those without a member here are on other machines.
+// databases returns the history of databases by ID. For a database without a local member, it
+// queries the members' machines.
 func (k *Keeper) databases(ctx context.Context, wanted []*state.Database, w *span) map[int]rings {
 	all, elsewhere := map[int]rings{}, map[int][]*state.Database{}
 	for _, d := range wanted {
-		all[d.ID] = k.kept(databaseName(d.ID), w)
+		all[d.ID] = k.localHistory(databaseName(d.ID), w)
 		if d.MemberOn(k.Cluster.Machine()) == nil {
 			for _, member := range d.Members {
 				elsewhere[member.Machine] = append(elsewhere[member.Machine], d)
 			}
 		}
 	}
-	for id, ds := range elsewhere { // a database can be on several: one that is away leaves no gap
-		q := &question{rings: w.rings, from: w.from, to: w.to}
+	for id, ds := range elsewhere { // query all of them, and keep the longest history
+		q := &peerQuery{rings: w.rings, from: w.from, to: w.to}
 		for _, d := range ds {
 			q.names = append(q.names, databaseName(d.ID))
 		}
 		t := &table{}
-		if k.askOne(ctx, id, q, t) != nil {
+		if k.queryOne(ctx, id, q, t) != nil {
 			continue
 		}
 		for _, d := range ds {
@@ -80,7 +82,7 @@ func (k *Keeper) databases(ctx context.Context, wanted []*state.Database, w *spa
 	}
 	if slices.Contains(w.rings, 0) && len(wanted) > 0 {
 		from, to := w.of(0)
-		now := k.lately(ctx, "shard-")
+		now := k.fetchRecent(ctx, "shard-")
 		for _, d := range wanted {
 			all[d.ID][0] = now.database(d, from, to)
 		}
@@ -88,22 +90,23 @@ func (k *Keeper) databases(ctx context.Context, wanted []*state.Database, w *spa
 	return all
 }
 
-func (k *Keeper) askOne(ctx context.Context, machine int, q *question, t *table) error {
-	ctx, cancel := context.WithTimeout(ctx, othersIn)
+func (k *Keeper) queryOne(ctx context.Context, machine int, q *peerQuery, t *table) error {
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	return k.Ask(ctx, machine, q.path(), t)
 }
 
-// seconds are what all machines have measured in the last seconds.
-type seconds struct {
+// recentRows holds the one-second rows of all machines. Databases and the cluster have no stored
+// rows at this resolution, so theirs are aggregated on demand.
+type recentRows struct {
 	machines map[int][]row
-	members  map[int]map[int]map[int][]row // by machines, members and groups
+	members  map[int]map[int]map[int][]row // by machine, member and shard
 }
 
-// lately asks all machines for the first ring.
-func (k *Keeper) lately(ctx context.Context, names ...string) *seconds {
-	all := &seconds{machines: map[int][]row{}, members: map[int]map[int]map[int][]row{}}
-	for id, t := range k.everybody(ctx, &question{names: names, rings: []int{0}, fresh: true}) {
+// fetchRecent fetches the one-second ring of the named series from all machines.
+func (k *Keeper) fetchRecent(ctx context.Context, names ...string) *recentRows {
+	all := &recentRows{machines: map[int][]row{}, members: map[int]map[int]map[int][]row{}}
+	for id, t := range k.queryAll(ctx, &peerQuery{names: names, rings: []int{0}, fresh: true}) {
 		all.machines[id], all.members[id] = t.rows(machineName, 0), map[int]map[int][]row{}
 		for name := range t.Series {
 			if shard := shardNumber(name); shard != 0 {
@@ -118,7 +121,8 @@ func (k *Keeper) lately(ctx context.Context, names ...string) *seconds {
 	return all
 }
 
-// starts returns in which seconds something was measured, the oldest first.
+// starts returns the distinct start times of the rows in [from, to), oldest first. It keeps only
+// the newest ones that fit into the one-second ring.
 func starts(from, to int64, series ...[]row) []int64 {
 	all := map[int64]bool{}
 	for _, rows := range series {
@@ -133,12 +137,12 @@ func starts(from, to int64, series ...[]row) []int64 {
 }
 
 // cluster adds up the machines, second by second.
-func (all *seconds) cluster(from, to int64) (sums []row) {
+func (all *recentRows) cluster(from, to int64) (sums []row) {
 	for _, start := range starts(from, to, slices.Collect(maps.Values(all.machines))...) {
 		now := snapshot{}
 		for id, rows := range all.machines {
 			if r, ok := covering(rows, start); ok {
-				now[id] = &known{machine: r}
+				now[id] = &machineSample{machine: r}
 			}
 		}
 		if r, ok := now.cluster(start); ok {
@@ -149,7 +153,7 @@ func (all *seconds) cluster(from, to int64) (sums []row) {
 }
 
 // database adds up the members of a database, second by second.
-func (all *seconds) database(d *state.Database, from, to int64) (sums []row) {
+func (all *recentRows) database(d *state.Database, from, to int64) (sums []row) {
 	var series [][]row
 	for _, member := range d.Members {
 		series = slices.AppendSeq(series, maps.Values(all.members[member.Machine][member.ID]))
@@ -157,10 +161,10 @@ func (all *seconds) database(d *state.Database, from, to int64) (sums []row) {
 	for _, start := range starts(from, to, series...) {
 		now := snapshot{}
 		for _, member := range d.Members {
-			one := &known{members: map[int]map[int]row{}}
+			one := &machineSample{members: map[int]map[int]row{}}
 			for group, rows := range all.members[member.Machine][member.ID] {
 				if r, ok := covering(rows, start); ok {
-					one.of(member.ID)[group] = r
+					one.shardsOf(member.ID)[group] = r
 				}
 			}
 			now[member.Machine] = one
@@ -172,7 +176,8 @@ func (all *seconds) database(d *state.Database, from, to int64) (sums []row) {
 	return sums
 }
 
-// covering returns the value that a second is part of, or else the last before it: idle servers are only asked at the end of ten.
+// covering returns the row whose measurement includes the second at start, or else the previous row
+// if it is at most ten seconds older. Idle servers are sampled only every ten seconds.
 func covering(rows []row, start int64) (row, bool) {
 	for i := len(rows) - 1; i >= 0; i-- {
 		r := rows[i]
@@ -188,11 +193,12 @@ func covering(rows []row, start int64) (row, bool) {
 	return row{}, false
 }
 
-// machinesAndShards returns what was measured of machines, and of the shards on them: by the machines' numbers and the names of files. Of a machine that
-// doesn't answer that are its last words.
+// machinesAndShards returns the history of machines and their shard replicas, by machine ID and
+// series name. For an unreachable machine, it returns the last known ten-second rows, if w includes
+// that ring.
 func (k *Keeper) machinesAndShards(ctx context.Context, names []string, w *span) map[int]map[string]rings {
-	q := &question{names: names, rings: w.rings, from: w.from, to: w.to, fresh: slices.Contains(w.rings, 0)}
-	answers, all := k.everybody(ctx, q), map[int]map[string]rings{}
+	q := &peerQuery{names: names, rings: w.rings, from: w.from, to: w.to, fresh: slices.Contains(w.rings, 0)}
+	answers, all := k.queryAll(ctx, q), map[int]map[string]rings{}
 	for id, t := range answers {
 		all[id] = map[string]rings{}
 		for name := range t.Series {

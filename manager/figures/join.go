@@ -6,14 +6,15 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// snapshot is what all machines have said, each of the same time.
-type snapshot map[int]*known
+// snapshot holds the metrics of all machines for one interval, by machine ID.
+type snapshot map[int]*machineSample
 
-// database adds up the figures of a database's shards. Clients' traffic is what each member has had. Data are the same on every copy of a shard, so
-// the one with the most counts: others may have yet to get theirs. false: no member has said anything.
+// database aggregates the metrics of a database's shards. Client traffic is summed over all
+// members. The replicas of a shard hold the same data, but some may lag, so data columns use the
+// maximum among them. It returns false if no member has reported.
 func (all snapshot) database(d *state.Database, start int64) (row, bool) {
 	var shards []row
-	groups := map[int][]float64{} // the data of each
+	groups := map[int][]float64{} // the data columns of each shard
 	sum := row{start: start, values: make([]float64, len(dataKind.columns))}
 	for _, member := range d.Members {
 		one := all[member.Machine]
@@ -37,7 +38,7 @@ func (all snapshot) database(d *state.Database, start int64) (row, bool) {
 		}
 	}
 	for _, r := range shards {
-		part := r.seconds / max(sum.seconds, 1e-9) // one that began later has had less
+		part := r.seconds / max(sum.seconds, 1e-9) // a server may have started mid-interval
 		for i := range keys {
 			sum.values[i] += r.values[i] * part
 		}
@@ -98,7 +99,8 @@ func (all snapshot) cluster(start int64) (row, bool) {
 	return sum, sum.values[machines] > 0
 }
 
-// latest returns what is known of all machines: what they did in ten seconds, so that nobody is alarmed by a single one. It asks nobody.
+// latest returns the cached metrics of all machines, without any request. They are ten-second
+// averages, so that a one-second spike triggers no alert.
 func (k *Keeper) latest() snapshot {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -114,12 +116,13 @@ func (k *Keeper) latest() snapshot {
 	return all
 }
 
-// staleAfter is when a machine that says nothing has no traffic any more.
+// staleAfter is the age at which a machine's last reported traffic stops counting.
 const staleAfter = 30 * time.Second
 
-// latest returns what a machine's last words mean now, whatever time each of them was of. When it doesn't answer its data still count.
-func (o *known) latest() *known {
-	now := &known{at: o.at, machine: o.machine, members: map[int]map[int]row{}}
+// latest returns a copy of the sample in which all shard rows have equal weight. If the sample is
+// stale, those rows lose their traffic, but keep their key counts and data sizes.
+func (o *machineSample) latest() *machineSample {
+	now := &machineSample{at: o.at, machine: o.machine, members: map[int]map[int]row{}}
 	for member, groups := range o.members {
 		for id, r := range groups {
 			if time.Since(o.at) > staleAfter {
@@ -128,7 +131,7 @@ func (o *known) latest() *known {
 				r.values = values
 			}
 			r.seconds = 1
-			now.of(member)[id] = r
+			now.shardsOf(member)[id] = r
 		}
 	}
 	return now

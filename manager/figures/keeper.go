@@ -13,81 +13,86 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Cluster is what figures need of the cluster.
+// Cluster provides the cluster state and this machine's ID.
 type Cluster interface {
 	State() *state.State
 	Machine() int
 }
 
-// Options say what a keeper works with.
+// Options configures a Keeper.
 type Options struct {
-	Dir     string // of the manager
+	Dir     string // the manager's directory
 	Cluster Cluster
-	// Operator returns a connection to a server here by its name, nil if there is none.
+	// Operator returns the administrative client of the named local server, or nil if there is
+	// none.
 	Operator func(name string) *redis.Client
-	// Ask asks the keeper of another machine: the path is for its Handler.
+	// Ask sends a request to [Keeper.ServeHTTP] on another machine, and decodes the response into
+	// out.
 	Ask func(ctx context.Context, machine int, path string, out any) error
 	Log hclog.Logger
 }
 
-// Keeper measures this machine and what runs there, and knows how the others are. Safe for concurrent use.
+// Keeper is the metrics collector. It samples this machine and its servers, stores their history,
+// and caches the latest metrics of the other machines. Safe for concurrent use.
 type Keeper struct {
 	Options
 	dir   string
-	meter meter // of Run's goroutine
+	meter meter // used only by Run's goroutine
 
 	mu       sync.Mutex
-	servers  map[string]*server // by their names
-	series   map[string]*series // by the names of their files
-	known    map[int]*known     // machines, this one included
-	here     *known             // this one in the last ten seconds, as the others are known; nil: they aren't over
-	revision int64              // of the state that series are of
-	filled   map[string]bool    // series of which others were asked what they know
+	servers  map[string]*server     // by name
+	series   map[string]*series     // by name, which is also the file name
+	known    map[int]*machineSample // by machine ID; this machine's has one-second rows
+	here     *machineSample         // this machine's last ten-second rows; nil at first
+	revision int64                  // the state revision that servers and series reflect
+	filled   map[string]bool        // series that fillGaps has handled
 
-	troubles sync.Mutex
-	failing  map[string]bool // files that can't be used; guarded by troubles
+	failingMu sync.Mutex
+	failing   map[string]bool // paths of unusable files; guarded by failingMu
 
-	presents presents
+	cache presentCache
 }
 
-// known is what a machine has said last.
-type known struct {
+// machineSample holds the latest metrics of a machine and its shard replicas.
+type machineSample struct {
 	at      time.Time
 	machine row
-	members map[int]map[int]row // their shards, by the members' numbers and the groups'
+	members map[int]map[int]row // by member ID and shard
 }
 
-// of returns the shards of a member.
-func (o *known) of(member int) map[int]row {
+// shardsOf returns a member's rows by shard, and creates the map if necessary.
+func (o *machineSample) shardsOf(member int) map[int]row {
 	if o.members[member] == nil {
 		o.members[member] = map[int]row{}
 	}
 	return o.members[member]
 }
 
-// dirName has a directory for each cluster that the machine has been in, so that a new one doesn't begin with the figures of another.
+// dirName is the metrics directory. Files are in a subdirectory named after the cluster's ID, so
+// that a new cluster does not inherit the history of an old one.
 const dirName = "figures"
 
 // New returns a keeper that has measured nothing yet.
 func New(o Options) *Keeper {
 	return &Keeper{Options: o, dir: filepath.Join(o.Dir, dirName, o.Cluster.State().Cluster.ID), meter: newMeter(o.Dir), servers: map[string]*server{}, series: map[string]*series{},
-		known: map[int]*known{}, filled: map[string]bool{}, failing: map[string]bool{}, revision: -1}
+		known: map[int]*machineSample{}, filled: map[string]bool{}, failing: map[string]bool{}, revision: -1}
 }
 
 const (
-	askedFor   = 2 * time.Second // how long a server may take to answer
-	atOnce     = 8               // servers that are asked at the same time
-	busyAsked  = 10              // busy ones that are asked a second: with more of them each waits longer
-	exchangeAt = 2               // seconds after the end of ten others are asked: they have measured them then
+	sampleTimeout        = 2 * time.Second
+	maxConcurrentSamples = 8
+	busySamplesPerSecond = 10 // with more busy servers, each is sampled less often
+	exchangeDelay        = 2  // seconds that machines get to finish a ten-second row
 )
 
-// Run measures until ctx ends.
+// Run samples every second, and exchanges metrics with the other machines every ten, until ctx
+// ends.
 func (k *Keeper) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	turns := make(chan struct{}, atOnce)
+	turns := make(chan struct{}, maxConcurrentSamples)
 	exchanging := make(chan struct{}, 1)
-	k.measureMachine(k.Cluster.State()) // so that something is known from the beginning
+	k.measureMachine(k.Cluster.State()) // so that metrics are available at once
 	exchanged := int64(0)
 	for {
 		now := time.Now()
@@ -95,33 +100,34 @@ func (k *Keeper) Run(ctx context.Context) {
 			return
 		}
 		s := k.Cluster.State()
-		for name, one := range k.arrange(s) {
-			if !one.waits.CompareAndSwap(false, true) {
-				continue // it still has to answer
+		for name, one := range k.syncServers(s) {
+			if !one.pending.CompareAndSwap(false, true) {
+				continue // its previous sample is still pending
 			}
-			wg.Go(func() { // ends with its answer, or that of those before it
+			wg.Go(func() { // bounded by sampleTimeout for each server
 				turns <- struct{}{}
-				defer func() { <-turns; one.waits.Store(false) }()
+				defer func() { <-turns; one.pending.Store(false) }()
 				k.measure(ctx, name, one)
 			})
 		}
 		k.measureMachine(s)
-		if period := (time.Now().Unix() - exchangeAt) / Rings[1].Seconds; period != exchanged {
+		if period := (time.Now().Unix() - exchangeDelay) / Rings[1].Seconds; period != exchanged {
 			exchanged = period
 			select {
 			case exchanging <- struct{}{}:
-				wg.Go(func() { // ends with the answers, at the latest after othersIn
+				wg.Go(func() { // bounded by the timeouts in queryAll and fillGaps
 					k.exchange(ctx)
 					<-exchanging
 				})
-			default: // the last one still waits for somebody
+			default: // the previous exchange is still running
 			}
 		}
 	}
 }
 
-// arrange has servers and series be those of the state, and returns the servers that are due.
-func (k *Keeper) arrange(s *state.State) map[string]*server {
+// syncServers updates the servers and series to match s, and returns the servers that are due for
+// sampling. Idle servers are due every ten seconds, and busy ones up to every second.
+func (k *Keeper) syncServers(s *state.State) map[string]*server {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if s.Revision != k.revision {
@@ -148,40 +154,41 @@ func (k *Keeper) arrange(s *state.State) map[string]*server {
 			busy[name] = one
 		}
 	}
-	due, pace := map[string]*server{}, int64(len(busy)/busyAsked+1)
+	due, pace := map[string]*server{}, int64(len(busy)/busySamplesPerSecond+1)
 	for name, one := range k.servers {
-		// On a busy machine a second may be missed: an idle server is asked in the next one then.
-		if ten(one.asked.Load()) != ten(at) || busy[name] != nil && (at+int64(one.member.ID))%pace == 0 {
+		// Comparing ten-second periods lets an idle server be sampled at the next tick if an
+		// overloaded machine misses one.
+		if ten(one.sampledAt.Load()) != ten(at) || busy[name] != nil && (at+int64(one.member.ID))%pace == 0 {
 			due[name] = one
 		}
 	}
 	return due
 }
 
-// measure asks a server how it is.
+// measure samples a server and records the rows of its shards.
 func (k *Keeper) measure(ctx context.Context, name string, one *server) {
 	c := k.Operator(name)
 	if c == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, askedFor)
+	ctx, cancel := context.WithTimeout(ctx, sampleTimeout)
 	defer cancel()
 	rows, err := one.sample(ctx, c)
 	if err != nil {
-		return // that it doesn't answer is for others to say: here it is a gap
+		return // leaves a gap; other packages report unresponsive servers
 	}
-	if rows == nil { // it was asked a moment ago
+	if rows == nil { // already sampled in this second
 		return
 	}
 	k.mu.Lock()
 	gone := k.servers[name] != one
 	k.mu.Unlock()
-	if gone { // else its files would come back
+	if gone { // recording would recreate its deleted files
 		return
 	}
 	for group, r := range rows {
 		if group != 0 || one.witness.Load() {
-			k.of(shardName(ShardID(one.member, group))).add(0, r)
+			k.seriesFor(shardName(ShardID(one.member, group))).add(0, r)
 		}
 	}
 	k.mu.Lock()
@@ -189,11 +196,11 @@ func (k *Keeper) measure(ctx context.Context, name string, one *server) {
 	k.own().members[one.member.ID] = rows
 }
 
-// own returns what is known of this machine. The caller has mu.
-func (k *Keeper) own() *known {
+// own returns this machine's latest sample. The caller must hold mu.
+func (k *Keeper) own() *machineSample {
 	id := k.Cluster.Machine()
 	if k.known[id] == nil {
-		k.known[id] = &known{members: map[int]map[int]row{}}
+		k.known[id] = &machineSample{members: map[int]map[int]row{}}
 	}
 	return k.known[id]
 }
@@ -203,7 +210,8 @@ func (k *Keeper) measureMachine(s *state.State) {
 	shards := []row{}
 	for id, groups := range k.own().members {
 		for _, r := range groups {
-			if lately := second(time.Now()) - r.start; lately < 0 || lately > 2*Rings[1].Seconds { // it has ended
+			// Drop a member that has stopped reporting, or whose rows lie in the future.
+			if lately := second(time.Now()) - r.start; lately < 0 || lately > 2*Rings[1].Seconds {
 				delete(k.own().members, id)
 				break
 			}
@@ -212,7 +220,7 @@ func (k *Keeper) measureMachine(s *state.State) {
 	}
 	k.mu.Unlock()
 	r := k.meter.sample(s, k.Cluster.Machine(), shards)
-	k.of(machineName).add(0, r)
+	k.seriesFor(machineName).add(0, r)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.own().at, k.own().machine = time.Now(), r

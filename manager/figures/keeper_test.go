@@ -81,7 +81,7 @@ func machinesOf(t *testing.T) (keepers map[int]*Keeper, servers map[int]*fakeSer
 				keepers[machine].ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, path, nil))
 				return json.Unmarshal(w.Body.Bytes(), out)
 			}})
-		keepers[id].arrange(c.State())
+		keepers[id].syncServers(c.State())
 	}
 	return keepers, servers, c
 }
@@ -180,7 +180,7 @@ func TestLastIsCalm(t *testing.T) {
 		values := make([]float64, len(machineKind.columns))
 		values[machines], values[busyUser] = 1, 0.25
 		k.measureMachine(c.State())
-		k.of(machineName).add(1, row{start: second(time.Now()) / 10 * 10, seconds: 10, values: values})
+		k.seriesFor(machineName).add(1, row{start: second(time.Now()) / 10 * 10, seconds: 10, values: values})
 	}
 	keepers[1].exchange(t.Context())
 	for id, one := range keepers[1].Last().Machines {
@@ -197,8 +197,8 @@ func TestMissedSecond(t *testing.T) {
 	at := second(time.Now())
 	for _, one := range k.servers {
 		for asked, want := range map[int64]int{0: 1, at - 10: 1, at + 3600: 1, at: 0} {
-			one.asked.Store(asked)
-			if due := k.arrange(c.State()); len(due) != want && second(time.Now()) == at {
+			one.sampledAt.Store(asked)
+			if due := k.syncServers(c.State()); len(due) != want && second(time.Now()) == at {
 				t.Errorf("asked at %d, it is %d: %d are due, want %d", asked, at, len(due), want)
 			}
 		}
@@ -230,13 +230,13 @@ func TestNewDatabase(t *testing.T) {
 func TestMovedDatabase(t *testing.T) {
 	keepers, _, c := machinesOf(t)
 	start := time.Now().Unix()/3600*3600 - 3600
-	keepers[1].of(databaseName(1)).add(4, row{start: start, seconds: 3600, values: make([]float64, len(dataKind.columns))})
+	keepers[1].seriesFor(databaseName(1)).add(4, row{start: start, seconds: 3600, values: make([]float64, len(dataKind.columns))})
 	c.Set(t, func(s *state.State) { s.Databases[1].Members = s.Databases[1].Members[1:2] })
 	to := c.State().Databases[1].Members[0].Machine
 	k := keepers[to]
-	k.arrange(c.State())
+	k.syncServers(c.State())
 	k.refresh(t.Context())
-	k.of(databaseName(1))
+	k.seriesFor(databaseName(1))
 	k.exchange(t.Context())
 	delete(keepers, 1) // it isn't needed any more
 	var one struct{ Intervals []interval1 }
@@ -251,13 +251,13 @@ func TestDeletedDatabase(t *testing.T) {
 	keepers, _, c := machinesOf(t)
 	k := keepers[1]
 	values := make([]float64, len(dataKind.columns))
-	k.of(databaseName(1)).add(1, row{start: 10, seconds: 1, values: values})
-	k.of(shardName(ShardID(c.State().Databases[1].MemberOn(1), 1))).add(1, row{start: 10, seconds: 1, values: values})
+	k.seriesFor(databaseName(1)).add(1, row{start: 10, seconds: 1, values: values})
+	k.seriesFor(shardName(ShardID(c.State().Databases[1].MemberOn(1), 1))).add(1, row{start: 10, seconds: 1, values: values})
 	if files, _ := os.ReadDir(k.dir); len(files) != 2 {
 		t.Fatalf("there are %v", files)
 	}
 	c.Set(t, func(s *state.State) { delete(s.Databases, 1) })
-	k.arrange(c.State())
+	k.syncServers(c.State())
 	if files, _ := os.ReadDir(k.dir); len(files) != 0 || len(k.series) != 0 {
 		t.Errorf("left are %v and %v", files, k.series)
 	}
@@ -306,7 +306,7 @@ func TestNoRoom(t *testing.T) {
 	}
 	add := func() {
 		for id := range 5 {
-			k.of(databaseName(id)).add(1, secondWith(monday, 1, 1))
+			k.seriesFor(databaseName(id)).add(1, secondWith(monday, 1, 1))
 		}
 	}
 	add()

@@ -6,56 +6,58 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Last is how all machines and databases of the cluster were when they were last measured. Each machine knows it without asking anybody, and it is
-// some seconds old. Nobody changes it.
+// Last holds the latest metrics of all machines and databases. It comes from a local cache, and is
+// several seconds old. Callers must not modify it.
 type Last struct {
-	Machines  map[int]*Machine  // by their numbers. One that was never heard of is missing
+	Machines  map[int]*Machine  // by ID; omits those that have never reported
 	Databases map[int]*Database // likewise
 }
 
-// Machine is how a machine is, with all that runs there.
+// Machine holds the metrics of a machine, including the totals of its servers.
 type Machine struct {
-	// Measured is when it said so, by the clock of the machine that was told. One that is away keeps its last figures: compare this.
+	// Measured is when the metrics were received, by the local clock. An unreachable machine keeps
+	// its last metrics, so callers must check their age.
 	Measured time.Time
-	// CPUBusy is which part of all processors is in use, from 0 to 1. Waiting for disks isn't use.
+	// CPUBusy is the utilization of all CPUs, from 0 to 1, excluding I/O wait.
 	CPUBusy          float64
-	MemoryBytes      int64 // that it has
-	MemoryFreeBytes  int64 // that programs could still get
-	DiskBytes        int64 // of the disk with the manager's directory
-	DiskFreeBytes    int64 // of it, that are left for the manager's user
-	TempBytes        int64 // of the disk with temporary files
+	MemoryBytes      int64 // total
+	MemoryFreeBytes  int64 // available to any process
+	DiskBytes        int64 // size of the file system with the manager's directory
+	DiskFreeBytes    int64 // available to the manager's user
+	TempBytes        int64 // size of the file system with the temporary directory
 	TempFreeBytes    int64
 	ReceivedPerSec   float64 // bytes from clients of databases
 	SentPerSec       float64 // bytes to them
 	Clients          int     // connections of databases' clients
 	CommandsPerSec   float64
-	WaitingForDisk   float64 // part of the time in which a processor had nothing to do but to wait for a disk, from 0 to 1
-	ProgramsMemBytes int64   // resident memory of the databases' servers there
+	WaitingForDisk   float64 // fraction of CPU time in I/O wait, from 0 to 1
+	ProgramsMemBytes int64   // resident memory of the databases' servers
 }
 
-// Database is how a database is, all its members together.
+// Database holds the metrics of a database, aggregated over its members.
 type Database struct {
-	// Measured is when the oldest of its members' figures came. What a member that is away had last still counts, but no traffic.
+	// Measured is when the oldest of the members' metrics were received. An unreachable member
+	// contributes its last data size, but no traffic.
 	Measured time.Time
 	// DataBytes is what its memory limit applies to: (*state.Wanted).Memory.
 	DataBytes      int64
 	Keys           int64
 	Clients        int // connections
 	CommandsPerSec float64
-	// Latency is the average time from the arrival of a command to its answer; 0: there was no command.
+	// Latency is the mean time from a command's arrival to its reply, or 0 without commands.
 	Latency        time.Duration
 	ReadLatency    time.Duration
 	WriteLatency   time.Duration
 	ReceivedPerSec float64 // bytes from clients
 	SentPerSec     float64 // bytes to them
-	EvictedPerSec  float64 // keys deleted for want of memory
-	RejectedPerSec float64 // connections refused, as there were too many
+	EvictedPerSec  float64 // keys
+	RejectedPerSec float64 // connections refused because of maxclients
 	// CaptureBacklogBytes is the largest backlog of one capture in one shard. It covers only the
 	// machines that still report, so it is current even if Measured is old.
 	CaptureBacklogBytes int64
 }
 
-// Last returns how machines and databases were lately. It asks nobody.
+// Last returns the latest cached metrics, without any network request.
 func (k *Keeper) Last() *Last {
 	all := k.latest()
 	last := &Last{Machines: map[int]*Machine{}, Databases: map[int]*Database{}}
@@ -71,7 +73,7 @@ func (k *Keeper) Last() *Last {
 	return last
 }
 
-// measured returns when the oldest figures of a database's members came.
+// measured returns when the oldest metrics of a database's members were received.
 func (all snapshot) measured(d *state.Database) (at time.Time) {
 	for _, member := range d.Members {
 		if one := all[member.Machine]; one != nil && (at.IsZero() || one.at.Before(at)) {
@@ -81,15 +83,15 @@ func (all snapshot) measured(d *state.Database) (at time.Time) {
 	return at
 }
 
-// typed returns the figures of a machine with their units.
-func (o *known) typed() *Machine {
+// typed converts a machine's row to a Machine.
+func (o *machineSample) typed() *Machine {
 	v := o.machine.values
 	return &Machine{Measured: o.at, CPUBusy: v[busyUser] + v[busyNice] + v[busySystem] + v[busyIRQ], WaitingForDisk: v[waiting], MemoryBytes: int64(v[memory]),
 		MemoryFreeBytes: int64(v[freeMemory]), DiskBytes: int64(v[diskSize]), DiskFreeBytes: int64(v[diskAvailable]), TempBytes: int64(v[tempSize]), TempFreeBytes: int64(v[tempAvailable]),
 		ReceivedPerSec: v[machineReceived], SentPerSec: v[machineSent], Clients: int(v[machineClients]), CommandsPerSec: v[machineCommands], ProgramsMemBytes: int64(v[machineResident])}
 }
 
-// typed returns the figures of a database with their units.
+// typed converts a database's row to a Database.
 func (r row) typed(at time.Time) *Database {
 	v := r.values
 	took := func(us, n float64) time.Duration {

@@ -13,14 +13,14 @@ import (
 
 // meter measures this machine.
 type meter struct {
-	dir    string // of the manager
+	dir    string // the manager's directory
 	before [7]float64
 	at     time.Time
 }
 
 func newMeter(dir string) meter { return meter{dir: dir, before: processors(), at: time.Now()} }
 
-// sample returns the figures of the machine, with those of its databases' shards.
+// sample measures the machine's CPU, memory and disks, and adds the totals of the given shards.
 func (m *meter) sample(s *state.State, id int, shards []row) row {
 	now := time.Now()
 	r := row{start: second(now), values: make([]float64, len(machineKind.columns))}
@@ -52,7 +52,7 @@ func (m *meter) sample(s *state.State, id int, shards []row) row {
 	v[usableMemory] = v[freeMemory]
 	if at := s.Machines[id]; at != nil {
 		v[usableMemory] = max(0, min(v[freeMemory], float64(at.Memory)-v[machineResident]))
-		v[promisable] = float64(max(0, place.Free(s, id)))
+		v[reservable] = float64(max(0, place.Free(s, id)))
 	}
 	return r
 }
@@ -63,16 +63,18 @@ func DiskSize(dir string) int64 {
 	return int64(size)
 }
 
-// disk returns how many bytes the disk of a directory has, and how many are free, for root and for others.
+// disk returns the size of the file system that contains dir, its free bytes, and the bytes
+// available to unprivileged users. All are 0 after an error.
 func disk(dir string) (size, free, available float64) {
 	var st unix.Statfs_t
 	if unix.Statfs(dir, &st) != nil {
 		return 0, 0, 0
 	}
-	return room(float64(st.Bsize), float64(st.Blocks), float64(st.Bfree), float64(st.Bavail))
+	return diskBytes(float64(st.Bsize), float64(st.Blocks), float64(st.Bfree), float64(st.Bavail))
 }
 
-// room returns the bytes of a disk, without those that are kept for others: so it is as full as df says.
-func room(block, all, unused, left float64) (size, free, available float64) {
+// diskBytes converts block counts to bytes. The size excludes the blocks reserved for root, so that
+// the utilization matches that of df.
+func diskBytes(block, all, unused, left float64) (size, free, available float64) {
 	return block * (all - unused + left), block * unused, block * left
 }

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// processors returns for how long the machine's processors have done what, in the order of busyUser and so on, in any unit.
+// processors returns the cumulative CPU times from /proc/stat, in clock ticks, in the order of the
+// columns busyUser to idle.
 func processors() (all [7]float64) {
 	b, err := os.ReadFile("/proc/stat")
 	if err != nil {
@@ -18,7 +19,7 @@ func processors() (all [7]float64) {
 		return all
 	}
 	ticks := func(i int) float64 {
-		n, _ := strconv.ParseFloat(f[i], 64) // the kernel has written it
+		n, _ := strconv.ParseFloat(f[i], 64) // the kernel writes valid numbers
 		return n
 	}
 	return [7]float64{ticks(1), ticks(2), ticks(3), ticks(6) + ticks(7), ticks(5), ticks(8), ticks(4)}

@@ -2,5 +2,5 @@
 
 package figures
 
-// processors isn't known here: all that concerns them is 0.
+// processors returns zeros, because CPU times are read only on Linux.
 func processors() (all [7]float64) { return all }

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Names of series and their files, and among managers.
+// Series names, which are also used as file names and in queries between managers.
 const (
 	machineName = "machine"
 	clusterName = "cluster"
@@ -21,14 +21,14 @@ const (
 func shardName(id int) string    { return fmt.Sprint("shard-", id) }
 func databaseName(id int) string { return fmt.Sprint("database-", id) }
 
-// shardNumber returns the number of a shard by its name, 0 if it isn't one.
+// shardNumber returns the shard ID in a series name, or 0 if the series is not a shard's.
 func shardNumber(name string) int {
 	id, _ := strconv.Atoi(strings.TrimPrefix(name, "shard-"))
 	return id
 }
 
-// of returns the series of an object.
-func (k *Keeper) of(name string) *series {
+// seriesFor returns the named series, and creates it if necessary.
+func (k *Keeper) seriesFor(name string) *series {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s := k.series[name]
@@ -37,13 +37,15 @@ func (k *Keeper) of(name string) *series {
 		if name == machineName || name == clusterName {
 			what = machineKind
 		}
-		s = newSeries(what, filepath.Join(k.dir, name), k.note)
+		s = newSeries(what, filepath.Join(k.dir, name), k.recordFileResult)
 		k.series[name] = s
 	}
 	return s
 }
 
-// sweep forgets what the cluster doesn't have any more. A database that has moved away is kept: its new machines may yet ask for it. The caller has mu.
+// sweep deletes the series and files of deleted databases, removed local members and earlier
+// clusters. It keeps the history of a database that has moved away, because the new machines may
+// still fetch it. The caller must hold mu.
 func (k *Keeper) sweep(s *state.State) {
 	used := map[string]bool{machineName: true, clusterName: true}
 	for _, id := range s.DatabaseIDs() {
@@ -58,7 +60,7 @@ func (k *Keeper) sweep(s *state.State) {
 	}
 	maps.DeleteFunc(k.series, func(name string, _ *series) bool { return !used[name] })
 	maps.DeleteFunc(k.filled, func(name string, _ bool) bool { return !used[name] })
-	files, _ := os.ReadDir(k.dir) // there is none yet
+	files, _ := os.ReadDir(k.dir) // the directory may not exist yet
 	for _, f := range files {
 		name := strings.TrimSuffix(strings.TrimSuffix(f.Name(), ".new"), damaged)
 		kind, number, _ := strings.Cut(name, "-")
@@ -72,22 +74,23 @@ func (k *Keeper) sweep(s *state.State) {
 	clusters, _ := os.ReadDir(filepath.Dir(k.dir))
 	for _, f := range clusters {
 		if f.Name() != filepath.Base(k.dir) {
-			_ = os.RemoveAll(filepath.Join(filepath.Dir(k.dir), f.Name())) // it only takes room
+			_ = os.RemoveAll(filepath.Join(filepath.Dir(k.dir), f.Name())) // a failure only wastes space
 		}
 	}
 }
 
-// note says in the log when figures can't be kept, and when they can again: once, however many files that concerns.
-func (k *Keeper) note(f *file, err error) {
-	if errors.Is(err, errForeign) {
+// recordFileResult tracks which files are unusable, and moves a corrupt one aside. It logs only the
+// first file's failure and the last file's recovery, however many are affected.
+func (k *Keeper) recordFileResult(f *file, err error) {
+	if errors.Is(err, errBadFile) {
 		to, failed := f.setAside()
 		k.Log.Warn("cannot read a metrics file; starting a new one", "file", f.path, "moved_to", to, "reason", err)
 		if err = failed; err == nil {
 			return
 		}
 	}
-	k.troubles.Lock()
-	defer k.troubles.Unlock()
+	k.failingMu.Lock()
+	defer k.failingMu.Unlock()
 	had := len(k.failing)
 	if err == nil {
 		delete(k.failing, f.path)

@@ -7,32 +7,34 @@ import (
 	"time"
 )
 
-// Numbers are an object's figures by the names and in the units of the REST API: states as they are now, and of rates what they were in the last ten
-// seconds on average. Most, Least and Median are of the seconds among them.
+// Numbers holds the metrics of one object, with the names and units of the REST API. Now has the
+// current value of each gauge, and the mean of each rate over the one-second ring. Most, Least and
+// Median are the maximum, minimum and median of the samples in that ring.
 type Numbers struct {
 	Now, Most, Least, Median map[string]float64
 }
 
-// Present is how the whole cluster is.
+// Present holds freshly sampled metrics of the whole cluster. All maps are keyed by ID.
 type Present struct {
-	Machines  map[int]*Numbers // those that answer
+	Machines  map[int]*Numbers // only those that respond
 	Databases map[int]*Numbers
-	// Members has the part of each member in what its database's clients do, by its number.
+	// Members holds each member's share of its database's client traffic.
 	Members map[int]*Numbers
 	Shards  map[int]*Numbers
 }
 
-// presents has all who ask in the same moment, as several Prometheus servers do, get the same. Safe for concurrent use.
-type presents struct {
+// presentCache shares one result among simultaneous callers, such as several Prometheus servers.
+// Safe for concurrent use.
+type presentCache struct {
 	mu   sync.Mutex
 	at   time.Time
 	last *Present
 }
 
-// freshFor is how old an answer may be.
+// freshFor is how long presentCache reuses a result.
 const freshFor = time.Second
 
-func (p *presents) get(ask func() *Present) *Present {
+func (p *presentCache) get(ask func() *Present) *Present {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.last == nil || time.Since(p.at) > freshFor {
@@ -42,13 +44,14 @@ func (p *presents) get(ask func() *Present) *Present {
 	return p.last
 }
 
-// Present has all machines measure now.
+// Present samples all machines now, unless a result from the last second is cached.
 func (k *Keeper) Present(ctx context.Context) *Present {
-	return k.presents.get(func() *Present { return k.present(context.WithoutCancel(ctx)) }) // others get it, too
+	// The result is shared, so one caller must not cancel it.
+	return k.cache.get(func() *Present { return k.present(context.WithoutCancel(ctx)) })
 }
 
 func (k *Keeper) present(ctx context.Context) *Present {
-	now := k.lately(ctx, machineName, "shard-")
+	now := k.fetchRecent(ctx, machineName, "shard-")
 	p := &Present{Machines: map[int]*Numbers{}, Databases: map[int]*Numbers{}, Members: map[int]*Numbers{}, Shards: map[int]*Numbers{}}
 	for id, rows := range now.machines {
 		if len(rows) > 0 {
@@ -85,18 +88,18 @@ func (k *Keeper) present(ctx context.Context) *Present {
 	return p
 }
 
-// states are columns of which the last value counts, and not a mean.
-var states = map[*kind][]int{
+// gaugeColumns are reported with their latest value instead of their mean.
+var gaugeColumns = map[*kind][]int{
 	dataKind: {clients, resident, blocked, monitors, channels, patterns, fullSyncs, changes, rewriting, lastSave, lastUsed, keys, expires, averageTTL, data, dataPeak, scripts, copied, used, leads,
 		leases, leaseAttachedKeys, captures, captureBacklog},
-	machineKind: {machines, memory, freeMemory, usableMemory, promisable, diskSize, diskFree, diskAvailable, tempSize, tempFree, tempAvailable, machineClients, machineResident, rewrites},
+	machineKind: {machines, memory, freeMemory, usableMemory, reservable, diskSize, diskFree, diskAvailable, tempSize, tempFree, tempAvailable, machineClients, machineResident, rewrites},
 }
 
-// numbers sums up the last seconds of an object, of which there is at least one.
+// numbers summarizes an object's one-second rows, of which there must be at least one.
 func (k *kind) numbers(fields []field, rows []row) *Numbers {
 	last := rows[len(rows)-1]
 	now := k.mean(last.start, float64(Rings[1].Seconds), rows)
-	for _, i := range states[k] {
+	for _, i := range gaugeColumns[k] {
 		now.values[i] = last.values[i]
 	}
 	n := &Numbers{Now: map[string]float64{}, Most: map[string]float64{}, Least: map[string]float64{}, Median: map[string]float64{}}

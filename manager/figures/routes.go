@@ -15,14 +15,14 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Shard is where a shard is.
+// Shard describes a shard replica: its slots, whether it is the primary, and whether it is up.
 type Shard struct {
 	Slots     string // such as 0-4095,8192-12287
 	Leads, Up bool
 }
 
-// Routes are those about statistics, with the paths, fields and types of Redis Enterprise. keeper returns that of this machine, and shards those that
-// there are, by their numbers.
+// Routes returns the statistics API, with the paths, fields and types of Redis Enterprise. keeper
+// returns this machine's collector, and shards returns all shard replicas by [ShardID].
 func Routes(keeper func() *Keeper, shards func(context.Context) map[int]Shard) []*route.Route {
 	var all []*route.Route
 	for _, k := range []struct {
@@ -65,7 +65,7 @@ func Routes(keeper func() *Keeper, shards func(context.Context) map[int]Shard) [
 	}})
 }
 
-// object is what is answered about one.
+// object holds the results for one cluster, machine, database or shard.
 type object struct {
 	uid    string
 	more   map[string]any
@@ -78,14 +78,14 @@ type query struct {
 	span
 	*route.Request
 	k       *Keeper
-	uid     int             // 0: all
-	last    bool            // only the newest value
-	metrics map[string]bool // nil: all
-	parent  int             // a database; 0: any
+	uid     int             // the requested object, or 0 for all
+	last    bool            // only the newest row
+	metrics map[string]bool // the requested fields, or nil for all
+	parent  int             // the database whose shards are requested, or 0 for all
 }
 
-// mostValues is how many values an answer has at the most: each is a kilobyte.
-const mostValues = 100_000
+// maxRows limits the rows in a response. Each takes about a kilobyte.
+const maxRows = 100_000
 
 func read(k *Keeper, r *route.Request, last bool) (*query, error) {
 	q := &query{Request: r, k: k, last: last}
@@ -132,7 +132,8 @@ func read(k *Keeper, r *route.Request, last bool) (*query, error) {
 	return q, nil
 }
 
-// write returns the answer: a list of objects, or the last value of each by its number. one: the list is about a single one anyway.
+// write encodes the response: a list of objects with their rows or, for q.last, the newest row of
+// each by ID. If one is set, the only object is returned without an enclosing list or map.
 func (q *query) write(all []*object, one bool) (any, error) {
 	count := 0
 	for _, o := range all {
@@ -140,10 +141,11 @@ func (q *query) write(all []*object, one bool) (any, error) {
 			count += len(rows)
 		}
 	}
-	if count > mostValues {
+	if count > maxRows {
 		return nil, state.Invalid("too_many_values", "the result is too large (%d values for %d objects): specify an interval or a single object", count, len(all))
 	}
-	// The text is written here: encoding/json would read all of it again, which takes longer than all the rest.
+	// The JSON is built by hand. encoding/json would scan it again, which takes longer than the
+	// rest of the request.
 	var b []byte
 	if q.last {
 		b = append(b, '{')
@@ -195,7 +197,7 @@ func separate(b []byte) []byte {
 	return b
 }
 
-// newest returns the last value of the shortest ring that has one, nil if there is none.
+// newest encodes the last row of the finest ring that has any, or returns nil.
 func (o *object) newest(metrics map[string]bool) []byte {
 	for _, ring := range slices.Sorted(maps.Keys(o.rings)) {
 		if rows := o.rings[ring]; len(rows) > 0 {
@@ -222,14 +224,14 @@ func (q *query) machines() ([]*object, error) {
 	return all, nil
 }
 
-// wanted returns the databases that are meant.
+// wanted returns the requested databases.
 func (q *query) wanted() ([]*state.Database, error) {
 	if q.uid != 0 {
 		d, err := q.Database()
 		return []*state.Database{d}, err
 	}
 	ids := q.State.DatabaseIDs()
-	if len(ids) == 0 && q.last { // agents know by that that there is none
+	if len(ids) == 0 && q.last { // monitoring agents detect an empty cluster by this error
 		return nil, &state.Problem{Code: "db_not_found", Text: "the cluster has no databases", Missing: true}
 	}
 	var all []*state.Database

@@ -5,51 +5,55 @@ import (
 	"sync"
 )
 
-// series is what was measured of an object: its rings, the first in memory and the others in a file. Safe for concurrent use.
+// series is the metrics history of one object. Its first ring is in memory, and the others are in a
+// file. Safe for concurrent use.
 type series struct {
 	kind *kind
-	// failed is told when the file can't be used, with nil when it can again.
-	failed func(f *file, err error)
+	// onResult is called after every write to the file, with nil on success, and after a failed
+	// read.
+	onResult func(f *file, err error)
 
 	mu     sync.Mutex
 	file   file
-	recent []row   // the first ring, the oldest first
-	last   []int64 // the start of the newest value of each ring; 0: unknown, or none
+	recent []row   // the first ring, oldest row first
+	last   []int64 // the start of each ring's newest row; 0 if unknown or empty
 }
 
 func newSeries(k *kind, path string, failed func(*file, error)) *series {
-	return &series{kind: k, failed: failed, file: file{path: path, kind: k}, last: make([]int64, len(Rings))}
+	return &series{kind: k, onResult: failed, file: file{path: path, kind: k}, last: make([]int64, len(Rings))}
 }
 
-// add takes a value into a ring. With the last one of a longer time that follows: so an hour is there when it is over, without anybody's waiting for it.
+// add stores a row in a ring. If the row completes an interval of the next coarser ring, that
+// interval is downsampled at once, so no timer is needed.
 func (s *series) add(ring int, r row) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.store(ring, r)
 }
 
-// store is add for who has mu.
+// store implements add. The caller must hold mu.
 func (s *series) store(ring int, r row) {
 	if ring+1 < len(Rings) {
 		step, longer := Rings[ring].Seconds, Rings[ring+1].Seconds
-		if s.last[ring] == 0 && ring >= firstKept { // the manager has just begun
+		if s.last[ring] == 0 && ring >= firstOnDisk { // the first row since the manager started
 			if all, err := s.file.read(ring); err == nil && len(all) > 0 {
 				s.last[ring] = all[len(all)-1].start
 			}
 		}
-		// A time ends without its last value if the manager was away then, or the clock was set.
+		// Finish the previous coarser interval if its last row never arrived, because the manager
+		// was down or the clock jumped.
 		if last := s.last[ring]; last != 0 && last/longer != r.start/longer && (last+step)%longer != 0 {
-			s.sum(ring+1, last/longer*longer)
+			s.downsample(ring+1, last/longer*longer)
 		}
 		defer func() {
 			if (r.start+step)%longer == 0 {
-				s.sum(ring+1, r.start/longer*longer)
+				s.downsample(ring+1, r.start/longer*longer)
 			}
 		}()
 	}
 	s.last[ring] = r.start
-	if ring >= firstKept {
-		s.failed(&s.file, s.file.write(ring, r))
+	if ring >= firstOnDisk {
+		s.onResult(&s.file, s.file.write(ring, r))
 		return
 	}
 	if len(s.recent) > 0 && s.recent[len(s.recent)-1].start >= r.start { // the clock was set back
@@ -61,8 +65,8 @@ func (s *series) store(ring int, r row) {
 	}
 }
 
-// sum makes a value of those of the shorter ring.
-func (s *series) sum(ring int, start int64) {
+// downsample computes and stores one row of a ring from the rows of the next finer ring.
+func (s *series) downsample(ring int, start int64) {
 	var of []row
 	for _, r := range s.rows(ring - 1) {
 		if r.start >= start && r.start < start+Rings[ring].Seconds {
@@ -74,19 +78,20 @@ func (s *series) sum(ring int, start int64) {
 	}
 }
 
-// rows returns the values of a ring, the oldest first. The caller has mu.
+// rows returns the rows of a ring, oldest first. The caller must hold mu.
 func (s *series) rows(ring int) []row {
-	if ring < firstKept {
+	if ring < firstOnDisk {
 		return s.recent
 	}
 	all, err := s.file.read(ring)
-	if err != nil && !errors.Is(err, errNoRoom) {
-		s.failed(&s.file, err)
+	if err != nil && !errors.Is(err, errLowDisk) {
+		s.onResult(&s.file, err)
 	}
 	return all
 }
 
-// since returns the values of a ring that aren't over before a time and don't begin after another. What lies in the future is of a clock that was wrong.
+// since returns the rows of a ring that overlap [from, to). The upper bound also hides rows that a
+// wrong clock has put in the future.
 func (s *series) since(ring int, from, to int64) (all []row) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,7 +103,8 @@ func (s *series) since(ring int, from, to int64) (all []row) {
 	return all
 }
 
-// fill takes over values that others have measured, where this series has none or has seen less of the time.
+// fill stores rows from another machine where this series has no row with the same start, or one
+// with less measured time.
 func (s *series) fill(ring int, rows []row) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -108,7 +114,7 @@ func (s *series) fill(ring int, rows []row) {
 	}
 	for _, r := range rows {
 		if r.seconds > had[r.start] && r.start%Rings[ring].Seconds == 0 {
-			s.failed(&s.file, s.file.write(ring, r))
+			s.onResult(&s.file, s.file.write(ring, r))
 		}
 	}
 }

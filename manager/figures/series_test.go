@@ -114,7 +114,7 @@ func TestForeignFile(t *testing.T) {
 		}
 		var said error
 		s := newSeries(dataKind, path, func(f *file, err error) {
-			if errors.Is(err, errForeign) {
+			if errors.Is(err, errBadFile) {
 				said = err
 				if _, err := f.setAside(); err != nil {
 					t.Error(err)
@@ -142,7 +142,7 @@ func TestDamagedValue(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if _, err := f.WriteAt([]byte{1, 2, 3}, s.file.place(s.file.head(), 1, monday+10)+50); err != nil {
+	if _, err := f.WriteAt([]byte{1, 2, 3}, s.file.rowOffset(s.file.head(), 1, monday+10)+50); err != nil {
 		t.Fatal(err)
 	}
 	if all := s.since(1, 0, monday+100); len(all) != 2 || all[0].start != monday || all[1].start != monday+20 {

@@ -14,17 +14,17 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// reportDays is of how many days the usage is told.
+// reportDays is the number of days in the usage report.
 const reportDays = 31
 
-// usage is what a database has used on a day, with the names of Redis Enterprise.
+// usage is a database's usage on one day, with the field names of Redis Enterprise.
 type usage struct {
 	Cluster     string  `json:"cluster_name"`
 	Date        string  `json:"date"`
 	Database    int     `json:"bdb_uid"`
 	Name        string  `json:"bdb_name"`
 	Used        int64   `json:"used_memory"`        // bytes, on average
-	Provisioned int64   `json:"provisioned_memory"` // that it may have now
+	Provisioned int64   `json:"provisioned_memory"` // the current limit
 	Shards      int     `json:"master_shards_count"`
 	Commands    float64 `json:"ops_sec"` // on average
 	Hours       float64 `json:"measured_hours"`
@@ -33,7 +33,7 @@ type usage struct {
 	Backup      bool    `json:"backup"`
 }
 
-// usageRoute answers a line for each day and database, and their checksum.
+// usageRoute serves the usage report: one JSON line per database and day, followed by a checksum.
 func usageRoute(keeper func() *Keeper) *route.Route {
 	return &route.Route{Pattern: "GET /v1/usage_report", Right: access.ViewStats, Run: func(r *route.Request) (any, error) {
 		var all []*state.Database
@@ -53,13 +53,14 @@ func usageRoute(keeper func() *Keeper) *route.Route {
 				}
 			}
 		}
-		sum := md5.Sum(text.Bytes()) // it shows whether the file is whole, and protects nothing
+		sum := md5.Sum(text.Bytes()) // detects truncation; not for security
 		text.WriteString(hex.EncodeToString(sum[:]) + "\n")
 		return &route.Text{Type: "application/x-ndjson", Text: text.Bytes()}, nil
 	}}
 }
 
-// days returns a value for each day. What isn't over for a long ring yet is taken from the next shorter one.
+// days returns one row per UTC day. It starts with the 12-hour ring, and uses successively finer
+// rings for the recent time that the coarser ones do not cover yet.
 func days(all rings) (sums []row) {
 	byDay, until := map[int64][]row{}, int64(0)
 	for ring := 5; ring >= 1; ring-- {
@@ -78,7 +79,7 @@ func days(all rings) (sums []row) {
 }
 
 func (r row) usage(cluster string, d *state.Database) *usage {
-	w, persistence := &d.Wanted, "aof" // always: the policy says when it is on the disk
+	w, persistence := &d.Wanted, "aof" // always on; only the fsync policy varies
 	if len(w.Save) > 0 {
 		persistence = "aof,snapshot"
 	}
