@@ -13,49 +13,53 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// Database is what is known of one.
+// Database is the observed status of a database.
 type Database struct {
 	ID   int
 	Name string
-	// Settled: it is as it is wanted. Else Status is how far that is, in a word, Progress in percent, and Reason is what is in the way, if anything is.
+	// Settled means that the database has reached its desired state. Otherwise, Status names the
+	// phase, Progress is a percentage, and Reason describes any obstacle.
 	Settled  bool
 	Status   string
 	Progress int
 	Reason   string
 
-	Used, Limit int64 // bytes of data. Limit 0: there is none
-	Full        bool  // a server refuses writes, also if there is a little less data
-	Cache       bool  // a full one deletes keys, and takes writes
-	Replicated  bool  // it is to survive the loss of a machine
+	Used, Limit int64 // bytes of data; a Limit of 0 means unlimited
+	Full        bool  // a server rejects writes, even if Used is slightly below Limit
+	Cache       bool  // when full, it evicts keys instead of rejecting writes
+	Replicated  bool  // it should survive the loss of a machine
 	Open        bool  // it needs no password
-	Unserved    bool  // clients aren't served
+	Unserved    bool  // it is unavailable
 	Shards      []Shard
-	// CertificateEnds is when the one ends that clients see; zero: the cluster takes care of it.
+	// CertificateEnds is when its custom TLS certificate expires, or zero if the cluster manages
+	// the certificate.
 	CertificateEnds time.Time
-	// BusyWith is what is being done with it for the longest time, since BusySince; zero: nothing.
+	// BusyWith is its longest-running action, which started at BusySince. Both are zero if there is
+	// none.
 	BusyWith  string
 	BusySince time.Time
-	// Now is how it was when it was last measured; nil: it never was.
+	// Now holds its latest metrics, or nil if there are none.
 	Now    *figures.Database
 	Backup Backup
 	// ArchiveError is a server's reason for the status err of the log archive, or "".
 	ArchiveError string
 	// RestoreTest is the outcome of the tests that its backups can be restored.
 	RestoreTest plan.TestHealth
-	// Loss is what its last recovery has cost, in words that follow its name, and LossAt when; "": there was none.
+	// Loss describes the data loss of its last recovery, at LossAt, as a phrase that follows the
+	// name. It is empty if there was no recovery.
 	Loss   string
 	LossAt time.Time
-	// Regions is how these are; nil: it has none, or doesn't say it.
+	// Regions is the status of its regions, or nil if it has none or has not reported them.
 	Regions *roster.Status
 	// UsersProblem explains why some users cannot connect, in words that follow the name, or is "".
 	UsersProblem string
 }
 
-// Backup is how the backups of a database are that are made by themselves.
+// Backup is the status of a database's scheduled backups.
 type Backup struct {
-	Age    time.Duration // of the last good one, or for how long there should have been one
-	Late   time.Duration // by how much the next good one is late; 0: it isn't
-	Reason string        // why the last attempt has failed; "": it hasn't
+	Age    time.Duration // since the last successful backup, or since backups were enabled
+	Late   time.Duration // how long the next backup is overdue, or 0
+	Reason string        // why the last attempt failed, or ""
 }
 
 // Shard is a part of a database's data.
@@ -63,16 +67,16 @@ type Shard struct {
 	Copies []Copy
 }
 
-// Copy is a shard's data on a machine.
+// Copy is a replica of a shard.
 type Copy struct {
 	Machine int
 	Up      bool
-	Lacks   bool // it doesn't have all data yet
+	Lacks   bool // it is still syncing
 	Primary bool
 }
 
-// stopsWithout reports whether clients of a database that is served would not be any more if a machine failed: a majority of each shard's copies
-// has to go on.
+// stopsWithout reports whether an available database would become unavailable if a machine failed.
+// Every shard needs a majority of its replicas up and in sync.
 func (d *Database) stopsWithout(machine int) bool {
 	for _, s := range d.Shards {
 		there := 0
@@ -92,7 +96,8 @@ func (s *Shard) on(machine int) bool {
 	return slices.ContainsFunc(s.Copies, func(c Copy) bool { return c.Machine == machine && c.Up })
 }
 
-// Without returns which databases stop if a machine fails, and which only pause, until another machine has taken over.
+// Without predicts the effect of a machine's failure. It returns the IDs of the databases that
+// would become unavailable, and of those that would only pause for a failover.
 func (c *Cluster) Without(machine int) (stop, pause []int) {
 	for i := range c.Databases {
 		d := &c.Databases[i]
@@ -111,11 +116,12 @@ func (c *Cluster) Without(machine int) (stop, pause []int) {
 }
 
 const (
-	// nearlyFull is which part of its memory a database has used when status says it though nobody wants to be told, in percent.
+	// nearlyFull is the memory usage, in percent, that is reported even if the alert is disabled.
 	nearlyFull = 95
-	// endsSoon is how long before a certificate ends that is said.
-	endsSoon = 30 * 24 * time.Hour
-	// lossShown is for how long a recovery's cost is said. Later the log still has it.
+	// expiryWarning is how early a certificate's expiry is reported even if the alert is disabled.
+	expiryWarning = 30 * 24 * time.Hour
+	// lossShown is how long a recovery's data loss is reported. Afterward, it remains in the event
+	// log.
 	lossShown = 7 * 24 * time.Hour
 )
 
@@ -143,7 +149,7 @@ func (c *Cluster) databases() (all []Finding) {
 	return all
 }
 
-// database returns what is to be said of one alone.
+// database returns the findings about a single database.
 func (c *Cluster) database(d *Database) (all []Finding) {
 	add := func(level Level, kind, action, format string, args ...any) *Finding {
 		all = append(all, Finding{Level: level, Type: kind, Database: d.ID, Action: action, Text: d.Name + " " + fmt.Sprintf(format, args...)})
@@ -151,11 +157,11 @@ func (c *Cluster) database(d *Database) (all []Finding) {
 	}
 	if d.Unserved {
 		action := ""
-		if away := c.awayWith(d); len(away) > 0 {
+		if away := c.downMachinesOf(d); len(away) > 0 {
 			action = "Restart " + machinesNamed(away, "or") + "."
 		}
 		f := add(Error, "not_served", action, "is unavailable.")
-		if !c.plannedWith(d) {
+		if !c.inPlannedRestart(d) {
 			f.Alerts = c.raises(events.DatabaseUnserved, d.ID, 0)
 		}
 	}
@@ -183,7 +189,7 @@ func (c *Cluster) database(d *Database) (all []Finding) {
 	if d.Loss != "" && c.Now.Sub(d.LossAt) < lossShown {
 		add(Info, "recovered", "", "%s.", strings.TrimSuffix(d.Loss, "."))
 	}
-	if ends := d.CertificateEnds; !ends.IsZero() && (ends.Sub(c.Now) < endsSoon || c.raises(events.DatabaseCertificate, d.ID, ends.Sub(c.Now).Hours()/24) != nil) {
+	if ends := d.CertificateEnds; !ends.IsZero() && (ends.Sub(c.Now) < expiryWarning || c.raises(events.DatabaseCertificate, d.ID, ends.Sub(c.Now).Hours()/24) != nil) {
 		level, verb := Warning, "expires"
 		if ends.Before(c.Now) {
 			level, verb = Error, "expired"
@@ -194,8 +200,8 @@ func (c *Cluster) database(d *Database) (all []Finding) {
 	return all
 }
 
-// awayWith returns the machines that are gone and have a copy of a database.
-func (c *Cluster) awayWith(d *Database) (ids []int) {
+// downMachinesOf returns the machines that are down and hold a replica of d.
+func (c *Cluster) downMachinesOf(d *Database) (ids []int) {
 	for _, m := range c.Machines {
 		if m.gone() && slices.ContainsFunc(d.Shards, func(s Shard) bool {
 			return slices.ContainsFunc(s.Copies, func(c Copy) bool { return c.Machine == m.ID })
@@ -206,21 +212,22 @@ func (c *Cluster) awayWith(d *Database) (ids []int) {
 	return ids
 }
 
-// plannedWith reports whether a database waits for a machine that is being started again as planned.
-func (c *Cluster) plannedWith(d *Database) bool {
-	return slices.ContainsFunc(c.awayWith(d), func(id int) bool {
+// inPlannedRestart reports whether one of d's machines is down for a planned restart.
+func (c *Cluster) inPlannedRestart(d *Database) bool {
+	return slices.ContainsFunc(c.downMachinesOf(d), func(id int) bool {
 		return slices.ContainsFunc(c.Machines, func(m Machine) bool { return m.ID == id && m.Planned })
 	})
 }
 
-// copying reports whether a copy lacks data.
-func (c *Cluster) copying() bool {
+// syncing reports whether any running replica is still receiving its data.
+func (c *Cluster) syncing() bool {
 	return slices.ContainsFunc(c.Databases, func(d Database) bool {
 		return slices.ContainsFunc(d.Shards, func(s Shard) bool { return slices.ContainsFunc(s.Copies, func(c Copy) bool { return c.Up && c.Lacks }) })
 	})
 }
 
-// atRisk says which machine's failure would stop databases that are meant to survive one. Machines with the same to lose are one sentence.
+// atRisk reports the machines whose failure would make a replicated database unavailable. Machines
+// that affect the same databases share a finding.
 func (c *Cluster) atRisk() (all []Finding) {
 	machines, names := map[string][]int{}, []string{}
 	for _, m := range c.Machines {
@@ -257,7 +264,7 @@ func (c *Cluster) atRisk() (all []Finding) {
 			f.Action = "Restart " + machinesNamed(gone, "and") + "."
 		case len(c.Machines) < 3:
 			f.Action = "On a third machine, run: quorate manager join ADDRESS"
-		case c.copying():
+		case c.syncing():
 			f.Action = "Wait for the replica to finish syncing."
 		}
 		all = append(all, f)

@@ -18,18 +18,18 @@ import (
 	"github.com/quorate/quorate/manager/figures"
 )
 
-// Level is how urgent something is, with the words that monitoring knows.
+// Level is the severity of a finding.
 type Level string
 
 // The levels, the most urgent first.
 const (
-	Error   Level = "error"   // clients aren't served
-	Warning Level = "warning" // one more loss, or a little more data, and they won't be
-	Info    Level = "info"    // something is under way, or left to do
-	OK      Level = "ok"      // of a whole cluster: there is neither an error nor a warning
+	Error   Level = "error"   // clients are affected
+	Warning Level = "warning" // another failure, or a little more data, may affect clients
+	Info    Level = "info"    // something is in progress, or remains to be done
+	OK      Level = "ok"      // for the whole cluster: no errors or warnings
 )
 
-// Finding is one thing that people should know.
+// Finding is one problem or notice in a health report.
 type Finding struct {
 	Level Level `json:"level"`
 	// Type is the same for all findings of a kind.
@@ -38,21 +38,21 @@ type Finding struct {
 	Machine  int       `json:"node_uid,omitempty"`
 	Since    time.Time `json:"since,omitzero"`
 	Text     string    `json:"text"`             // a sentence
-	Action   string    `json:"action,omitempty"` // what to do, as a sentence or a command; "": nothing
-	// Alerts are those that hold by it.
+	Action   string    `json:"action,omitempty"` // the remedy, if any, as a sentence or a command
+	// Alerts are the alerts that this finding raises.
 	Alerts []Raised `json:"-"`
 }
 
-// Cluster is what is known of one at a moment.
+// Cluster is the observed status of a cluster at the time Now.
 type Cluster struct {
 	Now       time.Time
-	Machines  []Machine // by their numbers
+	Machines  []Machine // sorted by ID
 	Databases []Database
-	// AuthorityEnds is when the certificate of the cluster's authority ends; zero: that isn't known.
+	// AuthorityEnds is when the cluster's CA certificate expires, or zero if unknown.
 	AuthorityEnds time.Time
-	// Troubles are sentences about what keeps people from hearing of all this.
+	// Troubles describes failures to deliver alerts, one sentence each.
 	Troubles []string
-	// Settings say from which values on something is worth a word; nil: the usual ones.
+	// Settings provides the alert thresholds. Nil means the defaults.
 	Settings Settings
 }
 
@@ -60,34 +60,35 @@ type Cluster struct {
 type Machine struct {
 	ID   int
 	Zone string
-	// Away is for how long its manager hasn't answered; 0: it does. Serving: its databases' servers do.
+	// Away is how long its manager has been unreachable, or 0. Serving means that its database
+	// servers still respond.
 	Away    time.Duration
 	Serving bool
 	Leaving bool
-	// Problems are servers there that don't run, and why.
+	// Problems describes its servers that are not running, and why.
 	Problems []string
-	Version  string // "" while it is away
-	// Planned: its manager was told to end a moment ago, as when the machine is started again.
+	Version  string // "" while it is unreachable
+	// Planned means that its manager was recently shut down on request, as for a reboot.
 	Planned bool
-	// Overcommitted is how many bytes more than it has databases were promised.
+	// Overcommitted is the number of bytes that databases have reserved beyond its capacity.
 	Overcommitted int64
-	// Now is how it was when it was last measured; nil: it never was.
+	// Now holds its latest metrics, or nil if there are none.
 	Now *figures.Machine
 }
 
-// gone reports whether nothing there answers.
+// gone reports whether both the machine's manager and its servers are unreachable.
 func (m *Machine) gone() bool { return m.Away > 0 && !m.Serving }
 
-// Report returns all that people should know, the most urgent first.
+// Report returns all findings, the most urgent first.
 func (c *Cluster) Report() []Finding {
-	all := slices.Concat(c.databases(), c.regions(), c.machines(), c.measures(), c.whole())
+	all := slices.Concat(c.databases(), c.regions(), c.machines(), c.measures(), c.clusterWide())
 	slices.SortStableFunc(all, func(a, b Finding) int { return cmp.Compare(a.Level.rank(), b.Level.rank()) })
 	return all
 }
 
 func (l Level) rank() int { return slices.Index([]Level{Error, Warning, Info, OK}, l) }
 
-// Worst returns the level of a whole cluster.
+// Worst returns the cluster's overall level. The findings must be sorted as Report returns them.
 func Worst(all []Finding) Level {
 	if len(all) == 0 || all[0].Level == Info {
 		return OK
@@ -125,7 +126,7 @@ func (c *Cluster) causeFirst(all []Finding) (text string, covered int) {
 	var unavailable []string
 	for i := range c.Databases {
 		d := &c.Databases[i]
-		away := c.awayWith(d)
+		away := c.downMachinesOf(d)
 		switch {
 		case len(away) == 0:
 		case first.Type == "not_served" && d.Unserved:
@@ -169,21 +170,21 @@ func counted(n int, one, more string) string {
 	return fmt.Sprint(n, " ", more)
 }
 
-// mostNamed is how many objects a sentence names.
-const mostNamed = 6
+// maxListed is the number of names to which a long list is shortened.
+const maxListed = 6
 
-// list writes words as people do: a, b and c.
+// list joins words as in "a, b and c", with last as the conjunction.
 func list(words []string, last string) string {
 	if len(words) < 2 {
 		return strings.Join(words, "")
 	}
-	if more := len(words) - mostNamed; more > 1 {
-		return fmt.Sprintf("%s %s %d more", strings.Join(words[:mostNamed], ", "), last, more)
+	if more := len(words) - maxListed; more > 1 {
+		return fmt.Sprintf("%s %s %d more", strings.Join(words[:maxListed], ", "), last, more)
 	}
 	return strings.Join(words[:len(words)-1], ", ") + " " + last + " " + words[len(words)-1]
 }
 
-// machinesNamed writes "machine 2 or 3" and "machines 2 and 3".
+// machinesNamed formats IDs as in "machine 2 or 3" or "machines 2 and 3".
 func machinesNamed(ids []int, last string) string {
 	words := make([]string, len(ids))
 	for i, id := range ids {

@@ -11,10 +11,12 @@ import (
 	"github.com/quorate/quorate/manager/events"
 )
 
-// fresh is how old figures may be: a machine that is away keeps its last ones.
-const fresh = time.Minute
+// maxMetricsAge is the age beyond which metrics are ignored. An unreachable machine keeps its last
+// ones.
+const maxMetricsAge = time.Minute
 
-// measures returns what the figures of machines and databases say, as far as anybody wants to hear of it.
+// measures checks the metrics of machines and databases, and returns a finding for each enabled
+// alert that they raise.
 func (c *Cluster) measures() (all []Finding) {
 	for i := range c.Machines {
 		all = append(all, c.measuresOf(&c.Machines[i])...)
@@ -34,7 +36,7 @@ func percent(part, whole int64) float64 {
 
 func (c *Cluster) measuresOf(m *Machine) (all []Finding) {
 	now := m.Now
-	if now == nil || c.Now.Sub(now.Measured) > fresh {
+	if now == nil || c.Now.Sub(now.Measured) > maxMetricsAge {
 		return nil
 	}
 	add := func(name string, value float64, action, format string, args ...any) {
@@ -75,7 +77,7 @@ func (c *Cluster) trafficOf(d *Database) (all []Finding) {
 			all = append(all, Finding{Level: Warning, Type: name, Database: d.ID, Text: d.Name + " " + fmt.Sprintf(format, args...), Alerts: held})
 		}
 	}
-	if now := d.Now; now != nil && c.Now.Sub(now.Measured) <= fresh {
+	if now := d.Now; now != nil && c.Now.Sub(now.Measured) <= maxMetricsAge {
 		add(events.DatabaseBusy, now.CommandsPerSec, "is receiving %.0f commands per second.", now.CommandsPerSec)
 		add(events.DatabaseIdle, now.CommandsPerSec, "is receiving only %.0f commands per second.", now.CommandsPerSec)
 		if now.Latency > 0 {
@@ -95,7 +97,7 @@ func (c *Cluster) trafficOf(d *Database) (all []Finding) {
 		if d.Backup.Reason != "" {
 			why = ": " + strings.TrimSuffix(d.Backup.Reason, ".")
 		}
-		add(events.BackupDelayed, d.Backup.Late.Minutes(), "has had no successful backup for %s%s.", lasting(d.Backup.Age), why)
+		add(events.BackupDelayed, d.Backup.Late.Minutes(), "has had no successful backup for %s%s.", formatDuration(d.Backup.Age), why)
 	}
 	if d.ArchiveError != "" {
 		add(events.ArchiveFailing, 0, "has a failing log archive: %s. Point-in-time restores may fail.", strings.TrimSuffix(d.ArchiveError, "."))
@@ -120,8 +122,8 @@ func lastPassed(p *plan.Passed) string {
 	return text + "."
 }
 
-// lasting writes a duration as people say it.
-func lasting(d time.Duration) string {
+// formatDuration formats d in whole minutes, hours or days.
+func formatDuration(d time.Duration) string {
 	switch {
 	case d < 2*time.Hour:
 		return counted(int(d.Minutes()), "minute", "minutes")
@@ -131,8 +133,8 @@ func lasting(d time.Duration) string {
 	return counted(int(d.Hours()/24), "day", "days")
 }
 
-// whole returns what is to be said of the cluster and no machine alone.
-func (c *Cluster) whole() (all []Finding) {
+// clusterWide returns the findings about the cluster as a whole.
+func (c *Cluster) clusterWide() (all []Finding) {
 	add := func(level Level, name string, value float64, action, format string, args ...any) {
 		if held := c.raises(name, 0, value); held != nil {
 			all = append(all, Finding{Level: level, Type: name, Action: action, Text: fmt.Sprintf(format, args...), Alerts: held})

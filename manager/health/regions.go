@@ -11,27 +11,31 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// regions returns what is wrong between the regions of each database. One sentence names the cause: a region that isn't reached is late, too.
+// regions returns the cross-region replication problems. Each database gets at most one finding,
+// for the root cause: an unreachable region also lags, for example.
 func (c *Cluster) regions() (all []Finding) {
 	for i := range c.Databases {
 		d := &c.Databases[i]
 		if d.Regions == nil || len(d.Regions.Regions) == 0 || d.Unserved {
 			continue
 		}
-		if f := cmp.Or(c.givenUp(d), c.cutOff(d), c.stuck(d), c.late(d)); f != nil {
+		if f := cmp.Or(c.regionRemoved(d), c.cutOff(d), c.stuck(d), c.lagging(d)); f != nil {
 			all = append(all, *f)
 		}
 	}
 	return all
 }
 
-// ofRegions returns a finding with its alert. words follow "quorate manager database regions NAME" in what people can do.
-func (c *Cluster) ofRegions(d *Database, level Level, alert string, value float64, words, text string) *Finding {
+// regionFinding returns a finding with its alert. The suggested action is "quorate manager database
+// regions NAME", followed by words.
+func (c *Cluster) regionFinding(d *Database, level Level, alert string, value float64, words, text string) *Finding {
 	return &Finding{Level: level, Type: alert, Database: d.ID, Text: d.Name + " " + text, Alerts: c.raises(alert, d.ID, value),
 		Action: strings.TrimSpace("quorate manager database regions " + d.Name + " " + words)}
 }
 
-// onlyHere says how many writes would be lost with this region, if any. A region that isn't reached may have got some since it last said what it has.
+// onlyHere returns a sentence about the writes that would be lost with this region, or "". The
+// count is usually an upper bound, because an unreachable region may have received writes since its
+// last acknowledgment.
 func onlyHere(now *roster.Status) string {
 	if now.OnlyHere <= 0 {
 		return ""
@@ -43,11 +47,11 @@ func onlyHere(now *roster.Status) string {
 	return before + counted(int(now.OnlyHere), "write exists", "writes exist") + " only in this region."
 }
 
-func (c *Cluster) givenUp(d *Database) *Finding {
+func (c *Cluster) regionRemoved(d *Database) *Finding {
 	if d.Regions.Role != "given-up" {
 		return nil
 	}
-	return c.ofRegions(d, Error, events.RegionStuck, 0, "join HOST:PORT", "was removed by the other regions and is rejecting writes."+onlyHere(d.Regions))
+	return c.regionFinding(d, Error, events.RegionStuck, 0, "join HOST:PORT", "was removed by the other regions and is rejecting writes."+onlyHere(d.Regions))
 }
 
 func (c *Cluster) cutOff(d *Database) *Finding {
@@ -71,7 +75,7 @@ func (c *Cluster) cutOff(d *Database) *Finding {
 	} else if len(waiting) > 0 {
 		level, text = Error, text+" and is rejecting commands for "+list(waiting, "and")
 	}
-	return c.ofRegions(d, level, events.RegionAway, 0, "", text+"."+onlyHere(d.Regions))
+	return c.regionFinding(d, level, events.RegionAway, 0, "", text+"."+onlyHere(d.Regions))
 }
 
 func (c *Cluster) stuck(d *Database) *Finding {
@@ -79,10 +83,10 @@ func (c *Cluster) stuck(d *Database) *Finding {
 	if why == "" {
 		return nil
 	}
-	return c.ofRegions(d, Warning, events.RegionStuck, 0, "", "is not receiving writes from other regions: "+strings.TrimSuffix(events.Line(why), ".")+".")
+	return c.regionFinding(d, Warning, events.RegionStuck, 0, "", "is not receiving writes from other regions: "+strings.TrimSuffix(events.Line(why), ".")+".")
 }
 
-func (c *Cluster) late(d *Database) *Finding {
+func (c *Cluster) lagging(d *Database) *Finding {
 	var latest roster.Row
 	for _, r := range d.Regions.Regions {
 		if r.Role != "joining" && r.Late > latest.Late {
@@ -90,7 +94,7 @@ func (c *Cluster) late(d *Database) *Finding {
 		}
 	}
 	by := time.Duration(latest.Late) * time.Millisecond
-	f := c.ofRegions(d, Warning, events.RegionLate, by.Seconds(), "",
+	f := c.regionFinding(d, Warning, events.RegionLate, by.Seconds(), "",
 		fmt.Sprintf("has a replication lag of %s in region %s, which is missing %s.", by.Round(time.Second), latest.Name, counted(int(latest.Lacks), "write", "writes")))
 	if f.Alerts == nil {
 		return nil
