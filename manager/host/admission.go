@@ -11,43 +11,48 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// While a machine is away users can lose their rights in a database that only this machine has. Its server would let them in when it starts, until the
-// leading manager has corrected it. So it waits for a word of this manager (quorate-await-operator), who says it when the leading one has told the
-// database its users, by a state that a majority of the managers has confirmed since.
+// Users can lose their permissions while a database's only machine is down. After a restart, the
+// server would accept them until the leading manager updated its ACL. A starting server therefore
+// holds back clients (quorate-await-operator) until the local manager sends CLIENT OPERATOR-READY.
+// The manager does so once the leading manager has sent the database its users, from a state that a
+// majority has confirmed since the start.
 //
-// Members of replicated databases wait, too: all of their machines may have been away. It takes them no longer than to ask the leading manager.
+// Members of replicated databases wait too, because all their machines may have been down. This
+// normally costs only one request to the leading manager.
 
-// waitsFor is how long a server waits at the most. Without a majority of managers databases go on, as they do when they run: somebody who has lost his
-// rights may get in then, but a database would be away for all its users as long as other machines are. A majority that comes back after a power failure
-// at the same time as this machine is there within some seconds.
-const waitsFor = 10 * time.Second
+// admissionTimeout is how long a server waits before it admits clients anyway. A revoked user may
+// then get in, but the alternative is an outage for all users while the managers have no majority.
+// Running databases also keep serving in that case. Machines that restart together after a power
+// failure form a majority within seconds.
+const admissionTimeout = 10 * time.Second
 
-// awaitDirective is known by servers from release 0.6.0 on.
+// awaitDirective is supported by servers since release 0.6.0.
 const awaitDirective = "quorate-await-operator"
 
-// Least times between two attempts to reach a server that starts, and to have the leading manager tell it its users.
+// Minimum delays between attempts to connect to a starting server, and to get its users updated.
 const (
-	startsIn  = 5 * time.Millisecond
-	asksAgain = 50 * time.Millisecond
+	minDialDelay     = 5 * time.Millisecond
+	settleRetryDelay = 50 * time.Millisecond
 )
 
-// Admit has a server that has just started serve clients when its users are as they should be. It returns when that is so, with ctx, or when the server
-// doesn't wait any more.
+// Admit gets the users of a newly started server updated, and then tells it to accept clients. It
+// gives up when ctx ends or the server has stopped waiting.
 func (h *Host) Admit(ctx context.Context, name string) {
 	var database, member int
 	if n, _ := fmt.Sscanf(name, "database-%d-%d", &database, &member); n != 2 || name != state.ServerName(database, &state.Member{ID: member}) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, startsWithin)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	socket := h.Servers.Socket(name)
-	for began := time.Now(); ; { // without the client, which makes long pauses when nobody listens
+	for began := time.Now(); ; { // dial directly, because go-redis backs off for too long
 		c, err := net.Dial("unix", socket)
 		if err == nil {
-			_ = c.Close() // it was only to see whether that works
+			_ = c.Close() // only a probe
 			break
 		}
-		if !retry.Sleep(ctx, max(startsIn, min(time.Since(began)/20, time.Second))) { // some never start
+		// Back off, because the server may never start.
+		if !retry.Sleep(ctx, max(minDialDelay, min(time.Since(began)/20, time.Second))) {
 			return
 		}
 	}
@@ -55,9 +60,9 @@ func (h *Host) Admit(ctx context.Context, name string) {
 	defer c.Close()
 	has, err := c.ConfigGet(ctx, awaitDirective).Result()
 	if err != nil || has[awaitDirective] == "" || has[awaitDirective] == "0" {
-		return // of an earlier release, or started by one
+		return // a server or configuration from an earlier release does not wait
 	}
-	ctx, cancel = context.WithTimeout(ctx, waitsFor)
+	ctx, cancel = context.WithTimeout(ctx, admissionTimeout)
 	defer cancel()
 	for {
 		if err = h.Settle(ctx, database); err == nil {
@@ -66,12 +71,12 @@ func (h *Host) Admit(ctx context.Context, name string) {
 		if err == nil {
 			return
 		}
-		if !retry.Sleep(ctx, asksAgain) {
+		if !retry.Sleep(ctx, settleRetryDelay) {
 			h.Log.Warn("a server is accepting clients with its last known users, some of whom may have lost permissions while this machine was offline", "server", name, "reason", err)
 			return
 		}
 	}
 }
 
-// startsWithin is how long a server may take until its operator can connect.
-const startsWithin = 10 * time.Minute
+// startTimeout is how long a starting server may take to open its Unix socket.
+const startTimeout = 10 * time.Minute

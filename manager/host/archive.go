@@ -13,8 +13,9 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// writeArchive writes the files by which a server gets into the place of its archive, and removes earlier ones. Its directives are the same on all members and
-// name a file in its own directory, so that no password is among them.
+// writeArchive writes the location and credentials of the log archive to files in a server's
+// directory, and removes outdated ones. The server's directives refer to a file by its relative
+// name, so they are the same on all members and contain no password.
 func (h *Host) writeArchive(s *state.State, d *state.Database, member *state.Member) error {
 	dir := filepath.Dir(h.Servers.Socket(state.ServerName(d.ID, member)))
 	name, texts := "", map[string]string{}

@@ -15,49 +15,50 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
-// Which certificates a member shows. Clients see that of its machine, which the cluster's authority has signed, or one that the database's owner has
-// given. Links between members always have that of the machine, but while the members are to join an adopted server whose nodes ask for one of
-// their own authority (control/adoption.go).
+// This file manages the TLS certificates of the machine and its servers. To clients, a server
+// presents the machine's certificate, signed by the cluster's CA, or a custom one from the
+// database's owner. Between members, it uses the machine's certificate, except while joining an
+// adopted server whose nodes require one from their own CA (control/adoption.go).
 //
-// Keys that don't belong to the machine are in the member's directory, so that they go with it.
+// Keys other than the machine's are stored in the member's directory, so they are deleted with it.
 
-// PEMFiles are the names of a certificate, its key, and the authorities of others.
+// PEMFiles holds the paths of a certificate, its private key, and the CAs that verify peers.
 type PEMFiles struct{ Certificate, Key, Authorities string }
 
 var (
-	shownFiles = PEMFiles{Certificate: "shown.pem", Key: "shown.Key"}
-	linkFiles  = PEMFiles{Certificate: "links.pem", Key: "links.Key", Authorities: "links-ca.pem"}
+	customCertFiles = PEMFiles{Certificate: "shown.pem", Key: "shown.Key"}
+	linkFiles       = PEMFiles{Certificate: "links.pem", Key: "links.Key", Authorities: "links-ca.pem"}
 )
 
-// MachineFiles returns those of a machine's own certificate. dir is that of its manager.
+// MachineFiles returns the files of the machine's certificate. dir is the manager's directory.
 func MachineFiles(dir string) PEMFiles {
 	return PEMFiles{Certificate: filepath.Join(dir, "machine.pem"), Key: filepath.Join(dir, "machine.key"), Authorities: filepath.Join(dir, "ca.pem")}
 }
 
-// shownTo returns what clients of a database see on a machine.
-func shownTo(w *state.Wanted, dir string) PEMFiles {
+// serverCertFiles returns the files of the certificate that a database presents to clients.
+func serverCertFiles(w *state.Wanted, dir string) PEMFiles {
 	if w.Shown != nil {
-		return shownFiles
+		return customCertFiles
 	}
 	return MachineFiles(dir)
 }
 
-// clientsFile returns that with the certificates which clients of a database can show. Without any it is that of the cluster's own authority,
-// which is asked for nothing then.
-func clientsFile(d *state.Database, dir string) string {
+// clientCAFile returns the file against which a database verifies client certificates. If it
+// requires none, the cluster's CA serves as a placeholder.
+func clientCAFile(d *state.Database, dir string) string {
 	if len(d.Wanted.Certificates) == 0 {
 		return filepath.Join(dir, "ca.pem")
 	}
 	return filepath.Join(dir, fmt.Sprintf("clients-%d.pem", d.ID))
 }
 
-// certificates returns the lines of a member's file about TLS between members.
+// certificates returns the configuration lines for TLS between members.
 func (h *Host) certificates(s *state.State, d *state.Database) []string {
 	links, encrypted := MachineFiles(h.Dir), "yes"
 	if d.Adoption.LinksByTheirs() {
 		links = linkFiles
 	} else if d.Adoption != nil && (d.Adoption.TLS == nil || !d.Adoption.TLS.Links) {
-		encrypted = "no" // the server's nodes have none of our certificates
+		encrypted = "no" // the adopted server's nodes do not use TLS between them
 	}
 	return []string{
 		"tls-cluster " + encrypted,
@@ -68,21 +69,23 @@ func (h *Host) certificates(s *state.State, d *state.Database) []string {
 	}
 }
 
-// writeCertificates writes the files in a member's directory that it needs, and removes the others. Servers read them again when they change.
+// writeCertificates writes the certificates and keys that a member needs to its directory, and
+// removes obsolete ones. Servers reload the files when they change.
 func (h *Host) writeCertificates(s *state.State, d *state.Database, member *state.Member) error {
 	dir := filepath.Dir(h.Servers.Socket(state.ServerName(d.ID, member)))
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	texts := map[string]string{shownFiles.Certificate: "", shownFiles.Key: "", linkFiles.Certificate: "", linkFiles.Key: "", linkFiles.Authorities: ""}
+	texts := map[string]string{customCertFiles.Certificate: "", customCertFiles.Key: "", linkFiles.Certificate: "", linkFiles.Key: "", linkFiles.Authorities: ""}
 	if own := d.Wanted.Shown; own != nil {
-		texts[shownFiles.Certificate], texts[shownFiles.Key] = own.Certificate, own.Key
+		texts[customCertFiles.Certificate], texts[customCertFiles.Key] = own.Certificate, own.Key
 	}
 	if d.Adoption.LinksByTheirs() {
 		texts[linkFiles.Certificate], texts[linkFiles.Key] = d.Adoption.TLS.Own.Certificate, d.Adoption.TLS.Own.Key
 	}
 	if d.Adoption != nil && d.Adoption.TLS != nil && d.Adoption.TLS.Links {
-		// With ours, too: members go over to their machines' certificates one after the other.
+		// Trust the cluster's CA too, because members switch to their machines' certificates one at
+		// a time.
 		texts[linkFiles.Authorities] = strings.TrimSpace(d.Adoption.TLS.Authorities) + "\n" + s.Cluster.Authority.Certificate
 	}
 	for name, text := range texts {
@@ -91,7 +94,7 @@ func (h *Host) writeCertificates(s *state.State, d *state.Database, member *stat
 		switch {
 		case err != nil && !errors.Is(err, fs.ErrNotExist):
 			return err
-		case text == string(old): // or there is none, and none is needed
+		case text == string(old): // unchanged, or absent and not needed
 		case text == "":
 			err = os.Remove(path)
 		default:
@@ -104,15 +107,15 @@ func (h *Host) writeCertificates(s *state.State, d *state.Database, member *stat
 	return nil
 }
 
-// Trust is how far a machine is with the authorities of the state.
+// Trust describes a machine's progress in a CA rotation.
 type Trust struct {
-	Trusted string `json:"trusted"` // digest of the certificates
-	Signer  string `json:"signer"`  // digest of that by which the machine's certificate is
-	For     int64  `json:"for"`     // seconds since that has changed
+	Trusted string `json:"trusted"` // digest of the trusted CA certificates
+	Signer  string `json:"signer"`  // digest of the CA that signed the machine's certificate
+	For     int64  `json:"for"`     // seconds since this manager applied the two
 }
 
-// FollowAuthority has the machine trust whom a state says, and show a certificate that the others trust. If that is news connect has its own
-// connections use it.
+// FollowAuthority updates the machine's trusted CAs and its certificate to match s. If the CAs have
+// changed, it calls connect to reconfigure the manager's own connections.
 func (h *Host) FollowAuthority(s *state.State, machine int, connect func(*state.State) error) error {
 	s, err := withValidAuthority(s)
 	if err != nil {
@@ -144,7 +147,7 @@ func withValidAuthority(s *state.State) (*state.State, error) {
 	return &valid, err
 }
 
-// Trusts returns how far the machine is.
+// Trusts returns which CAs the machine currently uses.
 func (h *Host) Trusts() Trust {
 	now := h.trust.Load()
 	if now == nil {
@@ -153,10 +156,10 @@ func (h *Host) Trusts() Trust {
 	return Trust{now.Trusted, now.Signer, time.Now().Unix() - now.For}
 }
 
-// Certificate returns what the machine shows, nil before it is in a cluster.
+// Certificate returns the machine's certificate, or nil until the machine is in a cluster.
 func (h *Host) Certificate() *tls.Certificate { return h.pair.Load() }
 
-// Certify makes the machine's certificate if it needs one.
+// Certify issues a new certificate for the machine if one is due, and updates the PEM files.
 func (h *Host) Certify(s *state.State, machine int) error {
 	h.certifying.Lock()
 	defer h.certifying.Unlock()
@@ -189,7 +192,7 @@ func (h *Host) Certify(s *state.State, machine int) error {
 	if err != nil {
 		return err
 	}
-	// Servers read files.
+	// Servers load the certificates from these files.
 	for name, text := range map[string]string{"ca.pem": trust.Trusted(&s.Cluster), "machine.pem": forServers, "machine.key": has.Key} {
 		if old, err := os.ReadFile(h.path(name)); err != nil || string(old) != text {
 			if err := state.WriteFile(h.path(name), []byte(text)); err != nil {

@@ -9,7 +9,8 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// How a server is configured: as an operator would do it by hand. The same values are set on running servers (package control).
+// This file derives a server's configuration file from the cluster state. Package control applies
+// the same settings to running servers.
 
 // Ports of the system database.
 const (
@@ -17,11 +18,11 @@ const (
 	SystemLinkPort = 9445
 )
 
-// Config returns the lines of a member's file.
+// Config returns the configuration file of a database's member on a machine.
 func (h *Host) Config(s *state.State, d *state.Database, machine int) string {
 	at := s.Machines[machine]
-	// All members, also those that are to leave: they may be the only ones that have the data, and a new one that didn't know them would begin
-	// an empty database.
+	// The initial nodes include departing members. They may be the only ones with the data, and a
+	// new member that did not know them would bootstrap an empty database.
 	var first []string
 	for _, member := range d.Members {
 		if other := s.Machines[member.Machine]; other != nil {
@@ -29,7 +30,8 @@ func (h *Host) Config(s *state.State, d *state.Database, machine int) string {
 		}
 	}
 	if own := d.MemberOn(machine); d.ID == state.System && s.Recovery != nil && own.Recover == 0 {
-		first = []string{at.Host(SystemPort)} // there is no data: it begins an empty database, which gets the state
+		// No data survived. Bootstrap an empty system database, which then receives the state.
+		first = []string{at.Host(SystemPort)}
 	}
 	port := d.PortOf(d.MemberOn(machine))
 	if d.Adoption != nil {
@@ -39,7 +41,7 @@ func (h *Host) Config(s *state.State, d *state.Database, machine int) string {
 	}
 	lines := append([]string{
 		fmt.Sprintf("port %d", at.Port(port)),
-		"bind " + listens(at.Address),
+		"bind " + bindAddresses(at.Address),
 		"cluster-announce-ip " + at.Address,
 		"protected-mode no",
 		"quorate-metrics-port 0",
@@ -56,7 +58,7 @@ func (h *Host) Config(s *state.State, d *state.Database, machine int) string {
 		lines = append(lines, fmt.Sprintf("cluster-port %d", at.Port(port+state.LinkPorts)),
 			fmt.Sprintf("quorate-initial-groups %d", d.Wanted.Shards), "user default "+strings.Join(h.DefaultUser(&d.Wanted), " "))
 		if state.ReleaseFrom06(d.Release) {
-			lines = append(lines, fmt.Sprintf("%s %d", awaitDirective, int(waitsFor.Seconds())))
+			lines = append(lines, fmt.Sprintf("%s %d", awaitDirective, int(admissionTimeout.Seconds())))
 		}
 	}
 	for _, set := range append(SharedSettings(&d.Wanted), OwnSettings(d, d.MemberOn(machine), h.Dir)...) {
@@ -65,8 +67,9 @@ func (h *Host) Config(s *state.State, d *state.Database, machine int) string {
 	return strings.Join(lines, "\n") + "\n"
 }
 
-// listens returns what a server binds to: machines that are only addresses of this one, as 127.0.0.2, may have the same ports.
-func listens(address string) string {
+// bindAddresses returns the value of the bind directive. A machine with a loopback address, such as
+// 127.0.0.2, binds only to that address, so that several can use the same ports on one computer.
+func bindAddresses(address string) string {
 	if ip := net.ParseIP(address); ip != nil && ip.IsLoopback() {
 		return address
 	}
@@ -75,21 +78,22 @@ func listens(address string) string {
 
 func quoted(text string) string { return `"` + text + `"` }
 
-// SharedSettings returns those that all members of a database have in common.
+// SharedSettings returns the directives that all members of a database have in common.
 func SharedSettings(w *state.Wanted) [][2]string {
 	all := [][2]string{{"maxmemory", fmt.Sprint(w.Memory())}, {"maxmemory-policy", w.Eviction}, {"appendfsync", w.Sync}}
 	if r := w.Region; r.Name != "" {
 		all = append(all, [2]string{"quorate-region-secret", r.Secret}, [2]string{"quorate-region-tls", map[bool]string{true: "yes", false: "no"}[w.TLS]})
 	}
-	if r := w.Region; r.Of != "" { // it takes no write of its own before it has joined
+	if r := w.Region; r.Of != "" { // a secondary region must accept no writes before it joins
 		all = append(all, [2]string{"quorate-region", r.Name}, [2]string{"quorate-region-of", r.Of})
 	}
 	return all
 }
 
-// OwnSettings returns those that each member of a database has by itself. dir is that of its machine's manager.
+// OwnSettings returns the directives that are set on each member separately. dir is the manager's
+// directory on the member's machine.
 func OwnSettings(d *state.Database, member *state.Member, dir string) [][2]string {
-	w, shown := &d.Wanted, shownTo(&d.Wanted, dir)
+	w, shown := &d.Wanted, serverCertFiles(&d.Wanted, dir)
 	clients := w.Clients
 	if clients == 0 {
 		clients = 10000
@@ -101,7 +105,7 @@ func OwnSettings(d *state.Database, member *state.Member, dir string) [][2]strin
 	if len(w.Certificates) > 0 {
 		auth = "yes"
 	}
-	all := append([][2]string{{"tls-ca-cert-file", clientsFile(d, dir)}, {"tls-cert-file", shown.Certificate}, {"tls-key-file", shown.Key},
+	all := append([][2]string{{"tls-ca-cert-file", clientCAFile(d, dir)}, {"tls-cert-file", shown.Certificate}, {"tls-key-file", shown.Key},
 		{"maxclients", fmt.Sprint(clients)}, {"tls-auth-clients", auth}, {"quorate-client-tls", tls}}, RoleSettings(d, member)...)
 	if w.Region.Name != "" && state.ReleaseFrom07(d.Release) {
 		all = append(all, [2]string{"quorate-region-open", map[bool]string{true: "yes", false: "no"}[w.Region.Open]})
@@ -109,7 +113,7 @@ func OwnSettings(d *state.Database, member *state.Member, dir string) [][2]strin
 	return all
 }
 
-// RoleSettings returns those of them that depend on whether the member is a witness.
+// RoleSettings returns the part of OwnSettings that depends on whether the member is a witness.
 func RoleSettings(d *state.Database, member *state.Member) [][2]string {
 	if member.Witness {
 		return [][2]string{{"save", ""}, {"quorate-witness", "yes"}}
@@ -125,12 +129,13 @@ func RoleSettings(d *state.Database, member *state.Member) [][2]string {
 	return all
 }
 
-// writeClients writes the certificates that clients of a database can show, if it has any. Servers read them again when they change.
-func (h *Host) writeClients(d *state.Database) error {
+// writeClientCAs writes the certificates against which a database verifies clients, if it has any.
+// Servers reload the file when it changes.
+func (h *Host) writeClientCAs(d *state.Database) error {
 	if len(d.Wanted.Certificates) == 0 {
 		return nil
 	}
-	text, path := strings.Join(d.Wanted.Certificates, "\n")+"\n", clientsFile(d, h.Dir)
+	text, path := strings.Join(d.Wanted.Certificates, "\n")+"\n", clientCAFile(d, h.Dir)
 	if old, err := os.ReadFile(path); err == nil && string(old) == text {
 		return nil
 	}

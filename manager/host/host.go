@@ -29,7 +29,7 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Servers are the server processes of a machine, as *servers.Set runs them.
+// Servers controls the server processes of a machine. *servers.Set implements it.
 type Servers interface {
 	Run(name, release, config string) error
 	Recover(name string, order int64) error
@@ -57,24 +57,26 @@ type serverStopper interface {
 
 var _ serverStopper = (*servers.Set)(nil)
 
-// Options say what a host works with.
+// Options configures a Host.
 type Options struct {
-	Dir     string // of the manager
-	Version string // of its program
+	Dir     string // the manager's directory
+	Version string // the manager's version
 	Servers Servers
 	Log     hclog.Logger
-	// DefaultUser returns what the user may do that clients of a database are without a name, as rules for ACL SETUSER.
+	// DefaultUser returns the ACL SETUSER rules of a database's default user.
 	DefaultUser func(w *state.Wanted) []string
-	// Settle has a database know who may do what there, as the newest state says, and returns when it does.
+	// Settle updates a database's users and permissions from the newest state, and waits until that
+	// is done.
 	Settle func(ctx context.Context, database int) error
 }
 
-// Host is this machine. Safe for concurrent use, but for Apply and Sweep, which one calls at a time.
+// Host manages the local machine. It is safe for concurrent use, except that calls to Apply and
+// Sweep must be serialized.
 type Host struct {
 	Options
 	began time.Time
 	pair  atomic.Pointer[tls.Certificate]
-	trust atomic.Pointer[Trust] // with the Unix time of the change as For; nil: it isn't in a cluster
+	trust atomic.Pointer[Trust] // For holds the Unix time of the change; nil outside a cluster
 	// names are the machines' names that the servers' certificate covers; nil before there is one.
 	names atomic.Pointer[[]string]
 	// certifying keeps a renewal and a change of the names from writing the files at the same time.
@@ -84,7 +86,7 @@ type Host struct {
 	relays   bool // a relay runs here, or has run; guarded by relaying
 }
 
-// New returns this machine, with what an earlier manager has left running.
+// New returns a Host, which takes over any relay that an earlier manager left running.
 func New(o Options) *Host {
 	_, absent := os.Stat(filepath.Join(o.Dir, "servers", "relay"))
 	return &Host{Options: o, began: time.Now(), relays: absent == nil}
@@ -92,15 +94,16 @@ func New(o Options) *Host {
 
 func (h *Host) path(name string) string { return filepath.Join(h.Dir, name) }
 
-// Apply has the machine run the servers that a state puts there, with the configuration that follows from it. What fails goes into the log.
+// Apply configures and starts the relay and the servers that s assigns to machine id. It logs
+// failures.
 func (h *Host) Apply(s *state.State, id int) {
-	relays := h.passOn(s, id)
+	relays := h.configureRelay(s, id)
 	for _, d := range s.Databases {
 		member := d.RunsOn(id)
 		if member == nil {
 			continue
 		}
-		if err := h.writeClients(d); err != nil {
+		if err := h.writeClientCAs(d); err != nil {
 			h.Log.Error("cannot write the client certificates", "database", d.Wanted.Name, "reason", err)
 			continue
 		}
@@ -116,10 +119,13 @@ func (h *Host) Apply(s *state.State, id int) {
 			h.Log.Error("cannot write a database's certificates", "database", d.Wanted.Name, "reason", err)
 			continue
 		}
-		if err := h.writeArchive(s, d, member); err != nil { // it says itself that it can't write an archive
+		// Start the server even if this fails. It reports the failing archive itself.
+		if err := h.writeArchive(s, d, member); err != nil {
 			h.Log.Error("cannot write the credentials for a database's log archive", "database", d.Wanted.Name, "reason", err)
 		}
-		if member.Recover != 0 && (s.Recovery == nil || d.ID == state.System) { // nothing is given up before the cluster goes on
+		// Recovering a database can discard writes, so it waits until the cluster's own recovery is
+		// committed.
+		if member.Recover != 0 && (s.Recovery == nil || d.ID == state.System) {
 			if err := h.Servers.Recover(name, member.Recover); err != nil {
 				h.Log.Error("cannot request the recovery of a server", "database", d.Wanted.Name, "reason", err)
 				continue
@@ -136,14 +142,15 @@ func (h *Host) Apply(s *state.State, id int) {
 	h.Servers.Prune(used)
 }
 
-// Sweep removes servers that the cluster doesn't know any more, with their data. The state has to be one that the system database has had: what
-// this machine kept may be older. Numbers of members are never used twice.
+// Sweep removes the servers that s no longer assigns to this machine, normally with their data. s
+// must have been committed in the system database, because the local state file may be outdated.
+// Member IDs are never reused, so a deleted server is never needed again.
 func (h *Host) Sweep(ctx context.Context, s *state.State, id int) error {
 	names, err := h.Servers.Names()
 	if err != nil {
 		return err
 	}
-	given := map[string]bool{}     // up: they may have writes that nobody else has
+	abandoned := map[string]bool{} // Dropped by a recovery; they may hold the only copy of writes.
 	suspended := map[string]bool{} // A canceled adoption may need their votes again.
 	for _, d := range s.Databases {
 		if member := d.MemberOn(id); member != nil && d.Adoption != nil && d.Adoption.Off && d.Status != state.Deleting {
@@ -154,7 +161,7 @@ func (h *Host) Sweep(ctx context.Context, s *state.State, id int) error {
 		}
 		if d.Loss != nil && d.Status != state.Deleting {
 			for _, member := range d.Loss.Members {
-				given[state.ServerName(d.ID, &state.Member{ID: member})] = true
+				abandoned[state.ServerName(d.ID, &state.Member{ID: member})] = true
 			}
 		}
 	}
@@ -162,10 +169,11 @@ func (h *Host) Sweep(ctx context.Context, s *state.State, id int) error {
 	for _, name := range names {
 		switch {
 		case strings.HasPrefix(name, "system-") && s.Machines[id] != nil && s.Databases[state.System].RunsOn(id) == nil:
-			// It is how we know; it goes when the machine leaves.
+			// The manager reads the state through this server. It is deleted when the machine
+			// leaves.
 		case suspended[name] && canStop:
 			err = errors.Join(err, stopper.Stop(ctx, name))
-		case given[name]:
+		case abandoned[name]:
 			h.Log.Warn("a server was removed by a recovery while this machine was offline; its data is kept until you delete it", "server", name)
 			err = errors.Join(err, h.Servers.SetAside(ctx, name))
 		case h.lastWritesPending(s, name):

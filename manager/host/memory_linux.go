@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Memory returns how many bytes of memory the machine has, or this process may take if that is less.
+// Memory returns the machine's RAM in bytes, or the container's cgroup limit if that is lower.
 func Memory() int64 {
 	var info unix.Sysinfo_t
 	if unix.Sysinfo(&info) != nil {
@@ -22,7 +22,7 @@ func Memory() int64 {
 	return total
 }
 
-// FreeMemory returns how many bytes the system could still give away.
+// FreeMemory returns the kernel's MemAvailable in bytes, or 0 if unknown. It ignores cgroup limits.
 func FreeMemory() int64 {
 	b, err := os.ReadFile("/proc/meminfo")
 	if err != nil {

@@ -2,7 +2,7 @@
 
 package host
 
-// Memory is a guess where the system doesn't say it in a way that we know; the option --memory says it better.
+// Memory returns a fixed guess on platforms other than Linux. Use --memory to set the real size.
 func Memory() int64 { return 8 << 30 }
 
 func FreeMemory() int64 { return Memory() }

@@ -9,7 +9,8 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Operation is commands for a server, from the manager that leads.
+// Operation is a list of commands that a manager sends to a server. Term is the leading manager's
+// term, or 0 for commands that need no fencing.
 type Operation struct {
 	Server   string  `json:"server"`
 	Term     int64   `json:"term"`
@@ -22,7 +23,7 @@ type Outcome struct {
 	Error string `json:"error,omitempty"`
 }
 
-// Operate has a server on this machine run commands, and stops at the first that fails.
+// Operate runs commands on a local server, and stops at the first that fails.
 func (h *Host) Operate(ctx context.Context, o *Operation) ([]Outcome, error) {
 	c := h.Servers.Operator(o.Server)
 	if c == nil {
@@ -31,7 +32,7 @@ func (h *Host) Operate(ctx context.Context, o *Operation) ([]Outcome, error) {
 	conn := c.Conn()
 	defer conn.Close()
 	if o.Term > 0 {
-		// Whoever led before can't change anything from here on, however late his commands arrive.
+		// Fence off earlier leading managers, however late their commands arrive.
 		if err := conn.Do(ctx, "CLIENT", "OPERATOR-TERM", o.Term).Err(); err != nil {
 			return nil, err
 		}
@@ -50,20 +51,22 @@ func (h *Host) Operate(ctx context.Context, o *Operation) ([]Outcome, error) {
 	return all, nil
 }
 
-// PortTaken returns what is wrong with a database's port on this machine, "" if nothing is. The one by which its members are linked has to be free,
-// too.
+// PortTaken returns why a database cannot use a port on this machine, or "" if it can. The
+// corresponding port for connections between members must be free too.
 func PortTaken(at *state.Machine, port int) string {
 	for _, one := range []int{port, port + state.LinkPorts} {
 		l, err := net.Listen("tcp", at.Host(one))
 		if err != nil {
 			return fmt.Sprintf("port %d is in use on node %d, but a database on port %d needs it: %v", at.Port(one), at.ID, at.Port(port), err)
 		}
-		_ = l.Close() // it was only to see whether that works
+		_ = l.Close() // only a probe
 	}
 	return ""
 }
 
-// Wake starts servers again that find nobody. Those that are served go on: they learn addresses from each other.
+// Wake restarts the local members of multi-member databases that know no primary, so that they load
+// their peers' new addresses. Members that know one keep running, and learn addresses from each
+// other.
 func (h *Host) Wake(ctx context.Context, s *state.State, id int) {
 	for _, d := range s.Databases {
 		member := d.RunsOn(id)

@@ -6,11 +6,12 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// process adds what the system knows of a server's process to what that says itself.
+// process adds a process's virtual memory size and file descriptor usage from /proc to its INFO
+// fields.
 func process(pid int, info map[string]string) {
 	p, err := procfs.NewProc(pid)
 	if err != nil {
-		return // it has just ended
+		return // the process has just exited
 	}
 	if st, err := p.Stat(); err == nil {
 		info[VirtualMemory] = strconv.FormatUint(uint64(st.VirtualMemory()), 10)

@@ -2,5 +2,5 @@
 
 package host
 
-// process adds nothing here.
+// process does nothing, because process statistics are read only on Linux.
 func process(int, map[string]string) {}

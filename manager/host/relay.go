@@ -8,15 +8,16 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// A database answers at its port on every machine: its members by themselves, and where it has none the relay passes clients on.
+// A database is reachable at its port on every machine. Where no member listens on that port, the
+// relay process forwards connections to one.
 
-// portFree is how long a member waits until the relay has given its port up.
-const portFree = 2 * time.Second
+// portReleaseTimeout is how long a new member waits for the relay to release its port.
+const portReleaseTimeout = 2 * time.Second
 
-// passOn has the relay do what a state says, and reports whether there is one.
-func (h *Host) passOn(s *state.State, id int) bool {
+// configureRelay updates the relay's routes from s, and reports whether this machine has a relay.
+func (h *Host) configureRelay(s *state.State, id int) bool {
 	c := &relay.Config{Ports: map[int]relay.Route{}}
-	if at := s.Machines[id].Address; listens(at) == at {
+	if at := s.Machines[id].Address; bindAddresses(at) == at {
 		c.Address = at
 	}
 	for _, n := range s.DatabaseIDs() {
@@ -46,18 +47,18 @@ func (h *Host) passOn(s *state.State, id int) bool {
 	return true
 }
 
-// awaitPort waits until a port of this machine is free for a member that begins.
+// awaitPort waits up to portReleaseTimeout for a local port to become free.
 func (h *Host) awaitPort(s *state.State, id, port int) {
-	for began := time.Now(); time.Since(began) < portFree; time.Sleep(20 * time.Millisecond) {
+	for began := time.Now(); time.Since(began) < portReleaseTimeout; time.Sleep(20 * time.Millisecond) {
 		l, err := net.Listen("tcp", s.Machines[id].Host(port))
 		if err == nil {
-			_ = l.Close() // it was only to see whether that works
+			_ = l.Close() // only a probe
 			return
 		}
 	}
 }
 
-// StopRelay has nobody's clients passed on any more.
+// StopRelay removes all routes, so that the relay accepts no more connections.
 func (h *Host) StopRelay() error {
 	h.relaying.Lock()
 	defer h.relaying.Unlock()

@@ -15,54 +15,57 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Report is how a machine is, as it says itself.
+// Report is the status that a machine reports about itself.
 type Report struct {
 	Machine  int    `json:"machine"`
 	Version  string `json:"version"`
-	Format   int    `json:"format"`   // of the state, as far as it knows them
-	Dir      string `json:"dir"`      // of its manager
-	Revision int64  `json:"revision"` // of the state that it works by
+	Format   int    `json:"format"`   // the newest state format that it supports
+	Dir      string `json:"dir"`      // the manager's directory
+	Revision int64  `json:"revision"` // the state revision that it has applied
 	// Platform is empty if the manager is of a release before 0.7.0.
 	Platform Platform `json:"platform,omitzero"`
-	// Generation is that of the state; 0 also while only this machine knows a new one.
+	// Generation is the state's generation, or 0 while only this machine knows a new one.
 	Generation int64 `json:"generation,omitempty"`
-	// Memory and Cores are what the machine has for databases; 0: its manager doesn't say it.
+	// Memory and Cores are the resources for databases, or 0 if the manager does not report them.
 	Memory   int64                          `json:"memory,omitempty"`
 	Cores    int                            `json:"cores,omitempty"`
 	Free     int64                          `json:"free"`     // bytes of memory
-	Up       int64                          `json:"up"`       // seconds since the manager began
-	Newest   string                         `json:"newest"`   // release that the manager has brought
-	Releases []string                       `json:"releases"` // that servers can run
-	Seats    map[int]cluster.MachineAddress `json:"seats"`    // where machines are
+	Up       int64                          `json:"up"`       // the manager's uptime in seconds
+	Newest   string                         `json:"newest"`   // the manager's own release
+	Releases []string                       `json:"releases"` // those that servers can run
+	Seats    map[int]cluster.MachineAddress `json:"seats"`    // known addresses, by machine ID
 	Trust    Trust                          `json:"trust"`
-	// CertificateEnds is when the machine's own does; zero: it has none, or doesn't say it.
-	CertificateEnds time.Time        `json:"certificate_ends,omitzero"`
-	Told            int64            `json:"told,omitempty"` // up to which revision databases know their users, if the manager here leads
-	Servers         []servers.Status `json:"servers"`
-	// Jobs are those that run on the machine, by their actions' IDs.
+	// CertificateEnds is when the machine's certificate expires, or zero if unknown.
+	CertificateEnds time.Time `json:"certificate_ends,omitzero"`
+	// Told is the state revision up to which the databases have received their users. Only the
+	// leading manager sets it.
+	Told    int64            `json:"told,omitempty"`
+	Servers []servers.Status `json:"servers"`
+	// Jobs holds the status of the machine's jobs, by action ID.
 	Jobs map[string]jobs.Status `json:"jobs,omitempty"`
 	// JobKinds are the kinds of jobs that its manager can run. Earlier releases do not report them.
 	JobKinds []state.ActionKind `json:"job_kinds,omitempty"`
-	// Members has figures of the databases here, by the server's name, if they were asked for.
+	// Members holds the metrics of the local database servers by name, if requested.
 	Members map[string]*Figures `json:"members,omitempty"`
 }
 
-// Figures are how a member is.
+// Figures holds the metrics of one database member.
 type Figures struct {
 	Info map[string]string `json:"info"`
-	// Shards is how the whole database is, if this is its primary, a shard has no primary, or the
-	// primary is still an adopted server's node.
+	// Shards is the layout of the whole database. It is set if this member is the primary, a shard
+	// has no primary, or the primary is still an adopted server's node.
 	Shards *shards.Layout `json:"shards,omitempty"`
 }
 
-// Fields of Figures.Info that aren't of INFO: what the system says of the process.
+// Additional fields of Figures.Info, which come from the operating system instead of INFO.
 const (
 	VirtualMemory = "process_virtual_memory_bytes"
 	OpenFiles     = "process_open_fds"
 	MostFiles     = "process_max_fds"
 )
 
-// Report describes the machine, with figures if they are wanted: each server has to be asked for them. s is nil if it isn't in a cluster.
+// Report describes the machine. If figures is set, it also queries every database server for its
+// metrics. s is nil if the machine is not in a cluster.
 func (h *Host) Report(ctx context.Context, s *state.State, machine int, figures bool) *Report {
 	r := &Report{Machine: machine, Version: h.Version, Format: state.Format, Dir: h.Dir, Newest: h.Servers.Newest(), Releases: h.Servers.Releases(), Free: FreeMemory(),
 		Up: int64(h.Up().Seconds()), Servers: h.Servers.Status(), Trust: h.Trusts(), Platform: OwnPlatform()}
@@ -73,7 +76,7 @@ func (h *Host) Report(ctx context.Context, s *state.State, machine int, figures 
 		return r
 	}
 	r.Members = map[string]*Figures{}
-	joining := joining(s, machine) // the master of their database is elsewhere
+	joining := joining(s, machine) // their primary may be outside the cluster
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	turns := make(chan struct{}, 8)
@@ -83,13 +86,13 @@ func (h *Host) Report(ctx context.Context, s *state.State, machine int, figures 
 			continue
 		}
 		wg.Add(1)
-		go func() { // ends with its answers, at the latest when ctx does
+		go func() { // ends with the replies or with ctx
 			defer wg.Done()
 			turns <- struct{}{}
 			defer func() { <-turns }()
 			f, err := measure(ctx, c, joining[one.Name])
 			if err != nil {
-				return // it is shown as one that doesn't answer
+				return // a missing entry marks the server as unresponsive
 			}
 			process(one.PID, f.Info)
 			mu.Lock()
@@ -101,7 +104,7 @@ func (h *Host) Report(ctx context.Context, s *state.State, machine int, figures 
 	return r
 }
 
-// joining returns the servers here of databases that are still taking an adopted server's place.
+// joining returns the names of the local servers whose databases are still being adopted.
 func joining(s *state.State, machine int) map[string]bool {
 	all := map[string]bool{}
 	if s == nil {
@@ -115,13 +118,14 @@ func joining(s *state.State, machine int) map[string]bool {
 	return all
 }
 
-// measure asks a server how it is, and its whole database if it leads that or knows it as nobody else does here.
+// measure reads a server's INFO and, where Figures.Shards requires it, the database's layout. If
+// all is set, as during an adoption, it reads only the layout.
 func measure(ctx context.Context, c *redis.Client, all bool) (*Figures, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	f := &Figures{Info: map[string]string{}}
 	layout, layoutErr := shards.Ask(ctx, c)
-	if all { // INFO takes seconds while a server gets much data
+	if all { // INFO takes seconds while a server receives a lot of data
 		f.Shards = layout
 		return f, layoutErr
 	}
@@ -139,12 +143,13 @@ func measure(ctx context.Context, c *redis.Client, all bool) (*Figures, error) {
 			f.Info[name] = v
 		}
 	}
-	if leaderless || f.Info["role"] == "master" { // in cluster mode that are all of them, and each knows all
+	// In cluster mode, every member reports this role and knows the whole layout.
+	if leaderless || f.Info["role"] == "master" {
 		f.Shards = layout
 		return f, layoutErr
 	}
 	return f, nil
 }
 
-// Up returns for how long this manager has run.
+// Up returns the manager's uptime.
 func (h *Host) Up() time.Duration { return time.Since(h.began) }
