@@ -2,5 +2,5 @@ package jobs
 
 import "syscall"
 
-// EndsWithParent has the system kill a process whose parent was killed.
+// EndsWithParent returns attributes that make the kernel kill a child process when its parent dies.
 func EndsWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }

@@ -4,5 +4,6 @@ package jobs
 
 import "syscall"
 
-// EndsWithParent does nothing here: a process whose supervisor was killed ends when it writes next.
+// EndsWithParent has no effect outside Linux. If the supervisor is killed, the job exits on a
+// broken pipe at its next write.
 func EndsWithParent() *syscall.SysProcAttr { return nil }

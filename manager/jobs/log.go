@@ -11,17 +11,19 @@ import (
 	"sync/atomic"
 )
 
-// maxLog is how large the log of a job becomes before it begins anew. The one before stays beside it, so that there are always so many bytes of it.
+// maxLog is the size in bytes at which a job's log is rotated. One previous file is kept, so the
+// last maxLog bytes remain available.
 const maxLog = 1 << 20
 
-const beforeSuffix = ".1"
+const rotatedSuffix = ".1"
 
-// boundedLog is what a job writes to its standard error. What the disk doesn't take is left out: the job goes on.
+// boundedLog writes a job's standard error to a rotating file. It drops output that cannot be
+// written, so that a full disk does not stop the job.
 type boundedLog struct {
 	path    string
-	f       *os.File // nil: not open
+	f       *os.File // nil if not open
 	size    int64
-	written atomic.Int64 // also what was left out
+	written atomic.Int64 // bytes, including dropped ones
 }
 
 func (l *boundedLog) Write(b []byte) (int, error) {
@@ -29,7 +31,7 @@ func (l *boundedLog) Write(b []byte) (int, error) {
 	l.written.Add(int64(all))
 	if l.size > maxLog {
 		l.close()
-		_ = os.Rename(l.path, l.path+beforeSuffix) // else it grows on for a while, and is tried again
+		_ = os.Rename(l.path, l.path+rotatedSuffix) // on failure, the next write retries
 	}
 	if l.f == nil {
 		f, err := os.OpenFile(l.path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -41,17 +43,17 @@ func (l *boundedLog) Write(b []byte) (int, error) {
 			l.size = at.Size()
 		}
 	}
-	if len(b) > maxLog { // the end says more
+	if len(b) > maxLog { // the end is the most useful part
 		b = b[len(b)-maxLog:]
 	}
-	n, _ := l.f.Write(b) // see above
+	n, _ := l.f.Write(b) // errors must not stop the job
 	l.size += int64(n)
 	return all, nil
 }
 
 func (l *boundedLog) close() {
 	if l.f != nil {
-		_ = l.f.Close() // what is missing there isn't missed
+		_ = l.f.Close() // the log is best effort
 		l.f = nil
 	}
 }
@@ -61,7 +63,7 @@ func (l *boundedLog) last() (said string, percent int) { return lastLine(filepat
 
 var percentage = regexp.MustCompile(`(\d{1,3}) ?%`)
 
-// lastLine returns the last line that the job in a directory has written, and the last figure in percent there.
+// lastLine returns the last non-blank line of a job's log, and the last percentage in that line.
 func lastLine(dir string) (said string, percent int) {
 	b, err := ReadLog(dir, 4096)
 	if err != nil {
@@ -76,23 +78,23 @@ func lastLine(dir string) (said string, percent int) {
 	}
 	said = Clean(strings.TrimSpace(lines[len(lines)-1]))
 	if all := percentage.FindAllStringSubmatch(said, -1); all != nil {
-		n, _ := strconv.Atoi(all[len(all)-1][1]) // which are digits
+		n, _ := strconv.Atoi(all[len(all)-1][1]) // the pattern matches only digits
 		percent = min(n, 100)
 	}
 	return said, percent
 }
 
-// ReadLog returns the end of what a job has said, so many bytes at the most.
+// ReadLog returns the end of a job's log, limited to most bytes.
 func ReadLog(dir string, most int64) ([]byte, error) {
 	b, err := tail(filepath.Join(dir, logFile), most)
 	if err != nil || int64(len(b)) == most {
 		return b, err
 	}
-	before, err := tail(filepath.Join(dir, logFile+beforeSuffix), most-int64(len(b)))
+	before, err := tail(filepath.Join(dir, logFile+rotatedSuffix), most-int64(len(b)))
 	return append(before, b...), err
 }
 
-// tail returns the end of a file, nothing if there is none.
+// tail returns the end of a file, or nil if the file does not exist.
 func tail(path string, most int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {

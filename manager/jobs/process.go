@@ -16,31 +16,32 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// A process that runs once has a directory. Between it and the manager stands a supervisor, which is the same program: it outlives the manager that has
-// started it, so that the next one finds out how the process has ended.
+// This file is the manager's side of a job. The manager starts its own executable as a supervisor,
+// which runs the job's program. The supervisor outlives the manager, so a restarted manager can
+// still read the outcome.
 //
-// Whoever belongs to a job holds the lock of its directory, as they inherit the file that is locked. So a job runs exactly as long as somebody has the
-// lock: it can't begin twice, and a process ID that the system has given away again deceives nobody. To look for the process in a list was turned down
-// for that reason.
+// All processes of a job inherit a locked file, so the job is running exactly as long as the lock
+// is held. This prevents two concurrent runs and, unlike a lookup in the process table, is not
+// misled by a reused PID.
 
 // Files in a job's directory.
 const (
 	specFile    = "job.json"
-	lockFile    = "pid" // locked by the job's processes; the supervisor's ID, which is that of their group
+	lockFile    = "pid" // holds the supervisor's PID, which is also the process group ID
 	outcomeFile = "outcome.json"
 	logFile     = "log"
 	tempDir     = "tmp" // TMPDIR of the program: the packaged manager cannot write to /tmp
 )
 
-// lockFD is where the supervisor and the program have the locked file.
+// lockFD is the descriptor of the lock file in the supervisor and in the program.
 const lockFD = 3
 
 const (
-	lookEvery  = 20 * time.Millisecond
-	stopsIn    = 10 * time.Second // a program that is told to
-	killedIn   = stopsIn + 5*time.Second
-	lockedFor  = 100 * time.Millisecond // by somebody who only looks
-	maxProblem = 1000                   // bytes
+	pollInterval = 20 * time.Millisecond
+	stopTimeout  = 10 * time.Second // between SIGTERM and SIGKILL
+	killTimeout  = stopTimeout + 5*time.Second
+	lockTimeout  = 100 * time.Millisecond // outlasts the brief lock that Runs takes
+	maxProblem   = 1000                   // bytes
 )
 
 // Spec is what a job runs.
@@ -48,31 +49,34 @@ type Spec struct {
 	Program string   `json:"program"`
 	Args    []string `json:"args"`
 	Env     []string `json:"env,omitempty"` // besides the manager's
-	// Silent is for how long it may write nothing before it counts as hanging, and is ended. 0: for ever.
+	// Silent is how long the program may produce no output before it is stopped as hung. Detection
+	// can take twice as long. 0 means no limit.
 	Silent time.Duration `json:"silent,omitempty"`
 }
 
-// Outcome is how a program has ended by itself.
+// Outcome is the result of a job that succeeded or failed, as opposed to being interrupted.
 type Outcome struct {
 	Ended time.Time `json:"ended"`
-	// Output is what it has written to its standard output.
+	// Output is the program's standard output, if it succeeded.
 	Output string `json:"output,omitempty"`
-	// Problem is why it has failed; "": it hasn't.
+	// Problem is why the job failed, or "" if it succeeded.
 	Problem string `json:"problem,omitempty"`
 }
 
-// Status is how a job is. If it neither runs nor has an outcome it was interrupted, or never began.
+// Status describes a job. If it is not running and has no outcome, it was interrupted or never
+// started.
 type Status struct {
-	Begun   bool     `json:"begun"` // its program may have done something
+	Begun   bool     `json:"begun"` // the program may already have had effects
 	Running bool     `json:"running"`
-	PID     int      `json:"pid,omitempty"` // of its supervisor; 0 also when that has just begun
+	PID     int      `json:"pid,omitempty"` // the supervisor's; 0 until it has written it
 	Outcome *Outcome `json:"outcome,omitempty"`
-	// Said is the last line of its log, and Percent the last such figure in it.
+	// Said is the last line of the log, and Percent the last percentage in that line.
 	Said    string `json:"said,omitempty"`
 	Percent int    `json:"percent,omitempty"`
 }
 
-// Start has a supervisor run a job in a directory. It does nothing if the job runs, or has ended by itself. supervisor is this program.
+// Start launches a supervisor for the job in dir, unless the job is running or already has an
+// outcome. supervisor is the path of the manager's executable.
 func Start(dir, supervisor string, s Spec) error {
 	if _, err := os.Stat(filepath.Join(dir, outcomeFile)); err == nil {
 		return nil
@@ -84,8 +88,8 @@ func Start(dir, supervisor string, s Spec) error {
 	if err != nil {
 		return err
 	}
-	defer lock.Close() // which the supervisor has then
-	for began := time.Now(); ; time.Sleep(lookEvery) {
+	defer lock.Close() // the supervisor's inherited descriptor keeps the lock
+	for began := time.Now(); ; time.Sleep(pollInterval) {
 		err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 		if err == nil {
 			break
@@ -93,7 +97,7 @@ func Start(dir, supervisor string, s Spec) error {
 		if !errors.Is(err, syscall.EWOULDBLOCK) {
 			return fmt.Errorf("lock %s: %w", lock.Name(), err)
 		}
-		if time.Since(began) > lockedFor {
+		if time.Since(began) > lockTimeout {
 			return nil
 		}
 	}
@@ -106,15 +110,15 @@ func Start(dir, supervisor string, s Spec) error {
 	}
 	c := exec.Command(supervisor, "manager", Word, dir)
 	c.Dir, c.ExtraFiles = dir, []*os.File{lock}
-	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // else it would get the signals of the manager's terminal
+	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // detach from the signals of the manager's terminal
 	if err := c.Start(); err != nil {
 		return err
 	}
-	go func() { _ = c.Wait() }() // ends with the supervisor, or with the manager: else a dead one would stay in the system's list
+	go func() { _ = c.Wait() }() // reaps the supervisor; ends when it exits
 	return nil
 }
 
-// Look returns how the job in a directory is.
+// Look returns the status of the job in dir.
 func Look(dir string) Status {
 	s := Status{Running: Runs(dir)}
 	s.Said, s.Percent = lastLine(dir) // First, so that a job with output always counts as begun.
@@ -133,42 +137,44 @@ func Look(dir string) Status {
 	return s
 }
 
-// Runs reports whether a process of the job lives.
+// Runs reports whether any process of the job is alive.
 func Runs(dir string) bool {
 	f, err := os.Open(filepath.Join(dir, lockFile))
 	if err != nil {
 		return false
 	}
-	defer f.Close() // and with it the lock
+	defer f.Close() // releases the lock
 	return errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK)
 }
 
 // supervisor returns the process ID of a job's supervisor, 0 if it hasn't written that yet.
 func supervisor(dir string) int {
 	b, err := os.ReadFile(filepath.Join(dir, lockFile))
-	pid, _ := strconv.Atoi(string(b)) // 0 is none
+	pid, _ := strconv.Atoi(string(b)) // 0 if the file is empty
 	if err != nil || pid <= 1 {
 		return 0
 	}
 	return pid
 }
 
-// Stop ends a job, and returns when none of its processes lives. The job has no outcome then, unless it was faster.
+// Stop terminates a job and waits for all its processes to exit. The job gets no outcome, unless it
+// finishes first.
 func Stop(ctx context.Context, dir string) error {
 	asked := false
 	for began := time.Now(); Runs(dir); {
 		group := supervisor(dir)
-		signal := syscall.Signal(0) // is it there?
+		signal := syscall.Signal(0) // only checks that the process exists
 		if !asked {
-			signal = syscall.SIGTERM // a second one would end the program before it has cleaned up
+			signal = syscall.SIGTERM // only once: a second signal would interrupt the cleanup
 		}
 		if group != 0 {
 			asked = true
-			if errors.Is(syscall.Kill(group, signal), syscall.ESRCH) || time.Since(began) > killedIn { // somebody has killed the supervisor, or it hangs
-				_ = syscall.Kill(-group, syscall.SIGKILL) // they may have ended
+			// Kill the whole process group if the supervisor is dead or hung.
+			if errors.Is(syscall.Kill(group, signal), syscall.ESRCH) || time.Since(began) > killTimeout {
+				_ = syscall.Kill(-group, syscall.SIGKILL) // the processes may have exited
 			}
 		}
-		if !retry.Sleep(ctx, lookEvery) {
+		if !retry.Sleep(ctx, pollInterval) {
 			return ctx.Err()
 		}
 	}
@@ -179,7 +185,7 @@ func Stop(ctx context.Context, dir string) error {
 // database. The supervisor deletes them itself unless it is killed.
 func RemoveTemp(dir string) error { return os.RemoveAll(filepath.Join(dir, tempDir)) }
 
-// Remove ends a job, and deletes its directory.
+// Remove stops a job and deletes its directory.
 func Remove(ctx context.Context, dir string) error {
 	if err := Stop(ctx, dir); err != nil {
 		return err

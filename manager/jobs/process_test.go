@@ -174,11 +174,11 @@ func TestHangs(t *testing.T) {
 func TestWithoutEnd(t *testing.T) {
 	dir := begin(t, `exec yes "a line of its log" >&2`, 0)
 	until(t, dir, "its log has begun anew", func(Status) bool {
-		_, err := os.Stat(filepath.Join(dir, logFile+beforeSuffix))
+		_, err := os.Stat(filepath.Join(dir, logFile+rotatedSuffix))
 		return err == nil
 	})
 	for range 50 {
-		for _, name := range []string{logFile, logFile + beforeSuffix} {
+		for _, name := range []string{logFile, logFile + rotatedSuffix} {
 			if at, err := os.Stat(filepath.Join(dir, name)); err == nil && at.Size() > 2*maxLog {
 				t.Fatalf("%s has %d bytes", name, at.Size())
 			}

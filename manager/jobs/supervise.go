@@ -19,17 +19,22 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Word is how the program is told to be a supervisor: quorate manager job DIR.
+// Word is the subcommand that runs a supervisor: quorate manager job DIR.
 const Word = "job"
 
 const (
 	maxOutput  = 1 << 20
 	retryAfter = 500 * time.Millisecond
-	both       = 300 * time.Millisecond // a signal to all processes reaches the supervisor and the program in
+	// signalGrace is how long the supervisor waits for a signal of its own after the program fails.
+	// A shutdown signals both, possibly the program first, and must not be recorded as a failure.
+	signalGrace = 300 * time.Millisecond
 )
 
-// Supervise runs the job in a directory until it ends, and writes down how. With ctx it ends the program: that is no outcome, as nobody knows here whether
-// it was called off or the machine goes down. Its process does nothing else: it has the lock where the manager has put it.
+// Supervise runs the job in dir and stores its outcome. If ctx ends first, it stops the program and
+// stores none, because it cannot tell a cancellation from a shutdown of the machine.
+//
+// It must run in a dedicated process launched by [Start]: it expects the lock at lockFD, and
+// finally kills its own process group.
 func Supervise(ctx context.Context, dir string) error {
 	lock := os.NewFile(lockFD, lockFile)
 	there, err := os.Stat(filepath.Join(dir, lockFile))
@@ -39,7 +44,8 @@ func Supervise(ctx context.Context, dir string) error {
 	if given, err := lock.Stat(); err != nil || !os.SameFile(given, there) {
 		return errors.New("only a manager can start jobs")
 	}
-	if _, err := lock.WriteAt([]byte(strconv.Itoa(os.Getpid())), 0); err != nil { // a full disk: nobody could end it
+	// Do not run if the PID cannot be written, as on a full disk, because Stop needs it.
+	if _, err := lock.WriteAt([]byte(strconv.Itoa(os.Getpid())), 0); err != nil {
 		return err
 	}
 	b, err := os.ReadFile(filepath.Join(dir, specFile))
@@ -50,8 +56,9 @@ func Supervise(ctx context.Context, dir string) error {
 	if err := json.Unmarshal(b, &s); err != nil {
 		return fmt.Errorf("read %s: %w", filepath.Join(dir, specFile), err)
 	}
-	defer runtime.KeepAlive(lock) // else it could be closed before the outcome is there
-	defer func() {                // whatever the program has left behind has the lock, too, and ends with the supervisor
+	defer runtime.KeepAlive(lock) // a finalizer must not unlock before the outcome is stored
+	// Kill any processes that the program left behind, because they hold the lock too.
+	defer func() {
 		if syscall.Getpgrp() == os.Getpid() {
 			_ = syscall.Kill(0, syscall.SIGKILL)
 		}
@@ -64,7 +71,7 @@ func Supervise(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	for { // a full disk: the job isn't done before it is known how
+	for { // retry, as on a full disk: the job is not done until its outcome is stored
 		if err = state.WriteFile(filepath.Join(dir, outcomeFile), text); err == nil {
 			return nil
 		}
@@ -74,7 +81,7 @@ func Supervise(ctx context.Context, dir string) error {
 	}
 }
 
-// run runs the program. It returns nil if ctx has ended it.
+// run runs the program and returns its outcome, or nil if ctx interrupted it.
 func (s *Spec) run(ctx context.Context, dir string, lock *os.File) *Outcome {
 	quit, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -91,10 +98,10 @@ func (s *Spec) run(ctx context.Context, dir string, lock *os.File) *Outcome {
 		return &Outcome{Ended: time.Now().UTC(), Problem: "create the job's temporary directory: " + err.Error()}
 	}
 	defer os.RemoveAll(temp)                                       // if this fails, the files are deleted with the job's directory
-	c.Env = append(append(os.Environ(), "TMPDIR="+temp), s.Env...) // of two with a name the last one counts
+	c.Env = append(append(os.Environ(), "TMPDIR="+temp), s.Env...) // later entries override earlier ones
 	c.SysProcAttr = EndsWithParent()
 	c.Cancel = func() error { return c.Process.Signal(syscall.SIGTERM) }
-	c.WaitDelay = stopsIn
+	c.WaitDelay = stopTimeout
 	var hangs atomic.Bool
 	if s.Silent > 0 {
 		go func() { // ends with quit
@@ -114,7 +121,7 @@ func (s *Spec) run(ctx context.Context, dir string, lock *os.File) *Outcome {
 	}
 	err = c.Run()
 	if err != nil && ctx.Err() == nil {
-		retry.Sleep(ctx, both)
+		retry.Sleep(ctx, signalGrace)
 	}
 	if ctx.Err() != nil && err != nil {
 		return nil
@@ -137,7 +144,8 @@ func (s *Spec) run(ctx context.Context, dir string, lock *os.File) *Outcome {
 	return o
 }
 
-// output keeps what a program writes to its standard output. One that writes without end is cut off, and ends by that.
+// output collects a program's standard output. Beyond maxOutput, Write fails, which breaks the pipe
+// and so ends the program.
 type output struct {
 	text    []byte
 	full    bool
@@ -156,7 +164,8 @@ func (o *output) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Clean returns a text that can be stored and shown: short, in UTF-8, without what moves a cursor.
+// Clean makes text safe to store and display. It truncates the text, and replaces invalid UTF-8 and
+// ASCII control characters.
 func Clean(text string) string {
 	if len(text) > maxProblem {
 		text = text[:maxProblem]

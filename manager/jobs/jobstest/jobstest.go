@@ -15,7 +15,8 @@ import (
 	"github.com/quorate/quorate/test/poll"
 )
 
-// Main is for TestMain: the program supervises jobs as the real one does, and with the word "script" it runs a shell script. Else it runs the tests.
+// Main is called from TestMain. Depending on the arguments, the test binary acts as a supervisor
+// ("manager job DIR"), runs a shell script ("script TEXT"), or runs the tests.
 func Main(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == "script" {
 		fail(syscall.Exec("/bin/sh", []string{"sh", "-c", os.Args[2]}, os.Environ()))
@@ -36,7 +37,7 @@ func fail(err error) {
 	os.Exit(1)
 }
 
-// Read waits until a script has written a line into a file, and returns the text there.
+// Read waits until a file ends with a newline, and returns its trimmed content.
 func Read(t testing.TB, path string) string {
 	t.Helper()
 	var result string
