@@ -15,26 +15,30 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Databases ask the directory themselves, so that clients can log in while no manager runs. They are told where it is, and which of their users
-// of ACL stands for which group: there is one for each role (AccountOf), which package users gives the role's rules.
+// Databases query the LDAP directory themselves, so that clients can log in while no manager runs.
+// The manager sends them the connection settings, and a mapping from groups to ACL users. Each role
+// has one such user (AccountOf), to which package users gives the role's ACL rules.
 //
-// The directives are the same on all members, as these agree on them. The leading manager sends them when the settings or mappings have changed, and
-// once when it begins to lead.
+// The members of a database replicate these directives, so setting them on one is enough. The
+// leading manager sends them when the settings or mappings change, and once when it becomes the
+// leader.
 
-// AccountOf returns the name of the user of a database that stands for a role. He has no password.
+// AccountOf returns the name of the database user that represents a role. That user has no
+// password.
 func AccountOf(role int) string { return "role:" + strconv.Itoa(role) }
 
-// inDirectory returns the mappings of groups that a directory has: databases know no others.
-func inDirectory(s *state.State) []*Mapping {
+// ldapMappings returns the mappings of LDAP groups. Databases do not use those for single sign-on.
+func ldapMappings(s *state.State) []*Mapping {
 	return slices.DeleteFunc(Mappings(s), func(m *Mapping) bool { return m.DN == "" })
 }
 
-// InDatabases returns the roles that groups stand for, if people of the directory can log in to databases.
+// InDatabases returns the roles to which LDAP groups are mapped, or nil if LDAP is disabled for
+// databases.
 func InDatabases(s *state.State) (roles []int) {
 	if c := Of(s); c == nil || !c.DataPlane {
 		return nil
 	}
-	for _, m := range inDirectory(s) {
+	for _, m := range ldapMappings(s) {
 		for _, id := range m.Roles {
 			if s.Roles[id] != nil && !slices.Contains(roles, id) {
 				roles = append(roles, id)
@@ -44,7 +48,8 @@ func InDatabases(s *state.State) (roles []int) {
 	return roles
 }
 
-// directives returns what a database is to have, as pairs of a name and a value. The first is empty if people can't log in there.
+// directives returns a database's LDAP configuration as alternating names and values. The first
+// value is empty if LDAP is disabled for databases.
 func directives(s *state.State) []string {
 	c := Of(s)
 	if c == nil || !c.DataPlane {
@@ -66,7 +71,7 @@ func directives(s *state.State) []string {
 		return words(q.Base, q.Filter, q.Scope)
 	}
 	var groups []string
-	for _, m := range inDirectory(s) {
+	for _, m := range ldapMappings(s) {
 		for _, id := range m.Roles {
 			groups = append(groups, m.DN, AccountOf(id))
 		}
@@ -82,23 +87,24 @@ func directives(s *state.State) []string {
 		"quorate-ldap-timeout", strconv.Itoa(c.Timeout), "quorate-ldap-cache-ttl", strconv.Itoa(c.CacheTTL)}
 }
 
-// Teller has databases know the directory. Safe for concurrent use.
+// Teller sends the LDAP configuration to the databases. Safe for concurrent use.
 type Teller struct {
 	Cluster
 
-	mu   sync.Mutex
-	told map[int]string // what each database was told, by its number
+	mu      sync.Mutex
+	applied map[int]string // the last fingerprint applied, by database ID
 }
 
-// Task is what the leading manager does.
+// Task returns the leading manager's task that keeps the configuration up to date.
 func (t *Teller) Task() control.Task {
 	return control.Task{Name: "apply the LDAP settings to a database", Of: (*state.State).DatabaseIDs, Due: t.Due, Step: t.Step}
 }
 
-// text identifies what a database is to know, and who says so.
-func text(s *state.State) string { return fmt.Sprintf("%d %q", s.Term, directives(s)) }
+// fingerprint identifies the configuration. It includes the term, so that a new leader sends it
+// again.
+func fingerprint(s *state.State) string { return fmt.Sprintf("%d %q", s.Term, directives(s)) }
 
-// Due reports whether a database may not know the directory yet.
+// Due reports whether a database's LDAP configuration may be outdated.
 func (t *Teller) Due(s *state.State, id int) bool {
 	d := s.Databases[id]
 	if d == nil || !slices.Contains([]state.Status{state.Active, state.Changing, state.Recovering}, d.Status) {
@@ -106,15 +112,15 @@ func (t *Teller) Due(s *state.State, id int) bool {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.told[id] != text(s)
+	return t.applied[id] != fingerprint(s)
 }
 
-// answersIn is how long a database may take.
-const answersIn = 10 * time.Second
+// commandTimeout is the timeout for configuring one database.
+const commandTimeout = 10 * time.Second
 
-// Step tells a database.
+// Step sends the current LDAP configuration to a database.
 func (t *Teller) Step(ctx context.Context, s *state.State, id int) error {
-	ctx, cancel := context.WithTimeout(ctx, answersIn)
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	d := s.Databases[id]
 	members := t.Reachable(d)
@@ -142,9 +148,9 @@ func (t *Teller) Step(ctx context.Context, s *state.State, id int) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.told == nil {
-		t.told = map[int]string{}
+	if t.applied == nil {
+		t.applied = map[int]string{}
 	}
-	t.told[id] = text(s)
+	t.applied[id] = fingerprint(s)
 	return nil
 }

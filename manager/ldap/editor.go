@@ -18,37 +18,41 @@ import (
 // Cluster is what this package needs of a manager.
 type Cluster interface {
 	State() *state.State
-	// Change edits the state, and returns the new one when it is stored. edit may be called again, and returns no events if there is nothing to change.
+	// Change edits the state and returns the new one once it is stored. edit may be called
+	// repeatedly, and returns no events if there is nothing to change.
 	Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error)
-	// Command has a member of a database run commands that change nothing, and Operate others. They stop at the first error, and return it.
+	// Command runs read-only commands on a member of a database, and Operate runs modifying ones.
+	// Both stop at the first error and return it.
 	Command(ctx context.Context, s *state.State, d *state.Database, at *state.Member, commands ...[]any) ([]string, error)
 	Operate(ctx context.Context, s *state.State, d *state.Database, at *state.Member, commands ...[]any) ([]string, error)
-	// Reachable returns the members of a database that answer, the best to ask first.
+	// Reachable returns the responding members of a database, the preferred one first.
 	Reachable(d *state.Database) []*state.Member
 }
 
-// Editor changes settings and mappings, for somebody who has the right to.
+// Editor changes the LDAP settings and group mappings on behalf of the user By. The caller checks
+// that this user may configure LDAP.
 type Editor struct {
 	Cluster
 	By *access.Principal
-	// Try: it only says whether that would work.
+	// Try requests a dry run, which validates a change without storing it.
 	Try bool
 }
 
-// change edits the state. Who manages users, and isn't an administrator, could make himself one by a directory of his own: so he may change
-// nothing as long as a group stands for administrators, before the change or behind it.
+// change applies edit to the state. If a group maps to an administrator role before or after the
+// edit, only an administrator may make it. Otherwise, a user manager could become an administrator
+// by pointing the cluster at a directory that they control.
 func (e Editor) change(ctx context.Context, edit func(*state.State) (what, text string, err error)) (*state.State, error) {
 	var tried *state.State
 	s, err := e.Change(ctx, e.By.Name, func(s *state.State) ([]system.Event, error) {
 		if s.Format < state.RoleObjects {
 			return nil, &state.Problem{Code: "busy", Text: "some machines run a release that does not support roles: upgrade their managers first", Busy: true}
 		}
-		before := administrated(s)
+		before := hasAdminMapping(s)
 		what, text, err := edit(s)
 		if err != nil {
 			return nil, err
 		}
-		if (before || administrated(s)) && !e.By.MayEverywhere(access.UpdateCluster) {
+		if (before || hasAdminMapping(s)) && !e.By.MayEverywhere(access.UpdateCluster) {
 			return nil, &state.Problem{Code: "unauthorized_action",
 				Text: "only administrators can map a group to an administrator role, or change these settings while such a mapping exists"}
 		}
@@ -63,15 +67,16 @@ func (e Editor) change(ctx context.Context, edit func(*state.State) (what, text 
 	return s, err
 }
 
-// administrated reports whether a group stands for administrators.
-func administrated(s *state.State) bool {
+// hasAdminMapping reports whether any group is mapped to an administrator role.
+func hasAdminMapping(s *state.State) bool {
 	return slices.ContainsFunc(Mappings(s), func(m *Mapping) bool { return s.IsAdministrator(&state.User{Roles: m.Roles}) })
 }
 
-// Hidden is what the password of the service account is shown as. Who sends that back leaves it as it is.
+// Hidden replaces the bind password in responses. Sending it back leaves the password unchanged.
 const Hidden = "***"
 
-// Configure changes the fields that a JSON object has, and returns all. A way to find users or groups takes the place of the other one.
+// Configure merges a JSON object into the settings, and returns the result. Users and groups each
+// have two lookup methods, and setting one clears the other.
 func (e Editor) Configure(ctx context.Context, body []byte) (*Settings, error) {
 	var c *Settings
 	_, err := e.change(ctx, func(s *state.State) (string, string, error) {
@@ -102,7 +107,7 @@ func (e Editor) Configure(ctx context.Context, body []byte) (*Settings, error) {
 		if problem := c.check(); problem != nil {
 			return "", "", problem
 		}
-		text := described(was, c)
+		text := describeChanges(was, c)
 		if text == "" {
 			return "", "", nil
 		}
@@ -111,8 +116,9 @@ func (e Editor) Configure(ctx context.Context, body []byte) (*Settings, error) {
 	return c, err
 }
 
-// described says what is different in settings, "" if nothing is. Secrets and certificates aren't shown.
-func described(was, is *Settings) string {
+// describeChanges lists the changed settings for the event log, or returns "" if there are none. It
+// omits the values of the password and the certificate.
+func describeChanges(was, is *Settings) string {
 	before, now := fields(was), fields(is)
 	var all []string
 	for _, name := range slices.Sorted(maps.Keys(now)) {
@@ -129,7 +135,7 @@ func described(was, is *Settings) string {
 	return strings.Join(all, "; ")
 }
 
-// fields returns settings as their JSON has them.
+// fields returns the settings by JSON field name.
 func fields(c *Settings) (all map[string]json.RawMessage) {
 	if c == nil {
 		return nil
@@ -139,12 +145,12 @@ func fields(c *Settings) (all map[string]json.RawMessage) {
 		err = json.Unmarshal(text, &all)
 	}
 	if err != nil {
-		panic("ldap: " + err.Error()) // these fields can always be written
+		panic("ldap: " + err.Error()) // Settings can always be encoded
 	}
 	return all
 }
 
-// Remove has nobody of the directory log in any more. Mappings stay.
+// Remove deletes the settings, which disables LDAP logins. It keeps the mappings.
 func (e Editor) Remove(ctx context.Context) error {
 	_, err := e.change(ctx, func(s *state.State) (string, string, error) {
 		if Of(s) == nil {
@@ -155,12 +161,12 @@ func (e Editor) Remove(ctx context.Context) error {
 	return err
 }
 
-// missing says that there is no such mapping.
+// missing returns the error for an unknown mapping.
 func missing(id int) error {
 	return &state.Problem{Code: "ldap_mapping_not_exist", Text: fmt.Sprintf("mapping %d does not exist", id), Missing: true}
 }
 
-// Map changes a mapping, or with the number 0 adds one, by the fields that a JSON object has.
+// Map merges a JSON object into a mapping, or creates a mapping if id is 0.
 func (e Editor) Map(ctx context.Context, id int, body []byte) (*Mapping, error) {
 	var m *Mapping
 	_, err := e.change(ctx, func(s *state.State) (string, string, error) {

@@ -11,20 +11,21 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// ErrNone is returned where nobody of a directory can log in to the managers.
+// ErrNone is returned if LDAP logins to the managers are disabled.
 var ErrNone = errors.New("LDAP is not enabled for the managers")
 
-// People are those whom the directory knows. It implements access.Directory. Safe for concurrent use.
+// People authenticates LDAP users who log in to the manager. It implements access.Directory. Safe
+// for concurrent use.
 type People struct {
 	State func() *state.State
 
 	mu   sync.Mutex
-	text []byte // of the settings that open is for
+	text []byte // the encoded settings from which open was created
 	open *directory.Directory
 }
 
-// Authenticate returns somebody's groups, of which RolesOf makes roles. The error is directory.ErrWrong if the directory doesn't let him
-// in, and ErrNone where there is none.
+// Authenticate checks a user's password and returns the user's groups, which RolesOf maps to roles.
+// It returns directory.ErrWrong for rejected credentials, and ErrNone if LDAP is disabled.
 func (p *People) Authenticate(ctx context.Context, name, password string) (groups []string, err error) {
 	d, err := p.directory(p.State())
 	if err != nil {
@@ -40,7 +41,8 @@ func (p *People) Authenticate(ctx context.Context, name, password string) (group
 	return groups, nil
 }
 
-// directory returns that of a state. It is opened anew when the settings have changed, and forgets then who has logged in.
+// directory returns the LDAP client for the settings in s. If they have changed, it creates a new
+// client, which discards the cached logins.
 func (p *People) directory(s *state.State) (*directory.Directory, error) {
 	c := Of(s)
 	if c == nil || !c.ControlPlane {
@@ -61,7 +63,7 @@ func (p *People) directory(s *state.State) (*directory.Directory, error) {
 	return p.open, nil
 }
 
-// Result is how a step of a login went.
+// Result is the outcome of one step of a test login.
 type Result struct {
 	Step    string `json:"step"`
 	OK      bool   `json:"ok"`
@@ -69,7 +71,8 @@ type Result struct {
 	Text    string `json:"text"`
 }
 
-// Test says which step of a login fails, with settings that need not be in force. Without a password it finds which roles somebody has.
+// Test tries a login with the stored settings, even if LDAP logins are disabled, and reports each
+// step. Without a password, it only looks up the user's roles.
 func Test(ctx context.Context, s *state.State, name, password string) ([]Result, error) {
 	c := Of(s)
 	if c == nil {

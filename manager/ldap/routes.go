@@ -5,7 +5,7 @@ import (
 	"github.com/quorate/quorate/manager/route"
 )
 
-// Routes are those about a directory of users.
+// Routes returns the API routes for the LDAP settings and group mappings.
 func Routes(c Cluster) []*route.Route {
 	editor := func(r *route.Request) Editor { return Editor{Cluster: c, By: r.Who, Try: r.Try} }
 	write := func(r *route.Request, id int) (any, error) {
@@ -15,7 +15,7 @@ func Routes(c Cluster) []*route.Route {
 		return editor(r).Map(r.Context(), id, r.Body)
 	}
 	return []*route.Route{
-		{Pattern: "GET /v1/cluster/ldap", Right: access.ViewLDAP, Run: func(r *route.Request) (any, error) { return shown(Of(r.State)), nil }},
+		{Pattern: "GET /v1/cluster/ldap", Right: access.ViewLDAP, Run: func(r *route.Request) (any, error) { return redacted(Of(r.State)), nil }},
 		{Pattern: "PUT /v1/cluster/ldap", Right: access.ConfigureLDAP, Tries: true, Run: func(r *route.Request) (any, error) {
 			if err := r.Decode(&Settings{}); err != nil {
 				return nil, err
@@ -24,7 +24,7 @@ func Routes(c Cluster) []*route.Route {
 			if err != nil {
 				return nil, err
 			}
-			return shown(now), nil
+			return redacted(now), nil
 		}},
 		{Pattern: "DELETE /v1/cluster/ldap", Right: access.ConfigureLDAP, Tries: true, Run: func(r *route.Request) (any, error) {
 			return map[string]any{}, editor(r).Remove(r.Context())
@@ -76,8 +76,8 @@ func Routes(c Cluster) []*route.Route {
 	}
 }
 
-// shown are settings as they are answered: without the password, and without what isn't set.
-func shown(c *Settings) map[string]any {
+// redacted returns the settings for a response, with the password masked and unset fields omitted.
+func redacted(c *Settings) map[string]any {
 	all := map[string]any{}
 	for name, text := range fields(c) {
 		switch {

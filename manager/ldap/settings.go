@@ -29,7 +29,8 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
-// Settings say where the directory is and how people are found in it, in the words of Redis Enterprise's API.
+// Settings configures the connection to the directory and the lookup of users and groups, with the
+// field names of Redis Enterprise's API.
 type Settings struct {
 	URIs           []string `json:"uris"`
 	StartTLS       bool     `json:"starttls"`
@@ -40,27 +41,27 @@ type Settings struct {
 	UserDNQuery    *Query   `json:"user_dn_query"`
 	DNGroupAttr    string   `json:"dn_group_attr"`
 	DNGroupQuery   *Query   `json:"dn_group_query"`
-	ControlPlane   bool     `json:"control_plane"` // people log in to the managers
-	DataPlane      bool     `json:"data_plane"`    // and to databases
+	ControlPlane   bool     `json:"control_plane"` // enables logins to the managers
+	DataPlane      bool     `json:"data_plane"`    // enables logins to databases
 	CacheTTL       int      `json:"cache_ttl"`     // seconds
 	Timeout        int      `json:"directory_timeout_s"`
 }
 
-// Query finds entries.
+// Query is an LDAP search.
 type Query struct {
 	Base   string `json:"base"`
 	Filter string `json:"filter"`
 	Scope  string `json:"scope"`
 }
 
-// Mapping says which roles the people of a group have.
+// Mapping assigns roles to the members of a group.
 type Mapping struct {
 	ID    int    `json:"uid"`
 	Name  string `json:"name"`
 	DN    string `json:"dn"`              // of the group
-	Group string `json:"group,omitempty"` // in place of a DN: its name at the provider of single sign-on
+	Group string `json:"group,omitempty"` // instead of DN: the name of a single sign-on group
 	Roles []int  `json:"role_uids"`
-	// Mail is kept for clients that know these fields.
+	// The email fields are stored for compatibility with API clients.
 	Email         string   `json:"email"`
 	EmailAlerts   bool     `json:"email_alerts"`
 	ClusterAlerts bool     `json:"cluster_email_alerts"`
@@ -82,7 +83,7 @@ func Of(s *state.State) *Settings {
 	return c
 }
 
-// Mappings returns those of a cluster, in the order of their numbers.
+// Mappings returns the cluster's mappings, sorted by ID.
 func Mappings(s *state.State) (all []*Mapping) {
 	for name, text := range s.Others {
 		m := &Mapping{}
@@ -94,7 +95,7 @@ func Mappings(s *state.State) (all []*Mapping) {
 	return all
 }
 
-// Default are the settings that a first request completes.
+// Default returns the settings into which the first request is merged.
 func Default() *Settings {
 	return &Settings{URIs: []string{}, ControlPlane: true, DataPlane: true, CacheTTL: 300, Timeout: 5}
 }
@@ -106,7 +107,7 @@ func (q *Query) search() directory.Search {
 	return directory.Search(*q)
 }
 
-// config returns the settings as package directory has them.
+// config converts the settings for package directory.
 func (c *Settings) config() (directory.Config, error) {
 	d := directory.Config{Servers: c.URIs, StartTLS: c.StartTLS, BindDN: c.BindDN, BindPassword: c.BindPass,
 		UserDN: c.UserDNTemplate, UserSearch: c.UserDNQuery.search(), GroupAttribute: c.DNGroupAttr, GroupSearch: c.DNGroupQuery.search(),
@@ -122,7 +123,7 @@ func (c *Settings) config() (directory.Config, error) {
 	return d, nil
 }
 
-// check returns what is wrong with settings, nil if nothing is.
+// check validates the settings.
 func (c *Settings) check() *state.Problem {
 	switch {
 	case c.UserDNTemplate != "" && c.UserDNQuery != nil, c.DNGroupAttr != "" && c.DNGroupQuery != nil:
@@ -144,10 +145,10 @@ func (c *Settings) check() *state.Problem {
 	return nil
 }
 
-// maxGroup is how many bytes the name of a group can have that is no DN.
+// maxGroup is the maximum length in bytes of a single sign-on group's name.
 const maxGroup = 256
 
-// check returns what is wrong with a mapping, nil if nothing is.
+// check validates the mapping.
 func (m *Mapping) check(s *state.State) *state.Problem {
 	if m.Name == "" || m.DN+m.Group == "" || len(m.Roles) == 0 {
 		return state.Invalid("missing_field", "name, dn and role_uids are required; for single sign-on, use group instead of dn")
@@ -177,31 +178,33 @@ func (m *Mapping) check(s *state.State) *state.Problem {
 	return nil
 }
 
-// has reports whether a mapping is about a group, as who knows the group names it.
-func (m *Mapping) has(by access.Source, group string) bool {
+// matches reports whether the mapping applies to a group that the source by has reported. A plain
+// name matches only for single sign-on, whereas a DN matches for any source.
+func (m *Mapping) matches(by access.Source, group string) bool {
 	if m.Group != "" {
 		return by == access.SSO && m.Group == group
 	}
 	return directory.SameGroup(group, m.DN)
 }
 
-// Key identifies the group of a mapping with few characters. No other group ever has it.
+// Key returns a short hash of the mapping's group. Unlike an ID, it is never reused for another
+// group.
 func (m *Mapping) Key() string {
 	sum := sha256.Sum256([]byte(m.DN + "\n" + m.Group))
 	return base64.RawURLEncoding.EncodeToString(sum[:12])
 }
 
-// Keys returns those of the mappings for somebody's groups.
+// Keys returns the keys of the mappings that match a user's groups.
 func Keys(s *state.State, by access.Source, groups []string) (keys []string) {
 	for _, m := range Mappings(s) {
-		if key := m.Key(); !slices.Contains(keys, key) && slices.ContainsFunc(groups, func(g string) bool { return m.has(by, g) }) {
+		if key := m.Key(); !slices.Contains(keys, key) && slices.ContainsFunc(groups, func(g string) bool { return m.matches(by, g) }) {
 			keys = append(keys, key)
 		}
 	}
 	return keys
 }
 
-// RolesByKey returns the numbers of the roles that follow from the mappings with these keys.
+// RolesByKey returns the IDs of the roles that the mappings with these keys grant.
 func RolesByKey(s *state.State, keys []string) (roles []int) {
 	for _, m := range Mappings(s) {
 		if !slices.Contains(keys, m.Key()) {
@@ -216,12 +219,13 @@ func RolesByKey(s *state.State, keys []string) (roles []int) {
 	return roles
 }
 
-// RolesOf returns the numbers of the roles that follow from groups.
+// RolesOf returns the IDs of the roles to which groups are mapped.
 func RolesOf(s *state.State, by access.Source, groups []string) (roles []int) {
 	return RolesByKey(s, Keys(s, by, groups))
 }
 
-// Vouched identifies the settings by which people of the directory log in to the managers, "" if they can't.
+// Vouched returns a digest of the LDAP settings, by which sessions detect a change, or "" if LDAP
+// logins to the managers are disabled.
 func Vouched(s *state.State) string {
 	if c := Of(s); c == nil || !c.ControlPlane {
 		return ""
