@@ -10,10 +10,11 @@ import (
 	"path/filepath"
 )
 
-// Path returns where the socket of a manager is.
+// Path returns the path of the socket in a manager's directory.
 func Path(dir string) string { return filepath.Join(dir, "api") }
 
-// Listen opens the socket in place of one that an earlier manager has left. It comes into its place when only its owner can open it any more.
+// Listen opens the socket, replacing any that an earlier manager left. It creates the socket in a
+// private directory, and moves it into place only after restricting it to its owner.
 func Listen(dir string) (net.Listener, error) {
 	private, err := os.MkdirTemp(dir, ".api") // which has mode 0700
 	if err != nil {
@@ -24,7 +25,7 @@ func Listen(dir string) (net.Listener, error) {
 	if err != nil {
 		return nil, errors.Join(err, os.Remove(private))
 	}
-	l.(*net.UnixListener).SetUnlinkOnClose(false) // by then it is elsewhere
+	l.(*net.UnixListener).SetUnlinkOnClose(false) // the socket is renamed below
 	if err = os.Chmod(path, 0o600); err == nil {
 		err = os.Rename(path, Path(dir))
 	}
