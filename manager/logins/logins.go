@@ -23,51 +23,51 @@ import (
 
 // Cluster is what this package needs of a manager.
 type Cluster interface {
-	// Command has a member of a database run commands that change nothing.
+	// Command runs read-only commands on a member of a database.
 	Command(ctx context.Context, s *state.State, d *state.Database, at *state.Member, commands ...[]any) ([]string, error)
-	// Reachable returns the members of a database that answer.
+	// Reachable returns the responding members of a database.
 	Reachable(d *state.Database) []*state.Member
 }
 
-// Refusal is an entry of a database's log, with the words of ACL LOG.
+// Refusal is a failed login or a denied access, with field names based on those of ACL LOG.
 type Refusal struct {
 	Count   int64     `json:"count"`
 	Reason  string    `json:"reason"`  // auth: a wrong name or password; else command, key, channel or database
 	Context string    `json:"context"` // toplevel, multi or lua
 	Object  string    `json:"object"`  // the command, key or channel
 	User    string    `json:"username"`
-	Address string    `json:"address"` // of the last time
+	Address string    `json:"address"` // the client of the latest occurrence
 	First   time.Time `json:"timestamp_created"`
 	Last    time.Time `json:"timestamp_last_updated"`
 }
 
-// command returns that for a server's part of a log: refused or logins.
+// command returns the command that reads one of a server's logs: "refused" or "logins".
 func command(what string) []any { return []any{"CLIENT", "OPERATOR-LOG", what} }
 
-// usual is how many entries are returned if nobody says another number, and most is the largest.
+// The default and maximum number of entries in a response.
 const (
-	usual = 128
-	most  = 10000
+	defaultLimit = 128
+	maxLimit     = 10000
 )
 
-// Routes are those about who was refused.
+// Routes returns the API route for a database's ACL log.
 func Routes(c Cluster) []*route.Route {
 	return []*route.Route{{Pattern: "GET /v1/bdbs/{uid}/acl_log", Right: access.ViewLog, Run: func(r *route.Request) (any, error) {
 		d, err := r.Database()
 		if err != nil {
 			return nil, err
 		}
-		limit := usual
+		limit := defaultLimit
 		if text := r.URL.Query().Get("limit"); text != "" {
-			if limit, err = strconv.Atoi(text); err != nil || limit < 1 || limit > most {
-				return nil, state.Invalid("invalid_param", "limit must be a number between 1 and %d", most)
+			if limit, err = strconv.Atoi(text); err != nil || limit < 1 || limit > maxLimit {
+				return nil, state.Invalid("invalid_param", "limit must be a number between 1 and %d", maxLimit)
 			}
 		}
 		return Refused(r.Context(), c, r.State, d, limit)
 	}}}
 }
 
-// Refused returns what a database has refused lately, the newest first.
+// Refused merges the recent denials of a database's reachable members, newest first.
 func Refused(ctx context.Context, c Cluster, s *state.State, d *state.Database, limit int) ([]Refusal, error) {
 	var logs [][]security.Entry
 	failed := errors.New("none of its machines is responding")
@@ -92,17 +92,17 @@ func Refused(ctx context.Context, c Cluster, s *state.State, d *state.Database, 
 	all := []Refusal{}
 	for _, e := range security.Merge(limit, logs...) {
 		all = append(all, Refusal{Count: e.Count, Reason: e.Reason.String(), Context: e.Context, Object: text(e.Object), User: text(e.Username), Address: addressOf(e.Client),
-			First: stamp(e.Created), Last: stamp(e.At)})
+			First: timestamp(e.Created), Last: timestamp(e.At)})
 	}
 	return all, nil
 }
 
-func stamp(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }
+func timestamp(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }
 
-// text returns what is text of a name, which can be any bytes.
+// text converts a name, which can contain any bytes, to valid UTF-8.
 func text(name string) string { return strings.ToValidUTF8(name, "\uFFFD") }
 
-// addressOf returns where a client is that is described as in CLIENT LIST.
+// addressOf extracts the address from a client description in the format of CLIENT LIST.
 func addressOf(client string) string {
 	for word := range strings.FieldsSeq(client) {
 		if at, ok := strings.CutPrefix(word, "addr="); ok {

@@ -87,7 +87,7 @@ func TestWatch(t *testing.T) {
 	look := func(after time.Duration, want string) {
 		t.Helper()
 		now, lines = now.Add(after), nil
-		w.look(t.Context(), now)
+		w.pollAll(t.Context(), now)
 		got := []string{}
 		for _, l := range lines {
 			got = append(got, strings.TrimSpace(fmt.Sprintf("%s %s %s %s %d", l.Type, l.Who, l.From, l.Reason, l.Count)))
@@ -115,15 +115,15 @@ func TestWatch(t *testing.T) {
 
 	// Somebody tries a name after the other.
 	now = now.Add(time.Minute)
-	w.look(t.Context(), now)
+	w.pollAll(t.Context(), now)
 	lines = nil
 	for i := range 5000 {
 		if refused(entries, fmt.Sprint("user-", i), now); i%100 == 99 {
-			w.look(t.Context(), now)
+			w.pollAll(t.Context(), now)
 		}
 	}
-	w.look(t.Context(), now.Add(time.Minute))
-	if last := lines[len(lines)-1]; len(lines) > mostLines+1 || !last.More || last.Count < 4000 {
+	w.pollAll(t.Context(), now.Add(time.Minute))
+	if last := lines[len(lines)-1]; len(lines) > maxLines+1 || !last.More || last.Count < 4000 {
 		t.Errorf("%d lines for 5000 names, the last is %+v", len(lines), last)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
-// Line is one of audit.log.
+// Line is a record in audit.log about logins to a database or denials by it.
 type Line struct {
 	Time     time.Time `json:"time"` // of the last event
 	Type     string    `json:"type"` // db_refused or db_login
@@ -20,63 +20,65 @@ type Line struct {
 	Name     string    `json:"bdb_name"` // of the database
 	Machine  int       `json:"node_uid"`
 	Who      string    `json:"who,omitempty"`
-	From     string    `json:"from,omitempty"`   // address of the last time
-	Object   string    `json:"object,omitempty"` // that was refused
+	From     string    `json:"from,omitempty"`   // the client address of the last event
+	Object   string    `json:"object,omitempty"` // the denied command, key or channel
 	Reason   string    `json:"reason,omitempty"`
-	Count    int64     `json:"count"`          // of events since the last line about the same
-	More     bool      `json:"more,omitempty"` // these events were too many to have lines of their own
+	Count    int64     `json:"count"`          // events since the previous line for this entry
+	More     bool      `json:"more,omitempty"` // the line summarizes the events beyond maxLines
 }
 
-// How often servers are asked, how long events that look alike wait until there is a line for them again, and how many lines a server has in that time.
+// Servers are polled every pollInterval. In each summaryInterval, a repeating event gets one line,
+// and a server gets at most maxLines.
 const (
-	looksEvery = 5 * time.Second
-	sumsUp     = time.Minute
-	mostLines  = 100
+	pollInterval    = 5 * time.Second
+	summaryInterval = time.Minute
+	maxLines        = 100
 )
 
-// Watcher writes what happens at the servers of a machine.
+// Watcher copies the denials of the local servers to the audit log, and also their logins if the
+// database enables that.
 type Watcher struct {
 	State   func() *state.State
 	Machine func() int
 	Servers func() []servers.Status
-	// Ask has a server run commands, and returns their replies.
+	// Ask runs commands on a server and returns the replies.
 	Ask func(ctx context.Context, server string, commands ...[]any) ([]string, error)
-	// Write adds a line.
+	// Write appends a line to the audit log.
 	Write func(*Line)
 
 	began time.Time
 	known map[string]*server // by name; the goroutine of Run owns it
 }
 
-// server is what was written of one process.
+// server tracks what has been logged for one server process.
 type server struct {
-	pid    int
-	parts  map[string]map[int64]*written // by the part of the log and the entry's number
-	began  time.Time                     // when its lines began to be counted
-	lines  int
-	silent int64 // events without a line of their own
+	pid        int
+	parts      map[string]map[int64]*written // by log name and entry ID
+	began      time.Time                     // the start of the current summaryInterval
+	lines      int
+	suppressed int64 // events that got no line because of maxLines
 }
 
-// written is how far an entry is in the file.
+// written tracks how much of a server's log entry is in the audit log.
 type written struct {
 	entry security.Entry
-	count int64 // of its events
+	count int64 // events already logged
 	at    time.Time
 }
 
-// Run works until ctx ends.
+// Run polls the servers until ctx ends.
 func (w *Watcher) Run(ctx context.Context) {
 	w.began, w.known = time.Now(), map[string]*server{}
 	for {
-		if !retry.Sleep(ctx, looksEvery) {
+		if !retry.Sleep(ctx, pollInterval) {
 			return
 		}
-		w.look(ctx, time.Now())
+		w.pollAll(ctx, time.Now())
 	}
 }
 
-// look asks all servers.
-func (w *Watcher) look(ctx context.Context, now time.Time) {
+// pollAll polls the running servers of all user databases on this machine.
+func (w *Watcher) pollAll(ctx context.Context, now time.Time) {
 	s, own := w.State(), w.Machine()
 	if s == nil {
 		return
@@ -94,21 +96,22 @@ func (w *Watcher) look(ctx context.Context, now time.Time) {
 		}
 		name := state.ServerName(d.ID, member)
 		if i := slices.IndexFunc(running, func(one servers.Status) bool { return one.Name == name && one.Running }); i >= 0 {
-			w.ask(ctx, now, d, name, running[i].PID)
+			w.pollServer(ctx, now, d, name, running[i].PID)
 		}
 	}
 }
 
-// answersIn is how long a server has for its answer: others wait.
-const answersIn = time.Second
+// commandTimeout is short because servers are polled one after another.
+const commandTimeout = time.Second
 
-// ask writes what is new at a server. One that doesn't answer, or is of an earlier release, has nothing.
-func (w *Watcher) ask(ctx context.Context, now time.Time, d *state.Database, name string, pid int) {
+// pollServer logs a server's new events. It skips a server that does not respond, or whose release
+// lacks the command.
+func (w *Watcher) pollServer(ctx context.Context, now time.Time, d *state.Database, name string, pid int) {
 	parts, commands := []string{"refused"}, [][]any{command("refused")}
 	if d.Wanted.AuditLogins {
 		parts, commands = append(parts, "logins"), append(commands, command("logins"))
 	}
-	ctx, cancel := context.WithTimeout(ctx, answersIn)
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	texts, err := w.Ask(ctx, name, commands...)
 	if err != nil {
@@ -130,16 +133,17 @@ func (w *Watcher) ask(ctx context.Context, now time.Time, d *state.Database, nam
 		}
 		w.write(at, part, entries, line, now)
 	}
-	if now.Sub(at.began) < sumsUp {
+	if now.Sub(at.began) < summaryInterval {
 		return
 	}
-	if at.silent > 0 {
-		w.Write(&Line{Time: now.UTC(), Type: "db_refused", Database: d.ID, Name: d.Wanted.Name, Machine: w.Machine(), Count: at.silent, More: true})
+	if at.suppressed > 0 {
+		w.Write(&Line{Time: now.UTC(), Type: "db_refused", Database: d.ID, Name: d.Wanted.Name, Machine: w.Machine(), Count: at.suppressed, More: true})
 	}
-	at.began, at.lines, at.silent = now, 0, 0
+	at.began, at.lines, at.suppressed = now, 0, 0
 }
 
-// write writes lines for entries that are new, and for those that have had more events for a while.
+// write logs new entries at once. It logs further events of a known entry after summaryInterval, or
+// when the entry leaves the server's log.
 func (w *Watcher) write(at *server, part string, entries []security.Entry, line Line, now time.Time) {
 	known := at.parts[part]
 	if known == nil {
@@ -152,7 +156,7 @@ func (w *Watcher) write(at *server, part string, entries []security.Entry, line 
 		one := known[e.ID]
 		if one == nil {
 			one = &written{}
-			if e.At.Before(w.began) { // an earlier manager here has written it
+			if e.At.Before(w.began) { // assume that the previous manager logged it
 				one.count, one.at = e.Count, now
 			}
 			known[e.ID] = one
@@ -160,7 +164,7 @@ func (w *Watcher) write(at *server, part string, entries []security.Entry, line 
 		one.entry = e
 	}
 	for _, e := range slices.Backward(entries) {
-		if one := known[e.ID]; one.entry.Count > one.count && now.Sub(one.at) >= sumsUp {
+		if one := known[e.ID]; one.entry.Count > one.count && now.Sub(one.at) >= summaryInterval {
 			w.line(at, one, line, now)
 		}
 	}
@@ -174,16 +178,16 @@ func (w *Watcher) write(at *server, part string, entries []security.Entry, line 
 	}
 }
 
-// line writes one.
+// line logs an entry's new events, or only counts them if the server has reached maxLines.
 func (w *Watcher) line(at *server, one *written, line Line, now time.Time) {
 	e := &one.entry
 	news := e.Count - one.count
 	one.count, one.at = e.Count, now
-	if at.lines++; at.lines > mostLines {
-		at.silent += news
+	if at.lines++; at.lines > maxLines {
+		at.suppressed += news
 		return
 	}
-	line.Time, line.Who, line.From, line.Count = stamp(e.At), text(e.Username), addressOf(e.Client), news
+	line.Time, line.Who, line.From, line.Count = timestamp(e.At), text(e.Username), addressOf(e.Client), news
 	if line.Type == "db_refused" {
 		line.Object, line.Reason = text(strings.Clone(e.Object)), e.Reason.String()
 	}
