@@ -16,26 +16,27 @@ import (
 type Cluster interface {
 	// Change edits the state, and returns the new one when it is stored.
 	Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error)
-	// Events returns what has happened, the newest first: at most so many, between two times.
+	// Events returns up to most events between since and until, newest first.
 	Events(ctx context.Context, most int, since, until time.Time) ([]system.Event, error)
 	// LastKnownEvents returns the newest events that this manager has read. It needs no majority.
 	LastKnownEvents() []system.Event
-	// ServerLog returns the end of what a member's server has written, so many bytes at the most.
+	// ServerLog returns the end of a member's server log, limited to most bytes.
 	ServerLog(ctx context.Context, d *state.Database, at *state.Member, most int) (string, error)
-	// SlowCommands returns the newest slow commands of a member, and ForgetSlow has it forget them.
+	// SlowCommands returns the newest entries of a member's slow log, and ForgetSlow resets that
+	// log.
 	SlowCommands(ctx context.Context, d *state.Database, at *state.Member, most int) ([]Slow, error)
 	ForgetSlow(ctx context.Context, d *state.Database, at *state.Member) error
 }
 
-// Routes are those about logs.
+// Routes returns the API routes for the event log, server logs and slow logs.
 func Routes(c Cluster) []*route.Route {
-	a := answers{c}
+	a := handlers{c}
 	return []*route.Route{
 		{Pattern: "GET /v1/logs", Right: access.ViewLog, Run: a.events},
 		{Pattern: "GET /v1/bdbs/{uid}/logs", Right: access.ViewDebugging, Run: a.servers},
 		{Pattern: "GET /v1/bdbs/{uid}/slowlog", Right: access.ViewDebugging, Run: a.slow},
-		{Pattern: "DELETE /v1/bdbs/{uid}/slowlog", Right: access.UpdateDatabase, Run: a.forget},
+		{Pattern: "DELETE /v1/bdbs/{uid}/slowlog", Right: access.UpdateDatabase, Run: a.resetSlow},
 	}
 }
 
-type answers struct{ Cluster }
+type handlers struct{ Cluster }

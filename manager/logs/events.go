@@ -15,10 +15,11 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// mostEvents is how many one answer has.
-const mostEvents = 10_000
+// maxEvents limits the events in one response.
+const maxEvents = 10_000
 
-// page says which events are wanted. limit and offset count from the newest one, in whatever order they are answered.
+// page selects events. limit and offset count from the newest event, regardless of the response's
+// order.
 type page struct {
 	since, until  time.Time
 	limit, offset int
@@ -37,7 +38,7 @@ func pageOf(r *route.Request) (*page, error) {
 			*to = t
 		}
 	}
-	limit, err := number(r, "limit", 1, p.limit, mostEvents)
+	limit, err := number(r, "limit", 1, p.limit, maxEvents)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +47,8 @@ func pageOf(r *route.Request) (*page, error) {
 	return p, err
 }
 
-// number reads a number of a query, which has a least and a highest value.
+// number parses an integer query parameter whose default is usual. It rejects values below least,
+// and caps values at most.
 func number(r *route.Request, name string, least, usual, most int) (int, error) {
 	text := r.URL.Query().Get(name)
 	if text == "" {
@@ -59,8 +61,8 @@ func number(r *route.Request, name string, least, usual, most int) (int, error) 
 	return min(n, most), nil
 }
 
-// events answers what has happened.
-func (a answers) events(r *route.Request) (any, error) {
+// events answers GET /v1/logs.
+func (a handlers) events(r *route.Request) (any, error) {
 	p, err := pageOf(r)
 	if err != nil {
 		return nil, err
@@ -76,7 +78,7 @@ func (a answers) events(r *route.Request) (any, error) {
 		case skip > 0:
 			skip--
 		case len(all) < p.limit:
-			all = append(all, described(r.State, &found[i]))
+			all = append(all, formatEvent(r.State, &found[i]))
 		}
 	}
 	if p.oldestFirst {
@@ -88,14 +90,14 @@ func (a answers) events(r *route.Request) (any, error) {
 }
 
 // read returns the events from which a page is taken, newest first.
-func (a answers) read(r *route.Request, p *page) ([]system.Event, error) {
+func (a handlers) read(r *route.Request, p *page) ([]system.Event, error) {
 	if cached, _ := strconv.ParseBool(r.URL.Query().Get("last_known")); cached {
 		outside := func(e system.Event) bool { return e.Time.Before(p.since) || e.Time.After(p.until) }
 		return slices.DeleteFunc(slices.Clone(a.LastKnownEvents()), outside), nil
 	}
 	wanted := p.offset + p.limit
 	if !r.Who.SeesAll() {
-		wanted = 1_000_000 // others' databases don't count
+		wanted = 1_000_000 // events that the caller cannot see do not count toward the page
 	}
 	found, err := a.Events(r.Context(), wanted, p.since, p.until)
 	if err != nil {
@@ -125,8 +127,9 @@ func category(e *system.Event) string {
 	return "Configuration"
 }
 
-// described writes an event as agents expect it: the number of a database is one, those of machines and users are texts.
-func described(s *state.State, e *system.Event) map[string]any {
+// formatEvent converts an event to the form that Redis Enterprise's monitoring agents expect:
+// database IDs are numbers, but machine and user IDs are strings.
+func formatEvent(s *state.State, e *system.Event) map[string]any {
 	one := map[string]any{"time": e.Time.UTC().Format("2006-01-02T15:04:05Z"), "type": e.Type, "severity": e.Severity, "originator_username": e.Who, "originator_email": e.Who,
 		"description": e.Text, "category": category(e)}
 	if machine := cmp.Or(e.Machine, e.Recorder); machine != 0 {

@@ -124,7 +124,7 @@ func TestOwnDatabases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all, err := answers{f}.events(&route.Request{Request: r, State: f.State(), Who: &access.Principal{How: access.Password, Grants: []access.Grant{{Role: access.DBMember, Databases: []int{1}}}}})
+	all, err := handlers{f}.events(&route.Request{Request: r, State: f.State(), Who: &access.Principal{How: access.Password, Grants: []access.Grant{{Role: access.DBMember, Databases: []int{1}}}}})
 	if err != nil || len(all.([]any)) != 2 || all.([]any)[0].(map[string]any)["description"] != "2" || all.([]any)[1].(map[string]any)["description"] != "0" {
 		t.Errorf("%v %v", err, all)
 	}

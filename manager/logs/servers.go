@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	usualLines = 100
-	mostLines  = 10_000
-	// lineTakes is how many bytes of a log are read for a line.
-	lineTakes = 400
-	mostBytes = 1 << 20 // of a server
+	defaultLines = 100
+	maxLines     = 10_000
+	// bytesPerLine is how many bytes are read for each requested line.
+	bytesPerLine = 400
+	maxBytes     = 1 << 20 // per server
 )
 
-// members returns those of a database that a request is about: all, or that of the machine that node_uid names.
+// members returns the request's database and its members, or only the member that node_uid selects.
 func members(r *route.Request) (*state.Database, []*state.Member, error) {
 	d, err := r.Database()
 	if err != nil {
@@ -37,13 +37,13 @@ func members(r *route.Request) (*state.Database, []*state.Member, error) {
 	return d, []*state.Member{at}, nil
 }
 
-// each asks members at the same time, and returns why some don't answer, by their machines.
+// each calls ask concurrently for all members, and returns the error messages by machine ID.
 func each(ctx context.Context, all []*state.Member, ask func(context.Context, int, *state.Member) error) map[string]string {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	failed := map[string]string{}
 	for i, at := range all {
-		wg.Go(func() { // ends with its answer, which has a limit of time
+		wg.Go(func() { // bounded by the timeout of ask
 			if err := ask(ctx, i, at); err != nil {
 				mu.Lock()
 				defer mu.Unlock()
@@ -55,19 +55,19 @@ func each(ctx context.Context, all []*state.Member, ask func(context.Context, in
 	return failed
 }
 
-// servers answers the last lines that the servers of a database have written.
-func (a answers) servers(r *route.Request) (any, error) {
+// servers answers GET /v1/bdbs/{uid}/logs with the last lines of each server's log.
+func (a handlers) servers(r *route.Request) (any, error) {
 	d, all, err := members(r)
 	if err != nil {
 		return nil, err
 	}
-	lines, err := number(r, "lines", 1, usualLines, mostLines)
+	lines, err := number(r, "lines", 1, defaultLines, maxLines)
 	if err != nil {
 		return nil, err
 	}
 	found := make([]map[string]any, len(all))
 	failed := each(r.Context(), all, func(ctx context.Context, i int, at *state.Member) error {
-		text, err := a.ServerLog(ctx, d, at, min(lines*lineTakes, mostBytes))
+		text, err := a.ServerLog(ctx, d, at, min(lines*bytesPerLine, maxBytes))
 		found[i] = map[string]any{"node_uid": strconv.Itoa(at.Machine), "server": state.ServerName(d.ID, at), "lines": last(text, lines)}
 		return err
 	})

@@ -13,44 +13,44 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// Each server notes the slow commands that its clients have sent to it: SLOWLOG GET at one machine's port has those of that machine. People want to know what
-// is slow in a database, wherever its clients connect: so here are those of all its servers together, the newest first.
+// SLOWLOG GET covers only one server. This file merges the slow logs of all servers of a database,
+// newest first, so that the result does not depend on where clients connect.
 
-// Slow is a command that took long.
+// Slow is an entry of a slow log.
 type Slow struct {
 	Time     time.Time `json:"time"`
 	Duration int64     `json:"duration"` // µs
-	Command  []string  `json:"command"`  // as SLOWLOG has it: long ones are cut
+	Command  []string  `json:"command"`  // truncated as in SLOWLOG
 	Client   string    `json:"client"`   // address
 	Name     string    `json:"client_name"`
-	Machine  int       `json:"node_uid,string"` // to which it was sent
+	Machine  int       `json:"node_uid,string"` // the machine whose server logged it
 }
 
 const (
-	usualSlow = 100
-	mostSlow  = 1000
+	defaultSlow = 100
+	maxSlow     = 1000
 )
 
-// slow answers the slow commands of a database.
-func (a answers) slow(r *route.Request) (any, error) {
+// slow answers GET /v1/bdbs/{uid}/slowlog.
+func (a handlers) slow(r *route.Request) (any, error) {
 	d, asked, err := members(r)
 	if err != nil {
 		return nil, err
 	}
-	limit, err := number(r, "limit", 1, usualSlow, mostSlow)
+	limit, err := number(r, "limit", 1, defaultSlow, maxSlow)
 	if err != nil {
 		return nil, err
 	}
 	search := strings.ToLower(r.URL.Query().Get("search"))
 	found := make([][]Slow, len(asked))
 	failed := each(r.Context(), asked, func(ctx context.Context, i int, at *state.Member) (err error) {
-		found[i], err = a.SlowCommands(ctx, d, at, mostSlow)
+		found[i], err = a.SlowCommands(ctx, d, at, maxSlow)
 		return err
 	})
 	for i, at := range asked {
 		found[i] = mergeForwarded(found[i], r.State.HostOf(d, at), found)
 	}
-	all := slices.DeleteFunc(slices.Concat(found...), func(c Slow) bool { return !c.has(search) })
+	all := slices.DeleteFunc(slices.Concat(found...), func(c Slow) bool { return !c.matches(search) })
 	slices.SortStableFunc(all, func(a, b Slow) int { return b.Time.Compare(a.Time) })
 	return map[string]any{"commands": append([]Slow{}, all[:min(limit, len(all))]...), "total": len(all), "unanswered": failed}, nil
 }
@@ -79,13 +79,14 @@ func mergeForwarded(own []Slow, address string, all [][]Slow) []Slow {
 	return own
 }
 
-// has reports whether a command or its client has a text, in lower case.
-func (c *Slow) has(text string) bool {
+// matches reports whether the command, client address or client name contains text, ignoring case.
+// text must be in lower case.
+func (c *Slow) matches(text string) bool {
 	return text == "" || strings.Contains(strings.ToLower(strings.Join(c.Command, " ")+"\n"+c.Client+"\n"+c.Name), text)
 }
 
-// forget has all servers of a database forget their slow commands.
-func (a answers) forget(r *route.Request) (any, error) {
+// resetSlow answers DELETE /v1/bdbs/{uid}/slowlog.
+func (a handlers) resetSlow(r *route.Request) (any, error) {
 	d, asked, err := members(r)
 	if err != nil {
 		return nil, err
