@@ -16,14 +16,16 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
-// Without a host each address of the machine has sockets of its own. One for all of them couldn't be opened where something else has the port at
-// one address, as systemd-resolved has it at 127.0.0.53, and would answer from the machine's first address whichever was asked. Machines get
-// and lose addresses, and other programs end, so the server keeps looking.
+// For a wildcard address, the server binds to each local address separately. A wildcard socket
+// cannot be opened if another program uses the port on one address, as systemd-resolved does on
+// 127.0.0.53. It could also reply from a different address than the one queried. Addresses change
+// and ports become free, so the server rescans periodically.
 
-// looksEvery is how often it does.
-const looksEvery = 5 * time.Second
+// rescanInterval is how often Serve updates its listeners.
+const rescanInterval = 5 * time.Second
 
-// Serve answers queries that come to an address by UDP and TCP, until ctx ends. It only fails if that is no address.
+// Serve answers DNS queries over UDP and TCP until ctx ends. It fails only if address is malformed;
+// failures to listen are logged and retried.
 func (s *Server) Serve(ctx context.Context, address string) error {
 	host, text, err := net.SplitHostPort(address)
 	if err != nil {
@@ -42,7 +44,7 @@ func (s *Server) Serve(ctx context.Context, address string) error {
 	for {
 		wanted := map[string]bool{address: true}
 		if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
-			wanted = s.own(uint16(port))
+			wanted = s.localAddresses(uint16(port))
 		}
 		for at, l := range open {
 			if !wanted[at] || l.failed() {
@@ -64,21 +66,22 @@ func (s *Server) Serve(ctx context.Context, address string) error {
 				s.Log.Warn("cannot serve DNS for database names at one address", "at", at, "reason", err)
 			}
 		}
-		if !retry.Sleep(ctx, cmp.Or(s.every, looksEvery)) {
+		if !retry.Sleep(ctx, cmp.Or(s.every, rescanInterval)) {
 			return nil
 		}
 	}
 }
 
-// own returns the addresses of this machine with a port. Those that only hold on one link name it, and nobody would ask there.
-func (s *Server) own(port uint16) map[string]bool {
+// localAddresses returns this machine's addresses with the given port. It skips link-local
+// addresses, which need a zone and which resolvers do not use.
+func (s *Server) localAddresses(port uint16) map[string]bool {
 	all, list := map[string]bool{}, s.machine
 	if list == nil {
 		list = net.InterfaceAddrs
 	}
 	addresses, err := list()
 	if err != nil {
-		return all // it is tried again
+		return all // the next rescan retries
 	}
 	for _, a := range addresses {
 		if p, err := netip.ParsePrefix(a.String()); err == nil && !p.Addr().IsLinkLocalUnicast() {
@@ -88,13 +91,14 @@ func (s *Server) own(port uint16) map[string]bool {
 	return all
 }
 
-// mostClients is how many TCP connections an address takes at the same time. Others wait: resolvers use one for a moment.
-const mostClients = 100
+// maxTCPClients limits the concurrent TCP connections per address. Further clients wait, but
+// resolvers hold a connection only briefly.
+const maxTCPClients = 100
 
-// listener is an address that is served.
+// listener serves DNS on one address.
 type listener struct {
 	servers []*dns.Server // for UDP and TCP
-	ended   chan error    // has an element for each of them that has ended
+	ended   chan error    // receives a value from each server that stops
 }
 
 func (s *Server) listen(address string) (*listener, error) {
@@ -107,12 +111,12 @@ func (s *Server) listen(address string) (*listener, error) {
 		return nil, errors.Join(err, packets.Close())
 	}
 	l := &listener{ended: make(chan error, 2)}
-	for _, one := range []*dns.Server{{PacketConn: packets, Handler: s}, {Listener: netutil.LimitListener(stream, mostClients), Handler: s}} {
+	for _, one := range []*dns.Server{{PacketConn: packets, Handler: s}, {Listener: netutil.LimitListener(stream, maxTCPClients), Handler: s}} {
 		begun := make(chan struct{})
 		one.NotifyStartedFunc = func() { close(begun) }
 		go func() { l.ended <- one.ActivateAndServe() }() // ends with close
 		select {
-		case <-begun: // before that it can't be ended
+		case <-begun: // Shutdown fails before the server has started
 			l.servers = append(l.servers, one)
 		case err := <-l.ended:
 			l.close()
@@ -122,11 +126,11 @@ func (s *Server) listen(address string) (*listener, error) {
 	return l, nil
 }
 
-// failed reports whether one of its sockets isn't served any more.
+// failed reports whether the UDP or TCP server has stopped.
 func (l *listener) failed() bool { return len(l.ended) > 0 }
 
 func (l *listener) close() {
 	for _, one := range l.servers {
-		_ = one.Shutdown() // it may have ended
+		_ = one.Shutdown() // it may have stopped already
 	}
 }

@@ -16,25 +16,26 @@ import (
 	"github.com/miekg/dns"
 )
 
-// Lookup returns the addresses of a name without the domain, such as redis-12000, or of the domain itself for "". ok is false if there is no
-// such name.
+// Lookup resolves a name relative to the domain, such as redis-12000, or the domain itself for "".
+// ok is false if the name does not exist.
 type Lookup func(name string) (addresses []net.IP, ok bool)
 
 const (
-	// ttl is how many seconds an answer may be used, also one that there is nothing.
+	// ttl is how many seconds an answer may be cached, including a negative one.
 	ttl = 5
-	// packet is the largest answer by UDP: larger ones may be lost on their way (RFC 9715). A client that can't take as much says so.
-	packet = 1232
+	// maxUDPSize limits UDP responses, because fragmented ones may be lost (RFC 9715). A client can
+	// advertise a lower limit.
+	maxUDPSize = 1232
 )
 
-// Server answers queries about one domain. It refuses all others: it is no way to look up the rest of the world.
+// Server is an authoritative DNS server for one domain. It refuses queries for all others.
 type Server struct {
 	Domain func() string // such as cluster.local; "" while there is none
 	Lookup Lookup
 	Log    hclog.Logger
 
-	machine func() ([]net.Addr, error) // returns the addresses of this machine; nil: net.InterfaceAddrs
-	every   time.Duration              // between two looks at them; 0: looksEvery
+	machine func() ([]net.Addr, error) // replaces net.InterfaceAddrs if set
+	every   time.Duration              // replaces rescanInterval if set
 }
 
 // ServeDNS implements dns.Handler.
@@ -44,10 +45,10 @@ func (s *Server) ServeDNS(w dns.ResponseWriter, query *dns.Msg) {
 	if w.RemoteAddr().Network() == "udp" {
 		size = dns.MinMsgSize
 		if own := query.IsEdns0(); own != nil {
-			size = min(max(size, int(own.UDPSize())), packet)
+			size = min(max(size, int(own.UDPSize())), maxUDPSize)
 		}
 	}
-	answer.Truncate(size) // with the bit that has clients ask by TCP
+	answer.Truncate(size) // sets the TC bit if needed, so that the client retries over TCP
 	if err := w.WriteMsg(answer); err != nil {
 		s.Log.Debug("cannot send a DNS response", "to", w.RemoteAddr(), "reason", err)
 	}
@@ -62,7 +63,7 @@ func (s *Server) answer(query *dns.Msg) *dns.Msg {
 		return m
 	}
 	if own := query.IsEdns0(); own != nil {
-		m.SetEdns0(packet, false)
+		m.SetEdns0(maxUDPSize, false)
 		if own.Version() != 0 {
 			m.Rcode = dns.RcodeBadVers
 			return m
@@ -101,7 +102,7 @@ func (s *Server) answer(query *dns.Msg) *dns.Msg {
 	case name == domain && q.Qtype == dns.TypeSOA:
 		m.Answer = append(m.Answer, soa)
 	case len(m.Answer) == 0:
-		m.Ns = append(m.Ns, soa) // says for how long others may remember that there is nothing of this kind (RFC 2308, section 3)
+		m.Ns = append(m.Ns, soa) // gives the TTL for negative caching (RFC 2308, section 3)
 	}
 	return m
 }

@@ -113,7 +113,7 @@ func TestManyMachines(t *testing.T) {
 	at := fmt.Sprintf("127.0.0.1:%d", freePort(t))
 	go newServer().Serve(t.Context(), at)
 	const name = "redis-12002.cluster.local."
-	for size, most := range map[uint16]int{0: dns.MinMsgSize, 600: 600, 4096: packet} {
+	for size, most := range map[uint16]int{0: dns.MinMsgSize, 600: 600, 4096: maxUDPSize} {
 		m := ask(t, "udp", at, name, dns.TypeA, size)
 		m.Compress = true
 		if !m.Truncated || m.Len() > most || len(m.Answer) == 0 {
