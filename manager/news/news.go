@@ -21,62 +21,65 @@ import (
 )
 
 const (
-	most     = 200              // readers of one manager
-	lookEach = 2 * time.Second  // at how machines are; whether the state has changed is seen at once
-	peekEach = time.Second / 4  // whether it has
-	aliveAt  = 10 * time.Second // something is written after so long without news, so that both ends know of each other
+	maxStreams        = 200              // per manager
+	refreshInterval   = 2 * time.Second  // calls Look even if the revision is unchanged
+	revisionInterval  = time.Second / 4  // polls Source.Revision
+	keepAliveInterval = 10 * time.Second // lets both ends detect a dead connection
 )
 
-// writesIn is how long a reader may take nothing until he counts as gone.
-var writesIn = 10 * time.Second
+// writeTimeout is how long a write may block before the reader is disconnected.
+var writeTimeout = 10 * time.Second
 
-// Source is what a reader is told of.
+// Source provides the content of one stream.
 type Source struct {
-	// Revision is different when the state is. It is asked often, and has to be quick.
+	// Revision changes whenever the cluster state does. It is polled often, so it must be cheap.
 	Revision func() int64
-	// Look returns how things are by the names of events. An error ends the stream, and is told.
+	// Look returns the current value for each event name. An error is sent as the event "end", and
+	// closes the stream.
 	Look func(ctx context.Context) (map[string]any, error)
-	// Ending is closed when the manager ends; nil: never.
+	// Ending is closed when the manager shuts down. It may be nil.
 	Ending <-chan struct{}
 }
 
-// Streams are those of a manager. The zero value has none. Safe for concurrent use.
+// Streams limits the number of a manager's open streams. The zero value is ready to use. Safe for
+// concurrent use.
 type Streams struct{ open atomic.Int64 }
 
-// Stream is an answer that goes on.
+// Stream is an HTTP handler that sends server-sent events until the connection ends.
 type Stream func(http.ResponseWriter, *http.Request)
 
-// Open returns the answer for one more reader, or why he can't have any.
+// Open returns a stream for a new reader, or an error if too many are open.
 func (s *Streams) Open(from Source) (Stream, error) {
-	if s.open.Load() >= most {
-		return nil, &state.Problem{Code: "busy", Text: fmt.Sprintf("too many event streams are open (%d): poll instead, or connect to another machine", most), Busy: true}
+	if s.open.Load() >= maxStreams {
+		return nil, &state.Problem{Code: "busy", Text: fmt.Sprintf("too many event streams are open (%d): poll instead, or connect to another machine", maxStreams), Busy: true}
 	}
 	return func(w http.ResponseWriter, r *http.Request) {
 		s.open.Add(1)
 		defer s.open.Add(-1)
 		w.Header().Set("Content-Type", "text/event-stream")
 		w.Header().Set("Cache-Control", "no-store")
-		w.Header().Set("X-Accel-Buffering", "no") // of a proxy, which would wait for more
+		w.Header().Set("X-Accel-Buffering", "no") // disables buffering in proxies such as nginx
 		(&reader{to: w, control: http.NewResponseController(w), last: map[string][]byte{}}).follow(r.Context(), from)
 	}, nil
 }
 
-// reader is who gets events.
+// reader is the state of one client's stream.
 type reader struct {
 	to      http.ResponseWriter
 	control *http.ResponseController
-	last    map[string][]byte // of each event what was written
+	last    map[string][]byte // the last data sent, by event name
 	wrote   time.Time
 }
 
-// follow writes what is new until the reader, the manager or the reader's rights are gone.
+// follow sends changes until the reader disconnects, the manager shuts down, or Look fails, as it
+// does when the reader loses access.
 func (o *reader) follow(ctx context.Context, from Source) {
-	_ = o.control.SetReadDeadline(time.Time{}) // the server limits requests, and this one goes on
-	peek := time.NewTicker(peekEach)
+	_ = o.control.SetReadDeadline(time.Time{}) // exempt the stream from the server's request timeout
+	peek := time.NewTicker(revisionInterval)
 	defer peek.Stop()
 	revision, looked := int64(-1), time.Time{}
 	for {
-		if now := from.Revision(); now != revision || time.Since(looked) >= lookEach {
+		if now := from.Revision(); now != revision || time.Since(looked) >= refreshInterval {
 			all, err := from.Look(ctx)
 			if err != nil {
 				_ = o.write(event("end", []byte(quoted(err.Error()))))
@@ -97,7 +100,7 @@ func (o *reader) follow(ctx context.Context, from Source) {
 	}
 }
 
-// changed returns the events that are different from the last ones.
+// changed encodes the events whose data has changed since they were last sent.
 func (o *reader) changed(all map[string]any) []byte {
 	var text []byte
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -111,29 +114,31 @@ func (o *reader) changed(all map[string]any) []byte {
 	return text
 }
 
-// write sends text, or a sign of life if there has been none for a while.
+// write sends text. If text is empty, it sends a keep-alive comment when one is due.
 func (o *reader) write(text []byte) error {
 	if len(text) == 0 {
-		if time.Since(o.wrote) < aliveAt {
+		if time.Since(o.wrote) < keepAliveInterval {
 			return nil
 		}
 		text = []byte(":\n\n")
 	}
 	o.wrote = time.Now()
-	_ = o.control.SetWriteDeadline(time.Now().Add(writesIn))       // where that can't be the server has its own
-	defer func() { _ = o.control.SetWriteDeadline(time.Time{}) }() // HTTP/2 would end the answer then though nobody writes
+	// If deadlines are unsupported, the server's own timeout applies.
+	_ = o.control.SetWriteDeadline(time.Now().Add(writeTimeout))
+	// With HTTP/2, an expired deadline would end the stream even while it is idle.
+	defer func() { _ = o.control.SetWriteDeadline(time.Time{}) }()
 	if _, err := o.to.Write(text); err != nil {
 		return err
 	}
 	return o.control.Flush()
 }
 
-// event writes one. JSON has no line breaks.
+// event formats a server-sent event. data is compact JSON, and so contains no line breaks.
 func event(name string, data []byte) []byte {
 	return fmt.Appendf(nil, "event: %s\ndata: %s\n\n", name, data)
 }
 
 func quoted(text string) string {
-	b, _ := json.Marshal(text) // a text can always be written
+	b, _ := json.Marshal(text) // a string can always be encoded
 	return string(b)
 }

@@ -72,8 +72,8 @@ func TestStream(t *testing.T) {
 // TestQuiet: a reader stays though there is nothing new for longer than a write may take.
 func TestQuiet(t *testing.T) {
 	const quiet = 2 * time.Second
-	writesIn = quiet / 2
-	defer func() { writesIn = 10 * time.Second }()
+	writeTimeout = quiet / 2
+	defer func() { writeTimeout = 10 * time.Second }()
 	began := time.Now()
 	got := lines(t, &Streams{}, Source{Revision: func() int64 { return int64(time.Since(began) / quiet) }, Look: func(context.Context) (map[string]any, error) {
 		return map[string]any{"state": int(time.Since(began) / quiet)}, nil
@@ -88,7 +88,7 @@ func TestQuiet(t *testing.T) {
 // TestBounded: there are so many readers and no more, and one that leaves makes room.
 func TestBounded(t *testing.T) {
 	s := &Streams{}
-	s.open.Store(most)
+	s.open.Store(maxStreams)
 	if _, err := s.Open(Source{}); err == nil {
 		t.Error("one too many")
 	}
