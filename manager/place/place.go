@@ -15,32 +15,33 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Copies is how many members a database has that survives the loss of a machine: with fewer nobody could take over by itself.
+// Copies is the number of members of a replicated database: the fewest that keep a majority, and so
+// fail over automatically, when a machine is lost.
 const Copies = 3
 
-// What a member takes of its machine's memory: the data, and as much again for the process, its buffers and snapshots. Without a limit
-// nothing can be promised, and it counts like a small one.
+// A member reserves memory for its data, and as much again for the process, its buffers and
+// snapshots. A database without a memory limit gets no guarantee, and reserves only the minimum.
 const (
-	overhead  = 2
-	leastNeed = 64 << 20
-	usable    = 0.9 // of a machine's memory: the system needs the rest
+	overhead       = 2
+	minReservation = 64 << 20
+	usable         = 0.9 // the share of a machine's memory for databases; the rest is for the OS
 )
 
-// Need returns how much memory a member of such a database may take.
-func Need(w *state.Wanted) int64 { return max(leastNeed, overhead*w.Memory()) }
+// Need returns the bytes of memory that a replica of a database with these settings reserves.
+func Need(w *state.Wanted) int64 { return max(minReservation, overhead*w.Memory()) }
 
-// NeedOf is Need for a member that is there. A witness counts like a small one.
+// NeedOf is like Need for a specific member. A witness reserves only the minimum.
 func NeedOf(d *state.Database, member *state.Member) int64 {
 	if member.Witness {
-		return leastNeed
+		return minReservation
 	}
 	return Need(&d.Wanted)
 }
 
-// Total returns how much memory of a machine can be promised.
+// Total returns how much of a machine's memory databases can reserve.
 func Total(m *state.Machine) int64 { return int64(usable * float64(m.Memory)) }
 
-// Free returns how much memory of a machine isn't promised yet.
+// Free returns a machine's unreserved memory, which is negative if it is overcommitted.
 func Free(s *state.State, machine int) int64 {
 	free := Total(s.Machines[machine])
 	for _, d := range s.Databases {
@@ -51,16 +52,17 @@ func Free(s *state.State, machine int) int64 {
 	return free
 }
 
-// request is what is looked for.
+// request is the state of one placement search.
 type request struct {
 	s      *state.State
 	d      *state.Database
-	usable func(machine int) bool // it answers
-	taken  map[int]bool           // machines that have a member, or can't have one
-	zones  map[string]int         // members in each
+	usable func(machine int) bool // reports whether a machine is up
+	taken  map[int]bool           // machines that have a member, or were just chosen for one
+	zones  map[string]int         // the number of members in each zone
 }
 
-// Members returns machines for the members that a database lacks. up reports whether a machine answers.
+// Members chooses machines for a database's missing members. up reports whether a machine is
+// reachable. If only some members fit, it returns their machines along with the problem.
 func Members(s *state.State, d *state.Database, up func(machine int) bool) ([]int, *state.Problem) {
 	r := &request{s: s, d: d, usable: up, taken: map[int]bool{}, zones: map[string]int{}}
 	there := 0
@@ -71,7 +73,7 @@ func Members(s *state.State, d *state.Database, up func(machine int) bool) ([]in
 			r.zones[at.Zone]++
 		}
 	}
-	want, problem := r.copies()
+	want, problem := r.replicaCount()
 	if problem != nil {
 		return nil, problem
 	}
@@ -88,8 +90,8 @@ func Members(s *state.State, d *state.Database, up func(machine int) bool) ([]in
 	return found, nil
 }
 
-// copies returns how many members the database is to have.
-func (r *request) copies() (int, *state.Problem) {
+// replicaCount returns how many members the database should have.
+func (r *request) replicaCount() (int, *state.Problem) {
 	if !r.d.Wanted.Replicated {
 		return 1, nil
 	}
@@ -120,7 +122,8 @@ func named(zones map[string]bool) string {
 	return fmt.Sprintf("%d (%s)", len(names), strings.Join(names, ", "))
 }
 
-// next returns the machine with the most room, in a zone with the fewest members.
+// next chooses a machine with at least need bytes unreserved. It prefers the zone with the fewest
+// members, and then the most unreserved memory.
 func (r *request) next(need int64) (int, *state.Problem) {
 	best, full := 0, []string{}
 	for _, id := range r.s.MachineIDs() {
@@ -146,15 +149,16 @@ func (r *request) next(need int64) (int, *state.Problem) {
 	if len(full) == 0 {
 		return 0, state.Invalid("insufficient_resources", "the database needs %s on %s, but no other machine is up and accepting databases", bytesize.Text(need), which)
 	}
-	return 0, state.Invalid("insufficient_resources", "the database needs %s on %s: %s%s", bytesize.Text(need), which, strings.Join(full, ", "), why(&r.d.Wanted))
+	return 0, state.Invalid("insufficient_resources", "the database needs %s on %s: %s%s", bytesize.Text(need), which, strings.Join(full, ", "), explainReservation(&r.d.Wanted))
 }
 
-// why explains what a member needs where that isn't what somebody has asked for.
-func why(w *state.Wanted) string {
-	if Need(w) == w.Size { // with copies half of it is for data
+// explainReservation returns a suffix for an error message if a member's reservation differs from
+// the size that the user requested.
+func explainReservation(w *state.Wanted) string {
+	if Need(w) == w.Size { // with replication, the data limit is half of Size
 		return ""
 	}
-	return fmt.Sprintf(". A server reserves twice the size of its data, for buffers and snapshots, and at least %s", bytesize.Text(leastNeed))
+	return fmt.Sprintf(". A server reserves twice the size of its data, for buffers and snapshots, and at least %s", bytesize.Text(minReservation))
 }
 
 func (r *request) better(a, b int) bool {
@@ -162,7 +166,7 @@ func (r *request) better(a, b int) bool {
 	return cmp.Or(cmp.Compare(zb, za), cmp.Compare(Free(r.s, a), Free(r.s, b))) > 0
 }
 
-// Larger returns why a database can't have more memory where it is, nil if it can.
+// Larger checks that a database's current machines have enough memory for the wanted settings.
 func Larger(s *state.State, d *state.Database, wanted *state.Wanted) *state.Problem {
 	then := *d
 	then.Wanted = *wanted
@@ -172,13 +176,14 @@ func Larger(s *state.State, d *state.Database, wanted *state.Wanted) *state.Prob
 			continue
 		}
 		if free := Free(s, m.Machine); more > 0 && free < more {
-			return state.Invalid("insufficient_resources", "the database needs %s more on node %d, which has %s free%s", bytesize.Text(more), m.Machine, bytesize.Text(max(0, free)), why(wanted))
+			return state.Invalid("insufficient_resources", "the database needs %s more on node %d, which has %s free%s", bytesize.Text(more), m.Machine, bytesize.Text(max(0, free)), explainReservation(wanted))
 		}
 	}
 	return nil
 }
 
-// Port returns a free port for a database, or why there is none. wanted is 0 for any but those that are occupied.
+// Port checks that the cluster does not use the port wanted. If wanted is 0, it chooses the lowest
+// free port that is not in occupied, the set of ports that other programs use.
 func Port(s *state.State, wanted int, occupied map[int]bool) (int, *state.Problem) {
 	taken := s.Ports()
 	if wanted != 0 {
