@@ -29,17 +29,18 @@ type Cluster interface {
 	Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error)
 }
 
-// Servers are those of a manager's databases.
+// Servers gives access to the servers of the cluster's databases.
 type Servers interface {
-	// Reachable returns the members of a database that answer, the best first.
+	// Reachable returns the responding members of a database, the preferred one first.
 	Reachable(d *state.Database) []*state.Member
-	// Command has one of them run commands, and returns their replies.
+	// Command runs commands on a member and returns the replies.
 	Command(ctx context.Context, s *state.State, d *state.Database, at *state.Member, commands ...[]any) ([]string, error)
 }
 
-// Routes are those about regions. Who has the secret can read and write all data: to get it isn't only to look.
+// Routes returns the API routes for regions. The region secret grants read and write access to all
+// data, so reading it requires the permission to update the database.
 func Routes(c Cluster) []*route.Route {
-	a := answers{c}
+	a := handlers{c}
 	return []*route.Route{
 		{Pattern: "GET /v1/bdbs/{uid}/regions", Right: access.ViewDatabases, Run: a.status},
 		{Pattern: "POST /v1/bdbs/{uid}/regions/secret", Right: access.UpdateDatabase, Run: secret},
@@ -47,9 +48,9 @@ func Routes(c Cluster) []*route.Route {
 	}
 }
 
-type answers struct{ Cluster }
+type handlers struct{ Cluster }
 
-// database returns the one that a request names, if it is a region.
+// database returns the request's database, or an error if it is not configured as a region.
 func database(r *route.Request) (*state.Database, error) {
 	d, err := r.Database()
 	if err == nil && d.Wanted.Region.Name == "" {
@@ -58,11 +59,11 @@ func database(r *route.Request) (*state.Database, error) {
 	return d, err
 }
 
-func (a answers) run(r *route.Request, d *state.Database, commands ...[]any) (string, error) {
+func (a handlers) run(r *route.Request, d *state.Database, commands ...[]any) (string, error) {
 	return run(r.Context(), a, r.State, d, commands...)
 }
 
-// run has a database run commands, and returns the reply to the first.
+// run runs commands on one member of a database, and returns the reply to the first.
 func run(ctx context.Context, servers Servers, s *state.State, d *state.Database, commands ...[]any) (string, error) {
 	at := servers.Reachable(d)
 	if len(at) == 0 {
@@ -75,10 +76,10 @@ func run(ctx context.Context, servers Servers, s *state.State, d *state.Database
 	return texts[0], nil
 }
 
-func (a answers) status(r *route.Request) (any, error) { return a.readStatus(r) }
+func (a handlers) status(r *route.Request) (any, error) { return a.readStatus(r) }
 
 // readStatus asks the database of a request for the state of its regions.
-func (a answers) readStatus(r *route.Request) (*roster.Status, error) {
+func (a handlers) readStatus(r *route.Request) (*roster.Status, error) {
 	d, err := database(r)
 	if err != nil {
 		return nil, err
@@ -94,7 +95,8 @@ func (a answers) readStatus(r *route.Request) (*roster.Status, error) {
 	return now, nil
 }
 
-// notRegion says why the servers of a database that is to be a region have no regions.
+// notRegion explains why the servers of a database that is configured as a region report no
+// regions.
 func notRegion(d *state.Database) string {
 	if d.Status == state.Active {
 		return " has no regions: " + unfinishedLeave(d)
@@ -116,8 +118,9 @@ func secret(r *route.Request) (any, error) {
 	return map[string]string{"secret": d.Wanted.Region.Secret}, nil
 }
 
-// order returns the commands for an action, and what is said when they have run; "": their reply.
-func order(r *route.Request, own string) (commands [][]any, said string, err error) {
+// actionCommands returns the commands for the requested action, and the message to show on success.
+// An empty message means that the server's reply is shown. own is this region's name.
+func actionCommands(r *route.Request, own string) (commands [][]any, said string, err error) {
 	var in struct {
 		Region  string `json:"region"`
 		Pattern string `json:"pattern"`
@@ -162,7 +165,7 @@ func homeMoved(pattern, region string) string {
 
 // otherWriters returns a sentence about the patterns that the primary region does not write alone,
 // or "" if there are none.
-func (a answers) otherWriters(r *route.Request) string {
+func (a handlers) otherWriters(r *route.Request) string {
 	now, err := a.readStatus(r)
 	if err != nil {
 		return " Other regions may still write some patterns: the list could not be read (" + err.Error() + ")."
@@ -180,18 +183,19 @@ func (a answers) otherWriters(r *route.Request) string {
 // leaveTimeout limits the action leave, which a disconnected client does not cancel.
 const leaveTimeout = 30 * time.Second
 
-func (a answers) act(r *route.Request) (any, error) {
+func (a handlers) act(r *route.Request) (any, error) {
 	d, err := database(r)
 	if err != nil {
 		return nil, err
 	}
-	commands, said, err := order(r, d.Wanted.Region.Name)
+	commands, said, err := actionCommands(r, d.Wanted.Region.Name)
 	if err != nil {
 		return nil, err
 	}
 	ctx := r.Context()
 	if r.PathValue("action") == "leave" {
-		if now, err := a.run(r, d, []any{"REGIONS", "JSON"}); err == nil && now == "null" { // an earlier request has come that far
+		// Skip REGIONS LEAVE if an interrupted request has already run it.
+		if now, err := a.run(r, d, []any{"REGIONS", "JSON"}); err == nil && now == "null" {
 			commands = commands[1:]
 		}
 		var cancel context.CancelFunc // the servers and the state both change, even if the client disconnects
@@ -213,7 +217,7 @@ func (a answers) act(r *route.Request) (any, error) {
 		}
 		return []system.Event{{Type: events.RegionsChanged, Database: d.ID, Text: d.Wanted.Name + ": " + said}}, nil
 	})
-	if err != nil { // what may be lost is said only once
+	if err != nil { // keep the message: a promotion reports possible data loss only once
 		return nil, fmt.Errorf("%s However, the cluster could not record the change: %w", said, err)
 	}
 	return map[string]string{"description": said}, nil

@@ -10,39 +10,43 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// Findings, alerts and metrics need to know how regions are. That could be a part of each machine's report, like INFO. But a server waits a second for a region
-// that doesn't answer, and decisions about shards go by these reports. So it is asked apart, and only of databases that have regions.
+// Health findings, alerts and metrics need the status of regions. It is not part of each machine's
+// report, as INFO is, because a server waits a second for an unreachable region, and that would
+// delay the decisions about shards that depend on those reports. Instead, multi-region databases
+// are queried separately.
 
 const (
-	// freshFor is for how long an answer serves all who want to know.
+	// freshFor is how long results are cached.
 	freshFor = 2 * time.Second
-	// answersIn is how long a database may take.
-	answersIn = 2 * time.Second
-	// keptFor is for how long its last answer stands in: one that is missed doesn't end an alert.
+	// queryTimeout is the timeout for querying the databases.
+	queryTimeout = 2 * time.Second
+	// keptFor is how long a database's last status stays valid, so that one missed reply does not
+	// clear an alert.
 	keptFor = time.Minute
 )
 
-// Watch knows how the regions of all databases are. Safe for concurrent use.
+// Watch fetches and caches the region status of all databases. Safe for concurrent use.
 type Watch struct {
 	Servers Servers
 
 	mu    sync.Mutex
 	asked time.Time
-	last  map[int]sight
+	last  map[int]observation
 }
 
-// sight is what a database has said, and when.
-type sight struct {
+// observation is a database's last reported status, and its time.
+type observation struct {
 	now *roster.Status
 	at  time.Time
 }
 
-// All returns how they are, by the IDs of those databases that have said it. s is the whole state. Nobody changes what is returned.
+// All returns the region status of the databases that have reported one, by ID. The result is
+// shared, so s must not be filtered by permissions, and callers must not modify the statuses.
 func (w *Watch) All(ctx context.Context, s *state.State) map[int]*roster.Status {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if time.Since(w.asked) > freshFor {
-		w.last = w.ask(context.WithoutCancel(ctx), s) // others get it, too
+		w.last = w.ask(context.WithoutCancel(ctx), s) // one caller must not cancel a shared query
 		w.asked = time.Now()
 	}
 	all := map[int]*roster.Status{}
@@ -60,13 +64,15 @@ func leftRegions(d *state.Database) *roster.Status {
 	return &roster.Status{Name: self.Name, OnlyHere: -1, Regions: []roster.Row{self}}
 }
 
-func (w *Watch) ask(ctx context.Context, s *state.State) map[int]sight {
-	ctx, cancel := context.WithTimeout(ctx, answersIn)
+func (w *Watch) ask(ctx context.Context, s *state.State) map[int]observation {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	all := map[int]*sight{}
+	all := map[int]*observation{}
 	var wg sync.WaitGroup
 	for id, d := range s.Databases {
-		if d.Wanted.Region.Name == "" || d.Status != state.Active && d.Status != state.Changing { // of others their status says enough
+		// A database that is neither active nor changing is described well enough by its own
+		// status.
+		if d.Wanted.Region.Name == "" || d.Status != state.Active && d.Status != state.Changing {
 			continue
 		}
 		seen := w.last[id]
@@ -77,12 +83,12 @@ func (w *Watch) ask(ctx context.Context, s *state.State) map[int]sight {
 				if now == nil && d.Status == state.Active { // so that the cluster's status reports it
 					now = leftRegions(d)
 				}
-				seen = sight{now, time.Now()}
+				seen = observation{now, time.Now()}
 			}
 		})
 	}
 	wg.Wait()
-	last := map[int]sight{}
+	last := map[int]observation{}
 	for id, seen := range all {
 		last[id] = *seen
 	}
