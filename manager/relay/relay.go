@@ -27,38 +27,40 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Config says what is passed on where.
+// Config is the relay's configuration file, which the manager writes.
 type Config struct {
-	Address string        `json:"address"` // to listen at; "": all
+	Address string        `json:"address"` // the listen address; "" means all
 	PIDFile string        `json:"pid_file"`
 	Ports   map[int]Route `json:"ports"`
 }
 
-// Route is where the members of a database are, and how many clients it lets in here. Any of the members will do.
+// Route holds the addresses of a database's members, which are tried in order, and the limit on
+// connections through this relay.
 type Route struct {
 	Members []string `json:"members"`
 	Clients int      `json:"clients"`
 }
 
 const (
-	readEvery = 100 * time.Millisecond // the configuration, if it has changed
-	goneAfter = 5 * time.Second        // a configuration that isn't there any more
-	connects  = 2 * time.Second
-	standard  = 10_000 // clients of a database that has no limit
-	sayAgain  = time.Minute
+	readEvery         = 100 * time.Millisecond // how often the configuration is reread
+	goneAfter         = 5 * time.Second        // the relay exits if the file is missing for this long
+	dialTimeout       = 2 * time.Second
+	defaultMaxClients = 10_000 // for a database without its own limit
+	warnInterval      = time.Minute
 )
 
-// relay passes connections on. Run's goroutine owns it, but for the routes.
+// relay forwards connections. Only Run's goroutine uses open.
 type relay struct {
 	log  hclog.Logger
 	open map[int]net.Listener
 
 	mu     sync.Mutex
 	routes map[int]Route
-	taken  map[int]int // connections of each port
+	taken  map[int]int // open connections by port
 }
 
-// Run passes connections on as the file says, which may change, until ctx ends.
+// Run forwards connections until ctx ends. It reloads the configuration file at path when it
+// changes.
 func Run(ctx context.Context, path string, log hclog.Logger) error {
 	c, text, err := read(path, nil)
 	if err != nil {
@@ -106,14 +108,14 @@ func read(path string, known []byte) (*Config, []byte, error) {
 	return c, text, nil
 }
 
-// listen opens and closes ports. Connections that are there go on.
+// listen opens and closes listeners to match c. Existing connections stay open.
 func (r *relay) listen(c *Config) {
 	r.mu.Lock()
 	r.routes = c.Ports
 	r.mu.Unlock()
 	for port, l := range r.open {
 		if _, ok := c.Ports[port]; !ok {
-			_ = l.Close() // it has no connections of its own
+			_ = l.Close() // accepted connections are not affected
 			delete(r.open, port)
 		}
 	}
@@ -123,7 +125,7 @@ func (r *relay) listen(c *Config) {
 		}
 		l, err := net.Listen("tcp", net.JoinHostPort(c.Address, strconv.Itoa(port)))
 		if err != nil {
-			continue // the member that was here hasn't ended yet
+			continue // a departing member may still hold the port; Run retries
 		}
 		r.open[port] = l
 		go r.accept(port, l) // ends when the listener is closed
@@ -137,25 +139,26 @@ func (r *relay) accept(port int, l net.Listener) {
 			return
 		}
 		if err != nil {
-			if time.Since(said) > sayAgain {
+			if time.Since(said) > warnInterval {
 				r.log.Warn("cannot accept clients", "port", port, "reason", err)
 				said = time.Now()
 			}
-			time.Sleep(10 * time.Millisecond) // no descriptors, most likely
+			time.Sleep(10 * time.Millisecond) // most likely out of file descriptors
 			continue
 		}
-		go r.pass(port, client) // ends with the connection
+		go r.serve(port, client) // ends with the connection
 	}
 }
 
-// admit counts a connection, if there is room for it, and returns where it may go.
+// admit counts a new connection and returns the members' addresses, or false if the port is at its
+// limit.
 func (r *relay) admit(port int) ([]string, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	route := r.routes[port]
 	most := route.Clients
 	if most == 0 {
-		most = standard
+		most = defaultMaxClients
 	}
 	if r.taken[port] >= most {
 		return nil, false
@@ -164,13 +167,15 @@ func (r *relay) admit(port int) ([]string, bool) {
 	return slices.Clone(route.Members), true
 }
 
-// pass connects a client with a member, until one of them ends.
-func (r *relay) pass(port int, client net.Conn) {
+// serve connects a client to the first member that accepts, and copies data both ways until the
+// member's side ends.
+func (r *relay) serve(port int, client net.Conn) {
 	defer client.Close()
 	members, ok := r.admit(port)
 	if !ok {
-		_, _ = client.Write([]byte("-ERR max number of clients reached\r\n")) // it may be gone
-		// What it has sent is read: else the system would throw the answer away.
+		_, _ = client.Write([]byte("-ERR max number of clients reached\r\n")) // best effort
+		// Drain the input. Closing with unread data resets the connection, which can discard the
+		// reply.
 		_ = client.SetDeadline(time.Now().Add(time.Second))
 		_ = client.(*net.TCPConn).CloseWrite()
 		_, _ = io.Copy(io.Discard, client)
@@ -182,7 +187,7 @@ func (r *relay) pass(port int, client net.Conn) {
 		r.taken[port]--
 	}()
 	for _, at := range members {
-		server, err := net.DialTimeout("tcp", at, connects)
+		server, err := net.DialTimeout("tcp", at, dialTimeout)
 		if err != nil {
 			continue
 		}
@@ -194,7 +199,7 @@ func (r *relay) pass(port int, client net.Conn) {
 			forward(server, client)
 		}()
 		forward(client, server)
-		_ = client.Close() // what it still says can't be answered
+		_ = client.Close() // further commands could not be answered
 		<-done
 		return
 	}
@@ -206,8 +211,11 @@ const (
 	largeBuffer = 256 << 10
 )
 
-// forward copies one direction, and passes its end on. The kernel could do that without a buffer (splice, as io.Copy has it), but takes three calls for each
-// command and as many for its reply. Here those of all connections that are ready are read with one call, and written with one.
+// forward copies one direction of a connection, and then half-closes the destination.
+//
+// io.Copy would use splice, which needs no buffer, but takes three system calls per command and
+// three per reply. With nonblock.Together, one call reads from all ready connections, and one call
+// writes.
 func forward(to, from net.Conn) {
 	for buf := make([]byte, smallBuffer); ; {
 		n, err := from.Read(buf)
