@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/report"
 )
 
-// Action is something in the cluster that takes a while, or has ended lately: GET /v2/actions.
+// Action is a long-running operation that is in progress or ended recently: GET /v2/actions.
 type Action struct {
 	ID       string `json:"action_uid"`
 	Kind     string `json:"name"`
@@ -32,20 +32,20 @@ type Action struct {
 
 const actionsPath = "/v2/actions"
 
-// JobRequest is what a process is to do that runs once.
+// JobRequest describes a job: an action that runs as a one-off process.
 type JobRequest struct {
 	Kind     string            `json:"name"`
 	Database int               `json:"bdb_uid,omitempty"`
-	Machine  int               `json:"node_uid,omitempty"` // 0: any that will do
+	Machine  int               `json:"node_uid,omitempty"` // 0 means any suitable machine
 	Settings map[string]string `json:"settings,omitempty"`
 }
 
-// Actions returns what takes a while, the newest last.
+// Actions returns the running and recent actions, oldest first.
 func (c *Client) Actions(ctx context.Context) (all []*Action, err error) {
 	return all, c.Ask(ctx, http.MethodGet, actionsPath, nil, &all)
 }
 
-// RunJob has a process run once, and returns what has come of it. Without wait it returns at once.
+// RunJob starts a job. If wait is set, it waits for the result.
 func (c *Client) RunJob(ctx context.Context, r JobRequest, wait bool, tell Notify) (*Action, error) {
 	a := &Action{}
 	if err := c.Ask(ctx, http.MethodPost, actionsPath, r, a); err != nil || !wait {
@@ -54,7 +54,7 @@ func (c *Client) RunJob(ctx context.Context, r JobRequest, wait bool, tell Notif
 	return a, c.awaitAction(ctx, a, tell)
 }
 
-// CancelAction ends a job, and returns when its process is gone.
+// CancelAction cancels a job. If wait is set, it waits for the job's process to exit.
 func (c *Client) CancelAction(ctx context.Context, id string, wait bool, tell Notify) (*Action, error) {
 	a := &Action{}
 	if err := c.Ask(ctx, http.MethodDelete, actionPath(id), nil, a); err != nil || !wait {
@@ -67,7 +67,7 @@ func (c *Client) CancelAction(ctx context.Context, id string, wait bool, tell No
 	return a, err
 }
 
-// ActionLog returns the end of what the process of an action has said.
+// ActionLog returns the tail of the log of an action's process.
 func (c *Client) ActionLog(ctx context.Context, id string) (string, error) {
 	var in struct {
 		Log string `json:"log"`
@@ -77,7 +77,7 @@ func (c *Client) ActionLog(ctx context.Context, id string) (string, error) {
 
 func actionPath(id string) string { return actionsPath + "/" + url.PathEscape(id) }
 
-// awaitAction returns when an action has ended, with an error if it isn't done.
+// awaitAction updates a until the action ends. It returns an error unless the action succeeded.
 func (c *Client) awaitAction(ctx context.Context, a *Action, tell Notify) error {
 	err := await(ctx, tell, func() (bool, string, error) {
 		now := Action{}
@@ -111,7 +111,7 @@ func (tell Notify) warn(warnings []string) {
 	}
 }
 
-// Running returns those that haven't ended.
+// Running returns the actions that have not ended.
 func Running(all []*Action) (running []*Action) {
 	for _, a := range all {
 		if a.Ended == "" {
@@ -121,7 +121,7 @@ func Running(all []*Action) (running []*Action) {
 	return running
 }
 
-// ActionTable shows actions.
+// ActionTable formats actions as a table.
 func ActionTable(all []*Action) *Table {
 	t := &Table{Columns: []string{"ACTION", "WHAT", "WHERE", "STATUS", "PROGRESS", "BEGAN", "ENDED", "WHO", "DESCRIPTION"}}
 	for _, a := range all {

@@ -10,7 +10,8 @@ import (
 	"strings"
 )
 
-// Alerts are what is wrong with a cluster, and who hears of it: GET /v4/cluster/alerts.
+// Alerts lists a cluster's active alerts (Held) and its notification channels (Ways): GET
+// /v4/cluster/alerts.
 type Alerts struct {
 	Held []struct {
 		Name       string `json:"alert"`
@@ -26,16 +27,16 @@ type Alerts struct {
 	Problems []string `json:"problems"`
 }
 
-// AlertsPath is where managers say it.
+// AlertsPath is the API path of the active alerts.
 const AlertsPath = "/v4/cluster/alerts"
 
-// Alerts returns what is wrong.
+// Alerts returns the active alerts.
 func (c *Client) Alerts(ctx context.Context) (*Alerts, error) {
 	a := &Alerts{}
 	return a, c.Ask(ctx, http.MethodGet, AlertsPath, nil, a)
 }
 
-// Table shows the alerts that hold.
+// Table formats the active alerts as a table.
 func (a *Alerts) Table() *Table {
 	t := &Table{Columns: []string{"SINCE", "SEVERITY", "ALERT", "DESCRIPTION"}}
 	for _, one := range a.Held {
@@ -47,13 +48,13 @@ func (a *Alerts) Table() *Table {
 	return t
 }
 
-// AlertSetting is from which value on people hear of something.
+// AlertSetting configures whether an alert is sent, and at which threshold.
 type AlertSetting struct {
 	Enabled   bool   `json:"enabled"`
 	Threshold string `json:"threshold"`
 }
 
-// UnmarshalJSON reads also one without a threshold, which is true or false.
+// UnmarshalJSON also accepts a plain boolean, the form of an alert without a threshold.
 func (a *AlertSetting) UnmarshalJSON(b []byte) error {
 	if json.Unmarshal(b, &a.Enabled) == nil {
 		return nil
@@ -74,7 +75,7 @@ func (c *Client) AlertSettings(ctx context.Context, database int) (all map[strin
 	return cluster.Settings, err
 }
 
-// SettingsTable shows settings.
+// SettingsTable formats alert settings as a table.
 func SettingsTable(all map[string]AlertSetting) *Table {
 	t := &Table{Columns: []string{"ALERT", "TOLD", "THRESHOLD"}}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -90,7 +91,8 @@ func SettingsTable(all map[string]AlertSetting) *Table {
 	return t
 }
 
-// SetAlerts changes settings, given as NAME=on, NAME=off or NAME=THRESHOLD. With database 0 fields of the cluster such as smtp_host are taken, too.
+// SetAlerts changes alert settings. words maps alert names to "on", "off" or a threshold. If
+// database is 0, it changes the cluster's settings, and also accepts fields such as smtp_host.
 func (c *Client) SetAlerts(ctx context.Context, database int, words map[string]string) error {
 	settings, fields := map[string]any{}, map[string]any{}
 	for name, value := range words {
@@ -119,7 +121,7 @@ func (c *Client) SetAlerts(ctx context.Context, database int, words map[string]s
 	return c.Ask(ctx, http.MethodPut, "/v1/cluster", fields, nil)
 }
 
-// AlertStep is a part of reaching somebody.
+// AlertStep is the result of one step in delivering a test notification over a channel (Way).
 type AlertStep struct {
 	Way  string `json:"way"`
 	Step string `json:"step"`
@@ -127,7 +129,8 @@ type AlertStep struct {
 	Text string `json:"description"`
 }
 
-// TestAlerts sends a test message, by one way or all.
+// TestAlerts sends a test notification over the channel named by way, or over all channels if way
+// is empty.
 func (c *Client) TestAlerts(ctx context.Context, way, email string) (steps []AlertStep, err error) {
 	in, out := map[string]string{}, struct {
 		Steps *[]AlertStep `json:"steps"`

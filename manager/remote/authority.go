@@ -5,30 +5,31 @@ import (
 	"net/http"
 )
 
-// Authority is the cluster's certificate authority.
+// Authority is the status of the cluster's certificate authority (CA).
 type Authority struct {
 	Status  string `json:"status"` // stays, replacing or retiring
 	Text    string `json:"description"`
-	Reason  string `json:"status_reason"`        // for which machines it waits
-	Trusted string `json:"trusted_certificates"` // what clients need that verify certificates, in PEM
+	Reason  string `json:"status_reason"`        // the machines that a CA rotation is waiting for
+	Trusted string `json:"trusted_certificates"` // the CA bundle for clients, in PEM
 }
 
-// AuthorityPath is where the API describes it.
+// AuthorityPath is the API path of the CA.
 const AuthorityPath = "/v1/cluster/authority"
 
-// Authority asks how far the replacement of the authority is.
+// Authority returns the status of the CA and of its rotation.
 func (c *Client) Authority(ctx context.Context) (*Authority, error) {
 	a := &Authority{}
 	return a, c.Ask(ctx, http.MethodGet, AuthorityPath, nil, a)
 }
 
-// ReplaceAuthority makes a new authority, which is trusted beside the old one.
+// ReplaceAuthority starts a rotation: it creates a new CA, which is trusted alongside the old one.
 func (c *Client) ReplaceAuthority(ctx context.Context) (*Authority, error) {
 	a := &Authority{}
 	return a, c.Ask(ctx, http.MethodPost, AuthorityPath+"/replace", nil, a)
 }
 
-// RetireAuthority has the new one take over, and returns when the old one isn't trusted any more.
+// RetireAuthority makes the new CA the signer. If wait is set, it waits until the old CA is no
+// longer trusted.
 func (c *Client) RetireAuthority(ctx context.Context, wait bool, tell Notify) (*Authority, error) {
 	a := &Authority{}
 	if err := c.Ask(ctx, http.MethodPost, AuthorityPath+"/retire", nil, a); err != nil || !wait {

@@ -14,14 +14,14 @@ import (
 	"github.com/quorate/quorate/internal/bytesize"
 )
 
-// Backups is how those of a database are: GET /v1/bdbs/ID/backups.
+// Backups is the backup status of a database: GET /v1/bdbs/ID/backups.
 type Backups struct {
 	Settings struct {
 		On       bool `json:"backup"`
 		Interval int  `json:"backup_interval"` // seconds
-		History  int  `json:"backup_history"`  // days; 0: for ever
+		History  int  `json:"backup_history"`  // retention in days; 0 means unlimited
 	} `json:"settings"`
-	Place string     `json:"place"` // "": there is none
+	Place string     `json:"place"` // the backup location, or ""
 	Next  *time.Time `json:"next_time"`
 	Last  *struct {
 		Began time.Time `json:"began"`
@@ -48,7 +48,7 @@ type Backups struct {
 
 func backupsPath(database int) string { return fmt.Sprintf("/v1/bdbs/%d/backups", database) }
 
-// Backups returns how those of a database are, also as the API writes it.
+// Backups returns the backup status of a database, both parsed and as raw JSON.
 func (c *Client) Backups(ctx context.Context, database int) (*Backups, json.RawMessage, error) {
 	var raw json.RawMessage
 	b := &Backups{}
@@ -59,7 +59,7 @@ func (c *Client) Backups(ctx context.Context, database int) (*Backups, json.RawM
 	return b, raw, err
 }
 
-// Describe says in sentences how backups are.
+// Describe formats the backup status of the named database as sentences.
 func (b *Backups) Describe(name string) string {
 	if b.Place == "" {
 		return fmt.Sprintf("%s has no backup location. To set one, run: quorate manager database change %s --backup-to PLACE", name, name)
@@ -70,7 +70,7 @@ func (b *Backups) Describe(name string) string {
 		if b.Settings.History > 0 {
 			kept = fmt.Sprintf("for %d days", b.Settings.History)
 		}
-		add("%s is backed up to %s every %s, and backups are kept %s.", name, b.Place, span(b.Settings.Interval), kept)
+		add("%s is backed up to %s every %s, and backups are kept %s.", name, b.Place, formatInterval(b.Settings.Interval), kept)
 	} else {
 		add("%s has the backup location %s, but no backup schedule.", name, b.Place)
 	}
@@ -172,8 +172,8 @@ func (c *Client) ListLocation(ctx context.Context, location string) (tables []*T
 
 func shownTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05") + " UTC" }
 
-// span writes seconds as people type them.
-func span(seconds int) string {
+// formatInterval formats seconds in the largest unit that divides them, such as "12h".
+func formatInterval(seconds int) string {
 	for _, unit := range []struct {
 		seconds int
 		name    string
@@ -185,22 +185,23 @@ func span(seconds int) string {
 	return fmt.Sprint(seconds, "s")
 }
 
-// BackUp has a database saved at its place now, and returns what has come of it. Without wait it returns at once.
+// BackUp starts a backup to the database's backup location. If wait is set, it waits for the
+// result.
 func (c *Client) BackUp(ctx context.Context, database int, wait bool, tell Notify) (*Action, error) {
 	return c.job(ctx, backupsPath(database), nil, wait, tell)
 }
 
-// Export writes the data of a database somewhere.
+// Export writes the data of a database to the given location.
 func (c *Client) Export(ctx context.Context, database int, to string, wait bool, tell Notify) (*Action, error) {
 	return c.job(ctx, fmt.Sprintf("/v1/bdbs/%d/actions/export", database), map[string]any{"export_location": to}, wait, tell)
 }
 
-// Import replaces the data of a database by those of files.
+// Import replaces the data of a database with the contents of files.
 func (c *Client) Import(ctx context.Context, database int, from []string, wait bool, tell Notify) (*Action, error) {
 	return c.ImportSelected(ctx, database, from, nil, wait, tell)
 }
 
-// job has a process run that a path stands for.
+// job starts a job by posting to path. If wait is set, it waits for the result.
 func (c *Client) job(ctx context.Context, path string, in any, wait bool, tell Notify) (*Action, error) {
 	a := &Action{}
 	if err := c.Ask(ctx, http.MethodPost, path, in, a); err != nil {
@@ -212,7 +213,7 @@ func (c *Client) job(ctx context.Context, path string, in any, wait bool, tell N
 	return a, c.Ask(ctx, http.MethodGet, actionPath(a.ID), nil, a)
 }
 
-// Stored returns the backups of a database that can be restored, the newest first.
+// Stored lists the backups in a database's backup location, newest first.
 func (c *Client) Stored(ctx context.Context, database int) (*Table, error) {
 	var in listing
 	err := c.Ask(ctx, http.MethodGet, backupsPath(database)+"/stored", nil, &in)
@@ -247,7 +248,8 @@ func (l *listing) backups() *Table {
 	return t
 }
 
-// Restore has backups of a database be restored, and returns the database that has the data.
+// Restore restores from a database's backups, and returns the target database, which may be a new
+// one. wanted holds the fields of the API request.
 func (c *Client) Restore(ctx context.Context, database int, wanted map[string]any, wait bool, tell Notify) (*Database, error) {
 	d := &Database{}
 	if err := c.Ask(ctx, http.MethodPost, fmt.Sprintf("/v1/bdbs/%d/actions/restore", database), wanted, d); err != nil || !wait {

@@ -23,30 +23,30 @@ import (
 	"github.com/quorate/quorate/manager/local"
 )
 
-// Whom to trust: the manager of this machine is reached by a socket that only its owner can open, so nothing has to be proved. Elsewhere the
-// certificate has to come from the authority in a file, which is that of this machine's cluster if it can be read, or from one that the system
-// trusts. Else the request isn't sent without --insecure. To remember a stranger's certificate at first, as ssh does, isn't enough here: with
-// the first request an administrator's password goes out.
+// The client reaches the local manager through a Unix socket that only its owner can open, so
+// neither side needs credentials. Over HTTPS, it verifies the manager's certificate (see rootCAs)
+// unless --insecure is given. Trust on first use, as in SSH, would be unsafe because the first
+// request already carries an administrator's password.
 
-// Access says which manager is meant, and who asks.
+// Access holds the address of a manager and the credentials for it.
 type Access struct {
-	Server         string // such as https://10.0.0.1:9443; "": the manager of this machine, in Dir
+	Server         string // such as https://10.0.0.1:9443; "" means the local manager in Dir
 	Dir            string
 	User, Password string
 	CAFile         string
-	Insecure       bool // takes any certificate
+	Insecure       bool // skip certificate verification
 }
 
-// Port is where managers are asked.
+// Port is the default port of the REST API.
 const Port = "9443"
 
-// Client asks one manager.
+// Client sends requests to one manager.
 type Client struct {
 	http           *http.Client
 	base           string
 	user, password string
-	where          string       // for people
-	own            bool         // it is reached by its socket
+	where          string       // names the manager in error messages
+	viaSocket      bool         // connects through the local Unix socket
 	lastChange     atomic.Value // json.RawMessage; see LastChange
 }
 
@@ -65,7 +65,7 @@ func Open(a Access) (*Client, error) {
 	transport := &http.Transport{TLSHandshakeTimeout: 10 * time.Second, IdleConnTimeout: time.Minute}
 	c.http = &http.Client{Transport: transport, Timeout: time.Minute, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	if a.Server == "" {
-		c.base, c.where, c.own = "http://manager", "the manager in "+a.Dir, true
+		c.base, c.where, c.viaSocket = "http://manager", "the manager in "+a.Dir, true
 		transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return (&net.Dialer{}).DialContext(ctx, "unix", local.Path(a.Dir))
 		}
@@ -79,12 +79,12 @@ func Open(a Access) (*Client, error) {
 	transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: a.Insecure}
 	transport.DialContext = (&net.Dialer{Timeout: 5 * time.Second}).DialContext
 	if !a.Insecure {
-		transport.TLSClientConfig.RootCAs, err = authorities(a)
+		transport.TLSClientConfig.RootCAs, err = rootCAs(a)
 	}
 	return c, err
 }
 
-// server completes the address of a manager: https:// and the port may be missing.
+// server turns a manager's address into a base URL, adding https:// and the port if missing.
 func server(text string) (string, error) {
 	if !strings.Contains(text, "://") {
 		if ip := net.ParseIP(text); ip != nil && ip.To4() == nil {
@@ -99,8 +99,9 @@ func server(text string) (string, error) {
 	return "https://" + net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), Port)), nil
 }
 
-// authorities returns whose certificates are taken.
-func authorities(a Access) (*x509.CertPool, error) {
+// rootCAs returns the trusted CAs: only those in a.CAFile if it is set, and otherwise the system's
+// CAs plus the local cluster's ca.pem, if readable.
+func rootCAs(a Access) (*x509.CertPool, error) {
 	pool, err := x509.SystemCertPool()
 	if err != nil || a.CAFile != "" {
 		pool = x509.NewCertPool()
@@ -115,10 +116,11 @@ func authorities(a Access) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// maxAnswer bounds what is read: the log and thousands of databases fit into it.
-const maxAnswer = 256 << 20
+// maxResponse limits a response body. It is enough for the event log or thousands of databases.
+const maxResponse = 256 << 20
 
-// Ask sends a request, and reads the answer into out if that isn't nil. An error of the manager is a *Refusal.
+// Ask sends a request with in as its JSON body, and decodes the response into out. Either may be
+// nil. An error response from the manager is returned as a *Refusal.
 func (c *Client) Ask(ctx context.Context, method, path string, in, out any) error {
 	return c.ask(ctx, method, path, nil, in, out)
 }
@@ -178,7 +180,7 @@ func (c *Client) exchange(ctx context.Context, method, path string, header http.
 		return "", c.unreached(err)
 	}
 	defer resp.Body.Close()
-	b, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	b, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 	if err != nil {
 		return "", c.unreached(err)
 	}

@@ -34,7 +34,7 @@ type CRDB struct {
 	} `json:"instances"`
 }
 
-// CRDBsTable shows a line for each instance.
+// CRDBsTable formats Active-Active databases as a table with one row per instance.
 func CRDBsTable(all []CRDB) *Table {
 	t := &Table{Columns: []string{"CRDB-GUID", "NAME", "REPL-ID", "CLUSTER-FQDN"}}
 	for _, d := range all {
@@ -45,7 +45,7 @@ func CRDBsTable(all []CRDB) *Table {
 	return t
 }
 
-// Text returns all of it, with the names that crdb-cli has.
+// Text formats the database as Redis Enterprise's crdb-cli does.
 func (d *CRDB) Text() string {
 	var b strings.Builder
 	say := func(format string, args ...any) { b.WriteString(Clean(fmt.Sprintf(format, args...)) + "\n") }
@@ -72,7 +72,7 @@ func (d *CRDB) Text() string {
 	return b.String()
 }
 
-// asPython writes a value as scripts for crdb-cli expect it: texts without quotes, True and False.
+// asPython formats a value as crdb-cli does: strings without quotes, booleans as True and False.
 func asPython(value json.RawMessage) string {
 	var text string
 	if json.Unmarshal(value, &text) == nil {
@@ -103,7 +103,7 @@ func (t *CRDBTask) cells() []string {
 	return []string{t.ID, t.GUID, t.Operation, t.Status, cmp.Or(t.Worker, "-"), cmp.Or(t.Started, "-"), cmp.Or(t.Ended, "-")}
 }
 
-// CRDBTasksTable shows a line for each.
+// CRDBTasksTable formats tasks as a table.
 func CRDBTasksTable(all []CRDBTask) *Table {
 	t := &Table{Columns: []string{"TASK-ID", "CRDB-GUID", "OPERATION", "STATUS", "WORKER-NAME", "STARTED", "ENDED"}}
 	for _, one := range all {
@@ -112,7 +112,7 @@ func CRDBTasksTable(all []CRDBTask) *Table {
 	return t
 }
 
-// Text returns all of it, with the names that crdb-cli has.
+// Text formats the task as crdb-cli does.
 func (t *CRDBTask) Text() string {
 	var b strings.Builder
 	for i, name := range []string{"Task-ID", "CRDB-GUID", "Operation", "Status", "Worker-Name", "Started", "Ended"} {
@@ -127,7 +127,7 @@ func (t *CRDBTask) Text() string {
 	return b.String()
 }
 
-// failure returns what has gone wrong, a line for each cluster.
+// failure returns the task's errors, one per line, or nil if there are none.
 func (t *CRDBTask) failure() (err error) {
 	for _, e := range t.Errors {
 		err = errors.Join(err, errors.New(Clean("Error: "+e.Cluster+": "+e.Text)))
@@ -135,13 +135,14 @@ func (t *CRDBTask) failure() (err error) {
 	return err
 }
 
-// CRDBTask returns how one is.
+// CRDBTask returns the status of a task.
 func (c *Client) CRDBTask(ctx context.Context, id string) (*CRDBTask, error) {
 	t := &CRDBTask{}
 	return t, c.Ask(ctx, http.MethodGet, "/v1/crdb_tasks/"+url.PathEscape(id), nil, t)
 }
 
-// AwaitCRDBTask returns when a task that was just made has ended, with its errors. say gets the lines of crdb-cli, and tell what the task waits for.
+// AwaitCRDBTask waits for a newly created task to end, and returns its errors. say receives the
+// status lines that crdb-cli prints, and tell receives progress messages.
 func (c *Client) AwaitCRDBTask(ctx context.Context, t *CRDBTask, say, tell Notify) error {
 	was := t.Status
 	moves := func(to string) {

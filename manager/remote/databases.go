@@ -40,10 +40,12 @@ func find(all []*Database, which string) (*Database, error) {
 // ClientPassword is the field with the password of a database's clients.
 const ClientPassword = "authentication_redis_pass"
 
-// NoPassword is its value for a database that everybody may use. Somebody has to mean that: an empty text is a slip.
+// NoPassword is the value of ClientPassword that explicitly removes the password. An empty Go
+// string is rejected instead, because it is probably a mistake.
 var NoPassword = json.RawMessage(`""`)
 
-// Value returns what a text means that somebody has typed for a field: JSON, or else the text itself. A password may look like a number.
+// Value converts command-line text to the value of an API field: raw JSON if the text is valid
+// JSON, and otherwise a string. A client password stays a string even if it looks like a number.
 func Value(field, text string) any {
 	if !json.Valid([]byte(text)) || field == ClientPassword && text != "null" && text[0] != '"' {
 		return text
@@ -51,9 +53,9 @@ func Value(field, text string) any {
 	return json.RawMessage(text)
 }
 
-// slips returns what is wrong with fields that somebody has typed, and that the API would take: there null is as good as nothing, and an empty
-// password opens the database.
-func slips(fields map[string]any) error {
+// checkFields rejects probable input mistakes that the API would accept: it ignores null, and an
+// empty password opens the database to everyone.
+func checkFields(fields map[string]any) error {
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		switch v := fields[name].(type) {
 		case json.RawMessage:
@@ -61,7 +63,7 @@ func slips(fields map[string]any) error {
 				return fmt.Errorf("%s: null is not allowed; specify a value", Clean(name))
 			}
 		case string:
-			if !utf8.ValidString(v) { // other bytes would be replaced
+			if !utf8.ValidString(v) { // JSON encoding would replace the invalid bytes
 				return fmt.Errorf("%s: the value is not valid UTF-8", Clean(name))
 			}
 		}
@@ -72,54 +74,58 @@ func slips(fields map[string]any) error {
 	return nil
 }
 
-// CreateDatabase makes a database with the fields of the API, and returns it when clients are served. Without wait it returns at once.
+// CreateDatabase creates a database from API fields. If wait is set, it waits until the database is
+// active.
 func (c *Client) CreateDatabase(ctx context.Context, fields map[string]any, wait bool, tell Notify) (*Database, error) {
-	if err := slips(fields); err != nil {
+	if err := checkFields(fields); err != nil {
 		return nil, err
 	}
-	return c.changed(ctx, http.MethodPost, "/v1/bdbs", fields, wait, tell)
+	return c.change(ctx, http.MethodPost, "/v1/bdbs", fields, wait, tell)
 }
 
-// ChangeDatabase changes fields of a database, and returns it when that is done.
+// ChangeDatabase changes fields of a database. If wait is set, it waits until the change is
+// applied.
 func (c *Client) ChangeDatabase(ctx context.Context, id int, fields map[string]any, wait bool, tell Notify) (*Database, error) {
-	if err := slips(fields); err != nil {
+	if err := checkFields(fields); err != nil {
 		return nil, err
 	}
-	return c.changed(ctx, http.MethodPut, fmt.Sprintf("/v1/bdbs/%d", id), fields, wait, tell)
+	return c.change(ctx, http.MethodPut, fmt.Sprintf("/v1/bdbs/%d", id), fields, wait, tell)
 }
 
-// AddPassword lets clients of a database have another password beside the one that they have.
+// AddPassword adds a second client password to a database.
 func (c *Client) AddPassword(ctx context.Context, id int, password any, wait bool, tell Notify) (*Database, error) {
-	return c.changed(ctx, http.MethodPost, fmt.Sprintf("/v1/bdbs/%d/passwords", id), map[string]any{"password": password}, wait, tell)
+	return c.change(ctx, http.MethodPost, fmt.Sprintf("/v1/bdbs/%d/passwords", id), map[string]any{"password": password}, wait, tell)
 }
 
-// RemovePassword ends one of two passwords.
+// RemovePassword removes one of a database's two client passwords.
 func (c *Client) RemovePassword(ctx context.Context, id int, password any, wait bool, tell Notify) (*Database, error) {
-	return c.changed(ctx, http.MethodDelete, fmt.Sprintf("/v1/bdbs/%d/passwords", id), map[string]any{"password": password}, wait, tell)
+	return c.change(ctx, http.MethodDelete, fmt.Sprintf("/v1/bdbs/%d/passwords", id), map[string]any{"password": password}, wait, tell)
 }
 
-// changed asks for a change, and returns the database when that is done, with what the manager has said of it.
-func (c *Client) changed(ctx context.Context, method, path string, in map[string]any, wait bool, tell Notify) (*Database, error) {
+// change sends a request that changes a database, and optionally waits until it is applied. The
+// returned database keeps the notices of the initial response.
+func (c *Client) change(ctx context.Context, method, path string, in map[string]any, wait bool, tell Notify) (*Database, error) {
 	said := &Database{}
 	if err := c.Ask(ctx, method, path, in, said); err != nil || !wait {
 		return said, err
 	}
-	d, err := c.ready(ctx, said.ID, tell)
+	d, err := c.awaitReady(ctx, said.ID, tell)
 	d.Notices = said.Notices
 	return d, err
 }
 
-// UpgradeDatabase has a database run the release of the managers, and returns it when that is done.
+// UpgradeDatabase upgrades a database to the manager's release. If wait is set, it waits until the
+// upgrade is complete.
 func (c *Client) UpgradeDatabase(ctx context.Context, id int, wait bool, tell Notify) (*Database, error) {
 	d := &Database{}
 	if err := c.Ask(ctx, http.MethodPost, fmt.Sprintf("/v1/bdbs/%d/upgrade", id), nil, d); err != nil || !wait {
 		return d, err
 	}
-	return c.ready(ctx, id, tell)
+	return c.awaitReady(ctx, id, tell)
 }
 
-// ready waits until a database is as it is wanted.
-func (c *Client) ready(ctx context.Context, id int, tell Notify) (*Database, error) {
+// awaitReady waits until a database is active and reports no problem, or its creation has failed.
+func (c *Client) awaitReady(ctx context.Context, id int, tell Notify) (*Database, error) {
 	d := &Database{}
 	err := await(ctx, tell, func() (bool, string, error) {
 		*d = Database{}
@@ -137,11 +143,12 @@ func (c *Client) ready(ctx context.Context, id int, tell Notify) (*Database, err
 	return d, err
 }
 
-// progress returns how much of a change is done, in tens of percent as people read it; "" at first, and if nobody knows.
+// progress returns a suffix such as ", 30% done" for the database's current action, rounded down to
+// tens. It returns "" if the progress is unknown or below 10%.
 func (c *Client) progress(ctx context.Context, d *Database) string {
 	var now action
 	if err := c.Ask(ctx, http.MethodGet, "/v1/actions/"+d.Action, nil, &now); err != nil {
-		return "" // it has just ended
+		return "" // the action may have just ended
 	}
 	percent, err := strconv.Atoi(now.Progress)
 	if err != nil || percent < 10 {
@@ -150,7 +157,8 @@ func (c *Client) progress(ctx context.Context, d *Database) string {
 	return fmt.Sprintf(", %d%% done", percent/10*10)
 }
 
-// DeleteDatabase deletes a database with its data, and returns when its port is free.
+// DeleteDatabase deletes a database and its data. If wait is set, it waits until the database is
+// gone and its port is free.
 func (c *Client) DeleteDatabase(ctx context.Context, id int, wait bool, tell Notify) error {
 	path := fmt.Sprintf("/v1/bdbs/%d", id)
 	c.beforeDeletingRegion(ctx, id, tell)

@@ -18,7 +18,7 @@ func TestSlips(t *testing.T) {
 		{ClientPassword, "", "--no-client-password"}, {ClientPassword, json.RawMessage("null"), "null is not allowed"}, {"replication", json.RawMessage("null"), "null is not allowed"},
 		{ClientPassword, NoPassword, ""}, {ClientPassword, "secret", ""}, {ClientPassword, "p\xe4ss", "UTF-8"}, {"tls_certificate", "", ""}, {"port", 0, ""},
 	} {
-		err := slips(map[string]any{one.field: one.value})
+		err := checkFields(map[string]any{one.field: one.value})
 		if (err == nil) != (one.want == "") || err != nil && !strings.Contains(err.Error(), one.want) {
 			t.Errorf("%s %v: %v, want %q", one.field, one.value, err, one.want)
 		}

@@ -14,7 +14,8 @@ import (
 // refused. Instead the other regions are named, and one of them takes over the keys that only this
 // region writes: otherwise they would lose its last writes, and refuse all further ones.
 
-// beforeDeletingRegion does that if a database is a region. Failures are warnings.
+// beforeDeletingRegion warns about the other regions and hands over this region's keys, if the
+// database is a region. Failures are only warnings.
 func (c *Client) beforeDeletingRegion(ctx context.Context, id int, tell Notify) {
 	var d struct {
 		Name     string `json:"name"`
@@ -51,7 +52,7 @@ func (c *Client) beforeDeletingRegion(ctx context.Context, id int, tell Notify) 
 	warn("the other regions report %s as unreachable until you %s in one of them.", d.Region, next)
 }
 
-// handOver moves the keys whose home is this region to another one, without losing writes.
+// handOver makes another region the primary for this region's keys, without losing writes.
 func (c *Client) handOver(ctx context.Context, id int, now *roster.Status, tell Notify) error {
 	others := now.Regions[1:]
 	ready := slices.IndexFunc(others, func(r roster.Row) bool { return r.Reached && r.Role != "joining" })

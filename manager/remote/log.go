@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Events returns the last events, as the API writes them: the newest first.
+// Events returns the latest entries of the event log as raw JSON, newest first.
 func (c *Client) Events(ctx context.Context, most int, since time.Time) (json.RawMessage, error) {
 	q := url.Values{"order": {"desc"}, "limit": {strconv.Itoa(most)}}
 	if !since.IsZero() {
@@ -22,7 +22,7 @@ func (c *Client) Events(ctx context.Context, most int, since time.Time) (json.Ra
 	return raw, c.Ask(ctx, http.MethodGet, "/v1/logs?"+q.Encode(), nil, &raw)
 }
 
-// LogTable is EventTable in our words.
+// LogTable is EventTable with Quorate's terms in place of Redis Enterprise's.
 func LogTable(raw json.RawMessage) (*Table, error) {
 	t, err := EventTable(raw)
 	if err == nil {
@@ -31,7 +31,7 @@ func LogTable(raw json.RawMessage) (*Table, error) {
 	return t, err
 }
 
-// EventTable shows events in the order in which they happened, as people read a log from its end.
+// EventTable formats the result of Events as a table, oldest first.
 func EventTable(raw json.RawMessage) (*Table, error) {
 	var all []struct {
 		Time     string `json:"time"`
@@ -60,7 +60,7 @@ func EventTable(raw json.RawMessage) (*Table, error) {
 	return t, nil
 }
 
-// ServerLog is the end of what a server of a database has written: GET /v1/bdbs/{uid}/logs.
+// ServerLog is the tail of the log of one of a database's servers: GET /v1/bdbs/{uid}/logs.
 type ServerLog struct {
 	Machine string   `json:"node_uid"`
 	Server  string   `json:"server"`
@@ -68,7 +68,8 @@ type ServerLog struct {
 	Error   string   `json:"error,omitempty"`
 }
 
-// ServerLogs returns the last lines of all servers of a database, or of that on one machine.
+// ServerLogs returns the last log lines of a database's server on one machine, or of all its
+// servers if machine is 0.
 func (c *Client) ServerLogs(ctx context.Context, database, machine, lines int) (all []ServerLog, err error) {
 	q := url.Values{"lines": {strconv.Itoa(lines)}}
 	if machine != 0 {
@@ -77,7 +78,7 @@ func (c *Client) ServerLogs(ctx context.Context, database, machine, lines int) (
 	return all, c.Ask(ctx, http.MethodGet, fmt.Sprintf("/v1/bdbs/%d/logs?%s", database, q.Encode()), nil, &all)
 }
 
-// Slow are the slow commands of a database, the newest first: GET /v1/bdbs/{uid}/slowlog.
+// Slow is the slow log of a database, newest first: GET /v1/bdbs/{uid}/slowlog.
 type Slow struct {
 	Commands []struct {
 		Time     time.Time `json:"time"`
@@ -88,21 +89,21 @@ type Slow struct {
 		Machine  string    `json:"node_uid"`
 	} `json:"commands"`
 	Total      int               `json:"total"`
-	Unanswered map[string]string `json:"unanswered"` // why, by machines
+	Unanswered map[string]string `json:"unanswered"` // errors, by machine
 }
 
-// Slow returns them, as far as they have a text.
+// Slow returns the slow log entries that contain search. most limits their number.
 func (c *Client) Slow(ctx context.Context, database, most int, search string) (*Slow, error) {
 	s, q := &Slow{}, url.Values{"limit": {strconv.Itoa(most)}, "search": {search}}
 	return s, c.Ask(ctx, http.MethodGet, fmt.Sprintf("/v1/bdbs/%d/slowlog?%s", database, q.Encode()), nil, s)
 }
 
-// ForgetSlow has all servers forget them.
+// ForgetSlow resets the slow log on all servers of a database.
 func (c *Client) ForgetSlow(ctx context.Context, database int) error {
 	return c.Ask(ctx, http.MethodDelete, fmt.Sprintf("/v1/bdbs/%d/slowlog", database), nil, nil)
 }
 
-// Table shows them in their order.
+// Table formats the slow log as a table.
 func (s *Slow) Table() *Table {
 	t := &Table{Columns: []string{"TIME", "MS", "MACHINE", "CLIENT", "COMMAND"}}
 	for _, one := range s.Commands {

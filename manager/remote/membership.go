@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-// bootstrap is what GET /v1/bootstrap answers.
+// bootstrap is the response to GET /v1/bootstrap.
 type bootstrap struct {
 	Status struct {
 		State   string `json:"state"`
@@ -22,28 +22,29 @@ type bootstrap struct {
 	} `json:"local_node_info"`
 }
 
-// Membership is how a machine comes to a cluster.
+// Membership holds the parameters for creating or joining a cluster.
 type Membership struct {
-	Name           string   // of a new cluster
-	Nodes          []string // of the one that it joins
+	Name           string   // name of the cluster to create
+	Nodes          []string // addresses of machines in the cluster to join
 	User, Password string
-	Address        string // of this machine; "": its first one
+	Address        string // this machine's address; "" selects its first one
 	External       []string
 	Zone           string
 }
 
-// Create makes a cluster of the machine that is asked, with an administrator.
+// Create creates a cluster on the manager's machine, with m.User as its administrator.
 func (c *Client) Create(ctx context.Context, m Membership, tell Notify) error {
 	return c.enter(ctx, "create_cluster", m, tell)
 }
 
-// Join adds the machine that is asked to a cluster.
+// Join adds the manager's machine to an existing cluster.
 func (c *Client) Join(ctx context.Context, m Membership, tell Notify) error {
 	return c.enter(ctx, "join_cluster", m, tell)
 }
 
 func (c *Client) enter(ctx context.Context, action string, m Membership, tell Notify) error {
-	if !utf8.ValidString(m.User + m.Password) { // other bytes would be replaced, and nobody could log in
+	// JSON encoding would replace invalid bytes, and the user could never log in.
+	if !utf8.ValidString(m.User + m.Password) {
 		return errors.New("the user name or password is not valid UTF-8")
 	}
 	identity := map[string]any{}
@@ -76,7 +77,7 @@ func (c *Client) enter(ctx context.Context, action string, m Membership, tell No
 	})
 }
 
-// InCluster reports whether the machine that is asked is in a cluster.
+// InCluster reports whether the manager's machine belongs to a cluster.
 func (c *Client) InCluster(ctx context.Context) (bool, error) {
 	var b bootstrap
 	err := c.Ask(ctx, http.MethodGet, "/v1/bootstrap", nil, &b)

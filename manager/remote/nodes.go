@@ -9,16 +9,18 @@ import (
 	"strings"
 )
 
-// Remove has a machine leave the cluster, and returns when it is forgotten. percent of its shards have moved so far.
+// Remove removes a machine from the cluster. If wait is set, it waits until the machine is gone,
+// and reports progress to percent (see awaitDrain).
 func (c *Client) Remove(ctx context.Context, node int, wait bool, percent func(int, string)) error {
 	if err := c.act(ctx, node, "remove"); err != nil || !wait {
 		return err
 	}
-	return c.empty(ctx, node, percent, func(v *View) bool { return v.Nodes[node] == nil })
+	return c.awaitDrain(ctx, node, percent, func(v *View) bool { return v.Nodes[node] == nil })
 }
 
-// Maintain empties a machine or gives it databases again. It returns when that is done, or when what is left has nowhere to go: stays says
-// why then.
+// Maintain turns a machine's maintenance mode on or off. If on and wait are set, it waits until
+// every database has either moved off the machine or reported why it has not. stays lists those
+// reasons.
 func (c *Client) Maintain(ctx context.Context, node int, on, wait bool, percent func(int, string)) (stays string, err error) {
 	if !on {
 		return "", c.act(ctx, node, "maintenance_off")
@@ -26,7 +28,7 @@ func (c *Client) Maintain(ctx context.Context, node int, on, wait bool, percent 
 	if err := c.act(ctx, node, "maintenance_on"); err != nil || !wait {
 		return "", err
 	}
-	err = c.empty(ctx, node, percent, func(v *View) bool {
+	err = c.awaitDrain(ctx, node, percent, func(v *View) bool {
 		why, moving := []string{}, false
 		for _, d := range v.Databases {
 			if v.has(node, d.ID) {
@@ -44,14 +46,15 @@ func (c *Client) act(ctx context.Context, node int, action string) error {
 	return c.Ask(ctx, http.MethodPost, fmt.Sprintf("/v1/nodes/%d/actions/%s", node, action), nil, nil)
 }
 
-// empty waits while shards leave a machine.
-func (c *Client) empty(ctx context.Context, node int, percent func(int, string), done func(*View) bool) error {
+// awaitDrain polls the cluster until done returns true. It calls percent with the percentage of
+// replicas that have left the machine, and the reason for any delay.
+func (c *Client) awaitDrain(ctx context.Context, node int, percent func(int, string), done func(*View) bool) error {
 	most, last := 0, -1
 	return await(ctx, func(string) {}, func() (bool, string, error) {
 		v, err := c.Look(ctx)
 		var r *Refusal
 		if errors.As(err, &r) && r.Code == "node_not_in_cluster" {
-			return true, "", nil // it was this one
+			return true, "", nil // the client is connected to the removed machine
 		}
 		if err != nil {
 			return false, "", err

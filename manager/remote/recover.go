@@ -8,17 +8,17 @@ import (
 	"strings"
 )
 
-// Recovery is what has to be done after most machines are gone for good, as the managers see it.
+// Recovery is the managers' plan for recovering from the permanent loss of a majority.
 type Recovery struct {
 	Needed    bool  `json:"needed"`
-	Renews    bool  `json:"renews_cluster"` // it goes on without Away
+	Renews    bool  `json:"renews_cluster"` // the cluster continues without the machines in Away
 	Away      []int `json:"nodes_away"`
 	From      int   `json:"state_of_node"`
 	Databases []struct {
 		Name    string `json:"name"`
 		Outcome string `json:"outcome"` // served, recovered, lost or undecided
 		Reason  string `json:"reason"`
-		Node    int    `json:"node_uid"` // from whose copy it goes on
+		Node    int    `json:"node_uid"` // the machine whose replica is recovered
 	} `json:"databases"`
 }
 
@@ -30,20 +30,21 @@ func (c *Client) PlanRecovery(ctx context.Context) (*Recovery, error) {
 	return r, c.Ask(ctx, http.MethodPost, recoverPath+"?dry_run", nil, r)
 }
 
-// underWay reports whether a request was refused because the cluster is being recovered.
-func underWay(err error) bool {
+// alreadyRecovering reports whether a request was refused because a recovery is in progress.
+func alreadyRecovering(err error) bool {
 	var r *Refusal
 	return errors.As(err, &r) && r.Code == "already_recovering"
 }
 
-// Recover has the cluster and its databases go on without what is gone for good, tells what that means, and returns when they do.
+// Recover makes the cluster and its databases continue without the permanently lost machines, and
+// passes a description of the plan to tell. If wait is set, it waits until the recovery ends.
 func (c *Client) Recover(ctx context.Context, wait bool, tell Notify) error {
 	r := &Recovery{}
 	err := c.Ask(ctx, http.MethodPost, recoverPath, nil, r)
 	switch {
 	case err == nil:
 		tell(r.Describe())
-	case !underWay(err): // else somebody has begun it, and was interrupted
+	case !alreadyRecovering(err): // a recovery that was started earlier is awaited below
 		return err
 	}
 	if !wait {
@@ -73,7 +74,7 @@ func (c *Client) Recover(ctx context.Context, wait bool, tell Notify) error {
 	})
 }
 
-// Describe says what it does, and what is lost.
+// Describe explains what the recovery will do, and which data will be lost.
 func (r *Recovery) Describe() string {
 	var text strings.Builder
 	if r.Renews {

@@ -13,7 +13,7 @@ import (
 	"syscall"
 )
 
-// Refusal is what a manager answers instead of what was asked for.
+// Refusal is an error response from a manager.
 type Refusal struct {
 	Status int
 	Code   string
@@ -22,7 +22,7 @@ type Refusal struct {
 
 func (r *Refusal) Error() string { return Clean(strings.ReplaceAll(r.Text, "\n", "; ")) }
 
-// Busy reports whether the same request may succeed in a moment.
+// Busy reports whether the error is temporary, so that a retry may succeed.
 func (r *Refusal) Busy() bool {
 	return r.Code == "db_busy" || r.Code == "busy" || r.Code == "no_quorum"
 }
@@ -38,7 +38,7 @@ func refused(c *Client, resp *http.Response, body []byte) error {
 	return &Refusal{Status: resp.StatusCode, Code: said.Code, Text: said.Text}
 }
 
-// Unreached is an error of the way to a manager. Nobody knows whether it has got the request.
+// Unreached is a transport error. The manager may or may not have received the request.
 type Unreached struct{ err error }
 
 func (u *Unreached) Error() string { return u.err.Error() }
@@ -47,7 +47,7 @@ func (u *Unreached) Unwrap() error { return u.err }
 func (c *Client) unreached(err error) error {
 	var inner *url.Error
 	if errors.As(err, &inner) {
-		err = inner.Err // the rest repeats the address
+		err = inner.Err // the wrapper only repeats the address
 	}
 	var untrusted *tls.CertificateVerificationError
 	var plain tls.RecordHeaderError
@@ -58,16 +58,16 @@ func (c *Client) unreached(err error) error {
 		return &Unreached{fmt.Errorf("cannot verify the certificate of %s (%w): pass --cacert with the ca.pem from a manager's directory in that cluster, or --insecure if you trust the network", c.where, err)}
 	case errors.As(err, &plain):
 		return fmt.Errorf("%s is not a manager: it does not use TLS. Managers listen on port %s plus their port offset, if any", c.where, Port)
-	case c.own && errors.Is(err, fs.ErrPermission):
+	case c.viaSocket && errors.Is(err, fs.ErrPermission):
 		return &Unreached{fmt.Errorf("%s belongs to another user: run this command as that user, or pass --server https://localhost:%s --user E-MAIL --askpass", c.where, Port)}
-	case c.own && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)):
+	case c.viaSocket && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)):
 		return &Unreached{fmt.Errorf("%s is not running: start it with \"quorate manager\", or choose another one with --dir. If another user runs it, pass --server https://localhost:%s --user E-MAIL --askpass", c.where, Port)}
 	}
 	return &Unreached{fmt.Errorf("%s is not responding: %w. You can use any other machine of the cluster instead: --server https://HOST:%s", c.where, err, Port)}
 }
 
-// next says what to do about errors of managers, by their codes. "" are those whose text says it.
-var next = map[string]string{
+// hints maps error codes to the user's next step. "" means that the error text needs no hint.
+var hints = map[string]string{
 	"too_many_logins":             "",
 	"unauthorized":                "pass --user E-MAIL and --askpass, or run this command on a machine of the cluster as the user who runs its manager; there, \"quorate manager log\" shows lockouts and \"quorate manager unlock E-MAIL\" clears one",
 	"node_not_in_cluster":         "run \"quorate manager create\" to create a cluster, or \"quorate manager join ADDRESS\" to join one",
@@ -116,19 +116,19 @@ var next = map[string]string{
 	"cannot_delete_last_password": "first add another one with \"quorate manager database add-password\"",
 }
 
-// Next returns what somebody can do about an error, "" if the error says it.
+// Next returns a hint on how to resolve a manager's error, or "" if none applies.
 func Next(err error) string {
 	var r *Refusal
 	if !errors.As(err, &r) {
 		return ""
 	}
-	if hint, known := next[r.Code]; known {
+	if hint, known := hints[r.Code]; known {
 		return hint
 	}
 	return "run \"quorate manager status\" to check the cluster"
 }
 
-// WithNext adds that to an error.
+// WithNext appends the hint from Next to an error.
 func WithNext(err error) error {
 	if hint := Next(err); hint != "" {
 		return fmt.Errorf("%w. Next: %s", err, hint)

@@ -8,7 +8,8 @@ import (
 	"strconv"
 )
 
-// Refused is what a database has refused, as often as it has happened: GET /v1/bdbs/{uid}/acl_log.
+// Refused is an entry of a database's ACL log, which counts denied commands and failed logins: GET
+// /v1/bdbs/{uid}/acl_log.
 type Refused struct {
 	Count   int64  `json:"count"`
 	Reason  string `json:"reason"`
@@ -20,13 +21,13 @@ type Refused struct {
 	Last    string `json:"timestamp_last_updated"`
 }
 
-// Refused returns that, the newest first.
+// Refused returns a database's ACL log, newest first. most limits the number of entries.
 func (c *Client) Refused(ctx context.Context, database, most int) (all []Refused, err error) {
 	err = c.Ask(ctx, http.MethodGet, fmt.Sprintf("/v1/bdbs/%d/acl_log?limit=%d", database, most), nil, &all)
 	return all, err
 }
 
-// RefusedTable shows that in the order in which it happened.
+// RefusedTable formats the ACL log as a table, oldest first.
 func RefusedTable(all []Refused) *Table {
 	t := &Table{Columns: []string{"LAST", "COUNT", "USER", "ADDRESS", "REASON", "OBJECT"}}
 	for _, e := range slices.Backward(all) {

@@ -9,27 +9,28 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// Regions returns how those of a database are.
+// Regions returns the status of a database's regions.
 func (c *Client) Regions(ctx context.Context, database int) (*roster.Status, error) {
 	now := &roster.Status{}
 	return now, c.Ask(ctx, http.MethodGet, fmt.Sprintf("/v1/bdbs/%d/regions", database), nil, now)
 }
 
-// RegionSecret returns what another region needs to join them.
+// RegionSecret returns the secret that a new region needs to join a database.
 func (c *Client) RegionSecret(ctx context.Context, database int) (string, error) {
 	var out map[string]string
 	err := c.Ask(ctx, http.MethodPost, fmt.Sprintf("/v1/bdbs/%d/regions/secret", database), nil, &out)
 	return out["secret"], err
 }
 
-// OrderRegions has them do something, and returns what came of it.
+// OrderRegions runs a region action, such as promote or remove, and returns a description of the
+// result.
 func (c *Client) OrderRegions(ctx context.Context, database int, action string, fields map[string]string) (string, error) {
 	var out map[string]string
 	err := c.Ask(ctx, http.MethodPost, fmt.Sprintf("/v1/bdbs/%d/regions/%s", database, action), fields, &out)
 	return out["description"], err
 }
 
-// RegionsTable shows them, this one first.
+// RegionsTable formats the regions and their replication lag as a table, the local region first.
 func RegionsTable(now *roster.Status) *Table {
 	t := &Table{Columns: []string{"REGION", "ROLE", "REACHED", "LATE", "LACKS", "PROBLEM"}}
 	for i, r := range now.Regions {
@@ -48,7 +49,7 @@ func RegionsTable(now *roster.Status) *Table {
 	return t
 }
 
-// HomesTable shows who writes which keys.
+// HomesTable lists the primary region ("home") of each key pattern.
 func HomesTable(now *roster.Status) *Table {
 	t := &Table{Columns: []string{"KEYS", "HOME", "STATE"}}
 	for _, h := range now.Homes {

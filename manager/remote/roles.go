@@ -9,17 +9,17 @@ import (
 	"strings"
 )
 
-// User is somebody who may log in to the managers.
+// User is a cluster user, who can log in to the managers.
 type User struct {
 	ID      int    `json:"uid"`
 	Name    string `json:"name"`
 	Email   string `json:"email"`
 	Roles   []int  `json:"role_uids"`
 	Status  string `json:"status"`
-	Account string `json:"database_user"` // his name in databases
+	Account string `json:"database_user"` // the user's name in databases
 }
 
-// Role is what several users have in common.
+// Role is a named set of permissions that is assigned to users.
 type Role struct {
 	ID           int      `json:"uid"`
 	Name         string   `json:"name"`
@@ -31,7 +31,7 @@ type Role struct {
 	} `json:"resources"`
 }
 
-// ACL is a rule that databases and roles share.
+// ACL is a named Redis ACL rule, which several databases and roles can use.
 type ACL struct {
 	ID     int    `json:"uid"`
 	Name   string `json:"name"`
@@ -43,13 +43,13 @@ type ACL struct {
 	} `json:"used_by"`
 }
 
-// Grant is which ACL the users of a role have in a database.
+// Grant assigns an ACL to the users of a role in one database.
 type Grant struct {
 	Role int `json:"role_uid"`
 	ACL  int `json:"redis_acl_uid"`
 }
 
-// Paths of these objects.
+// API paths of the access control objects.
 const (
 	usersPath = "/v1/users"
 	rolesPath = "/v1/roles"
@@ -58,7 +58,7 @@ const (
 	groupsPath = "/v1/ldap_mappings"
 )
 
-// paths are those of the kinds that Keep and Drop know.
+// paths maps the kinds that Keep and Drop accept to their API paths.
 var paths = map[string]string{"user": usersPath, "role": rolesPath, "acl": aclsPath, "group": groupsPath}
 
 // Users returns all users.
@@ -73,14 +73,14 @@ func (c *Client) Roles(ctx context.Context) (all []Role, err error) {
 	return all, err
 }
 
-// ACLs returns all rules.
+// ACLs returns all ACLs.
 func (c *Client) ACLs(ctx context.Context) (all []ACL, err error) {
 	err = c.Ask(ctx, http.MethodGet, aclsPath, nil, &all)
 	return all, err
 }
 
-// named returns the one of a list that has a name, or else a number.
-func named[T any](all []T, what, name string, is func(T) (id int, names []string)) (T, error) {
+// findByName returns the element with the given name or, failing that, with that numeric ID.
+func findByName[T any](all []T, what, name string, is func(T) (id int, names []string)) (T, error) {
 	for _, one := range all {
 		if _, names := is(one); slices.Contains(names, name) {
 			return one, nil
@@ -95,13 +95,13 @@ func named[T any](all []T, what, name string, is func(T) (id int, names []string
 	return none, &Refusal{Status: http.StatusNotFound, Code: "invalid_param", Text: fmt.Sprintf("%s %.80s does not exist", what, name)}
 }
 
-// FindUser returns a user by his name, e-mail address or number.
+// FindUser returns a user by name, e-mail address or ID.
 func (c *Client) FindUser(ctx context.Context, name string) (User, error) {
 	all, err := c.Users(ctx)
 	if err != nil {
 		return User{}, err
 	}
-	return named(all, "user", name, func(u User) (int, []string) { return u.ID, []string{u.Name, u.Email} })
+	return findByName(all, "user", name, func(u User) (int, []string) { return u.ID, []string{u.Name, u.Email} })
 }
 
 // FindRole returns a role by its name or number.
@@ -110,7 +110,7 @@ func (c *Client) FindRole(ctx context.Context, name string) (Role, error) {
 	if err != nil {
 		return Role{}, err
 	}
-	return named(all, "role", name, func(r Role) (int, []string) { return r.ID, []string{r.Name} })
+	return findByName(all, "role", name, func(r Role) (int, []string) { return r.ID, []string{r.Name} })
 }
 
 // FindACL returns an ACL by its name or number.
@@ -119,22 +119,24 @@ func (c *Client) FindACL(ctx context.Context, name string) (ACL, error) {
 	if err != nil {
 		return ACL{}, err
 	}
-	return named(all, "ACL", name, func(a ACL) (int, []string) { return a.ID, []string{a.Name} })
+	return findByName(all, "ACL", name, func(a ACL) (int, []string) { return a.ID, []string{a.Name} })
 }
 
-// drawn is what an answer has if the manager has chosen a password. Nobody can ask for it again.
-type drawn struct {
+// generatedPassword is a response with a password that the manager generated. The password cannot
+// be retrieved again.
+type generatedPassword struct {
 	Password string `json:"password"`
 }
 
-// CreateUser adds a user with the fields of the API, and returns the password that was drawn for him if there is none among them.
+// CreateUser creates a user from API fields. If they include no password, the manager generates
+// one, which is returned.
 func (c *Client) CreateUser(ctx context.Context, fields map[string]any) (string, error) {
-	var said drawn
+	var said generatedPassword
 	err := c.Ask(ctx, http.MethodPost, usersPath, fields, &said)
 	return said.Password, err
 }
 
-// Keep adds an object of a kind (user, role, acl or group) with the fields of the API or, with a number, changes it.
+// Keep creates an object if id is 0, and otherwise updates it. kind is user, role, acl or group.
 func (c *Client) Keep(ctx context.Context, kind string, id int, fields map[string]any) error {
 	path := paths[kind]
 	if id == 0 {
@@ -143,12 +145,12 @@ func (c *Client) Keep(ctx context.Context, kind string, id int, fields map[strin
 	return c.Ask(ctx, http.MethodPut, fmt.Sprintf("%s/%d", path, id), fields, nil)
 }
 
-// Drop removes such an object.
+// Drop deletes an object. kind is as for Keep.
 func (c *Client) Drop(ctx context.Context, kind string, id int) error {
 	return c.Ask(ctx, http.MethodDelete, fmt.Sprintf("%s/%d", paths[kind], id), nil, nil)
 }
 
-// Grant gives a role an ACL in a database; 0: its users can't connect there any more.
+// Grant gives a role an ACL in a database. An acl of 0 revokes the grant.
 func (c *Client) Grant(ctx context.Context, database, role, acl int) error {
 	type grants struct {
 		All []Grant `json:"roles_permissions"`
@@ -171,7 +173,7 @@ func UserTable(users []User, roles []Role) *Table {
 	return t
 }
 
-// namesOf returns the names of some roles.
+// namesOf returns the comma-separated names of the roles with the given IDs.
 func namesOf(roles []Role, ids []int) string {
 	var names []string
 	for _, r := range roles {
@@ -206,7 +208,7 @@ func RoleTable(all []Role) *Table {
 	return t
 }
 
-// ACLTable shows rules, and where they count.
+// ACLTable lists ACLs and where they are used.
 func ACLTable(all []ACL) *Table {
 	t := &Table{Columns: []string{"ID", "NAME", "RULE", "USED BY"}}
 	for _, a := range all {

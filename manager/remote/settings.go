@@ -10,44 +10,45 @@ import (
 	"strings"
 )
 
-// Settings are an object of the cluster that people change field by field.
+// Settings describes the configuration of an identity provider (SSO or LDAP). It converts between
+// NAME=VALUE arguments on the command line and the API's JSON object.
 type Settings struct {
 	Path   string
-	Secret string // the field that is asked for, and never shown
+	Secret string // the field that is prompted for and never displayed
 	fields []field
 }
 
-// field is one that can be typed as NAME=VALUE.
+// field is a setting that can be given as NAME=VALUE.
 type field struct {
-	name string
-	in   string // the object that has it; "": the settings themselves
-	is   string // its name there, if that is another one
-	kind kind
+	name    string
+	parent  string // the nested JSON object that contains it; "" for the top level
+	apiName string // its JSON key, if different from name
+	kind    kind
 }
 
-// kind is how a value is typed.
+// kind is the command-line syntax of a value.
 type kind int
 
 const (
 	text   kind = iota
 	list        // separated by commas
 	flag        // true or false
-	number      // of seconds
+	number      // seconds
 	query       // BASE (FILTER) [SCOPE]
-	file        // in PEM
+	file        // the path of a PEM file
 )
 
-// SSO are the settings of single sign-on, and LDAP those of a directory.
+// The settings of single sign-on and of the LDAP directory.
 var (
 	SSO = &Settings{Path: "/v1/cluster/sso", Secret: "client_secret", fields: []field{
-		{name: "issuer", in: "issuer", is: "id"}, {name: "ca_cert", in: "issuer", kind: file}, {name: "address", in: "service"}, {name: "client_id", in: "oidc"}, {name: "client_secret", in: "oidc"},
-		{name: "name_claim", in: "oidc"}, {name: "groups_claim", in: "oidc"}, {name: "scopes", in: "oidc", kind: list}, {name: "control_plane", kind: flag}, {name: "enforce_control_plane", kind: flag}}}
+		{name: "issuer", parent: "issuer", apiName: "id"}, {name: "ca_cert", parent: "issuer", kind: file}, {name: "address", parent: "service"}, {name: "client_id", parent: "oidc"}, {name: "client_secret", parent: "oidc"},
+		{name: "name_claim", parent: "oidc"}, {name: "groups_claim", parent: "oidc"}, {name: "scopes", parent: "oidc", kind: list}, {name: "control_plane", kind: flag}, {name: "enforce_control_plane", kind: flag}}}
 	LDAP = &Settings{Path: "/v1/cluster/ldap", Secret: "bind_pass", fields: []field{
 		{name: "uris", kind: list}, {name: "starttls", kind: flag}, {name: "ca_cert", kind: file}, {name: "bind_dn"}, {name: "bind_pass"}, {name: "user_dn_template"}, {name: "user_dn_query", kind: query},
 		{name: "dn_group_attr"}, {name: "dn_group_query", kind: query}, {name: "control_plane", kind: flag}, {name: "data_plane", kind: flag}, {name: "cache_ttl", kind: number}, {name: "directory_timeout_s", kind: number}}}
 )
 
-// Names returns the fields that can be typed.
+// Names returns the names that Read accepts as arguments.
 func (s *Settings) Names() (all []string) {
 	for _, f := range s.fields {
 		if f.name != s.Secret {
@@ -57,7 +58,8 @@ func (s *Settings) Names() (all []string) {
 	return all
 }
 
-// Read returns the object that words such as control_plane=true stand for, and the secret.
+// Read builds the API object from arguments such as control_plane=true, and from the secret unless
+// it is empty.
 func (s *Settings) Read(words []string, secret string) (map[string]any, error) {
 	all := map[string]any{}
 	for _, word := range words {
@@ -79,18 +81,18 @@ func (s *Settings) Read(words []string, secret string) (map[string]any, error) {
 }
 
 func (f *field) key() string {
-	if f.is != "" {
-		return f.is
+	if f.apiName != "" {
+		return f.apiName
 	}
 	return f.name
 }
 
 func (f *field) put(all map[string]any, v any) {
-	if f.in != "" {
-		if all[f.in] == nil {
-			all[f.in] = map[string]any{}
+	if f.parent != "" {
+		if all[f.parent] == nil {
+			all[f.parent] = map[string]any{}
 		}
-		all = all[f.in].(map[string]any)
+		all = all[f.parent].(map[string]any)
 	}
 	all[f.key()] = v
 }
@@ -120,13 +122,13 @@ func (k kind) read(value string) (any, error) {
 	return value, nil
 }
 
-// Table shows settings as they are typed, from what the API answers.
+// Table formats an API response in the syntax of the command line.
 func (s *Settings) Table(now map[string]any) *Table {
 	t := &Table{Columns: []string{"NAME", "VALUE"}}
 	for _, f := range s.fields {
 		from := now
-		if f.in != "" {
-			from, _ = now[f.in].(map[string]any)
+		if f.parent != "" {
+			from, _ = now[f.parent].(map[string]any)
 		}
 		if v := from[f.key()]; v != nil {
 			t.Rows = append(t.Rows, []string{f.name, dash(f.kind.write(v))})
@@ -154,22 +156,22 @@ func (k kind) write(v any) string {
 	return fmt.Sprint(v)
 }
 
-// Of returns settings as the API has them.
+// Of fetches the current settings.
 func (s *Settings) Of(ctx context.Context, c *Client) (now map[string]any, err error) {
 	return now, c.Ask(ctx, http.MethodGet, s.Path, nil, &now)
 }
 
-// Change writes some of their fields.
+// Change updates the given fields.
 func (s *Settings) Change(ctx context.Context, c *Client, fields map[string]any) error {
 	return c.Ask(ctx, http.MethodPut, s.Path, fields, nil)
 }
 
-// Delete has nobody log in by them any more.
+// Delete removes the settings, which disables logins through the provider.
 func (s *Settings) Delete(ctx context.Context, c *Client) error {
 	return c.Ask(ctx, http.MethodDelete, s.Path, nil, nil)
 }
 
-// Step is one of a login.
+// Step is the result of one step of a test login.
 type Step struct {
 	Name    string `json:"step"`
 	OK      bool   `json:"ok"`
@@ -177,7 +179,7 @@ type Step struct {
 	Text    string `json:"text"`
 }
 
-// Test says which step of a login fails, and answers whether none does.
+// Test runs a test login, optionally with the credentials in who. good is true if no step failed.
 func (s *Settings) Test(ctx context.Context, c *Client, who map[string]string) (steps []Step, good bool, err error) {
 	var said struct{ Steps []Step }
 	var in any
@@ -188,7 +190,7 @@ func (s *Settings) Test(ctx context.Context, c *Client, who map[string]string) (
 	return said.Steps, !slices.ContainsFunc(said.Steps, func(one Step) bool { return !one.OK && !one.Skipped }), err
 }
 
-// Group is one of a directory or of single sign-on, whose people have roles.
+// Group maps an LDAP or single sign-on group to roles.
 type Group struct {
 	ID    int    `json:"uid"`
 	Name  string `json:"name"`
@@ -197,19 +199,19 @@ type Group struct {
 	Roles []int  `json:"role_uids"`
 }
 
-// Groups returns all groups that stand for roles.
+// Groups returns all group mappings.
 func (c *Client) Groups(ctx context.Context) (all []Group, err error) {
 	err = c.Ask(ctx, http.MethodGet, groupsPath, nil, &all)
 	return all, err
 }
 
-// FindGroup returns one by its name or number.
+// FindGroup returns a group mapping by name or ID.
 func (c *Client) FindGroup(ctx context.Context, name string) (Group, error) {
 	all, err := c.Groups(ctx)
 	if err != nil {
 		return Group{}, err
 	}
-	return named(all, "group", name, func(g Group) (int, []string) { return g.ID, []string{g.Name} })
+	return findByName(all, "group", name, func(g Group) (int, []string) { return g.ID, []string{g.Name} })
 }
 
 // GroupTable shows groups with the names of their roles.

@@ -9,15 +9,15 @@ import (
 	"strings"
 )
 
-// Shift says which shards are to go where: the fields of POST /v1/shards/actions/migrate and failover.
+// Shift is the body of POST /v1/shards/actions/migrate and /v1/shards/actions/failover.
 type Shift struct {
 	Shards []int `json:"shard_uids"`
 	Target int   `json:"target_node_uid,omitempty"`
-	Roles  bool  `json:"preserve_roles,omitempty"` // masters are masters there, too
+	Roles  bool  `json:"preserve_roles,omitempty"` // primaries stay primaries on the target
 }
 
-// MoveShards has shards go to a machine ("migrate"), or other copies lead in their place ("failover"), and returns when their databases are done with
-// it. tell gets the action's ID first, and then how far it is.
+// MoveShards starts a migration or failover (what is "migrate" or "failover"), and waits until the
+// given databases are active again. tell receives the action's ID first, then progress messages.
 func (c *Client) MoveShards(ctx context.Context, what string, to Shift, databases []int, tell Notify) error {
 	var begun struct {
 		Action string `json:"action_uid"`
@@ -27,14 +27,14 @@ func (c *Client) MoveShards(ctx context.Context, what string, to Shift, database
 	}
 	tell(begun.Action)
 	for _, id := range databases {
-		if _, err := c.ready(ctx, id, tell); err != nil {
+		if _, err := c.awaitReady(ctx, id, tell); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// ShardIDs reads numbers of shards: 101 or, as the tables show them, redis:101.
+// ShardIDs parses shard IDs of the form 101 or, as in the status tables, redis:101.
 func ShardIDs(words []string) (ids []int, err error) {
 	for _, word := range words {
 		id, err := strconv.Atoi(strings.TrimPrefix(word, "redis:"))
@@ -46,10 +46,11 @@ func ShardIDs(words []string) (ids []int, err error) {
 	return ids, nil
 }
 
-// DatabasesOf returns those that have some shards.
+// DatabasesOf returns the IDs of the databases that the given shards belong to.
 func (v *View) DatabasesOf(shards []int) (all []int) {
 	for _, s := range v.Shards {
-		if id, _ := strconv.Atoi(s.ID); slices.Contains(shards, id) && !slices.Contains(all, s.Database) { // the manager writes numbers
+		// The manager always sends numeric IDs.
+		if id, _ := strconv.Atoi(s.ID); slices.Contains(shards, id) && !slices.Contains(all, s.Database) {
 			all = append(all, s.Database)
 		}
 	}

@@ -12,18 +12,20 @@ import (
 	"github.com/quorate/quorate/internal/bytesize"
 )
 
-// Sections of the status, in their order.
+// Sections lists the tables of the status output, in order.
 var Sections = []string{"nodes", "databases", "endpoints", "shards"}
 
-// Filter says what of the status is shown.
+// Filter selects and formats the status output.
 type Filter struct {
-	Section  string   // "": all
-	Node     int      // only what is there
-	Database int      // only what belongs to it
+	Section  string   // one of Sections, or "" for all
+	Node     int      // if not 0, only rows for this machine
+	Database int      // if not 0, only rows for this database
 	Sort     []string // columns
 	Extra    []string // more columns: all, nodestats, rack_id, redis_version
-	Issues   bool     // only what isn't as it should be
-	// Ours has it in our words (words.go), and databases shown by an address that works everywhere, not by a name that needs the cluster's DNS.
+	Issues   bool     // only rows with a problem
+	// Ours selects the format of "quorate manager" instead of rladmin's: Quorate's terms
+	// (words.go), usage columns, and endpoints as addresses instead of names that need the
+	// cluster's DNS.
 	Ours bool
 }
 
@@ -31,7 +33,7 @@ func (f *Filter) has(extra string) bool {
 	return slices.Contains(f.Extra, extra) || slices.Contains(f.Extra, "all")
 }
 
-// Write shows how the cluster is.
+// Write prints the status tables.
 func (v *View) Write(w io.Writer, f Filter) error {
 	if slices.Contains(f.Extra, "all") && f.Section == "" {
 		if err := v.writeCluster(w); err != nil {
@@ -75,7 +77,7 @@ func (v *View) writeCluster(w io.Writer) error {
 	return err
 }
 
-// state says how a machine is. Programs look for OK at the beginning.
+// state returns a machine's STATUS column. Scripts check whether it starts with OK.
 func (n *Node) state() string {
 	switch {
 	case n.Status != "active":
@@ -141,11 +143,11 @@ func (v *View) databases(f *Filter) *Table {
 	if f.has("redis_version") {
 		t.Columns = append(t.Columns, "REDIS_VERSION")
 	}
-	if f.Ours { // Redis Enterprise's tables don't have it
+	if f.Ours { // Redis Enterprise's table lacks these columns
 		t.Columns = append(t.Columns, "MEMORY", "CLIENTS", "COMMANDS/S")
 	}
 	for _, d := range v.Databases {
-		if f.Database != 0 && f.Database != d.ID || f.Node != 0 && !v.has(f.Node, d.ID) || f.Issues && d.Status == "active" && d.Reason == "" && len(v.missed(d)) == 0 {
+		if f.Database != 0 && f.Database != d.ID || f.Node != 0 && !v.has(f.Node, d.ID) || f.Issues && d.Status == "active" && d.Reason == "" && len(v.blockingMachines(d)) == 0 {
 			continue
 		}
 		replication := "disabled"
@@ -153,7 +155,7 @@ func (v *View) databases(f *Filter) *Table {
 			replication = "enabled"
 		}
 		status := d.Status
-		if status == "active" && len(v.missed(d)) > 0 {
+		if status == "active" && len(v.blockingMachines(d)) > 0 {
 			status = "not-served"
 		}
 		row := []string{fmt.Sprintf("db:%d", d.ID), d.Name, d.Type, status, strconv.Itoa(d.Shards), d.Placement, replication, d.Persistence, v.endpoint(d, f)}
@@ -165,7 +167,7 @@ func (v *View) databases(f *Filter) *Table {
 			if d.Limit > 0 {
 				limit = bytesize.Text(d.Limit)
 			}
-			used := "-" // nobody leads, or says so
+			used := "-" // unknown without a primary
 			if slices.ContainsFunc(v.Shards, func(s *Shard) bool { return s.Database == d.ID && s.Role == "master" }) {
 				used = bytesize.Text(v.used(d))
 			}
@@ -191,7 +193,8 @@ func (v *View) used(d *Database) (bytes int64) {
 	return bytes
 }
 
-// endpoint returns where clients connect to: at a machine that is up, if the cluster's names aren't wanted.
+// endpoint returns the address for a database's clients: its DNS name or, with f.Ours, the address
+// of a machine, preferably one that is up.
 func (v *View) endpoint(d *Database, f *Filter) string {
 	if !f.Ours && len(d.Endpoints) > 0 {
 		return fmt.Sprintf("%s:%d", d.Endpoints[0].Name, d.Endpoints[0].Port)
@@ -239,7 +242,7 @@ func (s *Shard) first() int {
 func (v *View) shards(f *Filter) *Table {
 	t := &Table{Title: "SHARDS", Columns: []string{"DB:ID", "NAME", "ID", "NODE", "ROLE", "SLOTS", "USED_MEMORY", "STATUS"}}
 	all := slices.Clone(v.Shards)
-	slices.SortStableFunc(all, func(a, b *Shard) int { // the master before its copies
+	slices.SortStableFunc(all, func(a, b *Shard) int { // the primary before its replicas
 		return cmp.Or(a.Database-b.Database, a.first()-b.first(), strings.Compare(a.Role, b.Role))
 	})
 	for _, s := range all {
@@ -253,7 +256,7 @@ func (v *View) shards(f *Filter) *Table {
 	return t
 }
 
-// Sentences returns what people should know, with what to do about it.
+// Sentences formats each finding, followed by its recommended action.
 func (h *Health) Sentences() (all []string) {
 	for _, f := range h.Findings {
 		text := Clean(f.Text)
@@ -268,12 +271,13 @@ func (h *Health) Sentences() (all []string) {
 	return all
 }
 
-// missed returns the machines of which one has to come back before all of a database is served, none if it is.
-func (v *View) missed(d *Database) (down []string) {
+// blockingMachines returns the machines that are down and hold a replica of a shard without a
+// primary. It returns nil if the database is available.
+func (v *View) blockingMachines(d *Database) (down []string) {
 	if d.Available != nil && *d.Available {
 		return nil
 	}
-	led := map[string]bool{} // slots
+	led := map[string]bool{} // whether a slot range has a primary
 	for _, s := range v.Shards {
 		if s.Database == d.ID {
 			led[s.Slots] = led[s.Slots] || s.Role == "master"
@@ -288,7 +292,8 @@ func (v *View) missed(d *Database) (down []string) {
 	return down
 }
 
-// Describe says how clients connect to a database, and what is safe there.
+// Describe returns the database's status, a command to connect to it, its durability guarantee and
+// any notices.
 func (d *Database) Describe() string {
 	text := fmt.Sprintf("%s is %s", d.Name, d.Status)
 	for _, e := range d.Endpoints {
@@ -297,7 +302,7 @@ func (d *Database) Describe() string {
 			if d.TLS == "enabled" {
 				text += " --tls --cacert FILE"
 			}
-			break // any will do
+			break // one endpoint is enough
 		}
 	}
 	text = Clean(text) + "\n" + Clean(d.Durability)

@@ -10,8 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// Table is lines with the same columns. It is written as Redis Enterprise writes its own, as programs cut them at the places where the titles
-// begin: each column is as wide as its longest text, and one space.
+// Table is a text table in Redis Enterprise's layout, because scripts split rows at the offsets of
+// the column headers. Each column is as wide as its longest cell, plus one space.
 type Table struct {
 	Title   string
 	Columns []string
@@ -46,7 +46,7 @@ func (t *Table) Write(w io.Writer) error {
 	return err
 }
 
-// Sort orders the rows by columns, numbers by their value. It fails if there is no column of such a name.
+// Sort orders the rows by the named columns (see compare). It fails if a column does not exist.
 func (t *Table) Sort(columns ...string) error {
 	var by []int
 	for _, name := range columns {
@@ -67,7 +67,8 @@ func (t *Table) Sort(columns ...string) error {
 	return nil
 }
 
-// compare compares texts such as db:2 and db:10, which a number may end.
+// compare orders strings lexically, or numerically if they differ only in a trailing number, so
+// that db:2 precedes db:10.
 func compare(a, b string) int {
 	headA, headB := strings.TrimRight(a, "0123456789"), strings.TrimRight(b, "0123456789")
 	if headA == headB {
@@ -78,7 +79,8 @@ func compare(a, b string) int {
 	return strings.Compare(a, b)
 }
 
-// Clean returns a text as it can be shown on a terminal: what would move the cursor or change colours is written as an escape sequence.
+// Clean makes text safe to print on a terminal by escaping unprintable characters, which could move
+// the cursor or change colors.
 func Clean(text string) string {
 	if strings.IndexFunc(text, func(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) }) < 0 {
 		return text

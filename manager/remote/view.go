@@ -12,28 +12,28 @@ import (
 	"time"
 )
 
-// View is how a cluster is, as its managers say.
+// View is the status of a cluster, assembled from several API responses.
 type View struct {
-	Here  int // the machine that was asked
+	Here  int // ID of the machine that responded
 	Raw   map[string]json.RawMessage
 	Name  string
 	Nodes map[int]*Node
-	// Databases and Shards in the order of the answers.
+	// Databases and Shards keep the order of the responses.
 	Databases []*Database
 	Shards    []*Shard
 	Health    Health
-	Traffic   map[string]*Traffic // by the databases' numbers; nil if there is none, or the manager doesn't say it
+	Traffic   map[string]*Traffic // by database ID; nil if the manager reports none
 }
 
-// Traffic is what a database's clients do now: GET /v1/bdbs/stats/last.
+// Traffic is the current client load of a database: GET /v1/bdbs/stats/last.
 type Traffic struct {
 	Clients  float64 `json:"conns"`
-	Commands float64 `json:"total_req"` // a second
+	Commands float64 `json:"total_req"` // per second
 }
 
-// Health is what people should know of a cluster: GET /v4/cluster/health.
+// Health is the cluster's health report: GET /v4/cluster/health.
 type Health struct {
-	Status   string `json:"status"` // ok, warning, or error if clients aren't served
+	Status   string `json:"status"` // ok, warning, or error (an outage)
 	Summary  string `json:"summary"`
 	Findings []struct {
 		Text   string `json:"text"`
@@ -51,7 +51,7 @@ type Node struct {
 	External    []string `json:"external_addr"`
 	Cores       int      `json:"cores"`
 	Memory      int64    `json:"total_memory"`
-	Free        *int64   `json:"free_ram"` // nil: the machine doesn't answer
+	Free        *int64   `json:"free_ram"` // nil if the machine is unreachable
 	Promised    int64    `json:"total_provisional_ram"`
 	Promisable  int64    `json:"free_provisional_ram"`
 	Overbooking int64    `json:"node_overbooking_depth"`
@@ -67,7 +67,7 @@ type Node struct {
 	Problems    []string `json:"problems"`
 }
 
-// Database is one of GET /v1/bdbs.
+// Database is an element of GET /v1/bdbs.
 type Database struct {
 	ID          int    `json:"uid"`
 	Name        string `json:"name"`
@@ -82,29 +82,29 @@ type Database struct {
 	Version     string `json:"redis_version"`
 	TLS         string `json:"tls_mode"`
 	Durability  string `json:"durability"`
-	// CertificateEnds is when the one ends that its owner has given for clients; "": there is none.
+	// CertificateEnds is the expiry time of the custom server certificate, or "" if there is none.
 	CertificateEnds string `json:"tls_certificate_ends"`
-	Open            bool   `json:"open_to_all"` // it needs no password
-	Available       *bool  `json:"available"`   // clients are served; nil: an earlier release doesn't say it
+	Open            bool   `json:"open_to_all"` // clients need no password
+	Available       *bool  `json:"available"`   // nil from a manager of an earlier release
 	Eviction        string `json:"eviction_policy"`
-	Limit           int64  `json:"memory_size_per_copy"` // bytes of data; 0: none
-	// Notices are what the answer to a change says that its owner may not expect.
+	Limit           int64  `json:"memory_size_per_copy"` // bytes of data; 0 means unlimited
+	// Notices warn of a change's side effects. Only the response to the change includes them.
 	Notices  []string `json:"notices"`
 	Recovery *struct {
 		Time time.Time `json:"time"`
 		Text string    `json:"description"`
-	} `json:"last_recovery"` // nil: it never had to go on without most of its copies
+	} `json:"last_recovery"` // nil if the database was never recovered from a lost majority
 	Endpoints []struct {
 		ID        string   `json:"uid"`
 		Name      string   `json:"dns_name"`
 		Port      int      `json:"port"`
-		Offset    int      `json:"port_offset"` // of the machines there
+		Offset    int      `json:"port_offset"` // of the machines in Addresses
 		Addresses []string `json:"addr"`
 		Policy    string   `json:"proxy_policy"`
 	} `json:"endpoints"`
 }
 
-// Shard is one of GET /v1/shards.
+// Shard is one replica of a shard: an element of GET /v1/shards.
 type Shard struct {
 	ID       string `json:"uid"`
 	Database int    `json:"bdb_uid"`
@@ -116,13 +116,13 @@ type Shard struct {
 	Keys     int64  `json:"keys"`
 }
 
-// action is how far the last change of a database is.
+// action is the progress of a database's latest change.
 type action struct {
 	ID       string `json:"action_uid"`
 	Progress string `json:"progress"` // percent
 }
 
-// Look asks how the cluster is.
+// Look fetches the status of the cluster.
 func (c *Client) Look(ctx context.Context) (*View, error) {
 	v := &View{Raw: map[string]json.RawMessage{}}
 	var cluster struct {
@@ -138,7 +138,7 @@ func (c *Client) Look(ctx context.Context) (*View, error) {
 		{"traffic", "/v1/bdbs/stats/last?metrics=conns,total_req", &v.Traffic},
 	} {
 		header := http.Header{}
-		if part.name == "nodes" { // the shards are of the same moment
+		if part.name == "nodes" { // refresh the manager's cache, which the shards request then uses
 			header.Set("Cache-Control", "no-cache")
 		}
 		var text json.RawMessage
@@ -156,14 +156,14 @@ func (c *Client) Look(ctx context.Context) (*View, error) {
 		}
 	}
 	v.Name = cluster.Name
-	v.Here, _ = strconv.Atoi(boot.Local.ID) // 0 if it doesn't say it
+	v.Here, _ = strconv.Atoi(boot.Local.ID) // 0 if the response has no ID
 	return v, nil
 }
 
 // NodeIDs returns the numbers of the machines, lowest first.
 func (v *View) NodeIDs() []int { return slices.Sorted(maps.Keys(v.Nodes)) }
 
-// database returns one by its number, nil if it isn't there any more.
+// database returns the database with an ID, or nil if it no longer exists.
 func (v *View) database(id int) *Database {
 	if i := slices.IndexFunc(v.Databases, func(d *Database) bool { return d.ID == id }); i >= 0 {
 		return v.Databases[i]
@@ -171,12 +171,12 @@ func (v *View) database(id int) *Database {
 	return nil
 }
 
-// Where returns where the machine's manager is reached: without a port that is the usual one.
+// Where returns the address of the machine's manager, omitting the default port.
 func (n *Node) Where() string {
 	if n.PortOffset == 0 {
 		return n.Address
 	}
-	usual, _ := strconv.Atoi(Port) // which is a number
+	usual, _ := strconv.Atoi(Port) // Port is a numeric constant
 	return net.JoinHostPort(n.Address, strconv.Itoa(usual+n.PortOffset))
 }
 

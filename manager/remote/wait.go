@@ -9,22 +9,24 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
-// What takes time goes on by itself in the cluster. Here somebody waits for it, and is told what it waits for. So Ctrl-C ends only the waiting.
+// Long operations run in the cluster, and the client only polls their progress. Ctrl-C therefore
+// stops the waiting, but not the operation.
 
-// Notify is called with what is under way, whenever that changes.
+// Notify receives a progress message whenever the progress changes.
 type Notify func(text string)
 
-// Pauses between two looks, and for how long a manager may be silent meanwhile: its machine may begin anew.
+// The bounds of the polling interval, and how long await tolerates an unreachable or busy manager,
+// whose machine may be restarting.
 const (
-	firstPause  = 50 * time.Millisecond
-	longest     = time.Second
-	silentUntil = 30 * time.Second
+	firstPause         = 50 * time.Millisecond
+	maxPause           = time.Second
+	unreachableTimeout = 30 * time.Second
 )
 
-// await looks again and again until something is done.
+// await polls look with backoff until it reports done, and passes each new message to tell.
 func await(ctx context.Context, tell Notify, look func() (done bool, now string, err error)) error {
 	said, heard := "", time.Now()
-	backoff := retry.Backoff{Min: firstPause, Max: longest}
+	backoff := retry.Backoff{Min: firstPause, Max: maxPause}
 	for {
 		done, now, err := look()
 		var u *Unreached
@@ -35,7 +37,7 @@ func await(ctx context.Context, tell Notify, look func() (done bool, now string,
 			heard = time.Now()
 		case ctx.Err() != nil:
 			return fmt.Errorf("stopped waiting, but the operation continues in the cluster: %w", ctx.Err())
-		case !quiet || time.Since(heard) > silentUntil:
+		case !quiet || time.Since(heard) > unreachableTimeout:
 			return err
 		}
 		if done {
