@@ -14,20 +14,26 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// A server that somebody has made by hand becomes a database without an end of its service: the members join its nodes as new ones, then its
-// own nodes leave, as those of a database do that moves (control/members.go). Two other ways were turned down. REPLICAOF has new members follow a
-// server of any kind, but then its clients have to wait while it is left, as nobody may write to both. And to run its data directory under the
-// manager needs a restart, and works only on its own machine.
+// Adoption turns an unmanaged Quorate server into a managed database without downtime. The
+// database's members (its server processes, one per machine) join the server as new nodes, and then
+// the original nodes leave, as when a database moves (control/members.go). REPLICAOF would work
+// with any kind of server, but clients would have to pause during the cutover so that only one side
+// takes writes. Running the existing data directory under the manager would need a restart, and
+// would work only on the same machine.
 //
-// Only the request needs the server's password, and it is stored nowhere: with it the server gets a user that may end its processes and nothing
-// else, and what follows the members can do by their own sockets. The request first finds out all that could be in the way, then prepares the nodes,
-// then stores the database. If the last step fails the server goes on as it was, and the same request can be repeated.
+// Only the request uses the server's password, which is not stored. It creates a user that may only
+// shut down the server's processes; all other steps use the members' operator sockets. The request
+// validates first, then prepares the nodes, and then stores the database. If the last step fails,
+// the server keeps running as before and the request can be retried.
 //
-// Where an old node has a machine's port, the member there begins at another one. Then the relay takes the port as soon as that node has ended,
-// and the member follows by a restart. So all copies are there before the first node leaves: three nodes on the only three machines never
-// become two.
+// If an original node occupies the database's port on a machine, the member there starts on another
+// port. The relay (a TCP proxy) takes over the port once that node exits, and the member moves to
+// it by a restart. All new replicas therefore exist before the first node leaves, so three nodes on
+// the only three machines never drop to two.
 
-// Adopt stores that a database is to take the place of a server, and returns it. copies nil: if the server has several nodes.
+// Adopt records that a new database is to replace an unmanaged server, and returns the database.
+// copies enables replication; if nil, replication is enabled if the server has several nodes. try
+// requests a dry run.
 func (q *Requests) Adopt(ctx context.Context, who, name string, from adopt.Source, copies *bool, try bool) (*state.Database, error) {
 	at, problem := q.locate(ctx, q.state(), from.Address)
 	if problem != nil {
@@ -49,7 +55,7 @@ func (q *Requests) Adopt(ctx context.Context, who, name string, from adopt.Sourc
 		}
 		return []system.Event{{Type: events.AdoptionStarted, Database: made.ID, Text: fmt.Sprintf("%s, from %s", name, f.Address)}}, nil
 	}
-	// Without a majority of the managers the server is to stay as it is.
+	// Do not modify the server unless the managers have a majority.
 	if err := q.Cluster.Load().Refresh(ctx); err != nil {
 		return nil, &state.Problem{Code: "no_quorum", Text: fmt.Sprintf("cannot apply changes at the moment: %v", err), Busy: true}
 	}
@@ -66,7 +72,7 @@ func (q *Requests) Adopt(ctx context.Context, who, name string, from adopt.Sourc
 	return s.Databases[made.ID], nil
 }
 
-// highestLevel returns the highest feature level that the cluster's servers take, 0 if that isn't known.
+// highestLevel returns the highest feature level that the cluster's servers allow, or 0 if unknown.
 func (q *Requests) highestLevel(ctx context.Context) int {
 	s := q.state()
 	d := s.Databases[state.System]
@@ -77,7 +83,7 @@ func (q *Requests) highestLevel(ctx context.Context) int {
 	return adopt.Number(adopt.ParseInfo(texts[0])["feature_level_allowed"])
 }
 
-// planAdoption adds the database to a state, or returns what is in the way.
+// planAdoption validates the adoption and adds the new database to s.
 func (q *Requests) planAdoption(ctx context.Context, s *state.State, name string, f *adopt.Server, copies *bool) (*state.Database, error) {
 	if s.Ports()[f.Port] {
 		return nil, adopt.Refuse("port %d, which the server's clients will keep using, or its replication port is in use by another database or a manager. Move the server to another port first, or delete that database", f.Port)
@@ -91,7 +97,7 @@ func (q *Requests) planAdoption(ctx context.Context, s *state.State, name string
 		return nil, err
 	}
 	if w.Replicated {
-		w.Size *= 2 // which counts a second copy
+		w.Size *= 2 // the size of a replicated database covers two replicas
 	}
 	if problem := checkWanted(s, 0, &w); problem != nil {
 		return nil, problem
@@ -103,7 +109,8 @@ func (q *Requests) planAdoption(ctx context.Context, s *state.State, name string
 	action := state.NewActionID()
 	now := time.Now().UTC().Truncate(time.Second)
 	s.Cluster.LastDatabase++
-	// Its clients are served, so it isn't one that is being created: such a one is given up if its members don't begin.
+	// The status is Changing because the server already has clients. A Pending database would be
+	// abandoned if its members failed to start.
 	d := &state.Database{ID: s.Cluster.LastDatabase, Created: now, Changed: now, Status: state.Changing, Action: action, Release: control.Release(s, q.Machines), Wanted: w,
 		Secret: f.Secret, Adoption: &state.Adoption{Nodes: f.Nodes, Key: f.Key, TLS: secure}}
 	machines, problem := place.Members(s, d, q.Machines.Up)
@@ -115,7 +122,7 @@ func (q *Requests) planAdoption(ctx context.Context, s *state.State, name string
 	}
 	for _, id := range machines {
 		member := s.AddMember(d, id)
-		if why := q.unreached(ctx, s, f, id); why != "" {
+		if why := q.checkReachable(ctx, s, f, id); why != "" {
 			return nil, adopt.Refuse("%s", why)
 		}
 		for _, port := range []int{d.PortOf(member), d.PortOf(member) + state.LinkPorts} {
@@ -123,7 +130,8 @@ func (q *Requests) planAdoption(ctx context.Context, s *state.State, name string
 				return nil, state.Invalid("port_unavailable", "%s", taken)
 			}
 		}
-		if free, needs := q.free(id), f.Used+f.Used*3/5; free > 0 && free < needs { // what a gigabyte took, at the most
+		// A new replica needed at most 1.6 times the data size, measured with 1 GB of data.
+		if free, needs := q.free(id), f.Used+f.Used*3/5; free > 0 && free < needs {
 			return nil, state.Invalid("insufficient_resources", "the server holds %s of data, so a replica initially needs %s, but node %d has %s of free memory", bytesize.Text(f.Used), bytesize.Text(needs), id, bytesize.Text(free))
 		}
 	}
@@ -131,7 +139,7 @@ func (q *Requests) planAdoption(ctx context.Context, s *state.State, name string
 	return d, nil
 }
 
-// free returns how much memory of a machine nobody uses, 0 if that isn't known.
+// free returns a machine's free memory in bytes, or 0 if unknown.
 func (q *Requests) free(machine int) int64 {
 	if r := q.Machines.Last(machine); r != nil {
 		return r.Free

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// wantedFields are what can change of a database, in the words of the API.
+// wantedFields lists the settings whose old and new values appear in the event log.
 var wantedFields = []struct {
 	name string
 	of   func(*state.Wanted) any
@@ -40,8 +40,9 @@ var wantedFields = []struct {
 	{"tags", func(w *state.Wanted) any { return w.Tags }},
 }
 
-// changed says what is different in what is wanted of a database, for the log. Of passwords and certificates it only says that they are.
-func changed(was, is *state.Wanted) string {
+// describeChanges summarizes the differences between two database configurations for the event log.
+// It mentions changes of passwords and certificates without their values.
+func describeChanges(was, is *state.Wanted) string {
 	var all []string
 	for _, f := range wantedFields {
 		if before, now := fmt.Sprint(f.of(was)), fmt.Sprint(f.of(is)); before != now {

@@ -25,12 +25,12 @@ func TestChanged(t *testing.T) {
 		var was, is state.Wanted
 		f := of.Field(i)
 		reflect.ValueOf(&is).Elem().Field(i).Set(reflect.ValueOf(values[f.Type]))
-		if text := changed(&was, &is); text == "" != slices.Contains(fixed, f.Name) || strings.Contains(text, "secret") {
+		if text := describeChanges(&was, &is); text == "" != slices.Contains(fixed, f.Name) || strings.Contains(text, "secret") {
 			t.Errorf("a change of %s is %q in the log", f.Name, text)
 		}
 	}
 	const want = "memory_size 2GB, was 1GB; password removed"
-	if got := changed(&state.Wanted{Size: 1 << 30, Passwords: []string{"a"}}, &state.Wanted{Size: 2 << 30}); got != want {
+	if got := describeChanges(&state.Wanted{Size: 1 << 30, Passwords: []string{"a"}}, &state.Wanted{Size: 2 << 30}); got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -16,14 +16,12 @@ import (
 	"github.com/quorate/quorate/manager/users"
 )
 
-// Requests about databases. Each is decided at once, with the reason if it can't be met: what is accepted is stored, and the leading manager
-// brings it about.
-
-// Also is what a feature writes into the state together with a database, and what it says of that in the log.
+// Also is a hook that lets a feature, such as backups, edit the state atomically with a change of a
+// database. It returns the events to log.
 type Also func(*state.State, *state.Database) ([]system.Event, error)
 
-// with adds what features write.
-func with(s *state.State, d *state.Database, happened []system.Event, all []Also) ([]system.Event, error) {
+// applyAlso runs the hooks and appends their events to happened.
+func applyAlso(s *state.State, d *state.Database, happened []system.Event, all []Also) ([]system.Event, error) {
 	for _, also := range all {
 		more, err := also(s, d)
 		if err != nil {
@@ -34,13 +32,14 @@ func with(s *state.State, d *state.Database, happened []system.Event, all []Also
 	return happened, nil
 }
 
-// CreateDatabase stores that a database is wanted, and returns it. Number and port 0 are any. With try it only says whether that would work.
+// CreateDatabase adds a database to the desired state and returns it. An ID or port of 0 is
+// assigned automatically. try requests a dry run.
 func (q *Requests) CreateDatabase(ctx context.Context, who string, id int, w state.Wanted, try bool, also ...Also) (*state.Database, error) {
 	if err := checkOpenSecondary(ctx, &w); err != nil {
 		return nil, err
 	}
 	var made *state.Database
-	occupied := map[int]bool{} // by programs that aren't ours
+	occupied := map[int]bool{} // ports that other programs use
 	create := func(s *state.State) ([]system.Event, error) {
 		port, problem := place.Port(s, w.Port, occupied)
 		if problem != nil {
@@ -71,7 +70,8 @@ func (q *Requests) CreateDatabase(ctx context.Context, who string, id int, w sta
 			s.AddMember(made, id)
 		}
 		if w.Shards == 0 && want.Cluster && len(machines) == place.Copies {
-			made.Wanted.Shards = len(machines) // its clients find the machine that has a key: let each have some
+			// Cluster clients route by key, so default to one shard per machine.
+			made.Wanted.Shards = len(machines)
 		}
 		if taken := q.Machines.Taken(ctx, machines, port); taken != "" {
 			if w.Port != 0 || len(occupied) > 100 {
@@ -84,7 +84,7 @@ func (q *Requests) CreateDatabase(ctx context.Context, who string, id int, w sta
 		if try {
 			return nil, nil
 		}
-		return with(s, made, []system.Event{{Type: events.DatabaseCreated, Database: made.ID, Text: want.Name}}, also)
+		return applyAlso(s, made, []system.Event{{Type: events.DatabaseCreated, Database: made.ID, Text: want.Name}}, also)
 	}
 	s, err := q.Cluster.Load().Change(ctx, who, create)
 	for errors.Is(err, errOccupied) {
@@ -99,10 +99,10 @@ func (q *Requests) CreateDatabase(ctx context.Context, who string, id int, w sta
 	return s.Databases[made.ID], nil
 }
 
-// errOccupied says that a port can't be used, and that another one will do.
+// errOccupied makes CreateDatabase retry with another automatically assigned port.
 var errOccupied = errors.New("the port is in use by another program")
 
-// checkWanted returns what speaks against something that is wanted of a database, but for room.
+// checkWanted validates a database's configuration. It does not check the machines' capacity.
 func checkWanted(s *state.State, id int, w *state.Wanted) *state.Problem {
 	if problem := w.Check(); problem != nil {
 		return problem
@@ -124,7 +124,8 @@ func checkWanted(s *state.State, id int, w *state.Wanted) *state.Problem {
 	return nil
 }
 
-// ChangeDatabase stores that something else is wanted of a database. edit gets what is wanted now.
+// ChangeDatabase applies edit to a copy of a database's desired configuration, validates the result
+// and stores it. try requests a dry run.
 func (q *Requests) ChangeDatabase(ctx context.Context, who string, id int, try bool, edit func(*state.Wanted) error, also ...Also) (*state.Database, error) {
 	var then *state.Database
 	s, err := q.Cluster.Load().Change(ctx, who, func(s *state.State) ([]system.Event, error) {
@@ -156,7 +157,7 @@ func (q *Requests) ChangeDatabase(ctx context.Context, who string, id int, try b
 			return nil, problem
 		}
 		text := w.Name
-		if what := changed(&d.Wanted, &w); what != "" {
+		if what := describeChanges(&d.Wanted, &w); what != "" {
 			text += ": " + what
 		}
 		becomesRackAware := w.Zones && !d.Wanted.Zones
@@ -174,7 +175,7 @@ func (q *Requests) ChangeDatabase(ctx context.Context, who string, id int, try b
 		if try {
 			return nil, nil
 		}
-		return with(s, d, []system.Event{{Type: events.DatabaseUpdated, Database: id, Text: text}}, also)
+		return applyAlso(s, d, []system.Event{{Type: events.DatabaseUpdated, Database: id, Text: text}}, also)
 	})
 	if err != nil || try {
 		return then, err
@@ -182,7 +183,8 @@ func (q *Requests) ChangeDatabase(ctx context.Context, who string, id int, try b
 	return s.Databases[id], nil
 }
 
-// DeleteDatabase stores that a database isn't wanted any more. It can't be called off.
+// DeleteDatabase marks a database for deletion, which cannot be undone. During an adoption, it
+// tries to cancel the adoption instead, so that the original server keeps running.
 func (q *Requests) DeleteDatabase(ctx context.Context, who string, id int) (*state.Database, error) {
 	s, err := q.Cluster.Load().Change(ctx, who, func(s *state.State) ([]system.Event, error) {
 		d, err := Find(s, id)
@@ -204,7 +206,7 @@ func (q *Requests) DeleteDatabase(ctx context.Context, who string, id int) (*sta
 	return s.Databases[id], nil
 }
 
-// Find returns a database for users.
+// Find returns the database with an ID. It treats the system database as nonexistent.
 func Find(s *state.State, id int) (*state.Database, error) {
 	if d := s.Databases[id]; d != nil && id != state.System {
 		return d, nil
@@ -212,7 +214,8 @@ func Find(s *state.State, id int) (*state.Database, error) {
 	return nil, &state.Problem{Code: "db_not_found", Text: fmt.Sprintf("database %d does not exist", id), Missing: true}
 }
 
-// FindActive returns one that can be changed: nothing else is being done to it.
+// FindActive is like Find, but fails with db_busy unless the database is active, with no other
+// change in progress.
 func FindActive(s *state.State, id int) (*state.Database, error) {
 	d, err := Find(s, id)
 	if err == nil && d.Status != state.Active {

@@ -11,10 +11,9 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// Requests about machines.
-
-// on changes one machine.
-func (q *Requests) on(ctx context.Context, who string, id int, what string, edit func(*state.State, *state.Machine) (bool, error)) error {
+// editMachine applies edit to a machine. If edit reports a change, the change is stored with an
+// event of type what.
+func (q *Requests) editMachine(ctx context.Context, who string, id int, what string, edit func(*state.State, *state.Machine) (bool, error)) error {
 	_, err := q.Cluster.Load().Change(ctx, who, func(s *state.State) ([]system.Event, error) {
 		at := s.Machines[id]
 		if at == nil {
@@ -28,13 +27,14 @@ func (q *Requests) on(ctx context.Context, who string, id int, what string, edit
 	return err
 }
 
-// Maintain empties a machine, or gives it databases again.
+// Maintain turns maintenance mode on, which moves the databases off a machine, or off, which moves
+// them back.
 func (q *Requests) Maintain(ctx context.Context, who string, id int, on bool) error {
 	what := events.MaintenanceEnds
 	if on {
 		what = events.MaintenanceBegins
 	}
-	return q.on(ctx, who, id, what, func(s *state.State, at *state.Machine) (bool, error) {
+	return q.editMachine(ctx, who, id, what, func(s *state.State, at *state.Machine) (bool, error) {
 		if at.Maintenance == on {
 			return false, nil
 		}
@@ -53,7 +53,8 @@ func (q *Requests) Maintain(ctx context.Context, who string, id int, on bool) er
 	})
 }
 
-// refill gives a machine the members again that it had, in the place of those that came after them elsewhere.
+// refill moves databases back to a machine after maintenance, if they still fit. Each returning
+// member replaces the database's newest member.
 func refill(s *state.State, at *state.Machine) {
 	for _, n := range at.Had {
 		d := s.Databases[n]
@@ -66,7 +67,7 @@ func refill(s *state.State, at *state.Machine) {
 				last = member
 			}
 		}
-		// With fewer copies than before nobody has to make room.
+		// If the database is short of replicas, no member has to leave.
 		if machines, problem := place.Members(s, d, func(id int) bool { return id == at.ID }); problem != nil || len(machines) == 0 {
 			last.Leaving = true
 		}
@@ -75,9 +76,10 @@ func refill(s *state.State, at *state.Machine) {
 	at.Had = nil
 }
 
-// Remove has a machine leave the cluster. Its databases move first: if there is no room for one it says so and nothing changes.
+// Remove marks a machine as leaving the cluster, and assigns its replicas to other machines. If a
+// replica cannot be placed, Remove fails and changes nothing.
 func (q *Requests) Remove(ctx context.Context, who string, id int) error {
-	return q.on(ctx, who, id, events.RemovalRequested, func(s *state.State, at *state.Machine) (bool, error) {
+	return q.editMachine(ctx, who, id, events.RemovalRequested, func(s *state.State, at *state.Machine) (bool, error) {
 		if at.Leaving {
 			return false, nil
 		}
@@ -107,14 +109,16 @@ func (q *Requests) Remove(ctx context.Context, who string, id int) error {
 	})
 }
 
-// strands reports whether a database would lose its data with a machine that is away.
+// strands reports whether removing an unreachable machine would leave a database without any
+// reachable replica.
 func (q *Requests) strands(d *state.Database, id int) bool {
 	has := d.RunsOn(id)
 	return has != nil && has.Joined && !q.Machines.Up(id) &&
 		!slices.ContainsFunc(d.Members, func(other *state.Member) bool { return other.Joined && q.Machines.Up(other.Machine) })
 }
 
-// ReplaceAfter sets for how many seconds a machine may be away before others get its members.
+// ReplaceAfter sets how many seconds a machine may be unreachable before its replicas are replaced
+// on other machines. 0 means never.
 func (q *Requests) ReplaceAfter(ctx context.Context, who string, seconds int) error {
 	if seconds < 0 || seconds > 30*86400 {
 		return state.Invalid("invalid_param", "replace_after: %d must be between 0 and %d", seconds, 30*86400)

@@ -16,19 +16,21 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// People may want a shard to be somewhere else, or another copy of it to lead. Both are stored as what is wanted of the database, and its steps
-// bring it about (control/failover.go, control/members.go), so neither depends on who has asked, and clients go on.
+// This file handles manual shard migration and failover. Both are stored as desired state, which
+// the leading manager implements while the database stays available (control/failover.go,
+// control/members.go).
 //
-// A member is one process with all shards that its database has on a machine, so they move together. Who leads the first shard is decided by
-// votes, and can be asked for. The others are spread over the machines by the server, which would take back what somebody has moved by hand.
+// A member is the process that holds all of a database's replicas on one machine, so those replicas
+// migrate together. The primary can be chosen only for a database with one shard that is not in
+// cluster mode. Otherwise the server balances the primaries itself, and would undo a manual choice.
 
-// replica is a shard that a request names.
+// replica is a replica that a request names. The API calls each replica a shard.
 type replica struct {
 	survey.Shard
 	member *state.Member
 }
 
-// findShards returns the shards with these numbers, if somebody may move all of them.
+// findShards returns the replicas with the given IDs, if the caller may move all of them.
 func (q *Requests) findShards(now *survey.Survey, who *access.Principal, ids []int) ([]replica, error) {
 	if len(ids) == 0 {
 		return nil, state.Invalid("missing_field", "shard_uids: at least one shard is required")
@@ -52,7 +54,8 @@ func (q *Requests) findShards(now *survey.Survey, who *access.Principal, ids []i
 	return all, nil
 }
 
-// FailOver has another copy lead in the place of shards of one database, and returns that.
+// FailOver requests that another replica take over from the given primaries, which must belong to
+// one database. It returns that database. try requests a dry run.
 func (q *Requests) FailOver(ctx context.Context, who *access.Principal, ids []int, try bool) (*state.Database, error) {
 	return q.FailOverTo(ctx, who, ids, 0, try)
 }
@@ -72,10 +75,10 @@ func (q *Requests) FailOverTo(ctx context.Context, who *access.Principal, ids []
 			return nil, state.Invalid("shard_is_slave", "shard %d is not a primary: specify the primary", one.ID)
 		}
 	}
-	if problem := movesAlone(q.state(), all); problem != nil {
+	if problem := checkFailover(q.state(), all); problem != nil {
 		return nil, problem
 	}
-	return q.edited(ctx, who.Name, events.FailoverRequested, all[0].Database, try, func(_ *state.State, d *state.Database) error {
+	return q.editDatabase(ctx, who.Name, events.FailoverRequested, all[0].Database, try, func(_ *state.State, d *state.Database) error {
 		var others []int
 		for _, member := range d.Members {
 			if member.Machine != all[0].Machine && !member.Leaving && !member.Witness && member.Joined && q.Machines.Up(member.Machine) {
@@ -91,13 +94,13 @@ func (q *Requests) FailOverTo(ctx context.Context, who *access.Principal, ids []
 		if len(others) == 0 {
 			return state.Invalid("failover_not_possible", "database %d (%s) has no other replica on a machine that is up", d.ID, d.Wanted.Name)
 		}
-		d.Lead = slices.MinFunc(others, func(a, b int) int { return led(now, a) - led(now, b) })
+		d.Lead = slices.MinFunc(others, func(a, b int) int { return countPrimaries(now, a) - countPrimaries(now, b) })
 		return nil
 	})
 }
 
-// movesAlone returns why nobody can choose who leads some shards, nil if that works.
-func movesAlone(s *state.State, all []replica) *state.Problem {
+// checkFailover returns a problem if the database's primaries cannot be chosen manually.
+func checkFailover(s *state.State, all []replica) *state.Problem {
 	d := s.Databases[all[0].Database]
 	switch {
 	case d.Wanted.Cluster:
@@ -108,7 +111,8 @@ func movesAlone(s *state.State, all []replica) *state.Problem {
 	return nil
 }
 
-// Migrate has shards go to a machine, or with 0 to any that has room, and returns their databases. With roles those that lead do so there, too.
+// Migrate moves replicas to the target machine, or to any with enough memory if target is 0, and
+// returns their databases. If roles is set, primaries stay primaries. try requests a dry run.
 func (q *Requests) Migrate(ctx context.Context, who *access.Principal, ids []int, target int, roles, try bool) ([]*state.Database, error) {
 	return q.MigrateWith(ctx, who, ids, Migration{Target: target, PreserveRoles: roles, DryRun: try})
 }
@@ -172,7 +176,8 @@ func (q *Requests) MigrateWith(ctx context.Context, who *access.Principal, ids [
 	return moved, err
 }
 
-// moveMember has the member with these shards go to a machine, and reports whether it isn't there.
+// moveMember edits d so that the member with the given replicas moves to the target machine. It
+// reports whether anything changed.
 func (q *Requests) moveMember(s *state.State, d *state.Database, now *survey.Survey, shards []replica, target int, roles bool) (bool, *state.Problem) {
 	from := shards[0].Machine
 	for _, one := range shards {
@@ -188,7 +193,7 @@ func (q *Requests) moveMember(s *state.State, d *state.Database, now *survey.Sur
 	switch there := d.MemberOn(target); {
 	case from == target:
 		return false, nil
-	case there != nil && there.Witness: // it has all files: the two exchange their roles
+	case there != nil && there.Witness: // a witness has all files, so the two members swap roles
 		if free, need := place.Free(s, target), place.Need(&d.Wanted)-place.NeedOf(d, there); free < need {
 			return false, state.Invalid("insufficient_resources", "%s needs %s more on node %d, which has %s free", d.Wanted.Name, bytesize.Text(need), target, bytesize.Text(max(0, free)))
 		}
@@ -196,13 +201,13 @@ func (q *Requests) moveMember(s *state.State, d *state.Database, now *survey.Sur
 			d.Lead = target
 		}
 		return true, nil
-	case there != nil && leads && movesAlone(s, shards) == nil: // the two change places
+	case there != nil && leads && checkFailover(s, shards) == nil: // a failover has the same effect
 		d.Lead = target
 		return true, nil
 	case there != nil:
 		return false, state.Invalid("migrate_not_possible", "%s already has a replica on node %d, and two replicas on one machine would fail together", d.Wanted.Name, target)
 	}
-	if missing := others(now, shards); missing != "" {
+	if missing := omittedShards(now, shards); missing != "" {
 		return false, state.Invalid("migrate_not_possible", "the shards of %s on node %d run in one process and must migrate together: also specify %s", d.Wanted.Name, from, missing)
 	}
 	member.Leaving = true
@@ -212,15 +217,16 @@ func (q *Requests) moveMember(s *state.State, d *state.Database, now *survey.Sur
 	}
 	for _, id := range machines {
 		s.AddMember(d, id)
-		if leads && roles && movesAlone(s, shards) == nil {
+		if leads && roles && checkFailover(s, shards) == nil {
 			d.Lead = id
 		}
 	}
 	return len(machines) > 0, nil
 }
 
-// edited stores a change of a database that isn't one of its settings.
-func (q *Requests) edited(ctx context.Context, who, what string, id int, try bool, edit func(*state.State, *state.Database) error) (*state.Database, error) {
+// editDatabase applies edit to an active database and starts a new action. It is for changes other
+// than those of the configuration.
+func (q *Requests) editDatabase(ctx context.Context, who, what string, id int, try bool, edit func(*state.State, *state.Database) error) (*state.Database, error) {
 	var then *state.Database
 	_, err := q.Cluster.Load().Change(ctx, who, func(s *state.State) ([]system.Event, error) {
 		d, err := FindActive(s, id)
@@ -241,8 +247,8 @@ func (q *Requests) edited(ctx context.Context, who, what string, id int, try boo
 	return then, err
 }
 
-// led returns how many shards a machine leads.
-func led(now *survey.Survey, machine int) (count int) {
+// countPrimaries returns the number of primaries on a machine.
+func countPrimaries(now *survey.Survey, machine int) (count int) {
 	for _, one := range now.Shards {
 		if one.Leads && one.Machine == machine {
 			count++
@@ -251,8 +257,9 @@ func led(now *survey.Survey, machine int) (count int) {
 	return count
 }
 
-// others returns the shards that a machine has of a database beside those that are named, "" if there are none.
-func others(now *survey.Survey, named []replica) string {
+// omittedShards returns the comma-separated IDs of the replicas that run in the same process as the
+// named ones, but are not among them.
+func omittedShards(now *survey.Survey, named []replica) string {
 	var all []string
 	for _, one := range now.Shards {
 		if one.Database == named[0].Database && one.Machine == named[0].Machine && !slices.ContainsFunc(named, func(r replica) bool { return r.ID == one.ID }) {

@@ -12,9 +12,11 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Whether machines reach a server that a database is to take the place of.
+// This file checks that the cluster's machines can connect to a server that is to be adopted.
 
-// locate returns where every machine finds a server, for as long as it takes: at an IP address, and not at one that only this machine has.
+// locate resolves a server's address to an IP address that all machines can use throughout the
+// adoption, replacing a loopback address with this machine's. It rejects a server that already
+// belongs to a managed database.
 func (q *Requests) locate(ctx context.Context, s *state.State, address string) (string, *state.Problem) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || host == "" {
@@ -45,21 +47,22 @@ func (q *Requests) locate(ctx context.Context, s *state.State, address string) (
 	return net.JoinHostPort(host, port), nil
 }
 
-// Reach returns why this machine doesn't reach an address, "" if it does.
+// Reach tries a TCP connection from this machine. It returns the error text, or "" on success.
 func Reach(ctx context.Context, address string) string {
 	conn, err := (&net.Dialer{Timeout: 2 * time.Second}).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return err.Error()
 	}
-	_ = conn.Close() // it was only to see whether that works
+	_ = conn.Close() // the connection was only a probe
 	return ""
 }
 
-// unreached returns which machine doesn't reach one of the server's nodes, "" if all do.
-func (q *Requests) unreached(ctx context.Context, s *state.State, f *adopt.Server, machine int) string {
+// checkReachable returns why a machine cannot connect to one of the server's nodes, or "" if it can
+// connect to all of them.
+func (q *Requests) checkReachable(ctx context.Context, s *state.State, f *adopt.Server, machine int) string {
 	var all []string
 	for _, n := range f.Nodes {
-		host, _, _ := net.SplitHostPort(n.Address) // it was joined by us
+		host, _, _ := net.SplitHostPort(n.Address) // package adopt built the address
 		if all = append(all, n.Address); f.Linked {
 			all = append(all, net.JoinHostPort(host, strconv.Itoa(f.Port+state.LinkPorts)))
 		}

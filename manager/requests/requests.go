@@ -16,20 +16,20 @@ import (
 	"github.com/quorate/quorate/manager/survey"
 )
 
-// Machines are the managers of all machines.
+// Machines provides access to the managers of all machines.
 type Machines interface {
 	control.Machines
-	// Reach returns why a machine doesn't reach an address, "" if it does.
+	// Reach tries a connection from a machine. It returns the error text, or "" on success.
 	Reach(ctx context.Context, machine int, address string) string
 }
 
-// Requests decides them. Safe for concurrent use.
+// Requests validates and stores change requests. Safe for concurrent use.
 type Requests struct {
-	Cluster  *atomic.Pointer[cluster.Cluster] // there are no requests before this machine is in one
+	Cluster  *atomic.Pointer[cluster.Cluster] // set before the first request
 	Machines Machines
 	Surveyor *survey.Surveyor
-	Release  string // that this manager has brought
-	Rights   int    // of the users of new databases
+	Release  string // this manager's release
+	Rights   int    // version of the ACL rules for new databases
 }
 
 func (q *Requests) state() *state.State { return q.Cluster.Load().State() }

@@ -10,11 +10,12 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// A machine is upgraded by restarting its manager with the new program: the databases go on with the old one. Each gets the new one when its owner
-// wants it, a member at a time, so that clients are served all the while if there are copies. The system database follows by itself, as soon as
-// all managers have the same release.
+// Restarting a manager with a new executable upgrades only the manager. Each database keeps its
+// release until a user requests the upgrade, which restarts one member at a time so that a
+// replicated database stays available. The system database is upgraded automatically once all
+// managers run the same release.
 
-// UpgradeDatabase has a database run the release of the managers.
+// UpgradeDatabase requests a rolling upgrade of a database to this manager's release.
 func (q *Requests) UpgradeDatabase(ctx context.Context, who string, id int) (*state.Database, error) {
 	release := q.Release
 	s, err := q.Cluster.Load().Change(ctx, who, func(s *state.State) ([]system.Event, error) {
@@ -23,7 +24,7 @@ func (q *Requests) UpgradeDatabase(ctx context.Context, who string, id int) (*st
 			return nil, err
 		}
 		for _, member := range d.Members {
-			if !q.knows(member.Machine, release) {
+			if !q.hasRelease(member.Machine, release) {
 				return nil, state.Invalid("invalid_version", "node %d does not have release %s: install it there and restart its manager", member.Machine, release)
 			}
 		}
@@ -40,8 +41,8 @@ func (q *Requests) UpgradeDatabase(ctx context.Context, who string, id int) (*st
 	return s.Databases[id], nil
 }
 
-// knows reports whether a machine can run a release.
-func (q *Requests) knows(machine int, release string) bool {
+// hasRelease reports whether a release is installed on a machine.
+func (q *Requests) hasRelease(machine int, release string) bool {
 	r := q.Machines.Last(machine)
 	return r != nil && slices.Contains(r.Releases, release)
 }
