@@ -10,8 +10,9 @@ import (
 	"github.com/quorate/quorate/manager/users"
 )
 
-// accounts adds the users that only one database has: applications get them, and adopted servers have brought some. Redis Enterprise has no such
-// routes: there each user may log in to the managers, and to every database where his role has an ACL.
+// accounts adds the routes for users that exist in only one database: those created for
+// applications, and those that came with an adopted server. Redis Enterprise has no such routes,
+// because all its users are cluster-wide.
 func (a *api) accounts() {
 	m := machine.Accounts{Manager: a.m}
 	a.handle("GET /v1/bdbs/{uid}/users", access.ViewDatabases, func(r *request) (any, error) {
@@ -52,7 +53,7 @@ func (a *api) accounts() {
 			return nil, err
 		}
 		all := map[string]any{"name": in.Name, "redis_acl_uid": in.ACL}
-		if drawn != "" && !r.try() { // nobody can ask for it again
+		if drawn != "" && !r.dryRun() { // a generated password is returned only once
 			all["password"] = drawn
 		}
 		return all, nil
@@ -95,7 +96,7 @@ func (a *api) accounts() {
 		}
 		return map[string]any{}, a.editor(r).DeleteClient(r.Context(), d.ID, name)
 	})
-	// Two are valid at the same time, so an application can change from one to the other without a break.
+	// Two passwords can be valid at once, so that applications can rotate them without downtime.
 	for _, method := range []string{http.MethodPost, http.MethodDelete} {
 		a.handle(method+" /v1/bdbs/{uid}/users/{name}/passwords", access.UpdateDatabase, func(r *request) (any, error) {
 			d, err := r.database()
@@ -123,19 +124,19 @@ func (a *api) accounts() {
 	}
 }
 
-// clientFields are what a request says of such a user.
+// clientFields is the request body for creating or changing a database user.
 type clientFields struct {
 	Name     string `json:"name"`
 	Password string `json:"password"`
 	ACL      int    `json:"redis_acl_uid"`
 }
 
-// client writes one for the API.
+// client returns the API representation of a database user.
 func client(s *state.State, c *state.Client) map[string]any {
 	rule, name := "", ""
 	if one := s.ACLs[c.ACL]; one != nil {
 		rule, name = one.Rule, one.Name
 	}
 	return map[string]any{"name": c.Name, "status": "active", "open_to_all": false, "acl": rule, "redis_acl_uid": c.ACL, "redis_acl_name": name, "adopted": false,
-		"passwords": len(c.Passwords), "created_time": stamp(c.Created)}
+		"passwords": len(c.Passwords), "created_time": timestamp(c.Created)}
 }

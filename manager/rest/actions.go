@@ -13,8 +13,9 @@ import (
 	"github.com/quorate/quorate/manager/survey"
 )
 
-// actions adds the routes about what takes a while. As in Redis Enterprise /v1 has what is done to databases until it is done, and /v2 everything: also
-// jobs, machines that leave, and for a while what has ended.
+// actions adds the routes for long-running operations. As in Redis Enterprise, /v1 lists only
+// unfinished database changes, while /v2 also lists jobs, machine removals and recently ended
+// actions.
 func (a *api) actions() {
 	a.handle("GET /v1/actions", access.ViewActions, func(r *request) (any, error) {
 		now, all := a.survey(r), []any{}
@@ -66,7 +67,7 @@ func (a *api) actions() {
 	}
 }
 
-// beginJob has a process run once.
+// beginJob starts a job: an action that runs as a one-off process.
 func (a *api) beginJob(r *request) (any, error) {
 	var in struct {
 		Kind     string            `json:"name"`
@@ -91,7 +92,8 @@ func (a *api) beginJob(r *request) (any, error) {
 	return shownAction(r.s, a.survey(r), one), nil
 }
 
-// sees reports whether an action is for who asks. There may be databases that don't exist for him.
+// sees reports whether the caller may see an action: it must involve no database that is hidden
+// from the caller.
 func (a *api) sees(r *request, one *state.Action) bool {
 	all := a.m.State().Databases
 	return !slices.ContainsFunc(one.Databases, func(id int) bool { return all[id] != nil && r.s.Databases[id] == nil })
@@ -114,7 +116,7 @@ func (a *api) action(r *request) (any, error) {
 	return shownAction(r.s, a.survey(r), one), nil
 }
 
-// action writes the last change of a database.
+// action returns the /v1 representation of a database's latest change.
 func action(d *state.Database, now *survey.Survey) map[string]any {
 	name, status := "SMUpdateBDB", "active"
 	switch d.Status {
@@ -131,18 +133,18 @@ func action(d *state.Database, now *survey.Survey) map[string]any {
 		"progress": strconv.Itoa(now.Progress(d)), "description": d.Reason}
 }
 
-// shownAction writes an action of the list.
+// shownAction returns the /v2 representation of an action.
 func shownAction(s *state.State, now *survey.Survey, one *state.Action) map[string]any {
 	kind := "state-machine"
 	if one.Job != nil {
 		kind = "task"
 	}
-	progress, status, text := far(s, now, one)
+	progress, status, text := actionProgress(s, now, one)
 	about := map[string]any{"description": text}
 	all := map[string]any{"action_uid": one.ID, "action_type": kind, "name": one.Kind, "status": status, "progress": progress, "creation_time": one.Began.Unix(),
-		"start_time": stamp(one.Began), "originator_username": cmp.Or(one.Who, "manager"), "additional_info": about}
+		"start_time": timestamp(one.Began), "originator_username": cmp.Or(one.Who, "manager"), "additional_info": about}
 	if !one.Ended.IsZero() {
-		all["end_time"] = stamp(one.Ended)
+		all["end_time"] = timestamp(one.Ended)
 	}
 	if one.Job != nil && !one.Ended.IsZero() {
 		about["result"] = one.Result
@@ -161,8 +163,8 @@ func shownAction(s *state.State, now *survey.Survey, one *state.Action) map[stri
 	return all
 }
 
-// far returns how far an action is, in percent and in words.
-func far(s *state.State, now *survey.Survey, one *state.Action) (progress int, status state.ActionStatus, text string) {
+// actionProgress returns an action's progress in percent, its status and a description.
+func actionProgress(s *state.State, now *survey.Survey, one *state.Action) (progress int, status state.ActionStatus, text string) {
 	switch status = one.Status; {
 	case status == state.ActionCompleted:
 		return 100, status, one.Text
@@ -188,7 +190,7 @@ func far(s *state.State, now *survey.Survey, one *state.Action) (progress int, s
 		return 100 * max(0, one.Members-left) / (one.Members + 1), status, fmt.Sprintf("databases left to move off the machine: %d", left)
 	}
 	progress = 100
-	for _, id := range one.Databases { // the one that is least far
+	for _, id := range one.Databases { // report the database with the least progress
 		if d := s.Databases[id]; d != nil && d.Action == one.ID {
 			if n := now.Progress(d); n < progress {
 				progress, text = n, d.Reason

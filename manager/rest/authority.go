@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
-// authority adds the routes about the cluster's certificate authority. Redis Enterprise has none: there somebody brings the certificates.
+// authority adds the routes that show and rotate the cluster's certificate authority (CA). Redis
+// Enterprise has no such routes, because its operators supply the certificates.
 func (a *api) authority() {
 	a.handle("GET /v1/cluster/authority", access.ViewCluster, func(r *request) (any, error) { return a.describeAuthority(r.s), nil })
 	a.handle("POST /v1/cluster/authority/{action}", access.UpdateCluster, func(r *request) (any, error) {
@@ -25,10 +26,10 @@ func (a *api) authority() {
 	})
 }
 
-// describeAuthority says which authorities there are, and how far their replacement is.
+// describeAuthority returns the trusted CAs and the stage of their rotation.
 func (a *api) describeAuthority(s *state.State) map[string]any {
 	c := &s.Cluster
-	stage, text := "stays", fmt.Sprintf("The CA signs the certificates of all machines until %s. It is replaced automatically before it expires.", stamp(state.Ends(c.Authority.Certificate)))
+	stage, text := "stays", fmt.Sprintf("The CA signs the certificates of all machines until %s. It is replaced automatically before it expires.", timestamp(state.Ends(c.Authority.Certificate)))
 	switch {
 	case c.FormerAuthority != "":
 		stage, text = "retiring", "The new CA now signs certificates. The old one stays trusted until all machines have new certificates."
@@ -37,5 +38,5 @@ func (a *api) describeAuthority(s *state.State) map[string]any {
 	case c.NextAuthority != nil:
 		stage, text = "replacing", "A new CA is trusted alongside the old one. Distribute ca.pem to clients that verify certificates, then retire the old CA."
 	}
-	return map[string]any{"expiration_date": stamp(state.Ends(c.Authority.Certificate)), "status": stage, "description": text, "status_reason": a.m.Authority().Waiting(s), "trusted_certificates": trust.Trusted(c)}
+	return map[string]any{"expiration_date": timestamp(state.Ends(c.Authority.Certificate)), "status": stage, "description": text, "status_reason": a.m.Authority().Waiting(s), "trusted_certificates": trust.Trusted(c)}
 }

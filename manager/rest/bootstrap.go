@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// order is what somebody wants a machine to do before it is in a cluster.
-type order struct {
+// bootstrapRequest is the body of a request to create or join a cluster.
+type bootstrapRequest struct {
 	Action  string `json:"action"`
 	Cluster struct {
 		Name  string   `json:"name"`
@@ -31,7 +31,8 @@ type order struct {
 	} `json:"node"`
 }
 
-// bootstrap adds the routes that need no login: before there is a cluster nobody can have one, and health checks look here afterwards, too.
+// bootstrap adds the routes for creating and joining a cluster. They need no login, because no
+// users exist before the cluster does, and health checks keep using GET /v1/bootstrap afterwards.
 func (a *api) bootstrap() {
 	a.open("GET /v1/bootstrap", func(w http.ResponseWriter, r *http.Request) {
 		s := a.m.State()
@@ -42,7 +43,7 @@ func (a *api) bootstrap() {
 		}
 		all := a.progress(in)
 		if s != nil && sso.Vouched(s) != "" {
-			all["login_url"] = sso.LoginPath // where browsers can begin who have no password here
+			all["login_url"] = sso.LoginPath // where browsers start single sign-on
 		}
 		write(w, http.StatusOK, all)
 	})
@@ -65,7 +66,7 @@ func (a *api) bootstrap() {
 			fail(w, err)
 			return
 		}
-		var o order
+		var o bootstrapRequest
 		if err := decode(body, &o); err != nil {
 			fail(w, err)
 			return
@@ -88,15 +89,16 @@ func (a *api) bootstrap() {
 	})
 }
 
-// progress describes this machine, for strangers only how far it is.
+// progress returns the bootstrap status. It includes errors and details of the machine only if
+// known is set, which hides them from unauthenticated clients once there is a cluster.
 func (a *api) progress(known bool) map[string]any {
 	p := a.m.Progress()
 	status := map[string]any{"state": p.State}
 	if !p.Began.IsZero() {
-		status["start_time"] = stamp(p.Began)
+		status["start_time"] = timestamp(p.Began)
 	}
 	if !p.End.IsZero() {
-		status["end_time"] = stamp(p.End)
+		status["end_time"] = timestamp(p.End)
 	}
 	if p.Code != "" && known {
 		status["error_code"], status["error_details"] = p.Code, map[string]string{"message": p.Text}
@@ -108,7 +110,7 @@ func (a *api) progress(known bool) map[string]any {
 	return all
 }
 
-// local describes the machine that was asked, whether it is in a cluster or not.
+// local describes this machine, whether or not it is in a cluster.
 func (a *api) local() map[string]any {
 	about := a.m.About()
 	return map[string]any{

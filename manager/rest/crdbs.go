@@ -12,15 +12,17 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// crdbs returns a cluster's part in Active-Active databases. Their settings are the fields of /v1/bdbs, which are known here.
+// crdbs returns the service for Active-Active databases (CRDBs). It is built here because their
+// settings are the fields of /v1/bdbs, which this package parses.
 func crdbs(m *machine.Manager) *crdb.Service {
 	return &crdb.Service{Cluster: m.Operator(), Read: readWanted, Defaults: defaults()}
 }
 
-// Tasks returns those of the leading manager that need something of this package.
+// Tasks returns the leading manager's tasks that depend on this package.
 func Tasks(m *machine.Manager) []control.Task { return crdbs(m).Tasks() }
 
-// otherClusters adds the routes that managers of other clusters ask without a login: they prove a password, or have the key of a database.
+// otherClusters adds the routes that managers of other clusters call. Instead of logging in, the
+// caller proves that it knows a password or the key of an Active-Active database.
 func (a *api) otherClusters() {
 	add := func(pattern string, run func(r *http.Request, body []byte, entry *audit.Request) (any, error)) {
 		a.open(pattern, func(w http.ResponseWriter, r *http.Request) {
@@ -34,8 +36,8 @@ func (a *api) otherClusters() {
 			default:
 				v, err = run(r.WithContext(audit.With(r.Context(), entry)), body, entry)
 			}
-			if len(entry.Changes) > 0 { // most only ask, again and again
-				a.note(entry)
+			if len(entry.Changes) > 0 { // do not audit the frequent read-only polls
+				a.auditRequest(entry)
 			}
 			if err != nil {
 				fail(w, err)

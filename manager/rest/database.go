@@ -16,22 +16,24 @@ import (
 	"github.com/quorate/quorate/manager/survey"
 )
 
-// How a database is written in JSON. Clients send back what they have got, so fields that can only be read are skipped. What we don't have is
-// refused unless it is what a database is like anyway: to accept "bigstore": true would be a lie.
+// This file converts between a database and its JSON representation. Read-only fields are ignored,
+// because clients send back what they have read. A field for an unsupported feature is accepted
+// only with the value that applies anyway, such as "bigstore": false.
 
-// draft is what is wanted, while the fields of a request are read: some only make sense together.
+// draft is a desired configuration while a request is being parsed. It also holds the fields that
+// can only be interpreted together.
 type draft struct {
 	state.Wanted
 	persistence, policy string
-	enforced            string // whether clients have to show certificates
+	enforced            string // whether clients must present certificates
 	sharded             *bool
-	certificate         *string // that clients see
+	certificate         *string // the custom server certificate
 	key                 string
-	sourceTLS           bool // the URI in replica_sources asks for it
+	sourceTLS           bool // the URI in replica_sources uses rediss://
 	noPassword          bool // the request explicitly asks for no client password
 }
 
-// clientCertificate is one that clients can show, or that theirs come from.
+// clientCertificate is a trusted client certificate or client CA.
 type clientCertificate struct {
 	Text string `json:"client_cert"`
 }
@@ -40,7 +42,7 @@ var writable = map[string]field{
 	"name":        into(func(w *draft, v string) { w.Name = v }),
 	"memory_size": into(func(w *draft, v int64) { w.Size = v }),
 	"port": into(func(w *draft, v int) {
-		if v != 0 || !w.AnyPort { // 0 is how a port is shown that the cluster has chosen
+		if v != 0 || !w.AnyPort { // responses show an automatically assigned port as 0
 			w.Port = v
 		}
 	}),
@@ -74,7 +76,8 @@ var writable = map[string]field{
 	"shards_placement": func(w *draft, text json.RawMessage) error {
 		return oneOf(text, func(v string) { w.Dense = v == "dense" }, "dense", "sparse")
 	},
-	"proxy_policy": func(_ *draft, text json.RawMessage) error { // every machine answers, whatever is chosen
+	// Ignored, because every machine accepts clients.
+	"proxy_policy": func(_ *draft, text json.RawMessage) error {
 		return oneOf(text, func(string) {}, "single", "all-master-shards", "all-nodes")
 	},
 	"tls_mode": func(w *draft, text json.RawMessage) error {
@@ -98,10 +101,11 @@ var writable = map[string]field{
 	}),
 	"region":          into(func(w *draft, v string) { w.Region.Name = v }),
 	"replica_sources": readSources,
-	"replica_sync": func(_ *draft, text json.RawMessage) error { // a copy always follows
+	// Replication to a secondary region cannot be paused.
+	"replica_sync": func(_ *draft, text json.RawMessage) error {
 		return oneOf(text, func(string) {}, "enabled")
 	},
-	"email_alerts":    into(func(*draft, bool) {}), // who gets mails about which databases, each user says
+	"email_alerts":    into(func(*draft, bool) {}), // ignored: e-mail alerts are configured per user
 	"redis_version":   servesVersion,
 	"version":         servesVersion,
 	"module_list":     readModules,
@@ -110,11 +114,11 @@ var writable = map[string]field{
 	slowlogField:      readSlowlogThreshold,
 }
 
-// onlyRead are fields that answers have, and that requests may bring back.
-var onlyRead = []string{"uid", "status", "endpoints", "shard_list", "created_time", "last_changed_time", "action_uid", "status_reason", "durability", "release",
+// readOnly lists the response fields that a request may include but cannot change.
+var readOnly = []string{"uid", "status", "endpoints", "shard_list", "created_time", "last_changed_time", "action_uid", "status_reason", "durability", "release",
 	"memory_size_per_copy", "open_to_all", "witness_node", "tls_certificate_ends", "last_recovery", "notices", "available", "crdt_guid", "crdt_replica_id"}
 
-// fixed are fields that have one value here.
+// fixed maps the fields that support only one value to that value, in JSON.
 var fixed = map[string]string{
 	"type": `"redis"`,
 	"crdt": "false", "bigstore": "false", "internal": "false",
@@ -122,14 +126,15 @@ var fixed = map[string]string{
 	"data_internode_encryption": "true",
 }
 
-// readWanted changes what is wanted as a request says. Fields that it doesn't have stay.
+// readWanted applies a request body to a desired configuration. Absent fields keep their values.
 func readWanted(body []byte, w *state.Wanted) error {
 	all := map[string]json.RawMessage{}
 	if err := decode(body, &all); err != nil {
 		return err
 	}
 	maps.DeleteFunc(all, func(_ string, text json.RawMessage) bool { return string(text) == "null" })
-	if w.Region.Name != "" && len(all["crdt_guid"]) > len(`""`) { // an instance of an Active-Active database, as it was shown
+	// A client may send back an Active-Active instance as it read it, with "crdt": true.
+	if w.Region.Name != "" && len(all["crdt_guid"]) > len(`""`) {
 		delete(all, "crdt")
 	}
 	d := &draft{Wanted: *w}
@@ -145,7 +150,7 @@ func readWanted(body []byte, w *state.Wanted) error {
 			}
 		case only && compact(all[name]) != value:
 			return state.Invalid("invalid_param", "%s supports only the value %s", name, value)
-		case !only && !slices.Contains(onlyRead, name):
+		case !only && !slices.Contains(readOnly, name):
 			return state.Invalid("invalid_param", "unsupported database field %.80q", name)
 		}
 	}
@@ -158,22 +163,22 @@ func readWanted(body []byte, w *state.Wanted) error {
 	case d.enforced == "enabled" && len(d.Certificates) == 0:
 		return state.Invalid("invalid_certificate", "enforce_client_authentication requires authentication_ssl_client_certs, the certificates that clients may present")
 	}
-	if err := d.shown(); err != nil {
+	if err := d.applyCertificate(); err != nil {
 		return err
 	}
 	if err := d.region(); err != nil {
 		return err
 	}
-	d.durable()
-	if err := checkFollowing(all, w, &d.Wanted); err != nil {
+	d.applyPersistence()
+	if err := checkDerived(all, w, &d.Wanted); err != nil {
 		return err
 	}
 	*w = d.Wanted
 	return nil
 }
 
-// durable translates how writes are kept.
-func (w *draft) durable() {
+// applyPersistence translates data_persistence and aof_policy to appendfsync and save rules.
+func (w *draft) applyPersistence() {
 	switch w.policy {
 	case "":
 	case "appendfsync-always":
@@ -208,16 +213,17 @@ func problemOf(name string) string {
 		"port": "port_unavailable"}[name], "invalid_param")
 }
 
-// defaults are what a database is like if the request doesn't say it. Shards are sparse, while Redis Enterprise has them dense: there each has a
-// processor of its own in any case, and here several are wanted for the processors of all machines.
+// defaults returns the default configuration of a new database. Shard placement is sparse, because
+// the purpose of several shards is to use the CPUs of several machines. Redis Enterprise defaults
+// to dense, because there each shard adds a CPU even on one machine.
 func defaults() state.Wanted {
 	return state.Wanted{Eviction: "volatile-lru", Sync: "always", Witness: true}
 }
 
-// redisVersion is version.Redis without its last number, as Redis Enterprise names what a database can have.
+// redisVersion is version.Redis as MAJOR.MINOR, the form that Redis Enterprise uses.
 var redisVersion = version.Redis[:strings.LastIndexByte(version.Redis, '.')]
 
-// database writes one for the API.
+// database returns the API representation of a database.
 func database(s *state.State, d *state.Database) map[string]any {
 	w := &d.Wanted
 	port, persistence, policy, placement, tls, enforced := w.Port, "aof", "appendfsync-always", "sparse", "disabled", "disabled"
@@ -252,8 +258,8 @@ func database(s *state.State, d *state.Database) map[string]any {
 		"eviction_policy": w.Eviction, "default_user": !w.Closed, "max_connections": w.Clients, "tags": orEmpty(w.Tags), grantsField: orEmpty(w.Grants),
 		"crdt": guid != "", "crdt_guid": guid, "crdt_replica_id": instance,
 		"bigstore": false, "internal": false, "tls_mode": tls, "enforce_client_authentication": enforced, "authentication_ssl_client_certs": certificates, "module_list": []string{}, "redis_version": redisVersion, "version": version.Redis,
-		"created_time": stamp(d.Created), "last_changed_time": stamp(d.Changed), "action_uid": d.Action, "durability": durability(s, d), "release": d.Release,
-		"tls_certificate": shownCertificate(w), "tls_certificate_ends": shownUntil(w),
+		"created_time": timestamp(d.Created), "last_changed_time": timestamp(d.Changed), "action_uid": d.Action, "durability": durability(s, d), "release": d.Release,
+		"tls_certificate": customCertificate(w), "tls_certificate_ends": certificateExpiry(w),
 		"db_conns_auditing": w.AuditLogins,
 		"shard_key_regex":   hashing(w),
 		"region":            w.Region.Name,
@@ -265,7 +271,7 @@ func database(s *state.State, d *state.Database) map[string]any {
 	}
 }
 
-// witnessNode returns the machine that has the witness of a database; null: none has.
+// witnessNode returns the ID of the machine with the database's witness, or nil if there is none.
 func witnessNode(d *state.Database) any {
 	if w := d.Witness(); w != nil {
 		return w.Machine
@@ -273,15 +279,16 @@ func witnessNode(d *state.Database) any {
 	return nil
 }
 
-// open reports whether anybody who reaches the port is a client.
+// open reports whether the default user is enabled without a password.
 func open(w *state.Wanted) bool { return len(w.Passwords) == 0 && !w.Closed }
 
-// recovery says when a database had to go on without most of its copies, and what that has cost; null: never.
+// recovery describes the last recovery from a lost majority and its data loss. It returns nil if
+// there was none.
 func recovery(l *state.Loss) any {
 	if l == nil {
 		return nil
 	}
-	return map[string]string{"time": stamp(l.At), "description": l.Text}
+	return map[string]string{"time": timestamp(l.At), "description": l.Text}
 }
 
 func orEmpty[T any](list []T) []T {
@@ -291,9 +298,9 @@ func orEmpty[T any](list []T) []T {
 	return list
 }
 
-// endpoints says where the clients of a database are served. There is one, but for machines with another port offset.
+// endpoints returns a database's client endpoints: one for each port offset among its machines.
 func endpoints(s *state.State, d *state.Database) (all []any) {
-	addresses := map[int][]string{} // by port offsets
+	addresses := map[int][]string{} // by port offset
 	for _, id := range s.MachineIDs() {
 		if at := s.Machines[id]; d.MemberOn(id) != nil {
 			addresses[at.PortOffset] = append(addresses[at.PortOffset], at.Address)
@@ -310,7 +317,7 @@ func endpoints(s *state.State, d *state.Database) (all []any) {
 	return all
 }
 
-// durability says what an acknowledged write is safe from.
+// durability describes the guarantee for an acknowledged write.
 func durability(s *state.State, d *state.Database) string {
 	where := "on the disk of one machine"
 	switch len(d.Members) {

@@ -107,7 +107,7 @@ func TestNull(t *testing.T) {
 		Shown: &state.Identity{Certificate: "a certificate", Key: "its key"}, Tags: []state.Tag{{Key: "a", Value: "b"}}}
 	for _, closed := range []bool{false, true} {
 		was.Closed = closed
-		names := slices.Concat(slices.Collect(maps.Keys(writable)), slices.Collect(maps.Keys(fixed)), onlyRead, []string{"uid", "unknown"})
+		names := slices.Concat(slices.Collect(maps.Keys(writable)), slices.Collect(maps.Keys(fixed)), readOnly, []string{"uid", "unknown"})
 		all := map[string]any{}
 		for _, name := range names {
 			all[name] = nil

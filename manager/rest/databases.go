@@ -38,9 +38,9 @@ func (a *api) databases() {
 		if err := saved.Try(r.Context(), r.s, 0, a.m.Operator()); err != nil {
 			return nil, err
 		}
-		d, err := a.m.CreateDatabase(r.Context(), r.who.Name, id, w, r.try(), saved.Edit)
+		d, err := a.m.CreateDatabase(r.Context(), r.who.Name, id, w, r.dryRun(), saved.Edit)
 		all, err := a.shown(d, err, append(notices(nil, &w, 0), nameNotices(r.s, "", w.Name)...)...)
-		if err == nil && r.try() {
+		if err == nil && r.dryRun() {
 			all["effects"] = effects.OfNew(d)
 		}
 		return all, err
@@ -53,7 +53,7 @@ func (a *api) databases() {
 		}
 		all := a.described(r, d)
 		if fields := r.URL.Query().Get("fields"); fields == "" || hasWord(fields, eventsField) || hasWord(fields, slowlogField) {
-			maps.Copy(all, chosen(a.directives(r, d), fields))
+			maps.Copy(all, selectFields(a.directives(r, d), fields))
 		}
 		return all, nil
 	})
@@ -65,7 +65,7 @@ func (a *api) databases() {
 		if is, err := r.number("uid"); err == nil && id != 0 && id != is {
 			return nil, state.Invalid("invalid_param", "uid: the ID of database %d cannot be changed", is)
 		}
-		if grants, only := onlyGrants(r.body); only { // also while something else is being changed
+		if grants, only := onlyGrants(r.body); only { // allowed even during another change
 			id, err := r.number("uid")
 			if err != nil {
 				return nil, err
@@ -84,7 +84,7 @@ func (a *api) databases() {
 			if err != nil {
 				return nil, err
 			}
-			if backups.Alone(rest) && !r.try() { // also while something else is being changed
+			if backups.Alone(rest) && !r.dryRun() { // allowed even during another change
 				return a.shown(saved.Store(r.Context(), a.m.Operator(), r.who.Name, d.ID))
 			}
 		}
@@ -97,7 +97,7 @@ func (a *api) databases() {
 		}
 		return a.shown(a.m.DeleteDatabase(r.Context(), r.who.Name, id))
 	})
-	// Two passwords are valid at the same time, so clients can change from one to the other without a break.
+	// Two passwords can be valid at once, so that clients can rotate them without downtime.
 	for method, change := range map[string]func(all []string, one string) []string{
 		http.MethodPut:    func(_ []string, one string) []string { return []string{one} },
 		http.MethodPost:   func(all []string, one string) []string { return append(without(all, one), one) },
@@ -156,13 +156,13 @@ func (a *api) edit(r *request, change func(*state.Wanted) error, also ...request
 		return nil, err
 	}
 	used, was, is := int64(0), state.Wanted{}, state.Wanted{}
-	if d := r.s.Databases[id]; d != nil { // else another machine may have just made it
+	if d := r.s.Databases[id]; d != nil { // may be nil if it was just created through another machine
 		was, is = d.Wanted, d.Wanted
-		if change(&is) == nil && (r.try() || shrinks(&was, &is)) {
+		if change(&is) == nil && (r.dryRun() || shrinks(&was, &is)) {
 			used = a.used(r, id)
 		}
 	}
-	d, err := a.m.ChangeDatabase(r.Context(), r.who.Name, id, r.try(), func(w *state.Wanted) error {
+	d, err := a.m.ChangeDatabase(r.Context(), r.who.Name, id, r.dryRun(), func(w *state.Wanted) error {
 		was = *w
 		if err := change(w); err != nil {
 			return err
@@ -171,24 +171,24 @@ func (a *api) edit(r *request, change func(*state.Wanted) error, also ...request
 		return fits(&was, &is, used)
 	}, also...)
 	all, err := a.shown(d, err, append(notices(&was, &is, used), nameNotices(r.s, was.Name, is.Name)...)...)
-	if err == nil && r.try() {
-		before := *d // with its members, and what is wanted of it so far
+	if err == nil && r.dryRun() {
+		before := *d // the same members, with the previous configuration
 		before.Wanted = was
 		all["effects"] = effects.Of(a.m.State(), &before, &is, used, a.m.Requests.Machines.Up)
 	}
 	return all, err
 }
 
-// described returns what a request wants to know of a database.
+// described returns a database with its backup status and availability, filtered by ?fields=.
 func (a *api) described(r *request, d *state.Database) map[string]any {
 	all, fields := database(r.s, d), r.URL.Query().Get("fields")
 	maps.Copy(all, backups.Shown(r.s, d.ID, a.m.Operator().Progress(r.Context())))
 	why := a.m.Unserved(r.Context(), r.s, d)
 	all["status_reason"], all["available"] = cmp.Or(d.Reason, why), why == ""
-	return chosen(all, fields)
+	return selectFields(all, fields)
 }
 
-// shown answers a database, with what somebody may not expect of it.
+// shown builds the response to a change of a database, with notices about its side effects.
 func (a *api) shown(d *state.Database, err error, notices ...string) (map[string]any, error) {
 	if err != nil {
 		return nil, err
@@ -201,8 +201,8 @@ func (a *api) shown(d *state.Database, err error, notices ...string) (map[string
 	return all, nil
 }
 
-// chosen leaves of an object what ?fields= names.
-func chosen(all map[string]any, fields string) map[string]any {
+// selectFields deletes the keys that are not in the comma-separated fields. "" keeps all keys.
+func selectFields(all map[string]any, fields string) map[string]any {
 	if fields != "" {
 		for name := range all {
 			if !hasWord(fields, name) {

@@ -8,11 +8,12 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// What stands before the routes: browsers that another site uses, and methods that a route doesn't have.
+// This file dispatches requests to routes. It rejects cross-origin changes, unknown paths and
+// unsupported methods.
 
-// door lets requests through to the routes.
-func (a *api) door() http.Handler {
-	// A browser that remembers an administrator's password sends it with whatever a page has it send, also one of another site.
+// rootHandler returns the handler for all API requests.
+func (a *api) rootHandler() http.Handler {
+	// Prevent CSRF: a browser also sends cached Basic credentials with requests from other sites.
 	sameSite := http.NewCrossOriginProtection()
 	sameSite.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		write(w, http.StatusForbidden, refusal("cross_origin", "cross-origin request refused: only pages served by this manager may make changes"))
@@ -24,8 +25,8 @@ func (a *api) door() http.Handler {
 	}))
 }
 
-// muxOf returns who knows the routes of a path or pattern. Those like /v1/bdbs/stats/{uid}, about all objects of a kind, have a word where others
-// have an object's number, such as /v1/bdbs/{uid}/shards: one http.ServeMux doesn't take both.
+// muxOf returns the mux for a path or pattern. There are two, because http.ServeMux rejects
+// patterns such as /v1/bdbs/stats/{uid} and /v1/bdbs/{uid}/shards as conflicting.
 func (a *api) muxOf(path string) *http.ServeMux {
 	if parts := strings.Split(path, "/"); len(parts) > 3 && (parts[3] == "stats" || parts[3] == "alerts") {
 		return a.all
@@ -33,7 +34,7 @@ func (a *api) muxOf(path string) *http.ServeMux {
 	return a.mux
 }
 
-// unknown answers requests that no route takes.
+// unknown handles requests that match no route, including OPTIONS requests.
 func (a *api) unknown(w http.ResponseWriter, r *http.Request) {
 	var allowed []string
 	for _, method := range []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete} {
@@ -59,7 +60,8 @@ func (a *api) unknown(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// inUTF8 returns a name or password as it was typed: some clients, such as Python's requests, send Latin-1.
+// inUTF8 decodes a name or password as Latin-1 if it is not valid UTF-8. Some clients, such as
+// Python's requests, send Basic credentials in Latin-1.
 func inUTF8(text string) string {
 	if utf8.ValidString(text) {
 		return text

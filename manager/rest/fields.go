@@ -14,10 +14,11 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// How the fields of a request are read. One that is null is one that is missing: scripts send it for a variable that isn't set, and as the value
-// that its type begins with it would open a database, or delete its copies. Errors say what belongs there in JSON's words, not in Go's.
+// This file parses the individual fields of a database request. A null field counts as absent:
+// scripts send null for unset variables, and the zero value could remove a password or replicas.
+// Errors name the expected type in JSON's terms, not Go's.
 
-// field reads one field of a request into what is wanted.
+// field parses one request field into a draft.
 type field func(w *draft, text json.RawMessage) error
 
 func into[T any](set func(*draft, T)) field {
@@ -31,16 +32,16 @@ func into[T any](set func(*draft, T)) field {
 	}
 }
 
-// unmarshal reads a value, or says what belongs in its place.
+// unmarshal decodes a JSON value. Its error describes the expected form.
 func unmarshal(text json.RawMessage, v any) error {
 	var form string
 	switch v.(type) {
 	case *int, *int64:
-		text, form = whole(text), "an integer"
+		text, form = normalizeInteger(text), "an integer"
 	case *bool:
 		form = "true or false"
 	case *string:
-		if json.Unmarshal(text, v) != nil { // it may be a password: it isn't shown
+		if json.Unmarshal(text, v) != nil { // do not echo the value, which may be a password
 			return errors.New("expected a JSON string")
 		}
 		return nil
@@ -57,8 +58,9 @@ func unmarshal(text json.RawMessage, v any) error {
 	return nil
 }
 
-// whole writes a number as an integer if it is one: Python and JavaScript have 5.0 and 1e8.
-func whole(text json.RawMessage) json.RawMessage {
+// normalizeInteger rewrites integral numbers such as 5.0 and 1e8, which Python and JavaScript
+// clients send, as plain integers.
+func normalizeInteger(text json.RawMessage) json.RawMessage {
 	f, err := strconv.ParseFloat(string(text), 64)
 	if err != nil || f != math.Trunc(f) || math.Abs(f) > 1<<53 || !bytes.ContainsAny(text, ".eE") {
 		return text
@@ -66,16 +68,16 @@ func whole(text json.RawMessage) json.RawMessage {
 	return strconv.AppendInt(nil, int64(f), 10)
 }
 
-// compact returns a value without the spaces between its parts.
+// compact returns a JSON value without insignificant whitespace.
 func compact(text json.RawMessage) string {
 	var b bytes.Buffer
 	if json.Compact(&b, text) != nil {
-		return "" // never: it was read as JSON
+		return "" // unreachable: the text was already parsed as JSON
 	}
 	return b.String()
 }
 
-// readID returns the number of a database that a request has, 0 if it has none.
+// readID returns the uid field of a request body, or 0 if it is absent.
 func readID(body []byte) (id int, err error) {
 	var in struct {
 		ID json.RawMessage `json:"uid"`
@@ -101,7 +103,8 @@ func oneOf(text json.RawMessage, set func(string), allowed ...string) error {
 	return nil
 }
 
-// servesVersion takes the versions of Redis whose commands a database has: its own and earlier ones, as 7.0 or 5.0-big. The answer says which it is.
+// servesVersion accepts a requested Redis version, such as 7.0 or 5.0-big, unless it is later than
+// the implemented one. The value is not stored; responses show the implemented version.
 func servesVersion(_ *draft, text json.RawMessage) error {
 	var asked string
 	if err := unmarshal(text, &asked); err != nil {
@@ -115,7 +118,7 @@ func servesVersion(_ *draft, text json.RawMessage) error {
 	return nil
 }
 
-// laterThan compares as many numbers of two versions as both have.
+// laterThan reports whether version a is later than b, comparing only the components that a has.
 func laterThan(a, b string) (bool, error) {
 	of := strings.Split(b, ".")
 	for i, part := range strings.Split(a, ".") {
@@ -123,16 +126,16 @@ func laterThan(a, b string) (bool, error) {
 		if err != nil || i >= len(of) {
 			return false, errors.New("invalid version")
 		}
-		if m, _ := strconv.Atoi(of[i]); n != m { // it is ours, of numbers
+		if m, _ := strconv.Atoi(of[i]); n != m { // b is version.Redis, which is numeric
 			return n > m, nil
 		}
 	}
 	return false, nil
 }
 
-// follows are fields of answers that follow from others. Requests may bring them back as they were, or as they become: any other value is a wish that
-// nobody would fulfil.
-var follows = map[string]struct {
+// derivedFields are response fields that are computed from other fields. A request may include the
+// old or the new value. Any other value is rejected, because it would silently have no effect.
+var derivedFields = map[string]struct {
 	from string
 	is   func(*state.Wanted) any
 }{
@@ -140,9 +143,10 @@ var follows = map[string]struct {
 	"memory_size_per_copy": {"memory_size and replication", func(w *state.Wanted) any { return float64(w.Memory()) }},
 }
 
-// checkFollowing looks at those fields of a request that turns was into is.
-func checkFollowing(all map[string]json.RawMessage, was, is *state.Wanted) error {
-	for name, f := range follows {
+// checkDerived validates the derived fields of a request. was and is are the configurations before
+// and after the request.
+func checkDerived(all map[string]json.RawMessage, was, is *state.Wanted) error {
+	for name, f := range derivedFields {
 		var v any
 		if text := all[name]; text == nil || json.Unmarshal(text, &v) == nil && (v == f.is(was) || v == f.is(is)) {
 			continue

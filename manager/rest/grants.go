@@ -6,10 +6,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// grantsField says who may do what with the data of a database.
+// grantsField is the database field that assigns ACLs to roles.
 const grantsField = "roles_permissions"
 
-// onlyGrants reports whether a request changes nothing else of a database, and returns what it says.
+// onlyGrants reports whether a request changes only a database's grants, and if so returns them.
 func onlyGrants(body []byte) (all []state.Grant, only bool) {
 	fields := map[string]json.RawMessage{}
 	if json.Unmarshal(body, &fields) != nil || string(fields[grantsField]) == "null" {

@@ -10,10 +10,10 @@ import (
 	"github.com/quorate/quorate/manager/health"
 )
 
-// health adds the routes that say how the cluster is, in sentences that package health has made.
+// health adds the routes that serve the findings of package health.
 func (a *api) health() {
 	a.handle("GET /v4/cluster/health", access.ViewCluster, func(r *request) (any, error) {
-		c := a.known(r)
+		c := a.healthInput(r)
 		report, nodes, databases := c.Report(), []any{}, []any{}
 		only, _ := strconv.ParseBool(r.URL.Query().Get("issues_only"))
 		for i := range c.Machines {
@@ -38,14 +38,14 @@ func (a *api) health() {
 		if err != nil {
 			return nil, err
 		}
-		c := a.known(r)
+		c := a.healthInput(r)
 		report, at := c.Report(), slices.IndexFunc(c.Databases, func(one health.Database) bool { return one.ID == d.ID })
-		return map[string]any{"uid": d.ID, "status": databaseStatus(report, &c.Databases[at]), "high_availability": d.Wanted.Replicated, "last_backup_time": backups.Shown(r.s, d.ID, nil)["last_backup_time"], "findings": orEmpty(of(report, d.ID))}, nil
+		return map[string]any{"uid": d.ID, "status": databaseStatus(report, &c.Databases[at]), "high_availability": d.Wanted.Replicated, "last_backup_time": backups.Shown(r.s, d.ID, nil)["last_backup_time"], "findings": orEmpty(findingsOf(report, d.ID))}, nil
 	})
 }
 
-// of returns what is said of one database.
-func of(report []health.Finding, database int) (all []health.Finding) {
+// findingsOf returns the findings about one database.
+func findingsOf(report []health.Finding, database int) (all []health.Finding) {
 	for _, f := range report {
 		if f.Database == database {
 			all = append(all, f)
@@ -54,12 +54,12 @@ func of(report []health.Finding, database int) (all []health.Finding) {
 	return all
 }
 
-// databaseStatus sums up a database, with the words of Redis Enterprise.
+// databaseStatus summarizes a database's health as one of Redis Enterprise's status values.
 func databaseStatus(report []health.Finding, d *health.Database) string {
 	switch {
 	case d.Unserved:
 		return "down"
-	case health.Worst(of(report, d.ID)) != health.OK:
+	case health.Worst(findingsOf(report, d.ID)) != health.OK:
 		return "warning"
 	}
 	return "active"
@@ -75,7 +75,7 @@ func machineStatus(m *health.Machine) health.Level {
 	return health.OK
 }
 
-// known gathers what health looks at.
-func (a *api) known(r *request) *health.Cluster {
+// healthInput collects the cluster status that package health evaluates.
+func (a *api) healthInput(r *request) *health.Cluster {
 	return alerts.Known(r.Context(), a.m, r.s, a.survey(r))
 }

@@ -23,10 +23,11 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
-// errStranger is how a request is answered that no user has sent.
-var errStranger = errors.New("wrong user name or password, or the account is locked after failed logins")
+// errBadCredentials is the error for a failed authentication. It does not reveal the cause.
+var errBadCredentials = errors.New("wrong user name or password, or the account is locked after failed logins")
 
-// login returns who has sent a request. What he may do is looked up each time, so that a change holds for the next request.
+// login authenticates a request. Permissions are looked up each time, so a change applies to the
+// next request.
 func (a *api) login(s *state.State, r *http.Request) (*access.Principal, error) {
 	who, err := a.identify(s, r)
 	if err == nil && who.How == access.Password && sso.Enforced(s) && !who.MayEverywhere(access.UpdateCluster) {
@@ -46,17 +47,17 @@ func (a *api) identify(s *state.State, r *http.Request) (*access.Principal, erro
 	case ok:
 	case r.Context().Value(owner{}) != nil:
 		return access.Owner(a.m.Machine()), nil
-	case loggedIn(r):
-		return a.visitor(r)
+	case hasSessionCookie(r):
+		return a.sessionUser(r)
 	}
 	u := s.Cluster.User(name)
 	if u == nil {
-		return a.stranger(r, s, name, password)
+		return a.directoryLogin(r, s, name, password)
 	}
 	users := machine.Users{Manager: a.m}
 	right, err := users.Login(s, u, password, r.RemoteAddr)
 	if err == nil && !right {
-		err = errStranger
+		err = errBadCredentials
 	}
 	if err != nil {
 		return nil, err
@@ -66,14 +67,14 @@ func (a *api) identify(s *state.State, r *http.Request) (*access.Principal, erro
 	return who, nil
 }
 
-// stranger returns somebody who is none of the cluster's users, but may be known elsewhere.
-func (a *api) stranger(r *http.Request, s *state.State, name, password string) (*access.Principal, error) {
-	if a.outside == nil || name == "" || password == "" {
-		return nil, errStranger
+// directoryLogin authenticates a name that is not a local user against the LDAP directory.
+func (a *api) directoryLogin(r *http.Request, s *state.State, name, password string) (*access.Principal, error) {
+	if a.directory == nil || name == "" || password == "" {
+		return nil, errBadCredentials
 	}
 	var groups []string
 	right, err := a.guests.Right(r.Context(), name, r.RemoteAddr, s.GuestRound(trust.Fold(name)), s.Cluster.Lockout(), func() (bool, error) {
-		all, err := a.outside.Authenticate(r.Context(), name, password)
+		all, err := a.directory.Authenticate(r.Context(), name, password)
 		if errors.Is(err, directory.ErrWrong) {
 			return false, nil
 		}
@@ -81,7 +82,7 @@ func (a *api) stranger(r *http.Request, s *state.State, name, password string) (
 		return err == nil, err
 	})
 	if errors.Is(err, ldap.ErrNone) || err == nil && !right {
-		return nil, errStranger
+		return nil, errBadCredentials
 	}
 	if err != nil {
 		return nil, err
@@ -89,29 +90,30 @@ func (a *api) stranger(r *http.Request, s *state.State, name, password string) (
 	if who := session.Guest(s, access.LDAP, name, groups, access.Password); who != nil {
 		return who, nil
 	}
-	return nil, errStranger
+	return nil, errBadCredentials
 }
 
-// guestLocked writes into the log of the cluster that a name of a directory is locked. Anybody can think of names, so not each is there.
+// guestLocked records the lockout of a directory user in the event log. All names share one rate
+// limit, because anyone can cause lockouts of invented names.
 func (a *api) guestLocked(at trust.Attempt, until time.Time) {
-	if a.told.first("a name of the directory is locked", time.Now()) {
+	if a.logThrottle.first("a name of the directory is locked", time.Now()) {
 		machine.Users{Manager: a.m}.LockedOut(at, until)
 	}
 }
 
-// refusals bounds how many lines of the cluster's log somebody can write who may do nothing.
-type refusals struct {
+// throttle rate-limits repeated events, so that unprivileged clients cannot flood the event log.
+type throttle struct {
 	mu   sync.Mutex
 	last map[string]time.Time
 }
 
-// refusedAgain is after which time the same refusal is in the cluster's log again. The file has all of them.
-const refusedAgain = time.Minute
+// throttleInterval is the minimum time between identical events. audit.log is not throttled.
+const throttleInterval = time.Minute
 
-func (f *refusals) first(what string, now time.Time) bool {
+func (f *throttle) first(what string, now time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if now.Sub(f.last[what]) < refusedAgain {
+	if now.Sub(f.last[what]) < throttleInterval {
 		return false
 	}
 	if f.last == nil || len(f.last) > 1000 {
@@ -121,8 +123,9 @@ func (f *refusals) first(what string, now time.Time) bool {
 	return true
 }
 
-// note writes down what was changed or refused, and who has logged in by a provider.
-func (a *api) note(entry *audit.Request) {
+// auditRequest writes changes, denied requests and single sign-on logins to audit.log. It also
+// records forbidden requests (403) in the event log, with a rate limit.
+func (a *api) auditRequest(entry *audit.Request) {
 	denied := entry.Status == http.StatusUnauthorized || entry.Status == http.StatusForbidden
 	if entry.Method == http.MethodGet && !denied && entry.Path != sso.CallbackPath {
 		return
@@ -130,14 +133,14 @@ func (a *api) note(entry *audit.Request) {
 	if err := a.audit.Write(entry); err != nil {
 		a.m.Operator().Complain("cannot write a request to audit.log", err)
 	}
-	if entry.Status != http.StatusForbidden || !a.told.first(entry.Who+" "+entry.Method+" "+entry.Path, entry.Time) {
+	if entry.Status != http.StatusForbidden || !a.logThrottle.first(entry.Who+" "+entry.Method+" "+entry.Path, entry.Time) {
 		return
 	}
 	a.m.Operator().Record(audit.With(context.Background(), &audit.Request{From: entry.From}), entry.Who,
 		system.Event{Type: events.RequestRefused, Text: fmt.Sprintf("%s %.200s: %s", entry.Method, entry.Path, entry.Reason)})
 }
 
-// addressOf returns the address of a connection's other end.
+// addressOf returns a remote address without its port.
 func addressOf(remote string) string {
 	host, _, err := net.SplitHostPort(remote)
 	if err != nil {

@@ -33,18 +33,18 @@ func TestStranger(t *testing.T) {
 	if err := s.SetOther("ldap_mapping:1", ldap.Mapping{ID: 1, DN: "cn=ops", Roles: []int{2}}); err != nil {
 		t.Fatal(err)
 	}
-	a := &api{guests: trust.NewGuests(nil), outside: groups{"ann": {"cn=ops"}, "bob": {"cn=others"}}}
+	a := &api{guests: trust.NewGuests(nil), directory: groups{"ann": {"cn=ops"}, "bob": {"cn=others"}}}
 	r := httptest.NewRequest(http.MethodGet, "/v1/bdbs", nil)
 	for _, test := range []struct {
 		name, password string
 		want           bool
 	}{{"ann", "right", true}, {"ann", "wrong", false}, {"bob", "right", false}, {"", "right", false}, {"ann", "", false}} {
-		who, err := a.stranger(r, s, test.name, test.password)
-		if (err == nil) != test.want || err != nil && !errors.Is(err, errStranger) || err == nil && (!who.May(access.UpdateDatabase) || who.May(access.UpdateCluster) || who.Name != "ann") {
+		who, err := a.directoryLogin(r, s, test.name, test.password)
+		if (err == nil) != test.want || err != nil && !errors.Is(err, errBadCredentials) || err == nil && (!who.May(access.UpdateDatabase) || who.May(access.UpdateCluster) || who.Name != "ann") {
 			t.Errorf("%s with the password %s: %+v, %v", test.name, test.password, who, err)
 		}
 	}
-	if _, err := (&api{}).stranger(r, s, "ann", "right"); !errors.Is(err, errStranger) {
+	if _, err := (&api{}).directoryLogin(r, s, "ann", "right"); !errors.Is(err, errBadCredentials) {
 		t.Errorf("without a directory: %v", err)
 	}
 }
@@ -80,7 +80,7 @@ func TestEnforced(t *testing.T) {
 		s.SetOther("ldap_mapping:2", ldap.Mapping{ID: 2, DN: "cn=admins", Roles: []int{1}})); err != nil {
 		t.Fatal(err)
 	}
-	a := &api{guests: trust.NewGuests(nil), outside: groups{"ann": {"cn=ops"}, "bob": {"cn=admins"}}}
+	a := &api{guests: trust.NewGuests(nil), directory: groups{"ann": {"cn=ops"}, "bob": {"cn=admins"}}}
 	for name, want := range map[string]bool{"ann": false, "bob": true} {
 		r := httptest.NewRequest(http.MethodGet, "/v1/bdbs", nil)
 		r.SetBasicAuth(name, "right")

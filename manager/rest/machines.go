@@ -18,22 +18,24 @@ import (
 	"github.com/quorate/quorate/manager/survey"
 )
 
-// maxServers is how many shards a machine may have, as tools want a number. Its memory is what really limits them.
+// maxServers is the shard limit per machine that is reported to tools that expect one. It is not
+// enforced; the real limit is memory.
 const maxServers = 100
 
 func (a *api) machines() {
-	a.handle("GET /v1/{$}", access.ViewCluster, func(r *request) (any, error) { return map[string]any{"name": r.s.Cluster.Name}, nil }) // an agent asks whether anybody is there
+	// Monitoring agents use this route as a liveness check.
+	a.handle("GET /v1/{$}", access.ViewCluster, func(r *request) (any, error) { return map[string]any{"name": r.s.Cluster.Name}, nil })
 	a.handle("GET /v1/cluster", access.ViewCluster, func(r *request) (any, error) {
-		// Without a majority of the machines this one answers with what it has kept, which is as old as that.
-		all := map[string]any{"name": r.s.Cluster.Name, "created_time": stamp(r.s.Cluster.Created), "cnm_https_port": r.s.Machines[a.m.Machine()].Port(machine.APIPort),
-			"replace_after": r.s.Cluster.ReplaceAfter, "as_of": stamp(a.m.AsOf()), "login_lockout_threshold": r.s.Cluster.Lockout().Threshold,
+		// Without a majority, this machine responds from its cached state; as_of shows its age.
+		all := map[string]any{"name": r.s.Cluster.Name, "created_time": timestamp(r.s.Cluster.Created), "cnm_https_port": r.s.Machines[a.m.Machine()].Port(machine.APIPort),
+			"replace_after": r.s.Cluster.ReplaceAfter, "as_of": timestamp(a.m.AsOf()), "login_lockout_threshold": r.s.Cluster.Lockout().Threshold,
 			"login_lockout_counter_reset_after": r.s.Cluster.Lockout().ResetAfter, "login_lockout_duration": r.s.Cluster.Lockout().Duration,
 			"cm_session_timeout_minutes": int(session.IdleFor(r.s).Minutes()), "metrics_auth": r.s.Metrics != nil && r.s.Metrics.Login,
-			"mask_bdb_credentials": true} // always: who has forgotten one gives another
+			"mask_bdb_credentials": true} // passwords can be replaced, but never read
 		maps.Copy(all, showPasswordRules(r.s.Cluster.Passwords()))
 		maps.Copy(all, alerts.Shown(r.s))
 		if at := r.s.Cluster.Generation; at != 0 {
-			all["recovered_time"] = stamp(time.UnixMilli(at)) // without most of its machines
+			all["recovered_time"] = timestamp(time.UnixMilli(at)) // the last recovery from a lost majority
 		}
 		return all, nil
 	})
@@ -58,7 +60,7 @@ func (a *api) machines() {
 		}
 		rules := r.s.Cluster.Lockout()
 		in.lockout.edit(&rules)
-		if problem := rules.Check(); problem != nil { // else half of the request would be done
+		if problem := rules.Check(); problem != nil { // validate before storing any part of the request
 			return nil, problem
 		}
 		passwords := r.s.Cluster.Passwords()
@@ -147,10 +149,12 @@ func (a *api) machines() {
 		}
 		return all, nil
 	})
-	a.handle("GET /v1/modules", access.ViewModules, listModules) // some clients look there before they create a database
-	// There is no licence. Agents read when it ends, and one of them can't do without a date.
+	// Some clients list the modules before they create a database.
+	a.handle("GET /v1/modules", access.ViewModules, listModules)
+	// Quorate needs no license, but monitoring agents read the expiry date, and one fails without
+	// it.
 	a.handle("GET /v1/license", access.ViewLicense, func(r *request) (any, error) {
-		return map[string]any{"license": "", "key": "", "expired": false, "activation_date": stamp(r.s.Cluster.Created), "expiration_date": "2999-12-31T00:00:00Z",
+		return map[string]any{"license": "", "key": "", "expired": false, "activation_date": timestamp(r.s.Cluster.Created), "expiration_date": "2999-12-31T00:00:00Z",
 			"shards_limit": math.MaxInt32, "features": []string{}, "owner": nil, "cluster_name": nil}, nil
 	})
 }
@@ -213,11 +217,12 @@ func (a *api) nodesStatus(s *state.State, now *survey.Survey) map[string]any {
 	return all
 }
 
-// resident returns how much memory the databases' servers on a machine take, which may have less for them than it has.
+// resident returns the total resident memory of a machine's database servers. It is needed for
+// free_ram because the memory assigned to databases may be less than the physical memory.
 func resident(r *machine.Report) (bytes int64) {
 	for _, f := range r.Members {
 		n, err := strconv.ParseInt(f.Info["used_memory_rss"], 10, 64)
-		if err == nil { // one that gets much data isn't asked
+		if err == nil { // a server that is receiving bulk data is not queried
 			bytes += n
 		}
 	}
@@ -237,5 +242,5 @@ func shard(one *survey.Shard) map[string]any {
 		detail = "loading"
 	}
 	return map[string]any{"uid": strconv.Itoa(one.ID), "bdb_uid": one.Database, "node_uid": strconv.Itoa(one.Machine), "role": role, "assigned_slots": one.Slots, "status": status,
-		"detailed_status": detail, "used_memory": one.Bytes, "keys": one.Keys, "report_timestamp": stamp(time.Now())}
+		"detailed_status": detail, "used_memory": one.Bytes, "keys": one.Keys, "report_timestamp": timestamp(time.Now())}
 }

@@ -9,13 +9,14 @@ import (
 	"github.com/quorate/quorate/manager/route"
 )
 
-// API is that of a manager.
+// API is the HTTP handler of a manager's REST API.
 type API struct {
 	http.Handler
 	a *api
 }
 
-// Metrics has h answer everybody, or only those who may see all metrics if the cluster wants a login for them.
+// Metrics wraps the metrics handler h. If metrics_auth is enabled, it requires a login with the
+// permission to view metrics.
 func (p *API) Metrics(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s := p.a.m.State()
@@ -32,7 +33,7 @@ func (p *API) Metrics(h http.Handler) http.Handler {
 		if err != nil {
 			status, said := explain(err)
 			entry.Status, entry.Code, entry.Reason = status, said.Code, said.Description
-			p.a.note(entry)
+			p.a.auditRequest(entry)
 			fail(w, err)
 			return
 		}

@@ -10,24 +10,26 @@ import (
 	"github.com/quorate/quorate/manager/route"
 )
 
-// told are routes whose answers are events, too, when they have changed.
-var told = map[string]string{"health": "GET /v4/cluster/health", "actions": "GET /v2/actions"}
+// streamedRoutes maps event names to the routes whose responses are streamed when they change.
+var streamedRoutes = map[string]string{"health": "GET /v4/cluster/health", "actions": "GET /v2/actions"}
 
-// news adds the stream of events. Who somebody is, and what he may see, is found out again each time.
+// news adds the event stream, GET /v1/events. Every poll authenticates and authorizes the caller
+// again, so that revoked access also affects open streams.
 func (a *api) news() {
 	streams := &news.Streams{}
 	a.handle("GET /v1/events", access.OwnAccount, func(r *request) (any, error) {
 		return streams.Open(news.Source{
 			Revision: func() int64 { return a.m.State().Revision }, Ending: ending(r.Context()),
-			Look: func(ctx context.Context) (map[string]any, error) { return a.look(r.WithContext(ctx)) },
+			Look: func(ctx context.Context) (map[string]any, error) { return a.streamSnapshot(r.WithContext(ctx)) },
 		})
 	})
 }
 
-// look returns how things are for who has sent a request.
-func (a *api) look(r *http.Request) (map[string]any, error) {
+// streamSnapshot returns the current data of each event that the caller may see.
+func (a *api) streamSnapshot(r *http.Request) (map[string]any, error) {
 	s := a.m.WithLocalAlerts(a.m.State())
-	r = r.WithContext(context.WithValue(r.Context(), answering{}, nil)) // its answer has begun, and can't renew a session any more
+	// The response headers have been sent, so the session cookie cannot be renewed.
+	r = r.WithContext(context.WithValue(r.Context(), writerKey{}, nil))
 	who, err := a.login(s, r)
 	if err != nil {
 		return nil, err
@@ -36,7 +38,7 @@ func (a *api) look(r *http.Request) (map[string]any, error) {
 	if !who.SeesAll() {
 		s = s.Only(who.Sees)
 	}
-	for name, pattern := range told {
+	for name, pattern := range streamedRoutes {
 		t := a.routes[pattern]
 		if t.Permitted(who, "") != nil {
 			continue
@@ -48,10 +50,11 @@ func (a *api) look(r *http.Request) (map[string]any, error) {
 	return all, nil
 }
 
-// endingKey is that of a server's end in the contexts of its requests.
+// endingKey is the key under which a request's context holds the HTTP server's context.
 type endingKey struct{}
 
-// ending is closed when the server is to end that has got a request. The request's own context goes on then, so that others are answered.
+// ending returns a channel that is closed when the HTTP server starts to shut down. Streams need it
+// because request contexts are not canceled then, so that ordinary requests can finish.
 func ending(ctx context.Context) <-chan struct{} {
 	if end, ok := ctx.Value(endingKey{}).(context.Context); ok {
 		return end.Done()

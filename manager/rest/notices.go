@@ -10,10 +10,11 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Some of what is asked for has an effect that people may not have in mind. Where that could cost data or stop writes the request is refused, with what
-// would do. Else the answer says it, in notices.
+// Some database changes have side effects that users may not expect. A memory limit that would
+// block writes is rejected, with advice. Other side effects are reported in the response's notices.
 
-// notices returns what the answer says of a database that is made or changed. was is nil for a new one, and used are the bytes of its data.
+// notices returns the warnings for creating or changing a database. was is nil for a new database,
+// and used is the size of its data in bytes.
 func notices(was, is *state.Wanted, used int64) []string {
 	all := []string{}
 	if was == nil {
@@ -53,12 +54,13 @@ func nameNotices(s *state.State, was, is string) (all []string) {
 	return all
 }
 
-// shrinks reports whether less data fits into a database than before.
+// shrinks reports whether a change lowers a database's memory limit.
 func shrinks(was, is *state.Wanted) bool {
 	return is.Size != 0 && (was.Size == 0 || is.Memory() < was.Memory())
 }
 
-// fits returns why a database can't have less memory, nil if it can. Only where all keys may be deleted does it go on taking writes.
+// fits rejects lowering the memory limit below the size of the data, unless an allkeys eviction
+// policy lets the database keep accepting writes.
 func fits(was, is *state.Wanted, used int64) error {
 	if !shrinks(was, is) || used <= is.Memory() || strings.HasPrefix(is.Eviction, "allkeys-") {
 		return nil

@@ -10,13 +10,15 @@ import (
 	"github.com/quorate/quorate/manager/users"
 )
 
-// password adds the routes by which people change their passwords: PUT replaces all, POST adds one and DELETE removes one. Who manages users may do it for
-// others. Who runs the manager of a machine needs no old password: he can always get in again.
+// password adds the routes for the passwords of cluster users: PUT replaces all, POST adds one and
+// DELETE removes one. Setting one's own password here requires the old one. Callers with the
+// update_user permission can set other users' passwords without it. That includes the owner of the
+// local socket, who can therefore always restore access.
 func (a *api) password() {
 	for _, method := range []string{http.MethodPut, http.MethodPost, http.MethodDelete} {
 		a.handle(method+" /v1/users/password", access.OwnAccount, func(r *request) (any, error) {
 			var in struct {
-				Username string `json:"username"` // or e-mail address; "": one's own
+				Username string `json:"username"` // or e-mail address; "" means the caller
 				Old      string `json:"old_password"`
 				New      string `json:"new_password"`
 			}
@@ -43,7 +45,7 @@ func (a *api) password() {
 				if err != nil {
 					return nil, err
 				}
-				in.New, all["password"] = drawn, drawn // nobody can ask for it again
+				in.New, all["password"] = drawn, drawn // a generated password is returned only once
 			}
 			if own && method != http.MethodDelete {
 				right, err := machine.Users{Manager: a.m}.Login(r.s, u, in.Old, r.RemoteAddr)

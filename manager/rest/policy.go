@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// policy returns the routes of the policy for the whole cluster, which has settings of several features.
+// policy returns the routes of /v1/cluster/policy, which combines backup and metrics settings.
 func policy(c exporter.Changer) []*route.Route {
 	shown := func(s *state.State) map[string]any {
 		all := backups.ShownPolicy(s)
@@ -26,7 +26,7 @@ func policy(c exporter.Changer) []*route.Route {
 			}
 			err := r.Decode(&in)
 			s := r.State
-			if err == nil && in.Backups != nil { // first, as only it can be refused
+			if err == nil && in.Backups != nil { // first, because only this value can be invalid
 				s, err = backups.SetMost(r.Context(), c, r.Who.Name, *in.Backups)
 			}
 			if err == nil && in.Names != nil {

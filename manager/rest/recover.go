@@ -7,13 +7,14 @@ import (
 	"github.com/quorate/quorate/manager/machine"
 )
 
-// recover adds the route that has a cluster go on without machines that are gone for good. Redis Enterprise has it for machines that are in no
-// cluster, with a file of the old one; here each machine has that. So it is for users, and the request needs no body.
+// recover adds the route that recovers a cluster from the permanent loss of machines. Redis
+// Enterprise serves it on a machine outside any cluster, given a file with the old cluster's state.
+// Here every machine already has that state, so the route requires a login and takes no body.
 func (a *api) recover() {
 	a.handle("POST /v1/bootstrap/recover_cluster", access.ActOnCluster, func(r *request) (any, error) {
 		m := machine.Recoverer{Manager: a.m}
 		recover := m.Recover
-		if r.try() {
+		if r.dryRun() {
 			recover = func(ctx context.Context, _ string) (*machine.RecoveryPlan, error) { return m.Plan(ctx) }
 		}
 		o, err := recover(r.Context(), r.who.Name)
@@ -24,7 +25,7 @@ func (a *api) recover() {
 	})
 }
 
-// shownPlan writes what a recovery does.
+// shownPlan returns the API representation of a recovery plan.
 func shownPlan(o *machine.RecoveryPlan) map[string]any {
 	databases := []any{}
 	for _, f := range o.Databases {

@@ -9,14 +9,16 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// The fields by which a database becomes a region. Redis Enterprise names the source of a copy by a URI with the password of its administrator: here that
-// is the secret of the regions. It is never shown, and a URI that comes back without it changes nothing.
+// This file handles the fields that make a database a region. In Redis Enterprise, replica_sources
+// holds the source's URI with its administrator's password. Here that password is the regions'
+// shared secret. The URI in a response omits it, and a request without it keeps the stored secret.
 
 type source struct {
 	URI string `json:"uri"`
 }
 
-// unnamedRegion is the name of a copy whose request has none, as those for Redis Enterprise haven't.
+// unnamedRegion is the default name of a secondary region. Requests written for Redis Enterprise
+// include no region name.
 const unnamedRegion = "replica"
 
 func readSources(w *draft, text json.RawMessage) error {
@@ -32,7 +34,8 @@ func readSources(w *draft, text json.RawMessage) error {
 	switch {
 	case len(all) > 1:
 		return errors.New("specify only one source: the database discovers the other regions automatically")
-	case err != nil || u.Scheme != "redis" && u.Scheme != "rediss" || u.Port() == "": // err has the secret in it
+	// Do not return err, which would contain the secret.
+	case err != nil || u.Scheme != "redis" && u.Scheme != "rediss" || u.Port() == "":
 		return errors.New("the URI must have the form redis://admin:SECRET@HOST:PORT")
 	}
 	w.Region.Of, w.sourceTLS = u.Host, u.Scheme == "rediss"
@@ -42,7 +45,7 @@ func readSources(w *draft, text json.RawMessage) error {
 	return nil
 }
 
-// region completes what was said about it.
+// region validates the region settings, and fills in a default name or a generated secret.
 func (w *draft) region() error {
 	switch r := &w.Region; {
 	case w.sourceTLS && !w.TLS:

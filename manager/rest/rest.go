@@ -48,35 +48,36 @@ import (
 
 // api answers requests for a manager.
 type api struct {
-	m        *machine.Manager
-	mux      *http.ServeMux
-	all      *http.ServeMux          // see muxOf
-	routes   map[string]*route.Route // by their patterns; those that need no login have no right
-	audit    *audit.Log
-	told     refusals
-	sessions *session.Sessions
-	logins   *sso.Logins
-	// outside knows people who are no users of the cluster; nil: there are none.
-	outside access.Directory
-	guests  *trust.Guests
+	m           *machine.Manager
+	mux         *http.ServeMux
+	all         *http.ServeMux          // see muxOf
+	routes      map[string]*route.Route // by pattern; routes without a login have no Right
+	audit       *audit.Log
+	logThrottle throttle
+	sessions    *session.Sessions
+	logins      *sso.Logins
+	// directory authenticates users who are not local to the cluster. It may be nil.
+	directory access.Directory
+	guests    *trust.Guests
 }
 
-// request is one with a user who may make it.
+// request is an authenticated and authorized request.
 type request struct {
 	*http.Request
 	who   *access.Principal
 	body  []byte
-	s     *state.State // as far as it exists for him
+	s     *state.State // without the databases that are hidden from the caller
 	asked *route.Request
 }
 
 func (r *request) number(name string) (int, error)    { return r.asked.Number(name) }
 func (r *request) database() (*state.Database, error) { return r.asked.Database() }
-func (r *request) try() bool                          { return r.asked.Try }
+func (r *request) dryRun() bool                       { return r.asked.Try }
 
 var decode, decodeAll = route.Decode, route.DecodeAll
 
-// survey returns how the machines are. The answer can be that of another request half a second ago, unless this one's header says "no-cache".
+// survey returns the live status of the machines, and of the shards that the caller may see. The
+// result may be cached for half a second, unless the request has Cache-Control: no-cache.
 func (a *api) survey(r *request) *survey.Survey {
 	ask := a.m.Survey
 	if r.Header.Get("Cache-Control") == "no-cache" {
@@ -94,13 +95,13 @@ func (a *api) survey(r *request) *survey.Survey {
 // Handler returns the API of a manager.
 func Handler(m *machine.Manager) *API {
 	a := routes(m)
-	return &API{a.door(), a}
+	return &API{a.rootHandler(), a}
 }
 
 func routes(m *machine.Manager) *api {
 	a := &api{m: m, mux: http.NewServeMux(), all: http.NewServeMux(), routes: map[string]*route.Route{}}
 	if m != nil {
-		a.outside, a.sessions = &ldap.People{State: m.State}, &session.Sessions{Cluster: m.Operator()}
+		a.directory, a.sessions = &ldap.People{State: m.State}, &session.Sessions{Cluster: m.Operator()}
 		a.guests = trust.NewGuests(a.guestLocked)
 		a.logins = &sso.Logins{State: m.State}
 		a.audit = m.Audit()
@@ -126,7 +127,8 @@ func routes(m *machine.Manager) *api {
 	return a
 }
 
-// features returns the routes of packages that bring their own: see package route. A feature that has some adds them here.
+// features returns the routes that other packages define (see package route). Register a new
+// feature's routes here.
 func features(m *machine.Manager) []*route.Route {
 	return slices.Concat(
 		users.Routes(m.Operator()),
@@ -146,37 +148,38 @@ func features(m *machine.Manager) []*route.Route {
 	)
 }
 
-// handle adds a route for those who have a right. run returns what is answered as JSON.
+// handle adds a route that requires a permission. The result of run is sent as JSON.
 func (a *api) handle(pattern string, right access.Right, run func(*request) (any, error)) {
-	a.add(&route.Route{Pattern: pattern, Right: right, Some: slices.Contains(ofSome, pattern), Tries: slices.Contains(canTry, pattern),
+	a.add(&route.Route{Pattern: pattern, Right: right, Some: slices.Contains(multiDatabaseRoutes, pattern), Tries: slices.Contains(dryRunRoutes, pattern),
 		AnyUser: strings.HasSuffix(pattern, " /v1/users/password"), Run: func(q *route.Request) (any, error) { return run(&request{q.Request, q.Who, q.Body, q.State, q}) }})
 }
 
-// add adds a route of a feature.
+// add registers a route with authentication, auditing and ETag support.
 func (a *api) add(t *route.Route) {
 	a.routes[t.Pattern] = t
 	a.muxOf(t.Pattern).HandleFunc(t.Pattern, a.logged(conditional(t, a.m.Latest)))
 }
 
-// open adds a route for everybody.
+// open adds a route that needs no login.
 func (a *api) open(pattern string, run http.HandlerFunc) {
 	a.routes[pattern] = &route.Route{Pattern: pattern}
 	a.mux.HandleFunc(pattern, run)
 }
 
-// logged answers requests of users, and writes down what they change.
+// logged returns a handler that authenticates the caller, runs the route, audits the request and
+// writes the response.
 func (a *api) logged(t *route.Route) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		entry := &audit.Request{Time: time.Now().UTC(), Method: r.Method, Path: r.URL.Path, Status: http.StatusOK}
 		if r.Context().Value(owner{}) == nil {
 			entry.From = addressOf(r.RemoteAddr)
 		}
-		v, err := a.answer(r.WithContext(context.WithValue(audit.With(r.Context(), entry), answering{}, w)), entry, t)
+		v, err := a.answer(r.WithContext(context.WithValue(audit.With(r.Context(), entry), writerKey{}, w)), entry, t)
 		if err != nil {
 			status, said := explain(err)
 			entry.Status, entry.Code, entry.Reason = status, said.Code, said.Description
 		}
-		a.note(entry)
+		a.auditRequest(entry)
 		if err != nil {
 			fail(w, err)
 			return
@@ -193,7 +196,7 @@ func (a *api) logged(t *route.Route) http.HandlerFunc {
 	}
 }
 
-// answer finds out who has sent a request, and has its route answer it.
+// answer authenticates the caller and runs the route.
 func (a *api) answer(r *http.Request, entry *audit.Request, t *route.Route) (any, error) {
 	if r.Context().Value(owner{}) == nil {
 		a.m.Freshen(r.Context())
@@ -210,17 +213,18 @@ func (a *api) answer(r *http.Request, entry *audit.Request, t *route.Route) (any
 	return t.Answer(r, who, a.m.WithLocalAlerts(s))
 }
 
-// owner marks requests of who runs the manager.
+// owner is the context key that marks requests from the local socket.
 type owner struct{}
 
-// Owner is the API for who runs the manager: he may do what administrators may, without being one. Only he may reach it.
+// Owner wraps the API so that requests without credentials have administrator permissions. It must
+// be reachable only by the system user who runs the manager.
 func Owner(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), owner{}, true)))
 	})
 }
 
-// refused is how errors are answered. Older clients look for message, newer ones for description.
+// refused is the body of an error response. Older clients read message, newer ones description.
 type refused struct {
 	Code        string `json:"error_code"`
 	Description string `json:"description"`
@@ -231,7 +235,7 @@ func refusal(code, text string) refused { return refused{code, text, text} }
 
 func fail(w http.ResponseWriter, err error) {
 	switch {
-	case errors.Is(err, errStranger), errors.Is(err, session.ErrEnded):
+	case errors.Is(err, errBadCredentials), errors.Is(err, session.ErrEnded):
 		w.Header().Set("WWW-Authenticate", `Basic realm="Quorate", charset="UTF-8"`)
 	case errors.Is(err, trust.ErrBusy):
 		w.Header().Set("Retry-After", "1")
@@ -240,12 +244,12 @@ func fail(w http.ResponseWriter, err error) {
 	write(w, status, said)
 }
 
-// explain returns how an error is answered.
+// explain maps an error to an HTTP status and a response body.
 func explain(err error) (status int, said refused) {
 	var p *state.Problem
 	var bad *route.Malformed
 	switch {
-	case errors.Is(err, errStranger), errors.Is(err, session.ErrEnded):
+	case errors.Is(err, errBadCredentials), errors.Is(err, session.ErrEnded):
 		return http.StatusUnauthorized, refusal("unauthorized", err.Error())
 	case errors.Is(err, trust.ErrBusy):
 		return http.StatusTooManyRequests, refusal("too_many_logins", err.Error())
@@ -266,9 +270,10 @@ func explain(err error) (status int, said refused) {
 		return http.StatusPreconditionFailed, said
 	case p.Code == "unauthorized_action" || p.Code == "password_expired":
 		return http.StatusForbidden, said
-	case p.Code == "shard_is_slave" || p.Code == "failover_shards_different_bdb": // as Redis Enterprise has it
+	// Redis Enterprise returns 400 for the codes in this case and the next.
+	case p.Code == "shard_is_slave" || p.Code == "failover_shards_different_bdb":
 		return http.StatusBadRequest, said
-	case slices.Contains([]string{"illegal_fields_combination", "invalid_dn_param", "invalid_name_param", "invalid_role_uids_param"}, p.Code): // as there
+	case slices.Contains([]string{"illegal_fields_combination", "invalid_dn_param", "invalid_name_param", "invalid_role_uids_param"}, p.Code):
 		return http.StatusBadRequest, said
 	case p.Code == "no_quorum" || p.Code == "node_not_in_cluster" || p.Code == "directory_unavailable":
 		return http.StatusServiceUnavailable, said
@@ -283,7 +288,7 @@ func write(w http.ResponseWriter, status int, v any) {
 	if text, is := v.(*route.Text); is {
 		w.Header().Set("Content-Type", text.Type)
 		w.WriteHeader(status)
-		_, _ = w.Write(text.Text) // who has asked is gone
+		_, _ = w.Write(text.Text) // fails only if the client has disconnected
 		return
 	}
 	b, err := json.Marshal(v)
@@ -292,27 +297,28 @@ func write(w http.ResponseWriter, status int, v any) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_, _ = w.Write(append(b, '\n')) // who has asked is gone
+	_, _ = w.Write(append(b, '\n')) // fails only if the client has disconnected
 }
 
-// ofSome are the routes about databases that their path doesn't name.
-var ofSome = []string{"POST /v1/shards/{uid}/actions/{action}", "POST /v1/shards/actions/{action}"}
+// multiDatabaseRoutes act on databases that the path does not name. See route.Route.Some.
+var multiDatabaseRoutes = []string{"POST /v1/shards/{uid}/actions/{action}", "POST /v1/shards/actions/{action}"}
 
-// canTry are the routes that only say whether they would succeed if the request has dry_run.
-var canTry = []string{"POST /v1/bdbs", "POST /v1/bdbs/adopt", "PUT /v1/bdbs/{uid}", "PUT /v1/bdbs/{uid}/passwords", "POST /v1/bdbs/{uid}/passwords",
+// dryRunRoutes are the routes that support ?dry_run.
+var dryRunRoutes = []string{"POST /v1/bdbs", "POST /v1/bdbs/adopt", "PUT /v1/bdbs/{uid}", "PUT /v1/bdbs/{uid}/passwords", "POST /v1/bdbs/{uid}/passwords",
 	"DELETE /v1/bdbs/{uid}/passwords", "POST /v1/bootstrap/recover_cluster", "POST /v1/shards/{uid}/actions/{action}", "POST /v1/shards/actions/{action}",
 	"POST /v1/users", "PUT /v1/users/{uid}", "POST /v1/bdbs/{uid}/users"}
 
-// stamp writes a time as Redis Enterprise does.
-func stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05Z") }
+// timestamp formats a time as Redis Enterprise does.
+func timestamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05Z") }
 
-// Serve answers requests on a listener with TLS until ctx ends.
+// Serve calls serve, which must run server, and starts a graceful shutdown when ctx ends. It does
+// not wait for requests in flight.
 func Serve(ctx context.Context, server *http.Server, serve func() error) error {
 	server.BaseContext = func(net.Listener) context.Context { return context.WithValue(context.Background(), endingKey{}, ctx) }
 	stop := context.AfterFunc(ctx, func() {
 		late, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
-		_ = server.Shutdown(late) // then the rest is cut off
+		_ = server.Shutdown(late) // remaining connections end with the process
 	})
 	defer stop()
 	if err := serve(); !errors.Is(err, http.ErrServerClosed) {
@@ -321,7 +327,7 @@ func Serve(ctx context.Context, server *http.Server, serve func() error) error {
 	return nil
 }
 
-// hasWord reports whether a list of words separated by commas has one.
+// hasWord reports whether a comma-separated list contains word.
 func hasWord(list, word string) bool {
 	for w := range strings.SplitSeq(list, ",") {
 		if strings.TrimSpace(w) == word {

@@ -10,15 +10,15 @@ import (
 	"github.com/quorate/quorate/manager/session"
 )
 
-// answering is the key of the http.ResponseWriter in the context of a request: sessions are in headers.
-type answering struct{}
+// writerKey is the context key of the http.ResponseWriter, which is needed to set session cookies.
+type writerKey struct{}
 
 func (r *request) writer() http.ResponseWriter {
-	return r.Context().Value(answering{}).(http.ResponseWriter)
+	return r.Context().Value(writerKey{}).(http.ResponseWriter)
 }
 
-// endsIn is how long a logout waits for the other machines.
-const endsIn = 5 * time.Second
+// logoutTimeout is how long a logout waits for the cluster to store the revocation.
+const logoutTimeout = 5 * time.Second
 
 // session adds the routes by which browsers log in and out: see package session.
 func (a *api) session() {
@@ -46,23 +46,24 @@ func (a *api) session() {
 		begin(w, r)
 	})
 	a.handle("DELETE /v1/session", access.OwnAccount, func(r *request) (any, error) {
-		ctx, cancel := context.WithTimeout(r.Context(), endsIn)
+		ctx, cancel := context.WithTimeout(r.Context(), logoutTimeout)
 		defer cancel()
-		if err := a.sessions.End(r.writer(), r.WithContext(ctx)); err != nil { // the browser has forgotten it all the same
+		// The browser's cookie is cleared even if the revocation cannot be stored.
+		if err := a.sessions.End(r.writer(), r.WithContext(ctx)); err != nil {
 			a.m.Operator().Complain("cannot record a logout; a copy of the session cookie stays valid for a few more minutes", err)
 		}
 		return map[string]any{}, nil
 	})
 }
 
-// visitor returns who has sent a request by his session.
-func (a *api) visitor(r *http.Request) (*access.Principal, error) {
-	w, _ := r.Context().Value(answering{}).(http.ResponseWriter)
+// sessionUser authenticates a request by its session cookie.
+func (a *api) sessionUser(r *http.Request) (*access.Principal, error) {
+	w, _ := r.Context().Value(writerKey{}).(http.ResponseWriter)
 	return a.sessions.Of(w, r)
 }
 
-// loggedIn reports whether a request has a session's cookie.
-func loggedIn(r *http.Request) bool {
+// hasSessionCookie reports whether a request has a session cookie, valid or not.
+func hasSessionCookie(r *http.Request) bool {
 	_, err := r.Cookie(session.Cookie)
 	return err == nil
 }

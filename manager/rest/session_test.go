@@ -29,7 +29,7 @@ func TestCookie(t *testing.T) {
 		basic        bool
 		want         error
 	}{
-		{http.MethodGet, "none", false, nil}, {http.MethodPut, "same-origin", false, nil}, {http.MethodPut, "same-site", false, session.ErrElsewhere}, {http.MethodGet, "same-origin", true, errStranger},
+		{http.MethodGet, "none", false, nil}, {http.MethodPut, "same-origin", false, nil}, {http.MethodPut, "same-site", false, session.ErrElsewhere}, {http.MethodGet, "same-origin", true, errBadCredentials},
 	} {
 		r := httptest.NewRequest(test.method, "https://cluster.local/v1/bdbs", nil)
 		r.AddCookie(w.Result().Cookies()[0])

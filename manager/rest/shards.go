@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// moving adds the routes by which people say where shards are, and which copy leads. The answer comes when that is stored: how far it is the
-// action says, or the database.
+// moving adds the routes for shard migration and failover. They respond once the request is stored;
+// clients then poll the action or the database for progress.
 func (a *api) moving() {
 	for route, named := range map[string]bool{"POST /v1/shards/{uid}/actions/{action}": true, "POST /v1/shards/actions/{action}": false} {
 		a.handle(route, access.MoveShard, func(r *request) (any, error) {
@@ -21,7 +21,8 @@ func (a *api) moving() {
 				Try    bool          `json:"dry_run"`
 				Roles  bool          `json:"preserve_roles"`
 				Move   bool          `json:"require_move"`
-				// Every machine answers clients, so no endpoint has to follow the shard; and several databases move at the same time.
+				// Rebind and Most are ignored: every machine accepts clients, so no endpoint needs
+				// to move, and databases always migrate concurrently.
 				Rebind bool `json:"force_rebind"`
 				Most   int  `json:"max_concurrent_bdb_migrations"`
 				Zones  bool `json:"override_rack_policy"`
@@ -46,7 +47,7 @@ func (a *api) moving() {
 			if err != nil {
 				return nil, err
 			}
-			try := in.Try || r.try()
+			try := in.Try || r.dryRun()
 			switch r.PathValue("action") {
 			case "failover":
 				d, err := a.m.FailOverTo(r.Context(), r.who, ids, target[0], try)
@@ -69,7 +70,7 @@ func (a *api) moving() {
 	}
 }
 
-// numbers reads those that are texts in some clients.
+// numbers parses IDs, which some clients send as JSON strings.
 func numbers(all []json.Number) ([]int, error) {
 	var read []int
 	for _, one := range all {

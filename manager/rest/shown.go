@@ -6,12 +6,14 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Clients of a database with TLS see the certificate of the machine that they connect to, which is renewed by itself. Some know only others: then
-// the owner gives one, by tls_certificate and tls_key, and has to replace it before it ends. Redis Enterprise has one such certificate, for all
-// databases. The key is never answered.
+// By default, a database with TLS presents the certificate of the machine that the client connects
+// to, which is renewed automatically. For clients that trust only other CAs, users can set a custom
+// certificate (tls_certificate and tls_key), which they must replace before it expires. Unlike in
+// Redis Enterprise, it is set per database. Responses never include the key.
 
-// shown reads which certificate clients are to see. One that is sent back without its key is the same as before.
-func (w *draft) shown() error {
+// applyCertificate validates and sets the custom certificate, or removes it if it is empty. Sending
+// back the current certificate without its key changes nothing.
+func (w *draft) applyCertificate() error {
 	is := ""
 	if w.Shown != nil {
 		is = w.Shown.Certificate
@@ -33,17 +35,17 @@ func (w *draft) shown() error {
 	return nil
 }
 
-func shownCertificate(w *state.Wanted) string {
+func customCertificate(w *state.Wanted) string {
 	if w.Shown == nil {
 		return ""
 	}
 	return w.Shown.Certificate
 }
 
-// shownUntil returns when that certificate ends, "" if it is renewed by itself.
-func shownUntil(w *state.Wanted) string {
+// certificateExpiry returns when the custom certificate expires, or "" if there is none.
+func certificateExpiry(w *state.Wanted) string {
 	if w.Shown == nil {
 		return ""
 	}
-	return stamp(w.Shown.Ends())
+	return timestamp(w.Shown.Ends())
 }

@@ -14,12 +14,12 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// signOn adds the pages by which browsers log in at a provider: one begins there, and comes back to the other.
+// signOn adds the single sign-on routes: the redirect to the identity provider, and its callback.
 func (a *api) signOn() {
 	a.open("GET "+sso.LoginPath, func(w http.ResponseWriter, r *http.Request) {
 		if err := a.logins.Start(w, r); err != nil {
 			status, said := explain(err)
-			if status == http.StatusInternalServerError { // the provider's
+			if status == http.StatusInternalServerError { // attribute unclassified errors to the provider
 				status = http.StatusBadGateway
 			}
 			sso.Show(w, status, "", said.Description)
@@ -39,12 +39,12 @@ func (a *api) signOn() {
 		if errors.As(err, &sso.Stray{}) {
 			entry.Status = http.StatusUnauthorized
 		}
-		a.note(entry)
+		a.auditRequest(entry)
 		sso.Show(w, entry.Status, back, entry.Reason)
 	})
 }
 
-// admit begins a session for somebody whom the provider knows.
+// admit starts a session for a user whom the provider has authenticated, if the user has a role.
 func (a *api) admit(w http.ResponseWriter, person sso.Person) error {
 	s := a.sessions.Cluster.State()
 	if who := session.Guest(s, access.SSO, person.Name, person.Groups, access.Password); who != nil {

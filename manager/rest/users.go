@@ -14,23 +14,23 @@ import (
 	"github.com/quorate/quorate/manager/users"
 )
 
-// editor changes who may do what, for who has sent a request.
+// editor returns an editor of users and permissions that acts on behalf of the caller.
 func (a *api) editor(r *request) users.Editor {
-	return users.Editor{Cluster: a.m.Operator(), By: r.who, Try: r.try()}
+	return users.Editor{Cluster: a.m.Operator(), By: r.who, Try: r.dryRun()}
 }
 
-// userFields are what a request says of a user. Those that it doesn't have stay.
+// userFields is the request body for creating or changing a user. Absent fields keep their values.
 type userFields struct {
 	Email    *string   `json:"email"`
 	Name     *string   `json:"name"`
 	Password string    `json:"password"`
 	Roles    *[]int    `json:"role_uids"`
-	Role     string    `json:"role"` // one of the seven kinds, for clients from before there were roles
+	Role     string    `json:"role"` // a management level, for clients that predate role_uids
 	Method   string    `json:"auth_method"`
 	Alerts   *bool     `json:"email_alerts"`
 	Of       *[]string `json:"bdbs_email_alerts"`
 	Cluster  *bool     `json:"cluster_email_alerts"`
-	// Requests may bring back what they have got.
+	// Read-only fields, which are accepted and ignored because clients send them back.
 	ID      json.RawMessage `json:"uid"`
 	Status  json.RawMessage `json:"status"`
 	Issued  json.RawMessage `json:"password_issue_date"`
@@ -57,7 +57,7 @@ func (in *userFields) edit(s *state.State, u *state.User) error {
 	switch {
 	case in.Roles != nil:
 		u.Roles = slices.Clone(*in.Roles)
-	case in.Role != "" && in.Role != roleOf(s, u): // else it is what the answer had
+	case in.Role != "" && in.Role != roleOf(s, u): // an unchanged value must not reset the roles
 		u.Roles = nil
 		for _, id := range slices.Sorted(maps.Keys(s.Roles)) {
 			if r := s.Roles[id]; string(r.Management) == in.Role && r.Databases == nil {
@@ -81,7 +81,7 @@ func (in *userFields) edit(s *state.State, u *state.User) error {
 	return nil
 }
 
-// roleOf returns what a user may do most.
+// roleOf returns a user's highest management level.
 func roleOf(s *state.State, u *state.User) string {
 	var all []access.Management
 	for _, g := range s.GrantsOf(u) {
@@ -90,7 +90,7 @@ func roleOf(s *state.State, u *state.User) string {
 	return string(access.Strongest(all))
 }
 
-// user writes one for the API.
+// user returns the API representation of a user.
 func user(s *state.State, u *state.User) map[string]any {
 	status := "active"
 	switch now := time.Now(); {
@@ -99,18 +99,18 @@ func user(s *state.State, u *state.User) map[string]any {
 	case s.Cluster.PasswordsExpired(u, now):
 		status = "password_expired"
 	}
-	since := s.Cluster.Created // of one from before that was written down
+	since := s.Cluster.Created // the fallback for passwords stored without an issue date
 	for _, l := range u.Logins() {
 		if l.Since.After(since) {
 			since = l.Since
 		}
 	}
 	return map[string]any{"uid": u.ID, "email": u.Email, "name": u.Name, "role": roleOf(s, u), "role_uids": orEmpty(u.Roles), "auth_method": "regular", "status": status,
-		"password_issue_date": stamp(since), "email_alerts": !u.Mail.Off, "bdbs_email_alerts": orEmpty(u.Mail.Databases), "cluster_email_alerts": u.Mail.Cluster,
+		"password_issue_date": timestamp(since), "email_alerts": !u.Mail.Off, "bdbs_email_alerts": orEmpty(u.Mail.Databases), "cluster_email_alerts": u.Mail.Cluster,
 		"database_user": u.Account()}
 }
 
-// users adds the routes about people.
+// users adds the routes for cluster users, their permissions and tokens.
 func (a *api) users() {
 	a.handle("GET /v1/users", access.ViewUsers, func(r *request) (any, error) {
 		all := []any{}
@@ -147,12 +147,12 @@ func (a *api) users() {
 			return nil, err
 		}
 		all := user(s, made)
-		if drawn != "" && !r.try() { // nobody can ask for it again
+		if drawn != "" && !r.dryRun() { // a generated password is returned only once
 			all["password"] = drawn
 		}
 		return all, nil
 	})
-	// Everybody may change his own name, password and mail.
+	// Users may change their own name, password and e-mail settings.
 	a.handle("PUT /v1/users/{uid}", access.OwnAccount, func(r *request) (any, error) {
 		u, err := r.user()
 		if err != nil {
@@ -178,7 +178,7 @@ func (a *api) users() {
 		}
 		return map[string]any{}, a.editor(r).DeleteUser(r.Context(), id)
 	})
-	// Redis Enterprise ends the lock of a name by a new password.
+	// Redis Enterprise has no such route: it clears a lockout by setting a new password.
 	a.handle("POST /v1/users/actions/unlock", access.UpdateUser, func(r *request) (any, error) {
 		var in struct {
 			Username string `json:"username"` // or e-mail address
@@ -214,7 +214,7 @@ func notOwn() error {
 	return &state.Problem{Code: "unauthorized_action", Text: "changing another user requires the permission update_user"}
 }
 
-// strongest returns the kind of role by which somebody may do most.
+// strongest returns the caller's highest management level.
 func (r *request) strongest() access.Management {
 	var all []access.Management
 	for _, g := range r.who.Grants {
@@ -223,7 +223,7 @@ func (r *request) strongest() access.Management {
 	return access.Strongest(all)
 }
 
-// user returns the one whom the path names.
+// user returns the user that the path names.
 func (r *request) user() (*state.User, error) {
 	id, err := r.number("uid")
 	if err != nil {
@@ -235,7 +235,7 @@ func (r *request) user() (*state.User, error) {
 	return nil, &state.Problem{Code: "user_not_exist", Text: "user " + r.PathValue("uid") + " does not exist", Missing: true}
 }
 
-// authorize answers a token that stands for the password for a while.
+// authorize issues a JWT that the caller can use instead of a password until it expires.
 func (a *api) authorize(r *request) (any, error) {
 	in := struct {
 		Seconds int `json:"ttl"`
@@ -259,7 +259,7 @@ func (a *api) authorize(r *request) (any, error) {
 	return map[string]any{"access_token": token}, err
 }
 
-// lockout are the fields of the cluster that say when names are locked. Those that a request doesn't have stay.
+// lockout holds the login lockout fields of PUT /v1/cluster. Absent fields keep their values.
 type lockout struct {
 	Threshold  *int `json:"login_lockout_threshold"`
 	ResetAfter *int `json:"login_lockout_counter_reset_after"`
@@ -274,10 +274,10 @@ func (l lockout) edit(rules *state.Lockout) {
 	}
 }
 
-// passwordRules are the fields of the cluster that say what passwords of users have to be like.
+// passwordRules holds the password policy fields of PUT /v1/cluster.
 type passwordRules struct {
 	Complex *bool `json:"password_complexity"`
-	Least   *int  `json:"password_min_length"` // of a complex one
+	Least   *int  `json:"password_min_length"` // applies only with Complex
 	Days    *int  `json:"password_expiration_duration"`
 }
 
