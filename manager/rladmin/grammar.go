@@ -10,7 +10,9 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
-// command is what some words do. They begin with its form, where <id> is any word and on|off one of two. Behind it are keywords in any order.
+// command defines the syntax and handler of an rladmin command. A command line starts with the
+// words of form, in which <id> matches any word and on|off matches either alternative. Keywords
+// follow in any order.
 type command struct {
 	form string
 	keys []key
@@ -18,10 +20,10 @@ type command struct {
 	run  func(*call) error
 }
 
-// key is a keyword with its values, if it has any.
+// key is a keyword argument. If of is set, it lists the allowed values.
 type key struct {
 	name   string
-	values int // how many follow; many: up to the next keyword
+	values int // number of values; many means all up to the next keyword
 	of     []string
 }
 
@@ -41,7 +43,7 @@ func (k key) String() string {
 	return "[" + k.name + " " + value + "]"
 }
 
-// usage is how the command is typed.
+// usage returns the command's synopsis.
 func (c *command) usage() string {
 	text := c.form
 	for _, k := range c.keys {
@@ -50,8 +52,8 @@ func (c *command) usage() string {
 	return text
 }
 
-// begins reports whether words fit the tokens of a form, as far as there are both.
-func begins(tokens, words []string) bool {
+// matchesPrefix reports whether words match the tokens of a form, up to the shorter length.
+func matchesPrefix(tokens, words []string) bool {
 	for i := range min(len(tokens), len(words)) {
 		if !strings.HasPrefix(tokens[i], "<") && !slices.Contains(strings.Split(tokens[i], "|"), words[i]) {
 			return false
@@ -60,13 +62,14 @@ func begins(tokens, words []string) bool {
 	return true
 }
 
-// parse finds the command that words mean, with those for the <id>s and on|offs of its form, and with the values of its keywords.
+// parse returns the command with the longest matching form, the words that matched the form's
+// placeholders and alternatives, and the values of its keywords.
 func parse(all []*command, words []string) (*command, []string, map[string][]string, error) {
 	var found *command
 	var form []string
 	for _, c := range all {
 		tokens := strings.Fields(c.form)
-		if len(tokens) <= len(words) && len(tokens) > len(form) && begins(tokens, words) {
+		if len(tokens) <= len(words) && len(tokens) > len(form) && matchesPrefix(tokens, words) {
 			found, form = c, tokens
 		}
 	}
@@ -83,7 +86,7 @@ func parse(all []*command, words []string) (*command, []string, map[string][]str
 	return found, chosen, values, err
 }
 
-// unknown says what can follow the words that make sense.
+// unknown returns an error that lists what may follow the longest valid prefix of words.
 func unknown(all []*command, words []string) error {
 	for n := len(words); n >= 0; n-- {
 		if next := following(all, words[:n]); len(next) > 0 {
@@ -93,7 +96,7 @@ func unknown(all []*command, words []string) error {
 			return fmt.Errorf("unknown word %q: expected one of %s", remote.Clean(words[n]), strings.Join(next, ", "))
 		}
 	}
-	return errors.New("type help") // never: there are always commands
+	return errors.New("type help") // unreachable: the empty prefix always has completions
 }
 
 func (c *command) key(name string) *key {
@@ -103,7 +106,7 @@ func (c *command) key(name string) *key {
 	return nil
 }
 
-// parseKeys reads the words behind the form.
+// parseKeys parses the keyword arguments that follow the form.
 func (c *command) parseKeys(words []string) (map[string][]string, error) {
 	values := map[string][]string{}
 	for i := 0; i < len(words); {
@@ -130,12 +133,12 @@ func (c *command) parseKeys(words []string) (map[string][]string, error) {
 	return values, nil
 }
 
-// following returns the words that can stand behind others, sorted. Of what only the user knows there are none.
+// following returns the sorted completions for the next word. It omits placeholders such as <id>.
 func following(all []*command, words []string) []string {
 	next := map[string]bool{}
 	for _, c := range all {
 		tokens := strings.Fields(c.form)
-		if c.help == "" || !begins(tokens, words) {
+		if c.help == "" || !matchesPrefix(tokens, words) {
 			continue
 		}
 		if len(words) < len(tokens) {
@@ -152,9 +155,9 @@ func following(all []*command, words []string) []string {
 	return slices.Sorted(maps.Keys(next))
 }
 
-// followingKeys returns what can stand behind keywords and their values.
+// followingKeys returns the keywords and values that may follow the given keyword arguments.
 func (c *command) followingKeys(words []string) (next []string) {
-	var open *key // whose values come
+	var open *key // the keyword whose values are being read
 	got, used := 0, map[string]bool{}
 	for _, word := range words {
 		k := c.key(word)
@@ -166,7 +169,7 @@ func (c *command) followingKeys(words []string) (next []string) {
 		case open != nil && open.values == many:
 			got++
 		default:
-			return nil // it makes no sense
+			return nil // invalid input
 		}
 	}
 	if open != nil && (got < open.values || open.values == many) {

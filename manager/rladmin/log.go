@@ -8,12 +8,12 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
-// usualEvents is how many are shown if nobody says it.
-const usualEvents = 50
+// defaultEvents is the number of events shown without the keyword "last".
+const defaultEvents = 50
 
-// events shows what has happened.
+// events implements "log", which prints the cluster's event log.
 func events(c *call) error {
-	most := usualEvents
+	most := defaultEvents
 	if text := c.value("last"); text != "" {
 		n, err := strconv.Atoi(text)
 		if err != nil || n < 1 {

@@ -6,7 +6,8 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
-// resetPassword gives an administrator another password. It is asked for twice: who mistypes it would be locked out elsewhere.
+// resetPassword implements "cluster reset_password". It prompts twice, because a typo would lock
+// the user out of remote access.
 func resetPassword(c *call) error {
 	password, err := c.secret(c, "New password: ")
 	if err != nil {

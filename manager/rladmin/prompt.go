@@ -19,12 +19,13 @@ import (
 
 const prompt = "rladmin> "
 
-// Prompt runs the lines that somebody types, or that a file has, until exit or its end. What goes wrong ends only the line.
+// Prompt runs commands from a terminal or a file until "exit" or the end of input. If a command
+// fails, it prints the error and continues.
 func (s *Shell) Prompt(ctx context.Context) error {
 	read := s.line
 	if before, err := term.GetState(int(s.In.Fd())); err == nil {
-		defer func() { _ = term.Restore(int(s.In.Fd()), before) }() // it may have gone meanwhile
-		read = s.typed(ctx, s.In)
+		defer func() { _ = term.Restore(int(s.In.Fd()), before) }() // the terminal may be closed
+		read = s.terminalReader(ctx, s.In)
 	}
 	for {
 		line, err := await(ctx, read)
@@ -56,7 +57,7 @@ func await(ctx context.Context, read func() (string, error)) (string, error) {
 		err  error
 	}
 	got := make(chan answer, 1)
-	go func() { // ends with the line, or with the process: nobody can be asked to stop typing
+	go func() { // the read cannot be canceled, so this may run until the process exits
 		line, err := read()
 		got <- answer{line, err}
 	}()
@@ -68,7 +69,7 @@ func await(ctx context.Context, read func() (string, error)) (string, error) {
 	}
 }
 
-// line returns the next line of a file.
+// line returns the next line of input that is not a terminal.
 func (s *Shell) line() (string, error) {
 	if s.read == nil {
 		r := bufio.NewScanner(s.In)
@@ -82,7 +83,7 @@ func (s *Shell) line() (string, error) {
 	return s.read()
 }
 
-// secret asks for a line, which a terminal doesn't show.
+// secret prompts for a line without echo. Without a terminal, it reads the next line of input.
 func (s *Shell) secret(ctx context.Context, question string) (string, error) {
 	fd := int(s.In.Fd())
 	before, err := term.GetState(fd)
@@ -93,7 +94,7 @@ func (s *Shell) secret(ctx context.Context, question string) (string, error) {
 		}
 		return text, err
 	}
-	defer func() { _ = term.Restore(fd, before) }() // it may have gone meanwhile
+	defer func() { _ = term.Restore(fd, before) }() // the terminal may be closed
 	fmt.Fprint(s.Out, question)
 	defer fmt.Fprintln(s.Out)
 	return await(ctx, func() (string, error) {
@@ -102,13 +103,14 @@ func (s *Shell) secret(ctx context.Context, question string) (string, error) {
 	})
 }
 
-// typed returns lines from a terminal. It is in raw mode only while somebody types, so that Ctrl-C ends what takes long.
-func (s *Shell) typed(ctx context.Context, in *os.File) func() (string, error) {
+// terminalReader returns a function that reads a line with tab completion. The terminal is in raw
+// mode only during input, so that Ctrl-C can interrupt a running command.
+func (s *Shell) terminalReader(ctx context.Context, in *os.File) func() (string, error) {
 	t := term.NewTerminal(struct {
 		io.Reader
 		io.Writer
 	}{in, s.Out}, prompt)
-	stuck := false // the last key was TAB, and there are several words: the next one lists them
+	stuck := false // the last key was an ambiguous TAB; another TAB lists the candidates
 	t.AutoCompleteCallback = func(line string, at int, pressed rune) (string, int, bool) {
 		if pressed != '\t' {
 			stuck = false
@@ -118,14 +120,14 @@ func (s *Shell) typed(ctx context.Context, in *os.File) func() (string, error) {
 		list := stuck && typed == line[:at]
 		stuck = typed == line[:at] && len(all) > 1
 		if list && stuck {
-			fmt.Fprintln(t, strings.Join(all, "  ")) // the terminal draws the line anew below it
+			fmt.Fprintln(t, strings.Join(all, "  ")) // the terminal redraws the input line below
 		}
 		return typed + line[at:], len(typed), true
 	}
 	return func() (string, error) {
 		fd := int(in.Fd())
 		if wide, high, err := term.GetSize(fd); err == nil && wide > 0 {
-			_ = t.SetSize(wide, high) // it only draws less well then
+			_ = t.SetSize(wide, high) // a failure affects only the display
 		}
 		before, err := term.MakeRaw(fd)
 		if err != nil {
@@ -142,7 +144,8 @@ func (s *Shell) typed(ctx context.Context, in *os.File) func() (string, error) {
 	}
 }
 
-// complete returns a line with its last word as far as that is clear, and all words that it can become.
+// complete extends the last word of a line as far as it is unambiguous. It returns the new line and
+// all candidates.
 func (s *Shell) complete(ctx context.Context, line string) (string, []string) {
 	begun := line[strings.LastIndexByte(line, ' ')+1:]
 	before := strings.Fields(line[:len(line)-len(begun)])
@@ -170,9 +173,10 @@ func (s *Shell) complete(ctx context.Context, line string) (string, []string) {
 	return line + common[len(begun):], all
 }
 
-// inCluster reports whether this machine is in a cluster: else there is little that can be typed.
+// inCluster reports whether completion should offer the commands that need a cluster. It assumes so
+// if the manager is unreachable.
 func (s *Shell) inCluster(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, time.Second) // somebody waits at the key
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // the user is waiting for completion
 	defer cancel()
 	in, err := s.Client.InCluster(ctx)
 	var u *remote.Unreached

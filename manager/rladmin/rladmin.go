@@ -11,31 +11,31 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
-// Shell runs words, each line on its own.
+// Shell runs rladmin commands against one manager.
 type Shell struct {
 	Client *remote.Client
 	Out    io.Writer
 	In     *os.File // where lines and passwords come from
 
-	read func() (string, error) // the next line of In; nil: none was read yet
+	read func() (string, error) // reads the next line of In; created on first use
 }
 
-// call is a command with what was typed.
+// call is one invocation of a command, with its parsed arguments.
 type call struct {
 	context.Context
 	*Shell
-	words  []string            // those for the <id>s and on|offs of the form
-	values map[string][]string // of keywords
+	words  []string            // the words that matched the form's placeholders and alternatives
+	values map[string][]string // by keyword
 }
 
-// value returns that of a keyword that has one, "" without it.
+// value returns the value of a keyword, or "" if it was not given.
 func (c *call) value(name string) string { return strings.Join(c.values[name], " ") }
 
 func (c *call) has(name string) bool { _, ok := c.values[name]; return ok }
 
 func (c *call) say(format string, args ...any) { fmt.Fprintf(c.Out, format, args...) }
 
-// Run does what words say.
+// Run parses and runs one command.
 func (s *Shell) Run(ctx context.Context, words []string) error {
 	if len(words) > 1 && (words[0] == "help" || words[0] == "?") {
 		text := helpOn(words[1:])
@@ -55,8 +55,8 @@ func (s *Shell) Run(ctx context.Context, words []string) error {
 	return nil
 }
 
-// next has for refusals of managers what to type here.
-var next = map[string]string{
+// hints maps error codes to next steps in rladmin's syntax. They override those of remote.Next.
+var hints = map[string]string{
 	"node_not_in_cluster": "cluster create name cluster.local username <email> password <password>, or cluster join nodes <ip> username <email> password <password>",
 	"access_denied":       "give the username and password of an administrator of that cluster",
 	"db_not_found":        "run status databases to list the databases",
@@ -68,8 +68,8 @@ var next = map[string]string{
 
 func explained(err error) error {
 	var r *remote.Refusal
-	if errors.As(err, &r) && next[r.Code] != "" {
-		return fmt.Errorf("%w. Next: %s", err, next[r.Code])
+	if errors.As(err, &r) && hints[r.Code] != "" {
+		return fmt.Errorf("%w. Next: %s", err, hints[r.Code])
 	}
 	return remote.WithNext(err)
 }

@@ -10,9 +10,10 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
-// Where shards are, and which copy leads.
+// This file implements the commands "failover" and "migrate".
 
-// failover has other copies lead. "immediate" is how it always is: who leads next has all acknowledged writes, so there is nothing to wait for.
+// failover makes other replicas take over from the given primaries. It ignores "immediate": a new
+// primary always has all acknowledged writes, so there is nothing to wait for.
 func failover(c *call) error {
 	if err := c.needs("shard"); err != nil {
 		return err
@@ -42,7 +43,8 @@ func failover(c *call) error {
 	return nil
 }
 
-// migrate has shards go to another machine: some, all of a machine, or the masters of a database.
+// migrate moves shards to another machine: the listed ones, all shards of a machine, or the
+// primaries of a database.
 func migrate(c *call) error {
 	if err := c.needs("target_node"); err != nil {
 		return err
@@ -75,7 +77,7 @@ func migrate(c *call) error {
 	return nil
 }
 
-// chosenShards returns the shards that the words of migrate mean.
+// chosenShards returns the IDs of the shards that the arguments of migrate select.
 func (c *call) chosenShards(v *remote.View) ([]int, error) {
 	switch {
 	case c.has("shard") && !c.has("all_shards") && !c.has("all_master_shards"):

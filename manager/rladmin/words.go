@@ -23,10 +23,10 @@ var (
 	login  = []key{one("username"), one("password")}
 )
 
-// commands are all of them, in the order of help.
+// commands lists all rladmin commands, in the order in which help shows them.
 var commands []*command
 
-func init() { // help shows the list that it is in
+func init() { // avoids an initialization cycle: help refers to commands
 	commands = []*command{
 		{"status", filter, "Show the status of machines, databases, endpoints and shards.", status},
 		{"status nodes|databases|endpoints|shards", filter, "Show only one of these tables.", status},
@@ -60,7 +60,7 @@ func init() { // help shows the list that it is in
 	}
 }
 
-// refuse returns what says why a word can't be done here.
+// refuse returns the handler of an unsupported command, which fails with the given reason.
 func refuse(why string) func(*call) error { return func(*call) error { return errors.New(why) } }
 
 func help(c *call) error {
@@ -77,7 +77,7 @@ func Help() string {
 func helpOn(words []string) string {
 	var text strings.Builder
 	for _, one := range commands {
-		if one.help != "" && begins(strings.Fields(one.form), words) {
+		if one.help != "" && matchesPrefix(strings.Fields(one.form), words) {
 			fmt.Fprintf(&text, "%s\n    %s\n", one.usage(), one.help)
 		}
 	}
@@ -108,7 +108,7 @@ func status(c *call) (err error) {
 	return v.Write(c.Out, f)
 }
 
-// nodeID reads the number of a machine: 1, node:1 or, as the tables show the one that is asked, *node:1.
+// nodeID parses a machine ID: 1, node:1 or *node:1, as the status table marks the local machine.
 func nodeID(text string) (int, error) {
 	id, err := strconv.Atoi(strings.TrimPrefix(strings.TrimPrefix(text, "*"), "node:"))
 	if err != nil || id < 1 {
@@ -119,8 +119,8 @@ func nodeID(text string) (int, error) {
 
 func quiet(string) {}
 
-// enters describes this machine on its way into a cluster.
-func (c *call) enters() remote.Membership {
+// membership returns the arguments of "cluster create" or "cluster join".
+func (c *call) membership() remote.Membership {
 	return remote.Membership{Name: c.value("name"), Nodes: c.values["nodes"], User: c.value("username"), Password: c.value("password"),
 		Address: c.value("addr"), External: c.values["external_addr"], Zone: c.value("rack_id")}
 }
@@ -135,7 +135,7 @@ func (c *call) needs(names ...string) error {
 	return nil
 }
 
-// step runs something behind the words that say what it is.
+// step prints what, calls run, and then prints "ok" or "failed".
 func (c *call) step(what string, run func() error) error {
 	c.say("%s... ", what)
 	if err := run(); err != nil {
@@ -150,14 +150,14 @@ func createCluster(c *call) error {
 	if err := c.needs("name", "username", "password"); err != nil {
 		return err
 	}
-	return c.step("Creating a new cluster", func() error { return c.Client.Create(c, c.enters(), quiet) })
+	return c.step("Creating a new cluster", func() error { return c.Client.Create(c, c.membership(), quiet) })
 }
 
 func joinCluster(c *call) error {
 	if err := c.needs("nodes", "username", "password"); err != nil {
 		return err
 	}
-	if err := c.step("Joining cluster", func() error { return c.Client.Join(c, c.enters(), quiet) }); err != nil {
+	if err := c.step("Joining cluster", func() error { return c.Client.Join(c, c.membership(), quiet) }); err != nil {
 		return err
 	}
 	if v, err := c.Client.Look(c); err == nil && v.ZoneWarning() != "" {
@@ -195,7 +195,7 @@ func master(c *call) error {
 	return errors.New("the cluster has no master node: run status nodes to see which nodes are up")
 }
 
-// info shows what the API answers at a path, which is an object or a list of them.
+// info returns a handler that prints the fields of the object, or list of objects, at an API path.
 func info(path string) func(*call) error {
 	return func(c *call) error {
 		var raw json.RawMessage
@@ -247,7 +247,7 @@ func infoDatabase(c *call) error {
 	return info(fmt.Sprintf("/v1/bdbs/%d", d.ID))(c)
 }
 
-// switches are fields that are true or false in the API, and enabled or disabled here.
+// switches lists the boolean API fields for which "tune db" accepts enabled and disabled.
 var switches = []string{"replication", "sharding", "rack_aware", "oss_cluster", "default_user", "slave_ha"}
 
 func tuneDatabase(c *call) error {
@@ -291,7 +291,8 @@ func tuneCluster(field string) func(*call) error {
 	}
 }
 
-// configureCluster changes any setting. What is true or false in the API can be enabled or disabled here.
+// configureCluster returns a handler that sets any cluster field and then prints done. It converts
+// enabled and disabled to booleans.
 func configureCluster(done string) func(*call) error {
 	return func(c *call) error {
 		name, text := c.words[0], c.words[1]
@@ -306,7 +307,7 @@ func configureCluster(done string) func(*call) error {
 	}
 }
 
-// performing prints how far an action on a machine is.
+// performing returns a callback that prints the progress of an action on a machine.
 func (c *call) performing(action string, id int) func(int, string) {
 	last := -1
 	return func(percent int, _ string) {
