@@ -12,23 +12,24 @@ import (
 	"unicode/utf8"
 )
 
-// maxBody is the largest request. A state of thousands of databases fits into the answers, which aren't limited.
+// maxBody limits the size of a request body. Responses are not limited.
 const maxBody = 1 << 20
 
-// maxDiscard is how much of a larger one is read and forgotten.
+// maxDiscard limits how much of an oversized body is drained.
 const maxDiscard = 64 << 20
 
-// ErrTooLarge is returned for a body that nobody reads.
+// ErrTooLarge is returned for a body that exceeds the size limit.
 var ErrTooLarge = fmt.Errorf("the request body exceeds %d bytes", maxBody)
 
 // Read returns a request's body.
 func Read(r *http.Request) ([]byte, error) {
-	if r.ContentLength > maxBody && strings.EqualFold(r.Header.Get("Expect"), "100-continue") { // the client sends nothing before it hears that it may
+	// A client that waits for 100 Continue has sent no body to drain.
+	if r.ContentLength > maxBody && strings.EqualFold(r.Header.Get("Expect"), "100-continue") {
 		return nil, ErrTooLarge
 	}
 	b, err := io.ReadAll(io.LimitReader(r.Body, maxBody+1))
 	if len(b) > maxBody {
-		_, _ = io.CopyN(io.Discard, r.Body, maxDiscard) // clients only read the answer when they have sent all
+		_, _ = io.CopyN(io.Discard, r.Body, maxDiscard) // clients send the whole body before they read
 		return nil, ErrTooLarge
 	}
 	if err != nil {
@@ -37,18 +38,18 @@ func Read(r *http.Request) ([]byte, error) {
 	return b, nil
 }
 
-// Malformed is a request that isn't what it has to be, whatever the state is.
+// Malformed is the error for a request that is invalid regardless of the state (HTTP 400).
 type Malformed struct{ error }
 
-// Bad returns the error of a request that isn't what it has to be.
+// Bad wraps an error as a *Malformed.
 func Bad(why error) error { return &Malformed{why} }
 
-// Decode reads a request's JSON object.
+// Decode parses a JSON request body, ignoring unknown fields.
 func Decode(body []byte, v any) error {
-	return understood(body, json.Unmarshal(body, v))
+	return decodeError(body, json.Unmarshal(body, v))
 }
 
-// DecodeAll is Decode for objects whose other fields can't be changed.
+// DecodeAll is like Decode, but rejects unknown fields.
 func DecodeAll(body []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
@@ -56,12 +57,12 @@ func DecodeAll(body []byte, v any) error {
 	if err == nil && d.More() {
 		err = errors.New("unexpected data after the JSON value")
 	}
-	return understood(body, err)
+	return decodeError(body, err)
 }
 
-// understood returns what is wrong with a request that was read with err. Bytes that aren't UTF-8 would be replaced without an error: a password
-// would be another one than the client believes.
-func understood(body []byte, err error) error {
+// decodeError converts the result of JSON decoding to an error for the client. It also rejects
+// invalid UTF-8, which package json would silently replace, so altering a password.
+func decodeError(body []byte, err error) error {
 	const text = "invalid JSON in the request"
 	var kind *json.UnmarshalTypeError
 	switch {
@@ -72,15 +73,16 @@ func understood(body []byte, err error) error {
 	case len(bytes.TrimSpace(body)) == 0:
 		return Bad(errors.New(text + ": the body is empty"))
 	case errors.As(err, &kind) && kind.Field != "":
-		return Bad(fmt.Errorf("%s: %s must not be a JSON %s", text, written(body, kind.Field), kind.Value))
+		return Bad(fmt.Errorf("%s: %s must not be a JSON %s", text, jsonPath(body, kind.Field), kind.Value))
 	case errors.As(err, &kind):
 		return Bad(fmt.Errorf("%s: expected an object, got a JSON %s", text, kind.Value))
 	}
 	return Bad(fmt.Errorf("%s: %s", text, strings.TrimPrefix(err.Error(), "json: ")))
 }
 
-// written returns the path of a field as the request has it: package json names embedded structs, too.
-func written(body []byte, path string) string {
+// jsonPath returns a field's path as it appears in the request, without the names of embedded
+// structs that package json adds.
+func jsonPath(body []byte, path string) string {
 	return strings.Join(slices.DeleteFunc(strings.Split(path, "."), func(part string) bool {
 		return !bytes.Contains(body, []byte(`"`+part+`"`))
 	}), ".")

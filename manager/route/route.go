@@ -15,37 +15,40 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Route answers one kind of request.
+// Route is an API endpoint with the permission (Right) that it requires.
 type Route struct {
-	// Pattern is what http.ServeMux takes, such as "GET /v1/roles/{uid}". With {uid} behind /v1/bdbs/ it is about a database, and a role for that is enough.
+	// Pattern is an http.ServeMux pattern, such as "GET /v1/roles/{uid}". Under /v1/bdbs/, {uid}
+	// names a database, and a role for that database is sufficient.
 	Pattern string
 	Right   access.Right
-	// Some: it is about databases that the path doesn't name. A role for some is enough to ask, and Run refuses the others (Principal.MayWith).
+	// Some marks a route that acts on databases that the path does not name. A role for any
+	// database admits the request, so Run must check each database with Principal.MayWith.
 	Some bool
-	// Tries: it knows ?dry_run (Request.Try), and changes nothing then.
+	// Tries marks a route that supports ?dry_run. Run must change nothing if Request.Try is set.
 	Tries bool
 	// AnyUser opens the route to every user of the cluster, including those without a management role.
 	AnyUser bool
-	// Run returns what is answered as JSON, or a *Text. An error that is a *state.Problem has a word for programs.
+	// Run returns a value to send as JSON, or a *Text. An error of type *state.Problem supplies the
+	// response's error code.
 	Run func(*Request) (any, error)
 }
 
-// Text is an answer that isn't JSON.
+// Text is a response that is not JSON.
 type Text struct {
 	Type string // its media type
 	Text []byte
 }
 
-// Request is one of somebody who may make it.
+// Request is an authenticated and authorized request.
 type Request struct {
 	*http.Request
 	Who   *access.Principal
 	Body  []byte
-	State *state.State // as far as it exists for him
-	Try   bool         // he only asks whether it would succeed
+	State *state.State // without the databases that are hidden from the caller
+	Try   bool         // dry run: validate, but change nothing
 }
 
-// Answer does what a request wants, if that is allowed.
+// Answer authorizes a request, reads its body and calls Run.
 func (t *Route) Answer(r *http.Request, who *access.Principal, s *state.State) (any, error) {
 	if err := t.Permitted(who, r.PathValue("uid")); err != nil {
 		return nil, err
@@ -57,14 +60,15 @@ func (t *Route) Answer(r *http.Request, who *access.Principal, s *state.State) (
 	if !who.SeesAll() {
 		s = s.Only(who.Sees)
 	}
-	try := tries(r)
+	try := isDryRun(r)
 	if r.Method != http.MethodGet && try && !t.Tries {
 		return nil, state.Invalid("invalid_param", "dry_run is not supported for %s %s; nothing was changed", r.Method, r.URL.Path)
 	}
 	return t.Run(&Request{Request: r, Who: who, Body: body, State: s, Try: try})
 }
 
-// Database returns the one that the path names. Another machine may have made one a moment ago that this one doesn't know: changes find it.
+// Database returns the database that the path names. It uses this machine's state, which may lack a
+// database that was just created through another machine. A state change would find it.
 func (r *Request) Database() (*state.Database, error) {
 	id, err := r.Number("uid")
 	if err != nil {
@@ -80,11 +84,12 @@ func noDatabase(id int) error {
 	return &state.Problem{Code: "db_not_found", Text: fmt.Sprintf("database %d does not exist", id), Missing: true}
 }
 
-// Decode reads the request's JSON object, which has no other fields.
+// Decode parses the JSON body and rejects unknown fields.
 func (r *Request) Decode(v any) error { return DecodeAll(r.Body, v) }
 
-// Permitted returns why somebody may not use a route. A role for some databases is enough where the path names one of them, and to look: then the others
-// don't exist for him.
+// Permitted returns an error if the caller may not use the route. A role that is limited to certain
+// databases is sufficient if the path names one of them, for viewing, for the caller's own account,
+// or if Some is set. Hidden databases are reported as nonexistent.
 func (t *Route) Permitted(who *access.Principal, uid string) error {
 	right := t.Right
 	if who.Expired && right != access.OwnAccount {
@@ -115,7 +120,7 @@ func (t *Route) Permitted(who *access.Principal, uid string) error {
 	return &state.Problem{Code: "unauthorized_action", Text: text}
 }
 
-// Number returns a part of the path that is an object's number.
+// Number parses a path parameter as a positive ID.
 func (r *Request) Number(name string) (int, error) {
 	n, err := strconv.Atoi(r.PathValue(name))
 	if err != nil || n < 1 {
@@ -124,9 +129,9 @@ func (r *Request) Number(name string) (int, error) {
 	return n, nil
 }
 
-// tries reports whether a request only asks whether it would succeed.
-func tries(r *http.Request) bool {
+// isDryRun reports whether a request has the dry_run parameter with any value but false.
+func isDryRun(r *http.Request) bool {
 	values, given := r.URL.Query()["dry_run"]
-	no, err := strconv.ParseBool(strings.Join(values, ""))
-	return given && (err != nil || no) // it may stand there without a value
+	enabled, err := strconv.ParseBool(strings.Join(values, ""))
+	return given && (err != nil || enabled) // ?dry_run needs no value
 }

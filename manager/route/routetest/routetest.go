@@ -13,7 +13,8 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Ask sends a request such as "PUT /v1/roles/3" with a body, for somebody with a role of this kind, and returns the answer's JSON or why it was refused.
+// Ask sends a request such as "PUT /v1/roles/3" as a user with the given management level. It
+// returns the response body or the route's error.
 func Ask(t testing.TB, routes []*route.Route, s *state.State, role access.Management, request, body string) (string, error) {
 	t.Helper()
 	method, path, _ := strings.Cut(request, " ")
