@@ -33,7 +33,7 @@ func TestStopWaitsForFinalSave(t *testing.T) {
 		if !runs(p.pid, "sleep") {
 			t.Error("the server was killed while it saved")
 		}
-		retry.Sleep(t.Context(), 3*endsWithin)
+		retry.Sleep(t.Context(), 3*stopTimeout)
 		if err := server.Wait(); err == nil {
 			t.Error("the server was not killed when it hung")
 		}

@@ -20,46 +20,46 @@ import (
 )
 
 const (
-	crashes    = 5           // so many ends
-	within     = time.Minute // in this time, and the server is left
-	firstPause = 200 * time.Millisecond
-	lookEvery  = 500 * time.Millisecond // at a process that isn't our child
-	endsWithin = 2 * time.Minute        // a server that hands over its leaderships, unless its finalSave advances
-	largestLog = 16 << 20
-	emptyFor   = time.Second // a pidfile or a command line, if its server lives
+	maxCrashes   = 5 // after this many exits within crashWindow, restarts stop
+	crashWindow  = time.Minute
+	firstPause   = 200 * time.Millisecond
+	pollInterval = 500 * time.Millisecond // for a process that is not our child
+	stopTimeout  = 2 * time.Minute        // from SIGTERM to SIGKILL, extended while a finalSave advances
+	largestLog   = 16 << 20
+	emptyTimeout = time.Second // how long a live server's pidfile or command line may be empty
 )
 
-// process keeps one server running.
+// process supervises one server and restarts it when it exits.
 type process struct {
 	dir      string
-	args     []string // the last one is its configuration file, by which it is found again
+	args     []string // the last is the configuration file, which identifies the process
 	log      hclog.Logger
-	operator *redis.Client // nil until it was needed; guarded by Set.mu
-	// supervisor is the program that runs its jobs.
+	operator *redis.Client // created on first use; guarded by Set.mu
+	// supervisor is the executable that supervises recovery jobs.
 	supervisor string
-	started    func() // returns at once
+	started    func() // must not block
 
-	again   chan struct{} // of one: try it at once
-	ordered chan struct{} // of one: there is an order (recover.go)
-	quit    chan struct{} // closed: don't start it again
+	again   chan struct{} // capacity 1: restart without waiting for the backoff
+	ordered chan struct{} // capacity 1: a recovery was requested (recover.go)
+	quit    chan struct{} // closed to stop supervising
 	ended   chan struct{} // closed when run has ended
 
-	mu      sync.Mutex
-	program string // for the next start
-	pid     int    // 0: it doesn't run
-	problem string
-	leaving bool // this manager ends, the server doesn't
-	closing sync.Once
+	mu       sync.Mutex
+	program  string // for the next start
+	pid      int    // 0 if not running
+	problem  string
+	detached bool // the manager is exiting, and the server keeps running
+	closing  sync.Once
 }
 
 func newProcess(program, supervisor, dir string, args []string, log hclog.Logger, started func()) *process {
 	p := &process{started: started, program: program, supervisor: supervisor, dir: dir, args: args, log: log, again: make(chan struct{}, 1), ordered: make(chan struct{}, 1), quit: make(chan struct{}), ended: make(chan struct{})}
-	// Owned by the process; stop and leave end it.
+	// stop and detach end this goroutine.
 	go p.run()
 	return p
 }
 
-// orphan returns a server that nobody keeps running, but that may run.
+// orphan returns a handle for stopping an unsupervised server, which may still be running.
 func orphan(dir string, args []string) *process {
 	p := &process{dir: dir, args: args, quit: make(chan struct{}), ended: make(chan struct{})}
 	close(p.ended)
@@ -76,7 +76,7 @@ func (p *process) status() Status {
 	return one
 }
 
-// use has the next start run a program.
+// use sets the executable for the next start.
 func (p *process) use(program string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -95,7 +95,7 @@ func (p *process) set(pid int, problem string) {
 	p.pid, p.problem = pid, problem
 }
 
-// retry has a server that was left be started again.
+// retry ends the restart backoff and resets the crash count, even after maxCrashes.
 func (p *process) retry() {
 	select {
 	case p.again <- struct{}{}:
@@ -103,7 +103,8 @@ func (p *process) retry() {
 	}
 }
 
-// run starts the server whenever it doesn't run, until quit.
+// run keeps the server running, with exponential backoff, until quit is closed. It performs any
+// pending recovery before each start.
 func (p *process) run() {
 	defer close(p.ended)
 	var ends []time.Time
@@ -121,18 +122,18 @@ func (p *process) run() {
 		if p.quits() {
 			return
 		}
-		if why == "" { // there is an order
+		if why == "" { // a recovery was requested
 			continue
 		}
 		now := time.Now()
 		ends = append(ends, now)
-		for len(ends) > 0 && now.Sub(ends[0]) > within {
+		for len(ends) > 0 && now.Sub(ends[0]) > crashWindow {
 			ends = ends[1:]
 		}
 		pause := time.After(firstPause << len(ends))
-		if len(ends) >= crashes {
+		if len(ends) >= maxCrashes {
 			why = fmt.Sprintf("it exited %d times within a minute and will not be restarted: %s", len(ends), why)
-			pause = nil // until the configuration changes
+			pause = nil // wait for retry
 		}
 		p.log.Error("a server exited", "reason", why)
 		p.set(0, why)
@@ -155,28 +156,28 @@ func (p *process) quits() bool {
 	}
 }
 
-// once finds the running server or starts it, and returns why it has ended when it has. It also returns when the manager leaves it, and when there
-// is an order for it.
+// once attaches to the running server or starts it, waits for it to exit, and returns the reason.
+// It returns "" if the manager detaches, a recovery is requested, or stop ends a child process.
 func (p *process) once() string {
 	if pid := p.find(); pid != 0 {
 		p.set(pid, "")
 		p.started()
 		for p.find() == pid {
-			if p.left() {
+			if p.isDetached() {
 				return ""
 			}
-			p.turnLog()
+			p.rotateLog()
 			select {
 			case <-p.ordered:
 				if p.order() != 0 {
 					return ""
 				}
-			case <-time.After(lookEvery):
+			case <-time.After(pollInterval):
 			}
 		}
 		return p.reason("its process exited")
 	}
-	// What it writes before it opens its own log, or when it crashes, goes to the same file.
+	// Output from before the server opens its log, and from crashes, goes to the same file.
 	out, err := os.OpenFile(filepath.Join(p.dir, logFile), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err.Error()
@@ -184,21 +185,22 @@ func (p *process) once() string {
 	defer out.Close()
 	c := exec.Command(p.uses(), p.args...)
 	c.Dir, c.Stdout, c.Stderr = p.dir, out, out
-	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // else it would get the signals of the manager's terminal
+	// Keep signals from the manager's terminal away from the server.
+	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := c.Start(); err != nil {
 		return err.Error()
 	}
-	// The server writes the same, but a manager that comes before that must find it, too.
+	// The server writes the pidfile too, but a restarted manager must find it even before then.
 	if err := state.WriteFile(filepath.Join(p.dir, pidFile), []byte(strconv.Itoa(c.Process.Pid)+"\n")); err != nil {
 		p.log.Warn("cannot write a server's PID file", "reason", err)
 	}
 	p.set(c.Process.Pid, "")
 	p.started()
 	done := make(chan error, 1)
-	go func() { done <- c.Wait() }() // ends with the server; if the manager leaves, with the manager
+	go func() { done <- c.Wait() }() // ends when the server or the manager exits
 	t := time.NewTicker(time.Minute)
 	defer t.Stop()
-	var late <-chan time.Time // when it should have ended for an order
+	var late <-chan time.Time // the deadline for exiting before a recovery
 	for {
 		select {
 		case err := <-done:
@@ -207,31 +209,31 @@ func (p *process) once() string {
 			}
 			return p.reason(fmt.Sprint(err))
 		case <-t.C:
-			p.turnLog()
+			p.rotateLog()
 		case <-p.ordered:
 			if late == nil && p.order() != 0 {
-				late = time.After(haltsWithin)
+				late = time.After(haltTimeout)
 				_ = c.Process.Signal(syscall.SIGTERM) // it may have ended
 			}
 		case <-late:
 			_ = c.Process.Kill() // likewise
 		case <-p.quit:
-			if p.left() {
+			if p.isDetached() {
 				return ""
 			}
-			<-done // stop has sent it a signal
+			<-done // stop is responsible for signaling the server
 			return ""
 		}
 	}
 }
 
-func (p *process) left() bool {
+func (p *process) isDetached() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.leaving
+	return p.detached
 }
 
-// reason adds the last line of the log, which nearly always says it.
+// reason appends the last line of the server's log, which usually explains an exit, to how.
 func (p *process) reason(how string) string {
 	f, err := os.Open(filepath.Join(p.dir, logFile))
 	if err != nil {
@@ -240,7 +242,7 @@ func (p *process) reason(how string) string {
 	defer f.Close()
 	const tail = 4096
 	if at, err := f.Stat(); err == nil && at.Size() > tail {
-		_, _ = f.Seek(-tail, 2) // or the whole file is read
+		_, _ = f.Seek(-tail, 2) // on failure, the start of the file is read
 	}
 	b := make([]byte, tail)
 	n, _ := f.Read(b)
@@ -248,8 +250,8 @@ func (p *process) reason(how string) string {
 	return how + ": " + lines[len(lines)-1]
 }
 
-// turnLog keeps the log small: the server opens it anew when it was moved away.
-func (p *process) turnLog() {
+// rotateLog renames a log that exceeds largestLog. The server notices and opens a new file.
+func (p *process) rotateLog() {
 	path := filepath.Join(p.dir, logFile)
 	if at, err := os.Stat(path); err == nil && at.Size() > largestLog {
 		if err := os.Rename(path, path+".1"); err != nil {
@@ -258,11 +260,12 @@ func (p *process) turnLog() {
 	}
 }
 
-// find returns the process ID of the server if it runs, whoever has started it.
+// find returns the PID of the running server, whichever manager started it, or 0.
 func (p *process) find() int {
 	b, err := os.ReadFile(filepath.Join(p.dir, pidFile))
-	// A server that begins writes the file anew, and it is empty for a moment. To take it for one that doesn't run would begin a second one.
-	for began := time.Now(); err == nil && len(b) == 0 && time.Since(began) < emptyFor; b, err = os.ReadFile(filepath.Join(p.dir, pidFile)) {
+	// The pidfile is briefly empty while a starting server rewrites it. Treating that as "not
+	// running" would start a second server.
+	for began := time.Now(); err == nil && len(b) == 0 && time.Since(began) < emptyTimeout; b, err = os.ReadFile(filepath.Join(p.dir, pidFile)) {
 		time.Sleep(5 * time.Millisecond)
 	}
 	if err != nil {
@@ -275,11 +278,12 @@ func (p *process) find() int {
 	return pid
 }
 
-// stop ends the server, with SIGTERM or SIGKILL. It returns when it has ended, or with ctx.
+// stop ends supervision, sends SIGTERM or SIGKILL, and waits until the server exits or ctx ends. It
+// escalates to SIGKILL after stopTimeout, which leaves time for leadership transfers.
 func (p *process) stop(ctx context.Context, signal syscall.Signal) error {
 	p.closing.Do(func() { close(p.quit) })
-	// One signal of each kind: a second SIGTERM would end it at once.
-	late, save := time.Tick(endsWithin), finalSave{dir: p.dir}
+	// Send SIGTERM only once: a second one would abort the graceful shutdown.
+	late, save := time.Tick(stopTimeout), finalSave{dir: p.dir}
 	for {
 		pid := p.status().PID
 		if found := p.find(); found != 0 {
@@ -304,21 +308,21 @@ func (p *process) stop(ctx context.Context, signal syscall.Signal) error {
 			}
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(lookEvery):
+		case <-time.After(pollInterval):
 		}
 	}
 	<-p.ended
 	return nil
 }
 
-// leave has the server go on without this process.
-func (p *process) leave() {
+// detach ends supervision and leaves the server running.
+func (p *process) detach() {
 	p.mu.Lock()
-	p.leaving = true
+	p.detached = true
 	p.mu.Unlock()
 	p.closing.Do(func() { close(p.quit) })
 	<-p.ended
 	if p.operator != nil {
-		_ = p.operator.Close() // nobody uses it any more
+		_ = p.operator.Close() // the client is no longer used
 	}
 }

@@ -4,8 +4,9 @@ package servers
 
 import "syscall"
 
-// runs reports whether a process runs. Without /proc nobody says what it was started with.
+// runs reports whether a process exists. Without /proc, it cannot detect PID reuse.
 func runs(pid int, _ string) bool { return syscall.Kill(pid, 0) == nil }
 
-// runsWhat returns the program that a process was last started with.
+// runsWhat returns known, the expected executable, because there is no /proc to report the real
+// one.
 func runsWhat(_ int, known string) string { return known }

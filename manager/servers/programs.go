@@ -13,14 +13,16 @@ import (
 	"github.com/quorate/quorate/internal/fsutil"
 )
 
-// Releases lie side by side, each in a directory with its version and the beginning of its checksum. So a server that is started again runs what
-// it has run, until its database is upgraded, whatever was installed meanwhile.
+// Each release's executable is copied to a directory named after its version and a prefix of its
+// checksum. A restarted server therefore keeps its release until its database is upgraded, even if
+// another release has been installed in the meantime.
 
-// programFile is the program's name in its directory.
+// programFile is the name of the executable in a release's directory.
 const programFile = "quorate"
 
-// keep puts a program beside the others, unless it is there, and returns the name of its directory.
-func keep(dir, program, version string) (string, error) {
+// storeRelease copies an executable into its release directory, unless it is already there, and
+// returns the name of the release.
+func storeRelease(dir, program, version string) (string, error) {
 	from, err := os.Open(program)
 	if err != nil {
 		return "", err
@@ -69,10 +71,10 @@ func copyProgram(from *os.File, path string) error {
 	return to.Commit()
 }
 
-// Newest returns the release that this manager has brought.
+// Newest returns this manager's release.
 func (s *Set) Newest() string { return s.newest }
 
-// Releases returns those that servers here can run.
+// Releases returns the releases that are stored on this machine.
 func (s *Set) Releases() []string {
 	entries, err := os.ReadDir(s.programs)
 	if err != nil {
@@ -87,7 +89,8 @@ func (s *Set) Releases() []string {
 	return all
 }
 
-// program returns the path of a release. One that isn't here, as this machine was away during an upgrade, is replaced by the newest.
+// program returns the path of a release's executable. It falls back to the manager's release if
+// that one is missing, for example because the machine was down during an upgrade.
 func (s *Set) program(release string) string {
 	if release == "" || strings.ContainsAny(release, "/\\") {
 		release = s.newest
@@ -99,10 +102,11 @@ func (s *Set) program(release string) string {
 	return path
 }
 
-// Program returns the path of this manager's own, which stays when another one is installed.
+// Program returns the path of the stored copy of this manager's executable, which installing
+// another release does not replace.
 func (s *Set) Program() string { return s.program("") }
 
-// Prune deletes releases that no server is to run any more.
+// Prune deletes all releases except those in used and the manager's own.
 func (s *Set) Prune(used map[string]bool) {
 	for _, id := range s.Releases() {
 		if id != s.newest && !used[id] {

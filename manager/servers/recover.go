@@ -16,34 +16,38 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// A server whose others are gone for good goes on from what it has: while it is stopped its program makes it a server of its own, as an operator
-// would have it do. The order is a file in the server's directory. So it is carried out whenever the server starts next, whoever starts it. It is a job
-// (package jobs): the next manager finds it running, or begins it again if it was interrupted.
+// Recovery lets a server continue from its local data after its peers are permanently lost. The
+// manager stops the server and runs "quorate recover", which makes it a standalone server.
+//
+// A recovery request (an "order") is a file in the server's directory, so it survives manager
+// restarts and is executed before the server's next start. The command runs as a job (package
+// jobs): a restarted manager finds it still running, or starts it again if it was interrupted.
 
 const (
-	orderFile   = "recover"     // the number of the order
-	outcomeFile = "recovered"   // how the last one has ended
-	toolFile    = "recover.pid" // of the process that carries it out, by which earlier releases know it
-	jobPrefix   = "recovery-"   // before the order's number: the directory of its job
-	haltsWithin = 10 * time.Second
+	orderFile   = "recover"     // the number of the pending request
+	outcomeFile = "recovered"   // the last result: a Recovery in JSON
+	toolFile    = "recover.pid" // the job's PID, for managers of earlier releases
+	jobPrefix   = "recovery-"   // plus the request's number: the job's directory
+	haltTimeout = 10 * time.Second
 )
 
-// Recovery is how an order to go on alone has ended.
+// Recovery is the result of a recovery request.
 type Recovery struct {
 	Order   int64     `json:"order"`
 	Keys    int64     `json:"keys"`
-	Written time.Time `json:"written"` // when the last write was made that is there; zero: there is none, or nobody knows
+	Written time.Time `json:"written"` // time of the last surviving write; zero if none or unknown
 	Whole   bool      `json:"whole"`   // nothing is lost
-	// Lost are slots whose keys are all gone.
+	// Lost lists the slot ranges whose keys are all lost.
 	Lost []struct {
 		First int `json:"first"`
 		Last  int `json:"last"`
 	} `json:"lost_slots,omitempty"`
-	// Problem is why the server isn't one of its own.
+	// Problem is the reason why the recovery failed, or "".
 	Problem string `json:"problem,omitempty"`
 }
 
-// Recover has a server end, and go on without all others that it has known. Orders have rising numbers, and each is carried out once.
+// Recover requests that a server be stopped and restarted without its peers. It does not wait.
+// order is an increasing request number, which ensures that each request is executed only once.
 func (s *Set) Recover(name string, order int64) error {
 	dir := filepath.Join(s.dir, name)
 	if done := outcome(dir); done != nil && done.Order >= order {
@@ -64,7 +68,7 @@ func (s *Set) Recover(name string, order int64) error {
 	return nil
 }
 
-// outcome returns how the last order for the server in a directory has ended, nil if there was none.
+// outcome returns the result of the last recovery of the server in dir, or nil if there was none.
 func outcome(dir string) *Recovery {
 	b, err := os.ReadFile(filepath.Join(dir, outcomeFile))
 	r := &Recovery{}
@@ -74,17 +78,18 @@ func outcome(dir string) *Recovery {
 	return r
 }
 
-// order returns the number of the order that the server's next start has to carry out, 0 if there is none.
+// order returns the number of the pending recovery request, or 0 if there is none.
 func (p *process) order() int64 {
 	b, err := os.ReadFile(filepath.Join(p.dir, orderFile))
 	if err != nil {
 		return 0
 	}
-	n, _ := strconv.ParseInt(string(b), 10, 64) // it was written in one step
+	n, _ := strconv.ParseInt(string(b), 10, 64) // the file is written atomically
 	return n
 }
 
-// recover carries an order out. Without an outcome, as the manager ends, the next start does it again.
+// recover executes a recovery request. If the manager exits before the result is recorded, the
+// request stays pending.
 func (p *process) recover(order int64) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -112,7 +117,8 @@ func (p *process) recover(order int64) {
 			err = state.WriteFile(filepath.Join(p.dir, outcomeFile), text)
 		}
 		if err != nil {
-			p.log.Error("cannot record the outcome of a recovery", "reason", err) // a full disk: the server is started, and it is tried again later
+			// The disk may be full. The server starts anyway, and the request stays pending.
+			p.log.Error("cannot record the outcome of a recovery", "reason", err)
 			return
 		}
 	}
@@ -121,7 +127,8 @@ func (p *process) recover(order int64) {
 	}
 }
 
-// halt ends the server, and what an earlier order or release has left. It reports whether all have ended.
+// halt stops the server and any recovery process left by an earlier request or release. It reports
+// whether all of them have exited.
 func (p *process) halt(ctx context.Context, job string) bool {
 	if err := endRecoveries(ctx, p.dir, job); err != nil {
 		return false
@@ -131,7 +138,7 @@ func (p *process) halt(ctx context.Context, job string) bool {
 			return 0
 		}
 		b, err := os.ReadFile(filepath.Join(p.dir, toolFile))
-		pid, _ := strconv.Atoi(string(b)) // 0 is none
+		pid, _ := strconv.Atoi(string(b)) // 0 if missing or invalid
 		if err != nil || pid <= 1 || !runs(pid, p.dir) {
 			return 0
 		}
@@ -146,7 +153,7 @@ func (p *process) halt(ctx context.Context, job string) bool {
 		if left != 0 {
 			_ = syscall.Kill(left, syscall.SIGKILL) // it may have ended
 		}
-		if time.Since(began) > haltsWithin {
+		if time.Since(began) > haltTimeout {
 			signal = syscall.SIGKILL
 		}
 		if server != 0 && signal != 0 {
@@ -158,7 +165,7 @@ func (p *process) halt(ctx context.Context, job string) bool {
 	return false
 }
 
-// endRecoveries ends the jobs of all orders for the server in a directory but one, and deletes what they have left.
+// endRecoveries stops and deletes all recovery jobs in a server's directory, except the job but.
 func endRecoveries(ctx context.Context, dir, but string) error {
 	all, _ := filepath.Glob(filepath.Join(dir, jobPrefix+"*")) // the pattern is well-formed
 	var err error
@@ -170,17 +177,18 @@ func endRecoveries(ctx context.Context, dir, but string) error {
 	return err
 }
 
-// runTool has the program make the stopped server one of its own, and returns what has come of it; nil if ctx ends first.
+// runTool runs "quorate recover" on the stopped server's data, and returns the result, or nil if
+// ctx ends first.
 func (p *process) runTool(ctx context.Context, job string) *Recovery {
 	known, failed := 0, ""
 	for {
 		now := jobs.Look(job)
 		if now.Outcome != nil {
-			return read(now.Outcome)
+			return parseRecovery(now.Outcome)
 		}
 		if !now.Running {
 			err := jobs.Start(job, p.supervisor, jobs.Spec{Program: p.uses(), Args: []string{"recover", "--json", "--yes", "--dir", p.dir}})
-			if err != nil && err.Error() != failed { // a full disk
+			if err != nil && err.Error() != failed { // log a persistent error, such as a full disk, once
 				failed = err.Error()
 				p.log.Error("cannot recover a server yet; retrying", "reason", err)
 			}
@@ -197,7 +205,7 @@ func (p *process) runTool(ctx context.Context, job string) *Recovery {
 	}
 }
 
-// ReadRecoveryLog returns the end of what the program has said when it made a server one of its own the last time.
+// ReadRecoveryLog returns the tail of the log of a server's last recovery.
 func (s *Set) ReadRecoveryLog(name string, most int64) ([]byte, error) {
 	all, _ := filepath.Glob(filepath.Join(s.dir, name, jobPrefix+"*")) // the pattern is well-formed
 	if len(all) == 0 {
@@ -206,8 +214,8 @@ func (s *Set) ReadRecoveryLog(name string, most int64) ([]byte, error) {
 	return jobs.ReadLog(all[len(all)-1], most)
 }
 
-// read returns what the program says of a recovery.
-func read(o *jobs.Outcome) *Recovery {
+// parseRecovery converts the outcome of a recovery job to a Recovery.
+func parseRecovery(o *jobs.Outcome) *Recovery {
 	r := &Recovery{Problem: o.Problem}
 	if r.Problem != "" {
 		return r

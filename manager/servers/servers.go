@@ -35,19 +35,20 @@ const (
 	logFile    = "log"
 )
 
-// asideDir has the servers that were given up while most machines seemed to be gone for good.
+// asideDir keeps the data of servers that a recovery removed from the cluster. See SetAside.
 const asideDir = "before-recovery"
 
-// maxSocket is how long the path of a Unix socket may be, with room for systems that allow less than Linux.
+// maxSocket limits the length of a Unix socket path, with a margin for systems stricter than Linux.
 const maxSocket = 100
 
-// Set is the servers of a machine. Safe for concurrent use.
+// Set supervises the servers of one machine. Safe for concurrent use.
 type Set struct {
-	// Started is called when a server has started, or an earlier manager's was found, with its name. It returns at once. Set it before Run; it may be nil.
+	// Started, if not nil, is called when a server is started or found already running. It must not
+	// block, and must be set before Run is called.
 	Started func(name string)
 
 	dir, programs string
-	newest        string // release
+	newest        string // this manager's release
 	log           hclog.Logger
 
 	mu  sync.Mutex
@@ -56,10 +57,11 @@ type Set struct {
 	refused    map[string]string // servers that may not run, and why
 	restarting map[string]bool
 	retiring   map[string]bool // servers that are stopping cleanly before their data is deleted
-	left       bool            // this process doesn't care for them any more
+	detached   bool            // Leave was called
 }
 
-// Open returns the servers of a manager's directory, none of which is started yet. program is the newest release that they can run.
+// Open returns the Set for a manager's directory, without starting any server. It stores the
+// executable at program as the newest release.
 func Open(dir, program, version string, log hclog.Logger) (*Set, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -73,15 +75,16 @@ func Open(dir, program, version string, log hclog.Logger) (*Set, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	newest, err := keep(programs, program, version)
+	newest, err := storeRelease(programs, program, version)
 	if err != nil {
 		return nil, err
 	}
 	return &Set{dir: dir, programs: programs, newest: newest, log: log, all: map[string]*process{}, refused: map[string]string{}, restarting: map[string]bool{}, retiring: map[string]bool{}}, nil
 }
 
-// Run has a server run a release with a configuration, and writes that into its file. One that runs already goes on: what can change while it runs
-// is for its operator.
+// Run writes a server's configuration file and ensures that the server is supervised. It does not
+// restart a running server: the release and the file apply at the next start, and the caller makes
+// live changes through Operator.
 func (s *Set) Run(name, release, config string) error {
 	dir := filepath.Join(s.dir, name)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -106,7 +109,8 @@ func (s *Set) Run(name, release, config string) error {
 	return nil
 }
 
-// start has a process run, and tries one again at once that was left, if its configuration has changed.
+// start supervises a process, or updates its executable if it is already supervised. If its
+// configuration changed, a crashed process is retried immediately.
 func (s *Set) start(name, program string, args []string, changed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,10 +129,11 @@ func (s *Set) start(name, program string, args []string, changed bool) {
 	}
 }
 
-// relayName is the directory of the process that passes clients on.
+// relayName is the name, and directory, of the relay process.
 const relayName = "relay"
 
-// Relay has the clients of databases passed on that have no member here.
+// Relay configures and runs the relay, which proxies client connections for databases that have no
+// server on this machine.
 func (s *Set) Relay(c *relay.Config) error {
 	dir := filepath.Join(s.dir, relayName)
 	path := filepath.Join(dir, "relay.json")
@@ -149,23 +154,24 @@ func (s *Set) Relay(c *relay.Config) error {
 	return nil
 }
 
-// Has reports whether there is a directory of a server.
+// Has reports whether a server's configuration file exists.
 func (s *Set) Has(name string) bool {
 	_, err := os.Stat(filepath.Join(s.dir, name, configFile))
 	return err == nil
 }
 
-// Refuse has a server not run, and says why in its status.
+// Refuse records, for Status, why the caller will not start a server. It does not stop the server
+// or prevent Run.
 func (s *Set) Refuse(name, why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.refused[name] = why
 }
 
-// Socket returns where the operator of a server is served.
+// Socket returns the path of a server's operator socket, over which the manager administers it.
 func (s *Set) Socket(name string) string { return filepath.Join(s.dir, name, socketFile) }
 
-// Operator returns a connection to a server that this machine runs, nil if there is none of that name.
+// Operator returns a client for a server's operator socket, or nil if the server is not supervised.
 func (s *Set) Operator(name string) *redis.Client {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -179,7 +185,7 @@ func (s *Set) Operator(name string) *redis.Client {
 	return p.operator
 }
 
-// Names returns the servers that have a directory here, whether they run or not; not the relay.
+// Names returns the servers that have a directory, running or not, except the relay.
 func (s *Set) Names() ([]string, error) {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {
@@ -194,8 +200,8 @@ func (s *Set) Names() ([]string, error) {
 	return all, nil
 }
 
-// Restart has a server end and start again, with the configuration and the release that it is to have then. It returns at once: a server that
-// leads hands that over first.
+// Restart gracefully restarts a server with its latest configuration and release. It does not wait,
+// because a primary first transfers its leadership.
 func (s *Set) Restart(name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -213,7 +219,7 @@ func (s *Set) Restart(name string) error {
 		}
 		s.mu.Lock()
 		delete(s.restarting, name)
-		left := s.left
+		left := s.detached
 		s.mu.Unlock()
 		if !left {
 			s.start(name, p.uses(), []string{filepath.Join(s.dir, name, configFile)}, false)
@@ -222,7 +228,7 @@ func (s *Set) Restart(name string) error {
 	return nil
 }
 
-// end ends a server with a signal, and returns when it has ended.
+// end stops a server with a signal, waits for it to exit, and removes it from the set.
 func (s *Set) end(ctx context.Context, name string, signal syscall.Signal) error {
 	s.mu.Lock()
 	p := s.all[name]
@@ -230,7 +236,7 @@ func (s *Set) end(ctx context.Context, name string, signal syscall.Signal) error
 		p = orphan(filepath.Join(s.dir, name), []string{filepath.Join(s.dir, name, configFile)})
 	}
 	if p.operator != nil {
-		_ = p.operator.Close() // nobody uses it any more
+		_ = p.operator.Close() // the client is no longer used
 	}
 	s.mu.Unlock()
 	if err := errors.Join(p.stop(ctx, signal), endRecoveries(ctx, p.dir, "")); err != nil {
@@ -243,7 +249,7 @@ func (s *Set) end(ctx context.Context, name string, signal syscall.Signal) error
 	return nil
 }
 
-// Delete ends a server for good, and deletes its data. Nothing of it is of use any more, so it isn't waited for.
+// Delete kills a server and deletes its data, which makes a graceful shutdown unnecessary.
 func (s *Set) Delete(ctx context.Context, name string) error {
 	if name == "" || strings.ContainsAny(name, "/\\") || name[0] == '.' {
 		return fmt.Errorf("invalid server name %q", name)
@@ -280,7 +286,8 @@ func (s *Set) Retire(name string) {
 	}()
 }
 
-// SetAside ends a server that isn't one of the cluster's any more, and keeps its data in a directory beside the others' until somebody deletes it.
+// SetAside kills a server that no longer belongs to the cluster, and moves its data to asideDir,
+// where it stays until an operator deletes it.
 func (s *Set) SetAside(ctx context.Context, name string) error {
 	if err := s.end(ctx, name, syscall.SIGKILL); err != nil {
 		return err
@@ -289,22 +296,23 @@ func (s *Set) SetAside(ctx context.Context, name string) error {
 	if err := os.MkdirAll(aside, 0o700); err != nil {
 		return err
 	}
-	return os.Rename(filepath.Join(s.dir, name), filepath.Join(aside, name)) // numbers of members are never used twice
+	// The name is unique, because member IDs are never reused.
+	return os.Rename(filepath.Join(s.dir, name), filepath.Join(aside, name))
 }
 
-// Status is how a server process is.
+// Status is the status of a server process.
 type Status struct {
 	Name    string `json:"name"`
 	Running bool   `json:"running"`
 	PID     int    `json:"pid,omitempty"`
-	Release string `json:"release,omitempty"` // that it runs
-	// Problem is why it doesn't run.
+	Release string `json:"release,omitempty"` // of the running process
+	// Problem is the reason why the server is not running.
 	Problem string `json:"problem,omitempty"`
-	// Recovery is how it was made a server of its own; nil: it never had to be.
+	// Recovery is the result of the last recovery, or nil if there was none.
 	Recovery *Recovery `json:"recovery,omitempty"`
 }
 
-// Status returns how all of them are, in the order of their names.
+// Status returns the status of all servers, sorted by name.
 func (s *Set) Status() []Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -326,13 +334,13 @@ func (s *Set) Status() []Status {
 	return all
 }
 
-// Leave ends what this process does for the servers. They go on.
+// Leave stops supervising the servers and leaves them running.
 func (s *Set) Leave() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.left = true
+	s.detached = true
 	for _, p := range s.all {
-		p.leave()
+		p.detach()
 	}
 	clear(s.all)
 }
