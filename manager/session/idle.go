@@ -10,14 +10,14 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// settingsField is the object in the state that says how long sessions last without a request; without it they last for Idle.
+// settingsField is the key of the session settings in the cluster state.
 const settingsField = "sessions"
 
 type settings struct {
 	Minutes int `json:"minutes"`
 }
 
-// IdleFor returns how long sessions last without a request of their users.
+// IdleFor returns the configured idle timeout of sessions, or Idle by default.
 func IdleFor(s *state.State) time.Duration {
 	c := settings{}
 	if !s.Other(settingsField, &c) || c.Minutes < 1 {
@@ -26,7 +26,7 @@ func IdleFor(s *state.State) time.Duration {
 	return time.Duration(c.Minutes) * time.Minute
 }
 
-// CheckIdle returns what is wrong with a number of minutes, nil if nothing is.
+// CheckIdle validates an idle timeout.
 func CheckIdle(minutes int) *state.Problem {
 	if most := int(Longest.Minutes()); minutes < 1 || minutes > most {
 		return state.Invalid("invalid_param", "cm_session_timeout_minutes: %d must be between 1 and %d", minutes, most)
@@ -34,7 +34,7 @@ func CheckIdle(minutes int) *state.Problem {
 	return nil
 }
 
-// SetIdle changes that. Sessions that there are have it from the next renewal on.
+// SetIdle sets the idle timeout. It applies to an existing session from its next renewal.
 func SetIdle(ctx context.Context, c Cluster, who string, minutes int) error {
 	if problem := CheckIdle(minutes); problem != nil {
 		return problem

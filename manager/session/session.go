@@ -29,25 +29,29 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// How long a session lasts.
+// Session timeouts.
 const (
-	Idle    = 15 * time.Minute // without a request of its user, unless somebody has chosen another time (IdleFor)
-	Longest = 12 * time.Hour   // then he logs in again: nobody has asked a directory meanwhile whether he is still there
+	// Idle is the default idle timeout. See IdleFor.
+	Idle = 15 * time.Minute
+	// Longest is the maximum lifetime. It is limited because only a login checks that an external
+	// user still exists at the identity provider.
+	Longest = 12 * time.Hour
 )
 
-// Cookie is the name of the cookie. Browsers take one of such a name only from this very host, and with TLS.
+// Cookie is the name of the session cookie. Browsers accept a cookie with the __Host- prefix only
+// from the exact host, and only over TLS.
 const Cookie = "__Host-quorate-session"
 
-// Background is a header for requests that a page makes by itself, such as for the next figures: they don't renew a session, or it would last as long as
-// a forgotten window.
+// Background is the header that marks a page's automatic requests, such as polls for metrics. They
+// do not renew the session; otherwise an unattended window would never time out.
 const Background = "Quorate-Background"
 
 var (
 	// ErrNone is returned for a request without a cookie.
 	ErrNone = errors.New("not logged in")
-	// ErrEnded is returned for what isn't good, or not any more.
+	// ErrEnded is returned for an invalid, expired or revoked cookie or token.
 	ErrEnded = errors.New("the session has ended: log in again")
-	// ErrElsewhere is returned for a request that wants to change something, and doesn't come from a page of this server.
+	// ErrElsewhere is returned for a modifying request that is not known to be same-origin.
 	ErrElsewhere = errors.New("cross-origin request refused: with a session cookie, only pages served by this manager may make changes")
 )
 
@@ -57,9 +61,10 @@ type Cluster interface {
 	Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error)
 }
 
-// Sessions are those of a cluster. It remembers nothing: there may be several. Safe for concurrent use.
+// Sessions issues and verifies session cookies. It is stateless, so a cluster may have several
+// instances. Safe for concurrent use.
 //
-// Whoever has found out who somebody is calls Begin, and has a principal for it, as with a password. Each further request of that browser has him by Of.
+// Call Begin after authenticating a user, and Of to authenticate the browser's later requests.
 type Sessions struct {
 	Cluster Cluster
 	Now     func() time.Time // nil: time.Now
@@ -72,10 +77,11 @@ func (a *Sessions) now() time.Time {
 	return a.Now()
 }
 
-// Begin logs somebody in who has just proved who he is: the answer gets a cookie that stands for him. The error is a *state.Problem if he can't have one.
+// Begin starts a session for a user who has just authenticated, by setting a cookie on w. It
+// returns a *state.Problem if the user may not have a session.
 func (a *Sessions) Begin(w http.ResponseWriter, who *access.Principal) error {
 	switch {
-	case who.How != access.Password: // else one could follow the other for ever
+	case who.How != access.Password: // otherwise sessions could be chained indefinitely
 		return state.Invalid("unauthorized_action", "starting a session requires a password")
 	case who.Expired:
 		return &state.Problem{Code: "password_expired", Text: "the password has expired: change it with PUT /v1/users/password"}
@@ -85,14 +91,15 @@ func (a *Sessions) Begin(w http.ResponseWriter, who *access.Principal) error {
 	s := a.Cluster.State()
 	t := ticketOf(s, who)
 	t.ID, t.Began = rand.Text(), a.now().Unix()
-	return a.give(w, s, t)
+	return a.setCookie(w, s, t)
 }
 
-// mostCookie is how many bytes a cookie can have in every browser, with its name.
-const mostCookie = 4000
+// maxCookieSize limits the cookie's value so that all browsers accept it together with its name.
+const maxCookieSize = 4000
 
-// give has a browser keep a ticket for as long as a session lasts without requests.
-func (a *Sessions) give(w http.ResponseWriter, s *state.State, t *ticket) error {
+// setCookie signs and sends a ticket that expires after the idle timeout, or at the end of the
+// session's maximum lifetime if that is earlier.
+func (a *Sessions) setCookie(w http.ResponseWriter, s *state.State, t *ticket) error {
 	t.Expiry = jwt.NewNumericDate(a.now().Add(IdleFor(s)))
 	if last := time.Unix(t.Began, 0).Add(Longest); last.Before(t.Expiry.Time()) {
 		t.Expiry = jwt.NewNumericDate(last)
@@ -101,104 +108,110 @@ func (a *Sessions) give(w http.ResponseWriter, s *state.State, t *ticket) error 
 	if err != nil {
 		return err
 	}
-	if len(text) > mostCookie {
+	if len(text) > maxCookieSize {
 		return state.Invalid("invalid_param", "%.80q belongs to too many groups that are mapped to roles", t.Name)
 	}
-	http.SetCookie(w, cookie(text, 0)) // it also ends with the browser
+	http.SetCookie(w, cookie(text, 0)) // no Max-Age: closing the browser discards it
 	return nil
 }
 
-// cookie returns ours. Pages of other sites can't have the browser send it, and scripts can't read it.
+// cookie builds the session cookie. Cross-site requests omit it, and scripts cannot read it.
 func cookie(text string, age int) *http.Cookie {
 	return &http.Cookie{Name: Cookie, Value: text, Path: "/", MaxAge: age, HttpOnly: true, Secure: true, SameSite: http.SameSiteStrictMode}
 }
 
-// renewAfter is how old a cookie is at least when the next one takes its place.
+// renewAfter is the age at which a cookie is renewed, unless a quarter of the idle timeout is less.
 const renewAfter = time.Minute
 
-// Of returns who has sent a request, with the roles that he has now, and renews his session: so it comes before anything is written to w. The
-// error is ErrNone, ErrEnded or ErrElsewhere. What takes long, such as a stream of events, asks again for the same request once in a while, with a nil w.
+// Of authenticates a request by its cookie, and returns the user with their current roles. It may
+// renew the cookie, so call it before writing to w. It rejects a request with ErrNone, ErrEnded or
+// ErrElsewhere. Long requests, such as event streams, should call it again periodically with a nil
+// w.
 func (a *Sessions) Of(w http.ResponseWriter, r *http.Request) (*access.Principal, error) {
 	s := a.Cluster.State()
 	t, who, err := a.ticket(s, r)
 	if err != nil {
 		return nil, err
 	}
-	if !fromHere(r) {
+	if !safeOrSameOrigin(r) {
 		return nil, ErrElsewhere
 	}
 	if w != nil && r.Header.Get(Background) == "" && t.Expiry.Time().Sub(a.now()) < IdleFor(s)-min(renewAfter, IdleFor(s)/4) {
-		if err := a.give(w, s, t); err != nil {
+		if err := a.setCookie(w, s, t); err != nil {
 			return nil, err
 		}
 	}
 	return who, nil
 }
 
-// ticket returns what the cookie of a request says.
+// ticket verifies a request's cookie, and returns its ticket and user.
 func (a *Sessions) ticket(s *state.State, r *http.Request) (*ticket, *access.Principal, error) {
 	c, err := r.Cookie(Cookie)
 	if err != nil || s == nil {
 		return nil, nil, ErrNone
 	}
-	t, who, err := read(s, c.Value, forCookie, a.now())
+	t, who, err := verify(s, c.Value, forCookie, a.now())
 	if err != nil {
 		return nil, nil, err
 	}
 	who.How = access.Session
-	if _, over := ended(s)[t.ID]; over || who.Expired || !who.May(access.OwnAccount) {
+	if _, over := revoked(s)[t.ID]; over || who.Expired || !who.May(access.OwnAccount) {
 		return nil, nil, ErrEnded
 	}
 	return t, who, nil
 }
 
-// fromHere reports whether a request changes nothing, or a page of this server has sent it. Browsers say that, and who is none has other ways to log in.
-func fromHere(r *http.Request) bool {
+// safeOrSameOrigin protects against CSRF. It reports whether a request uses a safe method or has
+// headers that show the same origin. Browsers send these headers; other clients can use a password
+// or token instead of a cookie.
+func safeOrSameOrigin(r *http.Request) bool {
 	said := r.Header.Get("Sec-Fetch-Site") != "" || r.Header.Get("Origin") != ""
 	looks := slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodOptions}, r.Method)
 	return looks || said && http.NewCrossOriginProtection().Check(r) == nil
 }
 
-// End logs somebody out: the browser forgets the cookie, and no machine takes a copy of it any more. With an error only the first is so.
+// End logs a user out: it clears the cookie, and revokes the session on all machines. If the
+// revocation cannot be stored, End returns an error and copies of the cookie stay valid. Only the
+// maxRevoked revocations that expire last are kept.
 func (a *Sessions) End(w http.ResponseWriter, r *http.Request) error {
 	t, who, err := a.ticket(a.Cluster.State(), r)
-	if err == nil && !fromHere(r) {
+	if err == nil && !safeOrSameOrigin(r) {
 		return ErrElsewhere
 	}
 	http.SetCookie(w, cookie("", -1))
 	if err != nil {
-		return nil // it had ended
+		return nil // the session has already ended
 	}
 	_, err = a.Cluster.Change(r.Context(), who.Name, func(s *state.State) ([]system.Event, error) {
-		all, now := ended(s), a.now()
+		all, now := revoked(s), a.now()
 		if _, over := all[t.ID]; over {
 			return nil, nil
 		}
 		maps.DeleteFunc(all, func(_ string, until int64) bool { return until < now.Unix() })
-		for len(all) >= mostEnded {
+		for len(all) >= maxRevoked {
 			delete(all, soonest(all))
 		}
-		all[t.ID] = max(now.Add(IdleFor(s)).Unix(), t.Expiry.Time().Unix()) + 60 // clocks differ
-		return []system.Event{{Type: events.UserLoggedOut, Text: who.Name}}, s.SetOther(endedField, all)
+		all[t.ID] = max(now.Add(IdleFor(s)).Unix(), t.Expiry.Time().Unix()) + 60 // allow for clock skew
+		return []system.Event{{Type: events.UserLoggedOut, Text: who.Name}}, s.SetOther(revokedField, all)
 	})
 	return err
 }
 
 const (
-	endedField = "sessions_ended"
-	mostEnded  = 1000
+	revokedField = "sessions_ended"
+	maxRevoked   = 1000
 )
 
-// ended returns the sessions that somebody has ended, with the Unix time at which the last copy of their cookies is worth nothing.
-func ended(s *state.State) map[string]int64 {
+// revoked maps the IDs of logged-out sessions to the Unix time by which all their cookies expire.
+func revoked(s *state.State) map[string]int64 {
 	all := map[string]int64{}
-	if !s.Other(endedField, &all) || all == nil {
+	if !s.Other(revokedField, &all) || all == nil {
 		return map[string]int64{}
 	}
 	return all
 }
 
-// soonest returns the session whose time is over first.
+// soonest returns the ID of the revocation that expires first.
 func soonest(all map[string]int64) string {
 	return slices.MinFunc(slices.Collect(maps.Keys(all)), func(a, b string) int { return int(all[a] - all[b]) })
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
-// purpose is what a ticket is for. A cookie is no token, and the other way around: each has a key of its own.
+// purpose selects the signing key, so that a cookie cannot be used as a token or vice versa.
 type purpose string
 
 const (
@@ -20,11 +20,11 @@ const (
 	forCookie purpose = "sessions of browsers"
 )
 
-// ticket says who somebody is, and what that was proved by.
+// ticket holds the JWT claims of a cookie or token: the user, and how they were authenticated.
 type ticket struct {
-	jwt.Claims               // Subject is the number of a user of the cluster, ID that of the session
-	Proof      string        `json:"pwd"`            // see proofOf
-	Name       string        `json:"name,omitempty"` // of who is no user of the cluster
+	jwt.Claims               // Subject is a local user's ID, and ID is the session's
+	Proof      string        `json:"pwd"`            // see credentialDigest
+	Name       string        `json:"name,omitempty"` // only for LDAP and SSO users
 	By         access.Source `json:"by,omitempty"`
 	Groups     []string      `json:"groups,omitempty"`
 	Began      int64         `json:"began,omitempty"` // Unix time of the login
@@ -32,7 +32,7 @@ type ticket struct {
 
 // ticketOf returns the ticket of a principal, without times.
 func ticketOf(s *state.State, who *access.Principal) *ticket {
-	t := &ticket{Proof: proofOf(s, who.User, who.By)}
+	t := &ticket{Proof: credentialDigest(s, who.User, who.By)}
 	if who.User != 0 {
 		t.Subject = strconv.Itoa(who.User)
 		return t
@@ -41,7 +41,7 @@ func ticketOf(s *state.State, who *access.Principal) *ticket {
 	return t
 }
 
-// sign writes a ticket.
+// sign returns the ticket as a signed JWT.
 func (t *ticket) sign(c *state.Cluster, p purpose) (string, error) {
 	key, err := trust.Key(c, string(p))
 	if err != nil {
@@ -54,8 +54,9 @@ func (t *ticket) sign(c *state.Cluster, p purpose) (string, error) {
 	return jwt.Signed(signer).Claims(t).Serialize()
 }
 
-// read returns a ticket that is still good, and whose it is now. Other machines' clocks may be ahead: so nobody asks when it was made.
-func read(s *state.State, text string, p purpose, now time.Time) (*ticket, *access.Principal, error) {
+// verify checks a JWT's signature and expiry, and returns its ticket and user. It ignores the issue
+// time, because the issuing machine's clock may be ahead.
+func verify(s *state.State, text string, p purpose, now time.Time) (*ticket, *access.Principal, error) {
 	key, err := trust.Key(&s.Cluster, string(p))
 	if err != nil {
 		return nil, nil, err
@@ -75,10 +76,11 @@ func read(s *state.State, text string, p purpose, now time.Time) (*ticket, *acce
 	return t, who, nil
 }
 
-// holder returns whose a ticket is, with the roles that he has now; nil if it is good for nobody any more.
+// holder returns the ticket's user with their current roles, or nil if the user is gone or the
+// credentials have changed.
 func (t *ticket) holder(s *state.State, now time.Time) *access.Principal {
 	if t.By != "" {
-		if t.Proof == "" || t.Proof != proofOf(s, 0, t.By) {
+		if t.Proof == "" || t.Proof != credentialDigest(s, 0, t.By) {
 			return nil
 		}
 		return guest(s, t.By, t.Name, t.Groups)
@@ -88,19 +90,20 @@ func (t *ticket) holder(s *state.State, now time.Time) *access.Principal {
 		return nil
 	}
 	u := s.Cluster.UserByID(id)
-	if u == nil || t.Proof != proofOf(s, id, "") {
+	if u == nil || t.Proof != credentialDigest(s, id, "") {
 		return nil
 	}
 	who := User(s, u, 0)
-	who.Expired = s.Cluster.PasswordsExpired(u, now) // else a ticket could be renewed for ever
+	who.Expired = s.Cluster.PasswordsExpired(u, now) // otherwise renewals would bypass password expiry
 	return who
 }
 
-// proofOf identifies what people prove who they are by, without saying anything about it: the passwords of a user, or where others have theirs. When
-// that changes their tickets end. It is "" where nobody can log in.
-func proofOf(s *state.State, user int, by access.Source) string {
+// credentialDigest returns a digest of a local user's password salts, or of an identity provider's
+// settings. It reveals no secret, and tickets become invalid when it changes. It is "" if the user
+// does not exist or the provider is disabled.
+func credentialDigest(s *state.State, user int, by access.Source) string {
 	if by != "" {
-		return vouched(s, by)
+		return providerDigest(s, by)
 	}
 	u := s.Cluster.UserByID(user)
 	if u == nil {

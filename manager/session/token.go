@@ -10,22 +10,23 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Tokens last from a second to a day.
+// The default and the maximum lifetime of a token.
 const (
 	TokenLasts  = 5 * time.Minute
 	LongestLife = 24 * time.Hour
 )
 
-// NewToken returns a token that stands for somebody.
+// NewToken returns a signed JWT that authenticates who for the given duration.
 func NewToken(s *state.State, who *access.Principal, lasts time.Duration, now time.Time) (string, error) {
 	t := ticketOf(s, who)
 	t.IssuedAt, t.Expiry = jwt.NewNumericDate(now), jwt.NewNumericDate(now.Add(lasts))
 	return t.sign(&s.Cluster, forToken)
 }
 
-// OfToken returns whose a token is, with the roles that he has now. The error is ErrEnded if it isn't good.
+// OfToken returns a token's user with their current roles, or ErrEnded if the token is invalid or
+// has expired.
 func OfToken(s *state.State, token string, now time.Time) (*access.Principal, error) {
-	_, who, err := read(s, strings.TrimSpace(token), forToken, now)
+	_, who, err := verify(s, strings.TrimSpace(token), forToken, now)
 	if err != nil {
 		return nil, err
 	}

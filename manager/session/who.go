@@ -7,13 +7,14 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// User returns a user of the cluster, with the roles that he has now.
+// User returns the principal for a local user, with the user's current roles.
 func User(s *state.State, u *state.User, how access.Way) *access.Principal {
 	return &access.Principal{Name: u.Key(), User: u.ID, How: how, Grants: s.GrantsOf(u)}
 }
 
-// Guest returns somebody who has just proved to another one who he is, with the roles that his groups there stand for. It is nil if he has none, or the
-// cluster has a user of this name: then only that one is him.
+// Guest returns the principal for an external user whom LDAP or SSO has just authenticated, with
+// the roles that the groups are mapped to. It returns nil if there are no such roles, or if a local
+// user has the same name: local users take precedence.
 func Guest(s *state.State, by access.Source, name string, groups []string, how access.Way) *access.Principal {
 	who := guest(s, by, name, ldap.Keys(s, by, groups))
 	if who != nil {
@@ -22,7 +23,7 @@ func Guest(s *state.State, by access.Source, name string, groups []string, how a
 	return who
 }
 
-// guest is Guest for groups as a principal has them: by the keys of mappings, as cookies have to be short.
+// guest is like Guest, but takes the keys of group mappings, which keep cookies short.
 func guest(s *state.State, by access.Source, name string, keys []string) *access.Principal {
 	grants := s.GrantsOf(&state.User{Roles: ldap.RolesByKey(s, keys)})
 	if name == "" || len(grants) == 0 || s.Cluster.User(name) != nil {
@@ -31,8 +32,9 @@ func guest(s *state.State, by access.Source, name string, keys []string) *access
 	return &access.Principal{Name: name, By: by, Groups: keys, Grants: grants}
 }
 
-// vouched identifies the settings by which people of a source log in to the managers; "": nobody does.
-func vouched(s *state.State, by access.Source) string {
+// providerDigest returns a digest of an identity provider's settings, or "" if logins to the
+// managers through it are disabled.
+func providerDigest(s *state.State, by access.Source) string {
 	switch by {
 	case access.LDAP:
 		return ldap.Vouched(s)
