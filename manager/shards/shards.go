@@ -15,12 +15,13 @@ import (
 	"github.com/quorate/quorate/manager/place"
 )
 
-// Layout is what CLUSTER STATE says.
+// Layout is the parsed reply to CLUSTER STATE. Groups are Raft groups, and Moves are slot
+// migrations.
 type Layout struct {
 	Mode      string `json:"mode"` // cluster or plain
 	Complete  string `json:"complete"`
 	Reason    string `json:"reason"`
-	Placement string `json:"placement"` // of the leaders that somebody has chosen: dense or sparse
+	Placement string `json:"placement"` // the configured placement of primaries: dense or sparse
 	Nodes     []Node `json:"nodes"`
 	Groups    []struct {
 		ID    int `json:"id"`
@@ -29,11 +30,11 @@ type Layout struct {
 			Last  int `json:"last"`
 		} `json:"slots"`
 		Leader    string    `json:"leader"`
-		Preferred string    `json:"preferred"` // who is to lead
+		Preferred string    `json:"preferred"` // the preferred leader
 		Keys      int64     `json:"keys"`
 		Bytes     int64     `json:"bytes"`
 		Members   []Replica `json:"members"`
-		// NoMajority is since when most members are away, Unix ms; 0: they aren't.
+		// NoMajority is when the group lost its majority, in Unix milliseconds, or 0 if it has one.
 		NoMajority int64 `json:"no_majority_since_ms"`
 	} `json:"groups"`
 	Moves []struct {
@@ -43,7 +44,7 @@ type Layout struct {
 	} `json:"moves"`
 }
 
-// Replica is what a node has of a shard.
+// Replica is a node's replica of a shard. Behind is its lag in log entries.
 type Replica struct {
 	Node   string `json:"node"`
 	Voter  bool   `json:"voter"`
@@ -61,7 +62,7 @@ type Node struct {
 	State    string `json:"state"`
 }
 
-// Ask asks a server how its database is.
+// Ask fetches the layout from a server.
 func Ask(ctx context.Context, c *redis.Client) (*Layout, error) {
 	text, err := c.Do(ctx, "CLUSTER", "STATE").Text()
 	if err != nil {
@@ -79,7 +80,7 @@ func Parse(text string) (*Layout, error) {
 	return l, nil
 }
 
-// Node returns the ID that the member at an address has in its database, "" if it isn't there.
+// Node returns the ID of the node at an address, or "" if there is none.
 func (l *Layout) Node(address string) string {
 	for _, n := range l.Nodes {
 		if n.Address == address {
@@ -89,7 +90,8 @@ func (l *Layout) Node(address string) string {
 	return ""
 }
 
-// State returns how far a node is that gives up its replicas: member, draining, drained or leaving.
+// State returns a node's membership state (member, draining, drained or leaving), or "" for an
+// unknown node.
 func (l *Layout) State(node string) string {
 	for _, n := range l.Nodes {
 		if n.ID == node {
@@ -99,7 +101,7 @@ func (l *Layout) State(node string) string {
 	return ""
 }
 
-// Role returns what a node is: master, replica or witness; "" if it isn't there.
+// Role returns a node's role (master, replica or witness), or "" for an unknown node.
 func (l *Layout) Role(node string) string {
 	for _, n := range l.Nodes {
 		if n.ID == node {
@@ -114,10 +116,11 @@ func (l *Layout) Up(node string) bool {
 	return slices.ContainsFunc(l.Nodes, func(n Node) bool { return n.ID == node && n.Up })
 }
 
-// Has reports whether a node has the data of the first group, but for the last moment, and of the others that it is to have.
+// Has reports whether all of a node's replicas are up and have caught up to within BehindByWrites.
+// In plain mode, they must include a replica of group 1.
 func (l *Layout) Has(node string) bool {
 	if l.Mode == "cluster" {
-		return l.Up(node) && l.copied(node)
+		return l.Up(node) && l.caughtUp(node)
 	}
 	first := false
 	for _, g := range l.Groups {
@@ -134,8 +137,9 @@ func (l *Layout) Has(node string) bool {
 	return first
 }
 
-// Filled returns how much of the data of its groups a node has that has so many bytes, in percent: 100 if it lacks only the last moment. How many
-// entries of the log it lacks doesn't say that: one can have a megabyte.
+// Filled estimates the progress of a node's initial sync in percent, from the bytes that it holds.
+// It returns 100 if the node lacks at most 5% plus inFlightBytes. The lag in log entries would be a
+// poor measure, because a single entry can hold a megabyte.
 func (l *Layout) Filled(node string, bytes int64) int {
 	total := int64(0)
 	for _, g := range l.Groups {
@@ -143,18 +147,19 @@ func (l *Layout) Filled(node string, bytes int64) int {
 			total += g.Bytes
 		}
 	}
-	if bytes >= total-total/20-lastMoment {
+	if bytes >= total-total/20-inFlightBytes {
 		return 100
 	}
 	return int(100 * bytes / total)
 }
 
-// lastMoment is how many bytes may be written while two nodes are asked.
-const lastMoment = 16 << 20
+// inFlightBytes allows for writes that arrive between querying two nodes.
+const inFlightBytes = 16 << 20
 
-// copied reports whether a node of a cluster has the data that it is to have. Where groups have all their replicas it gets some when others
-// leave, who wait for that.
-func (l *Layout) copied(node string) bool {
+// caughtUp reports, for cluster mode, whether all shards have enough replicas and those on the node
+// have caught up. The node may have none yet: if all shards are fully replicated, it receives
+// replicas only when other nodes leave, and those nodes wait for the transfer.
+func (l *Layout) caughtUp(node string) bool {
 	members := 0
 	for _, n := range l.Nodes {
 		if n.State == "member" {
@@ -177,10 +182,10 @@ func (l *Layout) copied(node string) bool {
 	return true
 }
 
-// BehindByWrites is how many entries of the log a replica may lack that only is as far as the writes of this moment.
+// BehindByWrites is the lag, in log entries, up to which a replica counts as caught up.
 const BehindByWrites = 10_000
 
-// Count returns among how many groups the slots are divided.
+// Count returns the number of shards that own slots.
 func (l *Layout) Count() int {
 	n := 0
 	for _, g := range l.Groups {
@@ -191,7 +196,7 @@ func (l *Layout) Count() int {
 	return n
 }
 
-// Moving returns how many slots are on their way, of how many.
+// Moving returns the remaining and total number of slots in running or paused migrations.
 func (l *Layout) Moving() (left, total int) {
 	for _, mv := range l.Moves {
 		if mv.State == "moving" || mv.State == "paused" {
@@ -201,7 +206,8 @@ func (l *Layout) Moving() (left, total int) {
 	return left, total
 }
 
-// Placed reports whether the leaders of shards are together, or spread over all nodes that are up.
+// Placed reports whether every shard is led by its preferred node, and the primaries are all on one
+// node (if dense) or spread evenly over the available nodes.
 func (l *Layout) Placed(dense bool) bool {
 	leads := map[string]int{}
 	for _, n := range l.Nodes {
@@ -219,7 +225,7 @@ func (l *Layout) Placed(dense bool) bool {
 		most, settled = max(most, leads[g.Leader]), settled && g.Leader == g.Preferred
 	}
 	switch {
-	case led < 2: // it may be anywhere
+	case led < 2: // a single primary satisfies either placement
 		return true
 	case dense:
 		return settled && most == led
@@ -227,7 +233,8 @@ func (l *Layout) Placed(dense bool) bool {
 	return settled && most <= (led+len(leads)-1)/len(leads)
 }
 
-// Led reports whether every group has a leader whom a majority answers. One that has just lost it doesn't know that yet.
+// Led reports whether every group has a leader and a majority of voters that are up. It checks both
+// because a leader does not notice the loss of its majority immediately.
 func (l *Layout) Led() bool {
 	for _, g := range l.Groups {
 		voters, up := 0, 0
@@ -246,7 +253,7 @@ func (l *Layout) Led() bool {
 	return len(l.Groups) > 0
 }
 
-// Lost reports whether a group has no majority any more.
+// Lost reports whether any group has lost its majority.
 func (l *Layout) Lost() bool {
 	for _, g := range l.Groups {
 		if g.NoMajority != 0 {
@@ -256,11 +263,11 @@ func (l *Layout) Lost() bool {
 	return false
 }
 
-// UsedMemory reads how many bytes of data a server has from its INFO, 0 if that doesn't say it.
+// UsedMemory returns used_memory from an INFO reply, or 0 if the field is missing.
 func UsedMemory(info string) int64 {
 	for line := range strings.Lines(info) {
 		if text, ok := strings.CutPrefix(line, "used_memory:"); ok {
-			n, _ := strconv.ParseInt(strings.TrimSpace(text), 10, 64) // the server has written it
+			n, _ := strconv.ParseInt(strings.TrimSpace(text), 10, 64) // the server always sends a number
 			return n
 		}
 	}
