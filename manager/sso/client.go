@@ -7,30 +7,31 @@ import (
 	"strings"
 )
 
-// bounded returns a client for a provider: it waits and reads only so much, and follows no redirection, by which a secret could go elsewhere.
-func bounded(c *http.Client) *http.Client {
-	next := http.Client{Timeout: answersIn}
+// restrictedClient returns an HTTP client for requests to the provider. It limits the duration and
+// the response size, and refuses redirects, which could send a secret to another host.
+func restrictedClient(c *http.Client) *http.Client {
+	next := http.Client{Timeout: requestTimeout}
 	if c != nil {
 		next.Transport = c.Transport
 	}
 	if next.Transport == nil {
 		next.Transport = http.DefaultTransport
 	}
-	next.Transport = brief{next.Transport}
+	next.Transport = limitedTransport{next.Transport}
 	next.CheckRedirect = func(r *http.Request, _ []*http.Request) error {
 		return errors.New("the provider redirects to " + r.URL.Redacted() + ": configure its final URL")
 	}
 	return &next
 }
 
-// brief ends answers that are too long.
-type brief struct{ http.RoundTripper }
+// limitedTransport truncates response bodies to maxResponse bytes.
+type limitedTransport struct{ http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
-func (b brief) RoundTrip(r *http.Request) (*http.Response, error) {
+func (b limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	answer, err := b.RoundTripper.RoundTrip(r)
 	if err == nil {
-		answer.Body = body{io.LimitReader(answer.Body, maxAnswer), answer.Body}
+		answer.Body = body{io.LimitReader(answer.Body, maxResponse), answer.Body}
 	}
 	return answer, err
 }
@@ -40,21 +41,22 @@ type body struct {
 	io.Closer
 }
 
-// maxShown is how much of a stranger's text is passed on.
+// maxShown is the number of bytes of untrusted text that a message may quote.
 const maxShown = 300
 
-func cut(text string) string {
+func truncate(text string) string {
 	if len(text) > maxShown {
 		return strings.ToValidUTF8(text[:maxShown], "") + "..."
 	}
 	return text
 }
 
-// shortened returns an error with a text that fits into a line: libraries put whole answers into theirs.
-func shortened(err error) error {
+// shortenError reduces an error message to one short line. The OIDC and OAuth libraries include
+// entire HTTP responses in their errors.
+func shortenError(err error) error {
 	text := strings.Join(strings.Fields(err.Error()), " ")
 	if text == err.Error() && len(text) <= maxShown {
 		return err
 	}
-	return errors.New(cut(text))
+	return errors.New(truncate(text))
 }

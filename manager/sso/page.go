@@ -6,10 +6,12 @@ import (
 	"net/http"
 )
 
-// What a browser shows for a moment after a login, or when that has failed. The first leads on by itself: a redirection would still be a part of the way
-// from the provider, and browsers don't send the cookie of the session then.
+// Templates of the page that follows a login. After a successful login, the page continues with a
+// meta refresh. An HTTP redirect would still belong to the cross-site navigation from the provider,
+// so the browser would not send the session cookie.
 //
-// Package html/template would write them, too. It calls methods by names that the linker doesn't know, which then keeps all of them: 13 MB.
+// We avoid html/template because it calls methods by reflection, which makes the linker keep all
+// methods and adds 13 MB to the binary.
 const (
 	page = `<!DOCTYPE html>
 <html lang="en">
@@ -18,24 +20,25 @@ const (
 %s<title>Quorate</title>
 %s</html>
 `
-	goesOn = `<meta http-equiv="refresh" content="0; url=%s">
+	metaRefresh = `<meta http-equiv="refresh" content="0; url=%s">
 `
 	loggedIn = "<p>You are logged in. <a href=\"%s\">Continue</a></p>\n"
 	failed   = "<h1>Login failed</h1>\n<p>%s</p>\n<p><a href=\"%s\">Try again</a>, or <a href=\"/\">log in with a password</a></p>\n"
 )
 
-// Show answers a browser that comes from the provider: with the page to go on with, a path of this server, or, if it isn't "", what is wrong.
+// Show writes the response to the provider's callback: a page that continues to the local path
+// back, or an error page if problem is not empty.
 func Show(w http.ResponseWriter, status int, back, problem string) {
 	head := w.Header()
 	head.Set("Content-Type", "text/html; charset=utf-8")
 	head.Set("Cache-Control", "no-store")
 	head.Set("Content-Security-Policy", "default-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")
-	head.Set("Referrer-Policy", "no-referrer") // the address has the provider's code
+	head.Set("Referrer-Policy", "no-referrer") // the URL contains the authorization code
 	w.WriteHeader(status)
 	back = html.EscapeString(back)
-	begin, body := fmt.Sprintf(goesOn, back), fmt.Sprintf(loggedIn, back)
+	begin, body := fmt.Sprintf(metaRefresh, back), fmt.Sprintf(loggedIn, back)
 	if problem != "" {
 		begin, body = "", fmt.Sprintf(failed, html.EscapeString(problem), html.EscapeString(LoginPath))
 	}
-	_, _ = fmt.Fprintf(w, page, begin, body) // who has asked is gone
+	_, _ = fmt.Fprintf(w, page, begin, body) // fails only if the client has disconnected
 }

@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// What in a token is the name, and what are the groups, unless somebody says otherwise.
+// The default claims for the user's name and groups.
 const (
 	emailClaim  = "email"
 	groupsClaim = "groups"
@@ -35,8 +35,8 @@ func (p *Provider) person(claims map[string]any) (who Person, err error) {
 	switch {
 	case who.Name == "":
 		return Person{}, fmt.Errorf("the provider's ID token has no claim %q, which is configured as the user name", p.conf.NameClaim)
-	case p.conf.NameClaim == emailClaim && unverified(claims): // anybody could have entered it
-		return Person{}, fmt.Errorf("the provider has not verified the email address %q", cut(who.Name))
+	case p.conf.NameClaim == emailClaim && unverified(claims): // the address may be someone else's
+		return Person{}, fmt.Errorf("the provider has not verified the email address %q", truncate(who.Name))
 	}
 	switch groups := claims[p.conf.GroupsClaim].(type) {
 	case nil:

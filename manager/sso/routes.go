@@ -11,19 +11,20 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// Cluster is what this package needs of a manager.
+// Cluster gives access to the cluster's state.
 type Cluster interface {
 	State() *state.State
 	Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error)
 }
 
-// Hidden is what the secret is shown as. Who sends that back leaves it as it is.
+// Hidden replaces the client secret in responses. A request that sends it back keeps the secret.
 const Hidden = "***"
 
-// Routes are those about the settings. Who decides about them decides who becomes an administrator.
+// Routes returns the REST routes for the single sign-on settings. Permission to change these
+// settings amounts to control over who becomes an administrator.
 func Routes(c Cluster) []*route.Route {
 	return []*route.Route{
-		{Pattern: "GET /v1/cluster/sso", Right: access.ViewSSO, Run: func(r *route.Request) (any, error) { return Of(r.State).shown(), nil }},
+		{Pattern: "GET /v1/cluster/sso", Right: access.ViewSSO, Run: func(r *route.Request) (any, error) { return Of(r.State).redacted(), nil }},
 		{Pattern: "PUT /v1/cluster/sso", Right: access.ConfigureSSO, Tries: true, Run: func(r *route.Request) (any, error) { return configure(c, r) }},
 		{Pattern: "DELETE /v1/cluster/sso", Right: access.ConfigureSSO, Run: func(r *route.Request) (any, error) {
 			_, err := c.Change(r.Context(), r.Who.Name, func(s *state.State) ([]system.Event, error) {
@@ -44,7 +45,7 @@ func Routes(c Cluster) []*route.Route {
 	}
 }
 
-// configure changes the fields that a request has, and returns all.
+// configure updates the fields that the request contains, and returns the complete settings.
 func configure(c Cluster, r *route.Request) (any, error) {
 	if err := r.Decode(&Settings{}); err != nil {
 		return nil, err
@@ -53,7 +54,7 @@ func configure(c Cluster, r *route.Request) (any, error) {
 	_, err := c.Change(r.Context(), r.Who.Name, func(s *state.State) ([]system.Event, error) {
 		was := Of(s)
 		if now = Of(s); now == nil {
-			now = begun(s)
+			now = defaultSettings(s)
 		}
 		secret := now.OIDC.ClientSecret
 		if err := json.Unmarshal(r.Body, now); err != nil {
@@ -66,7 +67,7 @@ func configure(c Cluster, r *route.Request) (any, error) {
 		if problem := now.check(&s.Cluster); problem != nil {
 			return nil, problem
 		}
-		text := described(was, now)
+		text := describeChanges(was, now)
 		if text == "" || r.Try {
 			return nil, nil
 		}
@@ -75,5 +76,5 @@ func configure(c Cluster, r *route.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return now.shown(), nil
+	return now.redacted(), nil
 }

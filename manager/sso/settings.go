@@ -16,31 +16,33 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
-// Settings say who the provider is. Redis Enterprise has the same object for SAML: what is only about OpenID Connect is in OIDC.
+// Settings configure single sign-on. They follow Redis Enterprise's object for SAML, with the
+// fields specific to OpenID Connect in OIDC.
 type Settings struct {
-	ControlPlane bool    `json:"control_plane"`         // people log in to the managers
-	Enforced     bool    `json:"enforce_control_plane"` // only administrators can do so with a password
+	ControlPlane bool    `json:"control_plane"`         // enables single sign-on to the managers
+	Enforced     bool    `json:"enforce_control_plane"` // only administrators may use a password
 	Protocol     string  `json:"protocol"`
 	Issuer       Issuer  `json:"issuer"`
 	Service      Service `json:"service"`
 	OIDC         OIDC    `json:"oidc"`
 }
 
-// Issuer is the provider.
+// Issuer identifies the provider.
 type Issuer struct {
 	ID     string `json:"id"`                // URL
-	CACert string `json:"ca_cert,omitempty"` // in PEM; "": the system's authorities
+	CACert string `json:"ca_cert,omitempty"` // PEM; "" means the system's CAs
 }
 
-// Service is this cluster, as browsers reach it.
+// Service holds the URLs at which browsers reach this cluster.
 type Service struct {
 	Address string `json:"address"` // https://HOST:PORT
-	// These two follow from it, and requests may bring them back.
+	// Login and Callback are derived from Address. They are ignored in requests.
 	Login    string `json:"login_url,omitempty"`
 	Callback string `json:"callback_url,omitempty"`
 }
 
-// OIDC is how the provider knows this cluster, and what is what in his tokens.
+// OIDC holds this cluster's client credentials, the claims to read and additional scopes to
+// request.
 type OIDC struct {
 	ClientID     string   `json:"client_id"`
 	ClientSecret string   `json:"client_secret"`
@@ -51,11 +53,11 @@ type OIDC struct {
 
 const (
 	protocol      = "oidc"
-	settingsField = "sso" // in the state
-	consolePort   = 8443  // where people are who look for the console
+	settingsField = "sso" // the key in State.Others
+	consolePort   = 8443  // the default port in Service.Address
 )
 
-// Paths of the routes that browsers take.
+// The paths that a browser visits during a login.
 const (
 	LoginPath    = "/v1/cluster/sso/login"
 	CallbackPath = "/v1/cluster/sso/callback"
@@ -70,7 +72,8 @@ func Of(s *state.State) *Settings {
 	return c
 }
 
-// Vouched identifies the provider and whom he calls by which name, "" if nobody logs in by him.
+// Vouched returns a fingerprint of the settings that determine users' identities, or "" if single
+// sign-on is disabled. Sessions use it to detect that these settings have changed.
 func Vouched(s *state.State) string {
 	c := Of(s)
 	if c == nil || !c.ControlPlane {
@@ -85,13 +88,13 @@ func Enforced(s *state.State) bool {
 	return c != nil && c.ControlPlane && c.Enforced
 }
 
-// begun are the settings that a first request completes.
-func begun(s *state.State) *Settings {
+// defaultSettings returns the settings to which the first update is applied.
+func defaultSettings(s *state.State) *Settings {
 	return &Settings{ControlPlane: true, Protocol: protocol, OIDC: OIDC{NameClaim: emailClaim, GroupsClaim: groupsClaim, Scopes: []string{}},
 		Service: Service{Address: "https://" + net.JoinHostPort(s.Cluster.Name, strconv.Itoa(consolePort))}}
 }
 
-// config returns the settings as Open wants them.
+// config converts the settings to a Config for Open.
 func (c *Settings) config(cluster *state.Cluster) (Config, error) {
 	key, err := trust.Key(cluster, "single sign-on")
 	if err != nil {
@@ -112,10 +115,10 @@ func (c *Settings) config(cluster *state.Cluster) (Config, error) {
 	return conf, nil
 }
 
-// mostScopes bounds what is asked of the provider.
-const mostScopes = 20
+// maxScopes limits the number of additional scopes.
+const maxScopes = 20
 
-// check returns what is wrong with settings, nil if nothing is.
+// check validates the settings without contacting the provider.
 func (c *Settings) check(cluster *state.Cluster) *state.Problem {
 	at, err := url.Parse(c.Service.Address)
 	switch {
@@ -125,8 +128,8 @@ func (c *Settings) check(cluster *state.Cluster) *state.Problem {
 		return state.Invalid("missing_field", "issuer.id (the provider's URL) and oidc.client_id (this cluster's client ID at the provider) are required")
 	case err != nil || at.Path != "" || at.RawQuery != "":
 		return state.Invalid("invalid_param", "service.address: %.200q must be a URL without a path, such as https://console.example.com:8443", c.Service.Address)
-	case len(c.OIDC.Scopes) > mostScopes || slices.ContainsFunc(c.OIDC.Scopes, func(one string) bool { return one == "" || strings.ContainsAny(one, " \"\\") }):
-		return state.Invalid("invalid_param", "oidc.scopes: expected at most %d scopes, each a single word", mostScopes)
+	case len(c.OIDC.Scopes) > maxScopes || slices.ContainsFunc(c.OIDC.Scopes, func(one string) bool { return one == "" || strings.ContainsAny(one, " \"\\") }):
+		return state.Invalid("invalid_param", "oidc.scopes: expected at most %d scopes, each a single word", maxScopes)
 	}
 	conf, err := c.config(cluster)
 	if err == nil {
@@ -138,8 +141,9 @@ func (c *Settings) check(cluster *state.Cluster) *state.Problem {
 	return nil
 }
 
-// shown returns settings as they are answered: with the pages that browsers take, and without the secret.
-func (c *Settings) shown() any {
+// redacted returns the settings for an API response: with the login and callback URLs, and with the
+// secret hidden.
+func (c *Settings) redacted() any {
 	if c == nil {
 		return map[string]any{}
 	}
@@ -152,8 +156,9 @@ func (c *Settings) shown() any {
 	return &now
 }
 
-// described says what is different in settings, "" if nothing is. Secrets and certificates aren't shown.
-func described(was, is *Settings) string {
+// describeChanges lists the changed settings for the event log, or returns "" if there are none. It
+// omits the values of secrets and certificates.
+func describeChanges(was, is *Settings) string {
 	if was == nil {
 		was = &Settings{}
 	}

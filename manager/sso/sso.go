@@ -30,50 +30,50 @@ import (
 	"golang.org/x/oauth2"
 )
 
-// Config says who the provider is, and what he calls this cluster.
+// Config describes an identity provider and this cluster's registration with it.
 type Config struct {
-	Issuer       string // URL; what is behind it describes the provider
+	Issuer       string // the base URL for discovery
 	ClientID     string
-	ClientSecret string // "": the provider wants none
-	Callback     string // URL of this cluster to which people come back; the provider must know it
-	NameClaim    string // what in a token is the name; "": email
-	GroupsClaim  string // what in a token are the groups; "": groups
+	ClientSecret string // "" for a public client
+	Callback     string // the redirect URI, which must be registered with the provider
+	NameClaim    string // the claim with the user name; defaults to "email"
+	GroupsClaim  string // the claim with the groups; defaults to "groups"
 	Scopes       []string
-	Key          []byte           // 32 bytes, the same on all machines
-	Client       *http.Client     // nil: one that trusts the CAs of the system
+	Key          []byte           // encrypts the cookie; 32 bytes, the same on all machines
+	Client       *http.Client     // if nil, the system's CAs are trusted
 	Now          func() time.Time // nil: time.Now
 }
 
-// Person is who has come back.
+// Person is a user whom the provider has authenticated.
 type Person struct {
 	Name   string
 	Groups []string
 }
 
-// Provider is a provider of OpenID Connect. Safe for concurrent use.
+// Provider is a client of an OpenID Connect provider. It is safe for concurrent use.
 type Provider struct {
 	conf   Config
 	seal   cipher.AEAD
 	client *http.Client
 
-	mu      sync.Mutex // held while the provider is asked who he is
-	found   *oidc.Provider
-	problem error // why that failed last
-	asked   time.Time
+	mu          sync.Mutex // held during discovery
+	metadata    *oidc.Provider
+	lastErr     error // why discovery failed, while metadata is nil
+	lastAttempt time.Time
 }
 
 const (
-	cookieName = "quorate-sso"
-	patience   = 10 * time.Minute // how long somebody may take at the provider
-	answersIn  = 10 * time.Second // the provider
-	askAgain   = 5 * time.Second  // after he has given no answer
+	cookieName     = "quorate-sso"
+	loginTimeout   = 10 * time.Minute // for the user to log in at the provider
+	requestTimeout = 10 * time.Second // for a request to the provider
+	discoveryRetry = 5 * time.Second  // the pause after a failed initial discovery
 
-	describedFor = time.Hour
-	maxAnswer    = 1 << 20 // bytes
-	maxBack      = 1 << 10 // bytes of the page to go on with
+	discoveryTTL = time.Hour
+	maxResponse  = 1 << 20 // bytes
+	maxBack      = 1 << 10 // bytes of the path to open after a login
 )
 
-// Open returns the provider that a configuration names. He isn't asked yet.
+// Open validates conf and returns a Provider. It does not contact the provider.
 func Open(conf Config) (*Provider, error) {
 	for what, text := range map[string]string{"issuer": conf.Issuer, "callback": conf.Callback} {
 		if err := checkURL(text); err != nil {
@@ -100,10 +100,10 @@ func Open(conf Config) (*Provider, error) {
 	if conf.Now == nil {
 		conf.Now = time.Now
 	}
-	return &Provider{conf: conf, seal: seal, client: bounded(conf.Client)}, nil
+	return &Provider{conf: conf, seal: seal, client: restrictedClient(conf.Client)}, nil
 }
 
-// checkURL takes URLs with TLS, and others on this machine.
+// checkURL accepts https URLs, and http URLs of loopback hosts.
 func checkURL(text string) error {
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" || u.User != nil || u.Fragment != "" {
@@ -116,51 +116,54 @@ func checkURL(text string) error {
 	return nil
 }
 
-// Start sends somebody to the provider. back is the page of this server with which he is to go on; others are taken for "/".
+// Start sets the login cookie and redirects the browser to the provider. back is the local path to
+// open after the login; any other URL is replaced by "/".
 func (p *Provider) Start(w http.ResponseWriter, r *http.Request, back string) error {
 	found, err := p.discover()
 	if err != nil {
 		return err
 	}
-	v := visit{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), Back: local(back), Until: p.conf.Now().Add(patience).Unix()}
+	v := pendingLogin{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), Back: localPath(back), Until: p.conf.Now().Add(loginTimeout).Unix()}
 	text, err := json.Marshal(v)
 	if err != nil {
 		return err
 	}
-	http.SetCookie(w, p.cookie(base64.RawURLEncoding.EncodeToString(p.seal.Seal(nil, nil, text, []byte(cookieName))), patience))
+	http.SetCookie(w, p.cookie(base64.RawURLEncoding.EncodeToString(p.seal.Seal(nil, nil, text, []byte(cookieName))), loginTimeout))
 	w.Header().Set("Cache-Control", "no-store")
 	http.Redirect(w, r, p.oauth(found).AuthCodeURL(v.State, oidc.Nonce(v.Nonce), oauth2.S256ChallengeOption(v.Verifier)), http.StatusFound)
 	return nil
 }
 
-// Stray is why a request belongs to no login. Anybody can send such ones.
+// Stray is the error for a callback that matches no pending login. Any unauthenticated client can
+// cause it.
 type Stray struct{ text string }
 
 func (s Stray) Error() string { return s.text }
 
-// Finish returns who has come back from the provider to Config.Callback, and the page to go on with.
+// Finish handles a request to Config.Callback: it exchanges the authorization code and verifies the
+// ID token. It returns the user and the local path to open next.
 func (p *Provider) Finish(w http.ResponseWriter, r *http.Request) (who Person, back string, err error) {
-	v, err := p.visitOf(r)
+	v, err := p.pendingLoginOf(r)
 	if err != nil {
 		return who, "", err
 	}
-	http.SetCookie(w, p.cookie("", -time.Second)) // it was for this once
+	http.SetCookie(w, p.cookie("", -time.Second)) // delete the cookie
 	q := r.URL.Query()
 	if subtle.ConstantTimeCompare([]byte(q.Get("state")), []byte(v.State)) != 1 {
 		return who, "", Stray{"the response does not match the login that this browser started: log in again"}
 	}
 	if refusal := q.Get("error"); refusal != "" {
-		return who, "", fmt.Errorf("the provider refused the login: %q %q", cut(refusal), cut(q.Get("error_description")))
+		return who, "", fmt.Errorf("the provider refused the login: %q %q", truncate(refusal), truncate(q.Get("error_description")))
 	}
 	found, err := p.discover()
 	if err != nil {
 		return who, "", err
 	}
-	ctx, cancel := context.WithTimeout(oidc.ClientContext(r.Context(), p.client), answersIn)
+	ctx, cancel := context.WithTimeout(oidc.ClientContext(r.Context(), p.client), requestTimeout)
 	defer cancel()
 	answer, err := p.oauth(found).Exchange(ctx, q.Get("code"), oauth2.VerifierOption(v.Verifier))
 	if err != nil {
-		return who, "", fmt.Errorf("the provider rejected the authorization code: %w", shortened(err))
+		return who, "", fmt.Errorf("the provider rejected the authorization code: %w", shortenError(err))
 	}
 	raw, ok := answer.Extra("id_token").(string)
 	if !ok {
@@ -168,14 +171,14 @@ func (p *Provider) Finish(w http.ResponseWriter, r *http.Request) (who Person, b
 	}
 	token, err := found.Verifier(&oidc.Config{ClientID: p.conf.ClientID, Now: p.conf.Now}).Verify(ctx, raw)
 	if err != nil {
-		return who, "", fmt.Errorf("the provider's ID token: %w", shortened(err))
+		return who, "", fmt.Errorf("the provider's ID token: %w", shortenError(err))
 	}
 	if subtle.ConstantTimeCompare([]byte(token.Nonce), []byte(v.Nonce)) != 1 {
 		return who, "", errors.New("the provider's ID token is for another login")
 	}
 	var claims map[string]any
 	if err := token.Claims(&claims); err != nil {
-		return who, "", fmt.Errorf("the provider's ID token: %w", shortened(err))
+		return who, "", fmt.Errorf("the provider's ID token: %w", shortenError(err))
 	}
 	if azp, ok := claims["azp"].(string); ok && azp != p.conf.ClientID { // OpenID Connect Core, 3.1.3.7
 		return who, "", errors.New("the provider's ID token was issued for another client")
@@ -187,8 +190,8 @@ func (p *Provider) Finish(w http.ResponseWriter, r *http.Request) (who Person, b
 	return who, v.Back, err
 }
 
-// visit is what this server has to know when somebody comes back.
-type visit struct {
+// pendingLogin is the content of the login cookie, which Finish needs to verify the callback.
+type pendingLogin struct {
 	State    string `json:"state"`
 	Nonce    string `json:"nonce"`
 	Verifier string `json:"verifier"`
@@ -196,7 +199,7 @@ type visit struct {
 	Until    int64  `json:"until"` // Unix time
 }
 
-func (p *Provider) visitOf(r *http.Request) (v visit, err error) {
+func (p *Provider) pendingLoginOf(r *http.Request) (v pendingLogin, err error) {
 	lost := Stray{"this browser has not started a login, or the login has expired: log in again"}
 	c, err := r.Cookie(cookieName)
 	if err != nil {
@@ -213,15 +216,17 @@ func (p *Provider) visitOf(r *http.Request) (v visit, err error) {
 	return v, nil
 }
 
-// cookie returns one that the browser also sends when the provider's page leads here.
+// cookie returns the login cookie. SameSite is Lax, so that the browser sends it when the provider
+// redirects back.
 func (p *Provider) cookie(value string, age time.Duration) *http.Cookie {
-	u, _ := url.Parse(p.conf.Callback) // Open has read it
+	u, _ := url.Parse(p.conf.Callback) // Open has validated it
 	return &http.Cookie{Name: cookieName, Value: value, Path: u.EscapedPath(), MaxAge: int(age.Seconds()),
 		HttpOnly: true, Secure: u.Scheme == "https", SameSite: http.SameSiteLaxMode}
 }
 
-// local returns a page of this server, "/" for what leads elsewhere.
-func local(page string) string {
+// localPath returns page if it is a path on this server, and "/" otherwise, to prevent open
+// redirects.
+func localPath(page string) string {
 	u, err := url.Parse(page)
 	here := err == nil && !u.IsAbs() && u.Host == ""
 	if !here || len(page) > maxBack || !strings.HasPrefix(page, "/") || strings.HasPrefix(page, "//") || strings.Contains(page, `\`) {
@@ -237,38 +242,40 @@ func (p *Provider) oauth(found *oidc.Provider) *oauth2.Config {
 		Scopes: append([]string{oidc.ScopeOpenID, "profile", "email"}, p.conf.Scopes...)}
 }
 
-// authStyle returns how this cluster proves who it is. The library would try both ways, and a code is good for one try.
+// authStyle chooses how to send the client credentials. The library's autodetection would try both
+// styles, but an authorization code is valid for only one attempt.
 func (p *Provider) authStyle(found *oidc.Provider) oauth2.AuthStyle {
 	var says struct {
 		Methods []string `json:"token_endpoint_auth_methods_supported"`
 	}
-	_ = found.Claims(&says) // without it the default counts: OpenID Connect Discovery, 3
+	_ = found.Claims(&says) // on error the default applies (OpenID Connect Discovery, 3)
 	if p.conf.ClientSecret == "" || len(says.Methods) > 0 && !slices.Contains(says.Methods, "client_secret_basic") {
 		return oauth2.AuthStyleInParams
 	}
 	return oauth2.AuthStyleInHeader
 }
 
-// discover returns the provider as he describes himself. He is asked anew once in a while, as he may have moved his pages. While he gives no answer that
-// isn't done for everybody who comes, and what he has said before counts.
+// discover returns the provider's metadata, and refreshes it after discoveryTTL because endpoints
+// can change. If a refresh fails, the old metadata is used for another discoveryTTL. If there is
+// none, the error is cached for discoveryRetry, so that not every login contacts the provider.
 func (p *Provider) discover() (*oidc.Provider, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.found != nil && time.Since(p.asked) < describedFor {
-		return p.found, nil
+	if p.metadata != nil && time.Since(p.lastAttempt) < discoveryTTL {
+		return p.metadata, nil
 	}
-	if p.found == nil && p.problem != nil && time.Since(p.asked) < askAgain {
-		return nil, p.problem
+	if p.metadata == nil && p.lastErr != nil && time.Since(p.lastAttempt) < discoveryRetry {
+		return nil, p.lastErr
 	}
 	found, err := oidc.NewProvider(oidc.ClientContext(context.Background(), p.client), p.conf.Issuer)
-	p.asked, p.problem = time.Now(), nil
-	if err != nil && p.found != nil {
-		return p.found, nil
+	p.lastAttempt, p.lastErr = time.Now(), nil
+	if err != nil && p.metadata != nil {
+		return p.metadata, nil
 	}
 	if err != nil {
-		p.problem = fmt.Errorf("OpenID Connect discovery failed for the provider %s: %w", p.conf.Issuer, shortened(err))
-		return nil, p.problem
+		p.lastErr = fmt.Errorf("OpenID Connect discovery failed for the provider %s: %w", p.conf.Issuer, shortenError(err))
+		return nil, p.lastErr
 	}
-	p.found = found
+	p.metadata = found
 	return found, nil
 }

@@ -181,7 +181,7 @@ func TestStrangeVisits(t *testing.T) {
 func TestLateReturn(t *testing.T) {
 	p := ssotest.Start(t)
 	var mu sync.Mutex
-	times := []time.Time{time.Now(), time.Now().Add(patience + time.Minute)}
+	times := []time.Time{time.Now(), time.Now().Add(loginTimeout + time.Minute)}
 	login := cluster(t, p.URL, func(c *Config) {
 		c.Now = func() time.Time {
 			mu.Lock()
@@ -207,7 +207,7 @@ func TestBadProviders(t *testing.T) {
 		},
 		"failed to decode": func(w http.ResponseWriter, _ *http.Request) {
 			for range 100 {
-				if _, err := w.Write(make([]byte, maxAnswer/10)); err != nil {
+				if _, err := w.Write(make([]byte, maxResponse/10)); err != nil {
 					return
 				}
 			}
@@ -269,9 +269,9 @@ func TestMovedPages(t *testing.T) {
 	is("/one")
 	at = "/two"
 	is("/one")
-	p.asked = time.Now().Add(-2 * describedFor)
+	p.lastAttempt = time.Now().Add(-2 * discoveryTTL)
 	is("/two")
 	s.Close()
-	p.asked = time.Now().Add(-2 * describedFor)
+	p.lastAttempt = time.Now().Add(-2 * discoveryTTL)
 	is("/two")
 }

@@ -17,11 +17,12 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Test says which step of a login fails, as far as that can be known without a browser. The settings need not be in force.
+// Test checks each step of a login that can be checked without a browser. It works even if single
+// sign-on is configured but disabled.
 func Test(ctx context.Context, s *state.State) ([]ldap.Result, error) {
 	c := Of(s)
 	if c == nil {
-		return nil, absent()
+		return nil, notConfigured()
 	}
 	conf, err := c.config(&s.Cluster)
 	if err != nil {
@@ -31,7 +32,7 @@ func Test(ctx context.Context, s *state.State) ([]ldap.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 3*answersIn)
+	ctx, cancel := context.WithTimeout(ctx, 3*requestTimeout)
 	defer cancel()
 	var all []ldap.Result
 	failed := false
@@ -50,9 +51,9 @@ func Test(ctx context.Context, s *state.State) ([]ldap.Result, error) {
 		_, err := p.discover()
 		return c.Issuer.ID, err
 	})
-	step("keys found", func() (string, error) { return p.keys(ctx) })
-	step("client ID and secret right", func() (string, error) { return c.OIDC.ClientID, p.known(ctx) })
-	step("groups stand for roles", func() (string, error) { return mapped(s) })
+	step("keys found", func() (string, error) { return p.checkKeys(ctx) })
+	step("client ID and secret right", func() (string, error) { return c.OIDC.ClientID, p.checkCredentials(ctx) })
+	step("groups stand for roles", func() (string, error) { return mappedGroups(s) })
 	if !failed && p.omitsGroupsScope() {
 		all = append(all, ldap.Result{Step: "groups requested", Skipped: true,
 			Text: `the provider offers the scope "groups", which is not requested: if logins have no groups, as with Okta, set scopes=groups`})
@@ -66,54 +67,55 @@ func (p *Provider) omitsGroupsScope() bool {
 	var says struct {
 		Scopes []string `json:"scopes_supported"`
 	}
-	return p.found.Claims(&says) == nil && slices.Contains(says.Scopes, "groups") && !slices.Contains(p.conf.Scopes, "groups")
+	return p.metadata.Claims(&says) == nil && slices.Contains(says.Scopes, "groups") && !slices.Contains(p.conf.Scopes, "groups")
 }
 
-// keys looks for those that the provider signs with.
-func (p *Provider) keys(ctx context.Context) (string, error) {
+// checkKeys verifies that the provider publishes signing keys, and returns their URL.
+func (p *Provider) checkKeys(ctx context.Context) (string, error) {
 	var says struct {
 		Keys string `json:"jwks_uri"`
 	}
-	if err := p.found.Claims(&says); err != nil {
-		return "", shortened(err)
+	if err := p.metadata.Claims(&says); err != nil {
+		return "", shortenError(err)
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, says.Keys, nil)
 	if err != nil {
-		return "", shortened(err)
+		return "", shortenError(err)
 	}
 	answer, err := p.client.Do(r)
 	if err != nil {
-		return "", shortened(err)
+		return "", shortenError(err)
 	}
 	defer answer.Body.Close()
 	set := jose.JSONWebKeySet{}
 	if err := json.NewDecoder(answer.Body).Decode(&set); err != nil || len(set.Keys) == 0 {
-		return "", fmt.Errorf("no signing keys found at %s (%s)", cut(says.Keys), answer.Status)
+		return "", fmt.Errorf("no signing keys found at %s (%s)", truncate(says.Keys), answer.Status)
 	}
 	return says.Keys, nil
 }
 
-// known has the provider judge who this cluster says it is, by a code that nobody has: he looks at that only if the rest is right.
-func (p *Provider) known(ctx context.Context) error {
-	_, err := p.oauth(p.found).Exchange(oidc.ClientContext(ctx, p.client), "a-test", oauth2.VerifierOption(oauth2.GenerateVerifier()))
+// checkCredentials tests the client ID and secret by exchanging an invalid authorization code. The
+// provider authenticates the client first, so an error about the code means that they are correct.
+func (p *Provider) checkCredentials(ctx context.Context) error {
+	_, err := p.oauth(p.metadata).Exchange(oidc.ClientContext(ctx, p.client), "a-test", oauth2.VerifierOption(oauth2.GenerateVerifier()))
 	var refused *oauth2.RetrieveError
 	if !errors.As(err, &refused) {
 		if err == nil {
 			return errors.New("the provider accepted an invalid authorization code, so anyone could log in")
 		}
-		return shortened(err)
+		return shortenError(err)
 	}
 	if refused.Response.StatusCode == http.StatusUnauthorized || slices.Contains([]string{"invalid_client", "unauthorized_client"}, refused.ErrorCode) {
-		return fmt.Errorf("the provider rejected the client ID or secret: %q %q", cut(refused.ErrorCode), cut(refused.ErrorDescription))
+		return fmt.Errorf("the provider rejected the client ID or secret: %q %q", truncate(refused.ErrorCode), truncate(refused.ErrorDescription))
 	}
 	if refused.Response.StatusCode >= http.StatusInternalServerError || refused.ErrorCode == "" {
-		return shortened(err)
+		return shortenError(err)
 	}
 	return nil
 }
 
-// mapped says which groups stand for something.
-func mapped(s *state.State) (string, error) {
+// mappedGroups lists the groups that are mapped to roles. It fails if there are none.
+func mappedGroups(s *state.State) (string, error) {
 	var all []string
 	for _, m := range ldap.Mappings(s) {
 		all = append(all, m.Group+m.DN)
@@ -121,5 +123,5 @@ func mapped(s *state.State) (string, error) {
 	if len(all) == 0 {
 		return "", errors.New("no group is mapped to a role, so nobody can log in: use \"quorate manager group create\" or POST /v1/ldap_mappings")
 	}
-	return cut(strings.Join(all, ", ")), nil
+	return truncate(strings.Join(all, ", ")), nil
 }

@@ -27,7 +27,7 @@ func (p *Provider) addUserInfo(ctx context.Context, found *oidc.Provider, access
 		err = info.Claims(&more)
 	}
 	if err != nil {
-		return fmt.Errorf("the ID token lacks %q or %q, and the provider's UserInfo request failed: %w", name, groups, shortened(err))
+		return fmt.Errorf("the ID token lacks %q or %q, and the provider's UserInfo request failed: %w", name, groups, shortenError(err))
 	}
 	if info.Subject == "" || info.Subject != claims["sub"] { // OpenID Connect Core, 5.3.2
 		return errors.New("the provider's UserInfo response describes a different user than the ID token")

@@ -18,41 +18,42 @@ import (
 	"time"
 )
 
-// What the provider knows the cluster by.
+// The client credentials that the provider accepts.
 const (
 	ClientID = "quorate"
 	Secret   = "s3cret&"
 )
 
-// Provider has one user, alice@example.com in the groups admins and Team <A>, who is let in without being asked.
+// Provider is a fake provider with one user: alice@example.com, in the groups "admins" and "Team
+// <A>". It logs her in without a prompt.
 type Provider struct {
 	*httptest.Server
-	Other *rsa.PrivateKey // it isn't his
+	Other *rsa.PrivateKey // an unpublished key, for tokens with invalid signatures
 
 	mu       sync.Mutex
 	key      *rsa.PrivateKey
-	codes    map[string]url.Values // what came with the request that a code is for
+	codes    map[string]url.Values // the authorization request for each unused code
 	postOnly bool
 	info     map[string]any // the UserInfo response; nil: an error
 	scopes   []string       // scopes_supported
 	change   func(claims map[string]any, h *Header)
 }
 
-// Header is that of a token, with the key that signs it.
+// Header is a JWT header, together with the signing key.
 type Header struct {
 	Alg string          `json:"alg"`
 	Kid string          `json:"kid"`
 	Key *rsa.PrivateKey `json:"-"`
 }
 
-// Change has the next tokens be others than usual.
+// Change sets a function that modifies each subsequent ID token before it is signed.
 func (p *Provider) Change(change func(claims map[string]any, h *Header)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.change = change
 }
 
-// PostOnly has him take secrets in forms only.
+// PostOnly makes the provider accept client credentials only in the form body (client_secret_post).
 func (p *Provider) PostOnly() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -88,7 +89,7 @@ func encode(v any) string {
 	return base64.RawURLEncoding.EncodeToString(text)
 }
 
-// twoKeys take a while to be made.
+// twoKeys returns RSA keys that all tests share, because generating them is slow.
 var twoKeys = sync.OnceValue(func() (all [2]*rsa.PrivateKey) {
 	for i := range all {
 		var err error
@@ -120,7 +121,7 @@ func answer(w http.ResponseWriter, status int, v any) {
 	_ = json.NewEncoder(w).Encode(v)
 }
 
-// describe says who he is.
+// describe serves the discovery document.
 func (p *Provider) describe(w http.ResponseWriter, _ *http.Request) {
 	methods := []string{"client_secret_basic", "client_secret_post"}
 	p.mu.Lock()
@@ -133,13 +134,13 @@ func (p *Provider) describe(w http.ResponseWriter, _ *http.Request) {
 		"userinfo_endpoint": p.URL + "/userinfo", "scopes_supported": scopes, "id_token_signing_alg_values_supported": []string{"RS256"}})
 }
 
-// keys are what he signs with.
+// keys serves the public signing key as a JWKS.
 func (p *Provider) keys(w http.ResponseWriter, _ *http.Request) {
 	answer(w, http.StatusOK, map[string]any{"keys": []any{map[string]string{"kty": "RSA", "kid": "1", "alg": "RS256", "use": "sig",
 		"n": base64.RawURLEncoding.EncodeToString(p.key.N.Bytes()), "e": base64.RawURLEncoding.EncodeToString(big.NewInt(int64(p.key.E)).Bytes())}}})
 }
 
-// authorize is where people log in.
+// authorize issues an authorization code and redirects back to the client.
 func (p *Provider) authorize(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	if q.Get("client_id") != ClientID || q.Get("response_type") != "code" || q.Get("code_challenge_method") != "S256" || q.Get("nonce") == "" || !strings.Contains(q.Get("scope"), "openid") {
@@ -153,7 +154,7 @@ func (p *Provider) authorize(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, q.Get("redirect_uri")+"?"+url.Values{"code": {code}, "state": {q.Get("state")}}.Encode(), http.StatusFound)
 }
 
-// token tells who somebody is.
+// token exchanges an authorization code for an ID token.
 func (p *Provider) token(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
