@@ -12,42 +12,44 @@ import (
 	"github.com/quorate/quorate/internal/report"
 )
 
-// Whatever takes a while in a cluster is in one list: a database that is created, changed, moved or deleted, a machine that leaves, a process that
-// runs once. Only of such a process the list says what is wanted. All else is wanted by the objects themselves, and NoteActions derives from them what
-// has begun and ended. So no feature has to keep the list, none can forget it, and it is right again after changes by managers that don't know it.
+// State.Actions lists all long-running operations: changes to databases, removals of machines, and
+// jobs (processes that run once). Only for a job is the action itself the desired state.
+// NoteActions derives all other actions from the databases and machines. Features therefore need
+// not maintain the list, and it corrects itself after changes by older managers that ignore it.
 
-// Action is something that takes a while.
+// Action is a long-running operation.
 type Action struct {
 	ID   string     `json:"id"`
 	Kind ActionKind `json:"kind"`
-	// Databases are those that it is about, and Name is the first one's, which may be gone. Machine is the one that leaves,
-	// or that a process runs on.
+	// Databases are the affected databases. Name is the name of the first, and outlives its
+	// deletion. Machine is the machine that is being removed, runs the job or holds a recovery's
+	// surviving member.
 	Databases []int  `json:"databases,omitempty"`
 	Name      string `json:"name,omitempty"`
 	Machine   int    `json:"machine,omitempty"`
 
-	Who    string       `json:"who,omitempty"` // has begun it; "": the manager itself
+	Who    string       `json:"who,omitempty"` // the requester; "" for the manager itself
 	Began  time.Time    `json:"began"`
 	Ended  time.Time    `json:"ended,omitzero"`
 	Status ActionStatus `json:"status"`
-	// Text is what has come of it, or why it has failed.
+	// Text is the outcome, or the reason for a failure.
 	Text string `json:"text,omitempty"`
 	// Result is what the tool of a job has reported, including its warnings.
 	Result report.Result `json:"result,omitzero"`
-	// Members is how many a machine had when it began to leave.
+	// Members is the number of members on the machine when its removal began.
 	Members int `json:"members,omitempty"`
-	// Job is the process that does it; nil: the managers do it.
+	// Job is set if a separate process performs the action, rather than the managers.
 	Job *Job `json:"job,omitempty"`
 }
 
-// ActionKind is what is done. Those of jobs are in package actions.
+// ActionKind is the type of an action. Package actions defines the kinds of jobs.
 type ActionKind string
 
-// The kinds that follow from what is wanted.
+// The kinds that NoteActions derives from the desired state.
 const (
 	CreateDatabase  ActionKind = "create-database"
 	ChangeDatabase  ActionKind = "change-database"
-	DivideDatabase  ActionKind = "divide-database" // into another number of shards
+	DivideDatabase  ActionKind = "divide-database" // resharding
 	MoveDatabase    ActionKind = "move-database"
 	UpgradeDatabase ActionKind = "upgrade-database"
 	AdoptDatabase   ActionKind = "adopt-database"
@@ -56,7 +58,7 @@ const (
 	RemoveMachine   ActionKind = "remove-node"
 )
 
-// ActionStatus is how far an action is.
+// ActionStatus tells whether an action is running, or how it ended.
 type ActionStatus string
 
 // The statuses.
@@ -67,28 +69,28 @@ const (
 	ActionCancelled ActionStatus = "cancelled"
 )
 
-// Job is what a process is to do that runs once.
+// Job describes a process that runs once.
 type Job struct {
-	Settings map[string]string `json:"settings,omitempty"` // which its kind knows
-	// Cancelled: somebody has called it off. It ends when its process has.
+	Settings map[string]string `json:"settings,omitempty"` // specific to the action's kind
+	// Cancelled requests cancellation. The action ends when the process has exited.
 	Cancelled bool `json:"cancelled,omitempty"`
 }
 
-// How many actions are kept that have ended, and for how long.
+// Limits on the actions that are kept after they have ended.
 const (
-	endedActions = 100
-	endedFor     = 7 * 24 * time.Hour
-	maxText      = 1000 // bytes
+	maxEndedActions = 100
+	actionRetention = 7 * 24 * time.Hour
+	maxText         = 1000 // bytes
 )
 
-// End says what has come of an action.
+// End records the outcome of an action.
 func (a *Action) End(status ActionStatus, text string, now time.Time) {
 	if len(text) > maxText {
 		text = strings.ToValidUTF8(text[:maxText], "")
 	}
 	a.Status, a.Text, a.Ended = status, text, now.UTC().Truncate(time.Second)
 	if a.Job != nil {
-		a.Job.Settings = nil // which may have passwords, and nobody needs them any more
+		a.Job.Settings = nil // they may contain passwords
 	}
 }
 
@@ -106,21 +108,21 @@ func (s *State) Begin(a Action, now time.Time) *Action {
 	return &a
 }
 
-// NewActionID returns a number that nobody else draws, as Redis Enterprise writes it.
+// NewActionID returns a random ID, formatted like a UUID as in Redis Enterprise.
 func NewActionID() string {
 	b := make([]byte, 16)
 	_, _ = rand.Read(b) // which never fails
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
-// ActionIDs returns the actions in the order in which they have begun.
+// ActionIDs returns the IDs of all actions, ordered by start time.
 func (s *State) ActionIDs() []string {
 	return slices.SortedFunc(maps.Keys(s.Actions), func(a, b string) int {
 		return cmp.Or(s.Actions[a].Began.Compare(s.Actions[b].Began), strings.Compare(a, b))
 	})
 }
 
-// NoteActions brings the list up to date with a change that who has made to another state.
+// NoteActions begins and ends actions to reflect the change from was to s, which who requested.
 func (s *State) NoteActions(was *State, who string, now time.Time) {
 	for _, id := range s.DatabaseIDs() {
 		s.noteDatabase(was.Databases[id], s.Databases[id], who, now)
@@ -135,10 +137,10 @@ func (s *State) NoteActions(was *State, who string, now time.Time) {
 			s.noteEnd(a, now)
 		}
 	}
-	s.forgetActions(now)
+	s.pruneActions(now)
 }
 
-// RemovalID identifies the removal of a machine, whose number no other one gets.
+// RemovalID returns the action ID for a machine's removal. Machine IDs are never reused.
 func RemovalID(machine int) string { return fmt.Sprintf("node-%d-remove", machine) }
 
 func (s *State) membersOn(machine int) (count int) {
@@ -150,7 +152,7 @@ func (s *State) membersOn(machine int) (count int) {
 	return count
 }
 
-// noteDatabase adds what has begun to be done to a database.
+// noteDatabase ensures that a database with an operation in progress has a running action.
 func (s *State) noteDatabase(was, d *Database, who string, now time.Time) {
 	if d.Status == Active || d.Status == Failed {
 		return
@@ -161,11 +163,11 @@ func (s *State) noteDatabase(was, d *Database, who string, now time.Time) {
 		s.Begin(Action{ID: d.Action, Kind: kind, Databases: []int{d.ID}, Who: who}, now)
 		return
 	}
-	// These two come over a database that may have another action.
+	// Deletion and recovery supersede an action that is still running.
 	if a == nil || a.Status != ActionRunning || a.Kind != kind && (kind == DeleteDatabase || kind == RecoverDatabase) {
 		a = s.Begin(Action{Kind: kind, Databases: []int{d.ID}, Who: who}, now)
 		if d.Action = a.ID; kind == RecoverDatabase {
-			a.Machine = d.Members[0].Machine // from whose member it goes on
+			a.Machine = d.Members[0].Machine // the surviving member's machine
 		}
 		return
 	}
@@ -174,7 +176,7 @@ func (s *State) noteDatabase(was, d *Database, who string, now time.Time) {
 	}
 }
 
-// kindOf says what is done to a database that isn't active.
+// kindOf infers the operation in progress on a database that is not active.
 func kindOf(was, d *Database) ActionKind {
 	switch {
 	case d.Status == Deleting:
@@ -232,12 +234,12 @@ func (s *State) noteEnd(a *Action, now time.Time) {
 	}
 }
 
-// forgetActions keeps the list short: what has ended stays for a while.
-func (s *State) forgetActions(now time.Time) {
+// pruneActions deletes the ended actions that exceed maxEndedActions or actionRetention.
+func (s *State) pruneActions(now time.Time) {
 	ended := slices.DeleteFunc(s.ActionIDs(), func(id string) bool { return s.Actions[id].Status == ActionRunning })
 	slices.SortStableFunc(ended, func(a, b string) int { return s.Actions[a].Ended.Compare(s.Actions[b].Ended) })
 	for i, id := range ended {
-		if i < len(ended)-endedActions || now.Sub(s.Actions[id].Ended) > endedFor {
+		if i < len(ended)-maxEndedActions || now.Sub(s.Actions[id].Ended) > actionRetention {
 			delete(s.Actions, id)
 		}
 	}

@@ -142,15 +142,15 @@ func TestActionsAreForgotten(t *testing.T) {
 	c := newChanged(t)
 	c.change("", func(s *State) {
 		s.Begin(Action{ID: "runs", Kind: "backup", Machine: 1, Job: &Job{}}, c.now)
-		for i := range 3 * endedActions {
+		for i := range 3 * maxEndedActions {
 			at := c.now.Add(time.Duration(i) * time.Second)
 			s.Begin(Action{ID: fmt.Sprint(i), Kind: "backup", Machine: 1, Job: &Job{}}, at).End(ActionCompleted, "", at)
 		}
 	})
-	if len(c.s.Actions) != endedActions+1 || c.s.Actions["runs"] == nil || c.s.Actions[fmt.Sprint(3*endedActions-1)] == nil {
+	if len(c.s.Actions) != maxEndedActions+1 || c.s.Actions["runs"] == nil || c.s.Actions[fmt.Sprint(3*maxEndedActions-1)] == nil {
 		t.Errorf("%d are left: %v", len(c.s.Actions), c.s.ActionIDs())
 	}
-	c.now = c.now.Add(endedFor + time.Hour)
+	c.now = c.now.Add(actionRetention + time.Hour)
 	if c.change("", func(*State) {}); len(c.s.Actions) != 1 {
 		t.Errorf("%v are left", c.s.ActionIDs())
 	}

@@ -6,56 +6,66 @@ import (
 	"time"
 )
 
-// Adoption is a server that somebody has made by hand, while a database takes its place. Its nodes and the members are one server then, so
-// nothing is copied by us, and clients are served by either.
+// Adoption tracks the takeover of a manually deployed Quorate server by a managed database. The
+// database's members join that server, so ordinary replication copies the data, and both they and
+// the original nodes serve clients.
 type Adoption struct {
-	// Nodes are those that are still to go. When there are none the members take the ports that were theirs, and encrypt their links.
+	// Nodes are the original nodes that have yet to be removed. Once none is left, the members take
+	// over their ports and encrypt the links between members.
 	Nodes []*Former `json:"nodes"`
-	// Moved is when the last member that did so was told to take the server's port on its machine. Managers of release 0.5.0 count from there.
+	// Moved is when a member was last told to take over the server's port on its machine. Managers
+	// of release 0.5.0 measure a waiting period from it.
 	Moved time.Time `json:"moved,omitzero"`
-	// Off: it isn't wanted any more. The members leave, and the server goes on with its own nodes.
+	// Off cancels the adoption: the members leave, and the server keeps its original nodes.
 	Off bool `json:"off,omitempty"`
-	// Key is the password of a user that exists meanwhile and may end their processes and remove members. The owner's own password isn't kept.
+	// Key is the password of a temporary user that may shut down nodes and remove members. The
+	// owner's password is not stored.
 	Key string `json:"key"`
-	// TLS is how the server speaks it; nil: it doesn't.
+	// TLS is nil if the server does not use TLS.
 	TLS *FormerTLS `json:"tls,omitempty"`
 }
 
-// FormerTLS is how a server speaks TLS that somebody has made by hand.
+// FormerTLS is the TLS configuration of a server that is being adopted.
 type FormerTLS struct {
-	Clients bool `json:"clients,omitempty"` // with its clients
-	Links   bool `json:"links,omitempty"`   // between its nodes
-	// Own is a certificate that its nodes take for one of theirs; nil if nobody has given it. Authorities are those that sign theirs, in PEM.
+	Clients bool `json:"clients,omitempty"` // TLS for clients
+	Links   bool `json:"links,omitempty"`   // TLS between nodes
+	// Own is a certificate that the original nodes accept from a peer, or nil if none was supplied.
+	// Authorities holds the CAs of the nodes' certificates, in PEM.
 	Own         *Identity `json:"own,omitempty"`
 	Authorities string    `json:"authorities,omitempty"`
-	// Left: the members show each other the certificates of their machines.
+	// Left is set once the members present their machines' certificates to each other instead of
+	// Own.
 	Left bool `json:"left,omitempty"`
 }
 
-// Former is a node of such a server.
+// Former is an original node of a server that is being adopted.
 type Former struct {
-	ID      string `json:"id"`      // in its server
+	ID      string `json:"id"`      // the node ID
 	Address string `json:"address"` // for clients
-	// Drained: the members have all its data, so its port may go to somebody else as soon as it is free.
+	// Drained means that the members have all the node's data, so its port may be reused once it is
+	// free.
 	Drained bool `json:"drained,omitempty"`
 }
 
-// On reports whether a node on a machine needs its port.
+// On reports whether an original node that is not drained occupies the database's port on m.
 func (a *Adoption) On(m *Machine) bool {
 	return a != nil && slices.ContainsFunc(a.Nodes, func(n *Former) bool { return !n.Drained && n.on(m) })
 }
 
 func (f *Former) on(m *Machine) bool {
 	host, _, err := net.SplitHostPort(f.Address)
-	return err == nil && m.PortOffset == 0 && (host == m.Address || slices.Contains(m.External, host)) // with an offset the machine's port is another one
+	// A machine with a port offset uses another port, so there is no conflict.
+	return err == nil && m.PortOffset == 0 && (host == m.Address || slices.Contains(m.External, host))
 }
 
-// LinksByTheirs reports whether members have to show a certificate of the server's own authority to each other and to its nodes.
+// LinksByTheirs reports whether members must present a certificate from the adopted server's CA to
+// each other and to the original nodes.
 func (a *Adoption) LinksByTheirs() bool {
 	return a != nil && a.TLS != nil && a.TLS.Links && !a.TLS.Left
 }
 
-// PortOf returns where the clients of a member are served: at the database's port, unless a node of the adopted server still has that.
+// PortOf returns a member's client port: the database's port, or a temporary one while a node of
+// the adopted server occupies it.
 func (d *Database) PortOf(m *Member) int {
 	if m.Port != 0 {
 		return m.Port
@@ -63,14 +73,15 @@ func (d *Database) PortOf(m *Member) int {
 	return d.Wanted.Port
 }
 
-// beside returns the port of a new member on a machine: 0 is that of the database, which an adopted server may still have there. Others are
-// taken from the end of the range, as new databases begin at its other end.
-func (s *State) beside(d *Database, machine int) int {
+// temporaryPort returns Member.Port for a new member: 0, unless an adopted node occupies the
+// database's port on the machine. It allocates from the top of the range, because new databases
+// allocate from the bottom.
+func (s *State) temporaryPort(d *Database, machine int) int {
 	if !d.Adoption.On(s.Machines[machine]) {
 		return 0
 	}
 	taken := s.Ports()
-	s.take(taken, d.Wanted.Port)
+	s.markConflicts(taken, d.Wanted.Port)
 	port := LastPort
 	for taken[port] {
 		port--

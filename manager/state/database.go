@@ -9,97 +9,104 @@ import (
 	"time"
 )
 
-// System is the number of the database that holds this state. Every machine has a member of it.
+// System is the ID of the system database, which stores the State and has a member on every
+// machine.
 const System = 0
 
-// Ports of databases, when the cluster chooses one; and how much higher the port is by which their members are linked.
+// Databases use client ports from FirstPort to LastPort, unless they were adopted. Members connect
+// to each other on the client port plus LinkPorts.
 const (
 	FirstPort = 10000
 	LastPort  = 19999
 	LinkPorts = 10000
 )
 
-// Status is how far a database is with what is wanted.
+// Status is a database's lifecycle phase.
 type Status string
 
-// The statuses, with the words of Redis Enterprise.
+// The statuses, named as in Redis Enterprise.
 const (
 	Pending  Status = "pending"               // it is being created
-	Active   Status = "active"                // it is as it is wanted
+	Active   Status = "active"                // it matches the desired state
 	Changing Status = "active-change-pending" // clients are served while it is changed
 	Deleting Status = "delete-pending"
 	Failed   Status = "creation-failed"
-	// Recovering: most of its members are gone for good, and one makes itself ready to go on alone.
+	// Recovering means that a majority of the members is permanently lost, and a survivor is
+	// preparing to continue alone.
 	Recovering Status = "recovery"
 )
 
-// Database is a service with a port of its own, on one machine or several.
+// Database is a managed Quorate server with its own port, and members on one or more machines.
 type Database struct {
 	ID      int       `json:"id"`
 	Created time.Time `json:"created"`
 	Changed time.Time `json:"changed"`
 	Status  Status    `json:"status"`
-	// Action identifies the last change, and Reason says why it isn't done yet or has failed.
+	// Action is the ID of the latest action. Reason explains why it is unfinished or has failed.
 	Action string `json:"action,omitempty"`
 	Reason string `json:"reason,omitempty"`
 
 	Wanted  Wanted    `json:"wanted"`
 	Members []*Member `json:"members"`
-	// Lead is the machine from which it is to be led, as somebody has asked, until it is; 0: whoever is elected. LeadUntil is when that is given up.
+	// Lead is the target machine of a requested leadership transfer, or 0 if none is pending. The
+	// transfer is abandoned at LeadUntil.
 	Lead      int       `json:"lead,omitempty"`
 	LeadUntil time.Time `json:"lead_until,omitzero"`
-	// WitnessOn is the machine that is to have the witness, as somebody has moved its copy away, until it has; 0: any.
+	// WitnessOn is the machine that should get the witness because a user moved its replica away,
+	// or 0 if no such move is pending.
 	WitnessOn int `json:"witness_on,omitempty"`
-	// Release is the program that its members run, as it is called beside the others on each machine.
+	// Release is the server release that the members run, named like its directory on each machine.
 	Release string `json:"release,omitempty"`
-	// Secret is what members prove to each other that they belong together with.
+	// Secret authenticates the members to each other.
 	Secret string `json:"secret"`
-	// Adoption is the server whose place the database takes; nil: none, or it has it.
+	// Adoption is set while the database takes over a manually deployed server.
 	Adoption *Adoption `json:"adoption,omitempty"`
-	// Rights is the number of the rules that its users have: see machine/acl_rules.go.
+	// Rights is the version of the ACL restrictions applied to its users: see machine/acl_rules.go.
 	Rights int `json:"rights,omitempty"`
-	// Clients are users that only this database has. Gone are users that it may still have though they are none of its any more.
+	// Clients are the users that exist only in this database. Gone lists the users that have lost
+	// access, but may not have been deleted from its servers yet.
 	Clients []*Client `json:"clients,omitempty"`
 	Gone    []string  `json:"gone,omitempty"`
-	// Loss is what its last recovery has cost; nil: there was none.
+	// Loss describes the data loss of the latest recovery, or is nil if there was no recovery.
 	Loss *Loss `json:"loss,omitempty"`
 	// UsersProblem explains why some users cannot connect, in words that follow the database's name.
 	// It needs no format level: if an older manager drops it, the leading manager writes it again.
 	UsersProblem string `json:"users_problem,omitempty"`
 }
 
-// Wanted is what people can want of a database.
+// Wanted is the desired configuration of a database.
 type Wanted struct {
 	Name       string `json:"name"`
 	Port       int    `json:"port"`
-	AnyPort    bool   `json:"any_port,omitempty"` // the cluster has chosen it
-	Adopted    bool   `json:"adopted,omitempty"`  // an adopted server has brought it, so it may be any
-	Size       int64  `json:"size"`               // bytes that it may have, a second copy included; 0: no limit
-	Replicated bool   `json:"copies"`             // it has copies on other machines, so that it survives the loss of one
-	Witness    bool   `json:"witness,omitempty"`  // the third copy is one, where that can be: see Database.Witnessed
-	Shards     int    `json:"shards"`             // 0, only before it is created: as many as suit it
-	Dense      bool   `json:"dense,omitempty"`    // one machine leads all shards; else as many as there are
-	Zones      bool   `json:"zones"`              // copies must be in different zones
+	AnyPort    bool   `json:"any_port,omitempty"` // the cluster chose Port
+	Adopted    bool   `json:"adopted,omitempty"`  // Port is inherited and may be outside the range
+	Size       int64  `json:"size"`               // bytes, including one replica; 0: no limit
+	Replicated bool   `json:"copies"`             // it survives the loss of one machine
+	Witness    bool   `json:"witness,omitempty"`  // prefer a witness: see Database.Witnessed
+	Shards     int    `json:"shards"`             // 0, only before creation: choose automatically
+	Dense      bool   `json:"dense,omitempty"`    // keep all primaries on one machine
+	Zones      bool   `json:"zones"`              // replicas must be in different zones
 	Cluster    bool   `json:"cluster"`            // clients speak the cluster protocol
 	Eviction   string `json:"eviction"`
-	// Sync is when a write is on the disks: always (before it is acknowledged), everysec or no.
+	// Sync is the fsync policy: always (before a write is acknowledged), everysec or no.
 	Sync string `json:"sync"`
-	Save []Save `json:"save,omitempty"` // when each member writes a file for redis-server, too
-	// Passwords of the user default, as SHA-256 in hexadecimal digits. None: everybody may connect.
+	Save []Save `json:"save,omitempty"` // when each member also writes an RDB file
+	// Passwords are the default user's, as hexadecimal SHA-256 hashes. If empty, none is required.
 	Passwords []string `json:"passwords,omitempty"`
-	Closed    bool     `json:"closed,omitempty"` // the user default can't connect
-	Clients   int      `json:"clients"`          // most connections to a member; 0: the server's default
-	// TLS: clients have to speak it. With Certificates, in PEM, they have to show one that comes from those, or is one of them.
+	Closed    bool     `json:"closed,omitempty"` // the default user is disabled
+	Clients   int      `json:"clients"`          // maxclients per member; 0: the server's default
+	// TLS requires clients to use TLS. If Certificates (PEM) is not empty, a client must present
+	// one of them, or a certificate issued by one of them.
 	TLS          bool     `json:"tls,omitempty"`
 	Certificates []string `json:"certificates,omitempty"`
-	// Shown is the certificate that they see; nil: that of each machine, which the cluster's authority has signed.
+	// Shown is the server certificate. If nil, each machine uses one signed by the cluster's CA.
 	Shown *Identity `json:"shown,omitempty"`
 	Tags  []Tag     `json:"tags,omitempty"`
-	// Grants say which ACL the users of a role have there. Those of other roles can't connect.
+	// Grants assign ACLs to roles. Other roles have no access, except through Role.AllDatabases.
 	Grants []Grant `json:"grants,omitempty"`
-	// AuditLogins: who logs in to it is in audit.log, too, and not only who is refused.
+	// AuditLogins records successful logins in audit.log, in addition to failed ones.
 	AuditLogins bool `json:"audit_logins,omitempty"`
-	// Region is set if it is in several places.
+	// Region is set if the database is replicated across regions.
 	Region Region `json:"region,omitzero"`
 	// Hashing holds the expressions of a custom hashing policy. It does not affect placement.
 	Hashing []string `json:"hashing,omitempty"`
@@ -108,7 +115,8 @@ type Wanted struct {
 	Directives map[string]string `json:"directives,omitempty"`
 }
 
-// Memory returns how many bytes of data it may have. Redis Enterprise counts a second copy in the size, and so do we.
+// Memory returns the limit for the data set in bytes. As in Redis Enterprise, Size includes one
+// replica.
 func (w *Wanted) Memory() int64 {
 	if w.Replicated {
 		return w.Size / 2
@@ -116,13 +124,13 @@ func (w *Wanted) Memory() int64 {
 	return w.Size
 }
 
-// Save is a save point: so many writes in so many seconds.
+// Save is a save point, as in the Redis directive "save".
 type Save struct {
 	Seconds int `json:"secs"`
 	Writes  int `json:"writes"`
 }
 
-// Tag is a note of the owner.
+// Tag is a user-defined label.
 type Tag struct {
 	Key   string `json:"key"`
 	Value string `json:"value"`
@@ -137,8 +145,9 @@ func (d *Database) MemberOn(machine int) *Member {
 	return d.Members[i]
 }
 
-// AskedFirst returns the members in the order in which they are of use: a witness behind copies, and those last that leave. One that the others have removed
-// may never have heard of it, and would for ever describe the database as it was.
+// AskedFirst returns the members in the order in which to query them: full replicas, then
+// witnesses, then leaving members. A removed member may never learn of its removal, and would keep
+// reporting an outdated view of the database.
 func (d *Database) AskedFirst() []*Member {
 	rank := func(m *Member) int {
 		switch {
@@ -152,7 +161,7 @@ func (d *Database) AskedFirst() []*Member {
 	return slices.SortedStableFunc(slices.Values(d.Members), func(a, b *Member) int { return rank(a) - rank(b) })
 }
 
-// RunsOn returns the member whose server a machine is to run, nil if there is none.
+// RunsOn returns the member whose server should be running on a machine, or nil.
 func (d *Database) RunsOn(machine int) *Member {
 	m := d.MemberOn(machine)
 	if m == nil || m.Empty || d.Status == Deleting {
@@ -170,33 +179,34 @@ func ServerName(database int, member *Member) string {
 	return fmt.Sprintf("%s-%d-%d", kind, database, member.ID)
 }
 
-// Problem is why a request can't be met. Code is a word for programs.
+// Problem is an error that explains why a request was refused. Code is its machine-readable form.
 type Problem struct {
 	Code string
 	Text string
-	// Busy: the same request may succeed later. Missing: it is about something that isn't there.
+	// Busy marks a conflict with the current state, so the same request may succeed later. Missing
+	// means that the requested object does not exist.
 	Busy, Missing bool
 }
 
 func (p *Problem) Error() string { return p.Text }
 
-// Invalid returns a problem with a request.
+// Invalid returns the Problem for an invalid request.
 func Invalid(code, format string, args ...any) *Problem {
 	return &Problem{Code: code, Text: fmt.Sprintf(format, args...)}
 }
 
 var databaseName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?$`)
 
-// Evictions are the policies for a database that is full.
+// Evictions lists the supported eviction policies.
 var Evictions = []string{"noeviction", "allkeys-lru", "allkeys-lfu", "allkeys-random", "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl"}
 
 // MaxShards is how many shards a database can have.
 const MaxShards = 64
 
-// leastMemory is what a server needs for itself to be of use.
-const leastMemory = 1 << 20
+// minMemory is the smallest useful memory limit, in bytes.
+const minMemory = 1 << 20
 
-// Check returns what is wrong with what is wanted, nil if nothing is. Whether there is room for it is another question: see package place.
+// Check validates the configuration. Package place checks whether the cluster has capacity for it.
 func (w *Wanted) Check() *Problem {
 	if problem := w.checkTLS(); problem != nil {
 		return problem
@@ -224,7 +234,7 @@ func (w *Wanted) Check() *Problem {
 		return Invalid("missing_db_name", "name is required")
 	case !databaseName.MatchString(w.Name):
 		return Invalid("invalid_db_name", "name: %.80q must consist of 1 to 63 letters, digits and hyphens, and begin and end with a letter or digit", w.Name)
-	case w.Size < 0 || w.Size > 0 && w.Memory() < leastMemory:
+	case w.Size < 0 || w.Size > 0 && w.Memory() < minMemory:
 		least := "1MB"
 		if w.Replicated {
 			least = "2MB, because only half of it holds data when replication is on"
@@ -248,7 +258,7 @@ func (w *Wanted) Check() *Problem {
 	return nil
 }
 
-// maxCertificates is how many a database can have for its clients.
+// maxCertificates limits Wanted.Certificates.
 const maxCertificates = 100
 
 func (w *Wanted) checkTLS() *Problem {

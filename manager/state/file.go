@@ -12,19 +12,20 @@ import (
 	"github.com/quorate/quorate/internal/fsutil"
 )
 
-// Each machine keeps the whole state as a file, so that it can start its servers before anybody answers, and so that a cluster whose own
-// database is lost can be built again from any of its machines. The first line has the SHA-256 of the rest.
+// Each machine keeps the whole state in a file, so that it can start its servers before the system
+// database is available, and so that a lost system database can be rebuilt from any machine. The
+// first line is the SHA-256 of the JSON that follows.
 
-// Save writes the state so that the file has the old or the new one, whole, whatever happens. Only the owner can read it: there are secrets.
+// Save atomically writes the state to a file. Only the owner can read it, because it holds secrets.
 func (s *State) Save(path string) error {
 	text, err := json.MarshalIndent(s, "", " ")
 	if err != nil {
 		return fmt.Errorf("write the state: %w", err)
 	}
-	return WriteFile(path, append(head(text), text...))
+	return WriteFile(path, append(checksumLine(text), text...))
 }
 
-func head(text []byte) []byte {
+func checksumLine(text []byte) []byte {
 	sum := sha256.Sum256(text)
 	return []byte(hex.EncodeToString(sum[:]) + "\n")
 }
@@ -36,7 +37,7 @@ func Load(path string) (*State, error) {
 		return nil, err
 	}
 	at := bytes.IndexByte(b, '\n') + 1
-	if !bytes.Equal(b[:at], head(b[at:])) {
+	if !bytes.Equal(b[:at], checksumLine(b[at:])) {
 		return nil, fmt.Errorf("%s is damaged: checksum mismatch", path)
 	}
 	return Parse(b[at:])

@@ -10,13 +10,13 @@ import (
 	"time"
 )
 
-// Identity is a certificate with what leads to its authority, and its private key, both in PEM.
+// Identity is a certificate chain and its private key, both in PEM.
 type Identity struct {
 	Certificate string `json:"certificate"`
 	Key         string `json:"key"`
 }
 
-// Leaf returns the certificate itself, or what is wrong with the two.
+// Leaf returns the leaf certificate, after checking that it matches the key and has not expired.
 func (i *Identity) Leaf(now time.Time) (*x509.Certificate, *Problem) {
 	block, _ := pem.Decode([]byte(i.Key))
 	if block != nil && (block.Type == "ENCRYPTED PRIVATE KEY" || block.Headers["DEK-Info"] != "") {
@@ -42,10 +42,10 @@ func (i *Identity) Leaf(now time.Time) (*x509.Certificate, *Problem) {
 	return c, nil
 }
 
-// Ends returns when the certificate ends, zero if it can't be read.
+// Ends returns the certificate's expiry time, or the zero time if it cannot be parsed.
 func (i *Identity) Ends() time.Time { return Ends(i.Certificate) }
 
-// Ends returns when a certificate in PEM ends, zero if it can't be read.
+// Ends returns a PEM certificate's expiry time, or the zero time if it cannot be parsed.
 func Ends(certificate string) time.Time {
 	block, _ := pem.Decode([]byte(certificate))
 	if block == nil {
@@ -58,7 +58,7 @@ func Ends(certificate string) time.Time {
 	return c.NotAfter
 }
 
-// Certificates returns those in a PEM text one by one, or what is wrong with it.
+// Certificates validates a PEM bundle and splits it into individual certificates.
 func Certificates(text string) (all []string, problem *Problem) {
 	for rest := []byte(text); ; {
 		var block *pem.Block
@@ -79,8 +79,8 @@ func Certificates(text string) (all []string, problem *Problem) {
 	return all, nil
 }
 
-// Missing returns a name or address that a certificate was good for and another one isn't, "" if there is none: clients that have checked it
-// would refuse the other one.
+// Missing returns a DNS name or IP address that the old certificate (was) covers and the new one
+// (is) does not, or "". Clients that verify this name would reject the new certificate.
 func Missing(was, is *x509.Certificate) string {
 	for _, name := range was.DNSNames {
 		if !slices.Contains(is.DNSNames, name) && is.VerifyHostname(name) != nil {

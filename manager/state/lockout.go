@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// Lockout says when a name is locked after wrong passwords. Times are in seconds.
+// Lockout is the policy for locking a user out after failed logins. Times are in seconds.
 type Lockout struct {
-	Threshold  int `json:"threshold"`   // wrong ones; 0: never
-	ResetAfter int `json:"reset_after"` // they count for so long
-	Duration   int `json:"duration"`    // of the lock; 0: until somebody ends it
+	Threshold  int `json:"threshold"`   // failures that cause a lockout; 0 disables it
+	ResetAfter int `json:"reset_after"` // time from the first failure until the count resets
+	Duration   int `json:"duration"`    // 0: until the user is unlocked manually
 }
 
-// Lockout returns the rules of the cluster. Those that nobody has chosen are those of Redis Enterprise.
+// Lockout returns the cluster's lockout policy. The defaults are those of Redis Enterprise.
 func (c *Cluster) Lockout() Lockout {
 	if c.LoginLockout == nil {
 		return Lockout{Threshold: 5, ResetAfter: 900, Duration: 1800}
@@ -20,26 +20,27 @@ func (c *Cluster) Lockout() Lockout {
 	return *c.LoginLockout
 }
 
-// mostSeconds bounds times that people set: a month.
-const mostSeconds = 30 * 86400
+// maxSeconds limits the durations of the policy to 30 days.
+const maxSeconds = 30 * 86400
 
-// Check returns what is wrong with the rules, nil if nothing is.
+// Check validates the policy.
 func (l *Lockout) Check() *Problem {
 	switch {
 	case l.Threshold < 0 || l.Threshold > 1000:
 		return Invalid("invalid_param", "login_lockout_threshold: %d must be between 0 and 1000", l.Threshold)
-	case l.ResetAfter < 1 || l.ResetAfter > mostSeconds:
-		return Invalid("invalid_param", "login_lockout_counter_reset_after: %d must be between 1 and %d", l.ResetAfter, mostSeconds)
-	case l.Duration < 0 || l.Duration > mostSeconds:
-		return Invalid("invalid_param", "login_lockout_duration: %d must be between 0 and %d", l.Duration, mostSeconds)
+	case l.ResetAfter < 1 || l.ResetAfter > maxSeconds:
+		return Invalid("invalid_param", "login_lockout_counter_reset_after: %d must be between 1 and %d", l.ResetAfter, maxSeconds)
+	case l.Duration < 0 || l.Duration > maxSeconds:
+		return Invalid("invalid_param", "login_lockout_duration: %d must be between 0 and %d", l.Duration, maxSeconds)
 	}
 	return nil
 }
 
-// mostOrigins is how many addresses are kept of a user.
-const mostOrigins = 20
+// maxOrigins limits User.Origins.
+const maxOrigins = 20
 
-// CameFrom notes that a user has logged in from an address, and reports whether that is new. The oldest ones are forgotten.
+// CameFrom records a login from an address, and reports whether the address is new. It drops the
+// oldest addresses beyond maxOrigins.
 func (u *User) CameFrom(address string) bool {
 	for _, known := range u.Origins {
 		if known == address {
@@ -47,22 +48,23 @@ func (u *User) CameFrom(address string) bool {
 		}
 	}
 	u.Origins = append(u.Origins, address)
-	u.Origins = u.Origins[max(0, len(u.Origins)-mostOrigins):]
+	u.Origins = u.Origins[max(0, len(u.Origins)-maxOrigins):]
 	return true
 }
 
-// Machines count wrong passwords for themselves (package trust). These two objects are what they have to tell each other: which names are locked, for
-// people who look at users, and which locks of a directory's names somebody has ended. Users have that in User.Unlocked.
+// Each machine counts failed logins separately (package trust). Machines share only two objects:
+// the users who are locked out, for display, and the LDAP users ("guests") who were unlocked
+// manually. For the cluster's own users, User.Unlocked records manual unlocks.
 const (
 	locksField    = "locked_users"
 	unlockedField = "unlocked_guests"
-	mostUnlocked  = 1000
+	maxUnlocked   = 1000
 )
 
-// lock is one of a name, at one machine at least.
+// A lock records that a user is locked out on at least one machine.
 type lock struct {
-	Until int64 `json:"until,omitempty"` // Unix time; 0: until somebody ends it
-	Round int   `json:"round"`           // User.Unlocked: with a higher one it is over
+	Until int64 `json:"until,omitempty"` // Unix time; 0: until unlocked manually
+	Round int   `json:"round"`           // the lock applies while this equals User.Unlocked
 }
 
 func object[T any](s *State, name string) map[string]T {
@@ -73,7 +75,7 @@ func object[T any](s *State, name string) map[string]T {
 	return all
 }
 
-// NoteLock notes that the name of a user is locked. Others aren't noted.
+// NoteLock records a lockout and drops those that have ended. It ignores unknown users.
 func (s *State) NoteLock(user string, round int, until, now time.Time) error {
 	u := s.Cluster.User(user)
 	if u == nil {
@@ -93,22 +95,22 @@ func (l lock) holds(u *User, now time.Time) bool {
 	return u != nil && u.Unlocked == l.Round && (l.Until == 0 || now.Unix() < l.Until)
 }
 
-// IsLocked reports whether somebody who comes from a new address can't log in by the name of a user, at one machine at least.
+// IsLocked reports whether at least one machine refuses the user's logins from new addresses.
 func (s *State) IsLocked(u *User, now time.Time) bool {
 	l, noted := object[lock](s, locksField)[u.Key()]
 	return noted && s.Cluster.Lockout().Threshold > 0 && l.holds(u, now)
 }
 
-// UnlockGuest ends the locks of a directory's name.
+// UnlockGuest ends an LDAP user's lockouts on all machines, by changing the result of GuestRound.
 func (s *State) UnlockGuest(name string, now time.Time) error {
 	all := object[int](s, unlockedField)
-	maps.DeleteFunc(all, func(_ string, at int) bool { return int64(at) < now.Unix()-mostSeconds })
-	if len(all) >= mostUnlocked {
-		clear(all) // which ends other locks, too
+	maps.DeleteFunc(all, func(_ string, at int) bool { return int64(at) < now.Unix()-maxSeconds })
+	if len(all) >= maxUnlocked {
+		clear(all) // this also unlocks the users whose entries are dropped
 	}
 	all[name] = max(int(now.Unix()), all[name]+1)
 	return s.SetOther(unlockedField, all)
 }
 
-// GuestRound returns a number that is another one after the locks of a directory's name were ended.
+// GuestRound returns an LDAP user's unlock generation, which changes with each UnlockGuest.
 func (s *State) GuestRound(name string) int { return object[int](s, unlockedField)[name] }

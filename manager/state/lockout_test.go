@@ -9,12 +9,12 @@ import (
 // TestOrigins: only so many addresses of a user are kept, the newest.
 func TestOrigins(t *testing.T) {
 	u := &User{}
-	for i := range 3 * mostOrigins {
+	for i := range 3 * maxOrigins {
 		if !u.CameFrom(fmt.Sprint(i)) || u.CameFrom(fmt.Sprint(i)) {
 			t.Errorf("address %d isn't new once", i)
 		}
 	}
-	if len(u.Origins) != mostOrigins || u.Origins[0] != fmt.Sprint(2*mostOrigins) {
+	if len(u.Origins) != maxOrigins || u.Origins[0] != fmt.Sprint(2*maxOrigins) {
 		t.Errorf("there are %v", u.Origins)
 	}
 }
@@ -60,7 +60,7 @@ func TestIsLocked(t *testing.T) {
 		t.Errorf("%v, %s", err, s.Others)
 	}
 	was := s.GuestRound("eve")
-	for range 2 * mostUnlocked {
+	for range 2 * maxUnlocked {
 		if err := s.UnlockGuest("eve", now); err != nil {
 			t.Fatal(err)
 		}

@@ -5,13 +5,15 @@ import (
 	"maps"
 )
 
-// Other reads an object that only one feature knows, and reports whether there is one that can be read: a later release may have written it.
+// Other decodes a feature-specific object from s.Others into v. It returns false if the object is
+// missing or cannot be decoded, as may happen if a later release wrote it.
 func (s *State) Other(name string, v any) bool {
 	text, there := s.Others[name]
 	return there && json.Unmarshal(text, v) == nil
 }
 
-// SetOther writes an object that only one feature knows into a state that is being changed; nil removes it. Managers that don't know it keep it.
+// SetOther stores a feature-specific object in a state that is being edited, or deletes it if v is
+// nil. Managers that lack the feature preserve the object.
 func (s *State) SetOther(name string, v any) error {
 	others := maps.Clone(s.Others)
 	if others == nil {

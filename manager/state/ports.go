@@ -5,53 +5,56 @@ import (
 	"strconv"
 )
 
-// Several machines may have one address: three managers on a computer that has only 127.0.0.1, or containers that share a network. Then each has
-// an offset, which is added to all its ports: with 100 its API is at 9543, and the database at port 12000 is at 12100 there. So who knows one
-// port of a machine knows all. Everywhere else a port is the usual one, as without an offset; Machine.Port and Machine.Host return the real one.
+// Several machines can share an address, such as three managers on 127.0.0.1 or containers in one
+// network namespace. Each then has an offset that is added to all its ports: with offset 100, the
+// API listens on 9543, and a database with port 12000 on 12100. One port of a machine thus implies
+// all others. The state holds base ports; Machine.Port and Machine.Host add the offset.
 //
-// The other way was to give every database a port of its own on each machine, and to store them. Then nothing could collide by a sum, as it can
-// now; but clients would have to look up each port, also where a database has no member.
+// Storing a port per database and machine would avoid collisions between offset ports, but clients
+// would have to look up every port, even on machines where the database has no member.
 
-// MaxPortOffset keeps the highest port of members' links below those that Linux gives to outgoing connections, from 32768 on.
+// MaxPortOffset keeps the highest port for links between members below Linux's ephemeral port
+// range, which starts at 32768.
 const MaxPortOffset = 2700
 
-// firstManagerPort and lastManagerPort are the ports of the managers.
+// firstManagerPort and lastManagerPort delimit the ports reserved for the managers.
 const firstManagerPort, lastManagerPort = 9443, 9446
 
-// Port returns which port of the machine a usual one is.
+// Port adds the machine's offset to a base port.
 func (m *Machine) Port(usual int) int { return usual + m.PortOffset }
 
-// Host returns the machine's address and a usual port as one text.
+// Host returns the machine's HOST:PORT for a base port.
 func (m *Machine) Host(usual int) string {
 	return net.JoinHostPort(m.Address, strconv.Itoa(m.Port(usual)))
 }
 
-// HostOf returns where the clients of a member are served, as one text.
+// HostOf returns the HOST:PORT at which a member serves clients.
 func (s *State) HostOf(d *Database, member *Member) string {
 	return s.Machines[member.Machine].Host(d.PortOf(member))
 }
 
-// Is reports whether two descriptions are of one machine: there can't be two at the same ports.
+// Is reports whether both describe the same machine, as identified by address and port offset.
 func (m *Machine) Is(other *Machine) bool {
 	return m.Address == other.Address && m.PortOffset == other.PortOffset
 }
 
-// Ports returns those that a new database can't have: others have them, or would have their members' links there.
+// Ports returns the ports that a new database cannot use, because its client port or link port
+// would collide with a port in use.
 func (s *State) Ports() map[int]bool {
 	all := map[int]bool{}
-	for _, port := range s.served() {
-		s.take(all, port)
+	for _, port := range s.clientPorts() {
+		s.markConflicts(all, port)
 	}
-	for by := range s.distances() {
-		for port := firstManagerPort; by != 0 && port <= lastManagerPort; port++ { // CheckPort refuses the usual ones
+	for by := range s.offsetDifferences() {
+		for port := firstManagerPort; by != 0 && port <= lastManagerPort; port++ { // CheckPort covers by == 0
 			all[port+by], all[port+by-LinkPorts] = true, true
 		}
 	}
 	return all
 }
 
-// served returns the ports of clients that databases have, or members meanwhile.
-func (s *State) served() (all []int) {
+// clientPorts returns the client ports of all databases, including members' temporary ports.
+func (s *State) clientPorts() (all []int) {
 	for _, id := range s.DatabaseIDs() {
 		d := s.Databases[id]
 		for _, m := range append([]*Member{{}}, d.Members...) {
@@ -61,15 +64,16 @@ func (s *State) served() (all []int) {
 	return all
 }
 
-// take adds those ports that no other database can have beside one at a port.
-func (s *State) take(all map[int]bool, port int) {
-	for by := range s.distances() {
+// markConflicts adds to all the client ports that would collide with a database at port.
+func (s *State) markConflicts(all map[int]bool, port int) {
+	for by := range s.offsetDifferences() {
 		all[port+by], all[port+by+LinkPorts], all[port+by-LinkPorts] = true, true, true
 	}
 }
 
-// distances returns by how much ports of machines with the same address differ, in both directions, and 0.
-func (s *State) distances() map[int]bool {
+// offsetDifferences returns 0 and the positive and negative differences between the port offsets of
+// machines that share an address.
+func (s *State) offsetDifferences() map[int]bool {
 	all := map[int]bool{0: true}
 	for _, a := range s.Machines {
 		for _, b := range s.Machines {
@@ -81,7 +85,8 @@ func (s *State) distances() map[int]bool {
 	return all
 }
 
-// CheckMachine returns why a new machine can't have its ports, nil if it can: others at its address may need them.
+// CheckMachine checks that a new machine's ports are in range, and do not collide with those of
+// other machines at the same address.
 func (s *State) CheckMachine(m *Machine) *Problem {
 	if m.PortOffset < 0 || m.PortOffset > MaxPortOffset {
 		return Invalid("config_error", "the port offset %d must be between 0 and %d", m.PortOffset, MaxPortOffset)
@@ -90,10 +95,10 @@ func (s *State) CheckMachine(m *Machine) *Problem {
 	for port := firstManagerPort; port <= lastManagerPort; port++ {
 		needed = append(needed, port)
 	}
-	for _, port := range s.served() {
+	for _, port := range s.clientPorts() {
 		needed = append(needed, port, port+LinkPorts)
 	}
-	taken := map[int]int{} // machines by their ports
+	taken := map[int]int{} // machine IDs by port
 	for id, other := range s.Machines {
 		for _, port := range needed {
 			if other.Address == m.Address {
@@ -112,7 +117,7 @@ func (s *State) CheckMachine(m *Machine) *Problem {
 	return nil
 }
 
-// CheckPort returns why a database can't have a port that somebody has named, nil if it can. An adopted server brings its own.
+// CheckPort validates a database's port. An adopted server's port may lie outside the usual range.
 func CheckPort(port int, adopted bool) *Problem {
 	if !adopted && (port < FirstPort || port > LastPort) {
 		return Invalid("port_unavailable", "port: %d must be between %d and %d", port, FirstPort, LastPort)

@@ -5,26 +5,30 @@ import (
 	"time"
 )
 
-// When most machines of a cluster are gone for good the others go on as its next generation. Whatever a machine of an earlier one knows doesn't
-// count any more, also if that has gone on elsewhere and has a higher revision. Here is what changes in the state; package machine does the rest.
+// If a majority of the machines is permanently lost, the survivors continue as a new generation of
+// the cluster. Its state supersedes that of any earlier generation, even one that kept running
+// elsewhere and has a higher revision. This file makes the changes to the state; package machine
+// performs the rest of the recovery.
 
-// Recovery is a new generation that only one machine knows yet. It has to be written into the system database.
+// Recovery describes a new generation that exists on only one machine so far, and has yet to be
+// written to the system database.
 type Recovery struct {
-	Who  string `json:"who"`  // e-mail address
-	Text string `json:"text"` // what it was made of, and without whom
+	Who  string `json:"who"`  // the requester's email address
+	Text string `json:"text"` // the source of the state, and the lost machines
 }
 
-// Loss is what it has cost a database to go on without the majority of its members.
+// Loss describes what a database lost by continuing without a majority of its members.
 type Loss struct {
 	At   time.Time `json:"at"`
 	Text string    `json:"text"`
-	// Members were given up. If their machines come back they keep what these have.
+	// Members are the IDs of the removed members. Their machines keep their data if they return.
 	Members []int `json:"members"`
 	// Earlier has the times of the previous recoveries, oldest first. Each began a new log archive.
 	Earlier []time.Time `json:"earlier,omitempty"`
 }
 
-// termsAhead is how much a new generation raises the term: whoever led the lost machines may have raised it, and databases have seen that.
+// termsAhead is added to the term by a new generation. A leading manager among the lost machines
+// may have advanced the term, and databases that have seen it reject lower ones.
 const termsAhead = 1000
 
 // After reports whether the state is newer than another one of the same cluster.
@@ -37,10 +41,12 @@ func (s *State) AfterRevision(generation, revision int64) bool {
 	return cmp.Or(cmp.Compare(s.Cluster.Generation, generation), cmp.Compare(s.Revision, revision)) > 0
 }
 
-// Renew makes this the first state of a new generation, which begins on one machine. Its member of the system database goes on alone if it has
-// data; else the database begins anew there. All others get new members, which join it.
+// Renew turns s into the first state of a new generation, led by machine. That machine's member of
+// the system database continues alone if it has data, and is replaced by an empty one otherwise.
+// All other machines get new members, which join it.
 func (s *State) Renew(machine int, hasData bool, how Recovery, now time.Time) {
-	s.Cluster.Generation = max(s.Cluster.Generation+1, now.UnixMilli()) // of two that begin at the same time the later one counts
+	// Using the time makes the later of two independent recoveries win.
+	s.Cluster.Generation = max(s.Cluster.Generation+1, now.UnixMilli())
 	s.Term += termsAhead
 	s.Leader, s.Recovery = machine, &how
 	d := s.Databases[System]
@@ -59,7 +65,7 @@ func (s *State) Renew(machine int, hasData bool, how Recovery, now time.Time) {
 	}
 }
 
-// GoOnFrom has a database go on from what one of its members has. The others are given up.
+// GoOnFrom starts a database's recovery from one surviving member, and removes all other members.
 func (d *Database) GoOnFrom(survivor *Member, now time.Time) {
 	loss := &Loss{At: now.UTC().Truncate(time.Second)}
 	if d.Loss != nil {
@@ -77,6 +83,6 @@ func (d *Database) GoOnFrom(survivor *Member, now time.Time) {
 		d.Status = Recovering
 	}
 	if d.Adoption != nil {
-		d.Adoption.Nodes = nil // they were given up like the members
+		d.Adoption.Nodes = nil // the original nodes are removed too
 	}
 }

@@ -6,11 +6,12 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// Region is how a database has become one of several regions. Which others there are, and which one is the home, only its servers know: that has to hold
-// when a manager is away, and managers of different clusters don't know each other.
+// Region holds the settings with which a database became a region of a multi-region database. Only
+// the servers track the other regions and which one is primary, because that must work while a
+// manager is down, and the managers of different clusters share no state.
 type Region struct {
-	Name   string `json:"name"`         // "": it has no regions
-	Of     string `json:"of,omitempty"` // HOST:PORT of the region whose copy it was created as
+	Name   string `json:"name"`         // "" if the database does not use regions
+	Of     string `json:"of,omitempty"` // HOST:PORT of the region that it joined as a secondary
 	Secret string `json:"secret"`
 	// Open says that the owner has explicitly asked for no client password, so unauthenticated
 	// clients may write even if the primary region has one. If an older manager drops the field,
@@ -28,7 +29,7 @@ func (r Region) sameAs(other Region) bool {
 // directive quorate-region-open.
 func ReleaseFrom07(release string) bool { return releaseFrom(release, 7) }
 
-// Both stand in the files of servers.
+// The secret and the address are restricted because they are written to configuration files.
 var (
 	regionSecret  = regexp.MustCompile(`^[A-Za-z0-9+/=_.-]{16,256}$`)
 	regionAddress = regexp.MustCompile(`^[][A-Za-z0-9:._-]+:[0-9]{1,5}$`)
@@ -53,7 +54,8 @@ func (w *Wanted) checkRegion() *Problem {
 	return nil
 }
 
-// TakesRegion returns why a database that runs a release can't go from one to another, nil if it can. One that is being created was nil.
+// TakesRegion checks whether a database that runs release may change its region settings from was
+// to is. For a new database, was is nil.
 func (s *State) TakesRegion(release string, was *Region, is Region) *Problem {
 	switch {
 	case was == nil && is == Region{}, was != nil && was.sameAs(is):

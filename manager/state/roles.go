@@ -11,50 +11,55 @@ import (
 	"github.com/quorate/quorate/manager/access"
 )
 
-// A user has roles. A role says what he may do with the cluster (Management), and each database says by an ACL what a role may do with its data
-// (Grant). ACLs are in Redis's own words, and as many databases and roles as want to can share one: whoever changes it changes it for all.
+// A user has roles. A role determines the user's permissions to manage the cluster (Management).
+// Each database gives a role access to its data by assigning it an ACL (Grant). ACLs use Redis's
+// syntax and are shared, so a change affects every database and role that uses the ACL.
 
-// Role is what several users have in common.
+// Role is a named set of permissions that is assigned to users.
 type Role struct {
 	ID         int               `json:"id"`
 	Name       string            `json:"name"`
 	Management access.Management `json:"management"`
-	// Databases are the only ones that it manages, if Management can be limited; nil: all. Those that are deleted stay in it: their numbers don't
-	// come back, and without any it would be about all.
+	// Databases limits Management to these databases, if it can be limited; nil means all. Deleted
+	// databases stay listed: IDs are never reused, and a list that became nil would cover all
+	// databases.
 	Databases []int `json:"databases"`
 	// AllDatabases is the role's ACL in every database, including future ones, that does not grant it
 	// another. 0 means none.
 	AllDatabases int `json:"all_databases,omitempty"`
 }
 
-// ACL is a rule for clients of databases.
+// ACL is a named Redis ACL rule.
 type ACL struct {
 	ID   int    `json:"id"`
 	Name string `json:"name"`
 	Rule string `json:"rule"`
 }
 
-// Grant is which ACL the users of a role have in a database.
+// Grant assigns an ACL to a role in one database.
 type Grant struct {
 	Role int `json:"role_uid"`
 	ACL  int `json:"redis_acl_uid"`
 }
 
-// Client is a user that only one database has, as for an application. His passwords open nothing else.
+// Client is a user that exists in only one database, typically for an application. Its passwords
+// are valid nowhere else.
 type Client struct {
 	Name      string    `json:"name"`
 	ACL       int       `json:"acl"`
-	Passwords []string  `json:"passwords"` // as Wanted has them
+	Passwords []string  `json:"passwords"` // hexadecimal SHA-256 hashes
 	Created   time.Time `json:"created"`
 }
 
-// Numbers of what every cluster has from the start. Nobody can change or delete these two.
+// The IDs of the built-in role and ACL that cannot be deleted. The ACL is read-only, and the role
+// must remain an administrator role.
 const (
 	Administrators = 1 // role
 	FullAccess     = 1 // ACL
 )
 
-// completeRoles adds the roles and ACLs that a cluster begins with, if the state is from a time before them: all users were administrators.
+// completeRoles adds the default roles and ACLs to a state that has none. Below level RoleObjects,
+// it also makes every user an administrator.
 func (s *State) completeRoles() {
 	if len(s.Roles) == 0 {
 		s.Roles = map[int]*Role{}
@@ -78,7 +83,7 @@ func (s *State) completeRoles() {
 	}
 }
 
-// GrantsOf returns what the roles of a user allow with the cluster.
+// GrantsOf returns the management permissions of a user's roles.
 func (s *State) GrantsOf(u *User) (all []access.Grant) {
 	for _, id := range u.Roles {
 		if r := s.Roles[id]; r != nil {
@@ -88,12 +93,12 @@ func (s *State) GrantsOf(u *User) (all []access.Grant) {
 	return all
 }
 
-// Is reports whether one of a user's roles is of such a kind.
+// Is reports whether the Management of any of the user's roles satisfies kind.
 func (s *State) Is(u *User, kind func(access.Management) bool) bool {
 	return slices.ContainsFunc(s.GrantsOf(u), func(g access.Grant) bool { return kind(g.Role) })
 }
 
-// Governs reports whether a user decides who may do what.
+// Governs reports whether a user may manage users and their permissions.
 func (s *State) Governs(u *User) bool { return s.Is(u, access.Management.Governs) }
 
 // IsAdministrator reports whether a user may do everything.
@@ -101,12 +106,13 @@ func (s *State) IsAdministrator(u *User) bool {
 	return s.Is(u, func(m access.Management) bool { return m == access.Admin })
 }
 
-// Administrated reports whether somebody is left who may do everything.
+// Administrated reports whether the cluster has at least one administrator.
 func (s *State) Administrated() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(s.Cluster.Users)), s.IsAdministrator)
 }
 
-// RulesIn returns the ACLs that a user has in a database, in the order in which it grants them.
+// RulesIn returns a user's ACLs in a database: those that it grants, in order, followed by those
+// from Role.AllDatabases.
 func (s *State) RulesIn(d *Database, u *User) (all []*ACL) {
 	for _, g := range d.Wanted.Grants {
 		if a := s.ACLs[g.ACL]; a != nil && slices.Contains(u.Roles, g.Role) && !slices.Contains(all, a) {
@@ -135,7 +141,7 @@ func (s *State) Connects(u *User) bool {
 	return false
 }
 
-// Client returns the user of that name that only the database has, nil if it has none.
+// Client returns the database's own user with this name, or nil.
 func (d *Database) Client(name string) *Client {
 	if i := slices.IndexFunc(d.Clients, func(c *Client) bool { return c.Name == name }); i >= 0 {
 		return d.Clients[i]
@@ -143,7 +149,7 @@ func (d *Database) Client(name string) *Client {
 	return nil
 }
 
-// CheckGrants returns what is wrong with the roles of a database, nil if nothing is.
+// CheckGrants validates a database's grants.
 func (s *State) CheckGrants(all []Grant) *Problem {
 	seen := map[int]bool{}
 	for _, g := range all {
@@ -160,7 +166,7 @@ func (s *State) CheckGrants(all []Grant) *Problem {
 	return nil
 }
 
-// CheckRole returns what speaks against a role, nil if nothing does.
+// CheckRole validates a role, including the uniqueness of its name.
 func (s *State) CheckRole(r *Role) *Problem {
 	if r.Name == "" {
 		return Invalid("missing_field", "name is required")
@@ -190,7 +196,7 @@ func (s *State) CheckRole(r *Role) *Problem {
 	return nil
 }
 
-// CheckACL returns what speaks against an ACL, nil if nothing does. Only a server can say whether its rule is one.
+// CheckACL validates an ACL, except for the syntax of its rule, which only a server can check.
 func (s *State) CheckACL(a *ACL) *Problem {
 	if a.Name == "" || strings.TrimSpace(a.Rule) == "" {
 		return Invalid("missing_field", "name and acl are required")
@@ -202,7 +208,7 @@ func (s *State) CheckACL(a *ACL) *Problem {
 		return Invalid("invalid_param", "acl: a rule must be at most 8192 bytes long, with no line breaks or other control characters")
 	}
 	for word := range strings.FieldsSeq(a.Rule) {
-		if slices.Contains(aboutLogins, strings.ToLower(word)) || strings.ContainsRune("><#!", rune(word[0])) {
+		if slices.Contains(authRules, strings.ToLower(word)) || strings.ContainsRune("><#!", rune(word[0])) {
 			return Invalid("invalid_param", "acl: %.80q configures authentication, which is not allowed here. Specify only permissions, such as +@read ~public:*", word)
 		}
 	}
@@ -214,27 +220,28 @@ func (s *State) CheckACL(a *ACL) *Problem {
 	return nil
 }
 
-// aboutLogins are Redis's rules that say how a user logs in, and not what he may do.
-var aboutLogins = []string{"on", "off", "nopass", "resetpass", "reset", "sanitize-payload", "skip-sanitize-payload"}
+// authRules are the Redis ACL rules that configure the account rather than its permissions.
+var authRules = []string{"on", "off", "nopass", "resetpass", "reset", "sanitize-payload", "skip-sanitize-payload"}
 
-// AddRole gives a role a number, and adds it.
+// AddRole assigns the role an ID and adds it.
 func (s *State) AddRole(r *Role) {
 	s.Cluster.LastRole = max(s.Cluster.LastRole, slices.Max(slices.Collect(maps.Keys(s.Roles)))) + 1
 	r.ID = s.Cluster.LastRole
 	s.Roles[r.ID] = r
 }
 
-// AddACL gives an ACL a number, and adds it.
+// AddACL assigns the ACL an ID and adds it.
 func (s *State) AddACL(a *ACL) {
 	s.Cluster.LastACL = max(s.Cluster.LastACL, slices.Max(slices.Collect(maps.Keys(s.ACLs)))) + 1
 	a.ID = s.Cluster.LastACL
 	s.ACLs[a.ID] = a
 }
 
-// NeedsData reports whether databases may have to know a user's passwords. Those who decide over others have to be able to connect to one now: see Login.
+// NeedsData reports whether to keep the user's fast password hashes (Login.Data). For a user who
+// manages users, they are kept only while that user has access to a database.
 func (s *State) NeedsData(u *User) bool { return !s.Governs(u) || s.Connects(u) }
 
-// UsersOf returns the users of the cluster who may connect to a database, in the order of their numbers.
+// UsersOf returns the cluster users who may connect to a database, ordered by ID.
 func (s *State) UsersOf(d *Database) (all []*User) {
 	if d == nil || d.ID == System || d.Status == Failed || d.Status == Deleting {
 		return nil
@@ -247,7 +254,7 @@ func (s *State) UsersOf(d *Database) (all []*User) {
 	return all
 }
 
-// accounts returns the names of all users that a database is to know.
+// accounts returns the names of the cluster users and Clients that should exist in a database.
 func (s *State) accounts(d *Database) (names []string) {
 	for _, u := range s.UsersOf(d) {
 		names = append(names, u.Account())
@@ -260,8 +267,8 @@ func (s *State) accounts(d *Database) (names []string) {
 	return names
 }
 
-// Settle notes what follows from a change of another state into this one, whoever has made it: which users databases have to forget, and whose passwords
-// they need no more.
+// Settle updates derived data after any change from was to s. It records the users that each
+// database must delete (Database.Gone), and erases fast password hashes that are no longer needed.
 func (s *State) Settle(was *State) {
 	for id, d := range s.Databases {
 		names := s.accounts(d)

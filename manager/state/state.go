@@ -8,57 +8,61 @@ import (
 	"time"
 )
 
-// State is all that the managers of a cluster share.
+// State is the data that all managers of a cluster share.
 type State struct {
 	Format   int   `json:"format"`   // its level: see level.go
 	Revision int64 `json:"revision"` // counts the changes
-	Term     int64 `json:"term"`     // of the manager that leads: a former one can't change anything
-	Leader   int   `json:"leader"`   // its machine
-	// Recovery is set until the system database has this state, which has begun a new generation.
+	Term     int64 `json:"term"`     // the leading manager's term, which fences former leaders
+	Leader   int   `json:"leader"`   // the leading manager's machine
+	// Recovery is set in the first state of a new generation, until the system database stores it.
 	Recovery *Recovery `json:"recovery,omitempty"`
 
 	Cluster   Cluster           `json:"cluster"`
 	Machines  map[int]*Machine  `json:"machines"`
 	Databases map[int]*Database `json:"databases"`
-	// Actions are what takes a while, and what has ended lately, by their IDs: see action.go.
+	// Actions holds running and recently ended operations by ID: see action.go.
 	Actions map[string]*Action `json:"actions,omitempty"`
-	// Roles and ACLs are what users may have: see roles.go.
+	// Roles and ACLs define permissions: see roles.go.
 	Roles map[int]*Role `json:"roles,omitempty"`
 	ACLs  map[int]*ACL  `json:"acls,omitempty"`
-	// Metrics says how those of the whole cluster are shown; nil: as usual.
+	// Metrics configures the Prometheus exporter; nil means the defaults.
 	Metrics *Metrics `json:"metrics,omitempty"`
-	// Others are the fields of the system database that this manager doesn't know, by name.
+	// Others holds all remaining fields of the system database by name: objects that other packages
+	// define (see Other), and those of later releases.
 	Others map[string]json.RawMessage `json:"others,omitempty"`
 }
 
-// Cluster is what concerns all machines.
+// Cluster holds the cluster-wide settings.
 type Cluster struct {
-	ID      string    `json:"id"`   // drawn when it was created
+	ID      string    `json:"id"`   // generated randomly at creation
 	Name    string    `json:"name"` // a domain name, such as cluster.local
 	Created time.Time `json:"created"`
-	// Generation is the Unix time in ms when the cluster went on without most of its machines; 0: it never had to.
+	// Generation is the Unix time in ms of the latest recovery from a lost majority, or 0.
 	Generation int64 `json:"generation,omitempty"`
-	// Users may log in to the managers, by what User.Key returns.
+	// Users are the cluster's users, indexed by User.Key.
 	Users map[string]*User `json:"users"`
 	// Authority signs the certificates of the machines.
 	Authority Authority `json:"authority"`
-	// NextAuthority is trusted, too, and signs nothing yet; nil: the authority isn't being replaced. With NextSigns it takes over as soon as it can.
+	// NextAuthority is the successor during a CA rotation, and otherwise nil. It is trusted, but
+	// signs nothing yet. NextSigns makes it take over as soon as all machines trust it.
 	NextAuthority *Authority `json:"next_authority,omitempty"`
 	NextSigns     bool       `json:"next_signs,omitempty"`
-	// FormerAuthority is a certificate that is trusted until no machine needs it; "": there is none.
+	// FormerAuthority is the previous CA's certificate, or "". It is trusted until no machine needs
+	// it.
 	FormerAuthority string `json:"former_authority,omitempty"`
-	// LastMachine, LastDatabase and LastMember are the highest numbers that were given away: none is used twice.
+	// LastMachine and the following fields are the highest IDs assigned. IDs are never reused.
 	LastMachine  int `json:"last_machine"`
 	LastDatabase int `json:"last_database"`
 	LastMember   int `json:"last_member"`
 	LastUser     int `json:"last_user,omitempty"`
 	LastRole     int `json:"last_role,omitempty"`
 	LastACL      int `json:"last_acl,omitempty"`
-	// ReplaceAfter is for how many seconds a machine may be away before others get its members. 0: for ever.
+	// ReplaceAfter is the number of seconds after which an unreachable machine's members are
+	// replaced on other machines. 0 means never.
 	ReplaceAfter int `json:"replace_after"`
-	// LoginLockout says when names of users are locked; nil: as usual.
+	// LoginLockout is the lockout policy; nil means the default.
 	LoginLockout *Lockout `json:"login_lockout,omitempty"`
-	// PasswordRules say what passwords of users have to be like; nil: as usual.
+	// PasswordRules is the password policy; nil means the default.
 	PasswordRules *PasswordRules `json:"password_rules,omitempty"`
 }
 
@@ -68,10 +72,10 @@ type Authority struct {
 	Key         string `json:"key"`
 }
 
-// Metrics says how a Prometheus server gets metrics of the cluster.
+// Metrics configures the cluster's Prometheus exporter.
 type Metrics struct {
-	Login bool `json:"login,omitempty"` // it has to be a user
-	Names bool `json:"names,omitempty"` // those of databases have the databases' names, too
+	Login bool `json:"login,omitempty"` // scraping requires authentication
+	Names bool `json:"names,omitempty"` // database metrics include the database's name
 }
 
 // Machine is a computer with a manager.
@@ -82,17 +86,19 @@ type Machine struct {
 	External []string  `json:"external,omitempty"`
 	Zone     string    `json:"zone,omitempty"`
 	Cores    int       `json:"cores"`
-	Memory   int64     `json:"memory"` // bytes that it has
+	Memory   int64     `json:"memory"` // total memory in bytes
 	Joined   time.Time `json:"joined"`
-	// PortOffset is how much higher than usual its ports are: see ports.go.
+	// PortOffset is added to all its ports: see ports.go.
 	PortOffset int `json:"port_offset,omitempty"`
-	// Maintenance keeps databases away from it. Those that are there move if there is room.
+	// Maintenance excludes the machine from placement. Its members move if other machines have
+	// capacity.
 	Maintenance bool `json:"maintenance,omitempty"`
-	// Had are the databases that had a member there when maintenance began: they come back when it ends.
+	// Had lists the databases that had a member here when maintenance began. They move back when it
+	// ends.
 	Had []int `json:"had,omitempty"`
-	// Absent is since when it hasn't answered; zero: it does.
+	// Absent is when the machine stopped responding, or zero if it responds.
 	Absent time.Time `json:"absent,omitzero"`
-	// Leaving: it is forgotten as soon as no member is left there.
+	// Leaving means that the machine is removed as soon as it has no members.
 	Leaving bool `json:"leaving,omitempty"`
 }
 
@@ -100,21 +106,26 @@ type Machine struct {
 type Member struct {
 	ID      int `json:"id"`
 	Machine int `json:"machine"`
-	// Port is where its clients are served meanwhile, if an adopted server still has the database's port there. 0: at that one.
+	// Port is a temporary client port, used while an adopted server occupies the database's port on
+	// this machine. 0 means the database's port.
 	Port int `json:"port,omitempty"`
-	// Joined: it has had all data once. If its directory is gone, and nobody else has the data, it may not begin anew.
+	// Joined is set once the member has caught up. If it then loses its data directory and no other
+	// member has the data, it must not start empty.
 	Joined bool `json:"joined,omitempty"`
-	// Leaving: the others are to go on without it. Then it is stopped, and its data deleted.
+	// Leaving means that the member is to be removed from the database. It is then stopped, and its
+	// data is deleted.
 	Leaving bool `json:"leaving,omitempty"`
-	// Empty: the others have all its data. It is stopped, and they forget it.
+	// Empty means that the member is drained: the others have all its data. It is stopped, and they
+	// remove it from their membership.
 	Empty bool `json:"empty,omitempty"`
-	// Witness: it votes and has all files, and no data in memory.
+	// Witness means that the member votes and stores all files, but keeps no data in memory.
 	Witness bool `json:"witness,omitempty"`
-	// Recover: the others are gone for good, and its machine has it go on alone. It is the Unix time in ms when that was decided; 0: that is done.
+	// Recover orders the member to continue alone, because the others are permanently lost. It is
+	// the Unix time in ms of that decision, or 0 if no recovery is pending.
 	Recover int64 `json:"recover,omitempty"`
 }
 
-// New returns the state of a cluster that has nothing yet.
+// New returns the state of an empty cluster.
 func New(id, name string, now time.Time) *State {
 	s := &State{
 		Format: Format, Machines: map[int]*Machine{}, Databases: map[int]*Database{},
@@ -124,11 +135,11 @@ func New(id, name string, now time.Time) *State {
 	return s
 }
 
-// Clone returns a copy that can be changed.
+// Clone returns a deep copy.
 func (s *State) Clone() *State {
 	b, err := json.Marshal(s)
 	if err != nil {
-		panic(fmt.Sprintf("state: %v", err)) // there is nothing in it that can't be written
+		panic(fmt.Sprintf("state: %v", err)) // every field can be marshaled
 	}
 	c, err := Parse(b)
 	if err != nil {
@@ -137,7 +148,7 @@ func (s *State) Clone() *State {
 	return c
 }
 
-// Parse reads what a manager has stored.
+// Parse decodes a state from JSON. It rejects formats newer than Format.
 func Parse(b []byte) (*State, error) {
 	s := &State{}
 	if err := json.Unmarshal(b, s); err != nil {
@@ -153,10 +164,11 @@ func Parse(b []byte) (*State, error) {
 	return s, nil
 }
 
-// MachineIDs returns the numbers of the machines, lowest first.
+// MachineIDs returns the IDs of all machines in ascending order.
 func (s *State) MachineIDs() []int { return slices.Sorted(maps.Keys(s.Machines)) }
 
-// Only returns the state as it is for somebody for whom only some databases exist. Nobody changes it.
+// Only returns a read-only view with just the system database and the databases that satisfy
+// exists, for a user who may not see the others.
 func (s *State) Only(exists func(database int) bool) *State {
 	seen := *s
 	seen.Databases = maps.Clone(s.Databases)
@@ -164,15 +176,17 @@ func (s *State) Only(exists func(database int) bool) *State {
 	return &seen
 }
 
-// DatabaseIDs returns the numbers of the databases for users, lowest first.
+// DatabaseIDs returns the IDs of all databases except System, in ascending order.
 func (s *State) DatabaseIDs() []int {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.Databases)), func(id int) bool { return id == System })
 }
 
-// maxDatabase is the highest number that people can give a database: sockets of its servers have short paths.
+// maxDatabase is the highest ID that a user may choose. The ID is part of Unix socket paths, whose
+// length is limited.
 const maxDatabase = 100_000
 
-// NumberDatabase gives the next database a number, 0 for the one that follows. One that was used can't be had again, as the log and files name it.
+// NumberDatabase reserves id for a new database, or the next ID if id is 0, and stores it in
+// Cluster.LastDatabase. IDs are never reused, because the event log and files refer to them.
 func (s *State) NumberDatabase(id int) *Problem {
 	last := s.Cluster.LastDatabase
 	switch {
@@ -190,6 +204,6 @@ func (s *State) NumberDatabase(id int) *Problem {
 // AddMember gives a database a member on a machine.
 func (s *State) AddMember(d *Database, machine int) *Member {
 	s.Cluster.LastMember++
-	d.Members = append(d.Members, &Member{ID: s.Cluster.LastMember, Machine: machine, Port: s.beside(d, machine), Witness: d.AddsWitness(0)})
+	d.Members = append(d.Members, &Member{ID: s.Cluster.LastMember, Machine: machine, Port: s.temporaryPort(d, machine), Witness: d.AddsWitness(0)})
 	return d.Members[len(d.Members)-1]
 }

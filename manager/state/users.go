@@ -11,53 +11,57 @@ import (
 	"unicode/utf8"
 )
 
-// User is somebody who may log in: to the managers, and to databases where one of his roles has an ACL.
+// User is a cluster user, who can log in to the managers and to each database in which one of the
+// user's roles has an ACL.
 type User struct {
 	ID    int    `json:"id"`
-	Email string `json:"email"` // "": he has a name
+	Email string `json:"email"` // may be empty if Name is set
 	Name  string `json:"name"`
 	Login Login  `json:"login"`
-	// Others are further passwords, each as good as the first.
+	// Others are additional valid passwords.
 	Others []Login `json:"others,omitempty"`
 	Roles  []int   `json:"roles,omitempty"`
 	Mail   Mail    `json:"mail,omitzero"`
-	// Origins are addresses from which the user has logged in, the newest last. Unlocked counts how often somebody has ended the locks of the name.
+	// Origins are the addresses of earlier logins, newest last. Unlocked is incremented to end the
+	// user's lockouts on all machines. See trust/lockout.go.
 	Origins  []string `json:"origins,omitempty"`
 	Unlocked int      `json:"unlocked,omitempty"`
 }
 
-// Mail is which alerts somebody gets.
+// Mail selects the alerts that a user receives by email.
 type Mail struct {
 	Off       bool     `json:"off,omitempty"`
-	Databases []string `json:"databases,omitempty"` // numbers, or all
+	Databases []string `json:"databases,omitempty"` // IDs, or "all"
 	Cluster   bool     `json:"cluster,omitempty"`
 }
 
-// Login proves a password without having it: the server's part of SCRAM-SHA-256.
+// Login is a stored password, in the form of a SCRAM-SHA-256 verifier.
 type Login struct {
 	Salt       []byte `json:"salt"`
 	Iterations int    `json:"iterations"`
 	StoredKey  []byte `json:"stored_key"`
 	ServerKey  []byte `json:"server_key"`
-	// Data is the password as databases store it: one round of SHA-256. Who has it guesses a million times faster, so those who decide over others
-	// have it only while they may connect to a database.
+	// Data is the password as databases store it: one round of SHA-256. That is about a million
+	// times faster to brute-force, so users who manage users have it only while they have access to
+	// a database.
 	Data  string    `json:"data,omitempty"`
 	Since time.Time `json:"since,omitzero"`
 }
 
-// MostPasswords is how many a user can have at a time.
+// MostPasswords is the maximum number of passwords per user.
 const MostPasswords = 3
 
-// Key is the name by which a user is found: see Cluster.User for the other one.
+// Key returns the user's key in Cluster.Users: the email address, or the name if there is none.
 func (u *User) Key() string { return cmp.Or(u.Email, u.Name) }
 
-// Logins returns all passwords, the first first.
+// Logins returns all passwords, starting with u.Login.
 func (u *User) Logins() []Login { return append([]Login{u.Login}, u.Others...) }
 
 // SetLogins replaces all passwords.
 func (u *User) SetLogins(all []Login) { u.Login, u.Others = all[0], slices.Clone(all[1:]) }
 
-// Account is the user's name in databases. They can't have spaces there.
+// Account returns the user's name in databases. It falls back to the email address if Name is empty
+// or contains spaces, which ACL user names cannot.
 func (u *User) Account() string {
 	if u.Name == "" || strings.ContainsFunc(u.Name, unicode.IsSpace) {
 		return u.Email
@@ -65,7 +69,7 @@ func (u *User) Account() string {
 	return u.Name
 }
 
-// User returns the one with an e-mail address or, if nobody has that, a name; nil if there is none.
+// User looks up a user by email address and then by name. It returns nil if there is none.
 func (c *Cluster) User(name string) *User {
 	if u := c.Users[name]; u != nil || name == "" {
 		return u
@@ -78,7 +82,7 @@ func (c *Cluster) User(name string) *User {
 	return nil
 }
 
-// UserByID returns the one with a number, nil if there is none.
+// UserByID returns the user with this ID, or nil.
 func (c *Cluster) UserByID(id int) *User {
 	for _, u := range c.Users {
 		if u.ID == id {
@@ -88,30 +92,30 @@ func (c *Cluster) UserByID(id int) *User {
 	return nil
 }
 
-// UserList returns all users in the order of their numbers.
+// UserList returns all users, ordered by ID.
 func (c *Cluster) UserList() []*User {
 	return slices.SortedFunc(maps.Values(c.Users), func(a, b *User) int { return a.ID - b.ID })
 }
 
-// emailAddress has no colon: HTTP's Basic scheme ends a name there.
+// emailAddress excludes colons, which end the user name in HTTP Basic authentication.
 var emailAddress = regexp.MustCompile(`^[^\s@<>&":]{1,100}(@[^\s@<>&":]{1,100})?$`)
 
-// mostName is how many bytes a name can have: tools make them of a database's name and a user's.
-const mostName = 256
+// maxNameLength is in bytes. It allows for tools that join a database name and a user name.
+const maxNameLength = 256
 
-// CheckName returns what is wrong with the name of a user, a role or an ACL, nil if nothing is.
+// CheckName validates the name of a user, role or ACL.
 func CheckName(name string) *Problem {
-	if name == "" || len(name) > mostName || strings.TrimSpace(name) != name || !utf8.ValidString(name) ||
+	if name == "" || len(name) > maxNameLength || strings.TrimSpace(name) != name || !utf8.ValidString(name) ||
 		strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) || strings.ContainsRune(`&<>"`, r) }) {
-		return Invalid("invalid_param", "name: %.80q must have 1 to %d characters, with no control characters and none of & < > \"", name, mostName)
+		return Invalid("invalid_param", "name: %.80q must have 1 to %d characters, with no control characters and none of & < > \"", name, maxNameLength)
 	}
 	return nil
 }
 
-// reserved are names in databases that aren't people's.
+// reserved lists the built-in users of databases.
 var reserved = []string{"default", "quorate-manager"}
 
-// CheckUser returns what speaks against a user's names, nil if nothing does.
+// CheckUser checks that a user's name and email address are valid and unique.
 func (s *State) CheckUser(u *User) *Problem {
 	if u.Email == "" && u.Name == "" {
 		return Invalid("missing_field", "name or email is required to log in")
@@ -154,7 +158,7 @@ func (s *State) CheckUser(u *User) *Problem {
 	return nil
 }
 
-// AddUser gives a user a number, and adds him.
+// AddUser assigns the user an ID and adds the user.
 func (s *State) AddUser(u *User) {
 	for _, other := range s.Cluster.Users {
 		s.Cluster.LastUser = max(s.Cluster.LastUser, other.ID)
@@ -164,14 +168,14 @@ func (s *State) AddUser(u *User) {
 	s.Cluster.Users[u.Key()] = u
 }
 
-// PasswordRules say what new passwords have to be like, and how long they last.
+// PasswordRules is the policy for password complexity and expiry.
 type PasswordRules struct {
-	Complex bool `json:"complex,omitempty"` // letters of both kinds, a digit and another character
-	Least   int  `json:"least,omitempty"`   // characters of a complex one
-	Days    int  `json:"days,omitempty"`    // after which it has to be replaced; 0: never
+	Complex bool `json:"complex,omitempty"` // require both cases, a digit and a special character
+	Least   int  `json:"least,omitempty"`   // the minimum length, if Complex is set
+	Days    int  `json:"days,omitempty"`    // days until a password expires; 0: never
 }
 
-// Passwords returns the rules of the cluster.
+// Passwords returns the cluster's password policy.
 func (c *Cluster) Passwords() PasswordRules {
 	if c.PasswordRules == nil {
 		return PasswordRules{Least: 8}
@@ -179,28 +183,28 @@ func (c *Cluster) Passwords() PasswordRules {
 	return *c.PasswordRules
 }
 
-// Check returns what is wrong with the rules, nil if nothing is.
+// Check validates the policy.
 func (r *PasswordRules) Check() *Problem {
 	switch {
-	case r.Least < leastPassword || r.Least > 64:
-		return Invalid("invalid_param", "password_min_length: %d must be between %d and 64", r.Least, leastPassword)
+	case r.Least < minPasswordLength || r.Least > 64:
+		return Invalid("invalid_param", "password_min_length: %d must be between %d and 64", r.Least, minPasswordLength)
 	case r.Days < 0 || r.Days > 3650:
 		return Invalid("invalid_param", "password_expiration_duration: %d must be between 0 and 3650 days", r.Days)
 	}
 	return nil
 }
 
-// leastPassword is how many characters each password needs, whatever the rules are, and mostPassword how many it can have.
+// Limits that apply under every policy. The minimum is in characters, the maximum in bytes.
 const (
-	leastPassword = 6
-	mostPassword  = 256
+	minPasswordLength = 6
+	maxPasswordLength = 256
 )
 
-// Allow returns what is wrong with a new password, nil if nothing is.
+// Allow checks a new password against the policy.
 func (r *PasswordRules) Allow(password string) *Problem {
 	long := utf8.RuneCountInString(password)
-	if long < leastPassword || len(password) > mostPassword {
-		return Invalid("password_not_complex", "the password must have %d to %d characters", leastPassword, mostPassword)
+	if long < minPasswordLength || len(password) > maxPasswordLength {
+		return Invalid("password_not_complex", "the password must have %d to %d characters", minPasswordLength, maxPasswordLength)
 	}
 	if !r.Complex {
 		return nil
@@ -218,7 +222,8 @@ func (r *PasswordRules) Expired(l *Login, now time.Time) bool {
 	return r.Days > 0 && !l.Since.IsZero() && now.Sub(l.Since) > time.Duration(r.Days)*24*time.Hour
 }
 
-// PasswordsExpired reports whether all passwords of a user have to be replaced: then a token, which stands for any of them, opens nothing either.
+// PasswordsExpired reports whether all of a user's passwords have expired. The user's tokens are
+// then refused too, because a token substitutes for any of the passwords.
 func (c *Cluster) PasswordsExpired(u *User, now time.Time) bool {
 	rules := c.Passwords()
 	return !slices.ContainsFunc(u.Logins(), func(l Login) bool { return !rules.Expired(&l, now) })

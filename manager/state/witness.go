@@ -5,14 +5,14 @@ import (
 	"slices"
 )
 
-// Witnessed reports whether one of a database's three members is to be a witness: it votes and has all files, and no data in memory. Servers have one only
-// with one shard.
+// Witnessed reports whether one of the database's three members should be a witness, which votes
+// and stores all files but keeps no data in memory. Servers support witnesses only with one shard.
 func (d *Database) Witnessed() bool {
 	w := &d.Wanted
 	return w.Witness && w.Replicated && w.Shards <= 1 && !w.Cluster && d.Adoption == nil
 }
 
-// Witness returns the member that is one and stays, nil if there is none.
+// Witness returns the witness that is not leaving, or nil.
 func (d *Database) Witness() *Member {
 	i := slices.IndexFunc(d.Members, func(m *Member) bool { return m.Witness && !m.Leaving })
 	if i < 0 {
@@ -21,18 +21,19 @@ func (d *Database) Witness() *Member {
 	return d.Members[i]
 }
 
-// Staying returns the members that don't leave.
+// Staying returns the members that are not leaving.
 func (d *Database) Staying() []*Member {
 	return slices.DeleteFunc(slices.Clone(d.Members), func(m *Member) bool { return m.Leaving })
 }
 
-// AddsWitness reports whether a member is a witness that is added behind so many other new ones.
-func (d *Database) AddsWitness(behind int) bool {
-	return d.Witnessed() && d.Witness() == nil && len(d.Staying())+behind == 2
+// AddsWitness reports whether a new member would be the witness, if pending other members are added
+// first.
+func (d *Database) AddsWitness(pending int) bool {
+	return d.Witnessed() && d.Witness() == nil && len(d.Staying())+pending == 2
 }
 
-// ReleaseFrom06 reports whether a release of the server, as its directory is called, is 0.6.0 or a later one. Earlier ones don't start with a directive that
-// they don't know.
+// ReleaseFrom06 reports whether a server release, given as its directory name, is 0.6.0 or later.
+// Earlier releases refuse to start if their configuration has a directive that they do not know.
 func ReleaseFrom06(release string) bool { return releaseFrom(release, 6) }
 
 // releaseFrom reports whether a release is 0.first.0 or later.
@@ -44,7 +45,7 @@ func releaseFrom(release string, first int) bool {
 	return major > 0 || minor >= first
 }
 
-// TakesWitness returns why a database that runs a release can't have a witness, nil if it can.
+// TakesWitness checks that all managers and the given server release support witnesses.
 func (s *State) TakesWitness(release string) *Problem {
 	switch {
 	case s.Format < Witnesses:
