@@ -12,26 +12,26 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// A machine whose manager doesn't answer may be gone, or only its manager: then its databases go on. The system database has a server on each machine,
-// so whoever connects to that knows it.
+// If a manager does not respond, either its machine is down or only the manager is, in which case
+// its databases keep running. The system database has a server on every machine, so connecting to
+// that server distinguishes the two cases.
 
-// connectsIn is how long a server may take to accept a connection.
-const connectsIn = 500 * time.Millisecond
+const dialTimeout = 500 * time.Millisecond
 
-// serving returns which machines have servers that can be reached, of those whose managers can't.
+// serving returns the machines in away whose system database server accepts a connection.
 func (o *Surveyor) serving(ctx context.Context, s *state.State, away map[int]time.Duration) map[int]bool {
-	ctx, cancel := context.WithTimeout(ctx, connectsIn)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	all := map[int]bool{}
 	for id := range away {
-		wg.Go(func() { // ends with the connection, at the latest when ctx does
+		wg.Go(func() { // ends with the dial, which ctx bounds
 			c, err := (&net.Dialer{}).DialContext(ctx, "tcp", s.Machines[id].Host(host.SystemPort))
 			if err != nil {
 				return
 			}
-			_ = c.Close() // it was only to see whether that works
+			_ = c.Close() // only a probe
 			mu.Lock()
 			defer mu.Unlock()
 			all[id] = true
@@ -41,7 +41,8 @@ func (o *Surveyor) serving(ctx context.Context, s *state.State, away map[int]tim
 	return all
 }
 
-// Unserved returns why clients of a database aren't served as machines are away, "" if they are. It asks nobody as long as no machine is.
+// Unserved explains why a database is unavailable because of unreachable machines, or returns "".
+// It needs no survey while all the database's machines are up.
 func (o *Surveyor) Unserved(ctx context.Context, s *state.State, d *state.Database) string {
 	away := false
 	for _, member := range d.Members {
@@ -54,7 +55,7 @@ func (o *Surveyor) Unserved(ctx context.Context, s *state.State, d *state.Databa
 }
 
 func (now *Survey) unserved(d *state.Database) string {
-	led := map[string]bool{} // slots
+	led := map[string]bool{} // by a shard's slots: whether its primary is up
 	for _, one := range now.Shards {
 		if one.Database == d.ID {
 			led[one.Slots] = led[one.Slots] || one.Leads && one.Up
@@ -70,7 +71,7 @@ func (now *Survey) unserved(d *state.Database) string {
 			gone = append(gone, fmt.Sprintf("node %d", member.Machine))
 		}
 	}
-	if all || 2*len(gone) < len(d.Members) { // who leads may be where only the manager is away
+	if all || 2*len(gone) < len(d.Members) { // the primary may be up while its manager is down
 		return ""
 	}
 	return "the database is unavailable until it can reach " + strings.Join(gone, " and ")

@@ -19,18 +19,18 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Survey is how the whole cluster is.
+// Survey is a snapshot of the cluster's status. Its maps are indexed by machine ID.
 type Survey struct {
-	Machines  map[int]*host.Report  // of those that answer
-	Away      map[int]time.Duration // since when the others haven't
-	Serving   map[int]bool          // of these only the manager is away
-	Syncing   map[int]bool          // members there are still getting data
-	Problems  map[int][]string      // servers there that don't run, and why
-	Shards    []Shard               // in the order of databases and slots
-	Witnesses []Shard               // likewise: they vote like copies, and don't count as shards
+	Machines  map[int]*host.Report  // reports of the managers that responded
+	Away      map[int]time.Duration // how long the others have been unreachable
+	Serving   map[int]bool          // the manager is unreachable, but servers are running
+	Syncing   map[int]bool          // a replica on the machine is catching up or down
+	Problems  map[int][]string      // servers that are not running, with the reason
+	Shards    []Shard               // ordered by database and shard
+	Witnesses []Shard               // likewise; they vote, but do not count as shards
 }
 
-// Shard is one replica of a part of a database.
+// Shard is one replica of a shard.
 type Shard struct {
 	ID       int
 	Database int
@@ -38,17 +38,17 @@ type Shard struct {
 	Slots    string // such as 0-4095,8192-12287
 	Leads    bool
 	Up       bool
-	Behind   uint64 // entries of the log
+	Behind   uint64 // replication lag in log entries
 	Keys     int64
 	Bytes    int64
 
 	NoPrimary bool // the shard is unavailable, even if this replica is up
 }
 
-// Lacks reports whether it has yet to get data, beside the writes of this moment.
+// Lacks reports whether the replica lags by more than writes in flight can explain.
 func (s *Shard) Lacks() bool { return s.Behind > shards.BehindByWrites }
 
-// ShardIDs returns the numbers of a database's shards, as far as they are known without asking anybody.
+// ShardIDs returns the IDs of a database's shard replicas, derived from the state alone.
 func ShardIDs(d *state.Database) []int {
 	all := []int{}
 	for _, member := range d.Members {
@@ -62,44 +62,46 @@ func ShardIDs(d *state.Database) []int {
 	return all
 }
 
-// Surveyor asks the machines, and keeps what they have said for a moment: many ask at the same time, as dashboards do. Safe for concurrent use.
+// Surveyor queries the machines and briefly caches the result. It is safe for concurrent use.
 type Surveyor struct {
-	Cluster  *atomic.Pointer[cluster.Cluster] // nobody asks before this machine is in one
+	Cluster  *atomic.Pointer[cluster.Cluster] // must hold a cluster before the first survey
 	Machines control.Machines
 
-	mu    sync.Mutex
-	began time.Time
-	at    time.Time
-	now   *Survey
+	mu       sync.Mutex
+	began    time.Time
+	finished time.Time
+	cached   *Survey
 }
 
-// freshFor is how old an answer about the cluster may be.
-const freshFor = 500 * time.Millisecond
+// cacheTTL is how long a finished survey is reused.
+const cacheTTL = 500 * time.Millisecond
 
-// Survey asks all machines how they and their servers are, or returns what they have just said.
+// Survey returns the status of all machines and their servers, possibly from the cache.
 func (o *Surveyor) Survey(ctx context.Context) *Survey {
-	return o.get(ctx, func() bool { return time.Since(o.at) <= freshFor })
+	return o.get(ctx, func() bool { return time.Since(o.finished) <= cacheTTL })
 }
 
-// SurveyNow asks them after this call. Whoever decides by the answer needs that: a copy that has just taken the lead isn't in an older one.
+// SurveyNow returns a survey that began after the call. Use it for decisions, because a cached
+// survey may miss a recent change of primary.
 func (o *Surveyor) SurveyNow(ctx context.Context) *Survey {
 	called := time.Now()
 	return o.get(ctx, func() bool { return o.began.After(called) })
 }
 
-// get returns the last survey if it serves, or a new one. That has its own limit of time: others may get it, and who asked first may have gone.
-func (o *Surveyor) get(ctx context.Context, serves func() bool) *Survey {
+// get returns the cached survey if fresh accepts it, and otherwise collects a new one. Collection
+// ignores the cancellation of ctx and has its own timeouts, because other callers share the result.
+func (o *Surveyor) get(ctx context.Context, fresh func() bool) *Survey {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if !serves() {
+	if !fresh() {
 		o.began = time.Now()
-		o.now = o.ask(context.WithoutCancel(ctx))
-		o.at = time.Now()
+		o.cached = o.collect(context.WithoutCancel(ctx))
+		o.finished = time.Now()
 	}
-	return o.now
+	return o.cached
 }
 
-func (o *Surveyor) ask(ctx context.Context) *Survey {
+func (o *Surveyor) collect(ctx context.Context) *Survey {
 	s := o.Cluster.Load().State()
 	now := &Survey{Machines: o.Machines.Look(ctx, true), Away: map[int]time.Duration{}, Syncing: map[int]bool{}, Problems: map[int][]string{}}
 	for id := range s.Machines {
@@ -126,13 +128,13 @@ func (now *Survey) add(s *state.State, d *state.Database) {
 	var all *shards.Layout
 	for _, member := range d.Members {
 		// A member that is cut off from the majority knows less than the others.
-		if f := now.figuresOf(d, member); f != nil && f.Shards != nil && (all == nil || !all.Led() || f.Shards.Led()) {
+		if f := now.metricsOf(d, member); f != nil && f.Shards != nil && (all == nil || !all.Led() || f.Shards.Led()) {
 			all = f.Shards
 		}
 	}
-	if all == nil { // nobody leads: what should be there
+	if all == nil { // no member reported a layout, so list each member as down
 		for _, member := range d.Members {
-			now.enter(member, Shard{ID: figures.ShardID(member, 1), Database: d.ID, Machine: member.Machine, Slots: "0-16383"})
+			now.addReplica(member, Shard{ID: figures.ShardID(member, 1), Database: d.ID, Machine: member.Machine, Slots: "0-16383"})
 		}
 		return
 	}
@@ -150,10 +152,10 @@ func (now *Survey) add(s *state.State, d *state.Database) {
 			if g.ID == 0 || len(ranges) == 0 || member == nil {
 				continue
 			}
-			if g.Leader == "" && now.figuresOf(d, member) != nil { // only a primary tracks the replicas
+			if g.Leader == "" && now.metricsOf(d, member) != nil { // only a primary tracks the replicas
 				one.Up = true
 			}
-			now.enter(member, Shard{ID: figures.ShardID(member, g.ID), Database: d.ID, Machine: member.Machine, Slots: strings.Join(ranges, ","),
+			now.addReplica(member, Shard{ID: figures.ShardID(member, g.ID), Database: d.ID, Machine: member.Machine, Slots: strings.Join(ranges, ","),
 				Leads: one.Node == g.Leader, Up: one.Up, Behind: one.Behind, Keys: g.Keys, Bytes: g.Bytes, NoPrimary: g.Leader == ""})
 			now.Syncing[member.Machine] = now.Syncing[member.Machine] || member.Joined && !one.Up || one.Behind > shards.BehindByWrites
 		}
@@ -161,14 +163,14 @@ func (now *Survey) add(s *state.State, d *state.Database) {
 }
 
 // figuresOf returns what a member's server has reported, or nil if it did not respond.
-func (now *Survey) figuresOf(d *state.Database, member *state.Member) *host.Figures {
+func (now *Survey) metricsOf(d *state.Database, member *state.Member) *host.Figures {
 	if r := now.Machines[member.Machine]; r != nil {
 		return r.Members[state.ServerName(d.ID, member)]
 	}
 	return nil
 }
 
-func (now *Survey) enter(of *state.Member, one Shard) {
+func (now *Survey) addReplica(of *state.Member, one Shard) {
 	if of.Witness && !one.Leads {
 		now.Witnesses = append(now.Witnesses, one)
 	} else {
@@ -176,7 +178,8 @@ func (now *Survey) enter(of *state.Member, one Shard) {
 	}
 }
 
-// Unavailable returns why clients of a database aren't served, "" if they are.
+// Unavailable queries a database and returns why it is unavailable, or "" if every shard has a
+// primary.
 func (o *Surveyor) Unavailable(ctx context.Context, d *state.Database) string {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -192,15 +195,15 @@ func (o *Surveyor) Unavailable(ctx context.Context, d *state.Database) string {
 	return ""
 }
 
-// Progress returns how much of what is wanted of a database is done, in percent.
+// Progress estimates the progress of a database's current change, in percent.
 func (now *Survey) Progress(d *state.Database) int {
 	if d.Status == state.Active {
 		return 100
 	}
-	done, all := 0, 1 // the last step is never done before the status says so
+	done, all := 0, 1 // stay below 100 until the status is Active
 	for _, member := range d.Members {
 		all++
-		f := now.figuresOf(d, member)
+		f := now.metricsOf(d, member)
 		if member.Joined && !member.Leaving {
 			done++
 		}
@@ -208,7 +211,7 @@ func (now *Survey) Progress(d *state.Database) int {
 			continue
 		}
 		if left, total := f.Shards.Moving(); total > 0 {
-			return 100 * (total - left) / (total + 1) // that takes longer than all the rest
+			return 100 * (total - left) / (total + 1) // slot migration dominates the duration
 		}
 	}
 	return 100 * done / all
