@@ -9,16 +9,16 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// own are the fields that aren't objects of a kind, of which there can be many.
-var own = map[string]bool{"format": true, "term": true, "leader": true, "cluster": true, "revision": true, "metrics": true}
+// singletonFields are the known hash fields whose names do not have the form KIND:ID.
+var singletonFields = map[string]bool{"format": true, "term": true, "leader": true, "cluster": true, "revision": true, "metrics": true}
 
-// fields returns the state as the hash has it.
+// fields encodes a state as hash fields with JSON values. The commit script writes the revision.
 func fields(s *state.State) map[string]string {
 	all := map[string]string{}
 	put := func(name string, v any) {
 		b, err := json.Marshal(v)
 		if err != nil {
-			panic(fmt.Sprintf("system: %v", err)) // there is nothing in it that can't be written
+			panic(fmt.Sprintf("system: %v", err)) // every field can be marshaled
 		}
 		all[name] = string(b)
 	}
@@ -26,7 +26,9 @@ func fields(s *state.State) map[string]string {
 	put("term", s.Term)
 	put("leader", s.Leader)
 	cluster := s.Cluster
-	if s.Format < state.RoleObjects { // so that the roles that they have meanwhile are written as soon as there are any
+	// Below RoleObjects, users' roles are implied. Omitting them makes each user's encoding change
+	// when the level rises, so that Commit writes the roles then.
+	if s.Format < state.RoleObjects {
 		cluster.Users = withoutRoles(cluster.Users)
 	}
 	if s.Format >= state.UserObjects {
@@ -72,14 +74,14 @@ func withoutRoles(users map[string]*state.User) map[string]*state.User {
 	return all
 }
 
-// whole turns the hash into a state.
-func whole(all map[string]string) (*state.State, error) {
+// parseFields decodes the hash into a state. Unknown fields go to State.Others.
+func parseFields(all map[string]string) (*state.State, error) {
 	top, others := map[string]json.RawMessage{}, map[string]json.RawMessage{}
 	objects := map[string]map[string]json.RawMessage{"machine": {}, "database": {}, "user": {}, "action": {}, "role": {}, "acl": {}}
 	for name, text := range all {
 		kind, id, _ := strings.Cut(name, ":")
 		switch {
-		case own[name]:
+		case singletonFields[name]:
 			top[name] = json.RawMessage(text)
 		case objects[kind] != nil && id != "":
 			objects[kind][id] = json.RawMessage(text)
@@ -118,7 +120,7 @@ func whole(all map[string]string) (*state.State, error) {
 	return state.Parse(b)
 }
 
-// withUsers puts users into the object "cluster", which has them by their names.
+// withUsers inserts the users into the JSON object cluster, indexed by User.Key.
 func withUsers(cluster json.RawMessage, users map[string]json.RawMessage) (json.RawMessage, error) {
 	parts, named := map[string]json.RawMessage{}, map[string]json.RawMessage{}
 	if err := json.Unmarshal(cluster, &parts); err != nil {

@@ -33,7 +33,7 @@ func TestFields(t *testing.T) {
 		s.Others = map[string]json.RawMessage{"plan:3": json.RawMessage(`{"name":"nightly"}`), "since": json.RawMessage(`"tomorrow"`)}
 		all := fields(s)
 		all["revision"] = "5"
-		got, err := whole(maps.Clone(all))
+		got, err := parseFields(maps.Clone(all))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -51,7 +51,7 @@ func TestFields(t *testing.T) {
 func TestRolesComeWithTheirLevel(t *testing.T) {
 	all := fields(sample(state.UserObjects))
 	all["revision"] = "5"
-	was, err := whole(maps.Clone(all))
+	was, err := parseFields(maps.Clone(all))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,7 +60,7 @@ func TestRolesComeWithTheirLevel(t *testing.T) {
 	for name, text := range fields(is) {
 		all[name] = text
 	}
-	now, err := whole(all)
+	now, err := parseFields(all)
 	if err != nil {
 		t.Fatal(err)
 	}

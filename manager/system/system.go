@@ -24,10 +24,11 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// ErrChanged is returned if somebody else has changed the state meanwhile.
+// ErrChanged is returned if another change was committed first.
 var ErrChanged = errors.New("the state was changed concurrently")
 
-// ErrUncertain is returned if nobody has said in time whether a change was stored.
+// ErrUncertain is returned if a change was sent, but the context ended before its outcome was
+// known.
 var ErrUncertain = errors.New("it is unknown whether the change was stored")
 
 // ErrEmpty is returned if the database has no state yet.
@@ -44,7 +45,8 @@ type DB struct{ c *redis.Client }
 // Open returns the database behind a server's Unix socket. It connects when it is used.
 func Open(socket string) *DB { return &DB{Dial(socket)} }
 
-// Dial returns a client of the server behind a Unix socket, which repeats nothing by itself: a command may have been executed.
+// Dial returns a client for a server's Unix socket. Automatic retries are disabled, because a
+// failed command may have been executed.
 func Dial(socket string) *redis.Client {
 	return redis.NewClient(&redis.Options{
 		Network: "unix", Addr: socket, Protocol: 2, MaxRetries: -1, DialTimeout: time.Second, ReadTimeout: 10 * time.Second, PoolSize: 8,
@@ -56,13 +58,15 @@ func Dial(socket string) *redis.Client {
 // Close ends all connections.
 func (d *DB) Close() error { return d.c.Close() }
 
-// Event is something that has happened, in the words of Redis Enterprise's log.
+// Event is an entry of the event log, with types named as in Redis Enterprise.
 type Event struct {
-	Time     time.Time         `json:"time"`
-	Type     string            `json:"type"`
-	Severity string            `json:"severity"`
-	Who      string            `json:"who,omitempty"`  // e-mail address; node:1: who runs the manager of that machine; "": the manager itself
-	From     string            `json:"from,omitempty"` // address of who wanted it; "": the manager's own machine
+	Time     time.Time `json:"time"`
+	Type     string    `json:"type"`
+	Severity string    `json:"severity"`
+	// Who is the requester: an email address, "node:N" for the system user who runs machine N's
+	// manager, or "" for the manager itself.
+	Who      string            `json:"who,omitempty"`
+	From     string            `json:"from,omitempty"` // the requester's address; "" if local
 	Database int               `json:"database,omitempty"`
 	Machine  int               `json:"machine,omitempty"`
 	Recorder int               `json:"recorder,omitempty"` // the machine whose manager recorded it; 0 before release 0.7.0
@@ -79,12 +83,15 @@ func (d *DB) Load(ctx context.Context) (*state.State, error) {
 	if len(all) == 0 {
 		return nil, ErrEmpty
 	}
-	return whole(all)
+	return parseFields(all)
 }
 
-// commit writes fields if nobody has changed the state since a revision. An empty database takes any: see Restore. ARGV: the revision, the new
-// one, an ID of this change, its events, how many fields are set, these with their values, and the names of those that go. It answers the new
-// revision, also if it is repeated, or the one that is in the way as a negative number.
+// commit is a compare-and-set script for the state. An empty database matches any revision, which
+// Restore relies on. ARGV holds the expected revision, the new revision, the change's ID, its
+// events, the number of fields to set, their names and values, and the names of fields to delete.
+//
+// The script returns the new revision, also if a change with this ID has already produced it. On a
+// conflict it returns the current revision, negated.
 const commit = `
 local now = tonumber(redis.call('HGET', KEYS[1], 'revision') or ARGV[1])
 local next = ARGV[2]
@@ -103,9 +110,9 @@ redis.call('HSET', KEYS[1], 'revision', next)
 redis.call('XADD', KEYS[2], 'MAXLEN', '~', '100000', next .. '-0', 'change', ARGV[3], 'events', ARGV[4])
 return tonumber(next)`
 
-// Commit stores a state in place of another one, which must still be the newest: else it returns ErrChanged. It gives the new one its revision,
-// which is higher than that of both. id names the change: if the answer is lost it is asked for again, so an error means that nothing has changed, but for
-// ErrUncertain.
+// Commit replaces the state from with to, or returns ErrChanged if from is no longer current. It
+// sets to.Revision to a revision above both. id identifies the change, which makes it safe for
+// Commit to retry after a lost reply. An error other than ErrUncertain means that nothing changed.
 func (d *DB) Commit(ctx context.Context, id string, from, to *state.State, events []Event) error {
 	was, is := fields(from), fields(to)
 	text, err := json.Marshal(events)
@@ -131,10 +138,10 @@ func (d *DB) Commit(ctx context.Context, id string, from, to *state.State, event
 			return nil
 		case err == nil:
 			return ErrChanged
-		case refused(err):
+		case permanent(err):
 			return err
 		}
-		sent = sent || !unsent(err)
+		sent = sent || !notExecuted(err)
 		if !retry.Sleep(ctx, 50*time.Millisecond) {
 			if sent {
 				return fmt.Errorf("%w: %w", ErrUncertain, err)
@@ -144,14 +151,15 @@ func (d *DB) Commit(ctx context.Context, id string, from, to *state.State, event
 	}
 }
 
-// Restore fills an empty database with a state that machines have kept as a file.
+// Restore fills an empty database with the state from a machine's state file.
 func (d *DB) Restore(ctx context.Context, s *state.State) error {
 	to := s.Clone()
 	return d.Commit(ctx, fmt.Sprintf("restore-%d", s.Revision), &state.State{Revision: s.Revision}, to,
 		[]Event{{Time: time.Now().UTC(), Type: events.ClusterRecovered, Severity: "WARNING", Text: "the system database was empty and was restored from the state saved on the machines"}})
 }
 
-// Renew replaces a state of an earlier generation, or none, by the first one of a new generation.
+// Renew stores the first state of a new generation in place of was, which is nil if the database is
+// empty.
 func (d *DB) Renew(ctx context.Context, was, to *state.State) error {
 	if was == nil {
 		was = &state.State{Revision: to.Revision}
@@ -162,8 +170,8 @@ func (d *DB) Renew(ctx context.Context, was, to *state.State) error {
 		[]Event{{Time: time.Now().UTC(), Type: events.ClusterRecovered, Severity: "WARNING", Who: how.Who, Machine: to.Leader, Text: how.Text}})
 }
 
-// unsent reports whether a command that has failed can't have been executed.
-func unsent(err error) bool {
+// notExecuted reports whether err proves that the command was not executed.
+func notExecuted(err error) bool {
 	var r redis.Error
 	if errors.As(err, &r) {
 		return !strings.HasPrefix(r.Error(), "UNCERTAIN")
@@ -172,8 +180,8 @@ func unsent(err error) bool {
 	return errors.As(err, &op) && op.Op == "dial"
 }
 
-// refused reports whether a command has failed for good: not for want of a connection or a leader, which may come back.
-func refused(err error) bool {
+// permanent reports whether a retry is pointless, unlike after a lost connection or a failover.
+func permanent(err error) bool {
 	var r redis.Error
 	if !errors.As(err, &r) {
 		return false
@@ -186,7 +194,7 @@ func refused(err error) bool {
 	return true
 }
 
-// Await returns when there is a newer revision than the given one, or after a while.
+// Await blocks until there is a newer revision than the given one, for at most 5 seconds.
 func (d *DB) Await(ctx context.Context, revision int64) error {
 	_, err := d.c.XRead(ctx, &redis.XReadArgs{Streams: []string{changesKey, fmt.Sprintf("%d-0", revision)}, Count: 1, Block: 5 * time.Second}).Result()
 	if errors.Is(err, redis.Nil) {
@@ -195,14 +203,16 @@ func (d *DB) Await(ctx context.Context, revision int64) error {
 	return err
 }
 
-// Leads reports whether the server is the primary of the system database: the manager beside it leads the managers.
+// Leads reports whether the local server is the system database's primary, which makes this
+// machine's manager the leading manager.
 func (d *DB) Leads(ctx context.Context) (bool, error) {
 	text, err := d.c.Info(ctx, "replication").Result()
-	// Every member of such a server takes writes, so all of them call themselves master to clients. One that is alone says nothing more.
+	// Every node accepts writes and therefore reports role:master. A single node reports no
+	// quorate_role.
 	return strings.Contains(text, "role:master") && !strings.Contains(text, "quorate_role:follower"), err
 }
 
-// Events returns what has happened, the newest first: at most so many, between two times.
+// Events returns up to most events between since and until, newest first.
 func (d *DB) Events(ctx context.Context, most int, since, until time.Time) (all []Event, err error) {
 	next := "+"
 	for len(all) < most {
