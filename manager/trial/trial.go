@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/manager/users"
 )
 
-// Routes are those that try rules.
+// Routes returns the REST route that tests an ACL rule against a command.
 func Routes(c users.Cluster) []*route.Route {
 	return []*route.Route{{Pattern: "POST /v1/redis_acls/test", Right: access.CreateACL, Run: func(r *route.Request) (any, error) {
 		var in struct {
@@ -40,7 +40,8 @@ func Routes(c users.Cluster) []*route.Route {
 	}}}
 }
 
-// Try returns why a rule refuses a command, "" if it doesn't. The rule belongs for a moment to a user of the system database who can't log in.
+// Try returns why a rule denies a command, or "" if it allows it. It runs ACL DRYRUN for a
+// temporary, disabled user of the system database.
 func Try(ctx context.Context, c users.Cluster, rule string, command []string) (string, error) {
 	s, user := c.State(), "trial-"+rand.Text()
 	d := s.Databases[state.System]
@@ -55,7 +56,8 @@ func Try(ctx context.Context, c users.Cluster, rule string, command []string) (s
 	var last error
 	for _, at := range c.Reachable(d) {
 		replies, err := c.Operate(ctx, s, d, at, set, ask)
-		_, failed := c.Operate(context.WithoutCancel(ctx), s, d, at, []any{"ACL", "DELUSER", user}) // also if who has asked is gone
+		// Delete the user even if the request was cancelled.
+		_, failed := c.Operate(context.WithoutCancel(ctx), s, d, at, []any{"ACL", "DELUSER", user})
 		if err == nil && failed == nil && len(replies) == 2 {
 			if replies[1] == "OK" {
 				return "", nil
@@ -63,7 +65,7 @@ func Try(ctx context.Context, c users.Cluster, rule string, command []string) (s
 			return strings.Replace(replies[1], "This user", "The rule", 1), nil
 		}
 		last = errors.Join(err, failed)
-		if _, text, refused := strings.Cut(last.Error(), "ERR "); refused { // it has answered
+		if _, text, refused := strings.Cut(last.Error(), "ERR "); refused { // the server replied
 			field := "command"
 			if strings.Contains(text, "SETUSER") {
 				field = "acl"
