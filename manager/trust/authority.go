@@ -25,31 +25,32 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// How long certificates are valid. A machine makes itself a new one when a third of the time is left.
+// Certificate lifetimes. A machine renews its certificate when a third of the lifetime is left.
 const (
-	authorityLasts = 20 * 365 * 24 * time.Hour
-	machineLasts   = 365 * 24 * time.Hour
-	renewBefore    = machineLasts / 3
+	caLifetime      = 20 * 365 * 24 * time.Hour
+	machineLifetime = 365 * 24 * time.Hour
+	renewBefore     = machineLifetime / 3
 )
 
-// machineName is in the certificate of every machine: by it servers know that another one belongs to them.
+// machineName returns the DNS name that all machine certificates of a cluster contain. Servers
+// recognize their peers by it.
 func machineName(cluster string) string { return "machine." + cluster }
 
-// NewAuthority makes the authority of a cluster.
+// NewAuthority generates a cluster's CA.
 func NewAuthority(cluster string, now time.Time) (state.Authority, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return state.Authority{}, err
 	}
-	t := template(pkix.Name{CommonName: "Quorate cluster " + cluster}, now, authorityLasts)
+	t := template(pkix.Name{CommonName: "Quorate cluster " + cluster}, now, caLifetime)
 	t.IsCA, t.BasicConstraintsValid, t.MaxPathLenZero = true, true, true
 	t.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
 	raw, err := x509.CreateCertificate(rand.Reader, t, t, key.Public(), key)
 	if err != nil {
 		return state.Authority{}, err
 	}
-	text, err := keyText(key)
-	return state.Authority{Certificate: text64("CERTIFICATE", raw), Key: text}, err
+	text, err := keyPEM(key)
+	return state.Authority{Certificate: encodePEM("CERTIFICATE", raw), Key: text}, err
 }
 
 func template(who pkix.Name, now time.Time, lasts time.Duration) *x509.Certificate {
@@ -57,21 +58,21 @@ func template(who pkix.Name, now time.Time, lasts time.Duration) *x509.Certifica
 	if err != nil {
 		panic(err) // crypto/rand never fails on the systems that we run on
 	}
-	// Clocks of machines differ: a certificate is valid a little before it was made.
+	// Backdate the certificate to tolerate clock skew.
 	return &x509.Certificate{Subject: who, SerialNumber: number, NotBefore: now.Add(-time.Hour), NotAfter: now.Add(lasts)}
 }
 
-func text64(kind string, raw []byte) string {
+func encodePEM(kind string, raw []byte) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: raw}))
 }
 
-func keyText(key *ecdsa.PrivateKey) (string, error) {
+func keyPEM(key *ecdsa.PrivateKey) (string, error) {
 	raw, err := x509.MarshalPKCS8PrivateKey(key)
-	return text64("PRIVATE KEY", raw), err
+	return encodePEM("PRIVATE KEY", raw), err
 }
 
-// Machine makes a certificate for a machine, and its key, both as PEM. It is for the managers, the links between servers, and for people
-// who look at the API.
+// Machine issues a machine's certificate and key, in PEM. They secure connections between managers,
+// links between servers, and the API.
 func Machine(a state.Authority, cluster *state.Cluster, m *state.Machine, now time.Time) (certificate, key string, err error) {
 	pair, err := tls.X509KeyPair([]byte(a.Certificate), []byte(a.Key))
 	if err != nil {
@@ -81,32 +82,35 @@ func Machine(a state.Authority, cluster *state.Cluster, m *state.Machine, now ti
 	if err != nil {
 		return "", "", err
 	}
-	t := template(pkix.Name{CommonName: m.Name, Organization: []string{cluster.ID}}, now, machineLasts)
+	t := template(pkix.Name{CommonName: m.Name, Organization: []string{cluster.ID}}, now, machineLifetime)
 	t.KeyUsage = x509.KeyUsageDigitalSignature
 	t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
-	t.DNSNames = []string{machineName(cluster.ID), cluster.Name, "*." + cluster.Name} // the last one for databases
+	// the wildcard is for databases
+	t.DNSNames = []string{machineName(cluster.ID), cluster.Name, "*." + cluster.Name}
 	addNames(t, append([]string{m.Address, m.Name, "localhost"}, m.External...))
 	raw, err := x509.CreateCertificate(rand.Reader, t, pair.Leaf, own.Public(), pair.PrivateKey)
 	if err != nil {
 		return "", "", err
 	}
-	key, err = keyText(own)
-	return text64("CERTIFICATE", raw), key, err
+	key, err = keyPEM(own)
+	return encodePEM("CERTIFICATE", raw), key, err
 }
 
-// SelfSigned makes what a machine shows that belongs to no cluster yet. Nobody can check it, and nobody has to: see package machine, join.go.
+// SelfSigned generates the certificate of a machine that is not in a cluster yet. Peers cannot
+// verify it, and joining does not require that: see machine/join.go.
 func SelfSigned(now time.Time) (*tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
 	}
-	t := template(pkix.Name{CommonName: "Quorate, not in a cluster"}, now, machineLasts)
+	t := template(pkix.Name{CommonName: "Quorate, not in a cluster"}, now, machineLifetime)
 	t.DNSNames = []string{"localhost"}
 	raw, err := x509.CreateCertificate(rand.Reader, t, t, key.Public(), key)
 	return &tls.Certificate{Certificate: [][]byte{raw}, PrivateKey: key}, err
 }
 
-// Due reports whether a machine needs a new certificate: it ends soon, isn't of this authority, or lacks the machine's address.
+// Due reports whether a machine's certificate needs renewal: it expires soon, was not issued by
+// this CA, or lacks the machine's address.
 func Due(certificate string, a state.Authority, m *state.Machine, now time.Time) bool {
 	block, _ := pem.Decode([]byte(certificate))
 	pool := x509.NewCertPool()
@@ -121,7 +125,8 @@ func Due(certificate string, a state.Authority, m *state.Machine, now time.Time)
 	return err != nil
 }
 
-// Between returns how managers of a cluster talk to each other: both sides show a certificate of one of the authorities that are trusted.
+// Between returns the mutual TLS configuration for connections between a cluster's managers.
+// trusted holds the CA certificates in PEM.
 func Between(trusted, cluster string, own func() (*tls.Certificate, error)) (*tls.Config, error) {
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM([]byte(trusted)) {
@@ -134,5 +139,5 @@ func Between(trusted, cluster string, own func() (*tls.Certificate, error)) (*tl
 	}, nil
 }
 
-// NodeNames returns the names by which a server knows certificates of this cluster's machines.
+// NodeNames returns the certificate name by which servers recognize this cluster's machines.
 func NodeNames(cluster string) string { return machineName(cluster) }

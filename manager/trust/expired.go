@@ -50,6 +50,6 @@ func extend(a state.Authority, now time.Time) (state.Authority, error) {
 	if err != nil {
 		return a, fmt.Errorf("extend the expired CA: %w", err)
 	}
-	a.Certificate = text64("CERTIFICATE", raw)
+	a.Certificate = encodePEM("CERTIFICATE", raw)
 	return a, nil
 }

@@ -14,36 +14,42 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Guests are people whose passwords a directory has. Their names are locked as those of users are (lockout.go), with three differences. Nobody here knows
-// which names exist: so there is a bound for how many are counted. A directory takes a name in many forms, and they count as one. And where somebody has
-// logged in before is only known as long as this manager runs. Safe for concurrent use.
+// Guests limits password guessing for LDAP users. It is safe for concurrent use. It locks them out
+// like the cluster's own users (lockout.go), with three differences:
+//
+//   - The manager does not know which names exist, so it limits the number of counters.
+//   - A directory accepts many spellings of a name, which share a counter (see Fold).
+//   - The addresses of earlier logins are kept only in memory.
 type Guests struct {
 	lockout Lockout
 
 	mu      sync.Mutex
 	origins map[string][]string // addresses from which a name has logged in, the newest last
-	asked   map[string]*queue
+	queues  map[string]*queue
 }
 
-// queue is who waits for the directory with one name. So many may ask at once, or a thousand guesses could be made before the first is found wrong.
+// A queue limits the concurrent directory requests for one name. Without it, an attacker could
+// start any number of guesses before the first failure is counted.
 type queue struct {
-	places chan struct{}
+	slots chan struct{}
+	// length counts the callers that hold or await a slot.
 	length int
 }
 
 const (
-	mostGuests  = 10_000 // names that are counted, and whose addresses are known
-	longestName = 256    // bytes, as users can have
-	atOnce      = 4
-	mostOrigins = 20
+	maxGuests     = 10_000 // limits the counters, and the names in Guests.origins
+	maxNameLength = 256    // bytes, as for the cluster's own users
+	maxConcurrent = 4
+	maxOrigins    = 20
 )
 
-// NewGuests returns counts. locked is called when a name is locked, and may not wait.
+// NewGuests returns an empty Guests. It calls locked, which must not block, when a lockout begins.
 func NewGuests(locked func(a Attempt, until time.Time)) *Guests {
-	return &Guests{lockout: Lockout{Locked: locked, Most: mostGuests}, origins: map[string][]string{}, asked: map[string]*queue{}}
+	return &Guests{lockout: Lockout{Locked: locked, Most: maxGuests}, origins: map[string][]string{}, queues: map[string]*queue{}}
 }
 
-// Fold returns what all forms of a name have in common that a directory takes for the same: RFC 4518.
+// Fold normalizes a name so that spellings that a directory considers equal (RFC 4518) are
+// identical.
 func Fold(name string) string {
 	name = strings.Map(func(r rune) rune {
 		if unicode.Is(unicode.Cf, r) || unicode.IsControl(r) && !unicode.IsSpace(r) {
@@ -54,22 +60,23 @@ func Fold(name string) string {
 	return strings.Join(strings.Fields(cases.Fold().String(norm.NFKC.String(name))), " ")
 }
 
-// Right reports whether a directory takes a password of somebody, who comes from an address: that is what ask finds out. Without that having happened
-// it is false if the name is locked. round is raised to end the locks of the name.
+// Right calls ask to check a password with the directory, and records the result. If name is locked
+// out for the address remote, it returns false without calling ask. A change of round ends the
+// name's lockouts.
 func (g *Guests) Right(ctx context.Context, name, remote string, round int, rules state.Lockout, ask func() (bool, error)) (bool, error) {
-	if len(name) > longestName {
+	if len(name) > maxNameLength {
 		return false, nil
 	}
-	if name = Fold(name); name == "" || len(name) > longestName {
+	if name = Fold(name); name == "" || len(name) > maxNameLength {
 		return false, nil
 	}
 	from := Origin(remote)
-	end, err := g.wait(ctx, name)
+	end, err := g.acquire(ctx, name)
 	if err != nil {
 		return false, err
 	}
 	defer end()
-	gate := g.lockout.Gate(Attempt{User: name, From: g.known(name, from), Round: round}, rules)
+	gate := g.lockout.Gate(Attempt{User: name, From: g.knownOrigin(name, from), Round: round}, rules)
 	if gate.Closed(time.Now()) {
 		return false, nil
 	}
@@ -79,20 +86,20 @@ func (g *Guests) Right(ctx context.Context, name, remote string, round int, rule
 		return false, err
 	case right:
 		gate.Right()
-		g.welcome(name, from)
+		g.recordOrigin(name, from)
 	default:
 		gate.Wrong(time.Now())
 	}
 	return right, nil
 }
 
-// wait returns when somebody may ask the directory for a name, and what ends that.
-func (g *Guests) wait(ctx context.Context, name string) (end func(), err error) {
+// acquire waits for a slot in the name's queue, and returns a function that releases it.
+func (g *Guests) acquire(ctx context.Context, name string) (end func(), err error) {
 	g.mu.Lock()
-	q := g.asked[name]
+	q := g.queues[name]
 	if q == nil {
-		q = &queue{places: make(chan struct{}, atOnce)}
-		g.asked[name] = q
+		q = &queue{slots: make(chan struct{}, maxConcurrent)}
+		g.queues[name] = q
 	}
 	q.length++
 	g.mu.Unlock()
@@ -100,20 +107,20 @@ func (g *Guests) wait(ctx context.Context, name string) (end func(), err error) 
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		if q.length--; q.length == 0 {
-			delete(g.asked, name)
+			delete(g.queues, name)
 		}
 	}
 	select {
-	case q.places <- struct{}{}:
-		return func() { <-q.places; leave() }, nil
+	case q.slots <- struct{}{}:
+		return func() { <-q.slots; leave() }, nil
 	case <-ctx.Done():
 		leave()
 		return nil, ctx.Err()
 	}
 }
 
-// known returns an address if the name has logged in from there, else "".
-func (g *Guests) known(name, from string) string {
+// knownOrigin returns from if the user has logged in from that address before, and otherwise "".
+func (g *Guests) knownOrigin(name, from string) string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if slices.Contains(g.origins[name], from) {
@@ -122,16 +129,16 @@ func (g *Guests) known(name, from string) string {
 	return ""
 }
 
-func (g *Guests) welcome(name, from string) {
+func (g *Guests) recordOrigin(name, from string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	all := g.origins[name]
 	if from == "" || slices.Contains(all, from) {
 		return
 	}
-	if len(g.origins) >= mostGuests && all == nil {
+	if len(g.origins) >= maxGuests && all == nil {
 		clear(g.origins)
 	}
 	all = append(all, from)
-	g.origins[name] = all[max(0, len(all)-mostOrigins):]
+	g.origins[name] = all[max(0, len(all)-maxOrigins):]
 }

@@ -40,7 +40,7 @@ func TestGuests(t *testing.T) {
 	if !asks("alice b", "10.0.0.1:1", 0, true) || !asks("bob", "10.0.0.2:1", 0, true) || !asks("alice b", "10.0.0.3:1", 1, true) {
 		t.Error("the lock also holds for where she always comes from, for somebody else, or after it was ended")
 	}
-	for _, name := range []string{"", "\u00ad", strings.Repeat("a", longestName+1), strings.Repeat("\ufdfa", longestName/3)} {
+	for _, name := range []string{"", "\u00ad", strings.Repeat("a", maxNameLength+1), strings.Repeat("\ufdfa", maxNameLength/3)} {
 		if asks(name, "", 0, true) {
 			t.Errorf("%.10q is somebody", name)
 		}
@@ -75,23 +75,23 @@ func TestGuestsAtOnce(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if n := int(asked.Load()); n < rules.Threshold || n >= rules.Threshold+atOnce {
+	if n := int(asked.Load()); n < rules.Threshold || n >= rules.Threshold+maxConcurrent {
 		t.Errorf("%d guesses were looked at", n)
 	}
-	for i := range mostGuests + 100 {
+	for i := range maxGuests + 100 {
 		if _, err := g.Right(t.Context(), fmt.Sprint(i), "", 0, rules, func() (bool, error) { return false, nil }); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if n := len(g.lockout.all); n != mostGuests || len(g.asked) > 0 {
-		t.Errorf("%d names are counted, and %d wait", n, len(g.asked))
+	if n := len(g.lockout.all); n != maxGuests || len(g.queues) > 0 {
+		t.Errorf("%d names are counted, and %d wait", n, len(g.queues))
 	}
 	if right, _ := g.Right(t.Context(), "alice", "", 0, rules, func() (bool, error) { return true, nil }); right {
 		t.Error("other names have ended the lock")
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	g.asked["bob"] = &queue{places: make(chan struct{}), length: 1}
+	g.queues["bob"] = &queue{slots: make(chan struct{}), length: 1}
 	if _, err := g.Right(ctx, "bob", "", 0, rules, nil); !errors.Is(err, context.Canceled) {
 		t.Errorf("who has gone is still waiting: %v", err)
 	}

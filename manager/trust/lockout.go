@@ -13,55 +13,58 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// After some wrong passwords a name is locked for a while: else somebody who has time finds a weak one. Two people could be harmed by that. One
-// is the only administrator, whom a stranger could lock out for ever with five requests every half an hour. So addresses from which the name has
-// logged in before count for themselves, and a stranger locks only the others: those who come from where they always do notice nothing. Who has to come
-// from a new one meanwhile uses a machine of the cluster, where the socket of the manager asks for no password, and "quorate manager
-// unlock" there. Behind a proxy all have one address, and share its fate.
+// To limit password guessing, a user is locked out after several failed logins.
 //
-// The other is whoever pays for the memory. There are counts only of names that exist, and of the addresses that these have logged in from, of
-// which few are kept. Other names need none, as there is nothing to guess; those of a directory are in guests.go.
+// An attacker could abuse that to keep the only administrator out, with five requests every half
+// hour. So each address from which the user has logged in before has its own counter, and all other
+// addresses share one. An attacker locks out only those other addresses. A user who needs one of
+// them can run "quorate manager unlock" on a machine of the cluster, where the manager's socket
+// requires no password. Clients behind a proxy share its address, and thus its counter.
 //
-// To lock only the address of each stranger was turned down: who guesses has many. So was to lock the name everywhere, as Redis Enterprise does.
-// Each machine counts for itself, so that a login needs no majority: a cluster of three allows three times as many guesses.
+// Memory is bounded because counters exist only for existing users and their few known addresses.
+// Other names have no password to guess. For LDAP users, see guests.go.
+//
+// Locking out only the attacker's address would not help, because attackers have many. Locking out
+// all addresses, as Redis Enterprise does, allows the abuse above. Each machine counts separately,
+// so that a login needs no majority; three machines therefore allow three times as many guesses.
 
-// Attempt is somebody who wants to log in.
+// Attempt identifies the counter for a login attempt.
 type Attempt struct {
-	User  string // one that exists
-	From  string // an address where that one has logged in before; "": any other
-	Round int    // it is raised to end all locks of the user
+	User  string // must exist, unless Lockout.Most is set
+	From  string // an address of an earlier login, or "" for any other
+	Round int    // the unlock generation; a change ends all the user's lockouts
 }
 
 // Lockout counts wrong passwords. The zero value is ready; safe for concurrent use.
 type Lockout struct {
-	// Locked is called when somebody is locked out, and may not wait.
+	// Locked is called when a lockout begins. It must not block.
 	Locked func(a Attempt, until time.Time)
-	// Most is how many counts there can be, where anybody can think of names; 0: any number.
+	// Most limits the number of counters, for use with unverified names. 0 means no limit.
 	Most int
 
 	mu  sync.Mutex
 	all map[[2]string]*count // by user and address
 }
 
-// count is what is known of a user's attempts from an address.
+// A count tracks the failed logins of one user from one Attempt.From.
 type count struct {
 	round, wrong int
-	first        time.Time // wrong one that counts
+	first        time.Time // the time of the first counted failure
 	locked       bool
-	until        time.Time // zero: until somebody ends it
+	until        time.Time // zero: until unlocked manually
 }
 
-// Gate is what stands before the password of one attempt. A nil one is open.
+// Gate applies the lockout policy to one login attempt. A nil Gate allows every attempt.
 type Gate struct {
 	lockout *Lockout
 	attempt Attempt
 	rules   state.Lockout
 }
 
-// Gate returns that of an attempt.
+// Gate returns the Gate for an attempt under the given policy.
 func (l *Lockout) Gate(a Attempt, rules state.Lockout) *Gate { return &Gate{l, a, rules} }
 
-// Closed reports whether a password may not be looked at now.
+// Closed reports whether the attempt is locked out, in which case its password must not be checked.
 func (g *Gate) Closed(now time.Time) bool {
 	if g == nil {
 		return false
@@ -72,7 +75,7 @@ func (g *Gate) Closed(now time.Time) bool {
 	return c != nil && c.locked
 }
 
-// countLocked returns the attempt's count, nil if there is none that still matters.
+// countLocked returns the attempt's counter, or nil. It deletes a counter that no longer applies.
 func (g *Gate) countLocked(now time.Time) *count {
 	key := [2]string{g.attempt.User, g.attempt.From}
 	c := g.lockout.all[key]
@@ -90,7 +93,7 @@ func (g *Gate) countLocked(now time.Time) *count {
 	return c
 }
 
-// Wrong notes a wrong password.
+// Wrong records a failed login, and begins a lockout at the threshold.
 func (g *Gate) Wrong(now time.Time) {
 	if g == nil || g.rules.Threshold == 0 {
 		return
@@ -102,7 +105,7 @@ func (g *Gate) Wrong(now time.Time) {
 		if l.all == nil {
 			l.all = map[[2]string]*count{}
 		}
-		l.makeRoomLocked()
+		l.evictLocked()
 		c = &count{round: g.attempt.Round, first: now}
 		l.all[[2]string{g.attempt.User, g.attempt.From}] = c
 	}
@@ -120,8 +123,9 @@ func (g *Gate) Wrong(now time.Time) {
 	}
 }
 
-// makeRoomLocked forgets what matters least: slips before locks, and the oldest first.
-func (l *Lockout) makeRoomLocked() {
+// evictLocked drops one counter if the limit is reached: the one with the fewest failures, and the
+// oldest among equals. Lockouts are dropped last.
+func (l *Lockout) evictLocked() {
 	if l.Most == 0 || len(l.all) < l.Most {
 		return
 	}
@@ -136,7 +140,7 @@ func (l *Lockout) makeRoomLocked() {
 	}))
 }
 
-// Right notes that a password was right: what was wrong before was a slip.
+// Right records a successful login, which resets the counter.
 func (g *Gate) Right() {
 	if g == nil {
 		return
@@ -146,8 +150,8 @@ func (g *Gate) Right() {
 	delete(g.lockout.all, [2]string{g.attempt.User, g.attempt.From})
 }
 
-// Origin returns the part of a connection's other end by which people are told apart: an address or, as somebody has many of them there, a network
-// of IPv6.
+// Origin returns the part of a remote address that identifies a client, or "" if it is invalid.
+// That is the IP address, or for IPv6 the /64 network, because one client can use all of it.
 func Origin(remote string) string {
 	host, _, err := net.SplitHostPort(remote)
 	if err != nil {

@@ -16,11 +16,12 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// iterations make each guess at a stolen state file cost some 65 ms of a processor. It is the number of OWASP's Password Storage Cheat Sheet for
-// PBKDF2 with SHA-256. Each login keeps its own, so earlier ones stay valid.
+// iterations is the PBKDF2-SHA-256 count from OWASP's Password Storage Cheat Sheet. It makes each
+// guess against a stolen state file cost about 65 ms of CPU time. Each verifier stores its own
+// count, so changing this one does not invalidate passwords.
 const iterations = 600_000
 
-// NewLogin returns what proves a password.
+// NewLogin returns a SCRAM-SHA-256 verifier for a password, with a random salt.
 func NewLogin(password string) (state.Login, error) {
 	salt := make([]byte, 16)
 	if _, err := rand.Read(salt); err != nil {
@@ -38,21 +39,23 @@ func derive(password string, salt []byte, rounds int) (state.Login, error) {
 	return state.Login{Salt: salt, Iterations: rounds, StoredKey: s.StoredKey, ServerKey: s.ServerKey}, err
 }
 
-// Passwords checks passwords that people send with each request. It remembers those that were right, as a keyed hash in memory: deriving
-// the proof costs more than most requests. The zero value isn't ready; see NewPasswords.
+// Passwords checks the passwords that arrive with requests. It caches correct ones in memory as
+// keyed hashes, because key derivation costs more than most requests. Use NewPasswords to create
+// one.
 type Passwords struct {
 	key   []byte
 	mu    sync.Mutex
-	known map[string]string // keyed hash of user and password -> StoredKey that it fits
-	turn  chan struct{}     // so that guesses take one processor at the most
-	queue chan struct{}     // has a place for each that waits for that
+	known map[string]string // cacheKey -> the matching StoredKey
+	turn  chan struct{}     // serializes derivations, so that guesses use at most one CPU
+	queue chan struct{}     // limits the callers that hold or await turn
 }
 
-// mostWaiting is how many passwords may wait to be checked. It takes seconds to judge all of them, but names are locked long before that, and who sends
-// the same right one many times at once has it judged once.
-const mostWaiting = 100
+// maxWaiting limits the queued password checks. A full queue could take seconds, but guesses cause
+// a lockout long before that, and concurrent requests with one correct password need one
+// derivation.
+const maxWaiting = 100
 
-// ErrBusy is returned while so many others are to be checked that nobody knows whether a password is right.
+// ErrBusy is returned if a password was not checked because the queue is full.
 var ErrBusy = errors.New("too many concurrent password checks: try again shortly")
 
 // NewPasswords returns a checker.
@@ -61,16 +64,17 @@ func NewPasswords() *Passwords {
 	if _, err := rand.Read(key); err != nil {
 		panic(err) // crypto/rand never fails on the systems that we run on
 	}
-	return &Passwords{key: key, known: map[string]string{}, turn: make(chan struct{}, 1), queue: make(chan struct{}, mostWaiting)}
+	return &Passwords{key: key, known: map[string]string{}, turn: make(chan struct{}, 1), queue: make(chan struct{}, maxWaiting)}
 }
 
-// Right reports whether a password is that of one of a user's logins, and that the gate is open. With ErrBusy nobody has looked.
+// Right reports whether the gate is open and password matches one of the user's verifiers. It
+// returns ErrBusy if too many checks are queued.
 func (p *Passwords) Right(user, password string, all []state.Login, gate *Gate) (bool, error) {
 	if gate.Closed(time.Now()) {
 		return false, nil
 	}
-	id := p.id(user, password)
-	if p.knows(id, all) {
+	id := p.cacheKey(user, password)
+	if p.cached(id, all) {
 		return true, nil
 	}
 	select {
@@ -81,10 +85,10 @@ func (p *Passwords) Right(user, password string, all []state.Login, gate *Gate) 
 	}
 	p.turn <- struct{}{}
 	defer func() { <-p.turn }()
-	if p.knows(id, all) && !gate.Closed(time.Now()) { // who was before has sent the same
+	if p.cached(id, all) && !gate.Closed(time.Now()) { // verified while this call waited
 		return true, nil
 	}
-	right, err := judge(password, all, gate)
+	right, err := matchLogin(password, all, gate)
 	if err != nil || right == nil {
 		return false, err
 	}
@@ -97,28 +101,30 @@ func (p *Passwords) Right(user, password string, all []state.Login, gate *Gate) 
 	return true, nil
 }
 
-// id names a password of a user in memory.
-func (p *Passwords) id(user, password string) string {
+// cacheKey returns a keyed hash of the user name and password.
+func (p *Passwords) cacheKey(user, password string) string {
 	mac := hmac.New(sha256.New, p.key)
 	fmt.Fprintf(mac, "%d:%s%s", len(user), user, password)
 	return string(mac.Sum(nil))
 }
 
-// Known reports whether a password that was just found right is that of one of a user's logins.
+// Known reports whether a password that Right has just accepted matched l. It consults only the
+// cache.
 func (p *Passwords) Known(user, password string, l state.Login) bool {
-	return p.knows(p.id(user, password), []state.Login{l})
+	return p.cached(p.cacheKey(user, password), []state.Login{l})
 }
 
-// knows reports whether a password was right for one of these logins before.
-func (p *Passwords) knows(id string, all []state.Login) bool {
+// cached reports whether the cache records a match between id and one of the verifiers.
+func (p *Passwords) cached(id string, all []state.Login) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	known := p.known[id]
 	return known != "" && slices.ContainsFunc(all, func(l state.Login) bool { return known == string(l.StoredKey) })
 }
 
-// judge looks at one password after the other, so that none more is looked at than the gate allows. It returns the login that it fits, nil if none.
-func judge(password string, all []state.Login, gate *Gate) (*state.Login, error) {
+// matchLogin returns the verifier that matches password, or nil, and records the result in gate.
+// The caller holds Passwords.turn, so concurrent guesses cannot exceed the lockout threshold.
+func matchLogin(password string, all []state.Login, gate *Gate) (*state.Login, error) {
 	if gate.Closed(time.Now()) {
 		return nil, nil
 	}
@@ -134,7 +140,8 @@ func judge(password string, all []state.Login, gate *Gate) (*state.Login, error)
 	return nil, nil
 }
 
-// Fits reports whether a password is that of a login. It costs as much as a guess does: see Passwords for what many may ask.
+// Fits reports whether password matches a verifier. It runs the slow key derivation; use Passwords
+// where clients can cause many checks.
 func Fits(password string, l state.Login) (bool, error) {
 	got, err := derive(password, l.Salt, l.Iterations)
 	return err == nil && hmac.Equal(got.StoredKey, l.StoredKey), err

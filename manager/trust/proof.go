@@ -12,11 +12,14 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Two sides prove a password to each other by SCRAM-SHA-256-PLUS. A user may have several, and the one who types one doesn't know which it is: so the
-// same is proved for each at once, message by message, and one is right. To try one after the other would be a wrong password each time, and names
-// are locked after some. Each message is a list; a side that knows one password only sends and reads the first.
+// This file implements mutual password authentication with SCRAM-SHA-256-PLUS. A user can have
+// several passwords, and the client does not know which verifier matches the one it has. Trying
+// them in turn would count as failed logins and cause a lockout. So both sides run one conversation
+// per verifier in parallel, and each step exchanges a list of messages. A peer that supports only
+// one password sends and reads only the first.
 
-// binding ties a proof to one TLS connection: somebody in between, with connections of his own to both sides, can't pass it on.
+// binding returns the channel binding that ties a proof to one TLS connection, so that a man in the
+// middle cannot relay it.
 func binding(c *tls.ConnectionState) (scram.ChannelBinding, error) {
 	if c == nil || c.Version < tls.VersionTLS13 {
 		return scram.ChannelBinding{}, errors.New("the connection needs TLS 1.3")
@@ -24,14 +27,15 @@ func binding(c *tls.ConnectionState) (scram.ChannelBinding, error) {
 	return scram.NewTLSExporterBinding(c)
 }
 
-// talk is one side of a proof.
-type talk interface {
+// A conversation is the client or server side of a SCRAM exchange.
+type conversation interface {
 	Step(message string) (string, error)
 	Valid() bool
 }
 
-// steps answers messages. Where one isn't understood, or there is none, the answer is "".
-func steps[T talk](all []T, messages []string) []string {
+// steps passes each message to its conversation and returns the replies. The reply to an empty or
+// rejected message is "".
+func steps[T conversation](all []T, messages []string) []string {
 	answers := make([]string, min(len(all), len(messages)))
 	for i := range answers {
 		if messages[i] != "" {
@@ -43,10 +47,11 @@ func steps[T talk](all []T, messages []string) []string {
 	return answers
 }
 
-// Claim is a password that somebody proves to have.
-type Claim struct{ talks []*scram.ClientConversation }
+// Claim is the client side of an authentication.
+type Claim struct{ conversations []*scram.ClientConversation }
 
-// Prove begins to prove a password, with the first messages to send. The proof is only good on this connection.
+// Prove starts the client side and returns the first messages to send. The proof is valid only on
+// connection c.
 func Prove(user, password string, c *tls.ConnectionState) (*Claim, []string, error) {
 	bound, err := binding(c)
 	if err != nil {
@@ -62,12 +67,12 @@ func Prove(user, password string, c *tls.ConnectionState) (*Claim, []string, err
 		if first[i], err = one.Step(""); err != nil {
 			return nil, nil, err
 		}
-		claim.talks = append(claim.talks, one)
+		claim.conversations = append(claim.conversations, one)
 	}
 	return claim, first, nil
 }
 
-// Step answers the messages of the other side.
+// Step returns the replies to the server's messages.
 func (c *Claim) Step(messages []string) []string {
 	messages = slices.Clone(messages)
 	for i, text := range messages {
@@ -75,10 +80,11 @@ func (c *Claim) Step(messages []string) []string {
 			messages[i] = ""
 		}
 	}
-	return steps(c.talks, messages)
+	return steps(c.conversations, messages)
 }
 
-// tooCostly reports whether a message asks for far more iterations than any manager does. Nobody knows yet who has sent it, and nothing ends that work.
+// tooCostly reports whether a message asks for far more iterations than any manager uses. The
+// server is not authenticated yet, and key derivation cannot be cancelled.
 func tooCostly(message string) bool {
 	return slices.ContainsFunc(strings.Split(message, ","), func(field string) bool {
 		text, counts := strings.CutPrefix(field, "i=")
@@ -87,20 +93,21 @@ func tooCostly(message string) bool {
 	})
 }
 
-// Right reports, after its last messages, whether the other side knows the password, too.
+// Right processes the server's final messages, and reports whether the server has proved that it
+// holds the password's verifier.
 func (c *Claim) Right(messages []string) bool {
-	steps(c.talks, messages)
-	return slices.ContainsFunc(c.talks, (*scram.ClientConversation).Valid)
+	steps(c.conversations, messages)
+	return slices.ContainsFunc(c.conversations, (*scram.ClientConversation).Valid)
 }
 
-// Trial judges a claim.
+// Trial is the server side of an authentication.
 type Trial struct {
-	User   string // who makes it; "": nobody who is known
-	talks  []*scram.ServerConversation
-	logins []state.Login // that each is about
+	User          string // the name that the client claims; "" if there is no such user
+	conversations []*scram.ServerConversation
+	logins        []state.Login // the verifier of each conversation
 }
 
-// Verify begins to judge a claim that is made on a connection. of returns what proves the passwords of a user.
+// Verify starts the server side on connection c. The function of returns a user's verifiers.
 func Verify(c *tls.ConnectionState, of func(user string) []state.Login) (*Trial, error) {
 	bound, err := binding(c)
 	if err != nil {
@@ -110,7 +117,9 @@ func Verify(c *tls.ConnectionState, of func(user string) []state.Login) (*Trial,
 	for i := range t.logins {
 		server, err := scram.SHA256.NewServer(func(user string) (scram.StoredCredentials, error) {
 			all := of(user)
-			if i >= len(all) || t.User != "" && t.User != user { // with the password of one nobody is another one
+			// All conversations must name one user, or one user's password could authenticate
+			// another.
+			if i >= len(all) || t.User != "" && t.User != user {
 				return scram.StoredCredentials{}, errors.New("there is no such password")
 			}
 			l := all[i]
@@ -120,17 +129,17 @@ func Verify(c *tls.ConnectionState, of func(user string) []state.Login) (*Trial,
 		if err != nil {
 			return nil, err
 		}
-		t.talks = append(t.talks, server.NewConversationWithChannelBindingRequired(bound))
+		t.conversations = append(t.conversations, server.NewConversationWithChannelBindingRequired(bound))
 	}
 	return t, nil
 }
 
-// Step answers the messages of who makes the claim.
-func (t *Trial) Step(messages []string) []string { return steps(t.talks, messages) }
+// Step returns the replies to the client's messages.
+func (t *Trial) Step(messages []string) []string { return steps(t.conversations, messages) }
 
-// Right returns which password was proved, nil if none was.
+// Right returns the verifier of the password that the client proved, or nil.
 func (t *Trial) Right() *state.Login {
-	if i := slices.IndexFunc(t.talks, (*scram.ServerConversation).Valid); i >= 0 {
+	if i := slices.IndexFunc(t.conversations, (*scram.ServerConversation).Valid); i >= 0 {
 		return &t.logins[i]
 	}
 	return nil

@@ -8,26 +8,30 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// An authority is replaced in steps, so that at no time somebody shows a certificate that another one doesn't trust:
+// The CA is rotated in steps, so that no machine presents a certificate that another does not
+// trust:
 //
-//  1. There is a new one, which everybody trusts beside the old one. It signs nothing yet. Clients get the new ca.pem.
-//  2. When all machines trust it, and somebody wants it or the old one ends soon, it signs: each machine makes itself a new certificate.
-//  3. When all machines have one of it, the old one isn't trusted any more.
+//  1. Introduce: a new CA is trusted alongside the old one, but signs nothing. Clients get the new
+//     ca.pem.
+//  2. Sign: once all machines trust the new CA, and a user requests it or the old CA expires soon,
+//     each machine issues itself a certificate from the new CA.
+//  3. Forget: once all machines have such a certificate, the old CA is no longer trusted.
 //
-// A machine that is away holds the next step up, as it couldn't talk to the others afterwards: it has to come back, or to be removed. Only the end of
-// the old authority doesn't wait.
+// An unreachable machine blocks the next step until it returns or is removed, because it could not
+// connect to the others afterwards. Only the old CA's expiry overrides this: step 2 is forced when
+// less than forceBefore is left, and step 3 when the old CA has expired.
 
-// Times before the end of an authority.
+// Thresholds for the CA's remaining lifetime.
 const (
 	introduceBefore = 3 * 365 * 24 * time.Hour
 	signBefore      = 2 * 365 * 24 * time.Hour // certificates of machines must not outlive it
-	forceBefore     = machineLasts / 2
+	forceBefore     = machineLifetime / 2
 )
 
-// Step is what happens next to a cluster's authority.
+// Step is a step of a CA rotation.
 type Step int
 
-// The steps, of which most of the time there is none.
+// The steps. Stay means that there is nothing to do.
 const (
 	Stay Step = iota
 	Introduce
@@ -36,14 +40,14 @@ const (
 	Extend // the CA has expired without a successor: see AsOf
 )
 
-// Next returns the step that can be taken now. trusted says whether all machines trust those that they are to trust, and shown whether all have
-// certificates of the authority that signs.
+// Next returns the step that is due. trusted tells whether all machines trust the CAs in
+// Trusted(c), and shown whether all have a certificate from the signing CA.
 func Next(c *state.Cluster, trusted, shown bool, now time.Time) Step {
 	left := state.Ends(c.Authority.Certificate).Sub(now)
 	switch {
 	case c.FormerAuthority != "" && shown:
 		return Forget
-	case c.FormerAuthority != "" && state.Ends(c.FormerAuthority).Before(now): // it is good for nothing any more
+	case c.FormerAuthority != "" && state.Ends(c.FormerAuthority).Before(now): // it has expired
 		return Forget
 	case c.FormerAuthority != "":
 		return Stay
@@ -59,7 +63,7 @@ func Next(c *state.Cluster, trusted, shown bool, now time.Time) Step {
 	return Stay
 }
 
-// Trusted returns the certificates of the authorities that machines and clients are to trust, in PEM.
+// Trusted returns the CA certificates that machines and clients should trust, in PEM.
 func Trusted(c *state.Cluster) string {
 	text := c.Authority.Certificate + c.FormerAuthority
 	if c.NextAuthority != nil {
@@ -68,7 +72,7 @@ func Trusted(c *state.Cluster) string {
 	return text
 }
 
-// Digest is a short name of certificates, for comparing.
+// Digest returns a short fingerprint of a text, such as a certificate bundle.
 func Digest(certificates string) string {
 	sum := sha256.Sum256([]byte(certificates))
 	return hex.EncodeToString(sum[:8])

@@ -45,7 +45,7 @@ func ForServers(a state.Authority, own *x509.Certificate, names []string, curren
 		return "", fmt.Errorf("the cluster's CA: %w", err)
 	}
 	raw, err := x509.CreateCertificate(rand.Reader, t, pair.Leaf, own.PublicKey, pair.PrivateKey)
-	return text64("CERTIFICATE", raw), err
+	return encodePEM("CERTIFICATE", raw), err
 }
 
 // addNames adds the IP addresses and host names that a certificate template lacks.

@@ -238,7 +238,7 @@ func TestManyGuesses(t *testing.T) {
 		}
 	}
 	judge("redis123", true, nil)
-	for range mostWaiting {
+	for range maxWaiting {
 		p.queue <- struct{}{}
 	}
 	judge("redis123", true, nil)
