@@ -11,13 +11,14 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
-// Account is a user as a database has him.
+// Account is an ACL user of a database.
 type Account struct {
 	Name  string
-	Rules []string // all of them: nothing that he had before counts
+	Rules []string // arguments for ACL SETUSER, starting with "reset"
 }
 
-// Accounts returns the users that a database is to know besides default, and those that an adopted server has brought.
+// Accounts returns the users that a database should have. It includes neither the default user nor
+// users inherited from an adopted server.
 func Accounts(s *state.State, d *state.Database) (all []Account) {
 	for _, u := range s.UsersOf(d) {
 		var rules, passwords []string
@@ -39,7 +40,8 @@ func Accounts(s *state.State, d *state.Database) (all []Account) {
 			all = append(all, account(c.Name, c.Passwords, []string{a.Rule}))
 		}
 	}
-	for _, id := range ldap.InDatabases(s) { // for the people of a directory, each under his own name
+	// LDAP users log in under their own names, and get the permissions of these per-role accounts.
+	for _, id := range ldap.InDatabases(s) {
 		var rules []string
 		for _, a := range s.RulesIn(d, &state.User{Roles: []int{id}}) {
 			rules = append(rules, a.Rule)
@@ -69,8 +71,8 @@ func account(name string, passwords, rules []string) Account {
 	return Account{Name: name, Rules: append(all, permissions(rules)...)}
 }
 
-// set returns the command that has a server know an account.
-func (a Account) set() []any {
+// setCommand returns the ACL SETUSER command for the account.
+func (a Account) setCommand() []any {
 	command := []any{"ACL", "SETUSER", a.Name}
 	for _, rule := range a.Rules {
 		command = append(command, rule)
@@ -78,11 +80,11 @@ func (a Account) set() []any {
 	return command
 }
 
-// text identifies what a server was told of an account.
+// text returns the rules as one string, for detecting changes.
 func (a Account) text() string { return strings.Join(a.Rules, " ") }
 
-// gone returns the users that a database has to forget. A name that it needs again isn't among them.
-func gone(d *state.Database, now []Account) []string {
+// toDelete returns the names in d.Gone that are not among the current accounts.
+func toDelete(d *state.Database, now []Account) []string {
 	return slices.DeleteFunc(slices.Clone(d.Gone), func(name string) bool {
 		return slices.ContainsFunc(now, func(a Account) bool { return a.Name == name })
 	})

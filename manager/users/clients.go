@@ -12,14 +12,15 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// An application has a user of its own in its database: he can't log in to the managers or to another database, so that a password in a file
-// of its machine opens nothing else. He can have two passwords while the application changes from one to the other.
+// This file edits database-only users (state.Client), which are meant for applications. Such a user
+// cannot log in to the managers or to other databases, which limits the damage from a leaked
+// password. It can have two passwords during a rotation.
 
-const mostClientPasswords = 2
+const maxClientPasswords = 2
 
-// CreateClient gives a database a user of its own, with an ACL.
+// CreateClient adds a database-only user with an ACL.
 func (e Editor) CreateClient(ctx context.Context, database int, name string, acl int, password string) error {
-	if err := e.free(ctx, database, name); err != nil {
+	if err := e.checkNameFree(ctx, database, name); err != nil {
 		return err
 	}
 	if err := checkClientPassword(password); err != nil {
@@ -28,7 +29,7 @@ func (e Editor) CreateClient(ctx context.Context, database int, name string, acl
 	return e.onDatabase(ctx, database, func(s *state.State, d *state.Database) (string, string, error) {
 		a := s.ACLs[acl]
 		if a == nil {
-			return "", "", absent("redis_acl", acl)
+			return "", "", notFound("redis_acl", acl)
 		}
 		if problem := nameTaken(s, d, name); problem != nil {
 			return "", "", problem
@@ -38,7 +39,6 @@ func (e Editor) CreateClient(ctx context.Context, database int, name string, acl
 	})
 }
 
-// checkClientPassword returns what is wrong with a password of an application, nil if nothing is.
 func checkClientPassword(password string) error {
 	if password == "" || len(password) > 1024 {
 		return state.Invalid("missing_password", "password: must have 1 to 1024 characters")
@@ -60,11 +60,12 @@ func nameTaken(s *state.State, d *state.Database, name string) error {
 	return nil
 }
 
-// free returns why a database can't get a user of that name: an adopted server may have brought one, whom only the database knows.
-func (e Editor) free(ctx context.Context, database int, name string) error {
+// checkNameFree checks that a name is valid and unused. It also queries the database, because users
+// inherited from an adopted server are not in the state.
+func (e Editor) checkNameFree(ctx context.Context, database int, name string) error {
 	s := e.State()
 	d := s.Databases[database]
-	if d == nil { // another machine may have just made it
+	if d == nil { // the local state may be stale; onDatabase checks again
 		return nil
 	}
 	if err := nameTaken(s, d, name); err != nil {
@@ -83,7 +84,7 @@ func (e Editor) free(ctx context.Context, database int, name string) error {
 	return &state.Problem{Code: "db_unavailable", Text: "cannot check the users that came from the adopted server because " + d.Wanted.Name + " is not responding", Busy: true}
 }
 
-// onDatabase changes a database.
+// onDatabase is change for one database. It prefixes the event's text with the database's name.
 func (e Editor) onDatabase(ctx context.Context, database int, edit func(*state.State, *state.Database) (what, text string, err error)) error {
 	e.database = database
 	_, err := e.change(ctx, func(s *state.State) (string, string, error) {
@@ -97,18 +98,18 @@ func (e Editor) onDatabase(ctx context.Context, database int, edit func(*state.S
 	return err
 }
 
-// onClient changes a user that only a database has.
+// onClient is change for one database-only user.
 func (e Editor) onClient(ctx context.Context, database int, name string, edit func(*state.State, *state.Database, *state.Client) (what, text string, err error)) error {
 	return e.onDatabase(ctx, database, func(s *state.State, d *state.Database) (string, string, error) {
 		c := d.Client(name)
 		if c == nil {
-			return "", "", missing("%.80q of the database %s", name, d.Wanted.Name)
+			return "", "", userNotFound("%.80q of the database %s", name, d.Wanted.Name)
 		}
 		return edit(s, d, c)
 	})
 }
 
-// DeleteClient removes such a user, and ends his connections.
+// DeleteClient removes a database-only user, which closes its connections.
 func (e Editor) DeleteClient(ctx context.Context, database int, name string) error {
 	return e.onClient(ctx, database, name, func(_ *state.State, d *state.Database, c *state.Client) (string, string, error) {
 		d.Clients = slices.DeleteFunc(slices.Clone(d.Clients), func(one *state.Client) bool { return one == c })
@@ -116,34 +117,35 @@ func (e Editor) DeleteClient(ctx context.Context, database int, name string) err
 	})
 }
 
-// SetClientACL gives such a user another ACL.
+// SetClientACL replaces the ACL of a database-only user.
 func (e Editor) SetClientACL(ctx context.Context, database int, name string, acl int) error {
 	return e.onClient(ctx, database, name, func(s *state.State, _ *state.Database, c *state.Client) (string, string, error) {
 		a, was := s.ACLs[acl], s.ACLs[c.ACL]
 		if a == nil {
-			return "", "", absent("redis_acl", acl)
+			return "", "", notFound("redis_acl", acl)
 		}
 		c.ACL = acl
 		return events.AccountUpdated, fmt.Sprintf("%s: %s, was %s", name, a.Name, was.Name), nil
 	})
 }
 
-// SetClientPassword gives such a user one password instead of all that he has.
+// SetClientPassword replaces all passwords of a database-only user with one.
 func (e Editor) SetClientPassword(ctx context.Context, database int, name, password string) error {
 	return e.clientPasswords(ctx, database, name, password, func([]string, string) ([]string, error) { return nil, nil })
 }
 
-// AddClientPassword gives him a second one.
+// AddClientPassword gives a database-only user a second password.
 func (e Editor) AddClientPassword(ctx context.Context, database int, name, password string) error {
 	return e.clientPasswords(ctx, database, name, password, func(all []string, one string) ([]string, error) {
-		if all = slices.DeleteFunc(all, func(p string) bool { return p == one }); len(all) >= mostClientPasswords {
+		if all = slices.DeleteFunc(all, func(p string) bool { return p == one }); len(all) >= maxClientPasswords {
 			return nil, state.Invalid("too_many_passwords", "%s already has two passwords, the maximum for password rotation: remove one first", name)
 		}
 		return all, nil
 	})
 }
 
-// clientPasswords changes the passwords of such a user: keep returns which of them stay beside the new one.
+// clientPasswords gives a database-only user a new password. keep receives the existing hashes and
+// the new one, and returns the existing hashes to retain.
 func (e Editor) clientPasswords(ctx context.Context, database int, name, password string, keep func(all []string, one string) ([]string, error)) error {
 	if err := checkClientPassword(password); err != nil {
 		return err
@@ -156,7 +158,7 @@ func (e Editor) clientPasswords(ctx context.Context, database int, name, passwor
 	})
 }
 
-// RemoveClientPassword ends one of two passwords.
+// RemoveClientPassword removes a password of a database-only user, unless it is the last one.
 func (e Editor) RemoveClientPassword(ctx context.Context, database int, name, password string) error {
 	return e.onClient(ctx, database, name, func(_ *state.State, _ *state.Database, c *state.Client) (string, string, error) {
 		i := slices.Index(c.Passwords, Hash(password))

@@ -10,36 +10,40 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// Cluster is what this package needs of a manager.
+// Cluster gives access to the cluster's state and databases.
 type Cluster interface {
 	State() *state.State
-	// Change edits the state, and returns the new one when it is stored. edit may be called again, and returns no events if there is nothing to change.
+	// Change edits the state and returns the result once it is stored. edit may be called more than
+	// once, and returns nil events if there is nothing to store.
 	Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error)
-	// Command has a member of a database run commands that change nothing, and Operate others. They stop at the first error, and return it.
+	// Command runs read-only commands on a member, and Operate runs commands that make changes.
+	// Both stop at the first error and return it.
 	Command(ctx context.Context, s *state.State, d *state.Database, at *state.Member, commands ...[]any) ([]string, error)
 	Operate(ctx context.Context, s *state.State, d *state.Database, at *state.Member, commands ...[]any) ([]string, error)
-	// Reachable returns the members of a database that answer, the best to ask first.
+	// Reachable returns a database's reachable members, in the order in which to query them.
 	Reachable(d *state.Database) []*state.Member
-	// Told returns up to which revision of the state databases know their users, as the leading manager says; 0 if it doesn't answer.
+	// Told returns the leading manager's Keeper.Reached, or 0 if that manager does not respond.
 	Told(ctx context.Context) int64
 }
 
-// Editor changes who may do what, for somebody who has the right to.
+// Editor changes users, roles and ACLs on behalf of By. The caller checks that By may make the
+// request; the Editor adds the checks that depend on the object being changed.
 type Editor struct {
 	Cluster
 	By *access.Principal
-	// Try: it only says whether that would work.
+	// Try requests a dry run: the change is validated but not stored.
 	Try bool
 
 	database int // the database that the logged event is about, or 0
 }
 
-// TooEarly says that some machines have a manager that takes every user for an administrator.
+// TooEarly returns the error for a cluster in which some managers do not support roles yet, and
+// would treat every user as an administrator.
 func TooEarly() *state.Problem {
 	return &state.Problem{Code: "busy", Text: "some machines run a release that does not support roles: upgrade their managers first", Busy: true}
 }
 
-// change edits the state as soon as all managers know roles. What edit returns is written into the log.
+// change is changeAlways for edits that require all managers to support roles.
 func (e Editor) change(ctx context.Context, edit func(*state.State) (what, text string, err error)) (*state.State, error) {
 	return e.changeAlways(ctx, func(s *state.State) (string, string, error) {
 		if s.Format < state.RoleObjects {
@@ -49,7 +53,9 @@ func (e Editor) change(ctx context.Context, edit func(*state.State) (what, text 
 	})
 }
 
-// changeAlways is change for what managers of all releases know.
+// changeAlways edits the state at any format level, and waits briefly for the databases to apply
+// the change. edit returns the type and text of the event to log; an empty type means no change. An
+// edit that leaves no administrator is refused.
 func (e Editor) changeAlways(ctx context.Context, edit func(*state.State) (what, text string, err error)) (*state.State, error) {
 	var tried *state.State
 	s, err := e.Change(ctx, e.By.Name, func(s *state.State) ([]system.Event, error) {
@@ -73,9 +79,9 @@ func (e Editor) changeAlways(ctx context.Context, edit func(*state.State) (what,
 	return s, nil
 }
 
-// mayTouch returns why somebody can't change a user, a role or what makes an administrator: only administrators can, else who manages users could be
-// one by the next request.
-func (e Editor) mayTouch(administrator bool) error {
+// requireAdmin refuses a change that concerns an administrator or an administrator role, unless
+// e.By is an administrator. Otherwise, anyone who manages users could become one.
+func (e Editor) requireAdmin(administrator bool) error {
 	if administrator && !e.By.MayEverywhere(access.UpdateCluster) {
 		return &state.Problem{Code: "unauthorized_action", Text: "only administrators can change an administrator or grant an administrator role"}
 	}
@@ -91,12 +97,13 @@ func (e Editor) mayGrantEverywhere(changes bool) error {
 	return nil
 }
 
-// holdsIn is how long a request waits until what it has changed holds everywhere. A database that doesn't answer holds it up no longer.
-const holdsIn = 2 * time.Second
+// propagationTimeout limits how long a request waits for the databases to apply its change.
+const propagationTimeout = 2 * time.Second
 
-// await returns when databases know the users of a state, or after a while: then they learn it when they answer.
+// await waits until the Keeper has processed s for all databases, or until propagationTimeout. An
+// unreachable database receives the change when it returns.
 func (e Editor) await(ctx context.Context, s *state.State) {
-	ctx, cancel := context.WithTimeout(ctx, holdsIn)
+	ctx, cancel := context.WithTimeout(ctx, propagationTimeout)
 	defer cancel()
 	for e.Told(ctx) < s.Revision && ctx.Err() == nil {
 		retry.Sleep(ctx, 20*time.Millisecond)

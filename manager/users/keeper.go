@@ -14,30 +14,32 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// Only the leading manager changes the users of databases, and one change after the other for each: a late command of somebody else could bring back
-// what was taken away. Whoever has made a change asks that one how far it is (await).
+// Only the leading manager updates a database's users, one change at a time, because a delayed
+// command from another manager could restore a revoked permission. The manager that edited the
+// state polls the leading manager for progress (Editor.await).
 
-// answersIn is how long a database may take to learn its users.
-const answersIn = 10 * time.Second
+// stepTimeout limits one attempt to update a database's users.
+const stepTimeout = 10 * time.Second
 
-// Keeper has databases know the users that they are to have. Safe for concurrent use.
+// Keeper reconciles each database's ACL users with the state. It is safe for concurrent use.
 type Keeper struct {
 	Cluster
 	Log hclog.Logger
 
 	mu       sync.Mutex
-	term     int64                     // of the manager that leads; what another one has done isn't known
-	known    map[int]map[string]string // what each database was told of its accounts, by name
-	tried    map[int]int64             // revision of the state that each database was last brought to, or was to be
+	term     int64                     // a new term resets the maps, which may be outdated
+	known    map[int]map[string]string // the rules last sent, by database and user name
+	tried    map[int]int64             // the revision last applied or attempted, by database
 	rejected map[int]rejection         // by database
 }
 
-// Task is what the leading manager does by it.
+// Task returns the task through which the leading manager runs the Keeper.
 func (k *Keeper) Task() control.Task {
 	return control.Task{Name: "apply users to a database", Of: (*state.State).DatabaseIDs, Due: k.Due, Step: k.Step}
 }
 
-// Due reports whether a database doesn't know yet what a state says of its users.
+// Due reports whether a database needs a Step. If not, it records the database as up to date with
+// s.
 func (k *Keeper) Due(s *state.State, id int) bool {
 	d := s.Databases[id]
 	k.mu.Lock()
@@ -53,14 +55,14 @@ func (k *Keeper) Due(s *state.State, id int) bool {
 	return false
 }
 
-// serves reports whether a database can be told something.
+// serves reports whether d is a user database whose status allows it to receive commands.
 func serves(d *state.Database) bool {
 	return d.ID != state.System && slices.Contains([]state.Status{state.Active, state.Changing, state.Recovering}, d.Status)
 }
 
-// dueLocked reports whether there is something to tell a database.
+// dueLocked reports whether users must be deleted or sent, or d.UsersProblem is outdated.
 func (k *Keeper) dueLocked(d *state.Database, now []Account) bool {
-	return len(gone(d, now)) > 0 || len(k.outdatedLocked(d, now)) > 0 || d.UsersProblem != k.rejected[d.ID].describe(now)
+	return len(toDelete(d, now)) > 0 || len(k.outdatedLocked(d, now)) > 0 || d.UsersProblem != k.rejected[d.ID].describe(now)
 }
 
 // outdatedLocked returns the accounts to send to a database. If there are any, they include all
@@ -79,21 +81,22 @@ func (k *Keeper) outdatedLocked(d *state.Database, now []Account) (set []Account
 	return set
 }
 
-// Step tells a database what is different. What somebody may no more comes first.
+// Step deletes a database's removed users, and then sends the changed ones. It records the result
+// in Database.Gone and Database.UsersProblem.
 func (k *Keeper) Step(ctx context.Context, s *state.State, id int) error {
-	ctx, cancel := context.WithTimeout(ctx, answersIn)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	defer func() {
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		if k.term == s.Term { // one that doesn't answer holds nobody up
+		if k.term == s.Term { // also after a failure, so that requests do not keep waiting
 			k.tried[id] = s.Revision
 		}
 	}()
 	d := s.Databases[id]
 	now := Accounts(s, d)
 	var commands [][]any
-	forget := gone(d, now)
+	forget := toDelete(d, now)
 	if len(forget) > 0 {
 		command := []any{"ACL", "DELUSER"}
 		for _, name := range forget {
@@ -109,10 +112,10 @@ func (k *Keeper) Step(ctx context.Context, s *state.State, id int) error {
 	}
 	for _, a := range set {
 		delete(k.known[id], a.Name)
-		commands = append(commands, a.set())
+		commands = append(commands, a.setCommand())
 	}
 	k.mu.Unlock()
-	reasons, err := k.tell(ctx, s, d, commands)
+	reasons, err := k.send(ctx, s, d, commands)
 	if err != nil {
 		return err
 	}
@@ -139,7 +142,7 @@ func (k *Keeper) Step(ctx context.Context, s *state.State, id int) error {
 	}
 	_, err = k.Change(ctx, "", func(then *state.State) ([]system.Event, error) {
 		d := then.Databases[d.ID]
-		if d == nil || then.Term != s.Term { // somebody else leads, and may have brought one of them back
+		if d == nil || then.Term != s.Term { // a new leader may have re-created a deleted user
 			return nil, nil
 		}
 		d.Gone = slices.DeleteFunc(d.Gone, func(name string) bool { return slices.Contains(forget, name) })
@@ -148,14 +151,14 @@ func (k *Keeper) Step(ctx context.Context, s *state.State, id int) error {
 	return err
 }
 
-// callsBackIn is how long a machine that seems to be away has for an answer.
-const callsBackIn = time.Second
+// unreachableTimeout limits an attempt to contact a machine that is considered unreachable.
+const unreachableTimeout = time.Second
 
-// callBack tells a database its users that seems to be away.
-func (k *Keeper) callBack(ctx context.Context, s *state.State, d *state.Database, commands [][]any) (map[string]string, error) {
+// sendUnreachable is send for a database without reachable members. It tries each member in turn.
+func (k *Keeper) sendUnreachable(ctx context.Context, s *state.State, d *state.Database, commands [][]any) (map[string]string, error) {
 	for _, at := range d.Members {
-		ctx, cancel := context.WithTimeout(ctx, callsBackIn)
-		reasons, err := k.tellMember(ctx, s, d, at, commands)
+		ctx, cancel := context.WithTimeout(ctx, unreachableTimeout)
+		reasons, err := k.sendToMember(ctx, s, d, at, commands)
 		cancel()
 		if err == nil {
 			return reasons, nil
@@ -164,21 +167,22 @@ func (k *Keeper) callBack(ctx context.Context, s *state.State, d *state.Database
 	return nil, control.Urgent(control.Later("none of its machines is responding"))
 }
 
-// tell sends a database commands about its users. It returns the reason for each user whose rules
-// the database rejects.
-func (k *Keeper) tell(ctx context.Context, s *state.State, d *state.Database, commands [][]any) (map[string]string, error) {
+// send runs ACL commands on a database. It returns the reason for each user whose rules the
+// database rejects.
+func (k *Keeper) send(ctx context.Context, s *state.State, d *state.Database, commands [][]any) (map[string]string, error) {
 	if len(commands) == 0 {
 		return nil, nil
 	}
 	members := k.Reachable(d)
-	if len(members) == 0 { // a machine that comes back serves at once, and is known to be back some seconds later
-		return k.callBack(ctx, s, d, commands)
+	// A returning machine serves clients some seconds before it is considered reachable.
+	if len(members) == 0 {
+		return k.sendUnreachable(ctx, s, d, commands)
 	}
-	return k.tellMember(ctx, s, d, members[0], commands)
+	return k.sendToMember(ctx, s, d, members[0], commands)
 }
 
-// tellMember is tell for one member. It deletes the users whose rules are rejected.
-func (k *Keeper) tellMember(ctx context.Context, s *state.State, d *state.Database, at *state.Member, commands [][]any) (map[string]string, error) {
+// sendToMember is send for one member. It deletes the users whose rules are rejected.
+func (k *Keeper) sendToMember(ctx context.Context, s *state.State, d *state.Database, at *state.Member, commands [][]any) (map[string]string, error) {
 	if _, err := k.Operate(ctx, s, d, at, commands...); rejectionReason(err) == "" {
 		return nil, err
 	}
@@ -196,7 +200,8 @@ func (k *Keeper) tellMember(ctx context.Context, s *state.State, d *state.Databa
 	return reasons, nil
 }
 
-// Reached returns the revision of the state whose users all databases have that can be told.
+// Reached returns the highest revision that the Keeper has applied, or tried to apply, to every
+// database.
 func (k *Keeper) Reached(s *state.State) int64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// absent says that there is no such object.
-func absent(kind string, id int) error {
+// notFound returns the error for a missing role or ACL.
+func notFound(kind string, id int) error {
 	return &state.Problem{Code: kind + "_not_exist", Text: fmt.Sprintf("%s %d does not exist", map[string]string{"role": "role", "redis_acl": "ACL"}[kind], id), Missing: true}
 }
 
@@ -25,7 +25,7 @@ func (e Editor) CreateRole(ctx context.Context, r state.Role) (*state.Role, *sta
 		if problem := checkRole(s, &made); problem != nil {
 			return "", "", problem
 		}
-		if err := e.mayTouch(made.Management == access.Admin); err != nil {
+		if err := e.requireAdmin(made.Management == access.Admin); err != nil {
 			return "", "", err
 		}
 		if err := e.mayGrantEverywhere(made.AllDatabases != 0); err != nil {
@@ -33,7 +33,7 @@ func (e Editor) CreateRole(ctx context.Context, r state.Role) (*state.Role, *sta
 		}
 		s.AddRole(&made)
 		r.ID = made.ID
-		return events.RoleCreated, fmt.Sprintf("%s: %s", made.Name, managed(s, &made)), nil
+		return events.RoleCreated, fmt.Sprintf("%s: %s", made.Name, describeRole(s, &made)), nil
 	})
 	if err != nil {
 		return nil, nil, err
@@ -50,8 +50,8 @@ func checkRole(s *state.State, r *state.Role) *state.Problem {
 	return s.CheckRole(r)
 }
 
-// managed says what a role may do with the cluster.
-func managed(s *state.State, r *state.Role) string {
+// describeRole summarizes a role's permissions for the event log.
+func describeRole(s *state.State, r *state.Role) string {
 	text := string(r.Management)
 	if r.Databases != nil {
 		text += fmt.Sprintf(" of databases %v", r.Databases)
@@ -62,12 +62,12 @@ func managed(s *state.State, r *state.Role) string {
 	return text
 }
 
-// ChangeRole changes a role for all who have it.
+// ChangeRole edits a role, which affects all its users.
 func (e Editor) ChangeRole(ctx context.Context, id int, edit func(*state.Role) error) (*state.Role, *state.State, error) {
 	s, err := e.change(ctx, func(s *state.State) (string, string, error) {
 		r := s.Roles[id]
 		if r == nil {
-			return "", "", absent("role", id)
+			return "", "", notFound("role", id)
 		}
 		was := *r
 		if err := edit(r); err != nil {
@@ -79,13 +79,13 @@ func (e Editor) ChangeRole(ctx context.Context, id int, edit func(*state.Role) e
 		if id == state.Administrators && r.Management != access.Admin {
 			return "", "", state.Invalid("change_last_admin_role_not_allowed", "%s must remain an administrator role: create another role and assign that instead", was.Name)
 		}
-		if err := e.mayTouch((was.Management == access.Admin) != (r.Management == access.Admin)); err != nil {
+		if err := e.requireAdmin((was.Management == access.Admin) != (r.Management == access.Admin)); err != nil {
 			return "", "", err
 		}
 		if err := e.mayGrantEverywhere(r.AllDatabases != was.AllDatabases); err != nil {
 			return "", "", err
 		}
-		return events.RoleUpdated, fmt.Sprintf("%s: %s, was %s: %s", r.Name, managed(s, r), was.Name, managed(s, &was)), nil
+		return events.RoleUpdated, fmt.Sprintf("%s: %s, was %s: %s", r.Name, describeRole(s, r), was.Name, describeRole(s, &was)), nil
 	})
 	if err != nil {
 		return nil, nil, err
@@ -93,12 +93,13 @@ func (e Editor) ChangeRole(ctx context.Context, id int, edit func(*state.Role) e
 	return s.Roles[id], s, nil
 }
 
-// DeleteRole removes a role that no user has. With it go its rights in databases: nobody has them.
+// DeleteRole removes a role and its grants in all databases. It fails if a cluster user has the
+// role.
 func (e Editor) DeleteRole(ctx context.Context, id int) error {
 	_, err := e.change(ctx, func(s *state.State) (string, string, error) {
 		r := s.Roles[id]
 		if r == nil {
-			return "", "", absent("role", id)
+			return "", "", notFound("role", id)
 		}
 		if id == state.Administrators {
 			return "", "", state.Invalid("change_last_admin_role_not_allowed", "%s cannot be deleted: the cluster needs an administrator role", r.Name)
@@ -115,7 +116,7 @@ func (e Editor) DeleteRole(ctx context.Context, id int) error {
 			}
 		}
 		delete(s.Roles, id)
-		text := r.Name + ": " + managed(s, r)
+		text := r.Name + ": " + describeRole(s, r)
 		if left != nil {
 			slices.Sort(left)
 			text += fmt.Sprintf("; its permissions in %.300s were also removed", strings.Join(left, ", "))
@@ -125,7 +126,7 @@ func (e Editor) DeleteRole(ctx context.Context, id int) error {
 	return err
 }
 
-// UsersOf returns who has a role.
+// UsersOf returns the keys (User.Key) of the cluster users who have a role.
 func UsersOf(s *state.State, role int) (names []string) {
 	for _, u := range s.Cluster.UserList() {
 		if slices.Contains(u.Roles, role) {
@@ -135,11 +136,13 @@ func UsersOf(s *state.State, role int) (names []string) {
 	return names
 }
 
-// end is no rule. It stands behind those that a server is to judge: so it never keeps them, and when it complains about nothing else they are right.
-const end = "."
+// invalidRule is appended to the rules under validation, so that ACL SETUSER always fails and
+// stores nothing. If the error names invalidRule, all preceding rules are valid.
+const invalidRule = "."
 
-// judge returns what Redis says against a rule, nil if nothing. The system database is a server like all others, with one on each machine.
-func (e Editor) judge(ctx context.Context, rule string) error {
+// validateRule has a server check a rule's syntax. It uses the system database, which is an
+// ordinary server with a node on every machine.
+func (e Editor) validateRule(ctx context.Context, rule string) error {
 	s := e.State()
 	d := s.Databases[state.System]
 	command := []any{"ACL", "SETUSER", "quorate-manager", "reset"}
@@ -148,15 +151,15 @@ func (e Editor) judge(ctx context.Context, rule string) error {
 	}
 	var last error
 	for _, at := range e.Reachable(d) {
-		_, last = e.Command(ctx, s, d, at, append(command, end))
+		_, last = e.Command(ctx, s, d, at, append(command, invalidRule))
 		if last == nil {
-			return fmt.Errorf("cannot validate the rule: a server accepted the invalid rule %q", end)
+			return fmt.Errorf("cannot validate the rule: a server accepted the invalid rule %q", invalidRule)
 		}
 		_, text, refused := strings.Cut(last.Error(), "ERR ")
 		switch {
 		case !refused:
-			continue // it doesn't answer
-		case strings.Contains(text, "'"+end+"'"):
+			continue // the member is unavailable
+		case strings.Contains(text, "'"+invalidRule+"'"):
 			return nil
 		}
 		return state.Invalid("invalid_param", "acl: %s", text)
@@ -169,7 +172,7 @@ func (e Editor) CreateACL(ctx context.Context, a state.ACL) (*state.ACL, *state.
 	if problem := e.State().CheckACL(&a); problem != nil {
 		return nil, nil, problem
 	}
-	if err := e.judge(ctx, a.Rule); err != nil {
+	if err := e.validateRule(ctx, a.Rule); err != nil {
 		return nil, nil, err
 	}
 	s, err := e.change(ctx, func(s *state.State) (string, string, error) {
@@ -188,8 +191,8 @@ func (e Editor) CreateACL(ctx context.Context, a state.ACL) (*state.ACL, *state.
 	return s.ACLs[a.ID], s, nil
 }
 
-// fixed says that an ACL can't be changed.
-func fixed(a *state.ACL) error {
+// readOnlyACL returns the error for an attempt to change or delete the built-in ACL.
+func readOnlyACL(a *state.ACL) error {
 	return &state.Problem{Code: "read_only", Text: a.Name + " cannot be changed or deleted: create another ACL", Busy: true}
 }
 
@@ -197,23 +200,23 @@ func fixed(a *state.ACL) error {
 func (e Editor) ChangeACL(ctx context.Context, id int, edit func(*state.ACL)) (*state.ACL, *state.State, error) {
 	now := e.State().ACLs[id]
 	if now == nil {
-		return nil, nil, absent("redis_acl", id)
+		return nil, nil, notFound("redis_acl", id)
 	}
 	if id == state.FullAccess {
-		return nil, nil, fixed(now)
+		return nil, nil, readOnlyACL(now)
 	}
 	then := *now
 	edit(&then)
 	if problem := e.State().CheckACL(&then); problem != nil {
 		return nil, nil, problem
 	}
-	if err := e.judge(ctx, then.Rule); err != nil {
+	if err := e.validateRule(ctx, then.Rule); err != nil {
 		return nil, nil, err
 	}
 	s, err := e.change(ctx, func(s *state.State) (string, string, error) {
 		a := s.ACLs[id]
 		if a == nil {
-			return "", "", absent("redis_acl", id)
+			return "", "", notFound("redis_acl", id)
 		}
 		was := *a
 		if edit(a); a.Rule != then.Rule {
@@ -230,15 +233,15 @@ func (e Editor) ChangeACL(ctx context.Context, id int, edit func(*state.ACL)) (*
 	return s.ACLs[id], s, nil
 }
 
-// DeleteACL removes an ACL that nobody has.
+// DeleteACL removes an ACL. It fails if the ACL is in use.
 func (e Editor) DeleteACL(ctx context.Context, id int) error {
 	_, err := e.change(ctx, func(s *state.State) (string, string, error) {
 		a := s.ACLs[id]
 		if a == nil {
-			return "", "", absent("redis_acl", id)
+			return "", "", notFound("redis_acl", id)
 		}
 		if id == state.FullAccess {
-			return "", "", fixed(a)
+			return "", "", readOnlyACL(a)
 		}
 		if by := UsedBy(s, id); len(by) > 0 {
 			var all []string
@@ -253,13 +256,13 @@ func (e Editor) DeleteACL(ctx context.Context, id int) error {
 	return err
 }
 
-// Use is where an ACL counts.
+// Use is an assignment of an ACL to a role or a database-only user.
 type Use struct {
 	Database int    `json:"bdb_uid"` // 0 means all databases
 	Name     string `json:"bdb_name"`
 	Role     int    `json:"role_uid,omitempty"`
 	RoleName string `json:"role_name,omitempty"`
-	User     string `json:"user,omitempty"` // one that only the database has
+	User     string `json:"user,omitempty"` // a database-only user
 }
 
 func (u Use) String() string {
@@ -269,7 +272,7 @@ func (u Use) String() string {
 	return fmt.Sprintf("role %s in %s", u.RoleName, u.Name)
 }
 
-// UsedBy returns where an ACL counts.
+// UsedBy returns all assignments of an ACL.
 func UsedBy(s *state.State, acl int) []Use {
 	all := []Use{}
 	for _, id := range slices.Sorted(maps.Keys(s.Roles)) {
@@ -293,7 +296,8 @@ func UsedBy(s *state.State, acl int) []Use {
 	return all
 }
 
-// Grant says which ACL each role has in a database. Also one that is being changed, or is away, is told.
+// Grant replaces a database's assignments of ACLs to roles. It works even while the database is
+// being changed or is unreachable.
 func (e Editor) Grant(ctx context.Context, database int, all []state.Grant) (*state.Database, error) {
 	e.database = database
 	s, err := e.change(ctx, func(s *state.State) (string, string, error) {
@@ -308,7 +312,7 @@ func (e Editor) Grant(ctx context.Context, database int, all []state.Grant) (*st
 		if d.Wanted.Grants = all; slices.Equal(was, all) {
 			return "", "", nil
 		}
-		return events.DatabaseUpdated, fmt.Sprintf("%s: roles_permissions %s, was %s", d.Wanted.Name, granted(s, all), granted(s, was)), nil
+		return events.DatabaseUpdated, fmt.Sprintf("%s: roles_permissions %s, was %s", d.Wanted.Name, describeGrants(s, all), describeGrants(s, was)), nil
 	})
 	if err != nil {
 		return nil, err
@@ -316,8 +320,8 @@ func (e Editor) Grant(ctx context.Context, database int, all []state.Grant) (*st
 	return s.Databases[database], nil
 }
 
-// granted says who may do what in a database, for the log.
-func granted(s *state.State, all []state.Grant) string {
+// describeGrants summarizes grants for the event log.
+func describeGrants(s *state.State, all []state.Grant) string {
 	var text []string
 	for _, g := range all {
 		if r, a := s.Roles[g.Role], s.ACLs[g.ACL]; r != nil && a != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Routes are those about roles, and about rules that databases and roles share.
+// Routes returns the REST routes for roles and ACLs.
 func Routes(c Cluster) []*route.Route {
 	a := api{c}
 	return []*route.Route{
@@ -29,18 +29,18 @@ func Routes(c Cluster) []*route.Route {
 	}
 }
 
-// api answers requests about them.
+// api holds the handlers of these routes.
 type api struct{ c Cluster }
 
 func (a api) editor(r *route.Request) Editor { return Editor{Cluster: a.c, By: r.Who, Try: r.Try} }
 
-// resource is what a role is about, if that isn't the whole cluster.
+// A resource lists the databases to which a role is limited.
 type resource struct {
 	Type string        `json:"type"`
 	IDs  []json.Number `json:"uids"`
 }
 
-// showRole writes a role for the API.
+// showRole returns a role's API representation. It lists the users only if who may view users.
 func showRole(who *access.Principal, s *state.State, r *state.Role) map[string]any {
 	all := map[string]any{"uid": r.ID, "name": r.Name, "management": r.Management, "users": []string{}, "all_bdbs_redis_acl_uid": r.AllDatabases}
 	if who.MayEverywhere(access.ViewUsers) {
@@ -56,14 +56,14 @@ func showRole(who *access.Principal, s *state.State, r *state.Role) map[string]a
 	return all
 }
 
-// readRole returns what changes a role as a request says. Fields that it doesn't have stay.
+// readRole decodes a request into a function that edits a role. Omitted fields stay unchanged.
 func readRole(r *route.Request) (func(*state.Role) error, error) {
 	var in struct {
 		Name         *string            `json:"name"`
 		Management   *access.Management `json:"management"`
 		Resources    *[]resource        `json:"resources"`
 		AllDatabases *int               `json:"all_bdbs_redis_acl_uid"`
-		// Requests may bring back what they have got.
+		// These read-only fields are ignored, so that a client can send back a response.
 		ID    json.RawMessage `json:"uid"`
 		Users json.RawMessage `json:"users"`
 	}
@@ -76,7 +76,7 @@ func readRole(r *route.Request) (func(*state.Role) error, error) {
 			if one.Type != "db" {
 				return nil, state.Invalid("invalid_param", "resources: unknown type %.40q; expected \"db\"", one.Type)
 			}
-			databases = append([]int{}, databases...) // with an empty list it is about none, and without one about all
+			databases = append([]int{}, databases...) // non-nil: empty means no databases, nil means all
 			for _, text := range one.IDs {
 				id, err := strconv.Atoi(text.String())
 				if err != nil {
@@ -119,7 +119,7 @@ func (a api) getRole(r *route.Request) (any, error) {
 	if one := r.State.Roles[id]; one != nil {
 		return showRole(r.Who, r.State, one), nil
 	}
-	return nil, absent("role", id)
+	return nil, notFound("role", id)
 }
 
 func (a api) createRole(r *route.Request) (any, error) {
@@ -162,17 +162,17 @@ func (a api) deleteRole(r *route.Request) (any, error) {
 	return map[string]any{}, a.editor(r).DeleteRole(r.Context(), id)
 }
 
-// showACL writes an ACL for the API.
+// showACL returns an ACL's API representation.
 func showACL(s *state.State, a *state.ACL) map[string]any {
 	return map[string]any{"uid": a.ID, "name": a.Name, "acl": a.Rule, "used_by": UsedBy(s, a.ID)}
 }
 
-// readACL returns what changes an ACL as a request says.
+// readACL decodes a request into a function that edits an ACL. Omitted fields stay unchanged.
 func readACL(r *route.Request) (func(*state.ACL), error) {
 	var in struct {
 		Name   *string         `json:"name"`
 		Rule   *string         `json:"acl"`
-		ID     json.RawMessage `json:"uid"` // as it is
+		ID     json.RawMessage `json:"uid"` // ignored, like UsedBy
 		UsedBy json.RawMessage `json:"used_by"`
 	}
 	if err := r.Decode(&in); err != nil {
@@ -204,7 +204,7 @@ func (a api) getACL(r *route.Request) (any, error) {
 	if one := r.State.ACLs[id]; one != nil {
 		return showACL(r.State, one), nil
 	}
-	return nil, absent("redis_acl", id)
+	return nil, notFound("redis_acl", id)
 }
 
 func (a api) createACL(r *route.Request) (any, error) {

@@ -32,7 +32,7 @@ func (f *fake) Command(_ context.Context, _ *state.State, _ *state.Database, _ *
 	if strings.Contains(text, "nonsense") {
 		return nil, errors.New("ACL: ERR Error in ACL SETUSER modifier '+@nonsense': Unknown command or category name in ACL")
 	}
-	return nil, fmt.Errorf("ACL: ERR Error in ACL SETUSER modifier '%s': Syntax error", end)
+	return nil, fmt.Errorf("ACL: ERR Error in ACL SETUSER modifier '%s': Syntax error", invalidRule)
 }
 
 func (f *fake) Operate(_ context.Context, _ *state.State, _ *state.Database, _ *state.Member, commands ...[]any) ([]string, error) {

@@ -7,24 +7,27 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
-// An ACL says what somebody may do with data. What concerns the server belongs to the manager, which would undo it or could lose the database by it: so
-// each user of a database has what his ACLs allow, less what nobody may do.
+// This file translates ACLs into the rules that databases receive. ACLs govern access to data.
+// Server administration is reserved for the manager: it would undo a user's changes, or could lose
+// control of the database through them. Each user thus gets what the ACLs allow, minus Withheld.
 
-// Withheld is what nobody may do: what concerns the server, and what has it connect to an address that a client chooses. From the server's place
-// behind a firewall that could be the managers' own database.
+// Withheld revokes the administrative commands, and MIGRATE, which connects to an address that the
+// client chooses. From behind the firewall, it could reach the system database.
 var Withheld = []string{"-@admin", "-migrate"}
 
-// Shown are commands among them that show a database's owner how it is, with arguments that each takes. Who is allowed them by his ACL has them.
+// Shown lists the diagnostic commands that are exempt from Withheld if the user's ACL allows them.
+// Each has sample arguments that make it a valid call.
 var Shown = [][]string{
 	{"client", "list"}, {"client", "kill", "id", "1"}, {"client", "no-evict", "on"}, {"config", "get", "maxmemory"}, {"lastsave"},
 	{"latency", "latest"}, {"latency", "history", "command"}, {"latency", "graph", "command"}, {"latency", "doctor"}, {"latency", "reset"}, {"latency", "histogram"},
 	{"monitor"}, {"slowlog", "get"}, {"slowlog", "len"}, {"slowlog", "reset"},
 }
 
-// GrantOf returns the rule for one of them.
+// GrantOf returns the ACL rule that allows a command in Shown, such as "+client|list".
 func GrantOf(command []string) string { return "+" + strings.Join(command[:min(2, len(command))], "|") }
 
-// categories are those that all of them have, and beside them others.
+// categories are the ACL categories of every command that is passed to allows. otherCategories
+// lists each command's additional ones.
 var categories = []string{"admin", "dangerous"}
 
 var otherCategories = map[string][]string{"changes": {"slow", "write"}, "client": {"slow", "connection"}, "lastsave": {"fast"}, "config": {"slow"}, "latency": {"slow"}, "monitor": {"slow"}, "slowlog": {"slow"}}
@@ -54,8 +57,8 @@ func allows(words, command []string) bool {
 	return is
 }
 
-// parts divides a rule into its words and its selectors, without their parentheses.
-func parts(rule string) (words []string, selectors [][]string) {
+// splitRule splits a rule into its top-level words and its selectors, without their parentheses.
+func splitRule(rule string) (words []string, selectors [][]string) {
 	var inside []string
 	open := false
 	for word := range strings.FieldsSeq(rule) {
@@ -78,8 +81,9 @@ func parts(rule string) (words []string, selectors [][]string) {
 	return words, selectors
 }
 
-// limited returns the words of a rule or a selector, less what nobody may do. Redis gives channels to nobody whose rule doesn't name them. Who may use
-// all keys would miss them: there they belong to the data.
+// limited applies Withheld to a rule or selector, and restores the commands in Shown that it
+// allowed. Redis grants no Pub/Sub channels by default, so limited also grants all channels if the
+// rule covers all keys and does not mention channels.
 func limited(words []string) []string {
 	all := slices.Clone(words)
 	lower := strings.ToLower(" " + strings.Join(words, " ") + " ")
@@ -113,15 +117,16 @@ func CaptureSelector(words ...string) []string {
 	return []string{"(" + strings.Join(slices.Concat(words, []string{"-@all", "resetchannels"}, grants), " ") + ")"}
 }
 
-// Allowed returns what a user of a database may do who has one rule.
+// Allowed returns the ACL SETUSER arguments for the permissions of a user with one rule.
 func Allowed(rule string) []string { return permissions([]string{rule}) }
 
-// permissions returns what a user may do who has several rules: whatever one of them allows.
+// permissions returns the ACL SETUSER arguments for the union of several rules. The first rule
+// becomes the root permissions, and the others become selectors.
 func permissions(rules []string) (all []string) {
 	configures := func(words []string) bool { return allows(words, []string{"config", "set"}) }
 	mayConfigure := false
 	for i, rule := range rules {
-		words, selectors := parts(rule)
+		words, selectors := splitRule(rule)
 		mayConfigure = mayConfigure || configures(words) || slices.ContainsFunc(selectors, configures)
 		if i == 0 {
 			all = append(limited(words), CaptureSelector(words...)...)

@@ -23,7 +23,8 @@ func Hash(password string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// newLogin returns what proves a new password. It takes a while, so nobody does it while the state is changed.
+// newLogin checks a password against the policy and returns its verifier. Key derivation is slow,
+// so callers do this before they start editing the state.
 func newLogin(s *state.State, password string) (state.Login, error) {
 	rules := s.Cluster.Passwords()
 	if problem := rules.Allow(password); problem != nil {
@@ -34,8 +35,7 @@ func newLogin(s *state.State, password string) (state.Login, error) {
 	return l, err
 }
 
-// missing says that there is no such user.
-func missing(format string, args ...any) error {
+func userNotFound(format string, args ...any) error {
 	return &state.Problem{Code: "user_not_exist", Text: fmt.Sprintf("user "+format+" does not exist", args...), Missing: true}
 }
 
@@ -53,7 +53,7 @@ func roleNames(s *state.State, ids []int) string {
 	return strings.Join(all, ", ")
 }
 
-// check returns why a user can't be like that, nil if he can.
+// check validates a user's roles and names. Only an administrator may save an administrator.
 func (e Editor) check(s *state.State, u *state.User) error {
 	for i, id := range u.Roles {
 		if s.Roles[id] == nil || slices.Contains(u.Roles[:i], id) {
@@ -63,10 +63,10 @@ func (e Editor) check(s *state.State, u *state.User) error {
 	if problem := s.CheckUser(u); problem != nil {
 		return problem
 	}
-	return e.mayTouch(s.IsAdministrator(u))
+	return e.requireAdmin(s.IsAdministrator(u))
 }
 
-// CreateUser adds a user with a password, and returns him.
+// CreateUser adds a user with a password, and returns the user and the new state.
 func (e Editor) CreateUser(ctx context.Context, u state.User, password string) (*state.User, *state.State, error) {
 	login, err := newLogin(e.State(), password)
 	if err != nil {
@@ -88,7 +88,8 @@ func (e Editor) CreateUser(ctx context.Context, u state.User, password string) (
 	return s.Cluster.UserByID(u.ID), s, nil
 }
 
-// ChangeUser changes a user's names, roles and mail, and gives him another password if that isn't "".
+// ChangeUser edits a user's names, roles and alert settings. A non-empty password replaces all the
+// user's passwords.
 func (e Editor) ChangeUser(ctx context.Context, id int, password string, edit func(*state.User) error) (*state.User, *state.State, error) {
 	var login state.Login
 	if password != "" {
@@ -100,9 +101,9 @@ func (e Editor) ChangeUser(ctx context.Context, id int, password string, edit fu
 	s, err := e.change(ctx, func(s *state.State) (string, string, error) {
 		u := s.Cluster.UserByID(id)
 		if u == nil {
-			return "", "", missing("%d", id)
+			return "", "", userNotFound("%d", id)
 		}
-		if err := e.mayTouch(s.IsAdministrator(u) && e.By.User != id); err != nil {
+		if err := e.requireAdmin(s.IsAdministrator(u) && e.By.User != id); err != nil {
 			return "", "", err
 		}
 		was := *u
@@ -124,7 +125,7 @@ func (e Editor) ChangeUser(ctx context.Context, id int, password string, edit fu
 		if password != "" {
 			replacePasswords(u, login)
 		}
-		return events.UserUpdated, described(s, &was, u, password != ""), nil
+		return events.UserUpdated, describeChanges(s, &was, u, password != ""), nil
 	})
 	if err != nil {
 		return nil, nil, err
@@ -132,8 +133,8 @@ func (e Editor) ChangeUser(ctx context.Context, id int, password string, edit fu
 	return s.Cluster.UserByID(id), s, nil
 }
 
-// described says what is different in a user.
-func described(s *state.State, was, is *state.User, password bool) string {
+// describeChanges summarizes the changes to a user for the event log.
+func describeChanges(s *state.State, was, is *state.User, password bool) string {
 	text := was.Key()
 	for _, one := range [][3]string{{"email", was.Email, is.Email}, {"name", was.Name, is.Name}, {"roles", roleNames(s, was.Roles), roleNames(s, is.Roles)}} {
 		if one[1] != one[2] {
@@ -146,25 +147,25 @@ func described(s *state.State, was, is *state.User, password bool) string {
 	return text
 }
 
-// replacePasswords gives a user one password instead of all that he has. It ends the locks of his names, and addresses where somebody had the old one
-// count as strange again.
+// replacePasswords makes l the user's only password and ends the user's lockouts. It also forgets
+// the known login addresses, which anyone with an old password could have added.
 func replacePasswords(u *state.User, l state.Login) {
 	u.SetLogins([]state.Login{l})
 	u.Origins = nil
 	u.Unlocked++
 }
 
-// DeleteUser removes a user, and ends his connections to databases.
+// DeleteUser removes a user, which closes the user's connections to databases.
 func (e Editor) DeleteUser(ctx context.Context, id int) error {
 	_, err := e.change(ctx, func(s *state.State) (string, string, error) {
 		u := s.Cluster.UserByID(id)
 		if u == nil {
-			return "", "", missing("%d", id)
+			return "", "", userNotFound("%d", id)
 		}
 		if id == e.By.User {
 			return "", "", state.Invalid("cannot_delete_self", "you cannot delete your own user: ask another administrator, or run \"quorate manager user delete\" as the system user running a manager")
 		}
-		if err := e.mayTouch(s.IsAdministrator(u)); err != nil {
+		if err := e.requireAdmin(s.IsAdministrator(u)); err != nil {
 			return "", "", err
 		}
 		delete(s.Cluster.Users, u.Key())
@@ -173,7 +174,8 @@ func (e Editor) DeleteUser(ctx context.Context, id int) error {
 	return err
 }
 
-// Passwords changes the passwords of a user. edit gets those that he has, and a new one if fresh isn't "".
+// Passwords edits a user's passwords and logs an event of type what. edit receives the current
+// verifiers, and that of the new password fresh unless it is empty.
 func (e Editor) Passwords(ctx context.Context, name, fresh, what string, edit func(all []state.Login, l state.Login) ([]state.Login, error)) error {
 	var login state.Login
 	if fresh != "" {
@@ -185,9 +187,9 @@ func (e Editor) Passwords(ctx context.Context, name, fresh, what string, edit fu
 	_, err := e.changeAlways(ctx, func(s *state.State) (string, string, error) {
 		u := s.Cluster.User(name)
 		if u == nil {
-			return "", "", missing("%.80q", name)
+			return "", "", userNotFound("%.80q", name)
 		}
-		if err := e.mayTouch(s.IsAdministrator(u) && e.By.User != u.ID); err != nil {
+		if err := e.requireAdmin(s.IsAdministrator(u) && e.By.User != u.ID); err != nil {
 			return "", "", err
 		}
 		all, err := edit(u.Logins(), login)
@@ -213,13 +215,13 @@ func (e Editor) Passwords(ctx context.Context, name, fresh, what string, edit fu
 	return err
 }
 
-// Replace gives a user one password instead of all that he has.
+// Replace is an edit for Editor.Passwords that replaces all passwords with the new one.
 func Replace(_ []state.Login, l state.Login) ([]state.Login, error) { return []state.Login{l}, nil }
 
-// Add gives him another one.
+// Add is an edit for Editor.Passwords that adds the new password.
 func Add(all []state.Login, l state.Login) ([]state.Login, error) { return append(all, l), nil }
 
-// Without returns what removes a password.
+// Without returns an edit for Editor.Passwords that removes a password, unless it is the last one.
 func Without(password string) func(all []state.Login, _ state.Login) ([]state.Login, error) {
 	return func(all []state.Login, _ state.Login) ([]state.Login, error) {
 		for i := range all {
@@ -235,14 +237,14 @@ func Without(password string) func(all []state.Login, _ state.Login) ([]state.Lo
 	}
 }
 
-// Draw returns a password that nobody can guess.
+// Draw generates a random password.
 func Draw() (string, error) {
 	b := make([]byte, 18)
 	_, err := rand.Read(b)
 	return base64.RawURLEncoding.EncodeToString(b), err
 }
 
-// SetPasswordRules changes what new passwords have to be like, and how long they last.
+// SetPasswordRules edits the policy for password complexity and expiry.
 func (e Editor) SetPasswordRules(ctx context.Context, edit func(*state.PasswordRules)) error {
 	_, err := e.change(ctx, func(s *state.State) (string, string, error) {
 		was := s.Cluster.Passwords()
