@@ -31,23 +31,23 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
-// Options say how a manager runs.
+// Options configures a manager.
 type Options struct {
 	Dir     string
-	Address string   // the machine's; "": all, and its first one that others can reach is announced
-	Memory  int64    // bytes that databases may be promised; 0: what the machine has
-	Peers   []string // addresses of other machines, if all have others than before and no host's name leads there
-	DNS     string   // host:port at which names of databases are answered; "": nowhere
-	Program string   // that servers run
+	Address string   // to listen on; "": all, announcing the first externally reachable one
+	Memory  int64    // bytes that databases may reserve; 0: the machine's memory
+	Peers   []string // other machines, for when all addresses have changed and host names fail
+	DNS     string   // host:port of the DNS server for database names; "": disabled
+	Program string   // the executable for servers
 	Version string
 	Log     hclog.Logger
-	// PortOffset is added to all ports of the machine, so that several can have one address.
+	// PortOffset is added to all ports, so that several managers can share an address.
 	PortOffset int
 }
 
-// Run runs the manager of this machine until ctx ends. The databases go on.
+// Run runs this machine's manager until ctx is canceled. The databases keep running afterwards.
 func Run(ctx context.Context, o Options) error {
-	redis.SetLogger(quiet{o.Log}) // its library writes to stderr by itself
+	redis.SetLogger(debugLogger{o.Log}) // go-redis logs to stderr by default
 	for {
 		again, err := run(ctx, o)
 		if err != nil || !again {
@@ -56,14 +56,15 @@ func Run(ctx context.Context, o Options) error {
 	}
 }
 
-// quiet has what the client library says only with other details: callers get the errors.
-type quiet struct{ hclog.Logger }
+// debugLogger logs the messages of go-redis at debug level, because callers get the errors anyway.
+type debugLogger struct{ hclog.Logger }
 
-func (q quiet) Printf(_ context.Context, format string, args ...any) {
+func (q debugLogger) Printf(_ context.Context, format string, args ...any) {
 	q.Debug(fmt.Sprintf(format, args...))
 }
 
-// run is Run until another manager has to begin: the machine has left its cluster, or that goes on without most of its machines.
+// run runs the manager once. again is true if it must restart, because the machine has left its
+// cluster or the cluster is being recovered after losing its majority.
 func run(ctx context.Context, o Options) (again bool, err error) {
 	listener, err := net.Listen("tcp", net.JoinHostPort(o.Address, strconv.Itoa(machine.APIPort+o.PortOffset)))
 	if err != nil {
@@ -75,7 +76,7 @@ func run(ctx context.Context, o Options) (again bool, err error) {
 		return false, errors.Join(err, listener.Close())
 	}
 	defer m.Close()
-	selfSigned, err := trust.SelfSigned(time.Now()) // what it shows before it has a cluster
+	selfSigned, err := trust.SelfSigned(time.Now()) // used until the machine has a cluster
 	if err != nil {
 		return false, errors.Join(err, listener.Close())
 	}
@@ -84,11 +85,12 @@ func run(ctx context.Context, o Options) (again bool, err error) {
 		return false, errors.Join(fmt.Errorf("listen on the local socket: %w", err), listener.Close())
 	}
 	api := rest.Handler(m)
-	page, port := listenForPage(o, m)
-	others := func() []string { return otherPages(m) }
+	page, port := listenForConsole(o, m)
+	others := func() []string { return otherConsoles(m) }
 	server := &http.Server{
 		Handler: console.Doorway(api, others, machine.APIPort+o.PortOffset, port), ReadHeaderTimeout: 10 * time.Second, ReadTimeout: time.Minute, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
-		ErrorLog: o.Log.Named("api").StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}), // what clients do wrong
+		// client errors
+		ErrorLog: o.Log.Named("api").StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 		TLSConfig: &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			if own := m.Certificate(); own != nil {
 				return own, nil
@@ -113,7 +115,8 @@ func run(ctx context.Context, o Options) (again bool, err error) {
 			}
 		}()
 	}
-	// One http.Server for both would speak HTTP/2 at neither or one of them, depending on which begins first.
+	// The local socket needs its own http.Server. With a shared one, HTTP/2 support would depend on
+	// which listener starts first.
 	inside := &http.Server{Handler: rest.Owner(api), ReadHeaderTimeout: 10 * time.Second, ReadTimeout: time.Minute, IdleTimeout: 2 * time.Minute, ErrorLog: server.ErrorLog}
 	ended := make(chan struct{})
 	go func() { // ends with ctx
@@ -130,7 +133,7 @@ func run(ctx context.Context, o Options) (again bool, err error) {
 	seen := make(chan struct{})
 	go func() { // ends with ctx
 		defer close(seen)
-		servePage(ctx, o, page, console.Handler(api, others), server)
+		serveConsole(ctx, o, page, console.Handler(api, others), server)
 	}()
 	seenAt := listener.Addr()
 	if page != nil {

@@ -16,13 +16,15 @@ import (
 	"github.com/quorate/quorate/manager/rest"
 )
 
-// portAgain is how long a port that another program has isn't tried again.
-const portAgain = time.Minute
+// listenRetryInterval is the pause between attempts to listen on the metrics port.
+const listenRetryInterval = time.Minute
 
-// serveMetrics answers Prometheus until ctx ends. Databases go on without it, so another program at the port is no reason to end.
+// serveMetrics serves Prometheus metrics until ctx is canceled. Databases do not depend on it, so a
+// port in use is retried instead of stopping the manager.
 func serveMetrics(ctx context.Context, o Options, m *machine.Manager, api *rest.API, secure *tls.Config) {
 	server := &http.Server{Handler: api.Metrics(exporter.Handler(m, o.Log)), TLSConfig: secure.Clone(), ReadHeaderTimeout: 10 * time.Second, ReadTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
-		MaxHeaderBytes: 64 << 10, ErrorLog: o.Log.Named("metrics").StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug})} // what clients do wrong
+		// client errors
+		MaxHeaderBytes: 64 << 10, ErrorLog: o.Log.Named("metrics").StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug})}
 	for said := false; ctx.Err() == nil; said = true {
 		l, err := net.Listen("tcp", net.JoinHostPort(o.Address, strconv.Itoa(exporter.Port+o.PortOffset)))
 		if err == nil {
@@ -33,6 +35,6 @@ func serveMetrics(ctx context.Context, o Options, m *machine.Manager, api *rest.
 		if !said {
 			o.Log.Warn("cannot serve Prometheus metrics; retrying every minute", "reason", err)
 		}
-		retry.Sleep(ctx, portAgain)
+		retry.Sleep(ctx, listenRetryInterval)
 	}
 }

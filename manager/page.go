@@ -12,18 +12,18 @@ import (
 	"github.com/quorate/quorate/manager/rest"
 )
 
-// The console has a port of its own where people look for it, but nothing depends on that: if something else has the port, the page is at that of the
-// API. So a machine on which something runs at 8443 can have a manager, as it could before there was a console.
+// The console normally has its own port. If that port is unavailable, the console is served on the
+// API port, so that another program on port 8443 does not prevent the manager from running.
 
-// listenForPage takes the console's port. It returns nil and 0 if that can't be had.
-func listenForPage(o Options, m *machine.Manager) (net.Listener, int) {
+// listenForConsole listens on the console's port. It returns nil and 0 if the port is unavailable.
+func listenForConsole(o Options, m *machine.Manager) (net.Listener, int) {
 	port := console.Port + o.PortOffset
 	instead := fmt.Sprintf("https://%s/", net.JoinHostPort(o.Address, strconv.Itoa(machine.APIPort+o.PortOffset)))
-	if port+10 > machine.APIPort { // others at this address may have their API there
+	if port+10 > machine.APIPort { // the port may be the API port of another manager at this address
 		o.Log.Info("serving the console on the API port because the port offset is large", "console", instead)
 		return nil, 0
 	}
-	if s := m.State(); s != nil { // one that isn't up yet would find its port taken
+	if s := m.State(); s != nil { // do not take the port of a database that has yet to start
 		for _, id := range s.DatabaseIDs() {
 			if d := s.Databases[id]; d.Wanted.Port+o.PortOffset == port {
 				o.Log.Warn("a database uses the console's port; serving the console on the API port instead", "database", d.Wanted.Name, "console", instead)
@@ -39,8 +39,8 @@ func listenForPage(o Options, m *machine.Manager) (net.Listener, int) {
 	return l, port
 }
 
-// otherPages returns where the consoles of the other machines are.
-func otherPages(m *machine.Manager) (all []string) {
+// otherConsoles returns the URLs of the other machines' consoles.
+func otherConsoles(m *machine.Manager) (all []string) {
 	s := m.State()
 	if s == nil {
 		return nil
@@ -53,8 +53,8 @@ func otherPages(m *machine.Manager) (all []string) {
 	return all
 }
 
-// servePage answers browsers at the console's port until ctx ends, with the limits of the API's server.
-func servePage(ctx context.Context, o Options, l net.Listener, page http.Handler, like *http.Server) {
+// serveConsole serves the console on l until ctx is canceled, with the settings of the server like.
+func serveConsole(ctx context.Context, o Options, l net.Listener, page http.Handler, like *http.Server) {
 	if l == nil {
 		return
 	}
