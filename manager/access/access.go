@@ -13,68 +13,70 @@ import (
 	"slices"
 )
 
-// Way is how somebody has proved who he is.
+// Way is an authentication method.
 type Way int
 
-// The ways.
+// The authentication methods.
 const (
 	Password Way = iota + 1
-	Machine      // he may run the manager of the machine that answers, and needs no password
-	Token        // it stands for a password, for a while
-	Session      // the same, in the cookie of a browser
+	Machine      // the system user that runs this manager; needs no password
+	Token        // a temporary token issued at login
+	Session      // a browser's session cookie
 )
 
-// Source is who knows people that are no users of the cluster. "" is the cluster itself.
+// Source is the external identity provider of a principal, or "" for the cluster's own users.
 type Source string
 
 // The sources.
 const (
-	LDAP Source = "ldap" // a directory: package ldap
-	SSO  Source = "sso"  // a provider of single sign-on: package sso
+	LDAP Source = "ldap" // see package ldap
+	SSO  Source = "sso"  // single sign-on; see package sso
 )
 
-// Grant is what one role allows somebody.
+// Grant is the access that one role gives to a principal.
 type Grant struct {
 	Role Management
-	// Databases are the only ones that it is about; nil: it is about the whole cluster.
+	// Databases limits the grant to these databases. nil means the whole cluster.
 	Databases []int
 }
 
-// Principal is who has sent a request. The zero value may do nothing.
+// Principal is the authenticated sender of a request. The zero value has no permissions.
 type Principal struct {
-	Name   string // of the user, or node:1 for who runs the manager of that machine: as the log has it
-	User   int    // his number; 0: he is none of the cluster's users
+	Name   string // as logged: the user's name, or node:ID for a machine's Owner
+	User   int    // the user's ID; 0 if the principal is not a user of the cluster
 	How    Way
 	Grants []Grant
-	// By is who vouches for somebody of whom the cluster has no password, and Groups are those that he has there, as far as they stand for roles.
+	// By is the identity provider that authenticated an external user. Groups are that user's
+	// groups which map to roles.
 	By     Source
 	Groups []string
-	// Expired: his password has to be replaced before he may do anything else.
+	// Expired means that the user must change the password before doing anything else.
 	Expired bool
 }
 
-// Directory knows people whom the cluster has no password of, as a server of LDAP does.
+// Directory authenticates external users, for example against an LDAP server.
 type Directory interface {
-	// Authenticate returns the groups that somebody belongs to, if the password is right.
+	// Authenticate verifies a password and returns the user's groups.
 	Authenticate(ctx context.Context, name, password string) (groups []string, err error)
 }
 
-// Owner is who runs the manager of a machine. He may do what administrators may, without being one.
+// Owner returns the principal for the system user that runs a machine's manager. It has an
+// administrator's permissions, but no account.
 func Owner(machine int) *Principal {
 	return &Principal{Name: fmt.Sprint("node:", machine), How: Machine, Grants: []Grant{{Role: Admin}}}
 }
 
-// May reports whether the principal has a right, be it for some databases only.
+// May reports whether the principal has a permission, even if only for some databases.
 func (p *Principal) May(r Right) bool {
 	return p.has(r, func(Grant) bool { return true })
 }
 
-// MayEverywhere reports whether the principal has a right for the whole cluster.
+// MayEverywhere reports whether the principal has a permission for the whole cluster.
 func (p *Principal) MayEverywhere(r Right) bool {
 	return p.has(r, func(g Grant) bool { return g.Databases == nil })
 }
 
-// MayWith reports whether the principal has a right for a database.
+// MayWith reports whether the principal has a permission for a database.
 func (p *Principal) MayWith(r Right, database int) bool {
 	return p.has(r, func(g Grant) bool { return g.Databases == nil || slices.Contains(g.Databases, database) })
 }
@@ -83,8 +85,8 @@ func (p *Principal) has(r Right, about func(Grant) bool) bool {
 	return p.How != 0 && slices.ContainsFunc(p.Grants, func(g Grant) bool { return about(g) && g.Role.May(r) })
 }
 
-// Sees reports whether a database exists for the principal. Others are in no list that he gets.
+// Sees reports whether a database is visible to the principal. Lists omit the invisible ones.
 func (p *Principal) Sees(database int) bool { return p.MayWith(ViewDatabases, database) }
 
-// SeesAll reports whether all databases exist for the principal.
+// SeesAll reports whether all databases are visible to the principal.
 func (p *Principal) SeesAll() bool { return p.MayEverywhere(ViewDatabases) }

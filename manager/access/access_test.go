@@ -58,8 +58,8 @@ func TestTable(t *testing.T) {
 			}
 		}
 	}
-	if known != len(who) {
-		t.Errorf("the documentation has %d of %d rights", known, len(who))
+	if known != len(rolesWith) {
+		t.Errorf("the documentation has %d of %d rights", known, len(rolesWith))
 	}
 	if got := Strongest([]Management{DBViewer, ClusterMember, None}); got != ClusterMember || Strongest(nil) != None {
 		t.Errorf("the strongest is %s", got)

@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// Right is what one needs for a request.
+// Right is a permission that a request requires.
 type Right string
 
-// The rights. ViewX is to see, the others are to change something.
+// The permissions. Those whose names begin with View are read-only.
 const (
 	ViewCluster     Right = "view_cluster_info"
 	ViewNodes       Right = "view_all_nodes_info"
@@ -40,7 +40,7 @@ const (
 	UpdateACL       Right = "update_redis_acl"
 	DeleteACL       Right = "delete_redis_acl"
 	ConfigureLDAP   Right = "config_ldap"
-	OwnAccount      Right = "own_account" // everybody has that who may log in to the managers
+	OwnAccount      Right = "own_account" // held by everyone who may log in to the managers
 
 	ViewStats        Right = "view_all_bdb_stats"
 	ViewAlerts       Right = "view_all_bdbs_alerts"
@@ -59,10 +59,11 @@ const (
 	ViewClusterStats Right = "view_cluster_stats"
 )
 
-// Management is what a role allows with the cluster itself. What its users may do with the data of databases is another question: see package state.
+// Management is a role's level of access to cluster management. Access to the data in databases is
+// separate: see package state.
 type Management string
 
-// The seven kinds, with the words of Redis Enterprise.
+// The management levels, named as in Redis Enterprise.
 const (
 	None          Management = "none" // no access to the managers at all
 	DBViewer      Management = "db_viewer"
@@ -73,18 +74,19 @@ const (
 	Admin         Management = "admin"
 )
 
-// Managements are all kinds, those who may least first.
+// Managements lists all levels, the least privileged first.
 var Managements = []Management{None, DBViewer, DBMember, ClusterViewer, ClusterMember, UserManager, Admin}
 
 var (
-	all     = []Management{DBViewer, DBMember, ClusterViewer, ClusterMember, UserManager, Admin} // but None, who never asks
-	members = []Management{DBMember, ClusterMember, Admin}
-	people  = []Management{UserManager, Admin}
-	admins  = []Management{Admin}
+	// all omits None, which cannot log in.
+	all        = []Management{DBViewer, DBMember, ClusterViewer, ClusterMember, UserManager, Admin}
+	members    = []Management{DBMember, ClusterMember, Admin}
+	userAdmins = []Management{UserManager, Admin}
+	admins     = []Management{Admin}
 )
 
-// who has each right. This is the only place that says it.
-var who = map[Right][]Management{
+// rolesWith maps each permission to the levels that have it. No other code assigns permissions.
+var rolesWith = map[Right][]Management{
 	ViewCluster: all, ViewNodes: all, ViewDatabases: all, ViewShards: all, ViewActions: all, ViewLicense: all, ViewModules: all, ViewRoles: all, ViewACLs: all,
 	OwnAccount: all, ViewStats: all, ViewClusterStats: all, ViewAlerts: all,
 	ViewLog:        {DBMember, ClusterViewer, ClusterMember, UserManager, Admin},
@@ -92,25 +94,25 @@ var who = map[Right][]Management{
 	ViewMetrics:    {ClusterViewer, ClusterMember, Admin},
 	CreateDatabase: members, UpdateDatabase: members, DeleteDatabase: members, UpgradeDatabase: members, MoveShard: members, FailOverShard: members,
 	UpdateAlerts: members, ExportDatabase: members, ImportDatabase: members,
-	ViewUsers: people, CreateUser: people, UpdateUser: people, DeleteUser: people,
-	CreateRole: people, UpdateRole: people, DeleteRole: people, CreateACL: people, UpdateACL: people, DeleteACL: people,
-	ViewLDAP: people, ViewSSO: people, ConfigureLDAP: people, InstallLicense: people,
+	ViewUsers: userAdmins, CreateUser: userAdmins, UpdateUser: userAdmins, DeleteUser: userAdmins,
+	CreateRole: userAdmins, UpdateRole: userAdmins, DeleteRole: userAdmins, CreateACL: userAdmins, UpdateACL: userAdmins, DeleteACL: userAdmins,
+	ViewLDAP: userAdmins, ViewSSO: userAdmins, ConfigureLDAP: userAdmins, InstallLicense: userAdmins,
 	UpdateCluster: admins, UpdateNode: admins, ActOnNode: admins, CancelNode: admins, ActOnCluster: admins, CancelCluster: admins, ConfigureSSO: admins,
 }
 
-// Known reports whether there is such a right.
-func (r Right) Known() bool { return who[r] != nil }
+// Known reports whether the permission exists.
+func (r Right) Known() bool { return rolesWith[r] != nil }
 
-// Looks reports whether one changes nothing by this right.
+// Looks reports whether the permission is read-only.
 func (r Right) Looks() bool { return strings.HasPrefix(string(r), "view_") }
 
-// May reports whether roles of this kind have a right.
-func (m Management) May(r Right) bool { return slices.Contains(who[r], m) }
+// May reports whether this level has a permission.
+func (m Management) May(r Right) bool { return slices.Contains(rolesWith[r], m) }
 
-// Rights returns those that roles of this kind have, in the order of their names.
+// Rights returns the permissions of this level, sorted by name.
 func (m Management) Rights() []Right {
 	rights := []Right{}
-	for r, has := range who {
+	for r, has := range rolesWith {
 		if slices.Contains(has, m) {
 			rights = append(rights, r)
 		}
@@ -119,13 +121,13 @@ func (m Management) Rights() []Right {
 	return rights
 }
 
-// Limitable reports whether a role of this kind can be about some databases only.
+// Limitable reports whether a role of this level can be restricted to some databases.
 func (m Management) Limitable() bool { return m == DBMember || m == DBViewer }
 
-// Governs reports whether this kind decides who may do what: whoever has such a role can give himself every other one.
+// Governs reports whether this level can edit users, and can thus grant itself any other role.
 func (m Management) Governs() bool { return m.May(UpdateUser) }
 
-// Strongest returns the one of several kinds that is shown where there is room for one.
+// Strongest returns the most privileged level, for display where only one level fits.
 func Strongest(of []Management) Management {
 	best := 0
 	for _, m := range of {
