@@ -10,18 +10,19 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// awayAfter is for how long a machine is away until a job there has failed that wouldn't begin again. If it runs all the same its machine ends it when it
-// comes back.
+// awayAfter is how long a machine may be unreachable before its non-restartable jobs are marked as
+// failed. If such a job is still running, the machine stops it after reconnecting.
 const awayAfter = 5 * time.Minute
 
-// Away has jobs fail whose machines stay away: people would wait for them.
+// Away returns the task that fails the jobs of unreachable machines, so that users do not wait for
+// them indefinitely.
 func Away(c Cluster) control.Task {
 	return control.Task{
 		Name: "fail the jobs of an unreachable machine", Of: (*state.State).MachineIDs,
-		Due: func(s *state.State, id int) bool { return len(givenUp(s, id)) > 0 },
+		Due: func(s *state.State, id int) bool { return len(abandonedJobs(s, id)) > 0 },
 		Step: func(ctx context.Context, _ *state.State, id int) error {
 			_, err := c.Change(ctx, "", func(s *state.State) (events []system.Event, err error) {
-				for _, a := range givenUp(s, id) {
+				for _, a := range abandonedJobs(s, id) {
 					why := fmt.Sprintf("node %d, which ran the job, has been unreachable since %s", id, s.Machines[id].Absent.Format(time.DateTime))
 					if a.Kind == Import {
 						why += "; the import may already have changed the data"
@@ -36,8 +37,9 @@ func Away(c Cluster) control.Task {
 	}
 }
 
-// givenUp returns the jobs of a machine that nobody should wait for any more.
-func givenUp(s *state.State, machine int) (all []*state.Action) {
+// abandonedJobs returns a machine's running, non-restartable jobs if the machine has been
+// unreachable for awayAfter.
+func abandonedJobs(s *state.State, machine int) (all []*state.Action) {
 	at := s.Machines[machine]
 	if at == nil || at.Absent.IsZero() || time.Since(at.Absent) < awayAfter {
 		return nil

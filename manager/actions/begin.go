@@ -13,31 +13,34 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// Cluster is the cluster's state, as far as jobs need it.
+// Cluster gives jobs access to the cluster's state.
 type Cluster interface {
-	// State returns what is known now. Nobody changes it.
+	// State returns the last known state, which must not be modified.
 	State() *state.State
-	// Machine returns the number of this machine.
+	// Machine returns the ID of this machine.
 	Machine() int
-	// Change edits the state, and returns the new one when it is stored. Without events there is nothing to change.
+	// Change commits an edit and returns the new state. If edit returns nil events, nothing is
+	// stored.
 	Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error)
 }
 
-// Request is what somebody wants a job for.
+// Request describes a job to start.
 type Request struct {
 	Kind     state.ActionKind
 	Database int // 0: none
-	Machine  int // 0: any that will do
+	Machine  int // 0: any eligible machine
 	Settings map[string]string
 	Who      string
-	Owner    int // the machine whose manager he runs; 0: none
-	// Anywhere: it leaves nothing on the machine, so the one with the fewest jobs takes it, and not rather the one that was asked.
+	Owner    int // the machine whose manager the caller runs (access.Owner); 0: none
+	// Anywhere selects the machine with the fewest jobs instead of preferring the one that received
+	// the request. It suits jobs that leave no local files.
 	Anywhere bool
 }
 
-const maxSetting = 32 << 10 // bytes: keys of several places for backups
+const maxSetting = 32 << 10 // bytes; enough for the keys of several backup locations
 
-// Begin adds a job to the state, and returns it. The manager of its machine starts it. up says which machines answer.
+// Begin stores a job in the state and returns it. The Runner of the assigned machine starts it. up
+// reports whether a machine is reachable.
 func Begin(ctx context.Context, c Cluster, r Request, up func(machine int) bool) (*state.Action, error) {
 	var id string
 	s, err := c.Change(ctx, r.Who, func(s *state.State) ([]system.Event, error) {
@@ -53,7 +56,8 @@ func Begin(ctx context.Context, c Cluster, r Request, up func(machine int) bool)
 	return s.Actions[id], nil
 }
 
-// Add adds a job to a state that is being changed, for who writes more into it than that. own is the machine that was asked.
+// Add is Begin for callers that are already inside a state change. own is the machine that received
+// the request.
 func Add(s *state.State, r Request, own int, up func(machine int) bool) (*state.Action, []system.Event, error) {
 	k := Find(r.Kind)
 	if k == nil {
@@ -89,7 +93,7 @@ func Add(s *state.State, r Request, own int, up func(machine int) bool) (*state.
 	if s.Machines[a.Machine] == nil {
 		return nil, nil, &state.Problem{Code: "node_not_found", Text: fmt.Sprintf("node %d does not exist", a.Machine), Missing: true}
 	}
-	if other := inTheWay(s, &a); other != nil {
+	if other := conflictingJob(s, &a); other != nil {
 		return nil, nil, &state.Problem{Code: "busy", Text: fmt.Sprintf("another %s is already running: %s", other.Kind, other.ID), Busy: true}
 	}
 	if k.Check != nil {
@@ -101,9 +105,10 @@ func Add(s *state.State, r Request, own int, up func(machine int) bool) (*state.
 	return begun, []system.Event{event(begun, "started", "INFO")}, nil
 }
 
-// inTheWay returns the job for which another one has to wait, nil if there is none: a database has one at a time, as some of them change its data. Those
-// that are about none wait for their own kind on the same machine.
-func inTheWay(s *state.State, a *state.Action) *state.Action {
+// conflictingJob returns a running job that prevents a from starting, or nil. A database runs one
+// job at a time, because some jobs change its data. Jobs without a database conflict with jobs of
+// the same kind on the same machine.
+func conflictingJob(s *state.State, a *state.Action) *state.Action {
 	for _, id := range s.ActionIDs() {
 		switch other := s.Actions[id]; {
 		case other.Job == nil || other.Status != state.ActionRunning:
@@ -120,14 +125,15 @@ func inTheWay(s *state.State, a *state.Action) *state.Action {
 	return nil
 }
 
-// choose returns a machine that has all data of a database and answers: the wanted one, or this one, or the one with the least load. 0: there is none.
+// choose selects a reachable machine with a synced member of d, or returns 0. If wanted is not 0,
+// only that machine qualifies. Otherwise it prefers own, and then the lowest load.
 func choose(d *state.Database, wanted, own int, up func(machine int) bool, load func(machine int) int) (best int) {
 	for _, m := range d.Members {
 		if !m.Joined || m.Leaving || wanted != 0 && m.Machine != wanted || m.Machine != own && !up(m.Machine) {
 			continue
 		}
 		if m.Witness && wanted == 0 {
-			continue // it would fetch the data first
+			continue // a witness would have to fetch the data first
 		}
 		if best == 0 || m.Machine == own || best != own && load(m.Machine) < load(best) {
 			best = m.Machine
@@ -136,7 +142,7 @@ func choose(d *state.Database, wanted, own int, up func(machine int) bool, load 
 	return best
 }
 
-// running returns how many jobs a machine has.
+// running counts the unfinished jobs of a machine.
 func running(s *state.State, machine int) (count int) {
 	for _, a := range s.Actions {
 		if a.Job != nil && a.Machine == machine && a.Status == state.ActionRunning {
@@ -146,7 +152,7 @@ func running(s *state.State, machine int) (count int) {
 	return count
 }
 
-// Cancel calls a job off. It ends when its process has.
+// Cancel requests the cancellation of a job. The job ends when its process has exited.
 func Cancel(ctx context.Context, c Cluster, who, id string) (*state.Action, error) {
 	s, err := c.Change(ctx, who, func(s *state.State) ([]system.Event, error) {
 		a := s.Actions[id]
@@ -169,7 +175,7 @@ func Cancel(ctx context.Context, c Cluster, who, id string) (*state.Action, erro
 	return s.Actions[id], nil
 }
 
-// event describes what has happened to a job.
+// event returns a job's event for the cluster log.
 func event(a *state.Action, what, severity string) system.Event {
 	name := string(a.Kind)
 	if k := Find(a.Kind); k != nil {

@@ -13,21 +13,24 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Kind is what a job can do: a command line of this program. What that writes to its standard error is the job's log, and the last line there, with a
-// figure such as 40%, says how far it is. What it writes to its standard output is the result.
+// Kind defines a type of job, which runs a subcommand of this program. The command's standard error
+// is the job's log, whose last line reports progress with a percentage such as 40%. Its standard
+// output is the result.
 type Kind struct {
 	Name state.ActionKind
-	// Events is what the types of its events begin with; "": the name.
+	// Events is the prefix of the job's event types. It defaults to Name.
 	Events string
-	// Settings are what people can say of a job, and what each means. All others are refused.
+	// Settings maps the accepted settings to their descriptions. Other settings are rejected.
 	Settings map[string]string
-	// Check says what is wrong with a request, and may complete the action. It is called while the state is changed. nil: nothing is.
+	// Check validates a request during the state change, and may complete the action. It may be
+	// nil.
 	Check func(s *state.State, r *Request, a *state.Action) error
-	// Args returns the command line, on the machine where the job is to run.
+	// Args returns the command line. It is called on the job's machine.
 	Args func(h *Host, s *state.State, a *state.Action) ([]string, error)
-	// Env is what its environment has besides the manager's; nil: nothing.
+	// Env returns variables to add to the manager's environment. It may be nil.
 	Env func(h *Host, s *state.State, a *state.Action) []string
-	// Result says in a sentence what has come of it. nil: what the command has written.
+	// Result summarizes the command's output in a sentence. If Result and summary are both nil, the
+	// output itself is shown.
 	Result func(output string) string
 	// summary replaces Result for a tool that saves a structured result.
 	summary func(r *report.Result) string
@@ -36,28 +39,29 @@ type Kind struct {
 	// Ended records the outcome in the same state change that ends the action. output is what the
 	// command has written if it succeeded. It may be nil.
 	Ended func(s *state.State, a *state.Action, output string) error
-	// Silent is for how long the command may write nothing before it counts as hanging. 0: for ever.
+	// Silent is how long the command may produce no output before it counts as hung. 0 means no
+	// limit.
 	Silent time.Duration
-	// Again: it begins again if its machine went down in the middle, or its process was killed. Else it has failed then.
+	// Again restarts the job after a machine crash or a killed process. Otherwise the job fails.
 	Again bool
 }
 
-// kinds are all that there are.
+// kinds lists all types of jobs.
 var kinds = []*Kind{
 	{
 		Name:     "backup",
 		Settings: map[string]string{"to": "path on the machine: a single file if it ends in .rdb, otherwise a directory", "force": "true overwrites an existing backup"},
 		Check:    checkBackup, Args: backupArgs, summary: backupResult,
-		Silent: silent,
+		Silent: silenceTimeout,
 	},
 	{
 		Name: Scheduled, Events: "backup",
-		Check: checkScheduled, Args: scheduledArgs, Env: scheduledEnv, summary: backupResult, Silent: silent,
+		Check: checkScheduled, Args: scheduledArgs, Env: scheduledEnv, summary: backupResult, Silent: silenceTimeout,
 	},
 	{
 		Name:     Export,
 		Settings: map[string]string{"to": "destination: a URL, a path, or an object like the API's export_location"},
-		Check:    checkExport, Args: exportArgs, Env: exportEnv, summary: backupResult, Silent: silent,
+		Check:    checkExport, Args: exportArgs, Env: exportEnv, summary: backupResult, Silent: silenceTimeout,
 	},
 	{
 		Name: Import,
@@ -65,22 +69,24 @@ var kinds = []*Kind{
 			"of": "instead of from: ID of the database whose backups to use", "backup": "name of one of its backups; defaults to the newest good one", "time": "restore point in its log archive",
 			"location": "instead of from: a backup location, in which backup, or archive and time, select what is restored", "archive": "name of a log archive in location",
 			SkipUnsupported: "true leaves out the keys that cannot be imported, instead of failing"},
-		Check: checkImport, Args: importArgs, Env: placesEnv, summary: importResult, Silent: silent,
+		Check: checkImport, Args: importArgs, Env: locationsEnv, summary: importResult, Silent: silenceTimeout,
 	},
 	{
-		Name: RestoreTest, Events: "restore_test", Silent: silent,
+		Name: RestoreTest, Events: "restore_test", Silent: silenceTimeout,
 		Check: checkRestoreTest, Args: restoreTestArgs, Env: scheduledEnv, Result: restoreTestResult, Tend: grantMemory, Ended: noteRestoreTest,
 	},
 }
 
-// silent is for how long a backup may say nothing: a server writes a file before it sends the first byte.
-const silent = 10 * time.Minute
+// silenceTimeout is how long a job may produce no output. It is long because a server writes a
+// whole backup file before it sends the first byte.
+const silenceTimeout = 10 * time.Minute
 
-// backupsDir has the backups that people ask for who don't run the manager of the machine.
+// backupsDir is the subdirectory of the manager's directory for backups with relative paths.
 const backupsDir = "backups"
 
-// checkBackup refuses what the command couldn't do. Who runs a machine's manager could write there anyway. Others could gain the rights of that user
-// by a file in the right place, so theirs are all in one directory.
+// checkBackup validates a backup to a local path. Only the system user running the manager may
+// choose any path, since that user can write there anyway. Other users are confined to backupsDir,
+// because writing an arbitrary file could give them that system user's privileges.
 func checkBackup(s *state.State, r *Request, a *state.Action) error {
 	d := s.Databases[r.Database]
 	to := a.Job.Settings["to"]
@@ -106,7 +112,7 @@ func checkBackup(s *state.State, r *Request, a *state.Action) error {
 }
 
 func backupArgs(h *Host, s *state.State, a *state.Action) ([]string, error) {
-	force, _ := strconv.ParseBool(a.Job.Settings["force"]) // it was checked
+	force, _ := strconv.ParseBool(a.Job.Settings["force"]) // validated by checkBackup
 	socket := h.Socket(a.Databases[0])
 	if socket == "" {
 		return nil, errors.New("the machine no longer has a replica of the database")
@@ -133,7 +139,7 @@ func Kinds() (names []state.ActionKind) {
 	return names
 }
 
-// Find returns a kind of job, nil if there is none of that name.
+// Find returns the kind of job with the given name, or nil.
 func Find(name state.ActionKind) *Kind {
 	if i := slices.IndexFunc(kinds, func(k *Kind) bool { return k.Name == name }); i >= 0 {
 		return kinds[i]

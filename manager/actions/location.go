@@ -39,7 +39,7 @@ func checkSelection(r *Request, a *state.Action) error {
 			return state.Invalid("invalid_param", "time: %.40q is not a time in the past, such as 2026-12-21T14:03:20Z", text)
 		}
 	}
-	if err := checkPlaces(r, a, "location"); err != nil {
+	if err := checkLocations(r, a, "location"); err != nil {
 		return err
 	}
 	_, err := selectedLocation(a)
@@ -69,7 +69,7 @@ func selectedLocation(a *state.Action) (*plan.Location, error) {
 func selectionArgs(h *Host, a *state.Action, socket string, l plan.Location) ([]string, error) {
 	settings := a.Job.Settings
 	l.Filename = path.Join(l.Filename, settings["archive"])
-	from, err := h.hand(a, "from", &l, "")
+	from, err := h.locationArg(a, "from", &l, "")
 	args := []string{"restore", "-s", socket, "--flush", "--from", from}
 	if name := settings["backup"]; name != "" {
 		args = append(args, "--series", name)

@@ -15,10 +15,12 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Kinds of jobs that read or write places for backups, with passwords and keys that the managers know. Others on the machine see command lines, so the
-// command gets files that only its user can read, in the job's directory. They are deleted when it has ended.
+// This file defines the jobs that read or write backup locations. Command lines are visible to
+// other users of the machine, so credentials are passed in private files in the job's directory.
+// These files are deleted when the job ends.
 
-// The kinds. Scheduled isn't called backup, though its events are, as managers of earlier releases would take it for one to a path of their own.
+// The kinds of jobs that use backup locations. Scheduled logs "backup" events but has a different
+// name, because managers of earlier releases would mistake it for a backup to a local path.
 const (
 	Scheduled state.ActionKind = "scheduled-backup"
 	Export    state.ActionKind = "export"
@@ -28,12 +30,12 @@ const (
 // SkipUnsupported is the setting of an import that leaves out the keys that cannot be imported.
 const SkipUnsupported = "skip_unsupported"
 
-// secrets returns the directory with what only the command of a job may read.
+// secrets returns the private directory for a job's credentials.
 func (h *Host) secrets(a *state.Action) string {
 	return filepath.Join(h.Dir, jobsDir, a.ID, "secrets")
 }
 
-// socketOf returns where a job finds its database.
+// socketOf returns the socket of the local member of a job's database.
 func (h *Host) socketOf(a *state.Action) (string, error) {
 	if socket := h.Socket(a.Databases[0]); socket != "" {
 		return socket, nil
@@ -41,8 +43,9 @@ func (h *Host) socketOf(a *state.Action) (string, error) {
 	return "", errors.New("the machine no longer has a replica of the database")
 }
 
-// hand writes a place into a file, and returns the argument that stands for it. name is that of the file.
-func (h *Host) hand(a *state.Action, name string, l *plan.Location, below string) (string, error) {
+// locationArg writes a location to the subdirectory name of the job's secrets, and returns the
+// command-line argument that refers to it. below is a path inside the location, or "".
+func (h *Host) locationArg(a *state.Action, name string, l *plan.Location, below string) (string, error) {
 	return l.Hand(filepath.Join(h.secrets(a), name), filepath.Join(h.Dir, backupsDir), below)
 }
 
@@ -65,7 +68,7 @@ func scheduledArgs(h *Host, s *state.State, a *state.Action) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	to, err := h.hand(a, "to", o.Location, "")
+	to, err := h.locationArg(a, "to", o.Location, "")
 	if err != nil {
 		return nil, err
 	}
@@ -83,8 +86,9 @@ func scheduledEnv(h *Host, s *state.State, a *state.Action) []string {
 	return plan.Env(h.secrets(a), plan.Of(s, a.Databases[0]).Location)
 }
 
-// checkPlaces replaces a setting by the places that it names, so that it is known who has named them.
-func checkPlaces(r *Request, a *state.Action, setting string) error {
+// checkLocations validates the locations in a setting and replaces the setting with their parsed
+// form, which records whether the caller was a machine's owner (plan.Location.Owner).
+func checkLocations(r *Request, a *state.Action, setting string) error {
 	if r.Database == 0 {
 		return state.Invalid("missing_bdb_uid", "this job requires a database")
 	}
@@ -100,7 +104,7 @@ func checkPlaces(r *Request, a *state.Action, setting string) error {
 		text = string(quoted)
 	}
 	all := []json.RawMessage{}
-	if json.Unmarshal([]byte(text), &all) != nil { // it is one place
+	if json.Unmarshal([]byte(text), &all) != nil { // a single location
 		all = []json.RawMessage{json.RawMessage(text)}
 	}
 	if len(all) == 0 || len(all) > maxSources {
@@ -122,11 +126,12 @@ func checkPlaces(r *Request, a *state.Action, setting string) error {
 	return err
 }
 
-// maxSources is how many files can be imported at once: as many shards as a database can have, and some.
+// maxSources limits the files of one import. It allows one per shard, with a margin.
 const maxSources = 2 * state.MaxShards
 
-// placesOf returns what checkPlaces has stored, or where the database has backups that is to be restored.
-func placesOf(s *state.State, a *state.Action) (all []*plan.Location, err error) {
+// locationsOf returns the locations stored in a job's settings or, with the setting "of", the
+// backup location of that database.
+func locationsOf(s *state.State, a *state.Action) (all []*plan.Location, err error) {
 	settings := a.Job.Settings
 	if settings["location"] != "" {
 		l, err := selectedLocation(a)
@@ -138,30 +143,32 @@ func placesOf(s *state.State, a *state.Action) (all []*plan.Location, err error)
 		}
 		return nil, fmt.Errorf("database %d no longer has a backup location", of)
 	}
-	err = json.Unmarshal([]byte(settings["from"]+settings["to"]), &all) // there is one of them
+	err = json.Unmarshal([]byte(settings["from"]+settings["to"]), &all) // only one is set
 	if err == nil && len(all) == 0 {
 		err = errors.New("the job's location is no longer known")
 	}
 	return all, err
 }
 
-func placesEnv(h *Host, s *state.State, a *state.Action) []string {
-	all, _ := placesOf(s, a) // Args has read them before
+func locationsEnv(h *Host, s *state.State, a *state.Action) []string {
+	all, _ := locationsOf(s, a) // Args has already reported any error
 	return plan.Env(h.secrets(a), all...)
 }
 
 func exportEnv(h *Host, s *state.State, a *state.Action) []string {
-	return append(placesEnv(h, s, a), report.ExportVariable+"=1")
+	return append(locationsEnv(h, s, a), report.ExportVariable+"=1")
 }
 
-func checkExport(_ *state.State, r *Request, a *state.Action) error { return checkPlaces(r, a, "to") }
+func checkExport(_ *state.State, r *Request, a *state.Action) error {
+	return checkLocations(r, a, "to")
+}
 
 func exportArgs(h *Host, s *state.State, a *state.Action) ([]string, error) {
 	socket, err := h.socketOf(a)
 	if err != nil {
 		return nil, err
 	}
-	all, err := placesOf(s, a)
+	all, err := locationsOf(s, a)
 	if err != nil {
 		return nil, err
 	}
@@ -169,7 +176,7 @@ func exportArgs(h *Host, s *state.State, a *state.Action) ([]string, error) {
 	if strings.HasSuffix(all[0].Shown(), ".rdb") {
 		name = ""
 	}
-	to, err := h.hand(a, "to", all[0], name)
+	to, err := h.locationArg(a, "to", all[0], name)
 	return []string{"backup", "-s", socket, "--to", to}, err
 }
 
@@ -177,7 +184,7 @@ func checkImport(s *state.State, r *Request, a *state.Action) error {
 	if skip, given := a.Job.Settings[SkipUnsupported]; given && skip != "true" && skip != "false" {
 		return state.Invalid("invalid_param", "%s: %.40q must be true or false", SkipUnsupported, skip)
 	}
-	check := func() error { return checkPlaces(r, a, "from") }
+	check := func() error { return checkLocations(r, a, "from") }
 	_, located := a.Job.Settings["location"]
 	switch settings := a.Job.Settings; {
 	case located:
@@ -197,7 +204,8 @@ func checkImport(s *state.State, r *Request, a *state.Action) error {
 	return nil
 }
 
-// CheckStored returns what is wrong with settings of an import that name a backup of a database, whoever answers or is busy.
+// CheckStored validates the settings of an import from a database's backups. It does not check
+// whether machines are reachable or the database is busy.
 func CheckStored(s *state.State, settings map[string]string) error {
 	if err := checkNotEmpty(settings); err != nil {
 		return err
@@ -222,14 +230,14 @@ func CheckStored(s *state.State, settings map[string]string) error {
 		return Encrypted(o.Location, o.ArchiveAt(s.Databases[of], moment), "--at", settings["time"])
 	case settings["time"] != "" && (moment.Before(o.ContinuousSince) || moment.After(time.Now())):
 		return state.Invalid("invalid_param", "the archive was enabled at %s, and cannot restore %s: choose a time between then and now", o.ContinuousSince.Format(time.RFC3339), settings["time"])
-	case settings["backup"] != "" && !isOf(o.Series, settings["backup"]):
+	case settings["backup"] != "" && !inSeries(o.Series, settings["backup"]):
 		return state.Invalid("invalid_param", "backup: %.80q is not a backup of %s, whose backup names begin with %s", settings["backup"], s.Databases[of].Wanted.Name, o.Series)
 	}
 	return nil
 }
 
-// isOf reports whether a backup can be one of a series: behind that its name has the time.
-func isOf(series, name string) bool {
+// inSeries reports whether a backup's name has the form SERIES-TIMESTAMP.
+func inSeries(series, name string) bool {
 	at, is := strings.CutPrefix(name, series+"-")
 	return is && strings.Trim(at, "0123456789TZ") == ""
 }
@@ -245,7 +253,7 @@ func storedArgs(h *Host, s *state.State, a *state.Action, socket string, l *plan
 		at, _ := time.Parse(time.RFC3339, a.Job.Settings["time"]) // CheckStored has checked it.
 		below, which = o.ArchiveAt(s.Databases[of], at), []string{"--at", a.Job.Settings["time"]}
 	}
-	from, err := h.hand(a, "from", l, below)
+	from, err := h.locationArg(a, "from", l, below)
 	return append([]string{"restore", "-s", socket, "--flush", "--from", from}, which...), err
 }
 
@@ -263,7 +271,7 @@ func restoreArgs(h *Host, s *state.State, a *state.Action) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := placesOf(s, a)
+	all, err := locationsOf(s, a)
 	if err != nil {
 		return nil, err
 	}
@@ -275,7 +283,7 @@ func restoreArgs(h *Host, s *state.State, a *state.Action) ([]string, error) {
 	}
 	args := []string{"restore", "-s", socket, "--flush"}
 	for i, one := range all {
-		from, err := h.hand(a, fmt.Sprint("from-", i+1), one, "")
+		from, err := h.locationArg(a, fmt.Sprint("from-", i+1), one, "")
 		if err != nil {
 			return nil, err
 		}

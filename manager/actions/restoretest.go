@@ -42,14 +42,14 @@ func restoreTestArgs(h *Host, s *state.State, a *state.Action) ([]string, error)
 		spec.Expected = regexp.MustCompile(regexp.QuoteMeta(o.Series) + `-\d{8}T\d{6}Z`).FindString(good.Text)
 	}
 	var err error
-	if spec.Location, err = h.hand(a, "location", o.Location, ""); err != nil {
+	if spec.Location, err = h.locationArg(a, "location", o.Location, ""); err != nil {
 		return nil, err
 	}
 	if o.Archived() {
 		l := *o.Location
 		spec.ArchiveID = o.Archive(s.Databases[id])
 		l.Filename = filepath.Join(l.Filename, spec.ArchiveID)
-		if spec.Archive, err = h.hand(a, "archive", &l, ""); err != nil {
+		if spec.Archive, err = h.locationArg(a, "archive", &l, ""); err != nil {
 			return nil, err
 		}
 	}

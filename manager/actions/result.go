@@ -40,7 +40,7 @@ func warningEvents(a *state.Action) (all []system.Event) {
 	return all
 }
 
-// backupResult returns where the backup is, and how large.
+// backupResult describes the location and size of a backup.
 func backupResult(r *report.Result) string {
 	b := r.Backup
 	if b == nil {

@@ -21,60 +21,63 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// Each machine's manager has those jobs run that the state has there. A job stays on its machine: nobody else can know whether one that doesn't answer has
-// stopped it, and it must never run twice at once. So one whose machine dies waits for it, or has failed, as its kind says.
+// Each manager runs the jobs that the state assigns to its machine. Jobs never move between
+// machines; the package comment explains why.
 
-// Host is a machine, as far as the command lines of jobs need it.
+// Host describes the local machine, for building the command lines of jobs.
 type Host struct {
-	Dir     string // of the manager
-	Program string // this one
-	// Socket returns where the operator of a database's member here is served, "" if there is none.
+	Dir     string // the manager's directory
+	Program string // the path of this executable
+	// Socket returns the operator socket of a database's local member, or "" if there is none.
 	Socket func(database int) string
 }
 
-// command is how errors of this program begin: people who read them haven't typed it.
-var command = regexp.MustCompile(`^quorate [a-z]+: `)
+// errorPrefix matches the subcommand's name at the start of an error. It is stripped, because the
+// user did not type that command.
+var errorPrefix = regexp.MustCompile(`^quorate [a-z]+: `)
 
 const (
-	follows = 300 * time.Millisecond // the state
-	atOnce  = 2                      // jobs on one machine: the others wait
-	jobsDir = "jobs"
+	pollInterval = 300 * time.Millisecond // between checks of the state
+	maxRunning   = 2                      // jobs per machine; further jobs wait
+	jobsDir      = "jobs"
 )
 
-// Runner has the jobs of one machine run.
+// Runner starts, monitors and cleans up the jobs of one machine.
 type Runner struct {
 	Cluster Cluster
 	Host    Host
-	// Fresh reports whether the state has been read from the system database: what is only in this machine's file may be older than its jobs.
+	// Fresh reports whether the state has been read from the system database. Until then no job
+	// directory is removed, because the local state file may predate the job.
 	Fresh func() bool
 	Log   hclog.Logger
 
-	mu    sync.Mutex
-	busy  map[string]bool
-	said  map[string]string
-	steps sync.WaitGroup
+	mu     sync.Mutex
+	busy   map[string]bool
+	logged map[string]string
+	steps  sync.WaitGroup
 
 	starting sync.Mutex
 }
 
 func (r *Runner) dir(id string) string { return filepath.Join(r.Host.Dir, jobsDir, id) }
 
-// Run works until ctx ends. The jobs go on.
+// Run manages jobs until ctx is canceled. Their processes keep running afterwards.
 func (r *Runner) Run(ctx context.Context) {
 	defer r.steps.Wait()
-	r.busy, r.said = map[string]bool{}, map[string]string{}
+	r.busy, r.logged = map[string]bool{}, map[string]string{}
 	for ctx.Err() == nil {
-		r.look(ctx)
-		retry.Sleep(ctx, follows)
+		r.reconcile(ctx)
+		retry.Sleep(ctx, pollInterval)
 	}
 }
 
-// look has somebody work at each job that isn't as the state says.
-func (r *Runner) look(ctx context.Context) {
+// reconcile starts a step for each job that has a local directory or should run here, unless a step
+// for that job is in progress.
+func (r *Runner) reconcile(ctx context.Context) {
 	s, own := r.Cluster.State(), r.Cluster.Machine()
-	ids, err := here(r.Host.Dir)
+	ids, err := localJobs(r.Host.Dir)
 	if err != nil {
-		r.complain(jobsDir, err)
+		r.logOnce(jobsDir, err)
 	}
 	for id, a := range s.Actions {
 		if a.Job != nil && a.Machine == own && a.Status == state.ActionRunning && !slices.Contains(ids, id) {
@@ -89,9 +92,9 @@ func (r *Runner) look(ctx context.Context) {
 		if taken {
 			continue
 		}
-		r.steps.Go(func() { // ends when the job has been told what to do, at the latest when ctx does
+		r.steps.Go(func() { // ends after one step, or with ctx
 			if err := r.step(ctx, id); err != nil && ctx.Err() == nil {
-				r.complain(id, err)
+				r.logOnce(id, err)
 			}
 			r.mu.Lock()
 			defer r.mu.Unlock()
@@ -100,17 +103,18 @@ func (r *Runner) look(ctx context.Context) {
 	}
 }
 
-// RemoveAll ends all jobs of a manager's directory, and deletes what they have left: the machine isn't in the cluster any more that wanted them.
+// RemoveAll stops all jobs in a manager's directory and deletes their files. It is for a machine
+// that has left its cluster.
 func RemoveAll(ctx context.Context, dir string) error {
-	ids, err := here(dir)
+	ids, err := localJobs(dir)
 	for _, id := range ids {
 		err = errors.Join(err, jobs.Remove(ctx, filepath.Join(dir, jobsDir, id)))
 	}
 	return err
 }
 
-// here returns the jobs of a manager's directory.
-func here(dir string) (ids []string, err error) {
+// localJobs returns the IDs of the jobs in a manager's directory.
+func localJobs(dir string) (ids []string, err error) {
 	entries, err := os.ReadDir(filepath.Join(dir, jobsDir))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
@@ -121,17 +125,17 @@ func here(dir string) (ids []string, err error) {
 	return ids, err
 }
 
-// complain writes into the log why a job can't be worked at, once.
-func (r *Runner) complain(id string, err error) {
+// logOnce logs a job's error unless it repeats the previous one.
+func (r *Runner) logOnce(id string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.said[id] != err.Error() {
-		r.said[id] = err.Error()
+	if r.logged[id] != err.Error() {
+		r.logged[id] = err.Error()
 		r.Log.Error("cannot process a job", "job", id, "reason", err)
 	}
 }
 
-// step does what is next for a job.
+// step compares a job's process with the state, and starts, stops, finishes or removes the job.
 func (r *Runner) step(ctx context.Context, id string) error {
 	s, dir := r.Cluster.State(), r.dir(id)
 	a := s.Actions[id]
@@ -143,13 +147,13 @@ func (r *Runner) step(ctx context.Context, id string) error {
 	}
 	now := jobs.Look(dir)
 	switch k := Find(a.Kind); {
-	case a.Status != state.ActionRunning: // its log stays for as long as it is in the list
+	case a.Status != state.ActionRunning: // keep the log while the action is listed
 		if err := jobs.Stop(ctx, dir); err != nil {
 			return err
 		}
 		return errors.Join(os.RemoveAll(r.Host.secrets(a)), jobs.RemoveTemp(dir))
 	case now.Outcome != nil && now.Outcome.Problem != "":
-		return r.end(ctx, a, state.ActionFailed, command.ReplaceAllString(now.Outcome.Problem, ""))
+		return r.end(ctx, a, state.ActionFailed, errorPrefix.ReplaceAllString(now.Outcome.Problem, ""))
 	case now.Outcome != nil:
 		text := jobs.Clean(strings.TrimSpace(now.Outcome.Output))
 		if k != nil && k.Result != nil {
@@ -181,15 +185,15 @@ func (r *Runner) step(ctx context.Context, id string) error {
 	}
 }
 
-// start has a job begin, unless there are enough of them.
+// start launches a job's process, unless maxRunning jobs are already running.
 func (r *Runner) start(k *Kind, s *state.State, a *state.Action) error {
 	r.starting.Lock()
 	defer r.starting.Unlock()
-	ids, err := here(r.Host.Dir)
+	ids, err := localJobs(r.Host.Dir)
 	if err != nil {
 		return err
 	}
-	if running := slices.DeleteFunc(ids, func(id string) bool { return !jobs.Runs(r.dir(id)) }); len(running) >= atOnce {
+	if running := slices.DeleteFunc(ids, func(id string) bool { return !jobs.Runs(r.dir(id)) }); len(running) >= maxRunning {
 		return nil
 	}
 	args, err := k.Args(&r.Host, s, a)
@@ -204,7 +208,7 @@ func (r *Runner) start(k *Kind, s *state.State, a *state.Action) error {
 	return jobs.Start(r.dir(a.ID), r.Host.Program, spec)
 }
 
-// end writes down what has come of a job.
+// end records a job's outcome in the state.
 func (r *Runner) end(ctx context.Context, a *state.Action, status state.ActionStatus, text string) error {
 	result, output := resultOf(r.dir(a.ID))
 	_, err := r.Cluster.Change(ctx, "", func(s *state.State) ([]system.Event, error) {
@@ -230,7 +234,7 @@ func (r *Runner) end(ctx context.Context, a *state.Action, status state.ActionSt
 	return err
 }
 
-// Status returns how the jobs here are that haven't ended, by their IDs.
+// Status returns the status of this machine's unfinished jobs by ID.
 func (r *Runner) Status() map[string]jobs.Status {
 	all := map[string]jobs.Status{}
 	s := r.Cluster.State()
@@ -245,7 +249,7 @@ func (r *Runner) Status() map[string]jobs.Status {
 	return all
 }
 
-// ReadLog returns the end of what a job here has said.
+// ReadLog returns the tail of a local job's log.
 func (r *Runner) ReadLog(id string, most int64) ([]byte, error) {
 	if a := r.Cluster.State().Actions[id]; a == nil { // the ID comes from a request, and becomes a path
 		return nil, &state.Problem{Code: "action_not_found", Text: "the action does not exist or has expired", Missing: true}

@@ -189,7 +189,7 @@ func TestKilled(t *testing.T) {
 func TestManyJobs(t *testing.T) {
 	h := newHost(t)
 	var ids []string
-	for range 2 * atOnce {
+	for range 2 * maxRunning {
 		ids = append(ids, h.begin("once", `echo run > runs; until [ -e ../../go ]; do sleep 0.01; done`))
 	}
 	running := func() (count int) {
@@ -201,13 +201,13 @@ func TestManyJobs(t *testing.T) {
 		return count
 	}
 	poll.NoError(t, time.Minute, "enough jobs run", func() error {
-		if running() >= atOnce {
+		if running() >= maxRunning {
 			return nil
 		}
 		return fmt.Errorf("%d run", running())
 	})
 	for range 100 {
-		if running() > atOnce {
+		if running() > maxRunning {
 			t.Fatalf("%d run", running())
 		}
 		time.Sleep(5 * time.Millisecond)
@@ -231,7 +231,7 @@ func TestForgotten(t *testing.T) {
 	h.fresh = false
 	h.Set(t, func(s *state.State) { delete(s.Actions, id) })
 	h.manage()
-	for range 2 * follows / (10 * time.Millisecond) {
+	for range 2 * pollInterval / (10 * time.Millisecond) {
 		if !jobs.Runs(h.path(id)) {
 			t.Fatal("it was ended")
 		}
@@ -255,7 +255,7 @@ func TestRemoveAll(t *testing.T) {
 	if err := RemoveAll(t.Context(), h.dir); err != nil {
 		t.Fatal(err)
 	}
-	if ids, err := here(h.dir); len(ids) > 0 || err != nil {
+	if ids, err := localJobs(h.dir); len(ids) > 0 || err != nil {
 		t.Errorf("%v are left, %v", ids, err)
 	}
 	if err := RemoveAll(t.Context(), t.TempDir()); err != nil { // there never were any
