@@ -25,51 +25,55 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Source is such a server: one of its nodes, and a user that may do everything there.
+// Source identifies the server to adopt by one of its nodes and a user with all permissions.
 type Source struct {
 	Address, User, Password string
-	// Own and Authorities are what the server's files say, if it speaks TLS: see tls.go.
+	// Own is the server's TLS certificate and key, and Authorities are its CAs. See tls.go.
 	Own         *state.Identity
 	Authorities string
-	// NewCertificate: clients are to see that of the cluster's machines.
+	// NewCertificate presents the cluster's machine certificates to clients instead of Own.
 	NewCertificate bool
 }
 
-// Server is what is known of it.
+// Server holds what Examine has learned about a source.
 type Server struct {
 	Source
 	Info, Config map[string]string
-	Cluster      bool // mode
+	Cluster      bool // it runs in cluster mode
 	Port, Shards int
 	Used         int64 // bytes of data
 	Nodes        []*state.Former
-	Linked       bool     // its nodes have ports for each other: one that is alone opens its own later
-	Secret       string   // of its nodes; "": it has none
-	Key          string   // of a user that may end its processes, once it is prepared
-	Passwords    []string // of the user default, as SHA-256
-	Closed       bool     // that user is off
+	Linked       bool     // the peer ports are open; a single node opens its port on demand
+	Secret       string   // the nodes' shared secret (masterauth), or ""
+	Key          string   // the password of User, set by Prepare
+	Passwords    []string // SHA-256 hashes of the default user's passwords
+	Closed       bool     // the default user cannot log in
 	TLS          state.FormerTLS
 
 	host string
 }
 
 const (
-	// leastLevel is the feature level from which on a server takes in other nodes and lets one leave by itself.
-	leastLevel = 4
-	// newcomer presents nobody: a server that is alone opens its port for other nodes when one announces itself.
-	newcomer = "0000000000000000000000000000000000000000"
-	// User is the name of the one that the server has while it is adopted. It may end processes and remove nodes, and read no data.
+	// minFeatureLevel is the first feature level at which a server can admit and drain nodes by
+	// itself.
+	minFeatureLevel = 4
+	// placeholderNodeID belongs to no real node. Announcing it makes a single-node server open its
+	// peer port.
+	placeholderNodeID = "0000000000000000000000000000000000000000"
+	// User is the ACL user that the manager creates for the duration of an adoption. It may shut
+	// down and remove nodes, but cannot read data.
 	User = "quorate-manager"
-	// settles is how long a server may take until it is whole after a change of its settings.
-	settles = 10 * time.Second
+	// settleTimeout is how long a server may take to become healthy after a configuration change.
+	settleTimeout = 10 * time.Second
 )
 
 func (f *Server) dial(address string) *redis.Client {
 	var secure *tls.Config
 	if f.TLS.Clients {
 		var err error
-		if secure, err = trusting(f.Own, f.Authorities); err != nil {
-			secure = &tls.Config{VerifyConnection: func(tls.ConnectionState) error { return err }} // meet has looked at it, so never
+		if secure, err = clientTLS(f.Own, f.Authorities); err != nil {
+			// Not expected, because probeTLS has validated the certificate.
+			secure = &tls.Config{VerifyConnection: func(tls.ConnectionState) error { return err }}
 		}
 	}
 	return redis.NewClient(&redis.Options{TLSConfig: secure,
@@ -78,12 +82,12 @@ func (f *Server) dial(address string) *redis.Client {
 	})
 }
 
-// Refuse returns why a server can't become a database.
+// Refuse returns the error for a server that cannot be adopted.
 func Refuse(format string, args ...any) *state.Problem {
 	return state.Invalid("invalid_source", format, args...)
 }
 
-// Examine reads what a server is like, and changes nothing there.
+// Examine reads a server's configuration and checks that it can be adopted. It changes nothing.
 func Examine(ctx context.Context, from Source) (*Server, error) {
 	f := &Server{Source: from}
 	host, port, err := net.SplitHostPort(from.Address)
@@ -91,13 +95,13 @@ func Examine(ctx context.Context, from Source) (*Server, error) {
 		return nil, err
 	}
 	f.host = host
-	if err := f.meet(ctx); err != nil {
+	if err := f.probeTLS(ctx); err != nil {
 		return nil, err
 	}
 	c := f.dial(f.Address)
 	defer c.Close()
 	if f.Info, err = readInfo(ctx, c); err != nil {
-		return nil, f.unanswered(f.Address, err)
+		return nil, f.problemOf(f.Address, err)
 	}
 	switch mode := f.Info["redis_mode"]; {
 	case f.Info["quorate_version"] == "" && f.Info["redis_version"] != "":
@@ -110,13 +114,13 @@ func Examine(ctx context.Context, from Source) (*Server, error) {
 		return nil, &state.Problem{Code: "db_busy", Text: f.Address + " is still loading its data", Busy: true}
 	case f.Info["role"] == "slave":
 		return nil, Refuse("%s replicates from another server: specify that server, or send this one REPLICAOF NO ONE", f.Address)
-	case Number(f.Info["feature_level"]) < leastLevel:
-		return nil, Refuse("%s has feature level %s, but %d is required: install the current release on all its nodes, and make sure that quorate-feature-level does not hold it back", f.Address, f.Info["feature_level"], leastLevel)
+	case Number(f.Info["feature_level"]) < minFeatureLevel:
+		return nil, Refuse("%s has feature level %s, but %d is required: install the current release on all its nodes, and make sure that quorate-feature-level does not hold it back", f.Address, f.Info["feature_level"], minFeatureLevel)
 	}
 	f.Cluster, f.Shards, f.Used = f.Info["redis_mode"] == "cluster", max(1, Number(f.Info["shards"])), int64(Number(f.Info["used_memory"]))
 	if f.Config, err = readPairs(ctx, c, "CONFIG", "GET", "port", "tls-port", "tls-cluster", "tls-replication", "tls-auth-clients", "quorate-client-tls", "quorate-peer-tls-cert-file", "masterauth", "maxmemory", "maxmemory-policy",
 		"appendfsync", "maxclients", "databases", "cluster-databases", "quorate-cross-slot", "protected-mode"); err != nil {
-		return nil, f.unanswered(f.Address, err)
+		return nil, f.problemOf(f.Address, err)
 	}
 	f.Secret = f.Config["masterauth"]
 	if err := f.readTLS(); err != nil {
@@ -138,14 +142,14 @@ func Examine(ctx context.Context, from Source) (*Server, error) {
 	if err := f.readNodes(ctx, c); err != nil {
 		return nil, err
 	}
-	return f, f.checkShown(ctx)
+	return f, f.checkCertificateNames(ctx)
 }
 
-// readUser reads how clients without a name get in.
+// readUser reads the default user, and rejects settings that a managed database cannot preserve.
 func (f *Server) readUser(ctx context.Context, c *redis.Client) error {
 	reply, err := c.Do(ctx, "ACL", "GETUSER", "default").Slice()
 	if err != nil {
-		return f.unanswered(f.Address, err)
+		return f.problemOf(f.Address, err)
 	}
 	user := map[string]string{}
 	for i := 0; i+1 < len(reply); i += 2 {
@@ -165,11 +169,11 @@ func (f *Server) readUser(ctx context.Context, c *redis.Client) error {
 	return nil
 }
 
-// readNodes reads which nodes the server has. One that is alone may not have a name for itself yet.
+// readNodes reads and validates the server's nodes. A single node may not list itself yet.
 func (f *Server) readNodes(ctx context.Context, c *redis.Client) error {
 	now, err := shards.Ask(ctx, c)
 	if err != nil {
-		return f.unanswered(f.Address, err)
+		return f.problemOf(f.Address, err)
 	}
 	f.Nodes, f.Linked = nil, len(now.Nodes) > 0
 	if f.Cluster {
@@ -187,7 +191,7 @@ func (f *Server) readNodes(ctx context.Context, c *redis.Client) error {
 		return &state.Problem{Code: "db_busy", Text: "the server is resharding", Busy: true}
 	}
 	for _, n := range now.Nodes {
-		host, port, _ := net.SplitHostPort(n.Address) // the server has written it
+		host, port, _ := net.SplitHostPort(n.Address) // the server's addresses are well-formed
 		switch {
 		case !n.Up:
 			return Refuse("its node %s is down: start it, or remove it with \"quorate cluster remove\"", n.Address)
@@ -196,15 +200,15 @@ func (f *Server) readNodes(ctx context.Context, c *redis.Client) error {
 		case Number(port) != f.Port || n.PeerPort != f.Port+state.LinkPorts:
 			return Refuse("its node %s uses port %s for clients and %d for other nodes, but all nodes of the database must use %d and %d", n.Address, port, n.PeerPort, f.Port, f.Port+state.LinkPorts)
 		case len(now.Nodes) == 1:
-			host = f.host // it may know itself by a name that only it has
+			host = f.host // its own address may be valid only on its machine
 		}
 		f.Nodes = append(f.Nodes, &state.Former{ID: n.ID, Address: net.JoinHostPort(host, port)})
 	}
 	return nil
 }
 
-// Prepare has the server take in the members, and its nodes' processes end when they have left. All of it can be repeated, and changes nothing
-// for its clients.
+// Prepare configures the server to admit the managed members, and its nodes to exit when they are
+// removed. It is safe to repeat and does not affect clients.
 func (f *Server) Prepare(ctx context.Context) error {
 	if f.Secret == "" {
 		f.Secret = rand.Text()
@@ -216,7 +220,8 @@ func (f *Server) Prepare(ctx context.Context) error {
 		if err := f.run(ctx, n.Address, []any{"CONFIG", "SET", "quorate-when-removed", "exit"}); err != nil {
 			return err
 		}
-		// Who starts it again has it end again. One without a file has nobody who does that by itself.
+		// Persist the setting, so that a removed node exits again if it is restarted. A node
+		// without a configuration file is assumed to have no supervisor that restarts it.
 		if err := f.run(ctx, n.Address, []any{"CONFIG", "REWRITE"}); err != nil && !strings.Contains(err.Error(), "without a config file") {
 			return err
 		}
@@ -225,18 +230,19 @@ func (f *Server) Prepare(ctx context.Context) error {
 	if err := f.run(ctx, f.Address, []any{"ACL", "SETUSER", User, "reset", "on", fmt.Sprintf("#%x", sha256.Sum256([]byte(f.Key))), "+info", "+shutdown", "+cluster|state", "+cluster|drain", "+acl|deluser"}); err != nil {
 		return err
 	}
-	if len(f.Nodes) == 1 && !f.Cluster { // in cluster mode its port for others is open
-		// The members take the server's feature level: that was compared.
-		if err := f.run(ctx, f.Address, []any{"REPLCONF", "quorate-node", newcomer, f.Info["feature_level"], "replica"}); err != nil {
+	if len(f.Nodes) == 1 && !f.Cluster { // in cluster mode the peer port is already open
+		// The members will run at the server's feature level, which was checked earlier.
+		if err := f.run(ctx, f.Address, []any{"REPLCONF", "quorate-node", placeholderNodeID, f.Info["feature_level"], "replica"}); err != nil {
 			return err
 		}
 	}
 	c := f.dial(f.Address)
 	defer c.Close()
-	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) { // it has just changed, and says for a moment that it isn't whole
+	// The server briefly reports itself as incomplete after these changes.
+	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 		err := f.readNodes(ctx, c)
 		var p *state.Problem
-		if !errors.As(err, &p) || !p.Busy || time.Since(began) > settles || ctx.Err() != nil {
+		if !errors.As(err, &p) || !p.Busy || time.Since(began) > settleTimeout || ctx.Err() != nil {
 			return err
 		}
 	}
@@ -251,8 +257,9 @@ func Operator(a *state.Adoption, node *state.Former) *redis.Client {
 	return f.dial(node.Address)
 }
 
-// End has the process of an adopted server's node end, and reports whether it has begun to. Behind the address may be the relay already,
-// and with it a member.
+// End shuts down an original node of an adopted server, and reports whether the shutdown began. It
+// checks the node ID first, because the address may already lead to a managed member through the
+// relay.
 func End(ctx context.Context, a *state.Adoption, node *state.Former) bool {
 	c := Operator(a, node)
 	defer c.Close()
@@ -262,23 +269,24 @@ func End(ctx context.Context, a *state.Adoption, node *state.Former) bool {
 	if err != nil || !strings.Contains(text, "node_id:"+node.ID) {
 		return false
 	}
-	// Without a file: it has no data any more, and a dump.rdb from before may be the owner's last copy.
+	// Do not save: the node is drained, and an existing dump.rdb may be its owner's last backup.
 	err = conn.Do(ctx, "SHUTDOWN", "NOSAVE").Err()
 	var said redis.Error
-	return !errors.As(err, &said) // it doesn't answer when it ends
+	return !errors.As(err, &said) // a successful SHUTDOWN sends no reply
 }
 
 func (f *Server) run(ctx context.Context, address string, command []any) error {
 	c := f.dial(address)
 	defer c.Close()
 	if err := c.Do(ctx, command...).Err(); err != nil {
-		return f.unanswered(address, err)
+		return f.problemOf(address, err)
 	}
 	return nil
 }
 
-// unanswered says what an error of the server means. What it says itself never has a password in it.
-func (f *Server) unanswered(address string, err error) *state.Problem {
+// problemOf converts a connection error or an error reply to an API error. Replies can be quoted,
+// because they never contain passwords.
+func (f *Server) problemOf(address string, err error) *state.Problem {
 	var said redis.Error
 	text := strings.TrimSuffix(err.Error(), ".")
 	switch word, _, _ := strings.Cut(text, " "); {
@@ -302,7 +310,7 @@ func readInfo(ctx context.Context, c *redis.Client) (map[string]string, error) {
 	return ParseInfo(text), err
 }
 
-// ParseInfo reads what a server says of itself, by the names of the fields.
+// ParseInfo parses an INFO reply into its fields.
 func ParseInfo(text string) map[string]string {
 	all := map[string]string{}
 	for l := range strings.Lines(text) {
@@ -322,8 +330,8 @@ func readPairs(ctx context.Context, c *redis.Client, command ...any) (map[string
 	return all, err
 }
 
-// Number reads one that a server has written.
+// Number parses an integer from a server's reply. It returns 0 if the text is not a number.
 func Number(text string) int {
-	n, _ := strconv.Atoi(text) // 0 if it has none
+	n, _ := strconv.Atoi(text)
 	return n
 }

@@ -14,28 +14,29 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// A server that speaks TLS has a private key that nobody sends to anybody. So the manager needs it from whoever has the server adopted: else
-// its clients would see another certificate after that, and refuse it. With the key the members also show the server's nodes a certificate
-// of their own authority until these have left.
+// This file handles the adoption of servers that use TLS. A server never reveals its private key,
+// so the user must supply it. Otherwise clients would see a different certificate after the
+// adoption and reject it. The managed members also present that certificate to the original nodes
+// until those have left.
 //
-// To go without would be possible: TLS could be turned off meanwhile. But who has turned it on doesn't expect data to cross the network in
-// plain text for the time of a command.
+// Turning TLS off during the adoption would be an alternative, but users who enabled it do not
+// expect their data to cross the network unencrypted, even briefly.
 //
-// Whether clients log in by the names in their certificates (tls-auth-clients-user) can't be read from a server: the manual says that they
-// need passwords first.
+// The manager cannot detect whether clients log in by certificate name (tls-auth-clients-user). The
+// manual tells users to give such clients passwords first.
 
-// probed is how long a server may take to answer the first bytes that it gets.
-const probed = 3 * time.Second
+// probeTimeout bounds connecting to a server and waiting for its first response.
+const probeTimeout = 3 * time.Second
 
-// shownBy returns the certificate that clients of an address see, nil if they speak without TLS there.
-func shownBy(ctx context.Context, address string) (*x509.Certificate, error) {
+// certificateAt returns the certificate presented at an address, or nil if it accepts plaintext.
+func certificateAt(ctx context.Context, address string) (*x509.Certificate, error) {
 	plain, err := speaksPlain(ctx, address)
 	if plain || err != nil {
 		return nil, err
 	}
-	// What is sent is a greeting: whom it belongs to is checked before anything else is.
-	d := &tls.Dialer{NetDialer: &net.Dialer{Timeout: probed}, Config: &tls.Config{InsecureSkipVerify: true}}
-	ctx, cancel := context.WithTimeout(ctx, probed)
+	// This connection only performs a handshake. Those that send data verify the certificate.
+	d := &tls.Dialer{NetDialer: &net.Dialer{Timeout: probeTimeout}, Config: &tls.Config{InsecureSkipVerify: true}}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	conn, err := d.DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -45,14 +46,14 @@ func shownBy(ctx context.Context, address string) (*x509.Certificate, error) {
 	return conn.(*tls.Conn).ConnectionState().PeerCertificates[0], nil // a server always has one
 }
 
-// speaksPlain reports whether a server answers without TLS, be it with an error.
+// speaksPlain reports whether a server replies without TLS, even if with an error.
 func speaksPlain(ctx context.Context, address string) (bool, error) {
-	conn, err := (&net.Dialer{Timeout: probed}).DialContext(ctx, "tcp", address)
+	conn, err := (&net.Dialer{Timeout: probeTimeout}).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return false, Refuse("%s is not responding: %v", address, err)
 	}
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(probed)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(probeTimeout)); err != nil {
 		return false, err
 	}
 	first := make([]byte, 1)
@@ -62,9 +63,9 @@ func speaksPlain(ctx context.Context, address string) (bool, error) {
 	return err == nil && (first[0] == '+' || first[0] == '-'), nil
 }
 
-// trusting returns how a manager speaks TLS with a server that was made by hand. As redis-cli does it doesn't compare names: certificates for
-// Redis often have none.
-func trusting(own *state.Identity, authorities string) (*tls.Config, error) {
+// clientTLS returns the TLS configuration for connecting to a manually started server. Like
+// redis-cli, it does not verify host names, which certificates for Redis often lack.
+func clientTLS(own *state.Identity, authorities string) (*tls.Config, error) {
 	c := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true} // verified below
 	var known *x509.Certificate
 	if own != nil {
@@ -95,9 +96,10 @@ func trusting(own *state.Identity, authorities string) (*tls.Config, error) {
 	return c, nil
 }
 
-// meet finds out whether the server's clients speak TLS, and whether there is what the manager needs to do the same.
-func (f *Server) meet(ctx context.Context) error {
-	shown, err := shownBy(ctx, f.Address)
+// probeTLS detects whether the client port uses TLS, and checks that the user has supplied the
+// necessary certificates.
+func (f *Server) probeTLS(ctx context.Context) error {
+	shown, err := certificateAt(ctx, f.Address)
 	if err != nil {
 		return err
 	}
@@ -124,7 +126,8 @@ func (f *Server) meet(ctx context.Context) error {
 	return nil
 }
 
-// readTLS checks how a server speaks TLS, and what the database needs for the same. f.Config is known.
+// readTLS checks that a managed database can take over the TLS settings in f.Config, and sets
+// f.Port and f.TLS.Links.
 func (f *Server) readTLS() error {
 	f.TLS.Links = f.Config["tls-cluster"] == "yes" || f.Config["tls-replication"] == "yes"
 	port, secure := Number(f.Config["port"]), Number(f.Config["tls-port"])
@@ -144,7 +147,7 @@ func (f *Server) readTLS() error {
 	return nil
 }
 
-// Want adds to a database how its clients speak TLS.
+// Want copies the server's client TLS settings into a database's desired configuration.
 func (f *Server) Want(w *state.Wanted) error {
 	if !f.TLS.Clients {
 		return nil
@@ -154,7 +157,7 @@ func (f *Server) Want(w *state.Wanted) error {
 		w.Shown = f.Own
 	}
 	if f.Config["tls-auth-clients"] != "yes" {
-		return nil // "optional" looks at what is shown, and lets everybody in
+		return nil // "optional" also admits clients without a certificate
 	}
 	all, problem := state.Certificates(f.Authorities)
 	if problem != nil {
@@ -164,8 +167,9 @@ func (f *Server) Want(w *state.Wanted) error {
 	return nil
 }
 
-// checkShown returns why clients of one of the server's nodes would refuse what they are to see, nil if they won't.
-func (f *Server) checkShown(ctx context.Context) error {
+// checkCertificateNames verifies that the supplied certificate covers every name in the nodes'
+// current certificates, so that clients will accept it.
+func (f *Server) checkCertificateNames(ctx context.Context) error {
 	if !f.TLS.Clients || f.NewCertificate {
 		return nil
 	}
@@ -174,7 +178,7 @@ func (f *Server) checkShown(ctx context.Context) error {
 		return problem
 	}
 	for _, n := range f.Nodes {
-		was, err := shownBy(ctx, n.Address)
+		was, err := certificateAt(ctx, n.Address)
 		if err != nil {
 			return err
 		}
@@ -188,7 +192,7 @@ func (f *Server) checkShown(ctx context.Context) error {
 	return nil
 }
 
-// namesIn returns those that a certificate is good for.
+// namesIn returns the host names and IP addresses for which a certificate is valid.
 func namesIn(c *x509.Certificate) []string {
 	all := slices.Clone(c.DNSNames)
 	for _, ip := range c.IPAddresses {
