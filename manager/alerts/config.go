@@ -18,22 +18,23 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// The settings of alerts are fields of the cluster in the API, beside those of others. So a request is read in two parts.
+// In the API, alert settings are fields of the cluster object. This file separates them from the
+// other fields of a request, applies them, and formats them for responses.
 
-// alertSettings is the field of the cluster with the settings of its own and its machines' alerts.
+// alertSettings is the cluster's API field for the settings of cluster and machine alerts.
 const alertSettings = "alert_settings"
 
 // automaticTLS is a read-only field of the cluster that is true while smtp_tls_mode is not set.
 // smtp_tls_mode can then read "none", although STARTTLS is used if the server offers it.
 const automaticTLS = "smtp_tls_automatic"
 
-// Wish is what a request to change the cluster says of alerts.
+// Wish is the alert-related part of a request to update the cluster.
 type Wish struct {
 	sender   map[string]json.RawMessage
 	settings json.RawMessage
 }
 
-// senderFields are those of the cluster that say how people are reached.
+// senderFields returns the JSON field names of Sender.
 func senderFields() (names []string) {
 	for f := range reflect.TypeFor[Sender]().Fields() {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
@@ -42,11 +43,12 @@ func senderFields() (names []string) {
 	return names
 }
 
-// Split takes what is about alerts out of a request to change the cluster, and returns the rest. A problem with it is found before anything is changed.
+// Split extracts the alert fields from a request to update the cluster, and returns the remaining
+// body. It validates them on a copy of s, so that an invalid request changes nothing.
 func Split(s *state.State, body []byte) (*Wish, []byte, error) {
 	all := map[string]json.RawMessage{}
 	if route.Decode(body, &all) != nil {
-		return &Wish{}, body, nil // who reads the rest says what is wrong
+		return &Wish{}, body, nil // the parser of the remaining body reports the error
 	}
 	w := &Wish{sender: map[string]json.RawMessage{}, settings: all[alertSettings]}
 	delete(all, alertSettings)
@@ -64,10 +66,10 @@ func Split(s *state.State, body []byte) (*Wish, []byte, error) {
 	return w, rest, err
 }
 
-// edit has a state say what is wanted, and returns what has happened.
+// edit applies the update to s and returns its events.
 func (w *Wish) edit(s *state.State) (happened []system.Event, err error) {
 	if w.settings != nil && string(w.settings) != "null" {
-		text, err := choose(s, 0, w.settings)
+		text, err := updateSettings(s, 0, w.settings)
 		if err != nil {
 			return nil, err
 		}
@@ -78,15 +80,15 @@ func (w *Wish) edit(s *state.State) (happened []system.Event, err error) {
 	was := SenderOf(s)
 	is := *was
 	for _, name := range sortedKeys(w.sender) {
-		if name == "alert_webhook_url" && string(w.sender[name]) == quoted(was.hook()) {
-			continue // it is what the answer had
+		if name == "alert_webhook_url" && string(w.sender[name]) == quoted(was.maskedWebhook()) {
+			continue // the client sent back the masked URL
 		}
 		if err := json.Unmarshal(fmt.Appendf(nil, `{%q:%s}`, name, w.sender[name]), &is); err != nil {
 			return nil, state.Invalid("invalid_param", "%s: invalid value %.40s", name, w.sender[name])
 		}
 	}
 	if is.Host != was.Host && is.Password == was.Password && w.sender["smtp_password"] == nil {
-		is.Password = "" // it belongs to the other server, which would get it
+		is.Password = "" // do not send the old server's password to the new one
 	}
 	if is.Webhook != was.Webhook && w.sender["alert_webhook_token"] == nil {
 		is.Token = ""
@@ -97,7 +99,7 @@ func (w *Wish) edit(s *state.State) (happened []system.Event, err error) {
 	if problem := is.check(); problem != nil {
 		return nil, problem
 	}
-	if err := hurry(s); err != nil {
+	if err := retryNow(s); err != nil {
 		return nil, err
 	}
 	if text := is.differs(was); text != "" {
@@ -106,7 +108,7 @@ func (w *Wish) edit(s *state.State) (happened []system.Event, err error) {
 	return append([]system.Event{}, happened...), s.SetOther(senderField, &is)
 }
 
-// Store changes what the request says.
+// Store commits the update.
 func (w *Wish) Store(ctx context.Context, c Cluster, who string) error {
 	if w.settings == nil && len(w.sender) == 0 {
 		return nil
@@ -115,7 +117,8 @@ func (w *Wish) Store(ctx context.Context, c Cluster, who string) error {
 	return err
 }
 
-// simplify leaves out what is so anyway, and stands there as clients send back what they have got.
+// simplify clears values that equal the defaults. Clients send back the values that they have read,
+// which would otherwise become explicit settings.
 func (o *Sender) simplify() {
 	if o.Mail != nil && *o.Mail {
 		o.Mail = nil
@@ -128,13 +131,13 @@ func (o *Sender) simplify() {
 func quoted(text string) string {
 	b, err := json.Marshal(text)
 	if err != nil {
-		return "" // never: it is a text
+		return "" // unreachable: a string always marshals
 	}
 	return string(b)
 }
 
-// hook returns the webhook as it is shown: the path of such an address often is its password.
-func (o *Sender) hook() string {
+// maskedWebhook returns the webhook's URL without its path, which often contains a secret.
+func (o *Sender) maskedWebhook() string {
 	u, err := url.Parse(o.Webhook)
 	if err != nil || o.Webhook == "" {
 		return ""
@@ -142,7 +145,7 @@ func (o *Sender) hook() string {
 	return u.Scheme + "://" + u.Host + "/..."
 }
 
-// differs says what is different from before, for the log. Of passwords it only says that they are.
+// differs describes the changed fields for the log, without the values of secrets.
 func (o *Sender) differs(was *Sender) string {
 	var all []string
 	shown, before := o.shown(), was.shown()
@@ -157,17 +160,17 @@ func (o *Sender) differs(was *Sender) string {
 	if o.CACert != was.CACert {
 		all = append(all, "smtp_ca_cert changed")
 	}
-	if o.Token != was.Token || o.Webhook != was.Webhook && o.hook() == was.hook() {
+	if o.Token != was.Token || o.Webhook != was.Webhook && o.maskedWebhook() == was.maskedWebhook() {
 		all = append(all, "webhook changed")
 	}
 	return strings.Join(all, "; ")
 }
 
 func (o *Sender) shown() map[string]any {
-	return map[string]any{"email_alerts": o.mails(), "email_from": o.From, "smtp_host": o.Host, "smtp_port": o.port(), "smtp_tls_mode": cmp.Or(o.mode(), plain), "smtp_username": o.Username, "alert_webhook_url": o.hook()}
+	return map[string]any{"email_alerts": o.mails(), "email_from": o.From, "smtp_host": o.Host, "smtp_port": o.port(), "smtp_tls_mode": cmp.Or(o.mode(), plain), "smtp_username": o.Username, "alert_webhook_url": o.maskedWebhook()}
 }
 
-// Shown returns the fields of the cluster that are about alerts.
+// Shown returns the alert-related fields of the API's cluster object.
 func Shown(s *state.State) map[string]any {
 	all, settings := SenderOf(s).shown(), map[string]any{}
 	for _, a := range health.Alerts {
@@ -180,11 +183,11 @@ func Shown(s *state.State) map[string]any {
 		}
 	}
 	all[alertSettings] = settings
-	all["smtp_ca_cert"], all[automaticTLS] = SenderOf(s).CACert, SenderOf(s).TLS == ifThere
+	all["smtp_ca_cert"], all[automaticTLS] = SenderOf(s).CACert, SenderOf(s).TLS == opportunisticTLS
 	return all
 }
 
-// namesOf returns the alerts of databases or, with 0, of the cluster and its machines.
+// namesOf returns the names of database alerts or, for database 0, of cluster and machine alerts.
 func namesOf(database int) (names []string) {
 	for _, a := range health.Alerts {
 		if (a.Scope == health.OfDatabase) == (database != 0) {
@@ -195,5 +198,5 @@ func namesOf(database int) (names []string) {
 	return names
 }
 
-// round leaves of a measured value what people want to read.
+// round rounds a measurement to one decimal place for display.
 func round(f float64) float64 { return math.Round(10*f) / 10 }

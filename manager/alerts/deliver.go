@@ -14,86 +14,87 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// way is how people are told.
-type way struct {
-	name  string // in Alert.Told, and in the field with the message under way
+// channel is a delivery method for alerts: email or webhook.
+type channel struct {
+	name  string // the key in Alert.Told, and the suffix of messageField
 	ready func(o *Sender) bool
-	// to returns who gets a message; nil: nobody wants it.
+	// to returns the recipients of a message, or nil if there are none.
 	to func(s *state.State, lines []Line) []int
-	// connect returns what sends a message to one of those, and what is called at the end.
-	connect func(ctx context.Context, s *state.State) (send sending, end func(), err error)
+	// connect returns a function that sends to one recipient, and one that closes the connection.
+	connect func(ctx context.Context, s *state.State) (send sendFunc, end func(), err error)
 }
 
-// sending sends a message to somebody, and returns why it has failed. A *final error is one that comes again.
-type sending func(ctx context.Context, s *state.State, m *message, to int) error
+// sendFunc sends a message to one recipient. A *permanentError is not retried.
+type sendFunc func(ctx context.Context, s *state.State, m *message, to int) error
 
-// final is why somebody can't get a message, however often it is tried.
-type final struct{ error }
+// permanentError is a delivery failure that retrying cannot fix.
+type permanentError struct{ error }
 
-func (f *final) Unwrap() error { return f.error }
+func (f *permanentError) Unwrap() error { return f.error }
 
-// message is one that is under way.
+// message is a notification that is stored in the state until it has been delivered.
 type message struct {
 	ID    string    `json:"id"`
 	Lines []Line    `json:"lines"`
-	To    []int     `json:"to"` // who hasn't got it yet: users' numbers; 0: the webhook
+	To    []int     `json:"to"` // remaining recipients: user IDs, or 0 for the webhook
 	Began time.Time `json:"began"`
 	Tries int       `json:"tries,omitempty"`
-	Next  time.Time `json:"next,omitzero"` // not before
-	// Sending is since when a manager sends it; zero: none does.
+	Next  time.Time `json:"next,omitzero"` // the earliest retry
+	// Sending is when a manager began the current attempt, or zero between attempts.
 	Sending time.Time `json:"sending,omitzero"`
-	Problem string    `json:"problem,omitempty"` // why it was in vain
+	Problem string    `json:"problem,omitempty"` // why the last attempt failed
 }
 
 const (
 	messageField = "alertmessage:"
-	gatherFor    = 15 * time.Second // what follows from the same fault is in the same message
-	messageEvery = time.Minute      // at the most
-	sendsIn      = 30 * time.Second // then a server hangs
-	// lostAfter is when somebody who said that he sends a message has died.
-	lostAfter     = 2 * time.Minute
-	firstPause    = 10 * time.Second // before a message is tried again, which doubles
-	longestPause  = 10 * time.Minute
-	givenUpAfter  = 24 * time.Hour
-	mostProblem   = 300 // bytes
-	mostRefusions = 5   // that are named
+	batchDelay   = 15 * time.Second // lets alerts with a common cause share a message
+	messageEvery = time.Minute      // minimum interval between messages
+	sendTimeout  = 30 * time.Second // for one attempt, with all its recipients
+	// lostAfter is how long an attempt may stay unfinished before its manager is presumed dead.
+	lostAfter           = 2 * time.Minute
+	firstPause          = 10 * time.Second // before the first retry; doubles each time
+	longestPause        = 10 * time.Minute
+	dropAfter           = 24 * time.Hour
+	maxProblemBytes     = 300
+	maxListedRejections = 5 // per event
 )
 
-// Teller has people be told in one way. Safe for concurrent use.
+// Teller sends alert notifications over one channel. Safe for concurrent use.
 type Teller struct {
 	Cluster Cluster
-	way     way
+	channel channel
 
-	// Owned by the step, of which there is one at a time.
+	// Owned by step, which never runs concurrently.
 	id   string       // of the last message
-	done map[int]bool // who has got that, if the state doesn't say so yet
+	done map[int]bool // its finished recipients, which the state may not record yet
 
 	mu   sync.Mutex
-	last time.Time // when it has sent something; guarded by mu
+	last time.Time // the time of the last delivery; guarded by mu
 }
 
-// ByMail has people be told by mail.
-func ByMail(c Cluster) control.Task { return (&Teller{Cluster: c, way: byMail}).Task() }
+// ByMail returns the task that sends alerts by email.
+func ByMail(c Cluster) control.Task { return (&Teller{Cluster: c, channel: byMail}).Task() }
 
-// ByWebhook has programs and chat systems be told.
-func ByWebhook(c Cluster) control.Task { return (&Teller{Cluster: c, way: byWebhook}).Task() }
+// ByWebhook returns the task that posts alerts to the webhook.
+func ByWebhook(c Cluster) control.Task { return (&Teller{Cluster: c, channel: byWebhook}).Task() }
 
-// Task is what the leading manager does by it.
+// Task returns the leading manager's task for this channel.
 func (t *Teller) Task() control.Task {
-	return control.Task{Name: "send alerts by " + t.way.name, Due: func(s *state.State, _ int) bool { return t.due(s, time.Now()) }, Step: t.step}
+	return control.Task{Name: "send alerts by " + t.channel.name, Due: func(s *state.State, _ int) bool { return t.due(s, time.Now()) }, Step: t.step}
 }
 
-// waiting returns what people don't know yet, if it can wait no longer.
+// waiting returns the alerts whose start or end has not been announced. It returns nil until one of
+// them is batchDelay old and the rate limit allows a message.
 func (t *Teller) waiting(s *state.State, now time.Time) (lines []*Alert) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.way.ready(SenderOf(s)) || now.Sub(t.last) < messageEvery {
+	if !t.channel.ready(SenderOf(s)) || now.Sub(t.last) < messageEvery {
 		return nil
 	}
 	long := false
 	for _, a := range sorted(Stored(s)) {
-		if a.On != a.Told[t.way.name] {
-			lines, long = append(lines, a), long || now.Sub(a.Since) >= gatherFor
+		if a.On != a.Told[t.channel.name] {
+			lines, long = append(lines, a), long || now.Sub(a.Since) >= batchDelay
 		}
 	}
 	if !long {
@@ -104,10 +105,10 @@ func (t *Teller) waiting(s *state.State, now time.Time) (lines []*Alert) {
 
 func (t *Teller) due(s *state.State, now time.Time) bool {
 	m := message{}
-	if !s.Other(messageField+t.way.name, &m) {
+	if !s.Other(messageField+t.channel.name, &m) {
 		return t.waiting(s, now) != nil
 	}
-	return now.After(m.Next) && now.Sub(m.Sending) > lostAfter || !t.way.ready(SenderOf(s))
+	return now.After(m.Next) && now.Sub(m.Sending) > lostAfter || !t.channel.ready(SenderOf(s))
 }
 
 func (t *Teller) step(ctx context.Context, _ *state.State, _ int) error {
@@ -124,17 +125,18 @@ func (t *Teller) step(ctx context.Context, _ *state.State, _ int) error {
 	return stored
 }
 
-// begin has this manager send the message that is under way, or a new one, and returns it in m. That has no ID if there is nothing to send.
+// begin claims the pending message for this manager, or creates a new one, and returns it in m.
+// m.ID is empty if there is nothing to send.
 func (t *Teller) begin(s *state.State, m *message, now time.Time) ([]system.Event, error) {
-	name := messageField + t.way.name
+	name := messageField + t.channel.name
 	if !t.due(s, now) {
 		return nil, nil
 	}
 	if !s.Other(name, m) {
 		for _, a := range t.waiting(s, now) {
-			told := map[string]bool{t.way.name: a.On}
+			told := map[string]bool{t.channel.name: a.On}
 			for way, on := range a.Told {
-				if way != t.way.name {
+				if way != t.channel.name {
 					told[way] = on
 				}
 			}
@@ -144,12 +146,12 @@ func (t *Teller) begin(s *state.State, m *message, now time.Time) ([]system.Even
 			}
 			m.Lines = append(m.Lines, a.line())
 		}
-		m.Began, m.To = now.UTC().Truncate(time.Second), t.way.to(s, m.Lines)
+		m.Began, m.To = now.UTC().Truncate(time.Second), t.channel.to(s, m.Lines)
 		if m.To == nil {
-			return []system.Event{}, nil // nobody wants to know
+			return []system.Event{}, nil // no subscribers
 		}
 		m.ID = state.NewActionID()
-	} else if !t.way.ready(SenderOf(s)) { // somebody has switched it off meanwhile
+	} else if !t.channel.ready(SenderOf(s)) { // the channel was disabled meanwhile
 		m.ID = ""
 		return []system.Event{}, s.SetOther(name, nil)
 	}
@@ -157,14 +159,15 @@ func (t *Teller) begin(s *state.State, m *message, now time.Time) ([]system.Even
 	return []system.Event{}, s.SetOther(name, m)
 }
 
-// send sends a message to all who haven't got it, and returns why some never will. An error is why others may later.
+// send delivers a message to its remaining recipients. refused lists the permanent failures, and
+// err is a failure that can be retried.
 func (t *Teller) send(ctx context.Context, s *state.State, m *message) (refused []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, sendsIn)
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	if t.id != m.ID {
 		t.id, t.done = m.ID, map[int]bool{}
 	}
-	send, end, err := t.way.connect(ctx, s)
+	send, end, err := t.channel.connect(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -174,7 +177,7 @@ func (t *Teller) send(ctx context.Context, s *state.State, m *message) (refused 
 			continue
 		}
 		failed := send(ctx, s, m, to)
-		if f, never := failed.(*final); never {
+		if f, never := failed.(*permanentError); never {
 			refused = append(refused, f.Error())
 		} else if failed != nil {
 			err = failed
@@ -188,26 +191,26 @@ func (t *Teller) send(ctx context.Context, s *state.State, m *message) (refused 
 	return refused, err
 }
 
-// end writes down what has become of a message.
+// end records the outcome of an attempt: it deletes the message or schedules a retry.
 func (t *Teller) end(s *state.State, id string, refused []string, failed error, now time.Time) ([]system.Event, error) {
-	m, name, happened := &message{}, messageField+t.way.name, []system.Event{}
+	m, name, happened := &message{}, messageField+t.channel.name, []system.Event{}
 	if !s.Other(name, m) || m.ID != id {
-		return nil, nil // another manager has taken this one for dead
+		return nil, nil // another manager has taken over the message
 	}
 	if refused != nil {
-		happened = append(happened, system.Event{Type: events.MessageFailed, Text: fmt.Sprintf("cannot send alerts by %s to %d recipient(s): %.*s", t.way.name, len(refused), mostProblem,
-			strings.Join(refused[:min(len(refused), mostRefusions)], "; "))})
+		happened = append(happened, system.Event{Type: events.MessageFailed, Text: fmt.Sprintf("cannot send alerts by %s to %d recipient(s): %.*s", t.channel.name, len(refused), maxProblemBytes,
+			strings.Join(refused[:min(len(refused), maxListedRejections)], "; "))})
 	}
 	m.To = slices.DeleteFunc(m.To, func(to int) bool { return t.done[to] })
 	problem := "timed out"
 	if failed != nil {
-		problem = fmt.Sprintf("%.*s", mostProblem, events.Line(failed.Error()))
+		problem = fmt.Sprintf("%.*s", maxProblemBytes, events.Line(failed.Error()))
 	}
 	switch {
 	case len(m.To) == 0:
 		return happened, s.SetOther(name, nil)
-	case now.Sub(m.Began) > givenUpAfter:
-		happened = append(happened, system.Event{Type: events.MessageFailed, Text: fmt.Sprintf("dropped a message with %d alerts because it could not be sent by %s: %s", len(m.Lines), t.way.name, problem)})
+	case now.Sub(m.Began) > dropAfter:
+		happened = append(happened, system.Event{Type: events.MessageFailed, Text: fmt.Sprintf("dropped a message with %d alerts because it could not be sent by %s: %s", len(m.Lines), t.channel.name, problem)})
 		return happened, s.SetOther(name, nil)
 	}
 	m.Sending, m.Next, m.Problem = time.Time{}, now.Add(min(firstPause<<min(m.Tries, 10), longestPause)).UTC(), problem
@@ -215,9 +218,9 @@ func (t *Teller) end(s *state.State, id string, refused []string, failed error, 
 	return happened, s.SetOther(name, m)
 }
 
-// hurry has messages that couldn't be sent be tried again at once.
-func hurry(s *state.State) error {
-	for _, w := range []way{byMail, byWebhook} {
+// retryNow cancels the backoff of all undelivered messages.
+func retryNow(s *state.State) error {
+	for _, w := range []channel{byMail, byWebhook} {
 		m := message{}
 		if s.Other(messageField+w.name, &m) && !m.Next.IsZero() {
 			m.Next = time.Time{}
@@ -229,9 +232,9 @@ func hurry(s *state.State) error {
 	return nil
 }
 
-// undelivered says of each way that fails since when and why.
+// undelivered describes, for each failing channel, since when and why it fails.
 func undelivered(s *state.State) (all []string) {
-	for _, w := range []way{byMail, byWebhook} {
+	for _, w := range []channel{byMail, byWebhook} {
 		m := message{}
 		if s.Other(messageField+w.name, &m) && m.Tries > 0 {
 			all = append(all, fmt.Sprintf("Sending alerts by %s has been failing since %s UTC: %s.", w.name, m.Began.UTC().Format("15:04"), strings.TrimSuffix(m.Problem, ".")))

@@ -23,8 +23,8 @@ type office struct {
 	hang bool
 }
 
-func (o *office) way() way {
-	return way{name: "mail", ready: func(s *Sender) bool { return s.mails() }, to: readers, connect: func(ctx context.Context, _ *state.State) (sending, func(), error) {
+func (o *office) way() channel {
+	return channel{name: "mail", ready: func(s *Sender) bool { return s.mails() }, to: recipients, connect: func(ctx context.Context, _ *state.State) (sendFunc, func(), error) {
 		return func(ctx context.Context, s *state.State, m *message, to int) error {
 			if o.hang {
 				<-ctx.Done()
@@ -91,7 +91,7 @@ func run(t *testing.T, c *clustertest.Cluster, d time.Duration, managers ...*Tel
 func TestOneMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, o := reached(t), &office{}
-		m := &Teller{Cluster: c, way: o.way()}
+		m := &Teller{Cluster: c, channel: o.way()}
 		all := make([]int, 120)
 		for i := range all {
 			all[i] = i + 1
@@ -113,7 +113,7 @@ func TestLeadersChange(t *testing.T) {
 		c, o := reached(t), &office{}
 		for i := range 10 {
 			raise(t, c, i%2 == 0, 2)
-			run(t, c, 2*time.Minute, &Teller{Cluster: c, way: o.way()}, &Teller{Cluster: c, way: o.way()})
+			run(t, c, 2*time.Minute, &Teller{Cluster: c, channel: o.way()}, &Teller{Cluster: c, channel: o.way()})
 		}
 		if len(o.got) != 10 {
 			t.Errorf("%d messages: %q", len(o.got), o.got)
@@ -127,11 +127,11 @@ func TestLeaderDies(t *testing.T) {
 		c, o := reached(t), &office{}
 		raise(t, c, true, 2)
 		time.Sleep(time.Minute)
-		dead, m := &Teller{Cluster: c, way: o.way()}, &message{}
+		dead, m := &Teller{Cluster: c, channel: o.way()}, &message{}
 		if _, err := c.Change(t.Context(), "", func(s *state.State) ([]system.Event, error) { return dead.begin(s, m, time.Now()) }); err != nil || m.ID == "" {
 			t.Fatal(err, m)
 		}
-		next := &Teller{Cluster: c, way: o.way()}
+		next := &Teller{Cluster: c, channel: o.way()}
 		run(t, c, time.Minute, next)
 		if len(o.got) != 0 {
 			t.Errorf("two send at the same time: %q", o.got)
@@ -147,7 +147,7 @@ func TestLeaderDies(t *testing.T) {
 func TestServerHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, o := reached(t), &office{hang: true}
-		m := &Teller{Cluster: c, way: o.way()}
+		m := &Teller{Cluster: c, channel: o.way()}
 		raise(t, c, true, 2)
 		run(t, c, 10*time.Minute, m)
 		raise(t, c, true, 3)
@@ -158,7 +158,7 @@ func TestServerHangs(t *testing.T) {
 		}
 		o.hang = false
 		c.Set(t, func(s *state.State) { // as when somebody gives another server
-			if err := hurry(s); err != nil {
+			if err := retryNow(s); err != nil {
 				t.Error(err)
 			}
 		})
@@ -176,8 +176,8 @@ func TestServerHangs(t *testing.T) {
 // TestRefused: who can't get mails is in the log once, and holds nobody up. What fails for a day is given up.
 func TestRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, o := reached(t), &office{fail: &final{errors.New("no such user")}}
-		m := &Teller{Cluster: c, way: o.way()}
+		c, o := reached(t), &office{fail: &permanentError{errors.New("no such user")}}
+		m := &Teller{Cluster: c, channel: o.way()}
 		raise(t, c, true, 2)
 		run(t, c, 10*time.Minute, m)
 		if got := c.Happened(t); !slices.Equal(got, []string{"alert_message_failed"}) {

@@ -65,7 +65,7 @@ func openJournal(m Member, file string, warn func(string, error)) *journal {
 	}
 	// The process that was sending these messages has ended, so do not wait for it.
 	saved := &state.State{Others: r.Fields}
-	for _, w := range []way{byMail, byWebhook} {
+	for _, w := range []channel{byMail, byWebhook} {
 		if pending := (message{}); saved.Other(messageField+w.name, &pending) {
 			pending.Sending = time.Time{}
 			if err := saved.SetOther(messageField+w.name, &pending); err != nil {
@@ -216,7 +216,7 @@ func (r *outageRecord) mergeInto(s *state.State, machine int, now time.Time) ([]
 			return nil, err
 		}
 	}
-	for _, w := range []way{byMail, byWebhook} {
+	for _, w := range []channel{byMail, byWebhook} {
 		if err := mergeMessage(s, local, messageField+w.name); err != nil {
 			return nil, err
 		}
@@ -234,7 +234,7 @@ func mergeAlert(stored, local *Alert) *Alert {
 	if stored.On {
 		result = *stored
 	}
-	for _, w := range []way{byMail, byWebhook} {
+	for _, w := range []channel{byMail, byWebhook} {
 		told[w.name] = stored.Told[w.name] || local.Told[w.name]
 	}
 	result.Told = told
@@ -247,7 +247,7 @@ func mergeMessage(s, local *state.State, field string) error {
 	if !local.Other(field, &m) {
 		return nil
 	}
-	if s.Other(field, &pending) { // there is only one message per way
+	if s.Other(field, &pending) { // there is only one message per channel
 		m.ID, m.Lines = state.NewActionID(), append(pending.Lines, m.Lines...)
 		m.To = slices.Compact(slices.Sorted(slices.Values(append(pending.To, m.To...))))
 	}

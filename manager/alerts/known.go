@@ -18,19 +18,21 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// Source is who knows how machines and databases are.
+// Source provides the status of machines and databases.
 type Source interface {
-	// Survey asks all machines, or returns what they have just said.
+	// Survey queries all machines, or returns a recent result.
 	Survey(ctx context.Context) *survey.Survey
-	// Unserved returns why clients of a database aren't served as machines are away, "" if they are.
+	// Unserved explains why unreachable machines make a database unavailable. It returns "" if the
+	// database is available.
 	Unserved(ctx context.Context, s *state.State, d *state.Database) string
-	// Measured returns the last figures; nil: there are none yet.
+	// Measured returns the latest metrics, or nil if there are none yet.
 	Measured() *figures.Last
-	// Regions returns how these are, by the IDs of databases.
+	// Regions returns the status of regions by database ID.
 	Regions(ctx context.Context) map[int]*roster.Status
 }
 
-// Known gathers what health looks at. s has what exists for who asks.
+// Known gathers the input for package health. It covers only the databases in s, which may be
+// filtered by the caller's permissions.
 func Known(ctx context.Context, from Source, s *state.State, now *survey.Survey) *health.Cluster {
 	c := &health.Cluster{Now: time.Now(), AuthorityEnds: state.Ends(s.Cluster.Authority.Certificate), Settings: Of(s), Troubles: undelivered(s)}
 	last := cmp.Or(from.Measured(), &figures.Last{})
@@ -40,11 +42,11 @@ func Known(ctx context.Context, from Source, s *state.State, now *survey.Survey)
 		if at := now.Machines[id]; at != nil {
 			m.Away, m.Version = 0, at.Version
 		} else {
-			m.Away = max(m.Away, time.Second) // else it would count as there
+			m.Away = max(m.Away, time.Second) // 0 would mean reachable
 		}
 		c.Machines = append(c.Machines, m)
 	}
-	busy := map[int]*state.Action{} // with what began first
+	busy := map[int]*state.Action{} // the oldest running action of each database
 	for _, id := range s.ActionIDs() {
 		if a := s.Actions[id]; a.Status == state.ActionRunning && len(a.Databases) > 0 && busy[a.Databases[0]] == nil {
 			busy[a.Databases[0]] = a
@@ -80,11 +82,11 @@ func knownOf(now *survey.Survey, d *state.Database) health.Database {
 	for _, at := range d.Members {
 		if r := now.Machines[at.Machine]; r != nil {
 			server := r.Members[state.ServerName(d.ID, at)]
-			one.Full = one.Full || refuses(server)
+			one.Full = one.Full || outOfMemory(server)
 			one.ArchiveError = cmp.Or(one.ArchiveError, archiveError(server))
 		}
 	}
-	shards := map[string]int{} // by their slots
+	shards := map[string]int{} // index in one.Shards by slot ranges
 	for _, copied := range slices.Concat(now.Shards, now.Witnesses) {
 		if copied.Database != d.ID {
 			continue
@@ -103,12 +105,13 @@ func knownOf(now *survey.Survey, d *state.Database) health.Database {
 	return one
 }
 
-// refuses reports whether a server has no memory for writes left. It counts a little more than the data.
-func refuses(f *host.Figures) bool {
+// outOfMemory reports whether a server has exceeded maxmemory. The server's used_memory includes
+// some overhead beyond the data.
+func outOfMemory(f *host.Figures) bool {
 	if f == nil {
 		return false
 	}
-	used, _ := strconv.ParseInt(f.Info["used_memory"], 10, 64) // 0 of one that is busy with other things
+	used, _ := strconv.ParseInt(f.Info["used_memory"], 10, 64) // 0 if the server was too busy to report
 	most, _ := strconv.ParseInt(f.Info["maxmemory"], 10, 64)
 	return most > 0 && used > most
 }
@@ -122,13 +125,14 @@ func archiveError(f *host.Figures) string {
 	return cmp.Or(f.Info["quorate_archive_last_error"], "the server reports no reason")
 }
 
-// A machine that is started again, or gets another release, is away for a while, and nobody has to be woken for that. Its manager is told to end first, while
-// the rest still runs: then it writes down that this was planned. One that doesn't come back is news later.
+// A reboot or upgrade should not trigger alerts. The manager is asked to stop while the servers
+// still run, and records the stop as planned (NoteStop). An alert follows only if the machine does
+// not return in time.
 
 // restartTakes is how long a planned restart may take.
 const restartTakes = 15 * time.Minute
 
-// stoppedField begins the names of fields with the time when a machine's manager was told to end.
+// stoppedField prefixes the state fields that record when a machine's manager was asked to stop.
 const stoppedField = "stopped:"
 
 func planned(s *state.State, machine int, now time.Time) bool {

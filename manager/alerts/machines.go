@@ -13,10 +13,11 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// machinesField has the numbers of the machines of which people know that they are there.
+// machinesField is the state field with the machine IDs that noteMachines saw last.
 const machinesField = "alertmachines"
 
-// noteMachines has alerts say which machines have come and gone since it was called last, and reports whether that is something new.
+// noteMachines raises alerts for machines that have joined or left since its last call, and reports
+// whether it changed s.
 func noteMachines(s *state.State, now time.Time) (bool, error) {
 	var was []int
 	is := s.MachineIDs()
@@ -48,7 +49,7 @@ func noteMachines(s *state.State, now time.Time) (bool, error) {
 	return true, s.SetOther(machinesField, is)
 }
 
-// NoteStop writes down that the manager of a machine was told to end, so that nobody is woken while it is away.
+// NoteStop records a planned stop of a machine's manager, so that its restart triggers no alert.
 func NoteStop(ctx context.Context, c Cluster, machine int) error {
 	_, err := c.Change(ctx, "", func(s *state.State) ([]system.Event, error) {
 		return []system.Event{{Type: events.MachineStopping, Machine: machine}}, s.SetOther(stoppedField+strconv.Itoa(machine), time.Now().UTC().Truncate(time.Second))
@@ -56,7 +57,7 @@ func NoteStop(ctx context.Context, c Cluster, machine int) error {
 	return err
 }
 
-// forgetStops forgets of machines that are back that they were to end.
+// forgetStops deletes the planned stops that are over a minute old if the machine is reachable.
 func forgetStops(s *state.State, c *health.Cluster) (changed bool, err error) {
 	for _, m := range c.Machines {
 		var at time.Time

@@ -19,12 +19,12 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// byMail is the way of mails: each reader gets one of his own, with what he wants to know.
-var byMail = way{
+// byMail is the email channel. Each recipient gets a separate email with the subscribed alerts.
+var byMail = channel{
 	name:  "mail",
 	ready: func(o *Sender) bool { return o.mails() },
-	to:    readers,
-	connect: func(ctx context.Context, s *state.State) (sending, func(), error) {
+	to:    recipients,
+	connect: func(ctx context.Context, s *state.State) (sendFunc, func(), error) {
 		c, err := dial(ctx, SenderOf(s))
 		if err != nil {
 			return nil, nil, err
@@ -33,33 +33,34 @@ var byMail = way{
 	},
 }
 
-// post is a connection to a mail server. Its log says what was last asked of the server, and so which step fails.
-type post struct {
+// mailConn is a connection to an SMTP server. It also acts as the mail library's logger, which lets
+// it track the commands and name the failed step in errors.
+type mailConn struct {
 	*mail.Client
 	sender *Sender
 	conn   net.Conn
 	smtp   *smtp.Client
-	steps  []string // that were begun: the last one is under way
+	steps  []string // the steps started so far; the last is in progress
 }
 
-// dial connects and logs in. With an error it returns how far it came.
-// It ends with ctx, as does all that follows on the connection.
-func dial(ctx context.Context, o *Sender) (*post, error) {
-	p := &post{sender: o, steps: []string{"connect"}}
+// dial connects and logs in. It returns the mailConn even on error, so that the caller can read its
+// steps. Canceling ctx closes the connection.
+func dial(ctx context.Context, o *Sender) (*mailConn, error) {
+	p := &mailConn{sender: o, steps: []string{"connect"}}
 	secure, err := o.tlsConfig()
 	if err != nil {
 		return p, err
 	}
 	options := []mail.Option{
-		mail.WithPort(o.port()), mail.WithTimeout(sendsIn), mail.WithTLSConfig(secure), mail.WithDebugLog(), mail.WithLogger(p),
-		mail.WithTLSPolicy(map[string]mail.TLSPolicy{plain: mail.NoTLS, startTLS: mail.TLSMandatory, onlyTLS: mail.TLSOpportunistic, ifThere: mail.TLSOpportunistic}[o.mode()]),
+		mail.WithPort(o.port()), mail.WithTimeout(sendTimeout), mail.WithTLSConfig(secure), mail.WithDebugLog(), mail.WithLogger(p),
+		mail.WithTLSPolicy(map[string]mail.TLSPolicy{plain: mail.NoTLS, startTLS: mail.TLSMandatory, onlyTLS: mail.TLSOpportunistic, opportunisticTLS: mail.TLSOpportunistic}[o.mode()]),
 		mail.WithDialContextFunc(func(within context.Context, network, address string) (net.Conn, error) {
 			c, err := (&net.Dialer{Timeout: 10 * time.Second}).DialContext(within, network, address)
 			if err != nil {
 				return nil, err
 			}
-			context.AfterFunc(ctx, func() { _ = c.Close() }) // a server that hangs holds nobody up
-			p.conn = &bounded{Conn: c, left: mostAnswers}
+			context.AfterFunc(ctx, func() { _ = c.Close() }) // interrupts I/O with a hung server
+			p.conn = &bounded{Conn: c, left: maxReplyBytes}
 			if o.mode() != onlyTLS {
 				p.begin("get its greeting")
 				return p.conn, nil
@@ -86,18 +87,17 @@ func dial(ctx context.Context, o *Sender) (*post, error) {
 	return p, nil
 }
 
-// close ends the connection.
-func (p *post) close() {
+func (p *mailConn) close() {
 	if p.smtp != nil {
-		_ = p.smtp.Quit() // all is said
+		_ = p.smtp.Quit() // a failure no longer affects delivery
 	}
 	if p.conn != nil {
 		_ = p.conn.Close() // likewise
 	}
 }
 
-// Debugf notes what the server is asked: see log.Logger.
-func (p *post) Debugf(l log.Log) {
+// Debugf implements log.Logger. It records the step to which an outgoing command belongs.
+func (p *mailConn) Debugf(l log.Log) {
 	if l.Direction != log.DirClientToServer {
 		return
 	}
@@ -105,24 +105,25 @@ func (p *post) Debugf(l log.Log) {
 	if len(words) == 0 {
 		return
 	}
-	if step := asked[strings.ToUpper(words[0])]; step != "" {
+	if step := stepOfCommand[strings.ToUpper(words[0])]; step != "" {
 		p.begin(step)
 	}
 }
 
-// asked are steps by what the server is asked. What logs in isn't in the log.
-var asked = map[string]string{"EHLO": "greet", "HELO": "greet", "STARTTLS": "begin TLS", "AUTH": "log in", "<SMTP": "log in", "MAIL": "name the sender", "RCPT": "name the recipient", "DATA": "hand over the mail"}
+// stepOfCommand maps SMTP commands to step names. "<SMTP" begins the placeholder that the library
+// logs instead of credentials.
+var stepOfCommand = map[string]string{"EHLO": "greet", "HELO": "greet", "STARTTLS": "begin TLS", "AUTH": "log in", "<SMTP": "log in", "MAIL": "name the sender", "RCPT": "name the recipient", "DATA": "hand over the mail"}
 
-func (p *post) begin(step string) {
+func (p *mailConn) begin(step string) {
 	if !slices.Contains(p.steps, step) {
 		p.steps = append(p.steps, step)
 	}
 }
 
-// mostAnswers is how many bytes a mail server may say in all.
-const mostAnswers = 1 << 20
+// maxReplyBytes limits the total size of a mail server's replies on one connection.
+const maxReplyBytes = 1 << 20
 
-// bounded is a connection on which only so much can come.
+// bounded is a connection whose reads fail after a number of bytes.
 type bounded struct {
 	net.Conn
 	left int
@@ -137,61 +138,63 @@ func (b *bounded) Read(to []byte) (int, error) {
 	return n, err
 }
 
-// Infof is Debugf.
-func (p *post) Infof(l log.Log) { p.Debugf(l) }
+// Infof implements log.Logger like Debugf.
+func (p *mailConn) Infof(l log.Log) { p.Debugf(l) }
 
-// Warnf is Debugf.
-func (p *post) Warnf(l log.Log) { p.Debugf(l) }
+// Warnf implements log.Logger like Debugf.
+func (p *mailConn) Warnf(l log.Log) { p.Debugf(l) }
 
-// Errorf is Debugf.
-func (p *post) Errorf(l log.Log) { p.Debugf(l) }
+// Errorf implements log.Logger like Debugf.
+func (p *mailConn) Errorf(l log.Log) { p.Debugf(l) }
 
-// failed says which step fails.
-func (p *post) failed(err error) error {
+// failed adds the server's address and the current step to an error.
+func (p *mailConn) failed(err error) error {
 	where := fmt.Sprintf("mail server %s: cannot %s", net.JoinHostPort(p.sender.Host, fmt.Sprint(p.sender.port())), p.steps[len(p.steps)-1])
-	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, net.ErrClosed) || errors.Is(err, context.DeadlineExceeded) { // it was closed as it was late
+	// ErrClosed is a timeout too: the connection is closed when its context expires.
+	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, net.ErrClosed) || errors.Is(err, context.DeadlineExceeded) {
 		return errors.New(where + ": timed out")
 	}
 	if untrusted := new(tls.CertificateVerificationError); errors.As(err, &untrusted) {
 		return fmt.Errorf("%s: %.120v. Set smtp_ca_cert to its certificate or CA, or smtp_tls_mode to none", where, untrusted.Err)
 	}
-	text, _, _ := strings.Cut(err.Error(), ", affected ") // who gets the mail is known
-	return &unsent{where + ": " + text, err}
+	text, _, _ := strings.Cut(err.Error(), ", affected ") // drop the list of recipients
+	return &sendError{where + ": " + text, err}
 }
 
-// unsent is an error of the library in fewer words.
-type unsent struct {
+// sendError wraps an error of the mail library with a shorter text.
+type sendError struct {
 	text string
 	why  error
 }
 
-func (u *unsent) Error() string { return u.text }
-func (u *unsent) Unwrap() error { return u.why }
+func (u *sendError) Error() string { return u.text }
+func (u *sendError) Unwrap() error { return u.why }
 
-// toUser sends somebody what he wants to know of a message.
-func (p *post) toUser(_ context.Context, s *state.State, m *message, to int) error {
+// toUser emails a user those alerts of a message to which the user subscribes.
+func (p *mailConn) toUser(_ context.Context, s *state.State, m *message, to int) error {
 	u := s.Cluster.UserByID(to)
 	if u == nil {
 		return nil
 	}
 	lines := linesFor(s, u, m.Lines)
 	if lines == nil {
-		return nil // he doesn't want it any more
+		return nil // the user has unsubscribed meanwhile
 	}
 	subject, text := composeFor(s, lines)
 	return p.write(s.Cluster.Name, u.Email, m.ID+"-"+fmt.Sprint(to), subject, text)
 }
 
-// write sends a mail. What people have named is in its text and subject only, which the library encodes.
-func (p *post) write(cluster, to, id, subject, text string) error {
+// write sends one email. Names from alerts appear only in the subject and the body, which the
+// library encodes, so they cannot inject headers.
+func (p *mailConn) write(cluster, to, id, subject, text string) error {
 	m := mail.NewMsg(mail.WithNoDefaultUserAgent())
 	if err := errors.Join(m.From(p.sender.from(cluster)), m.To(to)); err != nil {
-		return &final{fmt.Errorf("%s: %w", events.Line(to), err)}
+		return &permanentError{fmt.Errorf("%s: %w", events.Line(to), err)}
 	}
 	m.Subject(events.Line(subject))
 	m.SetDate()
 	m.SetMessageIDWithValue(id + "@" + cluster)
-	m.SetGenHeader("Auto-Submitted", "auto-generated") // nobody's absence note comes back
+	m.SetGenHeader("Auto-Submitted", "auto-generated") // suppresses out-of-office replies
 	m.SetBodyString(mail.TypeTextPlain, text)
 	err := p.SendWithSMTPClient(p.smtp, m)
 	if err == nil || m.IsDelivered() {
@@ -199,7 +202,7 @@ func (p *post) write(cluster, to, id, subject, text string) error {
 	}
 	err = p.failed(err)
 	if refused := new(mail.SendError); errors.As(err, &refused) && !refused.IsTemp() && refused.ErrorCode() >= 500 {
-		return &final{err}
+		return &permanentError{err}
 	}
 	return err
 }

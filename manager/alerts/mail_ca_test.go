@@ -54,9 +54,9 @@ func TestRelayCertificate(t *testing.T) {
 		mode, trusted string
 		ok            bool
 	}{
-		"self-signed, no setting":     {own, ifThere, "", false},
+		"self-signed, no setting":     {own, opportunisticTLS, "", false},
 		"self-signed, no TLS":         {own, plain, "", true},
-		"self-signed, trusted":        {own, ifThere, ownText, true},
+		"self-signed, trusted":        {own, opportunisticTLS, ownText, true},
 		"self-signed, implicit TLS":   {own, onlyTLS, ownText, true},
 		"self-signed, another is set": {own, startTLS, caText, false},
 		"self-signed, expired":        {expired, startTLS, expiredText, false},

@@ -116,7 +116,7 @@ func TestTry(t *testing.T) {
 		"no mail":      {map[string]string{"": "554 no service"}, "get its greeting", "554"},
 		"not the user": {map[string]string{"RCPT": "550 no such user"}, "name the recipient", "550"},
 		"no sender":    {map[string]string{"MAIL": "553 not you"}, "name the sender", "553"},
-		"too much":     {map[string]string{"": strings.Repeat("220-x\r\n", mostAnswers/5)}, "get its greeting", "replies exceed the size limit"},
+		"too much":     {map[string]string{"": strings.Repeat("220-x\r\n", maxReplyBytes/5)}, "get its greeting", "replies exceed the size limit"},
 	} {
 		o, _ := mailServer(t, one.answers)
 		steps := testMail(t.Context(), o, "cluster.local", "a@b.c", []Line{{On: true, Text: "test"}})
@@ -125,7 +125,7 @@ func TestTry(t *testing.T) {
 		}
 	}
 	o, _ := mailServer(t, nil)
-	o.TLS = ifThere
+	o.TLS = opportunisticTLS
 	if steps := testMail(t.Context(), o, "cluster.local", "a@b.c", nil); !steps[len(steps)-1].OK {
 		t.Errorf("nobody has chosen TLS, and there is none: %+v", steps)
 	}
@@ -152,7 +152,7 @@ func TestSilentServer(t *testing.T) {
 
 // TestWebhook: chat systems get a text whose markup is text, programs the alerts.
 func TestWebhook(t *testing.T) {
-	var got posted
+	var got webhookPayload
 	token, status := "", http.StatusOK
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		token = r.Header.Get("Authorization")
@@ -164,18 +164,18 @@ func TestWebhook(t *testing.T) {
 	defer server.Close()
 	o := &Sender{Webhook: server.URL + "/hooks/secret", Token: "t"}
 	_, text := compose("cluster.local", []Line{{On: true, Text: hostile}})
-	if err := hand(t.Context(), o, &posted{ID: "1", Text: text, Alerts: []Line{{Name: "bdb_size"}}}); err != nil {
+	if err := postWebhook(t.Context(), o, &webhookPayload{ID: "1", Text: text, Alerts: []Line{{Name: "bdb_size"}}}); err != nil {
 		t.Error(err)
 	}
 	if !strings.HasPrefix(got.Text, `&lt;b&gt;x&lt;/b&gt; &lt;!channel&gt;\r\nBcc`) || len(got.Alerts) != 1 || token != "Bearer t" {
 		t.Errorf("%+v %s", got, token)
 	}
 	status = http.StatusInternalServerError
-	if err := hand(t.Context(), o, &posted{}); err == nil || strings.Contains(err.Error(), "secret") {
+	if err := postWebhook(t.Context(), o, &webhookPayload{}); err == nil || strings.Contains(err.Error(), "secret") {
 		t.Errorf("it fails: %v", err)
 	}
 	server.Close()
-	if err := hand(t.Context(), o, &posted{}); err == nil || strings.Contains(err.Error(), "secret") {
+	if err := postWebhook(t.Context(), o, &webhookPayload{}); err == nil || strings.Contains(err.Error(), "secret") {
 		t.Errorf("it is gone: %v", err)
 	}
 }

@@ -11,13 +11,13 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Line is what a message says of one alert.
+// Line is one alert in a message or an API response.
 type Line struct {
 	Name     string       `json:"alert"`
 	Database int          `json:"bdb_uid,omitempty"`
 	Machine  int          `json:"node_uid,omitempty"`
 	On       bool         `json:"state"`
-	Since    time.Time    `json:"time"` // of On
+	Since    time.Time    `json:"time"` // when On last changed
 	Level    health.Level `json:"severity"`
 	Text     string       `json:"text"`
 	Action   string       `json:"action,omitempty"`
@@ -29,8 +29,8 @@ func (a *Alert) line() Line {
 	return Line{Name: a.Name, Database: databaseOf(a), Machine: machineOf(a), On: a.On, Since: a.Since, Level: a.Level, Text: a.Text, Action: a.Action}
 }
 
-// mostLines is how many alerts a message has words for.
-const mostLines = 100
+// maxLines limits the alerts that a message's text lists. The rest are only counted.
+const maxLines = 100
 
 // composeFor is compose with the cause of an outage as the subject, and with the names and addresses
 // of machines.
@@ -75,10 +75,12 @@ func outageSubject(s *state.State, lines []Line) string {
 	return health.Outage(down, unavailable)
 }
 
-// compose returns what people read: a line that says the most important thing, and all of it.
+// compose formats the subject and body of a message. Active alerts precede resolved ones, and the
+// first alert becomes the subject.
 func compose(cluster string, lines []Line) (subject, text string) {
 	var b strings.Builder
-	said := map[string]bool{} // two alerts can have one sentence, as that a database is nearly full and full
+	// Two alerts can share a sentence, such as those for a nearly full and a full database.
+	said := map[string]bool{}
 	for _, began := range []bool{true, false} {
 		for _, l := range lines {
 			sentence := events.Line(l.Text)
@@ -91,7 +93,7 @@ func compose(cluster string, lines []Line) (subject, text string) {
 			if said[sentence] = true; subject == "" {
 				subject = sentence
 			}
-			if len(said) > mostLines {
+			if len(said) > maxLines {
 				continue
 			}
 			fmt.Fprintf(&b, "%s\n", sentence)
@@ -105,7 +107,7 @@ func compose(cluster string, lines []Line) (subject, text string) {
 			fmt.Fprintf(&b, "  %s %s UTC\n\n", word, l.Since.UTC().Format(time.DateTime))
 		}
 	}
-	if more := len(said) - mostLines; more > 0 {
+	if more := len(said) - maxLines; more > 0 {
 		fmt.Fprintf(&b, "And %d more.\n\n", more)
 	}
 	if more := len(said) - 1; more > 0 {

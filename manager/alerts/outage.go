@@ -73,7 +73,7 @@ func NewOutage(m Member, from Source, file string, warn func(text string, why er
 		inspect: func(ctx context.Context, s *state.State) *health.Cluster {
 			return Known(ctx, from, s, from.Survey(ctx))
 		},
-		tellers: []*Teller{{Cluster: j, way: byMail}, {Cluster: j, way: byWebhook}},
+		tellers: []*Teller{{Cluster: j, channel: byMail}, {Cluster: j, channel: byWebhook}},
 	}
 }
 
@@ -114,7 +114,7 @@ func (o *Outage) step(ctx context.Context) error {
 	}
 	var sending sync.WaitGroup
 	for _, t := range o.tellers {
-		sending.Go(func() { // ends within sendsIn
+		sending.Go(func() { // ends within sendTimeout
 			if err := t.step(ctx, nil, 0); err != nil {
 				o.journal.warn("cannot record an alert message", err)
 			}

@@ -46,8 +46,8 @@ func withSurvivor(t *testing.T, test func(*testing.T, *survivor)) {
 func (v *survivor) restart() {
 	v.outage = NewOutage(v, nil, v.file, func(text string, why error) { v.log += fmt.Sprintln(text, why) })
 	v.outage.inspect = func(_ context.Context, s *state.State) *health.Cluster { return v.health(s) }
-	v.outage.tellers = []*Teller{{Cluster: v.outage.journal, way: v.mail.way()}}
-	v.watcher, v.teller = &Watcher{Cluster: v}, &Teller{Cluster: v, way: v.mail.way()}
+	v.outage.tellers = []*Teller{{Cluster: v.outage.journal, channel: v.mail.way()}}
+	v.watcher, v.teller = &Watcher{Cluster: v}, &Teller{Cluster: v, channel: v.mail.way()}
 }
 
 func (v *survivor) health(s *state.State) *health.Cluster {

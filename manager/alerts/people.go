@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// wants reports whether somebody is to get a mail with a line. He has chosen that himself, and may see what it is about.
+// wants reports whether a user subscribes to an alert and may view the object that it concerns.
 func wants(s *state.State, u *state.User, l *Line) bool {
 	if u.Mail.Off || !strings.Contains(u.Email, "@") {
 		return false
@@ -21,7 +21,7 @@ func wants(s *state.State, u *state.User, l *Line) bool {
 	return u.Mail.Cluster && p.May(access.ViewCluster)
 }
 
-// linesFor returns what of a message somebody gets.
+// linesFor returns the alerts that a user should receive.
 func linesFor(s *state.State, u *state.User, all []Line) (own []Line) {
 	for _, l := range all {
 		if wants(s, u, &l) {
@@ -31,8 +31,8 @@ func linesFor(s *state.State, u *state.User, all []Line) (own []Line) {
 	return own
 }
 
-// readers returns the numbers of those who get a mail with any of some lines.
-func readers(s *state.State, all []Line) (ids []int) {
+// recipients returns the IDs of the users who should receive at least one of the alerts.
+func recipients(s *state.State, all []Line) (ids []int) {
 	for _, u := range s.Cluster.UserList() {
 		if linesFor(s, u, all) != nil {
 			ids = append(ids, u.ID)

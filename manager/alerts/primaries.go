@@ -15,22 +15,23 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// Shards are led from elsewhere after each failure, and whenever somebody or the servers themselves balance them. The log has that, too, but a database that
-// is passed to and fro would fill it: so it gets one event in some minutes, which says what is different since the last one.
+// This file logs changes of shard primaries, which follow failures and rebalancing. Flapping
+// primaries would flood the cluster log, so events are rate-limited per database, and each lists
+// the differences from the previous one.
 
-// primariesEvery is how often the log hears of one database.
+// primariesEvery is the minimum interval between two such events for one database.
 const primariesEvery = 10 * time.Minute
 
-// primariesField begins the names of fields that say from where a database's shards are led.
+// primariesField prefixes the state fields that hold each database's primaries.
 const primariesField = "primaries:"
 
-// primaries are the machines that lead the shards of a database, by their slots.
+// primaries records the machine of each shard's primary, keyed by the shard's slot ranges.
 type primaries struct {
 	Led   map[string]int `json:"led"`
 	Noted time.Time      `json:"noted,omitzero"`
 }
 
-// leading returns them as far as somebody leads.
+// leading returns the machines of the live primaries by database ID and slot ranges.
 func leading(now *survey.Survey) map[int]map[string]int {
 	all := map[int]map[string]int{}
 	for _, one := range now.Shards {
@@ -72,7 +73,8 @@ func (w *Watcher) notePrimaries(ctx context.Context, now *survey.Survey) error {
 	return err
 }
 
-// compare returns what is to be known from now on, nil if that is as it was or has to wait, and what the log gets, "" for nothing.
+// compare returns the record to store and the text to log, if any. The record is nil if nothing has
+// changed or the rate limit applies.
 func (p *primaries) compare(led map[string]int, now time.Time) (is *primaries, text string) {
 	if len(led) == 0 {
 		return nil, ""
@@ -87,7 +89,7 @@ func (p *primaries) compare(led map[string]int, now time.Time) (is *primaries, t
 		}
 	}
 	switch {
-	case divided: // into other shards, which are led from where they came to be
+	case divided: // resharded: the primaries of new shards have not moved
 		return &primaries{Led: led, Noted: p.Noted}, ""
 	case moved == nil || now.Sub(p.Noted) < primariesEvery:
 		return nil, ""
@@ -96,6 +98,6 @@ func (p *primaries) compare(led map[string]int, now time.Time) (is *primaries, t
 		moved = append(moved[:6], fmt.Sprintf("and %d more", more))
 	}
 	all := maps.Clone(p.Led)
-	maps.Copy(all, led) // nobody may lead the others for a moment
+	maps.Copy(all, led) // keep the shards that currently have no primary
 	return &primaries{Led: all, Noted: now.UTC().Truncate(time.Second)}, strings.Join(moved, "; ")
 }

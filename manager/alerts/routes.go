@@ -17,9 +17,10 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// Routes are those about alerts, as Redis Enterprise has them, one to see all that hold, and one to try how people are told.
+// Routes returns the alert routes of Redis Enterprise, plus one that lists the active alerts and
+// one that tests delivery.
 func Routes(c Cluster, from Source) []*route.Route {
-	a := &answers{c, from}
+	a := &handlers{c, from}
 	return []*route.Route{
 		{Pattern: "GET /v1/cluster/alerts", Right: access.ViewAlerts, Run: a.of(health.OfCluster)},
 		{Pattern: "GET /v1/cluster/alerts/{alert}", Right: access.ViewAlerts, Run: a.of(health.OfCluster)},
@@ -35,13 +36,14 @@ func Routes(c Cluster, from Source) []*route.Route {
 	}
 }
 
-type answers struct {
+type handlers struct {
 	cluster Cluster
 	from    Source
 }
 
-// known returns the alerts that hold as somebody asks for them: those that people are told of, or all.
-func (a *answers) known(ctx context.Context, r *route.Request) (map[string]*Alert, health.Settings) {
+// known returns the stored alerts. With the query parameter ignore_settings, it evaluates all
+// alerts now, including disabled ones.
+func (a *handlers) known(ctx context.Context, r *route.Request) (map[string]*Alert, health.Settings) {
 	settings := Of(r.State)
 	if ignore, _ := strconv.ParseBool(r.URL.Query().Get("ignore_settings")); !ignore {
 		return Stored(r.State), settings
@@ -61,8 +63,8 @@ func (a *answers) known(ctx context.Context, r *route.Request) (map[string]*Aler
 	return now, settings
 }
 
-// of answers the alerts of the cluster, or of the machine or database that the path names, or one of them.
-func (a *answers) of(scope health.Scope) func(*route.Request) (any, error) {
+// of returns the handler for one or all alerts of the cluster, a machine or a database.
+func (a *handlers) of(scope health.Scope) func(*route.Request) (any, error) {
 	return func(r *route.Request) (any, error) {
 		id := 0
 		var err error
@@ -94,8 +96,8 @@ func (a *answers) of(scope health.Scope) func(*route.Request) (any, error) {
 	}
 }
 
-// all answers the alerts of all machines or databases, by their numbers.
-func (a *answers) all(scope health.Scope) func(*route.Request) (any, error) {
+// all returns the handler for the alerts of all machines or all databases, keyed by ID.
+func (a *handlers) all(scope health.Scope) func(*route.Request) (any, error) {
 	return func(r *route.Request) (any, error) {
 		known, settings := a.known(r.Context(), r)
 		ids, all := r.State.MachineIDs(), map[string]any{}
@@ -109,7 +111,7 @@ func (a *answers) all(scope health.Scope) func(*route.Request) (any, error) {
 	}
 }
 
-// described writes the alerts of an object as Redis Enterprise does.
+// described formats the alerts of an object as Redis Enterprise does.
 func described(s *state.State, scope health.Scope, id int, known map[string]*Alert, settings health.Settings) map[string]any {
 	all := map[string]any{}
 	for _, t := range health.Alerts {
@@ -122,7 +124,7 @@ func described(s *state.State, scope health.Scope, id int, known map[string]*Ale
 		}
 		threshold, on := settings(t, database)
 		now := known[fieldOf(t.Name, id)]
-		for _, one := range known { // of the machines that have come or gone
+		for _, one := range known { // for joins and removals of machines, show the latest
 			if t.Once && one.Name == t.Name && (now == nil || one.Since.After(now.Since)) {
 				now = one
 			}
@@ -135,7 +137,7 @@ func described(s *state.State, scope health.Scope, id int, known map[string]*Ale
 			severity = strings.ToUpper(string(now.Level))
 		}
 		if at.IsZero() {
-			at = time.Now() // nobody is told of it, so nobody has noted since when
+			at = time.Now() // the alert is not stored, so its start is unknown
 		}
 		value := map[string]any{"state": now.On}
 		one := map[string]any{"enabled": on, "state": now.On, "severity": severity, "change_time": at.UTC().Format("2006-01-02T15:04:05Z"), "change_value": value}
@@ -155,19 +157,19 @@ func described(s *state.State, scope health.Scope, id int, known map[string]*Ale
 	return all
 }
 
-// set changes from which values on people hear of a database.
-func (a *answers) set(r *route.Request) (any, error) {
+// set updates the alert settings of a database.
+func (a *handlers) set(r *route.Request) (any, error) {
 	d, err := r.Database()
 	if err != nil {
 		return nil, err
 	}
 	s := r.State.Clone()
-	if _, err = choose(s, d.ID, r.Body); err == nil && !r.Try {
+	if _, err = updateSettings(s, d.ID, r.Body); err == nil && !r.Try {
 		s, err = a.cluster.Change(r.Context(), r.Who.Name, func(s *state.State) ([]system.Event, error) {
 			if s.Databases[d.ID] == nil {
 				return nil, &state.Problem{Code: "db_not_found", Text: fmt.Sprintf("database %d does not exist", d.ID), Missing: true}
 			}
-			text, err := choose(s, d.ID, r.Body)
+			text, err := updateSettings(s, d.ID, r.Body)
 			if err != nil || text == "" {
 				return nil, err
 			}
@@ -181,7 +183,7 @@ func (a *answers) set(r *route.Request) (any, error) {
 }
 
 // active answers GET /v4/cluster/alerts.
-func (a *answers) active(r *route.Request) (any, error) {
+func (a *handlers) active(r *route.Request) (any, error) {
 	all := list(r.State)
 	if lines := all["alerts"].([]Line); slices.ContainsFunc(lines, canRecover) {
 		markRecovering(lines, Known(r.Context(), a.from, r.State, a.from.Survey(r.Context())), r.Who.SeesAll())
@@ -208,7 +210,8 @@ func markRecovering(lines []Line, c *health.Cluster, allDatabases bool) {
 	}
 }
 
-// list returns all alerts that hold and that somebody may know of, the worst first, and how people are told.
+// list returns the active alerts for the objects visible in s, the most severe first, and the
+// status of the delivery channels.
 func list(s *state.State) map[string]any {
 	all := []Line{}
 	for _, a := range sorted(Stored(s)) {
@@ -219,7 +222,7 @@ func list(s *state.State) map[string]any {
 	return map[string]any{"alerts": all, "ways": ways(s), "problems": append([]string{}, undelivered(s)...)}
 }
 
-// Active returns the alerts that hold and that somebody may know of, as the report of a cluster's health has them.
+// Active returns the active alerts for the objects visible in s, formatted for the health report.
 func Active(s *state.State) []any {
 	all := []any{}
 	for _, a := range sorted(Stored(s)) {
@@ -240,7 +243,7 @@ func Active(s *state.State) []any {
 	return all
 }
 
-// ways says in sentences who hears of alerts.
+// ways describes each configured delivery channel in a sentence.
 func ways(s *state.State) []string {
 	o, all := SenderOf(s), []string{}
 	if o.mails() {
@@ -253,7 +256,7 @@ func ways(s *state.State) []string {
 		all = append(all, fmt.Sprintf("Alerts are mailed to %d users through %s.", n, o.Host))
 	}
 	if o.Webhook != "" {
-		all = append(all, "Alerts are posted to the webhook "+o.hook()+".")
+		all = append(all, "Alerts are posted to the webhook "+o.maskedWebhook()+".")
 	}
 	if len(all) == 0 {
 		all = append(all, "Alerts are not sent: no mail server or webhook is configured.")

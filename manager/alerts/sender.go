@@ -10,59 +10,61 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Sender is how people are reached, with the names that Redis Enterprise has for the fields of a cluster.
+// Sender holds the SMTP and webhook settings. Its JSON names are fields of the API's cluster
+// object, and follow Redis Enterprise.
 type Sender struct {
-	// Mail is false if nobody is to get any though there is a mail server.
+	// Mail, if false, disables email even though a mail server is configured.
 	Mail     *bool  `json:"email_alerts,omitempty"`
 	From     string `json:"email_from,omitempty"`
-	Host     string `json:"smtp_host,omitempty"` // "": there is none
-	Port     int    `json:"smtp_port,omitempty"` // 0: the usual one
+	Host     string `json:"smtp_host,omitempty"` // "": no mail server
+	Port     int    `json:"smtp_port,omitempty"` // 0: the default for the TLS mode
 	TLS      string `json:"smtp_tls_mode,omitempty"`
 	Username string `json:"smtp_username,omitempty"`
 	Password string `json:"smtp_password,omitempty"`
 	// CACert has the PEM certificates to trust for the mail server; "": the system's CAs.
 	CACert string `json:"smtp_ca_cert,omitempty"`
-	// Webhook is an address that gets messages as JSON; "": there is none. Token is shown there, if it isn't "".
+	// Webhook is the URL to which messages are posted as JSON, or "". Token is its optional bearer
+	// token.
 	Webhook string `json:"alert_webhook_url,omitempty"`
 	Token   string `json:"alert_webhook_token,omitempty"`
 }
 
-// senderField is the field of the system database with the cluster's.
+// senderField is the state field that holds the Sender.
 const senderField = "alertsender"
 
-// SenderOf returns how people of a cluster are reached.
+// SenderOf returns a cluster's delivery settings.
 func SenderOf(s *state.State) *Sender {
 	o := &Sender{}
 	s.Other(senderField, o)
 	return o
 }
 
-// The ways in which a mail server is spoken to.
+// The values of smtp_tls_mode.
 const (
-	plain    = "none"
-	startTLS = "starttls"
-	onlyTLS  = "tls"
-	ifThere  = "" // TLS if the server has it: nobody has chosen, and there is no password that somebody could read
+	plain            = "none"
+	startTLS         = "starttls"
+	onlyTLS          = "tls"
+	opportunisticTLS = "" // STARTTLS if offered; the default when there is no login to protect
 )
 
-// mails reports whether there are mails.
+// mails reports whether email is configured and enabled.
 func (o *Sender) mails() bool { return o.Host != "" && (o.Mail == nil || *o.Mail) }
 
 func (o *Sender) mode() string {
-	if o.TLS == ifThere && o.Username != "" {
+	if o.TLS == opportunisticTLS && o.Username != "" {
 		return startTLS
 	}
 	return o.TLS
 }
 
 func (o *Sender) port() int {
-	return cmp.Or(o.Port, map[string]int{plain: 25, ifThere: 25, startTLS: 587, onlyTLS: 465}[o.mode()])
+	return cmp.Or(o.Port, map[string]int{plain: 25, opportunisticTLS: 25, startTLS: 587, onlyTLS: 465}[o.mode()])
 }
 
-// from returns who mails come from.
+// from returns the sender address of emails.
 func (o *Sender) from(cluster string) string { return cmp.Or(o.From, "quorate@"+cluster) }
 
-// check returns what is wrong with it, nil if nothing is.
+// check validates the settings.
 func (o *Sender) check() *state.Problem {
 	for name, text := range map[string]string{"smtp_host": o.Host, "smtp_username": o.Username, "smtp_password": o.Password, "alert_webhook_url": o.Webhook, "alert_webhook_token": o.Token} {
 		if len(text) > 2000 || strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r == 0x7f }) {

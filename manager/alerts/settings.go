@@ -11,17 +11,18 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Setting is what somebody has chosen for an alert.
+// Setting is the user's configuration of one alert.
 type Setting struct {
 	Enabled bool `json:"enabled"`
-	// Threshold is in the alert's units; 0: the usual one.
+	// Threshold is in the alert's units. 0 selects the default.
 	Threshold float64 `json:"threshold,omitempty"`
 }
 
-// settingsField begins the names of fields with settings: of a database, or with 0 those of the cluster and its machines.
+// settingsField prefixes the state fields with alert settings. The suffix is a database ID, or 0
+// for the cluster and its machines.
 const settingsField = "alertsettings:"
 
-func chosen(s *state.State, database int) map[string]Setting {
+func storedSettings(s *state.State, database int) map[string]Setting {
 	all := map[string]Setting{}
 	s.Other(settingsField+strconv.Itoa(database), &all)
 	return all
@@ -31,9 +32,9 @@ func chosen(s *state.State, database int) map[string]Setting {
 // of the cluster. It includes secrets, and is meant to be hashed.
 func Configuration(s *state.State, database int) any {
 	if database != 0 {
-		return chosen(s, database)
+		return storedSettings(s, database)
 	}
-	return []any{chosen(s, 0), SenderOf(s)}
+	return []any{storedSettings(s, 0), SenderOf(s)}
 }
 
 // Of returns the settings of a cluster.
@@ -41,7 +42,7 @@ func Of(s *state.State) health.Settings {
 	known := map[int]map[string]Setting{}
 	return func(a *health.Alert, database int) (threshold float64, on bool) {
 		if known[database] == nil {
-			known[database] = chosen(s, database)
+			known[database] = storedSettings(s, database)
 		}
 		threshold, on = health.Usual(a, database)
 		if one, is := known[database][a.Name]; is {
@@ -54,20 +55,21 @@ func Of(s *state.State) health.Settings {
 	}
 }
 
-// wish is what a request says of an alert: true, false, or an object. The threshold is a text, but many send a number.
-type wish struct {
+// settingUpdate is one alert's value in a request: true, false or an object. The API defines the
+// threshold as a string, but many clients send a number.
+type settingUpdate struct {
 	Enabled   *bool
 	Threshold *float64
 }
 
-func (w *wish) UnmarshalJSON(b []byte) error {
+func (w *settingUpdate) UnmarshalJSON(b []byte) error {
 	if json.Unmarshal(b, &w.Enabled) == nil {
 		return nil
 	}
 	var in struct {
 		Enabled   *bool           `json:"enabled"`
 		Threshold json.RawMessage `json:"threshold"`
-		// Requests may bring back what they have got.
+		// Clients may send back these read-only fields.
 		State, Severity, Time, Value, Units json.RawMessage
 	}
 	if json.Unmarshal(b, &in) != nil {
@@ -82,23 +84,24 @@ func (w *wish) UnmarshalJSON(b []byte) error {
 	if err != nil || n < 0 || math.IsNaN(n) || n > 1e15 {
 		return fmt.Errorf("threshold: %.40q must be a number greater than 0", text)
 	}
-	if n > 0 { // 0 is how one is shown that nobody has chosen
+	if n > 0 { // responses show an unset threshold as 0
 		w.Threshold = &n
 	}
 	return nil
 }
 
-// choose changes the settings of a database, or with 0 of the cluster and its machines, and says what is different.
-func choose(s *state.State, database int, body []byte) (changed string, err error) {
+// updateSettings applies a request to the alert settings of a database or, for database 0, of the
+// cluster and its machines. It returns a description of the changes.
+func updateSettings(s *state.State, database int, body []byte) (changed string, err error) {
 	wishes := map[string]json.RawMessage{}
 	if json.Unmarshal(body, &wishes) != nil || wishes == nil {
 		return "", state.Invalid("invalid_param", "alert settings must be an object such as {\"%s\":{\"enabled\":true,\"threshold\":\"80\"}}", namesOf(database)[0])
 	}
-	all := chosen(s, database)
+	all := storedSettings(s, database)
 	for _, name := range sortedKeys(wishes) {
 		a := health.AlertNamed(name)
 		if a == nil || (a.Scope == health.OfDatabase) != (database != 0) {
-			if known := absent[name]; known != "" && isOff(wishes[name]) {
+			if known := unsupportedAlerts[name]; known != "" && isOff(wishes[name]) {
 				continue
 			} else if known != "" {
 				return "", state.Invalid("invalid_param", "%s is not supported: %s", name, known)
@@ -108,7 +111,7 @@ func choose(s *state.State, database int, body []byte) (changed string, err erro
 			}
 			return "", state.Invalid("invalid_param", "unknown alert %.60q: expected one of %v", name, namesOf(database))
 		}
-		w := wish{}
+		w := settingUpdate{}
 		if string(wishes[name]) == "null" {
 			continue
 		}
@@ -125,7 +128,7 @@ func choose(s *state.State, database int, body []byte) (changed string, err erro
 		}
 		switch {
 		case w.Threshold != nil && a.Units == "":
-			now.Threshold = 0 // clients send one for each
+			now.Threshold = 0 // clients also send thresholds for alerts that have none
 		case a.Units == "%" && now.Threshold > 100:
 			return "", state.Invalid("invalid_param", "%s: threshold: %v%% exceeds 100%%", name, now.Threshold)
 		case a.Units != "" && now.Enabled && now.Threshold == 0 && a.Threshold == 0:
@@ -156,16 +159,17 @@ func (o Setting) text(a *health.Alert) string {
 	return fmt.Sprintf("threshold %s %s", number(o.Threshold), a.Units)
 }
 
-// number writes a threshold as the API does.
+// number formats a threshold for the API.
 func number(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }
 
 func isOff(text json.RawMessage) bool {
-	w := wish{}
+	w := settingUpdate{}
 	return w.UnmarshalJSON(text) == nil && (w.Enabled == nil || !*w.Enabled)
 }
 
-// absent are alerts of Redis Enterprise that have no meaning here, and why. To switch them off is no mistake.
-var absent = map[string]string{
+// unsupportedAlerts maps Redis Enterprise alerts that do not apply to Quorate to the reason.
+// Requests that disable them are accepted.
+var unsupportedAlerts = map[string]string{
 	"node_free_flash": "Quorate does not use flash storage", "cluster_flash_overcommit": "Quorate does not use flash storage", "cluster_license_about_to_expire": "Quorate has no license key",
 	"cluster_users_count_approaches_limit": "the number of users is not limited", "cluster_ocsp_query_failed": "Quorate does not use OCSP", "cluster_ocsp_status_revoked": "Quorate does not use OCSP",
 	"cluster_internal_bdb": "use bdb_not_served and the cluster status instead", "node_internal_certs_about_to_expire": "managers renew their certificates automatically",

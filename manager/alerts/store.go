@@ -14,39 +14,41 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// All that is here is in fields of the system database of its own, which managers of earlier releases keep as they are.
+// This package stores its data in separate fields of the system database (State.Others), which
+// managers of earlier releases preserve.
 
 // Cluster is where alerts are kept.
 type Cluster interface {
-	// Change edits the state, and returns the new one when it is stored. Without events, not even an empty list, there is nothing to change.
+	// Change commits an edit and returns the new state. If edit returns nil events, nothing is
+	// stored; an empty slice stores the edit without an event.
 	Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error)
 }
 
-// Alert is one that holds or has held lately.
+// Alert is an active or recently resolved alert.
 type Alert struct {
 	Name   string `json:"name"`             // see health.Alerts
-	Object int    `json:"object,omitempty"` // number of the machine or database; 0: the cluster
+	Object int    `json:"object,omitempty"` // the ID of the machine or database; 0: the cluster
 	On     bool   `json:"on"`
-	// Since is when On has changed.
+	// Since is when On last changed.
 	Since    time.Time    `json:"since"`
 	Level    health.Level `json:"level"`
-	Text     string       `json:"text"` // the sentence with which it began
+	Text     string       `json:"text"` // the description when the alert was raised
 	Action   string       `json:"action,omitempty"`
-	Value    float64      `json:"value,omitempty"` // likewise
-	Limit    float64      `json:"limit,omitempty"` // the threshold then
+	Value    float64      `json:"value,omitempty"` // the measurement at that time
+	Limit    float64      `json:"limit,omitempty"` // the threshold at that time
 	Returned int          `json:"returned,omitempty"`
-	// Told is what the ways of telling people have said last of it: see deliver.go.
+	// Told maps each channel to the value of On that it last announced. See deliver.go.
 	Told map[string]bool `json:"told,omitempty"`
 }
 
-// alertField begins the names of fields with alerts.
+// alertField prefixes the state fields that hold alerts.
 const alertField = "alert:"
 
 func fieldOf(name string, object int) string { return alertField + name + "-" + strconv.Itoa(object) }
 
 func (a *Alert) field() string { return fieldOf(a.Name, a.Object) }
 
-// Type returns what kind of alert it is, nil if only later releases know that.
+// Type returns the alert's definition, or nil if the alert comes from a later release.
 func (a *Alert) Type() *health.Alert {
 	if a.Name == quorumLost.Name {
 		return quorumLost
@@ -54,7 +56,7 @@ func (a *Alert) Type() *health.Alert {
 	return health.AlertNamed(a.Name)
 }
 
-// Stored returns the alerts of a state, by their fields.
+// Stored returns the alerts in a state, keyed by field name.
 func Stored(s *state.State) map[string]*Alert {
 	all := map[string]*Alert{}
 	for name, text := range s.Others {
@@ -66,7 +68,7 @@ func Stored(s *state.State) map[string]*Alert {
 	return all
 }
 
-// sorted returns alerts so that those of an object are together, the worst first.
+// sorted orders alerts by descending severity, then by field name. A lost quorum comes first.
 func sorted(all map[string]*Alert) []*Alert {
 	return slices.SortedStableFunc(maps.Values(all), func(a, b *Alert) int {
 		if first := a.Name == quorumLost.Name; first != (b.Name == quorumLost.Name) { // the cause of the others
@@ -83,7 +85,7 @@ func sorted(all map[string]*Alert) []*Alert {
 	})
 }
 
-// forget deletes what is left of databases that are gone.
+// forget removes the alert settings and recorded primaries of deleted databases.
 func forget(s *state.State) (changed bool) {
 	for name := range s.Others {
 		for _, begin := range []string{settingsField, primariesField} {

@@ -13,15 +13,16 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Step is a part of reaching somebody, and how it went.
+// Step is the result of one stage of a test delivery.
 type Step struct {
 	Way  string `json:"way"`
 	Step string `json:"step"`
 	OK   bool   `json:"ok"`
-	Text string `json:"description,omitempty"` // why not
+	Text string `json:"description,omitempty"` // the error, if any
 }
 
-// test sends a message that says that it is one, by all ways that there are or the one that the request names, and answers which step fails.
+// test sends a test alert over the requested channel, or over all configured ones, and responds
+// with the result of each step.
 func test(r *route.Request) (any, error) {
 	in := struct {
 		Way   string `json:"way"`
@@ -36,7 +37,7 @@ func test(r *route.Request) (any, error) {
 	if in.Way != "" && in.Way != byMail.name && in.Way != byWebhook.name {
 		return nil, state.Invalid("invalid_param", "way: %.40q must be mail or webhook", in.Way)
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), sendsIn)
+	ctx, cancel := context.WithTimeout(r.Context(), sendTimeout)
 	defer cancel()
 	lines := []Line{{Name: "test", On: true, Since: time.Now(), Level: health.Info, Text: "This is a test alert. Alert delivery works."}}
 	if in.Way == byMail.name || in.Way == "" && o.mails() {
@@ -47,7 +48,7 @@ func test(r *route.Request) (any, error) {
 		if u := r.State.Cluster.UserByID(r.Who.User); u != nil {
 			to = cmp.Or(to, u.Email)
 		}
-		if ids := readers(r.State, lines); to == "" && ids != nil { // the caller is the machine's owner
+		if ids := recipients(r.State, lines); to == "" && ids != nil { // the caller is the machine's owner
 			to = r.State.Cluster.UserByID(ids[0]).Email
 		}
 		if !strings.Contains(to, "@") {
@@ -60,7 +61,7 @@ func test(r *route.Request) (any, error) {
 			return nil, state.Invalid("config_error", "no webhook is configured: set the cluster's alert_webhook_url")
 		}
 		subject, text := compose(r.State.Cluster.Name, lines)
-		steps = append(steps, ended(byWebhook.name, []string{"hand over the message"}, hand(ctx, o, &posted{ID: state.NewActionID(), Cluster: r.State.Cluster.Name, Text: subject + "\n\n" + text, Alerts: lines}))...)
+		steps = append(steps, ended(byWebhook.name, []string{"hand over the message"}, postWebhook(ctx, o, &webhookPayload{ID: state.NewActionID(), Cluster: r.State.Cluster.Name, Text: subject + "\n\n" + text, Alerts: lines}))...)
 	}
 	if len(steps) == 0 {
 		return nil, state.Invalid("config_error", "cannot send a test alert: no mail server or webhook is configured")
@@ -78,14 +79,14 @@ func testMail(ctx context.Context, o *Sender, cluster, to string, lines []Line) 
 	return ended(byMail.name, p.steps, err)
 }
 
-// ended returns steps of which the last has ended with an error or none.
+// ended returns the results of the named steps. If err is not nil, the last step has failed.
 func ended(way string, steps []string, err error) (all []Step) {
 	for _, step := range steps {
 		all = append(all, Step{Way: way, Step: step, OK: true})
 	}
 	if err != nil {
 		last := &all[len(all)-1]
-		last.OK, last.Text = false, fmt.Sprintf("%.*s", mostProblem, events.Line(err.Error()))
+		last.OK, last.Text = false, fmt.Sprintf("%.*s", maxProblemBytes, events.Line(err.Error()))
 	}
 	return all
 }

@@ -17,28 +17,29 @@ import (
 
 const (
 	lookEvery = 10 * time.Second
-	// calmFor is for how long a condition has to be gone until its alert is over. Each time that it comes back within an hour that is doubled, up to
-	// longestCalm: so one that comes and goes is one alert, in the log and in mailboxes.
-	calmFor     = time.Minute
-	longestCalm = time.Hour
-	// toldFor is for how long something that has happened once can still be told.
-	toldFor = 24 * time.Hour
-	// keptFor is for how long it is known that an alert held.
+	// resolveDelay is how long a condition must be absent before its alert is resolved. The delay
+	// doubles, up to maxResolveDelay, each time the alert returns within an hour. A flapping
+	// condition thus becomes one long alert.
+	resolveDelay    = time.Minute
+	maxResolveDelay = time.Hour
+	// oneShotLifetime is how long the alert for a one-time event stays active and can be sent.
+	oneShotLifetime = 24 * time.Hour
+	// keptFor is how long a resolved alert is kept.
 	keptFor = 30 * 24 * time.Hour
 )
 
-// Watcher has the state say which alerts hold. Safe for concurrent use.
+// Watcher raises and resolves alerts in the cluster's state. Safe for concurrent use.
 type Watcher struct {
 	Cluster Cluster
 	Source  Source
 
 	mu     sync.Mutex
 	looked time.Time
-	holds  map[string]time.Time // conditions by their alerts' fields, since when
-	gone   map[string]time.Time // the same of those that don't hold though their alerts are on
+	holds  map[string]time.Time // when each current condition began, by alert field
+	gone   map[string]time.Time // when the condition of a still active alert ended
 }
 
-// Task is what the leading manager does by it.
+// Task returns the leading manager's task that evaluates alerts periodically.
 func (w *Watcher) Task() control.Task {
 	return control.Task{Name: "evaluate alerts", Due: w.due, Step: func(ctx context.Context, s *state.State, _ int) error {
 		now := w.Source.Survey(ctx)
@@ -55,7 +56,7 @@ func (w *Watcher) due(*state.State, int) bool {
 	return time.Since(w.looked) >= lookEvery
 }
 
-// Note has alerts begin and end by how the cluster is.
+// Note raises and resolves alerts according to the cluster's health.
 func (w *Watcher) Note(ctx context.Context, c *health.Cluster) error {
 	return w.note(ctx, c, raised(c))
 }
@@ -76,7 +77,7 @@ func (w *Watcher) note(ctx context.Context, c *health.Cluster, held map[string]*
 	return err
 }
 
-// edit has a state say which alerts hold, and returns what has happened.
+// edit updates the alerts in s from the current conditions in held, and returns the events to log.
 func (w *Watcher) edit(s *state.State, c *health.Cluster, held map[string]*Alert) ([]system.Event, error) {
 	changed, err := forgetStops(s, c)
 	if err != nil {
@@ -99,7 +100,7 @@ func (w *Watcher) edit(s *state.State, c *health.Cluster, held map[string]*Alert
 		}
 	}
 	for _, name := range sortedKeys(stored) {
-		now, over := w.over(s, stored[name], held[name] != nil, c.Now)
+		now, over := w.resolve(s, stored[name], held[name] != nil, c.Now)
 		if !over {
 			continue
 		}
@@ -119,7 +120,7 @@ func (w *Watcher) edit(s *state.State, c *health.Cluster, held map[string]*Alert
 	return happened, nil
 }
 
-// remember notes since when conditions hold, and forgets those that don't.
+// remember records the start of new conditions and forgets those that have ended.
 func remember(since map[string]time.Time, held map[string]*Alert, now time.Time) {
 	for name := range since {
 		if held[name] == nil {
@@ -133,7 +134,7 @@ func remember(since map[string]time.Time, held map[string]*Alert, now time.Time)
 	}
 }
 
-// raised returns the alerts that hold now, by their fields.
+// raised returns the alerts whose conditions are currently true, keyed by field name.
 func raised(c *health.Cluster) map[string]*Alert {
 	all := map[string]*Alert{}
 	for _, f := range c.Report() {
@@ -151,23 +152,25 @@ func raised(c *health.Cluster) map[string]*Alert {
 	return all
 }
 
-// begin has an alert hold that was as it was before, or never there.
+// begin activates an alert. was is its previous, resolved occurrence, or nil.
 func (a *Alert) begin(was *Alert, now time.Time) {
 	a.On, a.Since = true, now.UTC().Truncate(time.Second)
 	if was != nil {
 		a.Told = was.Told
-		if now.Sub(was.Since) < longestCalm {
+		if now.Sub(was.Since) < maxResolveDelay {
 			a.Returned = was.Returned + 1
 		}
 	}
 }
 
-// over reports whether an alert is to be another one, as its condition has been gone for long enough, or none, as nobody asks for it any more.
-func (w *Watcher) over(s *state.State, a *Alert, holds bool, now time.Time) (*Alert, bool) {
+// resolve reports whether a stored alert must change. It then returns the resolved alert if the
+// condition has been absent long enough, or nil if the alert should be deleted because it is
+// disabled, has expired or has lost its object.
+func (w *Watcher) resolve(s *state.State, a *Alert, holds bool, now time.Time) (*Alert, bool) {
 	t, name := a.Type(), a.field()
 	_, wanted := Of(s)(t, databaseOf(a))
 	switch {
-	case t.Once && a.On && now.Sub(a.Since) < toldFor:
+	case t.Once && a.On && now.Sub(a.Since) < oneShotLifetime:
 		return nil, false
 	case !exists(s, a), !wanted && a.On, t.Once, !a.On && now.Sub(a.Since) > keptFor:
 		return nil, true
@@ -178,7 +181,7 @@ func (w *Watcher) over(s *state.State, a *Alert, holds bool, now time.Time) (*Al
 	if w.gone[name].IsZero() {
 		w.gone[name] = now
 	}
-	if now.Sub(w.gone[name]) < min(calmFor<<min(a.Returned, 10), longestCalm) {
+	if now.Sub(w.gone[name]) < min(resolveDelay<<min(a.Returned, 10), maxResolveDelay) {
 		return nil, false
 	}
 	delete(w.gone, name)
@@ -187,7 +190,7 @@ func (w *Watcher) over(s *state.State, a *Alert, holds bool, now time.Time) (*Al
 	return &ended, true
 }
 
-// exists reports whether there still is what an alert is about.
+// exists reports whether the database or machine of an alert is in s.
 func exists(s *state.State, a *Alert) bool {
 	switch a.Type().Scope {
 	case health.OfDatabase:
@@ -212,7 +215,7 @@ func machineOf(a *Alert) int {
 	return 0
 }
 
-// event says that an alert has begun, or that it is over, which began at a time.
+// event returns the log event for an alert's start or resolution. began is when it was raised.
 func (a *Alert) event(began time.Time) []system.Event {
 	if a.Type().Noted {
 		return nil

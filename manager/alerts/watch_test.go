@@ -140,7 +140,7 @@ func TestNobodyAsks(t *testing.T) {
 	f.c.Databases[0].Used = 90 << 20
 	f.after(10 * time.Second)
 	f.Set(t, func(s *state.State) {
-		if _, err := choose(s, 1, []byte(`{"bdb_size":{"enabled":false}}`)); err != nil {
+		if _, err := updateSettings(s, 1, []byte(`{"bdb_size":{"enabled":false}}`)); err != nil {
 			t.Error(err)
 		}
 	})

@@ -16,47 +16,48 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// byWebhook is the way of other programs and chat systems. Slack, Mattermost, Rocket.Chat and Teams show the field text; programs read the rest.
-var byWebhook = way{
+// byWebhook is the webhook channel. Slack, Mattermost, Rocket.Chat and Teams display the payload's
+// "text" field; the other fields are for programs.
+var byWebhook = channel{
 	name:  "webhook",
 	ready: func(o *Sender) bool { return o.Webhook != "" },
 	to:    func(*state.State, []Line) []int { return []int{0} },
-	connect: func(context.Context, *state.State) (sending, func(), error) {
+	connect: func(context.Context, *state.State) (sendFunc, func(), error) {
 		return func(ctx context.Context, s *state.State, m *message, _ int) error {
 			subject, text := composeFor(s, m.Lines)
-			return hand(ctx, SenderOf(s), &posted{ID: m.ID, Cluster: s.Cluster.Name, Text: subject + "\n\n" + text, Alerts: m.Lines})
+			return postWebhook(ctx, SenderOf(s), &webhookPayload{ID: m.ID, Cluster: s.Cluster.Name, Text: subject + "\n\n" + text, Alerts: m.Lines})
 		}, func() {}, nil
 	},
 }
 
-// posted is what a webhook gets.
-type posted struct {
-	ID      string `json:"id"` // the same if it comes twice
+// webhookPayload is the JSON body of a webhook request.
+type webhookPayload struct {
+	ID      string `json:"id"` // unchanged on retries, for deduplication
 	Cluster string `json:"cluster"`
 	Text    string `json:"text"`
 	Alerts  []Line `json:"alerts"`
 }
 
-// markup is what chat systems take for links and calls to everybody. They show these words as the characters.
+// markup escapes the characters that chat systems interpret as links and mentions.
 var markup = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
 var poster = &http.Client{
-	Timeout: sendsIn,
-	// A request that is sent on would lose its body.
+	Timeout: sendTimeout,
+	// A redirected request would lose its body.
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSHandshakeTimeout: 10 * time.Second, DisableKeepAlives: true},
 }
 
-// hand hands a message over.
-func hand(ctx context.Context, o *Sender, p *posted) error {
+// postWebhook delivers one message. The statuses 400, 404 and 410 are permanent failures.
+func postWebhook(ctx context.Context, o *Sender, p *webhookPayload) error {
 	p.Text = markup.Replace(p.Text)
 	body, err := json.Marshal(p)
 	if err != nil {
-		return &final{err}
+		return &permanentError{err}
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, o.Webhook, bytes.NewReader(body))
 	if err != nil {
-		return &final{errors.New("alert_webhook_url is not a valid URL")}
+		return &permanentError{errors.New("alert_webhook_url is not a valid URL")}
 	}
 	r.Header.Set("Content-Type", "application/json")
 	if o.Token != "" {
@@ -64,7 +65,7 @@ func hand(ctx context.Context, o *Sender, p *posted) error {
 	}
 	answer, err := poster.Do(r)
 	if err != nil {
-		if u := (*url.Error)(nil); errors.As(err, &u) { // its text has the address, which is a secret
+		if u := (*url.Error)(nil); errors.As(err, &u) { // its text contains the secret URL
 			err = u.Err
 		}
 		return fmt.Errorf("webhook at %s: %w", r.URL.Host, err)
@@ -73,10 +74,10 @@ func hand(ctx context.Context, o *Sender, p *posted) error {
 	if answer.StatusCode/100 == 2 {
 		return nil
 	}
-	said, _ := io.ReadAll(io.LimitReader(answer.Body, 200)) // what it says helps, if it says anything
+	said, _ := io.ReadAll(io.LimitReader(answer.Body, 200)) // best effort, for the error message
 	err = fmt.Errorf("webhook at %s returned %s: %s", r.URL.Host, answer.Status, events.Line(strings.TrimSpace(string(said))))
 	if answer.StatusCode == http.StatusNotFound || answer.StatusCode == http.StatusGone || answer.StatusCode == http.StatusBadRequest {
-		return &final{err}
+		return &permanentError{err}
 	}
 	return err
 }
