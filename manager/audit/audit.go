@@ -16,27 +16,27 @@ import (
 	"time"
 )
 
-// Request is one that was made, as it is written down.
+// Request is the audit record of one API request.
 type Request struct {
 	Time    time.Time `json:"time"`
-	Who     string    `json:"who"`  // of the event log; "": nobody who is known
-	From    string    `json:"from"` // address; "": this machine
+	Who     string    `json:"who"`  // as in the event log; "": unauthenticated
+	From    string    `json:"from"` // the client's address; "": this machine
 	Method  string    `json:"method"`
 	Path    string    `json:"path"`
-	Status  int       `json:"status"`          // of the answer
-	Code    string    `json:"error,omitempty"` // why it was refused, as a word
+	Status  int       `json:"status"`          // the HTTP status of the response
+	Code    string    `json:"error,omitempty"` // the error code, if the request was refused
 	Reason  string    `json:"reason,omitempty"`
 	Changes []Change  `json:"changes,omitempty"`
 
 	mu sync.Mutex
 }
 
-// Change is an event of the log that has followed from a request.
+// Change is an event that a request caused.
 type Change struct {
 	Type     string `json:"type"`
 	Database int    `json:"bdb_uid,omitempty"`
 	Machine  int    `json:"node_uid,omitempty"`
-	Text     string `json:"description,omitempty"` // what is so now, and what was
+	Text     string `json:"description,omitempty"` // the new and the previous values
 	// The remaining fields describe a command that was sent to a database (package data).
 	User    string   `json:"database_user,omitempty"`
 	Number  int      `json:"db,omitempty"` // the logical database
@@ -47,10 +47,10 @@ type Change struct {
 
 type key struct{}
 
-// With returns a context by which changes are found to belong to a request.
+// With returns a context that attributes changes to r.
 func With(ctx context.Context, r *Request) context.Context { return context.WithValue(ctx, key{}, r) }
 
-// Of returns the request to which a context belongs. Without one it is one that nobody writes down.
+// Of returns the request of a context. If there is none, it returns a record that is never logged.
 func Of(ctx context.Context) *Request {
 	if r, ok := ctx.Value(key{}).(*Request); ok {
 		return r
@@ -58,14 +58,14 @@ func Of(ctx context.Context) *Request {
 	return &Request{}
 }
 
-// Add notes what a request has changed.
+// Add records a change that the request made.
 func (r *Request) Add(c Change) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.Changes = append(r.Changes, c)
 }
 
-// line writes the request as it is in the file.
+// line encodes the request as a line of JSON.
 func (r *Request) line() ([]byte, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -73,7 +73,8 @@ func (r *Request) line() ([]byte, error) {
 	return append(b, '\n'), err
 }
 
-// Log is the file. When it is full it gets the ending .1, and a new one begins: there are never more than two.
+// Log is an audit log file. When it is full, it is renamed with the suffix .1 and a new file
+// begins, so at most two files exist.
 type Log struct {
 	path  string
 	limit int64
@@ -83,13 +84,13 @@ type Log struct {
 	size int64
 }
 
-// Limit is how large each of the two files can be.
+// Limit is the maximum size of each of the two files in bytes.
 const Limit = 32 << 20
 
-// Open returns the log in a file, which begins with the first line.
+// Open returns the log at path. The file is opened or created by the first write.
 func Open(path string, limit int64) *Log { return &Log{path: path, limit: limit} }
 
-// Write adds a request. It is in the file when it returns, and on the disk when the system writes that.
+// Write appends a request to the file, without buffering and without fsync.
 func (l *Log) Write(r *Request) error {
 	line, err := r.line()
 	if err != nil {
@@ -98,7 +99,7 @@ func (l *Log) Write(r *Request) error {
 	return l.add(line)
 }
 
-// Note adds something else that has happened, as an object of JSON.
+// Note appends any other record as JSON.
 func (l *Log) Note(v any) error {
 	line, err := json.Marshal(v)
 	if err != nil {
@@ -126,7 +127,7 @@ func (l *Log) add(line []byte) error {
 	return err
 }
 
-// openLocked opens the file, also if somebody has moved it away meanwhile, as logrotate does.
+// openLocked opens the file, or reopens it if it has been moved, for example by logrotate.
 func (l *Log) openLocked() error {
 	if l.file != nil {
 		named, err := os.Stat(l.path)
@@ -136,7 +137,7 @@ func (l *Log) openLocked() error {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		_ = l.closeLocked() // nobody reads it here
+		_ = l.closeLocked() // the old file is no longer needed
 	}
 	f, err := os.OpenFile(l.path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
