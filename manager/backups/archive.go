@@ -18,23 +18,25 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// A database's servers write its archive themselves, so that it goes on while no manager runs. They are told where, by directives that are the same on all
-// members. The leading manager sends them when they have changed, and once when it begins to lead.
+// A database's servers write its log archive themselves, so archiving continues while no manager
+// runs. They are configured by directives that all members share. The leading manager sends the
+// directives when they change, and once in each term.
 
-// Servers is how databases are told something.
+// Servers sends commands to the members of databases.
 type Servers interface {
-	// Command has a member of a database run commands that change nothing, and Operate others. They stop at the first error, and return it.
+	// Command runs read-only commands on a member, and Operate runs commands that change it. Both
+	// stop at the first error and return it.
 	Command(ctx context.Context, s *state.State, d *state.Database, at *state.Member, commands ...[]any) ([]string, error)
 	Operate(ctx context.Context, s *state.State, d *state.Database, at *state.Member, commands ...[]any) ([]string, error)
-	// Reachable returns the members of a database that answer, the best to ask first.
+	// Reachable returns the reachable members of a database in order of preference.
 	Reachable(d *state.Database) []*state.Member
-	// Follows returns up to which revision a machine has done what the state says, as far as it has said so; 0: it hasn't.
+	// Follows returns the last state revision that a machine has reported as applied, or 0.
 	Follows(machine int) int64
 }
 
 const archiveDirective = "quorate-archive"
 
-// directives returns what a database is to have, as names and values by turns.
+// directives returns a database's desired archive directives as alternating names and values.
 func directives(s *state.State, d *state.Database) []string {
 	o := plan.Of(s, d.ID)
 	if !o.Archived() {
@@ -43,22 +45,22 @@ func directives(s *state.State, d *state.Database) []string {
 	return []string{archiveDirective, "@" + o.ArchiveFile(d), "quorate-archive-recipient", o.Recipient, "quorate-archive-keep", strconv.Itoa(o.History)}
 }
 
-// Archiver has databases write archives. Safe for concurrent use.
+// Archiver configures the log archives of databases. Safe for concurrent use.
 type Archiver struct {
 	Servers Servers
 
-	mu   sync.Mutex
-	told map[int]string   // what each database was told, by its number
-	from map[string]int64 // since which revision that is wanted
+	mu      sync.Mutex
+	applied map[int]string   // the last applied archiveConfigKey, by database ID
+	from    map[string]int64 // the revision at which each pending key was first seen
 }
 
-// Task is what the leading manager does by it.
+// Task returns the leading manager's task that applies the archive settings.
 func (t *Archiver) Task() control.Task {
 	return control.Task{Name: "configure a database's log archive", Of: (*state.State).DatabaseIDs, Due: t.due, Step: t.step}
 }
 
-// text identifies what a database is to know, and who says so.
-func text(s *state.State, d *state.Database) string {
+// archiveConfigKey identifies a database's desired directives and the leading manager's term.
+func archiveConfigKey(s *state.State, d *state.Database) string {
 	return fmt.Sprintf("%d %q", s.Term, directives(s, d))
 }
 
@@ -69,7 +71,7 @@ func (t *Archiver) due(s *state.State, id int) bool {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.told[id] != text(s, d)
+	return t.applied[id] != archiveConfigKey(s, d)
 }
 
 func (t *Archiver) step(ctx context.Context, s *state.State, id int) error {
@@ -89,7 +91,7 @@ func (t *Archiver) step(ctx context.Context, s *state.State, id int) error {
 		return err
 	}
 	switch knows, on := strings.Contains(has[0], archiveDirective), strings.Contains(has[0], plan.ArchiveFiles); {
-	case all[1] == "" && !on: // an adopted server may have an archive of its own, and goes on with it
+	case all[1] == "" && !on: // leave an adopted server's own archive alone
 	case !knows:
 		return errors.New("its release does not support log archives: upgrade the database")
 	default:
@@ -103,22 +105,23 @@ func (t *Archiver) step(ctx context.Context, s *state.State, id int) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.told == nil {
-		t.told = map[int]string{}
+	if t.applied == nil {
+		t.applied = map[int]string{}
 	}
-	t.told[id] = text(s, d)
-	delete(t.from, text(s, d))
+	t.applied[id] = archiveConfigKey(s, d)
+	delete(t.from, archiveConfigKey(s, d))
 	return nil
 }
 
-// behind returns a machine that may not have written the file yet that the directive names, 0 if all have that answer: a server reads it once.
+// behind returns a machine of members that may not yet have written the location file named in the
+// directive, or 0. The directive must wait for that file, because a server reads it only once.
 func (t *Archiver) behind(s *state.State, d *state.Database, members []*state.Member) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.from == nil {
 		t.from = map[string]int64{}
 	}
-	wanted := text(s, d)
+	wanted := archiveConfigKey(s, d)
 	if t.from[wanted] == 0 {
 		t.from[wanted] = s.Revision
 	}

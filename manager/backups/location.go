@@ -29,7 +29,7 @@ type StoredArchive struct {
 
 // listLocation lists all backups and log archives in a location. It is a POST because the location
 // may contain credentials, which must not appear in a URL.
-func (a *answers) listLocation(r *route.Request) (any, error) {
+func (a *handlers) listLocation(r *route.Request) (any, error) {
 	var in struct {
 		Location json.RawMessage `json:"backup_location"`
 	}
@@ -44,7 +44,7 @@ func (a *answers) listLocation(r *route.Request) (any, error) {
 }
 
 // contents lists a location, newest first. With database 0 this machine reads it.
-func (a *answers) contents(ctx context.Context, database int, l *plan.Location) (*Stored, error) {
+func (a *handlers) contents(ctx context.Context, database int, l *plan.Location) (*Stored, error) {
 	all := &Stored{}
 	text, err := a.Look(ctx, &Question{Database: database, Location: l})
 	if err == nil {
@@ -79,7 +79,7 @@ func (c *selection) check() error {
 }
 
 // importSettings returns the settings of the job for an import request.
-func (a *answers) importSettings(r *route.Request, sources json.RawMessage, c *selection) (map[string]string, error) {
+func (a *handlers) importSettings(r *route.Request, sources json.RawMessage, c *selection) (map[string]string, error) {
 	if *c == (selection{}) {
 		return map[string]string{"from": string(sources)}, nil
 	}

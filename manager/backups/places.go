@@ -17,45 +17,48 @@ import (
 	"github.com/quorate/quorate/manager/jobs"
 )
 
-// Only a machine can say whether it reaches a place, and what is there: networks and mounted directories differ. So a machine with a copy of the database is
-// asked, and runs a command of this program that ends soon.
+// This file tests and lists backup locations. Networks and mounts differ between machines, so a
+// machine with a replica of the database does this, by running a short subcommand of this program.
 
-// Question is what a machine is to find out about a place.
+// Question is a request to test or list a backup location.
 type Question struct {
-	Database int            `json:"database"` // 0: one that is to be made
+	Database int            `json:"database"` // 0 if there is no database yet
 	Location *plan.Location `json:"location"`
-	// Test has it write, read and delete a small file there. Else it lists the backups.
+	// Test writes, reads and deletes a small file instead of listing the backups.
 	Test bool `json:"test,omitempty"`
 }
 
-// Places is who asks a machine.
+// Places inspects backup locations from a suitable machine.
 type Places interface {
-	// Look returns what a command has written about a place, on a machine that has a copy of the database.
+	// Look runs the request on a machine with a replica of the database, and returns the command's
+	// output.
 	Look(ctx context.Context, q *Question) (string, error)
 }
 
-// LooksIn is how long a machine may take to answer.
+// LooksIn is the timeout for inspecting a location.
 const LooksIn = 8 * time.Second
 
-// command is how errors of this program begin: people who read them haven't typed it.
-var command = regexp.MustCompile(`^quorate [a-z]+: `)
+// errorPrefix matches the subcommand's name at the start of an error. It is stripped, because the
+// user did not type that command.
+var errorPrefix = regexp.MustCompile(`^quorate [a-z]+: `)
 
-// endsIn is how long a command may take to end when nobody waits for it any more.
-const endsIn = time.Second
+// killDelay is how long a canceled command may take to exit before it is killed.
+const killDelay = time.Second
 
-// Looker answers questions on one machine.
+// Looker inspects backup locations from this machine.
 type Looker struct {
-	Dir     string // of the manager
+	Dir     string // the manager's directory
 	Program string
 }
 
-// Look runs the command for a question, and returns what it has written. An error is its last line.
+// Look runs the command for q and returns its standard output. If the command fails, the error is
+// the last line of its standard error.
 func (l *Looker) Look(ctx context.Context, q *Question) (string, error) {
 	dir, err := l.secrets()
 	if err != nil {
 		return "", err
 	}
-	defer os.RemoveAll(dir) // what is left is deleted by the next one
+	defer os.RemoveAll(dir) // a later call removes any leftovers
 	to, err := q.Location.Hand(dir, filepath.Join(l.Dir, "backups"), "")
 	if err != nil {
 		return "", err
@@ -66,12 +69,12 @@ func (l *Looker) Look(ctx context.Context, q *Question) (string, error) {
 	var out, said bytes.Buffer
 	c.Stdout, c.Stderr, c.Dir, c.Env = &out, &said, dir, append(append(os.Environ(), "TMPDIR="+dir), plan.Env(dir, q.Location)...)
 	c.Cancel = func() error { return c.Process.Signal(syscall.SIGTERM) }
-	c.WaitDelay = endsIn
+	c.WaitDelay = killDelay
 	if err = c.Run(); err == nil {
 		return out.String(), nil
 	}
 	lines := strings.Split(strings.TrimSpace(said.String()), "\n")
-	why := command.ReplaceAllString(jobs.Clean(strings.TrimSpace(lines[len(lines)-1])), "")
+	why := errorPrefix.ReplaceAllString(jobs.Clean(strings.TrimSpace(lines[len(lines)-1])), "")
 	switch {
 	case ctx.Err() != nil:
 		return "", fmt.Errorf("no response within %s. %s", LooksIn, why)
@@ -88,7 +91,8 @@ func (q *Question) args(to string) []string {
 	return []string{"verify", "--from", to, "--json"}
 }
 
-// secrets returns a new directory that only its owner can read. Those of managers that were killed in the middle are deleted.
+// secrets creates a private directory for credentials. It also deletes the directories that killed
+// managers have left behind.
 func (l *Looker) secrets() (string, error) {
 	all := filepath.Join(l.Dir, "places")
 	if err := os.MkdirAll(all, 0o700); err != nil {

@@ -9,32 +9,32 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// usualMost is how many backups run at the same time in a cluster, and mostOfAll how many can.
+// The default and the highest limit on concurrent backups in a cluster.
 const (
-	usualMost = 4
-	mostOfAll = 100
+	defaultConcurrency = 4
+	maxConcurrency     = 100
 )
 
-// policyField has what people have said about all backups of a cluster.
+// policyField is the state field that holds the Policy.
 const policyField = "backup_policy"
 
-// Policy is that.
+// Policy holds the cluster-wide backup settings.
 type Policy struct {
-	Most int `json:"max_simultaneous_backups,omitempty"` // 0: as usual
+	Most int `json:"max_simultaneous_backups,omitempty"` // 0: defaultConcurrency
 }
 
-// most returns how many backups may run at the same time.
-func most(s *state.State) int {
+// concurrency returns how many backups may run at the same time.
+func concurrency(s *state.State) int {
 	p := Policy{}
 	if s.Other(policyField, &p); p.Most > 0 {
 		return p.Most
 	}
-	return usualMost
+	return defaultConcurrency
 }
 
 // ShownPolicy returns the fields of the cluster's policy that are about backups.
 func ShownPolicy(s *state.State) map[string]any {
-	return map[string]any{"max_simultaneous_backups": most(s)}
+	return map[string]any{"max_simultaneous_backups": concurrency(s)}
 }
 
 // Changer edits the state.
@@ -42,13 +42,13 @@ type Changer interface {
 	Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error)
 }
 
-// SetMost changes how many backups may run at the same time. Those that run go on.
+// SetMost sets the limit on concurrent backups. Running backups are not affected.
 func SetMost(ctx context.Context, c Changer, who string, n int) (*state.State, error) {
-	if n < 1 || n > mostOfAll {
-		return nil, state.Invalid("invalid_param", "max_simultaneous_backups: %d must be between 1 and %d", n, mostOfAll)
+	if n < 1 || n > maxConcurrency {
+		return nil, state.Invalid("invalid_param", "max_simultaneous_backups: %d must be between 1 and %d", n, maxConcurrency)
 	}
 	return c.Change(ctx, who, func(s *state.State) ([]system.Event, error) {
-		was := most(s)
+		was := concurrency(s)
 		if n == was {
 			return nil, nil
 		}

@@ -16,11 +16,13 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// A restore makes a new database beside the old one: who has lost some keys rarely wants to lose those that have come since. It gets its data when it is
-// there, so until then the state has what is wanted (plan.Restore).
+// By default, a restore creates a new database beside the original, because a user who has lost
+// some keys rarely wants to lose all newer writes too. The request is kept in the state
+// (plan.Restore) until the new database is active and can import the data.
 
-// restore has the backups of a database be restored, into a new one that is like it.
-func (a *answers) restore(r *route.Request) (any, error) {
+// restore handles a request to restore a database's backup, either into a new database with the
+// same settings or, with "replace", into the database itself.
+func (a *handlers) restore(r *route.Request) (any, error) {
 	d, err := r.Database()
 	if err != nil {
 		return nil, err
@@ -60,9 +62,9 @@ func (a *answers) restore(r *route.Request) (any, error) {
 		return nil, err
 	}
 	w := d.Wanted
-	w.Region = state.Region{} // it has other data than the regions
+	w.Region = state.Region{} // the restored data differs from that of the regions
 	if w.Name, w.Port, w.AnyPort, w.Adopted = in.Name, 0, true, false; w.Name == "" {
-		w.Name = free(a.State(), d.Wanted.Name+"-restored")
+		w.Name = unusedName(a.State(), d.Wanted.Name+"-restored")
 	}
 	made, err := a.CreateDatabase(r.Context(), r.Who.Name, 0, w, false, func(s *state.State, made *state.Database) ([]system.Event, error) {
 		if s.Databases[d.ID] == nil {
@@ -81,15 +83,18 @@ func (a *answers) restore(r *route.Request) (any, error) {
 	return map[string]any{"uid": made.ID, "name": made.Wanted.Name, "action_uid": made.Action}, nil
 }
 
-// refuse returns why a restore would fail, as far as one look at the place shows it. Else there would be a new database without data.
-func (a *answers) refuse(ctx context.Context, id int, wanted *plan.Restore) error {
+// refuse returns an error if the settings or a listing of the location show that a restore would
+// fail. This avoids creating a database that stays empty.
+func (a *handlers) refuse(ctx context.Context, id int, wanted *plan.Restore) error {
 	s := a.State()
 	if err := actions.CheckStored(s, settingsOf(wanted)); err != nil {
 		return err
 	}
 	o := plan.Of(s, id)
 	if o.Location.Type == "mount_point" && Home(s, id, a.Up) == 0 {
-		return nil // nobody is left who could look, but the machines of the new database may have the directory, too
+		// No machine of the source can list the directory, but those of the new database may have
+		// it too.
+		return nil
 	}
 	all, err := a.list(ctx, id, o)
 	if err != nil || !wanted.Time.IsZero() {
@@ -120,8 +125,8 @@ func busy(err error) bool {
 	return errors.As(err, &p) && p.Busy
 }
 
-// free returns a name that no database has.
-func free(s *state.State, name string) string {
+// unusedName returns a database name based on name, with a numeric suffix if name is taken.
+func unusedName(s *state.State, name string) string {
 	name = fmt.Sprintf("%.60s", name)
 	for n, is := 2, name; ; n++ {
 		if !slices.ContainsFunc(s.DatabaseIDs(), func(id int) bool { return s.Databases[id].Wanted.Name == is }) {
@@ -131,7 +136,7 @@ func free(s *state.State, name string) string {
 	}
 }
 
-// settingsOf returns what the job has to know.
+// settingsOf returns the settings of the import job for a restore.
 func settingsOf(wanted *plan.Restore) map[string]string {
 	settings := map[string]string{"of": strconv.Itoa(wanted.Of)}
 	if wanted.Backup != "" {
@@ -152,13 +157,13 @@ func request(s *state.State, wanted *plan.Restore, into int, up func(machine int
 	return r
 }
 
-// restorable reports whether a new database is there and waits for its data.
+// restorable reports whether a new database is active and has a pending restore.
 func restorable(s *state.State, id int) bool {
 	d := s.Databases[id]
 	return d != nil && d.Status == state.Active && plan.RecordOf(s, id).Restore != nil
 }
 
-// load has a new database get its data.
+// load starts the import job for a pending restore.
 func load(ctx context.Context, c Cluster, id int, up func(machine int) bool) error {
 	_, err := c.Change(ctx, "", func(s *state.State) ([]system.Event, error) {
 		if !restorable(s, id) {
@@ -171,7 +176,9 @@ func load(ctx context.Context, c Cluster, id int, up func(machine int) bool) err
 		if busy(err) {
 			return nil, err
 		}
-		if err != nil { // the database that was saved may be gone: people read it where they look for the job
+		// The source may have been deleted. Record a failed job, where users will look for the
+		// outcome.
+		if err != nil {
 			s.Begin(state.Action{Kind: actions.Import, Databases: []int{id}, Who: wanted.Who, Job: &state.Job{}, Machine: c.Machine()}, time.Now()).End(state.ActionFailed, err.Error(), time.Now())
 			happened = []system.Event{}
 		}

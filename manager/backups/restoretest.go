@@ -22,7 +22,7 @@ type Testers interface {
 	Runs(machine int, kind state.ActionKind) bool
 }
 
-// RestoreTestTask has the leading manager start the weekly restore tests.
+// RestoreTestTask returns the leading manager's task that starts the weekly restore tests.
 func RestoreTestTask(c Cluster, m Testers) control.Task {
 	return control.Task{
 		Name: "test that a database's backups can be restored", Of: (*state.State).DatabaseIDs,
@@ -108,7 +108,7 @@ func beginTest(s *state.State, id int, who string, m Testers) (*state.Action, []
 }
 
 // testNow starts a restore test, even if the weekly test is turned off.
-func (a *answers) testNow(r *route.Request) (any, error) {
+func (a *handlers) testNow(r *route.Request) (any, error) {
 	d, err := r.Database()
 	if err != nil {
 		return nil, err

@@ -15,23 +15,23 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// Managers are those of all machines.
+// Managers is what the routes need from the cluster's managers.
 type Managers interface {
 	Cluster
 	Places
 	Servers
 	Testers
-	// Progress returns how far jobs are now.
+	// Progress returns the current progress of jobs.
 	Progress(ctx context.Context) Progress
-	// Infos returns what INFO says at the members of a database that answer.
+	// Infos returns the INFO fields of a database's reachable members.
 	Infos(ctx context.Context, d *state.Database) []map[string]string
-	// CreateDatabase stores that a database is wanted: see package requests.
+	// CreateDatabase adds a database to the desired state. See package requests.
 	CreateDatabase(ctx context.Context, who string, id int, w state.Wanted, try bool, also ...requests.Also) (*state.Database, error)
 }
 
-// Routes are those about backups, exports and imports.
+// Routes returns the API routes for backups, exports and imports.
 func Routes(m Managers) []*route.Route {
-	a := &answers{m}
+	a := &handlers{m}
 	all := []*route.Route{
 		{Pattern: "GET /v1/bdbs/{uid}/backups", Right: access.ViewDatabases, Run: a.overview},
 		{Pattern: "GET /v1/bdbs/{uid}/backups/stored", Right: access.ViewDatabases, Run: a.stored},
@@ -48,24 +48,24 @@ func Routes(m Managers) []*route.Route {
 	return all
 }
 
-type answers struct{ Managers }
+type handlers struct{ Managers }
 
-// Overview is how the backups of a database are.
+// Overview is the backup status of a database in the API.
 type Overview struct {
 	Settings *plan.Settings `json:"settings"` // with secrets hidden
-	// Place is where they are, in a few words; "": nowhere.
+	// Place is the backup location without credentials, or "".
 	Place string `json:"place"`
-	// Last is the last good one, and Next when the next one is due; null: there is none.
+	// Last is the last good backup, and Next is when the next one is due. Both may be null.
 	Last *plan.Good `json:"last_good"`
 	Next *time.Time `json:"next_time"`
-	// Age is how many seconds old the last good one is, and Late by how many the next one is late.
+	// Age is the age of the last good backup, and Late is how overdue the next one is.
 	Age  int64 `json:"age_seconds"`
 	Late int64 `json:"late_seconds"`
-	// Running is the job that takes one; null: there is none.
+	// Running is the backup in progress, or null.
 	Running *Running `json:"running"`
-	// Archive has every moment of some time; null: there is none.
+	// Archive is the status of the log archive, or null.
 	Archive *Archive `json:"archive"`
-	// Failed is the last attempt since the last good one; null: none has failed.
+	// Failed is the latest failure since the last good backup, or null.
 	Failed *Failed `json:"last_failure"`
 	// RestoreTest reports when the backups were last proved to be restorable.
 	RestoreTest *RestoreTest `json:"restore_test"`
@@ -80,14 +80,14 @@ type Running struct {
 	Text     string    `json:"description"`
 }
 
-// Failed is an attempt that has failed.
+// Failed describes a failed backup or restore test.
 type Failed struct {
 	Time     time.Time `json:"time"`
 	Reason   string    `json:"reason"`
-	Attempts int       `json:"attempts"` // since the last good backup
+	Attempts int       `json:"attempts"` // since the last success
 }
 
-func (a *answers) overview(r *route.Request) (any, error) {
+func (a *handlers) overview(r *route.Request) (any, error) {
 	d, err := r.Database()
 	if err != nil {
 		return nil, err
@@ -126,28 +126,30 @@ func overviewOf(s *state.State, id int, far Progress, now time.Time) *Overview {
 	return v
 }
 
-// Stored is what there is to restore from.
+// Stored lists the contents of a backup location.
 type Stored struct {
-	Place   string   `json:"place"` // "": there is none
+	Place   string   `json:"place"` // "": no location is configured
 	Backups []Backup `json:"backups"`
 	// Archives are the log archives. They are listed only for a whole location.
 	Archives []StoredArchive `json:"archives,omitzero"`
 }
 
-// Backup is one of the place, as the program lists it.
+// Backup is an entry in the listing of a location, as "quorate verify --json" prints it.
 type Backup struct {
-	ID        string    `json:"id"`
-	Series    string    `json:"series"`
-	Time      time.Time `json:"time"`
-	State     string    `json:"state"`             // good; unfinished: it is being taken, or was interrupted; missing: somebody has deleted it; damaged: files are missing or truncated; unreadable: they cannot be checked
-	Problem   string    `json:"problem,omitempty"` // why it is damaged or unreadable
-	Keys      int64     `json:"keys"`
-	Bytes     int64     `json:"bytes"`
-	Encrypted bool      `json:"encrypted"`
+	ID     string    `json:"id"`
+	Series string    `json:"series"`
+	Time   time.Time `json:"time"`
+	// State is good, unfinished (in progress or interrupted), missing (deleted), damaged (files are
+	// missing or truncated) or unreadable (files cannot be checked).
+	State     string `json:"state"`
+	Problem   string `json:"problem,omitempty"` // why it is damaged or unreadable
+	Keys      int64  `json:"keys"`
+	Bytes     int64  `json:"bytes"`
+	Encrypted bool   `json:"encrypted"`
 }
 
-// stored asks the place of a database which backups of it are there, the newest first.
-func (a *answers) stored(r *route.Request) (any, error) {
+// stored lists a database's backups in its location, the newest first.
+func (a *handlers) stored(r *route.Request) (any, error) {
 	d, err := r.Database()
 	if err != nil {
 		return nil, err
@@ -155,7 +157,7 @@ func (a *answers) stored(r *route.Request) (any, error) {
 	return a.list(r.Context(), d.ID, plan.Of(r.State, d.ID))
 }
 
-func (a *answers) list(ctx context.Context, id int, o *plan.Settings) (*Stored, error) {
+func (a *handlers) list(ctx context.Context, id int, o *plan.Settings) (*Stored, error) {
 	if o.Location == nil {
 		return &Stored{Backups: []Backup{}}, nil
 	}
@@ -173,13 +175,13 @@ func (a *answers) list(ctx context.Context, id int, o *plan.Settings) (*Stored, 
 	return all, nil
 }
 
-// job is the answer to whoever has had one begin.
+// job returns the response to a request that has started a job.
 func job(id string, text string) map[string]any {
 	return map[string]any{"action_uid": id, "description": text}
 }
 
-// now takes a backup at once. The schedule goes on from it.
-func (a *answers) now(r *route.Request) (any, error) {
+// now starts a backup immediately. It counts as the backup of the current interval.
+func (a *handlers) now(r *route.Request) (any, error) {
 	d, err := r.Database()
 	if err != nil {
 		return nil, err
@@ -196,10 +198,10 @@ func (a *answers) now(r *route.Request) (any, error) {
 	return job(plan.RecordOf(s, d.ID).Action, "Backup was triggered"), nil
 }
 
-func (a *answers) export(r *route.Request) (any, error) {
+func (a *handlers) export(r *route.Request) (any, error) {
 	var in struct {
 		To   json.RawMessage `json:"export_location"`
-		Mail bool            `json:"email_notification"` // who wants mails of databases gets them: see package alerts
+		Mail bool            `json:"email_notification"` // ignored; package alerts sends email
 	}
 	if err := r.Decode(&in); err != nil {
 		return nil, err
@@ -207,7 +209,7 @@ func (a *answers) export(r *route.Request) (any, error) {
 	return a.begin(r, actions.Export, map[string]string{"to": string(in.To)}, "Export was triggered")
 }
 
-func (a *answers) load(r *route.Request) (any, error) {
+func (a *handlers) load(r *route.Request) (any, error) {
 	var in struct {
 		selection
 		From json.RawMessage `json:"dataset_import_sources"`
@@ -227,15 +229,16 @@ func (a *answers) load(r *route.Request) (any, error) {
 	return a.begin(r, actions.Import, settings, "Import was triggered")
 }
 
-// begin has a job read or write places.
-func (a *answers) begin(r *route.Request, kind state.ActionKind, settings map[string]string, text string) (any, error) {
+// begin starts an export or import job.
+func (a *handlers) begin(r *route.Request, kind state.ActionKind, settings map[string]string, text string) (any, error) {
 	d, err := r.Database()
 	if err != nil {
 		return nil, err
 	}
 	wanted := actions.Request{Kind: kind, Database: d.ID, Settings: settings, Who: r.Who.Name, Anywhere: true}
 	if r.Who.How == access.Machine {
-		wanted.Owner, wanted.Anywhere = a.Machine(), false // a path is one on his machine, if that has a copy
+		// A local caller means a path on this machine, so prefer it if it has a replica.
+		wanted.Owner, wanted.Anywhere = a.Machine(), false
 	}
 	one, err := actions.Begin(r.Context(), a, wanted, a.Up)
 	if err != nil {
@@ -244,8 +247,8 @@ func (a *answers) begin(r *route.Request, kind state.ActionKind, settings map[st
 	return job(one.ID, text), nil
 }
 
-// reset forgets how the last job of a kind has ended.
-func (a *answers) reset(kind state.ActionKind) func(*route.Request) (any, error) {
+// reset returns the handler that clears the status of the last job of a kind.
+func (a *handlers) reset(kind state.ActionKind) func(*route.Request) (any, error) {
 	return func(r *route.Request) (any, error) {
 		d, err := r.Database()
 		if err != nil {

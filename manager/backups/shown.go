@@ -11,27 +11,28 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Progress returns how far a job is; nil: nobody knows.
+// Progress returns the progress of a job. A nil Progress means that it is unknown.
 type Progress func(a *state.Action) jobs.Status
 
-// Shown returns the fields of a database in the API that are about backups, exports and imports, in the words of Redis Enterprise. Secrets are hidden from
-// everybody: who sends a location back with *** in their place leaves them as they are.
+// Shown returns the backup, export and import fields of the API's database object, named as in
+// Redis Enterprise. Secrets are masked as *** for all users. Sending the masked location back keeps
+// them.
 func Shown(s *state.State, database int, far Progress) map[string]any {
 	o, r := plan.Of(s, database), plan.RecordOf(s, database)
 	all := map[string]any{"backup": o.On, "backup_interval": o.Interval, "backup_interval_offset": o.Offset, "backup_history": o.History, "backup_recipient": o.Recipient, "backup_continuous": o.Continuous,
 		"backup_restore_test": !o.NoRestoreTest, "backup_location": o.Location.Masked(), "last_backup_time": nil, "next_backup_time": nil}
 	if o.Location == nil {
-		all["backup_location"] = nil // and not a pointer to nothing
+		all["backup_location"] = nil // avoid a typed nil pointer
 	}
 	if r.Good != nil {
-		all["last_backup_time"] = stamp(r.Good.Ended)
+		all["last_backup_time"] = formatTime(r.Good.Ended)
 	}
 	if o.Active() {
-		all["next_backup_time"] = stamp(latest(plan.Next(o, r, time.Now()), time.Now()))
+		all["next_backup_time"] = formatTime(latest(plan.Next(o, r, time.Now()), time.Now()))
 	}
 	for name, kind := range kinds {
-		status, progress, reason, ended := how(s, database, kind, r, far)
-		if all[name+"_status"], all[name+"_progress"], all[name+"_failure_reason"] = status, progress, word(kind, reason); reason == "" {
+		status, progress, reason, ended := jobStatus(s, database, kind, r, far)
+		if all[name+"_status"], all[name+"_progress"], all[name+"_failure_reason"] = status, progress, failureCode(kind, reason); reason == "" {
 			all[name+"_failure_reason"] = ""
 		}
 		all[name+"_warnings"] = []string{}
@@ -48,7 +49,7 @@ func Shown(s *state.State, database int, far Progress) map[string]any {
 	return all
 }
 
-// kinds are those of the jobs, by how the API calls them.
+// kinds maps the API's field prefixes to kinds of jobs.
 var kinds = map[string]state.ActionKind{"backup": actions.Scheduled, "export": actions.Export, "import": actions.Import}
 
 func latest(a, b time.Time) time.Time {
@@ -58,7 +59,7 @@ func latest(a, b time.Time) time.Time {
 	return b
 }
 
-// newest returns the last job of a kind that a database has had, nil if none is known.
+// newest returns a database's running or most recent job of a kind, or nil.
 func newest(s *state.State, database int, kind state.ActionKind) (last *state.Action) {
 	for _, a := range s.Actions {
 		if a.Kind != kind || len(a.Databases) != 1 || a.Databases[0] != database {
@@ -74,13 +75,15 @@ func newest(s *state.State, database int, kind state.ActionKind) (last *state.Ac
 	return last
 }
 
-// how returns how the last job of a kind is or has ended, and when it has succeeded.
-func how(s *state.State, database int, kind state.ActionKind, r *plan.Record, far Progress) (status string, progress int, reason string, ended any) {
+// jobStatus returns the API status of a database's latest job of a kind. ended is set only if that
+// job succeeded and is still listed.
+func jobStatus(s *state.State, database int, kind state.ActionKind, r *plan.Record, far Progress) (status string, progress int, reason string, ended any) {
 	a := newest(s, database, kind)
 	switch {
 	case kind == actions.Import && r.Restore != nil:
 		return "initializing", 0, "", nil
-	case a == nil && kind == actions.Scheduled && !r.Failed.Before(r.Reset[kind]) && r.Failures > 0: // the list is short
+	// Old jobs expire from the list of actions, so fall back on the record.
+	case a == nil && kind == actions.Scheduled && !r.Failed.Before(r.Reset[kind]) && r.Failures > 0:
 		return "failed", 0, r.Reason, nil
 	case a == nil && kind == actions.Scheduled && r.Good != nil && !r.Good.Ended.Before(r.Reset[kind]):
 		return "succeeded", 100, "", nil
@@ -98,7 +101,7 @@ func how(s *state.State, database int, kind state.ActionKind, r *plan.Record, fa
 		}
 		return status, progress, "", nil
 	case a.Status == state.ActionCompleted:
-		return "succeeded", 100, "", stamp(a.Ended)
+		return "succeeded", 100, "", formatTime(a.Ended)
 	case a.Status == state.ActionCancelled && a.Result.Unfinished != "":
 		return "failed", 0, "it was canceled too late: " + a.Result.Unfinished, nil
 	case a.Status == state.ActionCancelled:
@@ -118,8 +121,8 @@ func importReason(code string) string {
 	return "general-error"
 }
 
-// word returns the one that Redis Enterprise has for a reason: programs may know it.
-func word(kind state.ActionKind, reason string) string {
+// failureCode maps an error text to a failure reason of Redis Enterprise, which clients may match.
+func failureCode(kind state.ActionKind, reason string) string {
 	has := func(words ...string) bool {
 		for _, w := range words {
 			if strings.Contains(strings.ToLower(reason), w) {
@@ -143,5 +146,5 @@ func word(kind state.ActionKind, reason string) string {
 	return "general-error"
 }
 
-// stamp writes a time as Redis Enterprise does.
-func stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05Z") }
+// formatTime formats a time as Redis Enterprise does.
+func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05Z") }

@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// Task has the leading manager take backups when they are due. up says which machines answer.
+// Task returns the leading manager's task that starts due backups, records their outcomes and
+// starts pending restores. up reports whether a machine is reachable.
 func Task(c Cluster, up func(machine int) bool) control.Task {
 	return control.Task{
 		Name: "back up a database", Of: (*state.State).DatabaseIDs,
@@ -25,7 +26,7 @@ func Task(c Cluster, up func(machine int) bool) control.Task {
 			_, err := c.Change(ctx, "", func(s *state.State) ([]system.Event, error) {
 				if r := plan.RecordOf(s, id); r.Ended(s) {
 					r.Note(s, plan.Of(s, id).Location.Shown(), time.Now())
-					return []system.Event{}, r.Store(s, id) // the job has said it in the log
+					return []system.Event{}, r.Store(s, id) // the job has logged its own event
 				}
 				if !due(s, id, time.Now()) {
 					return nil, nil
@@ -37,7 +38,7 @@ func Task(c Cluster, up func(machine int) bool) control.Task {
 	}
 }
 
-// later returns an error that goes by itself as what a task waits for.
+// later converts a temporary "busy" error to control.Later.
 func later(err error) error {
 	if busy(err) {
 		return control.Later(err.Error())
@@ -45,7 +46,7 @@ func later(err error) error {
 	return err
 }
 
-// Forget deletes what was wanted for databases that are gone.
+// Forget returns the task that removes the backup settings and records of deleted databases.
 func Forget(c Cluster) control.Task {
 	return control.Task{
 		Name: "remove the backup settings of deleted databases",
@@ -68,7 +69,7 @@ func Forget(c Cluster) control.Task {
 	}
 }
 
-// due reports whether a backup is to begin now, and can.
+// due reports whether a backup is due and can start now.
 func due(s *state.State, id int, now time.Time) bool {
 	d, o := s.Databases[id], plan.Of(s, id)
 	if d == nil || d.Status != state.Active && d.Status != state.Changing || !plan.Due(o, plan.RecordOf(s, id), now) {
@@ -79,16 +80,17 @@ func due(s *state.State, id int, now time.Time) bool {
 		switch {
 		case a.Job == nil || a.Status != state.ActionRunning || a.Kind == actions.RestoreTest:
 		case len(a.Databases) == 1 && a.Databases[0] == id:
-			return false // one that somebody has begun
+			return false // the database already has a job
 		case a.Kind == actions.Scheduled:
 			running++
 		}
 	}
-	return running < most(s)
+	return running < concurrency(s)
 }
 
-// Home returns the machine that looks after the backups of a database if they are at a path, as nobody knows whether that is the same place on all machines;
-// 0: any can.
+// Home returns the machine that handles a database's backups to a file system path: its first
+// reachable replica. One machine is preferred, because the path may not be shared storage. Home
+// returns 0 for other locations, and if no replica is reachable.
 func Home(s *state.State, id int, up func(machine int) bool) int {
 	d, l := s.Databases[id], plan.Of(s, id).Location
 	if d == nil || l == nil || l.Type != "mount_point" {
@@ -102,7 +104,7 @@ func Home(s *state.State, id int, up func(machine int) bool) int {
 	return 0
 }
 
-// begin has a job take a backup, and notes that it is under way.
+// begin adds a backup job to s and stores its ID in the database's record.
 func begin(s *state.State, id int, who string, own int, up func(machine int) bool) ([]system.Event, error) {
 	a, happened, err := actions.Add(s, actions.Request{Kind: actions.Scheduled, Database: id, Machine: Home(s, id, up), Who: who, Anywhere: true}, own, up)
 	if err != nil {

@@ -17,21 +17,23 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// The settings of backups are fields of the database in the API, beside those of others. So a request is read in two parts.
+// In the API, backup settings are fields of the database object. This file separates them from the
+// other fields of a request, validates them and applies them.
 
-// Wish is what a request says of a database's backups.
+// Wish is the backup-related part of a request to create or update a database.
 type Wish struct {
 	fields map[string]json.RawMessage
 	owner  bool
-	offset int // drawn once, as the state may be edited again
+	offset int // random; generated once, because the edit may be retried
 }
 
-// Split takes what is about backups out of a request to make or change a database, and returns the rest. The wish is nil if there is none. Fields that answers
-// have are left out, as requests may bring them back. owner reports whether it comes from who runs a manager.
+// Split extracts the backup settings from a request, and returns the remaining body. The Wish is
+// nil if there are none. Read-only backup fields are dropped, because clients may send them back.
+// For owner, see plan.Location.Owner.
 func Split(body []byte, owner bool) (*Wish, []byte, error) {
 	all := map[string]json.RawMessage{}
 	if route.Decode(body, &all) != nil {
-		return nil, body, nil // who reads the rest says what is wrong
+		return nil, body, nil // the parser of the remaining body reports the error
 	}
 	w := &Wish{fields: map[string]json.RawMessage{}, owner: owner, offset: rand.Int()}
 	for _, name := range plan.Fields {
@@ -40,7 +42,7 @@ func Split(body []byte, owner bool) (*Wish, []byte, error) {
 		}
 		delete(all, name)
 	}
-	for _, name := range onlyRead() {
+	for _, name := range readOnlyFields() {
 		delete(all, name)
 	}
 	rest, err := json.Marshal(all)
@@ -60,7 +62,7 @@ func Alone(rest []byte) bool {
 	return len(all) == 0
 }
 
-// of returns the settings that a database is to have.
+// of returns the result of applying the update to was.
 func (w *Wish) of(was *plan.Settings) (*plan.Settings, error) {
 	is, problem := was.Edit(w.fields, w.owner, func(below int) int { return w.offset % below }, time.Now())
 	if problem != nil {
@@ -69,7 +71,8 @@ func (w *Wish) of(was *plan.Settings) (*plan.Settings, error) {
 	return is, nil
 }
 
-// Try has a machine look whether the place can have backups, if it is another one than before. database is 0 for one that is to be made.
+// Try validates the update and tests that its location can store backups. It skips the test if
+// backups are already enabled at the same location. database is 0 for a new database.
 func (w *Wish) Try(ctx context.Context, s *state.State, database int, p Places) error {
 	if w == nil {
 		return nil
@@ -85,7 +88,7 @@ func (w *Wish) Try(ctx context.Context, s *state.State, database int, p Places) 
 	return nil
 }
 
-// Edit has a state that is being changed say what is wanted, and returns what has happened: nil if nothing is different.
+// Edit applies the update to s and returns its events, or nil if nothing changes.
 func (w *Wish) Edit(s *state.State, d *state.Database) ([]system.Event, error) {
 	if w == nil {
 		return nil, nil
@@ -109,11 +112,12 @@ func (w *Wish) Edit(s *state.State, d *state.Database) ([]system.Event, error) {
 type Cluster interface {
 	State() *state.State
 	Machine() int
-	// Change edits the state, and returns the new one when it is stored. Without events, not even an empty list, there is nothing to change.
+	// Change commits an edit and returns the new state. If edit returns nil events, nothing is
+	// stored; an empty slice stores the edit without an event.
 	Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error)
 }
 
-// Store changes what a request says, and nothing else of the database.
+// Store commits the backup settings without changing the rest of the database.
 func (w *Wish) Store(ctx context.Context, c Cluster, who string, database int) (*state.Database, error) {
 	s, err := c.Change(ctx, who, func(s *state.State) ([]system.Event, error) {
 		d := s.Databases[database]
@@ -132,7 +136,7 @@ func noDatabase(id int) error {
 	return &state.Problem{Code: "db_not_found", Text: "database " + strconv.Itoa(id) + " does not exist", Missing: true}
 }
 
-// onlyRead returns the fields that answers have and that nobody can set.
-func onlyRead() []string {
+// readOnlyFields returns the backup fields that appear in responses but cannot be set.
+func readOnlyFields() []string {
 	return slices.DeleteFunc(slices.Collect(maps.Keys(Shown(&state.State{}, 0, nil))), func(name string) bool { return slices.Contains(plan.Fields, name) })
 }
