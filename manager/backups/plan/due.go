@@ -2,16 +2,17 @@ package plan
 
 import "time"
 
-// When backups are due. Times of the schedule are counted in UTC from 1970 on, so that each manager finds the same ones, summer and winter alike. Only the
-// last one counts: what was missed while no manager led is made up for once.
+// This file computes when backups are due. Schedules are counted from the Unix epoch in UTC, so all
+// managers agree regardless of time zones and daylight saving time. Only the latest scheduled time
+// matters: one backup makes up for all missed ones.
 
-// Pauses between attempts that fail.
+// The bounds of the exponential backoff after failed backups.
 const (
 	firstPause   = 5 * time.Minute
 	longestPause = time.Hour
 )
 
-// last returns the last time of the schedule that isn't after now.
+// last returns the latest scheduled time at or before now.
 func (o *Settings) last(now time.Time) time.Time {
 	every, since := int64(o.Interval), now.Unix()-int64(o.Offset)
 	past := since % every
@@ -26,14 +27,16 @@ func (r *Record) pause() time.Duration {
 	return min(firstPause<<min(max(r.Failures-1, 0), 10), longestPause)
 }
 
-// Next returns when the next backup is due: now or before, if one is. The first one at a place is due at once, as nothing is safe there before.
-// So is the first one for a new recipient: the key to the earlier ones may be lost.
+// Next returns when the next backup is due, which may be in the past. The first backup at a
+// location is due immediately. So is the first one for a new recipient, because the key to the
+// earlier ones may be lost.
 func Next(o *Settings, r *Record, now time.Time) time.Time {
 	next := o.last(now)
 	switch {
 	case r.Good == nil || r.Good.Damaged || r.Good.Place != o.Location.Shown() || r.Good.Recipient != o.Recipient:
 		next = now
-	case !r.Good.Began.Before(next) && r.Good.Began.Before(now.Add(o.Every())): // else a clock was wrong: that backup would count for ever
+	// A backup dated far in the future comes from a wrong clock, and must not satisfy the schedule.
+	case !r.Good.Began.Before(next) && r.Good.Began.Before(now.Add(o.Every())):
 		next = next.Add(o.Every())
 	}
 	if retry := r.Failed.Add(r.pause()); r.Failures > 0 && r.Recipient == o.Recipient && retry.After(next) && !r.Failed.After(now.Add(r.pause())) {
@@ -42,12 +45,12 @@ func Next(o *Settings, r *Record, now time.Time) time.Time {
 	return next
 }
 
-// Due reports whether a backup is to begin.
+// Due reports whether a scheduled backup should start now.
 func Due(o *Settings, r *Record, now time.Time) bool {
 	return o.Active() && r.Action == "" && !Next(o, r, now).After(now)
 }
 
-// Age returns how old the last good backup is or, if there is none, for how long there should have been one.
+// Age returns the age of the last good backup or, without one, the time since backups were enabled.
 func Age(o *Settings, r *Record, now time.Time) time.Duration {
 	from := o.Since
 	if r.Good != nil {
@@ -56,7 +59,7 @@ func Age(o *Settings, r *Record, now time.Time) time.Duration {
 	return max(now.Sub(from), 0)
 }
 
-// Late returns by how much the next good backup is late; 0: it isn't.
+// Late returns how overdue the next good backup is, or 0.
 func Late(o *Settings, r *Record, now time.Time) time.Duration {
 	if !o.Active() {
 		return 0

@@ -12,19 +12,20 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Fields are those of a database in the API that say what is wanted of its backups.
+// Fields lists the writable backup fields of the API's database object.
 var Fields = []string{"backup", "backup_interval", "backup_interval_offset", "backup_history", "backup_location", "backup_continuous", "backup_recipient", "backup_restore_test"}
 
 const (
 	day = 24 * 60 * 60 // seconds
-	// leastInterval leaves a backup the time to end before the next one begins.
-	leastInterval = 5 * 60
-	mostInterval  = 31 * day
-	mostHistory   = 100 * 365 // days
+	// minInterval gives a backup time to finish before the next one starts.
+	minInterval = 5 * 60
+	maxInterval = 31 * day
+	maxHistory  = 100 * 365 // days
 )
 
-// Edit returns the settings as they are to be by the fields of a request, none of which is null. draw returns a number below another one by chance. Saying
-// where the backups are to be is enough: they begin then, every day.
+// Edit returns a copy of the settings with a request's fields applied. No field may be null.
+// Setting the first location is enough to enable daily backups. draw returns a random number in [0,
+// below), which becomes the default offset. For owner, see Location.Owner.
 func (o *Settings) Edit(fields map[string]json.RawMessage, owner bool, draw func(below int) int, now time.Time) (*Settings, *state.Problem) {
 	is, tested := *o, !o.NoRestoreTest
 	for name, into := range map[string]any{"backup": &is.On, "backup_interval": &is.Interval, "backup_interval_offset": &is.Offset, "backup_history": &is.History, "backup_continuous": &is.Continuous, "backup_recipient": &is.Recipient, "backup_restore_test": &tested} {
@@ -72,26 +73,28 @@ func (o *Settings) Edit(fields map[string]json.RawMessage, owner bool, draw func
 
 var recipient = regexp.MustCompile(`^age1[0-9a-z]+$`)
 
-// check returns what is wrong with settings, nil if nothing is.
+// check validates the settings.
 func (o *Settings) check() *state.Problem {
 	switch {
 	case o.On && o.Location == nil:
 		return state.Invalid("missing_backup_location", "backup_location is required to enable backups")
 	case o.Continuous && o.Location != nil && !o.Location.archivable():
 		return state.Invalid("invalid_backup_location", "backup_continuous: all machines of the database write to the location, so a path must be absolute, such as a directory that all have mounted. Only the system user running a manager may choose such a path or an SFTP location, on that machine")
-	case o.Interval != 0 && (o.Interval < leastInterval || o.Interval > mostInterval):
-		return state.Invalid("missing_backup_interval", "backup_interval: %d must be between %d and %d seconds", o.Interval, leastInterval, mostInterval)
+	case o.Interval != 0 && (o.Interval < minInterval || o.Interval > maxInterval):
+		return state.Invalid("missing_backup_interval", "backup_interval: %d must be between %d and %d seconds", o.Interval, minInterval, maxInterval)
 	case o.Offset != 0 && (o.Offset < 0 || o.Offset >= o.Interval):
 		return state.Invalid("invalid_param", "backup_interval_offset: %d must be at least 0 and less than backup_interval (%d seconds)", o.Offset, o.Interval)
-	case o.History < 0 || o.History > mostHistory:
-		return state.Invalid("invalid_param", "backup_history: %d must be between 0 and %d days", o.History, mostHistory)
+	case o.History < 0 || o.History > maxHistory:
+		return state.Invalid("invalid_param", "backup_history: %d must be between 0 and %d days", o.History, maxHistory)
 	case o.Recipient != "" && !recipient.MatchString(o.Recipient):
-		return state.Invalid("invalid_param", "backup_recipient: expected an age public key, which begins with age1") // it isn't shown, as it may be the other one
+		// Do not quote the value: it may be the private key.
+		return state.Invalid("invalid_param", "backup_recipient: expected an age public key, which begins with age1")
 	}
 	return nil
 }
 
-// Differs says what is different from before, for the log; "" if nothing is. Of secrets it only says that they are.
+// Differs describes the changes from was for the log, without the values of secrets. It returns ""
+// if nothing has changed.
 func (o *Settings) Differs(was *Settings) string {
 	var all []string
 	add := func(name string, before, now any) {

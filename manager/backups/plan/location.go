@@ -12,12 +12,14 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Location is a place for backups, with what one needs to get in, in the words of Redis Enterprise. Which fields there are follows from the type.
+// Location is a backup location with its credentials, in the format of Redis Enterprise. Type
+// determines which fields apply.
 //
-// It is kept as somebody has sent it, and not as a URL: who asks for it gets back what he knows, and can send it again.
+// It is stored as submitted instead of as a URL, so that clients read back the form that they sent
+// and can submit it again.
 type Location struct {
 	Type string `json:"type"`
-	// URL is any that the program knows, such as s3://KEY:SECRET@BUCKET/PATH.
+	// URL is any URL that the backup commands accept, such as s3://KEY:SECRET@BUCKET/PATH.
 	URL string `json:"url,omitempty"`
 
 	SFTP string `json:"sftp_url,omitempty"`
@@ -41,19 +43,20 @@ type Location struct {
 	SAS        string `json:"sas_token,omitempty"`
 
 	Path string `json:"path,omitempty"`
-	// Filename is one file of the place, from which data are imported.
+	// Filename selects one file in the location for an import.
 	Filename string `json:"filename,omitempty"`
 
-	// Owner: who runs a manager has named it, so that it may be any path, and have the keys that this user has on the machines. Others could gain the rights
-	// of that user by a file in the right place, or write to other machines by his keys.
+	// Owner is true if the system user running a manager set the location. Only then may it be an
+	// arbitrary path or use that user's credentials on the machines. Other users could otherwise
+	// gain that user's privileges by writing a file, or reach other hosts with that user's keys.
 	Owner bool `json:"owner,omitempty"`
 }
 
-// hidden is what secrets are shown as. Who sends that back leaves them as they are.
+// hidden replaces secrets in responses. Sending a masked location back unchanged keeps its secrets.
 const hidden = "***"
 
-// typesOf are the fields that a location of each type can have, the first of which it needs.
-var typesOf = map[string][]string{
+// fieldsByType lists the allowed fields of each type of location. The first one is required.
+var fieldsByType = map[string][]string{
 	"url":         {"url"},
 	"sftp":        {"sftp_url", "key"},
 	"s3":          {"bucket_name", "subdir", "access_key_id", "secret_access_key", "region_name"},
@@ -62,13 +65,14 @@ var typesOf = map[string][]string{
 	"mount_point": {"path"},
 }
 
-// secrets returns the fields that nobody gets to see.
+// secrets returns the fields that responses must mask.
 func (l *Location) secrets() []*string {
 	return []*string{&l.Key, &l.SecretKey, &l.PrivateKey, &l.AccountKey, &l.SAS}
 }
 
-// ReadLocation reads a place as a request has it: an object as in Redis Enterprise, or a text that is a URL or a path. was is the one that the request may
-// bring back with its secrets hidden; nil: there is none. owner reports whether the request comes from who runs a manager.
+// ReadLocation parses a location in a request: a Redis Enterprise object, or a string with a URL or
+// a path. was is the stored location or nil; it is returned if the request contains its masked
+// form. For owner, see Location.Owner.
 func ReadLocation(text json.RawMessage, was *Location, owner bool) (*Location, *state.Problem) {
 	l := &Location{}
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte(`"`)) {
@@ -98,7 +102,7 @@ func invalid(format string, args ...any) *state.Problem {
 	return state.Invalid("invalid_backup_location", "backup_location: "+format, args...)
 }
 
-// check returns what is wrong with a place, nil if nothing is.
+// check validates the location.
 func (l *Location) check() *state.Problem {
 	if problem := l.checkFields(); problem != nil {
 		return problem
@@ -106,16 +110,17 @@ func (l *Location) check() *state.Problem {
 	if l.Filename != "" && !filepath.IsLocal(l.Filename) {
 		return invalid("filename: %.80q must be a relative path inside the location", l.Filename)
 	}
-	// The program takes a URL that such steps lead out of for a path, and not only who runs a manager could have named it.
+	// With "..", the backup commands could reduce a URL to a local path, which would bypass the
+	// restriction of paths to the Owner.
 	if l.Type != "mount_point" && slices.Contains(strings.Split(l.Place("/", "/").Text, "/"), "..") {
 		return invalid("the location must not contain \"..\": use its full path")
 	}
 	return nil
 }
 
-// checkFields looks at each field, and at those that belong together.
+// checkFields validates the individual fields and their combinations.
 func (l *Location) checkFields() *state.Problem {
-	fields, known := typesOf[l.Type]
+	fields, known := fieldsByType[l.Type]
 	if !known {
 		return invalid("type: %.40q must be url, sftp, s3, gs, abs or mount_point", l.Type)
 	}
@@ -171,14 +176,15 @@ func (l *Location) given() (all map[string]string) {
 		err = json.Unmarshal(b, &all)
 	}
 	if err != nil {
-		panic("plan: " + err.Error()) // these are texts
+		panic("plan: " + err.Error()) // unreachable: all remaining fields are strings
 	}
 	delete(all, "type")
 	return all
 }
 
-// archivable reports whether servers can write an archive there: on all machines it is the same place, and nobody has them use the SSH keys of their user
-// who isn't that.
+// archivable reports whether servers may write a log archive to the location. A path must be
+// absolute, so that it is the same on all machines. SFTP requires Owner, because the servers can
+// use their system user's SSH keys.
 func (l *Location) archivable() bool {
 	if l.Type == "mount_point" {
 		return filepath.IsAbs(l.Path)
@@ -186,7 +192,7 @@ func (l *Location) archivable() bool {
 	return l.Owner || l.Type != "sftp" && !strings.HasPrefix(strings.ToLower(l.URL), "sftp:")
 }
 
-// checkPath: a whole path means the same on all machines, and only who runs a manager can name one.
+// checkPath accepts a path inside the backups directory, and an absolute path only from the Owner.
 func (l *Location) checkPath() *state.Problem {
 	switch {
 	case filepath.IsLocal(l.Path) || filepath.IsAbs(l.Path) && l.Owner:
@@ -197,10 +203,13 @@ func (l *Location) checkPath() *state.Problem {
 	return invalid("%.80q must be an absolute path, or a path below \"backups\" in the managers' directories", l.Path)
 }
 
-// plainOptions are what a URL of anybody can have behind the question mark. Others name files of the machine, or are secrets.
+// plainOptions are the URL query options that any user may set. The others name local files or
+// contain secrets.
 var plainOptions = []string{"endpoint", "region"}
 
-// checkURL refuses what the program couldn't read, without a word of the password. The program itself says more when it tries the place.
+// checkURL validates a URL's syntax and, except for the Owner, rejects the use of local files and
+// credentials. Its errors never quote the password. Other problems appear when the location is
+// tested.
 func (l *Location) checkURL(text string) *state.Problem {
 	u, err := parse(text)
 	if err != nil {
@@ -221,7 +230,8 @@ func (l *Location) checkURL(text string) *state.Problem {
 	return nil
 }
 
-// parse reads a URL as the program does: a password may have characters that package url wants encoded.
+// parse parses a URL as the backup commands do: a password may contain characters that net/url
+// requires to be escaped.
 func parse(text string) (*url.URL, error) {
 	scheme, rest, _ := strings.Cut(text, "://")
 	host, tail := rest, ""
@@ -246,7 +256,7 @@ func parse(text string) (*url.URL, error) {
 	return u, err
 }
 
-// Masked returns the place as the API answers it, without secrets.
+// Masked returns a copy of the location with its secrets hidden, for API responses.
 func (l *Location) Masked() *Location {
 	if l == nil {
 		return nil
@@ -261,14 +271,14 @@ func (l *Location) Masked() *Location {
 	return &seen
 }
 
-// masked hides the password of a URL, and what is behind its question mark if that can be a key.
+// masked hides a URL's password and all query values except those of plainOptions.
 func masked(text string) string {
 	if text == "" {
 		return ""
 	}
 	u, err := parse(text)
 	if err != nil {
-		return hidden // never: it was checked
+		return hidden // unreachable: the URL was validated
 	}
 	at := u.Host + u.EscapedPath()
 	if password, is := u.User.Password(); is && password != "" {
@@ -289,7 +299,7 @@ func masked(text string) string {
 	return u.Scheme + "://" + at
 }
 
-// Shown returns the place in a few words for people, without who may get in.
+// Shown returns a short form of the location for display, without credentials.
 func (l *Location) Shown() string {
 	if l == nil {
 		return ""
@@ -304,7 +314,7 @@ func (l *Location) Shown() string {
 	}
 	u, err := parse(l.URL + l.SFTP)
 	if err != nil {
-		return l.Type // never: it was checked
+		return l.Type // unreachable: the URL was validated
 	}
 	return u.Scheme + "://" + path.Join(u.Host, u.Path, l.Filename)
 }

@@ -9,15 +9,16 @@ import (
 	"strings"
 )
 
-// Place is a location as the program takes it: text belongs into the first line of a file, so that no command line has a secret.
+// Place is a location in the form that the backup commands accept. Text is a URL or a path. It is
+// passed as the first line of a file, to keep secrets off the command line.
 type Place struct {
 	Text string
-	// Files have keys, by the ends of their names.
+	// Files holds the contents of the key files that Text refers to, by file name suffix.
 	Files map[string]string
 }
 
-// Place returns the location for a program that finds files with secrets where their names follow a text: a directory with its slash, or the beginning of
-// their names. Paths that aren't whole are below backups.
+// Place converts the location. secrets is the path prefix of key files: a directory with a trailing
+// slash, or the start of a file name. Relative paths are resolved in backups.
 func (l *Location) Place(secrets, backups string) *Place {
 	p := &Place{Files: map[string]string{}}
 	file := func(name, text string) string {
@@ -33,22 +34,22 @@ func (l *Location) Place(secrets, backups string) *Place {
 			p.option("key", file("sftp.key", strings.TrimSpace(l.Key)+"\n"))
 		}
 	case "s3":
-		p.Text = "s3://" + login(l.AccessKey, l.SecretKey) + inside(l.Bucket, l.Subdir)
+		p.Text = "s3://" + login(l.AccessKey, l.SecretKey) + bucketPath(l.Bucket, l.Subdir)
 		if l.Region != "" {
 			p.option("region", url.QueryEscape(l.Region))
 		}
 	case "gs":
-		p.Text = "gs://" + inside(l.Bucket, l.Subdir)
+		p.Text = "gs://" + bucketPath(l.Bucket, l.Subdir)
 		if l.PrivateKey != "" {
 			account, err := json.Marshal(map[string]string{"type": "service_account", "client_id": l.ClientID, "client_email": l.ClientEmail,
 				"private_key_id": l.PrivateKeyID, "private_key": l.PrivateKey, "token_uri": "https://oauth2.googleapis.com/token"})
 			if err != nil {
-				panic("plan: " + err.Error()) // these are texts
+				panic("plan: " + err.Error()) // unreachable: strings always marshal
 			}
 			p.option("credentials", file("google.json", string(account)))
 		}
 	case "abs":
-		p.Text = "az://" + login(l.Account, cmp.Or(l.AccountKey, strings.TrimPrefix(l.SAS, "?"))) + inside(l.Container, l.Subdir)
+		p.Text = "az://" + login(l.Account, cmp.Or(l.AccountKey, strings.TrimPrefix(l.SAS, "?"))) + bucketPath(l.Container, l.Subdir)
 	case "mount_point":
 		if p.Text = l.Path; !filepath.IsAbs(l.Path) {
 			p.Text = filepath.Join(backups, l.Path)
@@ -60,7 +61,7 @@ func (l *Location) Place(secrets, backups string) *Place {
 	return p
 }
 
-// login returns user and password as they stand in a URL.
+// login returns the escaped "USER:PASSWORD@" part of a URL.
 func login(user, password string) string {
 	if user == "" {
 		return ""
@@ -72,8 +73,8 @@ func login(user, password string) string {
 	return escape(user) + ":" + escape(password) + "@"
 }
 
-// inside returns a bucket and a path in it as they stand in a URL.
-func inside(bucket, path string) string {
+// bucketPath returns the "BUCKET/PATH" part of a URL, with the path escaped.
+func bucketPath(bucket, path string) string {
 	return bucket + "/" + strings.TrimPrefix((&url.URL{Path: strings.Trim(path, "/")}).EscapedPath(), "/")
 }
 
@@ -85,7 +86,7 @@ func (p *Place) option(name, value string) {
 	p.Text += by + name + "=" + value
 }
 
-// Below makes the place a file or directory in it.
+// Below appends a file or directory name to the path.
 func (p *Place) Below(name string) {
 	at, query, asks := p.Text, "", false
 	if strings.Contains(at, "://") {
@@ -97,8 +98,10 @@ func (p *Place) Below(name string) {
 	}
 }
 
-// Hand writes a location into files that only their owner can read, and returns the argument of a command that stands for it or, with a name, for what has
-// that name in it. Directories are made below backups, and where a file is to be in one.
+// Hand writes the location to private files in the directory secrets, and returns the "@FILE"
+// argument that passes it to a command. A non-empty name selects an entry inside the location. For
+// a local path, Hand creates the location's directory if name is set, and otherwise backups if the
+// path is relative.
 func (l *Location) Hand(secrets, backups, name string) (string, error) {
 	p := l.Place(secrets+"/", backups)
 	if l.Type == "mount_point" && (name != "" || !filepath.IsAbs(l.Path)) {
@@ -116,7 +119,7 @@ func (l *Location) Hand(secrets, backups, name string) (string, error) {
 	return p.write(secrets)
 }
 
-// write writes what is secret into a directory that only its owner can read, and returns the argument of a command that stands for the place.
+// write stores Text and Files in a private directory, and returns the "@FILE" argument.
 func (p *Place) write(dir string) (string, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
@@ -130,8 +133,9 @@ func (p *Place) write(dir string) (string, error) {
 	return "@" + path, os.WriteFile(path, []byte(p.Text+"\n"), 0o600)
 }
 
-// Env returns what the environment of a command has to have besides the manager's. Where others than who runs that have named the place, the keys that its
-// user has on the machine aren't for them: home is a directory without any.
+// Env returns overrides of the manager's environment for a command that uses the locations. Unless
+// the Owner set all of them, the overrides hide the system user's SSH and cloud credentials. home
+// must be a directory without such credentials.
 func Env(home string, all ...*Location) []string {
 	for _, l := range all {
 		if l != nil && !l.Owner {

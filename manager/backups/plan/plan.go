@@ -19,31 +19,33 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Settings are what people want of a database's backups, by the names of Redis Enterprise.
+// Settings is the backup configuration of a database, with the field names of Redis Enterprise.
 //
-// They are an object of their own in the state, as managers of earlier releases would lose them with the next change of the database. Passwords are in it as
-// those of the mail server and of the directory are in theirs: the file that has the state on each machine is only for its owner.
+// It is a separate object in the state, because managers of earlier releases would drop unknown
+// fields when they update the database. Like the SMTP and LDAP passwords, its credentials are
+// protected by the permissions of each machine's state file.
 type Settings struct {
 	On       bool      `json:"backup"`
 	Interval int       `json:"backup_interval"`        // seconds
 	Offset   int       `json:"backup_interval_offset"` // seconds after 00:00 UTC
-	History  int       `json:"backup_history"`         // days for which backups are kept; 0: for ever
+	History  int       `json:"backup_history"`         // retention in days; 0: unlimited
 	Location *Location `json:"backup_location"`        // nil: none
-	// Continuous has the log go to the location, too, all the time: then every moment can be restored.
+	// Continuous also writes a log archive to the location, for point-in-time restores.
 	Continuous      bool      `json:"backup_continuous"`
 	ContinuousSince time.Time `json:"backup_continuous_since,omitzero"`
-	// Recipient is the public key for which backups are encrypted; "": they aren't.
+	// Recipient is the public key for which backups are encrypted, or "" for no encryption.
 	Recipient string `json:"backup_recipient,omitempty"`
 	// NoRestoreTest turns the weekly restore test off. It is stored as a separate object, because a
 	// manager of an earlier release would drop an unknown field of this one.
 	NoRestoreTest bool `json:"-"`
-	// Series names the backups of the database at the location, which may have those of others. It stays when the database gets another name.
+	// Series is the name prefix that identifies this database's backups in a shared location.
+	// Renaming the database does not change it.
 	Series string `json:"series,omitempty"`
-	// Since is when backups were switched on: nobody has missed one before.
+	// Since is when backups were enabled. The first backup is overdue from then on.
 	Since time.Time `json:"since,omitzero"`
 }
 
-// Names of the objects in the state, in front of the database's number.
+// The prefixes of state fields. The database's ID follows.
 const (
 	settingsField = "backup:"
 	recordField   = "backup_record:"
@@ -51,7 +53,7 @@ const (
 	testsField    = "restore_tests:"
 )
 
-// Of returns what is wanted of a database's backups. Nobody has wanted any if there is no location.
+// Of returns a database's backup settings. Location is nil if none is configured.
 func Of(s *state.State, database int) *Settings {
 	o := &Settings{}
 	s.Other(settingsField+strconv.Itoa(database), o)
@@ -74,14 +76,15 @@ func (o *Settings) Store(s *state.State, database int) error {
 // Every returns the time from one backup to the next.
 func (o *Settings) Every() time.Duration { return time.Duration(o.Interval) * time.Second }
 
-// Active reports whether backups are made by themselves.
+// Active reports whether scheduled backups are enabled.
 func (o *Settings) Active() bool { return o.On && o.Location != nil && o.Interval > 0 }
 
-// Archived reports whether the database's log goes to the location.
+// Archived reports whether the log archive is enabled.
 func (o *Settings) Archived() bool { return o.On && o.Continuous && o.Location != nil }
 
-// Archive returns the name of the directory at the location to which a database's log goes. One that went on from a single copy is another server, whose
-// log doesn't continue the one before.
+// Archive returns the directory of a database's current log archive within the location. A database
+// recovered from a single replica gets a new directory, because its log does not continue the
+// previous one.
 func (o *Settings) Archive(d *state.Database) string {
 	var recovered time.Time
 	if d != nil && d.Loss != nil {
@@ -103,20 +106,22 @@ func (o *Settings) ArchiveAt(d *state.Database, at time.Time) string {
 	return name
 }
 
-// ArchiveFiles is how the names of files begin by which servers get into the places of their archives.
+// ArchiveFiles is the name prefix of the files from which servers read the location and credentials
+// of their log archive.
 const ArchiveFiles = "archive-place-"
 
-// ArchiveFile returns the name of the one of a database. It is another one whenever the place or the way to get in is, as servers read it once.
+// ArchiveFile returns the name of a database's archive location file. The name changes with the
+// location and its credentials, because servers read the file only once.
 func (o *Settings) ArchiveFile(d *state.Database) string {
 	text, err := json.Marshal(o.Location)
 	if err != nil {
-		panic("plan: " + err.Error()) // these are texts
+		panic("plan: " + err.Error()) // unreachable: a Location always marshals
 	}
 	sum := sha256.Sum256(append(text, o.Archive(d)...))
 	return ArchiveFiles + hex.EncodeToString(sum[:6])
 }
 
-// Forgotten returns the names of objects of databases that are gone.
+// Forgotten returns the names of this package's state fields that belong to deleted databases.
 func Forgotten(s *state.State) (names []string) {
 	for name := range s.Others {
 		for _, begin := range []string{settingsField, recordField, testOffField, testsField} {

@@ -7,45 +7,47 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Record is what has come of a database's backups.
+// Record holds the results of a database's backups.
 type Record struct {
-	// Action is the job that makes one, until its end was noted here; "": there is none.
+	// Action is the ID of the current backup job until Note records its outcome, or "".
 	Action string `json:"action,omitempty"`
 	// Recipient is the public key for which the last attempt was started; "": none.
 	Recipient string `json:"recipient,omitempty"`
-	// Good is the last one that was read back and checked; nil: there is none yet.
+	// Good is the last backup that was read back and verified, or nil.
 	Good *Good `json:"good,omitempty"`
-	// Failed is when the last attempt has failed, Reason why, and Failures how many have since the last good one.
+	// Failed and Reason describe the last failure. Failures counts those since the last good
+	// backup.
 	Failed   time.Time `json:"failed,omitzero"`
 	Reason   string    `json:"reason,omitempty"`
 	Failures int       `json:"failures,omitempty"`
-	// Restore is what the database is to have as soon as it is there; nil: nothing.
+	// Restore is the restore to start once this new database is active, or nil.
 	Restore *Restore `json:"restore,omitempty"`
-	// Reset is from when on people want to know how exports, imports and backups have ended, by their kinds.
+	// Reset holds when the status of each kind of job was last reset. The status fields of the API
+	// ignore earlier outcomes.
 	Reset map[state.ActionKind]time.Time `json:"reset,omitempty"`
 }
 
 // Good is a backup that can be restored.
 type Good struct {
-	Began time.Time `json:"began"` // all that was acknowledged before is in it
+	Began time.Time `json:"began"` // the backup contains all writes acknowledged before this time
 	Ended time.Time `json:"ended"`
-	Place string    `json:"place"` // as people may see it
-	Text  string    `json:"text"`  // what the command has said of it
+	Place string    `json:"place"` // the location, without credentials
+	Text  string    `json:"text"`  // the job's summary
 	// Recipient is the public key for which it is encrypted; "": it is not encrypted.
 	Recipient string `json:"recipient,omitempty"`
 	// Damaged is set when a restore test has found it damaged or missing since.
 	Damaged bool `json:"damaged,omitempty"`
 }
 
-// Restore says which data a database gets from the backups of one, also of itself.
+// Restore selects the data to restore from the backups of the same or another database.
 type Restore struct {
-	Of     int       `json:"of"`               // the database that was saved
-	Backup string    `json:"backup,omitempty"` // the name of one; "": the newest good one
-	Time   time.Time `json:"time,omitzero"`    // a moment of the archive; zero: a backup is meant
-	Who    string    `json:"who,omitempty"`    // wants it
+	Of     int       `json:"of"`               // the ID of the source database
+	Backup string    `json:"backup,omitempty"` // a backup's name; "": the newest good one
+	Time   time.Time `json:"time,omitzero"`    // a restore point in the log archive; zero: use a backup
+	Who    string    `json:"who,omitempty"`    // the requesting user
 }
 
-// RecordOf returns that of a database.
+// RecordOf returns a database's record.
 func RecordOf(s *state.State, database int) *Record {
 	r := &Record{}
 	s.Other(recordField+strconv.Itoa(database), r)
@@ -57,16 +59,16 @@ func (r *Record) Store(s *state.State, database int) error {
 	return s.SetOther(recordField+strconv.Itoa(database), r)
 }
 
-// lost is what is said of a job that nobody knows any more.
+// lost is the failure reason for a job that is no longer in the state.
 const lost = "the outcome is no longer known"
 
-// Ended reports whether the job has ended, or is forgotten, and that isn't noted yet.
+// Ended reports whether the backup job has ended or expired, and Note has yet to record that.
 func (r *Record) Ended(s *state.State) bool {
 	a := s.Actions[r.Action]
 	return r.Action != "" && (a == nil || a.Status != state.ActionRunning)
 }
 
-// Note takes in how the job has ended. place is where the backup is, as people may see it.
+// Note records the outcome of the backup job. place is the backup's location without credentials.
 func (r *Record) Note(s *state.State, place string, now time.Time) {
 	a := s.Actions[r.Action]
 	if r.Action = ""; a != nil && a.Status == state.ActionCompleted {
