@@ -11,13 +11,16 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Machines may come back with other addresses, all of them at once, too: then the system database, which knows the old ones, has no majority, and
-// can't learn the new ones. So each manager keeps a list of present addresses beside the state. It looks for the others where they were last and
-// by their hosts' names, and whoever answers says where the rest is. When the system database answers again the list goes into the state.
+// Machines may restart with new addresses, even all at once. The system database then has no
+// majority, so it cannot store the new addresses. Each manager therefore keeps an address book
+// outside the state. It tries the other machines' last addresses and host names, and learns further
+// addresses from any machine that responds. The addresses are written to the state once the system
+// database is available.
 //
-// If all addresses have changed and no host's name leads to another one, somebody has to name one: option --peer of "quorate manager".
+// If all addresses have changed and no host name resolves to a new one, the operator must supply an
+// address with "quorate manager --peer".
 
-// AddressBook has the present address of each machine, by its number. Safe for concurrent use.
+// AddressBook maps machine IDs to their current addresses. Safe for concurrent use.
 type AddressBook struct {
 	path string
 
@@ -25,13 +28,14 @@ type AddressBook struct {
 	now map[int]MachineAddress
 }
 
-// MachineAddress is where a machine is since some time, as it says itself. The newest one counts, whoever passes it on.
+// MachineAddress is an address with a timestamp, both reported by the machine itself. The newest
+// entry wins, regardless of which machine relays it.
 type MachineAddress struct {
 	Address string `json:"address"`
 	Since   int64  `json:"since"` // Unix time in ms
 }
 
-// OpenAddressBook reads one that an earlier manager may have written.
+// OpenAddressBook loads the address book at path. A missing file yields an empty book.
 func OpenAddressBook(path string) (*AddressBook, error) {
 	b := &AddressBook{path: path, now: map[int]MachineAddress{}}
 	err := state.ReadJSON(path, &b.now)
@@ -41,7 +45,7 @@ func OpenAddressBook(path string) (*AddressBook, error) {
 	return b, err
 }
 
-// Note remembers addresses, and reports whether one of them is news.
+// Note merges newer entries into the book, and reports whether any address has changed.
 func (b *AddressBook) Note(all map[int]MachineAddress) (news bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -64,7 +68,7 @@ func (b *AddressBook) All() map[int]MachineAddress {
 	return maps.Clone(b.now)
 }
 
-// Locate returns a state with the present addresses of its machines: the same one if they are there.
+// Locate returns a copy of s with the machines' current addresses, or s itself if none differs.
 func (b *AddressBook) Locate(s *state.State) *state.State {
 	moved := b.Moved(s)
 	if len(moved) == 0 {
@@ -77,7 +81,7 @@ func (b *AddressBook) Locate(s *state.State) *state.State {
 	return s
 }
 
-// Moved returns the present addresses of the machines of which a state has others.
+// Moved returns the current addresses that differ from those in s.
 func (b *AddressBook) Moved(s *state.State) map[int]string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -91,6 +95,6 @@ func (b *AddressBook) Moved(s *state.State) map[int]string {
 }
 
 func text(v any) string {
-	b, _ := json.Marshal(v) // it is for the log
+	b, _ := json.Marshal(v) // only used for logging
 	return string(b)
 }

@@ -12,19 +12,19 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// turns has one change at a time made from here: others would only have to be repeated.
-type turns chan struct{}
+// changeLock serializes this manager's changes. Concurrent ones would only conflict and be retried.
+type changeLock chan struct{}
 
-// longestWait is how long a change waits for others. Whoever has asked for it gets an answer before giving up.
-const longestWait = 20 * time.Second
+// lockTimeout limits the wait for other changes, so that the client gets a response before it times
+// out.
+const lockTimeout = 20 * time.Second
 
-// wait returns when it is the caller's turn, which ends with end. If that would take too long, or nobody waits for the answer any more, nothing is
-// to be changed.
-func (t turns) wait(ctx context.Context) error {
+// lock acquires the lock. It fails after lockTimeout or when ctx is canceled.
+func (t changeLock) lock(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	late := time.NewTimer(longestWait)
+	late := time.NewTimer(lockTimeout)
 	defer late.Stop()
 	select {
 	case t <- struct{}{}:
@@ -36,19 +36,21 @@ func (t turns) wait(ctx context.Context) error {
 	}
 }
 
-func (t turns) end() { <-t }
+func (t changeLock) unlock() { <-t }
 
-// storedIn is how long the system database may take until a change is stored.
-const storedIn = 10 * time.Second
+// commitTimeout limits a change, including its retries, once it holds the lock.
+const commitTimeout = 10 * time.Second
 
-// Change edits the state, and returns the new one when it is stored. edit may be called again, with a newer state. If it returns no events
-// there is nothing to change. who is whose request it is, "" if nobody's.
+// Change applies edit to a copy of the state, commits it and returns the new state. After a
+// conflict, edit is called again with a newer state. If edit returns nil events, nothing is stored;
+// an empty slice stores the edit without an event. who names the requesting user, or is "" for
+// automatic changes.
 func (c *Cluster) Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error) {
-	if err := c.changing.wait(ctx); err != nil {
+	if err := c.changing.lock(ctx); err != nil {
 		return nil, err
 	}
-	defer c.changing.end()
-	ctx, cancel := context.WithTimeout(ctx, storedIn)
+	defer c.changing.unlock()
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
 	for {
 		from := c.Stored()
@@ -58,7 +60,7 @@ func (c *Cluster) Change(ctx context.Context, who string, edit func(*state.State
 		to := from.Clone()
 		happened, err := edit(to)
 		if missing := new(state.Problem); errors.As(err, &missing) && missing.Missing && c.Refresh(ctx) == nil && c.Stored().Revision > from.Revision {
-			continue // another machine has just made it
+			continue // another machine may have just created the missing object
 		}
 		if err != nil || happened == nil {
 			return from, err

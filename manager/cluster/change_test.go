@@ -13,24 +13,24 @@ import (
 // TestTurns: a change that waits for others is given up before its client is, and one whose client has gone isn't made.
 func TestTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		all, began := make(turns, 1), time.Now()
-		if err := all.wait(t.Context()); err != nil {
+		all, began := make(changeLock, 1), time.Now()
+		if err := all.lock(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		var busy *state.Problem
-		if err := all.wait(t.Context()); !errors.As(err, &busy) || !busy.Busy || time.Since(began) > 30*time.Second {
+		if err := all.lock(t.Context()); !errors.As(err, &busy) || !busy.Busy || time.Since(began) > 30*time.Second {
 			t.Errorf("after %s: %v", time.Since(began), err)
 		}
 		gone, cancel := context.WithCancel(t.Context())
 		cancel()
-		if err := all.wait(gone); !errors.Is(err, context.Canceled) {
+		if err := all.lock(gone); !errors.Is(err, context.Canceled) {
 			t.Errorf("for nobody: %v", err)
 		}
-		all.end()
-		if err := all.wait(gone); !errors.Is(err, context.Canceled) {
+		all.unlock()
+		if err := all.lock(gone); !errors.Is(err, context.Canceled) {
 			t.Errorf("for nobody, though it could be: %v", err)
 		}
-		if err := all.wait(t.Context()); err != nil {
+		if err := all.lock(t.Context()); err != nil {
 			t.Error(err)
 		}
 	})

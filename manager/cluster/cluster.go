@@ -23,7 +23,7 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// Database is the system database, as *system.DB has it.
+// Database is the system database. *system.DB implements it.
 type Database interface {
 	Load(ctx context.Context) (*state.State, error)
 	Await(ctx context.Context, revision int64) error
@@ -34,68 +34,71 @@ type Database interface {
 	Events(ctx context.Context, most int, since, until time.Time) ([]system.Event, error)
 }
 
-// Host has a machine be as a state says. It is called by one at a time.
+// Host applies the state to the local machine. Its methods are never called concurrently.
 type Host interface {
-	// Apply has the machine work by a state. What fails goes into the log.
+	// Apply configures the machine according to s, and logs any failures.
 	Apply(s *state.State)
-	// Sweep removes what a state doesn't have any more. It is one that the system database has had.
+	// Sweep removes the servers and files that s no longer contains. s always comes from the system
+	// database, never from the local file.
 	Sweep(s *state.State) error
-	// Removed says that the machine isn't in the cluster any more.
+	// Removed is called when this machine is no longer in the cluster.
 	Removed()
 }
 
-// Options say what a cluster's state works with.
+// Options holds the dependencies of a Cluster.
 type Options struct {
-	Machine   int // this one
+	Machine   int // the ID of this machine
 	Database  Database
 	Host      Host
 	Addresses *AddressBook
-	File      string // that keeps the state
+	File      string // the path of the local state file
 	Log       hclog.Logger
-	// Newer returns why another machine may have a newer state than the given one, nil if none has.
+	// Newer returns an error if another machine may have a newer state than s.
 	Newer func(ctx context.Context, s *state.State) error
-	// Unanswered is called again and again while the system database doesn't answer.
+	// Unanswered is called repeatedly while the system database is unavailable.
 	Unanswered func()
 }
 
-// Cluster is a cluster as one machine knows it. Safe for concurrent use.
+// Cluster is one machine's view of the cluster. Safe for concurrent use.
 type Cluster struct {
 	Options
-	news     chan struct{} // of one: the state is another one
-	changing turns
+	news     chan struct{} // capacity 1; signals a state change
+	changing changeLock
 
-	stored atomic.Pointer[state.State] // as the system database has it
-	view   atomic.Pointer[state.State] // the same with present addresses
-	read   atomic.Int64                // Unix time in ms when it was last known to be the newest
+	stored atomic.Pointer[state.State] // as stored in the system database
+	view   atomic.Pointer[state.State] // stored, with the current addresses
+	read   atomic.Int64                // Unix time in ms of the last successful load
 	newest freshness
 	recent atomic.Pointer[[]system.Event] // see CacheEvents
 
 	removed atomic.Bool // this machine isn't in the cluster any more
 
-	accepting sync.Mutex // the file has what is stored, and the host works by it
-	replaced  bool       // the file has what another manager is to begin with; guarded by accepting
+	accepting sync.Mutex // serializes saving a state and applying it to the host
+	replaced  bool       // Replace has written the file; guarded by accepting
 }
 
-// New returns a cluster with the state that is known of it, and has the host work by that.
+// New returns a Cluster with the initial state s, and applies s to the host.
 func New(o Options, s *state.State) *Cluster {
-	c := &Cluster{Options: o, news: make(chan struct{}, 1), changing: make(turns, 1)}
-	c.apply(s) // nobody else has it yet
+	c := &Cluster{Options: o, news: make(chan struct{}, 1), changing: make(changeLock, 1)}
+	c.apply(s) // c is not shared yet, so no lock is needed
 	return c
 }
 
-// State returns what is known, with the present addresses of the machines. Nobody changes it.
+// State returns the last known state with the machines' current addresses. It must not be modified.
 func (c *Cluster) State() *state.State { return c.view.Load() }
 
-// Stored returns the state as the system database has it, or is to have it. Nobody changes it.
+// Stored returns the state as it is stored in the system database, or will be after a recovery. It
+// must not be modified.
 func (c *Cluster) Stored() *state.State { return c.stored.Load() }
 
-// Machine returns the number of this machine.
+// Machine returns the ID of this machine.
 func (c *Cluster) Machine() int { return c.Options.Machine }
 
-// Moved returns the present addresses of the machines of which the system database has others.
+// Moved returns the current machine addresses that differ from those in the system database.
 func (c *Cluster) Moved() map[int]string { return c.Addresses.Moved(c.Stored()) }
 
-// AsOf returns when the state was last known to be the newest, the zero time if it has only been read from the file.
+// AsOf returns when the state was last loaded from the system database, or the zero time if it has
+// only been read from the file.
 func (c *Cluster) AsOf() time.Time {
 	if at := c.read.Load(); at != 0 {
 		return time.UnixMilli(at)
@@ -103,13 +106,13 @@ func (c *Cluster) AsOf() time.Time {
 	return time.Time{}
 }
 
-// News returns a channel that somebody can receive from when the state has changed.
+// News returns a channel that signals state changes to a single receiver.
 func (c *Cluster) News() <-chan struct{} { return c.news }
 
 // Leads reports whether the leader of the system database is on this machine.
 func (c *Cluster) Leads(ctx context.Context) (bool, error) { return c.Database.Leads(ctx) }
 
-// Events returns what has happened, the newest first: at most so many, between two times.
+// Events returns a limited number of events between two times, the newest first.
 func (c *Cluster) Events(ctx context.Context, most int, since, until time.Time) ([]system.Event, error) {
 	return c.Database.Events(ctx, most, since, until)
 }

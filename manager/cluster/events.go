@@ -12,10 +12,12 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// What has happened is in the system database, where any machine reads it. It is also in the log of the manager that has made the change, and so in one
-// machine's journal: with all logs in one place each event is there once.
+// Events are stored in the system database, where every machine can read them. Only the manager
+// that made a change also writes them to its process log, so aggregated logs contain each event
+// once.
 
-// complete gives events what those who note them needn't say.
+// complete fills in the time and origin of events, and the text and default severity of their
+// types.
 func complete(all []system.Event, who, from string) {
 	for i := range all {
 		e := &all[i]
@@ -25,7 +27,7 @@ func complete(all []system.Event, who, from string) {
 	}
 }
 
-// note writes events that are stored into the log of this manager, and to the request that they have followed from.
+// note writes committed events to this manager's log and to the request's audit record.
 func (c *Cluster) note(ctx context.Context, all []system.Event) {
 	for _, e := range all {
 		audit.Of(ctx).Add(audit.Change{Type: e.Type, Database: e.Database, Machine: e.Machine, Text: e.Text})

@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	retryAfter = 300 * time.Millisecond // when the system database hasn't answered
-	answersIn  = 5 * time.Second
+	retryAfter  = 300 * time.Millisecond // after a failed request to the system database
+	loadTimeout = 5 * time.Second
 )
 
-// Follow keeps the state as new as the system database has it, until ctx ends or the machine isn't in the cluster any more.
+// Follow keeps the local state up to date until ctx is canceled or this machine is removed.
 func (c *Cluster) Follow(ctx context.Context) {
 	failed := false
 	for ctx.Err() == nil {
@@ -32,7 +32,7 @@ func (c *Cluster) Follow(ctx context.Context) {
 			continue
 		}
 		c.newest.unknown.Store(true)
-		if !failed { // once, and not three times a second
+		if !failed { // log once per outage
 			failed = true
 			c.Log.Warn("the system database is not responding; running databases are not affected", "reason", err)
 		}
@@ -41,9 +41,10 @@ func (c *Cluster) Follow(ctx context.Context) {
 	}
 }
 
-// Refresh reads the state, and has this machine be as it says.
+// Refresh loads the state from the system database and applies it to this machine. If the database
+// is empty or predates a recovery, Refresh writes the local state to it instead.
 func (c *Cluster) Refresh(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, answersIn)
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	s, err := c.Database.Load(ctx)
 	empty := errors.Is(err, system.ErrEmpty)
@@ -62,7 +63,8 @@ func (c *Cluster) Refresh(ctx context.Context) error {
 	return nil
 }
 
-// restore fills the system database if all its members have lost their data: the machine with the newest file does it.
+// restore refills the system database after all its members have lost their data. Only a machine
+// with the newest state file does so.
 func (c *Cluster) restore(ctx context.Context) error {
 	s := c.Stored()
 	if err := c.Newer(ctx, s); err != nil {
@@ -72,7 +74,8 @@ func (c *Cluster) restore(ctx context.Context) error {
 	return c.Database.Restore(ctx, s)
 }
 
-// renew writes the first state of a new generation into the system database, in place of what that has: nil is nothing.
+// renew completes a recovery by writing the first state of the new generation to the system
+// database. was is the database's current state, or nil if it is empty.
 func (c *Cluster) renew(ctx context.Context, was *state.State) error {
 	s := c.Stored().Clone()
 	s.Databases[state.System].MemberOn(c.Machine()).Recover = 0
@@ -84,20 +87,21 @@ func (c *Cluster) renew(ctx context.Context, was *state.State) error {
 	return nil
 }
 
-// accept takes a state from the system database, if it is new, and keeps it as a file.
+// accept saves and applies a state from the system database, if it is newer than the local one.
 func (c *Cluster) accept(s *state.State) {
 	c.accepting.Lock()
 	defer c.accepting.Unlock()
 	if c.replaced || !s.After(c.Stored()) {
 		return
 	}
-	if s.Machines[c.Machine()] == nil { // its own last look at the system database
+	if s.Machines[c.Machine()] == nil { // this machine has been removed
 		c.removed.Store(true)
 		c.Host.Removed()
 		return
 	}
 	if err := s.Save(c.File); err != nil {
-		c.Log.Error("cannot save the state file; after a restart this machine will start from an older state", "reason", err) // a full disk
+		// The disk may be full. Apply the state anyway.
+		c.Log.Error("cannot save the state file; after a restart this machine will start from an older state", "reason", err)
 	}
 	c.apply(s)
 	if err := c.Host.Sweep(s); err != nil {
@@ -105,7 +109,7 @@ func (c *Cluster) accept(s *state.State) {
 	}
 }
 
-// apply makes a state the one that this machine works by. The caller has accepting.
+// apply publishes s and passes it to the host. The caller holds accepting.
 func (c *Cluster) apply(s *state.State) {
 	c.stored.Store(s)
 	s = c.Addresses.Locate(s)
@@ -117,7 +121,8 @@ func (c *Cluster) apply(s *state.State) {
 	}
 }
 
-// Replace keeps a state as the file that another manager here begins with. This one goes on by what it has, and writes nothing there any more.
+// Replace writes s to the state file for the manager's next start. This Cluster keeps its current
+// state, and accepts no further ones.
 func (c *Cluster) Replace(s *state.State) error {
 	c.accepting.Lock()
 	defer c.accepting.Unlock()
@@ -128,7 +133,8 @@ func (c *Cluster) Replace(s *state.State) error {
 	return nil
 }
 
-// Learn takes in where machines are, as others say, and has this machine work by that. It reports whether it was news.
+// Learn merges and applies the addresses reported by another machine, and reports whether any has
+// changed.
 func (c *Cluster) Learn(all map[int]MachineAddress) bool {
 	delete(all, c.Machine())
 	news, err := c.Addresses.Note(all)

@@ -7,32 +7,33 @@ import (
 	"time"
 )
 
-// freshIn is how long somebody who logs in waits for the system database.
-const freshIn = 500 * time.Millisecond
+// freshenTimeout is how long authentication waits for the system database.
+const freshenTimeout = 500 * time.Millisecond
 
-// Freshen reads the state if this machine may have missed changes, as it has just started or was cut off: somebody may have lost his rights. If the system
-// database doesn't answer in a moment the known state has to do.
+// Freshen reloads the state if this machine may have missed changes, such as revoked permissions,
+// because it has just started or was partitioned. If the system database does not respond within
+// freshenTimeout, the last known state stays in use.
 func (c *Cluster) Freshen(ctx context.Context) {
 	fresh := func() bool { return c.read.Load() != 0 && !c.newest.unknown.Load() }
 	if fresh() {
 		return
 	}
 	c.newest.ask(fresh, func() error {
-		ctx, cancel := context.WithTimeout(ctx, freshIn)
+		ctx, cancel := context.WithTimeout(ctx, freshenTimeout)
 		defer cancel()
 		return c.Refresh(ctx)
 	})
 }
 
-// freshness is whether the state can be an old one.
+// freshness tracks whether the local state may be stale.
 type freshness struct {
-	unknown atomic.Bool // the system database hasn't answered last time
+	unknown atomic.Bool // Follow's last request to the system database failed
 
 	asking sync.Mutex
-	failed time.Time // when refresh has failed last; guarded by asking
+	failed time.Time // when a refresh last failed; guarded by asking
 }
 
-// ask calls refresh for all who wait at the same time. If it fails nobody else waits for a while.
+// ask lets concurrent callers share one refresh. After a failure, callers skip it for retryAfter.
 func (f *freshness) ask(fresh func() bool, refresh func() error) {
 	f.asking.Lock()
 	defer f.asking.Unlock()
