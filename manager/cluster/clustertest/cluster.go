@@ -14,14 +14,15 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// Cluster is one as its machine 1 sees it.
+// Cluster is a test cluster as seen from machine 1.
 type Cluster struct {
 	*cluster.Cluster
 	Database *Database
 	Host     *Host
 }
 
-// New returns a cluster with so many machines, each of which has a member of the system database. The leader of that is on this one.
+// New returns a cluster in which every machine has a member of the system database. Machine 1 has
+// the primary.
 func New(t testing.TB, machines int) *Cluster {
 	t.Helper()
 	s := state.New("id", "cluster.local", time.Now())
@@ -51,7 +52,7 @@ func (c *Cluster) Set(t testing.TB, edit func(*state.State)) {
 	}
 }
 
-// Happened returns the types of all events, in their order.
+// Happened returns the types of the logged events, the oldest first.
 func (c *Cluster) Happened(t testing.TB) (types []string) {
 	t.Helper()
 	events, err := c.Events(t.Context(), 1000, time.Time{}, time.Now())
@@ -64,4 +65,4 @@ func (c *Cluster) Happened(t testing.TB) (types []string) {
 	return types
 }
 
-var _ cluster.Database = &system.DB{} // which this one stands for
+var _ cluster.Database = &system.DB{} // the real implementation

@@ -31,7 +31,7 @@ func (d *Database) Set(edit func(*state.State)) {
 	d.store(to)
 }
 
-// store takes a state as the next one. The caller has mu.
+// store saves a state as the next revision. The caller holds mu.
 func (d *Database) store(to *state.State) {
 	if d.now != nil {
 		to.Revision = max(to.Revision, d.now.Revision)
@@ -42,21 +42,21 @@ func (d *Database) store(to *state.State) {
 	d.changed = make(chan struct{})
 }
 
-// SetLeads has the leader of the database be on this machine, or elsewhere.
+// SetLeads sets whether the database's primary is on this machine.
 func (d *Database) SetLeads(leads bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.leads = leads
 }
 
-// Fail has all that is asked for fail with an error, until it is nil.
+// Fail makes all requests return an error. Passing nil ends the failure.
 func (d *Database) Fail(with error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.down = with
 }
 
-// Clear has the database lose all that it has.
+// Clear simulates the loss of all data.
 func (d *Database) Clear() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -95,7 +95,8 @@ func (d *Database) Await(ctx context.Context, revision int64) error {
 	return nil
 }
 
-// Commit stores a state in place of another one, which must still be the newest, and gives it its revision.
+// Commit replaces from with to and assigns the new revision. It returns system.ErrChanged if from
+// is outdated.
 func (d *Database) Commit(ctx context.Context, _ string, from, to *state.State, happened []system.Event) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -117,7 +118,7 @@ func (d *Database) Commit(ctx context.Context, _ string, from, to *state.State, 
 	return nil
 }
 
-// Restore fills the database if it is empty.
+// Restore fills an empty database with s.
 func (d *Database) Restore(ctx context.Context, s *state.State) error {
 	return d.Commit(ctx, "", s, s.Clone(), []system.Event{{Type: events.ClusterRecovered}})
 }
@@ -138,7 +139,7 @@ func (d *Database) Leads(context.Context) (bool, error) {
 	return d.leads, d.down
 }
 
-// Events returns what has happened, the newest first.
+// Events returns the logged events, the newest first.
 func (d *Database) Events(_ context.Context, most int, since, until time.Time) (all []system.Event, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -6,7 +6,7 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Host notes what it is to do, and does nothing. Safe for concurrent use.
+// Host is a cluster.Host that only records its calls. Safe for concurrent use.
 type Host struct {
 	mu      sync.Mutex
 	applied []*state.State
@@ -14,14 +14,14 @@ type Host struct {
 	removed bool
 }
 
-// Apply notes a state.
+// Apply records a state.
 func (h *Host) Apply(s *state.State) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.applied = append(h.applied, s)
 }
 
-// Sweep counts.
+// Sweep counts the call.
 func (h *Host) Sweep(*state.State) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -29,14 +29,14 @@ func (h *Host) Sweep(*state.State) error {
 	return nil
 }
 
-// Removed notes that the machine isn't in the cluster any more.
+// Removed records the machine's removal.
 func (h *Host) Removed() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.removed = true
 }
 
-// Did returns the states that were applied, how often something was swept, and whether the machine was removed.
+// Did returns the applied states, the number of sweeps, and whether Removed was called.
 func (h *Host) Did() (applied []*state.State, swept int, removed bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
