@@ -18,16 +18,16 @@ import (
 	"sync"
 )
 
-// Port is where people find the console, as with Redis Enterprise.
+// Port is the console's port, as in Redis Enterprise.
 const Port = 8443
 
 //go:embed web
 var web embed.FS
 
-// file is one of the page's, as browsers get it.
+// file is a static asset that is ready to be served.
 type file struct {
-	kind, tag    string
-	text, packed []byte
+	kind, tag     string
+	text, gzipped []byte
 }
 
 var kinds = map[string]string{".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}
@@ -36,7 +36,7 @@ var kinds = map[string]string{".html": "text/html; charset=utf-8", ".css": "text
 // Browsers get neither, which shortens the download and keeps line numbers. No string may span lines.
 var commentLine = regexp.MustCompile(`(?m)^\t*(//.*$|/\*\* .*\*/$|/\*\*$| \* .*$| \*/$)?`)
 
-// files returns those of the page by their paths. They are packed once, when the first browser asks.
+// files returns the static assets by URL path. They are compressed once, on first use.
 var files = sync.OnceValue(func() map[string]*file {
 	all := map[string]*file{}
 	err := fs.WalkDir(web, "web", func(name string, d fs.DirEntry, err error) error {
@@ -62,17 +62,17 @@ var files = sync.OnceValue(func() map[string]*file {
 			return err
 		}
 		sum := sha256.Sum256(text)
-		all[strings.TrimPrefix(name, "web")] = &file{kind: kinds[path.Ext(name)], tag: `"` + hex.EncodeToString(sum[:8]) + `"`, text: text, packed: packed.Bytes()}
+		all[strings.TrimPrefix(name, "web")] = &file{kind: kinds[path.Ext(name)], tag: `"` + hex.EncodeToString(sum[:8]) + `"`, text: text, gzipped: packed.Bytes()}
 		return nil
 	})
 	if err != nil {
-		panic(err) // never: they are a part of the program
+		panic(err) // unreachable: the files are embedded
 	}
 	all["/"] = all["/index.html"]
 	return all
 })
 
-// Version identifies the page's files. One that is open asks once in a while whether they are still the same.
+// Version returns a hash of the static assets. An open console polls it to detect upgrades.
 var Version = sync.OnceValue(func() string {
 	sum := sha256.New()
 	for _, name := range slices.Sorted(maps.Keys(files())) {
@@ -81,18 +81,19 @@ var Version = sync.OnceValue(func() string {
 	return hex.EncodeToString(sum.Sum(nil)[:8])
 })
 
-// policy has browsers load nothing from elsewhere, run no script that stands in the page, and show it in no other one. A connection may go to other machines,
-// too: a page whose own one doesn't answer finds out by that who does.
+// policy is the Content-Security-Policy. It forbids external resources, inline scripts and framing.
+// Handler appends the other machines to connect-src, so that the page can find a reachable one when
+// its own machine fails.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'self'; frame-ancestors 'none'; connect-src 'self'"
 
-// Handler answers browsers with the page, and what else they ask with the API. others returns where the consoles of other machines are, such as
-// https://10.77.0.2:8443.
+// Handler serves the static assets and passes all other requests to api. others returns the origins
+// of the other machines' consoles, such as https://10.77.0.2:8443.
 func Handler(api http.Handler, others func() []string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		head := w.Header()
 		allowed := policy
 		for _, one := range others() {
-			if !strings.Contains(one, "[") { // a policy can't name addresses of IPv6
+			if !strings.Contains(one, "[") { // the policy syntax does not allow IPv6 addresses
 				allowed += " " + one
 			}
 		}
@@ -103,8 +104,8 @@ func Handler(api http.Handler, others func() []string) http.Handler {
 		switch {
 		case f != nil && (r.Method == http.MethodGet || r.Method == http.MethodHead):
 			f.serve(w, r)
-		case r.Header.Get("Sec-Fetch-Dest") == "empty": // a script of the page
-			q := &quiet{ResponseWriter: w, packs: packs(r)}
+		case r.Header.Get("Sec-Fetch-Dest") == "empty": // a fetch by the console's scripts
+			q := &fetchWriter{ResponseWriter: w, acceptsGzip: acceptsGzip(r)}
 			defer q.close()
 			api.ServeHTTP(q, r)
 		default:
@@ -116,7 +117,7 @@ func Handler(api http.Handler, others func() []string) http.Handler {
 func (f *file) serve(w http.ResponseWriter, r *http.Request) {
 	head := w.Header()
 	head.Set("Content-Type", f.kind)
-	head.Set("Cache-Control", "no-cache") // browsers ask whether it is still the same, and a newer manager is seen at once
+	head.Set("Cache-Control", "no-cache") // revalidate, so that upgrades appear immediately
 	head.Set("ETag", f.tag)
 	head.Set("Vary", "Accept-Encoding")
 	if strings.Contains(r.Header.Get("If-None-Match"), f.tag) {
@@ -124,55 +125,59 @@ func (f *file) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	text := f.text
-	if packs(r) {
+	if acceptsGzip(r) {
 		head.Set("Content-Encoding", "gzip")
-		text = f.packed
+		text = f.gzipped
 	}
 	head.Set("Content-Length", strconv.Itoa(len(text)))
 	if r.Method == http.MethodGet {
-		_, _ = w.Write(text) // who has asked is gone
+		_, _ = w.Write(text) // fails only if the client has disconnected
 	}
 }
 
-// packs reports whether a browser takes packed answers.
-func packs(r *http.Request) bool { return strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") }
-
-// quiet answers a script of the page: with the header that asks for a password browsers would do so in a window of their own. JSON is packed, as lines can
-// be slow.
-type quiet struct {
-	http.ResponseWriter
-	packs  bool // the browser takes that
-	packed *gzip.Writer
+// acceptsGzip reports whether the client accepts gzip-compressed responses.
+func acceptsGzip(r *http.Request) bool {
+	return strings.Contains(r.Header.Get("Accept-Encoding"), "gzip")
 }
 
-func (q *quiet) WriteHeader(status int) {
+// fetchWriter adapts API responses for the console's scripts. It removes WWW-Authenticate, which
+// would open the browser's password dialog, and compresses JSON for slow networks.
+type fetchWriter struct {
+	http.ResponseWriter
+	acceptsGzip bool
+	gzipped     *gzip.Writer
+}
+
+func (q *fetchWriter) WriteHeader(status int) {
 	head := q.Header()
 	head.Del("WWW-Authenticate")
-	if q.packs && head.Get("Content-Type") == "application/json" {
+	if q.acceptsGzip && head.Get("Content-Type") == "application/json" {
 		head.Set("Content-Encoding", "gzip")
 		head.Del("Content-Length")
-		q.packed = gzip.NewWriter(q.ResponseWriter)
+		q.gzipped = gzip.NewWriter(q.ResponseWriter)
 	}
 	q.ResponseWriter.WriteHeader(status)
 }
 
-func (q *quiet) Write(b []byte) (int, error) {
-	if q.packed != nil {
-		return q.packed.Write(b)
+func (q *fetchWriter) Write(b []byte) (int, error) {
+	if q.gzipped != nil {
+		return q.gzipped.Write(b)
 	}
 	return q.ResponseWriter.Write(b)
 }
 
-func (q *quiet) close() {
-	if q.packed != nil {
-		_ = q.packed.Close() // who has asked is gone
+func (q *fetchWriter) close() {
+	if q.gzipped != nil {
+		_ = q.gzipped.Close() // fails only if the client has disconnected
 	}
 }
 
 // Unwrap is for http.ResponseController.
-func (q *quiet) Unwrap() http.ResponseWriter { return q.ResponseWriter }
+func (q *fetchWriter) Unwrap() http.ResponseWriter { return q.ResponseWriter }
 
-// Doorway is the API at its own port. Who opens that in a browser wants the console, which is at another port, or right here if that is 0.
+// Doorway returns the handler for the API's port, own. It redirects browsers that open "/" to the
+// console's port. If that port is 0 or the request came through port forwarding, it serves the
+// console itself.
 func Doorway(api http.Handler, others func() []string, own, port int) http.Handler {
 	page := Handler(api, others)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -180,7 +185,7 @@ func Doorway(api http.Handler, others func() []string, own, port int) http.Handl
 		if err != nil {
 			host, asked = strings.Trim(r.Host, "[]"), "443"
 		}
-		forwarded := asked != strconv.Itoa(own) // and maybe the other port isn't
+		forwarded := asked != strconv.Itoa(own) // the console's port may not be forwarded
 		switch {
 		case r.URL.Path == "/" && !wantsPage(r):
 			api.ServeHTTP(w, r)
@@ -194,7 +199,7 @@ func Doorway(api http.Handler, others func() []string, own, port int) http.Handl
 	})
 }
 
-// wantsPage tells browsers from programs.
+// wantsPage reports whether a request asks for HTML, as a browser does.
 func wantsPage(r *http.Request) bool {
 	return (r.Method == http.MethodGet || r.Method == http.MethodHead) && strings.Contains(r.Header.Get("Accept"), "text/html")
 }

@@ -10,7 +10,8 @@ import (
 	"slices"
 )
 
-// Listener leads browsers to https:// that come without TLS: people type only an address and a port.
+// Listener wraps l to redirect plain HTTP requests to HTTPS, because users often type only an
+// address and a port.
 func Listener(l net.Listener) net.Listener { return &listener{l} }
 
 type listener struct{ net.Listener }
@@ -23,13 +24,13 @@ func (l *listener) Accept() (net.Conn, error) {
 	return &conn{Conn: c}, nil
 }
 
-// conn is a connection of which nobody has read yet.
+// conn inspects the first read of a connection for plain HTTP.
 type conn struct {
 	net.Conn
 	begun bool
 }
 
-// Read ends the connection after an answer if it begins as an HTTP request, and not as TLS does.
+// Read sends a redirect and returns io.EOF if the connection starts with a plain GET or HEAD.
 func (c *conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if c.begun || n == 0 {
@@ -41,7 +42,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	}
 	r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(b[:n])))
 	if err != nil || r.Host == "" {
-		return n, nil // the server says what is wrong
+		return n, nil // let the TLS server report the error
 	}
 	_, _ = fmt.Fprintf(c.Conn, "HTTP/1.1 307 Temporary Redirect\r\nLocation: https://%s%s\r\nContent-Length: 0\r\nConnection: close\r\n\r\n", r.Host, r.URL.RequestURI())
 	return 0, io.EOF

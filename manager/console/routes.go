@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/manager/route"
 )
 
-// Routes are those that the page needs beside what programs ask.
+// Routes returns the API routes that only the console needs.
 func Routes() []*route.Route {
 	return []*route.Route{{Pattern: "GET /v1/users/self", Right: access.OwnAccount, Run: func(r *route.Request) (any, error) {
 		all := map[string]any{"uid": r.Who.User, "name": r.Who.Name, "email": "", "rights": rightsOf(r.Who), "console_version": Version()}
@@ -21,7 +21,8 @@ func Routes() []*route.Route {
 	}}}
 }
 
-// rightsOf returns what somebody may do: true is for the whole cluster, a list for these databases alone.
+// rightsOf maps each permission of a principal to true if it is cluster-wide, and otherwise to a
+// list of database IDs.
 func rightsOf(who *access.Principal) map[access.Right]any {
 	all := map[access.Right]any{}
 	for _, g := range who.Grants {
