@@ -16,11 +16,13 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// clientsLearn is how long a member has to be at its new port in cluster mode until the next one goes to its own. Libraries know the members by
-// address, and ask them from time to time where the others are, some every ten seconds. Who finds none of those that he knows is lost.
-const clientsLearn = 20 * time.Second
+// discoveryDelay is how long a member in cluster mode must run on its new port before the next
+// member changes ports. Some client libraries refresh the topology only every ten seconds, and
+// cannot recover if all addresses that they know are gone.
+const discoveryDelay = 20 * time.Second
 
-// beginStep does what comes before a look at the members, and reports whether they can be asked.
+// beginStep does the adoption work that precedes querying the members, and reports whether
+// reconciliation may continue.
 func (b *Databases) beginStep(ctx context.Context, s *state.State, d *state.Database) (bool, error) {
 	if d.Adoption.Off {
 		return false, b.giveBack(ctx, s, d)
@@ -28,8 +30,9 @@ func (b *Databases) beginStep(ctx context.Context, s *state.State, d *state.Data
 	return true, b.movePorts(ctx, s, d)
 }
 
-// takeOver does the next step for a database whose members all have the data of the server that it is to replace. Only the leading manager
-// does that.
+// takeOver takes the next step of an adoption once the managed members have synced the server's
+// data. It removes the original nodes, moves the members to the server's port, switches their links
+// to the cluster's certificates, and finally deletes the adoption user.
 func (b *Databases) takeOver(ctx context.Context, s *state.State, d *state.Database, now *shards.Layout, at *state.Member) error {
 	if slices.ContainsFunc(d.Members, func(member *state.Member) bool { return !member.Joined && b.Machines.Up(member.Machine) }) {
 		// From here on the relay may send clients to them.
@@ -40,7 +43,7 @@ func (b *Databases) takeOver(ctx context.Context, s *state.State, d *state.Datab
 		})
 	}
 	if len(d.Adoption.Nodes) > 0 {
-		return b.dismissFormer(ctx, s, d, now, at, d.Adoption.Nodes[0])
+		return b.removeOriginalNode(ctx, s, d, now, at, d.Adoption.Nodes[0])
 	}
 	if now.Complete != "yes" {
 		return Later(now.Reason)
@@ -66,8 +69,9 @@ func (b *Databases) takeOver(ctx context.Context, s *state.State, d *state.Datab
 	return b.editAdoption(ctx, d, events.DatabaseAdopted, d.Wanted.Name, func(then *state.Database) { then.Adoption, then.Reason = nil, "" })
 }
 
-// clientsKnow reports whether the members that have taken over the server's port are there for long enough. When they were told to doesn't say that:
-// a node of the server may still have the port, and to begin again takes a while.
+// clientsKnow reports whether the members on the server's port have run for discoveryDelay. It uses
+// their uptime instead of the time of the state change, because an original node may still have
+// held the port, and restarts take time.
 func (b *Databases) clientsKnow(ctx context.Context, s *state.State, d *state.Database) (bool, error) {
 	if !d.Wanted.Cluster || d.Adoption.Moved.IsZero() {
 		return true, nil
@@ -80,14 +84,15 @@ func (b *Databases) clientsKnow(ctx context.Context, s *state.State, d *state.Da
 		if err != nil {
 			return false, err
 		}
-		if up := time.Duration(adopt.Number(adopt.ParseInfo(texts[0])["uptime_in_seconds"])) * time.Second; up < clientsLearn {
+		if up := time.Duration(adopt.Number(adopt.ParseInfo(texts[0])["uptime_in_seconds"])) * time.Second; up < discoveryDelay {
 			return false, nil
 		}
 	}
 	return true, nil
 }
 
-// secureLinks has the members show each other the certificates of their machines, and reports whether they take no others.
+// secureLinks switches the links between members to the machines' certificates, and reports whether
+// the members now trust only the cluster's CA.
 func (b *Databases) secureLinks(ctx context.Context, s *state.State, d *state.Database) (done bool, err error) {
 	for _, member := range d.Members {
 		r := b.Machines.Last(member.Machine)
@@ -113,8 +118,8 @@ func (b *Databases) secureLinks(ctx context.Context, s *state.State, d *state.Da
 	})
 }
 
-// dismissFormer has the members go on without a node of the adopted server, a step at a time.
-func (b *Databases) dismissFormer(ctx context.Context, s *state.State, d *state.Database, now *shards.Layout, at *state.Member, node *state.Former) error {
+// removeOriginalNode takes the next step in draining and removing a node of the adopted server.
+func (b *Databases) removeOriginalNode(ctx context.Context, s *state.State, d *state.Database, now *shards.Layout, at *state.Member, node *state.Former) error {
 	stage := now.State(node.ID)
 	switch {
 	case stage == "":
@@ -127,9 +132,11 @@ func (b *Databases) dismissFormer(ctx context.Context, s *state.State, d *state.
 				n.Drained = n.Drained || n.ID == node.ID
 			}
 		})
-	case stage == "drained" && !d.Wanted.Cluster && now.Up(node.ID) && adopt.End(ctx, d.Adoption, node): // in cluster mode it votes until it is removed, and then ends by itself
+	// In cluster mode the node is not shut down here: it votes until it is removed, and then exits.
+	case stage == "drained" && !d.Wanted.Cluster && now.Up(node.ID) && adopt.End(ctx, d.Adoption, node):
 		return Later("waiting for " + node.Address + " to shut down")
-	case stage == "drained", !now.Up(node.ID): // a dead one can't give anything up; it is refused if nobody else has that
+	// A dead node cannot be drained. The server refuses its removal if no other node has its data.
+	case stage == "drained", !now.Up(node.ID):
 		if _, err := b.operate(ctx, s, d, at, []any{"CLUSTER", "DRAIN", node.ID, "REMOVE"}); err != nil {
 			return err
 		}
@@ -144,21 +151,23 @@ func (b *Databases) dismissFormer(ctx context.Context, s *state.State, d *state.
 	return Later("draining " + node.Address)
 }
 
-// editAdoption changes a database that is still taking a server's place.
+// editAdoption commits a change to a database, unless its adoption has ended or it is being
+// deleted.
 func (b *Databases) editAdoption(ctx context.Context, d *state.Database, what, text string, edit func(*state.Database)) error {
 	_, err := b.Cluster.Change(ctx, "", func(s *state.State) ([]system.Event, error) {
 		then := s.Databases[d.ID]
 		if then == nil || then.Adoption == nil || then.Status == state.Deleting {
 			return nil, nil
 		}
-		then.Reason = text // people wait for it
+		then.Reason = text // shown to users as progress
 		edit(then)
 		return []system.Event{{Type: what, Database: d.ID, Text: text}}, nil
 	})
 	return err
 }
 
-// movePorts has a member begin anew that is to take over the database's port on its machine, when that is free.
+// movePorts restarts a member that should take over the database's port, once that port is free on
+// its machine.
 func (b *Databases) movePorts(ctx context.Context, s *state.State, d *state.Database) error {
 	for _, member := range d.Members {
 		if member.Port != 0 || !member.Joined || !b.Machines.Up(member.Machine) {

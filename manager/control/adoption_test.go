@@ -65,7 +65,7 @@ func TestPortsMoveOneByOne(t *testing.T) {
 		}
 		slices.SortFunc(all, time.Time.Compare)
 		for i := 1; i < len(all); i++ {
-			if learn := all[i].Sub(all[i-1].Add(begins)); learn < clientsLearn {
+			if learn := all[i].Sub(all[i-1].Add(begins)); learn < discoveryDelay {
 				t.Errorf("member %d ends %s after the one before it is back", i+1, learn)
 			}
 		}

@@ -13,19 +13,22 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
-// The cluster's certificate authority is replaced in steps (trust/replace.go). Each machine says which authorities it trusts, and by which its
-// certificate is; the leading manager takes the next step when all are as far.
+// The cluster's certificate authority (CA) is replaced in steps (trust/replace.go). Each machine
+// reports which CAs it trusts and which one signed its certificate. The leading manager takes the
+// next step when all machines have completed the previous one.
 
-// filesRead is how long servers may take until they use files that have changed. They look every second.
-const filesRead = 10 * time.Second
+// reloadDelay is the time allowed for servers to load changed certificates. They check every
+// second.
+const reloadDelay = 10 * time.Second
 
-// Authority is the cluster's certificate authority. Safe for concurrent use.
+// Authority rotates the cluster's CA. Safe for concurrent use.
 type Authority struct {
 	Cluster  Cluster
 	Machines Machines
 }
 
-// lagging returns the machines that don't trust all authorities yet, and those that don't have a certificate of the one that signs.
+// lagging returns the machines that do not trust all current CAs yet, and those whose certificate
+// is not from the signing CA yet.
 func (a *Authority) lagging(s *state.State) (trusted, shown []int) {
 	wanted, signer := trust.Digest(trust.Trusted(&s.Cluster)), trust.Digest(s.Cluster.Authority.Certificate)
 	for _, id := range s.MachineIDs() {
@@ -33,7 +36,7 @@ func (a *Authority) lagging(s *state.State) (trusted, shown []int) {
 		if a.Machines.Met(id) {
 			now = a.Machines.Last(id).Trust
 		}
-		soon := now.For < int64(filesRead/time.Second)
+		soon := now.For < int64(reloadDelay/time.Second)
 		if soon || now.Trusted != wanted {
 			trusted = append(trusted, id)
 		}
@@ -50,7 +53,7 @@ func (a *Authority) next(s *state.State) trust.Step {
 	return trust.Next(&s.Cluster, len(trusted) == 0, len(shown) == 0, time.Now())
 }
 
-// Task takes the next step when there is one.
+// Task returns the task that advances a CA rotation.
 func (a *Authority) Task() Task {
 	return Task{
 		Name: "replace the certificate authority",
@@ -59,7 +62,7 @@ func (a *Authority) Task() Task {
 			step := a.next(s)
 			_, err := a.Cluster.Change(ctx, "", func(now *state.State) ([]system.Event, error) {
 				if trust.Trusted(&now.Cluster) != trust.Trusted(&s.Cluster) {
-					return nil, nil // somebody was faster
+					return nil, nil // a concurrent change came first
 				}
 				return takeStep(now, step, time.Now())
 			})
@@ -106,7 +109,8 @@ func (a *Authority) Replace(ctx context.Context, who string) error {
 	return err
 }
 
-// Retire has the new authority sign as soon as all machines trust it, and the old one be forgotten then.
+// Retire allows the new CA to sign as soon as all machines trust it. The old CA is dropped
+// afterwards.
 func (a *Authority) Retire(ctx context.Context, who string) error {
 	reports := a.Machines.Look(ctx, false)
 	_, err := a.Cluster.Change(ctx, who, func(s *state.State) ([]system.Event, error) {
@@ -114,7 +118,7 @@ func (a *Authority) Retire(ctx context.Context, who string) error {
 			return nil, state.Invalid("no_new_authority", "there is no new CA to switch to: create one first")
 		}
 		if s.Cluster.NextAuthority == nil || s.Cluster.NextSigns {
-			return nil, nil // it is under way
+			return nil, nil // already in progress
 		}
 		for _, id := range s.MachineIDs() {
 			if reports[id] == nil {
@@ -127,7 +131,7 @@ func (a *Authority) Retire(ctx context.Context, who string) error {
 	return err
 }
 
-// Waiting says for which machines the authority's next step waits, "" if for none.
+// Waiting names the machines for which the rotation waits, or returns "".
 func (a *Authority) Waiting(s *state.State) string {
 	trusted, shown := a.lagging(s)
 	if s.Cluster.NextAuthority == nil {

@@ -128,7 +128,7 @@ func TestExplains(t *testing.T) {
 			}
 			return errors.New("the disk is full")
 		}))
-		time.Sleep(lookEvery + explainedIn/2)
+		time.Sleep(lookEvery + explainAfter/2)
 		if log.Len() > 0 {
 			t.Errorf("at once: %s", log)
 		}

@@ -17,57 +17,58 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// Here a database is brought from what it is to what is wanted, in steps that can be repeated: each begins with a look at how the database is. So it
-// doesn't matter who does the next one, or whether somebody was interrupted.
+// This file reconciles databases with their desired state. Each step first inspects the running
+// database and is safe to repeat, so any manager can continue after an interruption.
 
-// Databases brings them there.
+// Databases is the reconciler for databases.
 type Databases struct {
 	Cluster  Cluster
 	Machines Machines
 	Users    Users
 	Log      hclog.Logger
-	// Recover does the next step for a database that is to go on from one member, and reports whether it is one.
+	// Recover takes the next step in recovering a database from a single member, and reports
+	// whether such a recovery is in progress.
 	Recover func(ctx context.Context, d *state.Database) (bool, error)
 
 	defaults defaults
 }
 
-// Users is what the clients of databases may do.
+// Users manages the ACLs of databases.
 type Users interface {
-	// Default returns the rules of the user that clients are without a name.
+	// Default returns the ACL rules of the default user.
 	Default(w *state.Wanted) []string
-	// Limited reports whether no user of a database may do more than now is allowed.
+	// Limited reports whether a database's users already have the current restrictions.
 	Limited(d *state.Database) bool
-	// Limit has them be like that. at is a member that answers.
+	// Limit applies those restrictions through the reachable member at.
 	Limit(ctx context.Context, s *state.State, d *state.Database, at *state.Member) error
 }
 
-// Task works at all databases, the system database, too.
+// Task returns the task that reconciles all databases, including the system database.
 func (b *Databases) Task() Task {
-	return Task{Name: "reconcile a database", Of: everyDatabase, Due: b.due, Step: b.settle, Explain: b.explain}
+	return Task{Name: "reconcile a database", Of: everyDatabase, Due: b.due, Step: b.reconcile, Explain: b.explain}
 }
 
 func everyDatabase(s *state.State) []int { return slices.Collect(maps.Keys(s.Databases)) }
 
-// operate has a member run commands that change it.
+// operate runs modifying commands on a member, fenced by the term in s.
 func (b *Databases) operate(ctx context.Context, s *state.State, d *state.Database, member *state.Member, commands ...[]any) ([]string, error) {
 	return b.Machines.Command(ctx, s, d, member, s.Term, commands)
 }
 
-// command has a member run commands that change nothing.
+// command runs read-only commands on a member.
 func (b *Databases) command(ctx context.Context, s *state.State, d *state.Database, member *state.Member, commands ...[]any) ([]string, error) {
 	return b.Machines.Command(ctx, s, d, member, 0, commands)
 }
 
-// creates is how long a database may take to begin.
-const creates = 2 * time.Minute
+// createTimeout is how long a new database may take to start.
+const createTimeout = 2 * time.Minute
 
-// due reports whether there is something to do for a database.
+// due reports whether a database needs reconciliation.
 func (b *Databases) due(s *state.State, id int) bool {
 	d := s.Databases[id]
 	switch {
 	case d == nil, d.Status == state.Failed:
-		return false // until somebody deletes it
+		return false // a failed database can only be deleted
 	case d.Status != state.Active, d.Reason != "", d.ID != state.System && !b.Users.Limited(d):
 		return true
 	}
@@ -76,11 +77,11 @@ func (b *Databases) due(s *state.State, id int) bool {
 			return true
 		}
 	}
-	return len(b.misplaced(s, d)) > 0 || d.ID != state.System && b.lacking(s, d) || b.witnessNeeded(s, d) || b.spareCopy(s, d, 0) != nil
+	return len(b.misplaced(s, d)) > 0 || d.ID != state.System && b.needsResize(s, d) || b.witnessNeeded(s, d) || b.witnessCandidate(s, d, 0) != nil
 }
 
-// settle does what is next for a database.
-func (b *Databases) settle(ctx context.Context, s *state.State, id int) error {
+// reconcile runs one step, with faster retries during an adoption.
+func (b *Databases) reconcile(ctx context.Context, s *state.State, id int) error {
 	d := s.Databases[id]
 	if d.Adoption != nil { // clients may be waiting
 		return Urgent(b.step(ctx, s, d))
@@ -88,7 +89,7 @@ func (b *Databases) settle(ctx context.Context, s *state.State, id int) error {
 	return b.step(ctx, s, d)
 }
 
-// explain writes down why a database isn't as it is wanted.
+// explain records why a database has not reached its desired state.
 func (b *Databases) explain(ctx context.Context, s *state.State, id int, why error) {
 	d := s.Databases[id]
 	if d.Reason == why.Error() {
@@ -111,7 +112,8 @@ func (b *Databases) explain(ctx context.Context, s *state.State, id int, why err
 	}
 }
 
-// step is settle without a word on how soon it is to be repeated.
+// step runs the stages of reconciliation in order, and returns at the first one that must wait.
+// When all are done, it marks the database as active.
 func (b *Databases) step(ctx context.Context, s *state.State, d *state.Database) error {
 	if d.Status == state.Deleting {
 		return b.finishDeletion(ctx, d)
@@ -131,7 +133,7 @@ func (b *Databases) step(ctx context.Context, s *state.State, d *state.Database)
 	if err := b.promote(ctx, s, d, now); err != nil {
 		return err
 	}
-	if err := b.unite(ctx, s, d, now, at); err != nil {
+	if err := b.mergeShards(ctx, s, d, now, at); err != nil {
 		return err
 	}
 	if done, err := b.rearrange(ctx, s, d, now, at); !done || err != nil {
@@ -141,15 +143,15 @@ func (b *Databases) step(ctx context.Context, s *state.State, d *state.Database)
 		return b.takeOver(ctx, s, d, now, at)
 	}
 	if d.Lead != 0 {
-		return b.leadFrom(ctx, s, d, at)
+		return b.failOver(ctx, s, d, at)
 	}
 	if d.Status == state.Changing {
-		if err := b.renew(ctx, s, d, now); err != nil {
+		if err := b.upgradeNext(ctx, s, d, now); err != nil {
 			return err
 		}
 	}
 	if d.Status != state.Active && d.ID != state.System {
-		if err := b.divide(ctx, s, d, now, at); err != nil {
+		if err := b.reshard(ctx, s, d, now, at); err != nil {
 			return err
 		}
 	}
@@ -164,7 +166,7 @@ func (b *Databases) step(ctx context.Context, s *state.State, d *state.Database)
 		}
 	}
 	if d.Status != state.Active && d.Wanted.Region.Name != "" {
-		if err := b.beRegion(ctx, s, d, at); err != nil {
+		if err := b.setUpRegion(ctx, s, d, at); err != nil {
 			return err
 		}
 	}
@@ -179,7 +181,7 @@ func (b *Databases) step(ctx context.Context, s *state.State, d *state.Database)
 	_, err = b.Cluster.Change(ctx, "", func(s *state.State) ([]system.Event, error) {
 		then := s.Databases[d.ID]
 		if then == nil || then.Action != d.Action || then.Status != d.Status {
-			return nil, nil // something else is wanted meanwhile
+			return nil, nil // the desired state has changed meanwhile
 		}
 		news := then.Status != state.Active || then.Reason != ""
 		then.Status, then.Reason, then.Wanted.Directives = state.Active, "", nil
@@ -188,7 +190,7 @@ func (b *Databases) step(ctx context.Context, s *state.State, d *state.Database)
 				member.Joined, news = true, true
 			}
 		}
-		if !news { // an event is for people, and wakes everybody up
+		if !news { // avoid a needless event, which would wake every manager
 			return nil, nil
 		}
 		return []system.Event{{Type: events.DatabaseReady, Database: d.ID, Text: d.Wanted.Name}}, nil
@@ -196,7 +198,7 @@ func (b *Databases) step(ctx context.Context, s *state.State, d *state.Database)
 	return err
 }
 
-// Look asks a database how it is, and returns the member that has answered.
+// Look queries a database's layout with CLUSTER STATE, and also returns the member that replied.
 func Look(ctx context.Context, s *state.State, d *state.Database, m Machines) (now *shards.Layout, at *state.Member, err error) {
 	for _, member := range d.AskedFirst() {
 		if !m.Up(member.Machine) {
@@ -221,7 +223,8 @@ func Look(ctx context.Context, s *state.State, d *state.Database, m Machines) (n
 	return nil, nil, err
 }
 
-// failedToBegin gives a new database up if a server can't start, so that nothing half made stays. Else it returns what to wait for.
+// failedToBegin marks a new database as failed and drops its members if a server cannot start or
+// createTimeout has passed. Otherwise it returns err, so that the step is retried.
 func (b *Databases) failedToBegin(ctx context.Context, d *state.Database, err error) error {
 	if d.Status != state.Pending {
 		return err
@@ -238,7 +241,7 @@ func (b *Databases) failedToBegin(ctx context.Context, d *state.Database, err er
 			}
 		}
 	}
-	if why == "" && time.Since(d.Created) < creates {
+	if why == "" && time.Since(d.Created) < createTimeout {
 		return err
 	}
 	if why == "" {
@@ -255,7 +258,7 @@ func (b *Databases) failedToBegin(ctx context.Context, d *state.Database, err er
 	return err
 }
 
-// apply sets on the running database what is wanted.
+// apply sends the desired settings to a running database.
 func (b *Databases) apply(ctx context.Context, s *state.State, d *state.Database, at *state.Member) error {
 	set := []any{"CONFIG", "SET"}
 	for _, one := range host.SharedSettings(&d.Wanted) {
@@ -264,11 +267,11 @@ func (b *Databases) apply(ctx context.Context, s *state.State, d *state.Database
 	if _, err := b.operate(ctx, s, d, at, set); err != nil {
 		return err
 	}
-	if err := b.tellDefault(ctx, d.ID, at); err != nil {
+	if err := b.setDefaultUser(ctx, d.ID, at); err != nil {
 		return err
 	}
 	for _, member := range d.Members {
-		if b.Machines.Up(member.Machine) { // others read their files when they come back
+		if b.Machines.Up(member.Machine) { // the others read their configuration files when they return
 			r := b.Machines.Last(member.Machine)
 			if r == nil {
 				return Later(fmt.Sprintf("node %d has not reported its data directory yet", member.Machine))
@@ -285,7 +288,8 @@ func (b *Databases) apply(ctx context.Context, s *state.State, d *state.Database
 	return nil
 }
 
-// finishDeletion forgets a database when no machine that is up has a server of it. Others delete theirs when they come back.
+// finishDeletion removes a database from the state once no reachable machine has a server for it.
+// Unreachable machines delete their servers when they return.
 func (b *Databases) finishDeletion(ctx context.Context, d *state.Database) error {
 	for _, member := range d.Members {
 		if b.runs(ctx, d, member) {

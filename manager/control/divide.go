@@ -9,15 +9,15 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// The shards of a database: how many there are, and which machines lead them. The server changes both while clients use it, by itself once it was
-// told, so the manager only compares and waits.
+// This file sets a database's shard count and the placement of its primaries. The server makes both
+// changes online after one command, so the manager only compares and waits.
 
-// gathersFor is how long is waited for leaders to be where they are wanted. A machine that is away or was just restarted may keep them elsewhere
-// for longer, and nothing is wrong with the database then.
-const gathersFor = 30 * time.Second
+// placementTimeout limits the wait for primaries to reach their placement. An unreachable or
+// restarted machine can delay that further although the database is healthy.
+const placementTimeout = 30 * time.Second
 
-// divide has a database's keys be divided among as many shards as are wanted, and led where they are.
-func (b *Databases) divide(ctx context.Context, s *state.State, d *state.Database, now *shards.Layout, at *state.Member) error {
+// reshard takes the next step toward the desired shard count and placement of primaries.
+func (b *Databases) reshard(ctx context.Context, s *state.State, d *state.Database, now *shards.Layout, at *state.Member) error {
 	if left, total := now.Moving(); left > 0 {
 		return Later(fmt.Sprintf("resharding: %d of %d slots left to move", left, total))
 	}
@@ -25,7 +25,8 @@ func (b *Databases) divide(ctx context.Context, s *state.State, d *state.Databas
 	if d.Wanted.Dense {
 		placement = "dense"
 	}
-	// A cluster that was never told also lacks groups for masters without slots.
+	// In cluster mode, set even the default placement: until then, masters without slots have no
+	// Raft groups.
 	if now.Placement != placement && (now.Placement != "" || d.Wanted.Dense || d.Wanted.Cluster) {
 		if _, err := b.operate(ctx, s, d, at, []any{"CLUSTER", "MIGRATION", "PLACEMENT", placement}); err != nil {
 			return err
@@ -38,14 +39,15 @@ func (b *Databases) divide(ctx context.Context, s *state.State, d *state.Databas
 		}
 		return Later("resharding")
 	}
-	if !now.Placed(d.Wanted.Dense) && time.Since(d.Changed) < gathersFor {
+	if !now.Placed(d.Wanted.Dense) && time.Since(d.Changed) < placementTimeout {
 		return Later("moving the primaries of its shards")
 	}
 	return nil
 }
 
-// unite has a database that gives up its copies have one shard until they are gone: two nodes can't have several. Then divide makes them again.
-func (b *Databases) unite(ctx context.Context, s *state.State, d *state.Database, now *shards.Layout, at *state.Member) error {
+// mergeShards reduces a database to one shard before its replication is turned off, because the
+// intermediate two-node server cannot have several shards. reshard restores the count afterwards.
+func (b *Databases) mergeShards(ctx context.Context, s *state.State, d *state.Database, now *shards.Layout, at *state.Member) error {
 	if d.Wanted.Replicated || d.Wanted.Cluster || d.Status != state.Changing || d.Adoption != nil || len(d.Members) < 2 || now.Count() < 2 {
 		return nil
 	}

@@ -12,16 +12,17 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// leadFrom has a database led from the machine that somebody has chosen, and forgets the choice when it is, or when that machine can't.
-func (b *Databases) leadFrom(ctx context.Context, s *state.State, d *state.Database, at *state.Member) error {
+// failOver takes the next step of a manual failover to the machine d.Lead. It clears the request
+// when the failover succeeds, times out or becomes impossible.
+func (b *Databases) failOver(ctx context.Context, s *state.State, d *state.Database, at *state.Member) error {
 	member := d.MemberOn(d.Lead)
 	if member == nil || member.Leaving || !b.Machines.Up(member.Machine) {
-		return b.leadsFrom(ctx, d, events.FailoverFailed, "WARNING", fmt.Sprintf("node %d can no longer become the primary of %s", d.Lead, d.Wanted.Name))
+		return b.endFailover(ctx, d, events.FailoverFailed, "WARNING", fmt.Sprintf("node %d can no longer become the primary of %s", d.Lead, d.Wanted.Name))
 	}
 	if d.LeadUntil.IsZero() {
-		return b.editLead(ctx, d, system.Event{Type: events.FailoverBegins}, func(then *state.Database) { then.LeadUntil = time.Now().UTC().Add(leadsWithin) })
+		return b.editLead(ctx, d, system.Event{Type: events.FailoverBegins}, func(then *state.Database) { then.LeadUntil = time.Now().UTC().Add(failoverTimeout) })
 	}
-	// Only the member itself knows at once that it leads, or doesn't any more: others may still believe what was.
+	// Ask the target itself, because other members may have a stale view of the leader.
 	texts, err := b.command(ctx, s, d, member, []any{"CLUSTER", "STATE"})
 	if err != nil {
 		return err
@@ -33,14 +34,14 @@ func (b *Databases) leadFrom(ctx context.Context, s *state.State, d *state.Datab
 	wanted := own.Node(s.HostOf(d, member))
 	for _, g := range own.Groups {
 		if g.ID == firstShard && g.Leader == wanted && wanted != "" {
-			return b.leadsFrom(ctx, d, events.FailoverDone, "INFO", fmt.Sprintf("node %d is now the primary of %s", d.Lead, d.Wanted.Name))
+			return b.endFailover(ctx, d, events.FailoverDone, "INFO", fmt.Sprintf("node %d is now the primary of %s", d.Lead, d.Wanted.Name))
 		}
 	}
 	if time.Now().After(d.LeadUntil) {
-		return b.leadsFrom(ctx, d, events.FailoverFailed, "WARNING", fmt.Sprintf("node %d did not become the primary of %s within %s", d.Lead, d.Wanted.Name, leadsWithin))
+		return b.endFailover(ctx, d, events.FailoverFailed, "WARNING", fmt.Sprintf("node %d did not become the primary of %s within %s", d.Lead, d.Wanted.Name, failoverTimeout))
 	}
 	to := s.Machines[member.Machine]
-	_, err = b.operate(ctx, s, d, at, []any{"FAILOVER", "TO", to.Address, to.Port(d.PortOf(member)), "TIMEOUT", triesFor.Milliseconds()})
+	_, err = b.operate(ctx, s, d, at, []any{"FAILOVER", "TO", to.Address, to.Port(d.PortOf(member)), "TIMEOUT", attemptTimeout.Milliseconds()})
 	if err != nil && !strings.Contains(err.Error(), "already in progress") {
 		return err
 	}
@@ -48,13 +49,13 @@ func (b *Databases) leadFrom(ctx context.Context, s *state.State, d *state.Datab
 }
 
 const (
-	firstShard  = 1                // the group of a database with one shard
-	triesFor    = 10 * time.Second // a server, before it is asked again
-	leadsWithin = time.Minute      // then it stays as it is
+	firstShard      = 1                // the Raft group of a single-shard database
+	attemptTimeout  = 10 * time.Second // for one FAILOVER command
+	failoverTimeout = time.Minute      // for all attempts together
 )
 
-// leadsFrom notes how a choice of the leader has ended.
-func (b *Databases) leadsFrom(ctx context.Context, d *state.Database, what, severity, text string) error {
+// endFailover clears the failover request and logs its outcome.
+func (b *Databases) endFailover(ctx context.Context, d *state.Database, what, severity, text string) error {
 	return b.editLead(ctx, d, system.Event{Type: what, Severity: severity, Text: text}, func(then *state.Database) { then.Lead, then.LeadUntil = 0, time.Time{} })
 }
 

@@ -13,19 +13,23 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// Who deletes a database that is still taking a server's place wants the server back as it was, and not to lose its data. To delete the members
-// at once could do just that: they vote there. So the server's own nodes remove them first. If these are gone for good that never ends; then a
-// later deletion is one like any other. One that follows at once may be the same request again, whose answer was lost.
+// This file cancels adoptions. Deleting a database during its adoption returns the server to
+// unmanaged operation with its data. The managed members vote in that server, so deleting them
+// immediately could lose data. The original nodes remove them first instead.
+//
+// That cannot finish if the original nodes are permanently lost, so a second request deletes the
+// database normally. It must come after giveBackTimeout, because an earlier one may be a retry of
+// the first request.
 
-// givesBackIn is how long the server's nodes have for that before a second deletion counts.
-const givesBackIn = time.Minute
+// giveBackTimeout is how long a cancellation is protected from a second deletion.
+const giveBackTimeout = time.Minute
 
-// GivesBack reports whether a deletion of a database has the server go on whose place it is taking.
+// GivesBack reports whether a request to delete d means canceling its adoption.
 func GivesBack(d *state.Database) bool {
-	return d.Adoption != nil && (!d.Adoption.Off || time.Since(d.Changed) < givesBackIn)
+	return d.Adoption != nil && (!d.Adoption.Off || time.Since(d.Changed) < giveBackTimeout)
 }
 
-// CallOff stores that an adoption isn't wanted any more, unless the server's nodes are leaving already.
+// CallOff marks an adoption as canceled. It fails if the original nodes are already being removed.
 func CallOff(d *state.Database) ([]system.Event, error) {
 	if d.Adoption.Off {
 		return nil, &state.Problem{Code: "db_busy", Text: "the adoption is already being canceled", Busy: true}
@@ -71,7 +75,8 @@ func (b *Databases) giveBack(ctx context.Context, s *state.State, d *state.Datab
 			return Later(fmt.Sprintf("stopping the replica on node %d", member.Machine))
 		}
 	}
-	if now, err = shards.Ask(ctx, c); err != nil || len(now.Nodes) > len(d.Adoption.Nodes) { // one may have joined until it was stopped
+	// A member may have joined just before it was stopped.
+	if now, err = shards.Ask(ctx, c); err != nil || len(now.Nodes) > len(d.Adoption.Nodes) {
 		return Later("waiting for " + node.Address + " to remove a replica")
 	}
 	return b.editAdoption(ctx, d, events.AdoptionGivenBack, d.Wanted.Name, func(then *state.Database) { then.Status = state.Deleting })
@@ -83,7 +88,7 @@ func (b *Databases) deleteAdoptionUser(ctx context.Context, d *state.Database) {
 	if d.Adoption == nil || !d.Adoption.Off || len(d.Adoption.Nodes) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, stepTakes/2) // A lost server must not prevent the deletion.
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout/2) // A lost server must not prevent the deletion.
 	defer cancel()
 	node := d.Adoption.Nodes[0]
 	c := adopt.Operator(d.Adoption, node)
@@ -93,10 +98,11 @@ func (b *Databases) deleteAdoptionUser(ctx context.Context, d *state.Database) {
 	}
 }
 
-// mayRun is runs, but for machines that have just gone away: a member can join there while its manager begins anew.
+// mayRun is like runs, but also returns true for a machine that became unreachable recently: its
+// member can still join while its manager restarts.
 func (b *Databases) mayRun(ctx context.Context, d *state.Database, member *state.Member) bool {
 	if b.Machines.Look(ctx, false)[member.Machine] == nil {
-		return b.Machines.Away(member.Machine) < givesBackIn
+		return b.Machines.Away(member.Machine) < giveBackTimeout
 	}
 	return b.runs(ctx, d, member)
 }

@@ -15,26 +15,27 @@ import (
 )
 
 const (
-	lookEvery   = 2 * time.Second // for what isn't in the state, such as machines that are away
-	stepTakes   = time.Minute     // at the most
-	explainedIn = 5 * time.Second // something has to be in the way for so long until people read of it, or of something else
+	lookEvery    = 2 * time.Second // polls for changes outside the state, such as machine failures
+	stepTimeout  = time.Minute
+	explainAfter = 5 * time.Second // minimum time before and between reports of a blocked task
 )
 
-// Cluster is the cluster's state, as far as the leading manager needs it.
+// Cluster gives the leading manager access to the cluster's state.
 type Cluster interface {
-	// State returns what is known now. Nobody changes it.
+	// State returns the last known state, which must not be modified.
 	State() *state.State
-	// News returns a channel that somebody can receive from when the state has changed.
+	// News returns a channel that signals state changes.
 	News() <-chan struct{}
-	// Machine returns the number of this machine.
+	// Machine returns the ID of this machine.
 	Machine() int
 	// Leads reports whether the leader of the system database is on this machine.
 	Leads(ctx context.Context) (bool, error)
-	// Change edits the state, and returns the new one when it is stored. Without events there is nothing to change.
+	// Change commits an edit and returns the new state. If edit returns nil events, nothing is
+	// stored.
 	Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error)
 }
 
-// Leader works at tasks as long as the leader of the system database is on its machine. All managers have one.
+// Leader runs tasks while the system database's primary is on its machine. Every manager has one.
 type Leader struct {
 	Cluster Cluster
 	Tasks   []Task
@@ -42,17 +43,17 @@ type Leader struct {
 
 	mu    sync.Mutex
 	busy  map[object]bool
-	hurry chan struct{} // closed when somebody waits (rights.go); nil: nobody has looked
+	wake  chan struct{} // closed by wakeAll to end all backoffs; created on demand
 	steps sync.WaitGroup
 }
 
-// object is one that a task is about.
+// object is a unit of work: a task and one of the IDs that it applies to.
 type object struct {
 	task *Task
 	id   int
 }
 
-// Run works until ctx ends, and returns when the last step has.
+// Run schedules tasks until ctx is canceled, and then waits for the running steps.
 func (l *Leader) Run(ctx context.Context) {
 	defer l.steps.Wait()
 	l.mu.Lock()
@@ -61,7 +62,7 @@ func (l *Leader) Run(ctx context.Context) {
 	for {
 		select {
 		case <-l.Cluster.News():
-		case <-l.hurried():
+		case <-l.woken():
 		case <-time.After(lookEvery):
 		case <-ctx.Done():
 			return
@@ -85,7 +86,7 @@ func (t *Task) objects(s *state.State) []int {
 	return t.Of(s)
 }
 
-// begin has somebody work at an object if there is something to do, and nobody does it yet.
+// begin starts a goroutine for an object if its task is due and none is running.
 func (l *Leader) begin(ctx context.Context, s *state.State, o object) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -93,7 +94,7 @@ func (l *Leader) begin(ctx context.Context, s *state.State, o object) {
 		return
 	}
 	l.busy[o] = true
-	l.steps.Go(func() { // ends when nothing is left to do, at the latest when ctx does
+	l.steps.Go(func() { // ends when the task is no longer due, or with ctx
 		l.work(ctx, o)
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -101,13 +102,14 @@ func (l *Leader) begin(ctx context.Context, s *state.State, o object) {
 	})
 }
 
-// leads reports whether this manager leads. When it begins to it raises the term, so that what a former leader still has on its way is refused.
+// leads reports whether this is the leading manager. On taking over, it increments the term, so
+// that databases reject a former leader's delayed commands.
 func (l *Leader) leads(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, lookEvery)
 	defer cancel()
 	leads, err := l.Cluster.Leads(ctx)
 	now, own := l.Cluster.State(), l.Cluster.Machine()
-	if err != nil || !leads || now.Recovery != nil { // of that the others know nothing yet
+	if err != nil || !leads || now.Recovery != nil { // a recovery is not committed yet
 		return false
 	}
 	if now.Leader == own {
@@ -124,9 +126,10 @@ func (l *Leader) leads(ctx context.Context) bool {
 	return err == nil && now.Leader == own
 }
 
-// work takes one step after the other until nothing is left to do, or until this manager doesn't lead any more.
+// work repeats a task's step, with backoff, until the task is no longer due or another manager
+// leads.
 func (l *Leader) work(ctx context.Context, o object) {
-	explained, said, pause := time.Now(), "", soon
+	explained, said, pause := time.Now(), "", minBackoff
 	for ctx.Err() == nil {
 		s := l.Cluster.State()
 		if s.Leader != l.Cluster.Machine() || !slices.Contains(o.task.objects(s), o.id) || !o.task.Due(s, o.id) {
@@ -134,37 +137,37 @@ func (l *Leader) work(ctx context.Context, o object) {
 		}
 		err := o.step(ctx, s)
 		if err == nil && l.Cluster.State().Revision != s.Revision {
-			pause = soon
+			pause = minBackoff
 			continue
 		}
-		if err != nil && time.Since(explained) > explainedIn {
+		if err != nil && time.Since(explained) > explainAfter {
 			if explained = time.Now(); o.task.Explain != nil {
 				o.task.Explain(ctx, s, o.id, err)
 			} else if said != err.Error() {
 				said = err.Error()
-				l.say(o, err)
+				l.logDelay(o, err)
 			}
 		}
 		if errors.As(err, new(urgent)) {
-			pause = min(pause, urgently)
+			pause = min(pause, maxUrgentBackoff)
 		}
 		select {
 		case <-ctx.Done():
-		case <-l.hurried():
+		case <-l.woken():
 		case <-time.After(pause):
 		}
-		pause = min(2*pause, patiently)
+		pause = min(2*pause, maxBackoff)
 	}
 }
 
 func (o object) step(ctx context.Context, s *state.State) error {
-	ctx, cancel := context.WithTimeout(ctx, stepTakes)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	return o.task.Step(ctx, s, o.id)
 }
 
-// say writes into the log why a task isn't done.
-func (l *Leader) say(o object, why error) {
+// logDelay logs why a task has not finished.
+func (l *Leader) logDelay(o object, why error) {
 	if errors.As(why, new(Later)) {
 		l.Log.Info("a task is waiting", "task", o.task.Name, "of", o.id, "reason", why)
 		return

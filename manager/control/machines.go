@@ -12,29 +12,32 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// Machines are the managers of all machines, as this one knows them and can ask them. What it knows is never older than some seconds while they
-// answer.
+// Machines is this manager's client for the managers of all machines. Its cached information about
+// a reachable machine is at most a few seconds old.
 type Machines interface {
-	// Up reports whether a machine has answered lately, or nobody has asked it yet.
+	// Up reports whether a machine has responded recently or has not been queried yet.
 	Up(machine int) bool
-	// Met reports whether a machine is up, and has answered since this manager began.
+	// Met reports whether a machine is up and has responded since this manager started.
 	Met(machine int) bool
-	// Away returns for how long a machine hasn't answered.
+	// Away returns how long a machine has been unreachable.
 	Away(machine int) time.Duration
-	// Last returns what a machine has said last, nil if it never has.
+	// Last returns a machine's latest report, or nil.
 	Last(machine int) *host.Report
-	// Look asks all machines how they are. Those that don't answer have no report.
+	// Look requests a report from every machine, optionally with metrics. Unreachable machines have
+	// none.
 	Look(ctx context.Context, figures bool) map[int]*host.Report
-	// Taken returns which machine can't give a port to a database, and why, "" if all can.
+	// Taken describes on which machine a port is unavailable and why, or returns "" if it is free
+	// on all.
 	Taken(ctx context.Context, machines []int, port int) string
-	// Restart has a machine start a server again.
+	// Restart restarts a server on a machine.
 	Restart(ctx context.Context, machine int, server string) error
-	// Command has a member run commands, and returns their replies. If they change something they need the term of the manager that leads, else 0.
+	// Command runs commands on a member and returns the replies. term is the leading manager's term
+	// for modifying commands, and 0 for read-only ones.
 	Command(ctx context.Context, s *state.State, d *state.Database, member *state.Member, term int64, commands [][]any) ([]string, error)
 }
 
-// NoteAbsent writes into the log of the cluster that a machine is away, and that it is back. The state remembers it, so that another manager that
-// begins to lead doesn't write it again.
+// NoteAbsent returns the task that logs when a machine becomes unreachable or returns. It also
+// records this in the state, so that a new leading manager does not repeat the event.
 func NoteAbsent(c Cluster, m Machines) Task {
 	return Task{
 		Name: "record machine failures and returns",
@@ -63,7 +66,8 @@ func NoteAbsent(c Cluster, m Machines) Task {
 	}
 }
 
-// RaiseFormat has the state get the highest level that the managers of all machines know, as soon as all are there: see state/level.go.
+// RaiseFormat returns the task that upgrades the state to the highest format that all managers
+// support, once all are reachable. See state/level.go.
 func RaiseFormat(c Cluster, m Machines) Task {
 	known := func(id int) int {
 		if !m.Met(id) {
@@ -88,7 +92,7 @@ func RaiseFormat(c Cluster, m Machines) Task {
 	}
 }
 
-// StoreAddresses writes into the state where machines are that have other addresses now. moved returns those.
+// StoreAddresses returns the task that stores the changed machine addresses reported by moved.
 func StoreAddresses(c Cluster, moved func() map[int]string) Task {
 	return Task{
 		Name: "record machine addresses",
@@ -108,7 +112,8 @@ func StoreAddresses(c Cluster, moved func() map[int]string) Task {
 	}
 }
 
-// StoreSizes writes into the state how much memory and how many processors machines have, if that is another amount since their managers began.
+// StoreSizes returns the task that updates a machine's memory and core count in the state when its
+// manager reports different values.
 func StoreSizes(c Cluster, m Machines) Task {
 	differs := func(s *state.State, id int) *host.Report {
 		at, r := s.Machines[id], m.Last(id)
@@ -137,7 +142,7 @@ func StoreSizes(c Cluster, m Machines) Task {
 	}
 }
 
-// ForgetMachines has the cluster go on without machines that are to leave, when they have no member of a database any more.
+// ForgetMachines returns the task that removes leaving machines once they host no database members.
 func ForgetMachines(c Cluster) Task {
 	due := func(s *state.State, id int) bool {
 		at := s.Machines[id]
@@ -161,7 +166,8 @@ func ForgetMachines(c Cluster) Task {
 				if !due(s, id) {
 					return nil, nil
 				}
-				if member := s.Databases[state.System].MemberOn(id); member != nil { // that database goes on without it first
+				// The machine's member of the system database is the last to leave.
+				if member := s.Databases[state.System].MemberOn(id); member != nil {
 					member.Leaving = true
 					return []system.Event{{Type: events.MachineLeaves, Machine: id}}, nil
 				}

@@ -15,16 +15,17 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// A member leaves a machine that stays away, is to be empty or leaves the cluster. First another machine gets one: the database never has
-// fewer copies than before, unless there is no room elsewhere. Then it stays, and the database says why.
+// This file moves database members off machines that stay unreachable, are in maintenance or are
+// leaving the cluster. The replacement is added and synced first, so that redundancy does not drop.
+// If no other machine has capacity, the member stays and the database's status gives the reason.
 
-// misplaced returns the members that are to go, or have been told to.
+// misplaced returns the members that should move or are already leaving.
 func (b *Databases) misplaced(s *state.State, d *state.Database) (all []*state.Member) {
 	after := time.Duration(s.Cluster.ReplaceAfter) * time.Second
 	for _, member := range d.Members {
 		at := s.Machines[member.Machine]
 		gone := at == nil || at.Leaving || at.Maintenance || after > 0 && b.Machines.Away(member.Machine) > after
-		// The system database has one on every machine, until that has no other: see ForgetMachines.
+		// The system database keeps its member until the machine has no others: see ForgetMachines.
 		if member.Leaving || gone && d.ID != state.System {
 			all = append(all, member)
 		}
@@ -32,13 +33,14 @@ func (b *Databases) misplaced(s *state.State, d *state.Database) (all []*state.M
 	return all
 }
 
-// lacking reports whether a database has fewer or more members than it is to have, and that can be changed.
-func (b *Databases) lacking(s *state.State, d *state.Database) bool {
+// needsResize reports whether a database has too many members, or too few and another can be
+// placed.
+func (b *Databases) needsResize(s *state.State, d *state.Database) bool {
 	more, _ := place.Members(s, d, b.Machines.Met)
 	return len(more) > 0 || b.surplus(d) != nil
 }
 
-// surplus returns a member that a database doesn't need any more, as it is to have one copy.
+// surplus returns a member to remove from a database whose replication is turned off, or nil.
 func (b *Databases) surplus(d *state.Database) *state.Member {
 	if d.ID == state.System || d.Wanted.Replicated || len(d.Members) < 2 {
 		return nil
@@ -54,9 +56,10 @@ func (b *Databases) surplus(d *state.Database) *state.Member {
 	return nil
 }
 
-// rearrange brings the members of a database where they are wanted, a step at a time. It reports whether they are there, as far as that can be.
+// rearrange takes the next step in adding, moving and removing members. It reports whether nothing
+// is left to change.
 func (b *Databases) rearrange(ctx context.Context, s *state.State, d *state.Database, now *shards.Layout, at *state.Member) (done bool, err error) {
-	if err := b.complete(ctx, s, d, now); err != nil {
+	if err := b.checkSynced(ctx, s, d, now); err != nil {
 		return false, err
 	}
 	for _, member := range d.Members {
@@ -98,8 +101,8 @@ func (b *Databases) rearrange(ctx context.Context, s *state.State, d *state.Data
 	return !changed && err == nil, err
 }
 
-// complete returns what a database waits for until all its members are there.
-func (b *Databases) complete(ctx context.Context, s *state.State, d *state.Database, now *shards.Layout) error {
+// checkSynced returns a Later error until every reachable member that is not leaving has the data.
+func (b *Databases) checkSynced(ctx context.Context, s *state.State, d *state.Database, now *shards.Layout) error {
 	for _, member := range d.Members {
 		if member.Leaving || !b.Machines.Up(member.Machine) {
 			continue
@@ -110,7 +113,8 @@ func (b *Databases) complete(ctx context.Context, s *state.State, d *state.Datab
 			if err != nil {
 				return errors.Join(Later(fmt.Sprintf("syncing data to node %d", member.Machine)), err)
 			}
-			if percent := now.Filled(node, shards.UsedMemory(text[0])); percent < 100 { // in tens, as each change is an event
+			// Round down to 10%, because each new text is logged as an event.
+			if percent := now.Filled(node, shards.UsedMemory(text[0])); percent < 100 {
 				return Later(fmt.Sprintf("node %d has %d%% of the data", member.Machine, percent/10*10))
 			}
 		}
@@ -121,9 +125,12 @@ func (b *Databases) complete(ctx context.Context, s *state.State, d *state.Datab
 	return nil
 }
 
-// release has a database go on without a member, and forgets that when the others do. First the member gives all it has to them, and passes
-// its clients' commands on. Then its machine stops it, and passes the clients themselves on. Only then it is no member any more, and would
-// refuse them.
+// release takes the next step in removing a member. This order keeps its clients served:
+//
+//  1. The member is drained, and forwards its clients' commands.
+//  2. Its machine stops it, and relays client connections to other members.
+//  3. The database removes it. If it still ran, it would now refuse clients.
+//  4. It is deleted from the state.
 func (b *Databases) release(ctx context.Context, s *state.State, d *state.Database, now *shards.Layout, member, at *state.Member) error {
 	id := now.Node(s.HostOf(d, member))
 	if id == "" {
@@ -131,13 +138,14 @@ func (b *Databases) release(ctx context.Context, s *state.State, d *state.Databa
 	}
 	for _, other := range slices.Backward(d.AskedFirst()) {
 		if !other.Leaving && b.Machines.Up(other.Machine) {
-			at = other // not the one that leaves: its map may become old
+			at = other // the leaving member's view may become stale
 		}
 	}
 	switch {
 	case at.ID == member.ID:
 		return Later(fmt.Sprintf("node %d has the only replica", member.Machine))
-	case member.Empty && d.ID != state.System && b.runs(ctx, d, member): // by the system's own its manager learns that it is forgotten
+	// A member of the system database keeps running: its manager learns of the removal through it.
+	case member.Empty && d.ID != state.System && b.runs(ctx, d, member):
 		return Later(fmt.Sprintf("stopping the replica on node %d", member.Machine))
 	case !member.Empty && b.Machines.Up(member.Machine) && now.State(id) != "drained":
 		if _, err := b.operate(ctx, s, d, at, []any{"CLUSTER", "DRAIN", id}); err != nil {
@@ -145,7 +153,7 @@ func (b *Databases) release(ctx context.Context, s *state.State, d *state.Databa
 		}
 		return Later(fmt.Sprintf("draining node %d", member.Machine))
 	case !member.Empty && b.Machines.Up(member.Machine) && now.Mode == "cluster" && len(now.Nodes) == 2:
-		// Each of two nodes has a vote that the other needs: it goes while both run, and not after one has stopped.
+		// With two nodes, the removal needs both votes, so it must happen while both run.
 	case !member.Empty && b.Machines.Up(member.Machine):
 		return b.edit(ctx, d, member, events.MemberEmpty, func(_ *state.Database, then *state.Member) { then.Empty = true })
 	}

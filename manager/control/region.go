@@ -12,8 +12,9 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// beRegion makes a database the first region, or waits until it has the data of the one whose copy it is to be. Its servers join by themselves.
-func (b *Databases) beRegion(ctx context.Context, s *state.State, d *state.Database, at *state.Member) error {
+// setUpRegion makes a database the first region, or waits until it has synced from the region that
+// it joins. Its servers initiate the join themselves.
+func (b *Databases) setUpRegion(ctx context.Context, s *state.State, d *state.Database, at *state.Member) error {
 	r := d.Wanted.Region
 	now, err := b.regions(ctx, s, d, at)
 	switch {
@@ -23,7 +24,7 @@ func (b *Databases) beRegion(ctx context.Context, s *state.State, d *state.Datab
 		_, err := b.operate(ctx, s, d, at, []any{"REGIONS", "CREATE", r.Name})
 		return err
 	case now == nil:
-		for _, member := range d.Members { // only the one that leads knows what is in the way
+		for _, member := range d.Members { // only the primary knows why the join fails
 			if member != at && b.Machines.Up(member.Machine) {
 				if _, err := b.regions(ctx, s, d, member); err != nil {
 					return err

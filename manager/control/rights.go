@@ -12,17 +12,21 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// A database whose machines were away may know users who have lost their rights. So its servers let nobody in until their machine's manager says that
-// the users are as they should be (package host), and that one asks the leading manager. Only this one changes users of databases, a change at a time:
-// if the machine's own manager did it, too, it could bring back by a state that is a moment old whom the leading one has just removed.
+// A database whose machines were down may still have users whose access has been revoked. Its
+// servers therefore admit clients only when their machine's manager (package host) has confirmed
+// with the leading manager that the ACLs are current.
+//
+// Only the leading manager changes ACLs, one change at a time. A local manager with a slightly
+// stale state could otherwise restore a user that the leader has just removed.
 
-// settlesAgain is the pause between two looks whether a database knows its users.
-const settlesAgain = 5 * time.Millisecond
+// settlePollInterval is how often Settle checks whether a database's ACLs are current.
+const settlePollInterval = 5 * time.Millisecond
 
 // ErrNotLeading is returned by a manager that doesn't lead.
 var ErrNotLeading = errors.New("this manager is not the leader")
 
-// Settle has a database know who may do what there, and returns when it does. The state has to be one that was read after the call came.
+// Settle wakes the tasks that update a database's ACLs, and waits until none is due. The caller
+// must have refreshed the state after receiving the request.
 func (l *Leader) Settle(ctx context.Context, database int) error {
 	for asked := false; ; asked = true {
 		s := l.Cluster.State()
@@ -34,52 +38,54 @@ func (l *Leader) Settle(ctx context.Context, database int) error {
 			return nil
 		}
 		if !asked {
-			l.beginSoon()
+			l.wakeAll()
 		}
-		if !retry.Sleep(ctx, settlesAgain) {
+		if !retry.Sleep(ctx, settlePollInterval) {
 			return fmt.Errorf("%s: %w", l.Tasks[i].Name, ctx.Err())
 		}
 	}
 }
 
-// hurried returns a channel that is closed when somebody waits for a task.
-func (l *Leader) hurried() <-chan struct{} {
+// woken returns a channel that the next call of wakeAll closes.
+func (l *Leader) woken() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.hurry == nil {
-		l.hurry = make(chan struct{})
+	if l.wake == nil {
+		l.wake = make(chan struct{})
 	}
-	return l.hurry
+	return l.wake
 }
 
-// beginSoon ends all pauses.
-func (l *Leader) beginSoon() {
+// wakeAll interrupts the scheduler's wait and the backoff of every task.
+func (l *Leader) wakeAll() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.hurry != nil {
-		close(l.hurry)
-		l.hurry = nil
+	if l.wake != nil {
+		close(l.wake)
+		l.wake = nil
 	}
 }
 
-// defaults is what databases know of the user default: by whom and with which rules, by their numbers. Safe for concurrent use.
+// defaults remembers, by database ID, the defaultText that was last applied. Safe for concurrent
+// use.
 type defaults struct {
 	mu    sync.Mutex
 	known map[int]string
-	turns map[int]chan struct{} // of one: only one command at a time, as a late one could bring back a password
+	locks map[int]chan struct{} // capacity 1; see lockOf
 }
 
-// turn returns what has to be held while a database is told.
-func (f *defaults) turn(database int) chan struct{} {
+// lockOf returns the lock that serializes updates of a database's default user. A delayed update
+// could otherwise restore an old password.
+func (f *defaults) lockOf(database int) chan struct{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.turns == nil {
-		f.turns, f.known = map[int]chan struct{}{}, map[int]string{}
+	if f.locks == nil {
+		f.locks, f.known = map[int]chan struct{}{}, map[int]string{}
 	}
-	if f.turns[database] == nil {
-		f.turns[database] = make(chan struct{}, 1)
+	if f.locks[database] == nil {
+		f.locks[database] = make(chan struct{}, 1)
 	}
-	return f.turns[database]
+	return f.locks[database]
 }
 
 func (f *defaults) knows(database int, text string) bool {
@@ -94,8 +100,8 @@ func (f *defaults) note(database int, text string) {
 	f.known[database] = text
 }
 
-// DefaultTask has a database know at once what clients may do without a name, if that has changed. Else it comes with all the rest that has changed, some
-// of which can take long.
+// DefaultTask returns the task that applies changes to a database's default user immediately.
+// Reconciliation also applies them, but only after stages that can take a long time.
 func (b *Databases) DefaultTask() Task {
 	return Task{Name: "apply a database's client password", Rights: true, Of: (*state.State).DatabaseIDs,
 		Due: func(s *state.State, id int) bool {
@@ -104,9 +110,11 @@ func (b *Databases) DefaultTask() Task {
 		},
 		Step: func(ctx context.Context, s *state.State, id int) error {
 			var failed error
-			for _, at := range s.Databases[id].AskedFirst() { // also those that seem to be away: one that is back is known to be some seconds later
-				within, cancel := context.WithTimeout(ctx, answersIn)
-				err := b.tellDefault(within, id, at)
+			// Also try members that seem unreachable, because a machine's return is noticed seconds
+			// later.
+			for _, at := range s.Databases[id].AskedFirst() {
+				within, cancel := context.WithTimeout(ctx, memberTimeout)
+				err := b.setDefaultUser(within, id, at)
 				if cancel(); err == nil {
 					return nil
 				}
@@ -116,17 +124,17 @@ func (b *Databases) DefaultTask() Task {
 		}}
 }
 
-// answersIn is how long a member has for an answer that may be away.
-const answersIn = time.Second
+// memberTimeout limits a command to a member that may be unreachable.
+const memberTimeout = time.Second
 
-// defaultText identifies the rules of the user default, and who tells them.
+// defaultText identifies the default user's ACL rules and the leading manager's term.
 func (b *Databases) defaultText(s *state.State, d *state.Database) string {
 	return fmt.Sprint(s.Term, b.Users.Default(&d.Wanted))
 }
 
-// tellDefault has a database know the user default as the newest state has him.
-func (b *Databases) tellDefault(ctx context.Context, id int, at *state.Member) error {
-	turn := b.defaults.turn(id)
+// setDefaultUser sends a database the default user's ACL rules from the latest state.
+func (b *Databases) setDefaultUser(ctx context.Context, id int, at *state.Member) error {
+	turn := b.defaults.lockOf(id)
 	select {
 	case turn <- struct{}{}:
 		defer func() { <-turn }()

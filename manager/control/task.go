@@ -7,39 +7,44 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Task is something that the leading manager brings about. It may be ended between any two of its steps, or in the middle of one, and another manager
-// goes on: so each step begins with a look at how things are, and does what is next.
+// Task is a reconciliation loop of the leading manager. Another manager may take over between or
+// during steps, so each step must first inspect the actual state.
 //
-// A task is data and not an interface: most are two functions, which need no type, and what only some of them have can be left out.
+// Task is a struct instead of an interface, because most tasks are just two functions and can omit
+// the optional fields.
 type Task struct {
-	// Name says in the log what can't be done.
+	// Name identifies the task in the log.
 	Name string
-	// Of returns the numbers of the objects that the task is about, such as databases. Each is worked at by itself, so that none waits for another.
-	// nil: it is about the whole cluster, which has number 0.
+	// Of returns the IDs of the task's objects, such as databases, which are processed
+	// concurrently. If Of is nil, the task applies to the whole cluster and gets the ID 0.
 	Of func(s *state.State) []int
-	// Due reports whether there is something to do. It is asked after each change of the state, after each step and every two seconds, so it answers
-	// from what is known, and waits for nobody.
+	// Due reports whether there is work to do. It is called after each state change, after each
+	// step and every two seconds, and must not block.
 	Due func(s *state.State, id int) bool
-	// Step does the next thing, and returns when that is stored or has begun. It has a minute. As long as it is due it is called again: at once if the
-	// state has changed, else after a moment.
+	// Step commits or starts the next piece of work, with a timeout of one minute. While the task
+	// is due, Step is called again: immediately if it succeeded and the state has changed,
+	// otherwise after a backoff.
 	Step func(ctx context.Context, s *state.State, id int) error
-	// Explain has people read why steps have failed for some time. nil: the log of this manager says it.
+	// Explain tells users why steps keep failing. If it is nil, the reason goes to this manager's
+	// log.
 	Explain func(ctx context.Context, s *state.State, id int, why error)
-	// Rights says that the task has a database know who may do what there: clients of one that has just started wait for it (rights.go).
+	// Rights marks a task that updates a database's ACLs. A starting server waits for such tasks
+	// before it admits clients (rights.go).
 	Rights bool
 }
 
-// Later is what a step waits for. That is no failure.
+// Later is an error that describes what a step is waiting for. It does not indicate a failure.
 type Later string
 
 func (l Later) Error() string { return string(l) }
 
-// urgent is an error after which a step is repeated soon.
+// urgent marks an error whose backoff is limited to maxUrgentBackoff.
 type urgent struct{ error }
 
 func (u urgent) Unwrap() error { return u.error }
 
-// Urgent has the step that returns such an error be repeated soon each time, as clients may be waiting. nil stays nil.
+// Urgent wraps a step's error so that the step is retried quickly, because clients may be waiting.
+// It returns nil for nil.
 func Urgent(err error) error {
 	if err == nil {
 		return nil
@@ -47,9 +52,9 @@ func Urgent(err error) error {
 	return urgent{err}
 }
 
-// Times between two attempts, which double from soon on.
+// The bounds of the exponential backoff between steps.
 const (
-	soon      = 30 * time.Millisecond
-	urgently  = 8 * soon
-	patiently = time.Second
+	minBackoff       = 30 * time.Millisecond
+	maxUrgentBackoff = 8 * minBackoff
+	maxBackoff       = time.Second
 )

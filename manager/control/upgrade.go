@@ -12,7 +12,8 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// Release returns that of a new database: that of all managers, or while they differ that of the system database.
+// Release returns the release for a new database: the managers' release if all report the same one,
+// and otherwise the system database's.
 func Release(s *state.State, m Machines) string {
 	newest := ""
 	for id := range s.Machines {
@@ -25,7 +26,8 @@ func Release(s *state.State, m Machines) string {
 	return newest
 }
 
-// UpgradeSystem has the system database get the release of the managers when they all have the same.
+// UpgradeSystem returns the task that upgrades the system database once all managers have the same
+// release.
 func UpgradeSystem(c Cluster, m Machines) Task {
 	return Task{
 		Name: "upgrade the system database",
@@ -48,13 +50,14 @@ func UpgradeSystem(c Cluster, m Machines) Task {
 	}
 }
 
-// renew has the next member run its database's release, if one doesn't. now has to be whole: nobody else may be missing meanwhile.
-func (b *Databases) renew(ctx context.Context, s *state.State, d *state.Database, now *shards.Layout) error {
+// upgradeNext restarts the next member that does not run its database's release. With more than two
+// members, it first waits for the database to be fully healthy, so that only one is down at a time.
+func (b *Databases) upgradeNext(ctx context.Context, s *state.State, d *state.Database, now *shards.Layout) error {
 	reports := b.Machines.Look(ctx, false)
 	for _, member := range d.Members {
 		r := reports[member.Machine]
 		if r == nil {
-			continue // it starts the right one when it comes back
+			continue // the machine starts the right release when it returns
 		}
 		i := slices.IndexFunc(r.Servers, func(one servers.Status) bool { return one.Name == state.ServerName(d.ID, member) })
 		next := d.Release

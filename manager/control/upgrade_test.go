@@ -29,7 +29,7 @@ func TestRestartOnlyToChangeTheRelease(t *testing.T) {
 		m := &controltest.Machines{}
 		m.SetReport(&host.Report{Machine: 1, Releases: x.installed, Newest: x.installed[len(x.installed)-1],
 			Servers: []servers.Status{{Name: state.ServerName(d.ID, member), Release: x.runs}}})
-		err := (&Databases{Machines: m}).renew(t.Context(), nil, d, &shards.Layout{Complete: "yes"})
+		err := (&Databases{Machines: m}).upgradeNext(t.Context(), nil, d, &shards.Layout{Complete: "yes"})
 		if len(m.Did()) != x.restarts || (err != nil) != (x.restarts > 0) {
 			t.Errorf("%s: did %q with result %v, want %d restarts", x.name, m.Did(), err, x.restarts)
 		}

@@ -14,32 +14,36 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Of a database's three members one may be a witness. It becomes a copy when another one is missed, from its own files; when there are three copies again
-// one of them becomes a witness. The state says which member is to be one, its file follows, and so does the server that runs. A witness stops being one
-// before anything else is changed, and a member becomes one after all else.
+// One of a database's three members may be a witness. When a full replica is lost, the witness is
+// promoted and loads the data from its own files. When there are three full replicas again, one is
+// demoted.
+//
+// A role changes first in the state, then in the member's configuration file and its running
+// server. Reconciliation promotes before its other changes and demotes after them.
 
-// missedAfter is for how long a copy's machine is away until the witness becomes a copy: longer than most restarts take.
-const missedAfter = time.Minute
+// promoteAfter is how long a replica's machine must be unreachable before the witness is promoted.
+// It exceeds the duration of most restarts.
+const promoteAfter = time.Minute
 
-// witnessNeeded reports whether the witness of a database is to become a copy.
+// witnessNeeded reports whether a database's witness should be promoted to a full replica.
 func (b *Databases) witnessNeeded(s *state.State, d *state.Database) bool {
 	w, staying := d.Witness(), d.Staying()
 	switch {
-	case w == nil, !d.Wanted.Replicated: // it leaves
+	case w == nil, !d.Wanted.Replicated: // without replication, the witness is removed instead
 		return false
 	case !d.Witnessed():
-		return true // whoever has changed that has seen to the room
+		return true // the request that disabled the witness has checked the free memory
 	case place.Free(s, w.Machine) < place.Need(&d.Wanted)-place.NeedOf(d, w):
 		return false
 	}
 	return len(staying) < place.Copies || d.Lead == w.Machine || slices.ContainsFunc(staying, func(m *state.Member) bool {
-		return m != w && (b.Machines.Away(m.Machine) > missedAfter || m.Machine == d.WitnessOn)
+		return m != w && (b.Machines.Away(m.Machine) > promoteAfter || m.Machine == d.WitnessOn)
 	})
 }
 
-// spareCopy returns the member that is to become the witness, nil if none is: on the machine that was chosen for it, else on the one with least room that
-// doesn't lead.
-func (b *Databases) spareCopy(s *state.State, d *state.Database, leads int) *state.Member {
+// witnessCandidate returns the member to demote, or nil if none should be. It prefers the machine
+// d.WitnessOn, and then the one with the least free memory other than leads, the primary's machine.
+func (b *Databases) witnessCandidate(s *state.State, d *state.Database, leads int) *state.Member {
 	if !d.Witnessed() || d.Witness() != nil || len(d.Members) != place.Copies ||
 		slices.ContainsFunc(d.Members, func(m *state.Member) bool { return m.Leaving || !b.Machines.Met(m.Machine) }) {
 		return nil
@@ -58,15 +62,16 @@ func (b *Databases) spareCopy(s *state.State, d *state.Database, leads int) *sta
 	})
 }
 
-// promote has the witness of a database become a copy if it is needed, and returns what is waited for.
+// promote turns the witness into a full replica if needed. It returns Later while that is in
+// progress.
 func (b *Databases) promote(ctx context.Context, s *state.State, d *state.Database, now *shards.Layout) error {
 	if b.witnessNeeded(s, d) {
 		return b.setWitness(ctx, d, d.Witness(), false)
 	}
-	return b.tellRoles(ctx, s, d, now, false)
+	return b.applyRoles(ctx, s, d, now, false)
 }
 
-// demote has a copy become the witness if there is one too many, and returns what is waited for.
+// demote turns a spare replica into the witness. It returns Later while that is in progress.
 func (b *Databases) demote(ctx context.Context, s *state.State, d *state.Database, now *shards.Layout) error {
 	leads := 0
 	for _, member := range d.Members {
@@ -74,16 +79,16 @@ func (b *Databases) demote(ctx context.Context, s *state.State, d *state.Databas
 			leads = member.Machine
 		}
 	}
-	if spare := b.spareCopy(s, d, leads); spare != nil {
+	if spare := b.witnessCandidate(s, d, leads); spare != nil {
 		if now.Complete != "yes" {
 			return Later("waiting for all replicas before demoting one to a witness")
 		}
 		return b.setWitness(ctx, d, spare, true)
 	}
-	return b.tellRoles(ctx, s, d, now, true)
+	return b.applyRoles(ctx, s, d, now, true)
 }
 
-// setWitness changes what a member is to be.
+// setWitness stores a member's desired role.
 func (b *Databases) setWitness(ctx context.Context, d *state.Database, member *state.Member, witness bool) error {
 	what := events.WitnessPromoted
 	if witness {
@@ -91,15 +96,16 @@ func (b *Databases) setWitness(ctx context.Context, d *state.Database, member *s
 	}
 	why := becoming(member.Machine, witness)
 	return cmp.Or(b.edit(ctx, d, member, what, func(then *state.Database, m *state.Member) {
-		m.Witness, then.Reason = witness, why.Error() // with a reason any manager that leads goes on
+		m.Witness, then.Reason = witness, why.Error() // a Reason keeps the task due, even for a new leader
 		if witness {
 			then.WitnessOn = 0
 		}
 	}), error(why))
 }
 
-// tellRoles has the servers that are to be witnesses, or the others, be that.
-func (b *Databases) tellRoles(ctx context.Context, s *state.State, d *state.Database, now *shards.Layout, witness bool) error {
+// applyRoles reconfigures the next server whose role differs from the state. It only demotes if
+// witness is true, and only promotes otherwise.
+func (b *Databases) applyRoles(ctx context.Context, s *state.State, d *state.Database, now *shards.Layout, witness bool) error {
 	for _, member := range d.Staying() {
 		role := now.Role(now.Node(s.HostOf(d, member)))
 		if member.Witness != witness || role == "" || (role == "witness") == witness || !b.Machines.Up(member.Machine) {

@@ -38,10 +38,10 @@ func TestWitness(t *testing.T) {
 		if s := c.State(); place.Free(s, 3) <= place.Free(s, 2) {
 			t.Error("the witness takes as much memory as a copy")
 		}
-		m.SetAway(2, missedAfter/2)
+		m.SetAway(2, promoteAfter/2)
 		expect("a machine restarts", 3, 1, 2, 3)
 		c.Set(t, func(s *state.State) { s.Machines[3].Memory = 128 << 20 })
-		m.SetAway(2, 2*missedAfter)
+		m.SetAway(2, 2*promoteAfter)
 		expect("there is no room for the data", 3, 1, 2, 3)
 		c.Set(t, func(s *state.State) { s.Machines[3].Memory = 1 << 30 })
 		expect("a machine stays away", 0, 1, 2, 3)
