@@ -13,9 +13,9 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Machines are the managers of a cluster's machines, all of which are up at first. Safe for concurrent use.
+// Machines is a fake control.Machines. All machines are initially up. Safe for concurrent use.
 type Machines struct {
-	// Answer returns the reply of a member to a command; nil: none answers.
+	// Answer returns a member's reply to a command. If it is nil, all commands fail.
 	Answer func(d *state.Database, member *state.Member, command []any) (string, error)
 
 	mu      sync.Mutex
@@ -24,7 +24,7 @@ type Machines struct {
 	did     []string
 }
 
-// SetAway has a machine be away for some time already; 0: it is up.
+// SetAway sets how long a machine has been unreachable. 0 marks it as up.
 func (m *Machines) SetAway(machine int, since time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -34,7 +34,7 @@ func (m *Machines) SetAway(machine int, since time.Duration) {
 	m.away[machine] = since
 }
 
-// SetReport has a machine say how it is. Else it says that its manager is as this one.
+// SetReport sets a machine's report. The default report has this release's state format.
 func (m *Machines) SetReport(r *host.Report) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -44,17 +44,18 @@ func (m *Machines) SetReport(r *host.Report) {
 	m.reports[r.Machine] = r
 }
 
-// Did returns the commands that were to change something, such as "database-1-4: CLUSTER DRAIN a", and the restarts.
+// Did returns the recorded restarts and modifying commands, such as "database-1-4: CLUSTER DRAIN
+// a".
 func (m *Machines) Did() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Clone(m.did)
 }
 
-// Up reports whether a machine isn't away.
+// Up reports whether a machine is reachable.
 func (m *Machines) Up(machine int) bool { return m.Away(machine) == 0 }
 
-// Met is Up.
+// Met returns the same as Up.
 func (m *Machines) Met(machine int) bool { return m.Up(machine) }
 
 // Away returns what SetAway has set.
@@ -91,7 +92,7 @@ func (m *Machines) Taken(context.Context, []int, int) string { return "" }
 // Reach returns "".
 func (m *Machines) Reach(context.Context, int, string) string { return "" }
 
-// Restart notes that a server is to begin anew.
+// Restart records the restart of a server.
 func (m *Machines) Restart(_ context.Context, _ int, server string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -99,7 +100,7 @@ func (m *Machines) Restart(_ context.Context, _ int, server string) error {
 	return nil
 }
 
-// Command has a member answer, and notes what changes something.
+// Command returns the replies from Answer, and records the commands that carry a term.
 func (m *Machines) Command(_ context.Context, _ *state.State, d *state.Database, member *state.Member, term int64, commands [][]any) (texts []string, err error) {
 	server := state.ServerName(d.ID, member)
 	if !m.Up(member.Machine) || m.Answer == nil {
