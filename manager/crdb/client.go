@@ -20,23 +20,28 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// Whom to trust. Each cluster has an authority of its own, and requests name none. An order has a password or a key, so it only goes to a certificate of an
-// authority that the system trusts, or that the other cluster has named while it proved to know that secret: a password as for a machine that joins, a key by
-// a signature. Nothing of that is stored, so a cluster can replace its authority.
+// This file sends orders to other clusters. An order carries a password or the database's key, so
+// the receiver must be authenticated, but each cluster has its own CA and API requests do not name
+// it.
+//
+// The receiver's certificate must come from a system CA, or from a CA that the receiver has named
+// while proving that it knows the secret. It proves a password with the protocol for joining
+// machines, and a key with an HMAC. Learned CAs are not persisted, so clusters can rotate them.
 
 const (
-	answersIn = 45 * time.Second // for an order: a step of a task has a minute, also to write down what came of it
-	maxAnswer = 1 << 20
+	orderTimeout = 45 * time.Second // leaves part of a step's minute for storing the result
+	maxAnswer    = 1 << 20
 )
 
 // peer is another cluster.
 type peer struct {
 	address     string
-	login       *login // nil: the key in an order is enough
-	authorities string // in PEM; "": those of the system
+	login       *login // nil: authenticate with the key in the order
+	authorities string // trusted CAs in PEM; "": the system's
 }
 
-// send brings an order to the cluster of an instance. p keeps whom it has learnt to trust. ctx has a deadline.
+// send delivers an order to an instance's cluster, and caches any learned CAs in p. ctx must have a
+// deadline.
 func (v *Service) send(ctx context.Context, p *peer, o *order) (*report, error) {
 	path := "/v1/crdbs/" + o.CRDB.GUID + "/peer/order"
 	if p.login != nil {
@@ -44,7 +49,7 @@ func (v *Service) send(ctx context.Context, p *peer, o *order) (*report, error) 
 	}
 	answer := &report{}
 	err := p.post(ctx, p.verify, path, o, answer)
-	if errors.Is(err, errStranger) {
+	if errors.Is(err, errUntrusted) {
 		if p.authorities, err = v.authorities(ctx, p, o); err == nil {
 			err = p.post(ctx, p.verify, path, o, answer)
 		}
@@ -52,7 +57,7 @@ func (v *Service) send(ctx context.Context, p *peer, o *order) (*report, error) 
 	return answer, err
 }
 
-// authorities returns those of a cluster that has proved who it is.
+// authorities fetches a cluster's CAs and verifies that the cluster knows the password or the key.
 func (v *Service) authorities(ctx context.Context, p *peer, o *order) (string, error) {
 	if p.login != nil {
 		return v.Cluster.Authorities(ctx, p.address, p.login.User, p.login.Password)
@@ -68,11 +73,12 @@ func (v *Service) authorities(ctx context.Context, p *peer, o *order) (string, e
 	return answer.Authorities, nil
 }
 
-var errStranger = errors.New("its certificate is not signed by a trusted CA")
+var errUntrusted = errors.New("its certificate is not signed by a trusted CA")
 
-// verify takes the certificate of a cluster. Its own authority signs only its machines, so any name will do then: the URL may have one that they don't know.
+// verify checks a cluster's certificate. With the cluster's own CA, it skips the host name: that CA
+// signs only the cluster's machines, which may not know the name in the URL.
 func (p *peer) verify(c tls.ConnectionState) error {
-	host, _, _ := net.SplitHostPort(p.address) // check has seen its form
+	host, _, _ := net.SplitHostPort(p.address) // validated by Service.check
 	o := x509.VerifyOptions{DNSName: host, Intermediates: x509.NewCertPool()}
 	if p.authorities != "" {
 		o.DNSName, o.Roots = "", x509.NewCertPool()
@@ -82,12 +88,13 @@ func (p *peer) verify(c tls.ConnectionState) error {
 		o.Intermediates.AddCert(one)
 	}
 	if _, err := c.PeerCertificates[0].Verify(o); err != nil {
-		return errStranger
+		return errUntrusted
 	}
 	return nil
 }
 
-// post sends a request to whom verify takes; with nil to anybody, and then without a password. What a manager refuses is a *state.Problem.
+// post sends a JSON request to a server that verify accepts. If verify is nil, it accepts any
+// server and omits the password. An error response is returned as a *state.Problem.
 func (p *peer) post(ctx context.Context, verify func(tls.ConnectionState) error, path string, in, out any) error {
 	body, err := json.Marshal(in)
 	if err != nil {
@@ -125,7 +132,8 @@ func (p *peer) post(ctx context.Context, verify func(tls.ConnectionState) error,
 	return p.refusal(resp.StatusCode, body)
 }
 
-// refusal returns what an answer means that isn't the one that was asked for. What others than managers say isn't shown: anybody's server can be named.
+// refusal converts an unexpected response to an error. It quotes only errors in a manager's format,
+// because a user can point the URL at any server and must not be able to read its responses.
 func (p *peer) refusal(status int, body []byte) error {
 	var said struct {
 		Code string `json:"error_code"`
@@ -138,5 +146,5 @@ func (p *peer) refusal(status int, body []byte) error {
 	return &state.Problem{Code: cut(said.Code, 40), Text: cut(said.Text, 500), Busy: later}
 }
 
-// cut makes one short line of what another cluster says.
+// cut reduces text from another cluster to one line of limited length.
 func cut(text string, most int) string { return fmt.Sprintf("%.*s", most, events.Line(text)) }

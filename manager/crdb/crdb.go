@@ -16,60 +16,65 @@ import (
 
 // Cluster is what this package needs of a manager.
 type Cluster interface {
-	// State returns what is known now. Nobody changes it.
+	// State returns the last known state, which must not be modified.
 	State() *state.State
-	// Change edits the state, and returns the new one when it is stored. Without events, not even an empty list, there is nothing to change.
+	// Change commits an edit and returns the new state. If edit returns nil events, nothing is
+	// stored; an empty slice stores the edit without an event.
 	Change(ctx context.Context, who string, edit func(*state.State) ([]system.Event, error)) (*state.State, error)
-	// Reachable returns the members of a database that answer, the best first.
+	// Reachable returns the reachable members of a database in order of preference.
 	Reachable(d *state.Database) []*state.Member
-	// Command has one of them run commands, and returns their replies.
+	// Command runs commands on a member and returns the replies.
 	Command(ctx context.Context, s *state.State, d *state.Database, at *state.Member, commands ...[]any) ([]string, error)
-	// CreateDatabase, ChangeDatabase and DeleteDatabase are those of package requests.
+	// CreateDatabase, ChangeDatabase and DeleteDatabase are described in package requests.
 	CreateDatabase(ctx context.Context, who string, id int, w state.Wanted, try bool, also ...requests.Also) (*state.Database, error)
 	ChangeDatabase(ctx context.Context, who string, id int, try bool, edit func(*state.Wanted) error, also ...requests.Also) (*state.Database, error)
 	DeleteDatabase(ctx context.Context, who string, id int) (*state.Database, error)
-	// Authorities returns the certificate authorities of the cluster at HOST:PORT, in PEM, after that has proved that it knows a user's password.
+	// Authorities returns the CAs of the cluster at HOST:PORT in PEM, after that cluster has proved
+	// that it knows the user's password.
 	Authorities(ctx context.Context, address, user, password string) (string, error)
 }
 
-// Service is one cluster's part in all such databases. Safe for concurrent use.
+// Service manages this cluster's instances of Active-Active databases. Safe for concurrent use.
 type Service struct {
 	Cluster Cluster
-	// Read changes what is wanted of a database as the fields of a request to /v1/bdbs say, and Defaults is what a new one begins with.
+	// Read applies the fields of a /v1/bdbs request to a database's desired configuration. Defaults
+	// is the configuration of a new database.
 	Read     func(fields []byte, w *state.Wanted) error
 	Defaults state.Wanted
 }
 
-// description is what all instances know of their database.
+// description is the versioned configuration of an Active-Active database, which all instances
+// store.
 type description struct {
 	GUID    string `json:"guid"`
 	Name    string `json:"name"`
 	Version int    `json:"version"`
-	Task    string `json:"task"` // that has made this version: two clusters may make one with the same number
-	// Key is what orders come with, and Secret that of the regions. They are two, as a role for one instance is enough to get the second.
+	Task    string `json:"task"` // created this version; distinguishes concurrent versions
+	// Key authenticates orders between managers, and Secret authenticates the regions' servers.
+	// They are separate, because a user with a role for just one instance can obtain Secret.
 	Key       string     `json:"key"`
 	Secret    string     `json:"secret"`
 	Config    config     `json:"config"`
-	Instances []instance `json:"instances"` // by their IDs
-	LastID    int        `json:"last_id"`   // none is used twice
+	Instances []instance `json:"instances"` // sorted by ID
+	LastID    int        `json:"last_id"`   // instance IDs are never reused
 }
 
-// instance is the part of one cluster.
+// instance describes one participating cluster's database.
 type instance struct {
 	ID          int    `json:"id"`
 	Name        string `json:"name"`    // of the cluster
 	Address     string `json:"address"` // HOST:PORT of its API
 	Region      string `json:"region"`
-	Compression int    `json:"compression"` // only shown: requests for Redis Enterprise have it
-	Config      config `json:"config"`      // where it differs from the database's
+	Compression int    `json:"compression"` // no effect; accepted for Redis Enterprise clients
+	Config      config `json:"config"`      // overrides description.Config
 }
 
-// config has fields of /v1/bdbs. In place of the clients' password it has what a manager keeps of one.
+// config holds fields of /v1/bdbs. The client password is stored as its hash.
 type config map[string]json.RawMessage
 
 const passwordField = "authentication_redis_pass"
 
-// with returns the fields of both, and the other's where both have one.
+// with returns the union of both configs. Fields of other take precedence.
 func (c config) with(other config) config {
 	all := config{}
 	maps.Copy(all, c)
@@ -77,13 +82,13 @@ func (c config) with(other config) config {
 	return all
 }
 
-// quoted returns a text as the value of a field.
+// quoted encodes a string as JSON.
 func quoted(text string) json.RawMessage {
-	b, _ := json.Marshal(text) // any text can be written
+	b, _ := json.Marshal(text) // a string always marshals
 	return b
 }
 
-// instance returns the one with an ID, or nil.
+// instance returns the instance with the given ID, or nil.
 func (d *description) instance(id int) *instance {
 	if i := slices.IndexFunc(d.Instances, func(in instance) bool { return in.ID == id }); i >= 0 {
 		return &d.Instances[i]
@@ -91,29 +96,32 @@ func (d *description) instance(id int) *instance {
 	return nil
 }
 
-// configOf returns all fields of an instance's database.
+// configOf returns the effective configuration of an instance.
 func (d *description) configOf(in *instance) config {
 	return config{"name": quoted(d.Name)}.with(d.Config).with(in.Config)
 }
 
 func (d *description) encrypted() bool { return string(d.Config["tls_mode"]) == `"enabled"` }
 
-// record is what a cluster keeps of a database of which it has an instance. It outlives that for a while, so that the cluster can prove to others that it is gone.
+// record is what a cluster stores about its own instance. A tombstone remains for keptFor after the
+// database is deleted, so that the cluster can still authenticate itself and confirm the deletion.
 type record struct {
 	description
-	Own      int       `json:"own"` // ID of the instance
-	Database int       `json:"database"`
-	Applied  config    `json:"applied"`       // what that was given: a field is only set again when it changes, so that each cluster can have its own
-	Gone     time.Time `json:"gone,omitzero"` // when the database was missed
+	Own      int `json:"own"` // ID of the instance
+	Database int `json:"database"`
+	// Applied is the configuration last applied here. Only fields that differ from it are set
+	// again, so that local changes to other fields survive.
+	Applied config    `json:"applied"`
+	Gone    time.Time `json:"gone,omitzero"` // when the database's deletion was noticed
 }
 
-// The names of objects in the state begin with these.
+// The prefixes of this package's state fields.
 const (
 	recordField = "crdb:"
 	taskField   = "crdb_task:"
 )
 
-// recordOf returns that of a database, or nil.
+// recordOf returns the record for a GUID, which may be a tombstone, or nil.
 func recordOf(s *state.State, guid string) *record {
 	r := &record{}
 	if !s.Other(recordField+guid, r) {
@@ -122,7 +130,7 @@ func recordOf(s *state.State, guid string) *record {
 	return r
 }
 
-// objects returns all of a kind, in the order of their names.
+// objects decodes all state fields with the prefix kind, sorted by name.
 func objects[T any](s *state.State, kind string) (all []*T) {
 	names := slices.DeleteFunc(slices.Collect(maps.Keys(s.Others)), func(name string) bool { return !strings.HasPrefix(name, kind) })
 	slices.Sort(names)
@@ -134,10 +142,10 @@ func objects[T any](s *state.State, kind string) (all []*T) {
 	return all
 }
 
-// Of returns the GUID and the instance's ID of a database, "" and 0 if it is no instance.
+// Of returns a database's Active-Active GUID and instance ID, or "" and 0 if it is not an instance.
 func Of(s *state.State, database int) (guid string, id int) {
 	d := s.Databases[database]
-	if d == nil || d.Wanted.Region.Name == "" { // most are spared the search
+	if d == nil || d.Wanted.Region.Name == "" { // fast path for ordinary databases
 		return "", 0
 	}
 	for _, r := range objects[record](s, recordField) {
@@ -148,7 +156,7 @@ func Of(s *state.State, database int) (guid string, id int) {
 	return "", 0
 }
 
-// find returns the record of a database whose instance is there.
+// find returns the record for a GUID, or an error if the local database does not exist.
 func find(s *state.State, guid string) (*record, error) {
 	if r := recordOf(s, guid); r != nil && s.Databases[r.Database] != nil {
 		return r, nil
@@ -156,7 +164,7 @@ func find(s *state.State, guid string) (*record, error) {
 	return nil, noInstance(guid)
 }
 
-// Words for programs that tasks look at, too.
+// API error codes that tasks also match.
 const (
 	codeNotFound = "crdb_not_found"
 	codeExists   = "instance_exists"

@@ -45,7 +45,7 @@ func TestLife(t *testing.T) {
 	sizes(t, all, "[[] [] []]")
 
 	must(t, ap.service.forget(t.Context(), nil, 0))
-	if now, later := outlived(ap.State(), time.Now()), outlived(ap.State(), time.Now().Add(2*keptFor)); len(now) > 0 || len(later) != len(ap.State().Others) {
+	if now, later := obsolete(ap.State(), time.Now()), obsolete(ap.State(), time.Now().Add(2*keptFor)); len(now) > 0 || len(later) != len(ap.State().Others) {
 		t.Errorf("now %v go, and later only %v", now, later)
 	}
 }
@@ -220,7 +220,7 @@ func TestKey(t *testing.T) {
 
 // TestRepeats: what may pass is tried again for a while, and a refusal never.
 func TestRepeats(t *testing.T) {
-	w := &worker{failsFor: time.Minute, stallsFor: time.Hour}
+	w := &worker{retryTimeout: time.Minute, stallTimeout: time.Hour}
 	for _, c := range []struct {
 		err  error
 		ago  time.Duration
@@ -229,7 +229,7 @@ func TestRepeats(t *testing.T) {
 		{errors.New("no answer"), 0, true}, {errors.New("no answer"), 2 * time.Minute, false}, {state.Invalid("unauthorized", ""), 0, false},
 		{&state.Problem{Code: "no_quorum", Busy: true}, 0, true}, {control.Later(""), 2 * time.Minute, true}, {control.Later(""), 2 * time.Hour, false},
 	} {
-		if since := time.Now().Add(-c.ago); w.repeats(&attempts{failing: since, moved: since}, nil, c.err) != c.want {
+		if since := time.Now().Add(-c.ago); w.shouldRetry(&attempts{failing: since, moved: since}, nil, c.err) != c.want {
 			t.Errorf("%#v after %s: want %v", c.err, c.ago, c.want)
 		}
 	}
@@ -250,7 +250,7 @@ func TestBadRequests(t *testing.T) {
 		{patch, `{"default_db_config":{"memory_size":1}}`, "too small"}, {patch, `{"default_db_config":{"region":"x"}}`, "region cannot be set"},
 		{patch, `{"default_db_config":{"tls_key":"x"}}`, "tls_key cannot be set"}, {patch, `{"instances":[{"id":3}]}`, "no instance has the id 3"},
 		{patch, `{"instances":[{"id":1,"db_config":{"tls_mode":"enabled"}}]}`, "or none"}, {patch, `{"instances":[{"id":1,"compression":7}]}`, "between 0 and 6"},
-		{patch, `{"default_db_config":{"name":"` + strings.Repeat("a", mostBytes) + `"}}`, "configuration exceeds"},
+		{patch, `{"default_db_config":{"name":"` + strings.Repeat("a", maxDescriptionBytes) + `"}}`, "configuration exceeds"},
 		{updates, `{"remove_instances":[1,2]}`, "cannot remove the last instance"}, {updates, `{"remove_instances":[2,2]}`, "no instance"},
 		{updates, `{"remove_instances":[2],"add_instances":[` + ap.asInstance() + `]}`, "separate requests"}, {updates, `{"add_instances":[{}]}`, "requires name"},
 		{updates, other(`"ap"`, `"us"`), "only one"}, {updates, other(`"ap"`, `"a\nb"`), "letters"}, {updates, other("https://", "ftp://"), "form https"},

@@ -14,20 +14,21 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// reportsIn is how long a cluster may take to say how its instance is.
-const reportsIn = 10 * time.Second
+// reportTimeout limits the wait for the instances' health reports.
+const reportTimeout = 10 * time.Second
 
-// health answers how each instance is, as it says itself.
+// health handles health_report by querying the instances concurrently.
 func (v *Service) health(q *route.Request) (any, error) {
 	r, err := find(q.State, q.PathValue("guid"))
 	if err != nil {
 		return nil, err
 	}
 	asked := r.Instances
-	if id, _ := strconv.Atoi(q.URL.Query().Get("instance_id")); r.instance(id) != nil { // any other means all, as in Redis Enterprise
+	// An unknown ID selects all instances, as in Redis Enterprise.
+	if id, _ := strconv.Atoi(q.URL.Query().Get("instance_id")); r.instance(id) != nil {
 		asked = []instance{*r.instance(id)}
 	}
-	ctx, cancel := context.WithTimeout(q.Context(), reportsIn)
+	ctx, cancel := context.WithTimeout(q.Context(), reportTimeout)
 	defer cancel()
 	all := make([]map[string]any, len(asked))
 	var wg sync.WaitGroup
@@ -74,7 +75,7 @@ func (v *Service) healthOf(ctx context.Context, r *record, in *instance) map[str
 	return all
 }
 
-// connection returns "ok", or what is wrong between the region that reports and one with a name.
+// connection returns "ok", or the problem with the reporting region's link to the named region.
 func (now *report) connection(region string) string {
 	if now.Regions == nil {
 		return now.Reason

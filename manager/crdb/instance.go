@@ -19,55 +19,57 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// verb is what an instance is to do. Each can be repeated, and returns without waiting for the database.
+// verb is an operation on an instance. Every operation can be repeated, and returns without waiting
+// for the database to be reconciled.
 type verb string
 
 const (
-	doLook   verb = "look"   // nothing
-	doAdmit  verb = "admit"  // say whether create would succeed
-	doCreate verb = "create" // make the database
-	doTry    verb = "try"    // say whether store would succeed
-	doStore  verb = "store"  // keep the description, and change the database as it says
-	doGather verb = "gather" // have regions that are to leave hand over all that they write
-	doRemove verb = "remove" // give them up
-	doOpen   verb = "open"   // have all regions write some keys
+	doLook   verb = "look"   // only report the status
+	doAdmit  verb = "admit"  // check whether create would succeed
+	doCreate verb = "create" // create the database
+	doTry    verb = "try"    // check whether store would succeed; may also admit new regions
+	doStore  verb = "store"  // store the description and apply it to the database
+	doGather verb = "gather" // move write ownership away from the leaving regions
+	doRemove verb = "remove" // remove the leaving regions
+	doOpen   verb = "open"   // make key patterns writable in all regions
 	doClose  verb = "close"  // withdraw the admission of instances that were not created after all
 	doFlush  verb = "flush"
 	doDelete verb = "delete"
 )
 
-// order is what one cluster sends to another.
+// order is a request to run an operation on an instance, usually from another cluster. This file
+// implements the receiving side.
 type order struct {
 	Do      verb         `json:"do"`
-	From    int          `json:"from"` // ID of the instance that sends it; 0: that isn't known yet
+	From    int          `json:"from"` // the sender's instance ID; 0: not known yet
 	To      int          `json:"to"`
 	CRDB    *description `json:"crdb"`
 	Of      string       `json:"of,omitempty"`      // for create: HOST:PORT of a region that has the data
 	Regions []string     `json:"regions,omitempty"` // for gather and remove
-	Shared  []string     `json:"shared,omitempty"`  // for open: their patterns
-	Force   bool         `json:"force,omitempty"`   // for try and store: fields that haven't changed, too
+	Shared  []string     `json:"shared,omitempty"`  // for open: the key patterns
+	Force   bool         `json:"force,omitempty"`   // for try and store: also set unchanged fields
 	DryRun  bool         `json:"dry_run,omitempty"` // for try: no other order follows
 }
 
-// report is how an instance is, after an order.
+// report is the response to an order: the instance's status afterwards.
 type report struct {
 	Cluster  string         `json:"cluster"` // its ID
 	Status   state.Status   `json:"status"`  // of the database; "": there is none
 	Reason   string         `json:"reason,omitempty"`
 	Database int            `json:"database,omitempty"`
 	Address  string         `json:"address,omitempty"` // where other regions reach it
-	Regions  *roster.Status `json:"regions,omitempty"` // nil: its servers don't say it
-	Version  int            `json:"version,omitempty"` // of the description that it has
-	Members  []instance     `json:"members,omitempty"` // by that, without their settings
+	Regions  *roster.Status `json:"regions,omitempty"` // nil if the servers did not report it
+	Version  int            `json:"version,omitempty"` // of the stored description
+	Members  []instance     `json:"members,omitempty"` // that description's instances, without settings
 }
 
-// The routes that other clusters ask without a user.
+// The routes that other clusters call without user credentials.
 const (
 	OrderRoute = "POST /v1/crdbs/{guid}/peer/order"
 	VouchRoute = "POST /v1/crdbs/{guid}/peer/authorities"
 )
 
-// challenge asks for the authorities of an instance's cluster, and voucher has them.
+// A challenge requests a cluster's CAs, and a voucher is the signed response.
 type (
 	challenge struct {
 		Nonce string `json:"nonce"`
@@ -78,14 +80,15 @@ type (
 	}
 )
 
-// sign shows that somebody with a database's key names these authorities for an instance, now.
+// sign returns an HMAC that binds CAs to an instance and a nonce, and proves knowledge of the key.
 func sign(key string, id int, nonce, authorities string) []byte {
 	mac := hmac.New(sha256.New, []byte(key))
 	fmt.Fprintf(mac, "%d %q %s", id, nonce, authorities)
 	return mac.Sum(nil)
 }
 
-// Vouch answers VouchRoute. Anybody may know the authorities, and the key is too long to be guessed by a signature.
+// Vouch handles VouchRoute. It needs no authentication: CA certificates are public, and the key is
+// too long to be guessed from a signature.
 func (v *Service) Vouch(guid string, body []byte) (any, error) {
 	var in challenge
 	if err := route.Decode(body, &in); err != nil {
@@ -113,7 +116,7 @@ func readOrder(guid string, body []byte) (*order, error) {
 
 func (r *record) hasKey(o *order) bool { return hmac.Equal([]byte(r.Key), []byte(o.CRDB.Key)) }
 
-// Obey answers OrderRoute, and returns whom the logs name for it: "" without the key.
+// Obey handles OrderRoute. who is the caller's name for the logs, or "" if it lacks the key.
 func (v *Service) Obey(ctx context.Context, guid string, body []byte) (answer any, who string, err error) {
 	o, err := readOrder(guid, body)
 	if err != nil {
@@ -123,29 +126,30 @@ func (v *Service) Obey(ctx context.Context, guid string, body []byte) (answer an
 		return nil, "", noInstance(guid)
 	}
 	who = fmt.Sprintf("crdb:%s:%d", guid, o.From)
-	if o.Do == doAdmit || o.Do == doCreate { // else the key would bring back what somebody has deleted here
+	if o.Do == doAdmit || o.Do == doCreate { // the key must not recreate a deleted instance
 		return nil, who, invalid("creating an instance requires the credentials of a user of its cluster")
 	}
-	answer, err = v.follow(ctx, who, o)
+	answer, err = v.execute(ctx, who, o)
 	return answer, who, err
 }
 
-// obeyUser answers an order that comes with a user of this cluster.
-func (v *Service) obeyUser(q *route.Request) (any, error) {
+// handleUserOrder handles an order that is authenticated as a user of this cluster.
+func (v *Service) handleUserOrder(q *route.Request) (any, error) {
 	o, err := readOrder(q.PathValue("guid"), q.Body)
 	if err != nil {
 		return nil, err
 	}
-	// Another machine may have got the order before. What is missing in a change is looked for in the newest state; if it isn't there, follow says so.
+	// Another machine may have handled the previous order. This empty change refreshes the local
+	// state if the instance is missing from it. execute handles an instance that is still missing.
 	_, _ = v.Cluster.Change(q.Context(), q.Who.Name, func(s *state.State) ([]system.Event, error) {
 		_, err := find(s, o.CRDB.GUID)
 		return nil, err
 	})
-	return v.follow(q.Context(), q.Who.Name, o)
+	return v.execute(q.Context(), q.Who.Name, o)
 }
 
-// follow does what an order says.
-func (v *Service) follow(ctx context.Context, who string, o *order) (*report, error) {
+// execute runs an order on the local instance and returns its report.
+func (v *Service) execute(ctx context.Context, who string, o *order) (*report, error) {
 	s := v.Cluster.State()
 	r := recordOf(s, o.CRDB.GUID)
 	var err error
@@ -155,7 +159,8 @@ func (v *Service) follow(ctx context.Context, who string, o *order) (*report, er
 	case r == nil || s.Databases[r.Database] == nil:
 	case !r.hasKey(o) || r.Own != o.To:
 		err = invalid("this cluster's instance of %s is not instance %d", r.GUID, o.To)
-	case r.instance(o.From) == nil && o.From <= r.LastID && r.Task != o.CRDB.Task: // a higher one was added without this cluster
+	// A sender above LastID was not removed: it was added without this cluster's knowledge.
+	case r.instance(o.From) == nil && o.From <= r.LastID && r.Task != o.CRDB.Task:
 		err = state.Invalid("instance_removed", "instance %d was removed from the database: purge it", o.From)
 	default:
 		err = v.change(ctx, who, o, r, s.Databases[r.Database])
@@ -174,10 +179,10 @@ func (v *Service) change(ctx context.Context, who string, o *order, r *record, d
 			err = v.restrict(ctx, o, r, d)
 		}
 	case doGather:
-		err = v.part(ctx, o, d)
+		err = v.detachRegions(ctx, o, d)
 	case doRemove:
 		if err = v.restrict(ctx, o, r, d); err == nil {
-			err = v.part(ctx, o, d)
+			err = v.detachRegions(ctx, o, d)
 		}
 	case doClose:
 		err = v.restrict(ctx, o, r, d)
@@ -199,7 +204,7 @@ func (v *Service) change(ctx context.Context, who string, o *order, r *record, d
 	return err
 }
 
-// addressed returns the instance that is to be like the description of an order.
+// addressed validates an order's description and returns its target instance.
 func (v *Service) addressed(o *order) (*instance, error) {
 	in := o.CRDB.instance(o.To)
 	if in == nil {
@@ -221,7 +226,7 @@ func (v *Service) create(ctx context.Context, who string, o *order) error {
 	}
 	s := v.Cluster.State()
 	if r := recordOf(s, o.CRDB.GUID); r != nil && r.hasKey(o) && r.Task == o.CRDB.Task && r.Own == o.To {
-		return nil // also if it is deleted by now: the order may be a late one
+		return nil // a duplicate order, which must not recreate a deleted instance
 	}
 	w, err := v.wanted(o.CRDB, in, o.Of)
 	if err = cmp.Or(err, vacant(s, 0)); err != nil {
@@ -244,7 +249,8 @@ func keep(s *state.State, o *order, in *instance, database int) ([]system.Event,
 		s.SetOther(recordField+d.GUID, &record{description: *d, Own: in.ID, Database: database, Applied: d.configOf(in)})
 }
 
-// outdates returns an error if a record has what the sender of an order didn't know.
+// outdates returns an error if the record's version is newer than the order's, or conflicts with
+// it.
 func (r *record) outdates(o *order) error {
 	if r.Version > o.CRDB.Version || r.Version == o.CRDB.Version && r.Task != o.CRDB.Task {
 		return state.Invalid("crdb_outdated", "another change has already applied configuration version %d in this cluster: run \"crdb update --force\" here to apply it to all instances", r.Version)
@@ -279,21 +285,23 @@ func (v *Service) store(ctx context.Context, who string, o *order, r *record) er
 	return err
 }
 
-// part has this region go on without others. To give one up loses what only it has, however little that is while its clients go on. So gather comes first,
-// and makes a region that stays the home of all keys: that loses nothing, and from then on the others acknowledge only what the home has.
-func (v *Service) part(ctx context.Context, o *order, d *state.Database) error {
+// detachRegions runs the two phases of removing regions. Removal loses any writes that only the
+// removed region has. So doGather first makes a remaining region the primary region of the affected
+// keys, which loses nothing. The leaving regions then acknowledge only writes that the primary
+// region has, and doRemove is safe.
+func (v *Service) detachRegions(ctx context.Context, o *order, d *state.Database) error {
 	now, err := v.regions(ctx, d)
 	if err != nil {
 		return err
 	}
-	heir := now.Home
-	if slices.Contains(o.Regions, heir) {
-		heir = now.Name
+	successor := now.Home
+	if slices.Contains(o.Regions, successor) {
+		successor = now.Name
 	}
 	var commands [][]any
 	for _, h := range now.Homes {
 		if o.Do == doGather && (h.Pattern == "*" || h.Region == roster.All || slices.Contains(o.Regions, h.Region)) {
-			commands = append(commands, []any{"REGIONS", "HOME", h.Pattern, heir})
+			commands = append(commands, []any{"REGIONS", "HOME", h.Pattern, successor})
 		}
 	}
 	for _, r := range now.Regions {
@@ -305,7 +313,7 @@ func (v *Service) part(ctx context.Context, o *order, d *state.Database) error {
 	return err
 }
 
-// command has a database run commands, and returns the reply to the first.
+// command runs commands on a database and returns the first reply.
 func (v *Service) command(ctx context.Context, d *state.Database, commands ...[]any) (string, error) {
 	if len(commands) == 0 {
 		return "", nil

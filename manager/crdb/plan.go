@@ -7,17 +7,20 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
-// A request becomes a list of steps. All clusters are asked first, so that most of what is wrong changes nothing.
+// This file turns requests into lists of steps. Plans first check with the clusters, so that most
+// errors are found before anything changes.
 
-// step is one order, which is repeated until its instance is as it says.
+// step is one order, which is repeated until its instance reaches the requested state.
 type step struct {
 	Do verb `json:"do"`
 	At int  `json:"at"` // ID of the instance
-	// Undo is what is done if the task fails at this step or a later one.
+	// Undo lists the rollback steps to run if the task fails at this step or a later one.
 	Undo []step `json:"undo,omitempty"`
-	// Decides: when it is done nothing is undone any more, and after a step that fails the others are taken.
+	// Decides marks the commit point. After this step, nothing is rolled back, and a failed step
+	// does not stop the remaining ones.
 	Decides bool `json:"decides,omitempty"`
-	// NotesShared: its report says which keys all regions write. No others are opened again: they may be locks.
+	// NotesShared records from this step's report which key patterns all regions may write. Only
+	// those are reopened later, because other keys may be locks that need a single primary region.
 	NotesShared bool `json:"notes_shared,omitempty"`
 }
 
@@ -34,7 +37,7 @@ func newTask(operation string, d description, own int) *task {
 	return &task{ID: state.NewActionID(), GUID: d.GUID, Operation: operation, Status: queued, work: work{Wanted: &d, Own: own, Logins: map[int]*login{}}}
 }
 
-// each adds a step for each of some instances.
+// each appends one step per instance.
 func (t *task) each(do verb, ids ...int) {
 	for _, id := range ids {
 		t.Steps = append(t.Steps, step{Do: do, At: id})
@@ -114,7 +117,8 @@ func (v *Service) planUpdate(r *record, m *modification) (*task, error) {
 	return t, v.check(d)
 }
 
-// planChange brings a description to the instances that stay, and to new ones. Of two changes at the same time that one counts which the first has stored.
+// planChange distributes a new description to the existing instances and creates the added ones. Of
+// two concurrent changes, the one that the first instance stores wins.
 func (t *task) planChange(staying, added []int) {
 	t.each(doTry, staying...)
 	if len(added) > 0 && t.Wanted.LastID > len(t.Wanted.Instances) { // see admitted
@@ -125,7 +129,7 @@ func (t *task) planChange(staying, added []int) {
 		t.Steps = append(t.Steps, step{Do: doCreate, At: id, Undo: []step{{Do: doDelete, At: id}}})
 	}
 	if len(added) > 0 {
-		first := &t.Steps[len(t.Steps)-len(added)] // so it is undone last, when none can join any more
+		first := &t.Steps[len(t.Steps)-len(added)] // undone last, when no new instance can still join
 		first.Undo = append(first.Undo, step{Do: doRemove, At: t.Own})
 		t.each(doLook, added...)
 	}
@@ -133,7 +137,8 @@ func (t *task) planChange(staying, added []int) {
 	t.each(doStore, staying[1:]...)
 }
 
-// planRemoval goes on without some instances. By force it needs only one that stays, and asks the others when that has the description.
+// planRemoval removes the instances in t.Leaving. A forced removal needs only one remaining
+// instance, preferably the local one, and updates the others afterwards.
 func (t *task) planRemoval(staying []int, force bool) {
 	if i := slices.Index(staying, t.Own); i > 0 && force {
 		staying[0], staying[i] = staying[i], staying[0]
@@ -153,7 +158,7 @@ func (t *task) planRemoval(staying []int, force bool) {
 	t.each(doDelete, idsOf(t.Leaving)...)
 }
 
-// planDelete has this cluster's instance be the last: as long as that is there the request can be repeated.
+// planDelete deletes the local instance last, so that the request can be repeated after a failure.
 func planDelete(r *record) *task {
 	t := newTask(opDelete, r.description, r.Own)
 	others := slices.DeleteFunc(idsOf(r.Instances), func(id int) bool { return id == r.Own })
@@ -162,7 +167,7 @@ func planDelete(r *record) *task {
 	return t
 }
 
-// planOwn is a task of one step in this cluster.
+// planOwn returns a task with a single step on the local instance.
 func planOwn(r *record, operation string, do verb) *task {
 	t := newTask(operation, r.description, r.Own)
 	t.each(do, r.Own)

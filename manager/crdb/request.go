@@ -16,9 +16,10 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
-// Requests have the objects of Redis Enterprise. Programs send back what they have got, so fields that can only be read are skipped.
+// This file parses and validates requests, which use the objects of Redis Enterprise. Read-only
+// fields are ignored, because clients send back what they have read.
 
-// crdbObject is what people want of a database.
+// crdbObject is an Active-Active database in a request.
 type crdbObject struct {
 	GUID       string           `json:"guid"`
 	Name       string           `json:"name"`
@@ -36,7 +37,7 @@ type crdbObject struct {
 	ManagedBy  any `json:"managed_by"`
 }
 
-// instanceObject is what they want of one instance.
+// instanceObject is an instance in a request.
 type instanceObject struct {
 	ID      int `json:"id"`
 	Cluster struct {
@@ -52,7 +53,7 @@ type instanceObject struct {
 	Database    any    `json:"db_uid"`
 }
 
-// login is a user of another cluster.
+// login holds the credentials of a user of a participating cluster.
 type login struct {
 	User     string `json:"username"`
 	Password string `json:"password"`
@@ -64,14 +65,15 @@ type modification struct {
 	Add         []instanceObject `json:"add_instances"`
 	Remove      []int            `json:"remove_instances"`
 	ForceRemove bool             `json:"force_remove"`
-	Dotted      bool             `json:"remove_instances.force_remove"` // the same, as the reference writes it
-	Force       bool             `json:"force_update"`
+	// ForceRemove in Redis's API reference
+	Dotted bool `json:"remove_instances.force_remove"`
+	Force  bool `json:"force_update"`
 }
 
-// Bounds of a description, which each machine of each cluster keeps.
+// Limits on a description, which every machine of every participating cluster stores.
 const (
-	mostInstances = 16
-	mostBytes     = 256 << 10
+	maxInstances        = 16
+	maxDescriptionBytes = 256 << 10
 )
 
 var (
@@ -81,10 +83,11 @@ var (
 	hashForm    = regexp.MustCompile(`^([0-9a-f]{64})?$`)
 )
 
-// ownFields are those of /v1/bdbs that a description can't have: it decides them by itself, or they are one cluster's secrets.
+// ownFields are the fields of /v1/bdbs that a description must not set. They are either derived
+// from the description or private to one cluster.
 var ownFields = []string{"uid", "region", "replica_sources", "replica_sync", "crdt", "crdt_guid", "crdt_replica_id", "tls_certificate", "tls_key"}
 
-// edit changes the description that a task brings about as an object says, but for its instances.
+// edit applies a request to the task's description, except for the instances.
 func (v *Service) edit(t *task, in *crdbObject) error {
 	d := t.Wanted
 	switch {
@@ -108,11 +111,11 @@ func (v *Service) edit(t *task, in *crdbObject) error {
 	return nil
 }
 
-// readConfig returns the fields of a request as they are kept.
+// readConfig converts request fields to their stored form: it drops nulls and hashes the password.
 func (v *Service) readConfig(in config) (config, error) {
 	fields := config{}.with(in)
 	maps.DeleteFunc(fields, func(_ string, text json.RawMessage) bool { return string(text) == "null" })
-	delete(fields, "oss_sharding") // keys are always divided by their hash slots
+	delete(fields, "oss_sharding") // keys are always sharded by hash slot
 	if text, given := fields[passwordField]; given {
 		var w state.Wanted
 		if err := v.Read(fmt.Appendf(nil, `{%q:%s}`, passwordField, text), &w); err != nil {
@@ -123,7 +126,7 @@ func (v *Service) readConfig(in config) (config, error) {
 	return fields, nil
 }
 
-// add gives the description further instances.
+// add appends instances to the task's description and returns their IDs.
 func (v *Service) add(t *task, all []instanceObject) (ids []int, err error) {
 	for _, in := range all {
 		if in.Cluster.Name == "" || in.Cluster.URL == "" || in.Cluster.Credentials == nil && in.Cluster.Certificate == nil {
@@ -146,7 +149,7 @@ func (v *Service) add(t *task, all []instanceObject) (ids []int, err error) {
 	return ids, nil
 }
 
-// editInstance changes one as an object says.
+// editInstance applies a request to one instance, and keeps any credentials in the task.
 func (v *Service) editInstance(t *task, one *instance, in *instanceObject) (err error) {
 	c := &in.Cluster
 	switch {
@@ -178,10 +181,11 @@ func (v *Service) editInstance(t *task, one *instance, in *instanceObject) (err 
 	return err
 }
 
-// apiPort is where a cluster is asked if its URL doesn't say it.
+// apiPort is the default port of a cluster's URL.
 const apiPort = "9443"
 
-// addressOf returns HOST:PORT of a cluster's URL. The example in Redis Enterprise's reference has http://, which is taken: TLS is spoken all the same.
+// addressOf returns the HOST:PORT of a cluster's URL. It accepts http://, which the example in
+// Redis Enterprise's reference uses, but connections always use TLS.
 func addressOf(text string) (string, error) {
 	u, err := url.Parse(text)
 	if err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.User == nil && u.Hostname() != "" && strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment == "" {
@@ -190,21 +194,23 @@ func addressOf(text string) (string, error) {
 			return net.JoinHostPort(u.Hostname(), port), nil
 		}
 	}
-	return "", invalid("a cluster's url must have the form https://HOST:9443") // it isn't shown: there may be a password in it
+	// Do not quote the URL: it may contain a password.
+	return "", invalid("a cluster's url must have the form https://HOST:9443")
 }
 
-// check returns what is wrong with a description, be it from people or from another cluster. Whether a cluster has room, only that one knows.
+// check validates a description from a user or another cluster. Each cluster checks its own
+// capacity separately.
 func (v *Service) check(d *description) error {
 	text, err := json.Marshal(d)
 	switch {
-	case err != nil || len(text) > mostBytes:
-		return invalid("the configuration exceeds %d bytes", mostBytes)
+	case err != nil || len(text) > maxDescriptionBytes:
+		return invalid("the configuration exceeds %d bytes", maxDescriptionBytes)
 	case !guidForm.MatchString(d.GUID):
 		return invalid("guid: %.40q is not a lowercase UUID; omit it to generate one", d.GUID)
 	case !nameForm.MatchString(d.Name):
 		return invalid("name: a name is required, and it may contain only letters, digits, '.', '_', ':' and '-'")
-	case len(d.Instances) == 0 || len(d.Instances) > mostInstances:
-		return invalid("a database must have 1 to %d instances", mostInstances)
+	case len(d.Instances) == 0 || len(d.Instances) > maxInstances:
+		return invalid("a database must have 1 to %d instances", maxInstances)
 	case len(d.Key) < 16:
 		return invalid("the database has no key")
 	}
@@ -224,7 +230,7 @@ func (v *Service) check(d *description) error {
 		if err != nil {
 			return err
 		}
-		w.Port = cmp.Or(w.Port, state.FirstPort) // without one its cluster chooses
+		w.Port = cmp.Or(w.Port, state.FirstPort) // a placeholder if the cluster will choose the port
 		if problem := w.Check(); problem != nil {
 			return problem
 		}
@@ -232,16 +238,17 @@ func (v *Service) check(d *description) error {
 	return nil
 }
 
-// wanted returns the database of a new instance, which gets the data of the one at an address, if that isn't "".
+// wanted returns the database configuration of a new instance. of is the address of the region to
+// sync from, or "" for the first region.
 func (v *Service) wanted(d *description, in *instance, of string) (state.Wanted, error) {
 	w := v.Defaults
-	w.Eviction = "noeviction" // what one instance evicts all lose
+	w.Eviction = "noeviction" // a key evicted by one instance is lost in all
 	err := v.apply(d.configOf(in), &w)
 	w.Region = state.Region{Name: in.Region, Of: of, Secret: d.Secret, Open: string(d.configOf(in)[passwordField]) == `""`}
 	return w, err
 }
 
-// apply changes what is wanted of a database as fields say.
+// apply sets the fields on a database's desired configuration.
 func (v *Service) apply(fields config, w *state.Wanted) error {
 	for _, name := range ownFields {
 		if fields[name] != nil {

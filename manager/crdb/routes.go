@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
-// Routes are those for users. A change concerns other clusters, so a role for one database isn't enough for it.
+// Routes returns the routes for authenticated users. Changes affect other clusters, so a role that
+// is limited to some databases does not permit them.
 func (v *Service) Routes() []*route.Route {
 	return []*route.Route{
 		{Pattern: "GET /v1/crdbs", Right: access.ViewDatabases, Run: list},
@@ -23,7 +24,7 @@ func (v *Service) Routes() []*route.Route {
 		{Pattern: "PUT /v1/crdbs/{guid}/flush", Right: access.DeleteDatabase, Run: v.flush},
 		{Pattern: "PUT /v1/crdbs/{guid}/purge", Right: access.DeleteDatabase, Run: v.purge},
 		{Pattern: "GET /v1/crdbs/{guid}/health_report", Right: access.ViewDatabases, Run: v.health},
-		{Pattern: "POST /v1/crdbs/{guid}/instance", Right: access.CreateDatabase, Run: v.obeyUser},
+		{Pattern: "POST /v1/crdbs/{guid}/instance", Right: access.CreateDatabase, Run: v.handleUserOrder},
 		{Pattern: "POST /v1/crdbs/{guid}/upgrade", Right: access.UpgradeDatabase, Run: refuse("upgrade each instance in its own cluster with POST /v1/bdbs/{uid}/upgrade")},
 		{Pattern: "GET /v1/crdb_tasks", Right: access.ViewDatabases, Run: listTasks},
 		{Pattern: "GET /v1/crdb_tasks/{id}", Right: access.ViewDatabases, Run: getTask},
@@ -56,7 +57,7 @@ func get(q *route.Request) (any, error) {
 	return r.shown(), nil
 }
 
-// visibleTasks returns those of databases that exist for who asks.
+// visibleTasks returns the tasks of the databases that the caller may view.
 func visibleTasks(q *route.Request) []*task {
 	return slices.DeleteFunc(tasksOf(q.State), func(t *task) bool {
 		_, err := find(q.State, t.GUID)
@@ -155,7 +156,7 @@ func (v *Service) accept(q *route.Request, plan func(*state.State) (*task, error
 		return begin(s, t)
 	})
 	if err == nil && q.Try {
-		err = v.rehearse(q, t)
+		err = v.dryRun(q, t)
 	}
 	if err != nil {
 		return nil, err
@@ -163,11 +164,11 @@ func (v *Service) accept(q *route.Request, plan func(*state.State) (*task, error
 	return t.shown(), nil
 }
 
-// rehearse takes the first steps of a task that isn't stored, which only ask.
-func (v *Service) rehearse(q *route.Request, t *task) error {
+// dryRun runs only the initial validation steps of a task that is not stored.
+func (v *Service) dryRun(q *route.Request, t *task) error {
 	t.dryRun = true
 	for peers := map[int]*peer{}; t.Steps[t.Done].Do == doAdmit || t.Steps[t.Done].Do == doTry; {
-		now, err := v.take(q.Context(), t, peers)
+		now, err := v.runStep(q.Context(), t, peers)
 		if err == nil {
 			err = t.succeed(now, q.State.Cluster.ID)
 		}

@@ -6,9 +6,10 @@ import (
 	"time"
 )
 
-// How objects are written for the API. No answer has a password, the key, or the secret of the regions.
+// This file formats API responses. They never contain a password, the key or the regions' secret.
 
-// protocolVersion stands where Redis Enterprise counts its protocols and feature sets. Servers agree on theirs by themselves.
+// protocolVersion is a placeholder for Redis Enterprise's protocol and feature set versions.
+// Servers negotiate their real versions themselves.
 const protocolVersion = 1
 
 func (c config) shown() config {
@@ -17,7 +18,7 @@ func (c config) shown() config {
 	return all
 }
 
-// shown writes an instance, without its settings. Only the database of one has a number that is known.
+// shown formats an instance without its settings. The database ID is known only for instance own.
 func (in *instance) shown(own, database int) map[string]any {
 	all := map[string]any{"id": in.ID, "db_uid": "", "cluster": map[string]string{"name": in.Name, "url": "https://" + in.Address}}
 	if in.ID == own {

@@ -25,7 +25,8 @@ const (
 	failed   = "failed"
 )
 
-// task is a request that takes a while, in the state of the cluster that was asked.
+// task is a long-running change to an Active-Active database. It is stored in the state of the
+// cluster that received the request, whose leading manager runs its steps.
 type task struct {
 	ID        string    `json:"id"`
 	Number    int       `json:"number"` // in the order of the requests
@@ -33,76 +34,78 @@ type task struct {
 	Operation string    `json:"operation"`
 	Who       string    `json:"who"`
 	Status    string    `json:"status"`
-	Machine   int       `json:"machine,omitempty"` // whose manager has taken the last step
+	Machine   int       `json:"machine,omitempty"` // the machine that ran the last step
 	Started   time.Time `json:"started,omitzero"`
 	Ended     time.Time `json:"ended,omitzero"`
-	Waiting   string    `json:"waiting,omitempty"` // what is in the way of the next step
+	Waiting   string    `json:"waiting,omitempty"` // what blocks the next step
 	Errors    []failure `json:"errors,omitempty"`
 	work      `json:"work"`
 }
 
-// work is what a task needs until it ends. All secrets are in here.
+// work is the part of a task that is erased when the task ends. It contains all the secrets.
 type work struct {
 	Wanted  *description   `json:"wanted,omitempty"`
-	Own     int            `json:"own,omitempty"` // ID of this cluster's instance; 0: none has said yet that it is here
+	Own     int            `json:"own,omitempty"` // the local instance's ID; 0: not identified yet
 	Leaving []instance     `json:"leaving,omitempty"`
-	Logins  map[int]*login `json:"logins,omitempty"` // by IDs of instances
+	Logins  map[int]*login `json:"logins,omitempty"` // by instance ID
 	Force   bool           `json:"force,omitempty"`
 	dryRun  bool           // the task is not stored
 
 	Steps []step `json:"steps,omitempty"`
-	Done  int    `json:"done,omitempty"` // how many of them
-	// Decided: a step that fails is noted, and the next one is taken. So it is while steps are undone, too.
+	Done  int    `json:"done,omitempty"` // the index of the next step
+	// Decided is set after the commit point and during a rollback. A failed step is then recorded
+	// and skipped.
 	Decided  bool     `json:"decided,omitempty"`
-	Clusters []string `json:"clusters,omitempty"` // IDs of those that have admitted an instance
-	Source   string   `json:"source,omitempty"`   // HOST:PORT of a region that new ones get the data from
-	Shared   []string `json:"shared,omitempty"`   // patterns of keys that all regions are to write
+	Clusters []string `json:"clusters,omitempty"` // IDs of the clusters that have passed doAdmit
+	Source   string   `json:"source,omitempty"`   // HOST:PORT of the region from which new ones sync
+	Shared   []string `json:"shared,omitempty"`   // key patterns to make writable in all regions
 }
 
-// failure is what has gone wrong at a cluster.
+// failure is the error of a step in one cluster.
 type failure struct {
 	Cluster string `json:"cluster_name"`
 	Code    string `json:"error_code"`
 	Text    string `json:"description"`
 }
 
-func (t *task) over() bool { return t.Status == finished || t.Status == failed }
+func (t *task) ended() bool { return t.Status == finished || t.Status == failed }
 
-// instance returns one that stays or leaves.
+// instance looks up a remaining or leaving instance.
 func (t *task) instance(id int) *instance {
 	return cmp.Or(t.Wanted.instance(id), (&description{Instances: t.Leaving}).instance(id))
 }
 
-// tasksOf returns all, the oldest first.
+// tasksOf returns all tasks, the oldest first.
 func tasksOf(s *state.State) []*task {
 	return slices.SortedFunc(slices.Values(objects[task](s, taskField)), func(a, b *task) int { return a.Number - b.Number })
 }
 
-// Bounds of what the state has: tasks that run, and those that are kept with them, for so long.
+// Limits on the running tasks, on all stored tasks, and on the retention of ended ones.
 const (
-	mostRunning = 16
-	mostTasks   = 100
-	keptFor     = 24 * time.Hour
+	maxRunning = 16
+	maxTasks   = 100
+	keptFor    = 24 * time.Hour
 )
 
-// begin stores a task, unless another one is at work on its database.
+// begin stores a task and drops the oldest ended ones. It fails if the database already has a
+// running task, or if too many tasks are running.
 func begin(s *state.State, t *task) ([]system.Event, error) {
 	all, running := tasksOf(s), 0
 	t.Number = 1
 	for i, other := range all {
 		t.Number = other.Number + 1
 		switch {
-		case !other.over() && other.GUID == t.GUID:
+		case !other.ended() && other.GUID == t.GUID:
 			return nil, &state.Problem{Code: "crdb_busy", Text: "task " + other.ID + " is running on this database: try again when it has finished", Busy: true}
-		case !other.over():
+		case !other.ended():
 			running++
-		case len(all)-i >= mostTasks:
+		case len(all)-i >= maxTasks:
 			if err := s.SetOther(taskField+other.ID, nil); err != nil {
 				return nil, err
 			}
 		}
 	}
-	if running >= mostRunning {
+	if running >= maxRunning {
 		return nil, &state.Problem{Code: "busy", Text: "too many tasks are running: try again shortly", Busy: true}
 	}
 	return []system.Event{{Type: events.TaskRequested, Text: t.title()}}, s.SetOther(taskField+t.ID, t)
@@ -113,43 +116,45 @@ func (t *task) title() string {
 	return fmt.Sprintf("%s of %s (%s), task %s", t.Operation, t.Wanted.Name, t.GUID, t.ID)
 }
 
-// worker takes the steps of tasks while its manager leads.
+// worker runs the steps of tasks on the leading manager.
 type worker struct {
 	*Service
-	// failsFor is how long an order is repeated that fails, and stallsFor how long a database may not get any further.
-	failsFor, stallsFor time.Duration
+	// retryTimeout is how long a failing order is retried, and stallTimeout is how long a database
+	// may make no progress.
+	retryTimeout, stallTimeout time.Duration
 
 	mu       sync.Mutex
-	attempts map[string]*attempts // by IDs of tasks
+	attempts map[string]*attempts // by task ID
 }
 
-// attempts is what a worker remembers of a task. Another manager begins anew with that: time in which none has led doesn't count.
+// attempts is a task's retry state. It is kept in memory only, so a different leading manager
+// restarts the timeouts, and does not count the time without a leader.
 type attempts struct {
 	peers   map[int]*peer
-	failing time.Time // since when the step does; zero: it doesn't
-	moved   time.Time // when it has begun, or got further
-	slots   int64     // that a new instance had then
+	failing time.Time // when the step began to fail, or zero
+	moved   time.Time // when the step started or last made progress
+	slots   int64     // the slots that a new instance had synced by then
 }
 
-// Tasks returns what the leading manager does for this package.
+// Tasks returns the leading manager's tasks for this package.
 func (v *Service) Tasks() []control.Task {
-	w := &worker{Service: v, failsFor: 30 * time.Second, stallsFor: 3 * time.Minute}
+	w := &worker{Service: v, retryTimeout: 30 * time.Second, stallTimeout: 3 * time.Minute}
 	return []control.Task{
 		{Name: "change an Active-Active database", Of: running, Due: func(*state.State, int) bool { return true }, Step: w.step, Explain: w.explain},
-		{Name: "clean up Active-Active databases and tasks", Due: func(s *state.State, _ int) bool { return len(outlived(s, time.Now())) > 0 }, Step: v.forget},
+		{Name: "clean up Active-Active databases and tasks", Due: func(s *state.State, _ int) bool { return len(obsolete(s, time.Now())) > 0 }, Step: v.forget},
 	}
 }
 
 func running(s *state.State) (numbers []int) {
 	for _, t := range tasksOf(s) {
-		if !t.over() {
+		if !t.ended() {
 			numbers = append(numbers, t.Number)
 		}
 	}
 	return numbers
 }
 
-// numbered returns one of those that running has named for a state.
+// numbered returns the task with a number that running has returned for the same state.
 func numbered(s *state.State, number int) *task {
 	all := tasksOf(s)
 	return all[slices.IndexFunc(all, func(t *task) bool { return t.Number == number })]
@@ -161,7 +166,7 @@ func (w *worker) attemptsAt(t *task) *attempts {
 	if w.attempts[t.ID] == nil {
 		kept := map[string]*attempts{t.ID: {peers: map[int]*peer{}, moved: time.Now()}}
 		for _, other := range tasksOf(w.Cluster.State()) {
-			if a := w.attempts[other.ID]; a != nil && !other.over() {
+			if a := w.attempts[other.ID]; a != nil && !other.ended() {
 				kept[other.ID] = a
 			}
 		}
@@ -170,18 +175,18 @@ func (w *worker) attemptsAt(t *task) *attempts {
 	return w.attempts[t.ID]
 }
 
-// step takes the next one of a task, or notes that it can't be taken.
+// step attempts a task's next step, and records its success or final failure.
 func (w *worker) step(ctx context.Context, s *state.State, number int) error {
 	t := numbered(s, number)
 	if t.Status == queued {
 		return w.update(ctx, t, func(t *task) { t.Status, t.Started = started, time.Now() })
 	}
 	a := w.attemptsAt(t)
-	now, err := w.take(ctx, t, a.peers)
-	if ctx.Err() != nil { // this manager ends
+	now, err := w.runStep(ctx, t, a.peers)
+	if ctx.Err() != nil { // the manager is stopping
 		return ctx.Err()
 	}
-	if err != nil && w.repeats(a, now, err) {
+	if err != nil && w.shouldRetry(a, now, err) {
 		return fmt.Errorf("%s: %w", t.instance(t.Steps[t.Done].At).Name, err)
 	}
 	*a = attempts{peers: a.peers, moved: time.Now()}
@@ -195,8 +200,8 @@ func (w *worker) step(ctx context.Context, s *state.State, number int) error {
 	})
 }
 
-// repeats reports whether a step is taken again after an error.
-func (w *worker) repeats(a *attempts, now *report, err error) bool {
+// shouldRetry updates the retry state after an error, and reports whether to repeat the step.
+func (w *worker) shouldRetry(a *attempts, now *report, err error) bool {
 	var problem *state.Problem
 	refused := errors.As(err, &problem)
 	if errors.As(err, new(control.Later)) || refused && problem.Code == "db_busy" {
@@ -204,20 +209,22 @@ func (w *worker) repeats(a *attempts, now *report, err error) bool {
 			a.moved, a.slots = time.Now(), now.Regions.Regions[0].Slots
 		}
 		a.failing = time.Time{}
-		return time.Since(a.moved) < w.stallsFor
+		return time.Since(a.moved) < w.stallTimeout
 	}
-	if refused && !problem.Busy && problem.Code != "connect_error" { // above all a wrong password, which would lock its user out
+	// Do not retry refusals. In particular, repeating a wrong password would lock the user out.
+	if refused && !problem.Busy && problem.Code != "connect_error" {
 		return false
 	}
 	if a.failing.IsZero() {
 		a.failing = time.Now()
 	}
-	return time.Since(a.failing) < w.failsFor
+	return time.Since(a.failing) < w.retryTimeout
 }
 
-// take sends the order of a task's next step, and returns control.Later while its instance isn't as that says.
-func (v *Service) take(ctx context.Context, t *task, peers map[int]*peer) (now *report, err error) {
-	ctx, cancel := context.WithTimeout(ctx, answersIn)
+// runStep sends the order for a task's next step. It returns control.Later until the instance has
+// reached the requested state.
+func (v *Service) runStep(ctx context.Context, t *task, peers map[int]*peer) (now *report, err error) {
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
 	next := t.Steps[t.Done]
 	o := &order{Do: next.Do, From: t.Own, To: next.At, CRDB: t.Wanted, Of: t.Source, Shared: t.Shared, Force: t.Force, DryRun: t.dryRun}
@@ -228,7 +235,7 @@ func (v *Service) take(ctx context.Context, t *task, peers map[int]*peer) (now *
 		peers[next.At] = &peer{address: t.instance(next.At).Address, login: t.Logins[next.At]}
 	}
 	if next.At == t.Own {
-		now, err = v.follow(ctx, t.Who, o)
+		now, err = v.execute(ctx, t.Who, o)
 	} else {
 		now, err = v.send(ctx, peers[next.At], o)
 	}
@@ -250,7 +257,8 @@ func (v *Service) take(ctx context.Context, t *task, peers map[int]*peer) (now *
 		waits = now.Status == state.Changing
 	case next.NotesShared:
 		waits = now.Regions == nil
-	case next.Do == doLook && len(t.Leaving) == 0: // a new one is a copy where people have given * a home
+	// An added instance is a secondary region ("copy") if users have given * a primary region.
+	case next.Do == doLook && len(t.Leaving) == 0:
 		waits = now.Regions == nil || now.Regions.Role != "active" && (now.Regions.Role != "copy" || t.Operation == opCreate)
 	}
 	if waits {
@@ -259,7 +267,8 @@ func (v *Service) take(ctx context.Context, t *task, peers map[int]*peer) (now *
 	return now, nil
 }
 
-// succeed notes that the next step is taken, unless its report shows that the request was wrong. here is the ID of this cluster.
+// succeed advances the task past its current step, unless the report shows that the request was
+// invalid. here is the ID of this cluster.
 func (t *task) succeed(now *report, here string) error {
 	next := t.Steps[t.Done]
 	if next.Do == doAdmit {
@@ -286,7 +295,8 @@ func (t *task) succeed(now *report, here string) error {
 	return nil
 }
 
-// fail notes that the next step can't be taken, and what is left because of that. Unless the task is decided its steps are undone from here on.
+// fail records the failure of the current step. Unless the task is decided, it replaces the
+// remaining steps with a rollback.
 func (t *task) fail(why error) {
 	next := t.Steps[t.Done]
 	f := failure{Cluster: t.instance(next.At).Name, Code: "connect_error", Text: cut(why.Error(), 600)}
@@ -295,7 +305,7 @@ func (t *task) fail(why error) {
 	} else if errors.As(why, new(control.Later)) {
 		f.Code = "timeout"
 	}
-	if left := t.left(next, f.Code); left != "" {
+	if left := t.advice(next, f.Code); left != "" {
 		f.Text += ". " + left
 	}
 	t.Errors = append(t.Errors, f)
@@ -304,8 +314,8 @@ func (t *task) fail(why error) {
 		return
 	}
 	var undo []step
-	begun := t.Steps[:t.Done+1] // nobody knows whether the last one has had its effect
-	if f.Code == codeExists {   // that instance is another task's
+	begun := t.Steps[:t.Done+1] // the failed step may have taken effect
+	if f.Code == codeExists {   // that instance belongs to another task
 		begun = t.Steps[:t.Done]
 	}
 	for _, taken := range slices.Backward(begun) {
@@ -316,8 +326,8 @@ func (t *task) fail(why error) {
 	t.Steps, t.Done, t.Decided = append(t.Steps[:t.Done+1], undo...), t.Done+1, true
 }
 
-// left says what stays as it is as a step has failed, and what helps; "": nothing does.
-func (t *task) left(at step, code string) string {
+// advice describes what a failed step leaves behind and how to fix it, or returns "".
+func (t *task) advice(at step, code string) string {
 	switch {
 	case t.Operation == opDelete && at.Do == doDelete:
 		return "This instance and those that the task did not reach still exist: delete the database again"
@@ -337,7 +347,7 @@ func (t *task) left(at step, code string) string {
 	return "It may still have the previous configuration and instance list: run \"crdb update --force\" to update it"
 }
 
-// update changes a task, if no other manager has got further with it.
+// update commits an edit to a task, unless another manager has advanced the task since was.
 func (w *worker) update(ctx context.Context, was *task, edit func(*task)) error {
 	_, err := w.Cluster.Change(ctx, "", func(s *state.State) ([]system.Event, error) {
 		t, happened := &task{}, []system.Event{}
@@ -353,7 +363,7 @@ func (w *worker) update(ctx context.Context, was *task, edit func(*task)) error 
 	return err
 }
 
-// end forgets what a task has needed, and returns what the log says of it.
+// end sets a task's final status, erases its secrets and returns the event to log.
 func (t *task) end() system.Event {
 	e := system.Event{Type: events.TaskFinished, Text: t.title()}
 	t.Status, t.Ended, t.work = finished, time.Now(), work{}
@@ -364,18 +374,19 @@ func (t *task) end() system.Event {
 	return e
 }
 
-// explain has the task show what it waits for.
+// explain stores in the task what it is waiting for.
 func (w *worker) explain(ctx context.Context, s *state.State, number int, why error) {
 	if t, text := numbered(s, number), cut(why.Error(), 600); t.Waiting != text {
-		_ = w.update(ctx, t, func(t *task) { t.Waiting = text }) // it is tried again in a moment
+		_ = w.update(ctx, t, func(t *task) { t.Waiting = text }) // the next call retries
 	}
 }
 
-// outlived returns what is to be written for objects that are of no use any more: nil for those that go.
-func outlived(s *state.State, now time.Time) map[string]any {
+// obsolete returns the state updates for cleanup: tombstones for deleted instances, and nil for
+// expired tasks and tombstones.
+func obsolete(s *state.State, now time.Time) map[string]any {
 	all := map[string]any{}
 	for _, t := range tasksOf(s) {
-		if t.over() && now.Sub(t.Ended) > keptFor {
+		if t.ended() && now.Sub(t.Ended) > keptFor {
 			all[taskField+t.ID] = nil
 		}
 	}
@@ -393,7 +404,7 @@ func outlived(s *state.State, now time.Time) map[string]any {
 
 func (v *Service) forget(ctx context.Context, _ *state.State, _ int) error {
 	_, err := v.Cluster.Change(ctx, "", func(s *state.State) (happened []system.Event, err error) {
-		for name, object := range outlived(s, time.Now()) {
+		for name, object := range obsolete(s, time.Now()) {
 			happened, err = []system.Event{}, errors.Join(err, s.SetOther(name, object))
 		}
 		return happened, err

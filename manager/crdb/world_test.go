@@ -99,7 +99,7 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		v, _, err = f.service.Obey(r.Context(), guid, body)
 	case password == adminPassword:
 		r.SetPathValue("guid", guid)
-		v, err = f.service.obeyUser(&route.Request{Request: r, Who: access.Owner(1), Body: body})
+		v, err = f.service.handleUserOrder(&route.Request{Request: r, Who: access.Owner(1), Body: body})
 	default:
 		err = state.Invalid("unauthorized", "the password is wrong")
 	}
@@ -191,8 +191,8 @@ func (f *fake) ends(want ...string) {
 	f.t.Helper()
 	all := tasksOf(f.State())
 	t := all[len(all)-1]
-	for ; !t.over(); t = numbered(f.State(), t.Number) {
-		_, _ = f.service.take(f.t.Context(), t, map[int]*peer{}) // nobody hears what came of it
+	for ; !t.ended(); t = numbered(f.State(), t.Number) {
+		_, _ = f.service.runStep(f.t.Context(), t, map[int]*peer{}) // nobody hears what came of it
 		must(f.t, (&worker{Service: f.service}).step(f.t.Context(), f.State(), t.Number))
 	}
 	if len(t.Errors) != len(want) || (t.Status == failed) != (len(want) > 0) {
