@@ -17,7 +17,7 @@ import (
 )
 
 // This file implements CONFIG SET with several nodes. A directive is either node-local or
-// cluster-wide (config/everywhere.go). Node-local values are applied first, because only applying
+// cluster-wide (config/cluster_wide.go). Node-local values are applied first, because only applying
 // them shows whether they work. They are rolled back if the cluster-wide part definitely fails.
 //
 // Cluster-wide values are committed to the control group as the next settings revision. Every node,

@@ -26,7 +26,7 @@ import (
 // may have ended by then. Asking the kernel for shorter time slices (sched_setattr) brought no
 // gain.
 
-// The sampling interval is busyInterval under load, and doubles up to idleInterval otherwise.
+// busyInterval is the sampling interval under load. It doubles up to idleInterval otherwise.
 const busyInterval, idleInterval = 100 * time.Millisecond, 10 * time.Second
 
 // usage is a sample of cumulative CPU counters.

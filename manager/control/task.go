@@ -29,7 +29,7 @@ type Task struct {
 	// log.
 	Explain func(ctx context.Context, s *state.State, id int, why error)
 	// Rights marks a task that updates a database's ACLs. A starting server waits for such tasks
-	// before it admits clients (rights.go).
+	// before it admits clients (acl.go).
 	Rights bool
 }
 

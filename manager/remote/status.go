@@ -24,7 +24,7 @@ type Filter struct {
 	Extra    []string // more columns: all, nodestats, rack_id, redis_version
 	Issues   bool     // only rows with a problem
 	// Ours selects the format of "quorate manager" instead of rladmin's: Quorate's terms
-	// (words.go), usage columns, and endpoints as addresses instead of names that need the
+	// (terms.go), usage columns, and endpoints as addresses instead of names that need the
 	// cluster's DNS.
 	Ours bool
 }

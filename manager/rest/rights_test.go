@@ -241,7 +241,7 @@ func TestRoutesHaveRights(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if n := strings.Count(string(text), "mux.Handle"+"Func("); n > map[string]int{"rest.go": 2, "door.go": 1}[name] {
+		if n := strings.Count(string(text), "mux.Handle"+"Func("); n > map[string]int{"rest.go": 2, "dispatch.go": 1}[name] {
 			t.Errorf("%s adds routes without handle or open", name)
 		}
 	}

@@ -162,7 +162,7 @@ func (now *Survey) add(s *state.State, d *state.Database) {
 	}
 }
 
-// figuresOf returns what a member's server has reported, or nil if it did not respond.
+// metricsOf returns what a member's server has reported, or nil if it did not respond.
 func (now *Survey) metricsOf(d *state.Database, member *state.Member) *host.Figures {
 	if r := now.Machines[member.Machine]; r != nil {
 		return r.Members[state.ServerName(d.ID, member)]

@@ -22,7 +22,7 @@ import (
 // requires no password. Clients behind a proxy share its address, and thus its counter.
 //
 // Memory is bounded because counters exist only for existing users and their few known addresses.
-// Other names have no password to guess. For LDAP users, see guests.go.
+// Other names have no password to guess. For LDAP users, see ldap_lockout.go.
 //
 // Locking out only the attacker's address would not help, because attackers have many. Locking out
 // all addresses, as Redis Enterprise does, allows the abuse above. Each machine counts separately,

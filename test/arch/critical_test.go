@@ -61,6 +61,8 @@ var overrides = map[string]int{
 // criticalFromCall lists functions that are conservatively treated as critical although no rule
 // applies. Each is critical from its first statement that makes the named call.
 var criticalFromCall = map[string]string{
+	"admin/http_links.go dispatch":                          "deliver",
+	"admin/http_sentinel.go take":                           "deliver",
 	"node/forward/forward.go Do":                            "attempt",
 	"node/internal/core/fanout.go Next":                     "pause",
 	"node/internal/core/leader_requests.go CallWithRetry":   "Sleep",

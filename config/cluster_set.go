@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// A CONFIG SET of a cluster-wide directive (see everywhere.go) has three stages. Draft validates
+// A CONFIG SET of a cluster-wide directive (see cluster_wide.go) has three stages. Draft validates
 // and normalizes the values, the control group commits them, and Adopt applies them on each node.
 // At startup, Begin overrides the configuration file with the committed values.
 
