@@ -16,6 +16,9 @@ type Target struct {
 	Across func(*fsm.Unit) error
 	// Shards returns a router that can retry one operation on any shard.
 	Shards func() Shards
+	// Resend, if set, makes one attempt to run the skipped operations from index i on together. It
+	// receives the replies from i on, and returns them with those of the attempt.
+	Resend func(i int, replies []byte) []byte
 	// Refusal returns the error reply for an operation whose attempt has failed.
 	Refusal func(*fsm.Op, error) string
 }
@@ -58,6 +61,10 @@ func (t *Target) pending(op fsm.Op) bool {
 	return op.Result.Wants != nil || t.Shards != nil && op.Result.Retryable()
 }
 
+// maxResends limits the calls of Target.Resend for a batch. Each follows a successful retry, which
+// shows that the slot map is current, so one is usually enough.
+const maxResends = 4
+
 // Complete retries the operations of u that have not run, and replaces their replies. The batch's
 // replies begin at mark. It reports whether it has ended the batch early, by lowering Unit.Ran.
 func Complete(u *fsm.Unit, mark int, t Target) (cut bool) {
@@ -66,16 +73,20 @@ func Complete(u *fsm.Unit, mark int, t Target) (cut bool) {
 	if first < 0 {
 		return false
 	}
-	rest := Withdraw(u, mark, first)
+	rest, resends := Withdraw(u, mark, first), 0
 	for i := first; i < len(ops); i++ {
 		reply := rest[:resp.Len(rest)] // It is empty for a command that has blocked.
 		if rest = rest[len(reply):]; !t.pending(ops[i]) {
 			u.Reply.Relay(reply)
 			continue
 		}
+		errors := u.Reply.Errors
 		if Retry(u, i, reply, t); i+1 < len(ops) && u.CanEndAfter(i) {
 			u.Ran = i + 1
 			return true
+		}
+		if t.Resend != nil && u.Reply.Errors == errors && resends < maxResends {
+			rest, resends = t.Resend(i+1, rest), resends+1
 		}
 	}
 	return false

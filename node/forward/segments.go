@@ -3,6 +3,7 @@ package forward
 import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/internal/dispatch"
+	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
 )
@@ -113,7 +114,51 @@ func (s *Shards) completeSegment(m *slots.Map, u *fsm.Unit, mark int, do func(*G
 	if i < 0 || u.Missing > 0 || s.retryAsBatch(m, u, mark, i) { // The session repeats a measured batch.
 		return
 	}
-	if dispatch.Complete(u, mark, (&allGroups{s: s, u: u}).target(m, do)) {
+	target := (&allGroups{s: s, u: u}).target(m, do)
+	if s.fw.opt.Strict == nil || !s.fw.opt.Strict() {
+		target.Resend = func(i int, replies []byte) []byte { return s.resend(u, i, replies, do) }
+	}
+	if dispatch.Complete(u, mark, target) {
 		u.Window = u.Ran
 	}
+}
+
+// resend implements dispatch.Target.Resend. After a slot has left a shard, that shard skips the rest of
+// its portion, while the others run theirs. Retrying each operation alone would cost it a commit.
+func (s *Shards) resend(u *fsm.Unit, from int, encoded []byte, do func(*Group, *fsm.Unit) error) []byte {
+	m, ops, part := s.fw.n.Map(), u.Attempted()[from:], u.Part()
+	var indexes []int
+	var shards []uint32
+	for i := range ops {
+		op := &ops[i]
+		if !op.Result.Retryable() {
+			continue
+		}
+		at, blocks := s.groupNumber(m, op), u.Waiter != nil && from+i == len(u.Ops)-1
+		if op.Result.Status != fsm.Skipped || op.Reaches() || op.Watch != nil || at == several || blocks {
+			break // It needs its own retries, and later operations must not overtake it.
+		}
+		part.Ops, indexes, shards = append(part.Ops, *op), append(indexes, i), append(shards, at)
+	}
+	if len(indexes) < 2 {
+		return encoded
+	}
+	part.Reply = portionReply(u.Reply)
+	part.ClearResults()
+	if err := s.divide(part, shards, part.Writes(), do); err != nil {
+		part.Rewind(fsm.ReplyMark{})
+		part.Fail(part.Ops, s.fw.opt.Refusal(err))
+	}
+	u.Absorb(part)
+	var merged []byte
+	fresh, next := part.Reply.Buf, 0
+	for i, reply := range resp.Split(encoded) {
+		if next < len(part.Attempted()) && indexes[next] == i {
+			n := resp.Len(fresh)
+			ops[i], reply, fresh = part.Ops[next], fresh[:n], fresh[n:]
+			next++
+		}
+		merged = append(merged, reply...)
+	}
+	return merged
 }

@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -143,6 +144,30 @@ func TestUncertainOutcomeWins(t *testing.T) {
 			if err != store.ErrUncertain {
 				t.Errorf("shard %d is uncertain, but the error is %v", uncertain, err)
 			}
+		}
+	})
+}
+
+// TestSkippedCommandsShareCommits lets a shard skip its portion of a long pipeline, as after a slot
+// handover.
+func TestSkippedCommandsShareCommits(t *testing.T) {
+	withTwoShards(t, func(t *testing.T, s *Shards) {
+		calls := 0
+		handover := func(g *Group, u *fsm.Unit) error {
+			if g.id != First {
+				if calls++; calls == 1 || calls == 3 {
+					fsm.Skip(u.Ops, u.Reply)
+					return nil
+				}
+			}
+			return g.Do(u)
+		}
+		var commands, want []string
+		for i := 1; i <= 50; i++ {
+			commands, want = append(commands, "INCR a; INCR b"), append(want, fmt.Sprintf(":%d :%[1]d", i))
+		}
+		if runPipeline(t, s, handover, strings.Join(commands, ";"), strings.Join(want, " ")); calls > 5 {
+			t.Errorf("the shard was called %d times", calls)
 		}
 	})
 }
