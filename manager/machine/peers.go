@@ -308,14 +308,14 @@ func (p *peers) learn(all map[int]cluster.MachineAddress) {
 
 // newer returns an error if another machine has, or may have, a newer state than s.
 func (p *peers) newer(ctx context.Context, s *state.State) error {
-	own := p.own()
-	for id, r := range p.Look(ctx, false) {
+	own, reports := p.own(), p.Look(ctx, false)
+	for id, r := range reports {
 		if r.Revision > s.Revision || r.Revision == s.Revision && id < own {
 			return fmt.Errorf("node %d has the newest state", id)
 		}
 	}
 	for id := range s.Machines {
-		if !p.Up(id) {
+		if reports[id] == nil { // Up would still be true shortly after a failure.
 			return fmt.Errorf("node %d, which may have a newer state, is not responding", id)
 		}
 	}
