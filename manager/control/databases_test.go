@@ -287,3 +287,20 @@ func TestFormatWaits(t *testing.T) {
 		t.Error("a machine has an earlier manager")
 	}
 }
+
+// TestSurplusPrefersUnreachable checks which member leaves first when replication is turned off.
+func TestSurplusPrefersUnreachable(t *testing.T) {
+	for _, c := range []struct{ members, witness, down, want int }{
+		{3, 0, 0, 2}, {3, 0, 1, 1}, {3, 0, 3, 3}, {3, 3, 0, 3}, {3, 3, 1, 1},
+		{2, 2, 1, 2}, // The only full replica stays.
+	} {
+		d, m := &state.Database{ID: 1}, &controltest.Machines{}
+		for id := 1; id <= c.members; id++ {
+			d.Members = append(d.Members, &state.Member{ID: id, Machine: id, Witness: id == c.witness})
+		}
+		m.SetAway(c.down, time.Minute)
+		if got := (&Databases{Machines: m}).surplus(d); got.ID != c.want {
+			t.Errorf("%+v: member %d leaves", c, got.ID)
+		}
+	}
+}

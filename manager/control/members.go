@@ -45,6 +45,12 @@ func (b *Databases) surplus(d *state.Database) *state.Member {
 	if d.ID == state.System || d.Wanted.Replicated || len(d.Members) < 2 {
 		return nil
 	}
+	// Remove an unreachable member first, because the remaining ones need a majority.
+	down := func(m *state.Member) bool { return !b.Machines.Up(m.Machine) }
+	serves := func(m *state.Member) bool { return !m.Witness && !m.Leaving && !down(m) }
+	if i := slices.IndexFunc(d.Members, down); i >= 0 && slices.ContainsFunc(d.Members, serves) {
+		return d.Members[i]
+	}
 	if w := d.Witness(); w != nil {
 		return w
 	}
