@@ -142,6 +142,9 @@ func (b *Databases) setDefaultUser(ctx context.Context, id int, at *state.Member
 		return ctx.Err()
 	}
 	s := b.Cluster.State()
+	if s.Leader != b.Cluster.Machine() { // The term in s belongs to the successor.
+		return ErrNotLeading
+	}
 	d := s.Databases[id]
 	if d == nil {
 		return nil

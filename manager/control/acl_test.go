@@ -55,3 +55,19 @@ func TestSettle(t *testing.T) {
 		t.Errorf("a manager that doesn't lead says %v", err)
 	}
 }
+
+// TestDeposedLeaderSetsNoPassword checks that a step never uses the term of the next leader.
+func TestDeposedLeaderSetsNoPassword(t *testing.T) {
+	c := clustertest.New(t, 2)
+	c.Set(t, func(s *state.State) {
+		s.Leader, s.Term = 1, 1
+		s.Databases[1] = &state.Database{ID: 1, Members: []*state.Member{{ID: 1, Machine: 2}}}
+	})
+	before := c.State()
+	c.Set(t, func(s *state.State) { s.Leader, s.Term = 2, 2 })
+	m := &controltest.Machines{Answer: func(*state.Database, *state.Member, []any) (string, error) { return "OK", nil }}
+	b := &Databases{Cluster: c, Machines: m, Users: given{}}
+	if err := b.DefaultTask().Step(t.Context(), before, 1); err == nil || len(m.Did()) > 0 {
+		t.Errorf("sent %q, error %v", m.Did(), err)
+	}
+}
