@@ -184,3 +184,9 @@ func TestAwaits(t *testing.T) {
 		}
 	}
 }
+
+// TestWakeBeforeStart checks that Wake does not panic on servers that are not supervised yet.
+func TestWakeBeforeStart(t *testing.T) {
+	h, _, s := machine(t)
+	h.Wake(t.Context(), s, 1)
+}

@@ -74,6 +74,9 @@ func (h *Host) Wake(ctx context.Context, s *state.State, id int) {
 			continue
 		}
 		c := h.Servers.Operator(state.ServerName(d.ID, member))
+		if c == nil { // It reads the new addresses when it starts.
+			continue
+		}
 		if now, err := shards.Ask(ctx, c); err == nil && len(now.Groups) > 0 && now.Groups[0].Leader != "" {
 			continue
 		}
