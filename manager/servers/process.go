@@ -290,7 +290,12 @@ func (p *process) stop(ctx context.Context, signal syscall.Signal) error {
 			pid = found
 		}
 		if pid == 0 {
-			break
+			select {
+			case <-p.ended:
+				return nil
+			case <-time.After(pollInterval): // run may have been starting the server
+				continue
+			}
 		}
 		if signal != 0 && errors.Is(syscall.Kill(pid, signal), syscall.ESRCH) {
 			break

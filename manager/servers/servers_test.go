@@ -4,10 +4,13 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -161,5 +164,28 @@ func TestHalfWrittenPID(t *testing.T) {
 	}
 	if pid := <-found; pid != os.Getpid() {
 		t.Errorf("process %d, want %d", pid, os.Getpid())
+	}
+}
+
+// TestStopWhileStarting checks that stop signals a server whose PID appears only after the call.
+func TestStopWhileStarting(t *testing.T) {
+	child := exec.CommandContext(t.Context(), "sleep", "20")
+	if err := child.Start(); err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		p := &process{dir: t.TempDir(), quit: make(chan struct{}), ended: make(chan struct{})}
+		stopped := make(chan error)
+		go func() { stopped <- p.stop(t.Context(), syscall.SIGKILL) }()
+		synctest.Wait()
+		p.set(child.Process.Pid, "")
+		time.Sleep(2 * pollInterval)
+		close(p.ended)
+		if err := <-stopped; err != nil {
+			t.Error(err)
+		}
+	})
+	if child.Wait() == nil {
+		t.Error("the server got no signal")
 	}
 }
