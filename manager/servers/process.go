@@ -35,6 +35,7 @@ type process struct {
 	args     []string // the last is the configuration file, which identifies the process
 	log      hclog.Logger
 	operator *redis.Client // created on first use; guarded by Set.mu
+	ending   bool          // Set.end was called; guarded by Set.mu
 	// supervisor is the executable that supervises recovery jobs.
 	supervisor string
 	started    func() // must not block

@@ -54,10 +54,9 @@ type Set struct {
 	mu  sync.Mutex
 	all map[string]*process // by name
 
-	refused    map[string]string // servers that may not run, and why
-	restarting map[string]bool
-	retiring   map[string]bool // servers that are stopping cleanly before their data is deleted
-	detached   bool            // Leave was called
+	refused    map[string]string        // servers that may not run, and why
+	restarting map[string]chan struct{} // closed when the restart has ended
+	retiring   map[string]bool          // servers that are stopping cleanly before their data is deleted
 }
 
 // Open returns the Set for a manager's directory, without starting any server. It stores the
@@ -79,7 +78,7 @@ func Open(dir, program, version string, log hclog.Logger) (*Set, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Set{dir: dir, programs: programs, newest: newest, log: log, all: map[string]*process{}, refused: map[string]string{}, restarting: map[string]bool{}, retiring: map[string]bool{}}, nil
+	return &Set{dir: dir, programs: programs, newest: newest, log: log, all: map[string]*process{}, refused: map[string]string{}, restarting: map[string]chan struct{}{}, retiring: map[string]bool{}}, nil
 }
 
 // Run writes a server's configuration file and ensures that the server is supervised. It does not
@@ -115,18 +114,23 @@ func (s *Set) start(name, program string, args []string, changed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.all[name]
-	if p != nil {
-		p.use(program)
-	}
 	if p == nil {
-		started := func() {}
-		if s.Started != nil && name != relayName {
-			started = func() { s.Started(name) }
-		}
-		s.all[name] = newProcess(program, s.program(""), filepath.Join(s.dir, name), args, s.log.With("server", name), started)
-	} else if changed {
+		s.supervise(name, program, args)
+		return
+	}
+	p.use(program)
+	if changed {
 		p.retry()
 	}
+}
+
+// supervise adds a new process to the set. The caller must hold mu.
+func (s *Set) supervise(name, program string, args []string) {
+	started := func() {}
+	if s.Started != nil && name != relayName {
+		started = func() { s.Started(name) }
+	}
+	s.all[name] = newProcess(program, s.program(""), filepath.Join(s.dir, name), args, s.log.With("server", name), started)
 }
 
 // relayName is the name, and directory, of the relay process.
@@ -209,38 +213,52 @@ func (s *Set) Restart(name string) error {
 	if p == nil {
 		return fmt.Errorf("server %s does not exist", name)
 	}
-	if s.restarting[name] {
+	if s.restarting[name] != nil || p.ending {
 		return nil
 	}
-	s.restarting[name] = true
+	done := make(chan struct{})
+	s.restarting[name] = done
 	go func() { // ends with the server, which is killed if that takes too long
-		if err := s.end(context.Background(), name, syscall.SIGTERM); err != nil {
+		defer close(done)
+		if err := s.terminate(context.Background(), p, syscall.SIGTERM); err != nil {
 			s.log.Error("cannot stop a server", "server", name, "reason", err)
 		}
 		s.mu.Lock()
+		defer s.mu.Unlock()
 		delete(s.restarting, name)
-		left := s.detached
-		s.mu.Unlock()
-		if !left {
-			s.start(name, p.uses(), []string{filepath.Join(s.dir, name, configFile)}, false)
+		if s.all[name] == p && !p.ending { // neither Leave nor end was called meanwhile
+			delete(s.refused, name)
+			s.supervise(name, p.uses(), p.args)
 		}
 	}()
 	return nil
 }
 
-// end stops a server with a signal, waits for it to exit, and removes it from the set.
+// terminate stops a server with a signal, and waits for it and its recovery jobs to exit.
+func (s *Set) terminate(ctx context.Context, p *process, signal syscall.Signal) error {
+	s.mu.Lock()
+	if p.operator != nil {
+		_ = p.operator.Close() // the client is no longer used
+	}
+	s.mu.Unlock()
+	return errors.Join(p.stop(ctx, signal), endRecoveries(ctx, p.dir, ""))
+}
+
+// end terminates a server, cancels any restart in progress, and removes the server from the set.
 func (s *Set) end(ctx context.Context, name string, signal syscall.Signal) error {
 	s.mu.Lock()
 	p := s.all[name]
 	if p == nil { // an earlier manager may have started it
 		p = orphan(filepath.Join(s.dir, name), []string{filepath.Join(s.dir, name, configFile)})
 	}
-	if p.operator != nil {
-		_ = p.operator.Close() // the client is no longer used
-	}
+	p.ending = true
+	restart := s.restarting[name]
 	s.mu.Unlock()
-	if err := errors.Join(p.stop(ctx, signal), endRecoveries(ctx, p.dir, "")); err != nil {
+	if err := s.terminate(ctx, p, signal); err != nil {
 		return err
+	}
+	if restart != nil {
+		<-restart // it could otherwise signal the next server with this name
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -338,7 +356,6 @@ func (s *Set) Status() []Status {
 func (s *Set) Leave() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.detached = true
 	for _, p := range s.all {
 		p.detach()
 	}

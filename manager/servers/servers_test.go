@@ -2,6 +2,7 @@ package servers
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -187,5 +188,42 @@ func TestStopWhileStarting(t *testing.T) {
 	})
 	if child.Wait() == nil {
 		t.Error("the server got no signal")
+	}
+}
+
+// openTemp returns a Set in a new directory whose path is short enough for sockets.
+func openTemp(t *testing.T, prefix string) *Set {
+	t.Helper()
+	dir, err := os.MkdirTemp("", prefix)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	return open(t, dir)
+}
+
+// TestStopCancelsRestart checks that a restart starts a new process, unless the server is stopped.
+func TestStopCancelsRestart(t *testing.T) {
+	const name = "database-1-1"
+	s := openTemp(t, "qs")
+	if err := s.Run(name, "", ""); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = s.Delete(t.Context(), name) }()
+	first := until(t, s, "it runs", running)
+	if err := s.Restart(name); err != nil {
+		t.Fatal(err)
+	}
+	until(t, s, "it restarts", func(one Status) bool { return one.Running && one.PID != first.PID })
+	if err := errors.Join(s.Restart(name), s.Stop(t.Context(), name)); err != nil {
+		t.Fatal(err)
+	}
+	poll.True(t, time.Minute, "the restart ends", func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return len(s.restarting) == 0
+	})
+	if all := s.Status(); len(all) > 0 {
+		t.Errorf("the stopped server is back: %+v", all)
 	}
 }
