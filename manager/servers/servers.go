@@ -149,12 +149,14 @@ func (s *Set) Relay(c *relay.Config) error {
 	if err != nil {
 		return err
 	}
-	if old, err := os.ReadFile(path); err != nil || string(old) != string(text) {
+	old, err := os.ReadFile(path)
+	changed := err != nil || string(old) != string(text)
+	if changed {
 		if err := state.WriteFile(path, text); err != nil {
 			return err
 		}
 	}
-	s.start(relayName, s.program(""), []string{"manager", "relay", path}, false)
+	s.start(relayName, s.program(""), []string{"manager", "relay", path}, changed)
 	return nil
 }
 

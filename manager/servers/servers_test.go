@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/manager/jobs/jobstest"
+	"github.com/quorate/quorate/manager/relay"
 	"github.com/quorate/quorate/test/poll"
 )
 
@@ -225,5 +226,17 @@ func TestStopCancelsRestart(t *testing.T) {
 	})
 	if all := s.Status(); len(all) > 0 {
 		t.Errorf("the stopped server is back: %+v", all)
+	}
+}
+
+// TestRelayRetry checks that a crashed relay is retried only if its configuration has changed.
+func TestRelayRetry(t *testing.T) {
+	s := openTemp(t, "qs")
+	for _, want := range []int{1, 0} {
+		p := &process{again: make(chan struct{}, 1)}
+		s.all[relayName] = p
+		if err := s.Relay(&relay.Config{}); err != nil || len(p.again) != want {
+			t.Errorf("%d retries, want %d; error %v", len(p.again), want, err)
+		}
 	}
 }
