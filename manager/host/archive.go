@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/manager/backups/plan"
 	"github.com/quorate/quorate/manager/state"
 )
@@ -64,7 +65,7 @@ func (h *Host) archiveConfig(s *state.State, d *state.Database, member *state.Me
 		return "" // Apply has logged why; the database must start without its archive
 	}
 	return fmt.Sprintf("quorate-archive %s\nquorate-archive-recipient %s\nquorate-archive-keep %d\n",
-		quoted("@"+o.ArchiveFile(d)), quoted(o.Recipient), o.History)
+		config.Quote("@"+o.ArchiveFile(d)), config.Quote(o.Recipient), o.History)
 }
 
 // lastWritesPending reports whether a server belongs to a deleted database with a log archive. Such

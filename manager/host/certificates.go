@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/manager/state"
 	"github.com/quorate/quorate/manager/trust"
 )
@@ -62,9 +63,9 @@ func (h *Host) certificates(s *state.State, d *state.Database) []string {
 	}
 	return []string{
 		"tls-cluster " + encrypted,
-		"quorate-peer-tls-cert-file " + links.Certificate,
-		"quorate-peer-tls-key-file " + links.Key,
-		"quorate-peer-tls-ca-cert-file " + links.Authorities,
+		"quorate-peer-tls-cert-file " + config.Quote(links.Certificate),
+		"quorate-peer-tls-key-file " + config.Quote(links.Key),
+		"quorate-peer-tls-ca-cert-file " + config.Quote(links.Authorities),
 		"quorate-tls-node-names " + trust.NodeNames(s.Cluster.ID),
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/manager/state"
 )
 
@@ -47,7 +48,7 @@ func (h *Host) Config(s *state.State, d *state.Database, machine int) string {
 		"quorate-metrics-port 0",
 		"quorate-initial-nodes " + strings.Join(first, " "),
 		"masterauth " + d.Secret,
-		"availability-zone " + quoted(at.Zone),
+		"availability-zone " + config.Quote(at.Zone),
 	}, h.certificates(s, d)...)
 	if d.ID == state.System {
 		lines = append(lines, fmt.Sprintf("cluster-port %d", at.Port(SystemLinkPort)), "user default off")
@@ -62,7 +63,7 @@ func (h *Host) Config(s *state.State, d *state.Database, machine int) string {
 		}
 	}
 	for _, set := range append(SharedSettings(&d.Wanted), OwnSettings(d, d.MemberOn(machine), h.Dir)...) {
-		lines = append(lines, set[0]+" "+quoted(set[1]))
+		lines = append(lines, set[0]+" "+config.Quote(set[1]))
 	}
 	return strings.Join(lines, "\n") + "\n"
 }
@@ -75,8 +76,6 @@ func bindAddresses(address string) string {
 	}
 	return "* -::*"
 }
-
-func quoted(text string) string { return `"` + text + `"` }
 
 // SharedSettings returns the directives that all members of a database have in common.
 func SharedSettings(w *state.Wanted) [][2]string {

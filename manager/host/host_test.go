@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/manager/relay"
 	"github.com/quorate/quorate/manager/servers"
 	"github.com/quorate/quorate/manager/state"
@@ -189,4 +190,16 @@ func TestAwaits(t *testing.T) {
 func TestWakeBeforeStart(t *testing.T) {
 	h, _, s := machine(t)
 	h.Wake(t.Context(), s, 1)
+}
+
+// TestConfigQuotesPaths checks that a server reads paths with special characters unchanged.
+func TestConfigQuotesPaths(t *testing.T) {
+	h, _, s := machine(t)
+	h.Dir = `/my "own" dir\n`
+	for line := range strings.Lines(h.Config(s, s.Databases[1], 1)) {
+		words, err := config.Split(line)
+		if err != nil || strings.HasSuffix(words[0], "-file") && filepath.Dir(words[1]) != h.Dir {
+			t.Errorf("%q is read as %q, %v", line, words, err)
+		}
+	}
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/manager/relay"
 	"github.com/quorate/quorate/manager/state"
 	"github.com/quorate/quorate/manager/system"
@@ -84,14 +85,18 @@ func Open(dir, program, version string, log hclog.Logger) (*Set, error) {
 // Run writes a server's configuration file and ensures that the server is supervised. It does not
 // restart a running server: the release and the file apply at the next start, and the caller makes
 // live changes through Operator.
-func (s *Set) Run(name, release, config string) error {
+func (s *Set) Run(name, release, directives string) error {
 	dir := filepath.Join(s.dir, name)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	text := strings.Join([]string{
-		"# Written by the manager, which changes it.", "dir " + dir, "quorate-operator-socket " + s.Socket(name),
-		"pidfile " + filepath.Join(dir, pidFile), "logfile " + filepath.Join(dir, logFile), config,
+		"# Written by the manager, which changes it.",
+		"dir " + config.Quote(dir),
+		"quorate-operator-socket " + config.Quote(s.Socket(name)),
+		"pidfile " + config.Quote(filepath.Join(dir, pidFile)),
+		"logfile " + config.Quote(filepath.Join(dir, logFile)),
+		directives,
 	}, "\n")
 	path := filepath.Join(dir, configFile)
 	old, err := os.ReadFile(path)

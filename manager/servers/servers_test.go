@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/manager/jobs/jobstest"
 	"github.com/quorate/quorate/manager/relay"
 	"github.com/quorate/quorate/test/poll"
@@ -36,7 +37,7 @@ if [ "$1" = recover ]; then
 	exit
 fi
 while read -r name value; do
-	if [ "$name" = pidfile ]; then echo $$ > "$value"; fi
+	if [ "$name" = pidfile ]; then eval "echo $$ > $value"; fi
 done < "$1"
 case $(cat "$1") in *broken*) echo "it is broken"; exit 1; esac
 trap 'exit 0' TERM
@@ -237,6 +238,24 @@ func TestRelayRetry(t *testing.T) {
 		s.all[relayName] = p
 		if err := s.Relay(&relay.Config{}); err != nil || len(p.again) != want {
 			t.Errorf("%d retries, want %d; error %v", len(p.again), want, err)
+		}
+	}
+}
+
+// TestPathWithSpace checks that each path in the configuration file is a single argument.
+func TestPathWithSpace(t *testing.T) {
+	s := openTemp(t, "q s")
+	s.all["a"] = &process{} // Run then only writes the file.
+	if err := s.Run("a", "", "port 1"); err != nil {
+		t.Fatal(err)
+	}
+	text, err := os.ReadFile(filepath.Join(s.dir, "a", configFile))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, line := range strings.Split(string(text), "\n")[1:] {
+		if words, err := config.Split(line); err != nil || len(words) != 2 {
+			t.Errorf("%s is read as %q, %v", line, words, err)
 		}
 	}
 }
