@@ -110,7 +110,7 @@ func begin(s *state.State, id int, who string, own int, up func(machine int) boo
 	if err != nil {
 		return nil, err
 	}
-	r := plan.RecordOf(s, id)
-	r.Action, r.Recipient = a.ID, plan.Of(s, id).Recipient
+	r, o := plan.RecordOf(s, id), plan.Of(s, id)
+	r.Action, r.Recipient, r.Place = a.ID, o.Recipient, o.Location.Shown()
 	return happened, r.Store(s, id)
 }

@@ -178,3 +178,31 @@ func TestForget(t *testing.T) {
 		t.Errorf("%v, %v", err, c.State().Others)
 	}
 }
+
+// relocate changes the backup location of database 1.
+func relocate(t *testing.T, c *clustertest.Cluster, location string) {
+	t.Helper()
+	w, _, err := Split([]byte(`{"backup_location":"`+location+`"}`), false)
+	if err == nil {
+		_, err = w.Store(t.Context(), c, "ann", 1)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestLocationChangesDuringBackup checks that the new location still gets its first backup.
+func TestLocationChangesDuringBackup(t *testing.T) {
+	c := saved(t, 1)
+	if _, err := step(t, c, 1, all); err != nil {
+		t.Fatal(err)
+	}
+	relocate(t, c, "elsewhere")
+	end(t, c, 1, state.ActionCompleted, "keys: 3")
+	if _, err := step(t, c, 1, all); err != nil {
+		t.Fatal(err)
+	}
+	if good := plan.RecordOf(c.State(), 1).Good; good.Place != "s3://x" || !due(c.State(), 1, time.Now()) {
+		t.Errorf("the backup counts for the new location: %+v", good)
+	}
+}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"strconv"
 	"time"
 
@@ -13,6 +14,8 @@ type Record struct {
 	Action string `json:"action,omitempty"`
 	// Recipient is the public key for which the last attempt was started; "": none.
 	Recipient string `json:"recipient,omitempty"`
+	// Place is the location for which Action was started. Earlier releases leave it empty.
+	Place string `json:"place,omitempty"`
 	// Good is the last backup that was read back and verified, or nil.
 	Good *Good `json:"good,omitempty"`
 	// Failed and Reason describe the last failure. Failures counts those since the last good
@@ -68,9 +71,11 @@ func (r *Record) Ended(s *state.State) bool {
 	return r.Action != "" && (a == nil || a.Status != state.ActionRunning)
 }
 
-// Note records the outcome of the backup job. place is the backup's location without credentials.
+// Note records the outcome of the backup job. place is the current location without credentials,
+// which is used only if the record has none.
 func (r *Record) Note(s *state.State, place string, now time.Time) {
 	a := s.Actions[r.Action]
+	place, r.Place = cmp.Or(r.Place, place), ""
 	if r.Action = ""; a != nil && a.Status == state.ActionCompleted {
 		r.Good = &Good{Began: a.Began, Ended: a.Ended, Place: place, Text: a.Text, Recipient: r.Recipient}
 		r.Failed, r.Reason, r.Failures = time.Time{}, "", 0
