@@ -98,7 +98,7 @@ func (w *Wish) Edit(s *state.State, d *state.Database) ([]system.Event, error) {
 	if err != nil {
 		return nil, err
 	}
-	if is.Location.Shown() != was.Location.Shown() {
+	if is.Series == "" && is.Location != nil {
 		is.Series = fmt.Sprintf("%.30s-%d-%.8s", d.Wanted.Name, d.ID, s.Cluster.ID)
 	}
 	text := is.Differs(was)

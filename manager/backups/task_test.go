@@ -206,3 +206,15 @@ func TestLocationChangesDuringBackup(t *testing.T) {
 		t.Errorf("the backup counts for the new location: %+v", good)
 	}
 }
+
+// TestSeriesSurvivesRename checks that a renamed database finds its backups at an earlier location.
+func TestSeriesSurvivesRename(t *testing.T) {
+	c := saved(t, 1)
+	relocate(t, c, "a")
+	c.Set(t, func(s *state.State) { s.Databases[1].Wanted.Name = "sales" })
+	relocate(t, c, "b")
+	relocate(t, c, "a")
+	if got := plan.Of(c.State(), 1).Series; got != "orders-1-id" {
+		t.Errorf("the series is now %q", got)
+	}
+}

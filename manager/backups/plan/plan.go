@@ -39,7 +39,7 @@ type Settings struct {
 	// manager of an earlier release would drop an unknown field of this one.
 	NoRestoreTest bool `json:"-"`
 	// Series is the name prefix that identifies this database's backups in a shared location.
-	// Renaming the database does not change it.
+	// It stays the same if the database is renamed or the location changes.
 	Series string `json:"series,omitempty"`
 	// Since is when backups were enabled. The first backup is overdue from then on.
 	Since time.Time `json:"since,omitzero"`
