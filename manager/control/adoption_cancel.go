@@ -46,13 +46,12 @@ func CallOff(d *state.Database) ([]system.Event, error) {
 // keep their data. If one has joined just before it stopped, the server may need its vote to remove
 // it, so it is started again.
 func (b *Databases) giveBack(ctx context.Context, s *state.State, d *state.Database) error {
-	node := d.Adoption.Nodes[0]
-	c := adopt.Operator(d.Adoption, node)
-	defer c.Close()
-	now, err := shards.Ask(ctx, c)
+	node, now, err := askOriginalNodes(ctx, d.Adoption)
 	if err != nil {
 		return Later(fmt.Sprintf("%s must remove the managed replicas first, but is not responding: %v. If it is permanently lost, delete the database again after a minute", node.Address, err))
 	}
+	c := adopt.Operator(d.Adoption, node)
+	defer c.Close()
 	for _, member := range d.Members {
 		if member.Empty && now.Node(s.HostOf(d, member)) != "" {
 			return b.edit(ctx, d, member, events.MembersChanged, func(_ *state.Database, then *state.Member) { then.Empty = false })
@@ -82,6 +81,20 @@ func (b *Databases) giveBack(ctx context.Context, s *state.State, d *state.Datab
 	return b.editAdoption(ctx, d, events.AdoptionGivenBack, d.Wanted.Name, func(then *state.Database) { then.Status = state.Deleting })
 }
 
+// askOriginalNodes returns the first original node that responds, and the layout that it reports.
+// If none does, it returns the last node and its error.
+func askOriginalNodes(ctx context.Context, a *state.Adoption) (node *state.Former, now *shards.Layout, err error) {
+	for _, node = range a.Nodes {
+		c := adopt.Operator(a, node)
+		now, err = shards.Ask(ctx, c)
+		_ = c.Close() // the client is no longer used
+		if err == nil {
+			break
+		}
+	}
+	return node, now, err
+}
+
 // deleteAdoptionUser removes the manager's user from a server that was returned. It precedes the last
 // step of the deletion, so another manager repeats it if this one fails.
 func (b *Databases) deleteAdoptionUser(ctx context.Context, d *state.Database) {
@@ -90,7 +103,7 @@ func (b *Databases) deleteAdoptionUser(ctx context.Context, d *state.Database) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout/2) // A lost server must not prevent the deletion.
 	defer cancel()
-	node := d.Adoption.Nodes[0]
+	node, _, _ := askOriginalNodes(ctx, d.Adoption) // If none responds, the failure is logged below.
 	c := adopt.Operator(d.Adoption, node)
 	defer c.Close()
 	if err := c.Do(ctx, "ACL", "DELUSER", adopt.User).Err(); err != nil {

@@ -18,7 +18,22 @@ import (
 
 // TestGiveBackRestartsLateVoter cancels the adoption of a one-node cluster. The member joins just as
 // it is stopped, and the cluster then has no majority without it.
-func TestGiveBackRestartsLateVoter(t *testing.T) {
+func TestGiveBackRestartsLateVoter(t *testing.T) { testGiveBack(t) }
+
+// TestGiveBackWithoutFirstNode cancels an adoption while the first original node is failing.
+func TestGiveBackWithoutFirstNode(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	hangUp := func(conn redcon.Conn, _ redcon.Command) { _ = conn.Close() }
+	go func() { _ = redcon.Serve(listener, hangUp, nil, nil) }() // It ends with the listener.
+	testGiveBack(t, &state.Former{ID: "failing", Address: listener.Addr().String()})
+}
+
+// testGiveBack cancels the adoption of a server with the failing nodes and one that responds.
+func testGiveBack(t *testing.T, failing ...*state.Former) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -28,7 +43,7 @@ func TestGiveBackRestartsLateVoter(t *testing.T) {
 	c.Set(t, func(s *state.State) {
 		former := &state.Former{ID: "former", Address: listener.Addr().String()}
 		s.Databases[1] = &state.Database{ID: 1, Status: state.Changing,
-			Adoption: &state.Adoption{Off: true, Nodes: []*state.Former{former}},
+			Adoption: &state.Adoption{Off: true, Nodes: append(failing, former)},
 			Wanted:   state.Wanted{Name: "db", Port: 12000, Shards: 1, Cluster: true}}
 		s.AddMember(s.Databases[1], 1)
 	})
@@ -41,6 +56,9 @@ func TestGiveBackRestartsLateVoter(t *testing.T) {
 		switch text := string(cmd.Raw); {
 		case strings.Contains(text, "STATE"):
 			layout := shards.Layout{Nodes: []shards.Node{{ID: "former"}}}
+			for _, node := range failing {
+				layout.Nodes = append(layout.Nodes, shards.Node{ID: node.ID})
+			}
 			if joined.Load() && !removed.Load() {
 				layout.Nodes = append(layout.Nodes, shards.Node{ID: "member", Address: s.HostOf(d, d.Members[0])})
 			}
