@@ -263,3 +263,17 @@ func TestBadRequests(t *testing.T) {
 		}
 	}
 }
+
+// TestTimeoutsRestartWithTerm checks that a manager that leads again drops its old retry timers.
+func TestTimeoutsRestartWithTerm(t *testing.T) {
+	eu := world(t, "eu")[0]
+	w, job := &worker{Service: eu.service, retryTimeout: time.Minute}, &task{ID: "a"}
+	w.attemptsAt(job).failing = time.Now().Add(-time.Hour)
+	if w.shouldRetry(w.attemptsAt(job), nil, io.EOF) {
+		t.Error("the timeout does not expire within a term")
+	}
+	eu.Set(t, func(s *state.State) { s.Term += 2 })
+	if !w.shouldRetry(w.attemptsAt(job), nil, io.EOF) {
+		t.Error("the first failure in a new term is final")
+	}
+}

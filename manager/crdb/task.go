@@ -125,6 +125,7 @@ type worker struct {
 
 	mu       sync.Mutex
 	attempts map[string]*attempts // by task ID
+	term     int64                // the leading manager's term to which attempts belongs
 }
 
 // attempts is a task's retry state. It is kept in memory only, so a different leading manager
@@ -163,6 +164,9 @@ func numbered(s *state.State, number int) *task {
 func (w *worker) attemptsAt(t *task) *attempts {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if term := w.Cluster.State().Term; term != w.term { // another manager has led meanwhile
+		w.term, w.attempts = term, nil
+	}
 	if w.attempts[t.ID] == nil {
 		kept := map[string]*attempts{t.ID: {peers: map[int]*peer{}, moved: time.Now()}}
 		for _, other := range tasksOf(w.Cluster.State()) {
