@@ -159,8 +159,15 @@ func exportEnv(h *Host, s *state.State, a *state.Action) []string {
 	return append(locationsEnv(h, s, a), report.ExportVariable+"=1")
 }
 
-func checkExport(_ *state.State, r *Request, a *state.Action) error {
-	return checkLocations(r, a, "to")
+func checkExport(s *state.State, r *Request, a *state.Action) error {
+	if err := checkLocations(r, a, "to"); err != nil {
+		return err
+	}
+	all, err := locationsOf(s, a)
+	if len(all) > 1 {
+		return state.Invalid("invalid_param", "an export writes to one location, but %d were given: start one export for each", len(all))
+	}
+	return err
 }
 
 func exportArgs(h *Host, s *state.State, a *state.Action) ([]string, error) {

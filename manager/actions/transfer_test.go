@@ -29,6 +29,7 @@ func TestPlaces(t *testing.T) {
 		{what: "an export to a file", kind: Export, settings: map[string]string{"to": "monday.rdb"}, args: "backup -s /op-1 --to @to/place", places: []string{"/m/backups/monday.rdb"}},
 		{what: "an export by the owner", kind: Export, owner: 1, settings: map[string]string{"to": "/srv/a.rdb"}, args: "backup -s /op-1 --to @to/place", places: []string{"/srv/a.rdb"}},
 		{what: "an export by somebody else", kind: Export, settings: map[string]string{"to": "/srv/a.rdb"}, problem: "invalid_backup_location"},
+		{what: "an export to two locations", kind: Export, settings: map[string]string{"to": `["a.rdb","b.rdb"]`}, problem: "invalid_param"},
 		{what: "an export to nowhere", kind: Export, problem: "missing_field"},
 		{what: "an import", kind: Import, settings: map[string]string{"from": `["a.rdb",{"type":"url","url":"https://h/b.rdb?key=hush"}]`},
 			args: "restore -s /op-1 --flush --from @from-1/place --from @from-2/place", places: []string{"/m/backups/a.rdb", "https://h/b.rdb?key=hush"}},
