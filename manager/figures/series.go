@@ -104,16 +104,19 @@ func (s *series) since(ring int, from, to int64) (all []row) {
 }
 
 // fill stores rows from another machine where this series has no row with the same start, or one
-// with less measured time.
+// with less measured time. It never overwrites a newer row that has the same slot in the file.
 func (s *series) fill(ring int, rows []row) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	had := map[int64]float64{}
+	span := Rings[ring].Seconds * int64(Rings[ring].Rows)
+	had := map[int64]row{}
 	for _, r := range s.rows(ring) {
-		had[r.start] = r.seconds
+		had[r.start%span] = r
 	}
 	for _, r := range rows {
-		if r.seconds > had[r.start] && r.start%Rings[ring].Seconds == 0 {
+		old := had[r.start%span]
+		better := r.start > old.start && r.seconds > 0 || r.start == old.start && r.seconds > old.seconds
+		if better && r.start%Rings[ring].Seconds == 0 {
 			s.onResult(&s.file, s.file.write(ring, r))
 		}
 	}

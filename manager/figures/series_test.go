@@ -207,3 +207,15 @@ func TestFill(t *testing.T) {
 		t.Errorf("%v", all)
 	}
 }
+
+// TestFillKeepsNewerRow checks that the newer of two rows with the same slot wins.
+func TestFillKeepsNewerRow(t *testing.T) {
+	s := testSeries(t, filepath.Join(t.TempDir(), "database-1"))
+	later := monday + Rings[1].Seconds*int64(Rings[1].Rows)
+	for _, start := range []int64{monday, later, monday} {
+		s.fill(1, []row{secondWith(start, 1, 1)})
+	}
+	if len(s.since(1, later, later+1)) != 1 {
+		t.Error("the newer row is lost")
+	}
+}
