@@ -247,20 +247,22 @@ func (k *Keeper) learn(now time.Time, answers map[int]*table, ring int) snapshot
 	return all
 }
 
+// maxBackfills limits the attempts to backfill a series, because each can delay the next exchange.
+const maxBackfills = 5
+
 // fillGaps backfills the cluster and database series with rows that other machines recorded and
 // this one missed. It does so once per series after the manager starts, as soon as another machine
-// is up. A failed request is not retried.
+// is up. If a request fails, the next call tries again.
 func (k *Keeper) fillGaps(ctx context.Context, s *state.State, up map[int]*table) {
 	var names []string
 	k.mu.Lock()
 	for name := range k.series {
-		if !k.filled[name] && (name == clusterName || strings.HasPrefix(name, "database-")) {
+		if k.backfills[name] < maxBackfills && (name == clusterName || strings.HasPrefix(name, "database-")) {
 			names = append(names, name)
-			k.filled[name] = len(up) > 1 || len(s.Machines) == 1
 		}
 	}
 	k.mu.Unlock()
-	if len(names) == 0 {
+	if len(names) == 0 || len(up) < 2 && len(s.Machines) > 1 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*peerTimeout)
@@ -269,6 +271,7 @@ func (k *Keeper) fillGaps(ctx context.Context, s *state.State, up map[int]*table
 	for ring := firstOnDisk; ring < len(Rings); ring++ {
 		q.rings = append(q.rings, ring)
 	}
+	failed := false
 	for id := range up {
 		if id == k.Cluster.Machine() {
 			continue
@@ -276,6 +279,7 @@ func (k *Keeper) fillGaps(ctx context.Context, s *state.State, up map[int]*table
 		t := &table{}
 		if err := k.Ask(ctx, id, q.path(), t); err != nil {
 			k.Log.Warn("cannot fetch metrics from another machine; the history may have a gap", "machine", id, "reason", err)
+			failed = true
 			continue
 		}
 		for _, name := range names {
@@ -284,6 +288,14 @@ func (k *Keeper) fillGaps(ctx context.Context, s *state.State, up map[int]*table
 					k.seriesFor(name).fill(ring, rows)
 				}
 			}
+		}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, name := range names {
+		k.backfills[name]++
+		if !failed {
+			k.backfills[name] = maxBackfills
 		}
 	}
 }

@@ -39,13 +39,13 @@ type Keeper struct {
 	dir   string
 	meter meter // used only by Run's goroutine
 
-	mu       sync.Mutex
-	servers  map[string]*server     // by name
-	series   map[string]*series     // by name, which is also the file name
-	known    map[int]*machineSample // by machine ID; this machine's has one-second rows
-	here     *machineSample         // this machine's last ten-second rows; nil at first
-	revision int64                  // the state revision that servers and series reflect
-	filled   map[string]bool        // series that fillGaps has handled
+	mu        sync.Mutex
+	servers   map[string]*server     // by name
+	series    map[string]*series     // by name, which is also the file name
+	known     map[int]*machineSample // by machine ID; this machine's has one-second rows
+	here      *machineSample         // this machine's last ten-second rows; nil at first
+	revision  int64                  // the state revision that servers and series reflect
+	backfills map[string]int         // attempts of fillGaps by series; maxBackfills when done
 
 	failingMu sync.Mutex
 	failing   map[string]bool // paths of unusable files; guarded by failingMu
@@ -75,7 +75,7 @@ const dirName = "figures"
 // New returns a keeper that has measured nothing yet.
 func New(o Options) *Keeper {
 	return &Keeper{Options: o, dir: filepath.Join(o.Dir, dirName, o.Cluster.State().Cluster.ID), meter: newMeter(o.Dir), servers: map[string]*server{}, series: map[string]*series{},
-		known: map[int]*machineSample{}, filled: map[string]bool{}, failing: map[string]bool{}, revision: -1}
+		known: map[int]*machineSample{}, backfills: map[string]int{}, failing: map[string]bool{}, revision: -1}
 }
 
 const (

@@ -326,3 +326,24 @@ func TestShortValue(t *testing.T) {
 		t.Error("it is of none")
 	}
 }
+
+// TestBackfillRetries checks that a backfill is repeated until it succeeds, but not forever.
+func TestBackfillRetries(t *testing.T) {
+	for failures, want := range map[int]int{0: 1, 1: 2, 100: 5} {
+		c, requests := clustertest.New(t, 2), 0
+		k := New(Options{Dir: t.TempDir(), Cluster: c, Log: hclog.NewNullLogger(),
+			Ask: func(context.Context, int, string, any) error {
+				if requests++; requests <= failures {
+					return errors.New("timeout")
+				}
+				return nil
+			}})
+		k.seriesFor(clusterName)
+		for range 10 {
+			k.fillGaps(t.Context(), c.State(), map[int]*table{1: {}, 2: {}})
+		}
+		if requests != want {
+			t.Errorf("%d failures: %d requests, want %d", failures, requests, want)
+		}
+	}
+}

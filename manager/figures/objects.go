@@ -59,7 +59,7 @@ func (k *Keeper) sweep(s *state.State) {
 		}
 	}
 	maps.DeleteFunc(k.series, func(name string, _ *series) bool { return !used[name] })
-	maps.DeleteFunc(k.filled, func(name string, _ bool) bool { return !used[name] })
+	maps.DeleteFunc(k.backfills, func(name string, _ int) bool { return !used[name] })
 	files, _ := os.ReadDir(k.dir) // the directory may not exist yet
 	for _, f := range files {
 		name := strings.TrimSuffix(strings.TrimSuffix(f.Name(), ".new"), damaged)
