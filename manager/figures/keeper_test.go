@@ -347,3 +347,16 @@ func TestBackfillRetries(t *testing.T) {
 		}
 	}
 }
+
+// TestSweepForgetsFailures checks that the file of a deleted database no longer counts as failing.
+func TestSweepForgetsFailures(t *testing.T) {
+	c := clustertest.New(t, 1)
+	k := New(Options{Dir: t.TempDir(), Cluster: c, Log: hclog.NewNullLogger()})
+	kept := &k.seriesFor(machineName).file
+	k.recordFileResult(kept, errLowDisk)
+	k.recordFileResult(&k.seriesFor(databaseName(7)).file, errLowDisk)
+	k.sweep(c.State())
+	if len(k.failing) != 1 || !k.failing[kept.path] {
+		t.Errorf("failing files: %v", k.failing)
+	}
+}

@@ -60,6 +60,9 @@ func (k *Keeper) sweep(s *state.State) {
 	}
 	maps.DeleteFunc(k.series, func(name string, _ *series) bool { return !used[name] })
 	maps.DeleteFunc(k.backfills, func(name string, _ int) bool { return !used[name] })
+	k.failingMu.Lock()
+	maps.DeleteFunc(k.failing, func(path string, _ bool) bool { return !used[filepath.Base(path)] })
+	k.failingMu.Unlock()
 	files, _ := os.ReadDir(k.dir) // the directory may not exist yet
 	for _, f := range files {
 		name := strings.TrimSuffix(strings.TrimSuffix(f.Name(), ".new"), damaged)
