@@ -127,3 +127,29 @@ func TestWatch(t *testing.T) {
 		t.Errorf("%d lines for 5000 names, the last is %+v", len(lines), last)
 	}
 }
+
+// TestSummaryByType checks that logins and denials beyond maxLines are summarized separately.
+func TestSummaryByType(t *testing.T) {
+	d, denials, logins, now := cluster().Databases[1], log(), log(), time.Now()
+	d.Wanted.AuditLogins = true
+	for i := range maxLines + 2 {
+		refused(denials, fmt.Sprint("user-", i), now)
+	}
+	logins.Add(security.Entry{Username: "bob", At: now})
+	got := map[string]int64{}
+	w := &Watcher{Machine: func() int { return 1 }, known: map[string]*server{},
+		Write: func(l *Line) {
+			if l.More {
+				got[l.Type] += l.Count
+			}
+		},
+		Ask: func(context.Context, string, ...[]any) ([]string, error) {
+			return []string{string(security.Encode(denials.Entries(-1))), string(security.Encode(logins.Entries(-1)))}, nil
+		}}
+	for i := range 3 {
+		w.pollServer(t.Context(), now.Add(time.Duration(i)*summaryInterval), d, "database-1-1", 7)
+	}
+	if got["db_refused"] != 2 || got["db_login"] != 1 {
+		t.Errorf("summaries: %v", got)
+	}
+}

@@ -2,6 +2,7 @@ package logins
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -56,7 +57,7 @@ type server struct {
 	parts      map[string]map[int64]*written // by log name and entry ID
 	began      time.Time                     // the start of the current summaryInterval
 	lines      int
-	suppressed int64 // events that got no line because of maxLines
+	suppressed map[string]int64 // events that got no line because of maxLines, by Line.Type
 }
 
 // written tracks how much of a server's log entry is in the audit log.
@@ -119,7 +120,7 @@ func (w *Watcher) pollServer(ctx context.Context, now time.Time, d *state.Databa
 	}
 	at := w.known[name]
 	if at == nil || at.pid != pid {
-		at = &server{pid: pid, parts: map[string]map[int64]*written{}, began: now}
+		at = &server{pid: pid, parts: map[string]map[int64]*written{}, began: now, suppressed: map[string]int64{}}
 		w.known[name] = at
 	}
 	for i, part := range parts {
@@ -136,10 +137,11 @@ func (w *Watcher) pollServer(ctx context.Context, now time.Time, d *state.Databa
 	if now.Sub(at.began) < summaryInterval {
 		return
 	}
-	if at.suppressed > 0 {
-		w.Write(&Line{Time: now.UTC(), Type: "db_refused", Database: d.ID, Name: d.Wanted.Name, Machine: w.Machine(), Count: at.suppressed, More: true})
+	for _, kind := range slices.Sorted(maps.Keys(at.suppressed)) {
+		w.Write(&Line{Time: now.UTC(), Type: kind, Database: d.ID, Name: d.Wanted.Name, Machine: w.Machine(), Count: at.suppressed[kind], More: true})
 	}
-	at.began, at.lines, at.suppressed = now, 0, 0
+	at.began, at.lines = now, 0
+	clear(at.suppressed)
 }
 
 // write logs new entries at once. It logs further events of a known entry after summaryInterval, or
@@ -184,7 +186,7 @@ func (w *Watcher) line(at *server, one *written, line Line, now time.Time) {
 	news := e.Count - one.count
 	one.count, one.at = e.Count, now
 	if at.lines++; at.lines > maxLines {
-		at.suppressed += news
+		at.suppressed[line.Type] += news
 		return
 	}
 	line.Time, line.Who, line.From, line.Count = timestamp(e.At), text(e.Username), addressOf(e.Client), news
