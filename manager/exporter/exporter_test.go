@@ -35,7 +35,7 @@ func (f *fake) Survey(context.Context) *survey.Survey {
 	s := &survey.Survey{Machines: map[int]*host.Report{1: {Version: "1.0.0", Members: map[string]*host.Figures{}}}}
 	for _, id := range f.State().DatabaseIDs() {
 		d := f.State().Databases[id]
-		s.Machines[1].Members[state.ServerName(id, d.Members[0])] = &host.Figures{Info: map[string]string{"maxclients": "100", "used_cpu_user": "1.5", "commands_read": "calls=7,usec=70"}}
+		s.Machines[1].Members[state.ServerName(id, d.Members[0])] = &host.Figures{Info: map[string]string{"maxclients": "100", "used_memory": "3000", "used_cpu_user": "1.5", "commands_read": "calls=7,usec=70"}}
 		s.Shards = append(s.Shards, survey.Shard{ID: figures.ShardID(d.Members[0], 1), Database: id, Machine: 1, Slots: "0-16383", Leads: true, Up: true})
 	}
 	return s
@@ -144,6 +144,18 @@ func TestRegions(t *testing.T) {
 			if got != want {
 				t.Errorf("%s at %s: %s, want %s", name, path, got, want)
 			}
+		}
+	}
+}
+
+// TestShardMemory checks that the first of several shards does not report the memory of them all.
+func TestShardMemory(t *testing.T) {
+	for shards, want := range map[int]float64{1: 3000, 2: 0} { // The fake's shard itself is empty.
+		f := newFake(t, "db-1")
+		f.Set(t, func(s *state.State) { s.Databases[1].Wanted.Shards = shards })
+		got := get(t, f, "/metrics")["redis_used_memory"].GetMetric()
+		if len(got) != 1 || got[0].GetGauge().GetValue() != want {
+			t.Errorf("%d shards: %v, want %v", shards, got, want)
 		}
 	}
 }

@@ -166,11 +166,17 @@ func (s *scrape) redis(prefix string, d *state.Database, one *survey.Shard, whol
 	s.gauge(prefix+"db0_expires", n.Now["no_of_expires"], of)
 	s.gauge(prefix+"db0_avg_ttl", n.Now["avg_ttl"], of)
 	s.gauge(prefix+"forwarding_state", 0, of) // slot migration has no such state here
-	if !whole {
+	sharded := !whole || d.Wanted.Shards > 1
+	if sharded { // used_memory in INFO includes the other shards
 		s.gauge(prefix+"used_memory", n.Now["used_memory"], of)
+	}
+	if !whole {
 		return
 	}
 	for _, name := range shardInfo {
+		if sharded && name == "used_memory" {
+			continue
+		}
 		if v, err := strconv.ParseFloat(info[name], 64); err == nil {
 			s.gauge(prefix+name, v, of)
 		}
