@@ -101,6 +101,9 @@ func Start(dir, supervisor string, s Spec) error {
 			return nil
 		}
 	}
+	if _, err := os.Stat(filepath.Join(dir, outcomeFile)); err == nil {
+		return nil // the job finished while Start waited for the lock
+	}
 	text, err := json.Marshal(s)
 	if err == nil {
 		err = errors.Join(lock.Truncate(0), state.WriteFile(filepath.Join(dir, specFile), text))

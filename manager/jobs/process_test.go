@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/test/poll"
@@ -237,4 +239,27 @@ func TestNotByHand(t *testing.T) {
 	if out, err := exec.Command(program, "manager", Word, dir).CombinedOutput(); err == nil || !strings.Contains(string(out), "only a manager can start jobs") {
 		t.Errorf("%v: %s", err, out)
 	}
+}
+
+// TestStartWhileFinishing checks that a job that ends while Start waits does not run again.
+func TestStartWhileFinishing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		lock, err := os.Create(filepath.Join(dir, lockFile))
+		if err == nil {
+			err = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		started := make(chan error)
+		go func() { started <- Start(dir, filepath.Join(dir, "missing"), Spec{}) }()
+		synctest.Wait()
+		if err := errors.Join(os.WriteFile(filepath.Join(dir, outcomeFile), []byte("{}"), 0o600), lock.Close()); err != nil {
+			t.Error(err)
+		}
+		if err := <-started; err != nil {
+			t.Errorf("the job was started again: %v", err)
+		}
+	})
 }
