@@ -195,7 +195,9 @@ func (w *draft) applyPersistence() {
 			w.Sync = "always"
 		}
 	case "snapshot":
-		w.Sync = "everysec"
+		if w.policy == "" {
+			w.Sync = "everysec"
+		}
 		if len(w.Save) == 0 {
 			w.Save = []state.Save{{Seconds: 3600, Writes: 1}}
 		}

@@ -168,3 +168,19 @@ func TestRedisVersion(t *testing.T) {
 		t.Errorf("%v and %v, while servers say %s", d["version"], d["redis_version"], is)
 	}
 }
+
+// TestSnapshotSync checks that snapshots imply everysec only if the request has no aof_policy.
+func TestSnapshotSync(t *testing.T) {
+	w := defaults()
+	w.Shards, w.Save = 1, []state.Save{{Seconds: 60, Writes: 1}}
+	shown, err := json.Marshal(database(state.New("id", "cluster.local", time.Now()), &state.Database{ID: 1, Wanted: w}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := readWanted(shown, &w); err != nil || w.Sync != "always" {
+		t.Errorf("after sending the response back: %s, %v", w.Sync, err)
+	}
+	if err := readWanted([]byte(`{"data_persistence":"snapshot"}`), &w); err != nil || w.Sync != "everysec" {
+		t.Errorf("without aof_policy: %s, %v", w.Sync, err)
+	}
+}
