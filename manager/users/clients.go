@@ -71,6 +71,11 @@ func (e Editor) checkNameFree(ctx context.Context, database int, name string) er
 	if err := nameTaken(s, d, name); err != nil {
 		return err
 	}
+	return e.checkNotInherited(ctx, s, d, name)
+}
+
+// checkNotInherited checks that a database has no user with a name that is unused in the state.
+func (e Editor) checkNotInherited(ctx context.Context, s *state.State, d *state.Database, name string) error {
 	for _, at := range e.Reachable(d) {
 		texts, err := e.Command(ctx, s, d, at, []any{"ACL", "USERS"})
 		if err != nil {

@@ -120,6 +120,11 @@ func (e Editor) ChangeUser(ctx context.Context, id int, password string, edit fu
 		} else if err := e.check(s, u); err != nil {
 			return "", "", err
 		}
+		if u.Account() != was.Account() && !e.By.MayEverywhere(access.UpdateUser) {
+			if err := e.checkOwnName(ctx, s, u.Account()); err != nil {
+				return "", "", err
+			}
+		}
 		delete(s.Cluster.Users, was.Key())
 		s.Cluster.Users[u.Key()] = u
 		if password != "" {
@@ -131,6 +136,20 @@ func (e Editor) ChangeUser(ctx context.Context, id int, password string, edit fu
 		return nil, nil, err
 	}
 	return s.Cluster.UserByID(id), s, nil
+}
+
+// checkOwnName refuses the name of a user inherited from an adopted server. The Keeper would
+// overwrite that user, either now or when the caller is granted access to the database.
+func (e Editor) checkOwnName(ctx context.Context, s *state.State, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, propagationTimeout) // other changes are waiting
+	defer cancel()
+	for _, d := range s.Databases {
+		if d.Wanted.Adopted && d.Status != state.Failed && d.Status != state.Deleting && e.checkNotInherited(ctx, s, d, name) != nil {
+			// The message omits the database, which may be hidden from the caller.
+			return &state.Problem{Code: "name_already_exists", Text: fmt.Sprintf("an adopted database already has a user named %s, or is not responding: choose another name, or ask an administrator", name), Busy: true}
+		}
+	}
+	return nil
 }
 
 // describeChanges summarizes the changes to a user for the event log.

@@ -1,0 +1,25 @@
+package users
+
+import (
+	"testing"
+
+	"github.com/quorate/quorate/manager/access"
+	"github.com/quorate/quorate/manager/state"
+)
+
+// TestRenameToInheritedUser checks that users cannot take the name of an adopted server's user.
+func TestRenameToInheritedUser(t *testing.T) {
+	f := newFake(t) // its database reports a user named ann
+	f.Set(t, func(s *state.State) {
+		s.Databases[1].Wanted.Adopted = true
+		delete(s.Cluster.Users, "ann")
+		s.AddUser(&state.User{Name: "bob", Roles: []int{5}})
+	})
+	e := Editor{Cluster: f, By: &access.Principal{Name: "bob", User: f.State().Cluster.User("bob").ID}}
+	for name, want := range map[string]bool{"ann": false, "robert": true} {
+		_, _, err := e.ChangeUser(t.Context(), e.By.User, "", func(u *state.User) error { u.Name = name; return nil })
+		if (err == nil) != want {
+			t.Errorf("rename to %s: %v", name, err)
+		}
+	}
+}
