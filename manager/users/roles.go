@@ -149,17 +149,21 @@ func (e Editor) validateRule(ctx context.Context, rule string) error {
 	for word := range strings.FieldsSeq(rule) {
 		command = append(command, word)
 	}
+	marker := invalidRule
+	for strings.Contains(rule, marker) { // an error about the rule must not look like one about the marker
+		marker += invalidRule
+	}
 	var last error
 	for _, at := range e.Reachable(d) {
-		_, last = e.Command(ctx, s, d, at, append(command, invalidRule))
+		_, last = e.Command(ctx, s, d, at, append(command, marker))
 		if last == nil {
-			return fmt.Errorf("cannot validate the rule: a server accepted the invalid rule %q", invalidRule)
+			return fmt.Errorf("cannot validate the rule: a server accepted the invalid rule %q", marker)
 		}
 		_, text, refused := strings.Cut(last.Error(), "ERR ")
 		switch {
 		case !refused:
 			continue // the member is unavailable
-		case strings.Contains(text, "'"+invalidRule+"'"):
+		case strings.Contains(text, "'"+marker+"'"):
 			return nil
 		}
 		return state.Invalid("invalid_param", "acl: %s", text)
