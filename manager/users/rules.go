@@ -58,6 +58,7 @@ func allows(words, command []string) bool {
 }
 
 // splitRule splits a rule into its top-level words and its selectors, without their parentheses.
+// It applies and omits clearselectors, which would be invalid if the words became a selector.
 func splitRule(rule string) (words []string, selectors [][]string) {
 	var inside []string
 	open := false
@@ -65,6 +66,10 @@ func splitRule(rule string) (words []string, selectors [][]string) {
 		begins := !open && word[0] == '('
 		if begins {
 			open, inside, word = true, nil, word[1:]
+		}
+		if !open && strings.EqualFold(word, "clearselectors") {
+			selectors = nil
+			continue
 		}
 		if !open {
 			words = append(words, word)

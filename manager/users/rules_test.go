@@ -27,6 +27,8 @@ func TestPermissions(t *testing.T) {
 		{[]string{"+get (+changes|drop ~a)"}, "+get" + short + " (+changes|drop ~a" + short + ") (+changes|drop ~a -@all resetchannels &quorate:changes|drop)"},
 		{[]string{"+get", "+config|set"}, "+get" + short + " (+config|set" + short + ") (&quorate:config-set)"},
 		{[]string{"+@all -@dangerous ~*"}, "+@all -@dangerous ~* &*" + short},
+		{[]string{"+get", "+set clearselectors"}, "+get" + short + " (+set" + short + ")"},
+		{[]string{"+get (+set) CLEARSELECTORS (+del)"}, "+get" + short + " (+del" + short + ")"},
 		{[]string{"~* +@geo"}, "~* +@geo &*" + short},
 		{[]string{"+@all -@dangerous ~public:*"}, "+@all -@dangerous ~public:*" + short},
 		{[]string{"+@read ~* resetchannels"}, "+@read ~* resetchannels" + short},
