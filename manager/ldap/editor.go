@@ -47,7 +47,7 @@ func (e Editor) change(ctx context.Context, edit func(*state.State) (what, text 
 		if s.Format < state.RoleObjects {
 			return nil, &state.Problem{Code: "busy", Text: "some machines run a release that does not support roles: upgrade their managers first", Busy: true}
 		}
-		before := hasAdminMapping(s)
+		before, roles := hasAdminMapping(s), InDatabases(s)
 		what, text, err := edit(s)
 		if err != nil {
 			return nil, err
@@ -55,6 +55,9 @@ func (e Editor) change(ctx context.Context, edit func(*state.State) (what, text 
 		if (before || hasAdminMapping(s)) && !e.By.MayEverywhere(access.UpdateCluster) {
 			return nil, &state.Problem{Code: "unauthorized_action",
 				Text: "only administrators can map a group to an administrator role, or change these settings while such a mapping exists"}
+		}
+		if err := checkNewAccounts(s, roles); err != nil {
+			return nil, err
 		}
 		if tried = s; e.Try || what == "" {
 			return nil, nil
@@ -65,6 +68,19 @@ func (e Editor) change(ctx context.Context, edit func(*state.State) (what, text 
 		return tried, nil
 	}
 	return s, err
+}
+
+// checkNewAccounts refuses a change that would replace a database-only user with a role's account.
+// before lists the roles that already had accounts.
+func checkNewAccounts(s *state.State, before []int) error {
+	for _, role := range InDatabases(s) {
+		for _, d := range s.Databases {
+			if name := AccountOf(role); d.Client(name) != nil && !slices.Contains(before, role) {
+				return &state.Problem{Code: "name_already_exists", Text: fmt.Sprintf("LDAP logins need the user name %s, which is taken in database %s: remove that user first", name, d.Wanted.Name), Busy: true}
+			}
+		}
+	}
+	return nil
 }
 
 // hasAdminMapping reports whether any group is mapped to an administrator role.

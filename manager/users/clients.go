@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"github.com/quorate/quorate/manager/events"
+	"github.com/quorate/quorate/manager/ldap"
 	"github.com/quorate/quorate/manager/state"
 )
 
@@ -51,6 +52,9 @@ func nameTaken(s *state.State, d *state.Database, name string) error {
 		return state.Invalid("invalid_param", "name: %.80q must have 1 to 256 printable characters without spaces, and must not be default or quorate-manager", name)
 	}
 	taken := d.Client(name) != nil
+	for _, role := range ldap.InDatabases(s) {
+		taken = taken || ldap.AccountOf(role) == name
+	}
 	for _, u := range s.Cluster.Users {
 		taken = taken || u.Account() == name
 	}
