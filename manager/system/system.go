@@ -27,8 +27,7 @@ import (
 // ErrChanged is returned if another change was committed first.
 var ErrChanged = errors.New("the state was changed concurrently")
 
-// ErrUncertain is returned if a change was sent, but the context ended before its outcome was
-// known.
+// ErrUncertain is returned if a change was sent, but its outcome could not be determined.
 var ErrUncertain = errors.New("it is unknown whether the change was stored")
 
 // ErrEmpty is returned if the database has no state yet.
@@ -138,6 +137,8 @@ func (d *DB) Commit(ctx context.Context, id string, from, to *state.State, event
 			return nil
 		case err == nil:
 			return ErrChanged
+		case permanent(err) && sent:
+			return fmt.Errorf("%w: %w", ErrUncertain, err)
 		case permanent(err):
 			return err
 		}
