@@ -213,7 +213,9 @@ func (d *DB) Leads(ctx context.Context) (bool, error) {
 	return strings.Contains(text, "role:master") && !strings.Contains(text, "quorate_role:follower"), err
 }
 
-// Events returns up to most events between since and until, newest first.
+// Events returns up to most events between since and until, last recorded first. Timestamps come
+// from different clocks and may be out of order, so the search ends only at a page of changes whose
+// events are all too old.
 func (d *DB) Events(ctx context.Context, most int, since, until time.Time) (all []Event, err error) {
 	next := "+"
 	for len(all) < most {
@@ -221,6 +223,7 @@ func (d *DB) Events(ctx context.Context, most int, since, until time.Time) (all 
 		if err != nil {
 			return nil, err
 		}
+		seen, old := 0, 0
 		for _, e := range entries {
 			var events []Event
 			text, _ := e.Values["events"].(string)
@@ -228,16 +231,17 @@ func (d *DB) Events(ctx context.Context, most int, since, until time.Time) (all 
 				return nil, fmt.Errorf("read change %s: %w", e.ID, err)
 			}
 			for i := len(events) - 1; i >= 0 && len(all) < most; i-- {
+				seen++
 				switch at := events[i].Time; {
 				case at.Before(since):
-					return all, nil
+					old++
 				case !at.After(until):
 					all = append(all, events[i])
 				}
 			}
 			next = "(" + e.ID
 		}
-		if len(entries) < 500 {
+		if len(entries) < 500 || old > 0 && old == seen {
 			break
 		}
 	}

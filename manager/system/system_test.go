@@ -3,7 +3,9 @@ package system
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -47,5 +49,29 @@ func TestRefusedRetry(t *testing.T) {
 		if err := d.Commit(t.Context(), "id", s, s.Clone(), nil); err == nil || errors.Is(err, ErrUncertain) != uncertain {
 			t.Errorf("after %s: %v", first, err)
 		}
+	}
+}
+
+// TestEventsOutOfOrder checks that an event from a slow clock hides no others, and that the search
+// still ends before the start of the log.
+func TestEventsOutOfOrder(t *testing.T) {
+	now, pages := time.Now(), 0
+	d := fakeDB(t, func(c redis.Cmder) error {
+		if pages++; pages > 2 {
+			return errors.New("too many pages were read")
+		}
+		page := make([]redis.XMessage, 500)
+		for i := range page {
+			at := now.Add(-time.Hour)
+			if pages == 1 && i == 1 {
+				at = now
+			}
+			page[i].Values = map[string]any{"events": fmt.Sprintf(`[{"time":%q}]`, at.Format(time.RFC3339))}
+		}
+		c.(*redis.XMessageSliceCmd).SetVal(page)
+		return nil
+	})
+	if all, err := d.Events(t.Context(), 10, now.Add(-time.Minute), now); err != nil || len(all) != 1 {
+		t.Errorf("got %v, %v; want one event", all, err)
 	}
 }
