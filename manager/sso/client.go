@@ -24,11 +24,18 @@ func restrictedClient(c *http.Client) *http.Client {
 	return &next
 }
 
-// limitedTransport truncates response bodies to maxResponse bytes.
+// limitedTransport truncates response bodies to maxResponse bytes. It also applies checkURL to
+// every request, because discovery can name any endpoint.
 type limitedTransport struct{ http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
 func (b limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if err := checkURL(r.URL.Scheme + "://" + r.URL.Host); err != nil {
+		if r.Body != nil {
+			_ = r.Body.Close() // required of a RoundTripper
+		}
+		return nil, err
+	}
 	answer, err := b.RoundTripper.RoundTrip(r)
 	if err == nil {
 		answer.Body = body{io.LimitReader(answer.Body, maxResponse), answer.Body}
