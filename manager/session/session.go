@@ -101,7 +101,7 @@ const maxCookieSize = 4000
 // session's maximum lifetime if that is earlier.
 func (a *Sessions) setCookie(w http.ResponseWriter, s *state.State, t *ticket) error {
 	t.Expiry = jwt.NewNumericDate(a.now().Add(IdleFor(s)))
-	if last := time.Unix(t.Began, 0).Add(Longest); last.Before(t.Expiry.Time()) {
+	if last := t.sessionEnd(); last.Before(t.Expiry.Time()) {
 		t.Expiry = jwt.NewNumericDate(last)
 	}
 	text, err := t.sign(&s.Cluster, forCookie)
@@ -155,7 +155,7 @@ func (a *Sessions) ticket(s *state.State, r *http.Request) (*ticket, *access.Pri
 		return nil, nil, err
 	}
 	who.How = access.Session
-	if _, over := revoked(s)[t.ID]; over || who.Expired || !who.May(access.OwnAccount) {
+	if t.loggedOut(s) || who.Expired || !who.May(access.OwnAccount) {
 		return nil, nil, ErrEnded
 	}
 	return t, who, nil
@@ -171,8 +171,8 @@ func safeOrSameOrigin(r *http.Request) bool {
 }
 
 // End logs a user out: it clears the cookie, and revokes the session on all machines. If the
-// revocation cannot be stored, End returns an error and copies of the cookie stay valid. Only the
-// maxRevoked revocations that expire last are kept.
+// revocation cannot be stored, End returns an error and copies of the cookie stay valid. Beyond
+// maxRevoked revocations, the oldest is replaced by a cutoff that also ends all older sessions.
 func (a *Sessions) End(w http.ResponseWriter, r *http.Request) error {
 	t, who, err := a.ticket(a.Cluster.State(), r)
 	if err == nil && !safeOrSameOrigin(r) {
@@ -188,10 +188,17 @@ func (a *Sessions) End(w http.ResponseWriter, r *http.Request) error {
 			return nil, nil
 		}
 		maps.DeleteFunc(all, func(_ string, until int64) bool { return until < now.Unix() })
+		cutoff := all[cutoffKey]
+		delete(all, cutoffKey)
 		for len(all) >= maxRevoked {
-			delete(all, soonest(all))
+			id := soonest(all)
+			cutoff = max(cutoff, all[id])
+			delete(all, id)
 		}
-		all[t.ID] = max(now.Add(IdleFor(s)).Unix(), t.Expiry.Time().Unix()) + 60 // allow for clock skew
+		if cutoff != 0 {
+			all[cutoffKey] = cutoff
+		}
+		all[t.ID] = t.revocationExpiry()
 		return []system.Event{{Type: events.UserLoggedOut, Text: who.Name}}, s.SetOther(revokedField, all)
 	})
 	return err
@@ -200,7 +207,22 @@ func (a *Sessions) End(w http.ResponseWriter, r *http.Request) error {
 const (
 	revokedField = "sessions_ended"
 	maxRevoked   = 1000
+	// cutoffKey is the entry that stands for all revocations that expire no later than it does.
+	cutoffKey = "*"
 )
+
+// sessionEnd returns the end of the maximum lifetime of the ticket's session.
+func (t *ticket) sessionEnd() time.Time { return time.Unix(t.Began, 0).Add(Longest) }
+
+// revocationExpiry returns the Unix time until which a logout is stored. It allows for clock skew.
+func (t *ticket) revocationExpiry() int64 { return t.sessionEnd().Unix() + 60 }
+
+// loggedOut reports whether the ticket's session has been revoked.
+func (t *ticket) loggedOut(s *state.State) bool {
+	all := revoked(s)
+	_, listed := all[t.ID]
+	return listed || t.revocationExpiry() <= all[cutoffKey]
+}
 
 // revoked maps the IDs of logged-out sessions to the Unix time by which all their cookies expire.
 func revoked(s *state.State) map[string]int64 {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -230,5 +231,39 @@ func TestSetIdle(t *testing.T) {
 	now = now.Add(11 * time.Second)
 	if _, err := a.Of(nil, request(http.MethodGet, cookie)); !errors.Is(err, session.ErrEnded) {
 		t.Errorf("after a minute: %v", err)
+	}
+}
+
+// TestManyLogouts checks that a session stays revoked when the list of revocations overflows.
+func TestManyLogouts(t *testing.T) {
+	c, now := newCluster(t), time.Now()
+	a := &session.Sessions{Cluster: c, Now: func() time.Time { return now }}
+	logout := func() *http.Cookie {
+		cookie := begun(t, a, ann(c.State()))
+		if err := a.End(httptest.NewRecorder(), request(http.MethodPost, cookie, "Sec-Fetch-Site", "same-origin")); err != nil {
+			t.Fatal(err)
+		}
+		now = now.Add(time.Second)
+		return cookie
+	}
+	ended := []*http.Cookie{logout(), logout()}
+	active := begun(t, a, ann(c.State()))
+	c.Set(t, func(s *state.State) {
+		var all map[string]int64
+		s.Other("sessions_ended", &all)
+		for i := range 998 {
+			all[strconv.Itoa(i)] = now.Add(session.Longest + time.Minute).Unix()
+		}
+		if err := s.SetOther("sessions_ended", all); err != nil {
+			t.Error(err)
+		}
+	})
+	for i, cookie := range append(ended, logout(), logout()) {
+		if _, err := a.Of(nil, request(http.MethodGet, cookie)); !errors.Is(err, session.ErrEnded) {
+			t.Errorf("revoked session %d: %v", i, err)
+		}
+	}
+	if _, err := a.Of(nil, request(http.MethodGet, active)); err != nil {
+		t.Errorf("the active session: %v", err)
 	}
 }
