@@ -117,11 +117,19 @@ func (q *Requests) strands(d *state.Database, id int) bool {
 		!slices.ContainsFunc(d.Members, func(other *state.Member) bool { return other.Joined && q.Machines.Up(other.Machine) })
 }
 
+// CheckReplaceAfter validates a value for ReplaceAfter.
+func CheckReplaceAfter(seconds int) *state.Problem {
+	if seconds < 0 || seconds > 30*86400 {
+		return state.Invalid("invalid_param", "replace_after: %d must be between 0 and %d", seconds, 30*86400)
+	}
+	return nil
+}
+
 // ReplaceAfter sets how many seconds a machine may be unreachable before its replicas are replaced
 // on other machines. 0 means never.
 func (q *Requests) ReplaceAfter(ctx context.Context, who string, seconds int) error {
-	if seconds < 0 || seconds > 30*86400 {
-		return state.Invalid("invalid_param", "replace_after: %d must be between 0 and %d", seconds, 30*86400)
+	if problem := CheckReplaceAfter(seconds); problem != nil {
+		return problem
 	}
 	_, err := q.Cluster.Load().Change(ctx, who, func(s *state.State) ([]system.Event, error) {
 		if s.Cluster.ReplaceAfter == seconds {

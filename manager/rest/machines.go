@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/manager/exporter"
 	"github.com/quorate/quorate/manager/machine"
 	"github.com/quorate/quorate/manager/place"
+	"github.com/quorate/quorate/manager/requests"
 	"github.com/quorate/quorate/manager/session"
 	"github.com/quorate/quorate/manager/state"
 	"github.com/quorate/quorate/manager/survey"
@@ -67,6 +68,11 @@ func (a *api) machines() {
 		in.passwordRules.edit(&passwords)
 		if problem := passwords.Check(); problem != nil {
 			return nil, problem
+		}
+		if in.ReplaceAfter != nil {
+			if problem := requests.CheckReplaceAfter(*in.ReplaceAfter); problem != nil {
+				return nil, problem
+			}
 		}
 		if in.Idle != nil {
 			if err := session.SetIdle(r.Context(), a.m.Operator(), r.who.Name, *in.Idle); err != nil {
