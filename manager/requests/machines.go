@@ -86,6 +86,9 @@ func (q *Requests) Remove(ctx context.Context, who string, id int) error {
 		if len(s.Machines) == 1 {
 			return false, state.Invalid("last_node", "cannot remove the only machine of the cluster")
 		}
+		if !slices.ContainsFunc(s.MachineIDs(), func(other int) bool { return other != id && !s.Machines[other].Leaving }) {
+			return false, state.Invalid("last_node", "cannot remove node %d, because all other machines are already leaving the cluster", id)
+		}
 		at.Leaving = true
 		for _, n := range s.DatabaseIDs() {
 			d := s.Databases[n]

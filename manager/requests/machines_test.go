@@ -108,3 +108,15 @@ func TestWhoMovesShards(t *testing.T) {
 		}
 	}
 }
+
+// TestRemoveLastRemaining checks that machines that are leaving do not count as remaining.
+func TestRemoveLastRemaining(t *testing.T) {
+	q, _, _ := begin(t, 2)
+	if err := q.Remove(t.Context(), "anna", 2); err != nil {
+		t.Fatal(err)
+	}
+	var problem *state.Problem
+	if err := q.Remove(t.Context(), "anna", 1); !errors.As(err, &problem) || problem.Code != "last_node" {
+		t.Errorf("got %v, want last_node", err)
+	}
+}
