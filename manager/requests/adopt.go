@@ -99,7 +99,7 @@ func (q *Requests) planAdoption(ctx context.Context, s *state.State, name string
 	if w.Replicated {
 		w.Size *= 2 // the size of a replicated database covers two replicas
 	}
-	if problem := checkWanted(s, 0, &w); problem != nil {
+	if problem := checkWanted(s, 0, &state.Wanted{}, &w); problem != nil {
 		return nil, problem
 	}
 	var secure *state.FormerTLS

@@ -50,7 +50,7 @@ func (q *Requests) CreateDatabase(ctx context.Context, who string, id int, w sta
 		if w.Shards == 0 {
 			want.Shards = 1
 		}
-		if problem := checkWanted(s, 0, &want); problem != nil {
+		if problem := checkWanted(s, 0, &state.Wanted{}, &want); problem != nil {
 			return nil, problem
 		}
 		now := time.Now().UTC().Truncate(time.Second)
@@ -103,8 +103,8 @@ func (q *Requests) CreateDatabase(ctx context.Context, who string, id int, w sta
 var errOccupied = errors.New("the port is in use by another program")
 
 // checkWanted validates a database's configuration. It does not check the machines' capacity.
-func checkWanted(s *state.State, id int, w *state.Wanted) *state.Problem {
-	if problem := w.Check(); problem != nil {
+func checkWanted(s *state.State, id int, was, w *state.Wanted) *state.Problem {
+	if problem := w.CheckChange(was); problem != nil {
 		return problem
 	}
 	if problem := s.CheckGrants(w.Grants); problem != nil {
@@ -147,7 +147,7 @@ func (q *Requests) ChangeDatabase(ctx context.Context, who string, id int, try b
 		if problem := s.TakesRegion(d.Release, &d.Wanted.Region, w.Region); problem != nil {
 			return nil, problem
 		}
-		if problem := checkWanted(s, id, &w); problem != nil {
+		if problem := checkWanted(s, id, &d.Wanted, &w); problem != nil {
 			return nil, problem
 		}
 		if problem := s.TakesWitness(d.Release); problem != nil && w.Witness && !d.Wanted.Witness {

@@ -207,8 +207,12 @@ const MaxShards = 64
 const minMemory = 1 << 20
 
 // Check validates the configuration. Package place checks whether the cluster has capacity for it.
-func (w *Wanted) Check() *Problem {
-	if problem := w.checkTLS(); problem != nil {
+func (w *Wanted) Check() *Problem { return w.CheckChange(&Wanted{}) }
+
+// CheckChange is Check for a configuration that replaces was. It accepts the client certificates of
+// was even if they have expired, so that they do not block unrelated changes.
+func (w *Wanted) CheckChange(was *Wanted) *Problem {
+	if problem := w.checkTLS(was); problem != nil {
 		return problem
 	}
 	if problem := w.checkRegion(); problem != nil {
@@ -261,7 +265,7 @@ func (w *Wanted) Check() *Problem {
 // maxCertificates limits Wanted.Certificates.
 const maxCertificates = 100
 
-func (w *Wanted) checkTLS() *Problem {
+func (w *Wanted) checkTLS(was *Wanted) *Problem {
 	if len(w.Certificates) > 0 && !w.TLS {
 		return Invalid("invalid_certificate", "client certificates require tls_mode \"enabled\"")
 	}
@@ -277,7 +281,7 @@ func (w *Wanted) checkTLS() *Problem {
 		if err != nil {
 			return Invalid("invalid_certificate", "client certificate %d: %v", i+1, err)
 		}
-		if time.Now().After(c.NotAfter) {
+		if time.Now().After(c.NotAfter) && !slices.Contains(was.Certificates, text) {
 			return Invalid("certificate_expired", "client certificate %d expired on %s", i+1, c.NotAfter.UTC().Format(time.DateOnly))
 		}
 	}
