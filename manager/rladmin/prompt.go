@@ -2,6 +2,7 @@ package rladmin
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,7 +76,7 @@ func (s *Shell) line() (string, error) {
 		r := bufio.NewScanner(s.In)
 		s.read = func() (string, error) {
 			if !r.Scan() {
-				return "", errors.Join(r.Err(), io.EOF)
+				return "", cmp.Or(r.Err(), io.EOF)
 			}
 			return r.Text(), nil
 		}
