@@ -311,16 +311,22 @@ var dryRunRoutes = []string{"POST /v1/bdbs", "POST /v1/bdbs/adopt", "PUT /v1/bdb
 // timestamp formats a time as Redis Enterprise does.
 func timestamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05Z") }
 
-// Serve calls serve, which must run server, and starts a graceful shutdown when ctx ends. It does
-// not wait for requests in flight.
+// Serve calls serve, which must run server, and starts a graceful shutdown when ctx ends. It then
+// waits up to 5 seconds for requests in flight.
 func Serve(ctx context.Context, server *http.Server, serve func() error) error {
 	server.BaseContext = func(net.Listener) context.Context { return context.WithValue(context.Background(), endingKey{}, ctx) }
+	drained := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
+		defer close(drained)
 		late, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		_ = server.Shutdown(late) // remaining connections end with the process
 	})
-	defer stop()
+	defer func() {
+		if !stop() {
+			<-drained
+		}
+	}()
 	if err := serve(); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
