@@ -9,12 +9,15 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// RDB files, append-only files and Redis replicas get no marked keys: leases, attached keys and the
-// streams of captures. Without its mark, a lease would never end, and a stream would silently stop.
-// Snapshots and other regions get everything.
+// This file hides some keys from other programs: leases (LEASE ACQUIRE), keys that are deleted with
+// a lease (FENCE ATTACH), and the streams of change capture (CHANGES CREATE). These are "marked":
+// they depend on metadata that only Quorate understands. Without it, a lease would never end, and a
+// stream would silently stop. RDB files, append-only files and Redis replicas therefore get no
+// marked keys. Snapshots and other regions get everything.
 //
-// The feed therefore withholds each effect that uses a marked key, and then each further effect of
-// the operation that depends on one. At the end of the operation, it exports the resulting values of
+// The feed is the sequence of commands ("effects") that append-only files and Redis replicas
+// receive. It withholds each effect that uses a marked key, and then each further effect of the
+// operation that depends on one. At the end of the operation, it exports the resulting values of
 // the keys that have no mark.
 
 // exports keeps a machine's marked keys out of files and the feed.
@@ -62,7 +65,8 @@ func (x exports) withhold(db int, args [][]byte) bool {
 	if hidden {
 		op.commandUses(seesValue, func(db int, key []byte, use Use) {
 			if use.Writes && !m.KeyLoans.step.has(db, key) {
-				// A key that a region's full copy marks may have existed here without a mark.
+				// Replication from another region can mark a key that the feed has already
+				// exported.
 				k := watchedKey{db, string(key)}
 				m.withheld.add(k, !x.marked(db, key) || m.streaming && m.captures.streams[k] == nil)
 			}
@@ -78,11 +82,12 @@ func (x exports) markChanged(k watchedKey, wasMarked bool) {
 	}
 }
 
-// settle brings the consumers of the feed up to date, after leases and captures have settled.
+// settle exports the withheld changes. It runs at the end of an operation, when all marks are
+// final.
 func (x exports) settle() {
 	m := x.m
 	if m.KeyLoans.step != nil || m.savepoint != nil || m.streaming {
-		return // The operation is not complete.
+		return // A cross-shard transaction, a revertible operation or a replicated batch is still running.
 	}
 	for _, k := range m.withheld.order {
 		if key := []byte(k.key); !x.marked(k.db, key) && m.ks.DB(k.db).Find(hashslot.Of(key), key) != nil {

@@ -8,6 +8,9 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file keeps leases, change capture (CHANGES) and search indexes away from regions whose release
+// does not support them, since any region may have to take over.
+
 const errLeaseLevel = "ERR LEASE ACQUIRE needs feature level 7 in all regions: upgrade the other regions first"
 
 func acquiresLease(op fsm.Op) bool { return op.AcquiresLease() }
@@ -34,7 +37,8 @@ func (g *heartbeater) anyLacks(s *state, level rules.Level) bool {
 	return false
 }
 
-// coordination reports whether a shard with a replica on this node has leases or captures.
+// coordination reports whether a shard with a replica on this node has leases or captures. A region
+// of an earlier release may not join then, and captures also rule out several writing regions.
 func (r *Regions) coordination() (leases, captures bool) {
 	for _, g := range r.opt.Server.Replicas() {
 		g.View(func(m *fsm.Machine) {

@@ -12,7 +12,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
-// This file gives a script a dry run at this node, on copies of its values: see fsm/discover.go.
+// A script that uses undeclared keys of other shards must lock them first. Finding them by real
+// runs costs a commit for each key whose name depends on another. This file therefore gives the
+// script a dry run at this node, on copies of the values that it fetches on demand. See
+// fsm/discover.go.
 
 var (
 	errBudget   = errors.New("the values are too large to copy")
@@ -35,8 +38,9 @@ func (e *allGroups) discover(step fsm.Op, budget int64) ([]fsm.NeededKey, error)
 
 // discovery is what a dry run has used.
 type discovery struct {
-	keys    []fsm.NeededKey
-	seen    []fsm.Op // The answers to its questions.
+	keys []fsm.NeededKey
+	seen []fsm.Op // The shards' answers to its calls of KEYS, SCAN, DBSIZE and RANDOMKEY.
+	// See fsm.DryRun.Swapped, which records the script's SWAPDB calls.
 	swapped []int
 }
 
@@ -96,7 +100,8 @@ func (c *copies) Fetch(db int, key []byte) (fsm.HeldKey, error) {
 	return h, nil
 }
 
-// Ask implements fsm.DataSource.
+// Ask implements fsm.DataSource. It runs a command such as KEYS on all shards, which gives a
+// consistent result only under the lock on all keys (hold.go).
 func (c *copies) Ask(q *fsm.Question) ([]fsm.Answer, error) {
 	if c.e.hold == nil {
 		return nil, errNotHeld
