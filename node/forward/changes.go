@@ -22,8 +22,9 @@ import (
 
 // Peer services for invalidations, described as request -> response.
 const (
-	// SvcSubscribe starts or renews a subscription: its random number (8 bytes) -> nothing. The
-	// subscriber repeats it at intervals of renewEvery.
+	// SvcSubscribe starts or renews a subscription: its random number (8 bytes) -> one byte if it
+	// has started one, and otherwise nothing. Earlier releases neither send nor read that byte. The
+	// subscriber repeats the request at intervals of renewEvery.
 	SvcSubscribe byte = 130
 	// SvcChanged goes to the subscriber: subscription number, sequence number of the first notice
 	// (8 bytes each), notices -> nothing, or one byte to request SvcDelivered.
@@ -163,6 +164,10 @@ func (s *subscribers) of(node string, number uint64) *subscriber {
 func (s *subscribers) set(node string, h *subscriber) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.setLocked(node, h)
+}
+
+func (s *subscribers) setLocked(node string, h *subscriber) {
 	old := s.all()
 	if old[node] == nil && h == nil {
 		return
@@ -223,9 +228,9 @@ func (f *Group) serveSubscribe(_ context.Context, from string, req []byte) ([]by
 	f.subscribers.set(from, h)
 	// Owned by Node. It stops when the subscription expires or ends, or on shutdown; Close waits.
 	if !f.fw.n.Spawn(h.send) {
-		f.subscribers.set(from, nil)
+		h.leave()
 	}
-	return nil, nil
+	return []byte{1}, nil
 }
 
 // add queues a notice, whose payload rest appends. The caller holds the shard's lock.
@@ -334,7 +339,9 @@ func (h *subscriber) send() {
 func (h *subscriber) leave() {
 	h.end()
 	s := &h.of.subscribers
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if s.of(h.node, h.number) == h {
-		s.set(h.node, nil)
+		s.setLocked(h.node, nil)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/fsm"
@@ -30,13 +31,14 @@ type invalidationStream struct {
 	number    uint64    // The subscription's random number.
 	confirmed bool      // The primary has accepted the subscription.
 	// seen is the sequence number of the next expected notice.
-	seen    uint64
-	recent  []recentChange
-	size    int    // Approximate bytes in recent.
-	from    uint64 // recent is complete from this sequence number on.
-	renewed time.Time
-	state   streamState     // Used only by keepSubscribed.
-	begin   simulated.Mutex // Held during a call of SvcSubscribe. Lock it before mu.
+	seen     uint64
+	recent   []recentChange
+	size     int    // Approximate bytes in recent.
+	from     uint64 // recent is complete from this sequence number on.
+	renewed  time.Time
+	state    streamState     // Used only by renewSubscription.
+	renewing atomic.Bool     // renewSubscription is running.
+	begin    simulated.Mutex // Held during a call of SvcSubscribe. Lock it before mu.
 }
 
 type recentChange struct {
@@ -82,6 +84,7 @@ func (f *Group) Subscribe() error {
 }
 
 // keepSubscribed renews the subscriptions at all current primaries until wanted returns false.
+// Renewals run concurrently, so that a primary that hangs does not let the others expire.
 func (fw *Forwarder) keepSubscribed(wanted func() bool) {
 	tick := time.NewTicker(renewEvery / 10)
 	defer tick.Stop()
@@ -103,7 +106,13 @@ func (fw *Forwarder) keepSubscribed(wanted func() bool) {
 		}
 		fw.mu.Unlock()
 		for _, f := range fw.groups() {
-			f.renewSubscription(began)
+			if h := &f.invalidations; h.renewing.CompareAndSwap(false, true) {
+				// Owned by Node. It ends when its requests are answered or time out; Close waits.
+				fw.n.Spawn(func() {
+					defer h.renewing.Store(false)
+					f.renewSubscription(began)
+				})
+			}
 		}
 	}
 }
@@ -145,6 +154,20 @@ func (f *Group) subscribe(to *slots.Node, age time.Duration) error {
 	if h.freshFor(to.ID, age) {
 		return nil
 	}
+	err := f.requestSubscription(to)
+	if errors.Is(err, errLapsed) {
+		return f.requestSubscription(to)
+	}
+	return err
+}
+
+// errLapsed means that the primary had ended a subscription before its renewal. Notices are missing
+// and their numbering has restarted, so the subscription needs a new number.
+var errLapsed = errors.New("the subscription has lapsed")
+
+// requestSubscription calls SvcSubscribe once. The caller holds f.invalidations.begin.
+func (f *Group) requestSubscription(to *slots.Node) error {
+	h := &f.invalidations
 	h.mu.Lock()
 	anew := !h.confirmed || h.node != to.ID
 	if anew {
@@ -155,7 +178,7 @@ func (f *Group) subscribe(to *slots.Node, age time.Duration) error {
 	h.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), retryLimit)
 	defer cancel()
-	_, err := f.call(ctx, to, SvcSubscribe, binary.BigEndian.AppendUint64(nil, number))
+	started, err := f.call(ctx, to, SvcSubscribe, binary.BigEndian.AppendUint64(nil, number))
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if err != nil || h.number != number {
@@ -163,6 +186,10 @@ func (f *Group) subscribe(to *slots.Node, age time.Duration) error {
 			h.endLocked()
 		}
 		return store.ErrNotLeader
+	}
+	if len(started) > 0 && !anew {
+		h.endLocked()
+		return errLapsed
 	}
 	h.confirmed, h.renewed = true, time.Now()
 	if anew {
