@@ -128,9 +128,9 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 				// Exits when leadership is lost.
 				n.core.Spawn(func() { n.Reads.NotifyCommitted(ctx, g) })
 			}
-			if n.core.Clustered() && n.core.Options.CompareEvery != nil {
+			if n.core.Options.CompareEvery != nil {
 				// Exits when leadership is lost.
-				n.core.Spawn(func() { n.Repair.CompareLoop(ctx, g) })
+				n.core.WhenClustered(func() { n.core.Spawn(func() { n.Repair.CompareLoop(ctx, g) }) })
 			}
 			n.core.Spawn(func() { n.Captures.Lead(ctx, g) }) // Exits when leadership is lost.
 			n.Lending.Recover(group)
@@ -154,9 +154,8 @@ func (n *Node) groupOptions(group uint32) store.GroupOptions {
 	o.Replica.Successor = func(id raft.ServerID) bool {
 		return n.Leadership.IsSuccessor(group, string(id)) && !n.Health.DiskFull(slots.NodeOf(string(id)))
 	}
-	if n.core.Clustered() {
-		o.OnDiverged, o.SnapshotTurn = n.Repair.HandleDivergence, n.Repair.SnapshotTurn
-	}
+	// A standalone node needs these too, because its replica stays open when it becomes clustered.
+	o.OnDiverged, o.SnapshotTurn = n.Repair.HandleDivergence, n.Repair.SnapshotTurn
 	if n.core.Options.Group != nil {
 		n.core.Options.Group(&o)
 	}

@@ -52,6 +52,10 @@ func (rp *Repair) tellSimulation(g *store.Group) {
 
 // HandleDivergence is called when an entry shows that the local replica differs from its proposer.
 func (rp *Repair) HandleDivergence(g *store.Group, e *fsm.DivergedError) {
+	if !rp.n.Clustered() { // No other replica can decide which state is right.
+		rp.n.Options.Fatal(fmt.Errorf("group %d: %w", g.ID(), e))
+		return
+	}
 	rp.n.Log.Error("this node's replica of a shard has diverged from the replica that proposed an entry", "group", g.ID(), "error", e)
 	rp.tellSimulation(g)
 	r := &refusal{e.Index, e.Origin, e.Here}

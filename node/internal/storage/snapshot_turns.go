@@ -32,6 +32,7 @@ func (c *snapshotClaims) serve(context.Context, string, []byte) ([]byte, error) 
 
 // SnapshotTurn implements store.GroupOptions.SnapshotTurn.
 func (rp *Repair) SnapshotTurn(g *store.Group, force bool) (end func(), ok bool) {
+	force = force || !rp.n.Clustered()
 	if !force && !rp.n.Sleep(context.Background(), rand.N(turnJitter)) {
 		return nil, false
 	}
