@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -149,8 +150,13 @@ func printRecovery(out io.Writer, r *offline.Recovery) {
 	}
 	_ = w.Flush() // Output errors are ignored throughout.
 	fmt.Fprintln(out)
+	// A cross-shard transaction commits in one shard's log, and reaches the others afterwards.
+	lossy := r.Lost != nil || slices.ContainsFunc(r.Groups, func(g offline.RecoveredGroup) bool { return !g.Whole() })
 	for _, g := range r.Groups {
 		switch {
+		case g.Whole() && lossy:
+			fmt.Fprintf(out, "Shard %d: its log is complete, because a majority of its voting replicas is here. "+
+				"It may still lack acknowledged writes of cross-shard transactions that another shard has lost.\n", g.Group)
 		case g.Whole():
 			fmt.Fprintf(out, "Shard %d: nothing is lost, because a majority of its voting replicas is here.\n", g.Group)
 		case g.Learner:
