@@ -339,7 +339,8 @@ func (l *Coordinator) lostLooks(node string) {
 // serveTouched implements svcTouched: it wakes the blocked command that owns a look.
 func (l *Coordinator) serveTouched(_ context.Context, _ string, r *reader) ([]byte, error) {
 	number, turn := r.Number(), ""
-	if len(r.Rest) > 0 {
+	hasTurn := len(r.Rest) > 0 // The key may be empty.
+	if hasTurn {
 		turn = r.text()
 	}
 	l.mu.Lock()
@@ -348,7 +349,7 @@ func (l *Coordinator) serveTouched(_ context.Context, _ string, r *reader) ([]by
 	l.mu.Unlock()
 	switch {
 	case k == nil:
-	case turn != "" && k.place != nil:
+	case hasTurn && k.place != nil:
 		k.place.Turn(turn)
 	default:
 		k.touched()
@@ -393,11 +394,11 @@ func (l *Coordinator) serveLookOnce(meter *budget.Meter, from string, r *reader)
 		return nil, store.ErrNotLeader
 	}
 	if place != nil {
-		place.Turn = func(key string) { l.later.do(func() { l.reportTouched(of, key) }) }
+		place.Turn = func(key string) { l.later.do(func() { l.reportTouched(of, &key) }) }
 	}
 	w := &fsm.Watch{Place: place}
 	if how&1 != 0 {
-		w.Touched = func() { l.later.do(func() { l.reportTouched(of, "") }) }
+		w.Touched = func() { l.later.do(func() { l.reportTouched(of, nil) }) }
 	}
 	s := &l.serving
 	s.mu.Lock()
@@ -463,13 +464,13 @@ func (l *Coordinator) serveUnchanged(_ context.Context, from string, r *reader) 
 	return []byte{byteOf(same)}, err
 }
 
-// reportTouched tells a node that watched keys have changed or, if turn is not empty, that its
+// reportTouched tells a node that watched keys have changed or, if turn is not nil, that its
 // blocked command is next at that key. An unreachable node notices the lost connection and reads
 // again.
-func (l *Coordinator) reportTouched(of lookID, turn string) {
+func (l *Coordinator) reportTouched(of lookID, turn *string) {
 	req := appendNumber(nil, of.number)
-	if turn != "" {
-		req = wire.AppendBytes(req, turn)
+	if turn != nil {
+		req = wire.AppendBytes(req, *turn)
 	}
 	l.report(of.node, svcTouched, req)
 }
