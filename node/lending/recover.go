@@ -210,7 +210,7 @@ func (l *Coordinator) writeBack(d *store.Debt) error {
 	return second()
 }
 
-// forget drops the pauses of write-backs that are no longer pending.
+// forget drops the pauses that have expired, and those of write-backs that are no longer pending.
 func (a *recoverer) forget(debts []store.Debt) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -221,7 +221,10 @@ func (a *recoverer) forget(debts []store.Debt) {
 	for i := range debts {
 		left[recoveryTask{debts[i].Tx.ID, debts[i].Lender}] = true
 	}
-	maps.DeleteFunc(a.pause, func(m recoveryTask, _ time.Time) bool { return m.participant != 0 && !left[m] })
+	now := time.Now()
+	maps.DeleteFunc(a.pause, func(m recoveryTask, until time.Time) bool {
+		return until.Before(now) || m.participant != 0 && !left[m]
+	})
 }
 
 // resolveOldLocks starts to settle the shard's old locks, and reports whether it has any locks.
