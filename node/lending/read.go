@@ -423,6 +423,13 @@ func (l *Coordinator) serveLookOnce(meter *budget.Meter, from string, r *reader)
 		questions, proto = asked.Ops, asked.Reply.Proto
 	}
 	values, answers, ok, err := lookAndAsk(g, w, keys, questions, proto)
+	s.mu.Lock()
+	dropped := s.looks[of].watch != w
+	s.mu.Unlock()
+	if dropped { // Unwatch may have run before the watch was registered.
+		g.Unwatch(w)
+		return []byte{0}, err
+	}
 	if err != nil || !ok || !charge(meter, values, answers) {
 		l.dropLook(of)
 		return []byte{0}, err

@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/fsm/keyspace"
 	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/resp"
 )
 
@@ -32,6 +33,38 @@ func TestTurnAtEmptyKey(t *testing.T) {
 		defer n.l.unwatch(looks)
 		if c.wait("a notification", func() bool { return len(isTurn) > 0 }); !<-isTurn {
 			t.Error("the blocked command does not get its turn")
+		}
+	})
+}
+
+// delayedLook is a node with one shard, which calls before at the start of Look.
+type delayedLook struct {
+	Node
+	Group
+	before func()
+}
+
+func (d *delayedLook) Led(uint32) Group { return d }
+
+func (d *delayedLook) Look(w *fsm.Watch, keys []fsm.NeededKey) ([]fsm.HeldKey, bool, error) {
+	d.before()
+	return d.Group.Look(w, keys)
+}
+
+func TestLookDroppedBeforeItWatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFake(t, 1, 1)
+		n := &delayedLook{Node: c.nodes[0], Group: c.nodes[0].Led(1)}
+		l := New(n, c.nodes[0].l.opt)
+		n.before = func() { l.Lost("other"); synctest.Wait() }
+		meter := l.servedReads.NewMeter(budget.Repeatable)
+		defer meter.Close()
+		req := appendKeys(appendGroup(append(appendNumber(nil, 1), 0), 1), needed("k"))
+		if _, err := l.serveLookOnce(meter, "other", &reader{wire.Reader{Rest: req}}); err != nil {
+			t.Fatal(err)
+		}
+		if len(c.groups[0].looks) > 0 {
+			t.Error("the watch is left behind")
 		}
 	})
 }
