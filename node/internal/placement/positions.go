@@ -40,7 +40,11 @@ func (st *Status) Positions(m *slots.Map, of []Position) map[Position]uint64 {
 			continue
 		}
 		asked++
-		st.n.Mux.Go(p.Node, to.PeerAddr(), core.SvcStatus, binary.BigEndian.AppendUint32(nil, p.Group), positionsWithin, func(b []byte, err error) {
+		number := p.Group
+		if g := m.Groups[p.Group]; g != nil {
+			number = slots.GroupNumber(p.Group, g.Life(p.Node))
+		}
+		st.n.Mux.Go(p.Node, to.PeerAddr(), core.SvcStatus, binary.BigEndian.AppendUint32(nil, number), positionsWithin, func(b []byte, err error) {
 			if err != nil || len(b) != 24 {
 				answers <- answer{}
 				return
