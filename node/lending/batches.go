@@ -84,7 +84,7 @@ type member struct {
 // newMember prepares an operation for the batcher, and chooses its coordinating shard.
 func (l *Coordinator) newMember(s *operation, parts []part, by *slots.Map) *member {
 	m := &member{s: s, slotMap: by, parts: parts, names: make([][]string, len(parts)), coordinating: coordinatingShard{group: parts[len(parts)-1].group}, turn: make(chan struct{})}
-	if !s.lockInOrder {
+	if !s.lockInOrder && by.Level.Has(rules.LendsAtOnce) { // oneByOne needs the highest shard.
 		m.coordinating, m.avoids = l.large.chooseShard(parts)
 	}
 	m.alone = s.alone || s.lockInOrder || s.Ops[0].Watch != nil || s.Ops[0].Bundles() || s.ReadOnly || s.Held != 0 || s.Tracked() || !by.Level.Has(rules.LendsAtOnce)

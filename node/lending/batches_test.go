@@ -294,3 +294,18 @@ func keyIn(m *slots.Map, group uint32) string {
 		}
 	}
 }
+
+// TestLargeValueAtEarlierLevel checks that the highest shard coordinates below rules.LendsAtOnce.
+func TestLargeValueAtEarlierLevel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFake(t, 2, 2)
+		m, l := c.m.Load(), c.nodes[0].l
+		m.Level, l.large.threshold = rules.LendsAtOnce-1, 1
+		for range 3 {
+			if got := run(l, "APPEND "+keyIn(m, 1)+" large", "INCR "+keyIn(m, 2)); !strings.HasPrefix(got, "*2 :") {
+				t.Error(got)
+			}
+		}
+		c.settled()
+	})
+}
