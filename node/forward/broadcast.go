@@ -271,7 +271,7 @@ func (e *allGroups) firstThenOthers(op *fsm.Op) ([]byte, error) {
 		return reply, err
 	}
 	replies, err := e.each(groups[1:], *op)
-	if err != nil || slices.ContainsFunc(replies, func(r []byte) bool { return r[0] == '-' }) {
+	if err != nil || slices.ContainsFunc(replies, isError) {
 		return nil, store.ErrUncertain // The other shards will copy the libraries; see libraries.go.
 	}
 	return reply, nil

@@ -47,7 +47,7 @@ func (e *allGroups) runLocked(changes bool) error {
 	op.Result, op.Transfer = part.Ops[0].Result, part.Ops[0].Transfer
 	reply := fsm.Unprefixed(part.Reply.Buf, op, len(p.prefix))
 	if op.Result.Status == fsm.Answered && len(reply) > 0 && !isNull(reply) {
-		if err := p.spreadScripts(); err != nil {
+		if err := p.spreadScripts(reply); err != nil {
 			return err
 		}
 	}
@@ -176,15 +176,21 @@ func (p *preparation) page(l *fsm.Listing, args [][]byte) error {
 }
 
 // spreadScripts repeats a transaction's changes to scripts and functions at the shards that it has not
-// locked durably.
-func (p *preparation) spreadScripts() error {
+// locked durably. A command that has succeeded in the transaction's reply must succeed there too.
+func (p *preparation) spreadScripts(reply []byte) error {
 	missed := p.hold.groups
 	if p.op.LocksAllKeys() {
 		missed = missed[:len(missed)-len(p.hold.firstSlots)] // The first shard, if it has no slots.
 	}
-	for _, one := range p.op.Tx {
+	for i, one := range p.op.Tx {
 		if len(missed) > 0 && fsm.ChangesAllShards(one.Cmd) && one.Cmd.Reach == fsm.NamedKeys {
-			if _, err := p.each(missed, one); err != nil && one.Cmd != scriptLoad { // Shards fetch missing scripts.
+			replies, err := p.each(missed, one)
+			failed := err != nil
+			if !failed && slices.ContainsFunc(replies, isError) {
+				own := items(reply)
+				failed = i < len(own) && !isError(own[i])
+			}
+			if failed && one.Cmd != scriptLoad { // Shards fetch missing scripts.
 				return store.ErrUncertain
 			}
 		}

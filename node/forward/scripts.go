@@ -35,6 +35,8 @@ func (s *Shards) groupOf(op *fsm.Op) *Group {
 
 func errorReply(text string) []byte { return []byte("-" + text + "\r\n") }
 
+func isError(reply []byte) bool { return len(reply) > 0 && reply[0] == '-' }
+
 var scriptLoad, scriptExists = fsm.CommandOf("SCRIPT LOAD"), fsm.CommandOf("SCRIPT EXISTS")
 
 // shareScripts copies the scripts with these digests to the shards that lack them. It reports
@@ -175,6 +177,8 @@ func (e *allGroups) script(op *fsm.Op) ([]byte, error) {
 // repeatFlushes runs the flushes of a script, as fsm.ScriptFlushes lists them, at the other shards.
 func (e *allGroups) repeatFlushes(here *Group, flushes []byte) error {
 	others := slices.DeleteFunc(slices.Clone(e.hold.groups), func(f *Group) bool { return f == here })
+	// The list includes calls with invalid options, which have failed in the script too.
+	refusal := func(r []byte) bool { return isError(r) && !hasPrefix(r, "-ERR syntax error") }
 	for _, call := range items(flushes) {
 		words := items(call)
 		db, _ := strconv.Atoi(string(bulk(words[0]))) // The shard always sends a number.
@@ -183,7 +187,7 @@ func (e *allGroups) repeatFlushes(here *Group, flushes []byte) error {
 			flush.Args = append(flush.Args, bulk(w))
 		}
 		flush.Cmd = fsm.CommandNamed(flush.Args)
-		if _, err := e.each(others, flush); err != nil {
+		if replies, err := e.each(others, flush); err != nil || slices.ContainsFunc(replies, refusal) {
 			return store.ErrUncertain
 		}
 	}
