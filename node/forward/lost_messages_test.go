@@ -133,3 +133,15 @@ func TestCleanUpDuringScript(t *testing.T) {
 		primary.fw.Group().replica().View(func(*fsm.Machine) { primary.fw.Lost(follower.ID()) })
 	})
 }
+
+func TestEarlyResultSurvivesDisconnect(t *testing.T) {
+	f, u := newGroup(&Forwarder{}, First), unit("BLPOP", "jobs", "0")
+	u.Waiter = &fsm.Waiter{Wake: func() {}}
+	number, w := f.registerWait("primary", 0, u)
+	f.finishWait(number, &waitEnd{end: fsm.Served, reply: []byte("+job\r\n")})
+	f.endWaitsAt("primary")
+	f.beginWait(number, w, u.Waiter, answer{}, func(fsm.End) {})
+	if _, reply, err := u.Waiter.Result(); string(reply) != "+job\r\n" || err != nil {
+		t.Errorf("BLPOP replies %q, %v", reply, err)
+	}
+}

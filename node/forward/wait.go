@@ -162,7 +162,10 @@ func (f *Group) finishWait(number uint64, how *waitEnd) {
 	f.mu.Lock()
 	w := f.waits[number]
 	if w != nil && w.waiter == nil {
-		w.ended, w = how, nil // beginWait delivers it.
+		if w.ended == nil || w.ended.err != nil { // A lost connection must not replace a result.
+			w.ended = how
+		}
+		w = nil // beginWait delivers it.
 	} else {
 		delete(f.waits, number)
 	}
