@@ -45,8 +45,9 @@ func (c *changeover) markPrimary() {
 // remaining returns how much longer writes must wait. The first call after markPrimary starts the
 // delay.
 func (c *changeover) remaining() time.Duration {
-	if c.led.CompareAndSwap(true, false) {
+	if c.led.Load() {
 		c.lost.Store(time.Now().UnixNano())
+		c.led.Store(false) // Last, so that a concurrent write finds either led or lost.
 	}
 	lost := c.lost.Load()
 	if lost == 0 || !c.enabled.Load() {
