@@ -47,14 +47,16 @@ func LockDir(dir string) (*os.File, error) {
 var ErrInUse = errors.New("in use by another process")
 
 // TakeLock opens the directory's lock file with the flags in mode, and locks it exclusively without
-// waiting. It returns ErrInUse if locking fails. Closing the file releases the lock.
+// waiting. It returns ErrInUse if the lock is held. Closing the file releases the lock.
 func TakeLock(dir string, mode int) (*os.File, error) {
 	f, err := descriptors.OpenFile(filepath.Join(dir, "lock"), mode, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
-	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
 		return nil, errors.Join(fmt.Errorf("data directory %s is %w", dir, ErrInUse), f.Close())
+	} else if err != nil {
+		return nil, errors.Join(fmt.Errorf("cannot lock data directory %s: %w", dir, err), f.Close())
 	}
 	fault.Point("node: after its lock is made")
 	return f, nil
