@@ -3,8 +3,11 @@ package node
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/node/internal/placement"
 )
@@ -60,4 +63,24 @@ func TestFailoverIsNotRepeated(t *testing.T) {
 		}
 		return err == nil
 	})
+}
+
+func TestAbortedFailoverIsNoTimeout(t *testing.T) {
+	t.Parallel()
+	logged, line := make(lines, 1000), ""
+	c := startClusterWith(t, 1, func(_ int, o *Options) { o.Logger = hclog.New(&hclog.LoggerOptions{Output: logged}) })
+	c.wait("all slots served", c.serves)
+	c.nodes[0].Leadership.Failover("absent", 0)
+	c.nodes[0].Leadership.AbortFailover()
+	c.wait("the failover ends", func() bool {
+		for len(logged) > 0 {
+			if line = <-logged; strings.Contains(line, "to=absent") {
+				return true
+			}
+		}
+		return false
+	})
+	if !strings.Contains(line, "aborted") {
+		t.Error(line)
+	}
 }

@@ -166,6 +166,10 @@ func (ld *Leadership) runFailover(ctx context.Context, to string) {
 			if ld.n.Stopping() {
 				return
 			}
+			if errors.Is(ctx.Err(), context.Canceled) {
+				ld.n.Log.Info("leadership transfer was aborted as requested", "to", to)
+				return
+			}
 			ld.n.Log.Warn("leadership transfer timed out", "to", to, "error", err)
 			return
 		}
