@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"golang.org/x/sys/unix"
 
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/store"
@@ -109,7 +110,7 @@ func (r *Recovery) build(ctx context.Context, dir string) (next *datadir.Identit
 // copyReplica copies a replica into dir, and makes this node the only member of its group.
 func (r *Recovery) copyReplica(g *RecoveredGroup, dir string, w *wal.WAL) (err error) {
 	to := datadir.GroupDir(dir, g.Group)
-	if err := cloneReplica(datadir.GroupDir(g.source.Dir, g.Group), to); err != nil {
+	if err := cloneReplica(datadir.GroupDir(g.source.Dir, g.Group), to, r.sources[0].Dir); err != nil {
 		return err
 	}
 	f, err := store.OpenFiles(to, true, hclog.NewNullLogger())
@@ -162,8 +163,8 @@ func copyLogTail(a *store.Archive, to raft.LogStore) error {
 }
 
 // cloneReplica copies a replica's directory. Snapshots are immutable, so it hard-links them if
-// possible.
-func cloneReplica(from, to string) error {
+// possible, unless datadir.KeepOwner(dataDir) would then change the owner of the original.
+func cloneReplica(from, to, dataDir string) error {
 	return filepath.WalkDir(from, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -180,11 +181,17 @@ func cloneReplica(from, to string) error {
 			return os.MkdirAll(at, 0o700)
 		case !d.Type().IsRegular():
 			return fmt.Errorf("%s is not a file", path)
-		case d.Name() == "state.bin" && os.Link(path, at) == nil:
+		case d.Name() == "state.bin" && (os.Geteuid() != 0 || sameOwner(path, dataDir)) && os.Link(path, at) == nil:
 			return nil
 		}
 		return copyFile(path, at)
 	})
+}
+
+// sameOwner reports whether two files have the same owner and group.
+func sameOwner(a, b string) bool {
+	var x, y unix.Stat_t
+	return unix.Stat(a, &x) == nil && unix.Stat(b, &y) == nil && x.Uid == y.Uid && x.Gid == y.Gid
 }
 
 func copyFile(from, to string) error {
