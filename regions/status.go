@@ -13,9 +13,15 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// This file builds the reply of REGIONS. Each slot counts the writes of each incarnation, and
-// receives them in order. The number of writes that a region lacks is therefore a difference of
-// sums, however the regions are sharded.
+// This file builds the reply of REGIONS, which shows each region's role and how many writes it
+// lacks. A region writes under an incarnation (stamp.Life), an identity that changes when it is
+// restored. Each slot counts the writes of each incarnation, and receives them in order. The number
+// of writes that a region lacks is therefore a difference of sums, however the regions are sharded.
+//
+// The roles have released names: "home" is the primary region, "heir" one that is still catching
+// up, "copy" a secondary region, and "active" one of several that write. A "restored" region has
+// lost writes and is fetching them again, and a "given-up" one was removed. roster.Region documents
+// the fields from which they follow.
 
 // statusTimeout is how long REGIONS waits for current metrics before it shows the last known ones.
 const statusTimeout = time.Second
