@@ -173,5 +173,5 @@ func (h *scriptHost) mayUser(args [][]byte) (security.Denial, *command.Spec) {
 		lenient.Extract = nil // The key specifications accept any number of arguments.
 		spec = &lenient
 	}
-	return m.rulesOf(h.read.as).Check(spec, args, h.db), spec
+	return m.rulesOf(h.read.as).CheckAt(h.rules(), spec, args, h.db), spec
 }

@@ -100,3 +100,25 @@ func TestHgetexWrites(t *testing.T) {
 		p.compare()
 	}
 }
+
+// TestScriptQueriesForbiddenDatabase checks a query by label in a database that the script's user
+// may not use. Entries of earlier levels keep their result.
+func TestScriptQueriesForbiddenDatabase(t *testing.T) {
+	const check = "return redis.acl_check_cmd('ts.queryindex', 'a=b')"
+	for _, c := range []struct {
+		level        rules.Level
+		script, want string
+	}{
+		{rules.QueryDatabases - 1, check, ":1\r\n"},
+		{rules.QueryDatabases - 1, "return redis.acl_check_cmd('ts.get', 'k')", "$-1\r\n"},
+		{rules.QueryDatabases, check, "$-1\r\n"},
+		{rules.QueryDatabases, "return redis.pcall('ts.queryindex', 'a=b')", "-ERR " + errScriptUserDatabase + "\r\n"},
+	} {
+		p := newPair(t, Options{})
+		p.level = c.level
+		op := limited(p.script(c.script, "0"), "~* db=1 +@all", new([]string))
+		if got := string(p.apply(0, op)); got != c.want {
+			t.Errorf("%s at level %d: got %q, want %q", c.script, c.level, got, c.want)
+		}
+	}
+}

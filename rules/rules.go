@@ -350,6 +350,10 @@ const (
 	// OnceDatabases lets ONCE use a transferred key of another database, as COPY does.
 	OnceDatabases Level = 8
 
+	// QueryDatabases applies the database permissions of a script's user to commands that find keys
+	// through an index, by label or by slot. Before, redis.acl_check_cmd allowed them anywhere.
+	QueryDatabases Level = 8
+
 	// Delegation lets the participants of a cross-shard transaction keep their values or send excerpts,
 	// and run commands with the write-back.
 	Delegation Level = 8

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/command"
+	"github.com/quorate/quorate/rules"
 )
 
 // errDatabase has the same text as in Valkey.
@@ -66,8 +67,10 @@ func (d databases) String() string {
 	return text
 }
 
-// every stands for all databases.
-const every = -1
+const (
+	every     = -1 // stands for all databases
+	unchecked = -2 // replaces the selected database if it must not be checked
+)
 
 func (d *databases) has(n int) bool {
 	_, found := slices.BinarySearch(d.allowed, n)
@@ -75,8 +78,8 @@ func (d *databases) has(n int) bool {
 }
 
 // databasesOf returns the databases to check for a command when db is selected. db itself counts
-// only for commands that have keys or are in @keyspace. An invalid number is omitted, because the
-// command will reject it.
+// only for commands that have keys, are in @keyspace, or satisfy queriesDatabase. An invalid number
+// is omitted, because the command will reject it.
 func databasesOf(spec *command.Spec, args [][]byte, db int) (used []int) {
 	named := func(i int) {
 		if n, err := strconv.Atoi(string(args[i])); err == nil {
@@ -105,10 +108,29 @@ func databasesOf(spec *command.Spec, args [][]byte, db int) (used []int) {
 			}
 		}
 	}
-	if spec.ACL&command.Keyspace != 0 || spec.Extract != nil || len(spec.Keys) > 0 {
+	if db != unchecked && (usesKeys(spec) || queriesDatabase(spec)) {
 		used = append(used, db)
 	}
 	return used
+}
+
+func usesKeys(spec *command.Spec) bool {
+	return spec.ACL&command.Keyspace != 0 || spec.Extract != nil || len(spec.Keys) > 0
+}
+
+// queriesDatabase reports whether a command uses the selected database even if it names no key:
+// through an index, by label or by slot. FT.CONFIG, which has the flag Admin, does not.
+func queriesDatabase(spec *command.Spec) bool {
+	return spec.ACL&(command.Search|command.TimeSeries) != 0 && !spec.Flags.Has(command.Admin) ||
+		spec.Name == "GETKEYSINSLOT" || spec.Name == "COUNTKEYSINSLOT"
+}
+
+// CheckAt is like Check, but decides as a log entry of the given feature level requires.
+func (r *Rules) CheckAt(level rules.Level, spec *command.Spec, args [][]byte, db int) Denial {
+	if !level.Has(rules.QueryDatabases) && !usesKeys(spec) {
+		db = unchecked
+	}
+	return r.Check(spec, args, db)
 }
 
 // LimitsDatabases reports whether the text of ACL rules, in the form of Rules.String, restricts

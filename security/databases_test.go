@@ -3,6 +3,8 @@ package security
 import (
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/command"
 )
 
 // TestDatabases has the rules of Valkey's tests: what they are written as, and whether GET is allowed in the databases 0 to 3.
@@ -66,4 +68,33 @@ func splitRules(text string) (all []string) {
 		}
 	}
 	return all
+}
+
+// TestDatabasesOfKeylessCommands checks commands that use the selected database but name no key.
+func TestDatabasesOfKeylessCommands(t *testing.T) {
+	for spec, anywhere := range map[*command.Spec]bool{
+		{Name: "FT.SEARCH", Flags: command.ReadOnly, ACL: command.Search}:   false,
+		{Name: "FT.DROPINDEX", Flags: command.Write, ACL: command.Search}:   false,
+		{Name: "TS.MGET", Flags: command.ReadOnly, ACL: command.TimeSeries}: false,
+		{Name: "GETKEYSINSLOT"}:   false,
+		{Name: "COUNTKEYSINSLOT"}: false,
+		{Name: "FT.CONFIG", Flags: command.Admin, ACL: command.Search}: true,
+	} {
+		r, err := ParsePermissions(NewCommands([]*command.Spec{spec}), "~* db=1 +@all")
+		if err != nil {
+			t.Fatal(err)
+		}
+		args := [][]byte{[]byte(spec.Name)}
+		for db, want := range []bool{anywhere, true} {
+			for method, got := range map[string]bool{
+				"Check":          r.Check(spec, args, db).Reason == Allowed,
+				"CoversPrefixes": r.CoversPrefixes(spec, args, db, []string{"k"}, true),
+				"ReadsKey":       r.ReadsKey(spec, args, db, []byte("k")),
+			} {
+				if got != want {
+					t.Errorf("%s of %s in database %d: got %v", method, spec.Name, db, got)
+				}
+			}
+		}
+	}
 }
