@@ -3,6 +3,7 @@ package transport
 import (
 	"fmt"
 	"math"
+	"net"
 	"strings"
 	"time"
 )
@@ -178,9 +179,8 @@ func unknown(letters, known string) bool {
 // hasIP reports whether an address, as CLIENT LIST prints it, has the given IP address. A Unix
 // socket has port 0 and never matches.
 func hasIP(addr, ip string) bool {
-	port, ok := strings.CutPrefix(strings.TrimPrefix(addr, "["), ip)
-	port = strings.TrimPrefix(port, "]")
-	return ok && strings.HasPrefix(port, ":") && port != ":0"
+	host, port, err := net.SplitHostPort(addr)
+	return err == nil && host == ip && port != "0"
 }
 
 func databaseTest(value string, not bool, databases int) (clientTest, string) {

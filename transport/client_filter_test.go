@@ -130,3 +130,21 @@ func TestCapaRedirect(t *testing.T) {
 	c.do("SET k v", "-REDIRECT 127.0.0.1:7001\r\n")
 	c.do("EXEC", "-"+errExecAbort+"\r\n")
 }
+
+func TestHasIP(t *testing.T) {
+	for _, c := range []struct {
+		addr, ip string
+		want     bool
+	}{
+		{"[2001:db8::1]:5000", "2001:db8::1", true},
+		{"[2001:db8::1:2]:5000", "2001:db8::1", false},
+		{"[::1]:5000", "", false},
+		{"192.0.2.1:5000", "192.0.2.1", true},
+		{"192.0.2.10:5000", "192.0.2.1", false},
+		{"/run/quorate.sock:0", "/run/quorate.sock", false},
+	} {
+		if got := hasIP(c.addr, c.ip); got != c.want {
+			t.Errorf("hasIP(%q, %q) = %v", c.addr, c.ip, got)
+		}
+	}
+}
