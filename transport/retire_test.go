@@ -1,6 +1,13 @@
 package transport
 
-import "testing"
+import (
+	"crypto/tls"
+	"net"
+	"testing"
+
+	"github.com/quorate/quorate/certs"
+	"github.com/quorate/quorate/certs/certtest"
+)
 
 // TestRetire: all clients go, each with the reply to the command that runs, and new ones are served.
 func TestRetire(t *testing.T) {
@@ -23,4 +30,31 @@ func TestRetire(t *testing.T) {
 	writes.want("+OK\r\n")
 	writes.closed()
 	dial(t, addr).do("GET a", "$1\r\n1\r\n")
+}
+
+// TestRetireAtEndOfHandshake calls Retire after the last read of a TLS handshake. With TLS 1.2, that
+// is when the server creates the session ticket.
+func TestRetireAtEndOfHandshake(t *testing.T) {
+	s := newSecureServer(t, certs.Policy{AuthClients: "no"}, false)
+	pair, err := tls.X509KeyPair(s.ca.Issue("server", certtest.Leaf{}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	config := &tls.Config{Certificates: []tls.Certificate{pair}, MaxVersion: tls.VersionTLS12}
+	config.WrapSession = func(tls.ConnectionState, *tls.SessionState) ([]byte, error) {
+		s.Retire()
+		return []byte("ticket"), nil
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.start(ListenTLS(l, func() *TLS { return &TLS{Config: config} }))
+	s.addr, s.client.ClientSessionCache = l.Addr().String(), tls.NewLRUClientSessionCache(1)
+	c := s.dialTLS(t, "")
+	_, _ = c.Write([]byte("PING\r\n")) // fails if the server has already closed the connection
+	if reply, err := c.r.ReadString('\n'); err == nil {
+		t.Errorf("the retired session replied %q", reply)
+	}
+	waitFor(t, "the session ends", func() bool { return s.sessions.users() == 0 })
 }

@@ -86,7 +86,7 @@ func (s *Server) greet(c *Session) bool {
 	g := &tlsHandshake{session: c}
 	err := s.runHandshake(t, g)
 	switch {
-	case s.closing.Load():
+	case s.closing.Load(), c.retired.Load():
 	case err != nil:
 		s.handshakes.failed.Add(1)
 		if g.bytes > 0 { // do not log port probes
@@ -122,7 +122,7 @@ func (s *Server) runHandshake(t *tlsConn, g *tlsHandshake) (err error) {
 	}
 	t.ready.Store(true)
 	g.session.quiet.Store(false)      // the handshake may have consumed the janitor's wake-up
-	return t.SetDeadline(time.Time{}) // may erase Close's deadline, so the caller checks closing
+	return t.SetDeadline(time.Time{}) // may erase a wake-up, so greet checks closing and retired
 }
 
 // protects reports whether protected mode refuses a connection.
