@@ -63,7 +63,7 @@ func (f *feeds) join(s *Session, g Group) {
 	if s.feed.groups == nil {
 		s.feed.groups = map[Group]bool{}
 		if len(f.list) == 0 {
-			f.offset = max(f.offset, s.srv.offsetLocked())
+			f.offset = max(f.offset, s.srv.offsetLocked(s.srv.applied()))
 		}
 		f.list = append(f.list, s.feed)
 		f.n.Add(1)
@@ -275,7 +275,7 @@ func (s *Server) Replication() Replication {
 	f := &s.feeds
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	r := Replication{Offset: s.offsetLocked(), Synced: f.synced}
+	r := Replication{Offset: s.offsetLocked(s.applied()), Synced: f.synced}
 	now := time.Now()
 	for _, c := range f.list {
 		r.Replicas = append(r.Replicas, Replica{IP: hostOf(c.s.addr), Port: c.port, Online: c.online, Offset: c.acked, Lag: int64(now.Sub(c.heard) / time.Second)})

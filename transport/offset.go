@@ -27,19 +27,20 @@ func (s *Server) applied() uint64 {
 	return s.opts.Applied()
 }
 
-// offsetLocked returns the present offset. The caller holds feeds.mu.
-func (s *Server) offsetLocked() int64 {
+// offsetLocked returns the present offset, given the applied log index. The caller holds feeds.mu.
+func (s *Server) offsetLocked(applied uint64) int64 {
 	if len(s.feeds.list) > 0 {
 		return s.feeds.offset
 	}
-	return max(int64(s.applied())+s.feeds.ahead, s.feeds.offset)
+	return max(int64(applied)+s.feeds.ahead, s.feeds.offset)
 }
 
 // Offset returns the replication offset that this server reports as a primary.
 func (s *Server) Offset() Offset {
 	s.feeds.mu.Lock()
 	defer s.feeds.mu.Unlock()
-	return Offset{At: s.offsetLocked(), Index: s.applied(), ID: s.opts.ReplID}
+	applied := s.applied()
+	return Offset{At: s.offsetLocked(applied), Index: applied, ID: s.opts.ReplID}
 }
 
 // offsetHere answers another node's OffsetOf.
