@@ -13,7 +13,8 @@ import (
 // are not affected. A connection whose authentication is no longer valid at all, for example
 // because its key has been dropped, is closed after a grace period.
 //
-// Streams and snapshot transfers are not reviewed.
+// Streams and snapshot transfers are not reviewed. They cannot move to another connection, so
+// closing them would abort a running backup or transfer whenever the secret is rotated.
 
 const (
 	reviewTicks  = monitorTicks // monitor ticks between two reviews
