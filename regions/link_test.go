@@ -9,6 +9,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/regions/roster"
 )
 
@@ -19,6 +20,16 @@ const (
 
 // fakeNode returns the address of a node of testRegion, which answers or refuses all calls.
 func fakeNode(t *testing.T, refuses bool) string {
+	return listenAs(t, testRegion, func(string, []byte) ([]byte, error) {
+		if refuses {
+			return nil, errNotPrimary
+		}
+		return []byte("answer"), nil
+	})
+}
+
+// listenAs returns the address of a node of region id, which passes each REGIONS CALL to call.
+func listenAs(t *testing.T, id stamp.Life, call func(kind string, request []byte) ([]byte, error)) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -32,11 +43,13 @@ func fakeNode(t *testing.T, refuses bool) string {
 			c.SetContext(begun)
 			c.WriteBulk(begun.listenerNonce)
 		case link:
-			c.WriteBulk(binary.BigEndian.AppendUint16(begun.proof(testSecret, "called"), testRegion))
-		case refuses:
-			c.WriteError("ERR " + errNotPrimary.Error())
+			c.WriteBulk(binary.BigEndian.AppendUint16(begun.proof(testSecret, "called"), uint16(id)))
 		default:
-			c.WriteBulkString("answer")
+			if answer, err := call(string(cmd.Args[2]), cmd.Args[3]); err != nil {
+				c.WriteError("ERR " + err.Error())
+			} else {
+				c.WriteBulk(answer)
+			}
 		}
 	}
 	go func() { _ = redcon.Serve(listener, serve, nil, nil) }() // It ends when the listener is closed.

@@ -12,6 +12,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/quorate/quorate/fsm/pieces"
+	"github.com/quorate/quorate/fsm/stamp"
 	"github.com/quorate/quorate/internal/planted"
 	"github.com/quorate/quorate/internal/wire"
 	"github.com/quorate/quorate/regions/roster"
@@ -24,11 +25,29 @@ import (
 //
 // If the writer's slots have migrated since, the token no longer matches its shards. The waiting
 // region then asks the writer for a new token, which covers at least the same writes.
+//
+// If a region executes some writes and forwards the rest to the primary region, its token has a
+// part for each of the two. The primary region's part comes first, because releases up to 0.7.0
+// wait only for the first part.
 
 // longestAwait is the maximum timeout of REGIONS AWAIT and REGIONS CONFIRM.
 const longestAwait = time.Minute
 
 type token []pieces.Progress
+
+// parts splits t into one token for each writing region.
+func (t token) parts() (parts []token) {
+	index := map[stamp.Life]int{}
+	for _, p := range t {
+		if i, known := index[p.Life]; known {
+			parts[i] = append(parts[i], p)
+		} else {
+			index[p.Life] = len(parts)
+			parts = append(parts, token{p})
+		}
+	}
+	return parts
+}
 
 func databaseNumber(s *state) uint64 { return xxhash.Sum64String(s.Database) >> 36 }
 
@@ -55,13 +74,18 @@ func writerFor(s *state, m *roster.Member) *roster.Member {
 	return m
 }
 
-// token returns a token for the writes so far of the region that executes this region's commands
-// for keys without a pattern.
+// token returns a token for the writes so far of this region, and of the region that executes its
+// commands for keys without a pattern.
 func (r *Regions) token(ctx context.Context, s *state) (token, error) {
 	if s.All {
 		return r.tokenOf(ctx, s, writerFor(s, s.Member(s.ID)))
 	}
-	return r.tokenOf(ctx, s, s.Member(s.Home))
+	t, err := r.tokenOf(ctx, s, s.Member(s.Home))
+	if err != nil || !s.Merges || s.IsHome() {
+		return t, err
+	}
+	own, err := r.tokenOf(ctx, s, s.Member(s.ID))
+	return append(t, own...), err
 }
 
 func (r *Regions) tokenOf(ctx context.Context, s *state, m *roster.Member) (t token, err error) {
@@ -79,7 +103,18 @@ func (r *Regions) tokenOf(ctx context.Context, s *state, m *roster.Member) (t to
 // await waits until this region has the writes that t covers, and reports whether it has. It checks
 // at least once.
 func (r *Regions) await(ctx context.Context, t token, within time.Duration) (bool, error) {
-	waiting, cancel := context.WithTimeout(ctx, within)
+	deadline := time.Now().Add(within)
+	for _, part := range t.parts() {
+		if has, err := r.awaitPart(ctx, part, deadline); !has {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// awaitPart is await for the writes of one region.
+func (r *Regions) awaitPart(ctx context.Context, t token, deadline time.Time) (bool, error) {
+	waiting, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	var renewed time.Time
 	for b := backoff(time.Millisecond/2, pollFast); ; {
@@ -158,8 +193,12 @@ func (r *Regions) confirms(ctx context.Context, s *state, m *roster.Member, t to
 		return false
 	}
 	defer r.links.give(l)
-	answer, err := l.call(ctx, callAwait, []byte(t.text(s)))
-	return err == nil && len(answer) > 0
+	for _, part := range t.parts() { // Earlier releases need a call for each.
+		if answer, err := l.call(ctx, callAwait, []byte(part.text(s))); err != nil || len(answer) == 0 {
+			return false
+		}
+	}
+	return true
 }
 
 // serveAwait implements callAwait. It waits up to a second for the token.
