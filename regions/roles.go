@@ -287,7 +287,7 @@ func (r *Regions) countUnreplicated(ctx context.Context, s *state) error {
 	if _, err := own.totals(ctx, s.standing.View); err != nil {
 		return err
 	}
-	mine, err := own.vectors(ctx, s.standing.View)
+	mine, err := own.afterWriteBacks().vectors(ctx, s.standing.View)
 	if err != nil {
 		return err
 	}
