@@ -7,12 +7,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
 	"github.com/quorate/quorate/fsm/pieces"
 	"github.com/quorate/quorate/fsm/stamp"
+	"github.com/quorate/quorate/internal/fsutil"
 	"github.com/quorate/quorate/internal/retry"
 	"github.com/quorate/quorate/regions/roster"
 	"github.com/quorate/quorate/rules"
@@ -101,15 +101,18 @@ func (r *Regions) prepareJoin(ctx context.Context, s *state) error {
 	return err
 }
 
-// saveRemovedData writes a removed region's data to an RDB file on this node.
+// saveRemovedData durably writes a removed region's data to an RDB file on this node.
 func (r *Regions) saveRemovedData(s *state) (err error) {
 	path := r.opt.Config.Current().Path(fmt.Sprintf("given-up-%s-%d.rdb", s.Name, s.epoch()))
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := fsutil.Create(path, fsutil.Options{Pattern: "given-up-*.tmp"})
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(r.opt.Server.Dump(f), f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("save this region's data: %w", errors.Join(err, os.Remove(path)))
+	if err = r.opt.Server.Dump(f); err == nil {
+		err = f.Commit()
+	}
+	if err != nil {
+		return fmt.Errorf("save this region's data: %w", errors.Join(err, f.Abort()))
 	}
 	r.opt.Logger.Warn("saved this region's data to a file, including writes that the other regions lack", "file", path, "writes", s.Aside)
 	return nil
