@@ -75,6 +75,11 @@ func (r *Regions) join(ctx context.Context, name, addr string) error {
 		if region.ID != 0 && !region.Out {
 			return fmt.Errorf("this database is already region %s", region.Name)
 		}
+		if region.ID == 0 { // Clients may have written while the primary region was asked.
+			if err := r.requireEmpty(ctx); err != nil {
+				return fmt.Errorf("%w: join again when it is empty, or run REGIONS REMOVE %s in the primary region", err, name)
+			}
+		}
 		*region, err = roster.Joined(a.Roster, a.ID, addr)
 		region.Recovered, _ = r.opt.Server.Recovered()
 		return err
@@ -94,6 +99,11 @@ func (r *Regions) prepareJoin(ctx context.Context, s *state) error {
 	case s.hasRegions():
 		return r.saveRemovedData(s)
 	}
+	return r.requireEmpty(ctx)
+}
+
+// requireEmpty returns an error if the database has keys. It does not prevent later writes.
+func (r *Regions) requireEmpty(ctx context.Context) error {
 	sum, err := askLocal(r.opt.Server).totals(ctx, 0)
 	if err == nil && sum.Keys > 0 {
 		return fmt.Errorf("a new region must be empty, but this database has %d keys", sum.Keys)

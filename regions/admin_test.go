@@ -1,11 +1,15 @@
 package regions
 
 import (
+	"encoding/json"
 	"errors"
 	"io"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
+
+	"github.com/quorate/quorate/fsm/pieces"
 )
 
 // dumpingServer writes content as its RDB file, and then returns err.
@@ -36,5 +40,21 @@ func TestRemovedDataIsSavedAtomically(t *testing.T) {
 	}
 	if files, err := os.ReadDir(filepath.Dir(path)); len(files) != 1 {
 		t.Errorf("the directory has %v (error: %v), want one file", files, err)
+	}
+}
+
+func TestJoinNoticesWritesDuringAdmission(t *testing.T) {
+	for written, joins := range map[uint64]bool{0: true, 1: false} {
+		var keys atomic.Uint64
+		r := newNode(t, nil, &fakeServer{answer: func(_ int, _ *pieces.Question, a *pieces.Answer) {
+			a.Keys = keys.Load()
+		}})
+		err := r.join(t.Context(), "us", listenAs(t, eu, func(string, []byte) ([]byte, error) {
+			keys.Store(written)
+			return json.Marshal(joinAnswer{Roster: membershipOf(eu).Roster, ID: us})
+		}))
+		if joined := r.membership.now().hasRegions(); joined != joins || (err == nil) != joins {
+			t.Errorf("with %d keys in each shard: joined is %t (error: %v)", written, joined, err)
+		}
 	}
 }
