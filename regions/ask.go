@@ -132,9 +132,22 @@ func asking(kind pieces.Kind, view uint64) func(*pieces.Slots) *pieces.Question 
 // recorded while the clock was wrong.
 func latestComplete() int64 { return time.Now().Add(time.Second).UnixMilli() }
 
+// regionTotals holds the combined answers of a region's shards.
+type regionTotals struct {
+	pieces.Answer
+	librariesDiffer bool // The shards do not all have the same function libraries.
+}
+
+// hasLibrariesOf reports whether the function libraries of source have arrived in all shards. If
+// the source's own shards differ, only the first counts: only an active primary region repairs the
+// others, so a switchover would wait forever.
+func (t *regionTotals) hasLibrariesOf(source *regionTotals) bool {
+	return t.Libraries == source.Libraries && (!t.librariesDiffer || source.librariesDiffer)
+}
+
 // totals sums the metrics of all shards. Complete is the earliest of their times, and Libraries is
 // the digest of the shard with slot 0. During a slot migration, keys may be counted twice.
-func (ask asker) totals(ctx context.Context, view uint64) (sum pieces.Answer, err error) {
+func (ask asker) totals(ctx context.Context, view uint64) (sum regionTotals, err error) {
 	first := true
 	err = ask.all(ctx, pieces.AllSlots(), asking(pieces.Totals, view), func(a *pieces.Answer, its pieces.Slots) error {
 		if its != a.Serves { // The shard has since received slots that were already counted.
@@ -148,6 +161,7 @@ func (ask asker) totals(ctx context.Context, view uint64) (sum pieces.Answer, er
 		if first {
 			sum.Complete, sum.Libraries, first = a.Complete, a.Libraries, false
 		}
+		sum.librariesDiffer = sum.librariesDiffer || a.Libraries != sum.Libraries
 		sum.Keys, sum.Writes, sum.Missing, sum.Complete = sum.Keys+a.Keys, sum.Writes.Plus(a.Writes), sum.Missing+a.Missing, min(sum.Complete, a.Complete)
 		if a.View == 0 {
 			sum.Missing++

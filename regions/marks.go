@@ -101,7 +101,8 @@ func (m *marks) reached(ctx context.Context, server Server) bool {
 	has, err := m.localVectors(ctx, server)
 	maps.DeleteFunc(m.slots, func(slot uint16, v stamp.Vector) bool { return has[slot].Covers(v) })
 	if err == nil && m.hasFunctions() {
-		if sum, err := askLocal(server).totals(ctx, 0); err == nil && sum.Libraries == m.functions && m.writes.Beyond(sum.Writes) == 0 {
+		sum, err := askLocal(server).totals(ctx, 0)
+		if err == nil && sum.Libraries == m.functions && !sum.librariesDiffer && m.writes.Beyond(sum.Writes) == 0 {
 			m.writes, m.functions = nil, 0
 		}
 	}

@@ -207,7 +207,7 @@ func (r *Regions) dropLost(ctx context.Context, m *marks) {
 	if s.Merges {
 		writers = s.Members
 	}
-	exists, primary := map[uint16]stamp.Vector{}, pieces.Answer{}
+	exists, primary := map[uint16]stamp.Vector{}, regionTotals{}
 	for _, w := range writers {
 		ask := askLocal(r.opt.Server)
 		if a := r.heartbeats.of(w.ID); w.ID != s.ID && a.unreachable() {

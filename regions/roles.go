@@ -268,7 +268,7 @@ func (r *Regions) compare(ctx context.Context, s *state, fits func(mine, theirs 
 			if err != nil {
 				return err
 			}
-			if slices.EqualFunc(mine, theirs, fits) && (s.Ready || m.ID != s.Former || their.Libraries == sum.Libraries) {
+			if slices.EqualFunc(mine, theirs, fits) && (s.Ready || m.ID != s.Former || sum.hasLibrariesOf(&their)) {
 				break
 			}
 			if !s.Merges || time.Since(began) > catchUpTimeout || !b.Sleep(ctx) {

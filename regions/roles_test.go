@@ -26,3 +26,30 @@ func TestUnreplicatedWriteBackIsCounted(t *testing.T) {
 		t.Errorf("counted %d writes (error: %v), want 1", r.membership.now().Aside, err)
 	}
 }
+
+// withLibraries returns a server whose shards have these digests of their function libraries.
+func withLibraries(digests [2]uint64) *fakeServer {
+	return &fakeServer{answer: func(shard int, _ *pieces.Question, a *pieces.Answer) {
+		a.Libraries = digests[shard]
+	}}
+}
+
+func TestSwitchoverWaitsForLibraries(t *testing.T) {
+	for name, c := range map[string]struct {
+		former, successor [2]uint64
+		ready             bool
+	}{
+		"all shards have them":       {[2]uint64{2, 2}, [2]uint64{2, 2}, true},
+		"the first shard lags":       {[2]uint64{2, 2}, [2]uint64{1, 2}, false},
+		"another shard lags":         {[2]uint64{2, 2}, [2]uint64{2, 1}, false},
+		"a source shard missed them": {[2]uint64{2, 1}, [2]uint64{2, 1}, true},
+	} {
+		s := membershipOf(us)
+		s.MoveHome(us)
+		connect(t, s, newNode(t, membershipOf(eu), withLibraries(c.former)))
+		r := newNode(t, s, withLibraries(c.successor))
+		if err := r.activatePrimary(t.Context(), s); r.membership.now().Ready != c.ready {
+			t.Errorf("%s: ready is %t (error: %v)", name, !c.ready, err)
+		}
+	}
+}
