@@ -145,3 +145,18 @@ func TestHighestExpiryConverges(t *testing.T) {
 	w.sync(false)
 	w.mustBeEqual("with the highest expiry")
 }
+
+// TestHighestFieldExpiryConverges is TestHighestExpiryConverges for hash fields.
+func TestHighestFieldExpiryConverges(t *testing.T) {
+	const highest, lowered = "9223372036854775807", "9223372036854775806"
+	for _, command := range []string{
+		"HPEXPIREAT h " + highest + " FIELDS 1 f",
+		"HGETEX h PXAT " + highest + " FIELDS 1 f",
+		"HSETEX h PXAT " + highest + " FIELDS 1 f w",
+	} {
+		story := "a HSET h f v; sync; a " + command + "; sync; "
+		newWriters(t, 2).play(story+"all HPEXPIRETIME h FIELDS 1 f = "+lowered, false)
+		released := newWritersAt(t, []rules.Level{rules.LatestExpiry, rules.LatestExpiry})
+		released.play(story+"a HPEXPIRETIME h FIELDS 1 f = "+highest, false)
+	}
+}

@@ -347,6 +347,9 @@ const (
 	// KeyModes logs whether a transferred key may be written, and whether it has its value.
 	KeyModes Level = 8
 
+	// LatestFieldExpiry extends LatestExpiry to the commands that set the expiry of hash fields.
+	LatestFieldExpiry Level = 8
+
 	// OnceDatabases lets ONCE use a transferred key of another database, as COPY does.
 	OnceDatabases Level = 8
 

@@ -167,6 +167,15 @@ func (c *WriteCall) replicable(at int64) int64 {
 	return at
 }
 
+// FieldExpiry returns the expiry to store for a hash field that is to expire at the given time. As
+// for keys, it lowers the highest expiry where other regions would read it as none.
+func (c *WriteCall) FieldExpiry(at int64) int64 {
+	if c.Rules().Has(rules.LatestFieldExpiry) {
+		return c.replicable(at)
+	}
+	return at
+}
+
 // Persist removes the expiry of key, and reports whether it had one.
 func (c *WriteCall) Persist(key []byte) bool { return c.env.Data.Persist(c.DB, c.SlotOf(key), key) }
 

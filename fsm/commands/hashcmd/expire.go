@@ -152,6 +152,7 @@ func expireFields(c *call.WriteCall, name string, seconds bool, base int64) {
 		}
 		return
 	}
+	at = c.FieldExpiry(at)
 	h, past := e.Hash(), c.Passed(at)
 	var changed [][]byte
 	for _, field := range fields {

@@ -119,6 +119,7 @@ func hgetex(c *call.WriteCall) {
 		}
 		return
 	}
+	at = c.FieldExpiry(at)
 	h := e.Hash()
 	var changed [][]byte
 	for _, field := range fields {
@@ -200,7 +201,7 @@ func hsetex(c *call.WriteCall) {
 			return
 		}
 	}
-	setExpiring(c, key, pairs, at, &o)
+	setExpiring(c, key, pairs, c.FieldExpiry(at), &o)
 	c.Int(1)
 }
 
