@@ -112,10 +112,22 @@ func (r Region) refuses(step *Op) (refused bool) {
 
 // WithScripts replaces EVALSHA and EVALSHA_RO with EVAL and EVAL_RO if this shard has cached the
 // script. The region to which they are forwarded may not have it.
+//
+// It leaves ONCE unchanged. A retry must have the same words to match the stored reply, whichever
+// region receives it and whatever that region has cached.
 func (r Region) WithScripts(ops []Op) {
 	for i := range ops {
 		op := &ops[i]
 		r.WithScripts(op.Tx)
+		if op.Cmd != nil && op.Cmd.Name == "FENCE" {
+			op.Sent, op.Args = nil, slices.Clone(op.Args)
+			fenced, _ := op.Wrapped()
+			for j := range fenced {
+				words := fenced[j].Args // These are part of op.Args.
+				r.WithScripts(fenced[j : j+1])
+				copy(words, fenced[j].Args)
+			}
+		}
 		if op.Cmd == nil || op.Cmd.Name != "EVALSHA" && op.Cmd.Name != "EVALSHA_RO" {
 			continue
 		}
