@@ -164,3 +164,18 @@ func TestLargeValueOfNoUse(t *testing.T) {
 		}
 	}
 }
+
+// TestRestoredStagedValueIsNewWork checks that a restore wakes the loop whose ticks discard an
+// abandoned value.
+func TestRestoredStagedValueIsNewWork(t *testing.T) {
+	groups := newLendingGroups(t)
+	a, home := groups[0], groups[2]
+	k, tx := a.key("k"), txOf(1)
+	a.run(lendingNow, step(t, 0, "SETRANGE", k, "2000000", "x"))
+	loan := a.lend(lendingNow, tx, needed(0, true, k)...)
+	home.grow(tx, a.id, loan.Number, loan.Keys)
+	home.restart()
+	if !home.lead.KeyLoans.TakeMade() {
+		t.Error("the staged value is not reported")
+	}
+}

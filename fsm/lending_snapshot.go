@@ -102,7 +102,7 @@ func (l *KeyLoans) parse(text string) error {
 	if r.Bad || len(r.Rest) > 0 {
 		return fmt.Errorf("%w: field %s is %.80q", ErrSnapshot, auxLending, text)
 	}
-	l.newWork = len(l.locks)+len(l.writeBacks)+len(l.decisions) > 0
+	l.newWork = len(l.locks)+len(l.writeBacks)+len(l.decisions)+len(l.staged) > 0
 	return nil
 }
 
