@@ -1,6 +1,7 @@
 package regions
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -40,5 +41,53 @@ func TestTokenCoversLocalAndForwardedWrites(t *testing.T) {
 				t.Errorf("CONFIRM at index %d: %d (error: %v)", received, n, err)
 			}
 		}
+	}
+}
+
+func TestTokenText(t *testing.T) {
+	s, other := membershipOf(us), membershipOf(us)
+	other.Database = "other"
+	want := token{{Life: eu, Since: 1, Index: 300}, {Life: us, Since: 2, Index: 7}}
+	text := want.text(membershipOf(eu))
+	if got, err := parseToken(s, []byte(text)); err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %v (error: %v), want %v", got, err, want)
+	}
+	for _, invalid := range []string{"", "?", text[:len(text)-2], text + "AAAA", token{}.text(s), want.text(other)} {
+		if got, err := parseToken(s, []byte(invalid)); err == nil {
+			t.Errorf("%q is accepted as %v", invalid, got)
+		}
+	}
+}
+
+// TestAwait checks that a token is reached only when every shard has the writes of all its sources.
+func TestAwait(t *testing.T) {
+	at := func(source, index uint64) pieces.Progress {
+		return pieces.Progress{Life: eu, Since: source, Index: index}
+	}
+	for name, c := range map[string]struct {
+		shards [2]token
+		want   bool
+	}{
+		"exactly":             {[2]token{{at(1, 10)}, {at(2, 20)}}, true},
+		"beyond":              {[2]token{{at(1, 11)}, {at(1, 10), at(2, 21)}}, true},
+		"one shard lags":      {[2]token{{at(1, 10)}, {at(2, 19)}}, false},
+		"one source lags":     {[2]token{{at(1, 10)}, {at(1, 9), at(2, 20)}}, false},
+		"no progress yet":     {[2]token{{at(1, 10)}, nil}, false},
+		"slots have migrated": {[2]token{{at(1, 10)}, {at(3, 99)}}, false},
+	} {
+		r := newNode(t, membershipOf(us), &fakeServer{answer: func(shard int, _ *pieces.Question, a *pieces.Answer) {
+			a.Progress = c.shards[shard]
+		}})
+		if got, err := r.await(t.Context(), token{at(1, 10), at(2, 20)}, 0); got != c.want || err != nil {
+			t.Errorf("%s: got %t (error: %v)", name, got, err)
+		}
+	}
+}
+
+func TestTokenOfRestoredRegionFails(t *testing.T) {
+	s := membershipOf(us)
+	s.Member(eu).Life = stamp.LifeOf(eu.Region(), 2)
+	if has, err := newNode(t, s, &fakeServer{}).await(t.Context(), token{{Life: eu}}, 0); has || err == nil {
+		t.Errorf("got %t (error: %v), want an error", has, err)
 	}
 }
