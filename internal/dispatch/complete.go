@@ -17,7 +17,7 @@ type Target struct {
 	// Shards returns a router that can retry one operation on any shard.
 	Shards func() Shards
 	// Resend, if set, makes one attempt to run the skipped operations from index i on together. It
-	// receives the replies from i on, and returns them with those of the attempt.
+	// receives the replies from i on, and returns them with those of the attempt, or nil if it made none.
 	Resend func(i int, replies []byte) []byte
 	// Refusal returns the error reply for an operation whose attempt has failed.
 	Refusal func(*fsm.Op, error) string
@@ -61,7 +61,7 @@ func (t *Target) pending(op fsm.Op) bool {
 	return op.Result.Wants != nil || t.Shards != nil && op.Result.Retryable()
 }
 
-// maxResends limits the calls of Target.Resend for a batch. Each follows a successful retry, which
+// maxResends limits the attempts of Target.Resend for a batch. Each follows a successful retry, which
 // shows that the slot map is current, so one is usually enough.
 const maxResends = 4
 
@@ -80,13 +80,15 @@ func Complete(u *fsm.Unit, mark int, t Target) (cut bool) {
 			u.Reply.Relay(reply)
 			continue
 		}
-		errors := u.Reply.Errors
-		if Retry(u, i, reply, t); i+1 < len(ops) && u.CanEndAfter(i) {
+		answered := Retry(u, i, reply, t)
+		if i+1 < len(ops) && u.CanEndAfter(i) {
 			u.Ran = i + 1
 			return true
 		}
-		if t.Resend != nil && u.Reply.Errors == errors && resends < maxResends {
-			rest, resends = t.Resend(i+1, rest), resends+1
+		if t.Resend != nil && answered && resends < maxResends {
+			if replies := t.Resend(i+1, rest); replies != nil {
+				rest, resends = replies, resends+1
+			}
 		}
 	}
 	return false

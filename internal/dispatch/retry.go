@@ -36,8 +36,8 @@ type errorReply string
 func (e errorReply) Error() string { return string(e) }
 
 // Retry completes operation i of u, whose last attempt had the given reply. It appends the final reply
-// to u.Reply, unless the operation blocks.
-func Retry(u *fsm.Unit, i int, reply []byte, target Target) {
+// to u.Reply, unless the operation blocks. It reports whether that reply came from a shard.
+func Retry(u *fsm.Unit, i int, reply []byte, target Target) bool {
 	t := task{batch: u, op: &u.Ops[i], blocks: u.Waiter != nil && i == len(u.Ops)-1,
 		reply: reply, errors: 1, run: target.Run, across: target.Across, budget: u.Budget.OrNew()}
 	if target.Shards != nil {
@@ -54,6 +54,7 @@ func Retry(u *fsm.Unit, i int, reply []byte, target Target) {
 		u.Reply.Errors += t.errors
 		u.Reply.Raw(t.reply)
 	}
+	return err == nil && !t.op.Result.Retryable()
 }
 
 // loop returns nil when the last reply is final.

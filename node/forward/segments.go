@@ -141,7 +141,7 @@ func (s *Shards) resend(u *fsm.Unit, from int, encoded []byte, do func(*Group, *
 		part.Ops, indexes, shards = append(part.Ops, *op), append(indexes, i), append(shards, at)
 	}
 	if len(indexes) < 2 {
-		return encoded
+		return nil
 	}
 	part.Reply = portionReply(u.Reply)
 	part.ClearResults()

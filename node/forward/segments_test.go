@@ -169,5 +169,10 @@ func TestSkippedCommandsShareCommits(t *testing.T) {
 		if runPipeline(t, s, handover, strings.Join(commands, ";"), strings.Join(want, " ")); calls > 5 {
 			t.Errorf("the shard was called %d times", calls)
 		}
+		calls = 0
+		runPipeline(t, s, handover, strings.Repeat("LSET d 0 x; ", 50)+"INCR c", strings.Repeat("-ERR no such key ", 50)+":1")
+		if calls > 5 {
+			t.Errorf("with error replies, the shard was called %d times", calls)
+		}
 	})
 }
