@@ -58,7 +58,7 @@ type bases struct {
 	marking sync.Mutex // held while the marker file is written or deleted
 
 	mu       sync.Mutex
-	known    bool         // the leader has listed the archive and chosen its first entry
+	known    bool         // the leader has claimed the archive and chosen its first entry
 	marked   bool         // the marker file may exist: see markName
 	needed   bool         // the newest entries cannot be restored without a new base
 	breaks   uint64       // counts the times that a base became needed
@@ -198,7 +198,7 @@ func (b *bases) run(ctx context.Context, failed func(error)) {
 		if err == nil {
 			err = b.unmark(ctx)
 		}
-		if err == nil && (due || time.Since(expired) > expireEvery) {
+		if err == nil && b.mayExpire() && (due || time.Since(expired) > expireEvery) {
 			expired = time.Now()
 			err = b.expire(ctx)
 		}

@@ -19,15 +19,17 @@ const (
 	partialFileAge = 24 * time.Hour
 )
 
-// expire deletes the files that no restore point in the retention period needs. It does nothing
-// while the shard lacks a base.
-func (b *bases) expire(ctx context.Context) error {
+// mayExpire reports whether there is a retention period, the archive is known to belong to this
+// server, and the shard has a base.
+func (b *bases) mayExpire() bool {
 	b.mu.Lock()
-	needed := b.needed
-	b.mu.Unlock()
-	if b.t.Keep <= 0 || needed {
-		return nil
-	}
+	defer b.mu.Unlock()
+	return b.t.Keep > 0 && b.known && !b.needed
+}
+
+// expire deletes the files that no restore point in the retention period needs. The caller checks
+// mayExpire first.
+func (b *bases) expire(ctx context.Context) error {
 	files, err := b.t.Place.List(ctx)
 	if err != nil {
 		return err

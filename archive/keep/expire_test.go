@@ -1,9 +1,15 @@
 package keep
 
 import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/quorate/quorate/archive"
 	"github.com/quorate/quorate/tool/backup/place"
@@ -56,4 +62,46 @@ func TestDeserted(t *testing.T) {
 	if got := removedShardFiles(func(group uint32) bool { return group == 1 }, files, now.AddDate(0, 0, -7)); !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
+}
+
+// TestExpiryNeedsClaim checks that another server's files never expire, and that a server's own
+// files expire as soon as it has claimed the archive.
+func TestExpiryNeedsClaim(t *testing.T) {
+	dir, r := t.TempDir(), &replica{history: &history{}}
+	r.add(1, 2)
+	target := &Target{Place: at(t, dir), Keep: time.Hour}
+	server := Server{About: archive.About{Server: "owner"}}
+	if err := claim(t.Context(), target.Place, nil, server); err != nil {
+		t.Fatal(err)
+	}
+	add := func(kind archive.Kind, index uint64, age time.Duration) string {
+		path := filepath.Join(dir, archive.File{Kind: kind, Group: 3, Index: index, Node: "a", Term: 1}.Name())
+		if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Chtimes(path, time.Time{}, time.Now().Add(-age))); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	oldest := add(archive.Base, 1, 9*time.Hour)
+	add(archive.Base, 2, 8*time.Hour)
+	add(archive.Log, 1, 0)
+	l := &leader{o: &Options{Server: func() (Server, bool) { return server, true }}, t: target, g: r, term: 2,
+		bases: bases{t: target, g: r, exists: func(uint32) bool { return true }, log: hclog.NewNullLogger(), poll: time.Millisecond}}
+	server.Server = "another"
+	if err := l.begin(t.Context()); !errors.Is(err, ErrForeign) {
+		t.Fatalf("got %v, want ErrForeign", err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	l.bases.run(ctx, func(err error) {
+		_, gone := os.Stat(oldest)
+		owns := server.Server == "owner"
+		if err != nil || (gone != nil) != owns {
+			t.Fatalf("server %q: error %v, oldest base deleted: %v", server.Server, err, gone != nil)
+		}
+		if server.Server = "owner"; owns {
+			cancel()
+		} else if err := l.begin(ctx); err != nil {
+			t.Fatal(err)
+		}
+	})
 }
