@@ -68,7 +68,7 @@ func (a *Archive) Check(ctx context.Context) (*Report, error) {
 			return nil, err
 		}
 		for _, f := range g.logs { // those whose entries a later leader has repeated
-			if !f.whole && a.excluded[f.name] == nil {
+			if (f.read || !f.whole) && a.excluded[f.name] == nil {
 				points, err := a.pointsOf(ctx, f)
 				if err == nil {
 					a.extendSpans(g, &of, points)

@@ -251,7 +251,11 @@ func (a *Archive) scanAround(ctx context.Context, m *Moment, ms int64) (steps ma
 		if err != nil {
 			return nil, nil, err
 		}
-		from[g.id] = min(s.index, at[g.id].index)
+		kept, err := a.lastKept(ctx, g, s, m.terms[g.id])
+		if err != nil {
+			return nil, nil, err
+		}
+		from[g.id] = min(kept, at[g.id].index)
 		if err := a.scanShard(ctx, g, m, ms, at[g.id], from, steps); err != nil {
 			return nil, nil, err
 		}

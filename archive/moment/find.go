@@ -18,15 +18,19 @@ import (
 // Text formats a time in Unix ms for display.
 func Text(at int64) string { return time.UnixMilli(at).UTC().Format("2006-01-02 15:04:05.000 UTC") }
 
-// pointsOf returns the restore points in a log file, and caches them.
+// pointsOf returns the restore points in a log file, and caches them with its entries' terms.
 func (a *Archive) pointsOf(ctx context.Context, f *file) ([]restorePoint, error) {
 	if f.read {
 		return f.points, nil
 	}
-	f.points = nil
+	f.points, f.terms = nil, nil
 	_, err := a.records(ctx, f, func(r archive.Record) error {
 		if r.At != 0 {
 			f.points = append(f.points, restorePoint{r.At, r.Index, f.Term, f.Index, f.header})
+		} else if n := len(f.terms); n > 0 && f.terms[n-1].term == r.Term {
+			f.terms[n-1].last = r.Index
+		} else {
+			f.terms = append(f.terms, termRun{r.Term, r.Index, r.Index})
 		}
 		return nil
 	})

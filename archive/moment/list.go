@@ -29,7 +29,11 @@ func (a *Archive) Each(ctx context.Context, id uint32, p Part, visit func(r arch
 			return err
 		}
 		if found {
-			first = max(first, s.index+1)
+			kept, err := a.lastKept(ctx, g, s, endless)
+			if err != nil {
+				return err
+			}
+			first = max(first, kept+1)
 		}
 	}
 	a.o.Progress.Begin(fmt.Sprintf("shard %d", id), 0)

@@ -81,6 +81,7 @@ type file struct {
 	whole  bool            // it was read to its end
 
 	points []restorePoint // complete only if read is set
+	terms  []termRun      // likewise
 	read   bool
 	first  int64 // time of the first restore point; 0: not read yet, -1: none
 }

@@ -69,23 +69,33 @@ func (a *Archive) causes(g *group) string {
 // before a later file. A record's data is valid until visit returns.
 //
 // Whenever walk needs another file, it prefers that of the newest leader up to term, because a
-// server that has lost its last writes reuses their indexes. It then reads that file to its end.
+// server that has lost its last writes reuses their indexes. It omits the records that a leader up
+// to term has replaced, and ends where only a leader that lost the visited entries continues.
 func (a *Archive) walk(ctx context.Context, g *group, from, term uint64, visit func(r archive.Record) error) error {
 	next, before := from, int64(0)
 	read := map[*file]bool{}
+	var own *file // the last file read of the leader in term
 	for {
 		f := a.pick(g, next, term, read)
 		if f == nil {
-			for _, f := range g.logs {
-				if f.Index > next && a.excluded[f.name] == nil {
-					return a.gap(g, next, f.Index-1, before)
-				}
+			return a.gapAt(ctx, g, next, term, before)
+		}
+		if f.Term == term {
+			own = f
+		} else if f.Term > term && own != nil {
+			if replaced, err := a.replacedFrom(ctx, g, own, f.Term); err != nil || replaced < next {
+				return err
 			}
-			return nil
+		}
+		replaced, err := a.replacedFrom(ctx, g, f, term)
+		if err != nil {
+			return err
 		}
 		read[f] = true
 		enough, err := a.records(ctx, f, func(r archive.Record) error {
 			switch {
+			case r.Index >= replaced:
+				return nil
 			case r.At != 0:
 				if r.Index < next {
 					before = max(before, r.At)
@@ -103,6 +113,21 @@ func (a *Archive) walk(ctx context.Context, g *group, from, term uint64, visit f
 			return err
 		}
 	}
+}
+
+// gapAt returns a *Gap if the log resumes after the missing entry next, or nil if it ends there.
+func (a *Archive) gapAt(ctx context.Context, g *group, next, term uint64, before int64) error {
+	for _, f := range g.logs {
+		if f.Index <= next || a.excluded[f.name] != nil {
+			continue
+		}
+		if replaced, err := a.replacedFrom(ctx, g, f, term); err != nil {
+			return err
+		} else if replaced > f.Index {
+			return a.gap(g, next, f.Index-1, before)
+		}
+	}
+	return nil
 }
 
 // pick returns an unread file that may contain the entry index, or nil. It prefers the newest

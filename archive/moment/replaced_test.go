@@ -1,0 +1,90 @@
+package moment
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/quorate/quorate/archive"
+	"github.com/quorate/quorate/fsm"
+)
+
+// crashed is the time of the last restore point of term 1. Term 2 begins a second later.
+const crashed = 1_800_000_000_100
+
+// logUpTo returns a shard's entries, each followed by a restore point, and the list that they
+// build. The entries after kept are of term 2.
+func logUpTo(t *testing.T, kept, last uint64) (records []archive.Record, list []int) {
+	g := &member{w: newWorld(t, 1), id: 1, machine: fsm.New(fsm.Options{Databases: 1})}
+	var all fsm.SlotSet
+	all.Add(0, 16383)
+	for i := uint64(1); i <= last; i++ {
+		term, number := uint64(1), int(i)
+		if i > kept {
+			term, number = 2, number+1020
+		}
+		if g.w.now = crashed - 100 + int64(number); i == 1 {
+			g.run(fsm.Own(&all, 1)...)
+		} else {
+			g.run(push("list", number))
+			list = append(list, number)
+		}
+		records = append(records, archive.Record{Index: i, Term: term, Data: g.records[i-1].Data}, archive.Record{At: g.w.now, Index: i})
+	}
+	return records, list
+}
+
+// testReplaced checks archives in which term 1 has the entries up to 100, and term 2 has lost those
+// after 80 and continues to last.
+func testReplaced(t *testing.T, last uint64) {
+	old, before := logUpTo(t, 100, 100)
+	now, after := logUpTo(t, 80, last)
+	for name, starts := range map[string][2][]uint64{ // the first entry of each file, by term
+		"term 2 starts at the loss":     {{1}, {81}},
+		"term 2 repeats the file":       {{1}, {1}},
+		"term 2 starts before the loss": {{1}, {61, 71, 83}},
+		"a whole file is lost":          {{1, 91}, {81}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, files := &world{t: t}, memory{archive.AboutName: []byte(`{"format":1}`)}
+			for i, records := range [][]archive.Record{old, now} {
+				for _, first := range slices.Backward(starts[i]) {
+					f := archive.File{Kind: archive.Log, Group: 1, Index: first, Node: "a", Term: uint64(i + 1)}
+					files[f.Name()], records = w.file(records[2*(first-1):]), records[:2*(first-1)]
+				}
+			}
+			for at, want := range map[int64][]int{0: after, crashed: before, crashed + 500: before} {
+				a := open(t, files)
+				m, err := a.Find(t.Context(), Wish{At: at})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if got, err := lists(a, m); err != nil || !slices.Equal(got["list"], want) {
+					t.Errorf("at %d: got %v, %v, want %v", at, got, err, want)
+				}
+			}
+			var terms []uint64
+			note := func(r archive.Record) error {
+				if r.At == 0 {
+					terms = append(terms, r.Term)
+				}
+				return nil
+			}
+			err := open(t, files).Each(t.Context(), 1, Part{Since: crashed}, note)
+			if err != nil || !slices.Equal(terms, slices.Repeat([]uint64{2}, int(last-80))) {
+				t.Errorf("the entries since the crash have the terms %v: %v", terms, err)
+			}
+			terms = nil
+			a := open(t, files)
+			if err := a.walk(t.Context(), a.groups[0], 1, 1, note); err != nil || slices.Contains(terms, 2) {
+				t.Errorf("the log of term 1 has the terms %v: %v", terms, err)
+			}
+			r, err := open(t, files).Check(t.Context())
+			if err != nil || len(r.Problems) > 0 || len(r.Groups[0].Gaps) > 0 || r.Groups[0].Last != last ||
+				!slices.Equal(r.Spans, []Span{{old[1].At, now[len(now)-1].At}}) {
+				t.Errorf("Check returns %+v, %v", r, err)
+			}
+		})
+	}
+}
+
+func TestReplacedByLongerLog(t *testing.T) { testReplaced(t, 120) }
