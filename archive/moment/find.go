@@ -72,7 +72,7 @@ func (a *Archive) at(ctx context.Context, g *group, when int64) (best restorePoi
 	err = retry(func() error {
 		best, found = restorePoint{}, false
 		// A new leader's commit index may briefly lag behind its predecessor's, so take the higher
-		// index of the last two leaders.
+		// index of the last two leaders, unless the new leader has begun to reuse lost indexes.
 		looked := 0
 		for _, files := range g.writers {
 			s, ok, err := a.atWriter(ctx, files, when)
@@ -82,8 +82,14 @@ func (a *Archive) at(ctx context.Context, g *group, when int64) (best restorePoi
 			if !ok {
 				continue
 			}
-			if !found || s.index > best.index || s.index == best.index && s.at > best.at {
+			if !found {
 				best, found = s, true
+			} else if s.index > best.index || s.index == best.index && s.at > best.at {
+				if kept, err := a.lastKept(ctx, g, s, best.term); err != nil {
+					return err
+				} else if best.index <= kept {
+					best = s
+				}
 			}
 			if looked++; looked == 2 {
 				break

@@ -52,7 +52,7 @@ func testReplaced(t *testing.T, last uint64) {
 					files[f.Name()], records = w.file(records[2*(first-1):]), records[:2*(first-1)]
 				}
 			}
-			for at, want := range map[int64][]int{0: after, crashed: before, crashed + 500: before} {
+			for at, want := range map[int64][]int{0: after, crashed: before, crashed + 500: before, crashed + 1002: after[:81]} {
 				a := open(t, files)
 				m, err := a.Find(t.Context(), Wish{At: at})
 				if err != nil {
@@ -88,3 +88,5 @@ func testReplaced(t *testing.T, last uint64) {
 }
 
 func TestReplacedByLongerLog(t *testing.T) { testReplaced(t, 120) }
+
+func TestReplacedByShorterLog(t *testing.T) { testReplaced(t, 85) }
