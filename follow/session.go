@@ -142,6 +142,7 @@ const retryCommit = 20 * time.Millisecond
 // while this node is the primary, which is safe because the entry applies only at the position
 // s.at. It returns the replies, or nil if the entry was applied but they were lost.
 func (s *session) commit(ctx context.Context, next fsm.Following, ops []fsm.Op) ([]byte, error) {
+	refused, earlier := false, "" // earlier is the status error that a refusal has overwritten.
 	for {
 		reply := &resp.Writer{Proto: 2}
 		err := s.g.Propose(&fsm.Unit{Ops: []fsm.Op{fsm.Streamed(&s.at, &next, ops)}, Reply: reply})
@@ -173,11 +174,21 @@ func (s *session) commit(ctx context.Context, next fsm.Following, ops []fsm.Op) 
 				return nil, err
 			}
 			text := err.Error()
-			s.f.update(func(st *Status) { st.Error = text })
-			time.Sleep(retryCommit)
+			s.f.update(func(st *Status) {
+				if !refused {
+					refused, earlier = true, st.Error
+				}
+				st.Error = text
+			})
+			if !retry.Sleep(ctx, retryCommit) {
+				return nil, errEnded
+			}
 			continue
 		default:
 			return nil, err
+		}
+		if refused {
+			s.f.update(func(st *Status) { st.Error = earlier })
 		}
 		next.Host, next.Port, next.Step = s.at.Host, s.at.Port, s.at.Step+1
 		s.at = next
