@@ -3,6 +3,8 @@ package follow
 import (
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -11,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/quorate/quorate/fsm"
+	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/test/poll"
@@ -88,5 +91,28 @@ func TestCommitOnFullDisk(t *testing.T) {
 	cancel()
 	if err := commit(ctx); !errors.Is(err, errEnded) {
 		t.Errorf("a canceled commit returns %v after %d attempts", err, attempts)
+	}
+}
+
+// TestLoadWithLostReplies checks that a load does not assume the success of a chunk whose entry was
+// applied without the session seeing its replies.
+func TestLoadWithLostReplies(t *testing.T) {
+	f := &file{path: filepath.Join(t.TempDir(), "rdb")}
+	const keysAB = "REDIS0009\xfe\x00\x00\x01a\x01v\x00\x01b\x01v\xff\x00\x00\x00\x00\x00\x00\x00\x00"
+	must(t, os.WriteFile(f.path, []byte(keysAB), 0o600))
+	proposals := 0
+	s := openSession(t, nil, func(s *session) {
+		if proposals++; proposals == 1 { // Apply the chunk's entry as if the key b had failed.
+			at := s.g.Startup.Following()
+			next := *at
+			next.Loaded = 2
+			must(t, s.g.Propose(&fsm.Unit{Ops: []fsm.Op{fsm.Streamed(at, &next, []fsm.Op{s.builtinOp("SET", "a", "v")})}}))
+		}
+	})
+	must(t, s.load(t.Context(), f, s.at))
+	u := &fsm.Unit{Ops: []fsm.Op{{Cmd: fsm.CommandOf("DBSIZE"), Args: [][]byte{[]byte("DBSIZE")}, Slot: -1}}, Reply: &resp.Writer{Proto: 2}}
+	must(t, s.g.Do(u))
+	if got := string(u.Reply.Buf); got != ":2\r\n" {
+		t.Errorf("DBSIZE replies %q after a load of 2 keys", got)
 	}
 }

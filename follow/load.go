@@ -3,6 +3,7 @@ package follow
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -54,9 +55,7 @@ func (s *session) load(ctx context.Context, f *file, position fsm.Following) err
 			continue // Drain the channel until the reader has stopped.
 		}
 		next.Loaded += c.keys
-		if replies, err = s.commit(ctx, next, c.ops); err == nil {
-			err = firstError(replies)
-		}
+		err = s.commitChunk(ctx, next, c)
 	}
 	if cerr := <-failed; err == nil {
 		err = cerr
@@ -74,6 +73,25 @@ func (s *session) load(ctx context.Context, f *file, position fsm.Following) err
 		s.f.log.Info("Done loading RDB", "keys", f.keys, "took", time.Since(began).Round(time.Millisecond))
 	}
 	return err
+}
+
+// commitChunk commits a chunk, and returns the first error of its commands. If their replies were
+// lost, it runs them again, and replaces the keys that they have already restored.
+func (s *session) commitChunk(ctx context.Context, next fsm.Following, c chunk) error {
+	replies, err := s.commit(ctx, next, c.ops)
+	for err == nil && replies == nil {
+		ops := slices.Clone(c.ops)
+		for i, op := range ops {
+			if op.Cmd.Name == "RESTORE" {
+				ops[i].Args = append(slices.Clip(op.Args), []byte("REPLACE"))
+			}
+		}
+		replies, err = s.commit(ctx, next, ops)
+	}
+	if err != nil {
+		return err
+	}
+	return firstError(replies)
 }
 
 // builtinOp returns the operation for a command that is known to exist on this server.
