@@ -16,12 +16,24 @@ import (
 // maxKeyFileSize is the size limit of a key file, in bytes.
 const maxKeyFileSize = 1 << 20
 
+var errSecret = errors.New("a private key was given in place of a recipient or file name: " +
+	"to encrypt, use its public key; to decrypt, name the file that contains it")
+
+// hasSecret reports whether text contains a private key, which errors must not quote. The key need
+// not be at the start, because callers may prepend a directory.
+func hasSecret(text string) bool {
+	return strings.Contains(text, "AGE-SECRET-KEY-") || strings.Contains(text, "PRIVATE KEY-----")
+}
+
 // Recipients parses public keys. Each text is either a recipient, such as age1..., or the path of a
 // file with one recipient per line. It returns nil for no texts.
 func Recipients(texts ...string) (all []age.Recipient, err error) {
 	for _, text := range texts {
 		if isRecipient(text) {
 			r, err := parseRecipient(text)
+			if err != nil && hasSecret(text) {
+				return nil, errSecret
+			}
 			if err != nil {
 				return nil, fmt.Errorf("recipient %.80q: %w", text, err)
 			}
@@ -122,6 +134,9 @@ func parseIdentities(text []byte) ([]age.Identity, error) {
 // read returns the content of a key file, or an error if it exceeds maxKeyFileSize.
 func read(path string) ([]byte, error) {
 	f, err := os.Open(path)
+	if err != nil && hasSecret(path) {
+		return nil, errSecret
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -115,3 +115,19 @@ func TestBadKeys(t *testing.T) {
 		t.Error("nobody is somebody")
 	}
 }
+
+// TestSecretAsArgument checks that errors do not quote a private key that was given by mistake.
+func TestSecretAsArgument(t *testing.T) {
+	id := identity(t)
+	secret := id.String()
+	for i, text := range []string{secret, "data/" + secret, id.Recipient().String() + "\n" + secret, "-----BEGIN OPENSSH PRIVATE KEY-----\n" + secret[16:]} {
+		_, recipients := Recipients(text)
+		_, identities := Identities(text)
+		_, fingerprint := Fingerprint("data/" + text)
+		for _, err := range []error{recipients, identities, fingerprint} {
+			if err == nil || strings.Contains(err.Error(), secret[16:30]) {
+				t.Errorf("case %d: %v", i, err)
+			}
+		}
+	}
+}
