@@ -131,7 +131,7 @@ func expiredFiles(group uint32, files []place.File, since time.Time) (names []st
 		case !ok:
 			if inner, _, partial := strings.Cut(strings.TrimPrefix(f.Name, "."), ".partial-"); partial {
 				of, ok := described(inner)
-				if ok && of.Group == group && old(place.File{Changed: f.Changed.Add(partialFileAge)}) {
+				if ok && of.Group == group && old(f) && since.Sub(f.Changed) > partialFileAge {
 					names = append(names, f.Name)
 				}
 			}

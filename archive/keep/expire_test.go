@@ -105,3 +105,10 @@ func TestExpiryNeedsClaim(t *testing.T) {
 		}
 	})
 }
+
+func TestPartialFileOfUnknownAge(t *testing.T) {
+	name := "." + archive.File{Kind: archive.Base, Group: 1, Index: 1, Node: "a", Term: 1}.Name() + ".partial-1"
+	if got := expiredFiles(1, []place.File{{Name: name}}, time.Now()); len(got) > 0 {
+		t.Errorf("a file without a modification time has expired: %q", got)
+	}
+}
