@@ -243,7 +243,8 @@ func (b *book) answeredAt(ids []string) map[string][]string {
 	return found
 }
 
-// looked records where nodes responded, and drops the entries of nodes that are no longer members.
+// looked records where nodes responded, and drops the addresses of nodes that are no longer
+// members. It keeps all non-empty hints.
 func (b *book) looked(at map[string][]string, members map[string][]string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

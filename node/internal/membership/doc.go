@@ -1,10 +1,11 @@
 // Package membership manages how nodes join and leave a cluster.
 //
 // [Bootstrap] forms a new cluster and admits nodes. [Join] moves a running node into another
-// cluster, for CLUSTER MEET and REPLICAOF. [Removal] drains and removes nodes. [Replacement] lets a
-// node with a new disk take the place of its predecessor. [Replication] presents a plain-mode
-// cluster as a primary with replicas. [Addresses] discovers where the members are, and
-// [LinkSecurity] manages the credentials with which they authenticate.
+// cluster, for CLUSTER MEET and REPLICAOF. [Departures] moves the nodes of an empty cluster during
+// a merge. [Removal] drains and removes nodes. [Replacement] lets a node with a new disk take the
+// place of its predecessor. [Replication] presents a plain-mode cluster as a primary with replicas.
+// [Addresses] discovers where the members are, and [LinkSecurity] manages the credentials with
+// which they authenticate.
 //
 // The package prevents two clusters from serving the same clients. A new node at a missing member's
 // address joins before it serves, and nodes of a superseded cluster stop serving. A node that has

@@ -79,8 +79,9 @@ func (r *Replication) goAlone(ctx context.Context, entrusted bool) error {
 	return nil
 }
 
-// notSynced explains why a replica that has not caught up since it started cannot be promoted. After
-// a restart it has not applied its logs, because only a primary can say which entries are committed.
+// notSynced explains why a replica that has not caught up since it started cannot be promoted.
+// After a restart it has not applied its logs, because only a primary can say which entries are
+// committed.
 func (r *Replication) notSynced() error {
 	if _, err := os.Stat(filepath.Join(r.n.Options.Dir, datadir.ReplacedDir)); err == nil {
 		return fmt.Errorf("this server has never completed a sync with the primary. Its previous data is kept in %s until it does", datadir.ReplacedDir)

@@ -116,8 +116,9 @@ func (j *Join) enroll(ctx context.Context, to Invitation, self slots.Node, bring
 	return nil
 }
 
-// identityIn returns the node's identity in the cluster that has enrolled it. Its feature level must not
-// exceed the cluster's, or it would write entries that other members cannot apply. The slot map raises it.
+// identityIn returns the node's identity in the cluster that has enrolled it. Its feature level
+// must not exceed the cluster's, or it would write entries that other members cannot apply. The
+// slot map raises it.
 func (j *Join) identityIn(mode, id, cluster string) *datadir.Identity {
 	next := j.n.NewIdentity(mode, id, cluster)
 	next.Version = min(next.Version, rules.OrFirst(rules.Level(j.level.Load())))

@@ -225,7 +225,8 @@ func (sec *LinkSecurity) forgetSecrets() {
 	}
 }
 
-// forget keeps only the current key and, if none is set, the key for nodes without a secret.
+// forget keeps only the current key and, if the argument none is true, the key that stands for no
+// secret.
 func (p *protection) forget(none bool) (changed bool, err error) {
 	p.changing.Lock()
 	defer p.changing.Unlock()

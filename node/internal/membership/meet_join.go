@@ -21,8 +21,8 @@ import (
 // An empty node joins in two steps. The cluster adds it to the slot map together with its assigned
 // slots, and only then does the node abandon its single-node cluster. Once the request is sent, the
 // cluster may depend on the node even if the response is lost. The node therefore retries until the
-// outcome is certain, and holds back client commands in the meantime. A key written now would
-// prevent the join and leave its slots unserved.
+// outcome is certain, and holds back client commands in the meantime, for about heldFor per
+// attempt. A key written now would prevent the join and leave its slots unserved.
 
 const (
 	joins      = 30 * time.Second // Timeout of a join request.

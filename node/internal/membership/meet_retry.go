@@ -17,14 +17,14 @@ import (
 // therefore replies with the outcome if that is known quickly. Otherwise it replies OK, as Redis
 // always does, and the node keeps trying.
 //
-// A meeting is abandoned if the target is silent for Redis's handshake timeout, which is
-// cluster-node-timeout or ten seconds, whichever is less. It is abandoned after goesOn in any case.
-// The reason is logged.
+// A meeting is abandoned if the target is silent for cluster-node-timeout, as in Redis, but not
+// before ten seconds have passed. If the target responds, the limit is goesOn. The reason is
+// logged.
 //
 // A restart forgets a meeting, just as Redis's nodes.conf omits nodes in a handshake, and the
 // operator sees that the nodes are still separate. The exception is a node that has sent its join
 // request. The cluster may already depend on it and its slots, so it persists the join (see
-// meet_resume.go) and never abandons it.
+// meet_resume.go) and retries without a time limit, until it is refused or reset.
 
 const (
 	answersMeet = 2 * time.Second // Longest delay of the reply to CLUSTER MEET.
@@ -199,7 +199,8 @@ const (
 	longestPause = 3 * time.Second
 )
 
-// handshakeTimeout is cluster-node-timeout, from which server/network derives NodeTimeout.
+// handshakeTimeout returns cluster-node-timeout, but at least ten seconds. Package server/network
+// sets NodeTimeout to a fifth of that.
 func (j *Join) handshakeTimeout() time.Duration { return 5 * j.n.Options.NodeTimeout }
 
 // IsJoining reports whether this node is joining another cluster.

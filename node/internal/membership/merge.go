@@ -30,8 +30,9 @@ import (
 // records its departure on disk and resumes it after a crash. If a client writes a key in the
 // meantime, the node that has it stays and logs the reason.
 //
-// Several nodes of a cluster may be in meetings, and must not send each other away. Such a node obeys
-// only one with a smaller ID, and its meetings pause while it is leaving.
+// Several nodes of a cluster may be in meetings, and must not send each other away. A node in a
+// meeting departs only at the request of a node with a smaller ID, and its meetings pause while it
+// is leaving.
 
 // errClusterHasKeys means that a cluster cannot be dissolved.
 var errClusterHasKeys = nodeerr.ErrClusterHasKeys
@@ -142,7 +143,8 @@ func (a *leftAhead) remove(id string) {
 	delete(a.nodes, id)
 }
 
-// forget clears the list of nodes to wait for. It is called when a meeting ends.
+// forget clears the list of nodes to wait for. It is called when they have all left, when a meeting
+// fails, and when the last meeting ends.
 func (a *leftAhead) forget() {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -36,7 +36,8 @@ type reclaimed struct {
 // successorLimit is how long a stopping primary waits for its replica to catch up.
 const successorLimit = 3 * time.Second
 
-// lastEntry returns the position of the first shard's last log entry, or zero if unknown.
+// lastEntry returns the position of the first shard's last log entry, or zero if that is unknown or
+// the node does not use the shared log.
 func (r *Replication) lastEntry() (at datadir.Entrustment) {
 	w := r.replicas.SharedLog()
 	if w == nil {

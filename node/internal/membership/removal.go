@@ -108,7 +108,7 @@ func (rm *Removal) ReleasedGroups(m *slots.Map) map[uint32]bool {
 }
 
 // letsGo reports whether a shard no longer needs the local replica. That is always true for a
-// deleted shard.
+// deleted shard and, in plain mode, for the first shard and the control group.
 func (rm *Removal) letsGo(m *slots.Map, group uint32, life int) bool {
 	mg := m.Groups[group]
 	if rm.n.IsFirstShard(group) || group == core.ControlGroup && !rm.n.ClusterMode() || mg == nil && m.Cluster != "" {

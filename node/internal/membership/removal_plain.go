@@ -22,7 +22,8 @@ import (
 // from the map. Each acts on the current state, so the removal survives any failure.
 //
 // A node that was removed while it was down learns that from its peers and rejoins as a new node.
-// They have all acknowledged writes, because a majority of its own configuration removed its vote.
+// Its peers hold every acknowledged write, because a majority of its own configuration removed its
+// vote.
 
 var (
 	// ErrNodeThere means that a node cannot be removed because it is reachable.
@@ -32,7 +33,7 @@ var (
 )
 
 // RemoveMember permanently removes a plain-mode member that is down, or this node if it is a
-// witness. The removal may continue after an error.
+// Sentinel. The removal may continue after an error.
 func (rm *Removal) RemoveMember(ctx context.Context, id string) error {
 	m := rm.n.Map()
 	node := m.Nodes[id]

@@ -144,7 +144,8 @@ func (r *Replacement) takeRole(p probeTarget) {
 }
 
 // yieldToProbe abandons this node's own cluster and joins the probing one. If the node has keys, it
-// stops serving instead.
+// stops serving instead. At an address that a member has left, an empty node only gives up its
+// slots, and a node with keys is unaffected.
 func (r *Replacement) yieldToProbe(call probeRequest) {
 	v := &r.probes
 	if !v.yielding.CompareAndSwap(false, true) {

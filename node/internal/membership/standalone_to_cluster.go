@@ -13,9 +13,9 @@ import (
 )
 
 // A standalone node has no peer port. When the first other node introduces itself on the client
-// port (see Introduce in package follow), the node opens the peer port and creates a single-node
-// cluster around its existing shard. The shard keeps serving, because it was started with cluster
-// timeouts and a transport that can be connected later (core.LateLink).
+// port (see package follow), the node opens the peer port and creates a single-node cluster around
+// its existing shard. The shard keeps serving, because it was started with cluster timeouts and a
+// transport that can be connected later (core.LateLink).
 //
 // From then on, the identity decides whether the node is clustered, not the configuration.
 
@@ -26,8 +26,8 @@ type JoinRequest struct {
 	Witness bool        // See slots.Node.
 }
 
-// growing limits the time for a standalone node to become clustered, which opens a port and a few
-// files.
+// growing limits how long Admit waits for the cluster to form. It does not interrupt the opening of
+// the peer port and the files.
 const growing = 5 * time.Second
 
 // Admit makes this node clustered if necessary, and returns its peer port and cluster ID. The new
