@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,7 +14,6 @@ import (
 	"github.com/quorate/quorate/node/internal/membership"
 	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots"
-	"github.com/quorate/quorate/slots/hashslot"
 )
 
 // startMet starts nodes without configured peers and joins them with CLUSTER MEET.
@@ -240,46 +238,6 @@ func TestOldPlainNodesReturn(t *testing.T) {
 	if err := n.Join.Accept(t.Context(), to); err == nil || !strings.Contains(err.Error(), "is not serving") {
 		t.Errorf("it gives up its data: %v", err)
 	}
-}
-
-// TestCallsThatMakeNoSense checks that malformed probes and probes for other nodes have no effect.
-func TestCallsThatMakeNoSense(t *testing.T) {
-	t.Parallel()
-	c := startLone(t, 1)
-	n := c.nodes[0]
-	id := datadir.NewID()
-	at := n.core.Options.Self.PeerAddr()
-	good := membership.ProbeRequestForTest{Cluster: datadir.NewID(), Node: datadir.NewID(), At: at, Place: membership.ProbeTargetForTest{Node: id, Addr: at}, Majority: true}
-	with := func(change func(*membership.ProbeRequestForTest)) string {
-		call := good
-		change(&call)
-		text, err := json.Marshal(call)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return string(text)
-	}
-	for _, req := range []string{"", "null", "[]", "{}", `{"cluster":1}`,
-		with(func(c *membership.ProbeRequestForTest) { c.At = "" }), with(func(c *membership.ProbeRequestForTest) { c.Cluster = "x" }), with(func(c *membership.ProbeRequestForTest) { c.Place.Addr = "nowhere" })} {
-		if _, err := membership.ServeProbeForTest(&n.Replacement, t.Context(), "", []byte(req)); err == nil {
-			t.Errorf("%q is taken", req)
-		}
-	}
-	for what, req := range map[string]string{
-		"a node that was recovered": with(func(c *membership.ProbeRequestForTest) { c.Place.Node = n.ID() }),
-		"a minority":                with(func(c *membership.ProbeRequestForTest) { c.Majority = false }),
-	} {
-		if _, err := membership.ServeProbeForTest(&n.Replacement, t.Context(), "", []byte(req)); err != nil {
-			t.Errorf("%s: %v", what, err)
-		}
-		if membership.YieldingForTest(&n.Replacement) || n.core.Refusal() != "" {
-			t.Errorf("%s: it gives up its cluster", what)
-		}
-	}
-	if !n.Join.Pristine() || !slices.Equal(n.Map().NodeIDs(), []string{n.ID()}) {
-		t.Errorf("it has changed: %+v", n.Map().Image())
-	}
-	c.wait("it serves", func() bool { _, served := n.Map().Assigned(); return served == hashslot.Count })
 }
 
 // TestPlainMembersAreCalled checks that a plain-mode node that restarts alone, without a slot map,

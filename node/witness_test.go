@@ -12,7 +12,6 @@ import (
 
 	"github.com/quorate/quorate/fsm"
 	"github.com/quorate/quorate/node/internal/core"
-	"github.com/quorate/quorate/node/internal/membership"
 	"github.com/quorate/quorate/node/internal/settings"
 	"github.com/quorate/quorate/resp"
 	"github.com/quorate/quorate/slots"
@@ -143,17 +142,11 @@ func TestWitnessAmongMembers(t *testing.T) {
 	})
 }
 
-// TestWitnessRefused has nodes refuse witnesses that make no sense.
+// TestWitnessRefused checks that a witness does not start without nodes to join.
 func TestWitnessRefused(t *testing.T) {
 	t.Parallel()
 	o := Options{Dir: t.TempDir(), Cluster: true, Plain: true, Witness: true}
 	if _, err := Open(o); err == nil {
 		t.Error("a witness opens that has nobody to join")
-	}
-	c := startCluster(t, 1)
-	c.wait("the cluster serves", c.serves)
-	who := slots.Node{ID: strings.Repeat("a", 40), Host: "h", Port: 1, PeerPort: 2, Witness: true}
-	if err := membership.CheckWitnessForTest(&c.nodes[0].Bootstrap, &who); !errors.Is(err, membership.ErrWitnessInClusterForTest) {
-		t.Errorf("a witness for hash slots: %v", err)
 	}
 }

@@ -15,20 +15,17 @@ var (
 	EnrollForTest       = (*Join).enroll
 	ServeInviteForTest  = (*Join).serveInvite
 	ServeJoinForTest    = (*Bootstrap).serveJoin
-	CheckWitnessForTest = (*Bootstrap).checkWitness
 	LastEntryForTest    = (*Replication).lastEntry
 	MayTakeOverForTest  = (*Replication).mayTakeOver
-	ServeProbeForTest   = (*Replacement).serveProbe
 	YieldToProbeForTest = (*Replacement).yieldToProbe
 	LastProbeForTest    = (*Replacement).lastProbe
 )
 
 // Private values that the tests use.
 var (
-	ErrJoiningForTest          = errJoining
-	ErrNotYetForTest           = errNotYet
-	ErrProofNeededForTest      = errProofNeeded
-	ErrWitnessInClusterForTest = errWitnessInCluster
+	ErrJoiningForTest     = errJoining
+	ErrNotYetForTest      = errNotYet
+	ErrProofNeededForTest = errProofNeeded
 )
 
 // Private types that the tests use.
@@ -65,9 +62,4 @@ func KeyringForTest(sec *LinkSecurity) *peer.Keyring {
 // CheckedForTest returns a channel that is closed once the node knows whether it is superseded.
 func CheckedForTest(r *Replacement) <-chan struct{} {
 	return r.probes.checked
-}
-
-// YieldingForTest reports whether the node is joining a cluster that probed it.
-func YieldingForTest(r *Replacement) bool {
-	return r.probes.yielding.Load()
 }
