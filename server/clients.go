@@ -108,7 +108,8 @@ func clientLimits(sizes *sizing) *transport.Limits {
 		l.PubSubSoftSecs.Store(pubsub.SoftSeconds)
 	}
 	sizes.follow(set, "maxclients", "proto-max-bulk-len", "client-query-buffer-limit", "timeout",
-		"tcp-keepalive", "protected-mode", "client-output-buffer-limit", "repl-ping-replica-period")
+		"tcp-keepalive", "protected-mode", "client-output-buffer-limit", "repl-ping-replica-period",
+		"quorate-once-ttl", "quorate-once-memory")
 	return l
 }
 

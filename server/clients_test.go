@@ -35,3 +35,17 @@ func TestRequestMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestOnceLimitsFollowConfig(t *testing.T) {
+	cfg, err := config.Load(config.Invocation{}, nil, config.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := clientLimits(&sizing{cfg: cfg})
+	if err := cfg.Set([]string{"quorate-once-ttl", "7"}, true); err != nil || l.OnceTTL.Load() != 7000 {
+		t.Errorf("the TTL is %d ms: %v", l.OnceTTL.Load(), err)
+	}
+	if err := cfg.Set([]string{"quorate-once-memory", "2mb"}, true); err != nil || l.OnceMemory.Load() != 2<<20 {
+		t.Errorf("the limit is %d bytes: %v", l.OnceMemory.Load(), err)
+	}
+}
