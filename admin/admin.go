@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/follow"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/regions"
+	"github.com/quorate/quorate/security"
 	"github.com/quorate/quorate/transport"
 )
 
@@ -21,6 +22,7 @@ import (
 type Admin struct {
 	Node   *node.Node // nil in a standalone Sentinel
 	Config *config.Config
+	Users  *security.Users // The ACL users, or nil.
 	// Settings puts those of the cluster in force.
 	Settings *ClusterSettings
 	Version  string // of this program

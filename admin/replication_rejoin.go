@@ -26,7 +26,8 @@ func (rp *Replication) Decides() bool {
 // mayBeLostMember reports whether this is an unused server that other machines can reach.
 func (rp *Replication) mayBeLostMember() bool {
 	s := rp.a.Config.Current()
-	return s.ReplicaOf == "" && rp.unused() && !s.LoopbackOnly() && (!s.ProtectedMode || s.RequirePass != "")
+	hasPassword := s.RequirePass != "" || rp.a.Users != nil && !rp.a.Users.Default().Rules().NoPass()
+	return s.ReplicaOf == "" && rp.unused() && !s.LoopbackOnly() && (!s.ProtectedMode || hasPassword)
 }
 
 // Decide applies the replicaof directive, or waits until the deadline for another node's probe.

@@ -143,6 +143,7 @@ func (s *server) buildCommands() (err error) {
 	s.running = &fsm.Running{}
 	s.table = transport.NewTable(adm.Commands()...)
 	s.users = security.NewUsers(transport.SecurityCommands(s.table))
+	adm.Users = s.users
 	if s.names, err = admin.CommandNames(s.table, s.start.RenamedCommands); err != nil {
 		return err
 	}
