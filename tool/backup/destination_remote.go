@@ -35,6 +35,9 @@ type remoteDestination struct {
 	say    func(format string, args ...any)
 	done   bool
 
+	uncertain bool // The manifest may have been stored, even if its upload failed.
+	replaces  bool // That manifest overwrites the one of a previous backup.
+
 	mu    sync.Mutex
 	files map[string]int64 // The sizes of the uploaded files, by name.
 }
@@ -157,6 +160,7 @@ func (e *remoteDestination) Commit() error {
 		err = e.checkUploads()
 	}
 	if err == nil {
+		e.uncertain, e.replaces = !e.single, len(old) > 0
 		err = e.last.Close()
 	}
 	if err != nil {
@@ -198,6 +202,10 @@ func (e *remoteDestination) Abort() error {
 	e.done = true
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(e.ctx), 15*time.Second)
 	defer cancel()
+	if e.mayBeCommitted(ctx) {
+		e.say("warning: the files of the new backup were kept in %s, because its manifest may have been stored", e.place.Path(""))
+		return e.place.Close()
+	}
 	err := e.last.Abort()
 	for name := range e.files {
 		err = errors.Join(err, e.place.Remove(ctx, name))
@@ -206,4 +214,16 @@ func (e *remoteDestination) Abort() error {
 		e.say("warning: files of the incomplete backup may remain: %v", err)
 	}
 	return e.place.Close()
+}
+
+// mayBeCommitted reports whether a manifest may name the uploaded files although Commit failed.
+func (e *remoteDestination) mayBeCommitted(ctx context.Context) bool {
+	if !e.uncertain {
+		return false
+	}
+	if e.replaces { // A delayed request could still overwrite the previous manifest.
+		return true
+	}
+	_, err := e.place.Size(ctx, manifestName)
+	return !errors.Is(err, fs.ErrNotExist)
 }

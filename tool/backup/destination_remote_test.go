@@ -149,3 +149,28 @@ func TestElsewhere(t *testing.T) {
 		t.Errorf("none: %v", err)
 	}
 }
+
+// TestManifestStoredDespiteError expects a complete backup, both in an empty location and in place
+// of an earlier backup.
+func TestManifestStoredDespiteError(t *testing.T) {
+	begin, end := startStore(t, func(store http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPut && strings.HasSuffix(r.URL.Path, manifestName) {
+				store.ServeHTTP(httptest.NewRecorder(), r)
+				w.WriteHeader(http.StatusForbidden)
+				return
+			}
+			store.ServeHTTP(w, r)
+		})
+	})
+	to := begin + "monday" + end
+	for _, key := range []string{"a", "b"} {
+		f := newFakeServer(t)
+		f.slots = func() string { return "*1\r\n" + f.row(0, 16383) }
+		f.file = func(int) []byte { return groupFile(1, "0-16383", key) }
+		_, err := Take(t.Context(), TakeOptions{From: Access{Addr: f.addr, Timeout: 5 * time.Second}, To: to, Force: true, Progress: io.Discard})
+		if got := keysIn(t, to); err == nil || got != key {
+			t.Errorf("the backup has %q, want %q and an error: %v", got, key, err)
+		}
+	}
+}
