@@ -243,6 +243,7 @@ type ftpFile struct {
 	d          *ftpDir
 	name, temp string
 	begun      bool
+	replace    replacement
 	stream     *ftpStream // nil: each piece has a transfer of its own
 }
 
@@ -304,30 +305,39 @@ func (d *ftpDir) mkdir(on *ftpConn, dir string) error {
 
 func (f *ftpFile) finish(ctx context.Context, size int64) error {
 	return f.d.do(ctx, func(on *ftpConn) error {
-		temp, file := f.d.file(on, f.temp), f.d.file(on, f.name)
-		has, err := on.FileSize(temp)
-		if isFileUnavailable(err) { // An earlier rename may have succeeded without a reply.
-			if has, bad := on.FileSize(file); bad == nil && has == size {
-				return nil
-			}
+		err := f.commit(on, size)
+		if err == nil {
+			f.replace.discardOld(on.Delete)
 		}
-		if err == nil && has != size {
-			return fmt.Errorf("the server stored only %d of %d bytes", has, size)
-		}
-		if err != nil && (isFileUnavailable(err) || !errors.As(err, new(*textproto.Error))) {
-			return err
-		}
-		if err := f.d.times.learnZone(on, temp); err != nil {
-			return err
-		}
-		if err = on.Rename(temp, file); err == nil || !errors.As(err, new(*textproto.Error)) {
-			return err
-		}
-		if on.Delete(file) != nil { // Some servers do not rename onto an existing file.
-			return err
-		}
-		return on.Rename(temp, file)
+		return err
 	})
+}
+
+// commit checks the size of the temporary file, and gives it its final name.
+func (f *ftpFile) commit(on *ftpConn, size int64) error {
+	temp, file := f.d.file(on, f.temp), f.d.file(on, f.name)
+	has, err := on.FileSize(temp)
+	if isFileUnavailable(err) { // An earlier rename may have succeeded without a reply.
+		if has, bad := on.FileSize(file); bad == nil && has == size {
+			return nil
+		}
+	}
+	if err == nil && has != size {
+		return fmt.Errorf("the server stored only %d of %d bytes", has, size)
+	}
+	if err != nil && (isFileUnavailable(err) || !errors.As(err, new(*textproto.Error))) {
+		return err
+	}
+	if err := f.d.times.learnZone(on, temp); err != nil {
+		return err
+	}
+	if err = on.Rename(temp, file); err == nil || !errors.As(err, new(*textproto.Error)) {
+		return err
+	}
+	if on.ChangeDir(file) == nil { // Never replace a directory.
+		return err
+	}
+	return f.replace.run(on.Rename, temp, file)
 }
 
 func (f *ftpFile) abort(ctx context.Context) error {

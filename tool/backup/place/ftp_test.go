@@ -34,6 +34,8 @@ type ftpServer struct {
 	noMLSD, noMDTM bool           // vsftpd has only the second
 	zone           *time.Location // of MDTM and LIST; nil: UTC
 	timeQueries    atomic.Int64   // MDTM commands received
+
+	refusesRename func(from, to string) bool // nil: never
 }
 
 // startFTP returns the URL of a directory that isn't there, with the password in it.
@@ -179,6 +181,8 @@ func (f *ftpSession) answer(word, arg string) string {
 	case word == "RNFR":
 		f.from = file
 		return outcome(err, "350 to what?")
+	case word == "RNTO" && f.s.refusesRename != nil && f.s.refusesRename(f.from, file):
+		return "550 no"
 	case word == "RNTO":
 		return outcome(os.Rename(f.from, file), "250 renamed")
 	case word == "REST":

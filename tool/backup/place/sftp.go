@@ -189,6 +189,7 @@ type remoteFile struct {
 	on         *session // The session in which f is open.
 	closed     bool     // the server has confirmed that f is closed, so only the rename is left
 	renaming   bool     // a rename may have been sent
+	replace    replacement
 }
 
 func (r *remote) begin(name string) (upload, error) {
@@ -311,31 +312,40 @@ func (u *remoteFile) flush(on *session) error {
 
 func (u *remoteFile) finish(ctx context.Context, size int64) error {
 	return u.r.do(ctx, func(on *session) error {
-		if err := u.flush(on); err != nil {
-			return err
+		err := u.commit(on, size)
+		if err == nil {
+			u.replace.discardOld(on.Remove)
 		}
-		info, err := on.Stat(u.temp)
-		if errors.Is(err, fs.ErrNotExist) && u.renaming { // The reply to an earlier rename was lost.
-			if info, err := on.Stat(u.path); err == nil && info.Size() == size {
-				return nil
-			}
-		}
-		if err != nil {
-			return err
-		}
-		if info.Size() != size {
-			return fmt.Errorf("the server stored only %d of %d bytes", info.Size(), size)
-		}
-		u.renaming = true
-		if _, known := on.HasExtension("posix-rename@openssh.com"); known {
-			return on.PosixRename(u.temp, u.path)
-		}
-		// A standard SFTP rename cannot overwrite a file, so this replacement is not atomic.
-		if err := on.Remove(u.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		return on.Rename(u.temp, u.path)
+		return err
 	})
+}
+
+// commit checks the size of the temporary file, and gives it its final name.
+func (u *remoteFile) commit(on *session, size int64) error {
+	if err := u.flush(on); err != nil {
+		return err
+	}
+	info, err := on.Stat(u.temp)
+	if errors.Is(err, fs.ErrNotExist) && u.renaming { // The reply to an earlier rename was lost.
+		if info, err := on.Stat(u.path); err == nil && info.Size() == size {
+			return nil
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if info.Size() != size {
+		return fmt.Errorf("the server stored only %d of %d bytes", info.Size(), size)
+	}
+	u.renaming = true
+	if _, known := on.HasExtension("posix-rename@openssh.com"); known {
+		return on.PosixRename(u.temp, u.path)
+	}
+	// A standard SFTP rename cannot overwrite a file.
+	if info, err := on.Stat(u.path); err == nil && !info.IsDir() || u.replace.old != "" {
+		return u.replace.run(on.Rename, u.temp, u.path)
+	}
+	return on.Rename(u.temp, u.path)
 }
 
 func (u *remoteFile) abort(ctx context.Context) error {
