@@ -50,11 +50,11 @@ func (a *Archive) AsOf(ctx context.Context, w moment.Wish, dates bool) (dir stri
 	if dir, err = os.MkdirTemp("", "quorate-moment-"); err != nil {
 		return "", nil, err
 	}
-	defer func() {
+	defer func(created string) {
 		if err != nil {
-			err = errors.Join(err, os.RemoveAll(dir))
+			err = errors.Join(err, os.RemoveAll(created))
 		}
-	}()
+	}(dir)
 	b := &pointWriter{dir: dir, at: found.At, show: a.show}
 	m = &Manifest{Format: manifestFormat, Began: time.Now().UTC().Truncate(time.Millisecond), Moment: &Moment{At: found.At}}
 	if err = a.Replay(ctx, found, b.write); err == nil {

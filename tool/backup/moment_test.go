@@ -209,3 +209,36 @@ func TestJustNow(t *testing.T) {
 		t.Errorf("%+v of %d", m, wanted)
 	}
 }
+
+func TestFailedAsOfLeavesNoFiles(t *testing.T) {
+	began := time.Now().Add(-time.Hour)
+	a, err := OpenArchive(t.Context(), archived(t, began, "SET a 1", "SET a 2"), ArchiveOptions{Progress: io.Discard})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer a.Close()
+	temp := t.TempDir()
+	t.Setenv("TMPDIR", temp)
+	if a.Archive, err = moment.Open(t.Context(), failsAfterOutput{archivePlace{a.place}, temp}, a.o); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := a.AsOf(t.Context(), moment.Wish{At: began.UnixMilli() + 500}, false); err == nil {
+		t.Error("the replay succeeded")
+	}
+	if left, err := os.ReadDir(temp); err != nil || len(left) > 0 {
+		t.Errorf("left behind: %v, %v", left, err)
+	}
+}
+
+// failsAfterOutput is an archive that becomes unreadable once dir is not empty.
+type failsAfterOutput struct {
+	archivePlace
+	dir string
+}
+
+func (p failsAfterOutput) Open(ctx context.Context, name string) (io.ReadCloser, error) {
+	if files, err := os.ReadDir(p.dir); err != nil || len(files) > 0 {
+		return nil, os.ErrPermission
+	}
+	return p.archivePlace.Open(ctx, name)
+}
