@@ -216,10 +216,7 @@ func (r *tracker) low(more int64) bool {
 }
 
 func (r *tracker) take(n, reserve int64) bool {
-	if !r.limited() {
-		return true
-	}
-	before := r.promised.Add(n) - n
+	before := r.promised.Add(n) - n // Also without a limit, because Give always subtracts.
 	if r.fits(n, before, reserve) {
 		return true
 	}

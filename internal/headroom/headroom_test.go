@@ -104,3 +104,14 @@ func TestDeletedDataIsCollectedWithoutAllocations(t *testing.T) {
 		t.Errorf("memory is still short after %d collections", p.collections)
 	}
 }
+
+func TestTakeBeforeLimit(t *testing.T) {
+	r := (&fakeProcess{}).room(0)
+	if !r.take(1000<<20, r.reserve()) {
+		t.Fatal("refused without a limit")
+	}
+	r.promised.Add(-1000 << 20)
+	if r.limit(limits{addresses: 1600 << 20}); r.take(2000<<20, r.reserve()) {
+		t.Error("2000 MB were granted under a limit of 1600 MB")
+	}
+}
