@@ -102,17 +102,28 @@ func (a *Admin) setNodeLocal(own []string, local bool) (undo func(), err error) 
 	if len(own) == 0 {
 		return func() {}, nil
 	}
-	var before []string
+	before := map[string]string{}
 	for i := 0; i < len(own); i += 2 {
 		for _, p := range a.Config.Get(own[i]) {
-			before = append(before, p.Name, p.Value)
+			before[p.Name] = p.Value
 		}
 	}
+	if err := a.Config.Set(own, local); err != nil {
+		return nil, err
+	}
+	set := a.settingsNow(before)
 	return func() {
-		if err := a.Config.Set(before, local); err != nil {
+		var args []string
+		for name, value := range a.valuesToRestore(before, set) {
+			args = append(args, name, value)
+		}
+		if len(args) == 0 {
+			return
+		}
+		if err := a.Config.Set(args, local); err != nil {
 			a.Node.Log().Error("CONFIG SET failed, and this node cannot restore its previous settings", "error", err)
 		}
-	}, a.Config.Set(own, local)
+	}, nil
 }
 
 // replicateSettings commits cluster-wide name-value pairs, retrying after conflicts. It rolls them
@@ -124,13 +135,11 @@ func (a *Admin) replicateSettings(ctx context.Context, users *security.Users, ar
 		if err != nil {
 			return err
 		}
-		next, err := a.nextSettings(users, revision, draft.Everywhere, func(u *security.Users) error {
-			return u.DefaultPassword(draft.Everywhere[requirePass])
-		})
+		before := a.beforeSetting(draft.Everywhere)
+		next, err := a.nextSettings(users, revision, draft.Everywhere, before.setPassword)
 		if err != nil {
 			return err
 		}
-		before := settingsBefore{a.settingsNow(draft.Everywhere), users.Default().Rules().String(), !a.Node.Memory.LimitsNode()}
 		err = a.Node.Settings.SetSettings(ctx, next)
 		refused := (*node.SettingsRefusedError)(nil)
 		switch {
@@ -177,20 +186,58 @@ func (a *Admin) settingsNow(change map[string]string) map[string]string {
 
 // settingsBefore holds the state needed to roll back a change.
 type settingsBefore struct {
-	values      map[string]string
-	defaultUser string // The default user's ACL rules.
-	groupMemory bool   // maxmemory applied per shard instead of per node.
+	values, newValues       map[string]string
+	passwords, newPasswords []string // Those of the default user, as ACL rules.
+	groupMemory             bool     // maxmemory applied per shard instead of per node.
+}
+
+// beforeSetting records the state that values are about to replace.
+func (a *Admin) beforeSetting(values map[string]string) *settingsBefore {
+	return &settingsBefore{values: a.settingsNow(values), newValues: values, groupMemory: !a.Node.Memory.LimitsNode()}
+}
+
+// setPassword applies the new requirepass to the default user, and records the change.
+func (b *settingsBefore) setPassword(u *security.Users) error {
+	b.passwords = defaultPasswords(u)
+	err := u.DefaultPassword(b.newValues[requirePass])
+	b.newPasswords = defaultPasswords(u)
+	return err
+}
+
+// restorePasswords undoes setPassword, unless the passwords have been changed again.
+func (b *settingsBefore) restorePasswords(u *security.Users) error {
+	if !slices.Equal(defaultPasswords(u), b.newPasswords) {
+		return nil
+	}
+	_, err := u.Set(security.DefaultName, append([]string{"resetpass"}, b.passwords...))
+	return err
+}
+
+// defaultPasswords returns the ACL rules that define the default user's passwords.
+func defaultPasswords(u *security.Users) []string {
+	return slices.DeleteFunc(strings.Split(u.Default().Rules().String(), " "), func(rule string) bool {
+		return rule != "nopass" && !strings.HasPrefix(rule, "#")
+	})
+}
+
+// valuesToRestore returns the values that undo a change from before to set. It omits the directives
+// to which a later change has given a third value.
+func (a *Admin) valuesToRestore(before, set map[string]string) map[string]string {
+	restore := map[string]string{}
+	for name, now := range a.settingsNow(before) {
+		if now == set[name] || now == before[name] { // This node may have refused the change.
+			restore[name] = before[name]
+		}
+	}
+	return restore
 }
 
 // rollBackSettings undoes a change that a node cannot apply, and returns the error for the client.
-func (a *Admin) rollBackSettings(ctx context.Context, users *security.Users, before settingsBefore, refused *node.SettingsRefusedError) error {
+func (a *Admin) rollBackSettings(ctx context.Context, users *security.Users, before *settingsBefore, refused *node.SettingsRefusedError) error {
 	failed := config.Refused(refused.Directive, refused)
 	for range changeTries {
 		revision := a.Node.Settings.SettingsRevision()
-		next, err := a.nextSettings(users, revision, before.values, func(u *security.Users) error {
-			_, err := u.Set(security.DefaultName, append([]string{"reset"}, strings.Split(before.defaultUser, " ")...))
-			return err
-		})
+		next, err := a.nextSettings(users, revision, a.valuesToRestore(before.values, before.newValues), before.restorePasswords)
 		if next.GroupMemory = before.groupMemory; err == nil {
 			err = a.Node.Settings.SetSettings(ctx, next)
 		}

@@ -107,3 +107,40 @@ func TestConfigSetInCluster(t *testing.T) {
 		t.Errorf("loglevel is %s and %s", a, b)
 	}
 }
+
+// TestRollbackKeepsLaterChanges commits other changes between a change and its rollback.
+func TestRollbackKeepsLaterChanges(t *testing.T) {
+	m := settingsCluster(t)[0]
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	commit := func(values map[string]string, edit func(*security.Users) error) {
+		t.Helper()
+		next, err := m.nextSettings(m.users, m.Node.Settings.SettingsRevision(), values, edit)
+		must(err)
+		must(m.Node.Settings.SetSettings(t.Context(), next))
+	}
+	for _, c := range []struct{ rule, want string }{{"-get", "nopass"}, {">later", "#"}} {
+		before := m.beforeSetting(map[string]string{"timeout": "5", "maxmemory": "5", requirePass: "pass"})
+		commit(before.newValues, before.setPassword)
+		commit(map[string]string{"maxmemory": "6", requirePass: "pass"}, func(u *security.Users) error {
+			_, err := u.Set(security.DefaultName, []string{c.rule})
+			return err
+		})
+		err := m.rollBackSettings(t.Context(), m.users, before, &node.SettingsRefusedError{Directive: "timeout"})
+		s, rules := m.Config.Current(), m.users.Default().Rules().String()
+		if s.Timeout != 0 || s.MaxMemory != 6 || !strings.Contains(rules, "-get") || !strings.Contains(rules, c.want) {
+			t.Errorf("after %s: timeout %d, maxmemory %d, user %q: %v", c.rule, s.Timeout, s.MaxMemory, rules, err)
+		}
+	}
+
+	undo, err := m.setNodeLocal([]string{"loglevel", "debug"}, true)
+	must(err)
+	must(m.Config.Set([]string{"loglevel", "warning"}, true))
+	if undo(); m.Config.Current().LogLevel != "warning" {
+		t.Errorf("loglevel is %s", m.Config.Current().LogLevel)
+	}
+}
