@@ -67,7 +67,7 @@ func OpenTLS(cfg *config.Config, log hclog.Logger) (*TLS, error) {
 	return t, nil
 }
 
-// usesTLS reports whether the TLS files are needed. As in Redis, they are not read until then.
+// usesTLS reports whether tls-cert-file is required. As in Redis, files are read only if needed.
 func usesTLS(s *config.Settings) bool {
 	links := s.TLS.Cluster || s.TLS.Replication && !s.ClusterEnabled
 	return s.TLS.Port != 0 || s.TLS.Clients != transport.NoTLS || links && !ownLinkFiles(s)
@@ -83,14 +83,26 @@ func tlsFiles(s *config.Settings) certs.Options {
 	}
 }
 
+// replicationFiles returns the files that ToFollowed needs if nothing else uses them. Without a
+// configured CA there are none, because the system's CAs would accept any public certificate.
+func replicationFiles(s *config.Settings) certs.Options {
+	if o := tlsFiles(s); s.TLS.Replication && !s.ClusterEnabled && o.Trust != (certs.Trust{}) {
+		return o
+	}
+	return certs.Options{}
+}
+
 // set validates and applies s. Invalid settings change nothing.
 func (t *TLS) set(s *config.Settings) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !usesTLS(s) {
+		if err := t.files.Change(replicationFiles(s)); err != nil {
+			return err
+		}
 		t.settings = s
 		t.now.Store(nil)
-		return t.files.Change(certs.Options{})
+		return nil
 	}
 	o := tlsFiles(s)
 	if err := o.Check(s.TLS.AuthClients != "no" || s.TLS.Cluster && !ownLinkFiles(s)); err != nil {

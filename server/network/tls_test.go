@@ -2,6 +2,8 @@ package network
 
 import (
 	"bytes"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"os"
 	"path/filepath"
@@ -105,5 +107,28 @@ func TestTLSDirectives(t *testing.T) {
 	}
 	if set(false, "tls-port", "0", "tls-cluster", "no"); secure.now.Load() != nil {
 		t.Error("there is TLS still")
+	}
+}
+
+func TestReplicationWithPeerCertificate(t *testing.T) {
+	dir, ca := t.TempDir(), certtest.NewCA("ca", certtest.Leaf{})
+	if err := ca.Write(dir); err != nil {
+		t.Fatal(err)
+	}
+	options := "dir " + dir + "\ntls-replication yes\ntls-ca-cert-file ca.crt\nquorate-peer-tls-cert-file peer.crt\ntls-key-file-pass peer"
+	cfg, err := config.Load(config.Invocation{Options: options}, nil, config.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	secure, err := OpenTLS(cfg, hclog.NewNullLogger())
+	if err != nil {
+		t.Fatal(err)
+	}
+	primary, err := tls.X509KeyPair(ca.Issue("primary", certtest.Leaf{}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := secure.ToFollowed().VerifyConnection(tls.ConnectionState{PeerCertificates: []*x509.Certificate{primary.Leaf}}); err != nil {
+		t.Error(err)
 	}
 }
