@@ -41,7 +41,7 @@ func openAzure(u *url.URL, o Options) (store, error) {
 		return nil, err
 	}
 	login.base = t
-	return &azureContainer{client: &http.Client{Transport: login}, container: endpoint.JoinPath(u.Host), path: strings.Trim(u.Path, "/")}, nil
+	return &azureContainer{client: &http.Client{Transport: login, CheckRedirect: sameOrigin}, container: endpoint.JoinPath(u.Host), path: strings.Trim(u.Path, "/")}, nil
 }
 
 // file returns the URL of a file.

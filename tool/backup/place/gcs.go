@@ -56,7 +56,7 @@ func openGCS(u *url.URL, o Options) (store, error) {
 	if err != nil {
 		return nil, err
 	}
-	g.client = &http.Client{Transport: &oauth2.Transport{Source: retryableTokens{tokens}, Base: t}}
+	g.client = &http.Client{Transport: &oauth2.Transport{Source: retryableTokens{tokens}, Base: t}, CheckRedirect: sameOrigin}
 	return g, nil
 }
 

@@ -47,6 +47,18 @@ func (w *web) open(ctx context.Context, name string, at int64) (io.ReadCloser, i
 	return getFile(w.client, r, at)
 }
 
+// sameOrigin is the redirect policy of clients whose transport adds credentials to every request.
+func sameOrigin(r *http.Request, via []*http.Request) error {
+	const maxRedirects = 10 // As in net/http.
+	if first := via[0].URL; r.URL.Scheme != first.Scheme || !strings.EqualFold(r.URL.Host, first.Host) {
+		return fmt.Errorf("the store redirects to %s://%s: if you trust that server with the credentials, specify it with endpoint=URL", r.URL.Scheme, r.URL.Host)
+	}
+	if len(via) >= maxRedirects {
+		return fmt.Errorf("stopped after %d redirects", maxRedirects)
+	}
+	return nil
+}
+
 // getFile downloads a file from offset at. It also returns the total size, or -1 if unknown.
 func getFile(client *http.Client, r *http.Request, at int64) (io.ReadCloser, int64, error) {
 	if at > 0 {
