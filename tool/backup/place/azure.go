@@ -5,11 +5,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/xml"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"strings"
@@ -141,17 +143,21 @@ type azureFile struct {
 	a      *azureContainer
 	url    *url.URL
 	blocks []string
+	id     uint32 // Distinguishes the blocks from those of other uploads to the same name.
 }
 
 func (a *azureContainer) begin(name string) (upload, error) {
-	return &azureFile{a: a, url: a.file(name)}, nil
+	return &azureFile{a: a, url: a.file(name), id: rand.Uint32()}, nil
 }
 
 func (f *azureFile) put(ctx context.Context, p piece) error {
 	if len(p.bytes) == 0 {
 		return nil // an empty file has no blocks
 	}
-	block := base64.StdEncoding.EncodeToString(fmt.Appendf(nil, "%06d", p.number))
+	// All block IDs of a blob must have the same length, and earlier releases use six bytes. A blob
+	// has at most 50,000 blocks.
+	id := binary.BigEndian.AppendUint32(nil, f.id)
+	block := base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint16(id, uint16(p.number)))
 	if _, err := f.a.request(ctx, http.MethodPut, f.url, url.Values{"comp": {"block"}, "blockid": {block}}, p.bytes); err != nil {
 		return err
 	}

@@ -124,3 +124,25 @@ func TestAzureSign(t *testing.T) {
 		t.Errorf("%s, want %s", got, want)
 	}
 }
+
+func TestAzureConcurrentUploads(t *testing.T) {
+	text, _ := startAzure(t)
+	p := open(t, text)
+	var uploads []upload
+	for _, data := range []string{"one", "two"} {
+		up, err := p.store.begin("file")
+		if err == nil {
+			err = up.put(t.Context(), piece{bytes: []byte(data)})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		uploads = append(uploads, up)
+	}
+	if err := uploads[0].finish(t.Context(), 3); err != nil {
+		t.Fatal(err)
+	}
+	if got := read(t, p, "file", 0); string(got) != "one" {
+		t.Errorf("the first upload committed %q", got)
+	}
+}
