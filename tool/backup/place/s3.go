@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/md5"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
@@ -166,8 +167,12 @@ type s3File struct {
 	b     *bucket
 	name  string
 	id    string // The multipart upload's ID, or "" if none has started.
+	token string // The value of uploadHeader.
 	parts []minio.CompletePart
 }
+
+// uploadHeader is the metadata that tells a multipart upload's object from an earlier one.
+const uploadHeader = "X-Amz-Meta-Quorate"
 
 func (b *bucket) begin(name string) (upload, error) { return &s3File{b: b, name: b.file(name)}, nil }
 
@@ -189,7 +194,10 @@ func (f *s3File) put(ctx context.Context, p piece) (err error) {
 		return f.b.classifyError(err)
 	}
 	if f.id == "" {
-		if f.id, err = f.b.client.NewMultipartUpload(ctx, f.b.bucket, f.name, putOptions); err != nil {
+		f.token = rand.Text()
+		o := putOptions
+		o.UserMetadata = map[string]string{uploadHeader: f.token}
+		if f.id, err = f.b.client.NewMultipartUpload(ctx, f.b.bucket, f.name, o); err != nil {
 			return f.b.classifyError(err)
 		}
 	}
@@ -207,7 +215,8 @@ func (f *s3File) finish(ctx context.Context, size int64) error {
 	_, err := f.b.client.CompleteMultipartUpload(ctx, f.b.bucket, f.name, f.id, f.parts, putOptions)
 	// An earlier attempt may have completed the upload, although its response was lost.
 	if minio.ToErrorResponse(err).Code == minio.NoSuchUpload {
-		if info, bad := f.b.client.StatObject(ctx, f.b.bucket, f.name, minio.StatObjectOptions{}); bad == nil && info.Size == size {
+		info, bad := f.b.client.StatObject(ctx, f.b.bucket, f.name, minio.StatObjectOptions{})
+		if bad == nil && info.Size == size && info.Metadata.Get(uploadHeader) == f.token {
 			return nil
 		}
 	}

@@ -149,3 +149,30 @@ func TestS3PartSizeOption(t *testing.T) {
 		t.Errorf("got parts of %v bytes, want %v", sizes, want)
 	}
 }
+
+// TestS3NoSuchUpload finishes an upload that is already complete, and then one of the same size
+// that the store has discarded.
+func TestS3NoSuchUpload(t *testing.T) {
+	text, _ := startS3(t)
+	p, ctx := open(t, text), t.Context()
+	for _, completed := range []bool{true, false} {
+		up, err := p.store.begin("file")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := up.put(ctx, piece{bytes: []byte("abc")}); err != nil {
+			t.Fatal(err)
+		}
+		if completed {
+			err = up.finish(ctx, 3)
+		} else {
+			err = up.abort(ctx)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := up.finish(ctx, 3); (err == nil) != completed {
+			t.Errorf("completed %v: got %v", completed, err)
+		}
+	}
+}
