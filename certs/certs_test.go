@@ -311,6 +311,7 @@ func TestDirectives(t *testing.T) {
 	for value, want := range map[string][]string{
 		"ECDHE-RSA-AES128-GCM-SHA256:-ALL:AES128-SHA": {"AES128-SHA"},
 		"ECDHE+aRSA+AESGCM":                           {"ECDHE-RSA-AES256-GCM-SHA384", "ECDHE-RSA-AES128-GCM-SHA256"},
+		"aRSA+AES128+AESGCM:!RSA":                     {"ECDHE-RSA-AES128-GCM-SHA256"},
 		"kRSA:!AESGCM:!SHA":                           {"AES128-SHA256"},
 		"CHACHA20":                                    {"ECDHE-ECDSA-CHACHA20-POLY1305", "ECDHE-RSA-CHACHA20-POLY1305"},
 	} {

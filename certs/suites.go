@@ -118,6 +118,11 @@ func ciphers(value string) (ids []uint16, err error) {
 	for _, word := range strings.FieldsFunc(value, func(r rune) bool { return strings.ContainsRune(":, ;", r) }) {
 		sign := word[0]
 		word = strings.TrimLeft(word, "!-+")
+		// In OpenSSL, RSA means kRSA. As a selection it also includes ECDHE-RSA here, because
+		// existing configurations may depend on that.
+		if word == "RSA" && (sign == '!' || sign == '-') {
+			word = "kRSA"
+		}
 		for _, s := range suites {
 			if !slices.ContainsFunc(strings.Split(word, "+"), func(part string) bool { return !matches(part, s.name) }) {
 				switch sign {
