@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -141,10 +142,12 @@ func clusterMove(c *call) action {
 	}
 	rate, detach := moveFlags(f)
 	return func(ctx context.Context, words []string, _, _ io.Writer) error {
-		for how, name := range steer {
-			if *name == "" {
-				continue
-			}
+		given := maps.Clone(steer)
+		maps.DeleteFunc(given, func(_ string, name *string) bool { return *name == "" })
+		if len(given) > 1 {
+			return misused(f.call, "specify only one of --pause, --resume and --cancel")
+		}
+		for how, name := range given {
 			if len(words) > 0 || *to != "" {
 				return misused(f.call, "--%s cannot be combined with slots or --to", strings.ToLower(how))
 			}
