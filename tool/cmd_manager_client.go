@@ -242,10 +242,16 @@ func managerMachine(c *call) action {
 		switch way {
 		case "remove":
 			err, text = c.Remove(ctx, id, f.wait, percent), fmt.Sprintf("Machine %d has left the cluster.", id)
+			if !f.wait {
+				text = fmt.Sprintf("Machine %d is being removed. Keep it running until \"quorate manager machine list\" no longer shows it.", id)
+			}
 		case "maintenance off":
 			_, err = c.Maintain(ctx, id, false, f.wait, percent)
 		case "maintenance on":
 			text, err = c.Maintain(ctx, id, true, f.wait, percent)
+			if !f.wait {
+				text = fmt.Sprintf("Machine %d is being drained. To check the progress, run: quorate manager status", id)
+			}
 			text = cmp.Or(text, fmt.Sprintf("Machine %d is empty and hosts no databases until you run \"quorate manager machine maintenance %[1]d off\".", id))
 		default:
 			err, text = c.SetZone(ctx, id, words[2], f.tell), fmt.Sprintf("The zone of machine %d is now %s.", id, cmp.Or(words[2], "unset"))

@@ -188,6 +188,9 @@ func (f *managerFlags) delete(ctx context.Context, c *remote.Client, which strin
 	if err != nil {
 		return err
 	}
+	if !f.wait {
+		return f.answer(ctx, c, "", d.Name+" is being deleted.")
+	}
 	return f.answer(ctx, c, "", d.Name+" is deleted.")
 }
 

@@ -11,7 +11,7 @@ import (
 
 // fakeManager returns a function that runs a manager command with --json. The manager has one
 // object of each kind, named x, and answers all changes alike.
-func fakeManager(t *testing.T) func(line string) (string, error) {
+func fakeManager(t *testing.T, options ...string) func(line string) (string, error) {
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body := `{"log":"text"}`
 		switch {
@@ -28,7 +28,7 @@ func fakeManager(t *testing.T) func(line string) (string, error) {
 	t.Setenv("QUORATE_MANAGER_PASSWORD", "secret")
 	return func(line string) (string, error) {
 		var out strings.Builder
-		err := execute(t.Context(), strings.Fields("manager "+line+" --json --insecure --user me --server "+server.URL), &out, io.Discard)
+		err := execute(t.Context(), strings.Fields("manager "+line+" --json --insecure --user me --server "+server.URL+" "+strings.Join(options, " ")), &out, io.Discard)
 		return out.String(), err
 	}
 }
@@ -66,6 +66,15 @@ func TestEmptyArguments(t *testing.T) {
 		// No manager runs there, so an accepted command line fails when it connects.
 		if err := execute(t.Context(), args, io.Discard, io.Discard); err == nil || strings.Contains(err.Error(), dir) != accepted {
 			t.Errorf("%s: %v; want accepted: %t", line, err, accepted)
+		}
+	}
+}
+
+func TestNoWaitReportsNoCompletion(t *testing.T) {
+	run := fakeManager(t, "--json=false", "--wait=false")
+	for _, line := range []string{"machine remove 7", "machine maintenance 7 on", "database delete x --yes"} {
+		if out, err := run(line); err != nil || !strings.Contains(out, "is being") {
+			t.Errorf("%s: %q, %v", line, out, err)
 		}
 	}
 }
