@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/manager/remote"
+	"github.com/quorate/quorate/tool/backup/place"
 )
 
 // managerAction implements "quorate manager action", which lists, starts and cancels the manager's
@@ -122,6 +123,9 @@ func (f *managerFlags) printAction(a *remote.Action, err error) error {
 // backup backs up a database to the path to or, if that is empty, to its configured location. For a
 // local manager, a relative path is resolved against the working directory.
 func (f *managerFlags) backup(ctx context.Context, database, to string, force bool) error {
+	if place.IsURL(to) {
+		return errors.New(`--to must be a path: to write to a URL, use "quorate manager database export"`)
+	}
 	c, err := f.client(ctx, false)
 	if err != nil {
 		return err

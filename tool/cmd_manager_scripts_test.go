@@ -78,3 +78,10 @@ func TestNoWaitReportsNoCompletion(t *testing.T) {
 		}
 	}
 }
+
+func TestManagerBackupRejectsURL(t *testing.T) {
+	_, err := fakeManager(t)("database backup x --to s3://bucket/x --wait=false")
+	if err == nil || !strings.Contains(err.Error(), "database export") {
+		t.Errorf("got %v", err)
+	}
+}
