@@ -2,6 +2,8 @@ package config
 
 import (
 	"errors"
+	"net"
+	"slices"
 	"strings"
 )
 
@@ -39,13 +41,23 @@ var archiveTable = []directive{
 
 // parseLocation rejects a URL with a password, which would appear in CONFIG GET and the Raft log.
 func parseLocation(arg string) (string, error) {
-	if _, rest, isURL := strings.Cut(arg, "://"); isURL && !strings.HasPrefix(arg, "@") {
-		if end := strings.IndexAny(rest, "/?"); end >= 0 {
-			rest = rest[:end]
-		}
-		if at := strings.LastIndexByte(rest, '@'); at >= 0 && strings.Contains(rest[:at], ":") {
-			return "", errors.New("the URL contains a password that other users could read: put the URL on the first line of a file and specify @FILE")
-		}
+	if scheme, rest, isURL := strings.Cut(arg, "://"); isURL && !strings.HasPrefix(arg, "@") && hasPassword(scheme, rest) {
+		return "", errors.New("the URL contains a password that other users could read: put the URL on the first line of a file and specify @FILE")
 	}
 	return arg, nil
+}
+
+// hasPassword reports whether the URL scheme://rest contains a password.
+func hasPassword(scheme, rest string) bool {
+	host, path := rest, ""
+	if end := strings.IndexAny(rest, "/?"); end >= 0 {
+		host, path = rest[:end], rest[end:]
+	}
+	if at := strings.LastIndexByte(host, '@'); at >= 0 && strings.Contains(host[:at], ":") {
+		return true
+	}
+	// The start of a password with an unescaped slash looks like a port. Buckets have no ports.
+	_, port, err := net.SplitHostPort(host)
+	bucket := slices.Contains([]string{"s3", "az", "gs", "swift"}, strings.ToLower(scheme))
+	return err == nil && strings.Contains(path, "@") && (bucket || strings.Trim(port, "0123456789") != "")
 }
