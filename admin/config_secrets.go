@@ -28,9 +28,20 @@ func (a *Admin) shownConfig(s *transport.Session, pairs []config.Pair, patterns 
 		return omitStalePassword(pairs, patterns, s.Server().Users())
 	}
 	for i := range pairs {
-		if slices.Contains(secretConfigs, strings.ToLower(pairs[i].Name)) || filepath.IsAbs(pairs[i].Value) && a.hidesPaths(s) {
+		if slices.Contains(secretConfigs, strings.ToLower(pairs[i].Name)) || hasPath(pairs[i]) && a.hidesPaths(s) {
 			pairs[i].Value = ""
 		}
 	}
 	return pairs, nil
+}
+
+// hasPath reports whether a directive's value contains an absolute path.
+func hasPath(p config.Pair) bool {
+	switch strings.ToLower(p.Name) {
+	case "quorate-archive":
+		return filepath.IsAbs(strings.TrimPrefix(p.Value, "@"))
+	case "quorate-archive-recipient":
+		return slices.ContainsFunc(strings.Fields(p.Value), func(word string) bool { return filepath.IsAbs(strings.TrimPrefix(word, `"`)) })
+	}
+	return filepath.IsAbs(p.Value)
 }
