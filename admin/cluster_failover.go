@@ -11,7 +11,8 @@ func (cc *ClusterCommands) clusterFailoverCommand() *transport.Command {
 	return &transport.Command{Run: cc.inCluster(cc.a.inTerm(cc.clusterFailover)), Spec: command.Spec{Name: "FAILOVER", Arity: -2,
 		Flags: command.Stale | command.Admin | command.NoAsyncLoading, Group: "cluster", Since: "3.0.0", Complexity: "O(1)",
 		Summary: "Promotes this replica to primary.",
-		Differs: "`FORCE` and `TAKEOVER` have no effect. A failover always needs a " +
+		Differs: "`FORCE` and `TAKEOVER` are equivalent, and are needed only while the primary is down. " +
+			"A failover always needs a " +
 			"majority, and a replica that has all acknowledged writes. The command replies " +
 			"when the replica has taken over, or after one second. A new replica first waits " +
 			"up to ten seconds for its primary's data.", Syntax: "[FORCE | TAKEOVER]"}}
