@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 )
 
@@ -50,8 +51,8 @@ func (c *Config) Draft(args []string, local bool) (*Draft, error) {
 // Adopt applies values that the cluster has committed. It runs the same hooks as Set, except that
 // of OnApplyLast, because the cluster has already agreed on the irreversible part of the change.
 //
-// If the values cannot be applied together, it tries each separately. Directives that fail keep
-// their values, and their errors are returned by name.
+// If the values cannot be applied together, it tries each separately, and then all but one.
+// Directives that fail keep their values, and their errors are returned by name.
 func (c *Config) Adopt(values map[string]string) map[string]error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -62,6 +63,17 @@ func (c *Config) Adopt(values map[string]string) map[string]error {
 	for name, value := range values {
 		if err := c.adoptLocked(map[string]string{name: value}); err != nil {
 			refused[name] = err
+		}
+	}
+	if len(refused) <= 2 {
+		return refused
+	}
+	// Directives that are valid only together must not stay blocked by an unrelated one.
+	for culprit, err := range refused {
+		others := maps.Clone(values)
+		delete(others, culprit)
+		if c.adoptLocked(others) == nil {
+			return map[string]error{culprit: err}
 		}
 	}
 	return refused

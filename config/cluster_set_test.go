@@ -91,3 +91,17 @@ func TestAdoptShown(t *testing.T) {
 		t.Errorf("%+v", overruled)
 	}
 }
+
+func TestAdoptDependentDirectives(t *testing.T) {
+	c := mustLoad(t, "")
+	c.OnApply(func(_, next *Settings) error {
+		if (next.MasterUser == "") != (next.MasterAuth == "") {
+			return errors.New("both are required")
+		}
+		return nil
+	}, "masteruser", "masterauth")
+	refused := c.Adopt(map[string]string{"masteruser": "ann", "masterauth": "secret", "timeout": "invalid"})
+	if len(refused) != 1 || refused["timeout"] == nil || c.Current().MasterUser != "ann" {
+		t.Errorf("masteruser is %q, refused: %v", c.Current().MasterUser, refused)
+	}
+}
