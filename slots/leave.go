@@ -86,7 +86,7 @@ func (m *Map) drop(group uint32) {
 		m.Last = max(m.Last, id)
 	}
 	delete(m.Groups, group)
-	for _, mv := range m.Moves {
+	for _, mv := range slices.Clone(m.Moves) { // end deletes from m.Moves.
 		if mv.To == group && mv.Ended == 0 {
 			m.end(mv, "failed", "the node to which the slots went serves none any more")
 		}
