@@ -63,7 +63,7 @@ type lease struct {
 	mu          sync.Mutex
 	until       time.Duration // end of the lease, which is valid only while leading in term
 	term        uint64
-	released    bool          // a leadership transfer is in progress
+	transfers   int           // leadership transfers in progress
 	renewing    bool          // a round was started to renew the lease
 	number      uint64        // Promise.Number of the last request sent
 	validFrom   uint64        // requests with lower numbers grant no lease; see endLease
@@ -159,7 +159,7 @@ func (r *Replica) leased() bool {
 	l.mu.Lock()
 	left := l.until - r.opt.Clock()
 	term, renew := l.term, false
-	if left > 0 && left < r.opt.Lease()/2 && !l.renewing && !l.released {
+	if left > 0 && left < r.opt.Lease()/2 && !l.renewing && l.transfers == 0 {
 		l.renewing, renew = true, true
 	}
 	l.mu.Unlock()
@@ -170,13 +170,18 @@ func (r *Replica) leased() bool {
 }
 
 // question returns the promise to request in the next round, and the time from which the resulting
-// lease runs.
+// lease runs. During a leadership transfer, Hold is 0: a promise would either block the election,
+// or be released while its reply can still grant a lease.
 func (r *Replica) question(term uint64) (want Promise, asked time.Duration) {
 	l := &r.lease
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.number++
-	return Promise{Term: term, Number: l.number, Hold: r.leaseWanted()}, r.opt.Clock()
+	want = Promise{Term: term, Number: l.number}
+	if l.transfers == 0 {
+		want.Hold = r.leaseWanted()
+	}
+	return want, r.opt.Clock()
 }
 
 // extend renews the lease after a majority has made the promise.
@@ -187,7 +192,7 @@ func (r *Replica) extend(got Promise, asked time.Duration) {
 	if planted.On(planted.LeaseFromAnswer) {
 		asked = r.opt.Clock()
 	}
-	if l.renewing = false; l.released || got.Number < l.validFrom {
+	if l.renewing = false; l.transfers > 0 || got.Number < l.validFrom {
 		return
 	}
 	l.until, l.term = asked+got.Hold-got.Hold/leaseMargin, got.Term
@@ -203,19 +208,18 @@ func (r *Replica) endLease() {
 }
 
 // giveUpLease ends the lease before a leadership transfer, and releases the voters from their
-// promises. No new lease starts until keep is called.
+// promises. No new lease starts until every caller has called its keep, exactly once.
 func (r *Replica) giveUpLease() (keep func()) {
 	l := &r.lease
 	l.mu.Lock()
 	had := l.until > 0
-	l.released = true
+	l.transfers++
 	l.mu.Unlock()
 	if !planted.On(planted.LeaseKeptAtHandOver) {
 		r.endLease()
 	}
 	if p, ok := r.trans.(promiser); ok && had {
-		back, _ := r.question(r.raft.CurrentTerm())
-		back.Hold = 0
+		back, _ := r.question(r.raft.CurrentTerm()) // Its Hold is 0.
 		others, _ := r.voters()
 		done := make(chan struct{}, len(others))
 		for _, s := range others {
@@ -228,7 +232,7 @@ func (r *Replica) giveUpLease() (keep func()) {
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.released = false
+		l.transfers--
 	}
 }
 
