@@ -64,6 +64,7 @@ type lease struct {
 	until       time.Duration // end of the lease, which is valid only while leading in term
 	term        uint64
 	transfers   int           // leadership transfers in progress
+	requested   bool          // promises were requested since the last release
 	renewing    bool          // a round was started to renew the lease
 	number      uint64        // Promise.Number of the last request sent
 	validFrom   uint64        // requests with lower numbers grant no lease; see endLease
@@ -180,6 +181,7 @@ func (r *Replica) question(term uint64) (want Promise, asked time.Duration) {
 	want = Promise{Term: term, Number: l.number}
 	if l.transfers == 0 {
 		want.Hold = r.leaseWanted()
+		l.requested = l.requested || want.Hold > 0
 	}
 	return want, r.opt.Clock()
 }
@@ -212,13 +214,14 @@ func (r *Replica) endLease() {
 func (r *Replica) giveUpLease() (keep func()) {
 	l := &r.lease
 	l.mu.Lock()
-	had := l.until > 0
+	requested := l.requested // Voters may be bound even if there is no lease.
+	l.requested = false
 	l.transfers++
 	l.mu.Unlock()
 	if !planted.On(planted.LeaseKeptAtHandOver) {
 		r.endLease()
 	}
-	if p, ok := r.trans.(promiser); ok && had {
+	if p, ok := r.trans.(promiser); ok && requested {
 		back, _ := r.question(r.raft.CurrentTerm()) // Its Hold is 0.
 		others, _ := r.voters()
 		done := make(chan struct{}, len(others))

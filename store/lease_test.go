@@ -72,3 +72,15 @@ func TestNoLeaseUntilLastTransferEnds(t *testing.T) {
 		t.Error("no lease began after both transfers")
 	}
 }
+
+func TestTransferReleasesPromisesWithoutLease(t *testing.T) {
+	r, p := leaseReplica(t)
+	if r.giveUpLease()(); len(p.sent) != 0 {
+		t.Fatalf("sent %+v before any promise was requested", p.sent)
+	}
+	r.extend(r.question(1))
+	r.endLease() // as in a membership change
+	if r.giveUpLease()(); len(p.sent) != 1 || p.sent[0].Hold != 0 {
+		t.Errorf("sent %+v, want one release", p.sent)
+	}
+}
