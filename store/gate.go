@@ -83,7 +83,7 @@ const sealedTimeout = 1500 * time.Millisecond
 // call leave with the returned phase.
 func (g *gate) enter(u *fsm.Unit, stopped <-chan struct{}) (phase uint32, waited bool) {
 	var late <-chan time.Time
-	queued := false
+	queued, timedOut := false, false
 	setQueued := func(now bool) {
 		if now && !queued {
 			g.queued.Add(1)
@@ -97,7 +97,7 @@ func (g *gate) enter(u *fsm.Unit, stopped <-chan struct{}) (phase uint32, waited
 		g.inside[phase].Add(1)
 		c := g.closed.Load() // Count first: closeGate sets closed and then reads the counter.
 		if setQueued(c != nil && c.holds(u)); !queued {
-			if c = g.sealed.Load(); c == nil || !c.names(u) {
+			if c = g.sealed.Load(); c == nil || timedOut || !c.names(u) {
 				return phase, waited
 			}
 			if late == nil {
@@ -106,19 +106,15 @@ func (g *gate) enter(u *fsm.Unit, stopped <-chan struct{}) (phase uint32, waited
 		}
 		g.inside[phase].Add(-1)
 		waited = true
-		timeout := late
-		if queued {
-			timeout = nil // It must not pass another operation's lock.
-		}
 		select {
 		case <-c.opened:
-			continue
-		case <-timeout: // The command will get TRYAGAIN.
+		case <-late: // The command will get TRYAGAIN, but must not pass a closed gate.
+			timedOut = true
 		case <-stopped: // The group will report that it is closed.
+			g.inside[phase].Add(1)
+			setQueued(false)
+			return phase, true
 		}
-		g.inside[phase].Add(1)
-		setQueued(false)
-		return phase, true
 	}
 }
 

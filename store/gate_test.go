@@ -49,3 +49,26 @@ func TestGoneAtTheGate(t *testing.T) {
 		}
 	})
 }
+
+// TestSealedTimeoutRespectsClosedGate closes the gate while a batch waits for a sealed slot.
+func TestSealedTimeoutRespectsClosedGate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var g gate
+		c := &closedGate{opened: make(chan struct{})}
+		c.slots.Add(0, 100)
+		g.seal(&c.slots)
+		go g.enter(&fsm.Unit{Ops: []fsm.Op{{Cmd: commandNamed("INCR"), Slot: 7}}}, t.Context().Done())
+		synctest.Wait()
+		g.closed.Store(c)
+		time.Sleep(2 * sealedTimeout)
+		if g.inside[0].Load() != 0 {
+			t.Error("the batch passed the closed gate")
+		}
+		g.closed.Store(nil)
+		close(c.opened)
+		synctest.Wait()
+		if g.inside[0].Load() != 1 || g.queued.Load() != 0 {
+			t.Error("the batch still waits after the gate has opened")
+		}
+	})
+}
