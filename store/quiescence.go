@@ -33,7 +33,7 @@ const (
 
 // calm is the quiescence state of a leader. It is safe for concurrent use.
 type calm struct {
-	on     atomic.Bool
+	on     atomic.Bool                            // changes with the timeouts, under raftTimers.mu
 	active atomic.Bool                            // there was activity since the last check
 	away   atomic.Pointer[map[raft.ServerID]bool] // unreachable members, or nil; the map is immutable
 
@@ -107,9 +107,9 @@ func (r *Replica) votersStatuses() map[string]Status {
 // quiesce makes this leader's group quiescent, with pause as its heartbeat interval.
 func (t *raftTimers) quiesce(pause time.Duration) {
 	t.calm.clearStatuses()
-	t.calm.on.Store(true)
 	t.change(func(c *raft.Config) {
 		if t.known == t.self {
+			t.calm.on.Store(true)
 			// The library sends its own heartbeat after a tenth of HeartbeatTimeout, so the failure
 			// detector's comes first. It retries an unreachable member after half of that timeout.
 			c.HeartbeatTimeout, c.CommitTimeout = 15*pause, calmCommitTimeout
@@ -129,12 +129,14 @@ func (t *raftTimers) stir() {
 	if !t.calm.on.Load() {
 		return
 	}
-	t.change(func(c *raft.Config) {
-		if c.CommitTimeout = t.commit; t.known == t.self {
-			c.HeartbeatTimeout = t.election
-		}
-	})
-	t.calm.on.Store(false)
+	t.mu.Lock()
+	c := t.lib.Config()
+	if c.CommitTimeout = t.commit; t.known == t.self {
+		c.HeartbeatTimeout = t.election
+	}
+	t.lib.SetConfig(c)
+	t.calm.on.Store(false) // Last, because a concurrent call returns as soon as it sees this.
+	t.mu.Unlock()
 	t.sendHeartbeats()
 	t.noteLost() // The failure detector has planned a long pause.
 }
