@@ -68,11 +68,24 @@ func (c *closedGate) has(op *fsm.Op) bool {
 // names reports whether a batch has a client command with keys in one of the slots.
 func (c *closedGate) names(u *fsm.Unit) bool {
 	for i := range u.Ops {
-		if op := &u.Ops[i]; (op.Slot > 0 || op.Across != nil) && !op.Internal() && c.has(op) {
+		if op := &u.Ops[i]; !op.Internal() && slotKnown(op) && c.has(op) {
 			return true
 		}
 	}
 	return false
+}
+
+// slotKnown reports whether op.Slot is the slot of the operation's keys. The value 0 can also mean
+// that the slot was not computed, so it is checked against the keys.
+func slotKnown(op *fsm.Op) bool {
+	if op.Slot != 0 || op.Across != nil {
+		return op.Slot >= 0
+	}
+	if op.Cmd == nil {
+		return slices.ContainsFunc(op.Tx, func(one fsm.Op) bool { return one.Slot == 0 && slotKnown(&one) })
+	}
+	keys, _ := op.Cmd.AppendKeys(nil, op.Args)
+	return len(keys) > 0 && hashslot.Of(op.Args[keys[0]]) == 0
 }
 
 // sealedTimeout is how long a command waits for a sealed slot. It allows for about one election in

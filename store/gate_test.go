@@ -72,3 +72,26 @@ func TestSealedTimeoutRespectsClosedGate(t *testing.T) {
 		}
 	})
 }
+
+func TestSealedSlotZero(t *testing.T) {
+	get := func(key string) fsm.Op {
+		return fsm.Op{Cmd: commandNamed("GET"), Args: [][]byte{[]byte("GET"), []byte(key)}}
+	}
+	var sealed closedGate
+	sealed.slots.Add(0, 0)
+	for _, c := range []struct {
+		name  string
+		op    fsm.Op
+		waits bool
+	}{
+		{"command", get(""), true}, // The empty key is in slot 0.
+		{"transaction", fsm.Op{Tx: []fsm.Op{get("")}}, true},
+		{"slot not computed", get("a"), false},
+		{"no keys", fsm.Op{Cmd: commandNamed("DBSIZE"), Args: [][]byte{[]byte("DBSIZE")}}, false},
+		{"prepared reply", fsm.Op{Raw: []byte("+OK\r\n")}, false},
+	} {
+		if got := sealed.names(&fsm.Unit{Ops: []fsm.Op{c.op}}); got != c.waits {
+			t.Errorf("%s: waits is %v, want %v", c.name, got, c.waits)
+		}
+	}
+}
