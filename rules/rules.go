@@ -374,6 +374,9 @@ const (
 	// hash functions.
 	RedisModules Level = 8
 
+	// ShardsNeedAllSlots refuses to change the number of shards while a slot is unassigned.
+	ShardsNeedAllSlots Level = 8
+
 	// StagedRestore allows restores that stage the new data on disk, and switch to it atomically.
 	StagedRestore Level = 8
 

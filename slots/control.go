@@ -315,7 +315,7 @@ func (m *Map) withSlots(ch *Change) (*Map, error) {
 	case ch.Regroup != nil:
 		return m.regroup(ch.Regroup)
 	case ch.Shards != nil:
-		return m.shard(ch.Shards)
+		return m.shard(ch.Shards, ch.Version)
 	case ch.Dissolve != 0:
 		return m.dissolve(ch.Dissolve)
 	case ch.Swap != nil:

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/quorate/quorate/rules"
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
@@ -34,7 +35,7 @@ type Shards struct {
 }
 
 // shard creates any missing shards, and starts the migrations that divide the slots evenly.
-func (m *Map) shard(want *Shards) (*Map, error) {
+func (m *Map) shard(want *Shards, level rules.Level) (*Map, error) {
 	if slices.ContainsFunc(m.Moves, func(mv *Move) bool { return mv.Ended == 0 }) {
 		return nil, errors.New("slots are being moved already")
 	}
@@ -46,6 +47,10 @@ func (m *Map) shard(want *Shards) (*Map, error) {
 	}
 	if want.Count < 1 || want.Count > hashslot.Count || len(want.IDs) < want.Count {
 		return nil, fmt.Errorf("a server cannot have %d shards", want.Count)
+	}
+	// Source shards run migrations, so the migration of an unassigned slot would never end.
+	if slot := slices.Index(m.Slots[:], 0); slot >= 0 && level.Has(rules.ShardsNeedAllSlots) {
+		return nil, fmt.Errorf("cannot change the number of shards while slot %d is unassigned: assign all slots with CLUSTER ADDSLOTS first", slot)
 	}
 	next := m.Clone()
 	if next.Placement == Unplaced {

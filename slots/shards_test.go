@@ -230,3 +230,14 @@ func TestShardsWhileAway(t *testing.T) {
 		}
 	}
 }
+
+func TestShardsWithUnassignedSlots(t *testing.T) {
+	m := plainServer(t, 3)
+	m.Slots[100] = 0
+	for level, refused := range map[rules.Level]bool{7: false, 8: true} {
+		_, err := m.With(&Change{Version: level, Shards: &Shards{Count: 2, IDs: []string{"a", "b"}, Cluster: true}})
+		if (err != nil) != refused {
+			t.Errorf("level %d: got error %v, want a refusal: %v", level, err, refused)
+		}
+	}
+}
