@@ -377,6 +377,9 @@ const (
 	// ShardsNeedAllSlots refuses to change the number of shards while a slot is unassigned.
 	ShardsNeedAllSlots Level = 8
 
+	// PromotesSuccessor makes a replica node a master if it gets the slots of a lost shard.
+	PromotesSuccessor Level = 8
+
 	// StagedRestore allows restores that stage the new data on disk, and switch to it atomically.
 	StagedRestore Level = 8
 

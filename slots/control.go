@@ -313,7 +313,7 @@ func (m *Map) withSlots(ch *Change) (*Map, error) {
 	case ch.Remove != "":
 		return m.remove(ch.Remove)
 	case ch.Regroup != nil:
-		return m.regroup(ch.Regroup)
+		return m.regroup(ch.Regroup, ch.Version)
 	case ch.Shards != nil:
 		return m.shard(ch.Shards, ch.Version)
 	case ch.Dissolve != 0:

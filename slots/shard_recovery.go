@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/quorate/quorate/rules"
 )
 
 // A shard that has permanently lost its majority can be recovered from one surviving replica, while
@@ -55,7 +57,7 @@ func (g *Group) GoesOnAs(node string) (life int, ok bool) {
 	return life, life > 1 && slices.Contains(g.Members, node) && slices.Contains(g.Initial, ServerID(node, life))
 }
 
-func (m *Map) regroup(r *Regroup) (*Map, error) {
+func (m *Map) regroup(r *Regroup, level rules.Level) (*Map, error) {
 	g, n := m.Groups[r.Group], m.Nodes[r.Node]
 	switch {
 	case g == nil:
@@ -63,7 +65,7 @@ func (m *Map) regroup(r *Regroup) (*Map, error) {
 	case m.Version != r.Map:
 		return nil, ErrChanged
 	case r.Node == "":
-		return m.dropLost(g)
+		return m.dropLost(g, level)
 	case n == nil:
 		return nil, fmt.Errorf("no node %s", r.Node)
 	}
@@ -104,7 +106,7 @@ func (m *Map) replacePreferred(g *Group) {
 
 // dropLost deletes a shard that has no replica left. Its slots go to another shard of its preferred
 // primary, or of a successor if that node is unavailable. That shard is created if necessary.
-func (m *Map) dropLost(g *Group) (*Map, error) {
+func (m *Map) dropLost(g *Group, level rules.Level) (*Map, error) {
 	next := m.Clone()
 	next.Epoch++
 	by := g.Preferred
@@ -117,6 +119,9 @@ func (m *Map) dropLost(g *Group) (*Map, error) {
 	ranges := m.RangesOf(g.ID)
 	next.drop(g.ID)
 	if len(ranges) > 0 {
+		if level.Has(rules.PromotesSuccessor) {
+			next.Nodes[by].Of = ""
+		}
 		next.set(ranges, next.ensureShard(by).ID)
 	}
 	return next, nil

@@ -104,3 +104,18 @@ func TestDropLost(t *testing.T) {
 		t.Errorf("slot 0 is served by %+v", by)
 	}
 }
+
+func TestDropLostPromotesReplica(t *testing.T) {
+	m := fiveNodes(t)
+	m.Nodes["n2"].Failed = true
+	m.Nodes["n5"] = &Node{ID: "n5", Host: "h5", Port: 1, PeerPort: 2, Of: "n0"}
+	for level, want := range map[rules.Level]string{7: "n0", 8: ""} {
+		next, err := m.With(&Change{Version: level, Regroup: &Regroup{Group: 1, Map: m.Version}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n := next.Nodes[next.Serving(0).Preferred]; n.ID != "n5" || n.Of != want {
+			t.Errorf("level %d: the slots went to %s with master %q, want n5 with %q", level, n.ID, n.Of, want)
+		}
+	}
+}
