@@ -124,10 +124,7 @@ func (ss *sessions) attempt(u *fsm.Unit) error {
 		return store.ErrLoading
 	case !s.hasRegions():
 		return local.Do(u)
-	case slices.ContainsFunc(u.Ops, isSwap):
-		if n := slices.IndexFunc(u.Ops, isSwap); n > 0 {
-			return u.RunFirst(n, ss.Do)
-		}
+	case u.Ops[0].Cmd == swapdb:
 		u.Reply.Error(errSwap)
 		u.Ran = min(1, len(u.Ops)-1)
 		return nil
@@ -176,8 +173,6 @@ var (
 	// region.
 	scriptCacheReads = []*fsm.Command{fsm.CommandOf("EVALSHA_RO"), fsm.CommandOf("SCRIPT EXISTS")}
 )
-
-func isSwap(op fsm.Op) bool { return op.Cmd == swapdb }
 
 // needsPrimary reports whether a batch cannot run in a secondary region.
 func needsPrimary(u *fsm.Unit) bool {
