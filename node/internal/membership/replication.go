@@ -178,7 +178,9 @@ func (r *Replication) Connected() (count int) {
 func (r *Replication) Upstream() (u core.Upstream, ok bool) {
 	// A second primary would confuse discovery.
 	if m := r.n.Map(); r.n.Removed() && !r.n.ClusterMode() {
-		u.Primary = m.Nodes[m.Groups[core.PlainGroup].Leader]
+		if g := m.Groups[core.PlainGroup]; g != nil {
+			u.Primary = m.Nodes[g.Leader]
+		}
 		return u, u.Primary != nil
 	}
 	if !r.IsReplica() {
