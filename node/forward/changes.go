@@ -335,10 +335,14 @@ func (h *subscriber) send() {
 	}
 }
 
-// leave ends h and unregisters it, unless a newer subscription has replaced it.
+// leave ends h and unregisters it.
 func (h *subscriber) leave() {
 	h.end()
-	s := &h.of.subscribers
+	h.of.subscribers.unregister(h)
+}
+
+// unregister removes h, unless a newer subscription has replaced it.
+func (s *subscribers) unregister(h *subscriber) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.of(h.node, h.number) == h {

@@ -423,10 +423,7 @@ func (l *Coordinator) serveLookOnce(meter *budget.Meter, from string, r *reader)
 		questions, proto = asked.Ops, asked.Reply.Proto
 	}
 	values, answers, ok, err := lookAndAsk(g, w, keys, questions, proto)
-	s.mu.Lock()
-	dropped := s.looks[of].watch != w
-	s.mu.Unlock()
-	if dropped { // Unwatch may have run before the watch was registered.
+	if s.watchOf(of) != w { // Unwatch may have run before the watch was registered.
 		g.Unwatch(w)
 		return []byte{0}, err
 	}

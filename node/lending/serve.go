@@ -66,6 +66,13 @@ type serving struct {
 	looks  map[lookID]heldLook
 }
 
+// watchOf returns the watch of a look, or nil if the look has been dropped.
+func (s *serving) watchOf(id lookID) *fsm.Watch {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.looks[id].watch
+}
+
 // remoteLockID identifies another node's lock request.
 type remoteLockID struct {
 	node string
