@@ -97,11 +97,13 @@ func (t *TLS) set(s *config.Settings) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !usesTLS(s) {
-		if err := t.files.Change(replicationFiles(s)); err != nil {
-			return err
-		}
 		t.settings = s
 		t.now.Store(nil)
+		// Most such nodes never follow another server, so they must run without these files.
+		if err := t.files.Change(replicationFiles(s)); err != nil {
+			t.log.Warn("cannot load the TLS files for following another server", "error", err)
+			return t.files.Change(certs.Options{})
+		}
 		return nil
 	}
 	o := tlsFiles(s)

@@ -132,3 +132,22 @@ func TestReplicationWithPeerCertificate(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestUnneededFilesMayBeMissing(t *testing.T) {
+	options := "dir " + t.TempDir() + "\ntls-replication yes\ntls-ca-cert-file gone.crt\nquorate-peer-tls-cert-file peer.crt"
+	cfg, err := config.Load(config.Invocation{Options: options}, nil, config.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	secure, err := OpenTLS(cfg, hclog.NewNullLogger())
+	if err != nil {
+		t.Fatal(err)
+	}
+	primary, err := tls.X509KeyPair(certtest.NewCA("ca", certtest.Leaf{}).Issue("primary", certtest.Leaf{}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if secure.ToFollowed().VerifyConnection(tls.ConnectionState{PeerCertificates: []*x509.Certificate{primary.Leaf}}) == nil {
+		t.Error("a primary was trusted without a CA")
+	}
+}
