@@ -48,6 +48,7 @@ type process struct {
 	mu       sync.Mutex
 	program  string // for the next start
 	pid      int    // 0 if not running
+	draining int    // the ID of the process that has received SIGTERM
 	problem  string
 	detached bool // the manager is exiting, and the server keeps running
 	closing  sync.Once
@@ -279,11 +280,23 @@ func (p *process) find() int {
 	return pid
 }
 
+// send signals the server. It skips a second SIGTERM, which would abort the graceful shutdown.
+func (p *process) send(pid int, signal syscall.Signal) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if signal == syscall.SIGTERM {
+		if p.draining == pid {
+			return nil
+		}
+		p.draining = pid
+	}
+	return syscall.Kill(pid, signal)
+}
+
 // stop ends supervision, sends SIGTERM or SIGKILL, and waits until the server exits or ctx ends. It
 // escalates to SIGKILL after stopTimeout, which leaves time for leadership transfers.
 func (p *process) stop(ctx context.Context, signal syscall.Signal) error {
 	p.closing.Do(func() { close(p.quit) })
-	// Send SIGTERM only once: a second one would abort the graceful shutdown.
 	late, save := time.Tick(stopTimeout), finalSave{dir: p.dir}
 	for {
 		pid := p.status().PID
@@ -298,7 +311,7 @@ func (p *process) stop(ctx context.Context, signal syscall.Signal) error {
 				continue
 			}
 		}
-		if signal != 0 && errors.Is(syscall.Kill(pid, signal), syscall.ESRCH) {
+		if signal != 0 && errors.Is(p.send(pid, signal), syscall.ESRCH) {
 			break
 		}
 		signal = 0
