@@ -47,15 +47,18 @@ func (a *api) password() {
 				}
 				in.New, all["password"] = drawn, drawn // a generated password is returned only once
 			}
-			if own && method != http.MethodDelete {
+			if own { // Wrong guesses count toward the lockout.
 				right, err := machine.Users{Manager: a.m}.Login(r.s, u, in.Old, r.RemoteAddr)
 				if err != nil {
 					return nil, err
 				}
+				if !right && method == http.MethodDelete {
+					return nil, &state.Problem{Code: "password_not_found", Text: "the user does not have this password", Missing: true}
+				}
 				if !right {
 					return nil, state.Invalid("password_incorrect", "old_password is not the password of %s. To reset a forgotten password, run \"rladmin cluster reset_password\" on a machine of the cluster as the user who runs its manager", u.Key())
 				}
-				if in.Old == in.New {
+				if in.Old == in.New && method != http.MethodDelete {
 					return nil, state.Invalid("new_password_same_as_current", "the new password must differ from the old one")
 				}
 			}
