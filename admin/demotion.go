@@ -30,7 +30,8 @@ func (d *demotion) seen(refusesWrites, masterUp bool) bool {
 	return false
 }
 
-// role returns Demoted for a former primary whose demotion seen has not reported yet.
+// role is for a node that refuses writes. It returns Demoted if that node was the primary, and
+// [demotion.seen] has not reported the change yet.
 func (d *demotion) role() transport.Role {
 	if d.master.Load() && !d.byHand.Load() {
 		return transport.Demoted

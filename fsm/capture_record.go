@@ -13,8 +13,13 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
-// This file turns each operation into items. A key counts as changed if it is announced to WATCH or
-// raises a keyspace event. Its state is read once, when the operation ends.
+// This file records writes for change capture. A capture (CHANGES CREATE) selects keys, and clients
+// read their changes from a stream. The changes of one operation form an item. The stream may be in
+// another shard, so items wait in an outbox, which is part of this shard's replicated state. If the
+// changes cannot be listed, a reset tells the clients to read the keys again.
+//
+// A key counts as changed if it is announced to WATCH or raises a keyspace event. Its state is read
+// once, when the operation ends.
 
 const (
 	maxItemBytes = 16 << 20 // A larger operation is recorded as a reset.
@@ -82,7 +87,7 @@ func (s *capturedStep) clear() {
 	s.keys, s.names, s.flushed = s.keys[:0], s.names[:0], 0
 }
 
-// matching returns the captures of a key.
+// matching returns the captures of a key. A capture's stream has none, or it would feed itself.
 func (c Captures) matching(db int, key []byte) (set captureSet) {
 	for i, sc := range c.all {
 		if sc.Matches(db, key) {
@@ -151,7 +156,7 @@ func (c Captures) removing(class byte, db int, key []byte) {
 	}
 }
 
-// valueLimit returns the highest VALUES among some captures.
+// valueLimit returns the size of the largest value that any of the captures includes (VALUES).
 func (c Captures) valueLimit(set captureSet) (limit int) {
 	for i, sc := range c.all {
 		if set.has(i) {
@@ -235,7 +240,7 @@ func (c Captures) encode(i int) []byte {
 	return slices.Clone(s.encoded)
 }
 
-// settle completes an operation.
+// settle records a finished operation, and delivers large outboxes to streams in this shard.
 func (c Captures) settle() {
 	if c.m.savepoint != nil {
 		return // The operation will be rolled back with its batch.

@@ -235,6 +235,7 @@ func (t *forwarder) send(s *state, l *link, u *fsm.Unit) error {
 }
 
 // awaitOrDefer returns when this region has the writes of a batch, or has recorded them as pending.
+// For a FLUSHALL in a region of release 0.6.0, it also returns after a timeout.
 func (t *forwarder) awaitOrDefer(m marks, u *fsm.Unit) {
 	if !slices.ContainsFunc(u.Ops, func(op fsm.Op) bool { return op.Stewarded() }) && len(m.writes) > 0 {
 		t.await(m) // release 0.6.0 reports only totals for FLUSHALL, which cannot become pending

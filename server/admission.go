@@ -11,7 +11,8 @@ import (
 // A restarted node delays its clients until its ACL users are current, because permissions may have
 // been revoked while it was down. It gets the newest users from its cluster
 // (node.Settings.AwaitUsers). If all nodes were down, only the operator can know of changes, so
-// with quorate-await-operator the node also waits for the operator's confirmation.
+// with quorate-await-operator the node also waits for the operator's confirmation. The operator is
+// a program such as the manager. Both waits time out, and the node then uses the users that it has.
 //
 // In the meantime, new connections wait in the kernel's listen queue. Replying -LOADING would be
 // worse: go-redis gives up after about 0.7 s, redis-py immediately, and ioredis if AUTH gets that

@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// managerRecover implements "quorate manager recover", for machines that are permanently lost. The
+// managers' own state, and each database that has lost its majority, continue with the remaining
+// replicas. That can lose writes, so without --yes it only prints the plan.
 func managerRecover(c *call) action {
 	f := newManagerFlags(c)
 	f.addWaitFlag()

@@ -25,7 +25,7 @@ type clientFilter struct {
 // published state and client library information.
 type clientTest func(c *Session, i *info, lib *library) bool
 
-// filterSyntax is the notation of the options for COMMAND DOCS.
+// filterSyntax is the notation of the options for COMMAND DOCS, without their NOT- forms.
 func filterSyntax(between string) string {
 	return strings.Join([]string{"[ID client-id [client-id ...]]", "[TYPE <NORMAL | MASTER | PRIMARY | SLAVE | REPLICA | PUBSUB>]", "[USER username]",
 		"[ADDR ip:port]", "[LADDR ip:port]", "[SKIPME yes/no]", "[MAXAGE maxage]", "[NAME name]", "[IDLE idle]", "[FLAGS flags]",

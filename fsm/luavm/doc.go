@@ -14,6 +14,8 @@
 // results come from its compiler and its tables, which a caller cannot replace, and it allocates
 // every number. The other Lua implementations for Go need cgo or implement later versions.
 //
+// Package fsm/lua remains only for log entries below feature level 7.
+//
 // Package syntax contains the parser, number and fmath the portable arithmetic, and stdlib the
 // libraries.
 package luavm

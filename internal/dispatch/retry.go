@@ -9,6 +9,12 @@ import (
 	"github.com/quorate/quorate/internal/retry"
 )
 
+// This file runs an operation again that a shard could not complete. Its slot may have moved, or it is
+// a script that needs something from elsewhere: its own text, undeclared keys of other shards, or an
+// answer that only a node has, as for PUBSUB. Such an attempt has no effect. The next one runs as a
+// transaction whose first operations declare those keys or carry those answers. As a last resort,
+// all shards are paused for other clients, so that the script's needs stop changing (discovery.go).
+
 // task holds the retry state of one operation.
 type task struct {
 	batch  *fsm.Unit
@@ -20,13 +26,13 @@ type task struct {
 
 	shards Shards // Nil if the operation cannot leave its shard.
 	run    func(*fsm.Unit) error
-	across func(*fsm.Unit) error
+	across func(*fsm.Unit) error // Runs a cross-shard transaction if shards is nil.
 	budget *retry.Budget
 	prefix []fsm.Op // What its scripts have asked for. It precedes op in a transaction.
-	pin    []fsm.Op // It follows the prefix, so that a longer one does not change the random numbers.
+	pin    []fsm.Op // Fixes the script's time and random numbers, whatever prefix precedes it.
 
 	askedKeys              bool // The prefix says which keys exist.
-	freeTurns, pausedTurns int  // See discovery.go.
+	freeTurns, pausedTurns int  // Attempts before and during the pause.
 	queryTurns, queryBytes int
 }
 
@@ -84,7 +90,7 @@ func (t *task) prepare() Verdict {
 		if t.shards.AwaitMap() {
 			return Failed(nil).After(t.took)
 		}
-		return Failed(nil) // The attempt has not waited for a lock, but for a migration that is stuck.
+		return Failed(nil) // Unlike a wait for a lock, a wait for a stuck migration uses the budget.
 	case fsm.NeedsScript:
 		if t.shards != nil && t.shards.ShareScripts(t.op) {
 			return Advanced()
@@ -104,7 +110,8 @@ func (t *task) prepare() Verdict {
 	return Final(nil)
 }
 
-// supplied returns the verdict after a step. If the pause has ended, so has all that was learned under it.
+// supplied returns the verdict after a step that ended with err. If the pause of the shards was lost,
+// the data may have changed, so it discards the prefix.
 func (t *task) supplied(err error) Verdict {
 	switch {
 	case err == nil:

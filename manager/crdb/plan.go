@@ -10,7 +10,8 @@ import (
 // This file turns requests into lists of steps. Plans first check with the clusters, so that most
 // errors are found before anything changes.
 
-// step is one order, which is repeated until its instance reaches the requested state.
+// step is an instruction to one instance, which is repeated until that reaches the requested state.
+// instance.go describes the verbs.
 type step struct {
 	Do verb `json:"do"`
 	At int  `json:"at"` // ID of the instance

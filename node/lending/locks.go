@@ -38,9 +38,10 @@ type lockResult struct {
 	declined bool // the request would have had to wait
 }
 
-// mayBeLocked is false after the refusals that a transaction can meet many times a second.
-func (how *lockResult) mayBeLocked() bool {
-	return how.large.Bytes == 0 && !errors.Is(how.err, store.ErrLent) && !errors.Is(how.err, store.ErrUnserved)
+// mayBeLocked reports whether the participant may hold the locks. It recognizes only the frequent
+// refusals, and is true after any other error.
+func (r *lockResult) mayBeLocked() bool {
+	return r.large.Bytes == 0 && !errors.Is(r.err, store.ErrLent) && !errors.Is(r.err, store.ErrUnserved)
 }
 
 const (
@@ -52,7 +53,8 @@ const (
 // rest counts as waiting for locks.
 const maxChargedWait = time.Second
 
-// lockOrder is a strategy for acquiring a transaction's locks. A refusal leads to the next one.
+// lockOrder is a strategy for acquiring a transaction's locks. After a refusal, the transaction's
+// next attempt uses the next strategy.
 type lockOrder int
 
 const (

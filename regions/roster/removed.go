@@ -8,8 +8,7 @@ import (
 )
 
 // Memberships are merged in any order, so a removed pattern leaves a tombstone with a later term.
-// Tombstones are kept apart from the patterns, and are no part of the view: code that routes keys
-// never sees them.
+// Tombstones are kept apart from the patterns, so code that routes keys never sees them.
 
 // RemovedPattern is the tombstone of a pattern. It supersedes entries with a term up to its own.
 type RemovedPattern struct {
@@ -20,7 +19,7 @@ type RemovedPattern struct {
 // MostRemoved is how many different patterns can be removed.
 const MostRemoved = 1024
 
-// RemoveHome deletes a pattern. Its keys then follow a shorter pattern, or *. Each primary region
+// RemoveHome deletes a pattern. Its keys then follow another pattern, or *. Each primary region
 // that may get some of them starts a new term, so it writes only when it has what the other regions
 // wrote. Removing a pattern again has no effect.
 func (r *Roster) RemoveHome(pattern string) error {

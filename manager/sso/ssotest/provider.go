@@ -161,10 +161,7 @@ func (p *Provider) token(w http.ResponseWriter, r *http.Request) {
 	asked := p.codes[r.FormValue("code")]
 	delete(p.codes, r.FormValue("code"))
 	challenge := sha256.Sum256([]byte(r.FormValue("code_verifier")))
-	name, secret, inHeader := r.BasicAuth()
-	if inHeader == p.postOnly {
-		name = ""
-	}
+	name, secret, _ := r.BasicAuth()
 	if p.postOnly {
 		name, secret = r.PostFormValue("client_id"), url.QueryEscape(r.PostFormValue("client_secret"))
 	}

@@ -111,8 +111,8 @@ func (l *link) learn(s status) {
 }
 
 // learnLocked records a node's status. If the node has begun to listen, it is told which shards this
-// process serves, so that it notices a restart even before their first message. kindPrimary would
-// also empty the caches of its tracking clients.
+// process serves, so that it notices a restart even before their first message. That is a probe,
+// because kindPrimary would also empty the caches of its tracking clients.
 func (h *Hub) learnLocked(l *link, s status) {
 	was, before := l.state, l.status
 	if l.learn(s); l.state != listening || was == listening && l.status == before {
@@ -180,7 +180,7 @@ func (h *Hub) probeUnknownLocked() {
 	}
 }
 
-// dropLocked stops sending to a node and releases all callers that wait for it.
+// dropLocked stops sending all but probes to a node, and releases all callers that wait for it.
 func (h *Hub) dropLocked(l *link, reason error) {
 	was := l.state
 	l.discard()

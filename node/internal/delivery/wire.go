@@ -9,7 +9,7 @@ import (
 
 // The services between nodes. All numbers are uvarints.
 const (
-	// svcBatch: the sender's run, the batch's number, messages -> the receiver's status, and the
+	// svcBatch: the sender's run ID, the batch's number, messages -> the receiver's status, and the
 	// result of each counted message.
 	svcBatch byte = 151
 	// svcAnnounce: the sender's status -> the receiver's run, and how often it has let the sender
@@ -34,7 +34,7 @@ const (
 	kindRequest Kind = iota + 16 // the payload is for Clients.Answer
 	kindPrimary                  // the sender is about to serve the shard of the position
 	kindProbe                    // asks for the status; the sender serves the position's shard, if any
-	kindLapse                    // the node that the channel names misses the sender's messages
+	kindLapse                    // a node misses the sender's messages; the channel holds its ID
 	kindResend                   // old messages follow, up to the position; 0.7.0 ignores it
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/internal/core"
 )
 
-// These divide the limit.
+// Divisors of the memory limit. In each round, the node surveys its shards and orders evictions.
 const (
 	// marginShare gives the memory that is kept free, so that writes rarely wait for a round.
 	marginShare = 128
@@ -46,7 +46,7 @@ type Gauge struct {
 	allowance allowance
 	demand    atomic.Int64              // The estimated growth of writes that wait or are in progress.
 	mostAhead atomic.Int64              // See aheadShare.
-	progress  atomic.Pointer[time.Time] // When a round last freed memory; nil if none is needed.
+	progress  atomic.Pointer[time.Time] // When eviction began or last freed memory; nil if idle.
 	exhausted atomic.Pointer[uint64]    // See Exhausted.
 
 	mu      sync.Mutex
@@ -171,8 +171,8 @@ func (g *Gauge) record(s state, freed int64) (needed bool) {
 	return needed
 }
 
-// exceeds reports whether the node is more than allowed above its limit and can evict, unless that has
-// been stalled for the timeout. It starts the eviction.
+// exceeds reports whether the node exceeds its limit by over the allowed bytes and can evict, unless
+// that has been stalled for the timeout. It starts the eviction.
 func (g *Gauge) exceeds(allowed int64, timeout time.Duration) bool {
 	s := g.state()
 	if !s.evictable {

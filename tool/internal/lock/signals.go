@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// settleTime lets a sender finish that signals this process first and the others next, as timeout
-// and systemd do.
+// settleTime allows for senders such as timeout and systemd, which signal this process first and
+// the others next.
 const settleTime = 50 * time.Millisecond
 
 var (
@@ -57,7 +57,7 @@ func settle(first os.Signal, more <-chan os.Signal) []syscall.Signal {
 	return batch
 }
 
-// A witness ends its process, and returns the signal that had killed it, or -1 if there was none.
+// Calling a witness ends the witness process. It returns the signal that had killed it, or -1.
 type witness func() syscall.Signal
 
 // startWitness starts a witness. If that fails, all signals appear to be for this process alone.
