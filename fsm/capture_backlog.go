@@ -2,6 +2,11 @@ package fsm
 
 import "github.com/quorate/quorate/internal/knob"
 
+// This file supports backpressure for change captures (CHANGES CREATE), which report changed keys
+// in a stream. A shard keeps its changes in an outbox until the stream's shard has stored them, and
+// refuses writes to captured keys once this backlog is full. The primary uses the estimates here to
+// slow writers down before that happens (store/backlog.go).
+
 // Backlog describes an outbox to the primary, which delays writes before the state machine would
 // refuse them. It is valid while the caller holds the shard's lock.
 type Backlog struct {

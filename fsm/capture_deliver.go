@@ -9,6 +9,13 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
+// This file writes the stream of a change capture (CHANGES CREATE), from which clients read the
+// changes to keys. Every shard queues the changes of each operation as a numbered item in its
+// outbox, and sends batches of items to the stream's shard. That shard stores its position in each
+// outbox in a hidden key, so that it appends each item once. If items may have been lost, it begins
+// a new epoch with a reset entry, which tells readers that changes may be missing. See package
+// capture.
+
 // deliver appends to a stream what it can take of the shard's outbox and of other shards' batches.
 func (s captureStreams) deliver(sc *shardCapture, batches []capture.Batch) {
 	if !s.writable(sc.Capture, sc.slot) {

@@ -13,6 +13,11 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file implements FENCE, which runs commands only if the client still holds a lease (LEASE
+// ACQUIRE). The token is checked in the same operation, so a client that has lost its lease without
+// noticing cannot write. With ATTACH, the written keys are also deleted when the lease ends. Each
+// lease and attached key has a mark: a hidden metadata key that holds the token (lease.go).
+
 // fenceCommands has FENCE. A session sends a fenced transaction as one command (wrapped.go).
 var fenceCommands = []*Command{
 	{Write: onWrite(fence), Needs: wrappedNeeds, Level: rules.Leases, Spec: command.Spec{

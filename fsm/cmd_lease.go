@@ -16,6 +16,12 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file implements the LEASE commands, which give clients locks that expire unless they are
+// renewed. A lease is a string key whose value names the holder. Its mark, a key in the hidden
+// metadata database (keyspace.Aside), has its deadline and its fencing token. The token rises with
+// each acquisition, so that FENCE can reject an earlier holder. Keys that were written with FENCE
+// ATTACH are deleted with the lease. lease.go explains the design.
+
 const (
 	leaseRelease = "0.7.0"
 	leaseDiffers = "This command is specific to Quorate. See [Leases and fencing](leases.md)."

@@ -10,6 +10,12 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file connects the command handlers in fsm/commands to a shard's state machine. A handler
+// accesses the keyspace directly, but comes here for expiry, events, blocking, ACL checks and
+// replication to other regions. A frame is the machine's state for one running command.
+// KeyLoans.step holds the keys that other shards have transferred to a running cross-shard
+// transaction, and the feed collects the effects of writes as commands.
+
 // callHost implements call.Host, which documents the methods. It is all that a handler can reach of
 // the machine.
 type callHost struct{ f *frame }

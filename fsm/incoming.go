@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file is the receiving side of slot migration. The source shard encodes the keys of the
+// moving slots in chunks (Outgoing). The target converts each chunk to commands, mostly RESTORE and
+// DEL, and commits them in its own log as one transaction (Into). A ticket identifies the migration
+// attempt to which a chunk belongs; see sealed.go.
+
 // ErrOutgoing means that a chunk was not written by an Outgoing.
 var ErrOutgoing = errors.New("malformed keys on their way to another group")
 

@@ -6,6 +6,11 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file determines, before an operation (a command or transaction) runs, which keys it may read
+// or write. A cross-shard transaction needs this to lock its keys, and to transfer only the values
+// that it reads. The primary needs it to decide which transactions can share a log entry without
+// changing each other's watched keys (WriteSet).
+
 // Use describes how an operation uses a key.
 type Use struct {
 	Writes bool // It may change the key.

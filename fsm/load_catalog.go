@@ -13,6 +13,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file restores the definitions of search indexes (FT.CREATE) and change captures (CHANGES
+// CREATE) when a server loads an RDB file. They form the catalog, of which every shard has a copy.
+// The master copy is a hidden key in CatalogSlot. Valid definitions that cannot be installed are
+// skipped with a warning, so that the keys still load.
+
 // auxBackupCapture is the auxiliary field in which "quorate backup" stores one capture as JSON.
 const auxBackupCapture = "quorate-backup-capture"
 

@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
+// This file plans a cross-shard operation. Such an operation runs in one shard, and the others lock
+// their keys and transfer the values to it. For each key, it must be known in advance whether it
+// needs a write lock, and whether its value can be omitted because no command reads it.
+
 // manyKeys is the number of keys from which neededKeys uses a map instead of a linear search.
 const manyKeys = 16
 

@@ -8,6 +8,12 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file estimates the memory cost of being able to roll back a script or transaction. A
+// savepoint keeps the old state of each key that is written: it copies small values, and shares
+// large ones with the keyspace until parts of them change. Keyspace.Used does not count that
+// memory. Under a memory limit, the estimate is compared with the free memory that the primary has
+// logged, so that all replicas refuse the same operations (allocation_allowance.go).
+
 // retention estimates the bytes that a savepoint keeps beside the current values. The estimates decide
 // whether a logged write runs, so changing them needs a feature level.
 type retention struct {

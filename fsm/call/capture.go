@@ -1,5 +1,10 @@
 package call
 
+// This file is the command handlers' view of change captures (CHANGES CREATE). A capture is a
+// stream to which the server appends an entry for each change to certain keys. Its entries reveal
+// those keys, and only the server may add any, so each command declares how it may use such a
+// stream.
+
 // CaptureUse says what a command may do with the stream of a change capture.
 type CaptureUse uint8
 

@@ -6,6 +6,10 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file lets commands such as BLPOP and XREAD declare which elements they need
+// (Command.Extents). A command with keys in several shards runs in one of them, and the others send
+// it their values. Without extents, popping one element would transfer the whole list.
+
 // Extent bounds the elements of one collection that a command can see or remove. A cross-shard
 // operation then transfers only those. The command may add any elements.
 type Extent struct {

@@ -6,6 +6,12 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file defines the boundary between command handlers and a shard's Raft state machine ("the
+// machine", package fsm). A call is one run of a handler. Handlers cannot import the machine, so it
+// gives each call an Env with the data and the time, and a Host for events, blocking and
+// propagation. To propagate is to report a write's effects, as commands, to external replicas and
+// other regions.
+
 // Env is the state that the machine shares with one call. Handlers do not use it directly.
 type Env struct {
 	Host   Host

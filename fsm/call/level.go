@@ -6,6 +6,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file checks whether a command and its options may be used yet. During a rolling upgrade, an
+// older node could not apply a log entry with a newer command. Each new command or option therefore
+// has a feature level (package rules), and is refused until the server has reached that level.
+
 // Option describes a command option that requires a feature level.
 type Option struct {
 	Word  string // The keyword, in upper case.

@@ -6,6 +6,9 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file has typed key lookups for the handlers of objects. An object is a value of a type
+// beyond Redis's six basic ones, such as a JSON document or a time series.
+
 // FindObject is FindKind for an object of type t. It returns the zero T for a missing key.
 func FindObject[T keyspace.Object](c *ReadCall, key []byte, t *keyspace.ObjectType) (T, bool) {
 	return objectOf[T](c, c.Find(key), t)

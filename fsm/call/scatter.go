@@ -6,6 +6,10 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file has common values for Command.Scatter, which helps to estimate the memory that a write
+// needs. An open snapshot shares values with the keyspace, so a write must copy each part that it
+// changes. Scatter returns at how many separate places that may happen.
+
 // ScattersAll is Command.Scatter for a write that may change all of a value.
 func ScattersAll([][]byte) int64 { return math.MaxInt32 }
 

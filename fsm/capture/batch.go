@@ -2,6 +2,10 @@ package capture
 
 import "github.com/quorate/quorate/internal/wire"
 
+// This file defines the form in which captured changes travel between shards. A change capture
+// (CHANGES CREATE) reports changed keys in a stream, which one shard stores. Every shard queues its
+// changes as numbered items in an Outbox, and sends them to that shard in batches.
+
 // Item holds the changes of one operation. It never changes once it is in an outbox.
 type Item struct {
 	// Sum is a digest of the shard's history. It reveals a number that was used again after a loss.

@@ -7,6 +7,11 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file encodes the changes that a change capture (CHANGES CREATE) records, and converts them
+// to the stream entries that clients read. A change is a key's new state, its deletion, or a reset,
+// which tells readers that changes may be missing. The changes of one operation form an Item, and
+// an entry's field "left" says how many more of them follow.
+
 // Op is the kind of a change. The values are stored.
 type Op uint8
 

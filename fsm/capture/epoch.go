@@ -1,5 +1,10 @@
 package capture
 
+// This file describes gaps in a change capture (CHANGES CREATE), a stream that reports changed
+// keys. If changes may be missing, readers get a reset entry with a Reason. If a shard may have
+// lost recorded changes (items), all shards also enter a new Epoch, so that none waits for them
+// forever.
+
 // Reason says why changes may be missing from a stream. The values are stored.
 type Reason uint8
 

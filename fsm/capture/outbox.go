@@ -7,6 +7,12 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file is the sending side of a change capture (CHANGES CREATE), a stream that reports changed
+// keys. The stream may be in another shard, so each shard queues the changes of an operation as a
+// numbered item in its replicated state, until the stream's Position covers it. When keys pass
+// between shards, the receiver "hears" of the sender's undelivered items. Its own later items wait
+// for those, which keeps the changes of each key in order.
+
 // Outbox holds the items of one capture that a shard has recorded, until they are delivered.
 type Outbox struct {
 	Batch

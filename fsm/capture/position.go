@@ -5,6 +5,12 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file is the receiving side of a change capture (CHANGES CREATE), a stream that reports
+// changed keys. Every shard sends batches of numbered items, each with the changes of one
+// operation, from its queue (Outbox). The stream's shard keeps a cursor for each outbox, so that it
+// can skip duplicates, hold an item back until those that it depends on have arrived, and detect
+// losses. After a loss, the numbering starts again in a new epoch, and a reset entry warns readers.
+
 // Position says which items a stream has received.
 type Position struct {
 	Epoch   Epoch

@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
+// This file builds what a change capture (CHANGES CREATE) reports about a changed key in its
+// stream: the type, the expiry and, up to the size that the option VALUES allows, the value.
+// Strings are included as they are, and collections as JSON.
+
 // Form is the encoding of a captured value. The values are stored.
 type Form uint8
 

@@ -7,6 +7,11 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file implements the vector clocks that order a change capture (CHANGES CREATE) across
+// shards. Each shard queues the changes of an operation as a numbered item in its Outbox, the
+// item's source. A vector says which items the capture's stream has received, or which must precede
+// an item.
+
 // Cursor identifies an item. Number is zero before the first item.
 type Cursor struct {
 	Source uint64 // A random ID of one outbox in one epoch.

@@ -10,6 +10,10 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file holds the options of CHANGES CREATE. That command defines a change capture: a stream
+// that gets an entry for each change to a matching key. Any shard may have such keys, so the
+// definition is in the catalog, a versioned list of which every shard has a copy.
+
 // These are the limits and defaults of captures. Sizes are in bytes.
 const (
 	MaxCaptures = 64 // The state machine keeps a set of captures in a uint64.

@@ -7,6 +7,10 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file stores the definitions of search indexes (FT.CREATE) in RDB files, so that a server
+// that loads such a file can rebuild the indexes from its keys. Every shard has a copy of the
+// definitions, but the shard that serves hash slot 0 has the authoritative one.
+
 // auxIndex is the auxiliary RDB field for one index. Redis and earlier releases ignore it. Only
 // the file that contains slot 0 has these fields, because other shards may have outdated copies.
 const auxIndex = "quorate-search-index"

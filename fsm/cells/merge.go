@@ -8,6 +8,12 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
+// This file resolves concurrent writes to a key in an active-active database, so that all regions
+// reach the same state. A key consists of elements (Cell), such as hash fields. An element has
+// timestamped values and deadlines, and a counter has one Share of increments for each incarnation
+// of a region (stamp.Life). A version vector says which writes a region has seen. If a region has
+// seen a write but lacks it, it has deleted or overwritten it, so no tombstones are needed.
+
 // Meeting is the context of a merge: the local and the remote version vector of the slot.
 type Meeting struct{ Own, Theirs stamp.Vector }
 

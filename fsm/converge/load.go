@@ -11,8 +11,13 @@ import (
 	"github.com/quorate/quorate/fsm/stamp"
 )
 
-// shown is the visible state of an element, as stored in the keyspace. This file rebuilds CRDT
-// elements from that state and their metadata records (marks).
+// This file rebuilds the CRDT state of a key in an active-active database, so that it can be merged
+// or sent to another region. The keyspace has only what clients see of each element (cell), such as
+// a hash field. The rest is metadata. The key's header (head) has default timestamps, and an
+// element that differs from them has a record (mark). A plain mark has only timestamps. A full mark
+// has the element's whole state, including values that clients do not see.
+
+// shown is the visible state of an element, as stored in the keyspace.
 type shown struct {
 	value  []byte
 	until  int64 // The deadline of a hash field, or 0.

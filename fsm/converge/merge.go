@@ -8,6 +8,12 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file applies another region's writes in an active-active database. They arrive as a delta,
+// which is the effect of one log entry on one hash slot, or as a copy of the whole slot. The record
+// for a key has some or all of its CRDT elements (cells), or a patch: commands to repeat on a
+// certain version. A merge combines them with the local state, "shows" the result to clients by
+// running ordinary commands, and stores the timestamps in the key's metadata (metadata.go).
+
 // merger holds the context for merging one delta or slot copy from another region.
 type merger struct {
 	*Slot

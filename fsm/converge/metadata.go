@@ -14,6 +14,12 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file stores the metadata with which an active-active database resolves concurrent writes of
+// several regions: timestamps, and values that clients do not see. A key has a header (head), and a
+// record (mark) for each element that the header does not describe. Both are kept in ordinary
+// hashes and lists, in the key's slot of a database that is hidden from clients. Snapshots and slot
+// migration therefore carry them like any other key.
+
 // Owner is the owner ID of region metadata in the hidden metadata database (see keyspace.AsideKey).
 // The owner IDs of clients are digests of their user names.
 const Owner = 0x726567696f6e73

@@ -11,6 +11,12 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
+// This file prepares local writes for the other regions of an active-active database. Commands
+// change the ordinary keyspace, and leave mutation records (deeds) that name the changed elements
+// (cells). At the end of the log entry, those elements get a timestamp, which is stored in the
+// key's header (head) or in per-element records (marks). Their new state is encoded as one delta
+// for each hash slot, which the other regions fetch and merge (merge.go).
+
 const (
 	// LargestPiece is the maximum size of a delta's body. A larger body is omitted, and other
 	// regions fetch a copy of the slot instead.

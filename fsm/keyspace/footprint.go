@@ -2,11 +2,12 @@ package keyspace
 
 import "unsafe"
 
-// Footprint is the memory of a database's structures, in bytes. Unlike Used, it is measured, and differs
+// Footprint is the memory of a database's tables of keys and of its expiry queue, in bytes, for the
+// server's memory reports. Unlike Keyspace.Used, it depends on allocated capacity, and so differs
 // between replicas.
 type Footprint struct{ Dictionaries, Expiries int64 }
 
-// Footprint visits each slot, but no keys.
+// Footprint measures the database. It visits each hash slot, but no keys.
 func (db *DB) Footprint() Footprint {
 	f := Footprint{
 		Expiries:     int64(db.due.n) * int64(unsafe.Sizeof(due{})),

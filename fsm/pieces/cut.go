@@ -7,6 +7,10 @@ import (
 	"github.com/quorate/quorate/fsm/stamp"
 )
 
+// This file keeps transactions atomic when they are replicated to another region. Writes travel as
+// deltas (Piece), each of which is the effect of one log entry on one hash slot. The deltas of a
+// transaction may arrive separately, so the receiver must hold them back until it has all.
+
 // Bond is a transaction tag. It links the deltas of a transaction, script or command that wrote to
 // several slots, so that other regions can apply them atomically.
 type Bond struct {

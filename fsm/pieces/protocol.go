@@ -10,6 +10,12 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file defines the messages of replication between regions, which are separate servers with
+// their own Raft groups. A region polls another's shards for deltas (Piece), each of which is the
+// effect of one log entry on one hash slot. If those are no longer buffered, it fetches a Copy of
+// the whole slot. An incarnation (stamp.Life) identifies a region until it is restored or removed,
+// and a slot's version vector says which writes it has from each incarnation.
+
 // Kind is the type of a request.
 type Kind byte
 

@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file keeps a shard's recent writes in memory, so that other regions can fetch them by log
+// index. They are stored as deltas (Piece), each of which is the effect of one log entry on one
+// hash slot.
+
 // Limits of the buffer. There is no backlog for a disconnected region: if it falls further behind,
 // it fetches full copies of the slots that have changed.
 const (

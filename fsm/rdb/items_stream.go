@@ -6,6 +6,11 @@ import (
 	"math"
 )
 
+// This file reads and writes the values of Redis modules, such as Bloom filters and time series, in
+// RDB format. Such a value is a sequence of items: integers, doubles and strings, each with a type
+// tag. Items are processed one at a time, so the encoding of a large value need not be buffered
+// whole.
+
 // itemReader implements keyspace.ItemReader.
 type itemReader struct {
 	d   *Decoder

@@ -2,8 +2,12 @@ package rdb
 
 import "github.com/quorate/quorate/fsm/keyspace"
 
-// Complete reports whether a key may have the value that Grow has built. That is not certain if a client
-// has supplied the parts.
+// This file validates a large value that an atomic restore has sent in parts, and that Grow has
+// reassembled (parts.go). Even if each part is valid, the result may be an empty collection or an
+// unfinished object, which must not be stored under a key.
+
+// Complete reports whether a value that Grow has built is valid as the value of a key. That is not
+// certain if a client has supplied the parts.
 func Complete(v *keyspace.Value) bool {
 	switch v.Kind() {
 	case keyspace.KindList:

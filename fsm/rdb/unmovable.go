@@ -6,6 +6,10 @@ import (
 	"strings"
 )
 
+// This file builds the report of keys that an import, export or restore cannot transfer, for
+// example because they have the type of a Redis module that Quorate lacks. It collects them, so
+// that the operator learns of all affected types at once.
+
 // Bounds of an Unmovable.
 const (
 	maxUnmovableTypes = 32 // Further types are counted together.

@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
+// This file lets a Lua script run Redis commands. It converts the arguments, passes the command to
+// the state machine (Host), and converts the reply to Lua values. The work is charged to the
+// script's budgets of steps and bytes. Unlike a timeout, those stop it at the same point on every
+// replica.
+
 // The cost of a command, apart from Host.Cost.
 const (
 	commandSteps        = 20

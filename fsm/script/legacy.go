@@ -6,6 +6,10 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file runs scripts and functions on the old Lua engine, gopher-lua (fsm/lua). Each log entry
+// has a feature level, which fixes its behaviour across releases. Entries below rules.LuaEngine
+// must run on this engine, so that they have the same effect on every replica and in every replay.
+
 type (
 	legacyInterpreter = lua.Interpreter
 	legacyScript      = *lua.Script

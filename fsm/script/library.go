@@ -10,6 +10,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file loads the libraries of FUNCTION LOAD. It runs a library's code in a sandbox (an
+// isolated Lua state) to learn which functions it registers. There are two Lua engines, and the
+// feature level of each log entry selects one, so that old entries keep their effect. A library is
+// therefore loaded separately for each engine, when that engine first needs it.
+
 // Library is a function library. It is safe for concurrent use.
 type Library struct {
 	Name         string

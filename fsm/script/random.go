@@ -6,6 +6,9 @@ import (
 	"github.com/quorate/quorate/fsm/luavm"
 )
 
+// This file implements Lua's math.random and math.randomseed. Each run starts from Call.Seed, so
+// all replicas that run a script get the same numbers.
+
 // rand48 is the generator that POSIX specifies as lrand48, which Redis uses for math.random.
 type rand48 uint64
 

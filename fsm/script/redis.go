@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file builds the global table "redis" of Redis's Lua API, and implements its smaller
+// functions. redis.call is in command.go, and redis.register_function in register.go. The calls of
+// Spend charge a script's budget of steps, which ends a long script at the same point on every
+// replica.
+
 // replAll is redis.REPL_ALL. The propagation flags have no effect: every replica runs the script.
 const replAll = 3
 

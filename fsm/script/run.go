@@ -9,6 +9,12 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file is the entry point for running Lua scripts (EVAL) and functions (FCALL). Every replica
+// runs those that write, so a run must be deterministic: it gets its random seed from the caller,
+// and is limited by counted steps and bytes instead of time. It uses a sandbox, an isolated Lua
+// state from a pool. Log entries of an older feature level (Call.Level) use the old engine instead
+// (legacy.go).
+
 // Host runs the commands of a script.
 type Host interface {
 	// Call runs a command. It returns the reply in the given RESP version, or the reason why the

@@ -2,6 +2,11 @@ package timeseries
 
 import "math"
 
+// This file computes the AGGREGATION functions of TS.RANGE and TS.CREATERULE, which reduce each
+// interval of time (bucket) to one value. All of them derive from one summary that can be merged,
+// so a chunk of samples that lies within a bucket need not be decoded. "twa" is the time-weighted
+// average.
+
 // An Aggregator reduces the samples of a bucket to one value. Its values are stored.
 type Aggregator uint8
 

@@ -5,6 +5,9 @@ import (
 	"math/bits"
 )
 
+// This file has the bit streams in which a time series stores its compressed samples (chunk.go).
+// Their variable-length code for integers gives small numbers few bits.
+
 // A bitWriter appends bits, starting with the highest of each byte. It keeps the incomplete byte
 // outside data, so that it never changes a byte that a clone may share.
 type bitWriter struct {

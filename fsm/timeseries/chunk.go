@@ -6,6 +6,11 @@ import (
 	"sort"
 )
 
+// This file implements the unit of storage of a time series. A chunk's samples are normally
+// compressed relative to their predecessors (predictor), so they can only be decoded from the
+// start. The chunk also keeps their count, sum and other statistics (summary), so that aggregations
+// can avoid decoding it.
+
 // MaxTime is the highest timestamp and the longest duration. The sum of two never overflows.
 const MaxTime = 1<<62 - 1
 

@@ -2,6 +2,11 @@ package timeseries
 
 import "github.com/quorate/quorate/rules"
 
+// This file selects between two behaviours of the time series commands. From the feature level
+// rules.SeriesAsInRedis on, they parse arguments and treat NaN as Redis does, and free expired
+// samples sooner. A log entry must have the same effect in every release, so entries of a lower
+// level keep the earlier behaviour. The wrappers below are for callers that have no level.
+
 // A Dialect has the operations whose outcome depends on the feature level. The zero value is that of
 // the newest level.
 type Dialect struct {

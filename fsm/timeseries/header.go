@@ -7,6 +7,11 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file encodes the header of a time series, which precedes its samples when the series is
+// serialized. It has the settings, the labels, and the links: the compaction rules (TS.CREATERULE)
+// that aggregate this series into others, and the series that is aggregated into this one. A rule's
+// carry summarizes samples that it still needs, but that may have expired (carry.go).
+
 // appendHeader encodes everything but the samples.
 func (s *Series) appendHeader(b []byte) []byte {
 	c := s.config

@@ -6,6 +6,10 @@ import (
 	"math"
 )
 
+// This file lets the backup tool compare a time series with its counterpart from Redis
+// (tool/backup/content_redis.go). Their internal state can differ although they have the same
+// content, so the tool compares digests of a canonical text.
+
 // Outline writes what is the same in Quorate and in Redis after the same commands: the settings, the
 // unexpired samples, and optionally the definitions of the rules.
 func (s *Series) Outline(w io.Writer, key []byte, rules bool) bool {

@@ -8,6 +8,10 @@ import (
 	"strconv"
 )
 
+// This file has the argument parser that the TS.* commands share. It remembers the first error, so
+// callers check only at the end. Dialect.earlier selects the parsing rules of older feature levels,
+// which must remain so that old log entries keep their effect.
+
 // A parser consumes arguments. After the first error, none are left.
 type parser struct {
 	Dialect

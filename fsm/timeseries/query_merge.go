@@ -10,6 +10,11 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file combines the answers to TS.MGET, TS.MRANGE and the other commands that select time
+// series by label. Any shard may have matching series, so each encodes its results as a "part",
+// which the client's node decodes and merges. A group is the set of series with one value of the
+// GROUPBY label.
+
 // A Result is what a query returns for one series or group.
 type Result struct {
 	Key     string
@@ -46,7 +51,8 @@ func readResult(r *wire.Reader) Result {
 // Merge returns the series in the parts of all shards, sorted by key.
 func Merge(parts [][]byte) ([]Result, error) { return merge(parts, false) }
 
-// merge implements Merge. With states, the rows of a group count as one value each.
+// merge implements Merge. states means that each row of a group holds a partial aggregate of
+// stateWidth values, which count as one toward the limit on the size of the result.
 func merge(parts [][]byte, states bool) (all []Result, err error) {
 	budget := FullBudget
 	for _, part := range parts {

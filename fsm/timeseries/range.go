@@ -4,6 +4,10 @@ import (
 	"slices"
 )
 
+// This file evaluates TS.RANGE and TS.REVRANGE on one time series, whose samples are stored in
+// compressed chunks. It filters the samples and, with AGGREGATION, reduces each interval of time
+// (bucket) to one row. dialect.earlier selects the behaviour of older feature levels (dialect.go).
+
 // A Budget is the number of values that a command may still return.
 type Budget int
 

@@ -8,6 +8,12 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
+// This file converts compaction rules (TS.CREATERULE) to and from Redis's RDB encoding, so that
+// time series can move between Redis and Quorate. A rule aggregates each interval of time (bucket)
+// into one sample of another series. Redis stores a running aggregate for the newest, open bucket,
+// whereas Quorate computes it from the samples. An imported aggregate becomes the rule's carry,
+// which stands for the bucket's samples so far (carry.go).
+
 // redisAggregators lists the aggregators by their numbers in Redis, which start at 1.
 var redisAggregators = []Aggregator{
 	aggMin, aggMax, aggSum, aggAvg, aggCount, aggFirst, aggLast, aggRange,

@@ -6,6 +6,11 @@ import (
 	"slices"
 )
 
+// This file changes the samples of a time series, for commands such as TS.ADD and TS.DEL. New
+// samples are appended to the last compressed chunk (tail). A change to older ones rebuilds their
+// chunks. It may also invalidate a carry: the summary of earlier samples that a compaction rule
+// (TS.CREATERULE) keeps for an unfinished interval (carry.go).
+
 // Resolve applies retention, IGNORE and the duplicate policy to a new sample, without changing the
 // series. It returns the sample to Put, or the one that makes it unnecessary. override may be zero.
 func (d Dialect) Resolve(s *Series, in Sample, override Policy) (_ Sample, put bool, err error) {

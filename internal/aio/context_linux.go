@@ -8,6 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file wraps Linux's native asynchronous I/O (io_submit), which starts several reads or writes
+// with one system call. Unlike io_uring, it is available in restricted containers.
+
 // Call is one I/O request: struct iocb of linux/aio_abi.h, in its little-endian layout. Unused
 // fields are blank.
 type Call struct {

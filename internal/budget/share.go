@@ -2,6 +2,10 @@ package budget
 
 import "time"
 
+// This file lets a request reserve memory before it allocates it. A Budget limits the bytes that
+// concurrent requests use together. A request that does not fit waits in a queue until others have
+// returned enough.
+
 // Share is one request's or client's part of a budget. One goroutine may use it at a time.
 type Share struct {
 	Budget *Budget

@@ -8,6 +8,13 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
+// This file finishes a client's batch of commands (fsm.Unit) if a shard could not run some of them.
+// That happens if a slot has moved or the shard lacks a script. A script may also turn out to need
+// keys of other shards (NeedsKeys), all shards, or the reply to PUBSUB or COMMAND from the client's
+// node (NeedsAnswers). Such an attempt has had no effect, so the operation runs again with what it
+// lacked, and the client sees only the last reply. A pause locks all keys on all shards, for
+// scripts that use commands such as KEYS or FLUSHALL.
+
 // Target is where the operations of a batch run again. Either Run or Shards is set.
 type Target struct {
 	// Run sends a batch to a fixed shard or region. Only NeedsAnswers can be satisfied then.

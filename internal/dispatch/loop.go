@@ -8,6 +8,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// This file has the retry loop that hides brief failures from clients: a shard is electing a
+// primary, a cross-shard transaction was aborted, or no region accepts a write yet. The layers that
+// handle these cases are nested, so they charge lost time to one budget for each request. Separate
+// timeouts would multiply.
+
 // maxAttempts ends a request that keeps failing without using up its time budget.
 const maxAttempts = 10_000
 

@@ -10,6 +10,9 @@ import (
 	"github.com/quorate/quorate/internal/descriptors"
 )
 
+// This file replaces files atomically. It writes a temporary file beside the target, syncs it,
+// renames it and syncs the directory, so that a crash leaves either the old content or the new one.
+
 // Durability selects what a replacement guarantees after a power failure.
 type Durability int
 

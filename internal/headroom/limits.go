@@ -14,6 +14,10 @@ import (
 	"github.com/quorate/quorate/internal/knob"
 )
 
+// This file reads the process's memory limits (ulimit -v and cgroups) and its current size from the
+// operating system. Exceeding a limit can end the process, so the server uses these numbers to
+// refuse requests that would not fit.
+
 // readLimits returns the limits of this process. ok is false if some may be missing, because the
 // process has run out of file descriptors.
 func readLimits() (l limits, ok bool) {

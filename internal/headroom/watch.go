@@ -5,10 +5,15 @@ import (
 	"time"
 )
 
+// This file follows the process's memory limits (ulimit -v and cgroups), which can change while it
+// runs, for example if its container is resized. The server derives its own limits from Capacity,
+// and recomputes them after a change (server/sizing.go).
+
 // startSize and startResident are the bytes that the process has before it loads any data.
 var startSize, startResident = pages()
 
-// Capacity returns what Left would be under the current limits if the process had just started.
+// Capacity returns how many bytes the process could allocate under the current limits if it had
+// just started.
 func Capacity() int64 {
 	bytes, l := int64(math.MaxInt64), process.limits.Load()
 	if l.addresses > 0 {

@@ -6,6 +6,10 @@ import (
 	"github.com/quorate/quorate/fsm/catalog"
 )
 
+// This file expresses a change to the definitions of search indexes as FT.* commands. The log
+// stores the resulting definitions, not the client's command, so these commands are added for
+// "quorate log dump" to show (fsm/catalog_describe.go).
+
 // Diff returns commands that turn one list of definitions into a later one.
 func Diff(old, next []catalog.Index) (edits []Edit) {
 	add := func(x catalog.Index, args ...string) { edits = append(edits, Edit{x.DB, args}) }

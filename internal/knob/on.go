@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// This file is for test builds. A Knob names an internal limit that tests can lower with the
+// environment variable QUORATE_KNOBS, so that small inputs take the paths of large ones.
+
 var chosen = func() values {
 	v, err := parse(os.Getenv(Env))
 	if err != nil {

@@ -2,6 +2,11 @@ package nodeerr
 
 import "errors"
 
+// This file declares errors that one node returns to another. Package peer gives them codes, so
+// that errors.Is works at the caller. Older releases match the texts, which must therefore not
+// change. The control group is the Raft group that stores the slot map, and any other group is a
+// shard.
+
 // These errors mean that a request had no effect because it did not reach a leader.
 var (
 	ErrNoCluster        = errors.New("this node belongs to no cluster yet")

@@ -6,6 +6,10 @@ import (
 	"time"
 )
 
+// This file is the manager's fallback for learning the result of a backup, restore or verification
+// that it has started. The tool normally saves its result as JSON. If it was killed, or is of an
+// earlier release, only its printed output is available.
+
 // fromText builds a result from the lines that the tools of release 0.7.0 and earlier print.
 func fromText(output, log string) *Result {
 	r := &Result{}

@@ -4,6 +4,9 @@ package simulated
 
 import "sync"
 
+// Test builds can run whole servers in one process, each on a Host with a simulated network and
+// disk (on.go). This file has the stubs for ordinary builds, which always use the real machine.
+
 // Supported reports whether this build can run simulated hosts.
 const Supported = false
 

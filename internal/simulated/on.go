@@ -7,6 +7,9 @@ import (
 	"sync"
 )
 
+// This file lets test/sim run whole servers in one process, each on a Host with a simulated network
+// and disk. Code that is about to use the real machine first passes its directory to At.
+
 // Supported reports whether this build can run simulated hosts.
 const Supported = true
 

@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file drives an atomic restore, which replaces all of a server's data or none. The client
+// first stages the data: it sends each shard its keys, which the shard stores beside the old ones.
+// One commit then switches all shards. If a hash slot migrates in between, its keys are staged at
+// the wrong shard, so the server replies RESTAGE and the client starts again.
+
 // KeepAliveEvery is the interval of the requests that keep idle shards from discarding their data.
 const KeepAliveEvery = 10 * time.Second
 

@@ -13,6 +13,11 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file encodes the data that an atomic restore sends to a shard, which stores it until all
+// shards can switch to the new data together. Small keys and internal metadata (Hidden) are grouped
+// into short RDB files, and large values are split, so that the shard can check and load one record
+// at a time. records.go defines the records.
+
 const (
 	recordBytes = 256 << 10 // The usual size of a record. A shard's clients wait while it is checked.
 	partsFrom   = 1 << 20   // The memory from which a value is split.

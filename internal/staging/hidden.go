@@ -5,6 +5,10 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file carries internal metadata, which clients cannot see as keys, through a backup and its
+// restore. Without it, a retried ONCE could run its command a second time, and LEASE ACQUIRE could
+// return a token that it has returned before.
+
 // AuxHidden is the auxiliary RDB field for one Hidden value. Redis and earlier releases ignore it.
 const AuxHidden = "quorate-hidden"
 

@@ -10,6 +10,12 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file defines the stream of records that an atomic restore sends to each shard, before all
+// shards switch to the new data together. A record is its Kind, the length of its body in four
+// big-endian bytes, and the body. The stream begins with the Definitions of function libraries,
+// search indexes and change captures, continues with keys and parts of large values, and ends with
+// KindEnd.
+
 // Kind is the type of a record.
 type Kind byte
 

@@ -8,6 +8,10 @@ import (
 	"sync/atomic"
 )
 
+// This file stores the records that a replica receives for an atomic restore (records.go). The old
+// data stays in use until every shard has all of its new data, so the records wait in a temporary
+// file instead of in memory. They are replicated state, and snapshots include them.
+
 // File is the storage of a Spool. It need not be durable, because a replica rebuilds the spool from its
 // snapshot and log.
 type File interface {

@@ -1,5 +1,9 @@
 package staging
 
+// This file defines what a shard reports about an atomic restore. Each shard first stores a stream
+// with its new data. Then all shards delete their old data together, and load their streams. The
+// reports show the progress, and whether the new data will fit into memory.
+
 // Phase is how far a restore has come in one shard.
 type Phase string
 

@@ -7,6 +7,12 @@ import (
 	"sync/atomic"
 )
 
+// This file adds and removes the vectors of a nearest-neighbour index. Linking a vector into the
+// HNSW graph takes about a millisecond, so the single writer only stores it and marks it as
+// pending. A background worker links it later, and searches scan it until then. A slot is the
+// storage for one vector, not a hash slot. Once the worker has claimed a slot, only the worker may
+// retire it. A retired slot is reused after the searches that might see it have ended (reclaim.go).
+
 // Index is a set of vectors with an optional HNSW graph. The package comment describes which
 // goroutine may call which method. Create an Index with New.
 type Index struct {

@@ -6,6 +6,12 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
+// This file links a vector into the HNSW graph for approximate nearest-neighbour search. "The
+// paper" is Malkov and Yashunin's description of HNSW (see doc.go). One background worker runs this
+// code while searches read the graph. A slot stores one vector. A member is a regular node, a
+// duplicate is chained to a member with the same vector, and a tombstone is a removed node that
+// searches still traverse. A hole is an unused position in a node's array of links.
+
 // insert adds a claimed slot to the graph.
 func (g *graph) insert(id ID) {
 	hash := xxh3.Hash(g.blob(id))

@@ -2,6 +2,10 @@ package vector
 
 import "golang.org/x/sys/cpu"
 
+// This file declares the assembly kernels for amd64. A kernel is the inner loop of a vector search:
+// the dot product or squared Euclidean distance of a and b. It may prefetch the vector at next. It
+// must round exactly like the Go version in kernel.go, so that all replicas get the same distances.
+
 // fastestKernels returns the best kernels for this processor. The Float16 kernels also use F16C,
 // which every processor with AVX2 implements.
 func fastestKernels(t Type) kernels {

@@ -1,5 +1,9 @@
 package vector
 
+// This file declares the assembly kernels for arm64. A kernel is the inner loop of a vector search:
+// the dot product or squared Euclidean distance of a and b. It may prefetch the vector at next. It
+// must round exactly like the Go version in kernel.go, so that all replicas get the same distances.
+
 // fastestKernels returns the best kernels for this processor. Every arm64 processor has NEON.
 func fastestKernels(t Type) kernels {
 	if t == Float32 {

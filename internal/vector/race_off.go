@@ -2,5 +2,6 @@
 
 package vector
 
-// offHeap enables memory mappings for large segments.
+// offHeap stores large segments of vectors in memory mappings, outside the Go heap. It is false
+// only with the race detector, which cannot check such memory.
 const offHeap = true

@@ -2,5 +2,6 @@
 
 package vector
 
-// offHeap is false because the race detector only checks memory on the Go heap.
+// offHeap would store large segments of vectors in memory mappings. It is false because the race
+// detector only checks memory on the Go heap.
 const offHeap = false

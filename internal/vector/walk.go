@@ -2,6 +2,11 @@ package vector
 
 import "unsafe"
 
+// This file traverses the layered HNSW graph toward a point, both to answer nearest-neighbour
+// queries and to find the neighbours of a vector that the background worker inserts. "The paper" is
+// Malkov and Yashunin's description of HNSW (see doc.go). ef is the number of candidates that a
+// walk keeps: more take longer, but miss fewer neighbours.
+
 // A verdict tells a walk what to do with a node that is near enough to matter.
 type verdict uint8
 

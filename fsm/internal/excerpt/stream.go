@@ -10,6 +10,12 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file keeps a cross-shard XREAD or XREADGROUP from transferring a whole stream to the shard
+// that runs it. It builds an excerpt: a smaller stream that gives the same replies, because it has
+// all entries, consumer groups and pending entries that the commands can reach. Each call.Extent
+// describes one read. isCapture means that the server fills the stream with changes to keys
+// (CHANGES CREATE).
+
 // streamPart collects the excerpt of a stream. It copies groups at once, and entries in build.
 type streamPart struct {
 	from, to  *keyspace.Stream

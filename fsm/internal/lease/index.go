@@ -8,6 +8,11 @@ import (
 	"slices"
 )
 
+// This file lets a shard find the next lease to expire, and the keys to delete with it, without a
+// scan. A lease (LEASE ACQUIRE) is a key that serves as a lock with a deadline, and a token
+// identifies each acquisition. Keys that FENCE ATTACH has written end with their lease. Both kinds
+// of key have a Mark, which is their record in the replicated state.
+
 // Record is the index entry of a marked key.
 type Record struct {
 	Key

@@ -8,6 +8,12 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file defines how leases are stored. A lease (LEASE ACQUIRE) is a key that serves as a lock
+// with a deadline and a fencing token. Keys that are attached to it (FENCE ATTACH) are deleted when
+// it ends. Each such key has a mark in keyspace.Aside, a database that is hidden from clients. The
+// mark is in the key's slot, so that they migrate together. Each slot's last token is stored there
+// too, so that tokens keep rising.
+
 // These are the owners of the hidden keys in keyspace.Aside.
 const (
 	MarkOwner  = 0x6c6561736573 // "leases"

@@ -2,8 +2,9 @@ package local
 
 import "sync"
 
-// A Gate limits how many scripts run at once, and admits the others in order. The zero value is ready to
-// use. It is safe for concurrent use. It only delays scripts, so it cannot influence the state.
+// A Gate limits how many Lua scripts run at once, to bound their total memory, and admits the
+// others in order. The zero value is ready to use. It is safe for concurrent use. It only delays
+// scripts, so it cannot influence the replicated state.
 type Gate struct {
 	mu      sync.Mutex
 	running int

@@ -1,5 +1,10 @@
 package vectorset
 
+// This file finds the differences between two versions of a vector set. Each is an immutable tree,
+// sorted by name, and they share most nodes. The set's search graph lags behind its writes, so the
+// background worker uses a diff to update the graph, and a search to find the elements that it
+// lacks.
+
 // A cursor is the stack of what remains of an in-order traversal.
 type cursor []part
 

@@ -6,6 +6,12 @@ import (
 	"github.com/quorate/quorate/internal/vector"
 )
 
+// This file implements approximate nearest-neighbour search in a vector set (VSIM). A background
+// worker updates the HNSW graph, so the version of the set that it has published may differ from
+// the one being searched. A search therefore checks the graph's results against its own version. It
+// also examines the elements that the published version lacks, and those that left the graph
+// meanwhile.
+
 // Search is like Scan, but may use the graph, and then miss near elements. A larger ef makes that
 // less likely. It returns as many elements as Scan would, all from s and with exact distances.
 func (s *Set) Search(q Query, ef int) []Match {

@@ -10,6 +10,10 @@ import (
 	"github.com/quorate/quorate/internal/vector"
 )
 
+// This file holds the content of a vector set, the value type of VADD and VSIM. The elements are in
+// an immutable tree, so snapshots and rollback can clone a set in constant time. A large set also
+// has an HNSW graph for approximate searches, which is only a cache (track.go).
+
 // An Element is a named vector. It is immutable once it is in a Set.
 type Element struct {
 	Name       string

@@ -5,6 +5,11 @@ import (
 	"sync/atomic"
 )
 
+// This file connects a vector set (VADD, VSIM) to the HNSW graph that speeds up its searches.
+// Linking a vector into a graph is slow, so a write only makes the set's current version the
+// graph's target, and a background worker catches up. Clones of a set, such as those for snapshots
+// and rollback, share its graph, which can follow only one of them.
+
 const (
 	// MinGraphLen is the size from which a set gets a graph. Below it, a scan is about as fast.
 	MinGraphLen = 1024
