@@ -1,4 +1,5 @@
-// Package sketchcmd implements the BF, CF, CMS, TOPK and TDIGEST commands.
+// Package sketchcmd implements the commands of the probabilistic types: BF, CF, CMS, TOPK and
+// TDIGEST.
 //
 // Package sketch implements the data structures. This package parses arguments, enforces the
 // limits on memory and work, and stores all five types in one format.

@@ -1,4 +1,5 @@
-// Package request parses the arguments of FT.SEARCH, FT.AGGREGATE and FT.HYBRID into queries and plans.
+// Package request parses the arguments of search commands into queries and plans. It covers
+// FT.SEARCH, FT.AGGREGATE and FT.HYBRID.
 //
 // The client's node and every shard parse the same arguments, which spares a wire format for plans.
 // Nodes of different releases must therefore derive the same columns and kinds of steps from them:

@@ -1,4 +1,5 @@
-// Package sketch implements Bloom filters, cuckoo filters, count-min sketches, Top-K and t-digests.
+// Package sketch implements the probabilistic data structures: Bloom filters, cuckoo filters,
+// count-min sketches, Top-K and t-digests.
 //
 // The same operations produce the same state on every architecture. Hashes, sizes and the order of
 // ties are therefore part of the log's format, and changing them needs a feature level. Sizes and
