@@ -10,6 +10,12 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file connects the state machine with the indexes of FT.CREATE. Their definitions are in the
+// catalog, a versioned record of which every shard has a copy (catalog.go). The authoritative one,
+// the master, is a hidden key in slot 0. A change names the version on which it is based, so that
+// concurrent changes cannot overwrite each other. Change capture shares the catalog, which is why
+// the change is sent as a CaptureMessage.
+
 // Search connects a machine with its search indexes. The catalog has their definitions. Their contents
 // exist only if the machine's owner calls Update, so tools that replay a log do not pay for them.
 type Search struct {

@@ -1,5 +1,10 @@
 package jsondoc
 
+// This file builds JSON arrays and objects. One of up to FlatSize bytes is stored as text. A larger
+// one becomes a B-tree whose leaves hold the text of consecutive members, so that a change need not
+// copy all of it. Members of an object that were added one after another form a numbered group. The
+// index of names (names.go) locates a member by its group, so a leaf never mixes groups.
+
 // A Builder assembles a container from its members, whose keys must be distinct.
 type Builder struct {
 	flat   []byte // The text so far. Nil once it has outgrown FlatSize.

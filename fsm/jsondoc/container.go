@@ -2,6 +2,11 @@ package jsondoc
 
 import "iter"
 
+// This file reads the children of JSON arrays and objects. A small container is plain text, which a
+// run scans member by member. A large one is a B-tree with such text in its leaves. A large object
+// may also have an index from the hash of a name to a group of consecutive members, so that a
+// lookup scans only that group (names.go).
+
 // A Member is a child of a container. In an array, its key is empty.
 type Member struct {
 	Key   Key

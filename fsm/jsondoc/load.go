@@ -2,6 +2,10 @@ package jsondoc
 
 import "slices"
 
+// This file has the last stage of Parse, whose input is canonical text: valid JSON without white
+// space or duplicate names. Each array or object above FlatSize bytes becomes a B-tree, so that a
+// command can find or change a member without scanning or copying the whole text.
+
 // A loader builds the trees for canonical text. It first finds all containers above FlatSize in one
 // pass. Measuring each container when it is reached would scan the text once for each level.
 type loader struct {

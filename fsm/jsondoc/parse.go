@@ -9,6 +9,10 @@ import (
 	"unsafe"
 )
 
+// This file converts a client's JSON to canonical text, the form in which documents are stored. It
+// has no white space, no duplicate names, and one spelling for each string and number. The rest of
+// the package can therefore scan it without validation, and compare names byte by byte.
+
 // Errors for documents beyond MaxDepth and MaxSize.
 var (
 	ErrDepth = errors.New("recursion limit exceeded: a document can be nested at most 128 levels deep")

@@ -6,6 +6,11 @@ import (
 	"unicode/utf8"
 )
 
+// This file validates JSON literals, strings and numbers, and gives each the one spelling in which
+// it is stored (canonical text). For example, "\u0041" becomes "A", and 1.50 becomes 1.5. Input
+// that is already canonical is only skipped. Otherwise, omit drops it, and its replacement is
+// appended to out. The parsing methods return false after recording an error.
+
 func (p *parser) literal() bool {
 	for _, word := range [...]string{"true", "false", "null"} {
 		if strings.HasPrefix(p.in[p.at:], word) {

@@ -7,6 +7,10 @@ import (
 	"unicode/utf8"
 )
 
+// This file converts between Go strings and JSON strings. Those are stored as canonical text, which
+// escapes only quotes, backslashes and control characters, each in one way. Equal strings therefore
+// have equal text, and names can be compared without unescaping them.
+
 // A Key is the canonical text of a member's name, with its quotes.
 type Key string
 

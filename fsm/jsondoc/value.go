@@ -5,6 +5,11 @@ import (
 	"strings"
 )
 
+// This file defines the values of the JSON.* commands. A value is stored as canonical text: JSON
+// without white space or duplicate names, and with one spelling for each string and number. That is
+// compact, and replies need no conversion. A large array or object is a B-tree with pieces of the
+// text in its leaves, so that a changed version shares most of its memory with the old one.
+
 // Limits of a document.
 const (
 	MaxDepth = 128       // Containers inside each other.

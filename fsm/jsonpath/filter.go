@@ -6,6 +6,11 @@ import (
 	"github.com/quorate/quorate/fsm/jsondoc"
 )
 
+// This file evaluates JSONPath filters, such as the condition in $.items[?(@.price < 10)]. A
+// comparison is false if an operand matches several values. All work is charged in steps to a
+// Budget, so that every replica ends an expensive command at the same point. Once the Budget has an
+// error, the results are meaningless.
+
 // A filter is a logical operator with terms, a comparison of two operands, or, without an operator,
 // a test that the left operand exists.
 type filter struct {

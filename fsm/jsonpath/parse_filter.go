@@ -7,6 +7,10 @@ import (
 	"github.com/quorate/quorate/fsm/jsondoc"
 )
 
+// This file parses the condition of a JSONPath filter, such as @.price < 10 && !@.sold in
+// $.items[?(@.price < 10 && !@.sold)], by recursive descent. From the lowest precedence, the levels
+// are ||, &&, ! and comparisons. A path without a comparison tests whether it has a match.
+
 func (p *parser) filter() *filter {
 	if p.nesting++; p.nesting > maxNesting {
 		p.fail("filters can be nested at most 32 levels deep")

@@ -6,6 +6,11 @@ import (
 	"github.com/quorate/quorate/fsm/jsondoc"
 )
 
+// This file evaluates a parsed JSONPath on a document. A path is a list of segments, each of which
+// selects children by name, index, slice or filter. A definite segment selects at most one. All
+// work is charged in steps to a Budget, so that every replica ends an expensive walk at the same
+// point.
+
 // A walker finds matches depth first. Building a list for each segment, as RFC 9535 describes it,
 // gives the same order, but keeps every intermediate match in memory.
 type walker struct {

@@ -1,5 +1,10 @@
 package luavm
 
+// This file implements Lua's calls and returns. The caller pushes a function and its arguments onto
+// the value stack, and the results replace them. A closure is compiled Lua code, and gets a frame
+// that the interpreter loop runs. A native function is written in Go, and runs at once. Spend, fuel
+// and Allocate charge the script's budgets of steps and memory (budget.go).
+
 // AllResults is the number of results to request if the caller accepts any number.
 const AllResults = -1
 

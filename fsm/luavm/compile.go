@@ -8,6 +8,11 @@ import (
 	"github.com/quorate/quorate/fsm/luavm/syntax"
 )
 
+// This file is the entry to the Lua compiler, and allocates its registers and constants. Package
+// syntax parses a chunk, which is the source of a whole script. A generator then turns each
+// function into a Proto, with instructions for the register machine (instruction.go). It also
+// records lines and variable names, so that runtime errors have the same text as in Redis.
+
 // MaxSource is the length of the longest chunk. Compiling takes about a hundred bytes of memory for
 // each byte of source.
 const MaxSource = 1 << 20

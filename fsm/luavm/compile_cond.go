@@ -2,6 +2,11 @@ package luavm
 
 import "github.com/quorate/quorate/fsm/luavm/syntax"
 
+// This file compiles Lua conditions to conditional jumps, so that "and", "or" and "not"
+// short-circuit without computing a value. A jump is emitted before its target is known, and
+// patched later. As in Redis, 0 and -0 share one constant in a function, and the first to be added
+// stands for both, so the order in which constants are added matters.
+
 func bit(b bool) int {
 	if b {
 		return 1

@@ -6,6 +6,11 @@ import (
 	"github.com/quorate/quorate/fsm/luavm/syntax"
 )
 
+// This file compiles Lua expressions to instructions for the register machine (instruction.go).
+// Registers are allocated like a stack, and g.free is the first unused one. Scripts can observe the
+// order of evaluation, the sizes of new tables and the variable names in error messages, so all of
+// these follow the Lua compiler in Redis.
+
 // push evaluates e into a new register.
 func (g *generator) push(e syntax.Expr) operand {
 	g.store(e, g.free)

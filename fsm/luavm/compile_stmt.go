@@ -6,6 +6,11 @@ import (
 	"github.com/quorate/quorate/fsm/luavm/syntax"
 )
 
+// This file compiles Lua statements to instructions for the register machine (instruction.go).
+// Registers are allocated like a stack, and g.free is the first unused one. Forward jumps are
+// patched once their target is known. If a closure has captured a variable of a block, opClose
+// moves it out of its register at the end of the block, or at a break.
+
 // loop is the innermost loop around the statement being compiled.
 type loop struct {
 	blocks int // the number of open blocks outside its body

@@ -7,6 +7,11 @@ import (
 	"github.com/quorate/quorate/fsm/luavm/syntax"
 )
 
+// This file has the interpreter loop for Lua scripts. instruction.go describes the opcodes; r holds
+// the registers of the running function, and k its constants. Each instruction uses one step of
+// fuel. When that runs out, refuel takes more from the script's budget or aborts the script.
+// Counting steps instead of time makes every replica stop at the same instruction.
+
 // execute runs the closure in the top frame until only the given number of frames is left, or until
 // the coroutine yields. Calls between closures do not use the Go stack.
 func (s *State) execute(depth int) {

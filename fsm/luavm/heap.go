@@ -1,5 +1,9 @@
 package luavm
 
+// This file numbers the mutable objects of a Lua interpreter, such as tables and upvalues. The IDs
+// reveal whether a run of a script has changed an object that outlives it. The interpreter is then
+// not reused, because later scripts would see state that a restarted replica does not have.
+
 // heap is the part of a State that its objects use: the budget, memory and IDs.
 type heap struct {
 	budget

@@ -6,6 +6,11 @@ import (
 	"github.com/quorate/quorate/fsm/luavm/syntax"
 )
 
+// This file implements Lua 5.1's indexing, arithmetic, concatenation and comparisons for operands
+// of any type, including metamethods. The interpreter loop calls it when its fast paths do not
+// apply. The register of an operand lets an error message name the variable. Subtracting from fuel
+// charges extra work to the script's budget of steps.
+
 // The names of metamethods.
 var (
 	eventIndex    = Key("__index")

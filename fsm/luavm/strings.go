@@ -7,6 +7,11 @@ import (
 	"github.com/quorate/quorate/fsm/luavm/number"
 )
 
+// This file creates and converts Lua strings, and charges the running script for them: Spend counts
+// steps of work, and Allocate counts bytes. Either aborts a script that exceeds its limit. Charges
+// never depend on the capacity of a reused buffer, because every replica must stop a script at the
+// same point.
+
 // Costs of strings.
 const (
 	stringBytes  = 8 // rounding by the allocator

@@ -2,6 +2,12 @@ package luavm
 
 import "math/bits"
 
+// This file places keys in a Lua table, and resizes it. A table has an array part for the keys 1 to
+// n, and a hash part whose collision chains start at a key's home node. Scripts can observe the
+// layout, through the length of a table with holes and the order of number keys, so it follows
+// Redis exactly. Other keys are also linked in insertion order (before, after) for iteration. A
+// link is the index of a node plus one, and zero means none.
+
 // The array part grows to at most 2^maxArrayBits elements by rehashing.
 const (
 	maxArrayBits = 26

@@ -7,6 +7,10 @@ import (
 	"github.com/tidwall/btree"
 )
 
+// This file has the data structures that search indexes share. An index identifies documents by
+// small numbers, and keeps a set of them for each word or tag. A query counts its units of work,
+// and pauses at intervals to let writes run, so a structure may change while a query traverses it.
+
 const pageSize = 4096
 
 // A table is an array that grows without copying more than a page, and can reuse its positions.

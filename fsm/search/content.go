@@ -10,6 +10,10 @@ import (
 	"github.com/quorate/quorate/fsm/search/schema"
 )
 
+// This file reads the values of indexed keys, both to index them and to return their fields from a
+// search query. A location is a hash field or a JSON path. To pause is to release the shard's lock
+// during a query, which lets writes change the keyspace.
+
 // content reads a hash or a JSON document. A hash is valid only until the keyspace changes, so its user
 // must not pause. JSON is immutable.
 type content struct {

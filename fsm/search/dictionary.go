@@ -13,6 +13,11 @@ import (
 	"github.com/quorate/quorate/fsm/search/text"
 )
 
+// This file has the inverted index for full-text and tag search. It maps each term to the documents
+// that contain it, and finds terms by spelling, stem or pattern. A document in turn stores its
+// terms in order, as 32-bit numbers called cells, from which it can be scored and removed. A query
+// may pause to let writes run, so terms can change while it visits them.
+
 // A dictionary indexes a TEXT or TAG field. Each cell is the number of a term, or gap.
 type dictionary struct {
 	stalled bool // See Indexes.stall.

@@ -11,6 +11,12 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file updates a search index when a key changes. The indexed values of a key are encoded as
+// cells: 32-bit words that hold term numbers, halves of floats or vector IDs. A running query
+// (Reader) must keep seeing the index as it was at its start. If one can see the old version of a
+// document, that version is retired: it keeps its number and stays in the field indexes until it is
+// purged. Otherwise, the new version takes over the number, and only changed fields are updated.
+
 // A document is one version of an indexed key.
 type document struct {
 	key string

@@ -16,6 +16,11 @@ import (
 	"github.com/quorate/quorate/fsm/search/text"
 )
 
+// This file has the first stage of indexing a key for search. It reads the fields that the schema
+// of FT.CREATE names from a hash or JSON document, and applies the index's FILTER. One invalid
+// value keeps the whole document out of query results, but does not fail the write. Indexing holds
+// the shard's lock, so the bytes and the work for one document are limited.
+
 const (
 	// maxIndexedBytes bounds the time for which indexing one document holds the shard.
 	maxIndexedBytes = 8 << 20

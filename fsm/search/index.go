@@ -18,6 +18,12 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file manages the lifetime of one index of FT.CREATE. Only its definition is replicated, and
+// each replica derives the contents from its keys. A key is marked dirty before it changes, and is
+// reindexed after the log entry. A running query (Reader) pauses to let writes run, but must see
+// the index as it was at its start. Replaced versions of documents are therefore kept, or retired,
+// until no Reader needs them.
+
 // ErrReplaced ends a Reader whose index was dropped or flushed. The query can be repeated.
 var ErrReplaced = errors.New("the index was replaced during the query")
 

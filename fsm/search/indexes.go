@@ -7,6 +7,11 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file keeps a replica's search indexes consistent with its keys and with the replicated
+// definitions from FT.CREATE. The keyspace reports each key before it changes, and Update reindexes
+// those keys after the log entry. Work runs in the background: it scans existing keys into new
+// indexes, and frees the old versions of documents that running queries (Readers) no longer need.
+
 // Indexes holds all indexes of a replica. The zero value has none.
 type Indexes struct {
 	// Clock returns nanoseconds, for Info.IndexingNanos. If it is nil, nothing is measured.

@@ -5,6 +5,11 @@ import (
 	"github.com/quorate/quorate/fsm/search/schema"
 )
 
+// This file reports what a search index contains in one shard: statistics for FT.INFO and INFO,
+// tags for FT.TAGVALS, and the keys to delete when an index is dropped with its documents. A Reader
+// is a fixed view of the index. It hides expired keys, and keys in slots that the shard does not
+// serve.
+
 // Info describes an index in one shard, or the sum of several.
 type Info struct {
 	Docs, Words    int64 // Words are weighted.

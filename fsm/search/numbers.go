@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/fsm/search/text"
 )
 
+// This file answers the numeric ranges and geographic radius conditions of search queries, from a
+// B-tree of values and document numbers. Each document also stores its own values, as two 32-bit
+// cells for each float64, so it can be tested without the tree. The parameter within holds the
+// candidates that the rest of the query has left.
+
 // A numberIndex indexes a NUMERIC field, or the geohashes of a GEO field.
 type numberIndex struct{ tree *btree.BTreeG[numberEntry] }
 

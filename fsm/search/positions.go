@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/fsm/search/schema"
 )
 
+// This file finds where the words of a full-text query occur in a document, for phrases, SLOP (the
+// number of other words allowed between them), INORDER and scoring. The inverted index has no
+// positions. They are computed from the document's cells, which list the numbers of its words
+// (terms) in order. A clause is the state of one node of the query's tree.
+
 // gapPositions is the distance from the last word of a string in a JSON array to the first word of
 // the next. This is the default of Redis's MULTI_TEXT_SLOP. As in Redis, fields have no gap.
 const gapPositions = 100

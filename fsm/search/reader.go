@@ -16,6 +16,11 @@ import (
 	"github.com/quorate/quorate/internal/planted"
 )
 
+// This file gives a search query a consistent view of an index, although the query releases the
+// shard's lock at intervals to let writes run. A Reader registers the index's version, and copies
+// the set of current document numbers. Writes then keep the old version of each document that an
+// open Reader can see. The planted conditions enable deliberate bugs that tests must detect.
+
 // readers tracks the open Readers of an index. A caller with the exclusive lock needs no other.
 type readers struct {
 	mu       sync.Mutex

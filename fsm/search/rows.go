@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/fsm/search/text"
 )
 
+// This file runs a search query in one shard, and turns the matching documents into rows for the
+// client's node to merge. Early columns, which the shard needs to filter, sort or group, are loaded
+// for every match. The others are loaded only for the rows that remain. The meter m limits the
+// query's time (Work, Scanned) and memory (Keep).
+
 // Run returns the shard's part of a query. stats is the sum over all shards, or nil if there is only one.
 func (r *Reader) Run(req *request.Request, stats Statistics) pipeline.Part {
 	if req.Rankings != nil {

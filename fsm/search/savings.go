@@ -1,5 +1,8 @@
 package search
 
+// This file serves eviction under maxmemory. Evicting a key also shrinks the search indexes that
+// contain it, so the primary counts that memory when it decides how many keys to evict.
+
 // Savings estimates by how much deleting some keys would lower Indexes.MemUsage. Unlike Indexes.Cost,
 // it includes the words that no other document has, which can be most of an index.
 type Savings struct {

@@ -14,6 +14,11 @@ import (
 	"github.com/quorate/quorate/internal/vector"
 )
 
+// This file implements vector similarity search in an index. A document refers to its vectors by
+// 32-bit IDs, its cells. A search gets the documents that the rest of the query allows (within). If
+// there are many and the field has an HNSW graph, an approximate graph search narrows them down
+// first. The remaining ones are compared by their exact distances.
+
 // A vectorIndex indexes a VECTOR field. Each cell is the ID of a vector. The versions of a document
 // share an unchanged vector, so that changing another field does not touch the graph.
 type vectorIndex struct {
@@ -94,8 +99,9 @@ func (s *vectorSearch) usesGraph(k int, within *roaring.Bitmap) bool {
 	return s.index.params.Graph && !s.Exact && candidates > max(smallest, visited)
 }
 
-// narrow returns candidates from the graph. It widens the search until enough accepts them, given the
-// largest distance so far. If the graph does not help, it returns all of within.
+// narrow returns candidates from the graph. The k nearest vectors may belong to too few documents,
+// or may not cover the radius, so it raises k until the function enough accepts the candidates and
+// their largest distance. If the graph does not help, it returns all of within.
 func (s *vectorSearch) narrow(k int, within *roaring.Bitmap, enough func(*roaring.Bitmap, float64) bool) *roaring.Bitmap {
 	owners := &s.index.owners
 	accept := func(id vector.ID) bool {

@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file implements the expiry of single hash fields. To announce a change is to notify WATCH
+// and raise its keyspace event. To propagate it is to emit the commands that append-only files,
+// Redis replicas and secondary regions receive. Those have absolute times and no conditions, so
+// that their result does not depend on when they run.
+
 // fieldExpiryCommands read and change the expiry of fields. They follow Valkey 9.0 where it differs
 // from Redis 7.4.
 var fieldExpiryCommands = []*call.Command{

@@ -10,6 +10,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file implements HGETEX, HSETEX and HGETDEL. Append-only files, Redis replicas and secondary
+// regions do not receive these commands. The handlers propagate the outcome to them instead, as
+// HSET, HDEL, HPEXPIREAT and HPERSIST. The log functions rewrite a command before it enters the
+// Raft log.
+
 // fieldCommands read or write fields, and also change their expiry or delete them.
 var fieldCommands = []*call.Command{
 	{Write: hgetex, Log: logHgetex, Level: rules.FieldExpiry, Grows: true, Spec: command.Spec{

@@ -6,6 +6,11 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file serves active-active databases, in which several regions write the same hash. Each
+// write leaves a mutation record that names the fields it changed, so that concurrent writes to
+// different fields are all kept. converge.Put stands for both written and removed fields. The
+// functions implement call.Command.Mutations, and run after the command.
+
 // everyOther returns the first of each pair.
 func everyOther(pairs [][]byte) (first [][]byte) {
 	for i := 0; i < len(pairs); i += 2 {

@@ -6,6 +6,11 @@ import (
 	"github.com/quorate/quorate/fsm/jsonpath"
 )
 
+// This file implements the commands on arrays inside a JSON document. Each applies to the arrays
+// that a path matches. Values are immutable, so a write gives operation (write.go) a function that
+// returns the new array and the result for the reply. Work is charged in steps to a budget, which
+// ends an expensive command at the same point on every replica.
+
 // arrAppend implements JSON.ARRAPPEND key path value [value ...]. Reply: the new lengths.
 func arrAppend(c *call.WriteCall) { insert(c, "json.arrappend", 3, func(n int) int { return n }) }
 

@@ -6,8 +6,8 @@ import (
 	"github.com/quorate/quorate/fsm/jsonpath"
 )
 
-// del implements JSON.DEL key [path]. Reply: the number of deleted values. It deletes the key with
-// the root, or with the root's last child.
+// del implements JSON.DEL key [path]. Reply: the number of deleted values. If it deletes the root,
+// or leaves the root empty, it deletes the key too.
 func del(c *call.WriteCall) {
 	if !atMost(&c.ReadCall, 3) {
 		return
@@ -35,7 +35,8 @@ func del(c *call.WriteCall) {
 	c.Int(int64(deleted))
 }
 
-// clearValues implements JSON.CLEAR key [path]. Reply: the number of values that have changed.
+// clearValues implements JSON.CLEAR key [path], which empties arrays and objects, and sets numbers
+// to 0. Reply: the number of values that have changed.
 func clearValues(c *call.WriteCall) {
 	if !atMost(&c.ReadCall, 3) {
 		return

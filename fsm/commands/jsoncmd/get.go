@@ -6,6 +6,11 @@ import (
 	"github.com/quorate/quorate/fsm/jsonpath"
 )
 
+// This file implements the commands that return parts of JSON documents as text. A JSONPath, such
+// as $.a, yields an array of all matches. A legacy path, such as .a, yields only the first. A short
+// path can select the same values many times, so both the work (jsonpath.Budget) and the size of
+// the reply are limited.
+
 // get implements JSON.GET key [INDENT indent] [NEWLINE newline] [SPACE space] [path ...]. Reply: JSON
 // text, or null for a missing key. Several paths yield an object with a member for each.
 func get(c *call.ReadCall) {

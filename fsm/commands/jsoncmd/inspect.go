@@ -6,6 +6,11 @@ import (
 	"github.com/quorate/quorate/fsm/jsonpath"
 )
 
+// This file implements the JSON commands that report something about each value that a path
+// matches. Each fills in an inspection (read.go). Its measure function charges the work to the
+// command's budget, and returns the integer to reply with, or the reply's approximate size if there
+// is a reply function. A legacy path is one without the leading $, and has a single result.
+
 // typeOf implements JSON.TYPE key [path].
 func typeOf(c *call.ReadCall) {
 	if atMost(c, 3) {

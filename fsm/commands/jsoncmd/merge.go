@@ -7,7 +7,8 @@ import (
 	"github.com/quorate/quorate/fsm/jsondoc"
 )
 
-// memberSteps is the price of writing one member of a patch, besides finding it.
+// memberSteps is what writing one member of a patch costs, besides finding it. Steps count against
+// the limit on a command's work (jsonpath.Budget).
 const memberSteps = 12
 
 // merge implements JSON.MERGE key path value. Reply: OK, or null if the path's parent is missing.

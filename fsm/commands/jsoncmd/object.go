@@ -13,6 +13,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file makes JSON documents a value type of the keyspace, and encodes them for snapshots, DUMP
+// and RESTORE. The encoding is that of Redis's JSON module, so values can move between the two
+// servers. It consists of items, the tagged strings and numbers of a module value in an RDB file.
+// decode gets them in chunks that may end anywhere, and a nil chunk at the end.
+
 const (
 	typeName    = "ReJSON-RL"
 	treeVersion = 0 // See decode_tree.go.

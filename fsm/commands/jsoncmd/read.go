@@ -6,6 +6,11 @@ import (
 	"github.com/quorate/quorate/fsm/jsonpath"
 )
 
+// This file has the code that JSON reads such as JSON.TYPE and JSON.ARRLEN share. For a JSONPath,
+// such as $.a, the reply has one element for each match. For a legacy path, such as .a, it is one
+// value or an error. All matches are measured first, so that a command that exceeds its budget of
+// work or the reply limit fails before it has written part of a reply.
+
 // replySlack bounds overlapping matches, with which a short path can select a document many times.
 const replySlack = 64 << 20
 

@@ -7,6 +7,11 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file has the code that JSON writes share. A write computes a new document from the immutable
+// old one, and stores it only if all matches of its path succeed, so a failure needs no undoing.
+// Work is charged in steps to a budget, which ends an expensive command at the same point on every
+// replica. A legacy path is one without the leading $, and has a single result.
+
 // moduleEvents is the class of the keyspace events that Redis modules raise.
 const moduleEvents = 'd'
 

@@ -44,6 +44,8 @@ func parseMultiMove(c *call.Request, at int) (m multiMove, ok bool) {
 	return m, ok
 }
 
+// moveExtents returns the elements that a move can reach, so that a move between shards transfers
+// only the ends of the lists. multiMoveExtents does the same for LMOVEM and BLMOVEM.
 func moveExtents(args [][]byte) []call.Extent { return call.Ends(keyspace.KindList, args[1:3], 1) }
 
 func multiMoveExtents(args [][]byte) []call.Extent {

@@ -10,6 +10,12 @@ import (
 	"github.com/quorate/quorate/fsm/listpack"
 )
 
+// This file describes list writes to other regions. In an active-active database, each write leaves
+// mutation records, so that concurrent changes to one list can be merged. The record
+// converge.Splice(at, n, values...) says that values replaced up to n elements from index at.
+// Secondary regions receive changes slot by slot, so the split functions turn a move between two
+// slots into one command for each key.
+
 // indexesOf returns the indexes of the first count occurrences of value, in ascending order. A
 // negative count searches from the tail, and 0 finds all.
 func indexesOf(l *keyspace.List, value []byte, count int) (found []int) {

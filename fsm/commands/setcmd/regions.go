@@ -6,6 +6,11 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file describes set writes to other regions. In an active-active database, a write leaves a
+// mutation record that names the members it added or removed (converge.Put), so that regions merge
+// each member separately. Secondary regions receive changes slot by slot, so an SMOVE between two
+// slots is split into one command for each key.
+
 // sremMutations records the members that SREM names.
 func sremMutations(e call.Effect, args [][]byte) {
 	e.Record(args[1], converge.Put(keyspace.KindSet, args[2:]...))

@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file parses the arguments of the commands on sketches: Bloom and cuckoo filters, count-min
+// sketches, Top-K and t-digests. A handler reads all of its arguments, and checks for an error
+// once. "Redis's hash" means that a new value uses the hash function of Redis instead of Quorate's
+// own, so that it can move between the two servers (hash.go).
+
 const maxCapacity = 1 << 30
 
 // parser consumes the arguments that follow the key. It keeps the first error, after which the

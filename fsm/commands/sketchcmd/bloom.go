@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/sketch"
 )
 
+// This file has the arguments and replies of the Bloom filter commands (BF.*), which test whether
+// an item may have been added. A full filter grows by a sub-filter, or layer, unless its expansion
+// is 0. The handlers that create, fill and query a filter are shared with other types (create.go,
+// insert.go, query.go). Package sketch has the data structure.
+
 type bloomInsertion = insertion[sketch.BloomOptions]
 
 func bloomDefaults(p *parser) sketch.BloomOptions {

@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file implements the CMS.* commands. A count-min sketch estimates how often each item has
+// occurred. Writes are charged in steps before they change anything (limits.go). The effect of a
+// write is the command that append-only files and other regions receive, and omits failed items.
+// Checks of c.Rules keep the behavior of log entries from lower feature levels unchanged.
+
 func parseDimensions(p *parser) sketch.CountMinOptions {
 	return sketch.CountMinOptions{
 		Width: p.integer(1, math.MaxInt64, "CMS: invalid width", ""),

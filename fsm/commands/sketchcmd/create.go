@@ -8,6 +8,11 @@ import (
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/sketch"
 )
 
+// This file has the shared handler of BF.RESERVE and the other commands that create a sketch, which
+// is a probabilistic structure such as a Bloom filter. A few short arguments can request a very
+// large value, and a replica cannot refuse a committed command for lack of memory. A Needs function
+// therefore tells the primary in advance how many bytes the command will allocate.
+
 // options are the parameters of a new sketch.
 type options interface{ Bytes() int64 }
 

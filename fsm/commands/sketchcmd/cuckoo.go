@@ -10,6 +10,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file implements the CF.* commands, together with the shared handlers in create.go, insert.go
+// and query.go. A cuckoo filter tests membership like a Bloom filter, but can also delete items. It
+// grows by adding sub-filters. A compaction removes those whose items fit into older ones, within
+// the limit on a command's steps of work (limits.go).
+
 type cuckooInsertion = insertion[sketch.CuckooOptions]
 
 func cuckooDefaults(p *parser) sketch.CuckooOptions {

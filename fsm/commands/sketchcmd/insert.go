@@ -9,6 +9,12 @@ import (
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/sketch"
 )
 
+// This file has the shared handler of the commands that add items to a Bloom or cuckoo filter, such
+// as BF.MADD and CF.INSERT. Each item succeeds or fails separately, for example if the filter is
+// full. The effect, which is the command that append-only files and other regions receive, omits
+// the failed items. If creating the filter has propagated an effect of its own, the command is no
+// longer propagated by default, so the items need an explicit effect too.
+
 // insertion holds the arguments of a command that adds items to a filter.
 type insertion[O options] struct {
 	options O // For a missing key.

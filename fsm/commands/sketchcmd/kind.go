@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file defines the keyspace types of the sketches: Bloom filter, cuckoo filter, count-min
+// sketch, Top-K and t-digest. Each has two names. That of Redis's module is the reply of TYPE, and
+// identifies Redis's layout in RDB data. The other identifies Quorate's own encoding, which
+// snapshots use. A partial is a value of which LOADCHUNK has not yet delivered all chunks.
+
 // A kind describes one of the five types.
 type kind struct {
 	prefix                string // Of its commands.

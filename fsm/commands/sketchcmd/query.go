@@ -6,6 +6,11 @@ import (
 	"github.com/quorate/quorate/resp"
 )
 
+// This file has the shared handlers that look up items in a probabilistic structure, or sketch:
+// membership for BF.EXISTS, CF.EXISTS, TOPK.QUERY and their variants, and estimated counts. Cost is
+// the number of steps for one lookup. A command whose items exceed the limit on steps fails before
+// it looks up any of them (limits.go).
+
 // filter is a sketch that answers whether it has an item.
 type filter interface {
 	sketch.Sketch

@@ -9,6 +9,12 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
+// This file lets Bloom filters and the other sketches move between Quorate and Redis. Snapshots use
+// Quorate's own encoding, so values are converted when they enter or leave the server. A value is
+// portable if Redis can use it, which rules out those built with Quorate's own hash function. A
+// supplement holds the state for which Redis's layout has no place, so that Quorate can read the
+// value back exactly.
+
 // redisCodec implements keyspace.RedisCodec.
 type redisCodec struct{ *kind }
 
@@ -48,6 +54,9 @@ func (redisCodec) Amend(o keyspace.Object, supplement []byte) (keyspace.Object, 
 	return nil, sketch.ErrInvalid
 }
 
+// Effects translates a propagated write into commands that Redis accepts too. It returns nil if the
+// whole value must be sent: for a value that is not portable, or a sealed chunk, which is one in
+// Quorate's own format.
 func (k redisCodec) Effects(args [][]byte, e *keyspace.Entry) [][][]byte {
 	loads := call.IsWord(args[0], k.prefix+"LOADCHUNK")
 	if loads && isSealed(args[3]) || !loads && !sketch.Portable(e.Object().(*object).content) {

@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file implements the TDIGEST.* writes. A t-digest estimates quantiles from a bounded number
+// of nodes, each of which summarizes nearby observations. A higher compression allows more nodes.
+// Work is counted in steps and limited for each command (limits.go). Checks of the feature level
+// keep the results of log entries from lower levels unchanged.
+
 const (
 	defaultCompression = 100
 	observationSteps   = 32 // An observation's share of the next compression.

@@ -7,6 +7,10 @@ import (
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/sketch"
 )
 
+// This file implements the TDIGEST.* reads, such as QUANTILE, CDF and RANK. A t-digest is a compact
+// summary of observed numbers, and its distribution answers these queries approximately. The
+// command table builds most handlers by passing a parse and a reply function to estimates.
+
 type distribution = *sketch.Distribution
 
 // estimates returns the handler of a command that replies with an estimate for each argument.

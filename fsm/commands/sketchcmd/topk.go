@@ -8,6 +8,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file implements the TOPK.* commands. A Top-K sketch lists the K most frequent items, and an
+// item that enters a full list expels another. Items compete for counters: an increment may lower,
+// or decay, another item's counter, which takes draws from a deterministic random generator. Work
+// is counted in steps and limited for each command (limits.go).
+
 const (
 	maxIncrement = 100_000
 	errIncrement = "TopK: increment must be an integer greater or equal to 0 and smaller or equal to 100000"

@@ -5,6 +5,10 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file estimates the memory that SORT will allocate for its copy of the elements and for the
+// result of STORE. That can far exceed the size of the arguments, and a replica cannot refuse a
+// committed command for lack of memory, so the estimate is checked before the command runs.
+
 // sortBytes implements call.Command.Allocates. A reply has its own check, so it does not count.
 func sortBytes(c *call.ReadCall, _ *call.Command) int64 {
 	// An element has an entry in two lists of the sortBuffer, and an integer is longer as text.

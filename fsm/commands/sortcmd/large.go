@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/fsm/listpack"
 )
 
+// This file keeps a read-only SORT of a large value from blocking the shard's writes. The value is
+// frozen, which gives a view that later writes do not change. Its elements are copied in short
+// steps, between which writes can run, and are then sorted without the lock.
+
 // largeSortElements is the size from which a value is sorted without holding the shard's lock.
 const largeSortElements = 10000
 

@@ -8,6 +8,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file supports XADD with IDMP or IDMPAUTO, which lets a producer retry without adding a
+// second entry. A message is identified by its producer's ID (pid), and by an idempotent ID (iid)
+// or its content. The stream remembers recent messages, within the limits on age and number that
+// XCFGSET sets. XIDMPRECORD makes it remember a message for an existing entry.
+
 const (
 	errIdmpTwice       = "ERR syntax error, IDMP/IDMPAUTO specified multiple times"
 	errIdmpExplicitID  = "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs"
@@ -48,8 +53,9 @@ func replyIfDuplicate(c *call.WriteCall, s *keyspace.Stream, message keyspace.Pr
 	return true
 }
 
-// replaysProducers reports whether XADD comes from a followed server or an append-only file. Redis
-// writes the ID of each entry that it has added there, and leaves * only in a producer's retry.
+// replaysProducers reports whether XADD comes from a followed server or an append-only file. In
+// those, Redis replaces * with the ID of the added entry, so a remaining * marks a producer's
+// retry.
 func replaysProducers(c *call.WriteCall) bool {
 	return c.Shard().Replaying && c.Rules().Has(rules.Redis88Streams)
 }

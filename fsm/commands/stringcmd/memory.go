@@ -7,6 +7,12 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file predicts the memory of string writes for the command table. A replica cannot refuse a
+// committed command for lack of memory, so Needs functions tell the primary in advance how many
+// bytes a command allocates. InPlace functions report that a write cannot grow the data, so it may
+// run even if the process is out of memory. Ranges functions list the bytes that a write may
+// change, so that a rollback needs no copy of the whole string.
+
 // growthBytes returns the memory needed to write a string up to the offset last. If the string must
 // grow, that is its whole new size, because the old and new copies briefly coexist.
 func growthBytes(c *call.ReadCall, key []byte, last int64) int64 {

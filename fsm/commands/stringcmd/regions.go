@@ -8,6 +8,11 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file describes string writes to other regions. In an active-active database, a write leaves
+// a mutation record that says how to merge it: the latest SET wins, but concurrent increments add
+// up. Secondary regions receive changes slot by slot, so an MSET with keys in several slots is
+// split into one command for each key.
+
 // setMutations records SET. With KEEPTTL it changes only the value, not the whole key.
 func setMutations(e call.Effect, args [][]byte) {
 	if slices.ContainsFunc(args[3:], func(a []byte) bool { return call.IsWord(a, "KEEPTTL") }) {

@@ -10,6 +10,11 @@ import (
 	"github.com/quorate/quorate/fsm/search/pipeline"
 )
 
+// This file finds the completions for FT.SUGGET in a sorted tree of suggestions. The rank of a
+// match is its score, reduced for a longer string and for a fuzzy match, whose prefix differs by
+// one character. Each node knows the highest scores below it, so the search skips subtrees that
+// cannot improve the best matches so far.
+
 const (
 	exactRank   = 1 << 31 // Of a string that equals the prefix.
 	fuzzyFactor = 1 / (math.E * math.E)

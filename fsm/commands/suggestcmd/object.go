@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file makes the autocompletion dictionaries of FT.SUGADD a value type of the keyspace.
+// Snapshots and DUMP store one as items, the tagged strings and numbers of a module value in an RDB
+// file. decode gets them in chunks, and a nil chunk at the end. "quorate restore" uses rebuild for
+// a dictionary that is too large for RESTORE.
+
 // encodingVersion identifies this layout: the number of entries, and then the string, payload and score
 // of each, in their order.
 const encodingVersion = 1

@@ -7,6 +7,11 @@ import (
 	"github.com/quorate/quorate/fsm/search/text"
 )
 
+// This file stores the autocompletion strings of FT.SUGADD in an AVL tree, sorted by their
+// lower-case (folded) form. A change copies only the nodes along its path, so clones of a
+// dictionary share the rest. FT.SUGGET ranks strings by score and length, so each node records the
+// highest scores below it by length, which lets a lookup skip subtrees.
+
 // An entry is one suggestion. It is immutable once it is in a tree.
 type entry struct {
 	folded, text, payload string

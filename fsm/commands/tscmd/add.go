@@ -11,6 +11,12 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file adds and deletes the samples of a time series. A compaction rule aggregates the series
+// into time buckets, and stores them in a destination series, which each write must update too. An
+// effect is the command that append-only files and other regions receive. A dialect is the behavior
+// at one feature level. A write is ambiguous if another region's dialect would give it a different
+// result, and its outcome is then propagated instead (dialect.go).
+
 // batchLimits bound the time of TS.MADD. Only late samples and compactions count as work.
 type batchLimits struct {
 	samples             int

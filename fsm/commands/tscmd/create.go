@@ -6,6 +6,11 @@ import (
 	"github.com/quorate/quorate/fsm/timeseries"
 )
 
+// This file creates and configures time series. The meaning of options depends on the feature
+// level, whose behavior is called a dialect. A command is ambiguous if another region's dialect
+// would read it differently. The resulting settings are then propagated instead of the command, as
+// TS._APPLY HEADER.
+
 // modify returns the series at key, or nil if it is missing. If ok is false, it has written an error.
 func modify(c *call.WriteCall, key []byte) (_ *timeseries.Series, ok bool) {
 	return call.ModifyObject[*timeseries.Series](c, key, timeseries.Type)
@@ -67,7 +72,8 @@ func alter(c *call.WriteCall) {
 	}
 }
 
-// apply implements TS._APPLY.
+// apply implements TS._APPLY, with which replication and "quorate restore" change the samples or
+// settings of one series without running its compaction rules.
 func apply(c *call.WriteCall) {
 	key := c.Args[1]
 	old, ok := modify(c, key)

@@ -62,7 +62,8 @@ func writeInfo(c *call.ReadCall, s *timeseries.Series) {
 	timeseries.WriteDouble(c.Writer, config.IgnoreValue)
 }
 
-// liveLinks leaves out the rules that are known to have ended.
+// liveLinks returns the compaction rules that connect a series with others, except those known to
+// have ended. A rule ends when the other series no longer records it, for example after a DEL.
 func liveLinks(c *call.ReadCall, key []byte, s *timeseries.Series) timeseries.Links {
 	l := s.LinksAt(key)
 	if l.Source != nil {

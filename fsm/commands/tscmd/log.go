@@ -5,6 +5,11 @@ import (
 	"strconv"
 )
 
+// This file rewrites TS.ADD, TS.INCRBY and TS.DECRBY before they enter the Raft log
+// (call.Command.Log). A timestamp that means "now" becomes a number, so that a replay stores the
+// same sample at any time. earlier and newest are dialects: the parsing rules of the first feature
+// level with time series, and of the latest.
+
 // absolute replaces a timestamp of "*" at index i with now.
 func absolute(args [][]byte, i int, now int64) [][]byte {
 	if string(args[i]) == "*" {

@@ -7,6 +7,11 @@ import (
 	"github.com/quorate/quorate/fsm/timeseries"
 )
 
+// This file implements the reads of one time series. A series may be the destination of a
+// compaction rule, which stores one aggregate for each completed time bucket of a source series.
+// The option LATEST adds the bucket that is still open. That requires the source, whose key the
+// command does not name and which may be in another shard.
+
 // find returns the command's series, or writes an error and returns nil.
 func find(c *call.ReadCall) *timeseries.Series {
 	s, ok := call.FindObject[*timeseries.Series](c, c.Args[1], timeseries.Type)

@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file creates and deletes compaction rules, which downsample a source time series into a
+// destination series. Both series record a rule in their links, and it applies only while they
+// agree. Deleting or replacing either key therefore ends the rule without a write to the other,
+// which may be in another shard. The stale link that remains there is ignored.
+
 // createRule implements TS.CREATERULE.
 func createRule(c *call.WriteCall) {
 	from, to := c.Args[1], c.Args[2]

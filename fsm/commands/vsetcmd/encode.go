@@ -8,6 +8,11 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
+// This file serializes a vector set in two forms: as chunks of an RDB module value, for snapshots
+// and DUMP, and as VADD commands, which "quorate restore" sends if the set is too large for
+// RESTORE. Both have each vector as it is stored (raw), which is normalized and quantized, and the
+// factors that restore its magnitude (scale). Neither has the search graph.
+
 // Encode implements keyspace.Object. decode.go describes the layout.
 func (s *set) Encode(size int) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {

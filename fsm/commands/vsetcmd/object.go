@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file defines the value type of vector sets, which hold named vectors for similarity search
+// (VADD, VSIM). The elements and settings are replicated. Each replica links the elements into its
+// own HNSW graph in the background, for approximate searches. M sets the number of links of an
+// element, and EF the number of candidates that are considered for them.
+
 var objectType = &keyspace.ObjectType{
 	Name: "vectorset", ID: rdb.ModuleID("QuorateVS", ownVersion), Level: int(rules.VectorSets),
 	ForeignID: rdb.ModuleID("vectorset", redisVersion), Decode: decode, Rebuild: rebuild, Module: "vectorset",

@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/rules"
 )
 
+// This file implements nearest-neighbor searches in a vector set. A search either scans all
+// elements, which is exact, or follows an HNSW graph, keeping EF candidates. Each replica builds
+// its own graph, so those results can differ. Scripts and log entries must be deterministic, and
+// therefore always scan.
+
 const (
 	defaultCount    = 10
 	defaultSearchEF = 100

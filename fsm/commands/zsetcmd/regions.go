@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file serves active-active databases, in which several regions write the same sorted set.
+// Each write leaves a mutation record that names the members it set or removed (converge.Put), so
+// that regions merge each member separately. An increment is recorded as such (converge.Count), so
+// that concurrent increments add up.
+
 // zremMutations records the members that ZREM names.
 func zremMutations(e call.Effect, args [][]byte) {
 	e.Record(args[1], converge.Put(keyspace.KindZSet, args[2:]...))

@@ -2,6 +2,11 @@ package fmath
 
 import "math"
 
+// This file implements the inverse trigonometric functions for Lua scripts. Replicas must compute
+// the same bits on every architecture, which Go's math package does not guarantee. The float64
+// conversions keep the compiler from fusing operations. A dd is a double-double number: the sum hi
+// + lo, with about 106 significant bits.
+
 // atanSteps is the number of intervals into which atanTable divides the range from 0 to 1.
 const atanSteps = 64
 

@@ -2,6 +2,11 @@ package fmath
 
 import "math"
 
+// This file implements the exponential function for Lua scripts. Replicas must compute the same
+// bits on every architecture, which Go's math package does not guarantee. The float64 conversions
+// keep the compiler from fusing operations. A dd is a double-double number: the sum hi + lo, with
+// about 106 significant bits.
+
 // expSteps is the number of entries of expTable, which divides one binary order of magnitude.
 const expSteps = 64
 

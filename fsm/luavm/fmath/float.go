@@ -5,6 +5,11 @@ import (
 	"math/bits"
 )
 
+// This file has the functions of Lua's math library that need no approximation, and helpers for the
+// bits of a float64. All replicas must compute the same bits. Processors disagree about the sign of
+// a NaN, which scripts can print, so each NaN is built explicitly. A dd is a double-double number:
+// the sum hi + lo, with about 106 significant bits.
+
 // The layout of a float64.
 const (
 	fractionBits = 52

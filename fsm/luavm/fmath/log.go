@@ -2,6 +2,11 @@ package fmath
 
 import "math"
 
+// This file implements logarithms for Lua scripts. Replicas must compute the same bits on every
+// architecture, which Go's math package does not guarantee. The float64 conversions keep the
+// compiler from fusing operations. A dd is a double-double number: the sum hi + lo, with about 106
+// significant bits.
+
 // The points of logTable are i/logSteps for logFirst <= i < 2*logFirst, which covers 1/√2 to √2.
 const (
 	logSteps = 128

@@ -5,6 +5,11 @@ import (
 	"math/bits"
 )
 
+// This file implements sine, cosine and tangent for Lua scripts. Replicas must compute the same
+// bits on every architecture, which Go's math package does not guarantee. The float64 conversions
+// keep the compiler from fusing operations. A dd is a double-double number: the sum hi + lo, with
+// about 106 significant bits.
+
 // The circle is divided into 2^turnBits steps. sinTable covers the first quarter.
 const (
 	turnBits    = 8

@@ -2,6 +2,10 @@ package number
 
 import "math"
 
+// This file defines the numeric operations of Lua scripts whose results Go leaves to the processor,
+// such as converting a float that is out of range. Replicas on different architectures must agree,
+// so all of them compute what Redis computes on x86-64.
+
 const quietBit = 1 << 51
 
 // Invalid returns the NaN that x86-64 produces for an invalid operation such as 0/0. Its sign bit

@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/fsm/luavm"
 )
 
+// This file implements Lua 5.1's global functions, such as pcall, tonumber and unpack, with Redis's
+// results and error messages. Scripts run on every replica, so nothing may reveal addresses or the
+// state of the garbage collector. A library function reads its arguments from the Lua stack, pushes
+// its results, and returns their number.
+
 var (
 	keyMetatable = luavm.Key("__metatable")
 	keyToString  = luavm.Key("__tostring")

@@ -10,6 +10,11 @@ import (
 	"github.com/quorate/quorate/fsm/luavm/number"
 )
 
+// This file implements cjson.decode, which converts JSON text to Lua values for scripts. It accepts
+// the same input as the Lua CJSON library in Redis, including nonstandard numbers, and has the same
+// error messages. Errorf raises a Lua error and does not return. Spend charges the script's budget
+// of steps.
+
 // jsonDecoder reads one JSON text. A zero byte ends the text.
 type jsonDecoder struct {
 	*jsonConfig

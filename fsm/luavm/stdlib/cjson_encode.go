@@ -7,6 +7,11 @@ import (
 	"github.com/quorate/quorate/fsm/luavm/number"
 )
 
+// This file implements cjson.encode, which converts a script's Lua value to JSON text, following
+// the Lua CJSON library in Redis. A table becomes an array or an object depending on its keys, and
+// an empty one becomes {}. Errorf raises a Lua error and does not return. Spend charges the
+// script's budget of steps.
+
 type jsonEncoder struct {
 	*jsonConfig
 	state *luavm.State

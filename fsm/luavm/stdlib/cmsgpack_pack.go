@@ -7,6 +7,10 @@ import (
 	"github.com/quorate/quorate/fsm/luavm/number"
 )
 
+// This file defines the cmsgpack library that Redis offers to Lua scripts, and implements
+// cmsgpack.pack, which encodes its arguments as MessagePack. Each value takes its shortest form.
+// Values that MessagePack cannot express, such as functions, become nil.
+
 // The first bytes of MessagePack values. Wider variants of a type follow its narrowest one.
 const (
 	packFixMap   = 0x80

@@ -6,6 +6,10 @@ import (
 	"github.com/quorate/quorate/fsm/luavm"
 )
 
+// This file implements cmsgpack.unpack, unpack_one and unpack_limit, which decode MessagePack for
+// Lua scripts, with Redis's limits and error messages. Errorf raises a Lua error and does not
+// return. Spend charges the script's budget of steps.
+
 func msgpackUnpackOne(s *luavm.State) int {
 	offset := s.OptInt64(2, 0)
 	s.SetTop(min(s.Top(), 1))

@@ -2,6 +2,11 @@ package stdlib
 
 import "github.com/quorate/quorate/fsm/luavm"
 
+// This file exposes the interpreter's coroutines to scripts as Lua 5.1's coroutine library. resume
+// returns an error as false and the error value, whereas a function from wrap raises it in the
+// caller. A library function reads its arguments from the Lua stack, pushes its results, and
+// returns their number.
+
 func openCoroutine(s *luavm.State) *luavm.Table {
 	return newLibrary(s, []Entry{
 		{"create", func(s *luavm.State) int { return s.Return(newCoroutine(s).Value()) }},

@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/fsm/luavm/number"
 )
 
+// This file implements Lua's string.format. Redis passes most conversions to C's printf, whose
+// output differs from that of Go's fmt, so flags, padding and special numbers are reproduced here.
+// That includes cutting most strings at their first zero byte (luavm.CString).
+
 // conversion is one conversion specification of C's printf.
 type conversion struct {
 	flags     string

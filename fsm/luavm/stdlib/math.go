@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/fsm/luavm/syntax"
 )
 
+// This file implements Lua 5.1's math library, except for random numbers, which package script
+// adds. Scripts run on every replica, and must compute the same bits on every architecture.
+// Functions for which Go's math package does not guarantee that come from package fmath.
+
 const radiansPerDegree = math.Pi / 180
 
 func openMath(s *luavm.State) *luavm.Table {

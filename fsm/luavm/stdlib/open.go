@@ -60,7 +60,7 @@ func checkStack(s *luavm.State, n int, what string) {
 	}
 }
 
-// checkOption returns the index of the word that the nth argument is.
+// checkOption returns the index of word in words, or raises an error about the nth argument.
 func checkOption(s *luavm.State, n int, word string, words ...string) int {
 	word = luavm.CString(word)
 	for i, w := range words {

@@ -186,7 +186,8 @@ func inSet(c byte, set string) bool {
 	return !member
 }
 
-// greedy repeats a class as often as lets the rest match, and at least up to the given offset.
+// greedy matches the longest repetition of a class after which the rest of the pattern matches. The
+// repetition must reach the offset least.
 func (m *matcher) greedy(class string, at, least, rest, depth int) int {
 	start := at
 	for m.accepts(class, at) {
@@ -201,7 +202,7 @@ func (m *matcher) greedy(class string, at, least, rest, depth int) int {
 	return noMatch
 }
 
-// lazy repeats a class as rarely as lets the rest match.
+// lazy matches the shortest repetition of a class after which the rest of the pattern matches.
 func (m *matcher) lazy(class string, at, rest, depth int) int {
 	for ; ; at++ {
 		if end := m.match(at, rest, depth); end != noMatch || !m.accepts(class, at) {

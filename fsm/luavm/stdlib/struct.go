@@ -8,6 +8,11 @@ import (
 	"github.com/quorate/quorate/fsm/luavm/number"
 )
 
+// This file implements the struct library that Redis offers to Lua scripts. struct.pack and
+// struct.unpack convert between values and binary records. A format such as ">I2s" describes the
+// record: here a big-endian unsigned integer of two bytes, and a zero-terminated string. Sizes and
+// the default byte order are those of x86-64 on every architecture, so that replicas agree.
+
 const (
 	maxIntegerSize = 32
 	maxAlignment   = 8

@@ -2,6 +2,10 @@ package stdlib
 
 import "github.com/quorate/quorate/fsm/luavm"
 
+// This file implements Lua 5.1's table library, including the obsolete functions that Redis still
+// offers to scripts. A library function reads its arguments from the Lua stack, pushes its results,
+// and returns their number. Spend charges loops to the script's budget of steps.
+
 func openTable(s *luavm.State) *luavm.Table {
 	return newLibrary(s, []Entry{
 		{"concat", tableConcat}, {"foreach", tableForeach}, {"foreachi", tableForeachi},

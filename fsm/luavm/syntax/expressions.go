@@ -1,5 +1,10 @@
 package syntax
 
+// This file parses Lua 5.1 expressions into a syntax tree, by precedence climbing. Errors must
+// match those of Redis, whose compiler generates code while it parses. The parser therefore records
+// the line that Redis would report for each operation, and counts the registers that unfinished
+// lists would occupy (pending), to reject an overly long list at the same token.
+
 const unaryPrecedence = 8
 
 // binaryOperator returns an operator and how tightly it binds to its left and right. Tokens that

@@ -5,6 +5,10 @@ import (
 	"slices"
 )
 
+// This file resolves names while a Lua script is parsed. A name is a local variable, which has a
+// register; an upvalue, which is a local variable captured from an enclosing function; or else a
+// global. It also enforces Lua 5.1's limits for one function, with Redis's error messages.
+
 // Limits of one function.
 const (
 	maxLocals    = 200

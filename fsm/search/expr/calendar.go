@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/fsm/search/meter"
 )
 
+// This file implements the date and time functions for the APPLY and FILTER expressions of search
+// queries. Times are Unix seconds in UTC. timefmt and parsetime take the formats of C's strftime,
+// which are translated to Go's layouts one conversion at a time. The meter limits the query's work,
+// and records its first error.
+
 // timeOf converts Unix seconds.
 func timeOf(v Value) (time.Time, bool) {
 	const latest = 1 << 55 // Its year fits into 32 bits.

@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/fsm/search/text"
 )
 
+// This file implements the functions for the APPLY and FILTER expressions of search queries, such
+// as upper(@name) in FT.AGGREGATE. A call compiles to an Expr, a closure that is evaluated for each
+// row. The meter limits the query's time (Work, Scanned) and memory (Keep), and records its first
+// error.
+
 // A function is one entry of the table below.
 type function struct {
 	least, most int    // The number of arguments.

@@ -7,6 +7,11 @@ import (
 	"github.com/quorate/quorate/fsm/search/meter"
 )
 
+// This file implements the operators for the APPLY and FILTER expressions of search queries, such
+// as @price * 2 > 10 in FT.AGGREGATE. Each combines its operands into an Expr, a closure that is
+// evaluated for each row. An operand is Missing if the row lacks that property. The meter limits
+// the query's work, and records its first error.
+
 const powerPrecedence = 6
 
 var subtract = arithmetic(func(a, b float64) float64 { return a - b })

@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file implements the REDUCE functions of FT.AGGREGATE. An accumulator is the state of one
+// function for one group of rows, which may be spread over shards. Each shard feeds its rows to
+// add, and encodes the state with append. The client's node combines those states with merge, and
+// calls result. Meter.Keep counts retained memory against the query's limit.
+
 // moments summarizes numbers, and ignores other values.
 type moments struct {
 	n, sum, least, most float64

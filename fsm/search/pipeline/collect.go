@@ -8,6 +8,12 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file reduces one shard's matches of FT.SEARCH or FT.AGGREGATE to what the client's node
+// needs for merging. A plan is the query's list of steps. The shard runs APPLY and FILTER on each
+// row, up to the first step that needs all rows. For that step, it keeps only its best rows or the
+// states of its groups. Early columns are those that these steps read. The others are loaded only
+// for the rows that are kept.
+
 // A Collector runs a shard's part of a plan.
 type Collector struct {
 	m      *meter.Meter

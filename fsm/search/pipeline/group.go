@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file implements GROUPBY of FT.AGGREGATE. Each group has one accumulator for each REDUCE
+// function. Shards can group their own rows and encode the accumulators (append), which the
+// client's node then combines (merge), so that the rows themselves need not be transferred.
+
 // Group replaces the rows with one for each distinct combination of values. A list puts its row into
 // one group for each item.
 type Group struct {

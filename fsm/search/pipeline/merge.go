@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/internal/wire"
 )
 
+// This file completes a search query on the client's node. A plan is the query's list of steps.
+// Each shard has run it up to the first sort, limit or GROUPBY, and sends a part: its count of
+// rows, and its best rows or the states of its groups. For FT.HYBRID, a part has a text ranking and
+// a vector ranking, which are merged separately and then fused into one.
+
 // ErrMalformed means that a shard's part does not fit the plan.
 var ErrMalformed = errors.New("a shard has sent a malformed result")
 

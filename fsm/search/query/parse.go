@@ -10,6 +10,11 @@ import (
 	"github.com/quorate/quorate/fsm/search/text"
 )
 
+// This file parses the query string of FT.SEARCH and FT.AGGREGATE into a tree, by recursive
+// descent. Adjacent operands form an intersection, and "|" forms a union. "-" negates an operand,
+// "~" makes it optional, "@field:" restricts it to a field, and "=>" adds attributes or a vector
+// search. The dialect is the version of Redis's query syntax that the client has selected.
+
 // Options are the arguments of a command that affect the meaning of its query.
 type Options struct {
 	Dialect               int

@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/fsm/search/schema"
 )
 
+// This file parses the vector clauses of a search query. "*=>[KNN 10 @v $blob]" selects the ten
+// documents nearest to a vector, and "@v:[VECTOR_RANGE 0.5 $blob]" all within a distance. The
+// vector is binary, so the query names it as a parameter, whose value comes from PARAMS.
+
 // knn parses "KNN k @field $blob [option value ...] ]" and its attributes.
 func (p *parser) knn() {
 	p.needDialect2("a vector query")

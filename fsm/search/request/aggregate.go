@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/fsm/search/schema"
 )
 
+// This file turns the arguments of FT.AGGREGATE into a plan: the columns of the rows, and the steps
+// that compute, filter, group and sort them. It takes two passes, because a step may depend on
+// options that follow it, such as PARAMS. The first pass reads the arguments, and queues a function
+// for each step (later). The second runs those functions after the query has been parsed.
+
 const scoreProperty = "__score"
 
 type aggregateParser struct {

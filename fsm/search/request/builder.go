@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/fsm/search/schema"
 )
 
+// This file builds the plan of a search query: the columns of its rows, and the steps that process
+// them, such as FILTER and SORTBY. A property is the name of a column, such as @price. A column is
+// marked Early if a step that runs in the shards reads it. Shards load such columns for every
+// match, and the others only for the rows that they return.
+
 const (
 	maxColumns = 2048
 	maxSteps   = 128

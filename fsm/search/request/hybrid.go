@@ -14,6 +14,11 @@ import (
 	"github.com/quorate/quorate/internal/vector"
 )
 
+// This file parses FT.HYBRID, which combines a text query (SEARCH) with a vector query (VSIM). Each
+// becomes a request of its own that yields a ranking: its best rows, up to WINDOW of them. The
+// fusion joins the two rankings by reciprocal rank (RRF), or by a weighted sum of their scores
+// (LINEAR). The steps of FT.AGGREGATE can then follow.
+
 // Source: Redis's page "FT.HYBRID".
 const (
 	defaultK, defaultWindow   = 10, 20

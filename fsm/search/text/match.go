@@ -45,8 +45,9 @@ func LiteralPrefix(pattern string) string {
 }
 
 // MatchWildcard reports whether s matches a pattern, in which "?" stands for one character, "*" for
-// any number, and a backslash escapes. It calls proceed before each further attempt, and gives up if
-// that returns false.
+// any number, and a backslash escapes. After a mismatch, it retries with the last "*" covering one
+// more character. That can take long, so it calls proceed before each retry, and gives up if that
+// returns false.
 func MatchWildcard(pattern, s string, proceed func() bool) bool {
 	star, resume := -1, 0
 	for p, i := 0, 0; ; {

@@ -25,7 +25,8 @@ import (
 	"github.com/blevesearch/snowballstem/turkish"
 )
 
-// A Language selects a Snowball stemmer. The zero value is English.
+// A Language selects a Snowball stemmer, which lets a full-text search for "run" find "running".
+// The zero value is English.
 type Language uint8
 
 var languages = []struct {

@@ -91,7 +91,8 @@ func SetOrDelete(c *call.WriteCall, key []byte, at int64, options [][]byte) {
 	}
 }
 
-// Mutations records that a command has changed the expiry of its key.
+// Mutations records that a command has changed the expiry of its key, so that an active-active
+// database does not treat it as a replacement of the value. It implements call.Command.Mutations.
 func Mutations(e call.Effect, args [][]byte) {
 	e.Record(args[1], converge.Time())
 }

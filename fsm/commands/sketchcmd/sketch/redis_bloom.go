@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/fsm/rdb"
 )
 
+// This file converts Bloom filters to and from Redis's two layouts, so that they can move between
+// the servers: the value in RDB data, and the header chunk of BF.SCANDUMP. Reading yields the parts
+// of an Image, Quorate's stored form, which OpenBloom validates: numeric fields, and one section of
+// bits for each sub-filter, or layer.
+
 // The flags of a filter of Redis 8, and the expansion that it stores for one that does not scale.
 const (
 	redisScaling, redisNonScaling = 5, 13

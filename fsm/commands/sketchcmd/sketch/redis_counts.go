@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/internal/murmur"
 )
 
+// This file converts count-min and Top-K sketches to and from Redis's RDB layout, so that they can
+// move between the servers. Reading yields the numeric fields and byte sections of an Image,
+// Quorate's stored form, which the type's Open function validates. The field redisMark says that
+// the sketch uses Redis's hash function.
+
 // WriteRedis implements RedisWriter.
 func (s *CountMin) WriteRedis(w keyspace.ItemWriter) {
 	w.Unsigned(uint64(s.Width), uint64(s.Depth), uint64(s.total))

@@ -2,6 +2,11 @@ package sketch
 
 import "github.com/quorate/quorate/fsm/keyspace"
 
+// This file converts cuckoo filters to and from Redis's two layouts, so that they can move between
+// the servers: the value in RDB data, and the header chunk of CF.SCANDUMP. Reading yields the parts
+// of an Image, Quorate's stored form: numeric fields, and one section of bytes for each sub-filter,
+// or layer. The field redisMark says that the filter uses Redis's hash function.
+
 // redisCuckoo is the first chunk of CF.SCANDUMP.
 type redisCuckoo struct {
 	Items, Buckets, Deleted, Layers   uint64

@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/fsm/keyspace"
 )
 
+// This file converts t-digests to and from Redis's RDB layout, so that they can move between the
+// servers. A digest has centroids, each a mean with a weight, and recent observations that are not
+// merged into them yet. Redis's layout has no place for the latter, so a supplement carries the
+// exact state (the Image) for when Quorate reads the value back.
+
 // WriteRedis implements RedisWriter. Redis stores only merged centroids.
 func (t *TDigest) WriteRedis(w keyspace.ItemWriter) {
 	nodes, lowest, highest := t.appendNodes(nil, 0), t.lowest, t.highest

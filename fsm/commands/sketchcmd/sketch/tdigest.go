@@ -7,6 +7,11 @@ import (
 	"github.com/quorate/quorate/fsm/commands/sketchcmd/paged"
 )
 
+// This file has the structure behind the TDIGEST.* commands, which estimate quantiles in fixed
+// memory. Its nodes are centroids: each has the mean and the number (weight) of nearby
+// observations. New observations are appended as nodes of weight 1. When the array is full, all
+// nodes are sorted and merged into fewer ones, which is called a compression.
+
 // Limits of a t-digest.
 const (
 	MaxCompression = 25_000

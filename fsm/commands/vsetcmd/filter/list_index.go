@@ -1,5 +1,9 @@
 package filter
 
+// This file speeds up conditions such as `.year in [1999, 2004]` in the FILTER of VSIM, which is
+// evaluated for every candidate of a vector search. Hash maps replace a scan of the list. A string
+// and a number are compared as numbers, so the index also has each string's numeric value.
+
 // A listIndex finds a value in a constant list, by the rules of Filter.equal.
 type listIndex struct {
 	strings   map[string]bool

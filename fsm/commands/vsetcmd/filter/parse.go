@@ -6,6 +6,10 @@ import (
 	"strings"
 )
 
+// This file compiles the FILTER expression of VSIM, such as `.year > 2000 and .genre == "drama"`,
+// which restricts a vector search by the JSON attributes of the elements. The parser uses
+// precedence climbing, and emits a postfix program, so that evaluation needs no recursion.
+
 const (
 	maxBytes = 1 << 20
 	maxDepth = 128

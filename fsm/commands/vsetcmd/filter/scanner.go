@@ -6,6 +6,10 @@ import (
 	"strings"
 )
 
+// This file serves the FILTER option of VSIM, which tests the JSON attributes of the elements in a
+// vector set. Attributes are stored as the client's text, which need not be valid JSON. Each
+// evaluation therefore scans that text for the members that it needs, and skips the others.
+
 // maxListItems bounds the memory of a list, which is many times that of its text.
 const maxListItems = 1 << 16
 
