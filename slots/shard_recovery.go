@@ -122,7 +122,24 @@ func (m *Map) dropLost(g *Group, level rules.Level) (*Map, error) {
 		if level.Has(rules.PromotesSuccessor) {
 			next.Nodes[by].Of = ""
 		}
-		next.set(ranges, next.ensureShard(by).ID)
+		to := next.ensureShard(by).ID
+		next.set(ranges, to)
+		if level.Has(rules.PromotesSuccessor) {
+			next.markMoved(ranges, to)
+		}
 	}
 	return next, nil
+}
+
+// markMoved removes slots that a shard now owns from the migrations to that shard, because no source
+// is left to move them. m must be unpublished.
+func (m *Map) markMoved(ranges []Range, to uint32) {
+	for _, mv := range slices.Clone(m.Moves) { // end deletes from m.Moves.
+		if mv.Ended != 0 || mv.To != to {
+			continue
+		}
+		if mv.Slots = without(mv.Slots, ranges); len(mv.Slots) == 0 {
+			m.end(mv, "completed", "")
+		}
+	}
 }

@@ -119,3 +119,38 @@ func TestDropLostPromotesReplica(t *testing.T) {
 		}
 	}
 }
+
+// TestDropLostDuringMigration checks that a migration does not wait for slots that its target has
+// received from a lost shard.
+func TestDropLostDuringMigration(t *testing.T) {
+	apply := func(m *Map, ch Change) *Map {
+		t.Helper()
+		next, err := m.With(&ch)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return next
+	}
+	drop := func(m *Map, level rules.Level) *Map {
+		return apply(m, Change{Version: level, Regroup: &Regroup{Group: 1, Map: m.Version}})
+	}
+	successor, bystander := drop(fiveNodes(t), 8).Serving(0).Preferred, "n4"
+	lost, other := Range{0, 9}, fiveNodes(t).RangesOf(2)[0]
+	for name, c := range map[string]struct {
+		level       rules.Level
+		target      string
+		slots, left []Range
+		state       string
+	}{
+		"only source":    {8, successor, []Range{lost}, nil, "completed"},
+		"two sources":    {8, successor, []Range{lost, other}, []Range{other}, ""},
+		"another target": {8, bystander, []Range{lost}, []Range{lost}, ""},
+		"old entry":      {7, successor, []Range{lost}, []Range{lost}, ""},
+	} {
+		m := apply(fiveNodes(t), Change{Version: c.level, Move: &Move{ID: "m", Node: c.target, Slots: c.slots}})
+		mv := drop(m, c.level).MoveOf("m")
+		if !slices.Equal(mv.Slots, c.left) || mv.State != c.state || (mv.Ended != 0) != (c.state != "") {
+			t.Errorf("%s: got %+v, want slots %v and state %q", name, mv, c.left, c.state)
+		}
+	}
+}
