@@ -142,6 +142,8 @@ type probeState struct {
 	opened   time.Time     // When the node began to accept probes.
 	checked  chan struct{} // Closed when this node knows whether its cluster is superseded.
 	yielding atomic.Bool   // The node is joining a cluster that probed it.
+	// unclear is the last probe after which the sender's cluster may have added this node.
+	unclear atomic.Pointer[probeRequest]
 
 	// The reconcile loop owns these fields.
 	of    string               // The cluster that they refer to.
@@ -393,6 +395,9 @@ func (r *Replacement) serveProbe(_ context.Context, _ string, req []byte) ([]byt
 	}
 	if _, _, err := net.SplitHostPort(call.Place.Addr); err != nil {
 		return nil, errors.New("the replacement request names no node to replace")
+	}
+	if before := r.probes.unclearIn(call.Cluster); before != nil && call.Place.Node == r.n.ID() {
+		call.Place = before.Place // The cluster has added this node, which must complete the join.
 	}
 	cluster, m, older := r.n.CurrentCluster(), r.n.Map(), r.Supersedes()
 	switch {

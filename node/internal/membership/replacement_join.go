@@ -165,8 +165,18 @@ func (r *Replacement) yieldToProbe(call probeRequest) {
 	}
 	if err != nil && !r.n.Stopping() {
 		r.n.Log.Warn("a cluster is missing a member at this node's address, but this node cannot join it", "cluster", call.Cluster, "caller", call.At, "reason", err)
-		v.deny()
+		if !errors.Is(err, errUnclear) { // A client's write during the delay would prevent the join.
+			v.deny()
+		}
 	}
+}
+
+// unclearIn returns the probe after which a cluster may have added this node, or nil.
+func (v *probeState) unclearIn(cluster string) *probeRequest {
+	if call := v.unclear.Load(); call != nil && call.Cluster == cluster {
+		return call
+	}
+	return nil
 }
 
 // wasLeft reports whether this node is at a former address of another cluster.
@@ -245,12 +255,13 @@ func (r *Replacement) joinCaller(call probeRequest) error {
 	}
 	self := r.inPlace(call.Place)
 	for {
-		err := r.join.enrollSurely(ctx, to, self, nil, false)
+		err := r.join.enrollSurely(ctx, to, self, nil, r.probes.unclearIn(call.Cluster) != nil)
 		if err == nil {
 			break
 		}
 		if errors.Is(err, errUnclear) {
-			return err // Keep the record of the pending join.
+			r.probes.unclear.Store(&call)
+			return err // Keep the record of the pending join. The next probe tries again.
 		}
 		if !core.MatchesAny(err, append([]error{core.ErrNotAway, errJoining, errOther}, core.NoLeaderErrors...)...) || ctx.Err() != nil || r.n.Stopping() {
 			return errors.Join(err, r.join.forgetMeeting())
