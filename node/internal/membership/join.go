@@ -76,6 +76,11 @@ func (j *Join) Accept(ctx context.Context, to Invitation) error {
 // addresses of its members.
 func (j *Join) joinAnew(ctx context.Context, cluster string, addrs []string, replica bool) error {
 	defer j.n.LockMembership()()
+	return j.joinAnewLocked(ctx, cluster, addrs, replica)
+}
+
+// joinAnewLocked is like joinAnew, but the caller must hold the membership lock.
+func (j *Join) joinAnewLocked(ctx context.Context, cluster string, addrs []string, replica bool) error {
 	err := errors.New("no address of the other nodes is known")
 	for _, addr := range addrs {
 		self := j.n.SelfFor(addr)

@@ -187,9 +187,7 @@ func (r *Replication) RevokeTakeover(of datadir.Successor) {
 		case err == nil && answer.Cluster == cluster:
 			err = r.goOn()
 		case err == nil:
-			ctx, cancel := context.WithTimeout(context.Background(), joinAgain)
-			err = r.join.joinAnew(ctx, answer.Cluster, []string{r.addresses.Resolve(of.Node, of.Addr)}, true)
-			cancel()
+			err = r.followSuccessor(of, answer.Cluster)
 		}
 		if err == nil {
 			return
@@ -246,6 +244,18 @@ func renounce(of datadir.Successor) bool {
 	}
 	defer s.Close()
 	return s.ID == of.Node && s.Renounce() == nil
+}
+
+// followSuccessor makes this node a replica of the node that has taken over, unless an operator has
+// given it another role in the meantime.
+func (r *Replication) followSuccessor(of datadir.Successor, cluster string) error {
+	defer r.n.LockMembership()()
+	if !r.waitsForSuccessor() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), joinAgain)
+	defer cancel()
+	return r.join.joinAnewLocked(ctx, cluster, []string{r.addresses.Resolve(of.Node, of.Addr)}, true)
 }
 
 // goOn resumes this node's role as the primary.

@@ -40,7 +40,7 @@ type (
 		visitor(self slots.Node, addr string) (*peer.Mux, error)
 	}
 	replicationJoin interface {
-		joinAnew(ctx context.Context, cluster string, addrs []string, replica bool) error
+		joinAnewLocked(ctx context.Context, cluster string, addrs []string, replica bool) error
 	}
 )
 
