@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 
 	"github.com/quorate/quorate/internal/descriptors"
@@ -61,19 +62,21 @@ func (r *Replacement) retire() {
 
 // readDisplacement reads the marker file. It returns nil if there is none.
 func (r *Replacement) readDisplacement() *core.Supersession {
-	text, err := descriptors.ReadFile(filepath.Join(r.n.Options.Dir, datadir.DisplacedFile))
-	if errors.Is(err, fs.ErrNotExist) {
+	path := filepath.Join(r.n.Options.Dir, datadir.DisplacedFile)
+	// Unlike opening the file, this works if the process is out of file descriptors.
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+	text, err := descriptors.ReadFile(path)
 	d := &core.Supersession{}
 	if err == nil {
 		err = json.Unmarshal(text, d)
 	}
 	if err != nil {
-		r.n.Log.Warn("cannot read the file that records why this node stopped serving; asking the other nodes", "file", datadir.DisplacedFile, "reason", err)
-		return nil
+		r.n.Log.Warn("cannot read the file that records why this node stopped serving", "file", path, "reason", err)
+		d = &core.Supersession{At: "an unknown address (" + datadir.DisplacedFile + " is unreadable)", Superseded: true}
 	}
-	r.n.Log.Warn("this node is not serving: "+d.Reply()[len("CLUSTERDOWN "):], "cluster", d.Cluster, "file", filepath.Join(r.n.Options.Dir, datadir.DisplacedFile))
+	r.n.Log.Warn("this node is not serving: "+d.Reply()[len("CLUSTERDOWN "):], "cluster", d.Cluster, "file", path)
 	return d
 }
 
