@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/node/datadir"
@@ -85,13 +86,7 @@ func (r *Replacement) readDisplacement() *core.Supersession {
 func (r *Replacement) findSuccessor() bool {
 	v := &r.probes
 	if !r.n.IsSuperseded() && r.n.CurrentCluster() != "" {
-		var places []probeTarget
-		for id, addrs := range r.addresses.members() {
-			for _, addr := range addrs {
-				places = append(places, probeTarget{Node: id, Addr: addr})
-			}
-		}
-		if len(places) > 0 {
+		if places := r.memberPlaces(); len(places) > 0 {
 			if d := r.callAt(places); d != nil {
 				r.noteDisplacement(d)
 			}
@@ -104,6 +99,27 @@ func (r *Replacement) findSuccessor() bool {
 	defer r.n.LockMembership()()
 	r.retire()
 	return true
+}
+
+// memberPlaces returns the recorded and the discovered addresses of the other members.
+func (r *Replacement) memberPlaces() (places []probeTarget) {
+	members := r.addresses.members()
+	// A sole voter leads before it has replayed the slot map, which then lacks members.
+	if c := r.n.Control(); c != nil {
+		for _, s := range c.Members() {
+			if id := string(s.ID); id != r.n.ID() {
+				members[id] = append(members[id], string(s.Address))
+			}
+		}
+	}
+	for id, addrs := range members {
+		addrs = append(addrs, r.addresses.Resolve(id, addrs[0]))
+		slices.Sort(addrs)
+		for _, addr := range slices.Compact(addrs) {
+			places = append(places, probeTarget{Node: id, Addr: addr})
+		}
+	}
+	return places
 }
 
 // MayLead waits for the startup check and returns an error if this node is superseded. A new leader
