@@ -53,8 +53,9 @@ func (j *Join) enrollSurely(ctx context.Context, to Invitation, self slots.Node,
 		if err == nil {
 			return nil
 		}
-		// A target that has left the cluster cannot tell the outcome any more.
-		if entered = entered || mayHaveJoined(err); !entered || errors.Is(err, errOther) {
+		// A target that has left the cluster cannot tell the outcome any more. A permanent refusal
+		// is final, whatever became of earlier requests.
+		if entered = entered || mayHaveJoined(err); !entered || core.MatchesAny(err, errOther, nodeerr.ErrIneligible) {
 			return err
 		}
 		if end() || ctx.Err() != nil {
