@@ -161,10 +161,11 @@ func (j *Join) keepMeeting(ctx context.Context, m *meeting) error {
 		case ctx.Err() != nil:
 			return errCalledOff
 		case errors.As(err, &never):
-			if refused.IsZero() {
+			first := refused.IsZero()
+			if first {
 				refused = began
 			}
-			if never.sure || now.Sub(refused) >= meetSure {
+			if never.sure || !first && now.Sub(refused) >= meetSure {
 				return err
 			}
 		case errors.Is(err, errNobodyThere):
