@@ -450,6 +450,7 @@ func (bt *Bootstrap) InitialShards(nodes []*slots.Node, level rules.Level) int {
 
 var (
 	errWitnessInCluster = errors.New("a witness can vote only in a single-shard server in plain mode, but this cluster has hash slots")
+	errWitnessInShards  = errors.New(`this server has several shards, but a witness votes in only one: use three nodes with data, or run "quorate cluster shards 1"`)
 	errWitnessTooEarly  = errors.New("this cluster's feature level does not support witnesses: upgrade all nodes, or raise quorate-feature-level")
 )
 
@@ -463,6 +464,8 @@ func (bt *Bootstrap) checkWitness(who *slots.Node) error {
 		who.Witness, who.Serves = false, false // It keeps its data until it can become a witness.
 	case !bt.n.PlainCluster():
 		return errWitnessInCluster
+	case bt.n.Map().Sharded():
+		return errWitnessInShards
 	case !rules.OrFirst(bt.n.Map().Level).Has(rules.TakesInNodes):
 		return errWitnessTooEarly
 	}

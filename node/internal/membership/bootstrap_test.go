@@ -78,3 +78,15 @@ func TestInitialShards(t *testing.T) {
 		}
 	}
 }
+
+// TestSentinelJoinsShards checks that the peer port also refuses a Sentinel if there are several
+// shards. Their number can change between Admit and the join.
+func TestSentinelJoinsShards(t *testing.T) {
+	t.Parallel()
+	n, _ := testCore(t, plainMode, testMap(t, 3, 2, rules.Newest))
+	bt := Bootstrap{n: n, join: &Join{n: n}}
+	req := joinRequest{Node: *testNode(4), Level: rules.Newest}
+	req.Witness = true
+	_, err := bt.serveJoin(t.Context(), req.ID, encode(t, req))
+	wantError(t, "join", err, "several shards")
+}

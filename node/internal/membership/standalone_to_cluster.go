@@ -58,7 +58,7 @@ func (bt *Bootstrap) maySee(who JoinRequest) error {
 	case who.ID == bt.n.ID():
 		return errors.New("this is the server itself")
 	case who.Witness && bt.n.Map().Sharded():
-		return errors.New(`this server has several shards, but a witness votes in only one: use three nodes with data, or run "quorate cluster shards 1"`)
+		return errWitnessInShards
 	case bt.about():
 		return errors.New("TRYAGAIN this server is itself about to replicate another server")
 	case bt.startup.Loading():
