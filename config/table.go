@@ -100,7 +100,8 @@ var table = []directive{
 		value: integer(1, math.MaxUint32, func(s *Settings) *int64 { return &s.MaxClients }),
 		doc: "The maximum number of simultaneous client connections.\n" +
 			"A node needs one file descriptor per client, one per replica that it hosts, two per " +
-			"other node, and 128 more. If its descriptor limit is too low, the node lowers " +
+			"other node, one per 32 MiB of the Raft log, and 128 more. " +
+			"If its descriptor limit is too low, the node lowers " +
 			"`maxclients` and logs the change. If it runs short of descriptors, it disconnects idle " +
 			"clients."},
 	{name: "databases", def: "16", flags: immutable,
@@ -118,8 +119,8 @@ var table = []directive{
 		value: text(func(s *Settings) *string { return &s.RequirePass }),
 		doc:   "The password of the default user. If empty, no password is required.",
 		differs: "`CONFIG SET requirepass` fails while the default user is disabled, because nobody could " +
-			"log in with the password. If `ACL SETUSER` has given the default user another way to log " +
-			"in, `CONFIG GET requirepass` fails and `CONFIG GET *` omits the directive."},
+			"log in with the password. If an ACL change has made this value invalid for the default " +
+			"user, `CONFIG GET requirepass` fails and `CONFIG GET *` omits the directive."},
 	{name: "user", flags: multi | lineOnly | checked, value: usersValue{},
 		doc: "Defines an ACL user: a name followed by rules, as for `ACL SETUSER`. Write one line per " +
 			"user. You cannot combine it with `aclfile`."},
@@ -175,7 +176,7 @@ var table = []directive{
 	{name: "pidfile", def: `""`, flags: immutable,
 		value: text(func(s *Settings) *string { return &s.PidFile }),
 		doc: "The file that holds the process ID while the server is running. If empty, no file is " +
-			"written."},
+			"written, except that a daemonized server writes `/var/run/redis.pid`."},
 
 	// Cluster.
 	{name: "cluster-enabled", def: "no", flags: immutable,
@@ -273,8 +274,8 @@ var table = []directive{
 		value: fileName("dbfilename", func(s *Settings) *string { return &s.DBFilename }),
 		doc: "The name of the RDB file in `dir`. The file is written by `SAVE` and `BGSAVE`, at save " +
 			"points and at shutdown. In cluster mode, it contains all shards that the node hosts. In " +
-			"plain mode, a node loads the file at startup as long as no client has ever written to " +
-			"the node.",
+			"plain mode, a node without `quorate-initial-nodes` or `replicaof` loads the file at startup " +
+			"as long as no client has ever written to the node.",
 		differs: "The file is not loaded at startup in cluster mode, or after a client has written to the " +
 			"node. An existing file that this node has neither written nor loaded is kept as " +
 			"`dump.rdb.found`. The names `.` and `..` are rejected.\n" +
@@ -373,15 +374,16 @@ var table = []directive{
 		value: integer(1000000, maxInt64, func(s *Settings) *int64 { return &s.ScriptSteps }),
 		doc: "The maximum number of steps that a script may execute, at least 1000000. A Lua " +
 			"instruction counts as one step, and a command as about twenty. A script that exceeds the " +
-			"limit fails at the same point on every replica. The default typically allows 3 to 30 " +
-			"seconds of execution.\n" +
+			"limit fails at the same point on every replica. See " +
+			"[how to choose a budget](run.md#scripts-that-run-too-long).\n" +
 			"Lower the limit to stop runaway scripts sooner, or raise it for long-running scripts. " +
 			"The value on the shard's primary applies, so use the same value on all nodes."},
 	{name: "quorate-script-memory", def: "1gb",
 		value: memory(16<<20, maxInt64, func(s *Settings) *int64 { return &s.ScriptMemory }),
 		doc: "The total number of bytes that a script may allocate during one run, at least `16mb`. " +
 			"Memory that the script no longer uses still counts. A script that exceeds the limit " +
-			"fails at the same point on every replica.\n" +
+			"fails at the same point on every replica. If the process has a memory limit, a script " +
+			"[may get less](lua.md#limits).\n" +
 			"Raise the limit for scripts that process large values. The value on the shard's primary " +
 			"applies, so use the same value on all nodes."},
 	{name: "quorate-once-ttl", def: "600",
@@ -486,13 +488,14 @@ var table = []directive{
 	{name: "enable-debug-command", def: "no", flags: immutable,
 		value: enum(func(s *Settings) *string { return &s.EnableDebugCommand }, "no", "yes", "local"),
 		doc: "Whether clients may run `DEBUG`: `no`, `yes`, or `local` for clients on a loopback " +
-			"address only."},
+			"address or a Unix socket only."},
 	{name: "enable-module-command", def: "no", flags: immutable,
 		value: enum(func(s *Settings) *string { return &s.EnableModuleCommand }, "no", "yes", "local"),
-		doc: "Whether clients may run `MODULE`: `no`, `yes`, or `local` for clients on a loopback " +
-			"address only."},
+		doc: "Whether clients may run `MODULE LOAD` and `MODULE UNLOAD`: `no`, `yes`, or `local` for " +
+			"clients on a loopback address or a Unix socket only. Quorate cannot load modules, so this " +
+			"changes only the error. `MODULE LIST` always works."},
 	{name: "enable-protected-configs", def: "no", flags: immutable,
 		value: enum(func(s *Settings) *string { return &s.EnableProtectedConfigs }, "no", "yes", "local"),
 		doc: "Whether clients may change protected directives with `CONFIG SET`: `no`, `yes`, or " +
-			"`local` for clients on a loopback address only."},
+			"`local` for clients on a loopback address or a Unix socket only."},
 }

@@ -51,8 +51,9 @@ var linksTable = []directive{
 	// Authentication between nodes.
 	{name: "masterauth", others: []string{"primaryauth"}, def: `""`, flags: needsHook,
 		value: text(func(s *Settings) *string { return &s.MasterAuth }),
-		doc: "The shared secret with which nodes authenticate each other. It is never sent between " +
-			"nodes. If empty, a node accepts only nodes on the same machine and nodes that present a " +
+		doc: "The shared secret with which nodes authenticate each other. They prove that they " +
+			"know it without sending it. If empty, plain mode uses `requirepass`. " +
+			"Without a secret, a node accepts only nodes on the same machine and nodes that present a " +
 			"certificate (see `tls-cluster`).\n" +
 			"It is also the password for a server from which this one replicates (`REPLICAOF`), if " +
 			"that server requires one."},

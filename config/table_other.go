@@ -18,7 +18,8 @@ var otherTable = []directive{
 	ignored("heapdir", "specific to Redis for Windows."),
 
 	// Newer Redis.
-	only("locale-collate", "", "Sets the collation of `SORT` with `ALPHA`.", "SORT with ALPHA compares bytes, so that all replicas agree").
+	only("locale-collate", "", "Sets the collation of `SORT` with `ALPHA`. `C` and `POSIX` are accepted too.",
+		"SORT with ALPHA compares bytes, so that all replicas agree").
 		with("C", "POSIX"),
 	ignored("set-max-listpack-entries", "sets use the encodings of Redis 7.0."),
 	ignored("set-max-listpack-value", "sets use the encodings of Redis 7.0."),

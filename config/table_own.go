@@ -19,12 +19,14 @@ var ownTable = []directive{
 		value: list{func(s *Settings) *[]string { return &s.InitialNodes }, checkNodes},
 		doc: "The client addresses (`host:port`, separated by spaces) of all nodes that together form " +
 			"a new server or cluster. Use the same list on every node. If empty, the node starts " +
-			"alone. The list is used only while the data directory is empty."},
+			"alone. Once a node is a member, the list no longer determines the membership, but " +
+			"the node still uses it to find the others after their addresses change."},
 	{name: "quorate-initial-groups", def: "0", flags: immutable,
 		value: integer(0, 16384, func(s *Settings) *int64 { return &s.InitialGroups }),
 		doc: "The number of shards among which a new server or cluster divides its slots, up to 16384. " +
 			"In cluster mode, 0 means one shard per node, so that every node is the primary of one " +
-			"shard. In plain mode, 0 means one shard.\n" +
+			"shard. In plain mode, 0 means one shard, and so does a number above the " +
+			"[limit](run.md#limits-on-the-number-of-shards), which the server logs as an error.\n" +
 			"Each shard uses some CPU even when idle. To change the number later, run `quorate " +
 			"cluster shards`."},
 	{name: "quorate-peer-port", def: "0", flags: immutable,
@@ -34,9 +36,9 @@ var ownTable = []directive{
 			"65535."},
 	{name: "quorate-metrics-port", def: "-1", flags: immutable,
 		value: integer(-1, 65535, func(s *Settings) *int64 { return &s.MetricsPort }),
-		doc: "The TCP port of the HTTP endpoints `/metrics` (for Prometheus) and `/health`. In plain mode, " +
-			"it is also the node's Sentinel port. 0 disables " +
-			"both. -1 means the client port plus 20000, or disabled if that would exceed " +
+		doc: "The TCP port of the HTTP endpoints `/metrics` (for Prometheus), `/health` and `/ready`. " +
+			"In plain mode with several nodes, it is also the node's Sentinel port. 0 disables the " +
+			"port. -1 means the client port plus 20000, or disabled if that would exceed " +
 			"65535."},
 	{name: "quorate-operator-socket", def: `""`, flags: immutable,
 		value: text(func(s *Settings) *string { return &s.OperatorSocket }),
@@ -69,8 +71,8 @@ var ownTable = []directive{
 		value: memory(mb, maxInt64, func(s *Settings) *int64 { return &s.SnapshotLogSize }),
 		doc: "How many bytes a shard's Raft log grows before the next snapshot is taken, at least " +
 			"`1mb`. If the last snapshot is larger than this value, its size is the threshold " +
-			"instead. If snapshots would follow each other closely, the log may grow up to four times " +
-			"as much.\n" +
+			"instead. If snapshots would follow each other closely, the log may grow to four times " +
+			"this value. It grows further while a large snapshot waits for those of other nodes.\n" +
 			"Higher values make restarts slower. Lower values write the data to disk more often."},
 	{name: "quorate-log-store", def: "shared", flags: immutable,
 		value: enum(func(s *Settings) *string { return &s.LogStore }, "shared", "boltdb"),
@@ -180,7 +182,7 @@ var ownTable = []directive{
 			"a primary with a hung disk [resigns](failover.md) regardless of this directive."},
 	{name: "quorate-min-free-bytes", def: "64mb",
 		value: memory(0, maxInt64, func(s *Settings) *int64 { return &s.MinFreeSize }),
-		doc: "The free space to reserve on the disk that holds `dir`, in bytes. 0 reserves nothing. " +
+		doc: "The free space to reserve on the data directory's disk, in bytes. 0 reserves nothing. " +
 			"Below this amount, the node considers its disk full: it gives up its primary roles if " +
 			"other nodes have free space, and it rejects writes that may need memory.\n" +
 			"Such writes are rejected earlier if the Raft log would use the space needed for the next " +
@@ -199,7 +201,8 @@ var ownTable = []directive{
 			"back, in seconds. The roles return one shard at a time. Until then, the nodes that took " +
 			"over remain the primaries. With 0, all roles return immediately. Raise the value to keep " +
 			"primaries off an unstable node for longer.\n" +
-			"A node that was configured as a replica and has replaced its primary keeps that role."},
+			"A node that was configured as a replica and has replaced its primary keeps that role, " +
+			"unless the value is 0."},
 	{name: "quorate-compare-every", def: "3600",
 		value: integer(0, maxInt, func(s *Settings) *int64 { return &s.CompareEvery }),
 		doc: "The interval at which the primary of a shard verifies that all replicas hold the same " +

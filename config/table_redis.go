@@ -35,7 +35,7 @@ var redisTable = []directive{
 		doc:   "The percentiles that `INFO latencystats` reports."},
 	{name: "propagation-error-behavior", def: "ignore", flags: cosmetic,
 		value: inertEnum("propagation-error-behavior", "ignore", "panic", "panic-on-replicas"),
-		doc:   "No effect: a replica stops if its state diverges."},
+		doc:   "No effect: a replica that diverges is rebuilt from the others."},
 	{name: "shutdown-on-sigint", def: "default", flags: multi | cosmetic,
 		value: inert{name: "shutdown-on-sigint", words: anyWords, parse: shutdownFlags}, doc: noSave},
 	{name: "shutdown-on-sigterm", def: "default", flags: multi | cosmetic,
