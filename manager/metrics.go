@@ -23,7 +23,7 @@ const listenRetryInterval = time.Minute
 // port in use is retried instead of stopping the manager.
 func serveMetrics(ctx context.Context, o Options, m *machine.Manager, api *rest.API, secure *tls.Config) {
 	server := &http.Server{Handler: api.Metrics(exporter.Handler(m, o.Log)), TLSConfig: secure.Clone(), ReadHeaderTimeout: 10 * time.Second, ReadTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
-		// client errors
+		// ErrorLog mostly gets errors that clients cause, so it logs at the debug level.
 		MaxHeaderBytes: 64 << 10, ErrorLog: o.Log.Named("metrics").StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug})}
 	for said := false; ctx.Err() == nil; said = true {
 		l, err := net.Listen("tcp", net.JoinHostPort(o.Address, strconv.Itoa(exporter.Port+o.PortOffset)))

@@ -13,6 +13,10 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// This file accepts and cancels jobs: one-off processes such as backups, exports and imports. It
+// starts no process. It validates a request, chooses a machine, and records the job as an Action (a
+// long-running operation) in the cluster's replicated state, where that machine's manager finds it.
+
 // Cluster gives jobs access to the cluster's state.
 type Cluster interface {
 	// State returns the last known state, which must not be modified.

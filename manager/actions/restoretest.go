@@ -15,6 +15,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file has the manager's hooks for a restore test, which proves that backups are usable before
+// anyone needs them. The hooks check that there is a backup to test, build the job's command line,
+// keep its memory limit up to date, and record its outcome for the weekly schedule and for alerts.
+
 // RestoreTest is the kind of job that restores a database's newest backup and its log archive into
 // a scratch server. Package restoretest is its program.
 const RestoreTest state.ActionKind = "restore-test"
@@ -61,7 +65,7 @@ func (h *Host) grantFile(a *state.Action) string {
 	return filepath.Join(h.Dir, jobsDir, a.ID, "memory")
 }
 
-// grantMemory tells the job how much of the machine's memory is currently promised to no database.
+// grantMemory tells the job how much of the machine's memory no database has currently reserved.
 // Placement ignores the job, so a new database never waits for it: the job yields instead.
 func grantMemory(h *Host, s *state.State, a *state.Action) error {
 	if err := os.MkdirAll(filepath.Dir(h.grantFile(a)), 0o700); err != nil {

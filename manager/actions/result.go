@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// This file turns what a finished job left in its directory into the summary and the warnings that
+// users see in the list of actions and in the event log. A job runs a tool, such as "quorate
+// backup", as a separate process, so its result reaches the manager only through files.
+
 // resultFile is where a tool saves its result. A job's directory is its working directory.
 const resultFile = "result.json"
 
@@ -19,7 +23,7 @@ func resultOf(dir string) (r *report.Result, output string) {
 	if o := jobs.Look(dir).Outcome; o != nil {
 		output = o.Output
 	}
-	log, _ := jobs.ReadLog(dir, 1<<20) // It is only a substitute for the file.
+	log, _ := jobs.ReadLog(dir, 1<<20) // Needed only if there is no result file.
 	r = report.Load(filepath.Join(dir, resultFile), output, string(log))
 	if r.Unfinished = jobs.Clean(r.Unfinished); r.Unfinished != "" {
 		r.Warn(r.Unfinished)

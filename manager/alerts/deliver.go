@@ -14,6 +14,11 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// This file notifies operators when alerts start and end. Alert.Told records what each channel last
+// announced, and all alerts that differ from it form the next message. That message is stored in
+// the cluster's replicated state before it is sent. It can thus be retried while the mail server or
+// webhook is failing, and by another manager if this one dies.
+
 // channel is a delivery method for alerts: email or webhook.
 type channel struct {
 	name  string // the key in Alert.Told, and the suffix of messageField

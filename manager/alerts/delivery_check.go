@@ -13,6 +13,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file implements POST /v1/cluster/alerts/test ("quorate manager alerts test"), with which an
+// operator checks the mail and webhook settings before a real alert depends on them. The API calls
+// a delivery channel a "way".
+
 // Step is the result of one stage of a test delivery.
 type Step struct {
 	Way  string `json:"way"`

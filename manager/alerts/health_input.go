@@ -18,6 +18,11 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
+// This file builds the input from which package health, a pure function, finds the cluster's
+// problems. It combines the stored state with a survey (the reports that the machines' managers
+// give about themselves), metrics and backup results. Alerts and the health API both use it, so
+// they agree.
+
 // Source provides the status of machines and databases.
 type Source interface {
 	// Survey queries all machines, or returns a recent result.

@@ -19,6 +19,12 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// This file keeps alerts working during an outage: a time in which this manager cannot reach a
+// majority, and so cannot write the replicated state that normally holds them. Its Watcher, which
+// raises alerts, and its Tellers, which send them, then write to a local journal instead. When the
+// majority is back, the journal is merged into the state, so that the event log covers the outage
+// and alerts that were already sent are not repeated.
+
 const (
 	// maxJournalEvents bounds the events of one outage. Later ones are dropped.
 	maxJournalEvents = 1000

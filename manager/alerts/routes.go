@@ -17,6 +17,11 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// This file lets API clients read and configure alerts. Reads normally return the alerts that the
+// Watcher (watch.go) has stored in the cluster's state. The Watcher ends an alert only after its
+// cause has been absent for a while. Until then, the list of active alerts marks it as
+// "recovering".
+
 // Routes returns the alert routes of Redis Enterprise, plus one that lists the active alerts and
 // one that tests delivery.
 func Routes(c Cluster, from Source) []*route.Route {

@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file stores which alerts users have enabled and with which thresholds, and applies the API
+// requests that change this. Package health defines the alerts, and the defaults for those without
+// a stored setting.
+
 // Setting is the user's configuration of one alert.
 type Setting struct {
 	Enabled bool `json:"enabled"`
@@ -37,7 +41,7 @@ func Configuration(s *state.State, database int) any {
 	return []any{storedSettings(s, 0), SenderOf(s)}
 }
 
-// Of returns the settings of a cluster.
+// Of returns a function that looks up an alert's threshold and whether it is enabled.
 func Of(s *state.State) health.Settings {
 	known := map[int]map[string]Setting{}
 	return func(a *health.Alert, database int) (threshold float64, on bool) {

@@ -15,6 +15,11 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// This file decides when alerts start and end. Package health reports which conditions hold right
+// now, such as a machine being down. The Watcher delays the start and the end of their alerts, so
+// that brief or flapping problems do not flood operators. It only stores the alerts; deliver.go
+// sends them.
+
 const (
 	lookEvery = 10 * time.Second
 	// resolveDelay is how long a condition must be absent before its alert is resolved. The delay

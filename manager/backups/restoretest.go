@@ -14,6 +14,11 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// This file starts restore tests, weekly or on request, and shows their results in the API. A
+// restore test is a job that loads a database's newest backup into a scratch server, to prove that
+// it can be restored. That server may use only memory that no database has reserved, which
+// determines the choice of the machine.
+
 // Testers tells which machines can run a restore test.
 type Testers interface {
 	// Up reports whether a machine answers.
@@ -71,7 +76,7 @@ func runningTest(s *state.State, id int) *state.Action {
 	return nil
 }
 
-// tester returns the idle machine with the most unpromised memory, or 0. Only machines with a
+// tester returns the idle machine with the most unreserved memory, or 0. Only machines with a
 // replica of the database qualify, because only they are known to reach its backup location.
 func tester(s *state.State, id int, m Testers) (best int) {
 	busy := map[int]bool{}

@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// This file drives scheduled backups. Its tasks are reconciliation loops that run only on the
+// cluster's leading manager. They copy no data: they add a job to the replicated state, and the
+// assigned machine runs it. A restore into a new database stays pending until that database is
+// active.
+
 // Task returns the leading manager's task that starts due backups, records their outcomes and
 // starts pending restores. up reports whether a machine is reachable.
 func Task(c Cluster, up func(machine int) bool) control.Task {

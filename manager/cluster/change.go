@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// This file commits changes to the state that all managers share: machines, databases, users and
+// settings. The state is stored in the system database, a Raft-replicated Quorate server. Any
+// manager may write it, so a commit is a compare-and-swap on the state's revision, and is retried
+// if another manager has committed first.
+
 // changeLock serializes this manager's changes. Concurrent ones would only conflict and be retried.
 type changeLock chan struct{}
 

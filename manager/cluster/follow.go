@@ -11,6 +11,12 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// This file keeps a machine in step with the cluster's state, which is stored in the system
+// database, a Raft-replicated Quorate server. Each new revision is saved to a local file and passed
+// to the Host, which starts and stops the local servers. The file also lets a machine refill that
+// database if it has lost its data, or after a recovery, in which an operator continues without a
+// permanently lost majority. Each recovery starts a new "generation" of the state.
+
 const (
 	retryAfter  = 300 * time.Millisecond // after a failed request to the system database
 	loadTimeout = 5 * time.Second

@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// This file carries out a user's request to move a database's primary to another machine. The
+// request is stored in Database.Lead. The leading manager calls failOver repeatedly, because
+// FAILOVER only starts the transfer, which may time out. An error of type Later means "still
+// waiting". Failover after a crash needs no manager: the servers elect a primary themselves.
+
 // failOver takes the next step of a manual failover to the machine d.Lead. It clears the request
 // when the failover succeeds, times out or becomes impossible.
 func (b *Databases) failOver(ctx context.Context, s *state.State, d *state.Database, at *state.Member) error {

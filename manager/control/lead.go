@@ -14,6 +14,11 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// This file schedules the cluster's tasks: reconciliation loops that create databases, replace lost
+// replicas, start backups and so on. Every machine has a manager, but only the leading one runs
+// tasks. The managers hold no election of their own. They follow the Raft leadership of the system
+// database, the Quorate server that stores their shared state.
+
 const (
 	lookEvery    = 2 * time.Second // polls for changes outside the state, such as machine failures
 	stepTimeout  = time.Minute

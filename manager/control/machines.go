@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// This file has the tasks (reconciliation loops) with which the leading manager keeps the cluster's
+// stored state in line with its machines: which are down, their addresses and resources, the state
+// format that they support, and which have finished leaving. A "member" is one server process of a
+// database. The system database, which stores the state, has one on every machine.
+
 // Machines is this manager's client for the managers of all machines. Its cached information about
 // a reachable machine is at most a few seconds old.
 type Machines interface {

@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/slots/hashslot"
 )
 
+// This file has the step of creating or changing a database that sets up cross-region replication.
+// Each region is a separate database with its own Raft groups. Region.Of is the address of the
+// region to join, and is empty for the first one. An error of type Later tells the leading manager
+// what the step is waiting for, and the step is then repeated.
+
 // setUpRegion makes a database the first region, or waits until it has synced from the region that
 // it joins. Its servers initiate the join themselves.
 func (b *Databases) setUpRegion(ctx context.Context, s *state.State, d *state.Database, at *state.Member) error {

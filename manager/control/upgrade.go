@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// This file implements rolling upgrades. Each machine keeps several releases of the server, and
+// Database.Release says which one a database's members (its server processes) should run, so a
+// restart upgrades a member. Users request the upgrades of their databases. The system database,
+// which stores the managers' own state, follows the managers' release automatically.
+
 // Release returns the release for a new database: the managers' release if all report the same one,
 // and otherwise the system database's.
 func Release(s *state.State, m Machines) string {

@@ -14,6 +14,11 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// This file defines what a cluster stores about an Active-Active database (CRDB), which accepts
+// writes in several clusters. Each cluster has one "instance": a managed database that replicates
+// with the others as a region. A change runs as a "task" in the cluster that received it, and sends
+// "orders" (instance.go) to the instances.
+
 // Cluster is what this package needs of a manager.
 type Cluster interface {
 	// State returns the last known state, which must not be modified.

@@ -19,6 +19,11 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
+// An Active-Active database (CRDB) accepts writes in several clusters. Each has one "instance": a
+// managed database that replicates with the others as a region. To create, change or delete the
+// instances together, one cluster runs a task that sends them orders, each with the database's
+// versioned description. An order can arrive twice, because a task resumes after its manager fails.
+
 // verb is an operation on an instance. Every operation can be repeated, and returns without waiting
 // for the database to be reconciled.
 type verb string

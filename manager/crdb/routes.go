@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// This file serves Redis Enterprise's API for Active-Active databases (CRDBs), which accept writes
+// in several clusters and have one "instance" in each. A change must reach all those clusters, so a
+// request only plans its steps and stores them as a task. The leading manager runs the task, and
+// the client polls it at /v1/crdb_tasks.
+
 // Routes returns the routes for authenticated users. Changes affect other clusters, so a role that
 // is limited to some databases does not permit them.
 func (v *Service) Routes() []*route.Route {

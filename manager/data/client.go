@@ -14,6 +14,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file is the Redis client behind the web console's Data tab. It connects to a database's
+// members (its server processes) with the caller's credentials, so that the database enforces the
+// caller's ACL. In cluster mode, it follows MOVED and ASK to the member that serves a key.
+
 const (
 	dialTimeout  = 2 * time.Second
 	loginTimeout = 5 * time.Second
@@ -29,7 +33,7 @@ type client struct {
 	login    credentials
 	tls      *tls.Config
 	number   int // the argument of SELECT
-	budget   int
+	budget   int // how many more bytes of replies the request may keep
 	readable func() keyFilter
 
 	conns   map[int]*conn // by machine

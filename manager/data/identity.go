@@ -14,6 +14,11 @@ import (
 	"github.com/quorate/quorate/manager/users"
 )
 
+// This file decides as which database user the web console's Data tab logs in, and how it uses TLS.
+// Being logged in to the manager gives no access to data by itself. A caller either enters database
+// credentials, or has a role with an ACL in that database. In the latter case, the manager, which
+// does not know the caller's password, uses an additional one that it derives.
+
 const defaultUser = "default"
 
 // credentials are what a caller enters to log in to a database. Without a user name and a password,

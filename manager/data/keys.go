@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/manager/route"
 )
 
+// This file serves the key browser of the web console's Data tab. It lists a database's keys page
+// by page, or samples them at random, with their types, TTLs and sizes. SCAN and RANDOMKEY ignore
+// the key patterns of an ACL, so keys that the caller may not read are filtered out here.
+
 // Limits of one request, which keep its cost independent of the size of the database.
 const (
 	scanStep   = 500 // the COUNT of SCAN, and the number of matches at which a request ends

@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file restricts the Redis commands that users run from the web console. Each HTTP request has
+// its own short-lived connections, so a command can neither leave state on a connection nor block
+// for long. Destructive and expensive commands need a confirmation.
+
 // Limits on blocking and streaming commands.
 const (
 	maxWait     = 5 * time.Second

@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/internal/respclient"
 )
 
+// This file converts a database's replies to JSON for the web console. Keys and values may be any
+// bytes, which JSON strings cannot hold, so they are escaped. Replies may have been truncated while
+// they were read, to bound the manager's memory.
+
 // The types of a reply, as the API names them.
 const (
 	typeString  = "string"

@@ -13,6 +13,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file has the API behind the web console's Data tab, in which users browse keys and run
+// commands. A browser cannot speak the Redis protocol, so for each request the manager connects to
+// the database as an ordinary client, with the caller's database credentials.
+
 // Cluster is what this package needs of a manager.
 type Cluster interface {
 	// Reachable returns the members of a database whose machines respond, the best one first.

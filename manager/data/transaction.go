@@ -4,6 +4,11 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file lets the web console save an edit atomically, without overwriting a concurrent change.
+// A request can carry an "expectation": a command that reads one key, and the reply that the
+// console last saw. If the reply differs now, nothing is executed. The outcome of each command is
+// recorded for the audit log.
+
 var errNoTransactions = state.Invalid("db_command_failed", "your ACL does not allow transactions, so nothing was executed: it needs +@transaction")
 
 // transact runs commands between MULTI and EXEC, if the expectation holds. It returns the reply of

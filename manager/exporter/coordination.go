@@ -6,6 +6,11 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file exports the Prometheus metrics of two features. A lease is a key that a client holds
+// while it keeps renewing it, and FENCE rejects the commands of a former holder (docs/leases.md). A
+// capture is a stream of all changes to selected keys (docs/changes.md). Its backlog is the changes
+// that have not reached the stream yet, and a reset tells readers that changes may be missing.
+
 // coordinationMetrics has each metric's field in the statistics API, and its help text.
 var coordinationMetrics = map[string]struct{ field, help string }{
 	"quorate_database_leases":                        {"leases", "Leases that are held."},

@@ -6,6 +6,10 @@ import (
 	"strings"
 )
 
+// This file lists the names and help texts of the Prometheus metrics. Except for those that begin
+// with "quorate_", the names follow Redis Enterprise, so that existing dashboards work. There, a
+// "bdb" is a database and a "node" is a machine.
+
 // bdbGauges are the database metrics that are exported only with their current value.
 var bdbGauges = []string{"conns", "monitor_sessions_count", "used_memory", "mem_size_lua", "mem_frag_ratio", "mem_not_counted_for_evict", "no_of_keys", "no_of_expires", "instantaneous_ops_per_sec"}
 

@@ -13,6 +13,11 @@ import (
 	"github.com/quorate/quorate/manager/survey"
 )
 
+// This file produces the Prometheus metrics at /metrics, with Redis Enterprise's names, so that its
+// dashboards and alert rules work unchanged. There, "node" is a machine, "bdb" a database, and
+// "redis" one replica of a shard. Rates come from the metrics collector (s.present), and status and
+// INFO fields from the reports of the machines' managers (s.survey).
+
 // v1 exports Redis Enterprise's v1 metrics. All are gauges, including the precomputed rates.
 func (s *scrape) v1() {
 	s.gauge("cluster_shards_limit", math.MaxInt32, labels{"shard_type", "ram"})

@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file produces the Prometheus metrics at /v2, for dashboards and alert rules written for
+// Redis Enterprise's second set of metrics. There, "node" is a machine, and "redis_server" one
+// replica of a shard. The values come from the reports of the machines' managers (s.survey) and
+// from the metrics collector (s.present).
+
 // v2 exports Redis Enterprise's v2 metrics, which use counters and leave rates to Prometheus. The
 // latency histograms have a sum and a count, but no buckets.
 func (s *scrape) v2() { s.collectV2(0) }

@@ -6,6 +6,11 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file computes the metrics of databases and of the cluster from what each machine has
+// measured locally. A row holds the metrics of one interval, indexed by the constants in
+// columns.go, whose order the loops here rely on. A member is a database's server process on one
+// machine, and reports a row for each of its shards.
+
 // snapshot holds the metrics of all machines for one interval, by machine ID.
 type snapshot map[int]*machineSample
 
@@ -87,7 +92,7 @@ func replicated(column int) int {
 	return column
 }
 
-// cluster adds up the figures of the machines.
+// cluster adds up the metrics of the machines.
 func (all snapshot) cluster(start int64) (row, bool) {
 	sum := row{start: start, values: make([]float64, len(machineKind.columns))}
 	for _, one := range all {

@@ -1,5 +1,10 @@
 package figures
 
+// This file collects the metrics of leases (keys that a client holds while it renews them) and of
+// captures (streams of the changes to selected keys). A column is an index into a row of metrics:
+// see columns.go. The columns before leasesGranted are gauges, and the others are counters that are
+// stored as rates.
+
 // coordinationColumns names the columns from leases to captureRejections. A shard's line in INFO
 // totals and the REST API use the same names.
 var coordinationColumns = []string{"leases", "lease_attached_keys", "captures", "capture_backlog_bytes",

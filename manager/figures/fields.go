@@ -8,6 +8,11 @@ import (
 	"github.com/quorate/quorate/internal/histogram"
 )
 
+// This file defines the metrics of the statistics API in terms of what is stored. A stored row
+// covers one interval, and its columns (columns.go) hold values that can be summed over servers and
+// averaged over time. Averages, ratios and percentiles are therefore derived here, when a row is
+// read.
+
 // field is one metric of the REST API, with the name and unit that Redis Enterprise uses.
 type field struct {
 	name string

@@ -10,6 +10,12 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file gathers the metrics history for the statistics API. Any manager answers, but the
+// history is spread over the machines: each stores its own, that of its shard replicas, and that of
+// the databases with a member (a server process) there. A series is the history of one object. It
+// has a ring buffer for each resolution, with one row per interval. Ring 0 has one-second rows, and
+// ring 1 ten-second rows.
+
 // span selects the resolutions and the time range of a history query.
 type span struct {
 	rings    []int

@@ -13,6 +13,11 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file has the sampling loop that supplies the statistics API, the Prometheus exporter and
+// alerts. A member is a database's server process on one machine. A row holds the metrics of one
+// interval, and a series is the history of one object, in ring buffers (Rings) of decreasing
+// resolution.
+
 // Cluster provides the cluster state and this machine's ID.
 type Cluster interface {
 	State() *state.State

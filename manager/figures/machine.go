@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file measures the machine itself, for the statistics API, Prometheus and alerts. Each sample
+// is a row of values, indexed by the constants in columns.go. CPU usage is the difference between
+// two readings of the kernel's cumulative times.
+
 // meter measures this machine.
 type meter struct {
 	dir    string // the manager's directory

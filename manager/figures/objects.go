@@ -12,6 +12,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file manages the files of the metrics collector (Keeper). A series is the metrics history of
+// one object: this machine, the cluster, a database or a shard replica. Each has one file, which is
+// deleted when its object is gone. A file that cannot be used only leaves a gap in the history.
+
 // Series names, which are also used as file names and in queries between managers.
 const (
 	machineName = "machine"

@@ -15,6 +15,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file parses statistics requests and encodes their responses. Metrics are stored as rows, one
+// per interval, in a ring buffer for each resolution (Rings). The parameter "interval" selects a
+// ring. In paths, "bdbs" are databases and "nodes" are machines.
+
 // Shard describes a shard replica: its slots, whether it is the primary, and whether it is up.
 type Shard struct {
 	Slots     string // such as 0-4095,8192-12287

@@ -5,6 +5,10 @@ import (
 	"sync"
 )
 
+// This file keeps a year of metrics in constant space, like a round-robin database. A row holds the
+// metrics of one interval. A ring is a circular buffer of rows at one resolution, from a second to
+// a week (see Rings). The rows of each ring are combined into those of the next coarser one.
+
 // series is the metrics history of one object. Its first ring is in memory, and the others are in a
 // file. Safe for concurrent use.
 type series struct {

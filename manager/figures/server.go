@@ -13,6 +13,11 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file samples one member: a database's server process on this machine. It parses INFO, and
+// turns two consecutive readings into a row of gauges and rates for each shard, indexed by the
+// constants in columns.go. A witness is a member that votes but keeps no data in memory, so it
+// reports no shard.
+
 // ShardID returns the ID of a member's replica of a shard. It is unique in the cluster, and does
 // not change when other shards are added or removed.
 func ShardID(member *state.Member, group int) int { return member.ID*shardsOfMember + group }

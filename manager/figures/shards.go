@@ -7,6 +7,11 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file computes each shard's request rate and latency for /v1/shards/stats. Clients can send a
+// request to any member (server process) of a database, even to a witness, which holds no data in
+// memory. Each member counts what it receives, so a shard's load is a sum over all members. A row
+// holds the metrics of one interval, and a ring holds the rows of one resolution.
+
 // replicaRows holds one ring of a database's metrics, by member and shard. Shard 0 stands for a
 // witness, which exists only in a database with a single shard.
 type replicaRows map[int]map[int][]row

@@ -13,6 +13,11 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
+// This file finds the problems of databases, such as being unavailable, full, or one machine
+// failure away from an outage. Each becomes a Finding: a sentence and a remedy, which the console
+// and "quorate manager status" show. c.raises attaches an alert to it, if that alert is enabled and
+// its threshold is reached.
+
 // Database is the observed status of a database.
 type Database struct {
 	ID   int

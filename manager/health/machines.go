@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/manager/events"
 )
 
+// This file finds the problems of machines, such as being down, having a failed server or running
+// different releases. Each becomes a Finding: a sentence and a remedy, which the console and
+// "quorate manager status" show. c.raises attaches an alert to it, if that alert is enabled. A
+// planned restart is shown, but raises no alert.
+
 func (c *Cluster) machines() (all []Finding) {
 	versions, order := map[string][]int{}, []string{}
 	for _, m := range c.Machines {

@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
+// This file reports the problems of databases that replicate across regions, for the status display
+// and alerts. It works from the local region's view, in which Regions[0] is that region itself.
+// Homes names the primary region of each key pattern, which executes its writes. The role
+// "given-up" means that the other regions have removed this one.
+
 // regions returns the cross-region replication problems. Each database gets at most one finding,
 // for the root cause: an unreachable region also lags, for example.
 func (c *Cluster) regions() (all []Finding) {

@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/manager/events"
 )
 
+// This file checks the conditions of configurable alerts: resource usage, traffic, backups, and the
+// cluster as a whole. A Finding is a sentence about one problem, for the status display and for
+// notifications. Most of those here are reported only if c.raises returns an alert, which means
+// that it is enabled and that the value has reached its threshold.
+
 // maxMetricsAge is the age beyond which metrics are ignored. An unreachable machine keeps its last
 // ones.
 const maxMetricsAge = time.Minute

@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file has operations on this machine's database servers and ports. Managers administer a
+// server through the manager of its own machine, which has a privileged ("operator") connection to
+// it. A member is one server process of a database.
+
 // Operation is a list of commands that a manager sends to a server. Term is the leading manager's
 // term, or 0 for commands that need no fencing.
 type Operation struct {

@@ -15,6 +15,11 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file builds the report for which managers poll each other. They use it to detect failed
+// machines, to follow upgrades and jobs, and to show the cluster's status. A member is one server
+// process of a database. In an adoption, new members join a manually started server, to turn it
+// into a managed database.
+
 // Report is the status that a machine reports about itself.
 type Report struct {
 	Machine  int    `json:"machine"`

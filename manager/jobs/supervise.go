@@ -19,6 +19,11 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file is the supervisor: a process between the manager and a job, such as a backup. It
+// outlives the manager and writes the job's outcome to a file, so restarting the manager loses
+// neither the job nor its result. The supervisor and the job inherit a file lock, which tells any
+// manager that the job is still running.
+
 // Word is the subcommand that runs a supervisor: quorate manager job DIR.
 const Word = "job"
 

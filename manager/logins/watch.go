@@ -13,6 +13,11 @@ import (
 	"github.com/quorate/quorate/security"
 )
 
+// Each database server keeps its denials and logins in bounded in-memory logs, which combine
+// similar events into one entry with a count, as ACL LOG does. This file polls those logs and
+// appends what is new to the machine's audit.log, with a rate limit, so that a failing client
+// cannot flood it.
+
 // Line is a record in audit.log about logins to a database or denials by it.
 type Line struct {
 	Time     time.Time `json:"time"` // of the last event

@@ -15,6 +15,10 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// This file serves the cluster's event log, which records configuration changes, failures and
+// alerts. The log is replicated, so reading it needs a majority of the machines. During an outage,
+// a client can pass last_known to get the events that this manager has cached.
+
 // maxEvents limits the events in one response.
 const maxEvents = 10_000
 

@@ -10,6 +10,10 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
+// This file connects the Manager to package alerts. It supplies the metrics and region status from
+// which alerts are computed. Alerts are normally stored with the cluster's state in the replicated
+// system database. An "outage" is a time in which this manager cannot reach that database.
+
 // Measured returns the latest metrics of all machines and databases, or nil if there are none yet.
 func (m *Manager) Measured() *figures.Last {
 	if k := m.Figures(); k != nil {

@@ -20,6 +20,11 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
+// This file creates a new cluster with this machine as its only member ("quorate manager create").
+// It builds the first state: a certificate authority, an administrator, and the system database,
+// which is the Quorate server in which the managers store that state. Other machines then join with
+// the administrator's password (join.go).
+
 // Place holds the network location of a machine that creates or joins a cluster.
 type Place struct {
 	Address  string // For other machines. The default is the first routable address.

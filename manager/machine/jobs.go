@@ -11,6 +11,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file connects the manager to jobs: one-off processes such as backups and imports. The
+// cluster's state lists each as an action (a long-running operation) and assigns it to a machine.
+// Its log stays on that machine, so other managers fetch it from there.
+
 // newJobs returns the runner for this machine's jobs.
 func newJobs(c *core, set *servers.Set) *actions.Runner {
 	return &actions.Runner{Cluster: c, Fresh: func() bool { return !c.AsOf().IsZero() }, Log: c.opt.Log, Host: actions.Host{

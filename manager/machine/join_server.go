@@ -17,6 +17,11 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
+// A joining machine has an administrator's password, but no certificate yet. Both sides therefore
+// prove that they know the password, in a SCRAM exchange that is bound to the TLS connection. The
+// exchange takes two HTTP requests. A trust.Trial holds its state between them, under the ID in
+// joinMessage.Talk. A trust.Gate counts wrong passwords toward the user's lockout.
+
 // joinServer is the cluster's side of the handshake in join.go. It admits machines, and proves the
 // cluster's identity to other clusters.
 type joinServer struct {

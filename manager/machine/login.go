@@ -15,6 +15,11 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
+// This file handles password logins to the manager's API. A "gate" is the failure counter for one
+// attempt. Each "origin", an address from which the user has logged in before, has its own counter,
+// and all other addresses share one. An attacker elsewhere therefore cannot lock users out of their
+// usual addresses.
+
 // authenticator checks the passwords of the cluster's users, and locks accounts after failed
 // logins. See manager/trust/lockout.go for the rules.
 type authenticator struct {

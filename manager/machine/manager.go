@@ -30,6 +30,11 @@ import (
 	"github.com/quorate/quorate/manager/users"
 )
 
+// This file starts and stops a manager: the process on each machine that runs the database servers
+// assigned to it, and accepts requests for the whole cluster. The managers share their desired
+// state through the system database, a Quorate server with a node on every machine. The "leading"
+// manager, on the machine of that database's primary, also runs the cluster-wide tasks.
+
 // The ports of a machine, in addition to those of its databases.
 const (
 	ManagerPort = 9446 // For requests between managers.

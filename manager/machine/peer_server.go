@@ -19,6 +19,12 @@ import (
 	"github.com/quorate/quorate/manager/servers"
 )
 
+// This file is the internal API between the managers of a cluster. Each manager controls only its
+// own machine's servers and files, so the others ask it for status, logs and commands. The
+// cluster's state is versioned by a revision, which counts changes, and a generation, which changes
+// when an operator recovers the cluster from a lost majority. Machines that return with an earlier
+// generation must not operate the recovered servers.
+
 // peerServer answers the requests of other managers on ManagerPort. Type peers is its client.
 type peerServer struct {
 	*core

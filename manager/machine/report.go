@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/manager/users"
 )
 
+// Managers poll each other for reports, to detect failures and to show the cluster's status. This
+// file adds the manager's own data to the host's report on its servers: the version of its state,
+// the machine addresses that it knows (Seats), and its jobs. The leading manager also reports up to
+// which state revision the databases have received their users (Told).
+
 // reporter builds the report that this machine gives to all managers, including its own.
 type reporter struct {
 	*core

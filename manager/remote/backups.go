@@ -14,6 +14,11 @@ import (
 	"github.com/quorate/quorate/internal/bytesize"
 )
 
+// This file is the REST client behind the command line's backup, restore, export and import
+// commands, and formats their output. The work runs in the cluster as a job, which the client can
+// wait for. A log archive is a continuous backup, for point-in-time restores. A restore test loads
+// the newest backup into a scratch server, to prove that it is usable.
+
 // Backups is the backup status of a database: GET /v1/bdbs/ID/backups.
 type Backups struct {
 	Settings struct {

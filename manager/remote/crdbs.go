@@ -14,6 +14,10 @@ import (
 	"strings"
 )
 
+// This file shows Active-Active databases (CRDBs) on the command line. Such a database accepts
+// writes in several clusters, and has one "instance" in each. Changes to it run in the background
+// as tasks. The output follows Redis Enterprise's crdb-cli, so that existing scripts can parse it.
+
 // CRDB is an Active-Active database: GET /v1/crdbs/{guid}.
 type CRDB struct {
 	GUID       string                     `json:"guid"`

@@ -13,6 +13,10 @@ import (
 	"unicode/utf8"
 )
 
+// This file is the REST client behind the command line's database commands. The API responds as
+// soon as it has stored a request, and the cluster applies it in the background. To wait for the
+// result, the client therefore polls the database, and passes progress messages to tell.
+
 // Find returns a database by its name or number, which may follow "db:".
 func (c *Client) Find(ctx context.Context, which string) (*Database, error) {
 	var all []*Database

@@ -8,6 +8,11 @@ import (
 	"strings"
 )
 
+// This file is the client side of "quorate manager recover". An operator needs it when so many
+// machines are permanently lost that a database, or the managers' own state, can never regain a
+// Raft majority. The recovery continues from a surviving replica, which can lose acknowledged
+// writes, so its plan can be shown first.
+
 // Recovery is the managers' plan for recovering from the permanent loss of a majority.
 type Recovery struct {
 	Needed    bool  `json:"needed"`

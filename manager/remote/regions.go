@@ -9,6 +9,9 @@ import (
 	"github.com/quorate/quorate/regions/roster"
 )
 
+// This file is the REST client behind "quorate manager database regions". A database can replicate
+// to databases in other clusters. Each of them is a region, with its own Raft groups.
+
 // Regions returns the status of a database's regions.
 func (c *Client) Regions(ctx context.Context, database int) (*roster.Status, error) {
 	now := &roster.Status{}

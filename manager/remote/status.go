@@ -12,6 +12,10 @@ import (
 	"github.com/quorate/quorate/internal/bytesize"
 )
 
+// This file prints the output of "quorate manager status" and "rladmin status" from a View, which
+// holds the API's responses. The tables are built with Redis Enterprise's columns and terms, which
+// existing scripts parse: a node is a machine, and a shard is one replica.
+
 // Sections lists the tables of the status output, in order.
 var Sections = []string{"nodes", "databases", "endpoints", "shards"}
 

@@ -16,6 +16,11 @@ import (
 	"github.com/quorate/quorate/manager/users"
 )
 
+// This file validates requests to create, change and delete databases, and records them in the
+// cluster's desired state. It starts no server: the leading manager applies the state afterward. A
+// member is one server process of a database, and a witness is a member that votes but keeps no
+// data in memory. An adoption turns a manually started server into a managed database.
+
 // Also is a hook that lets a feature, such as backups, edit the state atomically with a change of a
 // database. It returns the events to log.
 type Also func(*state.State, *state.Database) ([]system.Event, error)

@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// This file handles operators' requests to take machines out of service, temporarily or
+// permanently. It only edits the cluster's desired state, in which a member is a database's replica
+// on one machine. To move a member, it marks it as Leaving and adds another. The leading manager
+// then moves the data.
+
 // editMachine applies edit to a machine. If edit reports a change, the change is stored with an
 // event of type what.
 func (q *Requests) editMachine(ctx context.Context, who string, id int, what string, edit func(*state.State, *state.Machine) (bool, error)) error {

@@ -14,6 +14,11 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file serves /v1/bdbs, Redis Enterprise's API for creating, reading, changing and deleting
+// databases ("bdbs"). A change is validated and stored as the desired configuration (state.Wanted),
+// and applied in the background. Until then, most other changes to that database are refused. A dry
+// run stores nothing, and previews the effects of the change.
+
 func (a *api) databases() {
 	a.handle("GET /v1/bdbs", access.ViewDatabases, func(r *request) (any, error) {
 		all := []any{}

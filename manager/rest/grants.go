@@ -6,6 +6,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// A grant gives the users of a role an ACL in one database. PUT /v1/bdbs/{uid} is normally refused
+// while another change to the database is in progress. This file recognizes the requests that
+// change only grants, which are exempt, so that access can be granted or revoked even then.
+
 // grantsField is the database field that assigns ACLs to roles.
 const grantsField = "roles_permissions"
 

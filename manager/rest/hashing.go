@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file accepts and returns a database's custom hashing policy, only for compatibility. In
+// Redis Enterprise, its regular expressions select the part of a key that determines the shard, so
+// that multi-key commands work without hash tags. Quorate runs such commands across shards, so the
+// policy is stored but does not affect where keys are placed.
+
 // standardHashing is Redis Enterprise's standard policy: the hash tag, or else the whole key.
 var standardHashing = []string{`.*\{(?<tag>.*)\}.*`, `(?<tag>.*)`}
 

@@ -23,6 +23,11 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
+// This file identifies the caller of an API request: by a token, a password, a browser's session
+// cookie, or the manager's local Unix socket, whose user (the "owner") needs no password. A "guest"
+// is a user from the LDAP directory, who has no account in the cluster. The file also records
+// changes and denied requests in the audit log.
+
 // errBadCredentials is the error for a failed authentication. It does not reveal the cause.
 var errBadCredentials = errors.New("wrong user name or password, or the account is locked after failed logins")
 

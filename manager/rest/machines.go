@@ -19,6 +19,11 @@ import (
 	"github.com/quorate/quorate/manager/survey"
 )
 
+// This file serves the cluster's settings, its machines and its shards, with the paths and fields
+// of Redis Enterprise, so that existing tools work. There, a "node" is a machine, a "bdb" is a
+// database, and a "shard" is one replica. Responses combine the stored state (r.s) with a survey:
+// the recent reports of all reachable machines.
+
 // maxServers is the shard limit per machine that is reported to tools that expect one. It is not
 // enforced; the real limit is memory.
 const maxServers = 100

@@ -8,6 +8,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file changes a machine's zone: its failure domain, such as a rack or data center, which the
+// API calls rack_id. Rack-aware databases keep their replicas in different zones, so the change may
+// move replicas.
+
 // setZone answers PUT /v1/nodes/{uid}. The zone is the only field that can be changed.
 func (a *api) setZone(r *request) (any, error) {
 	id, err := r.machine()

@@ -21,6 +21,12 @@ import (
 	"github.com/quorate/quorate/manager/jobs"
 )
 
+// This file has the steps of a restore test, a job that proves that a database's backups are
+// usable. It finds the newest backup of the database's "series" (the name prefix of its backups),
+// restores it into a scratch server and compares checksums. It does the same with the log archive,
+// which serves point-in-time restores. A "tool" is a subcommand, such as "quorate verify", that
+// runs as a child process.
+
 // Word selects this program: quorate manager restore-test-job SPEC. Only a manager starts it.
 const Word = "restore-test-job"
 
@@ -28,12 +34,13 @@ const Word = "restore-test-job"
 type Spec struct {
 	Location string `json:"location"` // an argument for --from: @FILE
 	Series   string `json:"series"`
-	// Expected is the last backup that the manager saw succeed. An older one does not pass for it.
+	// Expected is the last backup that the manager saw succeed. The test fails if the location has
+	// only older ones.
 	Expected  string `json:"expected,omitempty"`
 	Archive   string `json:"archive,omitempty"`    // an argument for --from; "": there is none
 	ArchiveID string `json:"archive_id,omitempty"` // its name in the location
-	Encrypted bool   `json:"encrypted,omitempty"`  // the database has a recipient
-	Grant     string `json:"grant"`                // the file that Grant writes
+	Encrypted bool   `json:"encrypted,omitempty"`  // the database has a backup encryption key
+	Grant     string `json:"grant"`                // the file with the test's memory limit
 }
 
 // Result is what a successful test writes to its standard output, as JSON.

@@ -14,6 +14,10 @@ import (
 	"github.com/quorate/quorate/manager/remote"
 )
 
+// This file has the commands of rladmin, which imitates Redis Enterprise's tool of that name so
+// that existing scripts work. The handlers call the manager's REST API. Each entry of the table has
+// the command's words, its keyword arguments, its help text and its handler.
+
 var (
 	one    = func(name string, of ...string) key { return key{name, 1, of} }
 	list   = func(name string, of ...string) key { return key{name, many, of} }

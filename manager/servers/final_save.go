@@ -5,7 +5,8 @@ import (
 	"os"
 )
 
-// A finalSave watches the RDB file that a stopping server writes. No fixed timeout suits all sizes.
+// A finalSave watches the RDB file that a stopping server writes, so that the manager does not
+// kill a server that is still saving. No fixed timeout would suit all data sizes.
 type finalSave struct {
 	dir     string
 	written int64

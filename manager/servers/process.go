@@ -19,6 +19,11 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
+// This file keeps one database server running for the machine's manager. Servers outlive the
+// manager, so a server is either a child process or is found by its pidfile and polled. A
+// "recovery" runs "quorate recover" on the stopped server, so that it can continue alone after its
+// Raft peers are permanently lost. An "order" is a pending request for one: see recover.go.
+
 const (
 	maxCrashes   = 5 // after this many exits within crashWindow, restarts stop
 	crashWindow  = time.Minute

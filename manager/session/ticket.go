@@ -12,6 +12,11 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
+// This file signs and verifies the content of browsers' session cookies and of API tokens. Active
+// sessions are not stored: all managers derive the same key, so each can verify a ticket by itself,
+// even without a majority. A ticket holds no permissions. They are looked up for each request, so a
+// change of roles takes effect immediately.
+
 // purpose selects the signing key, so that a cookie cannot be used as a token or vice versa.
 type purpose string
 

@@ -10,6 +10,9 @@ import (
 	"time"
 )
 
+// This file validates the TLS certificates that users supply for a database, so that a request with
+// an unusable one is refused before it reaches the servers.
+
 // Identity is a certificate chain and its private key, both in PEM.
 type Identity struct {
 	Certificate string `json:"certificate"`

@@ -9,6 +9,11 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file converts between the managers' shared state and the Redis hash that stores it. Each
+// object has its own field, such as "database:3", so that a change writes only the objects that it
+// affects. The layout depends on State.Format, a level that rises only when all managers support
+// it, so older managers can read the hash during a rolling upgrade.
+
 // singletonFields are the known hash fields whose names do not have the form KIND:ID.
 var singletonFields = map[string]bool{"format": true, "term": true, "leader": true, "cluster": true, "revision": true, "metrics": true}
 

@@ -11,6 +11,11 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
+// This file derives a database's Redis ACL users from the cluster's state. They come from cluster
+// users whose roles have an ACL there, from users that exist only in that database (d.Clients), and
+// from the roles of LDAP users. The Keeper sends the differences to the database's servers, and
+// deletes the users that have lost access (d.Gone).
+
 // Account is an ACL user of a database.
 type Account struct {
 	Name  string

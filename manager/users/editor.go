@@ -10,6 +10,11 @@ import (
 	"github.com/quorate/quorate/manager/system"
 )
 
+// This file has the steps that all edits of users, roles and ACLs share. An edit changes only the
+// cluster's replicated state. The Keeper, a task of the leading manager, then sends the resulting
+// ACL users to the databases. A request waits briefly for that, so that the change is normally in
+// effect when the caller gets the response.
+
 // Cluster gives access to the cluster's state and databases.
 type Cluster interface {
 	State() *state.State

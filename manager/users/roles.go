@@ -12,6 +12,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file edits the objects of role-based access control. An ACL is a named Redis ACL rule. A
+// role gives its users a level of access to cluster management. A grant gives a role an ACL in one
+// database, and thus access to its data.
+
 // notFound returns the error for a missing role or ACL.
 func notFound(kind string, id int) error {
 	return &state.Problem{Code: kind + "_not_exist", Text: fmt.Sprintf("%s %d does not exist", map[string]string{"role": "role", "redis_acl": "ACL"}[kind], id), Missing: true}

@@ -17,6 +17,11 @@ import (
 	"github.com/quorate/quorate/manager/trust"
 )
 
+// This file edits cluster users, who log in to the managers and, if their roles allow it, to
+// databases. A user can have several passwords, each stored as a state.Login, so that they can be
+// rotated without downtime. Edits change only the cluster's state, from which the Keeper updates
+// the databases' ACL users.
+
 // Hash returns a password as databases store it.
 func Hash(password string) string {
 	sum := sha256.Sum256([]byte(password))

@@ -12,6 +12,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file applies the backup fields of a REST request to a database's Settings: the schedule,
+// retention, location, encryption key (the age "recipient"), and continuous backup, which archives
+// the log for point-in-time restores.
+
 // Fields lists the writable backup fields of the API's database object.
 var Fields = []string{"backup", "backup_interval", "backup_interval_offset", "backup_history", "backup_location", "backup_continuous", "backup_recipient", "backup_restore_test"}
 

@@ -9,6 +9,11 @@ import (
 	"strings"
 )
 
+// This file passes a backup location to the commands that the manager runs as child processes. The
+// API describes a Location as an object with fields for each kind of storage, whereas the commands
+// take one URL or path. The "Owner" is the system user running a manager, whose own credentials
+// other users of the API must not be able to use.
+
 // Place is a location in the form that the backup commands accept. Text is a URL or a path. It is
 // passed as the first line of a file, to keep secrets off the command line.
 type Place struct {

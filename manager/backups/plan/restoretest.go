@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/manager/state"
 )
 
+// This file records and schedules restore tests. Once a week, a job restores a database's newest
+// backup and its log archive into a scratch server, so that an unusable backup is found before it
+// is needed. A failed test is repeated sooner, with backoff.
+
 // The schedule of restore tests.
 const (
 	testEvery    = 7 * 24 * time.Hour
@@ -31,7 +35,8 @@ type Tests struct {
 	Failed   time.Time `json:"failed,omitzero"`
 	Reason   string    `json:"reason,omitempty"`
 	Failures int       `json:"failures,omitempty"`
-	// Damaged names the latest backups that failed a test. A listing sees only their sizes.
+	// Damaged names the latest backups that failed a test. A listing of the location checks only
+	// file sizes, and could show them as good.
 	Damaged []string `json:"damaged,omitempty"`
 }
 
